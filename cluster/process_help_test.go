@@ -57,7 +57,7 @@ func servePID() []cluster.Endpoint {
 			return none, syscall.Kill(os.Getpid(), syscall.SIGSTOP)
 		}),
 		exit.Serve(func(_ context.Context, status int) (cluster.None, error) { os.Exit(status); return cluster.None{}, nil }),
-		serveDouble(),
+		serveDouble(), serveBagged(),
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/telemetry"
 )
 
 // G-22: an actor in a process is like any other; canceled, it ends when it is
@@ -29,6 +30,9 @@ func TestProcess_G06_G07_G22_likeAnyOther(t *testing.T) {
 			}
 			stillServes(w, p)
 			stillServes(w, w.find(other, "actor"))
+			if got, err := bagged.Call(telemetry.ExtractBaggage(ctx, "user=ann"), p, nil); got != "user=ann" {
+				w.Errorf("its baggage is %q, %v, want user=ann", got, err)
+			}
 			nursery.Cancel(nil)
 			return nil
 		})

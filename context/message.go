@@ -77,6 +77,7 @@ type Message struct {
 	Endpoint string           // Open, Call.
 	Timeout  time.Duration    // Open, Call: the time that remains; 0 is no limit.
 	Trace    [25]byte         // Open, Call: the caller's span, see package telemetry.
+	Baggage  string           // Open, Call: the caller's W3C Baggage, 8192 bytes at most.
 	Credit   uint64           // Open, Started: the first Grant; 0 is no limit.
 	Late     []byte           // Error: the result that a canceled child returned all the same.
 	Size     uint64           // Announce, Take, Refuse: a number of bytes.

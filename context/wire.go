@@ -11,8 +11,9 @@ import (
 
 // What a frame's kind byte says besides the kind.
 const (
-	fromChild = 0x80 // The child sent it.
-	isAhead   = 0x40 // Message.Ahead is set. Version 2 of the wire does not know this.
+	fromChild  = 0x80 // The child sent it.
+	isAhead    = 0x40 // Message.Ahead is set. Version 2 of the wire does not know this.
+	hasBaggage = 0x20 // Message.Baggage is not empty. Version 2 does not know this either.
 )
 
 // prefix is how long kind and context are.
@@ -22,8 +23,11 @@ const prefix = 1 + 16
 // be: kind, context, number and credit.
 const Overhead = prefix + 2*binary.MaxVarintLen64
 
-// maxText bounds the names in a frame.
-const maxText = 1 << 10
+// Bounds of the texts in a frame.
+const (
+	maxText    = 1 << 10 // Of a name.
+	maxBaggage = 8 << 10
+)
 
 // Which optional fields a kind has, in the order in which they are written.
 var (
@@ -44,7 +48,7 @@ func AppendMessage(b []byte, msg *Message) []byte {
 
 // AppendHead appends the frame of msg but for its payload, which follows:
 //
-//	kind context seq [target caller] [endpoint timeout trace] [credit] [late] [size] [for] payload
+//	kind context seq [target caller] [endpoint timeout trace [baggage]] [credit] [late] [size] [for] payload
 //
 // Numbers are uvarints, texts are preceded by their length, the payload is
 // what remains. The version stands in the batch that carries the frame.
@@ -55,6 +59,9 @@ func AppendHead(b []byte, msg *Message) []byte {
 	}
 	if msg.Ahead {
 		kind |= isAhead
+	}
+	if msg.Baggage != "" && hasCall[msg.Kind] {
+		kind |= hasBaggage
 	}
 	b = append(b, kind)
 	b = append(b, msg.Context[:]...)
@@ -70,6 +77,9 @@ func AppendHead(b []byte, msg *Message) []byte {
 		b = appendText(b, msg.Endpoint)
 		b = binary.AppendUvarint(b, uint64(max(0, msg.Timeout)))
 		b = append(b, msg.Trace[:]...)
+		if msg.Baggage != "" {
+			b = appendText(b, msg.Baggage)
+		}
 	}
 	if hasCredit[msg.Kind] {
 		b = binary.AppendUvarint(b, msg.Credit)
@@ -107,8 +117,8 @@ func (msg *Message) Parse(frame []byte) error {
 	if len(frame) == 0 {
 		return errShort
 	}
-	kind, ahead := Kind(frame[0]&^(fromChild|isAhead)), frame[0]&isAhead != 0
-	if kind == 0 || kind >= numKinds || ahead && !mayAhead[kind] {
+	kind, ahead, baggage := Kind(frame[0]&^(fromChild|isAhead|hasBaggage)), frame[0]&isAhead != 0, frame[0]&hasBaggage != 0
+	if kind == 0 || kind >= numKinds || ahead && !mayAhead[kind] || baggage && !hasCall[kind] {
 		return fmt.Errorf("parse frame: unknown kind %d", frame[0]&^fromChild)
 	}
 	if len(frame) < prefix {
@@ -124,14 +134,10 @@ func (msg *Message) Parse(frame []byte) error {
 	if hasTarget[msg.Kind] {
 		msg.Target = r.uuid()
 		msg.Caller.UUID, msg.Caller.Node.UUID = r.uuid(), r.uuid()
-		msg.Caller.Name, msg.Caller.Node.Name = r.text(), r.text()
+		msg.Caller.Name, msg.Caller.Node.Name = r.text(maxText), r.text(maxText)
 	}
 	if hasCall[msg.Kind] {
-		msg.Endpoint = r.text()
-		if msg.Timeout = time.Duration(r.number()); msg.Timeout < 0 {
-			return errors.New("parse frame: timeout out of range")
-		}
-		copy(msg.Trace[:], r.take(uint64(len(msg.Trace))))
+		r.call(msg, baggage)
 	}
 	if hasCredit[msg.Kind] {
 		msg.Credit = r.number()
@@ -160,6 +166,21 @@ func (msg *Message) Parse(frame []byte) error {
 type reader struct {
 	b   []byte
 	err error
+}
+
+// call reads the fields that only Open and Call have.
+func (r *reader) call(msg *Message, baggage bool) {
+	msg.Endpoint = r.text(maxText)
+	if msg.Timeout = time.Duration(r.number()); msg.Timeout < 0 {
+		r.err = errors.New("parse frame: timeout out of range")
+	}
+	copy(msg.Trace[:], r.take(uint64(len(msg.Trace))))
+	if !baggage {
+		return
+	}
+	if msg.Baggage = r.text(maxBaggage); msg.Baggage == "" && r.err == nil {
+		r.err = errors.New("parse frame: empty baggage")
+	}
 }
 
 func (r *reader) take(n uint64) []byte {
@@ -192,9 +213,9 @@ func (r *reader) number() uint64 {
 	return v
 }
 
-func (r *reader) text() string {
+func (r *reader) text(limit uint64) string {
 	n := r.number()
-	if n > maxText {
+	if n > limit {
 		r.err = errors.New("parse frame: text too long")
 		return ""
 	}

@@ -39,6 +39,7 @@ func messages() []Message {
 		{Kind: Withdraw, Context: id, Seq: 7, Payload: []byte{}},
 		{Kind: Call, Context: id, Target: childID.UUID, Caller: parentID, Endpoint: "sum", Ahead: true, Payload: []byte{}},
 		{Kind: Yield, From: Child, Context: id, Seq: 1, Ahead: true, Payload: []byte{}},
+		{Kind: Open, Context: id, Target: childID.UUID, Caller: parentID, Endpoint: "sum", Baggage: "user=ann", Credit: 64, Payload: []byte("arg")},
 	}
 }
 

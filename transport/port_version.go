@@ -20,7 +20,7 @@ import (
 type Versions struct{ Oldest, Newest uint8 }
 
 // spoken are the versions of this release. Version 3 has the same batches as version 2. Nodes that
-// speak it read values in JSON, and large values that are sent in parts.
+// speak it read values in JSON, large values that are sent in parts, and baggage.
 var spoken = Versions{2, 3}
 
 func (v Versions) has(version uint8) bool { return v.Oldest <= version && version <= v.Newest }

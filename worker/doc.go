@@ -34,7 +34,7 @@
 //	  canceled id                                      ends the job, after a cancel
 //	  pong                                             answers a ping, also during a job
 //	to the worker
-//	  call     id, endpoint, arg, traceparent, deadline_ms, mark
+//	  call     id, endpoint, arg, traceparent, baggage, deadline_ms, mark
 //	  message  id, value; or id, end: true             if the endpoint streams
 //	  cancel   id, canceller, reason
 //	  ping
@@ -49,8 +49,8 @@
 // At the end of descriptor 3, the worker must exit at once.
 //
 // The member deadline_ms is how many milliseconds the caller will wait; without it,
-// there is no deadline. The member traceparent has the format of W3C Trace Context.
-// Readers ignore members that they do not know.
+// there is no deadline. The member traceparent has the format of W3C Trace Context,
+// and baggage that of W3C Baggage. Readers ignore members that they do not know.
 //
 // Before a job begins, the worker should write the member mark, as a line, to its standard
 // error. If the worker dies, the caller's error quotes only what follows that line, so it

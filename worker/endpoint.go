@@ -41,6 +41,8 @@ type Job struct {
 	// Traceparent is the trace of the job in the format of W3C Trace Context.
 	// It may be empty.
 	Traceparent string
+	// Baggage is the caller's baggage in the format of W3C Baggage. It may be empty.
+	Baggage string
 
 	id      uint64
 	conn    *Conn

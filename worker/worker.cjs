@@ -19,8 +19,8 @@ const { inspect } = require("node:util");
 
 /**
  * One run of an endpoint. It yields the messages of its caller. The reason of its signal says who canceled it, and why.
- * traceparent is the trace of the job, and deadlineMs how long its caller will wait.
- * @typedef {AsyncIterable<any> & { signal: AbortSignal, traceparent?: string, deadlineMs?: number }} Job
+ * traceparent and baggage are the W3C headers of the job, and deadlineMs is how long its caller will wait.
+ * @typedef {AsyncIterable<any> & { signal: AbortSignal, traceparent?: string, baggage?: string, deadlineMs?: number }} Job
  *
  * A generator function streams what it yields, and returns the result. Others only return it.
  * @typedef {(arg: any, job: Job) => unknown} Endpoint
@@ -52,7 +52,7 @@ function begin(input, call) {
   }
   return {
     /** @type {Job} */
-    job: { signal: control.signal, traceparent: call.traceparent, deadlineMs: call.deadline_ms, [Symbol.asyncIterator]: messages },
+    job: { signal: control.signal, traceparent: call.traceparent, baggage: call.baggage, deadlineMs: call.deadline_ms, [Symbol.asyncIterator]: messages },
     /** @param {any} frame */
     hear(frame) {
       if (frame.end) ended = true;

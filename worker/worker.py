@@ -12,15 +12,15 @@
 
 A cancel raises worker.Canceled in the handler, at any line: clean up in `finally`.
 Handlers can be `async def`: they read with `async for`, and a cancel ends what they await with asyncio.CancelledError.
-job.traceparent is the trace of the job, and job.deadline_ms how long its caller will wait; both may be None.
+job.traceparent and job.baggage are W3C headers, job.deadline_ms is how long the caller will wait; each may be None.
 """
 import json, os, queue, signal, struct, sys, threading, traceback
 
 class Canceled(BaseException): pass  # The text says who canceled the job, and why.
 
 class Job:
-    def __init__(self, id=0, traceparent=None, deadline_ms=None, mark=None, **_):
-        self.id, self.traceparent, self.deadline_ms, self.mark = id, traceparent, deadline_ms, mark
+    def __init__(self, id=0, traceparent=None, deadline_ms=None, mark=None, baggage=None, **_):
+        self.id, self.traceparent, self.deadline_ms, self.mark, self.baggage = id, traceparent, deadline_ms, mark, baggage
         self.canceled, self.running, self.inbox, self.reading = None, False, queue.SimpleQueue(), None
     def __iter__(self):
         return iter(self.inbox.get, self)  # The job itself marks the end.

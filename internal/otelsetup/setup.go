@@ -38,8 +38,7 @@ const batchTime = time.Second
 // OTEL_EXPORTER_OTLP_ENDPOINT or by the signal's own endpoint. Without these,
 // or if OTEL_SDK_DISABLED is true, nothing is installed and nothing is sent
 // anywhere. The other OTEL_ variables mean what the specification says, but
-// the exporter console writes to standard error, and the default of
-// OTEL_PROPAGATORS is tracecontext, so baggage has to be asked for.
+// the exporter console writes to standard error.
 //
 // service and attrs describe the program; OTEL_SERVICE_NAME and
 // OTEL_RESOURCE_ATTRIBUTES overrule them. Spans of a cancel wave are always
@@ -175,7 +174,7 @@ func describe(ctx context.Context, service string, attrs []attribute.KeyValue) (
 func propagators(env *environment) propagation.TextMapPropagator {
 	value := os.Getenv("OTEL_PROPAGATORS")
 	if value == "" {
-		value = "tracecontext"
+		value = "tracecontext,baggage"
 	}
 	var list []propagation.TextMapPropagator
 	for name := range strings.SplitSeq(value, ",") {

@@ -348,7 +348,8 @@ func TestSampler_fromEnv(t *testing.T) {
 
 func TestPropagators_fromEnv(t *testing.T) {
 	for env, want := range map[string][]string{
-		"":                      {"traceparent", "tracestate"},
+		"":                      {"baggage", "traceparent", "tracestate"},
+		"tracecontext":          {"traceparent", "tracestate"},
 		"tracecontext, baggage": {"baggage", "traceparent", "tracestate"},
 		"none":                  nil,
 	} {

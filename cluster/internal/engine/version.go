@@ -5,6 +5,7 @@ import (
 
 	actorcontext "github.com/tandem-actors/tandem/context"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/telemetry"
 )
 
 // IsRich is [driver.Host.IsRich], but if this node has not heard of the other yet, it asks and
@@ -31,6 +32,19 @@ func (n *Node) IsRich(ctx context.Context, id identity.NodeID) (isRich, known bo
 			return isRich, known
 		}
 	}
+}
+
+// baggageFor returns the baggage of ctx if a node can read it. It may wait as IsRich does. Baggage
+// never makes a call fail, so it is left out if the bus takes only very small messages.
+func (n *Node) baggageFor(ctx context.Context, id identity.NodeID) string {
+	baggage := telemetry.InjectBaggage(ctx)
+	if baggage == "" || len(baggage) > n.Port.MaxFrame()/2 {
+		return ""
+	}
+	if isRich, _ := n.IsRich(ctx, id); !isRich {
+		return ""
+	}
+	return baggage
 }
 
 // await returns a channel that is closed at the next sign of the peer, or of its absence.

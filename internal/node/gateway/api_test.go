@@ -12,9 +12,12 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"go.opentelemetry.io/otel"
+	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/telemetry"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the golden files in testdata")
@@ -42,17 +45,18 @@ func TestGateway_describesItselfAsBefore(t *testing.T) {
 
 // The cluster continues the client's trace, even if the node records none.
 func TestRun_continuesTheTrace(t *testing.T) {
+	otel.SetTextMapPropagator(propagation.Baggage{})
 	w := newWorld(t, Config{})
 	const where = cluster.Func[cluster.None, string]("where")
 	_, err := w.far.Spawn(t.Context(), "tracer", where.Serve(func(ctx context.Context, _ cluster.None) (string, error) {
-		return trace.SpanContextFromContext(ctx).TraceID().String(), nil
+		return trace.SpanContextFromContext(ctx).TraceID().String() + " " + telemetry.InjectBaggage(ctx), nil
 	}))
 	if err != nil {
 		t.Fatal(err)
 	}
 	const id = "4bf92f3577b34da6a3ce929d0e0e4736"
-	if _, body := w.do("POST", "/v1/actors/tracer/where", "", "traceparent: 00-"+id+"-00f067aa0ba902b7-01"); body != `"`+id+`"` {
-		t.Errorf("the endpoint ran in trace %s, want %s", body, id)
+	if _, body := w.do("POST", "/v1/actors/tracer/where", "", "traceparent: 00-"+id+"-00f067aa0ba902b7-01", "baggage: user=ann"); body != `"`+id+` user=ann"` {
+		t.Errorf("the endpoint has the trace and baggage %s, want %s user=ann", body, id)
 	}
 }
 

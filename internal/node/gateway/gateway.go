@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	tokens "github.com/tandem-actors/tandem/internal/keys"
 	"github.com/tandem-actors/tandem/internal/web"
+	"github.com/tandem-actors/tandem/telemetry"
 )
 
 // A Config says how to serve. Its zero value works.
@@ -117,10 +119,11 @@ func (g *Gateway) closeWhenStopping(h http.Handler) http.Handler {
 	})
 }
 
-// traced returns h, but continues the trace of the client, if the request names one.
+// traced returns h, but continues the trace of the client and takes its baggage.
 func traced(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		h.ServeHTTP(w, r.WithContext(propagation.TraceContext{}.Extract(r.Context(), propagation.HeaderCarrier(r.Header))))
+		ctx := telemetry.ExtractBaggage(r.Context(), strings.Join(r.Header.Values("Baggage"), ","))
+		h.ServeHTTP(w, r.WithContext(propagation.TraceContext{}.Extract(ctx, propagation.HeaderCarrier(r.Header))))
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/value"
+	"github.com/tandem-actors/tandem/telemetry"
 	"github.com/tandem-actors/tandem/worker"
 )
 
@@ -249,7 +250,7 @@ func (j *job) pump(w *proc, giveUp func()) (stop func() (cut bool)) {
 }
 
 func (j *job) callFrame() *worker.Frame {
-	f := &worker.Frame{Kind: worker.KindCall, ID: j.id, Endpoint: j.endpoint, Arg: j.arg, Traceparent: traceparent(j.ctx)}
+	f := &worker.Frame{Kind: worker.KindCall, ID: j.id, Endpoint: j.endpoint, Arg: j.arg, Traceparent: traceparent(j.ctx), Baggage: telemetry.InjectBaggage(j.ctx)}
 	if deadline, ok := j.ctx.Deadline(); ok {
 		f.DeadlineMS = max(1, time.Until(deadline).Milliseconds())
 	}

@@ -13,10 +13,13 @@ import (
 	"testing"
 	"time"
 
+	"go.opentelemetry.io/otel"
+	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/telemetry"
 )
 
 type (
@@ -316,13 +319,15 @@ func TestPool_aJobKnowsItsTraceAndItsTime(t *testing.T) {
 	s := open(t, Config{Workers: 1}.as("worker"))
 	id, span := trace.TraceID{1, 2}, trace.SpanID{3}
 	ctx := trace.ContextWithSpanContext(s.ctx(), trace.NewSpanContext(trace.SpanContextConfig{TraceID: id, SpanID: span, TraceFlags: trace.FlagsSampled}))
+	otel.SetTextMapPropagator(propagation.Baggage{})
+	ctx = telemetry.ExtractBaggage(ctx, "user=ann")
 	type answer struct {
-		Trace string
-		Left  float64
+		Trace, Baggage string
+		Left           float64
 	}
 	got, err := cluster.Task[any, any, any, any, answer]("about").Open(ctx, s.to, nil, func(context.Context, *cluster.Parent[any, any, answer], any) error { return nil })
-	if want := "00-" + id.String() + "-" + span.String() + "-01"; got.Trace != want || got.Left <= 0 || got.Left > patience.Seconds() || err != nil {
-		t.Errorf("about = %+v, %v, want the trace %s and less than %v", got, err, want, patience)
+	if want := "00-" + id.String() + "-" + span.String() + "-01"; got.Trace != want || got.Baggage != "user=ann" || got.Left <= 0 || got.Left > patience.Seconds() || err != nil {
+		t.Errorf("about = %+v, %v, want the trace %s, the baggage, and less than %v", got, err, want, patience)
 	}
 }
 

@@ -95,7 +95,7 @@ func endpoints() []worker.Endpoint {
 		}),
 		worker.Stream("about", func(ctx context.Context, job *worker.Job, _ any) (any, error) {
 			deadline, _ := ctx.Deadline()
-			return map[string]any{"trace": job.Traceparent, "left": time.Until(deadline).Seconds()}, nil
+			return map[string]any{"trace": job.Traceparent, "baggage": job.Baggage, "left": time.Until(deadline).Seconds()}, nil
 		}),
 		worker.Stream("flood", func(_ context.Context, job *worker.Job, _ any) (any, error) {
 			for {

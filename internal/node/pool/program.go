@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/process"
+	"github.com/tandem-actors/tandem/telemetry"
 )
 
 // A program is what a job runs in a pool whose program has no protocol.
@@ -47,6 +48,9 @@ func (p *Pool) runOnce(ctx context.Context, w *proc, j *job) error {
 	c := p.cfg.run(j.program.args...)
 	if t := traceparent(j.ctx); t != "" {
 		c.Env = append(c.Env, "TRACEPARENT="+t)
+	}
+	if b := telemetry.InjectBaggage(j.ctx); b != "" {
+		c.Env = append(c.Env, "BAGGAGE="+b)
 	}
 	s, err := newStdio(&c)
 	if err != nil {
