@@ -282,9 +282,14 @@ func TestLink_H02_slowLinkHasNoLongQueue(t *testing.T) {
 	}
 }
 
-// The way to a peer may be longer after the connection has moved to another broker. What the link
+// The way to a peer may be longer after either end has moved to another broker. What the link
 // carries does not stay less for that.
 func TestLink_longerWayAfterRestore(t *testing.T) {
+	t.Run("sender", func(t *testing.T) { testLongerWay(t, 0) })
+	t.Run("receiver", func(t *testing.T) { testLongerWay(t, 1) })
+}
+
+func testLongerWay(t *testing.T, moved int) {
 	w := newWorld(t, 1, time.Hour)
 	a := w.ends[0]
 	load := func(seconds int) int {
@@ -299,7 +304,7 @@ func TestLink_longerWayAfterRestore(t *testing.T) {
 	}
 	load(2)
 	w.far = 60
-	a.restore(w.now)
+	w.ends[moved].restore(w.now)
 	load(5)
 	if rate, want := load(2), windowBound*1000/(2*w.far)/2; rate < want {
 		t.Errorf("%d bytes in a second, want %d", rate, want)

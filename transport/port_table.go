@@ -180,10 +180,15 @@ func (p *peer) isIdle() bool {
 // come.
 func (t *table) receive(now time.Time, p *peer, class Class, h *header, size int) (v verdict, lost bool) {
 	t.heard(p, h.version)
+	// A peer asks for both classes again when it has a new connection. The way to it may be another one now.
+	isBack := h.acks[Control].resend && h.acks[Data].resend
 	for c, a := range h.acks {
 		if a.session != 0 && a.session == p.session {
 			l := &p.lanes[c]
 			l.acknowledge(now, a.number, a.resend, t.release)
+			if isBack {
+				l.pace = pace{}
+			}
 			t.serve(l)
 		}
 	}
