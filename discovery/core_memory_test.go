@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"runtime"
 	"testing"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 )
@@ -61,4 +62,38 @@ func TestCore_forgetsWhoIsGone(t *testing.T) {
 	}
 	check("their node has left")
 	runtime.KeepAlive(b)
+}
+
+// Obits of very many runs take little memory, and still keep old copies from bringing a run back (rule 5).
+func TestRegistry_archivedObitsHold(t *testing.T) {
+	left, evicted, r := newAuthor(1), newAuthor(2), newRegistry(time.Second)
+	before := int(heapInUse())
+	first := obit{Node: left.head.Node, Inc: forever}
+	r.addObit(epoch, first)
+	r.addObit(epoch, obit{Node: evicted.head.Node, Inc: evicted.head.Inc})
+	for i := range 60_000 {
+		r.addObit(epoch, obit{Node: identity.NodeID{Name: fmt.Sprint("node-", i), UUID: identity.New()}, Inc: forever})
+		if i%1000 == 0 {
+			r.sweep(epoch)
+		}
+	}
+	if grown, most := int(heapInUse())-before, 6<<20; grown > most {
+		t.Errorf("the heap has grown by %d KB, want %d at most", grown>>10, most>>10)
+	}
+	if r.hasObit(first.Node.UUID) || r.addObit(epoch, first) {
+		t.Error("the oldest obit is not archived, or is news again")
+	}
+	for i, a := range []*author{left, evicted} {
+		a.write(op{Actor: testUUID('a', byte(i)), Name: "bob"})
+		if r.merge(epoch, a.deltas[0], false); len(r.find("bob")) > 0 {
+			t.Errorf("an old copy has brought %v back", a.head.Node)
+		}
+	}
+	evicted.head.Inc++
+	if r.merge(epoch, update{Head: evicted.log.mark(evicted.head)}, true); len(r.find("bob")) != 1 {
+		t.Error("a run cannot refute an obit that was archived")
+	}
+	if r.sweep(epoch.Add(obitFor)); len(r.archive) > 0 {
+		t.Errorf("%d blocks are left after %v", len(r.archive), obitFor)
+	}
 }

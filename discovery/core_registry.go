@@ -14,13 +14,13 @@ const (
 	maxRuns    = 64 << 10  // runs, the suspended ones included
 	maxEntries = 256 << 10 // actors of one run
 	maxAhead   = 1024      // operations of one run that wait for a gap to close
-	maxObits   = 64 << 10  // beyond that, the oldest are dropped
+	maxObits   = 64 << 10  // in the archive; beyond that, the oldest are dropped
 )
 
 const (
 	suspendFor = 5 * time.Minute  // how long the copy of an evicted run is kept, in case it returns
 	obitFor    = 15 * time.Minute // how long an obit is kept: by then no registrar reports the run any more
-	sweepMost  = 4096             // obits that are dropped at a time
+	sweepMost  = 4096             // obits that are dropped or archived at a time
 	partialFor = 5 * time.Second  // how long a snapshot waits for its next part
 )
 
@@ -28,18 +28,20 @@ const (
 // what others must hear is added to events, which the core takes. The order of a map influences
 // nothing that leaves it. It is not safe for concurrent use.
 type registry struct {
-	beat   time.Duration // between two heartbeats of a run
-	room   int           // bytes of actors in an answer
-	runs   map[identity.UUID]*run
-	list   []*run                 // the same runs, in an order that depends only on their history
-	named  map[string][]*run      // by the name of their node
-	obits  map[identity.UUID]obit // the valid ones: the run's incarnation is not higher
-	graves []grave                // the same obits, the oldest first, and some that are not valid any more
-	index  index
-	buried []*run // forgotten runs whose actors are still in the index
-	events []Event
+	beat    time.Duration // between two heartbeats of a run
+	room    int           // bytes of actors in an answer
+	runs    map[identity.UUID]*run
+	list    []*run                 // the same runs, in an order that depends only on their history
+	named   map[string][]*run      // by the name of their node
+	obits   map[identity.UUID]obit // the valid ones: the run's incarnation is not higher
+	graves  []grave                // the same obits, the oldest first, and some that are not valid any more
+	archive archive                // older obits, of runs without a copy
+	index   index
+	buried  []*run // forgotten runs whose actors are still in the index
+	events  []Event
 
-	mostRuns, mostNames int // runs, and names of nodes, that there were; see shrink
+	obitChanges                    uint64 // rises when obits changes
+	mostRuns, mostNames, mostObits int    // how many there were; see shrink
 }
 
 // A run is a copy of one run's log, and what is known about the run's life.
@@ -154,6 +156,9 @@ func (r *registry) merge(now time.Time, u update, heard bool) *run {
 // observe records that the run of h has come as far as h says.
 func (r *registry) observe(now time.Time, h head, heard bool) *run {
 	id := h.Node.UUID
+	if ob, ok := r.archived(h.Node); ok {
+		r.putObit(now, ob)
+	}
 	if ob, ok := r.obits[id]; ok && ob.isFinal() {
 		return nil
 	}
@@ -328,9 +333,11 @@ func (r *registry) addObit(now time.Time, ob obit) bool {
 	if r.hasObit(id) && old.Inc >= ob.Inc || o != nil && o.head.Inc > ob.Inc {
 		return false
 	}
+	if old, ok := r.archived(ob.Node); ok && old.Inc >= ob.Inc {
+		return false
+	}
 	news := o != nil && !r.hasObit(id)
-	r.obits[id] = ob
-	r.graves = append(r.graves, grave{id, ob.Inc, now})
+	r.putObit(now, ob)
 	if news {
 		gone, left := EventActorEvicted, EventNodeEvicted
 		if ob.isFinal() {
@@ -348,7 +355,7 @@ func (r *registry) addObit(now time.Time, ob obit) bool {
 
 // liftObit brings back a run that has refuted its obit.
 func (r *registry) liftObit(now time.Time, o *run, heard bool) {
-	delete(r.obits, o.head.Node.UUID)
+	r.deleteObit(o.head.Node.UUID)
 	o.vouched = now
 	t, reason := EventNodeRestored, "it refuted its eviction"
 	if heard || o.heard.IsZero() {
@@ -400,8 +407,7 @@ func (r *registry) clear() {
 	r.buried = nil
 }
 
-// sweep drops the copies of evicted runs that did not return, and old obits. If there are too many,
-// it drops younger ones as well. The obit of a copy stays, as the copy would count as alive without it.
+// sweep drops the copies of evicted runs that did not return, and old obits.
 func (r *registry) sweep(now time.Time) {
 	for _, o := range slices.Clone(r.list) {
 		if r.hasObit(o.head.Node.UUID) && now.Sub(o.since) > suspendFor {
@@ -414,39 +420,5 @@ func (r *registry) sweep(now time.Time) {
 		r.list = slices.Clone(r.list)
 	}
 	r.runs, r.named = shrink(r.runs, &r.mostRuns), shrink(r.named, &r.mostNames)
-	for range min(sweepMost, len(r.graves)) {
-		g := r.graves[0]
-		if now.Sub(g.since) < obitFor && len(r.obits) <= maxObits {
-			return
-		}
-		r.graves = r.graves[1:]
-		switch ob, ok := r.obits[g.run]; {
-		case !ok || ob.Inc != g.inc:
-		case r.runs[g.run] != nil:
-			r.graves = append(r.graves, grave{g.run, g.inc, now})
-		default:
-			delete(r.obits, g.run)
-		}
-	}
-	if len(r.obits) == 0 && r.graves != nil {
-		r.obits, r.graves = make(map[identity.UUID]obit), nil // A map that was large stays large.
-	}
-}
-
-// newestObits returns so many obits at most, the newest first.
-func (r *registry) newestObits(most int) []obit {
-	all := make([]obit, 0, min(most, len(r.obits)))
-	for i := len(r.graves) - 1; i >= 0 && len(all) < most; i-- {
-		g := r.graves[i]
-		if ob, ok := r.obits[g.run]; ok && ob.Inc == g.inc {
-			all = append(all, ob)
-		}
-	}
-	return all
-}
-
-// isOutdated reports whether ob is about a run that is not known here, and so old that it need not
-// be kept.
-func (r *registry) isOutdated(now time.Time, ob obit) bool {
-	return r.runs[ob.Node.UUID] == nil && now.Sub(time.Unix(0, ob.At)) >= obitFor
+	r.sweepObits(now)
 }

@@ -113,14 +113,19 @@ func (k *kept) check() error {
 func (r *Registrar) keep() {
 	ticker := time.NewTicker(saveEvery)
 	defer ticker.Stop()
+	var last *stateMark
 	for {
 		select {
 		case <-ticker.C:
+			now := &stateMark{peers: r.peerAddresses()}
+			r.ask(func() { now.obitChanges, now.runs = r.core.obitChanges, r.core.living() })
+			if now.equal(last) && r.stateErr.Load() == nil {
+				continue
+			}
 			var obits []obit
-			var runs []identity.NodeID
-			r.ask(func() { obits, runs = r.core.newestObits(savedObits), r.core.living() })
-			if r.done.Err() == nil {
-				r.save(obits, runs)
+			r.ask(func() { obits = r.core.newestObits(savedObits) })
+			if last = now; r.done.Err() == nil {
+				r.save(obits, now.runs)
 			}
 		case <-r.done.Done():
 			return
@@ -128,12 +133,27 @@ func (r *Registrar) keep() {
 	}
 }
 
+// A stateMark tells whether the state has changed, without the cost of encoding thousands of obits.
+type stateMark struct {
+	obitChanges uint64
+	runs        []identity.NodeID
+	peers       []string
+}
+
+func (m *stateMark) equal(o *stateMark) bool {
+	return o != nil && m.obitChanges == o.obitChanges && slices.Equal(m.runs, o.runs) && slices.Equal(m.peers, o.peers)
+}
+
+func (r *Registrar) peerAddresses() []string {
+	if r.gossip == nil {
+		return nil
+	}
+	return r.gossip.addresses()
+}
+
 // save saves the state if it has changed. Only one save may run at a time.
 func (r *Registrar) save(obits []obit, runs []identity.NodeID) {
-	k := kept{Version: wireVersion, Obits: obits, Runs: runs}
-	if r.gossip != nil {
-		k.Peers = r.gossip.addresses()
-	}
+	k := kept{Version: wireVersion, Obits: obits, Runs: runs, Peers: r.peerAddresses()}
 	data := must(cbor.Marshal(k))
 	if string(data) == r.saved {
 		return
