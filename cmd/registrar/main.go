@@ -3,12 +3,17 @@
 package main
 
 import (
+	"runtime"
+
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/cli"
 )
 
-func main() { cli.Main(root()) }
+func main() {
+	runtime.MemProfileRate = 0 // Nothing reads the profile, and its tables only grow.
+	cli.Main(root())
+}
 
 func root() *cobra.Command {
 	cmd := &cobra.Command{

@@ -3,54 +3,37 @@ package daemon
 import (
 	"context"
 	"runtime/debug"
-	"runtime/metrics"
 	"time"
 )
 
-// After many actors and nodes have gone, the Go runtime keeps twice the memory that is still needed, in
-// case they come back. A registrar returns it to the system once it is calm.
-const (
-	ebbEvery = time.Minute
-	ebbSpare = 16 << 20 // bytes that are worth a garbage collection
-)
+// calmFor is how long a registrar must be calm before it returns memory.
+const calmFor = time.Minute
 
-// A usage says how much memory could be returned, and how often the garbage collector has run.
-type usage struct{ spare, collections uint64 }
+// returnMemory returns spare memory to the system until ctx is done. After many actors and nodes have
+// gone, the Go runtime would keep twice the memory that is still needed, in case they come back.
+func returnMemory(ctx context.Context) { whenCalm(ctx, collections, debug.FreeOSMemory) }
 
-func memoryUsage() usage {
-	s := []metrics.Sample{
-		{Name: "/memory/classes/heap/free:bytes"},
-		{Name: "/memory/classes/heap/unused:bytes"},
-		{Name: "/memory/classes/heap/objects:bytes"},
-		{Name: "/gc/heap/live:bytes"},
-		{Name: "/gc/cycles/total:gc-cycles"},
-	}
-	metrics.Read(s)
-	held := s[0].Value.Uint64() + s[1].Value.Uint64() + s[2].Value.Uint64()
-	return usage{held - min(held, s[3].Value.Uint64()), s[4].Value.Uint64()}
-}
-
-// isEbb reports whether much memory is spare and the process has been calm since before: a busy one
-// would need the memory again at once.
-func (u usage) isEbb(before usage) bool {
-	return u.spare >= ebbSpare && u.collections-before.collections <= 1
-}
-
-// returnMemory returns spare memory to the system until ctx is done.
-func returnMemory(ctx context.Context) {
-	ticker := time.NewTicker(ebbEvery)
+// whenCalm calls free after each minute with one garbage collection at most. A busier process would
+// need the memory again at once.
+func whenCalm(ctx context.Context, collections func() int64, free func()) {
+	ticker := time.NewTicker(calmFor)
 	defer ticker.Stop()
-	for before := memoryUsage(); ; {
+	for {
+		before := collections()
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
 			return
 		}
-		now := memoryUsage()
-		if now.isEbb(before) {
-			debug.FreeOSMemory()
-			now = memoryUsage()
+		if collections()-before <= 1 {
+			free()
 		}
-		before = now
 	}
+}
+
+// collections returns how often the garbage collector has run.
+func collections() int64 {
+	var stats debug.GCStats
+	debug.ReadGCStats(&stats)
+	return stats.NumGC
 }
