@@ -21,7 +21,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-var figures = flag.Bool("figures", false, "measure what the dashboard costs, and how late it is")
+var figures = flag.Bool("figures", false, "run the measurements that take minutes")
 
 // What looks at the registrar while it is measured.
 const (

@@ -135,19 +135,28 @@ func (h *host) heal() {
 
 // dial connects to an address as a program on the host does.
 func (h *host) dial(addr string) (c net.Conn, err error) {
+	err = h.inside(func() (err error) {
+		c, err = net.DialTimeout("tcp", addr, 2*time.Second)
+		return err
+	})
+	return c, err
+}
+
+// inside calls f in the host's network namespace.
+func (h *host) inside(f func() error) (err error) {
 	runtime.LockOSThread()
 	own, err := os.Open("/proc/thread-self/ns/net")
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer own.Close()
 	space, err := os.Open("/run/netns/" + h.ns())
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer space.Close()
 	if err := unix.Setns(int(space.Fd()), unix.CLONE_NEWNET); err != nil {
-		return nil, err
+		return err
 	}
 	defer func() {
 		if e := unix.Setns(int(own.Fd()), unix.CLONE_NEWNET); e != nil {
@@ -156,7 +165,7 @@ func (h *host) dial(addr string) (c net.Conn, err error) {
 		}
 		runtime.UnlockOSThread()
 	}()
-	return net.DialTimeout("tcp", addr, 2*time.Second)
+	return f()
 }
 
 // get asks the HTTP server on the host's loopback, and returns the status and the

@@ -66,11 +66,11 @@ func (l *load) callOnce(text string) error {
 
 // read reads the numbers of a feed. None may be missing or come twice; if the feed
 // ends, it must be for a drain, and the next one goes on from there.
-func (l *load) read() {
+func (l *load) read(buffer cluster.Buffer) {
 	next := 0
 	for l.stop.Err() == nil {
 		err := l.node.Try(l.stop, "feeder", func(p *cluster.Portal) error {
-			p = p.WithBuffer(cluster.Buffer{Overrun: cluster.OverrunBlocks}) // After a pause, much comes at once.
+			p = p.WithBuffer(buffer)
 			_, err := feed.Open(l.stop, p, next, func(ctx context.Context, c *cluster.Parent[cluster.None, int, cluster.None], _ cluster.None) error {
 				for n, err := range c.All(ctx) {
 					if err != nil {
@@ -127,23 +127,7 @@ func (r *registrar) again(args ...string) *registrar {
 // all the time: no call fails, no number of a stream is missing or comes twice, and a
 // stream that had to move was told why.
 func TestRolling_losesNothing(t *testing.T) {
-	var registrars [3]*registrar
-	var gossip []string
-	for i := range registrars {
-		args := []string{"--name", fmt.Sprintf("r%d", i)}
-		for _, flag := range []string{"--http", "--nats-listen", "--gossip"} { // It comes back to them.
-			args = append(args, flag, testkit.FreeAddr(t))
-		}
-		if i > 0 {
-			args = append(args, "--join", strings.Join(gossip, ","))
-		}
-		registrars[i] = serve(t, args...)
-		gossip = append(gossip, registrars[i].Gossip)
-	}
-	for _, r := range registrars {
-		eventually(t, "readiness of a registrar", r.isReady)
-		eventually(t, "meeting of the registrars", func() bool { return len(r.members()) == len(registrars) })
-	}
+	registrars, gossip := threeRegistrars(t)
 	join := registrars[0].NATS + "," + registrars[1].NATS + "," + registrars[2].NATS
 	starts := []func() *program{
 		func() *program { return runEcho(t, join, "echo-1") },
@@ -168,7 +152,7 @@ func TestRolling_losesNothing(t *testing.T) {
 		l.wg.Go(l.call)
 	}
 	for range readers {
-		l.wg.Go(l.read)
+		l.wg.Go(func() { l.read(cluster.Buffer{Overrun: cluster.OverrunBlocks}) }) // After a pause, much comes at once.
 	}
 	l.goOn()
 	replaceNode := func(i int, meanwhile func()) {
@@ -230,4 +214,25 @@ func startFeeder(t *testing.T, join, name string) *program {
 	p := start(t, nil, "peer", "--join", join, "--name", name, "--actor", "feeder", "--drain", "1s")
 	p.prints(1, `"ready"`)
 	return p
+}
+
+// threeRegistrars starts registrars that can come back to their addresses, and waits until they have met.
+func threeRegistrars(t *testing.T) (registrars [3]*registrar, gossip []string) {
+	t.Helper()
+	for i := range registrars {
+		args := []string{"--name", fmt.Sprintf("r%d", i)}
+		for _, flag := range []string{"--http", "--nats-listen", "--gossip"} { // It comes back to them.
+			args = append(args, flag, testkit.FreeAddr(t))
+		}
+		if i > 0 {
+			args = append(args, "--join", strings.Join(gossip, ","))
+		}
+		registrars[i] = serve(t, args...)
+		gossip = append(gossip, registrars[i].Gossip)
+	}
+	for _, r := range registrars {
+		eventually(t, "readiness of a registrar", r.isReady)
+		eventually(t, "meeting of the registrars", func() bool { return len(r.members()) == len(registrars) })
+	}
+	return registrars, gossip
 }

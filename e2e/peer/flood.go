@@ -48,3 +48,14 @@ func (p *peer) flood(ctx context.Context, d time.Duration) error {
 	p.report(end{Task: "flood"})
 	return nil
 }
+
+// call finds the sleeper and calls it, so many times, and reports how each time has ended.
+func (p *peer) call(ctx context.Context, times int) {
+	for range times {
+		sleeper, err := p.node.Find(ctx, "sleeper")
+		if err == nil {
+			_, err = weigh.Call(ctx, sleeper, make([]byte, 1000))
+		}
+		p.report(end{Task: "called"}.of(err))
+	}
+}

@@ -45,14 +45,15 @@ func main() {
 	find := flag.String("find", "", "name to look for instead")
 	through := flag.String("through", "", "actors with commas between them, each of which works for the one before")
 	flood := flag.Duration("flood", 0, "how long to call the sleeper with more than its link can carry, instead")
+	calls := flag.Int("calls", 0, "how often to find and call the sleeper, instead")
 	flag.Parse()
-	if err := run(*join, *name, *actor, *find, *through, *drain, *flood); err != nil {
+	if err := run(*join, *name, *actor, *find, *through, *drain, *flood, *calls); err != nil {
 		fmt.Fprintln(os.Stderr, "peer:", err)
 		os.Exit(1)
 	}
 }
 
-func run(join, name, actor, find, through string, drain, flood time.Duration) (err error) {
+func run(join, name, actor, find, through string, drain, flood time.Duration, calls int) (err error) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	shutdown, err := otelsetup.Start(ctx, cmp.Or(name, engine.Name), slog.New(slog.NewTextHandler(os.Stderr, nil)))
@@ -71,6 +72,10 @@ func run(join, name, actor, find, through string, drain, flood time.Duration) (e
 	p := &peer{node: n, out: json.NewEncoder(os.Stdout)}
 	if find != "" {
 		p.look(ctx, find)
+		return nil
+	}
+	if calls > 0 {
+		p.call(ctx, calls)
 		return nil
 	}
 	if flood > 0 {

@@ -2,6 +2,8 @@ package daemon
 
 import (
 	"context"
+	"flag"
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -100,5 +102,56 @@ func TestExternal_slowLogins(t *testing.T) {
 	n := node(t, cluster.Config{Name: "one", Join: e.ClientURL()})
 	if _, err := n.Spawn(ctx, "actor", length.Serve(lengthOf)); err != nil { // A registrar has acknowledged it.
 		t.Error(err)
+	}
+}
+
+var figures = flag.Bool("figures", false, "run the tests that take minutes, and need a calm machine")
+
+// Messages are small, logins take nearly as long as NATS allows, and then limits are lowered.
+func TestExternal_allAtOnce(t *testing.T) {
+	if !*figures {
+		t.Skip("no -figures")
+	}
+	const usual = `max_payload: 64KB`
+	e := external.Start(t, usual, external.SlowLogin(1800*time.Millisecond))
+	r, _ := start(t, Config{NATS: e.ClientURL()})
+	one := node(t, cluster.Config{Name: "one", Join: e.ClientURL()})
+	two, err := cluster.Start(t.Context(), cluster.Config{Name: "two", Join: e.ClientURL()}) // With the default timeout.
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer two.Close()
+	ctx, stop := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer stop()
+	actor, err := one.Spawn(ctx, "actor", length.Serve(lengthOf))
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantLengths(ctx, t, two, "actor")
+	says := func(setting string) {
+		eventually(t, "all say to raise "+setting, func() bool {
+			_, text := readyz(t, r)
+			return strings.Contains(text, "raise "+setting) && strings.Contains(fmt.Sprint(one.Err()), "raise "+setting)
+		})
+	}
+	works := func() {
+		eventually(t, "all are back", func() bool { return isReady(r) && one.Err() == nil && two.Err() == nil })
+		wantLengths(ctx, t, two, "actor")
+	}
+	e.Reload(usual + `, max_connections: -1`)
+	says("max_connections")
+	e.Reload(usual)
+	works()
+	for _, step := range []struct{ limit, size int }{{64_000, 65_000}, {16_000, 30_000}} {
+		e.Reload(fmt.Sprint("max_payload: ", step.limit))
+		_, err := length.Call(ctx, two.Portal(actor.ID()), strings.Repeat("x", step.size))
+		t.Logf("max_payload %d: the first call that is larger: %v", step.limit, err)
+		if err != nil && !strings.Contains(err.Error(), "max_payload") {
+			t.Error("its error does not name max_payload")
+		}
+		wantLengths(ctx, t, two, "actor")
+	}
+	if err := two.Err(); !strings.Contains(fmt.Sprint(err), "raise max_payload") {
+		t.Errorf("with too small a limit, the node says %v", err)
 	}
 }
