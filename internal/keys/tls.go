@@ -20,10 +20,11 @@ const (
 	caFile   = "ca.crt" // whom it trusts
 )
 
-// A TLS is what a directory of keys has for encrypted connections.
+// A TLS is what a directory of keys has for encrypted connections. It follows changes of the files.
+// The zero TLS has none.
 type TLS struct {
 	cert  *file[*tls.Certificate] // nil: this process has none
-	roots *x509.CertPool          // nil: the system's
+	roots *file[[]authority]      // nil: the system's
 }
 
 // OpenTLS reads the files for TLS in dir. Each of them may be missing, except that a certificate
@@ -59,13 +60,9 @@ func OpenTLS(dir string) (*TLS, error) {
 		}
 	}
 	if has(dir, caFile) {
-		path := filepath.Join(dir, caFile)
-		text, err := read(path)
-		if err != nil {
+		var err error
+		if t.roots, err = openAuthorities(dir); err != nil {
 			return nil, err
-		}
-		if t.roots = x509.NewCertPool(); !t.roots.AppendCertsFromPEM(text) {
-			return nil, &Error{path, errors.New("it holds no certificate"), "it is the PEM text of the authority that has signed " + certFile}
 		}
 	}
 	return t, nil
@@ -83,18 +80,27 @@ func (t *TLS) Server() *tls.Config {
 		return nil
 	}
 	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-		cert, _ := t.cert.get()
-		return cert, nil
+		return t.Certificate(), nil
 	}}
 }
 
+// Certificate returns the current certificate of this process, or nil if it has none.
+func (t *TLS) Certificate() *tls.Certificate {
+	if t.cert == nil {
+		return nil
+	}
+	cert, _ := t.cert.get() // Check reports the error.
+	return cert
+}
+
 // Client returns how to make sure who answers, nil if nothing is said about that:
-// then the system's authorities count, where an address wants TLS.
+// then the system's authorities count, where an address wants TLS. The result has the [TLS.Roots]
+// of this moment.
 func (t *TLS) Client() *tls.Config {
 	if t.roots == nil {
 		return nil
 	}
-	return &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: t.roots}
+	return &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: t.Roots()}
 }
 
 // Peer returns how registrars connect to each other's NATS, and to their own: by
@@ -112,12 +118,8 @@ func (t *TLS) Peer() *tls.Config {
 		if len(s.PeerCertificates) == 0 {
 			return nil // This is the side that answers, and asks for none.
 		}
-		between := x509.NewCertPool()
-		for _, cert := range s.PeerCertificates[1:] {
-			between.AddCert(cert)
-		}
-		_, err := s.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: t.roots, Intermediates: between})
-		if own, _ := t.cert.get(); err == nil && t.roots == nil && !share(own.Leaf, s.PeerCertificates[0]) {
+		_, err := verify(s.PeerCertificates, t.Roots())
+		if own := t.Certificate(); err == nil && t.roots == nil && !share(own.Leaf, s.PeerCertificates[0]) {
 			err = fmt.Errorf("its certificate is for %q, ours for %q, and no %s says whose certificates all count", s.PeerCertificates[0].DNSNames, own.Leaf.DNSNames, caFile)
 		}
 		return err
