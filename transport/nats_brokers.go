@@ -78,7 +78,7 @@ func (b *brokers) all() (urls []string) {
 // trust returns c, which may be nil, for connections to these brokers. A broker that another one named by
 // its IP address rarely has a certificate for that. So each may prove any host that this process knows
 // as a broker's. For ws addresses it returns nil if c is: any configuration would make nats.go use TLS there.
-func (b *brokers) trust(c *tls.Config) *tls.Config {
+func (b *brokers) trust(c *tls.Config, current Certificates) *tls.Config {
 	if c == nil {
 		if slices.ContainsFunc(b.given, func(u *url.URL) bool { return u.Scheme == "ws" }) {
 			return nil
@@ -95,8 +95,11 @@ func (b *brokers) trust(c *tls.Config) *tls.Config {
 		for _, cert := range s.PeerCertificates[1:] {
 			between.AddCert(cert)
 		}
-		cert := s.PeerCertificates[0]
-		_, err := cert.Verify(x509.VerifyOptions{Roots: c.RootCAs, Intermediates: between})
+		cert, roots := s.PeerCertificates[0], c.RootCAs
+		if current != nil {
+			roots = cmp.Or(current.Roots(), roots)
+		}
+		_, err := cert.Verify(x509.VerifyOptions{Roots: roots, Intermediates: between})
 		if err == nil {
 			err = b.isNamed(cert, s.ServerName)
 		}

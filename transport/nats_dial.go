@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"math/rand/v2"
+	"net"
 	"net/url"
 	"slices"
 	"strings"
@@ -44,7 +45,7 @@ const (
 // a server on this host, without credentials.
 type DialConfig struct {
 	// URL is one address, or several of the same cluster separated by commas.
-	// If empty, it is nats://127.0.0.1:4222.
+	// If empty, it is nats://127.0.0.1:4222. Servers with handshake_first have the scheme tls-first.
 	URL string
 	// Name is shown by NATS's own tools for this connection.
 	Name string
@@ -55,6 +56,9 @@ type DialConfig struct {
 	Login Login
 	// TLS configures connections to tls:// addresses. If nil, the system's certificates are used.
 	TLS *tls.Config
+	// Certificates adds authorities and a certificate that may change. The authorities are not used if
+	// TLS has rules of its own to check servers. If nil, only TLS counts.
+	Certificates Certificates
 	// Queue is how many messages wait while the connection takes none, up to 64 MiB together. With
 	// a queue, Publish never waits: if the queue is full, the error is [fault.ErrBusy]. Messages in
 	// the queue are dropped if the connection turns out to be dead. Request waits no longer than
@@ -77,8 +81,8 @@ func (c DialConfig) withDefaults() DialConfig {
 func (c DialConfig) checkScheme() error {
 	for one := range strings.SplitSeq(c.URL, ",") {
 		scheme, _, ok := strings.Cut(strings.TrimSpace(one), "://")
-		if ok && !slices.Contains([]string{"nats", "tls", "ws", "wss"}, scheme) {
-			return fmt.Errorf("connect to broker at %s: %q is not a scheme of a NATS server: use nats, tls, ws or wss", address.Hide(c.URL), scheme)
+		if ok && !slices.Contains([]string{"nats", "tls", schemeFirst, "ws", "wss"}, scheme) {
+			return fmt.Errorf("connect to broker at %s: %q is not a scheme of a NATS server: use nats, tls, tls-first, ws or wss", address.Hide(c.URL), scheme)
 		}
 		u, err := parseAddress(one)
 		if err != nil || u.User == nil && strings.Contains(one, "@") { // A password begins the path, or the error.
@@ -108,8 +112,8 @@ func Dial(ctx context.Context, cfg DialConfig) (*NATS, error) {
 	ctx, stop := patient(ctx, dialPatience)
 	defer stop()
 	for wasRefused := false; ; {
-		n := &NATS{cfg: cfg, log: cfg.Logger, brokers: newBrokers(cfg.URL)} // Anew, so it knows nothing of a connection that failed.
-		conn, err := nats.Connect(cfg.URL, n.options(cfg)...)
+		n := &NATS{cfg: cfg, log: cfg.Logger, brokers: newBrokers(cfg.servers())} // Anew, so it knows nothing of a connection that failed.
+		conn, err := nats.Connect(cfg.servers(), n.options(cfg)...)
 		if err == nil {
 			if err = n.start(conn); err == nil {
 				return n, nil
@@ -142,6 +146,15 @@ func Dial(ctx context.Context, cfg DialConfig) (*NATS, error) {
 
 // doubt returns what to check if no attempt to connect had success, and the last one ended with err.
 func doubt(err error) string {
+	op, isNet := errors.AsType[*net.OpError](err)
+	switch {
+	case errors.As(err, new(tls.RecordHeaderError)):
+		return "the server does not begin with TLS: " + schemeFirst + ":// is for servers with handshake_first"
+	case isNet && op.Op == "read" && op.Timeout():
+		return "something there accepts the connection and says nothing: if it is a NATS server with handshake_first, use " + schemeFirst + "://"
+	case isNet && op.Op == "remote error", errors.Is(err, nats.ErrTLS):
+		return "the server ends the TLS handshake: if it has verify, this process needs a tls.crt for clients, of an authority that the server trusts"
+	}
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET) {
 		return "something there ends the connection at once: if it is a NATS server, raise max_connections"
 	}
@@ -218,8 +231,7 @@ func (n *NATS) options(cfg DialConfig) []nats.Option {
 			n.log.Debug("broker announced others", slog.Any("urls", nc.DiscoveredServers()))
 		}),
 	}
-	options = cfg.credentials(options...)
-	return append(options, func(o *nats.Options) error { o.TLSConfig = n.brokers.trust(o.TLSConfig); return nil })
+	return append(cfg.credentials(options...), n.encrypt)
 }
 
 // reconnectDelay returns how long to wait before an attempt to reconnect; the first one is number

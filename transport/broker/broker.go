@@ -12,10 +12,13 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -166,6 +169,14 @@ func Start(ctx context.Context, cfg Config) (*Broker, error) {
 // URL returns the address for clients.
 func (b *Broker) URL() string { return b.server.ClientURL() }
 
+// Addr returns the host:port on which the broker listens for clients, or "" if it does not any more.
+func (b *Broker) Addr() string {
+	if addr := b.server.Addr(); addr != nil {
+		return addr.String()
+	}
+	return ""
+}
+
 // Subscriptions returns how many subscriptions its clients hold.
 func (b *Broker) Subscriptions() int { return int(b.server.NumSubscriptions()) }
 
@@ -231,7 +242,19 @@ func (l *logger) Warnf(format string, v ...any) {
 	l.record(level, format, v)
 }
 
-func (l *logger) Errorf(format string, v ...any) { l.record(slog.LevelError, format, v) }
+// Errorf passes on errors, except that somebody has connected and hung up: checks of ports do that.
+func (l *logger) Errorf(format string, v ...any) {
+	level := slog.LevelError
+	if strings.Contains(format, "handshake error") && slices.ContainsFunc(v, isHangUp) {
+		level = slog.LevelDebug
+	}
+	l.record(level, format, v)
+}
+
+func isHangUp(v any) bool {
+	err, _ := v.(error)
+	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
+}
 
 func (l *logger) Fatalf(format string, v ...any) {
 	l.record(slog.LevelError, format, v)
