@@ -31,6 +31,9 @@ const (
 	MetricCancelFanout   = "tandem.cancel.fanout"            // {context} that the cancel of an actor reached
 	MetricLookupDuration = "tandem.registry.lookup.duration" // s: KeyLookupResult
 
+	MetricDisconnected      = "tandem.nats.disconnected"  // {node} without a connection to NATS
+	MetricCertificateExpiry = "tandem.certificate.expiry" // s since 1970. Of nodes and registrars with TLS.
+
 	MetricRegistryEntries = "tandem.registry.entries"   // {entry}: state. Of a registrar, like the next two, which shows them as text.
 	MetricEvictions       = "tandem.registry.evictions" // {entry}
 	MetricMembers         = "tandem.gossip.members"     // {registrar}: state

@@ -129,7 +129,7 @@ func (g *Gateway) readyz(context.Context, *struct{}) (*output[web.Health], error
 	if err != nil {
 		return nil, err
 	}
-	if err := n.Err(); err != nil {
+	if err := n.Ready(); err != nil {
 		return nil, web.Problemf(http.StatusServiceUnavailable, "not-ready", "%v", err)
 	}
 	return &output[web.Health]{web.Healthy}, nil
