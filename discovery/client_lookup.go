@@ -236,7 +236,7 @@ func (c *Client) query(ctx context.Context, name string, p patience) (others []E
 	answer, err := c.askRegistrar(ctx, name, p)
 	switch {
 	case isSilent(ctx, err):
-		return nil, 0, fmt.Errorf("no registrar answered: %w", err)
+		return nil, 0, fmt.Errorf("no registrar answered %s: %w", c.inRealm(), err)
 	case err != nil && c.cfg.Bus.Err() != nil:
 		return nil, 0, &awayError{err}
 	case err != nil:
@@ -251,6 +251,14 @@ func (c *Client) query(ctx context.Context, name string, p patience) (others []E
 		return nil, 0, &doubtError{"registrars may not know all actors at the moment"}
 	}
 	return distinct(others), answer.State, nil
+}
+
+// inRealm is for errors which say that no registrar answered. A misspelled realm looks just like that.
+func (c *Client) inRealm() string {
+	if c.cfg.Bus.Err() != nil {
+		return fmt.Sprintf("in realm %q", c.subjects.realm())
+	}
+	return fmt.Sprintf("in realm %q (NATS is connected: do the registrars run, and with this realm?)", c.subjects.realm())
 }
 
 // askRegistrar sends the question of query. If this node has just found a broker again, the broker's own

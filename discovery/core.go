@@ -63,6 +63,7 @@ type input struct {
 
 // surroundings are what a registrar sees when it looks around, five times per heartbeat.
 type surroundings struct {
+	addr   string   // of this registrar's gossip
 	bus    string   // why it fails; empty: it works
 	alive  []Member // other registrars, according to gossip
 	alone  bool     // there should be others, and none was found
@@ -101,6 +102,7 @@ func newCore(now time.Time, id identity.UUID, name string, s subjects, beat time
 		waiting: make(map[identity.UUID][]*command),
 		behind:  make(map[identity.UUID]lag),
 	}
+	c.roster.self = otherRegistrar{Member: Member{Name: name, ID: id}, alive: true, came: now}
 	c.warmUp(now)
 	return c
 }
@@ -149,6 +151,7 @@ func (c *core) broadcast(prefix string, node identity.NodeID, m *message) {
 func (c *core) tick(now time.Time, s *surroundings) {
 	c.looked, c.health, c.busError, c.isAlone = now, s.health, s.bus, s.alone
 	c.room = cmp.Or(s.room, maxAnswer)
+	c.roster.self.Addr = s.addr
 	c.roster.update(now, s.alive)
 	if c.busError != "" {
 		c.pause(now)

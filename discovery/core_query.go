@@ -198,6 +198,7 @@ func compareActors(a, b identity.ActorID) int {
 func (c *core) report(now time.Time, s *Status) {
 	s.BusError, s.Draining, s.Degraded = c.busError, c.draining, c.degraded(now)
 	s.Known, _ = c.roster.count()
+	s.Missing = c.roster.dead()
 	s.Malformed += c.malformed
 	for _, o := range c.list {
 		switch c.registry.state(o) {

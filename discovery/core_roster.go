@@ -9,12 +9,14 @@ import (
 )
 
 const (
-	maxRoster = 64             // how many other registrars are remembered
-	missedFor = 24 * time.Hour // how long a registrar counts that died and was not replaced
+	maxRoster = 64               // how many other registrars are remembered
+	missedFor = 24 * time.Hour   // how long a registrar counts that died and was not replaced
+	noticedIn = 30 * time.Second // within which gossip notices that a registrar has died
 )
 
 // A roster remembers the other registrars, so that this one can tell whether it sees most of them.
 type roster struct {
+	self   otherRegistrar
 	others []*otherRegistrar // sorted by id
 }
 
@@ -24,6 +26,7 @@ type otherRegistrar struct {
 	alive bool
 	left  bool // it said that it ends, and does not count any more
 	seen  time.Time
+	came  time.Time
 }
 
 // update records which other registrars are alive, according to gossip. A new one replaces a dead
@@ -47,6 +50,7 @@ func (r *roster) update(now time.Time, alive []Member) {
 	for _, m := range newcomers {
 		r.welcome(now, m)
 	}
+	r.others = slices.DeleteFunc(slices.Clone(r.others), r.isSucceeded)
 	slices.SortFunc(r.others, func(a, b *otherRegistrar) int { return compareUUIDs(a.ID, b.ID) })
 }
 
@@ -58,13 +62,35 @@ func (r *roster) welcome(now time.Time, m Member) {
 	if i < 0 {
 		i = isDead(func(k *otherRegistrar) bool { return k.Name == m.Name })
 	}
-	k := &otherRegistrar{Member: m, alive: true, seen: now}
+	k := &otherRegistrar{Member: m, alive: true, seen: now, came: now}
 	switch {
 	case i >= 0:
 		r.others[i] = k
 	case len(r.others) < maxRoster:
 		r.others = append(r.others, k)
 	}
+}
+
+// isSucceeded reports whether k is dead, and was started again before gossip noticed. Its successor,
+// which may be this registrar, has its address or its name. Registrars of one host have the same name by
+// default, so the name counts only if nobody else has it, and somebody has another.
+func (r *roster) isSucceeded(k *otherRegistrar) bool {
+	if k.alive {
+		return false
+	}
+	var namesakes []*otherRegistrar
+	namesDiffer := false
+	for _, o := range append([]*otherRegistrar{&r.self}, r.others...) {
+		switch {
+		case o.alive && o.Addr != "" && o.Addr == k.Addr:
+			return true
+		case o.Name != k.Name:
+			namesDiffer = true
+		case o.alive:
+			namesakes = append(namesakes, o)
+		}
+	}
+	return namesDiffer && len(namesakes) == 1 && k.seen.Sub(namesakes[0].came) < noticedIn
 }
 
 func (r *roster) find(id identity.UUID) *otherRegistrar {
@@ -118,13 +144,21 @@ func (r *roster) toConsult(run identity.UUID) []string {
 	return slices.Concat(all[first:], all[:first])[:consentOf]
 }
 
-// missing returns the names of registrars that are not seen.
-func (r *roster) missing() string {
-	var names []string
+// dead returns the registrars that are not seen.
+func (r *roster) dead() (all []Member) {
 	for _, k := range r.others {
 		if !k.left && !k.alive {
-			names = append(names, k.Name)
+			all = append(all, k.Member)
 		}
+	}
+	return all
+}
+
+// missing returns their names.
+func (r *roster) missing() string {
+	var names []string
+	for _, m := range r.dead() {
+		names = append(names, m.Name)
 	}
 	return strings.Join(names, ", ")
 }

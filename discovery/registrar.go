@@ -262,6 +262,8 @@ func (r *Registrar) look() *surroundings {
 	for _, m := range r.gossip.registrars() {
 		if m.ID != r.id {
 			s.alive = append(s.alive, m)
+		} else {
+			s.addr = m.Addr
 		}
 	}
 	s.health, s.alone = r.gossip.list.GetHealthScore(), len(s.alive) == 0 && len(r.gossip.sought) > 0

@@ -22,6 +22,7 @@ type Status struct {
 	Realm     string        `json:"realm"`
 	Started   time.Time     `json:"started"`
 	Members   []Member      `json:"members"`   // live registrars, itself included; none if gossip is not configured
+	Missing   []Member      `json:"-"`         // registrars that gossip has lost, and that did not say that they leave
 	Nodes     int           `json:"nodes"`     // that are up
 	Suspects  int           `json:"suspects"`  // nodes that do not answer
 	Evicted   int           `json:"evicted"`   // nodes evicted lately
@@ -69,4 +70,10 @@ func (r *Registrar) Status() Status {
 		s.Degraded = "bus down: " + s.BusError
 	}
 	return s
+}
+
+// PingAt reports whether the gossip of another registrar answers over UDP at that IP address and port.
+// It waits for 200 milliseconds at most.
+func (r *Registrar) PingAt(id identity.UUID, addr string) bool {
+	return r.gossip != nil && r.gossip.pingAt(id.String(), addr)
 }

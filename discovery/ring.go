@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -126,10 +127,15 @@ func (r *ring) peer(name string) (peer, bool) {
 // ping reports whether the member of that name answers. It waits for the probe timeout at most.
 func (r *ring) ping(name string) bool {
 	p, ok := r.peer(name)
-	if !ok || !p.there {
-		return false
+	return ok && p.there && r.pingAt(name, p.addr)
+}
+
+// pingAt is ping for a process that need not be a member.
+func (r *ring) pingAt(name, addr string) bool {
+	at, err := netip.ParseAddrPort(addr)
+	if err == nil {
+		_, err = r.list.Ping(name, net.UDPAddrFromAddrPort(at))
 	}
-	_, err := r.list.Ping(name, &net.UDPAddr{IP: p.ip, Port: int(p.port)})
 	return err == nil
 }
 

@@ -143,6 +143,9 @@ func (p peer) member() (m RingMember, ok bool) {
 // milliseconds at most. If the process is no member, it returns false at once.
 func (r *Ring) Ping(id identity.UUID) bool { return r.ping(id.String()) }
 
+// PingAt is [Ring.Ping] for a process at that IP address and port, which need not be a member.
+func (r *Ring) PingAt(id identity.UUID, addr string) bool { return r.pingAt(id.String(), addr) }
+
 // Close leaves the ring and waits until everything has ended, for a few seconds at most. If ctx is
 // done earlier, it returns an error and the rest ends by itself. If ctx is done already, the others
 // are not told. It may be called twice.
