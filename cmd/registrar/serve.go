@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/otelsetup"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
+	"github.com/tandem-actors/tandem/internal/statedir"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -97,6 +98,9 @@ func (s *server) run(cmd *cobra.Command, _ []string) error {
 func (s *server) explain(err error) error {
 	if e, ok := errors.AsType[*daemon.ListenError](err); ok {
 		return hint(err, hintFor(e.Port))
+	}
+	if errors.Is(err, statedir.ErrInUse) {
+		return hint(err, "give each registrar a --state-dir of its own")
 	}
 	if e, ok := errors.AsType[*daemon.StateError](err); ok {
 		return hint(e, "give --state-dir a directory that you can write to; if a file in it is damaged, move it away, and the registrar starts without it")

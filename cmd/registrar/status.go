@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -40,6 +42,11 @@ func checkCommand() *cobra.Command {
 		Long: `Check that every registrar that --registrar names answers, is ready and has no
 problem. Exits with code 0 if all are well, and with code 1 if not.
 
+Each registrar tries the ports of the others. It also reports dead registrars,
+nodes that run but do not reach NATS, files of tokens or state that it cannot
+use, and a certificate that is about to expire. Name all registrars, because
+each reports only what it sees.
+
 With --nagios, print one line and exit with the code of a monitoring plugin: 0
 OK, 1 WARNING (some are not well), 2 CRITICAL (none answers), 3 UNKNOWN (the
 check could not run).`,
@@ -59,6 +66,11 @@ check could not run).`,
 		if nagios {
 			fmt.Fprintln(cmd.OutOrStdout(), strings.Map(cli.Printable, c.line()))
 			return cli.Silent(c.severity())
+		}
+		for _, s := range c.Registrars {
+			if s.Healthy && !s.CertificateExpires.IsZero() && time.Until(s.CertificateExpires) < httpapi.ExpiryNotice {
+				a.remark("registrar %s: its certificate expires at %s", s.Name, s.CertificateExpires.Format(time.RFC3339))
+			}
 		}
 		if err := a.out.Print(cmd.OutOrStdout(), c); err != nil || c.Healthy {
 			return err
@@ -85,23 +97,25 @@ type state struct {
 	TookMS  int64  `json:"took_ms"`
 	Nodes   int    `json:"nodes"`
 	Actors  int    `json:"actors"`
+
+	CertificateExpires time.Time `json:"certificate_expires,omitzero"`
 }
 
-// checkAll checks all registrars one after the other, each within the timeout.
+// checkAll checks all registrars at the same time, within the timeout.
 func (a *asker) checkAll(ctx context.Context) (checkup, error) {
-	c := checkup{API: cli.API, Healthy: true}
+	c := checkup{API: cli.API}
 	if _, err := a.client(); err != nil {
 		return c, err // The flags are wrong.
 	}
-	for _, addr := range a.addrs {
-		s, err := a.checkOne(ctx, addr)
-		if err != nil {
-			return c, err
-		}
-		c.Healthy = c.Healthy && s.Healthy
-		c.Registrars = append(c.Registrars, s)
+	c.Registrars = make([]state, len(a.addrs))
+	errs := make([]error, len(a.addrs))
+	var wg sync.WaitGroup
+	for i, addr := range a.addrs {
+		wg.Go(func() { c.Registrars[i], errs[i] = a.checkOne(ctx, addr) })
 	}
-	return c, nil
+	wg.Wait()
+	c.Healthy = c.well() == len(c.Registrars)
+	return c, cmp.Or(errs...)
 }
 
 // checkOne checks one registrar. It returns an error only if it cannot tell how the registrar
@@ -125,16 +139,29 @@ func (a *asker) checkOne(ctx context.Context, addr string) (s state, err error) 
 		return s, fmt.Errorf("check %s: %w", s.Addr, e)
 	}
 	if err != nil {
-		s.Reason = err.Error()
+		s.Reason = err.Error() + "; is it running, and is that port open?"
+		if e := cli.AboutKeys(err); e != nil {
+			s.Reason = err.Error() + "; " + e.Hint
+		}
 		return s, nil
 	}
-	s.Name, s.Nodes, s.Actors = status.Name, status.Nodes, status.Actors
-	s.Reason = cmp.Or(status.Degraded, status.NotReady, status.BusError, status.StateError, status.TokensError)
-	if alive := max(len(status.Members), 1); s.Reason == "" && alive < status.Known {
-		s.Reason = fmt.Sprintf("it sees only %d of %d registrars", alive, status.Known)
+	s.Name, s.Nodes, s.Actors, s.CertificateExpires = status.Name, status.Nodes, status.Actors, status.CertificateExpires
+	reach, err := c.Reach(timed)
+	if err != nil {
+		reach.Problems = []string{"it did not finish trying the ports of the others, which takes 4 seconds if one is closed: " + err.Error()}
 	}
+	s.Reason = strings.Join(append(reach.Problems, problems(status)...), "; ")
 	s.Healthy = s.Reason == ""
-	return s, nil
+	return s, context.Cause(ctx)
+}
+
+// problems returns what a registrar says is wrong with it.
+func problems(s httpapi.Status) []string {
+	state := cmp.Or(s.Degraded, s.NotReady, s.BusError)
+	if alive := max(len(s.Members), 1); state == "" && alive < s.Known {
+		state = fmt.Sprintf("it sees only %d of %d registrars", alive, s.Known)
+	}
+	return slices.DeleteFunc([]string{state, s.StateError, s.TokensError, s.CertificateError}, func(p string) bool { return p == "" })
 }
 
 // well counts the registrars that are healthy.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"strconv"
@@ -123,6 +124,9 @@ func (s status) Table() cli.Table {
 	}
 	if s.TokensError != "" {
 		t.Rows = append(t.Rows, []string{"tokens", s.TokensError})
+	}
+	if !s.CertificateExpires.IsZero() {
+		t.Rows = append(t.Rows, []string{"certificate", cmp.Or(s.CertificateError, "valid until "+s.CertificateExpires.Format(time.RFC3339))})
 	}
 	for _, m := range s.Members {
 		t.Rows = append(t.Rows, []string{"member", m.Name + " at " + m.Addr})

@@ -43,6 +43,23 @@ func (d *Dir) File(name string) *File { return &File{filepath.Join(d.path, name)
 // A File holds some bytes, all of them or those of before.
 type File struct{ path string }
 
+// ErrInUse means that another process has locked a file.
+var ErrInUse = errors.New("another process uses it")
+
+// Lock claims the file until the result is closed or the process ends. It does not wait: if another
+// process has claimed the file, the error is [ErrInUse].
+func (f *File) Lock() (io.Closer, error) {
+	lock, err := os.OpenFile(f.path+".lock", os.O_CREATE|os.O_RDWR, 0o600) // Save replaces the file itself.
+	if err != nil {
+		return nil, fmt.Errorf("lock state: %w", err)
+	}
+	if !tryLock(lock) {
+		_ = lock.Close() // Nothing was written.
+		return nil, fmt.Errorf("state directory %s: %w", filepath.Dir(f.path), ErrInUse)
+	}
+	return lock, nil
+}
+
 // A CorruptError says that a file does not hold what was saved.
 type CorruptError struct {
 	Path string

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"crypto/x509"
 	"encoding/base64"
 	"log/slog"
 
@@ -79,6 +80,12 @@ func (c *credentials) encrypted() *keys.TLS {
 		return new(keys.TLS)
 	}
 	return c.tls
+}
+
+// certificate returns the certificate that expires first, or nil, and why the registrar would not start
+// with its files for TLS. With a NATS that others run, ca.crt may be for that server alone.
+func (r *registrar) certificate() (*x509.Certificate, error) {
+	return r.keys.encrypted().Expiring(), r.keys.encrypted().Check(r.cfg.NATS == "")
 }
 
 // dial returns what proves to a NATS that this is a registrar.

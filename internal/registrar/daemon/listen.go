@@ -40,11 +40,15 @@ func (r *registrar) route() string {
 	if r.broker == nil {
 		return ""
 	}
-	addr := r.broker.ClusterAddr()
+	return routeOf(r.advertised(r.broker.ClusterAddr()), r.broker.ID())
+}
+
+// advertised returns addr with the host of Config.Advertise, if addr stands for all interfaces.
+func (r *registrar) advertised(addr string) string {
 	if _, port, err := net.SplitHostPort(addr); err == nil && reachable(addr) != addr && r.cfg.Advertise != "" {
 		addr = net.JoinHostPort(r.cfg.Advertise, port)
 	}
-	return routeOf(addr, r.broker.ID())
+	return addr
 }
 
 // split returns the parts of a host:port. No host means all interfaces.

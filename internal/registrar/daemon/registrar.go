@@ -8,6 +8,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"os"
@@ -213,10 +214,12 @@ type registrar struct {
 	cfg       Config
 	keys      *credentials    // nil: there are none
 	state     discovery.Store // nil: nothing is kept
+	stateLock io.Closer
 	listener  net.Listener
 	broker    *broker.Broker
 	bus       *transport.NATS // of the registry alone
 	ring      *discovery.Ring
+	ringID    identity.UUID
 	discovery *discovery.Registrar
 	mesh      mesh
 	unmesh    func() // Ends the search for other NATS.
@@ -230,6 +233,9 @@ type registrar struct {
 
 func (r *registrar) start(ctx context.Context) (err error) {
 	if r.keys, err = openKeys(r.cfg.Keys, r.cfg.Realm); err != nil {
+		return err
+	}
+	if _, err := r.certificate(); err != nil {
 		return err
 	}
 	if err := r.openState(); err != nil {
@@ -257,7 +263,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 	r.http = httpapi.NewServer(httpapi.Config{
 		Registrar: r.discovery, Journal: r.journal, TraceURL: r.cfg.TraceURL, Cancel: r.canceller(url), ReadOnly: !r.cfg.Actions,
 		Tokens: r.keys.clients(), Sessions: r.keys.browsers(), Public: !address.IsLoopback(r.listener.Addr().String()),
-		Ready: r.isReady, Version: r.cfg.Version, Logger: r.cfg.Logger,
+		Ready: r.isReady, Probe: r.probe, Certificate: r.certificate, Version: r.cfg.Version, Logger: r.cfg.Logger,
 	})
 	r.served = make(chan error, 1)
 	listener := r.listener
@@ -290,7 +296,8 @@ func (r *registrar) dial(ctx context.Context, url, name string, queue int) (*tra
 // cluster's keys. The certificate of the built-in NATS is accepted whatever name it has.
 func (r *registrar) dialConfig(url, name string, queue int) transport.DialConfig {
 	c := transport.DialConfig{
-		URL: url, Name: name, Credentials: r.cfg.Credentials, Login: r.keys.dial(), TLS: r.keys.encrypted().Client(), Queue: queue, Logger: r.cfg.Logger,
+		URL: url, Name: name, Credentials: r.cfg.Credentials, Login: r.keys.dial(), Queue: queue, Logger: r.cfg.Logger,
+		TLS: r.keys.encrypted().Client(), Certificates: r.keys.encrypted(),
 	}
 	if r.broker != nil {
 		c.Credentials, c.TLS = "", r.keys.encrypted().Peer()
@@ -308,6 +315,9 @@ func (r *registrar) startService(ctx context.Context, url string) (err error) {
 		return err
 	}
 	if _, err = (&journal.Locator{Bus: r.data, Realm: r.cfg.Realm, Match: r.discovery.Match}).Serve(); err != nil { // Until its bus closes.
+		return err
+	}
+	if err := r.tellPorts(); err != nil {
 		return err
 	}
 	r.unserve, err = natsapi.Serve(r.data, r.discovery, r.cfg.Version)
@@ -353,6 +363,9 @@ func (r *registrar) openState() error {
 		return &StateError{err}
 	}
 	file := dir.File("registrar")
+	if r.stateLock, err = file.Lock(); err != nil {
+		return &StateError{err}
+	}
 	if _, err := file.Load(); err != nil {
 		return &StateError{err}
 	}
@@ -370,9 +383,10 @@ func (r *registrar) startRing(advertise string) (err error) {
 		}
 		bind = net.JoinHostPort(host, "0")
 	}
+	r.ringID = identity.New()
 	r.ring, err = discovery.JoinRing(discovery.RingConfig{
 		GossipConfig: discovery.GossipConfig{Bind: bind, Advertise: advertise, Keys: r.keys.gossip(keys.Node, r.cfg.Logger)},
-		Realm:        r.cfg.Realm, ID: identity.New(), Name: r.cfg.Name, Role: discovery.RoleRegistrar, Logger: r.cfg.Logger,
+		Realm:        r.cfg.Realm, ID: r.ringID, Name: r.cfg.Name, Role: discovery.RoleRegistrar, Logger: r.cfg.Logger,
 		Find: func(ctx context.Context) []string {
 			addrs, _ := discovery.FindRing(ctx, r.bus, r.cfg.Realm) // It is asked again.
 			return addrs

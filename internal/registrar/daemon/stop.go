@@ -44,6 +44,9 @@ func (r *registrar) parts() (parts []part) {
 	if r.broker != nil {
 		parts = append(parts, part{"nats server", func(ctx context.Context) error { r.broker.Drain(ctx); return r.broker.Close() }})
 	}
+	if r.stateLock != nil {
+		parts = append(parts, part{"state directory", func(context.Context) error { return r.stateLock.Close() }})
+	}
 	return parts
 }
 

@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/external"
+	"github.com/tandem-actors/tandem/transport"
 )
 
 // The permissions that the documentation gives for a NATS of others are enough, and
@@ -47,6 +49,19 @@ func TestTemplate_ofTheDocumentationSuffices(t *testing.T) {
 	if status, text := readyz(t, r); status != http.StatusOK {
 		t.Errorf("the registrar: %s", text)
 	}
+	bus, err := transport.Dial(testkit.Soon(t), transport.DialConfig{URL: as("registrar:one")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer bus.Close()
+	eventually(t, "the server says which others it is linked to", func() bool {
+		_, err := bus.Request(ctx, "$SYS.REQ.SERVER.PING.ROUTEZ", nil)
+		return err == nil
+	})
+	eventually(t, "the server reports connections that end", func() bool {
+		_, err := bus.Disconnects(func(string) {})
+		return err == nil
+	})
 	if _, err := cluster.Start(ctx, cluster.Config{Join: as("node:wrong"), Keys: dir}); err == nil || !strings.Contains(err.Error(), "not those of the cluster") {
 		t.Errorf("a wrong password: %v", err)
 	}

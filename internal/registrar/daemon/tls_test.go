@@ -2,13 +2,9 @@ package daemon
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/x509"
-	"crypto/x509/pkix"
 	"encoding/pem"
-	"math/big"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -18,63 +14,9 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/keys"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
+	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/internal/testkit/external"
 )
-
-// An authority signs certificates for localhost.
-type authority struct {
-	t    *testing.T
-	cert *x509.Certificate
-	key  *ecdsa.PrivateKey
-}
-
-func newAuthority(t *testing.T) *authority {
-	t.Helper()
-	a := &authority{t: t}
-	a.cert, a.key = a.sign(&x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign})
-	return a
-}
-
-func (a *authority) sign(c *x509.Certificate) (*x509.Certificate, *ecdsa.PrivateKey) {
-	a.t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	c.SerialNumber, c.Subject = big.NewInt(time.Now().UnixNano()), pkix.Name{CommonName: "tandem test"}
-	c.NotBefore, c.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
-	parent, signer := a.cert, a.key
-	if parent == nil {
-		parent, signer = c, key
-	}
-	der, err := x509.CreateCertificate(rand.Reader, c, parent, &key.PublicKey, signer)
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	cert, err := x509.ParseCertificate(der)
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	return cert, key
-}
-
-// equip puts a certificate for localhost, and the authority's, among the keys.
-func (a *authority) equip(dir string) {
-	a.t.Helper()
-	cert, key := a.sign(&x509.Certificate{DNSNames: []string{"localhost"}})
-	text, err := x509.MarshalECPrivateKey(key)
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	for name, block := range map[string]*pem.Block{
-		"tls.key": {Type: "EC PRIVATE KEY", Bytes: text},
-		"tls.crt": {Type: "CERTIFICATE", Bytes: cert.Raw},
-		"ca.crt":  {Type: "CERTIFICATE", Bytes: a.cert.Raw},
-	} {
-		if err := os.WriteFile(filepath.Join(dir, name), pem.EncodeToMemory(block), 0o600); err != nil {
-			a.t.Fatal(err)
-		}
-	}
-}
 
 func named(url string) string { return strings.Replace(url, "127.0.0.1", "localhost", 1) }
 
@@ -82,8 +24,8 @@ func named(url string) string { return strings.Replace(url, "127.0.0.1", "localh
 // also between registrars, and who has a certificate of somebody else is not trusted.
 func TestTLS_everywhere(t *testing.T) {
 	dir, other := newKeys(t), newKeys(t)
-	newAuthority(t).equip(dir)
-	newAuthority(t).equip(other)
+	testkit.NewAuthority(t).Equip(dir, testkit.Year)
+	testkit.NewAuthority(t).Equip(other, testkit.Year)
 	ready := lockedTrio(t, dir)
 	if r := ready[0]; !strings.HasPrefix(r.HTTPURL, "https://") || !strings.HasPrefix(r.NATSURL, "tls://") {
 		t.Errorf("it answers at %+v", r)
@@ -120,5 +62,62 @@ func TestTLS_everywhere(t *testing.T) {
 	}
 	if _, err := cluster.Start(ctx, cluster.Config{Join: named(ready[0].NATSURL), Keys: other}); err == nil || !strings.Contains(err.Error(), "certificate") {
 		t.Errorf("a node that trusts another authority gets %v", err)
+	}
+}
+
+func TestTLS_nodesFollowANewAuthority(t *testing.T) {
+	t.Parallel()
+	cfg := fixed(t, Config{Keys: newKeys(t)})
+	testkit.NewAuthority(t).Equip(cfg.Keys, testkit.Year)
+	r, stop := start(t, cfg)
+	n := node(t, cluster.Config{Join: named(r.NATSURL), Keys: cfg.Keys})
+	if err := stop(); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the node has lost its NATS", func() bool { return n.Err() != nil })
+	testkit.NewAuthority(t).Equip(cfg.Keys, testkit.Year)
+	start(t, cfg)
+	eventually(t, "the node is back", func() bool { return n.Err() == nil })
+}
+
+func TestTLS_registrarChecksItsOwnCertificate(t *testing.T) {
+	for want, equip := range map[string]func(dir string){
+		"the certificate expired at": func(dir string) { testkit.NewAuthority(t).Equip(dir, -time.Hour) },
+		"has expired":                func(dir string) { testkit.NewAuthority(t).Intermediate(-time.Hour).Equip(dir, time.Hour) },
+		"unknown authority": func(dir string) {
+			testkit.NewAuthority(t).Intermediate(time.Hour).Equip(dir, time.Hour)
+			path := filepath.Join(dir, "tls.crt")
+			text, err := os.ReadFile(path)
+			leaf, _ := pem.Decode(text)
+			if err = errors.Join(err, os.WriteFile(path, pem.EncodeToMemory(leaf), 0o600)); err != nil {
+				t.Fatal(err)
+			}
+		},
+	} {
+		cfg := fixed(t, Config{Keys: newKeys(t)})
+		equip(cfg.Keys)
+		err := Registrar(testkit.Soon(t), cfg)
+		if e, ok := errors.AsType[*keys.Error](err); !ok || filepath.Base(e.Path) != "tls.crt" || !strings.Contains(err.Error(), want) {
+			t.Errorf("Registrar = %v, want an error about tls.crt with %q", err, want)
+		}
+	}
+}
+
+func TestTLS_ofAnExternalNATS(t *testing.T) {
+	t.Parallel()
+	dir := newKeys(t)
+	testkit.NewAuthority(t).Equip(dir, testkit.Year, "127.0.0.1")
+	s := external.Start(t, fmt.Sprintf(`
+		authorization {user: u, password: p, timeout: 60}
+		tls {cert_file: "%[1]s/tls.crt", key_file: "%[1]s/tls.key", ca_file: "%[1]s/ca.crt", verify: true, handshake_first: true, timeout: 60}`, dir), nil)
+	url := "tls-first://u:p@" + s.Addr().String()
+	start(t, Config{NATS: url, Keys: dir})
+	wantUse(testkit.Soon(t), t, node(t, cluster.Config{Name: "one", Join: url, Keys: dir}), node(t, cluster.Config{Name: "two", Join: url, Keys: dir}))
+
+	once, stop := context.WithCancel(t.Context())
+	stop()
+	_, err := cluster.Start(once, cluster.Config{Join: "tls://u:p@" + s.Addr().String(), Keys: dir})
+	if err == nil || !strings.Contains(err.Error(), "handshake_first, use tls-first://") {
+		t.Errorf("Start with tls:// = %v, want advice", err)
 	}
 }

@@ -63,6 +63,9 @@ type Status struct {
 	Waiters  int    `json:"waiters" doc:"Number of queries that wait for a change."`
 	// TokensError is what is wrong with the file of tokens. Those that cannot be read are refused.
 	TokensError string `json:"tokens_error,omitempty" doc:"What is wrong with the file of tokens. Those that cannot be read are refused."`
+
+	CertificateExpires time.Time `json:"certificate_expires,omitzero" doc:"When its certificate, or that of an authority above it, expires."`
+	CertificateError   string    `json:"certificate_error,omitempty" doc:"What is wrong with the files for TLS, or that it is time to renew them."`
 }
 
 // An answer has status 200 and this body.
@@ -75,6 +78,7 @@ func (s *Server) register(api huma.API) {
 	huma.Register(api, operation("list-nodes", "/v1/nodes", "List nodes"), s.listNodes)
 	huma.Register(api, operation("list-registrars", "/v1/registrars", "List registrars"), s.listRegistrars)
 	huma.Register(api, operation("get-status", "/v1/status", "Show the state of the registrar"), s.getStatus)
+	huma.Register(api, operation("get-reach", "/v1/reach", "Try the ports of the other registrars", http.StatusServiceUnavailable), s.getReach)
 	huma.Register(api, s.watchOperation(api), s.watch)
 	huma.Register(api, operation("list-contexts", "/v1/contexts", "List running contexts"), s.listContexts)
 	huma.Register(api, cancelOperation(), s.cancel)
@@ -245,6 +249,10 @@ func (s *Server) getStatus(context.Context, *struct{}) (*headed[Status], error) 
 	}
 	if err := s.cfg.Tokens.Err(); err != nil {
 		status.TokensError = err.Error()
+	}
+	var err error
+	if status.CertificateExpires, err = s.certificate(); err != nil {
+		status.CertificateError = err.Error()
 	}
 	return answerWith(v, v.head(0), status), nil
 }

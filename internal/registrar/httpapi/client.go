@@ -149,6 +149,16 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 	return get[Status](ctx, c, "v1/status", nil)
 }
 
+// Reach has the registrar try the ports of the others. That takes up to 4 seconds if one is closed. A
+// registrar of the first release cannot, and reports no problems.
+func (c *Client) Reach(ctx context.Context) (Reach, error) {
+	r, err := get[Reach](ctx, c, "v1/reach", nil)
+	if e, ok := errors.AsType[*StatusError](err); ok && e.Status == http.StatusNotFound {
+		err = nil
+	}
+	return r, err
+}
+
 // Evict evicts a node. If the node is alive, the error is a [*StatusError] of status 409; if it
 // is unknown, of 404.
 func (c *Client) Evict(ctx context.Context, node identity.UUID, how Eviction) (Evicted, error) {

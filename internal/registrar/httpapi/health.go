@@ -63,6 +63,9 @@ func (s *Server) checks() []check {
 	if s.cfg.Tokens != nil {
 		checks = append(checks, check{"tokens", s.cfg.Tokens.Err()})
 	}
+	if cert, err := s.cfg.Certificate(); cert != nil {
+		checks = append(checks, check{"certificate", err})
+	}
 	return checks
 }
 

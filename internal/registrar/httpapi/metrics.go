@@ -68,6 +68,7 @@ var (
 	metricDegraded  = gauge("tandem_registrar_degraded", "1 if answers may be out of date, or dead nodes are not evicted.")
 	metricReady     = gauge("tandem_registrar_ready", "1 if /readyz passes.")
 	metricDraining  = gauge("tandem_registrar_draining", "1 if the registrar drains and leaves queries to others.")
+	metricExpiry    = gauge(textName(telemetry.MetricCertificateExpiry)+"_seconds", "When the certificate or one of its authorities expires, in Unix time.")
 	metricWatchers  = gauge("tandem_registrar_watchers", "Open streams.")
 	metricWaiters   = gauge("tandem_registrar_waiters", "Queries that wait for a change.")
 )
@@ -102,6 +103,9 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	send(metricDegraded, number(s.Degraded != ""))
 	send(metricReady, number(m.of.notReady() == nil))
 	send(metricDraining, number(s.Draining))
+	if cert, _ := m.of.cfg.Certificate(); cert != nil {
+		send(metricExpiry, float64(cert.NotAfter.Unix()))
+	}
 	send(metricWatchers, float64(len(m.of.watchers)))
 	send(metricWaiters, float64(len(m.of.waiters)))
 }

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"log/slog"
 	"net"
 	"net/http"
@@ -44,6 +45,11 @@ type Config struct {
 	// Ready returns why /readyz shall fail, or nil. If nil, the server is
 	// ready until it is closed.
 	Ready func() error
+	// Probe returns what the registrar cannot reach, within seconds. If nil, it reaches everything.
+	Probe func(ctx context.Context) []string
+	// Certificate returns the certificate that expires first, or nil, and what is wrong with the files
+	// for TLS. If nil, there is no TLS.
+	Certificate func() (*x509.Certificate, error)
 	// Tokens say who may do what. If nil, everyone can read everything, and processes on this
 	// host can change it.
 	Tokens *keys.TokenSet
@@ -77,6 +83,12 @@ func (c Config) withDefaults() Config {
 	if c.Ready == nil {
 		c.Ready = func() error { return nil }
 	}
+	if c.Probe == nil {
+		c.Probe = func(context.Context) []string { return nil }
+	}
+	if c.Certificate == nil {
+		c.Certificate = func() (*x509.Certificate, error) { return nil, nil }
+	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -94,6 +106,7 @@ type Server struct {
 	metrics   *metrics
 	watchers  chan struct{} // A place for each stream; a request that gets none is refused.
 	waiters   chan struct{} // Likewise for each query that waits.
+	probes    chan struct{} // Likewise for each request that tries ports.
 	stop      sync.Once
 	draining  chan struct{} // Closed when the server stops.
 	wg        sync.WaitGroup
@@ -108,6 +121,7 @@ func NewServer(cfg Config) *Server {
 	s.metrics = newMetrics(s)
 	s.watchers = make(chan struct{}, s.cfg.MaxWatchers)
 	s.waiters = make(chan struct{}, s.cfg.MaxWaiters)
+	s.probes = make(chan struct{}, maxProbes)
 	s.wg.Go(func() { s.feed.follow(s.draining) })
 	s.web = web.NewServer(s.handler(), s.cfg.Logger)
 	return s

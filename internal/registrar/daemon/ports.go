@@ -1,0 +1,171 @@
+package daemon
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/address"
+)
+
+// A closed port often does no harm at first: connections in the other direction, or gossip over TCP,
+// make up for it until something else fails. So on request a registrar tries all ports of the others.
+
+const (
+	askPatience  = time.Second             // for another registrar to name its ports
+	portPatience = 2500 * time.Millisecond // for a port to answer; one lost packet does not count
+	pingTries    = 10                      // of 200 ms each
+	silentAfter  = 10 * time.Second        // a node that was not heard for so long is not just moving to another NATS server
+	maxSilent    = 16                      // how many such nodes are tried
+)
+
+// ports says where a registrar listens, besides what gossip says.
+type ports struct {
+	NATS   string        `json:"nats,omitempty"`
+	Route  string        `json:"route,omitempty"`
+	Ring   string        `json:"ring"`
+	RingID identity.UUID `json:"ring_id"`
+}
+
+func (r *registrar) portsSubject(id identity.UUID) string {
+	return "tandem." + r.cfg.Realm + ".reg.ports." + id.String()
+}
+
+// tellPorts answers other registrars, until the bus closes.
+func (r *registrar) tellPorts() error {
+	own := ports{Ring: r.ring.Addr(), RingID: r.ringID}
+	if r.broker != nil {
+		own.NATS, own.Route = r.advertised(r.broker.Addr()), r.advertised(r.broker.ClusterAddr())
+	}
+	answer, err := json.Marshal(own)
+	if err != nil {
+		return err
+	}
+	_, err = r.data.Subscribe(r.portsSubject(r.discovery.Status().ID), "", func(_, reply string, _ []byte) {
+		if reply != "" {
+			_ = r.data.Publish(reply, "", answer) // If it is lost, the next check asks again.
+		}
+	})
+	return err
+}
+
+// askPorts asks another registrar by NATS. Those of the first release do not answer.
+func (r *registrar) askPorts(ctx context.Context, m discovery.Member) (p ports, err error) {
+	ctx, stop := context.WithTimeout(ctx, askPatience)
+	defer stop()
+	answer, err := r.data.Request(ctx, r.portsSubject(m.ID), nil)
+	if err == nil {
+		err = json.Unmarshal(answer, &p)
+	}
+	return p, err
+}
+
+// findings collects the results of probes that run at the same time.
+type findings struct {
+	sync.WaitGroup
+
+	mu  sync.Mutex // guards all
+	all []string
+}
+
+func (f *findings) addf(format string, args ...any) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.all = append(f.all, fmt.Sprintf(format, args...))
+}
+
+// probe returns what this registrar cannot reach, in sentences for operators.
+func (r *registrar) probe(ctx context.Context) []string {
+	var f findings
+	s := r.discovery.Status()
+	for _, m := range slices.Concat(s.Members, s.Missing) {
+		if m.ID == s.ID {
+			continue
+		}
+		f.Go(func() {
+			route, server, _ := strings.Cut(m.Route, " ")
+			switch p, err := r.askPorts(ctx, m); {
+			case err == nil:
+				r.probePorts(ctx, &f, m, p)
+			case slices.Contains(s.Missing, m):
+				f.addf("registrar %s at %s answers neither by gossip nor by NATS: start it, or check its network", m.Name, m.Addr)
+			case r.broker != nil && (errors.Is(err, context.DeadlineExceeded) || !r.broker.IsLinked(server)):
+				r.probePorts(ctx, &f, m, ports{Route: route}) // The question would have gone that way.
+			}
+		})
+	}
+	if s.Degraded == "" { // Otherwise the nodes may not be to blame.
+		r.probeNodes(ctx, &f)
+	}
+	f.Wait()
+	slices.Sort(f.all)
+	return f.all
+}
+
+// probePorts tries the ports of a registrar that seems to run.
+func (r *registrar) probePorts(ctx context.Context, f *findings, m discovery.Member, p ports) {
+	connects := func(addr string) bool {
+		c, err := (&net.Dialer{Timeout: portPatience}).DialContext(ctx, "tcp", addr)
+		if err == nil {
+			_ = c.Close() // Nothing was sent.
+		}
+		return err == nil
+	}
+	pings := func(ping func(identity.UUID, string) bool, id identity.UUID) func(string) bool {
+		return func(addr string) bool {
+			for try := 0; try < pingTries && ctx.Err() == nil; try++ {
+				if ping(id, addr) {
+					return true
+				}
+			}
+			return false
+		}
+	}
+	for _, port := range []struct {
+		addr, what string
+		answers    func(addr string) bool
+	}{
+		{p.NATS, "TCP, NATS for nodes", connects},
+		{p.Route, "TCP, links between NATS servers", connects},
+		{m.Addr, "TCP, gossip", connects},
+		{m.Addr, "UDP, gossip", pings(r.discovery.PingAt, m.ID)},
+		{p.Ring, "TCP, membership", connects},
+		{p.Ring, "UDP, membership", pings(r.ring.PingAt, p.RingID)},
+	} {
+		if port.addr == "" || address.IsLoopback(port.addr) && !address.IsLoopback(m.Addr) {
+			continue // It is not meant for other machines.
+		}
+		f.Go(func() {
+			if addr := reachableFrom(m.Addr, port.addr); !port.answers(addr) {
+				f.addf("registrar %s does not answer at %s (%s): open that port on both machines", m.Name, addr, port.what)
+			}
+		})
+	}
+}
+
+// probeNodes looks for nodes that are silent on NATS although their processes run.
+func (r *registrar) probeNodes(ctx context.Context, f *findings) {
+	heard := make(map[identity.UUID]bool)
+	for _, n := range r.discovery.Nodes() {
+		heard[n.Node.UUID] = n.State == discovery.StateUp || time.Since(n.LastSeen) < silentAfter
+	}
+	members := slices.DeleteFunc(r.ring.Members(), func(m discovery.RingMember) bool { return m.Role != discovery.RoleNode || heard[m.ID] })
+	for _, m := range members[:min(len(members), maxSilent)] {
+		f.Go(func() {
+			// A node that is closing has left the registry, but still listens to its peers.
+			listens, known := r.data.Holds(ctx, "tandem."+r.cfg.Realm+".n."+m.ID.String()+".ctl.*")
+			if known && !listens && r.ring.Ping(m.ID) {
+				host, _, _ := net.SplitHostPort(m.Addr) // The ring has checked it.
+				f.addf("node %s on %s runs, but does not reach NATS: open that port (usually 4222), or see the node's log", m.Name, host)
+			}
+		})
+	}
+}

@@ -1,0 +1,51 @@
+package daemon
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
+	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/transport"
+)
+
+// Among three registrars with open ports, a node without NATS is the only problem. A node that is not
+// registered but listens to its peers, as while it closes, is none.
+func TestReach_namesANodeWithoutNATS(t *testing.T) {
+	t.Parallel()
+	ready, _ := trio(t)
+	id := identity.New()
+	ring, err := discovery.JoinRing(discovery.RingConfig{
+		GossipConfig: discovery.GossipConfig{Seeds: []string{ready[0].RingAddr}}, ID: id, Name: "deaf", Role: discovery.RoleNode,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = ring.Close(context.Background()) })
+	c, err := httpapi.NewClient(ready[0].HTTPURL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	eventually(t, "the node is named", func() bool {
+		r, _ := c.Reach(t.Context())
+		return len(r.Problems) == 1 && strings.HasPrefix(r.Problems[0], "node deaf on 127.0.0.1 runs, but does not reach NATS")
+	})
+	bus, err := transport.Dial(testkit.Soon(t), transport.DialConfig{URL: ready[1].NATSURL})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer bus.Close()
+	port, err := transport.Listen(bus, "", id, struct{ transport.Receiver }{}) // Nothing is sent to it.
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer port.Close()
+	eventually(t, "there is no problem", func() bool {
+		r, err := c.Reach(t.Context())
+		return err == nil && len(r.Problems) == 0
+	})
+}

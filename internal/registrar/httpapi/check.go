@@ -1,0 +1,50 @@
+package httpapi
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/web"
+)
+
+// ExpiryNotice is how long before a certificate expires operators are told.
+const ExpiryNotice = 14 * 24 * time.Hour
+
+// maxProbes is how many requests may have the registrar try ports at once. Further ones get status 503.
+const maxProbes = 16
+
+// Reach says what a registrar cannot reach.
+type Reach struct {
+	API      string   `json:"api" enum:"v1"`
+	Problems []string `json:"problems" doc:"Closed ports of other registrars, dead registrars, and nodes that run without NATS."`
+}
+
+func (s *Server) getReach(ctx context.Context, _ *struct{}) (*answer[Reach], error) {
+	select {
+	case s.probes <- struct{}{}:
+		defer func() { <-s.probes }()
+	default:
+		return nil, web.Problemf(http.StatusServiceUnavailable, "busy", "%d checks are running already", maxProbes).WithRetry(4)
+	}
+	return &answer[Reach]{Reach{apiVersion, append([]string{}, s.cfg.Probe(ctx)...)}}, nil
+}
+
+// certificate returns when the certificate expires, and what is wrong with it. One that lives for days
+// is always about to expire, so that is an error only in the last quarter of its life: tools renew it
+// when a third is left.
+func (s *Server) certificate() (expires time.Time, err error) {
+	cert, err := s.cfg.Certificate()
+	if cert == nil {
+		return expires, err
+	}
+	if err == nil && time.Until(cert.NotAfter) < min(ExpiryNotice, cert.NotAfter.Sub(cert.NotBefore)/4) {
+		whose := "its certificate"
+		if cert.IsCA {
+			whose = fmt.Sprintf("the certificate of authority %q", cert.Subject)
+		}
+		err = fmt.Errorf("%s expires at %s: renew it", whose, cert.NotAfter.Format(time.RFC3339))
+	}
+	return cert.NotAfter, err
+}
