@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/node/pool"
 	"github.com/tandem-actors/tandem/internal/otelsetup"
+	"github.com/tandem-actors/tandem/internal/statedir"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -86,6 +87,9 @@ func (m *member) start(ctx context.Context, log *slog.Logger) (*cluster.Node, er
 func (m *member) explain(err error) error {
 	if known := cli.AboutKeys(err); known != nil {
 		return known
+	}
+	if _, ok := errors.AsType[*statedir.CorruptError](err); ok {
+		return cli.Errorf(cli.Failed, "remove that file; it only matters if the clock was set back since the node last started", "%w", err)
 	}
 	if _, ok := errors.AsType[*fs.PathError](err); ok && m.state != "" {
 		return cli.Errorf(cli.Failed, "give --state-dir a directory that this process can write to", "%w", err)

@@ -114,7 +114,7 @@ func explain(err error) *Error {
 	code, hint := Failed, ""
 	switch {
 	case errors.Is(err, fault.ErrUnreachable):
-		code, hint = Unreachable, "is a registrar running there? start one with: registrar serve"
+		code, hint = Unreachable, "is a registrar running there? start one with: registrar serve; or check --realm"
 	case errors.Is(err, fault.ErrNotFound):
 		code = NotFound
 	case errors.Is(err, context.DeadlineExceeded):

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"io/fs"
 	"os"
@@ -45,7 +46,7 @@ func AboutKeys(err error) *Error {
 		return &Error{Code: Permission, Err: err, Hint: e.Hint}
 	}
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return &Error{Code: Unreachable, Err: err, Hint: "put the certificate of its authority, as ca.crt, into the directory of --keys or $" + envKeys + "; and use an address that is in its own certificate"}
+		return &Error{Code: Unreachable, Err: err, Hint: aboutCertificate(err)}
 	}
 	if errors.Is(err, transport.ErrRefused) {
 		return &Error{Code: Permission, Err: err, Hint: "give --keys or $" + envKeys + " the directory of keys that the registrars have, or a copy; for a NATS that others run, --nats-creds or a URL with user and password"}
@@ -54,6 +55,17 @@ func AboutKeys(err error) *Error {
 		return &Error{Code: Permission, Err: err, Hint: "give --nats-creds or $" + envCredentials + " a credentials file that the user of this process may read; a cluster's own NATS needs none"}
 	}
 	return nil
+}
+
+// aboutCertificate says what to do about the certificate of a server that was rejected with err.
+func aboutCertificate(err error) string {
+	if e, ok := errors.AsType[x509.CertificateInvalidError](err); ok && e.Reason == x509.Expired {
+		return "renew the certificate of the server, or that of its authority; if the dates are right, check the clock of this machine"
+	}
+	if _, ok := errors.AsType[x509.HostnameError](err); ok {
+		return "use an address that is in the server's certificate, or give the server a certificate for this address"
+	}
+	return "put the certificate of its authority, as ca.crt, into the directory of --keys or $" + envKeys + "; intermediate authorities belong in the server's tls.crt"
 }
 
 // Serving returns what an HTTP server has of the keys in dir: the tokens that it
