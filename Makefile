@@ -7,7 +7,7 @@ HELM     = helm.sh/helm/v4/cmd/helm@v4.3.1
 CONFORM  = github.com/yannh/kubeconform/cmd/kubeconform@v0.8.0
 COMPOSE  = github.com/compose-spec/compose-go/v2/cmd@v2.13.0
 
-.PHONY: all lint api test conformance tools backends bench soak fuzz image e2e-k8s
+.PHONY: all lint api docs test conformance tools backends bench soak fuzz image e2e-k8s e2e-ops
 
 all: lint test
 
@@ -17,6 +17,9 @@ lint: tools ## What CI demands of the text.
 
 api: ## Accept a change of the public surface.
 	go test -run TestAPI . -accept
+
+docs: ## Write docs/settings.md, and name the rows that docs/logs.md and docs/metrics.md lack.
+	REWRITE_DOCS=1 go test -p 1 -count 1 -run TestDocs_ ./cmd/node ./cmd/registrar .
 
 test: ## Every test, under the race detector, in random order.
 	go test -race -shuffle=on ./...
@@ -51,3 +54,6 @@ image: ## An OCI archive for amd64 and arm64, without Docker; the Dockerfile is 
 
 e2e-k8s: ## The chart on a real Kubernetes of its own; as root. ARGS=-run=Load for some of it.
 	e2e/k8s/run.sh $(ARGS)
+
+e2e-ops: ## Closed ports, alerts in Prometheus, units in a booted systemd; as root.
+	go test -count 1 -v -timeout 30m -run TestOperator ./e2e -operator $(ARGS)

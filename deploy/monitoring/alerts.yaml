@@ -1,0 +1,41 @@
+# Alert rules for Prometheus. docs/metrics.md says what to do when one fires.
+groups:
+  - name: tandem
+    rules:
+      - alert: TandemRegistrarDown
+        expr: |
+          tandem_gossip_members{state="dead"} > 0
+          or (up == 0 and last_over_time(tandem_registrar_ready[1d]))
+          or absent(tandem_registrar_ready)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A registrar is dead or cut off. "registrar check" names it.
+
+      - alert: TandemRegistrarDegraded
+        expr: (tandem_registrar_degraded == 1 or tandem_registrar_ready == 0) unless tandem_registrar_draining == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Registrar {{ $labels.instance }} may give wrong answers. "registrar check" says why.
+
+      - alert: TandemNodeDisconnected
+        expr: tandem_nats_disconnected > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Node {{ $labels.instance }} has no connection to NATS. Its log says why.
+
+      - alert: TandemCertificateExpires
+        expr: tandem_certificate_expiry_seconds - time() < 14 * 86400
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The certificate of {{ $labels.instance }}, or its authority, expires in {{ $value | humanizeDuration }}.
+
+      - alert: TandemWorkersFail
+        expr: increase(tandem_workers_failed_total[5m]) > 3
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Workers on {{ $labels.instance }} keep failing. Look for "worker failed" in its log.
