@@ -1,4 +1,4 @@
-# The commands and nothing else: docker build -t tandem .
+# The commands and nothing else: docker build -t tandem --build-arg REVISION=$(git rev-parse HEAD) .
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
@@ -10,7 +10,12 @@ ENV CGO_ENABLED=0
 RUN go build -trimpath -ldflags="-s -w" -o /out/bin/ ./cmd/node ./cmd/registrar ./cmd/shim
 
 FROM scratch
+ARG VERSION=0.1.0
+ARG REVISION
 LABEL org.opencontainers.image.title="tandem" \
+      org.opencontainers.image.version="$VERSION" \
+      org.opencontainers.image.revision="$REVISION" \
+      org.opencontainers.image.licenses="Apache-2.0" \
       org.opencontainers.image.description="A distributed actor cluster for Go: registrar and node" \
       org.opencontainers.image.source="https://github.com/tandem-actors/tandem"
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/

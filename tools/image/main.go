@@ -18,6 +18,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"strings"
 	"time"
@@ -114,7 +115,7 @@ func (i *image) build(platform *v1.Platform, dir string) (v1.Image, error) {
 		OS: platform.OS, Architecture: platform.Architecture, Created: v1.Time{Time: epoch},
 		Config: v1.Config{
 			Cmd: strings.Fields(i.run), Env: []string{"PATH=/bin"}, User: "65532:65532",
-			Labels: map[string]string{"org.opencontainers.image.source": "https://github.com/tandem-actors/tandem"},
+			Labels: i.labels(),
 		},
 		RootFS: v1.RootFS{Type: "layers"},
 	})
@@ -122,6 +123,21 @@ func (i *image) build(platform *v1.Platform, dir string) (v1.Image, error) {
 		return nil, err
 	}
 	return mutate.AppendLayers(mutate.ConfigMediaType(base, types.OCIConfigJSON), layer)
+}
+
+// labels returns what registries and scanners show about the image. Its version is its tag.
+func (i *image) labels() map[string]string {
+	const oci = "org.opencontainers.image."
+	title, version, _ := strings.Cut(path.Base(i.name), ":")
+	labels := map[string]string{
+		oci + "title": title, oci + "version": version, oci + "licenses": "Apache-2.0",
+		oci + "source": "https://github.com/tandem-actors/tandem",
+	}
+	git := exec.Command("git", "-C", i.dir, "describe", "--always", "--dirty", "--abbrev=40", "--exclude=*")
+	if revision, err := git.Output(); err == nil { // An archive of the source has none.
+		labels[oci+"revision"] = strings.TrimSpace(string(revision))
+	}
+	return labels
 }
 
 // epoch is the time of all files, so that the same files give the same image.
