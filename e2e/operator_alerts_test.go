@@ -1,0 +1,118 @@
+//go:build linux
+
+package e2e_test
+
+import (
+	"encoding/json"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
+)
+
+// The rules and the dashboard are used as they are, with the configuration of docs/metrics.md.
+func TestOperator_isAlerted(t *testing.T) {
+	operate(t, "openssl", "prometheus", "promtool", "python3")
+	settings := filepath.Join(t.TempDir(), "node.yaml")
+	put(t, settings, `pools: {crash: {command: [python3, -B, -c, "import os, worker\ndef run(job, arg): os._exit(1)\nworker.serve(run)"], env: {PYTHONPATH: ../worker}, workers: 1}}`)
+	d := deploy(t, "--config="+settings)
+	d.startPrometheus()
+	d.shows("all four are scraped", "sum(up) == 4")
+	d.shows("no alert is pending", "absent(ALERTS)")
+
+	inMinutes(t, "workers crash", func() (string, bool) {
+		out, _ := d.shell(`node exec --keys keys --join nats://10.77.0.1:4222 crash/run --json 1`) // It fails.
+		_, ok := d.query("increase(tandem_workers_failed_total[5m]) > 5")
+		return out, ok
+	})
+	d.drawsDashboard()
+	page := d.quote("docs/metrics.md", "(?s)(.*)")
+	all, _ := d.query(`count by (__name__) ({__name__=~"(tandem|rpc)_.*"})`)
+	for _, m := range regexp.MustCompile(`(?m)^(\w+?)(?:_bucket|_sum|_count)? `).FindAllStringSubmatch(all, -1) {
+		if !strings.Contains(page, "`"+m[1]+"`") {
+			t.Errorf("docs/metrics.md lacks %s", m[1])
+		}
+	}
+
+	fires := func(alert, instance string) {
+		t.Helper()
+		d.shows(alert+" fires for "+instance, `ALERTS{alertstate="firing", alertname="`+alert+`", instance="`+instance+`"}`)
+	}
+	routes := []string{"tcp dport 6222"}
+	d.hosts[2].drop(routes, routes)
+	d.hosts[3].drop(nil, []string{"tcp dport 4222"})
+	testkit.NewAuthority(t).Equip(d.keys, 13*24*time.Hour, "10.77.0.1", "10.77.0.2", "10.77.0.3", "10.77.0.4")
+	fires("TandemWorkersFail", "10.77.0.4:8080")
+	fires("TandemCertificateExpires", "10.77.0.1:8400")
+	fires("TandemCertificateExpires", "10.77.0.4:8080")
+	fires("TandemNodeDisconnected", "10.77.0.4:8080")
+	fires("TandemRegistrarDegraded", "10.77.0.3:8400")
+	d.hosts[2].heal()
+	inMinutes(t, "check still names the node", func() (string, bool) { out, _ := d.check(); return out, strings.Contains(out, "node n1") })
+	d.hosts[3].heal()
+	d.shows("critical alerts end", `absent(ALERTS{severity="critical"})`)
+	d.registrars[2].stop(syscall.SIGKILL)
+	fires("TandemRegistrarDown", "10.77.0.1:8400")
+	fires("TandemRegistrarDown", "10.77.0.3:8400")
+}
+
+func (d *deployment) startPrometheus() {
+	d.Helper()
+	put(d.T, filepath.Join(d.dir, "alerts.yaml"), d.quote("deploy/monitoring/alerts.yaml", "(?s)(.*)"))
+	config := filepath.Join(d.dir, "prometheus.yaml")
+	put(d.T, config, "global: {scrape_interval: 2s, evaluation_interval: 2s}\n"+d.quote("docs/metrics.md", "(?s)```yaml\n(.*?)```"))
+	if out, err := d.shell(d.quote("docs/metrics.md", "(registrar keys token .*)") + "; ln -s keys/ca.crt; promtool check config prometheus.yaml"); err != nil {
+		d.Fatalf("%v\n%s", err, out)
+	}
+	launch(d.T, nil, exec.Command("ip", "netns", "exec", d.desk.ns(), "prometheus", "--config.file="+config, "--storage.tsdb.path="+d.TempDir()))
+}
+
+// query asks Prometheus, and reports whether there is a result.
+func (d *deployment) query(expr string) (string, bool) {
+	out, err := d.shell("promtool query instant http://127.0.0.1:9090 '" + expr + "'")
+	return out, err == nil && strings.Contains(out, "=>")
+}
+
+func (d *deployment) shows(what, expr string) string {
+	d.Helper()
+	return inMinutes(d.T, what, func() (string, bool) { return d.query(expr) })
+}
+
+// drawsDashboard checks that each panel gets data, with the label of its legend.
+func (d *deployment) drawsDashboard() {
+	d.Helper()
+	var dashboard struct {
+		Panels []struct {
+			Title   string
+			Targets []struct{ Expr, LegendFormat string }
+		}
+	}
+	if err := json.Unmarshal([]byte(d.quote("deploy/monitoring/grafana.json", "(?s)(.*)")), &dashboard); err != nil || dashboard.Panels == nil {
+		d.Fatalf("the dashboard has no panels: %v", err)
+	}
+	for _, p := range dashboard.Panels {
+		for _, target := range p.Targets {
+			out := d.shows("panel "+p.Title, strings.NewReplacer("$job", "tandem", "$__rate_interval", "1m").Replace(target.Expr))
+			if !strings.Contains(out, strings.Trim(target.LegendFormat, "{}")) {
+				d.Errorf("panel %s has no %s:\n%s", p.Title, target.LegendFormat, out)
+			}
+		}
+	}
+}
+
+// put writes a file, and the directories above it.
+func put(t *testing.T, path, text string) {
+	t.Helper()
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,87 @@
+//go:build linux
+
+package e2e_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// lateAddress runs in the container. The machine gets its address only after the node has failed more
+// often than systemd allows by default.
+const lateAddress = `
+PATH=/opt/tandem/bin:$PATH
+systemd-sysusers /deploy/tandem.sysusers
+cp /deploy/*.service /etc/systemd/system/
+install -m 644 -D -t /etc/tandem /deploy/node.yaml /deploy/registrar.env
+echo 'pools: {where: {command: [cat, /proc/self/cgroup], protocol: lines}}' >>/etc/tandem/node.yaml
+sed -i s/:7947/:7948/ /etc/tandem/node.yaml
+registrar keys new /etc/tandem/keys && chown -R tandem: /etc/tandem/keys
+ip addr add 10.0.0.1 dev lo
+systemctl daemon-reload
+systemctl start tandem-registrar tandem-node
+until [ "$(systemctl show -P NRestarts tandem-node)" -gt 7 ]; do sleep 1; done
+ip addr add 10.0.0.4 dev lo
+export TANDEM_KEYS=/etc/tandem/keys
+registrar wait where --timeout 2m
+registrar check
+node exec where
+`
+
+// The units run in a container with a network of its own, and with the /usr of this machine.
+func TestOperator_bootsTheUnits(t *testing.T) {
+	operate(t, "systemd-nspawn", "ip")
+	root := t.TempDir()
+	for path, text := range map[string]string{
+		"etc/machine-id": strings.Repeat("1", 32), "etc/os-release": "ID=test", "usr/.keep": "", "test.sh": lateAddress,
+		"etc/systemd/system/test.service": "[Service]\nExecStart=sh -ex /test.sh\nExecStopPost=echo test ended: ${SERVICE_RESULT}\nStandardOutput=append:/out\n",
+	} {
+		put(t, filepath.Join(root, path), text)
+	}
+	for to, from := range map[string]string{"opt/tandem/bin": bin, "deploy": "../deploy/systemd"} {
+		if err := os.CopyFS(filepath.Join(root, to), os.DirFS(from)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, dir := range []string{"bin", "sbin", "lib", "lib64"} {
+		if err := os.Symlink("usr/"+dir, filepath.Join(root, dir)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	machine := launch(t, []string{"SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1"}, inOwnGroup(t, "systemd-nspawn", "--directory="+root, "--bind-ro=/usr", "--machine=tandem",
+		"--private-network", "--register=no", "--keep-unit", "--link-journal=no", "--boot", "systemd.unit=test.service"))
+	machine.prints(1, "Started.*test.service")
+	defer machine.stop(syscall.SIGTERM)
+	out := inMinutes(t, "the script ends", func() (string, bool) {
+		out, _ := os.ReadFile(filepath.Join(root, "out")) // It may not be there yet.
+		return string(out), strings.Contains(string(out), "test ended")
+	})
+	if !strings.Contains(out, "test ended: success") || !strings.Contains(out, "/tandem-node.service/tandem-") {
+		t.Errorf("want a job in a control group of its own:\n%s", out)
+	}
+}
+
+// inOwnGroup returns a command that runs in a new control group. That goes with the test, and so do the
+// groups that the command makes below it.
+func inOwnGroup(t *testing.T, args ...string) *exec.Cmd {
+	t.Helper()
+	script := ""
+	for _, mount := range []string{"/sys/fs/cgroup", "/sys/fs/cgroup/unified", "/sys/fs/cgroup/systemd"} {
+		if _, err := os.Stat(mount + "/cgroup.procs"); err != nil {
+			continue
+		}
+		group := mount + "/units-of-tandem-" + strconv.Itoa(os.Getpid())
+		script += "mkdir " + group + "; echo $$ >" + group + "/cgroup.procs; "
+		t.Cleanup(func() {
+			if out, err := exec.Command("find", group, "-type", "d", "-delete").CombinedOutput(); err != nil {
+				t.Errorf("%v: %s", err, out)
+			}
+		})
+	}
+	return exec.Command("sh", append([]string{"-ec", script + `exec "$0" "$@"`}, args...)...)
+}
