@@ -123,3 +123,15 @@ func kubernetesWith(t *testing.T, path string, there object) http.HandlerFunc {
 		}
 	}
 }
+
+func TestKeys_notesSayThatHooksAreNeeded(t *testing.T) {
+	for secret, want := range map[string]bool{"": true, "mine": false} {
+		stdout, stderr, err := helm(t, "install", "tandem", "tandem", "--dry-run=client", "--no-hooks", "--set=keys.existingSecret="+secret)
+		if err != nil {
+			t.Fatalf("%v\n%s", err, stderr)
+		}
+		if got := strings.Contains(stdout, "If hooks are off"); got != want {
+			t.Errorf("with keys.existingSecret=%q, the notes speak of hooks: %t, want %t", secret, got, want)
+		}
+	}
+}

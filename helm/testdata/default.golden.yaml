@@ -213,6 +213,7 @@ metadata:
     app.kubernetes.io/component: registrar
 spec:
   type: ClusterIP
+  publishNotReadyAddresses: true # There is no other to go to, and after a restart nodes must be back within seconds.
   selector:
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"

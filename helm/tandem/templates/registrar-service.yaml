@@ -8,6 +8,9 @@ metadata:
   {{- include "tandem.metadata" (list . $name "registrar" .Values.registrar.service.annotations) | nindent 2 }}
 spec:
   type: {{ .Values.registrar.service.type }}
+  {{- if eq (int .Values.registrar.replicas) 1 }}
+  publishNotReadyAddresses: true # There is no other to go to, and after a restart nodes must be back within seconds.
+  {{- end }}
   selector:
     {{- include "tandem.selectorLabels" . | nindent 4 }}
     app.kubernetes.io/component: registrar
