@@ -1,0 +1,30 @@
+package engine
+
+import (
+	"crypto/sha256"
+
+	"github.com/tandem-actors/tandem/cluster/internal/driver"
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// ServiceID returns the identity of a node's service. Every node can compute it, so it needs no registry.
+func ServiceID(node identity.NodeID, name string) identity.ActorID {
+	sum := sha256.Sum256(append(node.UUID[:], name...))
+	return identity.ActorID{Name: name, UUID: identity.UUID(sum[:]), Node: node}
+}
+
+// Offer starts a service; see that of package cluster.
+func (n *Node) Offer(name string, endpoints []driver.Endpoint) error {
+	a := n.NewActor(name, "")
+	a.ID, a.isService = ServiceID(n.ID.Node, name), true
+	return n.Enter(a, endpoints, nil)
+}
+
+// serviceTasks is by how many tasks services may exceed MaxTasks. They may be needed to end work.
+const serviceTasks = 4096
+
+// hasReserve reports whether an actor may begin a task although the node is full with so many.
+func (n *Node) hasReserve(actor identity.ActorID, tasks int64) bool {
+	a := n.Actor(actor.UUID)
+	return a != nil && a.isService && tasks-int64(n.Cfg.MaxTasks) <= serviceTasks
+}

@@ -1,0 +1,46 @@
+package cluster_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/clustertest"
+)
+
+func TestOffer_aServiceBelongsToItsNode(t *testing.T) {
+	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		const ask = cluster.Func[int, int]("ask")
+		a, b, ctx := c.Start(cluster.Config{Name: "a", MaxTasks: 1}), c.Node("b"), t.Context()
+		p := b.Service(a.ID().Node, "desk")
+		if _, err := ask.Call(ctx, p, 1); !errors.Is(err, cluster.ErrNotFound) {
+			t.Errorf("before it is offered: %v", err)
+		}
+		if err := a.Offer("desk", ask.Serve(func(_ context.Context, n int) (int, error) { return n + 1, nil })); err != nil {
+			t.Fatal(err)
+		}
+		if err := a.Offer("desk"); !errors.Is(err, cluster.ErrMisuse) {
+			t.Errorf("offered twice: %v", err)
+		}
+		if _, err := b.Find(ctx, "desk"); !errors.Is(err, cluster.ErrNotFound) {
+			t.Errorf("Find: %v", err)
+		}
+		if err := p.Cancel(ctx, nil); err == nil {
+			t.Error("it was canceled")
+		}
+		filler, err := a.Spawn(ctx, "filler", ask.Serve(func(ctx context.Context, n int) (int, error) { return ask.Call(ctx, p, n) }))
+		if err == nil {
+			_, err = ask.Call(ctx, filler, 1)
+		}
+		if err != nil {
+			t.Errorf("while its node is full: %v", err)
+		}
+		if err := a.Drain(ctx); err != nil {
+			t.Fatal(err)
+		}
+		if n, err := ask.Call(ctx, p, 1); n != 2 || err != nil {
+			t.Errorf("while its node drains: %d, %v", n, err)
+		}
+	})
+}
