@@ -47,6 +47,7 @@ type Collector struct {
 	subjects    subjects
 	ring        *Ring[Event]
 	cancels     cancels
+	runs        pastRuns
 	unsubscribe func()
 	gaps        chan gap
 	missed      atomic.Uint64
@@ -188,6 +189,9 @@ func (c *Collector) add(b *batch, last uint64) {
 		if e := &b.Events[i]; e.Seq > last {
 			c.ring.Add(e, e.isRoutine())
 			c.cancels.add(e)
+			if e.isOfRun() {
+				c.runs.put(e.run())
+			}
 			told++
 		}
 	}

@@ -10,6 +10,9 @@
 // keeps them apart, so that they cannot push out a cancel or a lost link. If there are very many,
 // registrars get only some.
 //
+// Registrars also ask all nodes on behalf of one: what has an id ([Locator]), and which runs there
+// are ([RunIndex]).
+//
 // The node runs [Node.Publish] on a goroutine of its own. A collector has one goroutine that asks nodes
 // for their last event, and four that fetch missed events. [Collector.Close] waits for them.
 package journal

@@ -28,6 +28,9 @@ const (
 	CancelAnswered  Kind = "cancel_answered"  // Peer has answered the request after TookMS; Outcome says how
 	CancelAbsorbed  Kind = "cancel_absorbed"  // the error that came back to Actor was its own cancel, so it is none
 
+	RunStarted Kind = "run_started" // Peer works for Actor, which has the id of the run and the name of who started it
+	RunEnded   Kind = "run_ended"   // Outcome is its last state
+
 	NodeDraining Kind = "node_draining" // it accepts no more work; Count contexts may still run for a while
 
 	Overrun     Kind = "overrun"      // Actor was too slow for what Peer sent
@@ -39,6 +42,7 @@ const (
 var Kinds = []Kind{
 	ActorRegistered, ActorCanceled, ActorGone, ContextOpened, ContextEnded, ContextAbandoned,
 	CancelRequested, CancelReached, CancelAnswered, CancelAbsorbed, NodeDraining, Overrun, LinkLost, ProcessStep,
+	RunStarted, RunEnded,
 }
 
 // A TraceID identifies a trace. Its text is 32 hex digits.

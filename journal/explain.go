@@ -13,7 +13,7 @@ import (
 // An Explanation says who stopped something, when and why, and what else that reached.
 type Explanation struct {
 	ID       string           `json:"id" doc:"What is explained."`
-	Of       string           `json:"of" enum:"context,actor,cancel,trace" doc:"What has that id."`
+	Of       string           `json:"of" enum:"context,actor,cancel,trace,run" doc:"What has that id."`
 	Actor    identity.ActorID `json:"actor,omitzero" doc:"The actor, or whose endpoint the context runs."`
 	Endpoint string           `json:"endpoint,omitempty"`
 	Opener   identity.ActorID `json:"opener,omitzero" doc:"Who opened the context."`
@@ -77,7 +77,7 @@ const (
 	outcomeTold  = "told"
 )
 
-// Explain explains the context, actor, cancel or trace whose ID begins or ends with id, which must
+// Explain explains the context, actor, run, cancel or trace whose ID begins or ends with id, which must
 // have at least six hex digits. It uses only events, which may be of any nodes and in any order.
 // The error is an [*UnknownError] or an [*AmbiguousError].
 func Explain(events []Event, id string) (*Explanation, error) {
@@ -86,6 +86,9 @@ func Explain(events []Event, id string) (*Explanation, error) {
 	of, err := resolve(events, id)
 	if err != nil {
 		return nil, err
+	}
+	if x := explainRun(events, of.id); x != nil {
+		return x, nil
 	}
 	x, hasEnded := explain(events, of)
 	if !hasEnded {
@@ -114,20 +117,39 @@ func explain(events []Event, of subject) (x *Explanation, hasEnded bool) {
 	return x, true
 }
 
-// requested returns the ID of the context that a request has opened, if of is a request. A gateway
-// acts for each request under a name that ends with the request's ID, and clients know only that
-// ID.
-func requested(events []Event, of subject) string {
+// explainRun is Explain for the run with that full ID. It returns nil if there is none.
+func explainRun(events []Event, id string) *Explanation {
 	for _, e := range slices.Backward(events) {
-		opener := e.Peer
-		if e.Opener {
-			opener = e.Actor
+		if !e.isOfRun() || e.Actor.UUID.String() != id {
+			continue
 		}
-		if (e.Kind == ContextOpened || e.Kind == ContextEnded) && opener.UUID.String() == of.id && strings.HasSuffix(opener.Name, of.id) {
-			return e.Context.String()
+		r := e.run()
+		x := r.Explain()
+		if x.Wave = e.Wave; x.Wave != (identity.UUID{}) {
+			x.follow(events)
+		}
+		return x
+	}
+	return nil
+}
+
+// requested returns the ID of the last context that a request has opened, if of is a request. A
+// gateway acts for each request under an ID of its own, and clients know only that one. Unlike an
+// actor, a request is never registered, and runs no endpoint.
+func requested(events []Event, of subject) (context string) {
+	for _, e := range events {
+		opener, callee := e.Peer, e.Actor
+		if e.Opener {
+			opener, callee = callee, opener
+		}
+		switch {
+		case callee.UUID.String() == of.id:
+			return ""
+		case (e.Kind == ContextOpened || e.Kind == ContextEnded) && opener.UUID.String() == of.id && opener.UUID != opener.Node.UUID:
+			context = e.Context.String()
 		}
 	}
-	return ""
+	return context
 }
 
 // findProcess finds the process of the actor that x is about, if it has one. Canceling anything

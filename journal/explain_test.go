@@ -159,10 +159,10 @@ func TestExplain_aPoolOutlivesItsWorkers(t *testing.T) {
 func TestExplain_aRequestEndsAsItsContext(t *testing.T) {
 	node := identity.NodeID{Name: "n", UUID: identity.New()}
 	pool, id := identity.ActorID{Name: "pool", UUID: identity.New(), Node: node}, identity.New()
-	request := identity.ActorID{Name: "gateway/" + id.String(), UUID: id, Node: node}
+	request := identity.ActorID{Name: "alice", UUID: id, Node: node}
 	user := identity.ActorID{Name: "user", UUID: identity.New(), Node: node}
 	failed := Event{Kind: ContextEnded, Actor: pool, Peer: request, Context: identity.New(), Endpoint: "run", Outcome: "error", Reason: "exit status 3"}
-	events := []Event{failed, {Kind: ContextEnded, Actor: pool, Peer: user, Context: identity.New(), Outcome: "error", Reason: "exit status 4"}}
+	events := []Event{{Kind: ActorRegistered, Actor: user}, failed, {Kind: ContextEnded, Actor: pool, Peer: user, Context: identity.New(), Outcome: "error", Reason: "exit status 4"}}
 	x, err := Explain(events, id.String())
 	if err != nil || x.Of != "context" || x.ID != failed.Context.String() || x.Outcome != "error" || x.Reason != failed.Reason {
 		t.Errorf("got %+v, %v", x, err)

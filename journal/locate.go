@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 )
@@ -28,14 +26,6 @@ func (t Target) String() string {
 	}
 	return fmt.Sprintf("context %s, %s of %v for %v", Short(t.Context), t.Endpoint, t.Actor, t.Opener)
 }
-
-// Bounds of a search.
-const (
-	locateSearches = 8                      // How many run at the same time.
-	locateAsks     = 16                     // How many nodes each of them asks at the same time.
-	locateWait     = 500 * time.Millisecond // How long one node may take to answer.
-	locateAll      = 2 * time.Second        // How long all together may take.
-)
 
 // A Locator finds what runs by its id, for the nodes of a realm. Registrars have one.
 type Locator struct {
@@ -60,23 +50,12 @@ type Located struct {
 
 // Serve answers nodes until stop is called.
 func (l *Locator) Serve() (stop func(), err error) {
-	var searches sync.WaitGroup
-	slots := make(chan struct{}, locateSearches)
-	unsubscribe, err := l.Bus.Subscribe(newSubjects(l.Realm).locate(), "registrars", func(_, reply string, data []byte) {
-		id := string(data)
-		if !IsID(id) || reply == "" {
-			return
+	return serveSearches(l.Bus, newSubjects(l.Realm).locate(), func(id []byte) []byte {
+		if !IsID(string(id)) {
+			return nil
 		}
-		slots <- struct{}{} // Further ones wait in the connection, each for locateAll at most.
-		searches.Go(func() {
-			defer func() { <-slots }()
-			_ = l.Bus.Publish(reply, "", l.encode(l.find(id))) // Who asked has a deadline.
-		})
+		return l.encode(l.find(string(id)))
 	})
-	if err != nil {
-		return nil, err
-	}
-	return func() { unsubscribe(); searches.Wait() }, nil
 }
 
 // encode encodes found, or as much of it as fits into a message.
@@ -87,14 +66,13 @@ func (l *Locator) encode(found Located) []byte {
 			return data
 		}
 		found.More = found.More || len(found.Targets) > 0
-		found.More = found.More || len(found.Targets) > maxBatch
 		found.Targets, found.Silent = found.Targets[:len(found.Targets)/2], found.Silent[:len(found.Silent)/2]
 	}
 }
 
 // find returns everything whose id ends with id.
 func (l *Locator) find(id string) (found Located) {
-	isMeant := func(a identity.ActorID) bool { return matches(a.UUID, id) || isRun(a.Name, id) }
+	isMeant := func(a identity.ActorID) bool { return matches(a.UUID, id) }
 	var nodes []identity.NodeID
 	var actors []identity.ActorID
 	if l.Match != nil {
@@ -107,35 +85,14 @@ func (l *Locator) find(id string) (found Located) {
 			found.Targets = append(found.Targets, Target{Actor: a})
 		}
 	}
-	ctx, stop := context.WithTimeout(context.Background(), locateAll)
-	defer stop()
-	question, subjects := must(encoder.Marshal(question{Running: true, ID: id})), newSubjects(l.Realm)
-	next := make(chan identity.NodeID, len(nodes))
-	for _, n := range nodes {
-		next <- n
+	var answers []*batch
+	answers, found.Silent = askAll(l.Bus, newSubjects(l.Realm), nodes, question{Running: true, ID: id})
+	for _, b := range answers {
+		targets := b.targets(id)
+		found.Targets = append(found.Targets, targets...)
+		found.More = found.More || len(targets) == len(b.Events) && b.Running > len(targets)
 	}
-	close(next)
-	var mu sync.Mutex // Guards found.
-	var asking sync.WaitGroup
-	for range min(locateAsks, len(nodes)) {
-		asking.Go(func() {
-			for n := range next {
-				limited, stop := context.WithTimeout(ctx, locateWait)
-				b, err := ask(limited, l.Bus, subjects, n.UUID, question)
-				stop()
-				mu.Lock()
-				if err != nil {
-					found.Silent = append(found.Silent, n)
-				} else {
-					targets := b.targets(id)
-					found.Targets = append(found.Targets, targets...)
-					found.More = found.More || len(targets) == len(b.Events) && b.Running > len(targets)
-				}
-				mu.Unlock()
-			}
-		})
-	}
-	asking.Wait()
+	found.More = found.More || len(found.Targets) > maxBatch
 	found.Targets, found.Silent = found.Targets[:min(len(found.Targets), maxBatch)], found.Silent[:min(len(found.Silent), maxBatch)]
 	return found
 }
@@ -154,13 +111,6 @@ func (b *batch) targets(id string) (targets []Target) {
 // gateway acts for each of its requests under a name with an id of its own.
 func (e *Event) isMeant(id string) bool {
 	return matches(e.Context, id) || e.Peer.UUID != e.Peer.Node.UUID && matches(e.Peer.UUID, id)
-}
-
-// isRun reports whether name is that of a run that id may mean.
-func isRun(name, id string) bool {
-	var run identity.UUID
-	text, ok := strings.CutPrefix(name, "run/")
-	return ok && run.UnmarshalText([]byte(text)) == nil && matches(run, id)
 }
 
 // matches reports whether the text of full ends with id. Its beginning is not enough to cancel something: that is

@@ -33,8 +33,9 @@ type Node struct {
 	told     uint64 // The number of the last published event. Used by Publish alone.
 	called   chan struct{}
 
-	mu    sync.Mutex // Guards pools.
+	mu    sync.Mutex // Guards what follows.
 	pools map[identity.UUID]func() Pool
+	runs  RunKeeper // nil: the node keeps none.
 }
 
 // NewNode returns the empty journal of a node.
@@ -136,46 +137,57 @@ func (n *Node) answer(_, reply string, data []byte) {
 		return
 	}
 	b := &batch{After: q.After}
-	if q.Running {
-		if q.ID == "" {
-			b.Events, b.Running = n.running(maxBatch)
-			b.Pools = n.look()
-		} else {
-			all, _ := n.running(math.MaxInt)
-			var ending []Event // They come last, since there may be too many.
-			for _, e := range all {
-				switch {
-				case !e.isMeant(q.ID):
-				case e.Canceller.IsZero():
-					b.Events = append(b.Events, e)
-				default:
-					ending = append(ending, e)
-				}
-			}
-			b.Events = append(b.Events, ending...)
-			b.Running = len(b.Events)
-			b.Events = b.Events[:min(len(b.Events), maxBatch)]
-		}
-		for i := range b.Events {
-			b.Events[i].Seq = uint64(i + 1)
-		}
-		b.To = uint64(len(b.Events))
-	} else {
+	switch {
+	case q.Running:
+		n.answerRunning(q.ID, b)
+	case q.Runs != nil || q.Output != identity.UUID{}:
+		n.answerRuns(&q, b)
+	default:
 		entries, to := n.ring.Digest(q.After, q.To, maxBatch/2, maxBatch/2)
 		b.To, b.Events = to, n.events(entries)
 	}
 	_ = n.bus.Publish(reply, "", n.encode(b)) // If it is lost, the registrar asks again.
 }
 
+// answerRunning fills b with the contexts that run now or, if id is not empty, with those that it may mean.
+func (n *Node) answerRunning(id string, b *batch) {
+	if id == "" {
+		b.Events, b.Running = n.running(maxBatch)
+		b.Pools = n.look()
+	} else {
+		all, _ := n.running(math.MaxInt)
+		var ending []Event // They come last, since there may be too many.
+		for _, e := range all {
+			switch {
+			case !e.isMeant(id):
+			case e.Canceller.IsZero():
+				b.Events = append(b.Events, e)
+			default:
+				ending = append(ending, e)
+			}
+		}
+		b.Events = append(b.Events, ending...)
+		b.Running = len(b.Events)
+		b.Events = b.Events[:min(len(b.Events), maxBatch)]
+	}
+	for i := range b.Events {
+		b.Events[i].Seq = uint64(i + 1)
+	}
+	b.To = uint64(len(b.Events))
+}
+
 func (n *Node) send(b *batch) error {
 	return n.bus.Publish(n.subjects.batches(n.id.UUID.String()), "", n.encode(b))
 }
 
-// encode encodes b, or as many of its first events as fit into a message.
+// encode encodes b, or as many of its first events or runs as fit into a message.
 func (n *Node) encode(b *batch) []byte {
 	b.Version, b.Node = wireVersion, n.id
 	for {
 		data := must(encoder.Marshal(b))
+		if len(data) > n.bus.MaxPayload() && b.Runs.halve() {
+			continue
+		}
 		if len(data) <= n.bus.MaxPayload() || len(b.Events) == 0 {
 			return data
 		}

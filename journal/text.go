@@ -30,7 +30,9 @@ func (x *Explanation) Lines() []string {
 	default:
 		lines = append(lines, "begun by "+x.Origin.String()+": "+x.Cause)
 	}
-	lines = append(lines, "", "time    "+x.Time.UTC().Format("2006-01-02 15:04:05.000 MST"))
+	if !x.Time.IsZero() {
+		lines = append(lines, "", "time    "+x.Time.UTC().Format("2006-01-02 15:04:05.000 MST"))
+	}
 	if x.Wave != (identity.UUID{}) {
 		lines = append(lines, "cancel  "+x.Wave.String())
 	}

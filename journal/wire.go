@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/fxamacker/cbor/v2"
 
@@ -29,6 +30,7 @@ type Bus interface {
 //	tandem.<realm>.events.<node>         batches of node
 //	tandem.<realm>.n.<node>.events       asks node for more
 //	tandem.<realm>.api.locate            asks a registrar what has an id
+//	tandem.<realm>.api.runs              asks a registrar for runs
 type subjects struct{ prefix string }
 
 func newSubjects(realm string) subjects {
@@ -37,6 +39,7 @@ func newSubjects(realm string) subjects {
 
 func (s subjects) roll() string               { return s.prefix + "events" }
 func (s subjects) locate() string             { return s.prefix + "api.locate" }
+func (s subjects) runs() string               { return s.prefix + "api.runs" }
 func (s subjects) batches(node string) string { return s.prefix + "events." + node }
 func (s subjects) fetch(node identity.UUID) string {
 	return s.prefix + "n." + node.String() + ".events"
@@ -60,17 +63,22 @@ type batch struct {
 	Events  []Event         `cbor:"4,keyasint,omitempty"`
 	Running int             `cbor:"5,keyasint,omitempty"` // See question.
 	Pools   []Pool          `cbor:"6,keyasint,omitempty"` // Likewise.
+	Runs    *RunList        `cbor:"7,keyasint,omitempty"` // Likewise; nil if the node keeps none.
+	Output  []byte          `cbor:"8,keyasint,omitempty"` // Likewise.
 }
 
 // A question asks a node for the events after one number, up to another. If Running is set, it asks
 // for the contexts that run now, how many there are, and the pools. The answer has an event for
 // each context, as if it started now. With an ID, it has only the contexts that this may mean; older nodes do
-// not know that.
+// not know that. It may also ask for Runs, or for the Output of one.
 type question struct {
 	After   uint64 `cbor:"1,keyasint,omitempty"`
 	To      uint64 `cbor:"2,keyasint,omitempty"`
 	Running bool   `cbor:"3,keyasint,omitempty"`
 	ID      string `cbor:"4,keyasint,omitempty"`
+
+	Runs   *RunQuery     `cbor:"5,keyasint,omitempty"`
+	Output identity.UUID `cbor:"6,keyasint,omitzero"`
 }
 
 // maxBatch is how many events share a message.
@@ -110,6 +118,11 @@ func (b *batch) check(node string) error {
 	if err := identity.CheckName(b.Node.Name); err != nil {
 		return err
 	}
+	for i := 0; b.Runs != nil && i < len(b.Runs.Runs); i++ {
+		if err := b.Runs.Runs[i].check(b.Node); err != nil {
+			return err
+		}
+	}
 	last := b.After
 	for i := range b.Events {
 		e := &b.Events[i]
@@ -120,7 +133,7 @@ func (b *batch) check(node string) error {
 			return fmt.Errorf("%s of nobody", e.Kind)
 		case e.Actor.Node.UUID != b.Node.UUID, e.Kind == CancelRequested && e.Canceller.Node.UUID != b.Node.UUID:
 			return fmt.Errorf("%s of an actor of another node", e.Kind)
-		case math.IsNaN(e.TookMS) || math.IsInf(e.TookMS, 0) || e.Time.UTC().Year() < 0 || e.Time.UTC().Year() > 9999:
+		case math.IsNaN(e.TookMS) || math.IsInf(e.TookMS, 0) || !isJSONTime(e.Time) || e.isOfRun() && !isJSONTime(e.run().Since):
 			return errors.New("a number or time that JSON cannot represent") // Everything that shows events would fail.
 		}
 		last = e.Seq
@@ -133,3 +146,6 @@ func (b *batch) check(node string) error {
 	}
 	return nil
 }
+
+// isJSONTime reports whether JSON can represent t.
+func isJSONTime(t time.Time) bool { return t.UTC().Year() >= 0 && t.UTC().Year() <= 9999 }

@@ -1,0 +1,161 @@
+package journal
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+const (
+	maxRuns    = 8192 // How many runs a registrar remembers.
+	maxKeepers = 8    // How many nodes that keep runs an answer names.
+)
+
+// pastRuns has the last that a registrar has heard of each run. The zero value is empty.
+type pastRuns struct {
+	mu  sync.Mutex // Guards all.
+	all map[identity.UUID]Run
+}
+
+// put remembers r, unless its end is known already, or another node has reported that id.
+func (p *pastRuns) put(r Run) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if old, ok := p.all[r.ID]; ok && (old.IsOver() || old.Node.UUID != r.Node.UUID) {
+		return
+	}
+	if p.all == nil {
+		p.all = make(map[identity.UUID]Run)
+	}
+	r.Kept, r.Attached = false, 0
+	if p.all[r.ID] = r; len(p.all) <= maxRuns {
+		return
+	}
+	rank := map[bool]int{true: -1} // Runs that are over are forgotten first.
+	all := slices.SortedFunc(maps.Values(p.all), func(a, b Run) int {
+		return cmp.Or(rank[a.IsOver()]-rank[b.IsOver()], bytes.Compare(a.ID[:], b.ID[:]))
+	})
+	for _, old := range all[:maxRuns/8] {
+		delete(p.all, old.ID)
+	}
+}
+
+// find returns the runs that q selects.
+func (p *pastRuns) find(q *RunQuery) (found []Run) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, r := range p.all {
+		if q.selects(&r) {
+			found = append(found, r)
+		}
+	}
+	return found
+}
+
+// A RunIndex finds the runs of all nodes. Registrars have one. It asks the nodes each time, so it
+// needs no state to survive a restart. From events it also knows the runs of nodes that are gone.
+type RunIndex struct {
+	Collector *Collector
+	// Nodes returns the nodes that may be alive, and why some may be missing, or "".
+	Nodes func() (alive []identity.NodeID, doubt string)
+}
+
+// Serve answers nodes until stop is called.
+func (x *RunIndex) Serve() (stop func(), err error) {
+	bus := x.Collector.cfg.Bus
+	return serveSearches(bus, x.Collector.subjects.runs(), func(data []byte) []byte {
+		var q RunQuery
+		if decoder.Unmarshal(data, &q) != nil {
+			return nil
+		}
+		for page := x.page(q); ; {
+			if data := must(encoder.Marshal(page)); len(data) <= bus.MaxPayload() || !page.halve() {
+				return data
+			}
+		}
+	})
+}
+
+// Find returns the runs that q selects.
+func (x *RunIndex) Find(q RunQuery) RunList {
+	all, _ := q.list(func(q RunQuery) (RunList, error) { return x.page(q), nil })
+	return all
+}
+
+// Output returns the end of the output of r.
+func (x *RunIndex) Output(ctx context.Context, r Run) ([]byte, error) {
+	ctx, stop := context.WithTimeout(ctx, locateAll)
+	defer stop()
+	b, err := x.Collector.ask(ctx, r.Node.UUID, must(encoder.Marshal(question{Output: r.ID})))
+	if err != nil {
+		return nil, fmt.Errorf("ask node %v for the output of run %v: %w", r.Node, r.ID, err)
+	}
+	return b.Output, nil
+}
+
+// page returns the first runs that q selects.
+func (x *RunIndex) page(q RunQuery) RunList {
+	if q.Limit <= 0 {
+		return RunList{}
+	}
+	c := x.Collector
+	past := c.runs.find(&q) // First, so that no run is newer than its node's answer.
+	nodes, doubt := x.Nodes()
+	if len(past) == 1 && digits(q.ID) == digits(past[0].ID.String()) { // No other node can have it.
+		nodes = slices.DeleteFunc(nodes, func(n identity.NodeID) bool { return n.UUID != past[0].Node.UUID })
+	}
+	answers, silent := askAll(c.cfg.Bus, c.subjects, nodes, question{Runs: &q})
+	for _, b := range answers {
+		if b.Runs != nil {
+			for _, r := range b.Runs.Runs {
+				c.runs.put(r)
+			}
+		}
+	}
+	return q.merge(past, answers, silent, doubt)
+}
+
+// merge makes one page of what nodes have answered, and of the runs that were heard of in the past.
+func (q *RunQuery) merge(past []Run, answers []*batch, silent []identity.NodeID, doubt string) RunList {
+	all := make(map[identity.UUID]Run)
+	for _, r := range past {
+		switch {
+		case r.IsOver():
+		case slices.ContainsFunc(answers, func(b *batch) bool { return b.Node.UUID == r.Node.UUID }):
+			continue // Its node knows better.
+		case doubt != "" || slices.Contains(silent, r.Node):
+			r.State, r.Reason = RunUnknown, fmt.Sprintf("its node %v does not answer", r.Node)
+		default:
+			r.State, r.Reason = RunLost, fmt.Sprintf("its node %v has died or was cut off", r.Node)
+		}
+		all[r.ID] = r
+	}
+	var keepers []identity.NodeID
+	var end identity.UUID // Some node has left out the runs before this one, so the page ends there.
+	for _, b := range answers {
+		if b.Runs == nil {
+			continue
+		}
+		keepers = append(keepers, b.Node)
+		for _, r := range b.Runs.Runs {
+			all[r.ID] = r
+		}
+		if n := len(b.Runs.Runs); b.Runs.More && n > 0 && isOlder(end, b.Runs.Runs[n-1].ID) {
+			end = b.Runs.Runs[n-1].ID
+		}
+	}
+	maps.DeleteFunc(all, func(id identity.UUID, _ Run) bool { return isOlder(id, end) })
+	page := q.page(slices.Collect(maps.Values(all)))
+	page.More = page.More || end != identity.UUID{}
+	page.Keepers, page.Doubt = keepers[:min(len(keepers), maxKeepers)], doubt
+	if len(silent) > 0 {
+		page.Doubt = fmt.Sprintf("node %v does not answer", silent[0])
+	}
+	return page
+}

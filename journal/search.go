@@ -1,0 +1,77 @@
+package journal
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// Bounds of a search, in which a registrar asks all nodes for one of them.
+const (
+	locateSearches = 8                      // How many run at the same time.
+	locateAsks     = 16                     // How many nodes each of them asks at the same time.
+	locateWait     = 500 * time.Millisecond // How long one node may take to answer.
+	locateAll      = 2 * time.Second        // How long all together may take.
+)
+
+// serveSearches answers requests on subject until stop is called. One registrar gets each request.
+// If search returns nil, there is no answer.
+func serveSearches(bus Bus, subject string, search func(request []byte) []byte) (stop func(), err error) {
+	var searches sync.WaitGroup
+	slots := make(chan struct{}, locateSearches)
+	unsubscribe, err := bus.Subscribe(subject, "registrars", func(_, reply string, data []byte) {
+		if reply == "" {
+			return
+		}
+		request := string(data) // A copy.
+		slots <- struct{}{}     // Further ones wait in the connection, each for locateAll at most.
+		searches.Go(func() {
+			defer func() { <-slots }()
+			if answer := search([]byte(request)); answer != nil {
+				_ = bus.Publish(reply, "", answer) // The node that asked has a deadline.
+			}
+		})
+	})
+	if err != nil {
+		return nil, err
+	}
+	return func() { unsubscribe(); searches.Wait() }, nil
+}
+
+// askAll returns the answers of nodes to q, and the nodes that gave none in time.
+func askAll(bus Bus, subjects subjects, nodes []identity.NodeID, q question) (answers []*batch, silent []identity.NodeID) {
+	ctx, stop := context.WithTimeout(context.Background(), locateAll)
+	defer stop()
+	request := must(encoder.Marshal(q))
+	next := make(chan identity.NodeID, len(nodes))
+	for _, n := range nodes {
+		next <- n
+	}
+	close(next)
+	wait := locateWait
+	if len(nodes) == 1 { // It holds up no others.
+		wait = locateAll
+	}
+	var mu sync.Mutex // Guards the results.
+	var asking sync.WaitGroup
+	for range min(locateAsks, len(nodes)) {
+		asking.Go(func() {
+			for n := range next {
+				limited, stop := context.WithTimeout(ctx, wait)
+				b, err := ask(limited, bus, subjects, n.UUID, request)
+				stop()
+				mu.Lock()
+				if err != nil {
+					silent = append(silent, n)
+				} else {
+					answers = append(answers, b)
+				}
+				mu.Unlock()
+			}
+		})
+	}
+	asking.Wait()
+	return answers, silent
+}
