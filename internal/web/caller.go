@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/keys"
 )
 
 const (
@@ -20,6 +22,7 @@ const (
 type (
 	ownerKey  struct{} // Of the token, or "".
 	callerKey struct{} // See Caller.
+	rightsKey struct{} // See Require.
 )
 
 // Caller returns who sent the request of ctx: the owner of its token. If the client says for whom it
@@ -30,12 +33,33 @@ func Caller(ctx context.Context) string {
 	return name
 }
 
+// Owner returns the name that the token of the request of ctx proves, or "" if there are no tokens.
+func Owner(ctx context.Context) string {
+	name, _ := ctx.Value(ownerKey{}).(string)
+	return name
+}
+
+// Require returns why the request of ctx may not do something that needs that scope, or nil. The
+// request has passed a [Guard].
+func Require(ctx context.Context, need keys.Scope) *Problem {
+	return ctx.Value(rightsKey{}).(func(keys.Scope) *Problem)(need)
+}
+
+// RequireOwner is [Require] for something that the caller by has started. If the token proves that
+// name, the scope call is enough.
+func RequireOwner(ctx context.Context, by string, others keys.Scope) *Problem {
+	if proved, _, _ := strings.Cut(by, "/"); proved != "" && proved == Owner(ctx) && Require(ctx, keys.Call) == nil {
+		return nil
+	}
+	return Require(ctx, others)
+}
+
 // For returns ctx with another claim for whom the caller asks, if it is not empty.
 func For(ctx context.Context, whom string) context.Context {
 	if whom == "" {
 		return ctx
 	}
-	if owner, _ := ctx.Value(ownerKey{}).(string); owner != "" {
+	if owner := Owner(ctx); owner != "" {
 		whom = owner + "/" + whom
 	}
 	return context.WithValue(ctx, callerKey{}, whom)

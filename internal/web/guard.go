@@ -1,6 +1,7 @@
 package web
 
 import (
+	"context"
 	"net"
 	"net/http"
 	"net/netip"
@@ -21,6 +22,9 @@ type Guard struct {
 	Tokens *keys.TokenSet
 	// Needs returns the scope that a request needs if it changes something.
 	Needs func(r *http.Request) keys.Scope
+	// Defers reports whether the handler of a request checks its rights, with [Require]. Such a request
+	// needs only a token that is known. If nil, no handler does.
+	Defers func(r *http.Request) bool
 	// Sessions let in browsers whose users have entered one of the Tokens on /login. If nil,
 	// there is no such page.
 	Sessions *keys.Sessions
@@ -40,7 +44,19 @@ func (g *Guard) check(r *http.Request) (*http.Request, *Problem) {
 	if refusal != nil {
 		return nil, refusal
 	}
-	return named(r, owner)
+	may := func(need keys.Scope) *Problem { return g.require(r, need) }
+	return named(r.WithContext(context.WithValue(r.Context(), rightsKey{}, may)), owner)
+}
+
+// require returns why r, which was admitted, may not do something that needs that scope, or nil.
+func (g *Guard) require(r *http.Request, need keys.Scope) (refusal *Problem) {
+	switch {
+	case g.Tokens != nil:
+		_, refusal = g.checkToken(r, need)
+	case need != keys.Observe && !g.Insecure:
+		refusal = g.checkLocal(r)
+	}
+	return refusal
 }
 
 // admit returns who has the token of r, if there are tokens, or why r must not be carried out.
@@ -52,6 +68,11 @@ func (g *Guard) admit(r *http.Request) (owner string, refusal *Problem) {
 	if !reads {
 		if err := g.crossOrigin.Check(r); err != nil {
 			return "", Problemf(http.StatusForbidden, "cross-site", "web pages of other sites may not change anything: %v", err).WithHint(passHost)
+		}
+	}
+	if g.Tokens != nil && g.Defers != nil && g.Defers(r) {
+		if owner, _ := g.rights(r, keys.Observe); owner != "" {
+			return owner, nil
 		}
 	}
 	switch {
@@ -149,7 +170,7 @@ func (g *Guard) checkLocal(r *http.Request) *Problem {
 	default:
 		return nil
 	}
-	return Problemf(http.StatusForbidden, "loopback-only", "without keys, only processes on the host of the %s may change anything; %s", g.Where, why).
+	return Problemf(http.StatusForbidden, "loopback-only", "without keys, only processes on the host of the %s may change anything or read the output of runs; %s", g.Where, why).
 		WithHint("start the " + g.Where + " with --keys, and send a token")
 }
 
