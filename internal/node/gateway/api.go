@@ -18,16 +18,20 @@ const apiVersion = "v1"
 
 // A runInput says what to run.
 type runInput struct {
-	Name     string `path:"name" doc:"Name of the actor. If several have it, the newest is used."`
-	Endpoint string `path:"endpoint" doc:"Name of the endpoint."`
-	Key      string `header:"Idempotency-Key" maxLength:"255" doc:"A call that is repeated with the same key within an hour runs nothing and gets the first answer again. Not for endpoints that stream."`
-	Prefer   string `header:"Prefer" doc:"wait=10 gives the work 10 seconds. Of this and the next two headers, the shortest time counts."`
-	Timeout  string `header:"X-Request-Timeout" doc:"How long the work may take, like 2.5s."`
-	GRPC     string `header:"Grpc-Timeout" doc:"How long the work may take, in the format of gRPC: 500m is 500 ms."`
-	Parent   string `header:"Traceparent" doc:"The trace that the work belongs to (W3C Trace Context)."`
+	Name       string `path:"name" doc:"Name of the actor. If several have it, the newest is used."`
+	Endpoint   string `path:"endpoint" doc:"Name of the endpoint."`
+	Key        string `header:"Idempotency-Key" maxLength:"255" doc:"A call that is repeated with the same key within an hour runs nothing and gets the first answer again. Not for endpoints that stream, unless they start a run."`
+	Prefer     string `header:"Prefer" doc:"wait=10 gives the work 10 seconds. Of this and the next two headers, the shortest time counts. respond-async starts a run, and answers with 202 as soon as the work has begun; wait is then ignored."`
+	Timeout    string `header:"X-Request-Timeout" doc:"How long the work may take, like 2.5s."`
+	GRPC       string `header:"Grpc-Timeout" doc:"How long the work may take, in the format of gRPC: 500m is 500 ms."`
+	Parent     string `header:"Traceparent" doc:"The trace that the work belongs to (W3C Trace Context)."`
+	Unattended string `header:"X-Tandem-Unattended" doc:"Makes the work a run, which goes on for so long while nobody is attached: like 30s, or forever. The answer is a stream."`
 	Claim
 	Accept string `header:"Accept" hidden:"true"`
 	Type   string `header:"Content-Type" hidden:"true"`
+
+	async      bool          // The client wants the id of a run, not its output.
+	unattended time.Duration // If zero, the work is no run.
 }
 
 // A Claim is read by [web.Guard], and only described here.
@@ -73,18 +77,26 @@ type output[T any] struct{ Body T }
 
 // register declares every operation.
 func (g *Gateway) register(api huma.API) {
-	frame := &huma.MediaType{Schema: api.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[Frame](), true, "")}
+	frame := schemaOf(api, reflect.TypeFor[Frame]())
 	run := operation("run", http.MethodPost, "/v1/actors/{name}/{endpoint}", "Run an endpoint", 400, 403, 404, 406, 409, 413, 415, 422, 429, 500, 502, 503, 504)
 	run.Description = "The body is the argument of the endpoint, as JSON; no body means null. A function answers with its result. " +
 		"An endpoint that streams answers with frames: server-sent events if Accept has text/event-stream, else one line of JSON for each. " +
-		"When the client disconnects, the work is canceled. " +
+		"When the client disconnects, the work is canceled, unless it is a run. " +
 		"Functions can also be sent bytes or CBOR, and answer in the same type. " +
 		"Status 429 means that too many requests run, or that their bodies take too much memory: try again after Retry-After seconds."
 	run.RequestBody = &huma.RequestBody{Description: "The argument.", Content: map[string]*huma.MediaType{web.JSON: {}, web.Bytes: {}, web.CBOR: {}}}
+	text := &huma.Schema{Type: huma.TypeString}
 	run.Responses = map[string]*huma.Response{"200": {
 		Description: "The result as JSON, or the stream.",
-		Headers:     map[string]*huma.Param{headerContext: {Description: "Id of the context. Traces have it as tandem.peer.id, and node explain takes it.", Schema: &huma.Schema{Type: huma.TypeString}}},
-		Content:     map[string]*huma.MediaType{web.JSON: {}, web.Bytes: {}, web.CBOR: {}, web.Lines: frame, web.SSE: frame},
+		Headers: map[string]*huma.Param{
+			headerContext: {Description: "Id of the context. Traces have it as tandem.peer.id, and node explain takes it.", Schema: text},
+			headerRun:     {Description: "Id of the run, if the work is one.", Schema: text},
+		},
+		Content: map[string]*huma.MediaType{web.JSON: {}, web.Bytes: {}, web.CBOR: {}, web.Lines: frame, web.SSE: frame},
+	}, "202": {
+		Description: "The run has started.",
+		Headers:     map[string]*huma.Param{"Location": {Description: "Path of the run.", Schema: text}},
+		Content:     map[string]*huma.MediaType{web.JSON: schemaOf(api, reflect.TypeFor[RunState]())},
 	}}
 	huma.Register(api, run, func(_ context.Context, in *runInput) (*huma.StreamResponse, error) {
 		return direct(func(w http.ResponseWriter, r *http.Request) error { return g.run(w, r, in) })
@@ -92,17 +104,12 @@ func (g *Gateway) register(api huma.API) {
 	huma.Register(api, operation("cancel-actor", http.MethodDelete, "/v1/actors/{name}", "Cancel an actor with all its tasks", 403, 404, 502, 503), g.cancelActor)
 	huma.Register(api, operation("list-contexts", http.MethodGet, "/v1/contexts", "List what runs through this gateway"), g.listContexts)
 	huma.Register(api, operation("cancel-context", http.MethodDelete, "/v1/contexts/{id}", "Cancel a context, wherever it runs", 403, 404, 409, 502), g.cancelContext)
-	send := operation("send", http.MethodPost, "/v1/contexts/{id}/messages", "Send values to a stream", 400, 403, 404, 409, 413, 429, 504)
-	send.Description = "The body is one JSON value, or one in each line if Content-Type is application/x-ndjson. The answer comes when all are sent. " +
-		"If the endpoint reads slowly, its buffer decides what happens: pools make the client wait, other endpoints end with an overrun."
-	send.RequestBody = &huma.RequestBody{Description: "The values.", Content: map[string]*huma.MediaType{web.JSON: {}, web.Lines: {}}}
-	send.Responses = map[string]*huma.Response{"200": {
-		Description: "The values were sent.",
-		Content:     map[string]*huma.MediaType{web.JSON: {Schema: api.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[Sent](), true, "")}},
-	}}
+	send := sendOperation(api, "send", "/v1/contexts/{id}/messages", "Send values to a stream")
 	huma.Register(api, send, func(_ context.Context, in *sendInput) (*huma.StreamResponse, error) {
 		return direct(func(w http.ResponseWriter, r *http.Request) error { return g.send(w, r, in) })
 	})
+	g.registerRuns(api)
+	describeMCP(api)
 	huma.Register(api, operation("livez", http.MethodGet, "/livez", "Whether the process works, even without its cluster"),
 		func(context.Context, *struct{}) (*output[web.Health], error) {
 			return &output[web.Health]{web.Healthy}, nil
@@ -114,14 +121,26 @@ func operation(id, method, path, summary string, errors ...int) huma.Operation {
 	return huma.Operation{OperationID: id, Method: method, Path: path, Summary: summary, Errors: errors}
 }
 
-// direct lets f read the body and write the answer itself. An error of f is the answer.
-func direct(f func(w http.ResponseWriter, r *http.Request) error) (*huma.StreamResponse, error) {
+func schemaOf(api huma.API, t reflect.Type) *huma.MediaType {
+	return &huma.MediaType{Schema: api.OpenAPI().Components.Schemas.Schema(t, true, "")}
+}
+
+// direct lets f read the body and write the answer itself.
+func direct(f handler) (*huma.StreamResponse, error) {
 	return &huma.StreamResponse{Body: func(hctx huma.Context) {
 		r, w := humago.Unwrap(hctx)
-		if err := f(w, r); err != nil {
-			explain(err, identity.ActorID{}).Write(w)
-		}
+		f.ServeHTTP(w, r)
 	}}, nil
+}
+
+// A handler answers a request, unless it returns an error. Then that is the answer.
+type handler func(w http.ResponseWriter, r *http.Request) error
+
+// ServeHTTP implements [http.Handler].
+func (f handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if err := f(w, r); err != nil {
+		explain(err, identity.ActorID{}).Write(w)
+	}
 }
 
 func (g *Gateway) readyz(context.Context, *struct{}) (*output[web.Health], error) {

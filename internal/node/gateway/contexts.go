@@ -1,15 +1,12 @@
 package gateway
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"strings"
 	"time"
-
-	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
@@ -50,7 +47,7 @@ func (g *Gateway) cancelActor(ctx context.Context, in *cancelActorInput) (*outpu
 	if err != nil {
 		return nil, err
 	}
-	ctx, _ = named(ctx, n)
+	ctx = named(ctx, n)
 	by, _ := cluster.Self(ctx)
 	if in.All {
 		canceled, err := n.CancelAll(ctx, in.Name, in.cause())
@@ -108,7 +105,7 @@ func (g *Gateway) cancelContext(ctx context.Context, in *cancelContextInput) (*o
 	if err != nil {
 		return nil, err
 	}
-	ctx, _ = named(ctx, n)
+	ctx = named(ctx, n)
 	by, _ := cluster.Self(ctx)
 	j, err := g.jobs.find(in.ID)
 	if err != nil && journal.IsID(in.ID) { // It may run elsewhere.
@@ -134,62 +131,4 @@ func (g *Gateway) cancelContext(ctx context.Context, in *cancelContextInput) (*o
 	}
 	j.stop(&cluster.Canceled{Canceller: by, Cause: in.cause(), Wave: identity.New()})
 	return &output[Canceled]{Canceled{API: apiVersion, Canceled: j.id.String(), Canceller: by.String()}}, nil
-}
-
-type sendInput struct {
-	Target
-	End  bool   `query:"end" doc:"These values are the last ones. The body may be empty."`
-	Type string `header:"Content-Type" hidden:"true"`
-}
-
-func (g *Gateway) send(w http.ResponseWriter, r *http.Request, in *sendInput) error {
-	j, err := g.jobs.find(in.ID)
-	if err != nil {
-		return err
-	}
-	select {
-	case g.sends <- struct{}{}:
-		defer func() { <-g.sends }()
-	default:
-		return web.Problemf(http.StatusTooManyRequests, "busy", "%d requests are sending messages, which is the limit", cap(g.sends)).WithRetry(1)
-	}
-	body := &body{memory: &g.memory}
-	defer body.free()
-	if err := body.read(w, r, g.cfg.MaxBody); err != nil {
-		return err
-	}
-	wait, _, err := timeoutOf(r.Header)
-	if err != nil {
-		return err
-	}
-	ctx, stop := within(r.Context(), min(cmp.Or(wait, g.cfg.MaxWait), g.cfg.MaxWait))
-	defer stop()
-	values, err := body.values(web.StreamOf(in.Type) == web.Lines)
-	if err != nil {
-		return err
-	}
-	sent := Sent{API: apiVersion}
-	err = j.use(ctx, func(ctx context.Context, s *Stream) error {
-		for _, v := range values {
-			if err := s.Send(ctx, v); err != nil {
-				return err
-			}
-			sent.Sent++
-		}
-		if in.End {
-			return s.CloseSend(ctx)
-		}
-		return nil
-	})
-	if errors.Is(err, cluster.ErrClosed) || errors.Is(err, errOver) {
-		err = web.Problemf(http.StatusConflict, "no-stream", "%s/%s takes no more messages", j.actor, j.endpoint)
-	}
-	if err != nil {
-		p := explain(err, identity.ActorID{})
-		p.Detail = fmt.Sprintf("%s; %d of %d messages were sent", p.Detail, sent.Sent, len(values))
-		return p
-	}
-	w.Header().Set("Content-Type", web.JSON)
-	_ = huma.DefaultJSONFormat.Marshal(w, sent) // The client is gone if it fails.
-	return nil
 }

@@ -6,6 +6,11 @@
 //	GET    /v1/contexts                   list what runs through this gateway
 //	POST   /v1/contexts/{id}/messages     send values to a running stream
 //	DELETE /v1/contexts/{id}              cancel what a request runs
+//	GET    /v1/runs, /v1/runs/{id}        list runs, show one
+//	GET    /v1/runs/{id}/events           read the output of a run
+//	POST   /v1/runs/{id}/messages         send values to a run
+//	DELETE /v1/runs/{id}                  cancel a run
+//	POST   /mcp                           use tools by the Model Context Protocol
 //
 // The API describes itself at /openapi.json. Errors are problem details (RFC 9457).
 //
@@ -14,6 +19,9 @@
 // When a client disconnects, or closes its half of the connection, its work is canceled
 // at once. Each request acts as an actor of its own, with the name in the client's token,
 // so whoever is canceled learns who did it. The id is in the header X-Tandem-Context.
+//
+// With X-Tandem-Unattended or Prefer: respond-async, a request starts a run instead, which
+// outlives the request and the gateway; see package runs.
 //
 // # Bytes
 //
@@ -25,6 +33,7 @@
 //
 //	requests that run something          1024 (Config.MaxContexts), then status 429
 //	requests that send messages          as many again, then 429
+//	requests that read or await runs     likewise
 //	body of a request                    64 MiB (Config.MaxBody), else 413; 4 MiB of it within 5 s, else 400
 //	body of bytes or CBOR                also what the node's MaxMessage allows
 //	all bodies with their decoded values 64 MiB (Config.MaxMemory), then 429

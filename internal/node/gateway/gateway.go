@@ -28,8 +28,8 @@ type Config struct {
 	// Insecure lets clients on other hosts run and cancel work, too. It has no effect if
 	// there are Tokens.
 	Insecure bool
-	// MaxContexts is how many requests may run something at once, and how many more may
-	// send messages. Further ones get status 429. If zero, 1024.
+	// MaxContexts is how many requests may run something at once, how many more may read runs,
+	// and how many may send messages. Further ones get status 429. If zero, 1024.
 	MaxContexts int
 	// MaxBody is how many bytes the body of a request may have. If zero, 64 MiB. Bytes and
 	// CBOR must also fit into a message of the cluster.
@@ -47,6 +47,8 @@ type Config struct {
 	// MaxKeys is how many answers are kept for requests that are repeated with the same
 	// Idempotency-Key. If zero, 1024. They are kept for an hour, and take 64 MiB at most.
 	MaxKeys int
+	// Tools are offered to MCP clients. They must have passed [Tools.Check].
+	Tools Tools
 	// Version is shown in the description of the API.
 	Version string
 	// Metrics serves /metrics. If nil, there is no such page.
@@ -71,31 +73,35 @@ func (c Config) withDefaults() Config {
 
 // A Gateway is an HTTP server that runs endpoints for its clients.
 type Gateway struct {
-	cfg    Config
-	web    *web.Server
-	node   atomic.Pointer[cluster.Node] // nil before Use and after Drain.
-	caller Caller
-	jobs   jobs
-	keys   keys
-	memory memory
-	sends  chan struct{} // Holds an element for each request that sends messages.
+	cfg     Config
+	web     *web.Server
+	node    atomic.Pointer[cluster.Node] // nil before Use and after Drain.
+	mcp     http.Handler
+	caller  Caller
+	jobs    jobs
+	readers jobs // Requests that read or await runs.
+	keys    keys
+	memory  memory
+	sends   chan struct{} // Holds an element for each request that sends messages.
 }
 
 // New returns a gateway. It does not listen before Serve, and runs nothing before Use.
 func New(cfg Config) *Gateway {
 	g := &Gateway{cfg: cfg.withDefaults()}
 	g.sends = make(chan struct{}, g.cfg.MaxContexts)
-	g.jobs.max = g.cfg.MaxContexts
+	g.jobs.max, g.readers.max = g.cfg.MaxContexts, g.cfg.MaxContexts
 	g.keys.max = g.cfg.MaxKeys
 	g.memory.max = g.cfg.MaxMemory
 	mux := http.NewServeMux()
 	g.register(web.NewAPI(mux, "Tandem gateway", g.cfg.Version,
 		"Runs endpoints of actors in a Tandem cluster, for programs in any language. When a client disconnects, its work is canceled."))
+	g.mcp = g.newMCP()
+	mux.Handle("POST "+pathMCP, handler(g.serveMCP))
 	if g.cfg.Metrics != nil {
 		mux.Handle("GET /metrics", g.cfg.Metrics)
 	}
 	mux.HandleFunc("/", web.NotFound(mux))
-	guard := &web.Guard{Where: "node", Tokens: g.cfg.Tokens, Needs: scopeOf, Insecure: g.cfg.Insecure}
+	guard := &web.Guard{Where: "node", Tokens: g.cfg.Tokens, Needs: scopeOf, Defers: checksScopes, Insecure: g.cfg.Insecure}
 	g.web = web.NewServer(guard.Protect(g.closeWhenStopping(traced(mux)), g.cfg.Logger), g.cfg.Logger)
 	return g
 }
@@ -106,6 +112,11 @@ func scopeOf(r *http.Request) tokens.Scope {
 		return tokens.Cancel
 	}
 	return tokens.Call
+}
+
+// checksScopes reports whether the handler of r decides which scope it needs.
+func checksScopes(r *http.Request) bool {
+	return r.URL.Path == pathMCP || r.URL.Path == pathRuns || strings.HasPrefix(r.URL.Path, pathRuns+"/")
 }
 
 // closeWhenStopping returns h, but closes connections while the node leaves its cluster.
@@ -149,6 +160,7 @@ func (g *Gateway) Drain(why error) {
 		why = &cluster.Canceled{Canceller: n.ID(), Cause: why, Wave: identity.New()}
 	}
 	g.jobs.close(stopping{why})
+	g.readers.close(stopping{why})
 }
 
 // Close drains the gateway and waits until every client has its answer. When ctx is

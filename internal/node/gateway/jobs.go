@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,12 +54,11 @@ type job struct {
 	sending sync.WaitGroup
 }
 
-// begin returns a new job for r, in whose name n acts. The caller calls left when the
-// client disconnects, and end afterwards.
-func (j *jobs) begin(r *http.Request, n *cluster.Node, actor, endpoint string) (*job, error) {
-	ctx, stop := context.WithCancelCause(context.WithoutCancel(r.Context()))
-	one := &job{actor: actor, endpoint: endpoint, client: r.RemoteAddr, by: web.Caller(r.Context()), since: time.Now(), stop: stop}
-	one.ctx, one.id = named(ctx, n)
+// begin completes one as the job of the request of ctx, in whose name n acts, and adds it. The
+// caller calls left when the client disconnects, and end afterwards.
+func (j *jobs) begin(ctx context.Context, n *cluster.Node, one *job) (*job, error) {
+	one.id, one.by, one.since = cmp.Or(one.id, identity.New()), web.Caller(ctx), time.Now()
+	one.ctx, one.stop = context.WithCancelCause(n.As(context.WithoutCancel(ctx), one.by, one.id))
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	switch {
@@ -66,6 +66,8 @@ func (j *jobs) begin(r *http.Request, n *cluster.Node, actor, endpoint string) (
 		return nil, j.closed
 	case len(j.all) >= j.max:
 		return nil, web.Problemf(http.StatusTooManyRequests, "busy", "%d requests are running, which is the limit", len(j.all)).WithRetry(1)
+	case j.all[one.id] != nil:
+		return nil, web.Problemf(http.StatusConflict, "id-running", "a request with this id is still running")
 	case j.all == nil:
 		j.all = make(map[identity.UUID]*job)
 	}
@@ -73,10 +75,9 @@ func (j *jobs) begin(r *http.Request, n *cluster.Node, actor, endpoint string) (
 	return one, nil
 }
 
-// named returns a ctx in which n acts in the name of who sent a request, and the request's id.
-func named(ctx context.Context, n *cluster.Node) (context.Context, identity.UUID) {
-	id := identity.New()
-	return n.As(ctx, web.Caller(ctx), id), id
+// named returns a ctx in which n acts in the name of who sent a request.
+func named(ctx context.Context, n *cluster.Node) context.Context {
+	return n.As(ctx, web.Caller(ctx), identity.New())
 }
 
 // left cancels the work of a client that has disconnected. net/http also reports a
@@ -147,7 +148,7 @@ func (j *jobs) list() []*job {
 	for _, one := range j.all {
 		all = append(all, one)
 	}
-	slices.SortFunc(all, func(a, b *job) int { return slices.Compare(a.id[:], b.id[:]) })
+	slices.SortFunc(all, func(a, b *job) int { return a.since.Compare(b.since) })
 	return all
 }
 

@@ -49,11 +49,16 @@ func (r *reply) hold() {
 	})
 }
 
-// begin returns the stream, on which only the caller now writes.
-func (r *reply) begin() *web.Stream {
+// quiet ends the heartbeats of hold.
+func (r *reply) quiet() {
 	if r.hush != nil {
 		r.hush()
 	}
+}
+
+// begin returns the stream, on which only the caller now writes.
+func (r *reply) begin() *web.Stream {
+	r.quiet()
 	return r.open()
 }
 
@@ -81,9 +86,7 @@ func (r *reply) beat() error {
 
 // end writes a, which is all of the reply or the last frame of its stream.
 func (r *reply) end(a *answer) {
-	if r.hush != nil {
-		r.hush()
-	}
+	r.quiet()
 	switch isResult := a.problem == nil && a.kind == ""; {
 	case r.stream != nil, isResult && r.kind != "":
 		f := Frame{Type: frameEnd, Context: r.j.id.String(), Outcome: outcomeOf(a.problem), Result: a.body, Problem: a.problem}

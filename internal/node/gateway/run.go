@@ -15,13 +15,16 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/internal/web"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // Headers of answers.
 const (
 	headerContext  = "X-Tandem-Context"
+	headerRun      = "X-Tandem-Run"
 	headerReplayed = "Idempotency-Replayed"
 	headerApplied  = "Preference-Applied"
 )
@@ -31,6 +34,7 @@ type answer struct {
 	body    []byte // Empty if there is a problem.
 	kind    string // The content type; if empty, it is JSON.
 	problem *web.Problem
+	run     *journal.Run // Instead of a result: the run that has started.
 }
 
 // failure returns the answer for err, with which the work of target ended.
@@ -44,7 +48,7 @@ func (g *Gateway) run(w http.ResponseWriter, r *http.Request, in *runInput) erro
 	if err != nil {
 		return err
 	}
-	j, err := g.jobs.begin(r, n, in.Name, in.Endpoint)
+	j, err := g.jobs.begin(r.Context(), n, &job{actor: in.Name, endpoint: in.Endpoint, client: r.RemoteAddr})
 	if err != nil {
 		return err
 	}
@@ -52,14 +56,24 @@ func (g *Gateway) run(w http.ResponseWriter, r *http.Request, in *runInput) erro
 	defer context.AfterFunc(r.Context(), j.left)()
 	w.Header().Set(headerContext, j.id.String())
 	to := &reply{w: w, j: j, kind: web.StreamOf(in.Accept), pause: g.cfg.Heartbeat}
-	if a := g.work(to, r, n, j, in); a != nil {
+	switch a := g.work(to, r, n, j, in); {
+	case a != nil && a.run != nil:
+		g.jobs.end(j) // Its id is now that of the run.
+		g.answerRun(to, r, n, *a.run, in.async)
+		return nil
+	case a != nil:
 		to.end(a)
 	}
+	g.logCancel(j)
+	return nil
+}
+
+// logCancel logs why the work of j was canceled here, if it was.
+func (g *Gateway) logCancel(j *job) {
 	if cause := context.Cause(j.ctx); cause != nil {
 		g.cfg.Logger.Info("request canceled", slog.String("context", j.id.String()), slog.String("actor", j.actor),
 			slog.String("endpoint", j.endpoint), slog.String("reason", cause.Error()))
 	}
-	return nil
 }
 
 // work reads the request and runs the endpoint for j. It returns nil if it has answered
@@ -84,6 +98,9 @@ func (g *Gateway) work(to *reply, r *http.Request, n *cluster.Node, j *job, in *
 		}
 		arg = slices.Concat(values...).OrNull()
 	}
+	if err := in.readMode(r.Header); err != nil {
+		return failure(err, nobody)
+	}
 	wait, preferred, err := timeoutOf(r.Header)
 	if err != nil {
 		return failure(err, nobody)
@@ -95,14 +112,17 @@ func (g *Gateway) work(to *reply, r *http.Request, n *cluster.Node, j *job, in *
 		a, _ := g.try(to, n, j, in, arg, wait)
 		return a
 	}
-	return g.once(to.w, in, body.data.Bytes(), func() (*answer, bool) { return g.try(to, n, j, in, arg, wait) })
+	return g.once(to.w, web.Owner(j.ctx), in, body.data.Bytes(), func() (*answer, bool) { return g.try(to, n, j, in, arg, wait) })
 }
 
 // once returns the answer that the Idempotency-Key of a request has, or that of run. It
 // keeps the latter if it is final.
-func (g *Gateway) once(w http.ResponseWriter, in *runInput, text []byte, run func() (a *answer, final bool)) *answer {
+func (g *Gateway) once(w http.ResponseWriter, owner string, in *runInput, text []byte, run func() (a *answer, final bool)) *answer {
 	hash := sha256.New()
 	_, _ = fmt.Fprintf(hash, "%q %q %q ", in.Name, in.Endpoint, in.Type) // A hash never fails.
+	if in.unattended > 0 {                                               // The answer leads to output that only its owner may read.
+		_, _ = fmt.Fprintf(hash, "run of %q ", owner)
+	}
 	_, _ = hash.Write(text)
 	first, err := g.keys.begin(in.Key, [sha256.Size]byte(hash.Sum(nil)), time.Now())
 	if err != nil {
@@ -127,29 +147,41 @@ func (g *Gateway) once(w http.ResponseWriter, in *runInput, text []byte, run fun
 func (g *Gateway) try(to *reply, n *cluster.Node, j *job, in *runInput, arg []byte, wait time.Duration) (a *answer, final bool) {
 	ctx, stop := within(j.ctx, min(cmp.Or(wait, g.cfg.MaxWait), g.cfg.MaxWait))
 	defer stop()
-	if !isBinary(in.Type) {
+	if !isBinary(in.Type) && !in.async {
 		to.hold()
 	}
-	var target identity.ActorID // The actor whose error Spread returns: the first one, unless another one has begun the work.
-	err := n.Spread(ctx, in.Name, func(p *cluster.Portal) (err error) {
-		j.given.Store(true)
-		if isBinary(in.Type) {
+	target, err := j.spread(ctx, n, func(p *cluster.Portal) (err error) {
+		switch {
+		case in.unattended > 0:
+			a, err = startRun(ctx, n, p, runs.Spec{Endpoint: in.Endpoint, Arg: arg, Unattended: in.unattended, Timeout: wait})
+		case isBinary(in.Type):
 			a, err = binary(ctx, p, in, arg)
-		} else {
+		default:
 			a, err = g.attempt(ctx, to, j, p, in, arg, wait)
 		}
+		return err
+	})
+	if err != nil {
+		a = failure(err, target)
+	}
+	return a, !target.IsZero() && a != nil && (a.problem == nil || a.problem.Code == codeFailed)
+}
+
+// spread gives the work of j to an actor, as [cluster.Node.Spread] does. It also returns the actor
+// whose error that is: the first one, unless another one has begun the work.
+func (j *job) spread(ctx context.Context, n *cluster.Node, do func(p *cluster.Portal) error) (target identity.ActorID, err error) {
+	err = n.Spread(ctx, j.actor, func(p *cluster.Portal) error {
+		j.given.Store(true)
+		err := do(p)
 		if target.IsZero() || !p.Refused(err, cluster.ErrBusy) && !p.Refused(err, cluster.ErrDraining) {
 			target = p.ID()
 		}
 		return err
 	})
-	if err != nil {
-		if remote, ok := errors.AsType[*cluster.RemoteError](err); ok && target.IsZero() { // A pool has refused to let the work wait.
-			target = remote.Source
-		}
-		a = failure(err, target)
+	if remote, ok := errors.AsType[*cluster.RemoteError](err); ok && target.IsZero() { // A pool has refused to let the work wait.
+		target = remote.Source
 	}
-	return a, !target.IsZero() && a != nil && (a.problem == nil || a.problem.Code == codeFailed)
+	return target, err
 }
 
 // isBinary reports whether a body of that type is sent to the endpoint as it is.

@@ -8,6 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/internal/web"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // Types of frames.
@@ -16,16 +17,25 @@ const (
 	frameValue     = "value"
 	frameHeartbeat = "heartbeat"
 	frameEnd       = "end"
+
+	// Only runs have these.
+	frameStdout = "stdout"
+	frameStderr = "stderr"
+	frameGap    = "gap"
 )
 
 // A Frame is one message of a stream.
 type Frame struct {
-	Type    string          `json:"type" enum:"started,value,heartbeat,end" doc:"started: the endpoint runs, and value is its first one. value: one more. heartbeat: nothing happened for a while; SSE has a comment instead. end: the last frame. A stream without it was cut."`
+	Type    string          `json:"type" enum:"started,value,heartbeat,end,stdout,stderr,gap" doc:"started: the endpoint runs, and value is its first one. value: one more. heartbeat: nothing happened for a while; SSE has a comment instead. end: the last frame. A stream without it was cut. stdout, stderr: value is text from the program of a run that node exec has started. gap: frames of a run, up to seq, are no longer kept."`
+	Seq     uint64          `json:"seq,omitempty" doc:"Number of the frame in the output of a run, from 1."`
 	Context string          `json:"context,omitempty" doc:"Id of the context, in the first and the last frame."`
 	Value   json.RawMessage `json:"value,omitempty" doc:"Any JSON."`
 	Outcome string          `json:"outcome,omitempty" enum:"ok,error,canceled,deadline,link_lost" doc:"How the work ended, in the last frame."`
 	Result  json.RawMessage `json:"result,omitempty" doc:"The result of the endpoint, if the outcome is ok. Any JSON."`
 	Problem *web.Problem    `json:"problem,omitempty" doc:"What went wrong, if the outcome is not ok."`
+	Bytes   []byte          `json:"bytes,omitempty" doc:"The exact output of a program, if it is not UTF-8."`
+	Dropped uint64          `json:"dropped,omitempty" doc:"How many frames a gap stands for."`
+	Run     *journal.Run    `json:"run,omitempty" doc:"The state of a run, in the first and the last frame."`
 }
 
 // errBeat says that it is time for a heartbeat.

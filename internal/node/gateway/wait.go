@@ -13,9 +13,10 @@ import (
 
 // Headers that limit how long the work may take.
 const (
-	headerPrefer  = "Prefer"
-	headerTimeout = "X-Request-Timeout"
-	headerGRPC    = "Grpc-Timeout"
+	headerPrefer     = "Prefer"
+	headerTimeout    = "X-Request-Timeout"
+	headerGRPC       = "Grpc-Timeout"
+	headerUnattended = "X-Tandem-Unattended"
 )
 
 // timeoutOf returns the shortest time that h gives the work, and whether it is from
@@ -50,15 +51,22 @@ func timeoutOf(h http.Header) (least time.Duration, preferred bool, err error) {
 // preferredWait returns the value of wait=SECONDS in values of Prefer (RFC 7240). It
 // ignores malformed ones, as the RFC demands.
 func preferredWait(values []string) (time.Duration, bool) {
+	value, _ := preference(values, "wait")
+	n, err := strconv.ParseUint(value, 10, 32)
+	return time.Duration(n) * time.Second, err == nil && n > 0
+}
+
+// respondAsync is the preference of a client that does not wait for the work.
+const respondAsync = "respond-async"
+
+// preference returns the value of the first preference of that name in values of Prefer.
+func preference(values []string, name string) (value string, ok bool) {
 	for _, one := range strings.FieldsFunc(strings.Join(values, ","), func(r rune) bool { return r == ',' || r == ';' }) {
-		name, value, _ := strings.Cut(one, "=")
-		if !strings.EqualFold(strings.TrimSpace(name), "wait") {
-			continue
+		if key, value, _ := strings.Cut(one, "="); strings.EqualFold(strings.TrimSpace(key), name) {
+			return strings.Trim(strings.TrimSpace(value), `"`), true
 		}
-		n, err := strconv.ParseUint(strings.Trim(strings.TrimSpace(value), `"`), 10, 32)
-		return time.Duration(n) * time.Second, err == nil && n > 0
 	}
-	return 0, false
+	return "", false
 }
 
 // parseTimeout reads a duration like 2.5s, or a number of seconds.

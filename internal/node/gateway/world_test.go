@@ -43,11 +43,20 @@ const (
 func newWorld(t *testing.T, cfg Config) *world {
 	t.Helper()
 	before := runtime.NumGoroutine()
-	w := &world{T: t, ended: make(chan error, 64)}
+	w := &world{T: t}
 	t.Cleanup(func() { w.until("all goroutines have ended", func() bool { return runtime.NumGoroutine() <= before }) })
 	w.far = w.node(cluster.Config{Name: "far"})
 	w.near = w.node(cluster.Config{Name: "near", Peer: w.far})
-	_, err := w.far.Spawn(t.Context(), "math",
+	w.populate()
+	w.serve(cfg)
+	return w
+}
+
+// populate starts the actor.
+func (w *world) populate() {
+	w.Helper()
+	w.ended = make(chan error, 64)
+	_, err := w.far.Spawn(w.Context(), "math",
 		double.Serve(func(_ context.Context, n int) (int, error) {
 			if n < 0 {
 				return 0, errors.New("it is negative")
@@ -61,28 +70,31 @@ func newWorld(t *testing.T, cfg Config) *world {
 		}),
 		repeat.Serve(w.repeat), flood.Serve(w.flood))
 	if err != nil {
-		t.Fatal(err)
+		w.Fatal(err)
 	}
+}
 
+// serve starts the gateway.
+func (w *world) serve(cfg Config) {
+	w.Helper()
 	w.gateway = New(cfg)
 	w.gateway.Use(w.near)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
-		t.Fatal(err)
+		w.Fatal(err)
 	}
 	served := make(chan error, 1)
 	go func() { served <- w.gateway.Serve(l) }()
 	w.addr, w.url = l.Addr().String(), "http://"+l.Addr().String()
 	w.client = &http.Client{Transport: &http.Transport{}, Timeout: testPatience}
-	t.Cleanup(func() {
+	w.Cleanup(func() {
 		w.client.CloseIdleConnections()
 		ctx, stop := context.WithTimeout(context.Background(), testPatience)
 		defer stop()
 		if err := errors.Join(w.gateway.Close(ctx), <-served); err != nil {
-			t.Error(err)
+			w.Error(err)
 		}
 	})
-	return w
 }
 
 func (w *world) node(cfg cluster.Config) *cluster.Node {

@@ -1,0 +1,140 @@
+package gateway
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/tandem-actors/tandem/cluster"
+	tokens "github.com/tandem-actors/tandem/internal/keys"
+	"github.com/tandem-actors/tandem/internal/node/runs"
+	"github.com/tandem-actors/tandem/internal/value"
+	"github.com/tandem-actors/tandem/internal/web"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+type attachInput struct {
+	RunID
+	After  uint64 `query:"after" doc:"Only frames after this seq."`
+	Tail   int64  `query:"tail" minimum:"-1" default:"-1" doc:"Only the last so many of the frames that exist already. -1 means all."`
+	Follow bool   `query:"follow" default:"true" doc:"With false, the stream ends after the frames that exist already."`
+	LastID string `header:"Last-Event-ID" doc:"Replaces after and tail. Browsers send it when they reconnect."`
+	Accept string `header:"Accept" hidden:"true"`
+}
+
+// attach answers with the output of a run.
+func (g *Gateway) attach(w http.ResponseWriter, r *http.Request, in *attachInput) error {
+	n, err := g.ready()
+	if err != nil {
+		return err
+	}
+	view := runs.View{After: in.After, NoFollow: !in.Follow}
+	switch {
+	case in.LastID == frameEnd:
+		w.WriteHeader(http.StatusNoContent)
+		return nil
+	case in.LastID != "":
+		if view.After, err = strconv.ParseUint(in.LastID, 10, 64); err != nil {
+			return web.Problemf(http.StatusBadRequest, "invalid", "Last-Event-ID: %.40q is not the seq of a frame", in.LastID)
+		}
+	case in.Tail >= 0:
+		view.Tail = new(uint64(in.Tail))
+	}
+	run, err := findRun(r.Context(), n, in.ID, tokens.Admin)
+	if err != nil {
+		return err
+	}
+	w.Header().Set(headerRun, run.ID.String())
+	if r.Method != http.MethodHead {
+		g.follow(&reply{w: w, kind: web.StreamOf(in.Accept), pause: g.cfg.Heartbeat}, r, n, run, view)
+	}
+	return nil
+}
+
+// follow streams the output of a run until its end, or until the client leaves.
+func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journal.Run, view runs.View) {
+	var end runs.End
+	j, err := g.readers.begin(r.Context(), n, &job{})
+	if err == nil {
+		defer g.readers.end(j)
+		defer context.AfterFunc(r.Context(), j.left)()
+		to.j = j
+		end, err = runs.Client{Node: n}.Attach(j.ctx, run, view, to.reader())
+	}
+	f, id := Frame{Type: frameEnd, Context: run.ID.String()}, ""
+	switch _, stops := errors.AsType[stopping](err); {
+	case err != nil && to.stream == nil:
+		p := explainRun(err)
+		p.Detail = "read run " + run.ID.String() + ": " + p.Detail
+		p.Write(to.w)
+		return
+	case stops: // The stream is cut, so the client attaches again through another gateway.
+		return
+	case err != nil:
+		f.Problem = explainRun(err)
+		f.Outcome = outcomeOf(f.Problem)
+	case end.Run.IsOver():
+		f.Run, f.Result, f.Problem, id = &end.Run, end.Result, problemOf(end), frameEnd
+		f.Outcome = outcomeOf(f.Problem)
+	default:
+		f.Run = &end.Run
+	}
+	out := to.open()
+	_ = errors.Join(out.Send(f.Type, id, f), out.Flush()) // The client is gone if it fails.
+}
+
+// reader returns what writes the frames of a run to the client.
+func (r *reply) reader() runs.Reader {
+	send := func(f Frame) error {
+		id := ""
+		if f.Seq > 0 {
+			id = strconv.FormatUint(f.Seq, 10)
+		}
+		return r.j.write(func() error { return r.open().Send(f.Type, id, f) })
+	}
+	flush := func() error { return r.j.write(r.open().Flush) }
+	return runs.Reader{
+		Attached: func(run journal.Run) error {
+			return errors.Join(send(Frame{Type: frameStarted, Context: run.ID.String(), Run: &run}), flush())
+		},
+		Frame: func(f runs.Frame) error { return send(frameOf(f)) },
+		Gap:   func(from, to uint64) error { return send(Frame{Type: frameGap, Seq: to, Dropped: to - from + 1}) },
+		Flush: flush, Idle: r.beat, Pause: r.pause,
+	}
+}
+
+// frameOf returns f as clients get it.
+func frameOf(f runs.Frame) Frame {
+	if f.Kind == runs.Value {
+		return Frame{Type: frameValue, Seq: f.Seq, Value: f.Data}
+	}
+	out := Frame{Type: frameStdout, Seq: f.Seq, Value: json.RawMessage(value.Text(strings.ToValidUTF8(string(f.Data), "\uFFFD")))}
+	if f.Kind == runs.Stderr {
+		out.Type = frameStderr
+	}
+	if !utf8.Valid(f.Data) {
+		out.Bytes = f.Data
+	}
+	return out
+}
+
+// problemOf returns what went wrong with a run, or nil.
+func problemOf(end runs.End) (p *web.Problem) {
+	switch run := end.Run; run.State {
+	case journal.RunCanceled:
+		p = web.Problemf(http.StatusConflict, codeCanceled, "%s", run.Verdict())
+		p.Canceller, p.Reason = run.Canceller.String(), run.Reason
+	case journal.RunDeadline:
+		p = web.Problemf(http.StatusGatewayTimeout, codeDeadline, "%s", run.Reason).WithHint("the work was canceled; X-Request-Timeout gives it more time")
+	case journal.RunLost:
+		p = web.Problemf(http.StatusBadGateway, codeLinkLost, "%s", run.Reason).WithHint("the work is not started again")
+	case journal.RunFailed:
+		p = web.Problemf(http.StatusInternalServerError, codeFailed, "%s", run.Reason)
+		p.Source, p.ErrorType = end.Source, end.ErrorType
+	}
+	return p
+}

@@ -1,0 +1,94 @@
+package gateway
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/tandem-actors/tandem/internal/web"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// maxAnswer is how many bytes of an answer a Client reads.
+const maxAnswer = 16 << 20
+
+// A Client cancels work through a gateway, in the name that its token proves. If the gateway
+// refuses, the error is a [*web.Problem].
+type Client struct {
+	base, claim, token string
+	transport          http.Transport
+}
+
+// NewClient returns a client of the gateway at addr, a URL or host:port. claim says for whom it
+// asks, and may be empty.
+func NewClient(addr, claim string) (*Client, error) {
+	if !strings.Contains(addr, "://") {
+		addr = "http://" + addr
+	}
+	if u, err := url.Parse(addr); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+		return nil, errors.New("want http://host:port")
+	}
+	return &Client{base: strings.TrimRight(addr, "/"), claim: claim, transport: http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}}, nil
+}
+
+// Authorize sets the token that the client sends. It drops a claim that only repeats the token's name.
+func (c *Client) Authorize(token string) {
+	if c.token = token; strings.HasPrefix(token, c.claim+"~") {
+		c.claim = ""
+	}
+}
+
+// Trust sets how the client checks certificates. If nil, it does as the system says.
+func (c *Client) Trust(cfg *tls.Config) { c.transport.TLSClientConfig = cfg }
+
+// CancelActor cancels the newest actor of that name, or all of them.
+func (c *Client) CancelActor(ctx context.Context, name string, all bool, reason string) (answer Canceled, err error) {
+	query := url.Values{"reason": {reason}}
+	if all {
+		query.Set("all", "true")
+	}
+	err = c.delete(ctx, "/v1/actors/"+url.PathEscape(name), query, &answer)
+	return answer, err
+}
+
+// CancelID cancels what has that id.
+func (c *Client) CancelID(ctx context.Context, id, reason string) (answer Canceled, err error) {
+	err = c.delete(ctx, "/v1/contexts/"+url.PathEscape(id), url.Values{"reason": {reason}}, &answer)
+	return answer, err
+}
+
+// CancelRun cancels a run, and returns it when it has ended.
+func (c *Client) CancelRun(ctx context.Context, id, reason string) (run journal.Run, err error) {
+	err = c.delete(ctx, pathRuns+"/"+url.PathEscape(id), url.Values{"reason": {reason}}, &run)
+	return run, err
+}
+
+func (c *Client) delete(ctx context.Context, path string, query url.Values, into any) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodDelete, c.base+path+"?"+query.Encode(), nil)
+	if err != nil {
+		return err
+	}
+	req.Header.Set(web.HeaderFor, c.claim)
+	if c.token != "" {
+		req.Header.Set("Authorization", "Bearer "+c.token)
+	}
+	resp, err := c.transport.RoundTrip(req) // It follows no redirect, which would turn DELETE into GET.
+	if err != nil {
+		return fmt.Errorf("no gateway answers at %s: %w", req.URL.Host, err)
+	}
+	defer resp.Body.Close() //nolint:errcheck // Nothing was written.
+	body, problem := json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)), new(web.Problem)
+	switch ok := resp.StatusCode == http.StatusOK; {
+	case ok && body.Decode(into) == nil:
+		return nil
+	case !ok && body.Decode(problem) == nil && problem.Code != "":
+		return problem
+	}
+	return fmt.Errorf("the answer of %s is not that of a gateway: %s", req.URL.Host, resp.Status)
+}

@@ -1,0 +1,210 @@
+package gateway
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"github.com/tandem-actors/tandem/cluster"
+)
+
+var (
+	talkInput = map[string]any{"required": []any{"lines"}, "properties": map[string]any{"lines": true, "then": true}}
+	testTools = Tools{
+		"talk":  {Description: "Talks.", Input: talkInput},
+		"hurry": {Description: "Talks, but not for long.", Actor: "talk", Input: talkInput, Timeout: 50 * time.Millisecond},
+		"later": {Description: "Talks as a run.", Actor: "talk", Input: talkInput, Detach: true},
+		"gone":  {Description: "Has no actor."},
+	}
+)
+
+// A talk says how many lines to send, and then whether to "wait" or to "fail".
+type talk struct {
+	Lines int    `json:"lines"`
+	Then  string `json:"then"`
+}
+
+func (w *world) spawnTalk() {
+	w.Helper()
+	type child = cluster.Child[cluster.None, cluster.None, string]
+	_, err := w.far.Spawn(w.Context(), "talk", cluster.Task[talk, cluster.None, cluster.None, string, int]("run").Serve(func(ctx context.Context, c *child, arg talk) (int, error) {
+		_ = c.Started(ctx, cluster.None{})
+		for i := range arg.Lines {
+			_ = c.Send(ctx, fmt.Sprint("line ", i+1))
+		}
+		switch arg.Then {
+		case "wait":
+			<-ctx.Done()
+			w.ended <- context.Cause(ctx)
+		case "fail":
+			return 0, io.ErrUnexpectedEOF
+		}
+		return arg.Lines, ctx.Err()
+	}))
+	if err != nil {
+		w.Fatal(err)
+	}
+}
+
+// agent connects a client of the official SDK.
+func (w *world) agent(version string, progress func(message string)) *mcp.ClientSession {
+	w.Helper()
+	client := mcp.NewClient(&mcp.Implementation{Name: "robot"}, &mcp.ClientOptions{
+		ProgressNotificationHandler: func(_ context.Context, r *mcp.ProgressNotificationClientRequest) { progress(r.Params.Message) },
+	})
+	s, err := client.Connect(w.Context(), &mcp.StreamableClientTransport{Endpoint: w.url + pathMCP, HTTPClient: w.client}, &mcp.ClientSessionOptions{ProtocolVersion: version})
+	if err != nil || s.InitializeResult().ProtocolVersion != version {
+		w.Fatalf("connect with %s: %v", version, err)
+	}
+	w.Cleanup(func() { _ = s.Close() })
+	return s
+}
+
+// use calls a tool, and returns its texts, after "error" if it has failed.
+func (w *world) use(s *mcp.ClientSession, tool string, arg any) string {
+	w.Helper()
+	r, err := s.CallTool(w.Context(), &mcp.CallToolParams{Name: tool, Arguments: arg})
+	if err != nil {
+		w.Fatal(err)
+	}
+	var texts []string
+	if r.IsError {
+		texts = append(texts, "error")
+	}
+	for _, c := range r.Content {
+		texts = append(texts, c.(*mcp.TextContent).Text)
+	}
+	return strings.Join(texts, "|")
+}
+
+func TestMCP_servesEveryVersion(t *testing.T) {
+	for _, version := range []string{"2025-03-26", "2025-11-25", "2026-07-28"} {
+		t.Run(version, func(t *testing.T) {
+			w := newWorld(t, Config{Tools: testTools})
+			w.spawnTalk()
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			s := w.agent(version, func(message string) {
+				if message == "line 3" {
+					cancel()
+				}
+			})
+			if list, err := s.ListTools(ctx, nil); err != nil || len(list.Tools) != len(testTools)+2 {
+				t.Errorf("tools: %+v, %v", list, err)
+			}
+			call := &mcp.CallToolParams{Name: "talk", Arguments: talk{3, "wait"}}
+			call.SetProgressToken("p")
+			_, _ = s.CallTool(ctx, call)
+			if err := w.end(); ctx.Err() == nil || !strings.HasPrefix(err.Error(), "canceled by robot@near: ") {
+				t.Errorf("after its progress, the work ended with %v", err)
+			}
+			for _, tt := range []struct {
+				tool string
+				arg  any
+				want string
+			}{
+				{"talk", talk{Lines: 2}, "line 1\nline 2\n|2"},
+				{"talk", talk{1, "fail"}, "error|talk@far: unexpected EOF|line 1\n"},
+				{"talk", nil, "error|the arguments do not fit the tool"},
+				{"talk", map[string]int{"lines": 1, "Lines": 2}, "error|the arguments do not fit the tool"},
+				{"hurry", talk{0, "wait"}, "error|not done in time"},
+				{"gone", nil, "error|"},
+			} {
+				if got := w.use(s, tt.tool, tt.arg); !strings.HasPrefix(got, tt.want) {
+					t.Errorf("%s with %v: %q, want %q", tt.tool, tt.arg, got, tt.want)
+				}
+			}
+			w.until("nothing runs", w.isIdle)
+		})
+	}
+}
+
+// A client with a session may cancel through another gateway. Others who know its session cannot.
+func TestMCP_sessionsNeedNoParticularGateway(t *testing.T) {
+	cfg := Config{Tools: testTools, Tokens: people(t), Heartbeat: 10 * time.Millisecond}
+	w := newRegistered(t, cfg)
+	w.spawnTalk()
+	other := &world{T: t, near: w.far}
+	other.serve(cfg)
+	headers := []string{"Content-Type: application/json", "Accept: application/json, text/event-stream"}
+	const hello = `{"jsonrpc":"2.0","id":0,"method":"initialize","params":{"protocolVersion":"2025-11-25","clientInfo":{"name":"robot"}}}`
+	w.says(403, "scope", "POST /mcp", hello, append(headers, as("observe"))...)
+	w.says(405, "", "GET /mcp", "", as("alice"))
+	resp, _ := w.do("POST", pathMCP, hello, append(headers, as("alice"))...)
+	headers = append(headers, headerSession+": "+resp.Header.Get(headerSession))
+	for at, through := range map[string]*world{"near": w, "far": other} {
+		r := w.open(pathMCP, `{"jsonrpc":"2.0","id":"`+at+`","method":"tools/call","params":{"name":"talk","arguments":{"lines":0,"then":"wait"}}}`, append(headers, as("alice"))...)
+		for range 6 { // Heartbeats come without a progress token, too.
+			r.lines.Scan()
+		}
+		want, got := "canceled by alice/robot@"+at+": enough for alice", ""
+		w.until("the work is canceled", func() bool { // It may not have begun yet.
+			if w.far.Stats().Tasks == 0 {
+				return len(w.ended) > 0
+			}
+			for _, who := range []string{"bob", "alice"} {
+				cancel := `{"jsonrpc":"2.0","method":"notifications/cancelled","params":{"requestId":"` + at + `","reason":"enough for ` + who + `"}}` //nolint:misspell // So MCP spells it.
+				through.says(202, "", "POST /mcp", cancel, append(headers, as(who))...)
+			}
+			return false
+		})
+		for r.lines.Scan() {
+			got += r.lines.Text()
+		}
+		if err := w.end(); err.Error() != want || !strings.Contains(got, want) {
+			t.Errorf("the work ended with %v, and the call with %s; want %s", err, got, want)
+		}
+	}
+}
+
+func TestMCP_detachedToolsAreRuns(t *testing.T) {
+	w := newRegistered(t, Config{Tools: testTools})
+	w.spawnTalk()
+	s := w.agent("2026-07-28", nil)
+	id := strings.Fields(w.use(s, "later", talk{Lines: 2}))[1]
+	if got := w.use(s, toolStatus, map[string]any{"id": id, "wait": 60}); got != "line 1\nline 2\n2\n|Run "+id+": ok" {
+		t.Errorf("status: %q", got)
+	}
+	id = strings.Fields(w.use(s, "later", talk{Then: "wait"}))[1]
+	if got := w.use(s, toolCancel, map[string]any{"id": id, "reason": "enough"}); got != "Run "+id+": canceled by robot@near: enough" {
+		t.Errorf("cancel: %q", got)
+	}
+}
+
+func TestToolCall_longOutputKeepsBothEnds(t *testing.T) {
+	var c toolCall
+	for i := range 100_000 {
+		c.say(fmt.Appendf(nil, "%d\n", i))
+	}
+	got := c.answer(nil).Content[0].(*mcp.TextContent).Text
+	c.setResult(fmt.Appendf(nil, `{"text": %q}`, strings.Repeat("x", 1<<20)))
+	if text, _ := json.Marshal(c.answer(nil)); len(text) > 2*maxTranscript {
+		t.Errorf("with a long result, the answer has %d bytes", len(text))
+	}
+	if len(got) > maxTranscript+100 || !strings.HasPrefix(got, "0\n1\n") || !strings.HasSuffix(got, "\n99999\n") || !strings.Contains(got, "are left out") {
+		t.Errorf("%d bytes: %.20q … %q", len(got), got, got[len(got)-20:])
+	}
+}
+
+func TestTools_mistakesNameTheKey(t *testing.T) {
+	for want, tools := range map[string]Tools{
+		"a b: the name":      {"a b": {Description: "x"}},
+		"run_status: ":       {toolStatus: {Description: "x"}},
+		"a: description":     {"a": {}},
+		"a: timeout":         {"a": {Description: "x", Timeout: -1}},
+		"a: actor, endpoint": {"a": {Description: "x", Actor: "\n"}},
+		"a: input":           {"a": {Description: "x", Input: map[string]any{"type": "string"}}},
+		"b: input":           {"b": {Description: "x", Input: map[string]any{"required": "width"}}},
+		"c: input":           {"c": {Description: "x", Input: map[string]any{"$ref": "other.json"}}},
+	} {
+		if err := tools.Check(); err == nil || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+}

@@ -1,0 +1,111 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"reflect"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/value"
+	"github.com/tandem-actors/tandem/internal/web"
+)
+
+// Messages describes the values in the body of a request.
+type Messages struct {
+	End  bool   `query:"end" doc:"These values are the last ones. The body may be empty."`
+	Type string `header:"Content-Type" hidden:"true"`
+}
+
+// sendOperation describes an operation that sends values to running work.
+func sendOperation(api huma.API, id, path, summary string) huma.Operation {
+	send := operation(id, http.MethodPost, path, summary, 400, 403, 404, 409, 413, 429, 504)
+	send.Description = "The body is one JSON value, or one in each line if Content-Type is application/x-ndjson. The answer comes when all are sent. " +
+		"If the endpoint reads slowly, its buffer decides what happens: pools make the client wait, other endpoints end with an overrun."
+	send.RequestBody = &huma.RequestBody{Description: "The values.", Content: map[string]*huma.MediaType{web.JSON: {}, web.Lines: {}}}
+	send.Responses = map[string]*huma.Response{"200": {
+		Description: "The values were sent.",
+		Content:     map[string]*huma.MediaType{web.JSON: schemaOf(api, reflect.TypeFor[Sent]())},
+	}}
+	return send
+}
+
+type sendInput struct {
+	Target
+	Messages
+}
+
+// send sends values to the work of another request.
+func (g *Gateway) send(w http.ResponseWriter, r *http.Request, in *sendInput) error {
+	j, err := g.jobs.find(in.ID)
+	if err != nil {
+		return err
+	}
+	return g.deliver(w, r, in.Messages, func(ctx context.Context, all func(inlet) error) error {
+		err := j.use(ctx, func(ctx context.Context, s *Stream) error {
+			return all(inlet{send: func(v value.JSON) error { return s.Send(ctx, v) }, end: func() error { return s.CloseSend(ctx) }})
+		})
+		if errors.Is(err, cluster.ErrClosed) || errors.Is(err, errOver) {
+			return web.Problemf(http.StatusConflict, "no-stream", "%s/%s takes no more messages", j.actor, j.endpoint)
+		}
+		return err
+	})
+}
+
+// An inlet is where work takes its input.
+type inlet struct {
+	send func(value.JSON) error
+	end  func() error
+}
+
+// deliver reads the values of a request, and answers it. In between it calls open, which calls all
+// with the inlet that gets the values.
+func (g *Gateway) deliver(w http.ResponseWriter, r *http.Request, in Messages, open func(ctx context.Context, all func(inlet) error) error) error {
+	select {
+	case g.sends <- struct{}{}:
+		defer func() { <-g.sends }()
+	default:
+		return web.Problemf(http.StatusTooManyRequests, "busy", "%d requests are sending messages, which is the limit", cap(g.sends)).WithRetry(1)
+	}
+	body := &body{memory: &g.memory}
+	defer body.free()
+	if err := body.read(w, r, g.cfg.MaxBody); err != nil {
+		return err
+	}
+	wait, _, err := timeoutOf(r.Header)
+	if err != nil {
+		return err
+	}
+	ctx, stop := within(r.Context(), min(cmp.Or(wait, g.cfg.MaxWait), g.cfg.MaxWait))
+	defer stop()
+	values, err := body.values(web.StreamOf(in.Type) == web.Lines)
+	if err != nil {
+		return err
+	}
+	sent := Sent{API: apiVersion}
+	err = open(ctx, func(to inlet) error {
+		for _, v := range values {
+			if err := to.send(v); err != nil {
+				return err
+			}
+			sent.Sent++
+		}
+		if in.End {
+			return to.end()
+		}
+		return nil
+	})
+	if err != nil {
+		p := explain(err, identity.ActorID{})
+		p.Detail = fmt.Sprintf("%s; %d of %d messages were sent", p.Detail, sent.Sent, len(values))
+		return p
+	}
+	w.Header().Set("Content-Type", web.JSON)
+	_ = huma.DefaultJSONFormat.Marshal(w, sent) // The client is gone if it fails.
+	return nil
+}

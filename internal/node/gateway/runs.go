@@ -1,0 +1,269 @@
+package gateway
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"reflect"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	tokens "github.com/tandem-actors/tandem/internal/keys"
+	"github.com/tandem-actors/tandem/internal/node/runs"
+	"github.com/tandem-actors/tandem/internal/value"
+	"github.com/tandem-actors/tandem/internal/web"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// pathRuns is where the routes of runs begin. They check the scopes of tokens themselves.
+const pathRuns = "/v1/runs"
+
+// A RunState describes one run.
+type RunState struct {
+	API string `json:"api" enum:"v1"`
+	journal.Run
+	Result json.RawMessage `json:"result,omitempty" doc:"The result of the endpoint, while it is kept, for clients that may read the output. Any JSON."`
+}
+
+// Runs lists runs of the whole cluster.
+type Runs struct {
+	API string `json:"api" enum:"v1"`
+	journal.RunList
+}
+
+// A RunID names a run in a request.
+type RunID struct {
+	ID string `path:"id" doc:"Id of the run, or at least its last six digits."`
+}
+
+// registerRuns declares the operations on runs.
+func (g *Gateway) registerRuns(api huma.API) {
+	describe := func(op huma.Operation, text string) huma.Operation {
+		op.Description = text
+		return op
+	}
+	huma.Register(api, describe(operation("list-runs", http.MethodGet, pathRuns, "List runs", 403, 502, 503),
+		"A token with the scope observe lists all runs of the cluster. One with the scope call lists those of its owner."), g.listRuns)
+	huma.Register(api, operation("get-run", http.MethodGet, pathRuns+"/{id}", "Show a run, or wait for its end", 400, 403, 404, 409, 429, 502, 503), g.getRun)
+	huma.Register(api, describe(operation("cancel-run", http.MethodDelete, pathRuns+"/{id}", "Cancel a run", 403, 404, 409, 502, 503),
+		"The answer comes when the work has ended, with all of its processes. A run that is over stays as it is, so the request can be repeated."), g.cancelRun)
+
+	attach := describe(operation("attach", http.MethodGet, pathRuns+"/{id}/events", "Read the output of a run", 400, 403, 404, 409, 429, 502, 503),
+		"The answer is a stream of frames: first the output that is kept, then new output. A disconnect does not cancel the run. "+
+			"The run is over if the last frame has the member run, with a state other than running. Otherwise attach again, after the last seq.")
+	frame := schemaOf(api, reflect.TypeFor[Frame]())
+	attach.Responses = map[string]*huma.Response{
+		"200": {Description: "The stream.", Content: map[string]*huma.MediaType{web.Lines: frame, web.SSE: frame}},
+		"204": {Description: "Last-Event-ID is that of the end of the run. Browsers then stop reconnecting."},
+	}
+	huma.Register(api, attach, func(_ context.Context, in *attachInput) (*huma.StreamResponse, error) {
+		return direct(func(w http.ResponseWriter, r *http.Request) error { return g.attach(w, r, in) })
+	})
+	huma.Register(api, sendOperation(api, "send-to-run", pathRuns+"/{id}/messages", "Send values to a run"), func(_ context.Context, in *sendToRunInput) (*huma.StreamResponse, error) {
+		return direct(func(w http.ResponseWriter, r *http.Request) error { return g.sendToRun(w, r, in) })
+	})
+}
+
+// findRun returns a run if the client has started it, or has that scope.
+func findRun(ctx context.Context, n *cluster.Node, id string, others tokens.Scope) (journal.Run, error) {
+	if refusal := web.Require(ctx, others); refusal != nil && web.Require(ctx, tokens.Call) != nil {
+		return journal.Run{}, refusal
+	}
+	run, err := runs.Client{Node: n}.Find(ctx, id)
+	if err != nil {
+		return run, explainRun(err)
+	}
+	if refusal := web.RequireOwner(ctx, run.By, others); refusal != nil {
+		return run, refusal
+	}
+	return run, nil
+}
+
+// explainRun returns the problem for an error of a [runs.Client].
+func explainRun(err error) *web.Problem {
+	_, isUnknown := errors.AsType[*runs.UnknownError](err)
+	_, isLost := errors.AsType[*cluster.LinkLost](err)
+	switch _, several := errors.AsType[*journal.AmbiguousError](err); {
+	case several:
+		return web.Problemf(http.StatusConflict, "ambiguous", "%v", err).WithHint("give the whole id")
+	case isUnknown:
+		return web.Problemf(http.StatusNotFound, "run-not-found", "%v", err).WithHint("GET " + pathRuns + " lists the runs")
+	case isLost:
+		return web.Problemf(http.StatusBadGateway, codeLinkLost, "%v", err).WithRetry(1).
+			WithHint("the run goes on if its node is alive; try again, or ask GET " + pathRuns + "/ID")
+	}
+	return explain(err, identity.ActorID{})
+}
+
+type listRunsInput struct {
+	By     string `query:"by" maxLength:"255" doc:"Only runs of that name. alice also selects alice/bob."`
+	Active bool   `query:"active" doc:"Only runs that are not over."`
+	Limit  int    `query:"limit" minimum:"1" maximum:"10000" default:"100" doc:"Maximum number of runs, the newest."`
+}
+
+func (g *Gateway) listRuns(ctx context.Context, in *listRunsInput) (*output[Runs], error) {
+	n, err := g.ready()
+	if err != nil {
+		return nil, err
+	}
+	if in.By == "" && web.Require(ctx, tokens.Observe) != nil {
+		in.By = web.Owner(ctx)
+	}
+	if refusal := web.RequireOwner(ctx, in.By, tokens.Observe); refusal != nil {
+		return nil, refusal
+	}
+	list, err := runs.Client{Node: n}.List(ctx, journal.RunQuery{By: in.By, Active: in.Active, Limit: in.Limit})
+	if err != nil {
+		return nil, explainRun(err)
+	}
+	return &output[Runs]{Runs{apiVersion, list}}, nil
+}
+
+type getRunInput struct {
+	RunID
+	Wait string `query:"wait" doc:"Answer when the run is over, or after this time, like 30s. Waiting does not count as being attached."`
+}
+
+func (g *Gateway) getRun(ctx context.Context, in *getRunInput) (*output[RunState], error) {
+	n, err := g.ready()
+	if err != nil {
+		return nil, err
+	}
+	var wait time.Duration
+	if in.Wait != "" && in.Wait != "0" {
+		if wait, err = parseTimeout(in.Wait); err != nil {
+			return nil, web.Problemf(http.StatusBadRequest, "timeout", "wait=%.40q: %v", in.Wait, err)
+		}
+	}
+	run, err := findRun(ctx, n, in.ID, tokens.Observe)
+	if err != nil {
+		return nil, err
+	}
+	end := runs.End{Run: run}
+	if run.State == journal.RunOK || !run.IsOver() && wait > 0 {
+		j, err := g.readers.begin(ctx, n, &job{})
+		if err != nil {
+			return nil, explainRun(err)
+		}
+		defer g.readers.end(j)
+		defer context.AfterFunc(ctx, j.left)()
+		if end, err = (runs.Client{Node: n}).Await(j.ctx, run, min(wait, g.cfg.MaxWait)); err != nil {
+			return nil, explainRun(err)
+		}
+	}
+	if web.RequireOwner(ctx, run.By, tokens.Admin) != nil {
+		end.Result = nil
+	}
+	return &output[RunState]{RunState{apiVersion, end.Run, end.Result}}, nil
+}
+
+type cancelRunInput struct {
+	RunID
+	Why
+}
+
+func (g *Gateway) cancelRun(ctx context.Context, in *cancelRunInput) (*output[RunState], error) {
+	n, err := g.ready()
+	if err != nil {
+		return nil, err
+	}
+	run, err := g.stopRun(named(ctx, n), n, in.ID, in.Reason)
+	if err != nil {
+		return nil, err
+	}
+	return &output[RunState]{RunState{API: apiVersion, Run: run}}, nil
+}
+
+// stopRun cancels a run, even if the client does not wait: people press Stop and close the page.
+func (g *Gateway) stopRun(ctx context.Context, n *cluster.Node, id, reason string) (journal.Run, error) {
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), g.cfg.MaxWait)
+	defer stop()
+	run, err := findRun(ctx, n, id, tokens.Cancel)
+	if err != nil {
+		return run, err
+	}
+	if run, err = (runs.Client{Node: n}).Cancel(ctx, run, reason); err != nil {
+		return run, explainRun(err)
+	}
+	return run, nil
+}
+
+type sendToRunInput struct {
+	RunID
+	Messages
+}
+
+func (g *Gateway) sendToRun(w http.ResponseWriter, r *http.Request, in *sendToRunInput) error {
+	n, err := g.ready()
+	if err != nil {
+		return err
+	}
+	return g.deliver(w, r, in.Messages, func(ctx context.Context, all func(inlet) error) error {
+		run, err := findRun(ctx, n, in.ID, tokens.Admin)
+		if err != nil {
+			return err
+		}
+		ctx, client := named(ctx, n), runs.Client{Node: n}
+		err = all(inlet{
+			send: func(v value.JSON) error { return client.Send(ctx, run, runs.Input{Value: v}) },
+			end:  func() error { return client.Send(ctx, run, runs.Input{End: true}) },
+		})
+		if errors.Is(err, runs.ErrNoInput) {
+			return web.Problemf(http.StatusConflict, "no-stream", "%v", err)
+		}
+		return err
+	})
+}
+
+// readMode finds out whether the work of a request is a run, and whether its client waits.
+func (in *runInput) readMode(h http.Header) (err error) {
+	_, async := preference(h.Values(headerPrefer), respondAsync)
+	switch {
+	case in.Unattended != "":
+		if in.unattended, err = runs.ParseUnattended(in.Unattended); err != nil {
+			return web.Problemf(http.StatusBadRequest, "unattended", "%s: %.40q: %v", headerUnattended, in.Unattended, err)
+		}
+	case async && !isBinary(in.Type): // A preference may be ignored.
+		in.unattended = runs.Forever
+	}
+	if in.unattended > 0 && isBinary(in.Type) {
+		return web.Problemf(http.StatusUnsupportedMediaType, "unattended", "the argument of a run must be JSON").WithHint("send JSON, or leave out " + headerUnattended)
+	}
+	if in.async = async && in.unattended > 0; in.async {
+		h.Del(headerPrefer) // Here its wait is about the answer (RFC 7240), and must not cancel the run.
+	}
+	return nil
+}
+
+// startRun starts a run on p.
+func startRun(ctx context.Context, n *cluster.Node, p *cluster.Portal, spec runs.Spec) (*answer, error) {
+	run, err := runs.Client{Node: n}.Start(ctx, p, spec)
+	if _, isLost := errors.AsType[*cluster.LinkLost](err); isLost {
+		return nil, web.Problemf(http.StatusBadGateway, codeLinkLost, "%v", err).WithHint("ask GET " + pathRuns + "/ID before you start it again")
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &answer{run: &run}, nil
+}
+
+// answerRun answers a request that has started a run.
+func (g *Gateway) answerRun(to *reply, r *http.Request, n *cluster.Node, run journal.Run, async bool) {
+	to.quiet()
+	h := to.w.Header() // Without effect if heartbeats have begun. The first frame has the id, too.
+	h.Set(headerRun, run.ID.String())
+	if !async {
+		g.follow(to, r, n, run, runs.View{})
+		return
+	}
+	h.Set("Location", fmt.Sprintf("%s/%v", pathRuns, run.ID))
+	h.Set(headerApplied, respondAsync)
+	h.Set("Content-Type", web.JSON)
+	to.w.WriteHeader(http.StatusAccepted)
+	_ = huma.DefaultJSONFormat.Marshal(to.w, RunState{API: apiVersion, Run: run}) // The client is gone if it fails.
+}

@@ -1,0 +1,266 @@
+package runs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// An UnknownError says that no run has an id.
+type UnknownError struct{ ID string }
+
+// Error names the id.
+func (e *UnknownError) Error() string { return fmt.Sprintf("no run has the id %.40q", e.ID) }
+
+// Errors of a [Client].
+var (
+	ErrNoKeeper = errors.New("no node of the cluster can keep a run")
+	ErrNoInput  = errors.New("the run takes no more input")
+)
+
+// A Client starts and uses runs on all nodes, through one. It acts in the name that its ctx has.
+type Client struct{ Node *cluster.Node }
+
+// Start starts a run on the actor of p, and returns when the actor has taken the work. ctx comes
+// from [cluster.Node.As], whose uuid becomes the id of the run. So within [cluster.Node.Spread],
+// the run gets the worker that a pool holds for it. Refusals of the keeper count as those of p.
+func (c Client) Start(ctx context.Context, p *cluster.Portal, spec Spec) (journal.Run, error) {
+	if _, err := c.List(ctx, journal.RunQuery{}); err != nil { // Nobody could find the run.
+		return journal.Run{}, err
+	}
+	run, err := c.startOn(ctx, p.ID().Node, p, spec)
+	if !errors.Is(err, ErrNoKeeper) {
+		return run, err
+	}
+	list, failure := c.List(ctx, journal.RunQuery{Limit: 1})
+	if failure != nil {
+		return run, failure
+	}
+	for _, i := range rand.Perm(len(list.Keepers)) {
+		if run, err = c.startOn(ctx, list.Keepers[i], p, spec); !errors.As(err, new(*refusalError)) {
+			break
+		}
+	}
+	return run, err
+}
+
+// A refusalError says in its own words why nothing was done.
+type refusalError struct {
+	text string
+	why  error
+}
+
+func (e *refusalError) Error() string { return e.text }
+
+// Unwrap returns [cluster.ErrBusy], [cluster.ErrDraining] or [cluster.ErrUnreachable].
+func (e *refusalError) Unwrap() error { return e.why }
+
+// startOn is Start with the keeper of that node.
+func (c Client) startOn(ctx context.Context, node identity.NodeID, p *cluster.Portal, spec Spec) (journal.Run, error) {
+	me, _ := cluster.Self(ctx)
+	keeper := c.Node.Service(node, service)
+	run, err := startRun.Call(c.Node.As(ctx, me.Name, identity.New()), keeper, start{me.UUID, p.ID(), spec})
+	switch _, isLost := errors.AsType[*cluster.LinkLost](err); {
+	case keeper.Refused(err, cluster.ErrNotFound):
+		err = ErrNoKeeper
+	case keeper.Refused(err, cluster.ErrBusy):
+		err = &refusalError{err.Error(), cluster.ErrBusy}
+	case keeper.Refused(err, cluster.ErrDraining):
+		err = &refusalError{err.Error(), cluster.ErrDraining}
+	case isLost:
+		err = fmt.Errorf("run %v may have started: %w", me.UUID, err)
+	}
+	return run, err
+}
+
+// List returns the runs that q selects. The error matches [cluster.ErrUnreachable] if no registrar answers.
+func (c Client) List(ctx context.Context, q journal.RunQuery) (journal.RunList, error) {
+	list, err := c.Node.Journal().FindRuns(ctx, q)
+	switch {
+	case err == nil:
+		return list, nil
+	case ctx.Err() != nil:
+		return list, context.Cause(ctx)
+	}
+	return list, &refusalError{"no registrar answers that knows runs; those of earlier releases do not: " + err.Error(), cluster.ErrUnreachable}
+}
+
+// While a registrar is in doubt, Find asks again after findPause, until findTime has passed.
+const (
+	findPause = 200 * time.Millisecond
+	findTime  = 3 * time.Second
+)
+
+// Find returns the run whose id ends with id. The error is an [*UnknownError] only if all nodes
+// have denied it; otherwise it matches [cluster.ErrUnreachable]. It is a [*journal.AmbiguousError]
+// if several runs may be meant.
+func (c Client) Find(ctx context.Context, id string) (none journal.Run, err error) {
+	if !journal.IsID(id) {
+		return none, &UnknownError{id}
+	}
+	for begun := time.Now(); ; {
+		list, err := c.List(ctx, journal.RunQuery{ID: id, Limit: 2})
+		switch {
+		case err != nil:
+			return none, err
+		case len(list.Runs) == 1:
+			return list.Runs[0], nil
+		case len(list.Runs) > 1:
+			return none, &journal.AmbiguousError{ID: id, Matches: []string{list.Runs[0].ID.String(), list.Runs[1].ID.String()}}
+		case list.Doubt == "":
+			return none, &UnknownError{id}
+		case time.Since(begun) >= findTime:
+			return none, &refusalError{fmt.Sprintf("run %s was not found, but may exist: %s", id, list.Doubt), cluster.ErrUnreachable}
+		}
+		select {
+		case <-time.After(findPause):
+		case <-ctx.Done():
+			return none, context.Cause(ctx)
+		}
+	}
+}
+
+// isGone reports whether only registrars still know of run.
+func isGone(run journal.Run) bool { return run.IsOver() && !run.Kept }
+
+// A Reader gets the output of a run. If one of its functions fails, the reader leaves. All may be nil.
+type Reader struct {
+	Attached func(journal.Run) error     // Comes first.
+	Frame    func(Frame) error           // Gets each frame once, in order.
+	Gap      func(from, to uint64) error // These frames are no longer kept.
+	Flush    func() error                // No more frames have arrived so far.
+	Idle     func() error                // Is called every Pause.
+	Pause    time.Duration
+}
+
+// Attach gives the output of run to r, and returns how the run has ended. When ctx is done, the
+// reader leaves, and the run goes on. An error is never that of the work: after a
+// [*cluster.LinkLost], too, the run may go on, and the reader may attach again.
+func (c Client) Attach(ctx context.Context, run journal.Run, v View, r Reader) (end End, err error) {
+	if isGone(run) {
+		return End{Run: run}, nil
+	}
+	opening, abort := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer abort(nil)
+	opened := context.AfterFunc(ctx, func() { abort(context.Cause(ctx)) })
+	defer opened()
+	keeper := c.Node.Service(run.Node, service).WithBuffer(cluster.Buffer{Size: window, Overrun: cluster.OverrunBlocks})
+	began := false
+	_, failure := attachRun.Open(opening, keeper, attachment{run.ID, v}, func(_ context.Context, s *attached, now journal.Run) error {
+		opened() // From now on, the reader leaves in order.
+		began = true
+		if r.Attached != nil {
+			err = r.Attached(now)
+		}
+		if err == nil {
+			end, err = r.read(ctx, s)
+		}
+		return nil
+	})
+	if !began {
+		return end, failure
+	}
+	return end, err
+}
+
+// attached is a reader's end of its context with a keeper.
+type attached = cluster.Parent[cluster.None, news, cluster.None]
+
+// errIdle says that it is time to call [Reader.Idle].
+var errIdle = errors.New("idle")
+
+// read reads s to its last message.
+func (r *Reader) read(ctx context.Context, s *attached) (End, error) {
+	if r.Idle == nil {
+		return r.pass(ctx, s)
+	}
+	for {
+		limited, stop := context.WithTimeoutCause(ctx, r.Pause, errIdle)
+		end, err := r.pass(limited, s)
+		stop()
+		if !errors.Is(err, errIdle) {
+			return end, err
+		}
+		if err := r.Idle(); err != nil {
+			return end, err
+		}
+	}
+}
+
+// pass passes on the messages of s until ctx is done.
+func (r *Reader) pass(ctx context.Context, s *attached) (End, error) {
+	for next, err := range s.All(ctx) {
+		if err == nil && next.End != nil {
+			return *next.End, nil
+		}
+		if err == nil {
+			err = r.take(next)
+		}
+		if err == nil && r.Flush != nil && s.State().Unread == 0 {
+			err = r.Flush()
+		}
+		if err != nil {
+			return End{}, err
+		}
+	}
+	return End{}, fmt.Errorf("%v has ended the output without an outcome", s.Peer())
+}
+
+// take passes on the frames of a message.
+func (r *Reader) take(next news) error {
+	if first := next.Frames.First; next.Dropped > 0 && r.Gap != nil {
+		if err := r.Gap(first-next.Dropped, first-1); err != nil {
+			return err
+		}
+	}
+	if r.Frame == nil {
+		return nil
+	}
+	for f := range next.Frames.frames() {
+		if err := r.Frame(f); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Await returns the end of run, or its state if it has not ended within patience.
+func (c Client) Await(ctx context.Context, run journal.Run, patience time.Duration) (End, error) {
+	if patience > 0 {
+		limited, stop := context.WithTimeout(ctx, patience)
+		defer stop()
+		if end, err := c.Attach(limited, run, View{OnlyEnd: true}, Reader{}); err == nil || limited.Err() == nil {
+			return end, err
+		}
+	}
+	return c.Attach(ctx, run, View{OnlyEnd: true, NoFollow: true}, Reader{})
+}
+
+// Send gives input to the work of run. It waits while the work does not read.
+func (c Client) Send(ctx context.Context, run journal.Run, in Input) error {
+	if run.IsOver() {
+		return ErrNoInput
+	}
+	taken, err := sendToRun.Call(ctx, c.Node.Service(run.Node, service), input{run.ID, in})
+	if err == nil && !taken {
+		return ErrNoInput
+	}
+	return err
+}
+
+// Cancel cancels run, and returns it when its work has ended. A run that is over stays as it is.
+func (c Client) Cancel(ctx context.Context, run journal.Run, reason string) (journal.Run, error) {
+	switch {
+	case run.State == journal.RunLost && run.Ended.IsZero(): // Nobody has seen it end.
+		return run, &refusalError{fmt.Sprintf("run %s was not canceled: %s; the run goes on if the node is alive", journal.Short(run.ID), run.Reason), cluster.ErrUnreachable}
+	case run.IsOver():
+		return run, nil
+	}
+	return cancelRun.Call(ctx, c.Node.Service(run.Node, service), cancellation{run.ID, reason})
+}

@@ -1,0 +1,324 @@
+package runs
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A world has a node that works and keeps runs, and another for clients. Its time is virtual.
+type world struct {
+	*testing.T
+	Client
+	cluster *clustertest.Cluster
+	far     *cluster.Node
+	keeper  *Keeper
+	actor   *cluster.Portal
+}
+
+type counter = cluster.Child[cluster.None, int, int]
+
+func task(name string, serve func(ctx context.Context, c *counter, n int) (int, error)) cluster.Endpoint {
+	return cluster.Task[int, cluster.None, int, int, int](name).Serve(func(ctx context.Context, c *counter, n int) (int, error) {
+		if err := c.Started(ctx, cluster.None{}); err != nil {
+			return 0, err
+		}
+		return serve(ctx, c, n)
+	})
+}
+
+func pause(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+var endpoints = []cluster.Endpoint{
+	task("count", func(ctx context.Context, c *counter, n int) (_ int, err error) { // One number a second.
+		for i := 1; i <= n && err == nil; i++ {
+			if err = pause(ctx, time.Second); err == nil {
+				err = c.Send(ctx, i)
+			}
+		}
+		return n, err
+	}),
+	task("burst", func(ctx context.Context, c *counter, n int) (int, error) { // All at once, then it fails.
+		for i := 1; i <= n; i++ {
+			_ = c.Send(ctx, i)
+		}
+		return 0, errors.New("out of numbers")
+	}),
+	task("sum", func(ctx context.Context, c *counter, sum int) (int, error) {
+		for n := range c.All(ctx) {
+			sum += n
+		}
+		return sum, nil
+	}),
+	cluster.Func[int, int]("sleep").Serve(func(ctx context.Context, n int) (int, error) { return n, pause(ctx, time.Duration(n)*time.Second) }),
+	cluster.Func[int, int]("full").Serve(func(context.Context, int) (int, error) { return 0, cluster.ErrBusy }),
+}
+
+func inWorld(t *testing.T, limits Limits, f func(w *world)) {
+	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		w := &world{T: t, Client: Client{c.Node("near")}, cluster: c, far: c.Node("far")}
+		var err error
+		if w.keeper, err = Keep(w.far, limits, slog.New(slog.DiscardHandler)); err != nil {
+			t.Fatal(err)
+		}
+		defer w.keeper.Wait()
+		defer w.keeper.Stop(errors.New("the test is over"))
+		p, err := w.far.Spawn(t.Context(), "math", endpoints...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.actor = w.Node.Portal(p.ID())
+		f(w)
+	})
+}
+
+func (w *world) as(name string) context.Context { return w.Node.As(w.Context(), name, identity.New()) }
+
+func (w *world) try(spec Spec) (journal.Run, error) {
+	return w.startOn(w.as("alice"), w.far.ID().Node, w.actor, spec)
+}
+
+func (w *world) start(endpoint string, n int, unattended time.Duration) journal.Run {
+	w.Helper()
+	run, err := w.try(Spec{Endpoint: endpoint, Arg: []byte(strconv.Itoa(n)), Unattended: unattended})
+	if err != nil {
+		w.Fatal(err)
+	}
+	return run
+}
+
+// read stays attached for at most d, and returns the values that it got.
+func (w *world) read(run journal.Run, v View, d time.Duration) (values []string, end End) {
+	w.Helper()
+	ctx, stop := context.WithTimeout(w.Context(), d)
+	defer stop()
+	end, err := w.Attach(ctx, run, v, Reader{Frame: func(f Frame) error { values = append(values, string(f.Data)); return nil }})
+	if err != nil && ctx.Err() == nil {
+		w.Fatal(err)
+	}
+	return values, end
+}
+
+// is fails the test unless run has that verdict now.
+func (w *world) is(run journal.Run, want string) {
+	w.Helper()
+	if end, err := w.Await(w.Context(), run, 0); err != nil || end.Run.Verdict() != want {
+		w.Errorf("the run is %q, %v; want %q", end.Run.Verdict(), err, want)
+	}
+}
+
+func TestAttach_losesAndRepeatsNothing(t *testing.T) {
+	inWorld(t, Limits{}, func(w *world) {
+		run := w.start("count", 9, 5*time.Second)
+		var all []string
+		var end End
+		for end.Run.State == "" {
+			var some []string
+			some, end = w.read(run, View{After: uint64(len(all))}, 1300*time.Millisecond)
+			all = append(all, some...)
+			time.Sleep(2 * time.Second)
+		}
+		if strings.Join(all, "") != "123456789" || end.Run.State != journal.RunOK || string(end.Result) != "9" {
+			w.Errorf("got %v, then %+v", all, end)
+		}
+		if last, _ := w.read(run, View{Tail: new(uint64(2))}, time.Second); strings.Join(last, "") != "89" {
+			w.Errorf("the last two are %v", last)
+		}
+		if slices.ContainsFunc(w.far.Journal().Events(), func(e journal.Event) bool { return e.Wave != identity.UUID{} }) {
+			w.Error("a reader that left, or the good end, is recorded as a cancel")
+		}
+	})
+}
+
+func TestRun_endsWhenUnattendedForItsTime(t *testing.T) {
+	inWorld(t, Limits{}, func(w *world) {
+		run := w.start("count", 1000, 30*time.Second)
+		time.Sleep(29 * time.Second)
+		w.read(run, View{}, time.Minute)
+		left := time.Now()
+		end, err := w.Await(w.Context(), run, time.Hour) // This is not attending.
+		if took := time.Since(left); err != nil || took.Round(time.Second) != 30*time.Second || end.Run.Verdict() != "canceled by far: nobody was attached for 30s" {
+			w.Errorf("after %v: %s, %v", took, end.Run.Verdict(), err)
+		}
+	})
+}
+
+func TestRun_outlivesItsClientAndTheBroker(t *testing.T) {
+	inWorld(t, Limits{}, func(w *world) {
+		run := w.start("count", 1000, Forever)
+		w.cluster.Kill(w.Node)
+		w.cluster.Blip(15 * time.Second)
+		time.Sleep(20 * time.Second)
+		w.Node = w.cluster.Node("other")
+		if values, end := w.read(run, View{NoFollow: true}, time.Minute); len(values) < 19 || end.Run.IsOver() {
+			w.Errorf("%d values, %+v", len(values), end)
+		}
+		for _, name := range []string{"bob", "carol"} { // The first cancel counts.
+			if got, err := w.Cancel(w.as(name), run, "wrong input"); err != nil || got.Verdict() != "canceled by bob@other: wrong input" {
+				w.Errorf("%s got %s, %v", name, got.Verdict(), err)
+			}
+		}
+	})
+}
+
+func TestAttach_readerLearnsThatTheNodeHasDied(t *testing.T) {
+	inWorld(t, Limits{}, func(w *world) {
+		var killed time.Time
+		_, err := w.Attach(w.Context(), w.start("sleep", 1000, Forever), View{}, Reader{Attached: func(journal.Run) error {
+			w.cluster.Kill(w.far)
+			killed = time.Now()
+			return nil
+		}})
+		if took := time.Since(killed); !errors.As(err, new(*cluster.LinkLost)) || took > time.Second {
+			w.Errorf("after %v: %v", took, err)
+		}
+	})
+}
+
+func TestAttach_slowReaderHoldsUpNobodyAndLearnsWhatItMissed(t *testing.T) {
+	inWorld(t, Limits{Output: 1 << 10}, func(w *world) {
+		const n = 10_000
+		run, next, gaps := w.start("burst", n, Forever), uint64(1), 0
+		step := func(from, to uint64) error {
+			if from != next {
+				w.Errorf("got number %d, want %d", from, next)
+			}
+			next = to + 1
+			return nil
+		}
+		end, err := w.Attach(w.Context(), run, View{}, Reader{
+			Attached: func(journal.Run) error {
+				time.Sleep(time.Minute)
+				w.is(run, "error: math@far: out of numbers")
+				return nil
+			},
+			Frame: func(f Frame) error { return step(f.Seq, f.Seq) },
+			Gap:   step,
+		})
+		if err != nil || next != n+1 || end.Source != "math@far" {
+			w.Errorf("ends before number %d with %+v, %v", next, end, err)
+		}
+		if _, err := w.Attach(w.Context(), run, View{}, Reader{Gap: func(_, _ uint64) error { gaps++; return nil }}); err != nil || gaps != 1 {
+			w.Errorf("a late reader is told of %d gaps, %v", gaps, err)
+		}
+	})
+}
+
+func TestStart_refusedWorkIsNoRun(t *testing.T) {
+	inWorld(t, Limits{Runs: 2, Memory: 1 << 10}, func(w *world) {
+		for endpoint, want := range map[string]error{"full": cluster.ErrBusy, "none": cluster.ErrNoEndpoint} {
+			if _, err := w.try(Spec{Endpoint: endpoint, Arg: []byte("1")}); !w.actor.Refused(err, want) {
+				w.Errorf("%s: %v, want %v", endpoint, err, want)
+			}
+		}
+		for _, endpoint := range []string{"count", "sleep"} {
+			if _, err := w.try(Spec{Endpoint: endpoint, Arg: []byte(`"one"`)}); !errors.As(err, new(*cluster.BadMessage)) {
+				w.Errorf("%s with text: %v", endpoint, err)
+			}
+		}
+		if _, err := w.try(Spec{Endpoint: "sleep", Arg: make([]byte, 2<<10)}); !w.actor.Refused(err, cluster.ErrBusy) {
+			w.Errorf("a large argument: %v", err)
+		}
+		if _, err := w.startOn(w.as("alice"), w.Node.ID().Node, w.actor, Spec{}); !errors.Is(err, ErrNoKeeper) {
+			w.Errorf("on a node without a keeper: %v", err)
+		}
+		w.start("sleep", 100, Forever)
+		w.start("count", 100, Forever)
+		if _, err := w.try(Spec{Endpoint: "sleep", Arg: []byte("1")}); !w.actor.Refused(err, cluster.ErrBusy) || !strings.Contains(err.Error(), "limits.max_runs") {
+			w.Errorf("one too many: %v", err)
+		}
+		if all := w.keeper.Runs(); len(all) != 2 {
+			w.Errorf("the runs are %+v", all)
+		}
+	})
+}
+
+func TestRun_endsAtItsTimeout(t *testing.T) {
+	inWorld(t, Limits{}, func(w *world) {
+		for _, endpoint := range []string{"count", "sleep"} {
+			run, err := w.try(Spec{Endpoint: endpoint, Arg: []byte("100"), Unattended: Forever, Timeout: 5 * time.Second})
+			if err != nil {
+				w.Fatal(err)
+			}
+			time.Sleep(6 * time.Second)
+			w.is(run, "deadline: not done within 5s")
+		}
+	})
+}
+
+func TestKeeper_forgetsEndedRunsByNumberAndAge(t *testing.T) {
+	inWorld(t, Limits{Runs: 2}, func(w *world) {
+		for range 3 {
+			w.start("count", 1, Forever)
+			time.Sleep(time.Minute)
+		}
+		if n := len(w.keeper.Runs()); n != 2 {
+			w.Errorf("%d runs are kept", n)
+		}
+		time.Sleep(keepEnded)
+		if n := len(w.keeper.Runs()); n != 0 || w.keeper.store.used != 0 {
+			w.Errorf("after an hour, %d runs are kept, with %d bytes", n, w.keeper.store.used)
+		}
+	})
+}
+
+func TestSend_reachesTheWorkUntilItsInputEnds(t *testing.T) {
+	inWorld(t, Limits{}, func(w *world) {
+		run := w.start("sum", 1, Forever)
+		for _, in := range []Input{{Value: []byte("20")}, {Value: []byte("300")}, {End: true}} {
+			if err := w.Send(w.Context(), run, in); err != nil {
+				w.Fatal(err)
+			}
+		}
+		if _, end := w.read(run, View{}, time.Minute); string(end.Result) != "321" {
+			w.Errorf("ends with %+v", end)
+		}
+		for _, run := range []journal.Run{run, w.start("sleep", 100, Forever)} {
+			if err := w.Send(w.Context(), run, Input{Value: []byte("1")}); !errors.Is(err, ErrNoInput) {
+				w.Errorf("%s: %v", run.Endpoint, err)
+			}
+		}
+	})
+}
+
+// A node that drains waits for its runs, lets readers attach, takes no new runs, and says at last why the rest ends.
+func TestKeeper_drainsWithItsNode(t *testing.T) {
+	inWorld(t, Limits{}, func(w *world) {
+		short, long := w.start("count", 10, Forever), w.start("count", 1000, Forever)
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		wg.Go(func() {
+			ctx, stop := context.WithTimeout(w.Context(), 30*time.Second)
+			defer stop()
+			_ = w.far.Drain(ctx)
+			w.keeper.Stop(errors.New("its node was drained"))
+			_ = w.far.Close()
+		})
+		time.Sleep(15 * time.Second)
+		w.is(short, "ok")
+		if _, err := w.try(Spec{Endpoint: "count", Arg: []byte("1")}); !w.actor.Refused(err, cluster.ErrDraining) {
+			w.Errorf("a new run: %v", err)
+		}
+		if _, end := w.read(long, View{}, time.Minute); end.Run.Verdict() != "canceled by far: its node was drained" {
+			w.Errorf("ends with %+v", end)
+		}
+	})
+}

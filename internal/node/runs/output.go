@@ -1,0 +1,176 @@
+package runs
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"iter"
+	"slices"
+	"sort"
+
+	"github.com/tandem-actors/tandem/internal/value"
+)
+
+// A Kind says what the data of a frame is.
+type Kind byte
+
+// The kinds of frames.
+const (
+	Value  Kind = iota + 1 // A message of an endpoint, as JSON.
+	Stdout                 // Bytes that a program has written.
+	Stderr                 // Likewise.
+)
+
+// A Frame is a piece of the output of a run.
+type Frame struct {
+	Seq  uint64 // The first one is 1.
+	Kind Kind
+	Data []byte
+}
+
+// Text returns the frame for people. A value becomes a line: a string as it is, other values as JSON.
+func (f Frame) Text() []byte {
+	var text string
+	switch {
+	case f.Kind != Value:
+		return f.Data
+	case isEmpty(f.Data):
+		return nil
+	case json.Unmarshal(f.Data, &text) == nil:
+		return []byte(text + "\n")
+	}
+	return slices.Concat(f.Data, []byte("\n"))
+}
+
+// isEmpty reports whether v is what endpoints send if they have nothing to say.
+func isEmpty(v []byte) bool { return len(v) == 0 || string(v) == value.Null || string(v) == "{}" }
+
+// A block holds frames in a row, each as its kind, its length and its data. Bytes of a block never
+// change, so readers share them.
+type block struct {
+	First uint64 // The number of its first frame.
+	Data  []byte
+}
+
+// blockSize is how many bytes of small frames share a block.
+const blockSize = 16 << 10
+
+// cut returns the first frame of b and the rest. ok is false if b has no whole frame.
+func (b block) cut() (f Frame, rest block, ok bool) {
+	if len(b.Data) == 0 {
+		return f, b, false
+	}
+	size, n := binary.Uvarint(b.Data[1:])
+	if n <= 0 || size > uint64(len(b.Data)-1-n) {
+		return f, b, false
+	}
+	data := b.Data[1+n:]
+	return Frame{b.First, Kind(b.Data[0]), data[:size:size]}, block{b.First + 1, data[size:]}, true
+}
+
+// frames yields the frames of b.
+func (b block) frames() iter.Seq[Frame] {
+	return func(yield func(Frame) bool) {
+		for f, rest, ok := b.cut(); ok && yield(f); {
+			f, rest, ok = rest.cut()
+		}
+	}
+}
+
+// An output is what is kept of one run: its latest frames, and its result.
+type output struct {
+	blocks []block
+	last   uint64 // The number of the newest frame that there was.
+	result []byte
+	length int // Bytes in blocks.
+	memory int // What blocks and result take.
+}
+
+// read returns some frames after number after, and the number of the last of them. If the next
+// frames were dropped, the block begins later. If all were, it is empty. after is less than o.last.
+func (o *output) read(after uint64) (b block, last uint64) {
+	if len(o.blocks) == 0 {
+		return block{First: o.last + 1}, o.last
+	}
+	next := max(1, sort.Search(len(o.blocks), func(i int) bool { return o.blocks[i].First > after+1 }))
+	for b = o.blocks[next-1]; b.First <= after; {
+		_, b, _ = b.cut()
+	}
+	if next < len(o.blocks) {
+		return b, o.blocks[next].First - 1
+	}
+	return b, o.last
+}
+
+// A store bounds the output of all runs of a node. When a run has more than its limit, it loses its
+// oldest frames, but never the newest. When all together have too much, the run that has the most
+// loses them. So no run can push out the output of a quieter one.
+type store struct {
+	each, total int // The limits, in bytes.
+	used        int
+	all         []*output
+}
+
+// open returns a new output.
+func (s *store) open() *output {
+	s.all = append(s.all, new(output))
+	return s.all[len(s.all)-1]
+}
+
+// remove drops all of o.
+func (s *store) remove(o *output) {
+	s.all = slices.DeleteFunc(s.all, func(other *output) bool { return other == o })
+	s.used -= o.memory
+	*o = output{last: o.last}
+}
+
+// add adds a copy of data to o, as its next frame.
+func (s *store) add(o *output, kind Kind, data []byte) {
+	var room [1 + binary.MaxVarintLen64]byte
+	head := binary.AppendUvarint(append(room[:0], byte(kind)), uint64(len(data)))
+	size := len(head) + len(data)
+	o.last++
+	if len(o.blocks) == 0 || len(o.blocks[len(o.blocks)-1].Data)+size > blockSize {
+		o.blocks = append(o.blocks, block{First: o.last})
+	}
+	b := &o.blocks[len(o.blocks)-1]
+	before := cap(b.Data)
+	b.Data = append(append(slices.Grow(b.Data, size), head...), data...)
+	o.length += size
+	s.count(o, cap(b.Data)-before)
+	for len(o.blocks) > 1 && o.length-len(o.blocks[0].Data) >= s.each {
+		s.drop(o)
+	}
+	s.trim()
+}
+
+// finish gives o its result.
+func (s *store) finish(o *output, result []byte) {
+	o.result = result
+	s.count(o, cap(result))
+	s.trim()
+}
+
+func (s *store) count(o *output, memory int) {
+	o.memory += memory
+	s.used += memory
+}
+
+// trim drops output until all of it fits.
+func (s *store) trim() {
+	for s.used > s.total {
+		s.drop(slices.MaxFunc(s.all, func(a, b *output) int { return a.memory - b.memory }))
+	}
+}
+
+// drop drops the oldest block of o or, if there is none, its result.
+func (s *store) drop(o *output) {
+	if len(o.blocks) == 0 {
+		s.count(o, -cap(o.result))
+		o.result = nil
+		return
+	}
+	o.length -= len(o.blocks[0].Data)
+	s.count(o, -cap(o.blocks[0].Data))
+	o.blocks[0] = block{}
+	o.blocks = o.blocks[1:]
+}

@@ -1,0 +1,121 @@
+package runs
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+	"testing/fstest"
+	"unicode/utf8"
+
+	"pgregory.net/rapid"
+)
+
+// kept returns the frames of o after a number.
+func kept(o *output, after uint64) (frames []Frame) {
+	for after < o.last {
+		var b block
+		b, after = o.read(after)
+		frames = slices.AppendSeq(frames, b.frames())
+	}
+	return frames
+}
+
+// Whatever runs write, memory stays within its bound, and readers get the newest frames as they were written.
+func TestStore_keepsTheNewestWithinItsBounds(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		s := store{each: 64 << 10, total: rapid.SampledFrom([]int{100 << 10, 1 << 30}).Draw(t, "total")}
+		outputs, written := []*output{s.open(), s.open(), s.open()}, make([][][]byte, 3)
+		for n := range rapid.IntRange(1, 100).Draw(t, "frames") {
+			i := rapid.IntRange(0, 2).Draw(t, "run")
+			data := bytes.Repeat([]byte{byte(n)}, rapid.SampledFrom([]int{1, 127, 128, 5000, blockSize, 120 << 10}).Draw(t, "size"))
+			s.add(outputs[i], Stdout, data)
+			written[i] = append(written[i], data)
+		}
+		memory := 0
+		for i, o := range outputs {
+			for _, b := range o.blocks {
+				memory += cap(b.Data)
+			}
+			after := rapid.Uint64Range(0, o.last).Draw(t, "after")
+			frames := kept(o, after)
+			for k, f := range frames {
+				if f.Seq <= after || f.Seq != o.last-uint64(len(frames)-1-k) || !bytes.Equal(f.Data, written[i][f.Seq-1]) {
+					t.Fatalf("frame %d of %d after %d has number %d of %d, or other data", k, len(frames), after, f.Seq, o.last)
+				}
+			}
+			if uint64(len(frames)) < o.last-after && s.total == 1<<30 && o.length < s.each {
+				t.Fatalf("frames were dropped although the run has only %d bytes", o.length)
+			}
+			if len(o.blocks) > 0 && o.length-len(o.blocks[0].Data) >= s.each {
+				t.Fatalf("a run keeps %d bytes", o.length)
+			}
+		}
+		if memory != s.used || memory > s.total {
+			t.Fatalf("%d bytes are used and %d counted, of %d", memory, s.used, s.total)
+		}
+	})
+}
+
+func TestStore_loudRunsLeaveQuietOnesAlone(t *testing.T) {
+	s := store{each: 1 << 20, total: 1 << 20}
+	quiet := s.open()
+	s.add(quiet, Value, []byte("1"))
+	s.finish(quiet, []byte("2"))
+	for range 8 {
+		loud := s.open()
+		for range 100 {
+			s.add(loud, Stdout, make([]byte, 20<<10))
+		}
+	}
+	if len(kept(quiet, 0)) != 1 || quiet.result == nil {
+		t.Error("the quiet run has lost output")
+	}
+	for len(s.all) > 0 {
+		s.remove(s.all[0])
+	}
+	if s.used != 0 {
+		t.Errorf("without runs, %d bytes are counted", s.used)
+	}
+}
+
+func TestLimits_fitIntoAContainer(t *testing.T) {
+	for limit, want := range map[string]int{"max\n": 256 << 20, "268435456\n": 32 << 20, "9223372036854771712\n": 256 << 20} {
+		cgroups := fstest.MapFS{"memory.max": {Data: []byte(limit)}}
+		if got, set := (Limits{}).withDefaults(cgroups), (Limits{Memory: 1 << 30}).withDefaults(cgroups); got.Memory != want || set.Memory != 1<<30 {
+			t.Errorf("with a limit of %q: %d by default, %d if it is set", limit, got.Memory, set.Memory)
+		}
+	}
+}
+
+func FuzzBlock(f *testing.F) {
+	f.Add([]byte("\x01\x01a\x02\x05b"))
+	f.Add([]byte("\x01\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		size := 0
+		for frame := range (block{1, data}).frames() {
+			size += 2 + len(frame.Data)
+		}
+		if size > len(data) {
+			t.Errorf("%d bytes of frames in %d", size, len(data))
+		}
+	})
+}
+
+func FuzzUnsplit(f *testing.F) {
+	f.Add([]byte("aä€😀"), uint8(0))
+	f.Add([]byte("😀\xf0\x9f\xff\xe2"), uint8(2))
+	f.Fuzz(func(t *testing.T, data []byte, size uint8) {
+		var u unsplit
+		var all []byte
+		for chunk := range slices.Chunk(data, int(size)+1) {
+			frame := u.next(chunk)
+			if utf8.Valid(data) && !utf8.Valid(frame) {
+				t.Errorf("%q is cut within a character", frame)
+			}
+			all = append(all, frame...)
+		}
+		if all = append(all, u...); !bytes.Equal(all, data) {
+			t.Errorf("%q became %q", data, all)
+		}
+	})
+}

@@ -1,0 +1,122 @@
+package runs
+
+import (
+	"errors"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/node/pool"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// service is the name under which a node offers its keeper.
+const service = "runs"
+
+// The endpoints of a keeper.
+const (
+	startRun  = cluster.Func[start, journal.Run]("start")
+	attachRun = cluster.Task[attachment, journal.Run, cluster.None, news, cluster.None]("attach")
+	sendToRun = cluster.Func[input, bool]("send")
+	cancelRun = cluster.Func[cancellation, journal.Run]("cancel")
+)
+
+// Forever is the [Spec.Unattended] of a run that needs no reader.
+const Forever = time.Duration(math.MaxInt64)
+
+// DefaultTimeout is how long a run may take unless its [Spec] says otherwise.
+const DefaultTimeout = 24 * time.Hour
+
+// ParseUnattended reads a duration like 30s, a number of seconds, or "forever".
+func ParseUnattended(text string) (time.Duration, error) {
+	if strings.EqualFold(text, "forever") {
+		return Forever, nil
+	}
+	if _, err := strconv.ParseFloat(text, 64); err == nil {
+		text += "s"
+	}
+	d, err := time.ParseDuration(text)
+	if err != nil || d < 0 {
+		return 0, errors.New("want a duration like 30s, or forever")
+	}
+	return d, nil
+}
+
+// A Spec says what a run does.
+type Spec struct {
+	Endpoint   string
+	Arg        []byte         `cbor:",omitempty"` // JSON.
+	Program    *pool.ExecArgs `cbor:",omitempty"` // If not nil, the endpoint's program runs as a [pool.Exec], without Arg.
+	NoInput    bool           `cbor:",omitempty"` // The work finds its input ended.
+	Unattended time.Duration  // The run is canceled when nobody has been attached for so long.
+	Timeout    time.Duration  `cbor:",omitempty"` // If zero, DefaultTimeout.
+}
+
+// size returns how many bytes the argument has.
+func (s *Spec) size() int {
+	size := len(s.Arg)
+	for i := 0; s.Program != nil && i < len(s.Program.Args); i++ {
+		size += len(s.Program.Args[i])
+	}
+	return size
+}
+
+// A start asks for a run in the name of the caller.
+type start struct {
+	ID    identity.UUID
+	Actor identity.ActorID
+	Spec  Spec
+}
+
+// A View says which output a reader wants.
+type View struct {
+	After    uint64  `cbor:",omitempty"` // The frames after this number.
+	Tail     *uint64 `cbor:",omitempty"` // If not nil, at most so many of the frames that exist already.
+	NoFollow bool    `cbor:",omitempty"` // Only the frames that exist already.
+	OnlyEnd  bool    `cbor:",omitempty"` // No frames. Such a reader does not keep the run going.
+}
+
+// An attachment asks for the output of a run.
+type attachment struct {
+	ID   identity.UUID
+	View View
+}
+
+// A news is a message to a reader: frames, or the last message.
+type news struct {
+	Frames  block  `cbor:",omitzero"`
+	Dropped uint64 `cbor:",omitempty"` // How many frames before these are no longer kept.
+	End     *End   `cbor:",omitempty"`
+}
+
+// An End is the last that a reader gets. With [View.NoFollow], the run may still be running.
+type End struct {
+	Run       journal.Run
+	Result    []byte     `cbor:",omitempty"` // JSON.
+	Exit      *pool.Exit `cbor:",omitempty"` // Of a [Spec.Program] that has ended by itself.
+	Source    string     `cbor:",omitempty"` // Of a failure, as in [cluster.RemoteError].
+	ErrorType string     `cbor:",omitempty"` // Likewise.
+	Stack     string     `cbor:",omitempty"` // Likewise.
+}
+
+// An Input is a message to the work of a run. One of its fields is set.
+type Input struct {
+	Value []byte `cbor:",omitempty"` // JSON. A program gets it as a line.
+	Bytes []byte `cbor:",omitempty"` // For a program.
+	End   bool   `cbor:",omitempty"` // No more input follows.
+}
+
+// An input is an Input for one run. The result says whether the run still takes input.
+type input struct {
+	ID    identity.UUID
+	Input Input
+}
+
+// A cancellation cancels a run in the name of the caller.
+type cancellation struct {
+	ID     identity.UUID
+	Reason string `cbor:",omitempty"`
+}

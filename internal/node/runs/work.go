@@ -1,0 +1,204 @@
+package runs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"go.opentelemetry.io/otel/baggage"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/node/pool"
+	"github.com/tandem-actors/tandem/internal/value"
+)
+
+// refusalTime is how long a function may take to refuse its argument. Unlike a task, a function
+// does not say when it has begun. A later refusal ends a run that has started.
+const refusalTime = 100 * time.Millisecond
+
+// detached returns a ctx that has nothing of ctx but its trace and its baggage.
+func detached(ctx context.Context) context.Context {
+	traced := trace.ContextWithSpanContext(context.Background(), trace.SpanContextFromContext(ctx))
+	return baggage.ContextWithBaggage(traced, baggage.FromContext(ctx))
+}
+
+// A timeoutError cancels a run that has taken so long.
+type timeoutError time.Duration
+
+func (e timeoutError) Error() string { return fmt.Sprintf("not done within %v", time.Duration(e)) }
+
+// Unwrap returns [context.DeadlineExceeded].
+func (timeoutError) Unwrap() error { return context.DeadlineExceeded }
+
+// work has p do the work of r, and returns its result.
+func (k *Keeper) work(ctx context.Context, r *run, p *cluster.Portal, spec *Spec) (end End, err error) {
+	limit := cmp.Or(spec.Timeout, DefaultTimeout)
+	ctx, stop := context.WithTimeoutCause(ctx, limit, timeoutError(limit))
+	defer stop()
+	p = p.WithBuffer(cluster.Buffer{Size: window, Overrun: cluster.OverrunBlocks})
+	if spec.Program != nil {
+		end.Exit, err = k.program(ctx, r, p, spec)
+	} else {
+		end.Result, err = k.endpoint(ctx, r, p, spec)
+	}
+	if deadline, _ := ctx.Deadline(); errors.Is(err, context.DeadlineExceeded) && !time.Now().Before(deadline) {
+		err = timeoutError(limit) // The actor may have noticed it first.
+	}
+	return end, err
+}
+
+// endpoint runs a task or a function.
+func (k *Keeper) endpoint(ctx context.Context, r *run, p *cluster.Portal, spec *Spec) ([]byte, error) {
+	arg := value.JSON(spec.Arg).OrNull()
+	task := cluster.Task[value.JSON, value.JSON, value.JSON, value.JSON, value.JSON](spec.Endpoint)
+	isTask := false
+	ret, err := task.Open(ctx, p, arg, func(scope context.Context, s *cluster.Parent[value.JSON, value.JSON, value.JSON], first value.JSON) error {
+		isTask = true
+		k.begin(r)
+		if !isEmpty(first) {
+			k.write(r, Value, first)
+		}
+		defer feed(scope, r, s, spec, func(in Input) value.JSON { return value.JSON(in.Value).OrNull() })()
+		return drain(ctx, s, func(v value.JSON) { k.write(r, Value, v.OrNull()) })
+	})
+	if !isTask && p.Refused(err, cluster.ErrWrongKind) {
+		close(r.deaf)
+		defer time.AfterFunc(refusalTime, func() { k.begin(r) }).Stop()
+		if ret, err = cluster.Func[value.JSON, value.JSON](spec.Endpoint).Call(ctx, p, arg); !isRefusal(p, err) {
+			k.begin(r)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return ret.OrNull(), nil
+}
+
+// isRefusal reports whether err says that p has not run a function.
+func isRefusal(p *cluster.Portal, err error) bool {
+	bad, isBad := errors.AsType[*cluster.BadMessage](err)
+	return p.Refused(err, cluster.ErrBusy) || p.Refused(err, cluster.ErrDraining) || isBad && bad.What == "argument"
+}
+
+// program runs the program of a pool.
+func (k *Keeper) program(ctx context.Context, r *run, p *cluster.Portal, spec *Spec) (*pool.Exit, error) {
+	exit, err := pool.ExecOf(spec.Endpoint).Open(ctx, p, *spec.Program, func(scope context.Context, s *cluster.Parent[[]byte, pool.Output, pool.Exit], _ cluster.None) error {
+		k.begin(r)
+		defer feed(scope, r, s, spec, func(in Input) []byte { return append(in.Bytes, Frame{Kind: Value, Data: in.Value}.Text()...) })()
+		var stdout, stderr unsplit
+		err := drain(ctx, s, func(o pool.Output) {
+			k.write(r, Stdout, stdout.next(o.Stdout))
+			k.write(r, Stderr, stderr.next(o.Stderr))
+		})
+		k.write(r, Stdout, stdout)
+		k.write(r, Stderr, stderr)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &exit, nil
+}
+
+// An unsplit holds back the first bytes of a character until the others come. So a frame of text is
+// valid UTF-8, wherever the pipe has cut the text.
+type unsplit []byte
+
+// next returns what may be passed on when data has come.
+func (u *unsplit) next(data []byte) []byte {
+	if len(*u) > 0 {
+		data, *u = append(*u, data...), nil
+	}
+	for i := max(0, len(data)-utf8.UTFMax+1); i < len(data); i++ {
+		if !utf8.FullRune(data[i:]) {
+			*u = slices.Clone(data[i:])
+			return data[:i]
+		}
+	}
+	return data
+}
+
+// drain passes on what s sends, until its work has ended. ctx is that of the run, not that of the
+// context, so that the last output before a failure is kept.
+func drain[Down, Up, Ret any](ctx context.Context, s *cluster.Parent[Down, Up, Ret], keep func(Up)) error {
+	for v, err := range s.All(ctx) {
+		if err != nil {
+			return err
+		}
+		keep(v)
+	}
+	_, err := s.Result(ctx) // The work may still read input.
+	return err
+}
+
+// write adds a frame to the output of r, unless data is empty.
+func (k *Keeper) write(r *run, kind Kind, data []byte) {
+	if len(data) == 0 {
+		return
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if !r.Run.IsOver() {
+		k.store.add(r.output, kind, data)
+		r.announce()
+	}
+}
+
+// A delivery is an Input on its way to the work.
+type delivery struct {
+	Input
+	sent chan error // Has room for the answer.
+}
+
+// feed sends the input of r to s until stop.
+func feed[Down, Up, Ret any](ctx context.Context, r *run, s *cluster.Parent[Down, Up, Ret], spec *Spec, message func(Input) Down) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		defer close(r.deaf)
+		for ended := spec.NoInput; !ended; {
+			select {
+			case d := <-r.inbox:
+				if ended = d.End; ended {
+					d.sent <- nil
+				} else if err := s.Send(ctx, message(d.Input)); err == nil || ctx.Err() == nil && !errors.Is(err, cluster.ErrClosed) {
+					d.sent <- err
+				} else {
+					return
+				}
+			case <-ctx.Done():
+				return
+			}
+		}
+		_ = s.CloseSend(ctx) // It fails only if the work has ended.
+	})
+	return func() { cancel(); wg.Wait() }
+}
+
+// send gives input to the work of a run. It reports false if the work takes none.
+func (k *Keeper) send(ctx context.Context, in input) (bool, error) {
+	r, err := k.find(in.ID)
+	if err != nil {
+		return false, err
+	}
+	d := delivery{in.Input, make(chan error, 1)}
+	for inbox := r.inbox; ; inbox = nil {
+		select {
+		case inbox <- d:
+		case err := <-d.sent:
+			return true, err
+		case <-r.deaf:
+			if len(d.sent) == 0 {
+				return false, nil
+			}
+		case <-ctx.Done():
+			return false, context.Cause(ctx)
+		}
+	}
+}
