@@ -261,7 +261,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 		return err
 	}
 	r.http = httpapi.NewServer(httpapi.Config{
-		Registrar: r.discovery, Journal: r.journal, TraceURL: r.cfg.TraceURL, Cancel: r.canceller(url), ReadOnly: !r.cfg.Actions,
+		Registrar: r.discovery, Journal: r.journal, Runs: r.runs(), TraceURL: r.cfg.TraceURL, Cancel: r.canceller(url), ReadOnly: !r.cfg.Actions,
 		Tokens: r.keys.clients(), Sessions: r.keys.browsers(), Public: !address.IsLoopback(r.listener.Addr().String()),
 		Ready: r.isReady, Probe: r.probe, Certificate: r.certificate, Version: r.cfg.Version, Logger: r.cfg.Logger,
 	})
@@ -318,6 +318,9 @@ func (r *registrar) startService(ctx context.Context, url string) (err error) {
 		return err
 	}
 	if err := r.tellPorts(); err != nil {
+		return err
+	}
+	if _, err = r.runs().Serve(); err != nil { // Until its bus closes.
 		return err
 	}
 	r.unserve, err = natsapi.Serve(r.data, r.discovery, r.cfg.Version)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/journal"
@@ -23,7 +24,7 @@ type Explained struct {
 
 func (s *Server) explainOperation() huma.Operation {
 	op := operation("explain", "/v1/explain/{id}", "Explain who stopped something, when and why, and what else it stopped", http.StatusNotFound, http.StatusConflict)
-	op.Description = "The id is that of a context, an actor, a cancel or a trace. Its last eight digits are enough. If several ids match, the answer is a 409 that lists them. " +
+	op.Description = "The id is that of a context, a run, an actor, a cancel or a trace. Its last eight digits are enough. If several ids match, the answer is a 409 that lists them. " +
 		"The registrar keeps events for a limited time: a 404 says how far back they reach."
 	return op
 }
@@ -50,7 +51,7 @@ func (s *Server) explain(_ context.Context, in *explainInput) (*headed[Explained
 			events = append(events, e)
 		}
 	}
-	x, err := journal.Explain(events, in.ID)
+	x, err := s.explainWith(events, in.ID)
 	if _, several := errors.AsType[*journal.AmbiguousError](err); several {
 		return nil, web.Problemf(http.StatusConflict, "ambiguous", "%v", err)
 	}
@@ -68,6 +69,26 @@ func (s *Server) explain(_ context.Context, in *explainInput) (*headed[Explained
 	}
 	head := v.head(0)
 	return answerWith(v, head, Explained{head, *x}), nil
+}
+
+// explainWith is [journal.Explain], but also uses what the registrar knows apart from events. Those of a run or
+// an actor may be forgotten while it lives, and a node that dies sends none.
+func (s *Server) explainWith(events []journal.Event, id string) (*journal.Explanation, error) {
+	x, err := journal.Explain(events, id)
+	isRequest := err == nil && x.Of == "context" && !strings.Contains(x.ID, strings.ToLower(id))
+	if isRequest { // Or it is an actor that has opened this context.
+		for _, r := range s.cfg.Registrar.List(discovery.Query{Name: x.Opener.Name}) {
+			events = append(events, journal.Event{Kind: journal.ActorRegistered, Time: time.Now(), Actor: r.Actor})
+		}
+		return journal.Explain(events, id)
+	}
+	isUnknown := errors.As(err, new(*journal.UnknownError)) && journal.IsID(id)
+	if isUnknown || err == nil && x.Of == "run" && x.Outcome == journal.RunRunning {
+		if found := s.findRuns(journal.RunQuery{ID: id, Limit: 2}).Runs; len(found) == 1 {
+			return found[0].Explain(), nil
+		}
+	}
+	return x, err
 }
 
 // Explain says who stopped what has that id, or an id that begins or ends so. If

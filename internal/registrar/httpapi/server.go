@@ -35,6 +35,8 @@ type Config struct {
 	// Journal has the events that /v1/events shows and /v1/explain explains. If nil,
 	// there are none.
 	Journal Journal
+	// Runs finds the runs of nodes. If nil, there are none.
+	Runs RunIndex
 	// TraceURL is the URL of a trace, with {trace_id} in place of its id. If empty, answers
 	// have no links to traces.
 	TraceURL string

@@ -6,6 +6,7 @@ import { byId, clean, number, write } from './dom.js';
 import { Explainer } from './explain.js';
 import { drawPools } from './pools.js';
 import { Registry } from './registry.js';
+import { Runs } from './runs.js';
 import { drawStops, Log } from './stops.js';
 import { Story } from './story.js';
 import { Timeline } from './timeline.js';
@@ -34,6 +35,7 @@ const nodeOf = (actor) => nodes.get(actor.node.uuid);
 const explainer = new Explainer(nodeOf, (actor) => actions && nodeOf(actor)?.state === 'up', (actor, job) => canceller.open(actor, job));
 const explain = (id, actor) => explainer.show(id, actor);
 const registry = new Registry(explain);
+const runs = new Runs(() => actions, (actor, run) => canceller.open(actor, run));
 const timeline = new Timeline(story, explain);
 const cluster = new Cluster(story, explain, (text) => registry.filterBy(text));
 cluster.redraw = () => cluster.draw(now(), health);
@@ -145,11 +147,12 @@ function draw() {
   drawStops(story, now(), explain);
   cluster.draw(now(), health);
   drawPools(pools, poolNames, explain);
+  runs.draw(now());
   registry.draw(now(), nodes);
   log.draw(now());
 }
 
-// count requests the running contexts, since events do not include all of them.
+// count requests the running contexts, since events do not include all of them, and the runs.
 async function count() {
   if (!lost && !document.hidden) {
     const asked = now();
@@ -163,6 +166,8 @@ async function count() {
         unlisted = Math.max(0, running.total - running.contexts.length);
         changed = true;
       }
+      await runs.ask();
+      changed = true;
     } catch {
       // The stream fails, too, and handles it.
     }

@@ -1,0 +1,29 @@
+package daemon
+
+import (
+	"time"
+
+	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// returnTime is how long nodes may take to connect to a registrar that has started.
+const returnTime = 3 * time.Second
+
+// runs returns what finds the runs of all nodes.
+func (r *registrar) runs() *journal.RunIndex {
+	return &journal.RunIndex{Collector: r.journal, Nodes: func() (alive []identity.NodeID, doubt string) {
+		if err := r.isReady(); err != nil {
+			doubt = err.Error()
+		} else if time.Since(r.discovery.Status().Started) < returnTime {
+			doubt = "the registrar has just started"
+		}
+		for _, n := range r.discovery.Nodes() {
+			if n.State != discovery.StateEvicted {
+				alive = append(alive, n.Node)
+			}
+		}
+		return alive, doubt
+	}}
+}
