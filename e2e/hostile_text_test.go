@@ -51,6 +51,7 @@ func TestHostileText_staysText(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	join := []string{"TANDEM_CLUSTER=" + l.nats}
 	ids := make(map[string]string) // Of contexts, by what their text tries.
 	for _, tt := range hostile.Texts {
 		actor := "talker"
@@ -61,6 +62,16 @@ func TestHostileText_staysText(t *testing.T) {
 		for _, format := range []string{web.Lines, web.SSE} {
 			ids[tt.What] = l.cancelWith(actor, text, format, check)
 		}
+		id, _, _ := run(t, join, "node", "exec", "-d", "--as="+actor, "talker", "--", text)
+		out, errOut, _ := run(t, join, "node", "cancel", strings.TrimSpace(id), "--as="+actor, "--reason="+text)
+		_, failure, _ := run(t, join, "node", "attach", strings.TrimSpace(id)) // Its output is the program's own.
+		if check("node cancel and attach of a run", out+errOut+failure); !strings.Contains(failure, "canceled by") {
+			t.Errorf("%s: node attach says %s", tt.What, failure)
+		}
+	}
+	for _, format := range cli.Formats() {
+		out, errOut, _ := run(t, join, "node", "runs", "-o", format)
+		check("node runs -o "+format, out+errOut)
 	}
 
 	registrar := []string{"--registrar", l.http}
@@ -124,7 +135,7 @@ func TestHostileText_staysText(t *testing.T) {
 
 // New routes are read by themselves, and a test of cmd/registrar tries each of its commands.
 func TestHostileText_commandsOfNodeAreKnown(t *testing.T) {
-	const known = "cancel completion config exec explain help local run top version worker"
+	const known = "attach cancel completion config exec explain help local run runs top version worker"
 	help, _, _ := run(t, nil, "node", "--help")
 	_, list, _ := strings.Cut(help, "Available Commands:\n")
 	list, _, _ = strings.Cut(list, "\n\n")

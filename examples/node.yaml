@@ -45,3 +45,14 @@ pools:
   # images:
   #   command: [python3, images.py]
   #   recycle: {jobs: 1000, memory: 2GiB}
+
+# Tools are what agents can use, by the Model Context Protocol at /mcp of the gateway. See docs/agents.md.
+tools:
+  countdown:
+    description: Counts down from the number in its first argument, one number a second.
+  sort:
+    description: Sorts the lines of stdin. It takes the options of the Unix command sort that the schema lists.
+    input:
+      properties:
+        args: {type: array, items: {enum: [-r, -n, -u]}}
+        stdin: {type: string}

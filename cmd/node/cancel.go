@@ -11,59 +11,82 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/cli"
+	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
 
+// A cancellation holds the flags of cancel.
+type cancellation struct {
+	*member
+	reason, gateway string
+	all             bool
+	bearer          *cli.Bearer
+}
+
 func cancelCommand() *cobra.Command {
-	var reason string
-	var all bool
-	var m *member
+	c := new(cancellation)
 	cmd := &cobra.Command{
 		Use:   "cancel NAME|ID",
-		Short: "Cancel an actor, or one job by its id",
+		Short: "Cancel an actor, or one job or run by its id",
 		Long: `Cancel the actor of that name, or what has that id. Everyone involved is told who
 canceled it and why.
 
 An ID is that of a single job, as "node top", "node explain", logs and errors show it; its
 last eight digits are enough. Only that job ends, on whatever node it runs. An actor's id
-works, too.
+works, too, and so does that of a run. For a run, the command waits until it has ended.
 
 With a NAME, all tasks of the actor end, and it is gone until its node restarts. If several
 actors have the name, the newest is canceled, or with --all each of them. A name stands
-before an id.`,
+before an id.
+
+Without --gateway, the command joins the cluster and claims the name of --as. With it, you
+need only a token, and others see the name that the token proves.`,
 		Example: `  node cancel 3f2a91c4 --reason "too expensive"
-  node cancel echo --all`,
+  node cancel echo --all
+  node cancel 3f2a91c4 --gateway https://tandem.example.com --token-file alice.token`,
 		Args: cli.Args("NAME|ID"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			err := errors.Join(cli.CheckNames("--as", m.name, m.realm), cli.CheckNames("NAME", args[0], m.realm))
-			if err != nil {
-				return err
-			}
-			return m.visit(cmd, "node-cancel", func(ctx context.Context, n *cluster.Node) error {
-				if journal.IsID(args[0]) {
-					if _, err := n.Find(ctx, args[0]); errors.Is(err, cluster.ErrNotFound) {
-						return cancelID(ctx, cmd, n, args[0], reason)
-					}
-				}
-				if all {
-					return cancelAll(ctx, cmd, n, args[0], reason)
-				}
-				p, err := cancel(ctx, n, args[0], reason)
-				if err != nil {
-					return err
-				}
-				if _, err := fmt.Fprintf(cmd.OutOrStdout(), "canceled %v\n", p); err != nil {
-					return err
-				}
-				return tellOthers(ctx, cmd, n, args[0])
-			})
-		},
+		RunE: c.run,
 	}
-	m = addMember(cmd)
-	m.addAs(cmd)
-	cmd.Flags().BoolVar(&all, "all", false, "cancel all actors of that name, on all nodes")
-	cmd.Flags().StringVar(&reason, "reason", "", "why; shown to everyone who is told of the cancel")
+	c.member = addMember(cmd)
+	c.addAs(cmd)
+	c.bearer = cli.AddTokenFile(cmd, &c.keys)
+	cmd.Flags().BoolVar(&c.all, "all", false, "cancel all actors of that name, on all nodes")
+	cmd.Flags().StringVar(&c.reason, "reason", "", "why; shown to everyone who is told of the cancel")
+	cmd.Flags().StringVar(&c.gateway, "gateway", "", "cancel through the gateway at this `URL`, in the name that your token proves (default: join the cluster)")
 	return cmd
+}
+
+func (c *cancellation) run(cmd *cobra.Command, args []string) error {
+	target := args[0]
+	switch err := errors.Join(cli.CheckNames("--as", c.name, c.realm), cli.CheckNames("NAME", target, c.realm)); {
+	case err != nil:
+		return err
+	case cmd.Flags().Changed("gateway"):
+		return c.throughGateway(cmd, target)
+	case cmd.Flags().Changed("token-file"):
+		return cli.Errorf(cli.Usage, "add --gateway URL", "--token-file: only gateways check tokens")
+	}
+	return c.visit(cmd, "node-cancel", func(ctx context.Context, n *cluster.Node) error {
+		if journal.IsID(target) {
+			if _, err := n.Find(ctx, target); errors.Is(err, cluster.ErrNotFound) {
+				return cancelID(ctx, cmd, n, target, c.reason)
+			}
+		}
+		if c.all {
+			return cancelAll(ctx, cmd, n, target, c.reason)
+		}
+		p, err := cancel(ctx, n, target, c.reason)
+		if err != nil {
+			return err
+		}
+		if _, err := fmt.Fprintf(cmd.OutOrStdout(), "canceled %v\n", p); err != nil {
+			return err
+		}
+		ctx, stop := context.WithTimeout(ctx, countTimeout)
+		defer stop()
+		others, _ := n.FindAll(ctx, target)
+		return tellOthers(cmd, len(others))
+	})
 }
 
 const hintNames = "list all actors with: registrar list"
@@ -93,6 +116,16 @@ func cancelAll(ctx context.Context, cmd *cobra.Command, n *cluster.Node, name, r
 
 // cancelID cancels what has that id.
 func cancelID(ctx context.Context, cmd *cobra.Command, n *cluster.Node, id, reason string) error {
+	client := runs.Client{Node: n}
+	if list, _ := client.List(ctx, journal.RunQuery{ID: id, Limit: 2}); len(list.Runs) == 1 { // CancelID says what else is wrong.
+		ctx, stop := context.WithTimeout(ctx, cancelTimeout)
+		defer stop()
+		run, err := client.Cancel(ctx, list.Runs[0], reason)
+		if err != nil {
+			return explainRun(err)
+		}
+		return tellRun(cmd, run)
+	}
 	canceled, err := n.CancelID(ctx, id, causeOf(reason))
 	for _, target := range canceled {
 		if _, failure := fmt.Fprintf(cmd.OutOrStdout(), "canceled %s\n", strings.Map(cli.Printable, target.String())); failure != nil {
@@ -107,6 +140,16 @@ func cancelID(ctx context.Context, cmd *cobra.Command, n *cluster.Node, id, reas
 	case errors.Is(err, cluster.ErrUnreachable):
 		return cli.Errorf(cli.Unreachable, "registrars of earlier releases cannot; cancel its whole actor by name, or upgrade them", "%w", err)
 	}
+	return err
+}
+
+// tellRun prints how a run has ended.
+func tellRun(cmd *cobra.Command, run journal.Run) error {
+	verdict := run.Verdict()
+	if run.State != journal.RunCanceled {
+		verdict = "had ended already: " + verdict
+	}
+	_, err := fmt.Fprintf(cmd.OutOrStdout(), "run %s %s\n", journal.Short(run.ID), strings.Map(cli.Printable, verdict))
 	return err
 }
 
@@ -150,19 +193,17 @@ func causeOf(reason string) error {
 	return errors.New(reason)
 }
 
-// countTimeout is how long tellOthers may take. Nodes that do not answer take longer.
+// countTimeout is how long it may take to count the other actors of a name. Nodes that do not answer take longer.
 const countTimeout = time.Second
 
 // tellOthers tells the user if other actors have the name of the one that was canceled.
-func tellOthers(ctx context.Context, cmd *cobra.Command, n *cluster.Node, name string) (err error) {
-	ctx, stop := context.WithTimeout(ctx, countTimeout)
-	defer stop()
-	switch others, _ := n.FindAll(ctx, name); len(others) {
+func tellOthers(cmd *cobra.Command, others int) (err error) {
+	switch others {
 	case 0:
 	case 1:
 		_, err = fmt.Fprintln(cmd.ErrOrStderr(), "1 more actor of that name goes on; --all cancels it too")
 	default:
-		_, err = fmt.Fprintf(cmd.ErrOrStderr(), "%d more actors of that name go on; --all cancels them too\n", len(others))
+		_, err = fmt.Fprintf(cmd.ErrOrStderr(), "%d more actors of that name go on; --all cancels them too\n", others)
 	}
 	return err
 }

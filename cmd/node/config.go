@@ -30,21 +30,24 @@ var keys = []settings.Key{
 	{Name: "limits.buffer", Flag: "buffer"},
 	{Name: "limits.max_message", Flag: "max-message"},
 	{Name: "limits.http_memory", Flag: "http-memory"},
+	{Name: "limits.max_runs", Flag: "max-runs"},
+	{Name: "limits.run_output", Flag: "run-output"},
+	{Name: "limits.run_memory", Flag: "run-memory"},
 	{Name: "limits.cancel_grace", Flag: "cancel-grace"},
 	{Name: "limits.drain_grace", Flag: "drain-grace"},
 }
 
-// read reads the settings file at path, if path is not empty, and the pools in it. Their
-// directories are relative to that of the file.
-func (c *poolConfigs) read(path string) (*settings.File, error) {
+// read reads the settings file at path, if path is not empty, and the pools and tools in it. The
+// directories of pools are relative to that of the file.
+func (r *runner) read(path string) (*settings.File, error) {
 	if path == "" {
 		return nil, nil
 	}
-	file, err := settings.Read(path, keys, map[string]any{"pools": c})
-	for name, cfg := range *c {
+	file, err := settings.Read(path, keys, map[string]any{"pools": &r.pools, "tools": &r.tools})
+	for name, cfg := range r.pools {
 		if cfg.Dir != "" && !filepath.IsAbs(cfg.Dir) {
 			cfg.Dir = filepath.Join(filepath.Dir(path), cfg.Dir)
-			(*c)[name] = cfg
+			r.pools[name] = cfg
 		}
 	}
 	return file, err
@@ -52,9 +55,9 @@ func (c *poolConfigs) read(path string) (*settings.File, error) {
 
 // load completes the flags from the environment and the settings file, checks all
 // settings, and returns them with their origins. node local gives its nodes flags for
-// everything but pools and limits, so these take only that from elsewhere.
+// everything but pools, tools and limits, so these take only that from elsewhere.
 func (r *runner) load(cmd *cobra.Command) (settings.List, error) {
-	file, err := r.pools.read(r.file)
+	file, err := r.read(r.file)
 	if err != nil {
 		return nil, err
 	}

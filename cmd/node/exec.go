@@ -16,10 +16,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/node/gateway"
 	"github.com/tandem-actors/tandem/internal/node/pool"
+	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/value"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // What --stdin may be.
@@ -41,6 +44,8 @@ type execution struct {
 	json, stdin string
 	timeout     time.Duration
 	errorCode   uint8 // What it exits with if it fails itself; 0: the code of the error.
+	detach      bool
+	alone       string // The text of --unattended.
 
 	actor, endpoint string // The endpoint may be empty.
 	program         bool   // Whether the actor runs a program, which gets arguments or input.
@@ -51,6 +56,11 @@ type execution struct {
 	notes           chan string // What to tell the user while the work goes on. It holds one note.
 	errOut          io.Writer
 	exit            pool.Exit // How the program has ended, if one ran as if it ran here.
+
+	unattended time.Duration // If not zero, the work is a run, and these describe it.
+	client     runs.Client
+	spec       runs.Spec
+	started    journal.Run
 }
 
 func execCommand() *cobra.Command {
@@ -75,12 +85,17 @@ With --json or ENDPOINT, -i sends each line of standard input as a message to th
 instead. Without -i, the endpoint finds its input ended.
 
 Ctrl-C cancels the work, wherever it runs, and waits until it has ended. A second
-Ctrl-C exits at once.`,
+Ctrl-C exits at once.
+
+With --unattended, the work is a run: it goes on for that long if this command is killed
+or loses its terminal or its connection. With -d, the command prints the id of the run and
+returns as soon as the work has begun. See "node runs" and "node attach".`,
 		Example: `  node exec echo --json '"hello"'
   node exec thumbnails -- --width 100 /data/cat.jpg
   node exec images/resize --json '{"width": 100}' --timeout 10s
   printf 'b\na\n' | node exec sort -i
-  tail -f app.log | node exec logs/filter -i`,
+  tail -f app.log | node exec logs/filter -i
+  node exec -d countdown -- 3600`,
 		Args: func(cmd *cobra.Command, args []string) error { return e.failed(e.parse(cmd, args)) },
 		RunE: e.run,
 	}
@@ -90,7 +105,9 @@ Ctrl-C exits at once.`,
 	cmd.Flags().StringVar(&e.json, "json", "", "argument of the endpoint, as JSON (default: null)")
 	cmd.Flags().StringVarP(&e.stdin, "stdin", "i", "", "also send standard input: to a program as it is, else each line as text; with --stdin=json each line is a JSON value")
 	cmd.Flags().Lookup("stdin").NoOptDefVal = stdinText
-	cmd.Flags().DurationVar(&e.timeout, "timeout", 0, "cancel the work after this time, like 10s (default: never)")
+	cmd.Flags().DurationVar(&e.timeout, "timeout", 0, "cancel the work after this time, like 10s (default: never; for a run, 24h)")
+	cmd.Flags().BoolVarP(&e.detach, "detach", "d", false, "start a run, print its id and return")
+	cmd.Flags().StringVar(&e.alone, "unattended", "", "let the work go on for this `TIME` while nobody is attached, like 30s or forever (default: 0; with -d, forever)")
 	cmd.Flags().Uint8Var(&e.errorCode, "error-code", 0, "exit with this `CODE` if this command fails itself, not the program (default: see help exit-codes)")
 	return cmd
 }
@@ -119,6 +136,9 @@ func (e *execution) parse(cmd *cobra.Command, args []string) error {
 		return cli.Errorf(cli.Usage, "use --stdin or --stdin=json", "--stdin=%s: neither text nor json", e.stdin)
 	case e.timeout < 0:
 		return cli.Errorf(cli.Usage, "give a duration, like 500ms or 10s", "--timeout %v: negative", e.timeout)
+	}
+	if err := e.parseUnattended(); err != nil {
+		return err
 	}
 	e.actor = args[0]
 	if i := strings.LastIndexByte(args[0], '/'); i >= 0 {
@@ -198,14 +218,20 @@ func (e *execution) run(cmd *cobra.Command, _ []string) error {
 			if err != nil {
 				return e.failed(err)
 			}
-			return e.status()
+			return exitStatus(e.actor, e.exit)
 		case note := <-e.notes:
 			remarks.write(note)
 		case <-signaled:
 			signaled = nil
-			remarks.write("canceling (Ctrl-C again to exit at once)\n")
+			if e.unattended == 0 || !cli.IsHungUp(ctx) {
+				remarks.write("canceling (Ctrl-C again to exit at once)\n")
+			}
 		case <-cli.Abort(ctx):
-			remarks.write("exited; the work ends when its node notices\n")
+			if e.unattended > 0 {
+				remarks.write("exited; see whether the run has ended with: node runs\n")
+			} else {
+				remarks.write("exited; the work ends when its node notices\n")
+			}
 			return context.Cause(ctx)
 		}
 	}
@@ -229,12 +255,21 @@ func (e *execution) work(ctx context.Context, n *cluster.Node) error {
 		limited, stop = context.WithTimeout(ctx, e.timeout)
 	}
 	defer stop()
+	if e.unattended > 0 {
+		e.client, limited = runs.Client{Node: n}, n.As(limited, e.name, identity.New())
+	}
 	patience := time.AfterFunc(time.Second, func() { e.explainWait(n) })
 	defer patience.Stop()
 	err := n.Spread(limited, e.actor, func(p *cluster.Portal) error {
 		patience.Stop()
 		return e.call(limited, p)
 	})
+	if e.unattended > 0 {
+		if err == nil {
+			return e.attend(ctx)
+		}
+		err = explainRun(err)
+	}
 	if failure := e.out.Flush(); !errors.Is(err, failure) { // Unless that is what ended the work.
 		err = errors.Join(err, failure)
 	}
@@ -308,6 +343,9 @@ func (e *execution) runEndpoint(ctx context.Context, p *cluster.Portal, name str
 	if err != nil {
 		return err
 	}
+	if e.unattended > 0 {
+		return e.startRun(ctx, p, runs.Spec{Endpoint: name, Arg: arg, NoInput: e.stdin == "" || e.program})
+	}
 	var caller gateway.Caller
 	ret, isTask, err := caller.Call(ctx, p, name, arg)
 	if isTask {
@@ -330,7 +368,9 @@ func (e *execution) stream(ctx context.Context, s *gateway.Stream, first value.J
 	}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	feed(ctx, stop, s, e.stdin != "" && !e.program, func() error { return e.send(ctx, s) })
+	feed(ctx, stop, s, e.stdin != "" && !e.program, func() error {
+		return e.send(func(v value.JSON) error { return s.Send(ctx, v) })
+	})
 	for v, err := range s.All(ctx) {
 		if err == nil {
 			err = e.print(v)
@@ -350,7 +390,7 @@ func (e *execution) stream(ctx context.Context, s *gateway.Stream, first value.J
 }
 
 // send sends each line of standard input.
-func (e *execution) send(ctx context.Context, s *gateway.Stream) error {
+func (e *execution) send(to func(value.JSON) error) error {
 	for in := bufio.NewReader(e.in); ; {
 		line, err := in.ReadString('\n')
 		if line == "" && err != nil {
@@ -368,7 +408,7 @@ func (e *execution) send(ctx context.Context, s *gateway.Stream) error {
 		if err != nil {
 			return cli.Errorf(cli.Usage, hint, "standard input: %.100q: %w", line, err)
 		}
-		if err := s.Send(ctx, v); err != nil {
+		if err := to(v); err != nil {
 			return err
 		}
 	}
@@ -376,17 +416,7 @@ func (e *execution) send(ctx context.Context, s *gateway.Stream) error {
 
 // print prints a string as it is and other values as JSON. Empty values print nothing.
 func (e *execution) print(v value.JSON) error {
-	text := string(v)
-	switch text {
-	case "", value.Null, "{}":
-		return nil
-	}
-	if text[0] == '"' {
-		if err := json.Unmarshal(v, &text); err != nil {
-			return fmt.Errorf("print: %w", err)
-		}
-	}
-	if _, err := e.out.WriteString(text + "\n"); err != nil {
+	if _, err := e.out.Write(runs.Frame{Kind: runs.Value, Data: v}.Text()); err != nil {
 		return fmt.Errorf("print: %w", err)
 	}
 	return nil

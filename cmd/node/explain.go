@@ -51,8 +51,8 @@ func explainCommand() *cobra.Command {
 		Long: `Show who stopped a context or an actor, when and why. If it was canceled, also show
 what else the same cancel stopped, by what path and how fast.
 
-ID is the id of a context, an actor, a cancel or a trace. Logs, traces and errors have
-them, as do answers of a gateway, in the header X-Tandem-Context. The last eight digits
+ID is the id of a context, a run, an actor, a cancel or a trace. Logs, traces and errors
+have them, as do answers of a gateway, in the header X-Tandem-Context. The last eight digits
 are enough.
 
 Nodes and registrars keep only the latest few thousand events. If none of them is about

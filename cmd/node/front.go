@@ -38,7 +38,7 @@ func newFront(addr, keys string, cfg gateway.Config) (*front, error) {
 	cfg.Tokens = tokens
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
-		return nil, cli.Errorf(cli.Failed, "choose another address, like --http 127.0.0.1:0; port 0 picks a free port", "listen for http: %w", err)
+		return nil, cli.Errorf(cli.Failed, "choose another address, like 127.0.0.1:0; port 0 picks a free port", "listen for http: %w", err)
 	}
 	f.url = "http://" + l.Addr().String()
 	if encrypted != nil {

@@ -43,9 +43,10 @@ const (
 type local struct {
 	nodes             int
 	http, nats, realm string
-	keys              string
-	file              string // The settings file, from which the nodes take pools and limits.
+	gateway, keys     string
+	file              string // The settings file, from which the nodes take pools, tools and limits.
 	pools             poolConfigs
+	tools             []string
 	actions           bool // Whether the dashboard may cancel actors.
 
 	out   *lines
@@ -70,10 +71,11 @@ and "node exec" runs work.`,
 	cmd.Flags().IntVar(&l.nodes, "nodes", 3, "number of nodes")
 	cmd.Flags().StringVar(&l.http, "http", "127.0.0.1:0", "host:port of the registrar's HTTP API; port 0 picks a free port")
 	cmd.Flags().StringVar(&l.nats, "nats-listen", "127.0.0.1:0", "host:port of the NATS server; port 0 picks a free port")
+	cmd.Flags().StringVar(&l.gateway, "gateway", "127.0.0.1:0", "host:port of the gateway; port 0 picks a free port")
 	cmd.Flags().StringVar(&l.realm, "realm", identity.DefaultRealm, "name of the cluster on its NATS server")
 	cli.AddKeys(cmd, &l.keys)
 	cmd.Flags().BoolVar(&l.actions, "dashboard-actions", false, "allow canceling actors in the dashboard, from this machine only")
-	cmd.Flags().StringVar(&l.file, "config", os.Getenv("TANDEM_CONFIG"), "settings file whose pools and limits apply to every node; also $TANDEM_CONFIG (default: none)")
+	cmd.Flags().StringVar(&l.file, "config", os.Getenv("TANDEM_CONFIG"), "settings file whose pools, tools and limits apply to every node; also $TANDEM_CONFIG (default: none)")
 	return cmd
 }
 
@@ -81,7 +83,7 @@ func (l *local) run(cmd *cobra.Command, _ []string) (err error) {
 	if l.nodes < 1 || l.nodes > maxNodes {
 		return cli.Errorf(cli.Usage, fmt.Sprintf("give a number from 1 to %d", maxNodes), "--nodes %d: out of range", l.nodes)
 	}
-	for flag, addr := range map[string]string{"http": l.http, "nats-listen": l.nats} {
+	for flag, addr := range map[string]string{"http": l.http, "nats-listen": l.nats, "gateway": l.gateway} {
 		if err := cli.CheckBind(flag, addr, l.keys, false); err != nil {
 			return err
 		}
@@ -140,7 +142,7 @@ func (l *local) load() error {
 	r := addRunner(cmd)
 	r.child, r.join, r.file = true, defaultNATS, l.file
 	_, err := r.load(cmd)
-	l.pools = r.pools
+	l.pools, l.tools = r.pools, slices.Sorted(maps.Keys(r.tools))
 	return err
 }
 
@@ -184,7 +186,7 @@ func (l *local) startNodes(ctx context.Context, registrar daemon.Ready) (nodes [
 				"--name", nodeName(i), "--join", registrar.NATSURL, "--realm", l.realm, "--keys", l.keys, "--nats-creds=", "--actor", strings.Join(l.builtIn(), ","),
 			}
 			if i == 0 {
-				args = append(args, "--http", "127.0.0.1:0")
+				args = append(args, "--http", l.gateway)
 			}
 			nodes[i], errs[i] = l.start(ctx, nodeName(i), &ready, nodeGrace, args...)
 			if i == 0 {
@@ -312,6 +314,9 @@ func (l *local) banner(ready daemon.Ready, registrar *process.Again, nodes []*pr
 		fmt.Fprintf(&b, "  %-9s  pid %-8d actors %s\n", nodeName(i), n.PID(), actors)
 	}
 	fmt.Fprintf(&b, "  gateway    in node-1    %s\n", gateway)
+	if len(l.tools) > 0 {
+		fmt.Fprintf(&b, "  MCP        for agents   %s/mcp  tools %s\n", gateway, strings.Join(l.tools, ", "))
+	}
 	fmt.Fprintf(&b, "  dashboard  in a browser %s\n", ready.HTTPURL)
 	b.WriteString("\nTry next, in another terminal:\n\n" + l.next(ready, gateway, nodes[len(nodes)-1].PID(), nodeName(len(nodes)-1)))
 	l.out.write(b.String())

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/node/gateway"
 	"github.com/tandem-actors/tandem/internal/node/pool"
+	"github.com/tandem-actors/tandem/internal/node/runs"
 )
 
 // A remoteProgram is a program of a pool that runs as if it ran here.
@@ -26,6 +27,9 @@ func (e *execution) runProgram(ctx context.Context, p *cluster.Portal, name stri
 	for i, a := range e.args {
 		args[i] = []byte(a)
 	}
+	if e.unattended > 0 {
+		return e.startRun(ctx, p, runs.Spec{Endpoint: name, Program: &pool.ExecArgs{Args: args}, NoInput: e.stdin == ""})
+	}
 	e.exit, err = gateway.Open(ctx, p, pool.ExecOf(name), pool.ExecArgs{Args: args}, e.attach)
 	return err
 }
@@ -34,7 +38,9 @@ func (e *execution) runProgram(ctx context.Context, p *cluster.Portal, name stri
 func (e *execution) attach(ctx context.Context, s *remoteProgram, _ cluster.None) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	feed(ctx, stop, s, e.stdin != "", func() error { return e.copyInput(ctx, s) })
+	feed(ctx, stop, s, e.stdin != "", func() error {
+		return e.copyInput(func(data []byte) error { return s.Send(ctx, data) })
+	})
 	for o, err := range s.All(ctx) {
 		if err == nil {
 			err = e.write(o)
@@ -63,12 +69,12 @@ func (e *execution) write(o pool.Output) error {
 }
 
 // copyInput sends standard input as it comes.
-func (e *execution) copyInput(ctx context.Context, s *remoteProgram) error {
+func (e *execution) copyInput(to func([]byte) error) error {
 	for {
 		data := make([]byte, maxInput) // Send keeps it.
 		n, err := e.in.Read(data)
 		if n > 0 {
-			if err := s.Send(ctx, data[:n]); err != nil {
+			if err := to(data[:n]); err != nil {
 				return err
 			}
 		}
@@ -107,11 +113,11 @@ func feed(ctx context.Context, stop context.CancelCauseFunc, to inlet, hasInput 
 	})
 }
 
-// status returns the error that gives this process the exit status of the program.
-func (e *execution) status() error {
-	code := cli.Code(e.exit.Status)
-	if e.exit.Signal != "" { // A shell would say so, too.
-		return cli.Errorf(code, "", "%s: the program was ended by a signal: %s", e.actor, e.exit.Signal)
+// exitStatus returns the error that gives this process the exit status of an actor's program.
+func exitStatus(actor string, exit pool.Exit) error {
+	code := cli.Code(exit.Status)
+	if exit.Signal != "" { // A shell would say so, too.
+		return cli.Errorf(code, "", "%s: the program was ended by a signal: %s", actor, exit.Signal)
 	}
 	return cli.Silent(code)
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/node/gateway"
 	"github.com/tandem-actors/tandem/internal/node/pool"
+	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/otelsetup"
 	"github.com/tandem-actors/tandem/internal/process"
 )
@@ -33,7 +34,7 @@ var actors = map[string]func() cluster.Endpoint{
 
 const (
 	startTimeout = 15 * time.Second // For a process of node local to be ready.
-	maxLimit     = 1 << 20          // The highest value of --max-tasks and --buffer.
+	maxLimit     = 1 << 20          // The highest value of --max-tasks, --max-runs and --buffer.
 )
 
 // A runner holds the settings of run.
@@ -49,6 +50,10 @@ type runner struct {
 	ready    func(childReady) error // Tells node local that this child is ready.
 	level    slog.Level
 	pools    poolConfigs
+	tools    gateway.Tools
+
+	maxRuns              int
+	runOutput, runMemory pool.Bytes
 }
 
 func runCommand() *cobra.Command {
@@ -63,7 +68,7 @@ for programs in any language:
   curl http://127.0.0.1:8080/v1/actors/echo/echo -d '"hello"'
 
 /openapi.json describes that API. /livez and /readyz are health checks, /metrics is
-for Prometheus.
+for Prometheus. /mcp offers the tools in the settings file to agents.
 
 Settings not given as flags come from the environment (such as $TANDEM_HTTP), then
 from the file that --config names. "node config" lists all settings, with their names
@@ -95,6 +100,9 @@ func addRunner(cmd *cobra.Command) *runner {
 	cmd.Flags().StringSliceVar(&r.actors, "actor", nil, "built-in actors to run: "+known)
 	cmd.Flags().StringVar(&r.http, "http", "", "host:port of the HTTP API; port 0 picks a free port (default: no HTTP)")
 	cmd.Flags().TextVar(&r.memory, "http-memory", pool.Bytes(64<<20), "memory `size` for the bodies of all running HTTP requests; further requests get status 429")
+	cmd.Flags().IntVar(&r.maxRuns, "max-runs", runs.Defaults.Runs, "how many runs this node keeps at once; further ones are refused because the node is busy")
+	cmd.Flags().TextVar(&r.runOutput, "run-output", pool.Bytes(runs.Defaults.Output), "`size` of the latest output that is kept of each run")
+	cmd.Flags().TextVar(&r.runMemory, "run-memory", pool.Bytes(0), "memory `size` for the output of all runs; 0 means 256MiB, or an eighth of the container's memory limit if that is less")
 	cmd.Flags().StringVar(&r.ring, "ring", "127.0.0.1:0", "host:port (TCP and UDP) of the gossip that detects dead processes; port 0 picks a free port, empty turns it off")
 	cmd.Flags().StringVar(&r.state, "state-dir", "", "directory for this node alone, so that restarts stay in order even if the clock is set back (default: none)")
 	cmd.Flags().BoolVar(&r.insecure, "insecure", false, "allow --http and --ring on network addresses without keys; anyone who can connect may run and cancel everything")
@@ -125,7 +133,7 @@ func (r *runner) run(cmd *cobra.Command) error {
 	defer shutdown(ctx)
 	log = otelsetup.Logger(log)
 
-	f, err := newFront(r.http, r.keys, gateway.Config{MaxBody: int64(r.message), MaxMemory: int64(r.memory), Insecure: r.insecure, Metrics: page, Logger: log})
+	f, err := newFront(r.http, r.keys, gateway.Config{MaxBody: int64(r.message), MaxMemory: int64(r.memory), Insecure: r.insecure, Tools: r.tools, Metrics: page, Logger: log})
 	if err != nil {
 		return err
 	}
@@ -140,6 +148,10 @@ func (r *runner) run(cmd *cobra.Command) error {
 // serve runs the actors until ctx is done, then leaves the cluster. It returns at once
 // when abort is closed.
 func (r *runner) serve(ctx context.Context, n *cluster.Node, f *front, log *slog.Logger, abort <-chan struct{}) error {
+	keeper, err := runs.Keep(n, runs.Limits{Runs: r.maxRuns, Output: int(r.runOutput), Memory: int(r.runMemory)}, log)
+	if err != nil {
+		return errors.Join(err, n.Close())
+	}
 	why := errStopping
 	pools, err := r.spawn(ctx, n, f, log)
 	if err == nil {
@@ -150,6 +162,7 @@ func (r *runner) serve(ctx context.Context, n *cluster.Node, f *front, log *slog
 			abort, why = r.finish(n, log, abort), errDrained
 		}
 	}
+	keeper.Stop(why)
 	f.drain(why)
 	closed := make(chan error, 1)
 	var wg sync.WaitGroup
@@ -164,6 +177,7 @@ func (r *runner) serve(ctx context.Context, n *cluster.Node, f *front, log *slog
 		ending.Go(func() { failure = stopPools(limited, pools, why) })
 		err := n.Close()
 		ending.Wait()
+		keeper.Wait()
 		closed <- errors.Join(err, failure)
 	})
 	select {
@@ -242,7 +256,7 @@ func (r *runner) check() (flag string, err error) {
 	if r.drain < 0 {
 		return "drain-grace", cli.Errorf(cli.Usage, "give a duration, like 30s, or 0", "--drain-grace %v: negative", r.drain)
 	}
-	for flag, n := range map[string]int{"max-tasks": r.tasks, "buffer": r.buffer} {
+	for flag, n := range map[string]int{"max-tasks": r.tasks, "buffer": r.buffer, "max-runs": r.maxRuns} {
 		if n < 1 || n > maxLimit {
 			return flag, cli.Errorf(cli.Usage, fmt.Sprintf("give a number from 1 to %d", maxLimit), "--%s %d: out of range", flag, n)
 		}
@@ -252,6 +266,14 @@ func (r *runner) check() (flag string, err error) {
 	}
 	if r.memory < 1<<20 {
 		return "http-memory", cli.Errorf(cli.Usage, "give at least 1MiB", "--http-memory %d: too little", r.memory)
+	}
+	for flag, size := range map[string]pool.Bytes{"run-output": r.runOutput, "run-memory": r.runMemory} {
+		if size != 0 && size < 64<<10 {
+			return flag, cli.Errorf(cli.Usage, "give at least 64KiB", "--%s %d: too little", flag, size)
+		}
+	}
+	if err := r.tools.Check(); err != nil {
+		return "", cli.Errorf(cli.Usage, "correct the settings file; node config checks it", "tools.%w", err)
 	}
 	for _, name := range r.actors {
 		if actors[name] == nil {

@@ -136,7 +136,7 @@ node:
   replicas: 3
   # Actors that each node starts, as in `node run --actor`.
   actors: [echo]
-  # More settings, as in the file of `node run --config`: log_level, limits and pools. Settings that the chart itself
+  # More settings, as in the file of `node run --config`: log_level, limits, pools and tools. Settings that the chart itself
   # makes are rejected.
   config: {}
   # Whether these nodes serve the gateway, which runs actors by HTTP.

@@ -86,7 +86,10 @@ func Serving(dir string) (tokens *keys.TokenSet, server *tls.Config, err error) 
 
 // A Bearer holds the flags that say which token a client sends to HTTP servers, and which
 // certificates it trusts.
-type Bearer struct{ keys, file string }
+type Bearer struct {
+	keys *string
+	file string
+}
 
 // A Client asks HTTP servers that may want a token, and have a certificate.
 type Client interface {
@@ -95,7 +98,7 @@ type Client interface {
 }
 
 // Equip gives c what the keys in dir have for it.
-func Equip(c Client, dir string) error { return (&Bearer{keys: dir}).Equip(c) }
+func Equip(c Client, dir string) error { return (&Bearer{keys: &dir}).Equip(c) }
 
 // Equip gives c the token and the authorities that it trusts.
 func (b *Bearer) Equip(c Client) error {
@@ -103,7 +106,7 @@ func (b *Bearer) Equip(c Client) error {
 	if err != nil {
 		return err
 	}
-	encrypted, err := keys.OpenTLS(b.keys)
+	encrypted, err := keys.OpenTLS(*b.keys)
 	if err != nil {
 		return ExplainKeys(err)
 	}
@@ -114,8 +117,14 @@ func (b *Bearer) Equip(c Client) error {
 
 // AddToken gives cmd the flags for it.
 func AddToken(cmd *cobra.Command) *Bearer {
-	b := new(Bearer)
-	AddKeys(cmd, &b.keys)
+	dir := new(string)
+	AddKeys(cmd, dir)
+	return AddTokenFile(cmd, dir)
+}
+
+// AddTokenFile is [AddToken] for a command that has the flag of [AddKeys] already.
+func AddTokenFile(cmd *cobra.Command, dir *string) *Bearer {
+	b := &Bearer{keys: dir}
 	cmd.Flags().StringVar(&b.file, "token-file", os.Getenv(envToken), "file with a token for HTTP; also $"+envToken+" (default: the file tokens of --keys)")
 	return b
 }
@@ -129,11 +138,11 @@ func (b *Bearer) token() (string, error) {
 		}
 		return token, ExplainKeys(err)
 	}
-	if b.keys == "" {
+	if *b.keys == "" {
 		return "", nil
 	}
-	token, err := keys.TokenOf(b.keys)
-	if _, missing := os.Stat(b.keys); missing == nil && errors.Is(err, fs.ErrNotExist) { // The servers may want none.
+	token, err := keys.TokenOf(*b.keys)
+	if _, missing := os.Stat(*b.keys); missing == nil && errors.Is(err, fs.ErrNotExist) { // The servers may want none.
 		return "", nil
 	}
 	return token, ExplainKeys(err)

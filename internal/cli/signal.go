@@ -34,9 +34,14 @@ func Abort(ctx context.Context) <-chan struct{} {
 
 // IsTerminated reports whether SIGTERM has ended ctx: who sends that gives time, and a
 // terminal sends another signal.
-func IsTerminated(ctx context.Context) bool {
+func IsTerminated(ctx context.Context) bool { return isSignal(ctx, syscall.SIGTERM) }
+
+// IsHungUp reports whether SIGHUP has ended ctx: the terminal is gone.
+func IsHungUp(ctx context.Context) bool { return isSignal(ctx, syscall.SIGHUP) }
+
+func isSignal(ctx context.Context, which os.Signal) bool {
 	sig, ok := errors.AsType[*signaled](context.Cause(ctx))
-	return ok && sig.signal == syscall.SIGTERM
+	return ok && sig.signal == which
 }
 
 // codesOf are the signals that ask us to stop, and what we exit with if work is

@@ -205,6 +205,9 @@ func (p *parser) section(name string, n *yaml.Node, into any) error {
 // error with the right form. sep separates the items of a list that is written as one
 // value; without it, the list is a command.
 func (p *parser) fit(name string, n *yaml.Node, t reflect.Type, sep string) (err error) {
+	if t.Kind() == reflect.Interface { // Any value fits.
+		return nil
+	}
 	n = resolve(n)
 	if n.Kind == yaml.ScalarNode && (n.Tag == "!!null" || n.Value == "" && t.Kind() != reflect.String) {
 		n.Tag, n.Value, n.Style = "!!null", "", 0 // A key without a value counts as absent.
@@ -369,6 +372,12 @@ func (p *parser) flatten(name string, n *yaml.Node) {
 			text = fmt.Sprintf("%q", strings.Split(text, "\x00"))
 		}
 		p.rest = append(p.rest, leaf{name, text, n.Line})
+		return
+	}
+	if n.Kind == yaml.SequenceNode {
+		for i, item := range n.Content {
+			p.flatten(fmt.Sprintf("%s.%d", name, i), resolve(item))
+		}
 		return
 	}
 	for key, value := range pairs(n) {

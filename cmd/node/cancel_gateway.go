@@ -1,0 +1,79 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tandem-actors/tandem/internal/cli"
+	"github.com/tandem-actors/tandem/internal/node/gateway"
+	"github.com/tandem-actors/tandem/internal/web"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// cancelTimeout is how long cancel waits for a gateway, or for the end of a run.
+const cancelTimeout = time.Minute
+
+// throughGateway cancels target by HTTP, so that a token proves who does it.
+func (c *cancellation) throughGateway(cmd *cobra.Command, target string) error {
+	client, err := gateway.NewClient(c.gateway, c.name)
+	if err != nil {
+		return cli.Errorf(cli.Usage, "give the URL of a node with --http, like http://127.0.0.1:8080", "--gateway: %w", err)
+	}
+	if err := c.bearer.Equip(client); err != nil {
+		return err
+	}
+	ctx, stop := context.WithTimeout(cmd.Context(), cancelTimeout)
+	defer stop()
+	answer, err := client.CancelActor(ctx, target, c.all, c.reason)
+	if journal.IsID(target) && (codeOf(err) == cli.NotFound || codeOf(err) == cli.Permission) { // One's own runs need fewer rights.
+		run, failure := client.CancelRun(ctx, target, c.reason)
+		switch {
+		case failure == nil:
+			return tellRun(cmd, run)
+		case codeOf(err) == cli.Permission:
+			return explainGateway(failure)
+		}
+		answer, err = client.CancelID(ctx, target, c.reason)
+	}
+	if err != nil {
+		return explainGateway(err)
+	}
+	text := fmt.Sprintf("canceled %s as %s", cmp.Or(strings.Join(answer.All, ", "), answer.Canceled), answer.Canceller)
+	if _, err := fmt.Fprintln(cmd.OutOrStdout(), strings.Map(cli.Printable, text)); err != nil {
+		return err
+	}
+	return tellOthers(cmd, answer.Others)
+}
+
+// exitCodes has the exit code for each status of a gateway. Others mean [cli.Failed].
+var exitCodes = map[int]cli.Code{
+	400: cli.Usage, 401: cli.Permission, 403: cli.Permission, 404: cli.NotFound, 409: cli.Usage, 422: cli.Usage, 502: cli.Unreachable, 504: cli.Timeout,
+}
+
+// codeOf returns the exit code for a refusal of a gateway, and [cli.OK] for anything else.
+func codeOf(err error) cli.Code {
+	if p, ok := errors.AsType[*web.Problem](err); ok {
+		return cmp.Or(exitCodes[p.Status], cli.Failed)
+	}
+	return cli.OK
+}
+
+// explainGateway gives an error of a gateway's client an exit code and a hint.
+func explainGateway(err error) error {
+	p, ok := errors.AsType[*web.Problem](err)
+	switch known := cli.AboutKeys(err); {
+	case known != nil:
+		return known
+	case !ok:
+		return cli.Errorf(cli.Unreachable, "give --gateway the URL of a node that runs with --http", "%w", err)
+	case p.Code == "token":
+		p.Hint = "give --token-file or $TANDEM_TOKEN_FILE a file with your token"
+	}
+	return cli.Errorf(codeOf(err), p.Hint, "%w", err)
+}

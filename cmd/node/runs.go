@@ -1,0 +1,121 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/cli"
+	"github.com/tandem-actors/tandem/internal/node/gateway"
+	"github.com/tandem-actors/tandem/internal/node/runs"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+func runsCommand() *cobra.Command {
+	var q journal.RunQuery
+	cmd := &cobra.Command{
+		Use:   "runs",
+		Short: "List runs: who started them, where, and how they ended",
+		Long: `List the runs of the cluster, the newest first. A run is work that may go on while its
+client is away; "node exec -d" starts one. The list also has runs that have ended, and
+runs whose node has died.
+
+"node attach", "node cancel" and "node explain" take the ids.`,
+		Example: `  node runs --active
+  node runs --by alice -o json`,
+		Args: cli.Args(),
+	}
+	m, out := addMember(cmd), cli.AddOutput(cmd)
+	m.addAs(cmd)
+	cmd.Flags().StringVar(&q.By, "by", "", "only runs that were started under this `NAME` (default: all)")
+	cmd.Flags().BoolVar(&q.Active, "active", false, "only runs that have not ended")
+	cmd.Flags().IntVar(&q.Limit, "limit", 100, "how many runs to list at most")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if q.Limit < 1 {
+			return cli.Errorf(cli.Usage, "give a number from 1 on", "--limit %d: out of range", q.Limit)
+		}
+		if err := cli.CheckNames("--as", m.name, m.realm); err != nil {
+			return err
+		}
+		return m.visit(cmd, "node-runs", func(ctx context.Context, n *cluster.Node) error {
+			list, err := runs.Client{Node: n}.List(ctx, q)
+			if err != nil {
+				return err
+			}
+			if err := out.Print(cmd.OutOrStdout(), runList{API: "v1", RunList: list}); err != nil || out.ForPrograms() {
+				return err
+			}
+			if list.More {
+				fmt.Fprintln(cmd.ErrOrStderr(), "there are older runs; --limit lists more")
+			}
+			if list.Doubt != "" {
+				fmt.Fprint(cmd.ErrOrStderr(), printable("runs may be missing: "+list.Doubt))
+			}
+			return nil
+		})
+	}
+	return cmd
+}
+
+// A runList is an answer of the API that can be printed in every format.
+type runList gateway.Runs
+
+// Table has a row for each run.
+func (l runList) Table() cli.Table {
+	t := cli.Table{Header: []string{"ID", "ACTOR", "BY", "NODE", "SINCE", "STATE", "ENDPOINT", "ATTACHED", "ENDED"}, Wide: 3}
+	for _, r := range l.Runs {
+		t.Rows = append(t.Rows, []string{
+			journal.Short(r.ID), squeeze(r.Actor.Name), squeeze(r.By), squeeze(r.Node.Name), cli.Ago(time.Now(), r.Since), fmt.Sprintf("%.200s", squeeze(r.Verdict())),
+			squeeze(r.Endpoint), strconv.Itoa(r.Attached), cli.Moment(r.Ended),
+		})
+	}
+	return t
+}
+
+// Names returns the ids.
+func (l runList) Names() iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for _, r := range l.Runs {
+			if !yield(r.ID.String()) {
+				return
+			}
+		}
+	}
+}
+
+// Items returns the runs.
+func (l runList) Items() iter.Seq[any] {
+	return func(yield func(any) bool) {
+		for _, r := range l.Runs {
+			if !yield(r) {
+				return
+			}
+		}
+	}
+}
+
+// isCutOff reports whether err says that a run cannot be reached just now.
+func isCutOff(err error) bool {
+	return errors.As(err, new(*cluster.LinkLost)) || errors.Is(err, cluster.ErrUnreachable)
+}
+
+// explainRun gives an error of a [runs.Client] an exit code and a hint.
+func explainRun(err error) error {
+	switch {
+	case errors.As(err, new(*runs.UnknownError)):
+		return cli.Errorf(cli.NotFound, "list the runs with: node runs", "%w", err)
+	case errors.As(err, new(*journal.AmbiguousError)):
+		return cli.Errorf(cli.Usage, hintDigits, "%w", err)
+	case errors.Is(err, runs.ErrNoKeeper):
+		return cli.Errorf(cli.Failed, "start a node of this release with: node run", "%w", err)
+	case isCutOff(err):
+		return cli.Errorf(cli.Unreachable, "see what runs with: node runs; and which nodes are up with: registrar nodes", "%w", err)
+	}
+	return err
+}
