@@ -112,3 +112,25 @@ func (p *page) answer(id string) answer {
 	a.Hops = hops(a.Hops)
 	return a
 }
+
+// do runs statements on the page.
+func (p *page) do(format string, args ...any) {
+	p.Helper()
+	evaluate[bool](p, "{"+fmt.Sprintf(format, args...)+"}; true")
+}
+
+// until waits until an expression is true. The page may be loading meanwhile.
+func (p *page) until(format string, args ...any) {
+	p.Helper()
+	expression := fmt.Sprintf(format, args...)
+	eventually(p.T, expression, func() bool {
+		ok, err := chromedp.Run(p.ctx, chromedp.Evaluate[bool](expression))
+		return ok && err == nil
+	})
+}
+
+// shows waits until one of the elements that selector selects has all of texts.
+func (p *page) shows(selector string, texts ...string) {
+	p.Helper()
+	p.until(`[...document.querySelectorAll(%q)].some((e) => %q.split('|').every((text) => e.textContent.includes(text)))`, selector, strings.Join(texts, "|"))
+}

@@ -1,0 +1,215 @@
+//go:build unix
+
+package e2e_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"github.com/tandem-actors/tandem/internal/keys"
+	"github.com/tandem-actors/tandem/internal/node/gateway"
+	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/internal/testkit/browser"
+)
+
+// An office is a cluster with keys, and with tokens for alice and agents, who may call, and for bob,
+// who may do everything. Its pool countdown counts up, in five processes of three sessions.
+type office struct {
+	*testing.T
+	registrar *registrar
+	gate      *program
+	url       string // Of gate.
+	dir, mark string
+	env       []string
+	tokens    map[string]string
+}
+
+const officePools = `pools:
+  countdown:
+    command: [sh, -c, 'for i in 1 2; do setsid sh -c "sleep 1000; :" & done; i=0; while :; do echo $((i+=1)); sleep 0.05; done']
+    protocol: lines
+    env: {MARK: %s}
+  sh: {command: [sh, -c], protocol: lines}
+`
+
+// newOffice starts the registrar and a gateway.
+func newOffice(t *testing.T, env ...string) *office {
+	t.Helper()
+	if _, err := os.Stat("/proc/self/environ"); err != nil {
+		t.Skip("no /proc on this machine to look at")
+	}
+	o := &office{T: t, dir: t.TempDir(), mark: newMark(), tokens: make(map[string]string)}
+	o.check(keys.Create(o.path("keys")))
+	for name, scope := range map[string]keys.Scope{"alice": keys.Call, "agents": keys.Call, "bob": keys.Admin} {
+		token, err := keys.AddToken(o.path("keys"), name, scope)
+		o.check(err)
+		o.tokens[name] = token
+		o.write(name, token)
+	}
+	o.write("pools.yaml", fmt.Sprintf(officePools, o.mark))
+	o.write("tools.yaml", "tools: {countdown: {description: Counts.}}")
+	o.registrar = serve(t, "--keys", o.path("keys"), "--dashboard-actions", "--http", testkit.FreeAddr(t), "--nats-listen", testkit.FreeAddr(t), "--gossip", testkit.FreeAddr(t))
+	o.env = append(env, "TANDEM_KEYS="+o.path("keys"), "TANDEM_CLUSTER="+o.registrar.NATS, "REGISTRAR_ADDR="+o.registrar.HTTP, "TANDEM_AS=carol")
+	o.openGate("gate")
+	return o
+}
+
+func (o *office) check(err error) {
+	o.Helper()
+	if err != nil {
+		o.Fatal(err)
+	}
+}
+
+func (o *office) path(name string) string { return filepath.Join(o.dir, name) }
+
+func (o *office) write(name, text string) { o.check(os.WriteFile(o.path(name), []byte(text), 0o600)) }
+
+// openGate starts the gateway that requests go to from now on.
+func (o *office) openGate(name string) {
+	o.Helper()
+	o.gate = start(o.T, o.env, "node", "run", "--name", name, "--http", anyPort, "--config", o.path("tools.yaml"))
+	o.url = o.gate.prints(1, `"url":"(http://[^"]+)"`)[1]
+	eventually(o.T, "a ready gateway", func() bool { return isReady(o.url) })
+}
+
+// worker starts a node with the pools.
+func (o *office) worker(name string) *program {
+	o.Helper()
+	p := start(o.T, o.env, "node", "run", "--name", name, "--config", o.path("pools.yaml"), "--drain-grace", "100ms")
+	p.prints(2, `"actor registered"`)
+	return p
+}
+
+// node runs a command, and returns all that it has printed.
+func (o *office) node(args ...string) (output string, code int) {
+	o.Helper()
+	out, errOut, code := run(o.T, o.env, "node", args...)
+	return out + errOut, code
+}
+
+// A bearer sends a token with each request.
+type bearer string
+
+func (b bearer) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(r.Context())
+	r.Header.Set("Authorization", "Bearer "+string(b))
+	return http.DefaultTransport.RoundTrip(r)
+}
+
+// ask sends a request to the gateway, with headers like "Name: value". It must succeed.
+func (o *office) ask(who, method, path string, headers ...string) *http.Response {
+	o.Helper()
+	ctx, stop := context.WithTimeout(context.Background(), 2*patience)
+	o.Cleanup(stop)
+	r, err := http.NewRequestWithContext(ctx, method, o.url+path, nil)
+	o.check(err)
+	for _, h := range headers {
+		name, value, _ := strings.Cut(h, ": ")
+		r.Header.Set(name, value)
+	}
+	resp, err := bearer(o.tokens[who]).RoundTrip(r)
+	o.check(err)
+	o.Cleanup(func() { _ = resp.Body.Close() })
+	if resp.StatusCode >= 300 {
+		text, _ := io.ReadAll(resp.Body)
+		o.Fatalf("%s %s: %s", method, path, text)
+	}
+	return resp
+}
+
+// A watched is a stream of the gateway.
+type watched struct {
+	*office
+	id     string
+	body   io.Closer
+	frames *json.Decoder
+}
+
+func (o *office) watch(resp *http.Response) *watched {
+	o.Helper()
+	w := &watched{office: o, body: resp.Body, frames: json.NewDecoder(resp.Body)}
+	w.id = w.until("started").Context
+	return w
+}
+
+// count has alice start the pool, and returns when it counts.
+func (o *office) count(headers ...string) *watched {
+	o.Helper()
+	w := o.watch(o.ask("alice", "POST", "/v1/actors/countdown/run", headers...))
+	w.until("value")
+	return w
+}
+
+// until returns the next frame of a type.
+func (w *watched) until(kind string) gateway.Frame {
+	w.Helper()
+	for {
+		var f gateway.Frame
+		if w.check(w.frames.Decode(&f)); f.Type == kind {
+			return f
+		}
+	}
+}
+
+// processes counts those of the pool.
+func (o *office) processes() (n int) {
+	files, _ := filepath.Glob("/proc/[0-9]*/environ")
+	for _, f := range files {
+		if env, _ := os.ReadFile(f); bytes.Contains(env, []byte("MARK="+o.mark)) {
+			n++
+		}
+	}
+	return n
+}
+
+// empties calls f when the pool has all of its processes, waits until none is left, and logs how long that took.
+func (o *office) empties(what string, f func()) {
+	o.Helper()
+	eventually(o.T, "five processes", func() bool { return o.processes() >= 5 })
+	begun := time.Now()
+	f()
+	eventually(o.T, "the end of all processes after "+what, func() bool { return o.processes() == 0 })
+	o.Logf("%s: no process left after %v", what, time.Since(begun).Round(time.Millisecond))
+}
+
+// agent has an MCP client of that name call the pool, and returns at its first progress.
+func (o *office) agent(name, version string) (cancel func()) {
+	o.Helper()
+	progress, seen := context.WithCancel(soon(o.T))
+	client := mcp.NewClient(&mcp.Implementation{Name: name}, &mcp.ClientOptions{
+		ProgressNotificationHandler: func(context.Context, *mcp.ProgressNotificationClientRequest) { seen() },
+	})
+	transport := &mcp.StreamableClientTransport{Endpoint: o.url + "/mcp", HTTPClient: &http.Client{Transport: bearer(o.tokens["agents"])}}
+	s, err := client.Connect(soon(o.T), transport, &mcp.ClientSessionOptions{ProtocolVersion: version})
+	o.check(err)
+	o.Cleanup(func() { _ = s.Close() })
+	ctx, cancel := context.WithCancel(o.Context())
+	call := &mcp.CallToolParams{Name: "countdown"}
+	call.SetProgressToken("p")
+	go s.CallTool(ctx, call)
+	if <-progress.Done(); progress.Err() != context.Canceled {
+		o.Fatal("the agent has seen no progress")
+	}
+	return cancel
+}
+
+// dashboard has bob log in.
+func (o *office) dashboard(t *testing.T) *page {
+	t.Helper()
+	p := &page{t, browser.Open(t, o.registrar.HTTP+"/login")}
+	p.do(`document.forms[0].token.value = %q; setTimeout(() => document.forms[0].submit())`, o.tokens["bob"])
+	p.shows("#connection", "Live")
+	return p
+}
