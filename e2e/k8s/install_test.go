@@ -93,7 +93,10 @@ const client = `{
 	"spec": {
 		"automountServiceAccountToken": false,
 		"securityContext": {"runAsNonRoot": true, "fsGroup": 65532, "seccompProfile": {"type": "RuntimeDefault"}},
-		"volumes": [{"name": "keys", "secret": {"secretName": "tandem-keys", "defaultMode": 288, "items": [{"key": "node", "path": "node"}, {"key": "tokens", "path": "tokens"}]}}],
+		"volumes": [{"name": "keys", "projected": {"defaultMode": 288, "sources": [
+			{"secret": {"name": "tandem-keys", "items": [{"key": "node", "path": "node"}, {"key": "tokens", "path": "tokens"}]}},
+			{"secret": {"name": "tandem-tls", "optional": true, "items": [{"key": "ca.crt", "path": "ca.crt"}]}}
+		]}}],
 		"containers": [{
 			"name": "client", "image": "` + testbed + `", "command": %s,
 			"env": [{"name": "TANDEM_CLUSTER", "value": "nats://tandem-registrar:4222"}, {"name": "TANDEM_KEYS", "value": "/keys"}],
@@ -106,13 +109,19 @@ const client = `{
 // client starts a pod that ends with the test.
 func (r *release) client(t *testing.T, name string, labels map[string]string, command ...string) {
 	t.Helper()
-	file := filepath.Join(t.TempDir(), name+".json")
-	if err := os.WriteFile(file, fmt.Appendf(nil, client, name, encode(t, labels), encode(t, command)), 0o600); err != nil {
+	r.apply(t, fmt.Sprintf(client, name, encode(t, labels), encode(t, command)))
+	t.Cleanup(func() { r.kubectl(t, "delete", "pod", name, "--grace-period=5") })
+	r.kubectl(t, "wait", "--for=condition=Ready", "pod/"+name, "--timeout="+patience.String())
+}
+
+// apply creates or changes an object.
+func (r *release) apply(t *testing.T, object string) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "object.json")
+	if err := os.WriteFile(file, []byte(object), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	r.kubectl(t, "apply", "--filename="+file)
-	t.Cleanup(func() { r.kubectl(t, "delete", "pod", name, "--grace-period=5") })
-	r.kubectl(t, "wait", "--for=condition=Ready", "pod/"+name, "--timeout="+patience.String())
 }
 
 // known is the label of pods that the network policy lets in.

@@ -33,14 +33,7 @@ const registrars = "statefulset/tandem-registrar"
 func TestLoad_bearsWhatHappensToPods(t *testing.T) {
 	r := install(t, "registrar.replicas=3", "node.drainGrace=5s",
 		"nodes.search.kind=StatefulSet", "nodes.search.replicas=2", "nodes.search.actors={searcher}")
-	r.client(t, "load", known, "load", fmt.Sprint("--calls=", calls), fmt.Sprint("--streams=", streams))
-	until(t, "the load begins", func() error {
-		if r.kubectl(t, "logs", "load", "--tail=1") == "" {
-			return errors.New("it has seen nothing yet")
-		}
-		return nil
-	})
-	r.settled(t)
+	r.load(t)
 	for _, step := range []struct {
 		name string
 		run  func(*testing.T)
@@ -65,6 +58,19 @@ func TestLoad_bearsWhatHappensToPods(t *testing.T) {
 			return // The next would blame what this has left.
 		}
 	}
+}
+
+// load starts the load, which ends with the test.
+func (r *release) load(t *testing.T) {
+	t.Helper()
+	r.client(t, "load", known, "load", fmt.Sprint("--calls=", calls), fmt.Sprint("--streams=", streams))
+	until(t, "the load begins", func() error {
+		if r.kubectl(t, "logs", "load", "--tail=1") == "" {
+			return errors.New("it has seen nothing yet")
+		}
+		return nil
+	})
+	r.settled(t)
 }
 
 // seen returns what the load has seen by now.

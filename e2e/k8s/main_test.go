@@ -73,15 +73,27 @@ type release struct {
 // uninstalled, which must leave nothing.
 func install(t *testing.T, values ...string) *release {
 	t.Helper()
-	if os.Getenv("KUBECONFIG") == "" || os.Getenv("RIG") == "" {
-		t.Skip("there is no Kubernetes here: run `make e2e-k8s` as root")
-	}
-	r := &release{namespace: strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(t.Name(), "Test"), "_", "-"))}
-	run(t, "kubectl", "create", "namespace", r.namespace)
-	t.Cleanup(func() { r.remove(t) })
+	r := prepare(t)
 	begin := time.Now()
 	r.helm(t, "install", values...)
 	figure(t, "install", time.Since(begin))
+	return r
+}
+
+func needRig(t *testing.T) {
+	t.Helper()
+	if os.Getenv("KUBECONFIG") == "" || os.Getenv("RIG") == "" {
+		t.Skip("there is no Kubernetes here: run `make e2e-k8s` as root")
+	}
+}
+
+// prepare makes the namespace of a release that the caller installs.
+func prepare(t *testing.T) *release {
+	t.Helper()
+	needRig(t)
+	r := &release{namespace: strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(t.Name(), "Test"), "_", "-"))}
+	run(t, "kubectl", "create", "namespace", r.namespace)
+	t.Cleanup(func() { r.remove(t) })
 	return r
 }
 
