@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,7 +22,8 @@ type CollectorConfig struct {
 	// Realm separates clusters that share a broker. If empty, it is "default".
 	Realm string
 	// Size is how many events are kept, and Routine how many routine ones in addition. If zero,
-	// they are 16384 and 8192, which take about 12 MiB when full.
+	// they are 16384 and 8192, which take about 12 MiB when full. Events that nobody has read for
+	// a minute are compressed to a tenth of that.
 	Size, Routine int
 	// Call is how often nodes are asked for the number of their last event, so that a lost batch is
 	// noticed even if it was the last one. If zero, it is 30 seconds.
@@ -31,7 +34,7 @@ type CollectorConfig struct {
 
 // Bounds of a collector.
 const (
-	maxSources  = 16 << 10    // Nodes that are remembered. Beyond that, the one silent for the longest time is forgotten.
+	maxSources  = 16 << 10    // Nodes that are remembered. Beyond that, those silent for the longest time are forgotten.
 	maxGaps     = 1024        // Gaps that wait to be filled. Others stay.
 	fetchers    = 4           // Goroutines that fill them.
 	patience    = time.Second // For one answer of a node.
@@ -39,6 +42,8 @@ const (
 	fetchTries  = 10
 	fetchPause  = 50 * time.Millisecond // Between them, if nobody subscribes: the broker may not know a new subscription yet.
 	reportEvery = time.Minute           // How often missed events are logged, at most.
+	tidyEvery   = 30 * time.Second
+	sourceFor   = 15 * time.Minute // How long a silent node is remembered. If it returns later, its events are fetched again.
 )
 
 // A Collector keeps the newest events of all nodes of a realm.
@@ -57,7 +62,7 @@ type Collector struct {
 	wg          sync.WaitGroup
 
 	mu      sync.Mutex // Guards sources.
-	sources map[identity.UUID]*source
+	sources map[identity.UUID]source
 }
 
 // A source is what a collector knows about a node.
@@ -82,7 +87,7 @@ func Collect(cfg CollectorConfig) (*Collector, error) {
 	}
 	c := &Collector{
 		cfg: cfg, subjects: newSubjects(cfg.Realm), ring: NewRing[Event](cfg.Size, cfg.Routine),
-		gaps: make(chan gap, maxGaps), sources: make(map[identity.UUID]*source),
+		gaps: make(chan gap, maxGaps), sources: make(map[identity.UUID]source),
 	}
 	var err error
 	if c.unsubscribe, err = cfg.Bus.Subscribe(c.subjects.batches("*"), "", c.take); err != nil {
@@ -112,17 +117,22 @@ func (c *Collector) Close() {
 	c.ring.Close()
 }
 
-// call asks the nodes for the number of their last event, again and again.
+// call asks the nodes for the number of their last event, again and again. In between it frees memory.
 func (c *Collector) call() {
 	ticker := time.NewTicker(c.cfg.Call)
 	defer ticker.Stop()
 	report := time.NewTicker(reportEvery)
 	defer report.Stop()
+	tidy := time.NewTicker(tidyEvery)
+	defer tidy.Stop()
 	_ = c.cfg.Bus.Publish(c.subjects.roll(), "", nil) // The next one follows.
 	for {
 		select {
 		case <-ticker.C:
 			_ = c.cfg.Bus.Publish(c.subjects.roll(), "", nil)
+		case now := <-tidy.C:
+			c.ring.pack(packEvents)
+			c.forget(now.Add(-max(sourceFor, 2*c.cfg.Call)))
 		case <-report.C:
 			if missed := c.missed.Load(); missed > c.reported {
 				c.cfg.Logger.Warn("events missed", slog.Uint64("events", missed-c.reported))
@@ -155,31 +165,35 @@ func (c *Collector) take(subject, _ string, data []byte) {
 func (c *Collector) advance(b *batch) (last uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s := c.sources[b.Node.UUID]
-	if s == nil {
+	s, ok := c.sources[b.Node.UUID]
+	if !ok {
 		c.makeRoom()
-		s = new(source)
-		c.sources[b.Node.UUID] = s
 	}
-	last = s.last
-	s.last, s.heard = max(s.last, b.To), time.Now()
-	return last
+	c.sources[b.Node.UUID] = source{max(s.last, b.To), time.Now()}
+	return s.last
 }
 
-// makeRoom forgets the node that was silent for the longest time, if there are too many. c.mu is
-// held.
+// makeRoom forgets the nodes that were silent for the longest time, if there are too many. It
+// forgets many at once, because it has to look at all. c.mu is held.
 func (c *Collector) makeRoom() {
 	if len(c.sources) < maxSources {
 		return
 	}
-	var quietest identity.UUID
-	var heard time.Time
-	for id, s := range c.sources {
-		if heard.IsZero() || s.heard.Before(heard) {
-			quietest, heard = id, s.heard
-		}
+	nodes := slices.SortedFunc(maps.Keys(c.sources), func(a, b identity.UUID) int { return c.sources[a].heard.Compare(c.sources[b].heard) })
+	for _, id := range nodes[:maxSources/4] {
+		delete(c.sources, id)
 	}
-	delete(c.sources, quietest)
+}
+
+// forget forgets the nodes that have been silent since a time.
+func (c *Collector) forget(since time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	before := len(c.sources)
+	maps.DeleteFunc(c.sources, func(_ identity.UUID, s source) bool { return s.heard.Before(since) })
+	if len(c.sources) < before {
+		c.sources = maps.Collect(maps.All(c.sources)) // A map that was large stays large.
+	}
 }
 
 // add adds the events of b after number last to the ring.

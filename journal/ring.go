@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"slices"
 	"sort"
 	"sync"
 )
@@ -123,7 +124,7 @@ func (r *Ring[T]) Digest(n, upTo uint64, size, routine int) (entries []Entry[T],
 	matters, rest := r.parts[0].between(n, to), r.parts[1].between(n, to)
 	if matters.size() > size {
 		matters.end = matters.begin + size
-		to = matters.at(matters.end - 1).N
+		to = matters.number(matters.end - 1)
 		rest = r.parts[1].between(n, to)
 	}
 	rest.begin = max(rest.begin, rest.end-routine)
@@ -138,12 +139,12 @@ func (r *Ring[T]) merge(a, b span[T], limit int) []Entry[T] {
 	}
 	all := make([]Entry[T], 0, limit)
 	for len(all) < limit {
-		if next := &b; a.size() == 0 || b.size() > 0 && b.at(b.begin).N < a.at(a.begin).N {
-			all = append(all, *next.at(next.begin))
+		if next := &b; a.size() == 0 || b.size() > 0 && b.number(b.begin) < a.number(a.begin) {
+			all = append(all, next.at(next.begin))
 			next.begin++
 			continue
 		}
-		all = append(all, *a.at(a.begin))
+		all = append(all, a.at(a.begin))
 		a.begin++
 	}
 	return all
@@ -152,24 +153,33 @@ func (r *Ring[T]) merge(a, b span[T], limit int) []Entry[T] {
 // A part is a ring of one kind of values.
 type part[T any] struct {
 	max     int
-	entries []Entry[T] // Grows up to max; then the oldest is at oldest.
+	numbers []uint64   // Grows up to max; then the oldest is at oldest.
+	blocks  []block[T] // The values, in the same order.
 	oldest  int
 }
 
 // add adds value n. It returns the number of the value that this pushed out, or 0.
 func (p *part[T]) add(n uint64, value *T) (lost uint64) {
-	if len(p.entries) < p.max {
-		p.entries = append(p.entries, Entry[T]{n, *value})
+	if i := len(p.numbers); i < p.max {
+		if i%blockSize == 0 {
+			p.blocks = append(p.blocks, block[T]{})
+		}
+		b := &p.blocks[i/blockSize]
+		p.numbers, b.values = append(p.numbers, n), append(b.open(), *value)
+		if len(b.values) == blockSize {
+			b.values = slices.Clone(b.values) // Without the spare room.
+		}
 		return 0
 	}
 	if p.max == 0 {
 		return n
 	}
-	e := &p.entries[p.oldest]
-	lost, e.N, e.Value = e.N, n, *value
+	lost, p.numbers[p.oldest], *p.value(p.oldest) = p.numbers[p.oldest], n, *value
 	p.oldest = (p.oldest + 1) % p.max
 	return lost
 }
+
+func (p *part[T]) value(place int) *T { return &p.blocks[place/blockSize].open()[place%blockSize] }
 
 // A span is some entries of a part, counted from its oldest.
 type span[T any] struct {
@@ -179,12 +189,17 @@ type span[T any] struct {
 
 func (s span[T]) size() int { return s.end - s.begin }
 
-func (p *part[T]) size() int { return len(p.entries) }
+func (p *part[T]) size() int { return len(p.numbers) }
 
-func (p *part[T]) at(i int) *Entry[T] { return &p.entries[(p.oldest+i)%len(p.entries)] }
+// place returns where entry i is, counted from the oldest.
+func (p *part[T]) place(i int) int { return (p.oldest + i) % len(p.numbers) }
+
+func (p *part[T]) number(i int) uint64 { return p.numbers[p.place(i)] }
+
+func (p *part[T]) at(i int) Entry[T] { return Entry[T]{p.number(i), *p.value(p.place(i))} }
 
 // after returns the values after number n.
-func (p *part[T]) after(n uint64) span[T] { return span[T]{p, p.search(n), len(p.entries)} }
+func (p *part[T]) after(n uint64) span[T] { return span[T]{p, p.search(n), len(p.numbers)} }
 
 // between returns the values after number n, up to to.
 func (p *part[T]) between(n, to uint64) span[T] {
@@ -193,5 +208,5 @@ func (p *part[T]) between(n, to uint64) span[T] {
 }
 
 func (p *part[T]) search(n uint64) int {
-	return sort.Search(len(p.entries), func(i int) bool { return p.at(i).N > n })
+	return sort.Search(len(p.numbers), func(i int) bool { return p.number(i) > n })
 }
