@@ -26,7 +26,7 @@ func TestFigures_registrarRestarts(t *testing.T) {
 	defer l.wg.Wait()
 	defer stop()
 	begun := time.Now()
-	for range 500 * callEvery / time.Second {
+	for range 540 * callEvery / time.Second { // A caller that waits misses some of its turns.
 		l.wg.Go(l.call)
 	}
 	for range 100 {
