@@ -22,16 +22,28 @@
 // before it learned of the loss are lost as well. So a caller may get an error for work that was
 // done, but never waits for an answer that cannot come.
 //
+// # Roads
+//
+// Two nodes that talk build a road, a TCP connection of their own ([Port.OpenDirect]). It carries
+// the same batches as the bus, so they may change ways at any time. The node with the lower uuid
+// offers its address and a ticket, by the bus. If the other cannot connect, it makes an offer in
+// return. Both then prove that they have the ticket and, where there are keys, their own key and the
+// cluster's. A road has TLS unless it stays on one host and there are no keys.
+//
+// The bus takes over when a road breaks, or when the peer acknowledges nothing for
+// [DirectConfig.Patience]. The link goes on, unless the peer also refuses connections and has left the bus.
+//
 // # When a peer is lost
 //
 // The limits are fields of cluster.Config, except for the last. These are the defaults:
 //
+//	it is gone, and there was a road   its port is closed, and the next line  milliseconds
 //	the peer's process is gone         nobody subscribes to its subject       LinkTimeout/8 and a Heartbeat, < 1 s
 //	the peer hangs or is cut off       it does not answer heartbeats          LinkTimeout, 3 s
 //	this node has no broker            all links are lost if it stays away    ResumeGrace, 10 s
 //	the peer acknowledges nothing      the oldest batch is too old            PortConfig.Grace, 10 s
 //
-// The port only measures the last one. Package cluster decides the others: context/link.go has the
+// The port only judges the first and the last. Package cluster decides the others: context/link.go has the
 // rules.
 //
 // # Connections
@@ -48,8 +60,8 @@
 //
 // A bus has one goroutine for each subscription. Handlers run on it and must not wait for anything,
 // as everything behind them would wait too. A port has one writer, which publishes what senders do
-// not publish themselves, repeats batches and sends acknowledgments. Close ends these goroutines
-// and waits for them.
+// not publish themselves, repeats batches and sends acknowledgments. A road has a reader and a
+// writer. Close ends these goroutines and waits for them.
 //
 // # Where to look
 //
@@ -59,6 +71,7 @@
 //	port.go              a node's end of its links
 //	port_table.go        the state of all links, without I/O: port_lane.go sends, port_incoming.go receives,
 //	                     port_recovery.go repeats and gives up
+//	direct*.go           roads: direct_table.go decides when there is one, without I/O
 //	port_version.go      versions of the wire, and how two nodes agree on one
 //
 // A frame is opaque here. To add a kind of message between nodes, start at context/message.go.

@@ -73,7 +73,8 @@ type Port struct {
 	versions    Versions
 	unsubscribe []func()
 	readers     gate
-	recent      [2]*peer // by class: the peer heard last; used by the reader of that class alone
+	reading     [2]sync.Mutex // by class: held by its reader, which is that of the bus or of a road
+	recent      [2]*peer      // by class: the peer heard last; guarded by reading
 	writer      sync.WaitGroup
 	work        chan struct{} // wakes the writer; has room for one
 	timer       *time.Timer   // wakes the writer when something is due
@@ -84,6 +85,7 @@ type Port struct {
 
 	mu       sync.Mutex // guards all below
 	table    *table
+	direct   *direct   // nil: all goes by the bus
 	timerAt  time.Time // when the timer fires; zero if it does not
 	isAsleep bool      // the writer waits for work
 	isBusy   bool      // a goroutine is publishing; no other may
@@ -177,8 +179,8 @@ func (p *Port) MaxFrame() int { return p.bus.MaxPayload() - batchHeader - frameH
 // short absences.
 func (p *Port) Restored() uint64 { return p.restored.Load() }
 
-// Flush returns when everything that Send accepted before has reached the broker or was given up.
-// If ctx has no deadline, it waits for 5 seconds at most.
+// Flush returns when everything that Send accepted before has reached the broker or a road, or was
+// given up. If ctx has no deadline, it waits for 5 seconds at most.
 func (p *Port) Flush(ctx context.Context) error {
 	ctx, stop := patient(ctx, flushPatience)
 	defer stop()
@@ -241,6 +243,9 @@ func (p *Port) Close() error {
 	if !p.closed {
 		p.closed = true
 		p.deadline = time.Now().Add(closeGrace)
+		for _, to := range p.table.paved { // A broker delivers what it has got, even after this process has ended.
+			p.table.unpave(time.Now(), to).end()
+		}
 		p.table.wakeSenders()
 		p.table.tellAll()
 		p.wakeWriter()
@@ -248,6 +253,7 @@ func (p *Port) Close() error {
 	p.mu.Unlock()
 	p.writer.Wait()
 	p.stopReceiving()
+	p.direct.stop()
 	return nil
 }
 

@@ -135,7 +135,7 @@ func (t *table) takeBatch(now time.Time, l *lane) parcel {
 	b := l.take(now)
 	b.inFlight = true
 	t.serve(l)
-	t.activate(p, l.retryAt)
+	t.activate(p, earlier(l.retryAt, t.blockedAt(l)))
 	h := header{version: t.version(p), sender: t.self, session: p.session, number: b.number, dirty: p.isDirty, acks: p.in.takeAcks()}
 	var room [batchHeader]byte
 	head := h.append(room[:0])

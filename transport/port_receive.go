@@ -10,15 +10,22 @@ import (
 // its frames. The subject names the sender, too, where a broker can check it. A batch that names
 // another sender is forged.
 func (p *Port) receive(class Class, subject string, data []byte) {
-	if !p.readers.enter() {
-		return
-	}
-	defer p.readers.leave()
 	peer, ok := peerOf(subject)
 	if !ok {
 		p.malformed.Add(1)
 		return
 	}
+	p.receiveFrom(peer, class, data)
+}
+
+// receiveFrom is receive for a message whose sender is known.
+func (p *Port) receiveFrom(peer identity.UUID, class Class, data []byte) {
+	if !p.readers.enter() {
+		return
+	}
+	defer p.readers.leave()
+	p.reading[class].Lock()
+	defer p.reading[class].Unlock()
 	if !p.admit(peer, data) {
 		return
 	}
@@ -114,6 +121,10 @@ func (p *Port) miss(subject string) {
 		p.malformed.Add(1)
 		return
 	}
+	p.mu.Lock()
+	p.table.missed(time.Now(), p.table.peers[peer])
+	p.wakeWriter()
+	p.mu.Unlock()
 	p.unreachable.Add(1)
 	p.receiver.Unreachable(peer)
 }

@@ -106,7 +106,10 @@ func (t *table) tickPeer(now time.Time, p *peer, isLate bool) (next time.Time) {
 			t.giveUp(p, fmt.Errorf("%s for %v", why, t.grace))
 			break
 		}
-		next = earlier(next, earlier(end, l.check(now)))
+		if at := t.blockedAt(l); !at.IsZero() && !now.Before(at) {
+			t.blocked = append(t.blocked, t.unpave(now, p))
+		}
+		next = earlier(earlier(next, t.blockedAt(l)), earlier(end, l.check(now)))
 		t.serve(l)
 	}
 	switch due := p.in.due(); {
@@ -123,17 +126,27 @@ func (t *table) tickPeer(now time.Time, p *peer, isLate bool) (next time.Time) {
 // may be lost. Ours are sent again, and the peers are asked to repeat theirs. The way to them may be
 // another one by now.
 func (t *table) restore(now time.Time) {
-	t.isDown, t.isCut = false, false
+	t.isDown, t.isCut, t.restoredAt = false, false, now
 	for _, p := range t.peers {
-		for class := range p.lanes {
-			p.lanes[class].pace = pace{}
-		}
-		t.repeat(now, p)
-		if p.in.session != 0 && now.Sub(p.usedAt) < forgetAfter {
-			p.in.askAgain(now)
-			t.activate(p, p.in.due())
-			t.tell(p)
-		}
+		t.resume(now, p)
+	}
+}
+
+// resume is restore for one peer.
+func (t *table) resume(now time.Time, p *peer) {
+	p.forgetPace()
+	t.repeat(now, p)
+	if p.in.session != 0 && now.Sub(p.usedAt) < forgetAfter {
+		p.in.askAgain(now)
+		t.activate(p, p.in.due())
+		t.tell(p)
+	}
+}
+
+// forgetPace forgets how fast the way to p was.
+func (p *peer) forgetPace() {
+	for class := range p.lanes {
+		p.lanes[class].pace = pace{}
 	}
 }
 

@@ -44,6 +44,11 @@ type table struct {
 	swept    time.Time
 	sessions uint64 // the number of the newest, of all peers
 
+	paved        map[identity.UUID]*peer // those that have a road
+	roadPatience time.Duration           // see DirectConfig
+	blocked      []*road                 // out of use, and to be ended
+	restoredAt   time.Time               // when the bus last came back
+
 	ready [2]list[*lane] // by class: lanes that may send, in order of service
 	acks  list[*peer]    // to get their acknowledgments at once
 	run   int            // messages taken since there was last no control to send
@@ -79,6 +84,7 @@ type peer struct {
 	refuses bool  // it must be told which versions this node speaks
 	foreign error // why the two cannot talk to each other, or nil
 
+	way     roadState
 	in      incoming
 	lanes   [2]lane   // by class
 	session uint64    // of what is sent; zero if none has begun
@@ -105,7 +111,7 @@ type loss struct {
 }
 
 func newTable(realm string, self identity.UUID, grace time.Duration) *table {
-	return &table{realm: realm, self: self, grace: grace, peers: make(map[identity.UUID]*peer), sweepAt: maxPeers}
+	return &table{realm: realm, self: self, grace: grace, peers: make(map[identity.UUID]*peer), paved: make(map[identity.UUID]*peer), sweepAt: maxPeers}
 }
 
 // receiver returns the peer to send to. It adds new ones without a limit.
@@ -158,7 +164,7 @@ func (t *table) sweep(now time.Time) {
 			limit = forgetOwing
 		}
 		limit = max(limit, 2*t.grace) // For that long it may repeat batches.
-		if !p.isActive && !p.isQueued && p.isIdle() && now.Sub(p.usedAt) >= limit {
+		if !p.isActive && !p.isQueued && p.isIdle() && p.way.road == nil && now.Sub(p.usedAt) >= limit {
 			p.isForgotten = true
 			delete(t.peers, id)
 		}
@@ -180,6 +186,7 @@ func (p *peer) isIdle() bool {
 // come.
 func (t *table) receive(now time.Time, p *peer, class Class, h *header, size int) (v verdict, lost bool) {
 	t.heard(p, h.version)
+	p.way.misses = 0
 	// A peer asks for both classes again when it has a new connection. The way to it may be another one now.
 	isBack := h.acks[Control].resend && h.acks[Data].resend
 	for c, a := range h.acks {
@@ -236,9 +243,9 @@ func (t *table) tellAll() {
 	}
 }
 
-// isTold reports whether everything accepted has been published, including urgent acknowledgments,
-// unless the bus accepts nothing.
-func (t *table) isTold() bool { return t.unsent == 0 && (t.acks.first == nil || t.isDown) }
+// isTold reports whether everything accepted has been published, including repetitions and urgent
+// acknowledgments, unless the bus accepts nothing.
+func (t *table) isTold() bool { return t.unsent == 0 && !t.mayTake() }
 
 // isHeard reports whether every batch that matters, up to a serial number, has been acknowledged or
 // given up.

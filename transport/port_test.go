@@ -55,7 +55,12 @@ func (e *end) shut() {
 
 func listen(t testing.TB, bus transport.Bus) *end {
 	t.Helper()
-	e := &end{id: identity.New(), bus: bus, frames: make(chan frame, 100_000), missing: make(chan identity.UUID, 1000), lost: make(chan identity.UUID, 1000), t: t}
+	return listenAs(t, bus, identity.New())
+}
+
+func listenAs(t testing.TB, bus transport.Bus, id identity.UUID) *end {
+	t.Helper()
+	e := &end{id: id, bus: bus, frames: make(chan frame, 100_000), missing: make(chan identity.UUID, 1000), lost: make(chan identity.UUID, 1000), t: t}
 	port, err := transport.Listen(bus, "", e.id, e)
 	if err != nil {
 		t.Fatal(err)

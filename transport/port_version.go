@@ -20,7 +20,7 @@ import (
 type Versions struct{ Oldest, Newest uint8 }
 
 // spoken are the versions of this release. Version 3 has the same batches as version 2. Nodes that
-// speak it read values in JSON, large values that are sent in parts, and baggage.
+// speak it read values in JSON, large values that are sent in parts, baggage, and notes about roads.
 var spoken = Versions{2, 3}
 
 func (v Versions) has(version uint8) bool { return v.Oldest <= version && version <= v.Newest }
@@ -68,6 +68,7 @@ func (p *Port) admit(peer identity.UUID, data []byte) bool {
 		defer p.mu.Unlock()
 		p.table.refused(time.Now(), sender, Versions{data[refusalSize-2], data[refusalSize-1]})
 		p.wakeWriter()
+	case version == refusal && p.receiveNote(sender, data):
 	case version == refusal || sender == p.self:
 		p.malformed.Add(1)
 	default:

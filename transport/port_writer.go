@@ -40,10 +40,14 @@ func (p *Port) publish(now time.Time) bool {
 	if !ok {
 		return false
 	}
+	via := pc.peer.way.road
+	if via == nil && p.direct != nil && !p.closed && p.table.wantsRoad(now, pc.peer) {
+		p.direct.invite(pc.peer)
+	}
 	p.isBusy = true
 	p.note()
 	p.mu.Unlock()
-	err := p.bus.Publish(pc.subject, pc.reply, pc.data)
+	err := p.carry(&pc, via)
 	p.mu.Lock()
 	p.isBusy, p.busyAt = false, time.Now()
 	p.note()
@@ -52,8 +56,29 @@ func (p *Port) publish(now time.Time) bool {
 	return true
 }
 
-// report tells the receiver of losses. It releases p.mu meanwhile.
+// carry sends a message over a road, which may be nil, or else by the bus. A node without a broker
+// gives up its roads, too: nobody else could find its work, or cancel it.
+func (p *Port) carry(pc *parcel, via *road) error {
+	if via != nil {
+		class := Control
+		if pc.lane != nil {
+			class = pc.lane.class
+		}
+		if p.bus.Err() == nil && via.send(byte(class), pc.data) == nil {
+			return nil
+		}
+		via.end()
+	}
+	return p.bus.Publish(pc.subject, pc.reply, pc.data)
+}
+
+// report ends blocked roads, and tells the receiver of losses. It releases p.mu meanwhile.
 func (p *Port) report() {
+	for _, r := range p.table.blocked {
+		_ = r.tcp.SetLinger(0) // Or the kernel would go on sending what the bus now repeats.
+		r.end()
+	}
+	p.table.blocked = nil
 	losses := p.table.losses
 	if len(losses) == 0 {
 		return

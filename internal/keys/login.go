@@ -91,6 +91,25 @@ func (l *Login) Sign(nonce []byte) ([]byte, error) {
 	return append(seal(l.ring.Derive(login)[0], text), ed25519.Sign(l.passport.key, text)...), nil
 }
 
+// Prove answers the challenge of another node, as Sign does that of a broker.
+func (l *Login) Prove(nonce []byte) ([]byte, error) {
+	signature, err := l.Sign(ofNode(nonce))
+	return append([]byte(l.statement+"\n"), signature...), err
+}
+
+// Verify returns an error unless proof is what Prove has returned on the node with that uuid.
+func (l *Login) Verify(node identity.UUID, nonce, proof []byte) error {
+	statement, signature, _ := strings.Cut(string(proof), "\n")
+	c, err := Verify(map[string]*Ring{Node: l.ring}, statement, []byte(signature), ofNode(nonce))
+	if err == nil && c.UUID != node {
+		err = fmt.Errorf("uuid %v is not its own", node)
+	}
+	return err
+}
+
+// ofNode marks a challenge as that of a node. A broker cannot pose it, because its nonce is UTF-8.
+func ofNode(nonce []byte) []byte { return append([]byte{0xff}, nonce...) }
+
 // ErrOpen says that a broker asks for no proof, so that anybody may be behind it.
 var ErrOpen = errors.New("the NATS there asks for no keys, but this process has some: start its registrars with --keys, too, or this process without; one that others run needs credentials")
 

@@ -1,0 +1,180 @@
+package transport
+
+import (
+	"bufio"
+	"encoding/binary"
+	"errors"
+	"io"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// A message on a road has a byte for its kind, four for its length, and its data. The kind of a
+// batch is its class.
+const (
+	messageHeader = 5
+
+	kindHello = 2
+	kindBye   = 3 // The sender closes the road on purpose.
+)
+
+const (
+	maxRoadMessage = 64 << 20        // The highest max_payload that NATS allows.
+	maxBacklog     = 4 * windowBound // Bytes that wait for the socket: both windows, and each once more.
+	roadIdle       = time.Minute     // A road that has carried nothing for so long is closed, within as long again.
+)
+
+// A road is a connection with one peer. Like a bus, it may lose what it has accepted. It has one
+// goroutine that reads, and one that writes what the socket did not take at once.
+type road struct {
+	id   uint64 // The same at both ends.
+	peer *peer
+	at   location // Where the peer listens.
+	tcp  *socket
+	conn net.Conn // tcp, or TLS on it.
+
+	isReachable atomic.Bool // This node has connected to at before, so a refusal there is news.
+	isUsed      atomic.Bool // Since the writer has last looked.
+	isEnded     atomic.Bool // This node has ended it on purpose.
+	closed      chan struct{}
+
+	mu      sync.Mutex // Guards message, and the order of writes.
+	message []byte
+}
+
+func newRoad(tcp *net.TCPConn) *road {
+	s := &socket{TCPConn: tcp, writeNow: writeNow(tcp), more: make(chan struct{}, 1)}
+	return &road{tcp: s, conn: s, closed: make(chan struct{})}
+}
+
+// send sends a message. After the handshake it never waits.
+func (r *road) send(kind byte, data []byte) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.isUsed.Store(true)
+	message := append(binary.BigEndian.AppendUint32(append(r.message[:0], kind), uint32(len(data))), data...)
+	if cap(message) <= 2*batchSize {
+		r.message = message
+	}
+	_, err := r.conn.Write(message)
+	return err
+}
+
+// readMessage returns the next message, which may have limit bytes. head has room for its header.
+func readMessage(from io.Reader, head []byte, limit uint32) (kind byte, data []byte, err error) {
+	if _, err := io.ReadFull(from, head); err != nil {
+		return 0, nil, err
+	}
+	size := binary.BigEndian.Uint32(head[1:])
+	if size > limit {
+		return 0, nil, errors.New("what it sends is not a message of a node")
+	}
+	data = make([]byte, size)
+	_, err = io.ReadFull(from, data)
+	return head[0], data, err
+}
+
+// read gives p the batches that arrive. It reports whether the road has ended although neither node
+// has said so.
+func (r *road) read(p *Port) (isBroken bool) {
+	from, head := bufio.NewReaderSize(r.conn, 16<<10), make([]byte, messageHeader)
+	for {
+		kind, data, err := readMessage(from, head, maxRoadMessage)
+		if err != nil || Class(kind) > Data {
+			return err != nil && !r.isEnded.Load()
+		}
+		p.receiveFrom(r.peer.id, Class(kind), data)
+	}
+}
+
+// write writes what waits for the socket, until the road is closed, idle, or cannot be written to.
+func (r *road) write() {
+	idle := time.NewTicker(roadIdle)
+	defer idle.Stop()
+	for {
+		select {
+		case <-r.tcp.more:
+			if r.tcp.flush() != nil {
+				if !r.isEnded.Load() { // The reader may still find the peer's last words.
+					_ = r.tcp.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
+				}
+				return
+			}
+		case <-idle.C:
+			if !r.isUsed.Swap(false) {
+				r.end()
+			}
+		case <-r.closed:
+			return
+		}
+	}
+}
+
+// end tells the peer that this node is done with the road, and makes its goroutines return. It never waits.
+func (r *road) end() {
+	if !r.isEnded.Swap(true) {
+		_ = r.send(kindBye, nil) // A note says the same.
+		_ = r.tcp.SetDeadline(time.Unix(1, 0))
+	}
+}
+
+// close is called once, when the reader has returned.
+func (r *road) close() {
+	_ = r.tcp.Close() // The bus carries what has not arrived.
+	close(r.closed)
+}
+
+// A socket is a connection whose Write never waits. A port has one writer for all peers, so a peer
+// that does not read must not hold it up.
+type socket struct {
+	*net.TCPConn
+	writeNow func([]byte) int // Writes as much as the kernel takes at once.
+	queues   bool             // False during the handshake, when Write waits as usual.
+	more     chan struct{}    // Gets a token when there is something to flush.
+
+	mu      sync.Mutex // Guards what follows, and writeNow.
+	backlog []byte
+	waiting int // Bytes of backlog, and of what flush is writing.
+}
+
+var errBacklog = errors.New("the peer does not read")
+
+// Write implements [io.Writer]. Errors of the connection show in flush.
+func (s *socket) Write(data []byte) (int, error) {
+	if !s.queues {
+		return s.TCPConn.Write(data)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	rest := data
+	switch {
+	case s.waiting == 0:
+		rest = rest[s.writeNow(rest):]
+	case s.waiting > maxBacklog:
+		return 0, errBacklog
+	}
+	if len(rest) > 0 {
+		s.backlog = append(s.backlog, rest...)
+		s.waiting += len(rest)
+		select {
+		case s.more <- struct{}{}:
+		default: // The last token is still there.
+		}
+	}
+	return len(data), nil
+}
+
+// flush writes the backlog. A deadline ends its wait when the port gives up the road.
+func (s *socket) flush() error {
+	s.mu.Lock()
+	data := s.backlog
+	s.backlog = nil
+	s.mu.Unlock()
+	n, err := s.TCPConn.Write(data)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.waiting -= n
+	return err
+}
