@@ -237,7 +237,7 @@ func TestBlip_H20_natsHalfOpen(t *testing.T) {
 				if name == deaf {
 					w.url = "nats://" + proxy.Addr
 				}
-				*n = w.with(cluster.Config{Name: name, LinkTimeout: 10 * time.Second, ResumeGrace: 10 * time.Second})
+				*n = w.with(cluster.Config{Name: name, Direct: cluster.DirectOff, LinkTimeout: 10 * time.Second, ResumeGrace: 10 * time.Second})
 			}
 			var handle *parent
 			_, err = stream.Open(w.ctx(), x.serve(idleTask), 0, func(ctx context.Context, c *parent, _ int) error {

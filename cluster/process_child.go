@@ -95,6 +95,9 @@ func (b assignment) start(cfg Config) (*childProcess, error) {
 	kinds := cfg.Kinds
 	cfg.Kinds, cfg.Join, cfg.Peer, cfg.Bus, cfg.Control, cfg.Ring, cfg.StateDir = nil, b.Join, nil, nil, nil, "", ""
 	cfg.isolated = true
+	if cfg.Direct = ""; b.NoDirect { // A port that was named is the owner's.
+		cfg.Direct = DirectOff
+	}
 	cfg.Keys, cfg.Credentials, cfg.Realm, cfg.Name = b.Keys, b.Credentials, b.Realm, b.Name
 	cfg.CancelGrace, cfg.OpenTimeout, cfg.Heartbeat, cfg.LinkTimeout, cfg.ResumeGrace = b.CancelGrace, b.OpenTimeout, b.Heartbeat, b.LinkTimeout, b.ResumeGrace
 	if cfg.Logger == nil {

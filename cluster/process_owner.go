@@ -28,6 +28,7 @@ type assignment struct {
 	Heartbeat               time.Duration
 	LinkTimeout             time.Duration
 	ResumeGrace             time.Duration
+	NoDirect                bool
 	Level                   slog.Level // The lowest level that the owner logs.
 }
 
@@ -214,7 +215,7 @@ func (n *Node) assignment(name string, kind Kind) assignment {
 	}
 	return assignment{
 		Join: n.fabric.url, Keys: n.fabric.keys, Credentials: n.fabric.credentials, Realm: n.cfg.Realm, Name: name, Kind: kind.Name, Owner: n.engine.ID.Node, Level: level,
-		CancelGrace: n.cfg.CancelGrace, OpenTimeout: n.cfg.OpenTimeout,
+		CancelGrace: n.cfg.CancelGrace, OpenTimeout: n.cfg.OpenTimeout, NoDirect: n.cfg.Direct == DirectOff,
 		Heartbeat: n.cfg.Heartbeat, LinkTimeout: n.cfg.LinkTimeout, ResumeGrace: n.cfg.ResumeGrace,
 	}
 }

@@ -76,11 +76,11 @@ func (h *host) narrow(rate string) {
 
 var bytesReceived = regexp.MustCompile(`bytes_received:(\d+)`)
 
-// received returns how many bytes the host's connections to NATS have received so far. What TCP has sent
+// received returns how many bytes the host's connections have received so far. What TCP has sent
 // twice counts once.
 func (h *host) received() (n int) {
 	h.lab.Helper()
-	out, err := exec.Command("ip", "netns", "exec", h.ns(), "ss", "-tinH", "dport", "=", ":4222").Output()
+	out, err := exec.Command("ip", "netns", "exec", h.ns(), "ss", "-tinH").Output()
 	if err != nil {
 		h.lab.Fatalf("ss: %v", err)
 	}

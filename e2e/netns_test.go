@@ -4,6 +4,7 @@ package e2e_test
 
 import (
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -107,10 +108,16 @@ func removeSpaces(id string) {
 
 func (h *host) ns() string { return h.lab.id + "-" + h.name }
 
+var direct = flag.Bool("direct", true, "whether peers on different hosts connect directly")
+
 // start starts a binary on the host.
 func (h *host) start(name string, args ...string) *program {
 	h.lab.Helper()
-	return launch(h.lab.T, nil, exec.Command("ip", append([]string{"netns", "exec", h.ns(), filepath.Join(bin, name)}, args...)...))
+	var env []string
+	if name == "peer" && *direct {
+		env = []string{"TANDEM_DIRECT=" + h.ip + ":0"}
+	}
+	return launch(h.lab.T, env, exec.Command("ip", append([]string{"netns", "exec", h.ns(), filepath.Join(bin, name)}, args...)...))
 }
 
 // drop makes packets vanish on their way to the host, and from it: those that a

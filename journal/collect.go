@@ -256,6 +256,7 @@ type Load struct {
 	Contexts []Event // The oldest, each as the event of its start.
 	Total    int     // How many contexts there are.
 	Pools    []Pool
+	Direct   []identity.UUID // The nodes to which it is connected directly.
 }
 
 // Running asks a node what runs on it now.
@@ -264,7 +265,7 @@ func (c *Collector) Running(ctx context.Context, node identity.UUID) (Load, erro
 	if err != nil {
 		return Load{}, fmt.Errorf("ask node %v what runs: %w", node, err)
 	}
-	return Load{b.Events, b.Running, b.Pools}, nil
+	return Load{b.Events, b.Running, b.Pools, b.Direct}, nil
 }
 
 // fetch asks a node for a part of a gap.

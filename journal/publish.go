@@ -25,6 +25,9 @@ const (
 
 // A Node is the journal of one node.
 type Node struct {
+	// Direct returns the nodes to which this one is connected directly. It may be nil, and is set before Serve.
+	Direct func() []identity.UUID
+
 	id       identity.NodeID
 	bus      Bus
 	subjects subjects
@@ -154,6 +157,9 @@ func (n *Node) answerRunning(id string, b *batch) {
 	if id == "" {
 		b.Events, b.Running = n.running(maxBatch)
 		b.Pools = n.look()
+		if n.Direct != nil {
+			b.Direct = n.Direct()
+		}
 	} else {
 		all, _ := n.running(math.MaxInt)
 		var ending []Event // They come last, since there may be too many.

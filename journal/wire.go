@@ -64,11 +64,12 @@ type batch struct {
 	Running int             `cbor:"5,keyasint,omitempty"` // See question.
 	Pools   []Pool          `cbor:"6,keyasint,omitempty"` // Likewise.
 	Runs    *RunList        `cbor:"7,keyasint,omitempty"` // Likewise; nil if the node keeps none.
+	Direct  []identity.UUID `cbor:"9,keyasint,omitempty"` // Likewise.
 	Output  []byte          `cbor:"8,keyasint,omitempty"` // Likewise.
 }
 
 // A question asks a node for the events after one number, up to another. If Running is set, it asks
-// for the contexts that run now, how many there are, and the pools. The answer has an event for
+// for the contexts that run now, how many there are, the pools and the roads. The answer has an event for
 // each context, as if it started now. With an ID, it has only the contexts that this may mean; older nodes do
 // not know that. It may also ask for Runs, or for the Output of one.
 type question struct {

@@ -20,6 +20,7 @@ var keys = []settings.Key{
 	{Name: "name", Flag: "name"},
 	{Name: "http", Flag: "http"},
 	{Name: "ring", Flag: "ring"},
+	{Name: "direct", Flag: "direct"},
 	{Name: "keys", Flag: "keys"},
 	{Name: "nats_creds", Flag: "nats-creds"},
 	{Name: "insecure", Flag: "insecure"},

@@ -36,6 +36,7 @@ type member struct {
 	keys, credentials string
 	state             string        // See cluster.Config.StateDir.
 	ring              string        // See cluster.Config.Ring.
+	direct            string        // See cluster.Config.Direct.
 	joinTimeout       time.Duration // How long it tries to join; if zero, joinTimeout.
 	grace             time.Duration // If zero, the default of a node.
 	tasks, buffer     int           // Likewise.
@@ -74,7 +75,7 @@ func (m *member) start(ctx context.Context, log *slog.Logger) (*cluster.Node, er
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(m.joinTimeout, joinTimeout))
 	defer cancel()
 	n, err := cluster.Start(ctx, cluster.Config{
-		Name: m.name, Join: m.join, Keys: m.keys, Credentials: m.credentials, Realm: m.realm, Ring: m.ring, StateDir: m.state,
+		Name: m.name, Join: m.join, Keys: m.keys, Credentials: m.credentials, Realm: m.realm, Ring: m.ring, Direct: m.direct, StateDir: m.state,
 		CancelGrace: m.grace, OpenTimeout: openTimeout, MaxTasks: m.tasks, Buffer: cluster.Buffer{Size: m.buffer, Overrun: cluster.OverrunAdapts}, MaxMessage: int(m.message), Logger: log,
 	})
 	if err != nil {
@@ -93,6 +94,9 @@ func (m *member) explain(err error) error {
 	}
 	if _, ok := errors.AsType[*fs.PathError](err); ok && m.state != "" {
 		return cli.Errorf(cli.Failed, "give --state-dir a directory that this process can write to", "%w", err)
+	}
+	if errors.Is(err, transport.ErrListen) {
+		return cli.Errorf(cli.Failed, "choose another address with --direct; port 0 picks a free port, and off turns it off", "%w", err)
 	}
 	if m.ring != "" && !errors.Is(err, context.DeadlineExceeded) {
 		l, taken := net.Listen("tcp", m.ring)
@@ -117,6 +121,9 @@ func (m *member) visit(cmd *cobra.Command, service string, f func(ctx context.Co
 		return cli.Errorf(cli.Usage, "check the OTEL_ environment variables, which configure telemetry", "%w", err)
 	}
 	defer shutdown(ctx)
+	if os.Getenv("TANDEM_DIRECT") == cluster.DirectOff { // An address there is that of a node on this host.
+		m.direct = cluster.DirectOff
+	}
 	n, err := m.start(ctx, nil)
 	if err != nil {
 		return err

@@ -104,8 +104,9 @@ func addRunner(cmd *cobra.Command) *runner {
 	cmd.Flags().TextVar(&r.runOutput, "run-output", pool.Bytes(runs.Defaults.Output), "`size` of the latest output that is kept of each run")
 	cmd.Flags().TextVar(&r.runMemory, "run-memory", pool.Bytes(0), "memory `size` for the output of all runs; 0 means 256MiB, or an eighth of the container's memory limit if that is less")
 	cmd.Flags().StringVar(&r.ring, "ring", "127.0.0.1:0", "host:port (TCP and UDP) of the gossip that detects dead processes; port 0 picks a free port, empty turns it off")
+	cmd.Flags().StringVar(&r.direct, "direct", "", "host:port (TCP) for direct connections between nodes; off sends everything through NATS (default: a free port, with keys on the host of --ring, else on 127.0.0.1)")
 	cmd.Flags().StringVar(&r.state, "state-dir", "", "directory for this node alone, so that restarts stay in order even if the clock is set back (default: none)")
-	cmd.Flags().BoolVar(&r.insecure, "insecure", false, "allow --http and --ring on network addresses without keys; anyone who can connect may run and cancel everything")
+	cmd.Flags().BoolVar(&r.insecure, "insecure", false, "allow --http, --ring and --direct on network addresses without keys; anyone who can connect may run and cancel everything")
 	cmd.Flags().TextVar(&r.level, "log-level", slog.LevelInfo, "lowest `level` to log: debug, info, warn or error")
 	cmd.Flags().BoolVar(&r.child, "child", false, "started by node local")
 	_ = cmd.Flags().MarkHidden("child") // It fails only if there is no such flag.
@@ -280,8 +281,8 @@ func (r *runner) check() (flag string, err error) {
 			return "actor", cli.Errorf(cli.Usage, "built-in actors are "+strings.Join(slices.Sorted(maps.Keys(actors)), " and "), "--actor %q: no such actor", name)
 		}
 	}
-	for flag, addr := range map[string]string{"http": r.http, "ring": r.ring} {
-		if addr == "" {
+	for flag, addr := range map[string]string{"http": r.http, "ring": r.ring, "direct": r.direct} {
+		if addr == "" || flag == "direct" && addr == cluster.DirectOff {
 			continue
 		}
 		if err := cli.CheckBind(flag, addr, r.keys, r.insecure); err != nil {

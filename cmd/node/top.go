@@ -32,7 +32,11 @@ func topCommand() *cobra.Command {
 		Short: "Show nodes, actors and what they run, updated every second",
 		Long: `Show all nodes with their actors, and what each actor runs: the endpoint, the last
 digits of the context's id, the caller, and for how long. Pools that share a name share
-their jobs: above the nodes is what they do together. The screen is updated every second. Arrow keys scroll, q quits. If the output is not a terminal, it is printed once.
+their jobs: above the nodes is what they do together. "direct to" names the nodes that a
+node reaches without NATS.
+
+The screen is updated every second. Arrow keys scroll, q quits. If the output is not a
+terminal, it is printed once.
 
 "node explain" takes these ids, even after the context has ended.`,
 		Args: cli.Args(),
@@ -217,8 +221,13 @@ func (s *scene) lines(now time.Time) []string {
 		}
 		lines = append(lines, fmt.Sprintf("%s  %d of %d workers busy on %d nodes, %d %s", squeeze(p.Name), p.Busy, p.Workers, p.Nodes, p.Waiting, wait))
 	}
+	direct := s.contexts.Direct.Names(s.nodes.Nodes)
 	for _, n := range s.nodes.Nodes {
-		lines = append(lines, "", strings.TrimRight(fmt.Sprintf("%s  %s  %s", squeeze(n.Node.Name), n.State, squeeze(n.Reason)), " "))
+		remark := n.Reason
+		if peers := direct(n.Node.UUID); peers != "" {
+			remark = "direct to " + peers
+		}
+		lines = append(lines, "", strings.TrimRight(fmt.Sprintf("%s  %s  %s", squeeze(n.Node.Name), n.State, squeeze(remark)), " "))
 		for _, a := range actors[n.Node.UUID] {
 			line := "  " + squeeze(a.Name)
 			if p, ok := pools[a.UUID]; ok {

@@ -13,13 +13,26 @@ func nodesCommand() *cobra.Command {
 		Use:   "nodes",
 		Short: "List nodes, with suspect and recently evicted ones",
 		Long: `List nodes, with suspect and recently evicted ones. A node gets a new uuid each
-time it starts.`,
+time it starts.
+
+-o wide also asks the nodes to which others they are connected directly, without NATS.`,
 	}
 	a := addAsker(cmd, defaultTimeout)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		list, err := askSure(cmd.Context(), a, func(ctx context.Context, c *httpapi.Client) (httpapi.Nodes, error) { return c.Nodes(ctx) })
+		var running httpapi.Contexts
+		isWide := cmd.Flag("output").Value.String() == "wide"
+		list, err := askSure(cmd.Context(), a, func(ctx context.Context, c *httpapi.Client) (httpapi.Nodes, error) {
+			list, err := c.Nodes(ctx)
+			if err == nil && isWide {
+				running, _ = c.Contexts(ctx, true) // Nodes that are slow must not cost the list.
+			}
+			return list, err
+		})
 		if err != nil {
 			return err
+		}
+		if isWide {
+			return a.show(list.Head, wideNodes{nodes(list), running.Direct})
 		}
 		return a.show(list.Head, nodes(list))
 	}

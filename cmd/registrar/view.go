@@ -69,6 +69,22 @@ func (l nodes) Table() cli.Table {
 	return t
 }
 
+// wideNodes are nodes with their direct connections.
+type wideNodes struct {
+	nodes
+	roads httpapi.Roads
+}
+
+// Table has one more column.
+func (l wideNodes) Table() cli.Table {
+	t, direct := l.nodes.Table(), l.roads.Names(l.Nodes)
+	t.Header = append(t.Header, "DIRECT TO")
+	for i, n := range l.Nodes {
+		t.Rows[i] = append(t.Rows[i], direct(n.Node.UUID))
+	}
+	return t
+}
+
 // Names returns the names of the nodes.
 func (l nodes) Names() iter.Seq[string] {
 	return each(l.Nodes, func(n discovery.NodeRecord) string { return n.Node.Name })

@@ -1,6 +1,6 @@
 # /etc/tandem/node.yaml. See examples/node.yaml in the source for more settings.
 
-# The NATS servers of all registrars. A node that knows only one may be lost if that one dies.
+# The NATS servers of all registrars. A node needs one of them to start, and learns of the others.
 cluster: nats://10.0.0.1:4222,nats://10.0.0.2:4222,nats://10.0.0.3:4222
 # After a power failure, the registrars may start later than this machine.
 join_timeout: 2m
@@ -8,6 +8,8 @@ join_timeout: 2m
 http: 127.0.0.1:8080
 # The address of this machine, for the membership of all processes. Next to a registrar, use another port, like 7948.
 ring: 10.0.0.4:7947
+# Other nodes connect to this port directly, at the address above.
+direct: 0.0.0.0:7949
 actors: [echo]
 
 # pools:

@@ -64,7 +64,7 @@ func run(join, name, actor, find, through string, drain, flood time.Duration, ca
 	cluster.RunChild(cluster.Config{Kinds: []cluster.Kind{engine}})
 	joining, cancel := context.WithTimeout(ctx, time.Minute) // A loaded machine may need more than the usual 5 seconds.
 	defer cancel()
-	n, err := cluster.Start(joining, cluster.Config{Name: name, Join: join})
+	n, err := cluster.Start(joining, cluster.Config{Name: name, Join: join, Direct: os.Getenv("TANDEM_DIRECT")})
 	if err != nil {
 		return err
 	}
@@ -79,7 +79,10 @@ func run(join, name, actor, find, through string, drain, flood time.Duration, ca
 		return nil
 	}
 	if flood > 0 {
-		return p.flood(ctx, flood)
+		if err = p.flood(ctx, flood); err == nil {
+			<-ctx.Done() // Its connections stay, with their counts of bytes.
+		}
+		return err
 	}
 	if through != "" {
 		return p.begin(ctx, actor, strings.Split(through, ","))

@@ -141,6 +141,8 @@ node:
   config: {}
   # Whether these nodes serve the gateway, which runs actors by HTTP.
   gateway: true
+  # Whether these nodes connect to others directly, on port 7949. If false, everything goes through NATS.
+  direct: true
   # How long a stopping node still accepts work, until all of Kubernetes has noticed.
   preStopGrace: 5s
   # After that, how long running work may continue while other nodes take new work. The rest is canceled.

@@ -30,9 +30,10 @@ spec:
         - podSelector:
             matchLabels:
               app: x
-      ports: # They take part in the membership.
+      ports: # They take part in the membership, and connect to nodes directly.
         - {port: 7947}
         - {port: 7947, protocol: UDP}
+        - {port: 7949}
   egress:
     - to:
         - podSelector:
@@ -376,6 +377,7 @@ spec:
             - {name: http, containerPort: 8080}
             - {name: ring, containerPort: 7947}
             - {name: ring-udp, containerPort: 7947, protocol: UDP}
+            - {name: direct, containerPort: 7949}
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -384,6 +386,7 @@ spec:
             - {name: TANDEM_CLUSTER, value: "nats://nats.nats.svc:4222"}
             - {name: TANDEM_KEYS, value: /etc/tandem/keys}
             - {name: TANDEM_NATS_CREDS, value: /etc/tandem/nats/nats.creds}
+            - {name: TANDEM_DIRECT, value: "[$(POD_IP)]:7949"}
           startupProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 1

@@ -28,9 +28,10 @@ spec:
         - podSelector:
             matchLabels:
               tandem-client: "true"
-      ports: # They take part in the membership.
+      ports: # They take part in the membership, and connect to nodes directly.
         - {port: 7947}
         - {port: 7947, protocol: UDP}
+        - {port: 7949}
 
 ---
 # Source: tandem/templates/networkpolicy.yaml
@@ -409,6 +410,7 @@ spec:
             - {name: http, containerPort: 8080}
             - {name: ring, containerPort: 7947}
             - {name: ring-udp, containerPort: 7947, protocol: UDP}
+            - {name: direct, containerPort: 7949}
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -416,6 +418,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             - {name: TANDEM_CLUSTER, value: "nats://tandem-registrar:4222"}
             - {name: TANDEM_KEYS, value: /etc/tandem/keys}
+            - {name: TANDEM_DIRECT, value: "[$(POD_IP)]:7949"}
           startupProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 1
@@ -574,6 +577,7 @@ spec:
             - {name: http, containerPort: 8080}
             - {name: ring, containerPort: 7947}
             - {name: ring-udp, containerPort: 7947, protocol: UDP}
+            - {name: direct, containerPort: 7949}
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -581,6 +585,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             - {name: TANDEM_CLUSTER, value: "nats://tandem-registrar:4222"}
             - {name: TANDEM_KEYS, value: /etc/tandem/keys}
+            - {name: TANDEM_DIRECT, value: "[$(POD_IP)]:7949"}
             - name: MODEL
               value: "1"
           envFrom:

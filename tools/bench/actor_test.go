@@ -54,7 +54,7 @@ func serve() error {
 	if len(url) == 0 {
 		return serveBroker(ctx, answer)
 	}
-	return withActor(ctx, string(url), "server", func(*cluster.Node, *cluster.Portal) error {
+	return withActor(ctx, string(url), "server", func(_ *cluster.Node, p *cluster.Portal) error {
 		conn, err := nats.Connect(string(url))
 		if err != nil {
 			return err
@@ -71,7 +71,8 @@ func serve() error {
 				return err
 			}
 		}
-		if err := errors.Join(conn.FlushTimeout(patience), answer([]byte("up"))); err != nil {
+		id, err := json.Marshal(p)
+		if err := errors.Join(err, conn.FlushTimeout(patience), answer(id)); err != nil {
 			return err
 		}
 		select {} // Until the client ends this process.

@@ -4,6 +4,7 @@ package bench
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -30,6 +32,9 @@ var (
 	far  *cluster.Portal // The actor in the server's process.
 	near *cluster.Portal // One like it on the client's own node.
 	conn *nats.Conn
+
+	// another starts one more server, and returns its actor and its pid.
+	another func() (*cluster.Portal, int, error)
 )
 
 func TestMain(m *testing.M) {
@@ -71,10 +76,11 @@ func measure(m *testing.M) (err error) {
 	ctx := context.Background()
 	others := process.NewGroup()
 	defer func() { err = errors.Join(err, others.Close(ctx)) }()
+	var last *process.Again
 	start := func(task string) (answer []byte, err error) {
 		ctx, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()
-		_, answer, err = others.StartAgain(ctx, process.Command{Stdout: os.Stderr, Stderr: os.Stderr}, []byte(task))
+		last, answer, err = others.StartAgain(ctx, process.Command{Stdout: os.Stderr, Stderr: os.Stderr}, []byte(task))
 		if err == nil && len(answer) == 0 {
 			err = errors.New("a process ended as it began")
 		}
@@ -95,6 +101,17 @@ func measure(m *testing.M) (err error) {
 		near = p
 		if far, err = n.Find(ctx, "server"); err != nil {
 			return err
+		}
+		another = func() (*cluster.Portal, int, error) {
+			id, err := start(string(url))
+			var p cluster.Portal
+			if err == nil {
+				err = json.Unmarshal(id, &p)
+			}
+			if err != nil {
+				return nil, 0, err
+			}
+			return n.Portal(p.ID()), last.PID(), nil
 		}
 		before := machine()
 		for range rounds {
@@ -170,6 +187,36 @@ func BenchmarkCancel(b *testing.B) {
 		})
 		return time.Since(begun), err
 	}))
+}
+
+// From kill -9 of a server that has been in use until its caller is free: the median of 20.
+func BenchmarkKilled(b *testing.B) {
+	b.Run("with=tandem", func(b *testing.B) {
+		took := make([]float64, 20)
+		if flag.Lookup("test.benchtime").Value.String() == "1x" {
+			took = took[:1]
+		}
+		for i := range took {
+			p, pid, err := another()
+			for i := 0; i < 200 && err == nil; i++ {
+				err = call(p)()
+			}
+			if err != nil {
+				b.Fatal(err)
+			}
+			var killed time.Time
+			_, err = hold.Open(b.Context(), p, none, func(context.Context, *cluster.Parent[cluster.None, cluster.None, cluster.None], cluster.None) error {
+				killed = time.Now()
+				return syscall.Kill(pid, syscall.SIGKILL)
+			})
+			if took[i] = float64(time.Since(killed)); !errors.As(err, new(*cluster.LinkLost)) {
+				b.Fatal(err)
+			}
+		}
+		for b.Loop() { // Otherwise package testing would repeat all of it.
+		}
+		report(b, median(took), "ns/op")
+	})
 }
 
 // One message to and fro on a stream that is open.

@@ -129,8 +129,10 @@ because Helm renders them in any order. */}}
 {{- $nats := dict "credentials" (dict "key" "nats.creds") -}}
 {{- $rest := dict "commonLabels" dict "networkPolicy" (dict "egress" dict) "serviceMonitor" (dict "labels" dict) -}}
 {{- $_ := merge .Values $rest (dict "nats" $nats "registrar" $registrar "gateway" $service "node" $node) }}
-{{- if not (hasKey .Values.node "gateway") }}
-{{- $_ := set .Values.node "gateway" true }}
+{{- range list "gateway" "direct" }}
+{{- if not (hasKey $.Values.node .) }}
+{{- $_ := set $.Values.node . true }}
+{{- end }}
 {{- end }}
 {{- include "tandem.removeEmpty" .Values }}
 {{- include "tandem.removeEmpty" .Values.registrar }}

@@ -74,6 +74,10 @@ env:
   - name: POD_IP
     valueFrom: {fieldRef: {fieldPath: status.podIP}}
   {{- include "tandem.environment" $root | nindent 2 }}
+  {{- if hasKey $values "direct" }}
+  {{- /* Not a flag, which images of earlier releases would refuse. */}}
+  - {name: TANDEM_DIRECT, value: {{ eq (toString $values.direct) "false" | ternary "off" "[$(POD_IP)]:7949" | quote }}}
+  {{- end }}
   {{- with $values.env }}
   {{- toYaml . | nindent 2 }}
   {{- end }}

@@ -18,9 +18,10 @@ spec:
               {{- include "tandem.selectorLabels" . | nindent 14 }}
     - from:
         {{- include "tandem.friends" . | nindent 8 }}
-      ports: # They take part in the membership.
+      ports: # They take part in the membership, and connect to nodes directly.
         - {port: 7947}
         - {port: 7947, protocol: UDP}
+        - {port: 7949}
   {{- if .Values.networkPolicy.egress.enabled }}
   egress:
     - to:

@@ -73,6 +73,7 @@ spec:
             - {name: http, containerPort: 8080}
             - {name: ring, containerPort: 7947}
             - {name: ring-udp, containerPort: 7947, protocol: UDP}
+            - {name: direct, containerPort: 7949}
           {{- include "tandem.container" (list $ .) | nindent 10 }}
           volumeMounts:
             {{- include "tandem.mounts" $ | nindent 12 }}

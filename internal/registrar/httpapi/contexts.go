@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -33,6 +34,26 @@ type Contexts struct {
 	Contexts []Running         `json:"contexts"`
 	Pools    []journal.Pool    `json:"pools,omitempty" doc:"The pools of workers, and what they do."`
 	Names    []PoolName        `json:"names,omitempty" doc:"What the pools of one name do together, if several nodes have one."`
+	Direct   Roads             `json:"direct,omitempty" doc:"For the uuid of each node, those of the nodes to which it is connected directly. It reaches all others through NATS."`
+}
+
+// Roads are the direct connections of each node.
+type Roads map[string][]identity.UUID
+
+// Names returns a function that lists, by their names in all, the nodes to which one is connected directly.
+func (r Roads) Names(all []discovery.NodeRecord) func(node identity.UUID) string {
+	names := make(map[identity.UUID]string, len(all))
+	for _, n := range all {
+		names[n.Node.UUID] = n.Node.Name
+	}
+	return func(node identity.UUID) string {
+		var peers []string
+		for _, id := range r[node.String()] {
+			peers = append(peers, cmp.Or(names[id], journal.Short(id)))
+		}
+		slices.Sort(peers)
+		return strings.Join(peers, ", ")
+	}
 }
 
 const (
@@ -105,7 +126,7 @@ type contextsInput struct {
 
 func (s *Server) listContexts(_ context.Context, in *contextsInput) (*headed[Contexts], error) {
 	v := s.view()
-	list := Contexts{Head: v.head(0), Contexts: []Running{}}
+	list := Contexts{Head: v.head(0), Contexts: []Running{}, Direct: Roads{}}
 	f := journal.Filter{Actor: in.Actor}
 	for _, n := range s.census.take(s, strings.Contains(in.Cache, noCache)) {
 		if in.Node != "" && in.Node != n.node.Name && in.Node != n.node.UUID.String() {
@@ -113,6 +134,9 @@ func (s *Server) listContexts(_ context.Context, in *contextsInput) (*headed[Con
 		}
 		if n.err != nil {
 			list.Silent = append(list.Silent, n.node)
+		}
+		if len(n.Direct) > 0 {
+			list.Direct[n.node.UUID.String()] = n.Direct
 		}
 		list.Total += n.Total
 		for _, p := range n.Pools {

@@ -1,0 +1,35 @@
+package cluster
+
+import (
+	"cmp"
+	"net"
+	"net/netip"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/address"
+	"github.com/tandem-actors/tandem/internal/keys"
+	"github.com/tandem-actors/tandem/transport"
+)
+
+// DirectOff is the [Config.Direct] of a node that sends everything through NATS.
+const DirectOff = "off"
+
+// openDirect lets the node connect directly to others, as [Config.Direct] says. ring may be nil.
+func (n *Node) openDirect(ring *keys.Ring, passport *keys.Passport) error {
+	if n.cfg.Direct == DirectOff || n.cfg.Direct == "" && n.fabric.url == "" {
+		return nil
+	}
+	patience := min(n.cfg.LinkTimeout, n.cfg.ResumeGrace, 3*time.Second) / 4 // NATS takes over before anything times out.
+	cfg := transport.DirectConfig{Listen: cmp.Or(n.cfg.Direct, "127.0.0.1:0"), Patience: patience, Logger: n.log}
+	if ring != nil {
+		cfg.Prover = ring.Login(keys.Node, n.cfg.Realm, passport)
+	}
+	if n.ring != nil {
+		known, _ := netip.ParseAddrPort(n.ring.Addr()) // OpenDirect says if it needs one.
+		cfg.Advertise = known.Addr()
+		if host, _, _ := net.SplitHostPort(n.cfg.Ring); n.cfg.Direct == "" && (ring != nil || address.IsLoopback(host)) {
+			cfg.Listen = net.JoinHostPort(host, "0")
+		}
+	}
+	return n.engine.Port.OpenDirect(cfg)
+}
