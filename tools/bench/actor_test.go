@@ -29,6 +29,7 @@ var none cluster.None
 // What the actor offers.
 const (
 	echo     = cluster.Func[[]byte, []byte]("echo")
+	inline   = cluster.Func[[]byte, []byte]("inline")
 	brief    = cluster.Task[cluster.None, cluster.None, cluster.None, cluster.None, cluster.None]("brief")
 	hold     = cluster.Task[cluster.None, cluster.None, cluster.None, cluster.None, cluster.None]("hold")
 	pingPong = cluster.Task[cluster.None, cluster.None, []byte, []byte, cluster.None]("ping-pong")
@@ -120,7 +121,8 @@ func withActor(ctx context.Context, url, name string, body func(n *cluster.Node,
 	}
 	defer func() { err = errors.Join(err, n.Close()) }()
 	p, err := n.Spawn(ctx, name,
-		echo.Serve(func(_ context.Context, v []byte) ([]byte, error) { return v, nil }),
+		echo.Serve(same),
+		inline.Serve(same).Inline(),
 		brief.Serve(func(ctx context.Context, c *cluster.Child[cluster.None, cluster.None, cluster.None], _ cluster.None) (cluster.None, error) {
 			return none, c.Started(ctx, none)
 		}),
@@ -153,6 +155,8 @@ func withActor(ctx context.Context, url, name string, body func(n *cluster.Node,
 	return body(n, p)
 }
 
+func same(_ context.Context, v []byte) ([]byte, error) { return v, nil }
+
 func request() error {
 	m, err := conn.Request(rawEcho, value, patience)
 	if err == nil && len(m.Data) != len(value) {
@@ -161,9 +165,9 @@ func request() error {
 	return err
 }
 
-func call(p *cluster.Portal) func() error {
+func call(f cluster.Func[[]byte, []byte], p *cluster.Portal) func() error {
 	return func() error {
-		v, err := echo.Call(context.Background(), p, value)
+		v, err := f.Call(context.Background(), p, value)
 		if err == nil && len(v) != len(value) {
 			err = errors.New("the echo is of another size")
 		}
@@ -227,7 +231,7 @@ type byHand chan handTask
 
 type handTask struct {
 	ctx     context.Context
-	started chan struct{} // nil: nobody waits for that.
+	started chan struct{}
 	result  chan []byte
 }
 
@@ -238,9 +242,7 @@ func startByHand(b *testing.B) byHand {
 	go func() {
 		for t := range h {
 			ctx, stop := context.WithCancelCause(t.ctx)
-			if t.started != nil {
-				t.started <- struct{}{}
-			}
+			t.started <- struct{}{}
 			if ctx.Err() == nil {
 				t.result <- value
 			}
@@ -264,20 +266,26 @@ func (h byHand) open() error {
 	case <-timer.C:
 		return errors.New("not started in time")
 	}
-	return t.wait()
-}
-
-func (h byHand) call() error {
-	t := handTask{ctx: context.Background(), result: make(chan []byte, 1)}
-	h <- t
-	return t.wait()
-}
-
-func (t handTask) wait() error {
 	select {
 	case <-t.result:
 		return nil
-	case <-t.ctx.Done():
-		return context.Cause(t.ctx)
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// roundTrip returns a function that sends a value to another goroutine, and gets it back on a second channel.
+func roundTrip(b *testing.B) func() error {
+	to, fro := make(chan []byte), make(chan []byte)
+	b.Cleanup(func() { close(to) })
+	go func() {
+		for v := range to {
+			fro <- v
+		}
+	}()
+	return func() error {
+		to <- value
+		<-fro
+		return nil
 	}
 }

@@ -173,7 +173,7 @@ func timed(f func() error) func() (time.Duration, error) {
 	}
 }
 
-func BenchmarkCall(b *testing.B) { beside(b, each(timed(request)), each(timed(call(far)))) }
+func BenchmarkCall(b *testing.B) { beside(b, each(timed(request)), each(timed(call(echo, far)))) }
 func BenchmarkOpen(b *testing.B) { beside(b, each(timed(request)), each(timed(open(far)))) }
 
 // From the cancel of a task until Open returns, which is when the task has ended.
@@ -199,7 +199,7 @@ func BenchmarkKilled(b *testing.B) {
 		for i := range took {
 			p, pid, err := another()
 			for i := 0; i < 200 && err == nil; i++ {
-				err = call(p)()
+				err = call(echo, p)()
 			}
 			if err != nil {
 				b.Fatal(err)
@@ -259,7 +259,7 @@ func BenchmarkCallBy64(b *testing.B) {
 			callers.Wait()
 		}
 	}
-	beside(b, by64(request), by64(call(far)))
+	beside(b, by64(request), by64(call(echo, far)))
 }
 
 // One message of a stream from the server.
@@ -344,10 +344,33 @@ func BenchmarkIdle(b *testing.B) {
 	})
 }
 
+// How many bytes an actor with one endpoint takes on its node while nobody calls it.
+func BenchmarkIdleActor(b *testing.B) {
+	b.Run("with=tandem", func(b *testing.B) {
+		n, err := cluster.Start(b.Context(), cluster.Config{Join: conn.ConnectedUrl(), CancelGrace: patience})
+		if err != nil {
+			b.Fatal(err)
+		}
+		defer n.Close()
+		before := used(true)
+		for i := range b.N {
+			if _, err := n.Spawn(b.Context(), "idle-"+strconv.Itoa(i), echo.Serve(same)); err != nil {
+				b.Fatal(err)
+			}
+		}
+		b.StopTimer()
+		report(b, float64(used(true).Memory-before.Memory)/float64(b.N), "server-B/op")
+		b.ReportMetric(0, "ns/op") // Says nothing.
+	})
+}
+
 // The same within a node, beside plain Go.
 func BenchmarkLocalCall(b *testing.B) {
-	h := startByHand(b)
-	beside(b, each(timed(h.call)), each(timed(call(near))))
+	beside(b, each(timed(roundTrip(b))), each(timed(call(echo, near))))
+}
+
+func BenchmarkLocalInline(b *testing.B) {
+	beside(b, each(timed(roundTrip(b))), each(timed(call(inline, near))))
 }
 
 func BenchmarkLocalOpen(b *testing.B) {
