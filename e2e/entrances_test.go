@@ -75,7 +75,10 @@ func (o *office) entrances() []entrance {
 			o.check(err)
 		})},
 		{"deadline", "alice@gate", "deadline exceeded", func() string { o.ask("alice", "POST", "/v1/actors/countdown/run", "X-Request-Timeout: 2s"); return "" }},
-		{"deadline of a run", "alice@work", "not done within 2s", func() string { o.ask("alice", "POST", "/v1/actors/countdown/run", "X-Request-Timeout: 2s", asRun); return "" }},
+		{"deadline of a run", "alice@work", "not done within 2s", func() string {
+			o.ask("alice", "POST", "/v1/actors/countdown/run", "X-Request-Timeout: 2s", asRun)
+			return ""
+		}},
 	}
 }
 
