@@ -164,6 +164,21 @@ func each(f func() (time.Duration, error)) func(b *testing.B) {
 	}
 }
 
+// fixed returns n, or 1 if the benchmarks are only tested.
+func fixed(n int) int {
+	if flag.Lookup("test.benchtime").Value.String() == "1x" {
+		return 1
+	}
+	return n
+}
+
+// once keeps package testing from repeating a benchmark that has a fixed size.
+func once(b *testing.B) {
+	b.Helper()
+	for b.Loop() {
+	}
+}
+
 // timed makes f tell how long it took.
 func timed(f func() error) func() (time.Duration, error) {
 	return func() (time.Duration, error) {
@@ -192,10 +207,7 @@ func BenchmarkCancel(b *testing.B) {
 // From kill -9 of a server that has been in use until its caller is free: the median of 20.
 func BenchmarkKilled(b *testing.B) {
 	b.Run("with=tandem", func(b *testing.B) {
-		took := make([]float64, 20)
-		if flag.Lookup("test.benchtime").Value.String() == "1x" {
-			took = took[:1]
-		}
+		took := make([]float64, fixed(20))
 		for i := range took {
 			p, pid, err := another()
 			for i := 0; i < 200 && err == nil; i++ {
@@ -213,8 +225,7 @@ func BenchmarkKilled(b *testing.B) {
 				b.Fatal(err)
 			}
 		}
-		for b.Loop() { // Otherwise package testing would repeat all of it.
-		}
+		once(b)
 		report(b, median(took), "ns/op")
 	})
 }
@@ -344,7 +355,7 @@ func BenchmarkIdle(b *testing.B) {
 	})
 }
 
-// How many bytes an actor with one endpoint takes on its node while nobody calls it.
+// How many bytes an actor with one endpoint takes on its node while nobody calls it: the mean of 10,000.
 func BenchmarkIdleActor(b *testing.B) {
 	b.Run("with=tandem", func(b *testing.B) {
 		n, err := cluster.Start(b.Context(), cluster.Config{Join: conn.ConnectedUrl(), CancelGrace: patience})
@@ -352,14 +363,14 @@ func BenchmarkIdleActor(b *testing.B) {
 			b.Fatal(err)
 		}
 		defer n.Close()
-		before := used(true)
-		for i := range b.N {
+		actors, before := fixed(10_000), used(true)
+		for i := range actors {
 			if _, err := n.Spawn(b.Context(), "idle-"+strconv.Itoa(i), echo.Serve(same)); err != nil {
 				b.Fatal(err)
 			}
 		}
-		b.StopTimer()
-		report(b, float64(used(true).Memory-before.Memory)/float64(b.N), "server-B/op")
+		once(b)
+		report(b, float64(used(true).Memory-before.Memory)/float64(actors), "server-B/op")
 		b.ReportMetric(0, "ns/op") // Says nothing.
 	})
 }

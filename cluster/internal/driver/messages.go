@@ -91,7 +91,11 @@ func (s *Side) offer(kind actorcontext.Kind, payload []byte) (again <-chan struc
 		}
 	}
 	s.mu.Unlock()
-	if again == nil && err == nil {
+	switch {
+	case again != nil || err != nil:
+	case kind == actorcontext.Started || kind == actorcontext.Stop: // Often more follows at once, and shares the batch.
+		s.host.Port.Wake()
+	default:
 		s.host.Port.Push()
 	}
 	return again, err
