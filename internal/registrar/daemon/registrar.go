@@ -260,6 +260,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 	if err := r.startService(ctx, url); err != nil {
 		return err
 	}
+	r.startMesh()
 	r.http = httpapi.NewServer(httpapi.Config{
 		Registrar: r.discovery, Journal: r.journal, Runs: r.runs(), TraceURL: r.cfg.TraceURL, Cancel: r.canceller(url), ReadOnly: !r.cfg.Actions,
 		Tokens: r.keys.clients(), Sessions: r.keys.browsers(), Public: !address.IsLoopback(r.listener.Addr().String()),
@@ -327,7 +328,7 @@ func (r *registrar) startService(ctx context.Context, url string) (err error) {
 	return err
 }
 
-// startDiscovery joins the other registrars, and links the built-in NATS to theirs.
+// startDiscovery joins the other registrars.
 func (r *registrar) startDiscovery(ctx context.Context) (err error) {
 	if err = free(r.cfg.Gossip, "tcp", "udp"); err != nil {
 		return &ListenError{PortGossip, r.cfg.Gossip, err}
@@ -346,14 +347,19 @@ func (r *registrar) startDiscovery(ctx context.Context) (err error) {
 		},
 		Oracle: r.bus, Disconnects: r.bus.Disconnects, Split: r.mesh.why,
 	})
-	if err != nil || r.broker == nil {
-		return err
+	return err
+}
+
+// startMesh links the built-in NATS to those of the other registrars. A server whose routes change
+// rejects clients that are just logging in, so the registrar's own connections must be there before.
+func (r *registrar) startMesh() {
+	if r.broker == nil {
+		return
 	}
 	meshing, stop := context.WithCancel(context.Background())
 	r.unmesh = stop
 	r.mesh.broker, r.mesh.log = r.broker, r.cfg.Logger
 	r.wg.Go(func() { r.mesh.run(meshing, r.discovery.Status) })
-	return nil
 }
 
 // openState checks that the state directory can be used, before anything starts.
