@@ -68,6 +68,14 @@ func (l *Link) Connected(now time.Time, connected bool) {
 	}
 }
 
+// WasAway says that this node lost its connection at that time, maybe before the link began, and has not
+// heard the peer since. The peer then has Grace to come back, as with [Link.Connected].
+func (l *Link) WasAway(since time.Time) {
+	if l.blind.IsZero() {
+		l.blind, l.refused = since, time.Time{}
+	}
+}
+
 // Lost returns why the peer counts as gone, or "" while it does not.
 func (l *Link) Lost(now time.Time, limits Limits) string {
 	round := func(d time.Duration) string { return d.Round(time.Millisecond).String() }
