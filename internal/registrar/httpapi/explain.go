@@ -76,17 +76,17 @@ func (s *Server) explain(_ context.Context, in *explainInput) (*headed[Explained
 func (s *Server) explainWith(events []journal.Event, id string) (*journal.Explanation, error) {
 	x, err := journal.Explain(events, id)
 	isRequest := err == nil && x.Of == "context" && !strings.Contains(x.ID, strings.ToLower(id))
+	isUnknown := errors.As(err, new(*journal.UnknownError)) && journal.IsID(id)
+	if isUnknown || err == nil && (x.Of == "run" || isRequest) && x.Outcome == journal.OutcomeRunning {
+		if found := s.findRuns(journal.RunQuery{ID: id, Limit: 2}).Runs; len(found) == 1 {
+			return found[0].Explain(), nil
+		}
+	}
 	if isRequest { // Or it is an actor that has opened this context.
 		for _, r := range s.cfg.Registrar.List(discovery.Query{Name: x.Opener.Name}) {
 			events = append(events, journal.Event{Kind: journal.ActorRegistered, Time: time.Now(), Actor: r.Actor})
 		}
 		return journal.Explain(events, id)
-	}
-	isUnknown := errors.As(err, new(*journal.UnknownError)) && journal.IsID(id)
-	if isUnknown || err == nil && x.Of == "run" && x.Outcome == journal.RunRunning {
-		if found := s.findRuns(journal.RunQuery{ID: id, Limit: 2}).Runs; len(found) == 1 {
-			return found[0].Explain(), nil
-		}
 	}
 	return x, err
 }

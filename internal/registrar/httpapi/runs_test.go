@@ -48,3 +48,14 @@ func TestRuns_outputIsForItsOwnerAndAdmins(t *testing.T) {
 		}
 	}
 }
+
+// A node may die when it has reported the context of a run, but not yet the run.
+func TestRuns_areExplainedWithoutTheirEvents(t *testing.T) {
+	w := newWorld(t, Config{Runs: oneRun{}})
+	run := identity.ActorID{Name: "alice", UUID: identity.New()}
+	for _, events := range [][]journal.Event{nil, {{Kind: journal.ContextOpened, Context: identity.New(), Peer: run}}} {
+		if x, err := w.server.explainWith(events, run.UUID.String()); err != nil || x.Of != "run" {
+			t.Errorf("with %d events: %+v, %v, want the run", len(events), x, err)
+		}
+	}
+}
