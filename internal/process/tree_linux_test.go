@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -91,10 +92,10 @@ func (w watched) mustBeGone(t *testing.T) {
 		if left := strays(w.mark); len(left) > 0 {
 			t.Errorf("processes %v live on", left)
 		}
-		// Another program that is being started has all files of this process
-		// for a moment.
-		w.witness.await(t)
 	}
+	// Another program that is being started has all files of this process
+	// for a moment.
+	w.witness.await(t)
 	_ = w.witness.ours.Close()
 	if n := w.Exit().Survivors; n != 0 {
 		t.Errorf("%d survivors", n)
@@ -102,6 +103,11 @@ func (w watched) mustBeGone(t *testing.T) {
 	if !collected(w.PID()) || !collected(w.cmd.Process.Pid) {
 		t.Error("the program or its shim is a zombie")
 	}
+}
+
+// strays returns the processes that run and carry a tree's mark.
+func strays(mark uint64) []int {
+	return slices.DeleteFunc(allPIDs(), func(pid int) bool { return !hasMark(pid, mark) || hasEnded(pid) })
 }
 
 func TestTree_J02_helperThatLeftTheGroupGoesToo(t *testing.T) {
@@ -168,6 +174,21 @@ func TestTree_J04_strayOfAKilledShimIsCaught(t *testing.T) {
 					t.Errorf("exit = %v, want killed", exit)
 				}
 			}
+		}
+	})
+}
+
+// Among many processes, a look at all of them takes much longer than a stray needs to move.
+func TestTree_J04_movingStrayIsCaughtInACrowd(t *testing.T) {
+	start(t, newGroup(t), `for i in $(seq 300); do sleep 1000 & done; echo up; wait`, Command{Ladder: atOnce})
+	eachMeans(t, func(t *testing.T) {
+		g := newGroup(t)
+		for range 3 {
+			tree := startRole(t, g, "hopper")
+			if err := tree.cmd.Process.Kill(); err != nil {
+				t.Fatal(err)
+			}
+			tree.mustBeGone(t)
 		}
 	})
 }

@@ -37,8 +37,10 @@ func (w witness) await(t *testing.T) {
 	t.Helper()
 	end, _ := deadline(t).Deadline()
 	_ = w.ours.SetReadDeadline(end)
-	if _, err := io.Copy(io.Discard, w.ours); err != nil {
+	if n, err := io.Copy(io.Discard, w.ours); err != nil {
 		t.Fatalf("something of the tree lives on: %v", err)
+	} else if n > 0 {
+		t.Fatal("a hopper was never caught, and has ended by itself")
 	}
 }
 
@@ -84,6 +86,7 @@ func eachMeans(t *testing.T, f func(t *testing.T)) {
 // leaveHopper starts a process that keeps moving: it forks a successor in a new
 // session and ends, again and again, so a list of processes is old before it is
 // complete. It has no runtime, only the kernel, and ends after some seconds.
+// Then it writes a byte to the witness.
 //
 //go:norace
 func leaveHopper() {
@@ -94,11 +97,12 @@ func leaveHopper() {
 	}
 	for range 50_000 {
 		if pid, _, _ := unix.RawSyscall6(unix.SYS_CLONE, uintptr(unix.SIGCHLD), 0, 0, 0, 0, 0); pid != 0 {
-			break
+			unix.RawSyscall(unix.SYS_EXIT_GROUP, 0, 0, 0)
 		}
 		unix.RawSyscall(unix.SYS_SETSID, 0, 0, 0)
 		unix.RawSyscall(unix.SYS_NANOSLEEP, uintptr(unsafe.Pointer(&pause)), 0, 0)
 	}
+	unix.RawSyscall(unix.SYS_WRITE, 3, uintptr(unsafe.Pointer(&pause)), 1)
 	unix.RawSyscall(unix.SYS_EXIT_GROUP, 0, 0, 0)
 }
 
