@@ -229,6 +229,13 @@ const (
 	maxPause  = 200 * time.Millisecond // between two rounds
 )
 
+// doubtFor returns doubtWait, or more if answers take long. TCP waits about one and a half round trips
+// before it sends a lost packet again, twice as long after each further loss, and delivers nothing
+// meanwhile. Four losses in a row take some 24 round trips. After a lease, registrars decide.
+func (c *Client) doubtFor() time.Duration {
+	return min(max(doubtWait, 24*time.Duration(c.line.roundTrip.Load())), lease)
+}
+
 func (c *Client) newSearch() *search {
 	return &search{client: c, begun: time.Now(), pause: againAfter, tries: probeTries, dead: make(map[identity.UUID]bool)}
 }
@@ -247,7 +254,7 @@ func (s *search) goesOn(ctx context.Context, err error, isKnown bool) bool {
 		return ctx.Err() == nil
 	}
 	s.mu.Lock()
-	again := (s.doubt != nil || isDoubt(err) || isAway(err) && !isKnown) && time.Since(s.begun) < doubtWait
+	again := (s.doubt != nil || isDoubt(err) || isAway(err) && !isKnown) && time.Since(s.begun) < s.client.doubtFor()
 	if again {
 		s.doubt = nil
 		clear(s.dead)

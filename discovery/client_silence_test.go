@@ -82,6 +82,21 @@ func TestClient_silenceIsNoDenial(t *testing.T) {
 	})
 }
 
+// On a long link, TCP delivers nothing for seconds if it loses the same packet a few times.
+func TestClient_waitsLongerOnLongLinks(t *testing.T) {
+	inBubble(t, func(w *world) {
+		w.fabric.SetFaults(transport.Fault{Delay: 200 * time.Millisecond})
+		w.registrarOf(RegistrarConfig{Oracle: seeing{}})
+		n, m := w.node("n"), w.node("m")
+		bob := m.register("bob")
+		wait(3 * time.Second)
+		n.wantFoundBy("at first", "bob", bob)
+		m.bus.frozen.Store(true)
+		time.AfterFunc(8*time.Second, func() { m.bus.frozen.Store(false) })
+		n.wantFoundBy("during a stall", "bob", bob)
+	})
+}
+
 // However far away others are, and though messages get lost, they are found.
 func TestClient_findsOverSlowConnections(t *testing.T) {
 	for _, f := range []transport.Fault{{Delay: 200 * time.Millisecond}, {Delay: 400 * time.Millisecond}, {Delay: 50 * time.Millisecond, Drop: 0.1}} {

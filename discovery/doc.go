@@ -63,7 +63,8 @@
 //     actor that its own node denies.
 //  15. Silence. That a run does not answer a client proves nothing: its machine may be busy or far
 //     away. The client takes another actor of that name. If there is none, it goes on asking for 3
-//     seconds. Then the lookup ends in doubt, with ErrUnreachable and not with ErrNotFound.
+//     seconds, or up to 10 if answers have been slow. Then the lookup ends in doubt, with
+//     ErrUnreachable and not with ErrNotFound.
 //
 // # Two rings
 //
