@@ -18,7 +18,7 @@ func TestNetns_H02_busyLink(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes half a minute")
 	}
-	l := newLab(t, "r1", "sleeper", "callers")
+	l := newRoadLab(t, "r1", "sleeper", "callers")
 	r1, far, callers := l.hosts[0], l.hosts[1], l.hosts[2]
 	far.narrow("100mbit")
 	url := "nats://" + r1.ip + ":4222"
@@ -56,6 +56,7 @@ func TestNetns_H02_busyLink(t *testing.T) {
 	if calls == 0 || len(took) == 0 {
 		t.Fatalf("%d calls and %d cancels", calls, len(took))
 	}
+	l.checkRoads()
 	slices.Sort(took)
 	t.Logf("%d calls, with %.1f %% more bytes than their arguments have; %d cancels, half of them in %d ms, 99 %% in %d ms",
 		calls, 100*float64(carried-needed)/float64(needed), len(took), took[len(took)/2], took[len(took)*99/100])

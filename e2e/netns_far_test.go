@@ -21,10 +21,11 @@ func TestFigures_longAndLossyLinks(t *testing.T) {
 	}
 	for _, w := range []wire{{delay: 200 * time.Millisecond}, {loss: 0.1}, {200 * time.Millisecond, 0.1}} {
 		t.Run(fmt.Sprint(w.delay, ",", w.loss), func(t *testing.T) {
-			l := newLab(t, "near", "far")
+			t.Parallel()
+			l := newRoadLab(t, "near", "far")
 			near, far := l.hosts[0], l.hosts[1]
-			w.connect(t, near.tunnel("10.78.0.1"), far.tunnel("10.78.0.2"))
-			const nats = "10.78.0.1:4222"
+			w.connect(t, near.tunnel(), far.tunnel())
+			nats := near.ip + ":4222"
 			near.start("registrar", "serve", "--insecure", "--http", "127.0.0.1:8400", "--nats-listen", nats)
 			eventually(t, "the registrar is ready", func() bool { status, _, err := near.get("/readyz"); return err == nil && status == 200 })
 			far.start("peer", "--join", "nats://"+nats, "--name", "far", "--actor", "sleeper").prints(1, `"ready"`)
@@ -35,13 +36,14 @@ func TestFigures_longAndLossyLinks(t *testing.T) {
 					t.Errorf("call %d: %s", i, line)
 				}
 			}
+			l.checkRoads()
 			t.Log(loadavg())
 		})
 	}
 }
 
-// tunnel gives the host another interface, and returns the file in which its packets appear.
-func (h *host) tunnel(ip string) *os.File {
+// tunnel moves the host to another interface, and returns the file in which its packets appear.
+func (h *host) tunnel() *os.File {
 	h.lab.Helper()
 	var fd int
 	if err := h.inside(func() error {
@@ -57,7 +59,7 @@ func (h *host) tunnel(ip string) *os.File {
 	}); err != nil {
 		h.lab.Skipf("this machine makes no tunnels: %v", err)
 	}
-	h.lab.ip("", "-n "+h.ns(), "addr add "+ip+"/24 dev tun0", "link set tun0 up")
+	h.useInterface("tun0")
 	return os.NewFile(uintptr(fd), "tun0")
 }
 

@@ -4,7 +4,6 @@ package e2e_test
 
 import (
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -33,7 +32,9 @@ type lab struct {
 type host struct {
 	lab  *lab
 	name string
-	ip   string
+	ip   string // In brackets if it is of IPv6.
+
+	roadPort int // The last one in use; zero if -roads does not apply.
 }
 
 // newLab makes a network, which goes with the test, however that ends. It skips the
@@ -108,36 +109,31 @@ func removeSpaces(id string) {
 
 func (h *host) ns() string { return h.lab.id + "-" + h.name }
 
-var direct = flag.Bool("direct", true, "whether peers on different hosts connect directly")
-
 // start starts a binary on the host.
 func (h *host) start(name string, args ...string) *program {
 	h.lab.Helper()
-	var env []string
-	if name == "peer" && *direct {
-		env = []string{"TANDEM_DIRECT=" + h.ip + ":0"}
-	}
-	return launch(h.lab.T, env, exec.Command("ip", append([]string{"netns", "exec", h.ns(), filepath.Join(bin, name)}, args...)...))
+	return launch(h.lab.T, h.roadEnv(), exec.Command("ip", append([]string{"netns", "exec", h.ns(), filepath.Join(bin, name)}, args...)...))
 }
 
 // drop makes packets vanish on their way to the host, and from it: those that a
-// rule of in or out matches. An empty rule matches all. The loopback stays.
+// rule of in or out matches. An empty rule matches all. The loopback stays, and so do
+// ARP and its counterpart in IPv6.
 func (h *host) drop(in, out []string) {
 	h.lab.Helper()
 	chain := func(hook, dev string, rules []string) string {
-		text := fmt.Sprintf("chain %s { type filter hook %s priority 0; %s lo accept;\n", hook, hook, dev)
+		text := fmt.Sprintf("chain %s { type filter hook %s priority 0; %s lo accept; icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept;\n", hook, hook, dev)
 		for _, rule := range rules {
 			text += rule + " drop;\n"
 		}
 		return text + "}\n"
 	}
-	h.lab.ip("table ip cut {\n"+chain("input", "iifname", in)+chain("output", "oifname", out)+"}\n", "", "netns exec "+h.ns()+" nft -f -")
+	h.lab.ip("table inet cut {\n"+chain("input", "iifname", in)+chain("output", "oifname", out)+"}\n", "", "netns exec "+h.ns()+" nft -f -")
 }
 
 // heal undoes every drop of the host.
 func (h *host) heal() {
 	h.lab.Helper()
-	_ = exec.Command("ip", "netns", "exec", h.ns(), "nft", "delete", "table", "ip", "cut").Run() // There may be none.
+	_ = exec.Command("ip", "netns", "exec", h.ns(), "nft", "delete", "table", "inet", "cut").Run() // There may be none.
 }
 
 // dial connects to an address as a program on the host does.

@@ -17,7 +17,7 @@ import (
 )
 
 // A site is a cluster on a lab: registrars, each with a NATS server, nodes with one
-// actor each, and somebody who looks for it all the time.
+// actor each, and somebody who looks for it and calls it all the time.
 type site struct {
 	*lab
 	registrars []*keeper
@@ -62,7 +62,7 @@ func newSite(t *testing.T, registrars int) *site {
 		names = append(names, fmt.Sprintf("r%d", i+1))
 	}
 	names = append(names, "n1", "n2", "n3", "n4", "looker")
-	s := &site{lab: newLab(t, names...), nodes: make(map[string]*worker), stop: make(chan struct{})}
+	s := &site{lab: newRoadLab(t, names...), nodes: make(map[string]*worker), stop: make(chan struct{})}
 	for _, h := range s.hosts[:registrars] {
 		s.registrars = append(s.registrars, &keeper{host: h, program: h.start("registrar", s.serveArgs(h)...)})
 	}
@@ -75,6 +75,7 @@ func newSite(t *testing.T, registrars int) *site {
 	s.looker = s.host("looker").start("peer", "--name", "looker", "--find", "echo", "--join", s.natsOf(0, 1))
 	s.looker.prints(1, `"task":"look".*"found"`)
 	s.converge("at the start")
+	s.checkRoads()
 	for _, r := range s.registrars {
 		s.watchers.Go(func() { s.watch(r) })
 	}
@@ -113,7 +114,7 @@ func (s *site) natsOf(registrars ...int) string {
 // waits until a registrar has its actor.
 func (s *site) startNode(name, join string) *worker {
 	s.Helper()
-	w := &worker{program: s.host(name).start("node", "run", "--name", name, "--actor", "echo", "--join", join), name: name}
+	w := &worker{program: s.host(name).start("node", "run", "--insecure", "--name", name, "--actor", "echo", "--join", join), name: name}
 	known := make(map[string]bool)
 	for _, old := range s.nodes {
 		known[old.uuid] = true
@@ -314,7 +315,7 @@ func (s *site) looks(n int) {
 
 // foundNoDead checks all that the looker has found: nobody who was dead when the
 // look began, and, since a time, everybody of these who live and are reachable. One look
-// may miss who is slow to answer, but not the next one, too.
+// may miss who is slow to answer, but not the next one, too. No call to one of these may fail.
 func (s *site) foundNoDead(since time.Time, reachable ...*worker) {
 	s.Helper()
 	looks, longest, missed := 0, time.Duration(0), make(map[*worker]int) // In a row.
@@ -325,10 +326,18 @@ func (s *site) foundNoDead(since time.Time, reachable ...*worker) {
 			Found        []string
 			Err          string
 		}
-		if json.Unmarshal([]byte(line), &e) != nil || e.Task != "look" {
+		if json.Unmarshal([]byte(line), &e) != nil {
 			continue
 		}
 		begun := time.UnixMilli(e.Begun)
+		if e.Task == "echo" {
+			for _, w := range reachable {
+				if begun.After(since) && slices.Contains(e.Found, w.actor) {
+					s.Errorf("a call to %s, which was reachable, failed after %v: %s", w.name, begun.Sub(since).Round(time.Millisecond), e.Err)
+				}
+			}
+			continue
+		}
 		looks++
 		longest = max(longest, time.UnixMilli(e.Ended).Sub(begun))
 		for _, w := range s.nodes {

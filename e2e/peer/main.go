@@ -1,7 +1,7 @@
 // Command peer is a node process with the actors of the scenarios D-01 to D-05 and
 // H-02 to H-09. It prints, as JSON lines, how each of their tasks ended. With --find
-// it has no actor, and prints again and again whom it finds. With --flood, it has none,
-// and fills the link of the sleeper. With --through, its actor has others work for it.
+// it has no actor, and prints again and again whom it finds, and calls them. With --flood, it has
+// none, and fills the link of the sleeper. With --through, its actor has others work for it.
 package main
 
 import (
@@ -20,6 +20,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/tandem-actors/tandem/builtin/echo"
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/otelsetup"
 )
@@ -130,14 +131,19 @@ type end struct {
 	Took  int64 `json:"took,omitempty"`
 }
 
-// How often look looks, and how long it waits for an answer.
+// How often look looks, and how long it waits for an answer; how often it calls.
 const (
 	lookEvery = 200 * time.Millisecond
 	lookWait  = 10 * time.Second
+	echoEvery = 50 * time.Millisecond
 )
 
-// look reports whom it finds under a name, until ctx is done.
+// look reports whom it finds under a name, until ctx is done. It keeps calling each of them, since
+// only nodes that talk build roads.
 func (p *peer) look(ctx context.Context, name string) {
+	var called sync.Map
+	var calling sync.WaitGroup
+	defer calling.Wait()
 	ticker := time.NewTicker(lookEvery)
 	defer ticker.Stop()
 	for ctx.Err() == nil {
@@ -146,13 +152,31 @@ func (p *peer) look(ctx context.Context, name string) {
 		found, err := p.node.FindAll(looking, name)
 		stop()
 		for _, portal := range found {
-			e.Found = append(e.Found, portal.ID().UUID.String())
+			id := portal.ID().UUID.String()
+			e.Found = append(e.Found, id)
+			if _, is := called.LoadOrStore(id, true); !is {
+				calling.Go(func() { p.echo(ctx, portal); called.Delete(id) })
+			}
 		}
 		e.Ended = time.Now().UnixMilli()
 		p.report(e.of(err))
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
+		}
+	}
+}
+
+// echo calls an actor until a call fails, and reports that call.
+func (p *peer) echo(ctx context.Context, actor *cluster.Portal) {
+	for now := range time.Tick(echoEvery) {
+		got, err := echo.Call.Call(ctx, actor, now.String())
+		if err == nil && got != now.String() {
+			err = fmt.Errorf("the echo of %q is %q", now, got)
+		}
+		if err != nil {
+			p.report(end{Task: "echo", Begun: now.UnixMilli(), Found: []string{actor.ID().UUID.String()}}.of(err))
+			return
 		}
 	}
 }
