@@ -68,7 +68,8 @@ func (t *Tree) sweep() int {
 // To try an id takes far less time than to fork, and a process that was killed forks no more.
 func killStrays(mark uint64) (alive []int) {
 	try := func(pid int) {
-		if hasMark(pid, mark) && syscall.Kill(pid, syscall.SIGKILL) == nil {
+		if hasMark(pid, mark) {
+			_ = syscall.Kill(pid, syscall.SIGKILL) // If that is not allowed, it is reported as a survivor.
 			alive = append(alive, pid)
 		}
 	}
@@ -78,7 +79,7 @@ func killStrays(mark uint64) (alive []int) {
 	}
 	for range chases {
 		newest := newestPID()
-		if newest <= tried { // If ids have wrapped around, the next look goes on.
+		if tried == 0 || newest <= tried { // If ids have wrapped around, the next look goes on.
 			break
 		}
 		for ; tried < newest; tried++ {
