@@ -124,6 +124,7 @@ func (msg *Message) Parse(frame []byte) error {
 	if len(frame) < prefix {
 		return errShort
 	}
+	name, node, endpoint := msg.Caller.Name, msg.Caller.Node.Name, msg.Endpoint
 	if hasTarget[msg.Kind] || hasLate[msg.Kind] || hasSize[msg.Kind] {
 		*msg = Message{} // Of others, less is left: it matters to a stream.
 	}
@@ -134,9 +135,10 @@ func (msg *Message) Parse(frame []byte) error {
 	if hasTarget[msg.Kind] {
 		msg.Target = r.uuid()
 		msg.Caller.UUID, msg.Caller.Node.UUID = r.uuid(), r.uuid()
-		msg.Caller.Name, msg.Caller.Node.Name = r.text(maxText), r.text(maxText)
+		msg.Caller.Name, msg.Caller.Node.Name = r.text(maxText, name), r.text(maxText, node)
 	}
 	if hasCall[msg.Kind] {
+		msg.Endpoint = r.text(maxText, endpoint)
 		r.call(msg, baggage)
 	}
 	if hasCredit[msg.Kind] {
@@ -168,9 +170,8 @@ type reader struct {
 	err error
 }
 
-// call reads the fields that only Open and Call have.
+// call reads the fields of Open and Call that follow the endpoint.
 func (r *reader) call(msg *Message, baggage bool) {
-	msg.Endpoint = r.text(maxText)
 	if msg.Timeout = time.Duration(r.number()); msg.Timeout < 0 {
 		r.err = errors.New("parse frame: timeout out of range")
 	}
@@ -178,7 +179,7 @@ func (r *reader) call(msg *Message, baggage bool) {
 	if !baggage {
 		return
 	}
-	if msg.Baggage = r.text(maxBaggage); msg.Baggage == "" && r.err == nil {
+	if msg.Baggage = r.text(maxBaggage, ""); msg.Baggage == "" && r.err == nil {
 		r.err = errors.New("parse frame: empty baggage")
 	}
 }
@@ -213,11 +214,15 @@ func (r *reader) number() uint64 {
 	return v
 }
 
-func (r *reader) text(limit uint64) string {
+// text reads a text. It allocates nothing if that equals last.
+func (r *reader) text(limit uint64, last string) string {
 	n := r.number()
 	if n > limit {
 		r.err = errors.New("parse frame: text too long")
 		return ""
 	}
-	return string(r.take(n))
+	if b := r.take(n); string(b) != last {
+		return string(b)
+	}
+	return last
 }
