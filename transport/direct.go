@@ -93,6 +93,7 @@ func (p *Port) OpenDirect(cfg DirectConfig) error {
 	}
 	if err == nil {
 		p.direct, p.table.roadPatience = d, cmp.Or(cfg.Patience, 750*time.Millisecond)
+		p.seat.Open()
 	}
 	p.mu.Unlock()
 	if err != nil {

@@ -9,3 +9,5 @@ func writeNow(*net.TCPConn) func([]byte) int { return func([]byte) int { return 
 
 // isRefused knows no such error here, so heartbeats find dead peers.
 func isRefused(error) bool { return false }
+
+func readQuietly(c *net.TCPConn) func([]byte) (int, error) { return c.Read }

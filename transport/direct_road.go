@@ -45,7 +45,7 @@ type road struct {
 }
 
 func newRoad(tcp *net.TCPConn) *road {
-	s := &socket{TCPConn: tcp, writeNow: writeNow(tcp), more: make(chan struct{}, 1)}
+	s := &socket{TCPConn: tcp, read: readQuietly(tcp), writeNow: writeNow(tcp), more: make(chan struct{}, 1)}
 	return &road{tcp: s, conn: s, closed: make(chan struct{})}
 }
 
@@ -130,6 +130,7 @@ func (r *road) close() {
 // that does not read must not hold it up.
 type socket struct {
 	*net.TCPConn
+	read     func([]byte) (int, error)
 	writeNow func([]byte) int // Writes as much as the kernel takes at once.
 	queues   bool             // False during the handshake, when Write waits as usual.
 	more     chan struct{}    // Gets a token when there is something to flush.
@@ -140,6 +141,9 @@ type socket struct {
 }
 
 var errBacklog = errors.New("the peer does not read")
+
+// Read implements [io.Reader].
+func (s *socket) Read(data []byte) (int, error) { return s.read(data) }
 
 // Write implements [io.Writer]. Errors of the connection show in flush.
 func (s *socket) Write(data []byte) (int, error) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/quiet"
 )
 
 // A Class separates urgent frames from bulk data.
@@ -78,6 +79,7 @@ type Port struct {
 	writer      sync.WaitGroup
 	work        chan struct{} // wakes the writer; has room for one
 	timer       *time.Timer   // wakes the writer when something is due
+	seat        quiet.Seat    // for the writer, after Soon
 
 	framesIn, batchesIn, malformed, unreachable, restored atomic.Uint64
 
@@ -85,12 +87,15 @@ type Port struct {
 
 	mu       sync.Mutex // guards all below
 	table    *table
-	direct   *direct   // nil: all goes by the bus
-	timerAt  time.Time // when the timer fires; zero if it does not
-	isAsleep bool      // the writer waits for work
-	isBusy   bool      // a goroutine is publishing; no other may
-	busyAt   time.Time // when the last publish ended
-	isGone   bool      // the bus has been closed
+	direct   *direct      // nil: all goes by the bus
+	timerAt  time.Time    // when the timer fires; zero if it does not
+	isAsleep bool         // the writer waits for work
+	wasSoon  bool         // Soon was called since the writer last fell asleep
+	ticket   quiet.Ticket // with which the writer sleeps
+	isBusy   bool         // a goroutine is publishing; no other may
+	busyAt   time.Time    // when the last publish ended
+	heard    uint64       // framesIn when the last publish began
+	isGone   bool         // the bus has been closed
 	closed   bool
 	deadline time.Time // when closed: after it, the rest is dropped
 }
@@ -252,6 +257,7 @@ func (p *Port) Close() error {
 	}
 	p.mu.Unlock()
 	p.writer.Wait()
+	p.seat.Close()
 	p.stopReceiving()
 	p.direct.stop()
 	return nil

@@ -9,8 +9,8 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// pushPause is how long nobody must have published before Push publishes itself. Frequent senders
-// are better served by the writer: frames gather into batches while it works.
+// pushPause is how long nobody must have published before a node that hears nothing publishes in Push.
+// Frequent senders are better served by the writer: frames gather into batches while it works.
 const pushPause = 20 * time.Microsecond
 
 // Send sends frame to node. It copies the frame, which may share a message with others. Send does
@@ -117,16 +117,25 @@ func (p *Port) Push() {
 	p.mu.Unlock()
 }
 
-// push publishes one message if nobody has published for a while, and leaves the rest to the
+// push publishes one message if no more frames are likely to join it, and leaves the rest to the
 // writer. It releases p.mu meanwhile.
 func (p *Port) push() {
 	if p.isBusy || !p.table.mayTake() {
 		return // Whoever publishes looks for more afterwards.
 	}
-	if now := time.Now(); p.isAsleep && now.Sub(p.busyAt) >= pushPause {
+	if now := time.Now(); p.isAsleep && p.isAlone(now) {
 		p.publish(now)
 	}
 	p.wakeWriter()
+}
+
+// isAlone guesses whether a frame that is offered now will stay alone. A node answers about as many
+// frames as it gets, and a brief task sends two. p.mu is held.
+func (p *Port) isAlone(now time.Time) bool {
+	if heard := p.framesIn.Load() - p.heard; heard > 0 {
+		return heard <= 2
+	}
+	return now.Sub(p.busyAt) >= pushPause
 }
 
 // Wake lets the writer send offered frames. It never blocks.
@@ -134,6 +143,19 @@ func (p *Port) Wake() {
 	p.mu.Lock()
 	p.wakeWriter()
 	p.mu.Unlock()
+}
+
+// Soon is Wake for a goroutine that is likely to offer more frames or to wait at once. That can spare a
+// thread its wakeup. If the goroutine computes instead, the frames may wait for up to 20 milliseconds.
+func (p *Port) Soon() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.wasSoon = true; p.ticket == 0 {
+		p.wakeWriter()
+		return
+	}
+	p.signal()
+	p.seat.Pass(p.ticket)
 }
 
 // Forget gives up on node. Frames that wait for it or that it has not acknowledged are dropped. The

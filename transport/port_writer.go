@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"context"
 	"errors"
 	"runtime"
 	"time"
@@ -44,7 +45,7 @@ func (p *Port) publish(now time.Time) bool {
 	if via == nil && p.direct != nil && !p.closed && p.table.wantsRoad(now, pc.peer) {
 		p.direct.invite(pc.peer)
 	}
-	p.isBusy = true
+	p.isBusy, p.heard = true, p.framesIn.Load()
 	p.note()
 	p.mu.Unlock()
 	err := p.carry(&pc, via)
@@ -99,16 +100,23 @@ func (p *Port) sleep() {
 	p.arm()
 	p.isAsleep = true
 	p.note()
+	if p.wasSoon {
+		p.ticket, p.wasSoon = p.seat.Take(), false
+	}
+	ticket := p.ticket
 	p.mu.Unlock()
+	isPassed := p.seat.Wait(context.Background(), ticket)
 	isTimer := false
 	select {
 	case <-p.work:
-		runtime.Gosched() // Let others send first: with many callers, ten frames share a batch instead of two.
+		if !isPassed {
+			runtime.Gosched() // Let others send first: with many callers, ten frames share a batch instead of two.
+		}
 	case <-p.timer.C:
 		isTimer = true
 	}
 	p.mu.Lock()
-	p.isAsleep = false
+	p.isAsleep, p.ticket = false, 0
 	p.note()
 	if isTimer {
 		p.timerAt = time.Time{}
@@ -126,12 +134,18 @@ func (p *Port) wakeWriter() {
 	case p.closed, !p.isBusy && p.table.mayTake(), len(p.table.losses) > 0:
 		p.isAsleep = false
 		p.note()
-		select {
-		case p.work <- struct{}{}:
-		default: // The writer has not taken the last signal yet.
-		}
+		p.signal()
+		p.seat.Wake(p.ticket)
 	default:
 		p.arm()
+	}
+}
+
+// signal ends the writer's sleep, once it has left its seat.
+func (p *Port) signal() {
+	select {
+	case p.work <- struct{}{}:
+	default: // The writer has not taken the last signal yet.
 	}
 }
 
