@@ -31,5 +31,5 @@ func (n *Node) openDirect(ring *keys.Ring, passport *keys.Passport) error {
 			cfg.Listen = net.JoinHostPort(host, "0")
 		}
 	}
-	return n.engine.Port.OpenDirect(cfg)
+	return n.engine.OpenDirect(cfg)
 }

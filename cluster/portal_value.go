@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tandem-actors/tandem/cluster/internal/driver"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/value"
 )
@@ -86,16 +87,8 @@ func (p *Portal) check() error {
 // portals finds the portals in values that have arrived.
 var portals value.Finder[Portal]
 
-// A peer is the other side of a value's way.
-type peer interface {
-	// IsOld reports whether its node is of an earlier release. It may have to ask.
-	IsOld(ctx context.Context) bool
-	// Owner returns the *Node on this side.
-	Owner() any
-}
-
 // bind lets the portals in the value that v points to be used on this node.
-func bind(v any, from peer) {
+func bind(v any, from driver.Peer) {
 	portals.Each(v, func(p *Portal) {
 		p.node, _ = from.Owner().(*Node)
 	})
@@ -104,21 +97,21 @@ func bind(v any, from peer) {
 // callee is the actor of a Portal as a peer.
 type callee Portal
 
-// IsOld implements peer. A node that does not answer counts as old: all nodes read what is sent to
+// IsOld implements [driver.Peer]. A node that does not answer counts as old: all nodes read what is sent to
 // such a one.
 func (c *callee) IsOld(ctx context.Context) bool {
 	isRich, _ := c.node.engine.IsRich(ctx, c.id.Node)
 	return !isRich
 }
 
-// Owner implements peer.
+// Owner implements [driver.Peer].
 func (c *callee) Owner() any { return c.node }
 
 // sameProgram is a peer that is a process of this program.
 type sameProgram struct{}
 
-// IsOld implements peer.
+// IsOld implements [driver.Peer].
 func (sameProgram) IsOld(context.Context) bool { return false }
 
-// Owner implements peer.
+// Owner implements [driver.Peer].
 func (sameProgram) Owner() any { return nil }

@@ -229,11 +229,11 @@ func (s *Side) makeRoom(size int) bool {
 func (s *Side) Postpone(msg *actorcontext.Message, size int, try func()) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if msg.Seq < s.box.expected {
+	if msg.Seq < s.expected {
 		return true
 	}
-	s.box.expected, s.box.postponed = msg.Seq, nil
-	if msg.For != actorcontext.Yield || s.makeRoom(size) {
+	s.expect(msg.Seq)
+	if msg.For != actorcontext.Yield || s.stream == nil || s.makeRoom(size) {
 		return false
 	}
 	s.box.postponed = try
@@ -244,8 +244,15 @@ func (s *Side) Postpone(msg *actorcontext.Message, size int, try func()) bool {
 func (s *Side) Withdrawn(number uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if number >= s.box.expected {
-		s.box.expected, s.box.postponed = number+1, nil
+	if number >= s.expected {
+		s.expect(number + 1)
+	}
+}
+
+// expect forgets all large values before that one. s.mu is held.
+func (s *Side) expect(number uint64) {
+	if s.expected = number; s.stream != nil {
+		s.box.postponed = nil
 	}
 }
 

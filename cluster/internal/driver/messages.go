@@ -93,10 +93,12 @@ func (s *Side) offer(kind actorcontext.Kind, payload []byte) (again <-chan struc
 	s.mu.Unlock()
 	switch {
 	case again != nil || err != nil:
-	case kind == actorcontext.Started || kind == actorcontext.Stop: // Often more follows at once, and shares the batch.
-		s.host.Port.Wake()
-	default:
+	case kind != actorcontext.Started && kind != actorcontext.Stop: // After these, more often follows at once, and shares the batch.
 		s.host.Port.Push()
+	case kind == actorcontext.Started && s.isBrief:
+		s.host.Port.Soon()
+	default:
+		s.host.Port.Wake()
 	}
 	return again, err
 }
@@ -147,6 +149,10 @@ func (s *Side) Receive(msg *actorcontext.Message) {
 // receive is Receive with s.mu held, which it unlocks.
 func (s *Side) receive(msg *actorcontext.Message) {
 	do, broken := s.take(msg)
+	if msg.Kind == actorcontext.Started || msg.Kind == actorcontext.Return {
+		s.host.Seat.Pass(s.ticket)
+		s.ticket = 0
+	}
 	rest := s.note(do)
 	s.mu.Unlock()
 	s.act(rest)
@@ -159,13 +165,16 @@ func (s *Side) receive(msg *actorcontext.Message) {
 // the protocol, the context is lost. s.mu is held.
 func (s *Side) take(msg *actorcontext.Message) (do actorcontext.Do, broken error) {
 	if s.m.IsFull() {
-		do = s.m.Took(s.front.taken.Load())
+		do = s.m.Took(s.taken())
 	}
 	more, broken := s.m.Receive(msg)
 	if broken != nil {
 		more = s.m.Lose(s.Lost(broken.Error()))
 	}
 	do |= more
+	if s.stream == nil { // After the failure of a call, the machine lets a peer send what only tasks have.
+		do &^= actorcontext.Drop | actorcontext.Deliver | actorcontext.Enter
+	}
 	if do&actorcontext.Drop != 0 {
 		s.box.drop()
 		s.host.Count.Lagged.Add(1)
@@ -186,7 +195,7 @@ func (s *Side) take(msg *actorcontext.Message) (do actorcontext.Do, broken error
 		case actorcontext.Return:
 			s.result = msg.Payload
 		case actorcontext.Error:
-			s.late = msg.Late
+			s.result = msg.Late
 		default: // Lost.
 		}
 	}

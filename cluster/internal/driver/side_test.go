@@ -2,6 +2,7 @@ package driver
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 
@@ -12,12 +13,14 @@ import (
 type nowhere struct{}
 
 func (nowhere) IsLocal() bool                { return false }
+func (nowhere) IsDirect() bool               { return false }
+func (nowhere) Enter(_, _ *Side)             {}
 func (nowhere) Remove(*Side)                 {}
 func (nowhere) Answer(*actorcontext.Message) {}
 func (nowhere) Say(*actorcontext.Message)    {}
 
 func newParent() *Side {
-	return New(&Host{}, nowhere{}, actorcontext.About{Side: actorcontext.Parent}, actorcontext.Buffer{})
+	return New(&Host{}, nowhere{}, actorcontext.Open, actorcontext.About{Side: actorcontext.Parent}, actorcontext.Buffer{})
 }
 
 // When a context ends, so does the ctx of its block. Whoever waits for the end in that ctx must not
@@ -56,4 +59,22 @@ func TestSubscribe_wakesAReaderThatIsAboutToWait(t *testing.T) {
 			t.Error("the reader goes to sleep")
 		}
 	})
+}
+
+// A call has no stream, whatever its peer sends.
+func TestSide_callSurvivesMessagesOfAStream(t *testing.T) {
+	s := New(&Host{}, nowhere{}, actorcontext.Call, actorcontext.About{Side: actorcontext.Parent}, actorcontext.Buffer{Size: 1, Overrun: actorcontext.OverrunDrops})
+	s.m.Sent(actorcontext.Call)
+	if s.Postpone(&actorcontext.Message{For: actorcontext.Yield, Seq: 1}, 2*large, nil) {
+		t.Error("a value waits for a reader")
+	}
+	s.Withdrawn(1)
+	failure := errors.New("out of order")
+	s.Receive(&actorcontext.Message{Kind: actorcontext.Error, Seq: 4, Err: failure, Late: []byte("late")})
+	for i, kind := range []actorcontext.Kind{actorcontext.Started, actorcontext.Yield, actorcontext.Yield, actorcontext.Stop} {
+		s.Receive(&actorcontext.Message{Kind: kind, Seq: uint64(i + 1)})
+	}
+	if result, err := s.Outcome(t.Context()); result != nil || !errors.Is(err, failure) || s.State().State != actorcontext.Done {
+		t.Errorf("got %q and %v in state %v, want only the failure", result, err, s.State().State)
+	}
 }
