@@ -41,7 +41,8 @@ const (
 	rawEcho   = "raw.echo"
 	rawStream = "raw.stream" // Asks for so many messages on rawData.
 	rawData   = "raw.data"
-	rawUsed   = "raw.used" // Asks what the server has used; with any data, after a collection.
+	rawUsed   = "raw.used"   // Asks what the server has used; with any data, after a collection.
+	rawBroker = "raw.broker" // Asks the same of the broker.
 )
 
 // serve is the main function of the other processes: of the broker, if there is no
@@ -104,7 +105,11 @@ func serveBroker(ctx context.Context, answer func([]byte) error) error {
 	if _, err = discovery.NewRegistrar(ctx, discovery.RegistrarConfig{Name: "bench", Bus: bus}); err != nil {
 		return err
 	}
-	if err := answer([]byte(b.URL())); err != nil {
+	_, err = bus.Subscribe(rawBroker, "", func(_, reply string, _ []byte) {
+		text, _ := json.Marshal(used(false)) // Numbers.
+		_ = bus.Publish(reply, "", text)     // Else the client times out.
+	})
+	if err := errors.Join(err, bus.Flush(ctx), answer([]byte(b.URL()))); err != nil {
 		return err
 	}
 	select {}
@@ -210,18 +215,25 @@ func used(settle bool) usage {
 // usedByBoth returns what the client and the server have used.
 func usedByBoth(b *testing.B, settle bool) (here, there usage) {
 	b.Helper()
+	there = usedBy(b, rawUsed, settle)
+	return used(settle), there
+}
+
+// usedBy asks the process that answers on subject what it has used.
+func usedBy(b *testing.B, subject string, settle bool) (there usage) {
+	b.Helper()
 	var ask []byte
 	if settle {
 		ask = []byte("settle")
 	}
-	m, err := conn.Request(rawUsed, ask, patience)
+	m, err := conn.Request(subject, ask, patience)
 	if err == nil {
 		err = json.Unmarshal(m.Data, &there)
 	}
 	if err != nil {
 		b.Fatal(err)
 	}
-	return used(settle), there
+	return there
 }
 
 // byHand is what a good program does without Tandem to run a task of the same process

@@ -131,17 +131,20 @@ func beside(b *testing.B, raw, ours func(b *testing.B)) {
 	b.Run("with=tandem", ours)
 }
 
-// spending returns a function that reports what the benchmark has used in both
-// processes since spending was called.
+// spending returns a function that reports what the benchmark has used in client,
+// server and broker since spending was called.
 func spending(b *testing.B) (done func()) {
 	b.Helper()
 	here, there := usedByBoth(b, true)
+	broker := usedBy(b, rawBroker, false).Processor
 	b.ResetTimer()
 	return func() {
 		b.StopTimer()
 		hereNow, thereNow := usedByBoth(b, false)
 		report(b, float64(b.Elapsed())/float64(b.N), "ns/op")
-		report(b, float64(hereNow.Processor+thereNow.Processor-here.Processor-there.Processor)/float64(b.N), "cpu-ns/op")
+		ends := hereNow.Processor + thereNow.Processor - here.Processor - there.Processor
+		report(b, float64(ends)/float64(b.N), "cpu-ns/op")
+		report(b, float64(ends+usedBy(b, rawBroker, false).Processor-broker)/float64(b.N), "total-cpu-ns/op")
 		report(b, float64(hereNow.Mallocs+thereNow.Mallocs-here.Mallocs-there.Mallocs)/float64(b.N), "mallocs/op")
 	}
 }

@@ -51,6 +51,7 @@ var units = []struct{ unit, title string }{
 	{"ns/op", "time"},
 	{"p99-ns/op", "time, 99th percentile"},
 	{"cpu-ns/op", "processor time"},
+	{"total-cpu-ns/op", "the same with the broker's"},
 	{"mallocs/op", "allocations"},
 	{"opener-B/op", "bytes, opener"},
 	{"server-B/op", "bytes, server"},
