@@ -183,7 +183,8 @@ func (c *Client) findFar(ctx context.Context, name string) (id identity.ActorID,
 	}
 	id, ok, why := s.first(ctx, slices.Concat(good, doubtful))
 	for !ok {
-		away, isKnown := err, had
+		_, isKnown := c.guess(name) // Its node may have become suspect by now.
+		away := err
 		if err == nil && why != nil && c.wasAway() { // Its own connection was lost in between.
 			away, isKnown = &awayError{why}, false
 		}

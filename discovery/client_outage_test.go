@@ -208,6 +208,21 @@ func TestClient_findsWhileItsConnectionMoves(t *testing.T) {
 	})
 }
 
+// When all brokers die, that of the actor may be the first, and its node becomes suspect. A lookup then has
+// nothing to fall back on, so it waits for its connection.
+func TestClient_waitsIfTheKnownActorBecomesSuspect(t *testing.T) {
+	inBubble(t, func(w *world) {
+		w.registrar(nil)
+		m, n := w.node("m"), w.node("n")
+		bob := m.register("bob")
+		n.wantFound("bob", bob)
+		n.bus.cut.Store(true)
+		time.AfterFunc(time.Millisecond, func() { n.Suspect(bob.Node.UUID, "nobody listens") })
+		time.AfterFunc(2500*time.Millisecond, func() { n.bus.cut.Store(false) })
+		n.wantFound("bob", bob)
+	})
+}
+
 // Nobody is denied because his own connection moves to another broker just now, be he
 // known to who looks or not.
 func TestClient_findsWhoseConnectionMoves(t *testing.T) {
