@@ -62,6 +62,10 @@ func TestRuns_outliveGatewayAndRegistrar(t *testing.T) {
 	}
 	attach.prints(1, `^error: run \w+: canceled by alice@other: enough$`)
 	t.Logf("node attach has printed %d numbers", countsUp(t, attach.printed()))
+	eventually(t, "the registrar knows of the end", func() bool { // Unreported events die with their node.
+		out, _ := o.node("runs")
+		return strings.Contains(out, "canceled by alice@other: enough")
+	})
 
 	w = o.count(asRun)
 	attach = start(t, o.env, "node", "attach", w.id)
