@@ -93,7 +93,7 @@ func (s *Side) offer(kind actorcontext.Kind, payload []byte) (again <-chan struc
 	s.mu.Unlock()
 	switch {
 	case again != nil || err != nil:
-	case kind != actorcontext.Started && kind != actorcontext.Stop: // After these, more often follows at once, and shares the batch.
+	case kind != actorcontext.Started && kind != actorcontext.Stop: // These two often share a batch with the next message.
 		s.host.Port.Push()
 	case kind == actorcontext.Started && s.isBrief:
 		s.host.Port.Soon()
