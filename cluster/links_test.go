@@ -283,29 +283,34 @@ func TestMaxTasks_oneAfterTheOtherOnABusyLink(t *testing.T) {
 	})
 }
 
-// Errors that nobody reads count as well, until they are on their way.
-func TestMaxTasks_errorsThatWaitCount(t *testing.T) {
+// A task keeps its place until its answer is on its way, so a peer that reads nothing cannot make the node hold more.
+func TestMaxTasks_answersThatWaitCount(t *testing.T) {
 	const most = 100
-	clustertest.Test(t, clustertest.Options{Config: cluster.Config{MaxTasks: most}}, func(t *testing.T, c *clustertest.Cluster) {
-		a, b := c.Node("a"), c.Node("b")
-		fail := cluster.Func[cluster.None, cluster.None]("fail")
-		p := spawnOn(t, a, b, fail.Serve(func(context.Context, cluster.None) (cluster.None, error) {
-			return cluster.None{}, errors.New(strings.Repeat("x", 16<<10))
-		}))
-		c.Stall(b)
-		var callers sync.WaitGroup
-		for range 5_000 {
-			callers.Go(func() {
-				if _, err := fail.Call(t.Context(), p, cluster.None{}); err == nil {
-					t.Error("it did not fail")
+	text := strings.Repeat("x", 16<<10)
+	ask := cluster.Func[cluster.None, string]("ask")
+	for name, failure := range map[string]error{"results": nil, "errors": errors.New(text)} {
+		t.Run(name, func(t *testing.T) {
+			clustertest.Test(t, clustertest.Options{Config: cluster.Config{MaxTasks: most}}, func(t *testing.T, c *clustertest.Cluster) {
+				a, b := c.Node("a"), c.Node("b")
+				p := spawnOn(t, a, b, ask.Serve(func(context.Context, cluster.None) (string, error) { return text, failure }))
+				c.Stall(b)
+				var callers sync.WaitGroup
+				for range 10 { // A burst may be refused before it has filled the link.
+					for range 5 * most {
+						callers.Go(func() {
+							if got, err := ask.Call(t.Context(), p, cluster.None{}); err == nil && (failure != nil || got != text) {
+								t.Errorf("got a result of %d bytes", len(got))
+							}
+						})
+					}
+					synctest.Wait()
 				}
+				if got := a.Stats(); got.Contexts != most || got.Tasks != most {
+					t.Errorf("%d contexts and %d tasks wait for a peer that does not read, want %d", got.Contexts, got.Tasks, most)
+				}
+				c.Release(b)
+				callers.Wait()
 			})
-		}
-		synctest.Wait()
-		if n := a.Stats().Contexts; n > 2*most {
-			t.Errorf("%d contexts wait for a peer that does not read, with room for %d tasks", n, most)
-		}
-		c.Release(b)
-		callers.Wait()
-	})
+		})
+	}
 }

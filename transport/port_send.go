@@ -25,7 +25,7 @@ const pushPause = 20 * time.Microsecond
 // [fault.ErrMisuse]. If the node speaks no common version, the error is a [*fault.Incompatible].
 func (p *Port) Send(ctx context.Context, node identity.UUID, class Class, frame []byte) error {
 	for {
-		room, err := p.offer(node, class, frame, nil, plain, true)
+		room, err := p.offer(node, class, frame, nil, plain, nil, true)
 		if room == nil || err != nil {
 			return err
 		}
@@ -44,19 +44,25 @@ func (p *Port) Send(ctx context.Context, node identity.UUID, class Class, frame 
 // trying again. For control frames the error is then [fault.ErrBusy], because their senders may not
 // be able to wait. All other errors are those of Send.
 func (p *Port) Offer(node identity.UUID, class Class, head, body []byte) (room <-chan struct{}, err error) {
-	return p.offer(node, class, head, body, plain, false)
+	return p.offer(node, class, head, body, plain, nil, false)
+}
+
+// OfferThen is like Offer. If the frame is accepted, it calls accepted before the frame can leave.
+// That function may be nil. It must not block or use the port.
+func (p *Port) OfferThen(node identity.UUID, class Class, head, body []byte, accepted func()) (room <-chan struct{}, err error) {
+	return p.offer(node, class, head, body, plain, accepted, false)
 }
 
 // Ask is Offer for a control frame that requests something. However small, it gets none of the
 // space that is reserved for answers and cancels.
 func (p *Port) Ask(node identity.UUID, head, body []byte) (room <-chan struct{}, err error) {
-	return p.offer(node, Control, head, body, asking, false)
+	return p.offer(node, Control, head, body, asking, nil, false)
 }
 
 // Beat is Offer for a control frame that is only a heartbeat or the answer to one. [Port.Heard]
 // ignores whether it arrives.
 func (p *Port) Beat(node identity.UUID, frame []byte) (room <-chan struct{}, err error) {
-	return p.offer(node, Control, frame, nil, beating, false)
+	return p.offer(node, Control, frame, nil, beating, nil, false)
 }
 
 // A purpose says how a frame is treated on its way.
@@ -68,8 +74,8 @@ const (
 	beating         // as Beat says
 )
 
-// offer is Offer for a frame with that purpose. If thenPush is set, it calls push.
-func (p *Port) offer(node identity.UUID, class Class, head, body []byte, is purpose, thenPush bool) (<-chan struct{}, error) {
+// offer is OfferThen for a frame with that purpose. If thenPush is set, it calls push.
+func (p *Port) offer(node identity.UUID, class Class, head, body []byte, is purpose, accepted func(), thenPush bool) (<-chan struct{}, error) {
 	maxPayload := p.bus.MaxPayload()
 	size := len(head) + len(body)
 	if limit := maxPayload - batchHeader - frameHeader; size > limit {
@@ -99,6 +105,9 @@ func (p *Port) offer(node identity.UUID, class Class, head, body []byte, is purp
 		return l.vacancy(), fmt.Errorf("send to %v: %w", node, fault.ErrBusy)
 	default:
 		return l.vacancy(), nil
+	}
+	if accepted != nil {
+		accepted()
 	}
 	if thenPush {
 		p.push()

@@ -82,8 +82,12 @@ func (s *Side) offer(kind actorcontext.Kind, payload []byte) (again <-chan struc
 		}
 		msg.Ahead, payload = true, nil
 	}
+	var accepted func()
+	if kind == actorcontext.Return {
+		accepted = s.vacate
+	}
 	var buf [64]byte
-	again, err = s.host.Port.Offer(s.Peer().Node.UUID, transport.Data, actorcontext.AppendHead(buf[:0], &msg), payload)
+	again, err = s.host.Port.OfferThen(s.Peer().Node.UUID, transport.Data, actorcontext.AppendHead(buf[:0], &msg), payload, accepted)
 	if again == nil && err == nil {
 		s.sent(kind)
 		if msg.Ahead {
@@ -133,6 +137,9 @@ func (s *Side) hand(msg *actorcontext.Message, payload []byte) (again <-chan str
 		msg.Payload = t.box.copy(payload)
 	default:
 		msg.Payload = slices.Clone(payload)
+	}
+	if msg.Kind == actorcontext.Return {
+		s.vacate()
 	}
 	s.sent(msg.Kind)
 	t.receive(msg)
@@ -273,10 +280,13 @@ func (s *Side) answer(msg actorcontext.Message) {
 	}
 }
 
-// say is answer for a goroutine that may wait for room.
+// say is answer for a goroutine that may wait for room. A child says only its last message.
 func (s *Side) say(msg actorcontext.Message) {
+	if s.twin != nil {
+		s.vacate()
+	}
 	if !s.handControl(&msg) {
-		s.link.Say(&msg)
+		s.link.Say(&msg, s.vacate)
 	}
 }
 

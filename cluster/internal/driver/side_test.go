@@ -12,12 +12,12 @@ import (
 // A nowhere is a link to a node that nobody can reach.
 type nowhere struct{}
 
-func (nowhere) IsLocal() bool                { return false }
-func (nowhere) IsDirect() bool               { return false }
-func (nowhere) Enter(_, _ *Side)             {}
-func (nowhere) Remove(*Side)                 {}
-func (nowhere) Answer(*actorcontext.Message) {}
-func (nowhere) Say(*actorcontext.Message)    {}
+func (nowhere) IsLocal() bool                     { return false }
+func (nowhere) IsDirect() bool                    { return false }
+func (nowhere) Enter(_, _ *Side)                  {}
+func (nowhere) Remove(*Side)                      {}
+func (nowhere) Answer(*actorcontext.Message)      {}
+func (nowhere) Say(*actorcontext.Message, func()) {}
 
 func newParent() *Side {
 	return New(&Host{}, nowhere{}, actorcontext.Open, actorcontext.About{Side: actorcontext.Parent}, actorcontext.Buffer{})
