@@ -3,9 +3,13 @@ package cluster_test
 import (
 	"context"
 	"errors"
+	"runtime"
 	"runtime/debug"
 	"strings"
+	"sync"
 	"testing"
+
+	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandem-actors/tandem/cluster"
 )
@@ -37,6 +41,29 @@ func TestInline_isAnOrdinaryCall(t *testing.T) {
 		}
 		if _, err := a.Spawn(w.ctx(), "task", stream.Serve(started).Inline()); !errors.Is(err, cluster.ErrMisuse) {
 			w.Errorf("an inline task: %v, want ErrMisuse", err)
+		}
+	})
+}
+
+// An inline endpoint that exits its goroutine, as t.Fatal does, takes its caller with it. The call ends all the same.
+func TestInline_goexitLeavesNothing(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a := w.node("a")
+		p := w.spawn(a, "actor", double.Serve(func(context.Context, int) (int, error) {
+			runtime.Goexit()
+			return 0, nil
+		}).Inline())
+		span := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}})
+		for name, ctx := range map[string]context.Context{"plain": w.ctx(), "traced": trace.ContextWithSpanContext(w.ctx(), span)} {
+			var caller sync.WaitGroup
+			caller.Go(func() {
+				_, err := double.Call(ctx, p, 1)
+				w.Errorf("a %s call returned, with error %v", name, err)
+			})
+			caller.Wait()
+			if got := a.Stats(); got.Contexts != 0 || got.Tasks != 0 {
+				w.Errorf("%d contexts and %d tasks are left after a %s call", got.Contexts, got.Tasks, name)
+			}
 		}
 	})
 }

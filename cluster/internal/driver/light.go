@@ -194,6 +194,9 @@ func (c *Light) makeSides() {
 	child.mark.CompareAndSwap(0, c.mark.Load())
 }
 
+// LeaveForCaller is like [Side.LeaveForCaller].
+func (c *Light) LeaveForCaller() { c.expand().LeaveForCaller() }
+
 // IsLocal is like [Side.IsLocal].
 func (*Light) IsLocal() bool { return true }
 
