@@ -48,11 +48,16 @@ func save(t *testing.T, path, kind string, der []byte) {
 	}
 }
 
+// public is the authority that the system trusts. A process reads that once, so repeated runs share it.
+var public tls.Certificate
+
 // A registrar says to others what links are made with. If no authority is theirs alone,
 // it does not say that to everybody who has a certificate of some authority.
 func TestTLS_peersOfAPublicAuthorityShareAName(t *testing.T) {
 	dir := t.TempDir()
-	public := issue(t, "authority", nil)
+	if public.Leaf == nil {
+		public = issue(t, "authority", nil)
+	}
 	system := filepath.Join(dir, "system")
 	save(t, system, "CERTIFICATE", public.Certificate[0])
 	t.Setenv("SSL_CERT_FILE", system) // It is read once, and by no other test here.
