@@ -27,7 +27,7 @@ func execute(s *fixture, stdin []byte, args ...string) (stdout, stderr []byte, e
 				return err
 			}
 		}
-		if err := c.CloseSend(ctx); err != nil {
+		if err := c.CloseSend(ctx); err != nil && !errors.Is(err, cluster.ErrClosed) { // The program may have ended.
 			return err
 		}
 		for o, err := range c.All(ctx) {
