@@ -228,11 +228,22 @@ func TestLinks_H08_ctxIsDoneBeforeTheErrorIsSeen(t *testing.T) {
 func TestMaxTasks_oneAfterTheOther(t *testing.T) {
 	eachFabric(t, func(w *world) {
 		a, b := w.with(cluster.Config{Name: "a", MaxTasks: 1}), w.node("b")
-		w.spawn(a, "actor", serveDouble())
+		fail := cluster.Func[bool, cluster.None]("fail")
+		w.spawn(a, "actor", serveDouble(), fail.Serve(func(ctx context.Context, fails bool) (cluster.None, error) {
+			if fails {
+				return cluster.None{}, errOwn
+			}
+			ctx.Done() // Now a local call has sides, too.
+			return cluster.None{}, nil
+		}))
 		for _, p := range []*cluster.Portal{w.find(a, "actor"), w.find(b, "actor")} {
 			for i := range sim.Often(10_000) {
 				if _, err := double.Call(w.ctx(), p, i); err != nil {
 					w.Fatalf("call %d: %v", i, err)
+				}
+				fails := i%2 == 0
+				if _, err := fail.Call(w.ctx(), p, fails); errors.Is(err, cluster.ErrBusy) || (err != nil) != fails {
+					w.Fatalf("call %d, which is to fail (%v): %v", i, fails, err)
 				}
 			}
 		}
