@@ -34,7 +34,9 @@ func (n *testNode) wantRequests(what string, want int64, f func()) {
 func (w *world) wantUnsubscribed(when, name string) {
 	w.Helper()
 	synctest.Wait()
-	if _, err := w.attach().Request(w.Context(), subjects{"tandem.default."}.name(name), nil); !errors.Is(err, fault.ErrUnreachable) {
+	ctx, stop := context.WithTimeout(w.Context(), time.Second) // A subscriber would never answer.
+	defer stop()
+	if _, err := w.attach().Request(ctx, subjects{"tandem.default."}.name(name), nil); !errors.Is(err, fault.ErrUnreachable) {
 		w.Errorf("%s: request to who hears news of %q: %v, want nobody", when, name, err)
 	}
 }
