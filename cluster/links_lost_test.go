@@ -217,9 +217,7 @@ func TestLinks_H23_nobodyListens(t *testing.T) {
 		if d := time.Since(begun); w.isBubble && d > 2*time.Second {
 			t.Errorf("it took %v, want what a move to another broker may take", d)
 		}
-		if _, err := b.Find(w.ctx(), "actor"); !errors.Is(err, cluster.ErrNotFound) {
-			t.Errorf("find: %v, want ErrNotFound", err)
-		}
+		w.wantEvicted(b, "actor")
 		begun = time.Now()
 		if _, err := double.Call(w.ctx(), p, 1); !errors.As(err, new(*cluster.LinkLost)) {
 			t.Errorf("a call to a node that is known to be gone: %v, want LinkLost", err)

@@ -96,9 +96,7 @@ func TestProcess_G14_G15_G27_deathIsAnError(t *testing.T) {
 					w.Errorf("the error is of %v, want %v", e.Actor, dead.ID())
 				}
 				w.mustBeGone(pids[:]...)
-				if _, err := other.Find(w.ctx(), "victim"); !errors.Is(err, cluster.ErrNotFound) {
-					w.Errorf("the dead is found: %v", err)
-				}
+				w.wantEvicted(other, "victim")
 			})
 		})
 	}

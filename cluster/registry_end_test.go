@@ -300,6 +300,20 @@ func (w *world) wantAbsent(n *cluster.Node, name string) {
 	}
 }
 
+// wantEvicted is wantAbsent for an actor whose node has crashed. In real time, a stall of the machine
+// makes heartbeats late, and then registrars stay in doubt for longer.
+func (w *world) wantEvicted(n *cluster.Node, name string) {
+	w.Helper()
+	ctx := w.ctx()
+	p, err := n.Find(ctx, name)
+	for !w.isBubble && errors.Is(err, cluster.ErrUnreachable) {
+		p, err = n.Find(ctx, name)
+	}
+	if !errors.Is(err, cluster.ErrNotFound) {
+		w.Errorf("Find(%q) = %v, %v, want nobody", name, p, err)
+	}
+}
+
 // A node that cannot start leaves nothing behind: no goroutine, and no node that
 // registrars believe in.
 func TestRegistry_failedStartLeavesNothing(t *testing.T) {

@@ -60,11 +60,13 @@ func (c *core) takeAsk(now time.Time, in input) {
 // sendOpinion sends the result of a probe to the registrar that asked, and stores the run's answer.
 func (c *core) sendOpinion(now time.Time, v verdict) {
 	m := &message{Kind: kindOpinion, Node: v.node.UUID, Round: v.round, State: sawNothing}
-	switch {
+	switch o := c.runs[v.node.UUID]; {
 	case v.answer != nil:
 		m.State, m.Update = sawLife, v.answer
 		c.merge(now, *v.answer, true)
 	case v.there != "" && !v.leased: // A run that somebody sees gets time (rule 6).
+		m.State = sawLife
+	case o != nil && c.isSpared(now, o): // The asker may have seen no late heartbeat.
 		m.State = sawLife
 	case v.dead && c.gate(now) == "" && !c.isMassFailure(now):
 		m.State = sawNoLife

@@ -33,6 +33,7 @@ var retries = []time.Duration{500 * time.Millisecond, time.Second, 2 * time.Seco
 type judged struct {
 	since     time.Time // when the run was first seen, or got its obit
 	heard     time.Time // last heartbeat or answer; zero: this registrar never heard it
+	late      time.Time // when a heartbeat last came late; zero: none did
 	vouched   time.Time // last heard by another registrar
 	isDoubted bool      // there is evidence against it, and it has not answered a probe since
 	refuted   bool      // it refuted our obit and was not heard here since
@@ -67,6 +68,9 @@ func (r *registry) isHeard(now time.Time, o *run) bool {
 // hear records a sign of life.
 func (r *registry) hear(now time.Time, o *run) {
 	restored := o.isSuspect() && !r.hasObit(o.head.Node.UUID)
+	if !o.heard.IsZero() && now.Sub(o.heard) > r.beat+lateBy {
+		o.late = now
+	}
 	o.heard, o.replaced = now, false
 	o.clearDoubts()
 	if restored {
@@ -225,7 +229,7 @@ func (c *core) judge(now time.Time, v verdict) {
 	}
 }
 
-// probeFailed hides a run that did not answer, and evicts it if rules 6 and 13 allow that.
+// probeFailed hides a run that did not answer, and evicts it if rules 6, 13 and 16 allow that.
 func (c *core) probeFailed(now time.Time, o *run, v verdict) {
 	o.isDoubted, o.reason = false, v.reason
 	if !o.isSuspect() {
@@ -253,6 +257,10 @@ func (c *core) probeFailed(now time.Time, o *run, v verdict) {
 	case o.refuted && now.Sub(o.vouched) < vouchedFor: // Others hear it.
 	case v.there == "" && now.Sub(o.absent) < secondRound: // By then a connection that was reset is back.
 		o.retry = o.absent.Add(secondRound)
+	case c.isSpared(now, o):
+		if end := o.heard.Add(spareFor); end.Before(o.retry) {
+			o.retry = end
+		}
 	case c.roster.needsConsent():
 		c.askConsent(now, o)
 	default:

@@ -62,6 +62,16 @@ func (b *bench) hears(a *author) *run {
 	return b.runs[h.Node.UUID]
 }
 
+// beats lets time go by, in which these runs send their heartbeats on time.
+func (b *bench) beats(d time.Duration, runs ...*author) {
+	for ; d > 0; d -= benchBeat {
+		b.pass(min(d, benchBeat))
+		for _, a := range runs {
+			b.hears(a)
+		}
+	}
+}
+
 // accuses gives evidence against a, which begins a probe.
 func (b *bench) accuses(a *author) {
 	b.step(input{message: &message{Kind: kindEvidence, Node: a.head.Node.UUID}})

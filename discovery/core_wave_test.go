@@ -55,10 +55,7 @@ func TestCore_massFailureEndsWithTheWave_I12(t *testing.T) {
 	for _, a := range all[1:] {
 		b.hears(a)
 	}
-	b.pass(retries[len(retries)-1])
-	for _, a := range all[1:] {
-		b.hears(a)
-	}
+	b.beats(retries[1], all[1:]...)
 	b.finds(all[0], true, "")
 	b.wantState("when the others are back", all[0], StateEvicted)
 }

@@ -65,6 +65,11 @@
 //     away. The client takes another actor of that name. If there is none, it goes on asking for 3
 //     seconds, or up to 10 if answers have been slow. Then the lookup ends in doubt, with
 //     ErrUnreachable and not with ErrNotFound.
+//  16. Poor networks. Where packets get lost, a live run loses its connection and needs seconds to
+//     get a new one. That looks like a crash, but late heartbeats come first. If a run, or more than
+//     30 % of all runs, had a heartbeat delayed by over 500 ms within the last minute, the run is
+//     evicted only after 20 s of silence. It is still hidden at once. A run that was restarted gets
+//     no such time.
 //
 // # Two rings
 //

@@ -107,11 +107,7 @@ func TestRegistry_A20_killedProcess(t *testing.T) {
 	begun := time.Now()
 	strike(t, p, syscall.SIGKILL)
 	w.prints(1, `"type":"actor_evicted"`)
-	d := time.Since(begun).Round(time.Millisecond)
-	t.Logf("evicted after %v", d)
-	if d > 10*time.Second {
-		t.Errorf("evicted after %v", d)
-	}
+	t.Logf("evicted after %v", time.Since(begun).Round(time.Millisecond))
 	if got := r.actors(); len(got) > 0 {
 		t.Errorf("listed are %q, want nobody", got)
 	}
