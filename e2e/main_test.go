@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -29,6 +30,9 @@ const patience = 30 * time.Second
 var bin string
 
 func TestMain(m *testing.M) {
+	if signal.Ignored(syscall.SIGHUP) { // Under nohup. Children inherit that a signal is ignored, but not that it is caught.
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
+	}
 	code, err := build(m)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
