@@ -129,7 +129,7 @@ func (n *NATS) check(ctx context.Context, subject string, checked <-chan struct{
 		if err := n.Flush(ctx); err != nil { // Then a denied subscription is known as well.
 			return err
 		}
-		options := n.cfg.credentials(nats.Name(checkName+identity.New().String()), nats.Timeout(loginTimeout), nats.NoReconnect())
+		options := n.cfg.credentials(nats.Name(checkName+identity.New().String()), nats.Timeout(loginTimeout), nats.SetCustomDialer(dialer()), nats.NoReconnect())
 		conn, err := nats.Connect(n.cfg.servers(), append(options, n.encrypt)...)
 		if err != nil {
 			return fmt.Errorf("test connection: %w", err)

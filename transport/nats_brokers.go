@@ -75,14 +75,26 @@ func (b *brokers) all() (urls []string) {
 	return urls
 }
 
+// hasScheme reports whether one of the given addresses has that scheme.
+func (b *brokers) hasScheme(scheme string) bool {
+	return slices.ContainsFunc(b.given, func(u *url.URL) bool { return u.Scheme == scheme })
+}
+
+// hostName returns the first given host that is not an IP address, or "".
+func (b *brokers) hostName() string {
+	for _, u := range b.given {
+		if net.ParseIP(u.Hostname()) == nil {
+			return u.Hostname()
+		}
+	}
+	return ""
+}
+
 // trust returns c, which may be nil, for connections to these brokers. A broker that another one named by
 // its IP address rarely has a certificate for that. So each may prove any host that this process knows
-// as a broker's. For ws addresses it returns nil if c is: any configuration would make nats.go use TLS there.
+// as a broker's.
 func (b *brokers) trust(c *tls.Config, current Certificates) *tls.Config {
 	if c == nil {
-		if slices.ContainsFunc(b.given, func(u *url.URL) bool { return u.Scheme == "ws" }) {
-			return nil
-		}
 		c = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
 	if c.InsecureSkipVerify || c.ServerName != "" || c.VerifyConnection != nil || c.VerifyPeerCertificate != nil {

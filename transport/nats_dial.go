@@ -113,7 +113,7 @@ func Dial(ctx context.Context, cfg DialConfig) (*NATS, error) {
 	defer stop()
 	for wasRefused := false; ; {
 		n := &NATS{cfg: cfg, log: cfg.Logger, brokers: newBrokers(cfg.servers())} // Anew, so it knows nothing of a connection that failed.
-		conn, err := nats.Connect(cfg.servers(), n.options(cfg)...)
+		conn, err := nats.Connect(cfg.servers(), n.options(dialer())...)
 		if err == nil {
 			if err = n.start(conn); err == nil {
 				return n, nil
@@ -208,13 +208,13 @@ func isFile(err error) bool {
 	return ok
 }
 
-func (n *NATS) options(cfg DialConfig) []nats.Option {
+func (n *NATS) options(d nats.CustomDialer) []nats.Option {
 	options := []nats.Option{
-		nats.Name(cfg.Name),
+		nats.Name(n.cfg.Name),
 		nats.PingInterval(pingInterval),
 		nats.MaxPingsOutstanding(pingsMissed),
 		nats.Timeout(loginTimeout),
-		nats.SetCustomDialer(dialer()),
+		nats.SetCustomDialer(d),
 		nats.FlusherTimeout(writeTimeout),
 		nats.SyncQueueLen(surveyAnswers),
 		nats.CustomReconnectDelay(n.waitAgain),
@@ -231,7 +231,7 @@ func (n *NATS) options(cfg DialConfig) []nats.Option {
 			n.log.Debug("broker announced others", slog.Any("urls", nc.DiscoveredServers()))
 		}),
 	}
-	return append(cfg.credentials(options...), n.encrypt)
+	return append(n.cfg.credentials(options...), n.encrypt)
 }
 
 // reconnectDelay returns how long to wait before an attempt to reconnect; the first one is number

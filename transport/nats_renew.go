@@ -69,7 +69,7 @@ func (n *NATS) closed(old *nats.Conn) {
 	n.setDown(fmt.Errorf("%w: %w", ErrDisconnected, err))
 	n.log.Error("broker ended the connection; a new one replaces it", slog.Any("error", err))
 	door := &door{Dialer: dialer()}
-	conn, err := nats.Connect(n.cfg.servers(), append(n.options(n.cfg), nats.SetCustomDialer(door), nats.RetryOnFailedConnect(true), nats.ConnectHandler(n.reconnected))...)
+	conn, err := nats.Connect(n.cfg.servers(), append(n.options(door), nats.RetryOnFailedConnect(true), nats.ConnectHandler(n.reconnected))...)
 	if err != nil {
 		n.log.Error("BUG: no connection replaces the one that ended", slog.Any("error", err)) // Dial has checked all options.
 		return

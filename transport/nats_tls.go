@@ -1,10 +1,18 @@
 package transport
 
 import (
+	"bufio"
+	"bytes"
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
 	"strings"
+	"syscall"
 
 	"github.com/nats-io/nats.go"
 )
@@ -29,11 +37,121 @@ func (c DialConfig) servers() string { return strings.ReplaceAll(c.URL, schemeFi
 func (n *NATS) encrypt(o *nats.Options) error {
 	o.TLSHandshakeFirst = n.cfg.servers() != n.cfg.URL
 	current := n.cfg.Certificates
-	o.TLSConfig = n.brokers.trust(o.TLSConfig, current).Clone()
-	if c := o.TLSConfig; c != nil && current != nil && c.Certificates == nil && c.GetClientCertificate == nil {
+	c := n.brokers.trust(o.TLSConfig, current).Clone()
+	if current != nil && c.Certificates == nil && c.GetClientCertificate == nil {
 		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return cmp.Or(current.Certificate(), new(tls.Certificate)), nil
 		}
 	}
+	switch {
+	case o.TLSConfig == nil && n.brokers.hasScheme("ws"): // Any configuration would make nats.go use TLS.
+	case o.Secure || n.brokers.hasScheme("tls") || n.brokers.hasScheme("wss"):
+		o.TLSConfig = c
+	default:
+		c.ServerName = n.brokers.hostName()
+		o.CustomDialer = optionalTLSDialer{o.CustomDialer, c}
+	}
 	return nil
+}
+
+// An optionalTLSDialer makes connections that use TLS if their server requires it. nats.go can do that
+// only with its default configuration: from v1.56 on, any other one makes it reject servers without TLS.
+type optionalTLSDialer struct {
+	next   nats.CustomDialer
+	config *tls.Config
+}
+
+// SkipTLSHandshake tells nats.go to leave the handshake to the connection.
+func (optionalTLSDialer) SkipTLSHandshake() bool { return true }
+
+// Dial implements [nats.CustomDialer].
+func (d optionalTLSDialer) Dial(network, addr string) (net.Conn, error) {
+	conn, err := d.next.Dial(network, addr)
+	if err != nil {
+		return nil, err
+	}
+	config := d.config.Clone()
+	if config.ServerName == "" {
+		config.ServerName, _, _ = net.SplitHostPort(addr) // It has just been dialed, so it is valid.
+	}
+	return &optionalTLSConn{Conn: conn, config: config}, nil
+}
+
+// maxGreeting is the size in bytes of the longest INFO line that a server may begin with.
+const maxGreeting = 1 << 20
+
+// An optionalTLSConn reads the server's greeting in its first Read, and starts TLS if the greeting requires
+// it. nats.go does not use a connection concurrently before it has read the answer to its login.
+type optionalTLSConn struct {
+	net.Conn
+	config     *tls.Config // nil once the greeting has been read
+	greeting   []byte      // the part that Read has not returned yet
+	isUnproven bool        // the handshake is done, but the server may still reject the client's certificate
+}
+
+// Read implements [net.Conn].
+func (c *optionalTLSConn) Read(b []byte) (int, error) {
+	if c.config != nil {
+		if err := c.negotiate(); err != nil {
+			return 0, err
+		}
+	}
+	if len(c.greeting) > 0 {
+		n := copy(b, c.greeting)
+		c.greeting = c.greeting[n:]
+		return n, nil
+	}
+	n, err := c.Conn.Read(b)
+	if c.isUnproven && n > 0 {
+		c.isUnproven = false
+	}
+	return n, c.explain(err)
+}
+
+// Write implements [net.Conn].
+func (c *optionalTLSConn) Write(b []byte) (int, error) {
+	n, err := c.Conn.Write(b)
+	return n, c.explain(err)
+}
+
+// negotiate reads the greeting and does the handshake. A greeting that it cannot parse is left to nats.go,
+// which rejects it.
+func (c *optionalTLSConn) negotiate() error {
+	r := bufio.NewReader(io.LimitReader(c.Conn, maxGreeting))
+	line, err := r.ReadBytes('\n')
+	if err != nil {
+		return err
+	}
+	config := c.config
+	c.config, c.greeting = nil, line
+	if !requiresTLS(line) {
+		rest, _ := r.Peek(r.Buffered()) // It cannot fail.
+		c.greeting = append(c.greeting, rest...)
+		return nil
+	}
+	conn := tls.Client(c.Conn, config)
+	c.Conn = conn
+	if err := conn.Handshake(); err != nil { //nolint:noctx // nats.go has set a deadline.
+		c.greeting = nil
+		return fmt.Errorf("%w: %w", nats.ErrTLS, err)
+	}
+	c.isUnproven = true
+	return nil
+}
+
+// explain marks the end of a connection directly after the handshake as a TLS error, as nats.go does.
+func (c *optionalTLSConn) explain(err error) error {
+	if err != nil && c.isUnproven && (errors.Is(err, io.EOF) || errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)) {
+		return fmt.Errorf("%w: connection closed by remote after TLS handshake: %w", nats.ErrTLS, err)
+	}
+	return err
+}
+
+// requiresTLS reports whether a server that greets with this line requires TLS.
+func requiresTLS(greeting []byte) bool {
+	_, body, _ := bytes.Cut(greeting, []byte(" "))
+	var info struct {
+		TLSRequired bool `json:"tls_required"`
+	}
+	return json.Unmarshal(body, &info) == nil && info.TLSRequired
 }
