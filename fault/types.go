@@ -22,15 +22,16 @@ type Types struct {
 }
 
 // A Registration gives an error type or value a label on the wire. [Type] and [Value] make one. The
-// zero Registration is invalid.
+// zero Registration is invalid. Registrations are comparable: those of the same label and the same
+// type or value are equal.
 type Registration struct{ kind }
 
 // A kind is the type or value that a label stands for.
 type kind struct {
-	label  string
-	typ    reflect.Type                      // Of a type: itself, or what it points to.
-	fields func(data []byte, into any) error // Of a type: decodes its fields.
-	value  error                             // Of a value.
+	label   string
+	typ     reflect.Type // Of a type: itself, or what it points to.
+	lenient bool         // Of a type: decoding ignores unknown fields.
+	value   error        // Of a value.
 }
 
 // Type registers the type T. Its exported fields travel as the values of calls do. Decoding is
@@ -40,14 +41,20 @@ type kind struct {
 // Never change a label or use it for something else. It should name the program and the meaning,
 // such as "shop.card_declined".
 func Type[T error](label string) Registration {
-	return Registration{kind{label: label, typ: reflect.TypeFor[T](), fields: value.UnmarshalStrict}}
+	return Registration{kind{label: label, typ: reflect.TypeFor[T]()}}
 }
 
 // Value registers the value err, such as one made by errors.New. An error that matches it at its
 // source, by errors.Is, matches it where it arrives.
 func Value(label string, err error) Registration {
+	if err != nil && !same(err, err) {
+		err = &incomparableError{err}
+	}
 	return Registration{kind{label: label, value: err}}
 }
+
+// An incomparableError holds a value that would make == on its Registration panic. NewTypes rejects it.
+type incomparableError struct{ error }
 
 // NewTypes combines registrations. It reports all mistakes in them at once.
 func NewTypes(registrations ...Registration) (*Types, error) {
@@ -114,6 +121,9 @@ func checkLabel(label string) error {
 // check returns an error if the type or value of k cannot travel.
 func (k *kind) check() (err error) {
 	if k.typ == nil {
+		if e, ok := errors.AsType[*incomparableError](k.value); ok {
+			return fmt.Errorf("a %T cannot be compared", e.error)
+		}
 		switch {
 		case k.value == nil:
 			return errors.New("there is no value")
@@ -139,7 +149,7 @@ func (k *kind) check() (err error) {
 	target, made := k.new()
 	data, err := value.Marshal(target)
 	if err == nil {
-		err = k.fields(data, target)
+		err = k.unmarshal(data, target)
 	}
 	if err != nil {
 		return fmt.Errorf("%v cannot travel: %w", k.typ, err)
@@ -159,6 +169,14 @@ func (k *kind) new() (target any, made func() error) {
 	return p.Interface(), func() error { return p.Elem().Interface().(error) }
 }
 
+// unmarshal decodes the fields of an error of type k.
+func (k *kind) unmarshal(data []byte, target any) error {
+	if k.lenient {
+		return value.Unmarshal(data, target)
+	}
+	return value.UnmarshalStrict(data, target)
+}
+
 // decode returns the error that k stands for, with the fields in detail. The type may have its own
 // decoder, which might panic on data that a peer made up.
 func (k *kind) decode(detail []byte) (known, err error) {
@@ -171,7 +189,7 @@ func (k *kind) decode(detail []byte) (known, err error) {
 		}
 	}()
 	target, made := k.new()
-	if err := k.fields(detail, target); err != nil {
+	if err := k.unmarshal(detail, target); err != nil {
 		return nil, err
 	}
 	if known = Sane(made()); reflect.TypeOf(known) != k.typ {
@@ -210,7 +228,7 @@ const draining = "draining"
 func ours[T typed]() Registration {
 	var zero T
 	r := Type[T](zero.ErrorType())
-	r.fields = value.Unmarshal
+	r.lenient = true
 	return r
 }
 

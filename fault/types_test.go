@@ -310,3 +310,26 @@ func TestTypes_unknownFieldsDoNotPass(t *testing.T) {
 		t.Errorf("got %v, %v", got, err)
 	}
 }
+
+func TestRegistration_isComparable(t *testing.T) {
+	all := func() []Registration {
+		return []Registration{
+			{},
+			Type[*diskError]("disk"), Type[*diskError]("other"), Type[codeError]("disk"), ours[*LinkLost](),
+			Value("disk", io.EOF), Value("disk", io.ErrClosedPipe), Value("disk", codeError(1)), Value("disk", nil),
+		}
+	}
+	index := make(map[Registration]int)
+	for i, r := range all() {
+		index[r] = i
+	}
+	for want, r := range all() {
+		if got, ok := index[r]; !ok || got != want {
+			t.Errorf("registration %d equals registration %d (found: %v)", want, got, ok)
+		}
+	}
+	a, b := Value("x", sliceError{"a"}), Value("x", sliceError{"b"})
+	if a == b {
+		t.Error("registrations of different values that cannot be compared are equal")
+	}
+}
