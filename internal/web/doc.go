@@ -25,6 +25,7 @@ const (
 	WriteTimeout      = 10 * time.Second // of one answer, or of one write to a stream
 	BodyTimeout       = 5 * time.Second  // of the body of a request
 	Heartbeat         = 15 * time.Second // of a stream without news
+	ClientTimeout     = 20 * time.Second // of a client's machine that does not answer
 	readHeaderTimeout = 5 * time.Second
 	idleTimeout       = 2 * time.Minute
 	maxHeaderBytes    = 16 << 10

@@ -19,22 +19,33 @@ import (
 
 // A Server answers HTTP requests. Who is slow is cut off: a request has
 // [BodyTimeout] for its body, and every write of an answer [WriteTimeout].
+// If a client's machine does not answer for [ClientTimeout], its connection is
+// closed and its requests are canceled.
 type Server struct {
-	http *http.Server
+	http          *http.Server
+	clientTimeout time.Duration
+	stopping      chan struct{} // Closed when the server stops.
 
-	mu     sync.Mutex        // Guards silent.
-	silent map[net.Conn]bool // Connections that have not asked anything yet; nil once the server stops.
+	mu       sync.Mutex            // Guards the fields below.
+	monitors map[net.Conn]*monitor // Of the open TCP connections.
+	silent   map[net.Conn]bool     // Connections that have not asked anything yet; nil once the server stops.
 }
 
 // NewServer returns a server that does not listen yet; h comes from [Guard.Protect].
 // log gets what goes wrong with connections.
 func NewServer(h http.Handler, log *slog.Logger) *Server {
-	s := &Server{silent: make(map[net.Conn]bool)}
+	s := &Server{
+		clientTimeout: ClientTimeout,
+		stopping:      make(chan struct{}),
+		monitors:      make(map[net.Conn]*monitor),
+		silent:        make(map[net.Conn]bool),
+	}
 	s.http = &http.Server{
-		Handler:           h,
+		Handler:           s.monitored(h),
 		ReadHeaderTimeout: readHeaderTimeout,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeaderBytes,
+		ConnContext:       s.accept,
 		ConnState:         s.track,
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelWarn),
 	}
@@ -130,7 +141,8 @@ func (p *patient) Unwrap() http.ResponseWriter { return p.ResponseWriter }
 // Handler returns what answers.
 func (s *Server) Handler() http.Handler { return s.http.Handler }
 
-// Serve answers on l until Close, then returns nil. It closes l.
+// Serve answers on l until Close, then returns nil. It closes l, which should come from
+// [Listen] and may be wrapped in TLS.
 func (s *Server) Serve(l net.Listener) error {
 	if err := s.http.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("serve http: %w", err)
@@ -148,11 +160,47 @@ func (s *Server) Close(ctx context.Context) error {
 	return nil
 }
 
+// monitorKey is the key of a connection's monitor in the contexts of its requests.
+type monitorKey struct{}
+
+// accept starts to monitor a new connection, and returns the context of its requests.
+func (s *Server) accept(ctx context.Context, c net.Conn) context.Context {
+	ctx, cancel := context.WithCancel(ctx) // Its parent is never done, so nothing leaks without cancel.
+	m := newMonitor(c, s.clientTimeout, cancel)
+	if m == nil {
+		return ctx
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.monitors[c] = m
+	return context.WithValue(ctx, monitorKey{}, m)
+}
+
+// monitored returns h, which tells the monitor of a connection about its requests.
+func (s *Server) monitored(h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if m, ok := r.Context().Value(monitorKey{}).(*monitor); ok {
+			m.begin()
+			defer func() {
+				if waited := m.end(r.Context(), s.stopping); waited { // The end of the answer is still to be written.
+					_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(WriteTimeout)) // The client is gone if it fails.
+				}
+			}()
+		}
+		h.ServeHTTP(w, r)
+	})
+}
+
 // track knows the connections that are open but have not asked anything, as
 // browsers make them in advance. Shutdown would wait for a question.
+// It also stops the monitors of connections that have ended.
 func (s *Server) track(c net.Conn, state http.ConnState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if m := s.monitors[c]; m != nil && (state == http.StateClosed || state == http.StateHijacked) {
+		m.stop()
+		delete(s.monitors, c)
+	}
 	switch {
 	case state != http.StateNew:
 		delete(s.silent, c)
@@ -169,6 +217,9 @@ func (s *Server) hangUp() {
 	defer s.mu.Unlock()
 	for c := range s.silent {
 		_ = c.Close() // Nothing was said.
+	}
+	if s.silent != nil {
+		close(s.stopping)
 	}
 	s.silent = nil
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 	"github.com/tandem-actors/tandem/internal/registrar/natsapi"
 	"github.com/tandem-actors/tandem/internal/statedir"
+	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
 	"github.com/tandem-actors/tandem/transport/broker"
@@ -241,7 +242,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 	if err := r.openState(); err != nil {
 		return err
 	}
-	if r.listener, err = net.Listen("tcp", r.cfg.HTTP); err != nil {
+	if r.listener, err = web.Listen(r.cfg.HTTP); err != nil {
 		return &ListenError{PortHTTP, r.cfg.HTTP, err}
 	}
 	url := r.cfg.NATS
