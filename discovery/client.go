@@ -75,9 +75,8 @@ type Client struct {
 
 	mu       sync.Mutex // guards all below
 	closed   bool
-	draining bool      // the log stays empty: only this node finds its actors
 	posts    chan post // in the order of the log; closed by Close
-	head     head      // without the log's part
+	head     head      // without the log's part; while it is Draining, the log stays empty
 	log      nodeLog
 	last     int64     // when the last actor registered: no two are equal
 	unsent   unsent    // operations that were written but not sent

@@ -41,6 +41,10 @@ type NodeRecord struct {
 	Epoch    uint64          `json:"epoch"`              // rises with each run of a name
 	Reason   string          `json:"reason,omitempty"`   // why it is suspect or evicted
 	Behind   bool            `json:"behind"`             // it has registered something that this registrar does not have yet
+
+	// Draining is set if the node has said that it takes no more work. That does not change its
+	// State. Nodes and registrars of older releases never set it.
+	Draining bool `json:"draining,omitempty"`
 }
 
 func (r *registry) state(o *run) State {
@@ -160,7 +164,7 @@ func (r *registry) nodes() []NodeRecord {
 	records := []NodeRecord{}
 	for _, o := range r.list {
 		records = append(records, NodeRecord{
-			o.head.Node, r.state(o), len(o.log.slots), o.heard, o.head.Epoch, r.reason(o), o.isBehind(),
+			o.head.Node, r.state(o), len(o.log.slots), o.heard, o.head.Epoch, r.reason(o), o.isBehind(), o.head.Draining,
 		})
 	}
 	return records

@@ -173,6 +173,7 @@ func (r *registry) observe(now time.Time, h head, heard bool) *run {
 		return nil // It is not the run that it claims to be.
 	}
 	o.head.Inc = max(o.head.Inc, h.Inc)
+	o.head.Draining = o.head.Draining || h.Draining // Older registrars pass heads on without it.
 	if ob, ok := r.obits[id]; ok && ob.Inc < o.head.Inc {
 		r.liftObit(now, o, heard)
 	}

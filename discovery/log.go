@@ -40,6 +40,9 @@ type head struct {
 	Inc   uint64          `cbor:"3,keyasint"` // raised by the run to refute an obit
 	Seq   uint64          `cbor:"4,keyasint"` // of the last operation
 	Hash  uint64          `cbor:"5,keyasint"` // over the registered actors
+
+	// Draining is set once the run takes no more work, and stays set. It is not part of the log.
+	Draining bool `cbor:"6,keyasint,omitempty"`
 }
 
 // An op is one operation of a log: an actor was registered or, if Gone is set, deregistered.

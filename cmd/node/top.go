@@ -186,13 +186,7 @@ func screen(lines []string, width int) string {
 
 // lines returns the scene as a tree: nodes, their actors, what runs on these.
 func (s *scene) lines(now time.Time) []string {
-	up := 0
-	for _, n := range s.nodes.Nodes {
-		if n.State == discovery.StateUp {
-			up++
-		}
-	}
-	lines := []string{fmt.Sprintf("%d of %d nodes up, %d actors, %d contexts  %s", up, len(s.nodes.Nodes), s.actors.Total, s.contexts.Total, now.Format(time.TimeOnly))}
+	lines := []string{fmt.Sprintf("%s, %d actors, %d contexts  %s", s.countNodes(), s.actors.Total, s.contexts.Total, now.Format(time.TimeOnly))}
 	if s.err != nil {
 		lines = append(lines, "out of date: "+failure(s.err).Error())
 	}
@@ -227,7 +221,7 @@ func (s *scene) lines(now time.Time) []string {
 		if peers := direct(n.Node.UUID); peers != "" {
 			remark = "direct to " + peers
 		}
-		lines = append(lines, "", strings.TrimRight(fmt.Sprintf("%s  %s  %s", squeeze(n.Node.Name), n.State, squeeze(remark)), " "))
+		lines = append(lines, "", strings.TrimRight(fmt.Sprintf("%s  %s  %s", squeeze(n.Node.Name), httpapi.NodeState(n), squeeze(remark)), " "))
 		for _, a := range actors[n.Node.UUID] {
 			line := "  " + squeeze(a.Name)
 			if p, ok := pools[a.UUID]; ok {
@@ -249,6 +243,24 @@ func (s *scene) lines(now time.Time) []string {
 		lines[i] = strings.Map(cli.Printable, line)
 	}
 	return lines
+}
+
+// countNodes says how many nodes are up, and how many of these drain.
+func (s *scene) countNodes() string {
+	up, draining := 0, 0
+	for _, n := range s.nodes.Nodes {
+		if n.State == discovery.StateUp {
+			up++
+			if n.Draining {
+				draining++
+			}
+		}
+	}
+	text := fmt.Sprintf("%d of %d nodes up", up, len(s.nodes.Nodes))
+	if draining > 0 {
+		text += fmt.Sprintf(" (%d draining)", draining)
+	}
+	return text
 }
 
 // says describes one context.

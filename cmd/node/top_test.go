@@ -50,6 +50,18 @@ b�[2J did not report what it runs`
 	}
 }
 
+func TestTop_showsDrainingNodes(t *testing.T) {
+	s := scene{nodes: httpapi.Nodes{Nodes: []discovery.NodeRecord{
+		{Node: identity.NodeID{Name: "a"}, State: discovery.StateUp},
+		{Node: identity.NodeID{Name: "b"}, State: discovery.StateUp, Draining: true},
+		{Node: identity.NodeID{Name: "c"}, State: discovery.StateEvicted, Draining: true},
+	}}}
+	want := "2 of 3 nodes up (1 draining), 0 actors, 0 contexts  00:00:00\n\na  up\n\nb  draining\n\nc  evicted"
+	if diff := cmp.Diff(want, strings.Join(s.lines(time.Time{}), "\n")); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
 // Chinese characters take two columns. A line that is too long would push the others down.
 func TestTop_linesFitTheTerminal(t *testing.T) {
 	got := screen([]string{"节点一号  up", "node-1  up", "e\u0301te\u0301  up"}, 7)

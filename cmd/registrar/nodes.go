@@ -13,7 +13,8 @@ func nodesCommand() *cobra.Command {
 		Use:   "nodes",
 		Short: "List nodes, with suspect and recently evicted ones",
 		Long: `List nodes, with suspect and recently evicted ones. A node gets a new uuid each
-time it starts.
+time it starts. A draining node takes no new work; in JSON and YAML, its state is
+"up" and "draining" is true.
 
 -o wide also asks the nodes to which others they are connected directly, without NATS.`,
 	}

@@ -62,7 +62,7 @@ func (l nodes) Table() cli.Table {
 	now := time.Now()
 	for _, n := range l.Nodes {
 		t.Rows = append(t.Rows, []string{
-			n.Node.Name, string(n.State), strconv.Itoa(n.Actors), seen(now, n.LastSeen), n.Node.UUID.String(), n.Reason,
+			n.Node.Name, httpapi.NodeState(n), strconv.Itoa(n.Actors), seen(now, n.LastSeen), n.Node.UUID.String(), n.Reason,
 			yes(n.Behind), strconv.FormatUint(n.Epoch, 10),
 		})
 	}

@@ -1,6 +1,7 @@
 package dashboard_test
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -302,4 +303,18 @@ func TestPage_tellsWhatItTookToEndAProcess(t *testing.T) {
 	defer p.keep()
 	p.shows("#losses", "frozen@frozen had to be killed")
 	p.shows("#stops", "owner stopped frozen@frozen")
+}
+
+func TestPage_showsThatANodeDrains(t *testing.T) {
+	w := newWorld(t, daemon.Config{})
+	n := w.node("one")
+	p := open(t, w.HTTPURL)
+	defer p.keep()
+	p.shows("#nodes .node.up .state", "up")
+	ctx, stop := context.WithTimeout(t.Context(), patience)
+	defer stop()
+	if err := n.Drain(ctx); err != nil {
+		t.Fatal(err)
+	}
+	p.shows("#nodes .node.draining .state", "draining")
 }

@@ -39,12 +39,13 @@ type health struct {
 }
 
 type nodeInfo struct {
-	UUID   identity.UUID   `json:"uuid"`
-	Name   string          `json:"name"`
-	State  discovery.State `json:"state"`
-	Reason string          `json:"reason,omitempty"`
-	Actors int             `json:"actors"`
-	Seen   time.Time       `json:"seen,omitzero"`
+	UUID     identity.UUID   `json:"uuid"`
+	Name     string          `json:"name"`
+	State    discovery.State `json:"state"`
+	Reason   string          `json:"reason,omitempty"`
+	Actors   int             `json:"actors"`
+	Seen     time.Time       `json:"seen,omitzero"`
+	Draining bool            `json:"draining,omitempty"`
 }
 
 // groups are the actors on each node, by the node's uuid.
@@ -94,7 +95,7 @@ func healthOf(v View) (shown map[identity.UUID]bool, h health) {
 			h.Suspect++
 		case discovery.StateEvicted:
 		}
-		h.Nodes = append(h.Nodes, nodeInfo{n.Node.UUID, n.Node.Name, n.State, n.Reason, n.Actors, n.LastSeen})
+		h.Nodes = append(h.Nodes, nodeInfo{n.Node.UUID, n.Node.Name, n.State, n.Reason, n.Actors, n.LastSeen, n.Draining})
 	}
 	if h.More = len(h.Nodes) - maxNodes; h.More > 0 {
 		slices.SortStableFunc(h.Nodes, func(a, b nodeInfo) int { return cmp.Compare(urgency(b.State), urgency(a.State)) })

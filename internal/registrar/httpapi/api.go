@@ -39,6 +39,15 @@ type Nodes struct {
 	Nodes []discovery.NodeRecord `json:"nodes"`
 }
 
+// NodeState returns the state of n for people: "draining" if it is up and drains, and otherwise
+// its State.
+func NodeState(n discovery.NodeRecord) string {
+	if n.State == discovery.StateUp && n.Draining {
+		return "draining"
+	}
+	return string(n.State)
+}
+
 // A Peer is a registrar that is alive.
 type Peer struct {
 	discovery.Member

@@ -48,8 +48,10 @@ export class Cluster {
   update(card, node, now) {
     const age = node.seen ? now - Date.parse(node.seen) : 0;
     const quiet = node.state === 'up' && age > silent;
-    const state = { up: quiet ? `quiet for ${lasting(age)}` : 'up', suspect: 'suspect', evicted: 'dead' }[node.state];
-    set(card, { class: `node ${node.state}` });
+    const shown = node.state === 'up' && node.draining ? 'draining' : node.state;
+    const silence = quiet ? `quiet for ${lasting(age)}` : '';
+    const state = { up: silence || 'up', draining: quiet ? `draining, ${silence}` : 'draining', suspect: 'suspect', evicted: 'dead' }[shown];
+    set(card, { class: `node ${shown}` });
     write(card.querySelector('.state'), state);
     write(card.querySelector('.reason'), clean(node.reason));
     sync(card.lastChild, this.groups(node), (g) => g.uuid ?? g.name ?? '', (g) => this.entry(node, g), (entry, g) => {
