@@ -28,8 +28,9 @@ type Limits struct {
 // NewLink returns a link that begins now.
 func NewLink(now time.Time) Link { return Link{heard: now} }
 
-// Heard records an echo. It also proves that this node can hear.
-func (l *Link) Heard(now time.Time) { *l = Link{heard: now} }
+// Heard records an echo. It may have come by a direct connection, so it does not end the time that this
+// node has been without a broker.
+func (l *Link) Heard(now time.Time) { *l = Link{heard: now, down: l.down} }
 
 // Acknowledged records that the peer has confirmed at that time that it hears this node. That is as good
 // as an echo, which may wait behind data.
@@ -65,6 +66,14 @@ func (l *Link) Connected(now time.Time, connected bool) {
 			since = l.down
 		}
 		*l = Link{heard: now, blind: since}
+	}
+}
+
+// Restored says that this node's connection was away and has come back since the last call of
+// [Link.Connected], which follows. If there was an echo after the loss, Grace begins again.
+func (l *Link) Restored(now time.Time) {
+	if l.down.IsZero() || l.heard.After(l.down) {
+		l.down = now
 	}
 }
 

@@ -134,3 +134,30 @@ func TestLink_H18_refusalsAfterAReconnect(t *testing.T) {
 		t.Error("a second of refusals after an echo, and not lost")
 	}
 }
+
+// H-18: a direct connection outlasts the loss of the broker for a moment. Its echoes do not add to the grace.
+func TestLink_H18_echoesDoNotReplaceTheBroker(t *testing.T) {
+	l := NewLink(born)
+	l.Connected(after(time.Second), false)
+	l.Heard(after(3 * time.Second))
+	l.Connected(after(3*time.Second), false)
+	if why := l.Lost(after(11*time.Second), limits); why != "this node has had no connection for 10s" {
+		t.Errorf("past the grace: %q", why)
+	}
+}
+
+// H-18: a connection that comes back only for a moment begins the grace again if the peer was heard.
+func TestLink_H18_secondLossHasItsOwnGrace(t *testing.T) {
+	for _, isHeard := range []bool{false, true} {
+		l := NewLink(born)
+		l.Connected(after(time.Second), false)
+		if isHeard {
+			l.Heard(after(9 * time.Second))
+		}
+		l.Restored(after(10 * time.Second))
+		l.Connected(after(10*time.Second), false)
+		if why := l.Lost(after(11*time.Second), limits); (why == "") != isHeard {
+			t.Errorf("heard %v: Lost() = %q", isHeard, why)
+		}
+	}
+}
