@@ -33,6 +33,14 @@
 // The bus takes over when a road breaks, or when the peer acknowledges nothing for
 // [DirectConfig.Patience]. The link goes on, unless the peer also refuses connections and has left the bus.
 //
+// # Failover
+//
+// A silent broker is noticed after 4 to 6 seconds, and a broken route between two brokers not at all. A
+// silent peer is lost after 3. So when a peer acknowledges nothing for 750 ms, the port opens a backup
+// connection to every broker, listens for the peer there, and sends it probes. The first connection that
+// receives a message of the peer carries the link, until the bus works for it again. The bus keeps its
+// connection meanwhile, so a false alarm loses nothing. port_failover.go has the rules.
+//
 // # When a peer is lost
 //
 // The limits are fields of cluster.Config, except for the last. These are the defaults:
@@ -61,7 +69,7 @@
 // A bus has one goroutine for each subscription. Handlers run on it and must not wait for anything,
 // as everything behind them would wait too. A port has one writer, which publishes what senders do
 // not publish themselves, repeats batches and sends acknowledgments. A road has a reader and a
-// writer. Close ends these goroutines and waits for them.
+// writer, and a backup connection has a goroutine that opens and closes it. Close ends these goroutines and waits for them.
 //
 // # Where to look
 //
@@ -70,7 +78,8 @@
 //	memory*.go           the bus in memory, and its faults
 //	port.go              a node's end of its links
 //	port_table.go        the state of all links, without I/O: port_lane.go sends, port_incoming.go receives,
-//	                     port_recovery.go repeats and gives up
+//	                     port_recovery.go repeats and gives up, port_failover.go picks a connection
+//	port_backup.go       the backup connections of a port
 //	direct*.go           roads: direct_table.go decides when there is one, without I/O
 //	port_version.go      versions of the wire, and how two nodes agree on one
 //

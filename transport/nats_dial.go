@@ -214,7 +214,7 @@ func (n *NATS) options(d nats.CustomDialer) []nats.Option {
 		nats.PingInterval(pingInterval),
 		nats.MaxPingsOutstanding(pingsMissed),
 		nats.Timeout(loginTimeout),
-		nats.SetCustomDialer(d),
+		nats.SetCustomDialer(skippingDialer{d, &n.skip}),
 		nats.FlusherTimeout(writeTimeout),
 		nats.SyncQueueLen(surveyAnswers),
 		nats.CustomReconnectDelay(n.waitAgain),

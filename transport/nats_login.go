@@ -105,6 +105,7 @@ const refusedWait = 2 * time.Second
 // used it, and accepts their next key. If the broker still rejects this process, that is logged
 // once. Attempts go on for ever, since new keys may be on their way.
 func (n *NATS) waitAgain(attempt int) time.Duration {
+	n.skip.Store(nil)
 	lost := n.lost.Load()
 	if lost != nil {
 		n.recall(lost)

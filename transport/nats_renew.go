@@ -61,7 +61,7 @@ func (n *NATS) closed(old *nats.Conn) {
 	if n.conn.Load() != old {
 		return // It never came into use, or was replaced.
 	}
-	if n.closing.Load() {
+	if n.closing.Load() || n.isBackup {
 		n.setDown(fault.ErrClosed)
 		return
 	}

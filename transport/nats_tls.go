@@ -46,7 +46,7 @@ func (n *NATS) encrypt(o *nats.Options) error {
 	switch {
 	case o.TLSConfig == nil && n.brokers.hasScheme("ws"): // Any configuration would make nats.go use TLS.
 	case o.Secure || n.brokers.hasScheme("tls") || n.brokers.hasScheme("wss"):
-		o.TLSConfig = c
+		o.Secure, o.TLSConfig = true, c // Also for a backup connection, which gets only one of the addresses.
 	default:
 		c.ServerName = n.brokers.hostName()
 		o.CustomDialer = optionalTLSDialer{o.CustomDialer, c}

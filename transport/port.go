@@ -30,7 +30,7 @@ const (
 )
 
 // A Receiver gets what arrives at a [Port]. The port calls its methods from several goroutines at
-// the same time: one for each class, one for Unreachable, and its writer. For each peer, calls of
+// the same time: for each connection one per class and one for Unreachable, and its writer. For each peer, calls of
 // Receive and of a Lost that the peer caused come one at a time. The methods must not block, and
 // must not close the port or its bus.
 type Receiver interface {
@@ -80,6 +80,7 @@ type Port struct {
 	work        chan struct{} // wakes the writer; has room for one
 	timer       *time.Timer   // wakes the writer when something is due
 	seat        quiet.Seat    // for the writer, after Soon
+	backups     backups
 
 	framesIn, batchesIn, malformed, unreachable, restored atomic.Uint64
 
@@ -151,6 +152,10 @@ func (c PortConfig) Listen(bus Bus, self identity.UUID, receiver Receiver) (*Por
 	}
 	p.table.speaks = p.versions
 	p.timer.Stop()
+	if dialer, ok := bus.(backupDialer); ok {
+		p.backups.dialer, p.backups.all, p.table.failovers = dialer, make(map[string]*backup), make(map[identity.UUID]*peer)
+		p.backups.closing, p.backups.close = context.WithCancel(context.Background())
+	}
 	if err := p.subscribe(realm); err != nil {
 		p.stopReceiving()
 		return nil, fmt.Errorf("listen: %w", err)
@@ -171,9 +176,9 @@ func (p *Port) subscribe(realm string) error {
 		p.unsubscribe = append(p.unsubscribe, bus.OnRestore(p.restore))
 	}
 	return errors.Join(
-		hear(classSubject(realm, p.self, Control, "*"), func(subject, _ string, data []byte) { p.receive(Control, subject, data) }),
-		hear(classSubject(realm, p.self, Data, "*"), func(subject, _ string, data []byte) { p.receive(Data, subject, data) }),
-		hear(noReplierSubject(realm, p.self, "*"), func(subject, _ string, _ []byte) { p.miss(subject) }),
+		hear(classSubject(realm, p.self, Control, "*"), func(subject, _ string, data []byte) { p.receive(Control, subject, data, nil) }),
+		hear(classSubject(realm, p.self, Data, "*"), func(subject, _ string, data []byte) { p.receive(Data, subject, data, nil) }),
+		hear(noReplierSubject(realm, p.self, "*"), func(subject, _ string, _ []byte) { p.miss(subject, nil) }),
 	)
 }
 
@@ -197,6 +202,7 @@ func (p *Port) Flush(ctx context.Context) error {
 	case <-ctx.Done():
 		return fmt.Errorf("flush: %w", context.Cause(ctx))
 	}
+	p.flushBackups(ctx)
 	return p.bus.Flush(ctx)
 }
 
@@ -269,4 +275,5 @@ func (p *Port) stopReceiving() {
 		unsubscribe()
 	}
 	p.readers.shut()
+	p.backups.stop()
 }

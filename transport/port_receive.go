@@ -8,13 +8,14 @@ import (
 
 // receive handles a message of that class. If it is the next batch of its sender, the receiver gets
 // its frames. The subject names the sender, too, where a broker can check it. A batch that names
-// another sender is forged.
-func (p *Port) receive(class Class, subject string, data []byte) {
+// another sender is forged. via is the backup connection by which it came, or nil.
+func (p *Port) receive(class Class, subject string, data []byte, via Bus) {
 	peer, ok := peerOf(subject)
 	if !ok {
 		p.malformed.Add(1)
 		return
 	}
+	p.arrived(peer, via)
 	p.receiveFrom(peer, class, data)
 }
 
@@ -110,8 +111,9 @@ func (p *Port) confirm(from *peer) {
 	}
 }
 
-// miss tells the receiver that a control batch did not reach a peer.
-func (p *Port) miss(subject string) {
+// miss tells the receiver that a control batch did not reach a peer. via is the backup connection
+// that reports it, or nil.
+func (p *Port) miss(subject string, via Bus) {
 	if !p.readers.enter() {
 		return
 	}
@@ -122,9 +124,22 @@ func (p *Port) miss(subject string) {
 		return
 	}
 	p.mu.Lock()
-	p.table.missed(time.Now(), p.table.peers[peer])
+	to := p.table.peers[peer]
+	if to != nil && to.isStaleMiss(via) {
+		p.mu.Unlock()
+		return
+	}
+	p.table.missed(time.Now(), to)
 	p.wakeWriter()
 	p.mu.Unlock()
 	p.unreachable.Add(1)
 	p.receiver.Unreachable(peer)
+	if to != nil && p.backups.dialer != nil { // Only now: the receiver must learn of the miss before it learns that the peer was found.
+		isAlone := len(p.backups.dialer.brokerAddrs()) < 2
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.table.unsubscribed(time.Now(), to, isAlone)
+		p.startBackups()
+		p.wakeWriter()
+	}
 }

@@ -109,9 +109,14 @@ func (t *table) tickPeer(now time.Time, p *peer, isLate bool) (next time.Time) {
 		if at := t.blockedAt(l); !at.IsZero() && !now.Before(at) {
 			t.blocked = append(t.blocked, t.unpave(now, p))
 		}
-		next = earlier(earlier(next, t.blockedAt(l)), earlier(end, l.check(now)))
+		if at := t.stalledAt(l); !at.IsZero() && !now.Before(at) {
+			t.failOver(now, p)
+		}
+		next = earlier(next, earlier(t.blockedAt(l), t.stalledAt(l)))
+		next = earlier(next, earlier(end, l.check(now)))
 		t.serve(l)
 	}
+	next = earlier(next, t.tickFailover(now, p))
 	switch due := p.in.due(); {
 	case due.IsZero(), p.isQueued: // To look at those again costs more than to tell them.
 	case now.Before(due):

@@ -49,6 +49,9 @@ type table struct {
 	blocked      []*road                 // out of use, and to be ended
 	restoredAt   time.Time               // when the bus last came back
 
+	failovers    map[identity.UUID]*peer // those that have one; nil: the bus has no backup connections
+	needsBackups bool                    // a failover has begun, and the backups have not been told
+
 	ready [2]list[*lane] // by class: lanes that may send, in order of service
 	acks  list[*peer]    // to get their acknowledgments at once
 	run   int            // messages taken since there was last no control to send
@@ -83,6 +86,9 @@ type peer struct {
 	isHeard bool  // it has sent something, so version is known
 	refuses bool  // it must be told which versions this node speaks
 	foreign error // why the two cannot talk to each other, or nil
+
+	failover failover
+	isAbsent bool // the only broker has found no subscription of it since its last message
 
 	way     roadState
 	in      incoming
@@ -186,7 +192,7 @@ func (p *peer) isIdle() bool {
 // come.
 func (t *table) receive(now time.Time, p *peer, class Class, h *header, size int) (v verdict, lost bool) {
 	t.heard(p, h.version)
-	p.way.misses = 0
+	p.way.misses, p.isAbsent = 0, false
 	// A peer asks for both classes again when it has a new connection. The way to it may be another one now.
 	isBack := h.acks[Control].resend && h.acks[Data].resend
 	for c, a := range h.acks {

@@ -18,6 +18,7 @@ func (p *Port) write() {
 	for {
 		now := time.Now()
 		p.table.tick(now)
+		p.startBackups()
 		p.report()
 		switch {
 		case p.isDone(now):
@@ -41,14 +42,14 @@ func (p *Port) publish(now time.Time) bool {
 	if !ok {
 		return false
 	}
-	via := pc.peer.way.road
+	via, backup := pc.peer.way.road, pc.peer.failover.via
 	if via == nil && p.direct != nil && !p.closed && p.table.wantsRoad(now, pc.peer) {
 		p.direct.invite(pc.peer)
 	}
 	p.isBusy, p.heard = true, p.framesIn.Load()
 	p.note()
 	p.mu.Unlock()
-	err := p.carry(&pc, via)
+	err := p.carry(&pc, via, backup)
 	p.mu.Lock()
 	p.isBusy, p.busyAt = false, time.Now()
 	p.note()
@@ -57,20 +58,37 @@ func (p *Port) publish(now time.Time) bool {
 	return true
 }
 
-// carry sends a message over a road, which may be nil, or else by the bus. A node without a broker
-// gives up its roads, too: nobody else could find its work, or cancel it.
-func (p *Port) carry(pc *parcel, via *road) error {
+// carry sends a message over a road, or else over a backup connection, or else by the bus. The first
+// two may be nil. A node without a broker gives up its roads, too: nobody else could find its work, or
+// cancel it.
+func (p *Port) carry(pc *parcel, via *road, backup Bus) error {
+	down := p.bus.Err()
 	if via != nil {
 		class := Control
 		if pc.lane != nil {
 			class = pc.lane.class
 		}
-		if p.bus.Err() == nil && via.send(byte(class), pc.data) == nil {
+		if (down == nil || p.isMoving(down)) && via.send(byte(class), pc.data) == nil {
 			return nil
 		}
 		via.end()
 	}
+	if backup != nil && backup.Publish(pc.subject, pc.reply, pc.data) == nil {
+		return nil
+	}
+	if errors.Is(down, ErrDisconnected) {
+		return down // Publish would wait while nats.go tries a silent broker.
+	}
 	return p.bus.Publish(pc.subject, pc.reply, pc.data)
+}
+
+// moveTime is how long a bus may take to move to another broker if it tries a silent one first.
+const moveTime = loginTimeout + connectTimeout
+
+// isMoving reports whether the bus, whose Err is down, has lost its broker less than moveTime ago.
+func (p *Port) isMoving(down error) bool {
+	bus, ok := p.bus.(*NATS)
+	return ok && errors.Is(down, ErrDisconnected) && bus.Outage() < moveTime
 }
 
 // report ends blocked roads, and tells the receiver of losses. It releases p.mu meanwhile.

@@ -1,0 +1,262 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+const (
+	maxBackups  = 8                      // Further brokers get no backup connection.
+	probeEvery  = 250 * time.Millisecond // For each peer and backup connection.
+	backupRetry = time.Second            // After a connection has failed.
+	backupIdle  = 30 * time.Second       // Without a failover, the connection is then closed.
+)
+
+// A backupDialer is a bus that can open more connections to its brokers. Ports on other buses have no
+// failover.
+type backupDialer interface {
+	// brokerAddrs returns the addresses of all known brokers. It never blocks.
+	brokerAddrs() []string
+	// dialBackup connects to one of them, and returns the ID of the broker. The bus stays with that
+	// broker and does not reconnect. Its Publish never blocks.
+	dialBackup(ctx context.Context, addr string) (bus Bus, broker string, err error)
+}
+
+// backups are the connections that a port opens for failovers, one to each broker. That includes the
+// broker of the primary connection, because a firewall may have dropped only that connection.
+type backups struct {
+	dialer  backupDialer    // nil: there are none
+	closing context.Context //nolint:containedctx // Of the port, not of a call.
+	close   context.CancelFunc
+	wg      sync.WaitGroup
+	count   atomic.Int32       // len(all)
+	all     map[string]*backup // by address; guarded by the port's mu
+}
+
+// A backup keeps one connection. Its fields belong to its goroutine.
+type backup struct {
+	port   *Port
+	addr   string
+	wake   chan struct{} // has room for one
+	broker string        // the ID, while it is connected; guarded by the port's mu
+
+	bus    Bus // nil: not connected
+	dialAt time.Time
+	peers  map[identity.UUID]*listener
+}
+
+// A listener is the subscriptions of a backup to the messages of one peer.
+type listener struct {
+	unsubscribe []func()
+	probedAt    time.Time
+}
+
+// startBackups puts all backups to work if a failover has begun. p.mu is held.
+func (p *Port) startBackups() {
+	if !p.table.needsBackups || p.closed {
+		return
+	}
+	p.table.needsBackups = false
+	s := &p.backups
+	for _, addr := range s.dialer.brokerAddrs() {
+		if s.all[addr] == nil && len(s.all) < maxBackups {
+			b := &backup{port: p, addr: addr, wake: make(chan struct{}, 1)}
+			s.all[addr] = b
+			s.count.Add(1)
+			s.wg.Go(b.run)
+		}
+	}
+	for _, b := range s.all {
+		select {
+		case b.wake <- struct{}{}:
+		default: // It has not taken the last signal yet.
+		}
+	}
+}
+
+// stop closes all backups and waits for them. The port is closed.
+func (s *backups) stop() {
+	if s.dialer != nil {
+		s.close()
+		s.wg.Wait()
+	}
+}
+
+// flushBackups waits until the messages on backup connections have reached their brokers.
+func (p *Port) flushBackups(ctx context.Context) {
+	used := make(map[Bus]bool)
+	p.mu.Lock()
+	for _, to := range p.table.failovers {
+		if via := to.failover.via; via != nil {
+			used[via] = true
+		}
+	}
+	p.mu.Unlock()
+	for via := range used {
+		_ = via.Flush(ctx) // If it has ended, the primary connection repeats its messages.
+	}
+}
+
+// arrived tells the table by which connection a message of a peer has come.
+func (p *Port) arrived(from identity.UUID, via Bus) {
+	if p.backups.count.Load() == 0 {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.table.arrived(time.Now(), p.table.peers[from], via)
+	p.wakeWriter()
+}
+
+// run serves the failovers of the port, until there has been none for backupIdle or the port closes.
+func (b *backup) run() {
+	defer b.disconnect()
+	tick := time.NewTicker(probeEvery / 2)
+	defer tick.Stop()
+	for usedAt := time.Now(); ; {
+		if b.bus != nil && b.bus.Err() != nil {
+			b.disconnect()
+		}
+		peers, isProbing, ok := b.work(time.Since(usedAt) >= backupIdle)
+		if !ok {
+			return
+		}
+		if len(peers) > 0 {
+			usedAt = time.Now()
+		}
+		if b.bus == nil && isProbing {
+			b.connect()
+		}
+		if b.bus != nil && b.serve(peers) != nil {
+			b.disconnect()
+		}
+		select {
+		case <-tick.C:
+		case <-b.wake:
+		case <-b.port.backups.closing.Done():
+			return
+		}
+	}
+}
+
+// work returns the peers that have a failover, and whether one of them needs probes. If there are none
+// and mayRetire is set, it removes b from the port, and ok is false.
+func (b *backup) work(mayRetire bool) (peers map[identity.UUID]*peer, isProbing, ok bool) {
+	p := b.port
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.table.failovers) == 0 && mayRetire {
+		delete(p.backups.all, b.addr)
+		p.backups.count.Add(-1)
+		return nil, false, false
+	}
+	for _, to := range p.table.failovers {
+		isProbing = isProbing || to.isProbing()
+	}
+	return maps.Clone(p.table.failovers), isProbing, true
+}
+
+// connect tries to connect, unless that is too soon, or the primary connection is trying all brokers
+// anyway.
+func (b *backup) connect() {
+	p := b.port
+	if time.Now().Before(b.dialAt) || p.bus.Err() != nil {
+		return
+	}
+	bus, broker, err := p.backups.dialer.dialBackup(p.backups.closing, b.addr)
+	if b.dialAt = time.Now().Add(backupRetry); err != nil {
+		return
+	}
+	b.bus, b.peers = bus, make(map[identity.UUID]*listener)
+	if !b.claim(broker) {
+		b.dialAt = time.Now().Add(failoverIdle)
+		b.disconnect()
+		return
+	}
+	if _, err = bus.Subscribe(noReplierSubject(p.table.realm, p.self, "*"), "", func(subject, _ string, _ []byte) { p.miss(subject, bus) }); err != nil {
+		b.disconnect()
+	}
+}
+
+// claim reports whether b is the only backup at that broker, which may have several addresses.
+func (b *backup) claim(broker string) bool {
+	b.port.mu.Lock()
+	defer b.port.mu.Unlock()
+	for _, other := range b.port.backups.all {
+		if other.broker == broker {
+			return false
+		}
+	}
+	b.broker = broker
+	return true
+}
+
+// disconnect closes the connection, if there is one.
+func (b *backup) disconnect() {
+	if b.bus == nil {
+		return
+	}
+	_ = b.bus.Close() // The port repeats what is lost. No handler runs afterwards, so no failover picks it again.
+	p := b.port
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.table.dropBackup(time.Now(), b.bus)
+	p.wakeWriter()
+	b.bus, b.broker, b.peers = nil, "", nil
+}
+
+// serve listens to exactly these peers, and sends the probes that are due.
+func (b *backup) serve(peers map[identity.UUID]*peer) error {
+	for id, l := range b.peers {
+		if peers[id] == nil {
+			for _, unsubscribe := range l.unsubscribe {
+				unsubscribe()
+			}
+			delete(b.peers, id)
+		}
+	}
+	for id, to := range peers {
+		if b.peers[id] == nil {
+			if err := b.listen(id); err != nil {
+				return err
+			}
+		}
+		b.probe(to, b.peers[id])
+	}
+	return nil
+}
+
+// listen subscribes to the messages of a peer.
+func (b *backup) listen(from identity.UUID) error {
+	p, bus, l := b.port, b.bus, new(listener)
+	b.peers[from] = l
+	var errs []error
+	for _, class := range []Class{Control, Data} {
+		unsubscribe, err := bus.Subscribe(classSubject(p.table.realm, p.self, class, from.String()), "", func(subject, _ string, data []byte) {
+			p.receive(class, subject, data, bus)
+		})
+		l.unsubscribe, errs = append(l.unsubscribe, unsubscribe), append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+// probe sends a probe to a peer if one is due.
+func (b *backup) probe(to *peer, l *listener) {
+	p, now := b.port, time.Now()
+	var data []byte
+	p.mu.Lock()
+	if to.isProbing() && now.Sub(l.probedAt) >= probeEvery {
+		data = p.table.probe(to)
+	}
+	p.mu.Unlock()
+	if data != nil {
+		l.probedAt = now
+		_ = b.bus.Publish(to.lanes[Control].subject, "", data) // The next probe follows anyway.
+	}
+}
