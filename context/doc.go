@@ -30,6 +30,8 @@
 //	R11 A lost link ends the context on the side that notices, as an error.
 //	R12 A side that was given credit sends no Yield beyond it. Only Yields cost
 //	    credit.
+//	R13 Yields end with the Cancel, unless it says that the parent still reads.
+//	    Then a child that has started may go on sending them until its Error.
 //
 // An Error is a control message and overtakes data, since a failure must interrupt at once. A
 // Return is data, since a result comes after the values before it. A control message and a data

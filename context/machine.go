@@ -64,6 +64,8 @@ type Machine struct {
 	preceding       uint64 // Of the peer's Error: its Seq.
 	stopped, closed bool   // Stop was sent; was received.
 
+	readsLate bool // The parent reads Yields after its Cancel (R13). A child learns that from the Cancel.
+
 	asked    bool  // I asked the peer to end.
 	cause    error // What interrupted the local task, first of all.
 	returned bool  // The context ended with a Return.
@@ -84,6 +86,14 @@ func (m *Machine) State() State { return m.state }
 // Cause returns what interrupted the local task, or nil.
 func (m *Machine) Cause() error { return m.cause }
 
+// ReadLate makes a parent go on reading after its own Cancel (R13). It comes before the Cancel.
+func (m *Machine) ReadLate() { m.readsLate = true }
+
+// maySendLate reports whether this is a canceled child whose parent still reads (R13).
+func (m *Machine) maySendLate() bool {
+	return m.readsLate && m.about.Side == Child && m.state == Ending && m.sent > 0
+}
+
 // ErrNoCredit says that a Yield must wait until the peer grants more. Only the driver sees it.
 var ErrNoCredit = errors.New("no credit")
 
@@ -103,7 +113,7 @@ func (m *Machine) MaySend(kind Kind) (seq uint64, err error) {
 	if (kind == Yield || kind == Stop) && m.stopped {
 		return 0, fmt.Errorf("send %v: %w", kind, fault.ErrClosed)
 	}
-	if says[m.about.Side][kind] && sends[m.state][kind] != illegal {
+	if says[m.about.Side][kind] && sends[m.state][kind] != illegal || kind == Yield && m.maySendLate() {
 		if kind == Yield && m.flow.isSpent() {
 			return 0, ErrNoCredit
 		}
@@ -129,6 +139,10 @@ func (m *Machine) number(kind Kind) uint64 {
 		return m.sent + 1
 	case kind == Grant:
 		return m.flow.granted
+	case kind == Cancel && m.readsLate:
+		return 1
+	case kind == Cancel:
+		return 0
 	}
 	return m.sent
 }
@@ -240,6 +254,7 @@ func (m *Machine) apply(msg *Message, from State) (do Do) {
 	case Cancel:
 		do = SendAck
 		if from != Done {
+			m.readsLate = msg.Seq == 1
 			do |= m.interrupt(msg.Err)
 		}
 	case Ack:
@@ -259,14 +274,14 @@ func (m *Machine) apply(msg *Message, from State) (do Do) {
 }
 
 // yielded decides what happens to a value of the stream. After a dropped value, later ones are
-// dropped too, unless the reader is told of the gap. Values are dropped after a cancel, and when
-// the buffer has overrun.
+// dropped too, unless the reader is told of the gap. Values are dropped after a cancel, unless
+// R13 applies, and when the buffer has overrun.
 func (m *Machine) yielded(from State, size int) Do {
 	full := m.flow.isFull()
 	m.flow.got++
 	m.flow.size, m.flow.sized = m.flow.size+uint64(size), m.flow.sized+1
 	switch {
-	case from == Ending || m.asked:
+	case (from == Ending || m.asked) && (m.about.Side == Child || !m.readsLate):
 		m.flow.dropped++
 		return 0
 	case full && m.flow.buffer.Overrun == OverrunDrops:

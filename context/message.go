@@ -69,6 +69,7 @@ type Message struct {
 	Context identity.UUID // The context, or of Kill and Killed, the request.
 	// Seq numbers ordered messages. In an Error it is how many of them precede
 	// it, in a Grant how many Yields are allowed in all; in a Killed it is 1 or 0.
+	// In a Cancel it is 1 if the parent still reads (R13), and otherwise 0.
 	// From Announce to Withdraw it is the number that the sender has given to the value.
 	Seq uint64
 

@@ -286,3 +286,55 @@ func TestPair_wholeLinkKeepsEverybodyGoing(t *testing.T) {
 		})
 	}
 }
+
+// R13: the same with a parent that reads on after its cancel. It misses nothing that the child sends.
+func TestPair_R13_lateReaderGetsEveryValue(t *testing.T) {
+	for name, steps := range map[string][]step{"whole link": slices.Concat(local, gentle), "any link": everything} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := running(t, Buffer{Size: 1, Overrun: OverrunBlocks})
+			w.m[Parent].ReadLate()
+			w.send(Parent, Cancel, parentCause)
+			sentLate := false
+			watch := step{"nothing", func(w *world) bool {
+				sentLate = sentLate || w.m[Child].state == Ending && w.m[Child].flow.sent == 2
+				if w.m[Parent].flow.dropped > 0 {
+					t.Fatal("the parent has dropped a value")
+				}
+				return false
+			}}
+			explore(t, w, 7, append(slices.Clip(steps), watch))
+			if !sentLate {
+				t.Error("a canceled child never sent more than its first credit")
+			}
+		})
+	}
+}
+
+func TestPair_R13_onlyAStartedChildSendsLate(t *testing.T) {
+	for _, tt := range []struct {
+		script    []string
+		readsLate bool
+		want      bool
+	}{
+		{[]string{"p open", "c started"}, true, true},
+		{[]string{"p open", "c started"}, false, false},
+		{[]string{"p open", "c started", "c stop"}, true, false},
+		{[]string{"p open"}, true, false},
+		{[]string{"p call"}, true, false},
+	} {
+		p, c := pair(t, tt.script...)
+		if tt.readsLate {
+			p.ReadLate()
+		}
+		if _, err := c.Receive(send(t, p, Cancel)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.MaySend(Yield); (err == nil) != tt.want {
+			t.Errorf("%v, reads late: %v: the child's Yield gets %v", tt.script, tt.readsLate, err)
+		}
+		if _, err := p.MaySend(Yield); err == nil {
+			t.Errorf("%v: the parent may send after its cancel", tt.script)
+		}
+	}
+}

@@ -312,7 +312,7 @@ func (w *world) delivered(side Side, l *letter) {
 		w.fail("a value comes before the block is entered")
 	case side == Child && mem.ends > 0:
 		w.fail("a value is delivered to a child that has ended")
-	case side == Parent && w.m[Parent].asked:
+	case side == Parent && w.m[Parent].asked && !w.m[Parent].readsLate:
 		w.fail("a value is delivered to a parent that has canceled")
 	case int(mem.waiting) > w.m[side].flow.buffer.Size:
 		w.fail("%v holds %d messages in a buffer of %d", side, mem.waiting, w.m[side].flow.buffer.Size)
@@ -358,7 +358,7 @@ func (w *world) key() string {
 	for side := range w.m {
 		m, mem := &w.m[side], &w.mem[side]
 		b = append(b, byte(m.state), byte(m.sent), byte(m.got), byte(m.preceding), byte(causeOf(m.cause)), byte(causeOf(m.failure)))
-		b = appendBits(b, m.stopped, m.closed, m.asked, m.returned)
+		b = appendBits(b, m.stopped, m.closed, m.asked, m.returned, m.readsLate)
 		f := &m.flow
 		b = append(b, byte(f.sent), byte(f.limit), byte(f.got), byte(f.taken), byte(f.dropped), byte(f.granted))
 		b = append(b, mem.waiting, mem.taken, mem.delivered, mem.yielded, mem.ends, mem.last)
