@@ -9,10 +9,18 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+
+	"github.com/tandem-actors/tandem/internal/process/shim"
 )
 
 // ErrClosed is returned for a program that is to start in a closed Group.
 var ErrClosed = errors.New("process: group closed")
+
+// ErrMayHaveRun is matched by the error of a start that may have failed after the program began.
+var ErrMayHaveRun = errors.New("the program may have run")
+
+// LingerTime is how long processes may outlive their program, see [Command].Linger.
+const LingerTime = shim.LingerTime
 
 // A Command says what to run.
 type Command struct {
@@ -30,6 +38,9 @@ type Command struct {
 	Stdout, Stderr io.Writer
 	// Ladder is how the program is ended.
 	Ladder Ladder
+	// Linger lets the processes that the program has started go on for [LingerTime] after it has ended by
+	// itself, for example to write the rest of its output. Then they are killed, see [Exit].Leftovers.
+	Linger bool
 	// Files are descriptors 3, 4, … of the program.
 	Files []*os.File
 	// Input is what the program reads as its standard input, instead of

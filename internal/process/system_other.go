@@ -17,3 +17,5 @@ func signalGroup(p *os.Process, sig syscall.Signal) {
 }
 
 func endedBy(*os.ProcessState) syscall.Signal { return syscall.SIGKILL }
+
+func groupLives(*os.Process) bool { return false }

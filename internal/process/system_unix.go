@@ -21,3 +21,6 @@ func endedBy(s *os.ProcessState) syscall.Signal {
 	}
 	return 0
 }
+
+// groupLives reports whether the group of p has a process.
+func groupLives(p *os.Process) bool { return syscall.Kill(-p.Pid, 0) == nil }

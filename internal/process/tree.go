@@ -74,6 +74,9 @@ type Exit struct {
 	Rung Rung
 	// Spent is the time spent on each Rung; the last one ends with the tree.
 	Spent [Killed + 1]time.Duration
+	// Leftovers is how many processes were killed because they still ran when [LingerTime] was
+	// over. On other systems than Linux it is at most 1.
+	Leftovers int
 	// Survivors is how many processes the kernel did not end in time. They are
 	// killed, and go when it lets them. On other systems than Linux it is always
 	// 0, and nobody looks for what left the program's group.
@@ -89,11 +92,12 @@ func (e Exit) String() string {
 }
 
 // A Tree is a program that was started and all that it started itself. When
-// the program ends, however it does, the rest is killed. It is safe for
-// concurrent use.
+// the program ends, however it does, the rest is killed: at once, or after
+// [Command].Linger. It is safe for concurrent use.
 type Tree struct {
 	group  *Group
 	ladder Ladder
+	linger time.Duration // LingerTime, or zero.
 	lines  []*lineWriter
 
 	lifeline *os.File  // See Command.
@@ -123,6 +127,9 @@ func (g *Group) StartTree(ctx context.Context, c Command) (*Tree, error) {
 		}
 	}()
 	t := &Tree{group: g, ladder: c.Ladder.withDefaults(), lifeline: c.lifeline, started: make(chan error, 1), exited: make(chan struct{}), done: make(chan struct{})}
+	if c.Linger {
+		t.linger = LingerTime
+	}
 	err := g.onSpawner(ctx, func() error { return g.startTree(t, c) })
 	if err == nil {
 		select {
@@ -147,7 +154,7 @@ func (t *Tree) PID() int {
 }
 
 // Exited is closed when the program itself has ended. What it started may live
-// for the moment that it takes to kill it.
+// for [LingerTime], and for the moment that it takes to kill it.
 func (t *Tree) Exited() <-chan struct{} { return t.exited }
 
 // Done is closed when all of the tree is gone and reaped, or given up, see
@@ -164,7 +171,8 @@ func (t *Tree) Exit() Exit {
 	}
 }
 
-// Stop ends the tree, by the rungs of its Ladder, and returns when it is done.
+// Stop ends the tree, by the rungs of its Ladder, and returns when it is done. It does not wait
+// for [Command].Linger.
 //
 // ask, if not nil, asks the program to end, in its own language. Its ctx is
 // done when the program has ended or its time is over, and ask must return
@@ -225,10 +233,9 @@ func (t *Tree) demand(ctx context.Context, r Rung, sig syscall.Signal, limit tim
 	}
 }
 
-// kill takes the last rung, unless the program has ended: then the rest is
-// being killed.
+// kill takes the last rung, unless the program has ended: then it kills only the rest.
 func (t *Tree) kill() {
-	if t.enter(context.Background(), Killed) {
+	if t.enter(context.Background(), Killed) || t.linger > 0 {
 		t.end()
 	}
 }
@@ -278,12 +285,12 @@ func (t *Tree) ended(code int, sig syscall.Signal) {
 }
 
 // finish is the end of the tree.
-func (t *Tree) finish(survivors int) {
+func (t *Tree) finish(leftovers, survivors int) {
 	for _, l := range t.lines {
 		l.flush()
 	}
 	t.mu.Lock()
-	t.exit.Survivors = survivors
+	t.exit.Leftovers, t.exit.Survivors = leftovers, survivors
 	t.spend(t.exit.Rung)
 	t.mu.Unlock()
 	_ = t.lifeline.Close() // Of nil, it does nothing.

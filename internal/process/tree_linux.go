@@ -59,6 +59,9 @@ func (g *Group) startTree(t *Tree, c Command) error {
 	defer theirs.Close()
 	_ = unix.SetNonblock(pair[0], true) // So that reads can have deadlines.
 	t.line = os.NewFile(uintptr(pair[0]), "shim")
+	if c.Linger {
+		_, _ = t.line.Write([]byte{shim.Linger}) // A new socket has room for it.
+	}
 	t.mark = rand.Uint64() >> 1 // Never RLIM_INFINITY.
 	t.leaf = m.leaf(t.mark)
 
@@ -96,12 +99,12 @@ func (g *Group) startTree(t *Tree, c Command) error {
 func (t *Tree) watch() {
 	defer t.line.Close()
 	_ = t.line.SetReadDeadline(time.Now().Add(shimWait))
-	gone := false
+	gone, leftovers := false, 0
 	for {
 		kind, value, err := t.read()
 		if err != nil {
 			if !gone && t.PID() == 0 {
-				t.started <- fmt.Errorf("shim %s: %w", t.cmd.Path, err)
+				t.started <- fmt.Errorf("shim %s: %w; %w", t.cmd.Path, err, ErrMayHaveRun)
 			}
 			break
 		}
@@ -120,9 +123,9 @@ func (t *Tree) watch() {
 			} else {
 				t.ended(status.ExitStatus(), 0)
 			}
-			t.limit()
+			t.limit(t.linger)
 		case shim.Gone:
-			gone = true
+			gone, leftovers = true, int(value)
 		}
 	}
 	survivors := 0
@@ -136,7 +139,7 @@ func (t *Tree) watch() {
 	default:
 		t.ended(-1, syscall.SIGKILL) // The kernel sends it when the shim dies.
 	}
-	t.finish(survivors)
+	t.finish(leftovers, survivors)
 }
 
 // read returns the next Record of the shim.
@@ -163,16 +166,16 @@ func (t *Tree) signal(sig syscall.Signal) { _, _ = t.line.Write([]byte{byte(sig)
 
 // end has everything killed.
 func (t *Tree) end() {
-	t.limit()
+	t.limit(0)
 	_, _ = t.line.Write([]byte{shim.End})
 }
 
-// limit gives the shim its time to end the tree.
-func (t *Tree) limit() {
+// limit gives the shim its time to end the tree, which it begins to do after that delay.
+func (t *Tree) limit(delay time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.limited = true
-	_ = t.line.SetReadDeadline(time.Now().Add(t.ladder.Kill))
+	_ = t.line.SetReadDeadline(time.Now().Add(delay + t.ladder.Kill))
 }
 
 // unlimit lets the program run as long as it likes, unless it is to end already.
@@ -201,4 +204,15 @@ func (t *Tree) Memory() (int64, error) {
 	}
 	pages, err := strconv.ParseInt(f[1], 10, 64)
 	return pages * int64(os.Getpagesize()), err
+}
+
+// widePipe is the size of the largest pipe that Linux gives to every user, by default.
+const widePipe = 1 << 20
+
+// Widen lets the pipe of f hold 1 MiB, if the system allows that. A program can then write so much
+// without waiting for a reader.
+func Widen(f *os.File) {
+	if raw, err := f.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { _, _ = unix.FcntlInt(fd, unix.F_SETPIPE_SZ, widePipe) }) // Otherwise it stays as it is.
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"syscall"
+	"time"
 )
 
 // hold is nothing here: the program's group is all that there is to hold.
@@ -42,7 +43,6 @@ func (g *Group) startTree(t *Tree, c Command) error {
 // taken as long as there is anything, and then for the last output.
 func (t *Tree) watch() {
 	state, err := t.cmd.Process.Wait()
-	t.end()
 	switch {
 	case err != nil:
 		t.ended(-1, syscall.SIGKILL) // Somebody else has collected it.
@@ -51,13 +51,35 @@ func (t *Tree) watch() {
 	default:
 		t.ended(-1, endedBy(state))
 	}
+	leftovers := t.awaitGroup()
+	t.end()
 	_ = t.cmd.Wait() // It cannot find the program any more, but takes the output.
-	t.finish(0)
+	t.finish(leftovers, 0)
 }
+
+// awaitGroup waits until the program's group is empty, and returns 1 if it is not when linger is over.
+func (t *Tree) awaitGroup() (leftovers int) {
+	const poll = 5 * time.Millisecond
+	for deadline := time.Now().Add(t.linger); t.linger > 0 && groupLives(t.cmd.Process); time.Sleep(poll) {
+		if time.Now().After(deadline) {
+			return 1
+		}
+	}
+	return 0
+}
+
+// Widen does nothing here: pipes have a fixed size.
+func Widen(*os.File) {}
 
 func (t *Tree) signal(sig syscall.Signal) { signalGroup(t.cmd.Process, sig) }
 
-func (t *Tree) end() { signalGroup(t.cmd.Process, syscall.SIGKILL) }
+func (t *Tree) end() {
+	select {
+	case <-t.done: // The id of the group may be another's by now.
+	default:
+		signalGroup(t.cmd.Process, syscall.SIGKILL)
+	}
+}
 
 // Memory returns how many bytes of the program itself are resident. It cannot
 // tell here.

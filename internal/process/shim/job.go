@@ -4,7 +4,7 @@
 // A shim adopts whatever its program leaves behind, so when the kernel says
 // that the shim has no children, nothing of the tree is left: no helper in a
 // session of its own, no daemon that forked twice. It ends its tree when the
-// program ends, when its host says so, and when the host is gone.
+// program has ended (see [Linger]), when its host says so, and when the host is gone.
 //
 // It imports next to nothing: there is one for each running program.
 package shim
@@ -12,6 +12,7 @@ package shim
 import (
 	"errors"
 	"strconv"
+	"time"
 )
 
 // Name is the name, argument 0, of a shim. It ends in the version of the
@@ -66,12 +67,20 @@ func parse(argv []string) (Job, error) {
 // line means End, too.
 const End = 0
 
+// Linger orders a shim to let the rest of the tree go on for LingerTime after the program has ended. The
+// host writes it before it starts the shim. Shims of earlier releases take it for a signal that does not
+// exist, so they still work.
+const (
+	Linger     = 0xFF
+	LingerTime = time.Second
+)
+
 // What a shim writes are Records: one of these and 4 bytes, little-endian.
 const (
 	Started = 's' // the program runs; its pid
 	Failed  = 'f' // it could not be started; the errno
 	Exited  = 'x' // it ended; its wait status
-	Gone    = 'g' // the whole tree is gone and reaped; 0. The last one.
+	Gone    = 'g' // the whole tree is gone and reaped; how many were killed after LingerTime. The last one.
 )
 
 // RecordSize is the length of a Record in bytes.

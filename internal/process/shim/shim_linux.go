@@ -26,6 +26,11 @@ type shim struct {
 	exited  bool // the program is reaped
 	ending  bool // all are to be killed
 	leaf    Leaf // where it runs, if it has one
+
+	lingers bool             // see Linger
+	timeout <-chan time.Time // fires when LingerTime is over; nil while the program runs
+	overdue bool             // it has fired
+	killed  uint32           // how many were killed because of that
 }
 
 // Main is all that a shim does. It does not return.
@@ -39,7 +44,7 @@ func Main() {
 	// catch them also means that the program does not inherit that they are ignored.
 	signals := make(chan os.Signal, 16)
 	signal.Notify(signals, syscall.SIGCHLD, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT)
-	s := &shim{}
+	s := &shim{lingers: hasLinger()}
 	if err := s.start(job); err != nil {
 		errno, _ := err.(syscall.Errno) //nolint:errorlint // ForkExec returns nothing else, and does not wrap it.
 		report(Failed, uint32(errno))
@@ -51,7 +56,7 @@ func Main() {
 	reader.Go(func() { listen(orders) }) // Ends with the process.
 	s.run(signals, orders)
 	s.leaf.Remove()
-	report(Gone, 0)
+	report(Gone, s.killed)
 	syscall.Exit(0) // Not os.Exit, which in a test binary would first write what the tests covered.
 }
 
@@ -126,9 +131,11 @@ func (s *shim) run(signals <-chan os.Signal, orders <-chan byte) {
 		case order := <-orders:
 			if order == End {
 				s.ending = true
-			} else if !s.exited {
+			} else if order != Linger && !s.exited {
 				_ = syscall.Kill(-s.program, syscall.Signal(order))
 			}
+		case <-s.timeout:
+			s.overdue, s.ending = !s.ending, true
 		case <-tick:
 		}
 		if s.ending && !s.exited {
@@ -160,10 +167,24 @@ func (s *shim) reap() bool {
 		case err == nil && pid == 0:
 			return false
 		case err == nil && pid == s.program:
-			s.exited, s.ending = true, true
+			s.exited = true
+			if s.lingers {
+				s.timeout = time.After(LingerTime)
+			} else {
+				s.ending = true
+			}
 			report(Exited, uint32(status))
+		case err == nil && s.overdue && status.Signal() == syscall.SIGKILL:
+			s.killed++
 		}
 	}
+}
+
+// hasLinger reports whether the first order is Linger. It leaves the order to listen.
+func hasLinger() bool {
+	var b [1]byte
+	n, _, _ := syscall.Recvfrom(line, b[:], syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
+	return n == 1 && b[0] == Linger
 }
 
 // listen passes on what the host wants until it is gone.
