@@ -6,60 +6,149 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
+	"time"
 
+	"github.com/tandem-actors/tandem/cluster/internal/engine"
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/journal"
 )
 
 // CancelID cancels what has that id, wherever it runs, because of cause, which may be nil: a context, an
-// actor, or what a request to a gateway has begun. The last eight digits are enough, as logs, errors and the
-// commands show them. Everyone involved gets a [*Canceled] that names the caller of CancelID. An actor ends
-// as [Portal.Cancel] says; of a context, only its endpoint ends.
+// actor, or what a request to a gateway has begun or waits for. The last eight digits are enough, as logs, errors
+// and the commands show them. Everyone involved gets a [*Canceled] that names the caller of CancelID. An actor
+// ends as [Portal.Cancel] says; of a context, only its endpoint ends.
 //
 // CancelID returns what it has canceled when that has been told. The error matches [ErrNotFound] if nothing
-// that runs has that id, and is a [*journal.AmbiguousError] if several things may be meant. It matches
-// [ErrUnreachable] if no registrar answers that can look for ids; those of earlier releases cannot.
+// that runs has that id, or if somebody has canceled it before. It is a [*journal.AmbiguousError] if several
+// things may be meant.
+//
+// If a node that may have the id does not answer, CancelID tries again for twice the LinkTimeout. Then the
+// error matches [ErrUnreachable]: the work may still run. It also does if no registrar answers that can look for
+// ids; those of earlier releases cannot.
 func (n *Node) CancelID(ctx context.Context, id string, cause error) (canceled []journal.Target, err error) {
-	if !journal.IsID(id) {
-		return nil, fmt.Errorf("%w: %.64q is not an id: give at least its last six digits", ErrMisuse, id)
+	c := cancellation{node: n, id: id, cause: cause}
+	if err = c.run(ctx); err == nil && len(c.canceled) == 0 {
+		err = fmt.Errorf("cancel %v: %w", c.ending[0], engine.ErrEnding)
 	}
-	for {
-		found, err := n.locate(ctx, id)
-		if err != nil {
-			return canceled, err
+	return c.canceled, err
+}
+
+// StopID is [Node.CancelID], but also waits until contexts and requests have ended, with all processes of their
+// jobs. If somebody has canceled them before, it only waits. Nodes of earlier releases cannot be waited for.
+//
+// If ctx is done during that wait, StopID returns what is still ending, and the cause of ctx.
+func (n *Node) StopID(ctx context.Context, id string, cause error) (stopped []journal.Target, err error) {
+	c := cancellation{node: n, id: id, cause: cause}
+	if err := c.run(ctx); err != nil {
+		return nil, err
+	}
+	stopped = slices.Concat(c.canceled, c.ending)
+	for _, t := range stopped {
+		switch err := n.engine.AwaitEnd(ctx, t); {
+		case ctx.Err() != nil && err != nil:
+			return stopped, context.Cause(ctx)
+		case err != nil:
+			return nil, inDoubt{id, []identity.NodeID{t.Actor.Node}}
 		}
-		if len(found.Targets) == 0 {
-			if len(canceled) > 0 {
-				return canceled, nil
-			}
-			return nil, unknownID{id, found.Silent}
+	}
+	if first := stopped[0]; first.IsRequest() && first.Endpoint != "" && len(c.silent) > 0 { // Its context may be on a silent node.
+		if _, err := n.StopID(ctx, id, cause); err != nil && !errors.Is(err, ErrNotFound) {
+			return nil, err
 		}
-		before := len(canceled)
-		var errs []error
-		for i, failure := range n.engine.CancelAll(ctx, found.Targets, cause) {
-			if failure == nil {
-				canceled = append(canceled, found.Targets[i])
-			} else {
-				errs = append(errs, failure)
-			}
-		}
-		if len(canceled) > 0 { // The others have ended with it.
-			errs = slices.DeleteFunc(errs, func(err error) bool { return errors.Is(err, ErrNotFound) })
-		}
-		if !found.More || len(canceled) == before || len(errs) > 0 {
-			return canceled, errors.Join(errs...)
+	}
+	return stopped, nil
+}
+
+// doubtPause is how long a cancel waits before it asks again for a node that did not answer.
+const doubtPause = 200 * time.Millisecond
+
+// A cancellation cancels what has an id.
+type cancellation struct {
+	node  *Node
+	id    string
+	cause error
+
+	canceled []journal.Target
+	ending   []journal.Target  // What somebody else has canceled before.
+	silent   []identity.NodeID // The nodes that did not answer in the last round.
+}
+
+// run returns nil if it has found something, and has told all of it.
+func (c *cancellation) run(ctx context.Context) error {
+	for deadline := time.Now().Add(2 * c.node.cfg.LinkTimeout); ; {
+		more, unanswered, err := c.round(ctx)
+		found := len(c.canceled)+len(c.ending) > 0
+		switch {
+		case err != nil && ctx.Err() != nil && len(c.silent) > 0:
+			return inDoubt{c.id, c.silent}
+		case err != nil:
+			return err
+		case more && (found || time.Now().Before(deadline)):
+		case found && !unanswered:
+			return nil
+		case len(c.silent) == 0:
+			return unknownID(c.id)
+		case time.Now().After(deadline) || !wait(ctx, doubtPause):
+			return inDoubt{c.id, c.silent}
 		}
 	}
 }
 
+// round cancels what registrars find. more says that they know further targets, and unanswered that
+// the node of one has not answered.
+func (c *cancellation) round(ctx context.Context) (more, unanswered bool, err error) {
+	found, err := c.node.locate(ctx, c.id)
+	if err != nil {
+		return false, false, err
+	}
+	c.silent, c.ending = found.Silent, nil
+	before := len(c.canceled)
+	for i, failure := range c.node.engine.CancelAll(ctx, found.Targets, c.cause) {
+		switch t := found.Targets[i]; {
+		case failure == nil:
+			c.canceled = append(c.canceled, t)
+		case errors.Is(failure, engine.ErrEnding):
+			c.ending = append(c.ending, t)
+		case errors.Is(failure, engine.ErrUnknown) && len(found.Targets) == 1: // Its text says more than that of unknownID.
+			err = failure
+		case errors.Is(failure, ErrNotFound): // It has just ended. A request may have become a run.
+			more = more || t.IsRequest()
+		case errors.Is(failure, ErrUnreachable), errors.As(failure, new(*TooSlow)):
+			c.silent, unanswered = append(c.silent, t.Actor.Node), true
+		default:
+			err = errors.Join(err, failure)
+		}
+	}
+	return more || found.More && len(c.canceled) > before, unanswered, err
+}
+
+// Locate returns what [Node.CancelID] would cancel now, and has the same errors. It asks only once.
+func (n *Node) Locate(ctx context.Context, id string) ([]journal.Target, error) {
+	switch found, err := n.locate(ctx, id); {
+	case err != nil:
+		return nil, err
+	case len(found.Targets) > 0:
+		return found.Targets, nil
+	case len(found.Silent) > 0:
+		return nil, inDoubt{id, found.Silent}
+	}
+	return nil, unknownID(id)
+}
+
 func (n *Node) locate(ctx context.Context, id string) (found journal.Located, err error) {
-	ctx, stop := context.WithTimeout(ctx, n.cfg.LinkTimeout)
+	if !journal.IsID(id) {
+		return found, fmt.Errorf("%w: %.64q is not an id: give at least its last six digits", ErrMisuse, id)
+	}
+	limited, stop := context.WithTimeout(ctx, n.cfg.LinkTimeout)
 	defer stop()
-	found, err = journal.Locate(ctx, n.control, n.cfg.Realm, id)
+	found, err = journal.Locate(limited, n.control, n.cfg.Realm, id)
 	switch {
 	case errors.Is(err, ErrUnreachable):
 		err = fmt.Errorf("find what has id %s: no registrar answers that can look for ids: %w", id, err)
+	case err != nil && ctx.Err() == nil && limited.Err() != nil:
+		err = fmt.Errorf("find what has id %s: no registrar has answered within %v: %w", id, n.cfg.LinkTimeout, ErrUnreachable)
 	case err != nil:
 		err = fmt.Errorf("find what has id %s: %w", id, err)
 	}
@@ -67,27 +156,45 @@ func (n *Node) locate(ctx context.Context, id string) (found journal.Located, er
 }
 
 // An unknownID says that nothing that runs has an id. It matches [ErrNotFound].
-type unknownID struct {
-	id     string
-	silent []identity.NodeID
-}
+type unknownID string
 
 func (e unknownID) Error() string {
-	text := fmt.Sprintf("nothing that runs has the id %s", e.id)
-	if len(e.id) < 2*len(identity.UUID{}) {
-		text = fmt.Sprintf("nothing that runs has an id that ends with %s", e.id)
+	if len(e) < 2*len(identity.UUID{}) {
+		return "nothing that runs has an id that ends with " + string(e)
 	}
-	for i, n := range e.silent {
-		if i == 3 {
-			return text + fmt.Sprintf(" and %d more", len(e.silent)-i)
-		}
-		text += map[bool]string{true: "; no answer from ", false: ", "}[i == 0] + n.String()
-	}
-	return text
+	return "nothing that runs has the id " + string(e)
 }
 
 // Is reports whether target is [ErrNotFound].
 func (unknownID) Is(target error) bool { return target == ErrNotFound }
+
+// An inDoubt says that what has an id may run on a node that does not answer. It matches [ErrUnreachable].
+type inDoubt struct {
+	id     string
+	silent []identity.NodeID
+}
+
+func (e inDoubt) Error() string {
+	var names []string
+	for _, n := range e.silent[:min(3, len(e.silent))] {
+		names = append(names, n.String())
+	}
+	if more := len(e.silent) - len(names); more > 0 {
+		names = append(names, fmt.Sprintf("%d more", more))
+	}
+	return fmt.Sprintf("what has the id %s may still run: no answer from %s", e.id, strings.Join(names, ", "))
+}
+
+// Is reports whether target is [ErrUnreachable].
+func (inDoubt) Is(target error) bool { return target == ErrUnreachable }
+
+// BeginRequest is [Node.As] for work that [Node.CancelID] can cancel by uuid from any node, also while
+// the work has no context, as when it waits for a worker. The ctx that it returns is then done, with
+// the [*Canceled] as its cause. The caller calls end when the work has ended, which ends that ctx, too.
+// The error is [ErrMisuse] if uuid is in use on this node.
+func (n *Node) BeginRequest(ctx context.Context, name string, uuid identity.UUID) (_ context.Context, end func(), err error) {
+	return n.engine.BeginRequest(ctx, name, uuid)
+}
 
 // Names returns the names of the actors that are up, sorted, as a registrar of the cluster lists them. It is
 // for people who have misspelled one: it fails if there are more than fit into one message, and in a cluster

@@ -23,26 +23,40 @@ import (
 // room. So do pools on nodes of the release before, but they get only jobs that have not begun to
 // wait. The wait ends when ctx is done; [Config.OpenTimeout] does not count for it.
 //
-// As with [Node.Try], another actor is tried only if one refuses the work ([ErrBusy], [ErrDraining])
-// and nothing has run. The error is [ErrNotFound] if nobody has the name, and ErrBusy if no pool
-// lets more jobs wait.
+// As with [Node.Try], another actor is tried only if one refuses the work ([ErrBusy], [ErrDraining],
+// [ErrNoEndpoint]) and nothing has run. The error is [ErrNotFound] if nobody has the name, and ErrBusy if
+// no pool lets more jobs wait. If a node is about to start an actor that might do the work, an error
+// about the name or the endpoint also matches [ErrStarting].
 func (n *Node) Spread(ctx context.Context, name string, do func(p *Portal) error) error {
+	isFound, err := n.spread(ctx, name, do)
+	if !isFound && (errors.Is(err, ErrNotFound) || errors.Is(err, ErrNoEndpoint)) && n.isStarting(ctx, name) {
+		return startingError{name, err}
+	}
+	return err
+}
+
+// spread is Spread. isFound says whether an actor has taken the work.
+func (n *Node) spread(ctx context.Context, name string, do func(p *Portal) error) (isFound bool, err error) {
 	s := search{ctx: ctx, node: n, name: name, since: time.Now(), lines: make(map[identity.UUID]*line), heard: make(chan heard)}
 	defer s.end()
 	var done func()
 	s.single, done = n.given.enter(n.engine.Self(ctx).UUID)
 	defer done()
 	if err := s.look(); err != nil {
-		return err
+		return false, err
 	}
 	for {
 		p, err := s.next()
 		if err != nil {
-			return err
+			return false, err
 		}
-		refused, err := p.try(do)
+		a := new(attempt)
+		refused, err := a.run(p, do)
 		if !refused {
-			return err
+			return true, err
+		}
+		if p.Refused(err, ErrNoEndpoint) {
+			s.wanted = a.missing()
 		}
 		s.refused(p, err)
 	}
@@ -70,6 +84,9 @@ type search struct {
 	lines   map[identity.UUID]*line // Where the search stands in line, by actor.
 	heard   chan heard              // What pools answer.
 	failure error                   // The refusal of the first actor.
+	unfit   error                   // That of the first one that lacks the endpoint. It counts if there is no other.
+	wanted  []string                // The endpoints that the last such actor was asked for.
+	told    bool                    // See [OnWaiting].
 	drains  int                     // How often all actors were draining.
 	single  bool                    // The caller had no other job when this one began.
 	loaded  identity.UUID           // The actor that counts as having the job.
@@ -138,6 +155,9 @@ func (s *search) next() (*Portal, error) {
 			s.answers = s.answers[1:]
 			s.hear(h)
 			continue
+		}
+		if s.places != nil && (hurried || s.seeker.IsWaiting()) {
+			s.tell()
 		}
 		select {
 		case h := <-s.heard:
@@ -246,6 +266,9 @@ func (s *search) hear(h heard) {
 	if s.lines[h.actor] != h.line { // The search has left that line.
 		return
 	}
+	if h.what == spread.Waits && h.place.Lacks(s.wanted) { // It would refuse the job, after the wait.
+		h.what = spread.Unfit
+	}
 	switch _, isCanceled := errors.AsType[*Canceled](h.err); h.what {
 	case spread.Waits:
 		s.node.given.wait(s, h.actor, h.place)
@@ -312,11 +335,14 @@ func (s *search) use(actor identity.UUID) *Portal {
 // refused looks for another actor after p has refused the job.
 func (s *search) refused(p *Portal, err error) {
 	s.leave(p.id.UUID)
-	s.failure = cmp.Or(s.failure, err)
 	what := spread.Full
-	if p.Refused(err, ErrDraining) {
+	switch {
+	case p.Refused(err, ErrNoEndpoint):
+		s.unfit, what, err = cmp.Or(s.unfit, err), spread.Unfit, nil
+	case p.Refused(err, ErrDraining):
 		what = spread.Gone
 	}
+	s.failure = cmp.Or(s.failure, err)
 	s.orders = s.seeker.Hear(p.id.UUID, what)
 }
 
@@ -324,6 +350,8 @@ func (s *search) refused(p *Portal, err error) {
 // may take their place.
 func (s *search) fail() (*Portal, error) {
 	switch {
+	case s.failure == nil && s.unfit != nil:
+		return nil, s.unfit
 	case s.failure == nil: // They have ended.
 		return s.node.Find(s.ctx, s.name) // It also waits for actors that may come back.
 	case s.drains == drainTries || !errors.Is(s.failure, ErrDraining) || !wait(s.ctx, engine.DrainLook):

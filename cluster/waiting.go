@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"strings"
@@ -30,17 +31,38 @@ func (n *Node) Waiting() []Waiting {
 	}
 	all := make([]Waiting, 0, len(first))
 	for s := range maps.Values(first) {
-		w := Waiting{Name: s.name, Jobs: jobs[s.name], Ahead: -1}
-		for _, p := range s.places {
-			w.Busy += p.Busy
-			w.Workers += p.Of
-			if w.Ahead < 0 || p.Ahead < w.Ahead {
-				w.Ahead = p.Ahead
-			}
-		}
-		w.Ahead = max(0, w.Ahead)
-		all = append(all, w)
+		all = append(all, s.waiting(jobs[s.name]))
 	}
 	slices.SortFunc(all, func(a, b Waiting) int { return strings.Compare(a.Name, b.Name) })
 	return all
+}
+
+// waiting returns the place of s, as that of the oldest of so many jobs.
+func (s *search) waiting(jobs int) Waiting {
+	w := Waiting{Name: s.name, Jobs: jobs, Ahead: -1}
+	for _, p := range s.places {
+		w.Busy += p.Busy
+		w.Workers += p.Of
+		if w.Ahead < 0 || p.Ahead < w.Ahead {
+			w.Ahead = p.Ahead
+		}
+	}
+	w.Ahead = max(0, w.Ahead)
+	return w
+}
+
+type waitingKey struct{}
+
+// OnWaiting returns a ctx for [Node.Spread], which then calls f once if its job has to wait for a
+// worker. f gets the place of that job. It runs on the goroutine of Spread, and must not take long.
+func OnWaiting(ctx context.Context, f func(Waiting)) context.Context {
+	return context.WithValue(ctx, waitingKey{}, f)
+}
+
+// tell calls the function of [OnWaiting], unless it has before.
+func (s *search) tell() {
+	if f, ok := s.ctx.Value(waitingKey{}).(func(Waiting)); ok && !s.told {
+		s.told = true
+		f(s.waiting(1))
+	}
 }

@@ -60,6 +60,12 @@ type Canceled struct {
 	Span [25]byte
 	// Flaw says what was wrong with this error and was corrected on its way, or is empty.
 	Flaw string
+	// Kill says that the work gets no time to clean up: pools kill its processes at once. Cancels
+	// that follow from this one say so, too.
+	Kill bool
+	// Stack is what the canceled work has said about where it was: the result of the method
+	// Trace() string of the error that its endpoint returned. It may be cut or empty.
+	Stack string
 }
 
 // Error names who asked first and, if there is one, the reason. Those who passed the cancel on follow, with what they

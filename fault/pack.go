@@ -75,7 +75,7 @@ func (p *packer) packCanceled(c *Canceled, by identity.ActorID, depth int, quote
 	if canceller.IsZero() {
 		canceller = by
 	}
-	b := &box{Canceller: &canceller, Wave: c.Wave, Hop: c.Hop, Span: c.Span[:], Flaw: clip(c.Flaw, maxFlaw)}
+	b := &box{Canceller: &canceller, Wave: c.Wave, Hop: c.Hop, Span: c.Span[:], Flaw: clip(c.Flaw, maxFlaw), Kill: c.Kill, Stack: clip(c.Stack, maxStack)}
 	b.travel(c.Source, c.Path, c.Elided, by, quoted)
 	cause := c.Cause
 	if first := c.Origin(); first != c && depth == maxDepth-2 { // There is room for one more, and its reason: not for those in between.

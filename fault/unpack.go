@@ -98,6 +98,7 @@ func (u *unpacker) rebuild(r *RemoteError, marks []mark) {
 func (u *unpacker) canceled(b *box, depth int) (error, error) {
 	c := &Canceled{
 		Source: b.Source, Path: b.Path, Elided: max(0, b.Elided), Wave: b.Wave, Hop: b.Hop, Flaw: clip(b.Flaw, maxFlaw),
+		Kill: b.Kill, Stack: clip(b.Stack, maxStack),
 	}
 	copy(c.Span[:], b.Span)
 	switch {

@@ -40,6 +40,7 @@ type box struct {
 	Members   []box              `cbor:"14,keyasint,omitempty"`
 	Dropped   int                `cbor:"15,keyasint,omitempty"`
 	Flaw      string             `cbor:"16,keyasint,omitempty"`
+	Kill      bool               `cbor:"17,keyasint,omitempty"`
 }
 
 // A mark says that an error is of the kind that Label stands for. Detail has the error's fields.

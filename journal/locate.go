@@ -11,7 +11,7 @@ import (
 )
 
 // A Target is something that runs and can be canceled: an actor or, if Context is set, what one of its
-// endpoints does for Opener.
+// endpoints does for Opener. If only Context is zero, it is a request that its node has accepted.
 type Target struct {
 	Actor    identity.ActorID `json:"actor" cbor:"1,keyasint"`
 	Context  identity.UUID    `json:"context,omitzero" cbor:"2,keyasint,omitzero"`
@@ -21,11 +21,18 @@ type Target struct {
 
 // String names the target, for people.
 func (t Target) String() string {
-	if t.Context == (identity.UUID{}) {
+	switch {
+	case t.IsRequest():
+		return fmt.Sprintf("request %s of %v", Short(t.Actor.UUID), t.Actor)
+	case t.Context == (identity.UUID{}):
 		return t.Actor.String()
 	}
 	return fmt.Sprintf("context %s, %s of %v for %v", Short(t.Context), t.Endpoint, t.Actor, t.Opener)
 }
+
+// IsRequest reports whether t is a request, at the node that has accepted it. If t has an Endpoint, the
+// request has a context open. Otherwise it waits.
+func (t Target) IsRequest() bool { return t.Context == (identity.UUID{}) && !t.Opener.IsZero() }
 
 // A Locator finds what runs by its id, for the nodes of a realm. Registrars have one.
 type Locator struct {
@@ -34,7 +41,7 @@ type Locator struct {
 	// Known returns the nodes that are up, and their actors.
 	Known func() ([]identity.NodeID, []identity.ActorID)
 	// Match is used in place of Known if it is set. It returns only actors for which is returns true, so
-	// that nobody copies all.
+	// that nobody copies all. Its nodes include those that may be alive.
 	Match func(is func(identity.ActorID) bool) ([]identity.NodeID, []identity.ActorID)
 }
 
@@ -110,7 +117,7 @@ func (b *batch) targets(id string) (targets []Target) {
 // isMeant reports whether id may be that of the running context of e, or of the request for which it runs: a
 // gateway acts for each of its requests under a name with an id of its own.
 func (e *Event) isMeant(id string) bool {
-	return matches(e.Context, id) || e.Peer.UUID != e.Peer.Node.UUID && matches(e.Peer.UUID, id)
+	return e.Context != (identity.UUID{}) && matches(e.Context, id) || e.Peer.UUID != e.Peer.Node.UUID && matches(e.Peer.UUID, id)
 }
 
 // matches reports whether the text of full ends with id. Its beginning is not enough to cancel something: that is
@@ -133,11 +140,13 @@ func Locate(ctx context.Context, bus Bus, realm, id string) (found Located, err 
 	return found, err
 }
 
-// choose returns the targets that id means. An actor stands before the contexts that it has opened.
+// choose returns the targets that id means. An actor stands before the contexts that it has opened, and
+// the contexts of a request stand before the request.
 func choose(targets []Target, id string) ([]Target, error) {
 	subjects := make(map[string][]Target) // By what id stands for.
 	for _, t := range targets {
 		switch {
+		case t.IsRequest():
 		case t.Context == (identity.UUID{}):
 			key := "actor " + t.Actor.UUID.String()
 			subjects[key] = append(subjects[key], t)
@@ -150,6 +159,11 @@ func choose(targets []Target, id string) ([]Target, error) {
 		if t.Context != (identity.UUID{}) && !matches(t.Context, id) && subjects["actor "+t.Opener.UUID.String()] == nil {
 			key := "request " + t.Opener.UUID.String()
 			subjects[key] = append(subjects[key], t)
+		}
+	}
+	for _, t := range targets {
+		if key := "request " + t.Opener.UUID.String(); t.IsRequest() && subjects[key] == nil {
+			subjects[key] = []Target{t}
 		}
 	}
 	if len(subjects) > 1 {

@@ -27,6 +27,9 @@ const (
 type Node struct {
 	// Direct returns the nodes to which this one is connected directly. It may be nil, and is set before Serve.
 	Direct func() []identity.UUID
+	// Requests returns an event for each request that can be canceled at this node. Its Actor and its Peer are
+	// the request. Its Endpoint is that of a context which the request has open, if any. Requests is set like Direct.
+	Requests func() []Event
 
 	id       identity.NodeID
 	bus      Bus
@@ -162,6 +165,9 @@ func (n *Node) answerRunning(id string, b *batch) {
 		}
 	} else {
 		all, _ := n.running(math.MaxInt)
+		if n.Requests != nil {
+			all = append(all, n.Requests()...)
+		}
 		var ending []Event // They come last, since there may be too many.
 		for _, e := range all {
 			switch {

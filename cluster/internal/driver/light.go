@@ -234,7 +234,7 @@ func (c *Light) Value(key any) any {
 	switch key.(type) {
 	case SelfKey:
 		return c.owner.Self()
-	case CurrentKey, endings.WaiterKey:
+	case CurrentKey, endpointKey, endings.WaiterKey:
 	default:
 		if c.child.Load() == nil {
 			return nil

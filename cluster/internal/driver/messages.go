@@ -233,6 +233,9 @@ func (s *Side) ReceiveControl(msg *actorcontext.Message) {
 		}
 	}
 	s.Receive(msg)
+	if msg.Kind == actorcontext.Cancel && isKill(msg.Err) { // Another cancel may have come before.
+		s.Kill()
+	}
 }
 
 // unbox returns the error that msg carries. If it cannot be read, the context is lost and the

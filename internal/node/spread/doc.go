@@ -7,7 +7,11 @@
 // its job and leaves the other lines. So nobody has to guess where a worker will be free next.
 package spread
 
-import "time"
+import (
+	"slices"
+	"strings"
+	"time"
+)
 
 // Endpoint is the endpoint of pools at which callers stand in line. An opener is in line while the
 // context is open: it sends an [Ask], and gets a [Place] at once and another one when it is called.
@@ -31,4 +35,18 @@ type Place struct {
 	Ahead  int  `cbor:"ahead"`  // How many come first.
 	Busy   int  `cbor:"busy"`   // How many workers are busy.
 	Of     int  `cbor:"of"`     // How many there are.
+
+	// Endpoints has the names of the pool's endpoints, one in each line, if the caller has to wait. Pools of
+	// earlier releases leave it empty.
+	Endpoints string `cbor:"endpoints,omitempty"`
+}
+
+// Lacks reports whether the pool is known to have none of these endpoints. It is false if there are none.
+func (p Place) Lacks(endpoints []string) bool {
+	for has := range strings.SplitSeq(p.Endpoints, "\n") {
+		if slices.Contains(endpoints, has) {
+			return false
+		}
+	}
+	return p.Endpoints != "" && len(endpoints) > 0
 }

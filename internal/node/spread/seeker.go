@@ -32,6 +32,7 @@ const (
 	Plain                // It has no line, so it takes what comes.
 	Full                 // It takes no more.
 	Gone                 // It has ended, or cannot be reached.
+	Unfit                // It lacks the endpoint of the job, and always will.
 )
 
 // An Act is what to do.
@@ -67,6 +68,7 @@ func (s *Seeker) Know(actors []identity.UUID) []Order {
 	}
 	for i := range s.actors {
 		switch c := &s.actors[i]; {
+		case c.state == Unfit:
 		case !known[c.id]:
 			if c.state == asked || c.state == Waits {
 				s.order(Leave, c.id)
@@ -79,11 +81,11 @@ func (s *Seeker) Know(actors []identity.UUID) []Order {
 	return s.next()
 }
 
-// Hear tells what an actor has answered. If it has refused a job after Use, that is [Full] or [Gone],
-// and the search goes on.
+// Hear tells what an actor has answered. If it has refused a job after Use, that is [Full], [Gone] or
+// [Unfit], and the search goes on.
 func (s *Seeker) Hear(actor identity.UUID, a Answer) []Order {
 	s.orders = s.orders[:0]
-	if c := s.find(actor); c != nil && c.state != Gone {
+	if c := s.find(actor); c != nil && c.state != Gone && c.state != Unfit {
 		c.state = a
 		if a == Called || a == Plain && !slices.ContainsFunc(s.actors, func(c candidate) bool { return c.state == Waits }) {
 			return s.use(c)
@@ -91,6 +93,11 @@ func (s *Seeker) Hear(actor identity.UUID, a Answer) []Order {
 		s.waits = s.waits || a == Waits
 	}
 	return s.next()
+}
+
+// IsWaiting reports whether the caller stands in line, and every actor that was asked has answered.
+func (s *Seeker) IsWaiting() bool {
+	return s.lines() > 0 && !slices.ContainsFunc(s.actors, func(c candidate) bool { return c.state == asked })
 }
 
 // Hurry tells that the actor that was asked first takes its time. The others are asked, too.
@@ -137,7 +144,7 @@ func (s *Seeker) use(c *candidate) []Order {
 // Lines returns in how many lines the caller will stand if it has to wait.
 func (s *Seeker) Lines() (lines int) {
 	for _, c := range s.actors {
-		if c.state != Plain && c.state != Gone {
+		if c.state != Plain && c.state != Gone && c.state != Unfit {
 			lines++
 		}
 	}

@@ -1,0 +1,75 @@
+package driver
+
+import (
+	"context"
+	"errors"
+
+	"github.com/tandem-actors/tandem/fault"
+)
+
+// A killError is the cause of a cancel that leaves no time to clean up. It adds nothing to the text.
+type killError struct{ error }
+
+// Unwrap returns the reason.
+func (e killError) Unwrap() error { return e.error }
+
+// Kill returns cause, which may be nil, as that of a cancel with [fault.Canceled].Kill.
+func Kill(cause error) error {
+	if cause = fault.Sane(cause); cause == nil {
+		cause = context.Canceled
+	}
+	return killError{cause}
+}
+
+// isKill reports whether cause leaves no time to clean up.
+func isKill(cause error) bool {
+	if c, ok := errors.AsType[*fault.Canceled](cause); ok && c.Kill {
+		return true
+	}
+	_, ok := errors.AsType[killError](cause)
+	return ok
+}
+
+// Killed returns a channel that is closed when the endpoint that runs in ctx is killed, or nil if
+// ctx is not that of an endpoint.
+func Killed(ctx context.Context) <-chan struct{} {
+	s, ok := ctx.Value(endpointKey{}).(*Side)
+	if !ok {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.killed == nil {
+		s.killed = make(chan struct{})
+	}
+	return s.killed
+}
+
+// Kill takes away the time to clean up from an endpoint that has been canceled. It reports false if
+// the endpoint has ended, or was killed before.
+func (s *Side) Kill() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !s.settled && s.kill()
+}
+
+// kill closes the channel of [Killed], and reports whether it was open. s.mu is held.
+func (s *Side) kill() bool {
+	if s.killed == nil {
+		s.killed = make(chan struct{})
+	}
+	select {
+	case <-s.killed:
+		return false
+	default:
+		close(s.killed)
+		return true
+	}
+}
+
+// IsRunning reports whether the endpoint has neither returned nor been abandoned.
+func (s *Side) IsRunning() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !s.settled
+}

@@ -1,0 +1,66 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	actorcontext "github.com/tandem-actors/tandem/context"
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A request is work that this node does for somebody who is no actor. Other nodes can cancel it by
+// its id, also while it has no context.
+type request struct {
+	id   identity.ActorID
+	ctx  context.Context //nolint:containedctx // Of the work.
+	stop context.CancelCauseFunc
+}
+
+// cancel ends the ctx of r. The error says that it was done before.
+func (r *request) cancel(c *fault.Canceled) error {
+	c.Source, c.Path = r.id, nil
+	if r.stop(c); !errors.Is(context.Cause(r.ctx), c) {
+		return ErrEnding
+	}
+	return nil
+}
+
+// BeginRequest is that of package cluster.
+func (n *Node) BeginRequest(ctx context.Context, name string, uuid identity.UUID) (_ context.Context, end func(), err error) {
+	r := &request{id: identity.ActorID{Name: name, UUID: uuid, Node: n.ID.Node}}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.requests[uuid] != nil || n.actors[uuid] != nil {
+		return nil, nil, fmt.Errorf("%w: the id %v is in use", fault.ErrMisuse, uuid)
+	}
+	r.ctx, r.stop = context.WithCancelCause(n.As(ctx, name, uuid))
+	n.requests[uuid] = r
+	return r.ctx, func() {
+		n.mu.Lock()
+		if n.requests[uuid] == r {
+			delete(n.requests, uuid)
+		}
+		n.mu.Unlock()
+		r.stop(nil)
+	}, nil
+}
+
+// runningRequests returns an event for each request, as [journal.Node].Requests describes them.
+func (n *Node) runningRequests() []journal.Event {
+	endpoints := make(map[identity.UUID]string) // By opener.
+	for _, s := range n.allSides() {
+		if s.Which() == actorcontext.Parent && !s.Trail().IsQuiet() {
+			endpoints[s.Me().UUID] = s.Endpoint()
+		}
+	}
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	all := make([]journal.Event, 0, len(n.requests))
+	for id, r := range n.requests {
+		all = append(all, journal.Event{Kind: journal.ContextOpened, Actor: r.id, Peer: r.id, Endpoint: endpoints[id]})
+	}
+	return all
+}
