@@ -31,7 +31,7 @@
 //	  message  id, value                               if the endpoint streams
 //	  result   id, value                               ends the job
 //	  error    id, type, message, trace                ends the job
-//	  canceled id                                      ends the job, after a cancel
+//	  canceled id [trace]                              ends the job, after a cancel
 //	  pong                                             answers a ping, also during a job
 //	to the worker
 //	  call     id, endpoint, arg, traceparent, baggage, deadline_ms, mark

@@ -119,7 +119,7 @@ def _do(job, handlers, endpoint, arg):
         except Exception as e:
             job._write("error", type=type(e).__name__, message=str(e), trace=traceback.format_exc())
     except Canceled:
-        job._write("canceled")
+        job._write("canceled", trace=traceback.format_exc())
 
 def stream(handler):
     handler.streams = True

@@ -29,8 +29,9 @@ func attachCommand() *cobra.Command {
 		Use:   "attach ID",
 		Short: "Print the output of a run, and follow it",
 		Long: `Print the output that a run has so far, then new output until the run ends. The exit
-code is the one that "node exec" would have had, or 3 if the output is no longer kept. If
-the connection is lost, the command attaches again and continues where it was.
+code is the one that "node exec" would have had, or 3 if the output is no longer kept. It
+is not 0 if a part of the output is missing. If the connection is lost, the command
+attaches again and continues where it was.
 
 Ctrl-C only leaves; "node cancel ID" ends the run. The last eight digits of ID are enough.
 
@@ -68,8 +69,10 @@ written at one time.`,
 				return err
 			case err != nil:
 				return err
+			case f.dropped > 0 && (end.Run.State == journal.RunOK || !end.Run.IsOver()):
+				return cli.Errorf(cli.Failed, "a node keeps only the latest output of a run: raise its limits.run_output, or ask for less with --tail", "run %s: %d frames of its output are missing", journal.Short(f.run.ID), f.dropped)
 			case end.Exit != nil:
-				return exitStatus(f.run.Actor.Name, *end.Exit)
+				return exitStatus(f.errOut, f.run.Actor.Name, *end.Exit)
 			}
 			return outcome(end)
 		})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/cli"
+	"github.com/tandem-actors/tandem/internal/node/gateway"
 	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -18,9 +19,10 @@ import (
 // A cancellation holds the flags of cancel.
 type cancellation struct {
 	*member
-	reason, gateway string
-	all             bool
-	bearer          *cli.Bearer
+	why     gateway.Why
+	gateway string
+	all     bool
+	bearer  *cli.Bearer
 }
 
 func cancelCommand() *cobra.Command {
@@ -33,7 +35,12 @@ canceled it and why.
 
 An ID is that of a single job, as "node top", "node explain", logs and errors show it; its
 last eight digits are enough. Only that job ends, on whatever node it runs. An actor's id
-works, too, and so does that of a run. For a run, the command waits until it has ended.
+works, too, and so does that of a run. The command waits until a job or run has ended, with
+all of its processes, for up to a minute. If a node that may have the id does not answer,
+the exit code is 5.
+
+A canceled job gets time to clean up. --kill kills its processes at once, also if the job
+is cleaning up after an earlier cancel.
 
 With a NAME, all tasks of the actor end, and it is gone until its node restarts. If several
 actors have the name, the newest is canceled, or with --all each of them. A name stands
@@ -42,6 +49,7 @@ before an id.
 Without --gateway, the command joins the cluster and claims the name of --as. With it, you
 need only a token, and others see the name that the token proves.`,
 		Example: `  node cancel 3f2a91c4 --reason "too expensive"
+  node cancel 3f2a91c4 --kill
   node cancel echo --all
   node cancel 3f2a91c4 --gateway https://tandem.example.com --token-file alice.token`,
 		Args: cli.Args("NAME|ID"),
@@ -51,7 +59,8 @@ need only a token, and others see the name that the token proves.`,
 	c.addAs(cmd)
 	c.bearer = cli.AddTokenFile(cmd, &c.keys)
 	cmd.Flags().BoolVar(&c.all, "all", false, "cancel all actors of that name, on all nodes")
-	cmd.Flags().StringVar(&c.reason, "reason", "", "why; shown to everyone who is told of the cancel")
+	cmd.Flags().BoolVar(&c.why.Kill, "kill", false, "kill the processes of the work at once, without time to clean up")
+	cmd.Flags().StringVar(&c.why.Reason, "reason", "", "why; shown to everyone who is told of the cancel")
 	cmd.Flags().StringVar(&c.gateway, "gateway", "", "cancel through the gateway at this `URL`, in the name that your token proves (default: join the cluster)")
 	return cmd
 }
@@ -69,13 +78,13 @@ func (c *cancellation) run(cmd *cobra.Command, args []string) error {
 	return c.visit(cmd, "node-cancel", func(ctx context.Context, n *cluster.Node) error {
 		if journal.IsID(target) {
 			if _, err := n.Find(ctx, target); errors.Is(err, cluster.ErrNotFound) {
-				return cancelID(ctx, cmd, n, target, c.reason)
+				return cancelID(ctx, cmd, n, target, c.why)
 			}
 		}
 		if c.all {
-			return cancelAll(ctx, cmd, n, target, c.reason)
+			return cancelAll(ctx, cmd, n, target, c.why.Cause())
 		}
-		p, err := cancel(ctx, n, target, c.reason)
+		p, err := cancel(ctx, n, target, c.why.Cause())
 		if err != nil {
 			return err
 		}
@@ -92,20 +101,20 @@ func (c *cancellation) run(cmd *cobra.Command, args []string) error {
 const hintNames = "list all actors with: registrar list"
 
 // cancel cancels the newest actor of that name.
-func cancel(ctx context.Context, n *cluster.Node, name, reason string) (*cluster.Portal, error) {
+func cancel(ctx context.Context, n *cluster.Node, name string, cause error) (*cluster.Portal, error) {
 	p, err := find(ctx, n, name)
 	if err != nil {
 		return nil, err
 	}
-	return p, ended(p.Cancel(ctx, causeOf(reason)))
+	return p, ended(p.Cancel(ctx, cause))
 }
 
 // cancelAll cancels all actors of that name.
-func cancelAll(ctx context.Context, cmd *cobra.Command, n *cluster.Node, name, reason string) error {
+func cancelAll(ctx context.Context, cmd *cobra.Command, n *cluster.Node, name string, cause error) error {
 	if _, err := find(ctx, n, name); err != nil { // It fails if no registrar is reachable, so CancelAll does not fail for that.
 		return err
 	}
-	canceled, err := n.CancelAll(ctx, name, causeOf(reason))
+	canceled, err := n.CancelAll(ctx, name, cause)
 	for _, p := range canceled {
 		if _, failure := fmt.Fprintf(cmd.OutOrStdout(), "canceled %v\n", p); failure != nil {
 			return errors.Join(err, failure)
@@ -114,20 +123,20 @@ func cancelAll(ctx context.Context, cmd *cobra.Command, n *cluster.Node, name, r
 	return ended(err)
 }
 
-// cancelID cancels what has that id.
-func cancelID(ctx context.Context, cmd *cobra.Command, n *cluster.Node, id, reason string) error {
-	client := runs.Client{Node: n}
-	if list, _ := client.List(ctx, journal.RunQuery{ID: id, Limit: 2}); len(list.Runs) == 1 { // CancelID says what else is wrong.
-		ctx, stop := context.WithTimeout(ctx, cancelTimeout)
-		defer stop()
-		run, err := client.Cancel(ctx, list.Runs[0], reason)
+// cancelID cancels what has that id, and waits for its end.
+func cancelID(ctx context.Context, cmd *cobra.Command, n *cluster.Node, id string, why gateway.Why) error {
+	ctx, stop := context.WithTimeoutCause(ctx, cancelTimeout, stillEnding(id))
+	defer stop()
+	client := runs.Client{Node: n, Kill: why.Kill}
+	if list, _ := client.List(ctx, journal.RunQuery{ID: id, Limit: 2}); len(list.Runs) == 1 { // StopID says what else is wrong.
+		run, err := client.Cancel(ctx, list.Runs[0], why.Reason)
 		if err != nil {
 			return explainRun(err)
 		}
 		return tellRun(cmd, run)
 	}
-	canceled, err := n.CancelID(ctx, id, causeOf(reason))
-	for _, target := range canceled {
+	stopped, err := n.StopID(ctx, id, why.Cause())
+	for _, target := range stopped {
 		if _, failure := fmt.Fprintf(cmd.OutOrStdout(), "canceled %s\n", strings.Map(cli.Printable, target.String())); failure != nil {
 			return errors.Join(err, failure)
 		}
@@ -138,15 +147,24 @@ func cancelID(ctx context.Context, cmd *cobra.Command, n *cluster.Node, id, reas
 	case errors.Is(err, cluster.ErrNotFound):
 		return cli.Errorf(cli.NotFound, "see how it ended with: node explain "+id+"; or what runs with: node top", "%w", err)
 	case errors.Is(err, cluster.ErrUnreachable):
-		return cli.Errorf(cli.Unreachable, "registrars of earlier releases cannot; cancel its whole actor by name, or upgrade them", "%w", err)
+		return cli.Errorf(cli.Unreachable, "try again in a moment; see which nodes are up with: registrar nodes; registrars of earlier releases cannot look for ids", "%w", err)
 	}
 	return err
+}
+
+// stillEnding returns the error for work that takes too long to end after its cancel.
+func stillEnding(id string) error {
+	return cli.Errorf(cli.Timeout, "end it at once with: node cancel "+id+" --kill", "%s is canceled, but has not ended yet", id)
 }
 
 // tellRun prints how a run has ended.
 func tellRun(cmd *cobra.Command, run journal.Run) error {
 	verdict := run.Verdict()
-	if run.State != journal.RunCanceled {
+	switch run.State {
+	case journal.RunCanceled:
+	case journal.RunDeadline: // It may have been cleaning up until now.
+		verdict = "had timed out already: " + run.Reason
+	default:
 		verdict = "had ended already: " + verdict
 	}
 	_, err := fmt.Fprintf(cmd.OutOrStdout(), "run %s %s\n", journal.Short(run.ID), strings.Map(cli.Printable, verdict))
@@ -183,14 +201,6 @@ func ended(err error) error {
 		return cli.Errorf(cli.NotFound, hintNames, "%w", err)
 	}
 	return err
-}
-
-// causeOf returns nil if there is no reason.
-func causeOf(reason string) error {
-	if reason == "" {
-		return nil
-	}
-	return errors.New(reason)
 }
 
 // countTimeout is how long it may take to count the other actors of a name. Nodes that do not answer take longer.

@@ -16,7 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// cancelTimeout is how long cancel waits for a gateway, or for the end of a run.
+// cancelTimeout is how long cancel waits for a gateway, or for the end of the work.
 const cancelTimeout = time.Minute
 
 // throughGateway cancels target by HTTP, so that a token proves who does it.
@@ -30,16 +30,18 @@ func (c *cancellation) throughGateway(cmd *cobra.Command, target string) error {
 	}
 	ctx, stop := context.WithTimeout(cmd.Context(), cancelTimeout)
 	defer stop()
-	answer, err := client.CancelActor(ctx, target, c.all, c.reason)
+	answer, err := client.CancelActor(ctx, target, c.all, c.why)
 	if journal.IsID(target) && (codeOf(err) == cli.NotFound || codeOf(err) == cli.Permission) { // One's own runs need fewer rights.
-		run, failure := client.CancelRun(ctx, target, c.reason)
+		run, failure := client.CancelRun(ctx, target, c.why)
 		switch {
 		case failure == nil:
 			return tellRun(cmd, run)
+		case errors.Is(failure, context.DeadlineExceeded): // The gateway has answered before.
+			return stillEnding(target)
 		case codeOf(err) == cli.Permission:
 			return explainGateway(failure)
 		}
-		answer, err = client.CancelID(ctx, target, c.reason)
+		answer, err = client.CancelID(ctx, target, c.why)
 	}
 	if err != nil {
 		return explainGateway(err)
@@ -47,6 +49,9 @@ func (c *cancellation) throughGateway(cmd *cobra.Command, target string) error {
 	text := fmt.Sprintf("canceled %s as %s", cmp.Or(strings.Join(answer.All, ", "), answer.Canceled), answer.Canceller)
 	if _, err := fmt.Fprintln(cmd.OutOrStdout(), strings.Map(cli.Printable, text)); err != nil {
 		return err
+	}
+	if answer.Ending {
+		return stillEnding(target)
 	}
 	return tellOthers(cmd, answer.Others)
 }
@@ -58,10 +63,14 @@ var exitCodes = map[int]cli.Code{
 
 // codeOf returns the exit code for a refusal of a gateway, and [cli.OK] for anything else.
 func codeOf(err error) cli.Code {
-	if p, ok := errors.AsType[*web.Problem](err); ok {
+	switch p, ok := errors.AsType[*web.Problem](err); {
+	case !ok:
+		return cli.OK
+	case p.Code == gateway.CodeInDoubt:
+		return cli.Unreachable
+	default:
 		return cmp.Or(exitCodes[p.Status], cli.Failed)
 	}
-	return cli.OK
 }
 
 // explainGateway gives an error of a gateway's client an exit code and a hint.

@@ -36,6 +36,7 @@ var keys = []settings.Key{
 	{Name: "limits.run_memory", Flag: "run-memory"},
 	{Name: "limits.cancel_grace", Flag: "cancel-grace"},
 	{Name: "limits.drain_grace", Flag: "drain-grace"},
+	{Name: "limits.link_timeout", Flag: "link-timeout"},
 }
 
 // read reads the settings file at path, if path is not empty, and the pools and tools in it. The

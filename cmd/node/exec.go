@@ -34,8 +34,7 @@ const (
 // maxStdin is how many bytes of standard input a program can be given.
 const maxStdin = 4 << 20
 
-// execGrace is how long exec waits for canceled work to end. A second Ctrl-C ends the
-// wait at once.
+// execGrace is the CancelGrace of exec's own node. A second Ctrl-C ends every wait at once.
 const execGrace = 30 * time.Second
 
 // An execution holds the flags and arguments of exec.
@@ -45,6 +44,7 @@ type execution struct {
 	timeout     time.Duration
 	errorCode   uint8 // What it exits with if it fails itself; 0: the code of the error.
 	detach      bool
+	kill        bool
 	alone       string // The text of --unattended.
 
 	actor, endpoint string // The endpoint may be empty.
@@ -55,7 +55,10 @@ type execution struct {
 	out             *bufio.Writer
 	notes           chan string // What to tell the user while the work goes on. It holds one note.
 	errOut          io.Writer
-	exit            pool.Exit // How the program has ended, if one ran as if it ran here.
+	merge           bool          // See [pool.ExecArgs].
+	exit            pool.Exit     // How the program has ended, if one ran as if it ran here.
+	job             identity.UUID // The id of the work, once an actor has got it.
+	stack           string        // Where the work was when it was canceled, if it has said so.
 
 	unattended time.Duration // If not zero, the work is a run, and these describe it.
 	client     runs.Client
@@ -75,7 +78,8 @@ or else the endpoint with the actor's name.
 Some actors run a program: pools with "protocol: lines". Such a program behaves as if it
 ran here. It gets the arguments after --, and standard input with -i. Its output and its
 standard error arrive as they are written, byte for byte. Its exit status is that of this
-command, and 128+N if signal N has ended it.
+command, and 128+N if signal N has ended it. If both outputs of this command go to the same
+place, as after 2>&1, they keep their order.
 
 If this command fails itself, it prints an error, and exits with one of the codes of "node
 help exit-codes". A program may use the same numbers. To tell the two apart, choose a code
@@ -84,8 +88,9 @@ that the program does not use, like --error-code 125.
 With --json or ENDPOINT, -i sends each line of standard input as a message to the endpoint
 instead. Without -i, the endpoint finds its input ended.
 
-Ctrl-C cancels the work, wherever it runs, and waits until it has ended. A second
-Ctrl-C exits at once.
+Ctrl-C cancels the work, wherever it runs, and waits until it has ended. What the work
+prints meanwhile still arrives. A second Ctrl-C exits at once. If this command is stopped
+with Ctrl-Z for longer than --link-timeout, the work is canceled.
 
 With --unattended, the work is a run: it goes on for that long if this command is killed
 or loses its terminal or its connection. With -d, the command prints the id of the run and
@@ -106,6 +111,7 @@ returns as soon as the work has begun. See "node runs" and "node attach".`,
 	cmd.Flags().StringVarP(&e.stdin, "stdin", "i", "", "also send standard input: to a program as it is, else each line as text; with --stdin=json each line is a JSON value")
 	cmd.Flags().Lookup("stdin").NoOptDefVal = stdinText
 	cmd.Flags().DurationVar(&e.timeout, "timeout", 0, "cancel the work after this time, like 10s (default: never; for a run, 24h)")
+	cmd.Flags().BoolVar(&e.kill, "kill", false, "at Ctrl-C or --timeout, kill the processes of the work at once, without time to clean up")
 	cmd.Flags().BoolVarP(&e.detach, "detach", "d", false, "start a run, print its id and return")
 	cmd.Flags().StringVar(&e.alone, "unattended", "", "let the work go on for this `TIME` while nobody is attached, like 30s or forever (default: 0; with -d, forever)")
 	cmd.Flags().Uint8Var(&e.errorCode, "error-code", 0, "exit with this `CODE` if this command fails itself, not the program (default: see help exit-codes)")
@@ -201,6 +207,7 @@ func (e *execution) run(cmd *cobra.Command, _ []string) error {
 	remarks := newLines(cmd.ErrOrStderr())
 	defer remarks.close()
 	e.in, e.out, e.errOut = cmd.InOrStdin(), bufio.NewWriter(cmd.OutOrStdout()), cmd.ErrOrStderr()
+	e.merge = e.shouldMerge(cmd.OutOrStdout(), cmd.ErrOrStderr())
 	e.notes = make(chan string, 1)
 	done := make(chan error, 1)
 	var wg sync.WaitGroup
@@ -215,10 +222,13 @@ func (e *execution) run(cmd *cobra.Command, _ []string) error {
 			if remote, ok := errors.AsType[*cluster.RemoteError](err); ok && remote.Stack != "" {
 				remarks.write(printable(remote.Stack))
 			}
-			if err != nil {
-				return e.failed(err)
+			if e.stack != "" {
+				remarks.write(printable(e.stack))
 			}
-			return exitStatus(e.actor, e.exit)
+			if err != nil {
+				return e.failed(e.withJob(err))
+			}
+			return e.withJob(exitStatus(e.errOut, e.actor, e.exit))
 		case note := <-e.notes:
 			remarks.write(note)
 		case <-signaled:
@@ -237,6 +247,14 @@ func (e *execution) run(cmd *cobra.Command, _ []string) error {
 	}
 }
 
+// withJob adds the id of the work to the hint of err.
+func (e *execution) withJob(err error) error {
+	if err == nil || e.job == (identity.UUID{}) {
+		return err
+	}
+	return cli.WithHint(err, "see how the job ended with: node explain "+journal.Short(e.job))
+}
+
 // printable returns text from another node for a terminal. It keeps its lines, and ends with
 // a newline.
 func printable(text string) string {
@@ -250,22 +268,22 @@ func printable(text string) string {
 
 // work finds the actor and runs the endpoint.
 func (e *execution) work(ctx context.Context, n *cluster.Node) error {
-	limited, stop := ctx, context.CancelFunc(func() {})
-	if e.timeout > 0 {
-		limited, stop = context.WithTimeout(ctx, e.timeout)
-	}
+	limited, stop := e.limit(ctx)
 	defer stop()
+	pauses := watchPauses()
+	defer pauses.stop()
 	if e.unattended > 0 {
-		e.client, limited = runs.Client{Node: n}, n.As(limited, e.name, identity.New())
+		e.client, limited = runs.Client{Node: n, Kill: e.kill}, n.As(limited, e.name, identity.New())
 	}
 	patience := time.AfterFunc(time.Second, func() { e.explainWait(n) })
 	defer patience.Stop()
 	err := n.Spread(limited, e.actor, func(p *cluster.Portal) error {
 		patience.Stop()
-		return e.call(limited, p)
+		return e.call(limited, pool.UntilEnd(p).OnEnd(func(s cluster.State) { e.ended(p, s) }))
 	})
 	if e.unattended > 0 {
 		if err == nil {
+			e.job = e.started.ID
 			return e.attend(ctx)
 		}
 		err = explainRun(err)
@@ -273,7 +291,38 @@ func (e *execution) work(ctx context.Context, n *cluster.Node) error {
 	if failure := e.out.Flush(); !errors.Is(err, failure) { // Unless that is what ended the work.
 		err = errors.Join(err, failure)
 	}
+	if _, isLost := errors.AsType[*cluster.LinkLost](err); isLost && pauses.longest() >= minLinkTimeout {
+		return cli.Errorf(cli.Failed, "for work that should survive Ctrl-Z or a sleeping laptop, add --unattended 1h",
+			"%s: the work was canceled, because this command was suspended for %v and its node was taken for lost", e.actor, pauses.longest().Round(time.Second))
+	}
 	return e.explain(limited, n, err)
+}
+
+// limit returns the ctx of the work, which is done when ctx is, or after --timeout.
+func (e *execution) limit(ctx context.Context) (context.Context, context.CancelFunc) {
+	because := func(cause error) error {
+		if e.kill {
+			return cluster.Kill(cause)
+		}
+		return cause
+	}
+	limited, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	unwatch := context.AfterFunc(ctx, func() { cancel(because(context.Cause(ctx))) })
+	release := context.CancelFunc(func() {})
+	if e.timeout > 0 {
+		limited, release = context.WithTimeoutCause(limited, e.timeout, because(context.DeadlineExceeded))
+	}
+	return limited, func() { unwatch(); release(); cancel(nil) }
+}
+
+// ended notes the last state of a context with p.
+func (e *execution) ended(p *cluster.Portal, s cluster.State) {
+	for _, why := range []error{cluster.ErrNoEndpoint, cluster.ErrWrongKind, cluster.ErrBusy, cluster.ErrDraining} {
+		if p.Refused(s.Failure, why) {
+			return
+		}
+	}
+	e.job, e.stack = s.Context, pool.StackOf(s)
 }
 
 // explainWait tells the user that the work has not begun because all workers are busy.
@@ -358,7 +407,7 @@ func (e *execution) runEndpoint(ctx context.Context, p *cluster.Portal, name str
 }
 
 // stream prints the messages of an endpoint, and sends standard input if e says so.
-func (e *execution) stream(ctx context.Context, s *gateway.Stream, first value.JSON) error {
+func (e *execution) stream(ctx, reading context.Context, s *gateway.Stream, first value.JSON) error {
 	err := e.print(first)
 	if err == nil {
 		err = e.out.Flush()
@@ -366,12 +415,12 @@ func (e *execution) stream(ctx context.Context, s *gateway.Stream, first value.J
 	if err != nil {
 		return err
 	}
-	ctx, stop := context.WithCancelCause(ctx)
+	reading, stop := context.WithCancelCause(reading)
 	defer stop(nil)
 	feed(ctx, stop, s, e.stdin != "" && !e.program, func() error {
 		return e.send(func(v value.JSON) error { return s.Send(ctx, v) })
 	})
-	for v, err := range s.All(ctx) {
+	for v, err := range s.All(reading) {
 		if err == nil {
 			err = e.print(v)
 		}
@@ -382,9 +431,9 @@ func (e *execution) stream(ctx context.Context, s *gateway.Stream, first value.J
 			return err
 		}
 	}
-	_, err = s.Result(ctx)
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
+	_, err = s.Result(reading)
+	if reading.Err() != nil {
+		return context.Cause(reading)
 	}
 	return err
 }
@@ -432,6 +481,8 @@ func (e *execution) explain(ctx context.Context, n *cluster.Node, err error) err
 		return nil
 	case errors.Is(err, context.DeadlineExceeded) && limited && !time.Now().Before(deadline): // Otherwise it is a deadline of the endpoint's own.
 		return cli.Errorf(cli.Timeout, "the work was canceled; give it more time with --timeout", "%s: not done within %v", e.actor, e.timeout)
+	case errors.Is(err, cluster.ErrStarting):
+		return cli.Errorf(cli.Failed, "try again in a moment, or wait for it with: "+cli.Line("registrar wait", e.actor), "%w", err)
 	case errors.Is(err, cluster.ErrNoEndpoint):
 		return cli.Errorf(cli.NotFound, "name one of its endpoints: "+cli.Line("node exec", e.actor)+"/ENDPOINT", "%w", err)
 	case errors.Is(err, cluster.ErrNotFound):

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/cli"
+	"github.com/tandem-actors/tandem/internal/node/pool"
 	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/journal"
@@ -32,9 +33,12 @@ func (e *execution) parseUnattended() (err error) {
 
 // startRun starts the work on p as a run.
 func (e *execution) startRun(ctx context.Context, p *cluster.Portal, spec runs.Spec) (err error) {
-	spec.Unattended, spec.Timeout = e.unattended, e.timeout
+	spec.Unattended, spec.Timeout, spec.Kill = e.unattended, e.timeout, e.kill
 	e.spec = spec
-	e.started, err = e.client.Start(ctx, p, spec)
+	if e.started, err = e.client.Start(ctx, p, spec); spec.Kill && runs.IsBadArgument(err) { // The node is of an earlier release.
+		spec.Kill = false
+		e.started, err = e.client.Start(ctx, p, spec)
+	}
 	return err
 }
 
@@ -66,13 +70,13 @@ func (e *execution) attend(ctx context.Context) error {
 			}
 			stop(fmt.Errorf("print the id of the run: %w", err))
 		}
-		return e.giveUp(ctx)
+		return e.giveUp(ctx, nil)
 	}
 	fmt.Fprintf(e.errOut, "run %s\n", journal.Short(e.started.ID))
 	f := follower{client: e.client, run: e.started, out: e.out, errOut: e.errOut}
 	switch end, err := f.follow(ctx); {
 	case err != nil && ctx.Err() != nil && !cli.IsHungUp(ctx):
-		return e.giveUp(ctx)
+		return e.giveUp(ctx, &f)
 	case err != nil:
 		return err
 	case f.dropped > 0 && end.Run.State == journal.RunOK:
@@ -102,13 +106,16 @@ func (e *execution) feedRun(ctx context.Context) (err error) {
 	return send(runs.Input{End: true})
 }
 
-// giveUp cancels the run because ctx is done, and waits for its end.
-func (e *execution) giveUp(ctx context.Context) error {
+// giveUp cancels the run because ctx is done, and waits for its end. Then f, unless it is nil, prints
+// the rest of the output.
+func (e *execution) giveUp(ctx context.Context, f *follower) error {
 	why := context.Cause(ctx)
-	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), execGrace)
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), pool.MaxCleanup)
 	defer stop()
 	if _, err := e.client.Cancel(ctx, e.started, why.Error()); err != nil {
 		fmt.Fprint(e.errOut, printable(fmt.Sprintf("the run may go on: %v\nend it with: node cancel %s", err, journal.Short(e.started.ID))))
+	} else if f != nil {
+		_, _ = f.follow(ctx) // The cancel is the error to report.
 	}
 	return why
 }

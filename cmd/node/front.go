@@ -4,13 +4,13 @@ import (
 	"context"
 	"crypto/tls"
 	"log/slog"
-	"net"
 	"sync"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/node/gateway"
+	"github.com/tandem-actors/tandem/internal/web"
 )
 
 // lastAnswers is how long clients have to read their last answers after the node has
@@ -36,7 +36,7 @@ func newFront(addr, keys string, cfg gateway.Config) (*front, error) {
 		return nil, err
 	}
 	cfg.Tokens = tokens
-	l, err := net.Listen("tcp", addr)
+	l, err := web.Listen(addr)
 	if err != nil {
 		return nil, cli.Errorf(cli.Failed, "choose another address, like 127.0.0.1:0; port 0 picks a free port", "listen for http: %w", err)
 	}
@@ -59,6 +59,13 @@ func newFront(addr, keys string, cfg gateway.Config) (*front, error) {
 func (f *front) use(n *cluster.Node) {
 	if f.gateway != nil {
 		f.gateway.Use(n)
+	}
+}
+
+// refuseWaiting refuses requests that wait for a worker, now and from now on.
+func (f *front) refuseWaiting() {
+	if f.gateway != nil {
+		f.gateway.RefuseWaiting()
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"os/signal"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -30,6 +32,12 @@ const joinTimeout = 5 * time.Second
 // deadline. A job may wait that long for a free worker of a pool.
 const openTimeout = time.Hour
 
+// linkTimeoutVar is the variable of the setting limits.link_timeout. Commands read it, too.
+const linkTimeoutVar = "TANDEM_LIMITS_LINK_TIMEOUT"
+
+// minLinkTimeout is three heartbeats of a node.
+const minLinkTimeout = 1500 * time.Millisecond
+
 // A member holds the flags of commands that join a cluster.
 type member struct {
 	join, realm, name string
@@ -39,6 +47,7 @@ type member struct {
 	direct            string        // See cluster.Config.Direct.
 	joinTimeout       time.Duration // How long it tries to join; if zero, joinTimeout.
 	grace             time.Duration // If zero, the default of a node.
+	linkTimeout       time.Duration // Likewise.
 	tasks, buffer     int           // Likewise.
 	message           pool.Bytes    // Likewise. The size of the largest message.
 }
@@ -49,6 +58,7 @@ func addMember(cmd *cobra.Command) *member {
 		"URL of the cluster's NATS server; also $TANDEM_CLUSTER")
 	cli.HideLogin(cmd, "join")
 	cmd.Flags().StringVar(&m.realm, "realm", identity.DefaultRealm, "name of the cluster, where several share a NATS server")
+	cmd.Flags().DurationVar(&m.linkTimeout, "link-timeout", 3*time.Second, "how long another node may be silent before all work shared with it ends; give both sides the same; also $"+linkTimeoutVar)
 	cli.AddKeys(cmd, &m.keys)
 	cli.AddCredentials(cmd, &m.credentials)
 	return m
@@ -67,6 +77,14 @@ func (m *member) checkJoin() error {
 	return nil
 }
 
+// checkLinkTimeout returns a usage error if --link-timeout is too short.
+func (m *member) checkLinkTimeout() error {
+	if m.linkTimeout < minLinkTimeout {
+		return cli.Errorf(cli.Usage, "give at least "+minLinkTimeout.String()+", like 10s", "--link-timeout %v: too short", m.linkTimeout)
+	}
+	return nil
+}
+
 // start joins the cluster.
 func (m *member) start(ctx context.Context, log *slog.Logger) (*cluster.Node, error) {
 	if err := m.checkJoin(); err != nil {
@@ -76,7 +94,7 @@ func (m *member) start(ctx context.Context, log *slog.Logger) (*cluster.Node, er
 	defer cancel()
 	n, err := cluster.Start(ctx, cluster.Config{
 		Name: m.name, Join: m.join, Keys: m.keys, Credentials: m.credentials, Realm: m.realm, Ring: m.ring, Direct: m.direct, StateDir: m.state,
-		CancelGrace: m.grace, OpenTimeout: openTimeout, MaxTasks: m.tasks, Buffer: cluster.Buffer{Size: m.buffer, Overrun: cluster.OverrunAdapts}, MaxMessage: int(m.message), Logger: log,
+		CancelGrace: m.grace, LinkTimeout: m.linkTimeout, OpenTimeout: openTimeout, MaxTasks: m.tasks, Buffer: cluster.Buffer{Size: m.buffer, Overrun: cluster.OverrunAdapts}, MaxMessage: int(m.message), Logger: log,
 	})
 	if err != nil {
 		return nil, m.explain(err)
@@ -116,6 +134,17 @@ func (m *member) addAs(cmd *cobra.Command) {
 // visit joins the cluster for as long as f runs.
 func (m *member) visit(cmd *cobra.Command, service string, f func(ctx context.Context, n *cluster.Node) error) (err error) {
 	ctx := cmd.Context()
+	if text := os.Getenv(linkTimeoutVar); text != "" && !cmd.Flags().Changed("link-timeout") {
+		if m.linkTimeout, err = time.ParseDuration(text); err != nil {
+			return cli.Errorf(cli.Usage, "give a duration, like 10s", "$%s: %w", linkTimeoutVar, err)
+		}
+	}
+	if err := m.checkLinkTimeout(); err != nil {
+		return err
+	}
+	pipe := make(chan os.Signal, 1)
+	signal.Notify(pipe, syscall.SIGPIPE) // Otherwise a closed output would end the process, and the cluster would take that for a crash.
+	defer signal.Stop(pipe)
 	shutdown, err := otelsetup.Start(ctx, service, cli.NewLogger(cmd.ErrOrStderr(), slog.LevelWarn))
 	if err != nil {
 		return cli.Errorf(cli.Usage, "check the OTEL_ environment variables, which configure telemetry", "%w", err)

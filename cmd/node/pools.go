@@ -112,6 +112,7 @@ func (c poolConfigs) start(ctx context.Context, n *cluster.Node, log *slog.Logge
 	for name, cfg := range c {
 		wg.Go(func() {
 			log := log.With(slog.String("pool", name))
+			defer announce(ctx, n, name, cfg)()
 			begun := time.Now()
 			late := time.AfterFunc(slowStart, func() { log.Info(msgLoading) })
 			p, failure := pool.Start(ctx, cfg, log)
@@ -137,6 +138,17 @@ func (c poolConfigs) start(ctx context.Context, n *cluster.Node, log *slog.Logge
 	}
 	wg.Wait()
 	return running, err
+}
+
+// announce tells the cluster that the workers of a pool are starting, until done is called.
+func announce(ctx context.Context, n *cluster.Node, name string, cfg pool.Config) (done func()) {
+	if cfg.Protocol != pool.Lines { // Such a pool is ready at once.
+		done, _ = n.Starting(ctx, name) // If no registrar answers, registering the pool reports that.
+	}
+	if done == nil {
+		return func() {}
+	}
+	return done
 }
 
 // An ending is why a node cancels its pools when it ends. Callers may get the same

@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"sync"
+
+	"golang.org/x/term"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/cli"
@@ -27,21 +30,44 @@ func (e *execution) runProgram(ctx context.Context, p *cluster.Portal, name stri
 	for i, a := range e.args {
 		args[i] = []byte(a)
 	}
-	if e.unattended > 0 {
-		return e.startRun(ctx, p, runs.Spec{Endpoint: name, Program: &pool.ExecArgs{Args: args}, NoInput: e.stdin == ""})
+	run := func(arg pool.ExecArgs) error {
+		if e.unattended > 0 {
+			return e.startRun(ctx, p, runs.Spec{Endpoint: name, Program: &arg, NoInput: e.stdin == ""})
+		}
+		e.exit, err = gateway.Open(ctx, p, pool.ExecOf(name), arg, e.attach)
+		return err
 	}
-	e.exit, err = gateway.Open(ctx, p, pool.ExecOf(name), pool.ExecArgs{Args: args}, e.attach)
+	if err = run(pool.ExecArgs{Args: args, Merge: e.merge}); e.merge && runs.IsBadArgument(err) { // The node is of an earlier release.
+		return run(pool.ExecArgs{Args: args})
+	}
 	return err
 }
 
+// shouldMerge reports whether the program should write both of its outputs to one pipe, which keeps their
+// order. A run stores them merged, so it does that only after an explicit 2>&1.
+func (e *execution) shouldMerge(stdout, stderr io.Writer) bool {
+	out, outIsFile := stdout.(*os.File)
+	errs, errsIsFile := stderr.(*os.File)
+	if !outIsFile || !errsIsFile || e.detach {
+		return false
+	}
+	a, err := out.Stat()
+	b, failure := errs.Stat()
+	if err != nil || failure != nil || !os.SameFile(a, b) {
+		return false
+	}
+	isDevice := a.Mode()&os.ModeCharDevice != 0
+	return !isDevice || e.unattended == 0 && term.IsTerminal(int(out.Fd()))
+}
+
 // attach connects the program with the standard streams of this process.
-func (e *execution) attach(ctx context.Context, s *remoteProgram, _ cluster.None) error {
-	ctx, stop := context.WithCancelCause(ctx)
+func (e *execution) attach(ctx, reading context.Context, s *remoteProgram, _ cluster.None) error {
+	reading, stop := context.WithCancelCause(reading)
 	defer stop(nil)
 	feed(ctx, stop, s, e.stdin != "", func() error {
 		return e.copyInput(func(data []byte) error { return s.Send(ctx, data) })
 	})
-	for o, err := range s.All(ctx) {
+	for o, err := range s.All(reading) {
 		if err == nil {
 			err = e.write(o)
 		}
@@ -49,7 +75,7 @@ func (e *execution) attach(ctx context.Context, s *remoteProgram, _ cluster.None
 			return err
 		}
 	}
-	_, err := s.Result(ctx)
+	_, err := s.Result(reading)
 	return err
 }
 
@@ -107,14 +133,19 @@ func feed(ctx context.Context, stop context.CancelCauseFunc, to inlet, hasInput 
 		if err == nil {
 			err = to.CloseSend(ctx)
 		}
-		if err != nil && ctx.Err() == nil && !to.State().Returned { // An endpoint may return before it has read everything.
+		// An endpoint may end before it has read everything.
+		if state := to.State(); err != nil && ctx.Err() == nil && !state.Returned && !state.CancelCalled {
 			stop(err)
 		}
 	})
 }
 
-// exitStatus returns the error that gives this process the exit status of an actor's program.
-func exitStatus(actor string, exit pool.Exit) error {
+// exitStatus returns the error that gives this process the exit status of an actor's program. It
+// writes a warning to w if processes had to be killed after the program.
+func exitStatus(w io.Writer, actor string, exit pool.Exit) error {
+	if warning := exit.Warning(); warning != "" {
+		fmt.Fprint(w, printable(fmt.Sprintf("warning: %s: %s\n  hint: have the program wait for its child processes", actor, warning)))
+	}
 	code := cli.Code(exit.Status)
 	if exit.Signal != "" { // A shell would say so, too.
 		return cli.Errorf(code, "", "%s: the program was ended by a signal: %s", actor, exit.Signal)

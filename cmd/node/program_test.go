@@ -5,6 +5,7 @@ package main
 import (
 	"bytes"
 	"io"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -34,6 +35,10 @@ func startShell(t *testing.T) (url string) {
 	return url
 }
 
+const seeJob = "see how the job ended with: node explain ID\n"
+
+var shortID = regexp.MustCompile(`explain [0-9a-f]{8}\n`)
+
 func TestExec_aProgramBehavesAsIfItRanHere(t *testing.T) {
 	url := startShell(t)
 	noise := "\x00\xff\r\n" + strings.Repeat("\xe9", 100_000)
@@ -47,8 +52,8 @@ func TestExec_aProgramBehavesAsIfItRanHere(t *testing.T) {
 		{"shell", "cat; printf end", "nobody reads this", 0, "end", ""},
 		{"shell", "echo out; echo err >&2; exit 3", "", 3, "out\n", "err\n"},
 		{"shell --error-code 125", "exit 3", "", 3, "", ""},
-		{"shell --error-code 125 --timeout 100ms", "sleep 1000", "", 125, "", "error: shell: not done within 100ms\n  hint: the work was canceled; give it more time with --timeout\n"},
-		{"shell", "kill -9 $$", "", 137, "", "error: shell: the program was ended by a signal: killed\n"},
+		{"shell --error-code 125 --timeout 100ms", "sleep 1000", "", 125, "", "error: shell: not done within 100ms\n  hint: the work was canceled; give it more time with --timeout; " + seeJob},
+		{"shell", "kill -9 $$", "", 137, "", "error: shell: the program was ended by a signal: killed\n  hint: " + seeJob},
 		{"shell", "printf '\xe9'", "", 0, "\xe9", ""},
 	} {
 		cmd := root()
@@ -56,7 +61,7 @@ func TestExec_aProgramBehavesAsIfItRanHere(t *testing.T) {
 		var out, errOut bytes.Buffer
 		args := append([]string{"exec", "--join", url}, strings.Fields(tt.flags)...)
 		code := cli.Run(t.Context(), cmd, append(args, "--", tt.script), &out, &errOut)
-		if code != tt.code || out.String() != tt.out || errOut.String() != tt.errOut {
+		if code != tt.code || out.String() != tt.out || shortID.ReplaceAllLiteralString(errOut.String(), "explain ID\n") != tt.errOut {
 			t.Errorf("node exec %s -- %s: exit %d, %.200q, %.200q\nwant %d, %.200q, %.200q", tt.flags, tt.script, code, out.String(), errOut.String(), tt.code, tt.out, tt.errOut)
 		}
 	}

@@ -74,10 +74,11 @@ Settings not given as flags come from the environment (such as $TANDEM_HTTP), th
 from the file that --config names. "node config" lists all settings, with their names
 in the file and where each value comes from.
 
-SIGTERM drains the node: /readyz fails, new work goes to other nodes, and running
-work may finish within --drain-grace. Then the node cancels what still runs, tells
-the callers why, and leaves the cluster. SIGINT (Ctrl-C), SIGHUP or a second signal
-skips the drain. One more signal ends the process at once.`,
+SIGTERM drains the node: /readyz fails, new work goes to other nodes, requests that
+wait for a worker are refused, and running work may finish within --drain-grace. Then
+the node cancels what still runs, tells the callers why, and leaves the cluster.
+SIGINT (Ctrl-C), SIGHUP or a second signal skips the drain. One more signal ends the
+process at once.`,
 		Args: cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) error { return r.run(cmd) },
 	}
@@ -160,6 +161,7 @@ func (r *runner) serve(ctx context.Context, n *cluster.Node, f *front, log *slog
 		<-ctx.Done()
 		log.Info("stopping", slog.String("reason", context.Cause(ctx).Error()))
 		if cli.IsTerminated(ctx) && !r.child && r.drain > 0 {
+			f.refuseWaiting()
 			abort, why = r.finish(n, log, abort), errDrained
 		}
 	}
@@ -253,6 +255,9 @@ func (r *runner) check() (flag string, err error) {
 		if d <= 0 {
 			return flag, cli.Errorf(cli.Usage, "give a duration, like 500ms or 10s", "--%s %v: not positive", flag, d)
 		}
+	}
+	if err := r.checkLinkTimeout(); err != nil {
+		return "link-timeout", err
 	}
 	if r.drain < 0 {
 		return "drain-grace", cli.Errorf(cli.Usage, "give a duration, like 30s, or 0", "--drain-grace %v: negative", r.drain)

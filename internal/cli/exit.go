@@ -28,6 +28,7 @@ const (
 	Permission  Code = 7
 	Hungup      Code = 129
 	Interrupted Code = 130
+	BrokenPipe  Code = 141
 	Terminated  Code = 143
 )
 
@@ -47,6 +48,7 @@ var codes = []struct {
 	{Permission, "permission", "not allowed"},
 	{Hungup, "hungup", "stopped by SIGHUP (its terminal is gone) before it was done"},
 	{Interrupted, "interrupted", "stopped by SIGINT (Ctrl-C) before it was done"},
+	{BrokenPipe, "broken_pipe", "the reader of its output has left, as head does"},
 	{Terminated, "terminated", "stopped by SIGTERM before it was done"},
 }
 
@@ -129,6 +131,16 @@ func explain(err error) *Error {
 func WithCode(code Code, err error) error {
 	e := explain(err)
 	e.Code = code
+	return e
+}
+
+// WithHint returns err with one more hint.
+func WithHint(err error, hint string) error {
+	e := explain(err)
+	if e.Hint != "" {
+		hint = e.Hint + "; " + hint
+	}
+	e.Hint = hint
 	return e
 }
 

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -41,6 +43,9 @@ func Run(ctx context.Context, root *cobra.Command, args []string, stdout, stderr
 	if sig, ok := errors.AsType[*signaled](context.Cause(ctx)); ok && errors.Is(err, context.Canceled) {
 		return sig.code // Whoever sent it knows.
 	}
+	if isBrokenPipe(err) {
+		return BrokenPipe // As if SIGPIPE had ended it.
+	}
 	if said, ok := errors.AsType[*silent](err); ok {
 		return said.code
 	}
@@ -52,6 +57,12 @@ func Run(ctx context.Context, root *cobra.Command, args []string, stdout, stderr
 	}
 	e.print(stderr, asJSON)
 	return e.Code
+}
+
+// isBrokenPipe reports whether err says that nobody reads the output any more.
+func isBrokenPipe(err error) bool {
+	_, isFile := errors.AsType[*fs.PathError](err) // Sockets have another type of error.
+	return isFile && errors.Is(err, syscall.EPIPE)
 }
 
 // NagiosFlag is the flag of commands that may be plugins of a monitoring system:

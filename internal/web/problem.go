@@ -20,6 +20,7 @@ type Problem struct { //nolint:errname // The word of the RFC.
 	Reason    string `json:"reason,omitempty" doc:"Why the work was canceled."`
 	Source    string `json:"source,omitempty" doc:"Whose failure it is: name@node of an actor."`
 	ErrorType string `json:"error_type,omitempty" doc:"Type of the error at its source."`
+	Stack     string `json:"stack,omitempty" doc:"Where canceled work was: its stack trace, or the end of its standard error."`
 	// RetryAfter is also a header of the answer.
 	RetryAfter int `json:"retry_after,omitempty" doc:"After how many seconds to try again."`
 

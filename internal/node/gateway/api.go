@@ -20,7 +20,7 @@ const apiVersion = "v1"
 type runInput struct {
 	Name       string `path:"name" doc:"Name of the actor. If several have it, the newest is used."`
 	Endpoint   string `path:"endpoint" doc:"Name of the endpoint."`
-	Key        string `header:"Idempotency-Key" maxLength:"255" doc:"A call that is repeated with the same key within an hour runs nothing and gets the first answer again. Not for endpoints that stream, unless they start a run."`
+	Key        string `header:"Idempotency-Key" maxLength:"255" doc:"A call that is repeated with the same key within an hour runs nothing and gets the first answer again, unless it is certain that the work had not begun. Not for endpoints that stream, unless they start a run."`
 	Prefer     string `header:"Prefer" doc:"wait=10 gives the work 10 seconds. Of this and the next two headers, the shortest time counts. respond-async starts a run, and answers with 202 as soon as the work has begun; wait is then ignored."`
 	Timeout    string `header:"X-Request-Timeout" doc:"How long the work may take, like 2.5s."`
 	GRPC       string `header:"Grpc-Timeout" doc:"How long the work may take, in the format of gRPC: 500m is 500 ms."`
@@ -70,6 +70,7 @@ type Canceled struct {
 	Canceller string   `json:"canceller" doc:"Who others see as the canceller: the name in the client's token, and after a slash for whom it asks."`
 	All       []string `json:"all,omitempty" doc:"With all=true, name@node of each actor that was canceled."`
 	Others    int      `json:"others,omitempty" doc:"How many more actors of that name go on. all=true cancels them, too."`
+	Ending    bool     `json:"ending,omitempty" doc:"The work of a context has not ended yet. The status is then 202."`
 }
 
 // output is a body with status 200.
@@ -103,7 +104,14 @@ func (g *Gateway) register(api huma.API) {
 	})
 	huma.Register(api, operation("cancel-actor", http.MethodDelete, "/v1/actors/{name}", "Cancel an actor with all its tasks", 403, 404, 502, 503), g.cancelActor)
 	huma.Register(api, operation("list-contexts", http.MethodGet, "/v1/contexts", "List what runs through this gateway"), g.listContexts)
-	huma.Register(api, operation("cancel-context", http.MethodDelete, "/v1/contexts/{id}", "Cancel a context, wherever it runs", 403, 404, 409, 502), g.cancelContext)
+	cancel := operation("cancel-context", http.MethodDelete, "/v1/contexts/{id}", "Cancel a context, wherever it runs", 403, 404, 409, 502, 503)
+	cancel.Description = "The answer comes when the work has ended, with all of its processes, or after 30 seconds. " +
+		"Status 404 means that it does not run. Status 503 with the code in-doubt means that a node which may have the work does not answer."
+	cancel.Responses = map[string]*huma.Response{"202": {
+		Description: "The work is canceled, and still cleans up.",
+		Content:     map[string]*huma.MediaType{web.JSON: schemaOf(api, reflect.TypeFor[Canceled]())},
+	}}
+	huma.Register(api, cancel, g.cancelContext)
 	send := sendOperation(api, "send", "/v1/contexts/{id}/messages", "Send values to a stream")
 	huma.Register(api, send, func(_ context.Context, in *sendInput) (*huma.StreamResponse, error) {
 		return direct(func(w http.ResponseWriter, r *http.Request) error { return g.send(w, r, in) })

@@ -50,7 +50,7 @@ func (g *Gateway) attach(w http.ResponseWriter, r *http.Request, in *attachInput
 	}
 	w.Header().Set(headerRun, run.ID.String())
 	if r.Method != http.MethodHead {
-		g.follow(&reply{w: w, kind: web.StreamOf(in.Accept), pause: g.cfg.Heartbeat}, r, n, run, view)
+		g.follow(g.newReply(w, in.Accept), r, n, run, view)
 	}
 	return nil
 }
@@ -127,9 +127,10 @@ func problemOf(end runs.End) (p *web.Problem) {
 	switch run := end.Run; run.State {
 	case journal.RunCanceled:
 		p = web.Problemf(http.StatusConflict, codeCanceled, "%s", run.Verdict())
-		p.Canceller, p.Reason = run.Canceller.String(), run.Reason
+		p.Canceller, p.Reason, p.Stack = run.Canceller.String(), run.Reason, end.Stack
 	case journal.RunDeadline:
 		p = web.Problemf(http.StatusGatewayTimeout, codeDeadline, "%s", run.Reason).WithHint("the work was canceled; X-Request-Timeout gives it more time")
+		p.Stack = end.Stack
 	case journal.RunLost:
 		p = web.Problemf(http.StatusBadGateway, codeLinkLost, "%s", run.Reason).WithHint("the work is not started again")
 	case journal.RunFailed:

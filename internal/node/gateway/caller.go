@@ -6,6 +6,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/node/pool"
 	"github.com/tandem-actors/tandem/internal/value"
 )
 
@@ -57,20 +58,11 @@ func (c *Caller) isTask(e endpoint) bool {
 }
 
 // Open opens the endpoint of p, as [Open] does.
-func (*Caller) Open(ctx context.Context, p *cluster.Portal, name string, arg value.JSON, body func(ctx context.Context, s *Stream, first value.JSON) error) (ret value.JSON, err error) {
+func (*Caller) Open(ctx context.Context, p *cluster.Portal, name string, arg value.JSON, body func(ctx, reading context.Context, s *Stream, first value.JSON) error) (ret value.JSON, err error) {
 	return Open(ctx, p, cluster.Task[value.JSON, value.JSON, value.JSON, value.JSON, value.JSON](name), arg, body)
 }
 
-// Open opens the endpoint t of p, as [cluster.Task.Open] does. If body reads slowly, the
-// endpoint waits. When ctx is done the endpoint is canceled at once, even if body is busy.
-func Open[Arg, First, Down, Up, Ret any](ctx context.Context, p *cluster.Portal, t cluster.Task[Arg, First, Down, Up, Ret], arg Arg, body func(ctx context.Context, s *cluster.Parent[Down, Up, Ret], first First) error) (ret Ret, err error) {
-	p = p.WithBuffer(cluster.Buffer{Overrun: cluster.OverrunBlocks})
-	return t.Open(ctx, p, arg, func(scope context.Context, s *cluster.Parent[Down, Up, Ret], first First) error {
-		defer context.AfterFunc(ctx, func() { s.Cancel(scope, context.Cause(ctx)) })()
-		err := body(scope, s, first)
-		if err == nil && ctx.Err() != nil { // Open would not return a cancel by s as an error.
-			return context.Cause(ctx)
-		}
-		return err
-	})
+// Open opens the endpoint t of p, as [pool.Open] does. If body reads slowly, the endpoint waits.
+func Open[Arg, First, Down, Up, Ret any](ctx context.Context, p *cluster.Portal, t cluster.Task[Arg, First, Down, Up, Ret], arg Arg, body func(ctx, reading context.Context, s *cluster.Parent[Down, Up, Ret], first First) error) (ret Ret, err error) {
+	return pool.Open(ctx, p.WithBuffer(cluster.Buffer{Overrun: cluster.OverrunBlocks}), t, arg, body)
 }

@@ -48,8 +48,8 @@ func (c *Client) Authorize(token string) {
 func (c *Client) Trust(cfg *tls.Config) { c.transport.TLSClientConfig = cfg }
 
 // CancelActor cancels the newest actor of that name, or all of them.
-func (c *Client) CancelActor(ctx context.Context, name string, all bool, reason string) (answer Canceled, err error) {
-	query := url.Values{"reason": {reason}}
+func (c *Client) CancelActor(ctx context.Context, name string, all bool, why Why) (answer Canceled, err error) {
+	query := why.query()
 	if all {
 		query.Set("all", "true")
 	}
@@ -58,15 +58,23 @@ func (c *Client) CancelActor(ctx context.Context, name string, all bool, reason 
 }
 
 // CancelID cancels what has that id.
-func (c *Client) CancelID(ctx context.Context, id, reason string) (answer Canceled, err error) {
-	err = c.delete(ctx, "/v1/contexts/"+url.PathEscape(id), url.Values{"reason": {reason}}, &answer)
+func (c *Client) CancelID(ctx context.Context, id string, why Why) (answer Canceled, err error) {
+	err = c.delete(ctx, "/v1/contexts/"+url.PathEscape(id), why.query(), &answer)
 	return answer, err
 }
 
 // CancelRun cancels a run, and returns it when it has ended.
-func (c *Client) CancelRun(ctx context.Context, id, reason string) (run journal.Run, err error) {
-	err = c.delete(ctx, pathRuns+"/"+url.PathEscape(id), url.Values{"reason": {reason}}, &run)
+func (c *Client) CancelRun(ctx context.Context, id string, why Why) (run journal.Run, err error) {
+	err = c.delete(ctx, pathRuns+"/"+url.PathEscape(id), why.query(), &run)
 	return run, err
+}
+
+func (y Why) query() url.Values {
+	query := url.Values{"reason": {y.Reason}}
+	if y.Kill {
+		query.Set("kill", "true")
+	}
+	return query
 }
 
 func (c *Client) delete(ctx context.Context, path string, query url.Values, into any) error {
@@ -84,7 +92,7 @@ func (c *Client) delete(ctx context.Context, path string, query url.Values, into
 	}
 	defer resp.Body.Close() //nolint:errcheck // Nothing was written.
 	body, problem := json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)), new(web.Problem)
-	switch ok := resp.StatusCode == http.StatusOK; {
+	switch ok := resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusAccepted; {
 	case ok && body.Decode(into) == nil:
 		return nil
 	case !ok && body.Decode(problem) == nil && problem.Code != "":

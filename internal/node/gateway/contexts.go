@@ -3,7 +3,6 @@ package gateway
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"strings"
 	"time"
@@ -25,15 +24,24 @@ func (g *Gateway) listContexts(context.Context, *struct{}) (*output[Contexts], e
 // A Why is the reason for a cancel.
 type Why struct {
 	Reason string `query:"reason" maxLength:"1024" doc:"Shown to everyone who is told of the cancel."`
+	Kill   bool   `query:"kill" doc:"Kill the processes of the work at once, without time to clean up. For a context or a run, this also works after another cancel."`
 	Claim
 }
 
-// cause returns nil if there is no reason.
-func (y Why) cause() error {
+// reason returns nil if there is none.
+func (y Why) reason() error {
 	if y.Reason == "" {
 		return nil
 	}
 	return errors.New(y.Reason)
+}
+
+// Cause returns the cause of the cancel, which may be nil.
+func (y Why) Cause() error {
+	if y.Kill {
+		return cluster.Kill(y.reason())
+	}
+	return y.reason()
 }
 
 type cancelActorInput struct {
@@ -50,7 +58,7 @@ func (g *Gateway) cancelActor(ctx context.Context, in *cancelActorInput) (*outpu
 	ctx = named(ctx, n)
 	by, _ := cluster.Self(ctx)
 	if in.All {
-		canceled, err := n.CancelAll(ctx, in.Name, in.cause())
+		canceled, err := n.CancelAll(ctx, in.Name, in.Cause())
 		if err != nil {
 			return nil, explain(err, identity.ActorID{})
 		}
@@ -62,7 +70,7 @@ func (g *Gateway) cancelActor(ctx context.Context, in *cancelActorInput) (*outpu
 	}
 	p, err := n.Find(ctx, in.Name)
 	if err == nil {
-		err = p.Cancel(ctx, in.cause())
+		err = p.Cancel(ctx, in.Cause())
 	}
 	if err != nil {
 		return nil, explain(err, identity.ActorID{})
@@ -95,40 +103,80 @@ func explainID(err error) error {
 	if errors.Is(err, cluster.ErrNotFound) {
 		return web.Problemf(http.StatusNotFound, "context-not-found", "%v", err).WithHint("node explain says how it ended; node top shows what runs")
 	}
+	if errors.Is(err, cluster.ErrUnreachable) {
+		return web.Problemf(http.StatusServiceUnavailable, CodeInDoubt, "%v", err).WithRetry(1).
+			WithHint("the work may not have been canceled; try again in a moment")
+	}
 	return explain(err, identity.ActorID{})
+}
+
+// CodeInDoubt is the code of the problem if it is not known whether a cancel has reached the work.
+const CodeInDoubt = "in-doubt"
+
+// endTimeout is how long the answer to a cancel waits for the end of the work. Proxies usually wait for a minute.
+const endTimeout = 30 * time.Second
+
+// A cancelOutput has the status 200 if the work has ended, and 202 if it is still ending.
+type cancelOutput struct {
+	Status int
+	Body   Canceled
 }
 
 // cancelContext cancels the work of a request, which is answered with the outcome, or whatever else has that id,
 // on any node.
-func (g *Gateway) cancelContext(ctx context.Context, in *cancelContextInput) (*output[Canceled], error) {
+func (g *Gateway) cancelContext(ctx context.Context, in *cancelContextInput) (*cancelOutput, error) {
 	n, err := g.ready()
 	if err != nil {
 		return nil, err
 	}
-	ctx = named(ctx, n)
+	ctx, stop := context.WithTimeout(context.WithoutCancel(named(ctx, n)), endTimeout) // People press Stop and close the page.
+	defer stop()
 	by, _ := cluster.Self(ctx)
-	j, err := g.jobs.find(in.ID)
-	if err != nil && journal.IsID(in.ID) { // It may run elsewhere.
-		canceled, failure := n.CancelID(ctx, in.ID, in.cause())
-		switch {
-		case errors.Is(failure, cluster.ErrUnreachable): // No registrar can look for it, or its node is gone.
-			p, _ := errors.AsType[*web.Problem](err)
-			return nil, p.WithHint(fmt.Sprintf("whether it runs elsewhere is not known: %v; try again in a moment", failure))
-		case failure != nil:
-			return nil, explainID(failure)
-		}
-		id := in.ID // Or its last digits.
-		switch one := canceled[0]; {
-		case strings.HasSuffix(one.Context.String(), id):
-			id = one.Context.String()
-		case strings.HasSuffix(one.Actor.UUID.String(), id):
-			id = one.Actor.UUID.String()
-		}
-		return &output[Canceled]{Canceled{API: apiVersion, Canceled: id, Canceller: by.String()}}, nil
-	}
+	id, hasEnded, err := g.stopID(ctx, n, in.ID, in.Why)
 	if err != nil {
 		return nil, err
 	}
-	j.stop(&cluster.Canceled{Canceller: by, Cause: in.cause(), Wave: identity.New()})
-	return &output[Canceled]{Canceled{API: apiVersion, Canceled: j.id.String(), Canceller: by.String()}}, nil
+	out := &cancelOutput{http.StatusOK, Canceled{API: apiVersion, Canceled: id, Canceller: by.String()}}
+	if !hasEnded {
+		out.Status, out.Body.Ending = http.StatusAccepted, true
+	}
+	return out, nil
+}
+
+// stopID cancels what has an id that ends with id, and waits for its end until ctx is done. It returns the
+// whole id, or a problem.
+func (g *Gateway) stopID(ctx context.Context, n *cluster.Node, id string, why Why) (whole string, hasEnded bool, err error) {
+	j, err := g.jobs.find(id)
+	switch {
+	case err == nil && (!why.Kill || j.ctx.Err() == nil): // A kill after a cancel has to go to the worker's node.
+		hasEnded, err = j.cancel(ctx, why)
+		return j.id.String(), hasEnded, err
+	case !journal.IsID(id):
+		return "", false, err
+	}
+	stopped, err := n.StopID(ctx, id, why.Cause())
+	if len(stopped) == 0 {
+		return "", false, explainID(err)
+	}
+	for _, uuid := range []identity.UUID{stopped[0].Context, stopped[0].Actor.UUID, stopped[0].Opener.UUID} {
+		if uuid != (identity.UUID{}) && strings.HasSuffix(uuid.String(), id) {
+			return uuid.String(), err == nil, nil
+		}
+	}
+	return id, err == nil, nil
+}
+
+// cancel cancels the work of j in the name that ctx has, and waits for its end until ctx is done.
+func (j *job) cancel(ctx context.Context, why Why) (hasEnded bool, err error) {
+	by, _ := cluster.Self(ctx)
+	j.stop(&cluster.Canceled{Canceller: by, Cause: why.reason(), Wave: identity.New(), Kill: why.Kill})
+	if !j.given.Load() { // No actor will get it any more.
+		return true, nil
+	}
+	err = j.wait(ctx)
+	if lost, ok := errors.AsType[*cluster.LinkLost](err); ok && !isRemote(err) {
+		return false, web.Problemf(http.StatusServiceUnavailable, CodeInDoubt, "the work may still run: %v", lost).
+			WithHint("its node ends it when it notices that the link is lost; ask again to be sure").WithRetry(1)
+	}
+	return ctx.Err() == nil, nil
 }

@@ -42,7 +42,7 @@ type Config struct {
 	// A stream may last as long as its client reads.
 	MaxWait time.Duration
 	// Heartbeat is how long a stream may be silent before it sends a heartbeat. If zero,
-	// 15 seconds.
+	// 15 seconds. For clients that ask for a stream, it is at most 3 seconds.
 	Heartbeat time.Duration
 	// MaxKeys is how many answers are kept for requests that are repeated with the same
 	// Idempotency-Key. If zero, 1024. They are kept for an hour, and take 64 MiB at most.
@@ -83,6 +83,10 @@ type Gateway struct {
 	keys    keys
 	memory  memory
 	sends   chan struct{} // Holds an element for each request that sends messages.
+
+	draining context.Context // Done when work may not wait for a worker any more.
+	refuse   context.CancelFunc
+	later    background
 }
 
 // New returns a gateway. It does not listen before Serve, and runs nothing before Use.
@@ -90,6 +94,9 @@ func New(cfg Config) *Gateway {
 	g := &Gateway{cfg: cfg.withDefaults()}
 	g.sends = make(chan struct{}, g.cfg.MaxContexts)
 	g.jobs.max, g.readers.max = g.cfg.MaxContexts, g.cfg.MaxContexts
+	g.jobs.isWork = true
+	g.draining, g.refuse = context.WithCancel(context.Background())
+	g.later.open(g.cfg.MaxContexts)
 	g.keys.max = g.cfg.MaxKeys
 	g.memory.max = g.cfg.MaxMemory
 	mux := http.NewServeMux()
@@ -154,6 +161,10 @@ func (s stopping) Unwrap() error { return s.error }
 // errClosed is the cause if nobody has called Drain before Close.
 var errClosed = errors.New("the node is stopping")
 
+// RefuseWaiting refuses all work that waits for a worker, now and from now on. It could begin too late to
+// end before the node does. Work that runs goes on, and so does new work that finds a free worker.
+func (g *Gateway) RefuseWaiting() { g.refuse() }
+
 // Drain refuses new work and cancels what runs, because of why. It does not wait.
 func (g *Gateway) Drain(why error) {
 	if n := g.node.Swap(nil); n != nil { // The node cancels, not who has sent the request.
@@ -167,6 +178,7 @@ func (g *Gateway) Drain(why error) {
 // done, it closes the connections of the others. It may be called twice.
 func (g *Gateway) Close(ctx context.Context) error {
 	g.Drain(errClosed)
+	defer g.later.close()
 	return g.web.Close(ctx)
 }
 

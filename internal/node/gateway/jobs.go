@@ -28,10 +28,12 @@ var (
 
 // jobs are the requests that run something.
 type jobs struct {
-	max int
+	max    int
+	isWork bool // They run work, so all nodes can cancel them by their ids.
 
 	mu     sync.Mutex // Guards what follows.
 	all    map[identity.UUID]*job
+	early  earlyCancels
 	closed error // Why new ones are refused; nil if they are not.
 }
 
@@ -45,20 +47,25 @@ type job struct {
 	since    time.Time
 	ctx      context.Context         // Of the work; its cause is why it was canceled.
 	stop     context.CancelCauseFunc // Ends the work.
+	release  func()                  // Ends what [cluster.Node.BeginRequest] began, if anything.
+	kills    bool                    // A disconnect leaves the work no time to clean up.
 	given    atomic.Bool             // An actor has got the work.
+	over     chan struct{}           // Closed when the work has ended.
+	failure  error                   // Of the work; to be read after over.
 	writing  atomic.Int64            // When the current or failed write to the client began, counted from since; 0 if there is none.
 
 	mu      sync.Mutex // Guards what follows.
 	stream  *Stream    // nil unless values can be sent.
 	scope   context.Context
+	started *Stream // The same as stream, but it stays after the end.
 	sending sync.WaitGroup
 }
 
 // begin completes one as the job of the request of ctx, in whose name n acts, and adds it. The
 // caller calls left when the client disconnects, and end afterwards.
-func (j *jobs) begin(ctx context.Context, n *cluster.Node, one *job) (*job, error) {
+func (j *jobs) begin(ctx context.Context, n *cluster.Node, one *job) (_ *job, err error) {
 	one.id, one.by, one.since = cmp.Or(one.id, identity.New()), web.Caller(ctx), time.Now()
-	one.ctx, one.stop = context.WithCancelCause(n.As(context.WithoutCancel(ctx), one.by, one.id))
+	one.over, one.release = make(chan struct{}), func() {}
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	switch {
@@ -70,6 +77,15 @@ func (j *jobs) begin(ctx context.Context, n *cluster.Node, one *job) (*job, erro
 		return nil, web.Problemf(http.StatusConflict, "id-running", "a request with this id is still running")
 	case j.all == nil:
 		j.all = make(map[identity.UUID]*job)
+	}
+	if ctx = context.WithoutCancel(ctx); !j.isWork {
+		ctx = n.As(ctx, one.by, one.id)
+	} else if ctx, one.release, err = n.BeginRequest(ctx, one.by, one.id); err != nil {
+		return nil, web.Problemf(http.StatusConflict, "id-running", "%v", err)
+	}
+	one.ctx, one.stop = context.WithCancelCause(ctx)
+	if cause := j.early.take(one.id, one.since); cause != nil {
+		one.stop(cause)
 	}
 	j.all[one.id] = one
 	return one, nil
@@ -86,6 +102,9 @@ func (j *job) left() {
 	cause := errDisconnected
 	if began := time.Duration(j.writing.Load()); began != 0 && time.Since(j.since)-began >= web.WriteTimeout {
 		cause = errSlow
+	}
+	if j.kills {
+		cause = cluster.Kill(cause)
 	}
 	j.stop(cause)
 }
@@ -109,10 +128,27 @@ func (j *job) write(f func() error) error {
 
 // end removes a job, and ends its ctx.
 func (j *jobs) end(one *job) {
-	one.stop(nil)
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	delete(j.all, one.id)
+	if j.all[one.id] == one {
+		delete(j.all, one.id)
+	}
+	one.release()
+	one.stop(nil)
+}
+
+// cancelSoon cancels the job of that id because of cause, and reports whether there is one. If not, it
+// cancels one that begins soon.
+func (j *jobs) cancelSoon(id identity.UUID, cause error) (found bool) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	one := j.all[id]
+	if one == nil {
+		j.early.add(id, cause, time.Now())
+		return false
+	}
+	one.stop(cause)
+	return true
 }
 
 // close cancels all jobs because of cause, and refuses new ones.
@@ -157,7 +193,7 @@ func (j *jobs) list() []*job {
 func (j *job) opened(scope context.Context, s *Stream) (closed func()) {
 	scope, stop := context.WithCancelCause(scope)
 	j.mu.Lock()
-	j.scope, j.stream = scope, s
+	j.scope, j.stream, j.started = scope, s, s
 	j.mu.Unlock()
 	return func() {
 		j.mu.Lock()
@@ -165,6 +201,28 @@ func (j *job) opened(scope context.Context, s *Stream) (closed func()) {
 		j.mu.Unlock()
 		stop(errOver)
 		j.sending.Wait()
+	}
+}
+
+// startedStream returns the stream that the endpoint has started, which may have ended, or nil.
+func (j *job) startedStream() *Stream {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.started
+}
+
+// wait waits until the work, which an actor has got, has ended, and returns its error. It does not wait for
+// a client that is slow to read a stream.
+func (j *job) wait(ctx context.Context) error {
+	if s := j.startedStream(); s != nil {
+		_, err := s.Result(ctx)
+		return err
+	}
+	select {
+	case <-j.over:
+		return j.failure
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
 }
 

@@ -3,12 +3,14 @@ package gateway
 import (
 	"context"
 	"errors"
+	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -62,32 +64,34 @@ func TestKeys_nothingRunsTwice(t *testing.T) {
 		}
 	}
 	<-goOn
-	for i := range 2 { // A canceled request runs again.
-		if resp, body = w.do("POST", path, "7", "Idempotency-Key: c", "X-Request-Timeout: 1s"); resp.StatusCode != 504 || runs.Load() != int32(3+i) {
+	for i := range 2 { // So is a timeout.
+		if resp, body = w.do("POST", path, "7", "Idempotency-Key: c", "X-Request-Timeout: 1s"); resp.StatusCode != 504 || runs.Load() != 3 {
 			t.Errorf("deadline %d: %s, %s, after %d runs", i, resp.Status, body, runs.Load())
 		}
 	}
 }
 
-// A request whose client has disconnected runs again when it is repeated.
-func TestKeys_clientsMayComeBack(t *testing.T) {
+// A client that has given up learns that its work had begun. The work does not run again.
+func TestKeys_disconnectKeepsTheKey(t *testing.T) {
 	w := newWorld(t, Config{})
-	for range 2 {
-		ctx, leave := context.WithCancel(t.Context())
-		left := make(chan error, 1)
-		go func() {
-			_, err := w.client.Do(w.request("POST", "/v1/actors/math/wait", `""`, "Idempotency-Key: k").WithContext(ctx))
-			left <- err
-		}()
-		w.until("it runs", func() bool { return w.far.Stats().Tasks == 1 })
-		leave()
-		if err := <-left; err == nil {
-			t.Error("answered a client that left")
-		}
-		if err := w.end(); err == nil || !strings.Contains(err.Error(), "client disconnected") {
-			t.Errorf("the endpoint was %v", err)
-		}
-		w.until("idle", w.isIdle)
+	ctx, leave := context.WithCancel(t.Context())
+	left := make(chan error, 1)
+	go func() {
+		_, err := w.client.Do(w.request("POST", "/v1/actors/math/wait", `""`, "Idempotency-Key: k").WithContext(ctx))
+		left <- err
+	}()
+	w.until("it runs", func() bool { return w.far.Stats().Tasks == 1 })
+	leave()
+	if err := <-left; err == nil {
+		t.Error("answered a client that left")
+	}
+	if err := w.end(); err == nil || !strings.Contains(err.Error(), "client disconnected") {
+		t.Errorf("the endpoint was %v", err)
+	}
+	w.until("idle", w.isIdle)
+	resp, body := w.do("POST", "/v1/actors/math/wait", `""`, "Idempotency-Key: k")
+	if p := w.problem(resp, body); p.Code != codeCanceled || resp.Header.Get(headerReplayed) != "true" || !strings.Contains(p.Hint, "use a new key") {
+		t.Errorf("repeated: %s", body)
 	}
 }
 
@@ -137,3 +141,70 @@ func TestKeys_areBounded(t *testing.T) {
 		t.Errorf("after an hour: %v, %v", a, err)
 	}
 }
+
+// A key is free again only if nothing has run. An endpoint may fail with the errors that a refusal has.
+func TestKeys_onlyARefusalFreesTheKey(t *testing.T) {
+	w := newWorld(t, Config{})
+	var runs atomic.Int32
+	failures := map[string]error{"busy": cluster.ErrBusy, "not found": cluster.ErrNotFound, "unreachable": cluster.ErrUnreachable, "too large": &cluster.TooLarge{}}
+	_, err := w.far.Spawn(t.Context(), "bank", cluster.Func[string, int]("pay").Serve(func(_ context.Context, how string) (int, error) {
+		runs.Add(1)
+		return 0, failures[how]
+	}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for how := range failures {
+		runs.Store(0)
+		want := int32(1)
+		if how == "busy" { // With that, an endpoint says that it has done nothing.
+			want = 2
+		}
+		for range 2 {
+			w.do("POST", "/v1/actors/bank/pay", `"`+how+`"`, "Idempotency-Key: "+how)
+		}
+		if got := runs.Load(); got != want {
+			t.Errorf("%s: the endpoint was called %d times, want %d", how, got, want)
+		}
+	}
+	for _, wrong := range [][2]string{{"nobody/pay", `""`}, {"bank/nothing", `""`}, {"bank/pay", "1"}} {
+		w.do("POST", "/v1/actors/"+wrong[0], wrong[1], "Idempotency-Key: "+wrong[0])
+		if resp, body := w.do("POST", "/v1/actors/bank/pay", `""`, "Idempotency-Key: "+wrong[0]); resp.StatusCode != 200 {
+			t.Errorf("after a request for %s with %s: %s", wrong[0], wrong[1], body)
+		}
+	}
+}
+
+// The work may have been done before the link was lost.
+func TestKeys_aLostLinkKeepsTheKey(t *testing.T) {
+	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		far, runs := c.Node("far"), 0
+		_, err := far.Spawn(t.Context(), "bank", cluster.Func[int, int]("pay").Serve(func(context.Context, int) (int, error) {
+			if runs++; runs == 1 {
+				c.Partition(far)
+			}
+			return 0, nil
+		}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		g := New(Config{Insecure: true})
+		g.Use(c.Node("near"))
+		for i := range 2 {
+			r, w := httptest.NewRequest("POST", "http://localhost/v1/actors/bank/pay", strings.NewReader("1")), httptest.NewRecorder()
+			r.Header.Set("Idempotency-Key", "k")
+			g.web.Handler().ServeHTTP(noDeadlines{w}, r)
+			if !strings.Contains(w.Body.String(), codeLinkLost) || runs != 1 {
+				t.Errorf("request %d: %s, after %d runs", i+1, w.Body, runs)
+			}
+			c.Heal()
+			time.Sleep(time.Minute)
+		}
+	})
+}
+
+// noDeadlines is a recorder that accepts deadlines.
+type noDeadlines struct{ *httptest.ResponseRecorder }
+
+func (noDeadlines) SetWriteDeadline(time.Time) error { return nil }
+func (noDeadlines) SetReadDeadline(time.Time) error  { return nil }

@@ -74,6 +74,9 @@ type envelope struct {
 		RequestID  json.RawMessage
 		Reason     string
 		ClientInfo struct{ Name string }
+		Meta       struct {
+			Kill bool `json:"tandem/kill"`
+		} `json:"_meta"`
 	}
 }
 
@@ -99,7 +102,7 @@ func (g *Gateway) serveMCP(w http.ResponseWriter, r *http.Request) error {
 	}
 	var m envelope
 	_ = json.Unmarshal(body.data.Bytes(), &m) // The SDK says what is wrong with it.
-	x := &exchange{ResponseWriter: w, request: r, node: n, session: r.Header.Get(headerSession)}
+	x := &exchange{ResponseWriter: w, request: r, node: n, session: r.Header.Get(headerSession), kill: m.Params.Meta.Kill}
 	x.id = x.idOf(m.ID)
 	switch m.Method {
 	case "initialize":
@@ -121,13 +124,36 @@ func (g *Gateway) cancelCall(x *exchange, id identity.UUID, reason string) {
 		return
 	}
 	cause := fmt.Errorf("%.1024s", cmp.Or(reason, "the client canceled the call"))
-	if j, err := g.jobs.find(id.String()); err == nil {
-		j.stop(cause)
+	if x.kill {
+		cause = cluster.Kill(cause)
+	}
+	if g.jobs.cancelSoon(id, cause) && !x.kill { // A kill may follow another cancel, and then has to go to the worker's node.
 		return
 	}
+	isCanceled := func(ctx context.Context) bool {
+		_, err := x.node.CancelID(ctx, id.String(), cause) // A notification has no answer.
+		return err == nil
+	}
 	ctx := named(context.WithoutCancel(x.caller(nil)), x.node)
-	_, _ = x.node.CancelID(ctx, id.String(), cause) // The call may have ended, and a notification has no answer.
+	if isCanceled(ctx) {
+		return
+	}
+	g.later.Go(ctx, func(ctx context.Context) { // The call has ended, or is on its way to another gateway.
+		for _, pause := range cancelPauses {
+			select {
+			case <-time.After(pause):
+			case <-ctx.Done():
+				return
+			}
+			if isCanceled(ctx) {
+				return
+			}
+		}
+	})
 }
+
+// cancelPauses are the times between the searches for a call whose cancel came first.
+var cancelPauses = []time.Duration{100 * time.Millisecond, 300 * time.Millisecond, time.Second, 3 * time.Second}
 
 // An exchange is one request of an MCP client, with its answer. Both the SDK and heartbeats write to it.
 type exchange struct {
@@ -136,6 +162,7 @@ type exchange struct {
 	node    *cluster.Node
 	session string        // Empty for the newest version.
 	id      identity.UUID // For the job of a call; zero if any will do.
+	kill    bool          // The cancel, or the disconnect that ends the call, leaves no time to clean up.
 
 	mu sync.Mutex // Guards the writer.
 }

@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
 )
 
 var (
@@ -206,5 +208,91 @@ func TestTools_mistakesNameTheKey(t *testing.T) {
 		if err := tools.Check(); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
+	}
+}
+
+// session is an MCP client of 2025 that sends whatever a test wants.
+var session = []string{"Content-Type: application/json", "Accept: application/json, text/event-stream", headerSession + ": mine"}
+
+func callOf(tool string, id int, more string) string {
+	return fmt.Sprintf(`{"jsonrpc":"2.0","id":%d,"method":"tools/call","params":{"name":%q,"arguments":{"lines":0,"then":"wait"}%s}}`, id, tool, more)
+}
+
+func cancelOf(id int, more string) string {
+	return fmt.Sprintf(`{"jsonrpc":"2.0","method":"notifications/cancelled","params":{"requestId":%d,"reason":"stop"%s}}`, id, more) //nolint:misspell // So MCP spells it.
+}
+
+func TestMCP_aCancelMayOvertakeItsCall(t *testing.T) {
+	cfg := Config{Tools: testTools}
+	w := newRegistered(t, cfg)
+	w.spawnTalk()
+	other := &world{T: t, near: w.far}
+	other.serve(cfg)
+	for id, tool := range []string{"talk", "later"} {
+		w.says(202, "", "POST /mcp", cancelOf(id, ""), session...)
+		w.says(200, "canceled by anyone@near: stop", "POST /mcp", callOf(tool, id, ""), session...)
+	}
+	if len(w.ended) > 0 || w.far.Stats().Tasks > 0 {
+		t.Error("a canceled call has run")
+	}
+	other.says(202, "", "POST /mcp", cancelOf(2, ""), session...)
+	w.says(200, "canceled by anyone@far: stop", "POST /mcp", callOf("talk", 2, ""), session...)
+}
+
+// The client ignores an answer that has crossed its cancel, so it never learns the id of the run.
+func TestMCP_aCancelThatCrossesTheAnswerEndsTheRun(t *testing.T) {
+	w := newRegistered(t, Config{Tools: testTools})
+	w.spawnTalk()
+	w.says(200, "has started", "POST /mcp", callOf("later", 1, ""), session...)
+	w.says(202, "", "POST /mcp", cancelOf(1, ""), session...)
+	if err := w.end(); !strings.HasPrefix(err.Error(), "canceled by anyone@near: stop") {
+		t.Errorf("the run ended with %v", err)
+	}
+}
+
+func TestMCP_kills(t *testing.T) {
+	const kill = `,"_meta":{"tandem/kill":true}`
+	w := newRegistered(t, Config{Tools: testTools})
+	w.spawnTalk()
+	start := func(id int, more string) *reading {
+		r := w.open(pathMCP, callOf("talk", id, more), session...)
+		w.until("it runs", func() bool { return w.far.Stats().Tasks == 1 })
+		return r
+	}
+	for _, tt := range []struct {
+		name string
+		stop func()
+		want bool
+	}{
+		{"a cancel", func() { start(1, ""); w.do("POST", pathMCP, cancelOf(1, ""), session...) }, false},
+		{"a cancel that kills", func() { start(2, ""); w.do("POST", pathMCP, cancelOf(2, kill), session...) }, true},
+		{"a disconnect that kills", func() { _ = start(3, kill).resp.Body.Close() }, true},
+		{"run_cancel", func() {
+			s := w.agent("2026-07-28", nil)
+			w.use(s, toolCancel, map[string]any{"id": strings.Fields(w.use(s, "later", talk{Then: "wait"}))[1], "kill": true})
+		}, true},
+	} {
+		tt.stop()
+		if c, ok := errors.AsType[*cluster.Canceled](w.end()); !ok || c.Kill != tt.want {
+			t.Errorf("%s: the work ended with %#v", tt.name, c)
+		}
+		w.until("nothing runs", func() bool { return w.far.Stats().Tasks == 0 })
+	}
+}
+
+func TestEarlyCancels_areBounded(t *testing.T) {
+	var e earlyCancels
+	now, first, last := time.Unix(1e9, 0), identity.New(), identity.New()
+	e.add(first, io.EOF, now)
+	for range maxEarly {
+		e.add(identity.New(), io.EOF, now)
+	}
+	e.add(last, io.EOF, now)
+	if len(e.byID) > maxEarly || e.take(first, now) != nil || e.take(last, now) == nil || e.take(last, now) != nil {
+		t.Errorf("%d are kept; want only the newest, each for one call", len(e.byID))
+	}
+	e.add(last, io.EOF, now)
+	if e.take(last, now.Add(earlyTime)) != nil {
+		t.Error("an old cancel still counts")
 	}
 }

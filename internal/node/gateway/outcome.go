@@ -22,6 +22,8 @@ const (
 	codeCanceled = "canceled"
 	codeDeadline = "deadline"
 	codeLinkLost = "link-lost"
+	codeStopping = "stopping"
+	codeGone     = "gone"
 )
 
 // outcomes has the outcome of a stream for each of these codes. All others are errors.
@@ -51,9 +53,9 @@ func explain(err error, target identity.ActorID) *web.Problem {
 	_, stops := errors.AsType[stopping](err)
 	switch {
 	case errors.Is(err, errDisconnected):
-		return web.Problemf(statusGone, "gone", "%v", err)
+		return web.Problemf(statusGone, codeGone, "%v", err)
 	case stops, errors.Is(err, cluster.ErrClosed) && !isRemote(err):
-		return web.Problemf(http.StatusServiceUnavailable, "stopping", "%v", err).WithHint("try again in a moment, or another node").WithRetry(2)
+		return web.Problemf(http.StatusServiceUnavailable, codeStopping, "%v", err).WithHint("try again in a moment, or another node").WithRetry(2)
 	case errors.Is(err, context.DeadlineExceeded) && !isRemote(err):
 		return web.Problemf(http.StatusGatewayTimeout, codeDeadline, "not done in time: %v", err).
 			WithHint("the work was canceled; Prefer: wait=SECONDS or X-Request-Timeout gives it more time")
@@ -90,6 +92,9 @@ func canceled(c *cluster.Canceled) *web.Problem {
 func refused(err error, target identity.ActorID) *web.Problem {
 	if remote, ok := errors.AsType[*cluster.RemoteError](err); ok && !remote.Source.Equal(target) {
 		return nil
+	}
+	if errors.Is(err, cluster.ErrStarting) {
+		return web.Problemf(http.StatusServiceUnavailable, "starting", "%v", err).WithHint("the work has not begun; try again in a moment").WithRetry(2)
 	}
 	if errors.Is(err, cluster.ErrBusy) {
 		return web.Problemf(http.StatusTooManyRequests, "busy", "%v", err).WithRetry(1)

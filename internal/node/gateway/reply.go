@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
@@ -20,8 +21,30 @@ type reply struct {
 	kind  string        // The type of stream that the client accepts, see [web.StreamOf].
 	pause time.Duration // Between heartbeats.
 
-	stream *web.Stream // nil until it begins.
-	hush   func()      // Ends the heartbeats of hold; nil before.
+	stream *web.Stream  // nil until it begins.
+	hush   func()       // Ends the heartbeats of hold; nil before.
+	place  chan Waiting // Takes one place in the queue, for hold to send; nil before.
+}
+
+// streamPause is the longest silence for a client that has asked for a stream. HTTP libraries may give up
+// after 5 seconds.
+const streamPause = 3 * time.Second
+
+// newReply returns the reply to a request with that Accept header.
+func (g *Gateway) newReply(w http.ResponseWriter, accept string) *reply {
+	r := &reply{w: w, kind: web.StreamOf(accept), pause: g.cfg.Heartbeat}
+	if r.kind != "" {
+		r.pause = min(r.pause, streamPause)
+	}
+	return r
+}
+
+// waits tells the client the place of its work in the queue, if hold sends heartbeats. It does not wait.
+func (r *reply) waits(w cluster.Waiting) {
+	select {
+	case r.place <- Waiting{w.Ahead, w.Busy, w.Workers}:
+	default:
+	}
 }
 
 // hold sends heartbeats until begin or end.
@@ -29,20 +52,25 @@ func (r *reply) hold() {
 	if r.kind == "" {
 		return
 	}
-	ctx, stop := context.WithCancel(r.j.ctx)
+	ctx, stop := context.WithCancel(context.Background()) // They go on while canceled work cleans up.
+	r.place = make(chan Waiting, 1)
 	var wg sync.WaitGroup
 	r.hush = func() { stop(); wg.Wait() }
 	wg.Go(func() {
 		tick := time.NewTicker(r.pause)
 		defer tick.Stop()
 		for {
+			var err error
 			select {
 			case <-tick.C:
-				if err := r.beat(); err != nil {
-					r.j.stop(err)
-					return
-				}
+				err = r.beat()
+			case w := <-r.place:
+				err = r.j.write(func() error { return r.send(Frame{Type: frameHeartbeat, Context: r.j.id.String(), Waiting: &w}) })
 			case <-ctx.Done():
+				return
+			}
+			if err != nil {
+				r.j.stop(err)
 				return
 			}
 		}
@@ -76,12 +104,17 @@ func (r *reply) beat() error {
 		if r.stream == nil { // Clients read the id from the first frame.
 			f.Context = r.j.id.String()
 		}
-		out := r.open()
-		if !out.Lines() {
+		if out := r.open(); !out.Lines() {
 			return out.Comment(frameHeartbeat, "")
 		}
-		return errors.Join(out.Send(frameHeartbeat, "", f), out.Flush())
+		return r.send(f)
 	})
+}
+
+// send writes f at once.
+func (r *reply) send(f Frame) error {
+	out := r.open()
+	return errors.Join(out.Send(f.Type, "", f), out.Flush())
 }
 
 // end writes a, which is all of the reply or the last frame of its stream.
@@ -90,8 +123,7 @@ func (r *reply) end(a *answer) {
 	switch isResult := a.problem == nil && a.kind == ""; {
 	case r.stream != nil, isResult && r.kind != "":
 		f := Frame{Type: frameEnd, Context: r.j.id.String(), Outcome: outcomeOf(a.problem), Result: a.body, Problem: a.problem}
-		out := r.open()
-		_ = errors.Join(out.Send(f.Type, "", f), out.Flush()) // The client is gone if it fails.
+		_ = r.send(f) // The client is gone if it fails.
 	case a.problem != nil:
 		p := *a.problem // Requests with the same Idempotency-Key may write it at the same time.
 		p.Write(r.w)

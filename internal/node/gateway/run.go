@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -37,10 +36,8 @@ type answer struct {
 	run     *journal.Run // Instead of a result: the run that has started.
 }
 
-// failure returns the answer for err, with which the work of target ended.
-func failure(err error, target identity.ActorID) *answer {
-	return &answer{problem: explain(err, target)}
-}
+// failure returns the answer for err, which no actor has caused.
+func failure(err error) *answer { return &answer{problem: explain(err, identity.ActorID{})} }
 
 // run runs the endpoint that a request names, and answers the request.
 func (g *Gateway) run(w http.ResponseWriter, r *http.Request, in *runInput) error {
@@ -55,15 +52,15 @@ func (g *Gateway) run(w http.ResponseWriter, r *http.Request, in *runInput) erro
 	defer g.jobs.end(j)
 	defer context.AfterFunc(r.Context(), j.left)()
 	w.Header().Set(headerContext, j.id.String())
-	to := &reply{w: w, j: j, kind: web.StreamOf(in.Accept), pause: g.cfg.Heartbeat}
-	switch a := g.work(to, r, n, j, in); {
-	case a != nil && a.run != nil:
+	to := g.newReply(w, in.Accept)
+	to.j = j
+	a := g.work(to, r, n, j, in)
+	if a.run != nil {
 		g.jobs.end(j) // Its id is now that of the run.
-		g.answerRun(to, r, n, *a.run, in.async)
+		g.answerRun(to, r, n, g.passCancel(j.ctx, n, *a.run, context.Cause(j.ctx)), in.async)
 		return nil
-	case a != nil:
-		to.end(a)
 	}
+	to.end(a)
 	g.logCancel(j)
 	return nil
 }
@@ -76,10 +73,8 @@ func (g *Gateway) logCancel(j *job) {
 	}
 }
 
-// work reads the request and runs the endpoint for j. It returns nil if it has answered
-// with a stream.
+// work reads the request and runs the endpoint for j.
 func (g *Gateway) work(to *reply, r *http.Request, n *cluster.Node, j *job, in *runInput) *answer {
-	nobody := identity.ActorID{}
 	in.Type, _, _ = mime.ParseMediaType(in.Type) // Without parameters, in lower case; an invalid one counts as JSON.
 	body := &body{memory: &g.memory}
 	defer body.free()
@@ -88,22 +83,22 @@ func (g *Gateway) work(to *reply, r *http.Request, n *cluster.Node, j *job, in *
 		limit = min(limit, int64(n.MaxMessage()))
 	}
 	if err := body.read(to.w, r, limit); err != nil {
-		return failure(err, nobody)
+		return failure(err)
 	}
 	arg := body.data.Bytes()
 	if !isBinary(in.Type) {
 		values, err := body.values(false)
 		if err != nil {
-			return failure(err, nobody)
+			return failure(err)
 		}
 		arg = slices.Concat(values...).OrNull()
 	}
 	if err := in.readMode(r.Header); err != nil {
-		return failure(err, nobody)
+		return failure(err)
 	}
 	wait, preferred, err := timeoutOf(r.Header)
 	if err != nil {
-		return failure(err, nobody)
+		return failure(err)
 	}
 	if preferred && wait <= g.cfg.MaxWait {
 		to.w.Header().Set(headerApplied, fmt.Sprintf("wait=%d", int(wait.Seconds())))
@@ -116,8 +111,8 @@ func (g *Gateway) work(to *reply, r *http.Request, n *cluster.Node, j *job, in *
 }
 
 // once returns the answer that the Idempotency-Key of a request has, or that of run. It
-// keeps the latter if it is final.
-func (g *Gateway) once(w http.ResponseWriter, owner string, in *runInput, text []byte, run func() (a *answer, final bool)) *answer {
+// keeps the latter, unless it is certain that nothing has run.
+func (g *Gateway) once(w http.ResponseWriter, owner string, in *runInput, text []byte, run func() (a *answer, mayHaveRun bool)) *answer {
 	hash := sha256.New()
 	_, _ = fmt.Fprintf(hash, "%q %q %q ", in.Name, in.Endpoint, in.Type) // A hash never fails.
 	if in.unattended > 0 {                                               // The answer leads to output that only its owner may read.
@@ -126,62 +121,65 @@ func (g *Gateway) once(w http.ResponseWriter, owner string, in *runInput, text [
 	_, _ = hash.Write(text)
 	first, err := g.keys.begin(in.Key, [sha256.Size]byte(hash.Sum(nil)), time.Now())
 	if err != nil {
-		return failure(err, identity.ActorID{})
+		return failure(err)
 	}
 	if first != nil {
 		w.Header().Set(headerReplayed, "true")
 		return first
 	}
-	var kept *answer // It stays nil if run panics.
+	kept := failure(errors.New("the gateway has failed during the first request")) // It stays if run panics.
 	defer func() { g.keys.end(in.Key, kept) }()
-	a, final := run()
-	if final {
-		kept = a
+	a, mayHaveRun := run()
+	if kept = nil; mayHaveRun {
+		kept = forRepeats(a)
 	}
 	return a
 }
 
-// try runs the endpoint of an actor that does not refuse the work. The answer is
-// nil if it was a stream. It is final if an endpoint has run to its end; work that was
-// refused, canceled or lost may be tried again.
-func (g *Gateway) try(to *reply, n *cluster.Node, j *job, in *runInput, arg []byte, wait time.Duration) (a *answer, final bool) {
-	ctx, stop := within(j.ctx, min(cmp.Or(wait, g.cfg.MaxWait), g.cfg.MaxWait))
+// forRepeats returns a, the answer to work that may have run, as repeated requests get it.
+func forRepeats(a *answer) *answer {
+	if a.problem == nil || a.problem.Code == codeFailed {
+		return a
+	}
+	p := *a.problem
+	if p.Code == codeGone {
+		p = *web.Problemf(http.StatusConflict, codeCanceled, "the work was canceled when the client of the first request disconnected")
+		p.Reason = errDisconnected.Error()
+	}
+	p.Hint, p.RetryAfter = "the work may have been done in part or in full, so it does not run again with this Idempotency-Key; to run it again, use a new key", 0
+	return &answer{problem: &p}
+}
+
+// try runs the endpoint of an actor that does not refuse the work. wait is the timeout that the request
+// has asked for, or zero.
+func (g *Gateway) try(to *reply, n *cluster.Node, j *job, in *runInput, arg []byte, wait time.Duration) (a *answer, mayHaveRun bool) {
+	streaming, stop := within(j.ctx, wait) // MaxWait does not limit a stream.
+	defer stop()
+	ctx, stop := within(streaming, g.cfg.MaxWait)
 	defer stop()
 	if !isBinary(in.Type) && !in.async {
+		if in.unattended > 0 && to.kind != "" { // Heartbeats may begin the answer.
+			to.w.Header().Set(headerRun, j.id.String())
+		}
 		to.hold()
 	}
-	target, err := j.spread(ctx, n, func(p *cluster.Portal) (err error) {
+	problem, mayHaveRun := g.spread(ctx, n, j, to.waits, func(p *cluster.Portal) (err error) {
 		switch {
 		case in.unattended > 0:
 			a, err = startRun(ctx, n, p, runs.Spec{Endpoint: in.Endpoint, Arg: arg, Unattended: in.unattended, Timeout: wait})
 		case isBinary(in.Type):
 			a, err = binary(ctx, p, in, arg)
 		default:
-			a, err = g.attempt(ctx, to, j, p, in, arg, wait)
+			a, err = g.attempt(ctx, streaming, to, p, in, arg)
 		}
 		return err
 	})
-	if err != nil {
-		a = failure(err, target)
+	if problem != nil {
+		to.quiet()
+		to.w.Header().Del(headerRun)
+		a = &answer{problem: problem}
 	}
-	return a, !target.IsZero() && a != nil && (a.problem == nil || a.problem.Code == codeFailed)
-}
-
-// spread gives the work of j to an actor, as [cluster.Node.Spread] does. It also returns the actor
-// whose error that is: the first one, unless another one has begun the work.
-func (j *job) spread(ctx context.Context, n *cluster.Node, do func(p *cluster.Portal) error) (target identity.ActorID, err error) {
-	err = n.Spread(ctx, j.actor, func(p *cluster.Portal) error {
-		j.given.Store(true)
-		err := do(p)
-		if target.IsZero() || !p.Refused(err, cluster.ErrBusy) && !p.Refused(err, cluster.ErrDraining) {
-			target = p.ID()
-		}
-		return err
-	})
-	if remote, ok := errors.AsType[*cluster.RemoteError](err); ok && target.IsZero() { // A pool has refused to let the work wait.
-		target = remote.Source
-	}
-	return target, err
+	return a, mayHaveRun
 }
 
 // isBinary reports whether a body of that type is sent to the endpoint as it is.
@@ -206,9 +204,8 @@ func binary(ctx context.Context, p *cluster.Portal, in *runInput, body []byte) (
 	return &answer{body: ret, kind: in.Type}, nil
 }
 
-// attempt runs the endpoint of p. It returns no answer if it has answered with a stream,
-// which may last for limit.
-func (g *Gateway) attempt(ctx context.Context, to *reply, j *job, p *cluster.Portal, in *runInput, arg value.JSON, limit time.Duration) (*answer, error) {
+// attempt runs the endpoint of p. If it streams, it runs in the ctx streaming.
+func (g *Gateway) attempt(ctx, streaming context.Context, to *reply, p *cluster.Portal, in *runInput, arg value.JSON) (*answer, error) {
 	ret, isTask, err := g.caller.Call(ctx, p, in.Endpoint, arg)
 	switch {
 	case err != nil:
@@ -222,9 +219,7 @@ func (g *Gateway) attempt(ctx context.Context, to *reply, j *job, p *cluster.Por
 		return nil, web.Problemf(http.StatusNotAcceptable, "streams", "%s/%s returns a stream", in.Name, in.Endpoint).
 			WithHint("accept " + web.Lines + " or " + web.SSE)
 	}
-	ctx, stop := within(j.ctx, limit)
-	defer stop()
-	return nil, g.stream(ctx, to, j, p, in, arg)
+	return g.stream(streaming, to, p, in.Endpoint, arg)
 }
 
 // within returns ctx with the timeout d, or without one if d is zero.

@@ -1,10 +1,12 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"reflect"
 	"time"
@@ -172,7 +174,7 @@ func (g *Gateway) cancelRun(ctx context.Context, in *cancelRunInput) (*output[Ru
 	if err != nil {
 		return nil, err
 	}
-	run, err := g.stopRun(named(ctx, n), n, in.ID, in.Reason)
+	run, err := g.stopRun(named(ctx, n), n, in.ID, in.Why)
 	if err != nil {
 		return nil, err
 	}
@@ -180,17 +182,69 @@ func (g *Gateway) cancelRun(ctx context.Context, in *cancelRunInput) (*output[Ru
 }
 
 // stopRun cancels a run, even if the client does not wait: people press Stop and close the page.
-func (g *Gateway) stopRun(ctx context.Context, n *cluster.Node, id, reason string) (journal.Run, error) {
+func (g *Gateway) stopRun(ctx context.Context, n *cluster.Node, id string, why Why) (journal.Run, error) {
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), g.cfg.MaxWait)
 	defer stop()
 	run, err := findRun(ctx, n, id, tokens.Cancel)
+	if mayWait(err) && journal.IsID(id) {
+		run, err = g.stopWaiting(ctx, n, id, why)
+	}
 	if err != nil {
 		return run, err
 	}
-	if run, err = (runs.Client{Node: n}).Cancel(ctx, run, reason); err != nil {
+	if run, err = (runs.Client{Node: n, Kill: why.Kill}).Cancel(ctx, run, why.Reason); err != nil {
 		return run, explainRun(err)
 	}
 	return run, nil
+}
+
+// mayWait reports whether err, from [findRun], leaves it open that a request with that id waits for a worker.
+func mayWait(err error) bool {
+	p, ok := errors.AsType[*web.Problem](err)
+	return ok && (p.Status == http.StatusNotFound || p.Status == http.StatusBadGateway)
+}
+
+// stopWaiting cancels a request that waits for a worker. Its client knows the id before there is a run.
+// If the run has begun meanwhile, stopWaiting returns that.
+func (g *Gateway) stopWaiting(ctx context.Context, n *cluster.Node, id string, why Why) (journal.Run, error) {
+	found, err := n.Locate(ctx, id)
+	if err != nil || !found[0].IsRequest() {
+		return findRun(ctx, n, id, tokens.Cancel)
+	}
+	request := found[0].Actor
+	if refusal := web.RequireOwner(ctx, request.Name, tokens.Cancel); refusal != nil {
+		return journal.Run{}, refusal
+	}
+	_, _, failure := g.stopID(ctx, n, request.UUID.String(), why)
+	if run, err := findRun(ctx, n, id, tokens.Cancel); err == nil {
+		return run, nil
+	}
+	if failure != nil {
+		return journal.Run{}, failure
+	}
+	by, _ := cluster.Self(ctx)
+	now := time.Now().UTC()
+	return journal.Run{
+		ID: request.UUID, By: request.Name, Node: request.Node, Since: now, Ended: now,
+		State: journal.RunCanceled, Canceller: by, Reason: cmp.Or(why.Reason, "requested"),
+	}, nil
+}
+
+// passCancel cancels run if cause is a cancel, which came just as its request started the run. It returns
+// the state of run.
+func (g *Gateway) passCancel(ctx context.Context, n *cluster.Node, run journal.Run, cause error) journal.Run {
+	c, ok := errors.AsType[*cluster.Canceled](cause)
+	if _, stops := errors.AsType[stopping](cause); !ok || stops { // A run does not need its gateway.
+		return run
+	}
+	ctx, stop := context.WithTimeout(n.As(context.WithoutCancel(ctx), c.Canceller.Name, identity.New()), endTimeout)
+	defer stop()
+	ended, err := runs.Client{Node: n, Kill: c.Kill}.Cancel(ctx, run, c.Reason())
+	if err != nil {
+		g.cfg.Logger.Warn("run not canceled", slog.String("run", run.ID.String()), slog.String("error", err.Error()))
+		return run
+	}
+	return ended
 }
 
 type sendToRunInput struct {

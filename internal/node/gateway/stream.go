@@ -26,7 +26,7 @@ const (
 
 // A Frame is one message of a stream.
 type Frame struct {
-	Type    string          `json:"type" enum:"started,value,heartbeat,end,stdout,stderr,gap" doc:"started: the endpoint runs, and value is its first one. value: one more. heartbeat: nothing happened for a while; SSE has a comment instead. end: the last frame. A stream without it was cut. stdout, stderr: value is text from the program of a run that node exec has started. gap: frames of a run, up to seq, are no longer kept."`
+	Type    string          `json:"type" enum:"started,value,heartbeat,end,stdout,stderr,gap" doc:"started: the endpoint runs, and value is its first one. value: one more. heartbeat: nothing happened for a while; SSE has a comment instead, unless the frame has the member waiting. end: the last frame. A stream without it was cut. stdout, stderr: value is text from the program of a run that node exec has started. gap: frames of a run, up to seq, are no longer kept."`
 	Seq     uint64          `json:"seq,omitempty" doc:"Number of the frame in the output of a run, from 1."`
 	Context string          `json:"context,omitempty" doc:"Id of the context, in the first and the last frame."`
 	Value   json.RawMessage `json:"value,omitempty" doc:"Any JSON."`
@@ -36,6 +36,14 @@ type Frame struct {
 	Bytes   []byte          `json:"bytes,omitempty" doc:"The exact output of a program, if it is not UTF-8."`
 	Dropped uint64          `json:"dropped,omitempty" doc:"How many frames a gap stands for."`
 	Run     *journal.Run    `json:"run,omitempty" doc:"The state of a run, in the first and the last frame."`
+	Waiting *Waiting        `json:"waiting,omitempty" doc:"In a heartbeat that comes at once if the work has to wait for a worker."`
+}
+
+// Waiting is the place of work in the queue for workers, when it began to wait.
+type Waiting struct {
+	Ahead   int `json:"ahead" doc:"How many jobs come first."`
+	Busy    int `json:"busy" doc:"How many workers are busy."`
+	Workers int `json:"workers" doc:"How many workers there are."`
 }
 
 // errBeat says that it is time for a heartbeat.
@@ -48,28 +56,17 @@ type relay struct {
 	s  *Stream
 }
 
-// stream opens the endpoint and answers with its stream. It returns an error only if the
-// endpoint has not started.
-func (g *Gateway) stream(ctx context.Context, to *reply, j *job, p *cluster.Portal, in *runInput, arg value.JSON) error {
-	started := false
-	ret, err := g.caller.Open(ctx, p, in.Endpoint, arg, func(ctx context.Context, s *Stream, first value.JSON) error {
-		defer j.opened(ctx, s)()
-		started = true
+// stream opens the endpoint and answers with its stream. The caller writes the last frame.
+func (g *Gateway) stream(ctx context.Context, to *reply, p *cluster.Portal, endpoint string, arg value.JSON) (*answer, error) {
+	ret, err := g.caller.Open(ctx, p, endpoint, arg, func(ctx, reading context.Context, s *Stream, first value.JSON) error {
+		defer to.j.opened(ctx, s)()
 		t := &relay{to.begin(), to, s}
-		if err := t.write(Frame{Type: frameStarted, Context: j.id.String()}, first); err != nil {
+		if err := t.write(Frame{Type: frameStarted, Context: to.j.id.String()}, first); err != nil {
 			return err
 		}
-		return t.pass(ctx)
+		return t.pass(reading)
 	})
-	if !started {
-		return err
-	}
-	end := &answer{body: ret.OrNull()}
-	if err != nil {
-		end = failure(err, p.ID())
-	}
-	to.end(end)
-	return nil
+	return &answer{body: ret.OrNull()}, err
 }
 
 // pass writes what the endpoint sends, until its outcome is known.

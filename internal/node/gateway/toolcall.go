@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -17,6 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/value"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 const (
@@ -35,8 +37,9 @@ type toolCall struct {
 	job  *job
 	arg  value.JSON
 
-	result     []byte // Text.
-	structured any    // The same for programs, or nil.
+	result     []byte       // Text.
+	structured any          // The same for programs, or nil.
+	run        *journal.Run // The run that the call has started, if any.
 
 	mu         sync.Mutex // Guards what follows.
 	head, tail []byte     // Of the output.
@@ -48,16 +51,15 @@ type toolCall struct {
 func (g *Gateway) toolHandler(t Tool, schema *jsonschema.Resolved, work func(context.Context, *toolCall) error) mcp.ToolHandler {
 	return func(ctx context.Context, req *mcp.CallToolRequest) (_ *mcp.CallToolResult, err error) {
 		x := ctx.Value(exchangeKey{}).(*exchange)
-		c := &toolCall{tool: t, node: x.node, job: &job{actor: t.Actor, endpoint: t.Endpoint, client: x.request.RemoteAddr}}
-		if !t.Detach { // The id of a run begins with its time.
-			c.job.id = x.id
-		}
+		c := &toolCall{tool: t, node: x.node, job: &job{id: x.id, actor: t.Actor, endpoint: t.Endpoint, client: x.request.RemoteAddr, kills: x.kill}}
 		if c.arg, err = checkArguments(req.Params.Arguments, schema); err != nil {
 			return c.answer(err), nil
 		}
 		if _, err := g.jobs.begin(x.caller(req.ClientInfo()), x.node, c.job); err != nil {
 			return c.answer(err), nil
 		}
+		x.Header().Set(headerContext, c.job.id.String())
+		defer g.watchAnswer(c)
 		defer g.jobs.end(c.job)
 		defer g.logCancel(c.job)
 		defer x.watch(c.job)()
@@ -65,9 +67,56 @@ func (g *Gateway) toolHandler(t Tool, schema *jsonschema.Resolved, work func(con
 		defer wg.Wait()
 		limited, stop := context.WithTimeout(c.job.ctx, cmp.Or(t.Timeout, g.cfg.MaxWait))
 		defer stop()
-		wg.Go(func() { c.report(ctx, limited.Done(), req, x, g.cfg.Heartbeat) })
+		done := make(chan struct{})
+		defer close(done)
+		wg.Go(func() { c.report(ctx, done, req, x, g.cfg.Heartbeat) })
 		return c.answer(work(limited, c)), nil
 	}
+}
+
+// answerTime is how long the answer to a call may take to reach its client.
+const answerTime = 2 * time.Second
+
+// watchAnswer cancels the run that c has started if the client cancels the call before it can have the
+// answer. The client then ignores the answer, so nobody would know of the run. The job of c has ended.
+func (g *Gateway) watchAnswer(c *toolCall) {
+	if c.run == nil {
+		return
+	}
+	g.passCancel(c.job.ctx, c.node, *c.run, canceledBy(c.job.ctx))
+	g.later.Go(c.job.ctx, func(ctx context.Context) {
+		ctx, end, err := c.node.BeginRequest(ctx, c.job.by, c.job.id)
+		if err != nil { // The client has used the id again.
+			return
+		}
+		select {
+		case <-time.After(answerTime):
+		case <-ctx.Done():
+		}
+		end()
+		g.passCancel(ctx, c.node, *c.run, canceledBy(ctx))
+	})
+}
+
+// canceledBy returns the cancel that has ended the request of ctx, or nil if there was none. A disconnect
+// counts as a cancel by the client.
+func canceledBy(ctx context.Context) error {
+	cause := context.Cause(ctx)
+	switch {
+	case cause == context.Canceled: //nolint:errorlint // The request has just ended.
+		return nil
+	case cause == nil || errors.As(cause, new(*cluster.Canceled)):
+		return cause
+	}
+	me, _ := cluster.Self(ctx)
+	return &cluster.Canceled{Canceller: me, Cause: cause}
+}
+
+// waits tells the client the place of its call in the queue.
+func (c *toolCall) waits(w cluster.Waiting) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.news = fmt.Sprintf("waiting for a worker: %d of %d are busy, jobs ahead: %d", w.Busy, w.Workers, w.Ahead)
 }
 
 // say adds text to the output.

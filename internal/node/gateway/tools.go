@@ -60,7 +60,8 @@ const (
 		"wait": {"type": "number", "minimum": 0, "maximum": 3600, "description": "How many seconds to wait for its end first."}}}`
 	cancelInput = `{"type": "object", "additionalProperties": false, "required": ["id"], "properties": {
 		"id": {"type": "string", "description": "The id of the run."},
-		"reason": {"type": "string", "maxLength": 1024, "description": "Why. Everyone involved is told."}}}`
+		"reason": {"type": "string", "maxLength": 1024, "description": "Why. Everyone involved is told."},
+		"kill": {"type": "boolean", "description": "Kill its processes at once, without time to clean up."}}}`
 )
 
 // toolName matches the names that all common clients accept. MCP itself allows more.
@@ -153,54 +154,63 @@ func (g *Gateway) addTools(server *mcp.Server) {
 
 // useTool runs the endpoint of a tool.
 func (g *Gateway) useTool(ctx context.Context, c *toolCall) error {
-	target, err := c.job.spread(ctx, c.node, func(p *cluster.Portal) error {
-		if c.tool.Detach {
-			spec := runs.Spec{Endpoint: c.tool.Endpoint, Arg: c.arg, NoInput: true, Unattended: runs.Forever, Timeout: c.tool.Timeout}
-			a, err := startRun(ctx, c.node, p, spec)
-			if err == nil {
-				c.result = fmt.Appendf(nil, "Run %v has started. Use %s for its output and result, or %s to stop it.", a.run.ID, toolStatus, toolCancel)
-				c.structured = a.run
-			}
-			return err
-		}
-		ret, isTask, err := g.caller.Call(ctx, p, c.tool.Endpoint, c.arg)
-		if isTask {
-			ret, err = g.caller.Open(ctx, p, c.tool.Endpoint, c.arg, func(_ context.Context, s *Stream, first value.JSON) error {
-				c.say(runs.Frame{Kind: runs.Value, Data: first}.Text())
-				_ = s.CloseSend(ctx)             // It fails only if the endpoint has ended, and All says how.
-				for v, err := range s.All(ctx) { // With this ctx, the last output comes before a failure.
-					if err != nil {
-						return err
-					}
-					c.say(runs.Frame{Kind: runs.Value, Data: v}.Text())
-				}
-				return nil
-			})
-		}
-		c.setResult(ret)
-		return err
-	})
-	if err == nil {
+	use := g.callTool
+	if c.tool.Detach { // The id of a run begins with its time, which that of a call does not.
+		ctx, use = c.node.As(ctx, c.job.by, identity.New()), startTool
+	}
+	p, _ := g.spread(ctx, c.node, c.job, c.waits, func(p *cluster.Portal) error { return use(ctx, c, p) })
+	if p == nil {
 		return nil
 	}
-	if remote, ok := errors.AsType[*cluster.RemoteError](err); ok {
+	if remote, ok := errors.AsType[*cluster.RemoteError](c.job.failure); ok {
 		c.say([]byte(remote.Stack))
 	}
-	if cause := context.Cause(c.job.ctx); cause != nil && !errors.As(cause, new(*cluster.Canceled)) { // The client itself has canceled.
-		me, _ := cluster.Self(ctx)
-		return canceled(&cluster.Canceled{Canceller: me, Cause: cause})
+	c.say([]byte(p.Stack))
+	if cause := context.Cause(c.job.ctx); cause != nil && !errors.As(cause, new(*cluster.Canceled)) && errors.Is(c.job.failure, cause) {
+		return canceledBy(c.job.ctx)
 	}
-	p := explain(err, target)
 	if p.Code == codeDeadline {
 		p.Hint = "the work was canceled; the setting timeout of the tool gives it more time"
 	}
 	return p
 }
 
+// startTool starts the work of c on p as a run.
+func startTool(ctx context.Context, c *toolCall, p *cluster.Portal) error {
+	spec := runs.Spec{Endpoint: c.tool.Endpoint, Arg: c.arg, NoInput: true, Unattended: runs.Forever, Timeout: c.tool.Timeout}
+	a, err := startRun(ctx, c.node, p, spec)
+	if err == nil {
+		c.result = fmt.Appendf(nil, "Run %v has started. Use %s for its output and result, or %s to stop it.", a.run.ID, toolStatus, toolCancel)
+		c.structured, c.run = a.run, a.run
+	}
+	return err
+}
+
+// callTool has p do the work of c.
+func (g *Gateway) callTool(ctx context.Context, c *toolCall, p *cluster.Portal) error {
+	ret, isTask, err := g.caller.Call(ctx, p, c.tool.Endpoint, c.arg)
+	if isTask {
+		ret, err = g.caller.Open(ctx, p, c.tool.Endpoint, c.arg, func(ctx, reading context.Context, s *Stream, first value.JSON) error {
+			c.say(runs.Frame{Kind: runs.Value, Data: first}.Text())
+			_ = s.CloseSend(ctx) // It fails only if the endpoint has ended, and All says how.
+			for v, err := range s.All(reading) {
+				if err != nil {
+					return err
+				}
+				c.say(runs.Frame{Kind: runs.Value, Data: v}.Text())
+			}
+			return nil
+		})
+	}
+	c.setResult(ret)
+	return err
+}
+
 // runArgs are the arguments of the tools for runs.
 type runArgs struct {
 	ID, Reason string
 	Wait       float64
+	Kill       bool
 }
 
 // statusFrames is how many of the latest frames run_status returns.
@@ -234,6 +244,7 @@ func runStatus(ctx context.Context, c *toolCall) error {
 		return explainRun(err)
 	}
 	c.say(runs.Frame{Kind: runs.Value, Data: end.Result}.Text())
+	c.say([]byte(end.Stack))
 	if !end.Run.Kept {
 		c.say([]byte("[the output is no longer kept]"))
 	}
@@ -244,7 +255,7 @@ func runStatus(ctx context.Context, c *toolCall) error {
 func (g *Gateway) runCancel(ctx context.Context, c *toolCall) error {
 	var in runArgs
 	_ = json.Unmarshal(c.arg, &in) // It fits its schema.
-	run, err := g.stopRun(ctx, c.node, in.ID, in.Reason)
+	run, err := g.stopRun(ctx, c.node, in.ID, Why{Reason: in.Reason, Kill: in.Kill})
 	if err == nil {
 		c.result = verdict(run)
 	}

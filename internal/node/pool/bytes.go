@@ -2,6 +2,7 @@ package pool
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"slices"
 
@@ -25,6 +26,9 @@ func ExecOf(endpoint string) Exec { return Exec(endpoint + ":exec") }
 // ExecArgs is the argument of an [Exec].
 type ExecArgs struct {
 	Args [][]byte // Added to those of the command. They need not be UTF-8.
+	// Merge sends standard error as standard output, in the order in which both are written. Pools of
+	// earlier releases refuse it with a [*cluster.BadMessage].
+	Merge bool `cbor:",omitempty"`
 }
 
 // An Output is what a program has written, to one of two streams.
@@ -37,6 +41,19 @@ type Output struct {
 type Exit struct {
 	Status uint8  // As shells have it: the exit status, or 128 and the number of the signal.
 	Signal string `cbor:",omitempty"` // The name of that signal.
+	// Leftovers is how many processes of the job were killed because they still ran a second after the program.
+	Leftovers int `cbor:",omitempty"`
+}
+
+// Warning says that processes were killed after the end of the program. It is empty if none were.
+func (e Exit) Warning() string {
+	switch e.Leftovers {
+	case 0:
+		return ""
+	case 1:
+		return fmt.Sprintf("1 process of the job was killed, because it still ran %v after the program had ended", process.LingerTime)
+	}
+	return fmt.Sprintf("%d processes of the job were killed, because they still ran %v after the program had ended", e.Leftovers, process.LingerTime)
 }
 
 // execs returns the endpoints for [ExecOf]. The name of an endpoint of the user has priority.
@@ -55,7 +72,10 @@ func (p *Pool) execs() (all []cluster.Endpoint) {
 				return Exit{}, badArgument(string(task), err)
 			}
 			c := &byteClient{opener: opener}
-			err := p.submit(&job{ctx: ctx, endpoint: string(task), program: &program{args, c}})
+			err := p.submit(&job{ctx: ctx, endpoint: string(task), program: &program{args: args, client: c, merge: arg.Merge, sendsStderr: true}})
+			if c.failure != nil {
+				cluster.ReportFailure(ctx, c.failure)
+			}
 			return c.exit, err
 		}).WithBuffer(cluster.Buffer{Overrun: cluster.OverrunBlocks}))
 	}
@@ -67,8 +87,9 @@ type byteOpener = cluster.Child[cluster.None, []byte, Output]
 
 // A byteClient is the [client] of an [Exec].
 type byteClient struct {
-	opener *byteOpener
-	exit   Exit
+	opener  *byteOpener
+	exit    Exit
+	failure error // If the exit status is not 0.
 }
 
 func (c *byteClient) started(ctx context.Context) {
@@ -112,6 +133,10 @@ func (c *byteClient) pass(ctx context.Context, from io.Reader, as func(data []by
 
 func (c *byteClient) ended(exit process.Exit, _ string) error {
 	c.exit = exitOf(exit)
+	c.exit.Leftovers = exit.Leftovers
+	if exit.Code != 0 {
+		c.failure = newExitError(exit, "")
+	}
 	return nil
 }
 

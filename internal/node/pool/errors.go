@@ -16,21 +16,26 @@ import (
 // An ExitError is the failure of a job whose program has ended: a worker died during the
 // job, or a program that ran only for the job failed.
 type ExitError struct {
-	Exit   string // The exit status or signal, as text.
-	Status int    // The exit status; -1 after a signal.
-	Stderr string // The end of its standard error.
+	Exit      string // The exit status or signal, as text.
+	Status    int    // The exit status; -1 after a signal.
+	Stderr    string // The end of its standard error.
+	Leftovers int    // See [Exit].
 }
 
 func newExitError(exit process.Exit, stderr string) *ExitError {
-	return &ExitError{Exit: exit.String(), Status: exit.Code, Stderr: stderr}
+	return &ExitError{Exit: exit.String(), Status: exit.Code, Stderr: stderr, Leftovers: exit.Leftovers}
 }
 
 // Error says how the program ended, and quotes the end of its standard error.
 func (e *ExitError) Error() string {
-	if e.Stderr == "" {
-		return e.Exit
+	text := e.Exit
+	if e.Leftovers > 0 {
+		text += " (" + Exit{Leftovers: e.Leftovers}.Warning() + ")"
 	}
-	return e.Exit + ": " + e.Stderr
+	if e.Stderr != "" {
+		text += ": " + e.Stderr
+	}
+	return text
 }
 
 // ErrorType returns the label of this error in telemetry.
@@ -67,7 +72,7 @@ func (p *Pool) logFailure(endpoint string, err error) {
 // why.
 func (p *Pool) outcome(j *job, why reason) error {
 	if cause := context.Cause(j.ctx); cause != nil && why != done {
-		return cause
+		return j.withStack(cause)
 	}
 	switch why {
 	case done, jobCanceled: // A job may be canceled by the pool, because of j.err.
@@ -83,6 +88,30 @@ func (p *Pool) outcome(j *job, why reason) error {
 	default:
 		return fmt.Errorf("worker died: %w", j.worker.failure)
 	}
+}
+
+// A canceledError is the cause of a job's cancel, with what the job said about where it was.
+type canceledError struct {
+	error
+	stack string
+}
+
+// Unwrap returns the cause.
+func (e canceledError) Unwrap() error { return e.error }
+
+// Trace returns what becomes the Stack of the [cluster.Canceled].
+func (e canceledError) Trace() string { return e.stack }
+
+// withStack returns cause with the stack trace of the canceled job, or else the end of its standard error.
+func (j *job) withStack(cause error) error {
+	stack := j.stack
+	if stack == "" && j.worker != nil && (j.program == nil || !j.program.sendsStderr) {
+		stack = j.worker.stderr.String()
+	}
+	if stack == "" {
+		return cause
+	}
+	return canceledError{cause, fmt.Sprintf("%.*s", maxTrace, stack)}
 }
 
 const maxStderr = 2 << 10 // How many bytes of standard error an error quotes.

@@ -27,10 +27,14 @@ type job struct {
 	arg      json.RawMessage
 	opener   *child // nil if the endpoint does not stream.
 
-	// talk is the ctx for messages to and from the opener. endTalk ends it, so that an
-	// opener that does not read cannot delay the end of the job.
+	// talk is the ctx for messages from the opener. It is done when the job is canceled.
 	talk    context.Context
 	endTalk context.CancelFunc
+
+	// output is the ctx for messages to the opener, who also gets those after a cancel. It ends
+	// soon after the worker, so that an opener that does not read cannot hold up the pool.
+	output    context.Context
+	endOutput context.CancelFunc
 
 	called chan struct{} // Of a caller in line: closed when it shall send its job. Otherwise nil.
 
@@ -40,7 +44,8 @@ type job struct {
 
 	worker *proc // The worker that has the job.
 	result value.JSON
-	err    error // The failure of the job itself.
+	err    error  // The failure of the job itself.
+	stack  string // Where the job was when it was canceled, if its worker has said so.
 
 	program *program // What the job runs, if the program has no protocol.
 }
@@ -48,6 +53,22 @@ type job struct {
 // pumpGrace is how long a worker that has answered may take to read messages that the
 // opener had sent before.
 const pumpGrace = time.Second
+
+// outputWait is how long the opener of a canceled job may take to read the rest of its output, after
+// its processes have ended.
+const outputWait = time.Second
+
+// limitOutput gives the opener that much time for the rest of the output: from now if the job has been
+// canceled, and otherwise from its cancel.
+func (j *job) limitOutput(d time.Duration) {
+	context.AfterFunc(j.talk, func() {
+		select {
+		case <-time.After(d):
+			j.endOutput()
+		case <-j.output.Done():
+		}
+	})
+}
 
 // endpoint returns the endpoint of the actor for the worker's endpoint d.
 func (p *Pool) endpoint(d worker.Declared) cluster.Endpoint {
@@ -81,7 +102,7 @@ func (p *Pool) do(ctx context.Context, endpoint string, arg value.JSON, opener *
 		if err != nil {
 			return nil, badArgument(endpoint, err)
 		}
-		j.program = &program{run.Args, &lineClient{opener: opener, input: run.Stdin}}
+		j.program = &program{args: run.Args, client: &lineClient{opener: opener, input: run.Stdin, result: &j.result}}
 	}
 	if err := p.submit(j); err != nil {
 		return nil, err
@@ -98,6 +119,8 @@ func (p *Pool) submit(j *job) error {
 	j.given, j.told, j.ended = make(chan *proc, 1), make(chan struct{}), make(chan reason, 1)
 	j.talk, j.endTalk = context.WithCancel(ctx)
 	defer j.endTalk()
+	j.output, j.endOutput = context.WithCancel(context.WithoutCancel(ctx))
+	defer j.endOutput()
 	p.mu.Lock()
 	p.lastJob++
 	j.id = p.lastJob
@@ -106,7 +129,9 @@ func (p *Pool) submit(j *job) error {
 	state, _ := cluster.Current(ctx)
 	p.advance(input{event: submitted, job: j.id, caller: state.Peer.UUID})
 	p.mu.Unlock()
-	defer context.AfterFunc(ctx, j.giveUp(p))()
+	over := make(chan struct{})
+	defer close(over)
+	defer context.AfterFunc(ctx, func() { p.cancel(j, over) })()
 
 	var why reason
 	select {
@@ -130,14 +155,29 @@ func fit(v value.JSON) (json.RawMessage, error) {
 	return json.RawMessage(v), nil
 }
 
+// cancel tells the machine that j was canceled, and that it was killed if that happens before over is closed.
+func (p *Pool) cancel(j *job, over <-chan struct{}) {
+	isKilled := cluster.Killed(j.ctx)
+	select {
+	case <-isKilled:
+	default:
+		p.step(input{event: canceled, job: j.id})
+	}
+	select {
+	case <-isKilled:
+		p.step(input{event: killed, job: j.id})
+	case <-over:
+	}
+}
+
 // giveUp returns a function that cancels the job.
 func (j *job) giveUp(p *Pool) func() {
 	return func() { p.step(input{event: canceled, job: j.id}) }
 }
 
 // converse gives j to w, and reads frames until w has answered or ended. After the
-// machine has ordered w to stop, its frames are still read but ignored, so that w is not
-// blocked and can end.
+// machine has ordered w to stop, its messages are still passed on, as far as the opener
+// takes them.
 func (p *Pool) converse(w *proc, j *job) {
 	call := j.callFrame()
 	call.Mark = w.stderr.begin(j.id)
@@ -182,7 +222,7 @@ func (j *job) hear(f *worker.Frame) (over bool, err error) {
 		if err != nil {
 			return false, &worker.BadFrame{Why: err.Error()}
 		}
-		if err := j.opener.Send(j.talk, v); err != nil && j.talk.Err() == nil {
+		if err := j.opener.Send(j.output, v); err != nil && j.talk.Err() == nil {
 			j.fail(err) // It is too large, for example.
 		}
 		return false, nil
@@ -195,6 +235,7 @@ func (j *job) hear(f *worker.Frame) (over bool, err error) {
 	case worker.KindError:
 		j.fail(&JobError{Type: f.Type, Message: f.Message, Stack: f.Trace})
 	case worker.KindCanceled:
+		j.stack = f.Trace
 		j.fail(errors.New("the worker reports the job as canceled, but nobody has canceled it"))
 	default:
 		return false, &worker.BadFrame{Why: fmt.Sprintf("a worker may not send %q here", f.Kind)}

@@ -2,6 +2,7 @@ package pool
 
 import (
 	"context"
+	"strings"
 	"sync"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -11,8 +12,15 @@ import (
 // waiting is the pool's end of a context with a caller in line.
 type waiting = cluster.Child[spread.Place, cluster.None, spread.Place]
 
-// line returns the endpoint at which callers stand in line, see package spread.
+// line returns the endpoint at which callers stand in line, see package spread. mu is held.
 func (p *Pool) line() cluster.Endpoint {
+	var names []string
+	for _, d := range p.serves {
+		if names = append(names, d.Name); p.cfg.Protocol == Lines {
+			names = append(names, string(ExecOf(d.Name)))
+		}
+	}
+	p.endpoints = strings.Join(names, "\n")
 	return cluster.Task[spread.Ask, spread.Place, cluster.None, spread.Place, cluster.None](spread.Endpoint).Serve(p.stand)
 }
 
@@ -28,6 +36,9 @@ func (p *Pool) stand(ctx context.Context, c *waiting, a spread.Ask) (none cluste
 	p.advance(input{event: joined, job: j.id, caller: c.Peer().UUID, ask: a})
 	of := p.machine.count()
 	place := spread.Place{Called: j.isCalled(), Ahead: p.machine.queue.Ahead(j.id), Busy: of[busy] + of[asked], Of: p.cfg.Workers}
+	if !place.Called {
+		place.Endpoints = p.endpoints
+	}
 	p.mu.Unlock()
 	select {
 	case why := <-j.ended: // The pool is full, or closed.

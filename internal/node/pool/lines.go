@@ -24,7 +24,7 @@ const maxUpdate = 32 << 10
 // A Run is the argument of a program without a protocol. Each line of the program's
 // standard output becomes a message, without the newline. If the program redraws a line with
 // carriage returns, each message has what was written since the one before. There is no
-// result. An exit status other than 0 is an [*ExitError]. See also [Exec].
+// result, except for a warning if processes were left behind. An exit status other than 0 is an [*ExitError]. See also [Exec].
 type Run struct {
 	Args  []string `json:"args,omitempty"`  // Added to those of the command.
 	Stdin string   `json:"stdin,omitempty"` // The program's standard input.
@@ -53,7 +53,8 @@ func checkArgs(args []string) error {
 type lineClient struct {
 	opener  *child
 	input   string
-	damaged error // About the first line that was not UTF-8.
+	result  *value.JSON // Of the job.
+	damaged error       // About the first line that was not UTF-8.
 }
 
 func (c *lineClient) started(ctx context.Context) {
@@ -91,6 +92,9 @@ func (c *lineClient) stderr(context.Context, io.Reader) error { return nil }
 func (c *lineClient) ended(exit process.Exit, stderr string) error {
 	if exit.Code != 0 {
 		return newExitError(exit, stderr)
+	}
+	if warning := (Exit{Leftovers: exit.Leftovers}).Warning(); warning != "" {
+		*c.result = fmt.Appendf(nil, `{"warning":%s}`, value.Text(warning))
 	}
 	return c.damaged
 }

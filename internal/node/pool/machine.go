@@ -51,6 +51,7 @@ const (
 	firstPause  = 100 * time.Millisecond // After the second failure in a row.
 	maxPause    = 30 * time.Second
 	settled     = time.Minute // A worker that lived longer has not failed to start.
+	retryPause  = time.Second // While a program without a protocol cannot be started. A try costs little.
 	maxFailures = 3           // After so many in a row, jobs do not wait for a worker.
 )
 
@@ -86,7 +87,9 @@ const (
 	joined                 // A caller stands in line with a job. Here, that counts as a job.
 	comes                  // The caller that was called sends its job.
 	canceled               // The job was canceled, or the caller has left the line.
+	killed                 // The same, but its processes get no time to end. It may follow canceled.
 	ready                  // The worker can take jobs.
+	unstarted              // The program for a job could not be started, and is gone.
 	answered               // The worker has reported the end of the job.
 	broken                 // The worker has broken the protocol, or has closed it.
 	gone                   // The worker has ended, with all that it has started.
@@ -113,6 +116,7 @@ const (
 	stop             // End the worker; if there is a job, it was canceled.
 	end              // Tell the caller how the job has ended. In line, done means that the job has come.
 	call             // Tell the caller in line to send its job.
+	kill             // Skip the ladder when the worker is stopped, or what is left of it.
 )
 
 // A reason is how a job ended.
@@ -149,6 +153,12 @@ func (m *machine) step(now time.Time, in input) []order {
 		}
 	case canceled:
 		m.cancel(now, in.job)
+	case killed:
+		m.kill(in.job)
+	case unstarted:
+		if w != nil {
+			m.refuse(now, w)
+		}
 	case ready:
 		if w != nil && w.phase == starting {
 			w.phase, m.down = idle, false
@@ -237,6 +247,36 @@ func (m *machine) cancel(now time.Time, job uint64) {
 	}
 }
 
+// kill is cancel, after which the job's worker is killed.
+func (m *machine) kill(job uint64) {
+	if m.queue.Remove(job) {
+		m.end(job, jobCanceled)
+	}
+	for _, w := range m.members {
+		if w.job != job {
+			continue
+		}
+		m.order(order{act: kill, worker: w.id})
+		if w.phase != ending {
+			m.stop(w, jobCanceled)
+		}
+		w.why = jobCanceled
+	}
+}
+
+// refuse removes w, whose program could not be started, and refuses its job. After maxFailures in a row,
+// all jobs are refused for retryPause.
+func (m *machine) refuse(now time.Time, w *member) {
+	if w.phase != ending {
+		w.phase, w.why = ending, noWorker
+		if m.failures++; m.failures >= maxFailures {
+			m.down, m.pause = true, now.Add(retryPause)
+			m.flush(noWorker)
+		}
+	}
+	m.remove(now, w)
+}
+
 // answer ends the job of w. Then w can take the next one, or is replaced.
 func (m *machine) answer(now time.Time, w *member, retire bool) {
 	if w.phase == asked {
@@ -272,6 +312,7 @@ func (m *machine) fail(now time.Time, w *member) reason {
 		return jobCanceled
 	case m.rules.once: // Its end is its answer.
 		m.queue.Took(now.Sub(w.began))
+		m.failures = 0
 		return done
 	case w.phase == busy: // The job may be to blame. Other jobs do not have to wait, as this cannot repeat without a job.
 		return died
@@ -330,6 +371,7 @@ func (m *machine) overdue(now time.Time) {
 	}
 	if !m.pause.IsZero() && !now.Before(m.pause) {
 		m.pause = time.Time{}
+		m.down = m.down && !m.rules.once // The next job shows whether the program starts.
 	}
 }
 

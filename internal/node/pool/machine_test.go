@@ -114,6 +114,10 @@ func (p *simulation) execute(o order) error {
 		}
 		w.job = o.job
 		w.jobs++
+	case kill:
+		if w == nil || !w.stopping && !p.gaveUp[w.job] {
+			return fmt.Errorf("%+v: worker %+v has no canceled job", o, w)
+		}
 	case ask, stop:
 		if w == nil || w.stopping || o.job != 0 && o.job != w.job {
 			return fmt.Errorf("%+v: worker %+v", o, w)
@@ -150,10 +154,16 @@ func (p *simulation) inputs(maxJobs uint64) []input {
 		if !p.gaveUp[job] {
 			in = append(in, input{event: canceled, job: job})
 		}
+		if _, isLine := p.called[job]; !isLine {
+			in = append(in, input{event: killed, job: job})
+		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(p.workers)) {
 		w := p.workers[id]
 		in = append(in, input{event: gone, worker: id})
+		if p.m.rules.once {
+			in = append(in, input{event: unstarted, worker: id})
+		}
 		if !w.ready {
 			in = append(in, input{event: ready, worker: id})
 		}
@@ -184,13 +194,13 @@ func (p *simulation) happen(in input) error {
 		if in.event == joined {
 			p.called[in.job] = false
 		}
-	case canceled:
+	case canceled, killed:
 		p.gaveUp[in.job] = true
 	case ready:
 		p.workers[in.worker].ready = true
 	case answered:
 		p.workers[in.worker].job = 0
-	case gone:
+	case gone, unstarted:
 		delete(p.workers, in.worker)
 	}
 	return p.do(in)

@@ -25,17 +25,18 @@ type Pool struct {
 	wg     sync.WaitGroup     // For the goroutines of all workers.
 	first  chan error         // The error, or nil, of the first worker to fail or to be ready.
 
-	mu       sync.Mutex // Guards what follows.
-	machine  machine
-	workers  map[uint64]*proc
-	jobs     map[uint64]*job
-	lastJob  uint64
-	serves   []worker.Declared // The endpoints that the first worker, or the Config, has declared.
-	failure  error             // Of the latest worker that failed before its first job.
-	timer    *time.Timer       // For the machine's next tick.
-	due      time.Time         // When that is.
-	count    Stats             // The counters that only grow.
-	reporter reporter
+	mu        sync.Mutex // Guards what follows.
+	machine   machine
+	workers   map[uint64]*proc
+	jobs      map[uint64]*job
+	lastJob   uint64
+	serves    []worker.Declared // The endpoints that the first worker, or the Config, has declared.
+	endpoints string            // The names of all endpoints, as in [spread.Place].
+	failure   error             // Of the latest worker that failed before its first job.
+	timer     *time.Timer       // For the machine's next tick.
+	due       time.Time         // When that is.
+	count     Stats             // The counters that only grow.
+	reporter  reporter
 }
 
 // Start starts a pool and its workers. It returns when the first worker is ready, or an
@@ -131,12 +132,13 @@ func (p *Pool) execute(o order) {
 		p.count.Started++
 		p.start(o.worker, j)
 	case run:
-		w.talk, w.used = make(chan struct{}), true
+		w.talk, w.job, w.used = make(chan struct{}), j, true
 		j.worker = w
 		j.given <- w
 	case ask:
 		w.asked = j
-		p.wg.Go(func() { _ = j.revoke(w) }) // Ends when the worker has read the frame, or is stopped.
+		j.limitOutput(p.machine.rules.keep / 2) // The answer comes after the messages.
+		p.wg.Go(func() { _ = j.revoke(w) })     // Ends when the worker has read the frame, or is stopped.
 	case stop:
 		w.leaving, w.last = true, j
 		if j != nil {
@@ -146,6 +148,8 @@ func (p *Pool) execute(o order) {
 			w.cancel = j
 		}
 		w.stop()
+	case kill:
+		w.kill()
 	case call:
 		close(j.called)
 	case end:
@@ -199,7 +203,7 @@ func (p *Pool) Endpoints() []cluster.Endpoint {
 	}
 	all = append(all, p.execs()...)
 	for i, e := range all {
-		all[i] = e.WithCancelGrace(process.Ladder(p.cfg.Ladder).Longest())
+		all[i] = e.WithCancelGrace(process.Ladder(p.cfg.Ladder).Longest() + outputWait)
 	}
 	return append(all, p.line())
 }

@@ -32,10 +32,14 @@ type proc struct {
 	stderr tail
 	exit   process.Exit // Set when it is gone.
 
+	abrupt context.Context    // Done when it gets no more time to end.
+	kill   context.CancelFunc // Ends abrupt.
+
 	// What follows is guarded by the pool's mu.
 	failure  error              // Why it is broken, or has ended by itself.
 	stop     context.CancelFunc // Ends it.
 	talk     chan struct{}      // Closed when its job reads no more frames; nil if it has no job.
+	job      *job               // That job.
 	asked    *job               // The job that it was told to cancel, after which it may stay.
 	cancel   *job               // The job whose cancel it has to be told of when it is ended.
 	last     *job               // The job because of which it is ended.
@@ -49,6 +53,7 @@ type proc struct {
 func (p *Pool) start(id uint64, j *job) {
 	ctx, stop := context.WithCancel(context.Background())
 	w := &proc{id: id, stop: stop, answered: make(chan struct{})}
+	w.abrupt, w.kill = context.WithCancel(p.abrupt)
 	if j == nil {
 		w.stderr.secret = rand.Text()
 	}
@@ -58,6 +63,7 @@ func (p *Pool) start(id uint64, j *job) {
 	}
 	p.wg.Go(func() { // Ends with the process, whose end the Ladder limits.
 		defer stop()
+		defer w.kill()
 		if j != nil {
 			p.runProgram(ctx, w, j)
 		} else {
@@ -196,7 +202,8 @@ func (p *Pool) started(err error) {
 
 // end ends the worker's process, and returns when it is gone.
 func (p *Pool) end(w *proc) process.Exit {
-	exit := w.tree.Stop(p.abrupt, func(ctx context.Context) { p.askToEnd(ctx, w) })
+	process.Widen(w.out)
+	exit := w.tree.Stop(w.abrupt, func(ctx context.Context) { p.askToEnd(ctx, w) })
 	if exit.Survivors > 0 || runtime.GOOS != "linux" {
 		_ = w.out.SetReadDeadline(time.Now().Add(orphanWait))
 	}
@@ -243,7 +250,7 @@ func (p *Pool) over(w *proc, in input, why error) {
 		p.count.Late++
 	}
 	close(w.talk)
-	w.talk = nil
+	w.talk, w.job = nil, nil
 	p.advance(in)
 }
 
@@ -260,6 +267,7 @@ func (p *Pool) finish(w *proc, why error) {
 	p.mu.Lock()
 	for w.talk != nil {
 		talk := w.talk
+		w.job.limitOutput(outputWait)
 		p.mu.Unlock()
 		<-talk // The job only has to pass on what has come.
 		p.mu.Lock()
@@ -274,13 +282,13 @@ func (p *Pool) finish(w *proc, why error) {
 		}
 		p.count.Failed++
 	}
-	p.remove(w)
+	p.remove(w, gone)
 	p.mu.Unlock()
 	p.report(w)
 }
 
-// remove counts how w ended and tells the machine. mu is held.
-func (p *Pool) remove(w *proc) {
+// remove counts how w ended and tells the machine, as gone or unstarted. mu is held.
+func (p *Pool) remove(w *proc, as event) {
 	p.meter.ended(w.exit)
 	p.reporter.exited(w)
 	switch {
@@ -296,7 +304,7 @@ func (p *Pool) remove(w *proc) {
 	}
 	p.count.Survivors += uint64(w.exit.Survivors)
 	delete(p.workers, w.id)
-	p.advance(input{event: gone, worker: w.id})
+	p.advance(input{event: as, worker: w.id})
 }
 
 // report logs that w has failed, or has left processes behind.
@@ -304,6 +312,9 @@ func (p *Pool) report(w *proc) {
 	if w.failure != nil {
 		p.log.Warn("worker failed", slog.String("program", p.name()), slog.Uint64("worker", w.id), slog.String("error", w.failure.Error()))
 		p.started(w.failure)
+	}
+	if n := w.exit.Leftovers; n > 0 {
+		p.log.Warn("processes left behind", slog.String("program", p.name()), slog.Uint64("worker", w.id), slog.Int("processes", n))
 	}
 	if n := w.exit.Survivors; n > 0 {
 		p.log.Error("processes cannot be killed", slog.String("program", p.name()), slog.Uint64("worker", w.id), slog.Int("processes", n))

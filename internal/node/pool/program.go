@@ -7,16 +7,20 @@ import (
 	"os"
 	"runtime"
 	"sync"
+	"syscall"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
 // A program is what a job runs in a pool whose program has no protocol.
 type program struct {
-	args   []string // Added to those of the command.
-	client client
+	args        []string // Added to those of the command.
+	client      client
+	merge       bool // Standard error goes to standard output.
+	sendsStderr bool // The client gets all of standard error.
 }
 
 // A client gives a program its input, and gets its output. If a method fails, the job does.
@@ -35,31 +39,51 @@ type client interface {
 
 // runProgram runs the program of j in w, and ends it when ctx is done.
 func (p *Pool) runProgram(ctx context.Context, w *proc, j *job) {
-	if err := p.runOnce(ctx, w, j); err != nil {
+	as := gone
+	s, err := p.startProgram(ctx, w, j)
+	switch {
+	case err == nil:
+		j.fail(p.attend(ctx, w, j, s))
+		s.close()
+	case errors.Is(err, syscall.E2BIG): // No other pool could start it either.
+		j.fail(&cluster.BadMessage{What: "argument", Endpoint: j.endpoint, Want: "arguments of a program", Why: err.Error() + "; use stdin"})
+	case ctx.Err() != nil || errors.Is(err, process.ErrMayHaveRun):
 		j.fail(err)
+	default:
+		as = unstarted
 	}
 	p.mu.Lock()
-	p.remove(w)
+	if as == unstarted {
+		w.failure, p.failure = err, err
+		p.count.Failed++
+	}
+	p.remove(w, as)
 	p.mu.Unlock()
 	p.report(w)
 }
 
-func (p *Pool) runOnce(ctx context.Context, w *proc, j *job) error {
+// startProgram starts the program of j. Unless it fails, the caller closes the streams.
+func (p *Pool) startProgram(ctx context.Context, w *proc, j *job) (stdio, error) {
 	c := p.cfg.run(j.program.args...)
+	c.Linger = true
 	if t := traceparent(j.ctx); t != "" {
 		c.Env = append(c.Env, "TRACEPARENT="+t)
 	}
 	if b := telemetry.InjectBaggage(j.ctx); b != "" {
 		c.Env = append(c.Env, "BAGGAGE="+b)
 	}
-	s, err := newStdio(&c)
+	s, err := newStdio(&c, j.program.merge)
 	if err != nil {
-		return err
+		return s, err
 	}
-	defer s.close()
 	if w.tree, err = p.group.StartTree(ctx, c); err != nil {
-		return err
+		s.close()
 	}
+	return s, err
+}
+
+// attend connects the program of j with its client, and returns when it has ended.
+func (p *Pool) attend(ctx context.Context, w *proc, j *job, s stdio) error {
 	to := j.program.client
 	to.started(j.talk)
 
@@ -72,7 +96,7 @@ func (p *Pool) runOnce(ctx context.Context, w *proc, j *job) error {
 		return err == nil
 	}
 	pass := func(from io.Reader, to func(context.Context, io.Reader) error) {
-		check(to(j.talk, from))
+		check(to(j.output, from))
 		_, _ = io.Copy(io.Discard, from) // So that the program is not blocked and can end.
 	}
 	feeding, fed := context.WithCancel(j.talk)
@@ -87,9 +111,12 @@ func (p *Pool) runOnce(ctx context.Context, w *proc, j *job) error {
 	wg.Go(func() { // Ends with the program, whose end the Ladder limits.
 		select {
 		case <-ctx.Done():
-		case <-w.tree.Exited():
+			process.Widen(s.out) // A slow reader must not keep the program from cleaning up.
+			process.Widen(s.errs)
+		case <-w.tree.Done():
 		}
-		w.exit = w.tree.Stop(p.abrupt, nil)
+		w.exit = w.tree.Stop(w.abrupt, nil)
+		j.limitOutput(outputWait)
 		fed()
 		_ = s.in.SetWriteDeadline(time.Unix(1, 0))
 		if w.exit.Survivors > 0 || runtime.GOOS != "linux" {
@@ -115,8 +142,8 @@ func (p *Pool) runOnce(ctx context.Context, w *proc, j *job) error {
 // A stdio has our ends of the standard streams of a program.
 type stdio struct{ in, out, errs *os.File }
 
-// newStdio gives c its ends, which StartTree closes.
-func newStdio(c *process.Command) (s stdio, err error) {
+// newStdio gives c its ends, which StartTree closes. With merge, errs stays empty.
+func newStdio(c *process.Command, merge bool) (s stdio, err error) {
 	var wrong [3]error
 	c.Input, s.in, wrong[0] = os.Pipe()
 	s.out, c.Output, wrong[1] = os.Pipe()
@@ -124,6 +151,9 @@ func newStdio(c *process.Command) (s stdio, err error) {
 	if err = errors.Join(wrong[:]...); err != nil {
 		s.close()
 		_, _, _ = c.Input.Close(), c.Output.Close(), c.Errors.Close() // Of nil, it does nothing.
+	} else if merge {
+		_ = c.Errors.Close() // Nothing was written.
+		c.Errors = c.Output
 	}
 	return s, err
 }

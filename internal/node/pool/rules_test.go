@@ -17,7 +17,7 @@ type script []struct {
 
 // short writes orders as "start 1, run 1 7, end 7 done".
 func short(orders []order) string {
-	acts := [...]string{"start", "run", "ask", "stop", "end"}
+	acts := [...]string{"start", "run", "ask", "stop", "end", "call", "kill"}
 	reasons := [...]string{"died", "done", "jobCanceled", "refused", "noWorker", "poolClosed"}
 	var all []string
 	for _, o := range orders {
@@ -150,4 +150,34 @@ func TestMachine_runsAProgramForEachJob(t *testing.T) {
 		{0, input{event: gone, worker: 2}, "end j2 jobCanceled"},
 	}
 	s.play(t, rules{workers: 1, dying: 1, queue: 1, once: true})
+}
+
+func TestMachine_aFailedStartIsARefusal(t *testing.T) {
+	script{
+		{0, input{event: submitted, job: 1}, "start 1 j1"},
+		{0, input{event: unstarted, worker: 1}, "end j1 noWorker"},
+		{0, input{event: submitted, job: 2}, "start 2 j2"},
+		{0, input{event: unstarted, worker: 2}, "end j2 noWorker"},
+		{0, input{event: submitted, job: 3}, "start 3 j3"},
+		{0, input{event: submitted, job: 4}, ""},
+		{0, input{event: unstarted, worker: 3}, "end j4 noWorker, end j3 noWorker"},
+		{retryPause - 1, input{event: submitted, job: 5}, "end j5 noWorker"},
+		{1, input{}, ""},
+		{0, input{event: submitted, job: 6}, "start 4 j6"},
+		{0, input{event: gone, worker: 4}, "end j6 done"}, // The program is back.
+		{0, input{event: submitted, job: 7}, "start 5 j7"},
+		{0, input{event: unstarted, worker: 5}, "end j7 noWorker"},
+		{0, input{event: submitted, job: 8}, "start 6 j8"},
+	}.play(t, rules{workers: 1, dying: 1, queue: 1, once: true})
+}
+
+func TestMachine_aKillDoesNotWaitForAnAnswer(t *testing.T) {
+	script{
+		{0, input{}, "start 1"},
+		{0, input{event: ready, worker: 1}, ""},
+		{0, input{event: submitted, job: 1}, "run 1 j1"},
+		{0, input{event: canceled, job: 1}, "ask 1 j1"},
+		{0, input{event: killed, job: 1}, "kill 1, stop 1 j1, start 2"},
+		{0, input{event: gone, worker: 1}, "end j1 jobCanceled"},
+	}.play(t, rules{workers: 1, dying: 1, queue: 1, keep: time.Second})
 }

@@ -25,11 +25,16 @@ var (
 )
 
 // A Client starts and uses runs on all nodes, through one. It acts in the name that its ctx has.
-type Client struct{ Node *cluster.Node }
+type Client struct {
+	Node *cluster.Node
+	Kill bool // Its cancels leave no time to clean up, even after another cancel.
+}
 
 // Start starts a run on the actor of p, and returns when the actor has taken the work. ctx comes
 // from [cluster.Node.As], whose uuid becomes the id of the run. So within [cluster.Node.Spread],
 // the run gets the worker that a pool holds for it. Refusals of the keeper count as those of p.
+//
+// If the run has started, Start returns it even if ctx is done by then.
 func (c Client) Start(ctx context.Context, p *cluster.Portal, spec Spec) (journal.Run, error) {
 	if _, err := c.List(ctx, journal.RunQuery{}); err != nil { // Nobody could find the run.
 		return journal.Run{}, err
@@ -65,7 +70,7 @@ func (e *refusalError) Unwrap() error { return e.why }
 func (c Client) startOn(ctx context.Context, node identity.NodeID, p *cluster.Portal, spec Spec) (journal.Run, error) {
 	me, _ := cluster.Self(ctx)
 	keeper := c.Node.Service(node, service)
-	run, err := startRun.Call(c.Node.As(ctx, me.Name, identity.New()), keeper, start{me.UUID, p.ID(), spec})
+	run, err := startRun.Call(c.Node.As(ctx, me.Name, identity.New()), keeper.WithLateMessages(), start{me.UUID, p.ID(), spec})
 	switch _, isLost := errors.AsType[*cluster.LinkLost](err); {
 	case keeper.Refused(err, cluster.ErrNotFound):
 		err = ErrNoKeeper
@@ -262,5 +267,16 @@ func (c Client) Cancel(ctx context.Context, run journal.Run, reason string) (jou
 	case run.IsOver():
 		return run, nil
 	}
-	return cancelRun.Call(ctx, c.Node.Service(run.Node, service), cancellation{run.ID, reason})
+	keeper := c.Node.Service(run.Node, service)
+	ended, err := cancelRun.Call(ctx, keeper, cancellation{run.ID, reason, c.Kill})
+	if c.Kill && IsBadArgument(err) { // The keeper is of an earlier release.
+		return cancelRun.Call(ctx, keeper, cancellation{run.ID, reason, false})
+	}
+	return ended, err
+}
+
+// IsBadArgument reports whether err says that an endpoint has refused its argument. Nothing has run then.
+func IsBadArgument(err error) bool {
+	bad, ok := errors.AsType[*cluster.BadMessage](err)
+	return ok && bad.What == "argument"
 }

@@ -39,7 +39,8 @@ type Keeper struct {
 
 // A run is a run that a Keeper has.
 type run struct {
-	stop  context.CancelCauseFunc // Cancels the work.
+	ctx   context.Context         // Of the work.
+	stop  context.CancelCauseFunc // Cancels it.
 	begun chan struct{}           // Closed when the actor has taken the work.
 	done  chan struct{}           // Closed when the work has ended.
 	err   error                   // Of work that has not begun; to be read after done.
@@ -105,13 +106,13 @@ func (k *Keeper) admit(ctx context.Context, s *start) (*run, error) {
 		unattended: s.Spec.Unattended, output: k.store.open(),
 	}
 	r.Run = journal.Run{ID: s.ID, Actor: s.Actor, Endpoint: s.Spec.Endpoint, By: by, Node: k.node.ID().Node, Kept: true}
-	ctx, r.stop = context.WithCancelCause(k.node.As(detached(ctx), by, s.ID))
+	r.ctx, r.stop = context.WithCancelCause(k.node.As(detached(ctx), by, s.ID))
 	k.all[s.ID] = r
 	k.args += size
 	k.working.Go(func() {
 		defer close(r.done)
 		defer r.stop(nil)
-		end, err := k.work(ctx, r, k.node.Portal(s.Actor), &s.Spec)
+		end, err := k.work(r.ctx, r, k.node.Portal(s.Actor), &s.Spec)
 		k.finish(r, size, end, err)
 	})
 	return r, nil
@@ -212,6 +213,8 @@ func (e *End) judge(err error) (wave identity.UUID) {
 	switch c, _ := fault.Cancellation(err); {
 	case err == nil && e.Exit != nil && e.Exit.Status != 0:
 		r.State, r.Reason = journal.RunFailed, fmt.Sprintf("exit status %d", e.Exit.Status)
+	case err == nil && e.Exit != nil:
+		r.State, r.Reason = journal.RunOK, e.Exit.Warning()
 	case err == nil:
 		r.State = journal.RunOK
 	case isLate:
@@ -263,16 +266,25 @@ func (k *Keeper) cancel(ctx context.Context, c cancellation) (journal.Run, error
 	if err != nil {
 		return journal.Run{}, err
 	}
-	why := &cluster.Canceled{Canceller: caller(ctx), Wave: identity.New()}
+	why := &cluster.Canceled{Canceller: caller(ctx), Wave: identity.New(), Kill: c.Kill}
 	if c.Reason != "" {
 		why.Cause = errors.New(c.Reason)
 	}
-	r.stop(why)
+	if r.stop(why); c.Kill && !errors.Is(context.Cause(r.ctx), why) { // Another cancel was first.
+		k.kill(ctx, r, why)
+	}
 	select {
 	case <-r.done: // The node gives up on work that takes longer than its grace.
 		return k.state(r), nil
 	case <-ctx.Done():
 		return journal.Run{}, context.Cause(ctx)
+	}
+}
+
+// kill takes away the time to clean up from the work of r, which has been canceled.
+func (k *Keeper) kill(ctx context.Context, r *run, why error) {
+	if state := k.state(r); !state.IsOver() {
+		_, _ = k.node.CancelID(ctx, state.ID.String(), why) // If it fails, the work ends by its ladder.
 	}
 }
 

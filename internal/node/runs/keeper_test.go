@@ -74,7 +74,7 @@ var endpoints = []cluster.Endpoint{
 
 func inWorld(t *testing.T, limits Limits, f func(w *world)) {
 	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
-		w := &world{T: t, Client: Client{c.Node("near")}, cluster: c, far: c.Node("far")}
+		w := &world{T: t, Client: Client{Node: c.Node("near")}, cluster: c, far: c.Node("far")}
 		var err error
 		if w.keeper, err = Keep(w.far, limits, slog.New(slog.DiscardHandler)); err != nil {
 			t.Fatal(err)

@@ -53,6 +53,7 @@ type Spec struct {
 	NoInput    bool           `cbor:",omitempty"` // The work finds its input ended.
 	Unattended time.Duration  // The run is canceled when nobody has been attached for so long.
 	Timeout    time.Duration  `cbor:",omitempty"` // If zero, DefaultTimeout.
+	Kill       bool           `cbor:",omitempty"` // The timeout is a [cluster.Kill]. Keepers of earlier releases refuse that.
 }
 
 // size returns how many bytes the argument has.
@@ -99,7 +100,7 @@ type End struct {
 	Exit      *pool.Exit `cbor:",omitempty"` // Of a [Spec.Program] that has ended by itself.
 	Source    string     `cbor:",omitempty"` // Of a failure, as in [cluster.RemoteError].
 	ErrorType string     `cbor:",omitempty"` // Likewise.
-	Stack     string     `cbor:",omitempty"` // Likewise.
+	Stack     string     `cbor:",omitempty"` // Likewise, or of a cancel.
 }
 
 // An Input is a message to the work of a run. One of its fields is set.
@@ -119,4 +120,5 @@ type input struct {
 type cancellation struct {
 	ID     identity.UUID
 	Reason string `cbor:",omitempty"`
+	Kill   bool   `cbor:",omitempty"` // Keepers of earlier releases refuse that.
 }

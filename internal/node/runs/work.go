@@ -39,9 +39,13 @@ func (timeoutError) Unwrap() error { return context.DeadlineExceeded }
 // work has p do the work of r, and returns its result.
 func (k *Keeper) work(ctx context.Context, r *run, p *cluster.Portal, spec *Spec) (end End, err error) {
 	limit := cmp.Or(spec.Timeout, DefaultTimeout)
-	ctx, stop := context.WithTimeoutCause(ctx, limit, timeoutError(limit))
+	var late error = timeoutError(limit)
+	if spec.Kill {
+		late = cluster.Kill(late)
+	}
+	ctx, stop := context.WithTimeoutCause(ctx, limit, late)
 	defer stop()
-	p = p.WithBuffer(cluster.Buffer{Size: window, Overrun: cluster.OverrunBlocks})
+	p = p.WithBuffer(cluster.Buffer{Size: window, Overrun: cluster.OverrunBlocks}).OnEnd(func(s cluster.State) { end.Stack = pool.StackOf(s) })
 	if spec.Program != nil {
 		end.Exit, err = k.program(ctx, r, p, spec)
 	} else {
@@ -58,19 +62,19 @@ func (k *Keeper) endpoint(ctx context.Context, r *run, p *cluster.Portal, spec *
 	arg := value.JSON(spec.Arg).OrNull()
 	task := cluster.Task[value.JSON, value.JSON, value.JSON, value.JSON, value.JSON](spec.Endpoint)
 	isTask := false
-	ret, err := task.Open(ctx, p, arg, func(scope context.Context, s *cluster.Parent[value.JSON, value.JSON, value.JSON], first value.JSON) error {
+	ret, err := pool.Open(ctx, p, task, arg, func(scope, reading context.Context, s *cluster.Parent[value.JSON, value.JSON, value.JSON], first value.JSON) error {
 		isTask = true
 		k.begin(r)
 		if !isEmpty(first) {
 			k.write(r, Value, first)
 		}
 		defer feed(scope, r, s, spec, func(in Input) value.JSON { return value.JSON(in.Value).OrNull() })()
-		return drain(ctx, s, func(v value.JSON) { k.write(r, Value, v.OrNull()) })
+		return drain(reading, s, func(v value.JSON) { k.write(r, Value, v.OrNull()) })
 	})
 	if !isTask && p.Refused(err, cluster.ErrWrongKind) {
 		close(r.deaf)
 		defer time.AfterFunc(refusalTime, func() { k.begin(r) }).Stop()
-		if ret, err = cluster.Func[value.JSON, value.JSON](spec.Endpoint).Call(ctx, p, arg); !isRefusal(p, err) {
+		if ret, err = cluster.Func[value.JSON, value.JSON](spec.Endpoint).Call(ctx, pool.UntilEnd(p), arg); !isRefusal(p, err) {
 			k.begin(r)
 		}
 	}
@@ -82,17 +86,16 @@ func (k *Keeper) endpoint(ctx context.Context, r *run, p *cluster.Portal, spec *
 
 // isRefusal reports whether err says that p has not run a function.
 func isRefusal(p *cluster.Portal, err error) bool {
-	bad, isBad := errors.AsType[*cluster.BadMessage](err)
-	return p.Refused(err, cluster.ErrBusy) || p.Refused(err, cluster.ErrDraining) || isBad && bad.What == "argument"
+	return p.Refused(err, cluster.ErrBusy) || p.Refused(err, cluster.ErrDraining) || IsBadArgument(err)
 }
 
 // program runs the program of a pool.
 func (k *Keeper) program(ctx context.Context, r *run, p *cluster.Portal, spec *Spec) (*pool.Exit, error) {
-	exit, err := pool.ExecOf(spec.Endpoint).Open(ctx, p, *spec.Program, func(scope context.Context, s *cluster.Parent[[]byte, pool.Output, pool.Exit], _ cluster.None) error {
+	exit, err := pool.Open(ctx, p, pool.ExecOf(spec.Endpoint), *spec.Program, func(scope, reading context.Context, s *cluster.Parent[[]byte, pool.Output, pool.Exit], _ cluster.None) error {
 		k.begin(r)
 		defer feed(scope, r, s, spec, func(in Input) []byte { return append(in.Bytes, Frame{Kind: Value, Data: in.Value}.Text()...) })()
 		var stdout, stderr unsplit
-		err := drain(ctx, s, func(o pool.Output) {
+		err := drain(reading, s, func(o pool.Output) {
 			k.write(r, Stdout, stdout.next(o.Stdout))
 			k.write(r, Stderr, stderr.next(o.Stderr))
 		})
@@ -124,8 +127,7 @@ func (u *unsplit) next(data []byte) []byte {
 	return data
 }
 
-// drain passes on what s sends, until its work has ended. ctx is that of the run, not that of the
-// context, so that the last output before a failure is kept.
+// drain passes on what s sends, until its work has ended.
 func drain[Down, Up, Ret any](ctx context.Context, s *cluster.Parent[Down, Up, Ret], keep func(Up)) error {
 	for v, err := range s.All(ctx) {
 		if err != nil {

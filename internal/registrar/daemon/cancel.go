@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/dashboard"
+	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -44,18 +45,29 @@ func (r *registrar) canceller(url string) func(context.Context, dashboard.Cancel
 		}()
 		ctx = n.As(ctx, c.By, identity.New())
 		r.cfg.Logger.Info("dashboard cancels", slog.String("actor", c.Actor.String()), slog.String("id", c.ID), slog.Bool("all", c.All), slog.String("by", c.By), slog.String("reason", c.Reason))
-		if c.ID != "" {
-			var reason error
-			if c.Reason != "" {
-				reason = errors.New(c.Reason)
-			}
-			_, err = n.CancelID(ctx, c.ID, reason)
-			return err
-		}
-		if c.All {
-			_, err = n.CancelAll(ctx, c.Actor.Name, errors.New(c.Reason))
-			return err
-		}
-		return n.Portal(c.Actor).Cancel(ctx, errors.New(c.Reason))
+		return cancel(ctx, n, c)
 	}
+}
+
+// cancel cancels what c names, through n.
+func cancel(ctx context.Context, n *cluster.Node, c dashboard.Cancel) (err error) {
+	var cause error
+	if c.Reason != "" {
+		cause = errors.New(c.Reason)
+	}
+	if c.Kill {
+		cause = cluster.Kill(cause)
+	}
+	switch {
+	case c.ID != "":
+		var stopped []journal.Target
+		if stopped, err = n.StopID(ctx, c.ID, cause); err != nil && len(stopped) > 0 {
+			err = dashboard.ErrEnding
+		}
+	case c.All:
+		_, err = n.CancelAll(ctx, c.Actor.Name, cause)
+	default:
+		err = n.Portal(c.Actor).Cancel(ctx, cause)
+	}
+	return err
 }

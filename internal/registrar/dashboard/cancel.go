@@ -18,11 +18,15 @@ const (
 	maxReason = 1 << 10
 )
 
+// ErrEnding is the result of a cancel that has succeeded, but whose work takes long to end.
+var ErrEnding = errors.New("it is canceled, but has not ended yet")
+
 // A Cancel says what to cancel, and why. The page sends all but what it is, which is in the path.
 type Cancel struct {
 	Actor  identity.ActorID `json:"-"`
-	ID     string           `json:"-"`   // If there is no Actor: of what runs, such as a single context.
-	All    bool             `json:"all"` // All actors with its name.
+	ID     string           `json:"-"`    // If there is no Actor: of what runs, such as a single context.
+	All    bool             `json:"all"`  // All actors with its name.
+	Kill   bool             `json:"kill"` // Without time to clean up.
 	Reason string           `json:"reason"`
 	By     string           `json:"by"` // Who cancels, see [web.Caller]. The page sends only for whom, or nothing.
 }
@@ -70,7 +74,9 @@ func (d *Dashboard) answerCancel(w http.ResponseWriter, err error) {
 	case errors.Is(err, fault.ErrNotFound):
 		web.Problemf(http.StatusNotFound, "not-found", "it has ended").Write(w)
 	case errors.Is(err, fault.ErrUnreachable):
-		web.Problemf(http.StatusNotFound, "not-found", "it has ended or does not answer").Write(w)
+		web.Problemf(http.StatusServiceUnavailable, "in-doubt", "it may not have been canceled: %v", err).WithRetry(1).Write(w)
+	case errors.Is(err, ErrEnding):
+		w.WriteHeader(http.StatusAccepted)
 	case err != nil:
 		web.Problemf(http.StatusBadGateway, "not-canceled", "%v", err).Write(w)
 	default:

@@ -18,36 +18,49 @@ type Canceled struct {
 	API       string `json:"api" enum:"v1"`
 	Canceled  string `json:"canceled" doc:"The id of the request."`
 	Canceller string `json:"canceller" doc:"In whose name."`
+	Ending    bool   `json:"ending,omitempty" doc:"The work has not ended yet. The status is then 202."`
 }
 
 func cancelOperation() huma.Operation {
 	return huma.Operation{
 		OperationID: "cancel", Method: http.MethodDelete, Path: "/v1/contexts/{id}", Summary: "Cancel a context, wherever it runs",
-		Description: "Only that context ends; the id of an actor ends the whole actor. The answer comes when it has been told. " +
+		Description: "Only that context ends; the id of an actor ends the whole actor. The answer comes when a context has ended, or after 8 seconds with status 202. " +
+			"Status 503 with the code in-doubt means that a node which may have it does not answer. " +
 			"This needs a token with the scope cancel. Without tokens, only processes on the host of the registrar can do it.",
-		Errors: []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusConflict, http.StatusBadGateway},
+		Errors: []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusConflict, http.StatusBadGateway, http.StatusServiceUnavailable},
 	}
 }
 
 type cancelInput struct {
 	ID     string `path:"id" minLength:"6" maxLength:"36" doc:"The id, or at least its last six hex digits. The first ones are not enough: they are the time, which others share."`
 	Reason string `query:"reason" maxLength:"1024" doc:"Shown to everyone who is told of the cancel."`
+	Kill   bool   `query:"kill" doc:"Kill the processes of the work at once, without time to clean up. This also works after another cancel."`
 }
 
-func (s *Server) cancel(ctx context.Context, in *cancelInput) (*answer[Canceled], error) {
+// A cancelOutput has the status 200 if the work has ended, and 202 if it is still ending.
+type cancelOutput struct {
+	Status int
+	Body   Canceled
+}
+
+func (s *Server) cancel(ctx context.Context, in *cancelInput) (*cancelOutput, error) {
 	if s.cfg.Cancel == nil || !journal.IsID(in.ID) {
 		return nil, web.Problemf(http.StatusNotFound, "not-found", "nothing that runs has the id %.40q", in.ID)
 	}
 	by := web.Caller(ctx)
-	err := s.cfg.Cancel(ctx, dashboard.Cancel{ID: in.ID, Reason: in.Reason, By: by})
+	err := s.cfg.Cancel(ctx, dashboard.Cancel{ID: in.ID, Reason: in.Reason, Kill: in.Kill, By: by})
 	_, several := errors.AsType[*journal.AmbiguousError](err)
 	switch {
 	case several:
 		return nil, web.Problemf(http.StatusConflict, "ambiguous", "%v", err)
 	case errors.Is(err, fault.ErrNotFound):
 		return nil, web.Problemf(http.StatusNotFound, "not-found", "%v", err)
+	case errors.Is(err, dashboard.ErrEnding):
+		return &cancelOutput{http.StatusAccepted, Canceled{apiVersion, in.ID, by, true}}, nil
+	case errors.Is(err, fault.ErrUnreachable):
+		return nil, web.Problemf(http.StatusServiceUnavailable, "in-doubt", "%v", err).WithHint("the work may not have been canceled; try again in a moment").WithRetry(1)
 	case err != nil:
 		return nil, web.Problemf(http.StatusBadGateway, "not-canceled", "%v", err)
 	}
-	return &answer[Canceled]{Canceled{apiVersion, in.ID, by}}, nil
+	return &cancelOutput{http.StatusOK, Canceled{apiVersion, in.ID, by, false}}, nil
 }

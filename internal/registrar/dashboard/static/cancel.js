@@ -18,6 +18,7 @@ export class Canceller {
     this.actor = actor;
     this.job = job;
     byId('cancel-all').checked = false;
+    byId('cancel-kill').checked = false;
     byId('cancel-others').hidden = true;
     if (!job) this.offerAll(actor);
     write(byId('cancel-title'), job ? `Cancel ${clean(job.endpoint)} of ${who(actor)}?` : `Cancel ${who(actor)}?`);
@@ -56,7 +57,9 @@ export class Canceller {
       const answer = await fetch(`/dashboard/cancel/${this.job?.id ?? this.actor.uuid}`, {
         method: 'POST',
         headers: { 'Content-Type': 'application/json' },
-        body: JSON.stringify({ reason: byId('cancel-reason').value, by: byId('cancel-by').value, all: byId('cancel-all').checked }),
+        body: JSON.stringify({
+          reason: byId('cancel-reason').value, by: byId('cancel-by').value, all: byId('cancel-all').checked, kill: byId('cancel-kill').checked,
+        }),
       });
       return answer.ok ? '' : clean((await answer.json()).detail);
     } catch {

@@ -1,0 +1,60 @@
+package pool
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+)
+
+// MaxCleanup is how long a caller waits for the end of a job that it has canceled. The job's node gives
+// up much earlier, unless the job's pool has a long [Ladder].
+const MaxCleanup = time.Hour
+
+// UntilEnd returns a portal whose callers follow a canceled job to its end, and get its last output.
+func UntilEnd(p *cluster.Portal) *cluster.Portal {
+	return p.WithCancelGrace(MaxCleanup).WithLateMessages()
+}
+
+// Open opens the endpoint t of p, as [cluster.Task.Open] does with a portal from [UntilEnd]. When ctx is done,
+// the endpoint is canceled at once, even if body is busy.
+//
+// body reads with the ctx reading, which outlasts a cancel or a failure. So it gets all output, and then
+// the error.
+func Open[Arg, First, Down, Up, Ret any](
+	ctx context.Context, p *cluster.Portal, t cluster.Task[Arg, First, Down, Up, Ret], arg Arg,
+	body func(ctx, reading context.Context, s *cluster.Parent[Down, Up, Ret], first First) error,
+) (Ret, error) {
+	return t.Open(ctx, UntilEnd(p), arg, func(scope context.Context, s *cluster.Parent[Down, Up, Ret], first First) error {
+		reading, stop := context.WithCancelCause(context.WithoutCancel(scope))
+		defer stop(nil)
+		defer context.AfterFunc(ctx, func() {
+			s.Cancel(scope, context.Cause(ctx))
+			select {
+			case <-time.After(MaxCleanup):
+				stop(context.Cause(ctx))
+			case <-reading.Done():
+			}
+		})()
+		err := body(scope, reading, s, first)
+		if state := s.State(); ctx.Err() != nil && endsByOwnCancel(state) && (err == nil || errors.Is(err, state.Failure)) {
+			return context.Cause(ctx) // Open would not return a cancel by s as an error.
+		}
+		return err
+	})
+}
+
+// endsByOwnCancel reports whether the opener's cancel came before a result, and before any other cancel.
+func endsByOwnCancel(s cluster.State) bool {
+	_, isCanceled := s.Failure.(*cluster.Canceled) //nolint:errorlint // A wrapped one is a failure.
+	return s.CancelCalled && !s.Returned && (s.CancelAcked || !isCanceled)
+}
+
+// StackOf returns where the work of a context was when it was canceled, if it has said so.
+func StackOf(s cluster.State) string {
+	if c, ok := s.Failure.(*cluster.Canceled); ok { //nolint:errorlint // Likewise.
+		return c.Stack
+	}
+	return ""
+}
