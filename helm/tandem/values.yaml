@@ -150,6 +150,9 @@ node:
   # How long canceled work may take to end. The chart computes the pods' terminationGracePeriodSeconds from these
   # three values and the ladders of pools.
   cancelGrace: 3s
+  # How long another node may be silent before the work that it shares with this one ends, like 10s. Raise it if
+  # machines stall, in all groups. If empty, 3s.
+  linkTimeout: ""
   # Another image, if the programs of a pool need one. Empty fields are taken from `image`. It must contain the
   # command.
   image: {repository: "", tag: ""}

@@ -572,6 +572,7 @@ spec:
             - --ring=[$(POD_IP)]:7947
             - --drain-grace=30s
             - --cancel-grace=1m30s
+            - --link-timeout=10s
             - --config=/etc/tandem/settings/node.yaml
           ports:
             - {name: http, containerPort: 8080}

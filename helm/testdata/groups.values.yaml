@@ -26,6 +26,7 @@ nodes:
           ladder: {ask: 20s, terminate: -1s}
         sort: {command: [sort], protocol: lines}
     cancelGrace: 1m30s
+    linkTimeout: 10s
     preStopGrace: 500ms
     resources:
       limits: {memory: 4Gi, cpu: 2}

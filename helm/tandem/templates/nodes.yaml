@@ -57,6 +57,9 @@ spec:
             - --ring=[$(POD_IP)]:7947
             - --drain-grace={{ .drainGrace }}
             - --cancel-grace={{ .cancelGrace }}
+            {{- with .linkTimeout }}
+            - --link-timeout={{ . }}
+            {{- end }}
             {{- range .actors }}
             - {{ printf "--actor=%s" . | quote }}
             {{- end }}
