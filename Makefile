@@ -39,8 +39,12 @@ backends: ## An OpenTelemetry Collector and Jaeger, for the test that sends trac
 bench: ## Beside raw nats.go, in one run; quote the ratios; ARGS=-quick for a first look.
 	go test -run '^$$' -bench . -count 5 -timeout 1h ./tools/bench $(ARGS)
 
-soak: ## PKG N times, with the race detector and random yields; what fails is kept in soak/.
+soak: ## PKG N times, with the race detector and random yields; what fails is kept in soak/. With SEEDS, as root: so many fault histories; ARGS takes the flags -history.*.
+ifdef SEEDS
+	go test ./e2e -run '^TestHistory$$' -v -count 1 -timeout 0 -history.seeds $(SEEDS) -history.duration 70s $(ARGS)
+else
 	go run ./tools/soak -n $${N:-100} $${PKG:-./cluster}
+endif
 
 fuzz: ## Each fuzz target for FUZZTIME.
 	@for pkg in $$(go list ./...); do \

@@ -1,0 +1,342 @@
+//go:build linux
+
+package e2e_test
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+)
+
+const (
+	jobPath  = "/v1/actors/job/run"
+	funcPath = "/v1/actors/func/call"
+
+	requestTimeout = 8 * time.Second // Shorter than the longest faults, so clients give up and try again.
+	requestTries   = 6
+	retryPause     = 500 * time.Millisecond
+)
+
+// A historyJob is what one client has asked for, and all that it was told.
+type historyJob struct {
+	id    string
+	kind  string // stream, call or run
+	stop  string // how the client stops it: cancel, leave or nothing
+	after time.Duration
+	mode  string // plain, stubborn (ignores signals), daemon (starts one) or fails
+	lines int
+
+	mu        sync.Mutex // guards all below
+	events    []string   // in words, with their times
+	attempts  []historyAttempt
+	received  int         // lines
+	outcome   string      // as the client learned it last, or ""
+	states    []string    // of its run, in the order in which they were told
+	denials   []time.Time // when a gateway answered 404 for it while it had processes
+	anomalies []string
+}
+
+// A historyAttempt is one request to start a job.
+type historyAttempt struct {
+	gateway string // with the number of its start
+	historyReply
+}
+
+// A historyReply is the answer to a request.
+type historyReply struct {
+	status int    // 0: there was none
+	code   string // of the problem
+	body   []byte
+	err    error
+}
+
+func (r historyReply) String() string {
+	if r.err != nil {
+		return r.err.Error()
+	}
+	return fmt.Sprintf("%d %.300s", r.status, strings.TrimSpace(string(r.body)))
+}
+
+// A historyRun is the part of a run that the checks need.
+type historyRun struct {
+	ID, State string
+	Kept      bool
+}
+
+// A historyFrame is a line of a stream.
+type historyFrame struct {
+	Type, Context, Outcome string
+	Value                  any
+	Run                    *historyRun
+}
+
+// send sends a request. If it has succeeded, the caller must close the body; otherwise there is none.
+func (h *history) send(ctx context.Context, to *historyMachine, method, path, body string, headers ...string) (io.ReadCloser, historyReply) {
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+to.ip+":8400"+path, strings.NewReader(body))
+	if err != nil {
+		return nil, historyReply{err: err}
+	}
+	req.Header.Set("Authorization", "Bearer "+h.token)
+	for i := 0; i < len(headers); i += 2 {
+		req.Header.Set(headers[i], headers[i+1])
+	}
+	resp, err := h.client.Do(req)
+	if err != nil {
+		return nil, historyReply{err: err}
+	}
+	reply := historyReply{status: resp.StatusCode}
+	if reply.status/100 == 2 {
+		return resp.Body, reply
+	}
+	defer resp.Body.Close()
+	reply.body, reply.err = io.ReadAll(resp.Body)
+	var problem struct{ Type string }
+	_ = json.Unmarshal(reply.body, &problem) // Without a code, the answer promises nothing.
+	reply.code = problem.Type[strings.LastIndex(problem.Type, ":")+1:]
+	return nil, reply
+}
+
+// ask sends a request and reads the whole answer.
+func (h *history) ask(timeout time.Duration, to *historyMachine, method, path, body string, headers ...string) historyReply {
+	ctx, stop := context.WithTimeout(h.Context(), timeout)
+	defer stop()
+	answer, reply := h.send(ctx, to, method, path, body, headers...)
+	if answer != nil {
+		defer answer.Close()
+		if reply.body, reply.err = io.ReadAll(answer); reply.err != nil {
+			reply.status = 0
+		}
+	}
+	return reply
+}
+
+// update changes a job, and records that as an event.
+func (h *history) update(j *historyJob, event string, change func()) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.events = append(j.events, h.clock(time.Now())+" "+event)
+	if change != nil {
+		change()
+	}
+}
+
+func (h *history) anomaly(j *historyJob, what string) {
+	h.update(j, "ANOMALY: "+what, func() { j.anomalies = append(j.anomalies, what) })
+}
+
+func (h *history) anyGateway() *historyMachine { return h.withRoles("g")[rand.IntN(3)] }
+
+// runJob plans a job and does what its client would do.
+func (h *history) runJob(id string, random *rand.Rand) {
+	j := &historyJob{
+		id: id, kind: oneOf(random, "stream", "stream", "call", "run", "run"), stop: oneOf(random, "", "", "", "cancel", "cancel", "leave"),
+		after: time.Duration(random.Int64N(int64(1500 * time.Millisecond))),
+		mode:  oneOf(random, "plain", "plain", "stubborn", "daemon", "fails"), lines: oneOf(random, 2, 5, 10, 20, 40, 60),
+	}
+	gateway, isBalanced := oneOf(random, h.withRoles("g")...), random.IntN(3) == 0
+	switch {
+	case j.kind == "call":
+		j.stop, j.mode = "", "plain"
+	case j.stop == "leave":
+		j.lines = 6000 // If it is not canceled, it is still there at the end.
+	}
+	h.mu.Lock()
+	h.jobs = append(h.jobs, j)
+	h.mu.Unlock()
+	switch {
+	case j.kind == "call":
+		if h.startWithKey(j, gateway, false, funcPath).status == http.StatusOK {
+			j.outcome = "ok"
+		}
+	case j.kind == "stream" || j.stop == "leave":
+		h.stream(j, gateway)
+	default:
+		h.detach(j, gateway, isBalanced)
+	}
+	if j.outcome == "" {
+		<-time.After(retryPause)
+	}
+}
+
+func (j *historyJob) body() string {
+	return fmt.Sprintf(`{"args": [%q, "%d", %q]}`, j.id, j.lines, j.mode)
+}
+
+// attempt sends one request to start a job, and records it.
+func (h *history) attempt(j *historyJob, gateway *historyMachine, send func() historyReply) historyReply {
+	before := gateway.starts.Load()
+	reply := send()
+	name := fmt.Sprint(gateway.name, "-", before)
+	if after := gateway.starts.Load(); after != before { // Either process may have got the request.
+		name += fmt.Sprint(" or ", after)
+	}
+	h.update(j, fmt.Sprintf("start at %s: %v", name, reply), func() {
+		if !errors.Is(reply.err, syscall.ECONNREFUSED) {
+			j.attempts = append(j.attempts, historyAttempt{name, reply})
+		}
+	})
+	return reply
+}
+
+// startWithKey repeats a request with an Idempotency-Key until it has a result. If isBalanced is set, each
+// attempt may go to another gateway, as behind a load balancer.
+func (h *history) startWithKey(j *historyJob, gateway *historyMachine, isBalanced bool, path string, headers ...string) (reply historyReply) {
+	headers = append(headers, "Idempotency-Key", j.id)
+	for range requestTries {
+		reply = h.attempt(j, gateway, func() historyReply {
+			return h.ask(requestTimeout, gateway, http.MethodPost, path, j.body(), headers...)
+		})
+		if reply.status/100 == 2 {
+			break
+		}
+		if <-time.After(retryPause); isBalanced {
+			gateway = h.anyGateway()
+		}
+	}
+	return reply
+}
+
+// stream runs a job that ends with its client: at once, or as a run that may be unattended for a second.
+func (h *history) stream(j *historyJob, gateway *historyMachine) {
+	var stopper sync.WaitGroup
+	defer stopper.Wait()
+	ctx, leave := context.WithTimeout(h.Context(), 2*patience)
+	defer leave()
+	var headers []string
+	if j.kind == "run" {
+		headers = []string{"X-Tandem-Unattended", "1s"}
+	}
+	var frames io.ReadCloser
+	h.attempt(j, gateway, func() (reply historyReply) {
+		frames, reply = h.send(ctx, gateway, http.MethodPost, jobPath, j.body(), headers...)
+		return reply
+	})
+	if frames == nil {
+		return
+	}
+	h.read(j, frames, func(id string) {
+		stopper.Go(func() {
+			switch <-time.After(j.after); j.stop {
+			case "cancel":
+				h.cancel(j, "/v1/contexts/"+id)
+			case "leave":
+				h.update(j, "leave", nil)
+				leave()
+			}
+		})
+	})
+}
+
+// detach starts a run, and reads it through any gateways until it has ended.
+func (h *history) detach(j *historyJob, gateway *historyMachine, isBalanced bool) {
+	reply := h.startWithKey(j, gateway, isBalanced, jobPath, "Prefer", "respond-async")
+	var r historyRun
+	if reply.status != http.StatusAccepted || json.Unmarshal(reply.body, &r) != nil {
+		return
+	}
+	var stopper sync.WaitGroup
+	defer stopper.Wait()
+	if j.stop == "cancel" {
+		stopper.Go(func() {
+			<-time.After(j.after)
+			for try := 0; try < requestTries && !h.cancel(j, "/v1/runs/"+r.ID); try++ {
+				<-time.After(retryPause)
+			}
+		})
+	}
+	for failures := 0; failures < requestTries; <-time.After(retryPause) {
+		ctx, leave := context.WithTimeout(h.Context(), retryPause+rand.N(requestTimeout))
+		via, before := h.anyGateway(), j.received
+		frames, reply := h.send(ctx, via, http.MethodGet, fmt.Sprintf("/v1/runs/%s/events?after=%d", r.ID, before), "")
+		h.update(j, fmt.Sprintf("attach at %s: %v", via.name, reply), nil)
+		if frames != nil {
+			h.read(j, frames, func(string) {})
+		}
+		leave()
+		h.noteDenial(j, reply)
+		if isFinalState(j.outcome) {
+			return
+		}
+		if j.received == before {
+			failures++
+		}
+	}
+}
+
+// cancel cancels a context or a run through any gateway, and reports whether that was acknowledged.
+func (h *history) cancel(j *historyJob, path string) bool {
+	via := h.anyGateway()
+	reply := h.ask(requestTimeout, via, http.MethodDelete, path, "")
+	left := h.processes(j.id)
+	h.update(j, fmt.Sprintf("cancel at %s, with %d processes afterwards: %v", via.name, left, reply), nil)
+	h.noteDenial(j, reply)
+	if reply.status != http.StatusOK {
+		return false
+	}
+	if left > 0 && len(j.attempts) == 1 { // Otherwise, they may belong to another start.
+		h.anomaly(j, "an acknowledged cancel left a process")
+	}
+	if r := new(historyRun); j.kind == "run" && json.Unmarshal(reply.body, r) == nil {
+		h.update(j, "the run is "+r.State, func() { j.states = append(j.states, r.State) })
+	}
+	return true
+}
+
+// noteDenial records a reply which says that a job with processes does not exist.
+func (h *history) noteDenial(j *historyJob, reply historyReply) {
+	if now := time.Now(); reply.status == http.StatusNotFound && h.processes(j.id) > 0 {
+		h.update(j, "404 while it has processes", func() { j.denials = append(j.denials, now) })
+	}
+}
+
+// read reads and closes a stream. It calls started with the id of the work.
+func (h *history) read(j *historyJob, frames io.ReadCloser, started func(id string)) {
+	defer frames.Close()
+	for lines := bufio.NewScanner(frames); lines.Scan(); {
+		var f historyFrame
+		if json.Unmarshal(lines.Bytes(), &f) != nil {
+			continue // A heartbeat, or the connection has ended within the line.
+		}
+		switch f.Type {
+		case "started":
+			started(f.Context)
+		case "value", "gap":
+			if j.received++; f.Value != fmt.Sprint(j.id, " ", j.received) {
+				h.anomaly(j, fmt.Sprintf("line %d of the output is %s", j.received, lines.Bytes()))
+			}
+		case "end":
+			h.update(j, lines.Text(), nil)
+			h.ended(j, f)
+		}
+	}
+}
+
+// ended handles the last frame of a stream.
+func (h *history) ended(j *historyJob, f historyFrame) {
+	switch {
+	case f.Run != nil:
+		h.update(j, "the run is "+f.Run.State, func() { j.outcome, j.states = f.Run.State, append(j.states, f.Run.State) })
+	case j.kind == "run": // Only the connection has ended.
+		return
+	default:
+		j.outcome = f.Outcome
+	}
+	if j.outcome != "ok" {
+		return
+	}
+	if j.received != j.lines && (f.Run == nil || f.Run.Kept) {
+		h.anomaly(j, fmt.Sprintf("the outcome is ok after %d of %d lines", j.received, j.lines))
+	}
+	if len(j.attempts) == 1 && h.processes(j.id) > 0 {
+		h.anomaly(j, "a process outlived the outcome ok")
+	}
+}

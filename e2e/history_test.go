@@ -1,0 +1,236 @@
+//go:build linux
+
+package e2e_test
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/keys"
+	workerlib "github.com/tandem-actors/tandem/worker"
+)
+
+var (
+	historySeed     = flag.Uint64("history.seed", 1, "the first seed of TestHistory")
+	historySeeds    = flag.Uint64("history.seeds", 1, "how many seeds TestHistory runs, one after the other")
+	historyDuration = flag.Duration("history.duration", 20*time.Second, "how long faults go on in each seed")
+	historyFaults   = flag.String("history.faults", "kill,drain,freeze,isolate,split,deaf,drop", "the kinds of faults")
+	historyRoles    = flag.String("history.roles", "r,g,w", "which hosts get faults: r for registrars, g for gateways, w for workers")
+	historyAtOnce   = flag.Int("history.at-once", 2, "how many faults there are at a time; with 1 and -history.roles r, no running job may die")
+	historyDirect   = flag.Bool("history.direct", true, "let nodes connect directly")
+)
+
+const historyClients = 8
+
+// Clients start, read and cancel jobs while three registrars, three gateways and three workers fail at
+// random. Jobs record in a ledger when they start, get a signal and end. Afterwards, all that clients were
+// told must agree with the ledger.
+//
+// The seed fixes the order of the faults and what each client tries. It does not fix the timing.
+func TestHistory(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes most of a minute")
+	}
+	t.Parallel()
+	for i := range *historySeeds {
+		seed := *historySeed + i
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			h := newHistory(t)
+			h.awaitService()
+			h.record(seed)
+			h.awaitService()
+			eventually(t, "the end of all processes of jobs", func() bool { return h.processes(h.mark) == 0 })
+			h.verify()
+		})
+	}
+}
+
+// A history is a cluster under faults, and all that happened in it.
+type history struct {
+	*testing.T
+	dir      string
+	mark     string // begins the id of each job
+	client   *http.Client
+	token    string
+	machines []*historyMachine
+	began    time.Time
+
+	mu     sync.Mutex // guards all below
+	jobs   []*historyJob
+	faults []string // in words, with their times
+}
+
+// A historyMachine is a host that runs one registrar or node.
+type historyMachine struct {
+	*host
+	process *program     // Only the goroutine of the test uses it.
+	starts  atomic.Int32 // A gateway forgets its idempotency keys with each start.
+}
+
+// historyScript is a job. Its arguments are its id, how many lines it prints, ten a second, and its mode.
+const historyScript = `id=$1 lines=$2 mode=$3
+note() { echo "$1 $id ${EPOCHREALTIME/[.,]/}" >>ledger; }
+trap 'note signal; [ "$mode" = stubborn ] || exit 130' INT TERM
+note start
+[ "$mode" = daemon ] && { setsid bash -c 'exec -a "$0" sleep 600' "$id" >/dev/null 2>&1 </dev/null & }
+exec 9<> <(:)
+for ((i = 1; i <= lines; i++)); do [ -n "$QUIET" ] || echo "$id $i"; read -r -t 0.1 -u 9; done
+note end
+[ "$mode" != fails ]
+`
+
+// historyCaller runs the same job in an endpoint without a stream, as an Idempotency-Key needs one.
+const historyCaller = `import subprocess, worker
+def call(job, arg):
+    subprocess.run(["bash", "job.sh"] + arg["args"])
+worker.serve(call)
+`
+
+const historyPools = `pools:
+  job: {command: [bash, job.sh], dir: ., protocol: lines, workers: 3}
+  func: {command: [python3, -S, -B, caller.py], dir: ., workers: 2, env: {QUIET: y}}
+`
+
+// newHistory starts the cluster. Its clients have a host of their own, which reaches all others at all times.
+func newHistory(t *testing.T) *history {
+	t.Helper()
+	for _, tool := range []string{"bash", "setsid", "python3", "ss"} {
+		if _, err := exec.LookPath(tool); err != nil {
+			t.Skipf("the history needs %s: %v", tool, err)
+		}
+	}
+	dir := t.TempDir() // Before the lab, so that it outlasts the lab's processes.
+	l := newLab(t, "clients", "r1", "r2", "r3", "g1", "g2", "g3", "w1", "w2", "w3")
+	h := &history{T: t, dir: dir, mark: "job-" + l.id + "-"}
+	h.client = &http.Client{Transport: &http.Transport{
+		DisableKeepAlives: true,
+		DialContext:       func(_ context.Context, _, addr string) (net.Conn, error) { return l.hosts[0].dial(addr) },
+	}}
+	err := keys.Create(h.path("keys"))
+	if err == nil {
+		h.token, err = keys.AddToken(h.path("keys"), "client", keys.Admin)
+	}
+	for name, text := range map[string]string{"job.sh": historyScript, "caller.py": historyCaller, "worker.py": workerlib.Python, "pools.yaml": historyPools} {
+		if err == nil {
+			err = os.WriteFile(h.path(name), []byte(text), 0o600)
+		}
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, host := range l.hosts[1:] {
+		h.machines = append(h.machines, &historyMachine{host: host})
+	}
+	for _, roles := range []string{"r", "g,w"} {
+		for _, m := range h.withRoles(roles) {
+			h.boot(m)
+		}
+		h.awaitReady(roles)
+	}
+	return h
+}
+
+func (h *history) path(name string) string { return filepath.Join(h.dir, name) }
+
+// withRoles returns the machines whose names begin with one of these letters.
+func (h *history) withRoles(roles string) []*historyMachine {
+	return slices.DeleteFunc(slices.Clone(h.machines), func(m *historyMachine) bool { return !strings.Contains(roles, m.name[:1]) })
+}
+
+// boot starts the process of a machine.
+func (h *history) boot(m *historyMachine) {
+	h.Helper()
+	var gossip, brokers []string
+	for _, r := range h.withRoles("r") {
+		gossip, brokers = append(gossip, r.ip+":7946"), append(brokers, "nats://"+r.ip+":4222")
+	}
+	starts := m.starts.Add(1)
+	args := []string{"--keys", h.path("keys"), "--http", m.ip + ":8400", "--ring", m.ip + ":7947"}
+	if m.name[0] == 'r' {
+		m.process = m.start("registrar", slices.Concat([]string{
+			"serve", "--name", m.name, "--nats-listen", m.ip + ":4222", "--nats-cluster-port", "6222",
+			"--gossip", m.ip + ":7946", "--join", strings.Join(gossip, ","), "--state-dir", h.path("state-" + m.name),
+		}, args)...)
+		return
+	}
+	if !*historyDirect {
+		args = append(args, "--direct", "off")
+	}
+	if m.name[0] == 'w' {
+		args = append(args, "--config", h.path("pools.yaml"))
+	}
+	m.process = m.start("node", slices.Concat([]string{
+		"run", "--name", fmt.Sprint(m.name, "-", starts), "--join", strings.Join(brokers, ","), "--join-timeout", "2m", "--drain-grace", "4s",
+	}, args)...)
+}
+
+func (h *history) isReady(m *historyMachine) bool {
+	return h.ask(time.Second, m, http.MethodGet, "/readyz", "").status == http.StatusOK
+}
+
+func (h *history) awaitReady(roles string) {
+	h.Helper()
+	for _, m := range h.withRoles(roles) {
+		eventually(h.T, "readiness of "+m.name, func() bool { return h.isReady(m) })
+	}
+}
+
+// awaitService waits until all machines are ready, and every gateway runs jobs in both pools.
+func (h *history) awaitService() {
+	h.Helper()
+	h.awaitReady("r,g,w")
+	for _, g := range h.withRoles("g") {
+		for _, path := range []string{jobPath, funcPath} {
+			eventually(h.T, "a job through "+g.name, func() bool {
+				return h.ask(patience, g, http.MethodPost, path, `{"args": ["check", "0", "plain"]}`).status == http.StatusOK
+			})
+		}
+	}
+}
+
+// record runs the clients and the faults. When it returns, all faults are healed and all clients are done.
+func (h *history) record(seed uint64) {
+	h.Helper()
+	h.began = time.Now()
+	ctx, stop := context.WithCancel(h.Context())
+	var clients sync.WaitGroup
+	defer clients.Wait()
+	defer stop()
+	for i := range uint64(historyClients) {
+		random := rand.New(rand.NewPCG(seed, i+1))
+		clients.Go(func() {
+			for n := 0; ctx.Err() == nil; n++ {
+				h.runJob(fmt.Sprintf("%s%d-%d.", h.mark, i, n), random)
+			}
+		})
+	}
+	h.injectFaults(rand.New(rand.NewPCG(seed, 0)))
+}
+
+// clock returns a time as seconds since the clients began.
+func (h *history) clock(at time.Time) string { return fmt.Sprintf("%6.2f", at.Sub(h.began).Seconds()) }
+
+// processes counts the processes of the jobs whose ids begin with prefix.
+func (h *history) processes(prefix string) (n int) {
+	paths, _ := filepath.Glob("/proc/[0-9]*/cmdline") // The pattern is valid.
+	for _, path := range paths {
+		command, _ := os.ReadFile(path) // The process may have ended.
+		if text := string(command); strings.HasPrefix(text, prefix) || strings.Contains(text, "\x00"+prefix) && !strings.Contains(text, "shim") {
+			n++
+		}
+	}
+	return n
+}
