@@ -25,6 +25,10 @@ type Limits struct {
 	Grace time.Duration
 }
 
+// maxRefusalDelay is how soon after the last echo a refusal must begin to count. Later, it may only mean
+// that the broker has given up a peer that stalls. Then Silence decides.
+const maxRefusalDelay = 3 * time.Second
+
 // NewLink returns a link that begins now.
 func NewLink(now time.Time) Link { return Link{heard: now} }
 
@@ -93,7 +97,7 @@ func (l *Link) Lost(now time.Time, limits Limits) string {
 		if away := now.Sub(l.down); away >= limits.Grace {
 			return "this node has had no connection for " + round(away)
 		}
-	case l.IsRefused() && now.Sub(l.refused) >= limits.Refusal:
+	case l.IsRefused() && now.Sub(l.refused) >= limits.Refusal && l.refused.Sub(l.heard) < maxRefusalDelay:
 		return "nobody listens there any more"
 	case now.Sub(l.heard) >= limits.Silence && (l.blind.IsZero() || now.Sub(l.blind) >= limits.Grace):
 		return "no echo for " + round(now.Sub(l.heard))

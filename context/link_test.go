@@ -161,3 +161,15 @@ func TestLink_H18_secondLossHasItsOwnGrace(t *testing.T) {
 		}
 	}
 }
+
+// Brokers drop a client that stalls, so then nobody listens there. That must not shorten a long timeout.
+func TestLink_aRefusalAfterAStallWaitsForTheTimeout(t *testing.T) {
+	begun, long := time.Unix(1e9, 0), Limits{Silence: 30 * time.Second, Refusal: time.Second, Grace: 30 * time.Second}
+	for refusedAfter, lostAfter := range map[time.Duration]time.Duration{time.Second: 2 * time.Second, 6 * time.Second: 30 * time.Second} {
+		l := NewLink(begun)
+		l.Refused(begun.Add(refusedAfter))
+		if at := begun.Add(lostAfter); l.Lost(at.Add(-1), long) != "" || l.Lost(at, long) == "" {
+			t.Errorf("refused after %v: not lost after exactly %v", refusedAfter, lostAfter)
+		}
+	}
+}

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/tandem-actors/tandem/internal/node/gateway"
 )
@@ -314,4 +315,22 @@ func TestExec_explainsCtrlZ(t *testing.T) {
 	resume()
 	p.prints(1, `^error: sh: the work was canceled, because this command was suspended`)
 	p.prints(1, `--unattended.*node explain`)
+}
+
+// The stall is longer than brokers wait for a client, and than the default of ResumeGrace.
+func TestLinkTimeout_letsJobsSurviveAStall(t *testing.T) {
+	s := newShell(t)
+	s.env = append(s.env, "TANDEM_LIMITS_LINK_TIMEOUT=1m")
+	gate, work := s.node("gate", "{}", "--direct", "off"), s.node("work", strings.Replace(shPool, "workers: 1", "workers: 2", 1))
+	const script = "until [ -e end ]; do echo working; sleep 0.2; done"
+	resp, command := s.send("POST", gate.url+shRoute, job(script)), start(t, s.env, "node", "exec", "sh", "--", script)
+	command.prints(1, "working")
+	resume := strike(t, work.program, syscall.SIGSTOP)
+	<-time.After(12 * time.Second)
+	resume()
+	put(t, s.path("end"), "")
+	if s.answers(resp, 200, `"outcome":"ok"`); command.wait() != 0 {
+		t.Error("node exec has failed")
+	}
+	s.wants(`$node exec --link-timeout 1s sh`, 2, `too short`)
 }
