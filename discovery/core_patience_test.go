@@ -81,3 +81,21 @@ func TestCore_A45_noConsentWhileARunIsSpared(t *testing.T) {
 		}
 	}
 }
+
+// A cancel by id must not take the work of a frozen node for gone, even after its eviction.
+func TestCore_workMayRunOnANodeThatHasStalled(t *testing.T) {
+	for silence, want := range map[time.Duration]int{0: 9, 5 * time.Second: 10} {
+		b := newBench(t, 0)
+		all := b.authors(10)
+		b.beats(benchBeat, all...)
+		b.beats(silence, all[1:]...)
+		b.timeToEvict(all[0], "", all[1:])
+		b.wantState("in the end", all[0], StateEvicted)
+		if got := len(b.mayWork(b.now)); got != want {
+			t.Errorf("evicted after a silence of %v: work may run on %d nodes, want %d", silence, got, want)
+		}
+		if got := len(b.mayWork(b.now.Add(stalledFor))); got != 9 {
+			t.Errorf("long after the eviction, work may run on %d nodes", got)
+		}
+	}
+}

@@ -170,6 +170,26 @@ func (r *registry) nodes() []NodeRecord {
 	return records
 }
 
+// A node that was evicted after a silence of stallTime beyond its heartbeat may only have stalled: a crash is
+// noticed sooner. For stalledFor after that, its work may still run.
+const (
+	stallTime  = 2 * time.Second
+	stalledFor = time.Minute
+)
+
+// mayWork returns the nodes on which work may run, unsorted: those that are up or suspect, or have stalled.
+func (r *registry) mayWork(now time.Time) (nodes []identity.NodeID) {
+	for _, o := range r.list {
+		ob, isEvicted := r.obits[o.head.Node.UUID]
+		at := time.Unix(0, ob.At)
+		hasStalled := isEvicted && !ob.isFinal() && !o.heard.IsZero() && at.Sub(o.heard) >= r.beat+stallTime && now.Sub(at) < stalledFor
+		if hasStalled || r.state(o) != StateEvicted {
+			nodes = append(nodes, o.head.Node)
+		}
+	}
+	return nodes
+}
+
 // living returns the runs that are not dead, sorted; if there are very many, some of them.
 func (r *registry) living() (runs []identity.NodeID) {
 	for _, o := range r.list {

@@ -130,30 +130,26 @@ func (g *Gateway) cancelCall(x *exchange, id identity.UUID, reason string) {
 	if g.jobs.cancelSoon(id, cause) && !x.kill { // A kill may follow another cancel, and then has to go to the worker's node.
 		return
 	}
-	isCanceled := func(ctx context.Context) bool {
-		_, err := x.node.CancelID(ctx, id.String(), cause) // A notification has no answer.
-		return err == nil
-	}
-	ctx := named(context.WithoutCancel(x.caller(nil)), x.node)
-	if isCanceled(ctx) {
-		return
-	}
-	g.later.Go(ctx, func(ctx context.Context) { // The call has ended, or is on its way to another gateway.
-		for _, pause := range cancelPauses {
+	search := func(ctx context.Context, pauses ...time.Duration) {
+		for _, pause := range pauses {
 			select {
 			case <-time.After(pause):
 			case <-ctx.Done():
 				return
 			}
-			if isCanceled(ctx) {
+			if _, err := x.node.CancelID(ctx, id.String(), cause); err == nil { // A notification has no answer.
 				return
 			}
 		}
-	})
+	}
+	ctx := named(context.WithoutCancel(x.caller(nil)), x.node)
+	if !g.later.Go(ctx, func(ctx context.Context) { search(ctx, cancelPauses...) }) { // Some clients send nothing else until they are answered.
+		search(ctx, 0)
+	}
 }
 
-// cancelPauses are the times between the searches for a call whose cancel came first.
-var cancelPauses = []time.Duration{100 * time.Millisecond, 300 * time.Millisecond, time.Second, 3 * time.Second}
+// cancelPauses are the times before each search for a call at other gateways. The call may still be on its way.
+var cancelPauses = []time.Duration{0, 100 * time.Millisecond, 300 * time.Millisecond, time.Second, 3 * time.Second}
 
 // An exchange is one request of an MCP client, with its answer. Both the SDK and heartbeats write to it.
 type exchange struct {
