@@ -50,10 +50,10 @@ func (n *Node) StopID(ctx context.Context, id string, cause error) (stopped []jo
 		case ctx.Err() != nil && err != nil:
 			return stopped, context.Cause(ctx)
 		case err != nil:
-			return nil, inDoubt{id, []identity.NodeID{t.Actor.Node}}
+			return nil, inDoubt{id, noAnswer(t.Actor.Node)}
 		}
 	}
-	if first := stopped[0]; first.IsRequest() && first.Endpoint != "" && len(c.silent) > 0 { // Its context may be on a silent node.
+	if first := stopped[0]; first.IsRequest() && first.Endpoint != "" && c.doubt != "" { // Its context may be on a silent node.
 		if _, err := n.StopID(ctx, id, cause); err != nil && !errors.Is(err, ErrNotFound) {
 			return nil, err
 		}
@@ -71,8 +71,8 @@ type cancellation struct {
 	cause error
 
 	canceled []journal.Target
-	ending   []journal.Target  // What somebody else has canceled before.
-	silent   []identity.NodeID // The nodes that did not answer in the last round.
+	ending   []journal.Target // What somebody else has canceled before.
+	doubt    string           // Why the last round may have missed something, or empty.
 }
 
 // run returns nil if it has found something, and has told all of it.
@@ -81,17 +81,17 @@ func (c *cancellation) run(ctx context.Context) error {
 		more, unanswered, err := c.round(ctx)
 		found := len(c.canceled)+len(c.ending) > 0
 		switch {
-		case err != nil && ctx.Err() != nil && len(c.silent) > 0:
-			return inDoubt{c.id, c.silent}
+		case err != nil && ctx.Err() != nil && c.doubt != "":
+			return inDoubt{c.id, c.doubt}
 		case err != nil:
 			return err
 		case more && (found || time.Now().Before(deadline)):
 		case found && !unanswered:
 			return nil
-		case len(c.silent) == 0:
+		case c.doubt == "":
 			return unknownID(c.id)
 		case time.Now().After(deadline) || !wait(ctx, doubtPause):
-			return inDoubt{c.id, c.silent}
+			return inDoubt{c.id, c.doubt}
 		}
 	}
 }
@@ -103,7 +103,7 @@ func (c *cancellation) round(ctx context.Context) (more, unanswered bool, err er
 	if err != nil {
 		return false, false, err
 	}
-	c.silent, c.ending = found.Silent, nil
+	c.doubt, c.ending = doubtOf(found), nil
 	before := len(c.canceled)
 	for i, failure := range c.node.engine.CancelAll(ctx, found.Targets, c.cause) {
 		switch t := found.Targets[i]; {
@@ -116,7 +116,7 @@ func (c *cancellation) round(ctx context.Context) (more, unanswered bool, err er
 		case errors.Is(failure, ErrNotFound): // It has just ended. A request may have become a run.
 			more = more || t.IsRequest()
 		case errors.Is(failure, ErrUnreachable), errors.As(failure, new(*TooSlow)):
-			c.silent, unanswered = append(c.silent, t.Actor.Node), true
+			c.doubt, unanswered = noAnswer(t.Actor.Node), true
 		default:
 			err = errors.Join(err, failure)
 		}
@@ -131,8 +131,8 @@ func (n *Node) Locate(ctx context.Context, id string) ([]journal.Target, error) 
 		return nil, err
 	case len(found.Targets) > 0:
 		return found.Targets, nil
-	case len(found.Silent) > 0:
-		return nil, inDoubt{id, found.Silent}
+	case doubtOf(found) != "":
+		return nil, inDoubt{id, doubtOf(found)}
 	}
 	return nil, unknownID(id)
 }
@@ -169,24 +169,34 @@ func (e unknownID) Error() string {
 func (unknownID) Is(target error) bool { return target == ErrNotFound }
 
 // An inDoubt says that what has an id may run on a node that does not answer. It matches [ErrUnreachable].
-type inDoubt struct {
-	id     string
-	silent []identity.NodeID
-}
+type inDoubt struct{ id, why string }
 
 func (e inDoubt) Error() string {
-	var names []string
-	for _, n := range e.silent[:min(3, len(e.silent))] {
-		names = append(names, n.String())
-	}
-	if more := len(e.silent) - len(names); more > 0 {
-		names = append(names, fmt.Sprintf("%d more", more))
-	}
-	return fmt.Sprintf("what has the id %s may still run: no answer from %s", e.id, strings.Join(names, ", "))
+	return fmt.Sprintf("what has the id %s may still run: %s", e.id, e.why)
 }
 
 // Is reports whether target is [ErrUnreachable].
 func (inDoubt) Is(target error) bool { return target == ErrUnreachable }
+
+// doubtOf returns why a registrar's search may have missed something, or "".
+func doubtOf(found journal.Located) string {
+	if len(found.Silent) > 0 {
+		return noAnswer(found.Silent...)
+	}
+	return found.Doubt
+}
+
+// noAnswer names the first few nodes that did not answer.
+func noAnswer(nodes ...identity.NodeID) string {
+	var names []string
+	for _, n := range nodes[:min(3, len(nodes))] {
+		names = append(names, n.String())
+	}
+	if more := len(nodes) - len(names); more > 0 {
+		names = append(names, fmt.Sprintf("%d more", more))
+	}
+	return "no answer from " + strings.Join(names, ", ")
+}
 
 // BeginRequest is [Node.As] for work that [Node.CancelID] can cancel by uuid from any node, also while
 // the work has no context, as when it waits for a worker. The ctx that it returns is then done, with

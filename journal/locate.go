@@ -43,6 +43,8 @@ type Locator struct {
 	// Match is used in place of Known if it is set. It returns only actors for which is returns true, so
 	// that nobody copies all. Its nodes include those that may be alive.
 	Match func(is func(identity.ActorID) bool) ([]identity.NodeID, []identity.ActorID)
+	// Doubt returns why there may be nodes that the registrar does not know, or "". It may be nil.
+	Doubt func() string
 }
 
 // Located is what has an id.
@@ -53,6 +55,8 @@ type Located struct {
 	Silent []identity.NodeID `cbor:"2,keyasint,omitempty"`
 	// More says that there are more Targets than fit into an answer. Those that are being canceled come last.
 	More bool `cbor:"3,keyasint,omitempty"`
+	// Doubt says why there may be nodes that were not asked, or is empty.
+	Doubt string `cbor:"4,keyasint,omitempty"`
 }
 
 // Serve answers nodes until stop is called.
@@ -82,6 +86,9 @@ func (l *Locator) find(id string) (found Located) {
 	isMeant := func(a identity.ActorID) bool { return matches(a.UUID, id) }
 	var nodes []identity.NodeID
 	var actors []identity.ActorID
+	if l.Doubt != nil {
+		found.Doubt = clip(l.Doubt())
+	}
 	if l.Match != nil {
 		nodes, actors = l.Match(isMeant)
 	} else {

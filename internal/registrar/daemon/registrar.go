@@ -316,7 +316,7 @@ func (r *registrar) startService(ctx context.Context, url string) (err error) {
 	if err != nil {
 		return err
 	}
-	if _, err = (&journal.Locator{Bus: r.data, Realm: r.cfg.Realm, Match: r.discovery.Match}).Serve(); err != nil { // Until its bus closes.
+	if _, err = (&journal.Locator{Bus: r.data, Realm: r.cfg.Realm, Match: r.discovery.Match, Doubt: r.doubt}).Serve(); err != nil { // Until its bus closes.
 		return err
 	}
 	if err := r.tellPorts(); err != nil {

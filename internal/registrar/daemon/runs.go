@@ -11,14 +11,21 @@ import (
 // returnTime is how long nodes may take to connect to a registrar that has started.
 const returnTime = 3 * time.Second
 
+// doubt returns why there may be nodes that the registrar does not know, or "".
+func (r *registrar) doubt() string {
+	if err := r.isReady(); err != nil {
+		return err.Error()
+	}
+	if time.Since(r.discovery.Status().Started) < returnTime {
+		return "the registrar has just started"
+	}
+	return ""
+}
+
 // runs returns what finds the runs of all nodes.
 func (r *registrar) runs() *journal.RunIndex {
 	return &journal.RunIndex{Collector: r.journal, Nodes: func() (alive []identity.NodeID, doubt string) {
-		if err := r.isReady(); err != nil {
-			doubt = err.Error()
-		} else if time.Since(r.discovery.Status().Started) < returnTime {
-			doubt = "the registrar has just started"
-		}
+		doubt = r.doubt()
 		for _, n := range r.discovery.Nodes() {
 			if n.State != discovery.StateEvicted {
 				alive = append(alive, n.Node)
