@@ -77,7 +77,7 @@ type cancellation struct {
 
 // run returns nil if it has found something, and has told all of it.
 func (c *cancellation) run(ctx context.Context) error {
-	for deadline := time.Now().Add(2 * c.node.cfg.LinkTimeout); ; {
+	for deadline := c.node.doubtDeadline(); ; {
 		more, unanswered, err := c.round(ctx)
 		found := len(c.canceled)+len(c.ending) > 0
 		switch {
@@ -124,18 +124,24 @@ func (c *cancellation) round(ctx context.Context) (more, unanswered bool, err er
 	return more || found.More && len(c.canceled) > before, unanswered, err
 }
 
-// Locate returns what [Node.CancelID] would cancel now, and has the same errors. It asks only once.
+// Locate returns what [Node.CancelID] would cancel now. It waits as long for silent nodes, and has the same errors.
 func (n *Node) Locate(ctx context.Context, id string) ([]journal.Target, error) {
-	switch found, err := n.locate(ctx, id); {
-	case err != nil:
-		return nil, err
-	case len(found.Targets) > 0:
-		return found.Targets, nil
-	case doubtOf(found) != "":
-		return nil, inDoubt{id, doubtOf(found)}
+	for deadline := n.doubtDeadline(); ; {
+		switch found, err := n.locate(ctx, id); {
+		case err != nil:
+			return nil, err
+		case len(found.Targets) > 0:
+			return found.Targets, nil
+		case doubtOf(found) == "":
+			return nil, unknownID(id)
+		case time.Now().After(deadline) || !wait(ctx, doubtPause):
+			return nil, inDoubt{id, doubtOf(found)}
+		}
 	}
-	return nil, unknownID(id)
 }
+
+// doubtDeadline returns until when a search that begins now waits for silent nodes.
+func (n *Node) doubtDeadline() time.Time { return time.Now().Add(2 * n.cfg.LinkTimeout) }
 
 func (n *Node) locate(ctx context.Context, id string) (found journal.Located, err error) {
 	if !journal.IsID(id) {

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"time"
 
@@ -266,8 +268,9 @@ func (s *search) hear(h heard) {
 	if s.lines[h.actor] != h.line { // The search has left that line.
 		return
 	}
-	if h.what == spread.Waits && h.place.Lacks(s.wanted) { // It would refuse the job, after the wait.
+	if h.what == spread.Waits && h.place.Lacks(s.wants()) { // It would refuse the job, after the wait.
 		h.what = spread.Unfit
+		s.unfit = cmp.Or(s.unfit, fmt.Errorf("%w: actor %q declares %q, not %q", ErrNoEndpoint, s.name, strings.Split(h.place.Endpoints, "\n"), s.wants()[0]))
 	}
 	switch _, isCanceled := errors.AsType[*Canceled](h.err); h.what {
 	case spread.Waits:
@@ -281,6 +284,14 @@ func (s *search) hear(h heard) {
 		}
 	}
 	s.orders = s.seeker.Hear(h.actor, h.what)
+}
+
+// wants returns the endpoints of which the job needs one, as far as they are known.
+func (s *search) wants() []string {
+	if endpoint, ok := s.ctx.Value(spread.WantedKey{}).(string); ok {
+		return []string{endpoint}
+	}
+	return s.wanted
 }
 
 // follow watches the name, so that the job also waits for actors that come later.

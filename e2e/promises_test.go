@@ -135,6 +135,9 @@ func TestExec_behavesAsAShell(t *testing.T) {
 	s.wants(`$node exec sh -- '(setsid sleep 1000 &); echo done'`, 0, `^done\nwarning: sh: 1 process of the job was killed`)
 	s.answers(s.send("POST", work.url+shRoute, job("sleep 1000 &")), 200, `"result":{"warning":"1 process of the job was killed`)
 
+	s.wants(`$node exec sh -- 'exec > >(sleep 0.1; cat; seq 100000); head -c 60000 /dev/zero' | (sleep 2; tail -1)`, 0, `^100000\n$`)
+	s.wants(`$node exec sh -- 'yes &' | (sleep 3; cat >/dev/null); exit ${PIPESTATUS[0]}`, 1, `output is incomplete`)
+
 	const mixed = `'for i in $(seq 200); do echo $i; echo e$i >&2; done'`
 	for _, flags := range []string{"", "--unattended 1m"} {
 		s.wants(`$node exec `+flags+` sh -- `+mixed+` 2>&1 | grep -v ^run | cmp - <(bash -c `+mixed+` 2>&1)`, 0, `^$`)
@@ -145,6 +148,7 @@ func TestExec_behavesAsAShell(t *testing.T) {
 	for _, flags := range []string{"", "--unattended 1m"} {
 		s.wants(`rm -f hangs; (until [ -e hangs ]; do sleep 0.05; done; kill $$) & exec $node exec `+flags+` sh -- `+hangs, 143, `stuck in step 3\n`)
 	}
+	s.wants(`rm -f hangs; (until [ -e hangs ]; do sleep 0.05; done; kill $$) & exec $node exec sh -- 'exec > >(trap "" INT TERM; touch sorts; exec sort); until [ -e sorts ]; do sleep 0.05; done;'`+hangs, 143, `stuck in step 3\n`)
 	s.wants(`rm hangs; id=$($node exec -d sh -- `+hangs+`); until [ -e hangs ]; do sleep 0.05; done; $node cancel $id; $node attach $id`, 1, `stuck in step 3\n.*canceled by carol`)
 
 	s.wants(`$node exec sh -- 'while :; do echo line; sleep 0.05; done' | head -1; exit ${PIPESTATUS[0]}`, 141, `^line\n$`)
@@ -179,6 +183,13 @@ func TestCancel_waitsForTheCleanupOrKills(t *testing.T) {
 	s.wants(`(true`+begun+`kill $$) & exec $node exec --kill sh -- '`+stubborn+`'`, 143, ``)
 	s.wants(`$node exec --kill --timeout 2s sh -- '`+stubborn+`'`, 4, `not done within`)
 	s.wants(`$node exec --kill --timeout 2s --unattended 1m sh -- '`+stubborn+`'; rm -f begun`, 0, `not done within`)
+	for _, route := range []string{"/v1/contexts/", "/v1/runs/"} { // A kill after a timeout.
+		unattended := map[bool]string{true: "1m", false: "0"}[route == "/v1/runs/"]
+		resp := s.send("POST", work.url+shRoute, job(`trap "touch late" INT; while :; do sleep 1; done`), "X-Request-Timeout: 2s", "X-Tandem-Unattended: "+unattended)
+		s.wants(`until [ -e late ]; do sleep 0.05; done; rm late`, 0, ``)
+		s.answers(s.send("DELETE", work.url+route+resp.Header.Get("X-Tandem-Context")+"?kill=true", ""), 200, "")
+		s.answers(resp, 200, `"outcome":"deadline"`)
+	}
 	for name, kill := range map[string]func(id string){
 		"gateway": func(id string) { s.answers(s.send("DELETE", work.url+"/v1/contexts/"+id+"?kill=true", ""), 200, id) },
 		"registrar": func(id string) {
@@ -207,8 +218,10 @@ func TestCancel_saysWhenItIsInDoubt(t *testing.T) {
 	other, work := s.node("other", "{}"), s.node("work", shPool)
 	resp := s.send("POST", work.url+shRoute, job("sleep 1000"))
 	route := other.url + "/v1/contexts/" + resp.Header.Get("X-Tandem-Context")
+	waiting := s.send("POST", work.url+shRoute, job("true"), asStream, "X-Tandem-Unattended: 1m").Header.Get("X-Tandem-Run")
 	resume := strike(t, work.program, syscall.SIGSTOP)
 	s.answers(s.send("DELETE", route, ""), 503, `"code":"in-doubt"`)
+	s.answers(s.send("DELETE", other.url+"/v1/runs/"+waiting, ""), 503, `"code":"in-doubt"`) // By now the node may be evicted.
 	resume()
 	eventually(t, "a cancel that succeeds", func() bool { return s.send("DELETE", route, "").StatusCode == 200 })
 	s.answers(resp, 200, `"outcome":"canceled"`)
@@ -232,6 +245,8 @@ func TestQueue_tellsCancelsAndDrains(t *testing.T) {
 	third, run := waits(2, "X-Tandem-Unattended: 1m")
 	s.wants(`$node cancel `+id, 0, `canceled request`)
 	s.answers(second, 200, `"canceller":"carol"`)
+	s.wants(`until $node explain `+id+` | grep 'canceled by carol'; do sleep 0.05; done`, 0, ``)
+	s.answers(s.send("POST", gate.url+"/v1/actors/sh/none", "", asStream), 404, "endpoint-not-found")
 	s.answers(s.send("DELETE", work.url+"/v1/runs/"+run+"?reason=no", ""), 200, `"state":"canceled"`)
 	s.answers(third, 200, `"reason":"no"`)
 

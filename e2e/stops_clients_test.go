@@ -135,7 +135,7 @@ func startInGo(c *cell) *client {
 		defer stop()
 		var output string
 		err := n.Spread(ctx, c.pool, func(p *cluster.Portal) (err error) {
-			output, err = runJSON(ctx, new(gateway.Caller), pool.UntilEnd(p), c.argument())
+			output, err = runJSON(ctx, new(gateway.Caller), pool.WaitForCleanup(p), c.argument())
 			return err
 		})
 		return fmt.Sprint(output, " ", err)

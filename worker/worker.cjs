@@ -110,7 +110,7 @@ function serve(endpoints) {
     } catch (e) {
       end = failure(e);
     }
-    if (job.signal.aborted) end = { frame: "canceled" };
+    if (job.signal.aborted) end = { frame: "canceled", trace: "trace" in end ? end.trace : undefined };
     current.id = 0; // What still comes for this job is dropped, so nothing waits to be read.
     input.resume();
     try {

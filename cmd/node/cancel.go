@@ -159,6 +159,10 @@ func stillEnding(id string) error {
 
 // tellRun prints how a run has ended.
 func tellRun(cmd *cobra.Command, run journal.Run) error {
+	if run.Actor.IsZero() { // It has never had a worker.
+		_, err := fmt.Fprintf(cmd.OutOrStdout(), "canceled request %s, which had not begun\n", journal.Short(run.ID))
+		return err
+	}
 	verdict := run.Verdict()
 	switch run.State {
 	case journal.RunCanceled:

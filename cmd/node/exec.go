@@ -279,7 +279,7 @@ func (e *execution) work(ctx context.Context, n *cluster.Node) error {
 	defer patience.Stop()
 	err := n.Spread(limited, e.actor, func(p *cluster.Portal) error {
 		patience.Stop()
-		return e.call(limited, pool.UntilEnd(p).OnEnd(func(s cluster.State) { e.ended(p, s) }))
+		return e.call(limited, pool.WaitForCleanup(p).OnEnd(func(s cluster.State) { e.ended(p, s) }))
 	})
 	if e.unattended > 0 {
 		if err == nil {
@@ -482,7 +482,7 @@ func (e *execution) explain(ctx context.Context, n *cluster.Node, err error) err
 	case errors.Is(err, context.DeadlineExceeded) && limited && !time.Now().Before(deadline): // Otherwise it is a deadline of the endpoint's own.
 		return cli.Errorf(cli.Timeout, "the work was canceled; give it more time with --timeout", "%s: not done within %v", e.actor, e.timeout)
 	case errors.Is(err, cluster.ErrStarting):
-		return cli.Errorf(cli.Failed, "try again in a moment, or wait for it with: "+cli.Line("registrar wait", e.actor), "%w", err)
+		return cli.Errorf(cli.Failed, "try again in a moment", "%w", err)
 	case errors.Is(err, cluster.ErrNoEndpoint):
 		return cli.Errorf(cli.NotFound, "name one of its endpoints: "+cli.Line("node exec", e.actor)+"/ENDPOINT", "%w", err)
 	case errors.Is(err, cluster.ErrNotFound):

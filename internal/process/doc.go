@@ -31,7 +31,8 @@
 //
 // [Tree.Stop] ends a program in steps, each with a time limit, see [Ladder]: it asks
 // in the program's own protocol, then sends SIGINT, then SIGTERM, and at last kills
-// the whole tree.
+// the whole tree. What a program leaves behind is killed when it ends, or with
+// [Command].Linger a second later.
 //
 // # This program, started again
 //

@@ -11,9 +11,6 @@ import (
 // makes it the leader of a process group, too.
 func apart() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
 
-// signalGroup sends sig to the group of p.
-func signalGroup(p *os.Process, sig syscall.Signal) { _ = syscall.Kill(-p.Pid, sig) }
-
 // endedBy returns the signal that ended a process.
 func endedBy(s *os.ProcessState) syscall.Signal {
 	if status, ok := s.Sys().(syscall.WaitStatus); ok && status.Signaled() {
@@ -21,6 +18,3 @@ func endedBy(s *os.ProcessState) syscall.Signal {
 	}
 	return 0
 }
-
-// groupLives reports whether the group of p has a process.
-func groupLives(p *os.Process) bool { return syscall.Kill(-p.Pid, 0) == nil }

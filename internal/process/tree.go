@@ -74,8 +74,8 @@ type Exit struct {
 	Rung Rung
 	// Spent is the time spent on each Rung; the last one ends with the tree.
 	Spent [Killed + 1]time.Duration
-	// Leftovers is how many processes were killed because they still ran when [LingerTime] was
-	// over. On other systems than Linux it is at most 1.
+	// Leftovers is how many processes were killed after the program had ended. It is counted only
+	// with [Command].Linger. On other systems than Linux it is at most 1.
 	Leftovers int
 	// Survivors is how many processes the kernel did not end in time. They are
 	// killed, and go when it lets them. On other systems than Linux it is always
@@ -171,8 +171,8 @@ func (t *Tree) Exit() Exit {
 	}
 }
 
-// Stop ends the tree, by the rungs of its Ladder, and returns when it is done. It does not wait
-// for [Command].Linger.
+// Stop ends the tree, by the rungs of its Ladder, and returns when it is done. With
+// [Command].Linger, the rest of the program's process group gets SIGTERM and [LingerTime] before it is killed.
 //
 // ask, if not nil, asks the program to end, in its own language. Its ctx is
 // done when the program has ended or its time is over, and ask must return
@@ -215,7 +215,43 @@ func (t *Tree) climb(ctx context.Context, ask func(ctx context.Context), asker *
 	}
 	t.demand(ctx, Interrupted, syscall.SIGINT, t.ladder.Interrupt)
 	t.demand(ctx, Terminated, syscall.SIGTERM, t.ladder.Terminate)
+	if t.linger > 0 {
+		t.endGroup(ctx)
+	}
 	t.kill()
+}
+
+// flushTime is how long filters such as tee -i may pass on the last output of a program that was stopped.
+const flushTime = 50 * time.Millisecond
+
+// endGroup lets the rest of the process group end, if the program has ended.
+func (t *Tree) endGroup(ctx context.Context) {
+	select {
+	case <-t.exited:
+	default:
+		return
+	}
+	if !t.awaitGroup(ctx, flushTime) && ctx.Err() == nil {
+		signalGroup(t.PID(), syscall.SIGTERM) // The id of a group that has members is not given to another.
+		t.awaitGroup(ctx, t.linger)
+	}
+}
+
+// awaitGroup waits for at most limit until the program's process group is empty, and reports whether it is.
+func (t *Tree) awaitGroup(ctx context.Context, limit time.Duration) bool {
+	const poll = 2 * time.Millisecond
+	for deadline := time.Now().Add(limit); ; {
+		select {
+		case <-t.done:
+			return true
+		case <-ctx.Done():
+			return false
+		case now := <-time.After(poll):
+			if isEmpty := !groupLives(t.PID()); isEmpty || now.After(deadline) {
+				return isEmpty
+			}
+		}
+	}
 }
 
 // demand sends a signal to the program's group, and waits.

@@ -216,3 +216,15 @@ func Widen(f *os.File) {
 		_ = raw.Control(func(fd uintptr) { _, _ = unix.FcntlInt(fd, unix.F_SETPIPE_SZ, widePipe) }) // Otherwise it stays as it is.
 	}
 }
+
+// IsFull reports whether the pipe of f is more than half full, so that its writers may have had to wait.
+func IsFull(f *os.File) (isFull bool) {
+	if raw, err := f.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { // It fails only if f is closed.
+			size, err := unix.FcntlInt(fd, unix.F_GETPIPE_SZ, 0)
+			used, failure := unix.IoctlGetInt(int(fd), unix.TIOCINQ)
+			isFull = err == nil && failure == nil && 2*used > size
+		})
+	}
+	return isFull
+}

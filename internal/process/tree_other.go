@@ -3,12 +3,12 @@
 package process
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"syscall"
-	"time"
 )
 
 // hold is nothing here: the program's group is all that there is to hold.
@@ -51,33 +51,28 @@ func (t *Tree) watch() {
 	default:
 		t.ended(-1, endedBy(state))
 	}
-	leftovers := t.awaitGroup()
+	leftovers := 0
+	if t.linger > 0 && !t.awaitGroup(context.Background(), t.linger) {
+		leftovers = 1
+	}
 	t.end()
 	_ = t.cmd.Wait() // It cannot find the program any more, but takes the output.
 	t.finish(leftovers, 0)
 }
 
-// awaitGroup waits until the program's group is empty, and returns 1 if it is not when linger is over.
-func (t *Tree) awaitGroup() (leftovers int) {
-	const poll = 5 * time.Millisecond
-	for deadline := time.Now().Add(t.linger); t.linger > 0 && groupLives(t.cmd.Process); time.Sleep(poll) {
-		if time.Now().After(deadline) {
-			return 1
-		}
-	}
-	return 0
-}
-
 // Widen does nothing here: pipes have a fixed size.
 func Widen(*os.File) {}
 
-func (t *Tree) signal(sig syscall.Signal) { signalGroup(t.cmd.Process, sig) }
+// IsFull cannot tell here.
+func IsFull(*os.File) bool { return false }
+
+func (t *Tree) signal(sig syscall.Signal) { signalGroup(t.PID(), sig) }
 
 func (t *Tree) end() {
 	select {
 	case <-t.done: // The id of the group may be another's by now.
 	default:
-		signalGroup(t.cmd.Process, syscall.SIGKILL)
+		signalGroup(t.PID(), syscall.SIGKILL)
 	}
 }
 

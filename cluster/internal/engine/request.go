@@ -28,7 +28,7 @@ func (r *request) cancel(c *fault.Canceled) error {
 	return nil
 }
 
-// BeginRequest is that of package cluster.
+// BeginRequest adds a request, until end is called. It returns the ctx that a cancel by uuid ends.
 func (n *Node) BeginRequest(ctx context.Context, name string, uuid identity.UUID) (_ context.Context, end func(), err error) {
 	r := &request{id: identity.ActorID{Name: name, UUID: uuid, Node: n.ID.Node}}
 	n.mu.Lock()

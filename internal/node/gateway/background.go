@@ -15,8 +15,8 @@ type background struct {
 	wg sync.WaitGroup
 }
 
-// open lets up to limit functions run at once.
-func (b *background) open(limit int) {
+// init lets up to limit functions run at once.
+func (b *background) init(limit int) {
 	b.closing, b.stop = context.WithCancel(context.Background())
 	b.slots = make(chan struct{}, limit)
 }

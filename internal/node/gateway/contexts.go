@@ -148,7 +148,7 @@ func (g *Gateway) cancelContext(ctx context.Context, in *cancelContextInput) (*c
 func (g *Gateway) stopID(ctx context.Context, n *cluster.Node, id string, why Why) (whole string, hasEnded bool, err error) {
 	j, err := g.jobs.find(id)
 	switch {
-	case err == nil && (!why.Kill || j.ctx.Err() == nil): // A kill after a cancel has to go to the worker's node.
+	case err == nil && (!why.Kill || !j.isCanceled()): // A kill after a cancel or a timeout has to go to the worker's node.
 		hasEnded, err = j.cancel(ctx, why)
 		return j.id.String(), hasEnded, err
 	case !journal.IsID(id):

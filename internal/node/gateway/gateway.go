@@ -84,9 +84,9 @@ type Gateway struct {
 	memory  memory
 	sends   chan struct{} // Holds an element for each request that sends messages.
 
-	draining context.Context // Done when work may not wait for a worker any more.
-	refuse   context.CancelFunc
-	later    background
+	draining   context.Context // Done when work may not wait for a worker any more.
+	refuse     context.CancelFunc
+	background background
 }
 
 // New returns a gateway. It does not listen before Serve, and runs nothing before Use.
@@ -96,7 +96,7 @@ func New(cfg Config) *Gateway {
 	g.jobs.max, g.readers.max = g.cfg.MaxContexts, g.cfg.MaxContexts
 	g.jobs.isWork = true
 	g.draining, g.refuse = context.WithCancel(context.Background())
-	g.later.open(g.cfg.MaxContexts)
+	g.background.init(g.cfg.MaxContexts)
 	g.keys.max = g.cfg.MaxKeys
 	g.memory.max = g.cfg.MaxMemory
 	mux := http.NewServeMux()
@@ -178,7 +178,7 @@ func (g *Gateway) Drain(why error) {
 // done, it closes the connections of the others. It may be called twice.
 func (g *Gateway) Close(ctx context.Context) error {
 	g.Drain(errClosed)
-	defer g.later.close()
+	defer g.background.close()
 	return g.web.Close(ctx)
 }
 

@@ -33,29 +33,31 @@ type jobs struct {
 
 	mu     sync.Mutex // Guards what follows.
 	all    map[identity.UUID]*job
-	early  earlyCancels
-	closed error // Why new ones are refused; nil if they are not.
+	early  recent[error]  // Cancels that found no job, which may still come.
+	ended  recent[func()] // MCP calls that have been answered. The function, if any, ends a watch for their cancel.
+	closed error          // Why new ones are refused; nil if they are not.
 }
 
 // A job is a request that runs an endpoint. Clients know it as a context.
 type job struct {
-	id       identity.UUID
-	actor    string
-	endpoint string
-	client   string // Its address.
-	by       string // Who it is.
-	since    time.Time
-	ctx      context.Context         // Of the work; its cause is why it was canceled.
-	stop     context.CancelCauseFunc // Ends the work.
-	release  func()                  // Ends what [cluster.Node.BeginRequest] began, if anything.
-	kills    bool                    // A disconnect leaves the work no time to clean up.
-	given    atomic.Bool             // An actor has got the work.
-	over     chan struct{}           // Closed when the work has ended.
-	failure  error                   // Of the work; to be read after over.
-	writing  atomic.Int64            // When the current or failed write to the client began, counted from since; 0 if there is none.
+	id          identity.UUID
+	actor       string
+	endpoint    string
+	client      string // Its address.
+	by          string // Who it is.
+	since       time.Time
+	ctx         context.Context         // Of the work; its cause is why it was canceled.
+	stop        context.CancelCauseFunc // Ends the work.
+	release     func()                  // Ends what [cluster.Node.BeginRequest] began, if anything.
+	killOnLeave bool                    // A disconnect leaves the work no time to clean up.
+	given       atomic.Bool             // An actor has got the work.
+	over        chan struct{}           // Closed when the work has ended.
+	failure     error                   // Of the work; to be read after over.
+	writing     atomic.Int64            // When the current or failed write to the client began, counted from since; 0 if there is none.
 
-	mu      sync.Mutex // Guards what follows.
-	stream  *Stream    // nil unless values can be sent.
+	mu      sync.Mutex      // Guards what follows.
+	work    context.Context // Derived from ctx, with the timeout; nil until the search for an actor begins.
+	stream  *Stream         // nil unless values can be sent.
 	scope   context.Context
 	started *Stream // The same as stream, but it stays after the end.
 	sending sync.WaitGroup
@@ -78,13 +80,16 @@ func (j *jobs) begin(ctx context.Context, n *cluster.Node, one *job) (_ *job, er
 	case j.all == nil:
 		j.all = make(map[identity.UUID]*job)
 	}
+	if unwatch, _ := j.ended.take(one.id, one.since); unwatch != nil { // The client uses the id again.
+		unwatch()
+	}
 	if ctx = context.WithoutCancel(ctx); !j.isWork {
 		ctx = n.As(ctx, one.by, one.id)
 	} else if ctx, one.release, err = n.BeginRequest(ctx, one.by, one.id); err != nil {
 		return nil, web.Problemf(http.StatusConflict, "id-running", "%v", err)
 	}
 	one.ctx, one.stop = context.WithCancelCause(ctx)
-	if cause := j.early.take(one.id, one.since); cause != nil {
+	if cause, ok := j.early.take(one.id, one.since); ok {
 		one.stop(cause)
 	}
 	j.all[one.id] = one
@@ -103,7 +108,7 @@ func (j *job) left() {
 	if began := time.Duration(j.writing.Load()); began != 0 && time.Since(j.since)-began >= web.WriteTimeout {
 		cause = errSlow
 	}
-	if j.kills {
+	if j.killOnLeave {
 		cause = cluster.Kill(cause)
 	}
 	j.stop(cause)
@@ -137,18 +142,27 @@ func (j *jobs) end(one *job) {
 	one.stop(nil)
 }
 
-// cancelSoon cancels the job of that id because of cause, and reports whether there is one. If not, it
-// cancels one that begins soon.
-func (j *jobs) cancelSoon(id identity.UUID, cause error) (found bool) {
+// answered notes that the MCP call with that id has been answered. unwatch may be nil.
+func (j *jobs) answered(id identity.UUID, unwatch func()) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	one := j.all[id]
-	if one == nil {
-		j.early.add(id, cause, time.Now())
-		return false
+	j.ended.add(id, unwatch, time.Now())
+}
+
+// cancelCall cancels the MCP call with that id because of cause, even if it begins only soon. It reports
+// whether that is all there is to do: the call runs here, or has ended here without starting a run.
+func (j *jobs) cancelCall(id identity.UUID, cause error) (isDone bool) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if one := j.all[id]; one != nil {
+		one.stop(cause)
+		return true
 	}
-	one.stop(cause)
-	return true
+	unwatch, hasEnded := j.ended.get(id, time.Now())
+	if !hasEnded {
+		j.early.add(id, cause, time.Now())
+	}
+	return hasEnded && unwatch == nil
 }
 
 // close cancels all jobs because of cause, and refuses new ones.
@@ -202,6 +216,13 @@ func (j *job) opened(scope context.Context, s *Stream) (closed func()) {
 		stop(errOver)
 		j.sending.Wait()
 	}
+}
+
+// isCanceled reports whether the work has been canceled, or has timed out.
+func (j *job) isCanceled() bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.ctx.Err() != nil || j.work != nil && j.work.Err() != nil
 }
 
 // startedStream returns the stream that the endpoint has started, which may have ended, or nil.

@@ -127,7 +127,7 @@ func (g *Gateway) cancelCall(x *exchange, id identity.UUID, reason string) {
 	if x.kill {
 		cause = cluster.Kill(cause)
 	}
-	if g.jobs.cancelSoon(id, cause) && !x.kill { // A kill may follow another cancel, and then has to go to the worker's node.
+	if g.jobs.cancelCall(id, cause) && !x.kill { // A kill may follow another cancel, and then has to go to the worker's node.
 		return
 	}
 	search := func(ctx context.Context, pauses ...time.Duration) {
@@ -143,7 +143,7 @@ func (g *Gateway) cancelCall(x *exchange, id identity.UUID, reason string) {
 		}
 	}
 	ctx := named(context.WithoutCancel(x.caller(nil)), x.node)
-	if !g.later.Go(ctx, func(ctx context.Context) { search(ctx, cancelPauses...) }) { // Some clients send nothing else until they are answered.
+	if !g.background.Go(ctx, func(ctx context.Context) { search(ctx, cancelPauses...) }) { // Some clients send nothing else until they are answered.
 		search(ctx, 0)
 	}
 }

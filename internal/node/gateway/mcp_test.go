@@ -280,19 +280,32 @@ func TestMCP_kills(t *testing.T) {
 	}
 }
 
-func TestEarlyCancels_areBounded(t *testing.T) {
-	var e earlyCancels
+// Scripts use one id for all calls, although MCP forbids that.
+func TestMCP_anIDMayBeUsedAgain(t *testing.T) {
+	w := newRegistered(t, Config{Tools: testTools})
+	w.spawnTalk()
+	for range 2 {
+		w.says(200, "has started", "POST /mcp", callOf("later", 1, ""), session...)
+	}
+	for range 2 {
+		w.says(200, "not done in time", "POST /mcp", callOf("hurry", 1, ""), session...)
+		w.says(202, "", "POST /mcp", cancelOf(1, ""), session...) // Too late, and not for the next call.
+	}
+}
+
+func TestRecent_isBounded(t *testing.T) {
+	var r recent[int]
 	now, first, last := time.Unix(1e9, 0), identity.New(), identity.New()
-	e.add(first, io.EOF, now)
-	for range maxEarly {
-		e.add(identity.New(), io.EOF, now)
+	has := func(id identity.UUID, after time.Duration) bool { _, ok := r.take(id, now.Add(after)); return ok }
+	r.add(first, 1, now)
+	for range maxRecent {
+		r.add(identity.New(), 2, now)
 	}
-	e.add(last, io.EOF, now)
-	if len(e.byID) > maxEarly || e.take(first, now) != nil || e.take(last, now) == nil || e.take(last, now) != nil {
-		t.Errorf("%d are kept; want only the newest, each for one call", len(e.byID))
+	r.add(last, 3, now)
+	if len(r.byID) > maxRecent || has(first, 0) || !has(last, 0) || has(last, 0) {
+		t.Errorf("%d are kept; want only the newest, until they are taken", len(r.byID))
 	}
-	e.add(last, io.EOF, now)
-	if e.take(last, now.Add(earlyTime)) != nil {
-		t.Error("an old cancel still counts")
+	if r.add(last, 4, now); has(last, recentTime) {
+		t.Error("an old value still counts")
 	}
 }

@@ -209,7 +209,11 @@ func mayWait(err error) bool {
 func (g *Gateway) stopWaiting(ctx context.Context, n *cluster.Node, id string, why Why) (journal.Run, error) {
 	found, err := n.Locate(ctx, id)
 	if err != nil || !found[0].IsRequest() {
-		return findRun(ctx, n, id, tokens.Cancel)
+		run, failure := findRun(ctx, n, id, tokens.Cancel)
+		if failure != nil && errors.Is(err, cluster.ErrUnreachable) {
+			failure = explainID(err)
+		}
+		return run, failure
 	}
 	request := found[0].Actor
 	if refusal := web.RequireOwner(ctx, request.Name, tokens.Cancel); refusal != nil {

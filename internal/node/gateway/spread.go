@@ -10,7 +10,9 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/node/pool"
 	"github.com/tandem-actors/tandem/internal/node/runs"
+	"github.com/tandem-actors/tandem/internal/node/spread"
 	"github.com/tandem-actors/tandem/internal/web"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // errWouldWait refuses work that waits for a worker while the gateway drains.
@@ -20,7 +22,7 @@ var errWouldWait = fmt.Errorf("%w: this gateway is stopping, and no worker is fr
 // calls waits if the work has to wait for a worker. It returns the problem with the work, or nil. If
 // mayHaveRun is false, it is certain that nothing has run.
 func (g *Gateway) spread(ctx context.Context, n *cluster.Node, j *job, waits func(cluster.Waiting), do func(p *cluster.Portal) error) (problem *web.Problem, mayHaveRun bool) {
-	search, refuse := context.WithCancelCause(ctx) // Its end stops no work that has begun.
+	search, refuse := context.WithCancelCause(context.WithValue(ctx, spread.WantedKey{}, j.endpoint)) // Its end stops no work that has begun.
 	defer refuse(nil)
 	unwatch := func() bool { return false }
 	defer func() { unwatch() }()
@@ -32,11 +34,14 @@ func (g *Gateway) spread(ctx context.Context, n *cluster.Node, j *job, waits fun
 	var target identity.ActorID // The actor that has taken the work.
 	var stack string
 	defer close(j.over)
+	j.mu.Lock()
+	j.work = ctx
+	j.mu.Unlock()
 	j.failure = n.Spread(search, j.actor, func(p *cluster.Portal) error {
 		if j.given.Store(true); ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		err := do(pool.UntilEnd(p).OnEnd(func(s cluster.State) { stack = pool.StackOf(s) }))
+		err := do(pool.WaitForCleanup(p).OnEnd(func(s cluster.State) { stack = pool.StackOf(s) }))
 		if j.startedStream() != nil || !isRefusal(p, j.endpoint, err) {
 			target = p.ID()
 		}
@@ -49,12 +54,25 @@ func (g *Gateway) spread(ctx context.Context, n *cluster.Node, j *job, waits fun
 	if remote, ok := errors.AsType[*cluster.RemoteError](j.failure); ok && !mayHaveRun {
 		target = remote.Source
 	}
+	if !mayHaveRun && ctx.Err() != nil {
+		recordCancel(ctx, n, j)
+	}
 	problem = explain(j.failure, target)
 	problem.Stack = stack
 	if mayHaveRun && problem.Code == codeStopping {
 		problem.Hint = "the work had begun, and was canceled; if it may run twice, try again at another node"
 	}
 	return problem, mayHaveRun
+}
+
+// recordCancel adds to the journal who has canceled work that no actor had got. ctx is that of the work.
+func recordCancel(ctx context.Context, n *cluster.Node, j *job) {
+	me, _ := cluster.Self(j.ctx)
+	c, ok := errors.AsType[*cluster.Canceled](context.Cause(ctx))
+	if !ok {
+		c = &cluster.Canceled{Canceller: me, Cause: context.Cause(ctx), Wave: identity.New()}
+	}
+	n.Journal().Add(&journal.Event{Kind: journal.CancelReached, Actor: me, Peer: c.Canceller, Endpoint: j.endpoint, Canceller: c.Canceller, Reason: c.Reason(), Wave: c.Wave})
 }
 
 // isRefusal reports whether err proves that the actor of p has not run the endpoint.

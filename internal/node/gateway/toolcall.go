@@ -51,7 +51,7 @@ type toolCall struct {
 func (g *Gateway) toolHandler(t Tool, schema *jsonschema.Resolved, work func(context.Context, *toolCall) error) mcp.ToolHandler {
 	return func(ctx context.Context, req *mcp.CallToolRequest) (_ *mcp.CallToolResult, err error) {
 		x := ctx.Value(exchangeKey{}).(*exchange)
-		c := &toolCall{tool: t, node: x.node, job: &job{id: x.id, actor: t.Actor, endpoint: t.Endpoint, client: x.request.RemoteAddr, kills: x.kill}}
+		c := &toolCall{tool: t, node: x.node, job: &job{id: x.id, actor: t.Actor, endpoint: t.Endpoint, client: x.request.RemoteAddr, killOnLeave: x.kill}}
 		if c.arg, err = checkArguments(req.Params.Arguments, schema); err != nil {
 			return c.answer(err), nil
 		}
@@ -59,7 +59,10 @@ func (g *Gateway) toolHandler(t Tool, schema *jsonschema.Resolved, work func(con
 			return c.answer(err), nil
 		}
 		x.Header().Set(headerContext, c.job.id.String())
-		defer g.watchAnswer(c)
+		if x.id != (identity.UUID{}) { // A notification can cancel it.
+			defer g.watchAnswer(c)
+		}
+		defer g.passOwnCancel(c)
 		defer g.jobs.end(c.job)
 		defer g.logCancel(c.job)
 		defer x.watch(c.job)()
@@ -77,25 +80,37 @@ func (g *Gateway) toolHandler(t Tool, schema *jsonschema.Resolved, work func(con
 // answerTime is how long the answer to a call may take to reach its client.
 const answerTime = 2 * time.Second
 
-// watchAnswer cancels the run that c has started if the client cancels the call before it can have the
-// answer. The client then ignores the answer, so nobody would know of the run. The job of c has ended.
+// passOwnCancel cancels the run that c has started, if any, if the call was canceled meanwhile. The client
+// ignores the answer then, so nobody would know of the run.
+func (g *Gateway) passOwnCancel(c *toolCall) {
+	if c.run != nil {
+		g.passCancel(c.job.ctx, c.node, *c.run, canceledBy(c.job.ctx))
+	}
+}
+
+// watchAnswer does the same for a cancel that crosses the answer. The job of c has ended.
 func (g *Gateway) watchAnswer(c *toolCall) {
 	if c.run == nil {
+		g.jobs.answered(c.job.id, nil)
 		return
 	}
-	g.passCancel(c.job.ctx, c.node, *c.run, canceledBy(c.job.ctx))
-	g.later.Go(c.job.ctx, func(ctx context.Context) {
-		ctx, end, err := c.node.BeginRequest(ctx, c.job.by, c.job.id)
-		if err != nil { // The client has used the id again.
-			return
-		}
+	request, end, err := c.node.BeginRequest(context.WithoutCancel(c.job.ctx), c.job.by, c.job.id)
+	if err != nil { // The client has used the id again.
+		return
+	}
+	g.jobs.answered(c.job.id, end)
+	isWatched := g.background.Go(request, func(ctx context.Context) {
 		select {
 		case <-time.After(answerTime):
+		case <-request.Done():
 		case <-ctx.Done():
 		}
 		end()
-		g.passCancel(ctx, c.node, *c.run, canceledBy(ctx))
+		g.passCancel(ctx, c.node, *c.run, canceledBy(request))
 	})
+	if !isWatched {
+		end()
+	}
 }
 
 // canceledBy returns the cancel that has ended the request of ctx, or nil if there was none. A disconnect

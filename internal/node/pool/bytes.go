@@ -41,7 +41,7 @@ type Output struct {
 type Exit struct {
 	Status uint8  // As shells have it: the exit status, or 128 and the number of the signal.
 	Signal string `cbor:",omitempty"` // The name of that signal.
-	// Leftovers is how many processes of the job were killed because they still ran a second after the program.
+	// Leftovers is how many processes of the job were killed because they went on after the program.
 	Leftovers int `cbor:",omitempty"`
 }
 
@@ -51,9 +51,9 @@ func (e Exit) Warning() string {
 	case 0:
 		return ""
 	case 1:
-		return fmt.Sprintf("1 process of the job was killed, because it still ran %v after the program had ended", process.LingerTime)
+		return "1 process of the job was killed, because it went on after the program had ended"
 	}
-	return fmt.Sprintf("%d processes of the job were killed, because they still ran %v after the program had ended", e.Leftovers, process.LingerTime)
+	return fmt.Sprintf("%d processes of the job were killed, because they went on after the program had ended", e.Leftovers)
 }
 
 // execs returns the endpoints for [ExecOf]. The name of an endpoint of the user has priority.

@@ -12,12 +12,12 @@ import (
 // up much earlier, unless the job's pool has a long [Ladder].
 const MaxCleanup = time.Hour
 
-// UntilEnd returns a portal whose callers follow a canceled job to its end, and get its last output.
-func UntilEnd(p *cluster.Portal) *cluster.Portal {
+// WaitForCleanup returns a portal whose callers follow a canceled job to its end, and get its last output.
+func WaitForCleanup(p *cluster.Portal) *cluster.Portal {
 	return p.WithCancelGrace(MaxCleanup).WithLateMessages()
 }
 
-// Open opens the endpoint t of p, as [cluster.Task.Open] does with a portal from [UntilEnd]. When ctx is done,
+// Open opens the endpoint t of p, as [cluster.Task.Open] does with a portal from [WaitForCleanup]. When ctx is done,
 // the endpoint is canceled at once, even if body is busy.
 //
 // body reads with the ctx reading, which outlasts a cancel or a failure. So it gets all output, and then
@@ -26,7 +26,7 @@ func Open[Arg, First, Down, Up, Ret any](
 	ctx context.Context, p *cluster.Portal, t cluster.Task[Arg, First, Down, Up, Ret], arg Arg,
 	body func(ctx, reading context.Context, s *cluster.Parent[Down, Up, Ret], first First) error,
 ) (Ret, error) {
-	return t.Open(ctx, UntilEnd(p), arg, func(scope context.Context, s *cluster.Parent[Down, Up, Ret], first First) error {
+	return t.Open(ctx, WaitForCleanup(p), arg, func(scope context.Context, s *cluster.Parent[Down, Up, Ret], first First) error {
 		reading, stop := context.WithCancelCause(context.WithoutCancel(scope))
 		defer stop(nil)
 		defer context.AfterFunc(ctx, func() {
@@ -53,7 +53,7 @@ func endsByOwnCancel(s cluster.State) bool {
 
 // StackOf returns where the work of a context was when it was canceled, if it has said so.
 func StackOf(s cluster.State) string {
-	if c, ok := s.Failure.(*cluster.Canceled); ok { //nolint:errorlint // Likewise.
+	if c, ok := s.Failure.(*cluster.Canceled); ok { //nolint:errorlint // A wrapped one is the cancel of other work.
 		return c.Stack
 	}
 	return ""

@@ -102,16 +102,20 @@ func (e canceledError) Unwrap() error { return e.error }
 // Trace returns what becomes the Stack of the [cluster.Canceled].
 func (e canceledError) Trace() string { return e.stack }
 
-// withStack returns cause with the stack trace of the canceled job, or else the end of its standard error.
+// withStack returns cause with the stack trace of the canceled job, and the end of its standard error.
 func (j *job) withStack(cause error) error {
-	stack := j.stack
-	if stack == "" && j.worker != nil && (j.program == nil || !j.program.sendsStderr) {
-		stack = j.worker.stderr.String()
+	var stderr string
+	switch {
+	case j.stderr != nil:
+		stderr = *j.stderr
+	case j.worker != nil && (j.program == nil || !j.program.sendsStderr):
+		stderr = j.worker.stderr.String()
 	}
+	stack := strings.TrimSpace(fmt.Sprintf("%.*s\n%s", maxTrace, strings.TrimSpace(j.stack), stderr))
 	if stack == "" {
 		return cause
 	}
-	return canceledError{cause, fmt.Sprintf("%.*s", maxTrace, stack)}
+	return canceledError{cause, stack}
 }
 
 const maxStderr = 2 << 10 // How many bytes of standard error an error quotes.

@@ -44,8 +44,9 @@ type job struct {
 
 	worker *proc // The worker that has the job.
 	result value.JSON
-	err    error  // The failure of the job itself.
-	stack  string // Where the job was when it was canceled, if its worker has said so.
+	err    error   // The failure of the job itself.
+	stack  string  // Where the job was when it was canceled, if its worker has said so.
+	stderr *string // The end of its standard error, if its worker has stayed for other jobs. Otherwise nil.
 
 	program *program // What the job runs, if the program has no protocol.
 }

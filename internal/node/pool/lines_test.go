@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/value"
 )
@@ -238,5 +239,25 @@ func TestPool_J01_cancelEndsAPlainCommand(t *testing.T) {
 	}
 	if st := s.pool.Stats(); st.Terminated != 1 {
 		t.Errorf("stats = %+v, want one terminated", st)
+	}
+}
+
+// A nearlyLate is a context whose deadline has come, but that is not done yet.
+type nearlyLate struct{ context.Context }
+
+func (nearlyLate) Deadline() (time.Time, bool) { return time.Now(), true }
+
+// A program that has ended in time must not time out because of what it has left behind.
+func TestPool_leftoversDoNotMakeAJobLate(t *testing.T) {
+	s := open(t, Config{Command: []string{"sh", "-c"}, Protocol: Lines})
+	w, j := new(proc), &job{ctx: nearlyLate{s.ctx()}, program: &program{args: []string{"sleep 1000 &"}}}
+	w.abrupt, w.kill = context.WithCancel(t.Context())
+	streams, err := s.pool.startProgram(t.Context(), w, j)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer streams.close()
+	if exit := awaitProgram(t.Context(), w, j, streams); exit.Code != 0 || exit.Leftovers != 1 || w.abrupt.Err() == nil {
+		t.Errorf("exit = %+v, killed early: %v; want status 0, and one process killed before %v are over", exit, w.abrupt.Err() != nil, process.LingerTime)
 	}
 }

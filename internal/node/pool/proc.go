@@ -240,7 +240,8 @@ func (p *Pool) over(w *proc, in input, why error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if in.event == answered {
+	if in.event == answered && !w.leaving {
+		w.job.stderr = new(w.stderr.String())
 		w.stderr.begin(0) // What its job has written ends with the job.
 	}
 	if !w.leaving {

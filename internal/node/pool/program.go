@@ -87,7 +87,7 @@ func (p *Pool) attend(ctx context.Context, w *proc, j *job, s stdio) error {
 	to := j.program.client
 	to.started(j.talk)
 
-	failed := make(chan error, 3) // There is room for each stream.
+	failed := make(chan error, 4) // There is room for each stream, and for the program.
 	check := func(err error) (ok bool) {
 		if err != nil && j.talk.Err() == nil {
 			failed <- err
@@ -109,13 +109,9 @@ func (p *Pool) attend(ctx context.Context, w *proc, j *job, s stdio) error {
 		}
 	})
 	wg.Go(func() { // Ends with the program, whose end the Ladder limits.
-		select {
-		case <-ctx.Done():
-			process.Widen(s.out) // A slow reader must not keep the program from cleaning up.
-			process.Widen(s.errs)
-		case <-w.tree.Done():
+		if w.exit = awaitProgram(ctx, w, j, s); w.exit.Leftovers > 0 && (process.IsFull(s.out) || process.IsFull(s.errs)) {
+			failed <- errors.New("its output is incomplete: processes of the job still waited for a slow reader after the program had ended, and were killed; have the program wait for them")
 		}
-		w.exit = w.tree.Stop(w.abrupt, nil)
 		j.limitOutput(outputWait)
 		fed()
 		_ = s.in.SetWriteDeadline(time.Unix(1, 0))
@@ -137,6 +133,42 @@ func (p *Pool) attend(ctx context.Context, w *proc, j *job, s stdio) error {
 	default:
 		return to.ended(w.exit, w.stderr.String())
 	}
+}
+
+// resultTime is how long before its deadline a job stops waiting for the processes that its program has left
+// behind. So the job's result is not late.
+const resultTime = 100 * time.Millisecond
+
+// awaitProgram returns when the processes of j are gone. It ends them when ctx is done.
+func awaitProgram(ctx context.Context, w *proc, j *job, s stdio) process.Exit {
+	select {
+	case <-ctx.Done():
+	case <-w.tree.Exited():
+	}
+	select {
+	case <-w.tree.Done():
+		return w.tree.Exit()
+	default: // A slow reader must not keep the processes from ending in time.
+		process.Widen(s.out)
+		process.Widen(s.errs)
+	}
+	var due <-chan time.Time
+	if deadline, ok := j.ctx.Deadline(); ok {
+		due = time.After(time.Until(deadline) - resultTime)
+	}
+	select {
+	case <-w.tree.Done():
+	case <-ctx.Done():
+	case <-due:
+		if ctx.Err() == nil { // So the program has ended by itself.
+			w.kill()
+		}
+	}
+	exit := w.tree.Stop(w.abrupt, nil)
+	if ctx.Err() != nil {
+		exit.Leftovers = 0 // That is what a cancel is for.
+	}
+	return exit
 }
 
 // A stdio has our ends of the standard streams of a program.

@@ -269,8 +269,11 @@ func (c Client) Cancel(ctx context.Context, run journal.Run, reason string) (jou
 	}
 	keeper := c.Node.Service(run.Node, service)
 	ended, err := cancelRun.Call(ctx, keeper, cancellation{run.ID, reason, c.Kill})
-	if c.Kill && IsBadArgument(err) { // The keeper is of an earlier release.
+	switch {
+	case c.Kill && IsBadArgument(err): // The keeper is of an earlier release.
 		return cancelRun.Call(ctx, keeper, cancellation{run.ID, reason, false})
+	case errors.As(err, new(*cluster.LinkLost)): // Its node may have stalled, and be back soon.
+		return cancelRun.Call(ctx, keeper, cancellation{run.ID, reason, c.Kill})
 	}
 	return ended, err
 }

@@ -106,12 +106,13 @@ func (k *Keeper) admit(ctx context.Context, s *start) (*run, error) {
 		unattended: s.Spec.Unattended, output: k.store.open(),
 	}
 	r.Run = journal.Run{ID: s.ID, Actor: s.Actor, Endpoint: s.Spec.Endpoint, By: by, Node: k.node.ID().Node, Kept: true}
-	r.ctx, r.stop = context.WithCancelCause(k.node.As(detached(ctx), by, s.ID))
+	ctx, release := s.Spec.limit(k.node.As(detached(ctx), by, s.ID))
+	r.ctx, r.stop = context.WithCancelCause(ctx)
 	k.all[s.ID] = r
 	k.args += size
 	k.working.Go(func() {
 		defer close(r.done)
-		defer r.stop(nil)
+		defer release()
 		end, err := k.work(r.ctx, r, k.node.Portal(s.Actor), &s.Spec)
 		k.finish(r, size, end, err)
 	})
@@ -270,7 +271,7 @@ func (k *Keeper) cancel(ctx context.Context, c cancellation) (journal.Run, error
 	if c.Reason != "" {
 		why.Cause = errors.New(c.Reason)
 	}
-	if r.stop(why); c.Kill && !errors.Is(context.Cause(r.ctx), why) { // Another cancel was first.
+	if r.stop(why); c.Kill && !errors.Is(context.Cause(r.ctx), why) { // Another cancel was first, or the timeout.
 		k.kill(ctx, r, why)
 	}
 	select {

@@ -36,15 +36,20 @@ func (e timeoutError) Error() string { return fmt.Sprintf("not done within %v", 
 // Unwrap returns [context.DeadlineExceeded].
 func (timeoutError) Unwrap() error { return context.DeadlineExceeded }
 
+// timeout returns how long the work may take.
+func (s *Spec) timeout() time.Duration { return cmp.Or(s.Timeout, DefaultTimeout) }
+
+// limit returns a ctx that is also done when the work has taken that long.
+func (s *Spec) limit(ctx context.Context) (context.Context, context.CancelFunc) {
+	var cause error = timeoutError(s.timeout())
+	if s.Kill {
+		cause = cluster.Kill(cause)
+	}
+	return context.WithTimeoutCause(ctx, s.timeout(), cause)
+}
+
 // work has p do the work of r, and returns its result.
 func (k *Keeper) work(ctx context.Context, r *run, p *cluster.Portal, spec *Spec) (end End, err error) {
-	limit := cmp.Or(spec.Timeout, DefaultTimeout)
-	var late error = timeoutError(limit)
-	if spec.Kill {
-		late = cluster.Kill(late)
-	}
-	ctx, stop := context.WithTimeoutCause(ctx, limit, late)
-	defer stop()
 	p = p.WithBuffer(cluster.Buffer{Size: window, Overrun: cluster.OverrunBlocks}).OnEnd(func(s cluster.State) { end.Stack = pool.StackOf(s) })
 	if spec.Program != nil {
 		end.Exit, err = k.program(ctx, r, p, spec)
@@ -52,7 +57,7 @@ func (k *Keeper) work(ctx context.Context, r *run, p *cluster.Portal, spec *Spec
 		end.Result, err = k.endpoint(ctx, r, p, spec)
 	}
 	if deadline, _ := ctx.Deadline(); errors.Is(err, context.DeadlineExceeded) && !time.Now().Before(deadline) {
-		err = timeoutError(limit) // The actor may have noticed it first.
+		err = timeoutError(spec.timeout()) // The actor may have noticed it first.
 	}
 	return end, err
 }
@@ -74,7 +79,7 @@ func (k *Keeper) endpoint(ctx context.Context, r *run, p *cluster.Portal, spec *
 	if !isTask && p.Refused(err, cluster.ErrWrongKind) {
 		close(r.deaf)
 		defer time.AfterFunc(refusalTime, func() { k.begin(r) }).Stop()
-		if ret, err = cluster.Func[value.JSON, value.JSON](spec.Endpoint).Call(ctx, pool.UntilEnd(p), arg); !isRefusal(p, err) {
+		if ret, err = cluster.Func[value.JSON, value.JSON](spec.Endpoint).Call(ctx, pool.WaitForCleanup(p), arg); !isRefusal(p, err) {
 			k.begin(r)
 		}
 	}

@@ -22,6 +22,10 @@ const Endpoint = "pool:line"
 // MaxLines is in how many lines a caller stands.
 const MaxLines = 16
 
+// A WantedKey is the key of a value in the ctx of a search: the name of the endpoint that its job needs.
+// The job then does not wait for pools that lack it.
+type WantedKey struct{}
+
 // An Ask is what a caller says about its job.
 type Ask struct {
 	Lines  int           `cbor:"lines"`  // In how many lines the caller will stand, with this one.

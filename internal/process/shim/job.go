@@ -80,7 +80,7 @@ const (
 	Started = 's' // the program runs; its pid
 	Failed  = 'f' // it could not be started; the errno
 	Exited  = 'x' // it ended; its wait status
-	Gone    = 'g' // the whole tree is gone and reaped; how many were killed after LingerTime. The last one.
+	Gone    = 'g' // the whole tree is gone and reaped; with Linger, how many were killed after the program. The last one.
 )
 
 // RecordSize is the length of a Record in bytes.

@@ -29,8 +29,7 @@ type shim struct {
 
 	lingers bool             // see Linger
 	timeout <-chan time.Time // fires when LingerTime is over; nil while the program runs
-	overdue bool             // it has fired
-	killed  uint32           // how many were killed because of that
+	killed  uint32           // how many were killed after the program had ended
 }
 
 // Main is all that a shim does. It does not return.
@@ -135,7 +134,7 @@ func (s *shim) run(signals <-chan os.Signal, orders <-chan byte) {
 				_ = syscall.Kill(-s.program, syscall.Signal(order))
 			}
 		case <-s.timeout:
-			s.overdue, s.ending = !s.ending, true
+			s.ending = true
 		case <-tick:
 		}
 		if s.ending && !s.exited {
@@ -174,7 +173,7 @@ func (s *shim) reap() bool {
 				s.ending = true
 			}
 			report(Exited, uint32(status))
-		case err == nil && s.overdue && status.Signal() == syscall.SIGKILL:
+		case err == nil && s.lingers && s.exited && s.ending && status.Signal() == syscall.SIGKILL:
 			s.killed++
 		}
 	}

@@ -1,0 +1,54 @@
+package gateway
+
+import (
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// How long a [recent] keeps a value, and how many it keeps.
+const (
+	recentTime = time.Minute
+	maxRecent  = 4096
+)
+
+// A recent keeps a value for each id for a while. When there are too many, the oldest are dropped.
+type recent[V any] struct {
+	byID  map[identity.UUID]*recentValue[V]
+	order []*recentValue[V] // The oldest first. Some may have been taken or replaced.
+}
+
+type recentValue[V any] struct {
+	id    identity.UUID
+	value V
+	at    time.Time
+}
+
+// add sets the value of id.
+func (r *recent[V]) add(id identity.UUID, value V, now time.Time) {
+	for len(r.order) > 0 && (len(r.order) >= maxRecent || now.Sub(r.order[0].at) >= recentTime) {
+		if oldest := r.order[0]; r.byID[oldest.id] == oldest {
+			delete(r.byID, oldest.id)
+		}
+		r.order[0], r.order = nil, r.order[1:]
+	}
+	if r.byID == nil {
+		r.byID = make(map[identity.UUID]*recentValue[V])
+	}
+	v := &recentValue[V]{id, value, now}
+	r.byID[id], r.order = v, append(r.order, v)
+}
+
+// get returns the value of id.
+func (r *recent[V]) get(id identity.UUID, now time.Time) (value V, ok bool) {
+	if v := r.byID[id]; v != nil && now.Sub(v.at) < recentTime {
+		return v.value, true
+	}
+	return value, false
+}
+
+// take is get, and removes the value.
+func (r *recent[V]) take(id identity.UUID, now time.Time) (value V, ok bool) {
+	defer delete(r.byID, id)
+	return r.get(id, now)
+}
