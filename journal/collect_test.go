@@ -24,12 +24,14 @@ type teller struct {
 	bus *transport.MemoryBus
 }
 
+func nothingRuns(int) ([]journal.Event, int) { return nil, 0 }
+
 // newTeller starts a node that tells its events until the test ends.
 func newTeller(t *testing.T, fabric *transport.Memory, name string) *teller {
 	t.Helper()
 	n := &teller{id: identity.NodeID{Name: name, UUID: identity.New()}, bus: fabric.Attach()}
 	n.Node = journal.NewNode(n.id)
-	if err := n.Serve(n.bus, "", nil); err != nil {
+	if err := n.Serve(n.bus, "", nothingRuns); err != nil {
 		t.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(t.Context())

@@ -51,7 +51,7 @@ type Locator struct {
 type Located struct {
 	// Targets are several if they do the work of one request.
 	Targets []Target `cbor:"1,keyasint,omitempty"`
-	// Silent are the nodes that did not answer.
+	// Silent are the nodes that did not answer. It is empty if none of them can have the id.
 	Silent []identity.NodeID `cbor:"2,keyasint,omitempty"`
 	// More says that there are more Targets than fit into an answer. Those that are being canceled come last.
 	More bool `cbor:"3,keyasint,omitempty"`
@@ -105,6 +105,11 @@ func (l *Locator) find(id string) (found Located) {
 		targets := b.targets(id)
 		found.Targets = append(found.Targets, targets...)
 		found.More = found.More || len(targets) == len(b.Events) && b.Running > len(targets)
+		for i := range b.Events {
+			if e := &b.Events[i]; e.isCall() && e.isMeant(id) && slices.Contains(nodes, e.Peer.Node) && !slices.Contains(found.Silent, e.Peer.Node) {
+				found.Silent, found.Doubt = nil, "" // The node that does the request's work has answered.
+			}
+		}
 	}
 	found.More = found.More || len(found.Targets) > maxBatch
 	found.Targets, found.Silent = found.Targets[:min(len(found.Targets), maxBatch)], found.Silent[:min(len(found.Silent), maxBatch)]
@@ -115,7 +120,7 @@ func (l *Locator) find(id string) (found Located) {
 func (b *batch) targets(id string) (targets []Target) {
 	for i := range b.Events {
 		if e := &b.Events[i]; e.isMeant(id) {
-			targets = append(targets, Target{e.Actor, e.Context, e.Endpoint, e.Peer})
+			targets = append(targets, Target{e.Actor, e.Context, e.Endpoint, e.opener()})
 		}
 	}
 	return targets
@@ -124,7 +129,19 @@ func (b *batch) targets(id string) (targets []Target) {
 // isMeant reports whether id may be that of the running context of e, or of the request for which it runs: a
 // gateway acts for each of its requests under a name with an id of its own.
 func (e *Event) isMeant(id string) bool {
-	return e.Context != (identity.UUID{}) && matches(e.Context, id) || e.Peer.UUID != e.Peer.Node.UUID && matches(e.Peer.UUID, id)
+	by := e.opener()
+	return e.Context != (identity.UUID{}) && matches(e.Context, id) || by.UUID != by.Node.UUID && matches(by.UUID, id)
+}
+
+// isCall reports whether e is of a request that has a context open; see [Node].Requests.
+func (e *Event) isCall() bool { return e.Opener && e.Context == (identity.UUID{}) }
+
+// opener returns for whom the context or request of e runs.
+func (e *Event) opener() identity.ActorID {
+	if e.isCall() {
+		return e.Actor
+	}
+	return e.Peer
 }
 
 // matches reports whether the text of full ends with id. Its beginning is not enough to cancel something: that is

@@ -27,8 +27,9 @@ const (
 type Node struct {
 	// Direct returns the nodes to which this one is connected directly. It may be nil, and is set before Serve.
 	Direct func() []identity.UUID
-	// Requests returns an event for each request that can be canceled at this node. Its Actor and its Peer are
-	// the request. Its Endpoint is that of a context which the request has open, if any. Requests is set like Direct.
+	// Requests returns an event for each request that can be canceled at this node. Its Actor is the request,
+	// and it has no Context. If the request has a context open, Opener is set, and Peer and Endpoint are those
+	// of that context. Otherwise Peer is the request, too. Requests is set like Direct.
 	Requests func() []Event
 
 	id       identity.NodeID

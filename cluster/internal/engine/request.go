@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tandem-actors/tandem/cluster/internal/driver"
 	actorcontext "github.com/tandem-actors/tandem/context"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
@@ -50,17 +51,21 @@ func (n *Node) BeginRequest(ctx context.Context, name string, uuid identity.UUID
 
 // runningRequests returns an event for each request, as [journal.Node].Requests describes them.
 func (n *Node) runningRequests() []journal.Event {
-	endpoints := make(map[identity.UUID]string) // By opener.
+	opened := make(map[identity.UUID]*driver.Side) // By opener.
 	for _, s := range n.allSides() {
 		if s.Which() == actorcontext.Parent && !s.Trail().IsQuiet() {
-			endpoints[s.Me().UUID] = s.Endpoint()
+			opened[s.Me().UUID] = s
 		}
 	}
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	all := make([]journal.Event, 0, len(n.requests))
 	for id, r := range n.requests {
-		all = append(all, journal.Event{Kind: journal.ContextOpened, Actor: r.id, Peer: r.id, Endpoint: endpoints[id]})
+		e := journal.Event{Kind: journal.ContextOpened, Actor: r.id, Peer: r.id}
+		if s := opened[id]; s != nil {
+			e.Opener, e.Peer, e.Endpoint = true, s.Peer(), s.Endpoint()
+		}
+		all = append(all, e)
 	}
 	return all
 }

@@ -1,0 +1,45 @@
+package journal_test
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/transport"
+)
+
+// The context of a request may not have reached its node yet. Only that node's silence is a reason for doubt.
+func TestLocate_aRequestIsInDoubtOnlyIfItsWorkerIsSilent(t *testing.T) {
+	for _, callee := range []string{"awake", "silent"} {
+		synctest.Test(t, func(t *testing.T) {
+			fabric := transport.NewMemory()
+			bus := fabric.Attach()
+			defer bus.Close()
+			gate, silent := identity.NodeID{Name: "gate", UUID: identity.New()}, identity.NodeID{Name: "silent", UUID: identity.New()}
+			nodes := map[string]identity.NodeID{"silent": silent, "awake": newTeller(t, fabric, "awake").id}
+			request := identity.ActorID{Name: "ann", UUID: identity.New(), Node: gate}
+			n := journal.NewNode(gate)
+			n.Requests = func() []journal.Event {
+				return []journal.Event{{Actor: request, Opener: true, Peer: identity.ActorID{Name: "sh", UUID: identity.New(), Node: nodes[callee]}, Endpoint: "run"}}
+			}
+			if err := n.Serve(bus, "", nothingRuns); err != nil {
+				t.Fatal(err)
+			}
+			stop, err := (&journal.Locator{Bus: bus, Known: func() ([]identity.NodeID, []identity.ActorID) {
+				return []identity.NodeID{gate, silent, nodes["awake"]}, nil
+			}}).Serve()
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer stop()
+
+			found, err := journal.Locate(t.Context(), bus, "", request.UUID.String())
+			want := []journal.Target{{Actor: request, Endpoint: "run", Opener: request}}
+			if err != nil || !slices.Equal(found.Targets, want) || slices.Contains(found.Silent, silent) != (callee == "silent") {
+				t.Errorf("a request that calls the %s node: found %+v, %v", callee, found, err)
+			}
+		})
+	}
+}
