@@ -122,9 +122,11 @@ func (d *depot) visits(t *testing.T, all ...*visit) {
 			v.err = d.Use(ctx, v.key, func(ctx context.Context, n int, first bool) error {
 				v.ran, v.v, v.first = true, n, first
 				defer func() { v.cause = context.Cause(ctx) }()
-				select {
-				case <-time.After(v.stays):
-				case <-ctx.Done():
+				if v.stays > 0 { // Timers that are due at once crash the race detector in a bubble: golang/go#76691.
+					select {
+					case <-time.After(v.stays):
+					case <-ctx.Done():
+					}
 				}
 				if v.fails != nil {
 					return v.fails
