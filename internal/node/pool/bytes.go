@@ -64,6 +64,9 @@ func (p *Pool) execs() (all []cluster.Endpoint) {
 			continue
 		}
 		all = append(all, task.Serve(func(ctx context.Context, opener *byteOpener, arg ExecArgs) (Exit, error) {
+			if err := p.admit(ctx); err != nil {
+				return Exit{}, err
+			}
 			args := make([]string, len(arg.Args))
 			for i, a := range arg.Args {
 				args[i] = string(a)

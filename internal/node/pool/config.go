@@ -55,6 +55,10 @@ type Config struct {
 	// StartTimeout is how long a worker may take to be ready for jobs. If zero, a minute.
 	StartTimeout time.Duration `yaml:"start_timeout"`
 
+	// Allow lists the owners that may use the pool; if empty, all may. The owner of a job is the
+	// name of its caller up to the first slash. See [IsNotAllowed].
+	Allow []string `yaml:"allow" sep:","`
+
 	// MeterProvider gets the pool's metrics. If nil, the global one of OpenTelemetry does.
 	MeterProvider metric.MeterProvider `yaml:"-"`
 }
@@ -155,6 +159,13 @@ func (c Config) Check() error {
 			wrong("endpoints: %w", err)
 		} else if slices.Contains(c.Endpoints[:i], name) {
 			wrong("endpoints: %q is listed twice", name)
+		}
+	}
+	for _, owner := range c.Allow {
+		if err := identity.CheckName(owner); err != nil {
+			wrong("allow: %w", err)
+		} else if strings.Contains(owner, "/") {
+			wrong("allow: %q has a slash, and no token proves what follows it; give only the name before the slash", owner)
 		}
 	}
 	if c.Workers < 0 || c.Recycle.Jobs < 0 || c.Recycle.Memory < 0 || c.StartTimeout < 0 {

@@ -93,6 +93,9 @@ func badArgument(endpoint string, why error) error {
 
 // do runs a job. It returns when the worker has answered, or has ended.
 func (p *Pool) do(ctx context.Context, endpoint string, arg value.JSON, opener *child) (value.JSON, error) {
+	if err := p.admit(ctx); err != nil {
+		return nil, err
+	}
 	data, err := fit(arg.OrNull())
 	if err != nil {
 		return nil, badArgument(endpoint, err)

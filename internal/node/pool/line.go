@@ -26,6 +26,9 @@ func (p *Pool) line() cluster.Endpoint {
 
 // stand keeps a caller in line until it leaves, or its job has come.
 func (p *Pool) stand(ctx context.Context, c *waiting, a spread.Ask) (none cluster.None, err error) {
+	if err := p.admit(ctx); err != nil {
+		return none, err
+	}
 	j := &job{ctx: ctx, called: make(chan struct{}), ended: make(chan reason, 1)}
 	j.talk, j.endTalk = context.WithCancel(ctx)
 	defer j.endTalk()

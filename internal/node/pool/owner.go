@@ -1,0 +1,52 @@
+package pool
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// ownerOf returns the owner of a caller's jobs: the caller's name up to the first slash. A gateway
+// calls under the name of the request's token, and puts the client's own claim after a slash.
+func ownerOf(caller identity.ActorID) string {
+	owner, _, _ := strings.Cut(caller.Name, "/")
+	return owner
+}
+
+// typeNotAllowed is the label by which other nodes recognize a notAllowedError.
+const typeNotAllowed = "pool_not_allowed"
+
+// A notAllowedError refuses an owner that [Config].Allow does not list.
+type notAllowedError struct{ owner string }
+
+// Error names the owner and the setting. It does not tell a stranger who is allowed.
+func (e *notAllowedError) Error() string {
+	return fmt.Sprintf("%q may not use this pool; the pool's operator can add that name to its setting allow", e.owner)
+}
+
+// ErrorType returns the label of this error in telemetry.
+func (*notAllowedError) ErrorType() string { return typeNotAllowed }
+
+// IsNotAllowed reports whether a pool, on any node, has refused a job because [Config].Allow does not
+// list the job's owner. The job has not begun.
+func IsNotAllowed(err error) bool {
+	if remote, ok := errors.AsType[*cluster.RemoteError](err); ok {
+		return remote.Type == typeNotAllowed
+	}
+	_, ok := errors.AsType[*notAllowedError](err)
+	return ok
+}
+
+// admit returns an error if the caller of the endpoint that runs in ctx may not use the pool.
+func (p *Pool) admit(ctx context.Context) error {
+	state, _ := cluster.Current(ctx)
+	if owner := ownerOf(state.Peer); len(p.cfg.Allow) > 0 && !slices.Contains(p.cfg.Allow, owner) {
+		return &notAllowedError{owner}
+	}
+	return nil
+}
