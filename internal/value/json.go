@@ -70,11 +70,7 @@ func badByte(data []byte) int {
 func (j JSON) decode(into any, strict bool) error {
 	t := reflect.TypeOf(into).Elem()
 	if isNamedForCBOR(t) {
-		v, err := j.generic()
-		if err != nil {
-			return err
-		}
-		data, err := Marshal(v)
+		data, err := fromJSON("", j)
 		if err != nil {
 			return err
 		}
@@ -92,17 +88,6 @@ func (j JSON) decode(into any, strict bool) error {
 		return nil
 	}
 	return settle(reflect.ValueOf(into).Elem())
-}
-
-// generic returns j in the types that values in interfaces have. A number is an int64 or uint64 if
-// it is written as an integer that fits, and otherwise a float64.
-func (j JSON) generic() (v any, err error) {
-	d := json.NewDecoder(bytes.NewReader(j))
-	d.UseNumber()
-	if err := d.Decode(&v); err != nil {
-		return nil, plainError(err)
-	}
-	return v, settle(reflect.ValueOf(&v).Elem())
 }
 
 // settle replaces every json.Number in the interfaces of v.

@@ -48,11 +48,7 @@ func EncodeRaw(data []byte) []byte {
 func (j JSON) Encode(isOld bool) ([]byte, error) {
 	j = j.OrNull()
 	if isOld {
-		v, err := j.generic()
-		if err != nil {
-			return nil, err
-		}
-		return Encode(v)
+		return fromJSON(mark, j)
 	}
 	b := make([]byte, 0, len(mark)+len(embedded)+9+len(j))
 	return appendBytes(append(append(b, mark...), embedded...), j), nil
@@ -123,7 +119,7 @@ func jsonIn(data []byte) (text JSON, ok bool, err error) {
 	if !ok {
 		return nil, false, nil
 	}
-	r := jsonWriter{rest: rest}
+	r := reader{rest}
 	major, n, _, err := r.head()
 	if err == nil && (major != majorBytes || n != uint64(len(r.rest))) {
 		err = errCut

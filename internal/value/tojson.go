@@ -4,85 +4,39 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/binary"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
 	"math/big"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 	"unicode/utf8"
 )
 
-// Major types and tags of CBOR (RFC 8949).
-const (
-	majorUint = iota
-	majorNegative
-	majorBytes
-	majorText
-	majorArray
-	majorMap
-	majorTag
-	majorSimple
-
-	tagEpoch       = 1
-	tagBig         = 2
-	tagNegativeBig = 3
-	tagJSON        = 262
-
-	endless = math.MaxUint64 // The length of an item that ends with a break.
-	stop    = 0xff           // The break.
-)
-
-var errCut = errors.New("the value is cut")
-
 // toJSON returns a value in CBOR as JSON, with its keys in order. Bytes become base64, times text,
 // and integer keys names, as with encoding/json. What JSON cannot hold is an error.
 func toJSON(data []byte) (JSON, error) {
-	w := &jsonWriter{rest: data}
-	w.text = json.NewEncoder(&w.out)
-	w.text.SetEscapeHTML(false)
-	if err := w.value(MaxDepth); err != nil {
-		return nil, fmt.Errorf("value has no form in JSON: %w", err)
-	}
-	if len(w.rest) > 0 {
-		return nil, errors.New("value has no form in JSON: more follows it")
-	}
-	return w.out.Bytes(), nil
+	return convert(func(out *output) error {
+		w := &jsonWriter{reader: reader{data}, out: out}
+		if err := w.value(MaxDepth); err != nil {
+			return fmt.Errorf("value has no form in JSON: %w", err)
+		}
+		if len(w.rest) > 0 {
+			return errors.New("value has no form in JSON: more follows it")
+		}
+		return nil
+	})
 }
 
-// A jsonWriter reads CBOR from rest, and writes JSON to out.
+// A jsonWriter reads CBOR, and writes JSON to out.
 type jsonWriter struct {
-	rest []byte
-	out  bytes.Buffer
-	text *json.Encoder // Writes to out.
-}
-
-// head reads the head of an item. size is in how many bytes its argument is.
-func (w *jsonWriter) head() (major byte, argument uint64, size int, err error) {
-	if len(w.rest) == 0 {
-		return 0, 0, 0, errCut
-	}
-	first := w.rest[0]
-	major, low := first>>5, first&31
-	switch {
-	case low < 24:
-		w.rest = w.rest[1:]
-		return major, uint64(low), 0, nil
-	case low == 31:
-		w.rest = w.rest[1:]
-		return major, endless, 0, nil
-	case low > 27:
-		return 0, 0, 0, fmt.Errorf("byte %#x begins no value", first)
-	}
-	size = 1 << (low - 24)
-	if len(w.rest) < 1+size {
-		return 0, 0, 0, errCut
-	}
-	var full [8]byte
-	copy(full[8-size:], w.rest[1:])
-	w.rest = w.rest[1+size:]
-	return major, binary.BigEndian.Uint64(full[:]), size, nil
+	reader
+	out     *output
+	scratch [32]byte // For the digits of a number.
 }
 
 // value writes the next item, which may have that many levels.
@@ -96,13 +50,13 @@ func (w *jsonWriter) value(levels int) error {
 	}
 	switch major {
 	case majorUint, majorNegative:
-		w.out.Write(integer(major, n))
+		w.out.write(w.integer(major, n))
 	case majorBytes:
 		b, err := w.bytes(major, n)
 		if err != nil {
 			return err
 		}
-		return w.encode(base64.StdEncoding.EncodeToString(b))
+		w.base64(b)
 	case majorText:
 		b, err := w.bytes(major, n)
 		if err != nil {
@@ -110,11 +64,11 @@ func (w *jsonWriter) value(levels int) error {
 		}
 		return w.string(b)
 	case majorArray:
-		w.out.WriteByte('[')
-		if err := w.parts(n, func() error { return w.value(levels - 1) }); err != nil {
+		w.out.byte('[')
+		if err := w.list(n, func() error { return w.value(levels - 1) }); err != nil {
 			return err
 		}
-		w.out.WriteByte(']')
+		w.out.byte(']')
 	case majorMap:
 		return w.object(n, levels-1)
 	case majorTag:
@@ -125,37 +79,32 @@ func (w *jsonWriter) value(levels int) error {
 	return nil
 }
 
-// integer returns the digits of an integer.
-func integer(major byte, n uint64) []byte {
-	if major == majorUint {
-		return strconv.AppendUint(nil, n, 10)
+// integer returns the digits of an integer. They are valid until the next number is written.
+func (w *jsonWriter) integer(major byte, n uint64) []byte {
+	switch {
+	case major == majorUint:
+		return strconv.AppendUint(w.scratch[:0], n, 10)
+	case n == math.MaxUint64:
+		return []byte("-18446744073709551616")
 	}
-	v := new(big.Int).SetUint64(n)
-	return v.Not(v).Append(nil, 10)
+	return strconv.AppendUint(append(w.scratch[:0], '-'), n+1, 10)
 }
 
-// parts calls part for each of n parts of an item, and writes commas between them.
-func (w *jsonWriter) parts(n uint64, part func() error) error {
-	for i := range n {
-		if n == endless && len(w.rest) > 0 && w.rest[0] == stop {
-			w.rest = w.rest[1:]
-			return nil
-		}
+// list calls part for each of n parts of an item, and writes commas between them.
+func (w *jsonWriter) list(n uint64, part func() error) error {
+	return w.parts(n, func(i int) error {
 		if i > 0 {
-			w.out.WriteByte(',')
+			w.out.byte(',')
 		}
-		if err := part(); err != nil {
-			return err
-		}
-	}
-	return nil
+		return part()
+	})
 }
 
 // object writes a map of n entries.
 func (w *jsonWriter) object(n uint64, levels int) error {
-	w.out.WriteByte('{')
-	names := make(map[string]bool) // Those that a number may have, too.
-	err := w.parts(n, func() error {
+	w.out.byte('{')
+	var numbers numericNames
+	err := w.list(n, func() error {
 		major, n, _, err := w.head()
 		if err != nil {
 			return err
@@ -165,73 +114,100 @@ func (w *jsonWriter) object(n uint64, levels int) error {
 		case majorText:
 			name, err = w.bytes(major, n)
 		case majorUint, majorNegative:
-			name = integer(major, n)
+			name = w.integer(major, n)
 		default:
 			err = errors.New("a key is neither text nor an integer")
 		}
 		if err != nil {
 			return err
 		}
-		if len(name) > 0 && name[0] <= '9' {
-			if names[string(name)] {
-				return fmt.Errorf("two keys are %q", name)
-			}
-			names[string(name)] = true
-		}
+		numbers.add(name)
 		if err := w.string(name); err != nil {
 			return err
 		}
-		w.out.WriteByte(':')
+		w.out.byte(':')
 		return w.value(levels)
 	})
-	w.out.WriteByte('}')
-	return err
+	if err != nil {
+		return err
+	}
+	w.out.byte('}')
+	return numbers.check()
 }
 
-// bytes reads the content of a text or byte string of length n.
-func (w *jsonWriter) bytes(major byte, n uint64) (all []byte, err error) {
-	if n != endless {
-		if n > uint64(len(w.rest)) {
-			return nil, errCut
-		}
-		all, w.rest = w.rest[:n], w.rest[n:]
-		return all, nil
+// numericNames are the names in an object that are integers: the positive ones, and the negative
+// ones. The keys 1 and "1" differ in CBOR, but not in JSON.
+type numericNames [2][]uint64
+
+func (names *numericNames) add(name []byte) {
+	digits, _ := bytes.CutPrefix(name, []byte("-"))
+	if len(digits) == 0 || len(digits) > 20 || digits[0] < '0' || digits[0] > '9' || digits[0] == '0' && len(digits) > 1 {
+		return
 	}
-	for len(w.rest) > 0 && w.rest[0] != stop {
-		m, n, _, err := w.head()
-		if err != nil {
-			return nil, err
-		}
-		if m != major || n == endless {
-			return nil, errors.New("a part of a string is no string")
-		}
-		part, err := w.bytes(major, n)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, part...)
+	if n, err := strconv.ParseUint(string(digits), 10, 64); err == nil {
+		sign := len(name) - len(digits)
+		names[sign] = append(names[sign], n)
 	}
-	if len(w.rest) == 0 {
-		return nil, errCut
-	}
-	w.rest = w.rest[1:]
-	return all, nil
 }
 
-// string writes text.
+// check returns an error if a name was added twice.
+func (names *numericNames) check() error {
+	for sign, numbers := range names {
+		slices.Sort(numbers)
+		for i := 1; i < len(numbers); i++ {
+			if numbers[i] == numbers[i-1] {
+				return fmt.Errorf(`two keys are "%s%d"`, "-"[:sign], numbers[i])
+			}
+		}
+	}
+	return nil
+}
+
+// pieceSize is how many bytes of a long string are converted at a time. Base64 needs a multiple of 3.
+const pieceSize = 3 << 10
+
+// base64 writes data as text in base64.
+func (w *jsonWriter) base64(data []byte) {
+	var text [pieceSize / 3 * 4]byte
+	w.out.byte('"')
+	for piece := range slices.Chunk(data, pieceSize) {
+		w.out.write(base64.StdEncoding.AppendEncode(text[:0], piece))
+	}
+	w.out.byte('"')
+}
+
+// string writes text, with the escapes of encoding/json other than those for HTML.
 func (w *jsonWriter) string(text []byte) error {
 	if !utf8.Valid(text) {
 		return fmt.Errorf("text %.40q is not UTF-8; return bytes, which become base64", text)
 	}
-	return w.encode(string(text))
+	w.out.byte('"')
+	for {
+		i := bytes.IndexFunc(text, func(r rune) bool { return r < ' ' || r == '"' || r == '\\' || r == '\u2028' || r == '\u2029' })
+		if i < 0 {
+			break
+		}
+		r, size := utf8.DecodeRune(text[i:])
+		w.out.write(text[:i])
+		if short := strings.IndexRune("\"\\\b\f\n\r\t", r); short >= 0 {
+			w.out.write([]byte{'\\', `"\bfnrt`[short]})
+		} else {
+			w.out.write(hex.AppendEncode(append(w.scratch[:0], `\u`...), []byte{byte(r >> 8), byte(r)}))
+		}
+		text = text[i+size:]
+	}
+	w.out.write(text)
+	w.out.byte('"')
+	return nil
 }
 
-// encode writes what encoding/json writes for v.
+// encode writes what encoding/json writes for v, a number or a time.
 func (w *jsonWriter) encode(v any) error {
-	if err := w.text.Encode(v); err != nil {
+	text, err := json.Marshal(v)
+	if err != nil {
 		return plainError(err)
 	}
-	w.out.Truncate(w.out.Len() - 1) // The newline.
+	w.out.write(text)
 	return nil
 }
 
@@ -240,7 +216,7 @@ func (w *jsonWriter) tagged(tag uint64, levels int) error {
 	switch tag {
 	case tagEpoch:
 		start := w.rest
-		if err := w.skip(levels); err != nil {
+		if _, _, _, err := w.head(); err != nil { // A number is all head.
 			return err
 		}
 		var t time.Time
@@ -262,23 +238,16 @@ func (w *jsonWriter) tagged(tag uint64, levels int) error {
 		}
 		if tag == tagJSON {
 			text, err := ParseJSON(b)
-			w.out.Write(text)
+			w.out.write(text)
 			return err
 		}
 		v := new(big.Int).SetBytes(b)
 		if tag == tagNegativeBig {
 			v.Not(v)
 		}
-		w.out.Write(v.Append(nil, 10))
+		w.out.write(v.Append(nil, 10))
 		return nil
 	}
-	return w.value(levels)
-}
-
-// skip reads the next item.
-func (w *jsonWriter) skip(levels int) error {
-	length := w.out.Len()
-	defer func() { w.out.Truncate(length) }()
 	return w.value(levels)
 }
 
@@ -298,11 +267,11 @@ func (w *jsonWriter) simple(n uint64, size int) error {
 	}
 	switch n {
 	case 20:
-		w.out.WriteString("false")
+		w.out.write([]byte("false"))
 	case 21:
-		w.out.WriteString("true")
+		w.out.write([]byte("true"))
 	case 22, 23: // Null and undefined.
-		w.out.WriteString(Null)
+		w.out.write([]byte(Null))
 	default:
 		return fmt.Errorf("simple value %d", n)
 	}
@@ -311,10 +280,13 @@ func (w *jsonWriter) simple(n uint64, size int) error {
 
 // float writes a number as encoding/json writes one of that many bits.
 func (w *jsonWriter) float(f float64, bits int) error {
-	if math.IsNaN(f) || math.IsInf(f, 0) {
+	switch size := math.Abs(f); {
+	case math.IsNaN(f) || math.IsInf(f, 0):
 		return fmt.Errorf("%v", f)
-	}
-	if bits == 32 {
+	case size == 0 || size > 1e-5 && size < 1e20: // These have no exponent, and need no allocation.
+		w.out.write(strconv.AppendFloat(w.scratch[:0], f, 'f', -1, bits))
+		return nil
+	case bits == 32:
 		return w.encode(float32(f))
 	}
 	return w.encode(f)

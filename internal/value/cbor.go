@@ -1,0 +1,131 @@
+package value
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+)
+
+// Major types and tags of CBOR (RFC 8949).
+const (
+	majorUint = iota
+	majorNegative
+	majorBytes
+	majorText
+	majorArray
+	majorMap
+	majorTag
+	majorSimple
+
+	tagEpoch       = 1
+	tagBig         = 2
+	tagNegativeBig = 3
+	tagJSON        = 262
+
+	itemFalse = 0xf4
+	itemTrue  = 0xf5
+	itemNull  = 0xf6
+
+	endless = math.MaxUint64 // The length of an item that ends with a break.
+	stop    = 0xff           // The break.
+)
+
+var errCut = errors.New("the value is cut")
+
+// appendHead appends the head of an item in its shortest form.
+func appendHead(b []byte, major byte, n uint64) []byte {
+	switch major <<= 5; {
+	case n < 24:
+		return append(b, major|byte(n))
+	case n <= math.MaxUint8:
+		return append(b, major|24, byte(n))
+	case n <= math.MaxUint16:
+		return binary.BigEndian.AppendUint16(append(b, major|25), uint16(n))
+	case n <= math.MaxUint32:
+		return binary.BigEndian.AppendUint32(append(b, major|26), uint32(n))
+	}
+	return binary.BigEndian.AppendUint64(append(b, major|27), n)
+}
+
+// appendInt appends an integer.
+func appendInt(b []byte, n int64) []byte {
+	if n < 0 {
+		return appendHead(b, majorNegative, uint64(^n))
+	}
+	return appendHead(b, majorUint, uint64(n))
+}
+
+// A reader reads items of CBOR from rest.
+type reader struct{ rest []byte }
+
+// head reads the head of an item. size is in how many bytes its argument is.
+func (r *reader) head() (major byte, argument uint64, size int, err error) {
+	if len(r.rest) == 0 {
+		return 0, 0, 0, errCut
+	}
+	first := r.rest[0]
+	major, low := first>>5, first&31
+	switch {
+	case low < 24:
+		r.rest = r.rest[1:]
+		return major, uint64(low), 0, nil
+	case low == 31:
+		r.rest = r.rest[1:]
+		return major, endless, 0, nil
+	case low > 27:
+		return 0, 0, 0, fmt.Errorf("byte %#x begins no value", first)
+	}
+	size = 1 << (low - 24)
+	if len(r.rest) < 1+size {
+		return 0, 0, 0, errCut
+	}
+	var full [8]byte
+	copy(full[8-size:], r.rest[1:])
+	r.rest = r.rest[1+size:]
+	return major, binary.BigEndian.Uint64(full[:]), size, nil
+}
+
+// bytes reads the content of a text or byte string of length n.
+func (r *reader) bytes(major byte, n uint64) (all []byte, err error) {
+	if n != endless {
+		if n > uint64(len(r.rest)) {
+			return nil, errCut
+		}
+		all, r.rest = r.rest[:n], r.rest[n:]
+		return all, nil
+	}
+	for len(r.rest) > 0 && r.rest[0] != stop {
+		m, n, _, err := r.head()
+		if err != nil {
+			return nil, err
+		}
+		if m != major || n == endless {
+			return nil, errors.New("a part of a string is no string")
+		}
+		part, err := r.bytes(major, n)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, part...)
+	}
+	if len(r.rest) == 0 {
+		return nil, errCut
+	}
+	r.rest = r.rest[1:]
+	return all, nil
+}
+
+// parts calls part for each of the n parts of an array or a map. n may be endless.
+func (r *reader) parts(n uint64, part func(i int) error) error {
+	for i := range n {
+		if n == endless && len(r.rest) > 0 && r.rest[0] == stop {
+			r.rest = r.rest[1:]
+			return nil
+		}
+		if err := part(int(i)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
