@@ -198,7 +198,7 @@ func (p *packer) descend(err error) (label string, marks []mark, core error) {
 // marks returns the marks of err itself, without those of errors that it wraps.
 func (p *packer) marks(err error) (marks []mark) {
 	if k := p.types.byType(reflect.TypeOf(err)); k != nil {
-		detail, e := value.Marshal(err)
+		detail, e := value.MarshalError(err)
 		if e != nil {
 			detail = nil // Label and text remain.
 		}

@@ -1,6 +1,7 @@
 package value
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -17,7 +18,9 @@ const (
 	majorMap
 	majorTag
 	majorSimple
+	majorNone // No item has it.
 
+	tagTime        = 0
 	tagEpoch       = 1
 	tagBig         = 2
 	tagNegativeBig = 3
@@ -29,6 +32,16 @@ const (
 
 	endless = math.MaxUint64 // The length of an item that ends with a break.
 	stop    = 0xff           // The break.
+)
+
+// Tags as they are encoded. Decoders of earlier releases skip the last two.
+const (
+	// tagEmbedded is tag 262: the text in the following byte string is JSON.
+	tagEmbedded = "\xd9\x01\x06"
+	// tagPointer is tag 22098, an indirection. It tells a pointer to a nil value from a nil pointer.
+	tagPointer = "\xd9\x56\x52"
+	// tagOther is a tag of our own. It says that the item is not for the type's UnmarshalCBOR.
+	tagOther = "\xda\x74\x6e\x64\x6d"
 )
 
 var errCut = errors.New("the value is cut")
@@ -114,6 +127,56 @@ func (r *reader) bytes(major byte, n uint64) (all []byte, err error) {
 	}
 	r.rest = r.rest[1:]
 	return all, nil
+}
+
+// content reads a text or byte string.
+func (r *reader) content() ([]byte, error) {
+	major, n, _, err := r.head()
+	if err == nil && major != majorText && major != majorBytes {
+		err = errors.New("neither text nor bytes have arrived")
+	}
+	if err != nil {
+		return nil, err
+	}
+	return r.bytes(major, n)
+}
+
+// item reads the next item of well-formed CBOR, and returns it.
+func (r *reader) item() ([]byte, error) {
+	start := r.rest
+	major, n, _, err := r.head()
+	skip := func(int) error {
+		_, err := r.item()
+		return err
+	}
+	switch {
+	case err != nil:
+	case major == majorBytes || major == majorText:
+		_, err = r.bytes(major, n)
+	case major == majorMap && n != endless:
+		err = r.parts(2*n, skip)
+	case major == majorMap || major == majorArray:
+		err = r.parts(n, skip)
+	case major == majorTag:
+		err = skip(0)
+	}
+	return start[:len(start)-len(r.rest)], err
+}
+
+// cut skips prefix, and reports whether it was there.
+func (r *reader) cut(prefix string) (found bool) {
+	r.rest, found = bytes.CutPrefix(r.rest, []byte(prefix))
+	return found
+}
+
+// cutNull skips null or undefined, and reports whether one was there.
+func (r *reader) cutNull() bool { return r.cut("\xf6") || r.cut("\xf7") }
+
+// skipMarks skips the tags that only say that CBOR follows.
+func (r *reader) skipMarks() {
+	for r.cut(mark) || r.cut("\xd9\xd9\xf7") {
+		continue
+	}
 }
 
 // parts calls part for each of the n parts of an array or a map. n may be endless.

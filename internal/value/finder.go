@@ -73,8 +73,8 @@ func (f *Finder[T]) walk(v reflect.Value, do func(*T)) {
 	case reflect.Map: // Its parts cannot be set.
 		eachEntry(v, func(part reflect.Value) { f.walk(part, do) })
 	case reflect.Struct:
-		for _, field := range v.Fields() {
-			if field.CanSet() || field.Kind() == reflect.Struct { // An embedded struct may have fields that can be set.
+		for sf, field := range v.Fields() {
+			if field.CanSet() || sf.Anonymous && indirect(sf.Type).Kind() == reflect.Struct { // An embedded struct may have fields that can be set.
 				f.walk(field, do)
 			}
 		}

@@ -10,8 +10,8 @@ import (
 )
 
 // fromJSON returns prefix, and then text in CBOR. A number becomes an integer if it is written as
-// one and fits into 64 bits, and otherwise a float64.
-func fromJSON(prefix string, text []byte) ([]byte, error) {
+// one and fits into 64 bits, and otherwise a float64. With keepsDigits, it stays JSON.
+func fromJSON(prefix string, text []byte, keepsDigits bool) ([]byte, error) {
 	if !json.Valid(text) {
 		_, err := ParseJSON(text)
 		return nil, err
@@ -19,7 +19,7 @@ func fromJSON(prefix string, text []byte) ([]byte, error) {
 	return convert(func(out *output) error {
 		out.write([]byte(prefix))
 		for rest := text; len(rest) > 0; {
-			size, err := writeToken(out, rest)
+			size, err := writeToken(out, rest, keepsDigits)
 			if err != nil {
 				return err
 			}
@@ -30,7 +30,7 @@ func fromJSON(prefix string, text []byte) ([]byte, error) {
 }
 
 // writeToken writes the first token of text, which is a part of valid JSON, and returns its size.
-func writeToken(out *output, text []byte) (size int, err error) {
+func writeToken(out *output, text []byte, keepsDigits bool) (size int, err error) {
 	switch text[0] {
 	case ',', ':', ' ', '\t', '\r', '\n':
 	case '[':
@@ -58,6 +58,10 @@ func writeToken(out *output, text []byte) (size int, err error) {
 	default:
 		if size = bytes.IndexAny(text, ",]} \t\r\n"); size < 0 {
 			size = len(text)
+		}
+		if keepsDigits {
+			out.write(append(appendHead([]byte(tagEmbedded), majorBytes, uint64(size)), text[:size]...))
+			return size, nil
 		}
 		return size, writeNumber(out, text[:size])
 	}

@@ -67,32 +67,37 @@ func badByte(data []byte) int {
 }
 
 // decode decodes j into the value that into points to.
-func (j JSON) decode(into any, strict bool) error {
-	t := reflect.TypeOf(into).Elem()
-	if isNamedForCBOR(t) {
-		data, err := fromJSON("", j)
-		if err != nil {
-			return err
-		}
-		return Decode(data, into, strict, func() bool { return true })
+func (j JSON) decode(into any, modes *pair) (err error) {
+	defer catch(&err)
+	v := reflect.ValueOf(into).Elem()
+	p := planOf(v.Type())
+	if !p.has(cborForm) {
+		return j.decodeStd(v, p, modes == strict)
 	}
+	data, err := fromJSON("", j, true)
+	if err != nil {
+		return err
+	}
+	d := decoder{reader: reader{data}, modes: modes, fromJSON: true}
+	return d.value(v, p)
+}
+
+// decodeStd decodes j into v with encoding/json.
+func (j JSON) decodeStd(v reflect.Value, p *plan, strict bool) error {
 	d := json.NewDecoder(bytes.NewReader(j))
 	d.UseNumber()
 	if strict {
 		d.DisallowUnknownFields()
 	}
-	if err := d.Decode(into); err != nil {
+	if err := d.Decode(v.Addr().Interface()); err != nil {
 		return plainError(err)
 	}
-	if !shapeOf(t).watched {
-		return nil
-	}
-	return settle(reflect.ValueOf(into).Elem())
+	return settle(v, p)
 }
 
 // settle replaces every json.Number in the interfaces of v.
-func settle(v reflect.Value) (err error) {
-	replace(v, func(part any) any {
+func settle(v reflect.Value, p *plan) (err error) {
+	replace(v, p, func(part any) any {
 		n, ok := part.(json.Number)
 		if !ok {
 			return part

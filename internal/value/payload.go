@@ -2,10 +2,7 @@ package value
 
 import (
 	"bytes"
-	"cmp"
-	"encoding"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
@@ -16,15 +13,29 @@ import (
 //
 //	raw    a []byte, as it is
 //	CBOR   mark, then the value
-//	JSON   mark, embedded, its length, then the text
+//	JSON   mark, tagEmbedded, its length, then the text
 //
 // The mark tells the last two from the first. To decoders it means "CBOR follows", and they skip
 // it. Its spelling is longer than necessary, so no file begins with it. Nodes of earlier releases
 // do not write it, so their payloads may be raw or CBOR, and they cannot read JSON.
-const (
-	mark     = "\xda\x00\x00\xd9\xf7" // Tag 55799, in five bytes instead of three.
-	embedded = "\xd9\x01\x06"         // Tag 262: the text in the following byte string is JSON.
-)
+const mark = "\xda\x00\x00\xd9\xf7" // Tag 55799, in five bytes instead of three.
+
+// The JSON of a Go value is not always its CBOR, converted: a UUID is text in one and bytes in the
+// other. So a side that has received JSON sends JSON. The caller, who sends first, does not know what
+// the endpoint reads. If it matters, the argument has the mark twice. An endpoint in Go ignores
+// that. One that reads JSON answers with AskForJSON, and the caller calls again.
+
+// AskForJSON is the payload with which an endpoint asks for its argument as JSON.
+var AskForJSON = []byte(mark + "\xff")
+
+// IsAskForJSON reports whether data is [AskForJSON].
+func IsAskForJSON(data []byte) bool { return string(data) == mark+"\xff" }
+
+// OffersJSON reports whether data is an argument whose sender has a better form for a reader of JSON.
+func OffersJSON(data []byte) bool { return bytes.HasPrefix(data, []byte(mark+mark)) }
+
+// IsJSON reports whether data is a payload in JSON.
+func IsJSON(data []byte) bool { return bytes.HasPrefix(data, []byte(mark+tagEmbedded)) }
 
 // Nothing is the payload of an empty struct.
 var Nothing = []byte(mark + "\xa0")
@@ -32,8 +43,33 @@ var Nothing = []byte(mark + "\xa0")
 // IsNothing reports whether data is the payload of an empty struct.
 func IsNothing(data []byte) bool { return string(data) == mark+"\xa0" || string(data) == "\xa0" }
 
-// Encode returns the payload of v.
-func Encode(v any) ([]byte, error) { return marshal(v, mark) }
+// A Role is what a value is to a call.
+type Role uint8
+
+// If the reader cannot decode an Argument or a Result, the caller gets that error. A Message would
+// end the reader's stream, so its sender refuses all that a reader of the same type would.
+const (
+	Message Role = iota
+	Argument
+	Result
+)
+
+// Encode returns the payload of v as a [Message]. The error names the part of v that cannot travel.
+func Encode(v any) ([]byte, error) { return marshal(v, nil, mark, Message) }
+
+// EncodeAs is like [Encode] for a value of the declared type, which may be an interface.
+func EncodeAs(v any, declared reflect.Type, role Role) ([]byte, error) {
+	return marshal(v, declared, mark, role)
+}
+
+// EncodeJSON returns the payload of v for a reader of JSON.
+func EncodeJSON(v any) ([]byte, error) {
+	text, err := marshalJSON(v)
+	if err != nil {
+		return nil, err
+	}
+	return text.Encode(false)
+}
 
 // EncodeRaw returns the payload of data, usually data itself.
 func EncodeRaw(data []byte) []byte {
@@ -48,10 +84,10 @@ func EncodeRaw(data []byte) []byte {
 func (j JSON) Encode(isOld bool) ([]byte, error) {
 	j = j.OrNull()
 	if isOld {
-		return fromJSON(mark, j)
+		return fromJSON(mark, j, false)
 	}
-	b := make([]byte, 0, len(mark)+len(embedded)+9+len(j))
-	return appendBytes(append(append(b, mark...), embedded...), j), nil
+	b := make([]byte, 0, len(mark)+len(tagEmbedded)+9+len(j))
+	return appendBytes(append(append(b, mark...), tagEmbedded...), j), nil
 }
 
 // appendBytes appends data as a byte string of CBOR.
@@ -62,22 +98,24 @@ func appendBytes(b, data []byte) []byte {
 // errUntyped is about bytes that come for something else.
 var errUntyped = errors.New("bytes have arrived: both sides must declare the same type")
 
-// Decode decodes a payload into the value that into points to. If strict is set, struct fields
+// Decode decodes a payload into the value that into points to. If isStrict is set, struct fields
 // that it does not have are an error. isOld is called if it matters whether data is from a node of
 // an earlier release.
-func Decode(data []byte, into any, strict bool, isOld func() bool) error {
+func Decode(data []byte, into any, isStrict bool, isOld func() bool) error {
+	modes := lenient
+	if isStrict {
+		modes = strict
+	}
 	text, isJSON, err := jsonIn(data)
 	switch {
 	case err != nil:
 		return err
 	case isJSON:
-		return text.decode(into, strict)
+		return text.decode(into, modes)
 	case !bytes.HasPrefix(data, []byte(mark)) && !isOld():
 		return errUntyped
-	case strict:
-		return UnmarshalStrict(data, into)
 	}
-	return Unmarshal(data, into)
+	return modes.unmarshal(data, into)
 }
 
 // DecodeRaw returns the []byte whose payload is data.
@@ -115,7 +153,7 @@ func DecodeJSON(data []byte, isOld func() bool) (JSON, error) {
 // jsonIn returns the text of a payload, if that is JSON. The text is a part of data, and not
 // checked.
 func jsonIn(data []byte) (text JSON, ok bool, err error) {
-	rest, ok := bytes.CutPrefix(data, []byte(mark+embedded))
+	rest, ok := bytes.CutPrefix(data, []byte(mark+tagEmbedded))
 	if !ok {
 		return nil, false, nil
 	}
@@ -129,42 +167,11 @@ func jsonIn(data []byte) (text JSON, ok bool, err error) {
 
 // plainError returns the error of a decoder without the name of its package.
 func plainError(err error) error {
+	if err == nil {
+		return nil
+	}
 	if text, ok := strings.CutPrefix(err.Error(), "json: "); ok {
 		return errors.New(text)
 	}
 	return err
-}
-
-// isNamedForCBOR reports whether a part of t has a name in CBOR that package encoding/json does
-// not know, or a form that only CBOR has. Such types get JSON by way of CBOR.
-func isNamedForCBOR(t reflect.Type) bool { return shapeOf(t).named }
-
-// isNamed is isNamedForCBOR without a cache. Types in seen have been searched.
-func isNamed(t reflect.Type, seen map[reflect.Type]bool) bool {
-	if seen[t] || t == timeType {
-		return false
-	}
-	seen[t] = true
-	if p := reflect.PointerTo(t); p.Implements(reflect.TypeFor[json.Unmarshaler]()) || p.Implements(reflect.TypeFor[encoding.TextUnmarshaler]()) {
-		return false
-	}
-	if encodesItself(t) {
-		return true
-	}
-	switch t.Kind() {
-	case reflect.Map, reflect.Pointer, reflect.Slice, reflect.Array:
-		return isNamed(t.Elem(), seen)
-	case reflect.Struct:
-		for f := range t.Fields() {
-			name, options, _ := strings.Cut(f.Tag.Get("cbor"), ",")
-			other, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-			if name != "" && name != cmp.Or(other, f.Name) || strings.Contains(options, "keyasint") || strings.Contains(options, "toarray") {
-				return true
-			}
-			if travels(f) && isNamed(f.Type, seen) {
-				return true
-			}
-		}
-	}
-	return false
 }

@@ -4,26 +4,31 @@ import "reflect"
 
 // replace replaces what the interfaces of v hold by what change returns for it, from the inside
 // out. It can set v.
-func replace(v reflect.Value, change func(any) any) {
+func replace(v reflect.Value, p *plan, change func(any) any) {
+	if !p.has(holdsAny) {
+		return
+	}
 	switch v.Kind() {
 	case reflect.Interface:
-		if !v.IsNil() && v.NumMethod() == 0 {
-			if changed := replaced(v.Interface(), change); changed != nil {
-				v.Set(reflect.ValueOf(changed))
-			}
+		if changed := replaced(v.Interface(), change); changed != nil {
+			v.Set(reflect.ValueOf(changed))
+		}
+	case reflect.Pointer:
+		if !v.IsNil() {
+			replace(v.Elem(), p.elem, change)
+		}
+	case reflect.Slice, reflect.Array:
+		for i := range v.Len() {
+			replace(v.Index(i), p.elem, change)
 		}
 	case reflect.Map: // Its parts cannot be set.
-		if !shapeOf(v.Type().Elem()).watched {
-			return
-		}
-		eachEntry(v, func(part reflect.Value) { replace(part, change) })
-	default:
-		each(v, func(_ int, _, part reflect.Value) bool {
-			if part.CanSet() || part.Kind() == reflect.Struct { // An embedded struct may have fields that can be set.
-				replace(part, change)
+		eachEntry(v, func(part reflect.Value) { replace(part, p.elem, change) })
+	case reflect.Struct:
+		for i := range p.fields {
+			if part, ok := read(v, p.fields[i].index); ok {
+				replace(part, p.fields[i].plan, change)
 			}
-			return true
-		})
+		}
 	}
 }
 

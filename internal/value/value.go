@@ -1,25 +1,17 @@
 // Package value turns Go values into bytes that travel, and back.
 //
-// A value arrives equal to what was sent:
+// A value arrives equal to what was sent, or its sender gets an error that names the part that cannot
+// be sent. docs/values.md has the rule and its exceptions.
 //
-//   - Struct fields travel by name. Fields that are not exported, or tagged "-", do not travel.
-//   - A [time.Time] keeps its nanoseconds and its offset; the name of its zone is lost.
-//   - A string keeps its bytes, UTF-8 or not.
-//   - In an interface, a type is known by its form only: an integer arrives as uint64, or int64 if
-//     it is negative, a struct as map[string]any, a slice as []any.
-//
-// Values that contain themselves, and those nested deeper than [MaxDepth], are errors, as are
-// channels and functions.
-//
-// The encoding is CBOR (RFC 8949): fast, self-describing, and readable by every language.
+// The encoding is CBOR (RFC 8949): fast, self-describing, and readable by every language. Package
+// cbor handles plain types. A [plan] says for each type where that is not enough, and there an
+// [encoder] and a [decoder] walk through the value. Readers of JSON get JSON, see [EncodeJSON].
 package value
 
 import (
 	"bytes"
 	"cmp"
-	"fmt"
 	"reflect"
-	"strings"
 	"sync"
 
 	"github.com/fxamacker/cbor/v2"
@@ -32,8 +24,7 @@ const MaxDepth = 10_000
 var (
 	// precise writes times as text, which has room for nanoseconds and offsets.
 	precise = encMode(cbor.TimeRFC3339Nano)
-	// wide writes times as seconds since 1970, for values that hold a time which text has no
-	// room for. It keeps microseconds.
+	// wide writes times as seconds since 1970, for those that text has no room for.
 	wide = encMode(cbor.TimeUnixDynamic)
 
 	// strict rejects struct fields that the type does not have.
@@ -76,47 +67,60 @@ func decModes(extra cbor.ExtraDecErrorCond) *pair {
 }
 
 // Marshal returns v in CBOR. The error names the part of v that cannot travel.
-func Marshal(v any) ([]byte, error) { return marshal(v, "") }
+func Marshal(v any) ([]byte, error) { return marshal(v, nil, "", Message) }
 
-// buffers are what values are encoded into, before they are copied to their length.
-var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
+// MarshalError is [Marshal] for the fields of a registered error. An error with only unexported
+// fields is sent without them, because its type is worth more than nothing and its text is sent, too.
+func MarshalError(err error) ([]byte, error) {
+	data, refused := marshal(err, nil, "", Result)
+	if p := planOf(indirect(reflect.TypeOf(err))); p.isOpaque && len(p.fields) == 0 && p.pairs == 0 {
+		return []byte{majorMap << 5}, nil
+	}
+	return data, refused
+}
+
+// encoders are reused for their buffers, from which values are copied to their length.
+var encoders = sync.Pool{New: func() any { return new(encoder) }}
 
 // maxSpare is the size of the largest buffer that is kept.
 const maxSpare = 64 << 10
 
-// marshal returns v in CBOR after prefix.
-func marshal(v any, prefix string) ([]byte, error) {
-	mode := precise
-	if v != nil && shapeOf(reflect.TypeOf(v)).watched {
-		far, err := inspect(v)
-		if err != nil {
-			return nil, err
-		}
-		if far {
-			mode = wide
-		}
+// marshal returns v in CBOR after prefix. declared may be nil.
+func marshal(v any, declared reflect.Type, prefix string, role Role) ([]byte, error) {
+	e := encoders.Get().(*encoder) //nolint:forcetypeassert // Nothing else is in the pool.
+	e.mode, e.differs = mode{isOneWay: role != Message}, false
+	e.WriteString(prefix)
+	err := e.root(v, declared)
+	if err != nil { // Package cbor does not say which part has failed.
+		e.walksAll = true
+		return nil, cmp.Or(e.root(v, declared), err)
 	}
-	b := buffers.Get().(*bytes.Buffer) //nolint:forcetypeassert // Nothing else is in the pool.
-	b.WriteString(prefix)
-	err := mode.MarshalToBuffer(v, b)
-	if b.Cap() > maxSpare {
-		return b.Bytes(), named(v, err)
+	if e.differs && role == Argument {
+		e.insert(0, mark)
 	}
-	data := bytes.Clone(b.Bytes())
-	b.Reset()
-	buffers.Put(b)
-	return data, named(v, err)
+	if e.Cap() > maxSpare {
+		return e.Bytes(), nil
+	}
+	data := bytes.Clone(e.Bytes())
+	e.Reset()
+	encoders.Put(e)
+	return data, nil
 }
 
-// named returns err, with which the encoding of v has ended, with the name of the part that is to
-// blame.
-func named(v any, err error) error {
-	if err != nil && v != nil {
-		if path, t := unsupported(reflect.TypeOf(v), map[reflect.Type]bool{}); t != nil {
-			return fmt.Errorf("%s is a %v, which cannot travel", cmp.Or(strings.TrimPrefix(path, "."), "the value"), t)
-		}
+// root writes a whole value.
+func (e *encoder) root(v any, declared reflect.Type) error {
+	if v == nil {
+		return e.general(nil)
 	}
-	return err
+	if declared != nil && declared.Kind() == reflect.Interface {
+		return e.held(v, declared)
+	}
+	p := planOf(reflect.TypeOf(v))
+	if p.has(walkToEncode) || p.base != nil || e.walksAll {
+		return e.value(reflect.ValueOf(v), p)
+	}
+	e.differs = p.has(jsonForm)
+	return precise.MarshalToBuffer(v, &e.Buffer)
 }
 
 // Unmarshal decodes data into the value that into points to. Struct fields that it does not
@@ -126,16 +130,34 @@ func Unmarshal(data []byte, into any) error { return lenient.unmarshal(data, int
 // UnmarshalStrict is like [Unmarshal], but fields that the value does not have are an error.
 func UnmarshalStrict(data []byte, into any) error { return strict.unmarshal(data, into) }
 
-func (p *pair) unmarshal(data []byte, into any) error {
-	err := p[0].Unmarshal(data, into)
-	if err == nil || !shapeOf(reflect.TypeOf(into)).watched {
-		return err
-	}
+func (m *pair) unmarshal(data []byte, into any) (err error) {
+	defer catch(&err) // The data is from another process, and unmarshalers get it.
 	v := reflect.ValueOf(into).Elem()
-	v.SetZero() // It may be half full.
-	if p[1].Unmarshal(data, into) != nil {
+	p := planOf(v.Type())
+	if !p.has(walkToDecode) {
+		if err = m[0].Unmarshal(data, into); err == nil || !p.has(holdsAny) {
+			return err
+		}
+		v.SetZero() // It may be half full.
+	}
+	if err := m[0].Wellformed(data); err != nil {
 		return err
 	}
-	replace(v, narrowed)
-	return nil
+	d := decoder{reader: reader{data}, modes: m}
+	return d.value(v, p)
+}
+
+// first has package cbor decode the first item of data into v.
+func (m *pair) first(data []byte, v reflect.Value, p *plan) (rest []byte, err error) {
+	into := v.Addr().Interface()
+	if rest, err = m[0].UnmarshalFirst(data, into); err == nil || !p.has(holdsAny) {
+		return rest, err
+	}
+	v.SetZero() // It may be half full.
+	rest, other := m[1].UnmarshalFirst(data, into)
+	if other != nil {
+		return nil, err
+	}
+	replace(v, p, narrowed)
+	return rest, nil
 }

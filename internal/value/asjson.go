@@ -1,0 +1,214 @@
+package value
+
+import (
+	"bytes"
+	"cmp"
+	"encoding"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"unicode/utf8"
+)
+
+// Package encoding/json converts between Go values and JSON. Only types with the trait cborForm go
+// by way of CBOR, and even there encoding/json handles every part that has methods for it.
+
+// marshalJSON returns v as JSON.
+func marshalJSON(v any) (text JSON, err error) {
+	var s scanner
+	if err := s.held(v, MaxDepth); err != nil {
+		return nil, err
+	}
+	if s.needsCBOR {
+		e := encoder{mode: mode{inAny: true, toJSON: true}}
+		if err := e.general(v); err != nil {
+			return nil, err
+		}
+		return toJSON(e.Bytes())
+	}
+	if text, err = stdJSON(v); err != nil {
+		return nil, fmt.Errorf("value has no form in JSON: %w", err)
+	}
+	return text, nil
+}
+
+// stdJSON returns what encoding/json writes for v, without the escapes for HTML.
+func stdJSON(v any) (text JSON, err error) {
+	defer catch(&err)
+	var b bytes.Buffer
+	enc := json.NewEncoder(&b)
+	enc.SetEscapeHTML(false)
+	if err := enc.Encode(v); err != nil {
+		return nil, plainError(err)
+	}
+	if i := badByte(b.Bytes()); i >= 0 { // It is from a MarshalJSON.
+		return nil, fmt.Errorf("byte %d is not UTF-8", i)
+	}
+	return b.Bytes()[:b.Len()-1], nil // Without the newline.
+}
+
+// A scanner looks for what encoding/json would lose without an error.
+type scanner struct {
+	needsCBOR bool // A part has a name or a form that encoding/json would not use.
+	seesAll   bool // Look only for too many levels, also behind marshalers.
+}
+
+func (s *scanner) held(x any, levels int) error {
+	if x == nil {
+		return nil
+	}
+	return s.value(reflect.ValueOf(x), planOf(reflect.TypeOf(x)), levels)
+}
+
+// value looks through v, which may have that many levels.
+func (s *scanner) value(v reflect.Value, p *plan, levels int) error {
+	if levels < 0 {
+		return tooDeep()
+	}
+	if !s.seesAll {
+		if isDone, err := s.check(v, p); isDone || err != nil {
+			return err
+		}
+	}
+	switch v.Kind() {
+	case reflect.Interface:
+		return s.held(v.Interface(), levels-1)
+	case reflect.Pointer:
+		if !v.IsNil() {
+			return within(s.value(v.Elem(), p.elem, levels-1), v, "")
+		}
+	case reflect.Slice, reflect.Array:
+		for i := 0; p.base == nil && i < v.Len(); i++ {
+			if err := s.value(v.Index(i), p.elem, levels-1); err != nil {
+				return withinEntry(err, v, i)
+			}
+		}
+	case reflect.Map:
+		for key, elem := range v.Seq2() {
+			err := s.value(key, p.key, levels-1)
+			if err == nil {
+				err = s.value(elem, p.elem, levels-1)
+			}
+			if err != nil {
+				return withinEntry(err, v, key)
+			}
+		}
+	case reflect.Struct:
+		for i := range p.fields {
+			f := &p.fields[i]
+			if part, ok := read(v, f.index); ok && (f.extra == embedded || f.extra == noExtra && !f.omits(part)) {
+				if err := s.value(part, f.plan, levels-1); err != nil {
+					return within(err, v, "."+f.path)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// check looks at v itself. isDone says that its parts do not matter.
+func (s *scanner) check(v reflect.Value, p *plan) (isDone bool, err error) {
+	if p.writes&textual != 0 {
+		if v.CanAddr() || p.typ.Implements(reflect.TypeFor[json.Marshaler]()) || p.typ.Implements(reflect.TypeFor[encoding.TextMarshaler]()) {
+			return true, nil
+		}
+		if p.isOpaque { // encoding/json calls no method that needs a pointer, and would write {}.
+			s.needsCBOR = true
+			return true, nil
+		}
+	}
+	s.needsCBOR = s.needsCBOR || p.own&cborForm != 0
+	switch kind := v.Kind(); {
+	case p.own&cborForm != 0 && p.hasOnlyCBORForm():
+		return p.typ != tagType, nil
+	case kind == reflect.String && !utf8.ValidString(v.String()):
+		return true, refuse("has no form in JSON: text %.40q is not UTF-8; use bytes, which become base64", v.String())
+	case p.isOpaque && p.hidesData(v):
+		return true, refuse(`has no form in JSON: a %v has its data in unexported fields; add MarshalJSON, or tag the field with json:"-"`, p.typ)
+	}
+	return false, nil
+}
+
+// forJSON writes v as CBOR that toJSON turns into the right JSON.
+func (e *encoder) forJSON(v reflect.Value, p *plan) error {
+	switch {
+	case p.hasOnlyCBORForm() && p.typ != tagType:
+		m, data, err := firstWriter(v, p, p.writes&native)
+		if m == nil {
+			return refuse("has no form in JSON: a %v: %v", p.typ, cmp.Or(err, errPartial))
+		}
+		return e.output(m, data)
+	case p.writes&textual == 0 && p.base != bytesType && p.typ != numberType:
+		if p.isOpaque {
+			return e.fields(v, p, nil)
+		}
+		return e.byKind(v, p)
+	}
+	text, err := stdJSON(addressable(v).Addr().Interface())
+	e.WriteString(tagEmbedded)
+	e.bytes(majorBytes, text)
+	return err
+}
+
+// quoted writes a field with the option string.
+func (e *encoder) quoted(v reflect.Value, p *plan) error {
+	if v.Kind() == reflect.Pointer && v.IsNil() || planOf(indirect(p.typ)).writes&textual != 0 {
+		return e.value(v, p)
+	}
+	text, err := stdJSON(v.Interface())
+	e.bytes(majorText, text)
+	return err
+}
+
+// unquoted reads a field with the option string.
+func (d *decoder) unquoted(v reflect.Value, p *plan) error {
+	if planOf(indirect(p.typ)).reads&textual != 0 {
+		return d.value(v, p)
+	}
+	text, err := d.content()
+	if err != nil {
+		return err
+	}
+	return plainError(json.Unmarshal(text, v.Addr().Interface()))
+}
+
+// jsonItem reads the next item as the JSON that it was.
+func (d *decoder) jsonItem(v reflect.Value, p *plan) error {
+	text, err := d.json()
+	switch {
+	case err != nil:
+		return err
+	case !p.has(cborForm):
+		return text.decodeStd(v, p, d.modes == strict)
+	case p.reads&byCBOR == 0 && p.reads&byBinary != 0 && text[0] == '"':
+		data, err := base64.StdEncoding.DecodeString(string(text[1 : len(text)-1]))
+		if err != nil {
+			return err
+		}
+		return byBinary.first().read(v, data)
+	}
+	data, err := fromJSON("", text, false)
+	if err != nil {
+		return err
+	}
+	return d.modes.unmarshal(data, v.Addr().Interface())
+}
+
+// jsonKey reads a name in an object as the key of a map.
+func (d *decoder) jsonKey(key reflect.Value, p *plan) error {
+	name, err := d.content()
+	switch {
+	case err != nil:
+		return err
+	case p.reads&byText != 0:
+		return byText.first().read(key, name)
+	case key.Kind() == reflect.String:
+		key.SetString(string(name))
+		return nil
+	case p.typ == anyType:
+		key.Set(reflect.ValueOf(string(name)))
+		return nil
+	}
+	return plainError(json.Unmarshal(name, key.Addr().Interface()))
+}

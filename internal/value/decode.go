@@ -1,0 +1,306 @@
+package value
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/fxamacker/cbor/v2"
+)
+
+// A decoder reads well-formed CBOR into a value that is zero. It walks through the types that need
+// it, see [traits], and leaves all others to package cbor.
+type decoder struct {
+	reader
+	modes    *pair
+	fromJSON bool // The CBOR is only a step on the way from JSON, see [JSON.decode].
+}
+
+// value reads the next item into v, which is addressable and has the plan p.
+func (d *decoder) value(v reflect.Value, p *plan) (err error) {
+	switch {
+	case d.fromJSON && (!p.has(cborForm) || p.hasOnlyCBORForm()):
+		return d.jsonItem(v, p)
+	case !d.fromJSON && !p.has(walkToDecode):
+		d.rest, err = d.modes.first(d.rest, v, p)
+		return err
+	}
+	d.skipMarks()
+	isOther := v.Kind() != reflect.Pointer && d.cut(tagOther)
+	switch {
+	case (p.pairs&byCBOR != 0 || p.checksItself()) && !isOther && !d.fromJSON:
+		item, err := d.item()
+		if err != nil {
+			return err
+		}
+		return byCBOR.first().read(v, item)
+	case d.cutNull():
+		return nil
+	case v.Kind() == reflect.Pointer:
+		d.cut(tagPointer)
+		v.Set(reflect.New(p.elem.typ))
+		return d.value(v.Elem(), p.elem)
+	case v.Kind() == reflect.Interface:
+		return refuseInterface(p.typ)
+	}
+	if m := d.marshaler(p); m != nil {
+		return d.marshaled(v, m)
+	}
+	if p.base != nil {
+		return d.basic(v, p)
+	}
+	major, n, _, err := d.head()
+	for err == nil && major == majorTag {
+		major, n, _, err = d.head()
+	}
+	switch kind := v.Kind(); {
+	case err != nil:
+		return err
+	case major != p.major() && p.isOpaque:
+		return refuse("is a %v, which has its data in unexported fields and no method that reads it: add UnmarshalText or UnmarshalJSON", p.typ)
+	case major != p.major():
+		return refuse("is a %v, but a value of another type has arrived", p.typ)
+	case kind == reflect.Map:
+		return d.entries(v, p, n)
+	case kind != reflect.Struct:
+		return d.list(v, p, n)
+	case p.isArray:
+		return d.fieldsInOrder(v, p, n)
+	}
+	return d.fields(v, p, n)
+}
+
+// major returns the major type in which the fields or elements of a container arrive.
+func (p *plan) major() byte {
+	switch kind := p.typ.Kind(); {
+	case kind == reflect.Slice, kind == reflect.Array, p.isArray:
+		return majorArray
+	case kind == reflect.Map, kind == reflect.Struct:
+		return majorMap
+	}
+	return majorNone
+}
+
+// marshaler returns the marshaler of p that has written the next item, or nil.
+func (d *decoder) marshaler(p *plan) *marshaler {
+	if p.pairs == 0 || d.fromJSON || len(d.rest) == 0 {
+		return nil
+	}
+	switch major := d.rest[0] >> 5; {
+	case major == majorBytes && p.pairs&byBinary != 0:
+		return byBinary.first()
+	case p.base != nil:
+	case major == majorBytes && p.pairs&binaries != 0:
+		return (p.pairs & binaries).first()
+	case major == majorText && p.pairs&byText != 0:
+		return byText.first()
+	case p.pairs&byJSON == 0:
+	case major != p.major(), p.isOpaque && len(p.fields) == 0 && d.rest[0] != majorMap<<5:
+		return byJSON.first() // In an interface, the JSON has become CBOR.
+	}
+	return nil
+}
+
+// marshaled reads the next item with m.
+func (d *decoder) marshaled(v reflect.Value, m *marshaler) (err error) {
+	var data []byte
+	if m.bit == byJSON && !d.cut(tagEmbedded) {
+		data, err = d.json()
+	} else {
+		data, err = d.content()
+	}
+	if err == nil {
+		err = m.read(v, data)
+	}
+	return err
+}
+
+// json returns the next item as JSON.
+func (d *decoder) json() (JSON, error) {
+	item, err := d.item()
+	if err != nil {
+		return nil, err
+	}
+	return toJSON(item)
+}
+
+// basic reads a v that has a [plan.base].
+func (d *decoder) basic(v reflect.Value, p *plan) (err error) {
+	if v.Kind() == reflect.Struct && d.cut("\xa0") { // Earlier releases send a struct without fields.
+		return nil
+	}
+	base := reflect.New(p.base).Elem()
+	d.rest, err = d.modes.first(d.rest, base, planOf(p.base))
+	switch {
+	case err != nil:
+	case v.Kind() == reflect.Slice:
+		v.SetBytes(base.Bytes())
+	case v.Kind() == reflect.Array:
+		copy(v.Bytes(), base.Bytes())
+	default:
+		v.Set(base.Convert(p.typ))
+	}
+	return err
+}
+
+func (d *decoder) list(v reflect.Value, p *plan, n uint64) error {
+	if v.Kind() == reflect.Slice {
+		v.Set(reflect.MakeSlice(p.typ, 0, 0))
+		if n != endless {
+			v.Grow(int(n))
+		}
+	}
+	return d.parts(n, func(i int) error {
+		if v.Kind() == reflect.Slice {
+			v.Grow(1)
+			v.SetLen(i + 1)
+		}
+		if i >= v.Len() {
+			return refuse("is a %v, but more elements have arrived", p.typ)
+		}
+		if err := d.value(v.Index(i), p.elem); err != nil {
+			return withinEntry(err, v, i)
+		}
+		return nil
+	})
+}
+
+func (d *decoder) entries(v reflect.Value, p *plan, n uint64) error {
+	v.Set(reflect.MakeMap(p.typ))
+	elem := reflect.New(p.elem.typ).Elem()
+	return d.parts(n, func(i int) error {
+		key, err := d.key(p.key)
+		if err != nil {
+			return within(err, v, "[key]")
+		}
+		elem.SetZero()
+		if err := d.value(elem, p.elem); err != nil {
+			return withinEntry(err, v, key)
+		}
+		if v.SetMapIndex(key, elem); v.Len() == i {
+			return withinEntry(errTwice, v, key)
+		}
+		return nil
+	})
+}
+
+var errTwice = errors.New("it has arrived twice")
+
+// key reads a key of a map.
+func (d *decoder) key(p *plan) (reflect.Value, error) {
+	key := reflect.New(p.typ).Elem()
+	if d.fromJSON {
+		return key, d.jsonKey(key, p)
+	}
+	if err := d.value(key, p); err != nil {
+		return key, err
+	}
+	if p.typ == anyType {
+		if b, ok := reflect.TypeAssert[[]byte](key); ok {
+			key.Set(reflect.ValueOf(cbor.ByteString(b)))
+		}
+	}
+	if p.has(holdsAny) && !key.Comparable() {
+		return key, errors.New("in an interface, a struct or an array arrives as a map or a slice")
+	}
+	return key, nil
+}
+
+// fields reads n fields by their names.
+func (d *decoder) fields(v reflect.Value, p *plan, n uint64) error {
+	seen := make([]bool, len(p.fields))
+	return d.parts(n, func(int) error {
+		name, err := d.name()
+		if err != nil {
+			return err
+		}
+		i, ok := p.byName[string(name)]
+		if !ok {
+			i = slices.IndexFunc(p.fields, func(f field) bool { return strings.EqualFold(f.name, string(name)) })
+		}
+		switch {
+		case i >= 0 && seen[i]:
+			return within(errTwice, v, "."+p.fields[i].path)
+		case i >= 0 && (!d.fromJSON || p.fields[i].extra == noExtra):
+			seen[i] = true
+			return d.field(v, &p.fields[i])
+		case string(name) == selfName && p.pairs != 0 && !d.fromJSON:
+			return d.self(v, p)
+		case d.modes == strict:
+			return refuse("has the unknown field %.60q", name)
+		}
+		_, err = d.item()
+		return err
+	})
+}
+
+// name reads the name of a field.
+func (d *decoder) name() ([]byte, error) {
+	switch major, n, _, err := d.head(); {
+	case err != nil:
+		return nil, err
+	case major == majorText:
+		return d.bytes(major, n)
+	case major == majorUint:
+		return strconv.AppendUint(nil, n, 10), nil
+	case major == majorNegative:
+		return strconv.AppendInt(nil, ^int64(n), 10), nil
+	}
+	return nil, refuse("has a field whose name is neither text nor an integer")
+}
+
+// self reads the output of the struct's own marshaler, see [selfName].
+func (d *decoder) self(v reflect.Value, p *plan) error {
+	m := d.marshaler(p)
+	if m == nil && p.pairs&byJSON != 0 {
+		m = byJSON.first()
+	}
+	if m == nil {
+		return refuse("is a %v, and lacks the method that reads what has arrived", p.typ)
+	}
+	return d.marshaled(v, m)
+}
+
+// fieldsInOrder reads a struct with the option toarray.
+func (d *decoder) fieldsInOrder(v reflect.Value, p *plan, n uint64) error {
+	rest := p.fields
+	for len(rest) > 0 && rest[0].extra != noExtra {
+		rest = rest[1:]
+	}
+	mismatch := fmt.Errorf("a %v has %d fields, but another number has arrived", p.typ, len(rest))
+	err := d.parts(n, func(int) error {
+		if len(rest) == 0 {
+			return mismatch
+		}
+		f := &rest[0]
+		if rest = rest[1:]; len(f.index) > 1 && d.cutNull() { // An embedded pointer may be nil.
+			return nil
+		}
+		return d.field(v, f)
+	})
+	if err == nil && len(rest) > 0 {
+		return mismatch
+	}
+	return err
+}
+
+func (d *decoder) field(owner reflect.Value, f *field) (err error) {
+	v := reach(owner, f.index)
+	v.SetZero() // A marshaler may have set it.
+	switch {
+	case f.extra == blank:
+		v.Set(reflect.New(f.typ.Elem()))
+		_, err = d.item()
+	case d.fromJSON && f.isQuoted && d.rest[0]>>5 == majorText:
+		err = d.unquoted(v, f.plan)
+	default:
+		err = d.value(v, f.plan)
+	}
+	if err != nil {
+		return within(err, owner, "."+f.path)
+	}
+	return nil
+}

@@ -1,0 +1,366 @@
+package value
+
+import (
+	"bytes"
+	"encoding/binary"
+	"math"
+	"reflect"
+	"time"
+
+	"github.com/fxamacker/cbor/v2"
+)
+
+// An encoder writes a value as CBOR. It walks through the types that need it, see [traits], and
+// leaves all others to package cbor. For the same value, both write the same bytes.
+type encoder struct {
+	bytes.Buffer
+	mode
+	depth   int
+	differs bool // The value has the trait jsonForm.
+	scratch [9]byte
+}
+
+// A mode says who reads the part of a value that is being written.
+type mode struct {
+	inAny bool // The reader has no type for it.
+
+	// isOneWay permits forms that a reader of the same type refuses. That is right where the refusal
+	// reaches the caller, because a reader of another type, such as a worker, can use them.
+	isOneWay bool
+
+	toJSON   bool // The CBOR is only a step on the way to JSON, see marshalJSON.
+	walksAll bool // Package cbor gets no containers.
+}
+
+func (e *encoder) head(major byte, n uint64) { e.Write(appendHead(e.scratch[:0], major, n)) }
+
+func (e *encoder) text(s string) {
+	e.head(majorText, uint64(len(s)))
+	e.WriteString(s)
+}
+
+func (e *encoder) bytes(major byte, b []byte) {
+	e.head(major, uint64(len(b)))
+	e.Write(b)
+}
+
+// wroteNull reports whether null is all that was written since start.
+func (e *encoder) wroteNull(start int) bool {
+	return e.Len() == start+1 && e.Bytes()[start] == itemNull
+}
+
+// value writes v, whose plan is p.
+func (e *encoder) value(v reflect.Value, p *plan) error {
+	e.differs = e.differs || p.has(jsonForm)
+	if !p.has(walkToEncode) && !e.toJSON && (p.isLeaf || !e.walksAll && (!e.inAny || !p.has(compoundKeys))) {
+		return e.plain(v, p)
+	}
+	if e.depth >= MaxDepth {
+		return tooDeep()
+	}
+	e.depth++
+	var err error
+	switch {
+	case e.toJSON:
+		err = e.forJSON(v, p)
+	case p.writes|p.reads == 0 && !p.isOpaque, p.typ == timeType:
+		err = e.byKind(v, p)
+	default:
+		err = e.choose(v, p)
+	}
+	e.depth--
+	return err
+}
+
+// plain writes a v that package cbor encodes correctly.
+func (e *encoder) plain(v reflect.Value, p *plan) error {
+	if !p.isLeaf && p.base != nil {
+		return e.byKind(v, p)
+	}
+	if v.CanAddr() { // Saves a copy.
+		v = v.Addr()
+	}
+	return precise.MarshalToBuffer(v.Interface(), &e.Buffer)
+}
+
+// byKind writes v without calling its marshalers.
+func (e *encoder) byKind(v reflect.Value, p *plan) error {
+	switch kind := v.Kind(); {
+	case kind == reflect.String:
+		e.text(v.String())
+	case kind == reflect.Bool:
+		e.bool(v.Bool())
+	case v.CanInt():
+		e.Write(appendInt(e.scratch[:0], v.Int()))
+	case v.CanUint() && kind != reflect.Uintptr:
+		e.head(majorUint, v.Uint())
+	case v.CanFloat():
+		return e.float(v.Float(), kind)
+	case kind == reflect.Struct:
+		return e.structure(v, p)
+	case kind == reflect.Array:
+		return e.list(v, p)
+	case kind != reflect.Slice && kind != reflect.Map && kind != reflect.Pointer && kind != reflect.Interface:
+		return &refusal{why: "is a " + p.typ.String() + ", which cannot travel", ofType: true}
+	case v.IsNil():
+		e.WriteByte(itemNull)
+	case kind == reflect.Slice:
+		return e.list(v, p)
+	case kind == reflect.Map:
+		return e.entries(v, p)
+	case kind == reflect.Pointer:
+		return within(e.pointee(v.Elem(), p.elem), v, "")
+	default:
+		return e.held(v.Interface(), p.typ)
+	}
+	return nil
+}
+
+func (e *encoder) bool(b bool) {
+	if b {
+		e.WriteByte(itemTrue)
+	} else {
+		e.WriteByte(itemFalse)
+	}
+}
+
+func (e *encoder) float(f float64, kind reflect.Kind) error {
+	switch {
+	case math.IsNaN(f) || math.IsInf(f, 0):
+		return precise.MarshalToBuffer(f, &e.Buffer)
+	case kind == reflect.Float32:
+		e.Write(binary.BigEndian.AppendUint32(append(e.scratch[:0], majorSimple<<5|26), math.Float32bits(float32(f))))
+	default:
+		e.Write(binary.BigEndian.AppendUint64(append(e.scratch[:0], majorSimple<<5|27), math.Float64bits(f)))
+	}
+	return nil
+}
+
+// time writes t. The zero time is null, unless null would mean that there is no time.
+func (e *encoder) time(t time.Time, isOptional bool) error {
+	switch {
+	case t.IsZero() && !isOptional:
+		e.differs = true
+		e.WriteByte(itemNull)
+		return nil
+	case isFar(t):
+		t = t.UTC()
+	}
+	if !isFar(t) {
+		var text [len(time.RFC3339Nano)]byte
+		e.head(majorTag, tagTime)
+		e.bytes(majorText, t.AppendFormat(text[:0], time.RFC3339Nano))
+		return nil
+	}
+	start := e.Len()
+	var arrived time.Time
+	if wide.MarshalToBuffer(t, &e.Buffer) != nil || Unmarshal(e.Bytes()[start:], &arrived) != nil || !arrived.Equal(t) {
+		return refuse("is a time in the year %d, which must be in whole seconds", t.Year())
+	}
+	return nil
+}
+
+// isFar reports whether t has no form as text: its year has more than four digits, or its offset
+// has seconds or is a day or more.
+func isFar(t time.Time) bool {
+	_, offset := t.Zone()
+	year := t.Year()
+	return year < 0 || year > 9999 || offset%60 != 0 || max(offset, -offset) >= 24*60*60
+}
+
+func timeIn(v reflect.Value) time.Time {
+	if v.Type() != timeType {
+		v = v.Convert(timeType)
+	}
+	t, _ := reflect.TypeAssert[time.Time](v)
+	return t
+}
+
+// pointee writes v, to which a pointer points.
+func (e *encoder) pointee(v reflect.Value, p *plan) error {
+	if p.typ == timeType && !e.toJSON {
+		return e.time(timeIn(v), true)
+	}
+	start := e.Len()
+	err := e.value(v, p)
+	if err == nil && !e.inAny && !p.isLeaf && (e.wroteNull(start) || bytes.HasPrefix(e.Bytes()[start:], []byte(tagPointer))) {
+		e.insert(start, tagPointer)
+	}
+	return err
+}
+
+// insert writes a tag before the item at start.
+func (e *encoder) insert(start int, tag string) {
+	e.WriteString(tag)
+	b := e.Bytes()[start:]
+	copy(b[len(tag):], b)
+	copy(b, tag)
+}
+
+// held writes x, which an interface of type t holds. x is not nil.
+func (e *encoder) held(x any, t reflect.Type) (err error) {
+	outer, start := e.mode, e.Len()
+	if t.NumMethod() == 0 || e.inAny {
+		e.inAny = true
+		err = e.general(x)
+		e.mode = outer
+		return err
+	}
+	if e.isOneWay {
+		if err = e.general(x); isTooDeep(err) || err == nil && !e.wroteNull(start) {
+			return err
+		}
+	}
+	return refuseInterface(t)
+}
+
+func refuseInterface(t reflect.Type) error {
+	return refuse("is a %v, an interface with methods, so the receiver cannot know its type: use a concrete type, or text for an error", t)
+}
+
+// general writes x. It needs no reflection for the types in which values arrive in interfaces.
+func (e *encoder) general(x any) (err error) {
+	if e.depth >= MaxDepth {
+		return tooDeep()
+	}
+	switch v := x.(type) {
+	case nil:
+		e.WriteByte(itemNull)
+	case string:
+		e.text(v)
+	case bool:
+		e.bool(v)
+	case int:
+		e.Write(appendInt(e.scratch[:0], int64(v)))
+	case uint64:
+		e.head(majorUint, v)
+	case float64:
+		return e.float(v, reflect.Float64)
+	case time.Time:
+		return e.time(v, true)
+	case []any:
+		if v == nil {
+			return e.general(nil)
+		}
+		e.head(majorArray, uint64(len(v)))
+		for i, part := range v {
+			if err := e.part(part); err != nil {
+				return withinEntry(err, reflect.ValueOf(x), i)
+			}
+		}
+	case map[string]any:
+		if v == nil {
+			return e.general(nil)
+		}
+		e.head(majorMap, uint64(len(v)))
+		for key, part := range v {
+			e.text(key)
+			if err := e.part(part); err != nil {
+				return withinEntry(err, reflect.ValueOf(x), key)
+			}
+		}
+	default:
+		return e.value(reflect.ValueOf(x), planOf(reflect.TypeOf(x)))
+	}
+	return nil
+}
+
+// part writes an element of a []any or a map[string]any.
+func (e *encoder) part(x any) error {
+	inAny := e.inAny
+	e.depth, e.inAny = e.depth+1, true
+	err := e.general(x)
+	e.depth, e.inAny = e.depth-1, inAny
+	return err
+}
+
+func (e *encoder) list(v reflect.Value, p *plan) error {
+	if p.base == bytesType {
+		if v.Kind() == reflect.Array {
+			v = addressable(v)
+		}
+		e.bytes(majorBytes, v.Bytes())
+		return nil
+	}
+	e.head(majorArray, uint64(v.Len()))
+	for i := range v.Len() {
+		if err := e.value(v.Index(i), p.elem); err != nil {
+			return withinEntry(err, v, i)
+		}
+	}
+	return nil
+}
+
+func (e *encoder) entries(v reflect.Value, p *plan) error {
+	if p.typ == reflect.TypeFor[map[string]any]() {
+		return e.general(v.Interface())
+	}
+	var arrived map[any]bool // The keys as the reader gets them, if they may change on the way.
+	if !e.toJSON && (p.key.has(walkToEncode|dropsFields) || e.inAny && p.own&compoundKeys != 0) {
+		arrived = make(map[any]bool, v.Len())
+	}
+	e.head(majorMap, uint64(v.Len()))
+	key, elem := reflect.New(p.key.typ).Elem(), reflect.New(p.elem.typ).Elem()
+	for entry := v.MapRange(); entry.Next(); {
+		key.SetIterKey(entry)
+		elem.SetIterValue(entry)
+		err := e.key(key, p.key, arrived)
+		if err == nil {
+			err = e.value(elem, p.elem)
+		}
+		if err != nil {
+			return withinEntry(err, v, key)
+		}
+	}
+	return nil
+}
+
+// key writes a key of a map. If arrived is not nil, it checks that the reader can use the key.
+func (e *encoder) key(v reflect.Value, p *plan, arrived map[any]bool) error {
+	if e.toJSON && p.writes&byText != 0 && v.Kind() != reflect.String {
+		text, err := byText.first().write(v)
+		e.bytes(majorText, text)
+		return err
+	}
+	start := e.Len()
+	var err error
+	if e.toJSON {
+		err = e.byKind(v, p)
+	} else {
+		err = e.value(v, p)
+	}
+	if err != nil || arrived == nil {
+		return err
+	}
+	if e.inAny {
+		p = planOf(anyType)
+	}
+	d := decoder{reader: reader{e.Bytes()[start:]}, modes: lenient}
+	switch key, err := d.key(p); {
+	case err != nil && e.isOneWay && !p.has(holdsAny): // The reader says why.
+	case err != nil:
+		return refuse("is a key that the receiver cannot use: %v", err)
+	case arrived[key.Interface()]:
+		return refuse("is a key that would arrive equal to another one")
+	default:
+		arrived[key.Interface()] = true
+	}
+	return nil
+}
+
+// structure writes the struct v without calling its marshalers.
+func (e *encoder) structure(v reflect.Value, p *plan) error {
+	switch {
+	case p.base == timeType:
+		return e.time(timeIn(v), e.inAny)
+	case p.base == bigType:
+		return precise.MarshalToBuffer(v.Convert(bigType).Interface(), &e.Buffer)
+	case p.typ == tagType:
+		if tag, _ := reflect.TypeAssert[cbor.Tag](v); tag.Number != 0 || tag.Content != nil {
+			e.head(majorTag, tag.Number)
+			return e.part(tag.Content)
+		}
+		return e.general(nil)
+	}
+	return e.fields(v, p, nil)
+}

@@ -1,0 +1,111 @@
+package value
+
+import (
+	"bytes"
+	"reflect"
+	"slices"
+)
+
+// fields writes the fields of the struct v. self, if not nil, is written first, see [selfName].
+// The embedded structs at the paths in wholes are written as a whole, instead of their fields.
+func (e *encoder) fields(v reflect.Value, p *plan, self []byte, wholes ...string) error {
+	major := byte(majorMap)
+	if p.isArray {
+		major = majorArray
+	}
+	start, count := e.Len(), 0
+	e.head(major, uint64(len(p.fields)))
+	headSize := e.Len() - start
+	if self != nil {
+		e.text(selfName)
+		e.Write(self)
+		count++
+	}
+	for i := range p.fields {
+		f, outer := &p.fields[i], e.mode
+		if slices.Contains(wholes, f.whole) {
+			continue
+		}
+		e.isOneWay = e.isOneWay && f.whole == ""
+		isWritten, err := e.field(v, p, f, slices.Contains(wholes, f.path) && f.extra == marshaled)
+		e.mode = outer
+		if err != nil && f.whole != "" && !isTooDeep(err) && !e.toJSON {
+			e.Truncate(start)
+			return e.fields(v, p, self, append(wholes, f.whole)...)
+		}
+		if err != nil {
+			return within(err, v, "."+f.path)
+		}
+		if isWritten {
+			count++
+		}
+	}
+	head := appendHead(e.scratch[:0], major, uint64(count))
+	if len(head) != headSize {
+		rest := bytes.Clone(e.Bytes()[start+headSize:])
+		e.Truncate(start)
+		e.Write(head)
+		e.Write(rest)
+	}
+	copy(e.Bytes()[start:], head)
+	return nil
+}
+
+// field writes a field of the struct owner, unless it is to be left out.
+func (e *encoder) field(owner reflect.Value, p *plan, f *field, isNeeded bool) (isWritten bool, err error) {
+	inArray := p.isArray
+	v, ok := read(owner, f.index)
+	switch {
+	case f.extra != noExtra && (!ok || e.toJSON || !isNeeded && !p.needsExtra(owner, f, v) || f.extra == blank && (inArray || e.inAny)):
+		return false, nil
+	case f.extra != noExtra && inArray:
+		return false, refuse("has no place in a struct with the option toarray: give the field a name")
+	case f.extra == blank:
+		e.Write(f.key)
+		e.head(majorMap, 0)
+		return true, nil
+	case inArray && !ok:
+		return true, e.general(nil)
+	case inArray:
+		return true, e.value(v, f.plan)
+	case !ok || f.extra == noExtra && f.omits(v):
+		return false, nil
+	}
+	start := e.Len()
+	e.Write(f.key)
+	if f.isQuoted && e.toJSON {
+		return true, e.quoted(v, f.plan)
+	}
+	if err := e.value(v, f.plan); err != nil {
+		return false, err
+	}
+	// For package cbor, a struct or the output of MarshalBinary is empty if it has no content.
+	if item := e.Bytes()[start+len(f.key):]; f.omitEmpty && f.extra == noExtra && len(item) == 1 && f.plan.writes&byCBOR == 0 {
+		if item[0] == majorMap<<5 && v.Kind() == reflect.Struct || item[0] == majorBytes<<5 && f.plan.isLeaf {
+			e.Truncate(start)
+			return false, nil
+		}
+	}
+	return true, nil
+}
+
+// needsExtra reports whether the extra f of the struct owner has to be sent. Its value is v.
+func (l *layout) needsExtra(owner reflect.Value, f *field, v reflect.Value) bool {
+	switch {
+	case f.extra != marshaled && f.extra != blank:
+		return !v.IsZero()
+	case v.Kind() == reflect.Pointer && v.IsNil():
+		return false
+	case f.extra == blank:
+		return !slices.ContainsFunc(l.fields, func(g field) bool {
+			part, ok := read(owner, g.index)
+			return ok && g.isIn(f) && !g.omits(part)
+		})
+	}
+	v, p := reflect.Indirect(v), planOf(indirect(f.typ))
+	if !p.hidesData(v) {
+		return false
+	}
+	m, _, arrived, err := firstPair(v, p, p.pairs)
+	return err != nil || m != nil && p.hidesData(arrived)
+}

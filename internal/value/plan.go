@@ -1,0 +1,248 @@
+package value
+
+import (
+	"encoding/json"
+	"math/big"
+	"reflect"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/fxamacker/cbor/v2"
+)
+
+// A plan says how the values of one type are encoded and decoded. It never changes after planOf has
+// returned it.
+type plan struct {
+	typ       reflect.Type
+	key, elem *plan
+	layout         // Of a struct.
+	methods        // Its marshalers.
+	isLeaf    bool // Package cbor calls its marshalers, so its parts do not matter.
+
+	// base is the type as which package cbor can encode and decode the value without calling a
+	// method. It is nil for containers.
+	base reflect.Type
+
+	own    traits // Of the type itself.
+	traits traits // Of the type and all its parts.
+}
+
+// traits say why a type needs more than package cbor does. Most types have none.
+type traits uint8
+
+const (
+	walkToEncode traits = 1 << iota // Package cbor could lose data or recurse without end.
+	walkToDecode                    // The encoder may write a form that package cbor does not read.
+	holdsAny                        // The type has an interface without methods.
+	dropsFields                     // The type has fields that are not sent.
+	compoundKeys                    // The type has a map whose keys may be unusable in a map[any]any.
+	cborForm                        // The type has names or a form that encoding/json does not know.
+	jsonForm                        // encoding/json writes something other than the converted CBOR.
+)
+
+func (p *plan) has(t traits) bool { return p.traits&t != 0 }
+
+var (
+	anyType    = reflect.TypeFor[any]()
+	bytesType  = reflect.TypeFor[[]byte]()
+	timeType   = reflect.TypeFor[time.Time]()
+	bigType    = reflect.TypeFor[big.Int]()
+	tagType    = reflect.TypeFor[cbor.Tag]()
+	numberType = reflect.TypeFor[json.Number]()
+)
+
+// basicTypes has the predeclared type of each kind that can be sent.
+var basicTypes = func() map[reflect.Kind]reflect.Type {
+	types := make(map[reflect.Kind]reflect.Type)
+	for _, v := range []any{false, "", 0, int8(0), int16(0), int32(0), int64(0), uint(0), uint8(0), uint16(0), uint32(0), uint64(0), float32(0), 0.0} {
+		types[reflect.TypeOf(v).Kind()] = reflect.TypeOf(v)
+	}
+	return types
+}()
+
+// baseOf returns [plan.base] for t.
+func baseOf(t reflect.Type) reflect.Type {
+	switch kind := t.Kind(); {
+	case (kind == reflect.Slice || kind == reflect.Array) && t.Elem().Kind() == reflect.Uint8:
+		return bytesType
+	case kind != reflect.Struct:
+		return basicTypes[kind]
+	case t.ConvertibleTo(timeType):
+		return timeType
+	case t.ConvertibleTo(bigType):
+		return bigType
+	}
+	return nil
+}
+
+var (
+	plans  sync.Map                  // Of all types that were met.
+	recent [256]atomic.Pointer[plan] // By the address of the type. Every value needs a plan, and this is faster.
+)
+
+func planOf(t reflect.Type) *plan {
+	slot := &recent[reflect.ValueOf(t).Pointer()/32%uintptr(len(recent))]
+	p := slot.Load()
+	if p == nil || p.typ != t {
+		p = findPlan(t)
+		slot.Store(p)
+	}
+	return p
+}
+
+// findPlan returns the plan of t, which it makes if there is none.
+func findPlan(t reflect.Type) *plan {
+	if known, ok := plans.Load(t); ok {
+		return known.(*plan) //nolint:forcetypeassert // Nothing else is stored.
+	}
+	b := planner{made: make(map[reflect.Type]*plan), open: make(map[*plan]bool)}
+	root := b.plan(t)
+	for changed := true; changed; { // A recursive type needs several rounds.
+		changed = false
+		for _, p := range b.made {
+			all := p.inherit()
+			changed, p.traits = changed || all != p.traits, all
+		}
+	}
+	for t, p := range b.made {
+		plans.Store(t, p)
+	}
+	return root
+}
+
+// A planner makes the plans of a type and of its parts.
+type planner struct {
+	made map[reflect.Type]*plan
+	open map[*plan]bool // The plans that contain the one that is being made.
+}
+
+func (b *planner) plan(t reflect.Type) *plan {
+	if p := b.made[t]; p != nil {
+		if b.open[p] { // A value of this type can contain itself.
+			p.own |= walkToEncode
+		}
+		return p
+	}
+	if known, ok := plans.Load(t); ok {
+		return known.(*plan) //nolint:forcetypeassert // Nothing else is stored.
+	}
+	p := &plan{typ: t, methods: methodsOf(t), base: baseOf(t)}
+	b.made[t], b.open[p] = p, true
+	defer delete(b.open, p)
+	switch t.Kind() {
+	case reflect.Map:
+		p.key = b.plan(t.Key())
+		fallthrough
+	case reflect.Pointer, reflect.Slice, reflect.Array:
+		p.elem = b.plan(t.Elem())
+	case reflect.Struct:
+		p.layout = layoutOf(t)
+		for i := range p.fields {
+			p.fields[i].plan = b.plan(p.fields[i].typ)
+		}
+	}
+	// Package cbor prefers CBOR methods to binary ones, for each direction by itself.
+	used := p.writes | p.reads
+	p.isLeaf = p.embedded&native == 0 && t != timeType && (p.pairs&byCBOR != 0 || p.pairs&byBinary != 0 && used&byCBOR == 0)
+	p.isLeaf = p.isLeaf || t == bigType
+	p.own |= p.jsonTraits()
+	if p.isLeaf {
+		p.own &^= walkToEncode
+	} else {
+		p.own |= p.cborTraits()
+	}
+	return p
+}
+
+// cborTraits returns the traits that matter between programs in Go, for a type that is no leaf.
+func (p *plan) cborTraits() (own traits) {
+	const walk = walkToEncode | walkToDecode
+	if p.typ == timeType {
+		return walkToEncode
+	}
+	if (p.writes|p.reads)&native != 0 {
+		own |= walk
+	}
+	switch p.typ.Kind() {
+	case reflect.Interface:
+		if p.typ.NumMethod() > 0 {
+			return walk
+		}
+		return walkToEncode | holdsAny
+	case reflect.Pointer:
+		switch p.elem.typ.Kind() { // See tagPointer.
+		case reflect.Slice, reflect.Map:
+			own |= walkToEncode
+		case reflect.Pointer, reflect.Interface:
+			own |= walk
+		}
+	case reflect.Map:
+		if p.key.base == nil || p.key.base == bigType || p.key.isLeaf && p.key.pairs&byCBOR != 0 {
+			own |= compoundKeys
+		}
+	case reflect.Struct:
+		if p.hasExtras || p.needsSetting || len(p.hidden) > 0 && (p.isOpaque || p.pairs != 0) {
+			own |= walk
+		}
+		if p.dropsFields {
+			own |= dropsFields
+		}
+	case reflect.Slice, reflect.Array:
+	default:
+		if p.base == nil { // Channels, functions and so on.
+			own |= walkToEncode
+		}
+	}
+	return own
+}
+
+// jsonTraits returns the traits that matter for JSON.
+func (p *plan) jsonTraits() (own traits) {
+	if p.typ == timeType || p.typ == bigType {
+		return 0
+	}
+	if p.hasCBORNames || p.hasOnlyCBORForm() {
+		own |= cborForm
+	}
+	isByteArray := p.base == bytesType && p.typ.Kind() == reflect.Array
+	if p.writes&(native|textual) != 0 && !p.hasOnlyCBORForm() || isByteArray || p.typ == numberType || p.hasQuoted || p.hasExtras {
+		own |= jsonForm
+	}
+	return own
+}
+
+// hasOnlyCBORForm reports whether encoding/json would miss the content of the type, which its CBOR
+// or binary methods do not.
+func (p *plan) hasOnlyCBORForm() bool {
+	isRaw := p.typ == reflect.TypeFor[CBOR]() || p.typ.PkgPath() == tagType.PkgPath()
+	return isRaw || p.writes&native != 0 && p.writes&textual == 0 && p.isOpaque && len(p.hidden) > 0
+}
+
+// inherit returns the traits of p, given those that its parts are known to have.
+func (p *plan) inherit() traits {
+	var parts traits
+	for _, part := range []*plan{p.key, p.elem} {
+		if part != nil {
+			parts |= part.traits
+		}
+	}
+	for i := range p.fields {
+		parts |= p.fields[i].plan.traits
+	}
+	all := p.own | parts
+	switch {
+	case p.isLeaf || p.base != nil:
+		all = p.own | parts&(holdsAny|cborForm|jsonForm)
+	case p.key != nil && p.key.has(dropsFields): // Two keys may become one.
+		all |= walkToEncode
+	}
+	if all&walkToEncode != 0 && (p.pairs != 0 || slices.ContainsFunc(p.fields, func(f field) bool { return f.whole != "" })) && p.typ != timeType { // A marshaler steps in if a part is refused.
+		all |= walkToDecode
+	}
+	if p.reads&textual != 0 {
+		all &^= cborForm
+	}
+	return all
+}
