@@ -36,6 +36,25 @@ func endpoint[Arg, Ret any](name string, streams bool, run func(context.Context,
 	}}
 }
 
+// Info says which job runs, where, and for whom. Nodes of earlier releases leave it empty.
+type Info struct {
+	// ID is the id of the job, as "node cancel" and "node explain" take it.
+	ID string
+	// Node is the name of the node that runs the job.
+	Node string
+	// Caller is the name of the caller. Behind a gateway, the caller's token proves
+	// the part before the first slash, and the client claims the rest.
+	Caller string
+}
+
+type infoKey struct{}
+
+// InfoOf returns the Info of the job whose endpoint runs in ctx.
+func InfoOf(ctx context.Context) Info {
+	info, _ := ctx.Value(infoKey{}).(Info)
+	return info
+}
+
 // A Job is one run of an endpoint.
 type Job struct {
 	// Traceparent is the trace of the job in the format of W3C Trace Context.

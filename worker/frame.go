@@ -53,6 +53,9 @@ type Frame struct {
 	Baggage     string          `json:"baggage,omitempty"`
 	DeadlineMS  int64           `json:"deadline_ms,omitempty"`
 	Mark        string          `json:"mark,omitempty"`
+	JobID       string          `json:"job_id,omitempty"` // see [Info]
+	Node        string          `json:"node,omitempty"`
+	Caller      string          `json:"caller,omitempty"`
 
 	Value json.RawMessage `json:"value,omitempty"`
 	End   bool            `json:"end,omitempty"` // no more messages come

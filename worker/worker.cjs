@@ -20,7 +20,10 @@ const { inspect } = require("node:util");
 /**
  * One run of an endpoint. It yields the messages of its caller. The reason of its signal says who canceled it, and why.
  * traceparent and baggage are the W3C headers of the job, and deadlineMs is how long its caller will wait.
- * @typedef {AsyncIterable<any> & { signal: AbortSignal, traceparent?: string, baggage?: string, deadlineMs?: number }} Job
+ * jobId is the id that `node cancel` takes. node and caller are the names of the job's node and of its caller.
+ * @typedef {AsyncIterable<any> & {
+ *   signal: AbortSignal, traceparent?: string, baggage?: string, deadlineMs?: number, jobId?: string, node?: string, caller?: string
+ * }} Job
  *
  * A generator function streams what it yields, and returns the result. Others only return it.
  * @typedef {(arg: any, job: Job) => unknown} Endpoint
@@ -52,7 +55,10 @@ function begin(input, call) {
   }
   return {
     /** @type {Job} */
-    job: { signal: control.signal, traceparent: call.traceparent, baggage: call.baggage, deadlineMs: call.deadline_ms, [Symbol.asyncIterator]: messages },
+    job: {
+      signal: control.signal, traceparent: call.traceparent, baggage: call.baggage, deadlineMs: call.deadline_ms,
+      jobId: call.job_id, node: call.node, caller: call.caller, [Symbol.asyncIterator]: messages,
+    },
     /** @param {any} frame */
     hear(frame) {
       if (frame.end) ended = true;
