@@ -34,6 +34,13 @@
 // the whole tree. What a program leaves behind is killed when it ends, or with
 // [Command].Linger a second later.
 //
+// # Restrictions
+//
+// A program can get fewer rights than this process has: see [Restrictions]. This process creates
+// the temporary directory and the control groups of a tree, and picks its user. The shim applies
+// them, watches the limits, and cleans up even if this process has been killed. Limits work with
+// both versions of control groups.
+//
 // # This program, started again
 //
 // [Group.StartAgain] runs another process of this program, gives it a task and waits

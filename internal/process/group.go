@@ -36,6 +36,8 @@ type Command struct {
 	// [MaxLine] is broken. If nil, the output is discarded. A Write must not block:
 	// the tree is not done before its output has been taken.
 	Stdout, Stderr io.Writer
+	// Restrictions apply to the program. If nil, it has the rights of this process.
+	Restrictions *Restrictions
 	// Ladder is how the program is ended.
 	Ladder Ladder
 	// Linger lets the processes that the program has started go on for [LingerTime] after it has ended by

@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"sync"
 	"syscall"
-	"time"
 
 	"github.com/tandem-actors/tandem/internal/process/shim"
 )
@@ -21,8 +20,9 @@ const shimVar = "TANDEM_SHIM"
 // Means are what this machine has to hold trees. The kernel and the files do
 // not change while a process runs, so they are looked for once.
 type means struct {
-	shim   string // the file
-	groups string // the control group in which trees can have theirs; else empty
+	shim      string // the file
+	restricts bool   // whether that takes shim.Restrictions
+	groups    string // the control group in which trees can have theirs; else empty
 }
 
 var findMeans = sync.OnceValues(func() (means, error) {
@@ -30,7 +30,7 @@ var findMeans = sync.OnceValues(func() (means, error) {
 	if err != nil {
 		return means{}, err
 	}
-	m := means{shim: path, groups: ownGroup()}
+	m := means{shim: path, restricts: path == self || contains(path, shim.Restricts), groups: ownGroup()}
 	if !m.groupsWork() {
 		m.groups = ""
 	}
@@ -47,17 +47,22 @@ func shimPath() (string, error) {
 		}
 		return path, nil
 	}
-	if self, err := os.Executable(); err == nil {
-		if path := filepath.Join(filepath.Dir(self), "shim"); isShim(path) {
+	if program, err := os.Executable(); err == nil {
+		if path := filepath.Join(filepath.Dir(program), "shim"); isShim(path) {
 			return path, nil
 		}
 	}
-	return "/proc/self/exe", nil
+	return self, nil
 }
 
-func isShim(path string) bool {
+// self is the file of this program.
+const self = "/proc/self/exe"
+
+func isShim(path string) bool { return contains(path, shim.Usage) }
+
+func contains(path, text string) bool {
 	b, err := os.ReadFile(path)
-	return err == nil && bytes.Contains(b, []byte(shim.Usage))
+	return err == nil && bytes.Contains(b, []byte(text))
 }
 
 // ownGroup returns the directory of the control group, version 2, that this
@@ -89,12 +94,7 @@ func (m means) groupsWork() bool {
 	if m.groups == "" {
 		return false
 	}
-	old, _ := filepath.Glob(filepath.Join(m.groups, leafPrefix+"*"))
-	for _, path := range old { // Left where a shim was killed with its host. The kernel removes no group that is in use.
-		if info, err := os.Stat(path); err == nil && time.Since(info.ModTime()) > time.Minute { // Else it may be about to be.
-			_ = syscall.Rmdir(path)
-		}
-	}
+	removeOldGroups(m.groups)
 	leaf := m.leaf(rand.Uint64())
 	fd, err := leaf.Open()
 	if err != nil {

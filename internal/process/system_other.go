@@ -3,8 +3,11 @@
 package process
 
 import (
+	"errors"
 	"os"
 	"syscall"
+
+	"github.com/tandem-actors/tandem/internal/process/shim"
 )
 
 func apart() *syscall.SysProcAttr { return nil }
@@ -19,3 +22,8 @@ func signalGroup(id int, sig syscall.Signal) {
 func endedBy(*os.ProcessState) syscall.Signal { return syscall.SIGKILL }
 
 func groupLives(int) bool { return false }
+
+// lockDir fails: without locks, nobody could tell which temporary directories are in use.
+func lockDir(string) (*os.File, error) { return nil, errors.ErrUnsupported }
+
+func ownerOf(os.DirEntry) *shim.User { return nil }

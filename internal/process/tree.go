@@ -81,6 +81,10 @@ type Exit struct {
 	// killed, and go when it lets them. On other systems than Linux it is always
 	// 0, and nobody looks for what left the program's group.
 	Survivors int
+	// Exceeded is the resource whose limit the tree has exceeded, or 0. See [Restrictions].
+	Exceeded Resource
+	// TmpError says why the temporary directory of the tree could not be removed, or is nil.
+	TmpError error
 }
 
 // String returns how the program ended, as package os has it.
@@ -99,6 +103,8 @@ type Tree struct {
 	ladder Ladder
 	linger time.Duration // LingerTime, or zero.
 	lines  []*lineWriter
+
+	allotment *allotment // Released when the tree is done.
 
 	lifeline *os.File  // See Command.
 	cmd      *exec.Cmd // its shim; on other systems than Linux, the program
@@ -130,7 +136,7 @@ func (g *Group) StartTree(ctx context.Context, c Command) (*Tree, error) {
 	if c.Linger {
 		t.linger = LingerTime
 	}
-	err := g.onSpawner(ctx, func() error { return g.startTree(t, c) })
+	err := g.launch(ctx, t, c)
 	if err == nil {
 		select {
 		case err = <-t.started:
@@ -144,6 +150,20 @@ func (g *Group) StartTree(ctx context.Context, c Command) (*Tree, error) {
 		return nil, fmt.Errorf("start %s: %w", c.Path, err)
 	}
 	return t, nil
+}
+
+// launch allots to t what c asks for, and starts its first process.
+func (g *Group) launch(ctx context.Context, t *Tree, c Command) (err error) {
+	if t.allotment, err = c.Restrictions.allot(); err != nil {
+		return err
+	}
+	if c, err = t.allotment.restrict(c); err == nil {
+		err = g.onSpawner(ctx, func() error { return g.startTree(t, c) })
+	}
+	if err != nil {
+		_ = t.allotment.release() // No program has used it.
+	}
+	return err
 }
 
 // PID returns the id of the program and of its group.
@@ -329,7 +349,8 @@ func (t *Tree) finish(leftovers, survivors int) {
 	t.exit.Leftovers, t.exit.Survivors = leftovers, survivors
 	t.spend(t.exit.Rung)
 	t.mu.Unlock()
-	_ = t.lifeline.Close() // Of nil, it does nothing.
+	t.exit.TmpError = t.allotment.release() // Nobody reads it before done is closed.
+	_ = t.lifeline.Close()                  // Of nil, it does nothing.
 	t.group.forget(t)
 	close(t.done)
 }

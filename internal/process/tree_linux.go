@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"strconv"
@@ -35,6 +34,7 @@ type hold struct {
 	line *os.File
 	mark uint64
 	leaf shim.Leaf
+	dir  string // of the program, or empty
 
 	limited bool // the shim has a deadline to end the tree; guarded by mu
 }
@@ -46,7 +46,7 @@ func (g *Group) startTree(t *Tree, c Command) error {
 		return program.Err
 	}
 	program.Dir = c.Dir
-	program.Env = append(os.Environ(), c.Env...)
+	program.Env = append([]string{}, c.Env...) // If it were nil, the program would inherit everything.
 	m, err := findMeans()
 	if err != nil {
 		return err
@@ -62,10 +62,15 @@ func (g *Group) startTree(t *Tree, c Command) error {
 	if c.Linger {
 		_, _ = t.line.Write([]byte{shim.Linger}) // A new socket has room for it.
 	}
-	t.mark = rand.Uint64() >> 1 // Never RLIM_INFINITY.
+	t.mark, t.dir = t.allotment.mark, c.Dir
 	t.leaf = m.leaf(t.mark)
 
 	job := shim.Job{Mark: t.mark, Files: len(c.Files), Leaf: string(t.leaf), Dir: c.Dir, Path: program.Path, Args: program.Args}
+	if c.Restrictions != nil {
+		if job.Restrictions = &t.allotment.Restrictions; !m.restricts {
+			m.shim = self // The shim is of an earlier release.
+		}
+	}
 	t.cmd = &exec.Cmd{
 		Path:       m.shim,
 		Args:       job.Argv(),
@@ -124,6 +129,8 @@ func (t *Tree) watch() {
 				t.ended(status.ExitStatus(), 0)
 			}
 			t.limit(t.linger)
+		case shim.Exceeded:
+			t.exceed(Resource(value))
 		case shim.Gone:
 			gone, leftovers = true, int(value)
 		}
@@ -131,6 +138,7 @@ func (t *Tree) watch() {
 	survivors := 0
 	if !gone { // Somebody killed the shim, or it is stuck.
 		_ = t.cmd.Process.Kill()
+		t.exceed(t.Exceeded())
 		survivors = t.sweep()
 	}
 	_ = t.cmd.Wait()
@@ -140,6 +148,13 @@ func (t *Tree) watch() {
 		t.ended(-1, syscall.SIGKILL) // The kernel sends it when the shim dies.
 	}
 	t.finish(leftovers, survivors)
+}
+
+// exceed notes which limit the tree has exceeded.
+func (t *Tree) exceed(r Resource) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.exit.Exceeded = r
 }
 
 // read returns the next Record of the shim.
@@ -153,8 +168,8 @@ func (t *Tree) read() (kind byte, value uint32, err error) {
 
 // explain returns why the program could not be started.
 func (t *Tree) explain(err error) error {
-	if dir := t.cmd.Args[4]; dir != "" { // See shim.Job.Argv.
-		if _, statErr := os.Stat(dir); statErr != nil {
+	if t.dir != "" {
+		if _, statErr := os.Stat(t.dir); statErr != nil {
 			return statErr
 		}
 	}

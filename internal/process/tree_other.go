@@ -17,7 +17,7 @@ type hold struct{}
 // startTree starts the program itself. It runs on the spawner.
 func (g *Group) startTree(t *Tree, c Command) error {
 	t.cmd = exec.Command(c.Path, c.Args...)
-	t.cmd.Env = append(os.Environ(), c.Env...)
+	t.cmd.Env = append([]string{}, c.Env...) // If it were nil, the program would inherit everything.
 	t.cmd.Dir = c.Dir
 	t.cmd.WaitDelay = waitDelay
 	t.cmd.SysProcAttr = apart()

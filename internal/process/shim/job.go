@@ -23,6 +23,10 @@ const Name = "tandem-shim/1"
 // is a shim of this version.
 const Usage = Name + " is started by programs that use Tandem, not by hand"
 
+// Restricts is what a shim says instead if it takes [Restrictions]. Shims of earlier releases
+// refuse a Job that has them.
+const Restricts = Usage + "; it holds and restricts one program"
+
 // A Job is what the host tells a shim, as its arguments. The shim's standard
 // files are those of the program, descriptor 3 is its line to the host, and
 // those that follow are descriptors 3, 4, … of the program.
@@ -41,25 +45,36 @@ type Job struct {
 	// Path is the program, Args its arguments from 0 on.
 	Path string
 	Args []string
+	// Restrictions apply to the program. If nil, it has the rights of the host.
+	Restrictions *Restrictions
 }
 
 // Argv returns the arguments of a shim that does j.
 func (j Job) Argv() []string {
-	return append([]string{Name, strconv.FormatUint(j.Mark, 10), strconv.Itoa(j.Files), j.Leaf, j.Dir, j.Path}, j.Args...)
+	argv := append([]string{Name}, j.Restrictions.options()...)
+	argv = append(argv, strconv.FormatUint(j.Mark, 10), strconv.Itoa(j.Files), j.Leaf, j.Dir, j.Path)
+	return append(argv, j.Args...)
 }
 
-var errUsage = errors.New(Usage)
+var errUsage = errors.New(Restricts)
+
+// maxFiles is the largest Job.Files.
+const maxFiles = 1024
 
 func parse(argv []string) (Job, error) {
-	if len(argv) < 7 || argv[0] != Name {
+	if len(argv) == 0 || argv[0] != Name {
 		return Job{}, errUsage
 	}
-	mark, err1 := strconv.ParseUint(argv[1], 10, 64)
-	files, err2 := strconv.Atoi(argv[2])
-	if err1 != nil || err2 != nil {
+	r, argv, ok := parseRestrictions(argv[1:])
+	if !ok || len(argv) < 6 {
 		return Job{}, errUsage
 	}
-	return Job{Mark: mark, Files: files, Leaf: argv[3], Dir: argv[4], Path: argv[5], Args: argv[6:]}, nil
+	mark, err1 := strconv.ParseUint(argv[0], 10, 64)
+	files, err2 := strconv.Atoi(argv[1])
+	if err1 != nil || err2 != nil || files < 0 || files > maxFiles {
+		return Job{}, errUsage
+	}
+	return Job{Mark: mark, Files: files, Leaf: argv[2], Dir: argv[3], Path: argv[4], Args: argv[5:], Restrictions: r}, nil
 }
 
 // End orders a shim to kill all. The host writes such orders, of a byte each:
@@ -77,10 +92,11 @@ const (
 
 // What a shim writes are Records: one of these and 4 bytes, little-endian.
 const (
-	Started = 's' // the program runs; its pid
-	Failed  = 'f' // it could not be started; the errno
-	Exited  = 'x' // it ended; its wait status
-	Gone    = 'g' // the whole tree is gone and reaped; with Linger, how many were killed after the program. The last one.
+	Started  = 's' // the program runs; its pid
+	Failed   = 'f' // it could not be started; the errno
+	Exited   = 'x' // it ended; its wait status
+	Exceeded = 'e' // the tree has exceeded a limit and is killed; the Resource
+	Gone     = 'g' // the whole tree is gone and reaped; with Linger, how many were killed after the program. The last one.
 )
 
 // RecordSize is the length of a Record in bytes.

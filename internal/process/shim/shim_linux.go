@@ -12,10 +12,11 @@ import (
 )
 
 const (
-	line      = 3                    // descriptor of the line to the host
-	rescan    = 2 * time.Millisecond // between two looks at a tree that is to end
-	subreaper = 36                   // PR_SET_CHILD_SUBREAPER
-	limit     = 10                   // RLIMIT_LOCKS
+	watch     = 100 * time.Millisecond // between two looks at the limits of a tree
+	line      = 3                      // descriptor of the line to the host
+	rescan    = 2 * time.Millisecond   // between two looks at a tree that is to end
+	subreaper = 36                     // PR_SET_CHILD_SUBREAPER
+	limit     = 10                     // RLIMIT_LOCKS
 )
 
 // A shim is the state of this process. One goroutine has it, which both
@@ -30,6 +31,9 @@ type shim struct {
 	lingers bool             // see Linger
 	timeout <-chan time.Time // fires when LingerTime is over; nil while the program runs
 	killed  uint32           // how many were killed after the program had ended
+
+	limits   Limits
+	exceeded bool // whether a limit was reported
 }
 
 // Main is all that a shim does. It does not return.
@@ -45,8 +49,9 @@ func Main() {
 	signal.Notify(signals, syscall.SIGCHLD, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT)
 	s := &shim{lingers: hasLinger()}
 	if err := s.start(job); err != nil {
-		errno, _ := err.(syscall.Errno) //nolint:errorlint // ForkExec returns nothing else, and does not wrap it.
+		errno, _ := err.(syscall.Errno) //nolint:errorlint // start returns nothing else, and does not wrap it.
 		report(Failed, uint32(errno))
+		job.Restrictions.release()
 		syscall.Exit(1)
 	}
 	report(Started, uint32(s.program))
@@ -56,7 +61,8 @@ func Main() {
 	s.run(signals, orders)
 	s.leaf.Remove()
 	report(Gone, s.killed)
-	syscall.Exit(0) // Not os.Exit, which in a test binary would first write what the tests covered.
+	job.Restrictions.release() // The host does that, too, but it may have been killed.
+	syscall.Exit(0)            // Not os.Exit, which in a test binary would first write what the tests covered.
 }
 
 // start starts the program and lets go of its files.
@@ -77,7 +83,11 @@ func (s *shim) start(job Job) error {
 	for i := range job.Files {
 		attr.Files = append(attr.Files, uintptr(line+1+i))
 	}
-	pid, err := s.fork(job, attr)
+	fork := s.fork
+	if job.Restrictions != nil {
+		fork = s.forkRestricted
+	}
+	pid, err := fork(job, attr)
 	if err != nil {
 		return err
 	}
@@ -122,9 +132,15 @@ func (s *shim) fork(job Job, attr syscall.ProcAttr) (int, error) {
 // run returns when the kernel says that there is no child, and so no
 // descendant, left.
 func (s *shim) run(signals <-chan os.Signal, orders <-chan byte) {
-	var tick <-chan time.Time
+	var tick, look <-chan time.Time
+	if len(s.limits) > 0 {
+		look = time.NewTicker(watch).C
+		defer s.checkLimits()
+	}
 	for {
 		select {
+		case <-look:
+			s.checkLimits()
 		case sig := <-signals:
 			s.ending = s.ending || sig != syscall.SIGCHLD
 		case order := <-orders:
@@ -167,6 +183,7 @@ func (s *shim) reap() bool {
 			return false
 		case err == nil && pid == s.program:
 			s.exited = true
+			s.checkLimits()
 			if s.lingers {
 				s.timeout = time.After(LingerTime)
 			} else {

@@ -1,0 +1,141 @@
+package shim
+
+import (
+	"os"
+	"runtime"
+	"syscall"
+)
+
+// Arguments of prctl.
+const (
+	noNewPrivileges = 38 // PR_SET_NO_NEW_PRIVS
+	ambient         = 47 // PR_CAP_AMBIENT
+	ambientLower    = 3  // PR_CAP_AMBIENT_LOWER
+	ambientClear    = 4  // PR_CAP_AMBIENT_CLEAR_ALL
+)
+
+// UserCapabilities are the capabilities that it takes to run and end programs of other users, by number.
+var UserCapabilities = [...]struct {
+	Number uintptr
+	Name   string
+}{{7, "CAP_SETUID"}, {6, "CAP_SETGID"}, {5, "CAP_KILL"}}
+
+// forkRestricted is fork for a Job with Restrictions.
+func (s *shim) forkRestricted(job Job, attr syscall.ProcAttr) (int, error) {
+	runtime.LockOSThread() // The program inherits capabilities and control groups from this thread.
+	r := job.Restrictions
+	if err := become(r.User, attr.Sys); err != nil {
+		return 0, err
+	}
+	defer volunteer()()
+	s.limits = r.Limits
+	needsLeaf := false
+	for _, l := range r.Limits {
+		if !l.IsV1 {
+			needsLeaf = true
+			continue
+		}
+		if err := l.enter(); err != nil {
+			return 0, errnoOf(err)
+		}
+		defer l.leave()
+	}
+	if !needsLeaf {
+		return s.fork(job, attr)
+	}
+	fd, err := syscall.Open(job.Leaf, syscall.O_RDONLY|syscall.O_DIRECTORY|syscall.O_CLOEXEC, 0)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = syscall.Close(fd) }()
+	s.leaf = Leaf(job.Leaf)
+	attr.Sys.UseCgroupFD, attr.Sys.CgroupFD = true, fd
+	return syscall.ForkExec(job.Path, job.Args, &attr)
+}
+
+// become has the program run as u, which may be nil. A host that is not root changes users by ambient
+// capabilities, which the kernel would pass on to the program.
+func become(u *User, attr *syscall.SysProcAttr) error {
+	if u == nil {
+		for _, c := range UserCapabilities {
+			_ = prctl(ambient, ambientLower, c.Number) // It fails if the kernel has no ambient capabilities.
+		}
+		return nil
+	}
+	if err := prctl(ambient, ambientClear, 0); err != nil {
+		return err
+	}
+	attr.Credential = &syscall.Credential{Uid: u.UID, Gid: u.GID, Groups: u.Groups}
+	if u.Private {
+		syscall.Umask(0o077)
+	}
+	for fd := range 3 { // Only the owner of a pipe could otherwise open it as /dev/stdout.
+		if st := new(syscall.Stat_t); syscall.Fstat(fd, st) == nil && st.Mode&syscall.S_IFMT == syscall.S_IFIFO {
+			_ = syscall.Fchmod(fd, 0o666)
+		}
+	}
+	return prctl(noNewPrivileges, 1, 0)
+}
+
+func prctl(option, a, b uintptr) error {
+	if _, _, errno := syscall.RawSyscall6(syscall.SYS_PRCTL, option, a, b, 0, 0, 0); errno != 0 {
+		return errno
+	}
+	return nil
+}
+
+// volunteer makes this process the kernel's first choice when memory runs out, until restore is
+// called. A program that starts meanwhile inherits that. Without /proc, it does nothing.
+func volunteer() (restore func()) {
+	fd, err := syscall.Open("/proc/self/oom_score_adj", syscall.O_RDWR|syscall.O_CLOEXEC, 0)
+	if err != nil {
+		return func() {}
+	}
+	before := make([]byte, 16)
+	n, _ := syscall.Read(fd, before)
+	_, _ = syscall.Write(fd, []byte("1000"))
+	return func() {
+		_, _ = syscall.Write(fd, before[:max(0, n)])
+		_ = syscall.Close(fd)
+	}
+}
+
+// checkLimits ends the tree if it has exceeded a limit.
+func (s *shim) checkLimits() {
+	if r := s.limits.Exceeded(); r != 0 && !s.exceeded {
+		s.exceeded, s.ending = true, true
+		report(Exceeded, uint32(r))
+	}
+}
+
+// release removes the control groups and the temporary directory. r may be nil.
+func (r *Restrictions) release() {
+	if r == nil {
+		return
+	}
+	r.Limits.Remove()
+	if r.Tmp != "" {
+		_ = r.User.Do(func() error { return RemoveAll(r.Tmp) }) // The host tries again, and reports a failure.
+	}
+}
+
+// Do calls f with the rights of u over files, or with those of this process if u is nil. So a
+// program cannot trick this process into changing files that the program could not change itself.
+func (u *User) Do(f func() error) error {
+	if u == nil {
+		return f()
+	}
+	runtime.LockOSThread() // These ids belong to one thread.
+	defer runtime.UnlockOSThread()
+	_, _ = syscall.Setfsgid(int(u.GID)), syscall.Setfsuid(int(u.UID)) // The kernel reports no failure. Hosts check beforehand that they may.
+	defer func() { _, _ = syscall.Setfsuid(os.Geteuid()), syscall.Setfsgid(os.Getegid()) }()
+	return f()
+}
+
+// errnoOf returns the number of the error of a file operation.
+func errnoOf(err error) error {
+	if e, ok := err.(*os.PathError); ok { //nolint:errorlint // Package os does not wrap it.
+		return e.Err
+	}
+	return err
+}
