@@ -94,6 +94,9 @@ func (l *local) run(cmd *cobra.Command, _ []string) (err error) {
 	if err := l.load(); err != nil {
 		return err
 	}
+	if err := l.pools.prepare(); err != nil {
+		return err
+	}
 	ctx := cmd.Context()
 	l.out = newLines(cmd.OutOrStdout())
 	defer l.out.close()

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/cli"
+	keyfiles "github.com/tandem-actors/tandem/internal/keys"
 	"github.com/tandem-actors/tandem/internal/node/pool"
 )
 
@@ -56,9 +56,42 @@ func isMistaken(command []string) bool {
 // startTimeout returns how long all pools may take to start.
 func (c poolConfigs) startTimeout() (longest time.Duration) {
 	for _, cfg := range c {
-		longest = max(longest, cmp.Or(cfg.StartTimeout, time.Minute))
+		longest = max(longest, cfg.StartTime())
 	}
 	return longest
+}
+
+const hintRights = "docs/pools.md says what each setting needs, under \"Rights of jobs\""
+
+// prepare returns an error if this process cannot enforce the settings of a pool. The nodes that it
+// starts afterwards get the control groups that they need.
+func (c poolConfigs) prepare() error {
+	for _, name := range slices.Sorted(maps.Keys(c)) {
+		if _, err := c[name].Prepare(); err != nil {
+			return cli.Errorf(cli.Failed, hintRights, "pools.%s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// warnOfKeys warns of each pool whose jobs could read a secret in the directory of keys, or the file of
+// credentials for NATS. Both may be empty.
+func (c poolConfigs) warnOfKeys(dir, credentials string, log *slog.Logger) {
+	var secrets []string
+	if dir != "" {
+		for _, name := range []string{keyfiles.Node, keyfiles.Registrar, keyfiles.Tokens, "tls.key"} {
+			secrets = append(secrets, filepath.Join(dir, name))
+		}
+	}
+	if credentials != "" {
+		secrets = append(secrets, credentials)
+	}
+	for _, name := range slices.Sorted(maps.Keys(c)) {
+		if i := slices.IndexFunc(secrets, c[name].JobsCanRead); i >= 0 {
+			log.Warn("jobs can read the keys of this node", slog.String("pool", name),
+				slog.String("reason", "they can read "+secrets[i]+"; give the pool a user that cannot, see docs/pools.md"))
+		}
+	}
 }
 
 // A pooled is a pool that runs as an actor.
@@ -119,7 +152,9 @@ func (c poolConfigs) start(ctx context.Context, n *cluster.Node, log *slog.Logge
 			if !late.Stop() && failure == nil {
 				log.Info(msgLoaded, slog.String("reason", "it took "+time.Since(begun).Round(time.Second).String()))
 			}
-			if failure != nil {
+			if _, ok := errors.AsType[*pool.UnenforceableError](failure); ok {
+				failure = cli.Errorf(cli.Failed, hintRights, "%w", failure)
+			} else if failure != nil {
 				failure = cli.Errorf(cli.Failed, "find out why with: node worker check "+cli.Quote(cfg.Command...), "%w", failure)
 			}
 			one := &pooled{pool: p}

@@ -225,6 +225,7 @@ func (r *runner) spawn(ctx context.Context, n *cluster.Node, f *front, log *slog
 			return nil, err
 		}
 	}
+	r.pools.warnOfKeys(r.keys, r.credentials, log)
 	pools, err := r.pools.start(limited, n, log)
 	if err == nil && r.child {
 		err = r.ready(childReady{Name: n.ID().Name, PID: os.Getpid(), URL: f.url})

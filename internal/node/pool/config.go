@@ -32,7 +32,7 @@ type Config struct {
 	Command []string `yaml:"command"`
 	// Env has variables for the program, besides those of this process.
 	Env map[string]string `yaml:"env"`
-	// Dir is the working directory of the program; if empty, that of this process.
+	// Dir is the working directory of the program; if empty, the one of Tmp, or that of this process.
 	Dir string `yaml:"dir"`
 	// Protocol is [Worker] or [Lines]; if empty, it is Worker.
 	Protocol string `yaml:"protocol"`
@@ -40,7 +40,7 @@ type Config struct {
 	// with the name "run". Workers declare their endpoints themselves.
 	Endpoints []string `yaml:"endpoints" sep:","`
 	// Workers is how many workers there are, so how many jobs run at once. If zero, one
-	// per core.
+	// per core, as far as NodeMemory and a range of users allow.
 	Workers int `yaml:"workers"`
 	// Queue is how many jobs may wait for a worker. Further ones fail with
 	// [cluster.ErrBusy]. If zero, 64; if negative, none may wait.
@@ -55,10 +55,28 @@ type Config struct {
 	// StartTimeout is how long a worker may take to be ready for jobs. If zero, a minute.
 	StartTimeout time.Duration `yaml:"start_timeout"`
 
+	// Inherit lists the variables of this process that the program gets, by names or by patterns like
+	// LC_*. If it is nil, the program gets all.
+	Inherit []string `yaml:"inherit" sep:","`
+	// User is who the program runs as, see [process.LookupUser]; if empty, the user of this process.
+	User string `yaml:"user"`
+	// Tmp gives each process a temporary directory. What a job has put there is removed when the job ends.
+	Tmp bool `yaml:"tmp"`
+	// Limits bound each job. A job that exceeds one fails with a [*LimitError].
+	Limits Limits `yaml:"limits"`
+	// Quiet keeps the output of the program out of the log.
+	Quiet bool `yaml:"quiet"`
+
 	// Allow lists the owners that may use the pool; if empty, all may. The owner of a job is the
 	// name of its caller up to the first slash. See [IsNotAllowed].
 	Allow []string `yaml:"allow" sep:","`
+	// Fair lets the owners of waiting jobs take turns. Otherwise the job that has waited longest is next.
+	Fair bool `yaml:"fair"`
+	// PerOwner limits the jobs of each owner.
+	PerOwner PerOwner `yaml:"per_owner"`
 
+	// NodeMemory is the memory limit of this process and its children; 0 if there is none.
+	NodeMemory int64 `yaml:"-"`
 	// MeterProvider gets the pool's metrics. If nil, the global one of OpenTelemetry does.
 	MeterProvider metric.MeterProvider `yaml:"-"`
 }
@@ -75,6 +93,23 @@ type Ladder struct {
 	Terminate time.Duration `yaml:"terminate"` // After SIGTERM; default 1 s.
 	Kill      time.Duration `yaml:"kill"`      // After SIGKILL; default 2 s.
 }
+
+// PerOwner says how much of a pool one owner may take. Zero fields have no effect.
+type PerOwner struct {
+	Workers int `yaml:"workers"` // Jobs that run at once. Further ones wait.
+	Queue   int `yaml:"queue"`   // Jobs that wait; if negative, none. Further ones fail with [cluster.ErrBusy].
+}
+
+// Bounds of the numbers in a Config.
+const (
+	// maxWorkers is how many workers of the protocol a pool may have. They all start at once.
+	maxWorkers = 10000
+	// maxCount and maxTime stand in for larger values, which mean "no limit" and would overflow.
+	maxCount = 1 << 29
+	maxTime  = 365 * 24 * time.Hour
+	// workerMemory is how much of the node's memory limit counts for one worker, unless Limits say more.
+	workerMemory = 64 << 20
+)
 
 // Recycle says when a worker is replaced after a job. Zero fields have no effect.
 type Recycle struct {
@@ -147,6 +182,9 @@ func (c Config) Check() error {
 		if len(c.Endpoints) > 0 {
 			wrong("endpoints: workers declare their endpoints themselves; leave this out, or set protocol: %s", Lines)
 		}
+		if c.Workers > maxWorkers {
+			wrong("workers: %d are too many, because they all start at once; give at most %d", c.Workers, maxWorkers)
+		}
 	case Lines:
 		if c.Keep || c.Recycle != (Recycle{}) {
 			wrong("keep, recycle: with protocol: %s each job has its own process; leave them out", Lines)
@@ -171,6 +209,10 @@ func (c Config) Check() error {
 	if c.Workers < 0 || c.Recycle.Jobs < 0 || c.Recycle.Memory < 0 || c.StartTimeout < 0 {
 		wrong("workers, recycle, start_timeout: negative; leave a setting out to use its default")
 	}
+	if c.PerOwner.Workers < 0 {
+		wrong("per_owner.workers: negative; leave it out for no limit")
+	}
+	c.checkRights(wrong)
 	if c.Keep && c.Ladder.Ask < 0 {
 		wrong("keep: needs a ladder.ask that is not negative, so that workers can answer")
 	}
@@ -188,14 +230,36 @@ func (c Config) program() string {
 
 func (c Config) withDefaults() Config {
 	c.Protocol = cmp.Or(c.Protocol, Worker)
-	c.Workers = cmp.Or(c.Workers, runtime.GOMAXPROCS(0))
+	c.Workers = cmp.Or(c.Workers, c.defaultWorkers(runtime.GOMAXPROCS(0)))
 	c.Queue = max(0, cmp.Or(c.Queue, 64))
-	c.StartTimeout = cmp.Or(c.StartTimeout, time.Minute)
+	c.StartTimeout = c.StartTime()
 	c.Ladder.Ask = cmp.Or(c.Ladder.Ask, time.Second)
+	for _, n := range []*int{&c.Workers, &c.Queue, &c.PerOwner.Queue} {
+		*n = min(*n, maxCount)
+	}
+	for _, d := range []*time.Duration{&c.Ladder.Ask, &c.Ladder.Interrupt, &c.Ladder.Terminate, &c.Ladder.Kill} {
+		*d = min(*d, maxTime)
+	}
 	if c.Protocol == Lines && len(c.Endpoints) == 0 {
 		c.Endpoints = []string{"run"}
 	}
 	return c
+}
+
+// StartTime returns how long a worker may take to be ready for jobs.
+func (c Config) StartTime() time.Duration { return min(cmp.Or(c.StartTimeout, time.Minute), maxTime) }
+
+// defaultWorkers returns one worker per core, or as many as the memory and the users are enough for. A
+// container often sees all cores of a large machine, but has little of its memory.
+func (c Config) defaultWorkers(cores int) int {
+	n := int64(cores)
+	if c.NodeMemory > 0 {
+		n = min(n, c.NodeMemory/int64(max(workerMemory, c.Limits.Memory)))
+	}
+	if user, _ := c.user(); user.IsRange() {
+		n = min(n, int64(user.Count()/2))
+	}
+	return int(max(1, n))
 }
 
 func (c Config) rules() rules {

@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -33,6 +34,14 @@ func TestConfig_reportsAllMistakesTogether(t *testing.T) {
 		"each job has its own process":               {Command: []string{"sh"}, Protocol: Lines, Keep: true},
 		"is not a directory":                         {Command: []string{"sh"}, Dir: "/dev/null"},
 		"no such file":                               {Command: []string{"./sh"}, Dir: "/"},
+		"is not the name of a variable":              {Command: []string{"sh"}, Inherit: []string{"A=b"}},
+		"tmp sets TMPDIR":                            {Command: []string{"sh"}, Tmp: true, Env: map[string]string{"TMPDIR": "/"}},
+		"unknown user no-such-user":                  {Command: []string{"sh"}, User: "no-such-user"},
+		"is not a range of ids":                      {Command: []string{"sh"}, User: "0-100"},
+		"each worker needs two ids":                  {Command: []string{"sh"}, User: "60800-60802", Workers: 2},
+		"limits.memory: 256 bytes":                   {Command: []string{"sh"}, Limits: Limits{Memory: 256}},
+		"has a slash":                                {Command: []string{"sh"}, Allow: []string{"ann/bob"}},
+		"they all start at once":                     {Command: []string{"sh"}, Workers: math.MaxInt},
 		"put commas between":                         {Command: []string{"sh -c ls"}},
 	} {
 		if err := c.Check(); err == nil || !strings.Contains(err.Error(), want) {
@@ -47,6 +56,20 @@ func TestConfig_reportsAllMistakesTogether(t *testing.T) {
 	for _, dir := range []string{here, ".", ""} {
 		if err := (Config{Command: []string{"./own"}, Dir: dir}).Check(); err != nil {
 			t.Errorf("Check of ./own in directory %q = %v", dir, err)
+		}
+	}
+}
+
+func TestConfig_defaultWorkersFitIntoMemory(t *testing.T) {
+	for want, c := range map[int]Config{
+		64: {},
+		4:  {NodeMemory: 256 << 20},
+		1:  {NodeMemory: 32 << 20},
+		8:  {NodeMemory: 8 << 30, Limits: Limits{Memory: 1 << 30}},
+		5:  {User: "60800-60809"},
+	} {
+		if got := c.defaultWorkers(64); got != want {
+			t.Errorf("%d workers on 64 cores, want %d: %+v", got, want, c)
 		}
 	}
 }

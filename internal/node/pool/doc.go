@@ -37,6 +37,11 @@
 // process ends them for certain. Set [Config].Keep for workers that are expensive to
 // start, because they load a model, say. They then stay if they answer in time.
 //
+// # Rights and owners
+//
+// [Config] can take rights away from jobs (rights.go), and say who may use the pool (owner.go).
+// Package spread lets owners take turns.
+//
 // # Inside
 //
 // The machine in machine.go makes all decisions and does no I/O. Pool carries them out:
@@ -46,7 +51,7 @@
 //
 // # Limits
 //
-//	workers                            one per core (workers), and as many that are being ended
+//	workers                            one per core (workers) if memory allows, and as many that are being ended
 //	jobs that wait                     64 (queue); then ErrBusy, or status 429 from a gateway
 //	a worker's start                   a minute (start_timeout); then it has failed
 //	the end of a canceled worker       1 s to end when told, 600 ms after SIGINT, 1 s after SIGTERM,

@@ -1,13 +1,11 @@
 package pool
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
-	"sync"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/process"
@@ -62,9 +60,10 @@ func (e *JobError) Trace() string { return e.Stack }
 const maxTrace = 16 << 10
 
 // logFailure logs err with its stack trace, if it has one.
-func (p *Pool) logFailure(endpoint string, err error) {
+func (p *Pool) logFailure(j *job, err error) {
 	if e, ok := errors.AsType[*JobError](err); ok && e.Stack != "" {
-		p.log.Warn("job failed", slog.String("endpoint", endpoint), slog.String("error", fmt.Sprintf("%s: %.*s\n%.*s", e.Type, maxStderr, e.Message, maxTrace, e.Stack)))
+		p.log.Warn("job failed", slog.String("endpoint", j.endpoint), slog.String("context", j.info.ID),
+			slog.String("error", fmt.Sprintf("%s: %.*s\n%.*s", e.Type, maxStderr, e.Message, maxTrace, e.Stack)))
 	}
 }
 
@@ -79,6 +78,8 @@ func (p *Pool) outcome(j *job, why reason) error {
 		return j.err
 	case refused:
 		return fmt.Errorf("%w: %d jobs running, %d waiting in the pool of %s", cluster.ErrBusy, p.cfg.Workers, p.cfg.Queue, p.name())
+	case overShare:
+		return fmt.Errorf("%w: %q has %d jobs waiting in the pool of %s, as many as per_owner.queue allows", cluster.ErrBusy, j.owner, max(0, p.cfg.PerOwner.Queue), p.name())
 	case noWorker:
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -116,55 +117,4 @@ func (j *job) withStack(cause error) error {
 		return cause
 	}
 	return canceledError{cause, stack}
-}
-
-const maxStderr = 2 << 10 // How many bytes of standard error an error quotes.
-
-// A tail keeps the last maxStderr bytes of standard error that an error may quote. Before
-// the first job that is everything, then only what the process has written since its
-// current job began. The worker marks that place itself: what it wrote before may still be
-// on its way when the pool gives it the next job.
-type tail struct {
-	secret string // Begins all marks. If empty, there are none.
-
-	mu    sync.Mutex // Guards what follows.
-	lines []byte
-	mark  string // The line after which the job's output begins; empty if it has begun.
-}
-
-// begin forgets everything, and returns the mark of the job with that id.
-func (t *tail) begin(job uint64) (mark string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.lines, t.mark = nil, fmt.Sprintf("%s-%d", t.secret, job)
-	return t.mark
-}
-
-// take keeps line if it may be quoted. It returns the line without a mark, and false if
-// nothing else was in it.
-func (t *tail) take(line []byte) (rest []byte, ok bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.secret != "" {
-		if before, mark, found := bytes.Cut(line, []byte(t.secret)); found {
-			if t.secret+string(bytes.TrimSpace(mark)) == t.mark {
-				t.mark = ""
-			}
-			return before, len(before) > 0
-		}
-	}
-	if t.mark != "" {
-		return line, true
-	}
-	t.lines = append(t.lines, line...)
-	if extra := len(t.lines) - maxStderr; extra > 0 {
-		t.lines = append(t.lines[:0], t.lines[extra:]...)
-	}
-	return line, true
-}
-
-func (t *tail) String() string {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return strings.TrimSpace(strings.ToValidUTF8(string(t.lines), "\uFFFD"))
 }

@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/node/spread"
 	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/telemetry"
 	"github.com/tandem-actors/tandem/worker"
@@ -24,6 +25,8 @@ type job struct {
 	id       uint64
 	ctx      context.Context // Of the call that the job is.
 	endpoint string
+	owner    string
+	info     worker.Info // What the job learns about itself.
 	arg      json.RawMessage
 	opener   *child // nil if the endpoint does not stream.
 
@@ -125,13 +128,14 @@ func (p *Pool) submit(j *job) error {
 	defer j.endTalk()
 	j.output, j.endOutput = context.WithCancel(context.WithoutCancel(ctx))
 	defer j.endOutput()
+	state, _ := cluster.Current(ctx)
+	j.owner, j.info = ownerOf(state.Peer), worker.Info{ID: state.Context.String(), Node: state.Me.Node.Name, Caller: state.Peer.Name}
 	p.mu.Lock()
 	p.lastJob++
 	j.id = p.lastJob
 	p.jobs[j.id] = j
 	p.count.Jobs++
-	state, _ := cluster.Current(ctx)
-	p.advance(input{event: submitted, job: j.id, caller: state.Peer.UUID})
+	p.advance(input{event: submitted, job: j.id, caller: spread.Caller{ID: state.Peer.UUID, Owner: j.owner}})
 	p.mu.Unlock()
 	over := make(chan struct{})
 	defer close(over)
@@ -146,7 +150,7 @@ func (p *Pool) submit(j *job) error {
 	}
 	err := p.outcome(j, why)
 	if err != nil {
-		p.logFailure(j.endpoint, err)
+		p.logFailure(j, err)
 	}
 	return err
 }
@@ -184,7 +188,7 @@ func (j *job) giveUp(p *Pool) func() {
 // takes them.
 func (p *Pool) converse(w *proc, j *job) {
 	call := j.callFrame()
-	call.Mark = w.stderr.begin(j.id)
+	call.Mark = w.stderr.begin(j.info.ID)
 	err := w.conn.Write(call)
 	close(j.told)
 	stopPump := func() (cut bool) { return false }
@@ -203,7 +207,8 @@ func (p *Pool) converse(w *proc, j *job) {
 		}
 		var over bool
 		if over, err = j.hear(f); over {
-			p.over(w, input{event: answered, worker: w.id, job: j.id, retire: stopPump()}, nil)
+			isCut := stopPump()
+			p.over(w, input{event: answered, worker: w.id, job: j.id, retire: !p.settle(w, j) || isCut}, nil)
 			return
 		}
 		if err == nil && j.err != nil { // A message of the worker could not be sent to the opener.
@@ -296,6 +301,7 @@ func (j *job) pump(w *proc, giveUp func()) (stop func() (cut bool)) {
 
 func (j *job) callFrame() *worker.Frame {
 	f := &worker.Frame{Kind: worker.KindCall, ID: j.id, Endpoint: j.endpoint, Arg: j.arg, Traceparent: traceparent(j.ctx), Baggage: telemetry.InjectBaggage(j.ctx)}
+	f.JobID, f.Node, f.Caller = j.info.ID, j.info.Node, j.info.Caller
 	if deadline, ok := j.ctx.Deadline(); ok {
 		f.DeadlineMS = max(1, time.Until(deadline).Milliseconds())
 	}

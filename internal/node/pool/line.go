@@ -29,14 +29,14 @@ func (p *Pool) stand(ctx context.Context, c *waiting, a spread.Ask) (none cluste
 	if err := p.admit(ctx); err != nil {
 		return none, err
 	}
-	j := &job{ctx: ctx, called: make(chan struct{}), ended: make(chan reason, 1)}
+	j := &job{ctx: ctx, owner: ownerOf(c.Peer()), called: make(chan struct{}), ended: make(chan reason, 1)}
 	j.talk, j.endTalk = context.WithCancel(ctx)
 	defer j.endTalk()
 	p.mu.Lock()
 	p.lastJob++
 	j.id = p.lastJob
 	p.jobs[j.id] = j
-	p.advance(input{event: joined, job: j.id, caller: c.Peer().UUID, ask: a})
+	p.advance(input{event: joined, job: j.id, caller: spread.Caller{ID: c.Peer().UUID, Owner: j.owner}, ask: a})
 	of := p.machine.count()
 	place := spread.Place{Called: j.isCalled(), Ahead: p.machine.queue.Ahead(j.id), Busy: of[busy] + of[asked], Of: p.cfg.Workers}
 	if !place.Called {

@@ -231,10 +231,10 @@ func TestLine_heldWorkerIsNotBusy(t *testing.T) {
 		want []order
 	}{
 		{input{event: joined, job: 1, ask: spread.Ask{Single: true}}, []order{{act: call, job: 1}}},
-		{input{event: joined, job: 2, caller: identity.UUID{2}, ask: spread.Ask{Single: true}}, nil},
+		{input{event: joined, job: 2, caller: spread.Caller{ID: identity.UUID{2}}, ask: spread.Ask{Single: true}}, nil},
 		{input{event: canceled, job: 1}, []order{{act: end, job: 1, why: jobCanceled}, {act: call, job: 2}}},
-		{input{event: joined, job: 3, caller: identity.UUID{3}}, nil},
-		{input{event: submitted, job: 4, caller: identity.UUID{2}}, []order{{act: end, job: 2, why: done}, {act: start, worker: 1, job: 4}, {act: end, job: 3, why: refused}}},
+		{input{event: joined, job: 3, caller: spread.Caller{ID: identity.UUID{3}}}, nil},
+		{input{event: submitted, job: 4, caller: spread.Caller{ID: identity.UUID{2}}}, []order{{act: end, job: 2, why: done}, {act: start, worker: 1, job: 4}, {act: end, job: 3, why: refused}}},
 		{input{event: joined, job: 5}, []order{{act: end, job: 5, why: refused}}},
 	} {
 		if got := m.step(now, tt.in); !slices.Equal(got, tt.want) {

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/node/spread"
 )
 
@@ -100,7 +99,7 @@ const (
 type input struct {
 	event       event
 	worker, job uint64
-	caller      identity.UUID // Of a job.
+	caller      spread.Caller // Of a job.
 	ask         spread.Ask    // Of a caller that has joined.
 	memory      int64         // Of a worker that has answered.
 	retire      bool          // The worker has answered, but cannot do more jobs.
@@ -127,6 +126,7 @@ const (
 	done                      // Its worker has reported the end.
 	jobCanceled               // canceled
 	refused                   // Too many jobs wait.
+	overShare                 // Too many jobs of its owner wait.
 	noWorker                  // No worker can start.
 	poolClosed                // The pool is closed.
 )
@@ -180,9 +180,14 @@ func (m *machine) step(now time.Time, in input) []order {
 	}
 	m.overdue(now)
 	m.dispatch(now)
-	limit := m.rules.queue + m.free() // Workers that are still free are held for callers, who may not need them.
-	if (in.event == submitted || in.event == joined) && m.queue.Refuse(in.job, limit) {
-		m.end(in.job, refused)
+	spare := min(m.free(), m.queue.Held()) // These workers are held for callers, who may not need them.
+	limit := m.rules.queue + spare
+	if in.event == submitted || in.event == joined {
+		if m.queue.RefuseOwner(in.job) {
+			m.end(in.job, overShare)
+		} else if m.queue.Refuse(in.job, limit) {
+			m.end(in.job, refused)
+		}
 	}
 	for id, ok := m.queue.Trim(limit); ok; id, ok = m.queue.Trim(limit) {
 		m.end(id, refused)
@@ -428,7 +433,10 @@ func (m *machine) start(now time.Time, job uint64) {
 
 func (m *machine) order(o order) { m.orders = append(m.orders, o) }
 
-func (m *machine) end(job uint64, why reason) { m.order(order{act: end, job: job, why: why}) }
+func (m *machine) end(job uint64, why reason) {
+	m.queue.Ended(job)
+	m.order(order{act: end, job: job, why: why})
+}
 
 // member returns the worker with that id, or nil if it is gone.
 func (m *machine) member(id uint64) *member {

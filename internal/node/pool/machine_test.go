@@ -24,7 +24,7 @@ func TestMachine_isPure(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, i := range f.Imports {
-		if path, _ := strconv.Unquote(i.Path.Value); path != "slices" && path != "time" && !strings.HasSuffix(path, "/identity") && !strings.HasSuffix(path, "/spread") {
+		if path, _ := strconv.Unquote(i.Path.Value); path != "slices" && path != "time" && !strings.HasSuffix(path, "/spread") {
 			t.Errorf("machine.go imports %s", path)
 		}
 	}
@@ -64,13 +64,18 @@ func (p *simulation) do(in input) error {
 			return fmt.Errorf("%w\n%s", err, p.story())
 		}
 	}
-	useful := 0
+	useful, running := 0, make(map[string]int)
 	for _, w := range p.workers {
 		if !w.stopping {
 			useful++
 		}
+		if p.open[w.job] {
+			running[ownerOfJob(w.job)]++
+		}
 	}
-	switch r := p.m.rules; {
+	switch r, limit := p.m.rules, p.m.queue.Policy.Workers; {
+	case limit > 0 && max(running["0"], running["1"]) > limit:
+		return fmt.Errorf("owners run %v jobs, more than %d\n%s", running, limit, p.story())
 	case useful > r.workers || len(p.workers) > r.workers+r.dying:
 		return fmt.Errorf("%d workers, %d of use; the rules are %+v\n%s", len(p.workers), useful, r, p.story())
 	case p.m.queue.Waiting() > r.queue+p.m.free(): // A worker that is free while jobs wait is held.
@@ -138,11 +143,13 @@ func (p *simulation) execute(o order) error {
 	return nil
 }
 
+func ownerOfJob(job uint64) string { return strconv.FormatUint(job%2, 10) }
+
 // inputs returns every event that is possible now.
 func (p *simulation) inputs(maxJobs uint64) []input {
 	in := []input{{event: tick}}
 	if p.jobs < maxJobs {
-		caller := identity.UUID{1 + byte(p.jobs%2)}
+		caller := spread.Caller{ID: identity.UUID{1 + byte(p.jobs%2)}, Owner: ownerOfJob(p.jobs + 1)}
 		in = append(in, input{event: submitted, job: p.jobs + 1, caller: caller}, input{event: joined, job: p.jobs + 1, caller: caller, ask: spread.Ask{Lines: 1}})
 	}
 	for _, line := range slices.Sorted(maps.Keys(p.called)) {
@@ -243,6 +250,9 @@ func rulesFor(n int) rules {
 func TestMachine_J10_J13_J21_randomInterleavings(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		p := newSimulation(rulesFor(rapid.IntRange(0, 71).Draw(t, "rules")))
+		if rapid.Bool().Draw(t, "has a policy") {
+			p.m.queue.Policy = spread.Policy{Fair: rapid.Bool().Draw(t, "fair"), Workers: rapid.IntRange(0, 2).Draw(t, "workers"), Queue: rapid.IntRange(-1, 2).Draw(t, "queue")}
+		}
 		if err := p.happen(input{event: tick}); err != nil {
 			t.Fatal(err)
 		}

@@ -4,6 +4,13 @@ package pool
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -61,6 +68,82 @@ func TestAllow_refusesOtherOwnersAtEveryEndpoint(t *testing.T) {
 	}
 	if _, err := cluster.Func[string, int]("fail").Call(workers.far.As(workers.ctx(), "ann", identity.New()), workers.to, "no"); err == nil || IsNotAllowed(err) {
 		t.Errorf("a job that fails: %v", err)
+	}
+}
+
+// One owner has all workers of three pools, and has filled their queues.
+func TestFair_secondOwnerGetsTheNextWorker(t *testing.T) {
+	c := newCrowd(t, Config{Command: []string{"sh", "-c"}, Protocol: Lines, Workers: 1, Queue: 2, Fair: true}, 3)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel()
+	as := func(owner string) context.Context { return c.client.As(ctx, owner, identity.New()) }
+	waiting := func() (jobs float64) {
+		for _, p := range c.pools {
+			jobs += p.Stats().Share
+		}
+		return math.Round(jobs)
+	}
+	for range 5 { // Pools that have seen short jobs would call their callers early.
+		if err := c.run(as("ann"), "true"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	first, endFirst := context.WithCancel(as("ann"))
+	defer endFirst()
+	refused := make(chan int, 9)
+	for i := range 9 {
+		ctx := as(fmt.Sprint("ann/", i))
+		if i == 0 {
+			ctx = first
+		}
+		wg.Go(func() {
+			if err := c.run(ctx, fmt.Sprintf("touch ann%d; exec sleep 600", i)); errors.Is(err, cluster.ErrBusy) {
+				refused <- i
+			}
+		})
+		c.await("the job runs or waits", func() bool { return c.files()+int(waiting()) == i+1 })
+	}
+	if err := c.run(as("ann"), "true"); !errors.Is(err, cluster.ErrBusy) {
+		t.Fatalf("one more job of the flood: %v", err)
+	}
+	wg.Go(func() { _ = c.run(as("bob"), "touch bob; exec sleep 600") })
+	select {
+	case i := <-refused:
+		if i != 8 {
+			t.Errorf("job %d of the flood was refused, want the newest", i)
+		}
+	case <-ctx.Done():
+		t.Fatal("no job of the flood was refused")
+	}
+	c.await("the second owner waits for all pools", func() bool { return waiting() == 6 })
+	endFirst()
+	c.await("the next job starts", func() bool { return c.files() == 4 })
+	if _, err := os.Stat(filepath.Join(c.dir, "bob")); err != nil {
+		t.Errorf("the free worker went to the flood: %v", err)
+	}
+}
+
+func TestPerOwner_leavesWorkersAndQueueToOthers(t *testing.T) {
+	c := newCrowd(t, Config{Command: []string{"sh", "-c"}, Protocol: Lines, Workers: 3, PerOwner: PerOwner{Workers: 1, Queue: 1}}, 1)
+	as := func(owner string) context.Context { return c.client.As(t.Context(), owner, identity.New()) }
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer c.stop()
+	for range 2 {
+		wg.Go(func() {
+			if err := c.run(as("ann"), "until [ -e stop ]; do sleep 0.01; done"); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	c.await("one job runs, one waits", func() bool { s := c.pools[0].Stats(); return s.Busy == 1 && s.Queued == 1 })
+	if err := c.run(as("ann/other"), "true"); !errors.Is(err, cluster.ErrBusy) || !strings.Contains(err.Error(), "per_owner.queue") {
+		t.Errorf("a third job: %v", err)
+	}
+	if err := c.run(as("bob"), "true"); err != nil {
+		t.Errorf("a job of another owner: %v", err)
 	}
 }
 

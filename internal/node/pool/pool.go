@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/node/spread"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/worker"
 )
@@ -19,6 +20,7 @@ type Pool struct {
 	cfg    Config
 	log    *slog.Logger
 	group  *process.Group
+	rights *process.Restrictions // Of all programs.
 	meter  *meter
 	abort  context.CancelFunc // Kills all processes at once.
 	abrupt context.Context    // Done after abort. It belongs to the pool, not to a call.
@@ -50,11 +52,15 @@ func Start(ctx context.Context, cfg Config, log *slog.Logger) (*Pool, error) {
 		log = slog.New(slog.DiscardHandler)
 	}
 	cfg = cfg.withDefaults()
+	rights, err := cfg.Prepare()
+	if err != nil {
+		return nil, err
+	}
 	p := &Pool{
-		cfg: cfg, log: log, group: process.NewGroup(), first: make(chan error, 1),
+		cfg: cfg, log: log, group: process.NewGroup(), rights: rights, first: make(chan error, 1),
 		machine: machine{rules: cfg.rules()}, workers: map[uint64]*proc{}, jobs: map[uint64]*job{},
 	}
-	var err error
+	p.machine.queue.Policy = spread.Policy{Fair: cfg.Fair, Workers: cfg.PerOwner.Workers, Queue: cfg.PerOwner.Queue}
 	if p.meter, err = newMeter(p); err != nil {
 		return nil, fmt.Errorf("pool: %w", err)
 	}
@@ -153,7 +159,7 @@ func (p *Pool) execute(o order) {
 	case call:
 		close(j.called)
 	case end:
-		if o.why == refused && j.called == nil {
+		if (o.why == refused || o.why == overShare) && j.called == nil {
 			p.count.Refused++
 		}
 		if j.called != nil {

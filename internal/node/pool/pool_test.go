@@ -87,6 +87,11 @@ func endpoints() []worker.Endpoint {
 			out, err := exec.Command("sh", "-c", inherits).Output()
 			return string(out), err
 		}),
+		worker.Func("info", func(ctx context.Context, _ any) (worker.Info, error) { return worker.InfoOf(ctx), nil }),
+		worker.Func("sh", func(_ context.Context, script string) (string, error) {
+			out, _ := exec.Command("sh", "-c", script).CombinedOutput() // A job may well ignore that its helpers fail.
+			return string(out), nil
+		}),
 		worker.Func("echo", func(_ context.Context, s *testkit.Sample) (*testkit.Sample, error) { return s, nil }),
 		worker.Stream("wait", func(ctx context.Context, job *worker.Job, _ any) (any, error) {
 			_ = job.Send(os.Getpid())

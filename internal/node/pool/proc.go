@@ -12,7 +12,6 @@ import (
 	"runtime"
 	"slices"
 	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -60,6 +59,7 @@ func (p *Pool) start(id uint64, j *job) {
 	p.workers[id] = w
 	if j != nil {
 		j.worker = w
+		w.stderr.begin(j.info.ID)
 	}
 	p.wg.Go(func() { // Ends with the process, whose end the Ladder limits.
 		defer stop()
@@ -100,6 +100,9 @@ func (p *Pool) prepare(ctx context.Context, w *proc) error {
 	if err == nil {
 		err = p.awaitHello(ctx, w)
 	}
+	if err == nil {
+		err = w.tree.KeepTmp()
+	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("it was not ready for jobs within %v", p.cfg.StartTimeout)
 	}
@@ -109,7 +112,7 @@ func (p *Pool) prepare(ctx context.Context, w *proc) error {
 // launch starts the process.
 func (p *Pool) launch(ctx context.Context, w *proc) (err error) {
 	c := p.cfg.run()
-	c.Stdout, c.Stderr = p.echo(w, "stdout", nil), p.echo(w, "stderr", &w.stderr)
+	c.Stdout, c.Stderr, c.Restrictions = p.echo(w, "stdout"), p.echo(w, "stderr"), p.rights
 	w.link, err = dial(ctx, p.group, c)
 	return err
 }
@@ -242,7 +245,7 @@ func (p *Pool) over(w *proc, in input, why error) {
 	defer p.mu.Unlock()
 	if in.event == answered && !w.leaving {
 		w.job.stderr = new(w.stderr.String())
-		w.stderr.begin(0) // What its job has written ends with the job.
+		w.stderr.end() // What its job has written ends with the job.
 	}
 	if !w.leaving {
 		w.failure, w.asked = why, nil
@@ -277,7 +280,7 @@ func (p *Pool) finish(w *proc, why error) {
 		w.failure = cmp.Or(why, io.EOF)
 	}
 	if w.failure != nil {
-		w.failure = w.explain()
+		w.failure = p.explain(w)
 		if !w.used { // Otherwise the error may quote a job of somebody else.
 			p.failure = w.failure
 		}
@@ -311,11 +314,14 @@ func (p *Pool) remove(w *proc, as event) {
 // report logs that w has failed, or has left processes behind.
 func (p *Pool) report(w *proc) {
 	if w.failure != nil {
-		p.log.Warn("worker failed", slog.String("program", p.name()), slog.Uint64("worker", w.id), slog.String("error", w.failure.Error()))
+		p.log.Warn("worker failed", slog.String("program", p.name()), slog.Uint64("worker", w.id), p.logged(w))
 		p.started(w.failure)
 	}
 	if n := w.exit.Leftovers; n > 0 {
 		p.log.Warn("processes left behind", slog.String("program", p.name()), slog.Uint64("worker", w.id), slog.Int("processes", n))
+	}
+	if err := w.exit.TmpError; err != nil {
+		p.log.Warn("temporary directory not removed", slog.String("program", p.name()), slog.Uint64("worker", w.id), slog.String("error", err.Error()))
 	}
 	if n := w.exit.Survivors; n > 0 {
 		p.log.Error("processes cannot be killed", slog.String("program", p.name()), slog.Uint64("worker", w.id), slog.Int("processes", n))
@@ -324,39 +330,17 @@ func (p *Pool) report(w *proc) {
 
 // explain returns the failure of w for the caller of its job. If w closed its descriptor,
 // that is how its process ended.
-func (w *proc) explain() error {
+func (p *Pool) explain(w *proc) error {
 	exit := newExitError(w.exit, w.stderr.String())
 	switch {
 	case w.tree == nil:
 		return w.failure
+	case w.exit.Exceeded != 0:
+		return p.exceeded(w, w.exit.Exceeded)
 	case errors.Is(w.failure, io.EOF) || errors.Is(w.failure, syscall.EPIPE):
 		return exit
 	case exit.Stderr == "":
 		return w.failure
 	}
 	return fmt.Errorf("%w: %s", w.failure, exit.Stderr)
-}
-
-// An echo writes each line of a worker's output to the log, and to tail unless that is
-// nil.
-type echo struct {
-	log  *slog.Logger
-	tail *tail
-}
-
-// Write implements [io.Writer].
-func (e *echo) Write(line []byte) (int, error) {
-	text, ok := line, true
-	if e.tail != nil {
-		text, ok = e.tail.take(line)
-	}
-	if ok {
-		e.log.Info("worker output", slog.String("line", strings.TrimSuffix(string(text), "\n")))
-	}
-	return len(line), nil
-}
-
-// echo returns the writer for a worker's output stream of that name.
-func (p *Pool) echo(w *proc, name string, t *tail) io.Writer {
-	return &echo{p.log.With(slog.String("program", p.name()), slog.Uint64("worker", w.id), slog.String("stream", name)), t}
 }

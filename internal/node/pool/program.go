@@ -65,7 +65,8 @@ func (p *Pool) runProgram(ctx context.Context, w *proc, j *job) {
 // startProgram starts the program of j. Unless it fails, the caller closes the streams.
 func (p *Pool) startProgram(ctx context.Context, w *proc, j *job) (stdio, error) {
 	c := p.cfg.run(j.program.args...)
-	c.Linger = true
+	c.Linger, c.Restrictions = true, p.rights
+	c.Env = append(c.Env, "TANDEM_JOB_ID="+j.info.ID, "TANDEM_JOB_NODE="+j.info.Node, "TANDEM_JOB_CALLER="+j.info.Caller)
 	if t := traceparent(j.ctx); t != "" {
 		c.Env = append(c.Env, "TRACEPARENT="+t)
 	}
@@ -121,12 +122,19 @@ func (p *Pool) attend(ctx context.Context, w *proc, j *job, s stdio) error {
 		}
 	})
 	wg.Go(func() { // Ends with the program, too.
-		log, flush := process.ByLine(p.echo(w, "stderr", &w.stderr))
+		log, flush := process.ByLine(p.echo(w, "stderr"))
 		pass(io.TeeReader(s.errs, log), to.stderr)
 		flush()
 	})
 	pass(s.out, to.stdout)
 	wg.Wait()
+	if w.exit.Exceeded != 0 {
+		err := p.exceeded(w, w.exit.Exceeded)
+		if j.program.sendsStderr {
+			err.Stderr = ""
+		}
+		return err
+	}
 	select {
 	case err := <-failed:
 		return err

@@ -27,6 +27,9 @@ def resize(job, arg):
     print("resizing", arg)
     return {"width": arg["width"] // 2, "trace": job.traceparent}
 
+def info(job, arg):
+    return {"ID": job.job_id, "Node": job.node, "Caller": job.caller}
+
 def echo(job, arg):
     return arg
 
@@ -125,7 +128,7 @@ async def leave_later(job, status):
     await asyncio.sleep(0)
     sys.exit(status)
 
-worker.serve(resize, echo, fail, helper, long, mutter, exit, leave, double, clean, deaf, types, squares, impatient, later, leave_later)
+worker.serve(resize, info, echo, fail, helper, long, mutter, exit, leave, double, clean, deaf, types, squares, impatient, later, leave_later)
 `
 
 // python returns a pool's Config of the script above.

@@ -18,7 +18,7 @@ type script []struct {
 // short writes orders as "start 1, run 1 7, end 7 done".
 func short(orders []order) string {
 	acts := [...]string{"start", "run", "ask", "stop", "end", "call", "kill"}
-	reasons := [...]string{"died", "done", "jobCanceled", "refused", "noWorker", "poolClosed"}
+	reasons := [...]string{"died", "done", "jobCanceled", "refused", "overShare", "noWorker", "poolClosed"}
 	var all []string
 	for _, o := range orders {
 		s := acts[o.act]

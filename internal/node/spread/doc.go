@@ -5,6 +5,9 @@
 // the least ([Load]). If that has no free worker, the caller stands in line at all of them
 // ([Seeker]). A pool with a free worker calls whoever has waited longest ([Queue]). That caller sends
 // its job and leaves the other lines. So nobody has to guess where a worker will be free next.
+//
+// A [Policy] lets the owners of jobs take turns instead, and limits each of them. Every pool decides
+// that by itself, because all waiting callers stand in its line.
 package spread
 
 import (

@@ -1,6 +1,7 @@
 package spread
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -22,17 +23,27 @@ const (
 const part = 720720
 
 // A Queue holds what waits for the workers of one pool: jobs that have come, and callers that wait
-// with theirs. Those that have waited longest are first. The zero Queue is ready for use.
+// with theirs. Those that have waited longest are first, unless the Policy says otherwise. The zero Queue
+// is ready for use.
 type Queue struct {
+	Policy Policy // It must not change once the queue is in use.
+
+	owners owners
 	places []place
 	took   time.Duration // How long jobs take, on average; 0: not known.
+}
+
+// A Caller is who has a job.
+type Caller struct {
+	ID    identity.UUID
+	Owner string // Several callers may have the same owner, see [Policy].
 }
 
 // A place is that of a job or, if lines is not 0, of a caller in line.
 type place struct {
 	id     uint64
 	since  time.Time // When it began to wait, perhaps elsewhere.
-	caller identity.UUID
+	caller Caller
 	lines  int       // In how many lines the caller stands.
 	called time.Time // When the caller was called; zero: not yet.
 	late   bool      // That was too long ago: no worker is held any more.
@@ -47,11 +58,11 @@ type place struct {
 // A caller may have several jobs, in one line or in different ones, and jobs do not say to which
 // place they belong. So the caller says at the place that a job comes, and any of its jobs may have
 // the place. What it says there may arrive after the job, which then waits for it.
-func (q *Queue) Add(now time.Time, id uint64, caller identity.UUID) (line uint64) {
+func (q *Queue) Add(now time.Time, id uint64, caller Caller) (line uint64) {
 	for i := range q.places {
 		if p := &q.places[i]; p.comes && !p.called.IsZero() && p.caller == caller {
 			line = p.id
-			*p = place{id: id, since: p.since, due: true}
+			*p = place{id: id, since: p.since, caller: p.caller, due: true}
 			return line
 		}
 	}
@@ -76,7 +87,7 @@ func (q *Queue) Comes(id uint64) (taken bool) {
 	p.comes = true
 	for k, job := range q.places {
 		if job.early && job.caller == p.caller {
-			*p = place{id: job.id, since: p.since, due: true}
+			*p = place{id: job.id, since: p.since, caller: p.caller, due: true}
 			q.places = slices.Delete(q.places, k, k+1)
 			return true
 		}
@@ -85,7 +96,7 @@ func (q *Queue) Comes(id uint64) (taken bool) {
 }
 
 // called returns how many workers are held for a caller that has not answered yet.
-func (q *Queue) called(caller identity.UUID) (n int) {
+func (q *Queue) called(caller Caller) (n int) {
 	for _, p := range q.places {
 		if p.caller == caller && !p.called.IsZero() && !p.comes && !p.late {
 			n++
@@ -95,7 +106,7 @@ func (q *Queue) called(caller identity.UUID) (n int) {
 }
 
 // Join adds a caller in line.
-func (q *Queue) Join(now time.Time, id uint64, caller identity.UUID, a Ask) {
+func (q *Queue) Join(now time.Time, id uint64, caller Caller, a Ask) {
 	q.insert(place{
 		id: id, since: now.Add(-max(0, a.Waited)), caller: caller, lines: min(max(1, a.Lines), MaxLines), comes: a.Single,
 	})
@@ -110,6 +121,7 @@ func (q *Queue) insert(p place) {
 		return -1
 	})
 	q.places = slices.Insert(q.places, i, p)
+	q.arrive(p.caller.Owner)
 }
 
 // Remove removes a job or caller, and reports whether it was there.
@@ -138,8 +150,8 @@ func (q *Queue) Clear() (ids []uint64) {
 // the queue, or call a caller. ahead is how many may be called before a worker is free, if jobs are
 // short. ok is false if there is nothing to do.
 func (q *Queue) Next(now time.Time, free, ahead int) (id uint64, call, ok bool) {
-	if i := slices.IndexFunc(q.places, func(p place) bool { return p.due }); i >= 0 && free > 0 {
-		return q.take(i), false, true
+	if i := slices.IndexFunc(q.places, func(p place) bool { return p.due && q.hasRoom(q.owners.running(p.caller.Owner)) }); i >= 0 && free > 0 {
+		return q.start(i), false, true
 	}
 	held, here := 0, 0 // Callers that were called, and jobs.
 	for i := range q.places {
@@ -148,7 +160,7 @@ func (q *Queue) Next(now time.Time, free, ahead int) (id uint64, call, ok bool) 
 		switch {
 		case p.lines == 0:
 			here++
-		case !p.called.IsZero() && !p.late:
+		case p.isHeld():
 			held++
 		}
 	}
@@ -158,17 +170,30 @@ func (q *Queue) Next(now time.Time, free, ahead int) (id uint64, call, ok bool) 
 	} else {
 		free = calls // The other workers are held.
 	}
-	for i := range q.places {
-		p := &q.places[i]
-		switch {
-		case p.lines == 0 && free > 0 && (!p.early || q.called(p.caller) == 0):
-			return q.take(i), false, true
-		case p.lines > 0 && p.called.IsZero() && calls > 0:
-			p.called = now
-			return p.id, true, true
+	i := q.first(func(p *place) bool {
+		return p.lines == 0 && free > 0 && (!p.early || q.called(p.caller) == 0) || p.lines > 0 && p.called.IsZero() && calls > 0
+	})
+	switch {
+	case i < 0:
+		return 0, false, false
+	case q.places[i].lines == 0:
+		return q.start(i), false, true
+	}
+	q.places[i].called = now
+	return q.places[i].id, true, true
+}
+
+// isHeld reports whether a worker is held for p.
+func (p *place) isHeld() bool { return !p.called.IsZero() && !p.late }
+
+// Held returns for how many callers a worker is held.
+func (q *Queue) Held() (n int) {
+	for _, p := range q.places {
+		if p.isHeld() {
+			n++
 		}
 	}
-	return 0, false, false
+	return n
 }
 
 // take removes a place, and returns its id.
@@ -178,7 +203,11 @@ func (q *Queue) take(i int) (id uint64) {
 	return id
 }
 
-func (q *Queue) isShort() bool { return q.took > 0 && q.took < short }
+// isShort reports whether callers are called before a worker is free. Such a caller would get ahead of
+// an owner that comes later, and could take its owner over the limit.
+func (q *Queue) isShort() bool {
+	return q.took > 0 && q.took < short && !q.ordersByOwner()
+}
 
 // Took records how long a job took.
 func (q *Queue) Took(d time.Duration) {
@@ -200,16 +229,20 @@ func (q *Queue) Wake() (at time.Time) {
 
 // Refuse removes a job or caller that was just added if more wait than limit, and reports whether it
 // has. A caller in several lines counts as a part of a job in each, so all pools together hold
-// as many as their limits say.
+// as many as their limits say. A fair queue leaves the choice to Trim.
 func (q *Queue) Refuse(id uint64, limit int) bool {
 	i := q.index(id)
-	return i >= 0 && q.places[i].waits() && q.parts() > limit*part && q.Remove(id)
+	return !q.Policy.Fair && i >= 0 && q.places[i].waits() && q.parts() > int64(limit)*part && q.Remove(id)
 }
 
-// Trim removes the last job or caller that waits, if more wait than limit. ok is false if not.
+// Trim removes the last job or caller that waits, if more wait than limit. ok is false if not. A fair
+// queue removes the last one of the owner that has the most.
 func (q *Queue) Trim(limit int) (id uint64, ok bool) {
-	if q.parts() <= limit*part {
+	if q.parts() <= int64(limit)*part {
 		return 0, false
+	}
+	if q.Policy.Fair {
+		return q.take(q.lastOfLargest()), true
 	}
 	for i := len(q.places) - 1; ; i-- { // One waits, since parts is not 0.
 		if q.places[i].waits() {
@@ -223,28 +256,42 @@ func (p *place) waits() bool { return p.called.IsZero() && !p.early && !p.due }
 
 // Waiting returns how many jobs wait. Of those that wait at their callers, each pool counts its
 // part.
-func (q *Queue) Waiting() int { return (q.parts() + part - 1) / part }
+func (q *Queue) Waiting() int { return int((q.parts() + part - 1) / part) }
 
 // Share returns the same without rounding, so that the sum over all pools of a name counts each job
 // once.
 func (q *Queue) Share() float64 { return float64(q.parts()) / part }
 
-func (q *Queue) parts() (parts int) {
+func (q *Queue) parts() (parts int64) {
 	for _, p := range q.places {
-		if p.waits() {
-			parts += part / max(1, p.lines)
-		}
+		parts += p.parts()
 	}
 	return parts
 }
 
+// parts returns how much p counts toward the limits of the queue.
+func (p *place) parts() int64 {
+	if !p.waits() {
+		return 0
+	}
+	return int64(part / max(1, p.lines))
+}
+
 // Ahead returns how many are before id; if that is not there, how many there are.
 func (q *Queue) Ahead(id uint64) int {
-	if i := q.index(id); i >= 0 {
+	switch i := q.index(id); {
+	case i < 0:
+		return len(q.places)
+	case q.Policy.Fair:
+		return q.aheadInTurns(i)
+	default:
 		return i
 	}
-	return len(q.places)
 }
 
 // Clone returns an independent copy.
-func (q *Queue) Clone() Queue { return Queue{slices.Clone(q.places), q.took} }
+func (q *Queue) Clone() Queue {
+	c := *q
+	c.places, c.owners.byName, c.owners.ofJob = slices.Clone(q.places), maps.Clone(q.owners.byName), maps.Clone(q.owners.ofJob)
+	return c
+}

@@ -210,7 +210,7 @@ func (w *world) stand(l *simLine, a Ask) {
 		return
 	}
 	l.pool.lines[l.id] = l
-	l.pool.queue.Join(w.now, l.id, l.job.caller, a)
+	l.pool.queue.Join(w.now, l.id, Caller{ID: l.job.caller}, a)
 	calls := w.dispatch(l.pool)
 	switch {
 	case l.pool.queue.Refuse(l.id, 64):
@@ -233,7 +233,7 @@ func (w *world) submit(p *simPool, j *simJob, life int) {
 	w.lastID++
 	id := w.lastID
 	p.jobs[id] = j
-	p.queue.Add(w.now, id, j.caller)
+	p.queue.Add(w.now, id, Caller{ID: j.caller})
 	w.dispatch(p)
 }
 

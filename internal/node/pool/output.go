@@ -1,0 +1,108 @@
+package pool
+
+import (
+	"bytes"
+	"cmp"
+	"io"
+	"log/slog"
+	"strings"
+	"sync"
+)
+
+const maxStderr = 2 << 10 // How many bytes of standard error an error quotes.
+
+// A tail keeps the last maxStderr bytes of standard error that an error may quote. Before
+// the first job that is everything, then only what the process has written since its
+// current job began. The worker marks that place itself: what it wrote before may still be
+// on its way when the pool gives it the next job.
+type tail struct {
+	secret string // Begins all marks. If empty, there are none.
+
+	mu     sync.Mutex // Guards what follows.
+	lines  []byte
+	job    string // The id of the latest job that the process was given.
+	ended  bool   // That job has ended.
+	skips  bool   // Its mark has not come yet.
+	marked string // The id in the latest mark that has come.
+}
+
+// begin forgets everything, and returns the mark of the job with that id.
+func (t *tail) begin(job string) (mark string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.lines, t.job, t.ended, t.skips = nil, job, false, t.secret != ""
+	return t.secret + job
+}
+
+// end forgets everything, and keeps nothing until the next job begins.
+func (t *tail) end() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.lines, t.ended = nil, true
+}
+
+// take keeps line if it may be quoted. It returns the line without a mark, and the id of the job that has
+// written it. ok is false if the line was only a mark.
+func (t *tail) take(line []byte) (rest []byte, job string, ok bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	job = cmp.Or(t.marked, t.job) // Old helpers write no marks.
+	if t.secret != "" {
+		if before, mark, found := bytes.Cut(line, []byte(t.secret)); found {
+			job, t.marked = t.marked, string(bytes.TrimSpace(mark))
+			t.skips = t.skips && t.marked != t.job
+			return before, job, len(before) > 0
+		}
+	}
+	if !t.skips && !t.ended {
+		t.lines = append(t.lines, line...)
+		if extra := len(t.lines) - maxStderr; extra > 0 {
+			t.lines = append(t.lines[:0], t.lines[extra:]...)
+		}
+	}
+	return line, job, true
+}
+
+// latest returns the id of the latest job that the process was given, or "".
+func (t *tail) latest() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.job
+}
+
+func (t *tail) String() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return strings.TrimSpace(strings.ToValidUTF8(string(t.lines), "\uFFFD"))
+}
+
+// An echo writes each line of a worker's output to the log, with the id of the job.
+type echo struct {
+	log      *slog.Logger
+	tail     *tail
+	isStderr bool
+}
+
+// Write implements [io.Writer].
+func (e *echo) Write(line []byte) (int, error) {
+	text, job, ok := line, e.tail.latest(), true
+	if e.isStderr {
+		text, job, ok = e.tail.take(line)
+	}
+	attr := slog.String("line", strings.TrimSuffix(string(text), "\n"))
+	if ok && job != "" {
+		e.log.Info("worker output", attr, slog.String("context", job))
+	} else if ok {
+		e.log.Info("worker output", attr)
+	}
+	return len(line), nil
+}
+
+// echo returns the writer for a worker's output stream of that name.
+func (p *Pool) echo(w *proc, name string) io.Writer {
+	log := p.log.With(slog.String("program", p.name()), slog.Uint64("worker", w.id), slog.String("stream", name))
+	if p.cfg.Quiet {
+		log = slog.New(slog.DiscardHandler)
+	}
+	return &echo{log, &w.stderr, name == "stderr"}
+}

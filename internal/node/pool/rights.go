@@ -1,0 +1,198 @@
+package pool
+
+import (
+	"fmt"
+	"log/slog"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"github.com/tandem-actors/tandem/internal/process"
+)
+
+// Limits bound one program with all processes that it starts. Zero fields have no effect.
+type Limits struct {
+	Memory    Bytes `yaml:"memory"`    // The processes get no swap.
+	Processes int   `yaml:"processes"` // Each thread counts as a process.
+}
+
+const (
+	minMemory    = 4 << 20   // With less, hardly any program starts.
+	maxProcesses = 1<<22 - 1 // Linux has no more process ids.
+)
+
+// checkRights reports the mistakes in the settings that take rights away from jobs.
+func (c Config) checkRights(wrong func(format string, args ...any)) {
+	for _, pattern := range c.Inherit {
+		if _, err := path.Match(pattern, ""); err != nil || pattern == "" || strings.Contains(pattern, "=") {
+			wrong("inherit: %q is not the name of a variable, or a pattern like LC_*; values belong in env", pattern)
+		}
+	}
+	if _, ok := c.Env["TMPDIR"]; ok && c.Tmp {
+		wrong("env: tmp sets TMPDIR; to move the directories of jobs, set TMPDIR for the node")
+	}
+	if user, err := c.user(); err != nil {
+		wrong("user: %w", err)
+	} else if user.IsRange() && user.Count()/2 < max(1, c.Workers) {
+		wrong("user: the range %s is too small; each worker needs two ids, because it is replaced while it ends", c.User)
+	}
+	if m := c.Limits.Memory; m != 0 && m < minMemory {
+		wrong("limits.memory: %d bytes are too little; give at least 4MiB", m)
+	}
+	if c.Limits.Processes < 0 {
+		wrong("limits.processes: negative; leave it out for no limit")
+	}
+}
+
+// user returns who jobs run as, or nil for the user of the node.
+func (c Config) user() (*process.User, error) {
+	if c.User == "" {
+		return nil, nil
+	}
+	return process.LookupUser(c.User)
+}
+
+// Prepare readies this process to restrict jobs as c says. If it cannot, the error names the setting and
+// says what is missing. [Start] does this, too. A process that starts nodes calls it beforehand, so that
+// they get the control groups that limits need.
+func (c Config) Prepare() (*process.Restrictions, error) {
+	user, err := c.user()
+	if err != nil {
+		return nil, fmt.Errorf("user: %w", err)
+	}
+	r := process.Restrictions{Inherit: c.Inherit, User: user, Tmp: c.Tmp, Memory: int64(c.Limits.Memory), Processes: int64(min(c.Limits.Processes, maxProcesses))}
+	for _, setting := range []struct {
+		name    string
+		prepare func() error
+	}{
+		{"inherit", process.Restrictions{Inherit: r.Inherit}.Prepare},
+		{"user", process.Restrictions{User: user}.Prepare},
+		{"user", func() error { return c.checkAccess(user) }},
+		{"tmp", process.Restrictions{User: user, Tmp: r.Tmp}.Prepare},
+		{"limits.memory", process.Restrictions{Memory: r.Memory}.Prepare},
+		{"limits.processes", process.Restrictions{Processes: r.Processes}.Prepare},
+	} {
+		if err := setting.prepare(); err != nil {
+			return nil, &UnenforceableError{setting.name, err}
+		}
+	}
+	return &r, nil
+}
+
+// An UnenforceableError says why this process cannot enforce a setting of a pool.
+type UnenforceableError struct {
+	Setting string
+	Err     error
+}
+
+// Error names the setting, and says what is missing.
+func (e *UnenforceableError) Error() string {
+	return fmt.Sprintf("%s cannot be enforced: %v", e.Setting, e.Err)
+}
+
+// Permissions to a file.
+const (
+	mayExecute = 1
+	mayRead    = 4
+)
+
+// checkAccess returns an error if user cannot enter the directory or run the program.
+func (c Config) checkAccess(user *process.User) error {
+	if user == nil {
+		return nil
+	}
+	program, err := exec.LookPath(c.program())
+	if err == nil && c.Tmp && c.Dir == "" { // The program starts elsewhere.
+		program, err = filepath.Abs(program)
+	}
+	if err == nil && c.Dir != "" {
+		err = user.Access(c.Dir, mayExecute)
+	}
+	if err == nil {
+		err = user.Access(program, mayExecute)
+	}
+	if err != nil {
+		return fmt.Errorf("%w; the user %s needs access to that file and to all directories above it", err, c.User)
+	}
+	return nil
+}
+
+// JobsCanRead reports whether the pool's jobs may read a file. Of sandboxes it knows only
+// bubblewrap, whose jobs see only the directories that it binds.
+func (c Config) JobsCanRead(file string) bool {
+	user, err := c.user()
+	if err != nil || user.Access(file, mayRead) != nil {
+		return false
+	}
+	if filepath.Base(c.Command[0]) != "bwrap" {
+		return true
+	}
+	for i, source := range c.Command[1:] {
+		if !strings.Contains(c.Command[i], "bind") && !strings.Contains(c.Command[i], "overlay") { // As in --ro-bind SOURCE TARGET.
+			continue
+		}
+		if !filepath.IsAbs(source) {
+			source = filepath.Join(c.Dir, source)
+		}
+		if below, err := filepath.Rel(realPath(source), realPath(file)); err == nil && filepath.IsLocal(below) {
+			return true
+		}
+	}
+	return false
+}
+
+// realPath returns the absolute path of a file, without symbolic links if the file exists.
+func realPath(file string) string {
+	file, _ = filepath.Abs(file)
+	if resolved, err := filepath.EvalSymlinks(file); err == nil {
+		return resolved
+	}
+	return file
+}
+
+// A LimitError is the failure of a job that has exceeded one of the pool's [Limits].
+type LimitError struct {
+	Setting, Limit string
+	Stderr         string // The end of the job's standard error.
+}
+
+// Error names the limit, and quotes the end of standard error.
+func (e *LimitError) Error() string {
+	text := fmt.Sprintf("the job exceeded the limit of its pool, %s: %s", e.Setting, e.Limit)
+	if e.Stderr != "" {
+		text += ": " + e.Stderr
+	}
+	return text
+}
+
+// ErrorType returns the label of this error in telemetry.
+func (*LimitError) ErrorType() string { return "job_limit" }
+
+// exceeded returns the error of a job in w that has exceeded the limit of r.
+func (p *Pool) exceeded(w *proc, r process.Resource) *LimitError {
+	if r == process.Processes {
+		return &LimitError{"limits.processes", fmt.Sprintf("%d processes and threads", p.cfg.Limits.Processes), w.stderr.String()}
+	}
+	size, _ := p.cfg.Limits.Memory.MarshalText()
+	return &LimitError{"limits.memory", string(size), w.stderr.String()}
+}
+
+// settle checks the limits of a worker that has answered, and removes the temporary files of its job.
+// It reports whether the worker can do more jobs.
+func (p *Pool) settle(w *proc, j *job) (isFit bool) {
+	if r := w.tree.Exceeded(); r != 0 { // The job may have caught the kernel's refusal.
+		j.err = p.exceeded(w, r)
+		return false
+	}
+	return w.tree.ClearTmp() == nil
+}
+
+// logged returns the failure of w for the log. A quiet pool quotes the standard error only of workers that had no job.
+func (p *Pool) logged(w *proc) slog.Attr {
+	text := w.failure.Error()
+	if p.cfg.Quiet && w.used {
+		text = strings.TrimSuffix(text, ": "+w.stderr.String())
+	}
+	return slog.String("error", text)
+}

@@ -1,0 +1,169 @@
+package spread
+
+import (
+	"cmp"
+	"maps"
+)
+
+// A Policy says how the owners of jobs share one pool. With the zero Policy, owners make no difference.
+type Policy struct {
+	// Fair lets owners take turns. A free worker goes to the waiting owner that has the fewest workers,
+	// and of several, to the one that has waited longest for its turn.
+	Fair bool
+	// Workers is how many jobs of one owner may run at once; 0: any number.
+	Workers int
+	// Queue is how many jobs of one owner may wait; 0: any number; negative: none.
+	Queue int
+}
+
+// owners is what a Queue knows of the owners that have jobs. It stays empty unless the Policy needs it.
+type owners struct {
+	byName map[string]owner
+	ofJob  map[uint64]string // The owners of the jobs that run.
+	clock  uint64            // The latest turn.
+}
+
+type owner struct {
+	running int
+	turn    uint64 // When the owner came, or when one of its jobs last began or ended. The lowest is next.
+}
+
+// running returns how many jobs of an owner run.
+func (o *owners) running(name string) int { return o.byName[name].running }
+
+// requeue moves an owner behind all others, and adds to the number of its jobs that run.
+func (o *owners) requeue(name string, more int) {
+	o.clock++
+	o.byName[name] = owner{o.running(name) + more, o.clock}
+}
+
+// ordersByOwner reports whether the next job depends on its owner.
+func (q *Queue) ordersByOwner() bool { return q.Policy.Fair || q.Policy.Workers > 0 }
+
+// hasRoom reports whether an owner with so many workers may have another one.
+func (q *Queue) hasRoom(workers int) bool { return q.Policy.Workers == 0 || workers < q.Policy.Workers }
+
+// arrive notes that an owner has a place. A new owner comes last, so leaving and coming back gains nothing.
+func (q *Queue) arrive(name string) {
+	o := &q.owners
+	if _, isKnown := o.byName[name]; isKnown || !q.ordersByOwner() {
+		return
+	}
+	if o.byName == nil {
+		o.byName, o.ofJob = make(map[string]owner), make(map[uint64]string)
+	}
+	waits := make(map[string]bool)
+	for _, p := range q.places {
+		waits[p.caller.Owner] = true
+	}
+	maps.DeleteFunc(o.byName, func(name string, old owner) bool { return old.running == 0 && !waits[name] })
+	o.requeue(name, 0)
+}
+
+// start removes the place of a job that gets a worker, and returns its id.
+func (q *Queue) start(i int) (id uint64) {
+	if p := q.places[i]; q.ordersByOwner() {
+		q.owners.ofJob[p.id] = p.caller.Owner
+		q.owners.requeue(p.caller.Owner, 1)
+	}
+	return q.take(i)
+}
+
+// Ended says that a job has ended. It does nothing unless Next has given the job a worker.
+func (q *Queue) Ended(id uint64) {
+	if name, ok := q.owners.ofJob[id]; ok {
+		delete(q.owners.ofJob, id)
+		q.owners.requeue(name, -1)
+	}
+}
+
+// ranking returns functions that tell how many workers an owner has or is about to get, and which of
+// two owners comes first.
+func (q *Queue) ranking() (workers func(name string) int, compare func(a, b string) int) {
+	held := make(map[string]int)
+	for _, p := range q.places {
+		if p.isHeld() {
+			held[p.caller.Owner]++
+		}
+	}
+	workers = func(name string) int { return q.owners.running(name) + held[name] }
+	return workers, func(a, b string) int {
+		return cmp.Or(cmp.Compare(workers(a), workers(b)), cmp.Compare(q.owners.byName[a].turn, q.owners.byName[b].turn))
+	}
+}
+
+// first returns the index of the next place among those that are ready, or -1.
+func (q *Queue) first(isReady func(*place) bool) int {
+	if !q.ordersByOwner() {
+		for i := range q.places {
+			if isReady(&q.places[i]) {
+				return i
+			}
+		}
+		return -1
+	}
+	workers, compare := q.ranking()
+	best := -1
+	for i := range q.places {
+		p := &q.places[i]
+		if isReady(p) && q.hasRoom(workers(p.caller.Owner)) && (best < 0 || q.Policy.Fair && compare(p.caller.Owner, q.places[best].caller.Owner) < 0) {
+			best = i
+		}
+	}
+	return best
+}
+
+// aheadInTurns returns how many places come before the one at index i, if owners alternate.
+func (q *Queue) aheadInTurns(i int) (ahead int) {
+	name := q.places[i].caller.Owner
+	others := make(map[string]int)
+	for k, p := range q.places {
+		if p.caller.Owner != name {
+			others[p.caller.Owner]++
+		} else if k < i {
+			ahead++
+		}
+	}
+	workers, _ := q.ranking()
+	rounds := ahead
+	for other, places := range others {
+		if workers(other) == 0 && q.owners.byName[other].turn < q.owners.byName[name].turn {
+			ahead += min(places, rounds+1)
+		} else {
+			ahead += min(places, rounds)
+		}
+	}
+	return ahead
+}
+
+// partsByOwner returns how much the waiting places of each owner count.
+func (q *Queue) partsByOwner() map[string]int64 {
+	parts := make(map[string]int64)
+	for _, p := range q.places {
+		parts[p.caller.Owner] += p.parts()
+	}
+	return parts
+}
+
+// lastOfLargest returns the index of the last waiting place of the owner with the most jobs, running or
+// waiting. Some place must wait.
+func (q *Queue) lastOfLargest() (last int) {
+	workers, _ := q.ranking()
+	parts, most := q.partsByOwner(), int64(0)
+	for i, p := range q.places {
+		if n := parts[p.caller.Owner] + int64(workers(p.caller.Owner))*part; p.waits() && n >= most {
+			last, most = i, n
+		}
+	}
+	return last
+}
+
+// RefuseOwner removes a job or caller that was just added if more of its owner wait than the Policy
+// allows, and reports whether it has. Callers in several lines count as they do for Refuse.
+func (q *Queue) RefuseOwner(id uint64) bool {
+	if q.Policy.Queue == 0 {
+		return false
+	}
+	i := q.index(id)
+	return i >= 0 && q.places[i].waits() && q.partsByOwner()[q.places[i].caller.Owner] > int64(max(0, q.Policy.Queue))*part && q.Remove(id)
+}
