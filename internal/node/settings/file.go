@@ -35,10 +35,36 @@ type leaf struct {
 // decoded into the struct or map that sections points to under its name. Mistakes are
 // usage errors that name the line.
 func Read(path string, keys []Key, sections map[string]any) (*File, error) {
-	text, err := os.ReadFile(path)
+	text, err := readLimited(path)
 	if err != nil {
 		return nil, cli.Errorf(cli.Usage, "check the path after --config, or in $TANDEM_CONFIG, and that this process can read the file", "settings: %w", err)
 	}
+	return decode(path, text, keys, sections)
+}
+
+// Limits of a settings file.
+const (
+	maxSize   = 8 << 20 // Bytes.
+	maxValues = 1 << 22 // Keys and values. An alias counts as all that it stands for.
+	maxDepth  = 1000    // Levels of keys below keys.
+)
+
+// readLimited reads the file at path, which may be a pipe or a device that never ends.
+func readLimited(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(f, maxSize+1))
+	if len(text) > maxSize {
+		return nil, fmt.Errorf("%s is larger than %d MiB, the limit for a settings file", path, maxSize>>20)
+	}
+	return text, err
+}
+
+// decode is Read for the text of the file.
+func decode(path string, text []byte, keys []Key, sections map[string]any) (*File, error) {
 	f := &File{path: path}
 	root, err := parse(text)
 	if err != nil {
@@ -70,8 +96,25 @@ func parse(text []byte) (*yaml.Node, error) {
 	if root.Tag == "!!null" {
 		return nil, nil
 	}
+	if left := maxValues; !isFinite(root, maxDepth, &left) {
+		return nil, errors.New("an anchor contains itself, or the file has too many values or levels once its aliases are expanded")
+	}
 	var all map[string]any
 	return root, root.Decode(&all) // It returns an error for duplicate keys.
+}
+
+// isFinite reports whether n has at most so many levels and values. Package yaml checks that, too, but
+// it skips merged values that another key overrides.
+func isFinite(n *yaml.Node, levels int, values *int) bool {
+	if *values--; *values < 0 || levels == 0 {
+		return false
+	}
+	for _, child := range resolve(n).Content {
+		if !isFinite(child, levels-1, values) {
+			return false
+		}
+	}
+	return true
 }
 
 // A parser reads the settings in a file.
@@ -368,7 +411,9 @@ func (p *parser) wrong(name string, n *yaml.Node, err error) error {
 // flatten notes each value in a section.
 func (p *parser) flatten(name string, n *yaml.Node) {
 	if text, ok := plain(n, "\x00"); ok {
-		if n.Kind == yaml.SequenceNode {
+		if n.Kind == yaml.SequenceNode && len(n.Content) == 0 {
+			text = "[]"
+		} else if n.Kind == yaml.SequenceNode {
 			text = fmt.Sprintf("%q", strings.Split(text, "\x00"))
 		}
 		p.rest = append(p.rest, leaf{name, text, n.Line})
