@@ -47,6 +47,7 @@ services:
       - --http=:8080
       - --ring=:7947
       - --actor=echo
+    # cap_add: [SETUID, SETGID, KILL] # For pools with a user. The jobs of other pools can read the keys.
     deploy: {replicas: 3}
     ports: ["127.0.0.1:8080-8082:8080"]
     stop_grace_period: 46s # --drain-grace, plus twice --cancel-grace or the longest ladder of a pool, plus 10 seconds.

@@ -19,7 +19,8 @@ PATH=/opt/tandem/bin:$PATH
 systemd-sysusers /deploy/tandem.sysusers
 cp /deploy/*.service /etc/systemd/system/
 install -m 644 -D -t /etc/tandem /deploy/node.yaml /deploy/registrar.env
-echo 'pools: {where: {command: [cat, /proc/self/cgroup], protocol: lines}}' >>/etc/tandem/node.yaml
+echo 'pools: {where: {command: [cat, /proc/self/cgroup], protocol: lines},
+  who: {command: [sh, -c, "id; grep CapEff /proc/self/status; cat /etc/tandem/keys/node 2>&1; true"], protocol: lines, user: 60800-61099, tmp: true}}' >>/etc/tandem/node.yaml
 sed -i s/:7947/:7948/ /etc/tandem/node.yaml
 registrar keys new /etc/tandem/keys && chown -R tandem: /etc/tandem/keys
 ip addr add 10.0.0.1 dev lo
@@ -31,6 +32,7 @@ export TANDEM_KEYS=/etc/tandem/keys
 registrar wait where --timeout 2m
 registrar check
 node exec where
+node exec who
 `
 
 // The units run in a container with a network of its own, and with the /usr of this machine.
@@ -63,6 +65,9 @@ func TestOperator_bootsTheUnits(t *testing.T) {
 	})
 	if !strings.Contains(out, "test ended: success") || !strings.Contains(out, "/tandem-node.service/tandem-") {
 		t.Errorf("want a job in a control group of its own:\n%s", out)
+	}
+	if !strings.Contains(out, "uid=6") || !strings.Contains(out, "CapEff:\t0000000000000000") || !strings.Contains(out, "node: Permission denied") {
+		t.Errorf("want a job with its own user, and without capabilities and keys:\n%s", out)
 	}
 }
 

@@ -32,18 +32,34 @@ pools:
     protocol: lines
     workers: 4 # jobs at the same time
     queue: 16 # jobs that may wait; further callers get an error
+    fair: true # the owners of waiting jobs take turns
+    inherit: [PATH] # the only variable of the node that jobs get
+    tmp: true # each job runs in an empty directory, which is removed afterwards
+    # Without a user of their own, jobs can open every file of the node, including its keys. These two settings
+    # need Linux and root, or the unit in deploy/systemd. See "Rights of jobs" in docs/pools.md.
+    # user: 60800-61099 # each job gets its own id from this range
+    # limits: {memory: 64MiB, processes: 16}
 
   #   printf 'b\na\n' | node exec sort -i
+  # Callers choose the arguments, and sort would read or write any file that they name. So a script checks them.
   sort:
-    command: [sort]
+    command:
+      - sh
+      - -c
+      - 'for arg; do case $arg in -r|-n|-u) ;; *) echo "sort takes only -r, -n and -u" >&2; exit 2;; esac; done; exec sort "$@"'
+      - sort
     protocol: lines
     env: {LC_ALL: C}
+    inherit: [PATH]
+    tmp: true
+    # user: 60800-61099
 
   # A program that speaks the worker protocol stays for many jobs. "node worker helper python > worker.py"
   # writes the library that this one would need, and "node worker helper node > worker.cjs" the one for Node.js:
   #
   # images:
   #   command: [python3, images.py]
+  #   dir: . # relative to this file
   #   recycle: {jobs: 1000, memory: 2GiB}
 
 # Tools are what agents can use, by the Model Context Protocol at /mcp of the gateway. See docs/agents.md.

@@ -1,6 +1,7 @@
 package helm_test
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -64,6 +65,34 @@ func TestBudget_isWhatWasSet(t *testing.T) {
 	}
 	if all := objects(t, "registrar.podDisruptionBudget=null"); all["PodDisruptionBudget/tandem-registrar"] != nil {
 		t.Error("there is a budget for registrars, want none")
+	}
+}
+
+// The values that README.md shows give the nodes, and only them, what pools with a user need.
+func TestSeparatingJobs_asTheREADMEShows(t *testing.T) {
+	_, text, _ := strings.Cut(read(t, "tandem/README.md"), "## Separating jobs")
+	text = strings.Split(text, "```")[1]
+	var values object
+	if err := yaml.Unmarshal([]byte(strings.Replace(strings.TrimPrefix(text, "yaml"), "[PATH]", "[]", 1)), &values); err != nil {
+		t.Fatal(err)
+	}
+	nodes, err := json.Marshal(values["nodes"])
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := objects(t, "nodes="+string(nodes))
+	security := func(name string) string {
+		return fmt.Sprint(pod(all[name])["containers"].([]any)[0].(object)["securityContext"])
+	}
+	want := "map[allowPrivilegeEscalation:false capabilities:map[add:[SETUID SETGID KILL] drop:[ALL]] readOnlyRootFilesystem:true runAsNonRoot:false runAsUser:0]"
+	if got := security("Deployment/tandem-node-media"); got != want {
+		t.Errorf("the nodes have %s, want %s", got, want)
+	}
+	if got := security("StatefulSet/tandem-registrar"); strings.Contains(got, "SETUID") {
+		t.Errorf("the registrars have %s", got)
+	}
+	if settings := fmt.Sprint(all["ConfigMap/tandem-node-media"]["data"]); !strings.Contains(settings, "inherit: []") {
+		t.Errorf("an empty list is lost, so jobs would inherit everything: %s", settings)
 	}
 }
 

@@ -12,5 +12,12 @@ ring: 10.0.0.4:7947
 direct: 0.0.0.0:7949
 actors: [echo]
 
+# Give every pool a user. Otherwise its jobs run as tandem, and can read the keys.
 # pools:
-#   resize: {command: [/opt/resize/worker], workers: 4}
+#   resize:
+#     command: [/opt/resize/worker]
+#     workers: 4
+#     user: 60800-61099 # ids that no account has; each worker gets its own
+#     inherit: [PATH, LANG]
+#     tmp: true
+#     limits: {memory: 1GiB, processes: 256}

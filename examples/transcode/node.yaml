@@ -12,5 +12,7 @@ pools:
     command: [python3, transcode.py]
     dir: . # relative to this file
     env: {PYTHONPATH: ../../worker} # where worker.py is
+    inherit: [PATH, FILES] # the only variables of the node that the workers get
+    # user: transcoder # needs root; an account that can write to $FILES, but cannot read the node's keys
     workers: 2
     queue: 100 # jobs that may wait; further clients get status 429 and when to try again

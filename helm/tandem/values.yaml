@@ -160,8 +160,11 @@ node:
   command: [/bin/node]
   # Extra arguments for `node run`.
   extraArgs: []
+  # Fields that replace those of `securityContext` for the container of a node. A pool with a `user` needs some; see
+  # "Separating jobs" above.
+  securityContext: {}
   # Resource requests and limits of a node, including its pools. If one worker exceeds the memory limit, Kubernetes
-  # kills the whole node.
+  # kills the whole node. A pool without `workers` gets at most one worker for each 64 MiB of that limit.
   resources:
     requests: {cpu: 50m, memory: 64Mi}
     limits: {memory: 256Mi}
@@ -185,8 +188,8 @@ node:
   updateStrategy: {}
   # Claims for volumes that outlive the pods of a StatefulSet. Mount them with extraVolumeMounts.
   volumeClaimTemplates: []
-  # Extra environment variables, as EnvVar objects. Pools inherit them. Variables that the chart itself sets are
-  # rejected.
+  # Extra environment variables, as EnvVar objects. Pools inherit them, unless they set `inherit`. Variables that the
+  # chart itself sets are rejected.
   env: []
   # Extra environment variables from config maps and secrets, as EnvFromSource objects.
   envFrom: []

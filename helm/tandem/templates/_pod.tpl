@@ -105,7 +105,11 @@ lifecycle:
 {{- with $values.resources }}
 resources: {{- toYaml . | nindent 2 }}
 {{- end }}
-securityContext: {{- toYaml $root.Values.securityContext | nindent 2 }}
+{{- $security := deepCopy (default dict $root.Values.securityContext) }}
+{{- range $field, $value := $values.securityContext }}
+{{- $_ := set $security $field $value }}
+{{- end }}
+securityContext: {{- toYaml $security | nindent 2 }}
 {{- end }}
 
 {{/* A budget for evictions: (list $ name component budget labels), where labels select the pods. It may say one thing only, and

@@ -1,0 +1,214 @@
+package e2e_test
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// A keyedCluster is a directory with keys and a settings file, and a cluster of one node that runs in it.
+type keyedCluster struct {
+	*program
+	dir, tmp, gateway string
+	env               []string // For commands that use the cluster.
+}
+
+// nodeSecret is in the environment of the node.
+const nodeSecret = "variable-of-the-node"
+
+// unprivileged returns the start of a command line that runs as another user than root, with these
+// capabilities, as a unit of systemd does.
+func unprivileged(t *testing.T, capabilities string) []string {
+	t.Helper()
+	if os.Geteuid() != 0 && capabilities == "-all" {
+		return nil
+	}
+	if _, err := exec.LookPath("setpriv"); err != nil || os.Geteuid() != 0 {
+		t.Skip("needs root and setpriv")
+	}
+	return []string{"setpriv", "--reuid=60700", "--regid=60700", "--groups=60701", "--inh-caps=" + capabilities, "--ambient-caps=" + capabilities}
+}
+
+// startKeyed starts node local with these settings. prefix comes before the command, and may be empty.
+func startKeyed(t *testing.T, prefix []string, settings string) *keyedCluster {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "tandem-keyed-") //nolint:usetesting // Other users cannot enter t.TempDir.
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	s := &keyedCluster{dir: dir, tmp: filepath.Join(dir, "tmp")}
+	script := `chmod 755 . "$0" && mkdir -m 1777 tmp && printf %s "$1" >node.yaml && "$0/registrar" keys new keys`
+	if len(prefix) > 0 { // As in a pod, the node reads its keys through a supplementary group.
+		script += " && chgrp -R 60701 keys && chmod -R g+rX keys"
+	}
+	setup := exec.Command("sh", "-c", script, bin, settings)
+	setup.Dir = dir
+	if out, err := setup.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	args := append(prefix, filepath.Join(bin, "node"), "local", "--nodes=1", "--keys=keys", "--config=node.yaml")
+	cmd := exec.Command(args[0], args[1:]...)
+	cmd.Dir = dir
+	s.program = launch(t, []string{"TMPDIR=" + s.tmp, "SECRET=" + nodeSecret}, cmd)
+	return s
+}
+
+// await waits until the cluster has the pool shell.
+func (s *keyedCluster) await() {
+	s.t.Helper()
+	registrar := s.prints(1, `^  registrar +pid \d+ +(http://\S+) +(nats://\S+)$`)
+	s.gateway = s.prints(1, `^  gateway +in node-1 +(http://\S+)$`)[1]
+	s.env = []string{"TANDEM_KEYS=" + filepath.Join(s.dir, "keys"), "REGISTRAR_ADDR=" + registrar[1], "TANDEM_CLUSTER=" + registrar[2]}
+	s.prints(1, `actor registered +shell`)
+}
+
+// documented returns the first settings below a heading of docs/pools.md.
+func documented(t *testing.T, heading string) string {
+	t.Helper()
+	page, err := os.ReadFile("../docs/pools.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(regexp.MustCompile("(?s)# " + heading + "\n.*?```yaml\n(.*?)```").FindSubmatch(page)[1])
+}
+
+// withUsers returns the documented settings for a pool shell, without the limits.
+func withUsers(t *testing.T) string {
+	t.Helper()
+	return strings.NewReplacer("sort:", "shell:", "[sort]", "[sh, -c]", "limits:", "# limits:").Replace(documented(t, "Rights of jobs"))
+}
+
+// withBubblewrap returns the documented settings, and how to start a node for them.
+func withBubblewrap(t *testing.T) (prefix []string, settings string) {
+	t.Helper()
+	prefix = unprivileged(t, "-all")
+	try := append(prefix, "bwrap", "--unshare-all", "--ro-bind", "/", "/", "--proc", "/proc", "true")
+	if out, err := exec.Command(try[0], try[1:]...).CombinedOutput(); err != nil {
+		t.Skipf("needs bubblewrap and user namespaces: %v: %s", err, out)
+	}
+	return prefix, documented(t, "Bubblewrap")
+}
+
+func TestRights_jobFindsNoSecrets(t *testing.T) {
+	t.Parallel()
+	for name, setup := range map[string]func(*testing.T) ([]string, string){
+		"root": func(t *testing.T) ([]string, string) {
+			if os.Geteuid() != 0 {
+				t.Skip("needs root")
+			}
+			return nil, withUsers(t)
+		},
+		"capabilities": func(t *testing.T) ([]string, string) { return unprivileged(t, "+setuid,+setgid,+kill"), withUsers(t) },
+		"bubblewrap":   withBubblewrap,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			prefix, settings := setup(t)
+			s := startKeyed(t, prefix, settings+"    workers: 2\n")
+			s.await()
+			other := start(t, s.env, "node", "exec", "shell", "--", `n=other; echo $n-text | tee $n-name >/tmp/$TANDEM_JOB_ID; echo id $TANDEM_JOB_ID; exec sleep 600`)
+			id := other.prints(1, `^id (\S+)`)[1]
+			defer os.Remove("/tmp/" + id)
+			found, _, _ := run(t, s.env, "node", "exec", "shell", "--", fmt.Sprintf(
+				`env; grep Cap /proc/self/status; ls -R . %s /proc/*/cwd/tmp; ls /proc/*/cwd/; cat %[1]s/keys/* %[1]s/tmp/*/* /tmp/%s /proc/*/environ /proc/*/cwd/other-* /proc/*/root%[1]s/keys/*`, s.dir, id))
+			if !strings.Contains(found, "TANDEM_JOB_NODE=node-1") || !strings.Contains(found, "CapPrm:\t0000000000000000") {
+				t.Fatalf("the job did not run, or has capabilities:\n%s", found)
+			}
+			secrets := []string{nodeSecret, "other-name", "other-text", "TANDEM_JOB_ID=" + id}
+			for _, file := range []string{"node", "registrar", "tokens"} {
+				text, err := os.ReadFile(filepath.Join(s.dir, "keys", file))
+				if err != nil {
+					t.Fatal(err)
+				}
+				secrets = append(secrets, regexp.MustCompile(`\S{20,}`).FindAllString(string(text), -1)...)
+			}
+			for _, secret := range secrets {
+				if strings.Contains(found, secret) {
+					t.Errorf("the job has found %s", secret)
+				}
+			}
+			if out, errs, code := run(t, s.env, "node", "cancel", id); code != 0 || other.wait() == 0 {
+				t.Errorf("cancel by the id that the job has learned: exit code %d\n%s%s", code, out, errs)
+			}
+			if out, errs, code := run(t, s.env, "node", "explain", id); code != 0 {
+				t.Errorf("explain: exit code %d\n%s%s", code, out, errs)
+			}
+			if left, _ := os.ReadDir(s.tmp); len(left) > 0 || strings.Contains(strings.Join(s.printed(), "\n"), "can read the keys") {
+				t.Errorf("the node has warned of its keys, or %v is left", left)
+			}
+		})
+	}
+}
+
+func TestRights_cancelLeavesNothingUnderBubblewrap(t *testing.T) {
+	t.Parallel()
+	prefix, settings := withBubblewrap(t)
+	s := startKeyed(t, prefix, settings)
+	s.await()
+	seconds := fmt.Sprint("600.", os.Getpid())
+	sleepers := func() (n int) {
+		all, _ := filepath.Glob("/proc/[0-9]*/cmdline")
+		for _, file := range all {
+			if args, _ := os.ReadFile(file); string(args) == "sleep\x00"+seconds+"\x00" {
+				n++
+			}
+		}
+		return n
+	}
+	job := start(t, s.env, "node", "exec", "shell", "--", fmt.Sprintf(`trap "" INT TERM HUP; echo id $TANDEM_JOB_ID; setsid sleep %s & (setsid sleep %[1]s &); sleep %[1]s`, seconds))
+	id := job.prints(1, `^id (\S+)`)[1]
+	eventually(t, "the start of three processes", func() bool { return sleepers() == 3 })
+	if _, errs, code := run(t, s.env, "node", "cancel", id); code != 0 || sleepers() > 0 {
+		t.Errorf("exit code %d, %d processes left: %s", code, sleepers(), errs)
+	}
+}
+
+// A pool without a user still gets nothing from a node that may change users, and its files go with a node that is killed.
+func TestRights_withoutAUser(t *testing.T) {
+	t.Parallel()
+	s := startKeyed(t, unprivileged(t, "+setuid,+setgid,+kill"), "pools: {shell: {command: [sh, -c], protocol: lines, tmp: true, inherit: [PATH]}}")
+	s.await()
+	s.prints(1, `jobs can read the keys of this node +shell: they can read keys/node`)
+	job := start(t, s.env, "node", "exec", "shell", "--", "mkdir -p a/b; chmod 0 a; grep CapPrm /proc/self/status; exec sleep 600")
+	job.prints(1, `CapPrm:\t0+$`)
+	if err := syscall.Kill(number(t, s.prints(1, `^  node-1 +pid (\d+) `)[1]), syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the removal of the job's directory", func() bool {
+		left, err := os.ReadDir(s.tmp)
+		return len(left) == 0 && err == nil
+	})
+}
+
+func TestRights_nodeSaysWhatIsMissing(t *testing.T) {
+	t.Parallel()
+	s := startKeyed(t, unprivileged(t, "-all"), withUsers(t))
+	s.prints(1, `pools.shell: user cannot be enforced: this process lacks CAP_SETUID, CAP_SETGID, CAP_KILL`)
+	if s.wait() == 0 {
+		t.Error("exit code 0")
+	}
+}
+
+// The pool sort of the example once let callers read any file, such as that of the tokens.
+func TestRights_exampleReadsNoFiles(t *testing.T) {
+	t.Parallel()
+	l := localWith(t, nil, "--config", sample)
+	file, err := filepath.Abs(sample)
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp := l.post("/v1/actors/sort/run", fmt.Sprintf(`{"args": [%q]}`, file))
+	body, err := io.ReadAll(resp.Body)
+	if err = errors.Join(err, resp.Body.Close()); err != nil || resp.StatusCode != http.StatusOK || !strings.Contains(string(body), "sort takes only") || strings.Contains(string(body), "countdown") {
+		t.Errorf("status %d, %v: %s", resp.StatusCode, err, body)
+	}
+}
