@@ -173,7 +173,10 @@ func (h *handshake) say() (err error) {
 // check reads and checks the hello of the peer. If the peer has dialed, that says who it is.
 func (h *handshake) check() error {
 	var theirs hello
-	_, text, err := readMessage(h.road.conn, make([]byte, messageHeader), maxNote)
+	kind, text, err := readMessage(h.road.conn, make([]byte, messageHeader), maxNote)
+	if err == nil && kind != kindHello {
+		err = errNoNode
+	}
 	if err == nil {
 		err = json.Unmarshal(text, &theirs)
 	}

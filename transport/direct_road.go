@@ -22,6 +22,7 @@ const (
 
 const (
 	maxRoadMessage = 64 << 20        // The highest max_payload that NATS allows.
+	trustedSize    = 2 << 20         // A larger message gets its memory as it arrives, not because its header says so.
 	maxBacklog     = 4 * windowBound // Bytes that wait for the socket: both windows, and each once more.
 	roadIdle       = time.Minute     // A road that has carried nothing for so long is closed, within as long again.
 )
@@ -62,6 +63,8 @@ func (r *road) send(kind byte, data []byte) error {
 	return err
 }
 
+var errNoNode = errors.New("what it sends is not a message of a node")
+
 // readMessage returns the next message, which may have limit bytes. head has room for its header.
 func readMessage(from io.Reader, head []byte, limit uint32) (kind byte, data []byte, err error) {
 	if _, err := io.ReadFull(from, head); err != nil {
@@ -69,10 +72,14 @@ func readMessage(from io.Reader, head []byte, limit uint32) (kind byte, data []b
 	}
 	size := binary.BigEndian.Uint32(head[1:])
 	if size > limit {
-		return 0, nil, errors.New("what it sends is not a message of a node")
+		return 0, nil, errNoNode
 	}
-	data = make([]byte, size)
+	data = make([]byte, min(size, trustedSize))
 	_, err = io.ReadFull(from, data)
+	for have := len(data); err == nil && have < int(size); have = len(data) {
+		data = append(data, make([]byte, min(int(size)-have, have))...)
+		_, err = io.ReadFull(from, data[have:])
+	}
 	return head[0], data, err
 }
 
