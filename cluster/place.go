@@ -1,12 +1,19 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster/internal/endings"
+	"github.com/tandem-actors/tandem/cluster/internal/engine"
+	"github.com/tandem-actors/tandem/cluster/internal/nurseries"
+	"github.com/tandem-actors/tandem/cluster/internal/supervision"
 	"github.com/tandem-actors/tandem/identity"
 )
 
@@ -44,24 +51,128 @@ type Place struct {
 
 func (p Place) isElsewhere() bool { return p.Node != "" || p.Label != "" || p.Any }
 
-// choose returns the host of kind with the least load of those that fit p.
-func (n *Node) choose(ctx context.Context, kind string, p Place) (*Portal, error) {
+// A candidate is a host that has said what its condition is.
+type candidate struct {
+	*Portal
+	condition
+}
+
+// elsewhere runs an actor on a node that fits place, until ctx is done or the actor ends. If there is no
+// such node, it waits for one as long as patience says.
+func (nu *Nursery) elsewhere(ctx context.Context, name, kind string, place Place, patience time.Duration, up func(identity.ActorID)) error {
+	n := nu.node
+	for since, pause := time.Now(), 50*time.Millisecond; ; {
+		fitting, err := n.candidates(ctx, kind, place)
+		if err == nil {
+			if err = nu.onBest(ctx, fitting, name, kind, up); !errors.Is(err, ErrDraining) {
+				return err
+			}
+			continue
+		}
+		left := patience - time.Since(since)
+		if patience <= 0 || left <= 0 || n.engine.IsClosed() {
+			return err
+		}
+		if !wait(ctx, min(pause, left)) {
+			return context.Cause(ctx)
+		}
+		pause = min(2*pause, time.Second)
+	}
+}
+
+// onBest runs an actor on the candidate with the least load. If the actor ends because of that node,
+// the error is a [*nurseries.Departure].
+func (nu *Nursery) onBest(ctx context.Context, fitting []candidate, name, kind string, up func(identity.ActorID)) error {
+	n := nu.node
+	host, arrived := n.orders.choose(fitting)
+	defer arrived()
+	var failure error // Of the context itself, whatever this side has added.
+	needs, err := nu.on(ctx, host.OnEnd(func(s State) { failure = s.Failure }), name, kind, 0, func(id identity.ActorID) {
+		arrived()
+		up(id)
+	})
+	node := host.id.Node
+	if err == nil || node == n.ID().Node {
+		return err
+	}
+	left := &nurseries.Departure{Err: err, Loss: supervision.Loss{Node: node.UUID}}
+	if c := closedBy(failure, node); c != nil {
+		left.IsPlanned = engine.IsDrain(c)
+		return left
+	}
+	_, isLost := failure.(*LinkLost) //nolint:errorlint // A wrapped one is a failure of the actor.
+	if isUnanswered := failure == nil && errors.As(err, new(*TooSlow)); !isLost && !isUnanswered {
+		return err
+	}
+	if n.engine.Bus.Err() != nil { // All links are lost for one reason.
+		left.Node = n.ID().UUID
+	}
+	if !n.engine.HasExited(node.UUID) {
+		left.Fence = endings.Clamp(cmp.Or(host.Lease, n.lease())) + max(needs, n.cfg.CancelGrace)
+	}
+	return left
+}
+
+// closedBy returns the cancel with which a node that drains or closes has ended an actor, or nil. The
+// actor may have added failures of its own while it ended.
+func closedBy(err error, node identity.NodeID) *Canceled {
+	switch e := err.(type) { //nolint:errorlint // As it has arrived.
+	case *Canceled:
+		if nurseries.IsClosing(e) && e.Canceller.UUID == node.UUID {
+			return e
+		}
+	case *RemoteError:
+		for _, member := range e.Members {
+			if c := closedBy(member, node); c != nil {
+				return c
+			}
+		}
+	}
+	return nil
+}
+
+// orders counts, for each host, the actors that this node has ordered there and that are not up yet. So
+// actors that start at the same time, as after a drain, do not all go to the same node.
+type orders struct {
+	mu   sync.Mutex // Guards open.
+	open map[identity.UUID]int
+}
+
+// choose returns the candidate with the least load, and counts an order for it until done is first called.
+func (o *orders) choose(fitting []candidate) (best candidate, done func()) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	load := func(c candidate) int { return c.Load + 2*o.open[c.id.UUID] } // An actor, and the task that holds it.
+	best = slices.MinFunc(fitting, func(a, b candidate) int { return cmp.Compare(load(a), load(b)) })
+	if o.open == nil {
+		o.open = make(map[identity.UUID]int)
+	}
+	id := best.id.UUID
+	o.open[id]++
+	return best, sync.OnceFunc(func() {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		if o.open[id]--; o.open[id] == 0 {
+			delete(o.open, id)
+		}
+	})
+}
+
+// candidates returns the hosts of kind that fit p. It is an error if there are none.
+func (n *Node) candidates(ctx context.Context, kind string, p Place) (fitting []candidate, err error) {
 	hosts, err := n.FindAll(ctx, hostOf(kind))
 	if err != nil {
 		return nil, err
 	}
 	hosts = slices.DeleteFunc(hosts, func(h *Portal) bool { return p.Node != "" && h.id.Node.Name != p.Node })
-	var best *Portal
-	least := 0
-	conditions := n.examine(ctx, hosts)
-	for i, c := range conditions {
-		if c != nil && (p.Label == "" || slices.Contains(c.Labels, p.Label)) && (best == nil || c.Load < least) {
-			best, least = hosts[i], c.Load
+	for i, c := range n.examine(ctx, hosts) {
+		if c != nil && (p.Label == "" || slices.Contains(c.Labels, p.Label)) {
+			fitting = append(fitting, candidate{hosts[i], *c})
 		}
 	}
 	switch {
-	case best != nil:
-		return best, nil
+	case fitting != nil:
+		return fitting, nil
 	case ctx.Err() != nil: // A host that has not answered yet might fit.
 		return nil, context.Cause(ctx)
 	}
@@ -76,11 +187,13 @@ func (n *Node) choose(ctx context.Context, kind string, p Place) (*Portal, error
 }
 
 // on has a host run an actor, which lives until ctx is done or it ends by itself. more is how much
-// longer than the actor's own end the caller needs.
-func (nu *Nursery) on(ctx context.Context, host *Portal, name, kind string, more time.Duration, up func(identity.ActorID)) error {
-	_, err := ordering.Open(ctx, host, order{Kind: kind, Name: name}, func(ctx context.Context, c *Parent[None, time.Duration, None], a arrival) error {
+// longer than the actor's own end the caller needs. It returns how long that end may take, as far as the
+// host has said.
+func (nu *Nursery) on(ctx context.Context, host *Portal, name, kind string, more time.Duration, up func(identity.ActorID)) (needs time.Duration, err error) {
+	_, err = ordering.Open(ctx, host, order{Kind: kind, Name: name}, func(ctx context.Context, c *Parent[None, time.Duration, None], a arrival) error {
 		grow := func(d time.Duration) {
-			d += nu.node.cfg.CancelGrace
+			needs = max(needs, endings.Clamp(d))
+			d = needs + nu.node.cfg.CancelGrace
 			c.s.Raise(d)
 			nu.scope.Needs.Raise(d + more)
 		}
@@ -99,7 +212,7 @@ func (nu *Nursery) on(ctx context.Context, host *Portal, name, kind string, more
 		}
 		return nil
 	})
-	return err
+	return needs, err
 }
 
 // examiners is how many hosts are asked at a time.

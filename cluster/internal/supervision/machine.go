@@ -36,14 +36,21 @@ const (
 	Finished  Ending = iota // By itself, without an error; or somebody canceled it.
 	Failed                  // With an error; also a start that failed.
 	Dismissed               // Because its owner wanted it to end.
+	Moved                   // Because its node drains.
 	endings
 )
 
 // restarts is the table of rule S1.
 var restarts = [whens][endings]bool{
-	Transient: {Failed: true},
-	Permanent: {Failed: true, Finished: true},
+	Transient: {Failed: true, Moved: true},
+	Permanent: {Failed: true, Moved: true, Finished: true},
 	Temporary: {},
+}
+
+// A Loss says that a run has failed because its node closed or was lost.
+type Loss struct {
+	Node  [16]byte      // Identifies that node. It is not zero.
+	Fence time.Duration // How much longer the run may go on there.
 }
 
 // A Policy bounds and delays restarts. All of its fields are set.
@@ -81,14 +88,24 @@ type child struct {
 	when  When
 	doing doing
 	due   time.Time // When it may start again.
+	after int       // How many restarts had been counted when its last run began.
+}
+
+// A restart is one that counts (rule S6).
+type restart struct {
+	at     time.Time
+	number int
+	child  ID
+	node   [16]byte // If the loss of a node was the reason; else zero.
 }
 
 // A Machine is one supervisor. It is not safe for concurrent use.
 type Machine struct {
 	policy   Policy
 	last     ID
-	children []child // In their order; who never starts again is not there.
-	recent   []time.Time
+	children []child   // In their order; who never starts again is not there.
+	recent   []restart // Those within the window.
+	counted  int       // All so far.
 	gaveUp   bool
 }
 
@@ -99,7 +116,7 @@ func New(policy Policy) *Machine { return &Machine{policy: policy} }
 func (m *Machine) Add(when When) ID {
 	m.last++
 	if !m.gaveUp {
-		m.children = append(m.children, child{id: m.last, when: when})
+		m.children = append(m.children, child{id: m.last, when: when, after: m.counted})
 	}
 	return m.last
 }
@@ -133,6 +150,15 @@ func (m *Machine) Up(id ID) {
 // reverse of their order, and whether the child was the last straw: then nobody
 // starts any more.
 func (m *Machine) Ended(now time.Time, id ID, how Ending) (stop []ID, gaveUp bool) {
+	return m.end(now, id, how, Loss{})
+}
+
+// Lost is Ended for a run that has failed with its node.
+func (m *Machine) Lost(now time.Time, id ID, loss Loss) (stop []ID, gaveUp bool) {
+	return m.end(now, id, Failed, loss)
+}
+
+func (m *Machine) end(now time.Time, id ID, how Ending, loss Loss) (stop []ID, gaveUp bool) {
 	c := m.find(id)
 	if c == nil || m.gaveUp {
 		return nil, false
@@ -146,32 +172,43 @@ func (m *Machine) Ended(now time.Time, id ID, how Ending) (stop []ID, gaveUp boo
 		m.children = slices.DeleteFunc(m.children, func(o child) bool { return o.id == id })
 		return nil, false
 	}
-	c.doing = down
+	c.doing, c.due = down, now.Add(loss.Fence)
 	if !byItself {
 		return nil, false
 	}
-	if !m.count(now) {
-		m.GiveUp()
-		return nil, true
+	if how != Moved {
+		if !m.count(now, c, loss) {
+			m.GiveUp()
+			return nil, true
+		}
+		c.due = now.Add(max(m.pause(id), loss.Fence))
 	}
-	c.due = now.Add(m.pause())
 	return m.stopOthers(*c), false
 }
 
-// count records a restart and reports whether it is allowed (rule S7).
-func (m *Machine) count(now time.Time) bool {
-	m.recent = slices.DeleteFunc(m.recent, func(t time.Time) bool { return now.Sub(t) >= m.policy.Within })
+// count records a restart of c and reports whether it is allowed (rules S7 and S8).
+func (m *Machine) count(now time.Time, c *child, loss Loss) bool {
+	m.recent = slices.DeleteFunc(m.recent, func(r restart) bool { return now.Sub(r.at) >= m.policy.Within })
+	if loss != (Loss{}) && slices.ContainsFunc(m.recent, func(r restart) bool { return r.node == loss.Node && r.number > c.after }) {
+		return true
+	}
 	if len(m.recent) >= m.policy.Max {
 		return false
 	}
-	m.recent = append(m.recent, now)
+	m.counted++
+	m.recent = append(m.recent, restart{now, m.counted, c.id, loss.Node})
 	return true
 }
 
-// pause returns how long the last restart waits (rule S6).
-func (m *Machine) pause() time.Duration {
-	d := m.policy.Backoff
-	for range len(m.recent) - 1 {
+// pause returns how long a child waits before it starts again (rule S6).
+func (m *Machine) pause(id ID) time.Duration {
+	d, own := m.policy.Backoff, 0
+	for _, r := range m.recent {
+		if r.child == id {
+			own++
+		}
+	}
+	for range own - 1 {
 		if d *= 2; d >= m.policy.MaxBackoff || d <= 0 {
 			return m.policy.MaxBackoff
 		}
@@ -212,7 +249,7 @@ func (m *Machine) Start(now time.Time) (start []ID, wait time.Duration) {
 			continue
 		}
 		if left := c.due.Sub(now); left <= 0 {
-			c.doing = starting
+			c.doing, c.after = starting, m.counted
 			start = append(start, c.id)
 		} else if wait == 0 || left < wait {
 			wait = left
@@ -238,6 +275,6 @@ func (m *Machine) startNext(now time.Time) (start []ID, wait time.Duration) {
 	if next == nil || wait > 0 {
 		return nil, wait
 	}
-	next.doing = starting
+	next.doing, next.after = starting, m.counted
 	return []ID{next.id}, 0
 }

@@ -102,6 +102,57 @@ func TestMachine_G35_S7_givesUpBeyondTheLimit(t *testing.T) {
 	fail(0, true)
 }
 
+// S6, S8: what counts, and how long each child waits.
+func TestMachine_G35_S8_movesAndLosses(t *testing.T) {
+	const children = 20
+	here, there := [16]byte{1}, [16]byte{2}
+	var m *Machine
+	each := func(now time.Time, end func(ID) ([]ID, bool), pause time.Duration) {
+		t.Helper()
+		for id := ID(1); id <= children; id++ {
+			if _, gaveUp := end(id); gaveUp {
+				t.Fatalf("gave up at child %d", id)
+			}
+		}
+		if start, _ := m.Start(now.Add(pause - 1)); start != nil {
+			t.Fatalf("%v start before %v", start, pause)
+		}
+		if start, _ := m.Start(now.Add(pause)); len(start) != children {
+			t.Fatalf("only %v start after %v", start, pause)
+		}
+	}
+	begin := func(most int) {
+		m = New(Policy{Max: most, Within: time.Hour, Backoff: time.Second, MaxBackoff: time.Minute})
+		for range children {
+			m.Add(Transient)
+		}
+	}
+	begin(0)
+	each(epoch, func(id ID) ([]ID, bool) { return m.Ended(epoch, id, Moved) }, 0)
+
+	begin(children)
+	each(epoch, func(id ID) ([]ID, bool) { return m.Ended(epoch, id, Failed) }, time.Second)
+
+	begin(3)
+	each(epoch, func(id ID) ([]ID, bool) { return m.Lost(epoch, id, Loss{Node: [][16]byte{here, there}[id%2]}) }, time.Second)
+	later := epoch.Add(time.Minute) // These runs began after the first loss, so this is another one.
+	each(later, func(id ID) ([]ID, bool) { return m.Lost(later, id, Loss{here, time.Minute}) }, time.Minute)
+	if _, gaveUp := m.Lost(later.Add(time.Minute), 1, Loss{Node: here}); !gaveUp {
+		t.Error("a fourth loss is allowed")
+	}
+}
+
+// S4: a child that was told to stop, and is then lost, holds up all until its run must have ended.
+func TestMachine_G35_S4_lostWhileStopping(t *testing.T) {
+	m := New(policy(OneForAll))
+	first, second := m.Add(Transient), m.Add(Transient)
+	m.Ended(epoch, first, Failed)
+	m.Lost(epoch, second, Loss{[16]byte{1}, time.Minute})
+	if start, wait := m.Start(epoch); start != nil || wait != time.Minute {
+		t.Errorf("starts %v, waits %v", start, wait)
+	}
+}
+
 // A play is a machine with what is really going on, as its driver would see it.
 type play struct {
 	*Machine
@@ -140,7 +191,7 @@ func (p *play) end(id ID, how Ending) error {
 		p.told[o] = true
 	}
 	p.over = p.over || gaveUp
-	if c := p.find(id); c != nil && !told && !p.over {
+	if c := p.find(id); c != nil && !told && !p.over && how != Moved {
 		p.restarts = append(p.restarts, p.now)
 	}
 	recent := 0
