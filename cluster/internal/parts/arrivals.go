@@ -1,6 +1,7 @@
 package parts
 
 import (
+	"container/list"
 	"errors"
 	"fmt"
 	"math"
@@ -63,13 +64,16 @@ type class struct {
 type line struct {
 	*class
 	taking   load
-	waiting  []*arrival
-	hasATurn bool // It is among the turns of its class.
+	waiting  list.List // Of *arrival. Any of them may be withdrawn, which must not take longer if many wait.
+	hasATurn bool      // It is among the turns of its class.
 }
+
+// first returns the value that has waited longest. There must be one.
+func (l *line) first() *arrival { return l.waiting.Front().Value.(*arrival) } //nolint:forcetypeassert // Nothing else is in it.
 
 // update gives l a turn if it needs one now, and otherwise takes it away.
 func (l *line) update() {
-	needs := len(l.waiting) > 0 && l.taking.hasRoom(l.waiting[0].size, l.each)
+	needs := l.waiting.Len() > 0 && l.taking.hasRoom(l.first().size, l.each)
 	switch {
 	case needs && !l.hasATurn:
 		l.turns = append(l.turns, l)
@@ -89,13 +93,13 @@ func (l *line) add(values, bytes int) {
 
 // next returns the value whose turn it is, or nil if there is none or no room for it.
 func (c *class) next() *arrival {
-	if len(c.turns) == 0 || !c.taking.hasRoom(c.turns[0].waiting[0].size, c.all) {
+	if len(c.turns) == 0 || !c.taking.hasRoom(c.turns[0].first().size, c.all) {
 		return nil
 	}
 	l := c.turns[0]
-	v := l.waiting[0]
+	v := l.first()
 	c.turns, l.hasATurn = slices.Delete(c.turns, 0, 1), false
-	l.waiting = slices.Delete(l.waiting, 0, 1)
+	l.waiting.Remove(v.place)
 	l.add(1, v.size)
 	l.update() // Behind the others.
 	return v
@@ -105,6 +109,7 @@ func (c *class) next() *arrival {
 type arrival struct {
 	from   Source
 	line   *line
+	place  *list.Element // In its line, while it waits.
 	number uint64
 	size   int
 	state  state
@@ -170,7 +175,7 @@ func (a *Arrivals) Announce(from Source, number, size uint64) (refused bool, err
 	}
 	p.all[from] = v
 	a.waiting++
-	v.line.waiting = append(v.line.waiting, v)
+	v.place = v.line.waiting.PushBack(v)
 	v.line.update()
 	return false, nil
 }
@@ -269,7 +274,7 @@ func (a *Arrivals) remove(v *arrival) {
 	switch v.state {
 	case waits:
 		a.waiting--
-		v.line.waiting = slices.DeleteFunc(v.line.waiting, func(w *arrival) bool { return w == v })
+		v.line.waiting.Remove(v.place)
 		v.line.update()
 	case taken:
 		v.free()

@@ -34,6 +34,33 @@ func isEmpty(t *testing.T, a *Arrivals) {
 	}
 }
 
+// Any of very many waiting values can be withdrawn, and the others keep their order. If a withdrawal
+// searched the line, this would take minutes.
+func TestArrivals_withdrawnFromALongLine(t *testing.T) {
+	const values, kept = 200_000, 1000 // Each thousandth is kept.
+	a := NewArrivals(small)
+	source := func(n int) Source { return Source{Context: identity.UUID{byte(n), byte(n >> 8), byte(n >> 16)}} }
+	for n := range values {
+		if refused, err := a.Announce(source(n), 1, 1); refused || err != nil {
+			t.Fatal(refused, err)
+		}
+	}
+	for n := range values {
+		if n%kept != 0 {
+			a.Withdraw(source(n), 1)
+		}
+	}
+	for n := 0; n < values; n += kept {
+		p, ok := a.Next()
+		if !ok || p.from != source(n) {
+			t.Fatalf("value %d is not next", n)
+		}
+		a.Begin(p, make([]byte, 0, 1))
+		a.Withdraw(p.from, 1)
+	}
+	isEmpty(t, a)
+}
+
 // Whatever the order in which many senders take turns, every value arrives as it was, in bounded
 // memory, and with few parts under way.
 func TestArrivals_everythingArrives(t *testing.T) {
