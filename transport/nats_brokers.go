@@ -11,24 +11,39 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/tandem-actors/tandem/internal/address"
 )
 
-// maxLearned is how many addresses of brokers a bus keeps beside those that it was given.
-const maxLearned = 8
+const (
+	// maxLearned is how many addresses of brokers a bus keeps beside those that it was given.
+	maxLearned = 8
+	// learnedFor is how long it keeps an address that the brokers do not name any more.
+	learnedFor = time.Hour
+	// knockStep is how long a learned address has to accept a connection at the first attempt to reconnect.
+	// Each further attempt adds as much, up to connectTimeout.
+	knockStep = 100 * time.Millisecond
+)
 
 // brokers are the addresses of all brokers that a bus has heard of. nats.go forgets a broker that
 // another one does not name any more, because it is down. A client that was given one address, and
 // meets the brokers as they restart one after the other, would in the end know only one that stays
-// away. So whenever nobody in the list of nats.go can be reached, the forgotten ones are added.
+// away. So whenever nobody in the list of nats.go can be reached, the forgotten ones that accept
+// connections are added.
 type brokers struct {
 	given []*url.URL
 
 	mu      sync.Mutex // guards learned
-	learned []string   // scheme://host:port, the last heard of first
+	learned []learned  // the last heard of first
+}
+
+// A learned is the address of a broker that another one has named.
+type learned struct {
+	url     string // scheme://host:port
+	namedAt time.Time
 }
 
 func newBrokers(urls string) *brokers {
@@ -38,41 +53,62 @@ func newBrokers(urls string) *brokers {
 		if err != nil {
 			continue // Dial has checked them.
 		}
-		if u.Port() == "" && !strings.HasPrefix(u.Scheme, "ws") {
-			u.Host = net.JoinHostPort(u.Hostname(), strconv.Itoa(nats.DefaultPort))
+		if u.Port() == "" { // As in the list of nats.go.
+			port := map[string]int{"ws": 80, "wss": 443}[u.Scheme]
+			u.Host = net.JoinHostPort(u.Hostname(), strconv.Itoa(cmp.Or(port, nats.DefaultPort)))
 		}
 		b.given = append(b.given, u)
 	}
 	return b
 }
 
-// learn adds the brokers that others have named.
-func (b *brokers) learn(named []string) {
+// learn adds the brokers that others name now, and forgets those that nobody has named for long.
+func (b *brokers) learn(now time.Time, named []string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.learned = slices.DeleteFunc(b.learned, func(known string) bool { return slices.Contains(named, known) })
-	b.learned = slices.Concat(named, b.learned)
-	b.learned = b.learned[:min(len(b.learned), max(len(named), maxLearned))]
+	var all []learned
+	for _, one := range named {
+		if u, err := url.Parse(one); err == nil && !slices.ContainsFunc(b.given, func(given *url.URL) bool { return given.Host == u.Host }) {
+			all = append(all, learned{one, now})
+		}
+	}
+	for _, old := range b.learned {
+		if len(all) < maxLearned && now.Sub(old.namedAt) < learnedFor && !slices.Contains(named, old.url) {
+			all = append(all, old)
+		}
+	}
+	b.learned = all
 }
 
-// all returns the brokers to try: those that were given, and those that others have named.
+// all returns the brokers to try: first those that were given, then those that others have named.
 func (b *brokers) all() (urls []string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	has := make(map[string]bool)
 	for _, u := range b.given {
 		urls = append(urls, u.String())
-		has[u.Host] = true
 	}
 	for _, one := range b.learned {
-		u, err := url.Parse(one)
-		if err != nil || has[u.Host] {
-			continue
+		if u, err := url.Parse(one.url); err == nil {
+			u.User = b.given[0].User
+			urls = append(urls, u.String())
 		}
-		u.User = b.given[0].User
-		urls = append(urls, u.String())
 	}
 	return urls
+}
+
+// reachable is all without the learned addresses at which knock fails. It knocks at all of them at once.
+func (b *brokers) reachable(knock func(addr string) error) []string {
+	urls := b.all()
+	var wg sync.WaitGroup
+	for i := len(b.given); i < len(urls); i++ {
+		wg.Go(func() {
+			if u, err := url.Parse(urls[i]); err != nil || knock(u.Host) != nil {
+				urls[i] = ""
+			}
+		})
+	}
+	wg.Wait()
+	return slices.DeleteFunc(urls, func(one string) bool { return one == "" })
 }
 
 // hasScheme reports whether one of the given addresses has that scheme.
@@ -145,20 +181,33 @@ func (b *brokers) isNamed(cert *x509.Certificate, name string) (err error) {
 	return err
 }
 
-// meet learns the brokers that the current one has named.
-func (n *NATS) meet(conn *nats.Conn) { n.brokers.learn(conn.DiscoveredServers()) }
-
-// recall has conn try all brokers that this bus has ever heard of. It is called when nobody in the
-// list of conn can be reached.
-func (n *NATS) recall(conn *nats.Conn) {
-	all, tried := n.brokers.all(), conn.Servers()
-	if !slices.ContainsFunc(all, func(one string) bool {
-		u, err := url.Parse(one)
-		return err == nil && !slices.Contains(tried, u.Scheme+"://"+u.Host)
-	}) {
-		return
+// meet learns the brokers in the list of conn: those that the current one has named, and those that
+// accepted connections at the last recall.
+func (n *NATS) meet(conn *nats.Conn) {
+	if !n.isBackup { // Its list has only the address that it was given.
+		n.brokers.learn(time.Now(), conn.Servers())
 	}
-	if err := conn.SetServerPool(all); err != nil {
+}
+
+// recall is called when nobody in the list of conn can be reached. It has conn try the given addresses,
+// and all learned ones that accept connections. nats.go would wait for each silent address in turn, and
+// the addresses of former pods are silent.
+func (n *NATS) recall(conn *nats.Conn, attempt int) {
+	if attempt == 1 { // The list is still as it was at the loss.
+		n.meet(conn)
+	}
+	d := net.Dialer{Timeout: min(time.Duration(attempt)*knockStep, connectTimeout)}
+	pool := n.brokers.reachable(func(addr string) error {
+		tcp, err := d.Dial("tcp", addr)
+		if err != nil {
+			return err
+		}
+		return tcp.Close()
+	})
+	if len(pool) == len(n.brokers.given) && len(pool) == len(conn.Servers()) {
+		return // It has the given ones, and no others.
+	}
+	if err := conn.SetServerPool(pool); err != nil && !n.closing.Load() {
 		n.log.Warn("forgotten brokers are not tried", slog.String("error", address.Hide(err.Error())))
 	}
 }

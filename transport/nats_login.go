@@ -108,7 +108,7 @@ func (n *NATS) waitAgain(attempt int) time.Duration {
 	n.skip.Store(nil)
 	lost := n.lost.Load()
 	if lost != nil {
-		n.recall(lost)
+		n.recall(lost, attempt)
 	}
 	if lost != nil && (attempt > 2 || n.isHasty.Load()) {
 		if err := lost.LastError(); isFinal(err) || settingOf(err) != "" {
