@@ -15,15 +15,11 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 )
 
-// crowd calls p's block n times at once, and gives each its error in the end. An
-// opener that finds no room among so many tries again, as ErrBusy asks for.
+// crowd calls p's block n times at once, and gives each its error in the end.
 func crowd(p *cluster.Portal, n int, end func(error)) {
 	for range n {
 		go func() {
 			_, err := block.Call(context.Background(), p, cluster.None{})
-			for ; errors.Is(err, cluster.ErrBusy); _, err = block.Call(context.Background(), p, cluster.None{}) {
-				time.Sleep(time.Millisecond)
-			}
 			end(err)
 		}()
 	}

@@ -69,7 +69,8 @@ type Message struct {
 	Context identity.UUID // The context, or of Kill and Killed, the request.
 	// Seq numbers ordered messages. In an Error it is how many of them precede
 	// it, in a Grant how many Yields are allowed in all; in a Killed it is 1 or 0.
-	// In a Cancel it is 1 if the parent still reads (R13), and otherwise 0.
+	// In a Cancel it is 1 if the parent still reads (R13), 2 if only an Ack is wanted, and otherwise 0.
+	// In an Open or a Call it is when that was sent, in milliseconds since 1970, or 0.
 	// From Announce to Withdraw it is the number that the sender has given to the value.
 	Seq uint64
 

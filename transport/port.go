@@ -24,6 +24,7 @@ const (
 
 const (
 	defaultGrace = 10 * time.Second
+	maxGrace     = 100 * 365 * 24 * time.Hour // Twice as much does not overflow.
 
 	// closeGrace is how long Close goes on sending what was accepted before.
 	closeGrace = time.Second
@@ -148,7 +149,7 @@ func (c PortConfig) Listen(bus Bus, self identity.UUID, receiver Receiver) (*Por
 		bus: bus, self: self, receiver: receiver, versions: cmp.Or(c.Versions, spoken),
 		work:  make(chan struct{}, 1),
 		timer: time.NewTimer(0),
-		table: newTable(realm, self, cmp.Or(c.Grace, defaultGrace)),
+		table: newTable(realm, self, min(cmp.Or(c.Grace, defaultGrace), maxGrace)),
 	}
 	p.table.speaks = p.versions
 	p.timer.Stop()

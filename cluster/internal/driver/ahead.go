@@ -1,9 +1,7 @@
 package driver
 
 import (
-	"context"
 	"fmt"
-	"time"
 
 	"github.com/tandem-actors/tandem/cluster/internal/parts"
 	actorcontext "github.com/tandem-actors/tandem/context"
@@ -161,49 +159,6 @@ func (s *Side) ReceiveAnswer(msg *actorcontext.Message) {
 		s.Lose(s.Lost(err.Error()))
 		s.GiveUp(err)
 	}
-}
-
-// OpenAhead sends the argument in msg ahead, and then msg itself, which opens the context, by
-// calling offer.
-func (s *Side) OpenAhead(ctx context.Context, msg *actorcontext.Message, offer func() error) error {
-	arg := msg.Payload
-	defer s.withdraw(arg) // Unless it has arrived.
-	for ctx.Err() == nil {
-		again, err := s.openAhead(ctx, msg, arg, offer)
-		s.host.Port.Push()
-		if again == nil {
-			return err
-		}
-		select {
-		case <-again:
-		case <-ctx.Done():
-		}
-	}
-	return context.Cause(ctx)
-}
-
-func (s *Side) openAhead(ctx context.Context, msg *actorcontext.Message, arg []byte, offer func() error) (again <-chan struct{}, err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if cause := s.m.Cause(); cause != nil { // The link is lost, or the node closes.
-		return nil, cause
-	}
-	if again, err = s.sendAhead(msg.Kind, arg); again != nil || err != nil {
-		return again, err
-	}
-	msg.Ahead, msg.Payload, msg.Timeout = true, nil, remaining(ctx)
-	if err = offer(); err == nil {
-		s.endAhead()
-	}
-	return nil, err
-}
-
-// remaining returns how much time ctx has left, 0 if it has no deadline.
-func remaining(ctx context.Context) time.Duration {
-	if deadline, ok := ctx.Deadline(); ok {
-		return max(1, time.Until(deadline))
-	}
-	return 0
 }
 
 // makeRoom reports whether a value of that size may join those that wait for a reader. Where old

@@ -225,6 +225,9 @@ func (s *Side) ReceiveError(msg *actorcontext.Message, run func(func())) {
 	})
 }
 
+// IsReceivingError reports whether ReceiveError has got a message that it has not applied yet.
+func (s *Side) IsReceivingError() bool { return s.opening.Load() }
+
 // ReceiveControl applies a control message of the peer's.
 func (s *Side) ReceiveControl(msg *actorcontext.Message) {
 	if msg.Kind == actorcontext.Error || msg.Kind == actorcontext.Cancel {

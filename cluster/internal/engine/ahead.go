@@ -212,9 +212,8 @@ func (n *Node) claim(from identity.UUID, msg *actorcontext.Message) bool {
 	return false
 }
 
-// beginAhead is begin for a message whose argument goes ahead. The opener's side is in the tables
-// meanwhile, so it learns when the link is lost or the node closes. isKnown says whether the other node
-// has been heard.
+// beginAhead is begin for a message whose argument goes ahead. isKnown says whether the other node has
+// been heard.
 func (n *Node) beginAhead(ctx context.Context, l *Link, s *driver.Side, msg *actorcontext.Message, isKnown bool) error {
 	switch {
 	case isKnown:
@@ -225,15 +224,11 @@ func (n *Node) beginAhead(ctx context.Context, l *Link, s *driver.Side, msg *act
 	default:
 		return fmt.Errorf("node %v does not answer: %w", l.id, fault.ErrUnreachable)
 	}
-	for err := n.add(l, s, nil); err != nil; err = n.add(l, s, nil) {
-		if !errors.Is(err, errStale) {
-			return err
-		}
-		l = n.Link(l.id)
-		s.SetLink(l)
-	}
-	err := s.OpenAhead(ctx, msg, func() error { _, err := n.offerControl(l.id.UUID, msg); return err })
+	l, err := n.addWaiting(l, s)
 	if err != nil {
+		return err
+	}
+	if err = s.OpenAhead(ctx, msg, func() (<-chan struct{}, error) { return n.offerControl(l.id.UUID, msg) }); err != nil {
 		l.remove(s)
 	}
 	return err

@@ -1,0 +1,112 @@
+package driver
+
+import (
+	"context"
+	"time"
+
+	actorcontext "github.com/tandem-actors/tandem/context"
+)
+
+// never is how far away a deadline must be to count as none. Nodes add to a timeout, which must not overflow.
+const never = 100 * 365 * 24 * time.Hour
+
+// remaining returns how much time ctx has left, 0 if it has no deadline.
+func remaining(ctx context.Context) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok {
+		if left := time.Until(deadline); left < never {
+			return max(1, left)
+		}
+	}
+	return 0
+}
+
+// Opening returns the message that opens the context, which counts as sent.
+func (s *Side) Opening(ctx context.Context, kind actorcontext.Kind, arg []byte, baggage string) actorcontext.Message {
+	msg := actorcontext.Message{
+		Kind: kind, Context: s.ID(), Target: s.Peer().UUID, Caller: s.Me(), Endpoint: s.Endpoint(), Payload: arg, Credit: s.m.Credit(),
+		Timeout: remaining(ctx), Baggage: baggage,
+	}
+	if !s.trail.Born.IsZero() {
+		msg.Seq = uint64(s.trail.Born.UnixMilli())
+	}
+	s.host.Observer.Meter.Opening(&s.trail, kind)
+	msg.Trace = s.trail.StartOpen(ctx)
+	s.m.Sent(kind)
+	return msg
+}
+
+// An Offer gives the message that opens a context to the port. If the port is full, room is closed when
+// it is worth another try.
+type Offer func() (room <-chan struct{}, err error)
+
+// OpenAhead sends the argument in msg ahead, and then msg itself, which opens the context.
+func (s *Side) OpenAhead(ctx context.Context, msg *actorcontext.Message, offer Offer) error {
+	arg := msg.Payload
+	defer s.withdraw(arg) // Unless it has arrived.
+	return s.retryOpening(ctx, func() (again <-chan struct{}, err error) {
+		if again, err = s.sendAhead(msg.Kind, arg); again != nil || err != nil {
+			return again, err
+		}
+		msg.Ahead, msg.Payload = true, nil
+		if again, err = offerAnew(ctx, msg, offer); again == nil && err == nil {
+			s.endAhead()
+		}
+		return again, err
+	})
+}
+
+// OpenInTurn sends msg, which opens the context, when the port has room for it. turn has room for one
+// token. Only the opener whose token is in it waits for the port, so openers keep their order and a
+// little room does not wake them all.
+func (s *Side) OpenInTurn(ctx context.Context, turn chan struct{}, msg *actorcontext.Message, offer Offer) error {
+	for {
+		s.mu.Lock()
+		cause, changed := s.m.Cause(), s.change()
+		s.mu.Unlock()
+		if cause != nil {
+			return cause
+		}
+		select {
+		case turn <- struct{}{}:
+			defer func() { <-turn }()
+			return s.retryOpening(ctx, func() (<-chan struct{}, error) { return offerAnew(ctx, msg, offer) })
+		case <-changed:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// offerAnew offers an opening that has waited, with the times in it brought up to date.
+func offerAnew(ctx context.Context, msg *actorcontext.Message, offer Offer) (room <-chan struct{}, err error) {
+	msg.Timeout, msg.Seq = remaining(ctx), uint64(time.Now().UnixMilli())
+	if room, err = offer(); room != nil {
+		return room, nil
+	}
+	return nil, err
+}
+
+// retryOpening calls try, with s.mu held, until that returns nothing to wait for. It gives up when ctx is
+// done, the link is lost or the node closes.
+func (s *Side) retryOpening(ctx context.Context, try func() (again <-chan struct{}, err error)) error {
+	for ctx.Err() == nil {
+		s.mu.Lock()
+		var again <-chan struct{}
+		err := s.m.Cause()
+		if err == nil {
+			again, err = try()
+		}
+		changed := s.change()
+		s.mu.Unlock()
+		s.host.Port.Push()
+		if again == nil {
+			return err
+		}
+		select {
+		case <-again:
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+	return context.Cause(ctx)
+}
