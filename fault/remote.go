@@ -35,6 +35,9 @@ type RemoteError struct {
 	Dropped int
 	// Flaw says what was wrong with this error and was corrected on its way, or is empty.
 	Flaw string
+	// AfterStart says that the task that sent this error had sent its first value before. The
+	// receiving node sets it.
+	AfterStart bool
 
 	marks []mark  // What it is, as it arrived, for receivers that know more types.
 	known []error // The errors that the marks stand for on this node.

@@ -250,6 +250,9 @@ func (s *Side) unbox(msg *actorcontext.Message) error {
 		s.GiveUp(err)
 		return nil
 	}
+	if r, ok := boxed.(*fault.RemoteError); ok && msg.Kind == actorcontext.Error { //nolint:errorlint // Of this very box.
+		r.AfterStart = msg.Seq > 0 // Started is the first ordered message (rule R5).
+	}
 	c, canceled := boxed.(*fault.Canceled) //nolint:errorlint // Of this very box.
 	switch {
 	case msg.Kind == actorcontext.Cancel:

@@ -1,0 +1,123 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+
+	actorcontext "github.com/tandem-actors/tandem/context"
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// refuseOpening tells a node that msg opens nothing, because of err.
+func (n *Node) refuseOpening(to identity.UUID, msg *actorcontext.Message, err error) {
+	n.Answer(to, &actorcontext.Message{
+		Kind: actorcontext.Error, From: actorcontext.Child, Context: msg.Context, Payload: n.refusal(msg, err),
+	})
+}
+
+// refusal boxes why msg opens nothing.
+func (n *Node) refusal(msg *actorcontext.Message, err error) []byte {
+	me := identity.ActorID{Name: n.ID.Name, UUID: msg.Target, Node: n.ID.Node} // The name of an actor that is not here is unknown.
+	n.mu.RLock()
+	if a := n.actors[msg.Target]; a != nil {
+		me = a.ID
+	}
+	n.mu.RUnlock()
+	return n.Marshal(err, me)
+}
+
+func gone(actor identity.UUID) error {
+	return fmt.Errorf("%w: %v is not, or not any more, on this node", fault.ErrNotFound, actor)
+}
+
+// nodeRefusal matches the texts with which a node says that an actor or an endpoint is not there. An
+// endpoint that has run may return the same error values in the name of the same actor. Released nodes
+// send nothing else that tells the two apart, so these texts are part of the protocol: never change them.
+var nodeRefusal = regexp.MustCompile(`(?s)^(` +
+	`no such actor: [-0-9a-f]{36} is not, or not any more, on this node|` +
+	`no such endpoint: actor ".*" declares (none|".*"), not ".*"|` +
+	`wrong kind of endpoint: ".*" is (called, not opened|opened, not called))$`)
+
+// refusals are the error values that can say that an actor has run nothing.
+var refusals = []error{fault.ErrBusy, fault.ErrDraining, fault.ErrNotFound, fault.ErrNoEndpoint, fault.ErrWrongKind}
+
+// IsRefusal reports whether err says that nothing has run on an actor because of why; see Refused of portals.
+func IsRefusal(err, why error, actor identity.ActorID) bool {
+	if !errors.Is(err, why) || errors.As(err, new(ranError)) || errors.As(err, new(*fault.Canceled)) {
+		return false
+	}
+	if remote, ok := errors.AsType[*fault.RemoteError](err); ok {
+		return isRefusalOf(actor, remote, why)
+	}
+	if u, ok := errors.AsType[unsentError](err); ok {
+		return u.actor == actor.UUID
+	}
+	return slices.ContainsFunc(refusals, func(known error) bool { return errors.Is(why, known) }) // The caller has put a refusal into its own words.
+}
+
+// isRefusalOf is IsRefusal for an error that has come from an actor.
+func isRefusalOf(actor identity.ActorID, e *fault.RemoteError, why error) bool {
+	switch hasRelayed := len(e.Path) > 1 && slices.ContainsFunc(e.Path[1:], actor.Equal); {
+	case !e.Source.Equal(actor) || hasRelayed || e.AfterStart || !errors.Is(e, why):
+		return false
+	case !errors.Is(why, fault.ErrBusy) && !errors.Is(why, fault.ErrDraining): // An endpoint may refuse with these two.
+		return nodeRefusal.MatchString(e.Message)
+	}
+	return len(e.Members) == 0 || slices.ContainsFunc(e.Members, func(member error) bool {
+		own, ok := member.(*fault.RemoteError) //nolint:errorlint // This very member.
+		return ok && isRefusalOf(actor, own, why)
+	})
+}
+
+// An unsentError is why this node has not opened a context on an actor.
+type unsentError struct {
+	error
+	actor identity.UUID
+}
+
+// Unwrap returns the reason.
+func (e unsentError) Unwrap() error { return e.error }
+
+// unsent returns the error for c, which was not sent because of err. The cause of ctx stays as it is.
+func unsent(ctx context.Context, c *Call, err error) error {
+	if ctx.Err() != nil {
+		return err
+	}
+	return unsentError{err, c.Actor.UUID}
+}
+
+// A ranError is an error that looks like a refusal, from a context whose endpoint may have run.
+type ranError struct{ error }
+
+// Unwrap returns that error.
+func (e ranError) Unwrap() error { return e.error }
+
+// outcome returns err, with which a context has ended that was opened in ctx. The opener's block or the
+// cause of ctx may have brought in the refusal of something else, which must not pass for one of this context.
+func outcome(ctx context.Context, err error, hasStarted bool) error {
+	if err == nil || !hasStarted && (ctx.Err() == nil || !errors.Is(err, context.Cause(ctx))) {
+		return err
+	}
+	var actor identity.ActorID
+	if remote, ok := errors.AsType[*fault.RemoteError](err); ok {
+		actor = remote.Source
+	}
+	if errors.As(err, new(unsentError)) || slices.ContainsFunc(refusals, func(why error) bool { return IsRefusal(err, why, actor) }) {
+		return ranError{err}
+	}
+	return err
+}
+
+// asNode gives an [fault.ErrBusy] of this node the node as its source. An endpoint that passes it on then
+// relays a failure, and does not seem to refuse its own work.
+func (n *Node) asNode(err error) error {
+	if !errors.Is(err, fault.ErrBusy) {
+		return err
+	}
+	boxed, _ := n.Unmarshal(n.Marshal(err, n.ID), n.ID) // A node reads what it has written.
+	return boxed
+}
