@@ -198,6 +198,25 @@ func TestRights_nodeSaysWhatIsMissing(t *testing.T) {
 	}
 }
 
+// Clients know the id of their request or run, which is not that of the job.
+func TestRights_jobKnowsItsRequestAndRun(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "node.yaml")
+	put(t, file, "pools: {shell: {command: [sh, -c, 'echo for $TANDEM_JOB_CALLER_ID >&2; echo for $TANDEM_JOB_CALLER_ID'], protocol: lines}}")
+	l := localWith(t, nil, "--config", file)
+	eventually(t, "the pool", func() bool { return strings.Contains(strings.Join(l.printed(), "\n"), "actor registered  shell") })
+	resp := l.post("/v1/actors/shell/run", "{}")
+	body, err := io.ReadAll(resp.Body)
+	if err = errors.Join(err, resp.Body.Close()); err != nil || !strings.Contains(string(body), `"for `+resp.Header.Get("X-Tandem-Context")+`"`) {
+		t.Errorf("%v: %s", err, body)
+	}
+	id, errs, code := run(t, []string{"TANDEM_CLUSTER=" + l.nats, "REGISTRAR_ADDR=" + l.http}, "node", "exec", "-d", "shell")
+	if code != 0 {
+		t.Fatal(errs)
+	}
+	l.prints(1, `shell \| for \S*`+strings.TrimSpace(id)+"$")
+}
+
 // The pool sort of the example once let callers read any file, such as that of the tokens.
 func TestRights_exampleReadsNoFiles(t *testing.T) {
 	t.Parallel()

@@ -34,7 +34,8 @@
 //	  canceled id [trace]                              ends the job, after a cancel
 //	  pong                                             answers a ping, also during a job
 //	to the worker
-//	  call     id, endpoint, arg, job_id, node, caller, traceparent, baggage, deadline_ms, mark
+//	  call     id, endpoint, arg, job_id, node, caller, caller_id,
+//	           traceparent, baggage, deadline_ms, mark
 //	  message  id, value; or id, end: true             if the endpoint streams
 //	  cancel   id, canceller, reason
 //	  ping
@@ -48,8 +49,8 @@
 //
 // At the end of descriptor 3, the worker must exit at once.
 //
-// The member id only matches frames to jobs. The members job_id, node and caller are
-// described at [Info].
+// The member id only matches frames to jobs. The members job_id, node, caller and caller_id
+// are described at [Info].
 //
 // The member deadline_ms is how many milliseconds the caller will wait; without it,
 // there is no deadline. The member traceparent has the format of W3C Trace Context,

@@ -45,6 +45,9 @@ type Info struct {
 	// Caller is the name of the caller. Behind a gateway, the caller's token proves
 	// the part before the first slash, and the client claims the rest.
 	Caller string
+	// CallerID is the id of the caller. For a request to a gateway and for a run, it
+	// is the id that the client knows.
+	CallerID string
 }
 
 type infoKey struct{}

@@ -56,6 +56,7 @@ type Frame struct {
 	JobID       string          `json:"job_id,omitempty"` // see [Info]
 	Node        string          `json:"node,omitempty"`
 	Caller      string          `json:"caller,omitempty"`
+	CallerID    string          `json:"caller_id,omitempty"`
 
 	Value json.RawMessage `json:"value,omitempty"`
 	End   bool            `json:"end,omitempty"` // no more messages come

@@ -121,7 +121,7 @@ func (s *server) read() {
 // begin returns the job that f asks for, and its endpoint.
 func (s *server) begin(f *Frame) (*Job, Endpoint) {
 	j := &Job{Traceparent: f.Traceparent, Baggage: f.Baggage, id: f.ID, conn: s.conn, done: make(chan struct{})}
-	j.ctx, j.stop = context.WithCancelCause(context.WithValue(context.Background(), infoKey{}, Info{f.JobID, f.Node, f.Caller}))
+	j.ctx, j.stop = context.WithCancelCause(context.WithValue(context.Background(), infoKey{}, Info{f.JobID, f.Node, f.Caller, f.CallerID}))
 	if f.DeadlineMS > 0 {
 		j.ctx, j.release = context.WithTimeout(j.ctx, time.Duration(f.DeadlineMS)*time.Millisecond)
 	}

@@ -21,8 +21,10 @@ const { inspect } = require("node:util");
  * One run of an endpoint. It yields the messages of its caller. The reason of its signal says who canceled it, and why.
  * traceparent and baggage are the W3C headers of the job, and deadlineMs is how long its caller will wait.
  * jobId is the id that `node cancel` takes. node and caller are the names of the job's node and of its caller.
+ * callerId is the id of the request or run that the job belongs to, or of the actor that has called.
  * @typedef {AsyncIterable<any> & {
- *   signal: AbortSignal, traceparent?: string, baggage?: string, deadlineMs?: number, jobId?: string, node?: string, caller?: string
+ *   signal: AbortSignal, traceparent?: string, baggage?: string, deadlineMs?: number,
+ *   jobId?: string, node?: string, caller?: string, callerId?: string
  * }} Job
  *
  * A generator function streams what it yields, and returns the result. Others only return it.
@@ -57,7 +59,7 @@ function begin(input, call) {
     /** @type {Job} */
     job: {
       signal: control.signal, traceparent: call.traceparent, baggage: call.baggage, deadlineMs: call.deadline_ms,
-      jobId: call.job_id, node: call.node, caller: call.caller, [Symbol.asyncIterator]: messages,
+      jobId: call.job_id, node: call.node, caller: call.caller, callerId: call.caller_id, [Symbol.asyncIterator]: messages,
     },
     /** @param {any} frame */
     hear(frame) {

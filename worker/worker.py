@@ -14,14 +14,15 @@ A cancel raises worker.Canceled in the handler, at any line: clean up in `finall
 Handlers can be `async def`: they read with `async for`, and a cancel ends what they await with asyncio.CancelledError.
 job.traceparent and job.baggage are W3C headers, job.deadline_ms is how long the caller will wait; each may be None.
 job.job_id is the id that `node cancel` takes. job.node and job.caller are the names of the job's node and of its caller.
+job.caller_id is the id of the request or run that the job belongs to, or of the actor that has called.
 """
 import json, os, queue, signal, struct, sys, threading, traceback
 
 class Canceled(BaseException): pass  # The text says who canceled the job, and why.
 
 class Job:
-    def __init__(self, id=0, traceparent=None, deadline_ms=None, mark=None, baggage=None, job_id=None, node=None, caller=None, **_):
-        self.job_id, self.node, self.caller = job_id, node, caller
+    def __init__(self, id=0, traceparent=None, deadline_ms=None, mark=None, baggage=None, job_id=None, node=None, caller=None, caller_id=None, **_):
+        self.job_id, self.node, self.caller, self.caller_id = job_id, node, caller, caller_id
         self.id, self.traceparent, self.deadline_ms, self.mark, self.baggage = id, traceparent, deadline_ms, mark, baggage
         self.canceled, self.running, self.inbox, self.reading = None, False, queue.SimpleQueue(), None
     def __iter__(self):

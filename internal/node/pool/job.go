@@ -129,7 +129,7 @@ func (p *Pool) submit(j *job) error {
 	j.output, j.endOutput = context.WithCancel(context.WithoutCancel(ctx))
 	defer j.endOutput()
 	state, _ := cluster.Current(ctx)
-	j.owner, j.info = ownerOf(state.Peer), worker.Info{ID: state.Context.String(), Node: state.Me.Node.Name, Caller: state.Peer.Name}
+	j.owner, j.info = ownerOf(state.Peer), worker.Info{ID: state.Context.String(), Node: state.Me.Node.Name, Caller: state.Peer.Name, CallerID: state.Peer.UUID.String()}
 	p.mu.Lock()
 	p.lastJob++
 	j.id = p.lastJob
@@ -188,7 +188,7 @@ func (j *job) giveUp(p *Pool) func() {
 // takes them.
 func (p *Pool) converse(w *proc, j *job) {
 	call := j.callFrame()
-	call.Mark = w.stderr.begin(j.info.ID)
+	call.Mark = w.stderr.begin(j.label())
 	err := w.conn.Write(call)
 	close(j.told)
 	stopPump := func() (cut bool) { return false }
@@ -301,7 +301,7 @@ func (j *job) pump(w *proc, giveUp func()) (stop func() (cut bool)) {
 
 func (j *job) callFrame() *worker.Frame {
 	f := &worker.Frame{Kind: worker.KindCall, ID: j.id, Endpoint: j.endpoint, Arg: j.arg, Traceparent: traceparent(j.ctx), Baggage: telemetry.InjectBaggage(j.ctx)}
-	f.JobID, f.Node, f.Caller = j.info.ID, j.info.Node, j.info.Caller
+	f.JobID, f.Node, f.Caller, f.CallerID = j.info.ID, j.info.Node, j.info.Caller, j.info.CallerID
 	if deadline, ok := j.ctx.Deadline(); ok {
 		f.DeadlineMS = max(1, time.Until(deadline).Milliseconds())
 	}

@@ -26,7 +26,7 @@ class Missing extends Error {}
 
 serve({
   cut: (arg, job) => ({ half: arg.length / 2, trace: job.traceparent ?? null }),
-  info: (arg, job) => ({ ID: job.jobId, Node: job.node, Caller: job.caller }),
+  info: (arg, job) => ({ ID: job.jobId, Node: job.node, Caller: job.caller, CallerID: job.callerId }),
   nothing() {},
   long: () => "x".repeat(16 << 20),
   big: () => 1n,

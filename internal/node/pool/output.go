@@ -11,6 +11,9 @@ import (
 
 const maxStderr = 2 << 10 // How many bytes of standard error an error quotes.
 
+// label returns the ids that the log lines of j have.
+func (j *job) label() string { return j.info.ID + "/" + j.info.CallerID }
+
 // A tail keeps the last maxStderr bytes of standard error that an error may quote. Before
 // the first job that is everything, then only what the process has written since its
 // current job began. The worker marks that place itself: what it wrote before may still be
@@ -20,13 +23,13 @@ type tail struct {
 
 	mu     sync.Mutex // Guards what follows.
 	lines  []byte
-	job    string // The id of the latest job that the process was given.
+	job    string // The label of the latest job that the process was given.
 	ended  bool   // That job has ended.
 	skips  bool   // Its mark has not come yet.
-	marked string // The id in the latest mark that has come.
+	marked string // The label in the latest mark that has come.
 }
 
-// begin forgets everything, and returns the mark of the job with that id.
+// begin forgets everything, and returns the mark of the job with that label.
 func (t *tail) begin(job string) (mark string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -41,7 +44,7 @@ func (t *tail) end() {
 	t.lines, t.ended = nil, true
 }
 
-// take keeps line if it may be quoted. It returns the line without a mark, and the id of the job that has
+// take keeps line if it may be quoted. It returns the line without a mark, and the label of the job that has
 // written it. ok is false if the line was only a mark.
 func (t *tail) take(line []byte) (rest []byte, job string, ok bool) {
 	t.mu.Lock()
@@ -63,7 +66,7 @@ func (t *tail) take(line []byte) (rest []byte, job string, ok bool) {
 	return line, job, true
 }
 
-// latest returns the id of the latest job that the process was given, or "".
+// latest returns the label of the latest job that the process was given, or "".
 func (t *tail) latest() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -76,7 +79,7 @@ func (t *tail) String() string {
 	return strings.TrimSpace(strings.ToValidUTF8(string(t.lines), "\uFFFD"))
 }
 
-// An echo writes each line of a worker's output to the log, with the id of the job.
+// An echo writes each line of a worker's output to the log, with the ids of the job and its caller.
 type echo struct {
 	log      *slog.Logger
 	tail     *tail
@@ -90,8 +93,8 @@ func (e *echo) Write(line []byte) (int, error) {
 		text, job, ok = e.tail.take(line)
 	}
 	attr := slog.String("line", strings.TrimSuffix(string(text), "\n"))
-	if ok && job != "" {
-		e.log.Info("worker output", attr, slog.String("context", job))
+	if id, caller, isJob := strings.Cut(job, "/"); ok && isJob {
+		e.log.Info("worker output", attr, slog.String("context", id), slog.String("caller_id", caller))
 	} else if ok {
 		e.log.Info("worker output", attr)
 	}

@@ -59,7 +59,7 @@ func (p *Pool) start(id uint64, j *job) {
 	p.workers[id] = w
 	if j != nil {
 		j.worker = w
-		w.stderr.begin(j.info.ID)
+		w.stderr.begin(j.label())
 	}
 	p.wg.Go(func() { // Ends with the process, whose end the Ladder limits.
 		defer stop()

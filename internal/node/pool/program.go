@@ -66,7 +66,7 @@ func (p *Pool) runProgram(ctx context.Context, w *proc, j *job) {
 func (p *Pool) startProgram(ctx context.Context, w *proc, j *job) (stdio, error) {
 	c := p.cfg.run(j.program.args...)
 	c.Linger, c.Restrictions = true, p.rights
-	c.Env = append(c.Env, "TANDEM_JOB_ID="+j.info.ID, "TANDEM_JOB_NODE="+j.info.Node, "TANDEM_JOB_CALLER="+j.info.Caller)
+	c.Env = append(c.Env, "TANDEM_JOB_ID="+j.info.ID, "TANDEM_JOB_NODE="+j.info.Node, "TANDEM_JOB_CALLER="+j.info.Caller, "TANDEM_JOB_CALLER_ID="+j.info.CallerID)
 	if t := traceparent(j.ctx); t != "" {
 		c.Env = append(c.Env, "TRACEPARENT="+t)
 	}
@@ -173,8 +173,8 @@ func awaitProgram(ctx context.Context, w *proc, j *job, s stdio) process.Exit {
 		}
 	}
 	exit := w.tree.Stop(w.abrupt, nil)
-	if ctx.Err() != nil {
-		exit.Leftovers = 0 // That is what a cancel is for.
+	if ctx.Err() != nil || exit.Exceeded != 0 {
+		exit.Leftovers = 0 // The program did not end by itself.
 	}
 	return exit
 }

@@ -28,7 +28,7 @@ def resize(job, arg):
     return {"width": arg["width"] // 2, "trace": job.traceparent}
 
 def info(job, arg):
-    return {"ID": job.job_id, "Node": job.node, "Caller": job.caller}
+    return {"ID": job.job_id, "Node": job.node, "Caller": job.caller, "CallerID": job.caller_id}
 
 def echo(job, arg):
     return arg

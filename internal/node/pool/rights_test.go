@@ -214,8 +214,9 @@ func TestPool_tellsAJobAboutItself(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := open(t, cfg(t))
-			got, err := cluster.Func[any, worker.Info]("info").Call(s.far.As(s.ctx(), "ann/bob", identity.New()), s.to, nil)
-			if len(got.ID) != 36 || got.Node != "near" || got.Caller != "ann/bob" || err != nil {
+			request := identity.New()
+			got, err := cluster.Func[any, worker.Info]("info").Call(s.far.As(s.ctx(), "ann/bob", request), s.to, nil)
+			if len(got.ID) != 36 || got.Node != "near" || got.Caller != "ann/bob" || got.CallerID != request.String() || err != nil {
 				t.Errorf("got %+v, %v", got, err)
 			}
 		})
