@@ -29,6 +29,9 @@ func (d *decoder) value(v reflect.Value, p *plan) (err error) {
 		return err
 	}
 	d.skipMarks()
+	for v.Kind() != reflect.Pointer && d.cut(tagPointer) { // The sender's type is a pointer to ours.
+		continue
+	}
 	isOther := v.Kind() != reflect.Pointer && d.cut(tagOther)
 	switch {
 	case (p.pairs&byCBOR != 0 || p.checksItself()) && !isOther && !d.fromJSON:
