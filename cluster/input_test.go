@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"context"
 	"errors"
+	"math"
 	"testing"
 	"time"
 
@@ -23,7 +24,7 @@ func TestPortal_withBufferThatMakesNoSense(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, b := range []cluster.Buffer{{Size: -1}, {Overrun: 9}, {Size: 1 << 62}} {
+	for _, b := range []cluster.Buffer{{Size: -1}, {Overrun: 9}, {Size: math.MaxInt/2 + 1}} {
 		_, err := task.Open(ctx, p.WithBuffer(b), 1, func(ctx context.Context, c *cluster.Parent[cluster.None, int, cluster.None], _ cluster.None) error {
 			t.Error("opened")
 			return nil

@@ -47,7 +47,7 @@ func TestSimulator_invariantsHold_I1_I12(t *testing.T) {
 			t.Errorf("seed %d, which failed before: %s (-run %s -seed %d)", seed, failure, t.Name(), seed)
 		}
 	}
-	budget := time.Duration(sim.Often(int(simFor))) // It is pure: the race detector finds nothing in it.
+	budget := time.Duration(sim.Often(int(simFor/time.Millisecond))) * time.Millisecond // It is pure: the race detector finds nothing in it.
 	if testing.Short() {
 		budget = simForShort
 	}

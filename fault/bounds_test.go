@@ -3,6 +3,7 @@ package fault
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -146,13 +147,14 @@ func TestClip(t *testing.T) {
 
 // I-15: with the last cut everything fits: a box with all that a box can have.
 func TestFit_I15_theLargestBoxFits(t *testing.T) {
+	const huge = math.MaxInt / 2
 	long := actor(strings.Repeat("n", identity.MaxName))
 	long.Node.Name = long.Name
 	var largest func(depth int) *box
 	largest = func(depth int) *box {
 		b := &box{
 			Type: strings.Repeat("t", maxType), Message: strings.Repeat("m", maxText), Stack: strings.Repeat("s", maxStack),
-			Source: long, Canceller: &long, Wave: identity.New(), Hop: 1 << 40, Span: make([]byte, 25), Elided: 1 << 40, Dropped: 1 << 40,
+			Source: long, Canceller: &long, Wave: identity.New(), Hop: huge, Span: make([]byte, 25), Elided: huge, Dropped: huge,
 			Flaw: strings.Repeat("f", maxFlaw),
 		}
 		for range maxPath {
@@ -172,7 +174,7 @@ func TestFit_I15_theLargestBoxFits(t *testing.T) {
 	}
 	b := largest(0)
 	data := fit(b)
-	if len(data) > maxBox || len(b.Message) < 4000 || len(b.Path) != maxPath || b.Cause == nil || b.Cause.Elided != 1<<40+maxPath-2 {
+	if len(data) > maxBox || len(b.Message) < 4000 || len(b.Path) != maxPath || b.Cause == nil || b.Cause.Elided != huge+maxPath-2 {
 		t.Errorf("%d bytes, message of %d, path of %d", len(data), len(b.Message), len(b.Path))
 	}
 	if _, err := Unmarshal(data); err != nil {

@@ -306,7 +306,7 @@ func testLongerWay(t *testing.T, moved int) {
 	w.far = 60
 	w.ends[moved].restore(w.now)
 	load(5)
-	if rate, want := load(2), windowBound*1000/(2*w.far)/2; rate < want {
+	if rate, want := load(2), windowBound/2/(2*w.far)*1000; rate < want {
 		t.Errorf("%d bytes in a second, want %d", rate, want)
 	}
 	w.heal()

@@ -7,9 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -133,11 +131,9 @@ func (w *watcher) command(ctx context.Context, e httpapi.Event) error {
 	if err != nil {
 		return fmt.Errorf("encode event: %w", err)
 	}
-	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", w.exec)
+	cmd := shell(ctx, w.exec)
 	cmd.Stdin = bytes.NewReader(append(text, '\n'))
 	cmd.Stdout, cmd.Stderr = w.cmd.OutOrStdout(), w.cmd.ErrOrStderr()
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // What the shell starts ends with it.
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
 	cmd.WaitDelay = execGrace
 	cmd.Env = append(os.Environ(), environment(e)...)
 	if err := cmd.Run(); err != nil {

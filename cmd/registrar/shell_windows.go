@@ -1,0 +1,14 @@
+package main
+
+import (
+	"context"
+	"os/exec"
+	"syscall"
+)
+
+// shell returns a command that runs line in cmd.exe. When ctx is done, only cmd.exe ends.
+func shell(ctx context.Context, line string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, "cmd.exe")
+	cmd.SysProcAttr = &syscall.SysProcAttr{CmdLine: `cmd.exe /S /C "` + line + `"`} // It does not read quotes as package exec writes them.
+	return cmd
+}
