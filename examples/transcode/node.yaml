@@ -11,7 +11,9 @@ pools:
   transcoder:
     command: [python3, transcode.py]
     dir: . # relative to this file
-    env: {PYTHONPATH: ../../worker} # where worker.py is
+    env:
+      PYTHONPATH: ../../worker # where worker.py is
+      PYTHONDONTWRITEBYTECODE: "1" # Python leaves no cache there
     inherit: [PATH, FILES] # the only variables of the node that the workers get
     # user: transcoder # needs root; an account that can write to $FILES, but cannot read the node's keys
     workers: 2
