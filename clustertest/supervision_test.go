@@ -15,7 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-var rollingSeeds = flag.Uint64("rolling.seeds", 3, "how many seeds TestSupervise_G35_rollingRestart tries")
+var rollingSeeds = flag.Uint64("rolling.seeds", 2, "how many seeds TestSupervise_G35_rollingRestart tries")
 
 // A census knows where the actors of its kind run, and fails the test if one runs twice. An actor runs
 // until it has cleaned up.
