@@ -36,6 +36,8 @@ const (
 
 // Tags as they are encoded. Decoders of earlier releases skip the last two.
 const (
+	// shortMark is tag 55799, "CBOR follows", in its usual spelling.
+	shortMark = "\xd9\xd9\xf7"
 	// tagEmbedded is tag 262: the text in the following byte string is JSON.
 	tagEmbedded = "\xd9\x01\x06"
 	// tagPointer is tag 22098, an indirection. It tells a pointer to a nil value from a nil pointer.
@@ -174,7 +176,7 @@ func (r *reader) cutNull() bool { return r.cut("\xf6") || r.cut("\xf7") }
 
 // skipMarks skips the tags that only say that CBOR follows.
 func (r *reader) skipMarks() {
-	for r.cut(mark) || r.cut("\xd9\xd9\xf7") {
+	for r.cut(mark) || r.cut(shortMark) {
 		continue
 	}
 }

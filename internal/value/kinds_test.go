@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"math/big"
 	"net"
 	"net/netip"
@@ -31,6 +32,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 	"google.golang.org/protobuf/types/known/structpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
+	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/tandem-actors/tandem/internal/value"
 )
@@ -155,7 +157,7 @@ func travelers() []any {
 		&[]time.Time{noon, time.Date(12026, 1, 2, 3, 4, 5, 0, time.UTC), time.Date(1890, 1, 2, 3, 4, 5, 6, time.FixedZone("LMT", 1172))},
 		must(structpb.NewStruct(map[string]any{"a": []any{1, "b", nil, map[string]any{"c": true}}})),
 		&struct{ V []*structpb.Value }{[]*structpb.Value{structpb.NewNullValue(), {}}},
-		must(anypb.New(timestamppb.New(noon))), must(anypb.New(&emptypb.Empty{})), unknown,
+		must(anypb.New(timestamppb.New(noon))), must(anypb.New(&emptypb.Empty{})), unknown, wrapperspb.Double(math.Copysign(0, -1)),
 		&descriptorpb.UninterpretedOption{StringValue: []byte{}, PositiveIntValue: new(uint64(0))},
 	}
 }
@@ -164,6 +166,9 @@ func TestValue_arrivesEqual(t *testing.T) {
 	for _, want := range travelers() {
 		got := reflect.New(reflect.TypeOf(want).Elem()).Interface()
 		data, err := value.Encode(want)
+		if value.IsJSON(data) {
+			t.Errorf("a %T looks like JSON, so its reader would answer in JSON", want)
+		}
 		if err == nil {
 			err = value.Decode(data, got, true, isToday)
 		}
@@ -364,7 +369,8 @@ func FuzzDecode(f *testing.F) {
 			}
 			return
 		}
-		if data, err = value.Encode(v.Interface()); err == nil {
+		// A url.URL can write text that it refuses to read.
+		if data, err = value.Encode(v.Interface()); err == nil && !strings.Contains(typ.String(), "url.URL") {
 			if err := value.Decode(data, reflect.New(typ).Interface(), true, isToday); err != nil {
 				t.Fatalf("a %v was sent as %x, and cannot be read: %v", typ, data, err)
 			}

@@ -2,6 +2,7 @@ package value
 
 import (
 	"cmp"
+	"math"
 	"reflect"
 	"slices"
 	"strconv"
@@ -297,6 +298,8 @@ func (f *field) omits(v reflect.Value) bool {
 		return v.Len() == 0
 	case reflect.Struct:
 		return false
+	case reflect.Float32, reflect.Float64:
+		return math.Float64bits(v.Float()) == 0 // For protobuf, -0 is not 0.
 	}
 	return v.IsZero()
 }

@@ -95,6 +95,9 @@ func marshal(v any, declared reflect.Type, prefix string, role Role) ([]byte, er
 		e.walksAll = true
 		return nil, cmp.Or(e.root(v, declared), err)
 	}
+	if _, isRaw := v.(CBOR); IsJSON(e.Bytes()) && !isRaw { // The output of a MarshalJSON is no payload in JSON.
+		e.insert(len(mark), shortMark)
+	}
 	if e.differs && role == Argument {
 		e.insert(0, mark)
 	}
