@@ -22,8 +22,8 @@ small files. Every process reads them with --keys DIR or $TANDEM_KEYS:
 
   node       lets a node into the cluster; every process needs it
   registrar  lets a registrar into the cluster; only registrars have it
-  tokens     access by HTTP: each line has scopes (observe, call, cancel, admin) with
-             commas between them, then a space and a token; see "registrar keys token"
+  tokens     access by HTTP: each line has scopes with commas between them, then a
+             space and a token or its hash; see "registrar keys token"
 
 Keys are replaced in three steps, while the cluster runs. After each step, copy
 the files to all processes and wait 15 seconds. Processes notice new files by

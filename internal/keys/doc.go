@@ -4,7 +4,7 @@
 //
 //	node       every process has it: it lets a node into the cluster
 //	registrar  only registrars have it: it lets them speak as such
-//	tokens     who may do what by HTTP: scopes and a token on each line, see [AddToken]
+//	tokens     who may do what by HTTP: scopes and a token or its hash on each line, see [AddToken]
 //
 // If it also holds tls.crt and tls.key, the process answers over TLS, and if it holds
 // ca.crt, that says whom it trusts.

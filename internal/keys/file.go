@@ -1,13 +1,15 @@
 package keys
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
+	"runtime"
 	"sync"
 	"syscall"
 	"time"
@@ -21,8 +23,9 @@ const (
 )
 
 const (
-	maxFile = 64 << 10    // bytes; a larger file is none of ours
-	freshly = time.Second // for which what was read counts as what is there
+	maxFile      = 64 << 10    // Bytes of a keyring or certificate, and in earlier releases also of the tokens.
+	maxTokenFile = 64 << 20    // Bytes of the tokens.
+	freshly      = time.Second // How long a file is not read again.
 )
 
 // An Error says what is wrong with a file of keys, and what to do.
@@ -69,15 +72,15 @@ func (f *file[T]) get() (T, error) {
 }
 
 func (f *file[T]) refresh() error {
-	text, err := read(f.path)
+	text, err := readText(f.path, maxFile)
 	if err != nil {
 		return err
 	}
-	sum := sha256.Sum256(text)
+	sum := sha256.Sum256([]byte(text))
 	if sum == f.sum {
 		return nil
 	}
-	value, err := f.parse(string(text))
+	value, err := f.parse(text)
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e // It says more.
 	}
@@ -88,9 +91,9 @@ func (f *file[T]) refresh() error {
 	return nil
 }
 
-// read returns what stands at path, unless everybody on this host can read it. Certificates are no
-// secrets: it is enough that not everybody can write them.
-func read(path string) ([]byte, error) {
+// stat returns what is at path, unless it is larger than limit, or everybody on this host can read it. Certificates
+// are no secrets: it is enough that not everybody can write them.
+func stat(path string, limit int64) (fs.FileInfo, error) {
 	strangers, do := fs.FileMode(0o007), "read"
 	if filepath.Ext(path) == ".crt" {
 		strangers, do = 0o002, "write"
@@ -102,34 +105,47 @@ func read(path string) ([]byte, error) {
 	case errors.Is(err, syscall.ENOTDIR):
 		return nil, &Error{path, syscall.ENOTDIR, "name the directory of keys, not a file in it"}
 	case err != nil:
-		return nil, &Error{path, errors.Unwrap(err), "the user of this process must be able to read it"}
-	case info.Mode().Perm()&strangers != 0:
+		return nil, &Error{path, errors.Unwrap(err), hintReadable}
+	case info.Mode().Perm()&strangers != 0 && runtime.GOOS != "windows": // Windows has no modes, and Go reports 0666.
 		return nil, &Error{
 			path, fmt.Errorf("every user of this host can %s it (mode %04o)", do, info.Mode().Perm()),
 			"chmod o= " + path + "; in Kubernetes, mount the Secret with defaultMode 0440 and an fsGroup",
 		}
-	case info.Size() > maxFile:
-		return nil, &Error{path, fmt.Errorf("%d bytes are too many for a file of keys", info.Size()), "is it another file?"}
+	case info.Size() > limit:
+		return nil, tooLarge(path, limit)
 	}
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return nil, &Error{path, errors.Unwrap(err), "the user of this process must be able to read it"}
-	}
-	return text, nil
+	return info, nil
 }
 
-// lines calls take for each line that is neither empty nor a comment. It returns the first error,
-// with the number of its line.
-func lines(text string, take func(line string) error) (first error) {
-	number := 0
-	for line := range strings.Lines(text) {
-		number++
-		if line = strings.TrimSpace(line); line == "" || strings.HasPrefix(line, "#") {
-			continue
-		}
-		if err := take(line); err != nil && first == nil {
-			first = fmt.Errorf("line %d: %w", number, err)
-		}
+const hintReadable = "the user of this process must be able to read it"
+
+func tooLarge(path string, limit int64) error {
+	return &Error{path, fmt.Errorf("it has too many bytes: more than %d", limit), "is it another file?"}
+}
+
+// read returns the bytes of a file that passes stat. A pipe has no size, so read checks the limit, too.
+func read(path string, limit int64) ([]byte, error) {
+	info, err := stat(path, limit)
+	if err != nil {
+		return nil, err
 	}
-	return first
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, &Error{path, errors.Unwrap(err), hintReadable}
+	}
+	defer f.Close()
+	data := bytes.NewBuffer(make([]byte, 0, info.Size()+bytes.MinRead))
+	switch n, err := data.ReadFrom(io.LimitReader(f, limit+1)); {
+	case err != nil:
+		return nil, &Error{path, errors.Unwrap(err), hintReadable}
+	case n > limit:
+		return nil, tooLarge(path, limit)
+	}
+	return data.Bytes(), nil
+}
+
+// readText is read for a text, however an editor has saved it.
+func readText(path string, limit int64) (string, error) {
+	data, err := read(path, limit)
+	return decodeText(data), err
 }

@@ -2,11 +2,15 @@ package keys
 
 import (
 	"crypto/rand"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"time"
 )
 
 const (
@@ -14,47 +18,114 @@ const (
 	maxOwner = 64 // bytes of a name
 )
 
-// AddToken makes a token and adds it to those in dir, with the name of its owner and at least one
-// scope.
+// AddToken makes a token that never expires, and adds its hash to the tokens in dir. It needs the name of
+// its owner and at least one scope.
 //
 // The name is part of the token, like alice~SECRET. Servers compare the hash of the whole text, so
-// nobody can change the name. The owner of a token without one is called by the begin of its hash,
+// nobody can change the name. The owner of a token without one is called by the first digits of its hash,
 // like token-9f86d081.
 func AddToken(dir, owner string, scopes ...Scope) (token string, err error) {
-	if !isOwner(owner) {
-		return "", fmt.Errorf("name %.64q: want 1 to %d letters of English, digits, dots, underscores and hyphens, and not token- at the begin", owner, maxOwner)
-	}
-	if err := checkScopes(scopes); err != nil {
-		return "", err
-	}
-	path := filepath.Join(dir, Tokens)
-	old, err := read(path)
-	if err != nil {
-		return "", err
-	}
-	token, line := newToken(owner, scopes)
-	if len(old) > 0 && old[len(old)-1] != '\n' {
-		line = "\n" + line
-	}
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
-	if err == nil {
-		_, err = f.WriteString(line)
-		err = errors.Join(err, f.Sync(), f.Close())
-	}
-	if err != nil {
-		return "", &Error{path, err, "run this where the file can be written, as the user that owns it; then copy it to where processes read it"}
-	}
-	return token, nil
+	added, err := NewToken{Owner: owner, Scopes: scopes}.Add(dir)
+	return added.Token, err
 }
 
-// newToken returns a token, and its line in the file.
-func newToken(owner string, scopes []Scope) (token, line string) {
-	words := make([]string, len(scopes))
-	for i, s := range scopes {
-		words[i] = string(s)
+// A NewToken describes a token to make.
+type NewToken struct {
+	Owner   string
+	Scopes  []Scope
+	Expires time.Time // Zero means never.
+}
+
+// An AddedToken is a token that was added to a file.
+type AddedToken struct {
+	Token string
+	// NeedsUpgrade says why servers of earlier releases cannot use the file now, or is empty.
+	NeedsUpgrade string
+}
+
+// Add is [AddToken] for t. It leaves the file as it is if servers would not accept the result.
+func (t NewToken) Add(dir string) (added AddedToken, err error) {
+	if !isOwner(t.Owner) {
+		return added, fmt.Errorf("name %.64q: want 1 to %d letters of English, digits, dots, underscores and hyphens, and not token- at the start", t.Owner, maxOwner)
 	}
-	token = owner + nameMark + rand.Text()
-	return token, strings.Join(words, ",") + " " + token + "\n"
+	token := t.Owner + nameMark + labeledPrefix + rand.Text()
+	text, err := t.lines(sha256.Sum256([]byte(token)))
+	if err != nil {
+		return added, err
+	}
+	path := filepath.Join(dir, Tokens)
+	old, err := read(path, maxTokenFile)
+	if err != nil {
+		return added, err
+	}
+	oldText := decodeText(old)
+	if oldText != "" && !strings.HasSuffix(oldText, "\n") {
+		text = "\n" + text
+	}
+	data := encodeLike(old, text)
+	if _, err := parseTokens(oldText + text); err != nil {
+		return added, &Error{path, err, "no token was added; correct or delete that line, or delete tokens that are no longer used; " + hintLines}
+	}
+	if len(old)+len(data) > maxTokenFile {
+		return added, &Error{path, fmt.Errorf("it would have more than %d bytes", maxTokenFile), "no token was added; delete tokens that are no longer used"}
+	}
+	if err := appendTo(path, data); err != nil {
+		return added, &Error{path, err, "run this where the file can be written, as the user that owns it; then copy it to where processes read it"}
+	}
+	return AddedToken{token, t.needsUpgrade(len(old) + len(data))}, nil
+}
+
+// lines returns the label and the line of the token with that hash.
+func (t NewToken) lines(hash digest) (string, error) {
+	if len(t.Scopes) == 0 {
+		return "", errors.New("no scope")
+	}
+	scopes := make([]string, len(t.Scopes))
+	for i, word := range t.Scopes {
+		s, err := parseScope(strings.TrimSpace(string(word)))
+		if err != nil {
+			return "", err
+		}
+		scopes[i] = string(s)
+	}
+	line := fmt.Sprintf("%v\n%s %s%x", label{t.Owner, [4]byte(hash[:])}, strings.Join(scopes, ","), hashPrefix, hash)
+	if !t.Expires.IsZero() {
+		line += " " + expiresPrefix + t.Expires.UTC().Format(time.RFC3339)
+	}
+	return line + "\n", nil
+}
+
+// needsUpgrade returns why earlier releases cannot use a file of that size with t in it, or "".
+func (t NewToken) needsUpgrade(size int) string {
+	switch {
+	case size > maxFile:
+		return "it has more than 64 KiB"
+	case !t.Expires.IsZero():
+		return "a token in it expires"
+	case slices.Contains(t.Scopes, Tools):
+		return "a token in it has the scope tools"
+	}
+	return ""
+}
+
+// appendTo appends data to a file, which keeps its owner and mode. If the disk is full, it removes the part that
+// was written.
+func appendTo(path string, data []byte) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		return err
+	}
+	n, err := f.Write(data)
+	if end, failure := f.Seek(0, io.SeekCurrent); err != nil && failure == nil && n > 0 {
+		err = errors.Join(err, f.Truncate(end-int64(n)))
+	}
+	return errors.Join(err, f.Sync(), f.Close())
+}
+
+// needsLabel reports whether token is valid only with its [label].
+func needsLabel(token string) bool {
+	name := nameOf(token)
+	return name != "" && strings.HasPrefix(token[len(name)+len(nameMark):], labeledPrefix)
 }
 
 // nameOf returns the name in a token, or "".

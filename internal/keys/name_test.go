@@ -45,7 +45,7 @@ func TestAddToken_provesItsOwner(t *testing.T) {
 		t.Error("the token before it is gone")
 	}
 	session := s.Open(alice)
-	for _, text := range []string{strings.TrimSuffix(session, "alice") + "bob", strings.TrimSuffix(session, ".alice"), s.Open(looks) + ".alice"} {
+	for _, text := range []string{strings.TrimSuffix(session, "alice~") + "bob~", strings.TrimSuffix(session, ".alice~"), s.Open(looks) + ".alice"} {
 		if owner, _ := s.Check(text, Observe); owner != "" {
 			t.Errorf("session %s is that of %q", text, owner)
 		}

@@ -21,11 +21,11 @@ func Create(dir string) error {
 			return &Error{filepath.Join(dir, name), fs.ErrExist, "choose another directory; registrar keys add, use and drop replace keys that are in use"}
 		}
 	}
-	_, admin := newToken("admin", []Scope{Admin})
+	admin := "admin admin" + nameMark + rand.Text() + "\n" // No hash, since commands read their token here.
 	for name, text := range map[string][]byte{
 		Node:      formatRing([][]byte{random()}),
 		Registrar: formatRing([][]byte{random()}),
-		Tokens:    []byte("# Scopes (observe, call, cancel, admin), a space, and a token: NAME~SECRET.\n" + admin),
+		Tokens:    []byte("# Scopes (observe, tools, call, cancel, admin), a space, and a token or its hash.\n" + admin),
 	} {
 		if err := writeNew(filepath.Join(dir, name), text); err != nil {
 			return err

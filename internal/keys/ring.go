@@ -100,7 +100,7 @@ func derive(key []byte, p Purpose) []byte {
 
 func parseRing(text string) (all [][]byte, err error) {
 	err = lines(text, func(line string) error {
-		key, err := base64.StdEncoding.DecodeString(line)
+		key, err := base64.StdEncoding.DecodeString(strings.Join(words(line), " "))
 		switch {
 		case err != nil || len(key) != keySize:
 			return fmt.Errorf("not %d bytes in base64", keySize)

@@ -40,11 +40,11 @@ func Change(dir string, step Step) error {
 	after := make(map[string][]byte)
 	for _, name := range []string{Node, Registrar} {
 		path := filepath.Join(dir, name)
-		text, err := read(path)
+		text, err := readText(path, maxFile)
 		if err != nil {
 			return err
 		}
-		ring, err := parseRing(string(text))
+		ring, err := parseRing(text)
 		if err == nil {
 			ring, err = step(ring)
 		}

@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
 	"slices"
@@ -18,7 +19,7 @@ const SessionTime = 12 * time.Hour
 // A session is the time of its end, a seal, and the name in its token, if there is one. The seal is
 // of the time, the token's hash and the name, by the key of registrars. Registrars store nothing, so
 // each of them accepts the sessions of the others, and those from before a restart. A session also
-// ends when its token is removed.
+// ends when its token is removed or expires. The name ends with ~ if the token needs its [label].
 type Sessions struct {
 	ring   *Ring
 	tokens *TokenSet
@@ -33,6 +34,9 @@ func (s *Sessions) Open(token string) string {
 	end := strconv.FormatInt(time.Now().Add(SessionTime).Unix(), 10)
 	hash := sha256.Sum256([]byte(token))
 	name := nameOf(token)
+	if needsLabel(token) {
+		name += nameMark
+	}
 	text := end + "." + base64.RawURLEncoding.EncodeToString(seal(s.ring.Derive(session)[0], sessionText(end, hash[:], name)))
 	if name != "" {
 		text += "." + name
@@ -53,7 +57,19 @@ func (s *Sessions) Check(text string, need Scope) (owner string, allowed bool) {
 	if err != nil {
 		return "", false
 	}
-	return s.tokens.check(need, name, func(hash []byte) bool { return s.ring.isSealed(session, sessionText(end, hash, name), mark) })
+	table, _ := s.tokens.read()
+	plain, isLabeled := strings.CutSuffix(name, nameMark)
+	keys := s.ring.Derive(session)
+	for hash := range table.grants {
+		// Anybody can send a cookie, so only the tokens that may have this name cost an HMAC.
+		if names := table.names[hash]; names != nil && !slices.Contains(names, plain) {
+			continue
+		}
+		if slices.ContainsFunc(keys, func(key []byte) bool { return hmac.Equal(seal(key, sessionText(end, hash[:], name)), mark) }) {
+			return table.check(hash, plain, isLabeled, need)
+		}
+	}
+	return "", false
 }
 
 func sessionText(end string, hash []byte, name string) []byte {

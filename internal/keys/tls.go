@@ -42,14 +42,14 @@ func OpenTLS(dir string) (*TLS, error) {
 	if has(dir, certFile) {
 		var err error
 		t.cert, err = open(dir, certFile, func(text string) (*tls.Certificate, error) {
-			key, err := read(filepath.Join(dir, keyFile))
+			key, err := readText(filepath.Join(dir, keyFile), maxFile)
 			if errors.Is(err, fs.ErrNotExist) {
 				err = &Error{filepath.Join(dir, keyFile), fs.ErrNotExist, "it is the PEM text of the key of " + certFile}
 			}
 			if err != nil {
 				return nil, err
 			}
-			pair, err := tls.X509KeyPair([]byte(text), key)
+			pair, err := tls.X509KeyPair([]byte(text), []byte(key))
 			if err != nil {
 				err = &Error{filepath.Join(dir, certFile), err, "it and " + keyFile + " are the PEM texts of a certificate and of its key"}
 			}

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"net/url"
 	"strings"
+	"time"
 
 	"github.com/tandem-actors/tandem/internal/address"
 	"github.com/tandem-actors/tandem/internal/keys"
@@ -116,19 +117,30 @@ func (g *Guard) checkToken(r *http.Request, need keys.Scope) (owner string, refu
 	}
 	p := Problemf(http.StatusUnauthorized, "token", "missing or unknown token").
 		WithHint("send the header Authorization: Bearer TOKEN, with a token from the file tokens in the keys directory of the " + g.Where)
+	if token, ok := bearer(r); ok {
+		if at := g.Tokens.Expired(token); !at.IsZero() {
+			p.Detail, p.Hint = "this token expired at "+at.Format(time.RFC3339), "ask for a new one; registrar keys token makes it"
+		}
+	}
 	p.GetHeaders().Set("WWW-Authenticate", `Bearer realm="tandem"`)
 	return "", p
 }
 
 // rights returns who has the token or session of r, if anybody, and whether it has a scope.
 func (g *Guard) rights(r *http.Request, need keys.Scope) (owner string, allowed bool) {
-	if scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") {
-		return g.Tokens.Check(strings.TrimSpace(token), need)
+	if token, ok := bearer(r); ok {
+		return g.Tokens.Check(token, need)
 	}
 	if c, err := r.Cookie(cookieName); err == nil && g.Sessions != nil {
 		return g.Sessions.Check(c.Value, need)
 	}
 	return "", false
+}
+
+// bearer returns the token in the header Authorization of r.
+func bearer(r *http.Request) (token string, ok bool) {
+	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	return strings.TrimSpace(token), strings.EqualFold(scheme, "Bearer")
 }
 
 // checkHost returns why r may not read anything where there are no tokens, or nil.
