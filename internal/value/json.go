@@ -42,6 +42,21 @@ func ParseJSON(data []byte) (JSON, error) {
 	return b.Bytes(), nil
 }
 
+// TakeJSON is [ParseJSON] for a caller that does not use data any more. It does not copy a long text.
+func TakeJSON(data []byte) (JSON, error) {
+	if len(data) <= maxSpare || !utf8.Valid(data) || !json.Valid(data) {
+		return ParseJSON(data)
+	}
+	text, inString, isEscaped := data[:0], false, false
+	for _, c := range data {
+		if inString || c > ' ' {
+			text = append(text, c)
+		}
+		inString, isEscaped = inString != (c == '"' && !isEscaped), c == '\\' && !isEscaped
+	}
+	return text, nil
+}
+
 // Text returns text as JSON. The text is UTF-8.
 func Text(text string) JSON {
 	b, err := json.Marshal(text)
@@ -84,6 +99,12 @@ func (j JSON) decode(into any, modes *pair) (err error) {
 
 // decodeStd decodes j into v with encoding/json.
 func (j JSON) decodeStd(v reflect.Value, p *plan, strict bool) error {
+	if text, ok := reflect.TypeAssert[*string](v.Addr()); ok { // A Decoder would first copy j into a buffer that grows.
+		if err := json.Unmarshal(j, text); err != nil {
+			return plainError(err)
+		}
+		return nil
+	}
 	d := json.NewDecoder(bytes.NewReader(j))
 	d.UseNumber()
 	if strict {

@@ -3,10 +3,12 @@ package value
 import (
 	"bytes"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
 	"strings"
+	"unicode/utf8"
 )
 
 // A payload is a value as it travels between nodes, in one of three forms:
@@ -64,11 +66,37 @@ func EncodeAs(v any, declared reflect.Type, role Role) ([]byte, error) {
 
 // EncodeJSON returns the payload of v for a reader of JSON.
 func EncodeJSON(v any) ([]byte, error) {
+	if text, ok := v.(string); ok && len(text) > maxSpare && utf8.ValidString(text) {
+		return encodeLongText(text), nil
+	}
 	text, err := marshalJSON(v)
 	if err != nil {
 		return nil, err
 	}
 	return text.Encode(false)
+}
+
+// encodeLongText is EncodeJSON for valid UTF-8. Package json would make four copies of the text, and keep
+// one in its pool, so it gets only a part at a time.
+func encodeLongText(text string) []byte {
+	b := appendBytes(append(make([]byte, 0, len(text)+len(text)/16), mark+tagEmbedded...), nil)
+	start := len(b)
+	b = append(b, '"')
+	var part bytes.Buffer
+	enc := json.NewEncoder(&part)
+	enc.SetEscapeHTML(false)
+	for text != "" {
+		n := min(len(text), 16<<10)
+		for n < len(text) && !utf8.RuneStart(text[n]) {
+			n++
+		}
+		part.Reset()
+		_ = enc.Encode(text[:n])                                       // It cannot fail for a string.
+		b, text = append(b, part.Bytes()[1:part.Len()-2]...), text[n:] // Without the quotes and the newline.
+	}
+	b = append(b, '"')
+	binary.BigEndian.PutUint64(b[start-8:], uint64(len(b)-start))
+	return b
 }
 
 // EncodeRaw returns the payload of data, usually data itself.
@@ -143,7 +171,7 @@ func DecodeJSON(data []byte, isOld func() bool) (JSON, error) {
 	case err != nil:
 		return nil, err
 	case isJSON:
-		return ParseJSON(text)
+		return TakeJSON(text)
 	case !bytes.HasPrefix(data, []byte(mark)) && !isOld():
 		return toJSON(appendBytes(nil, data))
 	}

@@ -30,7 +30,13 @@ type Run struct {
 	Stdin string   `json:"stdin,omitempty"` // The program's standard input.
 }
 
+// maxArgs is more arguments than fit into the 2 MiB that Linux usually allows a program.
+const maxArgs = 250_000
+
 func parseRun(arg json.RawMessage) (r Run, err error) {
+	if value.CountValues(arg) > maxArgs {
+		return r, fmt.Errorf("more than %d arguments; use stdin", maxArgs)
+	}
 	d := json.NewDecoder(bytes.NewReader(arg))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&r); err != nil {
