@@ -15,6 +15,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/cli"
+	"github.com/tandem-actors/tandem/internal/memlimit"
 	"github.com/tandem-actors/tandem/internal/otelsetup"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/statedir"
@@ -76,6 +77,7 @@ func (s *server) run(cmd *cobra.Command, _ []string) error {
 	if err := s.check(cmd); err != nil {
 		return err
 	}
+	memlimit.Apply()
 	ctx := cmd.Context()
 	s.Logger = cli.NewLogger(cmd.ErrOrStderr(), s.level)
 	shutdown, err := otelsetup.Start(ctx, "registrar", s.Logger)
