@@ -34,7 +34,7 @@ func (t Target) String() string {
 // request has a context open. Otherwise it waits.
 func (t Target) IsRequest() bool { return t.Context == (identity.UUID{}) && !t.Opener.IsZero() }
 
-// A Locator finds what runs by its id, for the nodes of a realm. Registrars have one.
+// A Locator finds what runs by its id or its owner, for the nodes of a realm. Registrars have one.
 type Locator struct {
 	Bus   Bus
 	Realm string
@@ -61,12 +61,39 @@ type Located struct {
 
 // Serve answers nodes until stop is called.
 func (l *Locator) Serve() (stop func(), err error) {
-	return serveSearches(l.Bus, newSubjects(l.Realm).locate(), func(id []byte) []byte {
+	stopIDs, err := serveSearches(l.Bus, newSubjects(l.Realm).locate(), func(id []byte) []byte {
 		if !IsID(string(id)) {
 			return nil
 		}
 		return l.encode(l.find(string(id)))
 	})
+	if err != nil {
+		return nil, err
+	}
+	stopOwners, err := serveSearches(l.Bus, newSubjects(l.Realm).owned(), func(owner []byte) []byte {
+		if identity.CheckName(string(owner)) != nil {
+			return nil
+		}
+		return l.encode(l.findOwned(string(owner)))
+	})
+	if err != nil {
+		stopIDs()
+		return nil, err
+	}
+	return func() { stopIDs(); stopOwners() }, nil
+}
+
+// match returns the nodes to ask, the actors for which is returns true, and why there may be other nodes.
+func (l *Locator) match(is func(identity.ActorID) bool) (nodes []identity.NodeID, actors []identity.ActorID, doubt string) {
+	if l.Doubt != nil {
+		doubt = clip(l.Doubt())
+	}
+	if l.Match != nil {
+		nodes, actors = l.Match(is)
+		return nodes, actors, doubt
+	}
+	nodes, actors = l.Known()
+	return nodes, slices.DeleteFunc(slices.Clone(actors), func(a identity.ActorID) bool { return !is(a) }), doubt
 }
 
 // encode encodes found, or as much of it as fits into a message.
@@ -83,21 +110,10 @@ func (l *Locator) encode(found Located) []byte {
 
 // find returns everything whose id ends with id.
 func (l *Locator) find(id string) (found Located) {
-	isMeant := func(a identity.ActorID) bool { return matches(a.UUID, id) }
-	var nodes []identity.NodeID
-	var actors []identity.ActorID
-	if l.Doubt != nil {
-		found.Doubt = clip(l.Doubt())
-	}
-	if l.Match != nil {
-		nodes, actors = l.Match(isMeant)
-	} else {
-		nodes, actors = l.Known()
-	}
-	for _, a := range actors {
-		if len(found.Targets) < maxBatch && isMeant(a) {
-			found.Targets = append(found.Targets, Target{Actor: a})
-		}
+	nodes, actors, doubt := l.match(func(a identity.ActorID) bool { return matches(a.UUID, id) })
+	found.Doubt = doubt
+	for _, a := range actors[:min(len(actors), maxBatch)] {
+		found.Targets = append(found.Targets, Target{Actor: a})
 	}
 	var answers []*batch
 	answers, found.Silent = askAll(l.Bus, newSubjects(l.Realm), nodes, question{Running: true, ID: id})

@@ -31,6 +31,8 @@ type Node struct {
 	// and it has no Context. If the request has a context open, Opener is set, and Peer and Endpoint are those
 	// of that context. Otherwise Peer is the request, too. Requests is set like Direct.
 	Requests func() []Event
+	// IsService reports whether an id is that of a service of the node. It is set like Direct.
+	IsService func(identity.ActorID) bool
 
 	id       identity.NodeID
 	bus      Bus
@@ -146,7 +148,7 @@ func (n *Node) answer(_, reply string, data []byte) {
 	b := &batch{After: q.After}
 	switch {
 	case q.Running:
-		n.answerRunning(q.ID, b)
+		n.answerRunning(&q, b)
 	case q.Runs != nil || q.Output != identity.UUID{}:
 		n.answerRuns(&q, b)
 	default:
@@ -156,15 +158,19 @@ func (n *Node) answer(_, reply string, data []byte) {
 	_ = n.bus.Publish(reply, "", n.encode(b)) // If it is lost, the registrar asks again.
 }
 
-// answerRunning fills b with the contexts that run now or, if id is not empty, with those that it may mean.
-func (n *Node) answerRunning(id string, b *batch) {
-	if id == "" {
+// answerRunning fills b with the contexts that run now or with those that q selects.
+func (n *Node) answerRunning(q *question, b *batch) {
+	switch {
+	case q.Owner != "":
+		work := n.ownedBy(q.Owner)
+		b.Events, b.Running = work[:min(len(work), maxBatch)], len(work)
+	case q.ID == "":
 		b.Events, b.Running = n.running(maxBatch)
 		b.Pools = n.look()
 		if n.Direct != nil {
 			b.Direct = n.Direct()
 		}
-	} else {
+	default:
 		all, _ := n.running(math.MaxInt)
 		if n.Requests != nil {
 			all = append(all, n.Requests()...)
@@ -172,7 +178,7 @@ func (n *Node) answerRunning(id string, b *batch) {
 		var ending []Event // They come last, since there may be too many.
 		for _, e := range all {
 			switch {
-			case !e.isMeant(id):
+			case !e.isMeant(q.ID):
 			case e.Canceller.IsZero():
 				b.Events = append(b.Events, e)
 			default:

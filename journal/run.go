@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -108,7 +107,7 @@ type RunQuery struct {
 
 func (q *RunQuery) selects(r *Run) bool {
 	return (q.ID == "" || matches(r.ID, q.ID)) &&
-		(q.By == "" || r.By == q.By || strings.HasPrefix(r.By, q.By+"/")) &&
+		(q.By == "" || IsOwnedBy(r.By, q.By)) &&
 		(!q.Active || !r.IsOver()) &&
 		(q.Before == identity.UUID{} || isOlder(r.ID, q.Before))
 }

@@ -30,6 +30,7 @@ type Bus interface {
 //	tandem.<realm>.events.<node>         batches of node
 //	tandem.<realm>.n.<node>.events       asks node for more
 //	tandem.<realm>.api.locate            asks a registrar what has an id
+//	tandem.<realm>.api.owned             asks a registrar for the work of an owner
 //	tandem.<realm>.api.runs              asks a registrar for runs
 type subjects struct{ prefix string }
 
@@ -39,6 +40,7 @@ func newSubjects(realm string) subjects {
 
 func (s subjects) roll() string               { return s.prefix + "events" }
 func (s subjects) locate() string             { return s.prefix + "api.locate" }
+func (s subjects) owned() string              { return s.prefix + "api.owned" }
 func (s subjects) runs() string               { return s.prefix + "api.runs" }
 func (s subjects) batches(node string) string { return s.prefix + "events." + node }
 func (s subjects) fetch(node identity.UUID) string {
@@ -70,13 +72,14 @@ type batch struct {
 
 // A question asks a node for the events after one number, up to another. If Running is set, it asks
 // for the contexts that run now, how many there are, the pools and the roads. The answer has an event for
-// each context, as if it started now. With an ID, it has only the contexts that this may mean; older nodes do
-// not know that. It may also ask for Runs, or for the Output of one.
+// each context, as if it started now. With an ID, it has only the contexts that this may mean, and with an Owner
+// only that owner's; older nodes know neither. It may also ask for Runs, or for the Output of one.
 type question struct {
 	After   uint64 `cbor:"1,keyasint,omitempty"`
 	To      uint64 `cbor:"2,keyasint,omitempty"`
 	Running bool   `cbor:"3,keyasint,omitempty"`
 	ID      string `cbor:"4,keyasint,omitempty"`
+	Owner   string `cbor:"7,keyasint,omitempty"`
 
 	Runs   *RunQuery     `cbor:"5,keyasint,omitempty"`
 	Output identity.UUID `cbor:"6,keyasint,omitzero"`

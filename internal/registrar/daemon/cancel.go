@@ -44,7 +44,7 @@ func (r *registrar) canceller(url string) func(context.Context, dashboard.Cancel
 			}
 		}()
 		ctx = n.As(ctx, c.By, identity.New())
-		r.cfg.Logger.Info("dashboard cancels", slog.String("actor", c.Actor.String()), slog.String("id", c.ID), slog.Bool("all", c.All), slog.String("by", c.By), slog.String("reason", c.Reason))
+		r.cfg.Logger.Info("dashboard cancels", slog.String("actor", c.Actor.String()), slog.String("id", c.ID), slog.String("owner", c.Owner), slog.Bool("all", c.All), slog.String("by", c.By), slog.String("reason", c.Reason))
 		return cancel(ctx, n, c)
 	}
 }
@@ -62,6 +62,11 @@ func cancel(ctx context.Context, n *cluster.Node, c dashboard.Cancel) (err error
 	case c.ID != "":
 		var stopped []journal.Target
 		if stopped, err = n.StopID(ctx, c.ID, cause); err != nil && len(stopped) > 0 {
+			err = dashboard.ErrEnding
+		}
+	case c.Owner != "":
+		var stopped []journal.Target
+		if stopped, err = n.StopOwner(ctx, c.Owner, cause); errors.Is(err, context.DeadlineExceeded) && len(stopped) > 0 {
 			err = dashboard.ErrEnding
 		}
 	case c.All:

@@ -25,6 +25,7 @@ var ErrEnding = errors.New("it is canceled, but has not ended yet")
 type Cancel struct {
 	Actor  identity.ActorID `json:"-"`
 	ID     string           `json:"-"`    // If there is no Actor: of what runs, such as a single context.
+	Owner  string           `json:"-"`    // If there is neither: all work of this owner.
 	All    bool             `json:"all"`  // All actors with its name.
 	Kill   bool             `json:"kill"` // Without time to clean up.
 	Reason string           `json:"reason"`

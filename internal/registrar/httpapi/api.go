@@ -91,6 +91,7 @@ func (s *Server) register(api huma.API) {
 	huma.Register(api, s.watchOperation(api), s.watch)
 	huma.Register(api, operation("list-contexts", "/v1/contexts", "List running contexts"), s.listContexts)
 	huma.Register(api, cancelOperation(), s.cancel)
+	huma.Register(api, cancelOwnerOperation(), s.cancelOwner)
 	s.registerRuns(api)
 	huma.Register(api, s.eventsOperation(api), s.events)
 	huma.Register(api, s.explainOperation(), s.explain)

@@ -8,6 +8,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/dashboard"
 	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/journal"
@@ -16,7 +17,7 @@ import (
 // Canceled says what was canceled.
 type Canceled struct {
 	API       string `json:"api" enum:"v1"`
-	Canceled  string `json:"canceled" doc:"The id of the request."`
+	Canceled  string `json:"canceled" doc:"The id or the owner that the request names."`
 	Canceller string `json:"canceller" doc:"In whose name."`
 	Ending    bool   `json:"ending,omitempty" doc:"The work has not ended yet. The status is then 202."`
 }
@@ -32,7 +33,12 @@ func cancelOperation() huma.Operation {
 }
 
 type cancelInput struct {
-	ID     string `path:"id" minLength:"6" maxLength:"36" doc:"The id, or at least its last six hex digits. The first ones are not enough: they are the time, which others share."`
+	ID string `path:"id" minLength:"6" maxLength:"36" doc:"The id, or at least its last six hex digits. The first ones are not enough: they are the time, which others share."`
+	Why
+}
+
+// A Why says why and how to cancel.
+type Why struct {
 	Reason string `query:"reason" maxLength:"1024" doc:"Shown to everyone who is told of the cancel."`
 	Kill   bool   `query:"kill" doc:"Kill the processes of the work at once, without time to clean up. This also works after another cancel."`
 }
@@ -47,8 +53,36 @@ func (s *Server) cancel(ctx context.Context, in *cancelInput) (*cancelOutput, er
 	if s.cfg.Cancel == nil || !journal.IsID(in.ID) {
 		return nil, web.Problemf(http.StatusNotFound, "not-found", "nothing that runs has the id %.40q", in.ID)
 	}
-	by := web.Caller(ctx)
-	err := s.cfg.Cancel(ctx, dashboard.Cancel{ID: in.ID, Reason: in.Reason, Kill: in.Kill, By: by})
+	return s.stopWork(ctx, in.ID, dashboard.Cancel{ID: in.ID, Reason: in.Reason, Kill: in.Kill})
+}
+
+func cancelOwnerOperation() huma.Operation {
+	return huma.Operation{
+		OperationID: "cancel-owner", Method: http.MethodDelete, Path: "/v1/contexts", Summary: "Cancel all work of one owner",
+		Description: "It cancels requests, also those that wait, and runs, on all nodes. The answers and the rights that it needs are those of cancel.",
+		Errors:      []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusBadGateway, http.StatusServiceUnavailable},
+	}
+}
+
+type cancelOwnerInput struct {
+	By string `query:"by" required:"true" minLength:"1" maxLength:"255" doc:"Whose work. alice also selects alice/bob."`
+	Why
+}
+
+func (s *Server) cancelOwner(ctx context.Context, in *cancelOwnerInput) (*cancelOutput, error) {
+	if err := identity.CheckName(in.By); err != nil {
+		return nil, web.Problemf(http.StatusUnprocessableEntity, "invalid", "by: %v", err)
+	}
+	if s.cfg.Cancel == nil {
+		return nil, web.Problemf(http.StatusNotFound, "not-found", "this registrar cannot cancel work")
+	}
+	return s.stopWork(ctx, in.By, dashboard.Cancel{Owner: in.By, Reason: in.Reason, Kill: in.Kill})
+}
+
+// stopWork carries out c in the name of the client. The answer calls it what.
+func (s *Server) stopWork(ctx context.Context, what string, c dashboard.Cancel) (*cancelOutput, error) {
+	c.By = web.Caller(ctx)
+	err := s.cfg.Cancel(ctx, c)
 	_, several := errors.AsType[*journal.AmbiguousError](err)
 	switch {
 	case several:
@@ -56,11 +90,11 @@ func (s *Server) cancel(ctx context.Context, in *cancelInput) (*cancelOutput, er
 	case errors.Is(err, fault.ErrNotFound):
 		return nil, web.Problemf(http.StatusNotFound, "not-found", "%v", err)
 	case errors.Is(err, dashboard.ErrEnding):
-		return &cancelOutput{http.StatusAccepted, Canceled{apiVersion, in.ID, by, true}}, nil
+		return &cancelOutput{http.StatusAccepted, Canceled{apiVersion, what, c.By, true}}, nil
 	case errors.Is(err, fault.ErrUnreachable):
 		return nil, web.Problemf(http.StatusServiceUnavailable, "in-doubt", "%v", err).WithHint("the work may not have been canceled; try again in a moment").WithRetry(1)
 	case err != nil:
 		return nil, web.Problemf(http.StatusBadGateway, "not-canceled", "%v", err)
 	}
-	return &cancelOutput{http.StatusOK, Canceled{apiVersion, in.ID, by, false}}, nil
+	return &cancelOutput{http.StatusOK, Canceled{apiVersion, what, c.By, false}}, nil
 }

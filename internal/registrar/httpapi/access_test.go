@@ -1,0 +1,77 @@
+package httpapi
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/keys"
+	"github.com/tandem-actors/tandem/internal/registrar/dashboard"
+	"github.com/tandem-actors/tandem/internal/testkit"
+)
+
+// open stands for the scope of a route that needs no token.
+const open keys.Scope = ""
+
+// routeScopes has the scope that each route needs, from the owner of the work as from a stranger.
+var routeScopes = map[string]keys.Scope{
+	"GET /livez": open, "GET /readyz": open, "GET /dashboard/style.css": open,
+
+	"GET /": keys.Observe, "GET /dashboard/stream": keys.Observe, "GET /dashboard/actors": keys.Observe,
+	"GET /healthz": keys.Observe, "GET /metrics": keys.Observe, "GET /v1/status": keys.Observe, "GET /v1/reach": keys.Observe,
+	"GET /v1/actors": keys.Observe, "GET /v1/actors/{uuid}": keys.Observe, "GET /v1/nodes": keys.Observe, "GET /v1/registrars": keys.Observe,
+	"GET /v1/watch": keys.Observe, "GET /v1/events": keys.Observe, "GET /v1/explain/{id}": keys.Observe,
+	"GET /v1/contexts": keys.Observe, "GET /v1/runs": keys.Observe,
+
+	"DELETE /v1/contexts": keys.Cancel, "DELETE /v1/contexts/{id}": keys.Cancel, "POST /dashboard/cancel/{uuid}": keys.Cancel,
+
+	"GET /v1/runs/{id}/output":    keys.Admin, // Or two scopes of its owner, see TestRuns_outputIsForItsOwnerAndAdmins.
+	"POST /v1/nodes/{uuid}/evict": keys.Admin, "POST /v1/drain": keys.Admin,
+}
+
+func TestAccess_everyRouteWithEveryScope(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "keys")
+	if err := keys.Create(dir); err != nil {
+		t.Fatal(err)
+	}
+	scopes := map[string]keys.Scope{"alice~" + strings.Repeat("unknown", 3): open} // By token.
+	for _, scope := range keys.Scopes {
+		for _, name := range []string{"alice", "bob"} { // Alice owns the run.
+			token, err := keys.AddToken(dir, name, scope)
+			if err != nil {
+				t.Fatal(err)
+			}
+			scopes[token] = scope
+		}
+	}
+	tokens, err := keys.OpenTokens(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := newWorld(t, Config{Runs: oneRun{}, Tokens: tokens, Cancel: func(context.Context, dashboard.Cancel) error { return nil }})
+	_, document := w.get("GET", "/openapi.json")
+	testkit.CoversRoutes(t, slices.Collect(maps.Keys(routeScopes)), document, 0, ".", "../dashboard")
+	ended, end := context.WithCancel(t.Context()) // So streams do not go on.
+	end()
+	id := identity.New().String()
+	for route, need := range routeScopes {
+		method, path, _ := strings.Cut(strings.NewReplacer("{id}", id, "{uuid}", id).Replace(route), " ")
+		if route == "DELETE /v1/contexts" {
+			path += "?by=alice"
+		}
+		for token, has := range scopes {
+			r := httptest.NewRequestWithContext(ended, method, path, http.NoBody)
+			r.Header.Set("Authorization", "Bearer "+token)
+			got := answerTo(w.server, r)
+			if want := need == open || has == need || has == keys.Admin; (got.Code != 401 && got.Code != 403) != want || got.Code == 405 {
+				t.Errorf("%s by %.5s with %q: %d, %s; allowed: %t", route, token, has, got.Code, got.Body, want)
+			}
+		}
+	}
+}

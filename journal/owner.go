@@ -1,0 +1,90 @@
+package journal
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// IsOwnedBy reports whether work that was started under name belongs to owner. A gateway starts work under
+// the name of a token, and puts the client's claim after a slash. So alice owns the work of alice/bob, too.
+func IsOwnedBy(name, owner string) bool { return name == owner || strings.HasPrefix(name, owner+"/") }
+
+// LocateOwned asks the registrars of a realm for the work of owner: the contexts and requests whose opener has
+// a name for which [IsOwnedBy] is true. What registered actors and services do is left out. Registrars of
+// earlier releases do not answer.
+func LocateOwned(ctx context.Context, bus Bus, realm, owner string) (found Located, err error) {
+	answer, err := bus.Request(ctx, newSubjects(realm).owned(), []byte(owner))
+	if err != nil {
+		return found, err
+	}
+	if err := decoder.Unmarshal(answer, &found); err != nil {
+		return found, fmt.Errorf("locate the work of %q: %w", owner, err)
+	}
+	return found, nil
+}
+
+// findOwned answers [LocateOwned].
+func (l *Locator) findOwned(owner string) (found Located) {
+	nodes, actors, doubt := l.match(func(a identity.ActorID) bool { return IsOwnedBy(a.Name, owner) })
+	isActor := make(map[identity.UUID]bool, len(actors))
+	for _, a := range actors {
+		isActor[a.UUID] = true
+	}
+	answers, silent := askAll(l.Bus, newSubjects(l.Realm), nodes, question{Running: true, Owner: owner})
+	found.Doubt, found.Silent = doubt, silent[:min(len(silent), maxBatch)]
+	var work []Event
+	hasContext := make(map[identity.UUID]bool) // By opener.
+	for _, b := range answers {
+		before := len(work)
+		for _, e := range b.Events { // Nodes of earlier releases answer with everyone's work.
+			if IsOwnedBy(e.opener().Name, owner) && !isActor[e.opener().UUID] {
+				work = append(work, e)
+				hasContext[e.opener().UUID] = hasContext[e.opener().UUID] || e.Context != identity.UUID{}
+			}
+		}
+		found.More = found.More || len(work) > before && b.Running > len(b.Events)
+	}
+	work = slices.DeleteFunc(work, func(e Event) bool { return e.Context == identity.UUID{} && hasContext[e.opener().UUID] })
+	sortForCancel(work)
+	found.More = found.More || len(work) > maxBatch
+	for _, e := range work[:min(len(work), maxBatch)] {
+		found.Targets = append(found.Targets, Target{e.Actor, e.Context, e.Endpoint, e.opener()})
+	}
+	return found
+}
+
+// ownedBy returns the contexts and requests of owner at this node.
+func (n *Node) ownedBy(owner string) []Event {
+	work, _ := n.running(math.MaxInt)
+	if n.Requests != nil {
+		work = append(work, n.Requests()...)
+	}
+	work = slices.DeleteFunc(work, func(e Event) bool {
+		return !IsOwnedBy(e.opener().Name, owner) || n.IsService != nil && n.IsService(e.Actor)
+	})
+	sortForCancel(work)
+	return work
+}
+
+// sortForCancel puts work in the order in which to cancel it. Waiting requests come first, or they would get
+// the workers that the other cancels free. Work that is being canceled comes last, since not all may fit into an answer.
+func sortForCancel(work []Event) {
+	rank := func(e *Event) int {
+		switch {
+		case !e.Canceller.IsZero():
+			return 3
+		case e.isCall():
+			return 2
+		case e.Context != identity.UUID{}:
+			return 1
+		}
+		return 0
+	}
+	slices.SortStableFunc(work, func(a, b Event) int { return cmp.Compare(rank(&a), rank(&b)) })
+}
