@@ -21,6 +21,7 @@ type cancellation struct {
 	*member
 	why     gateway.Why
 	gateway string
+	by      string // The owner whose work is canceled, if there is no argument.
 	all     bool
 	bearer  *cli.Bearer
 }
@@ -28,8 +29,8 @@ type cancellation struct {
 func cancelCommand() *cobra.Command {
 	c := new(cancellation)
 	cmd := &cobra.Command{
-		Use:   "cancel NAME|ID",
-		Short: "Cancel an actor, or one job or run by its id",
+		Use:   "cancel NAME|ID | --by OWNER",
+		Short: "Cancel an actor, one job or run, or all work of an owner",
 		Long: `Cancel the actor of that name, or what has that id. Everyone involved is told who
 canceled it and why.
 
@@ -46,19 +47,29 @@ With a NAME, all tasks of the actor end, and it is gone until its node restarts.
 actors have the name, the newest is canceled, or with --all each of them. A name stands
 before an id.
 
+With --by, all requests and runs that were started under that name end, on all nodes, also
+those that wait. alice includes alice/bob. Use it after you have revoked a token.
+
 Without --gateway, the command joins the cluster and claims the name of --as. With it, you
 need only a token, and others see the name that the token proves.`,
 		Example: `  node cancel 3f2a91c4 --reason "too expensive"
   node cancel 3f2a91c4 --kill
   node cancel echo --all
+  node cancel --by alice --reason "token revoked"
   node cancel 3f2a91c4 --gateway https://tandem.example.com --token-file alice.token`,
-		Args: cli.Args("NAME|ID"),
+		Args: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("by") {
+				return cli.Args()(cmd, args)
+			}
+			return cli.Args("NAME|ID")(cmd, args)
+		},
 		RunE: c.run,
 	}
 	c.member = addMember(cmd)
 	c.addAs(cmd)
 	c.bearer = cli.AddTokenFile(cmd, &c.keys)
 	cmd.Flags().BoolVar(&c.all, "all", false, "cancel all actors of that name, on all nodes")
+	cmd.Flags().StringVar(&c.by, "by", "", "cancel all work of this `OWNER`, such as the name of a token (default: none)")
 	cmd.Flags().BoolVar(&c.why.Kill, "kill", false, "kill the processes of the work at once, without time to clean up")
 	cmd.Flags().StringVar(&c.why.Reason, "reason", "", "why; shown to everyone who is told of the cancel")
 	cmd.Flags().StringVar(&c.gateway, "gateway", "", "cancel through the gateway at this `URL`, in the name that your token proves (default: join the cluster)")
@@ -66,16 +77,24 @@ need only a token, and others see the name that the token proves.`,
 }
 
 func (c *cancellation) run(cmd *cobra.Command, args []string) error {
-	target := args[0]
-	switch err := errors.Join(cli.CheckNames("--as", c.name, c.realm), cli.CheckNames("NAME", target, c.realm)); {
+	what, target := "--by", c.by
+	if len(args) > 0 {
+		what, target = "NAME", args[0]
+	}
+	switch err := errors.Join(cli.CheckNames("--as", c.name, c.realm), cli.CheckNames(what, target, c.realm)); {
 	case err != nil:
 		return err
+	case len(args) == 0 && c.by == "":
+		return cli.Errorf(cli.Usage, "give the name of a token, like --by alice", "--by: empty")
 	case cmd.Flags().Changed("gateway"):
 		return c.throughGateway(cmd, target)
 	case cmd.Flags().Changed("token-file"):
 		return cli.Errorf(cli.Usage, "add --gateway URL", "--token-file: only gateways check tokens")
 	}
 	return c.visit(cmd, "node-cancel", func(ctx context.Context, n *cluster.Node) error {
+		if c.by != "" {
+			return c.cancelOwner(ctx, cmd, n)
+		}
 		if journal.IsID(target) {
 			if _, err := n.Find(ctx, target); errors.Is(err, cluster.ErrNotFound) {
 				return cancelID(ctx, cmd, n, target, c.why)

@@ -30,6 +30,9 @@ func (c *cancellation) throughGateway(cmd *cobra.Command, target string) error {
 	}
 	ctx, stop := context.WithTimeout(cmd.Context(), cancelTimeout)
 	defer stop()
+	if c.by != "" {
+		return c.cancelOwnerThrough(ctx, cmd, client)
+	}
 	answer, err := client.CancelActor(ctx, target, c.all, c.why)
 	if journal.IsID(target) && (codeOf(err) == cli.NotFound || codeOf(err) == cli.Permission) { // One's own runs need fewer rights.
 		run, failure := client.CancelRun(ctx, target, c.why)
@@ -38,7 +41,7 @@ func (c *cancellation) throughGateway(cmd *cobra.Command, target string) error {
 			return tellRun(cmd, run)
 		case errors.Is(failure, context.DeadlineExceeded): // The gateway has answered before.
 			return stillEnding(target)
-		case codeOf(err) == cli.Permission:
+		case codeOf(err) == cli.Permission && codeOf(failure) != cli.NotFound:
 			return explainGateway(failure)
 		}
 		answer, err = client.CancelID(ctx, target, c.why)

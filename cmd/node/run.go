@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/cli"
+	"github.com/tandem-actors/tandem/internal/memlimit"
 	"github.com/tandem-actors/tandem/internal/node/gateway"
 	"github.com/tandem-actors/tandem/internal/node/pool"
 	"github.com/tandem-actors/tandem/internal/node/runs"
@@ -54,6 +56,9 @@ type runner struct {
 
 	maxRuns              int
 	runOutput, runMemory pool.Bytes
+
+	ownerRequests, ownerRuns int // Zero means no limit.
+	ownerMemory              pool.Bytes
 }
 
 func runCommand() *cobra.Command {
@@ -100,7 +105,10 @@ func addRunner(cmd *cobra.Command) *runner {
 	cmd.Flags().TextVar(&r.message, "max-message", pool.Bytes(64<<20), "largest `size` of an argument, a result or a message of a stream")
 	cmd.Flags().StringSliceVar(&r.actors, "actor", nil, "built-in actors to run: "+known)
 	cmd.Flags().StringVar(&r.http, "http", "", "host:port of the HTTP API; port 0 picks a free port (default: no HTTP)")
-	cmd.Flags().TextVar(&r.memory, "http-memory", pool.Bytes(64<<20), "memory `size` for the bodies of all running HTTP requests; further requests get status 429")
+	cmd.Flags().TextVar(&r.memory, "http-memory", pool.Bytes(0), "memory `size` for the bodies of all running HTTP requests, with their copies; further requests get status 429; 0 means 128MiB, or a quarter of the container's memory limit if that is less")
+	cmd.Flags().IntVar(&r.ownerRequests, "owner-requests", 0, "how many HTTP requests of one owner may run work at once; as many may send messages, and as many read runs; 0 means no limit")
+	cmd.Flags().IntVar(&r.ownerRuns, "owner-runs", 0, "how many runs of one owner this node keeps at once; 0 means no limit")
+	cmd.Flags().TextVar(&r.ownerMemory, "owner-memory", pool.Bytes(0), "memory `size` for the HTTP bodies of one owner, and as much for the arguments of the owner's runs; 0 means no limit")
 	cmd.Flags().IntVar(&r.maxRuns, "max-runs", runs.Defaults.Runs, "how many runs this node keeps at once; further ones are refused because the node is busy")
 	cmd.Flags().TextVar(&r.runOutput, "run-output", pool.Bytes(runs.Defaults.Output), "`size` of the latest output that is kept of each run")
 	cmd.Flags().TextVar(&r.runMemory, "run-memory", pool.Bytes(0), "memory `size` for the output of all runs; 0 means 256MiB, or an eighth of the container's memory limit if that is less")
@@ -135,7 +143,11 @@ func (r *runner) run(cmd *cobra.Command) error {
 	defer shutdown(ctx)
 	log = otelsetup.Logger(log)
 
-	f, err := newFront(r.http, r.keys, gateway.Config{MaxBody: int64(r.message), MaxMemory: int64(r.memory), Insecure: r.insecure, Tools: r.tools, Metrics: page, Logger: log})
+	memlimit.Apply()
+	f, err := newFront(r.http, r.keys, gateway.Config{
+		MaxBody: int64(r.message), MaxMemory: int64(r.memory), MemoryLimit: memlimit.Get(), OwnerRequests: r.ownerRequests, OwnerMemory: int64(r.ownerMemory),
+		Insecure: r.insecure, Tools: r.offeredTools(), Metrics: page, Logger: log,
+	})
 	if err != nil {
 		return err
 	}
@@ -147,10 +159,22 @@ func (r *runner) run(cmd *cobra.Command) error {
 	return r.serve(ctx, n, f, log, cli.Abort(cmd.Context()))
 }
 
+// offeredTools returns the tools, each with the owners that its pool allows, if the pool is in the same file.
+func (r *runner) offeredTools() gateway.Tools {
+	tools := maps.Clone(r.tools)
+	for name, t := range tools {
+		t.ActorAllows = r.pools[cmp.Or(t.Actor, name)].Allow
+		tools[name] = t
+	}
+	return tools
+}
+
 // serve runs the actors until ctx is done, then leaves the cluster. It returns at once
 // when abort is closed.
 func (r *runner) serve(ctx context.Context, n *cluster.Node, f *front, log *slog.Logger, abort <-chan struct{}) error {
-	keeper, err := runs.Keep(n, runs.Limits{Runs: r.maxRuns, Output: int(r.runOutput), Memory: int(r.runMemory)}, log)
+	keeper, err := runs.Keep(n, runs.Limits{
+		Runs: r.maxRuns, Output: int(r.runOutput), Memory: int(r.runMemory), OwnerRuns: r.ownerRuns, OwnerArgs: int(r.ownerMemory),
+	}, log)
 	if err != nil {
 		return errors.Join(err, n.Close())
 	}
@@ -271,8 +295,15 @@ func (r *runner) check() (flag string, err error) {
 	if r.message < 64<<10 || r.message > 1<<30 {
 		return "max-message", cli.Errorf(cli.Usage, "give a size from 64KiB to 1GiB", "--max-message %d: out of range", r.message)
 	}
-	if r.memory < 1<<20 {
-		return "http-memory", cli.Errorf(cli.Usage, "give at least 1MiB", "--http-memory %d: too little", r.memory)
+	for flag, n := range map[string]int{"owner-requests": r.ownerRequests, "owner-runs": r.ownerRuns} {
+		if n < 0 || n > maxLimit {
+			return flag, cli.Errorf(cli.Usage, fmt.Sprintf("give a number from 1 to %d, or 0 for no limit", maxLimit), "--%s %d: out of range", flag, n)
+		}
+	}
+	for flag, size := range map[string]pool.Bytes{"http-memory": r.memory, "owner-memory": r.ownerMemory} {
+		if size != 0 && size < 1<<20 {
+			return flag, cli.Errorf(cli.Usage, "give at least 1MiB", "--%s %d: too little", flag, size)
+		}
 	}
 	for flag, size := range map[string]pool.Bytes{"run-output": r.runOutput, "run-memory": r.runMemory} {
 		if size != 0 && size < 64<<10 {

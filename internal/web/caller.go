@@ -20,9 +20,10 @@ const (
 
 // Keys of the values of a ctx.
 type (
-	ownerKey  struct{} // Of the token, or "".
-	callerKey struct{} // See Caller.
-	rightsKey struct{} // See Require.
+	ownerKey    struct{} // Of the token, or "".
+	callerKey   struct{} // See Caller.
+	rightsKey   struct{} // See Require.
+	ownScopeKey struct{} // See WithOwnScope.
 )
 
 // Caller returns who sent the request of ctx: the owner of its token. If the client says for whom it
@@ -46,12 +47,18 @@ func Require(ctx context.Context, need keys.Scope) *Problem {
 }
 
 // RequireOwner is [Require] for something that the caller by has started. If the token proves that
-// name, the scope call is enough.
+// name, the scope that starts work is enough: call, or what [WithOwnScope] says.
 func RequireOwner(ctx context.Context, by string, others keys.Scope) *Problem {
-	if proved, _, _ := strings.Cut(by, "/"); proved != "" && proved == Owner(ctx) && Require(ctx, keys.Call) == nil {
+	own, _ := ctx.Value(ownScopeKey{}).(keys.Scope)
+	if proved, _, _ := strings.Cut(by, "/"); proved != "" && proved == Owner(ctx) && Require(ctx, cmp.Or(own, keys.Call)) == nil {
 		return nil
 	}
 	return Require(ctx, others)
+}
+
+// WithOwnScope returns ctx for a route at which the scope own starts work.
+func WithOwnScope(ctx context.Context, own keys.Scope) context.Context {
+	return context.WithValue(ctx, ownScopeKey{}, own)
 }
 
 // For returns ctx with another claim for whom the caller asks, if it is not empty.

@@ -108,6 +108,19 @@ func (p *patient) Write(text []byte) (int, error) {
 	if !escape.IsJSON(p.Header().Get("Content-Type")) {
 		return p.ResponseWriter.Write(text)
 	}
+	for part := range slices.Chunk(text, escapeChunk) {
+		if err := p.writeEscaped(part); err != nil {
+			return 0, err
+		}
+	}
+	return len(text), nil
+}
+
+// escapeChunk is how many bytes are escaped at once. Their copy may be six times as long.
+const escapeChunk = 64 << 10
+
+// writeEscaped writes text, but keeps a character that is cut at its end for the next call.
+func (p *patient) writeEscaped(text []byte) error {
 	all := text
 	if len(p.half) > 0 {
 		all = append(p.half, text...)
@@ -122,10 +135,8 @@ func (p *patient) Write(text []byte) (int, error) {
 		}
 	}
 	p.half = slices.Clone(all[end:])
-	if _, err := p.ResponseWriter.Write(escape.JSON(all[:end])); err != nil {
-		return 0, err
-	}
-	return len(text), nil
+	_, err := p.ResponseWriter.Write(escape.JSON(all[:end]))
+	return err
 }
 
 // finish writes what is left of an answer that ends within a character.

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -60,11 +61,38 @@ func (s *Stream) Send(kind, id string, event any) error {
 		_, err = s.w.Write(append(data, '\n'))
 		return err
 	}
+	_, err = fmt.Fprintf(s.w, "%s%s\n\n", eventHead(kind, id), data)
+	return err
+}
+
+// SendWith is Send for an object that gets one more member, whose value is JSON already. It makes no copy of
+// that value.
+func (s *Stream) SendWith(kind, id string, event any, name string, value []byte) error {
+	data, err := json.Marshal(event)
+	if err != nil {
+		return fmt.Errorf("encode event: %w", err)
+	}
+	if !json.Valid(value) || bytes.ContainsAny(value, "\r\n") {
+		return fmt.Errorf("encode event: %s is not one line of JSON", name)
+	}
+	head, tail := fmt.Sprintf("%s,%q:", data[:len(data)-1], name), "}\n"
+	if !s.lines {
+		head, tail = eventHead(kind, id)+head, "}\n\n"
+	}
+	for _, part := range [][]byte{[]byte(head), value, []byte(tail)} {
+		if _, err := s.w.Write(part); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// eventHead returns what stands before the data of a server-sent event.
+func eventHead(kind, id string) string {
 	if id != "" {
 		id = "id: " + id + "\n"
 	}
-	_, err = fmt.Fprintf(s.w, "%sevent: %s\ndata: %s\n\n", id, oneLine.Replace(kind), data)
-	return err
+	return id + "event: " + oneLine.Replace(kind) + "\ndata: "
 }
 
 // oneLine keeps what another node wrote from being taken for more events.

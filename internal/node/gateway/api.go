@@ -16,11 +16,14 @@ import (
 // apiVersion is the member "api" of documents.
 const apiVersion = "v1"
 
+// pathContexts is where the routes of contexts begin.
+const pathContexts = "/v1/contexts"
+
 // A runInput says what to run.
 type runInput struct {
 	Name       string `path:"name" doc:"Name of the actor. If several have it, the newest is used."`
 	Endpoint   string `path:"endpoint" doc:"Name of the endpoint."`
-	Key        string `header:"Idempotency-Key" maxLength:"255" doc:"A call that is repeated with the same key within an hour runs nothing and gets the first answer again, unless it is certain that the work had not begun. Not for endpoints that stream, unless they start a run."`
+	Key        string `header:"Idempotency-Key" maxLength:"255" doc:"Each owner has keys of their own. A call that is repeated with the same key within an hour runs nothing and gets the first answer again, unless it is certain that the work had not begun. Not for endpoints that stream, unless they start a run."`
 	Prefer     string `header:"Prefer" doc:"wait=10 gives the work 10 seconds. Of this and the next two headers, the shortest time counts. respond-async starts a run, and answers with 202 as soon as the work has begun; wait is then ignored."`
 	Timeout    string `header:"X-Request-Timeout" doc:"How long the work may take, like 2.5s."`
 	GRPC       string `header:"Grpc-Timeout" doc:"How long the work may take, in the format of gRPC: 500m is 500 ms."`
@@ -42,19 +45,22 @@ type Claim struct {
 // A Context is a request that runs something.
 type Context struct {
 	Context  string    `json:"context"`
-	Actor    string    `json:"actor"`
+	Actor    string    `json:"actor" doc:"Empty if the work waits at another gateway."`
 	Endpoint string    `json:"endpoint"`
 	Stream   bool      `json:"stream" doc:"Whether it accepts messages."`
 	Waiting  bool      `json:"waiting" doc:"Whether it waits for a free worker."`
-	Client   string    `json:"client" doc:"Address of the client."`
+	Client   string    `json:"client" doc:"Address of the client, if this gateway knows it."`
 	By       string    `json:"by" doc:"Name in the client's token, and after a slash for whom it asks."`
-	Since    time.Time `json:"since"`
+	Since    time.Time `json:"since,omitzero" doc:"Only for requests to this gateway."`
+	Node     string    `json:"node,omitempty" doc:"The node that has the request or run, unless it is a request to this gateway."`
 }
 
-// Contexts lists what runs through the gateway, the oldest first.
+// Contexts lists what runs through the gateway, the oldest first, and then an owner's work on other nodes.
 type Contexts struct {
 	API      string    `json:"api" enum:"v1"`
 	Contexts []Context `json:"contexts"`
+	More     bool      `json:"more,omitempty" doc:"Whether more work runs on other nodes than is listed."`
+	Doubt    string    `json:"doubt,omitempty" doc:"Why work on other nodes may be missing."`
 }
 
 // Sent says how many messages were sent.
@@ -103,9 +109,19 @@ func (g *Gateway) register(api huma.API) {
 		return direct(func(w http.ResponseWriter, r *http.Request) error { return g.run(w, r, in) })
 	})
 	huma.Register(api, operation("cancel-actor", http.MethodDelete, "/v1/actors/{name}", "Cancel an actor with all its tasks", 403, 404, 502, 503), g.cancelActor)
-	huma.Register(api, operation("list-contexts", http.MethodGet, "/v1/contexts", "List what runs through this gateway"), g.listContexts)
+	list := operation("list-contexts", http.MethodGet, pathContexts, "List what runs through this gateway, or all work of one owner", 403)
+	list.Description = "A token with the scope observe lists everyone's work. One with the scope call lists that of its owner."
+	huma.Register(api, list, g.listContexts)
+	cancelAll := operation("cancel-owner", http.MethodDelete, pathContexts, "Cancel all work of one owner, wherever it runs", 403, 503)
+	cancelAll.Description = "It cancels requests, also those that wait, and runs. A token with the scope call may cancel the work of its owner. " +
+		"The answer comes when the work has ended, or after 30 seconds. Status 503 with the code in-doubt means that a node does not answer, so some work may go on."
+	cancelAll.Responses = map[string]*huma.Response{"202": {
+		Description: "The work is canceled, and still cleans up.",
+		Content:     map[string]*huma.MediaType{web.JSON: schemaOf(api, reflect.TypeFor[CanceledWork]())},
+	}}
+	huma.Register(api, cancelAll, g.cancelOwner)
 	cancel := operation("cancel-context", http.MethodDelete, "/v1/contexts/{id}", "Cancel a context, wherever it runs", 403, 404, 409, 502, 503)
-	cancel.Description = "The answer comes when the work has ended, with all of its processes, or after 30 seconds. " +
+	cancel.Description = "A token with the scope call may cancel the work of its owner. The answer comes when the work has ended, with all of its processes, or after 30 seconds. " +
 		"Status 404 means that it does not run. Status 503 with the code in-doubt means that a node which may have the work does not answer."
 	cancel.Responses = map[string]*huma.Response{"202": {
 		Description: "The work is canceled, and still cleans up.",

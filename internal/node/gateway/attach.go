@@ -84,7 +84,7 @@ func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journa
 		f.Run = &end.Run
 	}
 	out := to.open()
-	_ = errors.Join(out.Send(f.Type, id, f), out.Flush()) // The client is gone if it fails.
+	_ = errors.Join(f.send(out, id), out.Flush()) // The client is gone if it fails.
 }
 
 // reader returns what writes the frames of a run to the client.
@@ -94,7 +94,7 @@ func (r *reply) reader() runs.Reader {
 		if f.Seq > 0 {
 			id = strconv.FormatUint(f.Seq, 10)
 		}
-		return r.j.write(func() error { return r.open().Send(f.Type, id, f) })
+		return r.j.write(func() error { return f.send(r.open(), id) })
 	}
 	flush := func() error { return r.j.write(r.open().Flush) }
 	return runs.Reader{

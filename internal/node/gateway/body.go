@@ -5,87 +5,114 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"net/http"
-	"sync"
+	"runtime/debug"
+	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
-// A memory bounds what the bodies of all requests take together.
-type memory struct {
-	max int64
+// How many bytes of memory one byte of a body becomes: in the request, in the message that is made of it, and
+// in an answer of the same size. An actor on the same node makes further copies for a moment, so bodies get only a
+// quarter of a node's memory. TestMemory in e2e checks these numbers against a real limit.
+const (
+	costBytes = 2
+	costJSON  = 4 // Also of CBOR, unless its JSON is much longer.
+	costRun   = 6 // The keeper of a run holds the argument, too.
+	costMCP   = 8
 
-	mu   sync.Mutex // Guards used.
-	used int64
-}
+	// costValue is how many bytes a value in a message of MCP takes besides its text. Schemas are checked on a tree of values.
+	costValue = 200
+)
 
-// take adds size to what is used, and reports whether it fits.
-func (m *memory) take(size int64) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.used+size > m.max {
-		return false
-	}
-	m.used += size
-	return true
-}
-
-// A body is what a client sends with its request. It counts in memory until free.
+// A body is what a client sends with its request. It counts in the gateway's memory until free.
 type body struct {
-	memory *memory
-	size   int64 // What it takes of memory.
-	data   bytes.Buffer
-	client io.Reader
-	more   func() error // Gives the client more time.
+	g     *Gateway
+	owner string
+	// unmetered is up to how many bytes read takes no memory. The caller calls count if it wants that.
+	unmetered int64
+
+	data []byte
+	held int64 // What it has taken of the memory.
+}
+
+func (g *Gateway) newBody(r *http.Request) *body {
+	return &body{g: g, owner: ownerOf(web.Caller(r.Context()))}
 }
 
 // pace is how many bytes a client must send within [web.BodyTimeout].
 const pace = 4 << 20
 
-// grow takes size more bytes of memory, or returns a problem if there are too few. No
-// body takes more than seven eighths, even if it needs more: otherwise a large one could
-// not run while any other does.
-func (b *body) grow(size int64) error {
-	if size = min(size, b.memory.max*7/8-b.size); b.memory.take(size) {
-		b.size += size
+// count notes that b takes that much memory in all. It returns a problem if that is too much now, or ever.
+//
+// No body holds more than seven eighths of the memory, even if it needs more. Otherwise a large body
+// could not run while any other does.
+func (b *body) count(cost int64) error {
+	memory := &b.g.memory
+	if cost > b.g.cfg.maxCost() {
+		return tooCostly(cost, b.g.cfg.maxCost(), "request", "limits.http_memory")
+	}
+	if memory.perOwner > 0 && cost > memory.perOwner {
+		return tooCostly(cost, memory.perOwner, "owner", "limits.owner_memory")
+	}
+	most := memory.max / 8 * 7
+	more := min(cost, most) - b.held
+	if more <= 0 {
 		return nil
 	}
-	return web.Problemf(http.StatusTooManyRequests, "busy", "no memory is left for this body: all bodies together may take %d MiB", b.memory.max>>20).
-		WithHint("try again in a moment, or use another node; node run --http-memory sets the limit").WithRetry(1)
+	switch memory.take(b.owner, more) {
+	case overOwner:
+		return web.Problemf(http.StatusTooManyRequests, codeBusy, "no memory is left for this body: the bodies of %s together may take %s", b.owner, size(memory.perOwner)).
+			WithHint("try again when one of these requests has ended; the operator sets the limit with limits.owner_memory").WithRetry(1)
+	case overTotal:
+		return web.Problemf(http.StatusTooManyRequests, codeBusy, "no memory is left for this body: all bodies together may take %s", size(memory.max)).
+			WithHint("try again in a moment, or use another node; node run --http-memory sets the limit").WithRetry(1)
+	case noExcess:
+	}
+	if b.held += more; b.held == most {
+		debug.FreeOSMemory() // The copies of the last such body may not have been collected yet, and both do not fit.
+	}
+	return nil
+}
+
+func tooCostly(cost, limit int64, of, setting string) error {
+	return web.Problemf(http.StatusRequestEntityTooLarge, "too-large", "this body would take %s of memory with its copies, and one %s may take %s", size(cost), of, size(limit)).
+		WithHint("send less at once, or ask the operator to raise " + setting)
+}
+
+// size returns a number of bytes for people, rounded up.
+func size(n int64) string {
+	if n < 1<<20 {
+		return fmt.Sprintf("%d bytes", n)
+	}
+	return fmt.Sprintf("%d MiB", (n-1)>>20+1)
 }
 
 // free gives the memory back.
 func (b *body) free() {
-	b.memory.mu.Lock()
-	defer b.memory.mu.Unlock()
-	b.memory.used -= b.size
-	b.size = 0
+	b.g.memory.give(b.owner, b.held)
+	b.held, b.data = 0, nil
 }
 
-// read reads the body of r, which may have limit bytes. One that announces more is
-// refused before it is read. The caller frees b, also after an error.
+// read reads the body of r, which may have limit bytes, and counts cost for each byte. A body that announces too
+// many is refused before it is read. The caller frees b, also after an error.
 //
 // Only a body that has been read to its end, without a deadline for further reads,
 // lets net/http notice that the client is gone.
-func (b *body) read(w http.ResponseWriter, r *http.Request, limit int64) error {
+func (b *body) read(w http.ResponseWriter, r *http.Request, limit, cost int64) error {
 	tooLarge := web.Problemf(http.StatusRequestEntityTooLarge, "too-large", "the body has more than %d bytes", limit).WithHint("send less at once")
 	if r.ContentLength > limit {
 		return tooLarge
 	}
-	if size := r.ContentLength; size > 0 {
-		if err := b.grow(size); err != nil {
-			return err
-		}
-		b.data.Grow(int(size) + bytes.MinRead) // So that it is not copied to a larger place.
-	}
-	b.client = http.MaxBytesReader(w, r.Body, limit)
-	control := http.NewResponseController(w)
-	b.more = func() error { return control.SetReadDeadline(time.Now().Add(web.BodyTimeout)) }
-	_, err := b.data.ReadFrom(b)
+	client := &pacedReader{from: http.MaxBytesReader(w, r.Body, limit), control: http.NewResponseController(w)}
+	// Checks before this may have used up the time. The client is gone if it fails.
+	_ = client.control.SetReadDeadline(time.Now().Add(web.BodyTimeout))
+	err := b.fill(client, r.ContentLength, cost)
 	if err == nil {
-		err = control.SetReadDeadline(time.Time{})
+		err = client.control.SetReadDeadline(time.Time{})
 	}
 	if _, isProblem := errors.AsType[*web.Problem](err); err == nil || isProblem {
 		return err
@@ -96,41 +123,92 @@ func (b *body) read(w http.ResponseWriter, r *http.Request, limit int64) error {
 	return web.Problemf(http.StatusBadRequest, "body", "the body did not arrive: %v", err).WithHint(fmt.Sprintf("send all of it, or at least 4 MiB, within %v", web.BodyTimeout))
 }
 
-// Read implements [io.Reader] for what the client sends. It takes memory for what was
-// not announced.
-func (b *body) Read(p []byte) (n int, err error) {
-	n, err = b.client.Read(p)
-	if before := b.data.Len(); err == nil && before/pace < (before+n)/pace {
-		err = b.more()
-	}
-	if more := int64(b.data.Len()+n) - b.size; more > 0 {
-		if err := b.grow(more); err != nil {
-			return n, err
+// fill reads client to its end. length is negative if it is not known. Then the body is read in
+// chunks, since a buffer that doubles would take memory that is not counted.
+func (b *body) fill(client io.Reader, length, cost int64) error {
+	var chunks [][]byte
+	for total := int64(0); ; {
+		next := min(max(512, total), 1<<20)
+		if total == 0 && length >= 0 {
+			next = length + 1 // With room to read the end.
 		}
+		if known := max(total, length); known > b.unmetered {
+			if err := b.count(known * cost); err != nil {
+				return err
+			}
+		}
+		chunk, err := readChunk(client, make([]byte, next))
+		chunks, total = append(chunks, chunk), total+int64(len(chunk))
+		if err != nil && err != io.EOF { //nolint:errorlint // Readers do not wrap it.
+			return err
+		}
+		if err == nil {
+			continue
+		}
+		if b.data = chunks[0]; len(chunks) > 1 {
+			b.data = bytes.Join(chunks, nil)
+		}
+		if total > b.unmetered {
+			return b.count(total * cost)
+		}
+		return nil
+	}
+}
+
+// readChunk reads until buf is full, or there is an error. Unlike [io.ReadFull], it tells the end of a body
+// from a connection that was cut.
+func readChunk(r io.Reader, buf []byte) (_ []byte, err error) {
+	filled := 0
+	for n := 0; filled < len(buf) && err == nil; filled += n {
+		n, err = r.Read(buf[filled:])
+	}
+	return buf[:filled], err
+}
+
+// A pacedReader gives a client more time for each [pace] bytes that it has sent.
+type pacedReader struct {
+	from    io.Reader
+	control *http.ResponseController
+	total   int
+}
+
+// Read implements [io.Reader].
+func (p *pacedReader) Read(buf []byte) (n int, err error) {
+	n, err = p.from.Read(buf)
+	if p.total += n; err == nil && (p.total-n)/pace < p.total/pace {
+		err = p.control.SetReadDeadline(time.Now().Add(web.BodyTimeout))
 	}
 	return n, err
 }
 
-// values returns the JSON values in b: one, or with lines one in each line. There may
-// be none. They count as memory of b.
-func (b *body) values(lines bool) (all []value.JSON, err error) {
-	text := b.data.Bytes()
-	if err := b.grow(int64(len(text))); err != nil {
-		return nil, err
-	}
-	parts := [][]byte{text}
-	if lines {
-		parts = bytes.Split(text, []byte("\n"))
-	}
-	for _, part := range parts {
-		if len(bytes.TrimSpace(part)) == 0 {
-			continue
+// values returns the JSON values in data: one, or with lines one in each line. There may be none. It ends with the
+// first error. Each value is made when it is needed: a list of short lines would take many times their size.
+func values(data []byte, lines bool) iter.Seq2[value.JSON, error] {
+	return func(yield func(value.JSON, error) bool) {
+		parts := slices.Values([][]byte{data})
+		if lines {
+			parts = bytes.Lines(data)
 		}
-		v, err := value.ParseJSON(part)
-		if err != nil {
-			return nil, web.Problemf(http.StatusBadRequest, "json", "%v", err).WithHint(`send one JSON value: a string needs its quotes, like "hello"`)
+		number := 0
+		for part := range parts {
+			if number++; len(bytes.TrimSpace(part)) == 0 {
+				continue
+			}
+			v, err := value.ParseJSON(part)
+			if err != nil && lines {
+				err = fmt.Errorf("line %d: %w", number, err)
+			}
+			if err != nil {
+				yield(nil, notJSON(err))
+				return
+			}
+			if !yield(v, nil) {
+				return
+			}
 		}
-		all = append(all, v)
 	}
-	return all, nil
+}
+
+func notJSON(err error) error {
+	return web.Problemf(http.StatusBadRequest, "json", "%v", err).WithHint(`send one JSON value: a string needs its quotes, like "hello"`)
 }

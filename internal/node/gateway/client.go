@@ -63,6 +63,14 @@ func (c *Client) CancelID(ctx context.Context, id string, why Why) (answer Cance
 	return answer, err
 }
 
+// CancelOwner cancels all work of owner.
+func (c *Client) CancelOwner(ctx context.Context, owner string, why Why) (answer CanceledWork, err error) {
+	query := why.query()
+	query.Set("by", owner)
+	err = c.delete(ctx, pathContexts, query, &answer)
+	return answer, err
+}
+
 // CancelRun cancels a run, and returns it when it has ended.
 func (c *Client) CancelRun(ctx context.Context, id string, why Why) (run journal.Run, err error) {
 	err = c.delete(ctx, pathRuns+"/"+url.PathEscape(id), why.query(), &run)

@@ -9,17 +9,10 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	tokens "github.com/tandem-actors/tandem/internal/keys"
 	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/journal"
 )
-
-func (g *Gateway) listContexts(context.Context, *struct{}) (*output[Contexts], error) {
-	list := Contexts{apiVersion, []Context{}}
-	for _, j := range g.jobs.list() {
-		list.Contexts = append(list.Contexts, Context{j.id.String(), j.actor, j.endpoint, j.isStream(), !j.given.Load(), j.client, j.by, j.since.UTC()})
-	}
-	return &output[Contexts]{list}, nil
-}
 
 // A Why is the reason for a cancel.
 type Why struct {
@@ -42,6 +35,11 @@ func (y Why) Cause() error {
 		return cluster.Kill(y.reason())
 	}
 	return y.reason()
+}
+
+// canceledBy returns the cancel by that canceller.
+func (y Why) canceledBy(by identity.ActorID) *cluster.Canceled {
+	return &cluster.Canceled{Canceller: by, Cause: y.reason(), Wave: identity.New(), Kill: y.Kill}
 }
 
 type cancelActorInput struct {
@@ -131,6 +129,9 @@ func (g *Gateway) cancelContext(ctx context.Context, in *cancelContextInput) (*c
 	}
 	ctx, stop := context.WithTimeout(context.WithoutCancel(named(ctx, n)), endTimeout) // People press Stop and close the page.
 	defer stop()
+	if err := g.mayCancel(ctx, n, in.ID); err != nil {
+		return nil, err
+	}
 	by, _ := cluster.Self(ctx)
 	id, hasEnded, err := g.stopID(ctx, n, in.ID, in.Why)
 	if err != nil {
@@ -141,6 +142,26 @@ func (g *Gateway) cancelContext(ctx context.Context, in *cancelContextInput) (*c
 		out.Status, out.Body.Ending = http.StatusAccepted, true
 	}
 	return out, nil
+}
+
+// mayCancel returns nil if the client may cancel everything, or if it has started what has that id.
+func (g *Gateway) mayCancel(ctx context.Context, n *cluster.Node, id string) error {
+	refusal := web.Require(ctx, tokens.Cancel)
+	if refusal == nil {
+		return nil
+	}
+	if web.Owner(ctx) == "" || web.Require(ctx, tokens.Call) != nil {
+		return refusal
+	}
+	switch j, err := g.jobs.find(id); {
+	case err == nil && web.RequireOwner(ctx, j.by, tokens.Cancel) == nil:
+		return nil
+	case err == nil:
+		return refusal
+	case !journal.IsID(id):
+		return err
+	}
+	return requireOwn(ctx, n, id, refusal)
 }
 
 // stopID cancels what has an id that ends with id, and waits for its end until ctx is done. It returns the
@@ -169,7 +190,7 @@ func (g *Gateway) stopID(ctx context.Context, n *cluster.Node, id string, why Wh
 // cancel cancels the work of j in the name that ctx has, and waits for its end until ctx is done.
 func (j *job) cancel(ctx context.Context, why Why) (hasEnded bool, err error) {
 	by, _ := cluster.Self(ctx)
-	j.stop(&cluster.Canceled{Canceller: by, Cause: why.reason(), Wave: identity.New(), Kill: why.Kill})
+	j.stop(why.canceledBy(by))
 	if !j.given.Load() { // No actor will get it any more.
 		return true, nil
 	}

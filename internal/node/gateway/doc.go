@@ -3,7 +3,8 @@
 //
 //	POST   /v1/actors/{name}/{endpoint}   run an endpoint
 //	DELETE /v1/actors/{name}              cancel an actor
-//	GET    /v1/contexts                   list what runs through this gateway
+//	GET    /v1/contexts                   list what runs through this gateway, or all work of an owner
+//	DELETE /v1/contexts?by={owner}        cancel all work of an owner
 //	POST   /v1/contexts/{id}/messages     send values to a running stream
 //	DELETE /v1/contexts/{id}              cancel what a request runs
 //	GET    /v1/runs, /v1/runs/{id}        list runs, show one
@@ -19,6 +20,8 @@
 // When a client disconnects, or closes its half of the connection, its work is canceled
 // at once. Each request acts as an actor of its own, with the name in the client's token,
 // so whoever is canceled learns who did it. The id is in the header X-Tandem-Context.
+//
+// That name also owns the work. With the scope call, a token lists, feeds and cancels only the work of its owner.
 //
 // With X-Tandem-Unattended or Prefer: respond-async, a request starts a run instead, which
 // outlives the request and the gateway; see package runs.
@@ -36,8 +39,9 @@
 //	requests that read or await runs     likewise
 //	body of a request                    64 MiB (Config.MaxBody), else 413; 4 MiB of it within 5 s, else 400
 //	body of bytes or CBOR                also what the node's MaxMessage allows
-//	all bodies with their decoded values 64 MiB (Config.MaxMemory), then 429
+//	all bodies with their copies         128 MiB (Config.MaxMemory), then 429; see body.go
+//	requests and bodies of one owner     none (Config.OwnerRequests, Config.OwnerMemory)
 //	a call                               an hour (Config.MaxWait), or less if its headers say so; then 504
 //	one write to a client                10 s, then its work is canceled
-//	answers kept for an Idempotency-Key  1024 (Config.MaxKeys), 64 MiB, an hour; the oldest go first
+//	answers kept for an Idempotency-Key  1024 (Config.MaxKeys), 64 MiB, an hour; see keys.go
 package gateway

@@ -34,10 +34,15 @@ type Config struct {
 	// MaxBody is how many bytes the body of a request may have. If zero, 64 MiB. Bytes and
 	// CBOR must also fit into a message of the cluster.
 	MaxBody int64
-	// MaxMemory is how many bytes the bodies of all requests may take together, with the
-	// values decoded from them, until their work has ended. Clients that would exceed it
-	// get status 429. If zero, 64 MiB.
+	// MaxMemory is how many bytes the bodies of all requests may take together, with all
+	// that is made of them, until they are answered. Clients that would exceed it
+	// get status 429. If zero, 128 MiB, or a quarter of MemoryLimit if that is less.
 	MaxMemory int64
+	// MemoryLimit is how many bytes the whole process may take. Zero means that it has no limit.
+	MemoryLimit int64
+	// OwnerRequests and OwnerMemory are MaxContexts and MaxMemory for each owner. Zero means no limit.
+	OwnerRequests int
+	OwnerMemory   int64
 	// MaxWait is how long a call may take. Its request may ask for less. If zero, an hour.
 	// A stream may last as long as its client reads.
 	MaxWait time.Duration
@@ -57,10 +62,35 @@ type Config struct {
 	Logger *slog.Logger
 }
 
+const (
+	defaultMaxBody = 64 << 20
+	defaultMemory  = 128 << 20 // With that, a node fits into 256 MiB.
+)
+
+// share returns most, or that part of MemoryLimit if it is less.
+func (c Config) share(part, most int64) int64 {
+	if c.MemoryLimit > 0 {
+		return min(most, c.MemoryLimit/part)
+	}
+	return most
+}
+
+// maxCost returns how much memory one body may take. A body that needs more than MaxMemory runs without
+// other large ones.
+func (c Config) maxCost() int64 {
+	switch {
+	case c.MemoryLimit > 0:
+		return max(c.MaxMemory, c.MemoryLimit/4)
+	case c.MaxBody > defaultMaxBody: // The operator has asked for such bodies.
+		return max(c.MaxMemory, costJSON*c.MaxBody)
+	}
+	return max(c.MaxMemory, defaultMemory)
+}
+
 func (c Config) withDefaults() Config {
 	c.MaxContexts = cmp.Or(c.MaxContexts, 1024)
-	c.MaxBody = cmp.Or(c.MaxBody, 64<<20)
-	c.MaxMemory = cmp.Or(c.MaxMemory, 64<<20)
+	c.MaxBody = cmp.Or(c.MaxBody, defaultMaxBody)
+	c.MaxMemory = cmp.Or(c.MaxMemory, c.share(4, defaultMemory))
 	c.MaxWait = cmp.Or(c.MaxWait, time.Hour)
 	c.Heartbeat = cmp.Or(c.Heartbeat, web.Heartbeat)
 	c.MaxKeys = cmp.Or(c.MaxKeys, 1024)
@@ -81,8 +111,8 @@ type Gateway struct {
 	jobs    jobs
 	readers jobs // Requests that read or await runs.
 	keys    keys
-	memory  memory
-	sends   chan struct{} // Holds an element for each request that sends messages.
+	memory  quota // Bytes for bodies.
+	sends   quota // Requests that send messages.
 
 	draining   context.Context // Done when work may not wait for a worker any more.
 	refuse     context.CancelFunc
@@ -92,13 +122,14 @@ type Gateway struct {
 // New returns a gateway. It does not listen before Serve, and runs nothing before Use.
 func New(cfg Config) *Gateway {
 	g := &Gateway{cfg: cfg.withDefaults()}
-	g.sends = make(chan struct{}, g.cfg.MaxContexts)
-	g.jobs.max, g.readers.max = g.cfg.MaxContexts, g.cfg.MaxContexts
+	for _, q := range []*quota{&g.jobs.slots, &g.readers.slots, &g.sends} {
+		q.max, q.perOwner = int64(g.cfg.MaxContexts), int64(g.cfg.OwnerRequests)
+	}
 	g.jobs.isWork = true
 	g.draining, g.refuse = context.WithCancel(context.Background())
 	g.background.init(g.cfg.MaxContexts)
-	g.keys.max = g.cfg.MaxKeys
-	g.memory.max = g.cfg.MaxMemory
+	g.keys.max, g.keys.maxBytes = g.cfg.MaxKeys, int(g.cfg.share(8, maxKeyBytes))
+	g.memory.max, g.memory.perOwner = g.cfg.MaxMemory, g.cfg.OwnerMemory
 	mux := http.NewServeMux()
 	g.register(web.NewAPI(mux, "Tandem gateway", g.cfg.Version,
 		"Runs endpoints of actors in a Tandem cluster, for programs in any language. When a client disconnects, its work is canceled."))
@@ -123,6 +154,9 @@ func scopeOf(r *http.Request) tokens.Scope {
 
 // checksScopes reports whether the handler of r decides which scope it needs.
 func checksScopes(r *http.Request) bool {
+	if r.URL.Path == pathContexts || r.Method == http.MethodDelete && strings.HasPrefix(r.URL.Path, pathContexts+"/") {
+		return true
+	}
 	return r.URL.Path == pathMCP || r.URL.Path == pathRuns || strings.HasPrefix(r.URL.Path, pathRuns+"/")
 }
 

@@ -28,7 +28,7 @@ var (
 
 // jobs are the requests that run something.
 type jobs struct {
-	max    int
+	slots  quota
 	isWork bool // They run work, so all nodes can cancel them by their ids.
 
 	mu     sync.Mutex // Guards what follows.
@@ -50,6 +50,7 @@ type job struct {
 	stop        context.CancelCauseFunc // Ends the work.
 	release     func()                  // Ends what [cluster.Node.BeginRequest] began, if anything.
 	killOnLeave bool                    // A disconnect leaves the work no time to clean up.
+	isCancel    bool                    // It only cancels other work, so it needs no slot.
 	given       atomic.Bool             // An actor has got the work.
 	over        chan struct{}           // Closed when the work has ended.
 	failure     error                   // Of the work; to be read after over.
@@ -73,12 +74,15 @@ func (j *jobs) begin(ctx context.Context, n *cluster.Node, one *job) (_ *job, er
 	switch {
 	case j.closed != nil:
 		return nil, j.closed
-	case len(j.all) >= j.max:
-		return nil, web.Problemf(http.StatusTooManyRequests, "busy", "%d requests are running, which is the limit", len(j.all)).WithRetry(1)
 	case j.all[one.id] != nil:
 		return nil, web.Problemf(http.StatusConflict, "id-running", "a request with this id is still running")
 	case j.all == nil:
 		j.all = make(map[identity.UUID]*job)
+	}
+	if !one.isCancel {
+		if err := j.slots.takeRequest(ownerOf(one.by), "running"); err != nil {
+			return nil, err
+		}
 	}
 	if unwatch, _ := j.ended.take(one.id, one.since); unwatch != nil { // The client uses the id again.
 		unwatch()
@@ -86,6 +90,7 @@ func (j *jobs) begin(ctx context.Context, n *cluster.Node, one *job) (_ *job, er
 	if ctx = context.WithoutCancel(ctx); !j.isWork {
 		ctx = n.As(ctx, one.by, one.id)
 	} else if ctx, one.release, err = n.BeginRequest(ctx, one.by, one.id); err != nil {
+		j.freeSlot(one)
 		return nil, web.Problemf(http.StatusConflict, "id-running", "%v", err)
 	}
 	one.ctx, one.stop = context.WithCancelCause(ctx)
@@ -137,9 +142,16 @@ func (j *jobs) end(one *job) {
 	defer j.mu.Unlock()
 	if j.all[one.id] == one {
 		delete(j.all, one.id)
+		j.freeSlot(one)
 	}
 	one.release()
 	one.stop(nil)
+}
+
+func (j *jobs) freeSlot(one *job) {
+	if !one.isCancel {
+		j.slots.give(ownerOf(one.by), 1)
+	}
 }
 
 // answered notes that the MCP call with that id has been answered. unwatch may be nil.

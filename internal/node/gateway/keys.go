@@ -10,39 +10,46 @@ import (
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
-// How long answers are kept, and how many bytes of them.
+// How long answers are kept, and how many bytes of them at most.
 const (
 	keyTime     = time.Hour
 	maxKeyBytes = 64 << 20
 )
 
-// keys keep the answers to requests with an Idempotency-Key, so that a repeated request
-// runs nothing twice. When there are too many, the oldest answers are dropped. Requests
-// that still run are kept.
+// keys keep the answers to requests with an Idempotency-Key, so that a repeated request runs nothing twice.
+// When there are too many, the owner who has most loses the oldest answer. So nobody can make another's work run
+// twice by filling the table. Requests that still run are kept.
 type keys struct {
-	max int
+	max, maxBytes int
 
 	mu    sync.Mutex // Guards what follows.
-	all   map[string]*list.Element
-	order list.List // Of *attempt, the oldest first.
-	bytes int       // Of their answers.
+	all   map[key]*list.Element
+	order list.List        // Of *attempt, the oldest first.
+	bytes int              // Of their answers.
+	kept  map[string]usage // The answers of each owner.
 }
+
+// A key is an Idempotency-Key. Each owner has keys of their own.
+type key struct{ owner, text string }
+
+// A usage counts answers.
+type usage struct{ count, bytes int }
 
 // An attempt is a request with a key.
 type attempt struct {
-	key     string
+	key     key
 	request [sha256.Size]byte // Hash of the request.
 	at      time.Time
 	answer  *answer // nil while it runs.
 }
 
-// begin returns the answer kept for key. If it is nil, the caller runs the request, and
+// begin returns the answer kept for id. If it is nil, the caller runs the request, and
 // then calls end. The error says that the first request still runs, or was another one.
-func (k *keys) begin(key string, request [sha256.Size]byte, now time.Time) (*answer, error) {
+func (k *keys) begin(id key, request [sha256.Size]byte, now time.Time) (*answer, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.trim(k.max, now)
-	if e, ok := k.all[key]; ok {
+	k.expire(now)
+	if e, ok := k.all[id]; ok {
 		a := e.Value.(*attempt)
 		switch {
 		case a.request != request:
@@ -54,50 +61,76 @@ func (k *keys) begin(key string, request [sha256.Size]byte, now time.Time) (*ans
 		}
 		return a.answer, nil
 	}
-	if k.trim(k.max-1, now); len(k.all) >= k.max {
-		return nil, web.Problemf(http.StatusTooManyRequests, "busy", "%d requests with an Idempotency-Key are running, which is the limit", len(k.all)).WithRetry(1)
+	if len(k.all) >= k.max && !k.evict(func(u usage) int { return u.count }) {
+		return nil, web.Problemf(http.StatusTooManyRequests, codeBusy, "%d requests with an Idempotency-Key are running, which is the limit", len(k.all)).WithRetry(1)
 	}
 	if k.all == nil {
-		k.all = make(map[string]*list.Element)
+		k.all, k.kept = make(map[key]*list.Element), make(map[string]usage)
 	}
-	k.all[key] = k.order.PushBack(&attempt{key: key, request: request, at: now})
+	k.all[id] = k.order.PushBack(&attempt{key: id, request: request, at: now})
 	return nil, nil
 }
 
 // end keeps the answer to a request that begin let run. If a is nil, the key can be used
 // again.
-func (k *keys) end(key string, a *answer) {
+func (k *keys) end(id key, a *answer) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	e := k.all[key]
+	e := k.all[id]
 	if a == nil {
 		k.forget(e)
 		return
 	}
+	if len(a.body) > k.maxBytes {
+		a = &answer{problem: web.Problemf(http.StatusConflict, "key-done", "the first request with this Idempotency-Key has succeeded, but its result of %s was too large to keep", size(int64(len(a.body)))).
+			WithHint("to run the work again, use a new key")}
+	}
 	e.Value.(*attempt).answer = a
-	k.bytes += len(a.body)
-	k.trim(k.max, time.Time{})
+	k.add(id.owner, 1, len(a.body))
+	for k.bytes > k.maxBytes {
+		k.evict(func(u usage) int { return u.bytes })
+	}
 }
 
-// trim drops answers that are too old at now, and more of the oldest ones while there are
-// too many bytes or more than limit keys.
-func (k *keys) trim(limit int, now time.Time) {
-	for e := k.order.Front(); e != nil; {
-		a, next := e.Value.(*attempt), e.Next()
-		if len(k.all) <= limit && k.bytes <= maxKeyBytes && now.Sub(a.at) < keyTime {
-			return
-		}
-		if a.answer != nil {
+// expire drops the answers that are too old at now.
+func (k *keys) expire(now time.Time) {
+	for e := k.order.Front(); e != nil && now.Sub(e.Value.(*attempt).at) >= keyTime; {
+		next := e.Next()
+		if e.Value.(*attempt).answer != nil {
 			k.forget(e)
 		}
 		e = next
 	}
 }
 
+// evict drops the oldest answer of the owner with the highest weight. It reports false if there is no answer.
+func (k *keys) evict(weight func(usage) int) bool {
+	most := 0
+	for _, u := range k.kept {
+		most = max(most, weight(u))
+	}
+	for e := k.order.Front(); e != nil; e = e.Next() {
+		if a := e.Value.(*attempt); a.answer != nil && weight(k.kept[a.key.owner]) == most {
+			k.forget(e)
+			return true
+		}
+	}
+	return false
+}
+
 func (k *keys) forget(e *list.Element) {
 	a := k.order.Remove(e).(*attempt)
 	delete(k.all, a.key)
 	if a.answer != nil {
-		k.bytes -= len(a.answer.body)
+		k.add(a.key.owner, -1, -len(a.answer.body))
+	}
+}
+
+// add changes the usage of owner.
+func (k *keys) add(owner string, count, bytes int) {
+	u := k.kept[owner]
+	k.kept[owner] = usage{u.count + count, u.bytes + bytes}
+	if k.bytes += bytes; k.kept[owner].count == 0 {
+		delete(k.kept, owner)
 	}
 }

@@ -111,9 +111,9 @@ func TestKeys_whatReachedNobodyIsNoAnswer(t *testing.T) {
 }
 
 func TestKeys_areBounded(t *testing.T) {
-	k := keys{max: 2} // One of them runs on.
+	k := keys{max: 2, maxBytes: 4} // One of them runs on.
 	now := time.Now()
-	begin := func(key string, at time.Time) (*answer, error) { return k.begin(key, [32]byte{}, at) }
+	begin := func(text string, at time.Time) (*answer, error) { return k.begin(key{text: text}, [32]byte{}, at) }
 	for _, key := range []string{"runs", "done"} {
 		if a, err := begin(key, now); a != nil || err != nil {
 			t.Errorf("%s: %v, %v", key, a, err)
@@ -122,18 +122,18 @@ func TestKeys_areBounded(t *testing.T) {
 	if _, err := begin("more", now); err == nil || !strings.Contains(err.Error(), "2 requests") {
 		t.Errorf("one too many: %v", err)
 	}
-	k.end("done", &answer{body: []byte("1")})
+	k.end(key{text: "done"}, &answer{body: []byte("1")})
 	if a, err := begin("more", now); a != nil || err != nil || k.bytes != 0 {
 		t.Errorf("the oldest answer does not go: %v, %v, %d bytes", a, err, k.bytes)
 	}
-	k.end("more", &answer{body: make([]byte, maxKeyBytes+1)})
-	if k.bytes != 0 || len(k.all) != 1 {
-		t.Errorf("%d bytes of %d answers are kept", k.bytes, len(k.all))
+	k.end(key{text: "more"}, &answer{body: make([]byte, 5)})
+	if a, _ := begin("more", now); k.bytes != 0 || a == nil || a.problem.Code != "key-done" {
+		t.Errorf("after an answer that is too large, %d bytes are kept, and a repeat gets %v", k.bytes, a)
 	}
 	if _, err := begin("last", now); err != nil {
 		t.Error(err)
 	}
-	k.end("last", &answer{body: []byte("1")})
+	k.end(key{text: "last"}, &answer{body: []byte("1")})
 	if a, err := begin("last", now.Add(keyTime-1)); a == nil || err != nil {
 		t.Errorf("within an hour: %v, %v", a, err)
 	}

@@ -43,9 +43,11 @@ const (
 // newMCP returns the handler of the SDK, with all tools.
 func (g *Gateway) newMCP() http.Handler {
 	server := mcp.NewServer(&mcp.Implementation{Name: "tandem", Version: g.cfg.Version}, &mcp.ServerOptions{
-		Capabilities: &mcp.ServerCapabilities{Tools: &mcp.ToolCapabilities{}}, // The list never changes.
+		Capabilities: &mcp.ServerCapabilities{Tools: &mcp.ToolCapabilities{}},                               // The list never changes.
+		SetCacheable: func(_ context.Context, _ mcp.Request, c *mcp.Cacheable) { c.CacheScope = "private" }, // It depends on the token.
 	})
 	g.addTools(server)
+	server.AddReceivingMiddleware(g.hideTools)
 	return mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return server }, &mcp.StreamableHTTPOptions{
 		Stateless:                  true,
 		DisableLocalhostProtection: true, // The guard does that, and lets in proxies where there are tokens.
@@ -66,23 +68,9 @@ func describeMCP(api huma.API) {
 	})
 }
 
-// An envelope is what the gateway reads of a message before the SDK gets it.
-type envelope struct {
-	ID     json.RawMessage
-	Method string
-	Params struct {
-		RequestID  json.RawMessage
-		Reason     string
-		ClientInfo struct{ Name string }
-		Meta       struct {
-			Kill bool `json:"tandem/kill"`
-		} `json:"_meta"`
-	}
-}
-
 // serveMCP answers a request of an MCP client.
 func (g *Gateway) serveMCP(w http.ResponseWriter, r *http.Request) error {
-	if refusal := web.Require(r.Context(), tokens.Call); refusal != nil {
+	if refusal := web.Require(r.Context(), tokens.Tools); refusal != nil {
 		return refusal
 	}
 	if len(g.cfg.Tools) == 0 {
@@ -92,42 +80,43 @@ func (g *Gateway) serveMCP(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	body := &body{memory: &g.memory}
+	body := g.newBody(r)
 	defer body.free()
-	if err := body.read(w, r, g.cfg.MaxBody); err != nil {
+	messages, err := body.readMessages(w, r)
+	if err != nil {
 		return err
 	}
-	if err := body.grow(3 * int64(body.data.Len())); err != nil { // For the copies that decoding makes.
-		return err
+	r = r.WithContext(web.WithOwnScope(r.Context(), tokens.Tools))
+	x := &exchange{ResponseWriter: w, request: r, node: n, session: r.Header.Get(headerSession), isBatch: len(messages) > 1}
+	if !x.isBatch { // The SDK does not tell a tool which message it answers.
+		x.id, x.kill = x.idOf(messages[0].ID), messages[0].Params.Meta.Kill
 	}
-	var m envelope
-	_ = json.Unmarshal(body.data.Bytes(), &m) // The SDK says what is wrong with it.
-	x := &exchange{ResponseWriter: w, request: r, node: n, session: r.Header.Get(headerSession), kill: m.Params.Meta.Kill}
-	x.id = x.idOf(m.ID)
-	switch m.Method {
-	case "initialize":
-		name := m.Params.ClientInfo.Name
-		w.Header().Set(headerSession, rand.Text()+"."+base64.RawURLEncoding.EncodeToString([]byte(name[:min(len(name), maxClientName)])))
-	case "notifications/cancelled": //nolint:misspell // So MCP spells it.
-		g.cancelCall(x, x.idOf(m.Params.RequestID), m.Params.Reason)
+	for _, m := range messages {
+		switch m.Method {
+		case methodInitialize:
+			name := m.Params.ClientInfo.Name
+			w.Header().Set(headerSession, rand.Text()+"."+base64.RawURLEncoding.EncodeToString([]byte(name[:min(len(name), maxClientName)])))
+		case methodCancel:
+			g.cancelCall(x, x.idOf(m.Params.RequestID), m.Params.Reason, m.Params.Meta.Kill)
+		}
 	}
 	w.Header().Set("X-Accel-Buffering", "no") // As for every stream.
 	r = r.WithContext(context.WithValue(r.Context(), exchangeKey{}, x))
-	r.Body = io.NopCloser(bytes.NewReader(body.data.Bytes()))
+	r.Body = io.NopCloser(bytes.NewReader(body.data))
 	g.mcp.ServeHTTP(x, r) // It waits for the tool.
 	return nil
 }
 
 // cancelCall cancels the call with that id, through whichever gateway it runs.
-func (g *Gateway) cancelCall(x *exchange, id identity.UUID, reason string) {
+func (g *Gateway) cancelCall(x *exchange, id identity.UUID, reason string, kill bool) {
 	if id == (identity.UUID{}) {
 		return
 	}
 	cause := fmt.Errorf("%.1024s", cmp.Or(reason, "the client canceled the call"))
-	if x.kill {
+	if kill {
 		cause = cluster.Kill(cause)
 	}
-	if g.jobs.cancelCall(id, cause) && !x.kill { // A kill may follow another cancel, and then has to go to the worker's node.
+	if g.jobs.cancelCall(id, cause) && !kill { // A kill may follow another cancel, and then has to go to the worker's node.
 		return
 	}
 	search := func(ctx context.Context, pauses ...time.Duration) {
@@ -158,7 +147,8 @@ type exchange struct {
 	node    *cluster.Node
 	session string        // Empty for the newest version.
 	id      identity.UUID // For the job of a call; zero if any will do.
-	kill    bool          // The cancel, or the disconnect that ends the call, leaves no time to clean up.
+	kill    bool          // The disconnect that ends the call leaves no time to clean up.
+	isBatch bool          // The request has several messages, whose handlers run at the same time.
 
 	mu sync.Mutex // Guards the writer.
 }

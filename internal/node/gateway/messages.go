@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	tokens "github.com/tandem-actors/tandem/internal/keys"
 	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/internal/web"
 )
@@ -25,7 +26,7 @@ type Messages struct {
 // sendOperation describes an operation that sends values to running work.
 func sendOperation(api huma.API, id, path, summary string) huma.Operation {
 	send := operation(id, http.MethodPost, path, summary, 400, 403, 404, 409, 413, 429, 504)
-	send.Description = "The body is one JSON value, or one in each line if Content-Type is application/x-ndjson. The answer comes when all are sent. " +
+	send.Description = "Only the owner of the work and tokens with the scope admin may send. The body is one JSON value, or one in each line if Content-Type is application/x-ndjson. The answer comes when all are sent. " +
 		"If the endpoint reads slowly, its buffer decides what happens: pools make the client wait, other endpoints end with an overrun."
 	send.RequestBody = &huma.RequestBody{Description: "The values.", Content: map[string]*huma.MediaType{web.JSON: {}, web.Lines: {}}}
 	send.Responses = map[string]*huma.Response{"200": {
@@ -45,6 +46,9 @@ func (g *Gateway) send(w http.ResponseWriter, r *http.Request, in *sendInput) er
 	j, err := g.jobs.find(in.ID)
 	if err != nil {
 		return err
+	}
+	if refusal := web.RequireOwner(r.Context(), j.by, tokens.Admin); refusal != nil {
+		return refusal
 	}
 	return g.deliver(w, r, in.Messages, func(ctx context.Context, all func(inlet) error) error {
 		err := j.use(ctx, func(ctx context.Context, s *Stream) error {
@@ -66,30 +70,30 @@ type inlet struct {
 // deliver reads the values of a request, and answers it. In between it calls open, which calls all
 // with the inlet that gets the values.
 func (g *Gateway) deliver(w http.ResponseWriter, r *http.Request, in Messages, open func(ctx context.Context, all func(inlet) error) error) error {
-	select {
-	case g.sends <- struct{}{}:
-		defer func() { <-g.sends }()
-	default:
-		return web.Problemf(http.StatusTooManyRequests, "busy", "%d requests are sending messages, which is the limit", cap(g.sends)).WithRetry(1)
-	}
-	body := &body{memory: &g.memory}
+	body := g.newBody(r)
 	defer body.free()
-	if err := body.read(w, r, g.cfg.MaxBody); err != nil {
+	if err := g.sends.takeRequest(body.owner, "sending messages"); err != nil {
 		return err
 	}
+	defer g.sends.give(body.owner, 1)
 	wait, _, err := timeoutOf(r.Header)
 	if err != nil {
 		return err
 	}
-	ctx, stop := within(r.Context(), min(cmp.Or(wait, g.cfg.MaxWait), g.cfg.MaxWait))
-	defer stop()
-	values, err := body.values(web.StreamOf(in.Type) == web.Lines)
-	if err != nil {
+	if err := body.read(w, r, g.cfg.MaxBody, costJSON); err != nil {
 		return err
 	}
+	all, total := values(body.data, web.StreamOf(in.Type) == web.Lines), 0
+	for _, err := range all { // Nothing is sent of a body with a wrong line.
+		if total++; err != nil {
+			return err
+		}
+	}
+	ctx, stop := within(r.Context(), min(cmp.Or(wait, g.cfg.MaxWait), g.cfg.MaxWait))
+	defer stop()
 	sent := Sent{API: apiVersion}
 	err = open(ctx, func(to inlet) error {
-		for _, v := range values {
+		for v := range all {
 			if err := to.send(v); err != nil {
 				return err
 			}
@@ -102,7 +106,7 @@ func (g *Gateway) deliver(w http.ResponseWriter, r *http.Request, in Messages, o
 	})
 	if err != nil {
 		p := explain(err, identity.ActorID{})
-		p.Detail = fmt.Sprintf("%s; %d of %d messages were sent", p.Detail, sent.Sent, len(values))
+		p.Detail = fmt.Sprintf("%s; %d of %d messages were sent", p.Detail, sent.Sent, total)
 		return p
 	}
 	w.Header().Set("Content-Type", web.JSON)

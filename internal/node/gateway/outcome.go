@@ -8,6 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/node/pool"
 	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/telemetry"
 )
@@ -24,6 +25,7 @@ const (
 	codeLinkLost = "link-lost"
 	codeStopping = "stopping"
 	codeGone     = "gone"
+	codeBusy     = "busy"
 )
 
 // outcomes has the outcome of a stream for each of these codes. All others are errors.
@@ -93,11 +95,14 @@ func refused(err error, target identity.ActorID) *web.Problem {
 	if remote, ok := errors.AsType[*cluster.RemoteError](err); ok && !remote.Source.Equal(target) {
 		return nil
 	}
+	if pool.IsNotAllowed(err) {
+		return web.Problemf(http.StatusForbidden, "not-allowed", "%v", err)
+	}
 	if errors.Is(err, cluster.ErrStarting) {
 		return web.Problemf(http.StatusServiceUnavailable, "starting", "%v", err).WithHint("the work has not begun; try again in a moment").WithRetry(2)
 	}
 	if errors.Is(err, cluster.ErrBusy) {
-		return web.Problemf(http.StatusTooManyRequests, "busy", "%v", err).WithRetry(1)
+		return web.Problemf(http.StatusTooManyRequests, codeBusy, "%v", err).WithRetry(1)
 	}
 	if errors.Is(err, cluster.ErrDraining) {
 		return web.Problemf(http.StatusServiceUnavailable, "draining", "%v", err).WithHint("the work has not begun; try again in a moment").WithRetry(1)

@@ -3,8 +3,8 @@ package gateway
 import (
 	"context"
 	"errors"
+	"io"
 	"net/http"
-	"slices"
 	"sync"
 	"time"
 
@@ -114,7 +114,7 @@ func (r *reply) beat() error {
 // send writes f at once.
 func (r *reply) send(f Frame) error {
 	out := r.open()
-	return errors.Join(out.Send(f.Type, "", f), out.Flush())
+	return errors.Join(f.send(out, ""), out.Flush())
 }
 
 // end writes a, which is all of the reply or the last frame of its stream.
@@ -129,7 +129,8 @@ func (r *reply) end(a *answer) {
 		p.Write(r.w)
 	case isResult:
 		r.w.Header().Set("Content-Type", web.JSON)
-		_, _ = r.w.Write(slices.Concat(a.body, []byte("\n"))) // Likewise.
+		_, _ = r.w.Write(a.body) // Likewise.
+		_, _ = io.WriteString(r.w, "\n")
 	default:
 		r.w.Header().Set("Content-Type", a.kind)
 		_, _ = r.w.Write(a.body) // Likewise.

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -8,7 +9,6 @@ import (
 	"log/slog"
 	"mime"
 	"net/http"
-	"slices"
 	"strings"
 	"time"
 
@@ -54,8 +54,11 @@ func (g *Gateway) run(w http.ResponseWriter, r *http.Request, in *runInput) erro
 	w.Header().Set(headerContext, j.id.String())
 	to := g.newReply(w, in.Accept)
 	to.j = j
-	a := g.work(to, r, n, j, in)
-	if a.run != nil {
+	body := g.newBody(r)
+	defer body.free() // Only after the answer, which may be as large.
+	a := g.work(to, r, n, j, in, body)
+	if body.data = nil; a.run != nil {
+		body.free()
 		g.jobs.end(j) // Its id is now that of the run.
 		g.answerRun(to, r, n, g.passCancel(j.ctx, n, *a.run, context.Cause(j.ctx)), in.async)
 		return nil
@@ -73,26 +76,9 @@ func (g *Gateway) logCancel(j *job) {
 	}
 }
 
-// work reads the request and runs the endpoint for j.
-func (g *Gateway) work(to *reply, r *http.Request, n *cluster.Node, j *job, in *runInput) *answer {
+// work reads the request into body, and runs the endpoint for j.
+func (g *Gateway) work(to *reply, r *http.Request, n *cluster.Node, j *job, in *runInput, body *body) *answer {
 	in.Type, _, _ = mime.ParseMediaType(in.Type) // Without parameters, in lower case; an invalid one counts as JSON.
-	body := &body{memory: &g.memory}
-	defer body.free()
-	limit := g.cfg.MaxBody
-	if isBinary(in.Type) { // It is sent as it is. JSON may be longer than the message that it becomes.
-		limit = min(limit, int64(n.MaxMessage()))
-	}
-	if err := body.read(to.w, r, limit); err != nil {
-		return failure(err)
-	}
-	arg := body.data.Bytes()
-	if !isBinary(in.Type) {
-		values, err := body.values(false)
-		if err != nil {
-			return failure(err)
-		}
-		arg = slices.Concat(values...).OrNull()
-	}
 	if err := in.readMode(r.Header); err != nil {
 		return failure(err)
 	}
@@ -100,26 +86,60 @@ func (g *Gateway) work(to *reply, r *http.Request, n *cluster.Node, j *job, in *
 	if err != nil {
 		return failure(err)
 	}
+	request, err := body.readArgument(to.w, r, in, n.MaxMessage())
+	if err != nil {
+		return failure(err)
+	}
 	if preferred && wait <= g.cfg.MaxWait {
 		to.w.Header().Set(headerApplied, fmt.Sprintf("wait=%d", int(wait.Seconds())))
 	}
+	try := func() (*answer, bool) { return g.try(to, n, j, in, body.data, wait) }
 	if in.Key == "" {
-		a, _ := g.try(to, n, j, in, arg, wait)
+		a, _ := try()
 		return a
 	}
-	return g.once(to.w, web.Owner(j.ctx), in, body.data.Bytes(), func() (*answer, bool) { return g.try(to, n, j, in, arg, wait) })
+	return g.once(to.w, key{web.Owner(j.ctx), in.Key}, request, try)
+}
+
+// readArgument reads the argument of a request into b. If the request has an Idempotency-Key, it also returns
+// a hash of all that must be the same when the request is repeated.
+func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput, maxMessage int) (request [sha256.Size]byte, err error) {
+	limit, cost := b.g.cfg.MaxBody, int64(costJSON)
+	if isBinary(in.Type) { // It is sent as it is. JSON may be longer than the message that it becomes.
+		limit = min(limit, int64(maxMessage))
+	}
+	if in.Type == web.Bytes {
+		cost = costBytes
+	} else if in.unattended > 0 {
+		cost = costRun
+	}
+	if err := b.read(w, r, limit, cost); err != nil {
+		return request, err
+	}
+	if in.Key != "" {
+		hash := sha256.New()
+		_, _ = fmt.Fprintf(hash, "%q %q %q %t ", in.Name, in.Endpoint, in.Type, in.unattended > 0) // A hash never fails.
+		_, _ = hash.Write(b.data)
+		hash.Sum(request[:0])
+	}
+	switch in.Type {
+	case web.Bytes:
+	case web.CBOR: // A pool makes JSON of it, in which one byte may become six.
+		err = b.count(costBytes * int64(len(b.data)+value.CBOR(b.data).SizeAsJSON()))
+	default:
+		if len(bytes.TrimSpace(b.data)) == 0 {
+			b.data = []byte(value.Null)
+		} else if b.data, err = value.TakeJSON(b.data); err != nil {
+			err = notJSON(err)
+		}
+	}
+	return request, err
 }
 
 // once returns the answer that the Idempotency-Key of a request has, or that of run. It
 // keeps the latter, unless it is certain that nothing has run.
-func (g *Gateway) once(w http.ResponseWriter, owner string, in *runInput, text []byte, run func() (a *answer, mayHaveRun bool)) *answer {
-	hash := sha256.New()
-	_, _ = fmt.Fprintf(hash, "%q %q %q ", in.Name, in.Endpoint, in.Type) // A hash never fails.
-	if in.unattended > 0 {                                               // The answer leads to output that only its owner may read.
-		_, _ = fmt.Fprintf(hash, "run of %q ", owner)
-	}
-	_, _ = hash.Write(text)
-	first, err := g.keys.begin(in.Key, [sha256.Size]byte(hash.Sum(nil)), time.Now())
+func (g *Gateway) once(w http.ResponseWriter, id key, request [sha256.Size]byte, run func() (a *answer, mayHaveRun bool)) *answer {
+	first, err := g.keys.begin(id, request, time.Now())
 	if err != nil {
 		return failure(err)
 	}
@@ -128,7 +148,7 @@ func (g *Gateway) once(w http.ResponseWriter, owner string, in *runInput, text [
 		return first
 	}
 	kept := failure(errors.New("the gateway has failed during the first request")) // It stays if run panics.
-	defer func() { g.keys.end(in.Key, kept) }()
+	defer func() { g.keys.end(id, kept) }()
 	a, mayHaveRun := run()
 	if kept = nil; mayHaveRun {
 		kept = forRepeats(a)

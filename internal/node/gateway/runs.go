@@ -73,7 +73,7 @@ func (g *Gateway) registerRuns(api huma.API) {
 
 // findRun returns a run if the client has started it, or has that scope.
 func findRun(ctx context.Context, n *cluster.Node, id string, others tokens.Scope) (journal.Run, error) {
-	if refusal := web.Require(ctx, others); refusal != nil && web.Require(ctx, tokens.Call) != nil {
+	if refusal := web.Require(ctx, others); refusal != nil && web.RequireOwner(ctx, web.Owner(ctx), others) != nil {
 		return journal.Run{}, refusal
 	}
 	run, err := runs.Client{Node: n}.Find(ctx, id)
@@ -261,13 +261,13 @@ func (g *Gateway) sendToRun(w http.ResponseWriter, r *http.Request, in *sendToRu
 	if err != nil {
 		return err
 	}
+	run, err := findRun(r.Context(), n, in.ID, tokens.Admin)
+	if err != nil {
+		return err
+	}
 	return g.deliver(w, r, in.Messages, func(ctx context.Context, all func(inlet) error) error {
-		run, err := findRun(ctx, n, in.ID, tokens.Admin)
-		if err != nil {
-			return err
-		}
 		ctx, client := named(ctx, n), runs.Client{Node: n}
-		err = all(inlet{
+		err := all(inlet{
 			send: func(v value.JSON) error { return client.Send(ctx, run, runs.Input{Value: v}) },
 			end:  func() error { return client.Send(ctx, run, runs.Input{End: true}) },
 		})

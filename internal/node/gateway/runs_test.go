@@ -154,7 +154,7 @@ func TestRuns_belongToWhoStartedThem(t *testing.T) {
 	}
 	w.says(200, `"runs":[]`, "GET /v1/runs", "", as("bob"))
 	path := w.detach("double", "21", as("alice"), "Idempotency-Key: k")
-	w.says(422, "key-reused", "POST /v1/actors/math/double", "21", as("bob"), "Idempotency-Key: k", "X-Tandem-Unattended: 1m")
+	w.says(200, `"by":"bob"`, "POST /v1/actors/math/double", "21", as("bob"), "Idempotency-Key: k", "X-Tandem-Unattended: 1m")
 	w.says(200, `"result":42`, "GET "+path+"?wait=1m", "", as("alice"))
 	if got := w.says(200, `"state":"ok"`, "GET "+path, "", as("observe")); strings.Contains(got, "result") {
 		t.Errorf("an observer reads %s", got)

@@ -39,6 +39,22 @@ type Frame struct {
 	Waiting *Waiting        `json:"waiting,omitempty" doc:"In a heartbeat that comes at once if the work has to wait for a worker."`
 }
 
+// largeValue is from how many bytes the value of a frame is written without being copied.
+const largeValue = 32 << 10
+
+// send writes f to out, as the event with that id.
+func (f Frame) send(out *web.Stream, id string) error {
+	switch v, result := f.Value, f.Result; {
+	case len(v) >= largeValue:
+		f.Value = nil
+		return out.SendWith(f.Type, id, f, "value", v)
+	case len(result) >= largeValue:
+		f.Result = nil
+		return out.SendWith(f.Type, id, f, "result", result)
+	}
+	return out.Send(f.Type, id, f)
+}
+
 // Waiting is the place of work in the queue for workers, when it began to wait.
 type Waiting struct {
 	Ahead   int `json:"ahead" doc:"How many jobs come first."`
@@ -111,7 +127,7 @@ func (t *relay) values(ctx context.Context) (ended bool, err error) {
 func (t *relay) write(f Frame, v value.JSON) error {
 	f.Value = json.RawMessage(v)
 	return t.to.j.write(func() error {
-		err := t.Send(f.Type, "", f)
+		err := f.send(t.Stream, "")
 		if err == nil && t.s.State().Unread == 0 {
 			err = t.Flush()
 		}

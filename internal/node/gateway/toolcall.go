@@ -51,14 +51,16 @@ type toolCall struct {
 func (g *Gateway) toolHandler(t Tool, schema *jsonschema.Resolved, work func(context.Context, *toolCall) error) mcp.ToolHandler {
 	return func(ctx context.Context, req *mcp.CallToolRequest) (_ *mcp.CallToolResult, err error) {
 		x := ctx.Value(exchangeKey{}).(*exchange)
-		c := &toolCall{tool: t, node: x.node, job: &job{id: x.id, actor: t.Actor, endpoint: t.Endpoint, client: x.request.RemoteAddr, killOnLeave: x.kill}}
+		c := &toolCall{tool: t, node: x.node, job: &job{id: x.id, actor: t.Actor, endpoint: t.Endpoint, client: x.request.RemoteAddr, killOnLeave: x.kill, isCancel: req.Params.Name == toolCancel}}
 		if c.arg, err = checkArguments(req.Params.Arguments, schema); err != nil {
 			return c.answer(err), nil
 		}
 		if _, err := g.jobs.begin(x.caller(req.ClientInfo()), x.node, c.job); err != nil {
 			return c.answer(err), nil
 		}
-		x.Header().Set(headerContext, c.job.id.String())
+		if !x.isBatch {
+			x.Header().Set(headerContext, c.job.id.String())
+		}
 		if x.id != (identity.UUID{}) { // A notification can cancel it.
 			defer g.watchAnswer(c)
 		}

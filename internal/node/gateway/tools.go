@@ -10,9 +10,11 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/google/jsonschema-go/jsonschema"
+	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -42,6 +44,11 @@ type Tool struct {
 	Timeout time.Duration `yaml:"timeout"`
 	// Detach makes a call start a run and return its id, for the tools run_status and run_cancel.
 	Detach bool `yaml:"detach"`
+	// Allow has the names of the tokens that see the tool and may use it. If empty, all do.
+	Allow []string `yaml:"allow" sep:","`
+
+	// ActorAllows is the same for the tool's actor, if the node knows it. The actor enforces that itself.
+	ActorAllows []string `yaml:"-"`
 }
 
 // The tools that exist if another one has [Tool.Detach].
@@ -87,6 +94,11 @@ func (t Tool) check(name string) (err error) {
 		return errors.New("description: missing; say what the tool does, because models choose tools by that")
 	case t.Timeout < 0:
 		return errors.New("timeout: negative; leave it out to use its default")
+	}
+	for _, owner := range t.Allow {
+		if identity.CheckName(owner) != nil || strings.ContainsAny(owner, "/~") {
+			return errors.New("allow: list names of tokens, like alice, without ~ or / and what follows them")
+		}
 	}
 	if err := errors.Join(identity.CheckName(cmp.Or(t.Actor, name)), identity.CheckName(cmp.Or(t.Endpoint, name))); err != nil {
 		return fmt.Errorf("actor, endpoint: %w", err)
@@ -149,6 +161,38 @@ func (g *Gateway) addTools(server *mcp.Server) {
 			add(toolStatus, Tool{Description: "Shows the state of a run, its latest output and its result."}, statusInput, runStatus)
 			add(toolCancel, Tool{Description: "Cancels a run, and returns when all of its processes have ended."}, cancelInput, g.runCancel)
 		}
+	}
+}
+
+// allows reports whether owner may use the tool of that name. The tools for runs belong to those that start runs.
+func (all Tools) allows(owner, name string) bool {
+	for other, t := range all {
+		if (other == name || t.Detach && (name == toolStatus || name == toolCancel)) && t.allows(owner) {
+			return true
+		}
+	}
+	return false
+}
+
+func (t Tool) allows(owner string) bool {
+	has := func(names []string) bool { return len(names) == 0 || slices.Contains(names, owner) }
+	return has(t.Allow) && has(t.ActorAllows)
+}
+
+// hideTools makes the tools that a client may not use look as if they did not exist.
+func (g *Gateway) hideTools(next mcp.MethodHandler) mcp.MethodHandler {
+	return func(ctx context.Context, method string, req mcp.Request) (mcp.Result, error) {
+		x := ctx.Value(exchangeKey{}).(*exchange)
+		owner := ownerOf(web.Caller(x.request.Context()))
+		// An owner can always cancel runs, also those of a tool that was taken away since.
+		if call, ok := req.(*mcp.CallToolRequest); ok && call.Params.Name != toolCancel && !g.cfg.Tools.allows(owner, call.Params.Name) {
+			return nil, &jsonrpc.Error{Code: jsonrpc.CodeInvalidParams, Message: fmt.Sprintf("unknown tool %.64q", call.Params.Name)}
+		}
+		result, err := next(ctx, method, req)
+		if list, ok := result.(*mcp.ListToolsResult); ok && err == nil {
+			list.Tools = slices.DeleteFunc(list.Tools, func(t *mcp.Tool) bool { return !g.cfg.Tools.allows(owner, t.Name) })
+		}
+		return result, err
 	}
 }
 

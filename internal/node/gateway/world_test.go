@@ -55,7 +55,7 @@ func newWorld(t *testing.T, cfg Config) *world {
 // populate starts the actor.
 func (w *world) populate() {
 	w.Helper()
-	w.ended = make(chan error, 64)
+	w.ended = make(chan error, 1024)
 	_, err := w.far.Spawn(w.Context(), "math",
 		double.Serve(func(_ context.Context, n int) (int, error) {
 			if n < 0 {

@@ -272,10 +272,36 @@ func (c Client) Cancel(ctx context.Context, run journal.Run, reason string) (jou
 	switch {
 	case c.Kill && IsBadArgument(err): // The keeper is of an earlier release.
 		return cancelRun.Call(ctx, keeper, cancellation{run.ID, reason, false})
+	case keeper.Refused(err, cluster.ErrBusy):
+		return c.cancelWork(ctx, run, reason)
 	case errors.As(err, new(*cluster.LinkLost)): // Its node may have stalled, and be back soon.
 		return cancelRun.Call(ctx, keeper, cancellation{run.ID, reason, c.Kill})
 	}
 	return ended, err
+}
+
+// cancelWork is Cancel for a run whose node is too busy for calls. A cancel by id needs no task on any node.
+func (c Client) cancelWork(ctx context.Context, run journal.Run, reason string) (journal.Run, error) {
+	var cause error
+	if reason != "" {
+		cause = errors.New(reason)
+	}
+	if c.Kill {
+		cause = cluster.Kill(cause)
+	}
+	if _, err := c.Node.StopID(ctx, run.ID.String(), cause); err != nil && !errors.Is(err, cluster.ErrNotFound) {
+		return run, err
+	}
+	for { // The keeper learns of the end a moment after the work's node.
+		if now, err := c.Find(ctx, run.ID.String()); err != nil || now.IsOver() {
+			return now, err
+		}
+		select {
+		case <-time.After(findPause):
+		case <-ctx.Done():
+			return run, context.Cause(ctx)
+		}
+	}
 }
 
 // IsBadArgument reports whether err says that an endpoint has refused its argument. Nothing has run then.

@@ -5,14 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/memlimit"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -47,6 +48,7 @@ type run struct {
 	inbox chan delivery           // Input for the work.
 	deaf  chan struct{}           // Closed when the work takes no more input.
 
+	argSize    int
 	unattended time.Duration
 	End        // Its Run has no state until the work has begun. Its Result is in output.
 	output     *output
@@ -57,7 +59,7 @@ type run struct {
 
 // Keep makes n keep runs. The caller calls Stop before it closes n, and Wait afterwards.
 func Keep(n *cluster.Node, limits Limits, log *slog.Logger) (*Keeper, error) {
-	limits = limits.withDefaults(os.DirFS("/sys/fs/cgroup"))
+	limits = limits.withDefaults(memlimit.Get())
 	k := &Keeper{node: n, limits: limits, log: log, all: make(map[identity.UUID]*run), store: store{each: limits.Output, total: limits.Memory}}
 	if err := n.Offer(service, startRun.Serve(k.start), attachRun.Serve(k.attach), sendToRun.Serve(k.send), cancelRun.Serve(k.cancel)); err != nil {
 		return nil, err
@@ -101,8 +103,12 @@ func (k *Keeper) admit(ctx context.Context, s *start) (*run, error) {
 	case k.args+size > k.limits.Memory:
 		return nil, fmt.Errorf("%w: the arguments of this node's runs would have more than %d bytes (limits.run_memory)", cluster.ErrBusy, k.limits.Memory)
 	}
+	if err := k.checkOwner(by, size); err != nil {
+		return nil, err
+	}
 	r := &run{
-		begun: make(chan struct{}), done: make(chan struct{}), inbox: make(chan delivery), deaf: make(chan struct{}),
+		argSize: size,
+		begun:   make(chan struct{}), done: make(chan struct{}), inbox: make(chan delivery), deaf: make(chan struct{}),
 		unattended: s.Spec.Unattended, output: k.store.open(),
 	}
 	r.Run = journal.Run{ID: s.ID, Actor: s.Actor, Endpoint: s.Spec.Endpoint, By: by, Node: k.node.ID().Node, Kept: true}
@@ -114,9 +120,30 @@ func (k *Keeper) admit(ctx context.Context, s *start) (*run, error) {
 		defer close(r.done)
 		defer release()
 		end, err := k.work(r.ctx, r, k.node.Portal(s.Actor), &s.Spec)
-		k.finish(r, size, end, err)
+		k.finish(r, end, err)
 	})
 	return r, nil
+}
+
+// checkOwner returns an error if the caller by may not start another run with an argument of that size. k.mu is held.
+func (k *Keeper) checkOwner(by string, size int) error {
+	if k.limits.OwnerRuns == 0 && k.limits.OwnerArgs == 0 {
+		return nil
+	}
+	owner, _, _ := strings.Cut(by, "/")
+	running := 0
+	for _, r := range k.all {
+		if (r.Run.State == "" || !r.Run.IsOver()) && journal.IsOwnedBy(r.Run.By, owner) {
+			running, size = running+1, size+r.argSize
+		}
+	}
+	switch {
+	case k.limits.OwnerRuns > 0 && running >= k.limits.OwnerRuns:
+		return fmt.Errorf("%w: %s has %d runs on this node, which is the limit for one owner (limits.owner_runs)", cluster.ErrBusy, owner, running)
+	case k.limits.OwnerArgs > 0 && size > k.limits.OwnerArgs:
+		return fmt.Errorf("%w: the arguments of the runs of %s on this node would have more than %d bytes (limits.owner_memory)", cluster.ErrBusy, owner, k.limits.OwnerArgs)
+	}
+	return nil
 }
 
 // caller returns who has called the endpoint that runs in ctx.
@@ -156,10 +183,10 @@ func (k *Keeper) because(why error) error {
 	return &cluster.Canceled{Canceller: k.node.ID(), Cause: why, Wave: identity.New()}
 }
 
-// finish records that the work of r, whose argument had that size, has ended.
-func (k *Keeper) finish(r *run, size int, end End, err error) {
+// finish records that the work of r has ended.
+func (k *Keeper) finish(r *run, end End, err error) {
 	k.mu.Lock()
-	k.args -= size
+	k.args -= r.argSize
 	if r.Run.State == "" { // There never was a run.
 		r.err = err
 		k.forget(r)

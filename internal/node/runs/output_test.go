@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"slices"
 	"testing"
-	"testing/fstest"
 	"unicode/utf8"
 
 	"pgregory.net/rapid"
@@ -79,10 +78,9 @@ func TestStore_loudRunsLeaveQuietOnesAlone(t *testing.T) {
 }
 
 func TestLimits_fitIntoAContainer(t *testing.T) {
-	for limit, want := range map[string]int{"max\n": 256 << 20, "268435456\n": 32 << 20, "9223372036854771712\n": 256 << 20} {
-		cgroups := fstest.MapFS{"memory.max": {Data: []byte(limit)}}
-		if got, set := (Limits{}).withDefaults(cgroups), (Limits{Memory: 1 << 30}).withDefaults(cgroups); got.Memory != want || set.Memory != 1<<30 {
-			t.Errorf("with a limit of %q: %d by default, %d if it is set", limit, got.Memory, set.Memory)
+	for limit, want := range map[int64]int{0: 256 << 20, 256 << 20: 32 << 20, 1 << 40: 256 << 20} {
+		if got, set := (Limits{}).withDefaults(limit), (Limits{Memory: 1 << 30}).withDefaults(limit); got.Memory != want || set.Memory != 1<<30 {
+			t.Errorf("with a limit of %d: %d by default, %d if it is set", limit, got.Memory, set.Memory)
 		}
 	}
 }

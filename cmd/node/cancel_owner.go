@@ -1,0 +1,62 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/cli"
+	"github.com/tandem-actors/tandem/internal/node/gateway"
+)
+
+// cancelOwner cancels all work of the owner that --by names, and waits for its end.
+func (c *cancellation) cancelOwner(ctx context.Context, cmd *cobra.Command, n *cluster.Node) error {
+	ctx, stop := context.WithTimeoutCause(ctx, cancelTimeout, c.ownerStillEnding())
+	defer stop()
+	stopped, err := n.StopOwner(ctx, c.by, c.why.Cause())
+	for _, target := range stopped {
+		if _, failure := fmt.Fprintf(cmd.OutOrStdout(), "canceled %s\n", strings.Map(cli.Printable, target.String())); failure != nil {
+			return errors.Join(err, failure)
+		}
+	}
+	switch {
+	case errors.Is(err, cluster.ErrUnreachable):
+		return cli.Errorf(cli.Unreachable, "try again in a moment; see which nodes are up with: registrar nodes; registrars of earlier releases do not know owners", "%w", err)
+	case err == nil && len(stopped) == 0:
+		return c.tellNoWork(cmd)
+	}
+	return err
+}
+
+// cancelOwnerThrough is cancelOwner through a gateway.
+func (c *cancellation) cancelOwnerThrough(ctx context.Context, cmd *cobra.Command, client *gateway.Client) error {
+	answer, err := client.CancelOwner(ctx, c.by, c.why)
+	if err != nil {
+		return explainGateway(err)
+	}
+	for _, id := range answer.Canceled {
+		if _, err := fmt.Fprintln(cmd.OutOrStdout(), strings.Map(cli.Printable, "canceled "+id+" as "+answer.Canceller)); err != nil {
+			return err
+		}
+	}
+	switch {
+	case answer.Ending:
+		return c.ownerStillEnding()
+	case len(answer.Canceled) == 0:
+		return c.tellNoWork(cmd)
+	}
+	return nil
+}
+
+func (c *cancellation) tellNoWork(cmd *cobra.Command) error {
+	_, err := fmt.Fprintf(cmd.ErrOrStderr(), "no work of %s runs\n", c.by)
+	return err
+}
+
+func (c *cancellation) ownerStillEnding() error {
+	return cli.Errorf(cli.Timeout, "end it at once with: "+cli.Line("node cancel --kill --by", c.by), "the work of %s is canceled, but has not ended yet", c.by)
+}
