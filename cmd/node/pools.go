@@ -18,6 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/cli"
 	keyfiles "github.com/tandem-actors/tandem/internal/keys"
+	"github.com/tandem-actors/tandem/internal/memlimit"
 	"github.com/tandem-actors/tandem/internal/node/pool"
 )
 
@@ -146,6 +147,7 @@ func (c poolConfigs) start(ctx context.Context, n *cluster.Node, log *slog.Logge
 		wg.Go(func() {
 			log := log.With(slog.String("pool", name))
 			defer announce(ctx, n, name, cfg)()
+			cfg.NodeMemory = memlimit.Get()
 			begun := time.Now()
 			late := time.AfterFunc(slowStart, func() { log.Info(msgLoading) })
 			p, failure := pool.Start(ctx, cfg, log)
