@@ -137,7 +137,7 @@ func BenchmarkPingPong(b *testing.B) {
 		b.ReportAllocs()
 		b.ResetTimer()
 		for range b.N {
-			if _, err := conn.Request("raw", data, patience); err != nil {
+			if _, err := conn.Request("raw", data, testTimeout); err != nil {
 				b.Fatal(err)
 			}
 		}
@@ -191,7 +191,7 @@ func BenchmarkPingPong64(b *testing.B) {
 		conn := rawPair(b, addr, func(m *nats.Msg) { _ = m.Respond(m.Data) })
 		data := make([]byte, frameSize)
 		atOnce(b, pairs, func(int) error {
-			_, err := conn.Request("raw", data, patience)
+			_, err := conn.Request("raw", data, testTimeout)
 			return err
 		})
 	})

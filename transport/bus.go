@@ -85,13 +85,13 @@ func (c *callbacks) call() {
 }
 
 // A gate admits callbacks until it is shut.
-type gate struct {
+type callbackGate struct {
 	mu     sync.RWMutex // held for reading by each callback that runs
 	isShut bool
 }
 
 // enter reports whether the callback may run. If so, the callback must call leave when it is done.
-func (g *gate) enter() bool {
+func (g *callbackGate) enter() bool {
 	g.mu.RLock()
 	if g.isShut {
 		g.mu.RUnlock()
@@ -100,10 +100,10 @@ func (g *gate) enter() bool {
 	return true
 }
 
-func (g *gate) leave() { g.mu.RUnlock() }
+func (g *callbackGate) leave() { g.mu.RUnlock() }
 
 // shut admits no more callbacks and waits for those that are running.
-func (g *gate) shut() {
+func (g *callbackGate) shut() {
 	g.mu.Lock()
 	g.isShut = true
 	g.mu.Unlock()

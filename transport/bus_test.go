@@ -55,8 +55,8 @@ func echo(t *testing.T, bus transport.Bus, subject string) (unsubscribe func()) 
 }
 
 func TestBus_keepsOrder(t *testing.T) {
-	onEachFabric(t, func(t *testing.T, fab fabric) {
-		a, b := fab.bus(), fab.bus()
+	onEachBackend(t, func(t *testing.T, be backend) {
+		a, b := be.bus(), be.bus()
 		got := subscribe(t, b, "s", "")
 		const n = 5000
 		go func() {
@@ -77,8 +77,8 @@ func TestBus_keepsOrder(t *testing.T) {
 }
 
 func TestBus_requestGetsAnswer(t *testing.T) {
-	onEachFabric(t, func(t *testing.T, fab fabric) {
-		a, b := fab.bus(), fab.bus()
+	onEachBackend(t, func(t *testing.T, be backend) {
+		a, b := be.bus(), be.bus()
 		echo(t, b, "echo")
 		errs := make(chan error)
 		for i := range 50 {
@@ -103,8 +103,8 @@ func TestBus_requestGetsAnswer(t *testing.T) {
 }
 
 func TestBus_requestEndsWithContext(t *testing.T) {
-	onEachFabric(t, func(t *testing.T, fab fabric) {
-		a, b := fab.bus(), fab.bus()
+	onEachBackend(t, func(t *testing.T, be backend) {
+		a, b := be.bus(), be.bus()
 		asked := subscribe(t, b, "silent", "")
 		ctx, cancel := context.WithCancelCause(soon(t))
 		cause := errors.New("enough")
@@ -119,8 +119,8 @@ func TestBus_requestEndsWithContext(t *testing.T) {
 }
 
 func TestBus_nobodyListens_H23(t *testing.T) {
-	onEachFabric(t, func(t *testing.T, fab fabric) {
-		a, b := fab.bus(), fab.bus()
+	onEachBackend(t, func(t *testing.T, be backend) {
+		a, b := be.bus(), be.bus()
 		start := time.Now()
 		if _, err := a.Request(soon(t), "nobody", nil); !errors.Is(err, fault.ErrUnreachable) {
 			t.Errorf("Request() = %v, want %v", err, fault.ErrUnreachable)
@@ -141,12 +141,12 @@ func TestBus_nobodyListens_H23(t *testing.T) {
 }
 
 func TestBus_queueSharesMessages(t *testing.T) {
-	onEachFabric(t, func(t *testing.T, fab fabric) {
-		a := fab.bus()
+	onEachBackend(t, func(t *testing.T, be backend) {
+		a := be.bus()
 		const n = 300
 		var shared atomic.Int64
 		for range 3 {
-			b := fab.bus()
+			b := be.bus()
 			_, err := b.Subscribe("work.>", "q", func(_, _ string, _ []byte) { shared.Add(1) })
 			if err != nil {
 				t.Fatal(err)
@@ -168,8 +168,8 @@ func TestBus_queueSharesMessages(t *testing.T) {
 }
 
 func TestBus_wildcards(t *testing.T) {
-	onEachFabric(t, func(t *testing.T, fab fabric) {
-		bus := fab.bus()
+	onEachBackend(t, func(t *testing.T, be backend) {
+		bus := be.bus()
 		one, rest := subscribe(t, bus, "a.*.c", ""), subscribe(t, bus, "a.>", "")
 		for _, subject := range []string{"a", "a.b", "a.b.c", "a.b.c.d", "b.b.c", "a.x.c", "a.end"} {
 			publish(t, bus, subject, "", "")
@@ -193,8 +193,8 @@ func TestBus_wildcards(t *testing.T) {
 }
 
 func TestBus_dataBelongsToHandler(t *testing.T) {
-	onEachFabric(t, func(t *testing.T, fab fabric) {
-		bus := fab.bus()
+	onEachBackend(t, func(t *testing.T, be backend) {
+		bus := be.bus()
 		got := make(chan []byte, 2)
 		for range 2 {
 			_, err := bus.Subscribe("s", "", func(_, _ string, data []byte) {
@@ -215,8 +215,8 @@ func TestBus_dataBelongsToHandler(t *testing.T) {
 }
 
 func TestBus_unsubscribe(t *testing.T) {
-	onEachFabric(t, func(t *testing.T, fab fabric) {
-		a, b := fab.bus(), fab.bus()
+	onEachBackend(t, func(t *testing.T, be backend) {
+		a, b := be.bus(), be.bus()
 		unsubscribe := echo(t, b, "echo")
 		if _, err := a.Request(soon(t), "echo", nil); err != nil {
 			t.Errorf("Request() = %v", err)
@@ -231,8 +231,8 @@ func TestBus_unsubscribe(t *testing.T) {
 }
 
 func TestBus_tooLarge_H22(t *testing.T) {
-	onEachFabric(t, func(t *testing.T, fab fabric) {
-		bus := fab.bus()
+	onEachBackend(t, func(t *testing.T, be backend) {
+		bus := be.bus()
 		echo(t, bus, "echo")
 		data := make([]byte, bus.MaxPayload()+1)
 		_, requestErr := bus.Request(soon(t), "echo", data)
@@ -249,8 +249,8 @@ func TestBus_tooLarge_H22(t *testing.T) {
 }
 
 func TestBus_close(t *testing.T) {
-	onEachFabric(t, func(t *testing.T, fab fabric) {
-		a, b, c := fab.bus(), fab.bus(), fab.bus()
+	onEachBackend(t, func(t *testing.T, be backend) {
+		a, b, c := be.bus(), be.bus(), be.bus()
 		echo(t, b, "echo")
 		asked := subscribe(t, c, "silent", "")
 		pending := make(chan error)
@@ -291,8 +291,8 @@ func TestBus_close(t *testing.T) {
 }
 
 func TestBus_closeWaitsForHandler(t *testing.T) {
-	onEachFabric(t, func(t *testing.T, fab fabric) {
-		bus := fab.bus()
+	onEachBackend(t, func(t *testing.T, be backend) {
+		bus := be.bus()
 		entered, release := make(chan bool), make(chan bool)
 		var ended atomic.Bool
 		_, err := bus.Subscribe("s", "", func(_, _ string, _ []byte) {

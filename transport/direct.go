@@ -49,25 +49,25 @@ var ErrListen = errors.New("cannot listen for direct connections")
 var ErrGone = errors.New("nobody listens there any more")
 
 const (
-	maxRoads      = 256 // Further peers are reached by the bus.
-	maxHandshakes = 64  // At the same time, in each direction.
+	maxDirectConns = 256 // Further peers are reached by the bus.
+	maxHandshakes  = 64  // At the same time, in each direction.
 
-	dialTime      = time.Second     // For a connection. Then the peer tries the other direction.
-	handshakeTime = 3 * time.Second // For TLS and the proofs.
+	directDialTimeout = time.Second     // For a connection. Then the peer tries the other direction.
+	handshakeTimeout  = 3 * time.Second // For TLS and the proofs.
 )
 
 // direct builds and owns the roads of a port.
 type direct struct {
-	cfg       DirectConfig
-	port      *Port
-	place     string                      // See [place].
-	listen    func() (string, error)      // Listens, once, and returns the address for others.
-	server    func() (*tls.Config, error) // Makes a certificate, once.
-	closing   context.Context             //nolint:containedctx // Of the port, not of a call.
-	close     context.CancelFunc
-	dialing   chan struct{} // Holds an element for each handshake that this node has begun.
-	accepting chan struct{} // Likewise for those of others.
-	wg        sync.WaitGroup
+	cfg        DirectConfig
+	port       *Port
+	loopbackID string                      // See [place].
+	listen     func() (string, error)      // Listens, once, and returns the address for others.
+	serverTLS  func() (*tls.Config, error) // Makes a certificate, once.
+	closing    context.Context             // Of the port, not of a call.
+	close      context.CancelFunc
+	dialing    chan struct{} // Holds an element for each handshake that this node has begun.
+	accepting  chan struct{} // Likewise for those of others.
+	wg         sync.WaitGroup
 }
 
 // OpenDirect lets the port send batches over a road, a TCP connection between two nodes, whenever it
@@ -75,7 +75,7 @@ type direct struct {
 func (p *Port) OpenDirect(cfg DirectConfig) error {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	d := &direct{
-		cfg: cfg, port: p, place: place(), server: sync.OnceValues(selfSigned),
+		cfg: cfg, port: p, loopbackID: loopbackID(), serverTLS: sync.OnceValues(selfSigned),
 		dialing: make(chan struct{}, maxHandshakes), accepting: make(chan struct{}, maxHandshakes),
 	}
 	at, err := net.ResolveTCPAddr("tcp", cfg.Listen)
@@ -92,7 +92,7 @@ func (p *Port) OpenDirect(cfg DirectConfig) error {
 		err = fault.ErrMisuse
 	}
 	if err == nil {
-		p.direct, p.table.roadPatience = d, cmp.Or(cfg.Patience, 750*time.Millisecond)
+		p.direct, p.table.directTimeout = d, cmp.Or(cfg.Patience, 750*time.Millisecond)
 		p.seat.Open()
 	}
 	p.mu.Unlock()
@@ -107,7 +107,7 @@ func (p *Port) OpenDirect(cfg DirectConfig) error {
 func (p *Port) Direct() (nodes []identity.UUID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for id := range p.table.paved {
+	for id := range p.table.directPeers {
 		nodes = append(nodes, id)
 	}
 	return nodes
@@ -144,15 +144,15 @@ func (d *direct) bind(at *net.TCPAddr) (string, error) {
 func (d *direct) isEncrypted(host netip.Addr) bool { return d.cfg.Prover != nil || !host.IsLoopback() }
 
 // self returns where others reach this node.
-func (d *direct) self() location {
+func (d *direct) ownLocation() location {
 	addr, err := d.listen()
 	if err != nil { // It can still dial.
-		d.failed(d.port.self, err)
+		d.logFailure(d.port.self, err)
 	}
-	return location{addr, d.place}
+	return location{addr, d.loopbackID}
 }
 
-func (d *direct) failed(peer identity.UUID, err error) {
+func (d *direct) logFailure(peer identity.UUID, err error) {
 	if d.closing.Err() == nil {
 		d.cfg.Logger.Debug("no direct connection", slog.String("peer", peer.String()), slog.String("error", err.Error()))
 	}
@@ -163,16 +163,16 @@ func (d *direct) accept(l *net.TCPListener, encrypted bool) {
 	for d.closing.Err() == nil {
 		tcp, err := l.AcceptTCP()
 		if err != nil { // The process may be out of descriptors.
-			d.pause(100 * time.Millisecond)
+			d.sleep(100 * time.Millisecond)
 			continue
 		}
-		accepted := d.try(d.accepting, func() {
-			r := newRoad(tcp)
-			if err := d.shake(r, encrypted, nil); err != nil {
-				r.fail(d, err)
+		accepted := d.tryGo(d.accepting, func() {
+			c := newDirectConn(tcp)
+			if err := d.runHandshake(c, encrypted, nil); err != nil {
+				c.reject(d, err)
 				return
 			}
-			d.use(r)
+			d.start(c)
 		})
 		if !accepted {
 			_ = tcp.Close() // Its node stays with the bus.
@@ -181,7 +181,7 @@ func (d *direct) accept(l *net.TCPListener, encrypted bool) {
 }
 
 // try runs f on a goroutine that holds one of slots, and reports whether one was free.
-func (d *direct) try(slots chan struct{}, f func()) bool {
+func (d *direct) tryGo(slots chan struct{}, f func()) bool {
 	select {
 	case slots <- struct{}{}:
 		d.wg.Go(func() { f(); <-slots })
@@ -192,7 +192,7 @@ func (d *direct) try(slots chan struct{}, f func()) bool {
 }
 
 // pause waits, and reports whether d still runs.
-func (d *direct) pause(t time.Duration) bool {
+func (d *direct) sleep(t time.Duration) bool {
 	select {
 	case <-time.After(t):
 		return true
@@ -202,45 +202,45 @@ func (d *direct) pause(t time.Duration) bool {
 }
 
 // invite asks a peer to connect to this node. It never waits.
-func (d *direct) invite(to *peer) { d.try(d.dialing, func() { d.sendOffer(to) }) }
+func (d *direct) invite(to *peer) { d.tryGo(d.dialing, func() { d.sendOffer(to) }) }
 
 func (d *direct) sendOffer(to *peer) {
-	o := offer{Ticket: newTicket(), At: d.self()}
+	o := offer{Ticket: newTicket(), At: d.ownLocation()}
 	d.port.mu.Lock()
-	to.way.ticket = o.Ticket
+	to.direct.ticket = o.Ticket
 	d.port.mu.Unlock()
-	d.tell(to, note{Offer: &o}, "")
+	d.sendSignal(to, signalMsg{Offer: &o}, "")
 }
 
 // hear handles a note of a peer. The port's lock is held.
-func (d *direct) hear(from *peer, n note) {
+func (d *direct) handleSignal(from *peer, n signalMsg) {
 	t := d.port.table
 	switch {
-	case n.Offer != nil && len(t.paved) < maxRoads:
-		d.try(d.dialing, func() { d.follow(from, n.Offer) })
+	case n.Offer != nil && len(t.directPeers) < maxDirectConns:
+		d.tryGo(d.dialing, func() { d.acceptOffer(from, n.Offer) })
 	case n.Closed != 0:
-		if from.way.closed = n.Closed; from.way.road != nil && from.way.road.id == n.Closed {
-			t.unpave(time.Now(), from).end()
+		if from.direct.closedID = n.Closed; from.direct.conn != nil && from.direct.conn.id == n.Closed {
+			t.detach(time.Now(), from).shutdown()
 		}
 	}
 }
 
 // follow connects to a peer that has made an offer. If that fails, it may make one itself: a firewall
 // may let only one of the two connect.
-func (d *direct) follow(to *peer, o *offer) {
+func (d *direct) acceptOffer(to *peer, o *offer) {
 	tcp, host, err := d.dial(o.At)
 	if err == nil {
-		r := newRoad(tcp)
-		r.peer, r.at = to, o.At
-		if err = d.shake(r, d.isEncrypted(host), o.Ticket); err == nil {
-			r.isReachable.Store(true)
-			d.use(r)
+		c := newDirectConn(tcp)
+		c.peer, c.peerAddr = to, o.At
+		if err = d.runHandshake(c, d.isEncrypted(host), o.Ticket); err == nil {
+			c.isReachable.Store(true)
+			d.start(c)
 			return
 		}
 		_ = tcp.Close() // No batch was sent.
 	}
-	d.failed(to.id, err)
-	if !d.port.table.leads(to) {
+	d.logFailure(to.id, err)
+	if !d.port.table.offersFirst(to) {
 		d.sendOffer(to)
 	}
 }
@@ -251,15 +251,15 @@ func (d *direct) dial(at location) (*net.TCPConn, netip.Addr, error) {
 	switch host := addr.Addr().Unmap(); {
 	case err != nil || host.IsUnspecified():
 		return nil, host, errors.New("it has no address")
-	case host.IsLoopback() && at.Place != d.place: // Here that port belongs to somebody else.
+	case host.IsLoopback() && at.Place != d.loopbackID: // Here that port belongs to somebody else.
 		return nil, host, errors.New("it listens only on the loopback interface of another host")
 	}
-	tcp, err := (&net.Dialer{Timeout: dialTime}).DialTCP(d.closing, "tcp", netip.AddrPort{}, addr)
+	tcp, err := (&net.Dialer{Timeout: directDialTimeout}).DialTCP(d.closing, "tcp", netip.AddrPort{}, addr)
 	return tcp, addr.Addr().Unmap(), err
 }
 
 // knock returns nil if a node accepts connections.
-func (d *direct) knock(at location) error {
+func (d *direct) probePort(at location) error {
 	tcp, _, err := d.dial(at)
 	if err != nil {
 		return err
@@ -267,44 +267,44 @@ func (d *direct) knock(at location) error {
 	return tcp.Close()
 }
 
-// use sends batches over r from now on, and starts its goroutines.
-func (d *direct) use(r *road) {
+// use sends batches over c from now on, and starts its goroutines.
+func (d *direct) start(c *directConn) {
 	p := d.port
 	p.mu.Lock()
-	if old := p.table.unpave(time.Now(), r.peer); old != nil {
-		old.end()
+	if old := p.table.detach(time.Now(), c.peer); old != nil {
+		old.shutdown()
 	}
-	ok := !p.closed && p.table.pave(time.Now(), r.peer, r)
+	ok := !p.closed && p.table.attach(time.Now(), c.peer, c)
 	p.wakeWriter()
 	p.mu.Unlock()
 	if !ok {
-		r.end()
+		c.shutdown()
 	}
 	d.wg.Go(func() {
-		r.write()
-		d.leave(r)
+		c.writeLoop()
+		d.detach(c)
 	})
 	d.wg.Go(func() {
-		isBroken := r.read(p)
-		d.leave(r)
-		r.close()
-		d.tell(r.peer, note{Closed: r.id}, "") // The peer may not hear the road's end.
-		if isBroken && r.isReachable.Load() {
-			d.investigate(r)
+		isBroken := c.readLoop(p)
+		d.detach(c)
+		c.close()
+		d.sendSignal(c.peer, signalMsg{Closed: c.id}, "") // The peer may not hear the road's end.
+		if isBroken && c.isReachable.Load() {
+			d.checkPeerDeath(c)
 		}
 	})
-	if ok && !r.isReachable.Load() {
-		r.isReachable.Store(d.knock(r.at) == nil)
+	if ok && !c.isReachable.Load() {
+		c.isReachable.Store(d.probePort(c.peerAddr) == nil)
 	}
 }
 
-// leave lets the bus take over from r, unless it has.
-func (d *direct) leave(r *road) {
+// leave lets the bus take over from c, unless it has.
+func (d *direct) detach(c *directConn) {
 	p := d.port
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if r.peer.way.road == r {
-		p.table.unpave(time.Now(), r.peer)
+	if c.peer.direct.conn == c {
+		p.table.detach(time.Now(), c.peer)
 		p.wakeWriter()
 	}
 }
@@ -312,20 +312,20 @@ func (d *direct) leave(r *road) {
 // investigate finds out whether the peer of a broken road has died. Neither witness is enough alone:
 // a firewall may refuse the port, and a node has no subscription while it moves to another broker.
 // Both may also take a moment to learn of a death, so they are asked several times.
-func (d *direct) investigate(r *road) {
+func (d *direct) checkPeerDeath(c *directConn) {
 	p := d.port
-	suspect := func(is bool) {
+	setRefusing := func(isRefusing bool) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		r.peer.way.suspect(r.id, is)
+		c.peer.direct.setRefusing(c.id, isRefusing)
 	}
-	defer suspect(false)
+	defer setRefusing(false)
 	for wait := time.Millisecond; wait < 200*time.Millisecond; wait *= 2 {
-		err := d.knock(r.at)
-		if suspect(isRefused(err)); isRefused(err) {
-			d.tell(r.peer, note{}, r.peer.lanes[Control].reply) // See [Port.miss].
+		err := d.probePort(c.peerAddr)
+		if setRefusing(isRefused(err)); isRefused(err) {
+			d.sendSignal(c.peer, signalMsg{}, c.peer.lanes[Control].reply) // See [Port.miss].
 		}
-		if !d.pause(wait) {
+		if !d.sleep(wait) {
 			return
 		}
 	}

@@ -33,9 +33,9 @@ func (r fuzzReceiver) Receive(from identity.UUID, class Class, _ []byte) {
 func (fuzzReceiver) Unreachable(identity.UUID) {}
 func (fuzzReceiver) Lost(identity.UUID, error) {}
 
-// fuzzRoad returns a port that has made an offer to fuzzPeer, and a road that reads from input. It has no
+// fuzzConn returns a port that has made an offer to fuzzPeer, and a direct connection that reads from input. It has no
 // socket, and the port has no slot for dialing, so no input can make it connect anywhere.
-func fuzzRoad(t *testing.T, input io.Reader, prover Prover) (d *direct, r *road, written *bytes.Buffer) {
+func fuzzConn(t *testing.T, input io.Reader, prover Prover) (d *direct, r *directConn, written *bytes.Buffer) {
 	bus := NewMemory().Attach()
 	p, err := Listen(bus, "", fuzzSelf, fuzzReceiver{t})
 	if err != nil {
@@ -45,26 +45,26 @@ func fuzzRoad(t *testing.T, input io.Reader, prover Prover) (d *direct, r *road,
 	d = &direct{cfg: DirectConfig{Prover: prover}, port: p, closing: t.Context(), close: func() {}, listen: func() (string, error) { return "", nil }}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.direct, p.table.add(fuzzPeer).way.ticket = d, fuzzTicket
+	p.direct, p.table.add(fuzzPeer).direct.ticket = d, fuzzTicket
 	written = new(bytes.Buffer)
-	s := &socket{read: input.Read, queues: true, writeNow: func(b []byte) int { n, _ := written.Write(b); return n }}
-	return d, &road{tcp: s, conn: s}, written
+	s := &socket{read: input.Read, isBuffered: true, writeNow: func(b []byte) int { n, _ := written.Write(b); return n }}
+	return d, &directConn{tcp: s, stream: s}, written
 }
 
-func roadMessage(kind byte, data []byte) []byte {
+func directMessage(kind byte, data []byte) []byte {
 	return append(binary.BigEndian.AppendUint32([]byte{kind}, uint32(len(data))), data...)
 }
 
-// A road reads up to the first message that is no batch, however the bytes are split. It is broken unless
+// A direct connection reads up to the first message that is no batch, however the bytes are split. It is broken unless
 // that message is complete.
-func FuzzRoad_framing(f *testing.F) {
+func FuzzDirectConn_framing(f *testing.F) {
 	for _, h := range headers() {
 		h.sender = fuzzPeer
 		batch := h.append(nil)
-		f.Add(slices.Concat(roadMessage(byte(Control), batch), roadMessage(byte(Data), appendFrame(batch, nil, []byte("frame"))), roadMessage(kindBye, nil)), false)
+		f.Add(slices.Concat(directMessage(byte(Control), batch), directMessage(byte(Data), appendFrame(batch, nil, []byte("frame"))), directMessage(kindBye, nil)), false)
 	}
 	for _, text := range []string{`{"closed":7}`, `{"offer":{"ticket":"AAAA","at":{"addr":"","place":""}}}`, "\x01\x02"} {
-		f.Add(roadMessage(byte(Control), slices.Concat([]byte{refusal}, fuzzPeer[:], []byte(text))), true)
+		f.Add(directMessage(byte(Control), slices.Concat([]byte{refusal}, fuzzPeer[:], []byte(text))), true)
 	}
 	f.Add([]byte("\x01\x04\x00\x00\x00short"), false)
 	f.Fuzz(func(t *testing.T, stream []byte, byByte bool) {
@@ -80,36 +80,36 @@ func FuzzRoad_framing(f *testing.F) {
 		if byByte {
 			input = iotest.OneByteReader(input)
 		}
-		d, r, _ := fuzzRoad(t, input, nil)
+		d, r, _ := fuzzConn(t, input, nil)
 		d.port.mu.Lock()
 		r.peer = d.port.table.peers[fuzzPeer]
 		d.port.mu.Unlock()
-		if isBroken := r.read(d.port); isBroken != wantBroken {
+		if isBroken := r.readLoop(d.port); isBroken != wantBroken {
 			t.Errorf("broken is %v, want %v", isBroken, wantBroken)
 		}
 	})
 }
 
 // A header alone does not make a node allocate the size that it claims.
-func TestRoad_memoryFollowsWhatHasArrived(t *testing.T) {
+func TestDirectConn_memoryFollowsWhatHasArrived(t *testing.T) {
 	head := make([]byte, messageHeader)
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	_, _, err := readMessage(bytes.NewReader([]byte("\x01\x04\x00\x00\x00short")), head, maxRoadMessage)
+	_, _, err := readMessage(bytes.NewReader([]byte("\x01\x04\x00\x00\x00short")), head, maxDirectMessage)
 	runtime.ReadMemStats(&after)
-	if used := after.TotalAlloc - before.TotalAlloc; err == nil || used > maxRoadMessage/4 {
+	if used := after.TotalAlloc - before.TotalAlloc; err == nil || used > maxDirectMessage/4 {
 		t.Errorf("10 bytes took %d of memory, with the error %v", used, err)
 	}
 	large := bytes.Repeat([]byte("0123456"), 1<<20)
-	from := bytes.NewReader(append(roadMessage(byte(Data), large), "next"...))
-	if _, data, err := readMessage(from, head, maxRoadMessage); err != nil || !bytes.Equal(data, large) || from.Len() != len("next") {
+	from := bytes.NewReader(append(directMessage(byte(Data), large), "next"...))
+	if _, data, err := readMessage(from, head, maxDirectMessage); err != nil || !bytes.Equal(data, large) || from.Len() != len("next") {
 		t.Errorf("read %d of %d bytes and left %d: %v", len(data), len(large), from.Len(), err)
 	}
 }
 
 // A handshake succeeds only with a hello of the invited node that has the seal of the ticket, and never
 // without the cluster's key if there is one. A stranger who dials gets no answer, and does not use up the ticket.
-func FuzzRoad_handshake(f *testing.F) {
+func FuzzDirectConn_handshake(f *testing.F) {
 	dir := filepath.Join(f.TempDir(), "keys")
 	if err := keys.Create(dir); err != nil {
 		f.Fatal(err)
@@ -120,13 +120,13 @@ func FuzzRoad_handshake(f *testing.F) {
 	}
 	login := ring.Login(keys.Node, "default", keys.NewPassport())
 	genuine := handshake{ticket: fuzzTicket}
-	seal := genuine.seal(genuine.challenge(fuzzPeer, fuzzSelf))
+	seal := genuine.mac(genuine.challenge(fuzzPeer, fuzzSelf))
 	proof, _ := login.Prove([]byte("another challenge"))
 	for mode := range uint8(4) {
 		for _, h := range []hello{{Node: fuzzPeer, Seal: seal}, {Node: fuzzPeer, Seal: seal, Proof: proof}, {Node: fuzzSelf, Seal: seal}, {Node: fuzzPeer}} {
 			text, _ := json.Marshal(h)
-			f.Add(roadMessage(kindHello, text), mode)
-			f.Add(roadMessage(kindBye, text), mode)
+			f.Add(directMessage(kindHello, text), mode)
+			f.Add(directMessage(kindBye, text), mode)
 		}
 	}
 	f.Fuzz(func(t *testing.T, stream []byte, mode uint8) {
@@ -136,20 +136,20 @@ func FuzzRoad_handshake(f *testing.F) {
 			prover = login
 		}
 		input := bytes.NewReader(stream)
-		d, r, written := fuzzRoad(t, input, prover)
+		d, r, written := fuzzConn(t, input, prover)
 		invited := d.port.table.peers[fuzzPeer]
 		var ticket []byte
 		if hasDialed {
 			r.peer, ticket = invited, fuzzTicket
 		}
-		err := d.shake(r, false, ticket)
+		err := d.runHandshake(r, false, ticket)
 		read := stream[:len(stream)-input.Len()]
-		if len(read) > messageHeader+maxNote {
+		if len(read) > messageHeader+maxSignalSize {
 			t.Errorf("it has read %d bytes of a stranger", len(read))
 		}
 		if err != nil {
-			if !hasDialed && (written.Len() > 0 || r.peer != nil || invited.way.ticket == nil) {
-				t.Errorf("after %v: answered %q, peer %v, ticket %q", err, written, r.peer, invited.way.ticket)
+			if !hasDialed && (written.Len() > 0 || r.peer != nil || invited.direct.ticket == nil) {
+				t.Errorf("after %v: answered %q, peer %v, ticket %q", err, written, r.peer, invited.direct.ticket)
 			}
 			return
 		}

@@ -23,7 +23,7 @@ import (
 // A note is a message about a road. It goes by the bus, on the subject for control, where a broker
 // checks its sender. It begins like a refusal, with a zero and the sender, and goes on with JSON.
 // A note without fields asks whether anybody subscribes.
-type note struct {
+type signalMsg struct {
 	Offer  *offer `json:"offer,omitempty"`
 	Closed uint64 `json:"closed"` // The id of a road that the sender does not use any more.
 }
@@ -41,7 +41,7 @@ type location struct {
 }
 
 // place returns a text that is the same for processes that share a loopback interface.
-func place() string {
+func loopbackID() string {
 	host, _ := os.Hostname() // Each of these may be missing.
 	boot, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	network, _ := os.Readlink("/proc/self/ns/net")
@@ -51,24 +51,24 @@ func place() string {
 func newTicket() []byte { return []byte(rand.Text()) }
 
 // maxNote is how many bytes a note or a hello may have.
-const maxNote = 4 << 10
+const maxSignalSize = 4 << 10
 
 // tell sends a note. If it is lost, a timeout does its work.
-func (d *direct) tell(to *peer, n note, reply string) {
+func (d *direct) sendSignal(to *peer, n signalMsg, reply string) {
 	text, _ := json.Marshal(n) // It cannot fail for these types.
 	_ = d.port.bus.Publish(to.lanes[Control].subject, reply, slices.Concat([]byte{refusal}, d.port.self[:], text))
 }
 
 // receiveNote handles a message that may be a note, and reports whether it is one.
-func (p *Port) receiveNote(sender identity.UUID, data []byte) bool {
-	var n note
-	if len(data) > maxNote || json.Unmarshal(data[batchPrefix-1:], &n) != nil {
+func (p *Port) receiveSignal(sender identity.UUID, data []byte) bool {
+	var n signalMsg
+	if len(data) > maxSignalSize || json.Unmarshal(data[batchPrefix-1:], &n) != nil {
 		return false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if from := p.table.peers[sender]; from != nil && p.direct != nil && !p.closed {
-		p.direct.hear(from, n)
+		p.direct.handleSignal(from, n)
 		p.wakeWriter()
 	}
 	return true
@@ -85,52 +85,52 @@ type hello struct {
 // A handshake is what both hellos of a road depend on.
 type handshake struct {
 	*direct
-	road    *road
+	conn    *directConn
 	ticket  []byte
 	binding []byte // Of the TLS session, so that nobody can pass a hello on to another one.
 }
 
-// shake proves both ends of r to each other. ticket is that of the offer if this node has dialed,
+// shake proves both ends of c to each other. ticket is that of the offer if this node has dialed,
 // and nil if the peer has.
-func (d *direct) shake(r *road, encrypted bool, ticket []byte) (err error) {
-	ctx, stop := context.WithTimeout(d.closing, handshakeTime)
+func (d *direct) runHandshake(c *directConn, encrypted bool, ticket []byte) (err error) {
+	ctx, stop := context.WithTimeout(d.closing, handshakeTimeout)
 	defer stop()
-	defer context.AfterFunc(ctx, func() { _ = r.tcp.SetDeadline(time.Now()) })()
-	h, dialed := handshake{direct: d, road: r, ticket: ticket}, r.peer != nil
+	defer context.AfterFunc(ctx, func() { _ = c.tcp.SetDeadline(time.Now()) })()
+	h, dialed := handshake{direct: d, conn: c, ticket: ticket}, c.peer != nil
 	if encrypted {
 		err = h.encrypt(dialed)
 	}
 	if err == nil && dialed {
-		err = h.say()
+		err = h.sendHello()
 	}
 	if err == nil {
-		err = h.check()
+		err = h.readHello()
 	}
 	if err == nil && !dialed {
-		err = h.say()
+		err = h.sendHello()
 	}
-	r.id = binary.BigEndian.Uint64(h.seal(nil))
-	r.tcp.queues = true
+	c.id = binary.BigEndian.Uint64(h.mac(nil))
+	c.tcp.isBuffered = true
 	return err
 }
 
 // encrypt puts TLS on the road. Nodes need no certificates that an authority has signed: the hellos
 // prove who is at the other end of this very session.
 func (h *handshake) encrypt(dialed bool) error {
-	conn := tls.Client(h.road.tcp, &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true})
+	conn := tls.Client(h.conn.tcp, &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true})
 	if !dialed {
-		cfg, err := h.server()
+		cfg, err := h.serverTLS()
 		if err != nil {
 			return err
 		}
-		conn = tls.Server(h.road.tcp, cfg)
+		conn = tls.Server(h.conn.tcp, cfg)
 	}
 	err := conn.Handshake()
 	if err == nil {
 		state := conn.ConnectionState()
 		h.binding, err = state.ExportKeyingMaterial("EXPORTER-Channel-Binding", nil, 32) // RFC 9266.
 	}
-	h.road.conn = conn
+	h.conn.stream = conn
 	return err
 }
 
@@ -151,31 +151,31 @@ func (h *handshake) challenge(from, to identity.UUID) []byte {
 	return slices.Concat([]byte("tandem road "), from[:], to[:], h.binding)
 }
 
-func (h *handshake) seal(challenge []byte) []byte {
+func (h *handshake) mac(challenge []byte) []byte {
 	mac := hmac.New(sha256.New, h.ticket)
 	_, _ = mac.Write(challenge) // It never fails.
 	return mac.Sum(nil)
 }
 
 // say sends the hello of this node.
-func (h *handshake) say() (err error) {
-	challenge := h.challenge(h.port.self, h.road.peer.id)
-	mine := hello{Node: h.port.self, At: h.self(), Seal: h.seal(challenge)}
+func (h *handshake) sendHello() (err error) {
+	challenge := h.challenge(h.port.self, h.conn.peer.id)
+	mine := hello{Node: h.port.self, At: h.ownLocation(), Seal: h.mac(challenge)}
 	if h.cfg.Prover != nil {
 		if mine.Proof, err = h.cfg.Prover.Prove(challenge); err != nil {
 			return err
 		}
 	}
 	text, _ := json.Marshal(mine) // It cannot fail for these types.
-	return h.road.send(kindHello, text)
+	return h.conn.send(kindHello, text)
 }
 
 // check reads and checks the hello of the peer. If the peer has dialed, that says who it is.
-func (h *handshake) check() error {
+func (h *handshake) readHello() error {
 	var theirs hello
-	kind, text, err := readMessage(h.road.conn, make([]byte, messageHeader), maxNote)
+	kind, text, err := readMessage(h.conn.stream, make([]byte, messageHeader), maxSignalSize)
 	if err == nil && kind != kindHello {
-		err = errNoNode
+		err = errNotANode
 	}
 	if err == nil {
 		err = json.Unmarshal(text, &theirs)
@@ -191,23 +191,23 @@ func (h *handshake) check() error {
 	}
 	h.port.mu.Lock()
 	defer h.port.mu.Unlock()
-	from := h.road.peer
+	from := h.conn.peer
 	if invited := h.port.table.peers[theirs.Node]; from == nil && invited != nil {
-		from, h.ticket = invited, invited.way.ticket
+		from, h.ticket = invited, invited.direct.ticket
 	}
-	if from == nil || from.id != theirs.Node || len(h.ticket) == 0 || !hmac.Equal(theirs.Seal, h.seal(challenge)) {
+	if from == nil || from.id != theirs.Node || len(h.ticket) == 0 || !hmac.Equal(theirs.Seal, h.mac(challenge)) {
 		return errors.New("it does not have the ticket of the offer")
 	}
-	if h.road.peer == nil {
-		h.road.peer, h.road.at, from.way.ticket = from, theirs.At, nil
+	if h.conn.peer == nil {
+		h.conn.peer, h.conn.peerAddr, from.direct.ticket = from, theirs.At, nil
 	}
 	return nil
 }
 
 // fail closes a road that somebody has dialed, and that has failed its handshake.
-func (r *road) fail(d *direct, err error) {
-	_ = r.tcp.Close()            // No batch was sent.
+func (c *directConn) reject(d *direct, err error) {
+	_ = c.tcp.Close()            // No batch was sent.
 	if !errors.Is(err, io.EOF) { // That was only a knock.
-		d.failed(identity.UUID{}, fmt.Errorf("from %v: %w", r.tcp.RemoteAddr(), err))
+		d.logFailure(identity.UUID{}, fmt.Errorf("from %v: %w", c.tcp.RemoteAddr(), err))
 	}
 }

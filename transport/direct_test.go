@@ -41,8 +41,8 @@ func field(name string, to func(old string) string) func([]byte) []byte {
 	}
 }
 
-// A couple is two ports that may build a road. The first makes the first offer.
-type couple struct {
+// A portPair is two ports that may build a direct connection. The first makes the first offer.
+type portPair struct {
 	*testing.T
 	ends      [2]*end
 	buses     [2]*tapped
@@ -52,9 +52,9 @@ type couple struct {
 	log strings.Builder
 }
 
-func newCouple(t *testing.T) *couple {
-	leaveNothing(t)
-	c, memory := &couple{T: t, passports: [2]*keys.Passport{keys.NewPassport(), keys.NewPassport()}}, transport.NewMemory()
+func newPortPair(t *testing.T) *portPair {
+	checkLeaks(t)
+	c, memory := &portPair{T: t, passports: [2]*keys.Passport{keys.NewPassport(), keys.NewPassport()}}, transport.NewMemory()
 	if c.passports[0].UUID().String() > c.passports[1].UUID().String() {
 		c.passports[0], c.passports[1] = c.passports[1], c.passports[0]
 	}
@@ -66,14 +66,14 @@ func newCouple(t *testing.T) *couple {
 	return c
 }
 
-func (c *couple) Write(line []byte) (int, error) {
+func (c *portPair) Write(line []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.log.Write(line)
 }
 
-// open lets both build roads. change adapts the configuration of each, and may be nil.
-func (c *couple) open(change func(i int, cfg *transport.DirectConfig)) {
+// open lets both build direct connections. change adapts the configuration of each, and may be nil.
+func (c *portPair) open(change func(i int, cfg *transport.DirectConfig)) {
 	c.Helper()
 	for i, e := range c.ends {
 		cfg := transport.DirectConfig{Listen: "127.0.0.1:0", Patience: time.Hour, Logger: slog.New(slog.NewTextHandler(c, &slog.HandlerOptions{Level: slog.LevelDebug}))}
@@ -87,7 +87,7 @@ func (c *couple) open(change func(i int, cfg *transport.DirectConfig)) {
 }
 
 // talk talks until something holds.
-func (c *couple) talk(what string, holds func() bool) {
+func (c *portPair) talk(what string, holds func() bool) {
 	c.Helper()
 	eventually(c, what, func() bool {
 		for i, e := range c.ends {
@@ -98,27 +98,29 @@ func (c *couple) talk(what string, holds func() bool) {
 	})
 }
 
-func (c *couple) hasRoad() bool { return len(c.ends[0].Direct()) == 1 && len(c.ends[1].Direct()) == 1 }
+func (c *portPair) hasDirectConn() bool {
+	return len(c.ends[0].Direct()) == 1 && len(c.ends[1].Direct()) == 1
+}
 
-// behindProxy builds a road through a proxy in front of the first port.
-func (c *couple) behindProxy(patience time.Duration) *testkit.Proxy {
+// behindProxy builds a direct connection through a proxy in front of the first port.
+func (c *portPair) behindProxy(timeout time.Duration) *testkit.Proxy {
 	addr := testkit.FreeAddr(c.T)
 	proxy := testkit.NewProxy(c.T, addr)
 	var isBuilt atomic.Bool
 	defer isBuilt.Store(true)
 	c.buses[0].change = field("addr", func(string) string {
-		if isBuilt.Load() { // It is the only road.
+		if isBuilt.Load() { // It is the only direct connection.
 			return ""
 		}
 		return proxy.Addr
 	})
 	c.buses[1].change = field("addr", func(string) string { return "" })
 	c.open(func(i int, cfg *transport.DirectConfig) {
-		if cfg.Patience = patience; i == 0 {
+		if cfg.Patience = timeout; i == 0 {
 			cfg.Listen = addr
 		}
 	})
-	c.talk("a road", c.hasRoad)
+	c.talk("a direct connection", c.hasDirectConn)
 	return proxy
 }
 
@@ -136,20 +138,20 @@ func newKeys(t *testing.T) *keys.Ring {
 }
 
 func TestDirect_carriesWhatTheBusDid(t *testing.T) {
-	for name, open := range map[string]func(c *couple){
-		"plain": func(c *couple) { c.open(nil) },
-		"with keys": func(c *couple) {
+	for name, open := range map[string]func(c *portPair){
+		"plain": func(c *portPair) { c.open(nil) },
+		"with keys": func(c *portPair) {
 			ring := newKeys(c.T)
 			c.open(func(i int, cfg *transport.DirectConfig) {
 				cfg.Prover = ring.Login(keys.Node, "default", c.passports[i])
 			})
 		},
-		"only the first can connect": func(c *couple) {
+		"only the first can connect": func(c *portPair) {
 			closed := testkit.FreeAddr(c.T)
 			c.buses[0].change = field("addr", func(string) string { return closed })
 			c.open(nil)
 		},
-		"IPv6": func(c *couple) {
+		"IPv6": func(c *portPair) {
 			l, err := net.Listen("tcp", "[::1]:0")
 			if err != nil {
 				c.Skip("this machine has no IPv6: ", err)
@@ -159,10 +161,10 @@ func TestDirect_carriesWhatTheBusDid(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newCouple(t)
+			c := newPortPair(t)
 			open(c)
 			exchange(t, c.ends[0], c.ends[1], 6000, func(int) {}) // Batches change their way meanwhile.
-			c.talk("a road", c.hasRoad)
+			c.talk("a direct connection", c.hasDirectConn)
 			before := c.buses[0].bytes.Load() + c.buses[1].bytes.Load()
 			large := strings.Repeat("x", c.ends[0].MaxFrame())
 			for range 8 { // More than a socket takes at once.
@@ -183,21 +185,21 @@ func TestDirect_busTakesOverInMidStream(t *testing.T) {
 		"reset": (*testkit.Proxy).Cut, "refused": (*testkit.Proxy).Close, "blocked": (*testkit.Proxy).Stall, "blocked one way": (*testkit.Proxy).Hold,
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newCouple(t)
+			c := newPortPair(t)
 			proxy := c.behindProxy(300 * time.Millisecond)
 			var once sync.Once
 			exchange(t, c.ends[0], c.ends[1], 30_000, func(int) { once.Do(func() { trouble(proxy) }) })
-			c.talk("the end of the road", func() bool { return len(c.ends[0].Direct())+len(c.ends[1].Direct()) == 0 })
+			c.talk("the end of the direct connection", func() bool { return len(c.ends[0].Direct())+len(c.ends[1].Direct()) == 0 })
 			if len(c.ends[0].lost)+len(c.ends[1].lost) > 0 {
-				t.Error("the link was lost with its road")
+				t.Error("the link was lost with its direct connection")
 			}
 		})
 	}
 }
 
-// The last frames of a port that closes arrive, even if its road is blocked.
-func TestDirect_closeLeavesNothingOnTheRoad(t *testing.T) {
-	c := newCouple(t)
+// The last frames of a port that closes arrive, even if its direct connection is blocked.
+func TestDirect_closeLeavesNothingOnTheConnection(t *testing.T) {
+	c := newPortPair(t)
 	c.behindProxy(time.Hour).Stall()
 	send(t, c.ends[0], c.ends[1], transport.Data, "last")
 	if err := c.ends[0].Flush(soon(t)); err != nil {
@@ -207,16 +209,16 @@ func TestDirect_closeLeavesNothingOnTheRoad(t *testing.T) {
 	expect(t, c.ends[1], c.ends[0], transport.Data, "last")
 }
 
-// A peer whose road breaks while it has no subscription is lost at once only if its port is closed, too.
+// A peer whose direct connection breaks while it has no subscription is lost at once only if its port is closed, too.
 func TestDirect_deathNeedsAllEvidence(t *testing.T) {
 	t.Run("all connections are reset", func(t *testing.T) {
-		c := newCouple(t)
+		c := newPortPair(t)
 		proxy := c.behindProxy(time.Hour)
 		proxy.Stall() // Or the peer might say goodbye.
 		_ = c.buses[0].Close()
 		proxy.Cut()
 		send(t, c.ends[1], c.ends[0], transport.Control, "anybody?")
-		for range 3 { // The last comes after all knocks.
+		for range 3 { // The last comes after all probes of the port.
 			await(t, c.ends[1].missing, "news that nobody subscribes")
 		}
 		if len(c.ends[1].lost) > 0 {
@@ -224,7 +226,7 @@ func TestDirect_deathNeedsAllEvidence(t *testing.T) {
 		}
 	})
 	t.Run("the process is gone", func(t *testing.T) {
-		c := newCouple(t)
+		c := newPortPair(t)
 		proxy := c.behindProxy(time.Hour)
 		settled(t, c.ends[:]...) // So nothing else would ever end the link.
 		proxy.Stall()            // Or the peer might say goodbye.
@@ -235,23 +237,23 @@ func TestDirect_deathNeedsAllEvidence(t *testing.T) {
 }
 
 func TestDirect_needsEveryProof(t *testing.T) {
-	both := func(name, value string) func(*couple) {
-		return func(c *couple) {
+	both := func(name, value string) func(*portPair) {
+		return func(c *portPair) {
 			for _, b := range c.buses {
 				b.change = field(name, func(string) string { return value })
 			}
 			c.open(nil)
 		}
 	}
-	for want, open := range map[string]func(c *couple){
+	for want, open := range map[string]func(c *portPair){
 		"does not have the ticket": both("ticket", "AAAA"),
 		"of another host":          both("place", "elsewhere"),
-		"its key is not in the file": func(c *couple) {
+		"its key is not in the file": func(c *portPair) {
 			c.open(func(i int, cfg *transport.DirectConfig) {
 				cfg.Prover = newKeys(c.T).Login(keys.Node, "default", c.passports[i])
 			})
 		},
-		"is not its own": func(c *couple) {
+		"is not its own": func(c *portPair) {
 			ring := newKeys(c.T)
 			c.open(func(_ int, cfg *transport.DirectConfig) {
 				cfg.Prover = ring.Login(keys.Node, "default", keys.NewPassport())
@@ -259,7 +261,7 @@ func TestDirect_needsEveryProof(t *testing.T) {
 		},
 	} {
 		t.Run(want, func(t *testing.T) {
-			c := newCouple(t)
+			c := newPortPair(t)
 			open(c)
 			c.talk("a refusal in both directions", func() bool {
 				c.mu.Lock()
@@ -267,24 +269,24 @@ func TestDirect_needsEveryProof(t *testing.T) {
 				return strings.Count(c.log.String(), want) >= 2
 			})
 			if len(c.ends[0].Direct())+len(c.ends[1].Direct()) > 0 {
-				t.Error("there is a road")
+				t.Error("there is a direct connection")
 			}
 		})
 	}
 }
 
 func TestDirect_strangersGetNothing(t *testing.T) {
-	c := newCouple(t)
+	c := newPortPair(t)
 	addr := c.behindProxy(time.Hour).Addr
 	for _, text := range []string{"GET / HTTP/1.1\r\n\r\n", "\x02\x00\x00\x00\x02{}", "\x02\x00\x00\x00\x2f" + `{"node":"` + c.ends[1].id.String() + `"}`} {
 		conn, err := net.Dial("tcp", addr)
 		if err != nil {
 			t.Fatal(err)
 		}
-		_ = conn.SetDeadline(time.Now().Add(patience))
+		_ = conn.SetDeadline(time.Now().Add(testTimeout))
 		_, _ = io.WriteString(conn, text)
-		if answer, _ := io.ReadAll(conn); len(answer) > 0 || !c.hasRoad() {
-			t.Errorf("%q is answered with %q, or has ended the road", text, answer)
+		if answer, _ := io.ReadAll(conn); len(answer) > 0 || !c.hasDirectConn() {
+			t.Errorf("%q is answered with %q, or has ended the direct connection", text, answer)
 		}
 		_ = conn.Close()
 	}

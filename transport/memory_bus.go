@@ -43,7 +43,7 @@ func NewMemory() *Memory {
 // Attach returns a new bus. When it is closed, the others see what they would see if its process
 // had ended: nobody subscribes to its subjects any more.
 func (m *Memory) Attach() *MemoryBus {
-	b := &MemoryBus{fabric: m, closing: make(chan struct{})}
+	b := &MemoryBus{memory: m, closing: make(chan struct{})}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.addBus(b)
@@ -52,7 +52,7 @@ func (m *Memory) Attach() *MemoryBus {
 
 // A MemoryBus is a [Bus] on a [Memory].
 type MemoryBus struct {
-	fabric  *Memory
+	memory  *Memory
 	dropped atomic.Uint64
 	closing chan struct{} // closed by Close and Kill, under fabric.mu
 	readers sync.WaitGroup
@@ -92,14 +92,14 @@ func (b *MemoryBus) Publish(subject, reply string, data []byte) error {
 	if len(data) > memoryPayload {
 		return fmt.Errorf("publish %s: %w", subject, &fault.TooLarge{Size: len(data), Limit: memoryPayload})
 	}
-	b.fabric.mu.RLock()
-	defer b.fabric.mu.RUnlock()
+	b.memory.mu.RLock()
+	defer b.memory.mu.RUnlock()
 	if err := b.err(); err != nil {
 		return fmt.Errorf("publish %s: %w", subject, err)
 	}
 	m := memoryMessage{subject: subject, reply: reply, data: data}
-	if b.fabric.deliver(b, m) == 0 && reply != "" {
-		b.fabric.deliver(b, memoryMessage{subject: reply, noResponders: true})
+	if b.memory.deliver(b, m) == 0 && reply != "" {
+		b.memory.deliver(b, memoryMessage{subject: reply, noResponders: true})
 	}
 	return nil
 }
@@ -113,7 +113,7 @@ func (m *Memory) deliver(from *MemoryBus, msg memoryMessage) int {
 		switch {
 		case msg.noResponders && s.bus != from, s.bus.isDown:
 		case s.queue == "":
-			m.hand(from, s, msg)
+			m.deliverTo(from, s, msg)
 			delivered++
 		default:
 			i := slices.IndexFunc(queues, func(q []*memorySubscription) bool { return q[0].queue == s.queue })
@@ -135,17 +135,17 @@ func (m *Memory) deliver(from *MemoryBus, msg memoryMessage) int {
 		}
 	}
 	for _, members := range queues {
-		m.hand(from, members[m.turn.Add(1)%uint64(len(members))], msg)
+		m.deliverTo(from, members[m.turn.Add(1)%uint64(len(members))], msg)
 		delivered++
 	}
 	return delivered
 }
 
 // hand takes msg from a bus to one subscription. m.mu is held.
-func (m *Memory) hand(from *MemoryBus, s *memorySubscription, msg memoryMessage) {
+func (m *Memory) deliverTo(from *MemoryBus, s *memorySubscription, msg memoryMessage) {
 	if m.faults.faulty > 0 && !msg.noResponders {
-		if w := m.faults.ways[direction{from, s.bus}]; w != nil {
-			w.carry(s, msg)
+		if w := m.faults.paths[direction{from, s.bus}]; w != nil {
+			w.send(s, msg)
 			return
 		}
 	}
@@ -216,26 +216,26 @@ func (b *MemoryBus) Subscribe(subject, queue string, handle func(subject, reply 
 	if err := b.add(s); err != nil {
 		return nil, fmt.Errorf("subscribe %s: %w", subject, err)
 	}
-	return func() { b.fabric.remove(s) }, nil
+	return func() { b.memory.remove(s) }, nil
 }
 
 // add makes s receive messages. It starts the reader of s, which ends when s is
 // removed or b closed.
 func (b *MemoryBus) add(s *memorySubscription) error {
-	f := b.fabric
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	mem := b.memory
+	mem.mu.Lock()
+	defer mem.mu.Unlock()
 	if b.isClosed() {
 		return fault.ErrClosed
 	}
 	if key := exactKey(s.subject); key == "" {
-		f.wild = append(f.wild, s)
+		mem.wild = append(mem.wild, s)
 	} else {
-		f.exact[key] = append(f.exact[key], s)
+		mem.exact[key] = append(mem.exact[key], s)
 	}
 	if s.answer == nil {
 		b.readers.Go(func() {
-			for m, ok := s.pop(); ok && b.mayRead(nil); m, ok = s.pop() {
+			for m, ok := s.pop(); ok && b.waitUnstalled(nil); m, ok = s.pop() {
 				s.handle(m.subject, m.reply, m.data)
 			}
 		})
@@ -258,13 +258,13 @@ func (m *Memory) remove(s *memorySubscription) {
 // exactKey returns where subscriptions to pattern stand in exact; empty if that
 // is not their place.
 func exactKey(pattern string) string {
-	if key := strings.TrimSuffix(pattern, "*"); !mayBeWild(key) && (key == pattern || strings.HasSuffix(key, ".")) {
+	if key := strings.TrimSuffix(pattern, "*"); !mayHaveWildcard(key) && (key == pattern || strings.HasSuffix(key, ".")) {
 		return key
 	}
 	return ""
 }
 
-// removeExact ends the subscriptions to subject that are gone. f.mu is held.
+// removeExact ends the subscriptions to subject that are gone. mem.mu is held.
 func (m *Memory) removeExact(subject string, gone func(*memorySubscription) bool) {
 	if left := without(m.exact[subject], gone); len(left) > 0 {
 		m.exact[subject] = left
@@ -286,19 +286,19 @@ func without(all []*memorySubscription, gone func(*memorySubscription) bool) []*
 
 // Request implements [Bus].
 func (b *MemoryBus) Request(ctx context.Context, subject string, data []byte) ([]byte, error) {
-	inbox := "_INBOX." + strconv.FormatUint(b.fabric.inboxes.Add(1), 10)
+	inbox := "_INBOX." + strconv.FormatUint(b.memory.inboxes.Add(1), 10)
 	s := &memorySubscription{bus: b, subject: inbox, answer: make(chan memoryMessage, 1)}
 	if err := b.add(s); err != nil {
 		return nil, fmt.Errorf("request %s: %w", subject, err)
 	}
-	defer b.fabric.remove(s)
+	defer b.memory.remove(s)
 	if err := b.Publish(subject, inbox, data); err != nil {
 		return nil, fmt.Errorf("request: %w", err)
 	}
 	select {
 	case m := <-s.answer:
 		switch {
-		case !b.mayRead(ctx.Done()):
+		case !b.waitUnstalled(ctx.Done()):
 			return nil, fmt.Errorf("request %s: %w", subject, cmp.Or(context.Cause(ctx), fault.ErrClosed))
 		case m.noResponders:
 			return nil, fmt.Errorf("request %s: %w", subject, fault.ErrUnreachable)
@@ -322,8 +322,8 @@ func (b *MemoryBus) Flush(context.Context) error { return b.Err() }
 
 // Err implements [Bus].
 func (b *MemoryBus) Err() error {
-	b.fabric.mu.RLock()
-	defer b.fabric.mu.RUnlock()
+	b.memory.mu.RLock()
+	defer b.memory.mu.RUnlock()
 	return b.err()
 }
 
@@ -356,17 +356,17 @@ func (b *MemoryBus) Close() error {
 
 // detach takes b off the fabric. It may be called twice.
 func (b *MemoryBus) detach() {
-	f := b.fabric
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	mem := b.memory
+	mem.mu.Lock()
+	defer mem.mu.Unlock()
 	if b.isClosed() {
 		return
 	}
 	close(b.closing)
 	mine := func(s *memorySubscription) bool { return s.bus == b }
-	f.wild = without(f.wild, mine)
-	for subject := range f.exact {
-		f.removeExact(subject, mine)
+	mem.wild = without(mem.wild, mine)
+	for subject := range mem.exact {
+		mem.removeExact(subject, mine)
 	}
-	f.dropBus(b)
+	mem.dropBus(b)
 }

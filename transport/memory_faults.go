@@ -44,11 +44,11 @@ type direction struct{ from, to *MemoryBus }
 // reading.
 type faults struct {
 	seed     uint64
-	attached uint64             // buses so far
-	buses    []*MemoryBus       // that are attached
-	all      Fault              // of buses yet to come
-	ways     map[direction]*way // those that have, or had, a fault
-	faulty   int                // of the ways; while 0, messages take none
+	attached uint64                    // buses so far
+	buses    []*MemoryBus              // that are attached
+	all      Fault                     // of buses yet to come
+	paths    map[direction]*memoryPath // those that have, or had, a fault
+	faulty   int                       // of the ways; while 0, messages take none
 	counts   faultCounts
 }
 
@@ -79,7 +79,7 @@ func (m *Memory) SetFault(from, to *MemoryBus, f Fault) {
 
 // setFault is SetFault while m.mu is held.
 func (m *Memory) setFault(from, to *MemoryBus, f Fault) {
-	m.change(from, to, f != Fault{}, func(w *way) { w.set(f) })
+	m.changePath(from, to, f != Fault{}, func(p *memoryPath) { p.set(f) })
 }
 
 // SetFaults calls SetFault for every pair of different buses, in both directions. It applies to
@@ -102,14 +102,14 @@ func (m *Memory) SetFaults(f Fault) {
 func (m *Memory) Cut(from, to *MemoryBus) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.change(from, to, true, func(w *way) { w.setCut(true) })
+	m.changePath(from, to, true, func(p *memoryPath) { p.setCut(true) })
 }
 
 // Heal undoes Cut and leaves other faults in place.
 func (m *Memory) Heal(from, to *MemoryBus) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.change(from, to, false, func(w *way) { w.setCut(false) })
+	m.changePath(from, to, false, func(p *memoryPath) { p.setCut(false) })
 }
 
 // FaultStats returns what the faults have done.
@@ -123,29 +123,29 @@ func (m *Memory) FaultStats() FaultStats {
 
 // change changes one way. It does nothing if one of its ends is closed, or if there is no fault to
 // end. m.mu is held.
-func (m *Memory) change(from, to *MemoryBus, trouble bool, change func(*way)) {
-	if from.isClosed() || to.isClosed() || !trouble && m.faults.ways[direction{from, to}] == nil {
+func (m *Memory) changePath(from, to *MemoryBus, addsFault bool, change func(*memoryPath)) {
+	if from.isClosed() || to.isClosed() || !addsFault && m.faults.paths[direction{from, to}] == nil {
 		return
 	}
-	w := m.way(from, to)
-	m.faults.faulty -= w.faulty()
-	change(w)
-	m.faults.faulty += w.faulty()
+	p := m.path(from, to)
+	m.faults.faulty -= p.faulty()
+	change(p)
+	m.faults.faulty += p.faulty()
 }
 
 // way returns the way from one bus to another. m.mu is held.
-func (m *Memory) way(from, to *MemoryBus) *way {
+func (m *Memory) path(from, to *MemoryBus) *memoryPath {
 	key := direction{from, to}
-	w := m.faults.ways[key]
-	if w == nil {
+	p := m.faults.paths[key]
+	if p == nil {
 		source := rand.NewPCG(m.faults.seed, from.number<<32|to.number)
-		w = &way{to: to, counts: &m.faults.counts, random: rand.New(source)}
-		if m.faults.ways == nil {
-			m.faults.ways = make(map[direction]*way)
+		p = &memoryPath{to: to, counts: &m.faults.counts, random: rand.New(source)}
+		if m.faults.paths == nil {
+			m.faults.paths = make(map[direction]*memoryPath)
 		}
-		m.faults.ways[key] = w
+		m.faults.paths[key] = p
 	}
-	return w
+	return p
 }
 
 // addBus applies the current faults to b, a new bus. m.mu is held.
@@ -162,13 +162,13 @@ func (m *Memory) addBus(b *MemoryBus) {
 // dropBus removes b, which is closed. Messages that it has sent still arrive. m.mu is held.
 func (m *Memory) dropBus(b *MemoryBus) {
 	m.faults.buses = slices.DeleteFunc(m.faults.buses, func(other *MemoryBus) bool { return other == b })
-	maps.DeleteFunc(m.faults.ways, func(d direction, w *way) bool {
+	maps.DeleteFunc(m.faults.paths, func(d direction, p *memoryPath) bool {
 		if d.to == b {
-			w.empty()
+			p.dropAll()
 		}
-		gone := d.to == b || d.from == b && w.isIdle()
+		gone := d.to == b || d.from == b && p.isIdle()
 		if gone {
-			m.faults.faulty -= w.faulty()
+			m.faults.faulty -= p.faulty()
 		}
 		return gone
 	})
@@ -190,7 +190,7 @@ func (b *MemoryBus) Release() {
 }
 
 // mayRead waits while the bus is stalled. It returns false if the bus or stop is closed first.
-func (b *MemoryBus) mayRead(stop <-chan struct{}) bool {
+func (b *MemoryBus) waitUnstalled(stop <-chan struct{}) bool {
 	for s := b.stalled.Load(); s != nil; s = b.stalled.Load() {
 		select {
 		case <-s.over:
@@ -213,22 +213,22 @@ func (b *MemoryBus) Kill() { b.detach() }
 // it looks as if nobody subscribed. Its subscriptions and pending requests stay. To simulate a
 // broker that is gone, disconnect all buses.
 func (b *MemoryBus) Disconnect() {
-	b.fabric.mu.Lock()
-	defer b.fabric.mu.Unlock()
+	b.memory.mu.Lock()
+	defer b.memory.mu.Unlock()
 	b.isDown = true
-	for d, w := range b.fabric.faults.ways {
+	for d, p := range b.memory.faults.paths {
 		if d.to == b {
-			w.empty()
+			p.dropAll()
 		}
 	}
 }
 
 // Reconnect undoes Disconnect.
 func (b *MemoryBus) Reconnect() {
-	b.fabric.mu.Lock()
+	b.memory.mu.Lock()
 	wasDown := b.isDown
 	b.isDown = false
-	b.fabric.mu.Unlock()
+	b.memory.mu.Unlock()
 	if wasDown {
 		b.restore.call()
 	}

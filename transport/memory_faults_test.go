@@ -15,7 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/transport"
 )
 
-// A faulty is two buses on a fabric of their own, in a bubble.
+// A faulty is two buses on a backend of their own, in a bubble.
 type faulty struct {
 	*testing.T
 	memory *transport.Memory

@@ -28,7 +28,7 @@ func TestDial_tellsNoSecretOfAnAddress(t *testing.T) {
 }
 
 func TestNATS_logsNoSecretOfAnAddress(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	way := testkit.NewProxy(t, startBroker(t, broker.Config{}).URL())
 	log := new(testkit.Log)
 	bus, err := transport.Dial(soon(t), transport.DialConfig{

@@ -82,7 +82,7 @@ func (n *NATS) Disconnects(notify func(connection string)) (stop func(), err err
 		}
 	})
 	if err == nil {
-		err = n.check(ctx, subject, checked)
+		err = n.checkAdvisories(ctx, subject, checked)
 	}
 	if err != nil {
 		if unsubscribe != nil {
@@ -124,13 +124,13 @@ func (n *NATS) account(ctx context.Context) (string, error) {
 }
 
 // check closes a connection and waits until the server reports that.
-func (n *NATS) check(ctx context.Context, subject string, checked <-chan struct{}) error {
+func (n *NATS) checkAdvisories(ctx context.Context, subject string, checked <-chan struct{}) error {
 	for range checkTries {
 		if err := n.Flush(ctx); err != nil { // Then a denied subscription is known as well.
 			return err
 		}
 		options := n.cfg.credentials(nats.Name(checkName+identity.New().String()), nats.Timeout(loginTimeout), nats.SetCustomDialer(dialer()), nats.NoReconnect())
-		conn, err := nats.Connect(n.cfg.servers(), append(options, n.encrypt)...)
+		conn, err := nats.Connect(n.cfg.servers(), append(options, n.configureTLS)...)
 		if err != nil {
 			return fmt.Errorf("test connection: %w", err)
 		}

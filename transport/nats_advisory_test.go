@@ -42,7 +42,7 @@ func pair(t *testing.T) (a, b *broker.Broker) {
 }
 
 func TestDisconnects_A20_toldWhenAConnectionIsCut(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	b := startBroker(t, broker.Config{})
 	told := make(chan string, 100)
 	bus := named(t, b.URL(), "registrar")
@@ -83,7 +83,7 @@ func TestDisconnects_A20_toldWhenAProcessIsKilled(t *testing.T) {
 		fmt.Println("ready")
 		<-t.Context().Done() // Never: it is killed.
 	}
-	leaveNothing(t)
+	checkLeaks(t)
 	b := startBroker(t, broker.Config{})
 	told := make(chan string, 100)
 	if _, err := named(t, b.URL(), "registrar").Disconnects(func(name string) { told <- name }); err != nil {
@@ -113,7 +113,7 @@ func TestDisconnects_A20_toldWhenAProcessIsKilled(t *testing.T) {
 }
 
 func TestDisconnects_A20_toldAcrossServersOnce(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	a, b := pair(t)
 	told := make(chan string, 100)
 	if _, err := named(t, a.URL(), "registrar").Disconnects(func(name string) { told <- name }); err != nil {
@@ -138,7 +138,7 @@ func TestDisconnects_A20_toldAcrossServersOnce(t *testing.T) {
 }
 
 func TestDisconnects_saysWhenTheServerDoesNotTell(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	for what, tt := range map[string]struct{ url, want string }{
 		"no requests at all": {serve(t, map[string]string{"PING": "PONG\r\n"}), "$SYS.REQ.USER.INFO"},
 		"not imported":       {foreign(t, nil), "has to import"},
@@ -178,7 +178,7 @@ func foreign(t *testing.T, permissions *server.Permissions) string {
 	}
 	s.Start()
 	t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
-	if !s.ReadyForConnections(patience) {
+	if !s.ReadyForConnections(testTimeout) {
 		t.Fatal("the server does not start")
 	}
 	return s.ClientURL()

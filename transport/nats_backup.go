@@ -42,7 +42,7 @@ func (n *NATS) dialBackup(ctx context.Context, addr string) (Bus, string, error)
 // A cancelingDialer closes its last connection when ctx is done, until stop is called. nats.Connect takes
 // no ctx, and would wait for a silent broker for seconds.
 type cancelingDialer struct {
-	ctx  context.Context //nolint:containedctx // Dial cannot take one.
+	ctx  context.Context // Dial cannot take one.
 	stop func() bool
 }
 

@@ -14,7 +14,7 @@ import (
 func TestNATS_backupReplacesASilentConnection(t *testing.T) {
 	for _, scheme := range []string{"nats", "tls"} {
 		t.Run(scheme, func(t *testing.T) {
-			leaveNothing(t)
+			checkLeaks(t)
 			cert, roots := certificateFor(t, "localhost")
 			server := startBroker(t, broker.Config{TLS: &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{cert}}})
 			url := func(addr string) string { return scheme + "://" + strings.Replace(addr, "127.0.0.1", "localhost", 1) }
@@ -42,22 +42,22 @@ func TestNATS_backupReplacesASilentConnection(t *testing.T) {
 }
 
 func TestDirect_outlastsAMoveToAnotherBroker(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	server := startBroker(t, broker.Config{})
-	c := &couple{T: t}
+	c := &portPair{T: t}
 	for i := range c.ends {
 		bus := dial(t, server.URL())
 		t.Cleanup(func() { _ = bus.Close() })
 		c.ends[i] = listen(t, bus)
 	}
 	c.open(nil)
-	c.talk("a road", c.hasRoad)
+	c.talk("a direct connection", c.hasDirectConn)
 	_ = server.Close()
 	a, b := c.ends[0], c.ends[1]
 	eventually(t, "the loss of the broker", func() bool { return a.bus.Err() != nil })
 	send(t, a, b, transport.Control, "still here")
 	expect(t, b, a, transport.Control, "still here")
-	eventually(t, "the end of the road, as the broker stays away", func() bool {
+	eventually(t, "the end of the direct connection, as the broker stays away", func() bool {
 		_, _ = a.Beat(b.id, []byte("beat"))
 		a.Wake()
 		return len(a.Direct()) == 0

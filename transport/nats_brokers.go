@@ -22,10 +22,10 @@ const (
 	// maxLearned is how many addresses of brokers a bus keeps beside those that it was given.
 	maxLearned = 8
 	// learnedFor is how long it keeps an address that the brokers do not name any more.
-	learnedFor = time.Hour
+	learnedTTL = time.Hour
 	// knockStep is how long a learned address has to accept a connection at the first attempt to reconnect.
 	// Each further attempt adds as much, up to connectTimeout.
-	knockStep = 100 * time.Millisecond
+	probeTimeoutStep = 100 * time.Millisecond
 )
 
 // brokers are the addresses of all brokers that a bus has heard of. nats.go forgets a broker that
@@ -36,12 +36,12 @@ const (
 type brokers struct {
 	given []*url.URL
 
-	mu      sync.Mutex // guards learned
-	learned []learned  // the last heard of first
+	mu      sync.Mutex    // guards learned
+	learned []learnedAddr // the last heard of first
 }
 
 // A learned is the address of a broker that another one has named.
-type learned struct {
+type learnedAddr struct {
 	url     string // scheme://host:port
 	namedAt time.Time
 }
@@ -66,14 +66,14 @@ func newBrokers(urls string) *brokers {
 func (b *brokers) learn(now time.Time, named []string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	var all []learned
+	var all []learnedAddr
 	for _, one := range named {
 		if u, err := url.Parse(one); err == nil && !slices.ContainsFunc(b.given, func(given *url.URL) bool { return given.Host == u.Host }) {
-			all = append(all, learned{one, now})
+			all = append(all, learnedAddr{one, now})
 		}
 	}
 	for _, old := range b.learned {
-		if len(all) < maxLearned && now.Sub(old.namedAt) < learnedFor && !slices.Contains(named, old.url) {
+		if len(all) < maxLearned && now.Sub(old.namedAt) < learnedTTL && !slices.Contains(named, old.url) {
 			all = append(all, old)
 		}
 	}
@@ -97,12 +97,12 @@ func (b *brokers) all() (urls []string) {
 }
 
 // reachable is all without the learned addresses at which knock fails. It knocks at all of them at once.
-func (b *brokers) reachable(knock func(addr string) error) []string {
+func (b *brokers) reachable(probe func(addr string) error) []string {
 	urls := b.all()
 	var wg sync.WaitGroup
 	for i := len(b.given); i < len(urls); i++ {
 		wg.Go(func() {
-			if u, err := url.Parse(urls[i]); err != nil || knock(u.Host) != nil {
+			if u, err := url.Parse(urls[i]); err != nil || probe(u.Host) != nil {
 				urls[i] = ""
 			}
 		})
@@ -129,7 +129,7 @@ func (b *brokers) hostName() string {
 // trust returns c, which may be nil, for connections to these brokers. A broker that another one named by
 // its IP address rarely has a certificate for that. So each may prove any host that this process knows
 // as a broker's.
-func (b *brokers) trust(c *tls.Config, current Certificates) *tls.Config {
+func (b *brokers) tlsConfig(c *tls.Config, current Certificates) *tls.Config {
 	if c == nil {
 		c = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
@@ -139,17 +139,17 @@ func (b *brokers) trust(c *tls.Config, current Certificates) *tls.Config {
 	c = c.Clone()
 	c.InsecureSkipVerify = true // VerifyConnection does all that this leaves out.
 	c.VerifyConnection = func(s tls.ConnectionState) error {
-		between := x509.NewCertPool()
+		intermediates := x509.NewCertPool()
 		for _, cert := range s.PeerCertificates[1:] {
-			between.AddCert(cert)
+			intermediates.AddCert(cert)
 		}
 		cert, roots := s.PeerCertificates[0], c.RootCAs
 		if current != nil {
 			roots = cmp.Or(current.Roots(), roots)
 		}
-		_, err := cert.Verify(x509.VerifyOptions{Roots: roots, Intermediates: between})
+		_, err := cert.Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates})
 		if err == nil {
-			err = b.isNamed(cert, s.ServerName)
+			err = b.verifyHostname(cert, s.ServerName)
 		}
 		if err != nil {
 			return &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: err}
@@ -161,7 +161,7 @@ func (b *brokers) trust(c *tls.Config, current Certificates) *tls.Config {
 
 // isNamed returns nil if the certificate is for that name or for any of the brokers. Otherwise it returns
 // why not.
-func (b *brokers) isNamed(cert *x509.Certificate, name string) (err error) {
+func (b *brokers) verifyHostname(cert *x509.Certificate, name string) (err error) {
 	hosts := []string{name}
 	for _, one := range b.all() {
 		if u, err := url.Parse(one); err == nil {
@@ -172,18 +172,18 @@ func (b *brokers) isNamed(cert *x509.Certificate, name string) (err error) {
 		if host == "" {
 			continue
 		}
-		no := cert.VerifyHostname(host)
-		if no == nil {
+		mismatch := cert.VerifyHostname(host)
+		if mismatch == nil {
 			return nil
 		}
-		err = cmp.Or(err, no)
+		err = cmp.Or(err, mismatch)
 	}
 	return err
 }
 
 // meet learns the brokers in the list of conn: those that the current one has named, and those that
 // accepted connections at the last recall.
-func (n *NATS) meet(conn *nats.Conn) {
+func (n *NATS) recordBrokers(conn *nats.Conn) {
 	if !n.isBackup { // Its list has only the address that it was given.
 		n.brokers.learn(time.Now(), conn.Servers())
 	}
@@ -192,11 +192,11 @@ func (n *NATS) meet(conn *nats.Conn) {
 // recall is called when nobody in the list of conn can be reached. It has conn try the given addresses,
 // and all learned ones that accept connections. nats.go would wait for each silent address in turn, and
 // the addresses of former pods are silent.
-func (n *NATS) recall(conn *nats.Conn, attempt int) {
+func (n *NATS) refreshServerPool(conn *nats.Conn, attempt int) {
 	if attempt == 1 { // The list is still as it was at the loss.
-		n.meet(conn)
+		n.recordBrokers(conn)
 	}
-	d := net.Dialer{Timeout: min(time.Duration(attempt)*knockStep, connectTimeout)}
+	d := net.Dialer{Timeout: min(time.Duration(attempt)*probeTimeoutStep, connectTimeout)}
 	pool := n.brokers.reachable(func(addr string) error {
 		tcp, err := d.Dial("tcp", addr)
 		if err != nil {

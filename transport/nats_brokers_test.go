@@ -32,7 +32,7 @@ func TestNATS_remembersAllBrokers(t *testing.T) {
 
 // Nobody is taken for a broker who only has some certificate of the same authority.
 func TestDial_certificateOfAnother(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	cert, roots := certificateFor(t, "elsewhere")
 	b, err := broker.Start(testkit.Soon(t), broker.Config{TLS: &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{cert}}})
 	if err != nil {
@@ -50,7 +50,7 @@ func TestDial_certificateOfAnother(t *testing.T) {
 
 // Who checks certificates in a way of his own is asked, and gets what he needs for that.
 func TestDial_callerChecksCertificates(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	cert, roots := certificateFor(t, "localhost")
 	b, err := broker.Start(testkit.Soon(t), broker.Config{TLS: &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{cert}}})
 	if err != nil {
@@ -77,7 +77,7 @@ func TestDial_callerChecksCertificates(t *testing.T) {
 
 // Without TLS, as in a network of one's own.
 func TestDial_plainWebsocket(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	o := external.Start(t, `websocket { host: "127.0.0.1", port: -1, no_tls: true }`, nil)
 	bus := dial(t, o.WebsocketURL())
 	defer bus.Close()

@@ -14,10 +14,10 @@ import (
 // subscriptions. It reports each only once, long after the act seemed to succeed. So they are kept for
 // as long as the connection lasts.
 type denials struct {
-	mu         sync.Mutex       // guards all below
-	subscribe  error            // the first subscription that it denied, or nil
-	publish    error            // the first publish, or nil
-	introspect map[string]error // by subject: questions to the server that we can do without
+	mu        sync.Mutex       // guards all below
+	subscribe error            // the first subscription that it denied, or nil
+	publish   error            // the first publish, or nil
+	system    map[string]error // by subject: questions to the server that we can do without
 }
 
 // systemSubjects are the server's own. The operator decides who may use them, and our code works
@@ -30,7 +30,7 @@ const systemSubjects = "$SYS."
 // A broker may allow a connection to answer only the requests that came by it. If the connection
 // moves to another broker, answers to earlier requests are denied. The requests will be repeated,
 // so this is not an error.
-func (d *denials) take(err error, moved bool) {
+func (d *denials) record(err error, moved bool) {
 	if errors.Is(err, nats.ErrMaxSubscriptionsExceeded) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
@@ -46,10 +46,10 @@ func (d *denials) take(err error, moved bool) {
 	defer d.mu.Unlock()
 	switch {
 	case strings.HasPrefix(subject, systemSubjects):
-		if d.introspect == nil {
-			d.introspect = make(map[string]error)
+		if d.system == nil {
+			d.system = make(map[string]error)
 		}
-		d.introspect[subject] = err
+		d.system[subject] = err
 	case strings.Contains(err.Error(), "Subscription to"):
 		d.subscribe = cmp.Or(d.subscribe, err)
 	case moved && strings.HasPrefix(subject, InboxPrefix):
@@ -60,7 +60,7 @@ func (d *denials) take(err error, moved bool) {
 
 // renew forgets the denials of a connection that has ended. The next one gets its own: it makes all
 // subscriptions again.
-func (d *denials) renew() {
+func (d *denials) reset() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.subscribe, d.publish = nil, nil
@@ -90,7 +90,7 @@ func (n *NATS) Denied() error {
 func (n *NATS) deniedOn(subject string) error {
 	n.denials.mu.Lock()
 	defer n.denials.mu.Unlock()
-	return n.denials.introspect[subject]
+	return n.denials.system[subject]
 }
 
 // deniedSubscription returns the first denied subscription, or nil.

@@ -20,7 +20,7 @@ func TestDenied_doesNotCountAnswersAfterAMove(t *testing.T) {
 	} {
 		n := new(NATS)
 		n.maxPayload.Store(minPayload)
-		n.denials.take(fmt.Errorf("%w: Permissions Violation for %s %q", nats.ErrPermissionViolation, test.act, test.subject), test.moved)
+		n.denials.record(fmt.Errorf("%w: Permissions Violation for %s %q", nats.ErrPermissionViolation, test.act, test.subject), test.moved)
 		if err := n.Denied(); (err != nil) != test.want {
 			t.Errorf("%+v: %v", test, err)
 		}

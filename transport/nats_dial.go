@@ -36,9 +36,9 @@ const (
 	reconnectJitter = 100 * time.Millisecond
 	leaveJitter     = 500 * time.Millisecond // within which all clients of a broker that shuts down move to others
 
-	dialPatience  = 5 * time.Second // if ctx has no deadline
-	flushPatience = 5 * time.Second // likewise
-	closePatience = time.Second
+	dialTimeout  = 5 * time.Second // if ctx has no deadline
+	flushTimeout = 5 * time.Second // likewise
+	closeTimeout = time.Second
 )
 
 // A DialConfig says which NATS server to use, and with which credentials. The zero DialConfig uses
@@ -81,7 +81,7 @@ func (c DialConfig) withDefaults() DialConfig {
 func (c DialConfig) checkScheme() error {
 	for one := range strings.SplitSeq(c.URL, ",") {
 		scheme, _, ok := strings.Cut(strings.TrimSpace(one), "://")
-		if ok && !slices.Contains([]string{"nats", "tls", schemeFirst, "ws", "wss"}, scheme) {
+		if ok && !slices.Contains([]string{"nats", "tls", schemeTLSFirst, "ws", "wss"}, scheme) {
 			return fmt.Errorf("connect to broker at %s: %q is not a scheme of a NATS server: use nats, tls, tls-first, ws or wss", address.Hide(c.URL), scheme)
 		}
 		u, err := parseAddress(one)
@@ -109,7 +109,7 @@ func Dial(ctx context.Context, cfg DialConfig) (*NATS, error) {
 	if err := cfg.checkScheme(); err != nil {
 		return nil, err
 	}
-	ctx, stop := patient(ctx, dialPatience)
+	ctx, stop := withDefaultTimeout(ctx, dialTimeout)
 	defer stop()
 	for wasRefused := false; ; {
 		n := &NATS{cfg: cfg, log: cfg.Logger, brokers: newBrokers(cfg.servers())} // Anew, so it knows nothing of a connection that failed.
@@ -124,20 +124,20 @@ func Dial(ctx context.Context, cfg DialConfig) (*NATS, error) {
 				latest.Close()
 			}
 		}
-		err = fmt.Errorf("connect to broker at %s: %w", address.Hide(cfg.URL), advise(err))
+		err = fmt.Errorf("connect to broker at %s: %w", address.Hide(cfg.URL), withSettingHint(err))
 		isRefused := errors.Is(err, nats.ErrAuthorization)
 		if isFinal(err) && (wasRefused || !isRefused) {
-			return nil, cfg.refused(err)
+			return nil, cfg.explainRefusal(err)
 		}
 		wasRefused = isRefused
 		select {
 		case <-time.After(dialWait):
 		case <-ctx.Done():
 			if isRefused {
-				return nil, cfg.refused(err)
+				return nil, cfg.explainRefusal(err)
 			}
 			if settingOf(err) == "" {
-				err = fmt.Errorf("%w (%s)", err, doubt(err))
+				err = fmt.Errorf("%w (%s)", err, connectHint(err))
 			}
 			return nil, fmt.Errorf("%w: %w", err, context.Cause(ctx))
 		}
@@ -145,13 +145,13 @@ func Dial(ctx context.Context, cfg DialConfig) (*NATS, error) {
 }
 
 // doubt returns what to check if no attempt to connect had success, and the last one ended with err.
-func doubt(err error) string {
+func connectHint(err error) string {
 	op, isNet := errors.AsType[*net.OpError](err)
 	switch {
 	case errors.As(err, new(tls.RecordHeaderError)):
-		return "the server does not begin with TLS: " + schemeFirst + ":// is for servers with handshake_first"
+		return "the server does not begin with TLS: " + schemeTLSFirst + ":// is for servers with handshake_first"
 	case isNet && op.Op == "read" && op.Timeout():
-		return "something there accepts the connection and says nothing: if it is a NATS server with handshake_first, use " + schemeFirst + "://"
+		return "something there accepts the connection and says nothing: if it is a NATS server with handshake_first, use " + schemeTLSFirst + "://"
 	case isNet && op.Op == "remote error", errors.Is(err, nats.ErrTLS):
 		return "the server ends the TLS handshake: if it has verify, this process needs a tls.crt for clients, of an authority that the server trusts"
 	}
@@ -163,7 +163,7 @@ func doubt(err error) string {
 
 // start takes conn into use.
 func (n *NATS) start(conn *nats.Conn) error {
-	if err := n.learn(conn); err != nil {
+	if err := n.syncServerInfo(conn); err != nil {
 		return cmp.Or(conn.LastError(), err) // The server may have said why.
 	}
 	n.conn.Store(conn)
@@ -194,7 +194,7 @@ func isFinal(err error) bool {
 	if _, ok := errors.AsType[*signError](err); ok {
 		return true
 	}
-	if isFile(err) {
+	if isFileError(err) {
 		return true
 	}
 	_, ok := errors.AsType[*url.Error](err)
@@ -203,7 +203,7 @@ func isFinal(err error) bool {
 
 // isFile reports whether err is about the credentials file. Errors of the network are not, even if
 // they say that something is not permitted.
-func isFile(err error) bool {
+func isFileError(err error) bool {
 	_, ok := errors.AsType[*fs.PathError](err)
 	return ok
 }
@@ -217,21 +217,21 @@ func (n *NATS) options(d nats.CustomDialer) []nats.Option {
 		nats.SetCustomDialer(skippingDialer{d, &n.skip}),
 		nats.FlusherTimeout(writeTimeout),
 		nats.SyncQueueLen(surveyAnswers),
-		nats.CustomReconnectDelay(n.waitAgain),
+		nats.CustomReconnectDelay(n.nextReconnectDelay),
 		nats.MaxReconnects(-1),
 		nats.ReconnectBufSize(-1), // A port repeats what was not acknowledged itself.
 		nats.IgnoreAuthErrorAbort(),
 		nats.DisconnectErrHandler(n.disconnected),
 		nats.ReconnectHandler(n.reconnected),
 		nats.ClosedHandler(n.closed),
-		nats.ErrorHandler(n.failed),
-		nats.LameDuckModeHandler(n.brokerLeaves),
+		nats.ErrorHandler(n.asyncError),
+		nats.LameDuckModeHandler(n.lameDuck),
 		nats.DiscoveredServersHandler(func(nc *nats.Conn) {
-			n.meet(nc)
+			n.recordBrokers(nc)
 			n.log.Debug("broker announced others", slog.Any("urls", nc.DiscoveredServers()))
 		}),
 	}
-	return append(n.cfg.credentials(options...), n.encrypt)
+	return append(n.cfg.credentials(options...), n.configureTLS)
 }
 
 // reconnectDelay returns how long to wait before an attempt to reconnect; the first one is number
@@ -248,9 +248,9 @@ func reconnectDelay(attempt int) time.Duration {
 }
 
 // patient gives ctx a deadline if it has none.
-func patient(ctx context.Context, patience time.Duration) (context.Context, context.CancelFunc) {
+func withDefaultTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return ctx, func() {}
 	}
-	return context.WithTimeout(ctx, patience)
+	return context.WithTimeout(ctx, timeout)
 }

@@ -25,7 +25,7 @@ func TestReconnectDelay_resetHealsSoon_H18(t *testing.T) {
 func TestNATS_skipsTheLostBrokerForOneRound(t *testing.T) {
 	n := new(NATS)
 	n.skip.Store(new("192.0.2.1:4222"))
-	d := skippingDialer{&door{Dialer: new(net.Dialer)}, &n.skip} // The door is shut, so nothing is dialed.
+	d := skippingDialer{&gatedDialer{Dialer: new(net.Dialer)}, &n.skip} // The door is shut, so nothing is dialed.
 	want := func(addr string, want error) {
 		t.Helper()
 		if _, err := d.Dial("tcp", addr); !errors.Is(err, want) {
@@ -34,6 +34,6 @@ func TestNATS_skipsTheLostBrokerForOneRound(t *testing.T) {
 	}
 	want("192.0.2.1:4222", errSkipped)
 	want("192.0.2.2:4222", errNotYet)
-	n.waitAgain(1)
+	n.nextReconnectDelay(1)
 	want("192.0.2.1:4222", errNotYet)
 }

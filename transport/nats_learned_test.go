@@ -16,7 +16,7 @@ func TestBrokers_formerAddressesExpire(t *testing.T) {
 		named, want []string
 	}{
 		{0, []string{"nats://given:4222", "nats://old:1", "nats://stays:1"}, []string{"nats://given:4222", "nats://old:1", "nats://stays:1"}},
-		{learnedFor - 1, []string{"nats://stays:1"}, []string{"nats://given:4222", "nats://stays:1", "nats://old:1"}},
+		{learnedTTL - 1, []string{"nats://stays:1"}, []string{"nats://given:4222", "nats://stays:1", "nats://old:1"}},
 		{1, []string{"nats://new:1"}, []string{"nats://given:4222", "nats://new:1", "nats://stays:1"}},
 	} {
 		now = now.Add(step.after)

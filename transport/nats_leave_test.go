@@ -12,7 +12,7 @@ import (
 // A server that shuts down in lame duck mode tells all clients at once, and keeps them
 // for a while. Whoever leaves one that is alone finds nobody.
 func TestNATS_staysWithALoneServerThatShutsDown(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	const keeps = 1500 * time.Millisecond
 	for _, login := range []string{"", "me:hush@"} {
 		o := &server.Options{Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true, LameDuckGracePeriod: keeps, LameDuckDuration: keeps + time.Second}
@@ -24,7 +24,7 @@ func TestNATS_staysWithALoneServerThatShutsDown(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.Start()
-		if !s.ReadyForConnections(patience) {
+		if !s.ReadyForConnections(testTimeout) {
 			t.Fatal("the server is not ready")
 		}
 		bus := dial(t, strings.Replace(s.ClientURL(), "://", "://"+login, 1))

@@ -14,7 +14,7 @@ func tooSmall(size int64) error {
 }
 
 // settings are errors of servers, and which setting of the server each is about.
-var settings = []struct{ says, setting string }{
+var limitErrors = []struct{ text, setting string }{
 	{"maximum connections exceeded", "max_connections of the server"},
 	{"maximum account active connections exceeded", "max_connections of this user's account"},
 	{"maximum subscriptions exceeded", "max_subscriptions, of the server or of this user's account"},
@@ -28,8 +28,8 @@ func settingOf(err error) string {
 		return ""
 	}
 	text := strings.ToLower(err.Error())
-	for _, s := range settings {
-		if strings.Contains(text, s.says) {
+	for _, s := range limitErrors {
+		if strings.Contains(text, s.text) {
 			return s.setting
 		}
 	}
@@ -37,7 +37,7 @@ func settingOf(err error) string {
 }
 
 // advise adds to an error of a server which of its settings to raise.
-func advise(err error) error {
+func withSettingHint(err error) error {
 	if setting := settingOf(err); setting != "" {
 		return fmt.Errorf("%w (on the NATS server, raise %s)", err, setting)
 	}
@@ -46,4 +46,4 @@ func advise(err error) error {
 
 // deafRetry is after what time a bus connects anew that the server has refused a subscription because
 // there were too many. By then the limit may have been raised.
-const deafRetry = 10 * time.Second
+const resubscribeDelay = 10 * time.Second

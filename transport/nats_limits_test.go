@@ -27,7 +27,7 @@ func until(t *testing.T, what string, holds func() bool) {
 
 // The limit of an account comes only after the login.
 func TestNATS_knowsTheLimitOfItsAccount(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	o := external.Start(t, `no_auth_user: any, accounts { A { users: [{user: any, password: any}], limits { max_payload: 64K } } }`, nil)
 	bus := dial(t, o.ClientURL())
 	defer bus.Close()
@@ -41,7 +41,7 @@ func TestNATS_knowsTheLimitOfItsAccount(t *testing.T) {
 
 // A server may tell a new limit to those that are connected. Then nats.go refuses what is larger.
 func TestNATS_learnsALimitThatIsAnnounced(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	bus := dial(t, serve(t, map[string]string{"PING": "PONG\r\n", "SUB": `INFO {"server_id":"x","max_payload":65536,"headers":true}` + "\r\n"}))
 	defer bus.Close()
 	if _, err := bus.Subscribe("x", "", func(_, _ string, _ []byte) {}); err != nil {
@@ -57,7 +57,7 @@ func TestNATS_learnsALimitThatIsAnnounced(t *testing.T) {
 // A message that has become too large ends the connection for good, as nats.go sees it. The bus
 // makes a new one, with all subscriptions, and knows the new limit.
 func TestNATS_connectsAnewAfterALimitWasLowered(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	o := external.Start(t, `max_payload: 1M`, nil)
 	var log testkit.Log
 	bus, err := transport.Dial(soon(t), transport.DialConfig{URL: o.ClientURL(), Logger: log.Logger()})
@@ -88,7 +88,7 @@ func TestNATS_connectsAnewAfterALimitWasLowered(t *testing.T) {
 
 // An error that nobody knows does not end the bus, however often it comes.
 func TestNATS_survivesUnknownErrors(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	var log testkit.Log
 	bus, err := transport.Dial(soon(t), transport.DialConfig{Logger: log.Logger(), URL: serveAs(t, func(connections int, act string) string {
 		if act == "SUB" && connections < 3 {
@@ -109,7 +109,7 @@ func TestNATS_survivesUnknownErrors(t *testing.T) {
 
 // Who may not connect any more says what to set, and comes back by itself.
 func TestNATS_saysWhichLimitKeepsItOut(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	o := external.Start(t, `max_connections: 10`, nil)
 	bus := dial(t, o.ClientURL())
 	defer bus.Close()
@@ -128,8 +128,8 @@ func TestNATS_saysWhichLimitKeepsItOut(t *testing.T) {
 }
 
 // Who cannot subscribe any more says what to set.
-func TestNATS_saysThatItIsDeaf(t *testing.T) {
-	leaveNothing(t)
+func TestNATS_reportsRefusedSubscriptions(t *testing.T) {
+	checkLeaks(t)
 	o := external.Start(t, `max_subscriptions: 2`, nil)
 	bus := dial(t, o.ClientURL())
 	defer bus.Close()
@@ -149,7 +149,7 @@ func TestNATS_saysThatItIsDeaf(t *testing.T) {
 
 // Servers give a login two seconds, for example because they ask another service.
 func TestDial_slowLogin(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	s := external.Start(t, "", external.SlowLogin(1200*time.Millisecond))
 	bus := dial(t, s.ClientURL())
 	if err := bus.Close(); err != nil {

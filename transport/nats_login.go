@@ -82,11 +82,11 @@ func (c DialConfig) hasUser() bool {
 }
 
 // refused adds to err what the user should check when a broker rejects this process.
-func (c DialConfig) refused(err error) error {
+func (c DialConfig) explainRefusal(err error) error {
 	switch {
 	case !isFinal(err) || errors.As(err, new(*signError)):
 		return err
-	case isFile(err):
+	case isFileError(err):
 		return fmt.Errorf("%w: %w", ErrCredentials, err)
 	case !errors.Is(err, nats.ErrAuthorization):
 		return fmt.Errorf("%w (check address and credentials)", err)
@@ -104,30 +104,30 @@ const refusedWait = 2 * time.Second
 // first attempts come soon in any case: a broker that has dropped a key disconnects clients that
 // used it, and accepts their next key. If the broker still rejects this process, that is logged
 // once. Attempts go on for ever, since new keys may be on their way.
-func (n *NATS) waitAgain(attempt int) time.Duration {
+func (n *NATS) nextReconnectDelay(attempt int) time.Duration {
 	n.skip.Store(nil)
 	lost := n.lost.Load()
 	if lost != nil {
-		n.recall(lost, attempt)
+		n.refreshServerPool(lost, attempt)
 	}
-	if lost != nil && (attempt > 2 || n.isHasty.Load()) {
+	if lost != nil && (attempt > 2 || n.isFlapping.Load()) {
 		if err := lost.LastError(); isFinal(err) || settingOf(err) != "" {
-			n.tellRefusal(advise(err))
+			n.reportRefusal(withSettingHint(err))
 			return refusedWait + rand.N(refusedWait/4)
 		}
 	}
-	if n.isHasty.Load() {
+	if n.isFlapping.Load() {
 		return refusedWait + rand.N(refusedWait/4)
 	}
 	return reconnectDelay(attempt)
 }
 
-func (n *NATS) tellRefusal(err error) {
-	err = fmt.Errorf("%w: %w", ErrDisconnected, n.cfg.refused(err))
+func (n *NATS) reportRefusal(err error) {
+	err = fmt.Errorf("%w: %w", ErrDisconnected, n.cfg.explainRefusal(err))
 	n.mu.Lock()
-	isNews := n.down == nil || n.down.Error() != err.Error()
+	isNew := n.down == nil || n.down.Error() != err.Error()
 	n.mu.Unlock()
-	if isNews && !n.closing.Load() {
+	if isNew && !n.closing.Load() {
 		n.setDown(err)
 		n.log.Error("broker rejects this process; it keeps trying", slog.Any("error", err))
 	}

@@ -68,7 +68,7 @@ func (q *queue) put(m queued) error {
 }
 
 // wait queues a message as soon as there is room, unless ctx is done before.
-func (q *queue) wait(ctx context.Context, m queued) error {
+func (q *queue) putWait(ctx context.Context, m queued) error {
 	q.size.Add(int64(len(m.data)))
 	var err error
 	select {
@@ -84,9 +84,9 @@ func (q *queue) wait(ctx context.Context, m queued) error {
 }
 
 // settle waits until all queued messages have been published, or ctx is done.
-func (q *queue) settle(ctx context.Context) error {
+func (q *queue) flush(ctx context.Context) error {
 	settled := make(chan struct{})
-	if err := q.wait(ctx, queued{settled: settled}); err != nil {
+	if err := q.putWait(ctx, queued{settled: settled}); err != nil {
 		return err
 	}
 	select {

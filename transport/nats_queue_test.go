@@ -29,7 +29,7 @@ func queued(t *testing.T, url string, size int) *transport.NATS {
 
 // It is a bus like the others: in order, and flushed with what is queued.
 func TestNATS_queueKeepsOrder(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	b := startBroker(t, broker.Config{})
 	from, to := queued(t, b.URL(), 8), dial(t, b.URL())
 	defer to.Close()
@@ -71,7 +71,7 @@ func TestNATS_queueKeepsOrder(t *testing.T) {
 
 // Pitfall 28: nats.go would wait for seconds.
 func TestNATS_queueNeverWaits(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	b := startBroker(t, broker.Config{})
 	way := testkit.NewProxy(t, b.URL())
 	bus := queued(t, "nats://"+way.Addr, 8)
@@ -92,7 +92,7 @@ func TestNATS_queueNeverWaits(t *testing.T) {
 		case !errors.Is(err, transport.ErrDisconnected):
 			t.Fatal(err)
 		}
-		if time.Since(begin) > patience {
+		if time.Since(begin) > testTimeout {
 			t.Fatal("the black hole is not noticed")
 		}
 	}
@@ -109,7 +109,7 @@ func TestNATS_queueNeverWaits(t *testing.T) {
 }
 
 func TestNATS_queueIsClosed(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	b := startBroker(t, broker.Config{})
 	bus := queued(t, b.URL(), 64)
 	to := dial(t, b.URL())
@@ -145,7 +145,7 @@ func TestNATS_queueIsClosed(t *testing.T) {
 
 // As [transport.Bus] has it, through the queue.
 func TestNATS_queuedRequests(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	b := startBroker(t, broker.Config{})
 	bus, other := queued(t, b.URL(), 8), named(t, b.URL(), "other")
 	echo(t, other, "echo")
@@ -188,7 +188,7 @@ func TestNATS_queuedRequests(t *testing.T) {
 // A request into a black hole ends with its ctx, also when the system's buffers
 // are full and nats.go waits for them.
 func TestNATS_queuedRequestEndsInTime(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	b := startBroker(t, broker.Config{})
 	way := testkit.NewProxy(t, b.URL())
 	bus := queued(t, "nats://"+way.Addr, 4096)
@@ -197,7 +197,7 @@ func TestNATS_queuedRequestEndsInTime(t *testing.T) {
 	load := make([]byte, 256<<10)
 	queuedLoad := 0
 	for begin := time.Now(); bus.Publish("load", "", load) == nil; queuedLoad += len(load) {
-		if time.Since(begin) > patience {
+		if time.Since(begin) > testTimeout {
 			t.Fatal("it is never busy")
 		}
 	}

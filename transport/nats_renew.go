@@ -65,16 +65,16 @@ func (n *NATS) closed(old *nats.Conn) {
 		n.setDown(fault.ErrClosed)
 		return
 	}
-	err := advise(old.LastError())
+	err := withSettingHint(old.LastError())
 	n.setDown(fmt.Errorf("%w: %w", ErrDisconnected, err))
 	n.log.Error("broker ended the connection; a new one replaces it", slog.Any("error", err))
-	door := &door{Dialer: dialer()}
-	conn, err := nats.Connect(n.cfg.servers(), append(n.options(door), nats.RetryOnFailedConnect(true), nats.ConnectHandler(n.reconnected))...)
+	gated := &gatedDialer{Dialer: dialer()}
+	conn, err := nats.Connect(n.cfg.servers(), append(n.options(gated), nats.RetryOnFailedConnect(true), nats.ConnectHandler(n.reconnected))...)
 	if err != nil {
 		n.log.Error("BUG: no connection replaces the one that ended", slog.Any("error", err)) // Dial has checked all options.
 		return
 	}
-	n.isHasty.Store(time.Since(n.attached.renewed) < 2*refusedWait)
+	n.isFlapping.Store(time.Since(n.attached.renewed) < 2*refusedWait)
 	n.attached.renewed = time.Now()
 	n.lost.Store(conn)
 	n.conn.Store(conn)
@@ -83,7 +83,7 @@ func (n *NATS) closed(old *nats.Conn) {
 			n.log.Error("a subscription is lost with the connection", slog.Any("error", err))
 		}
 	}
-	door.isOpen.Store(true)
+	gated.isOpen.Store(true)
 	if n.closing.Load() { // Close may have closed the old one.
 		conn.Close()
 	}
@@ -91,7 +91,7 @@ func (n *NATS) closed(old *nats.Conn) {
 
 // A door lets nobody through until it is open. So nats.Connect returns at once, and its connection
 // is ready for use before it connects.
-type door struct {
+type gatedDialer struct {
 	*net.Dialer
 	isOpen atomic.Bool
 }
@@ -99,7 +99,7 @@ type door struct {
 var errNotYet = errors.New("the connection is being prepared")
 
 // Dial implements [nats.CustomDialer].
-func (d *door) Dial(network, addr string) (net.Conn, error) {
+func (d *gatedDialer) Dial(network, addr string) (net.Conn, error) {
 	if !d.isOpen.Load() {
 		return nil, errNotYet
 	}

@@ -12,7 +12,7 @@ import (
 // Every node may publish where others get answers. So a process that was asked once must not be
 // able to guess where the next answer goes. Otherwise it could answer in place of a registrar.
 func TestNATS_whereAnswersComeCannotBeGuessed(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	b := startBroker(t, broker.Config{})
 	spy := named(t, b.URL(), "spy")
 	heard := make(chan string, 100)

@@ -62,7 +62,7 @@ func (n *NATS) serve(conn *nats.Conn, cfg ServiceConfig) (stop func(), err error
 func (n *NATS) endpoint(answer func(data []byte) ([]byte, error)) micro.Handler {
 	return micro.HandlerFunc(func(r micro.Request) {
 		isOurs := strings.HasPrefix(r.Reply(), "tandem.") // Other tools may choose any reply subject.
-		if isOurs && n.wanted(r.Subject(), r.Reply()) == "" || !n.handlers.enter() {
+		if isOurs && n.allowedReply(r.Subject(), r.Reply()) == "" || !n.handlers.enter() {
 			return
 		}
 		defer n.handlers.leave()

@@ -19,7 +19,7 @@ import (
 )
 
 func TestDial_nobodyThere(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -91,7 +91,7 @@ func serveAs(t *testing.T, answer func(connections int, act string) string) (add
 }
 
 func TestDial_wrongCredentials(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	addr := serve(t, map[string]string{"CONNECT": "-ERR 'Authorization Violation'\r\n"})
 	start := time.Now()
 	_, err := transport.Dial(soon(t), transport.DialConfig{URL: addr})
@@ -105,7 +105,7 @@ func TestDial_wrongCredentials(t *testing.T) {
 
 // A file that is not there is no trouble of the server's, and does not come by waiting.
 func TestDial_noCredentialsFile(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	addr, start := serve(t, map[string]string{"PING": "PONG\r\n"}), time.Now()
 	_, err := transport.Dial(soon(t), transport.DialConfig{URL: addr, Credentials: "/nope"})
 	if !errors.Is(err, transport.ErrCredentials) || !errors.Is(err, fs.ErrNotExist) || strings.Contains(err.Error(), "running") {
@@ -118,7 +118,7 @@ func TestDial_noCredentialsFile(t *testing.T) {
 
 // A connection that ends just after the login leaves no trace in the one that follows.
 func TestDial_firstConnectionEnds(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	pings := 0
 	bus := dial(t, serveAs(t, func(connections int, act string) string {
 		if connections == 1 && act == "PING" {
@@ -136,7 +136,7 @@ func TestDial_firstConnectionEnds(t *testing.T) {
 
 // A broker whose settings change rejects clients that have connected and not yet logged in.
 func TestDial_oneRefusalMayBeChance(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	bus := dial(t, serveAs(t, func(connections int, act string) string {
 		if connections == 1 {
 			return "-ERR 'Authorization Violation'\r\n"
@@ -150,7 +150,7 @@ func TestDial_oneRefusalMayBeChance(t *testing.T) {
 }
 
 func TestNATS_refusedSubjectIsAnError(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	bus := dial(t, serve(t, map[string]string{
 		"PING": "PONG\r\n",
 		"SUB":  "-ERR 'Permissions Violation for Subscription to \"secret\"'\r\n",
@@ -169,7 +169,7 @@ func TestNATS_refusedSubjectIsAnError(t *testing.T) {
 }
 
 func TestNATS_refusedPublishIsNoError(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	bus := dial(t, serve(t, map[string]string{
 		"PING": "PONG\r\n",
 		"PUB":  "-ERR 'Permissions Violation for Publish to \"said\"'\r\n",
@@ -189,7 +189,7 @@ func TestNATS_refusedPublishIsNoError(t *testing.T) {
 }
 
 func TestDial_waitsForBroker(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	port := testkit.FreePort(t)
 	b := startBroker(t, broker.Config{Port: port})
 	if err := b.Close(); err != nil {
@@ -210,11 +210,11 @@ func TestDial_waitsForBroker(t *testing.T) {
 }
 
 func TestNATS_survivesBrokerRestart_H18(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	port := testkit.FreePort(t)
 	first := startBroker(t, broker.Config{Port: port})
-	fab := fabric{t, func() transport.Bus { return dial(t, first.URL()) }}
-	busA, busB := fab.bus(), fab.bus()
+	be := backend{t, func() transport.Bus { return dial(t, first.URL()) }}
+	busA, busB := be.bus(), be.bus()
 	a, b := listen(t, busA), listen(t, busB)
 	echo(t, busB, "echo")
 	send(t, a, b, transport.Data, "before")
@@ -252,7 +252,7 @@ func TestNATS_survivesBrokerRestart_H18(t *testing.T) {
 }
 
 func TestNATS_closeWithoutBroker(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	b := startBroker(t, broker.Config{})
 	bus := dial(t, b.URL())
 	port := listen(t, bus)
@@ -274,7 +274,7 @@ func TestNATS_closeWithoutBroker(t *testing.T) {
 }
 
 func TestNATS_deniedIsToldWithItsSubject(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	for act, text := range map[string]string{"PUB": "Publish to", "SUB": "Subscription to"} {
 		bus := dial(t, serve(t, map[string]string{
 			"PING": "PONG\r\n",
@@ -298,7 +298,7 @@ func TestNATS_deniedIsToldWithItsSubject(t *testing.T) {
 // Whoever was told that the connection is gone must not hear from Err that all is well,
 // since that was told a moment earlier.
 func TestNATS_errAgreesWithPublish(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	b := startBroker(t, broker.Config{})
 	bus := dial(t, b.URL())
 	defer bus.Close()
@@ -313,7 +313,7 @@ func TestNATS_errAgreesWithPublish(t *testing.T) {
 			}
 			return
 		}
-		if time.Since(begin) > patience {
+		if time.Since(begin) > testTimeout {
 			t.Fatalf("Publish() = %v", err)
 		}
 	}

@@ -28,16 +28,18 @@ type Certificates interface {
 
 // schemeFirst is for servers with handshake_first. They say nothing before the handshake, so a client
 // cannot tell them from a slow server.
-const schemeFirst = "tls-first"
+const schemeTLSFirst = "tls-first"
 
 // servers returns the URL as nats.go knows it.
-func (c DialConfig) servers() string { return strings.ReplaceAll(c.URL, schemeFirst+"://", "tls://") }
+func (c DialConfig) servers() string {
+	return strings.ReplaceAll(c.URL, schemeTLSFirst+"://", "tls://")
+}
 
 // encrypt is an option that completes the settings for TLS. It must be the last one.
-func (n *NATS) encrypt(o *nats.Options) error {
+func (n *NATS) configureTLS(o *nats.Options) error {
 	o.TLSHandshakeFirst = n.cfg.servers() != n.cfg.URL
 	current := n.cfg.Certificates
-	c := n.brokers.trust(o.TLSConfig, current).Clone()
+	c := n.brokers.tlsConfig(o.TLSConfig, current).Clone()
 	if current != nil && c.Certificates == nil && c.GetClientCertificate == nil {
 		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return cmp.Or(current.Certificate(), new(tls.Certificate)), nil
@@ -78,7 +80,7 @@ func (d optionalTLSDialer) Dial(network, addr string) (net.Conn, error) {
 }
 
 // maxGreeting is the size in bytes of the longest INFO line that a server may begin with.
-const maxGreeting = 1 << 20
+const maxInfoLine = 1 << 20
 
 // An optionalTLSConn reads the server's greeting in its first Read, and starts TLS if the greeting requires
 // it. nats.go does not use a connection concurrently before it has read the answer to its login.
@@ -117,7 +119,7 @@ func (c *optionalTLSConn) Write(b []byte) (int, error) {
 // negotiate reads the greeting and does the handshake. A greeting that it cannot parse is left to nats.go,
 // which rejects it.
 func (c *optionalTLSConn) negotiate() error {
-	r := bufio.NewReader(io.LimitReader(c.Conn, maxGreeting))
+	r := bufio.NewReader(io.LimitReader(c.Conn, maxInfoLine))
 	line, err := r.ReadBytes('\n')
 	if err != nil {
 		return err
@@ -131,7 +133,7 @@ func (c *optionalTLSConn) negotiate() error {
 	}
 	conn := tls.Client(c.Conn, config)
 	c.Conn = conn
-	if err := conn.Handshake(); err != nil { //nolint:noctx // nats.go has set a deadline.
+	if err := conn.Handshake(); err != nil { // nats.go has set a deadline.
 		c.greeting = nil
 		return fmt.Errorf("%w: %w", nats.ErrTLS, err)
 	}

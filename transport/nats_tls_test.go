@@ -29,7 +29,7 @@ func (c certificates) Certificate() *tls.Certificate { return c.own }
 
 // With a nats:// address, the server decides about TLS. The bus's own certificates count then.
 func TestDial_usesTLSIfTheServerRequiresIt(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	cert, roots := certificateFor(t, "localhost")
 	own, clients := certificateFor(t, "client")
 	_, others := certificateFor(t, "localhost")
@@ -66,7 +66,7 @@ func TestDial_usesTLSIfTheServerRequiresIt(t *testing.T) {
 }
 
 func TestDial_usesNoTLSIfTheServerOnlyOffersIt(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	untrusted, _ := certificateFor(t, "elsewhere")
 	s := external.Start(t, "", func(o *server.Options) {
 		o.AllowNonTLS, o.TLSConfig = true, &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{untrusted}}
@@ -77,7 +77,7 @@ func TestDial_usesNoTLSIfTheServerOnlyOffersIt(t *testing.T) {
 }
 
 func TestNATS_followsABrokerThatRestartsWithTLS(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	cert, roots := certificateFor(t, "localhost")
 	cfg := broker.Config{Port: testkit.FreePort(t)}
 	plain, err := broker.Start(testkit.Soon(t), cfg)

@@ -74,7 +74,7 @@ type Port struct {
 	receiver    Receiver
 	versions    Versions
 	unsubscribe []func()
-	readers     gate
+	readers     callbackGate
 	reading     [2]sync.Mutex // by class: held by its reader, which is that of the bus or of a road
 	recent      [2]*peer      // by class: the peer heard last; guarded by reading
 	writer      sync.WaitGroup
@@ -87,19 +87,19 @@ type Port struct {
 
 	isIdle atomic.Bool // nobody is publishing, and the writer sleeps
 
-	mu       sync.Mutex // guards all below
-	table    *table
-	direct   *direct      // nil: all goes by the bus
-	timerAt  time.Time    // when the timer fires; zero if it does not
-	isAsleep bool         // the writer waits for work
-	wasSoon  bool         // Soon was called since the writer last fell asleep
-	ticket   quiet.Ticket // with which the writer sleeps
-	isBusy   bool         // a goroutine is publishing; no other may
-	busyAt   time.Time    // when the last publish ended
-	heard    uint64       // framesIn when the last publish began
-	isGone   bool         // the bus has been closed
-	closed   bool
-	deadline time.Time // when closed: after it, the rest is dropped
+	mu                sync.Mutex // guards all below
+	table             *table
+	direct            *direct      // nil: all goes by the bus
+	timerAt           time.Time    // when the timer fires; zero if it does not
+	isAsleep          bool         // the writer waits for work
+	wasSoon           bool         // Soon was called since the writer last fell asleep
+	ticket            quiet.Ticket // with which the writer sleeps
+	isPublishing      bool         // a goroutine is publishing; no other may
+	publishedAt       time.Time    // when the last publish ended
+	framesInAtPublish uint64       // framesIn when the last publish began
+	isBusClosed       bool         // the bus has been closed
+	closed            bool
+	deadline          time.Time // when closed: after it, the rest is dropped
 }
 
 // Stats counts what a [Port] has done since Listen.
@@ -146,12 +146,12 @@ func (c PortConfig) Listen(bus Bus, self identity.UUID, receiver Receiver) (*Por
 		return nil, fmt.Errorf("listen: a grace of %v", c.Grace)
 	}
 	p := &Port{
-		bus: bus, self: self, receiver: receiver, versions: cmp.Or(c.Versions, spoken),
+		bus: bus, self: self, receiver: receiver, versions: cmp.Or(c.Versions, currentVersions),
 		work:  make(chan struct{}, 1),
 		timer: time.NewTimer(0),
 		table: newTable(realm, self, min(cmp.Or(c.Grace, defaultGrace), maxGrace)),
 	}
-	p.table.speaks = p.versions
+	p.table.versions = p.versions
 	p.timer.Stop()
 	if dialer, ok := bus.(backupDialer); ok {
 		p.backups.dialer, p.backups.all, p.table.failovers = dialer, make(map[string]*backup), make(map[identity.UUID]*peer)
@@ -161,12 +161,12 @@ func (c PortConfig) Listen(bus Bus, self identity.UUID, receiver Receiver) (*Por
 		p.stopReceiving()
 		return nil, fmt.Errorf("listen: %w", err)
 	}
-	p.writer.Go(p.write)
+	p.writer.Go(p.writeLoop)
 	return p, nil
 }
 
 func (p *Port) subscribe(realm string) error {
-	hear := func(subject string, handle func(subject, reply string, data []byte)) error {
+	subscribe := func(subject string, handle func(subject, reply string, data []byte)) error {
 		unsubscribe, err := p.bus.Subscribe(subject, "", handle)
 		if err == nil {
 			p.unsubscribe = append(p.unsubscribe, unsubscribe)
@@ -177,9 +177,9 @@ func (p *Port) subscribe(realm string) error {
 		p.unsubscribe = append(p.unsubscribe, bus.OnRestore(p.restore))
 	}
 	return errors.Join(
-		hear(classSubject(realm, p.self, Control, "*"), func(subject, _ string, data []byte) { p.receive(Control, subject, data, nil) }),
-		hear(classSubject(realm, p.self, Data, "*"), func(subject, _ string, data []byte) { p.receive(Data, subject, data, nil) }),
-		hear(noReplierSubject(realm, p.self, "*"), func(subject, _ string, _ []byte) { p.miss(subject, nil) }),
+		subscribe(classSubject(realm, p.self, Control, "*"), func(subject, _ string, data []byte) { p.receive(Control, subject, data, nil) }),
+		subscribe(classSubject(realm, p.self, Data, "*"), func(subject, _ string, data []byte) { p.receive(Data, subject, data, nil) }),
+		subscribe(noRespondersSubject(realm, p.self, "*"), func(subject, _ string, _ []byte) { p.handleNoResponders(subject, nil) }),
 	)
 }
 
@@ -193,7 +193,7 @@ func (p *Port) Restored() uint64 { return p.restored.Load() }
 // Flush returns when everything that Send accepted before has reached the broker or a road, or was
 // given up. If ctx has no deadline, it waits for 5 seconds at most.
 func (p *Port) Flush(ctx context.Context) error {
-	ctx, stop := patient(ctx, flushPatience)
+	ctx, stop := withDefaultTimeout(ctx, flushTimeout)
 	defer stop()
 	p.mu.Lock()
 	flushed := p.table.flushed()
@@ -217,7 +217,7 @@ func (p *Port) Heard() func() bool {
 	return func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		return p.table.isHeard(newest)
+		return p.table.isAckedUpTo(newest)
 	}
 }
 
@@ -236,7 +236,7 @@ func (p *Port) Acknowledged(node identity.UUID) (at time.Time) {
 func (p *Port) Stats() Stats {
 	p.mu.Lock()
 	s := p.table.stats
-	s.WaitingBytes, s.KeptBytes = p.table.waiting, p.table.kept
+	s.WaitingBytes, s.KeptBytes = p.table.waiting, p.table.unacked
 	p.mu.Unlock()
 	s.FramesReceived, s.BatchesReceived = p.framesIn.Load(), p.batchesIn.Load()
 	s.Malformed, s.Unreachable = p.malformed.Load(), p.unreachable.Load()
@@ -255,11 +255,11 @@ func (p *Port) Close() error {
 	if !p.closed {
 		p.closed = true
 		p.deadline = time.Now().Add(closeGrace)
-		for _, to := range p.table.paved { // A broker delivers what it has got, even after this process has ended.
-			p.table.unpave(time.Now(), to).end()
+		for _, to := range p.table.directPeers { // A broker delivers what it has got, even after this process has ended.
+			p.table.detach(time.Now(), to).shutdown()
 		}
 		p.table.wakeSenders()
-		p.table.tellAll()
+		p.table.queueAllAcks()
 		p.wakeWriter()
 	}
 	p.mu.Unlock()

@@ -32,7 +32,7 @@ type backupDialer interface {
 // broker of the primary connection, because a firewall may have dropped only that connection.
 type backups struct {
 	dialer  backupDialer    // nil: there are none
-	closing context.Context //nolint:containedctx // Of the port, not of a call.
+	closing context.Context // Of the port, not of a call.
 	close   context.CancelFunc
 	wg      sync.WaitGroup
 	count   atomic.Int32       // len(all)
@@ -104,13 +104,13 @@ func (p *Port) flushBackups(ctx context.Context) {
 }
 
 // arrived tells the table by which connection a message of a peer has come.
-func (p *Port) arrived(from identity.UUID, via Bus) {
+func (p *Port) recordArrival(from identity.UUID, via Bus) {
 	if p.backups.count.Load() == 0 {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.table.arrived(time.Now(), p.table.peers[from], via)
+	p.table.recordArrival(time.Now(), p.table.peers[from], via)
 	p.wakeWriter()
 }
 
@@ -123,7 +123,7 @@ func (b *backup) run() {
 		if b.bus != nil && b.bus.Err() != nil {
 			b.disconnect()
 		}
-		peers, isProbing, ok := b.work(time.Since(usedAt) >= backupIdle)
+		peers, isProbing, ok := b.pendingPeers(time.Since(usedAt) >= backupIdle)
 		if !ok {
 			return
 		}
@@ -147,7 +147,7 @@ func (b *backup) run() {
 
 // work returns the peers that have a failover, and whether one of them needs probes. If there are none
 // and mayRetire is set, it removes b from the port, and ok is false.
-func (b *backup) work(mayRetire bool) (peers map[identity.UUID]*peer, isProbing, ok bool) {
+func (b *backup) pendingPeers(mayRetire bool) (peers map[identity.UUID]*peer, isProbing, ok bool) {
 	p := b.port
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -179,7 +179,7 @@ func (b *backup) connect() {
 		b.disconnect()
 		return
 	}
-	if _, err = bus.Subscribe(noReplierSubject(p.table.realm, p.self, "*"), "", func(subject, _ string, _ []byte) { p.miss(subject, bus) }); err != nil {
+	if _, err = bus.Subscribe(noRespondersSubject(p.table.realm, p.self, "*"), "", func(subject, _ string, _ []byte) { p.handleNoResponders(subject, bus) }); err != nil {
 		b.disconnect()
 	}
 }
@@ -252,7 +252,7 @@ func (b *backup) probe(to *peer, l *listener) {
 	var data []byte
 	p.mu.Lock()
 	if to.isProbing() && now.Sub(l.probedAt) >= probeEvery {
-		data = p.table.probe(to)
+		data = p.table.probeMessage(to)
 	}
 	p.mu.Unlock()
 	if data != nil {

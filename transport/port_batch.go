@@ -66,7 +66,7 @@ type ack struct {
 
 // append adds the header to b.
 func (h *header) append(b []byte) []byte {
-	b = append(append(b, cmp.Or(h.version, spoken.Newest)), h.sender[:]...)
+	b = append(append(b, cmp.Or(h.version, currentVersions.Newest)), h.sender[:]...)
 	flags := len(b)
 	b = append(b, 0)
 	if h.number > 0 {

@@ -58,7 +58,7 @@ func TestBatch_roundTrip(t *testing.T) {
 }
 
 func TestBatch_malformed_H14(t *testing.T) {
-	head := string(append([]byte{spoken.Newest}, make([]byte, 16)...))
+	head := string(append([]byte{currentVersions.Newest}, make([]byte, 16)...))
 	for name, data := range map[string]string{
 		"empty":                 "",
 		"cut":                   head,

@@ -33,7 +33,7 @@ type failover struct {
 
 // isProbing reports whether rule 3 applies to p.
 func (p *peer) isProbing() bool {
-	return !p.failover.since.IsZero() && !p.isSettled() && !p.ackedAt.After(p.failover.since)
+	return !p.failover.since.IsZero() && !p.isAllAcked() && !p.ackedAt.After(p.failover.since)
 }
 
 // stalledAt returns when a failover begins if l, which waits for an acknowledgment, gets none. It is
@@ -43,7 +43,7 @@ func (t *table) stalledAt(l *lane) time.Time {
 	if t.failovers == nil || p.isAbsent {
 		return time.Time{}
 	}
-	return later(l.heardAt, later(p.ackedAt, p.failover.since)).Add(max(stallAfter, 2*l.pace.took))
+	return later(l.waitingSince, later(p.ackedAt, p.failover.since)).Add(max(stallAfter, 2*l.pace.lastRTT))
 }
 
 // failOver begins or restarts the failover of p.
@@ -51,7 +51,7 @@ func (t *table) failOver(now time.Time, p *peer) {
 	t.needsBackups = t.needsBackups || !p.isProbing()
 	p.failover = failover{since: now, usedAt: now}
 	t.failovers[p.id] = p
-	t.activate(p, now.Add(failoverIdle))
+	t.schedule(p, now.Add(failoverIdle))
 }
 
 // endFailover returns p to the primary connection.
@@ -78,7 +78,7 @@ func (t *table) tickFailover(now time.Time, p *peer) time.Time {
 
 // arrived records that a message of p, which may be nil, came by a backup connection, or by the
 // primary one if via is nil.
-func (t *table) arrived(now time.Time, p *peer, via Bus) {
+func (t *table) recordArrival(now time.Time, p *peer, via Bus) {
 	if p == nil || p.failover.since.IsZero() {
 		return
 	}
@@ -98,16 +98,16 @@ func (t *table) arrived(now time.Time, p *peer, via Bus) {
 // isStaleMiss reports whether it means nothing that a connection found no subscription of p, because the
 // batch has been repeated on another one.
 func (p *peer) isStaleMiss(via Bus) bool {
-	return via != p.failover.via || !p.failover.since.IsZero() && p.isSettled()
+	return via != p.failover.via || !p.failover.since.IsZero() && p.isAllAcked()
 }
 
 // unsubscribed records that a broker found no subscription of p. isAlone says that there is no other
 // broker at which the peer could be.
-func (t *table) unsubscribed(now time.Time, p *peer, isAlone bool) {
+func (t *table) recordNoSubscriber(now time.Time, p *peer, isAlone bool) {
 	switch {
 	case isAlone:
 		p.isAbsent = true
-	case !p.isSettled():
+	case !p.isAllAcked():
 		t.failOver(now, p)
 	}
 }
@@ -124,7 +124,7 @@ func (t *table) dropBackup(now time.Time, via Bus) {
 
 // probe returns a small message for the control subject of p, or nil if there is none. The message
 // acknowledges all that has arrived. If possible it repeats a batch, so that the peer answers.
-func (t *table) probe(p *peer) []byte {
+func (t *table) probeMessage(p *peer) []byte {
 	h := header{version: t.version(p), sender: t.self}
 	if p.in.session != 0 {
 		for class, c := range p.in.classes {

@@ -24,8 +24,8 @@ const (
 // A mesh simulates three brokers with routes between them. Its primary connections never reconnect, which is
 // the worst case. Broker 2 is the one that fails.
 type mesh struct {
-	t       *testing.T
-	fabrics [3]*Memory // by broker; the same one, unless the brokers have dropped their routes
+	t        *testing.T
+	backends [3]*Memory // by broker; the same one, unless the brokers have dropped their routes
 
 	mu    sync.Mutex // guards all below
 	conns []*meshConn
@@ -43,12 +43,12 @@ type meshConn struct {
 }
 
 func newMesh(t *testing.T) *mesh {
-	fabric := NewMemory()
-	return &mesh{t: t, fabrics: [3]*Memory{fabric, fabric, fabric}}
+	backend := NewMemory()
+	return &mesh{t: t, backends: [3]*Memory{backend, backend, backend}}
 }
 
 func (m *mesh) connect(node string, broker int) *meshConn {
-	c := &meshConn{MemoryBus: m.fabrics[broker].Attach(), mesh: m, node: node, broker: broker}
+	c := &meshConn{MemoryBus: m.backends[broker].Attach(), mesh: m, node: node, broker: broker}
 	m.change(func() { m.conns = append(m.conns, c) })
 	return c
 }
@@ -62,12 +62,12 @@ func (m *mesh) change(f func()) {
 	for _, from := range m.conns {
 		for _, to := range m.conns {
 			isRouted := (from.broker == 2) == (to.broker == 2) || !slices.Contains(m.cut, strconv.Itoa(min(from.broker, to.broker)))
-			switch fabric := m.fabrics[from.broker]; {
-			case fabric != m.fabrics[to.broker]:
+			switch backend := m.backends[from.broker]; {
+			case backend != m.backends[to.broker]:
 			case works(from) && works(to) && isRouted:
-				fabric.Heal(from.MemoryBus, to.MemoryBus)
+				backend.Heal(from.MemoryBus, to.MemoryBus)
 			default:
-				fabric.Cut(from.MemoryBus, to.MemoryBus)
+				backend.Cut(from.MemoryBus, to.MemoryBus)
 			}
 		}
 	}
@@ -161,7 +161,7 @@ func (n *meshNode) beat(to *meshNode) {
 	}
 }
 
-func (n *meshNode) judge(peer *meshNode) {
+func (n *meshNode) watch(peer *meshNode) {
 	heard := later(n.began, n.Acknowledged(peer.id))
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -185,8 +185,8 @@ func talk(a, b *meshNode, shift, d time.Duration) {
 		}
 		time.Sleep(step)
 		synctest.Wait()
-		a.judge(b)
-		b.judge(a)
+		a.watch(b)
+		b.watch(a)
 	}
 }
 
@@ -253,7 +253,7 @@ func TestPort_survivesDroppedConnections(t *testing.T) {
 func TestPort_findsAPeerAtABrokerWithoutRoutes(t *testing.T) {
 	everyPosition(t, "", func(t *testing.T, brokerA, brokerB int, shift time.Duration) {
 		m := newMesh(t)
-		m.fabrics[2] = NewMemory()
+		m.backends[2] = NewMemory()
 		a, b := m.start("a", brokerA), m.start("b", brokerB)
 		talk(a, b, shift, 3*failoverIdle/2)
 		wantDelivered(t, a, b)
@@ -310,8 +310,8 @@ func TestTable_failsOverOnlyIfThatCanHelp(t *testing.T) {
 		want   bool
 	}{
 		"silent":                 {func(*world, *worldEnd) {}, true},
-		"slow link":              {func(w *world, e *worldEnd) { e.link(w).lanes[Control].pace.took = stallAfter }, false},
-		"not at the only broker": {func(w *world, e *worldEnd) { e.unsubscribed(w.now, e.link(w), true) }, false},
+		"slow link":              {func(w *world, e *worldEnd) { e.link(w).lanes[Control].pace.lastRTT = stallAfter }, false},
+		"not at the only broker": {func(w *world, e *worldEnd) { e.recordNoSubscriber(w.now, e.link(w), true) }, false},
 	} {
 		w := newWorld(t, 1, time.Hour)
 		e := w.ends[0]

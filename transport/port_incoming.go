@@ -11,16 +11,16 @@ const (
 
 	// regapDelay is how long the same batch must be missing before it is
 	// reported again.
-	regapDelay = 100 * time.Millisecond
+	gapReportInterval = 100 * time.Millisecond
 )
 
 // A verdict says what happens with a batch that has arrived.
-type verdict uint8
+type batchResult uint8
 
 const (
-	verdictReceived  verdict = iota // it is the next: its frames are received
-	verdictDuplicate                // it was received before, or belongs to a session that is over
-	verdictGap                      // one before it is missing
+	batchAccepted  batchResult = iota // it is the next: its frames are received
+	batchDuplicate                    // it was received before, or belongs to a session that is over
+	batchGap                          // one before it is missing
 )
 
 // An incoming tracks what a peer sends to this node: which batches have been received, and which
@@ -44,9 +44,9 @@ type incomingClass struct {
 
 // step handles a numbered batch of that size. If lost is set, frames of earlier sessions that have
 // not been received never will be.
-func (in *incoming) step(now time.Time, class Class, h *header, size int) (v verdict, lost bool) {
+func (in *incoming) receive(now time.Time, class Class, h *header, size int) (v batchResult, lost bool) {
 	if h.session < in.session {
-		return verdictDuplicate, false // Nobody waits for an ack of it.
+		return batchDuplicate, false // Nobody waits for an ack of it.
 	}
 	if h.session > in.session {
 		*in = incoming{session: h.session}
@@ -55,22 +55,22 @@ func (in *incoming) step(now time.Time, class Class, h *header, size int) (v ver
 	c := &in.classes[class]
 	switch {
 	case h.number <= c.last:
-		c.owe(now) // The ack did not arrive.
-		return verdictDuplicate, lost
+		c.scheduleAck(now) // The ack did not arrive.
+		return batchDuplicate, lost
 	case h.number > c.last+1:
-		c.miss(now)
-		return verdictGap, lost
+		c.reportGap(now)
+		return batchGap, lost
 	}
 	c.last++
 	c.bytes += size
 	c.batches++
 	c.resend = false
-	c.owe(now)
-	return verdictReceived, lost
+	c.scheduleAck(now)
+	return batchAccepted, lost
 }
 
 // owe schedules an acknowledgment.
-func (c *incomingClass) owe(now time.Time) {
+func (c *incomingClass) scheduleAck(now time.Time) {
 	if c.due.IsZero() {
 		c.due = now.Add(ackDelay)
 	}
@@ -78,9 +78,9 @@ func (c *incomingClass) owe(now time.Time) {
 
 // miss schedules an urgent acknowledgment that reports the gap after the last batch, unless the
 // same gap was reported a moment ago.
-func (c *incomingClass) miss(now time.Time) {
-	c.owe(now)
-	if c.gapAt == c.last+1 && now.Sub(c.gapTime) < regapDelay {
+func (c *incomingClass) reportGap(now time.Time) {
+	c.scheduleAck(now)
+	if c.gapAt == c.last+1 && now.Sub(c.gapTime) < gapReportInterval {
 		return
 	}
 	c.resend, c.gapAt, c.gapTime = true, c.last+1, now
@@ -116,16 +116,16 @@ func (in *incoming) takeAcks() (acks [2]ack) {
 func (in *incoming) returnAcks(now time.Time, acks [2]ack) {
 	for i, a := range acks {
 		if a.session == in.session && a.session != 0 {
-			in.classes[i].owe(now)
+			in.classes[i].scheduleAck(now)
 			in.classes[i].resend = in.classes[i].resend || a.resend
 		}
 	}
 }
 
 // askAgain asks the peer to repeat whatever did not arrive.
-func (in *incoming) askAgain(now time.Time) {
+func (in *incoming) requestResend(now time.Time) {
 	for i := range in.classes {
-		in.classes[i].owe(now)
+		in.classes[i].scheduleAck(now)
 		in.classes[i].resend = in.session != 0
 	}
 }

@@ -9,16 +9,16 @@ import (
 // How many bytes wait for one peer before its lane is full. Below that, a lane accepts one more
 // frame of any size, so that small frames cannot keep a large one out for ever.
 const (
-	controlBound = 4 << 20 // and as much again for frames up to smallControl
-	smallControl = 4 << 10
-	dataBound    = 1 << 20
+	controlQueueLimit = 4 << 20 // and as much again for frames up to smallControl
+	smallControl      = 4 << 10
+	dataQueueLimit    = 1 << 20
 )
 
 const (
 	// windowBound is how many bytes of a lane may be published and not yet
 	// acknowledged, at most; then the lane publishes nothing new, and fills up.
 	// On a slow link it is less, see pace.
-	windowBound = 4 << 20
+	maxWindow = 4 << 20
 	// batchCost is what a batch counts besides its frames.
 	batchCost = 256
 
@@ -26,8 +26,8 @@ const (
 	// batch again after firstRetry, and then after twice as long each time, up
 	// to lastRetry. Where acknowledgments take long, it begins with twice the
 	// time that the last one has taken.
-	firstRetry = 200 * time.Millisecond
-	lastRetry  = time.Second
+	minRetryDelay = 200 * time.Millisecond
+	maxRetryDelay = time.Second
 	// rewindDelay keeps two reports of one gap from having all sent twice.
 	rewindDelay = 20 * time.Millisecond
 )
@@ -38,11 +38,11 @@ const (
 type batch struct {
 	data      []byte
 	frames    int
-	matters   bool      // at least one frame is more than a heartbeat
+	needsAck  bool      // at least one frame is more than a heartbeat
 	serial    uint64    // counts the batches of the port
 	number    uint64    // in its session and class, from when it is first published
 	takenAt   time.Time // when it was first to be published
-	repeated  bool      // it was to be published again
+	isResent  bool      // it was to be published again
 	published bool      // the bus has taken it at least once
 	inFlight  bool      // it is being published: do not reuse data
 	dropped   bool      // it is not needed any more; reuse data when not in flight
@@ -71,13 +71,13 @@ type lane struct {
 	acked  uint64
 	last   uint64
 
-	again     *batch        // in the window: what to publish next, before what waits
-	probe     uint64        // if again is sent alone, as a probe: its number, until the peer answers
-	retry     time.Duration // how long to wait for an ack
-	retryAt   time.Time     // when to send again
-	heardAt   time.Time     // when the last ack came, or the wait for one began
-	rewound   time.Time     // when again was last set to the first, on a report
-	rewoundAt uint64        // and the number acknowledged then
+	resendNext   *batch        // in the window: what to publish next, before what waits
+	probe        uint64        // if again is sent alone, as a probe: its number, until the peer answers
+	retry        time.Duration // how long to wait for an ack
+	retryAt      time.Time     // when to send again
+	waitingSince time.Time     // when the last ack came, or the wait for one began
+	rewindTime   time.Time     // when again was last set to the first, on a report
+	rewindAcked  uint64        // and the number acknowledged then
 
 	isReady bool // in the queue of lanes to be served
 	next    *lane
@@ -86,9 +86,9 @@ type lane struct {
 func (l *lane) link() **lane { return &l.next }
 
 func newLane(p *peer, realm string, self identity.UUID, class Class) lane {
-	l := lane{peer: p, class: class, subject: classSubject(realm, p.id, class, self.String()), retry: firstRetry}
+	l := lane{peer: p, class: class, subject: classSubject(realm, p.id, class, self.String()), retry: minRetryDelay}
 	if class == Control { // One class is enough to learn that nobody subscribes.
-		l.reply = noReplierSubject(realm, self, p.id.String())
+		l.reply = noRespondersSubject(realm, self, p.id.String())
 	}
 	return l
 }
@@ -100,23 +100,23 @@ func newLane(p *peer, realm string, self identity.UUID, class Class) lane {
 func (l *lane) isFull(size int) bool {
 	switch {
 	case l.class == Data:
-		return l.size >= l.bound() || l.room != nil
+		return l.size >= l.queueLimit() || l.room != nil
 	case size <= smallControl:
-		return l.size >= 2*l.bound()
+		return l.size >= 2*l.queueLimit()
 	}
-	return l.size >= l.bound()
+	return l.size >= l.queueLimit()
 }
 
 // bound is how many bytes may wait, at least.
-func (l *lane) bound() int {
+func (l *lane) queueLimit() int {
 	if l.class == Data {
-		return dataBound
+		return dataQueueLimit
 	}
-	return controlBound
+	return controlQueueLimit
 }
 
 // vacancy returns a channel that is closed when the lane, which is full, has room again.
-func (l *lane) vacancy() <-chan struct{} {
+func (l *lane) roomChan() <-chan struct{} {
 	if l.room == nil {
 		l.room = make(chan struct{})
 	}
@@ -133,31 +133,31 @@ func (l *lane) wake() {
 
 // maySend reports whether there is something to publish.
 func (l *lane) maySend() bool {
-	return l.again != nil || l.waiting.first != nil && l.cost < l.windowSize()
+	return l.resendNext != nil || l.waiting.first != nil && l.cost < l.windowSize()
 }
 
 // windowSize is how many bytes may be under way. Control has its whole window on a slow link, too: a node
 // that closes sends all its cancels at once.
 func (l *lane) windowSize() int {
 	if l.class == Control {
-		return windowBound
+		return maxWindow
 	}
-	return l.pace.bound()
+	return l.pace.window()
 }
 
 // take returns the batch to publish next; maySend holds.
 func (l *lane) take(now time.Time) *batch {
-	if b := l.again; b != nil {
-		b.repeated = true
-		l.again = b.next
+	if b := l.resendNext; b != nil {
+		b.isResent = true
+		l.resendNext = b.next
 		if l.probe == b.number {
-			l.again = nil
+			l.resendNext = nil
 		}
 		return b
 	}
 	b := l.waiting.pop()
 	l.size -= len(b.data)
-	if l.size <= l.bound()/2 {
+	if l.size <= l.queueLimit()/2 {
 		l.wake()
 	}
 	l.last++
@@ -172,9 +172,9 @@ func (l *lane) take(now time.Time) *batch {
 
 // refused puts back b, which the bus did not accept. It is published next, and then what follows
 // it.
-func (l *lane) refused(b *batch) {
-	if l.again == nil || b.number < l.again.number {
-		l.again, l.probe = b, 0
+func (l *lane) putBack(b *batch) {
+	if l.resendNext == nil || b.number < l.resendNext.number {
+		l.resendNext, l.probe = b, 0
 	}
 }
 
@@ -188,26 +188,26 @@ func (l *lane) acknowledge(now time.Time, number uint64, resend bool, done func(
 	if number > l.acked {
 		l.advance(now, number, done)
 	}
-	isRepeated := l.rewoundAt == l.acked && now.Sub(l.rewound) < rewindDelay
+	isRepeated := l.rewindAcked == l.acked && now.Sub(l.rewindTime) < rewindDelay
 	if resend && !isRepeated {
 		l.rewind(now)
 	}
 }
 
 func (l *lane) advance(now time.Time, number uint64, done func(*batch)) {
-	probe, skipTo := l.probe, l.again != nil && l.again.number <= number
+	probe, skipTo := l.probe, l.resendNext != nil && l.resendNext.number <= number
 	l.acked, l.probe, l.peer.ackedAt = number, 0, now
-	underWay := l.cost
+	inFlight := l.cost
 	for b := l.window.first; b != nil && b.number <= number; b = l.window.first {
 		l.window.pop()
 		l.cost -= b.cost()
 		if b.number == number {
-			l.pace.acknowledged(now.Sub(b.takenAt), b.repeated, underWay-l.cost, underWay, number, l.last)
+			l.pace.acknowledged(now.Sub(b.takenAt), b.isResent, inFlight-l.cost, inFlight, number, l.last)
 		}
 		done(b)
 	}
 	if skipTo {
-		l.again = l.window.first
+		l.resendNext = l.window.first
 	}
 	l.awaitAck(now)
 	if probe == number { // It had been missing, so what follows it is, too.
@@ -217,27 +217,27 @@ func (l *lane) advance(now time.Time, number uint64, done func(*batch)) {
 
 // awaitAck starts waiting for the next acknowledgment.
 func (l *lane) awaitAck(now time.Time) {
-	l.heardAt, l.retry = now, l.pace.patience()
+	l.waitingSince, l.retry = now, l.pace.retryTimeout()
 	l.retryAt = now.Add(l.retry)
 }
 
 // rewind publishes the whole window again.
 func (l *lane) rewind(now time.Time) {
-	l.again, l.probe = l.window.first, 0
-	l.rewound, l.rewoundAt = now, l.acked
+	l.resendNext, l.probe = l.window.first, 0
+	l.rewindTime, l.rewindAcked = now, l.acked
 	l.retryAt = now.Add(l.retry)
 }
 
 // check publishes the oldest batch again when it is time to. It returns when to call it next. The
 // window must not be empty.
-func (l *lane) check(now time.Time) time.Time {
+func (l *lane) retryIfDue(now time.Time) time.Time {
 	if now.Before(l.retryAt) {
 		return l.retryAt
 	}
-	l.retry = min(2*l.retry, lastRetry)
+	l.retry = min(2*l.retry, maxRetryDelay)
 	l.retryAt = now.Add(l.retry)
-	if l.again == nil {
-		l.again, l.probe = l.window.first, l.window.first.number
+	if l.resendNext == nil {
+		l.resendNext, l.probe = l.window.first, l.window.first.number
 	}
 	return l.retryAt
 }
@@ -254,6 +254,6 @@ func (l *lane) clear(done func(*batch)) {
 	}
 	l.size, l.cost = 0, 0
 	l.restart()
-	l.again, l.probe = nil, 0
+	l.resendNext, l.probe = nil, 0
 	l.wake()
 }

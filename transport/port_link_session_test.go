@@ -101,16 +101,16 @@ func TestLink_ackMayOvertakePublish(t *testing.T) {
 	w := newWorld(t, 1, time.Hour)
 	a, b := w.ends[0], w.ends[1]
 	w.offer(a, Data, 100)
-	pc, _ := a.take(w.now)
-	before := bytes.Clone(pc.data)
-	w.arrive(b, Data, pc.data)
+	msg, _ := a.take(w.now)
+	before := bytes.Clone(msg.data)
+	w.arrive(b, Data, msg.data)
 	h := header{sender: b.self, acks: [2]ack{Data: {a.link(w).session, 1, false}}}
 	w.arrive(a, Control, h.append(nil))
 	w.offer(a, Data, 200)
-	if !bytes.Equal(pc.data, before) {
+	if !bytes.Equal(msg.data, before) {
 		t.Error("a batch was overwritten while it was being published")
 	}
-	a.published(w.now, pc, nil)
+	a.published(w.now, msg, nil)
 	w.heal()
 	w.check()
 	if len(a.spare) != 2 {
@@ -124,9 +124,9 @@ func TestLink_lateSessionsAreDropped_H21(t *testing.T) {
 	var late []byte // The second batch of the first session.
 	for range 2 {
 		w.offer(a, Data, 1)
-		pc, _ := a.take(w.now)
-		late = bytes.Clone(pc.data)
-		a.published(w.now, pc, nil)
+		msg, _ := a.take(w.now)
+		late = bytes.Clone(msg.data)
+		a.published(w.now, msg, nil)
 	}
 	a.forget(a.link(w))
 	w.offer(a, Data, 1) // The first of the second.
@@ -169,7 +169,7 @@ func TestLink_whoCannotBeToldIsToldLater(t *testing.T) {
 	if a.gaveUp != 1 || a.stats.FramesLost != 1 {
 		t.Errorf("given up %d times, %d frames lost, want 1 and 1", a.gaveUp, a.stats.FramesLost)
 	}
-	if len(a.active) != 0 || !a.wakeAt.IsZero() {
+	if len(a.timers) != 0 || !a.wakeAt.IsZero() {
 		t.Error("still calling a peer that does not answer")
 	}
 	w.offer(a, Data, 1)
@@ -195,15 +195,15 @@ func TestLink_slowIsNotLost(t *testing.T) {
 	for range 10 {
 		w.offer(a, Data, batchSize)
 	}
-	var late []parcel
-	for pc, ok := a.take(w.now); ok; pc, ok = a.take(w.now) {
-		pc.data = bytes.Clone(pc.data)
-		late = append(late, pc)
-		a.published(w.now, pc, nil)
+	var late []outMsg
+	for msg, ok := a.take(w.now); ok; msg, ok = a.take(w.now) {
+		msg.data = bytes.Clone(msg.data)
+		late = append(late, msg)
+		a.published(w.now, msg, nil)
 	}
-	for _, pc := range late { // The last one takes nine times the grace.
-		w.arrive(b, Data, pc.data)
-		b.tell(b.link(w))
+	for _, msg := range late { // The last one takes nine times the grace.
+		w.arrive(b, Data, msg.data)
+		b.queueAck(b.link(w))
 		w.step()
 		w.deaf(900)
 	}
@@ -216,7 +216,7 @@ func TestLink_dueAckDoesNotSpin(t *testing.T) {
 	a, b := w.ends[0], w.ends[1]
 	w.offer(a, Data, 1)
 	w.step()
-	b.isDown, b.downTill = true, w.now.Add(time.Second)
+	b.isDown, b.downUntil = true, w.now.Add(time.Second)
 	w.now = w.now.Add(2 * ackDelay)
 	b.tick(w.now)
 	if !b.wakeAt.After(w.now) {

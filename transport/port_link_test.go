@@ -130,14 +130,14 @@ func TestLink_refusedAckIsSentLater(t *testing.T) {
 		w.step()
 	}
 	w.refuse = 0
-	if !b.isCut || a.kept == 0 {
+	if !b.isDisconnected || a.unacked == 0 {
 		t.Fatal("no ack was refused")
 	}
 	for range 100 {
 		w.step()
 	}
-	if a.kept != 0 || a.stats.BatchesResent != 0 {
-		t.Errorf("%d bytes kept, %d batches sent again; want the ack before that", a.kept, a.stats.BatchesResent)
+	if a.unacked != 0 || a.stats.BatchesResent != 0 {
+		t.Errorf("%d bytes kept, %d batches sent again; want the ack before that", a.unacked, a.stats.BatchesResent)
 	}
 	w.heal()
 	w.check()
@@ -177,8 +177,8 @@ func TestLink_lateAndFalseAcksAreIgnored_H14(t *testing.T) {
 		w.arrive(a, Control, h.append(nil))
 		w.step()
 	}
-	if a.kept == 0 || a.stats.BatchesResent != 0 {
-		t.Errorf("%d bytes kept, %d batches sent again, want 1 and 0", a.kept, a.stats.BatchesResent)
+	if a.unacked == 0 || a.stats.BatchesResent != 0 {
+		t.Errorf("%d bytes kept, %d batches sent again, want 1 and 0", a.unacked, a.stats.BatchesResent)
 	}
 	for range 3 { // By three ways; one is enough.
 		h := header{sender: b.self, acks: [2]ack{Data: {session, last, true}}}
@@ -205,9 +205,9 @@ func TestLink_muchIsAcknowledgedAtOnce(t *testing.T) {
 		a := w.ends[0]
 		for range c.batches {
 			w.offer(a, Data, c.size)
-			pc, _ := a.take(w.now)
-			w.publish(a, pc)
-			a.published(w.now, pc, nil)
+			msg, _ := a.take(w.now)
+			w.publish(a, msg)
+			a.published(w.now, msg, nil)
 		}
 		w.within(a, 3)
 		if acks := w.ends[1].stats.AcksSent; acks == 0 {
@@ -229,10 +229,10 @@ func TestLink_windowIsBounded(t *testing.T) {
 		}
 	}
 	l := &e.link(w).lanes[Data]
-	for _, bound := range []int{firstPace, windowBound} { // Before it is known how fast the link is, and when it is.
+	for _, bound := range []int{initialWindow, maxWindow} { // Before it is known how fast the link is, and when it is.
 		w.isCut = true
 		flood()
-		if l.cost < bound || l.cost > bound+2*batchSize || l.size < dataBound || l.size > dataBound+2*batchSize {
+		if l.cost < bound || l.cost > bound+2*batchSize || l.size < dataQueueLimit || l.size > dataQueueLimit+2*batchSize {
 			t.Errorf("%d bytes kept, %d waiting, want %d and 1 MiB", l.cost, l.size, bound)
 		}
 		w.isCut = false
@@ -267,7 +267,7 @@ func TestLink_H02_slowLinkHasNoLongQueue(t *testing.T) {
 		longest := queue[len(queue)-1]
 		received := int(b.received[Data]) * 1000
 		t.Logf("%d kB/s: queue of %v at most, %d %% of the rate used", rate, longest, received/(10*seconds*rate))
-		if limit := 2*paceSlack + time.Duration(minPace+batchSize)*time.Millisecond/time.Duration(rate); longest > limit {
+		if limit := 2*paceSlack + time.Duration(minWindow+batchSize)*time.Millisecond/time.Duration(rate); longest > limit {
 			t.Errorf("%d kB/s: a queue of %v, want %v at most", rate, longest, limit)
 		}
 		if received < seconds*1000*rate*8/10 {
@@ -306,7 +306,7 @@ func testLongerWay(t *testing.T, moved int) {
 	w.far = 60
 	w.ends[moved].restore(w.now)
 	load(5)
-	if rate, want := load(2), windowBound/2/(2*w.far)*1000; rate < want {
+	if rate, want := load(2), maxWindow/2/(2*w.far)*1000; rate < want {
 		t.Errorf("%d bytes in a second, want %d", rate, want)
 	}
 	w.heal()

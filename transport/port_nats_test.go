@@ -10,7 +10,7 @@ import (
 )
 
 func TestNATS_connectionResetsAreInvisible_H18(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	server := startBroker(t, broker.Config{})
 	var proxies [2]*testkit.Proxy
 	var ends [2]*end
@@ -31,11 +31,11 @@ func TestNATS_connectionResetsAreInvisible_H18(t *testing.T) {
 }
 
 func TestNATS_brokerRestartsAreInvisible_H18(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	port := testkit.FreePort(t)
 	server := startBroker(t, broker.Config{Port: port})
-	fab := fabric{t, func() transport.Bus { return dial(t, server.URL()) }}
-	a, b := listen(t, fab.bus()), listen(t, fab.bus())
+	be := backend{t, func() transport.Bus { return dial(t, server.URL()) }}
+	a, b := listen(t, be.bus()), listen(t, be.bus())
 	exchange(t, a, b, sim.Often(60_000), func(int) {
 		if err := server.Close(); err != nil {
 			t.Error(err)

@@ -11,7 +11,7 @@ import (
 const (
 	// spareBatches is how many buffers are kept for reuse: a window of full
 	// ones, and some that are being filled.
-	spareBatches = windowBound/batchSize + 16
+	spareBatches = maxWindow/batchSize + 16
 
 	// downDelay is the pause after the bus has refused a message.
 	downDelay = 50 * time.Millisecond
@@ -19,11 +19,11 @@ const (
 	// controlRun is how many control messages in a row overtake everything else. A longer run
 	// consists of messages to peers that do not answer. From then on control, acknowledgments and
 	// data take turns.
-	controlRun = 64
+	maxControlStreak = 64
 )
 
 // A parcel is a message for the bus.
-type parcel struct {
+type outMsg struct {
 	subject, reply string
 	data           []byte
 
@@ -38,7 +38,7 @@ type parcel struct {
 func (t *table) put(l *lane, head, body []byte, limit int) *batch {
 	b := l.waiting.last
 	if b == nil || len(b.data)+frameHeader+len(head)+len(body) > limit {
-		b = t.begin(l)
+		b = t.newBatch(l)
 	}
 	before := len(b.data)
 	b.data = appendFrame(b.data, head, body)
@@ -49,7 +49,7 @@ func (t *table) put(l *lane, head, body []byte, limit int) *batch {
 }
 
 // begin adds an empty batch to l.
-func (t *table) begin(l *lane) *batch {
+func (t *table) newBatch(l *lane) *batch {
 	var b *batch
 	if n := len(t.spare); n > 0 {
 		b, t.spare = t.spare[n-1], t.spare[:n-1]
@@ -64,12 +64,12 @@ func (t *table) begin(l *lane) *batch {
 	l.size += len(b.data)
 	t.waiting += len(b.data)
 	l.waiting.push(b)
-	t.serve(l)
+	t.markReady(l)
 	return b
 }
 
 // serve puts l into the queue if it may send.
-func (t *table) serve(l *lane) {
+func (t *table) markReady(l *lane) {
 	if l.maySend() && !l.isReady {
 		l.isReady = true
 		t.ready[l.class].push(l)
@@ -77,44 +77,44 @@ func (t *table) serve(l *lane) {
 }
 
 // mayTake reports whether take is worth a try.
-func (t *table) mayTake() bool {
-	return !t.isDown && (t.ready[Control].first != nil || t.ready[Data].first != nil || t.acks.first != nil)
+func (t *table) hasWork() bool {
+	return !t.isDown && (t.ready[Control].first != nil || t.ready[Data].first != nil || t.ackQueue.first != nil)
 }
 
 // take returns the next message to publish, if there is one. Control goes first, up to controlRun.
 // The lanes of a class take turns. The caller publishes the message and then calls published,
 // before it takes another.
-func (t *table) take(now time.Time) (parcel, bool) {
+func (t *table) take(now time.Time) (outMsg, bool) {
 	if t.isDown {
-		return parcel{}, false
+		return outMsg{}, false
 	}
-	if t.run++; t.run > controlRun {
-		switch t.run % 3 {
+	if t.controlStreak++; t.controlStreak > maxControlStreak {
+		switch t.controlStreak % 3 {
 		case 0:
-			if pc, ok := t.takeAcks(now); ok {
-				return pc, true
+			if msg, ok := t.takeAcks(now); ok {
+				return msg, true
 			}
 		case 1:
-			if l := t.turn(Data); l != nil {
+			if l := t.nextLane(Data); l != nil {
 				return t.takeBatch(now, l), true
 			}
 		}
 	}
-	if l := t.turn(Control); l != nil {
+	if l := t.nextLane(Control); l != nil {
 		return t.takeBatch(now, l), true
 	}
-	t.run = 0
-	if pc, ok := t.takeAcks(now); ok {
-		return pc, true
+	t.controlStreak = 0
+	if msg, ok := t.takeAcks(now); ok {
+		return msg, true
 	}
-	if l := t.turn(Data); l != nil {
+	if l := t.nextLane(Data); l != nil {
 		return t.takeBatch(now, l), true
 	}
-	return parcel{}, false
+	return outMsg{}, false
 }
 
 // turn returns the lane of a class whose turn it is, or nil.
-func (t *table) turn(class Class) *lane {
+func (t *table) nextLane(class Class) *lane {
 	for l := t.ready[class].pop(); l != nil; l = t.ready[class].pop() {
 		l.isReady = false
 		if l.maySend() {
@@ -125,30 +125,30 @@ func (t *table) turn(class Class) *lane {
 }
 
 // takeBatch takes from l, which may send.
-func (t *table) takeBatch(now time.Time, l *lane) parcel {
+func (t *table) takeBatch(now time.Time, l *lane) outMsg {
 	p := l.peer
-	if l.again == nil {
-		t.number(now, p)
+	if l.resendNext == nil {
+		t.ensureSession(now, p)
 		t.waiting -= len(l.waiting.first.data)
-		t.kept += l.waiting.first.cost()
+		t.unacked += l.waiting.first.cost()
 	}
 	b := l.take(now)
 	b.inFlight = true
-	t.serve(l)
-	t.activate(p, earlier(l.retryAt, t.blockedAt(l)))
+	t.markReady(l)
+	t.schedule(p, earlier(l.retryAt, t.blockedAt(l)))
 	h := header{version: t.version(p), sender: t.self, session: p.session, number: b.number, dirty: p.isDirty, acks: p.in.takeAcks()}
 	var room [batchHeader]byte
 	head := h.append(room[:0])
 	start := batchHeader - len(head)
 	copy(b.data[start:], head)
-	return parcel{l.subject, l.reply, b.data[start:], p, l, b, h.acks}
+	return outMsg{l.subject, l.reply, b.data[start:], p, l, b, h.acks}
 }
 
 // number makes sure that p has a session for a new batch.
-func (t *table) number(now time.Time, p *peer) {
-	if p.session == 0 || p.isSettled() && now.Sub(p.sentAt) >= sessionIdle {
+func (t *table) ensureSession(now time.Time, p *peer) {
+	if p.session == 0 || p.isAllAcked() && now.Sub(p.sentAt) >= sessionIdle {
 		t.sessions++
-		p.session, p.isDirty, p.owes = t.sessions, p.owes, false
+		p.session, p.isDirty, p.needsReset = t.sessions, p.needsReset, false
 		for class := range p.lanes {
 			p.lanes[class].restart()
 		}
@@ -157,48 +157,48 @@ func (t *table) number(now time.Time, p *peer) {
 }
 
 // takeAcks takes the acknowledgments for a peer if no batch will carry them.
-func (t *table) takeAcks(now time.Time) (parcel, bool) {
-	for p := t.acks.pop(); p != nil; p = t.acks.pop() {
-		p.isQueued = false
-		if p.refuses {
-			p.refuses = false
-			t.note = t.speaks.appendRefusal(t.note[:0], t.self)
-			return parcel{subject: p.lanes[Control].subject, data: t.note, peer: p}, true
+func (t *table) takeAcks(now time.Time) (outMsg, bool) {
+	for p := t.ackQueue.pop(); p != nil; p = t.ackQueue.pop() {
+		p.isAckQueued = false
+		if p.needsRefusal {
+			p.needsRefusal = false
+			t.ackBuf = t.versions.appendRefusal(t.ackBuf[:0], t.self)
+			return outMsg{subject: p.lanes[Control].subject, data: t.ackBuf, peer: p}, true
 		}
 		if l := &p.lanes[Data]; l.isReady && l.maySend() {
-			t.activate(p, now.Add(ackDelay)) // That batch carries them, unless it is dropped.
+			t.schedule(p, now.Add(ackDelay)) // That batch carries them, unless it is dropped.
 			continue
 		}
 		h := header{version: t.version(p), sender: t.self, acks: p.in.takeAcks()}
 		if h.acks == [2]ack{} {
 			continue // A batch has carried them.
 		}
-		t.note = h.append(t.note[:0])
+		t.ackBuf = h.append(t.ackBuf[:0])
 		t.stats.AcksSent++
-		return parcel{p.lanes[Control].subject, "", t.note, p, nil, nil, h.acks}, true
+		return outMsg{p.lanes[Control].subject, "", t.ackBuf, p, nil, nil, h.acks}, true
 	}
-	return parcel{}, false
+	return outMsg{}, false
 }
 
 // published records whether the bus accepted a message.
-func (t *table) published(now time.Time, pc parcel, err error) {
-	if pc.b != nil {
-		t.publishedBatch(now, pc.lane, pc.b, err)
+func (t *table) published(now time.Time, msg outMsg, err error) {
+	if msg.b != nil {
+		t.publishedBatch(now, msg.lane, msg.b, err)
 	}
 	if err == nil {
-		if t.isCut {
+		if t.isDisconnected {
 			t.restore(now)
 		}
 		return
 	}
-	pc.peer.in.returnAcks(now, pc.acks)
-	t.activate(pc.peer, pc.peer.in.due())
+	msg.peer.in.returnAcks(now, msg.acks)
+	t.schedule(msg.peer, msg.peer.in.due())
 	if _, ok := errors.AsType[*fault.TooLarge](err); ok {
-		t.giveUp(pc.peer, fmt.Errorf("max_payload of the NATS server was lowered while messages were on their way; new ones fit: %w", err))
+		t.giveUp(msg.peer, fmt.Errorf("max_payload of the NATS server was lowered while messages were on their way; new ones fit: %w", err))
 		return
 	}
-	t.isDown, t.isCut, t.downTill = true, true, now.Add(downDelay)
-	t.wake(t.downTill)
+	t.isDown, t.isDisconnected, t.downUntil = true, true, now.Add(downDelay)
+	t.scheduleTick(t.downUntil)
 }
 
 func (t *table) publishedBatch(now time.Time, l *lane, b *batch, err error) {
@@ -214,14 +214,14 @@ func (t *table) publishedBatch(now time.Time, l *lane, b *batch, err error) {
 		b.published = true
 		t.stats.BatchesSent++
 		t.stats.FramesSent += uint64(b.frames)
-		t.settle(b)
+		t.countFlushed(b)
 	}
 	switch {
 	case b.dropped:
 		t.release(b)
 	case err != nil:
-		l.refused(b)
-		t.serve(l)
+		l.putBack(b)
+		t.markReady(l)
 	}
 }
 
@@ -230,7 +230,7 @@ func (t *table) release(b *batch) {
 	if !b.dropped {
 		b.dropped = true
 		if b.number > 0 {
-			t.kept -= b.cost()
+			t.unacked -= b.cost()
 		} else {
 			t.waiting -= len(b.data)
 		}
@@ -239,7 +239,7 @@ func (t *table) release(b *batch) {
 		return // publishedBatch calls again.
 	}
 	if !b.published {
-		t.settle(b)
+		t.countFlushed(b)
 	}
 	if len(t.spare) < spareBatches && cap(b.data) <= 2*batchSize {
 		*b = batch{data: b.data}
@@ -249,7 +249,7 @@ func (t *table) release(b *batch) {
 
 // A flushBatch waits until the batches up to a serial number have been
 // published.
-type flushBatch struct {
+type flushWaiter struct {
 	upTo   uint64
 	unsent int
 	done   chan struct{}
@@ -258,7 +258,7 @@ type flushBatch struct {
 // flushed returns a channel that is closed when all that waits has been
 // published or dropped.
 func (t *table) flushed() <-chan struct{} {
-	f := &flushBatch{upTo: t.serial, unsent: t.unsent, done: make(chan struct{})}
+	f := &flushWaiter{upTo: t.serial, unsent: t.unsent, done: make(chan struct{})}
 	if f.unsent == 0 {
 		close(f.done)
 	} else {
@@ -268,7 +268,7 @@ func (t *table) flushed() <-chan struct{} {
 }
 
 // settle is called once for each batch, when it has been published or dropped.
-func (t *table) settle(b *batch) {
+func (t *table) countFlushed(b *batch) {
 	t.unsent--
 	for i := 0; i < len(t.flushes); {
 		f := t.flushes[i]

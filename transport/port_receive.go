@@ -15,7 +15,7 @@ func (p *Port) receive(class Class, subject string, data []byte, via Bus) {
 		p.malformed.Add(1)
 		return
 	}
-	p.arrived(peer, via)
+	p.recordArrival(peer, via)
 	p.receiveFrom(peer, class, data)
 }
 
@@ -27,7 +27,7 @@ func (p *Port) receiveFrom(peer identity.UUID, class Class, data []byte) {
 	defer p.readers.leave()
 	p.reading[class].Lock()
 	defer p.reading[class].Unlock()
-	if !p.admit(peer, data) {
+	if !p.checkVersion(peer, data) {
 		return
 	}
 	h, frames, err := parseBatch(data)
@@ -41,18 +41,18 @@ func (p *Port) receiveFrom(peer identity.UUID, class Class, data []byte) {
 		p.receiveAcks(now, class, &h)
 		return
 	}
-	from := p.hear(now, class, h.sender)
+	from := p.lockSender(now, class, h.sender)
 	if from == nil {
 		return
 	}
-	defer from.handover.Unlock()
+	defer from.deliverMu.Unlock()
 	v, lost := p.table.receive(now, from, class, &h, len(data))
 	p.wakeWriter()
 	p.mu.Unlock()
 	if lost {
 		p.receiver.Lost(from.id, errReset)
 	}
-	if v == verdictReceived {
+	if v == batchAccepted {
 		p.batchesIn.Add(1)
 		p.framesIn.Add(uint64(h.frames))
 		for frame := []byte(nil); len(frames) > 0; {
@@ -60,8 +60,8 @@ func (p *Port) receiveFrom(peer identity.UUID, class Class, data []byte) {
 			p.receiver.Receive(from.id, class, frame)
 		}
 	}
-	if v == verdictReceived || v == verdictGap {
-		p.confirm(from)
+	if v == batchAccepted || v == batchGap {
+		p.ackIfUrgent(from)
 	}
 }
 
@@ -77,43 +77,43 @@ func (p *Port) receiveAcks(now time.Time, class Class, h *header) {
 
 // hear returns the peer that has sent a batch, with its handover and p.mu locked, or nil if there
 // is no room for a new peer. Only the reader of the class calls it.
-func (p *Port) hear(now time.Time, class Class, sender identity.UUID) *peer {
+func (p *Port) lockSender(now time.Time, class Class, sender identity.UUID) *peer {
 	for {
 		from := p.recent[class]
 		if from == nil || from.id != sender {
 			p.mu.Lock()
-			from = p.table.sender(now, sender)
+			from = p.table.peerForReceive(now, sender)
 			p.mu.Unlock()
 			p.recent[class] = from
 		}
 		if from == nil {
 			return nil
 		}
-		from.handover.Lock()
+		from.deliverMu.Lock()
 		p.mu.Lock()
 		if !from.isForgotten {
 			return from
 		}
 		p.mu.Unlock()
-		from.handover.Unlock()
+		from.deliverMu.Unlock()
 		p.recent[class] = nil
 	}
 }
 
 // confirm sends an urgent acknowledgment, unless a frame that the receiver has sent meanwhile
 // carried it.
-func (p *Port) confirm(from *peer) {
+func (p *Port) ackIfUrgent(from *peer) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if from.in.isUrgent() {
-		p.table.tell(from)
+		p.table.queueAck(from)
 		p.wakeWriter()
 	}
 }
 
 // miss tells the receiver that a control batch did not reach a peer. via is the backup connection
 // that reports it, or nil.
-func (p *Port) miss(subject string, via Bus) {
+func (p *Port) handleNoResponders(subject string, via Bus) {
 	if !p.readers.enter() {
 		return
 	}
@@ -129,7 +129,7 @@ func (p *Port) miss(subject string, via Bus) {
 		p.mu.Unlock()
 		return
 	}
-	p.table.missed(time.Now(), to)
+	p.table.recordMiss(time.Now(), to)
 	p.wakeWriter()
 	p.mu.Unlock()
 	p.unreachable.Add(1)
@@ -138,7 +138,7 @@ func (p *Port) miss(subject string, via Bus) {
 		isAlone := len(p.backups.dialer.brokerAddrs()) < 2
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.table.unsubscribed(time.Now(), to, isAlone)
+		p.table.recordNoSubscriber(time.Now(), to, isAlone)
 		p.startBackups()
 		p.wakeWriter()
 	}

@@ -16,50 +16,50 @@ var errReset = errors.New("the peer gave up the link: frames are missing")
 const lateTick = time.Second
 
 // activate makes tick check p at that time or earlier.
-func (t *table) activate(p *peer, at time.Time) {
+func (t *table) schedule(p *peer, at time.Time) {
 	switch {
 	case at.IsZero():
 		return
-	case !p.isActive:
-		p.isActive, p.lookAt = true, at
-		heap.Push(&t.active, p)
-	case at.Before(p.lookAt):
-		p.lookAt = at
-		heap.Fix(&t.active, p.place)
+	case !p.isScheduled:
+		p.isScheduled, p.checkAt = true, at
+		heap.Push(&t.timers, p)
+	case at.Before(p.checkAt):
+		p.checkAt = at
+		heap.Fix(&t.timers, p.heapIndex)
 	}
-	t.wake(at)
+	t.scheduleTick(at)
 }
 
 // deadlines is a heap of the peers to check, the earliest first. A node may have thousands of
 // peers, of which few are due at a time.
-type deadlines []*peer
+type peerHeap []*peer
 
-func (d deadlines) Len() int           { return len(d) }
-func (d deadlines) Less(i, j int) bool { return d[i].lookAt.Before(d[j].lookAt) }
-func (d deadlines) Swap(i, j int) {
+func (d peerHeap) Len() int           { return len(d) }
+func (d peerHeap) Less(i, j int) bool { return d[i].checkAt.Before(d[j].checkAt) }
+func (d peerHeap) Swap(i, j int) {
 	d[i], d[j] = d[j], d[i]
-	d[i].place, d[j].place = i, j
+	d[i].heapIndex, d[j].heapIndex = i, j
 }
 
 // Push implements [heap.Interface].
-func (d *deadlines) Push(p any) {
-	last := p.(*peer) //nolint:forcetypeassert // Nothing else is pushed.
-	last.place = len(*d)
+func (d *peerHeap) Push(p any) {
+	last := p.(*peer) // Nothing else is pushed.
+	last.heapIndex = len(*d)
 	*d = append(*d, last)
 }
 
 // Pop implements [heap.Interface].
-func (d *deadlines) Pop() any {
+func (d *peerHeap) Pop() any {
 	n := len(*d) - 1
 	last := (*d)[n]
 	(*d)[n] = nil
 	*d = (*d)[:n]
-	last.isActive = false
+	last.isScheduled = false
 	return last
 }
 
 // wake makes the next tick happen at that time or earlier.
-func (t *table) wake(at time.Time) { t.wakeAt = earlier(t.wakeAt, at) }
+func (t *table) scheduleTick(at time.Time) { t.wakeAt = earlier(t.wakeAt, at) }
 
 // tick does what is due.
 func (t *table) tick(now time.Time) {
@@ -69,21 +69,21 @@ func (t *table) tick(now time.Time) {
 	isLate := now.Sub(t.wakeAt) > lateTick
 	t.wakeAt = time.Time{}
 	if t.isDown {
-		t.isDown = now.Before(t.downTill)
+		t.isDown = now.Before(t.downUntil)
 		if t.isDown {
-			t.wake(t.downTill)
+			t.scheduleTick(t.downUntil)
 		}
 	}
 	t.dueNow = t.dueNow[:0]
-	for len(t.active) > 0 && !now.Before(t.active[0].lookAt) {
-		t.dueNow = append(t.dueNow, heap.Pop(&t.active).(*peer)) //nolint:forcetypeassert // Nothing else is in it.
+	for len(t.timers) > 0 && !now.Before(t.timers[0].checkAt) {
+		t.dueNow = append(t.dueNow, heap.Pop(&t.timers).(*peer)) // Nothing else is in it.
 	}
 	for _, p := range t.dueNow {
-		t.activate(p, t.tickPeer(now, p, isLate))
+		t.schedule(p, t.tickPeer(now, p, isLate))
 	}
 	clear(t.dueNow)
-	if len(t.active) > 0 {
-		t.wake(t.active[0].lookAt)
+	if len(t.timers) > 0 {
+		t.scheduleTick(t.timers[0].checkAt)
 	}
 }
 
@@ -94,35 +94,35 @@ func (t *table) tickPeer(now time.Time, p *peer, isLate bool) (next time.Time) {
 		if l.window.first == nil {
 			continue
 		}
-		end := l.heardAt.Add(t.grace) // A link that is slow is not lost.
+		end := l.waitingSince.Add(t.grace) // A link that is slow is not lost.
 		if isLate {
 			end = now.Add(lateTick)
 		}
 		if !now.Before(end) {
 			why := "nothing acknowledged"
-			if t.isCut {
+			if t.isDisconnected {
 				why = "this node has had no connection"
 			}
 			t.giveUp(p, fmt.Errorf("%s for %v", why, t.grace))
 			break
 		}
 		if at := t.blockedAt(l); !at.IsZero() && !now.Before(at) {
-			t.blocked = append(t.blocked, t.unpave(now, p))
+			t.blocked = append(t.blocked, t.detach(now, p))
 		}
 		if at := t.stalledAt(l); !at.IsZero() && !now.Before(at) {
 			t.failOver(now, p)
 		}
 		next = earlier(next, earlier(t.blockedAt(l), t.stalledAt(l)))
-		next = earlier(next, earlier(end, l.check(now)))
-		t.serve(l)
+		next = earlier(next, earlier(end, l.retryIfDue(now)))
+		t.markReady(l)
 	}
 	next = earlier(next, t.tickFailover(now, p))
 	switch due := p.in.due(); {
-	case due.IsZero(), p.isQueued: // To look at those again costs more than to tell them.
+	case due.IsZero(), p.isAckQueued: // To look at those again costs more than to tell them.
 	case now.Before(due):
 		next = earlier(next, due)
 	default:
-		t.tell(p)
+		t.queueAck(p)
 	}
 	return next
 }
@@ -131,7 +131,7 @@ func (t *table) tickPeer(now time.Time, p *peer, isLate bool) (next time.Time) {
 // may be lost. Ours are sent again, and the peers are asked to repeat theirs. The way to them may be
 // another one by now.
 func (t *table) restore(now time.Time) {
-	t.isDown, t.isCut, t.restoredAt = false, false, now
+	t.isDown, t.isDisconnected, t.restoredAt = false, false, now
 	for _, p := range t.peers {
 		t.resume(now, p)
 	}
@@ -139,38 +139,38 @@ func (t *table) restore(now time.Time) {
 
 // resume is restore for one peer.
 func (t *table) resume(now time.Time, p *peer) {
-	p.forgetPace()
-	t.repeat(now, p)
+	p.resetPace()
+	t.resendAll(now, p)
 	if p.in.session != 0 && now.Sub(p.usedAt) < forgetAfter {
-		p.in.askAgain(now)
-		t.activate(p, p.in.due())
-		t.tell(p)
+		p.in.requestResend(now)
+		t.schedule(p, p.in.due())
+		t.queueAck(p)
 	}
 }
 
 // forgetPace forgets how fast the way to p was.
-func (p *peer) forgetPace() {
+func (p *peer) resetPace() {
 	for class := range p.lanes {
 		p.lanes[class].pace = pace{}
 	}
 }
 
 // repeat publishes again everything that p has not acknowledged.
-func (t *table) repeat(now time.Time, p *peer) {
+func (t *table) resendAll(now time.Time, p *peer) {
 	for class := range p.lanes {
 		l := &p.lanes[class]
 		l.rewind(now)
-		t.serve(l)
+		t.markReady(l)
 	}
 }
 
 // forget drops everything for p, and tells p.
 func (t *table) forget(p *peer) {
-	if p.foreign != nil {
+	if p.versionErr != nil {
 		return
 	}
 	t.drop(p)
-	t.begin(&p.lanes[Control]) // An empty batch: its header says all.
+	t.newBatch(&p.lanes[Control]) // An empty batch: its header says all.
 }
 
 // giveUp is forget for a peer that does not answer. It also reports the loss. If all that was lost
@@ -179,7 +179,7 @@ func (t *table) forget(p *peer) {
 func (t *table) giveUp(p *peer, err error) {
 	if t.drop(p) > 0 {
 		t.losses = append(t.losses, loss{p.id, err})
-		t.begin(&p.lanes[Control])
+		t.newBatch(&p.lanes[Control])
 	}
 }
 
@@ -193,7 +193,7 @@ func (t *table) drop(p *peer) (frames int) {
 		})
 	}
 	t.stats.FramesLost += uint64(frames)
-	p.session, p.owes = 0, true
+	p.session, p.needsReset = 0, true
 	return frames
 }
 

@@ -25,7 +25,7 @@ const pushPause = 20 * time.Microsecond
 // [fault.ErrMisuse]. If the node speaks no common version, the error is a [*fault.Incompatible].
 func (p *Port) Send(ctx context.Context, node identity.UUID, class Class, frame []byte) error {
 	for {
-		room, err := p.offer(node, class, frame, nil, plain, nil, true)
+		room, err := p.offer(node, class, frame, nil, purposePlain, nil, true)
 		if room == nil || err != nil {
 			return err
 		}
@@ -44,38 +44,38 @@ func (p *Port) Send(ctx context.Context, node identity.UUID, class Class, frame 
 // trying again. For control frames the error is then [fault.ErrBusy], because their senders may not
 // be able to wait. All other errors are those of Send.
 func (p *Port) Offer(node identity.UUID, class Class, head, body []byte) (room <-chan struct{}, err error) {
-	return p.offer(node, class, head, body, plain, nil, false)
+	return p.offer(node, class, head, body, purposePlain, nil, false)
 }
 
 // OfferThen is like Offer. If the frame is accepted, it calls accepted before the frame can leave.
 // That function may be nil. It must not block or use the port.
 func (p *Port) OfferThen(node identity.UUID, class Class, head, body []byte, accepted func()) (room <-chan struct{}, err error) {
-	return p.offer(node, class, head, body, plain, accepted, false)
+	return p.offer(node, class, head, body, purposePlain, accepted, false)
 }
 
 // Ask is Offer for a control frame that requests something. However small, it gets none of the
 // space that is reserved for answers and cancels.
 func (p *Port) Ask(node identity.UUID, head, body []byte) (room <-chan struct{}, err error) {
-	return p.offer(node, Control, head, body, asking, nil, false)
+	return p.offer(node, Control, head, body, purposeRequest, nil, false)
 }
 
 // Beat is Offer for a control frame that is only a heartbeat or the answer to one. [Port.Heard]
 // ignores whether it arrives.
 func (p *Port) Beat(node identity.UUID, frame []byte) (room <-chan struct{}, err error) {
-	return p.offer(node, Control, frame, nil, beating, nil, false)
+	return p.offer(node, Control, frame, nil, purposeHeartbeat, nil, false)
 }
 
 // A purpose says how a frame is treated on its way.
-type purpose uint8
+type framePurpose uint8
 
 const (
-	plain   purpose = iota
-	asking          // as Ask says
-	beating         // as Beat says
+	purposePlain     framePurpose = iota
+	purposeRequest                // as Ask says
+	purposeHeartbeat              // as Beat says
 )
 
 // offer is OfferThen for a frame with that purpose. If thenPush is set, it calls push.
-func (p *Port) offer(node identity.UUID, class Class, head, body []byte, is purpose, accepted func(), thenPush bool) (<-chan struct{}, error) {
+func (p *Port) offer(node identity.UUID, class Class, head, body []byte, purpose framePurpose, accepted func(), thenPush bool) (<-chan struct{}, error) {
 	maxPayload := p.bus.MaxPayload()
 	size := len(head) + len(body)
 	if limit := maxPayload - batchHeader - frameHeader; size > limit {
@@ -89,22 +89,22 @@ func (p *Port) offer(node identity.UUID, class Class, head, body []byte, is purp
 	if p.closed {
 		return nil, fmt.Errorf("send to %v: %w", node, fault.ErrClosed)
 	}
-	to := p.table.receiver(time.Now, node)
+	to := p.table.peerForSend(time.Now, node)
 	l := &to.lanes[class]
 	weight := size
-	if is == asking {
+	if purpose == purposeRequest {
 		weight = max(size, smallControl+1)
 	}
 	switch {
-	case to.foreign != nil:
-		return nil, to.foreign
+	case to.versionErr != nil:
+		return nil, to.versionErr
 	case !l.isFull(weight):
 		b := p.table.put(l, head, body, min(batchSize, maxPayload))
-		b.matters = b.matters || is != beating
+		b.needsAck = b.needsAck || purpose != purposeHeartbeat
 	case class == Control:
-		return l.vacancy(), fmt.Errorf("send to %v: %w", node, fault.ErrBusy)
+		return l.roomChan(), fmt.Errorf("send to %v: %w", node, fault.ErrBusy)
 	default:
-		return l.vacancy(), nil
+		return l.roomChan(), nil
 	}
 	if accepted != nil {
 		accepted()
@@ -129,10 +129,10 @@ func (p *Port) Push() {
 // push publishes one message if no more frames are likely to join it, and leaves the rest to the
 // writer. It releases p.mu meanwhile.
 func (p *Port) push() {
-	if p.isBusy || !p.table.mayTake() {
+	if p.isPublishing || !p.table.hasWork() {
 		return // Whoever publishes looks for more afterwards.
 	}
-	if now := time.Now(); p.isAsleep && p.isAlone(now) {
+	if now := time.Now(); p.isAsleep && p.expectsNoMoreFrames(now) {
 		p.publish(now)
 	}
 	p.wakeWriter()
@@ -140,11 +140,11 @@ func (p *Port) push() {
 
 // isAlone guesses whether a frame that is offered now will stay alone. A node answers about as many
 // frames as it gets, and a brief task sends two. p.mu is held.
-func (p *Port) isAlone(now time.Time) bool {
-	if heard := p.framesIn.Load() - p.heard; heard > 0 {
+func (p *Port) expectsNoMoreFrames(now time.Time) bool {
+	if heard := p.framesIn.Load() - p.framesInAtPublish; heard > 0 {
 		return heard <= 2
 	}
-	return now.Sub(p.busyAt) >= pushPause
+	return now.Sub(p.publishedAt) >= pushPause
 }
 
 // Wake lets the writer send offered frames. It never blocks.
@@ -176,6 +176,6 @@ func (p *Port) Forget(node identity.UUID) {
 	if p.closed || node == p.self {
 		return
 	}
-	p.table.forget(p.table.receiver(time.Now, node))
+	p.table.forget(p.table.peerForSend(time.Now, node))
 	p.wakeWriter()
 }

@@ -19,7 +19,7 @@ import (
 // All must arrive, once and in order.
 func exchange(t *testing.T, a, b *end, n int, trouble func(i int)) {
 	t.Helper()
-	ctx, stop := context.WithTimeout(t.Context(), 2*patience)
+	ctx, stop := context.WithTimeout(t.Context(), 2*testTimeout)
 	defer stop()
 	var work sync.WaitGroup
 	for _, way := range [][2]*end{{a, b}, {b, a}} {
@@ -35,7 +35,7 @@ func exchange(t *testing.T, a, b *end, n int, trouble func(i int)) {
 		})
 	}
 	receive := func(e *end, at func(i int)) {
-		timeout := time.NewTimer(patience)
+		timeout := time.NewTimer(testTimeout)
 		defer timeout.Stop()
 		for i := range n {
 			at(i)
@@ -46,7 +46,7 @@ func exchange(t *testing.T, a, b *end, n int, trouble func(i int)) {
 					return
 				}
 			case <-timeout.C:
-				t.Errorf("frame %d did not come within %v", i, patience)
+				t.Errorf("frame %d did not come within %v", i, testTimeout)
 				return
 			}
 		}
@@ -153,8 +153,8 @@ func TestPort_graceIsConfigured(t *testing.T) {
 }
 
 func TestPort_forgetIsToldBeforeWhatFollows(t *testing.T) {
-	onEachFabric(t, func(t *testing.T, fab fabric) {
-		a, b := listen(t, fab.bus()), listen(t, fab.bus())
+	onEachBackend(t, func(t *testing.T, be backend) {
+		a, b := listen(t, be.bus()), listen(t, be.bus())
 		send(t, a, b, transport.Data, "before")
 		expect(t, b, a, transport.Data, "before")
 		for range 20 {
@@ -329,9 +329,9 @@ func TestPort_stalledReceiverLosesNothing_H18(t *testing.T) {
 }
 
 func TestPort_garbageHurtsNobody_H14_H17(t *testing.T) {
-	onEachFabric(t, func(t *testing.T, fab fabric) {
-		a, b := listen(t, fab.bus()), listen(t, fab.bus())
-		stranger := fab.bus()
+	onEachBackend(t, func(t *testing.T, be backend) {
+		a, b := listen(t, be.bus()), listen(t, be.bus())
+		stranger := be.bus()
 		for i := range 100 {
 			data := "\x02" + strings.Repeat(string(rune('a'+i%20)), 16) + strings.Repeat("\xff", i)
 			for _, leaf := range []string{".ctl.", ".dat."} {

@@ -87,8 +87,8 @@ func expect(t testing.TB, at, from *end, class transport.Class, data string) {
 }
 
 func TestPort_framesArriveInOrder(t *testing.T) {
-	onEachFabric(t, func(t *testing.T, fab fabric) {
-		a, b := listen(t, fab.bus()), listen(t, fab.bus())
+	onEachBackend(t, func(t *testing.T, be backend) {
+		a, b := listen(t, be.bus()), listen(t, be.bus())
 		const n = 3000
 		for class := range transport.Class(2) {
 			go func() {
@@ -118,8 +118,8 @@ func TestPort_framesArriveInOrder(t *testing.T) {
 }
 
 func TestPort_emptyFrame(t *testing.T) {
-	onEachFabric(t, func(t *testing.T, fab fabric) {
-		a, b := listen(t, fab.bus()), listen(t, fab.bus())
+	onEachBackend(t, func(t *testing.T, be backend) {
+		a, b := listen(t, be.bus()), listen(t, be.bus())
 		send(t, a, b, transport.Data, "")
 		expect(t, b, a, transport.Data, "")
 	})
@@ -146,8 +146,8 @@ func TestPort_atLowLoadNothingWaits(t *testing.T) {
 }
 
 func TestPort_closeDeliversAccepted(t *testing.T) {
-	onEachFabric(t, func(t *testing.T, fab fabric) {
-		a, b := listen(t, fab.bus()), listen(t, fab.bus())
+	onEachBackend(t, func(t *testing.T, be backend) {
+		a, b := listen(t, be.bus()), listen(t, be.bus())
 		for range 100 {
 			send(t, a, b, transport.Data, "x")
 		}
@@ -160,8 +160,8 @@ func TestPort_closeDeliversAccepted(t *testing.T) {
 }
 
 func TestPort_unreachableAfterPeerClosed_H23(t *testing.T) {
-	onEachFabric(t, func(t *testing.T, fab fabric) {
-		a, b, c := listen(t, fab.bus()), listen(t, fab.bus()), listen(t, fab.bus())
+	onEachBackend(t, func(t *testing.T, be backend) {
+		a, b, c := listen(t, be.bus()), listen(t, be.bus()), listen(t, be.bus())
 		send(t, a, b, transport.Control, "x")
 		send(t, a, c, transport.Control, "y")
 		expect(t, b, a, transport.Control, "x")
@@ -191,8 +191,8 @@ func TestPort_unreachableAfterPeerClosed_H23(t *testing.T) {
 }
 
 func TestPort_oversize_H22(t *testing.T) {
-	onEachFabric(t, func(t *testing.T, fab fabric) {
-		a, b := listen(t, fab.bus()), listen(t, fab.bus())
+	onEachBackend(t, func(t *testing.T, be backend) {
+		a, b := listen(t, be.bus()), listen(t, be.bus())
 		limit := a.MaxFrame()
 		err := a.Send(soon(t), b.id, transport.Data, make([]byte, limit+1))
 		if tooLarge, ok := errors.AsType[*fault.TooLarge](err); !ok || *tooLarge != (fault.TooLarge{Size: limit + 1, Limit: limit}) {
@@ -208,8 +208,8 @@ func TestPort_oversize_H22(t *testing.T) {
 }
 
 func TestPort_malformedIsIgnored(t *testing.T) {
-	onEachFabric(t, func(t *testing.T, fab fabric) {
-		a, b := listen(t, fab.bus()), listen(t, fab.bus())
+	onEachBackend(t, func(t *testing.T, be backend) {
+		a, b := listen(t, be.bus()), listen(t, be.bus())
 		node := "tandem.default.n." + b.id.String()
 		bad := []string{"", "x", "\x01", "\x02" + strings.Repeat("x", 40), "\x01" + strings.Repeat("x", 16), "\x01" + strings.Repeat("x", 16) + "\x05abc"}
 		for _, data := range bad {
@@ -229,9 +229,9 @@ func TestPort_malformedIsIgnored(t *testing.T) {
 // B-23: who sends is who stands in the subject, where a broker checks it. A batch
 // that says otherwise is dropped.
 func TestPort_B23_forgedSenderIsNotHeard(t *testing.T) {
-	onEachFabric(t, func(t *testing.T, fab fabric) {
-		a, b := listen(t, fab.bus()), listen(t, fab.bus())
-		liar := fab.bus()
+	onEachBackend(t, func(t *testing.T, be backend) {
+		a, b := listen(t, be.bus()), listen(t, be.bus())
+		liar := be.bus()
 		batch := append(append([]byte{2}, a.id[:]...), 1, 1, 1, 4, 'l', 'i', 'e', 's') // The first of a's first session.
 		subject := "tandem.default.n." + b.id.String() + ".ctl."
 		if err := liar.Publish(subject+identity.New().String(), "", batch); err != nil {
@@ -247,12 +247,12 @@ func TestPort_B23_forgedSenderIsNotHeard(t *testing.T) {
 
 // B-23: nobody can say that another node speaks no version that this one does.
 func TestPort_B23_forgedRefusalSeparatesNobody(t *testing.T) {
-	onEachFabric(t, func(t *testing.T, fab fabric) {
-		a, b := listen(t, fab.bus()), listen(t, fab.bus())
+	onEachBackend(t, func(t *testing.T, be backend) {
+		a, b := listen(t, be.bus()), listen(t, be.bus())
 		send(t, b, a, transport.Control, "before")
 		expect(t, a, b, transport.Control, "before")
 		refusal := append(append([]byte{0}, a.id[:]...), 9, 9)
-		if err := fab.bus().Publish("tandem.default.n."+b.id.String()+".ctl."+identity.New().String(), "", refusal); err != nil {
+		if err := be.bus().Publish("tandem.default.n."+b.id.String()+".ctl."+identity.New().String(), "", refusal); err != nil {
 			t.Fatal(err)
 		}
 		eventually(t, "dropped", func() bool { return b.Stats().Malformed == 1 })
@@ -280,8 +280,8 @@ func TestPort_misuse(t *testing.T) {
 }
 
 func TestPort_realmsAreApart(t *testing.T) {
-	onEachFabric(t, func(t *testing.T, fab fabric) {
-		a, b := listen(t, fab.bus()), listen(t, fab.bus())
+	onEachBackend(t, func(t *testing.T, be backend) {
+		a, b := listen(t, be.bus()), listen(t, be.bus())
 		other, err := transport.Listen(b.bus, "other", identity.New(), b)
 		if err != nil {
 			t.Fatal(err)
@@ -299,11 +299,11 @@ func TestPort_realmsAreApart(t *testing.T) {
 }
 
 func TestPort_stress(t *testing.T) {
-	onEachFabric(t, func(t *testing.T, fab fabric) {
+	onEachBackend(t, func(t *testing.T, be backend) {
 		const ends, senders, n = 4, 2, 500
 		all := make([]*end, ends)
 		for i := range all {
-			all[i] = listen(t, fab.bus())
+			all[i] = listen(t, be.bus())
 		}
 		var work sync.WaitGroup
 		for _, from := range all {

@@ -21,7 +21,7 @@ type Versions struct{ Oldest, Newest uint8 }
 
 // spoken are the versions of this release. Version 3 has the same batches as version 2. Nodes that
 // speak it read values in JSON, large values that are sent in parts, baggage, and notes about roads.
-var spoken = Versions{2, 3}
+var currentVersions = Versions{2, 3}
 
 func (v Versions) has(version uint8) bool { return v.Oldest <= version && version <= v.Newest }
 
@@ -52,7 +52,7 @@ func (v Versions) appendRefusal(b []byte, node identity.UUID) []byte {
 
 // admit reports whether data, from peer, is a batch in a version that this node reads. If not, it
 // does what is necessary.
-func (p *Port) admit(peer identity.UUID, data []byte) bool {
+func (p *Port) checkVersion(peer identity.UUID, data []byte) bool {
 	if len(data) < batchPrefix {
 		p.malformed.Add(1)
 		return false
@@ -66,18 +66,18 @@ func (p *Port) admit(peer identity.UUID, data []byte) bool {
 	case version == refusal && len(data) == refusalSize:
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.table.refused(time.Now(), sender, Versions{data[refusalSize-2], data[refusalSize-1]})
+		p.table.handleRefusal(time.Now(), sender, Versions{data[refusalSize-2], data[refusalSize-1]})
 		p.wakeWriter()
-	case version == refusal && p.receiveNote(sender, data):
+	case version == refusal && p.receiveSignal(sender, data):
 	case version == refusal || sender == p.self:
 		p.malformed.Add(1)
 	default:
 		p.malformed.Add(1)
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if from := p.table.sender(time.Now(), sender); from != nil {
-			from.refuses = true
-			p.table.tell(from)
+		if from := p.table.peerForReceive(time.Now(), sender); from != nil {
+			from.needsRefusal = true
+			p.table.queueAck(from)
 			p.wakeWriter()
 		}
 	}
@@ -96,35 +96,35 @@ func (p *Port) Version(node identity.UUID) (version uint8, known bool) {
 	if other == nil {
 		return p.versions.Newest, false
 	}
-	return p.table.version(other), other.isHeard
+	return p.table.version(other), other.isVersionKnown
 }
 
 // version returns the version in which to write to p.
-func (t *table) version(p *peer) uint8 { return cmp.Or(p.version, t.speaks.Newest) }
+func (t *table) version(p *peer) uint8 { return cmp.Or(p.version, t.versions.Newest) }
 
 // heard records the version in which p writes.
-func (t *table) heard(p *peer, version uint8) {
-	p.isHeard = true
+func (t *table) recordVersion(p *peer, version uint8) {
+	p.isVersionKnown = true
 	if version < t.version(p) {
 		p.version = version
 	}
 }
 
 // refused records the versions of a peer that could not read what this node sent.
-func (t *table) refused(now time.Time, id identity.UUID, theirs Versions) {
+func (t *table) handleRefusal(now time.Time, id identity.UUID, theirs Versions) {
 	p := t.peers[id]
-	if p == nil || p.foreign != nil {
+	if p == nil || p.versionErr != nil {
 		return
 	}
-	version, err := t.speaks.common(theirs)
-	p.isHeard = true
+	version, err := t.versions.common(theirs)
+	p.isVersionKnown = true
 	switch {
 	case err != nil:
-		p.foreign = err
+		p.versionErr = err
 		t.drop(p)
 		t.losses = append(t.losses, loss{id, err})
 	case version != t.version(p):
 		p.version = version
-		t.repeat(now, p)
+		t.resendAll(now, p)
 	}
 }

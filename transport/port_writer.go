@@ -11,7 +11,7 @@ import (
 
 // write publishes what push does not, and checks deadlines, until the port is closed. A stalled
 // connection blocks it, but blocks senders only when their lane is full.
-func (p *Port) write() {
+func (p *Port) writeLoop() {
 	defer p.timer.Stop()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -19,12 +19,12 @@ func (p *Port) write() {
 		now := time.Now()
 		p.table.tick(now)
 		p.startBackups()
-		p.report()
+		p.reportLosses()
 		switch {
 		case p.isDone(now):
 			p.table.abandon()
 			return
-		case p.isBusy, !p.publish(now) && !p.isDone(now): // Looking for acks may have been the last thing to do.
+		case p.isPublishing, !p.publish(now) && !p.isDone(now): // Looking for acks may have been the last thing to do.
 			p.sleep()
 		}
 	}
@@ -32,70 +32,70 @@ func (p *Port) write() {
 
 // isDone reports whether the port is closed and has nothing left to publish.
 func (p *Port) isDone(now time.Time) bool {
-	return p.closed && !p.isBusy && (p.table.isTold() || p.isGone || !now.Before(p.deadline))
+	return p.closed && !p.isPublishing && (p.table.isDrained() || p.isBusClosed || !now.Before(p.deadline))
 }
 
 // publish publishes the next message and reports whether there was one. It releases p.mu meanwhile;
 // nobody else publishes.
 func (p *Port) publish(now time.Time) bool {
-	pc, ok := p.table.take(now)
+	msg, ok := p.table.take(now)
 	if !ok {
 		return false
 	}
-	via, backup := pc.peer.way.road, pc.peer.failover.via
-	if via == nil && p.direct != nil && !p.closed && p.table.wantsRoad(now, pc.peer) {
-		p.direct.invite(pc.peer)
+	via, backup := msg.peer.direct.conn, msg.peer.failover.via
+	if via == nil && p.direct != nil && !p.closed && p.table.shouldOffer(now, msg.peer) {
+		p.direct.invite(msg.peer)
 	}
-	p.isBusy, p.heard = true, p.framesIn.Load()
-	p.note()
+	p.isPublishing, p.framesInAtPublish = true, p.framesIn.Load()
+	p.updateIdle()
 	p.mu.Unlock()
-	err := p.carry(&pc, via, backup)
+	err := p.transmit(&msg, via, backup)
 	p.mu.Lock()
-	p.isBusy, p.busyAt = false, time.Now()
-	p.note()
-	p.isGone = errors.Is(err, fault.ErrClosed)
-	p.table.published(p.busyAt, pc, err)
+	p.isPublishing, p.publishedAt = false, time.Now()
+	p.updateIdle()
+	p.isBusClosed = errors.Is(err, fault.ErrClosed)
+	p.table.published(p.publishedAt, msg, err)
 	return true
 }
 
 // carry sends a message over a road, or else over a backup connection, or else by the bus. The first
 // two may be nil. A node without a broker gives up its roads, too: nobody else could find its work, or
 // cancel it.
-func (p *Port) carry(pc *parcel, via *road, backup Bus) error {
+func (p *Port) transmit(msg *outMsg, via *directConn, backup Bus) error {
 	down := p.bus.Err()
 	if via != nil {
 		class := Control
-		if pc.lane != nil {
-			class = pc.lane.class
+		if msg.lane != nil {
+			class = msg.lane.class
 		}
-		if (down == nil || p.isMoving(down)) && via.send(byte(class), pc.data) == nil {
+		if (down == nil || p.isMoving(down)) && via.send(byte(class), msg.data) == nil {
 			return nil
 		}
-		via.end()
+		via.shutdown()
 	}
-	if backup != nil && backup.Publish(pc.subject, pc.reply, pc.data) == nil {
+	if backup != nil && backup.Publish(msg.subject, msg.reply, msg.data) == nil {
 		return nil
 	}
 	if errors.Is(down, ErrDisconnected) {
 		return down // Publish would wait while nats.go tries a silent broker.
 	}
-	return p.bus.Publish(pc.subject, pc.reply, pc.data)
+	return p.bus.Publish(msg.subject, msg.reply, msg.data)
 }
 
 // moveTime is how long a bus may take to move to another broker if it tries a silent one first.
-const moveTime = loginTimeout + connectTimeout
+const moveTimeout = loginTimeout + connectTimeout
 
 // isMoving reports whether the bus, whose Err is down, has lost its broker less than moveTime ago.
 func (p *Port) isMoving(down error) bool {
 	bus, ok := p.bus.(*NATS)
-	return ok && errors.Is(down, ErrDisconnected) && bus.Outage() < moveTime
+	return ok && errors.Is(down, ErrDisconnected) && bus.Outage() < moveTimeout
 }
 
 // report ends blocked roads, and tells the receiver of losses. It releases p.mu meanwhile.
-func (p *Port) report() {
-	for _, r := range p.table.blocked {
-		_ = r.tcp.SetLinger(0) // Or the kernel would go on sending what the bus now repeats.
-		r.end()
+func (p *Port) reportLosses() {
+	for _, c := range p.table.blocked {
+		_ = c.tcp.SetLinger(0) // Or the kernel would go on sending what the bus now repeats.
+		c.shutdown()
 	}
 	p.table.blocked = nil
 	losses := p.table.losses
@@ -112,12 +112,12 @@ func (p *Port) report() {
 
 // sleep waits until there may be something to do. It releases p.mu meanwhile.
 func (p *Port) sleep() {
-	if p.closed && !p.isBusy { // Otherwise whoever publishes wakes the writer.
-		p.table.wake(p.deadline)
+	if p.closed && !p.isPublishing { // Otherwise whoever publishes wakes the writer.
+		p.table.scheduleTick(p.deadline)
 	}
-	p.arm()
+	p.armTimer()
 	p.isAsleep = true
-	p.note()
+	p.updateIdle()
 	if p.wasSoon {
 		p.ticket, p.wasSoon = p.seat.Take(), false
 	}
@@ -135,7 +135,7 @@ func (p *Port) sleep() {
 	}
 	p.mu.Lock()
 	p.isAsleep, p.ticket = false, 0
-	p.note()
+	p.updateIdle()
 	if isTimer {
 		p.timerAt = time.Time{}
 	}
@@ -143,19 +143,19 @@ func (p *Port) sleep() {
 
 // note records for Push whether the table will be checked anyway. p.mu is held, as it is while a
 // frame is offered, so no frame is overlooked.
-func (p *Port) note() { p.isIdle.Store(p.isAsleep && !p.isBusy) }
+func (p *Port) updateIdle() { p.isIdle.Store(p.isAsleep && !p.isPublishing) }
 
 // wakeWriter wakes the writer if there is something to do for it. p.mu is held.
 func (p *Port) wakeWriter() {
 	switch {
 	case !p.isAsleep: // The writer checks the table before it sleeps.
-	case p.closed, !p.isBusy && p.table.mayTake(), len(p.table.losses) > 0:
+	case p.closed, !p.isPublishing && p.table.hasWork(), len(p.table.losses) > 0:
 		p.isAsleep = false
-		p.note()
+		p.updateIdle()
 		p.signal()
 		p.seat.Wake(p.ticket)
 	default:
-		p.arm()
+		p.armTimer()
 	}
 }
 
@@ -168,7 +168,7 @@ func (p *Port) signal() {
 }
 
 // arm sets the timer to when something is due. p.mu is held.
-func (p *Port) arm() {
+func (p *Port) armTimer() {
 	at := p.table.wakeAt
 	if at.IsZero() || !p.timerAt.IsZero() && !at.Before(p.timerAt) {
 		return // It does no harm if the timer fires too early.

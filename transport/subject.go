@@ -19,9 +19,9 @@ import (
 // The sender is the last token. A broker that lets each node publish only on subjects that end with
 // its own uuid makes it impossible to send in another's name (B-23).
 const (
-	controlLeaf   = "ctl"
-	dataLeaf      = "dat"
-	noReplierLeaf = "nr"
+	controlLeaf      = "ctl"
+	dataLeaf         = "dat"
+	noRespondersLeaf = "nr"
 
 	uuidSize = 36 // of one in a subject
 )
@@ -41,8 +41,8 @@ func classSubject(realm string, node identity.UUID, class Class, peer string) st
 
 // noReplierSubject is where node is told that nobody subscribes for peer. The peer "*" stands for
 // all peers.
-func noReplierSubject(realm string, node identity.UUID, peer string) string {
-	return nodeSubject(realm, node, noReplierLeaf) + "." + peer
+func noRespondersSubject(realm string, node identity.UUID, peer string) string {
+	return nodeSubject(realm, node, noRespondersLeaf) + "." + peer
 }
 
 // peerOf returns the last token of one of the subjects above.
@@ -70,7 +70,7 @@ func checkPattern(pattern string) error {
 }
 
 // mayBeWild reports whether pattern could match more than itself.
-func mayBeWild(pattern string) bool { return strings.ContainsAny(pattern, "*>") }
+func mayHaveWildcard(pattern string) bool { return strings.ContainsAny(pattern, "*>") }
 
 // matches reports whether a message on subject is for subscribers of pattern.
 func matches(pattern, subject string) bool {

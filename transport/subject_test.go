@@ -32,7 +32,7 @@ func TestMatches(t *testing.T) {
 		if got := matches(c.pattern, c.subject); got != c.want {
 			t.Errorf("matches(%q, %q) = %v", c.pattern, c.subject, got)
 		}
-		if c.pattern != c.subject && c.want && !mayBeWild(c.pattern) {
+		if c.pattern != c.subject && c.want && !mayHaveWildcard(c.pattern) {
 			t.Errorf("mayBeWild(%q) = false", c.pattern)
 		}
 	}
@@ -42,10 +42,10 @@ func TestSubjects_ofNodes(t *testing.T) {
 	node, peer := identity.New(), identity.New()
 	prefix := "tandem.r.n." + node.String()
 	for got, want := range map[string]string{
-		classSubject("r", node, Control, "*"):        prefix + ".ctl.*",
-		classSubject("r", node, Data, peer.String()): prefix + ".dat." + peer.String(),
-		noReplierSubject("r", node, peer.String()):   prefix + ".nr." + peer.String(),
-		noReplierSubject("r", node, "*"):             prefix + ".nr.*",
+		classSubject("r", node, Control, "*"):         prefix + ".ctl.*",
+		classSubject("r", node, Data, peer.String()):  prefix + ".dat." + peer.String(),
+		noRespondersSubject("r", node, peer.String()): prefix + ".nr." + peer.String(),
+		noRespondersSubject("r", node, "*"):           prefix + ".nr.*",
 	} {
 		if got != want {
 			t.Errorf("subject %q, want %q", got, want)
@@ -54,7 +54,7 @@ func TestSubjects_ofNodes(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if got, ok := peerOf(noReplierSubject("r", node, peer.String())); !ok || got != peer {
+	if got, ok := peerOf(noRespondersSubject("r", node, peer.String())); !ok || got != peer {
 		t.Errorf("peerOf() = %v, %v, want %v", got, ok, peer)
 	}
 }

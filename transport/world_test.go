@@ -19,7 +19,7 @@ type world struct {
 	random *rand.Rand
 	now    time.Time
 	ends   [2]*worldEnd
-	air    []airborne
+	air    []inFlightMsg
 
 	drop, duplicate, refuse float64
 	delay                   int // milliseconds, at most: messages overtake each other
@@ -28,7 +28,7 @@ type world struct {
 	isCut                   bool
 }
 
-type airborne struct {
+type inFlightMsg struct {
 	to    *worldEnd
 	class Class
 	data  []byte
@@ -58,7 +58,7 @@ func newWorld(t *testing.T, seed uint64, grace time.Duration) *world {
 
 // link is what an end keeps of the other.
 func (e *worldEnd) link(w *world) *peer {
-	return e.receiver(func() time.Time { return w.now }, e.peer.self)
+	return e.peerForSend(func() time.Time { return w.now }, e.peer.self)
 }
 
 func (w *world) offer(e *worldEnd, class Class, size int) {
@@ -77,14 +77,14 @@ func (w *world) step() {
 		e.tick(w.now)
 		e.gaveUp += len(e.losses)
 		e.losses = nil
-		for pc, ok := e.take(w.now); ok; pc, ok = e.take(w.now) {
+		for msg, ok := e.take(w.now); ok; msg, ok = e.take(w.now) {
 			var err error
 			if w.random.Float64() < w.refuse {
 				err = ErrDisconnected
 			} else {
-				w.publish(e, pc)
+				w.publish(e, msg)
 			}
-			e.published(w.now, pc, err)
+			e.published(w.now, msg, err)
 		}
 	}
 	air := w.air
@@ -98,10 +98,10 @@ func (w *world) step() {
 	}
 }
 
-func (w *world) publish(e *worldEnd, pc parcel) {
+func (w *world) publish(e *worldEnd, msg outMsg) {
 	class := Control
-	if pc.lane != nil {
-		class = pc.lane.class
+	if msg.lane != nil {
+		class = msg.lane.class
 	}
 	copies := 1
 	if w.random.Float64() < w.duplicate {
@@ -116,11 +116,11 @@ func (w *world) publish(e *worldEnd, pc parcel) {
 			if e.busyTill.Before(w.now) {
 				e.busyTill = w.now
 			}
-			e.busyTill = e.busyTill.Add(time.Duration(len(pc.data)) * time.Millisecond / time.Duration(w.rate))
+			e.busyTill = e.busyTill.Add(time.Duration(len(msg.data)) * time.Millisecond / time.Duration(w.rate))
 			at = e.busyTill
 		}
 		at = at.Add(time.Duration(w.far) * time.Millisecond)
-		w.air = append(w.air, airborne{e.peer, class, bytes.Clone(pc.data), at})
+		w.air = append(w.air, inFlightMsg{e.peer, class, bytes.Clone(msg.data), at})
 	}
 }
 
@@ -129,13 +129,13 @@ func (w *world) arrive(e *worldEnd, class Class, data []byte) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	p := e.sender(w.now, h.sender)
+	p := e.peerForReceive(w.now, h.sender)
 	v, lost := e.receive(w.now, p, class, &h, len(data))
 	if lost {
 		e.reported++
 		e.mayJump = [2]bool{true, true}
 	}
-	if h.number == 0 || v != verdictReceived {
+	if h.number == 0 || v != batchAccepted {
 		frames = nil
 	}
 	for _, frame := range framesOf(frames) {
@@ -146,7 +146,7 @@ func (w *world) arrive(e *worldEnd, class Class, data []byte) {
 		e.received[class], e.mayJump[class] = n, false
 	}
 	if h.number > 0 && p.in.isUrgent() {
-		e.tell(p)
+		e.queueAck(p)
 	}
 }
 
@@ -186,7 +186,7 @@ func (w *world) isQuiet() bool {
 
 func (w *world) String() (s string) {
 	for _, e := range w.ends {
-		s += fmt.Sprintf("sent %v, received %v, waiting %d, kept %d, %+v\n", e.sent, e.received, e.waiting, e.kept, e.stats)
+		s += fmt.Sprintf("sent %v, received %v, waiting %d, kept %d, %+v\n", e.sent, e.received, e.waiting, e.unacked, e.stats)
 	}
 	return s
 }
@@ -205,8 +205,8 @@ func (w *world) check() {
 func (w *world) checkTables() {
 	w.t.Helper()
 	for _, e := range w.ends {
-		if e.waiting != 0 || e.kept != 0 || e.unsent != 0 || len(e.active) != 0 || len(e.spare) > spareBatches {
-			w.t.Errorf("%d bytes waiting, %d kept, %d unsent, %d active, %d spare", e.waiting, e.kept, e.unsent, len(e.active), len(e.spare))
+		if e.waiting != 0 || e.unacked != 0 || e.unsent != 0 || len(e.timers) != 0 || len(e.spare) > spareBatches {
+			w.t.Errorf("%d bytes waiting, %d kept, %d unsent, %d active, %d spare", e.waiting, e.unacked, e.unsent, len(e.timers), len(e.spare))
 		}
 		for class := range e.link(w).lanes {
 			if l := &e.link(w).lanes[class]; l.size != 0 || l.cost != 0 {

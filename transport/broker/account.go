@@ -9,19 +9,19 @@ import (
 // What clients may learn from the system account: which of their connections have ended, and which
 // servers there are. Every account can find out both with CONNZ anyway.
 const (
-	disconnects = "$SYS.ACCOUNT.$G.DISCONNECT"
-	routes      = "$SYS.REQ.SERVER.PING.ROUTEZ"
+	disconnectSubject = "$SYS.ACCOUNT.$G.DISCONNECT"
+	routezSubject     = "$SYS.REQ.SERVER.PING.ROUTEZ"
 )
 
 // share exports the above to the account that all clients use, with or without credentials. It uses
 // the accounts that every server has by itself, not accounts of the options: those are rebuilt with
 // every reload, and messages sent meanwhile are lost.
-func share(s *server.Server) error {
+func exportSystemSubjects(s *server.Server) error {
 	clients, system := s.GlobalAccount(), s.SystemAccount()
 	return errors.Join(
-		system.AddStreamExport(disconnects, []*server.Account{clients}),
-		clients.AddStreamImport(system, disconnects, ""),
-		system.AddServiceExportWithResponse(routes, server.Streamed, []*server.Account{clients}),
-		clients.AddServiceImport(system, routes, routes),
+		system.AddStreamExport(disconnectSubject, []*server.Account{clients}),
+		clients.AddStreamImport(system, disconnectSubject, ""),
+		system.AddServiceExportWithResponse(routezSubject, server.Streamed, []*server.Account{clients}),
+		clients.AddServiceImport(system, routezSubject, routezSubject),
 	)
 }

@@ -45,7 +45,7 @@ const maxName = 100
 const linkUser = "broker"
 
 // A gate asks the doorman for a server. It authenticates clients and, as links, other brokers.
-type gate struct {
+type clientAuth struct {
 	doorman Doorman
 	server  *server.Server
 	log     *slog.Logger
@@ -60,13 +60,13 @@ const maxAdmitted = 64 << 10
 
 // isAdmitted reports whether a connection was admitted before. The server asks again for all
 // connections whenever a link changes, and their keys may have been replaced since.
-func (g *gate) isAdmitted(id uint64) bool {
+func (g *clientAuth) isAdmitted(id uint64) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.admitted[id]
 }
 
-func (g *gate) admit(id uint64) {
+func (g *clientAuth) admit(id uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.admitted == nil || len(g.admitted) >= maxAdmitted {
@@ -76,18 +76,18 @@ func (g *gate) admit(id uint64) {
 }
 
 // Check implements [server.Authentication].
-func (g *gate) Check(c server.ClientAuthentication) bool {
+func (g *clientAuth) Check(c server.ClientAuthentication) bool {
 	if g.isAdmitted(c.GetID()) {
 		return true
 	}
-	said := c.GetOpts()
-	signature, err := base64.RawURLEncoding.DecodeString(said.Sig)
+	opts := c.GetOpts()
+	signature, err := base64.RawURLEncoding.DecodeString(opts.Sig)
 	var access *Access
 	if err == nil {
-		access, err = g.doorman.Admit(said.Token, signature, c.GetNonce())
+		access, err = g.doorman.Admit(opts.Token, signature, c.GetNonce())
 	}
 	if err != nil {
-		g.log.Warn("client refused", slog.String("from", from(c)), slog.String("name", said.Name[:min(len(said.Name), maxName)]), slog.String("reason", err.Error()))
+		g.log.Warn("client refused", slog.String("from", remoteAddr(c)), slog.String("name", opts.Name[:min(len(opts.Name), maxName)]), slog.String("reason", err.Error()))
 		return false
 	}
 	// No user name: whenever a link changes, the server disconnects all clients that have one.
@@ -97,10 +97,10 @@ func (g *gate) Check(c server.ClientAuthentication) bool {
 }
 
 // links is the gate for other brokers.
-type links struct{ *gate }
+type routeAuth struct{ *clientAuth }
 
 // Check implements [server.Authentication].
-func (g links) Check(c server.ClientAuthentication) bool {
+func (g routeAuth) Check(c server.ClientAuthentication) bool {
 	if g.isAdmitted(c.GetID()) {
 		return true
 	}
@@ -109,14 +109,14 @@ func (g links) Check(c server.ClientAuthentication) bool {
 		ok |= subtle.ConstantTimeCompare([]byte(password), []byte(c.GetOpts().Password))
 	}
 	if ok == 0 {
-		g.log.Warn("broker refused: it does not have the keys of this one", slog.String("from", from(c)))
+		g.log.Warn("broker refused: it does not have the keys of this one", slog.String("from", remoteAddr(c)))
 		return false
 	}
 	g.admit(c.GetID())
 	return true
 }
 
-func from(c server.ClientAuthentication) string {
+func remoteAddr(c server.ClientAuthentication) string {
 	if addr := c.RemoteAddress(); addr != nil {
 		return addr.String()
 	}
@@ -125,8 +125,8 @@ func from(c server.ClientAuthentication) string {
 
 // guard makes o ask the doorman, and sets the password for each route: the one in passwords for its
 // host or, without one, the current password.
-func (g *gate) guard(o *server.Options, passwords map[string]string) {
-	o.CustomClientAuthentication, o.CustomRouterAuthentication = g, links{g}
+func (g *clientAuth) configure(o *server.Options, passwords map[string]string) {
+	o.CustomClientAuthentication, o.CustomRouterAuthentication = g, routeAuth{g}
 	o.AlwaysEnableNonce = true
 	if o.Cluster.Name == "" {
 		return

@@ -11,26 +11,26 @@ import (
 	"github.com/tandem-actors/tandem/transport/broker"
 )
 
-// A porter lets in who says its word, to do everything, and brokers with its passwords.
-type porter struct {
+// A fakeDoorman lets in who says its word, to do everything, and brokers with its passwords.
+type fakeDoorman struct {
 	mu        sync.Mutex // guards passwords
 	passwords []string
 }
 
-func (*porter) Admit(statement string, _, _ []byte) (*broker.Access, error) {
+func (*fakeDoorman) Admit(statement string, _, _ []byte) (*broker.Access, error) {
 	if statement != "friend" {
 		return nil, errors.New("no friend")
 	}
 	return nil, nil
 }
 
-func (p *porter) LinkPasswords() []string {
+func (p *fakeDoorman) LinkPasswords() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.passwords
 }
 
-func (p *porter) say(passwords ...string) {
+func (p *fakeDoorman) setPasswords(passwords ...string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.passwords = passwords
@@ -39,7 +39,7 @@ func (p *porter) say(passwords ...string) {
 // Other brokers say a password. When it is replaced, links that stand go on; one that
 // has to be made anew needs the new one.
 func TestBroker_linksOutliveTheirPassword(t *testing.T) {
-	ours, theirs := &porter{passwords: []string{"old"}}, &porter{passwords: []string{"old"}}
+	ours, theirs := &fakeDoorman{passwords: []string{"old"}}, &fakeDoorman{passwords: []string{"old"}}
 	a := start(t, broker.Config{ClusterName: "c", Doorman: ours})
 	port := testkit.FreePort(t)
 	b := start(t, broker.Config{ClusterName: "c", ClusterPort: port, Doorman: theirs})
@@ -48,8 +48,8 @@ func TestBroker_linksOutliveTheirPassword(t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(t, "linked", func() bool { return a.IsLinked(b.ID()) && b.IsLinked(a.ID()) })
-	ours.say("new")
-	theirs.say("new")
+	ours.setPasswords("new")
+	theirs.setPasswords("new")
 	before := b.ID()
 	if err := errors.Join(b.Link([]string{"nats://127.0.0.1:1"}), a.Link([]string{route, "nats://127.0.0.1:1"}), a.Link([]string{route})); err != nil { // Both ask again who is good.
 		t.Fatal(err)
@@ -69,8 +69,8 @@ func TestBroker_linksOutliveTheirPassword(t *testing.T) {
 	}
 	eventually(t, "linked with the new password", func() bool { return a.IsLinked(b.ID()) })
 
-	theirs.say("other")
-	c := start(t, broker.Config{ClusterName: "c", Doorman: &porter{passwords: []string{"wrong"}}})
+	theirs.setPasswords("other")
+	c := start(t, broker.Config{ClusterName: "c", Doorman: &fakeDoorman{passwords: []string{"wrong"}}})
 	if err := c.Link([]string{route}); err != nil {
 		t.Fatal(err)
 	}
@@ -81,7 +81,7 @@ func TestBroker_linksOutliveTheirPassword(t *testing.T) {
 }
 
 func TestBroker_asksTheDoorman(t *testing.T) {
-	b := start(t, broker.Config{Doorman: &porter{passwords: []string{"x"}}})
+	b := start(t, broker.Config{Doorman: &fakeDoorman{passwords: []string{"x"}}})
 	if _, err := transport.Dial(soon(t), transport.DialConfig{URL: b.URL()}); !errors.Is(err, transport.ErrRefused) {
 		t.Errorf("a stranger: %v", err)
 	}

@@ -38,9 +38,9 @@ const (
 
 	closedClients = 64 // that the server remembers, for its own tools; 10,000 would take more memory than all else
 
-	startPatience = 10 * time.Second
-	startPoll     = 100 * time.Millisecond
-	drainPoll     = 10 * time.Millisecond
+	startTimeout = 10 * time.Second
+	startPoll    = 100 * time.Millisecond
+	drainPoll    = 10 * time.Millisecond
 )
 
 // A Config configures a [Broker]. The zero Config runs a broker that is linked to no other, on a
@@ -114,10 +114,10 @@ func (c Config) options() (*server.Options, error) {
 
 // A Broker is a running NATS server.
 type Broker struct {
-	server  *server.Server
-	options *server.Options // as it was started
-	gate    *gate           // nil: everybody may connect
-	leaving sync.WaitGroup  // of Drain
+	server   *server.Server
+	options  *server.Options // as it was started
+	auth     *clientAuth     // nil: everybody may connect
+	draining sync.WaitGroup  // of Drain
 
 	mu        sync.Mutex        // guards all below
 	routes    []string          // that Link added
@@ -138,24 +138,24 @@ func Start(ctx context.Context, cfg Config) (*Broker, error) {
 	b := &Broker{options: options, passwords: make(map[string]string)}
 	effective := options.Clone()
 	if cfg.Doorman != nil {
-		b.gate = &gate{doorman: cfg.Doorman, log: log.log}
-		b.gate.guard(effective, b.passwords)
+		b.auth = &clientAuth{doorman: cfg.Doorman, log: log.log}
+		b.auth.configure(effective, b.passwords)
 	}
-	order(effective.Routes)
+	sortRoutes(effective.Routes)
 	s, err := server.NewServer(effective)
 	if err != nil {
 		return nil, fmt.Errorf("start broker: %w", err)
 	}
-	if b.server = s; b.gate != nil {
-		b.gate.server = s
+	if b.server = s; b.auth != nil {
+		b.auth.server = s
 	}
 	s.SetLoggerV2(log, false, false, false)
 	s.Start()
-	if err := share(s); err != nil {
+	if err := exportSystemSubjects(s); err != nil {
 		_ = b.Close() // It is the start that failed.
 		return nil, fmt.Errorf("start broker: %w", err)
 	}
-	ctx, stop := context.WithTimeout(ctx, startPatience)
+	ctx, stop := context.WithTimeout(ctx, startTimeout)
 	defer stop()
 	for !s.ReadyForConnections(startPoll) {
 		if err := errors.Join(log.fatal(), context.Cause(ctx)); err != nil {
@@ -198,7 +198,7 @@ func (b *Broker) Drain(ctx context.Context) {
 	if b.server.NumRoutes() == 0 {
 		return
 	}
-	b.leaving.Go(b.server.LameDuckShutdown) // Ends when all have gone, or with Close.
+	b.draining.Go(b.server.LameDuckShutdown) // Ends when all have gone, or with Close.
 	tick := time.NewTicker(drainPoll)
 	defer tick.Stop()
 	for b.server.NumClients() > 0 {
@@ -214,7 +214,7 @@ func (b *Broker) Drain(ctx context.Context) {
 // It may be called twice.
 func (b *Broker) Close() error {
 	b.server.Shutdown()
-	b.leaving.Wait()
+	b.draining.Wait()
 	b.server.WaitForShutdown()
 	return nil
 }

@@ -29,7 +29,7 @@ func parseRoutes(routes []string) ([]*url.URL, error) {
 
 // order sorts routes as the server does when it compares new ones with those in use. The server
 // then leaves the list unchanged, which other goroutines may be reading.
-func order(routes []*url.URL) {
+func sortRoutes(routes []*url.URL) {
 	slices.SortFunc(routes, func(a, b *url.URL) int { return strings.Compare(a.String(), b.String()) })
 }
 
@@ -73,12 +73,12 @@ func (b *Broker) Link(routes []string) error {
 // already.
 func (b *Broker) Renew(route string) error {
 	u, err := url.Parse(route)
-	if err != nil || b.gate == nil {
+	if err != nil || b.auth == nil {
 		return err
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if said := b.passwords[u.Host]; said == "" || said == b.gate.doorman.LinkPasswords()[0] {
+	if inUse := b.passwords[u.Host]; inUse == "" || inUse == b.auth.doorman.LinkPasswords()[0] {
 		return nil
 	}
 	delete(b.passwords, u.Host)
@@ -93,13 +93,13 @@ func (b *Broker) link(routes []string) error {
 	}
 	options := b.options.Clone()
 	options.Routes = append(options.Routes, urls...)
-	if b.gate != nil {
-		b.gate.guard(options, b.passwords)
+	if b.auth != nil {
+		b.auth.configure(options, b.passwords)
 		maps.DeleteFunc(b.passwords, func(host, _ string) bool {
 			return !slices.ContainsFunc(options.Routes, func(u *url.URL) bool { return u.Host == host })
 		})
 	}
-	order(options.Routes)
+	sortRoutes(options.Routes)
 	if err := b.server.ReloadOptions(options); err != nil {
 		return fmt.Errorf("link broker: %w", err)
 	}

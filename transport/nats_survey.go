@@ -12,13 +12,13 @@ import (
 )
 
 const (
-	connections = "$SYS.REQ.ACCOUNT.PING.CONNZ" // Each server answers with its connections of this account.
-	serverLinks = "$SYS.REQ.SERVER.PING.ROUTEZ" // Each server answers with the servers that it is linked to.
+	connzSubject  = "$SYS.REQ.ACCOUNT.PING.CONNZ" // Each server answers with its connections of this account.
+	routezSubject = "$SYS.REQ.SERVER.PING.ROUTEZ" // Each server answers with the servers that it is linked to.
 
-	surveyPatience = 300 * time.Millisecond
-	surveyPage     = 64              // connections in one answer
-	surveyAnswers  = 1024            // that wait to be read; more are dropped, and nothing is known
-	serverMemory   = 5 * time.Minute // for which a server that has answered is expected to
+	surveyTimeout = 300 * time.Millisecond
+	surveyPage    = 64              // connections in one answer
+	surveyAnswers = 1024            // that wait to be read; more are dropped, and nothing is known
+	serverTTL     = 5 * time.Minute // for which a server that has answered is expected to
 )
 
 // Holds reports whether a connection of this account, on any server, subscribes to exactly that
@@ -30,17 +30,17 @@ const (
 // Servers other than those of package broker rarely allow that question. Then all servers that have
 // answered within the last five minutes must answer again, so the first call knows nothing.
 func (n *NATS) Holds(ctx context.Context, subject string) (holds, known bool) {
-	ctx, stop := context.WithTimeout(ctx, surveyPatience)
+	ctx, stop := context.WithTimeout(ctx, surveyTimeout)
 	defer stop()
 	s := &survey{subject: subject, pages: make(map[string]int), complete: make(map[string]bool), linked: make(map[string][]string)}
-	err := n.take(ctx, s)
+	err := n.runSurvey(ctx, s)
 	before := n.remember(s.complete)
 	switch {
 	case s.holds:
 		return true, true
 	case err == nil:
 		return false, true
-	case !errors.Is(err, errAccountOnly) && len(s.linked) > 0:
+	case !errors.Is(err, errNoRouteInfo) && len(s.linked) > 0:
 		return false, false
 	}
 	for _, server := range before {
@@ -52,10 +52,10 @@ func (n *NATS) Holds(ctx context.Context, subject string) (holds, known bool) {
 }
 
 // errAccountOnly says that the servers do not name each other.
-var errAccountOnly = errors.New("no account of the servers")
+var errNoRouteInfo = errors.New("no account of the servers")
 
 // take asks the servers until s is finished.
-func (n *NATS) take(ctx context.Context, s *survey) error {
+func (n *NATS) runSurvey(ctx context.Context, s *survey) error {
 	conn := n.conn.Load()
 	inbox := newInbox(conn)
 	sub, err := conn.SubscribeSync(inbox + ".*")
@@ -65,8 +65,8 @@ func (n *NATS) take(ctx context.Context, s *survey) error {
 	defer func() { _ = sub.Unsubscribe() }() // It fails only without a connection.
 	onConnections, onLinks := inbox+".c", inbox+".l"
 	err = errors.Join(
-		conn.PublishRequest(serverLinks, onLinks, nil),
-		conn.PublishRequest(connections, onConnections, s.request(0)),
+		conn.PublishRequest(routezSubject, onLinks, nil),
+		conn.PublishRequest(connzSubject, onConnections, s.request(0)),
 	)
 	if err != nil {
 		return err
@@ -78,17 +78,17 @@ func (n *NATS) take(ctx context.Context, s *survey) error {
 		case errors.Is(err, nats.ErrNoResponders):
 			refused = true
 		case err != nil && refused:
-			return errAccountOnly
+			return errNoRouteInfo
 		case err != nil:
 			return err
 		case m.Subject == onLinks:
-			s.takeLinks(m.Data)
+			s.addRoutes(m.Data)
 		default:
-			s.takePage(m.Data)
+			s.addPage(m.Data)
 		}
-		if offset := s.deepest(); offset > asked {
+		if offset := s.nextOffset(); offset > asked {
 			asked = offset
-			if err := conn.PublishRequest(connections, onConnections, s.request(offset)); err != nil {
+			if err := conn.PublishRequest(connzSubject, onConnections, s.request(offset)); err != nil {
 				return err
 			}
 		}
@@ -104,7 +104,7 @@ func (n *NATS) remember(servers map[string]bool) (before []string) {
 		n.servers = make(map[string]time.Time)
 	}
 	now := time.Now()
-	maps.DeleteFunc(n.servers, func(_ string, at time.Time) bool { return now.Sub(at) >= serverMemory })
+	maps.DeleteFunc(n.servers, func(_ string, at time.Time) bool { return now.Sub(at) >= serverTTL })
 	before = slices.Collect(maps.Keys(n.servers))
 	for server := range servers {
 		n.servers[server] = now
@@ -135,7 +135,7 @@ func (s *survey) request(offset int) []byte {
 
 // takePage adds one page of a server's connections. If the page before is missing, the page is
 // skipped and the server stays incomplete.
-func (s *survey) takePage(data []byte) {
+func (s *survey) addPage(data []byte) {
 	var page struct {
 		Server struct {
 			ID string `json:"id"`
@@ -163,7 +163,7 @@ func (s *survey) takePage(data []byte) {
 
 // deepest returns the offset of the next page that some server has, or 0 if all have shown
 // everything.
-func (s *survey) deepest() (offset int) {
+func (s *survey) nextOffset() (offset int) {
 	for server, shown := range s.pages {
 		if !s.complete[server] {
 			offset = max(offset, shown)
@@ -173,7 +173,7 @@ func (s *survey) deepest() (offset int) {
 }
 
 // takeLinks adds the servers that one server is linked to.
-func (s *survey) takeLinks(data []byte) {
+func (s *survey) addRoutes(data []byte) {
 	var links struct {
 		Server struct {
 			ID string `json:"id"`

@@ -43,7 +43,7 @@ func hold(t *testing.T, bus *transport.NATS, subject string) (undo func()) {
 }
 
 func TestHolds_A18_whoSubscribesExactly(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	b := startBroker(t, broker.Config{})
 	asker, node := named(t, b.URL(), "asker"), named(t, b.URL(), "node")
 	undo := hold(t, node, "n.1.probe")
@@ -62,7 +62,7 @@ func TestHolds_A18_whoSubscribesExactly(t *testing.T) {
 
 // Registrars ask for many nodes at once when many are lost.
 func TestHolds_takesLittleMemory(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	bus := named(t, startBroker(t, broker.Config{}).URL(), "asker") // Its broker shares the memory.
 	const surveys = 20
 	var before, after runtime.MemStats
@@ -77,7 +77,7 @@ func TestHolds_takesLittleMemory(t *testing.T) {
 }
 
 func TestHolds_pagesThroughManyConnections(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	b := startBroker(t, broker.Config{})
 	asker := named(t, b.URL(), "asker")
 	for i := range 150 { // More than two pages, each as an eavesdropper.
@@ -89,7 +89,7 @@ func TestHolds_pagesThroughManyConnections(t *testing.T) {
 }
 
 func TestHolds_asksAllServers(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	a, b := pair(t)
 	asker, node := named(t, a.URL(), "asker"), named(t, b.URL(), "node")
 	hold(t, node, "n.1.probe")
@@ -102,7 +102,7 @@ func TestHolds_asksAllServers(t *testing.T) {
 
 // A server that hangs is not proof that nobody is there.
 func TestHolds_silentServerIsNotKnown(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	a := startBroker(t, broker.Config{ClusterName: "c"})
 	way := testkit.NewProxy(t, a.ClusterAddr())
 	b := startBroker(t, broker.Config{ClusterName: "c", Routes: []string{"nats://" + way.Addr}})
@@ -116,7 +116,7 @@ func TestHolds_silentServerIsNotKnown(t *testing.T) {
 }
 
 func TestHolds_foreignServersAreRemembered(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	url := foreign(t, nil)
 	asker := named(t, url, "asker")
 	wantHolds(t, asker, "n.1.probe", false, false) // Who knows how many there are?
@@ -126,7 +126,7 @@ func TestHolds_foreignServersAreRemembered(t *testing.T) {
 }
 
 func TestHolds_deniedIsNotKnown(t *testing.T) {
-	leaveNothing(t)
+	checkLeaks(t)
 	asker := named(t, foreign(t, &server.Permissions{Publish: &server.SubjectPermission{Deny: []string{"$SYS.>"}}}), "asker")
 	for range 2 {
 		wantHolds(t, asker, "n.1.probe", false, false)

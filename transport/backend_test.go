@@ -12,18 +12,18 @@ import (
 	"github.com/tandem-actors/tandem/transport/broker"
 )
 
-// patience is how long a test waits for what must happen. In a bubble it
+// testTimeout is how long a test waits for what must happen. In a bubble it
 // passes at once if it cannot.
-const patience = 20 * time.Second
+const testTimeout = 20 * time.Second
 
-// A fabric is what the conformance tests run on.
-type fabric struct {
+// A backend is what the conformance tests run on.
+type backend struct {
 	t      *testing.T
 	attach func() transport.Bus
 }
 
 // bus attaches a bus that is closed at the end of the test.
-func (f fabric) bus() transport.Bus {
+func (f backend) bus() transport.Bus {
 	f.t.Helper()
 	bus := f.attach()
 	f.t.Cleanup(func() {
@@ -34,18 +34,18 @@ func (f fabric) bus() transport.Bus {
 	return bus
 }
 
-// onEachFabric runs f over memory, in virtual time, and over real NATS.
-func onEachFabric(t *testing.T, f func(t *testing.T, fab fabric)) {
+// onEachBackend runs f over memory, in virtual time, and over real NATS.
+func onEachBackend(t *testing.T, f func(t *testing.T, be backend)) {
 	t.Run("memory", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) { // Fails if a goroutine is left.
 			memory := transport.NewMemory()
-			f(t, fabric{t, func() transport.Bus { return memory.Attach() }})
+			f(t, backend{t, func() transport.Bus { return memory.Attach() }})
 		})
 	})
 	t.Run("nats", func(t *testing.T) {
-		leaveNothing(t)
+		checkLeaks(t)
 		b := startBroker(t, broker.Config{})
-		f(t, fabric{t, func() transport.Bus { return dial(t, b.URL()) }})
+		f(t, backend{t, func() transport.Bus { return dial(t, b.URL()) }})
 	})
 }
 
@@ -68,9 +68,9 @@ func dial(t testing.TB, url string) *transport.NATS {
 	return bus
 }
 
-// soon returns a context that ends with the test, or when patience does.
+// soon returns a context that ends with the test, or when testTimeout does.
 func soon(t testing.TB) context.Context {
-	ctx, stop := context.WithTimeout(t.Context(), patience)
+	ctx, stop := context.WithTimeout(t.Context(), testTimeout)
 	t.Cleanup(stop)
 	return ctx
 }
@@ -81,8 +81,8 @@ func await[T any](t testing.TB, c <-chan T, what string) T {
 	select {
 	case v := <-c:
 		return v
-	case <-time.After(patience):
-		t.Fatalf("%s: nothing within %v", what, patience)
+	case <-time.After(testTimeout):
+		t.Fatalf("%s: nothing within %v", what, testTimeout)
 		panic("unreachable")
 	}
 }
@@ -92,9 +92,9 @@ func eventually(t testing.TB, what string, holds func() bool) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
-	for deadline := time.Now().Add(patience); !holds(); <-tick.C {
+	for deadline := time.Now().Add(testTimeout); !holds(); <-tick.C {
 		if time.Now().After(deadline) {
-			t.Fatalf("%s: not within %v", what, patience)
+			t.Fatalf("%s: not within %v", what, testTimeout)
 		}
 	}
 }
@@ -109,15 +109,15 @@ func flush(t testing.TB, buses ...transport.Bus) {
 	}
 }
 
-// leaveNothing fails the test if more goroutines run after it than before. It
+// checkLeaks fails the test if more goroutines run after it than before. It
 // must be called first, so that its cleanup runs last.
-func leaveNothing(t *testing.T) {
+func checkLeaks(t *testing.T) {
 	t.Helper()
 	before := runtime.NumGoroutine()
 	t.Cleanup(func() {
 		tick := time.NewTicker(5 * time.Millisecond)
 		defer tick.Stop()
-		for deadline := time.Now().Add(patience); runtime.NumGoroutine() > before; <-tick.C {
+		for deadline := time.Now().Add(testTimeout); runtime.NumGoroutine() > before; <-tick.C {
 			if time.Now().After(deadline) {
 				stacks := make([]byte, 1<<20)
 				stacks = stacks[:runtime.Stack(stacks, true)]

@@ -1,0 +1,248 @@
+package transport
+
+import (
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+)
+
+// How far a reordered message falls behind.
+const (
+	reorderDepth   = 3                     // messages that overtake it, at most
+	reorderTimeout = 50 * time.Millisecond // for which it waits for them
+)
+
+// A way carries messages from one bus to another and applies its fault to them. A timer delivers
+// those that are delayed. Close of the receiver stops the timer and waits for it, as for a reader.
+type memoryPath struct {
+	to     *MemoryBus
+	counts *faultCounts
+
+	mu        sync.Mutex // guards all below; held while messages are queued at subscriptions
+	random    *rand.Rand
+	fault     Fault
+	cut       bool
+	inOrder   []heldMessage // on time, in the order of arrival
+	reordered []heldMessage // waiting to be overtaken, in the order of publishing
+	bytes     int           // of both; with their number bounded as a subscription is
+	last      time.Time     // when the last that went into line arrives
+	timer     *time.Timer
+	next      time.Time // when timer fires, if there is one
+}
+
+// An underWay is a message that a way holds.
+type heldMessage struct {
+	to     *memorySubscription
+	msg    memoryMessage
+	due    time.Time // of its arrival; of one that is late, if nobody overtakes it
+	behind int       // how many messages must still overtake it; 0: it is in line
+}
+
+// A decision says what happens to a message.
+type decision struct {
+	drop, duplicate bool
+	copies          [2]struct {
+		behind int
+		delay  time.Duration
+	}
+}
+
+// decide draws the same number of times for every message, so that a decision
+// does not depend on what the fault was before.
+func (p *memoryPath) decide() (f decision) {
+	f.drop = p.random.Float64() < p.fault.Drop
+	f.duplicate = p.random.Float64() < p.fault.Duplicate
+	for i := range f.copies {
+		reorder, behind, jitter := p.random.Float64(), p.random.IntN(reorderDepth), p.random.Float64()
+		if reorder < p.fault.Reorder {
+			f.copies[i].behind = 1 + behind
+		}
+		f.copies[i].delay = max(0, p.fault.Delay) + time.Duration(jitter*float64(max(0, p.fault.Jitter)))
+	}
+	return f
+}
+
+// carry takes a message, whose data it copies.
+func (p *memoryPath) send(to *memorySubscription, msg memoryMessage) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.cut {
+		p.counts.lost.Add(1)
+		return
+	}
+	if p.fault == (Fault{}) { // Then nothing is held.
+		to.push(msg)
+		return
+	}
+	f := p.decide()
+	if f.drop {
+		p.counts.dropped.Add(1)
+		return
+	}
+	now := time.Now()
+	overtaken := p.overtake()
+	msg.data = slices.Clone(msg.data)
+	p.hold(heldMessage{to, msg, now.Add(f.copies[0].delay), f.copies[0].behind}, now)
+	if f.duplicate {
+		p.counts.duplicated.Add(1)
+		p.hold(heldMessage{to, msg, now.Add(f.copies[1].delay), f.copies[1].behind}, now)
+	}
+	for _, u := range overtaken {
+		p.enqueue(u)
+	}
+	p.deliver(now)
+}
+
+// hold queues a message, in line or among those to be overtaken.
+func (p *memoryPath) hold(u heldMessage, now time.Time) {
+	if len(p.inOrder)+len(p.reordered) >= memoryMessages || p.bytes+u.msg.size() > memoryBytes {
+		p.to.dropped.Add(1)
+		return
+	}
+	p.bytes += u.msg.size()
+	if u.due.After(now) {
+		p.counts.delayed.Add(1)
+	}
+	if u.behind > 0 {
+		p.counts.reordered.Add(1)
+		u.due = u.due.Add(reorderTimeout)
+		p.reordered = append(p.reordered, u)
+		return
+	}
+	p.enqueue(u)
+}
+
+// join puts a message at the end of the line.
+func (p *memoryPath) enqueue(u heldMessage) {
+	if u.due.Before(p.last) {
+		u.due = p.last
+	}
+	p.last = u.due
+	p.inOrder = append(p.inOrder, u)
+}
+
+// overtake returns the messages that have been overtaken often enough by the one that comes now.
+func (p *memoryPath) overtake() (done []heldMessage) {
+	left := p.reordered[:0]
+	for _, u := range p.reordered {
+		if u.behind--; u.behind > 0 {
+			left = append(left, u)
+			continue
+		}
+		u.due = u.due.Add(-reorderTimeout)
+		done = append(done, u)
+	}
+	clear(p.reordered[len(left):])
+	p.reordered = left
+	return done
+}
+
+// deliver hands over all that is due.
+func (p *memoryPath) deliver(now time.Time) {
+	for len(p.inOrder) > 0 && !p.inOrder[0].due.After(now) {
+		p.arrive(p.inOrder[0])
+		p.inOrder[0] = heldMessage{}
+		p.inOrder = p.inOrder[1:]
+	}
+	p.reordered = slices.DeleteFunc(p.reordered, func(u heldMessage) bool {
+		if u.due.After(now) {
+			return false
+		}
+		p.arrive(u)
+		return true
+	})
+	p.arm(now)
+}
+
+func (p *memoryPath) arrive(u heldMessage) {
+	p.bytes -= u.msg.size()
+	u.to.push(u.msg)
+}
+
+// arm sets the timer to the next arrival.
+func (p *memoryPath) arm(now time.Time) {
+	var next time.Time
+	if len(p.inOrder) > 0 {
+		next = p.inOrder[0].due
+	}
+	for _, u := range p.reordered {
+		if next.IsZero() || u.due.Before(next) {
+			next = u.due
+		}
+	}
+	if p.timer != nil && next.Equal(p.next) {
+		return
+	}
+	if p.timer != nil && p.timer.Stop() {
+		p.to.readers.Done()
+	}
+	p.timer, p.next = nil, next
+	if next.IsZero() {
+		return
+	}
+	p.to.readers.Add(1) // Close does not wait yet: it empties the way before.
+	p.timer = time.AfterFunc(next.Sub(now), func() {
+		defer p.to.readers.Done()
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.deliver(time.Now())
+	})
+}
+
+// set changes the fault. What is on its way arrives at once.
+func (p *memoryPath) set(f Fault) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.fault = f
+	for _, u := range slices.Concat(p.inOrder, p.reordered) {
+		p.arrive(u)
+	}
+	p.reset()
+}
+
+// setCut cuts or heals the way. A cut loses all messages on their way.
+func (p *memoryPath) setCut(cut bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.cut = cut
+	if cut {
+		p.dropAllLocked()
+	}
+}
+
+// empty loses what is on its way.
+func (p *memoryPath) dropAll() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.dropAllLocked()
+}
+
+// clear is empty while p.mu is held.
+func (p *memoryPath) dropAllLocked() {
+	p.counts.lost.Add(uint64(len(p.inOrder) + len(p.reordered)))
+	p.reset()
+}
+
+// forget drops the list of messages on their way and stops the timer.
+func (p *memoryPath) reset() {
+	p.inOrder, p.reordered, p.bytes, p.last = nil, nil, 0, time.Time{}
+	p.arm(time.Time{})
+}
+
+// isIdle reports whether p holds nothing.
+func (p *memoryPath) isIdle() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.inOrder)+len(p.reordered) == 0
+}
+
+// faulty is 1 if p changes anything, otherwise 0.
+func (p *memoryPath) faulty() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.cut || p.fault != (Fault{}) {
+		return 1
+	}
+	return 0
+}
