@@ -131,6 +131,9 @@ func travelers() []any {
 		new(day(noon)), &[]*day{new(day{})},
 		&event{noon, "lunch"},
 		&struct {
+			Next event `json:",omitzero"`
+		}{event{Name: "some day"}},
+		&struct {
 			uuid.UUID
 			Name string
 		}{uuid.UUID{1}, "a"},

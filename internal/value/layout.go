@@ -306,13 +306,24 @@ func (f *field) omits(v reflect.Value) bool {
 
 type zeroer interface{ IsZero() bool }
 
+// embedsZeroer reports whether t may have IsZero from an embedded field, which knows nothing of the
+// other fields.
+func embedsZeroer(t reflect.Type) bool {
+	for i := 0; t.Kind() == reflect.Struct && t != timeType && i < t.NumField(); i++ {
+		if f := t.Field(i); f.Anonymous && receiver(f.Type).Implements(reflect.TypeFor[zeroer]()) {
+			return true
+		}
+	}
+	return false
+}
+
 // isZero reports whether the option omitzero leaves out v.
 func isZero(v reflect.Value) bool {
 	if v.Kind() == reflect.Interface && v.Type().Implements(reflect.TypeFor[zeroer]()) && !v.IsNil() {
 		v = v.Elem()
 	}
 	switch {
-	case v.Kind() == reflect.Pointer && v.IsNil(), v.Kind() == reflect.Interface:
+	case v.Kind() == reflect.Pointer && v.IsNil(), v.Kind() == reflect.Interface, embedsZeroer(indirect(v.Type())):
 	case v.Type().Implements(reflect.TypeFor[zeroer]()):
 		return v.Interface().(zeroer).IsZero() //nolint:forcetypeassert // It was checked.
 	case reflect.PointerTo(v.Type()).Implements(reflect.TypeFor[zeroer]()):
