@@ -175,18 +175,27 @@ func TestRights_cancelLeavesNothingUnderBubblewrap(t *testing.T) {
 // A pool without a user still gets nothing from a node that may change users, and its files go with a node that is killed.
 func TestRights_withoutAUser(t *testing.T) {
 	t.Parallel()
-	s := startKeyed(t, unprivileged(t, "+setuid,+setgid,+kill"), "pools: {shell: {command: [sh, -c], protocol: lines, tmp: true, inherit: [PATH]}}")
+	prefix := unprivileged(t, "+setuid,+setgid,+kill")
+	s := startKeyed(t, prefix, "pools: {shell: {command: [sh, -c], protocol: lines, tmp: true, inherit: [PATH]}}")
 	s.await()
 	s.prints(1, `jobs can read the keys of this node +shell: they can read keys/node`)
-	job := start(t, s.env, "node", "exec", "shell", "--", "mkdir -p a/b; chmod 0 a; grep CapPrm /proc/self/status; exec sleep 600")
-	job.prints(1, `CapPrm:\t0+$`)
-	if err := syscall.Kill(number(t, s.prints(1, `^  node-1 +pid (\d+) `)[1]), syscall.SIGKILL); err != nil {
-		t.Fatal(err)
+	kill := func(pid int) {
+		job := start(t, s.env, "node", "exec", "shell", "--", "mkdir -p a/b; chmod 0 a; grep CapPrm /proc/self/status; exec sleep 600")
+		job.prints(1, `CapPrm:\t0+$`)
+		if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the removal of the job's directory", func() bool {
+			left, err := os.ReadDir(s.tmp)
+			return len(left) == 0 && err == nil
+		})
 	}
-	eventually(t, "the removal of the job's directory", func() bool {
-		left, err := os.ReadDir(s.tmp)
-		return len(left) == 0 && err == nil
-	})
+	kill(number(t, s.prints(1, `^  node-1 +pid (\d+) `)[1])) // node local also kills the shims of that node.
+	s.prints(1, `node evicted`)
+	args := append(prefix, filepath.Join(bin, "node"), "run", "--config", filepath.Join(s.dir, "node.yaml"))
+	alone := launch(t, append(s.env, "TMPDIR="+s.tmp), exec.Command(args[0], args[1:]...))
+	s.prints(2, `actor registered +shell`)
+	kill(alone.cmd.Process.Pid)
 }
 
 func TestRights_nodeSaysWhatIsMissing(t *testing.T) {

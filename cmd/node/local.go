@@ -100,6 +100,7 @@ func (l *local) run(cmd *cobra.Command, _ []string) (err error) {
 	ctx := cmd.Context()
 	l.out = newLines(cmd.OutOrStdout())
 	defer l.out.close()
+	defer l.pools.removeOldTmps()
 	l.group = process.NewGroup()
 	grace, cancel := untilSecondSignal(ctx)
 	defer cancel()
@@ -260,6 +261,7 @@ func (l *local) report(ctx context.Context, name string, c *process.Again) {
 		if exit := c.Exit(); exit.Code != 0 {
 			how = ": " + exit.String()
 		}
+		l.pools.removeOldTmps()
 		l.out.say(name, "ended"+how+"; the other nodes continue")
 	}
 }

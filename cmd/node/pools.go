@@ -20,6 +20,7 @@ import (
 	keyfiles "github.com/tandem-actors/tandem/internal/keys"
 	"github.com/tandem-actors/tandem/internal/memlimit"
 	"github.com/tandem-actors/tandem/internal/node/pool"
+	"github.com/tandem-actors/tandem/internal/process"
 )
 
 // poolConfigs are the pools of a settings file. Each is an actor of that name.
@@ -73,6 +74,13 @@ func (c poolConfigs) prepare() error {
 		}
 	}
 	return nil
+}
+
+// removeOldTmps removes the temporary directories of jobs whose node was killed together with their shims.
+func (c poolConfigs) removeOldTmps() {
+	if slices.ContainsFunc(slices.Collect(maps.Values(c)), func(cfg pool.Config) bool { return cfg.Tmp }) {
+		process.RemoveOldTmps()
+	}
 }
 
 // warnOfKeys warns of each pool whose jobs could read a secret in the directory of keys, or the file of

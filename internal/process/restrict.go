@@ -47,7 +47,7 @@ func (r Restrictions) Prepare() error {
 		return err
 	}
 	if r.Tmp {
-		removeOldTmps()
+		RemoveOldTmps()
 	}
 	trial, err := r.allot()
 	if err != nil {

@@ -52,9 +52,9 @@ func (d *tmpDir) remove() error {
 	return d.user.Do(func() error { return shim.RemoveAll(d.path) })
 }
 
-// removeOldTmps removes the directories of trees whose shim and host were both killed, as far as this
+// RemoveOldTmps removes the directories of trees whose shim and host were both killed, as far as this
 // process may.
-func removeOldTmps() {
+func RemoveOldTmps() {
 	entries, _ := os.ReadDir(os.TempDir())
 	for _, e := range entries {
 		isOurs, _ := filepath.Match(tmpPrefix+"????????????", e.Name())
