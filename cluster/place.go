@@ -13,7 +13,6 @@ import (
 	"github.com/tandem-actors/tandem/cluster/internal/endings"
 	"github.com/tandem-actors/tandem/cluster/internal/engine"
 	"github.com/tandem-actors/tandem/cluster/internal/nurseries"
-	"github.com/tandem-actors/tandem/cluster/internal/supervision"
 	"github.com/tandem-actors/tandem/identity"
 )
 
@@ -95,7 +94,7 @@ func (nu *Nursery) onBest(ctx context.Context, fitting []candidate, name, kind s
 	if err == nil || node == n.ID().Node {
 		return err
 	}
-	left := &nurseries.Departure{Err: err, Loss: supervision.Loss{Node: node.UUID}}
+	left := &nurseries.Departure{Err: err}
 	if c := closedBy(failure, node); c != nil {
 		left.IsPlanned = engine.IsDrain(c)
 		return left
@@ -103,9 +102,6 @@ func (nu *Nursery) onBest(ctx context.Context, fitting []candidate, name, kind s
 	_, isLost := failure.(*LinkLost) //nolint:errorlint // A wrapped one is a failure of the actor.
 	if isUnanswered := failure == nil && errors.As(err, new(*TooSlow)); !isLost && !isUnanswered {
 		return err
-	}
-	if n.engine.Bus.Err() != nil { // All links are lost for one reason.
-		left.Node = n.ID().UUID
 	}
 	if !n.engine.HasExited(node.UUID) {
 		left.Fence = endings.Clamp(cmp.Or(host.Lease, n.lease())) + max(needs, n.cfg.CancelGrace)

@@ -207,3 +207,31 @@ func TestSupervise_G35_S4_lossOfANode(t *testing.T) {
 		}
 	}
 }
+
+// Nodes that are lost together are one restart. An owner cannot tell that from being cut off itself.
+func TestSupervise_G35_S8_lossOfManyNodes(t *testing.T) {
+	for name, lose := range map[string]func(c *clustertest.Cluster, owner *cluster.Node, hosts []*cluster.Node){
+		"the owner is cut off": func(c *clustertest.Cluster, owner *cluster.Node, _ []*cluster.Node) { c.Partition(owner) },
+		"all but one are killed": func(c *clustertest.Cluster, _ *cluster.Node, hosts []*cluster.Node) {
+			for _, host := range hosts[1:] {
+				c.Kill(host)
+			}
+		},
+	} {
+		clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+			all, owner := &census{T: t}, c.Node("owner")
+			hosts := make([]*cluster.Node, 5)
+			for i := range hosts {
+				hosts[i] = all.host(c, fmt.Sprint("host-", i))
+			}
+			err := all.supervise(owner, cluster.Supervision{Restarts: 1}, 10, cluster.Place{Any: true}, func() {
+				lose(c, owner, hosts)
+				<-time.After(8 * time.Second)
+				c.Heal()
+			})
+			if err != nil || all.starts < 18 {
+				t.Errorf("%s: %d starts, and %v", name, all.starts, err)
+			}
+		})
+	}
+}

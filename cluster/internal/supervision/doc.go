@@ -19,5 +19,7 @@
 //	S7  More restarts than allowed within the window, and the machine gives up:
 //	    nobody starts any more.
 //	S8  A move because of a drain is no restart, and has no pause. The loss of a
-//	    node is one restart, however many children ran there.
+//	    node is no further restart if another loss has counted within the window,
+//	    and after the child's run began. So nodes that are lost together count
+//	    once, and a child that takes down one node after another counts each time.
 package supervision

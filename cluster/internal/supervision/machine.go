@@ -47,12 +47,6 @@ var restarts = [whens][endings]bool{
 	Temporary: {},
 }
 
-// A Loss says that a run has failed because its node closed or was lost.
-type Loss struct {
-	Node  [16]byte      // Identifies that node. It is not zero.
-	Fence time.Duration // How much longer the run may go on there.
-}
-
 // A Policy bounds and delays restarts. All of its fields are set.
 type Policy struct {
 	Strategy   Strategy
@@ -96,7 +90,7 @@ type restart struct {
 	at     time.Time
 	number int
 	child  ID
-	node   [16]byte // If the loss of a node was the reason; else zero.
+	isLoss bool // A node has closed or was lost.
 }
 
 // A Machine is one supervisor. It is not safe for concurrent use.
@@ -150,15 +144,16 @@ func (m *Machine) Up(id ID) {
 // reverse of their order, and whether the child was the last straw: then nobody
 // starts any more.
 func (m *Machine) Ended(now time.Time, id ID, how Ending) (stop []ID, gaveUp bool) {
-	return m.end(now, id, how, Loss{})
+	return m.end(now, id, how, false, 0)
 }
 
-// Lost is Ended for a run that has failed with its node.
-func (m *Machine) Lost(now time.Time, id ID, loss Loss) (stop []ID, gaveUp bool) {
-	return m.end(now, id, Failed, loss)
+// Lost is Ended for a run that has failed because its node closed or was lost. fence is how much longer
+// the run may go on there.
+func (m *Machine) Lost(now time.Time, id ID, fence time.Duration) (stop []ID, gaveUp bool) {
+	return m.end(now, id, Failed, true, fence)
 }
 
-func (m *Machine) end(now time.Time, id ID, how Ending, loss Loss) (stop []ID, gaveUp bool) {
+func (m *Machine) end(now time.Time, id ID, how Ending, isLoss bool, fence time.Duration) (stop []ID, gaveUp bool) {
 	c := m.find(id)
 	if c == nil || m.gaveUp {
 		return nil, false
@@ -172,31 +167,31 @@ func (m *Machine) end(now time.Time, id ID, how Ending, loss Loss) (stop []ID, g
 		m.children = slices.DeleteFunc(m.children, func(o child) bool { return o.id == id })
 		return nil, false
 	}
-	c.doing, c.due = down, now.Add(loss.Fence)
+	c.doing, c.due = down, now.Add(fence)
 	if !byItself {
 		return nil, false
 	}
 	if how != Moved {
-		if !m.count(now, c, loss) {
+		if !m.count(now, c, isLoss) {
 			m.GiveUp()
 			return nil, true
 		}
-		c.due = now.Add(max(m.pause(id), loss.Fence))
+		c.due = now.Add(max(m.pause(id), fence))
 	}
 	return m.stopOthers(*c), false
 }
 
 // count records a restart of c and reports whether it is allowed (rules S7 and S8).
-func (m *Machine) count(now time.Time, c *child, loss Loss) bool {
+func (m *Machine) count(now time.Time, c *child, isLoss bool) bool {
 	m.recent = slices.DeleteFunc(m.recent, func(r restart) bool { return now.Sub(r.at) >= m.policy.Within })
-	if loss != (Loss{}) && slices.ContainsFunc(m.recent, func(r restart) bool { return r.node == loss.Node && r.number > c.after }) {
+	if isLoss && slices.ContainsFunc(m.recent, func(r restart) bool { return r.isLoss && r.number > c.after }) {
 		return true
 	}
 	if len(m.recent) >= m.policy.Max {
 		return false
 	}
 	m.counted++
-	m.recent = append(m.recent, restart{now, m.counted, c.id, loss.Node})
+	m.recent = append(m.recent, restart{now, m.counted, c.id, isLoss})
 	return true
 }
 

@@ -105,7 +105,6 @@ func TestMachine_G35_S7_givesUpBeyondTheLimit(t *testing.T) {
 // S6, S8: what counts, and how long each child waits.
 func TestMachine_G35_S8_movesAndLosses(t *testing.T) {
 	const children = 20
-	here, there := [16]byte{1}, [16]byte{2}
 	var m *Machine
 	each := func(now time.Time, end func(ID) ([]ID, bool), pause time.Duration) {
 		t.Helper()
@@ -133,12 +132,12 @@ func TestMachine_G35_S8_movesAndLosses(t *testing.T) {
 	begin(children)
 	each(epoch, func(id ID) ([]ID, bool) { return m.Ended(epoch, id, Failed) }, time.Second)
 
-	begin(3)
-	each(epoch, func(id ID) ([]ID, bool) { return m.Lost(epoch, id, Loss{Node: [][16]byte{here, there}[id%2]}) }, time.Second)
+	begin(2)
+	each(epoch, func(id ID) ([]ID, bool) { return m.Lost(epoch, id, 0) }, time.Second)
 	later := epoch.Add(time.Minute) // These runs began after the first loss, so this is another one.
-	each(later, func(id ID) ([]ID, bool) { return m.Lost(later, id, Loss{here, time.Minute}) }, time.Minute)
-	if _, gaveUp := m.Lost(later.Add(time.Minute), 1, Loss{Node: here}); !gaveUp {
-		t.Error("a fourth loss is allowed")
+	each(later, func(id ID) ([]ID, bool) { return m.Lost(later, id, time.Minute) }, time.Minute)
+	if _, gaveUp := m.Lost(later.Add(time.Minute), 1, 0); !gaveUp {
+		t.Error("a third loss is allowed")
 	}
 }
 
@@ -147,7 +146,7 @@ func TestMachine_G35_S4_lostWhileStopping(t *testing.T) {
 	m := New(policy(OneForAll))
 	first, second := m.Add(Transient), m.Add(Transient)
 	m.Ended(epoch, first, Failed)
-	m.Lost(epoch, second, Loss{[16]byte{1}, time.Minute})
+	m.Lost(epoch, second, time.Minute)
 	if start, wait := m.Start(epoch); start != nil || wait != time.Minute {
 		t.Errorf("starts %v, waits %v", start, wait)
 	}
