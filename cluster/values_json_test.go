@@ -97,7 +97,7 @@ func TestValues_interfaceWithMethods(t *testing.T) {
 		task := cluster.Task[item, item, item, item, item]("task")
 		isNamed := func(err error) bool {
 			bad, ok := errors.AsType[*cluster.BadMessage](err)
-			return ok && strings.Contains(bad.Why, "Err is a error, an interface with methods")
+			return ok && strings.Contains(bad.Why, "Err has the type error, an interface with methods")
 		}
 		var read []int
 		_, err := task.Open(w.ctx(), p, item{}, func(ctx context.Context, c *cluster.Parent[item, item, item], _ item) error {

@@ -107,7 +107,8 @@ func (d *decoder) marshaler(p *plan) *marshaler {
 	return nil
 }
 
-// marshaled reads the next item with m.
+// marshaled reads the next item with m. Some types, such as uuid.NullUUID, refuse what they write for their
+// zero value. That value arrives all the same.
 func (d *decoder) marshaled(v reflect.Value, m *marshaler) (err error) {
 	var data []byte
 	if m.bit == byJSON && !d.cut(tagEmbedded) {
@@ -115,8 +116,12 @@ func (d *decoder) marshaled(v reflect.Value, m *marshaler) (err error) {
 	} else {
 		data, err = d.content()
 	}
-	if err == nil {
-		err = m.read(v, data)
+	if err != nil {
+		return err
+	}
+	if err = m.read(v, data); err != nil && m.repeats(reflect.New(v.Type()).Elem(), data) {
+		v.SetZero()
+		return nil
 	}
 	return err
 }

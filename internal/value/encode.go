@@ -215,7 +215,7 @@ func (e *encoder) held(x any, t reflect.Type) (err error) {
 }
 
 func refuseInterface(t reflect.Type) error {
-	return refuse("is a %v, an interface with methods, so the receiver cannot know its type: use a concrete type, or text for an error", t)
+	return refuse("has the type %v, an interface with methods, so the receiver cannot know its type: use a concrete type, or text for an error", t)
 }
 
 // general writes x. It needs no reflection for the types in which values arrive in interfaces.

@@ -162,6 +162,7 @@ func travelers() []any {
 		&struct{ V []*structpb.Value }{[]*structpb.Value{structpb.NewNullValue(), {}}},
 		must(anypb.New(timestamppb.New(noon))), must(anypb.New(&emptypb.Empty{})), unknown, wrapperspb.Double(math.Copysign(0, -1)),
 		&descriptorpb.UninterpretedOption{StringValue: []byte{}, PositiveIntValue: new(uint64(0))},
+		&uuid.NullUUID{}, &struct{ IDs []*uuid.NullUUID }{[]*uuid.NullUUID{nil, {}, {UUID: uuid.UUID{1}, Valid: true}}},
 	}
 }
 
@@ -212,7 +213,7 @@ func TestValue_refusalsNameThePart(t *testing.T) {
 		"Buffer is a bytes.Buffer, which":                                                    struct{ *bytes.Buffer }{bytes.NewBufferString("a")},
 		"the value is a list.List, which":                                                    list.New(),
 		"[err] is a errors.errorString, which":                                               map[string]any{"err": errors.New("no")},
-		"Err is a error, an interface with methods":                                          struct{ Err error }{&net.AddrError{}},
+		"Err has the type error, an interface with methods":                                  struct{ Err error }{&net.AddrError{}},
 		"N is a value_test.even, and MarshalText fails: its output cannot be read back: odd": struct{ N even }{even{1}},
 		"[0][key] is a key that the receiver cannot use":                                     []any{map[Row]int{{1}: 1}},
 		"[key] is a key that would arrive equal to another one":                              map[cached]int{{1, 1}: 1, {1, 2}: 2},
@@ -237,7 +238,7 @@ func TestValue_readerRefusesWhatOnlyOthersCanRead(t *testing.T) {
 		Shape fmt.Stringer
 		Total price
 	}
-	for want, sent := range map[string]item{"Shape is a fmt.Stringer": {Shape: time.May}, "Total is a value_test.price": {Total: price{1}}} {
+	for want, sent := range map[string]item{"Shape has the type fmt.Stringer": {Shape: time.May}, "Total is a value_test.price": {Total: price{1}}} {
 		data := must(value.EncodeAs(sent, reflect.TypeFor[item](), value.Result))
 		if _, err := arrives[item](t, data); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got error %v, want %q", err, want)
@@ -291,6 +292,7 @@ func TestEncodeJSON_isWhatEncodingJSONWrites(t *testing.T) {
 		}{1 << 60},
 		map[string]any{"b": uuid.UUID{1}, "a": time.Time{}, "c": []any{money{1}}},
 		map[money]int{{2}: 1, {1}: 2},
+		map[time.Time]int{noon: 1},
 		[2]byte{1, 2},
 		struct{ Shape fmt.Stringer }{time.May},
 		event{noon, "a"},

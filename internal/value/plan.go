@@ -150,6 +150,9 @@ func (b *planner) plan(t reflect.Type) *plan {
 	p.own |= p.jsonTraits()
 	if p.isLeaf {
 		p.own &^= walkToEncode
+		if len(p.fields) > 0 && p.pairs&byCBOR == 0 { // It may not read its own zero value, see decoder.marshaled.
+			p.own |= walkToDecode
+		}
 	} else {
 		p.own |= p.cborTraits()
 	}
@@ -207,7 +210,8 @@ func (p *plan) jsonTraits() (own traits) {
 		own |= cborForm
 	}
 	isByteArray := p.base == bytesType && p.typ.Kind() == reflect.Array
-	if p.writes&(native|textual) != 0 && !p.hasOnlyCBORForm() || isByteArray || p.typ == numberType || p.hasQuoted || p.hasExtras {
+	hasTimeKeys := p.key != nil && p.key.typ == timeType
+	if p.writes&(native|textual) != 0 && !p.hasOnlyCBORForm() || isByteArray || hasTimeKeys || p.typ == numberType || p.hasQuoted || p.hasExtras {
 		own |= jsonForm
 	}
 	return own
