@@ -16,24 +16,24 @@ var ErrDisconnected = errors.New("no connection to the broker")
 // publisher to one subscription. All methods may be called at the same time.
 // After Close they return [fault.ErrClosed].
 type Bus interface {
-	// Publish sends data and does not keep it. If reply is not empty and nobody subscribes to
-	// subject, an empty message arrives on reply, provided that this bus subscribes to that. If the
-	// connection stalls, Publish may block for a few seconds, until the bus notices. If data is
-	// larger than MaxPayload, the error is a [*fault.TooLarge].
+	// Publish sends data and does not keep it. If reply is not empty and subject has no subscriber, an empty
+	// message arrives on reply, provided that this bus subscribes to that. If the connection stalls, Publish
+	// may block for a few seconds, until the bus notices. If data is larger than MaxPayload, the error is a
+	// [*fault.TooLarge].
 	Publish(subject, reply string, data []byte) error
 
-	// Request publishes data and returns the first answer. It returns
-	// [fault.ErrUnreachable] at once if nobody subscribes to subject.
+	// Request publishes data and returns the first answer. It returns [fault.ErrUnreachable] at once if
+	// subject has no subscriber.
 	Request(ctx context.Context, subject string, data []byte) ([]byte, error)
 
-	// Subscribe calls handle for each message, one at a time, on a goroutine of its own. The data
-	// belongs to handle. In subject, a token `*` matches any one token and a last token `>` matches
-	// one or more. If several subscribers have the same non-empty queue, each message goes to one
-	// of them. Up to 500,000 messages and 64 MiB wait for a slow handle, as is usual with NATS.
-	// Beyond that, new messages are dropped.
+	// Subscribe calls handle for each message, one at a time, on a goroutine of its own. The data belongs to
+	// handle. In subject, a token `*` matches any one token and a last token `>` matches one or more. If
+	// several subscribers have the same non-empty queue, each message goes to one of them. Up to 500,000
+	// messages and 64 MiB wait for a slow handle, as is usual with NATS. Beyond that, new messages are
+	// dropped.
 	//
-	// Unsubscribe may be called twice, and by handle. After it returns, handle may still be running
-	// once.
+	// Unsubscribe may be called twice, and by handle. After it returns, one call of handle may still be
+	// running.
 	Subscribe(subject, queue string, handle func(subject, reply string, data []byte)) (unsubscribe func(), err error)
 
 	// MaxPayload returns the size in bytes of the largest message. It never blocks.
@@ -52,14 +52,13 @@ type Bus interface {
 	Close() error
 }
 
-// callbacks are functions to call whenever a connection is back. All methods may be called at the
-// same time.
+// callbacks is a set of functions to call when a bus has reconnected. It is safe for concurrent use.
 type callbacks struct {
 	mu  sync.Mutex // guards all
 	all map[*func()]bool
 }
 
-// add has f called until stop is. After that f may still be running once.
+// add registers f until stop is called. One call of f may still be running after that.
 func (c *callbacks) add(f func()) (stop func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -84,7 +83,8 @@ func (c *callbacks) call() {
 	}
 }
 
-// A gate admits callbacks until it is shut.
+// A callbackGate lets callbacks run until it is shut. It lets a Close method guarantee that no callback runs
+// after it returns.
 type callbackGate struct {
 	mu     sync.RWMutex // held for reading by each callback that runs
 	isShut bool

@@ -18,7 +18,7 @@ import (
 
 // A DirectConfig says how a port connects directly to the nodes that it talks to.
 type DirectConfig struct {
-	// Listen is the host:port on which the node accepts roads. With port 0, it listens on a free
+	// Listen is the host:port on which the node accepts direct connections. With port 0, it listens on a free
 	// port, and only when it first needs to.
 	Listen string
 	// Advertise is the address at which others reach that port, if the host of Listen is unspecified.
@@ -26,10 +26,10 @@ type DirectConfig struct {
 	// Prover proves and checks the keys of nodes. If nil, a node only proves that it gets the
 	// messages for its uuid on the bus.
 	Prover Prover
-	// Patience is how long a peer may acknowledge nothing before the bus takes over from its road.
-	// It should be well below the port's Grace. If zero, 750 milliseconds.
+	// Patience is how long a peer may acknowledge nothing before the bus takes over from the direct
+	// connection. It should be well below the port's Grace. If zero, 750 milliseconds.
 	Patience time.Duration
-	// Logger is told why a road was not built. If nil, nothing is logged.
+	// Logger gets the reason when a direct connection cannot be established. If nil, nothing is logged.
 	Logger *slog.Logger
 }
 
@@ -44,34 +44,36 @@ type Prover interface {
 // ErrListen is matched by all errors of [Port.OpenDirect].
 var ErrListen = errors.New("cannot listen for direct connections")
 
-// ErrGone is why a link is lost if the peer's road has broken, its port refuses connections, and
-// nobody subscribes for it. So its process has ended.
+// ErrGone is the reason for a lost link when the peer's process has ended. The port concludes that from three
+// signs together: the direct connection broke, the peer's TCP port refuses connections, and the peer has no
+// subscription on the bus.
 var ErrGone = errors.New("nobody listens there any more")
 
 const (
-	maxDirectConns = 256 // Further peers are reached by the bus.
-	maxHandshakes  = 64  // At the same time, in each direction.
+	maxDirectConns = 256 // per port; further peers are reached over the bus
+	maxHandshakes  = 64  // concurrent handshakes in each direction
 
-	directDialTimeout = time.Second     // For a connection. Then the peer tries the other direction.
-	handshakeTimeout  = 3 * time.Second // For TLS and the proofs.
+	directDialTimeout = time.Second     // for the TCP connection; the other direction may be tried next
+	handshakeTimeout  = 3 * time.Second // for TLS and the hellos
 )
 
-// direct builds and owns the roads of a port.
+// direct establishes and owns the direct connections of a port.
 type direct struct {
 	cfg        DirectConfig
 	port       *Port
-	loopbackID string                      // See [place].
-	listen     func() (string, error)      // Listens, once, and returns the address for others.
-	serverTLS  func() (*tls.Config, error) // Makes a certificate, once.
-	closing    context.Context             // Of the port, not of a call.
+	loopbackID string                      // the result of the function loopbackID
+	listen     func() (string, error)      // starts the listener once, and returns the address to advertise
+	serverTLS  func() (*tls.Config, error) // creates the listener's certificate once
+	closing    context.Context             // canceled when the port closes
 	close      context.CancelFunc
-	dialing    chan struct{} // Holds an element for each handshake that this node has begun.
-	accepting  chan struct{} // Likewise for those of others.
+	dialing    chan struct{} // a semaphore for offers and outgoing handshakes
+	accepting  chan struct{} // a semaphore for incoming handshakes
 	wg         sync.WaitGroup
 }
 
-// OpenDirect lets the port send batches over a road, a TCP connection between two nodes, whenever it
-// has one. The package's doc says how. It may be called once.
+// OpenDirect enables direct connections. The port then opens a TCP connection to each node that it talks to
+// regularly, and sends batches over it instead of the bus. The package documentation has the details.
+// OpenDirect may be called only once.
 func (p *Port) OpenDirect(cfg DirectConfig) error {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	d := &direct{
@@ -103,7 +105,7 @@ func (p *Port) OpenDirect(cfg DirectConfig) error {
 	return nil
 }
 
-// Direct returns the nodes to which the port has a road now.
+// Direct returns the nodes to which the port currently has a direct connection.
 func (p *Port) Direct() (nodes []identity.UUID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -121,7 +123,7 @@ func (d *direct) stop() {
 	}
 }
 
-// bind listens at an address until d stops, and returns the address for others.
+// bind listens on at until d stops, and returns the address that peers should dial.
 func (d *direct) bind(at *net.TCPAddr) (string, error) {
 	l, err := net.ListenTCP("tcp", at)
 	if err != nil {
@@ -134,31 +136,34 @@ func (d *direct) bind(at *net.TCPAddr) (string, error) {
 	}
 	d.wg.Go(func() {
 		<-d.closing.Done()
-		_ = l.Close() // It has written nothing.
+		_ = l.Close() // Closing a listener loses no data.
 	})
 	d.wg.Go(func() { d.accept(l, d.isEncrypted(host)) })
 	return netip.AddrPortFrom(host, own.Port()).String(), nil
 }
 
-// isEncrypted reports whether a road to a listener on that host has TLS.
+// isEncrypted reports whether connections to a listener on host use TLS. Only loopback connections between
+// nodes without keys do not.
 func (d *direct) isEncrypted(host netip.Addr) bool { return d.cfg.Prover != nil || !host.IsLoopback() }
 
-// self returns where others reach this node.
+// ownLocation returns where peers can reach this node, and starts the listener if necessary. The address is
+// empty if listening failed.
 func (d *direct) ownLocation() location {
 	addr, err := d.listen()
-	if err != nil { // It can still dial.
+	if err != nil { // The node can still dial its peers.
 		d.logFailure(d.port.self, err)
 	}
 	return location{addr, d.loopbackID}
 }
 
+// logFailure logs why a direct connection was not established, unless the port is closing.
 func (d *direct) logFailure(peer identity.UUID, err error) {
 	if d.closing.Err() == nil {
 		d.cfg.Logger.Debug("no direct connection", slog.String("peer", peer.String()), slog.String("error", err.Error()))
 	}
 }
 
-// accept accepts roads until l is closed.
+// accept accepts connections on l until d stops, and runs the handshake of each on a new goroutine.
 func (d *direct) accept(l *net.TCPListener, encrypted bool) {
 	for d.closing.Err() == nil {
 		tcp, err := l.AcceptTCP()
@@ -175,12 +180,12 @@ func (d *direct) accept(l *net.TCPListener, encrypted bool) {
 			d.start(c)
 		})
 		if !accepted {
-			_ = tcp.Close() // Its node stays with the bus.
+			_ = tcp.Close() // There are too many handshakes. The peer keeps using the bus.
 		}
 	}
 }
 
-// try runs f on a goroutine that holds one of slots, and reports whether one was free.
+// tryGo runs f on a new goroutine if the semaphore slots has room, and reports whether it had.
 func (d *direct) tryGo(slots chan struct{}, f func()) bool {
 	select {
 	case slots <- struct{}{}:
@@ -191,7 +196,7 @@ func (d *direct) tryGo(slots chan struct{}, f func()) bool {
 	}
 }
 
-// pause waits, and reports whether d still runs.
+// sleep waits for t. It returns false if d stops first.
 func (d *direct) sleep(t time.Duration) bool {
 	select {
 	case <-time.After(t):
@@ -201,9 +206,10 @@ func (d *direct) sleep(t time.Duration) bool {
 	}
 }
 
-// invite asks a peer to connect to this node. It never waits.
+// invite sends an offer to a peer in the background. It never blocks, so p.mu may be held.
 func (d *direct) invite(to *peer) { d.tryGo(d.dialing, func() { d.sendOffer(to) }) }
 
+// sendOffer asks a peer to connect to this node. The new ticket replaces that of any earlier offer.
 func (d *direct) sendOffer(to *peer) {
 	o := offer{Ticket: newTicket(), At: d.ownLocation()}
 	d.port.mu.Lock()
@@ -212,7 +218,8 @@ func (d *direct) sendOffer(to *peer) {
 	d.sendSignal(to, signalMsg{Offer: &o}, "")
 }
 
-// hear handles a note of a peer. The port's lock is held.
+// handleSignal handles a signaling message: it accepts an offer, or detaches the connection that the peer has
+// closed. The port's mu must be held.
 func (d *direct) handleSignal(from *peer, n signalMsg) {
 	t := d.port.table
 	switch {
@@ -225,8 +232,8 @@ func (d *direct) handleSignal(from *peer, n signalMsg) {
 	}
 }
 
-// follow connects to a peer that has made an offer. If that fails, it may make one itself: a firewall
-// may let only one of the two connect.
+// acceptOffer connects to a peer that has made an offer. If that fails and it was the first offer, this node
+// makes one in return, because a firewall may allow connections in only one direction.
 func (d *direct) acceptOffer(to *peer, o *offer) {
 	tcp, host, err := d.dial(o.At)
 	if err == nil {
@@ -245,20 +252,21 @@ func (d *direct) acceptOffer(to *peer, o *offer) {
 	}
 }
 
-// dial connects to where a node listens.
+// dial opens a TCP connection to a peer's listener, and also returns the listener's host.
 func (d *direct) dial(at location) (*net.TCPConn, netip.Addr, error) {
 	addr, err := netip.ParseAddrPort(at.Addr)
 	switch host := addr.Addr().Unmap(); {
 	case err != nil || host.IsUnspecified():
 		return nil, host, errors.New("it has no address")
-	case host.IsLoopback() && at.Place != d.loopbackID: // Here that port belongs to somebody else.
+	// On this host, that port would belong to an unrelated process.
+	case host.IsLoopback() && at.Place != d.loopbackID:
 		return nil, host, errors.New("it listens only on the loopback interface of another host")
 	}
 	tcp, err := (&net.Dialer{Timeout: directDialTimeout}).DialTCP(d.closing, "tcp", netip.AddrPort{}, addr)
 	return tcp, addr.Addr().Unmap(), err
 }
 
-// knock returns nil if a node accepts connections.
+// probePort returns nil if the listener at that location accepts a TCP connection.
 func (d *direct) probePort(at location) error {
 	tcp, _, err := d.dial(at)
 	if err != nil {
@@ -267,7 +275,8 @@ func (d *direct) probePort(at location) error {
 	return tcp.Close()
 }
 
-// use sends batches over c from now on, and starts its goroutines.
+// start makes c the direct connection of its peer, replacing any earlier one, and starts its reader and
+// writer. If the port is closed or cannot attach c, it shuts c down, and the two goroutines clean up.
 func (d *direct) start(c *directConn) {
 	p := d.port
 	p.mu.Lock()
@@ -288,17 +297,20 @@ func (d *direct) start(c *directConn) {
 		isBroken := c.readLoop(p)
 		d.detach(c)
 		c.close()
-		d.sendSignal(c.peer, signalMsg{Closed: c.id}, "") // The peer may not hear the road's end.
+		// The peer may not notice the close itself, so tell it over the bus.
+		d.sendSignal(c.peer, signalMsg{Closed: c.id}, "")
 		if isBroken && c.isReachable.Load() {
 			d.checkPeerDeath(c)
 		}
 	})
+	// The peer dialed this connection. Find out whether its port is reachable from here, because only then is
+	// a later refusal a sign of its death.
 	if ok && !c.isReachable.Load() {
 		c.isReachable.Store(d.probePort(c.peerAddr) == nil)
 	}
 }
 
-// leave lets the bus take over from c, unless it has.
+// detach moves the link from c back to the bus, unless c is no longer in use.
 func (d *direct) detach(c *directConn) {
 	p := d.port
 	p.mu.Lock()
@@ -309,9 +321,10 @@ func (d *direct) detach(c *directConn) {
 	}
 }
 
-// investigate finds out whether the peer of a broken road has died. Neither witness is enough alone:
-// a firewall may refuse the port, and a node has no subscription while it moves to another broker.
-// Both may also take a moment to learn of a death, so they are asked several times.
+// checkPeerDeath finds out whether the peer of a broken connection has died. That takes two signs: its port
+// refuses connections, and it has no subscription. Neither is enough alone, because a firewall may refuse
+// connections, and a node has no subscription while it moves to another broker. Both signs may appear with a
+// delay, so they are checked several times.
 func (d *direct) checkPeerDeath(c *directConn) {
 	p := d.port
 	setRefusing := func(isRefusing bool) {
@@ -323,7 +336,9 @@ func (d *direct) checkPeerDeath(c *directConn) {
 	for wait := time.Millisecond; wait < 200*time.Millisecond; wait *= 2 {
 		err := d.probePort(c.peerAddr)
 		if setRefusing(isRefused(err)); isRefused(err) {
-			d.sendSignal(c.peer, signalMsg{}, c.peer.lanes[Control].reply) // See [Port.miss].
+			// If the peer has no subscription, the broker answers this empty message, and table.recordMiss
+			// counts that.
+			d.sendSignal(c.peer, signalMsg{}, c.peer.lanes[Control].reply)
 		}
 		if !d.sleep(wait) {
 			return

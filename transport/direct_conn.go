@@ -11,38 +11,51 @@ import (
 	"time"
 )
 
-// A message on a road has a byte for its kind, four for its length, and its data. The kind of a
-// batch is its class.
+// A message on a direct connection consists of one byte for its kind, four bytes for its length, and its
+// data. The kind of a batch is its class, 0 or 1.
 const (
 	messageHeader = 5
 
-	kindHello = 2
-	kindBye   = 3 // The sender closes the road on purpose.
+	kindHello = 2 // the data is a hello in JSON
+	kindBye   = 3 // the sender is closing the connection on purpose
 )
 
 const (
-	maxDirectMessage  = 64 << 20      // The highest max_payload that NATS allows.
-	maxPrealloc       = 2 << 20       // A larger message gets its memory as it arrives, not because its header says so.
-	maxBacklog        = 4 * maxWindow // Bytes that wait for the socket: both windows, and each once more.
-	directIdleTimeout = time.Minute   // A road that has carried nothing for so long is closed, within as long again.
+	// maxDirectMessage is the highest max_payload that NATS allows, so every batch fits.
+	maxDirectMessage = 64 << 20
+
+	// maxPrealloc limits the memory allocated on the word of a message's header. The buffer of a larger
+	// message grows as its data arrives.
+	maxPrealloc = 2 << 20
+
+	// maxBacklog limits the bytes that wait for the socket. It allows for the windows of both classes, and
+	// for one resend of each.
+	maxBacklog = 4 * maxWindow
+
+	// directIdleTimeout is the interval of the check for idleness. A connection on which nothing was sent for
+	// a whole interval is closed.
+	directIdleTimeout = time.Minute
 )
 
-// A road is a connection with one peer. Like a bus, it may lose what it has accepted. It has one
-// goroutine that reads, and one that writes what the socket did not take at once.
+// A directConn is a TCP connection to one peer that bypasses the broker. Like a bus, it may lose messages
+// that it has accepted. One goroutine runs readLoop, and another runs writeLoop.
 type directConn struct {
-	id       uint64 // The same at both ends.
+	id       uint64 // the same at both ends; derived from the ticket
 	peer     *peer
-	peerAddr location // Where the peer listens.
+	peerAddr location // where the peer listens
 	tcp      *socket
-	stream   net.Conn // tcp, or TLS on it.
+	stream   net.Conn // tcp, or the TLS connection on top of it
 
-	isReachable atomic.Bool // This node has connected to at before, so a refusal there is news.
-	isUsed      atomic.Bool // Since the writer has last looked.
-	isEnded     atomic.Bool // This node has ended it on purpose.
-	closed      chan struct{}
+	// isReachable is set once this node has connected to peerAddr. Only then does a refused connection
+	// suggest that the peer has died.
+	isReachable atomic.Bool
 
-	mu      sync.Mutex // Guards message, and the order of writes.
-	message []byte
+	isUsed  atomic.Bool   // a message was sent since the last check for idleness
+	isEnded atomic.Bool   // shutdown has been called
+	closed  chan struct{} // closed after readLoop has returned
+
+	mu      sync.Mutex // guards message, and serializes writes
+	message []byte     // a buffer that send reuses
 }
 
 func newDirectConn(tcp *net.TCPConn) *directConn {
@@ -50,7 +63,7 @@ func newDirectConn(tcp *net.TCPConn) *directConn {
 	return &directConn{tcp: s, stream: s, closed: make(chan struct{})}
 }
 
-// send sends a message. After the handshake it never waits.
+// send writes one message. After the handshake, it never blocks.
 func (c *directConn) send(kind byte, data []byte) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -65,7 +78,8 @@ func (c *directConn) send(kind byte, data []byte) error {
 
 var errNotANode = errors.New("what it sends is not a message of a node")
 
-// readMessage returns the next message, which may have limit bytes. head has room for its header.
+// readMessage reads the next message, and fails if its data exceeds limit bytes. head is a buffer of
+// messageHeader bytes.
 func readMessage(from io.Reader, head []byte, limit uint32) (kind byte, data []byte, err error) {
 	if _, err := io.ReadFull(from, head); err != nil {
 		return 0, nil, err
@@ -83,8 +97,8 @@ func readMessage(from io.Reader, head []byte, limit uint32) (kind byte, data []b
 	return head[0], data, err
 }
 
-// read gives p the batches that arrive. It reports whether the road has ended although neither node
-// has said so.
+// readLoop passes incoming batches to p until the connection ends. It reports whether the connection broke,
+// that is, whether it ended without a shutdown by either node.
 func (c *directConn) readLoop(p *Port) (isBroken bool) {
 	from, head := bufio.NewReaderSize(c.stream, 16<<10), make([]byte, messageHeader)
 	for {
@@ -96,7 +110,8 @@ func (c *directConn) readLoop(p *Port) (isBroken bool) {
 	}
 }
 
-// write writes what waits for the socket, until the road is closed, idle, or cannot be written to.
+// writeLoop flushes the socket's backlog until the connection is closed or a write fails. It also shuts down
+// an idle connection.
 func (c *directConn) writeLoop() {
 	idle := time.NewTicker(directIdleTimeout)
 	defer idle.Stop()
@@ -104,7 +119,8 @@ func (c *directConn) writeLoop() {
 		select {
 		case <-c.tcp.needsFlush:
 			if c.tcp.flush() != nil {
-				if !c.isEnded.Load() { // The reader may still find the peer's last words.
+				// Give the reader a moment, because the peer's last messages may still be unread.
+				if !c.isEnded.Load() {
 					_ = c.tcp.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
 				}
 				return
@@ -119,32 +135,34 @@ func (c *directConn) writeLoop() {
 	}
 }
 
-// end tells the peer that this node is done with the road, and makes its goroutines return. It never waits.
+// shutdown tells the peer that this node is done with the connection, and makes readLoop and writeLoop
+// return. It never blocks, and may be called more than once.
 func (c *directConn) shutdown() {
 	if !c.isEnded.Swap(true) {
-		_ = c.send(kindBye, nil) // A note says the same.
+		_ = c.send(kindBye, nil) // If this is lost, a signalMsg on the bus tells the peer.
+		// A deadline in the past interrupts blocked reads and writes.
 		_ = c.tcp.SetDeadline(time.Unix(1, 0))
 	}
 }
 
-// close is called once, when the reader has returned.
+// close closes the socket and stops writeLoop. It is called once, after readLoop has returned.
 func (c *directConn) close() {
-	_ = c.tcp.Close() // The bus carries what has not arrived.
+	_ = c.tcp.Close() // Batches that have not arrived are resent over the bus.
 	close(c.closed)
 }
 
-// A socket is a connection whose Write never waits. A port has one writer for all peers, so a peer
-// that does not read must not hold it up.
+// A socket is a TCP connection whose Write never blocks: data that the kernel does not take at once goes to a
+// backlog. A port has one writer for all peers, so a peer that does not read must not hold it up.
 type socket struct {
 	*net.TCPConn
 	read       func([]byte) (int, error)
-	writeNow   func([]byte) int // Writes as much as the kernel takes at once.
-	isBuffered bool             // False during the handshake, when Write waits as usual.
-	needsFlush chan struct{}    // Gets a token when there is something to flush.
+	writeNow   func([]byte) int // writes as much as the kernel takes without blocking
+	isBuffered bool             // false during the handshake, when Write blocks as usual
+	needsFlush chan struct{}    // signals writeLoop that there is a backlog
 
-	mu      sync.Mutex // Guards what follows, and writeNow.
+	mu      sync.Mutex // guards the fields below, and calls of writeNow
 	backlog []byte
-	waiting int // Bytes of backlog, and of what flush is writing.
+	waiting int // bytes in backlog, plus those that flush is writing
 }
 
 var errBacklog = errors.New("the peer does not read")
@@ -152,7 +170,7 @@ var errBacklog = errors.New("the peer does not read")
 // Read implements [io.Reader].
 func (s *socket) Read(data []byte) (int, error) { return s.read(data) }
 
-// Write implements [io.Writer]. Errors of the connection show in flush.
+// Write implements [io.Writer]. Errors of the connection are returned by flush instead.
 func (s *socket) Write(data []byte) (int, error) {
 	if !s.isBuffered {
 		return s.TCPConn.Write(data)
@@ -171,13 +189,13 @@ func (s *socket) Write(data []byte) (int, error) {
 		s.waiting += len(rest)
 		select {
 		case s.needsFlush <- struct{}{}:
-		default: // The last token is still there.
+		default: // A signal is already pending.
 		}
 	}
 	return len(data), nil
 }
 
-// flush writes the backlog. A deadline ends its wait when the port gives up the road.
+// flush writes the backlog, and may block. directConn.shutdown interrupts it with a deadline.
 func (s *socket) flush() error {
 	s.mu.Lock()
 	data := s.backlog

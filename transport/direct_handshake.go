@@ -20,27 +20,28 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// A note is a message about a road. It goes by the bus, on the subject for control, where a broker
-// checks its sender. It begins like a refusal, with a zero and the sender, and goes on with JSON.
-// A note without fields asks whether anybody subscribes.
+// A signalMsg sets up or ends a direct connection. It travels over the bus on the control subject, where a
+// broker checks its sender. Like a refusal, it begins with a zero byte and the sender's uuid; JSON follows.
+// An empty signalMsg only tests whether the peer has a subscription.
 type signalMsg struct {
 	Offer  *offer `json:"offer,omitempty"`
-	Closed uint64 `json:"closed"` // The id of a road that the sender does not use any more.
+	Closed uint64 `json:"closed"` // the id of a connection that the sender no longer uses
 }
 
 // An offer invites a peer to connect.
 type offer struct {
-	Ticket []byte   `json:"ticket"` // A secret for one road.
+	Ticket []byte   `json:"ticket"` // a secret that is valid for one connection
 	At     location `json:"at"`
 }
 
-// A location says where a node accepts roads.
+// A location says where a node accepts direct connections.
 type location struct {
 	Addr  string `json:"addr"`
-	Place string `json:"place"`
+	Place string `json:"place"` // the node's loopbackID
 }
 
-// place returns a text that is the same for processes that share a loopback interface.
+// loopbackID returns a string that is equal for processes that share a loopback interface. It hashes the host
+// name, the boot ID and the network namespace.
 func loopbackID() string {
 	host, _ := os.Hostname() // Each of these may be missing.
 	boot, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
@@ -50,16 +51,17 @@ func loopbackID() string {
 
 func newTicket() []byte { return []byte(rand.Text()) }
 
-// maxNote is how many bytes a note or a hello may have.
+// maxSignalSize limits the size in bytes of a signalMsg or a hello.
 const maxSignalSize = 4 << 10
 
-// tell sends a note. If it is lost, a timeout does its work.
+// sendSignal publishes n for a peer. It ignores errors, because timeouts recover from a lost message.
 func (d *direct) sendSignal(to *peer, n signalMsg, reply string) {
 	text, _ := json.Marshal(n) // It cannot fail for these types.
 	_ = d.port.bus.Publish(to.lanes[Control].subject, reply, slices.Concat([]byte{refusal}, d.port.self[:], text))
 }
 
-// receiveNote handles a message that may be a note, and reports whether it is one.
+// receiveSignal handles data if it is a signalMsg, and reports whether it is one. Messages from unknown peers
+// are ignored.
 func (p *Port) receiveSignal(sender identity.UUID, data []byte) bool {
 	var n signalMsg
 	if len(data) > maxSignalSize || json.Unmarshal(data[batchPrefix-1:], &n) != nil {
@@ -74,24 +76,33 @@ func (p *Port) receiveSignal(sender identity.UUID, data []byte) bool {
 	return true
 }
 
-// A hello is the first message on a road in each direction. The node that has dialed begins.
+// A hello is the first message in each direction of a direct connection. The node that dialed sends first.
 type hello struct {
-	Node  identity.UUID `json:"node"`
-	At    location      `json:"at"`
-	Seal  []byte        `json:"seal"`  // Of the challenge, with the ticket: the node has got or made the offer.
-	Proof []byte        `json:"proof"` // For the challenge: the node has its own key and the cluster's.
+	Node identity.UUID `json:"node"`
+	At   location      `json:"at"`
+	// Seal is an HMAC of the challenge, keyed with the ticket. It shows that the sender made or received the
+	// offer.
+	Seal []byte `json:"seal"`
+	// Proof is the Prover's answer to the challenge. It shows that the sender has its own key and the
+	// cluster's.
+	Proof []byte `json:"proof"`
 }
 
-// A handshake is what both hellos of a road depend on.
+// A handshake holds the state for authenticating one direct connection.
 type handshake struct {
 	*direct
-	conn    *directConn
-	ticket  []byte
-	binding []byte // Of the TLS session, so that nobody can pass a hello on to another one.
+	conn *directConn
+
+	// ticket is the secret of the offer. The accepting side looks it up when it reads the peer's hello.
+	ticket []byte
+
+	// binding identifies the TLS session, so that a man in the middle cannot relay a hello to another
+	// session. It is nil without TLS.
+	binding []byte
 }
 
-// shake proves both ends of c to each other. ticket is that of the offer if this node has dialed,
-// and nil if the peer has.
+// runHandshake authenticates the two ends of c to each other, and derives the connection's id. ticket is that
+// of the offer if this node dialed, and nil if the peer did.
 func (d *direct) runHandshake(c *directConn, encrypted bool, ticket []byte) (err error) {
 	ctx, stop := context.WithTimeout(d.closing, handshakeTimeout)
 	defer stop()
@@ -114,8 +125,8 @@ func (d *direct) runHandshake(c *directConn, encrypted bool, ticket []byte) (err
 	return err
 }
 
-// encrypt puts TLS on the road. Nodes need no certificates that an authority has signed: the hellos
-// prove who is at the other end of this very session.
+// encrypt runs the TLS handshake. It does not verify certificates, because the hellos prove who is at the
+// other end of this particular TLS session.
 func (h *handshake) encrypt(dialed bool) error {
 	conn := tls.Client(h.conn.tcp, &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true})
 	if !dialed {
@@ -134,7 +145,7 @@ func (h *handshake) encrypt(dialed bool) error {
 	return err
 }
 
-// selfSigned returns the TLS of a listener, with a new key.
+// selfSigned returns a TLS configuration for the listener, with a new key and a self-signed certificate.
 func selfSigned() (*tls.Config, error) {
 	public, private, err := ed25519.GenerateKey(nil)
 	if err != nil {
@@ -146,18 +157,20 @@ func selfSigned() (*tls.Config, error) {
 	}, err
 }
 
-// challenge returns what from must answer. It differs for each direction and TLS session.
+// challenge returns the bytes that node from must sign in its hello. They differ for each direction and TLS
+// session. The prefix is part of the protocol and must not change.
 func (h *handshake) challenge(from, to identity.UUID) []byte {
 	return slices.Concat([]byte("tandem road "), from[:], to[:], h.binding)
 }
 
+// mac returns the HMAC of challenge, keyed with the ticket.
 func (h *handshake) mac(challenge []byte) []byte {
 	mac := hmac.New(sha256.New, h.ticket)
 	_, _ = mac.Write(challenge) // It never fails.
 	return mac.Sum(nil)
 }
 
-// say sends the hello of this node.
+// sendHello sends the hello of this node.
 func (h *handshake) sendHello() (err error) {
 	challenge := h.challenge(h.port.self, h.conn.peer.id)
 	mine := hello{Node: h.port.self, At: h.ownLocation(), Seal: h.mac(challenge)}
@@ -170,7 +183,8 @@ func (h *handshake) sendHello() (err error) {
 	return h.conn.send(kindHello, text)
 }
 
-// check reads and checks the hello of the peer. If the peer has dialed, that says who it is.
+// readHello reads and verifies the peer's hello. If the peer dialed, the hello also identifies it: readHello
+// then sets the connection's peer, and uses up the ticket.
 func (h *handshake) readHello() error {
 	var theirs hello
 	kind, text, err := readMessage(h.conn.stream, make([]byte, messageHeader), maxSignalSize)
@@ -204,10 +218,10 @@ func (h *handshake) readHello() error {
 	return nil
 }
 
-// fail closes a road that somebody has dialed, and that has failed its handshake.
+// reject closes an incoming connection that has failed its handshake, and logs why.
 func (c *directConn) reject(d *direct, err error) {
 	_ = c.tcp.Close()            // No batch was sent.
-	if !errors.Is(err, io.EOF) { // That was only a knock.
+	if !errors.Is(err, io.EOF) { // EOF means that a peer only probed the port.
 		d.logFailure(identity.UUID{}, fmt.Errorf("from %v: %w", c.tcp.RemoteAddr(), err))
 	}
 }

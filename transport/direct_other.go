@@ -4,10 +4,10 @@ package transport
 
 import "net"
 
-// writeNow leaves all writes to the goroutine of the road.
+// writeNow returns a function that writes nothing. On this system, directConn.writeLoop does all writes.
 func writeNow(*net.TCPConn) func([]byte) int { return func([]byte) int { return 0 } }
 
-// isRefused knows no such error here, so heartbeats find dead peers.
+// isRefused always returns false on this system, so dead peers are found by heartbeats instead.
 func isRefused(error) bool { return false }
 
 func readQuietly(c *net.TCPConn) func([]byte) (int, error) { return c.Read }

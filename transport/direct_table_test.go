@@ -7,7 +7,8 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// A peer whose direct connection has broken and whose port is closed is lost after two misses, unless something speaks for it.
+// A peer whose direct connection has broken and whose port is closed is lost after two misses, unless there
+// is a sign that it lives.
 func TestTable_recordMiss(t *testing.T) {
 	const connID = 7
 	now := time.Unix(1e9, 0)

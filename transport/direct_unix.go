@@ -60,5 +60,5 @@ func readQuietly(c *net.TCPConn) func([]byte) (int, error) {
 	}
 }
 
-// isRefused reports whether err says that a host has answered that nothing listens on a port.
+// isRefused reports whether err means that the host is up but no process listens on the port.
 func isRefused(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }

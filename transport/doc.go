@@ -1,8 +1,10 @@
-// Package transport carries frames between the nodes of a cluster.
+// Package transport carries frames between the nodes of a cluster. Most programs need only package
+// cluster, which uses this package itself. Import transport to run several nodes in one process on a
+// [Memory] bus, to inject network faults in tests, or to supply a [Bus] of your own.
 //
-// It has two layers. A [Bus] delivers messages on subjects, at most once. There are two: [NATS] is
-// one connection to a broker, [Memory] connects buses within one process and can be told to fail. A
-// [Port] is one node's end of its links with all other nodes. Between two ports, frames arrive once
+// The package has two layers. A [Bus] delivers messages on subjects, at most once. It has two
+// implementations: [NATS] is one connection to a broker, and [Memory] connects buses within one process.
+// A [Port] is one node's end of its links with all other nodes. Between two ports, frames arrive once
 // and in order, even if the broker restarts, a connection is reset or a message is lost.
 //
 // # How a link works
@@ -12,9 +14,8 @@
 // at the same time share one message, a batch (port_batch.go has the format).
 //
 // The sender numbers its batches within a session and keeps them until the peer has acknowledged
-// them. Acknowledgments travel with batches of the other direction when there are any. After a gap
-// or a silence, and whenever the connection comes back, batches are sent again. The receiver drops
-// what it has already.
+// them. Acknowledgments travel with batches of the other direction when there are any. Batches are
+// resent after a gap, a timeout or a reconnect. The receiver drops duplicates.
 //
 // A link ends when one side gives up on the other: it calls [Port.Forget], or the peer acknowledges
 // nothing for [PortConfig.Grace]. The next session is then marked dirty, and the peer's
@@ -22,66 +23,71 @@
 // before it learned of the loss are lost as well. So a caller may get an error for work that was
 // done, but never waits for an answer that cannot come.
 //
-// # Roads
+// # Direct connections
 //
-// Two nodes that talk build a road, a TCP connection of their own ([Port.OpenDirect]). It carries
-// the same batches as the bus, so they may change ways at any time. The node with the lower uuid
-// offers its address and a ticket, by the bus. If the other cannot connect, it makes an offer in
-// return. Both then prove that they have the ticket and, where there are keys, their own key and the
-// cluster's. A road has TLS unless it stays on one host and there are no keys.
+// Two nodes that talk regularly open a TCP connection that bypasses the broker ([Port.OpenDirect]). It
+// carries the same batches as the bus, so a link can switch between the two at any time. The node with
+// the lower uuid offers its address and a secret ticket over the bus. If the other node cannot connect,
+// it makes an offer in return. Both then prove that they have the ticket and, if the cluster uses keys,
+// their own key and the cluster's. The connection uses TLS, except on loopback in a cluster without keys.
 //
-// The bus takes over when a road breaks, or when the peer acknowledges nothing for
-// [DirectConfig.Patience]. The link goes on, unless the peer also refuses connections and has left the bus.
+// The bus takes over when the connection breaks, or when the peer acknowledges nothing for
+// [DirectConfig.Patience]. The link survives, unless the peer also refuses connections and has left the bus.
 //
 // # Failover
 //
-// A silent broker is noticed after 4 to 6 seconds, and a broken route between two brokers not at all. A
-// silent peer is lost after 3. So when a peer acknowledges nothing for 750 ms, the port opens a backup
-// connection to every broker, listens for the peer there, and sends it probes. The first connection that
-// receives a message of the peer carries the link, until the bus works for it again. The bus keeps its
-// connection meanwhile, so a false alarm loses nothing. port_failover.go has the rules.
+// A silent broker is noticed after 4 to 6 seconds, and a broken route between two brokers is not noticed
+// at all. But a silent peer counts as lost after 3 seconds. So when a peer acknowledges nothing for 750 ms,
+// the port opens a backup connection to every broker, listens for the peer there, and sends it probes. The
+// first connection that receives a message from the peer carries the link, until the bus works for it again.
+// The bus keeps its connection meanwhile, so a false alarm loses nothing. port_failover.go has the rules.
 //
 // # When a peer is lost
 //
-// The limits are fields of cluster.Config, except for the last. These are the defaults:
+// The times below are defaults. LinkTimeout, Heartbeat and ResumeGrace are fields of cluster.Config.
 //
-//	it is gone, and there was a road   its port is closed, and the next line  milliseconds
-//	the peer's process is gone         nobody subscribes to its subject       LinkTimeout/8 and a Heartbeat, < 1 s
-//	the peer hangs or is cut off       it does not answer heartbeats          LinkTimeout, 3 s
-//	this node has no broker            all links are lost if it stays away    ResumeGrace, 10 s
-//	the peer acknowledges nothing      the oldest batch is too old            PortConfig.Grace, 10 s
+//	event                           how it is noticed                       after
+//	a directly connected peer dies  closed TCP port and no subscription     milliseconds
+//	any other peer dies             its subject has no subscriber           LinkTimeout/8 + Heartbeat, < 1 s
+//	the peer hangs or is cut off    it does not answer heartbeats           LinkTimeout, 3 s
+//	this node has no broker         the bus stays down; all links are lost  ResumeGrace, 10 s
+//	the peer acknowledges nothing   the oldest batch times out              PortConfig.Grace, 10 s
 //
-// The port only judges the first and the last. Package cluster decides the others: context/link.go has the
-// rules.
+// The port detects only the first and the last case. Package cluster decides the others, by the rules in
+// context/link.go.
 //
-// # Connections
+// # Connections to the broker
 //
 // A node has two connections to its broker: one for its links, and one for the registry, so that
 // heartbeats and probes never wait behind data. The second is named "tandem:" and the node's uuid.
 // When it ends, the broker reports that to registrars ([NATS.Disconnects]), which then probe the node.
-// They can also ask brokers whether anybody subscribes for a node ([NATS.Holds]). A NATS server that
-// is not ours may keep both to itself. A registrar has a connection for the registry, which has a
-// queue so that publishing never waits, and one for requests from outside. If a broker denies a
-// permission that a process needs, the process is not ready ([NATS.Denied]).
+// Registrars can also ask brokers whether a node still has a subscription ([NATS.Holds]). An external
+// NATS server may be configured to allow neither.
 //
-// # Who runs what
+// A registrar has one connection for the registry, with a queue so that publishing never waits, and one
+// for requests from outside. If a broker denies a permission that a process needs, the process is not
+// ready ([NATS.Denied]).
 //
-// A bus has one goroutine for each subscription. Handlers run on it and must not wait for anything,
-// as everything behind them would wait too. A port has one writer, which publishes what senders do
-// not publish themselves, repeats batches and sends acknowledgments. A road has a reader and a
-// writer, and a backup connection has a goroutine that opens and closes it. Close ends these goroutines and waits for them.
+// # Goroutines
+//
+// A bus has one goroutine for each subscription. Handlers run on it and must not block, because all later
+// messages would wait too. A port has one writer, which publishes what senders do not publish themselves,
+// resends batches and sends acknowledgments. A direct connection has a reader and a writer. A backup
+// connection has a goroutine that opens and closes it. Close ends these goroutines and waits for them.
 //
 // # Where to look
 //
-//	bus.go, subject.go   what every bus does; the subjects of a node
-//	nats*.go             the connection to a broker: dialing, requests, what the broker tells about others
-//	memory*.go           the bus in memory, and its faults
+//	bus.go, subject.go   the Bus interface; the subjects of a node
+//	nats*.go             the connection to a broker: dialing, requests, the broker's reports about clients
+//	memory*.go           the in-memory bus and its faults
 //	port.go              a node's end of its links
-//	port_table.go        the state of all links, without I/O: port_lane.go sends, port_incoming.go receives,
-//	                     port_recovery.go repeats and gives up, port_failover.go picks a connection
-//	port_backup.go       the backup connections of a port
-//	direct*.go           roads: direct_table.go decides when there is one, without I/O
-//	port_version.go      versions of the wire, and how two nodes agree on one
+//	port_table.go        the state of all links, without I/O
+//	port_lane.go         the send queue and sliding window for one peer and class, called a lane
+//	port_incoming.go     ordering and acknowledging received batches
+//	port_recovery.go     timeouts, resending and giving up
+//	port_failover.go     which connection carries a link; port_backup.go opens the backup connections
+//	direct*.go           direct connections; direct_table.go decides when to use one, without I/O
+//	port_version.go      protocol versions, and how two nodes agree on one
 //
-// A frame is opaque here. To add a kind of message between nodes, start at context/message.go.
+// Frames are opaque to this package. To add a kind of message between nodes, start at context/message.go.
 package transport

@@ -13,7 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 )
 
-// The bounds of a subscription, and of a message, as in NATS.
+// As in NATS, these limit the messages and bytes that wait for one subscription, and the size of a message.
 const (
 	memoryMessages = 500_000
 	memoryBytes    = 64 << 20
@@ -25,12 +25,17 @@ const (
 // [Memory.SetFault] and the methods beside it make it fail as networks and processes do. It works
 // in a synctest bubble.
 type Memory struct {
-	turn    atomic.Uint64 // picks among the members of a queue
+	turn    atomic.Uint64 // picks the members of queue groups in turn
 	inboxes atomic.Uint64 // numbers requests
 
-	mu    sync.RWMutex                     // guards all below; held for reading while publishing
-	exact map[string][]*memorySubscription // by subject; of patterns whose only star is the last token, by all before that
-	wild  []*memorySubscription            // other patterns
+	mu sync.RWMutex // guards all below; publishers hold it for reading
+
+	// exact holds subscriptions by subject. A pattern whose only wildcard is a final * is stored under the
+	// prefix before the *; see exactKey.
+	exact map[string][]*memorySubscription
+
+	// wild holds all other patterns, which are matched one by one.
+	wild []*memorySubscription
 
 	faults faults
 }
@@ -40,8 +45,8 @@ func NewMemory() *Memory {
 	return &Memory{exact: make(map[string][]*memorySubscription)}
 }
 
-// Attach returns a new bus. When it is closed, the others see what they would see if its process
-// had ended: nobody subscribes to its subjects any more.
+// Attach returns a new bus. When it is closed, the others see what they would see if its process had ended:
+// its subscriptions are gone.
 func (m *Memory) Attach() *MemoryBus {
 	b := &MemoryBus{memory: m, closing: make(chan struct{})}
 	m.mu.Lock()
@@ -54,12 +59,12 @@ func (m *Memory) Attach() *MemoryBus {
 type MemoryBus struct {
 	memory  *Memory
 	dropped atomic.Uint64
-	closing chan struct{} // closed by Close and Kill, under fabric.mu
+	closing chan struct{} // closed by Close and Kill, under memory.mu
 	readers sync.WaitGroup
-	stalled atomic.Pointer[stall] // nil: its readers read
+	stalled atomic.Pointer[stall] // nil unless the bus is stalled
 
-	number  uint64 // of all that were ever attached; from 1
-	isDown  bool   // its connection is gone; guarded by fabric.mu
+	number  uint64 // the order in which the bus was attached, from 1
+	isDown  bool   // set by Disconnect; guarded by memory.mu
 	restore callbacks
 }
 
@@ -67,7 +72,7 @@ type MemoryBus struct {
 type memoryMessage struct {
 	subject, reply string
 	data           []byte
-	noResponders   bool
+	noResponders   bool // a notice to a publisher that its subject has no subscriber
 }
 
 // size is how much of the bound on bytes the message uses.
@@ -78,12 +83,12 @@ type memorySubscription struct {
 	bus            *MemoryBus
 	subject, queue string
 	handle         func(subject, reply string, data []byte)
-	answer         chan memoryMessage // of a request, with room for one; otherwise nil
+	answer         chan memoryMessage // only for a request; has a buffer of one
 
 	mu      sync.Mutex      // guards all below
-	more    *sync.Cond      // the queue or ended has changed
+	more    *sync.Cond      // signaled when waiting or ended changes
 	waiting []memoryMessage // at most memoryMessages; more are dropped
-	bytes   int             // of all that waits; at most memoryBytes
+	bytes   int             // the total size of waiting; at most memoryBytes
 	ended   bool
 }
 
@@ -104,11 +109,13 @@ func (b *MemoryBus) Publish(subject, reply string, data []byte) error {
 	return nil
 }
 
-// deliver passes msg from a bus to all subscribers of its subject, and returns how many there are.
-// A notice that nobody subscribes goes only to that bus. m.mu is held.
+// deliver passes msg from a bus to all subscribers of its subject, and returns how many there are. A
+// no-responders notice goes only to the publishing bus. m.mu is held.
 func (m *Memory) deliver(from *MemoryBus, msg memoryMessage) int {
 	var delivered int
-	var queues [][]*memorySubscription // The members of each, in the order of subscription, so that faults can be replayed.
+	// queues lists the members of each queue group. Slices keep the order fixed, so that faults can be
+	// replayed.
+	var queues [][]*memorySubscription
 	offer := func(s *memorySubscription) {
 		switch {
 		case msg.noResponders && s.bus != from, s.bus.isDown:
@@ -141,7 +148,8 @@ func (m *Memory) deliver(from *MemoryBus, msg memoryMessage) int {
 	return delivered
 }
 
-// hand takes msg from a bus to one subscription. m.mu is held.
+// deliverTo passes msg to one subscription, through the faults between the two buses if there are any. m.mu
+// must be held.
 func (m *Memory) deliverTo(from *MemoryBus, s *memorySubscription, msg memoryMessage) {
 	if m.faults.faulty > 0 && !msg.noResponders {
 		if w := m.faults.paths[direction{from, s.bus}]; w != nil {
@@ -197,7 +205,7 @@ func (s *memorySubscription) pop() (memoryMessage, bool) {
 // end makes pop return false. It may be called twice.
 func (s *memorySubscription) end() {
 	if s.answer != nil {
-		return // Nobody pops.
+		return // The subscription of a request has no reader goroutine.
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -255,8 +263,7 @@ func (m *Memory) remove(s *memorySubscription) {
 	}
 }
 
-// exactKey returns where subscriptions to pattern stand in exact; empty if that
-// is not their place.
+// exactKey returns the key of pattern in Memory.exact, or "" if the pattern belongs in Memory.wild.
 func exactKey(pattern string) string {
 	if key := strings.TrimSuffix(pattern, "*"); !mayHaveWildcard(key) && (key == pattern || strings.HasSuffix(key, ".")) {
 		return key
@@ -264,7 +271,8 @@ func exactKey(pattern string) string {
 	return ""
 }
 
-// removeExact ends the subscriptions to subject that are gone. mem.mu is held.
+// removeExact ends and removes the subscriptions under a key of m.exact for which gone is true. m.mu must be
+// held.
 func (m *Memory) removeExact(subject string, gone func(*memorySubscription) bool) {
 	if left := without(m.exact[subject], gone); len(left) > 0 {
 		m.exact[subject] = left
@@ -273,7 +281,7 @@ func (m *Memory) removeExact(subject string, gone func(*memorySubscription) bool
 	}
 }
 
-// without ends the subscriptions that are gone and returns the others.
+// without ends the subscriptions for which gone is true, and returns the others.
 func without(all []*memorySubscription, gone func(*memorySubscription) bool) []*memorySubscription {
 	return slices.DeleteFunc(all, func(s *memorySubscription) bool {
 		if !gone(s) {
@@ -327,7 +335,7 @@ func (b *MemoryBus) Err() error {
 	return b.err()
 }
 
-// err is Err while fabric.mu is held.
+// err is like Err, for callers that hold memory.mu.
 func (b *MemoryBus) err() error {
 	switch {
 	case b.isClosed():
@@ -354,7 +362,7 @@ func (b *MemoryBus) Close() error {
 	return nil
 }
 
-// detach takes b off the fabric. It may be called twice.
+// detach closes b and ends its subscriptions, without waiting for handlers. It may be called twice.
 func (b *MemoryBus) detach() {
 	mem := b.memory
 	mem.mu.Lock()

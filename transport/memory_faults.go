@@ -29,26 +29,26 @@ type Fault struct {
 type FaultStats struct {
 	Dropped    uint64 // by Fault.Drop
 	Duplicated uint64
-	Reordered  uint64 // messages held back; those that nobody overtook included
+	Reordered  uint64 // messages held back, even if no other overtook them
 	Delayed    uint64
-	Lost       uint64 // into a cut; and on their way, when a cut came or the receiver went
+	Lost       uint64 // sent into a cut, or in flight when a cut began or the receiver left
 }
 
-// faultCounts are the FaultStats while they change.
+// faultCounts holds the counters behind FaultStats.
 type faultCounts struct{ dropped, duplicated, reordered, delayed, lost atomic.Uint64 }
 
-// A direction is one way between two buses.
+// A direction identifies the path from one bus to another.
 type direction struct{ from, to *MemoryBus }
 
 // faults is the state of all faults. It is guarded by the Memory's mu, which publishers hold for
 // reading.
 type faults struct {
 	seed     uint64
-	attached uint64                    // buses so far
-	buses    []*MemoryBus              // that are attached
-	all      Fault                     // of buses yet to come
-	paths    map[direction]*memoryPath // those that have, or had, a fault
-	faulty   int                       // of the ways; while 0, messages take none
+	attached uint64                    // how many buses were ever attached
+	buses    []*MemoryBus              // the buses that are attached now
+	all      Fault                     // set by SetFaults; applied to buses that are attached later
+	paths    map[direction]*memoryPath // the directions that have or had a fault
+	faulty   int                       // how many paths have one now; while 0, messages bypass paths
 	counts   faultCounts
 }
 
@@ -65,10 +65,10 @@ func (m *Memory) Seed(seed uint64) {
 	m.faults.seed = seed
 }
 
-// SetFault applies f to messages from one bus to another from now on. Messages already on their way
-// arrive at once. The zero Fault ends it. Once one of the buses is closed, SetFault does nothing.
+// SetFault applies f to messages from one bus to another from now on. Messages already on their way arrive at
+// once. The zero Fault ends it. Once one of the buses is closed, SetFault does nothing.
 //
-// Notices that nobody subscribes come from the broker and are not affected. If a message is
+// Notices that a subject has no subscriber come from the broker and are not affected. If a message is
 // dropped, its sender gets no such notice either. Messages on their way are bounded as those of a
 // subscription are: beyond that they are dropped, and Dropped of the receiver counts them.
 func (m *Memory) SetFault(from, to *MemoryBus, f Fault) {
@@ -97,8 +97,8 @@ func (m *Memory) SetFaults(f Fault) {
 	}
 }
 
-// Cut loses all messages from one bus to another until Heal, including those already on their way.
-// The sender is not told, not even that nobody subscribes. The other direction is not affected.
+// Cut loses all messages from one bus to another until Heal, including those already on their way. The sender
+// is not told, and gets no notice of a missing subscriber. The other direction is not affected.
 func (m *Memory) Cut(from, to *MemoryBus) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -121,8 +121,8 @@ func (m *Memory) FaultStats() FaultStats {
 	}
 }
 
-// change changes one way. It does nothing if one of its ends is closed, or if there is no fault to
-// end. m.mu is held.
+// changePath applies change to the path between two buses, and updates the count of faulty paths. It does
+// nothing if either bus is closed. It creates a missing path only if addsFault is set. m.mu must be held.
 func (m *Memory) changePath(from, to *MemoryBus, addsFault bool, change func(*memoryPath)) {
 	if from.isClosed() || to.isClosed() || !addsFault && m.faults.paths[direction{from, to}] == nil {
 		return
@@ -133,7 +133,7 @@ func (m *Memory) changePath(from, to *MemoryBus, addsFault bool, change func(*me
 	m.faults.faulty += p.faulty()
 }
 
-// way returns the way from one bus to another. m.mu is held.
+// path returns the path from one bus to another, and creates it if necessary. m.mu must be held.
 func (m *Memory) path(from, to *MemoryBus) *memoryPath {
 	key := direction{from, to}
 	p := m.faults.paths[key]
@@ -174,7 +174,7 @@ func (m *Memory) dropBus(b *MemoryBus) {
 	})
 }
 
-// A stall makes the readers of a bus wait.
+// A stall blocks the readers of a bus until over is closed.
 type stall struct{ over chan struct{} }
 
 // Stall holds back messages for the handlers and requests of this bus until Release, as if its
@@ -189,7 +189,7 @@ func (b *MemoryBus) Release() {
 	}
 }
 
-// mayRead waits while the bus is stalled. It returns false if the bus or stop is closed first.
+// waitUnstalled waits while the bus is stalled. It returns false if the bus or stop is closed first.
 func (b *MemoryBus) waitUnstalled(stop <-chan struct{}) bool {
 	for s := b.stalled.Load(); s != nil; s = b.stalled.Load() {
 		select {
@@ -203,15 +203,15 @@ func (b *MemoryBus) waitUnstalled(stop <-chan struct{}) bool {
 	return true
 }
 
-// Kill detaches the bus as if its process had been killed: it sends nothing more, and others are
-// told that nobody subscribes. It does not wait for handlers, so a handler may call it. Close,
-// called later, waits for them.
+// Kill detaches the bus as if its process had been killed: it sends nothing more, and others are told that
+// its subjects have no subscriber. It does not wait for handlers, so a handler may call it. Close, called
+// later, waits for them.
 func (b *MemoryBus) Kill() { b.detach() }
 
-// Disconnect cuts the bus's connection until Reconnect. Meanwhile nothing arrives, messages on
-// their way to it are lost, and Publish, Request, Flush and Err return [ErrDisconnected]. To others
-// it looks as if nobody subscribed. Its subscriptions and pending requests stay. To simulate a
-// broker that is gone, disconnect all buses.
+// Disconnect cuts the bus's connection until Reconnect. Meanwhile nothing arrives, messages on their way to
+// it are lost, and Publish, Request, Flush and Err return [ErrDisconnected]. To others it looks as if the bus
+// had no subscriptions. Its subscriptions and pending requests stay. To simulate a broker that is gone,
+// disconnect all buses.
 func (b *MemoryBus) Disconnect() {
 	b.memory.mu.Lock()
 	defer b.memory.mu.Unlock()

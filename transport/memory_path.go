@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// How far a reordered message falls behind.
+// These limit how far a reordered message falls behind.
 const (
-	reorderDepth   = 3                     // messages that overtake it, at most
-	reorderTimeout = 50 * time.Millisecond // for which it waits for them
+	reorderDepth   = 3                     // the most messages that overtake it
+	reorderTimeout = 50 * time.Millisecond // how long it waits for them
 )
 
-// A way carries messages from one bus to another and applies its fault to them. A timer delivers
-// those that are delayed. Close of the receiver stops the timer and waits for it, as for a reader.
+// A memoryPath carries messages from one bus to another and applies a Fault to them. A timer delivers delayed
+// messages. The timer counts as a reader of the receiving bus, so that its Close waits for it.
 type memoryPath struct {
 	to     *MemoryBus
 	counts *faultCounts
@@ -23,23 +23,23 @@ type memoryPath struct {
 	random    *rand.Rand
 	fault     Fault
 	cut       bool
-	inOrder   []heldMessage // on time, in the order of arrival
-	reordered []heldMessage // waiting to be overtaken, in the order of publishing
-	bytes     int           // of both; with their number bounded as a subscription is
-	last      time.Time     // when the last that went into line arrives
+	inOrder   []heldMessage // messages that keep their order, by time of arrival
+	reordered []heldMessage // messages that wait to be overtaken, in the order of publishing
+	bytes     int           // the size of both lists, which are limited like a subscription
+	last      time.Time     // when the newest message of inOrder arrives
 	timer     *time.Timer
 	next      time.Time // when timer fires, if there is one
 }
 
-// An underWay is a message that a way holds.
+// A heldMessage is a message in flight on a memoryPath.
 type heldMessage struct {
 	to     *memorySubscription
 	msg    memoryMessage
-	due    time.Time // of its arrival; of one that is late, if nobody overtakes it
-	behind int       // how many messages must still overtake it; 0: it is in line
+	due    time.Time // when it arrives; for a reordered one, if too few overtake it
+	behind int       // how many messages must still overtake it
 }
 
-// A decision says what happens to a message.
+// A decision says what happens to a message. copies describes the message itself and its duplicate.
 type decision struct {
 	drop, duplicate bool
 	copies          [2]struct {
@@ -48,8 +48,8 @@ type decision struct {
 	}
 }
 
-// decide draws the same number of times for every message, so that a decision
-// does not depend on what the fault was before.
+// decide picks the faults for the next message. It always draws the same amount of random numbers, so that a
+// decision does not depend on which Fault was set before.
 func (p *memoryPath) decide() (f decision) {
 	f.drop = p.random.Float64() < p.fault.Drop
 	f.duplicate = p.random.Float64() < p.fault.Duplicate
@@ -63,7 +63,7 @@ func (p *memoryPath) decide() (f decision) {
 	return f
 }
 
-// carry takes a message, whose data it copies.
+// send applies the fault to a copy of msg, and delivers all messages that are due.
 func (p *memoryPath) send(to *memorySubscription, msg memoryMessage) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -71,7 +71,7 @@ func (p *memoryPath) send(to *memorySubscription, msg memoryMessage) {
 		p.counts.lost.Add(1)
 		return
 	}
-	if p.fault == (Fault{}) { // Then nothing is held.
+	if p.fault == (Fault{}) { // Without a fault, no earlier message is held back.
 		to.push(msg)
 		return
 	}
@@ -94,7 +94,7 @@ func (p *memoryPath) send(to *memorySubscription, msg memoryMessage) {
 	p.deliver(now)
 }
 
-// hold queues a message, in line or among those to be overtaken.
+// hold adds a message to inOrder or to reordered. It drops the message if the path is full.
 func (p *memoryPath) hold(u heldMessage, now time.Time) {
 	if len(p.inOrder)+len(p.reordered) >= memoryMessages || p.bytes+u.msg.size() > memoryBytes {
 		p.to.dropped.Add(1)
@@ -113,7 +113,7 @@ func (p *memoryPath) hold(u heldMessage, now time.Time) {
 	p.enqueue(u)
 }
 
-// join puts a message at the end of the line.
+// enqueue appends a message to inOrder, and delays it if it would arrive before its predecessor.
 func (p *memoryPath) enqueue(u heldMessage) {
 	if u.due.Before(p.last) {
 		u.due = p.last
@@ -122,7 +122,8 @@ func (p *memoryPath) enqueue(u heldMessage) {
 	p.inOrder = append(p.inOrder, u)
 }
 
-// overtake returns the messages that have been overtaken often enough by the one that comes now.
+// overtake counts a new message as overtaking all reordered ones. It removes and returns those that have now
+// been overtaken often enough.
 func (p *memoryPath) overtake() (done []heldMessage) {
 	left := p.reordered[:0]
 	for _, u := range p.reordered {
@@ -138,7 +139,7 @@ func (p *memoryPath) overtake() (done []heldMessage) {
 	return done
 }
 
-// deliver hands over all that is due.
+// deliver passes all messages that are due to their subscriptions, and sets the timer for the rest.
 func (p *memoryPath) deliver(now time.Time) {
 	for len(p.inOrder) > 0 && !p.inOrder[0].due.After(now) {
 		p.arrive(p.inOrder[0])
@@ -181,7 +182,7 @@ func (p *memoryPath) arm(now time.Time) {
 	if next.IsZero() {
 		return
 	}
-	p.to.readers.Add(1) // Close does not wait yet: it empties the way before.
+	p.to.readers.Add(1) // Add cannot race with Wait, because Close empties the path before it waits.
 	p.timer = time.AfterFunc(next.Sub(now), func() {
 		defer p.to.readers.Done()
 		p.mu.Lock()
@@ -190,7 +191,7 @@ func (p *memoryPath) arm(now time.Time) {
 	})
 }
 
-// set changes the fault. What is on its way arrives at once.
+// set changes the fault, and delivers all messages in flight at once.
 func (p *memoryPath) set(f Fault) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -201,7 +202,7 @@ func (p *memoryPath) set(f Fault) {
 	p.reset()
 }
 
-// setCut cuts or heals the way. A cut loses all messages on their way.
+// setCut cuts or heals the path. A cut loses all messages in flight.
 func (p *memoryPath) setCut(cut bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -211,20 +212,20 @@ func (p *memoryPath) setCut(cut bool) {
 	}
 }
 
-// empty loses what is on its way.
+// dropAll discards the messages in flight and counts them as lost.
 func (p *memoryPath) dropAll() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.dropAllLocked()
 }
 
-// clear is empty while p.mu is held.
+// dropAllLocked is like dropAll, for callers that hold p.mu.
 func (p *memoryPath) dropAllLocked() {
 	p.counts.lost.Add(uint64(len(p.inOrder) + len(p.reordered)))
 	p.reset()
 }
 
-// forget drops the list of messages on their way and stops the timer.
+// reset empties both lists and stops the timer.
 func (p *memoryPath) reset() {
 	p.inOrder, p.reordered, p.bytes, p.last = nil, nil, 0, time.Time{}
 	p.arm(time.Time{})
@@ -237,7 +238,7 @@ func (p *memoryPath) isIdle() bool {
 	return len(p.inOrder)+len(p.reordered) == 0
 }
 
-// faulty is 1 if p changes anything, otherwise 0.
+// faulty returns 1 if the path is cut or has a fault, and otherwise 0.
 func (p *memoryPath) faulty() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -16,7 +16,8 @@ func TestDial_tellsNoSecretOfAnAddress(t *testing.T) {
 		"nats://me:hush@127.0.0.1:1", "nats://hush@127.0.0.1:1", "me:hush@127.0.0.1:1",
 		"nats://me:hu%sh@127.0.0.1:1", "nats://me:hu,sh@127.0.0.1:1", "nats://me:hu/sh@127.0.0.1:1", "nats://me:hu sh@127.0.0.1:1",
 		"nats://127.0.0.1:2,nats://me:hu#sh@127.0.0.1:1", "http://me:hu%sh@127.0.0.1:1",
-		"nats://hu/sh@127.0.0.1:1", "nats://me:hu://sh@127.0.0.1:1", // Half of all random tokens in base64 have a slash.
+		// Half of all random tokens in base64 contain a slash.
+		"nats://hu/sh@127.0.0.1:1", "nats://me:hu://sh@127.0.0.1:1",
 	} {
 		ctx, stop := context.WithTimeout(t.Context(), 50*time.Millisecond)
 		_, err := transport.Dial(ctx, transport.DialConfig{URL: url})

@@ -13,17 +13,17 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// How Disconnects finds out whether the server reports connections that end.
+// Disconnects tests whether the server reports ended connections by opening and closing one.
 const (
-	checkName  = "tandem-check:"        // begins the name of the test connection; a uuid follows
-	checkTries = 3                      // the first may come before other servers know of the subscription
-	checkWait  = 300 * time.Millisecond // of each try for the word
+	checkName  = "tandem-check:"        // the test connection's name is this prefix and a uuid
+	checkTries = 3                      // the first try may come before other servers know the subscription
+	checkWait  = 300 * time.Millisecond // how long each try waits for the advisory
 
-	accountWait = 2 * time.Second // for the name of the account
+	accountWait = 2 * time.Second // the timeout for looking up the account's name
 )
 
-// userInfo asks for the account of this connection. Every account may ask, unless an operator
-// denies it.
+// userInfo is the subject for asking a server which account a connection belongs to. Every account may use
+// it, unless an operator denies that.
 const userInfo = "$SYS.REQ.USER.INFO"
 
 // An AdvisoryError says why a NATS server does not report connections that end. The connection
@@ -46,19 +46,18 @@ func (e *AdvisoryError) Error() string {
 // Unwrap returns the reason.
 func (e *AdvisoryError) Unwrap() error { return e.Err }
 
-// errNoAdvisory is for a server that accepts the subscription and reports nothing.
+// errNoAdvisory means that the server accepted the subscription but sent no advisory for the test connection.
 var errNoAdvisory = errors.New("the server reports nothing: the account has to import this stream from the system account")
 
-// Disconnects calls notify with the name of each connection of this account that ends, whatever the
-// reason: a crash, a close, or a move to another server. It learns of that within milliseconds, one
-// call at a time. Connections that end while this bus has no connection are not reported, nor are
-// those that end because their server does. Clients choose the names of their connections, see
-// [DialConfig].
+// Disconnects calls notify with the name of each connection of this account that ends, whatever the reason: a
+// crash, a close, or a move to another server. It learns of that within milliseconds, one call at a time.
+// Connections that end while this bus has no connection are not reported, nor are those that end because
+// their server does. Clients choose the names of their connections, see [DialConfig].
 //
-// To find out whether the server reports anything, Disconnects opens a connection of its own and
-// closes it. If nothing is reported, the error is an [*AdvisoryError], within five seconds, or two if logins are quick.
+// To find out whether the server reports anything, Disconnects opens a connection of its own and closes it.
+// If nothing is reported, the error is an [*AdvisoryError], within five seconds, or two if logins are quick.
 //
-// stop may be called twice. After it returns, notify may still be running once.
+// stop may be called twice. After it returns, one call of notify may still be running.
 func (n *NATS) Disconnects(notify func(connection string)) (stop func(), err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*loginTimeout)
 	defer cancel()
@@ -75,7 +74,7 @@ func (n *NATS) Disconnects(notify func(connection string)) (stop func(), err err
 		case strings.HasPrefix(name, checkName):
 			select {
 			case checked <- struct{}{}:
-			default: // Somebody else checks, too.
+			default: // Other processes' test connections have filled the channel.
 			}
 		case name != "":
 			notify(name)
@@ -93,7 +92,7 @@ func (n *NATS) Disconnects(notify func(connection string)) (stop func(), err err
 	return unsubscribe, nil
 }
 
-// endedConnection returns the name of the connection in an advisory, or nothing.
+// endedConnection returns the name of the connection in an advisory, or "" if data is malformed.
 func endedConnection(data []byte) string {
 	var advisory struct {
 		Client struct {
@@ -123,10 +122,11 @@ func (n *NATS) account(ctx context.Context) (string, error) {
 	return info.Data.Account, nil
 }
 
-// check closes a connection and waits until the server reports that.
+// checkAdvisories opens and closes a test connection, and waits for the signal on checked that the server has
+// reported it. It tries up to checkTries times.
 func (n *NATS) checkAdvisories(ctx context.Context, subject string, checked <-chan struct{}) error {
 	for range checkTries {
-		if err := n.Flush(ctx); err != nil { // Then a denied subscription is known as well.
+		if err := n.Flush(ctx); err != nil { // After the round trip, a denial of the subscription has arrived.
 			return err
 		}
 		options := n.cfg.credentials(nats.Name(checkName+identity.New().String()), nats.Timeout(loginTimeout), nats.SetCustomDialer(dialer()), nats.NoReconnect())

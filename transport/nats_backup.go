@@ -56,11 +56,12 @@ func (d *cancelingDialer) Dial(network, addr string) (net.Conn, error) {
 	return conn, err
 }
 
-// A skippingDialer refuses one address. After a loss, nats.go tries the broker that it has lost last. But
-// it may know that broker twice, by name and by address, and a silent one takes seconds to fail.
+// A skippingDialer refuses to dial one address, that of the broker that was just lost. nats.go already tries
+// that broker last. But it may know the broker twice, by name and by address, and a silent broker takes
+// seconds to fail.
 type skippingDialer struct {
 	next nats.CustomDialer
-	skip *atomic.Pointer[string] // nil: none
+	skip *atomic.Pointer[string] // holds nil if no address is skipped
 }
 
 var errSkipped = errors.New("other brokers are tried first")

@@ -21,29 +21,32 @@ import (
 const (
 	// maxLearned is how many addresses of brokers a bus keeps beside those that it was given.
 	maxLearned = 8
-	// learnedFor is how long it keeps an address that the brokers do not name any more.
+
+	// learnedTTL is how long a bus keeps an address that the brokers no longer advertise.
 	learnedTTL = time.Hour
-	// knockStep is how long a learned address has to accept a connection at the first attempt to reconnect.
-	// Each further attempt adds as much, up to connectTimeout.
+
+	// probeTimeoutStep is how long a learned address has to accept a connection in the first attempt to
+	// reconnect. Each further attempt adds the same time, up to connectTimeout.
 	probeTimeoutStep = 100 * time.Millisecond
 )
 
-// brokers are the addresses of all brokers that a bus has heard of. nats.go forgets a broker that
-// another one does not name any more, because it is down. A client that was given one address, and
-// meets the brokers as they restart one after the other, would in the end know only one that stays
-// away. So whenever nobody in the list of nats.go can be reached, the forgotten ones that accept
-// connections are added.
+// brokers holds the addresses of all brokers that a bus knows.
+//
+// nats.go forgets a broker that is down, because the others stop advertising it. If the brokers restart one
+// after the other, a client that was given one address could end up knowing only a broker that never returns.
+// So whenever nats.go can reach no broker in its list, the bus adds the forgotten ones that accept
+// connections.
 type brokers struct {
-	given []*url.URL
+	given []*url.URL // from DialConfig.URL
 
 	mu      sync.Mutex    // guards learned
-	learned []learnedAddr // the last heard of first
+	learned []learnedAddr // the most recently advertised first
 }
 
-// A learned is the address of a broker that another one has named.
+// A learnedAddr is the address of a broker that another broker has advertised.
 type learnedAddr struct {
-	url     string // scheme://host:port
-	namedAt time.Time
+	url     string    // scheme://host:port
+	namedAt time.Time // when it was last advertised
 }
 
 func newBrokers(urls string) *brokers {
@@ -53,7 +56,7 @@ func newBrokers(urls string) *brokers {
 		if err != nil {
 			continue // Dial has checked them.
 		}
-		if u.Port() == "" { // As in the list of nats.go.
+		if u.Port() == "" { // Add the default port, as nats.go does, so that addresses compare equal.
 			port := map[string]int{"ws": 80, "wss": 443}[u.Scheme]
 			u.Host = net.JoinHostPort(u.Hostname(), strconv.Itoa(cmp.Or(port, nats.DefaultPort)))
 		}
@@ -62,7 +65,8 @@ func newBrokers(urls string) *brokers {
 	return b
 }
 
-// learn adds the brokers that others name now, and forgets those that nobody has named for long.
+// learn records the addresses that brokers advertise now. It keeps earlier ones for learnedTTL, as far as
+// maxLearned allows.
 func (b *brokers) learn(now time.Time, named []string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -80,7 +84,8 @@ func (b *brokers) learn(now time.Time, named []string) {
 	b.learned = all
 }
 
-// all returns the brokers to try: first those that were given, then those that others have named.
+// all returns the URLs to try: first the given ones, then the learned ones with the credentials of the first
+// given URL.
 func (b *brokers) all() (urls []string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -96,7 +101,8 @@ func (b *brokers) all() (urls []string) {
 	return urls
 }
 
-// reachable is all without the learned addresses at which knock fails. It knocks at all of them at once.
+// reachable is like all, but leaves out the learned addresses for which probe fails. It probes them
+// concurrently.
 func (b *brokers) reachable(probe func(addr string) error) []string {
 	urls := b.all()
 	var wg sync.WaitGroup
@@ -126,18 +132,18 @@ func (b *brokers) hostName() string {
 	return ""
 }
 
-// trust returns c, which may be nil, for connections to these brokers. A broker that another one named by
-// its IP address rarely has a certificate for that. So each may prove any host that this process knows
-// as a broker's.
+// tlsConfig returns a configuration for connecting to these brokers, based on c, which may be nil. A broker
+// that is advertised by IP address rarely has a certificate for that address. So the configuration accepts a
+// certificate for the host of any known broker.
 func (b *brokers) tlsConfig(c *tls.Config, current Certificates) *tls.Config {
 	if c == nil {
 		c = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
 	if c.InsecureSkipVerify || c.ServerName != "" || c.VerifyConnection != nil || c.VerifyPeerCertificate != nil {
-		return c // The caller has rules of its own.
+		return c // The caller verifies servers in its own way.
 	}
 	c = c.Clone()
-	c.InsecureSkipVerify = true // VerifyConnection does all that this leaves out.
+	c.InsecureSkipVerify = true // VerifyConnection checks the chain and the host name instead.
 	c.VerifyConnection = func(s tls.ConnectionState) error {
 		intermediates := x509.NewCertPool()
 		for _, cert := range s.PeerCertificates[1:] {
@@ -159,8 +165,8 @@ func (b *brokers) tlsConfig(c *tls.Config, current Certificates) *tls.Config {
 	return c
 }
 
-// isNamed returns nil if the certificate is for that name or for any of the brokers. Otherwise it returns
-// why not.
+// verifyHostname returns nil if cert is valid for name or for the host of any known broker. Otherwise it
+// returns the first mismatch.
 func (b *brokers) verifyHostname(cert *x509.Certificate, name string) (err error) {
 	hosts := []string{name}
 	for _, one := range b.all() {
@@ -181,19 +187,19 @@ func (b *brokers) verifyHostname(cert *x509.Certificate, name string) (err error
 	return err
 }
 
-// meet learns the brokers in the list of conn: those that the current one has named, and those that
-// accepted connections at the last recall.
+// recordBrokers remembers the brokers in the server pool of conn: those that the current broker has
+// advertised, and those that the last refreshServerPool found reachable.
 func (n *NATS) recordBrokers(conn *nats.Conn) {
-	if !n.isBackup { // Its list has only the address that it was given.
+	if !n.isBackup { // The pool of a backup connection has only the one address that it dialed.
 		n.brokers.learn(time.Now(), conn.Servers())
 	}
 }
 
-// recall is called when nobody in the list of conn can be reached. It has conn try the given addresses,
-// and all learned ones that accept connections. nats.go would wait for each silent address in turn, and
-// the addresses of former pods are silent.
+// refreshServerPool is called when no broker in the pool of conn can be reached. It sets the pool to the
+// given addresses and the learned ones that accept connections. It probes them first because nats.go would
+// wait for each silent address in turn, and the addresses of former pods are silent.
 func (n *NATS) refreshServerPool(conn *nats.Conn, attempt int) {
-	if attempt == 1 { // The list is still as it was at the loss.
+	if attempt == 1 { // The pool is still as it was when the connection was lost.
 		n.recordBrokers(conn)
 	}
 	d := net.Dialer{Timeout: min(time.Duration(attempt)*probeTimeoutStep, connectTimeout)}
@@ -205,7 +211,7 @@ func (n *NATS) refreshServerPool(conn *nats.Conn, attempt int) {
 		return tcp.Close()
 	})
 	if len(pool) == len(n.brokers.given) && len(pool) == len(conn.Servers()) {
-		return // It has the given ones, and no others.
+		return // The pool already holds exactly the given addresses.
 	}
 	if err := conn.SetServerPool(pool); err != nil && !n.closing.Load() {
 		n.log.Warn("forgotten brokers are not tried", slog.String("error", address.Hide(err.Error())))

@@ -10,26 +10,26 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// denials are what the server refused this user, for lack of permission or because there are too many
-// subscriptions. It reports each only once, long after the act seemed to succeed. So they are kept for
-// as long as the connection lasts.
+// denials records the operations that the server refused, for lack of permission or because there are too
+// many subscriptions. The server reports each only once, after the call has already returned nil. So the
+// errors are kept for as long as the connection lasts.
 type denials struct {
 	mu        sync.Mutex       // guards all below
-	subscribe error            // the first subscription that it denied, or nil
-	publish   error            // the first publish, or nil
-	system    map[string]error // by subject: questions to the server that we can do without
+	subscribe error            // the first denied subscription, or nil
+	publish   error            // the first denied publish, or nil
+	system    map[string]error // denials of $SYS subjects, by subject; the bus works without these
 }
 
-// systemSubjects are the server's own. The operator decides who may use them, and our code works
-// without them.
+// systemSubjects is the prefix of the server's own subjects. The operator decides who may use them, and
+// Tandem works without them.
 const systemSubjects = "$SYS."
 
-// take records err if it is a denial. The protocol has only a text for it: Permissions Violation
-// for Publish to "subject", or for Subscription to.
+// record stores err if it is a denial. It parses the text, which is all that the protocol provides:
+// Permissions Violation for Publish to "subject", or for Subscription to "subject".
 //
-// A broker may allow a connection to answer only the requests that came by it. If the connection
-// moves to another broker, answers to earlier requests are denied. The requests will be repeated,
-// so this is not an error.
+// moved says that the connection has reconnected before. A broker may let a connection answer only the
+// requests that it received itself, so answers to earlier requests are then denied. Those requests will be
+// repeated, so record ignores such denials.
 func (d *denials) record(err error, moved bool) {
 	if errors.Is(err, nats.ErrMaxSubscriptionsExceeded) {
 		d.mu.Lock()
@@ -58,18 +58,18 @@ func (d *denials) record(err error, moved bool) {
 	}
 }
 
-// renew forgets the denials of a connection that has ended. The next one gets its own: it makes all
-// subscriptions again.
+// reset forgets the denials of a connection that has ended. The next connection renews all subscriptions, so
+// the server denies them again if the cause remains.
 func (d *denials) reset() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.subscribe, d.publish = nil, nil
 }
 
-// Denied returns the first subscription that the server denied this user, or else the first
-// publish, or that the server allows only small messages, or nil. The error names the subject or the
-// setting. The bus works, but this process cannot hear or say what it should, so it is not ready.
-// Denials of $SYS subjects do not count.
+// Denied returns an error if the server restricts this process too much for it to be ready, although the bus
+// works. The error is the first denied subscription, or else the first denied publish, or else that the
+// server allows only small messages. It names the subject or the setting. Denials of $SYS subjects do not
+// count.
 func (n *NATS) Denied() error {
 	n.denials.mu.Lock()
 	defer n.denials.mu.Unlock()

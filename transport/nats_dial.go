@@ -28,17 +28,17 @@ const (
 	pingInterval   = 2 * time.Second
 	pingsMissed    = 2
 	connectTimeout = time.Second
-	loginTimeout   = 2200 * time.Millisecond // of a connection, until the server has accepted the login; servers allow 2 seconds
+	loginTimeout   = 2200 * time.Millisecond // until the server has accepted the login; servers allow 2 seconds
 	writeTimeout   = 2 * time.Second
-	sendTimeout    = 4 * time.Second // until the other side's system has acknowledged, where that can be set
+	sendTimeout    = 4 * time.Second // until the broker's kernel acknowledges sent data; Linux only
 
-	dialWait        = 250 * time.Millisecond // between the first attempts
+	dialWait        = 250 * time.Millisecond // the pause between attempts in Dial
 	reconnectJitter = 100 * time.Millisecond
-	leaveJitter     = 500 * time.Millisecond // within which all clients of a broker that shuts down move to others
+	leaveJitter     = 500 * time.Millisecond // spreads the moves of all clients of a broker that shuts down
 
-	dialTimeout  = 5 * time.Second // if ctx has no deadline
-	flushTimeout = 5 * time.Second // likewise
-	closeTimeout = time.Second
+	dialTimeout  = 5 * time.Second // for Dial, if ctx has no deadline
+	flushTimeout = 5 * time.Second // for Flush, if ctx has no deadline
+	closeTimeout = time.Second     // for the flush in Close
 )
 
 // A DialConfig says which NATS server to use, and with which credentials. The zero DialConfig uses
@@ -59,10 +59,10 @@ type DialConfig struct {
 	// Certificates adds authorities and a certificate that may change. The authorities are not used if
 	// TLS has rules of its own to check servers. If nil, only TLS counts.
 	Certificates Certificates
-	// Queue is how many messages wait while the connection takes none, up to 64 MiB together. With
-	// a queue, Publish never waits: if the queue is full, the error is [fault.ErrBusy]. Messages in
-	// the queue are dropped if the connection turns out to be dead. Request waits no longer than
-	// its ctx. If zero, nothing is queued, and both may wait for seconds.
+	// Queue is how many messages wait while the connection is stalled, up to 64 MiB together. With a queue,
+	// Publish never waits: if the queue is full, the error is [fault.ErrBusy]. Messages in the queue are
+	// dropped if the connection turns out to be dead. Request waits no longer than its ctx. If zero, nothing
+	// is queued, and both may wait for seconds.
 	Queue int
 	// Logger gets lost and restored connections, and errors that have no caller. If nil, nothing is
 	// logged.
@@ -85,7 +85,9 @@ func (c DialConfig) checkScheme() error {
 			return fmt.Errorf("connect to broker at %s: %q is not a scheme of a NATS server: use nats, tls, tls-first, ws or wss", address.Hide(c.URL), scheme)
 		}
 		u, err := parseAddress(one)
-		if err != nil || u.User == nil && strings.Contains(one, "@") { // A password begins the path, or the error.
+		// An unescaped character in a password makes parsing fail, or turns the rest of the password into a
+		// path.
+		if err != nil || u.User == nil && strings.Contains(one, "@") {
 			return fmt.Errorf("connect to broker at %s: not a valid URL: write special characters in the user name and password as %%XX", address.Hide(c.URL))
 		}
 	}
@@ -112,13 +114,14 @@ func Dial(ctx context.Context, cfg DialConfig) (*NATS, error) {
 	ctx, stop := withDefaultTimeout(ctx, dialTimeout)
 	defer stop()
 	for wasRefused := false; ; {
-		n := &NATS{cfg: cfg, log: cfg.Logger, brokers: newBrokers(cfg.servers())} // Anew, so it knows nothing of a connection that failed.
+		// Each attempt gets a new bus, so that no state of a failed connection remains.
+		n := &NATS{cfg: cfg, log: cfg.Logger, brokers: newBrokers(cfg.servers())}
 		conn, err := nats.Connect(cfg.servers(), n.options(dialer())...)
 		if err == nil {
 			if err = n.start(conn); err == nil {
 				return n, nil
 			}
-			n.closing.Store(true) // So nothing replaces conn from now on.
+			n.closing.Store(true) // Keep NATS.closed from replacing conn.
 			conn.Close()
 			if latest := n.conn.Load(); latest != nil {
 				latest.Close()
@@ -144,7 +147,7 @@ func Dial(ctx context.Context, cfg DialConfig) (*NATS, error) {
 	}
 }
 
-// doubt returns what to check if no attempt to connect had success, and the last one ended with err.
+// connectHint returns advice for the user after all attempts to connect have failed, the last one with err.
 func connectHint(err error) string {
 	op, isNet := errors.AsType[*net.OpError](err)
 	switch {
@@ -161,7 +164,7 @@ func connectHint(err error) string {
 	return "is a NATS server running there?"
 }
 
-// start takes conn into use.
+// start completes the setup of the bus with conn, its first connection.
 func (n *NATS) start(conn *nats.Conn) error {
 	if err := n.syncServerInfo(conn); err != nil {
 		return cmp.Or(conn.LastError(), err) // The server may have said why.
@@ -172,7 +175,8 @@ func (n *NATS) start(conn *nats.Conn) error {
 			return err
 		}
 	}
-	if conn.IsClosed() { // Before it was in use, so that closed did not replace it.
+	// If conn was closed before it was stored, the handler ignored that and did not replace it.
+	if conn.IsClosed() {
 		n.closed(conn)
 	}
 	return nil
@@ -201,13 +205,14 @@ func isFinal(err error) bool {
 	return ok
 }
 
-// isFile reports whether err is about the credentials file. Errors of the network are not, even if
-// they say that something is not permitted.
+// isFileError reports whether err comes from reading the credentials file. It checks the type, because
+// network errors can match fs.ErrPermission, too.
 func isFileError(err error) bool {
 	_, ok := errors.AsType[*fs.PathError](err)
 	return ok
 }
 
+// options returns the nats.go options for a connection of this bus that dials with d.
 func (n *NATS) options(d nats.CustomDialer) []nats.Option {
 	options := []nats.Option{
 		nats.Name(n.cfg.Name),
@@ -219,7 +224,7 @@ func (n *NATS) options(d nats.CustomDialer) []nats.Option {
 		nats.SyncQueueLen(surveyAnswers),
 		nats.CustomReconnectDelay(n.nextReconnectDelay),
 		nats.MaxReconnects(-1),
-		nats.ReconnectBufSize(-1), // A port repeats what was not acknowledged itself.
+		nats.ReconnectBufSize(-1), // Do not buffer while reconnecting: a port resends lost batches itself.
 		nats.IgnoreAuthErrorAbort(),
 		nats.DisconnectErrHandler(n.disconnected),
 		nats.ReconnectHandler(n.reconnected),
@@ -247,7 +252,7 @@ func reconnectDelay(attempt int) time.Duration {
 	return 250*time.Millisecond + rand.N(reconnectJitter)
 }
 
-// patient gives ctx a deadline if it has none.
+// withDefaultTimeout gives ctx a deadline if it has none.
 func withDefaultTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return ctx, func() {}

@@ -12,7 +12,8 @@ import (
 // second earlier than the pings of NATS.
 func dialer() *net.Dialer {
 	return &net.Dialer{Timeout: connectTimeout, Control: func(_, _ string, c syscall.RawConn) error {
-		return c.Control(func(fd uintptr) { // Without it, the pings do.
+		// If the option cannot be set, the pings still notice a dead connection.
+		return c.Control(func(fd uintptr) {
 			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(sendTimeout.Milliseconds()))
 		})
 	}}

@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// minPayload is the size of messages that a broker must allow.
+// minPayload is the smallest max_payload with which a broker is usable.
 const minPayload = 64_000
 
 func tooSmall(size int64) error {
 	return fmt.Errorf("the NATS server allows messages of %d bytes: raise max_payload, of the server or of this user's account, to at least %d", size, minPayload)
 }
 
-// settings are errors of servers, and which setting of the server each is about.
+// limitErrors maps the text of a server's error to the setting that the operator should raise.
 var limitErrors = []struct{ text, setting string }{
 	{"maximum connections exceeded", "max_connections of the server"},
 	{"maximum account active connections exceeded", "max_connections of this user's account"},
@@ -22,7 +22,7 @@ var limitErrors = []struct{ text, setting string }{
 	{"authentication timeout", "timeout in the server's authorization, because its logins take long"},
 }
 
-// settingOf returns the setting that err is about, or "".
+// settingOf returns the server setting whose limit caused err, or "" if there is none.
 func settingOf(err error) string {
 	if err == nil {
 		return ""
@@ -36,7 +36,7 @@ func settingOf(err error) string {
 	return ""
 }
 
-// advise adds to an error of a server which of its settings to raise.
+// withSettingHint adds to a server's error which setting to raise. It returns other errors unchanged.
 func withSettingHint(err error) error {
 	if setting := settingOf(err); setting != "" {
 		return fmt.Errorf("%w (on the NATS server, raise %s)", err, setting)
@@ -44,6 +44,7 @@ func withSettingHint(err error) error {
 	return err
 }
 
-// deafRetry is after what time a bus connects anew that the server has refused a subscription because
-// there were too many. By then the limit may have been raised.
+// resubscribeDelay is how long a bus waits before it reconnects, after the server refused a subscription
+// because there were too many. Reconnecting renews all subscriptions, and the limit may have been raised by
+// then.
 const resubscribeDelay = 10 * time.Second

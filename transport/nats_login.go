@@ -16,10 +16,9 @@ import (
 // A Login proves to the brokers of a cluster who connects. Its methods may be called at the same
 // time.
 type Login interface {
-	// UUID is the uuid of the node or registrar. It is the fingerprint of a key that only this
-	// process has, so a broker can restrict each connection to its own subjects without a list of
-	// nodes. Answers for this connection arrive on subjects that begin with _INBOX and the uuid. No
-	// other node can hear them.
+	// UUID is the uuid of the node or registrar. It is the fingerprint of a key that only this process has,
+	// so a broker can restrict each connection to its own subjects without a list of nodes. Answers for this
+	// connection arrive on subjects that begin with _INBOX and the uuid. No other node can subscribe to them.
 	UUID() identity.UUID
 	// Statement is the text that the signature proves.
 	Statement() string
@@ -45,8 +44,8 @@ type signError struct{ err error }
 func (e *signError) Error() string { return e.err.Error() }
 func (e *signError) Unwrap() error { return e.err }
 
-// credentials appends to options what this user needs to connect. What the URL or
-// a file says counts more than a Login: then the broker is not the cluster's own.
+// credentials appends the options for TLS and authentication. A credentials file or a user in the URL takes
+// precedence over a Login, because it means that the broker is not one of the cluster's own.
 func (c DialConfig) credentials(options ...nats.Option) []nats.Option {
 	if c.TLS != nil {
 		options = append(options, nats.Secure(c.TLS))
@@ -60,7 +59,7 @@ func (c DialConfig) credentials(options ...nats.Option) []nats.Option {
 	return append(options,
 		nats.CustomInboxPrefix(InboxPrefix+c.Login.UUID().String()),
 		nats.TokenHandler(c.Login.Statement),
-		// Nothing is signed without a JWT, which servers like ours drop, unread.
+		// nats.go signs the nonce only if there is a JWT. Embedded brokers ignore this placeholder.
 		nats.UserJWT(func() (string, error) { return "none", nil }, func(nonce []byte) ([]byte, error) {
 			signature, err := c.Login.Sign(nonce)
 			if err != nil {
@@ -81,7 +80,7 @@ func (c DialConfig) hasUser() bool {
 	return false
 }
 
-// refused adds to err what the user should check when a broker rejects this process.
+// explainRefusal adds to err what the user should check when a broker rejects this process.
 func (c DialConfig) explainRefusal(err error) error {
 	switch {
 	case !isFinal(err) || errors.As(err, new(*signError)):
@@ -96,14 +95,16 @@ func (c DialConfig) explainRefusal(err error) error {
 	return fmt.Errorf("%w: %w (the keys or credentials of this process are not those of the cluster)", ErrRefused, err)
 }
 
-// refusedWait is the pause between attempts to connect after a rejection. Hurrying does not help.
+// refusedWait is the pause between attempts to connect after a rejection. Faster attempts would only be
+// rejected again.
 const refusedWait = 2 * time.Second
 
-// waitAgain returns how long to wait before an attempt to reconnect; the first one is number 1. All
-// brokers that nats.go has in its list have been tried, so it adds those that this bus knows. The
-// first attempts come soon in any case: a broker that has dropped a key disconnects clients that
-// used it, and accepts their next key. If the broker still rejects this process, that is logged
-// once. Attempts go on for ever, since new keys may be on their way.
+// nextReconnectDelay is called by nats.go after it has tried every broker in its pool. It refreshes the pool,
+// and returns how long to wait before the next attempt. Attempts are numbered from 1.
+//
+// The first attempts come soon even after a rejection, because a broker that has dropped a key disconnects
+// the clients that used it, but accepts their next key. If the broker still rejects this process, that is
+// logged once and attempts slow down. They never stop, since new keys may be on their way.
 func (n *NATS) nextReconnectDelay(attempt int) time.Duration {
 	n.skip.Store(nil)
 	lost := n.lost.Load()
@@ -122,6 +123,7 @@ func (n *NATS) nextReconnectDelay(attempt int) time.Duration {
 	return reconnectDelay(attempt)
 }
 
+// reportRefusal makes err the reason why the bus is down and logs it, unless it is the reason already.
 func (n *NATS) reportRefusal(err error) {
 	err = fmt.Errorf("%w: %w", ErrDisconnected, n.cfg.explainRefusal(err))
 	n.mu.Lock()

@@ -13,9 +13,9 @@ import (
 // maxQueueSize is how many bytes wait in a queue.
 const maxQueueSize = 64 << 20
 
-// A queue publishes in the background, in order, so that publishers do not wait for a connection
-// that takes nothing. nats.go would make them wait for seconds, because it writes to the network
-// while it holds a lock that everything else needs.
+// A queue publishes in the background, in order, so that publishers do not wait for a stalled connection.
+// nats.go would make them wait for seconds, because it writes to the network while it holds a lock that
+// everything else needs.
 type queue struct {
 	messages chan queued  // if it is full, put refuses new ones
 	size     atomic.Int64 // bytes that wait, up to maxQueueSize
@@ -24,14 +24,15 @@ type queue struct {
 	wg       sync.WaitGroup
 }
 
-// A queued message waits to be published. If settled is set, it is no message: settled is closed
-// when all messages before it have been published.
+// A queued is a message that waits to be published. If settled is not nil, it is only a marker for flush: the
+// channel is closed when all earlier messages have been published.
 type queued struct {
 	subject, reply string
 	data           []byte
 	settled        chan<- struct{}
 }
 
+// newQueue returns a queue for size messages, and starts the goroutine that passes them to publish.
 func newQueue(size int, publish func(subject, reply string, data []byte) error, log *slog.Logger) *queue {
 	q := &queue{messages: make(chan queued, size), done: make(chan struct{})}
 	q.wg.Go(func() {
@@ -67,7 +68,8 @@ func (q *queue) put(m queued) error {
 	return fmt.Errorf("%w: %d messages of %d bytes wait for the connection to take them", fault.ErrBusy, len(q.messages), size)
 }
 
-// wait queues a message as soon as there is room, unless ctx is done before.
+// putWait queues a message as soon as there is room, unless ctx is done or the queue is closed first. Unlike
+// put, it does not enforce maxQueueSize.
 func (q *queue) putWait(ctx context.Context, m queued) error {
 	q.size.Add(int64(len(m.data)))
 	var err error
@@ -83,7 +85,7 @@ func (q *queue) putWait(ctx context.Context, m queued) error {
 	return err
 }
 
-// settle waits until all queued messages have been published, or ctx is done.
+// flush waits until all queued messages have been published, or ctx is done.
 func (q *queue) flush(ctx context.Context) error {
 	settled := make(chan struct{})
 	if err := q.putWait(ctx, queued{settled: settled}); err != nil {

@@ -14,19 +14,19 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 )
 
-// attachments are the subscriptions and services of a bus. nats.go renews them when it connects
-// again. But it closes a connection for good after an error of the server that it does not know,
-// such as a message that has become too large. Then they move to a new connection.
+// attachments are the subscriptions and services of a bus. nats.go renews them when it reconnects. But it
+// closes a connection for good after a server error that it does not know, such as one about a message that
+// has become too large. The bus then opens a new connection and attaches them there.
 type attachments struct {
 	mu      sync.Mutex // guards all below, and is held while something is attached
 	all     map[*attachment]bool
-	renewed time.Time // when they last moved
+	renewed time.Time // when the connection was last replaced
 }
 
-// An attachment can be made on any connection.
+// An attachment is a subscription or service that can be set up again on a new connection.
 type attachment struct {
 	attach func(*nats.Conn) (detach func(), err error)
-	detach func() // from the current connection; nil: it failed there
+	detach func() // removes it from the current connection; nil if attach failed there
 }
 
 // attach calls f with the connection, and again with each that replaces it. detach may be called
@@ -53,8 +53,8 @@ func (n *NATS) attach(f func(*nats.Conn) (detach func(), err error)) (detach fun
 	}, nil
 }
 
-// closed is called when a connection has been closed for good. If that was not this process's
-// wish, a new one takes its place, which tries to connect for as long as the bus lives.
+// closed is called by nats.go when a connection has been closed for good. Unless the bus is closing or is a
+// backup, it opens a replacement, which keeps trying to connect for as long as the bus lives.
 func (n *NATS) closed(old *nats.Conn) {
 	n.attached.mu.Lock()
 	defer n.attached.mu.Unlock()
@@ -71,7 +71,8 @@ func (n *NATS) closed(old *nats.Conn) {
 	gated := &gatedDialer{Dialer: dialer()}
 	conn, err := nats.Connect(n.cfg.servers(), append(n.options(gated), nats.RetryOnFailedConnect(true), nats.ConnectHandler(n.reconnected))...)
 	if err != nil {
-		n.log.Error("BUG: no connection replaces the one that ended", slog.Any("error", err)) // Dial has checked all options.
+		// Connect can fail here only for invalid options, and Dial has checked them.
+		n.log.Error("BUG: no connection replaces the one that ended", slog.Any("error", err))
 		return
 	}
 	n.isFlapping.Store(time.Since(n.attached.renewed) < 2*refusedWait)
@@ -84,13 +85,13 @@ func (n *NATS) closed(old *nats.Conn) {
 		}
 	}
 	gated.isOpen.Store(true)
-	if n.closing.Load() { // Close may have closed the old one.
+	if n.closing.Load() { // A concurrent Close may have seen only the old connection.
 		conn.Close()
 	}
 }
 
-// A door lets nobody through until it is open. So nats.Connect returns at once, and its connection
-// is ready for use before it connects.
+// A gatedDialer fails every dial until isOpen is set. That makes nats.Connect return at once, so that
+// subscriptions can be attached before the connection is established.
 type gatedDialer struct {
 	*net.Dialer
 	isOpen atomic.Bool

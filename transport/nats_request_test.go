@@ -31,7 +31,8 @@ func TestNATS_whereAnswersComeCannotBeGuessed(t *testing.T) {
 			var places []string
 			for len(places) < 3 {
 				ask(bus)
-				place := strings.TrimSuffix(strings.TrimSuffix(await(t, heard, "an answer"), ".c"), ".l") // Of a survey.
+				// A survey adds one of these suffixes to its reply subject.
+				place := strings.TrimSuffix(strings.TrimSuffix(await(t, heard, "an answer"), ".c"), ".l")
 				if !slices.Contains(places, place) {
 					places = append(places, place)
 				}

@@ -31,14 +31,15 @@ type ServiceConfig struct {
 	Endpoints map[string]func(data []byte) ([]byte, error)
 }
 
-// Serve makes this connection an instance of a NATS micro service. It answers $SRV.PING, INFO and
-// STATS. Each request is answered by one instance of that name. stop ends the service and may be
-// called twice; after it returns, an endpoint may still be running once. Use a connection of its
-// own, so that nothing else waits behind requests from outside.
+// Serve makes this connection an instance of a NATS micro service. It answers $SRV.PING, INFO and STATS. Each
+// request is answered by one instance of that name. stop ends the service and may be called twice; after it
+// returns, one call of each endpoint may still be running. Use a connection of its own, so that nothing else
+// waits behind requests from outside.
 func (n *NATS) Serve(cfg ServiceConfig) (stop func(), err error) {
 	return n.attach(func(conn *nats.Conn) (func(), error) { return n.serve(conn, cfg) })
 }
 
+// serve starts the service on one connection.
 func (n *NATS) serve(conn *nats.Conn, cfg ServiceConfig) (stop func(), err error) {
 	s, err := micro.AddService(conn, micro.Config{
 		Name: cfg.Name, Version: cfg.Version, Description: cfg.Description, Metadata: cfg.Metadata,
@@ -52,16 +53,18 @@ func (n *NATS) serve(conn *nats.Conn, cfg ServiceConfig) (stop func(), err error
 	group := s.AddGroup(cfg.Prefix)
 	for _, name := range slices.Sorted(maps.Keys(cfg.Endpoints)) {
 		if err := group.AddEndpoint(name, n.endpoint(cfg.Endpoints[name])); err != nil {
-			_ = s.Stop() // It is the start that failed.
+			_ = s.Stop() // The error of AddEndpoint is the one to report.
 			return nil, n.wrap("serve", cfg.Prefix+"."+name, 0, err)
 		}
 	}
 	return func() { _ = s.Stop() }, nil // It fails only without a connection.
 }
 
+// endpoint adapts answer to a handler that replies with its result or its error.
 func (n *NATS) endpoint(answer func(data []byte) ([]byte, error)) micro.Handler {
 	return micro.HandlerFunc(func(r micro.Request) {
-		isOurs := strings.HasPrefix(r.Reply(), "tandem.") // Other tools may choose any reply subject.
+		// Check only reply subjects of the cluster. Outside clients may choose any other.
+		isOurs := strings.HasPrefix(r.Reply(), "tandem.")
 		if isOurs && n.allowedReply(r.Subject(), r.Reply()) == "" || !n.handlers.enter() {
 			return
 		}
@@ -76,7 +79,7 @@ func (n *NATS) endpoint(answer func(data []byte) ([]byte, error)) micro.Handler 
 		if err != nil {
 			err = r.Error(codeOf(err), err.Error(), nil)
 		}
-		if err != nil { // The client is gone, or the connection.
+		if err != nil { // The client or the connection is gone.
 			n.log.Debug("request not answered", slog.String("subject", r.Subject()), slog.String("error", err.Error()))
 		}
 	})

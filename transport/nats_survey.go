@@ -12,23 +12,22 @@ import (
 )
 
 const (
-	connzSubject  = "$SYS.REQ.ACCOUNT.PING.CONNZ" // Each server answers with its connections of this account.
-	routezSubject = "$SYS.REQ.SERVER.PING.ROUTEZ" // Each server answers with the servers that it is linked to.
+	connzSubject  = "$SYS.REQ.ACCOUNT.PING.CONNZ" // each server answers with its connections of this account
+	routezSubject = "$SYS.REQ.SERVER.PING.ROUTEZ" // each server answers with its routes to other servers
 
-	surveyTimeout = 300 * time.Millisecond
-	surveyPage    = 64              // connections in one answer
-	surveyAnswers = 1024            // that wait to be read; more are dropped, and nothing is known
-	serverTTL     = 5 * time.Minute // for which a server that has answered is expected to
+	surveyTimeout = 300 * time.Millisecond // how long Holds waits for answers
+	surveyPage    = 64                     // the most connections in one answer
+	surveyAnswers = 1024                   // the most unread answers; beyond that, the result is unknown
+	serverTTL     = 5 * time.Minute        // how long a server that has answered is expected to answer again
 )
 
-// Holds reports whether a connection of this account, on any server, subscribes to exactly that
-// subject. Patterns do not count, since those who only listen in answer nobody. That nobody
-// subscribes is known only if every server has reported all of its connections before ctx is done,
-// or within 300 ms.
+// Holds reports whether a connection of this account, on any server, subscribes to exactly that subject.
+// Patterns do not count, since their subscribers only observe and do not answer. A negative result is known
+// only if every server has reported all of its connections before ctx is done, or within 300 ms.
 //
-// Each server that answers names the servers that it has routes to, and those must answer as well.
-// Servers other than those of package broker rarely allow that question. Then all servers that have
-// answered within the last five minutes must answer again, so the first call knows nothing.
+// Each server that answers names the servers that it has routes to, and those must answer as well. Servers
+// other than those of package broker rarely allow that question. Then all servers that have answered within
+// the last five minutes must answer again, so the first call cannot give a known negative result.
 func (n *NATS) Holds(ctx context.Context, subject string) (holds, known bool) {
 	ctx, stop := context.WithTimeout(ctx, surveyTimeout)
 	defer stop()
@@ -43,6 +42,7 @@ func (n *NATS) Holds(ctx context.Context, subject string) (holds, known bool) {
 	case !errors.Is(err, errNoRouteInfo) && len(s.linked) > 0:
 		return false, false
 	}
+	// The routes are unknown, so require a complete answer from each server that answered recently.
 	for _, server := range before {
 		if !s.complete[server] {
 			return false, false
@@ -51,10 +51,11 @@ func (n *NATS) Holds(ctx context.Context, subject string) (holds, known bool) {
 	return false, len(before) > 0
 }
 
-// errAccountOnly says that the servers do not name each other.
+// errNoRouteInfo means that the servers do not answer the request for their routes.
 var errNoRouteInfo = errors.New("no account of the servers")
 
-// take asks the servers until s is finished.
+// runSurvey asks all servers for their routes and connections, and adds the answers to s until s is finished
+// or ctx is done.
 func (n *NATS) runSurvey(ctx context.Context, s *survey) error {
 	conn := n.conn.Load()
 	inbox := newInbox(conn)
@@ -96,7 +97,8 @@ func (n *NATS) runSurvey(ctx context.Context, s *survey) error {
 	return nil
 }
 
-// remember adds servers to those that have answered, and returns those that had answered before.
+// remember records that servers have answered now. It returns the servers that had answered within serverTTL
+// before this call.
 func (n *NATS) remember(servers map[string]bool) (before []string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -112,13 +114,13 @@ func (n *NATS) remember(servers map[string]bool) (before []string) {
 	return before
 }
 
-// A survey collects the answers of all servers to one question.
+// A survey collects the answers of all servers to the question whether subject has a subscriber.
 type survey struct {
 	subject  string
-	holds    bool
-	pages    map[string]int      // by server: how many connections it has shown, page after page
-	complete map[string]bool     // servers that have shown all
-	linked   map[string][]string // by server: those that it has routes to
+	holds    bool                // a subscriber was found
+	pages    map[string]int      // by server: how many connections it has listed so far
+	complete map[string]bool     // by server: whether it has listed all its connections
+	linked   map[string][]string // by server: the servers that it has routes to
 }
 
 // request asks for a page of the connections that subscribe to the subject, or to a pattern that
@@ -133,8 +135,8 @@ func (s *survey) request(offset int) []byte {
 	return data
 }
 
-// takePage adds one page of a server's connections. If the page before is missing, the page is
-// skipped and the server stays incomplete.
+// addPage adds one page of a server's connections. If the page before is missing, the page is skipped and the
+// server stays incomplete.
 func (s *survey) addPage(data []byte) {
 	var page struct {
 		Server struct {
@@ -161,8 +163,8 @@ func (s *survey) addPage(data []byte) {
 	s.complete[server] = shown < surveyPage
 }
 
-// deepest returns the offset of the next page that some server has, or 0 if all have shown
-// everything.
+// nextOffset returns the highest offset at which a server has more connections to list, or 0 if all lists are
+// complete.
 func (s *survey) nextOffset() (offset int) {
 	for server, shown := range s.pages {
 		if !s.complete[server] {
@@ -172,7 +174,7 @@ func (s *survey) nextOffset() (offset int) {
 	return offset
 }
 
-// takeLinks adds the servers that one server is linked to.
+// addRoutes records the servers that one server has routes to.
 func (s *survey) addRoutes(data []byte) {
 	var links struct {
 		Server struct {

@@ -17,25 +17,26 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// Certificates may be replaced while a bus lives, so it asks for them at every handshake. The methods
-// may be called at the same time.
+// Certificates supplies TLS certificates that may change while a bus lives. The bus asks for them at every
+// handshake. The methods may be called at the same time.
 type Certificates interface {
-	// Roots returns the authorities that count, or nil for those of [DialConfig.TLS].
+	// Roots returns the trusted authorities, or nil for those of [DialConfig.TLS].
 	Roots() *x509.CertPool
 	// Certificate returns what to show to a server that asks for a certificate, or nil.
 	Certificate() *tls.Certificate
 }
 
-// schemeFirst is for servers with handshake_first. They say nothing before the handshake, so a client
-// cannot tell them from a slow server.
+// schemeTLSFirst is the URL scheme for servers with handshake_first. They send nothing before the TLS
+// handshake, so a client cannot tell them from a slow server.
 const schemeTLSFirst = "tls-first"
 
-// servers returns the URL as nats.go knows it.
+// servers returns the URL for nats.go, which does not know schemeTLSFirst.
 func (c DialConfig) servers() string {
 	return strings.ReplaceAll(c.URL, schemeTLSFirst+"://", "tls://")
 }
 
-// encrypt is an option that completes the settings for TLS. It must be the last one.
+// configureTLS is a nats.Option that completes the settings for TLS. It must be the last option, because it
+// builds on the others.
 func (n *NATS) configureTLS(o *nats.Options) error {
 	o.TLSHandshakeFirst = n.cfg.servers() != n.cfg.URL
 	current := n.cfg.Certificates
@@ -79,7 +80,7 @@ func (d optionalTLSDialer) Dial(network, addr string) (net.Conn, error) {
 	return &optionalTLSConn{Conn: conn, config: config}, nil
 }
 
-// maxGreeting is the size in bytes of the longest INFO line that a server may begin with.
+// maxInfoLine is the size in bytes of the longest INFO line that a server may begin with.
 const maxInfoLine = 1 << 20
 
 // An optionalTLSConn reads the server's greeting in its first Read, and starts TLS if the greeting requires

@@ -18,38 +18,44 @@ type Class uint8
 
 // The classes of frames. There is no order between them: each has a subject of its own.
 const (
-	Control Class = iota // few and small: never waits for room, and overtakes data
-	Data                 // as many as the network takes: waits for room
+	// Control is for frames that are few and small, such as cancels. They overtake data, and sending them
+	// never waits for room.
+	Control Class = iota
+	// Data is for bulk frames. Sending them waits while the queue for the peer is full.
+	Data
 )
 
 const (
 	defaultGrace = 10 * time.Second
-	maxGrace     = 100 * 365 * 24 * time.Hour // Twice as much does not overflow.
 
-	// closeGrace is how long Close goes on sending what was accepted before.
+	// maxGrace keeps 2*grace, which the table computes, from overflowing.
+	maxGrace = 100 * 365 * 24 * time.Hour
+
+	// closeGrace limits how long Close keeps publishing the frames that were accepted before it.
 	closeGrace = time.Second
 )
 
-// A Receiver gets what arrives at a [Port]. The port calls its methods from several goroutines at
-// the same time: for each connection one per class and one for Unreachable, and its writer. For each peer, calls of
-// Receive and of a Lost that the peer caused come one at a time. The methods must not block, and
-// must not close the port or its bus.
+// A Receiver gets what arrives at a [Port].
+//
+// The port calls its methods from several goroutines at the same time: from its writer, and for each
+// connection from one goroutine per class and one for Unreachable. For each peer, calls of Receive and of a
+// Lost that the peer caused come one at a time. The methods must not block, and must not close the port or
+// its bus.
 type Receiver interface {
 	// Receive gets a frame from a node. The frames of one node and class arrive once and in the
 	// order in which they were sent. The frame belongs to the receiver.
 	Receive(from identity.UUID, class Class, frame []byte)
-	// Unreachable reports that nobody subscribed where a control frame for node was sent. The node
-	// has ended, is cut off, or is so new that the broker here does not know it yet. The frame is
-	// sent again until the link is lost.
+	// Unreachable reports that the broker found no subscriber for a control frame sent to node. The node has
+	// ended, is cut off, or is so new that this node's broker does not know it yet. The frame is sent again
+	// until the link is lost.
 	Unreachable(node identity.UUID)
-	// Lost reports that frames between this node and another are missing for good, and why. The
-	// node has acknowledged nothing for [PortConfig.Grace], or it has dropped or forgotten what it
-	// had sent to this one. If the two have no version of the wire in common, the error is a
-	// [*fault.Incompatible]. Whatever Receive gets from the node after this call was sent after the
-	// loss.
+	// Lost reports that frames between this node and another are missing for good, and why. The node has
+	// acknowledged nothing for [PortConfig.Grace], or it has dropped or forgotten what it had sent to this
+	// one. If the two have no protocol version in common, the error is a [*fault.Incompatible]. Whatever
+	// Receive gets from the node after this call was sent after the loss.
 	//
-	// The port tells the other node by itself, so Lost must not call Forget: two nodes that
-	// answered each other's losses in that way would never stop.
+	// The port tells the other node by itself, so Lost must not call Forget: two nodes that answered each
+	// other's losses in that way would never stop.
 	Lost(node identity.UUID, err error)
 }
 
@@ -60,7 +66,7 @@ type PortConfig struct {
 	// Grace is how long a node may leave everything unacknowledged before the link to it is lost. A
 	// slow node that acknowledges something is not lost. If zero, it is 10 seconds.
 	Grace time.Duration
-	// Versions are the versions of the wire that the node speaks. If zero, they are those of this
+	// Versions are the versions of the wire protocol that the node speaks. If zero, they are those of this
 	// release. Tests set others.
 	Versions Versions
 }
@@ -74,32 +80,39 @@ type Port struct {
 	receiver    Receiver
 	versions    Versions
 	unsubscribe []func()
-	readers     callbackGate
-	reading     [2]sync.Mutex // by class: held by its reader, which is that of the bus or of a road
-	recent      [2]*peer      // by class: the peer heard last; guarded by reading
-	writer      sync.WaitGroup
-	work        chan struct{} // wakes the writer; has room for one
-	timer       *time.Timer   // wakes the writer when something is due
-	seat        quiet.Seat    // for the writer, after Soon
-	backups     backups
+	readers     callbackGate // shut by Close, so that the receiver is not called afterwards
+
+	// reading serializes the readers of each class. The bus, backup connections and direct connections may
+	// all deliver batches at the same time.
+	reading [2]sync.Mutex
+
+	// recent caches the last sender of each class, which saves a lookup under mu. It is guarded by reading.
+	recent [2]*peer
+
+	writer  sync.WaitGroup // waits for writeLoop
+	work    chan struct{}  // wakes the writer; has a buffer of one
+	timer   *time.Timer    // wakes the writer when something is due
+	seat    quiet.Seat     // where the writer sleeps after Soon was called
+	backups backups
 
 	framesIn, batchesIn, malformed, unreachable, restored atomic.Uint64
 
-	isIdle atomic.Bool // nobody is publishing, and the writer sleeps
+	// isIdle is set while the writer sleeps and no goroutine is publishing. Push reads it without locking mu.
+	isIdle atomic.Bool
 
 	mu                sync.Mutex // guards all below
 	table             *table
-	direct            *direct      // nil: all goes by the bus
-	timerAt           time.Time    // when the timer fires; zero if it does not
-	isAsleep          bool         // the writer waits for work
+	direct            *direct      // nil until OpenDirect is called
+	timerAt           time.Time    // when timer fires; zero if it is not set
+	isAsleep          bool         // the writer is waiting for work
 	wasSoon           bool         // Soon was called since the writer last fell asleep
-	ticket            quiet.Ticket // with which the writer sleeps
-	isPublishing      bool         // a goroutine is publishing; no other may
+	ticket            quiet.Ticket // the sleeping writer's claim on seat, or zero
+	isPublishing      bool         // a goroutine is in publish; only one may be at a time
 	publishedAt       time.Time    // when the last publish ended
 	framesInAtPublish uint64       // framesIn when the last publish began
-	isBusClosed       bool         // the bus has been closed
-	closed            bool
-	deadline          time.Time // when closed: after it, the rest is dropped
+	isBusClosed       bool         // the last publish failed with fault.ErrClosed
+	closed            bool         // Close has been called
+	deadline          time.Time    // set by Close; frames that are unpublished by then are dropped
 }
 
 // Stats counts what a [Port] has done since Listen.
@@ -117,10 +130,10 @@ type Stats struct {
 	// AcksSent counts acknowledgments that were sent alone, because there was no batch to carry
 	// them.
 	AcksSent uint64
-	// Malformed counts dropped messages: those that are no batches, and those in a version that
-	// this node does not speak.
+	// Malformed counts dropped messages: those that are not valid batches, and those in a version that this
+	// node does not speak.
 	Malformed uint64
-	// Refused counts batches of new nodes for which there was no room.
+	// Refused counts batches of new peers that were dropped because the table of peers was full.
 	Refused uint64
 	// Unreachable counts the calls of Receiver.Unreachable.
 	Unreachable uint64
@@ -165,6 +178,7 @@ func (c PortConfig) Listen(bus Bus, self identity.UUID, receiver Receiver) (*Por
 	return p, nil
 }
 
+// subscribe registers the port for its three subjects, and for the bus's notice that it has reconnected.
 func (p *Port) subscribe(realm string) error {
 	subscribe := func(subject string, handle func(subject, reply string, data []byte)) error {
 		unsubscribe, err := p.bus.Subscribe(subject, "", handle)
@@ -190,8 +204,8 @@ func (p *Port) MaxFrame() int { return p.bus.MaxPayload() - batchHeader - frameH
 // short absences.
 func (p *Port) Restored() uint64 { return p.restored.Load() }
 
-// Flush returns when everything that Send accepted before has reached the broker or a road, or was
-// given up. If ctx has no deadline, it waits for 5 seconds at most.
+// Flush returns when everything that Send accepted before has reached the broker or a direct connection, or
+// was given up. If ctx has no deadline, it waits for 5 seconds at most.
 func (p *Port) Flush(ctx context.Context) error {
 	ctx, stop := withDefaultTimeout(ctx, flushTimeout)
 	defer stop()
@@ -221,8 +235,8 @@ func (p *Port) Heard() func() bool {
 	}
 }
 
-// Acknowledged returns when the node has last acknowledged something new, or zero if it has not lately.
-// By then, it heard this node, and this node heard it.
+// Acknowledged returns when node last acknowledged a new batch. At that time, messages got through in both
+// directions. The result is zero if the node has never done so, or if the port has forgotten the node.
 func (p *Port) Acknowledged(node identity.UUID) (at time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -255,7 +269,9 @@ func (p *Port) Close() error {
 	if !p.closed {
 		p.closed = true
 		p.deadline = time.Now().Add(closeGrace)
-		for _, to := range p.table.directPeers { // A broker delivers what it has got, even after this process has ended.
+		// Send the last frames over the bus. Unlike a direct connection, a broker delivers what it has
+		// received even after this process has ended.
+		for _, to := range p.table.directPeers {
 			p.table.detach(time.Now(), to).shutdown()
 		}
 		p.table.wakeSenders()

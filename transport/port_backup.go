@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	maxBackups  = 8                      // Further brokers get no backup connection.
-	probeEvery  = 250 * time.Millisecond // For each peer and backup connection.
-	backupRetry = time.Second            // After a connection has failed.
-	backupIdle  = 30 * time.Second       // Without a failover, the connection is then closed.
+	maxBackups  = 8                      // the most backup connections of a port; further brokers get none
+	probeEvery  = 250 * time.Millisecond // the interval of probes, for each peer and backup connection
+	backupRetry = time.Second            // the minimum pause between two dials of a broker
+	backupIdle  = 30 * time.Second       // a backup connection closes after this long without a failover
 )
 
 // A backupDialer is a bus that can open more connections to its brokers. Ports on other buses have no
@@ -31,33 +31,35 @@ type backupDialer interface {
 // backups are the connections that a port opens for failovers, one to each broker. That includes the
 // broker of the primary connection, because a firewall may have dropped only that connection.
 type backups struct {
-	dialer  backupDialer    // nil: there are none
-	closing context.Context // Of the port, not of a call.
+	dialer  backupDialer    // nil if the bus cannot open backup connections
+	closing context.Context // canceled when the port closes
 	close   context.CancelFunc
 	wg      sync.WaitGroup
 	count   atomic.Int32       // len(all)
 	all     map[string]*backup // by address; guarded by the port's mu
 }
 
-// A backup keeps one connection. Its fields belong to its goroutine.
+// A backup maintains the backup connection to one broker address. Its goroutine, run, owns bus, dialAt and
+// peers.
 type backup struct {
 	port   *Port
 	addr   string
-	wake   chan struct{} // has room for one
-	broker string        // the ID, while it is connected; guarded by the port's mu
+	wake   chan struct{} // signals that a failover has begun; has a buffer of one
+	broker string        // the broker's ID while connected; guarded by the port's mu
 
-	bus    Bus // nil: not connected
-	dialAt time.Time
-	peers  map[identity.UUID]*listener
+	bus    Bus                         // nil while not connected
+	dialAt time.Time                   // the earliest time for the next dial
+	peers  map[identity.UUID]*listener // the peers that bus subscribes to
 }
 
-// A listener is the subscriptions of a backup to the messages of one peer.
+// A listener holds a backup's subscriptions to the messages of one peer.
 type listener struct {
 	unsubscribe []func()
 	probedAt    time.Time
 }
 
-// startBackups puts all backups to work if a failover has begun. p.mu is held.
+// startBackups does nothing unless a failover has begun since its last call. It then starts a backup for each
+// known broker that has none, and wakes all backups. p.mu must be held.
 func (p *Port) startBackups() {
 	if !p.table.needsBackups || p.closed {
 		return
@@ -75,12 +77,12 @@ func (p *Port) startBackups() {
 	for _, b := range s.all {
 		select {
 		case b.wake <- struct{}{}:
-		default: // It has not taken the last signal yet.
+		default: // A signal is already pending.
 		}
 	}
 }
 
-// stop closes all backups and waits for them. The port is closed.
+// stop closes all backups and waits for them. It is called when the port closes.
 func (s *backups) stop() {
 	if s.dialer != nil {
 		s.close()
@@ -99,11 +101,12 @@ func (p *Port) flushBackups(ctx context.Context) {
 	}
 	p.mu.Unlock()
 	for via := range used {
-		_ = via.Flush(ctx) // If it has ended, the primary connection repeats its messages.
+		_ = via.Flush(ctx) // If the connection has ended, its batches are resent on the primary one.
 	}
 }
 
-// arrived tells the table by which connection a message of a peer has come.
+// recordArrival tells the table on which connection a message from a peer arrived. Without backups, which is
+// the usual case, it returns without locking.
 func (p *Port) recordArrival(from identity.UUID, via Bus) {
 	if p.backups.count.Load() == 0 {
 		return
@@ -145,8 +148,8 @@ func (b *backup) run() {
 	}
 }
 
-// work returns the peers that have a failover, and whether one of them needs probes. If there are none
-// and mayRetire is set, it removes b from the port, and ok is false.
+// pendingPeers returns the peers that are in failover, and whether any of them needs probes. If there are
+// none and mayRetire is set, it removes b from the port, and ok is false.
 func (b *backup) pendingPeers(mayRetire bool) (peers map[identity.UUID]*peer, isProbing, ok bool) {
 	p := b.port
 	p.mu.Lock()
@@ -162,8 +165,8 @@ func (b *backup) pendingPeers(mayRetire bool) (peers map[identity.UUID]*peer, is
 	return maps.Clone(p.table.failovers), isProbing, true
 }
 
-// connect tries to connect, unless that is too soon, or the primary connection is trying all brokers
-// anyway.
+// connect dials the broker and subscribes to its no-responders notices. It does nothing before dialAt, or
+// while the primary connection is down, because that connection is then trying all brokers itself.
 func (b *backup) connect() {
 	p := b.port
 	if time.Now().Before(b.dialAt) || p.bus.Err() != nil {
@@ -184,7 +187,8 @@ func (b *backup) connect() {
 	}
 }
 
-// claim reports whether b is the only backup at that broker, which may have several addresses.
+// claim records that b is connected to broker. It returns false if another backup already is, which happens
+// when a broker has several addresses.
 func (b *backup) claim(broker string) bool {
 	b.port.mu.Lock()
 	defer b.port.mu.Unlock()
@@ -202,7 +206,8 @@ func (b *backup) disconnect() {
 	if b.bus == nil {
 		return
 	}
-	_ = b.bus.Close() // The port repeats what is lost. No handler runs afterwards, so no failover picks it again.
+	// The port resends what Close loses. No handler runs after Close, so no failover can pick this bus again.
+	_ = b.bus.Close()
 	p := b.port
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -211,7 +216,7 @@ func (b *backup) disconnect() {
 	b.bus, b.broker, b.peers = nil, "", nil
 }
 
-// serve listens to exactly these peers, and sends the probes that are due.
+// serve makes the connection subscribe to exactly these peers, and sends the probes that are due.
 func (b *backup) serve(peers map[identity.UUID]*peer) error {
 	for id, l := range b.peers {
 		if peers[id] == nil {

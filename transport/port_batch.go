@@ -8,39 +8,38 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// A batch is one message on the bus:
+// A batch is one message on the bus or on a direct connection. Its format is:
 //
 //	version  1 byte, never 0; see port_version.go
-//	sender   16 bytes, the uuid of the node that sends
+//	sender   16 bytes, the uuid of the sending node
 //	flags    1 byte; see below
-//	session  uvarint  } if numbered: the sender's session with the receiver,
-//	number   uvarint  } and which batch of its class in it; both at least 1
-//	acks     for each class that the flags name, control first: session and
+//	session  uvarint, at least 1: the sender's session with the receiver
+//	number   uvarint, at least 1: the sequence number in that session and class
+//	acks     for each class that the flags name, control first: the session and
 //	         number, as uvarints, of the last batch received in order
-//	frame    length as uvarint, then so many bytes; only if numbered, and
-//	         maybe none
+//	frames   zero or more, each a uvarint length followed by that many bytes
 //
-// A batch that is not numbered carries acks.
+// A batch without flagNumbered has no session, number or frames. It carries only acks.
 const (
-	batchPrefix = 1 + 16 + 1
-	batchHeader = batchPrefix + 6*binary.MaxVarintLen64 // the most that all before the frames takes
-	frameHeader = binary.MaxVarintLen32                 // the most that a length takes
+	batchPrefix = 1 + 16 + 1                            // version, sender and flags
+	batchHeader = batchPrefix + 6*binary.MaxVarintLen64 // the maximum size of all fields before the frames
+	frameHeader = binary.MaxVarintLen32                 // the maximum size of a frame's length
 
-	// batchSize is how many bytes of small frames share a message. A larger
-	// frame has one to itself. Twice as much was slower, by a twentieth, and half
-	// of it no quicker.
+	// batchSize is how many bytes of small frames share a message. A larger frame gets a message of its own.
+	// In benchmarks, twice this size was 5% slower, and half of it was no faster.
 	batchSize = 32 << 10
 )
 
-// Flags of a batch. Those of the ack of data are those of control, shifted.
+// These are the flags of a batch. The two flags for the ack of data are those for control, shifted by
+// flagsPerAck.
 const (
-	flagNumbered = 1 << iota
-	flagDirty    // frames of earlier sessions are missing for good
-	flagAck      // there is an ack for control
-	flagResend   // and what follows it did not arrive
-	_            // flagAck of data
-	_            // flagResend of data
-	flagUnknown  // and all above it
+	flagNumbered = 1 << iota // session, number and frames are present
+	flagDirty                // frames of earlier sessions are missing for good
+	flagAck                  // there is an ack for control
+	flagResend               // a batch after the acknowledged one is missing
+	_                        // flagAck of data
+	_                        // flagResend of data
+	flagUnknown              // this bit and all higher ones make a batch malformed
 )
 
 // flagsPerAck is how far apart the flags of the two acks are.
@@ -50,18 +49,19 @@ var errMalformed = errors.New("malformed batch")
 
 // A header is the part of a batch before its frames.
 type header struct {
-	version         uint8 // zero: the newest; parseBatch does not set it
+	version         uint8 // zero means the newest; parseBatch does not set it
 	sender          identity.UUID
 	session, number uint64 // zero if the batch is not numbered
-	dirty           bool
+	dirty           bool   // see flagDirty
 	acks            [2]ack // by class
-	frames          int    // how many follow; append does not write it
+	frames          int    // the number of frames; set by parseBatch, ignored by append
 }
 
-// An ack says which batches have arrived in order. If its session is zero, there is no ack.
+// An ack acknowledges all batches of one class in a session, up to number. A zero session means that there is
+// no ack.
 type ack struct {
 	session, number uint64
-	resend          bool
+	resend          bool // asks the peer to resend the batches after number
 }
 
 // append adds the header to b.
@@ -89,8 +89,8 @@ func (h *header) append(b []byte) []byte {
 	return b
 }
 
-// parseBatch returns the header and the frames of a batch in a version that this node speaks. It
-// checks the frames, so that nextFrame cannot fail. It keeps data.
+// parseBatch returns the header and the frames of a batch in a version that this node speaks. It checks the
+// frames, so that nextFrame cannot fail. The returned frames alias data.
 func parseBatch(data []byte) (h header, frames []byte, err error) {
 	if len(data) < batchPrefix || data[0] == refusal {
 		return header{}, nil, errMalformed
@@ -112,7 +112,8 @@ func parseBatch(data []byte) (h header, frames []byte, err error) {
 	return h, frames, nil
 }
 
-// parseNumbers reads the fields that flags announce, and returns what follows them.
+// parseNumbers reads the fields that flags announce, and returns the bytes after them. It also reports
+// whether the fields are valid.
 func (h *header) parseNumbers(flags byte, rest []byte) ([]byte, bool) {
 	ok := true
 	next := func() uint64 {
@@ -135,8 +136,9 @@ func (h *header) parseNumbers(flags byte, rest []byte) ([]byte, bool) {
 			ok = false
 		}
 	}
-	isSomething := h.number > 0 || !h.dirty && h.acks != [2]ack{}
-	return rest, ok && isSomething
+	// A batch without a number must carry an ack, and cannot be dirty.
+	hasContent := h.number > 0 || !h.dirty && h.acks != [2]ack{}
+	return rest, ok && hasContent
 }
 
 // appendFrame adds a frame of two parts to a batch.
@@ -145,7 +147,7 @@ func appendFrame(b, head, body []byte) []byte {
 	return append(append(b, head...), body...)
 }
 
-// nextFrame splits the first frame off; there must be one.
+// nextFrame splits off the first frame. frames must be a non-empty remainder of what parseBatch returned.
 func nextFrame(frames []byte) (frame, rest []byte) {
 	size, n := binary.Uvarint(frames)
 	end := n + int(size)

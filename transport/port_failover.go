@@ -3,13 +3,15 @@ package transport
 import "time"
 
 const (
-	// stallAfter is how long a peer may acknowledge nothing before a failover begins. On a slow link
-	// it is twice the time that the last acknowledgment took.
+	// stallAfter is how long a peer may acknowledge nothing before a failover begins. On a slow link, twice
+	// the last round-trip time applies if that is longer.
 	stallAfter = 750 * time.Millisecond
+
 	// failoverHold is how long a failover lasts at least. Until then, messages on the primary
 	// connection may be the peer's own probes, which do not prove that its batches arrive there.
 	failoverHold = time.Second
-	// failoverIdle is after how long a failover ends if it neither probes nor receives.
+
+	// failoverIdle is how long a failover may neither probe nor receive before it ends.
 	failoverIdle = 10 * time.Second
 )
 
@@ -18,7 +20,7 @@ const (
 // itself. The table does not try to tell these apart, and the peer gets no more time because of it.
 //
 //  1. A failover begins when the peer acknowledges nothing for stallAfter, or when one of several
-//     brokers reports that nobody subscribes. Either event also restarts a failover.
+//     brokers reports that the peer has no subscription. Either event also restarts a failover.
 //  2. For as long as it lasts, every backup connection subscribes to the peer's messages.
 //  3. Until the peer acknowledges something, every backup connection sends it probes.
 //  4. The first backup connection that receives a message of the peer carries all messages to it.
@@ -26,12 +28,13 @@ const (
 //
 // The peer needs no failover of its own, unless its primary connection is dead.
 type failover struct {
-	since  time.Time // when it began or was restarted; zero: there is none
+	since  time.Time // when the failover began or was restarted; zero if there is none
 	usedAt time.Time // when it last probed or received
-	via    Bus       // the backup connection of rule 4; nil: the primary one
+	via    Bus       // the backup connection of rule 4; nil means the primary one
 }
 
-// isProbing reports whether rule 3 applies to p.
+// isProbing reports whether p is in failover and has batches outstanding, but has acknowledged none since the
+// failover began. Backup connections then send it probes.
 func (p *peer) isProbing() bool {
 	return !p.failover.since.IsZero() && !p.isAllAcked() && !p.ackedAt.After(p.failover.since)
 }
@@ -76,8 +79,8 @@ func (t *table) tickFailover(now time.Time, p *peer) time.Time {
 	return time.Time{}
 }
 
-// arrived records that a message of p, which may be nil, came by a backup connection, or by the
-// primary one if via is nil.
+// recordArrival applies rules 4 and 5 of failover to a message from p, which may be nil. via is the backup
+// connection that received the message, or nil for the primary one.
 func (t *table) recordArrival(now time.Time, p *peer, via Bus) {
 	if p == nil || p.failover.since.IsZero() {
 		return
@@ -95,14 +98,14 @@ func (t *table) recordArrival(now time.Time, p *peer, via Bus) {
 	}
 }
 
-// isStaleMiss reports whether it means nothing that a connection found no subscription of p, because the
-// batch has been repeated on another one.
+// isStaleMiss reports whether a no-responders notice for p that arrived on via should be ignored. That is so
+// if the link now uses another connection, or if the failover has already delivered all batches.
 func (p *peer) isStaleMiss(via Bus) bool {
 	return via != p.failover.via || !p.failover.since.IsZero() && p.isAllAcked()
 }
 
-// unsubscribed records that a broker found no subscription of p. isAlone says that there is no other
-// broker at which the peer could be.
+// recordNoSubscriber handles a broker's notice that p has no subscription. It starts a failover if batches
+// are outstanding, unless isAlone says that there is no other broker at which the peer could be.
 func (t *table) recordNoSubscriber(now time.Time, p *peer, isAlone bool) {
 	switch {
 	case isAlone:
@@ -112,7 +115,8 @@ func (t *table) recordNoSubscriber(now time.Time, p *peer, isAlone bool) {
 	}
 }
 
-// dropBackup records that a backup connection has ended. Messages on it may be lost.
+// dropBackup moves the links that used a closed backup connection back to the primary one, and resends what
+// may have been lost.
 func (t *table) dropBackup(now time.Time, via Bus) {
 	for _, p := range t.failovers {
 		if p.failover.via == via {
@@ -122,7 +126,7 @@ func (t *table) dropBackup(now time.Time, via Bus) {
 	}
 }
 
-// probe returns a small message for the control subject of p, or nil if there is none. The message
+// probeMessage returns a small message for the control subject of p, or nil if there is none. The message
 // acknowledges all that has arrived. If possible it repeats a batch, so that the peer answers.
 func (t *table) probeMessage(p *peer) []byte {
 	h := header{version: t.version(p), sender: t.self}

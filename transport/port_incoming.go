@@ -2,25 +2,24 @@ package transport
 
 import "time"
 
-// When an acknowledgment is sent alone, because there is no batch in the other direction to carry
-// it.
+// An acknowledgment normally waits for a batch in the other direction to carry it. It is sent alone when one
+// of the first three limits is reached.
 const (
-	ackDelay   = 25 * time.Millisecond // after the first batch that is not acknowledged
-	ackBytes   = 256 << 10
-	ackBatches = 32
+	ackDelay   = 25 * time.Millisecond // time since the first unacknowledged batch
+	ackBytes   = 256 << 10             // unacknowledged bytes of one class
+	ackBatches = 32                    // unacknowledged batches of one class
 
-	// regapDelay is how long the same batch must be missing before it is
-	// reported again.
+	// gapReportInterval is the minimum time between two reports of the same missing batch.
 	gapReportInterval = 100 * time.Millisecond
 )
 
-// A verdict says what happens with a batch that has arrived.
+// A batchResult says what to do with a batch that has arrived.
 type batchResult uint8
 
 const (
-	batchAccepted  batchResult = iota // it is the next: its frames are received
-	batchDuplicate                    // it was received before, or belongs to a session that is over
-	batchGap                          // one before it is missing
+	batchAccepted  batchResult = iota // the batch is the next in order: deliver its frames
+	batchDuplicate                    // it was received before, or its session is over: drop it
+	batchGap                          // an earlier batch is missing: drop it
 )
 
 // An incoming tracks what a peer sends to this node: which batches have been received, and which
@@ -29,24 +28,25 @@ const (
 // The frames of a session are received once and in order. A batch is accepted only if it is the
 // next one, and a session only if it is newer than all before.
 type incoming struct {
-	session uint64 // the newest; zero before the first
+	session uint64 // the peer's newest session; zero before the first
 	classes [2]incomingClass
 }
 
+// An incomingClass is the receive state of one class in the current session.
 type incomingClass struct {
 	last           uint64    // the number of the last batch received, in order
 	bytes, batches int       // received since the last ack
-	due            time.Time // when an ack must have left; zero if nothing is to be said
+	due            time.Time // the deadline for the next ack; zero if none is pending
 	resend         bool      // the next ack reports a gap
-	gapAt          uint64    // the number after which a gap was reported last,
-	gapTime        time.Time // and when
+	gapAt          uint64    // the number of the batch that was last reported missing
+	gapTime        time.Time // when it was reported
 }
 
-// step handles a numbered batch of that size. If lost is set, frames of earlier sessions that have
-// not been received never will be.
+// receive records a numbered batch of size bytes, and schedules its acknowledgment. If lost is set, the batch
+// begins a dirty session: the missing frames of earlier sessions will never arrive.
 func (in *incoming) receive(now time.Time, class Class, h *header, size int) (v batchResult, lost bool) {
 	if h.session < in.session {
-		return batchDuplicate, false // Nobody waits for an ack of it.
+		return batchDuplicate, false // The peer has left that session and needs no ack.
 	}
 	if h.session > in.session {
 		*in = incoming{session: h.session}
@@ -55,7 +55,7 @@ func (in *incoming) receive(now time.Time, class Class, h *header, size int) (v 
 	c := &in.classes[class]
 	switch {
 	case h.number <= c.last:
-		c.scheduleAck(now) // The ack did not arrive.
+		c.scheduleAck(now) // The peer resent the batch, so the ack may have been lost.
 		return batchDuplicate, lost
 	case h.number > c.last+1:
 		c.reportGap(now)
@@ -69,15 +69,15 @@ func (in *incoming) receive(now time.Time, class Class, h *header, size int) (v 
 	return batchAccepted, lost
 }
 
-// owe schedules an acknowledgment.
+// scheduleAck makes an acknowledgment due after ackDelay, unless one is already pending.
 func (c *incomingClass) scheduleAck(now time.Time) {
 	if c.due.IsZero() {
 		c.due = now.Add(ackDelay)
 	}
 }
 
-// miss schedules an urgent acknowledgment that reports the gap after the last batch, unless the
-// same gap was reported a moment ago.
+// reportGap schedules an urgent acknowledgment that asks for a resend. If the same gap was reported within
+// gapReportInterval, it schedules only an ordinary one.
 func (c *incomingClass) reportGap(now time.Time) {
 	c.scheduleAck(now)
 	if c.gapAt == c.last+1 && now.Sub(c.gapTime) < gapReportInterval {
@@ -101,7 +101,8 @@ func (in *incoming) due() time.Time {
 	return earlier(in.classes[Control].due, in.classes[Data].due)
 }
 
-// takeAcks returns the acknowledgments that are due. The caller sends them.
+// takeAcks returns and clears the pending acknowledgments, even before their deadline. The caller must send
+// them, or pass them to returnAcks.
 func (in *incoming) takeAcks() (acks [2]ack) {
 	for i := range in.classes {
 		if c := &in.classes[i]; !c.due.IsZero() {
@@ -122,7 +123,8 @@ func (in *incoming) returnAcks(now time.Time, acks [2]ack) {
 	}
 }
 
-// askAgain asks the peer to repeat whatever did not arrive.
+// requestResend schedules acknowledgments that ask the peer to resend the unacknowledged batches of both
+// classes.
 func (in *incoming) requestResend(now time.Time) {
 	for i := range in.classes {
 		in.classes[i].scheduleAck(now)

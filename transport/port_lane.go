@@ -6,97 +6,106 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// How many bytes wait for one peer before its lane is full. Below that, a lane accepts one more
-// frame of any size, so that small frames cannot keep a large one out for ever.
+// These limits say how many bytes may be queued in a lane. A lane below its limit accepts a frame of any
+// size, so that small frames cannot starve a large one.
 const (
-	controlQueueLimit = 4 << 20 // and as much again for frames up to smallControl
+	controlQueueLimit = 4 << 20 // doubled for frames of at most smallControl bytes
 	smallControl      = 4 << 10
 	dataQueueLimit    = 1 << 20
 )
 
 const (
-	// windowBound is how many bytes of a lane may be published and not yet
-	// acknowledged, at most; then the lane publishes nothing new, and fills up.
-	// On a slow link it is less, see pace.
+	// maxWindow limits the unacknowledged bytes of a lane. A lane with a full window publishes no new
+	// batches, so its queue fills up. On a slow link the window is smaller; see pace.
 	maxWindow = 4 << 20
-	// batchCost is what a batch counts besides its frames.
+
+	// batchCost is the fixed overhead that each batch adds to the window, besides its frames.
 	batchCost = 256
 
-	// A lane that hears nothing of what it has published sends the oldest
-	// batch again after firstRetry, and then after twice as long each time, up
-	// to lastRetry. Where acknowledgments take long, it begins with twice the
-	// time that the last one has taken.
+	// A lane that gets no acknowledgment resends its oldest batch after minRetryDelay. The delay then doubles
+	// each time, up to maxRetryDelay. On a slow link it starts higher; see pace.retryTimeout.
 	minRetryDelay = 200 * time.Millisecond
+
 	maxRetryDelay = time.Second
-	// rewindDelay keeps two reports of one gap from having all sent twice.
+
+	// rewindDelay is how long further reports of the same gap are ignored, so that the window is resent only
+	// once.
 	rewindDelay = 20 * time.Millisecond
 )
 
-// A batch is a message under construction, or kept until its receiver has
-// acknowledged it; see port_batch.go for its format. Its frames begin at
-// data[batchHeader:]; the header is written before them when it is published.
+// A batch collects frames that travel in one message, and is kept until the peer acknowledges it.
+// port_batch.go describes the format. The frames begin at data[batchHeader:]. The header varies in length,
+// and is written directly before them each time the batch is published.
 type batch struct {
 	data      []byte
-	frames    int
-	needsAck  bool      // at least one frame is more than a heartbeat
-	serial    uint64    // counts the batches of the port
-	number    uint64    // in its session and class, from when it is first published
-	takenAt   time.Time // when it was first to be published
-	isResent  bool      // it was to be published again
-	published bool      // the bus has taken it at least once
-	inFlight  bool      // it is being published: do not reuse data
-	dropped   bool      // it is not needed any more; reuse data when not in flight
-	next      *batch    // in its lane
+	frames    int       // how many frames data holds
+	needsAck  bool      // at least one frame is not a heartbeat, so Port.Heard waits for it
+	serial    uint64    // orders all batches of the port
+	number    uint64    // the sequence number in its session and class; zero while queued
+	takenAt   time.Time // when the batch entered the window
+	isResent  bool      // taken more than once, so its round-trip time is ambiguous
+	published bool      // the bus has accepted it at least once
+	inFlight  bool      // a goroutine is publishing it, so data must not be reused
+	dropped   bool      // released; data is reused once inFlight is false
+	next      *batch    // links lane.waiting or lane.window
 }
 
 func (b *batch) link() **batch { return &b.next }
 
+// cost returns how many bytes of the window b occupies.
 func (b *batch) cost() int { return len(b.data) - batchHeader + batchCost }
 
-// A lane is what a node sends to one peer in one class. Batches wait in the
-// order of their frames, get a number, stay in the window until they have been
-// acknowledged, and are published again if need be.
+// A lane is the send queue and sliding window for one peer and one class. A batch starts in waiting. When it
+// is first published, it gets a number and moves to window. It stays there for resending until the peer
+// acknowledges it.
 type lane struct {
 	peer           *peer
 	class          Class
 	subject, reply string
 
-	waiting list[*batch]
-	size    int           // bytes waiting
-	room    chan struct{} // closed when half of the bound is free again; nil if nobody waits
+	waiting list[*batch]  // batches that have no number yet, oldest first
+	size    int           // bytes in waiting
+	room    chan struct{} // closed when size falls to half the limit; nil if no sender waits
 
-	window list[*batch] // the numbers acked+1 to last
-	cost   int          // of the window
-	pace   pace         // how large that may be
-	acked  uint64
-	last   uint64
+	window list[*batch] // unacknowledged batches, numbered acked+1 to last
+	cost   int          // total cost of window
+	pace   pace         // limits cost for the data class
+	acked  uint64       // the highest number that the peer has acknowledged
+	last   uint64       // the highest number assigned
 
-	resendNext   *batch        // in the window: what to publish next, before what waits
-	probe        uint64        // if again is sent alone, as a probe: its number, until the peer answers
-	retry        time.Duration // how long to wait for an ack
-	retryAt      time.Time     // when to send again
-	waitingSince time.Time     // when the last ack came, or the wait for one began
-	rewindTime   time.Time     // when again was last set to the first, on a report
-	rewindAcked  uint64        // and the number acknowledged then
+	// resendNext is the next batch of window to resend, or nil. Resends go before waiting batches.
+	resendNext *batch
 
-	isReady bool // in the queue of lanes to be served
-	next    *lane
+	// probe is the number of a batch that is resent alone after a timeout, or zero. The rest of the window is
+	// resent only if the peer's answer shows that it is missing.
+	probe uint64
+
+	retry        time.Duration // the current retransmission timeout
+	retryAt      time.Time     // when that timeout expires
+	waitingSince time.Time     // when the wait for the next acknowledgment began
+	rewindTime   time.Time     // when rewind was last called
+	rewindAcked  uint64        // acked at rewindTime
+
+	isReady bool  // the lane is in table.ready
+	next    *lane // links table.ready
 }
 
 func (l *lane) link() **lane { return &l.next }
 
 func newLane(p *peer, realm string, self identity.UUID, class Class) lane {
 	l := lane{peer: p, class: class, subject: classSubject(realm, p.id, class, self.String()), retry: minRetryDelay}
-	if class == Control { // One class is enough to learn that nobody subscribes.
+	// A reply subject makes the broker report when the peer has no subscription. One class is enough for
+	// that.
+	if class == Control {
 		l.reply = noRespondersSubject(realm, self, p.id.String())
 	}
 	return l
 }
 
-// isFull reports whether the lane has no space for a frame of that size. The control lane reserves
-// as much space again for small frames, because large frames start work and small ones end it. The
-// data lane is full for everybody while somebody waits for room. Otherwise newcomers could keep it
-// full.
+// isFull reports whether the lane has no space for a frame of that size. The control lane reserves as much
+// space again for small frames, because large frames start work and small ones end it. The data lane stays
+// full for all senders while one of them waits for room. Otherwise new senders could starve the one that
+// waits.
 func (l *lane) isFull(size int) bool {
 	switch {
 	case l.class == Data:
@@ -107,7 +116,7 @@ func (l *lane) isFull(size int) bool {
 	return l.size >= l.queueLimit()
 }
 
-// bound is how many bytes may wait, at least.
+// queueLimit returns the number of waiting bytes at which the lane counts as full; see isFull.
 func (l *lane) queueLimit() int {
 	if l.class == Data {
 		return dataQueueLimit
@@ -115,7 +124,7 @@ func (l *lane) queueLimit() int {
 	return controlQueueLimit
 }
 
-// vacancy returns a channel that is closed when the lane, which is full, has room again.
+// roomChan returns a channel that is closed when the full lane has room again.
 func (l *lane) roomChan() <-chan struct{} {
 	if l.room == nil {
 		l.room = make(chan struct{})
@@ -123,7 +132,7 @@ func (l *lane) roomChan() <-chan struct{} {
 	return l.room
 }
 
-// wake lets everyone who waits for room try again.
+// wake wakes the senders that wait for room, so that they try again.
 func (l *lane) wake() {
 	if l.room != nil {
 		close(l.room)
@@ -131,13 +140,13 @@ func (l *lane) wake() {
 	}
 }
 
-// maySend reports whether there is something to publish.
+// maySend reports whether the lane has a batch to resend, or a new batch and space in its window.
 func (l *lane) maySend() bool {
 	return l.resendNext != nil || l.waiting.first != nil && l.cost < l.windowSize()
 }
 
-// windowSize is how many bytes may be under way. Control has its whole window on a slow link, too: a node
-// that closes sends all its cancels at once.
+// windowSize returns how many bytes may be unacknowledged. The control class gets the full window even on a
+// slow link, because a node that shuts down sends all its cancels at once.
 func (l *lane) windowSize() int {
 	if l.class == Control {
 		return maxWindow
@@ -145,7 +154,8 @@ func (l *lane) windowSize() int {
 	return l.pace.window()
 }
 
-// take returns the batch to publish next; maySend holds.
+// take returns the next batch to publish: a resend if one is due, and otherwise the oldest waiting batch,
+// which it numbers and moves to the window. maySend must be true.
 func (l *lane) take(now time.Time) *batch {
 	if b := l.resendNext; b != nil {
 		b.isResent = true
@@ -170,8 +180,7 @@ func (l *lane) take(now time.Time) *batch {
 	return b
 }
 
-// refused puts back b, which the bus did not accept. It is published next, and then what follows
-// it.
+// putBack makes the lane resend from b onward, after the bus has refused b.
 func (l *lane) putBack(b *batch) {
 	if l.resendNext == nil || b.number < l.resendNext.number {
 		l.resendNext, l.probe = b, 0
@@ -183,7 +192,7 @@ func (l *lane) putBack(b *batch) {
 // be kept. An acknowledgment of something that was never sent is ignored.
 func (l *lane) acknowledge(now time.Time, number uint64, resend bool, done func(*batch)) {
 	if number < l.acked || number > l.last {
-		return // Late, or nonsense.
+		return // The acknowledgment is outdated or invalid.
 	}
 	if number > l.acked {
 		l.advance(now, number, done)
@@ -194,6 +203,8 @@ func (l *lane) acknowledge(now time.Time, number uint64, resend bool, done func(
 	}
 }
 
+// advance slides the window past number, which the peer has acknowledged, and calls done for each batch that
+// leaves the window.
 func (l *lane) advance(now time.Time, number uint64, done func(*batch)) {
 	probe, skipTo := l.probe, l.resendNext != nil && l.resendNext.number <= number
 	l.acked, l.probe, l.peer.ackedAt = number, 0, now
@@ -210,26 +221,26 @@ func (l *lane) advance(now time.Time, number uint64, done func(*batch)) {
 		l.resendNext = l.window.first
 	}
 	l.awaitAck(now)
-	if probe == number { // It had been missing, so what follows it is, too.
+	if probe == number { // The peer has the probe but nothing after it, so the rest of the window was lost.
 		l.rewind(now)
 	}
 }
 
-// awaitAck starts waiting for the next acknowledgment.
+// awaitAck restarts the retransmission timer.
 func (l *lane) awaitAck(now time.Time) {
 	l.waitingSince, l.retry = now, l.pace.retryTimeout()
 	l.retryAt = now.Add(l.retry)
 }
 
-// rewind publishes the whole window again.
+// rewind schedules the whole window for resending.
 func (l *lane) rewind(now time.Time) {
 	l.resendNext, l.probe = l.window.first, 0
 	l.rewindTime, l.rewindAcked = now, l.acked
 	l.retryAt = now.Add(l.retry)
 }
 
-// check publishes the oldest batch again when it is time to. It returns when to call it next. The
-// window must not be empty.
+// retryIfDue schedules the oldest batch as a probe if the retransmission timeout has expired. It returns when
+// to call it next. The window must not be empty.
 func (l *lane) retryIfDue(now time.Time) time.Time {
 	if now.Before(l.retryAt) {
 		return l.retryAt
@@ -242,7 +253,8 @@ func (l *lane) retryIfDue(now time.Time) time.Time {
 	return l.retryAt
 }
 
-// restart begins to count again, for a new session. The way to the peer may be another one by now.
+// restart resets the numbering for a new session. It also resets the pace, because the network path to the
+// peer may have changed.
 func (l *lane) restart() { l.acked, l.last, l.pace = 0, 0, pace{} }
 
 // clear empties the lane, for a new session. It calls done for each batch.

@@ -1,12 +1,13 @@
 package transport
 
-// A list is a queue, first in, first out. Its elements are linked to each other, so it
-// allocates nothing, and an element is in one list at a time.
+// A list is an intrusive FIFO queue. The elements hold the links, so the list allocates nothing, and an
+// element can be in only one list at a time.
 type list[T linked[T]] struct{ first, last T }
 
+// linked is the constraint for the elements of a list.
 type linked[T any] interface {
 	comparable
-	link() *T // where the element keeps the next one
+	link() *T // returns the address of the element's next pointer
 }
 
 func (q *list[T]) push(e T) {
@@ -19,7 +20,7 @@ func (q *list[T]) push(e T) {
 	q.last = e
 }
 
-// pop returns the zero value if the list is empty.
+// pop removes and returns the first element, or the zero value if the list is empty.
 func (q *list[T]) pop() T {
 	var none T
 	e := q.first

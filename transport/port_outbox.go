@@ -9,32 +9,32 @@ import (
 )
 
 const (
-	// spareBatches is how many buffers are kept for reuse: a window of full
-	// ones, and some that are being filled.
+	// spareBatches is how many buffers are kept for reuse: enough for a full window, and some for batches
+	// that are being filled.
 	spareBatches = maxWindow/batchSize + 16
 
 	// downDelay is the pause after the bus has refused a message.
 	downDelay = 50 * time.Millisecond
 
-	// controlRun is how many control messages in a row overtake everything else. A longer run
-	// consists of messages to peers that do not answer. From then on control, acknowledgments and
-	// data take turns.
+	// maxControlStreak is how many control messages in a row may overtake everything else. After that,
+	// control, acknowledgments and data take turns, so that resends to peers that do not answer cannot starve
+	// the rest.
 	maxControlStreak = 64
 )
 
-// A parcel is a message for the bus.
+// An outMsg is a message that take has prepared for publishing.
 type outMsg struct {
 	subject, reply string
 	data           []byte
 
 	peer *peer
-	lane *lane  // nil: there are only acknowledgments
-	b    *batch // likewise
-	acks [2]ack
+	lane *lane  // nil if the message carries no batch
+	b    *batch // nil if the message carries no batch
+	acks [2]ack // the acknowledgments in data; rescheduled if publishing fails
 }
 
-// put copies a frame of two parts into the newest batch of l, or into a new one
-// if that would grow over limit. It returns that batch.
+// put appends a frame made of head and body to the newest waiting batch of l. It starts a new batch if there
+// is none, or if the frame would make it exceed limit. It returns the batch.
 func (t *table) put(l *lane, head, body []byte, limit int) *batch {
 	b := l.waiting.last
 	if b == nil || len(b.data)+frameHeader+len(head)+len(body) > limit {
@@ -48,7 +48,7 @@ func (t *table) put(l *lane, head, body []byte, limit int) *batch {
 	return b
 }
 
-// begin adds an empty batch to l.
+// newBatch queues an empty batch on l, with space reserved for its header.
 func (t *table) newBatch(l *lane) *batch {
 	var b *batch
 	if n := len(t.spare); n > 0 {
@@ -68,7 +68,7 @@ func (t *table) newBatch(l *lane) *batch {
 	return b
 }
 
-// serve puts l into the queue if it may send.
+// markReady adds l to the ready queue of its class if it has a batch to publish.
 func (t *table) markReady(l *lane) {
 	if l.maySend() && !l.isReady {
 		l.isReady = true
@@ -76,14 +76,14 @@ func (t *table) markReady(l *lane) {
 	}
 }
 
-// mayTake reports whether take is worth a try.
+// hasWork reports whether take may return a message. It can be true although take then finds none.
 func (t *table) hasWork() bool {
 	return !t.isDown && (t.ready[Control].first != nil || t.ready[Data].first != nil || t.ackQueue.first != nil)
 }
 
-// take returns the next message to publish, if there is one. Control goes first, up to controlRun.
-// The lanes of a class take turns. The caller publishes the message and then calls published,
-// before it takes another.
+// take returns the next message to publish, if there is one. Control goes first, up to maxControlStreak
+// messages in a row, then acknowledgments, then data. The lanes of a class take turns. The caller publishes
+// the message and then calls published, before it takes another.
 func (t *table) take(now time.Time) (outMsg, bool) {
 	if t.isDown {
 		return outMsg{}, false
@@ -113,7 +113,7 @@ func (t *table) take(now time.Time) (outMsg, bool) {
 	return outMsg{}, false
 }
 
-// turn returns the lane of a class whose turn it is, or nil.
+// nextLane removes and returns the first ready lane of a class that can still send, or nil.
 func (t *table) nextLane(class Class) *lane {
 	for l := t.ready[class].pop(); l != nil; l = t.ready[class].pop() {
 		l.isReady = false
@@ -124,9 +124,11 @@ func (t *table) nextLane(class Class) *lane {
 	return nil
 }
 
-// takeBatch takes from l, which may send.
+// takeBatch takes the next batch of l and writes its header, which also carries the pending acknowledgments
+// for the peer. l.maySend must be true.
 func (t *table) takeBatch(now time.Time, l *lane) outMsg {
 	p := l.peer
+	// A new batch is about to move from the queue to the window.
 	if l.resendNext == nil {
 		t.ensureSession(now, p)
 		t.waiting -= len(l.waiting.first.data)
@@ -144,7 +146,8 @@ func (t *table) takeBatch(now time.Time, l *lane) outMsg {
 	return outMsg{l.subject, l.reply, b.data[start:], p, l, b, h.acks}
 }
 
-// number makes sure that p has a session for a new batch.
+// ensureSession opens a session for p if it has none, or if the current one has been idle for sessionIdle. It
+// is called before each new batch gets its number.
 func (t *table) ensureSession(now time.Time, p *peer) {
 	if p.session == 0 || p.isAllAcked() && now.Sub(p.sentAt) >= sessionIdle {
 		t.sessions++
@@ -156,7 +159,8 @@ func (t *table) ensureSession(now time.Time, p *peer) {
 	p.sentAt, p.usedAt = now, now
 }
 
-// takeAcks takes the acknowledgments for a peer if no batch will carry them.
+// takeAcks returns a message without frames for the next peer in ackQueue that needs one. The message is a
+// version refusal, or acknowledgments that no batch is about to carry.
 func (t *table) takeAcks(now time.Time) (outMsg, bool) {
 	for p := t.ackQueue.pop(); p != nil; p = t.ackQueue.pop() {
 		p.isAckQueued = false
@@ -166,12 +170,13 @@ func (t *table) takeAcks(now time.Time) (outMsg, bool) {
 			return outMsg{subject: p.lanes[Control].subject, data: t.ackBuf, peer: p}, true
 		}
 		if l := &p.lanes[Data]; l.isReady && l.maySend() {
-			t.schedule(p, now.Add(ackDelay)) // That batch carries them, unless it is dropped.
+			// The data batch will carry the acknowledgments. Check again later, in case it is dropped.
+			t.schedule(p, now.Add(ackDelay))
 			continue
 		}
 		h := header{version: t.version(p), sender: t.self, acks: p.in.takeAcks()}
 		if h.acks == [2]ack{} {
-			continue // A batch has carried them.
+			continue // A batch has already carried the acknowledgments.
 		}
 		t.ackBuf = h.append(t.ackBuf[:0])
 		t.stats.AcksSent++
@@ -180,7 +185,9 @@ func (t *table) takeAcks(now time.Time) (outMsg, bool) {
 	return outMsg{}, false
 }
 
-// published records whether the bus accepted a message.
+// published records the result of publishing msg. After a failure, it reschedules the message and pauses
+// publishing. If the message has become too large for the broker, resending cannot help, so it gives up the
+// link.
 func (t *table) published(now time.Time, msg outMsg, err error) {
 	if msg.b != nil {
 		t.publishedBatch(now, msg.lane, msg.b, err)
@@ -201,10 +208,11 @@ func (t *table) published(now time.Time, msg outMsg, err error) {
 	t.scheduleTick(t.downUntil)
 }
 
+// publishedBatch is the part of published that concerns the batch b of lane l.
 func (t *table) publishedBatch(now time.Time, l *lane, b *batch, err error) {
 	b.inFlight = false
 	if b == l.window.first {
-		l.retryAt = now.Add(l.retry) // However long the bus has taken.
+		l.retryAt = now.Add(l.retry) // Time spent in Publish does not count toward the timeout.
 	}
 	switch {
 	case err != nil:
@@ -225,7 +233,7 @@ func (t *table) publishedBatch(now time.Time, l *lane, b *batch, err error) {
 	}
 }
 
-// release ends the life of a batch that need not be kept.
+// release removes an acknowledged or dropped batch from the totals, and keeps its buffer for reuse.
 func (t *table) release(b *batch) {
 	if !b.dropped {
 		b.dropped = true
@@ -236,7 +244,7 @@ func (t *table) release(b *batch) {
 		}
 	}
 	if b.inFlight {
-		return // publishedBatch calls again.
+		return // publishedBatch will call release again.
 	}
 	if !b.published {
 		t.countFlushed(b)
@@ -247,16 +255,14 @@ func (t *table) release(b *batch) {
 	}
 }
 
-// A flushBatch waits until the batches up to a serial number have been
-// published.
+// A flushWaiter is a pending call of Port.Flush.
 type flushWaiter struct {
-	upTo   uint64
-	unsent int
-	done   chan struct{}
+	upTo   uint64        // the serial number of the newest batch to wait for
+	unsent int           // how many of those batches are neither published nor dropped
+	done   chan struct{} // closed when unsent reaches zero
 }
 
-// flushed returns a channel that is closed when all that waits has been
-// published or dropped.
+// flushed returns a channel that is closed when all batches that exist now have been published or dropped.
 func (t *table) flushed() <-chan struct{} {
 	f := &flushWaiter{upTo: t.serial, unsent: t.unsent, done: make(chan struct{})}
 	if f.unsent == 0 {
@@ -267,7 +273,8 @@ func (t *table) flushed() <-chan struct{} {
 	return f.done
 }
 
-// settle is called once for each batch, when it has been published or dropped.
+// countFlushed completes the flushes that were waiting only for b. It is called once for each batch, when the
+// batch is first published or is dropped unpublished.
 func (t *table) countFlushed(b *batch) {
 	t.unsent--
 	for i := 0; i < len(t.flushes); {

@@ -6,32 +6,37 @@ import (
 )
 
 const (
-	// firstPace is how many bytes of a lane are under way at first, and minPace
-	// the fewest to which a slow link brings that down. The most is windowBound.
+	// initialWindow is the window of a data lane before anything has been measured.
 	initialWindow = 2 * ackBytes
-	minWindow     = 2 * batchSize
 
-	// paceSlack is how much longer than the quickest acknowledgment another one
-	// may take before the link counts as full. Receivers delay some on purpose.
+	// minWindow is the smallest window on a slow link. The largest window is maxWindow.
+	minWindow = 2 * batchSize
+
+	// paceSlack is how far a round trip may exceed the fastest one before the link counts as congested. It
+	// includes ackDelay, because receivers delay acknowledgments on purpose.
 	paceSlack = ackDelay + 50*time.Millisecond
 )
 
-// A pace says how much of a lane may be under way. What a link cannot carry at once waits in brokers,
-// where it delays everything else between the nodes, heartbeats and cancels, too. So if
-// acknowledgments take longer than they could, less is sent, until they come soon again.
+// A pace is the delay-based congestion control of a lane. Data that a link cannot carry at once queues up in
+// brokers, where it also delays heartbeats and cancels. So the window shrinks when round trips get slower,
+// and grows again when they are fast.
 type pace struct {
-	limit   int           // bytes; zero: firstPace
-	minRTT  time.Duration // the shortest time that an acknowledgment has taken, or zero
-	lastRTT time.Duration // what the last one has taken
-	cutAt   uint64        // the newest batch when limit was cut; it says nothing about what followed
+	limit   int           // the window in bytes; zero means initialWindow
+	minRTT  time.Duration // the shortest round-trip time seen, or zero
+	lastRTT time.Duration // the most recent round-trip time
+
+	// cutAt is the number of the newest batch at the time limit was last halved. Batches up to it were sent
+	// with the old window, so their delay does not halve the window again.
+	cutAt uint64
 }
 
-// bound returns how many bytes may be under way. One more batch of any size may join fewer.
+// window returns how many bytes may be unacknowledged. Below that, a lane may send one more batch of any
+// size.
 func (p *pace) window() int { return cmp.Or(p.limit, initialWindow) }
 
-// acknowledged adapts the pace when so many of the bytes under way have arrived. The newest batch among
-// them has that number, and last is the newest of all. If it was sent more than once, nobody knows
-// which time counts.
+// acknowledged adapts the window after an acknowledgment that covered arrived of the inFlight bytes. number
+// is the newest batch that it covered, rtt is that batch's round-trip time, and last is the newest batch
+// sent. A resent batch does not change the window, because it is unknown which copy was acknowledged.
 func (p *pace) acknowledged(rtt time.Duration, isRepeated bool, arrived, inFlight int, number, last uint64) {
 	p.lastRTT = rtt
 	if isRepeated {
@@ -42,7 +47,9 @@ func (p *pace) acknowledged(rtt time.Duration, isRepeated bool, arrived, inFligh
 	}
 	switch {
 	case rtt <= p.minRTT+paceSlack/2:
-		if 2*inFlight >= p.window() { // Otherwise, the link may carry no more than this.
+		// Grow only a window that is at least half used. Less traffic does not show that the link can carry
+		// more.
+		if 2*inFlight >= p.window() {
 			p.limit = min(p.window()+arrived, maxWindow)
 		}
 	case rtt > p.minRTT+paceSlack && number > p.cutAt:
@@ -50,7 +57,7 @@ func (p *pace) acknowledged(rtt time.Duration, isRepeated bool, arrived, inFligh
 	}
 }
 
-// patience returns how long to wait for an acknowledgment before the first repetition.
+// retryTimeout returns how long to wait for an acknowledgment before the first resend.
 func (p *pace) retryTimeout() time.Duration {
 	return min(max(minRetryDelay, 2*p.lastRTT), maxRetryDelay)
 }

@@ -6,9 +6,9 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// receive handles a message of that class. If it is the next batch of its sender, the receiver gets
-// its frames. The subject names the sender, too, where a broker can check it. A batch that names
-// another sender is forged. via is the backup connection by which it came, or nil.
+// receive handles a message from the bus, or from the backup connection via if that is not nil. It takes the
+// sender from the subject, which a broker can enforce. A batch that names a different sender is forged, and
+// is dropped.
 func (p *Port) receive(class Class, subject string, data []byte, via Bus) {
 	peer, ok := peerOf(subject)
 	if !ok {
@@ -19,7 +19,8 @@ func (p *Port) receive(class Class, subject string, data []byte, via Bus) {
 	p.receiveFrom(peer, class, data)
 }
 
-// receiveFrom is receive for a message whose sender is known.
+// receiveFrom handles a message from an authenticated peer, on any kind of connection. If the message is the
+// next batch in order, receiveFrom passes its frames to the Receiver.
 func (p *Port) receiveFrom(peer identity.UUID, class Class, data []byte) {
 	if !p.readers.enter() {
 		return
@@ -41,6 +42,7 @@ func (p *Port) receiveFrom(peer identity.UUID, class Class, data []byte) {
 		p.receiveAcks(now, class, &h)
 		return
 	}
+	// Unless it returns nil, lockSender has locked from.deliverMu and p.mu.
 	from := p.lockSender(now, class, h.sender)
 	if from == nil {
 		return
@@ -75,8 +77,8 @@ func (p *Port) receiveAcks(now time.Time, class Class, h *header) {
 	}
 }
 
-// hear returns the peer that has sent a batch, with its handover and p.mu locked, or nil if there
-// is no room for a new peer. Only the reader of the class calls it.
+// lockSender returns the peer that sent a batch, with its deliverMu and p.mu locked. If the table has no room
+// for a new peer, it returns nil and holds neither lock. p.reading[class] must be held.
 func (p *Port) lockSender(now time.Time, class Class, sender identity.UUID) *peer {
 	for {
 		from := p.recent[class]
@@ -91,6 +93,7 @@ func (p *Port) lockSender(now time.Time, class Class, sender identity.UUID) *pee
 		}
 		from.deliverMu.Lock()
 		p.mu.Lock()
+		// A sweep may have removed the peer while p.mu was not held. In that case, look it up again.
 		if !from.isForgotten {
 			return from
 		}
@@ -100,8 +103,8 @@ func (p *Port) lockSender(now time.Time, class Class, sender identity.UUID) *pee
 	}
 }
 
-// confirm sends an urgent acknowledgment, unless a frame that the receiver has sent meanwhile
-// carried it.
+// ackIfUrgent queues the acknowledgments for a peer if they are urgent. It runs after the Receiver, because a
+// reply that the Receiver sent may already have carried them.
 func (p *Port) ackIfUrgent(from *peer) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -111,8 +114,9 @@ func (p *Port) ackIfUrgent(from *peer) {
 	}
 }
 
-// miss tells the receiver that a control batch did not reach a peer. via is the backup connection
-// that reports it, or nil.
+// handleNoResponders handles a broker's notice that a control message found no subscriber, which is called a
+// miss. It calls Receiver.Unreachable, and may start a failover. via is the backup connection on which the
+// notice arrived, or nil.
 func (p *Port) handleNoResponders(subject string, via Bus) {
 	if !p.readers.enter() {
 		return
@@ -134,7 +138,9 @@ func (p *Port) handleNoResponders(subject string, via Bus) {
 	p.mu.Unlock()
 	p.unreachable.Add(1)
 	p.receiver.Unreachable(peer)
-	if to != nil && p.backups.dialer != nil { // Only now: the receiver must learn of the miss before it learns that the peer was found.
+	// Start the failover only now. The Receiver must learn of the miss before a backup connection finds the
+	// peer.
+	if to != nil && p.backups.dialer != nil {
 		isAlone := len(p.backups.dialer.brokerAddrs()) < 2
 		p.mu.Lock()
 		defer p.mu.Unlock()

@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// errReset is the reason if the peer has given up on this node, or waited in vain for its
-// acknowledgments.
+// errReset is passed to Receiver.Lost when a dirty session begins. The peer has then called Forget, or has
+// timed out waiting for acknowledgments from this node.
 var errReset = errors.New("the peer gave up the link: frames are missing")
 
-// lateTick is how late a tick must be to prove that this process itself was stopped. Silence is
-// then no evidence against peers.
+// lateTick is the delay beyond which a tick shows that this process itself was paused. Missing
+// acknowledgments are then not the peer's fault, so the peer gets this much more time.
 const lateTick = time.Second
 
-// activate makes tick check p at that time or earlier.
+// schedule makes tick check p no later than at. A zero time is ignored.
 func (t *table) schedule(p *peer, at time.Time) {
 	switch {
 	case at.IsZero():
@@ -30,7 +30,7 @@ func (t *table) schedule(p *peer, at time.Time) {
 	t.scheduleTick(at)
 }
 
-// deadlines is a heap of the peers to check, the earliest first. A node may have thousands of
+// A peerHeap orders peers by checkAt, the earliest first. It is a heap because a node may have thousands of
 // peers, of which few are due at a time.
 type peerHeap []*peer
 
@@ -43,7 +43,7 @@ func (d peerHeap) Swap(i, j int) {
 
 // Push implements [heap.Interface].
 func (d *peerHeap) Push(p any) {
-	last := p.(*peer) // Nothing else is pushed.
+	last := p.(*peer) // The heap holds only peers.
 	last.heapIndex = len(*d)
 	*d = append(*d, last)
 }
@@ -58,10 +58,11 @@ func (d *peerHeap) Pop() any {
 	return last
 }
 
-// wake makes the next tick happen at that time or earlier.
+// scheduleTick makes the next tick happen no later than at.
 func (t *table) scheduleTick(at time.Time) { t.wakeAt = earlier(t.wakeAt, at) }
 
-// tick does what is due.
+// tick handles all deadlines that have passed: it ends the pause after a refused message, and checks the
+// peers that are due.
 func (t *table) tick(now time.Time) {
 	if t.wakeAt.IsZero() || now.Before(t.wakeAt) {
 		return
@@ -76,7 +77,7 @@ func (t *table) tick(now time.Time) {
 	}
 	t.dueNow = t.dueNow[:0]
 	for len(t.timers) > 0 && !now.Before(t.timers[0].checkAt) {
-		t.dueNow = append(t.dueNow, heap.Pop(&t.timers).(*peer)) // Nothing else is in it.
+		t.dueNow = append(t.dueNow, heap.Pop(&t.timers).(*peer)) // The heap holds only peers.
 	}
 	for _, p := range t.dueNow {
 		t.schedule(p, t.tickPeer(now, p, isLate))
@@ -87,14 +88,17 @@ func (t *table) tick(now time.Time) {
 	}
 }
 
-// tickPeer checks p and returns when to check it again, or zero if there is no need to.
+// tickPeer handles the timeouts of p. Depending on how long a lane has waited for an acknowledgment, it
+// resends a batch, detaches the direct connection, starts a failover, or gives up the link. It also queues
+// delayed acknowledgments that are due. It returns when to check p again, or zero if nothing is pending.
 func (t *table) tickPeer(now time.Time, p *peer, isLate bool) (next time.Time) {
 	for class := range p.lanes {
 		l := &p.lanes[class]
 		if l.window.first == nil {
 			continue
 		}
-		end := l.waitingSince.Add(t.grace) // A link that is slow is not lost.
+		// Each new acknowledgment restarts the grace period, so a link that is only slow is not lost.
+		end := l.waitingSince.Add(t.grace)
 		if isLate {
 			end = now.Add(lateTick)
 		}
@@ -118,7 +122,7 @@ func (t *table) tickPeer(now time.Time, p *peer, isLate bool) (next time.Time) {
 	}
 	next = earlier(next, t.tickFailover(now, p))
 	switch due := p.in.due(); {
-	case due.IsZero(), p.isAckQueued: // To look at those again costs more than to tell them.
+	case due.IsZero(), p.isAckQueued: // No acknowledgment is pending, or it is already queued and needs no timer.
 	case now.Before(due):
 		next = earlier(next, due)
 	default:
@@ -127,9 +131,8 @@ func (t *table) tickPeer(now time.Time, p *peer, isLate bool) (next time.Time) {
 	return next
 }
 
-// restore is called when the bus works again. Messages that were on their way, in either direction,
-// may be lost. Ours are sent again, and the peers are asked to repeat theirs. The way to them may be
-// another one by now.
+// restore is called when the bus works again. Messages in flight may have been lost in either direction, so
+// it resumes the link with every peer.
 func (t *table) restore(now time.Time) {
 	t.isDown, t.isDisconnected, t.restoredAt = false, false, now
 	for _, p := range t.peers {
@@ -137,7 +140,8 @@ func (t *table) restore(now time.Time) {
 	}
 }
 
-// resume is restore for one peer.
+// resume recovers the link with p after a change of connection. It resends all unacknowledged batches, and
+// asks a recently active peer to do the same. It resets the pace, because the network path may have changed.
 func (t *table) resume(now time.Time, p *peer) {
 	p.resetPace()
 	t.resendAll(now, p)
@@ -148,14 +152,14 @@ func (t *table) resume(now time.Time, p *peer) {
 	}
 }
 
-// forgetPace forgets how fast the way to p was.
+// resetPace discards what was measured about the network path to p.
 func (p *peer) resetPace() {
 	for class := range p.lanes {
 		p.lanes[class].pace = pace{}
 	}
 }
 
-// repeat publishes again everything that p has not acknowledged.
+// resendAll schedules all unacknowledged batches of p for resending.
 func (t *table) resendAll(now time.Time, p *peer) {
 	for class := range p.lanes {
 		l := &p.lanes[class]
@@ -164,18 +168,22 @@ func (t *table) resendAll(now time.Time, p *peer) {
 	}
 }
 
-// forget drops everything for p, and tells p.
+// forget drops all batches for p, and starts a dirty session to tell p so. It does nothing for a peer without
+// a common protocol version.
 func (t *table) forget(p *peer) {
 	if p.versionErr != nil {
 		return
 	}
 	t.drop(p)
-	t.newBatch(&p.lanes[Control]) // An empty batch: its header says all.
+	t.newBatch(&p.lanes[Control]) // An empty batch is enough: its header has the dirty flag.
 }
 
-// giveUp is forget for a peer that does not answer. It also reports the loss. If all that was lost
-// is the news of an earlier loss, it waits until there is more to send. If the peer reports a loss
-// before that, both have given up, and the news is out of date.
+// giveUp drops all batches for a peer that does not answer. If they held frames, it records a loss for the
+// Receiver, and notifies the peer as forget does.
+//
+// If they held none, only an earlier notification was lost. The next one then waits until there are new
+// frames to send. If the peer reports a loss of its own before that, both sides have given up, and receive
+// cancels the notification.
 func (t *table) giveUp(p *peer, err error) {
 	if t.drop(p) > 0 {
 		t.losses = append(t.losses, loss{p.id, err})
@@ -183,7 +191,8 @@ func (t *table) giveUp(p *peer, err error) {
 	}
 }
 
-// drop drops everything for p and ends the session. It returns the number of frames.
+// drop discards all batches for p and ends the session, so that the next one is dirty. It returns the number
+// of discarded frames.
 func (t *table) drop(p *peer) (frames int) {
 	for class := range p.lanes {
 		p.lanes[class].clear(func(b *batch) {
@@ -197,7 +206,7 @@ func (t *table) drop(p *peer) (frames int) {
 	return frames
 }
 
-// abandon drops what was never published, when the port closes.
+// abandon releases all batches when the port closes. Those that were never published count as lost.
 func (t *table) abandon() {
 	for _, p := range t.peers {
 		for class := range p.lanes {

@@ -9,8 +9,9 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// pushPause is how long nobody must have published before a node that hears nothing publishes in Push.
-// Frequent senders are better served by the writer: frames gather into batches while it works.
+// pushPause is how long the port must have been idle before Push publishes on the caller's goroutine, if no
+// frames have arrived meanwhile. Frequent senders are better served by the writer, because their frames
+// gather into batches while it works.
 const pushPause = 20 * time.Microsecond
 
 // Send sends frame to node. It copies the frame, which may share a message with others. Send does
@@ -65,16 +66,17 @@ func (p *Port) Beat(node identity.UUID, frame []byte) (room <-chan struct{}, err
 	return p.offer(node, Control, frame, nil, purposeHeartbeat, nil, false)
 }
 
-// A purpose says how a frame is treated on its way.
+// A framePurpose says which method offered a frame, and so which special rules apply to it.
 type framePurpose uint8
 
 const (
-	purposePlain     framePurpose = iota
-	purposeRequest                // as Ask says
-	purposeHeartbeat              // as Beat says
+	purposePlain     framePurpose = iota // no special rules
+	purposeRequest                       // from Ask: may not use the space reserved for small frames
+	purposeHeartbeat                     // from Beat: ignored by Heard
 )
 
-// offer is OfferThen for a frame with that purpose. If thenPush is set, it calls push.
+// offer queues a frame made of head and body, as OfferThen describes. If thenPush is set, it also calls push
+// before it releases p.mu.
 func (p *Port) offer(node identity.UUID, class Class, head, body []byte, purpose framePurpose, accepted func(), thenPush bool) (<-chan struct{}, error) {
 	maxPayload := p.bus.MaxPayload()
 	size := len(head) + len(body)
@@ -93,6 +95,7 @@ func (p *Port) offer(node identity.UUID, class Class, head, body []byte, purpose
 	l := &to.lanes[class]
 	weight := size
 	if purpose == purposeRequest {
+		// Count a request as large, which keeps it out of the space reserved for small frames.
 		weight = max(size, smallControl+1)
 	}
 	switch {
@@ -119,18 +122,18 @@ func (p *Port) offer(node identity.UUID, class Class, head, body []byte, purpose
 // of the bus.
 func (p *Port) Push() {
 	if !p.isIdle.Load() {
-		return // Whoever publishes looks for more afterwards, and so does the writer if it is awake.
+		return // The writer is awake or another goroutine is publishing. Either will find the frames.
 	}
 	p.mu.Lock()
 	p.push()
 	p.mu.Unlock()
 }
 
-// push publishes one message if no more frames are likely to join it, and leaves the rest to the
-// writer. It releases p.mu meanwhile.
+// push publishes one message if no more frames are likely to join it, and leaves the rest to the writer. p.mu
+// must be held, and is released while publishing.
 func (p *Port) push() {
 	if p.isPublishing || !p.table.hasWork() {
-		return // Whoever publishes looks for more afterwards.
+		return // There is nothing to send, or the goroutine that is publishing will find it.
 	}
 	if now := time.Now(); p.isAsleep && p.expectsNoMoreFrames(now) {
 		p.publish(now)
@@ -138,8 +141,9 @@ func (p *Port) push() {
 	p.wakeWriter()
 }
 
-// isAlone guesses whether a frame that is offered now will stay alone. A node answers about as many
-// frames as it gets, and a brief task sends two. p.mu is held.
+// expectsNoMoreFrames guesses whether the frame just offered will stay alone in its batch. A node sends about
+// as many frames as it receives, and a short task sends two. If nothing was received since the last publish,
+// the guess depends on pushPause. p.mu must be held.
 func (p *Port) expectsNoMoreFrames(now time.Time) bool {
 	if heard := p.framesIn.Load() - p.framesInAtPublish; heard > 0 {
 		return heard <= 2
@@ -154,8 +158,8 @@ func (p *Port) Wake() {
 	p.mu.Unlock()
 }
 
-// Soon is Wake for a goroutine that is likely to offer more frames or to wait at once. That can spare a
-// thread its wakeup. If the goroutine computes instead, the frames may wait for up to 20 milliseconds.
+// Soon is like Wake, for a goroutine that is about to offer more frames or to block. It can avoid the cost of
+// waking a thread. If the goroutine keeps computing instead, the frames may wait for up to 20 milliseconds.
 func (p *Port) Soon() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

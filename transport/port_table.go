@@ -8,109 +8,126 @@ import (
 )
 
 const (
-	// maxPeers is how many peers are remembered. Beyond it those go that
-	// nothing waits for and that have been quiet for forgetAfter. If there are
-	// none, peers that this node sends to are remembered all the same, and
-	// batches of new ones are refused: they come again.
-	maxPeers    = 8192
+	// maxPeers limits how many peers the table remembers. At the limit, the table forgets idle peers. If none
+	// is idle, it still adds peers that this node sends to, but it drops batches from new peers, which will
+	// resend them.
+	maxPeers = 8192
+
+	// forgetAfter is how long a peer must have been idle before the table may forget it.
 	forgetAfter = 2 * time.Minute
-	// forgetOwing is the same for a peer that was not reached when it was to
-	// be told that frames are missing.
+
+	// forgetUnreportedAfter replaces forgetAfter for a peer that has not yet been told that frames were
+	// dropped.
 	forgetUnreportedAfter = 10 * time.Minute
-	// sweepDelay keeps strangers from having the table swept all the time.
+
+	// sweepDelay is the minimum time between sweeps that unknown senders cause. Without it, each of their
+	// batches would scan a full table.
 	sweepDelay = time.Second
 
-	// sessionIdle is how long a session lasts without batches. It is over
-	// before the receiver may have forgotten it.
+	// sessionIdle is how long a session lasts without new batches. It is shorter than forgetAfter, so that
+	// the sender starts a new session before the receiver can forget the old one.
 	sessionIdle = time.Minute
 )
 
-// A table is the logic of a port: what waits for its peers, what is on its way to them, and what
-// has been received. It does no I/O and has no clock. It is not safe for concurrent use.
+// A table is the state machine of a port. For each peer it tracks the batches that are queued, unacknowledged
+// and received. It does no I/O and has no clock. It is not safe for concurrent use.
 //
-// What one node sends to another belongs to a session, which both classes share. Batches are
-// numbered within session and class. The receiver accepts a batch only if it is the next one, and a
-// session only if its number is higher than all before. If everything before has been acknowledged,
-// a new session begins unnoticed. Otherwise each of its batches says that frames are missing.
+// The batches from one node to another belong to a session, which both classes share. They are numbered from
+// 1 within each session and class. The receiver accepts only the next batch in order, and switches only to a
+// session with a higher number. If all earlier batches were acknowledged, a new session is invisible to the
+// Receiver. Otherwise the session is dirty: each of its batches says that frames are missing.
 type table struct {
 	realm    string
 	self     identity.UUID
-	grace    time.Duration
-	versions Versions
+	grace    time.Duration // see PortConfig.Grace
+	versions Versions      // the protocol versions that this node supports
 
 	peers    map[identity.UUID]*peer
-	recent   *peer // the peer that was sent to last, or nil
-	sweepAt  int   // with so many peers, quiet ones are forgotten
-	swept    time.Time
-	sessions uint64 // the number of the newest, of all peers
+	recent   *peer     // caches the last result of peerForSend; may be nil
+	sweepAt  int       // the number of peers at which peerForSend sweeps
+	swept    time.Time // when the last sweep ran
+	sessions uint64    // the highest session number used for any peer
 
-	directPeers   map[identity.UUID]*peer // those that have a road
-	directTimeout time.Duration           // see DirectConfig
-	blocked       []*directConn           // out of use, and to be ended
-	restoredAt    time.Time               // when the bus last came back
+	directPeers   map[identity.UUID]*peer // peers that have a direct connection
+	directTimeout time.Duration           // see DirectConfig.Patience
+	blocked       []*directConn           // detached after directTimeout; the writer shuts them down
+	restoredAt    time.Time               // when the bus last reconnected
 
-	failovers    map[identity.UUID]*peer // those that have one; nil: the bus has no backup connections
-	needsBackups bool                    // a failover has begun, and the backups have not been told
+	// failovers holds the peers that are in failover. It is nil if the bus cannot open backup connections.
+	failovers map[identity.UUID]*peer
 
-	ready         [2]list[*lane] // by class: lanes that may send, in order of service
-	ackQueue      list[*peer]    // to get their acknowledgments at once
-	controlStreak int            // messages taken since there was last no control to send
-	ackBuf        []byte         // buffer for a message of acknowledgments alone
+	// needsBackups is set when a failover begins. Port.startBackups clears it.
+	needsBackups bool
 
-	timers         peerHeap  // those with deadlines; each once
-	dueNow         []*peer   // buffer of tick
-	wakeAt         time.Time // not after the first of the deadlines; zero if there is none
-	isDown         bool      // the bus has refused a message: send nothing
-	downUntil      time.Time // when isDown: then try again
-	isDisconnected bool      // the bus has accepted nothing since it refused a message
+	ready         [2]list[*lane] // by class: lanes that have a batch to publish, in round-robin order
+	ackQueue      list[*peer]    // peers whose acknowledgments must be sent now
+	controlStreak int            // calls of take since the last one that found no control batch
+	ackBuf        []byte         // reused for messages without frames: acknowledgments and refusals
 
-	spare   []*batch // at most spareBatches
-	serial  uint64   // of the newest batch
-	unsent  int      // batches not yet published
-	waiting int      // bytes of what waits
-	unacked int      // cost of all windows
-	flushes []*flushWaiter
-	losses  []loss // to be reported; at most one for each call of tick and peer
-	stats   Stats  // only what the table counts
+	timers peerHeap  // peers that have a deadline, each at most once
+	dueNow []*peer   // reused by tick
+	wakeAt time.Time // when tick must run next; may be early; zero if nothing is scheduled
+
+	isDown    bool      // publishing is paused, because the bus has refused a message
+	downUntil time.Time // when that pause ends
+
+	// isDisconnected is also set when the bus refuses a message, but stays set until the bus works again.
+	isDisconnected bool
+
+	spare   []*batch       // batches for reuse; at most spareBatches
+	serial  uint64         // the serial number of the newest batch
+	unsent  int            // batches that are neither published nor dropped
+	waiting int            // bytes in the waiting lists of all lanes
+	unacked int            // total cost of the windows of all lanes
+	flushes []*flushWaiter // pending calls of Port.Flush
+	losses  []loss         // lost links that the writer has yet to report to the Receiver
+	stats   Stats          // without the counters that Port keeps itself
 }
 
 // A peer is what a port knows about another node.
 type peer struct {
 	id identity.UUID
 
-	// handover is held while the receiver gets a batch of the peer, so that the batches of both
-	// classes arrive one after the other. The table does not use it.
+	// deliverMu is held while the Receiver handles a batch of this peer, so that it never handles batches of
+	// both classes at once. It is locked before Port.mu. The table does not use it.
 	deliverMu sync.Mutex
 
-	version        uint8 // in which to write to it; zero: the newest
-	isVersionKnown bool  // it has sent something, so version is known
-	needsRefusal   bool  // it must be told which versions this node speaks
-	versionErr     error // why the two cannot talk to each other, or nil
+	version        uint8 // the protocol version for batches to the peer; zero means our newest
+	isVersionKnown bool  // the peer has sent a batch or a refusal
+	needsRefusal   bool  // the peer used a version that we cannot read, and must be told ours
+	versionErr     error // set if the two nodes have no version in common
 
 	failover failover
-	isAbsent bool // the only broker has found no subscription of it since its last message
 
-	direct     directState
-	in         incoming
-	lanes      [2]lane   // by class
-	session    uint64    // of what is sent; zero if none has begun
-	isDirty    bool      // its batches say that frames are missing
-	needsReset bool      // those of the next session will say so
-	sentAt     time.Time // when the newest batch was first published
-	usedAt     time.Time // when a batch came or went
-	ackedAt    time.Time // when it last acknowledged something new
+	// isAbsent is set when the only broker reports that the peer has no subscription. A failover cannot help
+	// then. The next batch from the peer clears it.
+	isAbsent bool
 
-	checkAt   time.Time // if it is in the table's active: no later than its next deadline
-	heapIndex int       // and where
+	direct  directState
+	in      incoming // what the peer sends to this node
+	lanes   [2]lane  // by class: what this node sends to the peer
+	session uint64   // the outgoing session; zero if none is open
+	isDirty bool     // the batches of session tell the peer that earlier frames are missing
 
-	isScheduled, isAckQueued bool // in the table's active, acks
-	isForgotten              bool // no longer in the table
-	next                     *peer
+	// needsReset is set after frames were dropped. The next session will be dirty, which reports the loss to
+	// the peer.
+	needsReset bool
+
+	sentAt  time.Time // when the newest batch was first published
+	usedAt  time.Time // when a new batch was last sent, or a numbered one received
+	ackedAt time.Time // when the peer last acknowledged a new batch
+
+	checkAt   time.Time // if isScheduled: when tick looks at the peer; may be early
+	heapIndex int       // if isScheduled: the position in table.timers
+
+	isScheduled, isAckQueued bool  // whether the peer is in table.timers, and in table.ackQueue
+	isForgotten              bool  // sweep has removed the peer from the table
+	next                     *peer // links table.ackQueue
 }
 
 func (p *peer) link() **peer { return &p.next }
 
-// A loss is a peer whose link was lost, and why.
+// A loss records that the link to a node was lost, and why.
 type loss struct {
 	node identity.UUID
 	err  error
@@ -120,7 +137,8 @@ func newTable(realm string, self identity.UUID, grace time.Duration) *table {
 	return &table{realm: realm, self: self, grace: grace, peers: make(map[identity.UUID]*peer), directPeers: make(map[identity.UUID]*peer), sweepAt: maxPeers}
 }
 
-// receiver returns the peer to send to. It adds new ones without a limit.
+// peerForSend returns the peer with that id, and adds it if it is new, even beyond maxPeers. now is a
+// function so that the common case does not read the clock.
 func (t *table) peerForSend(now func() time.Time, id identity.UUID) *peer {
 	if p := t.recent; p != nil && p.id == id {
 		return p
@@ -129,7 +147,7 @@ func (t *table) peerForSend(now func() time.Time, id identity.UUID) *peer {
 	if p == nil {
 		if len(t.peers) >= t.sweepAt {
 			t.sweep(now())
-			t.sweepAt = max(maxPeers, 2*len(t.peers)) // So that sweeps stay rare.
+			t.sweepAt = max(maxPeers, 2*len(t.peers)) // Doubling keeps sweeps rare.
 		}
 		p = t.add(id)
 	}
@@ -137,7 +155,8 @@ func (t *table) peerForSend(now func() time.Time, id identity.UUID) *peer {
 	return p
 }
 
-// sender returns the peer that has sent something, or nil if there is no room for a new one.
+// peerForReceive returns the peer that sent a message, and adds it if it is new. It returns nil if the peer
+// is new and the table is full.
 func (t *table) peerForReceive(now time.Time, id identity.UUID) *peer {
 	if p := t.peers[id]; p != nil {
 		return p
@@ -161,7 +180,7 @@ func (t *table) add(id identity.UUID) *peer {
 	return p
 }
 
-// sweep forgets the peers that have been quiet for long.
+// sweep forgets the peers that have nothing pending and have been idle for long enough.
 func (t *table) sweep(now time.Time) {
 	t.swept, t.recent = now, nil
 	for id, p := range t.peers {
@@ -169,7 +188,8 @@ func (t *table) sweep(now time.Time) {
 		if p.needsReset {
 			limit = forgetUnreportedAfter
 		}
-		limit = max(limit, 2*t.grace) // For that long it may repeat batches.
+		// While the peer may still resend batches, its state is needed to recognize them as duplicates.
+		limit = max(limit, 2*t.grace)
 		if !p.isScheduled && !p.isAckQueued && p.isIdle() && p.direct.conn == nil && now.Sub(p.usedAt) >= limit {
 			p.isForgotten = true
 			delete(t.peers, id)
@@ -177,23 +197,23 @@ func (t *table) sweep(now time.Time) {
 	}
 }
 
-// isSettled reports whether the peer has acknowledged everything that was published.
+// isAllAcked reports whether the peer has acknowledged every published batch.
 func (p *peer) isAllAcked() bool {
 	return p.lanes[Control].window.first == nil && p.lanes[Data].window.first == nil
 }
 
-// isIdle reports whether, in addition, nothing waits to be published.
+// isIdle reports whether no batch for the peer is queued or unacknowledged.
 func (p *peer) isIdle() bool {
 	return p.isAllAcked() && p.lanes[Control].waiting.first == nil && p.lanes[Data].waiting.first == nil
 }
 
-// receive handles a batch of p. It processes the acknowledgments first. If the batch is numbered,
-// it then says what happens with the frames. If lost is set, frames that p sent before will never
-// come.
+// receive processes the header of a batch from p, starting with its acknowledgments. The result says whether
+// the caller should deliver the frames. If lost is set, frames that p sent earlier will never arrive.
 func (t *table) receive(now time.Time, p *peer, class Class, h *header, size int) (v batchResult, lost bool) {
 	t.recordVersion(p, h.version)
 	p.direct.misses, p.isAbsent = 0, false
-	// A peer asks for both classes again when it has a new connection. The way to it may be another one now.
+	// A peer requests a resend of both classes when it has a new connection. The network path may have
+	// changed, so the measured pace is discarded.
 	isBack := h.acks[Control].resend && h.acks[Data].resend
 	for c, a := range h.acks {
 		if a.session != 0 && a.session == p.session {
@@ -211,7 +231,9 @@ func (t *table) receive(now time.Time, p *peer, class Class, h *header, size int
 	p.usedAt = now
 	v, lost = p.in.receive(now, class, h, size)
 	if lost && p.session == 0 && p.isIdle() {
-		p.needsReset = false // See giveUp. It has ended everything from before, and must not end what begins now.
+		// Both sides have given up; see giveUp. The peer has already ended all earlier work, and a dirty
+		// session would make it end new work, too.
+		p.needsReset = false
 	}
 	switch v {
 	case batchDuplicate:
@@ -224,7 +246,7 @@ func (t *table) receive(now time.Time, p *peer, class Class, h *header, size int
 	return v, lost
 }
 
-// wakeSenders lets everyone who waits for room try again.
+// wakeSenders wakes all senders that wait for room in a lane, so that they try again.
 func (t *table) wakeSenders() {
 	for _, p := range t.peers {
 		p.lanes[Control].wake()
@@ -232,7 +254,7 @@ func (t *table) wakeSenders() {
 	}
 }
 
-// tell sends acknowledgments to p at once.
+// queueAck makes take send the acknowledgments for p without waiting for ackDelay.
 func (t *table) queueAck(p *peer) {
 	if !p.isAckQueued {
 		p.isAckQueued = true
@@ -240,7 +262,7 @@ func (t *table) queueAck(p *peer) {
 	}
 }
 
-// tellAll sends all acknowledgments at once that were waiting for a batch to carry them.
+// queueAllAcks calls queueAck for every peer that has a delayed acknowledgment.
 func (t *table) queueAllAcks() {
 	for _, p := range t.peers {
 		if !p.in.due().IsZero() {
@@ -249,12 +271,12 @@ func (t *table) queueAllAcks() {
 	}
 }
 
-// isTold reports whether everything accepted has been published, including repetitions and urgent
-// acknowledgments, unless the bus accepts nothing.
+// isDrained reports whether every accepted batch has been published. Resends and queued acknowledgments must
+// have been published too, unless the bus is down.
 func (t *table) isDrained() bool { return t.unsent == 0 && !t.hasWork() }
 
-// isHeard reports whether every batch that matters, up to a serial number, has been acknowledged or
-// given up.
+// isAckedUpTo reports whether all batches with a serial number of at most upTo have been acknowledged or
+// dropped. It ignores batches for which needsAck is not set.
 func (t *table) isAckedUpTo(upTo uint64) bool {
 	for _, p := range t.peers {
 		for i := range p.lanes {

@@ -232,7 +232,8 @@ func TestPort_B23_forgedSenderIsNotHeard(t *testing.T) {
 	onEachBackend(t, func(t *testing.T, be backend) {
 		a, b := listen(t, be.bus()), listen(t, be.bus())
 		liar := be.bus()
-		batch := append(append([]byte{2}, a.id[:]...), 1, 1, 1, 4, 'l', 'i', 'e', 's') // The first of a's first session.
+		// This forges the first batch of a's first session.
+		batch := append(append([]byte{2}, a.id[:]...), 1, 1, 1, 4, 'l', 'i', 'e', 's')
 		subject := "tandem.default.n." + b.id.String() + ".ctl."
 		if err := liar.Publish(subject+identity.New().String(), "", batch); err != nil {
 			t.Fatal(err)

@@ -8,19 +8,20 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// Versions are the versions of the wire that a node speaks: Oldest, Newest and all between. A
-// release that adds a version still speaks the one before, so that a cluster can be upgraded node
-// by node.
+// Versions is the range of wire protocol versions that a node supports, from Oldest to Newest. A release that
+// adds a version still supports the one before, so that a cluster can be upgraded node by node.
 //
-// A node starts with the newest version that it speaks. A peer that cannot read it answers with its
-// own versions, and the node continues with the newest that both speak. The same happens if a peer
-// writes in an older version. If there is no common version, neither sends anything more to the
-// other. Frames are made before the common version is known. So new content of frames is read by
-// one release and written by the next.
+// A node starts with its newest version. A peer that cannot read it answers with its own range, and the node
+// continues with the newest version that both support. A node also switches when a peer writes in an older
+// version. If there is no common version, neither node sends anything more to the other.
+//
+// Frames are encoded before the common version is known. So one release must learn to read new frame content
+// before the next release may write it.
 type Versions struct{ Oldest, Newest uint8 }
 
-// spoken are the versions of this release. Version 3 has the same batches as version 2. Nodes that
-// speak it read values in JSON, large values that are sent in parts, baggage, and notes about roads.
+// currentVersions are the versions of this release. Version 3 has the same batches as version 2. Its nodes
+// also read values in JSON, large values that are sent in parts, baggage, and the signaling messages for
+// direct connections.
 var currentVersions = Versions{2, 3}
 
 func (v Versions) has(version uint8) bool { return v.Oldest <= version && version <= v.Newest }
@@ -45,13 +46,14 @@ const (
 	refusalSize = 1 + 16 + 2
 )
 
-// appendRefusal appends the refusal of node, which speaks v.
+// appendRefusal appends to b the refusal of a node that supports v.
 func (v Versions) appendRefusal(b []byte, node identity.UUID) []byte {
 	return append(append(append(b, refusal), node[:]...), v.Oldest, v.Newest)
 }
 
-// admit reports whether data, from peer, is a batch in a version that this node reads. If not, it
-// does what is necessary.
+// checkVersion reports whether data from peer is a batch in a version that this node reads. It handles all
+// other messages itself: it processes refusals and signaling messages, answers an unsupported version with a
+// refusal, and counts malformed messages.
 func (p *Port) checkVersion(peer identity.UUID, data []byte) bool {
 	if len(data) < batchPrefix {
 		p.malformed.Add(1)
@@ -59,7 +61,7 @@ func (p *Port) checkVersion(peer identity.UUID, data []byte) bool {
 	}
 	version, sender := data[0], identity.UUID(data[1:])
 	switch {
-	case sender != peer: // Otherwise any node could stop others from talking to a third.
+	case sender != peer: // A forged refusal could otherwise stop two other nodes from talking.
 		p.malformed.Add(1)
 	case p.versions.has(version):
 		return true
@@ -84,8 +86,8 @@ func (p *Port) checkVersion(peer identity.UUID, data []byte) bool {
 	return false
 }
 
-// Version returns the version in which this port and that of another node talk. known is false
-// until the other has been heard.
+// Version returns the protocol version that this port uses with node. known is false until a message from
+// that node has arrived.
 func (p *Port) Version(node identity.UUID) (version uint8, known bool) {
 	if node == p.self {
 		return p.versions.Newest, true
@@ -102,7 +104,8 @@ func (p *Port) Version(node identity.UUID) (version uint8, known bool) {
 // version returns the version in which to write to p.
 func (t *table) version(p *peer) uint8 { return cmp.Or(p.version, t.versions.Newest) }
 
-// heard records the version in which p writes.
+// recordVersion records that p writes in that version, and downgrades to it if it is older than the one in
+// use.
 func (t *table) recordVersion(p *peer, version uint8) {
 	p.isVersionKnown = true
 	if version < t.version(p) {
@@ -110,7 +113,8 @@ func (t *table) recordVersion(p *peer, version uint8) {
 	}
 }
 
-// refused records the versions of a peer that could not read what this node sent.
+// handleRefusal handles the answer of a peer that could not read a batch and supports only theirs. It resends
+// the batches in the newest common version. If there is none, the link is lost for good.
 func (t *table) handleRefusal(now time.Time, id identity.UUID, theirs Versions) {
 	p := t.peers[id]
 	if p == nil || p.versionErr != nil {

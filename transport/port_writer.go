@@ -9,8 +9,9 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 )
 
-// write publishes what push does not, and checks deadlines, until the port is closed. A stalled
-// connection blocks it, but blocks senders only when their lane is full.
+// writeLoop is the port's writer goroutine. Until the port is closed, it handles timeouts and publishes the
+// messages that push does not. A stalled connection blocks the writer, but blocks senders only when their
+// lane is full.
 func (p *Port) writeLoop() {
 	defer p.timer.Stop()
 	p.mu.Lock()
@@ -24,19 +25,21 @@ func (p *Port) writeLoop() {
 		case p.isDone(now):
 			p.table.abandon()
 			return
-		case p.isPublishing, !p.publish(now) && !p.isDone(now): // Looking for acks may have been the last thing to do.
+		// Check isDone again before sleeping: publish may have emptied ackQueue without finding a message.
+		case p.isPublishing, !p.publish(now) && !p.isDone(now):
 			p.sleep()
 		}
 	}
 }
 
-// isDone reports whether the port is closed and has nothing left to publish.
+// isDone reports whether the writer may exit. The port must be closed, and either everything is published,
+// the bus is closed, or the deadline has passed.
 func (p *Port) isDone(now time.Time) bool {
 	return p.closed && !p.isPublishing && (p.table.isDrained() || p.isBusClosed || !now.Before(p.deadline))
 }
 
-// publish publishes the next message and reports whether there was one. It releases p.mu meanwhile;
-// nobody else publishes.
+// publish publishes the next message and reports whether there was one. p.mu must be held. It is released
+// during the I/O, while isPublishing keeps other goroutines from publishing.
 func (p *Port) publish(now time.Time) bool {
 	msg, ok := p.table.take(now)
 	if !ok {
@@ -58,9 +61,11 @@ func (p *Port) publish(now time.Time) bool {
 	return true
 }
 
-// carry sends a message over a road, or else over a backup connection, or else by the bus. The first
-// two may be nil. A node without a broker gives up its roads, too: nobody else could find its work, or
-// cancel it.
+// transmit sends msg over the direct connection via, or else over the backup connection, or else over the
+// bus. via and backup may be nil.
+//
+// A node that has lost its broker also ends its direct connections, unless it is just moving to another
+// broker. Without a broker, other nodes could neither find nor cancel its work.
 func (p *Port) transmit(msg *outMsg, via *directConn, backup Bus) error {
 	down := p.bus.Err()
 	if via != nil {
@@ -82,19 +87,21 @@ func (p *Port) transmit(msg *outMsg, via *directConn, backup Bus) error {
 	return p.bus.Publish(msg.subject, msg.reply, msg.data)
 }
 
-// moveTime is how long a bus may take to move to another broker if it tries a silent one first.
+// moveTimeout is how long a bus may take to move to another broker, if it tries a silent one first.
 const moveTimeout = loginTimeout + connectTimeout
 
-// isMoving reports whether the bus, whose Err is down, has lost its broker less than moveTime ago.
+// isMoving reports whether the bus lost its broker less than moveTimeout ago. down is the result of the bus's
+// Err.
 func (p *Port) isMoving(down error) bool {
 	bus, ok := p.bus.(*NATS)
 	return ok && errors.Is(down, ErrDisconnected) && bus.Outage() < moveTimeout
 }
 
-// report ends blocked roads, and tells the receiver of losses. It releases p.mu meanwhile.
+// reportLosses shuts down the direct connections that have timed out, and calls Receiver.Lost for each lost
+// link. p.mu must be held, and is released during those calls.
 func (p *Port) reportLosses() {
 	for _, c := range p.table.blocked {
-		_ = c.tcp.SetLinger(0) // Or the kernel would go on sending what the bus now repeats.
+		_ = c.tcp.SetLinger(0) // Discard unsent data, which the bus now resends.
 		c.shutdown()
 	}
 	p.table.blocked = nil
@@ -110,9 +117,9 @@ func (p *Port) reportLosses() {
 	p.mu.Lock()
 }
 
-// sleep waits until there may be something to do. It releases p.mu meanwhile.
+// sleep blocks the writer until it is woken or the timer fires. p.mu must be held, and is released meanwhile.
 func (p *Port) sleep() {
-	if p.closed && !p.isPublishing { // Otherwise whoever publishes wakes the writer.
+	if p.closed && !p.isPublishing { // If another goroutine is publishing, it wakes the writer afterwards.
 		p.table.scheduleTick(p.deadline)
 	}
 	p.armTimer()
@@ -128,7 +135,8 @@ func (p *Port) sleep() {
 	select {
 	case <-p.work:
 		if !isPassed {
-			runtime.Gosched() // Let others send first: with many callers, ten frames share a batch instead of two.
+			// Let other senders run first. With many callers, ten frames then share a batch instead of two.
+			runtime.Gosched()
 		}
 	case <-p.timer.C:
 		isTimer = true
@@ -141,11 +149,12 @@ func (p *Port) sleep() {
 	}
 }
 
-// note records for Push whether the table will be checked anyway. p.mu is held, as it is while a
-// frame is offered, so no frame is overlooked.
+// updateIdle recomputes isIdle for Push. p.mu must be held. Frames are offered under the same lock, so a
+// frame is either found by the goroutine that is active, or its Push sees that the port is idle.
 func (p *Port) updateIdle() { p.isIdle.Store(p.isAsleep && !p.isPublishing) }
 
-// wakeWriter wakes the writer if there is something to do for it. p.mu is held.
+// wakeWriter wakes the writer if it has work now, and otherwise sets the timer for its next deadline. p.mu
+// must be held.
 func (p *Port) wakeWriter() {
 	switch {
 	case !p.isAsleep: // The writer checks the table before it sleeps.
@@ -159,7 +168,7 @@ func (p *Port) wakeWriter() {
 	}
 }
 
-// signal ends the writer's sleep, once it has left its seat.
+// signal ends the select in sleep. If the writer waits on p.seat, the caller must also wake it there.
 func (p *Port) signal() {
 	select {
 	case p.work <- struct{}{}:
@@ -167,7 +176,7 @@ func (p *Port) signal() {
 	}
 }
 
-// arm sets the timer to when something is due. p.mu is held.
+// armTimer makes the timer fire no later than the table's next deadline. p.mu must be held.
 func (p *Port) armTimer() {
 	at := p.table.wakeAt
 	if at.IsZero() || !p.timerAt.IsZero() && !at.Before(p.timerAt) {
@@ -177,8 +186,8 @@ func (p *Port) armTimer() {
 	p.timer.Reset(time.Until(at))
 }
 
-// A restorer is a bus that reports when its connection is back. With other buses, the port finds
-// out by trying.
+// A restorer is a bus that reports when its connection is back. With other buses, the port finds out when a
+// publish succeeds again.
 type restorer interface {
 	// OnRestore calls f each time, until stop is called.
 	OnRestore(f func()) (stop func())

@@ -9,29 +9,29 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// The subjects of a node are made of uuids, so nothing in them needs escaping. A message for an
-// earlier run of a node reaches nobody.
+// The subjects of a node are made of uuids, so nothing in them needs escaping. A restarted node has a new
+// uuid, so it never gets messages for its predecessor.
 //
 //	tandem.<realm>.n.<node>.ctl.<peer>  control batches for node, from peer
 //	tandem.<realm>.n.<node>.dat.<peer>  data batches for node, from peer
-//	tandem.<realm>.n.<node>.nr.<peer>   tells node that nobody subscribes for peer
+//	tandem.<realm>.n.<node>.nr.<peer>   tells node that peer has no subscription
 //
-// The sender is the last token. A broker that lets each node publish only on subjects that end with
-// its own uuid makes it impossible to send in another's name (B-23).
+// The sender is the last token. A broker can therefore prevent forged senders, by letting each node publish
+// only on subjects that end with its own uuid.
 const (
 	controlLeaf      = "ctl"
 	dataLeaf         = "dat"
 	noRespondersLeaf = "nr"
 
-	uuidSize = 36 // of one in a subject
+	uuidSize = 36 // the length of a uuid as text
 )
 
 func nodeSubject(realm string, node identity.UUID, leaf string) string {
 	return "tandem." + realm + ".n." + node.String() + "." + leaf
 }
 
-// classSubject is where node receives batches of class from peer. The peer "*" stands for all
-// peers.
+// classSubject returns the subject on which node receives batches of class from peer. The peer "*" stands for
+// all peers.
 func classSubject(realm string, node identity.UUID, class Class, peer string) string {
 	if class == Control {
 		return nodeSubject(realm, node, controlLeaf) + "." + peer
@@ -39,13 +39,13 @@ func classSubject(realm string, node identity.UUID, class Class, peer string) st
 	return nodeSubject(realm, node, dataLeaf) + "." + peer
 }
 
-// noReplierSubject is where node is told that nobody subscribes for peer. The peer "*" stands for
-// all peers.
+// noRespondersSubject returns the subject on which the broker tells node that peer has no subscription. The
+// peer "*" stands for all peers.
 func noRespondersSubject(realm string, node identity.UUID, peer string) string {
 	return nodeSubject(realm, node, noRespondersLeaf) + "." + peer
 }
 
-// peerOf returns the last token of one of the subjects above.
+// peerOf returns the peer that a node's subject names in its last token, and whether that is a valid uuid.
 func peerOf(subject string) (identity.UUID, bool) {
 	peer, err := uuid.Parse(subject[strings.LastIndexByte(subject, '.')+1:])
 	return peer, err == nil
@@ -69,7 +69,7 @@ func checkPattern(pattern string) error {
 	return nil
 }
 
-// mayBeWild reports whether pattern could match more than itself.
+// mayHaveWildcard reports whether pattern could match more than itself.
 func mayHaveWildcard(pattern string) bool { return strings.ContainsAny(pattern, "*>") }
 
 // matches reports whether a message on subject is for subscribers of pattern.

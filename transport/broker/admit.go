@@ -12,18 +12,18 @@ import (
 
 // A Doorman decides who may connect. Its methods may be called at the same time.
 type Doorman interface {
-	// Admit returns what a client may do that has signed the challenge nonce. If the client may not
-	// connect, it returns an error for the log.
+	// Admit checks a client's statement and its signature of the challenge nonce, and returns the client's
+	// permissions. If the client may not connect, it returns an error for the log.
 	Admit(statement string, signature, nonce []byte) (*Access, error)
 	// LinkPasswords are the passwords between brokers. This broker sends the first and accepts all.
 	LinkPasswords() []string
 }
 
-// An Access says on which subjects a client may publish, and to which it may subscribe. Both lists
-// may contain patterns. A nil Access allows everything.
+// An Access says on which subjects a client may publish, and to which it may subscribe. Both lists may
+// contain patterns. A nil Access allows everything.
 //
-// A client may not answer requests on other subjects. The server could allow that, but whoever asks
-// chooses where the answer goes. A client that asked itself could then publish anywhere.
+// A client may not answer requests on other subjects. The server could allow that, but the requester chooses
+// where the answer goes. A client that asked itself could then publish anywhere.
 type Access struct {
 	Publish, Subscribe []string
 }
@@ -44,14 +44,14 @@ const maxName = 100
 // linkUser is the user name between brokers. Only the password counts.
 const linkUser = "broker"
 
-// A gate asks the doorman for a server. It authenticates clients and, as links, other brokers.
+// A clientAuth authenticates the clients of a server by asking the Doorman.
 type clientAuth struct {
 	doorman Doorman
 	server  *server.Server
 	log     *slog.Logger
 
 	mu       sync.Mutex      // guards admitted
-	admitted map[uint64]bool // by connection; at most maxAdmitted
+	admitted map[uint64]bool // by connection ID; at most maxAdmitted
 }
 
 // maxAdmitted is how many connections are remembered, including those that have ended. Beyond that,
@@ -60,62 +60,64 @@ const maxAdmitted = 64 << 10
 
 // isAdmitted reports whether a connection was admitted before. The server asks again for all
 // connections whenever a link changes, and their keys may have been replaced since.
-func (g *clientAuth) isAdmitted(id uint64) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.admitted[id]
+func (a *clientAuth) isAdmitted(id uint64) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.admitted[id]
 }
 
-func (g *clientAuth) admit(id uint64) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.admitted == nil || len(g.admitted) >= maxAdmitted {
-		g.admitted = make(map[uint64]bool)
+// admit remembers that a connection has been authenticated.
+func (a *clientAuth) admit(id uint64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.admitted == nil || len(a.admitted) >= maxAdmitted {
+		a.admitted = make(map[uint64]bool)
 	}
-	g.admitted[id] = true
+	a.admitted[id] = true
 }
 
 // Check implements [server.Authentication].
-func (g *clientAuth) Check(c server.ClientAuthentication) bool {
-	if g.isAdmitted(c.GetID()) {
+func (a *clientAuth) Check(c server.ClientAuthentication) bool {
+	if a.isAdmitted(c.GetID()) {
 		return true
 	}
 	opts := c.GetOpts()
 	signature, err := base64.RawURLEncoding.DecodeString(opts.Sig)
 	var access *Access
 	if err == nil {
-		access, err = g.doorman.Admit(opts.Token, signature, c.GetNonce())
+		access, err = a.doorman.Admit(opts.Token, signature, c.GetNonce())
 	}
 	if err != nil {
-		g.log.Warn("client refused", slog.String("from", remoteAddr(c)), slog.String("name", opts.Name[:min(len(opts.Name), maxName)]), slog.String("reason", err.Error()))
+		a.log.Warn("client refused", slog.String("from", remoteAddr(c)), slog.String("name", opts.Name[:min(len(opts.Name), maxName)]), slog.String("reason", err.Error()))
 		return false
 	}
-	// No user name: whenever a link changes, the server disconnects all clients that have one.
-	c.RegisterUser(&server.User{Permissions: access.permissions(), Account: g.server.GlobalAccount()})
-	g.admit(c.GetID())
+	// The user has no name, because the server disconnects all named users whenever a link changes.
+	c.RegisterUser(&server.User{Permissions: access.permissions(), Account: a.server.GlobalAccount()})
+	a.admit(c.GetID())
 	return true
 }
 
-// links is the gate for other brokers.
+// A routeAuth authenticates other brokers by their link password.
 type routeAuth struct{ *clientAuth }
 
 // Check implements [server.Authentication].
-func (g routeAuth) Check(c server.ClientAuthentication) bool {
-	if g.isAdmitted(c.GetID()) {
+func (a routeAuth) Check(c server.ClientAuthentication) bool {
+	if a.isAdmitted(c.GetID()) {
 		return true
 	}
 	ok := 0
-	for _, password := range g.doorman.LinkPasswords() {
+	for _, password := range a.doorman.LinkPasswords() {
 		ok |= subtle.ConstantTimeCompare([]byte(password), []byte(c.GetOpts().Password))
 	}
 	if ok == 0 {
-		g.log.Warn("broker refused: it does not have the keys of this one", slog.String("from", remoteAddr(c)))
+		a.log.Warn("broker refused: it does not have the keys of this one", slog.String("from", remoteAddr(c)))
 		return false
 	}
-	g.admit(c.GetID())
+	a.admit(c.GetID())
 	return true
 }
 
+// remoteAddr returns the address of c for the log.
 func remoteAddr(c server.ClientAuthentication) string {
 	if addr := c.RemoteAddress(); addr != nil {
 		return addr.String()
@@ -123,15 +125,16 @@ func remoteAddr(c server.ClientAuthentication) string {
 	return "this process"
 }
 
-// guard makes o ask the doorman, and sets the password for each route: the one in passwords for its
-// host or, without one, the current password.
-func (g *clientAuth) configure(o *server.Options, passwords map[string]string) {
-	o.CustomClientAuthentication, o.CustomRouterAuthentication = g, routeAuth{g}
+// configure makes the options o use a for authentication, and adds a password to each route that has no user.
+// A route keeps the password stored for its host in passwords, because a change would cut a working link. A
+// new route gets the current password, which is then stored.
+func (a *clientAuth) configure(o *server.Options, passwords map[string]string) {
+	o.CustomClientAuthentication, o.CustomRouterAuthentication = a, routeAuth{a}
 	o.AlwaysEnableNonce = true
 	if o.Cluster.Name == "" {
 		return
 	}
-	o.Cluster.Username, o.Cluster.Password = linkUser, g.doorman.LinkPasswords()[0]
+	o.Cluster.Username, o.Cluster.Password = linkUser, a.doorman.LinkPasswords()[0]
 	for i, route := range o.Routes {
 		if route.User != nil {
 			continue

@@ -51,7 +51,8 @@ func TestBroker_linksOutliveTheirPassword(t *testing.T) {
 	ours.setPasswords("new")
 	theirs.setPasswords("new")
 	before := b.ID()
-	if err := errors.Join(b.Link([]string{"nats://127.0.0.1:1"}), a.Link([]string{route, "nats://127.0.0.1:1"}), a.Link([]string{route})); err != nil { // Both ask again who is good.
+	// Changing the links makes both brokers authenticate their connections again.
+	if err := errors.Join(b.Link([]string{"nats://127.0.0.1:1"}), a.Link([]string{route, "nats://127.0.0.1:1"}), a.Link([]string{route})); err != nil {
 		t.Fatal(err)
 	}
 	if !a.IsLinked(before) || !b.IsLinked(a.ID()) {

@@ -1,9 +1,10 @@
-// Package broker runs a NATS server inside this process, so that a cluster needs no other program.
-// Brokers of several processes form a NATS cluster.
+// Package broker runs a NATS server inside this process, so that a cluster needs no other program. Most
+// programs do not need it, because registrars embed a broker. Use it in a program or test that must provide
+// its own.
 //
-// Registrars embed one each and link them: the address for links travels with the registrar's
-// membership in the gossip. Clients need one address and learn the others from it. A broker that
-// shuts down in order sends its clients to another one first.
+// Brokers of several processes form a NATS cluster. Registrars link theirs automatically: each announces its
+// broker's cluster address in the gossip. Clients need the address of one broker and learn the others from
+// it. A broker that shuts down cleanly first sends its clients to another one.
 package broker
 
 import (
@@ -34,9 +35,11 @@ const (
 	pingsMissed   = 2
 	writeDeadline = 5 * time.Second
 
-	handshakeTimeout = 5 * time.Second // of TLS
+	handshakeTimeout = 5 * time.Second // for TLS, with clients and other brokers
 
-	closedClients = 64 // that the server remembers, for its own tools; 10,000 would take more memory than all else
+	// closedClients is how many closed connections the server remembers for monitoring. The default of 10,000
+	// would take more memory than the rest of the server.
+	closedClients = 64
 
 	startTimeout = 10 * time.Second
 	startPoll    = 100 * time.Millisecond
@@ -46,10 +49,11 @@ const (
 // A Config configures a [Broker]. The zero Config runs a broker that is linked to no other, on a
 // free port of the loopback interface.
 type Config struct {
-	// Host is the address to listen on. If empty, it is 127.0.0.1. Without a Doorman, everybody who
-	// can reach it can read and send everything.
+	// Host is the address to listen on. If empty, it is 127.0.0.1. Without a Doorman, any client that can
+	// reach it can read and send everything.
 	Host string
-	// Doorman decides who may connect and what they may do. If nil, everybody may do everything.
+	// Doorman decides who may connect and what they may do. If nil, all clients are admitted without
+	// restrictions.
 	Doorman Doorman
 	// Port is for clients. If zero, a free one is taken.
 	Port int
@@ -74,7 +78,7 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// options translates c and reports what is wrong with it.
+// options translates c into the server's options. It returns an error if a route is invalid.
 func (c Config) options() (*server.Options, error) {
 	o := &server.Options{
 		ServerName:    cmp.Or(c.Name, "broker") + "-" + identity.New().String()[24:],
@@ -91,7 +95,8 @@ func (c Config) options() (*server.Options, error) {
 		o.TLS, o.TLSConfig, o.TLSTimeout = true, c.TLS, handshakeTimeout.Seconds()
 	}
 	if c.Advertise != "" {
-		o.ClientAdvertise = net.JoinHostPort(c.Advertise, "0") // 0 stands for the port that it gets.
+		// The server replaces port 0 with the one that it listens on.
+		o.ClientAdvertise = net.JoinHostPort(c.Advertise, "0")
 	}
 	if c.ClusterName == "" && c.ClusterPort == 0 && len(c.Routes) == 0 {
 		return o, nil
@@ -115,13 +120,13 @@ func (c Config) options() (*server.Options, error) {
 // A Broker is a running NATS server.
 type Broker struct {
 	server   *server.Server
-	options  *server.Options // as it was started
-	auth     *clientAuth     // nil: everybody may connect
-	draining sync.WaitGroup  // of Drain
+	options  *server.Options // from the Config, without passwords or added routes
+	auth     *clientAuth     // nil without a Doorman
+	draining sync.WaitGroup  // waits for the shutdown that Drain starts
 
 	mu        sync.Mutex        // guards all below
-	routes    []string          // that Link added
-	passwords map[string]string // by host of a route; used if there is a doorman
+	routes    []string          // the routes set by Link, sorted
+	passwords map[string]string // the password in use for each route's host; only with a Doorman
 }
 
 // Start starts a broker and returns when it accepts connections. If it does not within 10 seconds,
@@ -152,14 +157,14 @@ func Start(ctx context.Context, cfg Config) (*Broker, error) {
 	s.SetLoggerV2(log, false, false, false)
 	s.Start()
 	if err := exportSystemSubjects(s); err != nil {
-		_ = b.Close() // It is the start that failed.
+		_ = b.Close() // The error of the start is the one to report.
 		return nil, fmt.Errorf("start broker: %w", err)
 	}
 	ctx, stop := context.WithTimeout(ctx, startTimeout)
 	defer stop()
 	for !s.ReadyForConnections(startPoll) {
 		if err := errors.Join(log.fatal(), context.Cause(ctx)); err != nil {
-			_ = b.Close() // It is the start that failed.
+			_ = b.Close() // The error of the start is the one to report.
 			return nil, fmt.Errorf("start broker on %s, port %d: %w", options.Host, cfg.Port, err)
 		}
 	}
@@ -198,7 +203,7 @@ func (b *Broker) Drain(ctx context.Context) {
 	if b.server.NumRoutes() == 0 {
 		return
 	}
-	b.draining.Go(b.server.LameDuckShutdown) // Ends when all have gone, or with Close.
+	b.draining.Go(b.server.LameDuckShutdown) // It returns when all clients have left, or on Close.
 	tick := time.NewTicker(drainPoll)
 	defer tick.Stop()
 	for b.server.NumClients() > 0 {
@@ -219,8 +224,8 @@ func (b *Broker) Close() error {
 	return nil
 }
 
-// A logger passes on what the server logs. The server reports only here that it cannot continue. It
-// expects the logger to end the process, which this one does not.
+// A logger forwards the server's log to slog. It also keeps the first fatal error, because the server reports
+// such errors only to its logger. The server expects Fatalf to end the process, which this one does not.
 type logger struct {
 	log *slog.Logger
 
@@ -232,8 +237,8 @@ func (l *logger) Noticef(format string, v ...any) { l.record(slog.LevelDebug, fo
 func (l *logger) Debugf(format string, v ...any)  { l.record(slog.LevelDebug, format, v) }
 func (l *logger) Tracef(format string, v ...any)  { l.record(slog.LevelDebug, format, v) }
 
-// Warnf passes on warnings, except one about the names in certificates of brokers: they are not
-// checked on purpose.
+// Warnf logs a warning. The warning that names in the certificates of other brokers are not verified gets
+// level debug, because that is intended.
 func (l *logger) Warnf(format string, v ...any) {
 	level := slog.LevelWarn
 	if strings.Contains(format, "of solicited routes will not be verified") {
@@ -242,7 +247,8 @@ func (l *logger) Warnf(format string, v ...any) {
 	l.record(level, format, v)
 }
 
-// Errorf passes on errors, except that somebody has connected and hung up: checks of ports do that.
+// Errorf logs an error. A client that hangs up during the TLS handshake gets level debug, because port checks
+// do that.
 func (l *logger) Errorf(format string, v ...any) {
 	level := slog.LevelError
 	if strings.Contains(format, "handshake error") && slices.ContainsFunc(v, isHangUp) {
@@ -265,7 +271,8 @@ func (l *logger) Fatalf(format string, v ...any) {
 
 func (l *logger) record(level slog.Level, format string, v []any) {
 	if l.log.Enabled(context.Background(), level) {
-		text := fmt.Sprintf(format, v...) // It shows the URL of a route that ends.
+		// The text may contain a route's URL with its password, which Hide removes.
+		text := fmt.Sprintf(format, v...)
 		l.log.LogAttrs(context.Background(), level, "broker says", slog.String("text", address.Hide(text)))
 	}
 }

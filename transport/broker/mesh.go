@@ -27,8 +27,8 @@ func parseRoutes(routes []string) ([]*url.URL, error) {
 	return urls, errors.Join(errs...)
 }
 
-// order sorts routes as the server does when it compares new ones with those in use. The server
-// then leaves the list unchanged, which other goroutines may be reading.
+// sortRoutes sorts routes as the server does when it compares new routes with those in use. The server's own
+// sort then changes nothing, which avoids a race with goroutines that read the list.
 func sortRoutes(routes []*url.URL) {
 	slices.SortFunc(routes, func(a, b *url.URL) int { return strings.Compare(a.String(), b.String()) })
 }
@@ -36,14 +36,14 @@ func sortRoutes(routes []*url.URL) {
 // ID returns the ID of this broker among the others. It is new for each start.
 func (b *Broker) ID() string { return b.server.ID() }
 
-// IsLinked reports whether all messages pass between this broker and the one with that ID,
-// whichever of the two has connected. After both connect at the same time, that may take a second.
-// Two brokers have several connections, each for other accounts, and if both have made one, one of
-// these is closed and tried again.
+// IsLinked reports whether all messages pass between this broker and the one with that ID, whichever of the
+// two has connected. After both connect at the same time, that may take a second. Two brokers have several
+// connections, each for other accounts, and if both brokers have opened the same one, a duplicate is closed
+// and retried.
 func (b *Broker) IsLinked(id string) bool {
 	links, err := b.server.Routez(nil)
 	if err != nil {
-		return false // There never is an error.
+		return false // Routez does not fail in practice.
 	}
 	shared := 0 // connections that are not reserved for one account
 	for _, link := range links.Routes {
@@ -54,10 +54,10 @@ func (b *Broker) IsLinked(id string) bool {
 	return shared >= server.DEFAULT_ROUTE_POOL_SIZE
 }
 
-// Link sets the brokers to connect to, in addition to those of the Config. The addresses have the
-// same form as [Config.Routes]. Connections to brokers that are no longer in the list are cut.
-// Clients notice nothing, unless they give a user name, which is not needed: those must connect
-// again. The broker needs a ClusterName.
+// Link sets the brokers to connect to, in addition to those of the Config. The addresses have the same form
+// as [Config.Routes]. Connections to brokers that are no longer in the list are cut. Clients are not
+// affected, except that those with a user name must reconnect. The broker does not need user names. The
+// broker needs a ClusterName.
 func (b *Broker) Link(routes []string) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()

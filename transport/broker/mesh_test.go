@@ -87,7 +87,8 @@ func TestBroker_linksToOthersWhileItRuns(t *testing.T) {
 		}
 		return testkit.Hears(told, "victim")
 	}
-	for tries := 1; !isTold(); tries++ { // What the system account tells gets through the new links, too, once they know who listens.
+	// Advisories cross the new links too, once the subscriptions have spread.
+	for tries := 1; !isTold(); tries++ {
 		if tries == 20 {
 			t.Fatal("nobody is told who disconnects from another broker")
 		}
