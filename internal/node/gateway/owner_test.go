@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unicode"
 
 	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/value"
@@ -211,6 +212,9 @@ func FuzzBody(f *testing.F) {
 		defer b.free()
 		if err := b.fill(strings.NewReader(string(data)), -1, costJSON); err != nil || string(b.data) != string(data) || b.held != costJSON*int64(len(data)) {
 			t.Fatalf("read %q and counted %d: %v", b.data, b.held, err)
+		}
+		if strings.ContainsFunc(string(data), func(r rune) bool { return unicode.IsSpace(r) && !strings.ContainsRune(" \t\r\n", r) }) {
+			return // The gateway also skips lines with other spaces than those of JSON.
 		}
 		all := json.NewDecoder(strings.NewReader(string(data)))
 		all.UseNumber()
