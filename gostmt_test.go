@@ -8,9 +8,18 @@ import (
 	"testing"
 )
 
-// owned lists the only files that may contain a go statement. Everything else
-// starts goroutines through sync.WaitGroup.Go or a Nursery, which wait for them.
-var owned = map[string]bool{}
+// detached lists the only files that may contain a go statement, with the reason why their goroutines
+// are not waited for. All of them belong to commands, so the end of the process ends them. Everything else
+// starts goroutines through sync.WaitGroup.Go or a Nursery, and waits for them.
+var detached = map[string]string{
+	"cmd/node/exec.go":                    "a read of standard input cannot be interrupted, and a second signal exits at once",
+	"cmd/node/exec_run.go":                "a read of standard input cannot be interrupted",
+	"cmd/node/program.go":                 "a read of standard input cannot be interrupted",
+	"cmd/node/top.go":                     "a read of standard input cannot be interrupted",
+	"cmd/node/run.go":                     "a further signal exits without waiting for the node",
+	"internal/process/shim/shim_linux.go": "the shim reads orders until it exits",
+	"internal/registrar/daemon/stop.go":   "a part that hangs must not keep the registrar from exiting",
+}
 
 func TestGoStatements_haveOwners(t *testing.T) {
 	eachFile(t, func(path, _ string) {
@@ -20,7 +29,7 @@ func TestGoStatements_haveOwners(t *testing.T) {
 			t.Fatal(err)
 		}
 		ast.Inspect(f, func(n ast.Node) bool {
-			if g, ok := n.(*ast.GoStmt); ok && !owned[filepath.ToSlash(path)] {
+			if g, ok := n.(*ast.GoStmt); ok && detached[filepath.ToSlash(path)] == "" {
 				t.Errorf("%v: go statement without an owner", fset.Position(g.Pos()))
 			}
 			return true

@@ -9,7 +9,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 	"unicode/utf8"
 
@@ -210,8 +209,7 @@ func (e *execution) run(cmd *cobra.Command, _ []string) error {
 	e.merge = e.shouldMerge(cmd.OutOrStdout(), cmd.ErrOrStderr())
 	e.notes = make(chan string, 1)
 	done := make(chan error, 1)
-	var wg sync.WaitGroup
-	wg.Go(func() { done <- e.visit(cmd, "node-exec", e.work) }) // A second signal does not wait for it.
+	go func() { done <- e.visit(cmd, "node-exec", e.work) }() // A second signal does not wait for it.
 	ctx := cmd.Context()
 	for signaled := ctx.Done(); ; {
 		select {
@@ -337,11 +335,10 @@ func (e *execution) input(ctx context.Context) (string, error) {
 	var text []byte
 	var err error
 	read := make(chan struct{})
-	var wg sync.WaitGroup
-	wg.Go(func() { // A read from a terminal cannot be interrupted; it ends with the process.
+	go func() { // A read from a terminal cannot be interrupted; it ends with the process.
 		text, err = io.ReadAll(io.LimitReader(e.in, maxStdin+1))
 		close(read)
-	})
+	}()
 	select {
 	case <-read:
 	case <-ctx.Done():

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/cli"
@@ -47,8 +46,7 @@ func (e *execution) attend(ctx context.Context) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	fed := make(chan struct{})
-	var wg sync.WaitGroup
-	wg.Go(func() { // A read from a terminal cannot be interrupted; it ends with the process.
+	go func() { // A read from a terminal cannot be interrupted; it ends with the process.
 		defer close(fed)
 		switch err := e.feedRun(ctx); {
 		case isCutOff(err): // The work must not go on with input that may have a hole.
@@ -56,7 +54,7 @@ func (e *execution) attend(ctx context.Context) error {
 		case err != nil && !errors.Is(err, runs.ErrNoInput): // Work may end before it has read everything.
 			stop(err)
 		}
-	})
+	}()
 	if e.detach {
 		select {
 		case <-fed:

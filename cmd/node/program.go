@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"sync"
 
 	"golang.org/x/term"
 
@@ -127,8 +126,7 @@ func feed(ctx context.Context, stop context.CancelCauseFunc, to inlet, hasInput 
 		_ = to.CloseSend(ctx) // It fails only if the endpoint has ended, and the reader learns how.
 		return
 	}
-	var wg sync.WaitGroup
-	wg.Go(func() {
+	go func() {
 		err := send()
 		if err == nil {
 			err = to.CloseSend(ctx)
@@ -137,7 +135,7 @@ func feed(ctx context.Context, stop context.CancelCauseFunc, to inlet, hasInput 
 		if state := to.State(); err != nil && ctx.Err() == nil && !state.Returned && !state.CancelCalled {
 			stop(err)
 		}
-	})
+	}()
 }
 
 // exitStatus returns the error that gives this process the exit status of an actor's program. It

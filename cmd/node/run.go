@@ -192,8 +192,7 @@ func (r *runner) serve(ctx context.Context, n *cluster.Node, f *front, log *slog
 	keeper.Stop(why)
 	f.drain(why)
 	closed := make(chan error, 1)
-	var wg sync.WaitGroup
-	wg.Go(func() { // After abort nobody waits for it: the process ends, and the pools' workers end with the process.
+	go func() { // After abort nobody waits for it: the process ends, and the pools' workers end with the process.
 		limited, stop := context.WithCancel(context.Background()) // A pool ends in limited time: see pool.Ladder.
 		if r.child {
 			limited, stop = context.WithTimeout(limited, poolGrace)
@@ -206,7 +205,7 @@ func (r *runner) serve(ctx context.Context, n *cluster.Node, f *front, log *slog
 		ending.Wait()
 		keeper.Wait()
 		closed <- errors.Join(err, failure)
-	})
+	}()
 	select {
 	case e := <-closed:
 		return errors.Join(err, e)

@@ -7,7 +7,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/mattn/go-runewidth"
@@ -100,8 +99,7 @@ func (a *asker) watch(ctx context.Context, c *httpapi.Client, s scene, in, out *
 	keys := make(chan string)
 	done, stop := context.WithCancel(ctx)
 	defer stop()
-	var wg sync.WaitGroup
-	wg.Go(func() { readKeys(done, in, keys) }) // Nothing ends a read from a terminal but the process.
+	go readKeys(done, in, keys) // Nothing ends a read from a terminal but the process.
 	ticker := time.NewTicker(redraw)
 	defer ticker.Stop()
 	for top := 0; ; {

@@ -6,7 +6,6 @@ import (
 	"os/signal"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 )
@@ -56,8 +55,7 @@ func Main() {
 	}
 	report(Started, uint32(s.program))
 	orders := make(chan byte)
-	var reader sync.WaitGroup
-	reader.Go(func() { listen(orders) }) // Ends with the process.
+	go listen(orders) // Ends with the process.
 	s.run(signals, orders)
 	s.leaf.Remove()
 	report(Gone, s.killed)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
 	"time"
 )
 
@@ -70,12 +69,11 @@ func stop(parts []part, grace time.Duration, abort <-chan struct{}) error {
 	late := time.NewTimer(grace + lastChance)
 	defer late.Stop()
 	ended := make(chan error, len(parts)) // Room for all, since nobody reads those that are late.
-	var wg sync.WaitGroup                 // Not waited for.
-	wg.Go(func() {
+	go func() {
 		for _, p := range parts {
 			ended <- p.end(ctx)
 		}
-	})
+	}()
 	var errs []error
 	for len(errs) < len(parts) {
 		select {
