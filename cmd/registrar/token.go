@@ -70,7 +70,7 @@ token, delete them; either is enough. "node cancel --by NAME" ends its work.`,
 // parseExpiry returns the time that text names, which must be after now.
 func parseExpiry(text string, now time.Time) (at time.Time, err error) {
 	number, isDays := strings.CutSuffix(text, "d")
-	if days, err := strconv.ParseUint(number, 10, 16); isDays && err == nil {
+	if days, err := strconv.ParseUint(number, 10, 24); isDays && err == nil {
 		at = now.AddDate(0, 0, int(days))
 	} else if d, err := time.ParseDuration(text); err == nil {
 		at = now.Add(d)
@@ -80,7 +80,10 @@ func parseExpiry(text string, now time.Time) (at time.Time, err error) {
 	if !at.After(now) {
 		return at, errors.New("not in the future")
 	}
-	return at.Add(time.Second - 1).Truncate(time.Second).UTC(), nil // The file has whole seconds.
+	if at = at.Add(time.Second - 1).Truncate(time.Second).UTC(); at.Year() > 9999 { // The file has whole seconds, and years of four digits.
+		return at, errors.New("after the year 9999")
+	}
+	return at, nil
 }
 
 type newToken struct {
