@@ -95,6 +95,8 @@ func explainRun(err error) *web.Problem {
 		return web.Problemf(http.StatusConflict, "ambiguous", "%v", err).WithHint("give the whole id")
 	case isUnknown:
 		return web.Problemf(http.StatusNotFound, "run-not-found", "%v", err).WithHint("GET " + pathRuns + " lists the runs")
+	case errors.Is(err, cluster.ErrBusy): // The node of the run is out of tasks.
+		return web.Problemf(http.StatusTooManyRequests, codeBusy, "%v", err).WithRetry(1)
 	case isLost:
 		return web.Problemf(http.StatusBadGateway, codeLinkLost, "%v", err).WithRetry(1).
 			WithHint("the run goes on if its node is alive; try again, or ask GET " + pathRuns + "/ID")

@@ -35,8 +35,8 @@ func newRegistered(t *testing.T, cfg Config) *world {
 			t.Error(err)
 		}
 	})
-	w, join := &world{T: t}, <-url
-	w.far, w.near = w.node(cluster.Config{Name: "far", Join: join}), w.node(cluster.Config{Name: "near", Join: join})
+	w := &world{T: t, join: <-url}
+	w.far, w.near = w.node(cluster.Config{Name: "far", Join: w.join}), w.node(cluster.Config{Name: "near", Join: w.join})
 	keeper, err := runs.Keep(w.near, runs.Limits{}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)

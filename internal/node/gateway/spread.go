@@ -85,10 +85,8 @@ func isRefusal(p *cluster.Portal, endpoint string, err error) bool {
 		return bad.What == "argument" && bad.Endpoint == endpoint && (!isRemote || remote.Source.Equal(p.ID()))
 	}
 	switch {
-	case p.Refused(err, cluster.ErrBusy), p.Refused(err, cluster.ErrDraining), p.Refused(err, cluster.ErrNoEndpoint):
+	case p.Refused(err, cluster.ErrBusy), p.Refused(err, cluster.ErrDraining), p.Refused(err, cluster.ErrNoEndpoint), pool.Denied(p, err):
 		return true
-	case pool.IsNotAllowed(err):
-		return isRemote && remote.Source.Equal(p.ID())
 	case isRemote: // A node says in its own name that an actor is gone. In the actor's name, it is a failure of the work.
 		return p.Refused(err, cluster.ErrNotFound) && remote.Source.Name != p.ID().Name
 	case errors.As(err, new(*cluster.LinkLost)):

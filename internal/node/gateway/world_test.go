@@ -27,6 +27,7 @@ type world struct {
 	far, near *cluster.Node
 	gateway   *Gateway
 	url, addr string
+	join      string // The address of the registrar, if there is one.
 	client    *http.Client
 	ended     chan error // Why each endpoint that waits ended.
 }

@@ -202,6 +202,8 @@ func (c Config) Check() error {
 	for _, owner := range c.Allow {
 		if err := identity.CheckName(owner); err != nil {
 			wrong("allow: %w", err)
+		} else if name, _, isToken := strings.Cut(owner, "~"); isToken {
+			wrong("allow: an entry looks like a whole token; give only the name before the ~, %q", name)
 		} else if strings.Contains(owner, "/") {
 			wrong("allow: %q has a slash, and no token proves what follows it; give only the name before the slash", owner)
 		}

@@ -40,6 +40,7 @@ func TestConfig_reportsAllMistakesTogether(t *testing.T) {
 		"is not a range of ids":                      {Command: []string{"sh"}, User: "0-100"},
 		"each worker needs two ids":                  {Command: []string{"sh"}, User: "60800-60802", Workers: 2},
 		"limits.memory: 256 bytes":                   {Command: []string{"sh"}, Limits: Limits{Memory: 256}},
+		"looks like a whole token":                   {Command: []string{"sh"}, Allow: []string{"ann~secret"}},
 		"has a slash":                                {Command: []string{"sh"}, Allow: []string{"ann/bob"}},
 		"they all start at once":                     {Command: []string{"sh"}, Workers: math.MaxInt},
 		"put commas between":                         {Command: []string{"sh -c ls"}},

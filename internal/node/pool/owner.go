@@ -42,6 +42,13 @@ func IsNotAllowed(err error) bool {
 	return ok
 }
 
+// Denied is [IsNotAllowed] for the actor of p itself. It is false if that actor has begun the work, and passes on the
+// refusal of a pool that it has called.
+func Denied(p *cluster.Portal, err error) bool {
+	remote, ok := errors.AsType[*cluster.RemoteError](err)
+	return ok && remote.Type == typeNotAllowed && remote.Source.Equal(p.ID())
+}
+
 // admit returns an error if the caller of the endpoint that runs in ctx may not use the pool.
 func (p *Pool) admit(ctx context.Context) error {
 	state, _ := cluster.Current(ctx)

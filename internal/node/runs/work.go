@@ -91,7 +91,7 @@ func (k *Keeper) endpoint(ctx context.Context, r *run, p *cluster.Portal, spec *
 
 // isRefusal reports whether err says that p has not run a function.
 func isRefusal(p *cluster.Portal, err error) bool {
-	return p.Refused(err, cluster.ErrBusy) || p.Refused(err, cluster.ErrDraining) || pool.IsNotAllowed(err) || IsBadArgument(err)
+	return p.Refused(err, cluster.ErrBusy) || p.Refused(err, cluster.ErrDraining) || pool.Denied(p, err) || IsBadArgument(err)
 }
 
 // program runs the program of a pool.
