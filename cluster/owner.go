@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster/internal/engine"
@@ -45,6 +46,9 @@ func (n *Node) StopOwner(ctx context.Context, owner string, cause error) (stoppe
 		return c.distinct(), err
 	}
 	for _, t := range c.told {
+		if isWaiting(t) { // Nothing of it runs, and its node may be a command that exits now.
+			continue
+		}
 		switch err := n.engine.AwaitEnd(ctx, t); {
 		case err != nil && ctx.Err() != nil:
 			return c.distinct(), context.Cause(ctx)
@@ -54,6 +58,9 @@ func (n *Node) StopOwner(ctx context.Context, owner string, cause error) (stoppe
 	}
 	return c.distinct(), nil
 }
+
+// isWaiting reports whether t is a request that no actor has got.
+func isWaiting(t journal.Target) bool { return t.IsRequest() && t.Endpoint == "" }
 
 // An ownerCancellation cancels the work of an owner, in as many rounds as it needs.
 type ownerCancellation struct {
@@ -92,13 +99,21 @@ func (c *ownerCancellation) run(ctx context.Context) error {
 // cancel cancels the targets that were not told yet. doubt says why there may be work that is not told.
 func (c *ownerCancellation) cancel(ctx context.Context, found journal.Located) (doubt string, err error) {
 	doubt = doubtOf(found)
-	var targets []journal.Target
+	var waiting, running []journal.Target
 	for _, t := range found.Targets {
-		if !c.seen[t] {
-			targets = append(targets, t)
+		switch {
+		case c.seen[t]:
+		case isWaiting(t):
+			waiting = append(waiting, t)
+		default:
+			running = append(running, t)
 		}
 	}
-	for i, failure := range c.node.engine.CancelAll(ctx, targets, c.cause) {
+	// The nodes of waiting requests answer first. Otherwise those requests could get the workers of the running ones.
+	failures := c.node.engine.CancelAll(ctx, waiting, c.cause)
+	failures = append(failures, c.node.engine.CancelAll(ctx, running, c.cause)...)
+	targets := slices.Concat(waiting, running)
+	for i, failure := range failures {
 		switch t := targets[i]; {
 		case failure == nil, errors.Is(failure, engine.ErrEnding):
 			c.told, c.seen[t] = append(c.told, t), true

@@ -86,6 +86,8 @@ func (c *cancellation) run(cmd *cobra.Command, args []string) error {
 		return err
 	case len(args) == 0 && c.by == "":
 		return cli.Errorf(cli.Usage, "give the name of a token, like --by alice", "--by: empty")
+	case c.by != "" && c.all:
+		return cli.Errorf(cli.Usage, "leave out --all: --by cancels all work of the owner", "both --by and --all")
 	case cmd.Flags().Changed("gateway"):
 		return c.throughGateway(cmd, target)
 	case cmd.Flags().Changed("token-file"):

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/node/gateway"
+	"github.com/tandem-actors/tandem/internal/web"
 )
 
 // cancelOwner cancels all work of the owner that --by names, and waits for its end.
@@ -35,6 +36,9 @@ func (c *cancellation) cancelOwner(ctx context.Context, cmd *cobra.Command, n *c
 // cancelOwnerThrough is cancelOwner through a gateway.
 func (c *cancellation) cancelOwnerThrough(ctx context.Context, cmd *cobra.Command, client *gateway.Client) error {
 	answer, err := client.CancelOwner(ctx, c.by, c.why)
+	if p, ok := errors.AsType[*web.Problem](err); ok && p.Status == 405 { // It has only GET at that path.
+		return cli.Errorf(cli.Failed, "upgrade the gateway, or leave out --gateway", "this gateway is of an earlier release, which cannot cancel by owner")
+	}
 	if err != nil {
 		return explainGateway(err)
 	}
@@ -52,7 +56,12 @@ func (c *cancellation) cancelOwnerThrough(ctx context.Context, cmd *cobra.Comman
 	return nil
 }
 
+// tellNoWork says that nothing was canceled. It fails if --by looks like a whole token, or like a caller in a log,
+// because the work that was meant may still run.
 func (c *cancellation) tellNoWork(cmd *cobra.Command) error {
+	if i := strings.IndexAny(c.by, "~@"); i > 0 {
+		return cli.Errorf(cli.Usage, "give only the name: "+cli.Line("node cancel --by", c.by[:i]), "--by: no work runs under a name with %q", c.by[i:i+1])
+	}
 	_, err := fmt.Fprintf(cmd.ErrOrStderr(), "no work of %s runs\n", c.by)
 	return err
 }

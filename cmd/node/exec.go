@@ -275,9 +275,9 @@ func (e *execution) work(ctx context.Context, n *cluster.Node) error {
 	}
 	patience := time.AfterFunc(time.Second, func() { e.explainWait(n) })
 	defer patience.Stop()
-	err := n.Spread(limited, e.actor, func(p *cluster.Portal) error {
+	err := e.spread(limited, n, func(ctx context.Context, p *cluster.Portal) error {
 		patience.Stop()
-		return e.call(limited, pool.WaitForCleanup(p).OnEnd(func(s cluster.State) { e.ended(p, s) }))
+		return e.call(ctx, pool.WaitForCleanup(p).OnEnd(func(s cluster.State) { e.ended(p, s) }))
 	})
 	if e.unattended > 0 {
 		if err == nil {
@@ -320,13 +320,8 @@ func (e *execution) ended(p *cluster.Portal, s cluster.State) {
 			return
 		}
 	}
-	e.job, e.stack = s.Context, pool.StackOf(s)
-}
-
-// explainWait tells the user that the work has not begun because all workers are busy.
-func (e *execution) explainWait(n *cluster.Node) {
-	for _, w := range n.Waiting() {
-		e.notes <- fmt.Sprintf("waiting for a worker: %d of %d are busy, jobs ahead: %d\n", w.Busy, w.Workers, w.Ahead)
+	if !pool.Denied(p, s.Failure) {
+		e.job, e.stack = s.Context, pool.StackOf(s)
 	}
 }
 
@@ -478,6 +473,8 @@ func (e *execution) explain(ctx context.Context, n *cluster.Node, err error) err
 		return nil
 	case errors.Is(err, context.DeadlineExceeded) && limited && !time.Now().Before(deadline): // Otherwise it is a deadline of the endpoint's own.
 		return cli.Errorf(cli.Timeout, "the work was canceled; give it more time with --timeout", "%s: not done within %v", e.actor, e.timeout)
+	case pool.IsNotAllowed(err):
+		return cli.Errorf(cli.Permission, "this command uses the name in --as", "%w", err)
 	case errors.Is(err, cluster.ErrStarting):
 		return cli.Errorf(cli.Failed, "try again in a moment", "%w", err)
 	case errors.Is(err, cluster.ErrNoEndpoint):
