@@ -56,9 +56,9 @@ const mcpCall = `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":
 
 // A largeRequest is a request of the largest size that a gateway with podMemory accepts.
 type largeRequest struct {
-	name, path, kind, header string
-	size                     int
-	body                     func(size int) []byte
+	name, method, path, kind, header string
+	size                             int
+	body                             func(size int) []byte
 }
 
 func text(unit string) func(int) []byte {
@@ -132,11 +132,22 @@ tools: {cat: {description: Counts.}}`
 			}
 		}
 	}
+
+	_, id = largeRequest{path: "/v1/actors/py/same", header: "X-Tandem-Unattended: 1s"}.send(t, url, text("x")(8<<20), 0)
+	var wg sync.WaitGroup
+	for range 40 {
+		wg.Go(func() {
+			if status, _ := (largeRequest{method: http.MethodGet, path: "/v1/runs/" + id}).send(t, url, nil, 0); status != http.StatusOK && status != http.StatusTooManyRequests {
+				t.Errorf("the large result of a run: status %d", status)
+			}
+		})
+	}
+	wg.Wait()
 }
 
 // send returns the status of the answer, or 0 if there is none, and the id of a run that has started.
 func (r largeRequest) send(t *testing.T, url string, body []byte, key int) (status int, run string) {
-	req, _ := http.NewRequestWithContext(soon(t), http.MethodPost, url+r.path, bytes.NewReader(body))
+	req, _ := http.NewRequestWithContext(soon(t), cmp.Or(r.method, http.MethodPost), url+r.path, bytes.NewReader(body))
 	req.Header.Set("Content-Type", cmp.Or(r.kind, "application/json"))
 	req.Header.Set("Expect", "100-continue") // As curl does. Otherwise a refusal may be lost in a reset.
 	if r.path == "/mcp" {

@@ -2,10 +2,13 @@ package gateway
 
 import (
 	"bytes"
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"iter"
+	"math"
 	"net/http"
 	"runtime/debug"
 	"slices"
@@ -76,6 +79,18 @@ func (b *body) count(cost int64) error {
 		debug.FreeOSMemory() // The copies of the last such body may not have been collected yet, and both do not fit.
 	}
 	return nil
+}
+
+// countAnswer counts JSON of that size like a body, until the request of ctx has ended. It is for answers that a client can ask
+// for again. None is too large for good.
+func (g *Gateway) countAnswer(ctx context.Context, size int) error {
+	if size <= smallBytes {
+		return nil
+	}
+	b := &body{g: g, owner: ownerOf(web.Caller(ctx))}
+	err := b.count(min(costJSON*int64(size), g.cfg.maxCost(), cmp.Or(g.memory.perOwner, math.MaxInt64)))
+	context.AfterFunc(ctx, b.free)
+	return err
 }
 
 func tooCostly(cost, limit int64, of, setting string) error {

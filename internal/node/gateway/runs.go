@@ -163,6 +163,9 @@ func (g *Gateway) getRun(ctx context.Context, in *getRunInput) (*output[RunState
 	if web.RequireOwner(ctx, run.By, tokens.Admin) != nil {
 		end.Result = nil
 	}
+	if err := g.countAnswer(ctx, len(end.Result)); err != nil {
+		return nil, err
+	}
 	return &output[RunState]{RunState{apiVersion, end.Run, end.Result}}, nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
@@ -39,6 +40,9 @@ func (k *Keeper) attach(ctx context.Context, c *cluster.Child[journal.Run, clust
 	for reading.Err() == nil {
 		next, changed := k.next(r, &at, to)
 		if changed == nil {
+			if next.End != nil && len(next.End.Result) > largeResult && k.takeTurn(reading) {
+				wg.Go(func() { k.endTurn(reading) })
+			}
 			if err := c.Send(reading, next); err != nil && reading.Err() == nil {
 				return none, err
 			}
@@ -52,6 +56,31 @@ func (k *Keeper) attach(ctx context.Context, c *cluster.Child[journal.Run, clust
 		}
 	}
 	return none, context.Cause(ctx)
+}
+
+// Readers of a large result take turns, because the result is copied several times on its way to each of them.
+const (
+	largeResult = 256 << 10
+	turnTime    = 2 * time.Second // How long a slow reader may hold up the others.
+)
+
+// takeTurn waits until a large result may be sent. It reports false if ctx is done before.
+func (k *Keeper) takeTurn(ctx context.Context) bool {
+	select {
+	case k.turn <- struct{}{}:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// endTurn lets the next reader have its turn when ctx is done, or after turnTime.
+func (k *Keeper) endTurn(ctx context.Context) {
+	select {
+	case <-time.After(turnTime):
+	case <-ctx.Done():
+	}
+	<-k.turn
 }
 
 // countReader adds n to the readers of r.

@@ -28,6 +28,7 @@ type Keeper struct {
 	limits  Limits
 	log     *slog.Logger
 	working sync.WaitGroup // For the goroutine of each run.
+	turn    chan struct{}  // Holds an element while a large result is sent.
 
 	mu      sync.Mutex // Guards what follows, and what changes in each run.
 	all     map[identity.UUID]*run
@@ -60,7 +61,7 @@ type run struct {
 // Keep makes n keep runs. The caller calls Stop before it closes n, and Wait afterwards.
 func Keep(n *cluster.Node, limits Limits, log *slog.Logger) (*Keeper, error) {
 	limits = limits.withDefaults(memlimit.Get())
-	k := &Keeper{node: n, limits: limits, log: log, all: make(map[identity.UUID]*run), store: store{each: limits.Output, total: limits.Memory}}
+	k := &Keeper{node: n, limits: limits, log: log, turn: make(chan struct{}, 1), all: make(map[identity.UUID]*run), store: store{each: limits.Output, total: limits.Memory}}
 	if err := n.Offer(service, startRun.Serve(k.start), attachRun.Serve(k.attach), sendToRun.Serve(k.send), cancelRun.Serve(k.cancel)); err != nil {
 		return nil, err
 	}
