@@ -35,7 +35,7 @@ func (w *world) spawnLight(n *cluster.Node, serve func(context.Context) ([]byte,
 	return p
 }
 
-func isLight(ctx context.Context) bool { return fmt.Sprintf("%T", ctx) == "*driver.Light" }
+func isLight(ctx context.Context) bool { return fmt.Sprintf("%T", ctx) == "*driver.LocalCall" }
 
 // A runningCall is a call whose endpoint has not used its ctx yet.
 type runningCall struct {

@@ -97,11 +97,11 @@ func bind(v any, from driver.Peer) {
 // callee is the actor of a Portal as a peer.
 type callee Portal
 
-// IsOld implements [driver.Peer]. A node that does not answer counts as old: all nodes read what is sent to
-// such a one.
-func (c *callee) IsOld(ctx context.Context) bool {
-	isRich, _ := c.node.engine.IsRich(ctx, c.id.Node)
-	return !isRich
+// SupportsV3 implements [driver.Peer]. It reports false for a node that does not answer, because every node
+// can read the older encoding.
+func (c *callee) SupportsV3(ctx context.Context) bool {
+	isV3, _ := c.node.engine.SupportsV3(ctx, c.id.Node)
+	return isV3
 }
 
 // Owner implements [driver.Peer].
@@ -110,8 +110,8 @@ func (c *callee) Owner() any { return c.node }
 // sameProgram is a peer that is a process of this program.
 type sameProgram struct{}
 
-// IsOld implements [driver.Peer].
-func (sameProgram) IsOld(context.Context) bool { return false }
+// SupportsV3 implements [driver.Peer].
+func (sameProgram) SupportsV3(context.Context) bool { return true }
 
 // Owner implements [driver.Peer].
 func (sameProgram) Owner() any { return nil }

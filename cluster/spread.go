@@ -365,7 +365,7 @@ func (s *search) fail() (*Portal, error) {
 		return nil, s.unfit
 	case s.failure == nil: // They have ended.
 		return s.node.Find(s.ctx, s.name) // It also waits for actors that may come back.
-	case s.drains == drainTries || !errors.Is(s.failure, ErrDraining) || !wait(s.ctx, engine.DrainLook):
+	case s.drains == drainTries || !errors.Is(s.failure, ErrDraining) || !wait(s.ctx, engine.DrainPoll):
 		return nil, s.failure
 	}
 	s.drains++

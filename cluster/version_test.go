@@ -28,7 +28,7 @@ func TestVersions_sideBySide(t *testing.T) {
 				p := w.find(n, to)
 				common := releases[from][0] <= releases[to][1] && releases[to][0] <= releases[from][1]
 				newest := min(releases[from][1], releases[to][1])
-				if rich := n.IsRich(w.ctx(), p.ID().Node); common && rich != (newest >= 3) { // Nobody has called yet.
+				if rich := n.SupportsV3(w.ctx(), p.ID().Node); common && rich != (newest >= 3) { // Nobody has called yet.
 					w.Errorf("%s thinks that %s reads new values: %v", from, to, rich)
 				}
 				for range 2 {

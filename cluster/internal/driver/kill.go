@@ -13,7 +13,7 @@ type killError struct{ error }
 // Unwrap returns the reason.
 func (e killError) Unwrap() error { return e.error }
 
-// Kill returns cause, which may be nil, as that of a cancel with [fault.Canceled].Kill.
+// Kill wraps cause, which may be nil, so that a cancel made from it has [fault.Canceled].Kill set.
 func Kill(cause error) error {
 	if cause = fault.Sane(cause); cause == nil {
 		cause = context.Canceled
@@ -45,8 +45,8 @@ func Killed(ctx context.Context) <-chan struct{} {
 	return s.killed
 }
 
-// Kill takes away the time to clean up from an endpoint that has been canceled. It reports false if
-// the endpoint has ended, or was killed before.
+// Kill tells a canceled endpoint to stop without cleaning up; see [Killed]. It reports false if the endpoint
+// has ended or was killed before.
 func (s *Side) Kill() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

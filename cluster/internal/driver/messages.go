@@ -17,7 +17,7 @@ func (s *Side) Send(ctx context.Context, kind actorcontext.Kind, payload []byte)
 	if err := s.host.CheckSize(payload); err != nil {
 		return err
 	}
-	payload = s.own(payload)
+	payload = s.cloneLarge(payload)
 	for {
 		if ctx.Err() != nil {
 			s.withdraw(payload)
@@ -28,7 +28,7 @@ func (s *Side) Send(ctx context.Context, kind actorcontext.Kind, payload []byte)
 			s.withdraw(payload)
 		}
 		if again == nil {
-			return s.because(err)
+			return s.stopIfInterrupted(err)
 		}
 		select {
 		case <-again:
@@ -56,10 +56,12 @@ func (s *Side) offer(kind actorcontext.Kind, payload []byte) (again <-chan struc
 	msg.Seq, err = s.m.MaySend(kind)
 	needsCredit := errors.Is(err, actorcontext.ErrNoCredit)
 	switch {
-	case needsCredit && s.sending != nil && s.sending.Is(payload): // Only its message waits: the value takes up room at the peer until all of it is there.
+	// The chunks go on without credit, because an incomplete value occupies memory at the peer. Only the
+	// message that follows them waits.
+	case needsCredit && s.sending != nil && s.sending.Is(payload):
 	case needsCredit:
 		defer s.mu.Unlock()
-		return s.change(), nil
+		return s.nextChange(), nil
 	case err != nil:
 		s.mu.Unlock()
 		return nil, err
@@ -67,13 +69,13 @@ func (s *Side) offer(kind actorcontext.Kind, payload []byte) (again <-chan struc
 	if kind == actorcontext.Started {
 		msg.Credit = s.m.Credit()
 	}
-	if s.twin != nil {
-		return s.hand(&msg, payload), nil
+	if s.localPeer != nil {
+		return s.deliverLocal(&msg, payload), nil
 	}
-	if s.goesAhead(kind, payload) {
-		again, err = s.sendAhead(kind, payload)
+	if s.isChunked(kind, payload) {
+		again, err = s.sendChunks(kind, payload)
 		if needsCredit && again == nil && err == nil {
-			again = s.change()
+			again = s.nextChange()
 		}
 		if again != nil || err != nil {
 			s.mu.Unlock()
@@ -84,20 +86,21 @@ func (s *Side) offer(kind actorcontext.Kind, payload []byte) (again <-chan struc
 	}
 	var accepted func()
 	if kind == actorcontext.Return {
-		accepted = s.vacate
+		accepted = s.releaseSlot
 	}
 	var buf [64]byte
 	again, err = s.host.Port.OfferThen(s.Peer().Node.UUID, transport.Data, actorcontext.AppendHead(buf[:0], &msg), payload, accepted)
 	if again == nil && err == nil {
 		s.sent(kind)
 		if msg.Ahead {
-			s.endAhead()
+			s.endChunked()
 		}
 	}
 	s.mu.Unlock()
 	switch {
 	case again != nil || err != nil:
-	case kind != actorcontext.Started && kind != actorcontext.Stop: // These two often share a batch with the next message.
+	// Started and Stop are not pushed at once, because they often share a batch with the next message.
+	case kind != actorcontext.Started && kind != actorcontext.Stop:
 		s.host.Port.Push()
 	case kind == actorcontext.Started && s.isBrief:
 		s.host.Port.Soon()
@@ -111,27 +114,29 @@ func (s *Side) offer(kind actorcontext.Kind, payload []byte) (again <-chan struc
 func (s *Side) sent(kind actorcontext.Kind) {
 	s.m.Sent(kind)
 	if kind == actorcontext.Stop {
-		s.announce() // Whoever waits to send cannot send any more (scenario E-19).
+		s.broadcast() // Senders that wait for credit must now fail (scenario E-19).
 	}
 }
 
-// own returns a copy of a large payload that the twin will get. To copy it takes milliseconds, for
-// which nobody may hold the lock.
-func (s *Side) own(payload []byte) []byte {
-	if s.twin == nil || len(payload) <= large {
+// cloneLarge copies a large payload that goes to a local peer, and returns any other unchanged. The copy takes
+// milliseconds, so it must be made before s.mu is locked.
+func (s *Side) cloneLarge(payload []byte) []byte {
+	if s.localPeer == nil || len(payload) <= large {
 		return payload
 	}
 	return slices.Clone(payload)
 }
 
-// hand gives an ordered message to the twin, or returns when to try again. It unlocks s.mu.
-func (s *Side) hand(msg *actorcontext.Message, payload []byte) (again <-chan struct{}) {
-	t := s.twin
+// deliverLocal passes an ordered message to the local peer, or returns when to try again. s.mu is held, and
+// deliverLocal unlocks it.
+func (s *Side) deliverLocal(msg *actorcontext.Message, payload []byte) (again <-chan struct{}) {
+	t := s.localPeer
 	switch isYield := msg.Kind == actorcontext.Yield; {
 	case isYield && !t.makeRoom(len(payload)):
 		defer s.mu.Unlock()
-		return s.change()
+		return s.nextChange()
 	case len(payload) > large:
+		// cloneLarge has copied it already.
 		msg.Payload = payload
 	case isYield:
 		msg.Payload = t.box.copy(payload)
@@ -139,7 +144,7 @@ func (s *Side) hand(msg *actorcontext.Message, payload []byte) (again <-chan str
 		msg.Payload = slices.Clone(payload)
 	}
 	if msg.Kind == actorcontext.Return {
-		s.vacate()
+		s.releaseSlot()
 	}
 	s.sent(msg.Kind)
 	t.receive(msg)
@@ -155,22 +160,22 @@ func (s *Side) Receive(msg *actorcontext.Message) {
 
 // receive is Receive with s.mu held, which it unlocks.
 func (s *Side) receive(msg *actorcontext.Message) {
-	do, broken := s.take(msg)
+	do, broken := s.applyMessage(msg)
 	if msg.Kind == actorcontext.Started || msg.Kind == actorcontext.Return {
 		s.host.Seat.Pass(s.ticket)
 		s.ticket = 0
 	}
-	rest := s.note(do)
+	pending := s.applyLocked(do)
 	s.mu.Unlock()
-	s.act(rest)
+	s.runEffects(pending)
 	if broken != nil {
 		s.GiveUp(broken)
 	}
 }
 
-// take lets the machine judge msg and keeps what is in it. If the peer broke
-// the protocol, the context is lost. s.mu is held.
-func (s *Side) take(msg *actorcontext.Message) (do actorcontext.Do, broken error) {
+// applyMessage passes msg to the machine and stores its payload. If the peer broke the protocol, the context is
+// lost and broken says how. s.mu is held.
+func (s *Side) applyMessage(msg *actorcontext.Message) (do actorcontext.Do, broken error) {
 	if s.m.IsFull() {
 		do = s.m.Took(s.taken())
 	}
@@ -179,7 +184,8 @@ func (s *Side) take(msg *actorcontext.Message) (do actorcontext.Do, broken error
 		more = s.m.Lose(s.Lost(broken.Error()))
 	}
 	do |= more
-	if s.stream == nil { // After the failure of a call, the machine lets a peer send what only tasks have.
+	// A call has no stream, but after its failure the machine tolerates stream messages.
+	if s.stream == nil {
 		do &^= actorcontext.Drop | actorcontext.Deliver | actorcontext.Enter
 	}
 	if do&actorcontext.Drop != 0 {
@@ -187,7 +193,7 @@ func (s *Side) take(msg *actorcontext.Message) (do actorcontext.Do, broken error
 		s.host.Count.Lagged.Add(1)
 	}
 	if do&actorcontext.Deliver != 0 {
-		if s.leaving { // Nobody reads it (scenario E-15).
+		if s.leaving { // The local task has ended (scenario E-15).
 			do |= s.m.Took(s.front.taken.Add(1))
 			s.host.Count.Discarded.Add(1)
 		} else {
@@ -209,59 +215,62 @@ func (s *Side) take(msg *actorcontext.Message) (do actorcontext.Do, broken error
 	return do, broken
 }
 
-// ReceiveError is ReceiveControl for a message with an error in it. To open that may run code of the
-// program: its error types, and whatever observes cancels. So run calls it on another goroutine than the
-// reader of the link. The peer sends no second error before this side has answered the first, unless it
-// gives up; then the first is reason enough.
+// ReceiveError is like ReceiveControl for a message that carries an error. Decoding the error may run user
+// code, such as error types and observers of cancels, which must not block the reader of the link. So
+// ReceiveError passes the work to run, which starts a goroutine.
+//
+// A second error that arrives meanwhile is dropped. The peer sends one before the first is answered only if it
+// gives up, and then the first already ends the context.
 func (s *Side) ReceiveError(msg *actorcontext.Message, run func(func())) {
-	if s.opening.Swap(true) {
+	if s.decoding.Swap(true) {
 		s.host.Count.Late.Add(1)
 		return
 	}
 	own := *msg
 	run(func() {
-		defer s.opening.Store(false)
+		defer s.decoding.Store(false)
 		s.ReceiveControl(&own)
 	})
 }
 
 // IsReceivingError reports whether ReceiveError has got a message that it has not applied yet.
-func (s *Side) IsReceivingError() bool { return s.opening.Load() }
+func (s *Side) IsReceivingError() bool { return s.decoding.Load() }
 
 // ReceiveControl applies a control message of the peer's.
 func (s *Side) ReceiveControl(msg *actorcontext.Message) {
 	if msg.Kind == actorcontext.Error || msg.Kind == actorcontext.Cancel {
-		if msg.Err = s.unbox(msg); msg.Err == nil {
+		if msg.Err = s.decodeError(msg); msg.Err == nil {
 			return
 		}
 	}
 	s.Receive(msg)
-	if msg.Kind == actorcontext.Cancel && isKill(msg.Err) { // Another cancel may have come before.
+	if msg.Kind == actorcontext.Cancel && isKill(msg.Err) { // The machine ignores a kill after another cancel.
 		s.Kill()
 	}
 }
 
-// unbox returns the error that msg carries. If it cannot be read, the context is lost and the
-// error nil.
-func (s *Side) unbox(msg *actorcontext.Message) error {
+// decodeError returns the error that msg carries. If that cannot be decoded, it ends the context as lost and
+// returns nil.
+func (s *Side) decodeError(msg *actorcontext.Message) error {
 	boxed, err := s.host.Unmarshal(msg.Payload, s.Peer())
 	if err != nil { // Neither side may wait for the other.
 		s.Lose(s.Lost(err.Error()))
 		s.GiveUp(err)
 		return nil
 	}
-	if r, ok := boxed.(*fault.RemoteError); ok && msg.Kind == actorcontext.Error { //nolint:errorlint // Of this very box.
+	//nolint:errorlint // Only the outermost error is meant.
+	if r, ok := boxed.(*fault.RemoteError); ok && msg.Kind == actorcontext.Error {
 		r.AfterStart = msg.Seq > 0 // Started is the first ordered message (rule R5).
 	}
-	c, canceled := boxed.(*fault.Canceled) //nolint:errorlint // Of this very box.
+	c, canceled := boxed.(*fault.Canceled) //nolint:errorlint // Only the outermost error is meant.
 	switch {
 	case msg.Kind == actorcontext.Cancel:
 		if !canceled {
 			c = &fault.Canceled{Canceller: s.Peer(), Cause: boxed, Wave: identity.New(), Hop: 1}
 		}
-		c.Canceller = s.Peer() // Nobody cancels in another's name.
+		c.Canceller = s.Peer() // A peer cannot cancel in another actor's name.
 		c.Source, c.Path = s.Me(), nil
-		if s.isNews() { // Otherwise the peer only needs its ack.
+		if s.claimFirstCancel() { // Otherwise the peer only needs its ack.
 			s.trail.Reached(c)
 		}
 		return c
@@ -271,9 +280,9 @@ func (s *Side) unbox(msg *actorcontext.Message) error {
 	return boxed
 }
 
-// isNews reports whether a cancel of the local task that arrives now is the first one. Then
-// the caller must record it.
-func (s *Side) isNews() bool {
+// claimFirstCancel reports whether a cancel that arrives now is the first for the local task. If so, the caller
+// must record it in the journal.
+func (s *Side) claimFirstCancel() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	first := s.m.Cause() == nil && !s.recorded
@@ -281,31 +290,33 @@ func (s *Side) isNews() bool {
 	return first
 }
 
-// answer sends a control message, which overtakes data. It does not wait, so the reader of a
-// link may call it.
-func (s *Side) answer(msg actorcontext.Message) {
-	if !s.handControl(&msg) {
-		s.link.Answer(&msg)
+// sendControl sends a control message, which overtakes data. It never blocks, so the reader of a link may call
+// it.
+func (s *Side) sendControl(msg actorcontext.Message) {
+	if !s.deliverControlLocal(&msg) {
+		s.link.SendControl(&msg)
 	}
 }
 
-// say is answer for a goroutine that may wait for room. A child says only its last message.
-func (s *Side) say(msg actorcontext.Message) {
-	if s.twin != nil {
-		s.vacate()
+// sendControlWait is like sendControl, but may wait for room. A child uses it only for its last message, so it
+// also releases the task's slot.
+func (s *Side) sendControlWait(msg actorcontext.Message) {
+	if s.localPeer != nil {
+		s.releaseSlot()
 	}
-	if !s.handControl(&msg) {
-		s.link.Say(&msg, s.vacate)
+	if !s.deliverControlLocal(&msg) {
+		s.link.SendControlWait(&msg, s.releaseSlot)
 	}
 }
 
-// handControl completes msg, and gives it to the twin if there is one.
-func (s *Side) handControl(msg *actorcontext.Message) bool {
+// deliverControlLocal fills in the context and sender of msg. If there is a local peer, it delivers msg and
+// reports true.
+func (s *Side) deliverControlLocal(msg *actorcontext.Message) bool {
 	msg.Context, msg.From = s.ID(), s.Which()
-	if s.twin != nil {
-		s.twin.ReceiveControl(msg)
+	if s.localPeer != nil {
+		s.localPeer.ReceiveControl(msg)
 	}
-	return s.twin != nil
+	return s.localPeer != nil
 }
 
 // grant tells the peer how much it may send by now.
@@ -314,11 +325,12 @@ func (s *Side) grant() {
 	limit, err := s.m.MaySend(actorcontext.Grant)
 	s.mu.Unlock()
 	if err == nil {
-		s.answer(actorcontext.Message{Kind: actorcontext.Grant, Seq: limit})
+		s.sendControl(actorcontext.Message{Kind: actorcontext.Grant, Seq: limit})
 	}
 }
 
-// GiveUp tells a peer that this side has given up because of err.
+// GiveUp tells the peer that this side has ended the context because of err: a child sends an Error, and a
+// parent a Cancel.
 func (s *Side) GiveUp(err error) {
 	kind := actorcontext.Cancel
 	if s.Which() == actorcontext.Child {
@@ -326,5 +338,5 @@ func (s *Side) GiveUp(err error) {
 	} else {
 		err = &fault.Canceled{Canceller: s.Me(), Cause: err, Wave: identity.New(), Hop: 1}
 	}
-	s.answer(actorcontext.Message{Kind: kind, Payload: s.host.Marshal(err, s.Me())})
+	s.sendControl(actorcontext.Message{Kind: kind, Payload: s.host.Marshal(err, s.Me())})
 }

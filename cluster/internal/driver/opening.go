@@ -7,7 +7,8 @@ import (
 	actorcontext "github.com/tandem-actors/tandem/context"
 )
 
-// never is how far away a deadline must be to count as none. Nodes add to a timeout, which must not overflow.
+// never is the distance beyond which a deadline counts as none. The receiver adds to a timeout, and the sum
+// must not overflow.
 const never = 100 * 365 * 24 * time.Hour
 
 // remaining returns how much time ctx has left, 0 if it has no deadline.
@@ -20,13 +21,15 @@ func remaining(ctx context.Context) time.Duration {
 	return 0
 }
 
-// Opening returns the message that opens the context, which counts as sent.
+// Opening returns the Open or Call message of the context. The machine counts it as sent, so the caller must
+// send it.
 func (s *Side) Opening(ctx context.Context, kind actorcontext.Kind, arg []byte, baggage string) actorcontext.Message {
 	msg := actorcontext.Message{
 		Kind: kind, Context: s.ID(), Target: s.Peer().UUID, Caller: s.Me(), Endpoint: s.Endpoint(), Payload: arg, Credit: s.m.Credit(),
 		Timeout: remaining(ctx), Baggage: baggage,
 	}
 	if !s.trail.Born.IsZero() {
+		// Seq carries the time of sending, from which the receiver detects a delayed opening.
 		msg.Seq = uint64(s.trail.Born.UnixMilli())
 	}
 	s.host.Observer.Meter.Opening(&s.trail, kind)
@@ -39,17 +42,17 @@ func (s *Side) Opening(ctx context.Context, kind actorcontext.Kind, arg []byte, 
 // it is worth another try.
 type Offer func() (room <-chan struct{}, err error)
 
-// OpenAhead sends the argument in msg ahead, and then msg itself, which opens the context.
-func (s *Side) OpenAhead(ctx context.Context, msg *actorcontext.Message, offer Offer) error {
+// OpenChunked sends the argument in msg in chunks, and then msg itself, which opens the context.
+func (s *Side) OpenChunked(ctx context.Context, msg *actorcontext.Message, offer Offer) error {
 	arg := msg.Payload
-	defer s.withdraw(arg) // Unless it has arrived.
+	defer s.withdraw(arg) // This does nothing once the transfer is complete.
 	return s.retryOpening(ctx, func() (again <-chan struct{}, err error) {
-		if again, err = s.sendAhead(msg.Kind, arg); again != nil || err != nil {
+		if again, err = s.sendChunks(msg.Kind, arg); again != nil || err != nil {
 			return again, err
 		}
 		msg.Ahead, msg.Payload = true, nil
 		if again, err = offerAnew(ctx, msg, offer); again == nil && err == nil {
-			s.endAhead()
+			s.endChunked()
 		}
 		return again, err
 	})
@@ -61,7 +64,7 @@ func (s *Side) OpenAhead(ctx context.Context, msg *actorcontext.Message, offer O
 func (s *Side) OpenInTurn(ctx context.Context, turn chan struct{}, msg *actorcontext.Message, offer Offer) error {
 	for {
 		s.mu.Lock()
-		cause, changed := s.m.Cause(), s.change()
+		cause, changed := s.m.Cause(), s.nextChange()
 		s.mu.Unlock()
 		if cause != nil {
 			return cause
@@ -77,7 +80,7 @@ func (s *Side) OpenInTurn(ctx context.Context, turn chan struct{}, msg *actorcon
 	}
 }
 
-// offerAnew offers an opening that has waited, with the times in it brought up to date.
+// offerAnew offers an opening that has waited, after updating its timeout and time of sending.
 func offerAnew(ctx context.Context, msg *actorcontext.Message, offer Offer) (room <-chan struct{}, err error) {
 	msg.Timeout, msg.Seq = remaining(ctx), uint64(time.Now().UnixMilli())
 	if room, err = offer(); room != nil {
@@ -96,7 +99,7 @@ func (s *Side) retryOpening(ctx context.Context, try func() (again <-chan struct
 		if err == nil {
 			again, err = try()
 		}
-		changed := s.change()
+		changed := s.nextChange()
 		s.mu.Unlock()
 		s.host.Port.Push()
 		if again == nil {

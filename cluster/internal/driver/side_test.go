@@ -9,22 +9,22 @@ import (
 	actorcontext "github.com/tandem-actors/tandem/context"
 )
 
-// A nowhere is a link to a node that nobody can reach.
+// A nowhere is a link that drops all messages.
 type nowhere struct{}
 
-func (nowhere) IsLocal() bool                     { return false }
-func (nowhere) IsDirect() bool                    { return false }
-func (nowhere) Enter(_, _ *Side)                  {}
-func (nowhere) Remove(*Side)                      {}
-func (nowhere) Answer(*actorcontext.Message)      {}
-func (nowhere) Say(*actorcontext.Message, func()) {}
+func (nowhere) IsLocal() bool                                 { return false }
+func (nowhere) IsDirect() bool                                { return false }
+func (nowhere) Enter(_, _ *Side)                              {}
+func (nowhere) Remove(*Side)                                  {}
+func (nowhere) SendControl(*actorcontext.Message)             {}
+func (nowhere) SendControlWait(*actorcontext.Message, func()) {}
 
 func newParent() *Side {
 	return New(&Host{}, nowhere{}, actorcontext.Open, actorcontext.About{Side: actorcontext.Parent}, actorcontext.Buffer{})
 }
 
-// When a context ends, so does the ctx of its block. Whoever waits for the end in that ctx must not
-// miss it, whatever is noticed first.
+// When a context ends, so does the ctx of its block. A goroutine that waits for the end in that ctx must
+// not miss it, whatever is noticed first.
 func TestSide_theEndCountsAlsoWhenCtxIsDone(t *testing.T) {
 	s := newParent()
 	ctx, cancel := context.WithCancel(t.Context())

@@ -12,16 +12,17 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// refuseOpening tells a node that msg opens nothing, because of err.
+// refuseOpening answers the opening msg from the node to with the error err.
 func (n *Node) refuseOpening(to identity.UUID, msg *actorcontext.Message, err error) {
-	n.Answer(to, &actorcontext.Message{
+	n.SendControl(to, &actorcontext.Message{
 		Kind: actorcontext.Error, From: actorcontext.Child, Context: msg.Context, Payload: n.refusal(msg, err),
 	})
 }
 
-// refusal boxes why msg opens nothing.
+// refusal encodes err as the reply of the actor that msg tried to open.
 func (n *Node) refusal(msg *actorcontext.Message, err error) []byte {
-	me := identity.ActorID{Name: n.ID.Name, UUID: msg.Target, Node: n.ID.Node} // The name of an actor that is not here is unknown.
+	// If the actor is not here, its name is unknown and the node's is used.
+	me := identity.ActorID{Name: n.ID.Name, UUID: msg.Target, Node: n.ID.Node}
 	n.mu.RLock()
 	if a := n.actors[msg.Target]; a != nil {
 		me = a.ID
@@ -30,7 +31,8 @@ func (n *Node) refusal(msg *actorcontext.Message, err error) []byte {
 	return n.Marshal(err, me)
 }
 
-func gone(actor identity.UUID) error {
+// actorNotFound returns the refusal for an actor that is not on this node. nodeRefusal matches its text.
+func actorNotFound(actor identity.UUID) error {
 	return fmt.Errorf("%w: %v is not, or not any more, on this node", fault.ErrNotFound, actor)
 }
 
@@ -45,7 +47,8 @@ var nodeRefusal = regexp.MustCompile(`(?s)^(` +
 // refusals are the error values that can say that an actor has run nothing.
 var refusals = []error{fault.ErrBusy, fault.ErrDraining, fault.ErrNotFound, fault.ErrNoEndpoint, fault.ErrWrongKind}
 
-// IsRefusal reports whether err says that nothing has run on an actor because of why; see Refused of portals.
+// IsRefusal reports whether err proves that nothing has run on actor, for the reason why. See Portal.Refused of
+// package cluster.
 func IsRefusal(err, why error, actor identity.ActorID) bool {
 	if !errors.Is(err, why) || errors.As(err, new(ranError)) || errors.As(err, new(*fault.Canceled)) {
 		return false
@@ -56,7 +59,8 @@ func IsRefusal(err, why error, actor identity.ActorID) bool {
 	if u, ok := errors.AsType[unsentError](err); ok {
 		return u.actor == actor.UUID
 	}
-	return slices.ContainsFunc(refusals, func(known error) bool { return errors.Is(why, known) }) // The caller has put a refusal into its own words.
+	// err is neither remote nor unsent, so the caller has wrapped a refusal in an error of its own.
+	return slices.ContainsFunc(refusals, func(known error) bool { return errors.Is(why, known) })
 }
 
 // isRefusalOf is IsRefusal for an error that has come from an actor.
@@ -64,7 +68,8 @@ func isRefusalOf(actor identity.ActorID, e *fault.RemoteError, why error) bool {
 	switch hasRelayed := len(e.Path) > 1 && slices.ContainsFunc(e.Path[1:], actor.Equal); {
 	case !e.Source.Equal(actor) || hasRelayed || e.AfterStart || !errors.Is(e, why):
 		return false
-	case !errors.Is(why, fault.ErrBusy) && !errors.Is(why, fault.ErrDraining): // An endpoint may refuse with these two.
+	// Endpoints may refuse with ErrBusy or ErrDraining. Only the node may refuse with the others.
+	case !errors.Is(why, fault.ErrBusy) && !errors.Is(why, fault.ErrDraining):
 		return nodeRefusal.MatchString(e.Message)
 	}
 	return len(e.Members) == 0 || slices.ContainsFunc(e.Members, func(member error) bool {
@@ -73,7 +78,7 @@ func isRefusalOf(actor identity.ActorID, e *fault.RemoteError, why error) bool {
 	})
 }
 
-// An unsentError is why this node has not opened a context on an actor.
+// An unsentError reports that this node failed before it sent an opening to the actor.
 type unsentError struct {
 	error
 	actor identity.UUID
@@ -82,7 +87,8 @@ type unsentError struct {
 // Unwrap returns the reason.
 func (e unsentError) Unwrap() error { return e.error }
 
-// unsent returns the error for c, which was not sent because of err. The cause of ctx stays as it is.
+// unsent wraps err, which kept the opening of c from being sent. If ctx is done, err is returned unchanged, so
+// that the cause of ctx keeps its identity.
 func unsent(ctx context.Context, c *Call, err error) error {
 	if ctx.Err() != nil {
 		return err
@@ -96,8 +102,9 @@ type ranError struct{ error }
 // Unwrap returns that error.
 func (e ranError) Unwrap() error { return e.error }
 
-// outcome returns err, with which a context has ended that was opened in ctx. The opener's block or the
-// cause of ctx may have brought in the refusal of something else, which must not pass for one of this context.
+// outcome returns err, the error of a context that was opened in ctx. The opener's block or the cause of ctx
+// may have brought in the refusal of another context. outcome wraps such an error in a ranError, so that
+// IsRefusal does not take it as proof that this endpoint never ran.
 func outcome(ctx context.Context, err error, hasStarted bool) error {
 	if err == nil || !hasStarted && (ctx.Err() == nil || !errors.Is(err, context.Cause(ctx))) {
 		return err

@@ -12,15 +12,15 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A request is work that this node does for somebody who is no actor. Other nodes can cancel it by
-// its id, also while it has no context.
+// A request is work that this node does for a client that is not an actor. Other nodes can cancel it by its ID,
+// even while it has no context open.
 type request struct {
 	id   identity.ActorID
-	ctx  context.Context //nolint:containedctx // Of the work.
+	ctx  context.Context // The ctx in which the work runs.
 	stop context.CancelCauseFunc
 }
 
-// cancel ends the ctx of r. The error says that it was done before.
+// cancel cancels the ctx of r with c. It returns ErrEnding if that was done before.
 func (r *request) cancel(c *fault.Canceled) error {
 	c.Source, c.Path = r.id, nil
 	if r.stop(c); !errors.Is(context.Cause(r.ctx), c) {
@@ -29,7 +29,7 @@ func (r *request) cancel(c *fault.Canceled) error {
 	return nil
 }
 
-// BeginRequest adds a request, until end is called. It returns the ctx that a cancel by uuid ends.
+// BeginRequest registers a request until end is called. A cancel of uuid cancels the returned ctx.
 func (n *Node) BeginRequest(ctx context.Context, name string, uuid identity.UUID) (_ context.Context, end func(), err error) {
 	r := &request{id: identity.ActorID{Name: name, UUID: uuid, Node: n.ID.Node}}
 	n.mu.Lock()

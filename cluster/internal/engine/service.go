@@ -13,7 +13,7 @@ func ServiceID(node identity.NodeID, name string) identity.ActorID {
 	return identity.ActorID{Name: name, UUID: identity.UUID(sum[:]), Node: node}
 }
 
-// Offer starts a service; see that of package cluster.
+// Offer starts a service: an actor with the ID from [ServiceID], which is not registered. See package cluster.
 func (n *Node) Offer(name string, endpoints []driver.Endpoint) error {
 	a := n.NewActor(name, "")
 	a.ID, a.isService = ServiceID(n.ID.Node, name), true
@@ -23,7 +23,8 @@ func (n *Node) Offer(name string, endpoints []driver.Endpoint) error {
 // serviceTasks is by how many tasks services may exceed MaxTasks. They may be needed to end work.
 const serviceTasks = 4096
 
-// hasReserve reports whether an actor may begin a task although the node is full with so many.
+// hasReserve reports whether an actor may start a task although that brings the node to tasks, which is above
+// MaxTasks. Only services may.
 func (n *Node) hasReserve(actor identity.ActorID, tasks int64) bool {
 	a := n.Actor(actor.UUID)
 	return a != nil && a.isService && tasks-int64(n.Cfg.MaxTasks) <= serviceTasks

@@ -8,69 +8,70 @@ import (
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
-// IsRich is [driver.Host.IsRich], but if this node has not heard of the other yet, it asks and
-// waits for the answer. That nobody listens there is none: the node may have just started, or be
-// moving to another broker. known is false if no answer has come when LinkTimeout is over or ctx is
-// done, or if registrars say that the node is gone.
-func (n *Node) IsRich(ctx context.Context, id identity.NodeID) (isRich, known bool) {
-	if isRich, known = n.Host.IsRich(id.UUID); known {
-		return isRich, true
+// SupportsV3 is like [driver.Host.SupportsV3], but if the other node's version is unknown, it pings the node
+// and waits. A Ping that finds no subscriber does not end the wait, because the node may have just started or
+// be moving to another broker. known is false if no answer arrives within LinkTimeout or before ctx is done, or
+// if the registrars say that the node is gone.
+func (n *Node) SupportsV3(ctx context.Context, id identity.NodeID) (isV3, known bool) {
+	if isV3, known = n.Host.SupportsV3(id.UUID); known {
+		return isV3, true
 	}
 	ctx, stop := context.WithTimeout(ctx, n.Cfg.LinkTimeout)
 	defer stop()
-	news := n.Link(id).await()
-	n.Answer(id.UUID, &actorcontext.Message{Kind: actorcontext.Ping}) // The port repeats it.
+	activity := n.Link(id).awaitActivity()
+	n.SendControl(id.UUID, &actorcontext.Message{Kind: actorcontext.Ping}) // The port repeats it.
 	for {
 		select {
-		case <-news:
+		case <-activity:
 		case <-ctx.Done():
 		case <-n.Closing.Done():
 		}
-		news = n.Link(id).await() // Before the look, so that nothing is missed.
-		isRich, known = n.Host.IsRich(id.UUID)
+		activity = n.Link(id).awaitActivity() // Before the check, so that no frame is missed.
+		isV3, known = n.Host.SupportsV3(id.UUID)
 		if known || ctx.Err() != nil || n.Closing.Err() != nil || n.Registry.IsGone(id.UUID) {
-			return isRich, known
+			return isV3, known
 		}
 	}
 }
 
-// baggageFor returns the baggage of ctx if a node can read it. It may wait as IsRich does. Baggage
-// never makes a call fail, so it is left out if the bus takes only very small messages.
+// baggageFor returns the baggage of ctx if the node id can read it. It may block as SupportsV3 does. Baggage
+// must never make a call fail, so it is left out if it would take more than half a frame.
 func (n *Node) baggageFor(ctx context.Context, id identity.NodeID) string {
 	baggage := telemetry.InjectBaggage(ctx)
 	if baggage == "" || len(baggage) > n.Port.MaxFrame()/2 {
 		return ""
 	}
-	if isRich, _ := n.IsRich(ctx, id); !isRich {
+	if isV3, _ := n.SupportsV3(ctx, id); !isV3 {
 		return ""
 	}
 	return baggage
 }
 
-// await returns a channel that is closed at the next sign of the peer, or of its absence.
-func (l *Link) await() <-chan struct{} {
+// awaitActivity returns a channel that is closed when the next frame of the peer arrives, or when the port
+// reports the peer as lost or unreachable.
+func (l *Link) awaitActivity() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.news == nil {
-		l.news = make(chan struct{})
+	if l.activity == nil {
+		l.activity = make(chan struct{})
 	}
-	l.heard.Store(0) // So that the next frame counts as news.
-	return l.news
+	l.lastFrame.Store(0) // Makes recordFrame notify at the next frame.
+	return l.activity
 }
 
-// hear records that a frame of the peer has arrived.
-func (l *Link) hear() {
-	if l.heard.Swap(max(1, l.node.beats.Load())) == 0 {
-		l.tell()
+// recordFrame records that a frame of the peer has arrived.
+func (l *Link) recordFrame() {
+	if l.lastFrame.Swap(max(1, l.node.beats.Load())) == 0 {
+		l.notifyActivity()
 	}
 }
 
-// tell wakes whoever waits for news of the peer.
-func (l *Link) tell() {
+// notifyActivity closes the channel of awaitActivity.
+func (l *Link) notifyActivity() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.news != nil {
-		close(l.news)
-		l.news = nil
+	if l.activity != nil {
+		close(l.activity)
+		l.activity = nil
 	}
 }

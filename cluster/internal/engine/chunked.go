@@ -14,8 +14,8 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// arrivals are the values that come to this node ahead of their messages. The lock is held for
-// moments only, and may be taken while that of a link is held.
+// arrivals are the chunked values that this node is receiving. The lock is held only briefly, and may be taken
+// while that of a link is held.
 type arrivals struct {
 	mu sync.Mutex // Guards what follows.
 	*parts.Arrivals
@@ -39,17 +39,17 @@ func (a *arrivals) lose(node identity.UUID) []actorcontext.Message {
 	return a.Lose(node)
 }
 
-// source returns which side msg is of.
+// source identifies the side that sent msg.
 func source(from identity.UUID, msg *actorcontext.Message) parts.Source {
 	return parts.Source{Node: from, Context: msg.Context, Side: msg.From}
 }
 
-// arrive applies what a node says of a value that it sends ahead. The error says how that breaks the
-// protocol.
-func (n *Node) arrive(from identity.UUID, msg *actorcontext.Message) error {
+// handleChunkMessage applies an Announce, Withdraw or Part message. It returns an error if the message breaks
+// the protocol.
+func (n *Node) handleChunkMessage(from identity.UUID, msg *actorcontext.Message) error {
 	switch msg.Kind {
 	case actorcontext.Announce:
-		return n.announced(from, *msg)
+		return n.handleAnnounce(from, *msg)
 	case actorcontext.Withdraw:
 		if l := n.LinkTo(from); l != nil {
 			if s := l.find(sideKey{msg.Context, msg.From.Peer()}); s != nil {
@@ -62,12 +62,13 @@ func (n *Node) arrive(from identity.UUID, msg *actorcontext.Message) error {
 		n.takeValues()
 		return nil
 	default:
-		return n.arrivedPart(from, msg)
+		return n.handlePart(from, msg)
 	}
 }
 
-// announced lets a value come when there is room for it: first at its reader, then in the node.
-func (n *Node) announced(from identity.UUID, msg actorcontext.Message) error {
+// handleAnnounce accepts a chunked value when there is room for it, first in its reader's buffer and then in
+// the node. It refuses a value that is too large, and the argument of an opening that would be refused.
+func (n *Node) handleAnnounce(from identity.UUID, msg actorcontext.Message) error {
 	if err := checkCaller(from, msg.Caller); err != nil {
 		return err
 	}
@@ -89,7 +90,7 @@ func (n *Node) announced(from identity.UUID, msg actorcontext.Message) error {
 		case errors.Is(err, errStale):
 			continue
 		case refused:
-			n.Answer(from, &actorcontext.Message{
+			n.SendControl(from, &actorcontext.Message{
 				Kind: actorcontext.Refuse, From: msg.From.Peer(), Context: msg.Context, Seq: msg.Seq, Size: uint64(n.Cfg.MaxMessage),
 			})
 		default:
@@ -99,28 +100,29 @@ func (n *Node) announced(from identity.UUID, msg actorcontext.Message) error {
 	}
 }
 
-// resume lets a value come that had to wait for a reader. It was checked already.
+// resume handles the Announce of a postponed value again. The message was checked before, so the error is
+// ignored.
 func (n *Node) resume(from identity.UUID, msg actorcontext.Message) {
 	if !n.closed.Load() {
-		_ = n.announced(from, msg)
+		_ = n.handleAnnounce(from, msg)
 	}
 }
 
-// refusesArgument returns why nothing can be opened with the argument that msg announces. So nobody
-// sends it in vain.
+// refusesArgument returns the error with which the opening would be refused whose argument msg announces, or
+// nil. Refusing early saves the transfer.
 func (n *Node) refusesArgument(l *Link, msg *actorcontext.Message) error {
 	a := n.Actor(msg.Target)
 	switch {
 	case n.refuses(l, msg, a):
 		return fault.ErrDraining
 	case a == nil:
-		return gone(msg.Target)
+		return actorNotFound(msg.Target)
 	}
 	return nil
 }
 
-// expect enters a value that was announced. The link is watched until the value has come: the peer
-// may have no context with this node yet.
+// expect registers an announced value. The heartbeat checks the link until the value has arrived, because the
+// peer may have no context with this node yet.
 func (l *Link) expect(from parts.Source, msg *actorcontext.Message) (refused bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -128,7 +130,7 @@ func (l *Link) expect(from parts.Source, msg *actorcontext.Message) (refused boo
 	case l.gone:
 		return false, errStale
 	case l.isIdle():
-		l.judge, l.idle = actorcontext.NewLink(time.Now()), 0
+		l.liveness, l.idle = actorcontext.NewLink(time.Now()), 0
 	}
 	arrivals := &l.node.arrivals
 	arrivals.mu.Lock()
@@ -136,8 +138,8 @@ func (l *Link) expect(from parts.Source, msg *actorcontext.Message) (refused boo
 	return arrivals.Announce(from, msg.Seq, msg.Size)
 }
 
-// takeValues asks for the values for which there is room by now. New memory for a large value takes
-// milliseconds, for which the reader of a link has no time.
+// takeValues requests the announced values for which there is room now. Allocating a large value takes
+// milliseconds, which would stall the reader of a link, so that is done on another goroutine.
 func (n *Node) takeValues() {
 	for {
 		n.arrivals.mu.Lock()
@@ -158,20 +160,21 @@ func (n *Node) takeValues() {
 	}
 }
 
-// takeValue asks for a value, unless nobody needs it any more.
+// takeValue allocates memory for a value and requests its chunks. It reports false if the value is no longer
+// needed.
 func (n *Node) takeValue(place parts.Place) bool {
 	memory := make([]byte, 0, place.Size())
 	n.arrivals.mu.Lock()
 	answer, ok := n.arrivals.Begin(place, memory)
 	n.arrivals.mu.Unlock()
 	if ok {
-		n.Answer(place.Node(), &answer)
+		n.SendControl(place.Node(), &answer)
 	}
 	return ok
 }
 
-// arrivedPart adds a part to its value.
-func (n *Node) arrivedPart(from identity.UUID, msg *actorcontext.Message) error {
+// handlePart adds a chunk to its value.
+func (n *Node) handlePart(from identity.UUID, msg *actorcontext.Message) error {
 	n.arrivals.mu.Lock()
 	answer, known, err := n.arrivals.Part(source(from, msg), msg.Seq, msg.Payload)
 	n.arrivals.mu.Unlock()
@@ -179,7 +182,7 @@ func (n *Node) arrivedPart(from identity.UUID, msg *actorcontext.Message) error 
 		n.Count.Late.Add(1)
 	}
 	if answer.Kind != 0 {
-		n.Answer(from, &answer)
+		n.SendControl(from, &answer)
 	}
 	if answer.Kind == actorcontext.Got {
 		n.takeValues()
@@ -190,8 +193,8 @@ func (n *Node) arrivedPart(from identity.UUID, msg *actorcontext.Message) error 
 // errMissing says that the value of a message was lost with the link.
 var errMissing = errors.New("its value is missing")
 
-// claim completes a message whose value has come before. If that is not there, the context of the
-// message ends, and claim returns false.
+// claim sets the payload of msg to the value that arrived in chunks before it. If the value is missing, claim
+// ends the message's context and returns false.
 func (n *Node) claim(from identity.UUID, msg *actorcontext.Message) bool {
 	n.arrivals.mu.Lock()
 	value, ok := n.arrivals.Claim(source(from, msg))
@@ -212,9 +215,9 @@ func (n *Node) claim(from identity.UUID, msg *actorcontext.Message) bool {
 	return false
 }
 
-// beginAhead is begin for a message whose argument goes ahead. isKnown says whether the other node has
-// been heard.
-func (n *Node) beginAhead(ctx context.Context, l *Link, s *driver.Side, msg *actorcontext.Message, isKnown bool) error {
+// beginChunked is begin for an argument that is sent in chunks. isKnown says whether the peer's version is
+// known; if not, the peer has not answered and the opening fails.
+func (n *Node) beginChunked(ctx context.Context, l *Link, s *driver.Side, msg *actorcontext.Message, isKnown bool) error {
 	switch {
 	case isKnown:
 	case ctx.Err() != nil:
@@ -228,7 +231,7 @@ func (n *Node) beginAhead(ctx context.Context, l *Link, s *driver.Side, msg *act
 	if err != nil {
 		return err
 	}
-	if err = s.OpenAhead(ctx, msg, func() (<-chan struct{}, error) { return n.offerControl(l.id.UUID, msg) }); err != nil {
+	if err = s.OpenChunked(ctx, msg, func() (<-chan struct{}, error) { return n.offerControl(l.id.UUID, msg) }); err != nil {
 		l.remove(s)
 	}
 	return err

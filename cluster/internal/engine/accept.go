@@ -14,12 +14,13 @@ import (
 // errRepeated says that a context with this ID has been opened before.
 var errRepeated = errors.New("opened before")
 
-// invite runs the endpoint that msg, from another node, opens.
-func (n *Node) invite(from identity.UUID, msg *actorcontext.Message) {
+// handleOpening starts the endpoint for an Open or Call from another node, or sends a refusal. It retries if
+// the link is retired meanwhile.
+func (n *Node) handleOpening(from identity.UUID, msg *actorcontext.Message) {
 	err := checkCaller(from, msg.Caller)
 	for err == nil {
 		l := n.Link(msg.Caller.Node)
-		l.hear()
+		l.recordFrame()
 		if err = n.accept(l, msg); !errors.Is(err, errStale) {
 			break
 		}
@@ -33,44 +34,44 @@ func (n *Node) invite(from identity.UUID, msg *actorcontext.Message) {
 	}
 }
 
-// accept runs the endpoint that msg, from another node, opens, or refuses with a
-// typed error that names what was wrong. It does not wait.
+// accept starts the endpoint for an opening from another node, or returns a typed error that says why it is
+// refused. It does not block.
 func (n *Node) accept(l *Link, msg *actorcontext.Message) error {
 	s, e, err := n.prepare(l, msg, nil)
 	if err != nil {
 		return err
 	}
 	if l.clock.isLate(s.Trail().Born, msg, n.lateAfter) {
-		e = n.confirming(l, s, e)
+		e = n.withConfirmation(l, s, e)
 	}
 	return n.launch(l, s, e, msg.Payload)
 }
 
-// prepare makes the child's side of what msg opens. twin is the opener's, if
-// that is on this node.
-func (n *Node) prepare(l *Link, msg *actorcontext.Message, twin *driver.Side) (*driver.Side, *driver.Endpoint, error) {
+// prepare finds the endpoint that msg opens and creates the child's side. localPeer is the opener's side if
+// that is on this node, and otherwise nil.
+func (n *Node) prepare(l *Link, msg *actorcontext.Message, localPeer *driver.Side) (*driver.Side, *driver.Endpoint, error) {
 	a, e, err := n.target(msg)
-	if twin == nil && n.refuses(l, msg, a) {
+	if localPeer == nil && n.refuses(l, msg, a) {
 		err = fault.ErrDraining
 	}
 	if err != nil {
 		return nil, e, err
 	}
-	s, err := driver.NewChild(n.Host, l, a, a.series, e, msg, twin)
+	s, err := driver.NewChild(n.Host, l, a, a.series, e, msg, localPeer)
 	return s, e, err
 }
 
 // launch enters the child's side into the tables and starts the endpoint.
 func (n *Node) launch(l *Link, s *driver.Side, e *driver.Endpoint, arg []byte) error {
 	var err error
-	if tasks := s.Occupy(); tasks > int64(n.Cfg.MaxTasks) && !n.hasReserve(s.Me(), tasks) {
+	if tasks := s.AcquireSlot(); tasks > int64(n.Cfg.MaxTasks) && !n.hasReserve(s.Me(), tasks) {
 		err = fmt.Errorf("%w: node %v runs %d tasks", fault.ErrBusy, n.ID, tasks-1)
 	} else {
 		err = n.add(l, s, nil)
 	}
 	if err == nil && !s.Begin() {
 		l.remove(s)
-		err = gone(s.Me().UUID)
+		err = actorNotFound(s.Me().UUID)
 	}
 	if err != nil {
 		s.Refuse(err)
@@ -95,13 +96,14 @@ func (n *Node) refuses(l *Link, msg *actorcontext.Message, a *Actor) bool {
 			return false
 		}
 	}
-	return l.find(sideKey{msg.Context, actorcontext.Child}) == nil // If it is there, msg is a repetition.
+	return l.find(sideKey{msg.Context, actorcontext.Child}) == nil // If the side exists, msg is a duplicate.
 }
 
-// target finds what msg opens. Callers know its errors by their texts, see nodeRefusal.
+// target returns the actor and the endpoint that msg opens. Openers recognize its errors by their texts, which
+// must not change; see nodeRefusal.
 func (n *Node) target(msg *actorcontext.Message) (a *Actor, e *driver.Endpoint, err error) {
 	if a = n.Actor(msg.Target); a == nil {
-		return nil, e, gone(msg.Target)
+		return nil, e, actorNotFound(msg.Target)
 	}
 	e = a.endpoint(msg.Endpoint)
 	switch {

@@ -10,30 +10,32 @@ import (
 	"github.com/tandem-actors/tandem/transport"
 )
 
-// large is the size beyond which the values of a stream are counted in bytes, too, while they wait
-// for a reader: together, they may be as large as one value may. The next one waits at its sender.
+// large is the size above which a stream's unread values are limited in bytes as well as in number. Together
+// they may take MaxMessage bytes; the next one waits at its sender.
 const large = 1 << 20
 
-// inlined is the size of the largest argument or result that travels in its message. Whatever is sent to
-// the same node meanwhile waits for the whole message, but only for a part of a value that goes ahead.
-const inlined = 64 << 10
+// maxInline is the size of the largest argument or result that is sent inside its message. A larger one is sent
+// in chunks before the message, so that other traffic to the same node waits for one chunk at most.
+const maxInline = 64 << 10
 
-// MayGoAhead reports whether an argument or a result is large enough to go ahead of its message, if the
-// other node knows how.
-func (h *Host) MayGoAhead(value []byte) bool { return len(value) > min(inlined, h.maxPayload()) }
+// MayChunk reports whether an argument or a result is large enough to be sent in chunks, provided that the
+// other node supports it.
+func (h *Host) MayChunk(value []byte) bool { return len(value) > min(maxInline, h.maxPayload()) }
 
-// goesAhead reports whether value goes ahead of its message, which is of that kind. Values of a stream
-// do so only if they must: each of them would wait for the one before.
-func (s *Side) goesAhead(kind actorcontext.Kind, value []byte) bool {
-	if len(value) > s.host.maxPayload() || kind == actorcontext.Yield || !s.host.MayGoAhead(value) {
+// isChunked reports whether value is sent in chunks before its message, which is of the given kind. Stream
+// values are chunked only if they do not fit into a frame, because each chunked value must wait until the
+// previous one has arrived.
+func (s *Side) isChunked(kind actorcontext.Kind, value []byte) bool {
+	if len(value) > s.host.maxPayload() || kind == actorcontext.Yield || !s.host.MayChunk(value) {
 		return len(value) > s.host.maxPayload()
 	}
-	isRich, _ := s.host.IsRich(s.Peer().Node.UUID)
-	return isRich
+	isV3, _ := s.host.SupportsV3(s.Peer().Node.UUID)
+	return isV3
 }
 
-// counted returns how many bytes of value count.
-func counted(value []byte) int {
+// largeBytes returns how much value counts toward the byte limit of unread values: its size if it is large, and
+// otherwise zero.
+func largeBytes(value []byte) int {
 	if len(value) > large {
 		return len(value)
 	}
@@ -48,7 +50,8 @@ func (h *Host) CheckSize(value []byte) error {
 	return nil
 }
 
-// TooOld is the error for a value that does not fit into a frame, and a node that knows no other way.
+// TooOld returns the error for a value that does not fit into a frame, when its destination does not support
+// chunks.
 func (h *Host) TooOld(node identity.NodeID, size int) error {
 	return fmt.Errorf("node %v is of an older release, which takes less: %w", node, &fault.TooLarge{Size: size, Limit: h.maxPayload()})
 }
@@ -56,20 +59,21 @@ func (h *Host) TooOld(node identity.NodeID, size int) error {
 // maxPayload returns the size of the largest payload that fits into a frame of the stream.
 func (h *Host) maxPayload() int { return h.Port.MaxFrame() - actorcontext.Overhead }
 
-// sendAhead sends as much of value as is possible now, and returns when to go on. If again is nil,
-// the peer has all of it: send the message, which is of that kind. s.mu is held.
-func (s *Side) sendAhead(kind actorcontext.Kind, value []byte) (again <-chan struct{}, err error) {
+// sendChunks sends as much of value as it can without blocking. If again is not nil, the caller must wait for
+// it and call again. If again and err are nil, the peer has the whole value, and the caller must send the
+// message of the given kind. s.mu is held.
+func (s *Side) sendChunks(kind actorcontext.Kind, value []byte) (again <-chan struct{}, err error) {
 	switch {
 	case s.sending == nil:
 		return s.announceValue(kind, value)
 	case s.sending.Is(value):
-	case kind == actorcontext.Return: // It does not wait for a value that nobody may ever read, but replaces it.
+	case kind == actorcontext.Return: // A result replaces a value that may never be read.
 		return s.announceValue(kind, value)
 	default:
-		return s.change(), nil // One after the other.
+		return s.nextChange(), nil // Only one value is in transit at a time.
 	}
 	if limit, refused := s.sending.Refused(); refused {
-		s.endAhead()
+		s.endChunked()
 		if limit == 0 {
 			return nil, s.Lost("it has lost a part of the value")
 		}
@@ -84,14 +88,14 @@ func (s *Side) sendAhead(kind actorcontext.Kind, value []byte) (again <-chan str
 		s.sending.Sent(part)
 	}
 	if !s.sending.IsThere() {
-		return s.change(), nil
+		return s.nextChange(), nil
 	}
 	return nil, nil
 }
 
-// announceValue begins to send value. s.mu is held.
+// announceValue sends the Announce message that starts the transfer of value. s.mu is held.
 func (s *Side) announceValue(kind actorcontext.Kind, value []byte) (again <-chan struct{}, err error) {
-	if isRich, _ := s.host.IsRich(s.Peer().Node.UUID); !isRich {
+	if isV3, _ := s.host.SupportsV3(s.Peer().Node.UUID); !isV3 {
 		return nil, s.host.TooOld(s.Peer().Node, len(value))
 	}
 	number := s.host.values.Add(1)
@@ -104,22 +108,24 @@ func (s *Side) announceValue(kind actorcontext.Kind, value []byte) (again <-chan
 		return again, err
 	}
 	s.sending = parts.Send(number, value)
-	return s.change(), nil
+	return s.nextChange(), nil
 }
 
+// offerPart offers one message of a chunked transfer to the port. If the port is full, again is closed when it
+// is worth another try.
 func (s *Side) offerPart(msg *actorcontext.Message, part []byte) (again <-chan struct{}, err error) {
 	var buf [256]byte
 	msg.Context, msg.From = s.ID(), s.Which()
 	return s.host.Port.Offer(s.Peer().Node.UUID, transport.Data, actorcontext.AppendHead(buf[:0], msg), part)
 }
 
-// endAhead lets the next value begin. s.mu is held.
-func (s *Side) endAhead() {
+// endChunked ends the current transfer and wakes senders that wait to start the next. s.mu is held.
+func (s *Side) endChunked() {
 	s.sending = nil
-	s.announce()
+	s.broadcast()
 }
 
-// withdraw gives up value if it is on its way.
+// withdraw aborts the transfer of value, if it is being sent in chunks, and tells the peer.
 func (s *Side) withdraw(value []byte) {
 	s.mu.Lock()
 	sending := s.sending
@@ -127,20 +133,20 @@ func (s *Side) withdraw(value []byte) {
 		s.mu.Unlock()
 		return
 	}
-	s.endAhead()
+	s.endChunked()
 	s.mu.Unlock()
-	s.answer(actorcontext.Message{Kind: actorcontext.Withdraw, Seq: sending.Number()})
+	s.sendControl(actorcontext.Message{Kind: actorcontext.Withdraw, Seq: sending.Number()})
 }
 
-// ReceiveAnswer applies what the peer says of a value that this side sends ahead. Like Receive, it
-// never waits.
+// ReceiveAnswer applies the peer's Take, Got or Refuse for a value that this side sends in chunks. Like
+// Receive, it never blocks.
 func (s *Side) ReceiveAnswer(msg *actorcontext.Message) {
 	s.mu.Lock()
 	sending := s.sending
 	if sending == nil || sending.Number() != msg.Seq {
 		s.mu.Unlock()
 		if msg.Kind != actorcontext.Refuse { // The value was withdrawn before the peer knew of it.
-			s.answer(actorcontext.Message{Kind: actorcontext.Withdraw, Seq: msg.Seq})
+			s.sendControl(actorcontext.Message{Kind: actorcontext.Withdraw, Seq: msg.Seq})
 		}
 		return
 	}
@@ -153,7 +159,7 @@ func (s *Side) ReceiveAnswer(msg *actorcontext.Message) {
 	default:
 		sending.Refuse(msg.Size)
 	}
-	s.announce()
+	s.broadcast()
 	s.mu.Unlock()
 	if err != nil {
 		s.Lose(s.Lost(err.Error()))
@@ -161,8 +167,8 @@ func (s *Side) ReceiveAnswer(msg *actorcontext.Message) {
 	}
 }
 
-// makeRoom reports whether a value of that size may join those that wait for a reader. Where old
-// messages may be dropped, they make room. s.mu is held.
+// makeRoom reports whether a value of the given size fits beside the unread ones. If the buffer's policy allows
+// it, makeRoom drops the oldest messages until it does. s.mu is held.
 func (s *Side) makeRoom(size int) bool {
 	if size <= large || s.leaving {
 		return true
@@ -172,15 +178,17 @@ func (s *Side) makeRoom(size int) bool {
 			return false
 		}
 		s.box.drop()
-		s.m.Took(s.front.taken.Add(1)) // To the machine, it is as if the reader had it. No sender waits for that.
+		// The machine counts the dropped message as read. No sender waits for credit under this policy, so the
+		// actions that Took returns can be ignored.
+		s.m.Took(s.front.taken.Add(1))
 		s.host.Count.Lagged.Add(1)
 	}
 	return true
 }
 
-// Postpone reports whether a large value that msg announces must not come now. If it must wait for a
-// reader to take others, try is called when that may have changed. A result never waits for readers,
-// nor does anything else but a Yield (rule R12). If the sender has given the value up, nothing follows.
+// Postpone reports whether the chunked value that msg announces must not be accepted now. If it must wait until
+// a reader takes other values, try is called when there may be room. Only a Yield waits for readers; a result
+// never does (rule R12). If the sender has withdrawn the value, Postpone returns true and never calls try.
 func (s *Side) Postpone(msg *actorcontext.Message, size int, try func()) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -204,7 +212,7 @@ func (s *Side) Withdrawn(number uint64) {
 	}
 }
 
-// expect forgets all large values before that one. s.mu is held.
+// expect forgets all chunked values with lower numbers, including a postponed one. s.mu is held.
 func (s *Side) expect(number uint64) {
 	if s.expected = number; s.stream != nil {
 		s.box.postponed = nil
@@ -222,11 +230,11 @@ func (s *Side) tookLarge(size int) {
 	}
 }
 
-// madeRoom wakes who waits for room. If try is not nil, the caller must call it without s.mu, which
-// is held.
+// madeRoom wakes a local peer that waits for room, and returns the callback of a postponed value, if any. s.mu
+// is held; the caller must release it before calling try.
 func (s *Side) madeRoom() (try func()) {
-	if s.twin != nil {
-		s.twin.announce()
+	if s.localPeer != nil {
+		s.localPeer.broadcast()
 	}
 	try, s.box.postponed = s.box.postponed, nil
 	return try

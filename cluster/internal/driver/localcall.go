@@ -1,0 +1,250 @@
+package driver
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster/internal/endings"
+	"github.com/tandem-actors/tandem/cluster/internal/stacks"
+	actorcontext "github.com/tandem-actors/tandem/context"
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// A LocalCall is the fast path for a call within a node. It has no sides, because most such calls return a
+// result before they are canceled, listed or waited for in any other way.
+//
+// Returning a result is all that a LocalCall can do. For anything else it expands: it creates the two sides
+// that an ordinary call has from the start, and they take over. That way the rules of contexts are implemented
+// only once. Every heartbeat expands all running calls. A call gets its ID, which holds its start time, only
+// when it expands, so lists may understate its age by up to a heartbeat.
+//
+// A LocalCall is also the ctx of its endpoint.
+type LocalCall struct {
+	host     *Host
+	owner    owner
+	endpoint *Endpoint
+	caller   *identity.ActorID
+	deadline time.Time     // The caller's deadline, or zero.
+	mark     atomic.Uint64 // See Side.mark.
+
+	// changed is what the caller waits on; it is nil if the call is inline. It receives a token when the call
+	// returns. If the call expands instead, it becomes Side.changed of the parent, which closes it.
+	changed chan struct{}
+
+	// These fields are written with host.localCalls.mu held.
+	child    atomic.Pointer[Side] // nil until it expands.
+	result   []byte               // Once it has returned, this belongs to the caller.
+	place    int32                // Index in host.localCalls.all.
+	returned atomic.Bool          // It has ended without sides.
+}
+
+// localCalls are the calls of a node that have neither returned nor expanded. MaxTasks bounds them.
+type localCalls struct {
+	mu  sync.Mutex // Held before the locks of links, actors and sides.
+	all []*LocalCall
+
+	// channels holds spare values for LocalCall.changed. Each node has its own pool, because a channel cannot
+	// leave its synctest bubble.
+	channels sync.Pool
+}
+
+// remove takes c out. l.mu is held.
+func (l *localCalls) remove(c *LocalCall) {
+	last := len(l.all) - 1
+	l.all[last].place = c.place
+	l.all[c.place], l.all[last] = l.all[last], nil
+	l.all = l.all[:last]
+}
+
+// NewLocalCall begins a call of e, an endpoint of the actor o. It returns nil if the call might be refused,
+// which only the ordinary path can report. Otherwise the caller must have [LocalCall.Run] called.
+func NewLocalCall(ctx context.Context, h *Host, o owner, e *Endpoint, caller *identity.ActorID) *LocalCall {
+	c := &LocalCall{host: h, owner: o, endpoint: e, caller: caller}
+	if deadline, ok := ctx.Deadline(); ok {
+		c.deadline = deadline
+	}
+	if !e.Inline {
+		if c.changed, _ = h.localCalls.channels.Get().(chan struct{}); c.changed == nil {
+			c.changed = make(chan struct{}, 1)
+		}
+	}
+	h.localCalls.mu.Lock()
+	defer h.localCalls.mu.Unlock()
+	if h.Count.Tasks.Add(1) > int64(h.Cfg.MaxTasks) || o.IsEnding() {
+		h.Count.Tasks.Add(-1)
+		return nil
+	}
+	c.place = int32(len(h.localCalls.all))
+	h.localCalls.all = append(h.localCalls.all, c)
+	return c
+}
+
+// Run is like [Side.Run].
+func (c *LocalCall) Run(m stacks.Mark, e *Endpoint, arg []byte) {
+	c.mark.Store(uint64(m))
+	if s := c.child.Load(); s != nil {
+		s.mark.Store(uint64(m))
+	}
+	var result []byte
+	endings.Guard(func() (err error) {
+		result, err = e.Func(c, c, arg)
+		return err
+	}, func(err error) {
+		if err != nil || !c.finish(result) {
+			c.expand().end(result, err)
+		}
+	})
+}
+
+// finish gives the caller its result, and reports whether that was possible without sides.
+func (c *LocalCall) finish(result []byte) bool {
+	h := c.host
+	if c.child.Load() != nil || h.CheckSize(result) != nil {
+		return false
+	}
+	result = Clone(result)
+	h.localCalls.mu.Lock()
+	if c.child.Load() != nil {
+		h.localCalls.mu.Unlock()
+		return false
+	}
+	h.localCalls.remove(c)
+	h.Count.Tasks.Add(-1)
+	c.result = result
+	c.returned.Store(true)
+	h.localCalls.mu.Unlock()
+	if c.changed != nil {
+		c.changed <- struct{}{}
+	}
+	return true
+}
+
+// Clone is [slices.Clone], but faster: it leaves no room to grow.
+func Clone(b []byte) []byte {
+	if b == nil {
+		return nil
+	}
+	c := make([]byte, len(b))
+	copy(c, b)
+	return c
+}
+
+// Leave waits for the call's result, like [Side.Leave].
+func (c *LocalCall) Leave(ctx context.Context) (result []byte, err error) {
+	var gotToken bool
+	switch {
+	// An inline call has ended already, so there is nothing to wait for.
+	case c.changed == nil:
+	case ctx.Done() == nil:
+		_, gotToken = <-c.changed
+	default:
+		select {
+		case _, gotToken = <-c.changed:
+		case <-ctx.Done():
+			c.expand()
+		}
+	}
+	if gotToken {
+		c.host.localCalls.channels.Put(c.changed)
+	}
+	if c.returned.Load() {
+		result, c.result = c.result, nil // The endpoint may keep c alive as its ctx.
+		return result, nil
+	}
+	return c.expand().localPeer.Leave(ctx, ctx, nil)
+}
+
+// ExpandAll expands all running local calls. Call it before iterating over the sides of the node or of an
+// actor, or those calls are missed.
+func (h *Host) ExpandAll() {
+	h.localCalls.mu.Lock()
+	defer h.localCalls.mu.Unlock()
+	for len(h.localCalls.all) > 0 {
+		h.localCalls.all[0].makeSides()
+	}
+}
+
+// expand creates the call's sides if it has none, and returns the child.
+func (c *LocalCall) expand() *Side {
+	if s := c.child.Load(); s != nil {
+		return s
+	}
+	c.host.localCalls.mu.Lock()
+	defer c.host.localCalls.mu.Unlock()
+	if c.child.Load() == nil {
+		c.makeSides()
+	}
+	return c.child.Load()
+}
+
+// makeSides creates a parent and a child in the call's current state. host.localCalls.mu is held.
+func (c *LocalCall) makeSides() {
+	h := c.host
+	parent := New(h, h.Here, actorcontext.Call, actorcontext.About{
+		Side: actorcontext.Parent, Me: *c.caller, Peer: *c.owner.Self(), Context: identity.New(), Endpoint: c.endpoint.Name,
+	}, h.Cfg.Buffer)
+	msg := parent.Opening(c, actorcontext.Call, nil, "")
+	child, _ := NewChild(h, h.Here, c.owner, nil, c.endpoint, &msg, parent) // A new machine accepts any Call.
+	if c.returned.Load() {
+		child.finish(nil, nil)
+	} else {
+		parent.changed, child.counted = c.changed, true
+		h.localCalls.remove(c)
+		h.Here.Enter(parent, child)
+		child.Begin() // It cannot fail, see owner.IsEnding.
+	}
+	c.child.Store(child)
+	child.mark.CompareAndSwap(0, c.mark.Load())
+}
+
+// LeaveForCaller is like [Side.LeaveForCaller].
+func (c *LocalCall) LeaveForCaller() { c.expand().LeaveForCaller() }
+
+// IsLocal is like [Side.IsLocal].
+func (*LocalCall) IsLocal() bool { return true }
+
+// IsBrief is like [Side.IsBrief].
+func (*LocalCall) IsBrief() bool { return false }
+
+// SupportsV3 implements [Peer].
+func (c *LocalCall) SupportsV3(context.Context) bool {
+	isV3, _ := c.host.SupportsV3(c.host.ID.UUID)
+	return isV3
+}
+
+// Owner implements [Peer].
+func (c *LocalCall) Owner() any { return c.host.Owner }
+
+// String keeps package fmt from reading fields that change concurrently when a program prints its ctx.
+func (c *LocalCall) String() string { return "call of " + c.endpoint.Name }
+
+// Deadline implements [context.Context].
+func (c *LocalCall) Deadline() (time.Time, bool) { return c.deadline, !c.deadline.IsZero() }
+
+// Done implements [context.Context].
+func (c *LocalCall) Done() <-chan struct{} { return c.expand().scope.Done() }
+
+// Err implements [context.Context].
+func (c *LocalCall) Err() error {
+	if c.child.Load() == nil && !c.returned.Load() && !isPast(c) {
+		return nil
+	}
+	return c.expand().scope.Err()
+}
+
+// Value implements [context.Context].
+func (c *LocalCall) Value(key any) any {
+	switch key.(type) {
+	case SelfKey:
+		return c.owner.Self()
+	// Only a side can answer these keys, so they expand the call.
+	case CurrentKey, endpointKey, endings.WaiterKey:
+	default:
+		if c.child.Load() == nil {
+			return nil
+		}
+	}
+	return c.expand().scope.Value(key)
+}
