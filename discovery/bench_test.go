@@ -52,7 +52,7 @@ func settled(tb testing.TB, n *Client, bob identity.ActorID) {
 	asked := func() uint64 {
 		n.lookups.mu.Lock()
 		defer n.lookups.mu.Unlock()
-		return n.lookups.last
+		return n.lookups.counter
 	}
 	for before := asked(); ; before = asked() {
 		got, err := n.Query(tb.Context(), bob.Name)

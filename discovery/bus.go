@@ -15,11 +15,10 @@ import (
 // A Bus is the part of a message bus that discovery needs. The buses of package transport implement
 // it. All methods may be called at the same time.
 type Bus interface {
-	// Publish sends data. If reply is not empty and nobody subscribes to subject, an empty message
-	// arrives on reply.
+	// Publish sends data. If reply is not empty and subject has no subscriber, an empty message arrives on reply.
 	Publish(subject, reply string, data []byte) error
-	// Request publishes data and returns the first answer, or
-	// [fault.ErrUnreachable] at once if nobody subscribes to subject.
+	// Request publishes data and returns the first answer. It returns [fault.ErrUnreachable] at once if subject
+	// has no subscriber.
 	Request(ctx context.Context, subject string, data []byte) ([]byte, error)
 	// Subscribe calls handle for each message, one at a time, in the order of each publisher. If
 	// several subscribers have the same non-empty queue, each message goes to one of them.
@@ -33,8 +32,8 @@ type Bus interface {
 // queryQueue is shared by all registrars, so that one of them answers each query.
 const queryQueue = "registrars"
 
-// subjects makes the subjects of one realm. They are made of uuids and hashes,
-// never of names, so nothing in them needs escaping.
+// subjects builds the subjects of one realm. They contain uuids and hashes but never names, so they need no
+// escaping.
 type subjects struct{ prefix string }
 
 func newSubjects(realm string) (subjects, error) {
@@ -54,8 +53,8 @@ func (s subjects) inbox(registrar identity.UUID, node string) string {
 	return s.prefix + "reg.in." + registrar.String() + "." + node
 }
 
-// mayAnswer reports whether a node may answer on reply: on a registrar's inbox for that node, or on
-// a subject that does not belong to a cluster. Brokers deny the others.
+// mayAnswer reports whether a node may publish on reply. It may on a registrar's inbox for that node, and on
+// subjects outside of any cluster. Brokers deny all others.
 func (s subjects) mayAnswer(reply string, node identity.UUID) bool {
 	if !strings.HasPrefix(reply, "tandem.") {
 		return reply != ""
@@ -65,8 +64,8 @@ func (s subjects) mayAnswer(reply string, node identity.UUID) bool {
 	return err == nil && reply == s.inbox(registrar, node.String())
 }
 
-// isOf reports whether subject is prefix followed by that node. Only that node may publish there.
-func isOf(subject, prefix string, node identity.UUID) bool {
+// isNodeSubject reports whether subject is prefix followed by the node's uuid. Only that node may publish there.
+func isNodeSubject(subject, prefix string, node identity.UUID) bool {
 	name, ok := strings.CutPrefix(subject, prefix)
 	if !ok {
 		return false
@@ -75,14 +74,17 @@ func isOf(subject, prefix string, node identity.UUID) bool {
 	return err == nil && id == node
 }
 
-func (s subjects) query() string    { return s.prefix + "reg.query" }
+// query is where nodes ask one of the registrars for the actors with a name.
+func (s subjects) query() string { return s.prefix + "reg.query" }
+
+// evidence is where nodes report to all registrars that a node or an actor seems to be gone.
 func (s subjects) evidence() string { return s.prefix + "reg.evidence" }
 
-// node is where registrars report that a whole run is up again, suspect or gone.
+// node is where registrars report that a whole instance is up again, suspect or gone.
 func (s subjects) node() string { return s.prefix + "reg.node" }
 
-// roll is where a registrar that does not know which nodes live asks all of them for a heartbeat.
-func (s subjects) roll() string { return s.prefix + "reg.roll" }
+// rollCall is where a registrar that does not know which nodes live asks all of them for a heartbeat.
+func (s subjects) rollCall() string { return s.prefix + "reg.roll" }
 
 // name is where registrars report that an actor of that name came or went.
 func (s subjects) name(name string) string {
@@ -94,5 +96,5 @@ func (s subjects) name(name string) string {
 // probe is where a node answers registrars and other nodes.
 func (s subjects) probe(node identity.UUID) string { return s.prefix + "n." + node.String() + ".probe" }
 
-// ack is where registrars tell a node how far they have copied its log.
+// ack is where registrars acknowledge a node's log.
 func (s subjects) ack(node identity.UUID) string { return s.prefix + "n." + node.String() + ".ack" }

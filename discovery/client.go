@@ -12,9 +12,9 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// How long a client waits for a registrar that hears its leave.
+// How long Close waits for a registrar to acknowledge the leave.
 const (
-	leaveWait  = 500 * time.Millisecond // of each try to say leave
+	leaveWait  = 500 * time.Millisecond // for each try
 	leaveTries = 2
 )
 
@@ -25,18 +25,18 @@ type ClientConfig struct {
 	// Realm separates clusters that share a broker: 1 to 63 of a-z, 0-9 and hyphen. If empty, it is
 	// "default".
 	Realm string
-	// Node identifies this run of the node. Its UUID is new for each process start.
+	// Node identifies this instance of the node. Its UUID is new for each process start.
 	Node identity.NodeID
 	// Heartbeat is the interval of the node's heartbeats. It must be the same for the whole
 	// cluster. If zero, it is 500 milliseconds.
 	Heartbeat time.Duration
-	// State keeps the node's epoch over restarts. If nil, the clock decides which run of a node is
+	// State keeps the node's epoch over restarts. If nil, the clock decides which instance of a node is
 	// the newer one.
 	State Store
-	// Linked reports whether this node has a context with the actor and heard the actor's node
-	// within the last heartbeats. That proves that this actor lives. It proves nothing about other
-	// actors of that node, as news of their end may have been lost. If nil, nothing is proved in
-	// this way. It must not block.
+	// Linked reports whether this node has a context with the actor, and has heard the actor's node within the
+	// last few heartbeats. That proves that the actor is alive, and saves a probe. It proves nothing about other
+	// actors on that node, because the notice of their end may have been lost. If nil, actors on other nodes are
+	// always probed. Linked must not block.
 	Linked func(actor identity.ActorID) bool
 	// Logger gets evictions that the node had to refute. If nil, nothing is logged.
 	Logger *slog.Logger
@@ -57,40 +57,40 @@ func (c ClientConfig) withDefaults() (ClientConfig, subjects, error) {
 	return c, s, errors.Join(errs...)
 }
 
-// A Client is a node's part in the registry. Only it writes to the node's log, and it answers
-// questions about the node's actors. All methods may be called at the same time.
+// A Client connects one node to the registry. It is the only writer of the node's log, answers probes for the
+// node's actors, and looks up other actors. It is safe for concurrent use.
 type Client struct {
-	cfg      ClientConfig
-	subjects subjects
-	line     line
-	began    time.Time
+	cfg       ClientConfig
+	subjects  subjects
+	requester requester
+	started   time.Time
 
-	unsubscribe []func()
-	done        context.Context // Of the heartbeat; Close ends it.
-	stop        context.CancelCauseFunc
-	wg          sync.WaitGroup
-	late        time.Time // used by deliver: when it drops the rest; zero: the client is open
-	closeOnce   sync.Once
-	closeErr    error
+	unsubscribe  []func()
+	done         context.Context // canceled by Close; ends the background goroutines
+	stop         context.CancelCauseFunc
+	wg           sync.WaitGroup
+	sendDeadline time.Time // when sendLoop starts to drop after Close; used only by sendLoop
+	closeOnce    sync.Once
+	closeErr     error
 
-	mu       sync.Mutex // guards all below
-	closed   bool
-	posts    chan post // in the order of the log; closed by Close
-	head     head      // without the log's part; while it is Draining, the log stays empty
-	log      nodeLog
-	last     int64     // when the last actor registered: no two are equal
-	unsent   unsent    // operations that were written but not sent
-	copies   copies    // that registrars have of the log
-	waiters  []*waiter // wait for copies to grow; sorted by seq
-	gone     int       // how many of the waiters have given up
-	reminded time.Time // when registrars were last asked for an ack
-	foreign  error     // a registrar cannot read what this client writes; nil: none has said so
+	mu             sync.Mutex // guards all below
+	closed         bool
+	outbox         chan outMsg // in the order of the log; closed by Close
+	head           head        // Seq and Hash are in log; while Draining is set, log stays empty
+	log            nodeLog
+	lastRegistered int64      // time of the last registration; each one gets a later time
+	unsent         unsent     // operations that were written but not sent
+	acks           ackTracker // how much of the log each registrar has
+	waiters        []*waiter  // calls that wait for acknowledgments, sorted by seq
+	abandoned      int        // number of waiters that have given up
+	ackRequestedAt time.Time
+	incompatible   error // set while a registrar reports that it cannot read our version
 
 	lookups lookups
 }
 
-// Join announces the node and starts its heartbeat. It returns when others can probe the node. It
-// needs no registrar: they may start later.
+// Join announces the node and starts its heartbeat. It returns when other processes can probe the node. It does
+// not need a registrar, so registrars may start later.
 func Join(ctx context.Context, cfg ClientConfig) (*Client, error) {
 	cfg, s, err := cfg.withDefaults()
 	if err != nil {
@@ -101,21 +101,21 @@ func Join(ctx context.Context, cfg ClientConfig) (*Client, error) {
 		return nil, fmt.Errorf("join registry: %w", err)
 	}
 	c := &Client{
-		cfg:      cfg,
-		subjects: s,
-		line:     line{Bus: cfg.Bus, subjects: s},
-		began:    time.Now(),
-		head:     head{Node: cfg.Node, Epoch: epoch},
-		log:      newNodeLog(),
-		posts:    make(chan post, maxPosts),
-		lookups:  lookups{view: newView(), flights: make(map[string]*flight)},
+		cfg:       cfg,
+		subjects:  s,
+		requester: requester{Bus: cfg.Bus, subjects: s},
+		started:   time.Now(),
+		head:      head{Node: cfg.Node, Epoch: epoch},
+		log:       newNodeLog(),
+		outbox:    make(chan outMsg, maxOutbox),
+		lookups:   lookups{view: newView(), flights: make(map[string]*flight)},
 	}
 	c.done, c.stop = context.WithCancelCause(context.Background())
 	for subject, handle := range map[string]func(subject, reply string, data []byte){
 		s.probe(cfg.Node.UUID): c.serve,
-		s.ack(cfg.Node.UUID):   c.takeAck,
-		s.roll():               c.answerRoll,
-		s.node():               c.takeNodeNews,
+		s.ack(cfg.Node.UUID):   c.handleAck,
+		s.rollCall():           c.handleRollCall,
+		s.node():               c.handleNodeState,
 	} {
 		unsubscribe, err := cfg.Bus.Subscribe(subject, "", handle)
 		if err != nil {
@@ -125,18 +125,18 @@ func Join(ctx context.Context, cfg ClientConfig) (*Client, error) {
 		c.unsubscribe = append(c.unsubscribe, unsubscribe)
 	}
 	if bus, ok := cfg.Bus.(restorer); ok {
-		c.unsubscribe = append(c.unsubscribe, bus.OnRestore(c.restored))
+		c.unsubscribe = append(c.unsubscribe, bus.OnRestore(c.handleReconnect))
 	}
 	begun := time.Now()
 	if err := cfg.Bus.Flush(ctx); err != nil {
 		c.unsubscribeAll()
 		return nil, fmt.Errorf("join registry: %w", err)
 	}
-	c.line.took(time.Since(begun))
-	c.wg.Go(c.deliver)
+	c.requester.recordRoundTrip(time.Since(begun))
+	c.wg.Go(c.sendLoop)
 	c.sendHead(s.ack(cfg.Node.UUID)) // The answers show which registrars there are.
 	c.wg.Go(c.heartbeat)
-	c.wg.Go(c.tend)
+	c.wg.Go(c.refreshLoop)
 	return c, nil
 }
 
@@ -146,6 +146,7 @@ func (c *Client) unsubscribeAll() {
 	}
 }
 
+// heartbeat sends the head at every heartbeat interval until the client is closed.
 func (c *Client) heartbeat() {
 	ticker := time.NewTicker(c.cfg.Heartbeat)
 	defer ticker.Stop()
@@ -159,18 +160,18 @@ func (c *Client) heartbeat() {
 	}
 }
 
-// sendHead publishes how far the log has come. Registrars that have all of it answer on reply,
-// unless that is empty. The others ask for what they miss.
+// sendHead publishes the head of the log. Registrars that have the whole log acknowledge it on reply, unless that
+// is empty. The others pull a snapshot.
 func (c *Client) sendHead(reply string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.postHead(reply)
+	c.enqueueHead(reply)
 }
 
-// answerRoll sends a heartbeat to a registrar that does not know yet which nodes live.
-func (c *Client) answerRoll(_, _ string, _ []byte) { c.sendHead(c.subjects.ack(c.cfg.Node.UUID)) }
+// handleRollCall sends a heartbeat at once, for a registrar that is warming up.
+func (c *Client) handleRollCall(_, _ string, _ []byte) { c.sendHead(c.subjects.ack(c.cfg.Node.UUID)) }
 
-// serve answers probes and pulls, and refutes obits.
+// serve handles the messages on the node's probe subject. It answers probes and pulls, and refutes tombstones.
 func (c *Client) serve(_, reply string, data []byte) {
 	m, err := decode(data)
 	if reply != "" && !c.subjects.mayAnswer(reply, c.cfg.Node.UUID) {
@@ -179,27 +180,29 @@ func (c *Client) serve(_, reply string, data []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err != nil {
-		if answer := foreign(err); answer != nil {
-			c.post(reply, "", answer)
+		if answer := incompatibleReply(err); answer != nil {
+			c.enqueue(reply, "", answer)
 		}
 		return
 	}
 	switch m.Kind {
 	case kindProbe:
 		_, has := c.log.entries[m.Actor]
-		c.post(reply, "", &message{Kind: kindAlive, Has: has, Update: &update{Head: c.log.mark(c.head)}})
+		c.enqueue(reply, "", &message{Kind: kindAlive, Has: has, Update: &update{Head: c.log.stamp(c.head)}})
 	case kindPull:
-		c.post(reply, c.subjects.ack(c.cfg.Node.UUID), updates(c.log.snapshot(c.head, fitting(partSize, c.cfg.Bus)))...)
-	case kindObit:
-		for _, ob := range m.Obits {
-			if ob.Node == c.cfg.Node && ob.Inc == c.head.Inc && !ob.isFinal() { // Registrars know no higher incarnation.
-				c.head.Inc = ob.Inc + 1
-				c.cfg.Logger.Warn("eviction refuted", slog.String("by", ob.By), slog.String("reason", ob.Reason))
-				c.postHead(c.subjects.ack(c.cfg.Node.UUID))
+		c.enqueue(reply, c.subjects.ack(c.cfg.Node.UUID), updates(c.log.snapshot(c.head, payloadLimit(partSize, c.cfg.Bus)))...)
+	case kindTombstone:
+		for _, ts := range m.Tombstones {
+			// A tombstone for an older incarnation is refuted already, and one for a newer incarnation cannot be
+			// genuine.
+			if ts.Node == c.cfg.Node && ts.Inc == c.head.Inc && !ts.isFinal() {
+				c.head.Inc = ts.Inc + 1
+				c.cfg.Logger.Warn("eviction refuted", slog.String("by", ts.By), slog.String("reason", ts.Reason))
+				c.enqueueHead(c.subjects.ack(c.cfg.Node.UUID))
 			}
 		}
 	case kindUpdate, kindLeave, kindAck, kindAlive, kindState, kindEvidence, kindQuery, kindAnswer, kindName, kindNode,
-		kindAsk, kindOpinion, kindBye, kindForeign: // For others.
+		kindVoteRequest, kindVote, kindBye, kindIncompatible: // These kinds are not meant for this subject.
 	}
 }
 
@@ -212,15 +215,15 @@ func (c *Client) Close(ctx context.Context) error {
 		c.mu.Lock()
 		c.closed = true
 		c.lookups.end()
-		close(c.posts)
-		leave := &message{Kind: kindLeave, Update: &update{Head: c.log.mark(c.head)}}
+		close(c.outbox)
+		leave := &message{Kind: kindLeave, Update: &update{Head: c.log.stamp(c.head)}}
 		c.mu.Unlock()
 		c.stop(fault.ErrClosed)
 		c.wg.Wait()
 		c.unsubscribeFrom(c.lookups.forgetAll()...)
-		c.unsubscribeAll() // From now on, questions about our actors fail at once.
+		c.unsubscribeAll() // From now on, probes of this node fail at once.
 		subject := c.subjects.log(c.cfg.Node.UUID.String())
-		if _, err := c.line.request(ctx, subject, leave, leaveWait, leaveTries); err != nil {
+		if _, err := c.requester.request(ctx, subject, leave, leaveWait, leaveTries); err != nil {
 			c.closeErr = fmt.Errorf("leave registry: %w", err)
 		}
 	})

@@ -9,51 +9,51 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 )
 
-// How long a client waits for a registrar's answer.
+// Timing of queries to registrars.
 const (
-	queryWait  = time.Second // of each try
-	queryTries = 3
-	hintWait   = 300 * time.Millisecond // one try, if something is known already
-	muteFor    = time.Second            // after such a try has failed, what is known is used without another
+	queryWait      = time.Second // for each try
+	queryTries     = 3
+	shortQueryWait = 300 * time.Millisecond // for the single try when a cached actor can be used instead
+	queryBackoff   = time.Second            // how long cached actors are used without a query after one got no answer
 
-	tendEvery  = time.Second
-	refreshers = 8 // names that are asked for at a time
+	refreshTick  = time.Second // how often refreshLoop runs
+	maxRefreshes = 8           // names that are refreshed concurrently
 )
 
-// A patience says how long to wait for a registrar.
-type patience struct {
+// A queryTimeout says how long to wait for a registrar: wait for each of tries.
+type queryTimeout struct {
 	wait  time.Duration
 	tries int
 }
 
 var (
-	patient   = patience{queryWait, queryTries}
-	impatient = patience{hintWait, 1}
+	longTimeout  = queryTimeout{queryWait, queryTries}
+	shortTimeout = queryTimeout{shortQueryWait, 1}
 )
 
-// A flight is a query that is being asked. Callers that want the same name share it.
+// A flight is a query in progress. Concurrent lookups of the same name share it.
 type flight struct {
-	number    uint64
+	number    uint64 // from lookups.counter; shows whether the flight began after a call
 	asked     time.Time
-	done      chan struct{} // closed when what follows is final
+	done      chan struct{} // closed when the fields below are final
 	found     []Entry       // on other nodes, the newest first
 	err       error
-	abandoned bool // the caller that asked gave up, so the result says nothing to others
+	abandoned bool // its caller gave up, so other callers must not use the result
 }
 
-// lookups is what a client needs to look names up. Its lock is taken after the client's own, and
-// nothing waits while it is held.
+// lookups is a client's state for looking up names. Its lock is taken after Client.mu, and is never held while
+// blocking.
 type lookups struct {
-	mu      sync.Mutex // guards all below
-	view    view
-	flights map[string]*flight // by name
-	last    uint64             // the last number given to a flight or to a caller that wanted one
-	mute    time.Time          // registrars did not answer: until then, what is known is used
-	back    time.Time          // when the connection came back
-	ended   bool
+	mu            sync.Mutex // guards all below
+	view          view
+	flights       map[string]*flight // by name
+	counter       uint64             // orders flights and the calls that want one
+	backoffUntil  time.Time          // no registrar answered; until then, cached actors are used
+	reconnectedAt time.Time          // when the connection last came back
+	ended         bool               // the client is closed
 }
 
-// end lets no new lookup begin.
+// end makes new lookups fail with ErrClosed.
 func (l *lookups) end() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -61,7 +61,7 @@ func (l *lookups) end() {
 }
 
 // forgetAll forgets all names, and returns them.
-func (l *lookups) forgetAll() (all []*known) {
+func (l *lookups) forgetAll() (all []*cachedName) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, k := range l.view.names {
@@ -71,11 +71,12 @@ func (l *lookups) forgetAll() (all []*known) {
 	return all
 }
 
-// consult returns the actors of that name on other nodes, the newest first. It uses what is known,
-// or asks a registrar if nothing is known or it may be out of date. If no registrar answers, it
-// returns what is known, and the error. asked reports whether it asked.
-func (c *Client) consult(ctx context.Context, name string) (found []Entry, asked bool, err error) {
-	now, p := time.Now(), patient
+// lookup returns the actors with that name on other nodes, the newest first. It uses the cache if that is fresh
+// and has a usable actor, and otherwise asks a registrar, which asked reports. With a stale actor to fall back
+// on, it waits only briefly, and does not ask at all during the backoff. If no registrar answers, it returns the
+// cached actors and the error.
+func (c *Client) lookup(ctx context.Context, name string) (found []Entry, asked bool, err error) {
+	now, p := time.Now(), longTimeout
 	l := &c.lookups
 	l.mu.Lock()
 	k := l.view.names[name]
@@ -83,32 +84,33 @@ func (c *Client) consult(ctx context.Context, name string) (found []Entry, asked
 		k.used, found = now, k.actors
 	}
 	_, ok := l.view.best(now, name)
-	if _, known := l.view.guess(now, name); known {
-		p = impatient
-		ok = ok || now.Before(l.mute)
+	if _, known := l.view.cached(now, name); known {
+		p = shortTimeout
+		ok = ok || now.Before(l.backoffUntil)
 	}
 	l.mu.Unlock()
 	if ok {
 		return found, false, nil
 	}
-	found, err = c.ask(ctx, name, p)
+	found, err = c.fetch(ctx, name, p)
 	return found, true, err
 }
 
-// ask asks a registrar for the actors of that name on other nodes. The question is sent after ask
-// was called. If there is an error, the result is what is known.
-func (c *Client) ask(ctx context.Context, name string, p patience) ([]Entry, error) {
+// fetch asks a registrar for the actors with that name on other nodes. It shares a flight with other callers only
+// if that began after this call, because an earlier one could miss an actor that has just registered. If the
+// query fails, fetch returns the cached actors with the error.
+func (c *Client) fetch(ctx context.Context, name string, p queryTimeout) ([]Entry, error) {
 	l := &c.lookups
 	for wanted := uint64(0); ; {
 		l.mu.Lock()
-		l.last++
+		l.counter++
 		if wanted == 0 {
-			wanted = l.last
+			wanted = l.counter
 		}
 		f := l.flights[name]
 		mine := f == nil && !l.ended
 		if mine {
-			f = &flight{number: l.last, asked: time.Now(), done: make(chan struct{})}
+			f = &flight{number: l.counter, asked: time.Now(), done: make(chan struct{})}
 			l.flights[name] = f
 		}
 		ended := l.ended
@@ -124,16 +126,17 @@ func (c *Client) ask(ctx context.Context, name string, p patience) ([]Entry, err
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}
-		if mine || f.number > wanted && !f.abandoned { // Otherwise it was asked before this call.
+		// Otherwise the flight is too old or was abandoned, so try again.
+		if mine || f.number > wanted && !f.abandoned {
 			return f.found, f.err
 		}
 	}
 }
 
-// runFlight asks the question of f and ends f.
-func (c *Client) runFlight(ctx context.Context, name string, f *flight, p patience) {
+// runFlight sends the query of f, stores the answer in the cache, and completes f.
+func (c *Client) runFlight(ctx context.Context, name string, f *flight, p queryTimeout) {
 	l := &c.lookups
-	k, news := c.subscribe(name)
+	k, version := c.subscribe(name)
 	state := uint8(0)
 	f.found, state, f.err = c.query(ctx, name, p)
 	f.abandoned = f.err != nil && ctx.Err() != nil
@@ -141,14 +144,14 @@ func (c *Client) runFlight(ctx context.Context, name string, f *flight, p patien
 	l.mu.Lock()
 	switch {
 	case f.err == nil:
-		l.view.answered(f.asked, now, k, news, f.found, state)
-		l.mute = time.Time{}
-	case isSilent(ctx, f.err):
-		l.mute = now.Add(muteFor)
+		l.view.storeAnswer(f.asked, now, k, version, f.found, state)
+		l.backoffUntil = time.Time{}
+	case isPeerFailure(ctx, f.err):
+		l.backoffUntil = now.Add(queryBackoff)
 	}
 	f.found = k.actors
 	delete(l.flights, name)
-	var idle *known
+	var idle *cachedName
 	if l.view.isIdle(k) {
 		l.view.forget(k)
 		idle = k
@@ -158,47 +161,49 @@ func (c *Client) runFlight(ctx context.Context, name string, f *flight, p patien
 	close(f.done)
 }
 
-// subscribe remembers a name and subscribes to its news. Without a subscription, what is known is
-// only refreshed now and then.
+// subscribe adds a name to the cache and subscribes to its notifications. It returns the entry and its current
+// version. If the subscription fails, only the periodic refresh updates the entry.
 //
-// A client subscribes only to names that it uses. Subscribing to all names would bring every
-// registration of the cluster to every node.
-func (c *Client) subscribe(name string) (k *known, news uint64) {
+// A client subscribes only to the names that it uses. Otherwise every registration in the cluster would reach
+// every node.
+func (c *Client) subscribe(name string) (k *cachedName, version uint64) {
 	l := &c.lookups
 	l.mu.Lock()
-	k, evicted := l.view.know(time.Now(), name)
-	news = k.news
+	k, evicted := l.view.entry(time.Now(), name)
+	version = k.version
 	isNew := k.unsubscribe == nil
 	l.mu.Unlock()
 	c.unsubscribeFrom(evicted)
 	if !isNew {
-		return k, news
+		return k, version
 	}
 	unsubscribe, err := c.cfg.Bus.Subscribe(c.subjects.name(name), "", func(_, _ string, data []byte) {
-		if m, err := decode(data); err == nil && m.Kind == kindName && m.Name == name { // Another name may have the same hash.
+		// Another name may have the same hash.
+		if m, err := decode(data); err == nil && m.Kind == kindName && m.Name == name {
 			l.mu.Lock()
 			defer l.mu.Unlock()
-			l.view.changed(name)
-			l.mute = time.Time{} // There is a registrar.
+			l.view.invalidate(name)
+			l.backoffUntil = time.Time{} // The message shows that a registrar is up.
 		}
 	})
 	if err != nil {
-		return k, news
+		return k, version
 	}
 	l.mu.Lock()
-	late := l.ended || !l.view.isKnown(k) || k.unsubscribe != nil
-	if !late {
+	// The lock was released, so the entry may have been forgotten or subscribed to meanwhile.
+	obsolete := l.ended || !l.view.isCached(k) || k.unsubscribe != nil
+	if !obsolete {
 		k.unsubscribe = unsubscribe
 	}
 	l.mu.Unlock()
-	if late {
+	if obsolete {
 		unsubscribe()
 	}
-	return k, news
+	return k, version
 }
 
-// unsubscribeFrom ends the subscriptions of forgotten names. It accepts nil.
-func (c *Client) unsubscribeFrom(forgotten ...*known) {
+// unsubscribeFrom ends the subscriptions of forgotten names. It skips nil entries.
+func (c *Client) unsubscribeFrom(forgotten ...*cachedName) {
 	for _, k := range forgotten {
 		if k == nil {
 			continue
@@ -213,37 +218,39 @@ func (c *Client) unsubscribeFrom(forgotten ...*known) {
 	}
 }
 
-// An awayError means that this node could ask no registrar because its own connection is down. To
-// callers it looks as if no registrar had answered, but it is no evidence against anybody.
-type awayError struct{ err error }
+// An offlineError means that this node could not ask a registrar because its own connection is down. To callers
+// it looks as if no registrar had answered, but it is no evidence that another process has failed.
+type offlineError struct{ err error }
 
-func (e *awayError) Error() string        { return fmt.Sprintf("no registrar could be asked: %v", e.err) }
-func (e *awayError) Unwrap() error        { return e.err }
-func (e *awayError) Is(target error) bool { return target == fault.ErrUnreachable }
+func (e *offlineError) Error() string        { return fmt.Sprintf("no registrar could be asked: %v", e.err) }
+func (e *offlineError) Unwrap() error        { return e.err }
+func (e *offlineError) Is(target error) bool { return target == fault.ErrUnreachable }
 
-// A doubtError means that there may be an actor of that name, though none was found. Only a
-// registrar can say that there is none. It is no evidence against anybody.
+// A doubtError means that no actor with the name was found, but that one may exist. Only a registrar can rule
+// that out. It is no evidence that another process has failed.
 type doubtError struct{ why string }
 
 func (e *doubtError) Error() string      { return e.why + ", so the actor may be alive: try again" }
 func (*doubtError) Is(target error) bool { return target == fault.ErrUnreachable }
 
-// query asks a registrar. The state is that of the answer: there may be more actors.
-func (c *Client) query(ctx context.Context, name string, p patience) (others []Entry, state uint8, err error) {
+// query asks a registrar for the actors with that name on other nodes. state is the State of the answer; if it is
+// not zero, there may be more actors.
+func (c *Client) query(ctx context.Context, name string, p queryTimeout) (others []Entry, state uint8, err error) {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	defer context.AfterFunc(c.done, func() { stop(context.Cause(c.done)) })()
 	answer, err := c.askRegistrar(ctx, name, p)
 	switch {
-	case isSilent(ctx, err):
+	case isPeerFailure(ctx, err):
 		return nil, 0, fmt.Errorf("no registrar answered %s: %w", c.inRealm(), err)
 	case err != nil && c.cfg.Bus.Err() != nil:
-		return nil, 0, &awayError{err}
+		return nil, 0, &offlineError{err}
 	case err != nil:
 		return nil, 0, fmt.Errorf("no registrar could be asked: %w", err)
 	}
 	for _, f := range answer.Found {
-		if f.Actor.Node.UUID != c.cfg.Node.UUID && f.Actor.Name == name { // This node knows its own actors better, and uuids are no names.
+		// Skip local actors, which this node knows better, and accept only the exact name, never a uuid.
+		if f.Actor.Node.UUID != c.cfg.Node.UUID && f.Actor.Name == name {
 			others = append(others, f.entry())
 		}
 	}
@@ -253,7 +260,8 @@ func (c *Client) query(ctx context.Context, name string, p patience) (others []E
 	return distinct(others), answer.State, nil
 }
 
-// inRealm is for errors which say that no registrar answered. A misspelled realm looks just like that.
+// inRealm returns the part of a "no registrar answered" error that names the realm, because a misspelled realm
+// has the same symptom.
 func (c *Client) inRealm() string {
 	if c.cfg.Bus.Err() != nil {
 		return fmt.Sprintf("in realm %q", c.subjects.realm())
@@ -261,63 +269,64 @@ func (c *Client) inRealm() string {
 	return fmt.Sprintf("in realm %q (NATS is connected: do the registrars run, and with this realm?)", c.subjects.realm())
 }
 
-// askRegistrar sends the question of query. If this node has just found a broker again, the broker's own
-// registrar may have started with it and not listen yet. Then askRegistrar repeats the question for
-// awayWait, however long the bus has an error: it keeps that of a denied subscription.
-func (c *Client) askRegistrar(ctx context.Context, name string, p patience) (*message, error) {
+// askRegistrar sends the request of query. If this node has just reconnected, the broker's registrar may have
+// restarted with the broker and not be subscribed yet. askRegistrar then repeats a refused request for up to
+// reconnectWait. It needs that limit because a bus keeps reporting the error of a denied subscription.
+func (c *Client) askRegistrar(ctx context.Context, name string, p queryTimeout) (*message, error) {
 	for refused := (time.Time{}); ; {
-		answer, err := c.line.request(ctx, c.subjects.query(), &message{Kind: kindQuery, Name: name, Has: true}, p.wait, p.tries)
+		answer, err := c.requester.request(ctx, c.subjects.query(), &message{Kind: kindQuery, Name: name, Has: true}, p.wait, p.tries)
 		if refused.IsZero() {
 			refused = time.Now()
 		}
-		if !isRefused(err) || !c.wasAway() || time.Since(refused) >= awayWait {
+		if !isRefused(err) || !c.wasOffline() || time.Since(refused) >= reconnectWait {
 			return answer, err
 		}
 		select {
-		case <-time.After(backEvery):
+		case <-time.After(reconnectPoll):
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}
 	}
 }
 
-// wasAway reports whether this node has no connection, or had none a moment ago.
-func (c *Client) wasAway() bool {
+// wasOffline reports whether this node has no connection, or had none within the last reconnectWait.
+func (c *Client) wasOffline() bool {
 	c.lookups.mu.Lock()
 	defer c.lookups.mu.Unlock()
-	return time.Since(c.lookups.back) < awayWait || c.cfg.Bus.Err() != nil
+	return time.Since(c.lookups.reconnectedAt) < reconnectWait || c.cfg.Bus.Err() != nil
 }
 
-// takeNodeNews handles what registrars report about a whole run.
-func (c *Client) takeNodeNews(_, _ string, data []byte) {
+// handleNodeState handles a registrar's notification that an instance is suspect, gone or back.
+func (c *Client) handleNodeState(_, _ string, data []byte) {
 	m, err := decode(data)
 	if err != nil || m.Kind != kindNode || m.Node == c.cfg.Node.UUID {
 		return
 	}
 	c.lookups.mu.Lock()
 	defer c.lookups.mu.Unlock()
-	c.lookups.view.nodeNews(time.Now(), m.Node, m.State)
-	c.lookups.mute = time.Time{} // There is a registrar.
+	c.lookups.view.applyNodeState(time.Now(), m.Node, m.State)
+	c.lookups.backoffUntil = time.Time{} // The message shows that a registrar is up.
 }
 
-// A restorer is a bus that reports when its connection is back. With other buses, tend checks
-// whether they work.
+// A restorer is a bus that reports when its connection is back. With other buses, only the polling in refreshLoop
+// notices that.
 type restorer interface {
 	// OnRestore calls f each time, until stop is called.
 	OnRestore(f func()) (stop func())
 }
 
-// restored handles that the connection is back: news may have been lost.
-func (c *Client) restored() {
+// handleReconnect marks the whole cache as stale, because notifications may have been lost during the outage.
+func (c *Client) handleReconnect() {
 	c.lookups.mu.Lock()
 	defer c.lookups.mu.Unlock()
-	c.lookups.back = time.Now()
-	c.lookups.view.changedAll()
+	c.lookups.reconnectedAt = time.Now()
+	c.lookups.view.invalidateAll()
 }
 
-// tend keeps what is known up to date, in case news was lost, until the client closes.
-func (c *Client) tend() {
-	ticker := time.NewTicker(tendEvery)
+// refreshLoop refreshes cached names, in case notifications were lost, and drops unused ones. It runs until the
+// client is closed.
+func (c *Client) refreshLoop() {
+	ticker := time.NewTicker(refreshTick)
 	defer ticker.Stop()
 	wasDown := false
 	for {
@@ -327,10 +336,10 @@ func (c *Client) tend() {
 			l := &c.lookups
 			l.mu.Lock()
 			if wasDown && !isDown {
-				l.view.changedAll() // News was lost meanwhile.
+				l.view.invalidateAll() // Notifications were lost during the outage.
 			}
 			wasDown = isDown
-			due, dropped := l.view.tend(now)
+			due, dropped := l.view.expire(now)
 			l.mu.Unlock()
 			c.unsubscribeFrom(dropped...)
 			if !isDown {
@@ -342,15 +351,16 @@ func (c *Client) tend() {
 	}
 }
 
-// refresh asks registrars for all of the names, but stops when one question fails.
+// refresh queries the names again. It stops at the first failure, because the other queries would probably fail
+// too.
 func (c *Client) refresh(names []string) {
 	ctx, stop := context.WithCancel(c.done)
 	defer stop()
-	inParallel(refreshers, names, func(_ int, name string) {
+	inParallel(maxRefreshes, names, func(_ int, name string) {
 		if ctx.Err() != nil {
 			return
 		}
-		if _, err := c.ask(ctx, name, patience{queryWait, 1}); err != nil {
+		if _, err := c.fetch(ctx, name, queryTimeout{queryWait, 1}); err != nil {
 			stop()
 		}
 	})

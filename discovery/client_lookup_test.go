@@ -114,13 +114,13 @@ func TestClient_lostNewsAreRepaired(t *testing.T) {
 		n, m := w.node("n"), w.node("m")
 		older := m.register("bob")
 		n.wantQueried("alone", "bob", older)
-		wait(refreshFirst + tendEvery)
+		wait(refreshFirst + refreshTick)
 		w.fabric.Cut(r.bus.MemoryBus, n.bus.MemoryBus)
 		newer := m.register("bob")
 		synctest.Wait()
 		w.fabric.Heal(r.bus.MemoryBus, n.bus.MemoryBus)
 		n.wantQueried("the news got lost", "bob", older)
-		wait(refreshEvery + tendEvery)
+		wait(refreshEvery + refreshTick)
 		n.wantQueried("10 s later", "bob", newer)
 
 		w.fabric.Cut(r.bus.MemoryBus, n.bus.MemoryBus)
@@ -191,12 +191,12 @@ func TestClient_A47_muteRegistrarsDelayLittle(t *testing.T) {
 		n.wantQueried("at first", "bob", bob)
 		w.fabric.Cut(n.bus.MemoryBus, r.bus.MemoryBus)
 		n.lookups.mu.Lock()
-		n.lookups.view.changed("bob")
+		n.lookups.view.invalidate("bob")
 		n.lookups.mu.Unlock()
 		start := time.Now()
 		n.wantQueried("nobody answers", "bob", bob)
-		if d := time.Since(start); d != hintWait {
-			w.Errorf("Query took %v, want %v", d, hintWait)
+		if d := time.Since(start); d != shortQueryWait {
+			w.Errorf("Query took %v, want %v", d, shortQueryWait)
 		}
 		start = time.Now()
 		n.wantQueried("again", "bob", bob)
@@ -248,7 +248,7 @@ func TestClient_unusedNamesAreForgotten(t *testing.T) {
 		synctest.Wait() // The news is over.
 		n.wantQueried("at first", "bob", bob)
 		before := n.bus.requests.Load()
-		wait(usedFor)
+		wait(nameTTL)
 		if got := n.bus.requests.Load() - before; got < 6 || got > 8 { // A refresh after 1 s, and every 8 to 10.
 			w.Errorf("%d requests in a minute, want 6 to 8", got)
 		}

@@ -36,7 +36,7 @@ func TestClient_A47_withoutABusFor30Seconds(t *testing.T) {
 		if err := n.Register(contextOf(w, time.Second), n.actor("another"), nil); err == nil {
 			w.Error("Register without a bus, want an error")
 		}
-		if d := time.Since(start); d > doubtWait+4*time.Second {
+		if d := time.Since(start); d > minSearchTimeout+4*time.Second {
 			w.Errorf("all that took %v, want little wait but that of Find and Register", d)
 		}
 		wait(30 * time.Second)
@@ -47,7 +47,7 @@ func TestClient_A47_withoutABusFor30Seconds(t *testing.T) {
 		late := m.register("late")
 		n.wantQueried("after 30 s", "own", own)
 		n.bus.cut.Store(false)
-		wait(tendEvery)
+		wait(refreshTick)
 		n.wantQueried("a second after its return", "bob", bob)
 		n.wantFound("bob", bob)
 		if got := <-found; !got.Equal(late) {
@@ -69,7 +69,7 @@ func TestClient_A47_shortOutageLosesNoNews(t *testing.T) {
 		n.wantQueried("before", "bob", bob)
 		n.bus.Disconnect()
 		bob = m.register("bob")
-		wait(tendEvery / 100)
+		wait(refreshTick / 100)
 		n.bus.Reconnect()
 		n.wantQueried("right after it", "bob", bob)
 	})
@@ -247,7 +247,7 @@ func TestClient_findsWhoseConnectionMoves(t *testing.T) {
 }
 
 // Work is canceled because somebody else cannot be reached. A lookup that it has under
-// way ends with that, and accuses nobody whom it was asking.
+// way ends with that, and reports no node that it was asking.
 func TestClient_whyALookupEndsSpeaksAgainstNobody(t *testing.T) {
 	inBubble(t, func(w *world) {
 		w.fresh()

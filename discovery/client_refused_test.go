@@ -13,7 +13,7 @@ func TestFind_A04_newcomersAreAskedAgain(t *testing.T) {
 	inBubble(t, func(w *world) {
 		n, node := w.node("n"), aNode("late")
 		bus := w.attach()
-		time.AfterFunc(propagation/2, func() {
+		time.AfterFunc(propagationWait/2, func() {
 			_, err := bus.Subscribe(n.subjects.probe(node.UUID), "", func(_, reply string, _ []byte) {
 				_ = bus.Publish(reply, "", (&message{Kind: kindAlive, Has: true, Update: &update{Head: head{Node: node}}}).encode())
 			})
@@ -27,7 +27,7 @@ func TestFind_A04_newcomersAreAskedAgain(t *testing.T) {
 		}
 		wait(2 * newFor)
 		for _, old := range []bool{true, false} {
-			gone, start, want := Entry{Actor: identity.ActorID{Name: "eve", UUID: identity.New()}}, time.Now(), propagation
+			gone, start, want := Entry{Actor: identity.ActorID{Name: "eve", UUID: identity.New()}}, time.Now(), propagationWait
 			gone.Actor.Node = aNode("gone")
 			if gone.Registered = start; old {
 				gone.Registered, want = start.Add(-newFor), 0
@@ -35,7 +35,7 @@ func TestFind_A04_newcomersAreAskedAgain(t *testing.T) {
 			if lives, _ := n.verify(w.Context(), gone, probeTries); lives {
 				w.Error("who is gone lives")
 			}
-			if d := time.Since(start); d < want || d > want+2*againAfter {
+			if d := time.Since(start); d < want || d > want+2*retryDelay {
 				w.Errorf("old %v: it took %v, want about %v", old, d, want)
 			}
 		}

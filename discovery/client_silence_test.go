@@ -65,7 +65,7 @@ func TestClient_silenceIsNoDenial(t *testing.T) {
 		for _, when := range []string{"up", "suspect"} {
 			begun := time.Now()
 			_, errFind := n.Find(w.Context(), "bob")
-			if d := time.Since(begun); d > doubtWait+time.Second {
+			if d := time.Since(begun); d > minSearchTimeout+time.Second {
 				w.Errorf("Find took %v", d)
 			}
 			_, errAll := n.FindAll(w.Context(), "bob")

@@ -217,7 +217,7 @@ func TestClient_findsTheLiveNamesake_A19(t *testing.T) {
 		living := n.register("bob")
 		time.Sleep(time.Millisecond)
 		m.register("bob") // The newest, found first.
-		wait(newFor)      // Until the registrar judges.
+		wait(newFor)      // Until the registrar may evict.
 		m.kill()
 		start := time.Now()
 		o.wantFound("bob", living)
@@ -254,7 +254,7 @@ func TestClient_frozenNodeIsPassedOver_A18(t *testing.T) {
 	})
 }
 
-func TestClient_suspectComesLastAndIsAcquitted(t *testing.T) {
+func TestClient_suspectComesLastAndIsCleared(t *testing.T) {
 	inBubble(t, func(w *world) {
 		r, n, m, o := w.fresh(), w.node("n"), w.node("m"), w.node("o")
 		older := o.register("bob")
@@ -276,7 +276,7 @@ func TestClient_suspectComesLastAndIsAcquitted(t *testing.T) {
 		if got, err := n.Query(w.Context(), "bob"); !errors.Is(err, fault.ErrUnreachable) || errors.Is(err, fault.ErrNotFound) {
 			w.Errorf("Query = %v, %v, want a doubt: it asks no node", got, err)
 		}
-		n.wantFound("bob", bob) // It answers, so it is acquitted.
+		n.wantFound("bob", bob) // It answers, so it is no longer suspect.
 		if got, err := n.Query(w.Context(), "bob"); err != nil || !got.Equal(bob) {
 			w.Errorf("Query = %v, %v, want %v", got, err, bob)
 		}
@@ -310,7 +310,7 @@ func TestJoin_refusesBadConfig(t *testing.T) {
 	}
 }
 
-func TestClient_silentBusAccusesNobody(t *testing.T) {
+func TestClient_silentBusReportsNoNode(t *testing.T) {
 	inBubble(t, func(w *world) {
 		w.registrar(nil)
 		n, m := w.node("n"), w.node("m")
@@ -397,7 +397,7 @@ func TestClient_closeIsBoundedWhileTheBusStalls(t *testing.T) {
 		start := time.Now()
 		_ = n.Close(w.Context())
 		if d := time.Since(start); d > 5*time.Second {
-			w.Errorf("Close took %v with %d posts, want seconds", d, len(n.posts))
+			w.Errorf("Close took %v with %d posts, want seconds", d, len(n.outbox))
 		}
 	})
 }

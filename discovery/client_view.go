@@ -10,81 +10,90 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// Bounds of what a client knows of others.
+// Limits and lifetimes of a client's cache.
 const (
-	maxNames     = 4096             // names that are remembered; the least recently used one is forgotten
-	usedFor      = time.Minute      // how long a name is kept after a lookup
-	refreshEvery = 10 * time.Second // how often a name is asked for again, in case news was lost
-	refreshFirst = time.Second      // the first time sooner: brokers may not have known the subscription yet
-	suspectFor   = 5 * time.Second  // how long a client avoids a node that it could not reach
-	toldFor      = time.Minute      // how long it avoids one that registrars reported
-	overrule     = time.Second      // so long after such a report, a newer answer that includes the node overrules it
-	maxAvoided   = 4096             // nodes; more are not remembered
+	// maxNames limits the cached names. The least recently used one is forgotten.
+	maxNames = 4096
+	// nameTTL is how long a name stays cached after its last lookup.
+	nameTTL = time.Minute
+	// refreshEvery is how often a cached name is queried again, in case a notification was lost.
+	refreshEvery = 10 * time.Second
+	// refreshFirst is the delay of the first refresh. It is short because brokers may not have known the new
+	// subscription yet.
+	refreshFirst = time.Second
+	// avoidSuspectFor is how long a client avoids a node that it could not reach.
+	avoidSuspectFor = 5 * time.Second
+	// avoidReportedFor is how long a client avoids a node that a registrar reported as suspect or gone.
+	avoidReportedFor = time.Minute
+	// An answer that includes a reported node overrules the report if its query was sent at least overruleAfter
+	// after the report.
+	overruleAfter = time.Second
+	// maxAvoided limits the avoided nodes. Further ones are not recorded.
+	maxAvoided = 4096
 )
 
-// A view is what a client knows about live actors: those of its own node, what registrars reported
-// about others, and which nodes to avoid. It has no clock: time is an argument. It is not safe for
-// concurrent use.
+// A view is a client's cache of live actors: those of its own node, those that registrars reported on other
+// nodes, and the nodes to avoid. It has no clock: time is an argument. It is not safe for concurrent use.
 //
-// It does not remember that a name is unused. A program may spawn an actor and tell others about it
-// faster than the registrars' news arrives.
+// A view never caches that a name has no actor. A program may spawn an actor and tell other nodes about it before
+// the registrars' notification arrives.
 type view struct {
-	own     map[string]*list.List           // Of *Entry, the newest first; no list is empty.
-	at      map[identity.UUID]*list.Element // In own.
-	names   map[string]*known
-	avoided map[identity.UUID]avoidance
+	own     map[string]*list.List           // local actors (*Entry) by name, newest first; no list is empty
+	ownByID map[identity.UUID]*list.Element // the elements of own, by actor
+	names   map[string]*cachedName
+	avoided map[identity.UUID]avoidance // by node
 }
 
-// A known is what registrars reported about one name.
-type known struct {
+// A cachedName is what registrars have reported about one name.
+type cachedName struct {
 	name        string
-	actors      []Entry // on other nodes, the newest first
-	told        bool    // a registrar has answered
-	stale       bool    // there was news since the last answer
-	news        uint64  // how often there was news
-	used        time.Time
-	refresh     time.Time              // when to ask again without news
-	watchers    map[chan struct{}]bool // Whether only news wakes them, nothing that this client found out.
-	unsubscribe func()                 // nil: not subscribed yet
+	actors      []Entry                // on other nodes, the newest first
+	answered    bool                   // a registrar has answered at least once
+	stale       bool                   // actors may be out of date, so the next lookup must ask
+	version     uint64                 // counts invalidations, to detect one during a query
+	used        time.Time              // time of the last lookup
+	refreshAt   time.Time              // when to query again even without a notification
+	watchers    map[chan struct{}]bool // the value is changesOnly; see Client.watch
+	unsubscribe func()                 // nil until the name is subscribed to
 }
 
-// An avoidance says since when and until when a node's actors are avoided.
+// An avoidance is a period in which lookups pass over a node's actors, because the node may be dead.
 type avoidance struct {
 	since, until time.Time
-	told         bool // a registrar reported the node
+	reported     bool // a registrar reported the node
 	gone         bool // the last report was that it has left or was evicted
 }
 
 func newView() view {
 	return view{
 		own:     make(map[string]*list.List),
-		at:      make(map[identity.UUID]*list.Element),
-		names:   make(map[string]*known),
+		ownByID: make(map[identity.UUID]*list.Element),
+		names:   make(map[string]*cachedName),
 		avoided: make(map[identity.UUID]avoidance),
 	}
 }
 
-// put adds an actor of this node, or replaces it. New actors are younger than all before.
+// put adds an actor of this node, or replaces it. A new actor must be the newest, so it goes to the front.
 func (v *view) put(e Entry) {
-	if at := v.at[e.Actor.UUID]; at != nil {
+	if at := v.ownByID[e.Actor.UUID]; at != nil {
 		at.Value = &e
 		return
 	}
 	if v.own[e.Actor.Name] == nil {
 		v.own[e.Actor.Name] = list.New()
 	}
-	v.at[e.Actor.UUID] = v.own[e.Actor.Name].PushFront(&e)
+	v.ownByID[e.Actor.UUID] = v.own[e.Actor.Name].PushFront(&e)
 	v.names[e.Actor.Name].signal(true)
 }
 
-// drop undoes put.
+// drop removes an actor of this node.
 func (v *view) drop(actor identity.UUID) {
-	at := v.at[actor]
+	at := v.ownByID[actor]
 	if at == nil {
 		return
 	}
 	name := entryAt(at).Actor.Name
-	delete(v.at, actor)
+	delete(v.ownByID, actor)
 	if v.own[name].Remove(at); v.own[name].Len() == 0 {
 		delete(v.own, name)
 	}
@@ -104,19 +113,19 @@ func (v *view) newestOwn(name string) *Entry {
 	return nil
 }
 
-// best returns the newest live actor of that name by rule 8. If ok is false, a registrar should be
-// asked. It does not allocate.
+// best returns the newest live actor with that name (rule 8), if the cache is fresh. If ok is false, the caller
+// should ask a registrar. It does not allocate.
 func (v *view) best(now time.Time, name string) (id identity.ActorID, ok bool) {
 	k := v.names[name]
-	if k == nil || !k.told || k.stale {
+	if k == nil || !k.answered || k.stale {
 		return id, false
 	}
 	k.used = now
-	return v.guess(now, name)
+	return v.cached(now, name)
 }
 
-// guess is best with what is known, even if that may be out of date.
-func (v *view) guess(now time.Time, name string) (id identity.ActorID, ok bool) {
+// cached is like best, but also uses a stale entry.
+func (v *view) cached(now time.Time, name string) (id identity.ActorID, ok bool) {
 	best := v.newestOwn(name)
 	if k := v.names[name]; k != nil {
 		for i := range k.actors {
@@ -136,7 +145,8 @@ func (v *view) guess(now time.Time, name string) (id identity.ActorID, ok bool) 
 	return best.Actor, true
 }
 
-// doubt returns an error if an actor of that name is known, but its node is avoided.
+// doubt returns a doubtError if the name has a cached actor on another node. Callers use it after they found no
+// usable actor, so that node must be avoided.
 func (v *view) doubt(name string) error {
 	if k := v.names[name]; k != nil && len(k.actors) > 0 {
 		return unanswered(k.actors[0])
@@ -176,7 +186,7 @@ func (v *view) all(name string, others []Entry) []Entry {
 	return distinct(all)
 }
 
-// distinct sorts entries, the newest first, and drops duplicates.
+// distinct sorts entries, the newest first, and drops duplicates.
 func distinct(entries []Entry) []Entry {
 	slices.SortFunc(entries, CompareAge)
 	return slices.CompactFunc(entries, func(a, b Entry) bool { return a.Actor.Equal(b.Actor) })
@@ -191,8 +201,9 @@ func (v *view) live(now time.Time, name string) []Entry {
 	return slices.DeleteFunc(v.all(name, others), func(e Entry) bool { return v.isAvoided(now, e.Actor.Node.UUID) })
 }
 
-// know remembers a name. If there are too many, it forgets another and returns it.
-func (v *view) know(now time.Time, name string) (k, evicted *known) {
+// entry returns the cache entry of a name, and creates it if necessary. If the cache is full, it evicts the least
+// recently used entry without watchers, which the caller must unsubscribe from.
+func (v *view) entry(now time.Time, name string) (k, evicted *cachedName) {
 	if k = v.names[name]; k != nil {
 		return k, nil
 	}
@@ -204,48 +215,48 @@ func (v *view) know(now time.Time, name string) (k, evicted *known) {
 		}
 		v.forget(evicted)
 	}
-	k = &known{name: name, used: now, watchers: make(map[chan struct{}]bool)}
+	k = &cachedName{name: name, used: now, watchers: make(map[chan struct{}]bool)}
 	v.names[name] = k
 	return k, evicted
 }
 
-// forget undoes know, unless the name was forgotten already. It accepts nil.
-func (v *view) forget(k *known) {
+// forget removes k from the cache, unless it is nil or has been removed already.
+func (v *view) forget(k *cachedName) {
 	if k != nil && v.names[k.name] == k {
 		delete(v.names, k.name)
 	}
 }
 
-// isKnown reports whether k is still remembered.
-func (v *view) isKnown(k *known) bool { return v.names[k.name] == k }
+// isCached reports whether k is still in the cache.
+func (v *view) isCached(k *cachedName) bool { return v.names[k.name] == k }
 
-// isIdle reports whether k is not worth keeping: no actor has the name, and nobody watches it.
-func (v *view) isIdle(k *known) bool {
+// isIdle reports whether k is not worth keeping, because the name has neither actors nor watchers.
+func (v *view) isIdle(k *cachedName) bool {
 	return len(k.actors) == 0 && len(k.watchers) == 0 && v.own[k.name] == nil
 }
 
-// answered stores a registrar's answer to a query that was asked at that time, when there had been
-// so much news. A partial answer adds to what is known. After such an answer, or a doubtful one, whose
-// actors are avoided, the next lookup asks again.
-func (v *view) answered(asked, now time.Time, k *known, news uint64, found []Entry, state uint8) {
+// storeAnswer stores a registrar's answer in k. asked and version are the time and k.version when the query was
+// sent. A partial answer is added to the cached actors, and the nodes in a doubtful one are avoided. After
+// either, or if k was invalidated during the query, k stays stale, so the next lookup asks again.
+func (v *view) storeAnswer(asked, now time.Time, k *cachedName, version uint64, found []Entry, state uint8) {
 	if state == answerPartial {
 		found = distinct(slices.Concat(found, k.actors))
 	}
 	isNew := !slices.EqualFunc(found, k.actors, func(a, b Entry) bool { return a.Actor.Equal(b.Actor) })
 	k.actors = found
-	k.stale = k.news != news || state != 0
-	k.refresh = now.Add(refreshEvery - spread(k.name, now))
-	if !k.told {
-		k.told, k.refresh = true, now.Add(refreshFirst)
+	k.stale = k.version != version || state != 0
+	k.refreshAt = now.Add(refreshEvery - refreshJitter(k.name, now))
+	if !k.answered {
+		k.answered, k.refreshAt = true, now.Add(refreshFirst)
 	}
 	for _, e := range found {
 		id := e.Actor.Node.UUID
 		if state == answerDoubtful {
-			v.avoid(now, id, suspectFor, true)
+			v.avoid(now, id, avoidSuspectFor, true)
 			continue
 		}
-		if a, ok := v.avoided[id]; ok && a.told && asked.Sub(a.since) >= overrule {
-			delete(v.avoided, id) // The news that it is back was lost.
+		if a, ok := v.avoided[id]; ok && a.reported && asked.Sub(a.since) >= overruleAfter {
+			delete(v.avoided, id) // The notification that the node is back was lost.
 			isNew = true
 		}
 	}
@@ -254,55 +265,55 @@ func (v *view) answered(asked, now time.Time, k *known, news uint64, found []Ent
 	}
 }
 
-// spread is up to two seconds, so that not all names are refreshed at once.
-func spread(name string, now time.Time) time.Duration {
+// refreshJitter returns a pseudo-random duration below two seconds, so that not all names are refreshed at once.
+func refreshJitter(name string, now time.Time) time.Duration {
 	h := fnv.New32a()
-	_, _ = h.Write([]byte(name))                                                      // It never fails.
-	return time.Duration(h.Sum32()^uint32(now.Unix()*0x9E3779B1)) % (2 * time.Second) //nolint:gosec // A mix of bits.
+	_, _ = h.Write([]byte(name)) // It never fails.
+	return time.Duration(h.Sum32()^uint32(now.Unix()*0x9E3779B1)) % (2 * time.Second)
 }
 
-// changed handles the news that actors of that name came or went.
-func (v *view) changed(name string) {
+// invalidate marks a name as stale and wakes its watchers, because its actors have changed.
+func (v *view) invalidate(name string) {
 	if k := v.names[name]; k != nil {
-		k.outdate()
+		k.markStale()
 		k.signal(true)
 	}
 }
 
-// outdate makes the next lookup ask a registrar.
-func (k *known) outdate() {
+// markStale makes the next lookup ask a registrar.
+func (k *cachedName) markStale() {
 	k.stale = true
-	k.news++
+	k.version++
 }
 
-// changedAll outdates everything, because news may have been lost.
-func (v *view) changedAll() {
+// invalidateAll invalidates all names, because notifications may have been lost.
+func (v *view) invalidateAll() {
 	for name := range v.names {
-		v.changed(name)
+		v.invalidate(name)
 	}
 }
 
-// denied removes an actor that its own node does not have.
-func (v *view) denied(actor identity.ActorID) {
+// removeMissing removes an actor that its own node says it does not have.
+func (v *view) removeMissing(actor identity.ActorID) {
 	k := v.names[actor.Name]
 	if k == nil {
 		return
 	}
 	k.actors = slices.DeleteFunc(slices.Clone(k.actors), func(e Entry) bool { return e.Actor.Equal(actor) })
-	k.outdate()
+	k.markStale()
 	k.signal(false)
 }
 
-// nodeNews handles what registrars report about a run. If it is suspect or gone, its actors are
-// hidden at once.
-func (v *view) nodeNews(now time.Time, node identity.UUID, state uint8) {
+// applyNodeState applies a registrar's notification about an instance. If the instance is suspect or gone, its
+// actors are hidden at once.
+func (v *view) applyNodeState(now time.Time, node identity.UUID, state uint8) {
 	switch state {
-	case nodeBack: // Answers given meanwhile lack its actors.
+	case nodeBack: // The answers cached while the node was hidden lack its actors.
 		delete(v.avoided, node)
-		v.changedAll()
+		v.invalidateAll()
 		return
 	case nodeSuspect, nodeGone:
-		v.avoid(now, node, toldFor, true)
+		v.avoid(now, node, avoidReportedFor, true)
 		if a, ok := v.avoided[node]; ok {
 			a.gone = state == nodeGone
 			v.avoided[node] = a
@@ -311,29 +322,29 @@ func (v *view) nodeNews(now time.Time, node identity.UUID, state uint8) {
 		return
 	}
 	for _, k := range v.names {
-		isThere := func(e Entry) bool { return e.Actor.Node.UUID == node }
-		if !slices.ContainsFunc(k.actors, isThere) {
+		isOnNode := func(e Entry) bool { return e.Actor.Node.UUID == node }
+		if !slices.ContainsFunc(k.actors, isOnNode) {
 			continue
 		}
 		if state == nodeGone {
-			k.actors = slices.DeleteFunc(slices.Clone(k.actors), isThere)
+			k.actors = slices.DeleteFunc(slices.Clone(k.actors), isOnNode)
 		}
 		k.signal(true)
 	}
 }
 
-// avoid hides a node's actors for a while; isNews is false if they were hidden.
-func (v *view) avoid(now time.Time, node identity.UUID, d time.Duration, told bool) (isNews bool) {
+// avoid hides a node's actors for at least d. isNew is false if they were hidden already.
+func (v *view) avoid(now time.Time, node identity.UUID, d time.Duration, reported bool) (isNew bool) {
 	old, ok := v.avoided[node]
-	isNews = !v.isAvoided(now, node)
+	isNew = !v.isAvoided(now, node)
 	if ok || len(v.avoided) < maxAvoided {
-		v.avoided[node] = avoidance{since: now, until: later(old.until, now.Add(d)), told: told || old.told, gone: old.gone}
+		v.avoided[node] = avoidance{since: now, until: later(old.until, now.Add(d)), reported: reported || old.reported, gone: old.gone}
 	}
-	return isNews
+	return isNew
 }
 
-// lives stops avoiding a node, because it has answered this client.
-func (v *view) lives(node identity.UUID) { delete(v.avoided, node) }
+// markAlive stops avoiding a node, because it has answered this client.
+func (v *view) markAlive(node identity.UUID) { delete(v.avoided, node) }
 
 func (v *view) isAvoided(now time.Time, node identity.UUID) bool {
 	if len(v.avoided) == 0 {
@@ -343,6 +354,7 @@ func (v *view) isAvoided(now time.Time, node identity.UUID) bool {
 	return ok && now.Before(a.until)
 }
 
+// sweep removes the avoidances that have expired.
 func (v *view) sweep(now time.Time) {
 	for node, a := range v.avoided {
 		if !now.Before(a.until) {
@@ -351,39 +363,41 @@ func (v *view) sweep(now time.Time) {
 	}
 }
 
-// tend returns the names to ask for again, the longest due first, and forgets those that nobody has
-// used lately.
-func (v *view) tend(now time.Time) (due []string, dropped []*known) {
+// expire forgets the names that have not been used recently, and returns them as dropped. due lists the names to
+// refresh, the most overdue first.
+func (v *view) expire(now time.Time) (due []string, dropped []*cachedName) {
 	v.sweep(now)
-	var refresh []*known
+	var refresh []*cachedName
 	for _, k := range v.names {
 		switch {
-		case len(k.watchers) == 0 && now.Sub(k.used) >= usedFor:
+		case len(k.watchers) == 0 && now.Sub(k.used) >= nameTTL:
 			v.forget(k)
 			dropped = append(dropped, k)
-		case !now.Before(k.refresh):
+		case !now.Before(k.refreshAt):
 			refresh = append(refresh, k)
 		}
 	}
-	slices.SortFunc(refresh, func(a, b *known) int { return cmp.Or(a.refresh.Compare(b.refresh), cmp.Compare(a.name, b.name)) })
+	slices.SortFunc(refresh, func(a, b *cachedName) int {
+		return cmp.Or(a.refreshAt.Compare(b.refreshAt), cmp.Compare(a.name, b.name))
+	})
 	for _, k := range refresh {
 		due = append(due, k.name)
 	}
 	return due, dropped
 }
 
-// signal wakes the watchers of k, which may be nil.
-func (k *known) signal(isNews bool) {
+// signal wakes the watchers of k, which may be nil. Watchers with changesOnly are woken only if isChange is set.
+func (k *cachedName) signal(isChange bool) {
 	if k == nil {
 		return
 	}
-	for ch, onlyNews := range k.watchers {
-		if onlyNews && !isNews {
+	for ch, changesOnly := range k.watchers {
+		if changesOnly && !isChange {
 			continue
 		}
 		select {
 		case ch <- struct{}{}:
-		default: // It has not taken the last signal yet.
+		default: // The watcher already has a pending signal.
 		}
 	}
 }

@@ -19,9 +19,9 @@ func anEntry(name string, node identity.NodeID, registered int64) Entry {
 }
 
 // told makes v know the actors of that name on other nodes.
-func told(v *view, now time.Time, name string, found ...Entry) *known {
-	k, _ := v.know(now, name)
-	v.answered(now, now, k, k.news, found, 0)
+func told(v *view, now time.Time, name string, found ...Entry) *cachedName {
+	k, _ := v.entry(now, name)
+	v.storeAnswer(now, now, k, k.version, found, 0)
 	return k
 }
 
@@ -57,30 +57,30 @@ func TestView_A14_newestOfOwnAndOthers(t *testing.T) {
 	if want := []identity.ActorID{fourth.Actor, third.Actor, second.Actor, first.Actor}; !slices.Equal(all, want) {
 		t.Errorf("all = %v, want %v", all, want)
 	}
-	v.denied(fourth.Actor)
+	v.removeMissing(fourth.Actor)
 	wantNoBest(t, "one is denied", &v, viewStart, "bob")
-	if got, ok := v.guess(viewStart, "bob"); !ok || !got.Equal(third.Actor) {
+	if got, ok := v.cached(viewStart, "bob"); !ok || !got.Equal(third.Actor) {
 		t.Errorf("then guess = %v, %t, want %v", got, ok, third.Actor)
 	}
 	v.drop(third.Actor.UUID)
 	v.drop(first.Actor.UUID)
 	v.drop(first.Actor.UUID)
-	if got, ok := v.guess(viewStart, "bob"); !ok || !got.Equal(second.Actor) {
+	if got, ok := v.cached(viewStart, "bob"); !ok || !got.Equal(second.Actor) {
 		t.Errorf("after own ones ended guess = %v, %t, want %v", got, ok, second.Actor)
 	}
-	if len(v.own)+len(v.at) > 0 {
-		t.Errorf("%d names and %d actors of its own are left", len(v.own), len(v.at))
+	if len(v.own)+len(v.ownByID) > 0 {
+		t.Errorf("%d names and %d actors of its own are left", len(v.own), len(v.ownByID))
 	}
 }
 
 func TestView_newsDuringAQueryOutdatesItsAnswer(t *testing.T) {
 	v, there := newView(), aNode("there")
-	k, _ := v.know(viewStart, "bob")
-	news := k.news
-	v.changed("bob")
-	v.answered(viewStart, viewStart, k, news, []Entry{anEntry("bob", there, 1)}, 0)
+	k, _ := v.entry(viewStart, "bob")
+	news := k.version
+	v.invalidate("bob")
+	v.storeAnswer(viewStart, viewStart, k, news, []Entry{anEntry("bob", there, 1)}, 0)
 	wantNoBest(t, "an answer from before the news", &v, viewStart, "bob")
-	v.answered(viewStart, viewStart, k, k.news, []Entry{anEntry("bob", there, 1)}, 0)
+	v.storeAnswer(viewStart, viewStart, k, k.version, []Entry{anEntry("bob", there, 1)}, 0)
 	if _, ok := v.best(viewStart, "bob"); !ok {
 		t.Error("an answer from after the news does not count")
 	}
@@ -90,41 +90,41 @@ func TestView_A47_nodeNewsHideAndRestore(t *testing.T) {
 	v, a, b := newView(), aNode("a"), aNode("b")
 	older, newer := anEntry("bob", a, 1), anEntry("bob", b, 2)
 	k := told(&v, viewStart, "bob", newer, older)
-	v.nodeNews(viewStart, b.UUID, nodeSuspect)
+	v.applyNodeState(viewStart, b.UUID, nodeSuspect)
 	wantBest(t, "its node is suspect", &v, viewStart, "bob", older)
-	v.nodeNews(viewStart, b.UUID, nodeBack)
+	v.applyNodeState(viewStart, b.UUID, nodeBack)
 	wantNoBest(t, "its node is back", &v, viewStart, "bob")
-	v.answered(viewStart, viewStart, k, k.news, []Entry{newer, older}, 0)
+	v.storeAnswer(viewStart, viewStart, k, k.version, []Entry{newer, older}, 0)
 	wantBest(t, "and was asked for", &v, viewStart, "bob", newer)
-	v.nodeNews(viewStart, b.UUID, nodeGone)
-	v.nodeNews(viewStart, b.UUID, 99) // From a later version: ignored.
+	v.applyNodeState(viewStart, b.UUID, nodeGone)
+	v.applyNodeState(viewStart, b.UUID, 99) // From a later version: ignored.
 	wantBest(t, "its node is gone", &v, viewStart, "bob", older)
 	if len(k.actors) != 1 {
 		t.Errorf("%d actors are remembered, want 1", len(k.actors))
 	}
 	// The news that it is back gets lost. A registrar that is behind does not count.
-	v.answered(viewStart.Add(overrule/2), viewStart.Add(overrule/2), k, k.news, []Entry{newer, older}, 0)
-	wantBest(t, "somebody still has it", &v, viewStart.Add(overrule/2), "bob", older)
-	v.answered(viewStart.Add(overrule), viewStart.Add(overrule), k, k.news, []Entry{newer, older}, 0)
-	wantBest(t, "somebody has it later", &v, viewStart.Add(overrule), "bob", newer)
+	v.storeAnswer(viewStart.Add(overruleAfter/2), viewStart.Add(overruleAfter/2), k, k.version, []Entry{newer, older}, 0)
+	wantBest(t, "somebody still has it", &v, viewStart.Add(overruleAfter/2), "bob", older)
+	v.storeAnswer(viewStart.Add(overruleAfter), viewStart.Add(overruleAfter), k, k.version, []Entry{newer, older}, 0)
+	wantBest(t, "somebody has it later", &v, viewStart.Add(overruleAfter), "bob", newer)
 }
 
 func TestView_suspicionOfOnesOwnEnds(t *testing.T) {
 	v, a, b := newView(), aNode("a"), aNode("b")
 	older, newer := anEntry("bob", a, 1), anEntry("bob", b, 2)
 	k := told(&v, viewStart, "bob", newer, older)
-	if !v.avoid(viewStart, b.UUID, suspectFor, false) || v.avoid(viewStart, b.UUID, suspectFor, false) {
+	if !v.avoid(viewStart, b.UUID, avoidSuspectFor, false) || v.avoid(viewStart, b.UUID, avoidSuspectFor, false) {
 		t.Error("the first suspicion is news, the second is not")
 	}
-	late := viewStart.Add(suspectFor - 1)
-	v.answered(late, late, k, k.news, []Entry{newer, older}, 0) // Registrars do not see what we see.
+	late := viewStart.Add(avoidSuspectFor - 1)
+	v.storeAnswer(late, late, k, k.version, []Entry{newer, older}, 0) // Registrars do not see what we see.
 	wantBest(t, "a suspicion of our own", &v, late, "bob", older)
 	good, doubtful := v.candidates(late, "bob", k.actors)
 	if len(good) != 1 || len(doubtful) != 1 || good[0].Actor != older.Actor || doubtful[0].Actor != newer.Actor {
 		t.Errorf("candidates = %v, %v, want the suspect last", good, doubtful)
 	}
-	wantBest(t, "when it has ended", &v, viewStart.Add(suspectFor), "bob", newer)
-	v.tend(viewStart.Add(suspectFor))
+	wantBest(t, "when it has ended", &v, viewStart.Add(avoidSuspectFor), "bob", newer)
+	v.expire(viewStart.Add(avoidSuspectFor))
 	if len(v.avoided) > 0 {
 		t.Error("it is still remembered")
 	}
@@ -132,7 +132,7 @@ func TestView_suspicionOfOnesOwnEnds(t *testing.T) {
 
 func TestView_isBounded(t *testing.T) {
 	v, there := newView(), aNode("there")
-	var first *known
+	var first *cachedName
 	for i := range maxNames {
 		k := told(&v, viewStart.Add(time.Duration(i)), fmt.Sprint(i), anEntry(fmt.Sprint(i), there, 1))
 		if i == 0 {
@@ -140,11 +140,11 @@ func TestView_isBounded(t *testing.T) {
 		}
 	}
 	first.watchers[make(chan struct{}, 1)] = true // Somebody waits.
-	if _, evicted := v.know(viewStart.Add(time.Hour), "one more"); evicted == nil || evicted.name != "1" {
+	if _, evicted := v.entry(viewStart.Add(time.Hour), "one more"); evicted == nil || evicted.name != "1" {
 		t.Errorf("%+v makes room, want the least recently used that nobody watches", evicted)
 	}
 	for range 2 * maxAvoided {
-		v.avoid(viewStart, identity.New(), suspectFor, false)
+		v.avoid(viewStart, identity.New(), avoidSuspectFor, false)
 	}
 	if len(v.names) != maxNames || len(v.avoided) != maxAvoided {
 		t.Errorf("%d names and %d nodes are remembered, want %d and %d", len(v.names), len(v.avoided), maxNames, maxAvoided)
@@ -156,18 +156,18 @@ func TestView_tendRefreshesWhatIsUsedAndDropsTheRest(t *testing.T) {
 	told(&v, viewStart, "bob", anEntry("bob", there, 1))
 	watched := told(&v, viewStart, "eve", anEntry("eve", there, 1))
 	watched.watchers[make(chan struct{}, 1)] = true
-	due, _ := v.tend(viewStart.Add(refreshFirst - 1))
+	due, _ := v.expire(viewStart.Add(refreshFirst - 1))
 	if len(due) > 0 {
 		t.Errorf("%q are due, want nobody yet", due)
 	}
-	if due, _ = v.tend(viewStart.Add(refreshFirst)); !slices.Equal(due, []string{"bob", "eve"}) {
+	if due, _ = v.expire(viewStart.Add(refreshFirst)); !slices.Equal(due, []string{"bob", "eve"}) {
 		t.Errorf("%q are due, want both for the first time", due)
 	}
 	told(&v, viewStart.Add(refreshFirst), "bob", anEntry("bob", there, 1))
-	if due, _ = v.tend(viewStart.Add(refreshFirst + refreshEvery)); !slices.Equal(due, []string{"eve", "bob"}) {
+	if due, _ = v.expire(viewStart.Add(refreshFirst + refreshEvery)); !slices.Equal(due, []string{"eve", "bob"}) {
 		t.Errorf("%q are due, want both, the longest due first", due)
 	}
-	due, dropped := v.tend(viewStart.Add(usedFor))
+	due, dropped := v.expire(viewStart.Add(nameTTL))
 	if len(dropped) != 1 || dropped[0].name != "bob" || !slices.Equal(due, []string{"eve"}) {
 		t.Errorf("after a minute %q are due and %v dropped, want eve due and bob dropped", due, dropped)
 	}
@@ -177,11 +177,11 @@ func TestView_A47_partialAnswersTakeNobodyAway(t *testing.T) {
 	v, a, b := newView(), aNode("a"), aNode("b")
 	older, newer := anEntry("bob", a, 1), anEntry("bob", b, 2)
 	k := told(&v, viewStart, "bob", newer)
-	v.answered(viewStart, viewStart, k, k.news, []Entry{older}, answerPartial)
+	v.storeAnswer(viewStart, viewStart, k, k.version, []Entry{older}, answerPartial)
 	wantNoBest(t, "more may belong to the answer", &v, viewStart, "bob")
-	if got, ok := v.guess(viewStart, "bob"); !ok || !got.Equal(newer.Actor) || len(k.actors) != 2 {
+	if got, ok := v.cached(viewStart, "bob"); !ok || !got.Equal(newer.Actor) || len(k.actors) != 2 {
 		t.Errorf("guess = %v, %t of %d, want %v of 2", got, ok, len(k.actors), newer.Actor)
 	}
-	v.answered(viewStart, viewStart, k, k.news, []Entry{older}, 0)
+	v.storeAnswer(viewStart, viewStart, k, k.version, []Entry{older}, 0)
 	wantBest(t, "the whole answer", &v, viewStart, "bob", older)
 }

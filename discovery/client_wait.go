@@ -12,25 +12,25 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// recheck is how often waiting calls look again, in case news was lost.
-const recheck = time.Second
+// recheckInterval is how often WaitFor and Watch look again, in case a notification was lost.
+const recheckInterval = time.Second
 
-// watch subscribes to the news of a name until stop is called. The channel gets a token whenever
-// the actors of that name may have changed or, unless onlyNews is set, this client has found out
-// more.
-func (c *Client) watch(name string, onlyNews bool) (news <-chan struct{}, stop func()) {
+// watch keeps a name in the cache until stop is called. The channel receives a value whenever the actors with
+// that name may have changed. If changesOnly is set, the results of this client's own queries and probes do not
+// count, nor does the end of a local actor.
+func (c *Client) watch(name string, changesOnly bool) (changed <-chan struct{}, stop func()) {
 	ch := make(chan struct{}, 1)
 	l := &c.lookups
 	l.mu.Lock()
-	k, evicted := l.view.know(time.Now(), name)
-	k.watchers[ch] = onlyNews
+	k, evicted := l.view.entry(time.Now(), name)
+	k.watchers[ch] = changesOnly
 	l.mu.Unlock()
 	c.unsubscribeFrom(evicted)
 	return ch, func() {
 		l.mu.Lock()
 		delete(k.watchers, ch)
 		k.used = time.Now()
-		var idle *known
+		var idle *cachedName
 		if l.view.isIdle(k) && l.flights[name] == nil {
 			l.view.forget(k)
 			idle = k
@@ -40,16 +40,16 @@ func (c *Client) watch(name string, onlyNews bool) (news <-chan struct{}, stop f
 	}
 }
 
-// WaitFor waits until there is a live actor of that name, and returns it as [Client.Find] does.
-// Actors that have left or died do not count. It keeps waiting while registrars or the
-// bus fail, until ctx is done or the client is closed. It leaves nothing behind.
+// WaitFor waits until there is a live actor with that name, and returns it as [Client.Find] does. Actors that
+// have ended or died do not count. WaitFor keeps waiting through failures of registrars or the bus, until ctx is
+// done or the client is closed. A canceled wait leaks nothing.
 func (c *Client) WaitFor(ctx context.Context, name string) (identity.ActorID, error) {
 	if err := identity.CheckName(name); err != nil {
 		return identity.ActorID{}, fmt.Errorf("wait for actor: %w", err)
 	}
-	news, stop := c.watch(name, true)
+	changed, stop := c.watch(name, true)
 	defer stop()
-	ticker := time.NewTicker(recheck)
+	ticker := time.NewTicker(recheckInterval)
 	defer ticker.Stop()
 	for {
 		actor, err := c.Find(ctx, name)
@@ -60,7 +60,7 @@ func (c *Client) WaitFor(ctx context.Context, name string) (identity.ActorID, er
 			return identity.ActorID{}, fmt.Errorf("wait for %q: %w", name, context.Cause(c.done))
 		}
 		select {
-		case <-news:
+		case <-changed:
 		case <-ticker.C:
 		case <-c.done.Done():
 		case <-ctx.Done():
@@ -69,31 +69,32 @@ func (c *Client) WaitFor(ctx context.Context, name string) (identity.ActorID, er
 	}
 }
 
-// Watch yields the actors that have the name, as far as this node knows, and then those that come
-// (true) and go (false), the oldest first. It ends when ctx is done or the client is closed. An
-// actor that comes and goes while the consumer is busy is not yielded. Watch asks no other node. A
-// suspect actor goes, and comes again if it answers. The error is about the name.
+// Watch yields the actors that have the name, as far as this node knows, and then each actor that appears (true)
+// or disappears (false), the oldest first. It ends when ctx is done or the client is closed. An actor that
+// appears and disappears while the consumer is busy is not yielded. Watch does not contact the actors' nodes. An
+// actor disappears when its node becomes suspect, and appears again if the node answers. Watch returns an error
+// only for an invalid name.
 func (c *Client) Watch(ctx context.Context, name string) (iter.Seq2[identity.ActorID, bool], error) {
 	if err := identity.CheckName(name); err != nil {
 		return nil, fmt.Errorf("watch actor: %w", err)
 	}
 	return func(yield func(identity.ActorID, bool) bool) {
-		news, stop := c.watch(name, false)
+		changed, stop := c.watch(name, false)
 		defer stop()
-		ticker := time.NewTicker(recheck) // Some suspicions end without news.
+		ticker := time.NewTicker(recheckInterval) // An avoidance expires without a notification.
 		defer ticker.Stop()
 		shown := make(map[identity.UUID]identity.ActorID)
-		goesOn := func() bool { return ctx.Err() == nil && c.done.Err() == nil }
+		isActive := func() bool { return ctx.Err() == nil && c.done.Err() == nil }
 		for {
-			live := c.present(ctx, name)
-			if !goesOn() { // That this client ends does not mean that actors go.
+			live := c.liveActors(ctx, name)
+			if !isActive() { // Close empties the cache, which must not look as if the actors had ended.
 				return
 			}
-			if !c.show(shown, live, func(actor identity.ActorID, came bool) bool { return yield(actor, came) && goesOn() }) {
+			if !c.yieldChanges(shown, live, func(actor identity.ActorID, came bool) bool { return yield(actor, came) && isActive() }) {
 				return
 			}
 			select {
-			case <-news:
+			case <-changed:
 			case <-ticker.C:
 			case <-c.done.Done():
 			case <-ctx.Done():
@@ -102,16 +103,16 @@ func (c *Client) Watch(ctx context.Context, name string) (iter.Seq2[identity.Act
 	}, nil
 }
 
-// present returns the live actors of that name, the oldest first. It asks a registrar if what is
-// known may be out of date.
-func (c *Client) present(ctx context.Context, name string) []Entry {
+// liveActors returns the live actors with that name, the oldest first. It asks a registrar if the cache may be
+// stale.
+func (c *Client) liveActors(ctx context.Context, name string) []Entry {
 	l := &c.lookups
 	l.mu.Lock()
-	k := l.view.names[name] // The watcher keeps it, unless Close forgets all.
-	fresh := k == nil || k.told && !k.stale || time.Now().Before(l.mute)
+	k := l.view.names[name] // The watcher keeps the entry, so it is nil only after Close.
+	fresh := k == nil || k.answered && !k.stale || time.Now().Before(l.backoffUntil)
 	l.mu.Unlock()
 	if !fresh {
-		_, _ = c.ask(ctx, name, impatient) // Without an answer, what is known is used.
+		_, _ = c.fetch(ctx, name, shortTimeout) // Without an answer, the cache is used.
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -120,8 +121,8 @@ func (c *Client) present(ctx context.Context, name string) []Entry {
 	return live
 }
 
-// show yields the differences between live and shown, and reports whether to go on.
-func (*Client) show(shown map[identity.UUID]identity.ActorID, live []Entry, yield func(identity.ActorID, bool) bool) bool {
+// yieldChanges yields the differences between shown and live, and updates shown. It returns false if yield does.
+func (*Client) yieldChanges(shown map[identity.UUID]identity.ActorID, live []Entry, yield func(identity.ActorID, bool) bool) bool {
 	isLive := make(map[identity.UUID]bool, len(live))
 	for _, e := range live {
 		isLive[e.Actor.UUID] = true

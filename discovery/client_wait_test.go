@@ -83,8 +83,8 @@ func TestClient_A11_waitersWakeWithoutNews(t *testing.T) {
 		if got := <-found; !got.Equal(late) {
 			w.Errorf("WaitFor = %v, want %v", got, late)
 		}
-		if d := time.Since(start); d > recheck {
-			w.Errorf("it woke after %v, want %v", d, recheck)
+		if d := time.Since(start); d > recheckInterval {
+			w.Errorf("it woke after %v, want %v", d, recheckInterval)
 		}
 	})
 }
@@ -145,9 +145,9 @@ func TestClient_watchTellsWhoComesAndGoes(t *testing.T) {
 		wait(time.Second)
 		wantSeen(t, "it answers again", seen(), "bob@o true")
 		n.Suspect(m.id.UUID, "connection reset")
-		wait(recheck)
+		wait(recheckInterval)
 		wantSeen(t, "this node suspects one", seen(), "bob@m false")
-		wait(suspectFor + recheck)
+		wait(avoidSuspectFor + recheckInterval)
 		wantSeen(t, "and does not any more", seen(), "bob@m true")
 		if err := r.Close(w.Context()); err != nil {
 			w.Fatal(err)
@@ -159,7 +159,7 @@ func TestClient_watchTellsWhoComesAndGoes(t *testing.T) {
 		wantSeen(t, "with another registrar", seen(), "bob@m true")
 		stop()
 		<-ended
-		wait(usedFor + tendEvery)
+		wait(nameTTL + refreshTick)
 		w.wantUnsubscribed("a minute after the end", "bob")
 		if _, err := n.Watch(w.Context(), ""); err == nil {
 			w.Error("Watch of no name, want an error")

@@ -77,7 +77,7 @@ func TestClient_A04_manyRegisterAtOnce(t *testing.T) {
 		}
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		if len(n.waiters) > 0 || len(n.unsent.ops) > 0 || n.unsent.posted {
+		if len(n.waiters) > 0 || len(n.unsent.ops) > 0 || n.unsent.queued {
 			w.Errorf("%d wait, %d operations are not sent", len(n.waiters), len(n.unsent.ops))
 		}
 	})
@@ -93,7 +93,7 @@ func TestClient_whatABusDidNotTakeIsPulled(t *testing.T) {
 		}
 		synctest.Wait()
 		n.mu.Lock()
-		n.unsent = unsent{posted: n.unsent.posted} // As if there had been too many.
+		n.unsent = unsent{queued: n.unsent.queued} // As if there had been too many.
 		n.mu.Unlock()
 		n.bus.stalled.Store(false)
 		wg.Wait()
@@ -127,7 +127,7 @@ func TestClient_A23_registersWhileItDrainsAsBefore(t *testing.T) {
 			w.Errorf("Register under another name = %v, want %v", err, fault.ErrMisuse)
 		}
 		for range maxEntries - 1 {
-			n.see(op{Actor: identity.New(), Name: "many"})
+			n.applyToView(op{Actor: identity.New(), Name: "many"})
 		}
 		if err := n.Register(w.Context(), n.actor("one-too-many"), nil); !errors.Is(err, fault.ErrBusy) {
 			w.Errorf("Register of one too many = %v, want %v", err, fault.ErrBusy)

@@ -7,86 +7,89 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// A core is a registrar without its surroundings. It decides everything that a registrar decides:
-// [core.Step] takes what happened and returns what to do. It has no goroutine, clock, lock,
-// randomness or I/O, and the order of its maps influences no output. So the same inputs at the same
-// times give the same outputs, and a simulation replays from its seed. It is not safe for
-// concurrent use.
+// A core is the state machine of a registrar, and makes all of its decisions. [core.Step] takes an input and
+// returns the actions to perform. A core has no goroutine, clock, lock, randomness or I/O, and map order never
+// affects its output. The same inputs at the same times therefore give the same outputs, which lets a simulation
+// replay from its seed. A core is not safe for concurrent use.
 type core struct {
 	registry
-	id       identity.UUID // of this start of the registrar
-	name     string
-	subjects subjects
-	inbox    string // subject of requested snapshots, without the node
-	logs     string // subject where nodes write, without the node
-	out      []output
+	id          identity.UUID // new for each start of the registrar
+	name        string
+	subjects    subjects
+	inboxPrefix string   // subject for requested snapshots, without the node's uuid
+	logPrefix   string   // subject on which nodes publish their logs, without the node's uuid
+	out         []output // outputs of the current step
 
-	now      time.Time // of the last step
-	roster   roster
-	looked   time.Time // the last tick
-	busError string    // empty: the bus works
-	health   int       // of the gossip
-	isAlone  bool      // see surroundings
-	began    time.Time
-	hold     time.Time // no node is judged before
-	warm     time.Time // no actor is denied before
-	called   time.Time // when all nodes were last asked for a heartbeat
-	draining bool
-	probes   int    // in flight
-	next     int    // where in the list to continue, if not all could be probed
-	rounds   uint64 // how often consent was asked for
+	now          time.Time // time of the last step
+	registrars   registrarSet
+	lastTick     time.Time
+	busError     string // why the bus is down; empty if it works
+	health       int    // memberlist's health score; 0 is healthy
+	isAlone      bool   // see tickInfo.alone
+	started      time.Time
+	pausedUntil  time.Time // probes are suspended until then, because the bus was down
+	warmAt       time.Time // end of the warm-up, in which live nodes may not have been heard yet
+	lastRollCall time.Time // when all nodes were last asked for a heartbeat
+	draining     bool
+	probes       int    // number of probes in flight
+	nextProbe    int    // index in list at which probeDue resumes after it has reached maxProbes
+	rounds       uint64 // number of polls started so far
 
-	waiting map[identity.UUID][]*command // by run: commands that wait for the verdict on it; it may have left by then
+	// waiting holds the evict commands that wait for the result of a probe, by instance. It is not a field of
+	// instance because the instance may leave before the result arrives.
+	waiting map[identity.UUID][]*command
 
-	wave          bool // a mass failure: nobody is evicted
-	live, falling int  // runs, when a mass failure was last looked for
+	// massFailure is set while too many instances fail at once. It suspends evictions (rule 12).
+	massFailure bool
+	// live and failing are the counts of the last isMassFailure. The live instances include the failing ones.
+	live, failing int
 
-	postponed []postponed           // queries that wait until they can be answered
-	behind    map[identity.UUID]lag // runs of which something is missing, or was lately
-	swept     time.Time
-	unspread  []*run // whose heads have not been gossiped
-	turn      int    // where in the list the next state begins
-	malformed uint64
+	postponed    []postponed           // queries that cannot be answered yet
+	behind       map[identity.UUID]lag // instances whose replica is incomplete, or was at the last check
+	swept        time.Time             // time of the last sweep
+	pendingHeads []*instance           // instances whose newest head has not been gossiped yet
+	stateCursor  int                   // position in list at which the next state exchange continues
+	malformed    uint64                // number of messages that their sender was not allowed to send
 }
 
-// An input is one thing that happened. Exactly one of message, verdict, tick and command is set.
+// An input is one event for the core. Exactly one of message, probeResult, tick and command is set.
 type input struct {
 	*message
-	subject string // the subject on which it came; empty: it did not come over the bus
-	reply   string // subject of the answer, if one is wanted
-	via     string // the registrar that sent it; empty: it did not come by gossip
+	subject string // subject on which the message arrived; empty if it did not use the bus
+	reply   string // subject for the answer; empty if the sender wants none
+	via     string // registrar that sent the message; empty if it did not arrive by gossip
 
-	verdict *verdict
-	tick    *surroundings
-	command *command
+	probeResult *probeResult
+	tick        *tickInfo
+	command     *command
 }
 
-// surroundings are what a registrar sees when it looks around, five times per heartbeat.
-type surroundings struct {
-	addr   string   // of this registrar's gossip
-	bus    string   // why it fails; empty: it works
-	alive  []Member // other registrars, according to gossip
-	alone  bool     // there should be others, and none was found
-	health int      // of the gossip; 0 is good
-	room   int      // bytes of actors that fit into an answer; 0: maxAnswer
+// A tickInfo is the state of a registrar's connections. The core gets one five times per heartbeat.
+type tickInfo struct {
+	addr        string   // gossip address of this registrar
+	busError    string   // why the bus is down; empty if it works
+	alive       []Member // the other registrars that gossip reports as alive
+	alone       bool     // other registrars are configured, but none is alive
+	health      int      // memberlist's health score; 0 is healthy
+	answerLimit int      // bytes of actors that fit into an answer; 0 means maxAnswer
 }
 
-// An act is a kind of output.
-type act uint8
+// An action is a kind of output.
+type action uint8
 
 const (
-	actPublish   act = iota // messages to the subject, with reply
-	actSend                 // messages to the member
-	actBroadcast            // a message to all members, in place of an earlier one with the same key
-	actProbe                // a verdict must follow
-	actEvent                // for watchers
-	actFinish               // the command is done
+	actPublish   action = iota // publish the messages on a subject
+	actSend                    // send the messages to one registrar
+	actBroadcast               // gossip a message, replacing a queued one with the same key
+	actProbe                   // probe an instance, and pass the result back as an input
+	actEvent                   // pass the event to watchers
+	actFinish                  // report the result of a command
 )
 
-// An output is one thing to do.
+// An output is one action that the core asks the registrar to perform. The action decides which fields are set.
 type output struct {
-	act      act
-	to       string // subject, member or key
+	action   action
+	to       string // subject, registrar or broadcast key
 	reply    string
 	messages []*message
 	probe    probe
@@ -98,17 +101,17 @@ type output struct {
 
 func newCore(now time.Time, id identity.UUID, name string, s subjects, beat time.Duration) *core {
 	c := &core{
-		registry: *newRegistry(beat), id: id, name: name, subjects: s, inbox: s.inbox(id, ""), logs: s.log(""), now: now, began: now,
+		registry: *newRegistry(beat), id: id, name: name, subjects: s, inboxPrefix: s.inbox(id, ""), logPrefix: s.log(""), now: now, started: now,
 		waiting: make(map[identity.UUID][]*command),
 		behind:  make(map[identity.UUID]lag),
 	}
-	c.roster.self = otherRegistrar{Member: Member{Name: name, ID: id}, alive: true, came: now}
+	c.registrars.self = knownRegistrar{Member: Member{Name: name, ID: id}, alive: true, firstSeen: now}
 	c.warmUp(now)
 	return c
 }
 
-// Step handles what happened at now, and returns what to do, in order. The next step reuses the
-// slice. If the clock goes back, time stands still.
+// Step handles an input that occurred at now, and returns the actions to perform, in order. The next step reuses
+// the slice. If the clock goes back, Step keeps using the latest time that it has seen.
 func (c *core) Step(now time.Time, in input) []output {
 	if c.out = c.out[:0]; cap(c.out) > maxSpare {
 		c.out = nil
@@ -118,85 +121,87 @@ func (c *core) Step(now time.Time, in input) []output {
 	switch {
 	case in.message != nil:
 		c.handle(now, in)
-	case in.verdict != nil:
-		c.judge(now, *in.verdict)
+	case in.probeResult != nil:
+		c.handleProbeResult(now, *in.probeResult)
 	case in.tick != nil:
 		c.tick(now, in.tick)
 	case in.command != nil:
 		c.runCommand(now, in.command)
 	}
-	c.clear()
-	c.tell(now)
+	c.purgeDropped()
+	c.flushEvents(now)
 	return c.out
 }
 
-// maxSpare is the capacity of buffers that are kept for the next step.
+// maxSpare is the largest capacity at which a buffer is kept for reuse, so that a burst does not pin memory.
 const maxSpare = 1024
 
-func (c *core) do(o output) { c.out = append(c.out, o) }
+func (c *core) addOutput(o output) { c.out = append(c.out, o) }
 
 func (c *core) publish(subject, reply string, messages ...*message) {
-	c.do(output{act: actPublish, to: subject, reply: reply, messages: messages})
+	c.addOutput(output{action: actPublish, to: subject, reply: reply, messages: messages})
 }
 
 func (c *core) send(member string, messages ...*message) {
-	c.do(output{act: actSend, to: member, messages: messages})
+	c.addOutput(output{action: actSend, to: member, messages: messages})
 }
 
+// broadcast gossips m. It replaces a queued broadcast with the same prefix about the same node.
 func (c *core) broadcast(prefix string, node identity.NodeID, m *message) {
-	c.do(output{act: actBroadcast, to: prefix + node.UUID.String(), messages: []*message{m}})
+	c.addOutput(output{action: actBroadcast, to: prefix + node.UUID.String(), messages: []*message{m}})
 }
 
-// tick does what is due without a message.
-func (c *core) tick(now time.Time, s *surroundings) {
-	c.looked, c.health, c.busError, c.isAlone = now, s.health, s.bus, s.alone
-	c.room = cmp.Or(s.room, maxAnswer)
-	c.roster.self.Addr = s.addr
-	c.roster.update(now, s.alive)
+// tick records the state of the registrar's connections and does all periodic work.
+func (c *core) tick(now time.Time, s *tickInfo) {
+	c.lastTick, c.health, c.busError, c.isAlone = now, s.health, s.busError, s.alone
+	c.answerLimit = cmp.Or(s.answerLimit, maxAnswer)
+	c.registrars.self.Addr = s.addr
+	c.registrars.update(now, s.alive)
 	if c.busError != "" {
-		c.pause(now)
+		c.pauseProbes(now)
 		c.warmUp(now)
-	} else if now.Before(c.warm) {
-		c.callRoll(now)
+	} else if now.Before(c.warmAt) {
+		c.rollCall(now)
 	}
 	if now.Sub(c.swept) >= c.beat {
 		c.swept = now
 		c.sweep(now)
 	}
-	for _, o := range c.list {
-		if o.isBehind() {
-			c.pull(now, o)
+	for _, inst := range c.list {
+		if inst.isBehind() {
+			c.pull(now, inst)
 		}
-		if t := o.poll; t != nil && !now.Before(t.until) {
-			c.countConsent(now, o)
+		if t := inst.poll; t != nil && !now.Before(t.deadline) {
+			c.finishPoll(now, inst)
 		}
 	}
-	c.missesSomething(now) // Forgets the lags of runs that have caught up.
-	c.spreadHeads(now)
-	c.isMassFailure(now) // For the status.
+	c.isCatchingUp(now) // Called for its side effect: it forgets replicas that have caught up.
+	c.gossipPendingHeads(now)
+	c.isMassFailure(now) // Called for its side effect: it updates the counts that Status reports.
 	c.answerPostponed(now)
 	c.probeDue(now)
 }
 
-// tell turns what happened in the registry into outputs.
-func (c *core) tell(now time.Time) {
-	someoneCame := false
+// flushEvents turns the registry's pending events into outputs. If actors may have appeared, it also retries the
+// postponed queries.
+func (c *core) flushEvents(now time.Time) {
+	actorsAppeared := false
 	for _, e := range c.events {
-		c.do(output{act: actEvent, event: e})
-		someoneCame = someoneCame || e.Type == EventActorRegistered || e.Type == EventNodeRestored || e.Type == EventReset
-		c.spreadNews(e)
+		c.addOutput(output{action: actEvent, event: e})
+		actorsAppeared = actorsAppeared || e.Type == EventActorRegistered || e.Type == EventNodeRestored || e.Type == EventReset
+		c.notifyNodes(e)
 	}
 	if c.events = c.events[:0]; cap(c.events) > maxSpare {
 		c.events = nil
 	}
-	if someoneCame {
+	if actorsAppeared {
 		c.answerPostponed(now)
 	}
 }
 
-// spreadNews tells nodes that lookups may have a new result: by name if e concerns one actor, and
-// once if it concerns a whole run.
-func (c *core) spreadNews(e Event) {
+// notifyNodes tells nodes that their cached lookups may be stale. It publishes on the name's subject if e
+// concerns one actor, and publishes a single message if e concerns a whole instance.
+func (c *core) notifyNodes(e Event) {
 	state := uint8(0)
 	switch e.Type {
 	case EventNodeRestored:
@@ -206,24 +211,24 @@ func (c *core) spreadNews(e Event) {
 	case EventNodeEvicted, EventNodeLeft:
 		state = nodeGone
 	case EventActorRegistered, EventActorDeregistered, EventActorCanceled, EventActorEvicted:
-		if !e.whole {
+		if !e.bulk {
 			c.publish(c.subjects.name(e.Actor.Name), "", &message{Kind: kindName, Name: e.Actor.Name})
 		}
-	case EventNodeUp, EventReset: // There are other events, for its actors or the run.
+	case EventNodeUp, EventReset: // Separate events report the actors or the instance.
 	}
 	if state != 0 {
 		c.publish(c.subjects.node(), "", &message{Kind: kindNode, Node: e.Node.UUID, State: state})
 	}
 }
 
-// degraded returns why answers may be out of date, or why nobody is evicted.
+// degraded returns why answers may be stale or evictions are suspended, or "" if the registrar is healthy.
 func (c *core) degraded(now time.Time) string {
-	why := c.gate(now)
-	if missing := c.roster.missing(); why != "" && missing != "" {
+	why := c.evictionBlocked(now)
+	if missing := c.registrars.missing(); why != "" && missing != "" {
 		why += "; it misses " + missing
 	}
-	if why == "" && c.wave {
-		why = massFailure(c.falling, c.live)
+	if why == "" && c.massFailure {
+		why = massFailureReason(c.failing, c.live)
 	}
 	return why
 }

@@ -7,14 +7,18 @@ import (
 )
 
 const (
-	// doubtFor is how long a query waits for something that would settle it. Nodes move from one
-	// broker to another, and registrars copy what they miss, in less time.
-	doubtFor = secondRound + 400*time.Millisecond
+	// postponeTimeout is the longest that a query is postponed. That is enough for a node to move to another
+	// broker, and for a registrar to pull a missing snapshot.
+	postponeTimeout = secondRoundDelay + 400*time.Millisecond
 
-	coldFor   = probeTries * probeWait  // by then a new registrar has heard all connected nodes, because it calls them
-	returnFor = 1400 * time.Millisecond // and by then others have found this broker, which may have started with it
+	// warmUpTime is how long a registrar needs to hear all connected nodes by roll call.
+	warmUpTime = probeTries * probeWait
+	// reconnectTime is the further time that nodes need to find the broker, which may have started together with
+	// the registrar.
+	reconnectTime = 1400 * time.Millisecond
 
-	maxPostponed = 4096 // queries that wait for that; more are dropped, and the nodes ask again
+	// maxPostponed limits the postponed queries. Further ones are dropped, and their nodes ask again.
+	maxPostponed = 4096
 )
 
 // A postponed query waits until it can be answered.
@@ -23,41 +27,43 @@ type postponed struct {
 	since time.Time
 }
 
-// warmUp postpones denials, because there may be live nodes that have not been heard yet.
-func (c *core) warmUp(now time.Time) { c.warm = now.Add(coldFor) }
+// warmUp restarts the warm-up. The registrar may not have heard all live nodes, so it must not yet answer that an
+// actor does not exist.
+func (c *core) warmUp(now time.Time) { c.warmAt = now.Add(warmUpTime) }
 
-// callRoll asks all nodes for a heartbeat, as often as a probe would be repeated.
-func (c *core) callRoll(now time.Time) {
-	if now.Sub(c.called) >= probeWait {
-		c.called = now
-		c.publish(c.subjects.roll(), "", &message{Kind: kindPull, Node: c.id})
+// rollCall asks all nodes for a heartbeat, at most once per probeWait.
+func (c *core) rollCall(now time.Time) {
+	if now.Sub(c.lastRollCall) >= probeWait {
+		c.lastRollCall = now
+		c.publish(c.subjects.rollCall(), "", &message{Kind: kindPull, Node: c.id})
 	}
 }
 
-// isUnsettled reports whether waiting for a moment may show an actor of that name: this registrar
-// may not have heard all nodes or found the other registrars yet, a run with such an actor may be
-// moving to another broker, or a run has registered something that is not here yet.
+// isUnsettled reports whether an actor with that name may appear shortly. There are three such cases: this
+// registrar may not have heard all nodes or found the other registrars yet, an instance with such an actor may be
+// moving to another broker, or a replica is incomplete.
 func (c *core) isUnsettled(now time.Time, name string) bool {
-	if now.Before(c.warm.Add(returnFor)) || c.isAlone && now.Sub(c.began) < lease {
+	if now.Before(c.warmAt.Add(reconnectTime)) || c.isAlone && now.Sub(c.started) < lease {
 		return true
 	}
 	for s := c.index.names[name]; s != nil; s = s.next {
-		if o := s.run; o.isSuspect() && o.deaf && !c.hasObit(o.head.Node.UUID) && now.Sub(o.suspect) < doubtFor {
+		if inst := s.instance; inst.isSuspect() && inst.noResponders && !c.hasTombstone(inst.head.Node.UUID) && now.Sub(inst.suspectSince) < postponeTimeout {
 			return true
 		}
 	}
-	return c.missesSomething(now)
+	return c.isCatchingUp(now)
 }
 
-// missesSomething reports whether there is a run that is not dead and whose copy is behind, or that
-// was alive before this registrar started and was neither heard nor restarted since. After lease, such
-// a run does not keep the registrar from denying others any more.
-func (c *core) missesSomething(now time.Time) bool {
+// isCatchingUp reports whether the registry is known to be incomplete. It is if the replica of a live instance is
+// behind, or if an instance from the saved state has neither been heard nor restarted. An instance counts for one
+// lease at most, so that it cannot block negative answers forever. isCatchingUp also removes the entries of
+// c.behind that are resolved.
+func (c *core) isCatchingUp(now time.Time) bool {
 	misses := false
 	for id, l := range c.behind {
-		o, isLate := c.runs[id], now.Sub(l.since) >= lease
+		inst, isLate := c.instances[id], now.Sub(l.since) >= lease
 		switch {
-		case c.hasObit(id), o != nil && !o.isBehind(), o == nil && (isLate || len(c.named[l.name]) > 0):
+		case c.hasTombstone(id), inst != nil && !inst.isBehind(), inst == nil && (isLate || len(c.byName[l.name]) > 0):
 			delete(c.behind, id)
 		case !isLate:
 			misses = true
@@ -66,21 +72,23 @@ func (c *core) missesSomething(now time.Time) bool {
 	return misses
 }
 
-// answer answers a query now if it can (rule 10).
-func (c *core) answer(now time.Time, in input) { c.tryAnswer(now, postponed{in, now}) }
+// handleQuery answers a new query, or postpones it (rule 10).
+func (c *core) handleQuery(now time.Time, in input) { c.tryAnswer(now, postponed{in, now}) }
 
-// tryAnswer answers a query or postpones it. That there is no such actor is said only if nothing
-// speaks for one. If something still does when the query has waited long enough, the answer is
-// doubtful. Older nodes cannot read that and get none.
+// tryAnswer answers a query or postpones it. It answers that there is no such actor only if the registry is
+// settled and no suspect instance has one. Otherwise the answer is answerDoubtful: at once if the registry is
+// settled, and else after postponeTimeout. Older nodes, whose queries lack Has, cannot read that state. Their
+// queries wait for the timeout and then get no answer.
 func (c *core) tryAnswer(now time.Time, q postponed) {
 	m := &message{Kind: kindAnswer, Found: c.find(q.Name)}
-	if now.Before(c.warm) {
+	if now.Before(c.warmAt) {
 		m.State = answerPartial
 	}
+	// No live actor has the name. Decide whether it is safe to say so.
 	if len(m.Found) == 0 {
 		isUnsettled := c.isUnsettled(now, q.Name)
 		if m.Found = c.findOn(StateSuspect, q.Name); isUnsettled || len(m.Found) > 0 {
-			switch isOver := now.Sub(q.since) >= doubtFor; {
+			switch isOver := now.Sub(q.since) >= postponeTimeout; {
 			case !isOver && (isUnsettled || !q.Has):
 				if len(c.postponed) < maxPostponed {
 					c.postponed = append(c.postponed, q)
@@ -95,7 +103,7 @@ func (c *core) tryAnswer(now time.Time, q postponed) {
 	c.publish(q.reply, "", m)
 }
 
-// answerPostponed answers the queries that have waited long enough.
+// answerPostponed retries all postponed queries. Those that still cannot be answered are postponed again.
 func (c *core) answerPostponed(now time.Time) {
 	waiting := c.postponed
 	c.postponed = nil
@@ -104,14 +112,14 @@ func (c *core) answerPostponed(now time.Time) {
 	}
 }
 
-// A lag says since when something of a run is missing.
+// A lag records since when the replica of an instance has been incomplete or missing.
 type lag struct {
-	name  string // of its node
+	name  string // name of the node
 	since time.Time
 }
 
-// miss records that something of a run is missing.
-func (c *core) miss(now time.Time, node identity.NodeID) {
+// markBehind records that the replica of an instance is incomplete or missing, unless that is already known.
+func (c *core) markBehind(now time.Time, node identity.NodeID) {
 	if _, known := c.behind[node.UUID]; !known {
 		c.behind[node.UUID] = lag{node.Name, now}
 	}

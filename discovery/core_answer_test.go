@@ -10,7 +10,7 @@ func (b *bench) asks(understands bool) {
 	b.step(input{message: &message{Kind: kindQuery, Name: "bob", Has: understands}, reply: "answer"})
 }
 
-// writes has the run of a publish its last operation.
+// writes has the instance of a publish its last operation.
 func (b *bench) writes(a *author) {
 	b.step(input{message: &message{Kind: kindUpdate, Update: &a.deltas[len(a.deltas)-1]}, subject: b.subjects.log(a.head.Node.UUID.String())})
 }
@@ -19,7 +19,7 @@ func (b *bench) writes(a *author) {
 func (b *bench) answered() []*message {
 	var answers []*message
 	for _, o := range b.take() {
-		if o.act == actPublish && o.to == "answer" {
+		if o.action == actPublish && o.to == "answer" {
 			answers = append(answers, o.messages...)
 		}
 	}
@@ -41,15 +41,15 @@ func (b *bench) wantNoAnswer(when string) {
 }
 
 // Rule 10: nobody is denied while something speaks for him.
-func TestCore_deniesNobodyWhoseNodeIsSuspect(t *testing.T) {
+func TestCore_deniesNoActorWhoseNodeIsSuspect(t *testing.T) {
 	b := newBench(t, 0)
-	b.pass(returnFor)
+	b.pass(reconnectTime)
 	a := newAuthor(1)
 	a.write(op{Actor: testUUID('a', 1), Name: "bob"})
 	b.writes(a)
 	b.asks(true)
 	b.wantAnswer("the node is up", 0, 1)
-	b.accuses(a)
+	b.reportsFailure(a)
 	b.finds(a, true, "the fabric")
 	b.wantState("it does not answer", a, StateSuspect)
 	b.take()
@@ -69,9 +69,9 @@ func TestCore_deniesNobodyWhoseNodeIsSuspect(t *testing.T) {
 }
 
 // Rule 10: a registrar that knows that it misses something does not know who does not exist.
-func TestCore_deniesNobodyWhileItIsBehind(t *testing.T) {
+func TestCore_deniesNoActorWhileItIsBehind(t *testing.T) {
 	b := newBench(t, 0)
-	b.pass(returnFor)
+	b.pass(reconnectTime)
 	b.asks(true)
 	b.wantAnswer("nobody is there", 0, 0)
 	a := newAuthor(1)

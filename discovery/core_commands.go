@@ -8,74 +8,76 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 )
 
-// A command is an operator's order: an eviction or, without one, to drain this registrar.
+// A command is an operator's request. It evicts an instance or, if evict is nil, drains this registrar.
 type command struct {
 	evict  *EvictTarget
-	finish func(EvictResult, error) // does not block
+	finish func(EvictResult, error) // receives the result; must not block
 }
 
-// runCommand starts a command.
+// runCommand starts a command. An eviction without Force waits for a probe, and ends in finishEvictions.
 func (c *core) runCommand(now time.Time, cmd *command) {
 	if cmd.evict == nil {
 		c.drain()
-		c.do(output{act: actFinish, command: cmd})
+		c.addOutput(output{action: actFinish, command: cmd})
 		return
 	}
 	t := cmd.evict
-	o := c.runs[t.Node]
+	inst := c.instances[t.Node]
 	switch {
-	case o == nil || c.hasObit(t.Node):
-		c.do(output{act: actFinish, command: cmd, err: fault.ErrNotFound})
+	case inst == nil || c.hasTombstone(t.Node):
+		c.addOutput(output{action: actFinish, command: cmd, err: fault.ErrNotFound})
 	case t.Force:
-		c.evict(now, o, cmd, cmp.Or(t.Reason, "an operator forced it"))
+		c.evict(now, inst, cmd, cmp.Or(t.Reason, "an operator forced it"))
 	case len(c.waiting[t.Node]) >= maxWaiting:
-		c.do(output{act: actFinish, command: cmd, err: fault.ErrBusy})
+		c.addOutput(output{action: actFinish, command: cmd, err: fault.ErrBusy})
 	default:
 		c.waiting[t.Node] = append(c.waiting[t.Node], cmd)
-		if !o.probing {
-			c.probe(now, o)
+		if !inst.probing {
+			c.probe(now, inst)
 		}
 	}
 }
 
-// maxWaiting is how many commands wait for the verdict on one run.
+// maxWaiting limits the commands that wait for the probe of one instance.
 const maxWaiting = 64
 
+// drain stops answering queries and evicting, and tells the other registrars not to count this one.
 func (c *core) drain() {
 	if !c.draining {
 		c.draining = true
-		for _, k := range c.roster.others {
+		for _, k := range c.registrars.others {
 			c.send(k.ID.String(), &message{Kind: kindBye, Node: c.id})
 		}
 	}
 }
 
-// evict evicts a run because an operator wants it.
-func (c *core) evict(now time.Time, o *run, cmd *command, reason string) {
-	result := EvictResult{o.head.Node, len(o.log.slots)}
-	c.evictRun(now, o, reason, cmd.evict.By)
-	c.do(output{act: actFinish, command: cmd, result: result})
+// evict evicts inst for an operator, and finishes the command.
+func (c *core) evict(now time.Time, inst *instance, cmd *command, reason string) {
+	result := EvictResult{inst.head.Node, len(inst.log.slots)}
+	c.evictInstance(now, inst, reason, cmd.evict.By)
+	c.addOutput(output{action: actFinish, command: cmd, result: result})
 }
 
-// decide ends the commands that wait for the verdict on o. It is nil if the run has left meanwhile.
-func (c *core) decide(now time.Time, o *run, v verdict) {
-	waiting := c.waiting[v.node.UUID]
-	delete(c.waiting, v.node.UUID)
+// finishEvictions finishes the commands that waited for the probe of inst. inst is nil if the instance has left
+// meanwhile.
+func (c *core) finishEvictions(now time.Time, inst *instance, res probeResult) {
+	waiting := c.waiting[res.node.UUID]
+	delete(c.waiting, res.node.UUID)
 	for _, cmd := range waiting {
-		gate := c.gate(now)
+		blocked := c.evictionBlocked(now)
 		switch {
-		case o == nil:
-			c.do(output{act: actFinish, command: cmd, err: fault.ErrNotFound})
-		case v.answer != nil:
-			c.do(output{act: actFinish, command: cmd, err: ErrAlive})
-		case c.hasObit(v.node.UUID):
-			c.do(output{act: actFinish, command: cmd, err: fault.ErrNotFound})
-		case gate != "":
-			c.do(output{act: actFinish, command: cmd, err: fmt.Errorf("%w: this registrar cannot tell whether the node is alive: %s", fault.ErrBusy, gate)})
-		case !v.dead:
-			c.do(output{act: actFinish, command: cmd, err: fmt.Errorf("%w: the probe does not show whether the node is alive: %s", fault.ErrBusy, v.reason)})
+		case inst == nil:
+			c.addOutput(output{action: actFinish, command: cmd, err: fault.ErrNotFound})
+		case res.answer != nil:
+			c.addOutput(output{action: actFinish, command: cmd, err: ErrAlive})
+		case c.hasTombstone(res.node.UUID):
+			c.addOutput(output{action: actFinish, command: cmd, err: fault.ErrNotFound})
+		case blocked != "":
+			c.addOutput(output{action: actFinish, command: cmd, err: fmt.Errorf("%w: this registrar cannot tell whether the node is alive: %s", fault.ErrBusy, blocked)})
+		case !res.dead:
+			c.addOutput(output{action: actFinish, command: cmd, err: fmt.Errorf("%w: the probe does not show whether the node is alive: %s", fault.ErrBusy, res.reason)})
 		default:
-			c.evict(now, o, cmd, cmp.Or(cmd.evict.Reason, v.reason))
+			c.evict(now, inst, cmd, cmp.Or(cmd.evict.Reason, res.reason))
 		}
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// handle handles one message.
+// handle dispatches a message from a node or, through handleGossip, from another registrar.
 func (c *core) handle(now time.Time, in input) {
 	if in.via != "" {
 		c.handleGossip(now, in)
@@ -19,250 +19,260 @@ func (c *core) handle(now time.Time, in input) {
 			return
 		}
 		if in.Kind == kindLeave {
-			c.leave(now, in)
+			c.handleLeave(now, in)
 		} else {
-			c.update(now, in)
+			c.handleUpdate(now, in)
 		}
 	case kindEvidence:
-		if o := c.runs[in.Node]; o != nil {
-			c.evidence(now, o, in)
+		if inst := c.instances[in.Node]; inst != nil {
+			c.handleEvidence(now, inst, in)
 		}
 	case kindQuery:
 		if !c.draining {
-			c.answer(now, in)
+			c.handleQuery(now, in)
 		}
-	case kindAck, kindProbe, kindAlive, kindAnswer, kindName, kindNode, kindPull, kindObit, kindState, kindAsk, kindOpinion, kindBye, kindForeign:
-		// For nodes, or valid only between registrars.
+	case kindAck, kindProbe, kindAlive, kindAnswer, kindName, kindNode, kindPull, kindTombstone, kindState, kindVoteRequest, kindVote, kindBye, kindIncompatible:
+		// These kinds are meant for nodes, or are valid only in gossip.
 	}
 }
 
-// mayWrite reports whether a message about a log comes from the log's own run. It does if it
-// came on the subject on which only that run may publish or, for a snapshot, on which that run
-// answers.
+// mayWrite reports whether a message about a log comes from the instance that owns the log. The subject proves
+// that: only the instance may publish on its log subject and, for snapshots, on its inbox subject.
 func (c *core) mayWrite(in input) bool {
 	node := in.Update.Head.Node.UUID
-	return isOf(in.subject, c.logs, node) ||
-		in.Kind == kindUpdate && in.Update.Parts > 0 && isOf(in.subject, c.inbox, node)
+	return isNodeSubject(in.subject, c.logPrefix, node) ||
+		in.Kind == kindUpdate && in.Update.Parts > 0 && isNodeSubject(in.subject, c.inboxPrefix, node)
 }
 
+// handleGossip dispatches a message from another registrar.
 func (c *core) handleGossip(now time.Time, in input) {
 	switch in.Kind {
 	case kindUpdate:
-		c.update(now, in)
+		c.handleUpdate(now, in)
 	case kindPull:
-		c.serve(in)
-	case kindObit, kindState:
+		c.handlePull(in)
+	case kindTombstone, kindState:
 		for _, v := range in.Heads {
-			c.takeVouch(now, v, in.via)
+			c.handleSighting(now, v, in.via)
 		}
-		for _, ob := range in.Obits {
-			c.takeObit(now, ob, in.via)
+		for _, ts := range in.Tombstones {
+			c.handleTombstone(now, ts, in.via)
 		}
-	case kindAsk:
-		c.takeAsk(now, in)
-	case kindOpinion:
-		c.takeOpinion(now, in)
+	case kindVoteRequest:
+		c.handleVoteRequest(now, in)
+	case kindVote:
+		c.handleVote(now, in)
 	case kindBye:
-		if in.Node.String() == in.via { // Nobody may say that another leaves.
-			c.roster.leave(in.Node)
+		if in.Node.String() == in.via { // A registrar may announce only its own shutdown.
+			c.registrars.leave(in.Node)
 		}
-	case kindLeave, kindEvidence, kindQuery, kindAck, kindProbe, kindAlive, kindAnswer, kindName, kindNode, kindForeign: // Of nodes.
+	// These kinds pass between nodes and registrars, and are not valid in gossip.
+	case kindLeave, kindEvidence, kindQuery, kindAck, kindProbe, kindAlive, kindAnswer, kindName, kindNode, kindIncompatible:
 	}
 }
 
-// update handles operations and snapshots, written by a node or passed on by a registrar.
-func (c *core) update(now time.Time, in input) {
+// handleUpdate merges a heartbeat, operations or a part of a snapshot, from a node or another registrar. It
+// acknowledges only a complete replica, and pulls a snapshot otherwise. If the instance has a tombstone, the
+// sender gets that instead.
+func (c *core) handleUpdate(now time.Time, in input) {
 	heard := in.via == ""
-	o := c.merge(now, *in.Update, heard)
-	if ob, isDead := c.obits[in.Update.Head.Node.UUID]; isDead {
-		c.sendObit(ob, in.via)
+	inst := c.merge(now, *in.Update, heard)
+	if ts, isDead := c.tombstones[in.Update.Head.Node.UUID]; isDead {
+		c.sendTombstone(ts, in.via)
 		return
 	}
-	if o == nil {
+	if inst == nil {
 		return
 	}
 	if !heard {
-		o.source = in.via
+		inst.source = in.via
 	}
-	if o.isBehind() {
-		c.pull(now, o)
+	if inst.isBehind() {
+		c.pull(now, inst)
 	} else if in.reply != "" {
-		c.ack(in.reply, o.view())
+		c.ack(in.reply, inst.replicaHead())
 	}
-	c.spread(now, o)
+	c.gossipHead(now, inst)
 }
 
-// ack tells a node how far this registrar has its log, and how many registrars there are. The node
-// waits for all of them.
+// ack tells a node how much of its log this registrar has. It includes the number of live registrars, because the
+// node waits for an acknowledgment from each.
 func (c *core) ack(reply string, h head) {
-	_, alive := c.roster.count()
-	c.publish(reply, "", &message{Kind: kindAck, Node: c.id, Update: &update{Head: h}, State: uint8(min(alive, maxCopies))})
+	_, alive := c.registrars.count()
+	c.publish(reply, "", &message{Kind: kindAck, Node: c.id, Update: &update{Head: h}, State: uint8(min(alive, maxAckers))})
 }
 
-// spreadEvery is how often the head of one run is gossiped, at most.
-const spreadEvery = 100 * time.Millisecond
+// headGossipInterval is the shortest time between two broadcasts of one instance's head.
+const headGossipInterval = 100 * time.Millisecond
 
-// spread gossips how far o has come, or postpones that if it was gossiped a moment ago.
-func (c *core) spread(now time.Time, o *run) {
-	v := o.view()
-	if v == o.spread || o.torn {
+// gossipHead broadcasts the head of inst's replica if it has changed. Within headGossipInterval of the last
+// broadcast, it leaves that to a later tick.
+func (c *core) gossipHead(now time.Time, inst *instance) {
+	v := inst.replicaHead()
+	// A diverged replica has a wrong hash, which must not spread to other registrars.
+	if v == inst.gossiped || inst.diverged {
 		return
 	}
-	if now.Sub(o.told) < spreadEvery {
-		if !o.unspread {
-			o.unspread = true
-			c.unspread = append(c.unspread, o)
+	if now.Sub(inst.gossipedAt) < headGossipInterval {
+		if !inst.gossipPending {
+			inst.gossipPending = true
+			c.pendingHeads = append(c.pendingHeads, inst)
 		}
 		return
 	}
-	o.spread, o.told = v, now
+	inst.gossiped, inst.gossipedAt = v, now
 	c.broadcast("h/", v.Node, &message{Kind: kindUpdate, Update: &update{Head: v}})
 }
 
-// spreadHeads gossips what spread postponed.
-func (c *core) spreadHeads(now time.Time) {
-	late := c.unspread
-	c.unspread = nil
-	for _, o := range late {
-		o.unspread = false
-		if c.runs[o.head.Node.UUID] == o {
-			c.spread(now, o)
+// gossipPendingHeads broadcasts the heads that gossipHead postponed.
+func (c *core) gossipPendingHeads(now time.Time) {
+	late := c.pendingHeads
+	c.pendingHeads = nil
+	for _, inst := range late {
+		inst.gossipPending = false
+		if c.instances[inst.head.Node.UUID] == inst {
+			c.gossipHead(now, inst)
 		}
 	}
 }
 
-// leave handles that a run says that it ends. Nothing refutes that.
-func (c *core) leave(now time.Time, in input) {
+// handleLeave handles an instance's announcement that it shuts down. The tombstone cannot be refuted.
+func (c *core) handleLeave(now time.Time, in input) {
 	h := in.Update.Head
-	ob := obit{Node: h.Node, Inc: forever, Reason: "it said so", By: c.name, At: now.UnixNano()}
-	if c.addObit(now, ob) {
-		c.spreadObit(ob)
+	ts := tombstone{Node: h.Node, Inc: finalIncarnation, Reason: "it said so", By: c.name, At: now.UnixNano()}
+	if c.addTombstone(now, ts) {
+		c.gossipTombstone(ts)
 	}
 	if in.reply != "" {
 		c.ack(in.reply, h)
 	}
 }
 
-// evidence handles a report against a run, by a client or the broker. The run is probed at once.
+// handleEvidence handles a report from a client, the broker or the ring that an instance may have failed. The
+// instance is probed at once.
 //
-// If the run answered that it does not have the actor, our copy is behind or wrong, and the run is
-// asked for a snapshot. The copy is not marked as torn: it would then acknowledge nothing until it
-// was replaced, and while the run goes on to write, each snapshot might come too late.
-func (c *core) evidence(now time.Time, o *run, in input) {
+// A report that names an actor means that the instance denied having it. The replica is then behind or wrong, so
+// a snapshot is pulled. The replica is not marked as diverged: that would stop all acknowledgments until it is
+// replaced, and while the instance keeps writing, every snapshot might arrive too late.
+func (c *core) handleEvidence(now time.Time, inst *instance, in input) {
 	if in.Actor == (identity.UUID{}) {
-		c.demandProbe(o)
+		c.requestProbe(inst)
 		c.probeDue(now)
 		return
 	}
-	if _, ok := o.log.slots[in.Actor]; ok {
-		c.pull(now, o)
+	if _, ok := inst.log.slots[in.Actor]; ok {
+		c.pull(now, inst)
 	}
 }
 
-// takeVouch handles what another registrar knows about a run.
-func (c *core) takeVouch(now time.Time, v vouch, via string) {
-	o := c.observe(now, v.Head, false)
-	if ob, isDead := c.obits[v.Head.Node.UUID]; isDead {
-		c.sendObit(ob, via)
+// handleSighting merges one head from another registrar's state, and pulls a snapshot if the replica is behind.
+func (c *core) handleSighting(now time.Time, v sighting, via string) {
+	inst := c.observe(now, v.Head, false)
+	if ts, isDead := c.tombstones[v.Head.Node.UUID]; isDead {
+		c.sendTombstone(ts, via)
 		return
 	}
-	if o == nil {
+	if inst == nil {
 		return
 	}
-	o.vouched = later(o.vouched, now.Add(-max(0, v.Silent)))
-	if v.Head.Seq > o.log.seq || o.source == "" {
-		o.source = via
+	inst.lastSeen = later(inst.lastSeen, now.Add(-max(0, v.Silent)))
+	if v.Head.Seq > inst.log.seq || inst.source == "" {
+		inst.source = via
 	}
-	if o.isBehind() {
-		c.pull(now, o)
+	if inst.isBehind() {
+		c.pull(now, inst)
 	}
 }
 
-// takeObit handles another registrar's report that a run is dead (rule 7).
-func (c *core) takeObit(now time.Time, ob obit, via string) {
-	o := c.runs[ob.Node.UUID]
+// handleTombstone handles another registrar's report that an instance is dead (rule 7).
+func (c *core) handleTombstone(now time.Time, ts tombstone, via string) {
+	inst := c.instances[ts.Node.UUID]
 	switch {
-	case c.isOutdated(now, ob):
-	case o != nil && o.head.Inc > ob.Inc:
-		c.send(via, &message{Kind: kindUpdate, Update: &update{Head: o.view()}})
-	case o != nil && !ob.isFinal() && c.isHeard(now, o):
-		c.demandProbe(o)
+	case c.isExpired(now, ts):
+	case inst != nil && inst.head.Inc > ts.Inc:
+		// The instance has already refuted the tombstone. Correct the sender.
+		c.send(via, &message{Kind: kindUpdate, Update: &update{Head: inst.replicaHead()}})
+	case inst != nil && !ts.isFinal() && c.isHeard(now, inst):
+		// This registrar still hears the instance, so it checks for itself.
+		c.requestProbe(inst)
 		c.probeDue(now)
-		c.sendObit(ob, "") // If the run is alive, it refutes.
-	case c.addObit(now, ob):
-		c.spreadObit(ob)
+		c.sendTombstone(ts, "") // A live instance will refute it.
+	case c.addTombstone(now, ts):
+		c.gossipTombstone(ts)
 	}
 }
 
-// spreadObit tells all registrars and the run itself about an obit.
-func (c *core) spreadObit(ob obit) {
-	c.broadcast("o/", ob.Node, &message{Kind: kindObit, Obits: []obit{ob}})
-	c.sendObit(ob, "")
+// gossipTombstone sends ts to all registrars and to the instance itself.
+func (c *core) gossipTombstone(ts tombstone) {
+	c.broadcast("o/", ts.Node, &message{Kind: kindTombstone, Tombstones: []tombstone{ts}})
+	c.sendTombstone(ts, "")
 }
 
-// sendObit sends ob to a process that seems not to know it: the registrar via or, without one,
-// the run itself.
-func (c *core) sendObit(ob obit, via string) {
-	m := &message{Kind: kindObit, Obits: []obit{ob}}
+// sendTombstone sends ts to the registrar via. If via is empty, it sends ts to the instance, so that the instance
+// can refute it. A final tombstone cannot be refuted, and is not sent there.
+func (c *core) sendTombstone(ts tombstone, via string) {
+	m := &message{Kind: kindTombstone, Tombstones: []tombstone{ts}}
 	if via != "" {
 		c.send(via, m)
-	} else if !ob.isFinal() {
-		c.publish(c.subjects.probe(ob.Node.UUID), "", m)
+	} else if !ts.isFinal() {
+		c.publish(c.subjects.probe(ts.Node.UUID), "", m)
 	}
 }
 
-// serve sends a copy to a registrar that asks for it.
-func (c *core) serve(in input) {
-	if ob, isDead := c.obits[in.Node]; isDead {
-		c.sendObit(ob, in.via)
-	} else if o := c.runs[in.Node]; o != nil && !o.torn {
-		c.send(in.via, updates(o.log.snapshot(o.head))...)
+// handlePull answers another registrar's pull with a snapshot or a tombstone. It never sends a diverged replica.
+func (c *core) handlePull(in input) {
+	if ts, isDead := c.tombstones[in.Node]; isDead {
+		c.sendTombstone(ts, in.via)
+	} else if inst := c.instances[in.Node]; inst != nil && !inst.diverged {
+		c.send(in.via, updates(inst.log.snapshot(inst.head))...)
 	}
 }
 
-// pull asks for a snapshot: from the run if this registrar hears it, and otherwise from another
-// registrar (rule 9).
-func (c *core) pull(now time.Time, o *run) {
-	id := o.head.Node.UUID
-	if c.hasObit(id) {
+// pull requests a snapshot of inst, at most once per pullEvery. It asks the instance if this registrar hears it or
+// knows no other source, and otherwise the registrar that reported it (rule 9).
+func (c *core) pull(now time.Time, inst *instance) {
+	id := inst.head.Node.UUID
+	if c.hasTombstone(id) {
 		return
 	}
-	if o.isBehind() {
-		c.miss(now, o.head.Node)
+	if inst.isBehind() {
+		c.markBehind(now, inst.head.Node)
 	}
-	if now.Sub(o.pulled) < pullEvery {
+	if now.Sub(inst.pulledAt) < pullEvery {
 		return
 	}
-	o.pulled = now
+	inst.pulledAt = now
 	m := &message{Kind: kindPull, Node: id}
-	if o.source == "" || c.isHeard(now, o) {
-		c.publish(c.subjects.probe(id), c.inbox+id.String(), m)
+	if inst.source == "" || c.isHeard(now, inst) {
+		c.publish(c.subjects.probe(id), c.inboxPrefix+id.String(), m)
 	} else {
-		c.send(o.source, m)
+		c.send(inst.source, m)
 	}
 }
 
-// Bounds of one exchange of states. If there is more, it carries some of the heads, others each
-// time, and the newest obits.
+// Limits of one state exchange. A larger registry sends different heads each time, and only the newest
+// tombstones.
 const (
-	stateHeads = 4096
-	stateObits = 512
+	stateHeads      = 4096
+	stateTombstones = 512
 )
 
-// state returns the content of the next exchange of states.
+// state returns the message for the next state exchange with another registrar.
 func (c *core) state(now time.Time) *message {
 	m := &message{Kind: kindState}
 	for range c.list {
-		c.turn++
-		o := c.list[c.turn%len(c.list)]
-		isOld := now.Sub(later(o.heard, later(o.vouched, o.since))) >= suspendFor // Its obit may soon be forgotten elsewhere.
-		if !o.torn && !c.hasObit(o.head.Node.UUID) && !isOld {
-			m.Heads = append(m.Heads, vouch{o.view(), max(0, now.Sub(later(o.heard, o.vouched)))})
+		c.stateCursor++
+		inst := c.list[c.stateCursor%len(c.list)]
+		// An instance that has been silent this long is not reported: other registrars may soon expire its
+		// tombstone, and the head would then revive it (rule 5).
+		isOld := now.Sub(later(inst.lastHeard, later(inst.lastSeen, inst.since))) >= replicaTTL
+		if !inst.diverged && !c.hasTombstone(inst.head.Node.UUID) && !isOld {
+			m.Heads = append(m.Heads, sighting{inst.replicaHead(), max(0, now.Sub(later(inst.lastHeard, inst.lastSeen)))})
 		}
 		if len(m.Heads) >= stateHeads {
 			break
 		}
 	}
-	m.Obits = c.newestObits(stateObits)
+	m.Tombstones = c.newestTombstones(stateTombstones)
 	return m
 }

@@ -18,7 +18,7 @@ func TestCore_forgetsWhoIsGone(t *testing.T) {
 		a.deltas, a.copies = nil, nil
 		a.log.seq++
 		o.Seq = a.log.seq
-		b.step(input{message: &message{Kind: kindUpdate, Update: &update{Head: a.log.mark(a.head), Ops: []op{o}}}, subject: b.subjects.log(a.head.Node.UUID.String())})
+		b.step(input{message: &message{Kind: kindUpdate, Update: &update{Head: a.log.stamp(a.head), Ops: []op{o}}}, subject: b.subjects.log(a.head.Node.UUID.String())})
 		b.take()
 	}
 	uuid := func(i int) (id identity.UUID) {
@@ -55,8 +55,8 @@ func TestCore_forgetsWhoIsGone(t *testing.T) {
 	for left := len(b.index.names); left > 0; { // Others do not wait for all of it.
 		b.pass(0)
 		now := len(b.index.names)
-		if left-now > clearMost || now == left {
-			t.Fatalf("one step took %d of %d actors out of the index, want some, %d at most", left-now, left, clearMost)
+		if left-now > purgeBatch || now == left {
+			t.Fatalf("one step took %d of %d actors out of the index, want some, %d at most", left-now, left, purgeBatch)
 		}
 		left = now
 	}
@@ -64,15 +64,16 @@ func TestCore_forgetsWhoIsGone(t *testing.T) {
 	runtime.KeepAlive(b)
 }
 
-// Obits of very many runs take little memory, and still keep old copies from bringing a run back (rule 5).
-func TestRegistry_archivedObitsHold(t *testing.T) {
+// Tombstones of very many instances take little memory, and still keep old copies from bringing an instance back
+// (rule 5).
+func TestRegistry_archivedTombstonesHold(t *testing.T) {
 	left, evicted, r := newAuthor(1), newAuthor(2), newRegistry(time.Second)
 	before := int(heapInUse())
-	first := obit{Node: left.head.Node, Inc: forever}
-	r.addObit(epoch, first)
-	r.addObit(epoch, obit{Node: evicted.head.Node, Inc: evicted.head.Inc})
+	first := tombstone{Node: left.head.Node, Inc: finalIncarnation}
+	r.addTombstone(epoch, first)
+	r.addTombstone(epoch, tombstone{Node: evicted.head.Node, Inc: evicted.head.Inc})
 	for i := range 60_000 {
-		r.addObit(epoch, obit{Node: identity.NodeID{Name: fmt.Sprint("node-", i), UUID: identity.New()}, Inc: forever})
+		r.addTombstone(epoch, tombstone{Node: identity.NodeID{Name: fmt.Sprint("node-", i), UUID: identity.New()}, Inc: finalIncarnation})
 		if i%1000 == 0 {
 			r.sweep(epoch)
 		}
@@ -80,8 +81,8 @@ func TestRegistry_archivedObitsHold(t *testing.T) {
 	if grown, most := int(heapInUse())-before, 6<<20; grown > most {
 		t.Errorf("the heap has grown by %d KB, want %d at most", grown>>10, most>>10)
 	}
-	if r.hasObit(first.Node.UUID) || r.addObit(epoch, first) {
-		t.Error("the oldest obit is not archived, or is news again")
+	if r.hasTombstone(first.Node.UUID) || r.addTombstone(epoch, first) {
+		t.Error("the oldest tombstone is not archived, or is news again")
 	}
 	for i, a := range []*author{left, evicted} {
 		a.write(op{Actor: testUUID('a', byte(i)), Name: "bob"})
@@ -90,10 +91,10 @@ func TestRegistry_archivedObitsHold(t *testing.T) {
 		}
 	}
 	evicted.head.Inc++
-	if r.merge(epoch, update{Head: evicted.log.mark(evicted.head)}, true); len(r.find("bob")) != 1 {
-		t.Error("a run cannot refute an obit that was archived")
+	if r.merge(epoch, update{Head: evicted.log.stamp(evicted.head)}, true); len(r.find("bob")) != 1 {
+		t.Error("an instance cannot refute a tombstone that was archived")
 	}
-	if r.sweep(epoch.Add(obitFor)); len(r.archive) > 0 {
-		t.Errorf("%d blocks are left after %v", len(r.archive), obitFor)
+	if r.sweep(epoch.Add(tombstoneTTL)); len(r.archive) > 0 {
+		t.Errorf("%d blocks are left after %v", len(r.archive), tombstoneTTL)
 	}
 }

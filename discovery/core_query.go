@@ -8,7 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// A State says what a registrar knows about the life of a node, and so of its actors.
+// A State says whether a registrar considers a node, and with it the node's actors, alive.
 type State string
 
 // The states of nodes and actors.
@@ -20,200 +20,202 @@ const (
 
 // A Query selects actors that match all of its fields.
 type Query struct {
-	Name string // exact name; empty: any
-	Node string // name or uuid of the node; empty: any
-	All  bool   // also those that are not up
+	Name string // exact name; empty matches all
+	Node string // name or uuid of the node; empty matches all
+	All  bool   // include actors that are not up
 }
 
 // A Record is an actor as a registrar sees it.
 type Record struct {
 	Entry
 	State        State     `json:"state"`
-	NodeLastSeen time.Time `json:"node_last_seen,omitzero"` // zero: known through gossip only
+	NodeLastSeen time.Time `json:"node_last_seen,omitzero"` // zero if known only by gossip
 }
 
-// A NodeRecord is one run of a node as a registrar sees it.
+// A NodeRecord is one instance of a node as a registrar sees it.
 type NodeRecord struct {
 	Node     identity.NodeID `json:"node"`
 	State    State           `json:"state"`
 	Actors   int             `json:"actors"`
-	LastSeen time.Time       `json:"last_seen,omitzero"` // zero: known through gossip only
-	Epoch    uint64          `json:"epoch"`              // rises with each run of a name
+	LastSeen time.Time       `json:"last_seen,omitzero"` // zero if known only by gossip
+	Epoch    uint64          `json:"epoch"`              // increases with each start of a node with this name
 	Reason   string          `json:"reason,omitempty"`   // why it is suspect or evicted
-	Behind   bool            `json:"behind"`             // it has registered something that this registrar does not have yet
+	Behind   bool            `json:"behind"`             // the registrar lacks some of the node's registrations
 
 	// Draining is set if the node has said that it takes no more work. That does not change its
 	// State. Nodes and registrars of older releases never set it.
 	Draining bool `json:"draining,omitempty"`
 }
 
-func (r *registry) state(o *run) State {
+func (r *registry) state(inst *instance) State {
 	switch {
-	case o.isBuried || r.hasObit(o.head.Node.UUID):
+	case inst.isDropped || r.hasTombstone(inst.head.Node.UUID):
 		return StateEvicted
-	case o.isSuspect():
+	case inst.isSuspect():
 		return StateSuspect
 	default:
 		return StateUp
 	}
 }
 
-// maxAnswer is how many bytes of actors fit into an answer, unless the bus takes less. It has the newest
-// ones.
+// maxAnswer limits the bytes of actors in one answer, unless the bus has a lower limit. The newest actors are
+// kept.
 const maxAnswer = 256 << 10
 
 // find returns the live actors of exactly that name in the order of rule 8, as many as fit into an
 // answer.
-func (r *registry) find(name string) []found { return r.findOn(StateUp, name) }
+func (r *registry) find(name string) []foundActor { return r.findOn(StateUp, name) }
 
-// findOn is find for actors on runs in that state.
-func (r *registry) findOn(state State, name string) []found {
+// findOn is like find, but returns the actors of instances in the given state.
+func (r *registry) findOn(state State, name string) []foundActor {
 	var slots []*slot
 	for s := r.index.names[name]; s != nil; s = s.next {
-		if r.state(s.run) == state {
+		if r.state(s.instance) == state {
 			slots = append(slots, s)
 		}
 	}
 	slices.SortFunc(slots, compareSlots)
-	answer := make([]found, 0, len(slots))
-	room := r.room
+	answer := make([]foundActor, 0, len(slots))
+	room := r.answerLimit
 	for _, s := range slots {
-		if room -= 96 + len(s.name) + len(s.run.head.Node.Name); room < 0 { // Rather more than it takes.
+		// 96 is a generous estimate of the fixed part of an encoded entry.
+		if room -= 96 + len(s.name) + len(s.instance.head.Node.Name); room < 0 {
 			break
 		}
-		answer = append(answer, found{s.id(), s.registered})
+		answer = append(answer, foundActor{s.id(), s.registered})
 	}
 	return answer
 }
 
-// ofName returns the actors selected by q, which has a name. They are not sorted: the caller does
-// that, outside of the loop.
-func (r *registry) ofName(q Query) (records []Record) {
+// listByName returns the actors that q selects. q.Name must be set. The caller sorts the result, so that sorting
+// does not block the loop.
+func (r *registry) listByName(q Query) (records []Record) {
 	for s := r.index.names[q.Name]; s != nil; s = s.next {
-		if r.selects(s.run, q) {
-			records = append(records, Record{s.entry(), r.state(s.run), s.run.heard})
+		if r.selects(s.instance, q) {
+			records = append(records, Record{s.entry(), r.state(s.instance), s.instance.lastHeard})
 		}
 	}
 	return records
 }
 
-// selects reports whether q selects actors of o, apart from their names.
-func (r *registry) selects(o *run, q Query) bool {
-	node := o.head.Node
-	return !o.isBuried && (q.All || r.state(o) == StateUp) && (q.Node == "" || q.Node == node.Name || q.Node == node.UUID.String())
+// selects reports whether inst matches q.Node and q.All. It ignores q.Name.
+func (r *registry) selects(inst *instance, q Query) bool {
+	node := inst.head.Node
+	return !inst.isDropped && (q.All || r.state(inst) == StateUp) && (q.Node == "" || q.Node == node.Name || q.Node == node.UUID.String())
 }
 
-// runsFor returns the runs whose actors q may select.
-func (r *registry) runsFor(q Query) (runs []identity.UUID) {
-	for _, o := range r.list {
-		if r.selects(o, q) {
-			runs = append(runs, o.head.Node.UUID)
+// instancesFor returns the instances whose actors q may select.
+func (r *registry) instancesFor(q Query) (instances []identity.UUID) {
+	for _, inst := range r.list {
+		if r.selects(inst, q) {
+			instances = append(instances, inst.head.Node.UUID)
 		}
 	}
-	return runs
+	return instances
 }
 
-// maxPart is about how many actors are copied at a time, so that a long list does not delay
-// heartbeats. A run is copied as a whole.
-const maxPart = 4096
+// listBatch is roughly how many actors are copied in one turn of the loop, so that a long list does not delay
+// heartbeats. An instance is never split between batches.
+const listBatch = 4096
 
-// listSome returns the selected actors of the first runs, unsorted, and the runs that are left for
-// next time.
-func (r *registry) listSome(q Query, runs []identity.UUID) (records []Record, rest []identity.UUID) {
+// listSome returns one batch of the actors that q selects, unsorted, and the instances that remain for the next
+// call.
+func (r *registry) listSome(q Query, instances []identity.UUID) (records []Record, rest []identity.UUID) {
 	n, actors := 0, 0
-	for n < len(runs) && actors < maxPart {
-		if o := r.runs[runs[n]]; o != nil {
-			actors += len(o.log.slots)
+	for n < len(instances) && actors < listBatch {
+		if inst := r.instances[instances[n]]; inst != nil {
+			actors += len(inst.log.slots)
 		}
 		n++
 	}
 	records = make([]Record, 0, actors)
-	for _, id := range runs[:n] {
-		o := r.runs[id]
-		if o == nil || !r.selects(o, q) { // It has changed since runsFor.
+	for _, id := range instances[:n] {
+		inst := r.instances[id]
+		if inst == nil || !r.selects(inst, q) { // It has changed since instancesFor.
 			continue
 		}
-		state := r.state(o)
-		for _, s := range o.log.slots {
-			records = append(records, Record{s.entry(), state, o.heard})
+		state := r.state(inst)
+		for _, s := range inst.log.slots {
+			records = append(records, Record{s.entry(), state, inst.lastHeard})
 		}
 	}
-	return records, runs[n:]
+	return records, instances[n:]
 }
 
-// matchSome returns those actors of the first runs for which is returns true, unsorted, and the runs that
-// are left for next time.
-func (r *registry) matchSome(is func(identity.ActorID) bool, runs []identity.UUID) (actors []identity.ActorID, rest []identity.UUID) {
-	for seen := 0; len(runs) > 0 && seen < maxPart; runs = runs[1:] {
-		o := r.runs[runs[0]]
-		if o == nil || !r.selects(o, Query{}) { // It has changed since runsFor.
+// matchSome is like listSome, but returns the live actors for which match returns true.
+func (r *registry) matchSome(match func(identity.ActorID) bool, instances []identity.UUID) (actors []identity.ActorID, rest []identity.UUID) {
+	for seen := 0; len(instances) > 0 && seen < listBatch; instances = instances[1:] {
+		inst := r.instances[instances[0]]
+		if inst == nil || !r.selects(inst, Query{}) { // It has changed since instancesFor.
 			continue
 		}
-		seen += len(o.log.slots)
-		for _, s := range o.log.slots {
-			if id := s.id(); is(id) {
+		seen += len(inst.log.slots)
+		for _, s := range inst.log.slots {
+			if id := s.id(); match(id) {
 				actors = append(actors, id)
 			}
 		}
 	}
-	return actors, runs
+	return actors, instances
 }
 
-// nodes returns all runs, unsorted.
+// nodes returns all instances, unsorted.
 func (r *registry) nodes() []NodeRecord {
 	records := []NodeRecord{}
-	for _, o := range r.list {
+	for _, inst := range r.list {
 		records = append(records, NodeRecord{
-			o.head.Node, r.state(o), len(o.log.slots), o.heard, o.head.Epoch, r.reason(o), o.isBehind(), o.head.Draining,
+			inst.head.Node, r.state(inst), len(inst.log.slots), inst.lastHeard, inst.head.Epoch, r.reason(inst), inst.isBehind(), inst.head.Draining,
 		})
 	}
 	return records
 }
 
-// A node that was evicted after a silence of stallTime beyond its heartbeat may only have stalled: a crash is
-// noticed sooner. For stalledFor after that, its work may still run.
+// Limits for telling a stalled node from one that crashed.
 const (
-	stallTime  = 2 * time.Second
+	// An evicted node may only have stalled if it had been silent for a heartbeat plus stallTime, because a crash
+	// is noticed sooner.
+	stallTime = 2 * time.Second
+	// stalledFor is how long after such an eviction the node's work is assumed to be still running.
 	stalledFor = time.Minute
 )
 
 // mayWork returns the nodes on which work may run, unsorted: those that are up or suspect, or have stalled.
 func (r *registry) mayWork(now time.Time) (nodes []identity.NodeID) {
-	for _, o := range r.list {
-		ob, isEvicted := r.obits[o.head.Node.UUID]
-		at := time.Unix(0, ob.At)
-		hasStalled := isEvicted && !ob.isFinal() && !o.heard.IsZero() && at.Sub(o.heard) >= r.beat+stallTime && now.Sub(at) < stalledFor
-		if hasStalled || r.state(o) != StateEvicted {
-			nodes = append(nodes, o.head.Node)
+	for _, inst := range r.list {
+		ts, isEvicted := r.tombstones[inst.head.Node.UUID]
+		at := time.Unix(0, ts.At)
+		hasStalled := isEvicted && !ts.isFinal() && !inst.lastHeard.IsZero() && at.Sub(inst.lastHeard) >= r.beat+stallTime && now.Sub(at) < stalledFor
+		if hasStalled || r.state(inst) != StateEvicted {
+			nodes = append(nodes, inst.head.Node)
 		}
 	}
 	return nodes
 }
 
-// living returns the runs that are not dead, sorted; if there are very many, some of them.
-func (r *registry) living() (runs []identity.NodeID) {
-	for _, o := range r.list {
-		if !r.hasObit(o.head.Node.UUID) && len(runs) < savedRuns {
-			runs = append(runs, o.head.Node)
+// living returns up to maxSavedInstances instances without a tombstone, sorted.
+func (r *registry) living() (instances []identity.NodeID) {
+	for _, inst := range r.list {
+		if !r.hasTombstone(inst.head.Node.UUID) && len(instances) < maxSavedInstances {
+			instances = append(instances, inst.head.Node)
 		}
 	}
-	slices.SortFunc(runs, compareNodes)
-	return runs
+	slices.SortFunc(instances, compareNodes)
+	return instances
 }
 
-// reason returns why a run is not up.
-func (r *registry) reason(o *run) string {
-	if ob, isDead := r.obits[o.head.Node.UUID]; isDead {
-		return ob.Reason
+// reason returns why an instance is not up.
+func (r *registry) reason(inst *instance) string {
+	if ts, isDead := r.tombstones[inst.head.Node.UUID]; isDead {
+		return ts.Reason
 	}
-	return o.reason
+	return inst.reason
 }
 
 func compareNodes(a, b identity.NodeID) int {
 	return cmp.Or(cmp.Compare(a.Name, b.Name), compareUUIDs(a.UUID, b.UUID))
 }
 
-// compareActors sorts for people: by name, node and uuid.
+// compareActors orders actors for display: by name, node name and uuid.
 func compareActors(a, b identity.ActorID) int {
 	return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Node.Name, b.Node.Name), compareUUIDs(a.UUID, b.UUID))
 }
@@ -221,15 +223,15 @@ func compareActors(a, b identity.ActorID) int {
 // report fills in the part of s that the core knows.
 func (c *core) report(now time.Time, s *Status) {
 	s.BusError, s.Draining, s.Degraded = c.busError, c.draining, c.degraded(now)
-	s.Known, _ = c.roster.count()
-	s.Missing = c.roster.dead()
+	s.Known, _ = c.registrars.count()
+	s.Missing = c.registrars.dead()
 	s.Malformed += c.malformed
-	for _, o := range c.list {
-		switch c.registry.state(o) {
+	for _, inst := range c.list {
+		switch c.registry.state(inst) {
 		case StateUp:
 			s.Nodes++
-			s.Actors += len(o.log.slots)
-			if o.isBehind() {
+			s.Actors += len(inst.log.slots)
+			if inst.isBehind() {
 				s.Behind++
 			}
 		case StateSuspect:

@@ -9,10 +9,10 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// crowd returns a registry of runs with as many actors each.
-func crowd(runs, actors int) *registry {
+// crowd returns a registry of instances with as many actors each.
+func crowd(instances, actors int) *registry {
 	r := newRegistry(time.Second)
-	for n := range runs {
+	for n := range instances {
 		h := head{Node: identity.NodeID{Name: fmt.Sprint("n", n), UUID: identity.New()}, Epoch: 1}
 		for i := range actors {
 			h.Seq++
@@ -25,13 +25,13 @@ func crowd(runs, actors int) *registry {
 }
 
 func TestRegistry_listsInParts(t *testing.T) {
-	const runs, actors = 7, maxPart / 3
+	const runs, actors = 7, listBatch / 3
 	r := crowd(runs, actors)
 	seen, parts := make(map[identity.UUID]bool), 0
-	for rest := r.runsFor(Query{}); len(rest) > 0; parts++ {
+	for rest := r.instancesFor(Query{}); len(rest) > 0; parts++ {
 		var some []Record
 		some, rest = r.listSome(Query{}, rest)
-		if len(some) >= maxPart+actors {
+		if len(some) >= listBatch+actors {
 			t.Errorf("a part of %d", len(some))
 		}
 		for _, record := range some {
@@ -41,8 +41,8 @@ func TestRegistry_listsInParts(t *testing.T) {
 	if len(seen) != runs*actors || parts < 2 {
 		t.Errorf("%d actors in %d parts, want %d in some", len(seen), parts, runs*actors)
 	}
-	gone := r.runsFor(Query{})
-	r.runs = nil
+	gone := r.instancesFor(Query{})
+	r.instances = nil
 	if some, rest := r.listSome(Query{}, gone); len(some) > 0 || len(rest) > 0 {
 		t.Errorf("of runs that went meanwhile it lists %d and leaves %d", len(some), len(rest))
 	}
@@ -50,10 +50,10 @@ func TestRegistry_listsInParts(t *testing.T) {
 
 // Who looks for one actor of many gets no copy of the others, and the loop does other work in between.
 func TestRegistry_matchesInParts(t *testing.T) {
-	const runs, actors = 7, maxPart / 3
+	const runs, actors = 7, listBatch / 3
 	r := crowd(runs, actors)
 	asked, parts, found := 0, 0, 0
-	for rest := r.runsFor(Query{}); len(rest) > 0; parts++ {
+	for rest := r.instancesFor(Query{}); len(rest) > 0; parts++ {
 		var some []identity.ActorID
 		some, rest = r.matchSome(func(a identity.ActorID) bool { asked++; return a.Name == "a5" }, rest)
 		if found += len(some); cap(some) > 2*runs {
@@ -121,7 +121,7 @@ func BenchmarkRegistry_list(b *testing.B) {
 		b.Run(fmt.Sprintf("%dx%d", shape[0], shape[1]), func(b *testing.B) {
 			longest := time.Duration(0)
 			for b.Loop() {
-				for rest := r.runsFor(Query{}); len(rest) > 0; {
+				for rest := r.instancesFor(Query{}); len(rest) > 0; {
 					began := time.Now()
 					_, rest = r.listSome(Query{}, rest)
 					longest = max(longest, time.Since(began))

@@ -9,95 +9,101 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// Bounds of a registry. It accepts nothing beyond them.
+// Size limits of a registry.
 const (
-	maxRuns    = 64 << 10  // runs, the suspended ones included
-	maxEntries = 256 << 10 // actors of one run
-	maxAhead   = 1024      // operations of one run that wait for a gap to close
-	maxObits   = 64 << 10  // in the archive; beyond that, the oldest are dropped
+	maxInstances  = 64 << 10  // instances, including evicted ones whose replica is still kept
+	maxEntries    = 256 << 10 // actors of one instance
+	maxAhead      = 1024      // operations of one instance that wait for a gap to close
+	maxTombstones = 64 << 10  // tombstones in the archive; beyond that, the oldest are dropped
 )
 
 const (
-	suspendFor = 5 * time.Minute  // how long the copy of an evicted run is kept, in case it returns
-	obitFor    = 15 * time.Minute // how long an obit is kept: by then no registrar reports the run any more
-	sweepMost  = 4096             // obits that are dropped or archived at a time
-	partialFor = 5 * time.Second  // how long a snapshot waits for its next part
+	// replicaTTL is how long the replica of an evicted instance is kept, in case the instance returns.
+	replicaTTL = 5 * time.Minute
+	// tombstoneTTL is how long a tombstone is kept. By then, no registrar gossips the instance any more.
+	tombstoneTTL = 15 * time.Minute
+	// sweepBatch is the most tombstones that one sweep drops or archives.
+	sweepBatch = 4096
+	// partialTimeout is how long an incomplete snapshot waits for its next part.
+	partialTimeout = 5 * time.Second
 )
 
-// A registry is one copy of all logs. It has no clock and does no I/O: time is an argument, and
-// what others must hear is added to events, which the core takes. The order of a map influences
-// nothing that leaves it. It is not safe for concurrent use.
+// A registry holds one registrar's replicas of the logs of all instances. It has no clock and does no I/O: time
+// is an argument, and changes are appended to events, which the core drains. Map order never affects its results.
+// It is not safe for concurrent use.
 type registry struct {
-	beat    time.Duration // between two heartbeats of a run
-	room    int           // bytes of actors in an answer
-	runs    map[identity.UUID]*run
-	list    []*run                 // the same runs, in an order that depends only on their history
-	named   map[string][]*run      // by the name of their node
-	obits   map[identity.UUID]obit // the valid ones: the run's incarnation is not higher
-	graves  []grave                // the same obits, the oldest first, and some that are not valid any more
-	archive archive                // older obits, of runs without a copy
-	index   index
-	buried  []*run // forgotten runs whose actors are still in the index
-	events  []Event
+	beat          time.Duration // heartbeat interval
+	answerLimit   int           // bytes of actors that fit into an answer
+	instances     map[identity.UUID]*instance
+	list          []*instance                 // the same instances, in a deterministic order
+	byName        map[string][]*instance      // the same instances, by node name
+	tombstones    map[identity.UUID]tombstone // those that their instance has not refuted
+	tombstoneAges []tombstoneAge              // one per tombstone, oldest first; may have obsolete entries
+	archive       archive                     // older tombstones, of instances without a replica
+	index         index
+	dropped       []*instance // forgotten instances whose actors are still in the index
+	events        []Event
 
-	obitChanges                    uint64 // rises when obits changes
-	mostRuns, mostNames, mostObits int    // how many there were; see shrink
+	// tombstoneVersion increases whenever tombstones changes, which shows that the state must be saved.
+	tombstoneVersion uint64
+	// These are the largest sizes that the maps have had; see shrink.
+	peakInstances, peakNames, peakTombstones int
 }
 
-// A run is a copy of one run's log, and what is known about the run's life.
-type run struct {
-	at    int           // in the list
-	head  head          // the newest head that anybody reported; log may be behind
-	log   replica       // the copy, up to head or less
-	ahead map[uint64]op // operations after a gap; a snapshot closes it
-	torn  bool          // the copy differs from the run's log at the same sequence number
+// An instance is a registrar's record of one start of a node: a replica of its log, and its liveness.
+type instance struct {
+	listIndex int           // position in registry.list
+	head      head          // newest head reported by any source; log may be behind it
+	log       replica       // the part of the log that has arrived
+	ahead     map[uint64]op // operations that arrived after a gap, by sequence number
+	diverged  bool          // the replica's hash differs from the node's at the same sequence number
 
 	partial partial // the snapshot that is arriving
-	judged
-	source   string    // the registrar that last reported it
-	pulled   time.Time // when a snapshot was last asked for, or a part of one came
-	isBuried bool      // it was forgotten
-	spread   head      // the head that was last gossiped,
-	told     time.Time // and when
-	unspread bool      // a newer head is gossiped at the next tick
+	liveness
+	source        string    // registrar to pull from if the instance is not heard here
+	pulledAt      time.Time // when a snapshot was last requested, or a part of one arrived
+	isDropped     bool      // forget has removed the instance
+	gossiped      head      // the head that was last gossiped
+	gossipedAt    time.Time
+	gossipPending bool // the instance is in core.pendingHeads
 }
 
-// A grave says since when there is an obit.
-type grave struct {
-	run   identity.UUID
-	inc   uint64 // of the obit; there may be a newer one
-	since time.Time
+// A tombstoneAge records when a tombstone was stored, so that tombstones can expire in order.
+type tombstoneAge struct {
+	instance identity.UUID
+	inc      uint64 // incarnation of the tombstone; the entry is obsolete if that has changed
+	since    time.Time
 }
 
 // A partial is a snapshot of which some parts have arrived, in any order.
 type partial struct {
 	head    head
-	parts   int          // how many there are
-	ops     map[int][]op // those that have come
-	entries int          // in ops
-	touched time.Time    // when the last one came
+	parts   int          // total number of parts
+	ops     map[int][]op // the parts that have arrived, by index
+	entries int          // number of operations in ops
+	touched time.Time    // when the last part arrived
 }
 
 func newRegistry(beat time.Duration) *registry {
 	return &registry{
-		beat:  beat,
-		room:  maxAnswer,
-		runs:  make(map[identity.UUID]*run),
-		named: make(map[string][]*run),
-		obits: make(map[identity.UUID]obit),
-		index: newIndex(),
+		beat:        beat,
+		answerLimit: maxAnswer,
+		instances:   make(map[identity.UUID]*instance),
+		byName:      make(map[string][]*instance),
+		tombstones:  make(map[identity.UUID]tombstone),
+		index:       newIndex(),
 	}
 }
 
-// view is the head of the copy.
-func (o *run) view() head { return o.log.mark(o.head) }
+// replicaHead returns the head of what the replica holds, which may be older than inst.head.
+func (inst *instance) replicaHead() head { return inst.log.stamp(inst.head) }
 
-// isBehind reports whether something is missing from the copy.
-func (o *run) isBehind() bool { return o.torn || o.log.seq < o.head.Seq }
+// isBehind reports whether the replica is incomplete or wrong, and so needs a snapshot.
+func (inst *instance) isBehind() bool { return inst.diverged || inst.log.seq < inst.head.Seq }
 
-// hasObit reports whether an obit covers the run.
-func (r *registry) hasObit(id identity.UUID) bool {
-	_, ok := r.obits[id]
+// hasTombstone reports whether the instance has left or is evicted. It does not search the archive.
+func (r *registry) hasTombstone(id identity.UUID) bool {
+	_, ok := r.tombstones[id]
 	return ok
 }
 
@@ -111,142 +117,149 @@ func (r *registry) emitActor(now time.Time, t EventType, s *slot, why Why) {
 	r.emit(now, Event{Type: t, Node: id.Node, Actor: &id, Reason: why.Reason, Canceller: why.Canceller})
 }
 
-// maxTogether is how many actors may change at once with an event for each. Beyond it, watchers would
-// be told to list again anyway, and the events would hold up the loop for a second.
-const maxTogether = 4096
+// maxBulkEvents is the most actors that get an event each when they change at once. With more, watchers would
+// overflow and have to list again anyway, and the events would block the loop for a second.
+const maxBulkEvents = 4096
 
-// emitAll reports that all actors of o changed at once.
-func (r *registry) emitAll(now time.Time, t EventType, o *run, reason string) {
-	if n := len(o.log.slots); n > maxTogether {
-		e := Event{Type: EventReset, Node: o.head.Node, Reason: fmt.Sprintf("%s: %d actors at once", t, n)}
+// emitAll emits an event of type t for each actor of inst, or one EventReset if there are too many.
+func (r *registry) emitAll(now time.Time, t EventType, inst *instance, reason string) {
+	if n := len(inst.log.slots); n > maxBulkEvents {
+		e := Event{Type: EventReset, Node: inst.head.Node, Reason: fmt.Sprintf("%s: %d actors at once", t, n)}
 		if t == EventActorEvicted {
 			e.evicted = uint64(n)
 		}
 		r.emit(now, e)
 		return
 	}
-	for _, s := range o.sorted() {
+	for _, s := range inst.sorted() {
 		id := s.id()
-		r.emit(now, Event{Type: t, Node: id.Node, Actor: &id, Reason: reason, whole: true})
+		r.emit(now, Event{Type: t, Node: id.Node, Actor: &id, Reason: reason, bulk: true})
 	}
 }
 
-// merge adds u to the copy and returns the run, or nil if the run has left for good or there are
-// too many. heard says that u came from the run itself, not by gossip.
-func (r *registry) merge(now time.Time, u update, heard bool) *run {
-	o := r.observe(now, u.Head, heard)
+// merge applies u to the replica of its instance, and returns the instance. It returns nil if observe rejects the
+// head. heard is true if u came from the instance itself and not by gossip.
+func (r *registry) merge(now time.Time, u update, heard bool) *instance {
+	inst := r.observe(now, u.Head, heard)
 	switch {
-	case o == nil:
+	case inst == nil:
 	case u.Parts > 0:
-		r.assemble(now, o, u)
+		r.assemble(now, inst, u)
 	default:
 		for _, step := range u.Ops {
-			if step.Seq > o.log.seq && len(o.ahead) < maxAhead {
-				if o.ahead == nil {
-					o.ahead = make(map[uint64]op)
+			if step.Seq > inst.log.seq && len(inst.ahead) < maxAhead {
+				if inst.ahead == nil {
+					inst.ahead = make(map[uint64]op)
 				}
-				o.ahead[step.Seq] = step
+				inst.ahead[step.Seq] = step
 			}
 		}
-		r.advance(now, o)
+		r.advance(now, inst)
 	}
-	return o
+	return inst
 }
 
-// observe records that the run of h has come as far as h says.
-func (r *registry) observe(now time.Time, h head, heard bool) *run {
+// observe records a head, and returns its instance, which it creates if necessary. A higher incarnation removes
+// the instance's tombstone. observe returns nil if the instance has left for good, if the registry is full, or if
+// the epoch does not match. heard is true if h came from the instance itself.
+func (r *registry) observe(now time.Time, h head, heard bool) *instance {
 	id := h.Node.UUID
-	if ob, ok := r.archived(h.Node); ok {
-		r.putObit(now, ob)
+	// Bring an archived tombstone back, so that an old head cannot revive the instance (rule 5).
+	if ts, ok := r.archived(h.Node); ok {
+		r.putTombstone(now, ts)
 	}
-	if ob, ok := r.obits[id]; ok && ob.isFinal() {
+	if ts, ok := r.tombstones[id]; ok && ts.isFinal() {
 		return nil
 	}
-	o := r.runs[id]
-	if o == nil {
-		if len(r.runs) >= maxRuns {
+	inst := r.instances[id]
+	if inst == nil {
+		if len(r.instances) >= maxInstances {
 			return nil
 		}
-		o = r.add(now, h)
+		inst = r.add(now, h)
 	}
-	if h.Epoch != o.head.Epoch {
-		return nil // It is not the run that it claims to be.
+	if h.Epoch != inst.head.Epoch {
+		return nil // An instance never changes its epoch, so the head is not genuine.
 	}
-	o.head.Inc = max(o.head.Inc, h.Inc)
-	o.head.Draining = o.head.Draining || h.Draining // Older registrars pass heads on without it.
-	if ob, ok := r.obits[id]; ok && ob.Inc < o.head.Inc {
-		r.liftObit(now, o, heard)
+	inst.head.Inc = max(inst.head.Inc, h.Inc)
+	// Draining never resets, because older registrars gossip heads without it.
+	inst.head.Draining = inst.head.Draining || h.Draining
+	if ts, ok := r.tombstones[id]; ok && ts.Inc < inst.head.Inc {
+		r.liftTombstone(now, inst, heard)
 	}
-	o.head.Seq = max(o.head.Seq, h.Seq)
-	if h.Seq == o.log.seq && h.Hash != o.log.hash {
-		o.torn = true
+	inst.head.Seq = max(inst.head.Seq, h.Seq)
+	if h.Seq == inst.log.seq && h.Hash != inst.log.hash {
+		inst.diverged = true
 	}
 	if heard {
-		r.hear(now, o)
+		r.recordAlive(now, inst)
 	}
-	return o
+	return inst
 }
 
-func (r *registry) add(now time.Time, h head) *run {
-	o := &run{at: len(r.list), head: h, log: replica{slots: make(map[identity.UUID]*slot)}, judged: judged{since: now}}
-	var before *run // The run that this one replaces: of several, the one silent for the longest time.
-	for _, other := range r.named[h.Node.Name] {
+// add creates the instance of h. Older instances with the same name become due for a probe, because the node has
+// probably restarted.
+func (r *registry) add(now time.Time, h head) *instance {
+	inst := &instance{listIndex: len(r.list), head: h, log: replica{slots: make(map[identity.UUID]*slot)}, liveness: liveness{since: now}}
+	// before is the instance that inst replaces. Of several, it is the one that has been silent the longest.
+	var before *instance
+	for _, other := range r.byName[h.Node.Name] {
 		if other.head.Epoch < h.Epoch {
-			other.isDoubted = true // Rule 3.
-			if !other.replaced && (before == nil || other.heard.Before(before.heard)) {
+			other.needsProbe = true // Probe older instances at once (rule 3).
+			if !other.replaced && (before == nil || other.lastHeard.Before(before.lastHeard)) {
 				before = other
 			}
 		}
 	}
 	if before != nil {
-		before.replaced = true // Rule 12: one new run excuses one that fell silent.
+		before.replaced = true // A restart does not count toward a mass failure (rule 12).
 	}
-	r.runs[h.Node.UUID] = o
-	r.list = append(r.list, o)
-	r.named[h.Node.Name] = append(r.named[h.Node.Name], o)
-	if !r.hasObit(h.Node.UUID) {
+	r.instances[h.Node.UUID] = inst
+	r.list = append(r.list, inst)
+	r.byName[h.Node.Name] = append(r.byName[h.Node.Name], inst)
+	if !r.hasTombstone(h.Node.UUID) {
 		r.emit(now, Event{Type: EventNodeUp, Node: h.Node})
 	}
-	return o
+	return inst
 }
 
-// advance applies the operations that follow without a gap.
-func (r *registry) advance(now time.Time, o *run) {
-	for seq := range o.ahead {
-		if seq <= o.log.seq {
-			delete(o.ahead, seq)
+// advance applies the buffered operations that continue the replica without a gap.
+func (r *registry) advance(now time.Time, inst *instance) {
+	for seq := range inst.ahead {
+		if seq <= inst.log.seq {
+			delete(inst.ahead, seq)
 		}
 	}
-	for len(o.ahead) > 0 {
-		step, ok := o.ahead[o.log.seq+1]
+	for len(inst.ahead) > 0 {
+		step, ok := inst.ahead[inst.log.seq+1]
 		if !ok {
 			break
 		}
-		delete(o.ahead, step.Seq)
-		o.log.seq = step.Seq
+		delete(inst.ahead, step.Seq)
+		inst.log.seq = step.Seq
 		if step.Gone != nil {
-			r.drop(now, o, step.Actor, *step.Gone)
+			r.drop(now, inst, step.Actor, *step.Gone)
 		} else {
-			r.put(now, o, step)
+			r.put(now, inst, step)
 		}
 	}
-	o.head.Seq = max(o.head.Seq, o.log.seq)
+	inst.head.Seq = max(inst.head.Seq, inst.log.seq)
 }
 
-// assemble collects the parts of a snapshot. When they are complete it replaces the copy, unless
-// the copy is newer. Missing parts are pulled again.
-func (r *registry) assemble(now time.Time, o *run, u update) {
-	p := &o.partial
-	if now.Sub(p.touched) > partialFor {
+// assemble stores one part of a snapshot. A complete snapshot replaces the replica. Parts that are older than the
+// replica, or than the snapshot in progress, are ignored. If a part is lost, the snapshot is pulled again.
+func (r *registry) assemble(now time.Time, inst *instance, u update) {
+	p := &inst.partial
+	if now.Sub(p.touched) > partialTimeout {
 		*p = partial{}
 	}
-	if u.Head.Seq < max(o.log.seq, p.head.Seq) {
+	if u.Head.Seq < max(inst.log.seq, p.head.Seq) {
 		return
 	}
 	if u.Head != p.head || u.Parts != p.parts {
 		*p = partial{head: u.Head, parts: u.Parts, ops: make(map[int][]op)}
 	}
-	p.touched, o.pulled = now, now
+	p.touched, inst.pulledAt = now, now
 	if _, known := p.ops[u.Part]; known || p.entries+len(u.Ops) > maxEntries {
 		return
 	}
@@ -260,64 +273,68 @@ func (r *registry) assemble(now time.Time, o *run, u update) {
 		steps = append(steps, p.ops[part]...)
 	}
 	*p = partial{}
-	r.replace(now, o, u.Head, steps)
-	r.advance(now, o)
+	r.replace(now, inst, u.Head, steps)
+	r.advance(now, inst)
 }
 
-// replace makes the copy equal to a snapshot.
-func (r *registry) replace(now time.Time, o *run, h head, steps []op) {
+// replace makes the replica equal to a snapshot, and emits events for the differences.
+func (r *registry) replace(now time.Time, inst *instance, h head, steps []op) {
 	stays := make(map[identity.UUID]bool, len(steps))
 	for _, step := range steps {
 		stays[step.Actor] = true
 	}
 	var gone []*slot
-	for id, s := range o.log.slots {
+	for id, s := range inst.log.slots {
 		if !stays[id] {
 			gone = append(gone, s)
 		}
 	}
 	slices.SortFunc(gone, func(a, b *slot) int { return cmp.Compare(a.seq, b.seq) })
 	for _, s := range gone {
-		r.drop(now, o, s.actor, Why{Reason: "not in its node's log any more"})
+		r.drop(now, inst, s.actor, Why{Reason: "not in its node's log any more"})
 	}
 	for _, step := range steps {
-		if s := o.log.slots[step.Actor]; s == nil || s.seq != step.Seq {
-			r.put(now, o, step)
+		if s := inst.log.slots[step.Actor]; s == nil || s.seq != step.Seq {
+			r.put(now, inst, step)
 		}
 	}
-	o.log.seq = h.Seq
-	o.torn = o.log.hash != h.Hash
+	inst.log.seq = h.Seq
+	inst.diverged = inst.log.hash != h.Hash
 }
 
-func (r *registry) put(now time.Time, o *run, step op) {
-	if old := o.log.slots[step.Actor]; old != nil {
-		r.remove(o, old)
+// put applies a registration to the replica and the index, replacing an earlier one of the same actor.
+func (r *registry) put(now time.Time, inst *instance, step op) {
+	if old := inst.log.slots[step.Actor]; old != nil {
+		r.remove(inst, old)
 	}
-	if len(o.log.slots) >= maxEntries {
+	if len(inst.log.slots) >= maxEntries {
 		return
 	}
-	s := &slot{run: o, actor: step.Actor, name: step.Name, seq: step.Seq, registered: step.Registered}
+	s := &slot{instance: inst, actor: step.Actor, name: step.Name, seq: step.Seq, registered: step.Registered}
 	r.index.add(s, step.Endpoints)
-	o.log.slots[step.Actor] = s
-	o.log.hash ^= mix(s.actor, s.seq)
-	if !r.hasObit(o.head.Node.UUID) {
+	inst.log.slots[step.Actor] = s
+	inst.log.hash ^= entryHash(s.actor, s.seq)
+	if !r.hasTombstone(inst.head.Node.UUID) {
 		r.emitActor(now, EventActorRegistered, s, Why{})
 	}
 }
 
-func (r *registry) remove(o *run, s *slot) {
-	delete(o.log.slots, s.actor)
-	o.log.hash ^= mix(s.actor, s.seq)
+// remove takes s out of the replica and the index, without an event.
+func (r *registry) remove(inst *instance, s *slot) {
+	delete(inst.log.slots, s.actor)
+	inst.log.hash ^= entryHash(s.actor, s.seq)
 	r.index.remove(s)
 }
 
-func (r *registry) drop(now time.Time, o *run, actor identity.UUID, why Why) {
-	s := o.log.slots[actor]
+// drop applies a deregistration. It emits no event if the instance has a tombstone, because watchers were already
+// told that its actors are gone.
+func (r *registry) drop(now time.Time, inst *instance, actor identity.UUID, why Why) {
+	s := inst.log.slots[actor]
 	if s == nil {
 		return
 	}
-	r.remove(o, s)
-	if r.hasObit(o.head.Node.UUID) {
+	r.remove(inst, s)
+	if r.hasTombstone(inst.head.Node.UUID) {
 		return
 	}
 	t := EventActorDeregistered
@@ -327,99 +344,101 @@ func (r *registry) drop(now time.Time, o *run, actor identity.UUID, why Why) {
 	r.emitActor(now, t, s, why)
 }
 
-// addObit makes ob valid, unless the run has refuted it or there is a stronger one.
-func (r *registry) addObit(now time.Time, ob obit) bool {
-	id := ob.Node.UUID
-	o, old := r.runs[id], r.obits[id]
-	if r.hasObit(id) && old.Inc >= ob.Inc || o != nil && o.head.Inc > ob.Inc {
+// addTombstone stores ts and reports whether it did. It ignores ts if the instance has refuted it, or already has
+// a tombstone for the same or a higher incarnation.
+func (r *registry) addTombstone(now time.Time, ts tombstone) bool {
+	id := ts.Node.UUID
+	inst, old := r.instances[id], r.tombstones[id]
+	if r.hasTombstone(id) && old.Inc >= ts.Inc || inst != nil && inst.head.Inc > ts.Inc {
 		return false
 	}
-	if old, ok := r.archived(ob.Node); ok && old.Inc >= ob.Inc {
+	if old, ok := r.archived(ts.Node); ok && old.Inc >= ts.Inc {
 		return false
 	}
-	news := o != nil && !r.hasObit(id)
-	r.putObit(now, ob)
-	if news {
+	wasLive := inst != nil && !r.hasTombstone(id)
+	r.putTombstone(now, ts)
+	if wasLive {
 		gone, left := EventActorEvicted, EventNodeEvicted
-		if ob.isFinal() {
+		if ts.isFinal() {
 			gone, left = EventActorDeregistered, EventNodeLeft
 		}
-		r.emitAll(now, gone, o, ob.Reason)
-		r.emit(now, Event{Type: left, Node: ob.Node, Reason: ob.Reason})
-		o.since = now
+		r.emitAll(now, gone, inst, ts.Reason)
+		r.emit(now, Event{Type: left, Node: ts.Node, Reason: ts.Reason})
+		inst.since = now
 	}
-	if ob.isFinal() && o != nil {
-		r.forget(o)
+	if ts.isFinal() && inst != nil {
+		r.forget(inst)
 	}
 	return true
 }
 
-// liftObit brings back a run that has refuted its obit.
-func (r *registry) liftObit(now time.Time, o *run, heard bool) {
-	r.deleteObit(o.head.Node.UUID)
-	o.vouched = now
+// liftTombstone restores an instance that has refuted its tombstone. If the refutation came by gossip and the
+// instance was heard here before but is suspect now, it stays suspect.
+func (r *registry) liftTombstone(now time.Time, inst *instance, heard bool) {
+	r.deleteTombstone(inst.head.Node.UUID)
+	inst.lastSeen = now
 	t, reason := EventNodeRestored, "it refuted its eviction"
-	if heard || o.heard.IsZero() {
-		o.clearDoubts()
-	} else if o.isSuspect() {
-		o.refuted = true
+	if heard || inst.lastHeard.IsZero() {
+		inst.clearSuspicion()
+	} else if inst.isSuspect() {
+		inst.refuted = true
 		t, reason = EventNodeSuspect, "it refuted its eviction, but does not answer here"
 	}
-	r.emit(now, Event{Type: t, Node: o.head.Node, Reason: reason})
-	r.emitAll(now, EventActorRegistered, o, "")
+	r.emit(now, Event{Type: t, Node: inst.head.Node, Reason: reason})
+	r.emitAll(now, EventActorRegistered, inst, "")
 }
 
-// forget drops the copy of a run. If there is an obit, it stays. The actors are not up any more, but
-// it is left to clear to take them out of the index.
-func (r *registry) forget(o *run) {
-	o.isBuried = true
-	o.clearDoubts()
-	r.buried = append(r.buried, o)
+// forget removes an instance, but keeps its tombstone. Its actors disappear from lookups at once, and
+// purgeDropped takes them out of the index later.
+func (r *registry) forget(inst *instance) {
+	inst.isDropped = true
+	inst.clearSuspicion()
+	r.dropped = append(r.dropped, inst)
 	last := r.list[len(r.list)-1]
-	r.list[o.at], last.at = last, o.at
+	r.list[inst.listIndex], last.listIndex = last, inst.listIndex
 	r.list[len(r.list)-1] = nil
 	r.list = r.list[:len(r.list)-1]
-	name := o.head.Node.Name
-	if r.named[name] = slices.DeleteFunc(r.named[name], func(other *run) bool { return other == o }); len(r.named[name]) == 0 {
-		delete(r.named, name)
+	name := inst.head.Node.Name
+	if r.byName[name] = slices.DeleteFunc(r.byName[name], func(other *instance) bool { return other == inst }); len(r.byName[name]) == 0 {
+		delete(r.byName, name)
 	}
-	delete(r.runs, o.head.Node.UUID)
+	delete(r.instances, inst.head.Node.UUID)
 }
 
-// clearMost is how many actors are taken out of the index at a time: a run may have had very many, and
-// others wait.
-const clearMost = 1024
+// purgeBatch is the most actors that one step takes out of the index, so that forgetting a large instance does
+// not block the loop.
+const purgeBatch = 1024
 
-// clear takes actors of forgotten runs out of the index.
-func (r *registry) clear() {
-	for room := clearMost; len(r.buried) > 0; {
-		o := r.buried[0]
-		for id, s := range o.log.slots {
+// purgeDropped takes up to purgeBatch actors of forgotten instances out of the index.
+func (r *registry) purgeDropped() {
+	for room := purgeBatch; len(r.dropped) > 0; {
+		inst := r.dropped[0]
+		for id, s := range inst.log.slots {
 			if room == 0 {
 				return
 			}
 			room--
 			r.index.remove(s)
-			delete(o.log.slots, id)
+			delete(inst.log.slots, id)
 		}
-		r.buried[0] = nil
-		r.buried = r.buried[1:]
+		r.dropped[0] = nil
+		r.dropped = r.dropped[1:]
 	}
-	r.buried = nil
+	r.dropped = nil
 }
 
-// sweep drops the copies of evicted runs that did not return, and old obits.
+// sweep forgets evicted instances that have not returned, expires tombstones, and frees unused memory.
 func (r *registry) sweep(now time.Time) {
-	for _, o := range slices.Clone(r.list) {
-		if r.hasObit(o.head.Node.UUID) && now.Sub(o.since) > suspendFor {
-			r.forget(o)
+	for _, inst := range slices.Clone(r.list) {
+		if r.hasTombstone(inst.head.Node.UUID) && now.Sub(inst.since) > replicaTTL {
+			r.forget(inst)
 		}
-		o.log.slots = shrink(o.log.slots, &o.log.most)
+		inst.log.slots = shrink(inst.log.slots, &inst.log.peak)
 	}
-	r.index.names = shrink(r.index.names, &r.index.most)
+	r.index.names = shrink(r.index.names, &r.index.peak)
 	if cap(r.list) > maxSpare && len(r.list) < cap(r.list)/8 {
 		r.list = slices.Clone(r.list)
 	}
-	r.runs, r.named = shrink(r.runs, &r.mostRuns), shrink(r.named, &r.mostNames)
-	r.sweepObits(now)
+	r.instances, r.byName = shrink(r.instances, &r.peakInstances), shrink(r.byName, &r.peakNames)
+	r.sweepTombstones(now)
 }

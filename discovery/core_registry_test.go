@@ -21,7 +21,7 @@ func nodeID(n byte) identity.NodeID {
 	return identity.NodeID{Name: fmt.Sprintf("n%d", n), UUID: testUUID('n', n)}
 }
 
-// An author is a run that writes its log, and keeps all it ever published.
+// An author is an instance that writes its log, and keeps all it ever published.
 type author struct {
 	head   head
 	log    nodeLog
@@ -43,12 +43,12 @@ func (a *author) write(o op) {
 	} else {
 		a.log.put(o.entry(a.head.Node))
 	}
-	a.deltas = append(a.deltas, update{Head: a.log.mark(a.head), Ops: []op{o}})
+	a.deltas = append(a.deltas, update{Head: a.log.stamp(a.head), Ops: []op{o}})
 	a.copies = append(a.copies, a.log.snapshot(a.head, partSize))
 }
 
-// drawAuthor makes a history in which actors come, change and go, and the run
-// refutes an obit now and then.
+// drawAuthor makes a history in which actors come, change and go, and the instance
+// refutes a tombstone now and then.
 func drawAuthor(t *rapid.T, n byte) *author {
 	a := newAuthor(n)
 	for range rapid.IntRange(0, 8).Draw(t, "operations") {
@@ -65,24 +65,24 @@ func drawAuthor(t *rapid.T, n byte) *author {
 	return a
 }
 
-// digest is what the merge laws are about: for each run how far its copy is and
+// digest is what the merge laws are about: for each instance how far its copy is and
 // whether it is dead.
 func (r *registry) digest() string {
 	var s []string
-	for id, o := range r.runs {
+	for id, o := range r.instances {
 		s = append(s, fmt.Sprint(id, " inc ", o.head.Inc, " seq ", o.log.seq, " hash ", o.log.hash, " of ", len(o.log.slots)))
 	}
-	for id, ob := range r.obits {
-		s = append(s, fmt.Sprint(id, " dead ", ob.Inc))
+	for id, ts := range r.tombstones {
+		s = append(s, fmt.Sprint(id, " dead ", ts.Inc))
 	}
 	slices.Sort(s)
 	return fmt.Sprint(s)
 }
 
-// A fact is all that one replica may say about one run.
+// A fact is all that one replica may say about one instance.
 type fact struct {
-	parts []update
-	obit  *obit
+	parts     []update
+	tombstone *tombstone
 }
 
 func (r *registry) learn(facts []fact) *registry {
@@ -90,8 +90,8 @@ func (r *registry) learn(facts []fact) *registry {
 		for _, u := range f.parts {
 			r.merge(epoch, u, false)
 		}
-		if f.obit != nil {
-			r.addObit(epoch, *f.obit)
+		if f.tombstone != nil {
+			r.addTombstone(epoch, *f.tombstone)
 		}
 	}
 	return r
@@ -102,10 +102,10 @@ func drawFacts(t *rapid.T, label string, authors []*author) []fact {
 		a := rapid.SampledFrom(authors).Draw(t, "author")
 		switch rapid.IntRange(0, 9).Draw(t, "kind") {
 		case 0:
-			return fact{obit: &obit{Node: a.head.Node, Inc: forever}}
+			return fact{tombstone: &tombstone{Node: a.head.Node, Inc: finalIncarnation}}
 		case 1, 2:
 			inc := rapid.Uint64Range(0, a.head.Inc).Draw(t, "inc")
-			return fact{obit: &obit{Node: a.head.Node, Inc: inc}}
+			return fact{tombstone: &tombstone{Node: a.head.Node, Inc: inc}}
 		case 3, 4, 5:
 			if len(a.deltas) > 0 {
 				return fact{parts: []update{rapid.SampledFrom(a.deltas).Draw(t, "delta")}}
@@ -145,8 +145,8 @@ func TestRegistry_exchangeMakesEqual(t *testing.T) {
 				to.merge(epoch, u, false)
 			}
 		}
-		for _, ob := range from.newestObits(maxObits) {
-			to.addObit(epoch, ob)
+		for _, ts := range from.newestTombstones(maxTombstones) {
+			to.addTombstone(epoch, ts)
 		}
 	}
 	rapid.Check(t, func(t *rapid.T) {
@@ -170,18 +170,18 @@ func TestRegistry_neverGoesBack(t *testing.T) {
 		seq, dead := map[identity.UUID]uint64{}, map[identity.UUID]uint64{}
 		for _, f := range drawFacts(t, "facts", authors) {
 			r.learn([]fact{f})
-			for id, o := range r.runs {
+			for id, o := range r.instances {
 				if o.log.seq < seq[id] {
 					t.Error("a copy became shorter")
 				}
 				seq[id] = o.log.seq
-				if inc, ok := dead[id]; ok && !r.hasObit(id) && o.head.Inc <= inc {
+				if inc, ok := dead[id]; ok && !r.hasTombstone(id) && o.head.Inc <= inc {
 					t.Error("a dead run rose without a new incarnation")
 				}
 			}
 			clear(dead)
-			for id, ob := range r.obits {
-				dead[id] = ob.Inc
+			for id, ts := range r.tombstones {
+				dead[id] = ts.Inc
 			}
 		}
 	})
@@ -212,7 +212,7 @@ func TestRegistry_copyIsTheTruthWhateverTheWay(t *testing.T) {
 		for _, u := range a.log.snapshot(a.head, partSize) {
 			r.merge(epoch, u, true)
 		}
-		o := r.runs[a.head.Node.UUID]
+		o := r.instances[a.head.Node.UUID]
 		if len(o.ahead) > 0 {
 			t.Fatal("operations are kept that the copy has")
 		}
@@ -245,13 +245,13 @@ func hasName(l *nodeLog, name string) bool {
 	return false
 }
 
-func TestRegistry_evictedRunReturnsOnlyByItself_A46(t *testing.T) {
+func TestRegistry_evictedInstanceReturnsOnlyByItself_A46(t *testing.T) {
 	a := newAuthor(1)
 	a.write(op{Actor: testUUID('a', 1), Name: "bob"})
 	r := newRegistry(time.Second).learn([]fact{{parts: a.copies[1]}})
 	stale := a.copies[1]
-	if !r.addObit(epoch, obit{Node: a.head.Node, Inc: 0}) {
-		t.Fatal("obit not taken")
+	if !r.addTombstone(epoch, tombstone{Node: a.head.Node, Inc: 0}) {
+		t.Fatal("tombstone not taken")
 	}
 	check := func(when string, want int) {
 		t.Helper()
@@ -259,28 +259,28 @@ func TestRegistry_evictedRunReturnsOnlyByItself_A46(t *testing.T) {
 			t.Errorf("%s: %d bobs are up, want %d", when, got, want)
 		}
 	}
-	check("buried", 0)
+	check("evicted", 0)
 	r.learn([]fact{{parts: stale}})
 	check("after stale gossip", 0)
-	r.sweep(epoch.Add(obitFor - time.Second))
-	if len(r.runs) > 0 || len(r.obits) != 1 {
-		t.Errorf("after ten minutes: %d copies and %d obits, want only the obit", len(r.runs), len(r.obits))
+	r.sweep(epoch.Add(tombstoneTTL - time.Second))
+	if len(r.instances) > 0 || len(r.tombstones) != 1 {
+		t.Errorf("after ten minutes: %d copies and %d tombstones, want only the tombstone", len(r.instances), len(r.tombstones))
 	}
 	r.learn([]fact{{parts: stale}})
 	check("after stale gossip ten minutes later", 0)
 	a.head.Inc = 1
-	o := r.merge(epoch, update{Head: a.log.mark(a.head)}, true)
+	o := r.merge(epoch, update{Head: a.log.stamp(a.head)}, true)
 	check("after its heartbeat", 1) // From the stale copy: it was not behind.
-	if o.isBehind() || len(r.obits) > 0 {
-		t.Errorf("behind %t, %d obits, want neither", o.isBehind(), len(r.obits))
+	if o.isBehind() || len(r.tombstones) > 0 {
+		t.Errorf("behind %t, %d tombstones, want neither", o.isBehind(), len(r.tombstones))
 	}
-	if r.addObit(epoch, obit{Node: a.head.Node, Inc: 0}) {
-		t.Error("a refuted obit was taken again")
+	if r.addTombstone(epoch, tombstone{Node: a.head.Node, Inc: 0}) {
+		t.Error("a refuted tombstone was taken again")
 	}
-	r.addObit(epoch, obit{Node: a.head.Node, Inc: forever})
+	r.addTombstone(epoch, tombstone{Node: a.head.Node, Inc: finalIncarnation})
 	a.head.Inc = 9
 	if r.merge(epoch, a.log.snapshot(a.head, partSize)[0], true) != nil {
-		t.Error("a run that has left came back")
+		t.Error("an instance that has left came back")
 	}
 }
 
@@ -288,9 +288,9 @@ func TestRegistry_tornCopyIsReplaced(t *testing.T) {
 	a := newAuthor(1)
 	a.write(op{Actor: testUUID('a', 1), Name: "bob"})
 	r := newRegistry(time.Second).learn([]fact{{parts: a.copies[1]}})
-	o := r.runs[a.head.Node.UUID]
+	o := r.instances[a.head.Node.UUID]
 	r.remove(o, o.log.slots[testUUID('a', 1)])
-	if r.merge(epoch, update{Head: a.log.mark(a.head)}, true); !o.isBehind() {
+	if r.merge(epoch, update{Head: a.log.stamp(a.head)}, true); !o.isBehind() {
 		t.Fatal("a wrong hash was not noticed")
 	}
 	if r.learn([]fact{{parts: a.copies[1]}}); o.isBehind() || len(r.find("bob")) != 1 {
@@ -315,8 +315,8 @@ func TestRegistry_doesNotTrustStrangeWriters(t *testing.T) {
 		t.Errorf("renamed: %d bobs and %d eves, want only eve", x, y)
 	}
 	a.head.Epoch++ // One run does not have two.
-	if o := r.merge(epoch, update{Head: a.log.mark(a.head)}, true); o != nil {
-		t.Error("a run with another epoch was taken for the same")
+	if o := r.merge(epoch, update{Head: a.log.stamp(a.head)}, true); o != nil {
+		t.Error("an instance with another epoch was taken for the same")
 	}
 }
 
@@ -361,7 +361,7 @@ func TestNodeLog_snapshotPartsAreBounded(t *testing.T) {
 		t.Errorf("%d entries arrived, want 300", got)
 	}
 	r.merge(epoch, parts[1], true) // Again: ignored.
-	if o := r.runs[a.head.Node.UUID]; o.isBehind() {
+	if o := r.instances[a.head.Node.UUID]; o.isBehind() {
 		t.Error("a stray part tore the copy")
 	}
 }
@@ -385,13 +385,13 @@ func TestRegistry_snapshotPartsComeInAnyOrder(t *testing.T) {
 			r.merge(now, u, false)
 			now = now.Add(pullEvery)
 		}
-		o := r.runs[a.head.Node.UUID]
+		o := r.instances[a.head.Node.UUID]
 		return func(want int) {
 			t.Helper()
-			if got := len(o.log.slots); got != want || o.torn {
-				t.Errorf("copy of %d entries, torn %t, want %d", got, o.torn, want)
+			if got := len(o.log.slots); got != want || o.diverged {
+				t.Errorf("copy of %d entries, torn %t, want %d", got, o.diverged, want)
 			}
-			if len(parts) > 0 && !o.pulled.Equal(now.Add(-pullEvery)) {
+			if len(parts) > 0 && !o.pulledAt.Equal(now.Add(-pullEvery)) {
 				t.Error("the last part did not put off the next pull")
 			}
 		}
@@ -410,17 +410,17 @@ func TestRegistry_snapshotThatStaysIncompleteGivesWay(t *testing.T) {
 	stuck.Head.Seq, stuck.Parts = 9, 2
 	r := newRegistry(time.Second)
 	r.merge(epoch, stuck, false)
-	r.merge(epoch.Add(partialFor), whole, false)
+	r.merge(epoch.Add(partialTimeout), whole, false)
 	if got := len(r.find("bob")); got != 0 {
 		t.Errorf("%d bobs from a snapshot that is older than the one coming in, want none", got)
 	}
-	r.merge(epoch.Add(2*partialFor), whole, false)
+	r.merge(epoch.Add(2*partialTimeout), whole, false)
 	if got := len(r.find("bob")); got != 1 {
 		t.Errorf("%d bobs when no more parts of that came, want 1", got)
 	}
 }
 
-// A run that has as many actors as it may still gives one another endpoint.
+// An instance that has as many actors as it may still gives one another endpoint.
 func TestRegistry_fullLogChanges(t *testing.T) {
 	a, r := newAuthor(1), newRegistry(time.Second)
 	a.write(op{Actor: testUUID('a', 1), Name: "bob"})
@@ -430,12 +430,12 @@ func TestRegistry_fullLogChanges(t *testing.T) {
 		o.log.slots[identity.New()] = bob // They only count.
 	}
 	a.write(op{Actor: testUUID('a', 1), Name: "bob", Endpoints: []string{"greet"}})
-	if r.merge(epoch, a.deltas[1], true); o.torn || r.merge(epoch, update{Head: a.log.mark(a.head)}, true).torn {
+	if r.merge(epoch, a.deltas[1], true); o.diverged || r.merge(epoch, update{Head: a.log.stamp(a.head)}, true).diverged {
 		t.Error("a full log does not take a change of what it has")
 	}
 }
 
-// What is remembered of runs that left ends by age, and so does what others still tell about them.
+// What is remembered of instances that left ends by age, and so does what others still tell about them.
 func TestRegistry_obitsEndByAge(t *testing.T) {
 	b := newBench(t, 1)
 	const runs = 20_000
@@ -444,32 +444,32 @@ func TestRegistry_obitsEndByAge(t *testing.T) {
 		b.step(input{message: &message{Kind: kindLeave, Update: &update{Head: h}}, subject: b.subjects.log(h.Node.UUID.String())})
 	}
 	b.take()
-	if got := len(b.obits); got != runs {
-		t.Fatalf("%d obits, want %d", got, runs)
+	if got := len(b.tombstones); got != runs {
+		t.Fatalf("%d tombstones, want %d", got, runs)
 	}
-	told := b.newestObits(stateObits)
-	b.now = b.now.Add(obitFor)
-	for range runs/sweepMost + 1 {
+	reported := b.newestTombstones(stateTombstones)
+	b.now = b.now.Add(tombstoneTTL)
+	for range runs/sweepBatch + 1 {
 		b.pass(benchBeat)
 	}
-	b.step(input{message: &message{Kind: kindState, Obits: told}, via: testUUID('r', 1).String()})
-	if len(b.obits) > 0 || len(b.graves) > 0 {
-		t.Errorf("%d obits and %d graves after %v, want none", len(b.obits), len(b.graves), obitFor)
+	b.step(input{message: &message{Kind: kindState, Tombstones: reported}, via: testUUID('r', 1).String()})
+	if len(b.tombstones) > 0 || len(b.tombstoneAges) > 0 {
+		t.Errorf("%d tombstones and %d ages after %v, want none", len(b.tombstones), len(b.tombstoneAges), tombstoneTTL)
 	}
 }
 
-// An obit stays as long as the copy that it covers, however many newer ones there
+// A tombstone stays as long as the copy that it covers, however many newer ones there
 // are: without it, the copy would count as alive.
-func TestRegistry_sweepKeepsTheObitsOfCopies(t *testing.T) {
+func TestRegistry_sweepKeepsTheTombstonesOfReplicas(t *testing.T) {
 	a, r := newAuthor(1), newRegistry(time.Second)
 	a.write(op{Actor: testUUID('a', 1), Name: "bob"})
 	r.merge(epoch, a.deltas[0], true)
-	r.addObit(epoch, obit{Node: a.head.Node, At: 1})
-	for i := range maxObits {
-		r.addObit(epoch, obit{Node: identity.NodeID{Name: "n", UUID: identity.New()}, Inc: forever, At: int64(i) + 2})
+	r.addTombstone(epoch, tombstone{Node: a.head.Node, At: 1})
+	for i := range maxTombstones {
+		r.addTombstone(epoch, tombstone{Node: identity.NodeID{Name: "n", UUID: identity.New()}, Inc: finalIncarnation, At: int64(i) + 2})
 	}
 	r.sweep(epoch.Add(time.Second))
-	if got := len(r.find("bob")); got != 0 || len(r.obits) > maxObits {
-		t.Errorf("%d bobs of an evicted run, %d obits", got, len(r.obits))
+	if got := len(r.find("bob")); got != 0 || len(r.tombstones) > maxTombstones {
+		t.Errorf("%d bobs of an evicted instance, %d tombstones", got, len(r.tombstones))
 	}
 }

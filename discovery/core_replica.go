@@ -10,47 +10,47 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// A replica is a registrar's copy of the log of one run. It keeps the result of the operations, not
+// A replica is a registrar's copy of the log of one instance. It keeps the result of the operations, not
 // the operations.
 type replica struct {
 	progress
 	slots map[identity.UUID]*slot
-	most  int // slots that there were; see shrink
+	peak  int // largest size that slots has had; see shrink
 }
 
-// shrink copies a map that has lost most of its entries, because Go's maps keep the memory of the most
-// that they had. most is that number.
-func shrink[K comparable, V any](m map[K]V, most *int) map[K]V {
+// shrink returns a smaller copy of m if m has lost most of its entries, and otherwise m. A Go map never releases
+// memory by itself. *peak tracks the largest size that m has had.
+func shrink[K comparable, V any](m map[K]V, peak *int) map[K]V {
 	const small, part = 1024, 8
-	if *most = max(*most, len(m)); *most < small || len(m) > *most/part {
+	if *peak = max(*peak, len(m)); *peak < small || len(m) > *peak/part {
 		return m
 	}
-	*most = len(m)
+	*peak = len(m)
 	smaller := make(map[K]V, len(m))
 	maps.Copy(smaller, m)
 	return smaller
 }
 
-// snapshot returns the parts of another copy, at least one.
-func (c *replica) snapshot(h head) []update { return snapshot(c.mark(h), c.slots, partSize) }
+// snapshot returns the replica as the parts of a snapshot. There is at least one part.
+func (c *replica) snapshot(h head) []update { return snapshot(c.stamp(h), c.slots, partSize) }
 
-// A slot is one entry of a copy. A registrar may have a million of them, so slots are small: they
-// share names and lists of endpoints.
+// A slot is one actor in a replica. A registrar may hold a million slots, so they share their names and endpoint
+// lists to save memory.
 type slot struct {
-	run        *run
+	instance   *instance
 	actor      identity.UUID
 	name       string
 	endpoints  *endpointList
 	seq        uint64
 	registered int64 // Unix nanoseconds
-	next, prev *slot // of the same name
+	next, prev *slot // list of the slots with the same name
 }
 
 func (s *slot) id() identity.ActorID {
-	return identity.ActorID{Name: s.name, UUID: s.actor, Node: s.run.head.Node}
+	return identity.ActorID{Name: s.name, UUID: s.actor, Node: s.instance.head.Node}
 }
 
-// entry returns s for others. It shares the list of endpoints, which nobody changes.
+// entry returns s as an Entry. The Entry shares the endpoint list, which must not be modified.
 func (s *slot) entry() Entry {
 	return Entry{Actor: s.id(), Endpoints: s.endpoints.names, Seq: s.seq, Registered: time.Unix(0, s.registered).UTC()}
 }
@@ -64,35 +64,36 @@ func compareSlots(a, b *slot) int {
 	return cmp.Or(cmp.Compare(b.registered, a.registered), compareUUIDs(b.actor, a.actor))
 }
 
-// sorted returns the entries of a run by name and uuid.
-func (o *run) sorted() []*slot {
-	return slices.SortedFunc(maps.Values(o.log.slots), func(a, b *slot) int {
+// sorted returns the entries of an instance by name and uuid.
+func (inst *instance) sorted() []*slot {
+	return slices.SortedFunc(maps.Values(inst.log.slots), func(a, b *slot) int {
 		return cmp.Or(cmp.Compare(a.name, b.name), compareUUIDs(a.actor, b.actor))
 	})
 }
 
 // An index finds slots by name, and keeps the strings and lists that they share.
 type index struct {
-	names map[string]*slot // the first of each list, which is unsorted
-	most  int              // names that there were; see shrink
-	lists map[string]*endpointList
+	names map[string]*slot         // first slot of each name; the lists are unsorted
+	peak  int                      // largest size that names has had; see shrink
+	lists map[string]*endpointList // by the joined endpoint names
 }
 
 // An endpointList is shared by all actors with the same endpoints.
 type endpointList struct {
 	names []string
-	users int
+	users int // reference count
 }
 
 func newIndex() index {
 	return index{names: make(map[string]*slot), lists: make(map[string]*endpointList)}
 }
 
-// endpointsEnd separates names in a key. No name contains it.
-const endpointsEnd = "\x00"
+// endpointSeparator joins endpoint names to a key of index.lists. No valid name contains it.
+const endpointSeparator = "\x00"
 
+// add puts s at the front of the list for its name, and makes it share that name and its endpoints.
 func (x *index) add(s *slot, endpoints []string) {
-	key := strings.Join(endpoints, endpointsEnd)
+	key := strings.Join(endpoints, endpointSeparator)
 	list := x.lists[key]
 	if list == nil {
 		list = &endpointList{names: endpoints}
@@ -106,9 +107,10 @@ func (x *index) add(s *slot, endpoints []string) {
 	x.names[s.name] = s
 }
 
+// remove unlinks s, and frees its endpoint list if no other slot uses it.
 func (x *index) remove(s *slot) {
 	if s.endpoints.users--; s.endpoints.users == 0 {
-		delete(x.lists, strings.Join(s.endpoints.names, endpointsEnd))
+		delete(x.lists, strings.Join(s.endpoints.names, endpointSeparator))
 	}
 	if s.next != nil {
 		s.next.prev = s.prev

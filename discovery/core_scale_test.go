@@ -10,7 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// Of a registry that is large: as many runs as a cluster may have, and as many
+// Of a registry that is large: as many instances as a cluster may have, and as many
 // actors as one registrar must hold.
 const (
 	largeRuns   = 200
@@ -65,9 +65,9 @@ func (l *loader) next() input {
 	log := &l.logs[i]
 	o := largeOp(l.n)
 	o.Seq = log.seq + 1
-	log.seq, log.hash = o.Seq, log.hash^mix(o.Actor, o.Seq)
+	log.seq, log.hash = o.Seq, log.hash^entryHash(o.Actor, o.Seq)
 	l.n++
-	m := &message{Kind: kindUpdate, Update: &update{Head: log.mark(l.heads[i]), Ops: []op{o}}}
+	m := &message{Kind: kindUpdate, Update: &update{Head: log.stamp(l.heads[i]), Ops: []op{o}}}
 	return input{message: m, subject: l.subjects[i], reply: l.replies[i]}
 }
 
@@ -80,7 +80,7 @@ func (l *loader) load(actors int) {
 func (l *loader) step(in input) []output {
 	l.now = l.now.Add(20 * time.Microsecond)
 	if l.n%5000 == 0 {
-		l.core.Step(l.now, input{tick: &surroundings{}})
+		l.core.Step(l.now, input{tick: &tickInfo{}})
 	}
 	return l.core.Step(l.now, in)
 }
@@ -162,7 +162,7 @@ func BenchmarkCore_coldSync(b *testing.B) {
 	b.ReportMetric(actors*float64(b.N)/b.Elapsed().Seconds(), "entries/s")
 }
 
-// BenchmarkCore_heartbeat measures a heartbeat of a run with 250,000 actors: it
+// BenchmarkCore_heartbeat measures a heartbeat of an instance with 250,000 actors: it
 // must not cost more than that of a small one.
 func BenchmarkCore_heartbeat(b *testing.B) {
 	for _, actors := range []int{1, maxEntries} {
@@ -170,7 +170,7 @@ func BenchmarkCore_heartbeat(b *testing.B) {
 			l := newLoader(b)
 			l.runs = 1
 			l.load(actors)
-			in := input{message: &message{Kind: kindUpdate, Update: &update{Head: l.logs[0].mark(l.heads[0])}}, subject: l.subjects[0]}
+			in := input{message: &message{Kind: kindUpdate, Update: &update{Head: l.logs[0].stamp(l.heads[0])}}, subject: l.subjects[0]}
 			for b.Loop() {
 				l.step(in)
 			}

@@ -14,7 +14,7 @@ type bench struct {
 	*testing.T
 	*core
 	now  time.Time
-	view surroundings
+	view tickInfo
 	out  []output // since the last take
 }
 
@@ -28,14 +28,14 @@ func newBench(t *testing.T, others int) *bench {
 	}
 	b := &bench{T: t, core: newCore(epoch, testUUID('r', 0), "r", s, benchBeat), now: epoch}
 	for i := range others {
-		b.view.alive = append(b.view.alive, colleagueOf(byte(i+1)))
+		b.view.alive = append(b.view.alive, otherRegistrarOf(byte(i+1)))
 	}
-	b.pass(coldFor)
+	b.pass(warmUpTime)
 	b.take()
 	return b
 }
 
-func colleagueOf(n byte) Member {
+func otherRegistrarOf(n byte) Member {
 	return Member{Name: "r", ID: testUUID('r', n), Addr: testUUID('r', n).String()}
 }
 
@@ -55,25 +55,25 @@ func (b *bench) take() []output {
 	return out
 }
 
-// hears has the run of a say that it lives.
-func (b *bench) hears(a *author) *run {
-	h := a.log.mark(a.head)
+// hears has the instance of a say that it lives.
+func (b *bench) hears(a *author) *instance {
+	h := a.log.stamp(a.head)
 	b.step(input{message: &message{Kind: kindUpdate, Update: &update{Head: h}}, subject: b.subjects.log(h.Node.UUID.String())})
-	return b.runs[h.Node.UUID]
+	return b.instances[h.Node.UUID]
 }
 
 // beats lets time go by, in which these runs send their heartbeats on time.
-func (b *bench) beats(d time.Duration, runs ...*author) {
+func (b *bench) beats(d time.Duration, instances ...*author) {
 	for ; d > 0; d -= benchBeat {
 		b.pass(min(d, benchBeat))
-		for _, a := range runs {
+		for _, a := range instances {
 			b.hears(a)
 		}
 	}
 }
 
-// accuses gives evidence against a, which begins a probe.
-func (b *bench) accuses(a *author) {
+// reportsFailure gives evidence against a, which begins a probe.
+func (b *bench) reportsFailure(a *author) {
 	b.step(input{message: &message{Kind: kindEvidence, Node: a.head.Node.UUID}})
 }
 
@@ -81,7 +81,7 @@ func (b *bench) accuses(a *author) {
 func (b *bench) probed() []probe {
 	var probes []probe
 	for _, o := range b.take() {
-		if o.act == actProbe {
+		if o.action == actProbe {
 			probes = append(probes, o.probe)
 		}
 	}
@@ -89,12 +89,12 @@ func (b *bench) probed() []probe {
 }
 
 func (b *bench) finds(a *author, dead bool, there string) {
-	b.step(input{verdict: &verdict{probe: probe{node: a.head.Node}, dead: dead, there: there, reason: "nobody listens"}})
+	b.step(input{probeResult: &probeResult{probe: probe{node: a.head.Node}, dead: dead, seenBy: there, reason: "nobody listens"}})
 }
 
 func (b *bench) wantState(when string, a *author, want State) {
 	b.Helper()
-	if got := b.registry.state(b.runs[a.head.Node.UUID]); got != want {
+	if got := b.registry.state(b.instances[a.head.Node.UUID]); got != want {
 		b.Errorf("%s: %s, want %s", when, got, want)
 	}
 }
@@ -106,17 +106,17 @@ func (b *bench) wantProbes(when string, want int) {
 	}
 }
 
-// says is another registrar's opinion on a, in answer to the last question.
+// says is another registrar's vote on a, in answer to the last question.
 func (b *bench) says(member byte, a *author, state uint8) {
 	b.step(input{via: testUUID('r', member).String(), message: &message{
-		Kind: kindOpinion, Node: a.head.Node.UUID, Round: b.rounds, State: state,
+		Kind: kindVote, Node: a.head.Node.UUID, Round: b.rounds, State: state,
 	}})
 }
 
 func (b *bench) asked() []string {
 	var members []string
 	for _, o := range b.take() {
-		if o.act == actSend && o.messages[0].Kind == kindAsk {
+		if o.action == actSend && o.messages[0].Kind == kindVoteRequest {
 			members = append(members, o.to)
 		}
 	}
@@ -134,7 +134,7 @@ func TestCore_silenceCallsForAProbe(t *testing.T) {
 	b.wantProbes("while one is under way", 0)
 	b.finds(a, false, "")
 	b.wantState("after trouble of our own", a, StateUp)
-	b.pass(ownTrouble)
+	b.pass(inconclusiveRetry)
 	b.wantProbes("after trouble of our own", 1)
 	b.now = b.now.Add(1)
 	b.hears(a)
@@ -149,11 +149,11 @@ func TestCore_aloneTheSecondRoundEvicts(t *testing.T) {
 	for _, others := range []int{0, 1} {
 		b, a := newBench(t, others), newAuthor(1)
 		b.hears(a)
-		b.accuses(a)
+		b.reportsFailure(a)
 		b.wantProbes("with evidence", 1)
 		b.finds(a, true, "")
 		b.wantState("after one round", a, StateSuspect)
-		b.pass(secondRound - 1)
+		b.pass(secondRoundDelay - 1)
 		b.wantProbes("too early", 0)
 		b.pass(1)
 		b.wantProbes("in time", 1)
@@ -167,7 +167,7 @@ func TestCore_aloneTheSecondRoundEvicts(t *testing.T) {
 func TestCore_whoIsThereAndDoesNotAnswerHasTenSeconds(t *testing.T) {
 	b, a := newBench(t, 0), newAuthor(1)
 	b.hears(a)
-	b.accuses(a)
+	b.reportsFailure(a)
 	b.probed()
 	start := b.now
 	var at []time.Duration
@@ -188,51 +188,51 @@ func TestCore_whoIsThereAndDoesNotAnswerHasTenSeconds(t *testing.T) {
 	}
 }
 
-func TestCore_evictsWithConsentOnly(t *testing.T) {
+func TestCore_evictsWithConfirmationOnly(t *testing.T) {
 	cases := []struct {
-		name     string
-		opinions []uint8 // of the two that are asked; what is missing is not answered
-		want     State
+		name  string
+		votes []uint8 // of the two that are asked; what is missing is not answered
+		want  State
 	}{
-		{"both agree", []uint8{sawNoLife, sawNoLife}, StateEvicted},
-		{"one agrees, one cannot tell", []uint8{sawNoLife, sawNothing}, StateEvicted},
-		{"one agrees, one is silent", []uint8{sawNoLife}, StateEvicted},
-		{"nobody can tell", []uint8{sawNothing, sawNothing}, StateSuspect},
+		{"both agree", []uint8{voteDead, voteDead}, StateEvicted},
+		{"one agrees, one cannot tell", []uint8{voteDead, voteAbstain}, StateEvicted},
+		{"one agrees, one is silent", []uint8{voteDead}, StateEvicted},
+		{"nobody can tell", []uint8{voteAbstain, voteAbstain}, StateSuspect},
 		{"nobody answers", nil, StateSuspect},
-		{"one saw life", []uint8{sawNoLife, sawLife}, StateSuspect},
+		{"one saw life", []uint8{voteDead, voteAlive}, StateSuspect},
 	}
 	for _, c := range cases {
 		b, a := newBench(t, 3), newAuthor(1)
 		b.hears(a)
-		b.accuses(a)
+		b.reportsFailure(a)
 		b.probed()
 		b.finds(a, true, "")
 		b.wantState(c.name, a, StateSuspect)
 		if asked := b.asked(); len(asked) > 0 {
 			t.Fatalf("%s: %q are asked after one round", c.name, asked)
 		}
-		b.pass(secondRound)
+		b.pass(secondRoundDelay)
 		b.wantProbes(c.name, 1)
 		b.finds(a, true, "")
 		asked := b.asked()
-		if len(asked) != consentOf {
-			t.Fatalf("%q are asked, want %d", asked, consentOf)
+		if len(asked) != maxVoters {
+			t.Fatalf("%q are asked, want %d", asked, maxVoters)
 		}
-		for i, state := range c.opinions {
+		for i, state := range c.votes {
 			b.says(byte(slices.IndexFunc(b.view.alive, func(m Member) bool { return m.ID.String() == asked[i] })+1), a, state)
 		}
-		b.says(9, a, sawNoLife) // A stranger.
-		if len(c.opinions) < consentOf {
+		b.says(9, a, voteDead) // A stranger.
+		if len(c.votes) < maxVoters {
 			b.wantState(c.name+", before the deadline", a, StateSuspect)
 		}
-		b.pass(consentWait)
+		b.pass(pollTimeout)
 		b.wantState(c.name, a, c.want)
 	}
 }
 
-func TestCore_gateKeepsTheBlindFromJudging_I6(t *testing.T) {
+func TestCore_evictionsAreBlockedWhileItsViewMayBeWrong_I6(t *testing.T) {
 	cases := map[string]func(b *bench){
-		"bus down":   func(b *bench) { b.view.bus = "no connection" },
+		"bus down":   func(b *bench) { b.view.busError = "no connection" },
 		"isolated":   func(b *bench) { b.view.alive = nil },
 		"overloaded": func(b *bench) { b.view.health = maxHealth },
 		"draining":   func(b *bench) { b.step(input{command: &command{}}) },
@@ -242,7 +242,7 @@ func TestCore_gateKeepsTheBlindFromJudging_I6(t *testing.T) {
 	for want, blind := range cases {
 		b, a := newBench(t, 2), newAuthor(1)
 		b.hears(a)
-		b.accuses(a)
+		b.reportsFailure(a)
 		b.probed()
 		b.pass(0)
 		blind(b)
@@ -255,9 +255,9 @@ func TestCore_gateKeepsTheBlindFromJudging_I6(t *testing.T) {
 			t.Errorf("degraded %q, want %s", got, want)
 		}
 		b.take()
-		b.step(input{via: testUUID('r', 1).String(), message: &message{Kind: kindAsk, Node: a.head.Node.UUID, Round: 7}})
-		if out := b.take(); len(out) != 1 || out[0].messages[0].State != sawNothing {
-			t.Errorf("%s: asked for consent it does %+v, want that it cannot tell", want, out)
+		b.step(input{via: testUUID('r', 1).String(), message: &message{Kind: kindVoteRequest, Node: a.head.Node.UUID, Round: 7}})
+		if out := b.take(); len(out) != 1 || out[0].messages[0].State != voteAbstain {
+			t.Errorf("%s: asked for a vote it does %+v, want that it cannot tell", want, out)
 		}
 	}
 }
@@ -276,25 +276,25 @@ func (b *bench) authors(n byte) []*author {
 func TestCore_leavesToOthersWhatItDoesNotHear(t *testing.T) {
 	b, a := newBench(t, 1), newAuthor(1)
 	via := testUUID('r', 1).String()
-	vouches := func() {
-		b.step(input{via: via, message: &message{Kind: kindState, Heads: []vouch{{Head: a.log.mark(a.head)}}}})
+	reportsSighting := func() {
+		b.step(input{via: via, message: &message{Kind: kindState, Heads: []sighting{{Head: a.log.stamp(a.head)}}}})
 	}
-	vouches()
-	b.accuses(a)
-	b.pass(vouchedFor)
-	b.wantProbes("vouched for", 0)
-	vouches()
-	b.pass(vouchedFor)
-	b.wantProbes("vouched for again", 0)
+	reportsSighting()
+	b.reportsFailure(a)
+	b.pass(lastSeenTTL)
+	b.wantProbes("seen by another", 0)
+	reportsSighting()
+	b.pass(lastSeenTTL)
+	b.wantProbes("seen by another again", 0)
 	b.pass(1)
 	b.wantProbes("not any more", 1)
 }
 
-func TestCore_newerRunAccusesTheOlder_A44(t *testing.T) {
+func TestCore_newerInstanceGetsTheOlderProbed_A44(t *testing.T) {
 	b, old, younger := newBench(t, 0), newAuthor(1), newAuthor(2)
 	younger.head.Node.Name = old.head.Node.Name
 	b.hears(old)
-	b.pass(recheckIn)
+	b.pass(minProbeInterval)
 	b.wantProbes("of one run", 0)
 	b.hears(younger)
 	b.pass(0)
@@ -310,14 +310,14 @@ func TestCore_refusesToWriteForOthers_A48(t *testing.T) {
 	for _, kind := range []kind{kindUpdate, kindLeave} {
 		b.step(input{message: &message{Kind: kind, Update: &a.deltas[0]}, subject: b.subjects.log(thief.head.Node.UUID.String())})
 	}
-	if len(b.find("bob")) > 0 || b.registry.state(b.runs[a.head.Node.UUID]) != StateUp || b.malformed != 2 {
+	if len(b.find("bob")) > 0 || b.registry.state(b.instances[a.head.Node.UUID]) != StateUp || b.malformed != 2 {
 		t.Errorf("another node wrote: %d bobs, %d refused", len(b.find("bob")), b.malformed)
 	}
 }
 
-func TestRoster_countsWhoIsGoneButNotWhoLeft(t *testing.T) {
-	var r roster
-	all := []Member{colleagueOf(1), colleagueOf(2), colleagueOf(3)}
+func TestRegistrarSet_countsWhoIsGoneButNotWhoLeft(t *testing.T) {
+	var r registrarSet
+	all := []Member{otherRegistrarOf(1), otherRegistrarOf(2), otherRegistrarOf(3)}
 	check := func(when string, known, alive int) {
 		t.Helper()
 		if k, a := r.count(); k != known || a != alive {
@@ -343,7 +343,7 @@ func TestRoster_countsWhoIsGoneButNotWhoLeft(t *testing.T) {
 	check("one leaves", 2, 2)
 	r.update(epoch, nil)
 	check("the other died", 2, 1)
-	r.update(epoch.Add(missedFor+1), nil)
+	r.update(epoch.Add(deadRegistrarTTL+1), nil)
 	check("long ago", 1, 1)
 }
 
@@ -356,46 +356,46 @@ func TestCore_evidenceAgainstAnActorHoldsUpNoAck(t *testing.T) {
 	writes := func(u update) (acked bool) {
 		b.take()
 		b.step(input{message: &message{Kind: kindUpdate, Update: &u}, subject: b.subjects.log(id.String()), reply: "ack"})
-		return slices.ContainsFunc(b.take(), func(o output) bool { return o.act == actPublish && o.to == "ack" })
+		return slices.ContainsFunc(b.take(), func(o output) bool { return o.action == actPublish && o.to == "ack" })
 	}
 	a.write(op{Actor: testUUID('a', 1), Name: "bob"})
 	if !writes(a.deltas[0]) {
 		t.Fatal("a registration is not acknowledged")
 	}
 	b.step(input{message: &message{Kind: kindEvidence, Node: id, Actor: testUUID('a', 1)}})
-	if !slices.ContainsFunc(b.take(), func(o output) bool { return o.act == actPublish && o.messages[0].Kind == kindPull }) {
+	if !slices.ContainsFunc(b.take(), func(o output) bool { return o.action == actPublish && o.messages[0].Kind == kindPull }) {
 		t.Error("with evidence against an actor, its node is not asked for a copy")
 	}
 	a.write(op{Actor: testUUID('a', 1), Gone: &Why{}})
 	a.write(op{Actor: testUUID('a', 2), Name: "eve"})
 	first, second := writes(a.deltas[1]), writes(a.deltas[2])
-	b.step(input{message: &message{Kind: kindUpdate, Update: &a.copies[1][0]}, subject: b.inbox + id.String(), reply: "ack"})
+	b.step(input{message: &message{Kind: kindUpdate, Update: &a.copies[1][0]}, subject: b.inboxPrefix + id.String(), reply: "ack"})
 	b.pass(pullEvery)
-	if b.hears(a); !first || !second || b.runs[id].isBehind() {
-		t.Errorf("acknowledged %t and %t, behind %t, want that the copy is whole", first, second, b.runs[id].isBehind())
+	if b.hears(a); !first || !second || b.instances[id].isBehind() {
+		t.Errorf("acknowledged %t and %t, behind %t, want that the copy is whole", first, second, b.instances[id].isBehind())
 	}
 }
 
-// A registrar that is asked for its opinion, and sees a run which does not answer,
-// does not agree that it is dead, unless the time that such a run has is over.
-func TestCore_whoSeesARunDoesNotAgree(t *testing.T) {
+// A registrar that is asked for its vote, and sees an instance which does not answer,
+// does not agree that it is dead, unless the time that such an instance has is over.
+func TestCore_whoSeesAnInstanceDoesNotAgree(t *testing.T) {
 	b, a := newBench(t, 2), newAuthor(1)
 	b.hears(a)
 	for _, leased := range []bool{false, true} {
 		b.take()
-		b.step(input{via: testUUID('r', 1).String(), message: &message{Kind: kindAsk, Node: a.head.Node.UUID, Round: 7, Has: leased}})
+		b.step(input{via: testUUID('r', 1).String(), message: &message{Kind: kindVoteRequest, Node: a.head.Node.UUID, Round: 7, Has: leased}})
 		probes := b.probed()
 		if len(probes) != 1 {
 			t.Fatalf("%d probes, want 1", len(probes))
 		}
-		b.step(input{verdict: &verdict{probe: probes[0], dead: true, there: "the membership"}})
-		want := uint8(sawLife)
+		b.step(input{probeResult: &probeResult{probe: probes[0], dead: true, seenBy: "the membership"}})
+		want := uint8(voteAlive)
 		if leased {
-			want = sawNoLife
+			want = voteDead
 		}
 		for _, o := range b.take() {
-			if o.act == actSend && o.messages[0].State != want {
-				t.Errorf("leased %t: opinion %d, want %d", leased, o.messages[0].State, want)
+			if o.action == actSend && o.messages[0].State != want {
+				t.Errorf("leased %t: vote %d, want %d", leased, o.messages[0].State, want)
 			}
 		}
 	}
@@ -407,8 +407,8 @@ func TestCore_A48_inboxIsForSnapshots(t *testing.T) {
 	b, a := newBench(t, 0), newAuthor(1)
 	a.write(op{Actor: testUUID('a', 1), Name: "bob"})
 	snapshot := a.copies[1][0]
-	inbox := b.inbox + a.head.Node.UUID.String()
-	b.step(input{subject: b.inbox + testUUID('n', 9).String(), message: &message{Kind: kindUpdate, Update: &snapshot}}) // By somebody else.
+	inbox := b.inboxPrefix + a.head.Node.UUID.String()
+	b.step(input{subject: b.inboxPrefix + testUUID('n', 9).String(), message: &message{Kind: kindUpdate, Update: &snapshot}}) // By somebody else.
 	b.step(input{subject: inbox, message: &message{Kind: kindUpdate, Update: &snapshot}})
 	a.write(op{Actor: testUUID('a', 1), Gone: &Why{}})
 	b.step(input{subject: inbox, message: &message{Kind: kindUpdate, Update: &a.deltas[1]}})
@@ -418,9 +418,9 @@ func TestCore_A48_inboxIsForSnapshots(t *testing.T) {
 	}
 }
 
-// However many runs are due, each has its turn: those at the head of the list are
+// However many instances are due, each has its turn: those at the head of the list are
 // due again before all of it has been probed.
-func TestCore_everyRunHasItsTurn(t *testing.T) {
+func TestCore_everyInstanceHasItsTurn(t *testing.T) {
 	b := newBench(t, 0)
 	authors := make(map[identity.UUID]*author)
 	for i := range byte(2 * maxProbes) {
@@ -432,7 +432,7 @@ func TestCore_everyRunHasItsTurn(t *testing.T) {
 	b.pass(missedBeats * benchBeat)
 	seen := make(map[identity.UUID]bool)
 	for range 4 {
-		b.pass(ownTrouble)
+		b.pass(inconclusiveRetry)
 		for _, p := range b.probed() {
 			seen[p.node.UUID] = true
 			b.finds(authors[p.node.UUID], false, "")

@@ -1,101 +1,109 @@
-// Package discovery knows which actors exist and on which nodes they run.
+// Package discovery is the registry that knows which actors exist and on which nodes they run. Most
+// programs need only package cluster, which uses discovery for them. Use this package to embed a
+// registrar in your own program, or to list and watch what a registrar knows.
 //
-// Every node has a [Client]. It registers the node's actors and looks up others. A few [Registrar]
-// processes keep a copy of what all clients registered. Nodes are the truth about their actors,
-// registrars only remember: if all of them restart, the nodes tell them everything again.
+// Every node has a [Client], which registers the node's actors and looks up others. A few [Registrar]
+// processes keep replicas of what all clients have registered. Each node is the source of truth for
+// its own actors: if all registrars restart, the nodes send them everything again.
+//
+// # Terms
+//
+//   - An instance is one start of a node, from the start of its process to the end.
+//   - The log of an instance lists its registrations and deregistrations. A registrar's copy is a replica.
+//   - The head of a log is its length and hash. A heartbeat carries the head.
+//   - A probe asks an instance whether it is alive. An instance that fails a probe is suspect: lookups
+//     no longer return its actors. An instance that is declared dead is evicted.
+//   - A tombstone records that an instance was evicted or has left.
+//   - The incarnation is a counter that a live instance raises to refute its tombstone.
 //
 // # Rules
 //
-// A run is one start of a node, from its process's start to its end. Tests name the rule that they
-// check.
+// Comments and tests refer to these rules by number.
 //
-//  1. One writer. Each run has a log of its actors. Only the run itself writes to it, one operation
-//     per sequence number. Copies of a log differ only in how far they got.
-//  2. Merge. The longer of two copies is right. Operations that a copy has already are skipped, a
-//     gap is closed by a snapshot, and a snapshot never makes a copy shorter.
-//  3. Runs. A run is identified by its uuid, which is new for each process start. Runs of nodes
-//     with the same name never overwrite each other. When a newer run appears, the older ones are
+//  1. One writer. Only an instance itself writes to its log, one operation per sequence number.
+//     Replicas of a log therefore differ only in their length.
+//  2. Merge. The longer of two replicas is right. A replica skips operations that it already has. A
+//     snapshot closes a gap, and never makes a replica shorter.
+//  3. Instances. An instance is identified by its uuid, which is new for each start. Instances with
+//     the same node name never overwrite each other. When a newer one appears, the older ones are
 //     probed at once, and stay as long as they answer.
-//  4. Obits. A registrar that finds a run dead adds an obit to its copy. It never changes another's
-//     log. An obit is valid for the run's incarnation and those below. A live run that hears of its
-//     obit raises its incarnation, and its actors are back as they were.
-//  5. Graves. The obit stays when the copy is dropped, so an old copy elsewhere cannot bring
-//     the run back. A run that leaves gets an obit that nothing refutes. Obits are kept for
-//     15 minutes. Registrars do not tell others about runs that nobody has heard for 5, so no copy is
-//     older than that.
-//  6. Evidence. A registrar probes a run after three missed heartbeats, a report by a client that
-//     could not reach it, news from the broker that its connection ended, or a newer run of the
-//     same name. It asks the run itself, the brokers whether anybody subscribes for it, and the
-//     ring of all processes. If the run answers, all is well. If not, its actors are hidden at
-//     once. If one of the others still sees the run, it is probed again after 0.5, 1, 2 and then
-//     every 4 s, and evicted after 10 s of silence. If nobody sees it, the second round of probes
-//     evicts it.
-//  7. Hearing. A registrar that hears a run itself does not believe others that the run is dead: it
-//     probes the run, which may refute. A registrar that knows a run only through gossip leaves it
-//     to the registrars that hear it, unless none of them has for a minute.
-//  8. Order. If several live actors have the same name, the one that registered last comes first,
-//     by the clock of its node. Of equal times, the greater uuid comes first. Find, WaitFor
-//     and Query agree on that.
-//  9. Gossip is a hint. It carries the heads of logs: how long each is, and its hash. A registrar
-//     that misses something asks the node for a snapshot or, if it cannot reach the node, the
-//     registrar that sent the head.
-//  10. Denial. Only a registrar may say that there is no actor of a name, and only if nothing speaks
-//     for one. A registrar that has just started, or had no connection, calls all nodes. For two
-//     seconds, in which they find their way back, it tells who is there but not that somebody is
-//     missing. Nor does it deny anybody while it misses something that a run has registered, or an
-//     actor whose run is suspect. After a start, it misses the runs that it has saved and the other
-//     registrars, for up to 10 seconds. Such queries wait for a second at most, and then the answer
-//     is that it is in doubt.
-//  11. The gate. A registrar evicts nobody, hides nobody and confirms no death while its own view
-//     may be wrong: its connection is down or has just come back, it has just started, it is
-//     draining, it was stopped for a while, it sees less than half of the registrars that it
-//     knows, or its gossip is unhealthy. It goes on to answer, and its status says why it is
-//     degraded. Registrars that left or were replaced do not count.
-//  12. Mass failure. If more than three runs and more than 30 % of all would be evicted within 10
-//     s, nobody is: they stay suspect until enough of them answer, or an operator evicts them. A
-//     run that fell silent before a newer run of its name appeared was restarted and does not
+//  4. Tombstones. A registrar that finds an instance dead adds a tombstone, and never changes the
+//     log. The tombstone covers the instance's incarnation and all lower ones. A live instance that
+//     learns of its tombstone raises its incarnation, which restores its actors.
+//  5. Retention. A tombstone outlives the replica, so that an old replica elsewhere cannot revive
+//     the instance. An instance that leaves gets a tombstone that cannot be refuted. Tombstones are
+//     kept for 15 minutes. That is enough, because registrars stop gossiping an instance that none of
+//     them has heard for 5 minutes.
+//  6. Evidence. A registrar probes an instance after three missed heartbeats, when a client could
+//     not reach it, when the broker reports that its connection ended, or when a newer instance has
+//     its name. The probe goes to the instance itself, to the brokers, which know its subscriptions,
+//     and to the ring of all processes. If the instance does not answer, its actors are hidden at
+//     once. If a broker or the ring still sees it, it is probed again after 0.5, 1, 2 and then every
+//     4 s, and evicted after 10 s of silence. Otherwise the second round of probes evicts it.
+//  7. Direct contact. A registrar that hears an instance does not accept another's tombstone for it.
+//     It probes the instance, which may refute the tombstone. A registrar that knows an instance only
+//     by gossip leaves probing to the registrars that hear it, unless none has for a minute.
+//  8. Order. Of several live actors with the same name, the one that registered last comes first, by
+//     the clock of its node. If the times are equal, the greater uuid comes first. Find, WaitFor and
+//     Query all use this order.
+//  9. Gossip is a hint. It carries only the heads of logs. A registrar whose replica is behind asks
+//     the node for a snapshot or, if it cannot reach the node, the registrar that sent the head.
+//  10. Negative answers. Only a registrar may say that no actor has a name, and only if it has no
+//     sign of one. A registrar that has just started or reconnected asks all nodes for a heartbeat.
+//     For two seconds, while nodes reconnect, it returns the actors that it knows but gives no
+//     negative answer. It also gives none while a replica is behind, or for a name with an actor on a
+//     suspect instance. After a start, it waits up to 10 seconds for the instances in its saved state
+//     and for the other registrars. Such a query is postponed for at most a second, and then gets the
+//     answer that the registrar is in doubt.
+//  11. Blocked evictions. A registrar does not suspect or evict an instance, or confirm a death, while
+//     its own view may be wrong: its connection is down or has just come back, it has just started, it
+//     is draining, its process was paused, it sees less than half of the registrars that it knows, or
+//     its gossip is unhealthy. It still answers queries, and its status says why it is degraded.
+//     Registrars that left or were replaced do not count as known.
+//  12. Mass failure. If more than three instances, and more than 30 % of all, would be evicted within
+//     10 s, none is. They stay suspect until enough of them answer, or an operator evicts them. An
+//     instance that fell silent before a newer one with its name appeared was restarted, and does not
 //     count.
-//  13. Consent. A run is evicted after two rounds of probes, 600 ms apart, so that a connection
-//     that was reset has time to return. With three or more registrars, two others then probe the
-//     run for up to 500 ms. One must agree that it is dead, and none may see it alive. With two
-//     registrars each decides alone, as neither could tell which of them is cut off.
-//  14. First-hand news needs no probe. A run that says that it leaves is gone at once, and so is an
-//     actor that its own node denies.
-//  15. Silence. That a run does not answer a client proves nothing: its machine may be busy or far
-//     away. The client takes another actor of that name. If there is none, it goes on asking for 3
-//     seconds, or up to 10 if answers have been slow. Then the lookup ends in doubt, with
-//     ErrUnreachable and not with ErrNotFound.
-//  16. Poor networks. Where packets get lost, a live run loses its connection and needs seconds to
-//     get a new one. That looks like a crash, but late heartbeats come first. If a run, or more than
-//     30 % of all runs, had a heartbeat delayed by over 500 ms within the last minute, the run is
-//     evicted only after 20 s of silence. It is still hidden at once. A run that was restarted gets
-//     no such time.
+//  13. Confirmation. An eviction takes two rounds of probes, 600 ms apart, so that a connection that
+//     was reset has time to return. With three or more registrars, two others then probe the instance
+//     for up to 500 ms and vote. At least one must find it dead, and none may find it alive. With two
+//     registrars, each decides alone, because neither could tell which of them is cut off.
+//  14. First-hand reports need no probe. An instance that announces its shutdown is gone at once, and
+//     so is an actor that its own node says it does not have.
+//  15. Silence. An instance that does not answer a client may only be busy or far away. The client
+//     takes another actor with that name. If there is none, it keeps asking for 3 seconds, or up to 10
+//     if answers have been slow. The lookup then fails with ErrUnreachable, not ErrNotFound.
+//  16. Poor networks. Where packets get lost, a live instance loses its connection and needs seconds
+//     to reconnect. That looks like a crash, except that late heartbeats precede it. If an instance,
+//     or more than 30 % of all, had a heartbeat delayed by over 500 ms within the last minute, the
+//     instance is evicted only after 20 s of silence. Its actors are still hidden at once. An instance
+//     that was restarted gets no such grace period.
 //
-// # Two rings
+// # Two gossip groups
 //
-// Registrars gossip heads and obits among themselves, in a small ring (registrar_gossip.go). A
-// second [Ring] has all processes of the cluster as members, nodes included. It carries nothing but
-// who is there: a third way, beside NATS and the broker's word, to see that a process is alive.
-// Nodes ask a registrar where it is ([FindRing]). Both rings look for lost members as long as they
-// live, since memberlist gives up after 30 seconds.
+// Registrars gossip heads and tombstones in a small group of their own (registrar_gossip.go). A second
+// group, the [Ring], has all processes of the cluster as members, nodes included. It carries only
+// membership, and is a third way to see that a process is alive, besides its messages over NATS and
+// the broker's reports. Nodes ask a registrar for its addresses ([FindRing]). Both groups keep looking
+// for lost members, because memberlist gives up after 30 seconds.
 //
-// # Who runs what
+// # Goroutines
 //
-// One goroutine of a registrar owns all of its state; everything else sends it messages. A client
-// has one goroutine each for its heartbeat, for what it publishes, and for keeping the names it
-// uses up to date. Close ends these goroutines and waits for them.
+// One goroutine of a registrar owns the registry, and all others send it messages. A client has three
+// goroutines: one sends heartbeats, one publishes its outbox, and one refreshes its cache. Close ends
+// these goroutines and waits for them.
 //
 // # Where to look
 //
 //	client*.go      a node's part: register, find, wait, watch
-//	core*.go        everything that a registrar decides, without I/O, clock or locks
-//	registrar*.go   what surrounds the core: the bus, gossip, probes, saved state
-//	ring*.go        memberlist, for both rings
-//	log.go          the log of one run
-//	line.go         questions to others, repeated until somebody answers
+//	core*.go        all decisions of a registrar, without I/O, clock or locks
+//	registrar*.go   the I/O around the core: the bus, gossip, probes, saved state
+//	ring*.go        memberlist, for both gossip groups
+//	log.go          the log of one instance
+//	requester.go    requests with retries
 //	wire.go, bus.go the messages and their subjects
 //
-// To add a kind of message, add it to the kinds in wire.go and to check there, then handle it: in
-// core_handle.go for registrars, in [Client] serve for nodes. The linter lists every switch that
-// must know it. Older releases ignore kinds and fields that they do not know, so the version stays.
+// To add a kind of message, add a constant to wire.go and validate its fields in message.check. Then
+// handle it in core_handle.go for registrars, or in Client.serve for nodes. The linter lists every
+// switch that lacks it. Older releases ignore unknown kinds and fields, so the version does not change.
 package discovery

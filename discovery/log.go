@@ -15,8 +15,8 @@ import (
 type Entry struct {
 	Actor      identity.ActorID `json:"actor"`
 	Endpoints  []string         `json:"endpoints"`
-	Seq        uint64           `json:"seq"`        // in the log of its node
-	Registered time.Time        `json:"registered"` // by the clock of its node
+	Seq        uint64           `json:"seq"`        // position in the log of the actor's node
+	Registered time.Time        `json:"registered"` // by the clock of the actor's node
 }
 
 // CompareAge sorts actors of one name in the order in which [Client.Find] tries them: the newest
@@ -33,15 +33,15 @@ type Why struct {
 	Canceller string `json:"canceller,omitempty" cbor:"2,keyasint,omitempty"`
 }
 
-// A head says how far the log of a run has come.
+// A head identifies an instance and summarizes its log. Two copies with the same Seq and Hash are equal.
 type head struct {
 	Node  identity.NodeID `cbor:"1,keyasint"`
-	Epoch uint64          `cbor:"2,keyasint"` // rises with each run of a name
-	Inc   uint64          `cbor:"3,keyasint"` // raised by the run to refute an obit
-	Seq   uint64          `cbor:"4,keyasint"` // of the last operation
-	Hash  uint64          `cbor:"5,keyasint"` // over the registered actors
+	Epoch uint64          `cbor:"2,keyasint"` // increases with each start of a node with this name
+	Inc   uint64          `cbor:"3,keyasint"` // incarnation, which the instance raises to refute a tombstone
+	Seq   uint64          `cbor:"4,keyasint"` // sequence number of the last operation
+	Hash  uint64          `cbor:"5,keyasint"` // hash of the registered actors
 
-	// Draining is set once the run takes no more work, and stays set. It is not part of the log.
+	// Draining is set once the instance takes no more work, and stays set. It is not part of the log.
 	Draining bool `cbor:"6,keyasint,omitempty"`
 }
 
@@ -55,8 +55,8 @@ type op struct {
 	Gone       *Why          `cbor:"6,keyasint,omitempty"`
 }
 
-// An update carries a head and what led to it: consecutive operations or, if Parts is not zero, one
-// part of a snapshot, sorted by sequence number.
+// An update carries a head and the operations that led to it, sorted by sequence number. If Parts is zero, they
+// are consecutive, and a heartbeat has none. Otherwise they are one part of a snapshot.
 type update struct {
 	Head  head `cbor:"1,keyasint"`
 	Ops   []op `cbor:"2,keyasint,omitempty"`
@@ -64,7 +64,7 @@ type update struct {
 	Parts int  `cbor:"4,keyasint,omitempty"`
 }
 
-// entry returns what o registers. The node is that of the log.
+// entry returns the entry that o registers in the log of node.
 func (o op) entry(node identity.NodeID) Entry {
 	return Entry{
 		Actor:      identity.ActorID{Name: o.Name, UUID: o.Actor, Node: node},
@@ -88,46 +88,46 @@ func (o op) size() int {
 	return n
 }
 
-// A nodeLog is the log of one run. It keeps the result of the operations, not the operations.
+// A nodeLog is the log of one instance. It keeps the result of the operations, not the operations.
 type nodeLog struct {
 	progress
 	entries map[identity.UUID]Entry
 }
 
-// progress says how far a log, or a copy of it, has come.
+// A progress is the position of a log or a replica.
 type progress struct {
-	seq  uint64 // of the last operation that was applied
-	hash uint64 // of all entries, whatever their order
+	seq  uint64 // sequence number of the last applied operation
+	hash uint64 // XOR of entryHash over all entries, so their order does not matter
 }
 
-// mark returns h with that progress.
-func (p progress) mark(h head) head {
+// stamp returns h with the sequence number and hash of p.
+func (p progress) stamp(h head) head {
 	h.Seq, h.Hash = p.seq, p.hash
 	return h
 }
 
-// snapshot returns the parts of a copy of l of about that size, at least one.
-func (l *nodeLog) snapshot(h head, size int) []update { return snapshot(l.mark(h), l.entries, size) }
+// snapshot returns l as a snapshot in parts of about size bytes. There is at least one part.
+func (l *nodeLog) snapshot(h head, size int) []update { return snapshot(l.stamp(h), l.entries, size) }
 
 func newNodeLog() nodeLog { return nodeLog{entries: make(map[identity.UUID]Entry)} }
 
-// put adds e in place of an entry with its uuid.
+// put adds e, replacing an entry with the same uuid.
 func (l *nodeLog) put(e Entry) {
 	l.drop(e.Actor.UUID)
 	l.entries[e.Actor.UUID] = e
-	l.hash ^= mix(e.Actor.UUID, e.Seq)
+	l.hash ^= entryHash(e.Actor.UUID, e.Seq)
 }
 
 // drop removes an entry, if there is one.
 func (l *nodeLog) drop(actor identity.UUID) {
 	if e, ok := l.entries[actor]; ok {
 		delete(l.entries, actor)
-		l.hash ^= mix(e.Actor.UUID, e.Seq)
+		l.hash ^= entryHash(e.Actor.UUID, e.Seq)
 	}
 }
 
-// mix hashes what distinguishes versions of an entry.
-func mix(actor identity.UUID, seq uint64) uint64 {
+// entryHash hashes an entry. The sequence number distinguishes registrations of the same actor.
+func entryHash(actor identity.UUID, seq uint64) uint64 {
 	var b [24]byte
 	copy(b[:], actor[:])
 	binary.BigEndian.PutUint64(b[16:], seq)
@@ -139,17 +139,17 @@ func mix(actor identity.UUID, seq uint64) uint64 {
 // partSize is about how many bytes one part of a snapshot has.
 const partSize = 256 << 10
 
-// fitting returns size, or less if the bus takes only smaller messages. It leaves room for what a
-// message has besides its content.
-func fitting(size int, bus Bus) int {
+// payloadLimit returns size, or half of the bus's maximum payload if that is less. The other half is room for the
+// rest of the message.
+func payloadLimit(size int, bus Bus) int {
 	if b, ok := bus.(interface{ MaxPayload() int }); ok {
 		size = min(size, b.MaxPayload()/2)
 	}
 	return size
 }
 
-// snapshot returns the parts of a copy of the log with that head and those entries, at least one. Each
-// part has about that size.
+// snapshot splits entries into the parts of a snapshot with head h. Each part has about size bytes, and there is
+// at least one.
 func snapshot[E interface{ op() op }](h head, entries map[identity.UUID]E, size int) []update {
 	ops := make([]op, 0, len(entries))
 	for _, e := range entries {

@@ -15,7 +15,7 @@ import (
 
 // TestClient_overNATS holds the core promises over the real fabric, in real time.
 func TestClient_overNATS(t *testing.T) {
-	ctx, stop := context.WithTimeout(t.Context(), spareFor+20*time.Second)
+	ctx, stop := context.WithTimeout(t.Context(), gracePeriod+20*time.Second)
 	defer stop()
 	server, err := broker.Start(ctx, broker.Config{})
 	if err != nil {
@@ -94,7 +94,7 @@ func TestClient_overNATS(t *testing.T) {
 func TestRegistrar_killOverNATS_A20(t *testing.T) {
 	for _, registrars := range []int{1, 3} {
 		t.Run(fmt.Sprint(registrars), func(t *testing.T) {
-			ctx, stop := context.WithTimeout(t.Context(), spareFor+30*time.Second)
+			ctx, stop := context.WithTimeout(t.Context(), gracePeriod+30*time.Second)
 			defer stop()
 			server, err := broker.Start(ctx, broker.Config{})
 			if err != nil {
@@ -132,7 +132,7 @@ func TestRegistrar_killOverNATS_A20(t *testing.T) {
 			if fail := c.Register(ctx, identity.ActorID{Name: "bob", UUID: identity.New(), Node: id}, nil); fail != nil {
 				t.Fatal(fail)
 			}
-			for _, r := range rs { // Until all judge, and know each other.
+			for _, r := range rs { // Until all may evict, and know each other.
 				for s := r.Status(); s.Known < registrars || s.Degraded != "" || s.Nodes < 1; s = r.Status() {
 					if ctx.Err() != nil {
 						t.Fatalf("not ready: %+v", s)

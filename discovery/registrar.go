@@ -14,11 +14,15 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// Bounds of a registrar.
+// Limits of a registrar.
 const (
-	maxInputs = 4096                   // messages that wait for its loop; more are dropped, and later heads show what is missing
-	maxProbes = 64                     // probes at a time; others wait for the next round
-	pullEvery = 500 * time.Millisecond // between two requests for a snapshot of one run
+	// maxInputs limits the messages that wait for the loop. Further ones are dropped, and later heads reveal what
+	// is missing.
+	maxInputs = 4096
+	// maxProbes limits concurrent probes. Further ones wait for a later tick.
+	maxProbes = 64
+	// pullEvery is the shortest time between two requests for a snapshot of one instance.
+	pullEvery = 500 * time.Millisecond
 )
 
 // A RegistrarConfig configures a [Registrar]. Only Bus is required.
@@ -35,8 +39,8 @@ type RegistrarConfig struct {
 	// Heartbeat is the interval of the nodes' heartbeats. It must be the same for the whole
 	// cluster. If zero, it is 500 milliseconds. A node that misses three is probed.
 	Heartbeat time.Duration
-	// Oracle reports whether anybody subscribes to a subject. That is evidence that a node lives
-	// which does not answer. If nil, only the node's own answer counts.
+	// Oracle reports whether a subject has a subscriber, which is evidence that a silent node is still alive. If
+	// nil, only the node's own answer counts.
 	Oracle Oracle
 	// Disconnects calls notify with the name of each connection that the broker saw end, until stop
 	// is called. The name of a node's connection is "tandem:" and its uuid; such a node is probed
@@ -50,11 +54,11 @@ type RegistrarConfig struct {
 	// State keeps the addresses of other registrars, and which nodes are dead, over restarts. If
 	// nil, nothing is kept: a seed leads to the other registrars, which know the dead nodes.
 	State Store
-	// Split returns why messages do not pass between this registrar's broker and those of others, or
-	// nothing. Then the registrar is degraded. If nil, they always pass.
+	// Split returns why messages do not pass between this registrar's broker and the other brokers, or "" if they
+	// do. A split makes the registrar degraded. If nil, messages are assumed to pass.
 	Split func() string
-	// Fresh says that the broker was started just now, so no node can use it yet. The registrar
-	// then denies unknown actors from the start.
+	// Fresh says that the broker has just been started, so that no node can be using it yet. The registrar then
+	// skips its warm-up, and reports unknown actors as not found from the start.
 	Fresh bool
 	// Logger gets all changes of the registry. If nil, nothing is logged.
 	Logger *slog.Logger
@@ -62,8 +66,8 @@ type RegistrarConfig struct {
 
 // An Oracle knows the subscriptions of all connections to the brokers.
 type Oracle interface {
-	// Holds reports whether any connection subscribes to subject. If not all servers have answered,
-	// known is false, and holds may be false though somebody subscribes.
+	// Holds reports whether any connection subscribes to subject. If some servers have not answered, known is
+	// false, and holds may be false even though there is a subscriber.
 	Holds(ctx context.Context, subject string) (holds, known bool)
 }
 
@@ -94,61 +98,59 @@ func checkHeartbeat(d time.Duration) error {
 	return nil
 }
 
-// A Registrar keeps a copy of what all nodes registered, answers questions, and evicts dead nodes.
-// All methods may be called at the same time.
+// A Registrar keeps a copy of what all nodes have registered, answers lookups, and evicts dead nodes. It is safe
+// for concurrent use.
 //
-// One goroutine owns the core. All others send it inputs and questions. It carries out what the
-// core returns.
+// A single goroutine, the loop, owns the registry. Other goroutines send it inputs and functions to run.
 type Registrar struct {
-	cfg      RegistrarConfig
-	id       identity.UUID // of this start
-	subjects subjects
-	line     line
-	started  time.Time
+	cfg       RegistrarConfig
+	id        identity.UUID // new for each start
+	subjects  subjects
+	requester requester
+	started   time.Time
 
-	core    *core // of the loop
-	inputs  chan input
-	answers chan input  // verdicts and commands; unbuffered: their senders wait for the loop or its end
-	asks    chan func() // unbuffered, likewise
-	history history
-	gossip  *gossip // nil: alone
+	core      *core       // owned by the loop
+	inputs    chan input  // messages; dropped when the channel is full
+	submitted chan input  // probe results and commands; unbuffered, so none is dropped
+	calls     chan func() // functions to run on the loop; unbuffered
+	history   history
+	gossip    *gossip // nil if gossip is not configured
 
 	dropped, malformed atomic.Uint64
-	met                atomic.Bool // there was a message in a version that this release does not read
-	advisories         string      // see Status
-	saved              string      // the state as it was last saved; used by keep, then by Close
-	stateErr           atomic.Pointer[string]
+	sawIncompatible    atomic.Bool            // a message in an unreadable version has been logged
+	advisories         string                 // see Status.Advisories
+	saved              string                 // the state as last saved; used by saveLoop, then by Close
+	stateErr           atomic.Pointer[string] // why the last save failed, or nil
 	unsubscribe        []func()
-	leaveQueries       func()          // one of unsubscribe; may be called twice
-	done               context.Context // Of the loop and its probes; Close ends it.
+	leaveQueries       func()          // also in unsubscribe; may be called twice
+	done               context.Context // canceled by Close; ends the loop and probes
 	stop               context.CancelCauseFunc
 	wg                 sync.WaitGroup
 	closeOnce          sync.Once
 	closeErr           error
 }
 
-// NewRegistrar starts a registrar. ctx only limits the start. It looks for other registrars in the
-// background.
+// NewRegistrar starts a registrar, which looks for other registrars in the background. ctx limits only the start.
 func NewRegistrar(ctx context.Context, cfg RegistrarConfig) (*Registrar, error) {
 	cfg, s, err := cfg.withDefaults()
 	if err != nil {
 		return nil, fmt.Errorf("start registrar: %w", err)
 	}
 	r := &Registrar{
-		cfg:      cfg,
-		id:       identity.New(),
-		subjects: s,
-		line:     line{Bus: cfg.Bus, subjects: s},
-		started:  time.Now().UTC(),
-		inputs:   make(chan input, maxInputs),
-		answers:  make(chan input),
-		asks:     make(chan func()),
+		cfg:       cfg,
+		id:        identity.New(),
+		subjects:  s,
+		requester: requester{Bus: cfg.Bus, subjects: s},
+		started:   time.Now().UTC(),
+		inputs:    make(chan input, maxInputs),
+		submitted: make(chan input),
+		calls:     make(chan func()),
 	}
 	r.core = newCore(time.Now(), r.id, cfg.Name, s, cfg.Heartbeat)
 	if cfg.Fresh {
-		r.core.warm = time.Time{}
+		r.core.warmAt = time.Time{}
 	}
-	peers, err := r.recall()
+	peers, err := r.loadState()
 	if err != nil {
 		return nil, fmt.Errorf("start registrar %q: %w", cfg.Name, err)
 	}
@@ -159,11 +161,13 @@ func NewRegistrar(ctx context.Context, cfg RegistrarConfig) (*Registrar, error) 
 	}
 	r.wg.Go(r.loop)
 	if cfg.State != nil {
-		r.wg.Go(r.keep)
+		r.wg.Go(r.saveLoop)
 	}
 	return r, nil
 }
 
+// start joins the gossip and subscribes to the registrar's subjects. peers are the saved addresses of other
+// registrars.
 func (r *Registrar) start(ctx context.Context, peers []string) (err error) {
 	if r.cfg.Gossip != nil {
 		if r.gossip, err = newGossip(r.done, *r.cfg.Gossip, peers, r); err != nil {
@@ -187,17 +191,17 @@ func (r *Registrar) start(ctx context.Context, peers []string) (err error) {
 	}
 	r.leaveQueries = sync.OnceFunc(unsubscribe)
 	r.unsubscribe = append(r.unsubscribe, r.leaveQueries)
-	r.hearDisconnects()
+	r.watchDisconnects()
 	if err := r.serveRing(); err != nil {
 		return err
 	}
 	return r.cfg.Bus.Flush(ctx)
 }
 
-// receive takes a message from the bus.
+// receive decodes a message from the bus and queues it for the loop.
 func (r *Registrar) receive(subject, reply string, data []byte) {
 	if len(data) == 0 {
-		return // It says that nobody subscribed for a message that wanted an answer.
+		return // The bus reports that a message with a reply subject had no subscriber.
 	}
 	m, err := decode(data)
 	if err != nil {
@@ -207,14 +211,14 @@ func (r *Registrar) receive(subject, reply string, data []byte) {
 	r.enqueue(input{message: m, subject: subject, reply: reply})
 }
 
-// refuse counts a message that cannot be read. If it is in another version, its sender is told.
+// refuse counts a message that cannot be decoded. If its version is the problem, refuse tells the sender.
 func (r *Registrar) refuse(reply string, err error) {
 	r.malformed.Add(1)
-	answer := foreign(err)
+	answer := incompatibleReply(err)
 	if answer == nil {
 		return
 	}
-	if !r.met.Swap(true) { // Only the first one is logged.
+	if !r.sawIncompatible.Swap(true) { // Only the first one is logged.
 		r.cfg.Logger.Warn("message of another release refused", slog.String("error", err.Error()))
 	}
 	if reply != "" {
@@ -222,6 +226,7 @@ func (r *Registrar) refuse(reply string, err error) {
 	}
 }
 
+// enqueue queues an input for the loop without blocking. If the queue is full, it drops and counts the input.
 func (r *Registrar) enqueue(in input) {
 	select {
 	case r.inputs <- in:
@@ -230,31 +235,32 @@ func (r *Registrar) enqueue(in input) {
 	}
 }
 
+// loop is the goroutine that owns the core. It runs until the registrar is closed.
 func (r *Registrar) loop() {
 	ticker := time.NewTicker(r.cfg.Heartbeat / 5)
 	defer ticker.Stop()
-	r.step(input{tick: r.look()})
+	r.step(input{tick: r.tickInfo()})
 	for {
 		select {
 		case in := <-r.inputs:
 			r.step(in)
-		case in := <-r.answers:
+		case in := <-r.submitted:
 			r.step(in)
-		case ask := <-r.asks:
-			ask()
+		case call := <-r.calls:
+			call()
 		case <-ticker.C:
-			r.step(input{tick: r.look()})
+			r.step(input{tick: r.tickInfo()})
 		case <-r.done.Done():
 			return
 		}
 	}
 }
 
-// look returns what the core must know about its surroundings.
-func (r *Registrar) look() *surroundings {
-	s := &surroundings{room: fitting(maxAnswer, r.cfg.Bus)}
+// tickInfo collects the state of the bus and the gossip for a tick of the core.
+func (r *Registrar) tickInfo() *tickInfo {
+	s := &tickInfo{answerLimit: payloadLimit(maxAnswer, r.cfg.Bus)}
 	if err := r.cfg.Bus.Err(); err != nil {
-		s.bus = err.Error()
+		s.busError = err.Error()
 	}
 	if r.gossip == nil {
 		return s
@@ -266,21 +272,21 @@ func (r *Registrar) look() *surroundings {
 			s.addr = m.Addr
 		}
 	}
-	s.health, s.alone = r.gossip.list.GetHealthScore(), len(s.alive) == 0 && len(r.gossip.sought) > 0
+	s.health, s.alone = r.gossip.list.GetHealthScore(), len(s.alive) == 0 && len(r.gossip.configured) > 0
 	return s
 }
 
-// step passes in to the core and carries out what it returns. Watchers are told first: when
-// somebody gets an answer, the list already contains the events that led to it.
+// step passes in to the core and performs the outputs. Events go first, so that watchers have them by the time a
+// node receives an answer that depends on them.
 func (r *Registrar) step(in input) {
 	out := r.core.Step(time.Now(), in)
 	for _, o := range out {
-		if o.act == actEvent {
-			r.tell(o.event)
+		if o.action == actEvent {
+			r.recordEvent(o.event)
 		}
 	}
 	for _, o := range out {
-		switch o.act {
+		switch o.action {
 		case actPublish:
 			r.publish(o)
 		case actSend:
@@ -293,28 +299,29 @@ func (r *Registrar) step(in input) {
 			}
 		case actProbe:
 			r.wg.Go(func() {
-				v := r.examine(r.done, o.probe)
-				r.answer(input{verdict: &v})
+				res := r.runProbe(r.done, o.probe)
+				r.submit(input{probeResult: &res})
 			})
-		case actEvent: // Told above.
+		case actEvent: // Handled above.
 		case actFinish:
 			o.command.finish(o.result, o.err)
 		}
 	}
 }
 
-// answer passes a verdict or a command to the loop. It returns false if the registrar is closed.
-func (r *Registrar) answer(in input) bool {
+// submit passes a probe result or a command to the loop, and blocks until the loop takes it. It returns false if
+// the registrar is closed.
+func (r *Registrar) submit(in input) bool {
 	select {
-	case r.answers <- in:
+	case r.submitted <- in:
 		return true
 	case <-r.done.Done():
 		return false
 	}
 }
 
-// tell passes an event to watchers and the log.
-func (r *Registrar) tell(e Event) {
+// recordEvent passes an event to watchers and the log.
+func (r *Registrar) recordEvent(e Event) {
 	e = r.history.add(e)
 	if !r.cfg.Logger.Enabled(r.done, slog.LevelInfo) {
 		return
@@ -332,8 +339,8 @@ func (r *Registrar) tell(e Event) {
 	r.cfg.Logger.Info("registry changed", append(attrs, slog.String("event", string(e.Type)))...)
 }
 
-// publish sends messages over the bus, unless the bus is known to be down and would block the loop.
-// What is not sent is repaired by the next heartbeat, or when the node asks again.
+// publish sends messages over the bus, unless the bus is down and would block the loop. A lost message does no
+// harm: the next heartbeat or the node's retry causes another.
 func (r *Registrar) publish(o output) {
 	if r.cfg.Bus.Err() != nil {
 		return
@@ -345,43 +352,44 @@ func (r *Registrar) publish(o output) {
 	}
 }
 
-// ask runs question on the loop. It does nothing once the registrar is closed.
-func (r *Registrar) ask(question func()) {
-	answered := make(chan struct{})
+// onLoop runs f on the loop, where it may use the core, and waits for it. It does nothing once the registrar is
+// closed.
+func (r *Registrar) onLoop(f func()) {
+	finished := make(chan struct{})
 	select {
-	case r.asks <- func() { question(); close(answered) }:
-		<-answered
+	case r.calls <- func() { f(); close(finished) }:
+		<-finished
 	case <-r.done.Done():
 	}
 }
 
-// List returns the actors that q selects, sorted by name, node and uuid. It returns none once the
-// registrar is closed. The actors of one node are those of one moment; other nodes may be listed a
-// moment later.
+// List returns the actors that q selects, sorted by name, node and uuid. It returns none once the registrar is
+// closed. The actors of each node are a consistent snapshot, but different nodes may be read at slightly
+// different times.
 func (r *Registrar) List(q Query) []Record {
 	records := []Record{}
-	var runs []identity.UUID
-	r.ask(func() {
+	var instances []identity.UUID
+	r.onLoop(func() {
 		if q.Name != "" {
-			records = append(records, r.core.ofName(q)...)
+			records = append(records, r.core.listByName(q)...)
 			return
 		}
-		runs = r.core.runsFor(q)
+		instances = r.core.instancesFor(q)
 	})
-	for len(runs) > 0 && r.done.Err() == nil {
+	for len(instances) > 0 && r.done.Err() == nil {
 		var some []Record
-		r.ask(func() { some, runs = r.core.listSome(q, runs) })
+		r.onLoop(func() { some, instances = r.core.listSome(q, instances) })
 		records = append(records, some...)
 	}
 	slices.SortFunc(records, func(a, b Record) int { return compareActors(a.Actor, b.Actor) })
 	return records
 }
 
-// Nodes returns all runs of nodes, sorted by name and uuid, including those that are suspect or
+// Nodes returns all instances of nodes, sorted by name and uuid, including those that are suspect or
 // were evicted lately.
 func (r *Registrar) Nodes() []NodeRecord {
 	records := []NodeRecord{}
-	r.ask(func() { records = r.core.nodes() })
+	r.onLoop(func() { records = r.core.nodes() })
 	slices.SortFunc(records, func(a, b NodeRecord) int { return compareNodes(a.Node, b.Node) })
 	return records
 }
@@ -390,23 +398,23 @@ func (r *Registrar) Nodes() []NodeRecord {
 // nothing, but may see an event for a change that the list contains already.
 func (r *Registrar) Watch() *Watcher { return r.history.watch() }
 
-// Ready returns nil if the registrar has heard all nodes that are connected. It needs 600
-// milliseconds for that after its start and after its bus was down. Nodes that are still looking for
-// a broker may come later, so it denies actors only after 2 seconds. It is not ready either while it drains, or while it is alone because the
-// other registrars use different keys.
+// Ready returns nil once the registrar has heard all connected nodes. That takes 600 milliseconds after its start
+// and after an outage of its bus. Nodes that are still looking for a broker may arrive later, so the registrar
+// reports actors as not found only after 2 seconds. Ready also returns an error while the registrar drains, and
+// while it is alone because the other registrars use different keys.
 func (r *Registrar) Ready() error {
 	if err := r.cfg.Bus.Err(); err != nil {
 		return fmt.Errorf("registrar is not ready: %w", err)
 	}
-	if r.gossip != nil && r.gossip.isStranger() && len(r.gossip.members()) < 2 {
+	if r.gossip != nil && r.gossip.hasKeyMismatch() && len(r.gossip.members()) < 2 {
 		return errors.New("registrar is not ready: the other registrars use other keys or none, so it would be a cluster of its own")
 	}
 	err := fault.ErrClosed
-	r.ask(func() {
+	r.onLoop(func() {
 		switch {
 		case r.core.draining:
 			err = errors.New("it is draining")
-		case time.Now().Before(r.core.warm):
+		case time.Now().Before(r.core.warmAt):
 			err = errors.New("it may not have heard all nodes yet")
 		default:
 			err = nil
@@ -427,10 +435,10 @@ func (r *Registrar) GossipAddr() string {
 	return r.gossip.addr()
 }
 
-// Close stops the registrar, tells the other registrars, and waits until everything has ended. That
-// takes a few seconds at most, if others do not answer. If ctx is done earlier, Close returns an
-// error and the rest ends by itself. If ctx is done already, others are not told. Nodes and other
-// registrars carry on. Close may be called twice.
+// Close stops the registrar, tells the other registrars, and waits for its goroutines. That takes a few seconds
+// at most, even if the others do not answer. If ctx is done earlier, Close returns an error and the shutdown
+// finishes in the background. If ctx is already done, the others are not told. Nodes and other registrars keep
+// running. Close may be called twice.
 func (r *Registrar) Close(ctx context.Context) error {
 	r.closeOnce.Do(func() {
 		for _, unsubscribe := range r.unsubscribe {
@@ -438,8 +446,9 @@ func (r *Registrar) Close(ctx context.Context) error {
 		}
 		r.stop(fault.ErrClosed)
 		r.wg.Wait()
-		if r.cfg.State != nil && (r.gossip != nil || r.cfg.Gossip == nil) { // Otherwise it never started, and knows nobody.
-			r.save(r.core.newestObits(savedObits), r.core.living())
+		// If the gossip failed to start, saving would erase the addresses of the other registrars.
+		if r.cfg.State != nil && (r.gossip != nil || r.cfg.Gossip == nil) {
+			r.save(r.core.newestTombstones(maxSavedTombstones), r.core.living())
 		}
 		if r.gossip != nil {
 			r.closeErr = r.gossip.leave(ctx)

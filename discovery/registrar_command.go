@@ -9,14 +9,14 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// ErrAlive means that a node which was to be evicted answers.
+// ErrAlive means that a node was not evicted because it answered a probe.
 var ErrAlive = errors.New("the node answers")
 
-// An EvictTarget says which run of a node to evict.
+// An EvictTarget says which instance of a node to evict.
 type EvictTarget struct {
 	Node   identity.UUID
-	Force  bool   // evict without asking the node, even if evictions are held up
-	By     string // who ordered it; if empty, the registrar
+	Force  bool   // evict without probing the node, even if evictions are suspended
+	By     string // who ordered the eviction; if empty, the registrar's name
 	Reason string // if empty, the result of the probe
 }
 
@@ -39,10 +39,10 @@ func (r *Registrar) Evict(ctx context.Context, t EvictTarget) (EvictResult, erro
 	return result, nil
 }
 
-// Drain prepares the registrar for its end. The registrar is not ready any more, leaves queries and
-// evictions to others, and tells other registrars that it leaves. It goes on to copy what nodes
-// register, and to list. Drain returns when no more queries arrive, or with an error when ctx is
-// done earlier. It may be called twice. Call Close next.
+// Drain prepares the registrar for shutdown. The registrar stops being ready, leaves queries and evictions to the
+// other registrars, and tells them that it is leaving. It still replicates registrations and serves lists. Drain
+// returns when no more queries arrive, or with an error if ctx is done first. It may be called twice. Call Close
+// next.
 func (r *Registrar) Drain(ctx context.Context) error {
 	r.leaveQueries()
 	_, err := r.command(ctx, command{})
@@ -63,7 +63,7 @@ func (r *Registrar) command(ctx context.Context, c command) (EvictResult, error)
 	}
 	finished := make(chan outcome, 1)
 	c.finish = func(result EvictResult, err error) { finished <- outcome{result, err} }
-	if !r.answer(input{command: &c}) {
+	if !r.submit(input{command: &c}) {
 		return EvictResult{}, fault.ErrClosed
 	}
 	select {

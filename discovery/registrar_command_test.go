@@ -175,7 +175,7 @@ func TestRegistrar_whoPausesIsNotEvictedIfTheFabricTellsNothing(t *testing.T) {
 	})
 }
 
-func TestRegistrar_threeNeedTheConsentOfASecond_I6(t *testing.T) {
+func TestRegistrar_threeNeedTheConfirmationOfASecond_I6(t *testing.T) {
 	inBubble(t, func(w *world) {
 		var net sim.Gossip
 		var rs []*testRegistrar
@@ -210,7 +210,7 @@ func TestRegistrar_threeNeedTheConsentOfASecond_I6(t *testing.T) {
 		}
 		m.kill()
 		wait(10 * time.Second)
-		rs[0].wantNames("where nobody may judge", "eve")
+		rs[0].wantNames("where no registrar may evict", "eve")
 		rs[1].wantNames("where two agree")
 		for _, other := range rs[1:] {
 			between(rs[0], other, net.Heal)
@@ -236,7 +236,7 @@ func TestRegistrar_whoDrainsCountsNoMore(t *testing.T) {
 	})
 }
 
-// A run may end, and be forgotten, while a probe asks it on behalf of an operator.
+// An instance may end, and be forgotten, while a probe asks it on behalf of an operator.
 func TestRegistrar_evictionOfOneWhoLeavesMeanwhileEnds(t *testing.T) {
 	b, a := newBench(t, 0), newAuthor(1)
 	b.hears(a)
@@ -247,7 +247,7 @@ func TestRegistrar_evictionOfOneWhoLeavesMeanwhileEnds(t *testing.T) {
 	b.step(input{subject: b.subjects.log(a.head.Node.UUID.String()), message: &message{Kind: kindLeave, Update: &update{Head: a.head}}})
 	b.finds(a, true, "")
 	for _, o := range b.take() {
-		if o.act == actFinish && o.command == cmd {
+		if o.action == actFinish && o.command == cmd {
 			got = append(got, o.err)
 		}
 	}

@@ -10,19 +10,21 @@ import (
 // An EventType says what happened.
 type EventType string
 
-// What happens to nodes and actors. To keep a list up to date, make a watcher, take the list, and
-// apply the events to it.
+// The types of events. To keep a list up to date, call [Registrar.Watch], then [Registrar.List], and apply the
+// events to the list.
 const (
-	EventNodeUp            EventType = "node_up"            // a run is seen for the first time
-	EventNodeSuspect       EventType = "node_suspect"       // it does not answer; its actors are hidden
-	EventNodeRestored      EventType = "node_restored"      // it was suspect or evicted and is not any more
-	EventNodeLeft          EventType = "node_left"          // it said that it ends
-	EventNodeEvicted       EventType = "node_evicted"       // it did not answer; its actors are evicted
-	EventActorRegistered   EventType = "actor_registered"   // also for each actor of a node that was evicted and is back
-	EventActorDeregistered EventType = "actor_deregistered" // it ended
-	EventActorCanceled     EventType = "actor_canceled"     // it ended because the Canceller asked
-	EventActorEvicted      EventType = "actor_evicted"      // its node was evicted
-	EventReset             EventType = "reset"              // the watcher missed events, or very many actors changed at once: list again
+	EventNodeUp            EventType = "node_up"            // an instance is seen for the first time
+	EventNodeSuspect       EventType = "node_suspect"       // the node does not answer; its actors are hidden
+	EventNodeRestored      EventType = "node_restored"      // a suspect or evicted node is up again
+	EventNodeLeft          EventType = "node_left"          // the node announced its shutdown
+	EventNodeEvicted       EventType = "node_evicted"       // the node was declared dead, with its actors
+	EventActorRegistered   EventType = "actor_registered"   // also sent for each actor of an evicted node that returns
+	EventActorDeregistered EventType = "actor_deregistered" // the actor ended
+	EventActorCanceled     EventType = "actor_canceled"     // the actor ended because the Canceller asked
+	EventActorEvicted      EventType = "actor_evicted"      // the actor's node was evicted
+
+	// EventReset means that the watcher missed events, or that very many actors changed at once. List again.
+	EventReset EventType = "reset"
 )
 
 // An Event is one change in what one registrar knows. Indexes rise by one. They start at one
@@ -36,27 +38,27 @@ type Event struct {
 	Reason    string            `json:"reason,omitempty"`
 	Canceller string            `json:"canceller,omitempty"`
 
-	whole   bool   // the event is about an actor, and all actors of its node changed at once
-	evicted uint64 // actors that this event stands for
+	bulk    bool   // this actor changed together with all others of its node
+	evicted uint64 // number of evicted actors that an EventReset stands for
 }
 
-// watcherBuffer is how many events a watcher may be behind.
+// watcherBuffer is how many unread events a watcher may have before it gets a reset.
 const watcherBuffer = 256
 
-// history numbers events and tells watchers.
+// A history numbers events and passes them to watchers. It does not store them.
 type history struct {
 	mu       sync.Mutex // guards all below
 	last     uint64     // index of the last event
-	evicted  uint64     // actors, so far
+	evicted  uint64     // number of actors evicted so far
 	watchers map[*Watcher]bool
 	closed   bool
 }
 
 // A Watcher receives the events that happen after it was made. Close it when you are done.
 type Watcher struct {
-	of      *history
-	ch      chan Event // with room for one more than watcherBuffer, for the reset
-	lagging bool       // guarded by of.mu
+	history *history
+	ch      chan Event // holds watcherBuffer events and one reset
+	lagging bool       // the last event sent was a reset for overflow; guarded by history.mu
 }
 
 // Events returns the channel of events, always the same. It holds 256 of them. A reader that is
@@ -66,15 +68,15 @@ func (w *Watcher) Events() <-chan Event { return w.ch }
 
 // Close ends the watch. It may be called twice.
 func (w *Watcher) Close() {
-	w.of.mu.Lock()
-	defer w.of.mu.Unlock()
-	w.of.remove(w)
+	w.history.mu.Lock()
+	defer w.history.mu.Unlock()
+	w.history.remove(w)
 }
 
 func (h *history) watch() *Watcher {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	w := &Watcher{of: h, ch: make(chan Event, watcherBuffer+1)}
+	w := &Watcher{history: h, ch: make(chan Event, watcherBuffer+1)}
 	if h.closed {
 		close(w.ch)
 		return w
@@ -86,6 +88,7 @@ func (h *history) watch() *Watcher {
 	return w
 }
 
+// remove closes w, unless it is closed already. h.mu must be held.
 func (h *history) remove(w *Watcher) {
 	if h.watchers[w] {
 		delete(h.watchers, w)
@@ -93,7 +96,7 @@ func (h *history) remove(w *Watcher) {
 	}
 }
 
-// add numbers e and passes it on.
+// add gives e the next index, passes it to all watchers, and returns it.
 func (h *history) add(e Event) Event {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -109,8 +112,9 @@ func (h *history) add(e Event) Event {
 	return e
 }
 
-// offer never waits: only add sends, under the lock, and it leaves room. The last event that a slow
-// reader gets is a reset. It gets new events once it has read that.
+// offer sends e to the watcher. If the buffer is full, it sends a reset instead, and drops further events until
+// the reader has emptied the channel. offer never blocks: it is the only sender, runs under the history's lock,
+// and keeps one place free for the reset.
 func (w *Watcher) offer(e Event) {
 	if w.lagging && len(w.ch) > 0 {
 		return

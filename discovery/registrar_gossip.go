@@ -15,54 +15,60 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Bounds of the gossip.
+// Limits and intervals of the gossip.
 const (
-	maxBroadcast  = 1200             // bytes that fit into a packet, whatever the realm and the key; no broadcast is larger
-	ballast       = 64 << 10         // see below
-	maxRoute      = 200              // bytes; with the longest name they fit into the 512 that memberlist allows
-	maxSends      = 256              // messages and snapshots that wait for one member; more are dropped and requested again
-	pushPullEvery = 10 * time.Second // exchange of whole states
-	lonelyRounds  = 3                // rounds of the search for others before it is logged that there are none
+	// maxBroadcast is the size of the largest broadcast. It fits into a packet with any realm and key.
+	maxBroadcast = 1200
+	// ballastSize is the size of a broadcast that fits into no packet, and so stays in the queue forever. It
+	// works around a bug in memberlist 0.7, whose queue restarts its numbering whenever it is empty, even in the
+	// middle of a round. Two broadcasts of equal length can then get the same number, and one is lost.
+	ballastSize = 64 << 10
+	// maxRoute limits the bytes of a route, so that it fits with the longest name into memberlist's 512 bytes of
+	// metadata.
+	maxRoute = 200
+	// maxSends limits the messages and snapshots queued for one member. Further ones are dropped, and the member
+	// requests them again.
+	maxSends = 256
+	// pushPullEvery is the interval of state exchanges.
+	pushPullEvery = 10 * time.Second
+	// aloneWarnRounds is the number of failed searches for other registrars after which a warning is logged.
+	aloneWarnRounds = 3
 )
 
-// The queue of memberlist 0.7 numbers broadcasts, and starts again whenever it is empty, even in
-// the middle of a round. Two broadcasts of equal length that then get the same number replace each
-// other, and one is lost. The ballast prevents that: it is a broadcast that fits into no packet, so
-// it stays for ever and the queue is never empty.
-
-// A gossip is a registrar's membership in the ring of registrars. It is the delegate of its
-// memberlist, which calls the Notify methods under its locks. So they never wait.
+// A gossip is a registrar's membership in the group of registrars. It is the delegate of its memberlist, which
+// calls the Notify methods with its locks held, so they must not block.
 type gossip struct {
-	ring
-	registrar *Registrar
-	meta      []byte                          // name and route
-	queue     memberlist.TransmitLimitedQueue // broadcasts for other members, at most two per run
-	sought    []string                        // configured addresses of others
-	unfound   atomic.Bool                     // the last search for others found nobody
+	group
+	registrar    *Registrar
+	meta         []byte                          // name and route
+	queue        memberlist.TransmitLimitedQueue // pending broadcasts, at most two per instance
+	configured   []string                        // the seeds from the configuration
+	searchFailed atomic.Bool                     // the last search found no other registrar
 
-	outbox   sync.Mutex              // guards all below
-	outboxes map[string][][]*message // by member; each has a goroutine that runs deliver
+	outboxMu sync.Mutex              // guards outboxes
+	outboxes map[string][][]*message // by member; each entry has a goroutine that runs deliver
 }
 
-// newGossip joins the ring. Its goroutines end with ctx. It also looks for others at peers.
+// newGossip joins the group of registrars. It looks for them at the configured seeds and at peers, the addresses
+// saved before a restart. Its goroutines end with ctx.
 func newGossip(ctx context.Context, cfg GossipConfig, peers []string, r *Registrar) (*gossip, error) {
-	g := &gossip{registrar: r, meta: []byte(r.cfg.Name + "\n" + cfg.Route), sought: cfg.Seeds, outboxes: make(map[string][][]*message)}
-	rounds := 0                                // in a row without success
-	g.seeds = func(context.Context) []string { // It is asked once in each round.
-		if rounds++; !g.missed.Swap(false) || g.alive.Load() > 1 {
+	g := &gossip{registrar: r, meta: []byte(r.cfg.Name + "\n" + cfg.Route), configured: cfg.Seeds, outboxes: make(map[string][][]*message)}
+	rounds := 0                                // consecutive searches that found no registrar
+	g.seeds = func(context.Context) []string { // The group calls this once per search.
+		if rounds++; !g.joinFailed.Swap(false) || g.alive.Load() > 1 {
 			rounds = 0
 		}
-		g.unfound.Store(rounds > 0)
-		if rounds == lonelyRounds && len(cfg.Seeds) > 0 {
+		g.searchFailed.Store(rounds > 0)
+		if rounds == aloneWarnRounds && len(cfg.Seeds) > 0 {
 			r.cfg.Logger.Warn("no other registrar of this realm answers at the configured addresses; this one is alone until one does",
 				slog.Any("join", cfg.Seeds), slog.String("realm", r.subjects.realm()))
 		}
 		return cfg.Seeds
 	}
-	g.recalled, g.lookup, g.keys = peers, cfg.lookup, cfg.Keys
+	g.savedAddrs, g.lookup, g.keys = peers, cfg.lookup, cfg.Keys
 	g.queue.NumNodes = func() int { return int(g.alive.Load()) }
 	g.queue.RetransmitMult = 4
-	g.queue.QueueBroadcast(broadcast{"ballast", make([]byte, ballast)})
+	g.queue.QueueBroadcast(broadcast{"ballast", make([]byte, ballastSize)})
 	if len(cfg.Route) > maxRoute || strings.Contains(cfg.Route, "\n") {
 		return nil, fmt.Errorf("gossip: route %q is not one line of at most %d bytes", cfg.Route, maxRoute)
 	}
@@ -84,7 +90,7 @@ func (g *gossip) registrars() []Member {
 	for _, p := range g.members() {
 		id, err := uuid.Parse(p.name)
 		if err != nil {
-			continue // Not one of ours.
+			continue // The member is not a Tandem process.
 		}
 		name, route, _ := strings.Cut(p.meta, "\n")
 		members = append(members, Member{Name: name, ID: id, Addr: p.addr, Route: route})
@@ -95,17 +101,17 @@ func (g *gossip) registrars() []Member {
 	return members
 }
 
-// lonely returns a warning if this registrar has never met any of the configured others: their
-// addresses or the realm may be wrong. Otherwise it returns nothing.
-func (g *gossip) lonely() string {
+// aloneWarning returns a warning if this registrar has never met any of the configured ones, which suggests wrong
+// addresses or a wrong realm. Otherwise it returns "".
+func (g *gossip) aloneWarning() string {
 	g.mu.Lock()
-	met := len(g.recalled) > 0 || len(g.peers) > 1
+	met := len(g.savedAddrs) > 0 || len(g.peers) > 1
 	g.mu.Unlock()
-	if met || len(g.sought) == 0 || !g.unfound.Load() {
+	if met || len(g.configured) == 0 || !g.searchFailed.Load() {
 		return ""
 	}
 	return fmt.Sprintf("alone: no other registrar of realm %s answers at %s, so this may be a cluster of its own",
-		g.registrar.subjects.realm(), strings.Join(g.sought, ", "))
+		g.registrar.subjects.realm(), strings.Join(g.configured, ", "))
 }
 
 // encode adds the sender to m and encodes it.
@@ -122,44 +128,46 @@ func (g *gossip) broadcast(name string, m *message) {
 	}
 }
 
-// send queues messages for one member, over a stream.
+// send queues messages for one member, to be sent over TCP. It never blocks: each member has its own queue and
+// goroutine, so a slow member delays no other.
 func (g *gossip) send(member string, messages ...*message) {
 	to, ok := g.peer(member)
-	if !ok || !to.there {
+	if !ok || !to.alive {
 		return
 	}
-	g.outbox.Lock()
-	defer g.outbox.Unlock()
-	waiting, isDelivered := g.outboxes[member]
+	g.outboxMu.Lock()
+	defer g.outboxMu.Unlock()
+	waiting, isRunning := g.outboxes[member]
 	if len(waiting) >= maxSends {
 		g.registrar.dropped.Add(1)
 		return
 	}
 	g.outboxes[member] = append(waiting, messages)
-	if !isDelivered {
+	if !isRunning {
 		g.wg.Go(func() { g.deliver(to) })
 	}
 }
 
-// deliver sends what waits for one member. If the member does not take a message, that and all
-// others that wait are dropped. Whoever needs them asks again.
+// deliver sends the queued messages of one member until none is left. If a send fails, deliver drops the whole
+// queue, and the member requests again what it needs.
 func (g *gossip) deliver(to peer) {
 	for messages := g.next(to.name); messages != nil; messages = g.next(to.name) {
 		for _, m := range messages {
 			if g.registrar.done.Err() != nil || g.list.SendReliable(to.node(), g.encode(m)) != nil {
-				g.outbox.Lock()
+				g.outboxMu.Lock()
 				delete(g.outboxes, to.name)
-				g.outbox.Unlock()
+				g.outboxMu.Unlock()
 				return
 			}
 		}
 	}
 }
 
-// next takes messages out of an outbox. It removes an empty outbox.
+// next removes and returns the first batch in a member's outbox. If there is none, it deletes the outbox and
+// returns nil, so that the next send starts a new goroutine.
 func (g *gossip) next(member string) []*message {
-	g.outbox.Lock()
-	defer g.outbox.Unlock()
+	g.outboxMu.Lock()
+	defer g.outboxMu.Unlock()
 	waiting := g.outboxes[member]
 	if len(waiting) == 0 {
 		delete(g.outboxes, member)
@@ -187,31 +195,32 @@ func (g *gossip) GetBroadcasts(overhead, limit int) [][]byte {
 	return g.queue.GetBroadcasts(overhead, limit)
 }
 
-// LocalState implements [memberlist.Delegate]. It may wait: no lock is held.
+// LocalState implements [memberlist.Delegate]. It may block, because memberlist holds no lock here.
 func (g *gossip) LocalState(bool) []byte {
 	m := &message{Kind: kindState}
-	g.registrar.ask(func() { m = g.registrar.core.state(time.Now()) })
+	g.registrar.onLoop(func() { m = g.registrar.core.state(time.Now()) })
 	return g.encode(m)
 }
 
 // MergeRemoteState implements [memberlist.Delegate].
 func (g *gossip) MergeRemoteState(data []byte, _ bool) { g.NotifyMsg(data) }
 
-// leave tells the other registrars that this one does not come back, unless ctx is done, and leaves
-// the ring. Memberlist does not tell others whether a member left or died.
+// leave announces the shutdown to the other registrars, unless ctx is done, and leaves the group. The
+// announcement is needed because memberlist does not report whether a member left or died.
 func (g *gossip) leave(ctx context.Context) error {
 	if ctx.Err() == nil {
-		g.sayBye()
+		g.sendBye()
 	}
-	return g.ring.leave(ctx)
+	return g.group.leave(ctx)
 }
 
-// sayBye tells all other members at the same time. ring.leave waits for that.
-func (g *gossip) sayBye() {
+// sendBye sends kindBye to all other members concurrently. group.leave waits for the sends.
+func (g *gossip) sendBye() {
 	bye := g.encode(&message{Kind: kindBye, Node: g.registrar.id})
 	for _, p := range g.members() {
 		if p.name != g.self {
-			g.wg.Go(func() { _ = g.list.SendReliable(p.node(), bye) }) // A member that does not hear it will think that this one died.
+			// A member that misses the message counts this registrar as dead.
+			g.wg.Go(func() { _ = g.list.SendReliable(p.node(), bye) })
 		}
 	}
 }

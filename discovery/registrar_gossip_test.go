@@ -65,7 +65,7 @@ func TestGossip_replicatesWithoutACommonBus(t *testing.T) {
 		for _, r := range rs {
 			r.wantNames("2s after Deregister", "eve")
 		}
-		wait(3 * vouchedFor)
+		wait(3 * lastSeenTTL)
 		for _, r := range rs {
 			r.wantNames("long after", "eve")
 		}
@@ -95,7 +95,7 @@ func TestGossip_partitionHealsWithoutGhosts(t *testing.T) {
 			w.Fatal(err)
 		}
 		wait(3 * time.Minute)
-		rs[1].wantNames("with nobody to vouch for the node")
+		rs[1].wantNames("when no registrar hears the node")
 
 		between(rs[0], rs[1], net.Heal)
 		wait(15 * time.Second)
@@ -119,9 +119,9 @@ func TestGossip_staleCopyDoesNotResurrect_A46(t *testing.T) {
 		n.register("bob")
 		wait(2 * time.Second)
 		between(rs[0], rs[1], net.Cut)
-		rs[1].bus.cut.Store(true) // It cannot judge, and keeps its copy.
+		rs[1].bus.cut.Store(true) // It cannot evict, and keeps its copy.
 		n.kill()
-		wait(2 * suspendFor)
+		wait(2 * replicaTTL)
 		rs[0].wantNames("long after the kill")
 		rs[1].wantNames("where nobody can know", "bob")
 		events := rs[0].Watch()
@@ -258,11 +258,11 @@ func TestGossip_loneRegistrarQueuesNothing(t *testing.T) {
 func TestGossip_everyBroadcastFitsAPacket(t *testing.T) {
 	long := strings.Repeat("n", identity.MaxName)
 	node := identity.NodeID{Name: long, UUID: identity.New()}
-	h := head{Node: node, Epoch: forever, Inc: forever, Seq: forever, Hash: forever}
-	ob := obit{Node: node, Inc: forever, Reason: clip(strings.Repeat("x", 2*maxWhy)), By: long, At: time.Now().UnixNano()}
+	h := head{Node: node, Epoch: finalIncarnation, Inc: finalIncarnation, Seq: finalIncarnation, Hash: finalIncarnation}
+	ts := tombstone{Node: node, Inc: finalIncarnation, Reason: clip(strings.Repeat("x", 2*maxWhy)), By: long, At: time.Now().UnixNano()}
 	for _, m := range []*message{
 		{Kind: kindUpdate, Update: &update{Head: h}},
-		{Kind: kindObit, Obits: []obit{ob}},
+		{Kind: kindTombstone, Tombstones: []tombstone{ts}},
 	} {
 		m.From = identity.New().String()
 		if got := len(m.encode()); got > maxBroadcast {
@@ -286,7 +286,7 @@ func TestGossip_longSnapshotsLoseNoPart(t *testing.T) {
 		}
 		var parts []*message
 		for i, u := range a.deltas {
-			parts = append(parts, &message{Kind: kindUpdate, Update: &update{a.log.mark(a.head), u.Ops, i, len(a.deltas)}})
+			parts = append(parts, &message{Kind: kindUpdate, Update: &update{a.log.stamp(a.head), u.Ops, i, len(a.deltas)}})
 		}
 		rs[0].gossip.send(rs[1].id.String(), parts...)
 		wait(2 * time.Second)

@@ -16,8 +16,8 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// A Store keeps some bytes that a process needs after a restart. Actors are not among them: nodes
-// are the truth about those.
+// A Store persists the few bytes that a process needs after a restart. Actors are not stored, because nodes
+// report them again.
 type Store interface {
 	// Load returns what was saved last, or nil if nothing was. If the data is damaged, it returns
 	// an error.
@@ -26,8 +26,8 @@ type Store interface {
 	Save(data []byte) error
 }
 
-// nextEpoch returns the epoch of a run that starts now. It is higher than those that earlier runs
-// saved in s, even if the clock was set back.
+// nextEpoch returns and saves the epoch of an instance that starts now. The epoch is the time in milliseconds
+// followed by 16 random bits. It is higher than the one saved in s, even if the clock was set back.
 func nextEpoch(now time.Time, s Store) (uint64, error) {
 	epoch := uint64(now.UnixMilli())<<16 | rand.Uint64N(1<<16)
 	if s == nil {
@@ -51,23 +51,24 @@ func nextEpoch(now time.Time, s Store) (uint64, error) {
 }
 
 const (
-	saveEvery  = 2 * time.Second // at most
-	savedObits = 4096            // the newest
-	savedRuns  = 4096
+	saveEvery          = 2 * time.Second // shortest time between two saves
+	maxSavedTombstones = 4096            // only the newest are saved
+	maxSavedInstances  = 4096
 )
 
-// kept is what a registrar remembers after a restart: where other registrars are, which runs are
-// dead, so that an old copy elsewhere does not bring them back (rule 5), and which are alive, so that
-// it denies nobody before they are back (rule 10).
-type kept struct {
-	Version uint8             `cbor:"0,keyasint"`
-	Peers   []string          `cbor:"1,keyasint,omitempty"`
-	Obits   []obit            `cbor:"2,keyasint,omitempty"`
-	Runs    []identity.NodeID `cbor:"3,keyasint,omitempty"`
+// A savedState is what a registrar remembers across a restart. Peers are the addresses of other registrars.
+// Tombstones keep an old replica elsewhere from reviving a dead instance (rule 5). Instances were alive, so the
+// registrar waits for them before it reports an actor as not found (rule 10).
+type savedState struct {
+	Version    uint8             `cbor:"0,keyasint"`
+	Peers      []string          `cbor:"1,keyasint,omitempty"`
+	Tombstones []tombstone       `cbor:"2,keyasint,omitempty"`
+	Instances  []identity.NodeID `cbor:"3,keyasint,omitempty"`
 }
 
-// recall loads what was kept, before anything runs. It returns the addresses of other registrars.
-func (r *Registrar) recall() (peers []string, err error) {
+// loadState loads the saved state into the core, and returns the addresses of other registrars. It must be called
+// before the loop starts.
+func (r *Registrar) loadState() (peers []string, err error) {
 	if r.cfg.State == nil {
 		return nil, nil
 	}
@@ -75,42 +76,42 @@ func (r *Registrar) recall() (peers []string, err error) {
 	if err != nil || data == nil {
 		return nil, err
 	}
-	var k kept
+	var k savedState
 	if err := decoder.Unmarshal(data, &k); err != nil {
 		return nil, fmt.Errorf("load state: %w", err)
 	}
 	if err := k.check(); err != nil {
 		return nil, fmt.Errorf("load state: %w", err)
 	}
-	for _, ob := range slices.Backward(k.Obits) {
-		if !r.core.isOutdated(r.started, ob) {
-			r.core.addObit(r.started, ob)
+	for _, ts := range slices.Backward(k.Tombstones) {
+		if !r.core.isExpired(r.started, ts) {
+			r.core.addTombstone(r.started, ts)
 		}
 	}
-	for _, node := range k.Runs {
-		r.core.miss(r.started, node)
+	for _, node := range k.Instances {
+		r.core.markBehind(r.started, node)
 	}
 	r.saved = string(data)
 	return k.Peers, nil
 }
 
-func (k *kept) check() error {
-	if !reads(k.Version) || len(k.Peers) > maxRemembered {
+func (k *savedState) check() error {
+	if !canRead(k.Version) || len(k.Peers) > maxRemembered {
 		return fmt.Errorf("version %d with %d peers", k.Version, len(k.Peers))
 	}
-	errs := []error{(&message{Obits: k.Obits}).checkLists()}
+	errs := []error{(&message{Tombstones: k.Tombstones}).checkLists()}
 	for _, addr := range k.Peers {
 		_, _, err := net.SplitHostPort(addr)
 		errs = append(errs, err)
 	}
-	for _, node := range k.Runs {
+	for _, node := range k.Instances {
 		errs = append(errs, checkID(node.Name, node.UUID))
 	}
 	return errors.Join(errs...)
 }
 
-// keep saves changes now and then, until the registrar is closed.
-func (r *Registrar) keep() {
+// saveLoop saves the state whenever it has changed or the last save has failed, until the registrar is closed.
+func (r *Registrar) saveLoop() {
 	ticker := time.NewTicker(saveEvery)
 	defer ticker.Stop()
 	var last *stateMark
@@ -118,14 +119,15 @@ func (r *Registrar) keep() {
 		select {
 		case <-ticker.C:
 			now := &stateMark{peers: r.peerAddresses()}
-			r.ask(func() { now.obitChanges, now.runs = r.core.obitChanges, r.core.living() })
+			r.onLoop(func() { now.tombstoneVersion, now.instances = r.core.tombstoneVersion, r.core.living() })
 			if now.equal(last) && r.stateErr.Load() == nil {
 				continue
 			}
-			var obits []obit
-			r.ask(func() { obits = r.core.newestObits(savedObits) })
+			var tombstones []tombstone
+			r.onLoop(func() { tombstones = r.core.newestTombstones(maxSavedTombstones) })
+			// After Close, onLoop does nothing, and the empty results must not be saved.
 			if last = now; r.done.Err() == nil {
-				r.save(obits, now.runs)
+				r.save(tombstones, now.instances)
 			}
 		case <-r.done.Done():
 			return
@@ -133,15 +135,16 @@ func (r *Registrar) keep() {
 	}
 }
 
-// A stateMark tells whether the state has changed, without the cost of encoding thousands of obits.
+// A stateMark is a cheap summary of the state. Comparing two shows a change without encoding thousands of
+// tombstones.
 type stateMark struct {
-	obitChanges uint64
-	runs        []identity.NodeID
-	peers       []string
+	tombstoneVersion uint64
+	instances        []identity.NodeID
+	peers            []string
 }
 
 func (m *stateMark) equal(o *stateMark) bool {
-	return o != nil && m.obitChanges == o.obitChanges && slices.Equal(m.runs, o.runs) && slices.Equal(m.peers, o.peers)
+	return o != nil && m.tombstoneVersion == o.tombstoneVersion && slices.Equal(m.instances, o.instances) && slices.Equal(m.peers, o.peers)
 }
 
 func (r *Registrar) peerAddresses() []string {
@@ -152,22 +155,22 @@ func (r *Registrar) peerAddresses() []string {
 }
 
 // save saves the state if it has changed. Only one save may run at a time.
-func (r *Registrar) save(obits []obit, runs []identity.NodeID) {
-	k := kept{Version: wireVersion, Obits: obits, Runs: runs, Peers: r.peerAddresses()}
+func (r *Registrar) save(tombstones []tombstone, instances []identity.NodeID) {
+	k := savedState{Version: wireVersion, Tombstones: tombstones, Instances: instances, Peers: r.peerAddresses()}
 	data := must(cbor.Marshal(k))
 	if string(data) == r.saved {
 		return
 	}
 	if err := r.cfg.State.Save(data); err != nil {
-		r.tellSaved(err)
+		r.recordSave(err)
 		return
 	}
 	r.saved = string(data)
-	r.tellSaved(nil)
+	r.recordSave(nil)
 }
 
-// tellSaved logs when the state cannot be saved, and when it can again.
-func (r *Registrar) tellSaved(err error) {
+// recordSave records the outcome of a save for Status. It logs only the first failure and the recovery.
+func (r *Registrar) recordSave(err error) {
 	was := r.stateErr.Load()
 	switch {
 	case err != nil:

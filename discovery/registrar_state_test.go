@@ -58,9 +58,9 @@ func TestJoin_failsWithItsState(t *testing.T) {
 	})
 }
 
-// A newcomer under the name of a run that still answers: both live. One that
+// A newcomer under the name of an instance that still answers: both live. One that
 // is dead is looked after at once.
-func TestClient_A14_newcomerUnderTheNameOfALiveRun(t *testing.T) {
+func TestClient_A14_newcomerUnderTheNameOfALiveInstance(t *testing.T) {
 	inBubble(t, func(w *world) {
 		r := w.fresh()
 		dir := new(stored)
@@ -93,7 +93,7 @@ func TestClient_A14_newcomerUnderTheNameOfALiveRun(t *testing.T) {
 	})
 }
 
-// Rule 5, A-46: a run that was dead before a registrar restarted stays dead, even if an old copy
+// Rule 5, A-46: an instance that was dead before a registrar restarted stays dead, even if an old copy
 // comes back elsewhere. The registrar also finds the others without a seed.
 func TestRegistrar_A46_A47_remembersOverARestart(t *testing.T) {
 	inBubble(t, func(w *world) {
@@ -112,8 +112,8 @@ func TestRegistrar_A46_A47_remembersOverARestart(t *testing.T) {
 		r := start(other.GossipAddr())
 		wait(2 * time.Second)
 		dead := aNode("dead")
-		ob := obit{Node: dead, Inc: 3, Reason: "gone", By: "r", At: time.Now().UnixNano()}
-		r.ask(func() { r.core.addObit(time.Now(), ob) })
+		ts := tombstone{Node: dead, Inc: 3, Reason: "gone", By: "r", At: time.Now().UnixNano()}
+		r.onLoop(func() { r.core.addTombstone(time.Now(), ts) })
 		if err := r.Close(w.Context()); err != nil {
 			w.Fatal(err)
 		}
@@ -122,9 +122,9 @@ func TestRegistrar_A46_A47_remembersOverARestart(t *testing.T) {
 		if s := again.Status(); len(s.Members) != 2 || s.StateError != "" {
 			w.Errorf("after the restart: members %v, state error %q, want two and none", s.Members, s.StateError)
 		}
-		again.ask(func() {
-			if got := again.core.obits[dead.UUID]; got != ob {
-				w.Errorf("after the restart: obit %+v, want %+v", got, ob)
+		again.onLoop(func() {
+			if got := again.core.tombstones[dead.UUID]; got != ts {
+				w.Errorf("after the restart: tombstone %+v, want %+v", got, ts)
 			}
 		})
 	})
@@ -135,7 +135,7 @@ func TestRegistrar_A46_A47_remembersOverARestart(t *testing.T) {
 func TestRegistrar_saysWhatBecomesOfItsState(t *testing.T) {
 	inBubble(t, func(w *world) {
 		full := errors.New("no space left")
-		bad := must(cbor.Marshal(kept{Version: wireVersion, Peers: []string{"nowhere"}}))
+		bad := must(cbor.Marshal(savedState{Version: wireVersion, Peers: []string{"nowhere"}}))
 		for name, s := range map[string]*stored{
 			"unreadable": {load: full}, "junk": {data: []byte("junk")}, "bad peer": {data: bad}, "empty": {data: []byte{}},
 		} {
@@ -152,7 +152,7 @@ func TestRegistrar_saysWhatBecomesOfItsState(t *testing.T) {
 		if got := r.Status().StateError; !strings.Contains(got, full.Error()) {
 			w.Errorf("state error %q, want %v", got, full)
 		}
-		r.ask(func() { store.err = nil })
+		r.onLoop(func() { store.err = nil })
 		wait(saveEvery + time.Millisecond)
 		if got := r.Status().StateError; got != "" {
 			w.Errorf("state error %q when it can be saved again", got)
@@ -171,7 +171,7 @@ func TestRegistrar_failedStartKeepsItsState(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = taken.Close() }()
-	before := must(cbor.Marshal(kept{Version: wireVersion, Peers: []string{"10.0.0.1:7946"}}))
+	before := must(cbor.Marshal(savedState{Version: wireVersion, Peers: []string{"10.0.0.1:7946"}}))
 	state := &stored{data: before}
 	bus := transport.NewMemory().Attach()
 	defer func() { _ = bus.Close() }()

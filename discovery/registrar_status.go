@@ -11,35 +11,41 @@ type Member struct {
 	Name string        `json:"name"`
 	ID   identity.UUID `json:"id"` // new for each start
 	Addr string        `json:"addr"`
-	// Route is its [GossipConfig].Route.
+	// Route is the registrar's [GossipConfig].Route.
 	Route string `json:"-"`
 }
 
 // A Status describes the state of a registrar.
 type Status struct {
-	Name      string        `json:"name"`
-	ID        identity.UUID `json:"id"` // fresh per start
-	Realm     string        `json:"realm"`
-	Started   time.Time     `json:"started"`
-	Members   []Member      `json:"members"`   // live registrars, itself included; none if gossip is not configured
-	Missing   []Member      `json:"-"`         // registrars that gossip has lost, and that did not say that they leave
-	Nodes     int           `json:"nodes"`     // that are up
-	Suspects  int           `json:"suspects"`  // nodes that do not answer
-	Evicted   int           `json:"evicted"`   // nodes evicted lately
-	Actors    int           `json:"actors"`    // that are up
-	Behind    int           `json:"behind"`    // nodes that registered something that this registrar does not have yet
-	Events    uint64        `json:"events"`    // index of the last one
-	Dropped   uint64        `json:"dropped"`   // messages that came too fast
-	Malformed uint64        `json:"malformed"` // messages that could not be read, or that their sender may not send
-	BusError  string        `json:"bus_error,omitempty"`
+	Name    string        `json:"name"`
+	ID      identity.UUID `json:"id"` // new for each start
+	Realm   string        `json:"realm"`
+	Started time.Time     `json:"started"`
+	// Members are the live registrars, including this one. It is empty if gossip is not configured.
+	Members   []Member `json:"members"`
+	Missing   []Member `json:"-"`         // registrars that vanished without announcing it
+	Nodes     int      `json:"nodes"`     // nodes that are up
+	Suspects  int      `json:"suspects"`  // nodes that do not answer
+	Evicted   int      `json:"evicted"`   // nodes evicted recently
+	Actors    int      `json:"actors"`    // actors that are up
+	Behind    int      `json:"behind"`    // nodes with registrations that this registrar lacks
+	Events    uint64   `json:"events"`    // index of the last event
+	Dropped   uint64   `json:"dropped"`   // messages dropped because a queue was full
+	Malformed uint64   `json:"malformed"` // messages that were unreadable or not permitted
+	BusError  string   `json:"bus_error,omitempty"`
 
-	Degraded    string `json:"degraded,omitempty"` // why answers may be out of date or incomplete, or why nobody is evicted; empty if all is well
-	Known       int    `json:"known"`              // registrars, including itself and dead ones, but not those that left
-	Advisories  string `json:"advisories"`         // whether the broker reports ended connections: "on", or why not
-	Draining    bool   `json:"draining"`
-	StateError  string `json:"state_error,omitempty"` // why the state is not saved
-	Evictions   uint64 `json:"-"`                     // of actors, since it started; for /metrics
-	HealthScore int    `json:"health_score"`          // of the gossip: 0 is good; from 3 on this registrar judges nobody
+	// Degraded says why answers may be stale or incomplete, or why evictions are suspended. It is empty if the
+	// registrar is healthy.
+	Degraded string `json:"degraded,omitempty"`
+	// Known counts the registrars, including this one and dead ones, but not those that left.
+	Known int `json:"known"`
+	// Advisories is "on" if the broker reports closed connections, and otherwise says why it does not.
+	Advisories string `json:"advisories"`
+	Draining   bool   `json:"draining"`
+	StateError string `json:"state_error,omitempty"` // why the state is not saved
+	Evictions  uint64 `json:"-"`                     // actors evicted since the start; for /metrics
+	// HealthScore is the health of the gossip, where 0 is best. From 3 on, the registrar suspends evictions.
+	HealthScore int `json:"health_score"`
 }
 
 // Status returns the state of the registrar.
@@ -55,17 +61,17 @@ func (r *Registrar) Status() Status {
 	if why := r.stateErr.Load(); why != nil {
 		s.StateError = *why
 	}
-	r.ask(func() {
+	r.onLoop(func() {
 		s.Events, s.Evictions = r.history.last, r.history.evicted
 		r.core.report(time.Now(), &s)
 	})
 	if s.Degraded == "" && r.gossip != nil {
-		s.Degraded = r.gossip.lonely()
+		s.Degraded = r.gossip.aloneWarning()
 	}
 	if s.Degraded == "" && r.cfg.Split != nil {
 		s.Degraded = r.cfg.Split()
 	}
-	if err := r.cfg.Bus.Err(); err != nil { // The core may not have looked yet.
+	if err := r.cfg.Bus.Err(); err != nil { // The core learns of an outage only at its next tick.
 		s.BusError = err.Error()
 		s.Degraded = "bus down: " + s.BusError
 	}

@@ -34,7 +34,7 @@ func TestRegistrar_killedNodeDisappears_A20(t *testing.T) {
 		if got := r.List(Query{All: true}); len(got) != 1 || got[0].State != StateEvicted {
 			w.Errorf("List of all = %+v, want bob, evicted", got)
 		}
-		wait(2 * suspendFor)
+		wait(2 * replicaTTL)
 		if got := r.Nodes(); len(got) > 0 {
 			w.Errorf("long after, Nodes = %+v, want none", got)
 		}
@@ -77,7 +77,7 @@ func TestRegistrar_slowNodeKeepsItsEntries_A45(t *testing.T) {
 	})
 }
 
-func TestRegistrar_evictsNobodyWhileItsBusFails(t *testing.T) {
+func TestRegistrar_evictsNoNodeWhileItsBusFails(t *testing.T) {
 	inBubble(t, func(w *world) {
 		r, n := w.registrar(nil), w.node("n")
 		n.register("bob")
@@ -117,7 +117,7 @@ func TestRegistrar_restartLearnsFromNodes_A47(t *testing.T) {
 	})
 }
 
-func TestRegistrar_restartedNodeReplacesItsLastRun_A44(t *testing.T) {
+func TestRegistrar_restartedNodeReplacesItsLastInstance_A44(t *testing.T) {
 	inBubble(t, func(w *world) {
 		r, n := w.registrar(nil), w.node("n")
 		n.register("bob")
@@ -175,7 +175,7 @@ func TestRegistrar_statusCounts(t *testing.T) {
 	})
 }
 
-func TestRegistrar_evictsNobodyOverASilentBus(t *testing.T) {
+func TestRegistrar_evictsNoNodeOverASilentBus(t *testing.T) {
 	inBubble(t, func(w *world) {
 		r, n := w.registrar(nil), w.node("n")
 		n.register("bob")
@@ -192,7 +192,7 @@ func TestRegistrar_evictsNobodyOverASilentBus(t *testing.T) {
 	})
 }
 
-func TestRegistrar_deniesNobodyBeforeItIsWarm(t *testing.T) {
+func TestRegistrar_deniesNoActorBeforeItIsWarm(t *testing.T) {
 	inBubble(t, func(w *world) {
 		old := w.registrar(nil)
 		n, m := w.node("n"), w.node("m")
@@ -208,7 +208,7 @@ func TestRegistrar_deniesNobodyBeforeItIsWarm(t *testing.T) {
 		m.wantFound("bob", bob)
 		start := time.Now()
 		m.wantNotFound("eve")
-		if d, most := time.Since(start), coldFor+returnFor+100*time.Millisecond; d > most {
+		if d, most := time.Since(start), warmUpTime+reconnectTime+100*time.Millisecond; d > most {
 			w.Errorf("the denial took %v, want %v at most", d, most)
 		}
 		if err := r.Ready(); err != nil {
@@ -301,7 +301,7 @@ func TestRegistrar_answersFitAMessage(t *testing.T) {
 		name := strings.Repeat("a", identity.MaxName)
 		n := w.node(name)
 		for range 5000 {
-			if _, _, err := n.admit(op{Actor: identity.New(), Name: name}); err != nil {
+			if _, _, err := n.addActor(op{Actor: identity.New(), Name: name}); err != nil {
 				w.Fatal(err)
 			}
 		}

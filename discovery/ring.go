@@ -15,76 +15,78 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Bounds of a ring.
+// Limits of a group.
 const (
-	dialTimeout  = 3 * time.Second
-	leaveTimeout = 2 * time.Second
-	lastCalls    = time.Second // in which a leaving member may still connect to others
-	maxPeers     = 64 << 10    // how many members are remembered; more are ignored
+	dialTimeout     = 3 * time.Second
+	leaveTimeout    = 2 * time.Second
+	leaveDialWindow = time.Second // how long a leaving member may still open connections
+	maxPeers        = 64 << 10    // members that are remembered; further ones are ignored
 )
 
-// A ring is this process's membership in one memberlist. Memberlist gives up on lost members after
-// 30 seconds. A ring looks for them as long as it lives (ring_rejoin.go).
+// A group is this process's membership in one memberlist. Both the gossip of the registrars and [Ring] embed one.
+// Memberlist gives up on lost members after 30 seconds, but a group keeps looking for them (ring_rejoin.go).
 //
-// It is the event delegate of its memberlist, which calls the Notify methods under its locks. So
-// they neither wait nor call memberlist.
-type ring struct {
-	list     *memberlist.Memberlist
-	self     string // the name of this member, new for each start
-	seeds    func(ctx context.Context) []string
-	lookup   func(ctx context.Context, host string) ([]string, error)
-	recalled []string                  // addresses of members of an earlier run; not changed
-	keys     func() [][]byte           // nil: nothing is encrypted
-	strange  atomic.Pointer[time.Time] // when another process last answered with other keys; nil: never
-	missed   atomic.Bool               // nobody answered at some address since this was last reset
-	keyring  *memberlist.Keyring
-	hangUp   context.CancelFunc // ends what connects to others
-	alive    atomic.Int32       // members, this one included
-	seen     atomic.Uint64      // a hash over their names, independent of the order
-	wg       sync.WaitGroup
-	leaving  sync.WaitGroup // the goroutine of leave, which waits for wg
+// A group is the event delegate of its memberlist, which calls the Notify methods with its locks held. They must
+// therefore neither block nor call memberlist.
+type group struct {
+	list *memberlist.Memberlist
+	self string // the name of this member, new for each start
+	// seeds returns the addresses to try in a search, besides the remembered ones.
+	seeds func(ctx context.Context) []string
+	// lookup resolves a host name. Tests replace it.
+	lookup        func(ctx context.Context, host string) ([]string, error)
+	savedAddrs    []string                  // addresses of members from before a restart; read-only
+	keys          func() [][]byte           // current encryption keys; nil if nothing is encrypted
+	keyMismatchAt atomic.Pointer[time.Time] // when a join last failed because of different keys, or nil
+	joinFailed    atomic.Bool               // an address did not resolve or answer since this was reset
+	keyring       *memberlist.Keyring
+	cancelDials   context.CancelFunc // aborts current and future dials
+	alive         atomic.Int32       // number of live members, including this one
+	memberHash    atomic.Uint64      // XOR of the hashes of their names
+	wg            sync.WaitGroup
+	leaving       sync.WaitGroup // the goroutine of leave, which waits for wg
 
-	mu         sync.Mutex      // guards all below
-	watchers   []*func(p peer) // called when a member comes or goes; they must not wait
-	peers      map[string]peer // by name, including those that are gone
-	rounds     int             // of the search for members, so far
-	remembered map[string]int  // addresses of members, and how often joining there has failed in a row
-	odd        string          // the last member that saw other members than this one,
-	odds       int             // and how many answers in a row differed
+	mu           sync.Mutex      // guards all below
+	watchers     []*func(p peer) // called when a member joins or leaves; must not block
+	peers        map[string]peer // by name, including those that are gone
+	rounds       int             // number of searches so far
+	remembered   map[string]int  // consecutive failed joins, by address of a current or former member
+	mismatchAddr string          // the last member whose memberHash differed from ours
+	mismatches   int             // consecutive ping answers with a different memberHash
 }
 
-// A peer is what a ring knows about another member.
+// A peer is what a group knows about another member.
 type peer struct {
 	name, addr string
 	meta       string
-	there      bool // if not, it left or died: memberlist does not say which
+	alive      bool // false if it left or died; memberlist does not say which
 	ip         net.IP
 	port       uint16
 }
 
-// node returns p as memberlist needs it.
+// node converts p to memberlist's type.
 func (p peer) node() *memberlist.Node {
 	return &memberlist.Node{Name: p.name, Addr: p.ip, Port: p.port}
 }
 
-// open joins the ring. The search for members ends with ctx.
-func (r *ring) open(ctx context.Context, c *memberlist.Config) (err error) {
+// open creates the memberlist and starts the search for other members, which ends with ctx.
+func (r *group) open(ctx context.Context, c *memberlist.Config) (err error) {
 	r.self = c.Name
 	if r.lookup == nil {
 		r.lookup = net.DefaultResolver.LookupHost
 	}
 	r.peers, r.remembered = make(map[string]peer), make(map[string]int)
-	for _, addr := range r.recalled {
+	for _, addr := range r.savedAddrs {
 		r.remembered[addr] = 0
 	}
 	c.Events, c.Ping, r.keyring = r, r, c.Keyring
 	var connecting context.Context
-	connecting, r.hangUp = context.WithCancel(context.Background())
+	connecting, r.cancelDials = context.WithCancel(context.Background())
 	if err = listen(connecting, c); err == nil {
 		r.list, err = memberlist.Create(c)
 	}
 	if err != nil {
-		r.hangUp()
+		r.cancelDials()
 		if d, ok := c.Transport.(*dialer); ok {
 			d.discard()
 		}
@@ -94,30 +96,30 @@ func (r *ring) open(ctx context.Context, c *memberlist.Config) (err error) {
 	return nil
 }
 
-func (r *ring) addr() string { return r.list.LocalNode().Address() }
+func (r *group) addr() string { return r.list.LocalNode().Address() }
 
 // members returns all live members, sorted by name.
-func (r *ring) members() []peer {
+func (r *group) members() []peer {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	there := make([]peer, 0, len(r.peers))
+	alive := make([]peer, 0, len(r.peers))
 	for _, p := range r.peers {
-		if p.there {
-			there = append(there, p)
+		if p.alive {
+			alive = append(alive, p)
 		}
 	}
-	slices.SortFunc(there, func(a, b peer) int { return cmp.Compare(a.name, b.name) })
-	return there
+	slices.SortFunc(alive, func(a, b peer) int { return cmp.Compare(a.name, b.name) })
+	return alive
 }
 
-// addresses returns where members are or were, sorted.
-func (r *ring) addresses() []string {
+// addresses returns the addresses of current and former members, sorted.
+func (r *group) addresses() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Sorted(maps.Keys(r.remembered))
 }
 
-func (r *ring) peer(name string) (peer, bool) {
+func (r *group) peer(name string) (peer, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p, ok := r.peers[name]
@@ -125,13 +127,13 @@ func (r *ring) peer(name string) (peer, bool) {
 }
 
 // ping reports whether the member of that name answers. It waits for the probe timeout at most.
-func (r *ring) ping(name string) bool {
+func (r *group) ping(name string) bool {
 	p, ok := r.peer(name)
-	return ok && p.there && r.pingAt(name, p.addr)
+	return ok && p.alive && r.pingAt(name, p.addr)
 }
 
-// pingAt is ping for a process that need not be a member.
-func (r *ring) pingAt(name, addr string) bool {
+// pingAt is like ping, but takes an address, so the process need not be a member.
+func (r *group) pingAt(name, addr string) bool {
 	at, err := netip.ParseAddrPort(addr)
 	if err == nil {
 		_, err = r.list.Ping(name, net.UDPAddrFromAddrPort(at))
@@ -139,17 +141,17 @@ func (r *ring) pingAt(name, addr string) bool {
 	return err == nil
 }
 
-// leave tells the others that this member leaves, unless ctx is done, and ends the membership. The
-// ctx of open must be done. If ctx is done before everything has ended, the rest ends by itself.
-func (r *ring) leave(ctx context.Context) error {
+// leave tells the other members that this one leaves, unless ctx is done, and shuts the memberlist down. The
+// context passed to open must be done already. If ctx ends first, the shutdown finishes in the background.
+func (r *group) leave(ctx context.Context) error {
 	ended := make(chan error, 1)
 	r.leaving.Go(func() {
-		defer r.hangUp()
+		defer r.cancelDials()
 		if ctx.Err() == nil {
-			defer time.AfterFunc(lastCalls, r.hangUp).Stop()
-			_ = r.list.Leave(leaveTimeout) // Members that do not hear of it find out by themselves.
+			defer time.AfterFunc(leaveDialWindow, r.cancelDials).Stop()
+			_ = r.list.Leave(leaveTimeout) // Members that miss the message notice by their probes.
 		} else {
-			r.hangUp()
+			r.cancelDials()
 		}
 		err := r.list.Shutdown()
 		r.wg.Wait()
@@ -166,19 +168,20 @@ func (r *ring) leave(ctx context.Context) error {
 	}
 }
 
-// note stores n and calls the watchers. Memberlist may change n after this call.
-func (r *ring) note(n *memberlist.Node, there bool) {
-	p := peer{n.Name, n.Address(), string(n.Meta), there, slices.Clone(n.Addr), n.Port}
+// recordPeer stores a copy of n, because memberlist may change n later, and calls the watchers. It also remembers
+// the address of a live member for later searches.
+func (r *group) recordPeer(n *memberlist.Node, alive bool) {
+	p := peer{n.Name, n.Address(), string(n.Meta), alive, slices.Clone(n.Addr), n.Port}
 	r.mu.Lock()
 	if _, known := r.peers[p.name]; known || len(r.peers) < maxPeers {
 		r.peers[p.name] = p
 	}
-	if !there {
-		r.tidy()
+	if !alive {
+		r.prunePeers()
 	} else if _, known := r.remembered[p.addr]; p.name != r.self && (known || len(r.remembered) < maxRemembered) {
 		r.remembered[p.addr] = 0
 	}
-	watchers := r.watchers // Never changed in place.
+	watchers := r.watchers // The slice is copied on write, so it can be read without the lock.
 	r.mu.Unlock()
 	if p.name == r.self {
 		return
@@ -188,9 +191,9 @@ func (r *ring) note(n *memberlist.Node, there bool) {
 	}
 }
 
-// tellChanges calls changed for each member that comes or goes from now on. After stop it may still
-// be running once.
-func (r *ring) tellChanges(changed func(p peer)) (stop func()) {
+// onChange calls changed for each member that joins, changes or leaves from now on. One call may still be running
+// after stop has returned.
+func (r *group) onChange(changed func(p peer)) (stop func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.watchers = append(slices.Clone(r.watchers), &changed)
@@ -201,28 +204,27 @@ func (r *ring) tellChanges(changed func(p peer)) (stop func()) {
 	}
 }
 
-// tidy forgets members that are gone if there are many of them, and more than live ones. r.mu is
-// held.
-func (r *ring) tidy() {
+// prunePeers forgets departed members once they are numerous and outnumber the live ones. r.mu must be held.
+func (r *group) prunePeers() {
 	const many = 1024
 	if gone := len(r.peers) - int(r.alive.Load()); gone > max(many, int(r.alive.Load())) {
-		maps.DeleteFunc(r.peers, func(_ string, p peer) bool { return !p.there })
+		maps.DeleteFunc(r.peers, func(_ string, p peer) bool { return !p.alive })
 	}
 }
 
 // NotifyJoin implements [memberlist.EventDelegate].
-func (r *ring) NotifyJoin(n *memberlist.Node) {
+func (r *group) NotifyJoin(n *memberlist.Node) {
 	r.alive.Add(1)
-	r.see(n.Name)
-	r.note(n, true)
+	r.toggleMember(n.Name)
+	r.recordPeer(n, true)
 }
 
 // NotifyLeave implements [memberlist.EventDelegate].
-func (r *ring) NotifyLeave(n *memberlist.Node) {
+func (r *group) NotifyLeave(n *memberlist.Node) {
 	r.alive.Add(-1)
-	r.see(n.Name)
-	r.note(n, false)
+	r.toggleMember(n.Name)
+	r.recordPeer(n, false)
 }
 
 // NotifyUpdate implements [memberlist.EventDelegate].
-func (r *ring) NotifyUpdate(n *memberlist.Node) { r.note(n, true) }
+func (r *group) NotifyUpdate(n *memberlist.Node) { r.recordPeer(n, true) }

@@ -148,9 +148,9 @@ func TestGossip_bytesPerNodeAreConstant(t *testing.T) {
 }
 
 // untilAllKnow waits until each ring has exactly n members.
-func untilAllKnow(t *testing.T, all []*Ring, n int, patience time.Duration) {
+func untilAllKnow(t *testing.T, all []*Ring, n int, timeout time.Duration) {
 	t.Helper()
-	until(t, patience, func() (wrong string) {
+	until(t, timeout, func() (wrong string) {
 		others := 0
 		for _, r := range all {
 			if int(r.alive.Load()) != n {
@@ -165,15 +165,15 @@ func untilAllKnow(t *testing.T, all []*Ring, n int, patience time.Duration) {
 }
 
 // until waits until nothing is wrong, and returns how long that took.
-func until(t *testing.T, patience time.Duration, wrong func() string) time.Duration {
+func until(t *testing.T, timeout time.Duration, wrong func() string) time.Duration {
 	t.Helper()
 	for began := time.Now(); ; wait(100 * time.Millisecond) {
 		why, took := wrong(), time.Since(began)
 		if why == "" {
 			return took
 		}
-		if took > patience {
-			t.Fatalf("after %v: %s", patience, why)
+		if took > timeout {
+			t.Fatalf("after %v: %s", timeout, why)
 		}
 	}
 }

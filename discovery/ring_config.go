@@ -25,9 +25,9 @@ type GossipConfig struct {
 	// Seeds are hosts and ports of other processes. Some may be down, and this process may be among
 	// them. They are tried again as long as they are not members.
 	Seeds []string
-	// Keys returns the keys that encrypt what members say. They have 32 bytes each. The first
-	// encrypts, and all decrypt. Keys is called every few seconds, so that keys can be replaced. If
-	// nil, nothing is encrypted, and members that encrypt are not understood.
+	// Keys returns the 32-byte keys that encrypt the gossip. The first one encrypts, and all of them decrypt.
+	// Keys is called every few seconds, so keys can be rotated. If nil, nothing is encrypted, and members that
+	// encrypt cannot be understood.
 	Keys func() [][]byte
 
 	// Route is passed to the other registrars, which get it as [Member].Route. It tells them how to
@@ -35,12 +35,12 @@ type GossipConfig struct {
 	// most 200 bytes. Only registrars have a route.
 	Route string
 
-	transport memberlist.NodeAwareTransport                            // in place of Bind, for tests
-	lookup    func(ctx context.Context, host string) ([]string, error) // in place of the resolver, for tests
+	transport memberlist.NodeAwareTransport                            // replaces Bind in tests
+	lookup    func(ctx context.Context, host string) ([]string, error) // replaces the resolver in tests
 }
 
-// memberlist returns the configuration of a ring that notices lost members soon. Rings with
-// different labels do not mix.
+// memberlist returns a memberlist configuration with short timeouts, so that lost members are noticed soon.
+// Groups with different labels ignore each other.
 func (c GossipConfig) memberlist(label string, self identity.UUID, logger *slog.Logger) (*memberlist.Config, error) {
 	bind, err := net.ResolveTCPAddr("tcp", cmp.Or(c.Bind, "127.0.0.1:0"))
 	errs := []error{err}
@@ -58,7 +58,8 @@ func (c GossipConfig) memberlist(label string, self identity.UUID, logger *slog.
 		return nil, err
 	}
 	m := memberlist.DefaultLANConfig()
-	m.Name = self.String() // It is new for each start, so a restarted process need not wait until its predecessor counts as dead.
+	// The name is new for each start, so a restarted process need not wait until its predecessor counts as dead.
+	m.Name = self.String()
 	m.Label = label
 	m.BindAddr, m.BindPort, m.AdvertisePort = bind.IP.String(), bind.Port, bind.Port
 	if bind.IP == nil {
@@ -72,7 +73,7 @@ func (c GossipConfig) memberlist(label string, self identity.UUID, logger *slog.
 	}
 	if c.Keys != nil {
 		m.Keyring, err = memberlist.NewKeyring(nil, c.Keys()[0])
-		if err = errors.Join(err, follow(m.Keyring, c.Keys())); err != nil {
+		if err = errors.Join(err, syncKeys(m.Keyring, c.Keys())); err != nil {
 			return nil, err
 		}
 	}
@@ -81,6 +82,6 @@ func (c GossipConfig) memberlist(label string, self identity.UUID, logger *slog.
 	m.TCPTimeout = dialTimeout
 	m.EnableCompression = false
 	m.HandoffQueueDepth = 4096
-	m.Logger = newListener(logger)
+	m.Logger = newMemberlistLogger(logger)
 	return m, nil
 }

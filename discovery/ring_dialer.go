@@ -9,23 +9,24 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// binds is how often to try for a free port. One that is free for TCP may be taken for UDP.
-const binds = 10
+// bindTries is how often listen tries to get a free port. A port that is free for TCP may be taken for UDP.
+const bindTries = 10
 
-// A dialer is the network of a ring. It makes no connections once done is done: an address where
-// nobody answers would delay the end of the ring for seconds.
+// A dialer is memberlist's network transport with dials that can be canceled. Otherwise a dial to a dead address
+// would delay the shutdown for seconds.
 type dialer struct {
 	*memberlist.NetTransport
-	done context.Context // of open; memberlist passes none on
+	done context.Context // cancels dials; a field because memberlist passes no context
 }
 
-// listen opens the ports of c, unless it has another network.
+// listen opens the TCP and UDP ports of c and sets c.Transport, unless a test has set it. It also picks the
+// address to advertise if memberlist finds no usable one.
 func listen(done context.Context, c *memberlist.Config) (err error) {
 	if c.Transport != nil {
 		return nil
 	}
 	d := &dialer{done: done}
-	for range binds {
+	for range bindTries {
 		d.NetTransport, err = memberlist.NewNetTransport(&memberlist.NetTransportConfig{
 			BindAddrs: []string{c.BindAddr}, BindPort: c.BindPort, Logger: c.Logger,
 		})
@@ -51,33 +52,33 @@ func listen(done context.Context, c *memberlist.Config) (err error) {
 	return nil
 }
 
-// ownAddress returns the address of this machine that other members should use, where memberlist
-// finds none: it only takes private ones, of the interface with the default route, and takes [::] for
-// an address. IPv4 comes before IPv6, which counts only if the ring listens on that, too. Private
-// addresses come before public ones. A machine without a network has only 127.0.0.1.
-func ownAddress(addrs []net.Addr, both bool) string {
+// ownAddress picks the address to advertise when memberlist finds none. Memberlist considers only private
+// addresses of the interface with the default route, and mistakes [::] for an address. ownAddress prefers IPv4 to
+// IPv6, and then private addresses to public ones. It considers IPv6 only if withIPv6 is set. On a machine
+// without a network, it returns 127.0.0.1.
+func ownAddress(addrs []net.Addr, withIPv6 bool) string {
 	own, best := "127.0.0.1", 0
 	for _, addr := range addrs {
 		n, ok := addr.(*net.IPNet)
-		if !ok || !n.IP.IsGlobalUnicast() || n.IP.To4() == nil && !both {
+		if !ok || !n.IP.IsGlobalUnicast() || n.IP.To4() == nil && !withIPv6 {
 			continue
 		}
-		good := 1
+		score := 1
 		if n.IP.IsPrivate() {
-			good++
+			score++
 		}
 		if n.IP.To4() != nil {
-			good += 2
+			score += 2
 		}
-		if good > best {
-			own, best = n.IP.String(), good
+		if score > best {
+			own, best = n.IP.String(), score
 		}
 	}
 	return own
 }
 
-// discard closes a dialer that no memberlist uses. It ends only after somebody has read everything
-// that arrived, so discard reads it.
+// discard closes a dialer that no memberlist has taken over. Shutdown blocks until all received packets and
+// connections have been read, so discard drains them.
 func (d *dialer) discard() {
 	ended := make(chan struct{})
 	var wg sync.WaitGroup

@@ -15,15 +15,16 @@ import (
 
 // Nodes ask a registrar where the ring of all processes is, so they need no addresses for it.
 
-// maxSeeds is how many addresses of members an answer has.
+// maxSeeds limits the addresses in an answer to [FindRing].
 const maxSeeds = 16
 
-// seeds is the question for members, and the answer.
-type seeds struct {
+// A seedsMessage is the request of [FindRing] and, with Addrs, the answer.
+type seedsMessage struct {
 	Version uint8    `cbor:"0,keyasint"`
 	Addrs   []string `cbor:"1,keyasint"`
 }
 
+// ring is where nodes ask a registrar for addresses of ring members.
 func (s subjects) ring() string { return s.prefix + "reg.ring" }
 
 // serveRing answers nodes that look for the ring, and probes nodes that the ring has lost.
@@ -32,8 +33,8 @@ func (r *Registrar) serveRing() error {
 	if ring == nil {
 		return nil
 	}
-	stop := ring.tellChanges(func(p peer) {
-		if id, err := uuid.Parse(p.name); err == nil && !p.there {
+	stop := ring.onChange(func(p peer) {
+		if id, err := uuid.Parse(p.name); err == nil && !p.alive {
 			r.enqueue(input{message: &message{Kind: kindEvidence, Node: id}})
 		}
 	})
@@ -42,7 +43,7 @@ func (r *Registrar) serveRing() error {
 		if reply == "" || r.cfg.Bus.Err() != nil {
 			return
 		}
-		answer := must(cbor.Marshal(seeds{wireVersion, ring.some()}))
+		answer := must(cbor.Marshal(seedsMessage{wireVersion, ring.sampleAddrs()}))
 		_ = r.cfg.Bus.Publish(reply, "", answer) // If it is lost, the node asks again.
 	})
 	if err != nil {
@@ -57,12 +58,12 @@ func (r *Registrar) isMember(node identity.UUID) bool {
 	return r.cfg.Ring != nil && r.cfg.Ring.Ping(node)
 }
 
-// some returns addresses of members: this one's, and random others.
-func (r *ring) some() []string {
+// sampleAddrs returns up to maxSeeds addresses: this member's, and those of random others.
+func (r *group) sampleAddrs() []string {
 	addrs := []string{r.addr()}
-	there := r.members()
-	rand.Shuffle(len(there), func(i, j int) { there[i], there[j] = there[j], there[i] })
-	for _, p := range there {
+	alive := r.members()
+	rand.Shuffle(len(alive), func(i, j int) { alive[i], alive[j] = alive[j], alive[i] })
+	for _, p := range alive {
 		if p.name != r.self && len(addrs) < maxSeeds {
 			addrs = append(addrs, p.addr)
 		}
@@ -70,8 +71,8 @@ func (r *ring) some() []string {
 	return addrs
 }
 
-// FindRing asks a registrar for addresses of members of the ring of all processes. It returns none
-// if no registrar takes part in that.
+// FindRing asks a registrar for addresses of members of the ring of all processes. It returns an error if no
+// registrar is a member.
 func FindRing(ctx context.Context, bus Bus, realm string) ([]string, error) {
 	s, err := newSubjects(realm)
 	if err != nil {
@@ -79,15 +80,15 @@ func FindRing(ctx context.Context, bus Bus, realm string) ([]string, error) {
 	}
 	ctx, stop := context.WithTimeout(ctx, queryWait)
 	defer stop()
-	data, err := bus.Request(ctx, s.ring(), must(cbor.Marshal(seeds{Version: wireVersion})))
+	data, err := bus.Request(ctx, s.ring(), must(cbor.Marshal(seedsMessage{Version: wireVersion})))
 	if err != nil {
 		return nil, fmt.Errorf("find membership: %w", err)
 	}
-	var answer seeds
+	var answer seedsMessage
 	if err := decoder.Unmarshal(data, &answer); err != nil {
 		return nil, fmt.Errorf("find membership: %w", err)
 	}
-	if !reads(answer.Version) || len(answer.Addrs) > maxSeeds {
+	if !canRead(answer.Version) || len(answer.Addrs) > maxSeeds {
 		return nil, fmt.Errorf("find membership: an answer of version %d with %d addresses", answer.Version, len(answer.Addrs))
 	}
 	var errs []error

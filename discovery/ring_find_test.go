@@ -93,9 +93,9 @@ func TestFindRing_errors(t *testing.T) {
 			w.Error("a realm that is none is taken")
 		}
 		answers := map[string][]byte{
-			"other": must(cbor.Marshal(seeds{9, nil})), "empty": {}, "junk": []byte("\xff\xff"),
-			"address": must(cbor.Marshal(seeds{wireVersion, []string{"nowhere"}})),
-			"many":    must(cbor.Marshal(seeds{wireVersion, make([]string, maxSeeds+1)})),
+			"other": must(cbor.Marshal(seedsMessage{9, nil})), "empty": {}, "junk": []byte("\xff\xff"),
+			"address": must(cbor.Marshal(seedsMessage{wireVersion, []string{"nowhere"}})),
+			"many":    must(cbor.Marshal(seedsMessage{wireVersion, make([]string, maxSeeds+1)})),
 		}
 		for realm, answer := range answers {
 			s, err := newSubjects(realm)

@@ -12,75 +12,75 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// follow makes the keys of ring equal to keys. The first key encrypts. It may run while the ring is
-// in use, but only once at a time.
+// syncKeys makes keyring hold exactly keys, the first of which encrypts. It may run while the keyring is in use,
+// but not concurrently with itself.
 //
-// When memberlist removes a key, it shifts those behind it while other goroutines may be decrypting
-// with them. So only the last one is ever removed.
-func follow(ring *memberlist.Keyring, keys [][]byte) error {
-	if len(keys) == 0 || slices.EqualFunc(keys, ring.GetKeys(), bytes.Equal) {
+// When memberlist removes a key, it shifts the later ones while other goroutines may be decrypting with them. So
+// syncKeys only ever removes the last key.
+func syncKeys(keyring *memberlist.Keyring, keys [][]byte) error {
+	if len(keys) == 0 || slices.EqualFunc(keys, keyring.GetKeys(), bytes.Equal) {
 		return nil
 	}
-	if err := ring.AddKey(keys[0]); err != nil {
+	if err := keyring.AddKey(keys[0]); err != nil {
 		return err
 	}
-	if err := ring.UseKey(keys[0]); err != nil {
+	if err := keyring.UseKey(keys[0]); err != nil {
 		return err
 	}
-	isPart := func(all [][]byte) bool {
+	isPrefix := func(all [][]byte) bool {
 		return len(all) <= len(keys) && slices.EqualFunc(all, keys[:len(all)], bytes.Equal)
 	}
-	for all := ring.GetKeys(); !isPart(all); all = ring.GetKeys() {
-		if err := ring.RemoveKey(all[len(all)-1]); err != nil {
+	for all := keyring.GetKeys(); !isPrefix(all); all = keyring.GetKeys() {
+		if err := keyring.RemoveKey(all[len(all)-1]); err != nil {
 			return err
 		}
 	}
 	for _, key := range keys {
-		if err := ring.AddKey(key); err != nil {
+		if err := keyring.AddKey(key); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// strangerEvery is how often a process with other keys is logged.
-const strangerEvery = 30 * time.Second
+// keyWarnInterval is the shortest time between two warnings about different keys.
+const keyWarnInterval = 30 * time.Second
 
-// isStrange reports whether a text of memberlist means that another process has other keys, or
-// none.
-func isStrange(text string) bool {
+// isKeyMismatch reports whether an error or log text of memberlist means that another process has different keys,
+// or none.
+func isKeyMismatch(text string) bool {
 	return strings.Contains(text, "decrypt") || strings.Contains(text, "remote state is")
 }
 
-// isStranger reports whether a process that this member looked for has lately answered with other
-// keys. Processes that contact this one do not count.
-func (r *ring) isStranger() bool {
-	at := r.strange.Load()
+// hasKeyMismatch reports whether a recent attempt of this member to join another failed because of different
+// keys. Attempts of other processes to join this one do not count.
+func (r *group) hasKeyMismatch() bool {
+	at := r.keyMismatchAt.Load()
 	return at != nil && time.Since(*at) < 3*rejoinEvery
 }
 
-// A listener passes on what memberlist logs. It warns about processes with other keys, or none:
-// without the warning, they would fail to find each other in silence.
-type listener struct {
+// A logWriter passes memberlist's log to a slog.Logger at level debug. It raises messages about different keys to
+// warnings, because such processes would otherwise fail to find each other without any sign.
+type logWriter struct {
 	log *slog.Logger
 
-	mu   sync.Mutex // guards told
-	told time.Time  // when the last warning was logged
+	mu       sync.Mutex // guards warnedAt
+	warnedAt time.Time
 }
 
-func newListener(l *slog.Logger) *log.Logger { return log.New(&listener{log: l}, "", 0) }
+func newMemberlistLogger(l *slog.Logger) *log.Logger { return log.New(&logWriter{log: l}, "", 0) }
 
 // Write implements [io.Writer].
-func (l *listener) Write(line []byte) (int, error) {
+func (l *logWriter) Write(line []byte) (int, error) {
 	text := strings.TrimSpace(string(line))
-	if isStrange(text) {
+	if isKeyMismatch(text) {
 		l.mu.Lock()
-		isNews := time.Since(l.told) >= strangerEvery
-		if isNews {
-			l.told = time.Now()
+		isNew := time.Since(l.warnedAt) >= keyWarnInterval
+		if isNew {
+			l.warnedAt = time.Now()
 		}
 		l.mu.Unlock()
-		if isNews {
+		if isNew {
 			l.log.Warn("gossip from a process with other keys, or none", slog.String("text", text))
 		}
 		return len(line), nil

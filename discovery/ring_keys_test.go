@@ -30,7 +30,7 @@ func TestFollow_anyKeysToAny(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := follow(ring, keysOf(from)); err != nil {
+			if err := syncKeys(ring, keysOf(from)); err != nil {
 				t.Fatal(err)
 			}
 			var reader sync.WaitGroup
@@ -43,7 +43,7 @@ func TestFollow_anyKeysToAny(t *testing.T) {
 					}
 				}
 			})
-			err = follow(ring, keysOf(to))
+			err = syncKeys(ring, keysOf(to))
 			reader.Wait()
 			if err != nil || !slices.EqualFunc(ring.GetKeys(), keysOf(to), bytes.Equal) {
 				t.Errorf("%s to %s: %v, %v", from, to, ring.GetKeys(), err)

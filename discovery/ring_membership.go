@@ -45,7 +45,7 @@ type RingConfig struct {
 // A Ring is this process's membership in the ring of all processes of a cluster. It shows which
 // processes are alive, without NATS. It carries no registrations.
 type Ring struct {
-	ring
+	group
 	stop      context.CancelCauseFunc
 	closeOnce sync.Once
 	closeErr  error
@@ -66,11 +66,11 @@ type ringMeta struct {
 	Role Role   `json:"r"`
 }
 
-// maxMetaName is how many bytes of the name others get. JSON may make six of each.
+// maxMetaName limits the bytes of the name in ringMeta. JSON escaping may turn each byte into six.
 const maxMetaName = 64
 
-// findEvery is after how many rounds of the search a member that is not alone calls Find. If the
-// ring has split, the two parts may not remember each other.
+// A member that is not alone calls RingConfig.Find only once in findEvery searches. It must still call it,
+// because the two halves of a split ring may not remember each other.
 const findEvery = 12
 
 // JoinRing joins the ring. It returns as soon as others can reach this process. It looks for others
@@ -102,7 +102,7 @@ func JoinRing(cfg RingConfig) (*Ring, error) {
 		return slices.Concat(cfg.Seeds, cfg.Find(ctx))
 	}
 	c.Delegate = metaDelegate(meta)
-	c.PushPullInterval = 0 // The only state are the members, and ring_agree.go takes care of those.
+	c.PushPullInterval = 0 // The member list is the only state, and ring_sync.go keeps it in sync.
 	done, stop := context.WithCancelCause(context.Background())
 	r.stop = stop
 	if err := r.open(done, c); err != nil {
@@ -117,19 +117,19 @@ func (r *Ring) Addr() string { return r.addr() }
 
 // Members returns all live processes, including this one, sorted by name and uuid.
 func (r *Ring) Members() []RingMember {
-	there := []RingMember{}
+	members := []RingMember{}
 	for _, p := range r.members() {
 		if m, ok := p.member(); ok {
-			there = append(there, m)
+			members = append(members, m)
 		}
 	}
-	slices.SortFunc(there, func(a, b RingMember) int {
+	slices.SortFunc(members, func(a, b RingMember) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID.String(), b.ID.String()))
 	})
-	return there
+	return members
 }
 
-// member returns what p says about itself. ok is false if it is no process of ours.
+// member decodes p's metadata. ok is false if p is not a Tandem process.
 func (p peer) member() (m RingMember, ok bool) {
 	id, err := uuid.Parse(p.name)
 	var meta ringMeta
@@ -146,9 +146,9 @@ func (r *Ring) Ping(id identity.UUID) bool { return r.ping(id.String()) }
 // PingAt is [Ring.Ping] for a process at that IP address and port, which need not be a member.
 func (r *Ring) PingAt(id identity.UUID, addr string) bool { return r.pingAt(id.String(), addr) }
 
-// Close leaves the ring and waits until everything has ended, for a few seconds at most. If ctx is
-// done earlier, it returns an error and the rest ends by itself. If ctx is done already, the others
-// are not told. It may be called twice.
+// Close leaves the ring and waits for its goroutines, for a few seconds at most. If ctx is done earlier, Close
+// returns an error and the shutdown finishes in the background. If ctx is already done, the other members are not
+// told. Close may be called twice.
 func (r *Ring) Close(ctx context.Context) error {
 	r.closeOnce.Do(func() {
 		r.stop(fault.ErrClosed)
@@ -157,7 +157,7 @@ func (r *Ring) Close(ctx context.Context) error {
 	return r.closeErr
 }
 
-// A metaDelegate tells others what a member says about itself, and ignores everything else.
+// A metaDelegate gives memberlist this member's encoded ringMeta, and ignores all other callbacks.
 type metaDelegate []byte
 
 // NodeMeta implements [memberlist.Delegate].

@@ -73,7 +73,7 @@ func TestRing_A44_namesakesAndRestarts(t *testing.T) {
 		if got := names(a); got != all {
 			t.Errorf("20s after a crash: %s, want %s", got, all)
 		}
-		if p, ok := a.peer(id); !ok || p.there {
+		if p, ok := a.peer(id); !ok || p.alive {
 			t.Errorf("the crashed one is %+v, want it known to be dead", p)
 		}
 	})
@@ -167,7 +167,7 @@ func TestRing_names(t *testing.T) {
 	}
 }
 
-// Who asks another registrar for its opinion waits for half a second. So nothing
+// A registrar that asks another for its vote waits for half a second. So nothing
 // that this one looks at may wait for something else that does not answer.
 func TestRegistrar_looksAtAllAtOnce(t *testing.T) {
 	inBubble(t, func(w *world) {
@@ -179,7 +179,7 @@ func TestRegistrar_looksAtAllAtOnce(t *testing.T) {
 		wait(2 * time.Second)
 		net.Cut(ring.Addr(), n.Addr())
 		began := time.Now()
-		if there, known := r.sees(w.Context(), id); there != "" || known {
+		if there, known := r.seenBy(w.Context(), id); there != "" || known {
 			w.Errorf("%s sees who is cut off", there)
 		}
 		if took := time.Since(began); took > probeWait {

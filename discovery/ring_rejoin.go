@@ -10,23 +10,29 @@ import (
 
 // Bounds of the search for members.
 const (
-	rejoinEvery   = 5 * time.Second // give or take a fifth
-	joiners       = 8               // addresses that are tried at a time
-	maxRemembered = 64              // how many addresses of members are remembered
-	patientTries  = 60              // after so many failures in a row, an address is tried once a minute, unless it is a seed
-	patientEvery  = 12
-	maxFailures   = 1500 // after so many failures in a row, about a day, it is forgotten
+	// rejoinEvery is the time between two searches, with a jitter of 20 %.
+	rejoinEvery = 5 * time.Second
+	// maxJoins limits the addresses that are tried concurrently.
+	maxJoins = 8
+	// maxRemembered limits the remembered addresses of members.
+	maxRemembered = 64
+	// After backoffAfter consecutive failures, an address that is not a seed is tried only once in backoffEvery
+	// searches, which is once a minute.
+	backoffAfter = 60
+	backoffEvery = 12
+	// After maxFailures consecutive failures, which take about a day, an address is forgotten.
+	maxFailures = 1500
 )
 
 // rejoin looks for seeds and lost members until ctx is done, because memberlist gives up on them.
 // It also applies changed keys.
-func (r *ring) rejoin(ctx context.Context) {
+func (r *group) rejoin(ctx context.Context) {
 	for {
 		if r.keys != nil {
-			_ = follow(r.keyring, r.keys()) // The keys were checked when they were read.
+			_ = syncKeys(r.keyring, r.keys()) // The keys were checked when they were read.
 		}
 		r.search(ctx)
-		r.agree(ctx)
+		r.syncMembers(ctx)
 		select {
 		case <-time.After(rejoinEvery*4/5 + rand.N(rejoinEvery*2/5)):
 		case <-ctx.Done():
@@ -35,23 +41,24 @@ func (r *ring) rejoin(ctx context.Context) {
 	}
 }
 
-// search tries all known addresses at the same time, and all that a name resolves to. So an address
-// that does not answer delays no other.
-func (r *ring) search(ctx context.Context) {
-	inParallel(joiners, r.known(ctx), func(_ int, addr string) {
-		inParallel(joiners, r.resolve(ctx, addr), func(_ int, at string) { r.join(ctx, at) })
+// search tries to join all known addresses, and every address that a host name resolves to. It tries them
+// concurrently, so that a dead address does not delay the others.
+func (r *group) search(ctx context.Context) {
+	inParallel(maxJoins, r.searchAddrs(ctx), func(_ int, addr string) {
+		inParallel(maxJoins, r.resolve(ctx, addr), func(_ int, at string) { r.join(ctx, at) })
 	})
 }
 
-// known returns the addresses where members may be, each once.
-func (r *ring) known(ctx context.Context) []string {
+// searchAddrs starts a new search and returns its addresses without duplicates: the seeds, and the remembered
+// addresses that are due.
+func (r *group) searchAddrs(ctx context.Context) []string {
 	seeds := r.seeds(ctx)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	addrs := slices.Clone(seeds)
 	r.rounds++
 	for addr, failures := range r.remembered {
-		if failures < patientTries || r.rounds%patientEvery == 0 {
+		if failures < backoffAfter || r.rounds%backoffEvery == 0 {
 			addrs = append(addrs, addr)
 		}
 	}
@@ -59,19 +66,19 @@ func (r *ring) known(ctx context.Context) []string {
 	return slices.Compact(addrs)
 }
 
-// join connects to the process at addr, unless a member is there.
-func (r *ring) join(ctx context.Context, addr string) {
-	if ctx.Err() != nil || r.isThere(addr) {
+// join joins the process at addr, unless it is a member already, and records a failure.
+func (r *group) join(ctx context.Context, addr string) {
+	if ctx.Err() != nil || r.hasMemberAt(addr) {
 		return
 	}
 	_, err := r.list.Join([]string{addr})
 	if err == nil {
 		return
 	}
-	if now := time.Now(); isStrange(err.Error()) {
-		r.strange.Store(&now)
+	if now := time.Now(); isKeyMismatch(err.Error()) {
+		r.keyMismatchAt.Store(&now)
 	} else {
-		r.missed.Store(true)
+		r.joinFailed.Store(true)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -82,12 +89,12 @@ func (r *ring) join(ctx context.Context, addr string) {
 	}
 }
 
-// isThere reports whether a member is at addr. That may be this one.
-func (r *ring) isThere(addr string) bool {
+// hasMemberAt reports whether a live member, possibly this one, has the address.
+func (r *group) hasMemberAt(addr string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, p := range r.peers {
-		if p.there && p.addr == addr {
+		if p.alive && p.addr == addr {
 			return true
 		}
 	}
@@ -95,7 +102,7 @@ func (r *ring) isThere(addr string) bool {
 }
 
 // resolve returns the addresses that addr resolves to, or none if it does not resolve now.
-func (r *ring) resolve(ctx context.Context, addr string) []string {
+func (r *group) resolve(ctx context.Context, addr string) []string {
 	ctx, stop := context.WithTimeout(ctx, dialTimeout)
 	defer stop()
 	host, port, err := net.SplitHostPort(addr)
@@ -104,7 +111,7 @@ func (r *ring) resolve(ctx context.Context, addr string) []string {
 	}
 	hosts, err := r.lookup(ctx, host)
 	if err != nil {
-		r.missed.Store(true)
+		r.joinFailed.Store(true)
 		return nil
 	}
 	addrs := make([]string, 0, len(hosts))

@@ -21,12 +21,12 @@ type slowTransport struct {
 	slow string
 }
 
-func (s *slowTransport) DialAddressTimeout(a memberlist.Address, patience time.Duration) (net.Conn, error) {
+func (s *slowTransport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	if a.Addr == s.slow {
-		time.Sleep(patience)
+		time.Sleep(timeout)
 		return nil, errors.New("nobody answers")
 	}
-	return s.NodeAwareTransport.DialAddressTimeout(a, patience)
+	return s.NodeAwareTransport.DialAddressTimeout(a, timeout)
 }
 
 func TestGossip_deadSeedHoldsUpNoOther(t *testing.T) {
@@ -50,24 +50,24 @@ func TestGossip_forgetsAddressesThatStayDead(t *testing.T) {
 		rs := gossipers(w, &ring, 2)
 		between(rs[0], rs[1], ring.Cut)
 		g := rs[0].gossip
-		wait(2 * patientTries * rejoinEvery)
+		wait(2 * backoffAfter * rejoinEvery)
 		tried := func() (failures int, known bool) {
 			g.mu.Lock()
 			defer g.mu.Unlock()
 			failures, known = g.remembered[rs[1].GossipAddr()]
 			return failures, known
 		}
-		if failures, known := tried(); !known || failures < patientTries || failures > patientTries+2*patientTries/patientEvery {
+		if failures, known := tried(); !known || failures < backoffAfter || failures > backoffAfter+2*backoffAfter/backoffEvery {
 			w.Errorf("tried %d times, known %v", failures, known)
 		}
 		g.mu.Lock()
 		g.remembered[rs[1].GossipAddr()] = maxFailures
 		g.mu.Unlock()
-		wait(3 * patientEvery * rejoinEvery)
+		wait(3 * backoffEvery * rejoinEvery)
 		if _, known := tried(); known {
 			w.Error("it is still tried after a day")
 		}
-		if got := rs[1].gossip.known(w.Context()); !slices.Contains(got, rs[0].GossipAddr()) {
+		if got := rs[1].gossip.searchAddrs(w.Context()); !slices.Contains(got, rs[0].GossipAddr()) {
 			w.Errorf("addresses to try: %q, want the seed", got)
 		}
 	})
@@ -127,7 +127,7 @@ func TestGossip_doesNotJoinItself(t *testing.T) {
 		t.Fatal(err)
 	}
 	addrs := r.gossip.resolve(t.Context(), fmt.Sprint("localhost:", port))
-	if !slices.Contains(addrs, r.GossipAddr()) || !r.gossip.isThere(r.GossipAddr()) {
+	if !slices.Contains(addrs, r.GossipAddr()) || !r.gossip.hasMemberAt(r.GossipAddr()) {
 		t.Errorf("it would join one of %q, and is one of them", addrs)
 	}
 }

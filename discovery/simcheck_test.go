@@ -12,19 +12,19 @@ import (
 //	I3  no resurrection        checkStep, after each step; replay (a leave that was none)
 //	I4  convergence            checkConvergence
 //	I5  epoch fencing          checkStep: each copy has the hash that its own run had there
-//	I6  no false eviction      checkObit
+//	I6  no false eviction      checkTombstone
 //	I7  refutation             checkLive: whoever is heard again is up again
 //	I8  read your writes       checkAck
 //	I9  watch completeness     checkWatch, each second
 //	I10 bounds                 checkBounds, each second; of the driver: its channels
 //	I11 order of messages      not of the core: the suites of package transport
-//	I12 breaker                checkObit
+//	I12 breaker                checkTombstone
 const (
-	simHealed = 4 * time.Second         // after which who hears a run has it up
-	simKnown  = 2 * time.Second         // after which who hears a run has what it wrote
+	simHealed = 4 * time.Second         // after which who hears an instance has it up
+	simKnown  = 2 * time.Second         // after which who hears an instance has what it wrote
 	simStale  = 6 * time.Second         // after which a silent run is not up any more
 	simLease  = lease + 4*time.Second   // that an eviction may have begun before
-	simAgreed = 1500 * time.Millisecond // that consent may be old
+	simAgreed = 1500 * time.Millisecond // that confirmation may be old
 )
 
 // checkStep checks what holds after each step.
@@ -40,45 +40,45 @@ func (r *simRegistrar) checkStep() {
 			r.w.fail("I3: %v has %v at inc %d, seq %d; it is at %d, %d", r, truth, o.head.Inc, o.head.Seq, truth.head.Inc, truth.log.seq)
 		case o.log.seq < before.seq:
 			r.w.fail("I3: %v had %v at %d and has it at %d", r, truth, before.seq, o.log.seq)
-		case !o.torn && !truth.spoiled && o.log.hash != truth.hashes[o.log.seq]:
+		case !o.diverged && !truth.spoiled && o.log.hash != truth.hashes[o.log.seq]:
 			r.w.fail("I5: %v has %v at %d with what it had not there", r, truth, o.log.seq)
 		}
 		r.seen[id] = simSeen{o.log.seq, before.inc, before.final}
 	}
 	for id, before := range r.seen {
-		ob, isDead := c.obits[id]
+		ts, isDead := c.tombstones[id]
 		if before.final && !isDead {
 			r.w.fail("I3: %v forgot that %v left", r, r.w.runs[id])
 		}
 		if before.inc > 0 && !isDead {
-			if o := c.runs[id]; o == nil || o.head.Inc < before.inc {
+			if o := c.instances[id]; o == nil || o.head.Inc < before.inc {
 				r.w.fail("I3: %v has %v back, which did not refute", r, r.w.runs[id])
 			}
 		}
 		now := simSeen{seq: before.seq}
-		if c.runs[id] == nil {
+		if c.instances[id] == nil {
 			now.seq = 0 // It may learn it anew from the start.
 		}
 		if isDead {
-			now.inc, now.final = ob.Inc+1, ob.isFinal()
+			now.inc, now.final = ts.Inc+1, ts.isFinal()
 		}
 		r.seen[id] = now
 	}
-	if c.gate(r.core.now) != "" || r.busSilent {
+	if c.evictionBlocked(r.core.now) != "" || r.busSilent {
 		r.openSince = r.w.now
 	}
 }
 
-// checkObit checks an obit that r lays by its own judgment (I6, I12).
-func (r *simRegistrar) checkObit(ob obit) {
-	w, truth := r.w, r.w.runs[ob.Node.UUID]
+// checkTombstone checks a tombstone that r lays by its own judgment (I6, I12).
+func (r *simRegistrar) checkTombstone(ts tombstone) {
+	w, truth := r.w, r.w.runs[ts.Node.UUID]
 	truth.forced = truth.forced || r.forced
-	if ob.isFinal() || r.forced || r.taking {
+	if ts.isFinal() || r.forced || r.taking {
 		return
 	}
 	r.checkSight("evicts", truth)
-	known, _ := r.core.roster.count()
-	if run := r.core.runs[ob.Node.UUID]; r.core.now.Sub(run.suspect) < secondRound {
+	known, _ := r.core.registrars.count()
+	if run := r.core.instances[ts.Node.UUID]; r.core.now.Sub(run.suspectSince) < secondRoundDelay {
 		w.fail("I6: %v evicts %v after one round", r, truth)
 	}
 	if truth.lives {
@@ -91,25 +91,25 @@ func (r *simRegistrar) checkObit(ob obit) {
 				others++
 			}
 		}
-		if known >= consentFrom && others == 0 {
+		if known >= confirmFrom && others == 0 {
 			w.fail("I6: %v evicts %v, which all others could hear", r, truth)
 		}
 	}
-	if r.core.runs[ob.Node.UUID].replaced { // It is none of those who fall.
+	if r.core.instances[ts.Node.UUID].replaced { // It is none of those who fall.
 		if truth.lives {
 			w.fail("I12: %v takes %v for restarted", r, truth)
 		}
 		return
 	}
-	fallen, live := r.fallen(waveFor)
-	if fallen > max(fewRuns, live*3/10) {
+	fallen, live := r.fallen(massFailureWindow)
+	if fallen > max(massFailureMin, live*3/10) {
 		w.fail("I12: %v evicts %v while %d of %d fall", r, truth, fallen, live)
 	}
 }
 
-// checkSight checks that r may judge: what it sees is not its own trouble (I6).
+// checkSight checks that r may evict: what it sees is not its own trouble (I6).
 func (r *simRegistrar) checkSight(verb string, truth *simOwner) {
-	known, alive := r.core.roster.count()
+	known, alive := r.core.registrars.count()
 	switch {
 	case 2*alive < known:
 		r.w.fail("I6: %v %s %v and sees %d of %d registrars", r, verb, truth, alive, known)
@@ -120,11 +120,11 @@ func (r *simRegistrar) checkSight(verb string, truth *simOwner) {
 	}
 }
 
-// fallen returns how many runs r has on strike or evicted since a while, and of
+// fallen returns how many instances r has on strike or evicted since a while, and of
 // how many. Those that were restarted do not count.
 func (r *simRegistrar) fallen(since time.Duration) (fallen, live int) {
 	for _, o := range r.core.list {
-		isDead := r.core.hasObit(o.head.Node.UUID)
+		isDead := r.core.hasTombstone(o.head.Node.UUID)
 		if o.replaced || isDead && r.core.now.Sub(o.since) > since {
 			continue
 		}
@@ -147,7 +147,7 @@ func (r *simRegistrar) checkEvicted(truth *simOwner) {
 // checkAck checks that a registrar that acknowledges a write has it (I8).
 func (r *simRegistrar) checkAck(o *simOwner, m *message) {
 	seq := m.Update.Head.Seq
-	run := r.core.runs[o.head.Node.UUID]
+	run := r.core.instances[o.head.Node.UUID]
 	if o.left {
 		return
 	}
@@ -180,9 +180,9 @@ func (r *simRegistrar) check() {
 	}
 }
 
-// checkLive checks a run that r hears for a while (I1, I7).
+// checkLive checks an instance that r hears for a while (I1, I7).
 func (r *simRegistrar) checkLive(o *simOwner) {
-	run := r.core.runs[o.head.Node.UUID]
+	run := r.core.instances[o.head.Node.UUID]
 	if run == nil {
 		r.w.fail("I1: %v does not know %v, which it hears", r, o)
 	} else if got := r.core.registry.state(run); got != StateUp {
@@ -192,10 +192,10 @@ func (r *simRegistrar) checkLive(o *simOwner) {
 	}
 }
 
-// checkDead checks a run that ended (I2).
-func (r *simRegistrar) checkDead(o *simOwner, run *run) {
-	if !run.heard.IsZero() && r.core.now.Sub(run.heard) > simStale && r.core.registry.state(run) == StateUp {
-		r.w.fail("I2: %v has %v up, which ended at %v and was heard last %v ago", r, o, o.died, r.core.now.Sub(run.heard))
+// checkDead checks an instance that ended (I2).
+func (r *simRegistrar) checkDead(o *simOwner, run *instance) {
+	if !run.lastHeard.IsZero() && r.core.now.Sub(run.lastHeard) > simStale && r.core.registry.state(run) == StateUp {
+		r.w.fail("I2: %v has %v up, which ended at %v and was heard last %v ago", r, o, o.died, r.core.now.Sub(run.lastHeard))
 	}
 }
 
@@ -229,42 +229,43 @@ func (r *simRegistrar) checkBounds() {
 	slots, indexed := 0, 0
 	for i, o := range c.list {
 		slots += len(o.log.slots)
-		if o.at != i || c.runs[o.head.Node.UUID] != o || !slices.Contains(c.named[o.head.Node.Name], o) {
+		if o.listIndex != i || c.instances[o.head.Node.UUID] != o || !slices.Contains(c.byName[o.head.Node.Name], o) {
 			r.w.fail("I10: %v has a run that it does not find", r)
 		}
 	}
 	for name, s := range c.index.names {
 		for ; s != nil; s = s.next {
-			if indexed++; s.name != name || s.run.log.slots[s.actor] != s {
+			if indexed++; s.name != name || s.instance.log.slots[s.actor] != s {
 				r.w.fail("I10: %v indexes an actor that is not there", r)
 			}
 		}
 	}
-	if slots != indexed || len(c.runs) != len(c.list) || len(c.runs) > len(r.w.runs) {
-		r.w.fail("I10: %v has %d actors and indexes %d, %d runs and lists %d", r, slots, indexed, len(c.runs), len(c.list))
+	if slots != indexed || len(c.instances) != len(c.list) || len(c.instances) > len(r.w.runs) {
+		r.w.fail("I10: %v has %d actors and indexes %d, %d runs and lists %d", r, slots, indexed, len(c.instances), len(c.list))
 	}
-	if len(c.postponed) > maxPostponed || len(c.unspread) > len(r.w.runs) || c.probes > maxProbes {
-		r.w.fail("I10: %v has %d queries, %d heads and %d probes waiting", r, len(c.postponed), len(c.unspread), c.probes)
+	if len(c.postponed) > maxPostponed || len(c.pendingHeads) > len(r.w.runs) || c.probes > maxProbes {
+		r.w.fail("I10: %v has %d queries, %d heads and %d probes waiting", r, len(c.postponed), len(c.pendingHeads), c.probes)
 	}
 }
 
 // checkConvergence checks what holds when all faults are long over (I4).
 func (w *simWorld) checkConvergence() {
-	// While a registrar has it that there is a mass failure, it gives no consent, and a moment longer: until the next probe.
-	wave := slices.ContainsFunc(w.registrars[:], func(r *simRegistrar) bool {
-		fallen, live := r.fallen(waveFor + 2*retries[len(retries)-1])
-		return fallen > max(fewRuns, live*3/10)
+	// While a registrar has it that there is a mass failure, it gives no confirmation, and a moment longer: until the
+	// next probe.
+	massFailure := slices.ContainsFunc(w.registrars[:], func(r *simRegistrar) bool {
+		fallen, live := r.fallen(massFailureWindow + 2*probeBackoff[len(probeBackoff)-1])
+		return fallen > max(massFailureMin, live*3/10)
 	})
 	for _, r := range w.registrars {
-		known, alive := r.core.roster.count()
-		if why := r.core.gate(r.core.now); why != "" || known != simRegistrars || alive != known {
+		known, alive := r.core.registrars.count()
+		if why := r.core.evictionBlocked(r.core.now); why != "" || known != simRegistrars || alive != known {
 			w.fail("I4: %v sees %d of %d registrars and is %q", r, alive, known, why)
 		}
 		for _, o := range w.owners {
 			if o == nil {
 				continue
 			}
-			run := r.core.runs[o.head.Node.UUID]
+			run := r.core.instances[o.head.Node.UUID]
 			switch {
 			case run == nil || r.core.registry.state(run) != StateUp || run.isBehind():
 				w.fail("I4: %v does not have %v", r, o)
@@ -274,11 +275,11 @@ func (w *simWorld) checkConvergence() {
 		}
 		for _, run := range r.core.list {
 			o := w.runs[run.head.Node.UUID]
-			if got := r.core.registry.state(run); o.lives || got == StateEvicted || got == StateSuspect && wave {
+			if got := r.core.registry.state(run); o.lives || got == StateEvicted || got == StateSuspect && massFailure {
 				continue
 			}
-			leftToOthers := run.heard.IsZero() || run.refuted // Rule 7.
-			if !leftToOthers || r.core.now.Sub(later(run.since, run.vouched)) > vouchedFor+simStale {
+			leftToOthers := run.lastHeard.IsZero() || run.refuted // Rule 7.
+			if !leftToOthers || r.core.now.Sub(later(run.since, run.lastSeen)) > lastSeenTTL+simStale {
 				w.fail("I4: %v has %v %s, which ended at %v", r, o, r.core.registry.state(run), o.died)
 			}
 		}

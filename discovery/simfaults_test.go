@@ -183,7 +183,7 @@ func (w *simWorld) faultForce() string {
 	return fmt.Sprint("forced eviction of ", o, " at ", r)
 }
 
-// faultEvict has an operator evict a run if it does not answer.
+// faultEvict has an operator evict an instance if it does not answer.
 func (w *simWorld) faultEvict() string {
 	r, o := w.anyRegistrar(), w.anyOwner()
 	if o != nil && r.up() {
@@ -214,11 +214,11 @@ func (w *simWorld) faultForgery() string {
 	if o == nil || thief == nil || o == thief {
 		return "none"
 	}
-	h := o.log.mark(o.head)
+	h := o.log.stamp(o.head)
 	h.Seq++
 	forged := op{Seq: h.Seq, Actor: w.uuid('f'), Name: "forged"}
 	w.toRegistrars(thief, thief.logSubject, "", &message{Kind: kindUpdate, Update: &update{Head: h, Ops: []op{forged}}})
-	w.toRegistrars(thief, thief.logSubject, "", &message{Kind: kindLeave, Update: &update{Head: o.log.mark(o.head)}})
+	w.toRegistrars(thief, thief.logSubject, "", &message{Kind: kindLeave, Update: &update{Head: o.log.stamp(o.head)}})
 	return fmt.Sprint("forgery by ", thief, " for ", o)
 }
 
@@ -256,7 +256,7 @@ func (w *simWorld) faultCorrupt() string {
 	if slots := o.sorted(); len(slots) > 0 && truth.lives {
 		truth.spoiled = true
 		r.core.drop(r.core.now, o, slots[0].actor, Why{})
-		r.look() // Which tells who watches.
+		r.tickInfo() // Which tells who watches.
 	}
 	return fmt.Sprint("corruption of ", truth, " at ", r)
 }

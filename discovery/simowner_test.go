@@ -7,7 +7,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// A simOwner is one run of a node: a pure model of [Client].
+// A simOwner is one instance of a node: a pure model of [Client].
 type simOwner struct {
 	w      *simWorld
 	slot   int
@@ -19,7 +19,7 @@ type simOwner struct {
 	lives   bool
 	left    bool
 	forced  bool // an operator had it evicted
-	spoiled bool // a copy of its log was; others may have it from there until they hear the run
+	spoiled bool // a copy of its log was; others may have it from there until they hear the instance
 	died    time.Duration
 	frozen  bool
 	late    []func() // what waits for the thaw
@@ -59,7 +59,7 @@ func (w *simWorld) startOwner(slot int) {
 	o.work()
 }
 
-// act does something, after the thaw if the run is frozen.
+// act does something, after the thaw if the instance is frozen.
 func (o *simOwner) act(do func()) {
 	switch {
 	case !o.lives:
@@ -107,7 +107,7 @@ func (o *simOwner) write(step op) {
 }
 
 func (o *simOwner) publish(reply string, steps ...op) {
-	m := &message{Kind: kindUpdate, Update: &update{Head: o.log.mark(o.head), Ops: steps}}
+	m := &message{Kind: kindUpdate, Update: &update{Head: o.log.stamp(o.head), Ops: steps}}
 	o.w.toRegistrars(o, o.logSubject, reply, m)
 }
 
@@ -121,9 +121,9 @@ func (o *simOwner) receive(reply string, m *message) {
 			for _, part := range updates(o.log.snapshot(o.head, partSize)) {
 				o.w.toRegistrars(o, reply, o.ackSubject, part)
 			}
-		case kindObit:
-			if ob := m.Obits[0]; ob.Node == o.head.Node && ob.Inc == o.head.Inc && !ob.isFinal() {
-				o.head.Inc = ob.Inc + 1
+		case kindTombstone:
+			if ts := m.Tombstones[0]; ts.Node == o.head.Node && ts.Inc == o.head.Inc && !ts.isFinal() {
+				o.head.Inc = ts.Inc + 1
 				o.w.log("%v refutes", o)
 				o.publish(o.ackSubject)
 			}
@@ -141,12 +141,12 @@ func (o *simOwner) settled() uint64 {
 	return uint64(n)
 }
 
-// die ends the run as a crash, or with its leave.
+// die ends the instance as a crash, or with its leave.
 func (o *simOwner) die(gracefully bool) {
 	w := o.w
 	if gracefully && !o.frozen {
 		o.left = true
-		m := &message{Kind: kindLeave, Update: &update{Head: o.log.mark(o.head)}}
+		m := &message{Kind: kindLeave, Update: &update{Head: o.log.stamp(o.head)}}
 		for range leaveTries {
 			w.toRegistrars(o, o.logSubject, "", m)
 		}
@@ -162,7 +162,7 @@ func (o *simOwner) die(gracefully bool) {
 	}
 }
 
-// evidence is a client's or the broker's word against a run.
+// evidence is a client's or the broker's word against an instance.
 func (r *simRegistrar) evidence(node, actor identity.UUID) {
 	if r.up() {
 		r.step(input{message: &message{Kind: kindEvidence, Node: node, Actor: actor}})

@@ -29,19 +29,19 @@ type simRegistrar struct {
 	started     time.Duration
 	stopped     time.Duration // when it went down last
 
-	seen      map[identity.UUID]simSeen         // I3
-	actors    map[identity.UUID]identity.NodeID // I9
-	hidden    map[identity.UUID]bool
-	judging   bool          // the step takes a verdict
-	taking    bool          // the step takes the word of another registrar
-	forced    bool          // the step carries out an operator's word
-	openSince time.Duration // when its gate opened
+	seen          map[identity.UUID]simSeen         // I3
+	actors        map[identity.UUID]identity.NodeID // I9
+	hidden        map[identity.UUID]bool
+	inProbeResult bool          // the step takes a probe result
+	taking        bool          // the step takes the word of another registrar
+	forced        bool          // the step carries out an operator's word
+	openSince     time.Duration // when evictions were last unblocked
 }
 
 // simSeen is how far a registrar was.
 type simSeen struct {
 	seq   uint64
-	inc   uint64 // of the obit
+	inc   uint64 // of the tombstone
 	final bool
 }
 
@@ -64,7 +64,7 @@ func (r *simRegistrar) start() {
 	c := r.core
 	tick := func() bool {
 		if r.core == c {
-			r.look()
+			r.tickInfo()
 		}
 		return r.core == c
 	}
@@ -72,11 +72,11 @@ func (r *simRegistrar) start() {
 	r.w.every(simBeat/5, tick)
 }
 
-// look ticks, with what the gossip has noticed by now.
-func (r *simRegistrar) look() {
-	s := &surroundings{health: r.health}
+// tickInfo ticks, with what the gossip has noticed by now.
+func (r *simRegistrar) tickInfo() {
+	s := &tickInfo{health: r.health}
 	if r.busDown {
-		s.bus = "no connection"
+		s.busError = "no connection"
 	}
 	for i, other := range r.w.registrars {
 		reached := i != r.slot && other != nil && other.up() && r.w.ring.reaches(r.slot, i) && r.w.ring.reaches(i, r.slot)
@@ -113,9 +113,9 @@ func (r *simRegistrar) step(in input) {
 		return
 	}
 	r.w.steps++
-	r.forced = in.command != nil || in.verdict != nil && r.isCommanded(in.verdict)
-	r.judging = in.verdict != nil
-	r.taking = in.message != nil && (in.Kind == kindObit || in.Kind == kindState)
+	r.forced = in.command != nil || in.probeResult != nil && r.isCommanded(in.probeResult)
+	r.inProbeResult = in.probeResult != nil
+	r.taking = in.message != nil && (in.Kind == kindTombstone || in.Kind == kindState)
 	out := slices.Clone(r.core.Step(r.clock(), in))
 	for _, o := range out {
 		r.perform(o)
@@ -123,16 +123,16 @@ func (r *simRegistrar) step(in input) {
 	r.checkStep()
 }
 
-// isCommanded reports whether an operator waits for the verdict.
-func (r *simRegistrar) isCommanded(v *verdict) bool {
-	o := r.core.runs[v.node.UUID]
+// isCommanded reports whether an operator waits for the probe result.
+func (r *simRegistrar) isCommanded(v *probeResult) bool {
+	o := r.core.instances[v.node.UUID]
 	return o != nil && v.asker == "" && len(r.core.waiting[v.node.UUID]) > 0
 }
 
 func (r *simRegistrar) perform(o output) {
 	w := r.w
 	w.note(r.slot, o)
-	switch o.act {
+	switch o.action {
 	case actPublish:
 		for _, m := range o.messages {
 			r.publish(o.to, o.reply, m)
@@ -146,8 +146,8 @@ func (r *simRegistrar) perform(o output) {
 			}
 		}
 	case actBroadcast:
-		if m := o.messages[0]; m.Kind == kindObit {
-			r.checkObit(m.Obits[0])
+		if m := o.messages[0]; m.Kind == kindTombstone {
+			r.checkTombstone(m.Tombstones[0])
 		}
 		for _, other := range w.registrars {
 			if other != r && other.up() && !w.chance(0.05) {
@@ -155,7 +155,7 @@ func (r *simRegistrar) perform(o output) {
 			}
 		}
 	case actProbe:
-		r.examine(o.probe, 1)
+		r.runProbe(o.probe, 1)
 	case actEvent:
 		r.replay(o.event)
 	case actFinish:
@@ -188,15 +188,15 @@ func (r *simRegistrar) publish(subject, reply string, m *message) {
 	}
 }
 
-// examine is what the driver of that name does: it tries to reach a run, and asks
+// runProbe is what the driver of that name does: it tries to reach an instance, and asks
 // who else sees it.
-func (r *simRegistrar) examine(p probe, try int) {
+func (r *simRegistrar) runProbe(p probe, try int) {
 	w, c := r.w, r.core
-	verdictIn := func(d time.Duration, v verdict) {
+	resultIn := func(d time.Duration, v probeResult) {
 		v.probe = p
 		w.after(d, func() {
 			if r.core == c {
-				r.step(input{verdict: &v})
+				r.step(input{probeResult: &v})
 			}
 		})
 	}
@@ -204,13 +204,13 @@ func (r *simRegistrar) examine(p probe, try int) {
 	listens := o != nil && o.lives && w.bus.group[r.slot] == w.bus.group[o.at()]
 	switch {
 	case r.busDown:
-		verdictIn(0, verdict{reason: errors.New("no connection").Error()})
+		resultIn(0, probeResult{reason: errors.New("no connection").Error()})
 	case !r.busSilent && !listens:
-		verdictIn(time.Millisecond, verdict{dead: true, reason: "nobody listens"})
+		resultIn(time.Millisecond, probeResult{dead: true, reason: "nobody listens"})
 	case !r.busSilent && !o.frozen && w.bus.reaches(r.slot, o.at()) && w.bus.reaches(o.at(), r.slot) && !w.chance(w.drop):
 		d := w.upTo(10 * time.Millisecond)
-		h := o.log.mark(o.head)
-		verdictIn(d, verdict{answer: &update{Head: h}})
+		h := o.log.stamp(o.head)
+		resultIn(d, probeResult{answer: &update{Head: h}})
 	default:
 		if o != nil && o.lives {
 			w.blame(r.slot, o.slot, w.now+probeWait)
@@ -219,15 +219,15 @@ func (r *simRegistrar) examine(p probe, try int) {
 			switch {
 			case r.core != c:
 			case try < p.tries:
-				r.examine(p, try+1)
+				r.runProbe(p, try+1)
 			case r.busSilent:
-				verdictIn(probeWait, verdict{reason: "silent bus"})
+				resultIn(probeWait, probeResult{reason: "silent bus"})
 			default:
-				v := verdict{dead: true, reason: "no answer"}
+				v := probeResult{dead: true, reason: "no answer"}
 				if w.oracle && o != nil && o.lives && w.bus.group[r.slot] == w.bus.group[o.at()] && w.chance(0.9) {
-					v.there = "the fabric"
+					v.seenBy = "the fabric"
 				}
-				verdictIn(0, v)
+				resultIn(0, v)
 			}
 		})
 	}
@@ -251,7 +251,7 @@ func (r *simRegistrar) stop(gracefully bool) {
 		r.step(input{command: &command{finish: func(EvictResult, error) {}}})
 		for _, other := range r.w.registrars {
 			if other != r && other.up() {
-				other.core.roster.leave(r.id) // Its word, which gossip carries reliably.
+				other.core.registrars.leave(r.id) // Its word, which gossip carries reliably.
 			}
 		}
 	}
@@ -269,7 +269,7 @@ func (r *simRegistrar) replay(e Event) {
 	switch e.Type {
 	case EventNodeSuspect:
 		r.hidden[id] = true
-		if r.judging {
+		if r.inProbeResult {
 			r.checkSight("hides", r.w.runs[id])
 		}
 	case EventNodeRestored:

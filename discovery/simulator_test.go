@@ -33,7 +33,7 @@ const (
 )
 
 // TestSimulator_invariantsHold_I1_I12 runs the cores against all faults that
-// planFaults knows. -seed replays one run, -seeds sets their number.
+// planFaults knows. -seed replays one instance, -seeds sets their number.
 func TestSimulator_invariantsHold_I1_I12(t *testing.T) {
 	if *simSeed != 0 {
 		w := newSimVerbose(*simSeed, t.Logf)

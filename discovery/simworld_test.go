@@ -33,7 +33,7 @@ type simWorld struct {
 	next  uint64 // of the queue: what comes at the same time comes in order
 
 	registrars [simRegistrars]*simRegistrar
-	owners     [simOwners]*simOwner // the runs of now
+	owners     [simOwners]*simOwner // the instances of now
 	runs       map[identity.UUID]*simOwner
 	subjects   subjects
 	roll       string // a subject
@@ -125,7 +125,7 @@ func (w *simWorld) log(format string, args ...any) {
 func (w *simWorld) note(slot int, o output) {
 	mix := func(v uint64) { w.trace = (w.trace ^ v) * 1099511628211 }
 	mix(uint64(w.now))
-	mix(uint64(slot)<<16 | uint64(o.act)<<8 | uint64(len(o.messages)))
+	mix(uint64(slot)<<16 | uint64(o.action)<<8 | uint64(len(o.messages)))
 	for _, b := range []byte(o.to) {
 		mix(uint64(b))
 	}
@@ -144,7 +144,7 @@ func newSim(seed uint64) *simWorld {
 	if w.subjects, err = newSubjects(""); err != nil {
 		panic(err)
 	}
-	w.roll = w.subjects.roll()
+	w.roll = w.subjects.rollCall()
 	w.oracle, w.advisories = w.chance(0.5), w.chance(0.5)
 	for i := range w.registrars {
 		w.registrars[i] = &simRegistrar{w: w, slot: i}

@@ -78,9 +78,9 @@ func (c *swarm) crash() {
 }
 
 // wantAll waits until everybody sees the nodes there are, and nobody else.
-func (c *swarm) wantAll(when string, patience time.Duration) {
+func (c *swarm) wantAll(when string, timeout time.Duration) {
 	c.Helper()
-	listed := until(c.T, patience, func() string {
+	listed := until(c.T, timeout, func() string {
 		for _, r := range c.registrars {
 			if why := c.wrong(r); why != "" {
 				return why
@@ -97,7 +97,7 @@ func (c *swarm) wantAll(when string, patience time.Duration) {
 		rings = append(rings, n.ring)
 	}
 	began := time.Now()
-	untilAllKnow(c.T, rings, len(rings), patience)
+	untilAllKnow(c.T, rings, len(rings), timeout)
 	c.Logf("%s: all registrars list the %d actors after %v, and all %d members know each other after %v",
 		when, len(c.nodes), listed, len(rings), listed+time.Since(began))
 }

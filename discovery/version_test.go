@@ -60,7 +60,7 @@ func TestVersions_moreFieldsAndKinds(t *testing.T) {
 func TestVersions_incompatibleRegistrarIsForgotten(t *testing.T) {
 	inBubble(t, func(w *world) {
 		m := w.node("m")
-		refusal := (&message{Kind: kindForeign, Reads: [2]int{wireNewest + 1, wireNewest + 1}}).encode()
+		refusal := (&message{Kind: kindIncompatible, Reads: [2]int{wireNewest + 1, wireNewest + 1}}).encode()
 		if err := w.attach().Publish(m.subjects.ack(m.id.UUID), "", refusal); err != nil {
 			w.Fatal(err)
 		}
@@ -83,7 +83,7 @@ func TestVersions_incompatible(t *testing.T) {
 		far := w.node("far")
 		begun := time.Now()
 		_, findErr := far.Find(w.Context(), "bob")
-		_, askErr := far.line.probe(w.Context(), bob.Node.UUID, bob.UUID, 1)
+		_, askErr := far.requester.probe(w.Context(), bob.Node.UUID, bob.UUID, 1)
 		for what, err := range map[string]error{"Register": far.Register(w.Context(), far.actor("eve"), nil), "Find": findErr, "a probe": askErr} {
 			if _, ok := errors.AsType[*fault.Incompatible](err); !ok || !strings.Contains(err.Error(), "upgrade") {
 				w.Errorf("%s: %v, want that the versions do not fit", what, err)

@@ -14,114 +14,118 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// The versions of messages between nodes and registrars. Many processes of different releases hear
-// the same message. So a release that introduces a version only reads it, and the next release
-// writes it. A process that gets a message in a version that it cannot read answers with those that
-// it can. New fields and kinds need no new version, because older releases ignore them.
+// The versions of the messages between nodes and registrars. Processes of different releases receive the same
+// message, so the release that introduces a version only reads it, and the next release writes it. A process that
+// cannot read a message answers with the versions that it can read. New fields and kinds need no new version,
+// because older releases ignore them.
 const (
 	wireVersion = 1 // the version that this release writes
-	wireOldest  = 1 // the oldest and newest that it reads
-	wireNewest  = 1
+	wireOldest  = 1 // the oldest version that it reads
+	wireNewest  = 1 // the newest version that it reads
 )
 
 // Bounds of a message. Larger ones are refused when they arrive.
 const (
-	maxMessage   = 4 << 20
-	maxElements  = 16 << 10 // of one array
-	maxEndpoints = 1024     // of one actor
-	maxWhy       = 512      // bytes of a reason, or of a canceller: an obit fits a broadcast
-	maxParts     = 4096     // of a snapshot
+	maxMessage   = 4 << 20  // bytes
+	maxElements  = 16 << 10 // elements of one array
+	maxEndpoints = 1024     // endpoints of one actor
+	maxWhy       = 512      // bytes of a reason or a canceller, so that a tombstone fits into a broadcast
+	maxParts     = 4096     // parts of one snapshot
 )
 
-// A kind says what a message is for. To add one, add it here, say in check which fields it needs,
-// and handle it: in core.handle or core.handleGossip for registrars, in Client.serve for nodes.
-// Never change a number: other releases know it.
+// A kind says what a message is for. To add one, add a constant here, validate its fields in message.check, and
+// handle it in core.handle or core.handleGossip for registrars, or in Client.serve for nodes. Never change a
+// number, because other releases use it.
 type kind uint8
 
 const (
-	kindUpdate   kind = iota + 1 // node or registrar: what stands in a log
-	kindLeave                    // node: the run ends
-	kindAck                      // registrar to node: I have your log up to here; State registrars are there
-	kindProbe                    // anybody to node: are you there, do you have this actor?
-	kindAlive                    // node: I am, and Has answers
-	kindPull                     // registrar to node or registrar: send me a snapshot
-	kindObit                     // registrar: these runs are dead
-	kindState                    // registrar to registrar: all I know
-	kindEvidence                 // node to registrars: that node does not answer, or lacks the actor
-	kindQuery                    // node to one registrar: who has this name? Has: the node understands doubts
-	kindAnswer                   // registrar: these, the newest first
-	kindName                     // registrar to nodes: an actor of this name came or went
-	kindNode                     // registrar to nodes: what became of a whole run
-	kindAsk                      // registrar to registrar: do you reach that run? Has: it is seen, but has not answered for long enough
-	kindOpinion                  // registrar to registrar: State has the answer
-	kindBye                      // registrar to registrars: I end
+	kindUpdate      kind = iota + 1 // node or registrar: a head, with operations or a part of a snapshot
+	kindLeave                       // node to registrars: the instance shuts down
+	kindAck                         // registrar to node: the head of its replica; State counts the live registrars
+	kindProbe                       // any process to node: is the instance alive, and does it have Actor?
+	kindAlive                       // answer to kindProbe; Has is set if the node has the actor
+	kindPull                        // registrar to node or registrar: request for a snapshot
+	kindTombstone                   // registrar to registrar or node: these instances are dead
+	kindState                       // registrar to registrar: periodic exchange of heads and tombstones
+	kindEvidence                    // node to registrars: Node does not answer, or does not have Actor
+	kindQuery                       // node to one registrar: look up Name; Has means that it reads answerDoubtful
+	kindAnswer                      // answer to kindQuery: the actors, newest first
+	kindName                        // registrar to nodes: an actor with this name was added or removed
+	kindNode                        // registrar to nodes: an instance has changed to State
+	kindVoteRequest                 // registrar to registrar: probe Node and vote; Has means that its lease expired
+	kindVote                        // answer to kindVoteRequest; State is the vote
+	kindBye                         // registrar to registrars: the sender shuts down
 
-	kindForeign kind = 255 // anybody: I cannot read your version, but those in Reads; the same in all versions
+	// kindIncompatible answers a message in a version that the receiver cannot read. Reads has the versions that
+	// it can. This message is the same in all versions.
+	kindIncompatible kind = 255
 )
 
-// What kindNode reports about a run, and so about all of its actors.
+// The values of State in a kindNode message. They apply to all actors of the instance.
 const (
 	nodeBack    = 1 // it was suspect or gone, and is up again
 	nodeSuspect = 2
 	nodeGone    = 3 // evicted, or it left
 )
 
-// The State of an answer that does not say everything.
+// The values of State in a kindAnswer message. Zero means that the answer is complete.
 const (
-	// answerPartial: it may lack actors, as the registrar may not have heard all nodes yet.
+	// answerPartial means that actors may be missing, because the registrar is still warming up.
 	answerPartial = 1
-	// answerDoubtful: the registrar knows of no actor that is up, but cannot deny that there is one.
-	// It names those whose nodes do not answer. Only a query with Has gets it.
+	// answerDoubtful means that the registrar knows no actor that is up, but cannot rule one out. The answer
+	// lists the actors on suspect nodes. Only a query with Has gets this state.
 	answerDoubtful = 2
 )
 
 // A message is what nodes and registrars send to each other. Its kind decides which fields are
 // used.
 type message struct {
-	Version uint8         `cbor:"0,keyasint"`
-	Kind    kind          `cbor:"1,keyasint"`
-	From    string        `cbor:"2,keyasint,omitempty"` // the registrar that sent it; gossip only
-	Update  *update       `cbor:"3,keyasint,omitempty"`
-	Node    identity.UUID `cbor:"4,keyasint,omitzero"`
-	Actor   identity.UUID `cbor:"5,keyasint,omitzero"`
-	Has     bool          `cbor:"6,keyasint,omitempty"`
-	Name    string        `cbor:"7,keyasint,omitempty"`
-	Why     Why           `cbor:"8,keyasint,omitzero"`
-	Obits   []obit        `cbor:"9,keyasint,omitempty"`
-	Heads   []vouch       `cbor:"10,keyasint,omitempty"`
-	Found   []found       `cbor:"11,keyasint,omitempty"`
-	State   uint8         `cbor:"12,keyasint,omitempty"`
-	Round   uint64        `cbor:"13,keyasint,omitempty"`
-	Reads   [2]int        `cbor:"14,keyasint,omitzero"` // the oldest and the newest version
+	Version    uint8         `cbor:"0,keyasint"`
+	Kind       kind          `cbor:"1,keyasint"`
+	From       string        `cbor:"2,keyasint,omitempty"` // the registrar that sent it; gossip only
+	Update     *update       `cbor:"3,keyasint,omitempty"`
+	Node       identity.UUID `cbor:"4,keyasint,omitzero"`
+	Actor      identity.UUID `cbor:"5,keyasint,omitzero"`
+	Has        bool          `cbor:"6,keyasint,omitempty"`
+	Name       string        `cbor:"7,keyasint,omitempty"`
+	Why        Why           `cbor:"8,keyasint,omitzero"`
+	Tombstones []tombstone   `cbor:"9,keyasint,omitempty"`
+	Heads      []sighting    `cbor:"10,keyasint,omitempty"`
+	Found      []foundActor  `cbor:"11,keyasint,omitempty"`
+	State      uint8         `cbor:"12,keyasint,omitempty"`
+	Round      uint64        `cbor:"13,keyasint,omitempty"`
+	Reads      [2]int        `cbor:"14,keyasint,omitzero"` // the oldest and the newest version
 }
 
-// An obit says that a run is dead, up to an incarnation (rules 4 and 5).
-type obit struct {
+// A tombstone declares an instance dead, up to and including the incarnation Inc (rules 4 and 5).
+type tombstone struct {
 	Node   identity.NodeID `cbor:"1,keyasint"`
 	Inc    uint64          `cbor:"2,keyasint"`
 	Reason string          `cbor:"3,keyasint,omitempty"`
-	By     string          `cbor:"4,keyasint,omitempty"` // the registrar that found out
-	At     int64           `cbor:"5,keyasint"`           // Unix nanoseconds, by its clock
+	By     string          `cbor:"4,keyasint,omitempty"` // the registrar or operator that decided it
+	At     int64           `cbor:"5,keyasint"`           // Unix nanoseconds, by the registrar's clock
 }
 
-// forever is the incarnation of a run that has left: no incarnation is higher.
-const forever = math.MaxUint64
+// finalIncarnation is the incarnation in the tombstone of an instance that has left. No incarnation is higher, so
+// the tombstone cannot be refuted.
+const finalIncarnation = math.MaxUint64
 
-func (o obit) isFinal() bool { return o.Inc == forever }
+// isFinal reports whether the instance has left, as opposed to being evicted.
+func (ts tombstone) isFinal() bool { return ts.Inc == finalIncarnation }
 
-// A vouch is a head, and how long ago any registrar heard the run.
-type vouch struct {
+// A sighting is the head of an instance, and the time since any registrar last heard the instance.
+type sighting struct {
 	Head   head          `cbor:"1,keyasint"`
 	Silent time.Duration `cbor:"2,keyasint"`
 }
 
-// A found is an actor in an answer.
-type found struct {
+// A foundActor is an actor in an answer.
+type foundActor struct {
 	Actor      identity.ActorID `cbor:"1,keyasint"`
 	Registered int64            `cbor:"2,keyasint"` // Unix nanoseconds
 }
 
-func (f found) entry() Entry {
+func (f foundActor) entry() Entry {
 	return Entry{Actor: f.Actor, Registered: time.Unix(0, f.Registered).UTC()}
 }
 
@@ -152,21 +156,21 @@ func (m *message) encode() []byte {
 	return must(cbor.Marshal(m))
 }
 
-// reads reports whether this release can read that version.
-func reads(version uint8) bool { return wireOldest <= version && version <= wireNewest }
+// canRead reports whether this release can read that version.
+func canRead(version uint8) bool { return wireOldest <= version && version <= wireNewest }
 
-// foreign returns the answer to a message for which decode returned err, or nil if the version was
-// not the problem.
-func foreign(err error) *message {
+// incompatibleReply returns the reply to a message for which decode returned err. It returns nil unless the
+// message's version was the problem.
+func incompatibleReply(err error) *message {
 	if _, ok := errors.AsType[*fault.Incompatible](err); !ok {
 		return nil
 	}
-	return &message{Kind: kindForeign, Reads: [2]int{wireOldest, wireNewest}}
+	return &message{Kind: kindIncompatible, Reads: [2]int{wireOldest, wireNewest}}
 }
 
-// decode reads a message and checks all of it, so that nobody else has to. The message shares no
-// memory with data. If the message is in a version that this release cannot read, or says that its
-// sender cannot read ours, the error is a [*fault.Incompatible].
+// decode parses and validates a message, so that handlers need no checks of their own. The message shares no
+// memory with data. If this release cannot read its version, or its sender reports that it cannot read ours, the
+// error is a [*fault.Incompatible].
 func decode(data []byte) (*message, error) {
 	if len(data) > maxMessage {
 		return nil, fmt.Errorf("decode registry message: %d bytes are over the limit of %d", len(data), maxMessage)
@@ -181,12 +185,13 @@ func decode(data []byte) (*message, error) {
 	return m, nil
 }
 
+// check validates the version, and the fields that m's kind uses.
 func (m *message) check() error {
 	ours, theirs := [2]int{wireOldest, wireNewest}, [2]int{int(m.Version), int(m.Version)}
-	if m.Kind == kindForeign {
+	if m.Kind == kindIncompatible {
 		return &fault.Incompatible{Theirs: m.Reads, Ours: ours}
 	}
-	if !reads(m.Version) {
+	if !canRead(m.Version) {
 		return &fault.Incompatible{Theirs: theirs, Ours: ours}
 	}
 	if len(m.Why.Reason) > maxWhy || len(m.Why.Canceller) > maxWhy {
@@ -198,7 +203,7 @@ func (m *message) check() error {
 			return fmt.Errorf("kind %d without an update", m.Kind)
 		}
 		return m.Update.check()
-	case kindProbe, kindPull, kindEvidence, kindNode, kindAsk, kindOpinion, kindBye:
+	case kindProbe, kindPull, kindEvidence, kindNode, kindVoteRequest, kindVote, kindBye:
 		if m.Node == (identity.UUID{}) {
 			return fmt.Errorf("kind %d without a node", m.Kind)
 		}
@@ -207,16 +212,17 @@ func (m *message) check() error {
 		}
 	case kindQuery, kindName:
 		return identity.CheckName(m.Name)
-	case kindObit, kindState, kindAnswer:
+	case kindTombstone, kindState, kindAnswer:
 		return m.checkLists()
-	default: // A kind of a later release. Nobody here uses it.
+	default: // A kind from a later release is valid. Handlers ignore it.
 	}
 	return nil
 }
 
+// checkLists validates the tombstones, heads and actors in m.
 func (m *message) checkLists() error {
 	var errs []error
-	for _, o := range m.Obits {
+	for _, o := range m.Tombstones {
 		if len(o.Reason) > maxWhy || len(o.By) > identity.MaxName {
 			errs = append(errs, errors.New("obit is too long"))
 		}
@@ -231,6 +237,8 @@ func (m *message) checkLists() error {
 	return errors.Join(errs...)
 }
 
+// check validates u. Sequence numbers must increase and stay within the head. They may have gaps only in a
+// snapshot, which in turn has no deregistrations.
 func (u *update) check() error {
 	if u.Parts < 0 || u.Parts > maxParts || u.Part < 0 || u.Part > max(0, u.Parts-1) {
 		return fmt.Errorf("part %d of %d", u.Part, u.Parts)

@@ -14,8 +14,8 @@ func samples() []*message {
 	a := newAuthor(1)
 	a.write(op{Actor: testUUID('a', 1), Name: "bob", Endpoints: []string{"greet"}, Registered: 7})
 	a.write(op{Actor: testUUID('a', 1), Gone: &Why{"over", "alice"}})
-	h, id := a.log.mark(a.head), a.head.Node
-	ob := []obit{{Node: id, Inc: math.MaxUint64, Reason: "left", By: "r", At: 1}}
+	h, id := a.log.stamp(a.head), a.head.Node
+	ts := []tombstone{{Node: id, Inc: math.MaxUint64, Reason: "left", By: "r", At: 1}}
 	return []*message{
 		{Kind: kindUpdate, Update: &a.deltas[0]},
 		{Kind: kindUpdate, Update: &a.deltas[1]},
@@ -25,11 +25,11 @@ func samples() []*message {
 		{Kind: kindProbe, Node: id.UUID, Actor: testUUID('a', 1)},
 		{Kind: kindAlive, Has: true, Update: &update{Head: h}},
 		{Kind: kindPull, Node: id.UUID},
-		{Kind: kindObit, Obits: ob},
-		{Kind: kindState, Heads: []vouch{{h, time.Second}}, Obits: ob},
+		{Kind: kindTombstone, Tombstones: ts},
+		{Kind: kindState, Heads: []sighting{{h, time.Second}}, Tombstones: ts},
 		{Kind: kindEvidence, Node: id.UUID, Why: Why{Reason: "reset"}},
 		{Kind: kindQuery, Name: "bob"},
-		{Kind: kindAnswer, Found: []found{{identity.ActorID{Name: "bob", UUID: testUUID('a', 1), Node: id}, 7}}},
+		{Kind: kindAnswer, Found: []foundActor{{identity.ActorID{Name: "bob", UUID: testUUID('a', 1), Node: id}, 7}}},
 		{Kind: kindName, Name: "bob"},
 		{Kind: kindNode, Node: id.UUID, State: nodeGone},
 	}
@@ -109,8 +109,8 @@ func FuzzDecode(f *testing.F) {
 		for _, v := range m.Heads {
 			r.observe(epoch, v.Head, false)
 		}
-		for _, ob := range m.Obits {
-			r.addObit(epoch, ob)
+		for _, ts := range m.Tombstones {
+			r.addTombstone(epoch, ts)
 		}
 	})
 }

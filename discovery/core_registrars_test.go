@@ -8,7 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-func TestRoster_quickRestartCountsOnce(t *testing.T) {
+func TestRegistrarSet_quickRestartCountsOnce(t *testing.T) {
 	for _, c := range []struct {
 		what  string
 		seen  []string // by a@1, every 20 seconds; a prime marks another start
@@ -23,7 +23,7 @@ func TestRoster_quickRestartCountsOnce(t *testing.T) {
 		{"two have long had one name", []string{"b@2 b@3", "b@2 b@3", "b@2 b@3", "b@2"}, 3},
 	} {
 		now := time.Now()
-		r := roster{self: otherRegistrar{Member: Member{Name: "a", Addr: "1"}, alive: true, came: now}}
+		r := registrarSet{self: knownRegistrar{Member: Member{Name: "a", Addr: "1"}, alive: true, firstSeen: now}}
 		for _, seen := range c.seen {
 			var alive []Member
 			for one := range strings.FieldsSeq(seen) {

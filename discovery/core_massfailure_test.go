@@ -6,23 +6,23 @@ import (
 	"testing"
 )
 
-func TestCore_massFailureHoldsTheWholeWave_I12(t *testing.T) {
+func TestCore_massFailureSuspendsAllEvictions_I12(t *testing.T) {
 	b := newBench(t, 0)
 	all := b.authors(10)
 	for _, a := range all[:4] { // One more than may go.
-		b.accuses(a)
+		b.reportsFailure(a)
 	}
 	for range 3 {
 		for _, p := range b.probed() {
 			b.finds(all[p.node.UUID[15]], true, "")
 		}
-		b.pass(secondRound)
+		b.pass(secondRoundDelay)
 		for _, a := range all[4:] {
 			b.hears(a)
 		}
 	}
 	for _, a := range all[:4] {
-		b.wantState("in a wave", a, StateSuspect)
+		b.wantState("in a mass failure", a, StateSuspect)
 	}
 	if got := b.degraded(b.now); !strings.HasPrefix(got, "mass failure: 4 of 10") {
 		t.Errorf("degraded %q, want a mass failure", got)
@@ -37,15 +37,15 @@ func TestCore_massFailureHoldsTheWholeWave_I12(t *testing.T) {
 }
 
 // After a mass failure has ended, nodes that really died are evicted.
-func TestCore_massFailureEndsWithTheWave_I12(t *testing.T) {
+func TestCore_massFailureEndsWhenEnoughAnswer_I12(t *testing.T) {
 	b := newBench(t, 0)
 	all := b.authors(10)
 	probeFailed := func(n int) {
 		for _, a := range all[:n] {
-			b.accuses(a)
+			b.reportsFailure(a)
 			b.finds(a, true, "")
 		}
-		b.pass(secondRound)
+		b.pass(secondRoundDelay)
 		for _, a := range all[n:] {
 			b.hears(a)
 		}
@@ -55,7 +55,7 @@ func TestCore_massFailureEndsWithTheWave_I12(t *testing.T) {
 	for _, a := range all[1:] {
 		b.hears(a)
 	}
-	b.beats(retries[1], all[1:]...)
+	b.beats(probeBackoff[1], all[1:]...)
 	b.finds(all[0], true, "")
 	b.wantState("when the others are back", all[0], StateEvicted)
 }
@@ -84,7 +84,7 @@ func TestCore_A44_massRestartIsNoMassFailure_I12(t *testing.T) {
 		for _, a := range old {
 			b.hears(a) // They are namesakes, not one another's successors.
 		}
-		b.pass(recheckIn)
+		b.pass(minProbeInterval)
 		hearAll()
 		for i := range newcomers {
 			living = append(living, named(20+i, i))
@@ -92,10 +92,10 @@ func TestCore_A44_massRestartIsNoMassFailure_I12(t *testing.T) {
 		for range 2 {
 			hearAll()
 			for _, a := range old {
-				b.accuses(a)
+				b.reportsFailure(a)
 				b.finds(a, true, "")
 			}
-			b.pass(secondRound)
+			b.pass(secondRoundDelay)
 		}
 		for _, a := range old {
 			b.wantState(fmt.Sprint(newcomers, " came back"), a, want)
@@ -108,10 +108,10 @@ func TestCore_aFewMayGoTogether_I12(t *testing.T) {
 	all := b.authors(10)
 	for range 2 {
 		for _, a := range all[:3] {
-			b.accuses(a)
+			b.reportsFailure(a)
 			b.finds(a, true, "")
 		}
-		b.pass(secondRound)
+		b.pass(secondRoundDelay)
 		for _, a := range all[3:] {
 			b.hears(a)
 		}
@@ -119,9 +119,9 @@ func TestCore_aFewMayGoTogether_I12(t *testing.T) {
 	for _, a := range all[:3] {
 		b.wantState("three of ten", a, StateEvicted)
 	}
-	b.accuses(all[3])
+	b.reportsFailure(all[3])
 	b.finds(all[3], true, "")
-	b.pass(secondRound)
+	b.pass(secondRoundDelay)
 	b.finds(all[3], true, "")
 	b.wantState("the fourth within ten seconds", all[3], StateSuspect)
 }

@@ -41,29 +41,29 @@ func TestClient_A04_everyRegistrarHasIt(t *testing.T) {
 }
 
 func TestCopies_A04_theLeastCounts(t *testing.T) {
-	var c copies
-	if c.all() != 0 {
+	var c ackTracker
+	if c.lowest() != 0 {
 		t.Error("somebody has something")
 	}
 	one, two := identity.New(), identity.New()
-	c.take(one, 5, 2)
-	if c.all() != 0 {
+	c.record(one, 5, 2)
+	if c.lowest() != 0 {
 		t.Error("one that has not said anything yet is not waited for")
 	}
-	c.take(two, 3, 2)
-	c.take(one, 4, 2) // Late.
-	if c.best != 5 || c.all() != 3 {
+	c.record(two, 3, 2)
+	c.record(one, 4, 2) // Late.
+	if c.highest != 5 || c.lowest() != 3 {
 		t.Errorf("%+v, want 5 and 3", c)
 	}
 	c.drop(5)
-	if c.all() != 5 || len(c.at) != 1 {
+	if c.lowest() != 5 || len(c.acked) != 1 {
 		t.Errorf("%+v after the drop, want 5", c)
 	}
-	for range 2 * maxCopies {
-		c.take(identity.New(), 9, 2)
+	for range 2 * maxAckers {
+		c.record(identity.New(), 9, 2)
 	}
-	if len(c.at) != maxCopies || c.all() != 5 {
-		t.Errorf("%d are remembered, all have %d", len(c.at), c.all())
+	if len(c.acked) != maxAckers || c.lowest() != 5 {
+		t.Errorf("%d are remembered, all have %d", len(c.acked), c.lowest())
 	}
 }
 

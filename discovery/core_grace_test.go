@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// delays has all runs send their next heartbeat. Those of the first n are delayed by d.
+// delays has all instances send their next heartbeat. Those of the first n are delayed by d.
 func (b *bench) delays(all []*author, n int, d time.Duration) {
 	b.beats(benchBeat, all[n:]...)
 	b.beats(d, all...)
@@ -15,12 +15,12 @@ func (b *bench) delays(all []*author, n int, d time.Duration) {
 func (b *bench) timeToEvict(a *author, there string, alive []*author) time.Duration {
 	b.Helper()
 	start := b.now
-	b.accuses(a)
+	b.reportsFailure(a)
 	for b.now.Sub(start) < time.Minute {
 		for range b.probed() {
 			b.finds(a, true, there)
 		}
-		if b.hasObit(a.head.Node.UUID) {
+		if b.hasTombstone(a.head.Node.UUID) {
 			break
 		}
 		b.wantState("until the eviction", a, StateSuspect)
@@ -36,12 +36,12 @@ func TestCore_A45_lateHeartbeatsDelayAnEviction(t *testing.T) {
 		there      string
 		want       time.Duration
 	}{
-		"the run was late":             {late: 1, by: lateBy + 1, want: spareFor},
-		"and the brokers still see it": {late: 1, by: lateBy + 1, there: theFabric, want: spareFor},
-		"but long ago":                 {late: 1, by: lateBy + 1, ago: lateFor, want: secondRound},
-		"all were delayed a little":    {late: 10, by: lateBy, want: secondRound},
-		"a few others were late":       {late: 3, dead: 9, by: lateBy + 1, want: secondRound},
-		"many others were late":        {late: 4, dead: 9, by: lateBy + 1, want: spareFor},
+		"the run was late":             {late: 1, by: lateBy + 1, want: gracePeriod},
+		"and the brokers still see it": {late: 1, by: lateBy + 1, there: sourceBrokers, want: gracePeriod},
+		"but long ago":                 {late: 1, by: lateBy + 1, ago: lateFor, want: secondRoundDelay},
+		"all were delayed a little":    {late: 10, by: lateBy, want: secondRoundDelay},
+		"a few others were late":       {late: 3, dead: 9, by: lateBy + 1, want: secondRoundDelay},
+		"many others were late":        {late: 4, dead: 9, by: lateBy + 1, want: gracePeriod},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBench(t, 0)
@@ -56,28 +56,28 @@ func TestCore_A45_lateHeartbeatsDelayAnEviction(t *testing.T) {
 	}
 }
 
-func TestCore_A44_restartedRunIsNotSpared(t *testing.T) {
+func TestCore_A44_restartedInstanceGetsNoGracePeriod(t *testing.T) {
 	b := newBench(t, 0)
 	old, younger := b.authors(1), newAuthor(1)
 	b.delays(old, 1, lateBy+1)
 	younger.head.Node.Name = old[0].head.Node.Name
 	b.hears(younger)
-	if got := b.timeToEvict(old[0], "", []*author{younger}); got != secondRound {
-		t.Errorf("evicted after %v, want %v", got, secondRound)
+	if got := b.timeToEvict(old[0], "", []*author{younger}); got != secondRoundDelay {
+		t.Errorf("evicted after %v, want %v", got, secondRoundDelay)
 	}
 }
 
-func TestCore_A45_noConsentWhileARunIsSpared(t *testing.T) {
-	for silence, want := range map[time.Duration]uint8{spareFor - 1: sawLife, spareFor: sawNoLife} {
+func TestCore_A45_noConfirmationDuringTheGracePeriod(t *testing.T) {
+	for silence, want := range map[time.Duration]uint8{gracePeriod - 1: voteAlive, gracePeriod: voteDead} {
 		b := newBench(t, 2)
 		all := b.authors(1)
 		b.delays(all, 1, lateBy+1)
 		b.pass(silence)
 		b.take()
-		b.step(input{via: testUUID('r', 1).String(), message: &message{Kind: kindAsk, Node: all[0].head.Node.UUID}})
-		b.step(input{verdict: &verdict{probe: b.probed()[0], dead: true}})
+		b.step(input{via: testUUID('r', 1).String(), message: &message{Kind: kindVoteRequest, Node: all[0].head.Node.UUID}})
+		b.step(input{probeResult: &probeResult{probe: b.probed()[0], dead: true}})
 		if got := b.take()[0].messages[0].State; got != want {
-			t.Errorf("after %v of silence the opinion is %d, want %d", silence, got, want)
+			t.Errorf("after %v of silence the vote is %d, want %d", silence, got, want)
 		}
 	}
 }

@@ -1,0 +1,140 @@
+package discovery
+
+import (
+	"runtime"
+	"time"
+)
+
+// maxOutbox limits the entries that wait for a stalled bus. Further ones are dropped. That is safe: the next
+// heartbeat shows registrars what they lack, and a process that gets no answer asks again.
+const maxOutbox = 1024
+
+// Bounds of the operations that wait to be sent.
+const (
+	maxBatch  = 32 << 10 // bytes in one message, unless a single operation is larger
+	maxUnsent = 4 << 20  // bytes in all; beyond that they are dropped, and registrars pull a snapshot
+)
+
+// An outMsg is an entry of a client's outbox: one message, or the parts of one snapshot. An entry without
+// messages stands for the head and all operations that are unsent when its turn comes.
+type outMsg struct {
+	subject, reply string
+	messages       []*message
+}
+
+// unsent holds consecutive operations that wait to be sent. Operations that accumulate while the bus is busy
+// share a message, but none is delayed to fill one. It is not safe for concurrent use.
+type unsent struct {
+	ops    []op
+	hashes []uint64 // hash of the log after each operation
+	size   int      // approximate bytes of ops
+	queued bool     // the outbox has an entry that will send them
+}
+
+// add appends an operation. If the backlog exceeds maxUnsent, add discards it first.
+func (u *unsent) add(step op, hash uint64) {
+	if u.size > maxUnsent {
+		*u = unsent{queued: u.queued}
+	}
+	u.ops, u.hashes = append(u.ops, step), append(u.hashes, hash)
+	u.size += step.size()
+}
+
+// take removes the operations for one message. It returns them with h as it was after the last of them. u must
+// not be empty.
+func (u *unsent) take(h head) (head, []op) {
+	n, size := 0, 0
+	for ; n < len(u.ops); n++ {
+		next := u.ops[n].size()
+		if n > 0 && size+next > maxBatch {
+			break
+		}
+		size += next
+	}
+	batch := u.ops[:n:n]
+	h.Seq, h.Hash = batch[n-1].Seq, u.hashes[n-1]
+	u.ops, u.hashes, u.size = u.ops[n:], u.hashes[n:], u.size-size
+	if len(u.ops) == 0 {
+		u.ops, u.hashes = nil, nil
+	}
+	return h, batch
+}
+
+// enqueue adds messages to the outbox, unless the client is closed, subject is empty or the outbox is full. c.mu
+// must be held. enqueue never blocks, so a stalled bus cannot block other users of c.mu.
+func (c *Client) enqueue(subject, reply string, messages ...*message) (queued bool) {
+	if c.closed || subject == "" {
+		return false
+	}
+	select {
+	case c.outbox <- outMsg{subject, reply, messages}:
+		return true
+	default:
+		return false
+	}
+}
+
+// enqueueHead queues the head, with all operations that are still unsent when its turn comes. c.mu must be held.
+func (c *Client) enqueueHead(reply string) (queued bool) {
+	return c.enqueue(c.subjects.log(c.cfg.Node.UUID.String()), reply)
+}
+
+// enqueueLog makes sure that the outbox has an entry for the unsent operations. c.mu must be held.
+func (c *Client) enqueueLog() {
+	if !c.unsent.queued {
+		c.unsent.queued = c.enqueueHead(c.subjects.ack(c.cfg.Node.UUID))
+	}
+}
+
+// sendLoop publishes the outbox in order, until the client is closed and the outbox is empty. It drops messages
+// while the bus is down. It also drops those that remain leaveWait after Close, because the leave message that
+// follows makes them obsolete.
+func (c *Client) sendLoop() {
+	for p := range c.outbox {
+		if len(p.messages) == 0 {
+			c.sendLog(p)
+			continue
+		}
+		for _, m := range p.messages {
+			c.send(p, m)
+		}
+	}
+}
+
+// send publishes m on p's subject, or drops it as described at sendLoop.
+func (c *Client) send(p outMsg, m *message) {
+	if c.cfg.Bus.Err() == nil && !c.isPastDeadline() {
+		_ = c.cfg.Bus.Publish(p.subject, p.reply, m.encode()) // A loss is repaired; see maxOutbox.
+	}
+}
+
+// isPastDeadline reports whether leaveWait has passed since sendLoop first noticed that the client is closed.
+func (c *Client) isPastDeadline() bool {
+	if c.done.Err() == nil {
+		return false
+	}
+	if c.sendDeadline.IsZero() {
+		c.sendDeadline = time.Now().Add(leaveWait)
+	}
+	return time.Now().After(c.sendDeadline)
+}
+
+// sendLog publishes the operations that have not been sent, or just the head if there are none.
+func (c *Client) sendLog(p outMsg) {
+	for first := true; ; first = false {
+		// Yield, so that actors that register at the same moment share a message. Unlike a timer, this does not
+		// delay a single one.
+		runtime.Gosched()
+		c.mu.Lock()
+		c.unsent.queued = false
+		h, batch := c.log.stamp(c.head), []op(nil)
+		if len(c.unsent.ops) > 0 {
+			h, batch = c.unsent.take(c.head)
+		}
+		c.mu.Unlock()
+		if len(batch) == 0 && !first {
+			return
+		}
+		c.send(p, &message{Kind: kindUpdate, Update: &update{Head: h, Ops: batch}})
+	}
+}
