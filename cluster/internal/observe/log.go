@@ -11,25 +11,25 @@ const (
 	// maxLog is how many records wait for a slow handler. Further ones are dropped and counted.
 	maxLog = 1024
 
-	// logMoment is how long the first record that waits holds up whoever logs it.
-	logMoment = 50 * time.Millisecond
+	// firstWriteWait is how long a caller waits for its record to be written, if the queue was empty.
+	firstWriteWait = 50 * time.Millisecond
 )
 
-// A Log gives records to a handler of the program, on a goroutine that exists only while there are
-// some. So a handler that blocks, because nobody reads its terminal or pipe, holds up others for a
-// moment, once. Most handlers need less: then a record that finds nothing waiting is written before what it
-// tells has consequences. Others are written soon after; whoever ends the process calls Flush before.
+// A Log passes records to the program's handler on a separate goroutine, which exists only while records are
+// queued. A handler that blocks, for example on a full pipe, therefore delays only the first caller, by
+// firstWriteWait. With a fast handler, a record that finds the queue empty is written before the logging call
+// returns. Other records are written soon after, so call Flush before the process exits.
 type Log struct {
 	mu      sync.Mutex // Guards what follows.
 	waiting []logged
 	dropped int
-	written chan struct{}  // Closed when all is written; nil: nothing waits.
+	written chan struct{}  // Closed when the queue is empty again; nil while it is.
 	writer  sync.WaitGroup // Owns the goroutine; Flush waits for written, with a deadline.
 }
 
 // A logged is a record for a handler.
 type logged struct {
-	ctx     context.Context //nolint:containedctx // For its values.
+	ctx     context.Context // Kept for its values, such as the trace.
 	handler slog.Handler
 	record  slog.Record
 }
@@ -42,15 +42,15 @@ func (l *Log) Logger(log *slog.Logger) *slog.Logger {
 	return slog.New(&logHandler{l, log.Handler()})
 }
 
-// Flush waits until all is written, but not for longer than patience.
-func (l *Log) Flush(patience time.Duration) {
+// Flush waits until all records are written, or for timeout at most.
+func (l *Log) Flush(timeout time.Duration) {
 	l.mu.Lock()
 	written := l.written
 	l.mu.Unlock()
 	if written == nil {
 		return
 	}
-	timer := time.NewTimer(patience)
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
 	case <-written:
@@ -109,7 +109,7 @@ type logHandler struct {
 	next slog.Handler
 }
 
-// Enabled implements [slog.Handler]. It asks at once: handlers only compare levels there.
+// Enabled implements [slog.Handler]. It calls the handler directly, because handlers only compare levels there.
 func (h *logHandler) Enabled(ctx context.Context, level slog.Level) bool {
 	return h.next.Enabled(ctx, level)
 }
@@ -117,7 +117,7 @@ func (h *logHandler) Enabled(ctx context.Context, level slog.Level) bool {
 // Handle implements [slog.Handler].
 func (h *logHandler) Handle(ctx context.Context, r slog.Record) error {
 	if h.log.put(logged{context.WithoutCancel(ctx), h.next, r.Clone()}) {
-		h.log.Flush(logMoment)
+		h.log.Flush(firstWriteWait)
 	}
 	return nil
 }

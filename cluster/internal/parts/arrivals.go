@@ -12,14 +12,14 @@ import (
 )
 
 const (
-	// small is the size of the largest value that waits only for others of the same peer: a message could
-	// carry it, too.
+	// small is the size of the largest value in the small class. Such a value waits only for others of the same
+	// peer, because an ordinary message could have carried it, too.
 	small = 1 << 20
 	// maxAtOnce is how many small values a node receives from one peer at once, and how many larger ones
 	// from all together. Half of these may be those of one peer.
 	maxAtOnce = 8
-	// maxWaiting is how many more may be announced. Each is the one of a side of a context, and a
-	// node has 100,000 of these unless it is told otherwise.
+	// maxWaiting limits the values that are announced and wait for room. Each side of a context sends one value
+	// at a time, and by default a node has up to 100,000 sides.
 	maxWaiting = 1 << 18
 )
 
@@ -42,10 +42,10 @@ type Arrivals struct {
 // A peer is a node that sends values.
 type peer struct {
 	all          map[Source]*arrival
-	small, large line
+	small, large peerQueue
 }
 
-// A load is a number of values, and how many bytes these have.
+// A load is a number of values and their total size.
 type load struct{ values, bytes int }
 
 // hasRoom reports whether a value of that size may join l without exceeding most.
@@ -53,38 +53,38 @@ func (l load) hasRoom(size int, most load) bool {
 	return l.values < most.values && l.bytes+size <= most.bytes
 }
 
-// A class has the values that compete for the same room.
+// A class holds the limits and the state of either the small or the large values.
 type class struct {
-	each, all load    // The most that may be on their way from each peer, and from all.
-	taking    load    // What is on its way from all.
-	turns     []*line // Those with a value for which their peer has room.
+	each, all load         // The limits for each peer, and for all peers together.
+	taking    load         // What is in transit from all peers.
+	turns     []*peerQueue // Queues whose first value fits their peer's limit, in turn.
 }
 
-// A line has the values of one class that one peer sends.
-type line struct {
+// A peerQueue holds the values of one class that one peer sends.
+type peerQueue struct {
 	*class
 	taking   load
-	waiting  list.List // Of *arrival. Any of them may be withdrawn, which must not take longer if many wait.
+	waiting  list.List // Of *arrival. A list, so that a withdrawal takes constant time.
 	hasATurn bool      // It is among the turns of its class.
 }
 
 // first returns the value that has waited longest. There must be one.
-func (l *line) first() *arrival { return l.waiting.Front().Value.(*arrival) } //nolint:forcetypeassert // Nothing else is in it.
+func (l *peerQueue) first() *arrival { return l.waiting.Front().Value.(*arrival) }
 
-// update gives l a turn if it needs one now, and otherwise takes it away.
-func (l *line) update() {
+// update adds l to the turns of its class if its first value fits the peer's limit, and removes it otherwise.
+func (l *peerQueue) update() {
 	needs := l.waiting.Len() > 0 && l.taking.hasRoom(l.first().size, l.each)
 	switch {
 	case needs && !l.hasATurn:
 		l.turns = append(l.turns, l)
 	case !needs && l.hasATurn:
-		l.turns = slices.DeleteFunc(l.turns, func(other *line) bool { return other == l })
+		l.turns = slices.DeleteFunc(l.turns, func(other *peerQueue) bool { return other == l })
 	}
 	l.hasATurn = needs
 }
 
-// add changes what is on its way.
-func (l *line) add(values, bytes int) {
+// add adjusts the load in transit, for the peer and for the class.
+func (l *peerQueue) add(values, bytes int) {
 	for _, of := range []*load{&l.taking, &l.class.taking} {
 		of.values += values
 		of.bytes += bytes
@@ -101,15 +101,15 @@ func (c *class) next() *arrival {
 	c.turns, l.hasATurn = slices.Delete(c.turns, 0, 1), false
 	l.waiting.Remove(v.place)
 	l.add(1, v.size)
-	l.update() // Behind the others.
+	l.update() // Its next value waits behind those of other peers.
 	return v
 }
 
 // An arrival is a value that was announced and whose message has not come.
 type arrival struct {
 	from   Source
-	line   *line
-	place  *list.Element // In its line, while it waits.
+	queue  *peerQueue
+	place  *list.Element // Its element in the queue, while it waits.
 	number uint64
 	size   int
 	state  state
@@ -123,9 +123,9 @@ type state uint8
 const (
 	waits   state = iota
 	begins        // There is room, but no memory yet.
-	taken         // Its parts come.
-	isThere       // All have come.
-	isGone        // Nobody needs it any more.
+	taken         // Its parts are arriving.
+	isThere       // All parts have arrived.
+	isGone        // It was withdrawn, replaced, lost or claimed.
 )
 
 // NewArrivals returns the arrivals of a node that takes values up to limit bytes.
@@ -138,7 +138,7 @@ func NewArrivals(limit int) *Arrivals {
 	}
 }
 
-// find returns the value that comes from there, or nil.
+// find returns the value that the side from is sending, or nil.
 func (a *Arrivals) find(from Source) *arrival {
 	if p := a.peers[from.Node]; p != nil {
 		return p.all[from]
@@ -146,9 +146,9 @@ func (a *Arrivals) find(from Source) *arrival {
 	return nil
 }
 
-// Announce applies an Announce. If refused, the value is too large. Of two values of one side, that
-// with the higher number replaces the other: it would not have been announced if anybody waited for
-// the other.
+// Announce applies an Announce message. refused is true if the value is too large. Of two values from one side,
+// the one with the higher number replaces the other, because a side announces a value only when it is done with
+// the previous one.
 func (a *Arrivals) Announce(from Source, number, size uint64) (refused bool, err error) {
 	switch {
 	case size == 0:
@@ -166,21 +166,22 @@ func (a *Arrivals) Announce(from Source, number, size uint64) (refused bool, err
 	}
 	p := a.peers[from.Node]
 	if p == nil {
-		p = &peer{all: make(map[Source]*arrival), small: line{class: &a.small}, large: line{class: &a.large}}
+		p = &peer{all: make(map[Source]*arrival), small: peerQueue{class: &a.small}, large: peerQueue{class: &a.large}}
 		a.peers[from.Node] = p
 	}
-	v := &arrival{from: from, line: &p.small, number: number, size: int(size)}
+	v := &arrival{from: from, queue: &p.small, number: number, size: int(size)}
 	if size > small {
-		v.line = &p.large
+		v.queue = &p.large
 	}
 	p.all[from] = v
 	a.waiting++
-	v.place = v.line.waiting.PushBack(v)
-	v.line.update()
+	v.place = v.queue.waiting.PushBack(v)
+	v.queue.update()
 	return false, nil
 }
 
-// A Place is room for a value. Its owner makes the memory, which takes a while, and calls Begin.
+// A Place is room that is reserved for a value. The caller of Next allocates the memory, which may take a
+// while, and then calls Begin.
 type Place struct{ *arrival }
 
 // Size returns how many bytes the value has.
@@ -203,9 +204,9 @@ func (a *Arrivals) Next() (p Place, ok bool) {
 	return Place{next}, true
 }
 
-// Begin takes the memory for a value, of length 0, and returns the first answer to its sender. ok is
-// false if nobody needs the value any more. Only then is its place free for others: a node that
-// announces one value after the other does not get memory for all of them at once.
+// Begin takes the memory for a value, of length 0, and returns the first Take for its sender. ok is false if
+// the value was removed since Next. Only now is the room of such a value released, so a peer that keeps
+// replacing its value cannot make the node allocate memory for all of them at once.
 func (a *Arrivals) Begin(p Place, memory []byte) (answer actorcontext.Message, ok bool) {
 	if p.state != begins {
 		p.free()
@@ -231,8 +232,8 @@ func (v *arrival) answer(kind actorcontext.Kind, size uint64) actorcontext.Messa
 	return actorcontext.Message{Kind: kind, From: v.from.Side.Peer(), Context: v.from.Context, Seq: v.number, Size: size}
 }
 
-// Part applies a Part. If answer has a kind, it must be sent. known is false if nobody waits for the
-// value: it may have been lost meanwhile.
+// Part applies a Part message. If answer has a kind, it must be sent. known is false if the value is not
+// expected, for example because it was lost with its link.
 func (a *Arrivals) Part(from Source, number uint64, part []byte) (answer actorcontext.Message, known bool, err error) {
 	v := a.find(from)
 	switch {
@@ -253,13 +254,13 @@ func (a *Arrivals) Part(from Source, number uint64, part []byte) (answer actorco
 	return answer, true, nil
 }
 
-// free ends the part of v in what is on its way.
+// free releases the room that v had while in transit.
 func (v *arrival) free() {
-	v.line.add(-1, -v.size)
-	v.line.update()
+	v.queue.add(-1, -v.size)
+	v.queue.update()
 }
 
-// tidy forgets a peer from which nothing comes. Memory that is being made for it still counts.
+// tidy forgets a peer that has no values and no reserved room.
 func (a *Arrivals) tidy(node identity.UUID) {
 	if p := a.peers[node]; p != nil && len(p.all)+p.small.taking.values+p.large.taking.values == 0 {
 		delete(a.peers, node)
@@ -274,8 +275,8 @@ func (a *Arrivals) remove(v *arrival) {
 	switch v.state {
 	case waits:
 		a.waiting--
-		v.line.waiting.Remove(v.place)
-		v.line.update()
+		v.queue.waiting.Remove(v.place)
+		v.queue.update()
 	case taken:
 		v.free()
 	default: // Begin frees the place, or all of the value is there.
@@ -303,13 +304,13 @@ func (a *Arrivals) Claim(from Source) (value []byte, ok bool) {
 	return value, true
 }
 
-// Has reports whether anything comes from a node.
+// Has reports whether any value of a node is announced, in transit or unclaimed.
 func (a *Arrivals) Has(node identity.UUID) bool {
 	p := a.peers[node]
 	return p != nil && len(p.all) > 0
 }
 
-// Len returns how many values come, or are there without their messages.
+// Len returns how many values are announced, in transit or unclaimed.
 func (a *Arrivals) Len() (values int) {
 	for _, p := range a.peers {
 		values += len(p.all)
@@ -317,8 +318,7 @@ func (a *Arrivals) Len() (values int) {
 	return values
 }
 
-// Lose forgets everything that comes from a node, and returns what the node must be told, in case
-// that it lives.
+// Lose forgets all values of a node, and returns the Refuse messages to send in case the node is alive.
 func (a *Arrivals) Lose(node identity.UUID) (answers []actorcontext.Message) {
 	p := a.peers[node]
 	if p == nil {

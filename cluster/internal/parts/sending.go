@@ -28,9 +28,9 @@ const (
 	// Window is how many bytes of a value are under way at most.
 	Window = 256 << 10
 
-	// maxUnderWay is how many bytes of all values on their way to a node are. Everything else that is
-	// sent to the node may have to wait for so many: 20 ms if its link carries 100 Mbit/s. If more than
-	// 16 values are on their way, it is minWindow of each.
+	// maxUnderWay limits the bytes in flight to a node, for all values together. Other messages to the node may
+	// wait behind that much, which takes 20 ms at 100 Mbit/s. With more than 16 values in transit, each still
+	// gets minWindow.
 	maxUnderWay = 256 << 10
 	minWindow   = 16 << 10
 )
@@ -45,19 +45,18 @@ type Sending struct {
 	refused *uint64 // The Size of Refuse.
 }
 
-// Send returns a value that was announced under that number.
+// Send returns the sender's state for a value that was announced under number.
 func Send(number uint64, value []byte) *Sending { return &Sending{number: number, value: value} }
 
-// Number returns that of the value.
+// Number returns the number under which the value was announced.
 func (s *Sending) Number() uint64 { return s.number }
 
-// Is reports whether the value is this very one, not just an equal one.
+// Is reports whether value is the same slice as the one being sent, not just an equal one.
 func (s *Sending) Is(value []byte) bool {
 	return len(value) == len(s.value) && len(value) > 0 && &value[0] == &s.value[0]
 }
 
-// Next returns the next part, of at most so many bytes, or none if no more may be sent
-// now.
+// Next returns the next part, of at most size bytes. It is empty if the peer allows no more for now.
 func (s *Sending) Next(size int) []byte {
 	return s.value[s.sent:min(s.sent+size, s.allowed)]
 }

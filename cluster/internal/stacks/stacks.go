@@ -1,4 +1,4 @@
-// Package stacks tells where goroutines are that do not come back.
+// Package stacks finds the stacks of goroutines that do not end, for logs.
 package stacks
 
 import (
@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 )
 
-// A Mark tells a goroutine apart from others in a dump of all.
+// A Mark identifies a goroutine in a goroutine profile.
 type Mark uint64
 
 // label is the name of the profiler label that is a Mark.
@@ -21,7 +21,7 @@ const label = "tandem"
 
 var marks atomic.Uint64
 
-// NewMark returns a mark that nobody else has.
+// NewMark returns a unique mark.
 func NewMark() Mark { return Mark(marks.Add(1)) }
 
 // Set marks the goroutine that calls it. Those that it starts have the same mark.
@@ -32,9 +32,8 @@ func (m Mark) Set() {
 // found finds the mark of a goroutine in a dump.
 var found = regexp.MustCompile(`"` + label + `":"(\d+)"`)
 
-// Find returns where the marked goroutines are. Only those count whose stack has
-// within in it: so has one that is marked itself, and not by who started it. It takes
-// some 20 microseconds for every goroutine of the process.
+// Find returns the stack of each marked goroutine whose stack contains the text within. That filter excludes
+// goroutines that only inherited the mark. Find takes about 20 microseconds for every goroutine of the process.
 func Find(within string) (map[Mark]string, error) {
 	var b bytes.Buffer
 	if err := pprof.Lookup("goroutine").WriteTo(&b, 1); err != nil {

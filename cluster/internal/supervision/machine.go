@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A Strategy says who starts again when one child does.
+// A Strategy says which children restart when one of them does.
 type Strategy uint8
 
 // The strategies (rule S2).
@@ -33,7 +33,7 @@ type Ending uint8
 
 // The endings.
 const (
-	Finished  Ending = iota // By itself, without an error; or somebody canceled it.
+	Finished  Ending = iota // It returned no error, or was canceled from outside.
 	Failed                  // With an error; also a start that failed.
 	Dismissed               // Because its owner wanted it to end.
 	Moved                   // Because its node drains.
@@ -50,13 +50,13 @@ var restarts = [whens][endings]bool{
 // A Policy bounds and delays restarts. All of its fields are set.
 type Policy struct {
 	Strategy   Strategy
-	Max        int           // So many restarts within Within are allowed.
+	Max        int           // How many restarts are allowed in the window.
 	Within     time.Duration // The window.
 	Backoff    time.Duration // Before the first restart within the window.
 	MaxBackoff time.Duration
 }
 
-// IsValid reports whether the values are of those declared here.
+// IsValid reports whether all fields are in range.
 func (p Policy) IsValid() bool {
 	return p.Strategy < strategies && p.Max >= 0 && p.Within > 0 && p.Backoff >= 0 && p.MaxBackoff >= p.Backoff
 }
@@ -67,11 +67,11 @@ func (w When) IsValid() bool { return w < whens }
 // An ID tells a machine's children apart. Later ones are greater.
 type ID int
 
-// What a child does.
-type doing uint8
+// A phase is where a child is in its life cycle.
+type phase uint8
 
 const (
-	up       doing = iota // Runs.
+	up       phase = iota // Runs.
 	starting              // Was told to start again, and is not up yet.
 	stopping              // Was told to end because of another.
 	down                  // Has ended and is to start again.
@@ -80,7 +80,7 @@ const (
 type child struct {
 	id    ID
 	when  When
-	doing doing
+	phase phase
 	due   time.Time // When it may start again.
 	after int       // How many restarts had been counted when its last run began.
 }
@@ -97,9 +97,9 @@ type restart struct {
 type Machine struct {
 	policy   Policy
 	last     ID
-	children []child   // In their order; who never starts again is not there.
+	children []child   // Sorted by ID. A child that will not run again is removed.
 	recent   []restart // Those within the window.
-	counted  int       // All so far.
+	counted  int       // How many restarts have counted so far.
 	gaveUp   bool
 }
 
@@ -118,10 +118,10 @@ func (m *Machine) Add(when When) ID {
 // Has reports whether a child runs or will start again.
 func (m *Machine) Has(id ID) bool { return m.find(id) != nil }
 
-// Len returns of how many children that is so.
+// Len returns how many children run or will start again.
 func (m *Machine) Len() int { return len(m.children) }
 
-// GiveUp lets nobody start any more, and forgets all.
+// GiveUp forgets all children, so that none starts again.
 func (m *Machine) GiveUp() { m.gaveUp, m.children = true, nil }
 
 // find returns a child, or nil if it never starts again.
@@ -133,16 +133,15 @@ func (m *Machine) find(id ID) *child {
 	return &m.children[i]
 }
 
-// Up says that a child that was told to start is up.
+// Up records that a restarted child is up.
 func (m *Machine) Up(id ID) {
-	if c := m.find(id); c != nil && c.doing == starting {
-		c.doing = up
+	if c := m.find(id); c != nil && c.phase == starting {
+		c.phase = up
 	}
 }
 
-// Ended says that a run of a child ended. It returns who must stop now, in the
-// reverse of their order, and whether the child was the last straw: then nobody
-// starts any more.
+// Ended records that a run of a child has ended. It returns the children that must stop now, last one first.
+// gaveUp is true if this end exceeded the restart limit; then no child starts any more.
 func (m *Machine) Ended(now time.Time, id ID, how Ending) (stop []ID, gaveUp bool) {
 	return m.end(now, id, how, false, 0)
 }
@@ -158,7 +157,7 @@ func (m *Machine) end(now time.Time, id ID, how Ending, isLoss bool, fence time.
 	if c == nil || m.gaveUp {
 		return nil, false
 	}
-	byItself := c.doing != stopping
+	byItself := c.phase != stopping
 	again := restarts[c.when][how]
 	if !byItself { // Rule S3.
 		again = c.when != Temporary && how != Dismissed
@@ -167,7 +166,7 @@ func (m *Machine) end(now time.Time, id ID, how Ending, isLoss bool, fence time.
 		m.children = slices.DeleteFunc(m.children, func(o child) bool { return o.id == id })
 		return nil, false
 	}
-	c.doing, c.due = down, now.Add(fence)
+	c.phase, c.due = down, now.Add(fence)
 	if !byItself {
 		return nil, false
 	}
@@ -221,16 +220,16 @@ func (m *Machine) stopOthers(c child) (stop []ID) {
 		if o.id == c.id || m.policy.Strategy == RestForOne && o.id < c.id {
 			continue
 		}
-		if o.doing == up || o.doing == starting {
-			o.doing = stopping
+		if o.phase == up || o.phase == starting {
+			o.phase = stopping
 			stop = append(stop, o.id)
 		}
 	}
 	return stop
 }
 
-// Start returns who must start now, and, if wait is positive, when to ask again
-// at the latest. Ask also after everything that the machine was told.
+// Start returns the children that must start now and, if wait is positive, when to call it again at the latest.
+// It must also be called after every other change to the machine.
 func (m *Machine) Start(now time.Time) (start []ID, wait time.Duration) {
 	if m.gaveUp {
 		return nil, 0
@@ -240,11 +239,11 @@ func (m *Machine) Start(now time.Time) (start []ID, wait time.Duration) {
 	}
 	for i := range m.children {
 		c := &m.children[i]
-		if c.doing != down {
+		if c.phase != down {
 			continue
 		}
 		if left := c.due.Sub(now); left <= 0 {
-			c.doing, c.after = starting, m.counted
+			c.phase, c.after = starting, m.counted
 			start = append(start, c.id)
 		} else if wait == 0 || left < wait {
 			wait = left
@@ -253,12 +252,12 @@ func (m *Machine) Start(now time.Time) (start []ID, wait time.Duration) {
 	return start, wait
 }
 
-// startNext is Start for those who start one after the other (rule S5): the
-// first, when the pause of each is over.
+// startNext is Start for the strategies that start children one by one (rule S5). It returns the first child
+// that is down, once the pauses of all such children are over.
 func (m *Machine) startNext(now time.Time) (start []ID, wait time.Duration) {
 	var next *child
 	for i := range m.children {
-		switch c := &m.children[i]; c.doing {
+		switch c := &m.children[i]; c.phase {
 		case stopping, starting:
 			return nil, 0
 		case down:
@@ -270,6 +269,6 @@ func (m *Machine) startNext(now time.Time) (start []ID, wait time.Duration) {
 	if next == nil || wait > 0 {
 		return nil, wait
 	}
-	next.doing, next.after = starting, m.counted
+	next.phase, next.after = starting, m.counted
 	return []ID{next.id}, 0
 }
