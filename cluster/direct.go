@@ -15,14 +15,14 @@ import (
 const DirectOff = "off"
 
 // openDirect lets the node connect directly to others, as [Config.Direct] says. ring may be nil.
-func (n *Node) openDirect(ring *keys.Ring, passport *keys.Passport) error {
+func (n *Node) openDirect(ring *keys.Keyring, nodeKey *keys.NodeKey) error {
 	if n.cfg.Direct == DirectOff || n.cfg.Direct == "" && n.fabric.url == "" {
 		return nil
 	}
 	patience := min(n.cfg.LinkTimeout, n.cfg.ResumeGrace, 3*time.Second) / 4 // NATS takes over before anything times out.
 	cfg := transport.DirectConfig{Listen: cmp.Or(n.cfg.Direct, "127.0.0.1:0"), Patience: patience, Logger: n.log}
 	if ring != nil {
-		cfg.Prover = ring.Login(keys.Node, n.cfg.Realm, passport)
+		cfg.Prover = ring.Login(keys.Node, n.cfg.Realm, nodeKey)
 	}
 	if n.ring != nil {
 		known, _ := netip.ParseAddrPort(n.ring.Addr()) // OpenDirect says if it needs one.

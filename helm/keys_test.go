@@ -62,7 +62,7 @@ func TestKeys_areFreshAndWork(t *testing.T) {
 		}
 	}
 	for _, name := range []string{keys.Node, keys.Registrar} {
-		if _, err := keys.OpenRing(dir, name); err != nil {
+		if _, err := keys.OpenKeyring(dir, name); err != nil {
 			t.Error(err)
 		}
 	}

@@ -114,11 +114,11 @@ func FuzzDirectConn_handshake(f *testing.F) {
 	if err := keys.Create(dir); err != nil {
 		f.Fatal(err)
 	}
-	ring, err := keys.OpenRing(dir, keys.Node)
+	ring, err := keys.OpenKeyring(dir, keys.Node)
 	if err != nil {
 		f.Fatal(err)
 	}
-	login := ring.Login(keys.Node, "default", keys.NewPassport())
+	login := ring.Login(keys.Node, "default", keys.NewNodeKey())
 	genuine := handshake{ticket: fuzzTicket}
 	seal := genuine.mac(genuine.challenge(fuzzPeer, fuzzSelf))
 	proof, _ := login.Prove([]byte("another challenge"))

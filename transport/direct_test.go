@@ -44,9 +44,9 @@ func field(name string, to func(old string) string) func([]byte) []byte {
 // A portPair is two ports that may build a direct connection. The first makes the first offer.
 type portPair struct {
 	*testing.T
-	ends      [2]*end
-	buses     [2]*tapped
-	passports [2]*keys.Passport
+	ends     [2]*end
+	buses    [2]*tapped
+	nodeKeys [2]*keys.NodeKey
 
 	mu  sync.Mutex // Guards what follows.
 	log strings.Builder
@@ -54,14 +54,14 @@ type portPair struct {
 
 func newPortPair(t *testing.T) *portPair {
 	checkLeaks(t)
-	c, memory := &portPair{T: t, passports: [2]*keys.Passport{keys.NewPassport(), keys.NewPassport()}}, transport.NewMemory()
-	if c.passports[0].UUID().String() > c.passports[1].UUID().String() {
-		c.passports[0], c.passports[1] = c.passports[1], c.passports[0]
+	c, memory := &portPair{T: t, nodeKeys: [2]*keys.NodeKey{keys.NewNodeKey(), keys.NewNodeKey()}}, transport.NewMemory()
+	if c.nodeKeys[0].UUID().String() > c.nodeKeys[1].UUID().String() {
+		c.nodeKeys[0], c.nodeKeys[1] = c.nodeKeys[1], c.nodeKeys[0]
 	}
 	for i := range c.ends {
 		c.buses[i] = &tapped{Bus: memory.Attach()}
 		t.Cleanup(func() { _ = c.buses[i].Close() })
-		c.ends[i] = listenAs(t, c.buses[i], c.passports[i].UUID())
+		c.ends[i] = listenAs(t, c.buses[i], c.nodeKeys[i].UUID())
 	}
 	return c
 }
@@ -124,13 +124,13 @@ func (c *portPair) behindProxy(timeout time.Duration) *testkit.Proxy {
 	return proxy
 }
 
-func newKeys(t *testing.T) *keys.Ring {
+func newKeys(t *testing.T) *keys.Keyring {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "keys")
 	if err := keys.Create(dir); err != nil {
 		t.Fatal(err)
 	}
-	ring, err := keys.OpenRing(dir, keys.Node)
+	ring, err := keys.OpenKeyring(dir, keys.Node)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -143,7 +143,7 @@ func TestDirect_carriesWhatTheBusDid(t *testing.T) {
 		"with keys": func(c *portPair) {
 			ring := newKeys(c.T)
 			c.open(func(i int, cfg *transport.DirectConfig) {
-				cfg.Prover = ring.Login(keys.Node, "default", c.passports[i])
+				cfg.Prover = ring.Login(keys.Node, "default", c.nodeKeys[i])
 			})
 		},
 		"only the first can connect": func(c *portPair) {
@@ -250,13 +250,13 @@ func TestDirect_needsEveryProof(t *testing.T) {
 		"of another host":          both("place", "elsewhere"),
 		"its key is not in the file": func(c *portPair) {
 			c.open(func(i int, cfg *transport.DirectConfig) {
-				cfg.Prover = newKeys(c.T).Login(keys.Node, "default", c.passports[i])
+				cfg.Prover = newKeys(c.T).Login(keys.Node, "default", c.nodeKeys[i])
 			})
 		},
 		"is not its own": func(c *portPair) {
 			ring := newKeys(c.T)
 			c.open(func(_ int, cfg *transport.DirectConfig) {
-				cfg.Prover = ring.Login(keys.Node, "default", keys.NewPassport())
+				cfg.Prover = ring.Login(keys.Node, "default", keys.NewNodeKey())
 			})
 		},
 	} {

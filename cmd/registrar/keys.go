@@ -87,7 +87,7 @@ func say(cmd *cobra.Command, out *cli.Output, text string) {
 func show(cmd *cobra.Command, out *cli.Output, dir string) error {
 	k := keyrings{API: cli.API, Dir: dir}
 	for _, name := range []string{keys.Node, keys.Registrar} {
-		ring, err := keys.OpenRing(dir, name)
+		ring, err := keys.OpenKeyring(dir, name)
 		if err != nil {
 			return cli.ExplainKeys(err)
 		}

@@ -10,14 +10,14 @@ import (
 	"time"
 )
 
-// overlap is how long an authority still counts after it was removed from ca.crt. New files do not
+// overlap is how long an authority is still trusted after it was removed from ca.crt, because new files do not
 // reach all machines at the same time.
 const overlap = time.Hour
 
-// An authority is a certificate that is in ca.crt, or was lately.
+// An authority is a certificate that is in ca.crt, or was removed from it recently.
 type authority struct {
 	*x509.Certificate
-	removed time.Time // zero: it is in the file
+	removed time.Time // zero while it is in the file
 }
 
 // openAuthorities reads ca.crt for the first time.
@@ -57,8 +57,8 @@ func parseAuthorities(text []byte) (all []authority) {
 	return all
 }
 
-// Roots returns the authorities that count now: those in ca.crt, and those that were removed from it
-// within the last hour. Without that file it returns nil, which stands for those of the system.
+// Roots returns the trusted authorities: those in ca.crt, and those that were removed from it within the last
+// hour. Without that file it returns nil, which stands for the system's roots.
 func (t *TLS) Roots() *x509.CertPool { return t.pool(overlap) }
 
 // pool returns the authorities in ca.crt, and those that were removed within that time.

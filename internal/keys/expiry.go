@@ -42,7 +42,7 @@ func (t *TLS) Check(isPeer bool) error {
 // files for TLS, it is nil.
 func (t *TLS) Expiring() *x509.Certificate {
 	byEnd := func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }
-	var ends []*x509.Certificate // Any one of them is enough.
+	var ends []*x509.Certificate // The first certificate to expire in each chain. One valid chain is enough.
 	switch {
 	case t.cert != nil:
 		own := t.chain()
@@ -78,7 +78,7 @@ func (t *TLS) chain() []*x509.Certificate {
 	return chain
 }
 
-// verify returns the ways from the first certificate to one of roots. It does not check names.
+// verify returns the chains from the first certificate to one of roots. It does not check host names.
 func verify(chain []*x509.Certificate, roots *x509.CertPool) ([][]*x509.Certificate, error) {
 	between := x509.NewCertPool()
 	for _, cert := range chain[1:] {

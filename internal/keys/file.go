@@ -23,9 +23,9 @@ const (
 )
 
 const (
-	maxFile      = 64 << 10    // Bytes of a keyring or certificate, and in earlier releases also of the tokens.
-	maxTokenFile = 64 << 20    // Bytes of the tokens.
-	freshly      = time.Second // How long a file is not read again.
+	maxFile        = 64 << 10    // size limit of a keyring or certificate; earlier releases also apply it to tokens
+	maxTokenFile   = 64 << 20    // size limit of the tokens file
+	reloadInterval = time.Second // minimum time between two reads of a file
 )
 
 // An Error says what is wrong with a file of keys, and what to do.
@@ -41,17 +41,17 @@ func (e *Error) Error() string { return fmt.Sprintf("keys: %s: %v", e.Path, e.Er
 // Unwrap returns what is wrong.
 func (e *Error) Unwrap() error { return e.Err }
 
-// A file is read again when somebody asks for what it holds, at most once in a
-// while. If it cannot be used any more, what it held before counts.
+// A file caches the parsed contents of a file, and reads it again on demand, at most once per reloadInterval. If
+// the file becomes unusable, the last good value stays in effect.
 type file[T any] struct {
 	path  string
 	parse func(text string) (T, error)
 
 	mu     sync.Mutex // guards all below
 	readAt time.Time
-	sum    [sha256.Size]byte // of the text that value is from
+	sum    [sha256.Size]byte // hash of the text that value was parsed from
 	value  T
-	err    error // why the newest text is not in force, or nil
+	err    error // why the latest read failed, or nil
 }
 
 // open reads the file for the first time.
@@ -61,16 +61,17 @@ func open[T any](dir, name string, parse func(text string) (T, error)) (*file[T]
 	return f, err
 }
 
-// get returns what the file holds, and why that is out of date, or nil.
+// get returns the last good value, and the error of the latest read, if any.
 func (f *file[T]) get() (T, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if now := time.Now(); f.readAt.IsZero() || now.Sub(f.readAt) >= freshly {
+	if now := time.Now(); f.readAt.IsZero() || now.Sub(f.readAt) >= reloadInterval {
 		f.readAt, f.err = now, f.refresh()
 	}
 	return f.value, f.err
 }
 
+// refresh reads the file and parses it if its contents have changed. f.mu is held.
 func (f *file[T]) refresh() error {
 	text, err := readText(f.path, maxFile)
 	if err != nil {
@@ -82,7 +83,7 @@ func (f *file[T]) refresh() error {
 	}
 	value, err := f.parse(text)
 	if e, ok := errors.AsType[*Error](err); ok {
-		return e // It says more.
+		return e // It already has a more specific hint.
 	}
 	if err != nil {
 		return &Error{f.path, err, "write the file anew: registrar keys new makes one that works"}
@@ -91,8 +92,8 @@ func (f *file[T]) refresh() error {
 	return nil
 }
 
-// stat returns what is at path, unless it is larger than limit, or everybody on this host can read it. Certificates
-// are no secrets: it is enough that not everybody can write them.
+// stat is like os.Stat, but fails if the file is larger than limit or accessible to all users of this host.
+// Certificates are not secret, so they only must not be writable by all users.
 func stat(path string, limit int64) (fs.FileInfo, error) {
 	strangers, do := fs.FileMode(0o007), "read"
 	if filepath.Ext(path) == ".crt" {
@@ -144,7 +145,7 @@ func read(path string, limit int64) ([]byte, error) {
 	return data.Bytes(), nil
 }
 
-// readText is read for a text, however an editor has saved it.
+// readText is like read, but normalizes the encoding and line endings with decodeText.
 func readText(path string, limit int64) (string, error) {
 	data, err := read(path, limit)
 	return decodeText(data), err

@@ -23,9 +23,9 @@ func create(t *testing.T) (dir string) {
 	return dir
 }
 
-func openRing(t *testing.T, dir, name string) *Ring {
+func openRing(t *testing.T, dir, name string) *Keyring {
 	t.Helper()
-	r, err := OpenRing(dir, name)
+	r, err := OpenKeyring(dir, name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,22 +53,22 @@ func TestCreate_forOwnerAloneAndNeverTwice(t *testing.T) {
 	}
 }
 
-func TestOpenRing_saysWhatIsWrong(t *testing.T) {
-	key := strings.TrimSpace(string(formatRing([][]byte{random()})))
+func TestOpenKeyring_saysWhatIsWrong(t *testing.T) {
+	key := strings.TrimSpace(string(formatKeyring([][]byte{random()})))
 	for text, want := range map[string]string{
 		"":                          "no key",
 		"# nothing":                 "no key",
 		"c2hvcnQ=":                  "line 1: not 32 bytes",
 		"\n" + key + "\nnot base64": "line 3: not 32 bytes",
 		key + "\n" + key:            "line 2: the same key",
-		string(formatRing([][]byte{random(), random(), random()})): "more than 2 keys",
-		strings.Repeat("#", maxFile+1):                             "too many",
+		string(formatKeyring([][]byte{random(), random(), random()})): "more than 2 keys",
+		strings.Repeat("#", maxFile+1):                                "too many",
 	} {
 		path := filepath.Join(t.TempDir(), Node)
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		_, err := OpenRing(filepath.Dir(path), Node)
+		_, err := OpenKeyring(filepath.Dir(path), Node)
 		e, ok := errors.AsType[*Error](err)
 		if !ok || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), path) || e.Hint == "" || strings.Contains(err.Error(), key) {
 			t.Errorf("%.60q: %v, want %q, the path, a hint and no key", text, err, want)
@@ -94,7 +94,7 @@ func TestRing_followsItsFile(t *testing.T) {
 		first := r.Derive(gossip)
 		want := func(what string, n int) [][]byte {
 			t.Helper()
-			time.Sleep(freshly)
+			time.Sleep(reloadInterval)
 			got := r.Derive(gossip)
 			if len(got) != n {
 				t.Fatalf("%s: %d keys, want %d", what, len(got), n)
@@ -131,8 +131,8 @@ func TestRing_followsItsFile(t *testing.T) {
 
 func TestVerify_A48_takesOnlyWhoProvesIt(t *testing.T) {
 	dir, other := create(t), create(t)
-	rings := map[string]*Ring{Node: openRing(t, dir, Node), Registrar: openRing(t, dir, Registrar)}
-	nonce, me := []byte("nonce"), NewPassport()
+	rings := map[string]*Keyring{Node: openRing(t, dir, Node), Registrar: openRing(t, dir, Registrar)}
+	nonce, me := []byte("nonce"), NewNodeKey()
 	good := rings[Node].Login(Node, "default", me)
 	signature, err := good.Sign(nonce)
 	if err != nil {
@@ -154,7 +154,7 @@ func TestVerify_A48_takesOnlyWhoProvesIt(t *testing.T) {
 	wrongKeys := openRing(t, other, Node).Login(Node, "default", me)
 	promoted := rings[Node].Login(Registrar, "default", me)
 	everywhere := rings[Node].Login(Node, "*", me)
-	stolen := *rings[Node].Login(Node, "default", NewPassport())
+	stolen := *rings[Node].Login(Node, "default", NewNodeKey())
 	stolen.statement = good.statement // Its uuid and public key are no secret.
 	renamed := strings.Replace(good.Statement(), me.UUID().String(), identity.New().String(), 1)
 	for what, said := range map[string]struct {
@@ -183,14 +183,14 @@ func FuzzVerify(f *testing.F) {
 	if err := Create(dir); err != nil {
 		f.Fatal(err)
 	}
-	ring, err := OpenRing(dir, Node)
+	ring, err := OpenKeyring(dir, Node)
 	if err != nil {
 		f.Fatal(err)
 	}
-	l := ring.Login(Node, "default", NewPassport())
+	l := ring.Login(Node, "default", NewNodeKey())
 	f.Add(l.Statement(), []byte("signature"), []byte("nonce"))
 	f.Fuzz(func(t *testing.T, statement string, signature, nonce []byte) {
-		if c, err := Verify(map[string]*Ring{Node: ring}, statement, signature, nonce); err == nil {
+		if c, err := Verify(map[string]*Keyring{Node: ring}, statement, signature, nonce); err == nil {
 			t.Errorf("%q is taken for %+v", statement, c)
 		}
 	})

@@ -14,28 +14,27 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// A Passport makes a uuid that nobody else can show: it is a fingerprint of a key
-// that this process has made and tells nobody.
-type Passport struct {
+// A NodeKey is a key pair that proves the ownership of a UUID. The UUID is a fingerprint of the public key, and
+// the private key never leaves this process, so no other process can claim the UUID.
+type NodeKey struct {
 	uuid identity.UUID
 	key  ed25519.PrivateKey
 }
 
-// NewPassport makes one.
-func NewPassport() *Passport {
+// NewNodeKey generates a NodeKey.
+func NewNodeKey() *NodeKey {
 	public, private, err := ed25519.GenerateKey(nil)
 	if err != nil {
 		panic("BUG: " + err.Error()) // The system's source of randomness does not fail.
 	}
-	return &Passport{fingerprint(identity.New(), public), private}
+	return &NodeKey{fingerprint(identity.New(), public), private}
 }
 
-// UUID returns the uuid that the passport is for. It tells the time of its birth,
-// as all do.
-func (p *Passport) UUID() identity.UUID { return p.uuid }
+// UUID returns the UUID that belongs to the key. Like every version 7 UUID, it contains its creation time.
+func (p *NodeKey) UUID() identity.UUID { return p.uuid }
 
-// fingerprint returns the uuid that belongs to a key and the time of born: 74 bits
-// are of the hash, the rest is the time, version and variant.
+// fingerprint returns the UUID for key with the timestamp of born. 74 bits come from a hash of both, and the rest
+// are the timestamp, version and variant.
 func fingerprint(born identity.UUID, key ed25519.PublicKey) (id identity.UUID) {
 	const timeSize = 6
 	sum := sha256.Sum256(append(born[:timeSize:timeSize], key...))
@@ -46,8 +45,8 @@ func fingerprint(born identity.UUID, key ed25519.PublicKey) (id identity.UUID) {
 	return id
 }
 
-// A Claim is what a client says of itself to a broker: that it is of a realm, has
-// the keys of a role, [Node] or [Registrar], and which uuid is its own.
+// A Claim is what a client asserts to a broker: its realm, its UUID, and the role whose keys it has, [Node] or
+// [Registrar].
 type Claim struct {
 	Role, Realm string
 	UUID        identity.UUID
@@ -56,39 +55,38 @@ type Claim struct {
 // claimVersion begins every statement.
 const claimVersion = "tandem-1"
 
-// statement puts the claim into words, for [Verify].
+// statement encodes the claim and the public key as the text that [Verify] parses.
 func (c Claim) statement(key ed25519.PublicKey) string {
 	return strings.Join([]string{claimVersion, c.Role, c.Realm, c.UUID.String(), base64.RawURLEncoding.EncodeToString(key)}, " ")
 }
 
-// A Login proves a claim to brokers, without telling them a key.
+// A Login proves a claim to brokers without revealing a secret key.
 type Login struct {
-	ring      *Ring
-	passport  *Passport
+	ring      *Keyring
+	nodeKey   *NodeKey
 	statement string
 }
 
-// Login returns what proves that the owner of p has a role in a realm. The ring
-// is that of the role.
-func (r *Ring) Login(role, realm string, p *Passport) *Login {
+// Login returns a Login that proves that the owner of p has a role in a realm. r must be the keyring of that role.
+func (r *Keyring) Login(role, realm string, p *NodeKey) *Login {
 	claim := Claim{role, realm, p.uuid}
 	return &Login{r, p, claim.statement(p.key.Public().(ed25519.PublicKey))}
 }
 
-// UUID returns whose login it is.
-func (l *Login) UUID() identity.UUID { return l.passport.uuid }
+// UUID returns the UUID that the login claims.
+func (l *Login) UUID() identity.UUID { return l.nodeKey.uuid }
 
-// Statement says what is proved.
+// Statement returns the encoded claim.
 func (l *Login) Statement() string { return l.statement }
 
-// Sign answers the challenge of a broker, which is fresh for each connection, with
-// the first key of the ring and the passport's.
+// Sign answers a broker's challenge, which is new for each connection. The answer is an HMAC with the keyring's
+// first key, followed by a signature with the NodeKey.
 func (l *Login) Sign(nonce []byte) ([]byte, error) {
 	if len(nonce) == 0 {
 		return nil, ErrOpen
 	}
 	text := challenge(l.statement, nonce)
-	return append(seal(l.ring.Derive(login)[0], text), ed25519.Sign(l.passport.key, text)...), nil
+	return append(seal(l.ring.Derive(login)[0], text), ed25519.Sign(l.nodeKey.key, text)...), nil
 }
 
 // Prove answers the challenge of another node, as Sign does that of a broker.
@@ -100,23 +98,23 @@ func (l *Login) Prove(nonce []byte) ([]byte, error) {
 // Verify returns an error unless proof is what Prove has returned on the node with that uuid.
 func (l *Login) Verify(node identity.UUID, nonce, proof []byte) error {
 	statement, signature, _ := strings.Cut(string(proof), "\n")
-	c, err := Verify(map[string]*Ring{Node: l.ring}, statement, []byte(signature), ofNode(nonce))
+	c, err := Verify(map[string]*Keyring{Node: l.ring}, statement, []byte(signature), ofNode(nonce))
 	if err == nil && c.UUID != node {
 		err = fmt.Errorf("uuid %v is not its own", node)
 	}
 	return err
 }
 
-// ofNode marks a challenge as that of a node. A broker cannot pose it, because its nonce is UTF-8.
+// ofNode marks a challenge as coming from a node. A broker cannot send such a challenge, because its nonce is
+// UTF-8, which never contains 0xff.
 func ofNode(nonce []byte) []byte { return append([]byte{0xff}, nonce...) }
 
-// ErrOpen says that a broker asks for no proof, so that anybody may be behind it.
+// ErrOpen means that a broker asks for no proof, so it cannot be trusted to belong to this cluster.
 var ErrOpen = errors.New("the NATS there asks for no keys, but this process has some: start its registrars with --keys, too, or this process without; one that others run needs credentials")
 
-// Verify returns what a client has proved: signature is its answer to nonce. Rings
-// has the keys of each role. The errors are for the broker's log; a stranger is told
-// nothing.
-func Verify(rings map[string]*Ring, statement string, signature, nonce []byte) (Claim, error) {
+// Verify returns the claim that a client has proved. signature is the client's answer to nonce, and rings has the
+// keyring of each role. The errors are for the broker's log and are not sent to the client.
+func Verify(rings map[string]*Keyring, statement string, signature, nonce []byte) (Claim, error) {
 	if statement == "" {
 		return Claim{}, errors.New("it shows no key: it was started without --keys")
 	}
@@ -151,19 +149,20 @@ func Verify(rings map[string]*Ring, statement string, signature, nonce []byte) (
 	return c, nil
 }
 
-// challenge is what both keys sign.
+// challenge returns the text that both the keyring and the NodeKey sign.
 func challenge(statement string, nonce []byte) []byte {
 	return append([]byte(statement+"\n"), nonce...)
 }
 
+// seal returns the HMAC-SHA256 of text.
 func seal(key, text []byte) []byte {
 	h := hmac.New(sha256.New, key)
 	_, _ = h.Write(text) // It never fails.
 	return h.Sum(nil)
 }
 
-// isSealed reports whether mark is the seal of text by any key of the ring.
-func (r *Ring) isSealed(p Purpose, text, mark []byte) bool {
+// isSealed reports whether mark is the HMAC of text under any key of the keyring, derived for p.
+func (r *Keyring) isSealed(p Purpose, text, mark []byte) bool {
 	ok := false
 	for _, key := range r.Derive(p) {
 		ok = hmac.Equal(seal(key, text), mark) || ok

@@ -15,7 +15,7 @@ import (
 
 const (
 	nameMark = "~"
-	maxOwner = 64 // bytes of a name
+	maxOwner = 64 // maximum length of an owner's name in bytes
 )
 
 // AddToken makes a token that never expires, and adds its hash to the tokens in dir. It needs the name of
@@ -137,7 +137,7 @@ func nameOf(token string) string {
 	return name
 }
 
-// isOwner reports whether a token may have that name. Those that are made of hashes are taken.
+// isOwner reports whether name is valid for a token's owner. The prefix "token-" is reserved for unnamed tokens.
 func isOwner(name string) bool {
 	return name != "" && len(name) <= maxOwner && !strings.HasPrefix(name, "token-") && !strings.ContainsFunc(name, func(r rune) bool {
 		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune("._-", r)

@@ -9,9 +9,8 @@ import (
 	"path/filepath"
 )
 
-// Create makes a directory of fresh keys at dir, and in it one token that may do
-// everything. It changes nothing that is there: if any of the files is, the error
-// says which.
+// Create makes a keys directory at dir, with new keys and one admin token. It never overwrites a file: if one
+// exists, the error names it.
 func Create(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("make directory of keys: %w", err)
@@ -23,8 +22,8 @@ func Create(dir string) error {
 	}
 	admin := "admin admin" + nameMark + rand.Text() + "\n" // No hash, since commands read their token here.
 	for name, text := range map[string][]byte{
-		Node:      formatRing([][]byte{random()}),
-		Registrar: formatRing([][]byte{random()}),
+		Node:      formatKeyring([][]byte{random()}),
+		Registrar: formatKeyring([][]byte{random()}),
 		Tokens:    []byte("# Scopes (observe, tools, call, cancel, admin), a space, and a token or its hash.\n" + admin),
 	} {
 		if err := writeNew(filepath.Join(dir, name), text); err != nil {
@@ -40,7 +39,7 @@ func random() []byte {
 	return key
 }
 
-// writeNew makes a file that was not there, for its owner alone.
+// writeNew creates a file that only its owner can access. It fails if the file exists.
 func writeNew(path string, text []byte) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {

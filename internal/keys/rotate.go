@@ -7,11 +7,10 @@ import (
 	"path/filepath"
 )
 
-// A Step changes a keyring, so that in the end another key is in use.
+// A Step is one step of a key rotation: [Add], [Use] or [Drop].
 type Step func(ring [][]byte) ([][]byte, error)
 
-// Add puts a fresh key behind the one that is used. Processes take it from then on,
-// but do not use it.
+// Add appends a new key after the one in use. Processes then accept it, but do not use it yet.
 func Add(ring [][]byte) ([][]byte, error) {
 	if len(ring) == maxKeys {
 		return nil, errors.New("it holds a second key already: use or drop that first")
@@ -35,7 +34,7 @@ func Drop(ring [][]byte) ([][]byte, error) {
 	return ring[:1], nil
 }
 
-// Change takes a step with both keyrings of dir, or with none.
+// Change applies step to both keyrings in dir. If either one refuses the step, neither is changed.
 func Change(dir string, step Step) error {
 	after := make(map[string][]byte)
 	for _, name := range []string{Node, Registrar} {
@@ -44,17 +43,17 @@ func Change(dir string, step Step) error {
 		if err != nil {
 			return err
 		}
-		ring, err := parseRing(text)
+		ring, err := parseKeyring(text)
 		if err == nil {
 			ring, err = step(ring)
 		}
 		if err != nil {
 			return &Error{path, err, "registrar keys --help tells the order: add, use, drop"}
 		}
-		after[path] = formatRing(ring)
+		after[path] = formatKeyring(ring)
 	}
 	files := make(map[*os.File][]byte)
-	for path, text := range after { // All are open before one is changed.
+	for path, text := range after { // Open both files before changing either.
 		f, err := os.OpenFile(path, os.O_WRONLY, 0)
 		if err != nil {
 			return fmt.Errorf("change keys: %w", err)
@@ -70,8 +69,8 @@ func Change(dir string, step Step) error {
 	return nil
 }
 
-// overwrite changes what a file holds, and not who may read it: the processes may run
-// as another user. Who reads half of a change reads again a moment later.
+// overwrite replaces the contents of f in place, which keeps its owner and mode: the processes may run as another
+// user. A process that reads a partial write reads the file again a moment later.
 func overwrite(f *os.File, text []byte) error {
 	_, err := f.WriteAt(text, 0)
 	if err == nil {

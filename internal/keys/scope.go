@@ -28,13 +28,13 @@ func parseScope(word string) (Scope, error) {
 			return s, nil
 		}
 	}
-	if len(word) >= minToken { // The columns may be swapped.
+	if len(word) >= minToken { // The word may be a token in the wrong column, so do not print it.
 		word = "..."
 	}
 	return "", fmt.Errorf("scope %q is none of observe, tools, call, cancel and admin", word)
 }
 
-// allows reports whether g allows what needs that scope.
+// allows reports whether g includes the scope need. Admin includes every scope, and Call includes Tools.
 func (g grant) allows(need Scope) bool {
 	return slices.ContainsFunc(g.scopes, func(s Scope) bool { return s == need || s == Admin || s == Call && need == Tools })
 }

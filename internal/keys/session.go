@@ -21,12 +21,14 @@ const SessionTime = 12 * time.Hour
 // each of them accepts the sessions of the others, and those from before a restart. A session also
 // ends when its token is removed or expires. The name ends with ~ if the token needs its [label].
 type Sessions struct {
-	ring   *Ring
+	ring   *Keyring
 	tokens *TokenSet
 }
 
 // NewSessions returns the sessions of registrars with that ring of keys.
-func NewSessions(registrars *Ring, tokens *TokenSet) *Sessions { return &Sessions{registrars, tokens} }
+func NewSessions(registrars *Keyring, tokens *TokenSet) *Sessions {
+	return &Sessions{registrars, tokens}
+}
 
 // Open returns a new session for the owner of token. It consists of characters that a cookie
 // may have.
@@ -44,8 +46,8 @@ func (s *Sessions) Open(token string) string {
 	return text
 }
 
-// Check is [TokenSet.Check] for the token that a session was opened with. After its end
-// nobody knows a session.
+// Check is like [TokenSet.Check] for the token that a session was opened with. An expired session is treated as
+// unknown.
 func (s *Sessions) Check(text string, need Scope) (owner string, allowed bool) {
 	end, rest, _ := strings.Cut(text, ".")
 	encoded, name, _ := strings.Cut(rest, ".")
@@ -61,7 +63,7 @@ func (s *Sessions) Check(text string, need Scope) (owner string, allowed bool) {
 	plain, isLabeled := strings.CutSuffix(name, nameMark)
 	keys := s.ring.Derive(session)
 	for hash := range table.grants {
-		// Anybody can send a cookie, so only the tokens that may have this name cost an HMAC.
+		// Any client can send a cookie, so compute an HMAC only for tokens that may have this name.
 		if names := table.names[hash]; names != nil && !slices.Contains(names, plain) {
 			continue
 		}
@@ -72,6 +74,7 @@ func (s *Sessions) Check(text string, need Scope) (owner string, allowed bool) {
 	return "", false
 }
 
+// sessionText returns the text that a session's HMAC covers.
 func sessionText(end string, hash []byte, name string) []byte {
 	return slices.Concat([]byte(end+"\n"), hash, []byte(name))
 }

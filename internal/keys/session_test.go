@@ -14,7 +14,7 @@ const looks = "looks-looks-looks"
 // sessionsOf are those of a registrar that has just started with the keys in dir.
 func sessionsOf(t *testing.T, dir string) *Sessions {
 	t.Helper()
-	ring, err := OpenRing(dir, Registrar)
+	ring, err := OpenKeyring(dir, Registrar)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +76,7 @@ func TestSessions_endWithTimeOrToken(t *testing.T) {
 		}
 		text = s.Open(looks)
 		setTokens(t, dir, "observe another-another-another")
-		time.Sleep(freshly)
+		time.Sleep(reloadInterval)
 		if owner, _ := s.Check(text, Observe); owner != "" {
 			t.Error("it outlives its token")
 		}

@@ -15,16 +15,16 @@ import (
 // Files for TLS that a directory of keys may hold, named as in the Secrets that
 // cert-manager writes.
 const (
-	certFile = "tls.crt" // of this process, with what leads to the authority
+	certFile = "tls.crt" // this process's certificate and its intermediates
 	keyFile  = "tls.key"
-	caFile   = "ca.crt" // whom it trusts
+	caFile   = "ca.crt" // the trusted authorities
 )
 
 // A TLS is what a directory of keys has for encrypted connections. It follows changes of the files.
 // The zero TLS has none.
 type TLS struct {
-	cert  *file[*tls.Certificate] // nil: this process has none
-	roots *file[[]authority]      // nil: the system's
+	cert  *file[*tls.Certificate] // nil if this process has no certificate
+	roots *file[[]authority]      // nil for the system's roots
 }
 
 // OpenTLS reads the files for TLS in dir. Each of them may be missing, except that a certificate
@@ -35,7 +35,7 @@ func OpenTLS(dir string) (*TLS, error) {
 	if dir == "" {
 		return t, nil
 	}
-	if !has(dir, certFile) && has(dir, keyFile) { // Without an error, servers would answer in plain text.
+	if !has(dir, certFile) && has(dir, keyFile) { // Without this error, servers would silently run without TLS.
 		hint := "it is the PEM text of the certificate of " + keyFile + "; if this process is to have none, remove " + keyFile
 		return nil, &Error{filepath.Join(dir, certFile), fs.ErrNotExist, hint}
 	}
@@ -73,8 +73,8 @@ func has(dir, name string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// Server returns how to answer over TLS, nil if this process has no certificate. One
-// that is renewed is taken from then on.
+// Server returns the TLS configuration for servers, or nil if this process has no certificate. New connections use
+// a renewed certificate without a restart.
 func (t *TLS) Server() *tls.Config {
 	if t.cert == nil {
 		return nil
@@ -93,9 +93,8 @@ func (t *TLS) Certificate() *tls.Certificate {
 	return cert
 }
 
-// Client returns how to make sure who answers, nil if nothing is said about that:
-// then the system's authorities count, where an address wants TLS. The result has the [TLS.Roots]
-// of this moment.
+// Client returns the TLS configuration for clients, with the current [TLS.Roots]. Without ca.crt it returns nil,
+// and addresses that ask for TLS are verified with the system's roots.
 func (t *TLS) Client() *tls.Config {
 	if t.roots == nil {
 		return nil
@@ -103,20 +102,19 @@ func (t *TLS) Client() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: t.Roots()}
 }
 
-// Peer returns how registrars connect to each other's NATS, and to their own: by
-// addresses that stand in no certificate. So whoever has a certificate of the
-// authority is taken; the name in it does not count. If none is said, so that all of the
-// system's do, the certificate must have a name in common with this process's own:
-// anybody gets one of some authority. It is nil if there is no certificate.
+// Peer returns the TLS configuration with which registrars connect to each other's NATS and to their own, or nil
+// if this process has no certificate. Their addresses appear in no certificate, so any certificate from an
+// authority in ca.crt is accepted, whatever its name. Without ca.crt the system's roots apply. Anyone can get a
+// certificate from those, so it must then share a name with this process's certificate.
 func (t *TLS) Peer() *tls.Config {
 	c := t.Server()
 	if c == nil {
 		return nil
 	}
-	c.InsecureSkipVerify = true // VerifyConnection does all but the name.
+	c.InsecureSkipVerify = true // VerifyConnection checks everything except the host name.
 	c.VerifyConnection = func(s tls.ConnectionState) error {
 		if len(s.PeerCertificates) == 0 {
-			return nil // This is the side that answers, and asks for none.
+			return nil // This is the server side, which asks for no client certificate.
 		}
 		_, err := verify(s.PeerCertificates, t.Roots())
 		if own := t.Certificate(); err == nil && t.roots == nil && !share(own.Leaf, s.PeerCertificates[0]) {

@@ -141,7 +141,7 @@ func TestTokens_followsALargeFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		write(second, 1999)
-		time.Sleep(freshly)
+		time.Sleep(reloadInterval)
 		if _, allowed := tokens.Check(first, Call); allowed {
 			t.Error("the revoked token still works")
 		}
@@ -184,7 +184,7 @@ func TestKeys_asEditorsSaveThem(t *testing.T) {
 			dir := newKeys(t)
 			own, _ := TokenOf(dir)
 			alice, _ := AddToken(dir, "alice", Observe, Call)
-			before, _ := OpenRing(dir, Node)
+			before, _ := OpenKeyring(dir, Node)
 			for _, name := range []string{Node, Registrar, Tokens} {
 				saveFile(t, dir, name, edit(textOf(t, dir, name)))
 			}
@@ -201,7 +201,7 @@ func TestKeys_asEditorsSaveThem(t *testing.T) {
 			if now, err := TokenOf(dir); now != own {
 				t.Errorf("commands use %q, %v", now, err)
 			}
-			if ring, err := OpenRing(dir, Node); err != nil || !slices.Equal(ring.Fingerprints(), before.Fingerprints()) {
+			if ring, err := OpenKeyring(dir, Node); err != nil || !slices.Equal(ring.Fingerprints(), before.Fingerprints()) {
 				t.Errorf("the key has changed: %v", err)
 			}
 			saveFile(t, dir, "own", edit(alice+"\n"))
@@ -218,11 +218,11 @@ func FuzzParseTokens(f *testing.F) {
 	f.Add([]byte("observe, call " + looks + " expires=2027-01-31 # mine\r\n"))
 	f.Add(fmt.Appendf(nil, "%v\ntools sha256:%x\n", label{"a", [4]byte(hash[:])}, hash))
 	f.Add(encodeLike([]byte("\xFF\xFE"), "\uFEFFadmin "+looks))
-	f.Add(formatRing([][]byte{hash[:]}))
+	f.Add(formatKeyring([][]byte{hash[:]}))
 	const added = "added~" + labeledPrefix + "0123456789ABCDEF"
 	f.Fuzz(func(t *testing.T, data []byte) {
 		text := decodeText(data)
-		if ring, err := parseRing(text); err == nil && (len(ring) == 0 || len(ring) > maxKeys) {
+		if ring, err := parseKeyring(text); err == nil && (len(ring) == 0 || len(ring) > maxKeys) {
 			t.Fatalf("a ring of %d keys", len(ring))
 		}
 		sum := sha256.Sum256([]byte(added))
@@ -245,7 +245,7 @@ func FuzzSessions(f *testing.F) {
 		f.Fatal(err)
 	}
 	token, _ := AddToken(dir, "alice", Observe)
-	ring, _ := OpenRing(dir, Registrar)
+	ring, _ := OpenKeyring(dir, Registrar)
 	tokens, _ := OpenTokens(dir)
 	s := NewSessions(ring, tokens)
 	real := s.Open(token)

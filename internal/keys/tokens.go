@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// A TokenSet says who may do what. It follows its file: a token that is not in it any more is
-// refused, and so is one that cannot be read. It is safe for concurrent use.
+// A TokenSet maps tokens to their owners and scopes. It follows changes of its file: a token that was removed or
+// cannot be read is refused. It is safe for concurrent use.
 type TokenSet struct {
 	path string
 
@@ -23,7 +23,7 @@ type TokenSet struct {
 	now    tokenFile
 }
 
-// A tokenFile is what a look at the file found.
+// A tokenFile is the result of one read of the file.
 type tokenFile struct {
 	tokenTable
 	err    error // What is wrong with the other lines, or with the file.
@@ -32,24 +32,23 @@ type tokenFile struct {
 	readAt time.Time
 }
 
-// A file that has changed is read until two looks in a row find the same: somebody may be
-// writing it, or replacing it by another.
+// A changed file is read until two reads in a row agree, because another process may be writing or replacing it.
 const (
-	betweenLooks = 100 * time.Millisecond
-	maxLooks     = 5
+	rereadDelay = 100 * time.Millisecond
+	maxReads    = 5
 )
 
 // OpenTokens opens the tokens in dir. The error, an [*Error], says what to do. Later, [TokenSet.Err]
 // tells what is wrong with the file.
 func OpenTokens(dir string) (*TokenSet, error) {
 	t := &TokenSet{path: filepath.Join(dir, Tokens), log: slog.New(slog.DiscardHandler), readAt: time.Now()}
-	if t.now = t.look(tokenFile{}); t.now.err != nil {
+	if t.now = t.load(tokenFile{}); t.now.err != nil {
 		return nil, t.now.err
 	}
 	return t, nil
 }
 
-// Err returns what is wrong with the file, or nil. Of a nil set it is nil.
+// Err returns what is wrong with the file, or nil. It may be called on a nil set.
 func (t *TokenSet) Err() error {
 	if t == nil {
 		return nil
@@ -70,14 +69,14 @@ func (t *TokenSet) LogTo(log *slog.Logger) {
 func (t *TokenSet) read() (tokenTable, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if time.Since(t.readAt) < freshly {
+	if time.Since(t.readAt) < reloadInterval {
 		return t.now.tokenTable, t.now.err
 	}
 	before := t.now
-	now := t.look(before)
-	for last, looks := before, 1; !now.is(last) && looks < maxLooks; looks++ {
-		time.Sleep(betweenLooks)
-		last, now = now, t.look(now)
+	now := t.load(before)
+	for last, reads := before, 1; !now.is(last) && reads < maxReads; reads++ {
+		time.Sleep(rereadDelay)
+		last, now = now, t.load(now)
 	}
 	t.now, t.readAt = now, time.Now()
 	switch {
@@ -90,8 +89,8 @@ func (t *TokenSet) read() (tokenTable, error) {
 	return now.tokenTable, now.err
 }
 
-// look reads the file. If it is the same as in the look before, it is not parsed again.
-func (t *TokenSet) look(before tokenFile) tokenFile {
+// load reads the file. It reuses the parsed tokens of before if the contents are the same.
+func (t *TokenSet) load(before tokenFile) tokenFile {
 	info, err := stat(t.path, maxTokenFile)
 	if err != nil {
 		return tokenFile{err: err}
@@ -121,7 +120,7 @@ func (f tokenFile) isUnchanged(now fs.FileInfo) bool {
 		now.Size() == f.info.Size() && now.ModTime().Equal(f.info.ModTime()) && f.readAt.Sub(now.ModTime()) > 2*time.Second
 }
 
-// is reports whether two looks found the same.
+// is reports whether two reads found the same contents and error.
 func (f tokenFile) is(other tokenFile) bool {
 	return f.sum == other.sum && fmt.Sprint(f.err) == fmt.Sprint(other.err)
 }

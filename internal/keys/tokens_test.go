@@ -121,7 +121,7 @@ func TestTokens_refusesWhatIsNotInTheFile(t *testing.T) {
 					t.Fatal(err)
 				}
 				for range 3 {
-					time.Sleep(freshly)
+					time.Sleep(reloadInterval)
 					if owner, _ := tokens.Check(revoked, Observe); owner != "" {
 						t.Error("the revoked token still works")
 					}
@@ -135,7 +135,7 @@ func TestTokens_refusesWhatIsNotInTheFile(t *testing.T) {
 				if err := both(path); err != nil {
 					t.Fatal(err)
 				}
-				time.Sleep(freshly)
+				time.Sleep(reloadInterval)
 				if owner, _ := tokens.Check(kept, Observe); owner == "" || tokens.Err() != nil {
 					t.Errorf("once it is mended, the token is that of %q: %v", owner, tokens.Err())
 				}
@@ -174,11 +174,11 @@ func TestTokens_waitsForWhoWritesTheFile(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				time.Sleep(freshly)
+				time.Sleep(reloadInterval)
 				if err := begin(path); err != nil {
 					t.Fatal(err)
 				}
-				written := time.AfterFunc(betweenLooks/2, func() {
+				written := time.AfterFunc(rereadDelay/2, func() {
 					if err := write(); err != nil {
 						t.Error(err)
 					}

@@ -11,24 +11,24 @@ import (
 )
 
 const (
-	// HeaderFor is the header in which clients say for whom they ask.
+	// HeaderFor is the header in which a client names the user on whose behalf it sends a request.
 	HeaderFor = "X-Tandem-For"
 
-	// nobody is who asks where there are no tokens.
-	nobody = "anyone"
+	// anonymous is the caller's name on a server without tokens.
+	anonymous = "anyone"
 )
 
-// Keys of the values of a ctx.
+// These types are the keys of the values in a request's context.
 type (
-	ownerKey    struct{} // Of the token, or "".
+	ownerKey    struct{} // the token's owner, or ""
 	callerKey   struct{} // See Caller.
 	rightsKey   struct{} // See Require.
 	ownScopeKey struct{} // See WithOwnScope.
 )
 
-// Caller returns who sent the request of ctx: the owner of its token. If the client says for whom it
-// asks, that follows after a slash. So what stands before the slash is proved, and the rest is a
-// claim. Without tokens there is only the claim, or anyone.
+// Caller returns who sent the request of ctx: the owner of its token. If the client acts on behalf of a user, that
+// name follows after a slash. The part before the slash is authenticated, and the rest is only a claim. Without
+// tokens, Caller returns the claim alone, or "anyone".
 func Caller(ctx context.Context) string {
 	name, _ := ctx.Value(callerKey{}).(string)
 	return name
@@ -40,14 +40,14 @@ func Owner(ctx context.Context) string {
 	return name
 }
 
-// Require returns why the request of ctx may not do something that needs that scope, or nil. The
-// request has passed a [Guard].
+// Require returns an error unless the request of ctx has the scope need. The request must have passed a [Guard].
 func Require(ctx context.Context, need keys.Scope) *Problem {
 	return ctx.Value(rightsKey{}).(func(keys.Scope) *Problem)(need)
 }
 
-// RequireOwner is [Require] for something that the caller by has started. If the token proves that
-// name, the scope that starts work is enough: call, or what [WithOwnScope] says.
+// RequireOwner is like [Require] for work that the caller named by has started. If the request's token belongs to
+// that caller, the scope that starts work is enough: call, or the one set by [WithOwnScope]. Any other request
+// needs the scope others.
 func RequireOwner(ctx context.Context, by string, others keys.Scope) *Problem {
 	own, _ := ctx.Value(ownScopeKey{}).(keys.Scope)
 	if proved, _, _ := strings.Cut(by, "/"); proved != "" && proved == Owner(ctx) && Require(ctx, cmp.Or(own, keys.Call)) == nil {
@@ -61,7 +61,7 @@ func WithOwnScope(ctx context.Context, own keys.Scope) context.Context {
 	return context.WithValue(ctx, ownScopeKey{}, own)
 }
 
-// For returns ctx with another claim for whom the caller asks, if it is not empty.
+// For returns a context whose caller acts on behalf of whom. If whom is empty, it returns ctx.
 func For(ctx context.Context, whom string) context.Context {
 	if whom == "" {
 		return ctx
@@ -72,11 +72,11 @@ func For(ctx context.Context, whom string) context.Context {
 	return context.WithValue(ctx, callerKey{}, whom)
 }
 
-// named returns r with its caller, or what is wrong with its claim. If there are no tokens, owner is
-// empty.
-func named(r *http.Request, owner string) (*http.Request, *Problem) {
+// withCaller returns r with its owner and caller in the context, or an error if [HeaderFor] is not a valid name.
+// owner is empty on a server without tokens.
+func withCaller(r *http.Request, owner string) (*http.Request, *Problem) {
 	ctx := context.WithValue(r.Context(), ownerKey{}, owner)
-	ctx = context.WithValue(ctx, callerKey{}, cmp.Or(owner, nobody))
+	ctx = context.WithValue(ctx, callerKey{}, cmp.Or(owner, anonymous))
 	if whom := r.Header.Get(HeaderFor); whom != "" {
 		ctx = For(ctx, whom)
 		if err := identity.CheckNewName(Caller(ctx)); err != nil {

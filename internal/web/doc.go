@@ -1,5 +1,5 @@
-// Package web holds what our HTTP servers have in common: the form of errors and
-// streams, who may change something, and how long anything may take.
+// Package web holds what Tandem's HTTP servers have in common: the format of errors and streams, access control,
+// and timeouts.
 package web
 
 import (
@@ -10,7 +10,7 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 )
 
-// Types of content.
+// Content types.
 const (
 	JSON        = "application/json"
 	ProblemJSON = "application/problem+json"
@@ -22,10 +22,10 @@ const (
 
 // Limits of every server.
 const (
-	WriteTimeout      = 10 * time.Second // of one answer, or of one write to a stream
-	BodyTimeout       = 5 * time.Second  // of the body of a request
-	Heartbeat         = 15 * time.Second // of a stream without news
-	ClientTimeout     = 20 * time.Second // of a client's machine that does not answer
+	WriteTimeout      = 10 * time.Second // for one response, or one write to a stream
+	BodyTimeout       = 5 * time.Second  // for reading the body of a request
+	Heartbeat         = 15 * time.Second // between heartbeats on an idle stream
+	ClientTimeout     = 20 * time.Second // until an unresponsive client machine counts as gone
 	readHeaderTimeout = 5 * time.Second
 	idleTimeout       = 2 * time.Minute
 	maxHeaderBytes    = 16 << 10
@@ -35,7 +35,8 @@ const (
 func NewAPI(mux *http.ServeMux, title, version, description string) huma.API {
 	config := huma.DefaultConfig(title, version)
 	config.Info.Description = description
-	config.DocsPath, config.SchemasPath, config.CreateHooks = "", "", nil // Nothing from elsewhere, nothing added to bodies.
+	// The docs page would load files from other sites, and the default hooks would add a field to response bodies.
+	config.DocsPath, config.SchemasPath, config.CreateHooks = "", "", nil
 	config.RejectUnknownQueryParameters = true
 	config.Components.SecuritySchemes = map[string]*huma.SecurityScheme{"token": {
 		Type: "http", Scheme: "bearer", Description: "A token from the file tokens in the keys directory of the server. A server without keys needs none.",
@@ -49,5 +50,5 @@ type Health struct {
 	Status string `json:"status" example:"ok"`
 }
 
-// Healthy says that all is well.
+// Healthy is the response to every probe that passes.
 var Healthy = Health{Status: "ok"}

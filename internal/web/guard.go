@@ -17,7 +17,7 @@ import (
 // allows it. Without tokens, every process that can connect may read, and only processes
 // on this host may change anything. Web pages of other sites may do neither.
 type Guard struct {
-	// Where says what the server is part of, "registrar" or "node", for errors.
+	// Where names the server's process in errors: "registrar" or "node".
 	Where string
 	// Tokens say who may do what. If nil, there are none.
 	Tokens *keys.TokenSet
@@ -29,8 +29,8 @@ type Guard struct {
 	// Sessions let in browsers whose users have entered one of the Tokens on /login. If nil,
 	// there is no such page.
 	Sessions *keys.Sessions
-	// Public says that other hosts can connect to the server. Then everyone may read, whatever
-	// name they have for it. It has no effect if there are Tokens.
+	// Public is set if other hosts can connect to the server. Reads are then allowed with any Host header. It has
+	// no effect if there are Tokens.
 	Public bool
 	// Insecure lets every process that can connect change things. It has no effect if
 	// there are Tokens.
@@ -39,17 +39,17 @@ type Guard struct {
 	crossOrigin http.CrossOriginProtection
 }
 
-// check returns r with who sent it, see [Caller], or why it must not be carried out.
+// check returns r with its [Caller] and rights in the context, or the reason to refuse it.
 func (g *Guard) check(r *http.Request) (*http.Request, *Problem) {
 	owner, refusal := g.admit(r)
 	if refusal != nil {
 		return nil, refusal
 	}
 	may := func(need keys.Scope) *Problem { return g.require(r, need) }
-	return named(r.WithContext(context.WithValue(r.Context(), rightsKey{}, may)), owner)
+	return withCaller(r.WithContext(context.WithValue(r.Context(), rightsKey{}, may)), owner)
 }
 
-// require returns why r, which was admitted, may not do something that needs that scope, or nil.
+// require returns an error unless r, which admit has accepted, may do what needs the given scope.
 func (g *Guard) require(r *http.Request, need keys.Scope) (refusal *Problem) {
 	switch {
 	case g.Tokens != nil:
@@ -60,7 +60,7 @@ func (g *Guard) require(r *http.Request, need keys.Scope) (refusal *Problem) {
 	return refusal
 }
 
-// admit returns who has the token of r, if there are tokens, or why r must not be carried out.
+// admit returns the owner of r's token, if the server has tokens, or the reason to refuse r.
 func (g *Guard) admit(r *http.Request) (owner string, refusal *Problem) {
 	reads := r.Method == http.MethodGet || r.Method == http.MethodHead || r.Method == http.MethodOptions
 	if reads && r.ContentLength != 0 {
@@ -89,11 +89,11 @@ func (g *Guard) admit(r *http.Request) (owner string, refusal *Problem) {
 	return "", g.checkLocal(r)
 }
 
-// passHost is the hint for pages of our own that look like those of others.
+// passHost is the hint for a cross-site error, which a proxy can cause for the server's own pages.
 const passHost = "if the page is from this server, a proxy has changed the header Host and must pass it on; in nginx: proxy_set_header Host $http_host"
 
-// isOpen reports whether everybody may read what is at path: probes, the description of
-// the API, and the static parts of our pages.
+// isOpen reports whether path can be read without a token. That holds for probes, the OpenAPI document and the
+// dashboard's static files.
 func isOpen(path string) bool {
 	switch path {
 	case "/livez", "/readyz", "/openapi.json", "/openapi.yaml":
@@ -103,7 +103,7 @@ func isOpen(path string) bool {
 	return ok && strings.Contains(asset, ".") && !strings.Contains(asset, "/")
 }
 
-// checkToken returns who has the token of r, or why r may not do something that needs that scope.
+// checkToken returns the owner of r's token, or an error if the token is unknown or lacks the scope need.
 func (g *Guard) checkToken(r *http.Request, need keys.Scope) (owner string, refusal *Problem) {
 	if need == keys.Observe && isOpen(r.URL.Path) {
 		return "", nil
@@ -126,7 +126,7 @@ func (g *Guard) checkToken(r *http.Request, need keys.Scope) (owner string, refu
 	return "", p
 }
 
-// rights returns who has the token or session of r, if anybody, and whether it has a scope.
+// rights returns the owner of r's token or session, or "" if there is none, and whether it has the scope need.
 func (g *Guard) rights(r *http.Request, need keys.Scope) (owner string, allowed bool) {
 	if token, ok := bearer(r); ok {
 		return g.Tokens.Check(token, need)
@@ -143,7 +143,7 @@ func bearer(r *http.Request) (token string, ok bool) {
 	return strings.TrimSpace(token), strings.EqualFold(scheme, "Bearer")
 }
 
-// checkHost returns why r may not read anything where there are no tokens, or nil.
+// checkHost returns an error if a server without tokens must refuse to let r read.
 //
 // A web page can have the name of its own site point to 127.0.0.1 (DNS rebinding). A browser
 // on this host then lets the page read the answers of our server, as if they came from its
@@ -168,7 +168,8 @@ func isSite(host string) bool {
 	return err != nil && strings.Contains(host, ".") && !strings.HasSuffix(host, ".localhost")
 }
 
-// checkLocal returns why r may not change anything where there are no tokens, or nil.
+// checkLocal returns an error unless r comes directly from a process on this host. Without tokens, only such
+// requests may change anything.
 func (g *Guard) checkLocal(r *http.Request) *Problem {
 	why := ""
 	switch {
@@ -189,10 +190,10 @@ func (g *Guard) checkLocal(r *http.Request) *Problem {
 // proxyHeaders are headers that proxies add.
 var proxyHeaders = []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Real-Ip", "Via"}
 
-// isProxied reports whether r shows signs of a proxy, which connects from this host whoever
-// its client is. A proxy that adds none of the headers may still speak HTTP/1.0, as nginx
-// does by default in most versions, or pass on the Origin of a page that knows this server by
-// another name. A proxy that shows no sign at all looks like any process on this host.
+// isProxied reports whether r shows signs of a proxy. A local proxy connects from this host even if its client is
+// remote. A proxy that adds none of the headers may still speak HTTP/1.0, as nginx does by default in most
+// versions, or pass on the Origin of a page that knows this server by another name. A proxy that shows no sign at
+// all looks like any process on this host.
 func isProxied(r *http.Request) bool {
 	for _, name := range proxyHeaders {
 		if len(r.Header.Values(name)) > 0 {

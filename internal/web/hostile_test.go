@@ -60,7 +60,7 @@ func TestProtect_textOfOthersStaysText(t *testing.T) {
 			s := httptest.NewServer(new(Guard).Protect(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 				place.answer(w, tt.Text)
 			}), slog.New(slog.DiscardHandler)))
-			answer, err := http.Get(s.URL) //nolint:noctx // It ends with the server.
+			answer, err := http.Get(s.URL)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -19,7 +19,7 @@ func Listen(addr string) (net.Listener, error) {
 // tcpState is what the kernel knows about the other end of a connection.
 type tcpState struct {
 	closed     bool          // The connection was reset, or the kernel has given up.
-	silence    time.Duration // Since the last packet from the client.
+	silence    time.Duration // The time since the last packet from the client.
 	unanswered bool          // The client has not answered the latest data, or several probes.
 	backingOff bool          // Retransmissions or window probes are sent at growing intervals.
 	inFlight   bool          // Data was sent that is not acknowledged.
@@ -38,10 +38,10 @@ type monitor struct {
 	cancel  context.CancelFunc // Cancels the requests of conn.
 
 	mu         sync.Mutex  // Guards the fields below, and is held during a check.
-	timer      *time.Timer // Of the next check; nil once stopped.
-	requests   int         // How many are being handled.
-	unanswered bool        // At the last check.
-	limited    bool        // The kernel's backoff has a lower limit than by default.
+	timer      *time.Timer // runs the next check; nil once stopped
+	requests   int         // number of requests being handled
+	unanswered bool        // tcpState.unanswered at the last check
+	limited    bool        // limitBackoff has lowered the kernel's maximum backoff
 }
 
 // newMonitor monitors c until stop. It returns nil if c is not a TCP connection.
@@ -85,7 +85,7 @@ func (m *monitor) check() {
 	// It takes two checks, because the answer to a packet that was just sent may be on its way.
 	if state.closed || state.silence >= m.timeout && state.unanswered && m.unanswered {
 		m.cancel()              // net/http notices a closed connection only while it reads from it.
-		_ = m.conn.SetLinger(0) // Nobody will take what is unsent.
+		_ = m.conn.SetLinger(0) // Discard unsent data, which the client will never read.
 		_ = m.conn.Close()
 		return
 	}

@@ -18,7 +18,7 @@ const (
 	tokenCookie = "tandem_token"
 
 	loginPath = "/login"
-	maxLogin  = 4 << 10 // bytes of its form
+	maxLogin  = 4 << 10 // maximum size of the login form in bytes
 )
 
 // loginPolicy lets the page use our style sheet and icon and send its form here, and nothing else.
@@ -58,7 +58,7 @@ func (g *Guard) login(w http.ResponseWriter, r *http.Request) bool {
 		return false
 	case isPage && r.URL.Path == loginPath:
 		showLogin(w, r, http.StatusOK, "")
-	case isPage && r.URL.Path == "/" && strings.Contains(r.Header.Get("Accept"), "text/html") && !g.mayLook(r):
+	case isPage && r.URL.Path == "/" && strings.Contains(r.Header.Get("Accept"), "text/html") && !g.mayObserve(r):
 		http.Redirect(w, r, loginPath, http.StatusSeeOther)
 	case r.Method == http.MethodPost && r.URL.Path == loginPath:
 		g.takeToken(w, r)
@@ -68,11 +68,13 @@ func (g *Guard) login(w http.ResponseWriter, r *http.Request) bool {
 	return true
 }
 
-func (g *Guard) mayLook(r *http.Request) bool {
+// mayObserve reports whether r has a token or session with the scope observe.
+func (g *Guard) mayObserve(r *http.Request) bool {
 	_, allowed := g.rights(r, keys.Observe)
 	return allowed
 }
 
+// takeToken handles the login form. For a valid token, it sets the session cookie and redirects to the dashboard.
 func (g *Guard) takeToken(w http.ResponseWriter, r *http.Request) {
 	if err := g.crossOrigin.Check(r); err != nil {
 		Problemf(http.StatusForbidden, "cross-site", "web pages of other sites cannot log in: %v", err).WithHint(passHost).Write(w)

@@ -21,10 +21,10 @@ type Problem struct { //nolint:errname // The word of the RFC.
 	Source    string `json:"source,omitempty" doc:"Whose failure it is: name@node of an actor."`
 	ErrorType string `json:"error_type,omitempty" doc:"Type of the error at its source."`
 	Stack     string `json:"stack,omitempty" doc:"Where canceled work was: its stack trace, or the end of its standard error."`
-	// RetryAfter is also a header of the answer.
+	// RetryAfter is also sent as the Retry-After header.
 	RetryAfter int `json:"retry_after,omitempty" doc:"After how many seconds to try again."`
 
-	headers http.Header // Of the answer; see [huma.ErrorWithHeaders], which adds to them.
+	headers http.Header // response headers; [huma.ErrorWithHeaders] adds to them
 }
 
 // Problemf returns an error that clients can tell by its code.
@@ -40,7 +40,7 @@ func (p *Problem) WithHint(hint string) *Problem {
 	return p
 }
 
-// WithRetry returns p with the advice to try again after so many seconds.
+// WithRetry returns p with the advice to try again after the given number of seconds.
 func (p *Problem) WithRetry(seconds int) *Problem {
 	p.RetryAfter = seconds
 	return p
@@ -57,8 +57,8 @@ func (p *Problem) GetHeaders() http.Header {
 	return p.headers
 }
 
-// What huma itself refuses has the same form, in answers and descriptions. This
-// is the way that it provides.
+// init makes huma's own errors Problems too, both in responses and in the OpenAPI document. Replacing
+// huma.NewError is the way that huma provides for this.
 func init() {
 	huma.NewError = func(status int, detail string, errs ...error) huma.StatusError {
 		code := strings.ReplaceAll(strings.ToLower(http.StatusText(status)), " ", "-")
@@ -75,7 +75,7 @@ func init() {
 	}
 }
 
-// Write writes p as an answer of its own.
+// Write writes p as a complete response.
 func (p *Problem) Write(w http.ResponseWriter) {
 	maps.Copy(w.Header(), p.GetHeaders())
 	w.Header().Set("Content-Type", ProblemJSON)
@@ -83,7 +83,8 @@ func (p *Problem) Write(w http.ResponseWriter) {
 	_ = huma.DefaultJSONFormat.Marshal(w, p) // The client is gone if it fails.
 }
 
-// NotFound answers what no operation on mux matches.
+// NotFound returns the handler for requests that match no operation on mux. It responds with 405 if the path
+// exists for another method, and with 404 otherwise.
 func NotFound(mux *http.ServeMux) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var allow []string

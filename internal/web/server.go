@@ -17,28 +17,27 @@ import (
 	"github.com/tandem-actors/tandem/internal/escape"
 )
 
-// A Server answers HTTP requests. Who is slow is cut off: a request has
-// [BodyTimeout] for its body, and every write of an answer [WriteTimeout].
-// If a client's machine does not answer for [ClientTimeout], its connection is
-// closed and its requests are canceled.
+// A Server serves HTTP requests and disconnects slow clients: a request has [BodyTimeout] for its body, and each
+// write of a response has [WriteTimeout]. If a client's machine does not answer for [ClientTimeout], its
+// connection is closed and its requests are canceled.
 type Server struct {
 	http          *http.Server
 	clientTimeout time.Duration
 	stopping      chan struct{} // Closed when the server stops.
 
 	mu       sync.Mutex            // Guards the fields below.
-	monitors map[net.Conn]*monitor // Of the open TCP connections.
-	silent   map[net.Conn]bool     // Connections that have not asked anything yet; nil once the server stops.
+	monitors map[net.Conn]*monitor // one for each open TCP connection
+	unused   map[net.Conn]bool     // connections without a request so far; nil once the server stops
 }
 
-// NewServer returns a server that does not listen yet; h comes from [Guard.Protect].
-// log gets what goes wrong with connections.
+// NewServer returns a server that does not listen yet. h should come from [Guard.Protect]. Connection errors are
+// logged to log.
 func NewServer(h http.Handler, log *slog.Logger) *Server {
 	s := &Server{
 		clientTimeout: ClientTimeout,
 		stopping:      make(chan struct{}),
 		monitors:      make(map[net.Conn]*monitor),
-		silent:        make(map[net.Conn]bool),
+		unused:        make(map[net.Conn]bool),
 	}
 	s.http = &http.Server{
 		Handler:           s.monitored(h),
@@ -52,28 +51,30 @@ func NewServer(h http.Handler, log *slog.Logger) *Server {
 	return s
 }
 
-// Protect returns h with the headers and deadlines of every answer, and without the
-// requests that g refuses.
+// Protect returns a handler that sets the common headers and deadlines, and passes to h only the requests that g
+// allows.
 func (g *Guard) Protect(h http.Handler, log *slog.Logger) http.Handler {
 	if g.Tokens != nil {
 		g.Tokens.LogTo(log)
 	}
 	return http.HandlerFunc(func(plain http.ResponseWriter, r *http.Request) {
-		w := &patient{ResponseWriter: plain, control: http.NewResponseController(plain)}
+		w := &safeWriter{ResponseWriter: plain, control: http.NewResponseController(plain)}
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set("X-Content-Type-Options", "nosniff")
-		if err := w.control.SetWriteDeadline(time.Now().Add(WriteTimeout)); err != nil { // Of what the server itself writes.
+		// This deadline covers what net/http itself writes.
+		if err := w.control.SetWriteDeadline(time.Now().Add(WriteTimeout)); err != nil {
 			log.Warn("connection has no write deadline", slog.Any("error", err))
 		}
-		if r.ContentLength != 0 { // Who sends its body slowly, or has none to send, is not waited for.
+		if r.ContentLength != 0 { // Do not wait for a body that arrives slowly or never.
 			if err := w.control.SetReadDeadline(time.Now().Add(BodyTimeout)); err != nil {
 				log.Warn("connection has no read deadline", slog.Any("error", err))
 			}
 		}
-		if all := r.Header.Values("Accept"); len(all) > 1 { // Lines of one header are one list. Who answers reads the first.
+		// Several Accept lines form one list, but handlers read only the first line.
+		if all := r.Header.Values("Accept"); len(all) > 1 {
 			r.Header.Set("Accept", strings.Join(all, ", "))
 		}
-		damaged := g.Tokens.Err() // Also for probes, so that an error is logged soon.
+		damaged := g.Tokens.Err() // Check on probes too, so that a damaged file is logged soon.
 		if g.login(w, r) {
 			return
 		}
@@ -85,31 +86,32 @@ func (g *Guard) Protect(h http.Handler, log *slog.Logger) http.Handler {
 			refusal.Write(w)
 			return
 		}
-		defer func() { r.Pattern = named.Pattern }() // For who counts requests.
+		defer func() { r.Pattern = named.Pattern }() // The request metrics read the pattern from r.
 		h.ServeHTTP(w, named)
 		w.finish()
-		_ = w.control.SetWriteDeadline(time.Now().Add(WriteTimeout)) // Without a body, the answer leaves only now. As above if it fails.
+		// A response without a body is only sent now, so it needs a new deadline. A failure was logged above.
+		_ = w.control.SetWriteDeadline(time.Now().Add(WriteTimeout))
 	})
 }
 
-// A patient writer gives every write its own time. JSON and events leave it without characters that
-// a terminal obeys: names and reasons come from others, and people use curl.
-type patient struct {
+// A safeWriter sets a new deadline for each write. In JSON and events it also escapes terminal control characters,
+// because names and reasons come from other users and people read responses with curl.
+type safeWriter struct {
 	http.ResponseWriter
 	control *http.ResponseController
-	half    []byte // The begin of a character whose end was not written yet.
+	partial []byte // the first bytes of a character that the last write split
 }
 
 // Write implements [io.Writer].
-func (p *patient) Write(text []byte) (int, error) {
-	if err := p.control.SetWriteDeadline(time.Now().Add(WriteTimeout)); err != nil {
+func (w *safeWriter) Write(text []byte) (int, error) {
+	if err := w.control.SetWriteDeadline(time.Now().Add(WriteTimeout)); err != nil {
 		return 0, err
 	}
-	if !escape.IsJSON(p.Header().Get("Content-Type")) {
-		return p.ResponseWriter.Write(text)
+	if !escape.IsJSON(w.Header().Get("Content-Type")) {
+		return w.ResponseWriter.Write(text)
 	}
 	for part := range slices.Chunk(text, escapeChunk) {
-		if err := p.writeEscaped(part); err != nil {
+		if err := w.writeEscaped(part); err != nil {
 			return 0, err
 		}
 	}
@@ -120,10 +122,10 @@ func (p *patient) Write(text []byte) (int, error) {
 const escapeChunk = 64 << 10
 
 // writeEscaped writes text, but keeps a character that is cut at its end for the next call.
-func (p *patient) writeEscaped(text []byte) error {
+func (w *safeWriter) writeEscaped(text []byte) error {
 	all := text
-	if len(p.half) > 0 {
-		all = append(p.half, text...)
+	if len(w.partial) > 0 {
+		all = append(w.partial, text...)
 	}
 	end := len(all)
 	for i := 1; i < utf8.UTFMax && i <= len(all); i++ {
@@ -134,22 +136,22 @@ func (p *patient) writeEscaped(text []byte) error {
 			break
 		}
 	}
-	p.half = slices.Clone(all[end:])
-	_, err := p.ResponseWriter.Write(escape.JSON(all[:end]))
+	w.partial = slices.Clone(all[end:])
+	_, err := w.ResponseWriter.Write(escape.JSON(all[:end]))
 	return err
 }
 
-// finish writes what is left of an answer that ends within a character.
-func (p *patient) finish() {
-	if len(p.half) > 0 {
-		_, _ = p.ResponseWriter.Write(escape.JSON(p.half)) // The client is gone if it fails.
+// finish writes the remaining bytes if the response ends in the middle of a character.
+func (w *safeWriter) finish() {
+	if len(w.partial) > 0 {
+		_, _ = w.ResponseWriter.Write(escape.JSON(w.partial)) // The client is gone if it fails.
 	}
 }
 
 // Unwrap lets [http.ResponseController] find the connection.
-func (p *patient) Unwrap() http.ResponseWriter { return p.ResponseWriter }
+func (w *safeWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// Handler returns what answers.
+// Handler returns the server's handler.
 func (s *Server) Handler() http.Handler { return s.http.Handler }
 
 // Serve answers on l until Close, then returns nil. It closes l, which should come from
@@ -161,10 +163,10 @@ func (s *Server) Serve(l net.Listener) error {
 	return nil
 }
 
-// Close takes no more requests and waits for what runs. When ctx is done it cuts
-// off the rest. It may be called twice.
+// Close stops accepting requests and waits for running ones. When ctx is done, it closes the remaining
+// connections. It may be called twice.
 func (s *Server) Close(ctx context.Context) error {
-	s.hangUp()
+	s.closeUnused()
 	if err := s.http.Shutdown(ctx); err != nil {
 		return fmt.Errorf("close http server: %w", errors.Join(cmp.Or(context.Cause(ctx), err), s.http.Close()))
 	}
@@ -187,14 +189,16 @@ func (s *Server) accept(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, monitorKey{}, m)
 }
 
-// monitored returns h, which tells the monitor of a connection about its requests.
+// monitored wraps h so that a connection's monitor learns when each request begins and ends.
 func (s *Server) monitored(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if m, ok := r.Context().Value(monitorKey{}).(*monitor); ok {
 			m.begin()
 			defer func() {
-				if waited := m.end(r.Context(), s.stopping); waited { // The end of the answer is still to be written.
-					_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(WriteTimeout)) // The client is gone if it fails.
+				// The rest of the response is still to be written, so it needs a new deadline.
+				if waited := m.end(r.Context(), s.stopping); waited {
+					// The client is gone if it fails.
+					_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(WriteTimeout))
 				}
 			}()
 		}
@@ -202,9 +206,8 @@ func (s *Server) monitored(h http.Handler) http.Handler {
 	})
 }
 
-// track knows the connections that are open but have not asked anything, as
-// browsers make them in advance. Shutdown would wait for a question.
-// It also stops the monitors of connections that have ended.
+// track records connections that have not sent a request yet. Browsers open them in advance, and Shutdown would
+// wait for them. It also stops the monitors of connections that have ended.
 func (s *Server) track(c net.Conn, state http.ConnState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -214,23 +217,23 @@ func (s *Server) track(c net.Conn, state http.ConnState) {
 	}
 	switch {
 	case state != http.StateNew:
-		delete(s.silent, c)
-	case s.silent == nil:
-		_ = c.Close() // Nothing was said.
+		delete(s.unused, c)
+	case s.unused == nil:
+		_ = c.Close() // The server is stopping, and no request is lost.
 	default:
-		s.silent[c] = true
+		s.unused[c] = true
 	}
 }
 
-// hangUp closes the connections that have not asked anything.
-func (s *Server) hangUp() {
+// closeUnused closes the connections that have not sent a request, and marks the server as stopping.
+func (s *Server) closeUnused() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for c := range s.silent {
-		_ = c.Close() // Nothing was said.
+	for c := range s.unused {
+		_ = c.Close() // No request is lost.
 	}
-	if s.silent != nil {
+	if s.unused != nil {
 		close(s.stopping)
 	}
-	s.silent = nil
+	s.unused = nil
 }

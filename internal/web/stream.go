@@ -37,21 +37,21 @@ type Stream struct {
 	lines   bool
 }
 
-// NewStream begins an answer that is a stream.
+// NewStream starts a streaming response: JSON lines if lines is set, and server-sent events otherwise.
 func NewStream(w http.ResponseWriter, lines bool) *Stream {
 	w.Header().Set("Content-Type", SSE)
 	if lines {
 		w.Header().Set("Content-Type", Lines)
 	}
-	w.Header().Set("X-Accel-Buffering", "no") // Proxies shall pass events on at once.
+	w.Header().Set("X-Accel-Buffering", "no") // Ask proxies not to buffer events.
 	return &Stream{w: w, control: http.NewResponseController(w), lines: lines}
 }
 
 // Lines reports whether a document per line is written.
 func (s *Stream) Lines() bool { return s.lines }
 
-// Send writes one event of that type. It may wait in a buffer until Flush. id is
-// what a browser goes on after; it may be empty.
+// Send writes one event of the given kind, which may stay in a buffer until Flush. A browser that reconnects
+// resumes after id, which may be empty.
 func (s *Stream) Send(kind, id string, event any) error {
 	data, err := json.Marshal(event)
 	if err != nil {
@@ -87,7 +87,7 @@ func (s *Stream) SendWith(kind, id string, event any, name string, value []byte)
 	return nil
 }
 
-// eventHead returns what stands before the data of a server-sent event.
+// eventHead returns the fields that precede the data of a server-sent event.
 func eventHead(kind, id string) string {
 	if id != "" {
 		id = "id: " + id + "\n"
@@ -95,11 +95,11 @@ func eventHead(kind, id string) string {
 	return id + "event: " + oneLine.Replace(kind) + "\ndata: "
 }
 
-// oneLine keeps what another node wrote from being taken for more events.
+// oneLine removes line breaks, so that text from another node cannot inject events.
 var oneLine = strings.NewReplacer("\r", " ", "\n", " ")
 
-// Comment writes what readers of server-sent events do not see: a sign of life,
-// and after which id they may go on, if that is not empty.
+// Comment writes and flushes a comment, which readers of server-sent events ignore, as a heartbeat. If id is not
+// empty, clients resume after it.
 func (s *Stream) Comment(text, id string) error {
 	if id != "" {
 		id = "id: " + id + "\n"

@@ -35,7 +35,7 @@ func guarded(t *testing.T) *httptest.Server {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ring, err := keys.OpenRing(dir, keys.Registrar)
+	ring, err := keys.OpenKeyring(dir, keys.Registrar)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,8 +21,7 @@ const dashboardName = "dashboard"
 // HTTP connection, so that the user gets an answer.
 const cancelTimeout = 8 * time.Second
 
-// canceller returns the function that cancels actors and contexts for clients of the API and users of the
-// dashboard.
+// canceller returns the function that cancels actors and contexts for API clients and dashboard users.
 //
 // Only nodes can cancel, so each cancel starts a node and closes it: that takes some 15 ms.
 // A node that stayed would be in every list, count and picture of the cluster's nodes.
@@ -39,7 +38,7 @@ func (r *registrar) canceller(url string) func(context.Context, dashboard.Cancel
 			return fmt.Errorf("join the cluster: %w", errors.Join(err, bus.Close()))
 		}
 		defer func() {
-			if err := n.Close(); err != nil { // The cancel itself has its own result.
+			if err := n.Close(); err != nil { // Only log the error: it does not change the result of the cancel.
 				r.cfg.Logger.Warn("node of the dashboard did not close", slog.Any("error", err))
 			}
 		}()

@@ -14,7 +14,7 @@ import (
 // credentials are the keys of the cluster that a registrar has. If nil, there are none, and
 // everyone who can connect may do everything.
 type credentials struct {
-	rings  map[string]*keys.Ring // by role
+	rings  map[string]*keys.Keyring // by role
 	login  *keys.Login
 	tokens *keys.TokenSet
 	tls    *keys.TLS
@@ -25,15 +25,15 @@ func openKeys(dir, realm string) (*credentials, error) {
 	if dir == "" {
 		return nil, nil
 	}
-	c := &credentials{rings: make(map[string]*keys.Ring)}
+	c := &credentials{rings: make(map[string]*keys.Keyring)}
 	for _, role := range []string{keys.Node, keys.Registrar} {
-		ring, err := keys.OpenRing(dir, role)
+		ring, err := keys.OpenKeyring(dir, role)
 		if err != nil {
 			return nil, err
 		}
 		c.rings[role] = ring
 	}
-	c.login = c.rings[keys.Registrar].Login(keys.Registrar, realm, keys.NewPassport())
+	c.login = c.rings[keys.Registrar].Login(keys.Registrar, realm, keys.NewNodeKey())
 	var err error
 	if c.tokens, err = keys.OpenTokens(dir); err != nil {
 		return nil, err
@@ -50,7 +50,7 @@ func (c *credentials) gossip(role string, log *slog.Logger) func() [][]byte {
 	return c.rings[role].Gossip(log)
 }
 
-// doorman returns what admits clients to the built-in NATS.
+// doorman returns the authenticator for clients of the built-in NATS, or nil without keys.
 func (c *credentials) doorman() broker.Doorman {
 	if c == nil {
 		return nil
@@ -88,7 +88,7 @@ func (r *registrar) certificate() (*x509.Certificate, error) {
 	return r.keys.encrypted().Expiring(), r.keys.encrypted().Check(r.cfg.NATS == "")
 }
 
-// dial returns what proves to a NATS that this is a registrar.
+// dial returns the login with which the registrar authenticates to NATS, or nil without keys.
 func (c *credentials) dial() transport.Login {
 	if c == nil {
 		return nil
@@ -120,20 +120,20 @@ func nodeAccess(realm string, node identity.UUID) *broker.Access {
 	all, id := "tandem."+realm+".", node.String()
 	return &broker.Access{
 		Publish: []string{
-			all + "n.*.ctl." + id,  // Control and
-			all + "n.*.dat." + id,  // data for other nodes.
-			all + "n.*.probe",      // Whether they are alive.
-			all + "reg.log." + id,  // Its own registrations,
-			all + "reg.in.*." + id, // and a copy for the registrar that asked.
+			all + "n.*.ctl." + id,  // Control messages for other nodes.
+			all + "n.*.dat." + id,  // Data for other nodes.
+			all + "n.*.probe",      // Liveness probes of other nodes.
+			all + "reg.log." + id,  // The node's own registrations.
+			all + "reg.in.*." + id, // A copy of them for a registrar that asks.
 			all + "reg.query", all + "reg.ring", all + "reg.evidence",
-			all + "events." + id, // What happened on it.
+			all + "events." + id, // The node's journal events.
 			all + "api.*",
-			transport.InboxPrefix + ">", // Answers.
+			transport.InboxPrefix + ">", // Replies.
 		},
 		Subscribe: []string{
 			all + "n." + id + ".>",
-			all + "reg.roll", all + "reg.node", all + "reg.name.*", // News of the registry.
-			all + "events", // A collector calls.
+			all + "reg.roll", all + "reg.node", all + "reg.name.*", // Registry updates.
+			all + "events", // Requests from event collectors.
 			transport.InboxPrefix + id + ".>",
 		},
 	}

@@ -169,7 +169,7 @@ func TestKeys_A48_B23_nodeSpeaksOnlyForItself(t *testing.T) {
 	dir := newKeys(t)
 	r, _ := start(t, Config{Keys: dir})
 	victim := node(t, cluster.Config{Name: "victim", Join: r.NATSURL, Keys: dir}).ID().UUID.String()
-	ring, err := keys.OpenRing(dir, keys.Node)
+	ring, err := keys.OpenKeyring(dir, keys.Node)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -188,7 +188,7 @@ func TestKeys_A48_B23_nodeSpeaksOnlyForItself(t *testing.T) {
 		all + "n." + victim + ".ack", all + "reg.node", all + "reg.roll", // To speak as a registrar.
 		all + "events." + victim, "$SRV.PING", "anything",
 	} {
-		bus, err := dial(ring.Login(keys.Node, "default", keys.NewPassport()))
+		bus, err := dial(ring.Login(keys.Node, "default", keys.NewNodeKey()))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -196,7 +196,7 @@ func TestKeys_A48_B23_nodeSpeaksOnlyForItself(t *testing.T) {
 		eventually(t, "publish to "+subject+" is denied", func() bool { return bus.Denied() != nil })
 	}
 	for _, subject := range []string{">", all + ">", "_INBOX.>", "_INBOX." + victim + ".>", all + "n." + victim + ".>", all + "reg.log.*", all + "reg.query"} {
-		bus, err := dial(ring.Login(keys.Node, "default", keys.NewPassport()))
+		bus, err := dial(ring.Login(keys.Node, "default", keys.NewNodeKey()))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -206,9 +206,9 @@ func TestKeys_A48_B23_nodeSpeaksOnlyForItself(t *testing.T) {
 		eventually(t, "subscription to "+subject+" is denied", func() bool { return bus.Err() != nil })
 	}
 	for what, login := range map[string]transport.Login{
-		"as a registrar": ring.Login(keys.Registrar, "default", keys.NewPassport()),
-		"as the victim":  impostor{ring.Login(keys.Node, "default", keys.NewPassport()), victim},
-		"of all realms":  ring.Login(keys.Node, "*", keys.NewPassport()),
+		"as a registrar": ring.Login(keys.Registrar, "default", keys.NewNodeKey()),
+		"as the victim":  impostor{ring.Login(keys.Node, "default", keys.NewNodeKey()), victim},
+		"of all realms":  ring.Login(keys.Node, "*", keys.NewNodeKey()),
 	} {
 		if _, err := dial(login); err == nil {
 			t.Errorf("a node's keys let it in %s", what)
@@ -221,11 +221,11 @@ func TestKeys_A48_B23_nodeSpeaksOnlyForItself(t *testing.T) {
 func TestKeys_B23_answersGoToInboxesOnly(t *testing.T) {
 	dir := newKeys(t)
 	r, _ := start(t, Config{Keys: dir})
-	ring, err := keys.OpenRing(dir, keys.Node)
+	ring, err := keys.OpenKeyring(dir, keys.Node)
 	if err != nil {
 		t.Fatal(err)
 	}
-	login := ring.Login(keys.Node, "default", keys.NewPassport())
+	login := ring.Login(keys.Node, "default", keys.NewNodeKey())
 	bus, err := transport.Dial(testkit.Soon(t), transport.DialConfig{URL: r.NATSURL, Login: login})
 	if err != nil {
 		t.Fatal(err)
@@ -252,11 +252,11 @@ func TestKeys_nobodyMakesANodeSpeakOutOfTurn(t *testing.T) {
 	dir := newKeys(t)
 	r, _ := start(t, Config{Keys: dir})
 	victim := node(t, cluster.Config{Name: "victim", Join: r.NATSURL, Keys: dir})
-	ring, err := keys.OpenRing(dir, keys.Node)
+	ring, err := keys.OpenKeyring(dir, keys.Node)
 	if err != nil {
 		t.Fatal(err)
 	}
-	bus, err := transport.Dial(testkit.Soon(t), transport.DialConfig{URL: r.NATSURL, Login: ring.Login(keys.Node, "default", keys.NewPassport())})
+	bus, err := transport.Dial(testkit.Soon(t), transport.DialConfig{URL: r.NATSURL, Login: ring.Login(keys.Node, "default", keys.NewNodeKey())})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -431,12 +431,12 @@ func TestKeys_lateOnesAreNotTooLate(t *testing.T) {
 func TestKeys_A48_B23_nobodyMakesARegistrarSpeak(t *testing.T) {
 	dir := newKeys(t)
 	r, _ := start(t, Config{Keys: dir})
-	ring, err := keys.OpenRing(dir, keys.Node)
+	ring, err := keys.OpenKeyring(dir, keys.Node)
 	if err != nil {
 		t.Fatal(err)
 	}
 	dial := func() (*transport.NATS, string) {
-		login := ring.Login(keys.Node, "default", keys.NewPassport())
+		login := ring.Login(keys.Node, "default", keys.NewNodeKey())
 		bus, err := transport.Dial(t.Context(), transport.DialConfig{URL: r.NATSURL, Login: login})
 		if err != nil {
 			t.Fatal(err)

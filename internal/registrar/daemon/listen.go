@@ -14,7 +14,7 @@ import (
 func (r *registrar) startBroker(ctx context.Context) (*broker.Broker, error) {
 	host, port, err := split(r.cfg.NATSListen)
 	if err == nil {
-		err = free(r.cfg.NATSListen, "tcp")
+		err = checkFree(r.cfg.NATSListen, "tcp")
 	}
 	if err != nil {
 		return nil, &ListenError{PortNATS, r.cfg.NATSListen, err}
@@ -28,7 +28,7 @@ func (r *registrar) startBroker(ctx context.Context) (*broker.Broker, error) {
 		cfg.Advertise = r.cfg.Advertise
 	}
 	if addr := net.JoinHostPort(host, strconv.Itoa(cfg.ClusterPort)); cfg.ClusterPort != 0 {
-		if err := free(addr, "tcp"); err != nil {
+		if err := checkFree(addr, "tcp"); err != nil {
 			return nil, &ListenError{PortNATSCluster, addr, err}
 		}
 	}
@@ -64,9 +64,9 @@ func split(addr string) (host string, port int, err error) {
 	return host, port, err
 }
 
-// free returns an error if nothing can listen on addr. Libraries that listen there later report
-// less.
-func free(addr string, networks ...string) error {
+// checkFree returns an error if addr cannot be listened on. The libraries that listen there later give less
+// helpful errors.
+func checkFree(addr string, networks ...string) error {
 	for _, network := range networks {
 		if network == "udp" {
 			c, err := net.ListenPacket(network, addr)

@@ -48,11 +48,11 @@ func TestFree_seesBothProtocols(t *testing.T) {
 	defer udp.Close()
 	udpAddr := "127.0.0.1:" + strconv.Itoa(udp.LocalAddr().(*net.UDPAddr).Port)
 	for _, addr := range []string{tcp.Addr().String(), udpAddr} {
-		if err := free(addr, "tcp", "udp"); !errors.Is(err, syscall.EADDRINUSE) {
-			t.Errorf("free(%s) = %v, want in use", addr, err)
+		if err := checkFree(addr, "tcp", "udp"); !errors.Is(err, syscall.EADDRINUSE) {
+			t.Errorf("checkFree(%s) = %v, want in use", addr, err)
 		}
 	}
-	if err := free("127.0.0.1:0", "tcp", "udp"); err != nil {
+	if err := checkFree("127.0.0.1:0", "tcp", "udp"); err != nil {
 		t.Error(err)
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// calmFor is how long a registrar must be calm before it returns memory.
+// calmFor is how long a registrar must be nearly idle before it returns memory.
 const calmFor = time.Minute
 
 // returnMemory returns spare memory to the system until ctx is done. After many actors and nodes have

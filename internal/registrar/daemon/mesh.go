@@ -16,7 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 )
 
-// meshEvery is how often a registrar looks for others whose NATS to link to.
+// meshEvery is how often a registrar checks for new NATS servers to link to.
 const meshEvery = 500 * time.Millisecond
 
 // A linker has the methods of a broker that mesh needs.
@@ -31,29 +31,29 @@ type linker interface {
 type mesh struct {
 	broker linker
 	log    *slog.Logger
-	routes map[string]string    // by server
+	routes map[string]string    // by server ID
 	failed string               // The error that was logged last; empty after a success.
-	apart  map[string]time.Time // by server: since when it is a member's and not linked
-	split  atomic.Pointer[rift]
+	apart  map[string]time.Time // by server ID: since when a member's server has been unlinked
+	split  atomic.Pointer[partition]
 }
 
-// A rift says that other registrars live, but their NATS are not linked to this one. Nodes of the one
-// do not reach those of the other.
-type rift struct {
-	text    string // names them
-	isMinor bool   // nodes should use another registrar
+// A partition means that other registrars are alive, but their NATS servers are not linked to this one. Nodes on
+// one side cannot reach nodes on the other.
+type partition struct {
+	text       string // the message for operators, which names those registrars
+	isMinority bool   // this registrar is on the smaller side, so nodes should use another
 }
 
-// splitAfter is how long a link may be missing. Links take a second to come up, and the NATS of a
-// registrar that dies goes a few seconds before gossip says so.
+// splitAfter is how long a link may be missing before that counts as a partition. Links take a second to come up,
+// and a dead registrar's NATS disappears a few seconds before gossip reports the death.
 const splitAfter = 10 * time.Second
 
-// watch looks for members that live, but whose NATS are not linked. A registrar that is linked to the
-// smaller part of them says that it is not ready, so that new nodes meet in the larger one. Of two equal
-// parts, that with the lowest ID is ready.
+// watch detects a partition: live members whose NATS servers are not linked. A registrar on the smaller side
+// reports that it is not ready, so that new nodes all join the larger side. Of two equal sides, the one with the
+// lowest ID is ready.
 func (m *mesh) watch(now time.Time, s discovery.Status) {
 	apart := make(map[string]time.Time)
-	var found rift
+	var found partition
 	var names []string
 	here, lowestHere, lowestThere := 1, s.ID.String(), ""
 	for member, server := range others(s) {
@@ -77,7 +77,7 @@ func (m *mesh) watch(now time.Time, s discovery.Status) {
 			lowestThere = id
 		}
 	}
-	found.isMinor = here < len(names) || here == len(names) && lowestThere < lowestHere
+	found.isMinority = here < len(names) || here == len(names) && lowestThere < lowestHere
 	m.apart = apart
 	before := m.split.Load()
 	if len(names) == 0 {
@@ -107,7 +107,7 @@ func (m *mesh) why() string {
 // routeOf returns the route that this registrar gossips.
 func routeOf(addr, server string) string { return addr + " " + server }
 
-// run follows the members until ctx is done.
+// run keeps the links in step with the gossip members until ctx is done.
 func (m *mesh) run(ctx context.Context, status func() discovery.Status) {
 	ticker := time.NewTicker(meshEvery)
 	defer ticker.Stop()
@@ -140,13 +140,14 @@ func (m *mesh) update(s discovery.Status) {
 		m.renew()
 		return
 	}
-	all := slices.Compact(slices.Sorted(maps.Values(routes))) // A registrar that was started again has the route of before.
+	// A restarted registrar has a new server ID but the same route, so remove duplicates.
+	all := slices.Compact(slices.Sorted(maps.Values(routes)))
 	if err := m.broker.Link(all); err != nil {
 		if m.failed != err.Error() {
 			m.failed = err.Error()
 			m.log.Warn("not linked to the NATS of other registrars", slog.Any("routes", all), slog.Any("error", err))
 		}
-		return // It is tried again.
+		return // The next update tries again.
 	}
 	m.routes, m.failed = routes, ""
 	m.log.Info("linked to the NATS of other registrars", slog.Any("routes", all))

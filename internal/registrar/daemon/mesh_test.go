@@ -107,9 +107,9 @@ func TestMesh_saysThatTheClusterIsSplit(t *testing.T) {
 		{Name: "high", ID: high, Addr: "10.0.0.2:7946", Route: "0.0.0.0:6222 H"},
 	}
 	for _, test := range []struct {
-		self    identity.UUID
-		want    string
-		isMinor bool
+		self       identity.UUID
+		want       string
+		isMinority bool
 	}{{low, "high at 10.0.0.2:6222", false}, {high, "low at 10.0.0.1:6222", true}} {
 		b := &fakeBroker{}
 		m := &mesh{broker: b, log: slog.New(slog.DiscardHandler)}
@@ -120,7 +120,7 @@ func TestMesh_saysThatTheClusterIsSplit(t *testing.T) {
 			t.Errorf("too early: %s", why)
 		}
 		m.watch(now.Add(splitAfter), s)
-		if got := m.split.Load(); got == nil || !strings.Contains(got.text, test.want) || got.isMinor != test.isMinor {
+		if got := m.split.Load(); got == nil || !strings.Contains(got.text, test.want) || got.isMinority != test.isMinority {
 			t.Errorf("split: %+v, want %+v", got, test)
 		}
 		b.linked = map[string]bool{"H": true, "L": true}
@@ -148,7 +148,7 @@ func TestMesh_theSmallerPartIsNotReady(t *testing.T) {
 				s, now := discovery.Status{ID: identity.UUID{byte(self)}, Members: members}, time.Now()
 				m.watch(now, s)
 				m.watch(now.Add(splitAfter), s)
-				if got := m.split.Load(); got == nil || got.isMinor != (i == 0) {
+				if got := m.split.Load(); got == nil || got.isMinority != (i == 0) {
 					t.Errorf("%s of %v: %+v, want it ready: %v", string(self), parts, got, i == 1)
 				}
 			}

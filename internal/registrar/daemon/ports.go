@@ -20,14 +20,14 @@ import (
 // make up for it until something else fails. So on request a registrar tries all ports of the others.
 
 const (
-	askPatience  = time.Second             // for another registrar to name its ports
-	portPatience = 2500 * time.Millisecond // for a port to answer; one lost packet does not count
-	pingTries    = 10                      // of 200 ms each
-	silentAfter  = 10 * time.Second        // a node that was not heard for so long is not just moving to another NATS server
-	maxSilent    = 16                      // how many such nodes are tried
+	askTimeout  = time.Second             // for another registrar to report its ports
+	portTimeout = 2500 * time.Millisecond // for a port to answer; one lost packet does not count
+	pingTries   = 10                      // of 200 ms each
+	silentAfter = 10 * time.Second        // a node that is silent this long is not just switching NATS servers
+	maxSilent   = 16                      // maximum number of silent nodes to probe
 )
 
-// ports says where a registrar listens, besides what gossip says.
+// ports lists the addresses of a registrar that other registrars probe, besides its gossip address.
 type ports struct {
 	NATS   string        `json:"nats,omitempty"`
 	Route  string        `json:"route,omitempty"`
@@ -39,8 +39,8 @@ func (r *registrar) portsSubject(id identity.UUID) string {
 	return "tandem." + r.cfg.Realm + ".reg.ports." + id.String()
 }
 
-// tellPorts answers other registrars, until the bus closes.
-func (r *registrar) tellPorts() error {
+// servePorts answers askPorts requests from other registrars until the bus closes.
+func (r *registrar) servePorts() error {
 	own := ports{Ring: r.ring.Addr(), RingID: r.ringID}
 	if r.broker != nil {
 		own.NATS, own.Route = r.advertised(r.broker.Addr()), r.advertised(r.broker.ClusterAddr())
@@ -59,7 +59,7 @@ func (r *registrar) tellPorts() error {
 
 // askPorts asks another registrar by NATS. Those of the first release do not answer.
 func (r *registrar) askPorts(ctx context.Context, m discovery.Member) (p ports, err error) {
-	ctx, stop := context.WithTimeout(ctx, askPatience)
+	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()
 	answer, err := r.data.Request(ctx, r.portsSubject(m.ID), nil)
 	if err == nil {
@@ -98,11 +98,12 @@ func (r *registrar) probe(ctx context.Context) []string {
 			case slices.Contains(s.Missing, m):
 				f.addf("registrar %s at %s answers neither by gossip nor by NATS: start it, or check its network", m.Name, m.Addr)
 			case r.broker != nil && (errors.Is(err, context.DeadlineExceeded) || !r.broker.IsLinked(server)):
-				r.probePorts(ctx, &f, m, ports{Route: route}) // The question would have gone that way.
+				// The request would have used this route, so probe it.
+				r.probePorts(ctx, &f, m, ports{Route: route})
 			}
 		})
 	}
-	if s.Degraded == "" { // Otherwise the nodes may not be to blame.
+	if s.Degraded == "" { // If the registrar is degraded, silence may not be the nodes' fault.
 		r.probeNodes(ctx, &f)
 	}
 	f.Wait()
@@ -113,7 +114,7 @@ func (r *registrar) probe(ctx context.Context) []string {
 // probePorts tries the ports of a registrar that seems to run.
 func (r *registrar) probePorts(ctx context.Context, f *findings, m discovery.Member, p ports) {
 	connects := func(addr string) bool {
-		c, err := (&net.Dialer{Timeout: portPatience}).DialContext(ctx, "tcp", addr)
+		c, err := (&net.Dialer{Timeout: portTimeout}).DialContext(ctx, "tcp", addr)
 		if err == nil {
 			_ = c.Close() // Nothing was sent.
 		}

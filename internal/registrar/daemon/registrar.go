@@ -89,7 +89,7 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// Ready has the addresses of a registrar that is ready.
+// Ready holds the addresses of a registrar that has started.
 type Ready struct {
 	Name       string `json:"name"`
 	PID        int    `json:"pid"`
@@ -212,26 +212,27 @@ const maxQueued = 4096
 // registrar holds the parts, in the order in which they start. Parts that have not started are
 // nil.
 type registrar struct {
-	cfg       Config
-	keys      *credentials    // nil: there are none
-	state     discovery.Store // nil: nothing is kept
-	stateLock io.Closer
-	listener  net.Listener
-	broker    *broker.Broker
-	bus       *transport.NATS // of the registry alone
-	ring      *discovery.Ring
-	ringID    identity.UUID
-	discovery *discovery.Registrar
-	mesh      mesh
-	unmesh    func() // Ends the search for other NATS.
-	http      *httpapi.Server
-	data      *transport.NATS // For events and requests, so that the registry never waits for them.
-	journal   *journal.Collector
-	unserve   func()     // Ends the service on data.
-	served    chan error // Gets what ended the HTTP server: one value.
-	wg        sync.WaitGroup
+	cfg         Config
+	keys        *credentials    // nil without keys
+	state       discovery.Store // nil without a state directory
+	stateLock   io.Closer
+	listener    net.Listener
+	broker      *broker.Broker
+	bus         *transport.NATS // carries only registry traffic
+	ring        *discovery.Ring
+	ringID      identity.UUID
+	discovery   *discovery.Registrar
+	mesh        mesh
+	stopMesh    func() // stops mesh.run
+	http        *httpapi.Server
+	data        *transport.NATS // For events and requests, so that the registry never waits for them.
+	journal     *journal.Collector
+	stopService func()     // stops the NATS API on data
+	served      chan error // receives the result of the HTTP server, once
+	wg          sync.WaitGroup
 }
 
+// start starts the parts in order. After an error, the caller stops those that have started.
 func (r *registrar) start(ctx context.Context) (err error) {
 	if r.keys, err = openKeys(r.cfg.Keys, r.cfg.Realm); err != nil {
 		return err
@@ -316,27 +317,28 @@ func (r *registrar) startService(ctx context.Context, url string) (err error) {
 	if err != nil {
 		return err
 	}
-	if _, err = (&journal.Locator{Bus: r.data, Realm: r.cfg.Realm, Match: r.discovery.Match, Doubt: r.doubt}).Serve(); err != nil { // Until its bus closes.
+	// The locator serves until its bus closes.
+	if _, err = (&journal.Locator{Bus: r.data, Realm: r.cfg.Realm, Match: r.discovery.Match, Doubt: r.doubt}).Serve(); err != nil {
 		return err
 	}
-	if err := r.tellPorts(); err != nil {
+	if err := r.servePorts(); err != nil {
 		return err
 	}
-	if _, err = r.runs().Serve(); err != nil { // Until its bus closes.
+	if _, err = r.runs().Serve(); err != nil { // The run index serves until its bus closes.
 		return err
 	}
-	r.unserve, err = natsapi.Serve(r.data, r.discovery, r.cfg.Version)
+	r.stopService, err = natsapi.Serve(r.data, r.discovery, r.cfg.Version)
 	return err
 }
 
 // startDiscovery joins the other registrars.
 func (r *registrar) startDiscovery(ctx context.Context) (err error) {
-	if err = free(r.cfg.Gossip, "tcp", "udp"); err != nil {
+	if err = checkFree(r.cfg.Gossip, "tcp", "udp"); err != nil {
 		return &ListenError{PortGossip, r.cfg.Gossip, err}
 	}
 	advertise := ""
 	if r.cfg.Advertise != "" {
-		advertise = net.JoinHostPort(r.cfg.Advertise, "0") // The port of Gossip.
+		advertise = net.JoinHostPort(r.cfg.Advertise, "0") // Port 0 stands for the port that is bound.
 	}
 	if err := r.startRing(advertise); err != nil {
 		return err
@@ -358,7 +360,7 @@ func (r *registrar) startMesh() {
 		return
 	}
 	meshing, stop := context.WithCancel(context.Background())
-	r.unmesh = stop
+	r.stopMesh = stop
 	r.mesh.broker, r.mesh.log = r.broker, r.cfg.Logger
 	r.wg.Go(func() { r.mesh.run(meshing, r.discovery.Status) })
 }
@@ -398,7 +400,7 @@ func (r *registrar) startRing(advertise string) (err error) {
 		GossipConfig: discovery.GossipConfig{Bind: bind, Advertise: advertise, Keys: r.keys.gossip(keys.Node, r.cfg.Logger)},
 		Realm:        r.cfg.Realm, ID: r.ringID, Name: r.cfg.Name, Role: discovery.RoleRegistrar, Logger: r.cfg.Logger,
 		Find: func(ctx context.Context) []string {
-			addrs, _ := discovery.FindRing(ctx, r.bus, r.cfg.Realm) // It is asked again.
+			addrs, _ := discovery.FindRing(ctx, r.bus, r.cfg.Realm) // After an error, the ring calls Find again.
 			return addrs
 		},
 	})
@@ -439,7 +441,7 @@ func (r *registrar) isReady() error {
 	if err := errors.Join(r.discovery.Ready(), r.bus.Denied()); err != nil {
 		return err
 	}
-	if split := r.mesh.split.Load(); split != nil && split.isMinor {
+	if split := r.mesh.split.Load(); split != nil && split.isMinority {
 		return errors.New(split.text)
 	}
 	s := r.discovery.Status()

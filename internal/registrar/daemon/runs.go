@@ -8,21 +8,21 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// returnTime is how long nodes may take to connect to a registrar that has started.
-const returnTime = 3 * time.Second
+// reconnectTime is how long nodes may take to connect to a registrar that has just started.
+const reconnectTime = 3 * time.Second
 
 // doubt returns why there may be nodes that the registrar does not know, or "".
 func (r *registrar) doubt() string {
 	if err := r.isReady(); err != nil {
 		return err.Error()
 	}
-	if time.Since(r.discovery.Status().Started) < returnTime {
+	if time.Since(r.discovery.Status().Started) < reconnectTime {
 		return "the registrar has just started"
 	}
 	return ""
 }
 
-// runs returns what finds the runs of all nodes.
+// runs returns an index of the runs on all nodes that are not evicted.
 func (r *registrar) runs() *journal.RunIndex {
 	return &journal.RunIndex{Collector: r.journal, Nodes: func() (alive []identity.NodeID, doubt string) {
 		doubt = r.doubt()

@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// lastChance is how long the parts may take to end after the grace.
-const lastChance = 250 * time.Millisecond
+// forceTimeout is how long the parts may take to end after the grace period.
+const forceTimeout = 250 * time.Millisecond
 
-// A part is something that has to be stopped. close stops it in order until ctx is done, then
-// at once.
+// A part is a component of the registrar that has to be stopped. close stops it gracefully until ctx is done, and
+// then immediately.
 type part struct {
 	name  string
 	close func(ctx context.Context) error
@@ -28,8 +28,8 @@ func (r *registrar) parts() (parts []part) {
 	if r.data != nil {
 		parts = append(parts, part{"nats service", func(context.Context) error { return r.closeService() }})
 	}
-	if r.unmesh != nil {
-		parts = append(parts, part{"links to other nats servers", func(context.Context) error { r.unmesh(); return nil }})
+	if r.stopMesh != nil {
+		parts = append(parts, part{"links to other nats servers", func(context.Context) error { r.stopMesh(); return nil }})
 	}
 	if r.discovery != nil {
 		parts = append(parts, part{"discovery", r.discovery.Close})
@@ -51,8 +51,8 @@ func (r *registrar) parts() (parts []part) {
 
 // closeService ends the API over NATS and the collection of events.
 func (r *registrar) closeService() error {
-	if r.unserve != nil {
-		r.unserve()
+	if r.stopService != nil {
+		r.stopService()
 	}
 	if r.journal != nil {
 		r.journal.Close()
@@ -66,9 +66,9 @@ func (r *registrar) closeService() error {
 func stop(parts []part, grace time.Duration, abort <-chan struct{}) error {
 	ctx, cancel := context.WithTimeoutCause(context.Background(), grace, fmt.Errorf("the grace of %v is over", grace))
 	defer cancel()
-	late := time.NewTimer(grace + lastChance)
+	late := time.NewTimer(grace + forceTimeout)
 	defer late.Stop()
-	ended := make(chan error, len(parts)) // Room for all, since nobody reads those that are late.
+	ended := make(chan error, len(parts)) // The buffer holds all results, because late ones are never received.
 	go func() {
 		for _, p := range parts {
 			ended <- p.end(ctx)
@@ -82,7 +82,7 @@ func stop(parts []part, grace time.Duration, abort <-chan struct{}) error {
 		case <-abort:
 			abort = nil
 			cancel()
-			late.Reset(lastChance)
+			late.Reset(forceTimeout)
 		case <-late.C:
 			return errors.Join(append(errs, fmt.Errorf("%s did not end: %w", names(parts[len(errs):]), context.Cause(ctx)))...)
 		}

@@ -33,7 +33,7 @@ func TestStop_namesWhatDoesNotEnd(t *testing.T) {
 				if !errors.Is(err, broken) || !strings.Contains(err.Error(), "\nsecond, third did not end: "+tt.want) {
 					t.Errorf("stop: %v", err)
 				}
-				if took := time.Since(begun); took > time.Second+lastChance {
+				if took := time.Since(begun); took > time.Second+forceTimeout {
 					t.Errorf("it takes %v", took)
 				}
 			})

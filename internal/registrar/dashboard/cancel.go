@@ -21,15 +21,16 @@ const (
 // ErrEnding is the result of a cancel that has succeeded, but whose work takes long to end.
 var ErrEnding = errors.New("it is canceled, but has not ended yet")
 
-// A Cancel says what to cancel, and why. The page sends all but what it is, which is in the path.
+// A Cancel says what to cancel, and why. The target comes from the URL path, and the rest from the body.
 type Cancel struct {
 	Actor  identity.ActorID `json:"-"`
-	ID     string           `json:"-"`    // If there is no Actor: of what runs, such as a single context.
-	Owner  string           `json:"-"`    // If there is neither: all work of this owner.
-	All    bool             `json:"all"`  // All actors with its name.
-	Kill   bool             `json:"kill"` // Without time to clean up.
+	ID     string           `json:"-"`    // Without Actor: the ID of running work, such as one context.
+	Owner  string           `json:"-"`    // Without Actor and ID: all work of this owner.
+	All    bool             `json:"all"`  // Cancel all actors with Actor's name.
+	Kill   bool             `json:"kill"` // Give the work no time to clean up.
 	Reason string           `json:"reason"`
-	By     string           `json:"by"` // Who cancels, see [web.Caller]. The page sends only for whom, or nothing.
+	// The canceller; see [web.Caller]. The page sends only the user's claimed name, if any.
+	By string `json:"by"`
 }
 
 // cancel cancels an actor or a context. A [web.Guard] has checked that the user may do so.

@@ -21,8 +21,8 @@ import (
 // prefix is the path of everything except the page itself.
 const prefix = "/dashboard/"
 
-// policy lets the page load files of this server only, and run no inline scripts. So markup in the
-// name of an actor could do nothing.
+// policy lets the page load files from this server only, and run no inline scripts, so that markup in an actor's
+// name is harmless.
 const policy = "default-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
 //go:embed static
@@ -30,17 +30,16 @@ var static embed.FS
 
 // A Config says what a dashboard shows. Only Cancel and Cancels may be left out.
 type Config struct {
-	// Look returns the current state of the cluster. It must not be changed.
+	// Look returns the current state of the cluster. The caller must not modify it.
 	Look func() View
 	// Journal has the events of nodes.
 	Journal *journal.Ring[journal.Event]
-	// Cancels returns events of the last cancels, however many others came since. If nil, the page begins with
-	// those that are among the last events.
+	// Cancels returns the events of recent cancels, even if many other events have followed. If nil, the page
+	// starts with only the cancels among the latest events.
 	Cancels func() []journal.Event
 	// Registry has the changes of the registry.
 	Registry *journal.Ring[discovery.Event]
-	// Admit takes one of the places for streams, until release is called. ok is false if all
-	// are taken.
+	// Admit reserves a stream slot until release is called. ok is false if all slots are taken.
 	Admit func() (release func(), ok bool)
 	// Stop, once closed, ends all streams.
 	Stop <-chan struct{}
@@ -99,6 +98,6 @@ func isFile(name string) bool {
 func serveFile(w http.ResponseWriter, r *http.Request, name string) {
 	w.Header().Set("Content-Security-Policy", policy)
 	w.Header().Set("Referrer-Policy", "no-referrer")
-	w.Header().Set("Cache-Control", "no-cache") // The next registrar here may be another version.
+	w.Header().Set("Cache-Control", "no-cache") // The registrar may be upgraded at the same address.
 	http.ServeFileFS(w, r, static, "static/"+name)
 }

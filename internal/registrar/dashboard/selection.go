@@ -10,22 +10,22 @@ import (
 
 // Limits of what a page gets.
 const (
-	maxBegin   = 400  // Past events, at the beginning.
-	maxOpen    = 2000 // Running contexts that are remembered, so that the page also gets their end.
-	maxRoutine = 40   // New contexts in one message.
-	maxMatters = 200  // Other events in one message.
-	maxChanges = 100  // Changes of the registry in one message.
+	maxBegin       = 400  // Past events, at the beginning.
+	maxOpen        = 2000 // Running contexts that are remembered, so that the page also gets their end.
+	maxNewContexts = 40   // New contexts in one message.
+	maxNotable     = 200  // Other events in one message.
+	maxChanges     = 100  // Changes of the registry in one message.
 )
 
 // A selection chooses the events that one page gets. A busy cluster opens more contexts than
 // anyone can follow, so the page gets only some of them, but both events of each.
 type selection struct {
-	// Contexts whose opening was sent, and whose end was not: the last ones, and those before
-	// them. The end of a context may never become known, so the oldest are forgotten.
+	// sent and before hold the contexts whose opening was sent and whose end was not. When sent is full, it
+	// replaces before. That forgets the oldest contexts, whose end may never become known.
 	sent, before map[identity.UUID]bool
 }
 
-// opened notes that the opening of a context is sent.
+// opened records that the opening of a context is sent.
 func (s *selection) opened(id identity.UUID) {
 	if len(s.sent) >= maxOpen {
 		s.sent, s.before = nil, s.sent
@@ -44,7 +44,7 @@ func (s *selection) ended(id identity.UUID) bool {
 	return known
 }
 
-// begin returns the last events, with which a page begins.
+// begin resets the selection and returns the latest events, which a page shows first.
 func (s *selection) begin(all []journal.Entry[journal.Event]) []journal.Event {
 	s.sent, s.before = nil, nil
 	var events []journal.Event
@@ -66,29 +66,31 @@ func (s *selection) begin(all []journal.Entry[journal.Event]) []journal.Event {
 	return events
 }
 
-// next returns the events of news that the page gets, and how many are left out.
-func (s *selection) next(news []journal.Entry[journal.Event]) (events []journal.Event, left int) {
-	opened, matters, cancels := 0, 0, 0
-	for i := range news {
-		e := &news[i].Value
+// next returns the new events that the page gets, and how many the limits left out.
+func (s *selection) next(entries []journal.Entry[journal.Event]) (events []journal.Event, left int) {
+	opened, notable, cancels := 0, 0, 0
+	for i := range entries {
+		e := &entries[i].Value
 		switch {
 		case e.Kind == journal.ContextOpened:
-			if opened == maxRoutine {
+			if opened == maxNewContexts {
 				left++
 				continue
 			}
 			opened++
 			s.opened(e.Context)
-		case e.Kind == journal.ContextEnded && s.ended(e.Context): // It is sent.
+		// Its opening was sent, so its end is always sent.
+		case e.Kind == journal.ContextEnded && s.ended(e.Context):
 		case e.Kind == journal.ActorRegistered, e.Kind == journal.ContextEnded && e.Outcome == journal.OutcomeOK:
 			continue // The registry shows it, or its opening was not sent.
-		case e.Wave != (identity.UUID{}) && cancels < maxMatters: // Nothing else may push them out.
+		// Cancels have their own limit, so that other events cannot crowd them out.
+		case e.Wave != (identity.UUID{}) && cancels < maxNotable:
 			cancels++
-		case matters == maxMatters:
+		case notable == maxNotable:
 			left++
 			continue
 		default:
-			matters++
+			notable++
 		}
 		events = append(events, *e)
 	}

@@ -20,16 +20,17 @@ const (
 	pauseFactor = 10
 	// maxPause is the longest pause. Even without events, a page learns when nodes were last heard.
 	maxPause = time.Second
-	// maxNews is how many events are read at a time.
-	maxNews = 8192
+	// maxBatch is how many events are read at a time.
+	maxBatch = 8192
 )
 
-// Types of messages to a page. All but happened replace the one before.
+// These are the types of messages to a page. Each message replaces the previous one of its type, except
+// eventHappened.
 const (
-	eventHello    = "hello"    // a greeting: the page forgets what it knew
-	eventHealth   = "health"   // a health
-	eventActors   = "actors"   // groups
-	eventHappened = "happened" // events of nodes and of the registry
+	eventHello    = "hello"    // carries a greeting; the page resets its state
+	eventHealth   = "health"   // carries a health
+	eventActors   = "actors"   // carries groups
+	eventHappened = "happened" // carries a happened
 	eventBye      = "bye"      // the registrar stops
 )
 
@@ -38,7 +39,7 @@ type greeting struct {
 	Actions bool `json:"actions"`
 }
 
-// A happened has new events.
+// A happened is the message with new events of nodes and of the registry.
 type happened struct {
 	Events  []journal.Event   `json:"events,omitempty"`
 	Changes []discovery.Event `json:"changes,omitempty"`
@@ -48,11 +49,11 @@ type happened struct {
 // A pageStream keeps one page up to date.
 type pageStream struct {
 	*Dashboard
-	out       *web.Stream
-	selection selection
-	at, by    uint64 // Numbers of the last events of nodes and of the registry that were handled.
-	health    json.RawMessage
-	actors    json.RawMessage
+	out                     *web.Stream
+	selection               selection
+	journalSeq, registrySeq uint64 // Sequence numbers of the last handled events.
+	health                  json.RawMessage
+	actors                  json.RawMessage
 }
 
 // stream sends a page the current state, then changes, until the page or the registrar is gone.
@@ -83,8 +84,8 @@ func (d *Dashboard) stream(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		select {
-		case <-news(d.cfg.Journal, s.at):
-		case <-news(d.cfg.Registry, s.by):
+		case <-awaitEvent(d.cfg.Journal, s.journalSeq):
+		case <-awaitEvent(d.cfg.Registry, s.registrySeq):
 		case <-beat.C:
 		case <-d.cfg.Stop: // The next round is the last.
 		case <-r.Context().Done():
@@ -93,8 +94,8 @@ func (d *Dashboard) stream(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// news returns a channel that is closed once there is an event after number at.
-func news[T any](ring *journal.Ring[T], at uint64) <-chan struct{} {
+// awaitEvent returns a channel that is closed once ring has an event after number at.
+func awaitEvent[T any](ring *journal.Ring[T], at uint64) <-chan struct{} {
 	n := ring.Since(at, 1)
 	if n.Changed != nil && !n.Closed {
 		return n.Changed
@@ -102,27 +103,28 @@ func news[T any](ring *journal.Ring[T], at uint64) <-chan struct{} {
 	if n.Closed && len(n.Entries) == 0 && !n.Missed { // There will be no more.
 		return nil
 	}
-	return already
+	return closedChan
 }
 
-// already is closed.
-var already = func() <-chan struct{} { c := make(chan struct{}); close(c); return c }()
+// closedChan is a channel that is always closed.
+var closedChan = func() <-chan struct{} { c := make(chan struct{}); close(c); return c }()
 
 // begin sends the greeting and past events.
 func (s *pageStream) begin() error {
 	past, changed := s.cfg.Journal.All(), s.cfg.Registry.All()
-	s.at, s.by = last(past, s.cfg.Journal), last(changed, s.cfg.Registry)
+	s.journalSeq, s.registrySeq = last(past, s.cfg.Journal), last(changed, s.cfg.Registry)
 	var cancels []journal.Event
 	if s.cfg.Cancels != nil {
 		cancels = s.cfg.Cancels()
 	}
 	return errors.Join(
 		s.out.Send(eventHello, "", greeting{s.cfg.Cancel != nil}),
-		s.out.Send(eventHappened, "", happened{Events: cancels}), // The page does not mind what it gets twice.
+		s.out.Send(eventHappened, "", happened{Events: cancels}), // The page ignores duplicates.
 		s.out.Send(eventHappened, "", happened{Events: s.selection.begin(past), Changes: changes(changed)}),
 	)
 }
 
+// last returns the sequence number of the last entry in all, or that of ring if all is empty.
 func last[T any](all []journal.Entry[T], ring *journal.Ring[T]) uint64 {
 	if len(all) == 0 {
 		return ring.Last()
@@ -130,22 +132,22 @@ func last[T any](all []journal.Entry[T], ring *journal.Ring[T]) uint64 {
 	return all[len(all)-1].N
 }
 
-// update sends what is new.
+// update sends what has changed. If the stream has missed events, it starts over with begin.
 func (s *pageStream) update() error {
-	if s.cfg.Journal.Since(s.at, 1).Missed || s.cfg.Registry.Since(s.by, 1).Missed {
+	if s.cfg.Journal.Since(s.journalSeq, 1).Missed || s.cfg.Registry.Since(s.registrySeq, 1).Missed {
 		if err := s.begin(); err != nil {
 			return err
 		}
 	}
-	events, changed := s.cfg.Journal.Since(s.at, maxNews), s.cfg.Registry.Since(s.by, maxNews)
-	var news happened
+	events, changed := s.cfg.Journal.Since(s.journalSeq, maxBatch), s.cfg.Registry.Since(s.registrySeq, maxBatch)
+	var msg happened
 	if n := len(events.Entries); n > 0 {
-		s.at = events.Entries[n-1].N
-		news.Events, news.Left = s.selection.next(events.Entries)
+		s.journalSeq = events.Entries[n-1].N
+		msg.Events, msg.Left = s.selection.next(events.Entries)
 	}
 	if n := len(changed.Entries); n > 0 {
-		s.by = changed.Entries[n-1].N
-		news.Changes = changes(changed.Entries)
+		s.registrySeq = changed.Entries[n-1].N
+		msg.Changes = changes(changed.Entries)
 	}
 	now := s.encoder.encode(s.cfg.Look())
 	var errs []error
@@ -156,8 +158,8 @@ func (s *pageStream) update() error {
 		errs = append(errs, s.out.Send(eventActors, "", now.actors))
 	}
 	s.health, s.actors = now.health, now.actors
-	if len(news.Events)+len(news.Changes)+news.Left > 0 {
-		errs = append(errs, s.out.Send(eventHappened, "", news))
+	if len(msg.Events)+len(msg.Changes)+msg.Left > 0 {
+		errs = append(errs, s.out.Send(eventHappened, "", msg))
 	}
 	return errors.Join(append(errs, s.out.Flush())...)
 }

@@ -22,20 +22,20 @@ const (
 // An encodedView is a View in the form that pages get.
 type encodedView struct {
 	taken  time.Time
-	health json.RawMessage // A health.
-	actors json.RawMessage // A groups.
+	health json.RawMessage // an encoded health
+	actors json.RawMessage // an encoded groups
 }
 
 // A health lists the nodes and their states.
 type health struct {
 	Registrar string     `json:"registrar"`
 	Degraded  string     `json:"degraded,omitempty"`
-	Now       time.Time  `json:"now"` // By the clock of the registrar; the browser's may differ.
+	Now       time.Time  `json:"now"` // The registrar's clock; the browser's may differ.
 	Nodes     []nodeInfo `json:"nodes"`
 	More      int        `json:"more,omitempty"` // Nodes that are left out.
 	Up        int        `json:"up"`
 	Suspect   int        `json:"suspect"`
-	Actors    int        `json:"actors"` // That are up.
+	Actors    int        `json:"actors"` // Actors on nodes that are up.
 }
 
 type nodeInfo struct {
@@ -112,6 +112,7 @@ func healthOf(v View) (shown map[identity.UUID]bool, h health) {
 	return shown, h
 }
 
+// urgency ranks the states by which nodes are kept when there are more than maxNodes.
 func urgency(s discovery.State) int {
 	return map[discovery.State]int{discovery.StateSuspect: 2, discovery.StateUp: 1}[s]
 }

@@ -130,13 +130,13 @@ func TestStory_tellsWholeContexts(t *testing.T) {
 			add(journal.ContextEnded, id, journal.OutcomeOK)
 		}
 		events, more := s.next(news)
-		if len(events) > 2*maxRoutine {
+		if len(events) > 2*maxNewContexts {
 			t.Fatalf("%d events at once", len(events))
 		}
 		left += more
 		note(events)
 	}
-	if len(open) > 0 || left != 200*(300-maxRoutine) {
+	if len(open) > 0 || left != 200*(300-maxNewContexts) {
 		t.Errorf("%d are open for ever, %d were left out", len(open), left)
 	}
 }

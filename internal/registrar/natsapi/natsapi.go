@@ -30,13 +30,13 @@ import (
 // Name is the name of the service.
 const Name = "tandem-registrar"
 
-// A Registrar has the actors that the service returns. [*discovery.Registrar] is one.
+// A Registrar provides the actors that the service returns. [*discovery.Registrar] implements it.
 type Registrar interface {
 	List(query discovery.Query) []discovery.Record
 	Status() discovery.Status
 }
 
-// A Bus carries the service. [*transport.NATS] does.
+// A Bus can host a micro service. [*transport.NATS] implements it.
 type Bus interface {
 	Serve(cfg transport.ServiceConfig) (stop func(), err error)
 }
@@ -62,8 +62,7 @@ func Serve(bus Bus, r Registrar, version string) (stop func(), err error) {
 
 var version = regexp.MustCompile(`^\d+\.\d+\.\d+$`)
 
-// semantic returns v as the tools of NATS need it. A program that was built without a version has
-// 0.0.0.
+// semantic returns v as the semantic version that NATS services require, or 0.0.0 for a build without a version.
 func semantic(v string) string {
 	if v, _, _ = strings.Cut(strings.TrimPrefix(v, "v"), "-"); version.MatchString(v) {
 		return v

@@ -15,42 +15,39 @@ import (
 const (
 	keySize = 32 // bytes of a key
 
-	// maxKeys is of one ring: a key and its successor, or predecessor.
+	// maxKeys is the size of a keyring during a rotation: the key in use, and its successor or predecessor.
 	maxKeys = 2
 )
 
-// A Purpose is what a key is derived for: who learns one derived key knows no
-// other.
+// A Purpose names what a key is derived for. One derived key reveals nothing about the others.
 type Purpose string
 
 // The purposes.
 const (
-	gossip Purpose = "gossip" // encrypts it
-	login  Purpose = "login"  // proves to a broker who one is
+	gossip Purpose = "gossip" // encrypts gossip
+	login  Purpose = "login"  // authenticates clients to a broker
 	Link   Purpose = "link"   // is the password of links between brokers
-	mark   Purpose = "mark"   // is shown to people
+	mark   Purpose = "mark"   // gives the fingerprints that are shown to people
 
-	session Purpose = "session" // seals the sessions of browsers
+	session Purpose = "session" // signs browser sessions
 )
 
-// A Ring is a file of keys, the first of which is used. It is safe for
-// concurrent use.
-type Ring struct{ file *file[[][]byte] }
+// A Keyring is a file of keys. The first key is used, and all are accepted. It is safe for concurrent use.
+type Keyring struct{ file *file[[][]byte] }
 
-// OpenRing opens the file of that name in dir. The error, an [*Error], says what to
-// do. Later the ring follows the file; if that becomes unusable, what it held
-// before counts.
-func OpenRing(dir, name string) (*Ring, error) {
-	f, err := open(dir, name, parseRing)
+// OpenKeyring opens the named keyring in dir. Its error is an [*Error] with a hint. The keyring follows later
+// changes of the file. If the file becomes unusable, the previous keys stay in effect.
+func OpenKeyring(dir, name string) (*Keyring, error) {
+	f, err := open(dir, name, parseKeyring)
 	if err != nil {
 		return nil, err
 	}
-	return &Ring{f}, nil
+	return &Keyring{f}, nil
 }
 
 // Derive returns a key of 32 bytes for each that the file holds, in its order.
 // There is at least one.
-func (r *Ring) Derive(p Purpose) [][]byte {
+func (r *Keyring) Derive(p Purpose) [][]byte {
 	all, _ := r.file.get()
 	derived := make([][]byte, len(all))
 	for i, key := range all {
@@ -59,9 +56,8 @@ func (r *Ring) Derive(p Purpose) [][]byte {
 	return derived
 }
 
-// Fingerprints returns a mark for each key, by which people tell whether two files
-// hold the same.
-func (r *Ring) Fingerprints() []string {
+// Fingerprints returns a short fingerprint of each key, so that people can compare two files.
+func (r *Keyring) Fingerprints() []string {
 	var marks []string
 	for _, key := range r.Derive(mark) {
 		marks = append(marks, hex.EncodeToString(key[:4]))
@@ -69,15 +65,15 @@ func (r *Ring) Fingerprints() []string {
 	return marks
 }
 
-// Err returns why the file is not what is in force, or nil.
-func (r *Ring) Err() error {
+// Err returns the error of the latest read of the file, or nil.
+func (r *Keyring) Err() error {
 	_, err := r.file.get()
 	return err
 }
 
-// Gossip returns what gossip is encrypted with, for who asks now and then, one call at
-// a time. It tells log when the file cannot be used any more.
-func (r *Ring) Gossip(log *slog.Logger) func() [][]byte {
+// Gossip returns a function that returns the current keys for gossip encryption. That function is not safe for
+// concurrent use. If the file becomes unusable, it logs each new error once.
+func (r *Keyring) Gossip(log *slog.Logger) func() [][]byte {
 	told := ""
 	return func() [][]byte {
 		text := ""
@@ -98,7 +94,7 @@ func derive(key []byte, p Purpose) []byte {
 	return h.Sum(nil)
 }
 
-func parseRing(text string) (all [][]byte, err error) {
+func parseKeyring(text string) (all [][]byte, err error) {
 	err = lines(text, func(line string) error {
 		key, err := base64.StdEncoding.DecodeString(strings.Join(words(line), " "))
 		switch {
@@ -118,8 +114,8 @@ func parseRing(text string) (all [][]byte, err error) {
 	return all, err
 }
 
-// formatRing undoes parseRing.
-func formatRing(all [][]byte) []byte {
+// formatKeyring undoes parseKeyring.
+func formatKeyring(all [][]byte) []byte {
 	var b strings.Builder
 	for _, key := range all {
 		b.WriteString(base64.StdEncoding.EncodeToString(key) + "\n")
