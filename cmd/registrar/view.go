@@ -72,7 +72,7 @@ func (l nodes) Table() cli.Table {
 // wideNodes are nodes with their direct connections.
 type wideNodes struct {
 	nodes
-	roads httpapi.Roads
+	roads httpapi.DirectPeers
 }
 
 // Table has one more column.

@@ -18,7 +18,7 @@ import (
 // the deadline of the connection, so that the client gets an answer.
 const changeTimeout = web.WriteTimeout - 2*time.Second
 
-// maxChange is the largest body of a request, in bytes.
+// maxChange is the size limit of a request body, in bytes.
 const maxChange = 8 << 10
 
 // A uuidParam is a uuid in a request.
@@ -62,6 +62,7 @@ type Drained struct {
 	Others    int    `json:"others" doc:"How many other registrars it sees, which can take over."`
 }
 
+// change describes a POST operation that needs the scope admin.
 func change(id, path, summary, description string, statuses ...int) huma.Operation {
 	return huma.Operation{
 		OperationID: id, Method: http.MethodPost, Path: path, Summary: summary, MaxBodyBytes: maxChange,
@@ -83,7 +84,7 @@ func (s *Server) evict(ctx context.Context, in *evictInput) (*answer[Evicted], e
 	ctx, stop := context.WithTimeout(ctx, changeTimeout)
 	defer stop()
 	result, err := s.cfg.Registrar.Evict(ctx, discovery.EvictTarget{Node: node, Force: in.Body.Force, By: web.Caller(web.For(ctx, in.Body.By)), Reason: in.Body.Reason})
-	if errors.Is(err, fault.ErrNotFound) { // Its text is about actors.
+	if errors.Is(err, fault.ErrNotFound) { // The text of ErrNotFound speaks of actors, not of nodes.
 		return nil, web.Problemf(http.StatusNotFound, "not-found", "no node has uuid %v", node)
 	}
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
-// apiVersion is what documents begin with.
+// apiVersion is the value of the api field in every response.
 const apiVersion = "v1"
 
 // Actors is a list of actors.
@@ -61,7 +61,7 @@ type Registrars struct {
 	Registrars []Peer `json:"registrars"`
 }
 
-// Status is how a registrar is.
+// Status is the state of a registrar.
 type Status struct {
 	API   string `json:"api" enum:"v1"`
 	Index string `json:"index" doc:"A watch from this index gets all later events."`
@@ -77,7 +77,7 @@ type Status struct {
 	CertificateError   string    `json:"certificate_error,omitempty" doc:"What is wrong with the files for TLS, or that it is time to renew them."`
 }
 
-// An answer has status 200 and this body.
+// An answer is a response with status 200 and a body of type T.
 type answer[T any] struct{ Body T }
 
 // register declares every operation.
@@ -142,7 +142,8 @@ type listInput struct {
 func (s *Server) listActors(ctx context.Context, in *listInput) (*huma.StreamResponse, error) {
 	reset, err := s.wait(ctx, in.Query, in.Blocking)
 	if ctx.Err() != nil {
-		return nil, web.Problemf(statusGone, "gone", "the client did not wait") // Nobody reads it, but it is counted.
+		// The client is gone, but the metrics count this status.
+		return nil, web.Problemf(statusGone, "gone", "the client did not wait")
 	}
 	if err != nil {
 		return nil, err
@@ -168,7 +169,7 @@ func (s *Server) listActors(ctx context.Context, in *listInput) (*huma.StreamRes
 	}}, nil
 }
 
-// oldest returns the age of the node that was not heard for the longest time.
+// oldest returns the longest time since the registrar heard from the node of any of the records.
 func (v view) oldest(records []*discovery.Record) (age time.Duration) {
 	for _, r := range records {
 		age = max(age, v.age(r.NodeLastSeen))
@@ -180,7 +181,7 @@ func (v view) oldest(records []*discovery.Record) (age time.Duration) {
 // as a whole.
 func (l Actors) write(w http.ResponseWriter, records []*discovery.Record) error {
 	l.Actors = []discovery.Record{}
-	frame, err := json.Marshal(l) // It ends with the empty list.
+	frame, err := json.Marshal(l) // The JSON ends with the empty list, into which the records go.
 	if err != nil {
 		return fmt.Errorf("encode list: %w", err)
 	}
@@ -243,7 +244,7 @@ func (s *Server) listRegistrars(context.Context, *struct{}) (*headed[Registrars]
 	for _, m := range v.Members {
 		list.Registrars = append(list.Registrars, Peer{m, m.ID == v.ID})
 	}
-	if len(list.Registrars) == 0 { // It has no gossip.
+	if len(list.Registrars) == 0 { // The registrar runs without gossip.
 		list.Registrars = append(list.Registrars, Peer{discovery.Member{Name: v.Name, ID: v.ID}, true})
 	}
 	return answerWith(v, list.Head, list), nil

@@ -26,7 +26,7 @@ type Blocking struct {
 	Wait  string     `query:"wait" maxLength:"32" doc:"How long to wait, like 30s. The default is 5m, and the maximum 10m. Up to a sixteenth is added at random."`
 }
 
-// timeout returns how long to wait, without the sixteenth.
+// timeout returns how long to wait, before jitter is added.
 func (b Blocking) timeout() (time.Duration, error) {
 	if b.Wait == "" {
 		return defaultWait, nil
@@ -40,9 +40,8 @@ func (b Blocking) timeout() (time.Duration, error) {
 	return min(d, maxWait), nil
 }
 
-// wait returns when something that q selects may have changed since b's index, when the time
-// is over, or when the client or the server is done. reset is true if the index is not one of
-// this run of the registrar.
+// wait blocks until the actors that q selects may have changed since b's index, the wait times out, the client
+// leaves, or the server stops. reset is true if this run of the registrar did not issue the index.
 func (s *Server) wait(ctx context.Context, q Query, b Blocking) (reset bool, err error) {
 	timeout, err := b.timeout()
 	if b.Index == "" || err != nil {
@@ -62,16 +61,16 @@ func (s *Server) wait(ctx context.Context, q Query, b Blocking) (reset bool, err
 	defer timer.Stop()
 	before := s.fingerprint(q)
 	for {
-		news := s.feed.Since(at.n, maxNews)
-		if news.Missed || news.Closed || s.isAwaited(q, news.Entries, &before) {
+		batch := s.feed.Since(at.n, maxBatch)
+		if batch.Missed || batch.Closed || s.isAwaited(q, batch.Entries, &before) {
 			return false, nil
 		}
-		if n := len(news.Entries); n > 0 {
-			at.n = news.Entries[n-1].N
+		if n := len(batch.Entries); n > 0 {
+			at.n = batch.Entries[n-1].N
 			continue
 		}
 		select {
-		case <-news.Changed:
+		case <-batch.Changed:
 		case <-timer.C:
 			return false, nil
 		case <-s.draining:
@@ -94,18 +93,19 @@ func jitter(d time.Duration) time.Duration {
 	return rand.N(d / 16)
 }
 
-// isAwaited reports whether events have changed what q selects. Where the events do not tell
-// by themselves, it compares what q selects now with before.
+// isAwaited reports whether events have changed what q selects. If the events alone do not show that, it compares
+// a new fingerprint with before, and updates before.
 func (s *Server) isAwaited(q Query, events []journal.Entry[discovery.Event], before *fingerprint) bool {
 	unclear := false
 	for i := range events {
 		e := &events[i].Value
 		affected := q
 		if e.Actor == nil {
-			affected.Name = "" // A node hides all of its actors, whatever their names.
+			affected.Name = "" // A node's state affects all of its actors, whatever their names.
 		}
 		switch {
-		case e.Type == discovery.EventNodeUp, e.Type == discovery.EventNodeLeft, e.Type == discovery.EventNodeEvicted: // Its actors have events of their own.
+		// The node's actors have events of their own.
+		case e.Type == discovery.EventNodeUp, e.Type == discovery.EventNodeLeft, e.Type == discovery.EventNodeEvicted:
 		case (e.Type == discovery.EventNodeSuspect || e.Type == discovery.EventNodeRestored) && !s.hasActors(e.Node, q.Name):
 		case !affected.concerns(e.Node, e.Actor):
 		case e.Index <= before.events, q.isPlain() && (e.Actor != nil || q.Name == ""):
@@ -132,15 +132,17 @@ func (q Query) isPlain() bool {
 	return q.Endpoint == "" && (q.State == "" || q.State == "up" || q.State == "all")
 }
 
-// A fingerprint tells whether a query selects the same as before.
+// A fingerprint is a hash of a query's result, used to detect changes.
 type fingerprint struct {
-	sum    uint64
-	events uint64 // The sum may include these events, so it cannot show what they changed.
+	sum uint64
+	// The registrar's event count after hashing. The sum may include these events, so it cannot show what they
+	// changed.
+	events uint64
 }
 
 var seed = maphash.MakeSeed()
 
-// fingerprint returns that of what q selects now. It is empty if events suffice for q.
+// fingerprint hashes what q selects now. The result is zero if events alone show every change for q.
 func (s *Server) fingerprint(q Query) (f fingerprint) {
 	if q.isPlain() && q.Name == "" {
 		return f
@@ -151,13 +153,13 @@ func (s *Server) fingerprint(q Query) (f fingerprint) {
 		state discovery.State
 	}
 	for _, r := range s.selected(q, s.cfg.Registrar.Status().Events) {
-		f.sum += maphash.Comparable(seed, part{r.Actor.UUID, r.Seq, r.State}) // In any order.
+		f.sum += maphash.Comparable(seed, part{r.Actor.UUID, r.Seq, r.State}) // A sum does not depend on the order.
 	}
 	f.events = s.cfg.Registrar.Status().Events
 	return f
 }
 
-// tooMany is the answer to a request when there is no place for it.
+// tooMany returns the 503 error for a request that exceeds a concurrency limit.
 func tooMany(what string, limit int) error {
 	return web.Problemf(http.StatusServiceUnavailable, "busy", "there are already %d %s", limit, what).WithRetry(5)
 }

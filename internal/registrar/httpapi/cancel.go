@@ -37,7 +37,7 @@ type cancelInput struct {
 	Why
 }
 
-// A Why says why and how to cancel.
+// A Why holds the query parameters that all cancel operations share.
 type Why struct {
 	Reason string `query:"reason" maxLength:"1024" doc:"Shown to everyone who is told of the cancel."`
 	Kill   bool   `query:"kill" doc:"Kill the processes of the work at once, without time to clean up. This also works after another cancel."`
@@ -79,7 +79,7 @@ func (s *Server) cancelOwner(ctx context.Context, in *cancelOwnerInput) (*cancel
 	return s.stopWork(ctx, in.By, dashboard.Cancel{Owner: in.By, Reason: in.Reason, Kill: in.Kill})
 }
 
-// stopWork carries out c in the name of the client. The answer calls it what.
+// stopWork carries out c in the client's name. what is the ID or owner to report in the response.
 func (s *Server) stopWork(ctx context.Context, what string, c dashboard.Cancel) (*cancelOutput, error) {
 	c.By = web.Caller(ctx)
 	err := s.cfg.Cancel(ctx, c)

@@ -9,10 +9,10 @@ import (
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
-// ExpiryNotice is how long before a certificate expires operators are told.
+// ExpiryNotice is how long before a certificate expires the registrar starts to warn.
 const ExpiryNotice = 14 * 24 * time.Hour
 
-// maxProbes is how many requests may have the registrar try ports at once. Further ones get status 503.
+// maxProbes limits concurrent requests to probe ports. Further ones get status 503.
 const maxProbes = 16
 
 // Reach says what a registrar cannot reach.
@@ -31,9 +31,9 @@ func (s *Server) getReach(ctx context.Context, _ *struct{}) (*answer[Reach], err
 	return &answer[Reach]{Reach{apiVersion, append([]string{}, s.cfg.Probe(ctx)...)}}, nil
 }
 
-// certificate returns when the certificate expires, and what is wrong with it. One that lives for days
-// is always about to expire, so that is an error only in the last quarter of its life: tools renew it
-// when a third is left.
+// certificate returns when the certificate expires, and what is wrong with it. A short-lived certificate is always
+// within ExpiryNotice, so it is reported only in the last quarter of its life. Tools renew it when a third is
+// left.
 func (s *Server) certificate() (expires time.Time, err error) {
 	cert, err := s.cfg.Certificate()
 	if cert == nil {

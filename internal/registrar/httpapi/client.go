@@ -60,7 +60,7 @@ func (e *StatusError) Error() string { return fmt.Sprintf("registrar says %d: %s
 // long as it answers. It may be used concurrently.
 type Client struct {
 	bases []*url.URL
-	last  atomic.Int32 // The base that answered last.
+	last  atomic.Int32 // index in bases of the registrar that answered last
 	http  http.Client
 	token string // If empty, none is sent.
 }
@@ -92,8 +92,8 @@ func NewClient(addrs ...string) (*Client, error) {
 // first request.
 func (c *Client) Authorize(token string) { c.token = token }
 
-// Trust sets how the client checks certificates. If nil, it does as the system says. It must be
-// called before the first request.
+// Trust sets how the client verifies certificates. If cfg is nil, it uses the system's roots. It must be called
+// before the first request.
 func (c *Client) Trust(cfg *tls.Config) { c.http.Transport.(*http.Transport).TLSClientConfig = cfg }
 
 func parse(addr string) (*url.URL, error) {
@@ -149,8 +149,8 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 	return get[Status](ctx, c, "v1/status", nil)
 }
 
-// Reach has the registrar try the ports of the others. That takes up to 4 seconds if one is closed. A
-// registrar of the first release cannot, and reports no problems.
+// Reach asks the registrar to probe the ports of the others, which takes up to 4 seconds if one is closed. A
+// registrar of the first release lacks this operation, and Reach then reports no problems.
 func (c *Client) Reach(ctx context.Context) (Reach, error) {
 	r, err := get[Reach](ctx, c, "v1/reach", nil)
 	if e, ok := errors.AsType[*StatusError](err); ok && e.Status == http.StatusNotFound {
@@ -201,7 +201,7 @@ func (c *Client) Watch(ctx context.Context, q Query, from string, timeout time.D
 	lines := bufio.NewScanner(body)
 	lines.Buffer(nil, maxLine)
 	for lines.Scan() {
-		alive.Stop() // While handle runs.
+		alive.Stop() // Time spent in handle does not count as silence.
 		var e Event
 		if err := json.Unmarshal(lines.Bytes(), &e); err != nil {
 			return &UnreachableError{URL: base, Err: fmt.Errorf("decode event: %w", err)}

@@ -34,14 +34,14 @@ type Contexts struct {
 	Contexts []Running         `json:"contexts"`
 	Pools    []journal.Pool    `json:"pools,omitempty" doc:"The pools of workers, and what they do."`
 	Names    []PoolName        `json:"names,omitempty" doc:"What the pools of one name do together, if several nodes have one."`
-	Direct   Roads             `json:"direct,omitempty" doc:"For the uuid of each node, those of the nodes to which it is connected directly. It reaches all others through NATS."`
+	Direct   DirectPeers       `json:"direct,omitempty" doc:"For the uuid of each node, those of the nodes to which it is connected directly. It reaches all others through NATS."`
 }
 
-// Roads are the direct connections of each node.
-type Roads map[string][]identity.UUID
+// DirectPeers maps each node's UUID to the nodes that it has a direct connection to.
+type DirectPeers map[string][]identity.UUID
 
-// Names returns a function that lists, by their names in all, the nodes to which one is connected directly.
-func (r Roads) Names(all []discovery.NodeRecord) func(node identity.UUID) string {
+// Names returns a function that lists a node's direct peers, separated by commas. It takes their names from all.
+func (r DirectPeers) Names(all []discovery.NodeRecord) func(node identity.UUID) string {
 	names := make(map[identity.UUID]string, len(all))
 	for _, n := range all {
 		names[n.Node.UUID] = n.Node.Name
@@ -57,10 +57,10 @@ func (r Roads) Names(all []discovery.NodeRecord) func(node identity.UUID) string
 }
 
 const (
-	censusAge   = time.Second            // How long a census is used again.
-	censusAsks  = 16                     // How many nodes are asked at the same time.
-	censusWait  = 500 * time.Millisecond // How long one node may take to answer.
-	censusBound = 3 * time.Second        // How long all nodes together may take.
+	censusAge         = time.Second            // how long a census is reused
+	censusWorkers     = 16                     // How many nodes are asked at the same time.
+	censusNodeTimeout = 500 * time.Millisecond // How long one node may take to answer.
+	censusTimeout     = 3 * time.Second        // How long all nodes together may take.
 )
 
 // A census says what runs on each node. Requests within a second share one, so that many
@@ -70,18 +70,18 @@ type census struct {
 	mu    sync.Mutex // Held while nodes are asked, so that other requests wait for the answers.
 	begun time.Time
 	taken time.Time
-	nodes []counted
+	nodes []nodeLoad
 }
 
-// A counted is a node and what runs on it.
-type counted struct {
+// A nodeLoad is one node's answer in a census.
+type nodeLoad struct {
 	node identity.NodeID
 	journal.Load
 	err error
 }
 
-// take returns a census of the nodes that are up. If fresh is set, it was begun after the call.
-func (c *census) take(s *Server, fresh bool) []counted {
+// take returns a census of the nodes that are up. If fresh is set, the census started after the call.
+func (c *census) take(s *Server, fresh bool) []nodeLoad {
 	came := time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -89,24 +89,25 @@ func (c *census) take(s *Server, fresh bool) []counted {
 		return c.nodes
 	}
 	c.begun = time.Now()
-	var nodes []counted
+	var nodes []nodeLoad
 	for _, n := range s.cfg.Registrar.Nodes() {
 		if n.State == discovery.StateUp {
-			nodes = append(nodes, counted{node: n.Node})
+			nodes = append(nodes, nodeLoad{node: n.Node})
 		}
 	}
-	ctx, stop := context.WithTimeout(context.Background(), censusBound) // Not the context of one request: others wait for the same census.
+	// Other requests share this census, so it must not use one request's context.
+	ctx, stop := context.WithTimeout(context.Background(), censusTimeout)
 	defer stop()
-	next := make(chan *counted, len(nodes))
+	next := make(chan *nodeLoad, len(nodes))
 	for i := range nodes {
 		next <- &nodes[i]
 	}
 	close(next)
 	var asking sync.WaitGroup
-	for range min(censusAsks, len(nodes)) {
+	for range min(censusWorkers, len(nodes)) {
 		asking.Go(func() {
 			for n := range next {
-				limited, stop := context.WithTimeout(ctx, censusWait)
+				limited, stop := context.WithTimeout(ctx, censusNodeTimeout)
 				n.Load, n.err = s.cfg.Journal.Running(limited, n.node.UUID)
 				stop()
 			}
@@ -126,7 +127,7 @@ type contextsInput struct {
 
 func (s *Server) listContexts(_ context.Context, in *contextsInput) (*headed[Contexts], error) {
 	v := s.view()
-	list := Contexts{Head: v.head(0), Contexts: []Running{}, Direct: Roads{}}
+	list := Contexts{Head: v.head(0), Contexts: []Running{}, Direct: DirectPeers{}}
 	f := journal.Filter{Actor: in.Actor}
 	for _, n := range s.census.take(s, strings.Contains(in.Cache, noCache)) {
 		if in.Node != "" && in.Node != n.node.Name && in.Node != n.node.UUID.String() {

@@ -20,7 +20,7 @@ import (
 
 const pathEvents = "/v1/events"
 
-// A Journal has the events of all nodes. [*journal.Collector] is one.
+// A Journal has the events of all nodes. [*journal.Collector] implements it.
 type Journal interface {
 	Ring() *journal.Ring[journal.Event]
 	Missed() uint64
@@ -28,13 +28,13 @@ type Journal interface {
 	Running(ctx context.Context, node identity.UUID) (journal.Load, error)
 }
 
-// nothing is an empty journal, for a server without one.
-type nothing struct{ ring *journal.Ring[journal.Event] }
+// emptyJournal is the Journal of a server that has none.
+type emptyJournal struct{ ring *journal.Ring[journal.Event] }
 
-func (n nothing) Ring() *journal.Ring[journal.Event] { return n.ring }
-func (nothing) Missed() uint64                       { return 0 }
-func (nothing) Cancels() []journal.Event             { return nil }
-func (nothing) Running(context.Context, identity.UUID) (load journal.Load, err error) {
+func (n emptyJournal) Ring() *journal.Ring[journal.Event] { return n.ring }
+func (emptyJournal) Missed() uint64                       { return 0 }
+func (emptyJournal) Cancels() []journal.Event             { return nil }
+func (emptyJournal) Running(context.Context, identity.UUID) (load journal.Load, err error) {
 	return load, nil
 }
 
@@ -102,7 +102,7 @@ func (s *Server) events(_ context.Context, in *eventsInput) (*huma.StreamRespons
 		}}, nil
 	}
 	return s.streamed(in.Accept, func(ctx context.Context, out *stream) error {
-		out.note = func(e Event) any {
+		out.control = func(e Event) any {
 			return Happening{e.Index, journal.Event{Kind: journal.Kind(e.Type), Time: e.Time, Reason: e.Reason}}
 		}
 		return s.sendEvents(ctx, in, out)
@@ -128,10 +128,10 @@ func (s *Server) sendEvents(ctx context.Context, in *eventsInput, out *stream) e
 			if err := send(events); err != nil {
 				return err
 			}
-			return errors.Join(out.say(Event{Type: TypeSnapshotEnd, Index: index{s.run, at}.String()}), out.Flush())
+			return errors.Join(out.sendControl(Event{Type: TypeSnapshotEnd, Index: index{s.run, at}.String()}), out.Flush())
 		},
-		pass: func(news []journal.Entry[journal.Event]) error {
-			events, _ := (&eventsInput{EventQuery: in.EventQuery}).selected(news, 0, news[len(news)-1].N)
+		pass: func(batch []journal.Entry[journal.Event]) error {
+			events, _ := (&eventsInput{EventQuery: in.EventQuery}).selected(batch, 0, batch[len(batch)-1].N)
 			return send(events)
 		},
 	}
@@ -142,8 +142,9 @@ func (s *Server) happening(e *journal.Entry[journal.Event]) Happening {
 	return Happening{index{s.run, e.N}.String(), e.Value}
 }
 
-// isNote reports whether an event of a node has a kind that only the registrar may send.
-func isNote(kind journal.Kind) bool {
+// isControlKind reports whether kind is reserved for the stream's own messages. A node's event of that kind is
+// dropped.
+func isControlKind(kind journal.Kind) bool {
 	return slices.Contains([]string{TypeReset, TypeSnapshotEnd, TypeHeartbeat, TypeEnd}, string(kind))
 }
 
@@ -152,7 +153,7 @@ func isNote(kind journal.Kind) bool {
 func (in *eventsInput) selected(events []journal.Entry[journal.Event], from, to uint64) (selected []journal.Entry[journal.Event], more int) {
 	f := journal.Filter(in.EventQuery)
 	for i := range events {
-		if e := &events[i]; e.N > from && e.N <= to && !isNote(e.Value.Kind) && f.Selects(&e.Value) {
+		if e := &events[i]; e.N > from && e.N <= to && !isControlKind(e.Value.Kind) && f.Selects(&e.Value) {
 			selected = append(selected, *e)
 		}
 	}

@@ -46,7 +46,7 @@ func (s *Server) explain(_ context.Context, in *explainInput) (*headed[Explained
 		events[i] = all[i].Value
 		kept[number{events[i].Node.UUID, events[i].Seq}] = true
 	}
-	for _, e := range s.cfg.Journal.Cancels() { // The ring may have forgotten them.
+	for _, e := range s.cfg.Journal.Cancels() { // The ring may have dropped these events.
 		if !kept[number{e.Node.UUID, e.Seq}] {
 			events = append(events, e)
 		}
@@ -55,7 +55,8 @@ func (s *Server) explain(_ context.Context, in *explainInput) (*headed[Explained
 	if _, several := errors.AsType[*journal.AmbiguousError](err); several {
 		return nil, web.Problemf(http.StatusConflict, "ambiguous", "%v", err)
 	}
-	if unknown, ok := errors.AsType[*journal.UnknownError](err); ok { // Only the ring has all that happened since its first event.
+	// Only the ring is complete since its first event, so report that time, not that of an older cancel.
+	if unknown, ok := errors.AsType[*journal.UnknownError](err); ok {
 		unknown.Oldest = time.Time{}
 		if len(all) > 0 {
 			unknown.Oldest = all[0].Value.Time
@@ -71,8 +72,8 @@ func (s *Server) explain(_ context.Context, in *explainInput) (*headed[Explained
 	return answerWith(v, head, Explained{head, *x}), nil
 }
 
-// explainWith is [journal.Explain], but also uses what the registrar knows apart from events. Those of a run or
-// an actor may be forgotten while it lives, and a node that dies sends none.
+// explainWith is like [journal.Explain], but also consults the run index and the registry. The events of a run or
+// an actor may be dropped while it lives, and a node that dies sends none.
 func (s *Server) explainWith(events []journal.Event, id string) (*journal.Explanation, error) {
 	x, err := journal.Explain(events, id)
 	isRequest := err == nil && x.Of == "context" && !strings.Contains(x.ID, strings.ToLower(id))
@@ -82,7 +83,7 @@ func (s *Server) explainWith(events []journal.Event, id string) (*journal.Explan
 			return found[0].Explain(), nil
 		}
 	}
-	if isRequest { // Or it is an actor that has opened this context.
+	if isRequest { // The ID may instead be that of an actor that opened this context.
 		for _, r := range s.cfg.Registrar.List(discovery.Query{Name: x.Opener.Name}) {
 			events = append(events, journal.Event{Kind: journal.ActorRegistered, Time: time.Now(), Actor: r.Actor})
 		}
@@ -91,9 +92,8 @@ func (s *Server) explainWith(events []journal.Event, id string) (*journal.Explan
 	return x, err
 }
 
-// Explain says who stopped what has that id, or an id that begins or ends so. If
-// nothing is known about it, the error is a [*StatusError] of status 404; if it may be
-// one of several, of 409.
+// Explain reports who stopped the work with the given ID, which may be a prefix or suffix. The error is a
+// [*StatusError] with status 404 if the ID is unknown, and 409 if it is ambiguous.
 func (c *Client) Explain(ctx context.Context, id string) (Explained, error) {
 	return get[Explained](ctx, c, "v1/explain/"+url.PathEscape(id), nil)
 }

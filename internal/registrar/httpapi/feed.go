@@ -19,10 +19,10 @@ const feedSize = 4096
 // indexPattern is what [index.String] returns.
 const indexPattern = "^[0-9a-f]{8}-[0-9]{1,19}$"
 
-// An index is a place between two events of one run of a registrar.
+// An index is a position between two events of one run of a registrar.
 type index struct {
 	run string
-	n   uint64 // of the last event before
+	n   uint64 // number of the event before the position
 }
 
 // String returns the form that the API shows: RUN-N.
@@ -53,8 +53,8 @@ func (indexParam) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{Type: huma.TypeString, Pattern: indexPattern, Examples: []any{"1f2e3d4c-42"}}
 }
 
-// A feed holds the last events of a registrar, for all streams and blocking queries. However many
-// there are, they cost the registrar a single watcher.
+// A feed holds a registrar's latest events for all streams and blocking queries, so that together they cost the
+// registrar a single watcher.
 type feed struct {
 	*journal.Ring[discovery.Event] // Event n has number n.
 
@@ -63,10 +63,10 @@ type feed struct {
 	run     string
 }
 
-// newFeed returns a feed that follow has to fill.
+// newFeed returns an empty feed. The caller must run follow to fill it.
 func newFeed(of Registrar) *feed {
 	f := &feed{Ring: journal.NewRing[discovery.Event](feedSize, 0), of: of, watcher: of.Watch()}
-	status := of.Status() // After Watch: what it does not know yet is in the watcher.
+	status := of.Status() // Call Status after Watch, so that the watcher gets every later event.
 	f.run = runOf(status.ID)
 	f.Skip(status.Events)
 	return f
@@ -79,7 +79,7 @@ func runOf(id identity.UUID) string {
 	return text[len(text)-8:]
 }
 
-// follow fills the feed until stop is closed or the registrar is.
+// follow fills the feed until stop or the registrar is closed.
 func (f *feed) follow(stop <-chan struct{}) {
 	defer f.Close()
 	defer f.watcher.Close()
@@ -102,7 +102,7 @@ func (f *feed) take(e discovery.Event) {
 	last := f.Last()
 	switch {
 	case e.Type == discovery.EventReset:
-		f.Skip(f.of.Status().Events) // All that were missed came before.
+		f.Skip(f.of.Status().Events) // The current count covers all missed events.
 		return
 	case e.Index <= last:
 		return
@@ -118,5 +118,5 @@ func (f *feed) now() index { return index{f.run, f.Last()} }
 // has reports whether at is an index that this run of the registrar has given out.
 func (f *feed) has(at index) bool { return at.run == f.run && at.n <= f.Last() }
 
-// maxNews is how many events a reader gets at a time.
-const maxNews = 256
+// maxBatch is how many events a reader gets at a time.
+const maxBatch = 256

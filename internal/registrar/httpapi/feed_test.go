@@ -24,7 +24,7 @@ func newTestFeed(t *testing.T, events uint64) *feed {
 
 func TestFeed_tellsWhatFollowsAnIndex(t *testing.T) {
 	f := newTestFeed(t, 10)
-	changed := f.Since(10, maxNews).Changed
+	changed := f.Since(10, maxBatch).Changed
 	for n := range uint64(3) {
 		f.take(discovery.Event{Index: 11 + n})
 	}
@@ -43,7 +43,7 @@ func TestFeed_tellsWhatFollowsAnIndex(t *testing.T) {
 	}{
 		9: {missed: true}, 10: {first: 11, n: 3}, 12: {first: 13, n: 1}, 13: {}, 14: {missed: true},
 	} {
-		news := f.Since(at, maxNews)
+		news := f.Since(at, maxBatch)
 		if len(news.Entries) != want.n || news.Missed != want.missed || want.n > 0 && news.Entries[0].Value.Index != want.first {
 			t.Errorf("since %d: %+v, want %+v", at, news, want)
 		}
@@ -55,11 +55,11 @@ func TestFeed_keepsTheLast4096(t *testing.T) {
 	for n := range uint64(feedSize + 100) {
 		f.take(discovery.Event{Index: n + 1})
 	}
-	if news := f.Since(99, maxNews); !news.Missed {
+	if news := f.Since(99, maxBatch); !news.Missed {
 		t.Error("it has what it cannot have")
 	}
 	seen := uint64(100)
-	for news := f.Since(seen, maxNews); len(news.Entries) > 0; news = f.Since(seen, maxNews) {
+	for news := f.Since(seen, maxBatch); len(news.Entries) > 0; news = f.Since(seen, maxBatch) {
 		for _, e := range news.Entries {
 			if seen++; e.N != seen {
 				t.Fatalf("event %d follows %d", e.N, seen-1)
@@ -76,12 +76,12 @@ func TestFeed_isHonestAboutGaps(t *testing.T) {
 	f.take(discovery.Event{Index: 1})
 	f.of.(*fake).status.Events = 7
 	f.take(discovery.Event{Type: discovery.EventReset, Index: 2}) // 2 to 7 were missed.
-	if !f.Since(1, maxNews).Missed || f.Since(7, maxNews).Missed || f.now().n != 7 {
-		t.Errorf("after a reset: %+v, now %v", f.Since(1, maxNews), f.now())
+	if !f.Since(1, maxBatch).Missed || f.Since(7, maxBatch).Missed || f.now().n != 7 {
+		t.Errorf("after a reset: %+v, now %v", f.Since(1, maxBatch), f.now())
 	}
 	f.take(discovery.Event{Index: 8})
 	f.take(discovery.Event{Index: 11})
-	if !f.Since(8, maxNews).Missed || len(f.Since(10, maxNews).Entries) != 1 {
+	if !f.Since(8, maxBatch).Missed || len(f.Since(10, maxBatch).Entries) != 1 {
 		t.Error("after a gap: what was missed is not said")
 	}
 }

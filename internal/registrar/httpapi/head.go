@@ -65,7 +65,8 @@ func (v view) head(staleness time.Duration) Head {
 	}
 }
 
-// age returns how long ago this registrar heard from a node, or zero if only others do.
+// age returns how long ago this registrar heard from a node, or zero if it knows the node only from other
+// registrars.
 func (v view) age(seen time.Time) time.Duration {
 	if seen.IsZero() {
 		return 0
@@ -92,7 +93,7 @@ func inHeader(r rune) rune {
 	return r
 }
 
-// A headed answer has the headers above.
+// A headed is a response with the headers that view.set writes.
 type headed[T any] struct {
 	Index     string `header:"X-Tandem-Index" doc:"Where a blocking query or a watch continues."`
 	Registrar string `header:"X-Tandem-Registrar" doc:"Uuid of the registrar that answers. It changes with every start."`

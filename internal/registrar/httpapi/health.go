@@ -12,7 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
-// livez asks the registrar something: if the registrar hangs, the probe fails.
+// livez calls into the registrar, so that the probe fails if the registrar hangs.
 func (s *Server) livez(context.Context, *struct{}) (*answer[web.Health], error) {
 	s.cfg.Registrar.Status()
 	return &answer[web.Health]{web.Healthy}, nil
@@ -35,7 +35,7 @@ func (s *Server) notReady() error {
 	}
 }
 
-// A check is one of those that /healthz makes.
+// A check is the result of one check of /healthz.
 type check struct {
 	name string
 	err  error
@@ -50,7 +50,7 @@ func (s *Server) checks() []check {
 		return errors.New(reason)
 	}
 	checks := []check{
-		{"registry", nil}, // It has answered.
+		{"registry", nil}, // Status has returned, so the registry works.
 		{"ready", s.notReady()},
 		{"nats", because(status.BusError)},
 		{"degraded", because(status.Degraded)},
@@ -69,7 +69,7 @@ func (s *Server) checks() []check {
 	return checks
 }
 
-// A healthInput may ask for the single checks.
+// A healthInput holds the query parameters of /healthz.
 type healthInput struct {
 	Verbose string `query:"verbose" maxLength:"5" doc:"List every check, even if all pass."`
 	verbose bool
@@ -82,7 +82,7 @@ func (in *healthInput) Resolve(ctx huma.Context) []error {
 	return nil
 }
 
-// A plain is an answer as text, for people.
+// A plain is a response in plain text.
 type plain struct {
 	Status      int
 	ContentType string `header:"Content-Type"`

@@ -83,7 +83,7 @@ func (s *Server) selected(q Query, events uint64) (records []*discovery.Record) 
 	return records
 }
 
-// A place has everything of an actor that the orders compare.
+// A place is the content of a cursor: the sort keys of the last actor on a page.
 type place struct {
 	Name       string        `json:"n"`
 	UUID       identity.UUID `json:"u"`
@@ -93,11 +93,11 @@ type place struct {
 	Sort       string        `json:"s"`
 }
 
-// cursor returns the place of r, as text.
+// cursor returns the encoded cursor for the page that follows r.
 func cursor(sort string, r *discovery.Record) string {
 	var text bytes.Buffer
 	e := json.NewEncoder(&text)
-	e.SetEscapeHTML(false) // Names of angle brackets would make it longer than we take.
+	e.SetEscapeHTML(false) // Escaping a name full of angle brackets would exceed the cursor's length limit.
 	if err := e.Encode(place{
 		r.Actor.Name, r.Actor.UUID, r.Actor.Node.Name, r.Actor.Node.UUID, r.Registered.UnixNano(), cmp.Or(sort, "name"),
 	}); err != nil {

@@ -32,7 +32,7 @@ func newMetrics(of *Server) *metrics {
 	return m
 }
 
-// count counts an answer. Its route is a pattern, so there are few of them.
+// count counts a response. It labels by route pattern, not by path, to keep the number of series small.
 func (m *metrics) count(r *http.Request, code int) {
 	_, route, _ := strings.Cut(r.Pattern, " ")
 	m.requests.WithLabelValues(cmp.Or(route, "other"), strconv.Itoa(code)).Inc()
@@ -73,10 +73,10 @@ var (
 	metricWaiters   = gauge("tandem_registrar_waiters", "Queries that wait for a change.")
 )
 
-// Describe sends nothing: what is collected is not checked against it.
+// Describe sends nothing, which makes this an unchecked collector for Prometheus.
 func (*metrics) Describe(chan<- *prometheus.Desc) {}
 
-// Collect asks the registrar.
+// Collect reads the current values from the registrar.
 func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	send := func(d description, value float64, labels ...string) {
 		out <- prometheus.MustNewConstMetric(d.Desc, d.kind, value, labels...)

@@ -20,7 +20,7 @@ type PoolName struct {
 	Waiting int    `json:"waiting" doc:"Jobs that wait for a worker. Each counts once."`
 }
 
-// sumUp returns the names that pools on several nodes have, in order.
+// sumUp returns the totals for each pool name that several nodes have, sorted by name.
 func sumUp(pools []journal.Pool) (names []PoolName) {
 	named := make(map[string][]journal.Pool)
 	for _, p := range pools {
@@ -33,7 +33,7 @@ func sumUp(pools []journal.Pool) (names []PoolName) {
 			sum.Workers += p.Workers
 			sum.Busy += p.Busy
 			sum.Idle += p.Idle
-			if waiting += p.Share; p.Share == 0 { // An older node does not say it.
+			if waiting += p.Share; p.Share == 0 { // Older nodes do not report Share.
 				waiting += float64(p.Waiting)
 			}
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
-// explain gives an error of the registrar its status.
+// explain converts a registrar's error into a problem with the matching HTTP status.
 func explain(err error) error {
 	switch {
 	case err == nil:
@@ -18,7 +18,7 @@ func explain(err error) error {
 		return web.Problemf(http.StatusConflict, "alive", "%v", err)
 	case errors.Is(err, fault.ErrNotFound):
 		return web.Problemf(http.StatusNotFound, "not-found", "%v", err)
-	case errors.Is(err, fault.ErrBusy): // It would have to guess.
+	case errors.Is(err, fault.ErrBusy): // The registrar cannot decide yet.
 		return web.Problemf(http.StatusServiceUnavailable, "undecided", "%v", err)
 	case errors.Is(err, fault.ErrClosed):
 		return web.Problemf(http.StatusServiceUnavailable, "stopping", "%v", err)

@@ -24,14 +24,14 @@ import (
 // noCache in the header Cache-Control asks for a fresh answer.
 const noCache = "no-cache"
 
-// A request is a request of a client.
+// A request describes one HTTP request of a Client.
 type request struct {
 	method string
 	path   string
 	query  url.Values
 	body   []byte
 	accept string // If empty, JSON.
-	fresh  bool   // Whether the answer must be made for this request.
+	fresh  bool   // ask for an answer that is not cached
 	// timeout is how long the answer may take to begin, if ctx has no deadline.
 	timeout time.Duration
 }
@@ -145,7 +145,7 @@ func (b *answerBody) Close() error {
 	return b.ReadCloser.Close()
 }
 
-// shown returns the address of a registrar for people.
+// shown returns a registrar's address without secrets, for use in messages.
 func shown(base *url.URL) string { return address.Hide(base.String()) }
 
 // refusal returns the error of an answer that is not successful.

@@ -17,7 +17,7 @@ func (w *world) indexOf(n uint64) string {
 	w.t.Helper()
 	late := time.After(20 * time.Second)
 	for {
-		news := w.server.feed.Since(w.server.feed.now().n, maxNews)
+		news := w.server.feed.Since(w.server.feed.now().n, maxBatch)
 		if w.server.feed.now().n >= n {
 			return w.server.feed.now().String()
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A RunIndex finds the runs of all nodes. [*journal.RunIndex] is one.
+// A RunIndex finds the runs of all nodes. [*journal.RunIndex] implements it.
 type RunIndex interface {
 	Find(q journal.RunQuery) journal.RunList
 	Output(ctx context.Context, r journal.Run) ([]byte, error)

@@ -19,7 +19,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A Registrar is what the API shows. [*discovery.Registrar] is one.
+// A Registrar provides the data that the API serves. [*discovery.Registrar] implements it.
 type Registrar interface {
 	List(query discovery.Query) []discovery.Record
 	Nodes() []discovery.NodeRecord
@@ -40,7 +40,7 @@ type Config struct {
 	// TraceURL is the URL of a trace, with {trace_id} in place of its id. If empty, answers
 	// have no links to traces.
 	TraceURL string
-	// Cancel cancels an actor or a context for a client. If nil, nobody can.
+	// Cancel cancels an actor or a context for a client. If nil, clients cannot cancel.
 	Cancel func(ctx context.Context, c dashboard.Cancel) error
 	// ReadOnly says that users of the dashboard may not cancel anything there.
 	ReadOnly bool
@@ -66,7 +66,7 @@ type Config struct {
 	// MaxWatchers is how many streams may be open. Further clients get a 503 with
 	// Retry-After. If zero, 256.
 	MaxWatchers int
-	// MaxWaiters is likewise how many queries may wait for a change. If zero, 1024.
+	// MaxWaiters is how many queries may wait for a change. Further ones get a 503. If zero, 1024.
 	MaxWaiters int
 	// Version is the version in the description of the API.
 	Version string
@@ -80,7 +80,7 @@ func (c Config) withDefaults() Config {
 	c.MaxWaiters = cmp.Or(c.MaxWaiters, 1024)
 	c.Version = cmp.Or(c.Version, "unknown")
 	if c.Journal == nil {
-		c.Journal = nothing{journal.NewRing[journal.Event](0, 0)}
+		c.Journal = emptyJournal{journal.NewRing[journal.Event](0, 0)}
 	}
 	if c.Ready == nil {
 		c.Ready = func() error { return nil }
@@ -103,12 +103,12 @@ type Server struct {
 	web       *web.Server
 	snapshots *snapshotter
 	feed      *feed
-	run       string // Of the indexes of events.
+	run       string // the RUN part of the indexes of journal events
 	census    census
 	metrics   *metrics
-	watchers  chan struct{} // A place for each stream; a request that gets none is refused.
-	waiters   chan struct{} // Likewise for each query that waits.
-	probes    chan struct{} // Likewise for each request that tries ports.
+	watchers  chan struct{} // semaphore for streams; a request is refused if it is full
+	waiters   chan struct{} // semaphore for blocking queries
+	probes    chan struct{} // semaphore for requests that probe ports
 	stop      sync.Once
 	draining  chan struct{} // Closed when the server stops.
 	wg        sync.WaitGroup
@@ -148,7 +148,7 @@ func scopeOf(r *http.Request) keys.Scope {
 	return keys.Admin
 }
 
-// handler puts the API together.
+// handler returns the API, the metrics and the dashboard behind the guard, and counts their responses.
 func (s *Server) handler() http.Handler {
 	mux := http.NewServeMux()
 	s.register(web.NewAPI(mux, "Tandem registrar", s.cfg.Version,

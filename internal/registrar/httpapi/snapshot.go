@@ -8,11 +8,11 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 )
 
-// maxSnapshotAge is how long a snapshot is used again if nothing has come or gone since it was
-// taken. Only the times at which nodes were last heard are then out of date.
+// maxSnapshotAge is how long a snapshot is reused if there has been no event since. Only the times at which nodes
+// were last heard are then out of date.
 const maxSnapshotAge = time.Second
 
-// A snapshot is what a registrar had at one moment. Nobody changes it.
+// A snapshot is a registrar's state at one moment. It is shared and must not be modified.
 type snapshot struct {
 	taken  chan struct{} // Closed when the fields below are set.
 	at     time.Time     // When the registrar was asked.
@@ -29,7 +29,7 @@ type snapshotter struct {
 	busy chan struct{} // Holds one value while a snapshot is taken.
 
 	mu   sync.Mutex             // Guards the fields below.
-	next *snapshot              // Not begun yet; nil if nobody waits for one.
+	next *snapshot              // The one that callers wait for, until it starts; or nil.
 	last weak.Pointer[snapshot] // The newest one, until the garbage collector takes it.
 }
 
@@ -37,8 +37,8 @@ func newSnapshotter(of Registrar) *snapshotter {
 	return &snapshotter{of: of, busy: make(chan struct{}, 1)}
 }
 
-// get returns a snapshot that shows all of the registrar's events, of which there are so many:
-// the last one if it does and is not too old, or else a new one.
+// get returns a snapshot that reflects the given number of registrar events. It reuses the last snapshot if that
+// has the same count and is recent enough.
 func (s *snapshotter) get(events uint64) *snapshot {
 	s.mu.Lock()
 	last := s.last.Value()
@@ -67,7 +67,8 @@ func (s *snapshotter) take() *snapshot {
 	s.mu.Lock()
 	s.next = nil // Later callers may know of events that this snapshot lacks.
 	s.mu.Unlock()
-	shot.at, shot.events = time.Now(), s.of.Status().Events // Before the lists, which show at least these events.
+	// Read the count first, so that the lists reflect at least these events.
+	shot.at, shot.events = time.Now(), s.of.Status().Events
 	shot.nodes, shot.actors = s.of.Nodes(), s.of.List(discovery.Query{All: true})
 	s.mu.Lock()
 	s.last = weak.Make(shot)

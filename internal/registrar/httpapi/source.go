@@ -7,18 +7,18 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A feedSource is what a stream sends: first what there is, then the events that a ring gets.
+// A feedSource is what a stream sends: first the current state, then the events that are added to a ring.
 type feedSource[T any] struct {
 	ring *journal.Ring[T]
-	run  string // Of the ring's indexes.
+	run  string // the RUN part of the ring's indexes
 
-	begin func(at uint64) error               // Sends what there is at event number at, or later.
-	pass  func(news []journal.Entry[T]) error // Sends the events that the reader asked for.
+	begin func(at uint64) error                // Sends the state as of event number at, or later.
+	pass  func(batch []journal.Entry[T]) error // Sends the events that the reader asked for.
 }
 
-// send writes the source to out until either side ends. If from is an index and all events
-// after it are still there, it begins with those. Otherwise it begins with what there is; the
-// first events may repeat some of that, and none is left out.
+// send writes the source to out until either side ends. If from is an index and the ring still has all later
+// events, it starts with those. Otherwise it starts with the current state. The first events may then repeat part
+// of that state, but none is lost.
 func (f feedSource[T]) send(ctx context.Context, s *Server, out *stream, from string) error {
 	at, err := f.start(from, out)
 	if err != nil {
@@ -27,18 +27,18 @@ func (f feedSource[T]) send(ctx context.Context, s *Server, out *stream, from st
 	beat := time.NewTicker(s.cfg.Heartbeat)
 	defer beat.Stop()
 	for {
-		news := f.ring.Since(at, maxNews)
+		batch := f.ring.Since(at, maxBatch)
 		switch {
-		case news.Missed:
+		case batch.Missed:
 			at, err = f.startOver("events were missed", out)
-		case len(news.Entries) > 0:
-			at = news.Entries[len(news.Entries)-1].N
-			err = f.pass(news.Entries)
-		case news.Closed:
+		case len(batch.Entries) > 0:
+			at = batch.Entries[len(batch.Entries)-1].N
+			err = f.pass(batch.Entries)
+		case batch.Closed:
 			return out.end()
 		default:
 			select {
-			case <-news.Changed:
+			case <-batch.Changed:
 			case <-beat.C:
 				err = out.beat(index{f.run, at}.String())
 			case <-s.draining:
@@ -56,7 +56,7 @@ func (f feedSource[T]) send(ctx context.Context, s *Server, out *stream, from st
 // start begins a stream, and returns the number of the last event that it has sent.
 func (f feedSource[T]) start(from string, out *stream) (at uint64, err error) {
 	if from == "" {
-		at = f.ring.Last() // First, so that no event is lost in between.
+		at = f.ring.Last() // Read the position before the state, so that no event is lost in between.
 		return at, f.begin(at)
 	}
 	switch i := parseIndex(from); {
@@ -65,14 +65,15 @@ func (f feedSource[T]) start(from string, out *stream) (at uint64, err error) {
 	case f.ring.Since(i.n, 1).Missed:
 		return f.startOver("the events after the index are not kept any more", out)
 	default:
-		return i.n, out.beat(index{f.run, i.n}.String()) // The reader waits for an answer, and the next event may be far away.
+		// Send a heartbeat now: the client waits for a response, and the next event may take long.
+		return i.n, out.beat(index{f.run, i.n}.String())
 	}
 }
 
-// startOver tells the reader to forget everything and why, then sends what there is.
+// startOver sends a reset with the reason why, then the current state.
 func (f feedSource[T]) startOver(why string, out *stream) (at uint64, err error) {
 	at = f.ring.Last()
-	if err := out.say(Event{Type: TypeReset, Reason: why}); err != nil {
+	if err := out.sendControl(Event{Type: TypeReset, Reason: why}); err != nil {
 		return at, err
 	}
 	return at, f.begin(at)

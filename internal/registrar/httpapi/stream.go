@@ -78,7 +78,7 @@ func (s *Server) watch(_ context.Context, in *watchInput) (*huma.StreamResponse,
 	})
 }
 
-// admit takes one of the places for streams, until release is called. ok is false if all are taken.
+// admit reserves a stream slot until release is called. ok is false if all slots are taken.
 func (s *Server) admit() (release func(), ok bool) {
 	select {
 	case s.watchers <- struct{}{}:
@@ -132,8 +132,8 @@ func (s *Server) pass(events []journal.Entry[discovery.Event], q Query, out *str
 	return out.Flush()
 }
 
-// sendSnapshot writes the nodes and actors that there are, at event n or later. It includes
-// suspect ones, since no event follows when they recover, and leaves out evicted ones.
+// sendSnapshot writes the current nodes and actors, as of event n or later. It includes suspect ones, since no
+// event follows when they recover, and leaves out evicted ones.
 func (s *Server) sendSnapshot(q Query, n uint64, out *stream) error {
 	now := time.Now().UTC()
 	there := s.snapshots.get(s.cfg.Registrar.Status().Events)
@@ -160,8 +160,8 @@ func (s *Server) sendSnapshot(q Query, n uint64, out *stream) error {
 // A stream writes events.
 type stream struct {
 	*web.Stream
-	// note makes an event that is about the stream itself.
-	note func(Event) any
+	// control converts a control event, such as a heartbeat, to the stream's message type.
+	control func(Event) any
 }
 
 func newStream(w http.ResponseWriter, lines bool) *stream {
@@ -171,22 +171,21 @@ func newStream(w http.ResponseWriter, lines bool) *stream {
 // send writes one event. It may wait in a buffer until Flush.
 func (o *stream) send(e Event) error { return o.Send(e.Type, e.Index, e) }
 
-// say writes that something is up with the stream.
-func (o *stream) say(e Event) error {
+// sendControl writes an event about the stream itself, such as a reset.
+func (o *stream) sendControl(e Event) error {
 	e.Time = time.Now().UTC()
-	return o.Send(e.Type, e.Index, o.note(e))
+	return o.Send(e.Type, e.Index, o.control(e))
 }
 
-// beat says that the stream is alive, and that nothing concerned the reader up
-// to at.
+// beat sends a heartbeat, which also tells the reader that it can resume after the index at.
 func (o *stream) beat(at string) error {
 	if o.Lines() {
-		return errors.Join(o.say(Event{Type: TypeHeartbeat, Index: at}), o.Flush())
+		return errors.Join(o.sendControl(Event{Type: TypeHeartbeat, Index: at}), o.Flush())
 	}
 	return o.Comment(TypeHeartbeat, at)
 }
 
-// end says that no more will come, and why.
+// end tells the reader that the stream ends because the registrar is stopping.
 func (o *stream) end() error {
-	return errors.Join(o.say(Event{Type: TypeEnd, Reason: "the registrar is stopping"}), o.Flush())
+	return errors.Join(o.sendControl(Event{Type: TypeEnd, Reason: "the registrar is stopping"}), o.Flush())
 }
