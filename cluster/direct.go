@@ -19,13 +19,15 @@ func (n *Node) openDirect(ring *keys.Keyring, nodeKey *keys.NodeKey) error {
 	if n.cfg.Direct == DirectOff || n.cfg.Direct == "" && n.fabric.url == "" {
 		return nil
 	}
-	patience := min(n.cfg.LinkTimeout, n.cfg.ResumeGrace, 3*time.Second) / 4 // NATS takes over before anything times out.
-	cfg := transport.DirectConfig{Listen: cmp.Or(n.cfg.Direct, "127.0.0.1:0"), Patience: patience, Logger: n.log}
+	// NATS takes over before anything times out.
+	timeout := min(n.cfg.LinkTimeout, n.cfg.ResumeGrace, 3*time.Second) / 4
+	cfg := transport.DirectConfig{Listen: cmp.Or(n.cfg.Direct, "127.0.0.1:0"), Patience: timeout, Logger: n.log}
 	if ring != nil {
 		cfg.Prover = ring.Login(keys.Node, n.cfg.Realm, nodeKey)
 	}
 	if n.ring != nil {
-		known, _ := netip.ParseAddrPort(n.ring.Addr()) // OpenDirect says if it needs one.
+		// If an address is needed and missing, OpenDirect reports it.
+		known, _ := netip.ParseAddrPort(n.ring.Addr())
 		cfg.Advertise = known.Addr()
 		if host, _, _ := net.SplitHostPort(n.cfg.Ring); n.cfg.Direct == "" && (ring != nil || address.IsLoopback(host)) {
 			cfg.Listen = net.JoinHostPort(host, "0")

@@ -28,10 +28,10 @@
 // link between the two is lost. An actor has a nursery of its own, in which it may start others:
 // so actors form trees.
 //
-// Canceled work has CancelGrace to end. Whoever waits for it gives it that time, and has
-// CancelGrace more for its own end. A goroutine that does not end in time is abandoned, since
-// nobody can stop it: its stack is logged, and [Stats] counts it. A process that does not end in
-// time is killed, with all that it has started.
+// Canceled work has CancelGrace to end. A task that waits for it gives it that time, and has CancelGrace
+// more for its own end. A goroutine that does not end in time is abandoned, since Go cannot stop it: its
+// stack is logged, and [Stats] counts it. A process that does not end in time is killed, with all that it
+// has started.
 //
 // # Promises
 //

@@ -30,7 +30,7 @@ func (n *Node) Ready() error {
 
 // health is what a node needs for the metrics about its connections.
 type health struct {
-	hasJoined atomic.Bool // From then on, the buses and the fabric are set.
+	hasJoined atomic.Bool // Once true, the buses and the fabric are set and may be read.
 	callback  metric.Registration
 }
 

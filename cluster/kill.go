@@ -13,9 +13,9 @@ import (
 //	...
 //	cancel(cluster.Kill(errors.New("it is stuck")))
 //
-// The cancels that follow from it are kills, too. A kill also reaches a context that somebody else
-// has canceled before and that is cleaning up; the first canceller stays. Nodes of earlier releases
-// take a kill for a cancel.
+// The cancels that follow from it are kills, too. A kill also reaches a context that another party has
+// canceled before and that is cleaning up; the first canceller stays. Nodes of earlier releases take a
+// kill for a cancel.
 func Kill(cause error) error { return driver.Kill(cause) }
 
 // Killed returns a channel that is closed when the endpoint that runs in ctx is canceled by a [Kill].

@@ -20,9 +20,9 @@ import (
 // and the commands show them. Everyone involved gets a [*Canceled] that names the caller of CancelID. An actor
 // ends as [Portal.Cancel] says; of a context, only its endpoint ends.
 //
-// CancelID returns what it has canceled when that has been told. The error matches [ErrNotFound] if nothing
-// that runs has that id, or if somebody has canceled it before. It is a [*journal.AmbiguousError] if several
-// things may be meant.
+// CancelID returns what it has canceled when that has been told. The error matches [ErrNotFound] if
+// nothing that runs has that id, or if it was already canceled. It is a [*journal.AmbiguousError] if
+// several things may be meant.
 //
 // If a node that may have the id does not answer, CancelID tries again for twice the LinkTimeout. Then the
 // error matches [ErrUnreachable]: the work may still run. It also does if no registrar answers that can look for
@@ -35,8 +35,9 @@ func (n *Node) CancelID(ctx context.Context, id string, cause error) (canceled [
 	return c.canceled, err
 }
 
-// StopID is [Node.CancelID], but also waits until contexts and requests have ended, with all processes of their
-// jobs. If somebody has canceled them before, it only waits. Nodes of earlier releases cannot be waited for.
+// StopID is [Node.CancelID], but also waits until contexts and requests have ended, with all processes of
+// their jobs. If they were already canceled, it only waits. Nodes of earlier releases cannot be waited
+// for.
 //
 // If ctx is done during that wait, StopID returns what is still ending, and the cause of ctx.
 func (n *Node) StopID(ctx context.Context, id string, cause error) (stopped []journal.Target, err error) {
@@ -53,7 +54,8 @@ func (n *Node) StopID(ctx context.Context, id string, cause error) (stopped []jo
 			return nil, inDoubt{id, noAnswer(t.Actor.Node)}
 		}
 	}
-	if first := stopped[0]; first.IsRequest() && first.Endpoint != "" && c.doubt != "" { // Its context may be on a silent node.
+	// Its context may be on a silent node.
+	if first := stopped[0]; first.IsRequest() && first.Endpoint != "" && c.doubt != "" {
 		if _, err := n.StopID(ctx, id, cause); err != nil && !errors.Is(err, ErrNotFound) {
 			return nil, err
 		}
@@ -71,11 +73,12 @@ type cancellation struct {
 	cause error
 
 	canceled []journal.Target
-	ending   []journal.Target // What somebody else has canceled before.
+	ending   []journal.Target // Targets that were already canceled before.
 	doubt    string           // Why the last round may have missed something, or empty.
 }
 
-// run returns nil if it has found something, and has told all of it.
+// run repeats rounds until it has found targets and all of them have received the cancel. It returns an error if
+// there are none, or if a node stays silent.
 func (c *cancellation) run(ctx context.Context) error {
 	for deadline := c.node.doubtDeadline(); ; {
 		more, unanswered, err := c.round(ctx)
@@ -96,8 +99,8 @@ func (c *cancellation) run(ctx context.Context) error {
 	}
 }
 
-// round cancels what registrars find. more says that they know further targets, and unanswered that
-// the node of one has not answered.
+// round cancels the targets that registrars find. more is set if another round may find further ones, and
+// unanswered if a target's node did not answer.
 func (c *cancellation) round(ctx context.Context) (more, unanswered bool, err error) {
 	found, err := c.node.locate(ctx, c.id)
 	if err != nil {
@@ -111,7 +114,8 @@ func (c *cancellation) round(ctx context.Context) (more, unanswered bool, err er
 			c.canceled = append(c.canceled, t)
 		case errors.Is(failure, engine.ErrEnding):
 			c.ending = append(c.ending, t)
-		case errors.Is(failure, engine.ErrUnknown) && len(found.Targets) == 1: // Its text says more than that of unknownID.
+		// Its text says more than that of unknownID.
+		case errors.Is(failure, engine.ErrUnknown) && len(found.Targets) == 1:
 			err = failure
 		case errors.Is(failure, ErrNotFound): // It has just ended. A request may have become a run.
 			more = more || t.IsRequest()
@@ -140,9 +144,10 @@ func (n *Node) Locate(ctx context.Context, id string) ([]journal.Target, error) 
 	}
 }
 
-// doubtDeadline returns until when a search that begins now waits for silent nodes.
+// doubtDeadline returns the time until which a search that starts now waits for silent nodes.
 func (n *Node) doubtDeadline() time.Time { return time.Now().Add(2 * n.cfg.LinkTimeout) }
 
+// locate asks a registrar once for the work with the given ID.
 func (n *Node) locate(ctx context.Context, id string) (found journal.Located, err error) {
 	if !journal.IsID(id) {
 		return found, fmt.Errorf("%w: %.64q is not an id: give at least its last six digits", ErrMisuse, id)
@@ -161,7 +166,7 @@ func (n *Node) locate(ctx context.Context, id string) (found journal.Located, er
 	return found, err
 }
 
-// An unknownID says that nothing that runs has an id. It matches [ErrNotFound].
+// An unknownID is the error for an ID that no running work has. It matches [ErrNotFound].
 type unknownID string
 
 func (e unknownID) Error() string {
@@ -174,7 +179,7 @@ func (e unknownID) Error() string {
 // Is reports whether target is [ErrNotFound].
 func (unknownID) Is(target error) bool { return target == ErrNotFound }
 
-// An inDoubt says that what has an id may run on a node that does not answer. It matches [ErrUnreachable].
+// An inDoubt is the error for work that may still run on a node that does not answer. It matches [ErrUnreachable].
 type inDoubt struct{ id, why string }
 
 func (e inDoubt) Error() string {

@@ -46,7 +46,7 @@ func (n *Node) StopOwner(ctx context.Context, owner string, cause error) (stoppe
 		return c.distinct(), err
 	}
 	for _, t := range c.told {
-		if isWaiting(t) { // Nothing of it runs, and its node may be a command that exits now.
+		if isWaiting(t) { // It is not running, and its node may be a command that exits now.
 			continue
 		}
 		switch err := n.engine.AwaitEnd(ctx, t); {
@@ -59,7 +59,7 @@ func (n *Node) StopOwner(ctx context.Context, owner string, cause error) (stoppe
 	return c.distinct(), nil
 }
 
-// isWaiting reports whether t is a request that no actor has got.
+// isWaiting reports whether t is a request that has not reached an actor yet.
 func isWaiting(t journal.Target) bool { return t.IsRequest() && t.Endpoint == "" }
 
 // An ownerCancellation cancels the work of an owner, in as many rounds as it needs.
@@ -68,11 +68,11 @@ type ownerCancellation struct {
 	owner string
 	cause error
 
-	told []journal.Target // What has got this cancel, or another one before.
+	told []journal.Target // Targets that have received this cancel or an earlier one.
 	seen map[journal.Target]bool
 }
 
-// run returns nil when all work has been told.
+// run returns nil when all of the owner's work has received the cancel.
 func (c *ownerCancellation) run(ctx context.Context) error {
 	deadline, isRepeat := c.node.doubtDeadline(), false
 	for {
@@ -96,7 +96,8 @@ func (c *ownerCancellation) run(ctx context.Context) error {
 	}
 }
 
-// cancel cancels the targets that were not told yet. doubt says why there may be work that is not told.
+// cancel cancels the targets that earlier rounds have not. doubt is the reason why some work may have been missed,
+// or "".
 func (c *ownerCancellation) cancel(ctx context.Context, found journal.Located) (doubt string, err error) {
 	doubt = doubtOf(found)
 	var waiting, running []journal.Target
@@ -109,7 +110,7 @@ func (c *ownerCancellation) cancel(ctx context.Context, found journal.Located) (
 			running = append(running, t)
 		}
 	}
-	// The nodes of waiting requests answer first. Otherwise those requests could get the workers of the running ones.
+	// Cancel waiting requests first. Otherwise they could take the workers that the running ones free.
 	failures := c.node.engine.CancelAll(ctx, waiting, c.cause)
 	failures = append(failures, c.node.engine.CancelAll(ctx, running, c.cause)...)
 	targets := slices.Concat(waiting, running)
@@ -129,7 +130,7 @@ func (c *ownerCancellation) cancel(ctx context.Context, found journal.Located) (
 	return doubt, err
 }
 
-// distinct returns what was told, but a request only once, even if it was also found with its context.
+// distinct returns the canceled targets. A request that was also found with its context appears only once.
 func (c *ownerCancellation) distinct() (targets []journal.Target) {
 	hasContext := make(map[identity.UUID]bool)
 	for _, t := range c.told {

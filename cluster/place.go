@@ -50,15 +50,15 @@ type Place struct {
 
 func (p Place) isElsewhere() bool { return p.Node != "" || p.Label != "" || p.Any }
 
-// A candidate is a host that has said what its condition is.
+// A candidate is a host that has reported its condition.
 type candidate struct {
 	*Portal
 	condition
 }
 
-// elsewhere runs an actor on a node that fits place, until ctx is done or the actor ends. If there is no
-// such node, it waits for one as long as patience says.
-func (nu *Nursery) elsewhere(ctx context.Context, name, kind string, place Place, patience time.Duration, up func(identity.ActorID)) error {
+// elsewhere runs an actor on a node that fits place, until ctx is done or the actor ends. If there is no such
+// node, it waits up to timeout for one.
+func (nu *Nursery) elsewhere(ctx context.Context, name, kind string, place Place, timeout time.Duration, up func(identity.ActorID)) error {
 	n := nu.node
 	for since, pause := time.Now(), 50*time.Millisecond; ; {
 		fitting, err := n.candidates(ctx, kind, place)
@@ -68,8 +68,8 @@ func (nu *Nursery) elsewhere(ctx context.Context, name, kind string, place Place
 			}
 			continue
 		}
-		left := patience - time.Since(since)
-		if patience <= 0 || left <= 0 || n.engine.IsClosed() {
+		left := timeout - time.Since(since)
+		if timeout <= 0 || left <= 0 || n.engine.IsClosed() {
 			return err
 		}
 		if !wait(ctx, min(pause, left)) {
@@ -85,7 +85,7 @@ func (nu *Nursery) onBest(ctx context.Context, fitting []candidate, name, kind s
 	n := nu.node
 	host, arrived := n.orders.choose(fitting)
 	defer arrived()
-	var failure error // Of the context itself, whatever this side has added.
+	var failure error // The context's own failure, without errors that this side adds.
 	needs, err := nu.on(ctx, host.OnEnd(func(s State) { failure = s.Failure }), name, kind, 0, func(id identity.ActorID) {
 		arrived()
 		up(id)
@@ -112,7 +112,7 @@ func (nu *Nursery) onBest(ctx context.Context, fitting []candidate, name, kind s
 // closedBy returns the cancel with which a node that drains or closes has ended an actor, or nil. The
 // actor may have added failures of its own while it ended.
 func closedBy(err error, node identity.NodeID) *Canceled {
-	switch e := err.(type) { //nolint:errorlint // As it has arrived.
+	switch e := err.(type) { //nolint:errorlint // The error is unwrapped, as it came from the wire.
 	case *Canceled:
 		if nurseries.IsClosing(e) && e.Canceller.UUID == node.UUID {
 			return e
@@ -127,8 +127,8 @@ func closedBy(err error, node identity.NodeID) *Canceled {
 	return nil
 }
 
-// orders counts, for each host, the actors that this node has ordered there and that are not up yet. So
-// actors that start at the same time, as after a drain, do not all go to the same node.
+// orders counts, for each host, the actors that this node is starting there and that are not up yet. This keeps
+// actors that start at the same time, as after a drain, from all going to the same node.
 type orders struct {
 	mu   sync.Mutex // Guards open.
 	open map[identity.UUID]int
@@ -138,7 +138,8 @@ type orders struct {
 func (o *orders) choose(fitting []candidate) (best candidate, done func()) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	load := func(c candidate) int { return c.Load + 2*o.open[c.id.UUID] } // An actor, and the task that holds it.
+	// Each order will add an actor and the task that holds it.
+	load := func(c candidate) int { return c.Load + 2*o.open[c.id.UUID] }
 	best = slices.MinFunc(fitting, func(a, b candidate) int { return cmp.Compare(load(a), load(b)) })
 	if o.open == nil {
 		o.open = make(map[identity.UUID]int)
@@ -182,9 +183,9 @@ func (n *Node) candidates(ctx context.Context, kind string, p Place) (fitting []
 	return nil, fmt.Errorf("%w: no %s starts actors of kind %q", ErrNotFound, wanted, kind)
 }
 
-// on has a host run an actor, which lives until ctx is done or it ends by itself. more is how much
-// longer than the actor's own end the caller needs. It returns how long that end may take, as far as the
-// host has said.
+// on asks host to run an actor, which lives until ctx is done or it ends by itself. more is the time that the
+// caller needs after the actor has ended. on returns how long the actor may take to end, as last reported by the
+// host.
 func (nu *Nursery) on(ctx context.Context, host *Portal, name, kind string, more time.Duration, up func(identity.ActorID)) (needs time.Duration, err error) {
 	_, err = ordering.Open(ctx, host, order{Kind: kind, Name: name}, func(ctx context.Context, c *Parent[None, time.Duration, None], a arrival) error {
 		grow := func(d time.Duration) {
@@ -195,7 +196,7 @@ func (nu *Nursery) on(ctx context.Context, host *Portal, name, kind string, more
 		}
 		grow(a.Needs)
 		up(a.Actor)
-		defer nu.node.engine.OnDrain(func() { _ = c.Send(ctx, None{}) })() // It fails with the context.
+		defer nu.node.engine.OnDrain(func() { _ = c.Send(ctx, None{}) })() // Send fails only if the context does.
 		for d, err := range c.All(ctx) {
 			if err != nil {
 				return err

@@ -11,8 +11,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/value"
 )
 
-// A Portal in an argument, a result or a message arrives as one to the same actor, which the
-// receiver can use. It travels as the actor's identity.
+// A Portal in an argument, a result or a message is sent as the actor's identity. The receiver gets a
+// usable Portal to the same actor.
 
 // wirePortal is a Portal on its way. Its form in CBOR is that of its JSON.
 type wirePortal struct {
@@ -46,7 +46,7 @@ func (p *Portal) UnmarshalCBOR(data []byte) error {
 	if err := value.Unmarshal(data, &w); err != nil {
 		return fmt.Errorf("a Portal: %w", err)
 	}
-	if w == (wirePortal{}) { // From a node that sends none.
+	if w == (wirePortal{}) { // The sender's release cannot encode portals.
 		return errNowhere
 	}
 	*p = Portal{id: identity.ActorID{Name: w.Name, Node: identity.NodeID{Name: w.Node.Name}}}
@@ -87,14 +87,14 @@ func (p *Portal) check() error {
 // portals finds the portals in values that have arrived.
 var portals value.Finder[Portal]
 
-// bind lets the portals in the value that v points to be used on this node.
+// bind attaches the portals in *v to the node that received them, so that they can be used.
 func bind(v any, from driver.Peer) {
 	portals.Each(v, func(p *Portal) {
 		p.node, _ = from.Owner().(*Node)
 	})
 }
 
-// callee is the actor of a Portal as a peer.
+// A callee is a Portal that implements [driver.Peer] for its actor.
 type callee Portal
 
 // SupportsV3 implements [driver.Peer]. It reports false for a node that does not answer, because every node

@@ -49,8 +49,9 @@ func childMain(cfg Config) int {
 		return statusMisuse // It was not started by a nursery.
 	}
 	p, err := b.start(cfg)
-	signals := make(chan os.Signal, 3)                    // As many as mean something; more are dropped.
-	signal.Notify(signals, os.Interrupt, syscall.SIGTERM) // Until now they ended the process at once.
+	// Only three signals have a meaning; further ones are dropped.
+	signals := make(chan os.Signal, 3)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM) // Until here, these signals end the process at once.
 	if unheard := b.report(answer, p, err); err != nil || unheard != nil {
 		return statusFailed // Its owner reports why, or is gone.
 	}
@@ -62,8 +63,8 @@ func childMain(cfg Config) int {
 // flushTime is how long a process waits at its end for a collector to take its telemetry.
 const flushTime = time.Second
 
-// flush has the SDK behind the node's telemetry, if there is one, export what it
-// holds, since the process ends before the next regular export.
+// flush makes the telemetry SDK, if there is one, export its buffered data, since the process ends before the next
+// regular export.
 func (n *Node) flush() {
 	ctx, cancel := context.WithTimeout(n.engine.Hard, min(flushTime, n.cfg.CancelGrace))
 	defer cancel()
@@ -71,12 +72,12 @@ func (n *Node) flush() {
 		if f, ok := provider.(interface {
 			ForceFlush(ctx context.Context) error
 		}); ok {
-			_ = f.ForceFlush(ctx) // The SDK says what it loses.
+			_ = f.ForceFlush(ctx) // The SDK reports its own losses.
 		}
 	}
 }
 
-// What processes of actors exit with, if no signal ended them.
+// These are the exit statuses of an actor's process that no signal has ended.
 const (
 	statusFailed = 1
 	statusMisuse = 2
@@ -85,8 +86,8 @@ const (
 // A childProcess is the process of an actor, seen from within.
 type childProcess struct {
 	node  *Node
-	host  *engine.Actor // The owner orders the actor from it.
-	taken atomic.Bool   // The owner has done that.
+	host  *engine.Actor // The host that the owner asks to start the actor.
+	taken atomic.Bool   // Set once the owner has asked, or is too late.
 	over  chan struct{} // Closed when the actor has ended.
 }
 
@@ -95,7 +96,7 @@ func (b assignment) start(cfg Config) (*childProcess, error) {
 	kinds := cfg.Kinds
 	cfg.Kinds, cfg.Join, cfg.Peer, cfg.Bus, cfg.Control, cfg.Ring, cfg.StateDir = nil, b.Join, nil, nil, nil, "", ""
 	cfg.isolated = true
-	if cfg.Direct = ""; b.NoDirect { // A port that was named is the owner's.
+	if cfg.Direct = ""; b.NoDirect { // An explicit port belongs to the owner's process.
 		cfg.Direct = DirectOff
 	}
 	cfg.Keys, cfg.Credentials, cfg.Realm, cfg.Name = b.Keys, b.Credentials, b.Realm, b.Name
@@ -128,8 +129,8 @@ func (b assignment) start(cfg Config) (*childProcess, error) {
 	return p, nil
 }
 
-// report tells the owner from which host to order the actor, or what is wrong.
-func (b assignment) report(say func([]byte) error, p *childProcess, wrong error) error {
+// report sends the owner the ID of the process's host, or the error wrong if the start failed.
+func (b assignment) report(send func([]byte) error, p *childProcess, wrong error) error {
 	c := readiness{Host: identity.ActorID{Name: b.Name, Node: identity.NodeID{Name: b.Name}}}
 	if wrong != nil {
 		c.Wrong = fault.Marshal(wrong, c.Host)
@@ -140,7 +141,7 @@ func (b assignment) report(say func([]byte) error, p *childProcess, wrong error)
 	if err != nil {
 		return err
 	}
-	return say(text)
+	return send(text)
 }
 
 // run waits for the end of the actor or a signal, and closes the node. It returns the exit
@@ -148,14 +149,14 @@ func (b assignment) report(say func([]byte) error, p *childProcess, wrong error)
 func (p *childProcess) run(signals <-chan os.Signal) (status int) {
 	n := p.node
 	unused := time.AfterFunc(n.cfg.OpenTimeout, func() {
-		if !p.taken.Swap(true) { // Its owner did not come back.
+		if !p.taken.Swap(true) { // The owner never asked for the actor.
 			close(p.over)
 		}
 	})
 	defer unused.Stop()
 	select {
 	case <-p.over:
-		n.engine.Dismiss(p.host) // Its task may yet have to tell its end.
+		n.engine.Dismiss(p.host) // The host's task may still have to send its result.
 	case sig := <-signals:
 		status = exitStatus(sig)
 		n.engine.CancelActor(p.host, driver.NewCancel(n.engine.ID, fmt.Errorf("got signal %v", sig)))

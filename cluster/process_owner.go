@@ -18,7 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// An assignment is what the process of an actor is told when it begins.
+// An assignment is the configuration that an actor's process receives when it starts.
 type assignment struct {
 	Join, Keys, Credentials string
 	Realm, Name, Kind       string
@@ -32,8 +32,7 @@ type assignment struct {
 	Level                   slog.Level // The lowest level that the owner logs.
 }
 
-// A readiness is the answer of the process: the host from which to order the actor, or what is
-// wrong.
+// A readiness is the process's reply to its assignment: the host that starts the actor, or an error.
 type readiness struct {
 	Host  identity.ActorID
 	Wrong []byte // A boxed error.
@@ -74,13 +73,14 @@ func (nu *Nursery) inProcess(ctx context.Context, name string, kind Kind, place 
 		return err
 	}
 	var id identity.ActorID
-	talk, endTalk := context.WithCancelCause(context.WithoutCancel(ctx)) // It ends when the process is asked to end, below.
+	// This context outlives ctx until the process is asked to end, below.
+	talk, endTalk := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer endTalk(nil)
 	over := make(chan struct{})
 	var talking sync.WaitGroup
 	talking.Go(func() {
 		defer close(over)
-		_, err = nu.on(talk, n.Portal(p.host), name, kind.Name, n.exitGrace()+climb, func(a identity.ActorID) { id = a; up(a) })
+		_, err = nu.on(talk, n.Portal(p.host), name, kind.Name, n.exitGrace()+killTimeout, func(a identity.ActorID) { id = a; up(a) })
 	})
 	select {
 	case <-ctx.Done():
@@ -110,7 +110,7 @@ func (nu *Nursery) inProcess(ctx context.Context, name string, kind Kind, place 
 	clean := exit.Code == 0 && exit.Signal == 0
 	if l := n.engine.LinkTo(p.host.Node.UUID); l != nil {
 		if leftInOrder(exit) {
-			n.hearOut(l)
+			n.awaitContexts(l)
 		}
 		n.engine.Lose(l, why) // Contexts of other actors here with that node end at once, too.
 	}
@@ -126,7 +126,7 @@ func (nu *Nursery) inProcess(ctx context.Context, name string, kind Kind, place 
 	_, lost := errors.AsType[*LinkLost](err)
 	_, slow := errors.AsType[*TooSlow](err)
 	switch {
-	case ctx.Err() != nil && (lost || slow || err == nil): // Its owner wanted it to end, and it has.
+	case ctx.Err() != nil && (lost || slow || err == nil): // The owner asked the process to end, and it has.
 		return context.Cause(ctx)
 	case lost || err == nil && !clean:
 		return p.exited(id, exit)
@@ -134,17 +134,16 @@ func (nu *Nursery) inProcess(ctx context.Context, name string, kind Kind, place 
 	return err
 }
 
-// leftInOrder reports whether the process of an actor has said why it ends: it was done, or
-// obeyed a signal. Any other process has sent no last messages.
+// leftInOrder reports whether an actor's process shut down gracefully, because it was done or obeyed a signal.
+// Only such a process has sent its final messages.
 func leftInOrder(exit process.Exit) bool {
 	return exit.Signal == 0 && slices.Contains([]int{0, exitStatus(os.Interrupt), exitStatus(syscall.SIGTERM)}, exit.Code)
 }
 
-// hearOut waits until all contexts with a node that has left in order have ended here,
-// too: its last messages may still be on their way when its process is gone. Without this,
-// whoever waited for the actor would get a [LinkLost] beside the cancel. If there are no such
-// messages, the heartbeat of the link ends the contexts.
-func (n *Node) hearOut(l *engine.Link) {
+// awaitContexts waits until all contexts with a node that shut down gracefully have ended here, too. Its last
+// messages may still be in flight when its process is gone, and without this wait, callers would get a [LinkLost]
+// beside the cancel. If there are no such messages, the link's heartbeat ends the contexts.
+func (n *Node) awaitContexts(l *engine.Link) {
 	ctx, cancel := context.WithTimeout(n.engine.Hard, n.cfg.LinkTimeout)
 	defer cancel()
 	for _, s := range l.Contexts() {
@@ -154,8 +153,8 @@ func (n *Node) hearOut(l *engine.Link) {
 	}
 }
 
-// climb is how long package process may take to end a process that does not end when asked.
-const climb = 4 * time.Second
+// killTimeout is how long package process may take to end a process that does not end when asked.
+const killTimeout = 4 * time.Second
 
 // exitGrace is how long a process whose actor has ended may take to end, too.
 func (n *Node) exitGrace() time.Duration { return 2 * n.cfg.CancelGrace }
@@ -171,8 +170,8 @@ func (p actorProcess) exited(id identity.ActorID, exit process.Exit) error {
 	return &Exited{Actor: id, PID: p.PID(), Status: exit.String(), Output: p.Last()}
 }
 
-// startProcess starts a process for an actor and waits until its node is up. If that does
-// not come, the error says why (scenarios G-23 to G-25).
+// startProcess starts a process for an actor and waits until its node is up. If the node does not come up, the
+// error says why (scenarios G-23 to G-25).
 func (n *Node) startProcess(ctx context.Context, name string, kind Kind, place Place) (p actorProcess, err error) {
 	if n.fabric.url == "" || place.isElsewhere() {
 		return p, fmt.Errorf("%w: a process of its own needs a node that has joined a cluster over NATS, and excludes other places", ErrMisuse)
@@ -185,7 +184,8 @@ func (n *Node) startProcess(ctx context.Context, name string, kind Kind, place P
 	if err != nil {
 		return p, err
 	}
-	c := process.Command{Env: place.Env, Stdout: place.Output, Stderr: place.Output, Ladder: process.Ladder{Ask: time.Hour}} // The function given to Stop has a bound of its own.
+	// The function given to Stop has a bound of its own.
+	c := process.Command{Env: place.Env, Stdout: place.Output, Stderr: place.Output, Ladder: process.Ladder{Ask: time.Hour}}
 	if place.Output == nil {
 		c.Stdout, c.Stderr = process.Output()
 	}
@@ -209,7 +209,7 @@ func (n *Node) startProcess(ctx context.Context, name string, kind Kind, place P
 }
 
 func (n *Node) assignment(name string, kind Kind) assignment {
-	level := slog.LevelError + 4 // Nothing.
+	level := slog.LevelError + 4 // Above every level, so nothing is logged.
 	for l := slog.LevelError; l >= slog.LevelDebug && n.log.Enabled(context.Background(), l); l -= 4 {
 		level = l
 	}

@@ -26,8 +26,8 @@ import (
 // wait. The wait ends when ctx is done; [Config.OpenTimeout] does not count for it.
 //
 // As with [Node.Try], another actor is tried only if one refuses the work ([ErrBusy], [ErrDraining],
-// [ErrNoEndpoint]) and nothing has run. The error is [ErrNotFound] if nobody has the name, and ErrBusy if
-// no pool lets more jobs wait. If a node is about to start an actor that might do the work, an error
+// [ErrNoEndpoint]) and nothing has run. The error is [ErrNotFound] if no actor has the name, and ErrBusy
+// if no pool lets more jobs wait. If a node is about to start an actor that might do the work, an error
 // about the name or the endpoint also matches [ErrStarting].
 func (n *Node) Spread(ctx context.Context, name string, do func(p *Portal) error) error {
 	isFound, err := n.spread(ctx, name, do)
@@ -37,12 +37,12 @@ func (n *Node) Spread(ctx context.Context, name string, do func(p *Portal) error
 	return err
 }
 
-// spread is Spread. isFound says whether an actor has taken the work.
+// spread implements Spread. isFound reports whether an actor has taken the work.
 func (n *Node) spread(ctx context.Context, name string, do func(p *Portal) error) (isFound bool, err error) {
-	s := search{ctx: ctx, node: n, name: name, since: time.Now(), lines: make(map[identity.UUID]*line), heard: make(chan heard)}
+	s := search{ctx: ctx, node: n, name: name, since: time.Now(), queues: make(map[identity.UUID]*queueEntry), incoming: make(chan poolAnswer)}
 	defer s.end()
 	var done func()
-	s.single, done = n.given.enter(n.engine.Self(ctx).UUID)
+	s.single, done = n.spreading.enter(n.engine.Self(ctx).UUID)
 	defer done()
 	if err := s.look(); err != nil {
 		return false, err
@@ -64,61 +64,62 @@ func (n *Node) spread(ctx context.Context, name string, do func(p *Portal) error
 	}
 }
 
-// How long a search waits.
+// These are the timeouts of a search.
 const (
-	hurryAfter = 50 * time.Millisecond // For the first actor, until others are asked, too.
-	lookAgain  = time.Second           // Until it checks which actors there are, should news be lost.
+	hurryAfter = 50 * time.Millisecond // for the first actor to answer, before others are asked too
+	lookAgain  = time.Second           // between lookups, in case a registry update is lost
 )
 
-// inLine is the endpoint of pools at which a search stands in line.
-const inLine = Task[spread.Ask, spread.Place, None, spread.Place, None](spread.Endpoint)
+// queueTask is the endpoint of pools through which a search waits in their queues.
+const queueTask = Task[spread.Ask, spread.Place, None, spread.Place, None](spread.Endpoint)
 
 // A search looks for an actor that has room for one job. Package spread makes the decisions.
 type search struct {
-	ctx     context.Context //nolint:containedctx // Of the Spread that the search is.
-	node    *Node
-	name    string
-	since   time.Time
-	seeker  spread.Seeker
-	orders  []spread.Order // Of the seeker. They are valid until its next step.
-	answers []heard        // Those that needed no question.
-	entries map[identity.UUID]discovery.Entry
-	lines   map[identity.UUID]*line // Where the search stands in line, by actor.
-	heard   chan heard              // What pools answer.
-	failure error                   // The refusal of the first actor.
-	unfit   error                   // That of the first one that lacks the endpoint. It counts if there is no other.
-	wanted  []string                // The endpoints that the last such actor was asked for.
-	told    bool                    // See [OnWaiting].
-	drains  int                     // How often all actors were draining.
-	single  bool                    // The caller had no other job when this one began.
-	loaded  identity.UUID           // The actor that counts as having the job.
-	unload  func()                  // Ends that. nil: none has it.
+	ctx      context.Context // The ctx of Spread.
+	node     *Node
+	name     string
+	since    time.Time
+	seeker   spread.Seeker
+	orders   []spread.Order // The seeker's latest orders, valid until its next step.
+	answers  []poolAnswer   // Answers that are known without asking the actor.
+	entries  map[identity.UUID]discovery.Entry
+	queues   map[identity.UUID]*queueEntry // The queues that the search waits in, by actor.
+	incoming chan poolAnswer               // Receives the answers of pools.
+	failure  error                         // The refusal of the first actor.
+	unfit    error                         // The first refusal for a missing endpoint. It is used if failure is nil.
+	wanted   []string                      // The endpoints that the last such actor was asked for.
+	notified bool                          // The function of [OnWaiting] has been called.
+	drains   int                           // How often all actors were draining.
+	single   bool                          // The caller had no other job when this one began.
+	loaded   identity.UUID                 // The actor whose load includes this job.
+	unload   func()                        // Removes the job from that load; nil before an actor is picked.
 
-	places map[identity.UUID]spread.Place // In lines, by actor; see [Node.Waiting]. nil: it does not wait.
+	// Queue positions by actor, or nil if the search is not waiting; see [Node.Waiting].
+	places map[identity.UUID]spread.Place
 
-	news  chan struct{} // Gets a token when actors come or go. nil: nobody watches yet.
-	watch sync.WaitGroup
-	stop  context.CancelFunc // Ends the watch.
+	updates chan struct{} // Signaled when actors come or go; nil until follow is called.
+	watch   sync.WaitGroup
+	stop    context.CancelFunc // Ends the watch.
 }
 
-// A line is a place in the line of one pool.
-type line struct {
+// A queueEntry is a search's place in the queue of one pool.
+type queueEntry struct {
 	actor identity.UUID
-	left  context.Context //nolint:containedctx // Done when the search has left the line.
+	left  context.Context // Done when the search has left the queue.
 	leave context.CancelFunc
 	side  *Parent[None, spread.Place, None] // Set before the first answer.
 }
 
-// heard is what an actor has answered.
-type heard struct {
+// A poolAnswer is an actor's answer to a search.
+type poolAnswer struct {
 	actor identity.UUID
-	line  *line // nil: the actor was not asked.
+	entry *queueEntry // nil if the actor was not asked.
 	what  spread.Answer
 	place spread.Place // If the search waits there.
 	err   error
 }
 
-// look finds out which actors there are. It chooses the first one to ask.
+// look looks up the actors and passes them to the seeker. The first call also picks the actor to ask first.
 func (s *search) look() error {
 	meter := s.node.engine.Observer.Meter
 	begun := meter.Now()
@@ -130,7 +131,7 @@ func (s *search) look() error {
 	rand.Shuffle(len(entries), func(i, j int) { entries[i], entries[j] = entries[j], entries[i] })
 	if s.unload == nil && len(entries) > 0 {
 		var first int
-		first, s.unload = s.node.given.pick(entries, s.node.engine.IsSilent)
+		first, s.unload = s.node.spreading.pick(entries, s.node.engine.IsSilent)
 		s.loaded = entries[first].Actor.UUID
 		entries[0], entries[first] = entries[first], entries[0]
 	}
@@ -149,27 +150,27 @@ func (s *search) next() (*Portal, error) {
 	timer := time.NewTimer(hurryAfter)
 	defer timer.Stop()
 	for hurried := false; ; {
-		if p, err := s.obey(); p != nil || err != nil {
+		if p, err := s.runOrders(); p != nil || err != nil {
 			return p, err
 		}
 		if len(s.answers) > 0 {
 			h := s.answers[0]
 			s.answers = s.answers[1:]
-			s.hear(h)
+			s.receive(h)
 			continue
 		}
 		if s.places != nil && (hurried || s.seeker.IsWaiting()) {
-			s.tell()
+			s.notifyWaiting()
 		}
 		select {
-		case h := <-s.heard:
-			s.hear(h)
-		case <-s.news:
-			_ = s.look() // Whoever has answered before is still there.
+		case h := <-s.incoming:
+			s.receive(h)
+		case <-s.updates:
+			_ = s.look() // After an error, the search goes on with the actors that it knows.
 		case <-timer.C:
 			timer.Reset(lookAgain)
 			if hurried {
-				_ = s.look() // Likewise.
+				_ = s.look() // As above, an error leaves the known actors.
 				continue
 			}
 			hurried = true
@@ -181,91 +182,92 @@ func (s *search) next() (*Portal, error) {
 	}
 }
 
-// obey carries out the orders. If one of them ends the search, obey returns its result.
-func (s *search) obey() (*Portal, error) {
+// runOrders carries out the seeker's orders. If one of them ends the search, runOrders returns its result.
+func (s *search) runOrders() (*Portal, error) {
 	orders := s.orders
 	s.orders = nil
 	for _, o := range orders {
 		switch o.Act {
 		case spread.Stand:
-			s.stand(o.Actor)
+			s.enqueue(o.Actor)
 		case spread.Leave:
 			s.leave(o.Actor)
-		case spread.Use: // The last one.
+		case spread.Use: // Use and Fail are always the last order.
 			return s.use(o.Actor), nil
-		case spread.Fail: // Likewise.
+		case spread.Fail:
 			return s.fail()
 		}
 	}
 	return nil, nil
 }
 
-// stand stands in line at an actor, unless it is known to have no line.
-func (s *search) stand(actor identity.UUID) {
-	l := &line{actor: actor}
+// enqueue joins the queue of an actor, unless the actor is known to have none.
+func (s *search) enqueue(actor identity.UUID) {
+	l := &queueEntry{actor: actor}
 	l.left, l.leave = context.WithCancel(context.Background())
 	p, ask := s.node.Portal(s.entries[actor].Actor), spread.Ask{Lines: s.seeker.Lines(), Waited: time.Since(s.since), Single: s.single}
 	switch {
-	case s.node.given.isPlain(actor):
-		s.answers = append(s.answers, heard{actor: actor, what: spread.Plain})
-	case s.node.given.begin(func() { s.wait(l, p, ask) }):
-		s.lines[actor] = l
+	case s.node.spreading.isPlain(actor):
+		s.answers = append(s.answers, poolAnswer{actor: actor, what: spread.Plain})
+	case s.node.spreading.begin(func() { s.wait(l, p, ask) }):
+		s.queues[actor] = l
 		return
 	default: // The node is closed.
-		s.answers = append(s.answers, heard{actor: actor, what: spread.Gone})
+		s.answers = append(s.answers, poolAnswer{actor: actor, what: spread.Gone})
 	}
 	l.leave()
 }
 
-// wait stands in line until the search leaves it, or the job has come. Leaving is no cancel, and the
-// node does not wait for it: p may be frozen.
-func (s *search) wait(l *line, p *Portal, a spread.Ask) {
+// wait stays in a pool's queue until the search leaves it, or the job has reached the pool. Leaving is not a
+// cancel, and the node does not wait for it, because p may be frozen.
+func (s *search) wait(l *queueEntry, p *Portal, a spread.Ask) {
 	var place spread.Place
-	tell := func(what spread.Answer, err error) {
+	report := func(what spread.Answer, err error) {
 		select {
-		case s.heard <- heard{l.actor, l, what, place, err}:
+		case s.incoming <- poolAnswer{l.actor, l, what, place, err}:
 		case <-l.left.Done():
 		}
 	}
-	_, err := inLine.Open(context.WithoutCancel(s.ctx), p, a, func(_ context.Context, c *Parent[None, spread.Place, None], first spread.Place) error {
+	_, err := queueTask.Open(context.WithoutCancel(s.ctx), p, a, func(_ context.Context, c *Parent[None, spread.Place, None], first spread.Place) error {
 		l.side, place = c, first
 		if !place.Called {
-			tell(spread.Waits, nil)
+			report(spread.Waits, nil)
 			for _, err := range c.All(l.left) {
 				place.Called = err == nil
 				break
 			}
 		}
 		if place.Called {
-			tell(spread.Called, nil)
+			report(spread.Called, nil)
 		}
-		for range c.All(l.left) { // The pool ends it when the job has come.
+		for range c.All(l.left) { // The pool ends the stream when the job has arrived.
 		}
 		return nil
 	})
 	switch {
-	case place.Called: // Whether the pool is gone is told by the job, and nobody hears more while that runs.
+	// The job itself shows whether the pool is gone, and the search reads no answers while the job runs.
+	case place.Called:
 	case p.Refused(err, ErrNoEndpoint):
-		s.node.given.setPlain(l.actor)
-		tell(spread.Plain, nil)
+		s.node.spreading.setPlain(l.actor)
+		report(spread.Plain, nil)
 	case p.Refused(err, ErrBusy):
-		tell(spread.Full, err)
+		report(spread.Full, err)
 	default:
-		tell(spread.Gone, err)
+		report(spread.Gone, err)
 	}
 }
 
-// leave leaves the line at an actor, if the search stands there.
+// leave leaves the queue of an actor, if the search is in it.
 func (s *search) leave(actor identity.UUID) {
-	if l := s.lines[actor]; l != nil {
+	if l := s.queues[actor]; l != nil {
 		l.leave()
-		delete(s.lines, actor)
+		delete(s.queues, actor)
 	}
 }
 
-// hear tells the seeker what an actor has answered.
-func (s *search) hear(h heard) {
-	if s.lines[h.actor] != h.line { // The search has left that line.
+// receive passes an actor's answer to the seeker.
+func (s *search) receive(h poolAnswer) {
+	if s.queues[h.actor] != h.entry { // The search has left that queue.
 		return
 	}
 	if h.what == spread.Waits && h.place.Lacks(s.wants()) { // It would refuse the job, after the wait.
@@ -274,7 +276,7 @@ func (s *search) hear(h heard) {
 	}
 	switch _, isCanceled := errors.AsType[*Canceled](h.err); h.what {
 	case spread.Waits:
-		s.node.given.wait(s, h.actor, h.place)
+		s.node.spreading.wait(s, h.actor, h.place)
 		s.follow()
 	case spread.Called:
 	default:
@@ -296,10 +298,10 @@ func (s *search) wants() []string {
 
 // follow watches the name, so that the job also waits for actors that come later.
 func (s *search) follow() {
-	if s.news != nil {
+	if s.updates != nil {
 		return
 	}
-	s.news = make(chan struct{}, 1)
+	s.updates = make(chan struct{}, 1)
 	var ctx context.Context
 	ctx, s.stop = context.WithCancel(s.ctx)
 	changes, err := s.node.engine.Registry.Watch(ctx, s.name)
@@ -309,36 +311,35 @@ func (s *search) follow() {
 	s.watch.Go(func() {
 		for range changes {
 			select {
-			case s.news <- struct{}{}:
-			default: // The last token is still there.
+			case s.updates <- struct{}{}:
+			default: // A signal is already pending.
 			}
 		}
 	})
 }
 
-// use returns the actor, after the search has left all other lines. It returns nil if the actor has
-// ended.
+// use leaves all other queues and returns a portal to the actor. It returns nil if the actor has ended.
 func (s *search) use(actor identity.UUID) *Portal {
-	for other := range s.lines {
+	for other := range s.queues {
 		if other != actor {
 			s.leave(other)
 		}
 	}
 	e := s.entries[actor]
-	if l := s.lines[actor]; l == nil {
+	if l := s.queues[actor]; l == nil {
 		if lives, _ := s.node.engine.Registry.Verify(s.ctx, e); !lives {
-			s.answers = append(s.answers, heard{actor: actor, what: spread.Gone})
+			s.answers = append(s.answers, poolAnswer{actor: actor, what: spread.Gone})
 			return nil
 		}
 	} else if !s.single {
 		_ = l.side.Send(s.ctx, None{}) // It fails only if the pool is gone. Then the job fails, too.
 	}
 	if s.places != nil {
-		s.node.given.goOn(s)
+		s.node.spreading.stopWaiting(s)
 	}
 	if s.loaded != actor {
 		s.unload()
-		s.loaded, s.unload = actor, s.node.given.add(actor)
+		s.loaded, s.unload = actor, s.node.spreading.add(actor)
 	}
 	return s.node.Portal(e.Actor)
 }
@@ -357,8 +358,8 @@ func (s *search) refused(p *Portal, err error) {
 	s.orders = s.seeker.Hear(p.id.UUID, what)
 }
 
-// fail returns the error of a search that no actor is left for. If they were only draining, others
-// may take their place.
+// fail handles a search that has no actor left. If the actors were only draining, others may replace them, so it
+// restarts the search and returns nil, nil, up to drainTries times.
 func (s *search) fail() (*Portal, error) {
 	switch {
 	case s.failure == nil && s.unfit != nil:
@@ -376,12 +377,12 @@ func (s *search) fail() (*Portal, error) {
 	return nil, nil
 }
 
-// end leaves all lines.
+// end leaves all queues, and releases the search's load and watch.
 func (s *search) end() {
 	if s.places != nil {
-		s.node.given.goOn(s)
+		s.node.spreading.stopWaiting(s)
 	}
-	for actor := range s.lines {
+	for actor := range s.queues {
 		s.leave(actor)
 	}
 	if s.unload != nil {

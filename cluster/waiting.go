@@ -19,7 +19,7 @@ type Waiting struct {
 // Waiting returns how the jobs of this node wait for a free worker, sorted by name. It counts calls
 // of [Node.Spread] that wait. Jobs of other nodes are counted there.
 func (n *Node) Waiting() []Waiting {
-	g := &n.given
+	g := &n.spreading
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	first := make(map[string]*search)
@@ -37,7 +37,7 @@ func (n *Node) Waiting() []Waiting {
 	return all
 }
 
-// waiting returns the place of s, as that of the oldest of so many jobs.
+// waiting summarizes the queue positions of s, which is the oldest of the given number of jobs.
 func (s *search) waiting(jobs int) Waiting {
 	w := Waiting{Name: s.name, Jobs: jobs, Ahead: -1}
 	for _, p := range s.places {
@@ -59,10 +59,10 @@ func OnWaiting(ctx context.Context, f func(Waiting)) context.Context {
 	return context.WithValue(ctx, waitingKey{}, f)
 }
 
-// tell calls the function of [OnWaiting], unless it has before.
-func (s *search) tell() {
-	if f, ok := s.ctx.Value(waitingKey{}).(func(Waiting)); ok && !s.told {
-		s.told = true
+// notifyWaiting calls the function of [OnWaiting], at most once for each search.
+func (s *search) notifyWaiting() {
+	if f, ok := s.ctx.Value(waitingKey{}).(func(Waiting)); ok && !s.notified {
+		s.notified = true
 		f(s.waiting(1))
 	}
 }

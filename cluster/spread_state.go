@@ -9,25 +9,24 @@ import (
 	"github.com/tandem-actors/tandem/internal/node/spread"
 )
 
-// maxPlain is how many actors are remembered that have no line. When there are more, all are
-// forgotten.
+// maxPlain limits how many actors are remembered as having no queue. At the limit, all are forgotten.
 const maxPlain = 4096
 
-// given is what a node knows of the jobs that [Node.Spread] gives to actors.
-type given struct {
-	lines sync.WaitGroup // The goroutines that stand in line.
+// spreadState is the state that all calls of [Node.Spread] on a node share.
+type spreadState struct {
+	waiters sync.WaitGroup // The goroutines that wait in the queues of pools.
 
 	mu     sync.Mutex // Guards what follows.
 	load   spread.Load
-	plain  map[identity.UUID]bool // Actors that have no line.
-	jobs   map[identity.UUID]int  // How many jobs each caller has that look for an actor, or have one.
+	plain  map[identity.UUID]bool // Actors that have no queue.
+	jobs   map[identity.UUID]int  // The number of running Spread calls, by caller.
 	closed bool
 
-	waiting map[*search]struct{} // Those that have found no free worker yet. Their places are guarded, too.
+	waiting map[*search]struct{} // Searches without a free worker so far. mu also guards their places.
 }
 
-// wait records the place of a job that waits, at an actor.
-func (g *given) wait(s *search, actor identity.UUID, p spread.Place) {
+// wait records that s waits at position p in the queue of actor.
+func (g *spreadState) wait(s *search, actor identity.UUID, p spread.Place) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.waiting == nil {
@@ -39,8 +38,8 @@ func (g *given) wait(s *search, actor identity.UUID, p spread.Place) {
 	g.waiting[s], s.places[actor] = struct{}{}, p
 }
 
-// goOn says that s waits no more.
-func (g *given) goOn(s *search) {
+// stopWaiting records that s no longer waits.
+func (g *spreadState) stopWaiting(s *search) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	delete(g.waiting, s)
@@ -48,7 +47,7 @@ func (g *given) goOn(s *search) {
 }
 
 // pick returns the index of the entry that gets the next job, and counts the job until done is called.
-func (g *given) pick(all []discovery.Entry, isSilent func(identity.ActorID) bool) (i int, done func()) {
+func (g *spreadState) pick(all []discovery.Entry, isSilent func(identity.ActorID) bool) (i int, done func()) {
 	ids := make([]identity.ActorID, len(all))
 	for i, e := range all {
 		ids[i] = e.Actor
@@ -60,14 +59,14 @@ func (g *given) pick(all []discovery.Entry, isSilent func(identity.ActorID) bool
 }
 
 // add counts a job of the actor until done is called.
-func (g *given) add(actor identity.UUID) (done func()) {
+func (g *spreadState) add(actor identity.UUID) (done func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.count(actor)
 }
 
-// count is add with mu held.
-func (g *given) count(actor identity.UUID) (done func()) {
+// count is like add, but g.mu must be held.
+func (g *spreadState) count(actor identity.UUID) (done func()) {
 	begun := time.Now()
 	g.load.Begin(begun, actor)
 	return func() {
@@ -79,7 +78,7 @@ func (g *given) count(actor identity.UUID) (done func()) {
 }
 
 // enter counts a job of caller until done is called, and reports whether it is the only one.
-func (g *given) enter(caller identity.UUID) (isSingle bool, done func()) {
+func (g *spreadState) enter(caller identity.UUID) (isSingle bool, done func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.jobs == nil {
@@ -95,15 +94,15 @@ func (g *given) enter(caller identity.UUID) (isSingle bool, done func()) {
 	}
 }
 
-// isPlain reports whether the actor is known to have no line.
-func (g *given) isPlain(actor identity.UUID) bool {
+// isPlain reports whether the actor is known to have no queue.
+func (g *spreadState) isPlain(actor identity.UUID) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.plain[actor]
 }
 
-// setPlain remembers that the actor has no line.
-func (g *given) setPlain(actor identity.UUID) {
+// setPlain records that the actor has no queue.
+func (g *spreadState) setPlain(actor identity.UUID) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.plain == nil || len(g.plain) >= maxPlain {
@@ -112,20 +111,20 @@ func (g *given) setPlain(actor identity.UUID) {
 	g.plain[actor] = true
 }
 
-// begin runs f on a goroutine of its own, and returns false if the node is closed.
-func (g *given) begin(f func()) bool {
+// begin runs f on a new goroutine. If the node is closed, it does not run f and returns false.
+func (g *spreadState) begin(f func()) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.closed {
-		g.lines.Go(f)
+		g.waiters.Go(f)
 	}
 	return !g.closed
 }
 
 // close waits for the goroutines, whose contexts have ended with the node.
-func (g *given) close() {
+func (g *spreadState) close() {
 	g.mu.Lock()
 	g.closed = true
 	g.mu.Unlock()
-	g.lines.Wait()
+	g.waiters.Wait()
 }
