@@ -1,25 +1,28 @@
-// Package actorcontext (folder context) is one side of a linked pair of tasks, as a pure state
-// machine: no goroutine, no clock, no lock, no I/O. Its driver (cluster/internal/driver) tells it
-// what the peer has sent and what the local task does, and carries out what it decides. The
-// package is not named context, since that always means the one of the standard library.
+// Package actorcontext (folder context) implements the protocol between two linked tasks. Most programs need
+// only package cluster. This package is for readers who want to understand or change the protocol. It is not
+// named context, because that name always means the package of the standard library.
 //
-// A parent opens a context on an endpoint of another actor; a child runs the endpoint. Both sides
-// use the same [Machine] and differ only in the kinds of message that they may send. The tables in
-// state.go are the protocol. What they do not name is an error that says which side broke it.
+// Each side is a pure state machine, without goroutines, clocks, locks or I/O. Its driver
+// (cluster/internal/driver) reports what the peer sent and what the local task does, and performs the actions
+// that the machine returns.
+//
+// A parent opens a context on an endpoint of another actor; a child runs the endpoint. Both sides use the
+// same [Machine] and differ only in the kinds of message that they may send. The tables in state.go define
+// the protocol. A transition that they do not list is an error, which names the side at fault.
 //
 // # Rules
 //
 //	R1  A context is opened once. Open waits for Started; Call does not, and
 //	    carries only its result.
 //	R2  Started, Yield, Stop and Return are ordered: numbered from 1 in each
-//	    direction. A number seen before is dropped; a gap condemns the context.
+//	    direction. A number seen before is dropped; a gap fails the context.
 //	R3  After Stop, a direction carries no more Yields.
 //	R4  Exactly one Return or Error ends a context, and the child sends it.
 //	R5  Error does not wait for the data before it. It says how many ordered
 //	    messages precede it, and those may still be read.
 //	R6  Cancel asks the child to end. It is always acknowledged, also when the
-//	    context has ended or was never heard of.
-//	R7  The first cause wins, on each side; what comes later is an echo.
+//	    context has ended or is unknown.
+//	R7  The first cause wins, on each side; later causes are ignored.
 //	R8  A canceled child ends with an Error, whatever its endpoint returns: its
 //	    own failure if it has one, otherwise the cancel.
 //	R9  Absorption. The end of a context is no error for the parent if the parent

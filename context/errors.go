@@ -18,8 +18,8 @@ func (e *PeerError) Error() string {
 	return fmt.Sprintf("peer broke the protocol: %v while %v: %s", e.Kind, e.State, e.Why)
 }
 
-// A UseError says that the local task did something out of order. Nothing was
-// sent.
+// A UseError says that the local task tried to send a message that is not allowed in the current state.
+// Nothing was sent.
 type UseError struct {
 	Side  Side
 	State State

@@ -4,10 +4,10 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 )
 
-// A Buffer says how many received messages a side holds for a slow reader, and what happens to one
-// more. It is the receiver's choice: the sender only learns how much credit it has, if any.
+// A Buffer says how many received messages a side holds for a slow reader, and what happens when one more
+// arrives. The receiver chooses it. The sender learns only how much credit it has, if any.
 type Buffer struct {
-	// Size is how many messages, at most 1,048,576. If zero, it is 64.
+	// Size is the capacity in messages, at most 1,048,576. If zero, it is 64.
 	Size int
 	// Overrun is what happens when Size messages wait and one more comes. If
 	// zero, it is OverrunFails.
@@ -17,9 +17,9 @@ type Buffer struct {
 // An OverrunPolicy says what happens when a reader is too slow.
 type OverrunPolicy uint8
 
-// The policies (scenarios K-01, F-05, F-07, F-19).
+// The overrun policies.
 const (
-	// OverrunFails ends the context with an Overrun. Nothing is lost silently, and nobody waits.
+	// OverrunFails ends the context with an Overrun. No message is lost silently, and the sender never waits.
 	OverrunFails OverrunPolicy = iota
 	// OverrunDrops drops the oldest message that waits. The reader gets a Lagged
 	// in its place and may read on.
@@ -55,29 +55,31 @@ func (b Buffer) WithDefaults() Buffer {
 // MaxBuffer is the largest Size of a Buffer.
 const MaxBuffer = 1 << 20
 
-// IsValid reports whether b makes sense.
+// IsValid reports whether Size is in range and Overrun is a known policy.
 func (b Buffer) IsValid() bool {
 	return b.Size >= 0 && b.Size <= MaxBuffer && b.Overrun < numPolicies
 }
 
-// A flow counts the Yields of one side, each way. The zero flow has no bounds.
+// A flow is the flow control of one side. It counts Yields in both directions. The zero flow has no credit
+// limits.
 type flow struct {
 	buffer Buffer
 
-	sent  uint64 // Yields that left.
-	limit uint64 // How many may leave in all; 0 is no limit.
+	sent  uint64 // Yields sent.
+	limit uint64 // Total Yields that the peer allows this side to send; 0 is no limit.
 
-	got     uint64 // Yields that came.
-	size    uint64 // The bytes of the last ones,
-	sized   uint64 // and how many these are.
-	taken   uint64 // Of those, what the reader has.
-	dropped uint64 // Of those, what it will not get.
-	granted uint64 // How many may come in all; 0 is no limit.
-	reading bool   // Somebody has begun to read.
-	awaits  bool   // The local task waits for the end, see Awaits.
+	got     uint64 // Yields received.
+	size    uint64 // Total bytes of recent Yields. size/sized is their average size.
+	sized   uint64 // The number of Yields that size covers.
+	taken   uint64 // Received Yields that the reader has taken.
+	dropped uint64 // Received Yields that the reader will never get.
+	granted uint64 // Total Yields that this side allows the peer to send; 0 is no limit.
+	reading bool   // The local task has begun to read the stream.
+	awaits  bool   // The local task waits for the context to end; see Machine.Awaits.
 }
 
-// credit is what to announce to the peer in the beginning.
+// credit returns the initial credit to announce to the peer, and records it as granted. It is 0, for no
+// limit, unless the policy makes the sender wait.
 func (f *flow) credit() uint64 {
 	if f.buffer.Overrun >= OverrunBlocks && f.granted == 0 {
 		f.granted = uint64(f.buffer.Size)
@@ -85,14 +87,14 @@ func (f *flow) credit() uint64 {
 	return f.granted
 }
 
-// allow notes how much the peer allows this side to send. Grants may overtake each other, so a
-// smaller limit changes nothing.
+// allow records how many Yields the peer allows this side to send in total. Grants may arrive out of order,
+// so a smaller limit is ignored.
 func (f *flow) allow(limit uint64) { f.limit = max(f.limit, limit) }
 
 // isSpent reports whether a Yield must wait for a grant.
 func (f *flow) isSpent() bool { return f.limit != 0 && f.sent >= f.limit }
 
-// isExceeded reports whether one more Yield was not allowed to come.
+// isExceeded reports whether the peer has used all its credit, so that another Yield would violate R12.
 func (f *flow) isExceeded() bool { return f.granted != 0 && f.got >= f.granted }
 
 // isFull reports whether no more messages may wait for the reader. A buffer whose sender needs
@@ -101,8 +103,8 @@ func (f *flow) isFull() bool {
 	return f.buffer.Overrun < OverrunBlocks && f.got-f.taken-f.dropped >= uint64(f.buffer.Size)
 }
 
-// take notes how many messages the reader has taken in all, and reports whether
-// the peer should be told of the new room: when half of the buffer is free.
+// take records how many messages the reader has taken in total. It reports whether to send a Grant, which is
+// due once at most half of the capacity is granted and not yet taken.
 func (f *flow) take(total uint64) bool {
 	f.taken = max(f.taken, total)
 	room := f.room()
@@ -110,17 +112,18 @@ func (f *flow) take(total uint64) bool {
 		return false
 	}
 	f.granted = max(f.granted, f.taken+room)
-	f.size, f.sized = f.size/2, f.sized/2 // Later ones count more.
+	f.size, f.sized = f.size/2, f.sized/2 // Halving both gives newer messages more weight in the average.
 	return true
 }
 
-// What OverrunAdapts makes of a Size.
+// With OverrunAdapts, a buffer grows to at most maxGrowth times its Size, as long as the messages fit into
+// roomBytes.
 const (
 	maxGrowth = 16
 	roomBytes = 4 << 20
 )
 
-// room is how many messages may wait for the reader now.
+// room returns the current capacity of the buffer, in messages.
 func (f *flow) room() uint64 {
 	size := uint64(f.buffer.Size)
 	if f.buffer.Overrun != OverrunAdapts || f.size == 0 || f.sized == 0 {
@@ -132,8 +135,8 @@ func (f *flow) room() uint64 {
 // Buffer returns the buffer that this side was given. It never changes.
 func (m *Machine) Buffer() Buffer { return m.flow.buffer }
 
-// GrantEvery returns after how many more messages that the reader took
-// [Machine.Took] may have something to say; 0 is never.
+// GrantEvery returns how many messages the reader may take between two calls of [Machine.Took], so that
+// Grants are sent in time. It returns 0 if this side never sends Grants.
 func (m *Machine) GrantEvery() uint64 {
 	if m.flow.buffer.Overrun < OverrunBlocks {
 		return 0
@@ -141,16 +144,16 @@ func (m *Machine) GrantEvery() uint64 {
 	return uint64(max(1, m.flow.buffer.Size/2))
 }
 
-// IsFull reports whether one more Yield is too much, unless the reader has taken more
-// than [Machine.Took] was told.
+// IsFull reports whether one more Yield would overrun the buffer. The answer is based on the last call of
+// [Machine.Took], and the reader may have taken more since.
 func (m *Machine) IsFull() bool { return m.flow.isFull() }
 
-// unbounded is a Grant for as many messages as the peer likes.
+// unbounded is a Grant so large that it removes the limit.
 const unbounded = 1 << 62
 
-// Awaits says that the local task waits for the end of the other one and may not read the stream.
-// With [OverrunAdapts] the two could then wait for each other, so once all credit is used, a full
-// buffer fails.
+// Awaits records that the local task waits for the context to end, and so might not read the stream. With
+// [OverrunAdapts], the two tasks could then deadlock. Once the peer has used all its credit, the machine
+// therefore lifts the limit and switches to [OverrunFails].
 func (m *Machine) Awaits() Do {
 	f := &m.flow
 	if f.buffer.Overrun != OverrunAdapts || f.granted == 0 || m.closed || sends[m.state][Grant] == illegal {
@@ -164,16 +167,15 @@ func (m *Machine) Awaits() Do {
 	return SendGrant
 }
 
-// Reading says that somebody has begun to read the stream.
+// Reading records that the local task has begun to read the stream. An Overrun error reports that.
 func (m *Machine) Reading() { m.flow.reading = true }
 
-// Moved returns how many Yields have left and come, and of the latter how many the
-// reader will not get.
+// Moved returns how many Yields were sent and received, and how many of the received ones were dropped.
 func (m *Machine) Moved() (sent, got, dropped uint64) {
 	return m.flow.sent, m.flow.got, m.flow.dropped
 }
 
-// overrun describes the first message too many (K-02).
+// overrun returns the error for a message that does not fit into the buffer (scenario K-02).
 func (m *Machine) overrun() error {
 	f := &m.flow
 	return &fault.Overrun{

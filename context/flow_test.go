@@ -8,8 +8,8 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 )
 
-// F-01, F-14: a value too many ends the receiver's task, once, however many
-// follow, and nobody gets what comes behind the gap.
+// F-01, F-14: an overrun ends the receiver's task once, however many values follow, and the reader gets none
+// of the values after the gap.
 func TestFlow_F01_F14_failsOnceAndLeavesNoGap(t *testing.T) {
 	p, c := buffered(t, Buffer{}, "p open", "c started")
 	var delivered, interrupts int
@@ -158,8 +158,8 @@ func TestFlow_R12_F19_grantsOnlyGrow(t *testing.T) {
 	}
 }
 
-// E-15: a parent that has asked its child to end may go on granting, so that a
-// child that waits for credit is not stuck; once there is nothing to come, nobody grants.
+// E-15: a parent that has asked its child to end may keep granting, so that a child that waits for credit is
+// not stuck. Once no more values can come, the parent stops granting.
 func TestFlow_R12_F10_grantsWhileEnding(t *testing.T) {
 	p, c := buffered(t, Buffer{Size: 1, Overrun: OverrunBlocks}, "p open", "c started", "c yield", "p cancel")
 	if do := p.Took(1); do != SendGrant {
@@ -181,8 +181,7 @@ func TestFlow_R12_F10_grantsWhileEnding(t *testing.T) {
 	}
 }
 
-// F-10: after a cancel values are for nobody, whatever the policy; they are
-// counted, and no overrun is raised.
+// F-10: after a cancel, values are dropped under every policy. They are counted, and no overrun is raised.
 func TestFlow_F10_F18_valuesBehindACancelAreCounted(t *testing.T) {
 	for _, policy := range []OverrunPolicy{OverrunFails, OverrunDrops, OverrunBlocks} {
 		p, c := buffered(t, Buffer{Size: 3, Overrun: policy}, "p open", "c started", "c yield")

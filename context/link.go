@@ -2,31 +2,37 @@ package actorcontext
 
 import "time"
 
-// A Link decides whether a peer node counts as lost, from what its driver tells it. It is as pure as
-// a [Machine].
+// A Link decides whether a peer node is lost, from the events that its driver reports. Like a [Machine], it
+// has no clock and does no I/O.
 //
-// Only an echo, or an acknowledgment, is a sign of life: if this node hears the peer, but the peer does not hear this
-// node, the link is lost for both (scenario H-20).
+// Only an echo (the peer's answer to a ping) or an acknowledgment counts as a sign of life, because only
+// these prove that both directions work. If this node hears the peer but the peer does not hear this node,
+// the link is lost for both.
 type Link struct {
-	heard   time.Time // The last echo, or the beginning.
-	refused time.Time // The first refusal since then, or zero.
-	down    time.Time // Since when this node cannot hear anybody, or zero.
-	blind   time.Time // Since when it could not, if there was no echo after that: then refusals prove nothing.
+	// heard is the time of the last echo, or else of the link's creation or this node's last reconnect.
+	heard time.Time
+	// refused is when a message to the peer first found no subscriber after heard, or zero.
+	refused time.Time
+	// down is when this node lost its broker connection, or zero while it is connected.
+	down time.Time
+	// blind is the start of a past outage of this node that no echo has followed yet, or zero. While it is
+	// set, refusals are ignored, because the peer may still be reconnecting.
+	blind time.Time
 }
 
-// Limits are the bounds of a [Link].
+// Limits are the timeouts of a [Link].
 type Limits struct {
 	// Silence is how long a peer may stay without an echo.
 	Silence time.Duration
 	// Refusal is how long a peer may have no subscription. It is longer than
 	// a reconnect takes and shorter than Silence.
 	Refusal time.Duration
-	// Grace is how long the connection of a node may be away, this one's or the peer's.
+	// Grace is how long this node or the peer may be disconnected from the broker.
 	Grace time.Duration
 }
 
-// maxRefusalDelay is how soon after the last echo a refusal must begin to count. Later, it may only mean
-// that the broker has given up a peer that stalls. Then Silence decides.
+// maxRefusalDelay is how soon after the last echo a refusal must begin in order to count. A later refusal may
+// only mean that the broker has disconnected a stalled peer, so Limits.Silence applies instead.
 const maxRefusalDelay = 3 * time.Second
 
 // NewLink returns a link that begins now.
@@ -36,8 +42,8 @@ func NewLink(now time.Time) Link { return Link{heard: now} }
 // node has been without a broker.
 func (l *Link) Heard(now time.Time) { *l = Link{heard: now, down: l.down} }
 
-// Acknowledged records that the peer has confirmed at that time that it hears this node. That is as good
-// as an echo, which may wait behind data.
+// Acknowledged records that the peer confirmed at the given time that it hears this node. That counts as an
+// echo, because a real echo may be delayed behind data.
 func (l *Link) Acknowledged(at time.Time) {
 	if l.down.IsZero() && at.After(l.heard) && at.After(l.refused) {
 		l.Heard(at)
@@ -47,7 +53,7 @@ func (l *Link) Acknowledged(at time.Time) {
 // HeardSince reports whether an echo came after t.
 func (l *Link) HeardSince(t time.Time) bool { return l.heard.After(t) }
 
-// Refused records that nobody listened for a message to the peer.
+// Refused records that a message to the peer found no subscriber.
 func (l *Link) Refused(now time.Time) {
 	if l.refused.IsZero() && l.blind.IsZero() {
 		l.refused = now
@@ -57,15 +63,15 @@ func (l *Link) Refused(now time.Time) {
 // IsRefused reports whether the peer has been refusing since its last echo.
 func (l *Link) IsRefused() bool { return !l.refused.IsZero() }
 
-// Connected says whether this node has a connection. While it has none, silence proves nothing.
-// The peer may have lost the same broker. So it has Grace since then to come back, too, and at least
-// the whole of Silence (scenario H-18).
+// Connected records whether this node is connected to the broker. While it is not, the peer's silence proves
+// nothing. The peer may have lost the same broker, so after a reconnect it gets Grace from the start of the
+// outage to return, and at least the whole of Silence.
 func (l *Link) Connected(now time.Time, connected bool) {
 	switch {
 	case !connected && l.down.IsZero():
 		l.down = now
 	case connected && !l.down.IsZero():
-		since := l.blind // Of an earlier absence, if there was no echo after it.
+		since := l.blind // Keep the start of an earlier outage if no echo followed it.
 		if since.IsZero() {
 			since = l.down
 		}
@@ -73,16 +79,16 @@ func (l *Link) Connected(now time.Time, connected bool) {
 	}
 }
 
-// Restored says that this node's connection was away and has come back since the last call of
-// [Link.Connected], which follows. If there was an echo after the loss, Grace begins again.
+// Restored records that this node lost and regained its connection since the last call of [Link.Connected].
+// The caller must call Connected next. If an echo arrived after the earlier loss, Grace starts again.
 func (l *Link) Restored(now time.Time) {
 	if l.down.IsZero() || l.heard.After(l.down) {
 		l.down = now
 	}
 }
 
-// WasAway says that this node lost its connection at that time, maybe before the link began, and has not
-// heard the peer since. The peer then has Grace to come back, as with [Link.Connected].
+// WasAway records that this node lost its connection at the given time, possibly before the link was created,
+// and has not heard from the peer since. The peer then has Grace to return, as with [Link.Connected].
 func (l *Link) WasAway(since time.Time) {
 	if l.blind.IsZero() {
 		l.blind, l.refused = since, time.Time{}

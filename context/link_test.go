@@ -13,7 +13,7 @@ var (
 
 func after(d time.Duration) time.Time { return born.Add(d) }
 
-// H-02, H-20: only an echo is a sign of life, and silence is judged from the
+// H-02, H-20: only an echo is a sign of life, and silence is measured from the
 // last one, to the moment.
 func TestLink_H02_H20_silenceIsLoss(t *testing.T) {
 	l := NewLink(born)
@@ -60,8 +60,7 @@ func TestLink_H02_acknowledgmentsAreLife(t *testing.T) {
 	}
 }
 
-// H-23: where nobody listens loss comes sooner, counted from the first refusal
-// since the last echo.
+// H-23: a peer without a subscription is lost sooner, counted from the first refusal since the last echo.
 func TestLink_H23_refusalIsFaster(t *testing.T) {
 	l := NewLink(born)
 	l.Refused(after(time.Second))
@@ -162,7 +161,7 @@ func TestLink_H18_secondLossHasItsOwnGrace(t *testing.T) {
 	}
 }
 
-// Brokers drop a client that stalls, so then nobody listens there. That must not shorten a long timeout.
+// Brokers drop a client that stalls, which ends its subscription. That must not shorten a long timeout.
 func TestLink_aRefusalAfterAStallWaitsForTheTimeout(t *testing.T) {
 	begun, long := time.Unix(1e9, 0), Limits{Silence: 30 * time.Second, Refusal: time.Second, Grace: 30 * time.Second}
 	for refusedAfter, lostAfter := range map[time.Duration]time.Duration{time.Second: 2 * time.Second, 6 * time.Second: 30 * time.Second} {

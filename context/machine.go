@@ -9,11 +9,10 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// A Do is what the driver must do, as a set. It does them in the order in
-// which they are listed here.
+// A Do is a set of actions that the driver must perform, in the order of the constants below.
 type Do uint16
 
-// The things to do.
+// The actions.
 const (
 	Drop      Do = 1 << iota // Drop the oldest message that waits for the reader.
 	Deliver                  // Queue the message's payload for the reader.
@@ -21,9 +20,9 @@ const (
 	EndStream                // The peer's direction of the stream has ended.
 	Interrupt                // Cancel the local task's scope; Cause says why.
 	SendAck                  // Acknowledge a cancel.
-	SendGrant                // Tell the peer Granted.
-	Resume                   // More may be sent: wake who waits for that.
-	Acked                    // My cancel was acknowledged.
+	SendGrant                // Send a Grant with the new limit.
+	Resume                   // More Yields may be sent: wake the tasks that wait for credit.
+	Acked                    // The peer acknowledged this side's cancel.
 	Finish                   // The outcome is known; the payload of a Return is the result.
 	Late                     // The message was dropped: count it.
 )
@@ -44,7 +43,7 @@ func (d Do) String() string {
 	return strings.Join(names, " ")
 }
 
-// About says which context a machine is a side of, and which side.
+// About identifies a machine's context, and its side of that context.
 type About struct {
 	Side     Side
 	Me, Peer identity.ActorID
@@ -60,16 +59,16 @@ type Machine struct {
 	state State
 	flow  flow
 
-	sent, got       uint64 // Ordered messages so far, each way.
-	preceding       uint64 // Of the peer's Error: its Seq.
-	stopped, closed bool   // Stop was sent; was received.
+	sent, got       uint64 // How many ordered messages were sent and received.
+	preceding       uint64 // How many ordered messages the peer sent before its Error (R5).
+	stopped, closed bool   // stopped: this side sent Stop. closed: it received Stop.
 
 	readsLate bool // The parent reads Yields after its Cancel (R13). A child learns that from the Cancel.
 
-	asked    bool  // I asked the peer to end.
-	cause    error // What interrupted the local task, first of all.
+	asked    bool  // This side has sent Cancel.
+	cause    error // The first cause that interrupted the local task (R7).
 	returned bool  // The context ended with a Return.
-	failure  error // It ended with this instead.
+	failure  error // The error that ended the context, if there was no Return.
 }
 
 // New returns the machine of one side, which holds what it receives in buffer.
@@ -86,7 +85,7 @@ func (m *Machine) State() State { return m.state }
 // Cause returns what interrupted the local task, or nil.
 func (m *Machine) Cause() error { return m.cause }
 
-// ReadLate makes a parent go on reading after its own Cancel (R13). It comes before the Cancel.
+// ReadLate makes a parent keep reading after its own Cancel (R13). Call it before sending the Cancel.
 func (m *Machine) ReadLate() { m.readsLate = true }
 
 // maySendLate reports whether this is a canceled child whose parent still reads (R13).
@@ -97,18 +96,17 @@ func (m *Machine) maySendLate() bool {
 // ErrNoCredit says that a Yield must wait until the peer grants more. Only the driver sees it.
 var ErrNoCredit = errors.New("no credit")
 
-// ErrAsked is the error of sending after this side has asked the other to end. It is also the cause
-// with which the ctx of the local task ends if the other side had returned by then. Both are echoes
-// of an own cancel, and so no failure of the task (scenario C-07).
+// ErrAsked is the error for sending after this side has asked the other to end. It is also the cause with
+// which the local task's ctx ends if the other side had already returned. In both cases it results from the
+// task's own cancel, so it does not count as a failure of the task.
 var ErrAsked = fmt.Errorf("send after the cancel: %w", fault.ErrClosed)
 
-// MaySend reports whether the local task may send kind now, and under which
-// number. It changes nothing: the driver calls [Machine.Sent] when the message
-// is on its way.
+// MaySend checks whether the local task may send kind now, and returns the message's Seq. It changes nothing:
+// the driver calls [Machine.Sent] once the message is on its way.
 //
-// If the context has ended, the error is its failure or [fault.ErrClosed]; if
-// it is ending, the cause; if the task is out of order, a [*UseError]; if the
-// peer has not granted it yet, [ErrNoCredit].
+// If the context has ended, the error is its failure or [fault.ErrClosed]. If the context is ending, the
+// error is the cause or [ErrAsked]. If the message is not allowed in this state, the error is a [*UseError].
+// If a Yield has no credit, the error is [ErrNoCredit].
 func (m *Machine) MaySend(kind Kind) (seq uint64, err error) {
 	if (kind == Yield || kind == Stop) && m.stopped {
 		return 0, fmt.Errorf("send %v: %w", kind, fault.ErrClosed)
@@ -132,7 +130,7 @@ func (m *Machine) MaySend(kind Kind) (seq uint64, err error) {
 	return 0, &UseError{m.about.Side, m.state, kind}
 }
 
-// number returns the Seq of the next message of kind.
+// number returns the Seq of the next message of kind. See [Message] for what Seq means in each kind.
 func (m *Machine) number(kind Kind) uint64 {
 	switch {
 	case kind.ordered():
@@ -175,7 +173,8 @@ func (m *Machine) Sent(kind Kind) {
 // Stopped reports whether this side has sent Stop.
 func (m *Machine) Stopped() bool { return m.stopped }
 
-// Took says how many messages the reader has taken in all.
+// Took records how many messages the reader has taken in total. It returns SendGrant if the peer should get
+// more credit.
 func (m *Machine) Took(total uint64) Do {
 	if m.flow.take(total) && sends[m.state][Grant] != illegal && !m.closed {
 		return SendGrant
@@ -183,16 +182,15 @@ func (m *Machine) Took(total uint64) Do {
 	return 0
 }
 
-// Receive applies a message of the peer's and returns what to do. A message
-// that the protocol forbids gives a [*PeerError], and a gap in the numbers a
-// [*PeerError] too; then nothing has changed, and the driver gives the context
-// up with [Machine.Lose].
+// Receive applies a message from the peer and returns the actions to perform. If the protocol forbids the
+// message, or there is a gap in the numbers, it returns a [*PeerError] and changes nothing. The driver then
+// ends the context with [Machine.Lose].
 func (m *Machine) Receive(msg *Message) (Do, error) {
 	if msg.Kind >= numKinds || !says[m.about.Side.Peer()][msg.Kind] {
 		return 0, &PeerError{m.state, msg.Kind, "not the " + m.about.Side.Peer().String() + "'s to send"}
 	}
 	if msg.Kind.ordered() && msg.Seq <= m.got {
-		return Late, nil // R2: a repetition.
+		return Late, nil // R2: a duplicate.
 	}
 	next := receives[m.state][msg.Kind]
 	if next == late {
@@ -227,7 +225,7 @@ func (m *Machine) forbids(msg *Message, next State) string {
 	return ""
 }
 
-// apply does what a legal message asks for, from being the state before it.
+// apply handles a legal message. m.state is already the new state, and from is the previous one.
 func (m *Machine) apply(msg *Message, from State) (do Do) {
 	switch msg.Kind {
 	case Open:
@@ -235,7 +233,7 @@ func (m *Machine) apply(msg *Message, from State) (do Do) {
 	case Started:
 		m.flow.allow(msg.Credit)
 		if from == Opening || from == Draining && !m.asked {
-			do = Enter // Also after the failure: the child has started.
+			do = Enter // Even if an Error overtook this message, the child did start.
 		}
 	case Yield:
 		do = m.yielded(from, len(msg.Payload))
@@ -273,9 +271,9 @@ func (m *Machine) apply(msg *Message, from State) (do Do) {
 	return do
 }
 
-// yielded decides what happens to a value of the stream. After a dropped value, later ones are
-// dropped too, unless the reader is told of the gap. Values are dropped after a cancel, unless
-// R13 applies, and when the buffer has overrun.
+// yielded handles a received Yield of size bytes. The value is dropped after a cancel, unless R13 applies,
+// and when the buffer has overrun. After a dropped value, later ones are dropped too, unless the policy is
+// OverrunDrops, which reports the gap to the reader.
 func (m *Machine) yielded(from State, size int) Do {
 	full := m.flow.isFull()
 	m.flow.got++
@@ -289,14 +287,13 @@ func (m *Machine) yielded(from State, size int) Do {
 		return Drop | Deliver
 	case full || m.flow.dropped > 0 && m.flow.buffer.Overrun != OverrunDrops:
 		m.flow.dropped++
-		return m.Interrupt(m.overrun()) // F-14: of many, the first counts.
+		return m.Interrupt(m.overrun()) // Only the first overrun becomes the cause (scenario F-14).
 	}
 	return Deliver
 }
 
-// Interrupt says that the local task must end for a reason that did not come
-// from the peer: its actor was canceled, its buffer ran over. The first cause
-// wins (R7).
+// Interrupt records that the local task must end for a reason that did not come from the peer, such as a
+// cancel of its actor or a buffer overrun. The first cause wins (R7).
 func (m *Machine) Interrupt(cause error) Do {
 	next := happens[m.state][Interrupted]
 	if next == late || next == illegal {
@@ -306,6 +303,7 @@ func (m *Machine) Interrupt(cause error) Do {
 	return m.interrupt(cause)
 }
 
+// interrupt records cause and returns the Interrupt action, unless the task already has a cause (R7).
 func (m *Machine) interrupt(cause error) Do {
 	if m.cause != nil {
 		return 0
@@ -314,13 +312,14 @@ func (m *Machine) interrupt(cause error) Do {
 	return Interrupt
 }
 
-// Lose ends the context because the peer cannot be heard any more, or broke
-// the protocol (R11). It does nothing if the context has ended.
+// Lose ends the context because the peer is unreachable or broke the protocol (R11). It does nothing if the
+// context has ended.
 func (m *Machine) Lose(err error) Do {
 	next := happens[m.state][Lost]
 	if next == late || next == illegal {
 		return 0
 	}
+	// While draining, the outcome is already known. Only the wait for the remaining messages ends.
 	known := m.state == Draining
 	m.state = next
 	if known {

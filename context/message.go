@@ -21,24 +21,24 @@ const (
 	Stop                    // The end of one direction of the stream.
 	Return                  // The result: the end.
 	Error                   // A failure or a cancel: the end.
-	Cancel                  // Please end.
-	Ack                     // Cancel has arrived: the task is told.
-	Grant                   // You may send Yields up to this many in all.
+	Cancel                  // Asks the child to end.
+	Ack                     // The Cancel has arrived, and the task was notified.
+	Grant                   // The receiver may send up to Seq Yields in total.
 
 	Kill   // Cancel the whole actor that Target names.
 	Killed // Kill was served, or, with Seq 0, the actor is not there.
-	Ping   // Are you there?
-	Pong   // I heard your Ping.
+	Ping   // Asks a node for a sign of life.
+	Pong   // Answers a Ping.
 
 	// A value that does not fit into one frame travels ahead of its message, see
 	// cluster/internal/parts. Only nodes that speak version 3 of the wire know these kinds.
 
-	Announce // A value of Size bytes comes for this context.
-	Take     // Send parts of it, up to Size bytes in all.
-	Part     // The next bytes of it.
-	Got      // All of it is here: send its message.
-	Refuse   // It is lost or, if Size is not 0, larger than that, which is all that I take.
-	Withdraw // Its message will not come.
+	Announce // A value of Size bytes will follow for this context.
+	Take     // Asks for parts of the value, up to Size bytes in total.
+	Part     // The next bytes of the value.
+	Got      // The whole value has arrived, so its message may be sent.
+	Refuse   // The value was lost or, if Size is not 0, exceeds the receiver's limit of Size bytes.
+	Withdraw // The value's message will not be sent.
 	numKinds
 )
 
@@ -61,12 +61,12 @@ func (k Kind) Data() bool { return k.ordered() || k == Announce || k == Part }
 // IsPart reports whether k is about a value that travels ahead of its message.
 func (k Kind) IsPart() bool { return k >= Announce && k <= Withdraw }
 
-// A Message is what one side says to the other. Which fields count depends on
-// the kind; see wire.go.
+// A Message is what one side sends to the other. The comment of each field names the kinds that use it; see
+// also wire.go.
 type Message struct {
 	Kind    Kind
 	From    Side          // Which side sent it.
-	Context identity.UUID // The context, or of Kill and Killed, the request.
+	Context identity.UUID // The context's id. In Kill and Killed, the id of the request.
 	// Seq numbers ordered messages. In an Error it is how many of them precede
 	// it, in a Grant how many Yields are allowed in all; in a Killed it is 1 or 0.
 	// In a Cancel it is 1 if the parent still reads (R13), 2 if only an Ack is wanted, and otherwise 0.
@@ -74,18 +74,20 @@ type Message struct {
 	// From Announce to Withdraw it is the number that the sender has given to the value.
 	Seq uint64
 
-	Target   identity.UUID    // Open, Call, Kill: the actor. Likewise in an Announce, if the value is its argument.
-	Caller   identity.ActorID // Open, Call, Kill, Announce: who asks.
+	// Target is the actor that an Open, Call or Kill addresses. An Announce has it too, if the value is the
+	// argument of an Open or Call.
+	Target   identity.UUID
+	Caller   identity.ActorID // Open, Call, Kill, Announce: the actor that asks.
 	Endpoint string           // Open, Call.
 	Timeout  time.Duration    // Open, Call: the time that remains; 0 is no limit.
 	Trace    [25]byte         // Open, Call: the caller's span, see package telemetry.
 	Baggage  string           // Open, Call: the caller's W3C Baggage, 8192 bytes at most.
 	Credit   uint64           // Open, Started: the first Grant; 0 is no limit.
-	Late     []byte           // Error: the result that a canceled child returned all the same.
+	Late     []byte           // Error: the result that a child returned although it was canceled.
 	Size     uint64           // Announce, Take, Refuse: a number of bytes.
-	For      Kind             // Announce: the message that will have the value.
+	For      Kind             // Announce: the kind of the message that the value belongs to.
 
-	Ahead   bool   // The payload is not in the frame: it has arrived before.
-	Payload []byte // A value, or of Error, Cancel and Kill, a boxed error.
-	Err     error  // The error that Payload boxes, once the driver unpacked it.
+	Ahead   bool   // The payload is not in the frame, because it was sent ahead in parts.
+	Payload []byte // A value. In Error, Cancel and Kill, an encoded error.
+	Err     error  // The error in Payload, once the driver has decoded it.
 }

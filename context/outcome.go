@@ -14,22 +14,23 @@ func (m *Machine) Ended() (ended bool, failure error) {
 	return m.returned || m.failure != nil, m.failure
 }
 
-// StartsLate reports whether the outcome has overtaken the Started before it,
-// which is still to come and opens the context (R5: B-06).
+// StartsLate reports whether the child's Error has overtaken its Started (R5). The Started will still arrive
+// and open the context.
 func (m *Machine) StartsLate() bool {
 	return m.about.Side == Parent && m.state == Draining && m.got == 0 && !m.asked
 }
 
-// AtEnd says what a reader gets who has taken every message that came: if
-// ended, the end of the stream, which is err if the context has failed, also
-// after a Stop (scenario E-13). If not, more may come.
+// AtEnd returns what a reader gets after it has taken every received message. If ended is false, more
+// messages may come. Otherwise the stream has ended, and err is set if the context has failed, even after a
+// Stop.
 //
-// A failure waits for the messages before it (R5). If something else has interrupted the local task
-// before, the reader gets that at once, and keeps getting it (R7). The end after a Stop does not
-// wait until the outcome is known: programs that end one direction first would deadlock.
+// A failure is reported only after the messages that precede it (R5). If something else interrupted the local
+// task earlier, the reader gets that cause at once, and on every later read (R7). After a Stop, the stream
+// ends without waiting for the outcome, because otherwise programs that close one direction first would
+// deadlock.
 func (m *Machine) AtEnd() (ended bool, err error) {
 	switch {
-	case m.state == Draining && !m.closed && m.cause == m.failure: //nolint:errorlint // This very value.
+	case m.state == Draining && !m.closed && m.cause == m.failure: //nolint:errorlint // Compares identity.
 		return false, nil
 	case m.cause != nil:
 		return true, m.cause
@@ -40,8 +41,8 @@ func (m *Machine) AtEnd() (ended bool, err error) {
 // CancelCalled reports whether this side asked the other to end.
 func (m *Machine) CancelCalled() bool { return m.asked }
 
-// Canceller returns who asked for the cancel that ended this side, however many
-// relays away. It is zero if nobody did: a failure is not a cancel (K-10).
+// Canceller returns the actor that asked for the cancel that ended this side, however many relays away it is.
+// The result is zero if there was no cancel. A failure is not a cancel.
 func (m *Machine) Canceller() identity.ActorID {
 	if c, ok := errors.AsType[*fault.Canceled](m.cause); ok {
 		return c.Canceller
@@ -59,7 +60,7 @@ func (m *Machine) EndedBy() identity.ActorID {
 		return identity.ActorID{}
 	case ok && (m.about.Side == Child || c.Canceller.Equal(m.about.Me)):
 		return c.Canceller
-	case m.about.Side == Parent && m.cause != m.failure: //nolint:errorlint // It did not come from the child.
+	case m.about.Side == Parent && m.cause != m.failure: //nolint:errorlint // The cause is local.
 		return m.about.Me
 	}
 	return m.about.Peer
@@ -68,22 +69,23 @@ func (m *Machine) EndedBy() identity.ActorID {
 // Absorbed reports whether the context ended with the cancel that this side
 // asked for (R9).
 func (m *Machine) Absorbed() bool {
-	c, ok := m.failure.(*fault.Canceled) //nolint:errorlint // A wrapped one is somebody's failure.
+	c, ok := m.failure.(*fault.Canceled) //nolint:errorlint // A wrapped cancel counts as a failure.
 	return ok && m.asked && c.Canceller.Equal(m.about.Me) && len(c.Path) == 1 && c.Path[0].Equal(m.about.Peer)
 }
 
-// isSelfInflicted reports whether the child's buffer overran because of what this side had
-// sent before it asked the child to end (scenario F-18).
+// isSelfInflicted reports whether the child's buffer overran with messages that this side sent before it
+// asked the child to end (scenario F-18). Leave ignores that failure, because the parent wanted the end
+// anyway.
 func (m *Machine) isSelfInflicted() bool {
-	if _, ok := m.failure.(*fault.RemoteError); !ok || !m.asked { //nolint:errorlint // As above.
+	if _, ok := m.failure.(*fault.RemoteError); !ok || !m.asked { //nolint:errorlint // Wrapped errors must not match.
 		return false
 	}
 	o, ok := errors.AsType[*fault.Overrun](m.failure)
 	return ok && o.Sender.Equal(m.about.Me) && o.Receiver.Equal(m.about.Peer)
 }
 
-// End returns what a child must send whose endpoint has returned err: a Return if out is nil,
-// otherwise an Error that boxes out (R8).
+// End returns the message that a child must send after its endpoint returned err: a Return if out is nil, and
+// otherwise an Error that carries out (R8).
 func (m *Machine) End(err error) (kind Kind, out error) {
 	switch {
 	case m.cause != nil && (err == nil || fault.IsCancellation(err, m.cause)):
@@ -96,14 +98,15 @@ func (m *Machine) End(err error) (kind Kind, out error) {
 	return Return, nil
 }
 
-// Leave returns what a parent must raise whose block has ended with err, which may be nil. The
-// context must have ended or been abandoned, and in the latter case err must say so.
+// Leave returns the error that a parent reports after its block, the code that uses the open context, ended
+// with err, which may be nil. The context must have ended or been abandoned. In the latter case, err must say
+// so.
 func (m *Machine) Leave(err error) error {
 	if errors.Is(err, ErrAsked) && fault.IsCancellation(err, ErrAsked) {
 		err = nil
 	}
-	if err == nil && m.cause != nil && m.cause != m.failure { //nolint:errorlint // This very value.
-		err = m.cause // The block was interrupted and did not say so.
+	if err == nil && m.cause != nil && m.cause != m.failure { //nolint:errorlint // Compares identity.
+		err = m.cause // The block was interrupted but returned no error.
 	}
 	switch {
 	case err == nil && (m.Absorbed() || m.isSelfInflicted()):
@@ -114,10 +117,10 @@ func (m *Machine) Leave(err error) error {
 		return err
 	case m.Absorbed() && fault.IsCancellation(err, m.failure):
 		return nil
-	case errors.Is(err, m.failure): // The block passes on what it was told.
+	case errors.Is(err, m.failure): // The block already returns the child's failure.
 		return err
 	}
-	if _, echo := m.failure.(*fault.Canceled); echo { //nolint:errorlint // As above.
+	if _, echo := m.failure.(*fault.Canceled); echo { //nolint:errorlint // Wrapped errors must not match.
 		return err // R10: an acknowledgement is never joined.
 	}
 	return errors.Join(err, m.failure)
@@ -125,16 +128,17 @@ func (m *Machine) Leave(err error) error {
 
 // A Leaving says how the block of a parent has ended.
 type Leaving struct {
-	Err     error // What the block failed with, or what interrupted it. Nil if it ended well.
+	Err     error // The block's error, or what interrupted it. Nil after success.
 	Asked   bool  // This side asked the child to end because of Err.
-	Outer   error // What has ended the opener's own ctx. Nil if that goes on.
-	Expired error // DeadlineExceeded of package context if the deadline of that ctx has passed, otherwise nil.
+	Outer   error // Why the opener's own ctx ended. Nil if it has not.
+	Expired error // context.DeadlineExceeded if the deadline of that ctx has passed, otherwise nil.
 }
 
-// Outcome says what to raise where a parent leaves (R9, R10), like [Machine.Leave], which only
-// knows the block's error. Two ends look like an echo of this side's own cancel, and are none:
-// the failure of a block that made this side cancel, and the end of the opener's ctx. If the
-// deadline of that ctx has passed, the child says the same, and has no failure of its own.
+// Outcome returns the error that a parent reports when it leaves a context (R9, R10). It extends
+// [Machine.Leave], which knows only the block's error. Two cases look like the result of this side's own
+// cancel, but must not be absorbed: the block failed and so made this side cancel, or the opener's ctx ended.
+// If the deadline of that ctx has passed, the child's report of the same deadline is not a failure of its
+// own.
 func (m *Machine) Outcome(l Leaving) error {
 	err := l.Err
 	if l.Expired != nil && m.hasExpired(l.Expired) {
@@ -155,24 +159,24 @@ func (m *Machine) Outcome(l Leaving) error {
 	return nil
 }
 
-// hasExpired reports whether the child may have ended because the deadline of its opener has
-// passed, which is what expired says, and not because somebody else canceled it.
+// hasExpired reports whether the child may have ended because its opener's deadline passed, and not because
+// another actor canceled it. expired is the error for that deadline.
 func (m *Machine) hasExpired(expired error) bool {
-	c, ok := m.failure.(*fault.Canceled) //nolint:errorlint // A wrapped one is somebody's failure.
+	c, ok := m.failure.(*fault.Canceled) //nolint:errorlint // A wrapped cancel counts as a failure.
 	return errors.Is(m.failure, expired) && (!ok || c.Canceller.Equal(m.about.Me))
 }
 
-// A Snapshot is what a side knows, for tests, logs and telemetry (K-07).
+// A Snapshot is the state of one side, for tests, logs and telemetry.
 type Snapshot struct {
 	About
 	State        State
 	CancelCalled bool             // This side asked the other to end.
-	CancelAcked  bool             // The end is the one it asked for.
+	CancelAcked  bool             // The context ended with the cancel that this side asked for.
 	Canceller    identity.ActorID // Who asked, see [Machine.Canceller].
-	EndedBy      identity.ActorID // Whose ending it was, see [Machine.EndedBy].
+	EndedBy      identity.ActorID // The actor that ended this side, see [Machine.EndedBy].
 	Cause        error            // What interrupted the local task.
 	Failure      error            // What the context ended with, if not with a result.
-	Returned     bool             // It ended with a result.
+	Returned     bool             // The context ended with a result.
 	Unread       int              // Messages that wait for the reader.
 	Missed       int              // Messages that the reader will not get.
 }

@@ -139,8 +139,7 @@ func (w *world) isQuiet() bool {
 	return true
 }
 
-// checkQuiet asserts that nobody waits for what will not come, when nothing is
-// under way over a whole link.
+// checkQuiet asserts that neither side waits forever once an intact link has no messages in flight.
 func (w *world) checkQuiet() error {
 	p, c := &w.m[Parent], &w.m[Child]
 	ended, _ := p.Ended()
@@ -276,8 +275,7 @@ func TestPair_everyInterleavingOfAStream(t *testing.T) {
 	}
 }
 
-// Further, where the link does no harm: there nobody ever breaks the protocol
-// or waits in vain.
+// Over a reliable link, neither side ever breaks the protocol or waits forever.
 func TestPair_wholeLinkKeepsEverybodyGoing(t *testing.T) {
 	for _, buffer := range buffers {
 		t.Run(fmt.Sprintf("%v %d", buffer.Overrun, buffer.Size), func(t *testing.T) {

@@ -20,14 +20,14 @@ type State uint8
 
 // The states of a side.
 const (
-	illegal  State = iota // In the tables: what they do not name.
+	illegal  State = iota // In the tables: a transition that is not listed.
 	Idle                  // Nothing sent or received.
-	Opening               // Open is out, Started is not.
-	Calling               // Call is out; only its end comes back.
-	Running               // Started is out; messages go both ways.
-	Ending                // A cancel is out; only the end comes back.
-	Draining              // Failed; messages sent before that may still come.
-	Done                  // Nothing more comes that matters.
+	Opening               // Open was sent, but Started was not yet.
+	Calling               // Call was sent; only a Return or an Error follows.
+	Running               // Started was sent; messages go both ways.
+	Ending                // Cancel was sent; the context waits for the child to end.
+	Draining              // An Error arrived; messages sent before it may still come.
+	Done                  // The context has ended.
 	numStates
 
 	late State = 0xFF // In the tables: legal, but dropped and counted.
@@ -47,7 +47,7 @@ var says = [2][numKinds]bool{
 // A table says which state follows, by state and kind of message.
 type table [numStates][numKinds]State
 
-// sends is what sending a message does to a side.
+// sends gives the state of a side after it sends a message.
 var sends = table{
 	Idle:    {Open: Opening, Call: Calling},
 	Opening: {Started: Running, Error: Done, Cancel: Ending},
@@ -57,7 +57,7 @@ var sends = table{
 	Done:    {Ack: Done},
 }
 
-// receives is what receiving a message does to a side.
+// receives gives the state of a side after it receives a message.
 var receives = table{
 	Idle:     {Open: Opening, Call: Calling},
 	Opening:  {Open: late, Started: Running, Error: Draining, Cancel: Ending, Grant: Opening},
@@ -68,20 +68,23 @@ var receives = table{
 	Done:     {Open: late, Call: late, Started: late, Yield: late, Stop: late, Return: late, Error: late, Cancel: Done, Ack: Done, Grant: late},
 }
 
-// An Event is what happens to a side without a message of its peer's.
+// An Event is something that happens to a side, other than a message from its peer.
 type Event uint8
 
 // The events.
 const (
-	Interrupted Event = iota // Its task must end: its actor was canceled, its deadline has passed, its buffer ran over.
-	Lost                     // Its peer cannot be heard, or broke the protocol.
+	// Interrupted means that the local task must end, because its actor was canceled, its deadline passed or
+	// its buffer overran.
+	Interrupted Event = iota
+	// Lost means that the peer is unreachable or broke the protocol.
+	Lost
 	numEvents
 )
 
 // String returns the event's name.
 func (e Event) String() string { return [...]string{"interrupted", "lost"}[e] }
 
-// happens is what an event does to a side.
+// happens gives the state of a side after an event.
 var happens = [numStates][numEvents]State{
 	Opening:  {Interrupted: Opening, Lost: Done},
 	Calling:  {Interrupted: Calling, Lost: Done},

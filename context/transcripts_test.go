@@ -128,7 +128,7 @@ func (s *story) play(t *testing.T, side Side, verb, rest string) string {
 		return s.read(side)
 	case "loses": // The link.
 		return s.carryOut(side, m.Lose(&fault.LinkLost{}), nil)
-	case "is": // Canceled by somebody.
+	case "is": // Canceled by a third actor.
 		by := map[string]identity.ActorID{"parent": parentID, "child": childID, "other": otherID}[strings.TrimPrefix(rest, "canceled by ")]
 		return s.carryOut(side, m.Interrupt(canceled(by, m.about.Me)), nil)
 	case "leaves":

@@ -9,14 +9,14 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// What a frame's kind byte says besides the kind.
+// Flags in the first byte of a frame. The other bits hold the kind.
 const (
 	fromChild  = 0x80 // The child sent it.
 	isAhead    = 0x40 // Message.Ahead is set. Version 2 of the wire does not know this.
 	hasBaggage = 0x20 // Message.Baggage is not empty. Version 2 does not know this either.
 )
 
-// prefix is how long kind and context are.
+// prefix is the length of the kind byte and the context id, with which every frame starts.
 const prefix = 1 + 16
 
 // Overhead is how many bytes longer than its payload a frame of the stream can
@@ -25,7 +25,7 @@ const Overhead = prefix + 2*binary.MaxVarintLen64
 
 // Bounds of the texts in a frame.
 const (
-	maxText    = 1 << 10 // Of a name.
+	maxText    = 1 << 10 // For the name of an actor, node or endpoint.
 	maxBaggage = 8 << 10
 )
 
@@ -37,7 +37,8 @@ var (
 	hasLate   = [numKinds]bool{Error: true}
 	hasSize   = [numKinds]bool{Announce: true, Take: true, Refuse: true}
 	hasFor    = [numKinds]bool{Announce: true}
-	mayAhead  = [numKinds]bool{Open: true, Call: true, Started: true, Yield: true, Return: true}
+	// mayAhead lists the kinds whose payload may be sent ahead in parts.
+	mayAhead = [numKinds]bool{Open: true, Call: true, Started: true, Yield: true, Return: true}
 )
 
 // AppendMessage appends the frame of msg to b. It does not allocate if b has
@@ -46,12 +47,12 @@ func AppendMessage(b []byte, msg *Message) []byte {
 	return append(AppendHead(b, msg), msg.Payload...)
 }
 
-// AppendHead appends the frame of msg but for its payload, which follows:
+// AppendHead appends the frame of msg without its payload, which the caller appends. The layout is:
 //
 //	kind context seq [target caller] [endpoint timeout trace [baggage]] [credit] [late] [size] [for] payload
 //
-// Numbers are uvarints, texts are preceded by their length, the payload is
-// what remains. The version stands in the batch that carries the frame.
+// Numbers are uvarints, texts are preceded by their length, and the payload is the rest of the frame. The
+// version is in the batch that carries the frame.
 func AppendHead(b []byte, msg *Message) []byte {
 	kind := byte(msg.Kind)
 	if msg.From == Child {
@@ -100,19 +101,18 @@ func appendText[T string | []byte](b []byte, s T) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
-// errShort is a frame that ends too early.
+// errShort is the error for a truncated frame.
 var errShort = errors.New("parse frame: too short")
 
-// ParseMessage parses a frame. The payload is a part of it, not a copy. A
-// frame that it accepts is, but for the spelling of numbers, what
-// [AppendMessage] writes for the message.
+// ParseMessage parses a frame. The payload is a slice of frame, not a copy. For every frame that it accepts,
+// [AppendMessage] writes the same bytes again, except that it uses the shortest encoding of each number.
 func ParseMessage(frame []byte) (msg Message, err error) {
 	err = msg.Parse(frame)
 	return msg, err
 }
 
-// Parse is [ParseMessage] into msg, which is new or was parsed before. After an error
-// msg is worth nothing.
+// Parse is like [ParseMessage], but stores the result in msg, which must be zero or the result of an earlier
+// Parse. After an error, the contents of msg are undefined.
 func (msg *Message) Parse(frame []byte) error {
 	if len(frame) == 0 {
 		return errShort
@@ -124,9 +124,12 @@ func (msg *Message) Parse(frame []byte) error {
 	if len(frame) < prefix {
 		return errShort
 	}
+	// Keep the previous strings, so that equal ones need no allocation.
 	name, node, endpoint := msg.Caller.Name, msg.Caller.Node.Name, msg.Endpoint
+	// Clear msg only if its previous kind had fields that are not overwritten below. Skipping this makes
+	// streams faster.
 	if hasTarget[msg.Kind] || hasLate[msg.Kind] || hasSize[msg.Kind] {
-		*msg = Message{} // Of others, less is left: it matters to a stream.
+		*msg = Message{}
 	}
 	msg.Kind, msg.From, msg.Ahead, msg.Credit, msg.Err = kind, Side(frame[0]/fromChild), ahead, 0, nil
 	msg.Context = identity.UUID(frame[1:])
@@ -164,7 +167,7 @@ func (msg *Message) Parse(frame []byte) error {
 	return r.err
 }
 
-// A reader takes a frame apart. After an error it returns zero values.
+// A reader reads the fields of a frame in order. After an error it returns zero values.
 type reader struct {
 	b   []byte
 	err error
@@ -184,6 +187,7 @@ func (r *reader) call(msg *Message, baggage bool) {
 	}
 }
 
+// take returns the next n bytes, without copying them.
 func (r *reader) take(n uint64) []byte {
 	if r.err == nil && n > uint64(len(r.b)) {
 		r.err = errShort
@@ -214,7 +218,8 @@ func (r *reader) number() uint64 {
 	return v
 }
 
-// text reads a text. It allocates nothing if that equals last.
+// text reads a string of at most limit bytes. If the string equals last, it returns last and allocates
+// nothing.
 func (r *reader) text(limit uint64, last string) string {
 	n := r.number()
 	if n > limit {

@@ -146,8 +146,7 @@ func TestWire_parseForgetsWhatWasThere(t *testing.T) {
 	}
 }
 
-// Late and Payload share the frame's memory, but whoever appends to the one
-// does not write into the other.
+// Late and Payload share the frame's memory, but appending to one does not overwrite the other.
 func TestWire_C19_lateResultIsApart(t *testing.T) {
 	msg := messages()[6]
 	if err := msg.Parse(AppendMessage(nil, &msg)); err != nil || cap(msg.Late) != len(msg.Late) {

@@ -28,7 +28,7 @@ const (
 	noCause cause = iota
 	mineCause
 	parentCause // Canceled by the parent.
-	otherCause  // Canceled by somebody else.
+	otherCause  // Canceled by a third actor.
 	overrunCause
 	failedCause // The child's endpoint failed.
 	lostCause
@@ -109,7 +109,7 @@ type world struct {
 	wire [2][2]queue // By sender, then data or control.
 
 	whole       bool // No message was lost or overtook its like, no side gave up.
-	otherAsked  bool // Somebody else canceled the child's actor.
+	otherAsked  bool // A third actor canceled the child's actor.
 	parentAsked bool
 	wrong       string // The first thing that must not be.
 }
@@ -227,8 +227,8 @@ func (w *world) lose(side Side) {
 	w.woken(side, before, do)
 }
 
-// interrupt ends a local task: the child's for somebody who cancels its actor,
-// the parent's for a reason of its own.
+// interrupt ends a local task: the child's because a third actor cancels its actor, the parent's for a reason
+// of its own.
 func (w *world) interrupt(side Side) bool {
 	if w.m[side].state == Idle || w.m[side].cause != nil {
 		return false
@@ -331,8 +331,7 @@ func (w *world) waits(side Side) waiting {
 	return waiting{reader: !ended, sender: err == ErrNoCredit, opener: !finished}
 }
 
-// woken checks that a driver that does do wakes whoever need not wait any
-// longer.
+// woken checks that the actions in do wake every task that no longer needs to wait.
 func (w *world) woken(side Side, before waiting, do Do) {
 	now := w.waits(side)
 	if now.reader && !before.reader {
