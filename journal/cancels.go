@@ -8,31 +8,36 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// Bounds of what is remembered of cancels.
+// Limits of the cancel history.
 const (
-	maxCancels    = 64          // Cancels.
-	maxCancelSays = 32          // Events of each: enough to say who, why and whom.
-	sameCancel    = time.Second // What somebody cancels so soon after the last, for the same reason, is the same.
+	// maxCancels is how many cancels the history keeps.
+	maxCancels = 64
+	// maxCancelEvents is how many events are kept of each cancel. That is enough to show who canceled what,
+	// and why.
+	maxCancelEvents = 32
+	// Requests of one actor with the same reason count as one cancel if they are less than sameCancel apart.
+	sameCancel = time.Second
 )
 
-// cancels has events of the last cancels, however much else happens. The zero value is empty.
-type cancels struct {
+// A cancelHistory keeps events of the most recent cancels. Unlike in a ring, other events cannot evict them.
+// The zero value is empty.
+type cancelHistory struct {
 	mu  sync.Mutex // Guards all.
 	all []*cancel  // The oldest first.
 }
 
-// A cancel is what one actor has canceled for one reason at about the same time.
+// A cancel groups the requests that one actor made for one reason at about the same time.
 type cancel struct {
 	who    identity.UUID
 	why    string
-	last   time.Time // When the last of its waves began.
-	waves  map[identity.UUID]bool
+	last   time.Time              // The time of the first event of the newest wave.
+	waves  map[identity.UUID]bool // The cancel ids (Event.Wave) of the requests.
 	events []Event
 }
 
-// isGoodEnd reports whether e only says that an opener has ended what it had opened, without a reason. Work that
-// is done often ends so.
-func (e *Event) isGoodEnd() bool {
+// isPlainClose reports whether e only records that an opener canceled its own context without a reason.
+// Finished work often ends that way, so the history leaves such events out.
+func (e *Event) isPlainClose() bool {
 	opener := e.Peer
 	if e.Opener {
 		opener = e.Actor
@@ -41,9 +46,10 @@ func (e *Event) isGoodEnd() bool {
 	return e.Origin.IsZero() && e.Context != (identity.UUID{}) && why == "requested" && e.Canceller.Equal(opener)
 }
 
-// add keeps e if it belongs to a cancel of which there is room for more.
-func (c *cancels) add(e *Event) {
-	if e.Wave == (identity.UUID{}) || e.isGoodEnd() {
+// add records e if it belongs to a cancel that has fewer than maxCancelEvents events. A new cancel evicts the
+// oldest one from a full history.
+func (c *cancelHistory) add(e *Event) {
+	if e.Wave == (identity.UUID{}) || e.isPlainClose() {
 		return
 	}
 	c.mu.Lock()
@@ -61,7 +67,7 @@ func (c *cancels) add(e *Event) {
 		i = len(c.all) - 1
 	}
 	o := c.all[i]
-	if len(o.events) < maxCancelSays {
+	if len(o.events) < maxCancelEvents {
 		if !o.waves[e.Wave] {
 			o.waves[e.Wave], o.last = true, e.Time
 		}
@@ -69,7 +75,8 @@ func (c *cancels) add(e *Event) {
 	}
 }
 
-// Cancels returns events of the last cancels, even if the ring has forgotten them: who asked whom, and why.
+// Cancels returns events of the most recent cancels, even if the ring has dropped them. They show who
+// canceled what, and why.
 func (c *Collector) Cancels() (events []Event) {
 	c.cancels.mu.Lock()
 	defer c.cancels.mu.Unlock()

@@ -8,11 +8,11 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// The last cancels are known, whatever else happens: other events, the good ends of thousands of jobs, and cancels
-// that reach very many.
+// The history keeps the latest cancels despite other events, thousands of jobs that end normally, and cancels
+// that reach very many actors.
 func TestCancels_areNotPushedOut(t *testing.T) {
 	actor := func(name string) identity.ActorID { return identity.ActorID{Name: name, UUID: identity.New()} }
-	var c cancels
+	var c cancelHistory
 	now := time.Now()
 	ann, job := actor("ann"), actor("job")
 	for i := range 50 {
@@ -29,7 +29,8 @@ func TestCancels_areNotPushedOut(t *testing.T) {
 			}
 		}
 	}
-	c.add(&Event{Kind: CancelReached, Time: now.Add(time.Hour), Actor: job, Peer: ann, Context: identity.New(), Canceller: ann, Reason: "canceled by bob", Origin: actor("bob"), OriginReason: "requested", Wave: identity.New()}) // No good end: she passed it on.
+	// A forwarded cancel is not a plain close.
+	c.add(&Event{Kind: CancelReached, Time: now.Add(time.Hour), Actor: job, Peer: ann, Context: identity.New(), Canceller: ann, Reason: "canceled by bob", Origin: actor("bob"), OriginReason: "requested", Wave: identity.New()})
 	reasons := make(map[string]int)
 	for _, o := range c.all {
 		for _, e := range o.events {
@@ -39,7 +40,7 @@ func TestCancels_areNotPushedOut(t *testing.T) {
 			reasons[e.Reason]++
 		}
 	}
-	if len(c.all) != 52 || len(reasons) != 52 || reasons["reason 0"] != 4 || reasons["all"] != maxCancelSays {
+	if len(c.all) != 52 || len(reasons) != 52 || reasons["reason 0"] != 4 || reasons["all"] != maxCancelEvents {
 		t.Errorf("%d cancels, %v", len(c.all), reasons)
 	}
 }

@@ -21,9 +21,9 @@ type CollectorConfig struct {
 	Bus Bus
 	// Realm separates clusters that share a broker. If empty, it is "default".
 	Realm string
-	// Size is how many events are kept, and Routine how many routine ones in addition. If zero,
-	// they are 16384 and 8192, which take about 12 MiB when full. Events that nobody has read for
-	// a minute are compressed to a tenth of that.
+	// Size is how many events are kept, and Routine how many routine ones in addition. If zero, they are
+	// 16384 and 8192, which take about 12 MiB when full. Events that have not been read for a minute are
+	// compressed to a tenth of that.
 	Size, Routine int
 	// Call is how often nodes are asked for the number of their last event, so that a lost batch is
 	// noticed even if it was the last one. If zero, it is 30 seconds.
@@ -32,18 +32,31 @@ type CollectorConfig struct {
 	Logger *slog.Logger
 }
 
-// Bounds of a collector.
+// Limits and intervals of a collector.
 const (
-	maxSources  = 16 << 10    // Nodes that are remembered. Beyond that, those silent for the longest time are forgotten.
-	maxGaps     = 1024        // Gaps that wait to be filled. Others stay.
-	fetchers    = 4           // Goroutines that fill them.
-	patience    = time.Second // For one answer of a node.
-	maxAnswers  = 64          // To fill one gap: a node keeps what fits in 12.
-	fetchTries  = 10
-	fetchPause  = 50 * time.Millisecond // Between them, if nobody subscribes: the broker may not know a new subscription yet.
-	reportEvery = time.Minute           // How often missed events are logged, at most.
-	tidyEvery   = 30 * time.Second
-	sourceFor   = 15 * time.Minute // How long a silent node is remembered. If it returns later, its events are fetched again.
+	// maxSources limits how many nodes are tracked. Beyond it, the nodes that have been silent longest are
+	// forgotten.
+	maxSources = 16 << 10
+	// maxGaps limits the queue of gaps to fill. The events of further gaps count as missed.
+	maxGaps = 1024
+	// fetchers is the number of goroutines that fill gaps.
+	fetchers = 4
+	// answerTimeout is how long to wait for one answer of a node.
+	answerTimeout = time.Second
+	// maxAnswers limits the requests for one gap. All events that a node keeps fit into 12 answers.
+	maxAnswers = 64
+	// fetchTries is how many times a failed request is tried.
+	fetchTries = 10
+	// fetchPause is the delay between tries. A request can fail at once because the broker does not know a
+	// new node's subscription yet.
+	fetchPause = 50 * time.Millisecond
+	// reportEvery is the shortest time between two log messages about missed events.
+	reportEvery = time.Minute
+	// tidyEvery is how often unused events are compressed and silent nodes are forgotten.
+	tidyEvery = 30 * time.Second
+	// sourceTTL is how long a silent node is tracked. If the node returns later, its events are fetched
+	// again.
+	sourceTTL = 15 * time.Minute
 )
 
 // A Collector keeps the newest events of all nodes of a realm.
@@ -51,12 +64,12 @@ type Collector struct {
 	cfg         CollectorConfig
 	subjects    subjects
 	ring        *Ring[Event]
-	cancels     cancels
+	cancels     cancelHistory
 	runs        pastRuns
 	unsubscribe func()
 	gaps        chan gap
 	missed      atomic.Uint64
-	reported    uint64 // How many of missed were logged. Used by call alone.
+	reported    uint64 // The value of missed that was last logged. Only poll uses it.
 	done        context.Context
 	stop        context.CancelFunc
 	wg          sync.WaitGroup
@@ -67,8 +80,8 @@ type Collector struct {
 
 // A source is what a collector knows about a node.
 type source struct {
-	last  uint64 // The number of the last event that there was.
-	heard time.Time
+	last     uint64    // The highest event number that the node has announced.
+	lastSeen time.Time // When the node's last batch arrived.
 }
 
 // A gap is a range of events of a node that did not arrive.
@@ -90,13 +103,13 @@ func Collect(cfg CollectorConfig) (*Collector, error) {
 		gaps: make(chan gap, maxGaps), sources: make(map[identity.UUID]source),
 	}
 	var err error
-	if c.unsubscribe, err = cfg.Bus.Subscribe(c.subjects.batches("*"), "", c.take); err != nil {
+	if c.unsubscribe, err = cfg.Bus.Subscribe(c.subjects.batches("*"), "", c.receive); err != nil {
 		return nil, fmt.Errorf("collect events: %w", err)
 	}
 	c.done, c.stop = context.WithCancel(context.Background())
-	c.wg.Go(c.call)
+	c.wg.Go(c.poll)
 	for range fetchers {
-		c.wg.Go(c.fill)
+		c.wg.Go(c.fillGaps)
 	}
 	return c, nil
 }
@@ -105,8 +118,8 @@ func Collect(cfg CollectorConfig) (*Collector, error) {
 // event is still the number that its node gave it.
 func (c *Collector) Ring() *Ring[Event] { return c.ring }
 
-// Missed returns how many events this collector neither received nor could fetch. If there are too
-// many at once, nodes leave out routine ones.
+// Missed returns how many events this collector neither received nor could fetch. That includes the routine
+// events that busy nodes leave out.
 func (c *Collector) Missed() uint64 { return c.missed.Load() }
 
 // Close stops the collector. It may be called twice.
@@ -117,22 +130,23 @@ func (c *Collector) Close() {
 	c.ring.Close()
 }
 
-// call asks the nodes for the number of their last event, again and again. In between it frees memory.
-func (c *Collector) call() {
+// poll periodically asks all nodes for the number of their last event, which reveals lost batches. It also
+// frees memory and logs how many events were missed. It returns when the collector closes.
+func (c *Collector) poll() {
 	ticker := time.NewTicker(c.cfg.Call)
 	defer ticker.Stop()
 	report := time.NewTicker(reportEvery)
 	defer report.Stop()
 	tidy := time.NewTicker(tidyEvery)
 	defer tidy.Stop()
-	_ = c.cfg.Bus.Publish(c.subjects.roll(), "", nil) // The next one follows.
+	_ = c.cfg.Bus.Publish(c.subjects.poll(), "", nil) // If this fails, the next tick tries again.
 	for {
 		select {
 		case <-ticker.C:
-			_ = c.cfg.Bus.Publish(c.subjects.roll(), "", nil)
+			_ = c.cfg.Bus.Publish(c.subjects.poll(), "", nil)
 		case now := <-tidy.C:
 			c.ring.pack(packEvents)
-			c.forget(now.Add(-max(sourceFor, 2*c.cfg.Call)))
+			c.forget(now.Add(-max(sourceTTL, 2*c.cfg.Call)))
 		case <-report.C:
 			if missed := c.missed.Load(); missed > c.reported {
 				c.cfg.Logger.Warn("events missed", slog.Uint64("events", missed-c.reported))
@@ -144,11 +158,12 @@ func (c *Collector) call() {
 	}
 }
 
-// take handles a batch that a node published.
-func (c *Collector) take(subject, _ string, data []byte) {
+// receive handles a batch that a node published. If events before the batch are missing, it queues the gap
+// for the fetchers.
+func (c *Collector) receive(subject, _ string, data []byte) {
 	var b batch
 	if err := decoder.Unmarshal(data, &b); err != nil || b.check(c.subjects.sender(subject)) != nil {
-		return // No correct node sends it.
+		return // Only a faulty node sends an invalid batch.
 	}
 	last := c.advance(&b)
 	if b.After > last {
@@ -161,7 +176,8 @@ func (c *Collector) take(subject, _ string, data []byte) {
 	c.add(&b, last)
 }
 
-// advance records the number of the node's last event, and returns the one before.
+// advance records the number of the last event that b covers, and returns the number that was recorded for
+// the node before.
 func (c *Collector) advance(b *batch) (last uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -173,32 +189,33 @@ func (c *Collector) advance(b *batch) (last uint64) {
 	return s.last
 }
 
-// makeRoom forgets the nodes that were silent for the longest time, if there are too many. It
-// forgets many at once, because it has to look at all. c.mu is held.
+// makeRoom forgets the nodes that have been silent longest, if the table is full. It removes a quarter of
+// them at once, because it has to sort the whole table. c.mu must be held.
 func (c *Collector) makeRoom() {
 	if len(c.sources) < maxSources {
 		return
 	}
-	nodes := slices.SortedFunc(maps.Keys(c.sources), func(a, b identity.UUID) int { return c.sources[a].heard.Compare(c.sources[b].heard) })
+	nodes := slices.SortedFunc(maps.Keys(c.sources), func(a, b identity.UUID) int { return c.sources[a].lastSeen.Compare(c.sources[b].lastSeen) })
 	for _, id := range nodes[:maxSources/4] {
 		delete(c.sources, id)
 	}
 }
 
-// forget forgets the nodes that have been silent since a time.
+// forget removes the nodes whose last batch arrived before since.
 func (c *Collector) forget(since time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	before := len(c.sources)
-	maps.DeleteFunc(c.sources, func(_ identity.UUID, s source) bool { return s.heard.Before(since) })
+	maps.DeleteFunc(c.sources, func(_ identity.UUID, s source) bool { return s.lastSeen.Before(since) })
 	if len(c.sources) < before {
-		c.sources = maps.Collect(maps.All(c.sources)) // A map that was large stays large.
+		c.sources = maps.Collect(maps.All(c.sources)) // A map never shrinks, so copy it.
 	}
 }
 
-// add adds the events of b after number last to the ring.
+// add stores the events of b whose number is above last. Events in the range of b that the node left out
+// count as missed.
 func (c *Collector) add(b *batch, last uint64) {
-	told := uint64(0)
+	added := uint64(0)
 	for i := range b.Events {
 		if e := &b.Events[i]; e.Seq > last {
 			c.ring.Add(e, e.isRoutine())
@@ -206,22 +223,23 @@ func (c *Collector) add(b *batch, last uint64) {
 			if e.isOfRun() {
 				c.runs.put(e.run())
 			}
-			told++
+			added++
 		}
 	}
 	if from := max(last, b.After); b.To > from {
-		c.missed.Add(b.To - from - told)
+		c.missed.Add(b.To - from - added)
 	}
 }
 
-// fill fetches the events of gaps.
-func (c *Collector) fill() {
+// fillGaps fetches the events of queued gaps until the collector closes.
+func (c *Collector) fillGaps() {
 	for {
 		select {
 		case g := <-c.gaps:
 			for answers := 1; g.After < g.To; answers++ {
 				b, err := c.fetch(g)
-				if err != nil || b.To <= g.After || answers == maxAnswers { // The node is gone, does not have them any more, or is faulty.
+				// Give up if the node is gone, no longer has the events, or is faulty.
+				if err != nil || b.To <= g.After || answers == maxAnswers {
 					c.missed.Add(g.To - g.After)
 					break
 				}
@@ -234,11 +252,12 @@ func (c *Collector) fill() {
 	}
 }
 
-// ask returns the answer of a node.
+// ask sends an encoded question to a node over the collector's bus.
 func (c *Collector) ask(ctx context.Context, node identity.UUID, question []byte) (*batch, error) {
 	return ask(ctx, c.cfg.Bus, c.subjects, node, question)
 }
 
+// ask sends an encoded question to a node, and decodes and validates the answer.
 func ask(ctx context.Context, bus Bus, subjects subjects, node identity.UUID, question []byte) (*batch, error) {
 	answer, err := bus.Request(ctx, subjects.fetch(node), question)
 	if err != nil {
@@ -253,10 +272,10 @@ func ask(ctx context.Context, bus Bus, subjects subjects, node identity.UUID, qu
 
 // A Load is what runs on a node at one moment.
 type Load struct {
-	Contexts []Event // The oldest, each as the event of its start.
+	Contexts []Event // The oldest contexts, each described by the event of its start.
 	Total    int     // How many contexts there are.
 	Pools    []Pool
-	Direct   []identity.UUID // The nodes to which it is connected directly.
+	Direct   []identity.UUID // The nodes to which this node has a direct connection.
 }
 
 // Running asks a node what runs on it now.
@@ -268,11 +287,12 @@ func (c *Collector) Running(ctx context.Context, node identity.UUID) (Load, erro
 	return Load{b.Events, b.Running, b.Pools, b.Direct}, nil
 }
 
-// fetch asks a node for a part of a gap.
+// fetch asks a node for the events of g, and retries if the request fails. The answer may cover only the
+// start of the gap.
 func (c *Collector) fetch(g gap) (b *batch, err error) {
 	data := must(encoder.Marshal(g.question))
 	for range fetchTries {
-		ctx, stop := context.WithTimeout(c.done, patience)
+		ctx, stop := context.WithTimeout(c.done, answerTimeout)
 		b, err = c.ask(ctx, g.node, data)
 		stop()
 		if err == nil && (b.After != g.After || b.To > g.To) {

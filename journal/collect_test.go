@@ -17,8 +17,8 @@ import (
 	"github.com/tandem-actors/tandem/transport"
 )
 
-// A teller is a node that has nothing but a journal.
-type teller struct {
+// A testNode is a node that has nothing but a journal.
+type testNode struct {
 	*journal.Node
 	id  identity.NodeID
 	bus *transport.MemoryBus
@@ -26,10 +26,10 @@ type teller struct {
 
 func nothingRuns(int) ([]journal.Event, int) { return nil, 0 }
 
-// newTeller starts a node that tells its events until the test ends.
-func newTeller(t *testing.T, fabric *transport.Memory, name string) *teller {
+// newTestNode starts a node that publishes its events until the test ends.
+func newTestNode(t *testing.T, fabric *transport.Memory, name string) *testNode {
 	t.Helper()
-	n := &teller{id: identity.NodeID{Name: name, UUID: identity.New()}, bus: fabric.Attach()}
+	n := &testNode{id: identity.NodeID{Name: name, UUID: identity.New()}, bus: fabric.Attach()}
 	n.Node = journal.NewNode(n.id)
 	if err := n.Serve(n.bus, "", nothingRuns); err != nil {
 		t.Fatal(err)
@@ -47,11 +47,11 @@ func newTeller(t *testing.T, fabric *transport.Memory, name string) *teller {
 	return n
 }
 
-// cancel adds an event that matters, and routine adds one that does not.
-func (n *teller) cancel(reason string) { n.add(journal.ActorCanceled, reason) }
-func (n *teller) routine()             { n.add(journal.ContextOpened, "") }
+// cancel adds an important event, and routine adds a routine one.
+func (n *testNode) cancel(reason string) { n.add(journal.ActorCanceled, reason) }
+func (n *testNode) routine()             { n.add(journal.ContextOpened, "") }
 
-func (n *teller) add(kind journal.Kind, reason string) {
+func (n *testNode) add(kind journal.Kind, reason string) {
 	n.Add(&journal.Event{Kind: kind, Actor: identity.ActorID{Name: "a", UUID: n.id.UUID, Node: n.id}, Reason: reason})
 }
 
@@ -65,7 +65,7 @@ func collect(t *testing.T, bus journal.Bus) *journal.Collector {
 	return c
 }
 
-// reasons returns what matters of what c has, sorted.
+// reasons returns the sorted reasons of the important events in c.
 func reasons(c *journal.Collector) (all []string) {
 	for _, e := range c.Ring().All() {
 		if e.Value.Reason != "" {
@@ -80,7 +80,7 @@ func TestCollector_hasTheEventsOfAllNodesSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fabric := transport.NewMemory()
 		c := collect(t, fabric.Attach())
-		a, b := newTeller(t, fabric, "a"), newTeller(t, fabric, "b")
+		a, b := newTestNode(t, fabric, "a"), newTestNode(t, fabric, "b")
 		a.cancel("one")
 		b.cancel("two")
 		time.Sleep(journal.Interval)
@@ -91,13 +91,13 @@ func TestCollector_hasTheEventsOfAllNodesSoon(t *testing.T) {
 	})
 }
 
-// Whatever is lost on its way, in batches or in answers, arrives in the end, once.
+// Every event arrives exactly once, even if batches or answers are lost.
 func TestCollector_repairsLostBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fabric := transport.NewMemory()
 		fabric.SetFaults(transport.Fault{Drop: 0.4, Duplicate: 0.2})
 		c := collect(t, fabric.Attach())
-		n := newTeller(t, fabric, "a")
+		n := newTestNode(t, fabric, "a")
 		var want []string
 		for i := range 1000 {
 			n.cancel(fmt.Sprintf("%03d", i))
@@ -118,10 +118,10 @@ func TestCollector_repairsLostBatches(t *testing.T) {
 }
 
 // A registrar that starts later has what the nodes still have.
-func TestCollector_whoRestartsHasTheEventsAgain(t *testing.T) {
+func TestCollector_refetchesEventsAfterRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fabric := transport.NewMemory()
-		n := newTeller(t, fabric, "a")
+		n := newTestNode(t, fabric, "a")
 		for i := range 5000 {
 			n.cancel(fmt.Sprint(i))
 			n.routine()
@@ -135,13 +135,12 @@ func TestCollector_whoRestartsHasTheEventsAgain(t *testing.T) {
 	})
 }
 
-// What is routine is told only in part when there is much of it, and that is
-// counted; it pushes nothing out that matters.
-func TestCollector_tellsWhatMatters(t *testing.T) {
+// A busy node publishes only some routine events. The others are counted, and they evict no important event.
+func TestCollector_getsAllImportantEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fabric := transport.NewMemory()
 		c := collect(t, fabric.Attach())
-		n := newTeller(t, fabric, "a")
+		n := newTestNode(t, fabric, "a")
 		n.cancel("it")
 		for range 100_000 {
 			n.routine()
@@ -156,12 +155,12 @@ func TestCollector_tellsWhatMatters(t *testing.T) {
 	})
 }
 
-// Nobody tells events of another node's actors, or on another's subject.
+// A node cannot report events of another node's actors, or publish on another node's subject.
 func TestCollector_believesNodesOnlyAboutThemselves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fabric := transport.NewMemory()
 		c := collect(t, fabric.Attach())
-		honest, liar := newTeller(t, fabric, "honest"), newTeller(t, fabric, "liar")
+		honest, liar := newTestNode(t, fabric, "honest"), newTestNode(t, fabric, "liar")
 		liar.Add(&journal.Event{Kind: journal.ActorCanceled, Reason: "a lie", Actor: identity.ActorID{Name: "x", UUID: identity.New(), Node: honest.id}})
 		honest.cancel("the truth")
 
@@ -171,7 +170,7 @@ func TestCollector_believesNodesOnlyAboutThemselves(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer unsubscribe()
-		other := newTeller(t, fabric, "other")
+		other := newTestNode(t, fabric, "other")
 		other.cancel("true of other")
 		time.Sleep(time.Second)
 		unsubscribe()
@@ -193,8 +192,7 @@ func TestCollector_believesNodesOnlyAboutThemselves(t *testing.T) {
 	})
 }
 
-// A node that says that it has events without end, and tells of one at a time, keeps
-// nobody busy for ever.
+// A node that claims endless events and returns one at a time cannot keep a fetcher busy forever.
 func TestCollector_endlessGapIsGivenUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fabric := transport.NewMemory()
@@ -209,7 +207,8 @@ func TestCollector_endlessGapIsGivenUp(t *testing.T) {
 			return data
 		}
 		unsubscribe, err := liar.Subscribe("tandem.default.n."+id.UUID.String()+".events", "", func(_, reply string, _ []byte) {
-			if asked++; asked < 1000 { // Time stands still in a bubble where somebody is always busy.
+			// Time does not advance in a bubble while a goroutine is busy.
+			if asked++; asked < 1000 {
 				_ = liar.Publish(reply, "", batch(uint64(asked)-1, uint64(asked)))
 			}
 		})
@@ -228,13 +227,12 @@ func TestCollector_endlessGapIsGivenUp(t *testing.T) {
 	})
 }
 
-// A registrar keeps thousands of events, so each of them must be small, whoever
-// tells it.
+// A registrar keeps thousands of events, so each must be small, whatever a node sends.
 func TestCollector_keepsNoLongNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fabric := transport.NewMemory()
 		c := collect(t, fabric.Attach())
-		n := newTeller(t, fabric, "a")
+		n := newTestNode(t, fabric, "a")
 		long := strings.Repeat("x", 100<<10)
 		who := identity.ActorID{Name: long, UUID: n.id.UUID, Node: identity.NodeID{Name: long, UUID: n.id.UUID}}
 		n.Add(&journal.Event{Kind: journal.ActorCanceled, Actor: who, Peer: who, Canceller: who, Reason: "it"})

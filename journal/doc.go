@@ -1,17 +1,18 @@
-// Package journal records what happened in a cluster. Later it answers who stopped some work, when,
-// why, and what else that reached.
+// Package journal records what happened in a cluster, and later explains who stopped some work, when, why,
+// and what else the cancel reached. Most programs need only package cluster, whose nodes keep a journal by
+// themselves. This package is for programs that collect or display events.
 //
-// Every node keeps its events in a [Ring] and publishes them in small batches ([Node.Publish]).
-// Each registrar collects the events of all nodes in a ring of its own ([Collector]), and asks
-// nodes for batches that it missed. So nodes are the truth about events. [Explain] finds the answer
-// in a list of events. The command line, the HTTP API and the dashboard all show its result.
+// Every node keeps its events in a [Ring] and publishes them in small batches ([Node.Publish]). Each
+// registrar collects the events of all nodes in a ring of its own ([Collector]), and asks nodes for batches
+// that it missed, so the nodes are the source of truth. [Explain] builds an explanation from a list of
+// events. The command line, the HTTP API and the dashboard all show its result.
 //
-// Events that happen all the time, such as contexts that start and end well, are routine. Each ring
-// keeps them apart, so that they cannot push out a cancel or a lost link. If there are very many,
-// registrars get only some.
+// Frequent events, such as a context that starts or ends successfully, are called routine. Each ring stores
+// them separately, so that they cannot evict a cancel or a lost link. A node with very many routine events
+// publishes only some of them.
 //
-// Registrars also ask all nodes on behalf of one: what has an id ([Locator]), and which runs there
-// are ([RunIndex]).
+// Registrars also search all nodes on behalf of one node: for the work that has a given id or owner
+// ([Locator]), and for runs ([RunIndex]).
 //
 // The node runs [Node.Publish] on a goroutine of its own. A collector has one goroutine that asks nodes
 // for their last event, and four that fetch missed events. [Collector.Close] waits for them.

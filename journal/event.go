@@ -12,30 +12,50 @@ import (
 // A Kind says what happened.
 type Kind string
 
-// The kinds of events. Actor is the actor to which it happened, or which did it. It always lives on
-// the node that reports the event.
+// The kinds of events. The comments name fields of [Event]. Actor is the actor that acted or was affected. It
+// always lives on the node that reports the event.
 const (
-	ActorRegistered Kind = "actor_registered" // it can be found
-	ActorCanceled   Kind = "actor_canceled"   // all of its tasks were told; Count says how many
-	ActorGone       Kind = "actor_gone"       // the last of its tasks has ended
+	// ActorRegistered means that lookups can now find Actor.
+	ActorRegistered Kind = "actor_registered"
+	// ActorCanceled means that all tasks of Actor were canceled. Count is their number.
+	ActorCanceled Kind = "actor_canceled"
+	// ActorGone means that the last task of Actor has ended.
+	ActorGone Kind = "actor_gone"
 
-	ContextOpened    Kind = "context_opened"    // Actor runs a Task for Peer; there is no such event for a Func
-	ContextEnded     Kind = "context_ended"     // Outcome says how; for a Func only if it failed
-	ContextAbandoned Kind = "context_abandoned" // after a cancel, the opener stopped waiting for Peer, or the endpoint of Actor ignores the cancel
+	// ContextOpened means that Actor runs a Task for Peer. Calls of a Func have no such event.
+	ContextOpened Kind = "context_opened"
+	// ContextEnded means that a context ended with Outcome. A call of a Func has this event only if it
+	// failed.
+	ContextEnded Kind = "context_ended"
+	// ContextAbandoned means that, after a cancel, the opener stopped waiting for Peer, or the endpoint of
+	// Actor ignores the cancel.
+	ContextAbandoned Kind = "context_abandoned"
 
-	CancelRequested Kind = "cancel_requested" // Actor asks Peer to end, or passes a cancel on to it
-	CancelReached   Kind = "cancel_reached"   // Actor was told by Peer
-	CancelAnswered  Kind = "cancel_answered"  // Peer has answered the request after TookMS; Outcome says how
-	CancelAbsorbed  Kind = "cancel_absorbed"  // the error that came back to Actor was its own cancel, so it is none
+	// CancelRequested means that Actor asks Peer to end, or forwards a cancel to Peer.
+	CancelRequested Kind = "cancel_requested"
+	// CancelReached means that Actor received a cancel from Peer.
+	CancelReached Kind = "cancel_reached"
+	// CancelAnswered means that Peer answered a cancel request after TookMS. Outcome is the answer.
+	CancelAnswered Kind = "cancel_answered"
+	// CancelAbsorbed means that Actor got its own cancel back, which does not count as an error.
+	CancelAbsorbed Kind = "cancel_absorbed"
 
-	RunStarted Kind = "run_started" // Peer works for Actor, which has the id of the run and the name of who started it
-	RunEnded   Kind = "run_ended"   // Outcome is its last state
+	// RunStarted means that Peer began to work on a run. Actor has the id of the run and the name under which
+	// the run was started.
+	RunStarted Kind = "run_started"
+	// RunEnded means that a run ended. Outcome is its final state.
+	RunEnded Kind = "run_ended"
 
-	NodeDraining Kind = "node_draining" // it accepts no more work; Count contexts may still run for a while
+	// NodeDraining means that the node accepts no more work. Count contexts may still run for a while.
+	NodeDraining Kind = "node_draining"
 
-	Overrun     Kind = "overrun"      // Actor was too slow for what Peer sent
-	LinkLost    Kind = "link_lost"    // with the node of Peer; Count contexts ended
-	ProcessStep Kind = "process_step" // Actor took the step in Outcome to end the process of Peer, or one that worked for Context, and waited TookMS
+	// Overrun means that Actor read too slowly for what Peer sent.
+	Overrun Kind = "overrun"
+	// LinkLost means that the link to the node of Peer was lost, which ended Count contexts.
+	LinkLost Kind = "link_lost"
+	// ProcessStep means that Actor took the step in Outcome to end a process, and then waited TookMS. The
+	// process is that of Peer, or one that worked for Context.
+	ProcessStep Kind = "process_step"
 )
 
 // Kinds lists all kinds.
@@ -89,7 +109,7 @@ type Event struct {
 	TookMS  float64 `json:"took_ms,omitempty" cbor:"15,keyasint,omitempty" doc:"How long it took."`
 	Count   int     `json:"count,omitempty" cbor:"16,keyasint,omitempty" doc:"How many contexts it concerned, or processes were left."`
 	Trace   TraceID `json:"trace,omitzero" cbor:"17,keyasint,omitzero"`
-	Span    [8]byte `json:"-" cbor:"-"` // In that trace, for the log of the node itself.
+	Span    [8]byte `json:"-" cbor:"-"` // The span within Trace. Only the node's own log uses it.
 }
 
 // Asked returns who asked first for a cancel, and why.
@@ -100,7 +120,7 @@ func (e *Event) Asked() (who identity.ActorID, why string) {
 	return e.Origin, e.OriginReason
 }
 
-// isRoutine reports whether such events happen all the time while all is well.
+// isRoutine reports whether e is one of the frequent events of normal operation.
 func (e *Event) isRoutine() bool {
 	switch e.Kind {
 	case ContextOpened, ActorRegistered:
@@ -112,8 +132,8 @@ func (e *Event) isRoutine() bool {
 	}
 }
 
-// isOwnProcess reports whether e is about the process of an actor that has its own. Such a process
-// is a node.
+// isOwnProcess reports whether e is about an actor that runs in a process of its own, rather than about a
+// worker process. Such a process is a node.
 func (e *Event) isOwnProcess() bool { return e.Kind == ProcessStep && e.Context == (identity.UUID{}) }
 
 // OutcomeOK is the Outcome of a context that ended well.
@@ -122,7 +142,7 @@ const OutcomeOK = "ok"
 // Milliseconds returns d in the unit that events use.
 func Milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-// maxText is how many bytes of a reason are kept. Rings have many events.
+// maxText is how many bytes of a reason or other text are kept. It bounds the memory of a ring.
 const maxText = 1 << 10
 
 // clip shortens text to maxText bytes.

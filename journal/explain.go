@@ -10,7 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// An Explanation says who stopped something, when and why, and what else that reached.
+// An Explanation says who stopped some work, when and why, and what else the cancel reached.
 type Explanation struct {
 	ID       string           `json:"id" doc:"What is explained."`
 	Of       string           `json:"of" enum:"context,actor,cancel,trace,run" doc:"What has that id."`
@@ -92,27 +92,28 @@ func Explain(events []Event, id string) (*Explanation, error) {
 	}
 	x, hasEnded := explain(events, of)
 	if !hasEnded {
-		if context := requested(events, of); context != "" {
+		// The id may be that of a gateway request, which ends with its last context.
+		if context := requestContext(events, of); context != "" {
 			x, _ = explain(events, subject{"context", context})
 		}
 	}
 	return x, nil
 }
 
-// explain is Explain for what has that full ID. hasEnded is false if no event says how it ended.
+// explain is Explain for a resolved ID. hasEnded is false if no event shows how the subject ended.
 func explain(events []Event, of subject) (x *Explanation, hasEnded bool) {
 	x = &Explanation{ID: of.id, Of: of.of, Outcome: OutcomeRunning}
 	x.findProcess(events)
-	key := x.judge(events)
+	key := x.findOutcome(events)
 	if key == nil {
 		return x, false
 	}
 	x.Canceller, x.Reason, x.Wave = key.Canceller, key.Reason, key.Wave
 	x.Time, x.Trace = key.Time, cmp.Or(x.Trace, key.Trace)
 	if x.Wave != (identity.UUID{}) {
-		x.follow(events)
+		x.findPath(events)
 	} else {
-		x.blame(events)
+		x.findCause(events)
 	}
 	return x, true
 }
@@ -126,17 +127,17 @@ func explainRun(events []Event, id string) *Explanation {
 		r := e.run()
 		x := r.Explain()
 		if x.Wave = e.Wave; x.Wave != (identity.UUID{}) {
-			x.follow(events)
+			x.findPath(events)
 		}
 		return x
 	}
 	return nil
 }
 
-// requested returns the ID of the last context that a request has opened, if of is a request. A
-// gateway acts for each request under an ID of its own, and clients know only that one. Unlike an
-// actor, a request is never registered, and runs no endpoint.
-func requested(events []Event, of subject) (context string) {
+// requestContext returns the ID of the last context that a request opened, or "" if of is not a request. A
+// gateway acts for each request under a separate ID, and clients know only that ID. Unlike an actor, a
+// request is never registered and runs no endpoint.
+func requestContext(events []Event, of subject) (context string) {
 	for _, e := range events {
 		opener, callee := e.Peer, e.Actor
 		if e.Opener {
@@ -161,15 +162,16 @@ func (x *Explanation) findProcess(events []Event) {
 	}
 }
 
-// judge fills in what x is about. It returns the event that best says how it ended, or nil.
-func (x *Explanation) judge(events []Event) (key *Event) {
+// findOutcome fills in the actors that x is about, its Outcome, and the other cancels that concern it. It
+// returns the event that best explains the end, or nil if there is none.
+func (x *Explanation) findOutcome(events []Event) (key *Event) {
 	for i := range events {
 		e := &events[i]
 		if !x.concerns(e) {
 			continue
 		}
 		if x.Of == "context" && e.Kind != ProcessStep {
-			x.introduce(e)
+			x.setSides(e)
 		} else if x.Of == "actor" && e.Actor.UUID.String() == x.ID {
 			x.Actor = e.Actor
 		}
@@ -202,9 +204,9 @@ func (x *Explanation) judge(events []Event) (key *Event) {
 	return key
 }
 
-// blame finds out what happened to the node of a lost context: the end of its process, or what
-// others report about the link.
-func (x *Explanation) blame(events []Event) {
+// findCause sets x.Cause for an end without a cancel, from what happened to the actor's node. It prefers the
+// exit of the node's process to another node's report of a lost link.
+func (x *Explanation) findCause(events []Event) {
 	for i := range events {
 		e := &events[i]
 		if e.Peer.Node.UUID != x.Actor.Node.UUID || e.Reason == "" {
@@ -216,9 +218,10 @@ func (x *Explanation) blame(events []Event) {
 	}
 }
 
-// introduce takes the two sides of the context from one of its events.
-func (x *Explanation) introduce(e *Event) {
-	if isForeign := (e.Kind == CancelRequested || e.Kind == CancelAnswered) && !e.Opener; isForeign { // Of somebody who has no side.
+// setSides copies the endpoint and the two sides of the context from one of its events.
+func (x *Explanation) setSides(e *Event) {
+	// The Actor of such an event is a third party, not a side of the context.
+	if isThirdParty := (e.Kind == CancelRequested || e.Kind == CancelAnswered) && !e.Opener; isThirdParty {
 		return
 	}
 	x.Endpoint = e.Endpoint
@@ -229,6 +232,7 @@ func (x *Explanation) introduce(e *Event) {
 	}
 }
 
+// concerns reports whether e is about the context, cancel, trace or actor that x explains.
 func (x *Explanation) concerns(e *Event) bool {
 	switch x.Of {
 	case "context":
@@ -244,17 +248,17 @@ func (x *Explanation) concerns(e *Event) bool {
 	return e.Actor.UUID.String() == x.ID
 }
 
-// weight says how well an event explains the end of what x is about. Zero means not at all.
+// weight ranks how well e explains the end of x's subject. Higher is better, and zero means not at all.
 func (x *Explanation) weight(e *Event) int {
 	switch e.Kind {
 	case ContextEnded:
-		if x.Of == "actor" { // It is just one of the actor's contexts.
+		if x.Of == "actor" { // The end of one context does not end the actor.
 			return 0
 		}
 		if x.Of == "trace" && e.Outcome == OutcomeOK {
 			return 1
 		}
-		if e.Opener { // The other side knows better.
+		if e.Opener { // Prefer the event of the side that ran the endpoint.
 			return 5
 		}
 		return 6
@@ -299,7 +303,7 @@ type AmbiguousError struct {
 	Matches []string
 }
 
-// Error names some of them.
+// Error lists up to four of the matches.
 func (e *AmbiguousError) Error() string {
 	some, more := e.Matches, ""
 	if len(some) > 4 {
@@ -317,12 +321,13 @@ func IsID(text string) bool {
 	return len(d) >= minID && len(d) <= 32 && strings.Trim(d, "0123456789abcdef") == ""
 }
 
+// digits returns the hex digits of id, in lower case and without hyphens.
 func digits(id string) string { return strings.ToLower(strings.ReplaceAll(id, "-", "")) }
 
-// A subject is what an ID stands for.
+// A subject is what an ID stands for: of is "context", "cancel", "actor" or "trace", and id is the full ID.
 type subject struct{ of, id string }
 
-// resolve finds the full ID that id is part of.
+// resolve finds the one full ID in events that begins or ends with id. events must be sorted by time.
 func resolve(events []Event, id string) (subject, error) {
 	short := digits(id)
 	found := make(map[string]string)

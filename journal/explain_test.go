@@ -182,8 +182,8 @@ func TestExplain_aRequestThatNamesItself(t *testing.T) {
 	}
 }
 
-// often returns what is told of a pool whose jobs are canceled n times, each by a
-// cancel of its own or all by one.
+// often returns the events of a pool whose jobs are canceled n times, each by a separate cancel or all by
+// one.
 func often(pool identity.ActorID, n int, one bool) (events []Event) {
 	user := identity.ActorID{Name: "user", UUID: identity.New()}
 	wave := identity.New()
@@ -199,7 +199,7 @@ func often(pool identity.ActorID, n int, one bool) (events []Event) {
 }
 
 // People see some of many cancels, and how many more there are.
-func TestExplain_isShortForWhoIsCanceledOften(t *testing.T) {
+func TestExplain_isShortForAnActorCanceledOften(t *testing.T) {
 	pool := identity.ActorID{Name: "pool", UUID: identity.New()}
 	x, err := Explain(often(pool, 5000, false), pool.UUID.String())
 	if err != nil {
@@ -210,8 +210,8 @@ func TestExplain_isShortForWhoIsCanceledOften(t *testing.T) {
 	}
 }
 
-// A registrar explains to whoever asks, so it must not take long, even if one cancel
-// ended all that it knows of.
+// Any client can ask a registrar for an explanation, so Explain must be fast even if one cancel ended all
+// known work.
 func TestExplain_takesTimeInProportion(t *testing.T) {
 	pool, helper := identity.ActorID{Name: "pool", UUID: identity.New()}, identity.ActorID{Name: "helper", UUID: identity.New()}
 	const jobs = 60_000 // A search for each would take four minutes.
@@ -232,7 +232,7 @@ func TestExplain_takesTimeInProportion(t *testing.T) {
 	}
 }
 
-// What it took to end a process stands below its actor, and cuts no line of others.
+// The steps that ended a process appear below its actor, without breaking the lines of the tree.
 func TestExplain_drawsAllLines(t *testing.T) {
 	actor := func(name string) identity.ActorID {
 		id := identity.ActorID{Name: name, UUID: identity.New()}
@@ -256,7 +256,7 @@ func TestExplain_drawsAllLines(t *testing.T) {
 	}
 }
 
-// Whatever strangers say happened, there is an answer, of bounded size.
+// Arbitrary events from other nodes still give an answer of bounded size.
 func TestExplain_takesAnyEvents(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		id := rapid.Custom(func(t *rapid.T) (id identity.UUID) {

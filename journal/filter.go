@@ -8,12 +8,12 @@ import (
 
 // A Filter selects events. Its zero value selects all.
 type Filter struct {
-	Kinds   []string // Any of them.
-	Actor   string   // Name or uuid of the actor, or of its peer, or of the canceller.
-	Node    string   // Name or uuid of where it happened.
-	Context string   // Uuid.
-	Wave    string   // Uuid.
-	Trace   string   // 32 hex digits.
+	Kinds   []string // The event must have one of these kinds.
+	Actor   string   // Name or UUID of the event's actor, peer or canceller.
+	Node    string   // Name or UUID of the node that reported the event.
+	Context string   // UUID of the context.
+	Wave    string   // UUID of the cancel.
+	Trace   string   // The trace id, as 32 hex digits.
 }
 
 // Selects reports whether f selects e.

@@ -73,7 +73,7 @@ func FuzzBatch(f *testing.F) {
 			cfg: CollectorConfig{Bus: &cannedBus{answer: data}}, subjects: newSubjects(""), ring: NewRing[Event](16, 16),
 			gaps: make(chan gap, 1), sources: make(map[identity.UUID]source),
 		}
-		c.take(c.subjects.batches(fuzzNode.UUID.String()), "", data)
+		c.receive(c.subjects.batches(fuzzNode.UUID.String()), "", data)
 		b, err := c.ask(t.Context(), fuzzNode.UUID, nil)
 		if err != nil {
 			if c.ring.Last() > 0 {

@@ -10,8 +10,9 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// A Target is something that runs and can be canceled: an actor or, if Context is set, what one of its
-// endpoints does for Opener. If only Context is zero, it is a request that its node has accepted.
+// A Target is running work that can be canceled. If only Actor is set, it is that actor. If Context is set,
+// it is the context in which an endpoint of Actor works for Opener. If Opener is set and Context is not, it
+// is a request that a node has accepted.
 type Target struct {
 	Actor    identity.ActorID `json:"actor" cbor:"1,keyasint"`
 	Context  identity.UUID    `json:"context,omitzero" cbor:"2,keyasint,omitzero"`
@@ -34,22 +35,23 @@ func (t Target) String() string {
 // request has a context open. Otherwise it waits.
 func (t Target) IsRequest() bool { return t.Context == (identity.UUID{}) && !t.Opener.IsZero() }
 
-// A Locator finds what runs by its id or its owner, for the nodes of a realm. Registrars have one.
+// A Locator finds running work by its id or its owner, on behalf of the nodes of a realm. Each registrar has
+// one.
 type Locator struct {
 	Bus   Bus
 	Realm string
 	// Known returns the nodes that are up, and their actors.
 	Known func() ([]identity.NodeID, []identity.ActorID)
-	// Match is used in place of Known if it is set. It returns only actors for which is returns true, so
-	// that nobody copies all. Its nodes include those that may be alive.
+	// Match is used in place of Known if it is set. It returns only the actors that satisfy the predicate,
+	// which avoids copying all actors. Its nodes include those that may be alive.
 	Match func(is func(identity.ActorID) bool) ([]identity.NodeID, []identity.ActorID)
 	// Doubt returns why there may be nodes that the registrar does not know, or "". It may be nil.
 	Doubt func() string
 }
 
-// Located is what has an id.
+// Located is the result of [Locate] or [LocateOwned].
 type Located struct {
-	// Targets are several if they do the work of one request.
+	// Targets is the work that was found. One id has several targets if they do the work of one request.
 	Targets []Target `cbor:"1,keyasint,omitempty"`
 	// Silent are the nodes that did not answer. It is empty if none of them can have the id.
 	Silent []identity.NodeID `cbor:"2,keyasint,omitempty"`
@@ -83,7 +85,8 @@ func (l *Locator) Serve() (stop func(), err error) {
 	return func() { stopIDs(); stopOwners() }, nil
 }
 
-// match returns the nodes to ask, the actors for which is returns true, and why there may be other nodes.
+// match returns the nodes to ask, the actors that satisfy the predicate, and the reason why the list of nodes
+// may be incomplete, if there is one.
 func (l *Locator) match(is func(identity.ActorID) bool) (nodes []identity.NodeID, actors []identity.ActorID, doubt string) {
 	if l.Doubt != nil {
 		doubt = clip(l.Doubt())
@@ -122,8 +125,9 @@ func (l *Locator) find(id string) (found Located) {
 		found.Targets = append(found.Targets, targets...)
 		found.More = found.More || len(targets) == len(b.Events) && b.Running > len(targets)
 		for i := range b.Events {
-			if e := &b.Events[i]; e.isCall() && e.isMeant(id) && slices.Contains(nodes, e.Peer.Node) && !slices.Contains(found.Silent, e.Peer.Node) {
-				found.Silent, found.Doubt = nil, "" // The node that does the request's work has answered.
+			// If the node that does a request's work has answered, no other node can have that work.
+			if e := &b.Events[i]; e.isCall() && e.matchesID(id) && slices.Contains(nodes, e.Peer.Node) && !slices.Contains(found.Silent, e.Peer.Node) {
+				found.Silent, found.Doubt = nil, "" // The result is complete.
 			}
 		}
 	}
@@ -132,27 +136,28 @@ func (l *Locator) find(id string) (found Located) {
 	return found
 }
 
-// targets returns the contexts of b that id may mean. Nodes of earlier releases answer with others, too.
+// targets returns the contexts and requests in b that match id. It must filter them, because nodes of earlier
+// releases answer with all their contexts.
 func (b *batch) targets(id string) (targets []Target) {
 	for i := range b.Events {
-		if e := &b.Events[i]; e.isMeant(id) {
+		if e := &b.Events[i]; e.matchesID(id) {
 			targets = append(targets, Target{e.Actor, e.Context, e.Endpoint, e.opener()})
 		}
 	}
 	return targets
 }
 
-// isMeant reports whether id may be that of the running context of e, or of the request for which it runs: a
-// gateway acts for each of its requests under a name with an id of its own.
-func (e *Event) isMeant(id string) bool {
+// matchesID reports whether id matches the running context of e, or the request for which that context runs.
+// A gateway opens contexts under a separate id for each request, so that id is the opener's.
+func (e *Event) matchesID(id string) bool {
 	by := e.opener()
 	return e.Context != (identity.UUID{}) && matches(e.Context, id) || by.UUID != by.Node.UUID && matches(by.UUID, id)
 }
 
-// isCall reports whether e is of a request that has a context open; see [Node].Requests.
+// isCall reports whether e describes a request that has a context open; see [Node].Requests.
 func (e *Event) isCall() bool { return e.Opener && e.Context == (identity.UUID{}) }
 
-// opener returns for whom the context or request of e runs.
+// opener returns the actor on whose behalf the context or request of e runs.
 func (e *Event) opener() identity.ActorID {
 	if e.isCall() {
 		return e.Actor
@@ -160,14 +165,14 @@ func (e *Event) opener() identity.ActorID {
 	return e.Peer
 }
 
-// matches reports whether the text of full ends with id. Its beginning is not enough to cancel something: that is
-// the time, which whatever else began then shares.
+// matches reports whether the text of full ends with id. A prefix is not enough to cancel something, because
+// it is a timestamp that all work started at that time shares.
 func matches(full identity.UUID, id string) bool {
 	return strings.HasSuffix(digits(full.String()), digits(id))
 }
 
-// Locate asks the registrars of a realm what has that id, or one that ends so. The error is an
-// [*AmbiguousError] if the id may mean several things, and nil if nothing has it.
+// Locate asks the registrars of a realm for the work whose id is id or ends with id. If several things match,
+// the error is an [*AmbiguousError]. If nothing matches, there are no targets and the error is nil.
 func Locate(ctx context.Context, bus Bus, realm, id string) (found Located, err error) {
 	answer, err := bus.Request(ctx, newSubjects(realm).locate(), []byte(id))
 	if err != nil {
@@ -180,10 +185,10 @@ func Locate(ctx context.Context, bus Bus, realm, id string) (found Located, err 
 	return found, err
 }
 
-// choose returns the targets that id means. An actor stands before the contexts that it has opened, and
-// the contexts of a request stand before the request.
+// choose returns the targets that id refers to, or an [*AmbiguousError]. An actor takes precedence over the
+// contexts that it opened, and the contexts of a request take precedence over the request itself.
 func choose(targets []Target, id string) ([]Target, error) {
-	subjects := make(map[string][]Target) // By what id stands for.
+	subjects := make(map[string][]Target) // The keys are the things that id may refer to.
 	for _, t := range targets {
 		switch {
 		case t.IsRequest():

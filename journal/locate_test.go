@@ -18,7 +18,7 @@ func TestLocate_aRequestIsInDoubtOnlyIfItsWorkerIsSilent(t *testing.T) {
 			bus := fabric.Attach()
 			defer bus.Close()
 			gate, silent := identity.NodeID{Name: "gate", UUID: identity.New()}, identity.NodeID{Name: "silent", UUID: identity.New()}
-			nodes := map[string]identity.NodeID{"silent": silent, "awake": newTeller(t, fabric, "awake").id}
+			nodes := map[string]identity.NodeID{"silent": silent, "awake": newTestNode(t, fabric, "awake").id}
 			request := identity.ActorID{Name: "ann", UUID: identity.New(), Node: gate}
 			n := journal.NewNode(gate)
 			n.Requests = func() []journal.Event {

@@ -6,15 +6,15 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// A line says how the log shows a kind of event.
-type line struct {
+// A logFormat describes the log record for one kind of event.
+type logFormat struct {
 	level   slog.Level
 	message string
-	attrs   []string // Keys of fields.
+	attrs   []string // Keys of the attributes; see Event.attr.
 }
 
-// lines has the kinds that operators want to see.
-var lines = map[Kind]line{
+// logFormats lists the kinds of events that are logged, because operators want to see them.
+var logFormats = map[Kind]logFormat{
 	ActorRegistered:  {slog.LevelInfo, "actor registered", []string{"actor"}},
 	ActorCanceled:    {slog.LevelInfo, "actor canceled", []string{"actor", "canceller", "reason", "via", "cancel"}},
 	CancelReached:    {slog.LevelInfo, "context canceled", []string{"actor", "endpoint", "canceller", "reason", "via", "context", "cancel"}},
@@ -25,11 +25,11 @@ var lines = map[Kind]line{
 
 // Level returns the log level of e. If ok is false, e is not logged.
 func (e *Event) Level() (level slog.Level, ok bool) {
-	l, ok := lines[e.Kind]
+	l, ok := logFormats[e.Kind]
 	switch e.Kind {
-	case CancelReached: // The opener gets an error, which says everything.
+	case CancelReached: // The opener gets an error with the same information.
 		ok = !e.Opener
-	case ContextAbandoned: // The node that runs it logs a stack.
+	case ContextAbandoned: // The node that runs the endpoint logs a stack trace instead.
 		ok = e.Opener
 	default:
 	}
@@ -38,13 +38,14 @@ func (e *Event) Level() (level slog.Level, ok bool) {
 
 // Log returns the log message for e. The attributes are fields of the event.
 func (e *Event) Log() (message string, attrs []slog.Attr) {
-	l := lines[e.Kind]
+	l := logFormats[e.Kind]
 	for _, key := range l.attrs {
 		attrs = append(attrs, e.attr(key))
 	}
 	return l.message, attrs
 }
 
+// attr returns the log attribute named key. An empty attribute is left out of the record.
 func (e *Event) attr(key string) slog.Attr {
 	canceller, reason := e.Asked()
 	switch key {

@@ -15,9 +15,9 @@ import (
 // the name of a token, and puts the client's claim after a slash. So alice owns the work of alice/bob, too.
 func IsOwnedBy(name, owner string) bool { return name == owner || strings.HasPrefix(name, owner+"/") }
 
-// LocateOwned asks the registrars of a realm for the work of owner: the contexts and requests whose opener has
-// a name for which [IsOwnedBy] is true. What registered actors and services do is left out. Registrars of
-// earlier releases do not answer.
+// LocateOwned asks the registrars of a realm for the work of owner: the contexts and requests whose opener
+// has a name for which [IsOwnedBy] is true. The work of registered actors and of services is left out.
+// Registrars of earlier releases do not answer.
 func LocateOwned(ctx context.Context, bus Bus, realm, owner string) (found Located, err error) {
 	answer, err := bus.Request(ctx, newSubjects(realm).owned(), []byte(owner))
 	if err != nil {
@@ -50,6 +50,7 @@ func (l *Locator) findOwned(owner string) (found Located) {
 		}
 		found.More = found.More || len(work) > before && b.Running > len(b.Events)
 	}
+	// A request that has a context is represented by that context, so drop its own entry.
 	work = slices.DeleteFunc(work, func(e Event) bool { return e.Context == identity.UUID{} && hasContext[e.opener().UUID] })
 	sortForCancel(work)
 	found.More = found.More || len(work) > maxBatch
@@ -73,7 +74,8 @@ func (n *Node) ownedBy(owner string) []Event {
 }
 
 // sortForCancel puts work in the order in which to cancel it. Waiting requests come first, or they would get
-// the workers that the other cancels free. Work that is being canceled comes last, since not all may fit into an answer.
+// the workers that the other cancels free. Work that is already being canceled comes last, because an answer
+// may not have room for everything.
 func sortForCancel(work []Event) {
 	rank := func(e *Event) int {
 		switch {

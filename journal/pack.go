@@ -16,10 +16,11 @@ const blockSize = 256
 type block[T any] struct {
 	values []T
 	unpack func() []T // Not nil while the values are compressed.
-	used   bool       // It was read or written since the last call of pack.
+	used   bool       // Whether the block was read or written since the last call of pack.
 }
 
-// open returns the values, which may be changed.
+// open decompresses the block if necessary, marks it as used, and returns its values. The caller may change
+// them.
 func (b *block[T]) open() []T {
 	if b.unpack != nil {
 		b.values, b.unpack = b.unpack(), nil
@@ -31,8 +32,8 @@ func (b *block[T]) open() []T {
 // A packer compresses values, and returns a function that restores them.
 type packer[T any] func(values []T) (unpack func() []T)
 
-// pack compresses the full blocks that nobody has used since the last call. It holds the lock for
-// one block at a time.
+// pack compresses the full blocks that have not been used since the last call. It holds the lock for one
+// block at a time, so that readers and writers are not blocked for long.
 func (r *Ring[T]) pack(with packer[T]) {
 	for k := range r.parts {
 		for i := 0; r.packBlock(&r.parts[k], i, with); {
@@ -41,7 +42,7 @@ func (r *Ring[T]) pack(with packer[T]) {
 	}
 }
 
-// packBlock returns false if there is no block i.
+// packBlock compresses block i of p if it is full and unused. It returns false if there is no block i.
 func (r *Ring[T]) packBlock(p *part[T], i int, with packer[T]) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -56,14 +57,15 @@ func (r *Ring[T]) packBlock(p *part[T], i int, with packer[T]) bool {
 	return true
 }
 
-// A packedEvent has what the wire leaves to the batch.
+// A packedEvent is an event together with its node. The encoding of an Event omits the node, because on the
+// wire the batch carries it.
 type packedEvent struct {
 	_     struct{} `cbor:",toarray"`
 	Node  identity.NodeID
 	Event *Event
 }
 
-// exactEncoder does not round times, as encoder does.
+// exactEncoder keeps nanoseconds, whereas encoder rounds times to microseconds.
 var exactEncoder = must(cbor.EncOptions{Time: cbor.TimeRFC3339Nano}.EncMode())
 
 // packEvents is a [packer] for events that have passed [batch.check].

@@ -12,18 +12,22 @@ import (
 // actor.
 type edge struct{ by, to, context identity.UUID }
 
-// A reach is what is known about an edge.
-type reach struct {
+// An edgeInfo is what the events show about an edge.
+type edgeInfo struct {
 	step  Step
-	hop   int
+	hop   int       // How many links the cancel had crossed.
 	asked time.Time // When the request left or, if that is not known, when it arrived.
 }
 
-// follow fills in the path of the cancel.
-func (x *Explanation) follow(events []Event) {
-	w := &web{
-		reaches: make(map[edge]*reach), actors: make(map[identity.UUID]bool), contexts: make(map[identity.UUID]bool),
-		over: make(map[edge]*reach), first: make(map[identity.UUID]*reach), on: make(map[identity.NodeID]*reach),
+// findPath fills in the origin and the path of the cancel x.Wave, and counts what it reached.
+func (x *Explanation) findPath(events []Event) {
+	g := &cancelGraph{
+		edges:    make(map[edge]*edgeInfo),
+		actors:   make(map[identity.UUID]bool),
+		contexts: make(map[identity.UUID]bool),
+		byTarget: make(map[edge]*edgeInfo),
+		byActor:  make(map[identity.UUID]*edgeInfo),
+		byNode:   make(map[identity.NodeID]*edgeInfo),
 	}
 	var first *Event
 	for i := range events {
@@ -31,7 +35,7 @@ func (x *Explanation) follow(events []Event) {
 		if e.Wave != x.Wave {
 			continue
 		}
-		w.add(e)
+		g.add(e)
 		if first == nil || isEarlier(e, first) {
 			first = e
 		}
@@ -40,14 +44,15 @@ func (x *Explanation) follow(events []Event) {
 		}
 	}
 	x.Origin, x.Cause = first.Canceller, first.Reason
-	if first.Cause != "" { // Its first request is not among the events. Older nodes do not name who asked.
+	// A Cause means that the original request is not among the events. Older nodes do not report its Origin.
+	if first.Cause != "" {
 		x.Origin, x.Cause = first.Origin, cmp.Or(first.OriginReason, first.Cause)
 	}
 	for i := range events {
-		w.note(&events[i])
+		g.addAftermath(&events[i])
 	}
-	x.Path = w.path(first)
-	x.Actors, x.Contexts = len(w.actors), len(w.contexts)
+	x.Path = g.path(first)
+	x.Actors, x.Contexts = len(g.actors), len(g.contexts)
 }
 
 // isEarlier reports whether a is closer than b to the start of the cancel. Not all events have a
@@ -59,102 +64,105 @@ func isEarlier(a, b *Event) bool {
 	return a.Hop > 0 && (b.Hop == 0 || a.Hop < b.Hop)
 }
 
-// A web is everything that a cancel reached.
-type web struct {
-	reaches  map[edge]*reach
-	order    []edge // In which they became known.
+// A cancelGraph holds everything that one cancel reached.
+type cancelGraph struct {
+	edges    map[edge]*edgeInfo
+	order    []edge // The edges, in the order in which events named them.
 	actors   map[identity.UUID]bool
 	contexts map[identity.UUID]bool
 
-	// How the cancel reached an actor over a context or as a whole, whichever actor told it; how it
-	// first reached each actor, and each node.
-	over  map[edge]*reach
-	first map[identity.UUID]*reach
-	on    map[identity.NodeID]*reach
+	// These indexes find an edge when its sender is not known. byTarget is keyed by an edge with a zero
+	// sender. byActor and byNode hold the first edge that reached each actor and each node.
+	byTarget map[edge]*edgeInfo
+	byActor  map[identity.UUID]*edgeInfo
+	byNode   map[identity.NodeID]*edgeInfo
 }
 
-// at returns the reach of an edge.
-func (w *web) at(by, to identity.ActorID, e *Event) *reach {
+// edgeFor returns the edge between two actors over the context of e. It adds and indexes the edge if it is
+// new.
+func (g *cancelGraph) edgeFor(by, to identity.ActorID, e *Event) *edgeInfo {
 	key := edge{by.UUID, to.UUID, e.Context}
-	r := w.reaches[key]
+	r := g.edges[key]
 	if r == nil {
-		r = &reach{hop: e.Hop, asked: e.Time, step: Step{Actor: to, By: by, Context: e.Context, Endpoint: e.Endpoint}}
-		w.reaches[key] = r
-		w.order = append(w.order, key)
-		if key.by = (identity.UUID{}); key.context != (identity.UUID{}) || w.over[key] == nil {
-			w.over[key] = r
+		r = &edgeInfo{hop: e.Hop, asked: e.Time, step: Step{Actor: to, By: by, Context: e.Context, Endpoint: e.Endpoint}}
+		g.edges[key] = r
+		g.order = append(g.order, key)
+		if key.by = (identity.UUID{}); key.context != (identity.UUID{}) || g.byTarget[key] == nil {
+			g.byTarget[key] = r
 		}
-		if w.first[to.UUID] == nil {
-			w.first[to.UUID] = r
+		if g.byActor[to.UUID] == nil {
+			g.byActor[to.UUID] = r
 		}
-		if w.on[to.Node] == nil {
-			w.on[to.Node] = r
+		if g.byNode[to.Node] == nil {
+			g.byNode[to.Node] = r
 		}
 	}
 	return r
 }
 
-// add takes an event of the cancel.
-func (w *web) add(e *Event) {
+// add updates the graph with an event that belongs to the cancel.
+func (g *cancelGraph) add(e *Event) {
 	if e.Context != (identity.UUID{}) && e.Kind != CancelRequested {
-		w.contexts[e.Context] = true
+		g.contexts[e.Context] = true
 	}
 	switch e.Kind {
 	case CancelRequested:
-		r := w.at(e.Actor, e.Peer, e)
+		r := g.edgeFor(e.Actor, e.Peer, e)
 		r.asked = e.Time
 	case CancelAnswered:
-		r := w.at(e.Actor, e.Peer, e)
+		r := g.edgeFor(e.Actor, e.Peer, e)
 		r.step.Answer, r.step.AnswerMS = e.Outcome, e.TookMS
 	case CancelAbsorbed:
-		w.at(e.Actor, e.Peer, e).step.Absorbed = true
+		g.edgeFor(e.Actor, e.Peer, e).step.Absorbed = true
 	case ActorCanceled:
-		r := w.at(e.Canceller, e.Actor, e)
+		r := g.edgeFor(e.Canceller, e.Actor, e)
 		r.step.Tasks = e.Count
-		r.tell(e)
-		w.actors[e.Actor.UUID] = true
+		r.markReached(e)
+		g.actors[e.Actor.UUID] = true
 	case CancelReached:
 		by := e.Peer
-		if !e.Opener && !e.Canceller.IsZero() { // Who is not the peer if only this context was to end.
+		// If only this context was canceled, the canceller may be a third party instead of the peer.
+		if !e.Opener && !e.Canceller.IsZero() {
 			by = e.Canceller
 		}
-		r := w.at(by, e.Actor, e)
+		r := g.edgeFor(by, e.Actor, e)
 		r.step.Opener = e.Opener
-		r.tell(e)
-		w.actors[e.Actor.UUID] = true
+		r.markReached(e)
+		g.actors[e.Actor.UUID] = true
 	case ContextEnded:
-		if r := cmp.Or(w.reaches[edge{e.Peer.UUID, e.Actor.UUID, e.Context}], w.over[edge{to: e.Actor.UUID, context: e.Context}]); r != nil {
+		if r := cmp.Or(g.edges[edge{e.Peer.UUID, e.Actor.UUID, e.Context}], g.byTarget[edge{to: e.Actor.UUID, context: e.Context}]); r != nil {
 			r.step.Outcome, r.step.EndedMS = e.Outcome, stamp(e.Time)
 		}
 	default:
 	}
 }
 
-// tell records when the actor was told.
-func (r *reach) tell(e *Event) {
+// markReached records that the cancel reached the actor at the time of e, unless it had already.
+func (r *edgeInfo) markReached(e *Event) {
 	if !r.step.Told {
 		r.step.Told, r.step.AfterMS = true, stamp(e.Time)
 	}
 }
 
-// stamp stores a time as a number. It becomes a duration when the start of the cancel is known.
+// stamp returns t in microseconds since 1970. The time fields of a Step hold such values until path converts
+// them to milliseconds since the start of the cancel.
 func stamp(t time.Time) float64 { return float64(t.UnixMicro()) }
 
-// note records what happened to the actors that were reached, from events that do not name the
-// cancel.
-func (w *web) note(e *Event) {
+// addAftermath records abandoned contexts and ended processes on the edges that they belong to. It matches by
+// actor and context, because these events need not carry the cancel's id.
+func (g *cancelGraph) addAftermath(e *Event) {
 	switch e.Kind {
 	case ContextAbandoned:
-		if r := w.reaches[edge{e.Actor.UUID, e.Peer.UUID, e.Context}]; e.Opener && r != nil {
+		if r := g.edges[edge{e.Actor.UUID, e.Peer.UUID, e.Context}]; e.Opener && r != nil {
 			r.step.GivenUpMS = stamp(e.Time)
 		}
-		if r := w.first[e.Actor.UUID]; !e.Opener && r != nil {
+		if r := g.byActor[e.Actor.UUID]; !e.Opener && r != nil {
 			r.step.Ignored++
 		}
 	case ProcessStep:
-		r := w.working(e)
+		r := g.workerEdge(e)
 		if e.isOwnProcess() {
-			r = w.on[e.Peer.Node]
+			r = g.byNode[e.Peer.Node]
 		}
 		if r != nil {
 			r.step.Process = append(r.step.Process, Rung{e.Outcome, e.TookMS, e.Count})
@@ -163,19 +171,19 @@ func (w *web) note(e *Event) {
 	}
 }
 
-// working returns how the cancel reached the context for which the process of e worked, or its
-// actor, or nil.
-func (w *web) working(e *Event) *reach {
-	if !w.contexts[e.Context] {
+// workerEdge returns the edge that reached the context for which the process of e worked, or else the edge
+// that reached its whole actor. It returns nil if the cancel did not reach that context.
+func (g *cancelGraph) workerEdge(e *Event) *edgeInfo {
+	if !g.contexts[e.Context] {
 		return nil
 	}
-	return cmp.Or(w.over[edge{to: e.Peer.UUID, context: e.Context}], w.over[edge{to: e.Peer.UUID}])
+	return cmp.Or(g.byTarget[edge{to: e.Peer.UUID, context: e.Context}], g.byTarget[edge{to: e.Peer.UUID}])
 }
 
 // path returns the steps in order, each after the one that caused it.
-func (w *web) path(first *Event) (steps []Step) {
+func (g *cancelGraph) path(first *Event) (steps []Step) {
 	began := first.Time
-	for _, r := range w.reaches {
+	for _, r := range g.edges {
 		if r.asked.Before(began) {
 			began = r.asked
 		}
@@ -187,28 +195,31 @@ func (w *web) path(first *Event) (steps []Step) {
 		return max(0, (stamped-stamp(began))/1000)
 	}
 	below := make(map[identity.UUID][]edge)
-	for _, key := range w.order {
+	for _, key := range g.order {
 		below[key.by] = append(below[key.by], key)
 	}
 	done := make(map[edge]bool)
 	var walk func(key edge, depth int)
 	walk = func(key edge, depth int) {
 		done[key] = true
-		r := w.reaches[key]
+		r := g.edges[key]
 		r.step.Depth, r.step.AfterMS, r.step.EndedMS, r.step.GivenUpMS = depth, since(r.step.AfterMS), since(r.step.EndedMS), since(r.step.GivenUpMS)
 		steps = append(steps, r.step)
-		for len(below[key.to]) > 0 && done[below[key.to][0]] { // It may be told over many contexts.
+		// An actor may be reached over many contexts. Drop its finished edges, so that they are not scanned
+		// again each time.
+		for len(below[key.to]) > 0 && done[below[key.to][0]] {
 			below[key.to] = below[key.to][1:]
 		}
 		for _, next := range below[key.to] {
-			if !done[next] && w.reaches[next].hop > r.hop {
+			if !done[next] && g.edges[next].hop > r.hop {
 				walk(next, depth+1)
 			}
 		}
 	}
-	roots := slices.Clone(w.order)
-	slices.SortStableFunc(roots, func(a, b edge) int { return w.reaches[a].hop - w.reaches[b].hop })
-	for _, key := range roots { // The first hop, and whatever hangs in the air since its event is missing.
+	roots := slices.Clone(g.order)
+	slices.SortStableFunc(roots, func(a, b edge) int { return g.edges[a].hop - g.edges[b].hop })
+	// The roots are the first hop, and any edge whose predecessor is missing from the events.
+	for _, key := range roots {
 		if !done[key] {
 			walk(key, 0)
 		}

@@ -26,8 +26,8 @@ type Pool struct {
 // maxPools is how many pools a node reports.
 const maxPools = 64
 
-// AddPool adds a pool of that actor to what the node reports as running, until remove is called.
-// look must not wait.
+// AddPool includes a pool of that actor in the node's reports of what runs, until remove is called. look
+// returns the pool's current state and must not block.
 func (n *Node) AddPool(actor identity.UUID, look func() Pool) (remove func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -42,29 +42,30 @@ func (n *Node) AddPool(actor identity.UUID, look func() Pool) (remove func()) {
 	}
 }
 
-// look returns the state of the oldest pools.
-func (n *Node) look() []Pool {
+// poolStates returns the state of the node's oldest pools, at most maxPools.
+func (n *Node) poolStates() []Pool {
 	n.mu.Lock()
-	looks := maps.Clone(n.pools)
+	stateFuncs := maps.Clone(n.pools)
 	n.mu.Unlock()
-	ids := slices.SortedFunc(maps.Keys(looks), func(a, b identity.UUID) int { return bytes.Compare(a[:], b[:]) })
+	ids := slices.SortedFunc(maps.Keys(stateFuncs), func(a, b identity.UUID) int { return bytes.Compare(a[:], b[:]) })
 	pools := make([]Pool, min(len(ids), maxPools))
 	for i := range pools {
-		pools[i] = looks[ids[i]]()
+		pools[i] = stateFuncs[ids[i]]()
 	}
 	return pools
 }
 
-// AddExit records how a process was ended that has just ended, with an event for each step. e names
-// the actor and, if the process worked for one, the context.
+// AddExit records how a process that has just exited was stopped, with one event for each step. e names the
+// actor and, if the process worked for a context, that context.
 func (n *Node) AddExit(e Event, exit process.Exit) {
 	e.Kind, e.Time = ProcessStep, time.Now()
 	first := min(exit.Rung, process.Asked)
+	// The steps ended just now, so go back to the time at which the first one began.
 	for _, spent := range exit.Spent[first:] {
 		e.Time = e.Time.Add(-spent)
 	}
 	for rung := first; rung <= exit.Rung; rung++ {
-		if exit.Spent[rung] == 0 && rung != exit.Rung { // Skipped.
+		if exit.Spent[rung] == 0 && rung != exit.Rung { // This step was skipped.
 			continue
 		}
 		step := e

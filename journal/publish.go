@@ -13,8 +13,8 @@ import (
 // Interval is the shortest time between two batches of a node.
 const Interval = 50 * time.Millisecond
 
-// maxRoutine is how many routine events a batch may have. The rest is only counted: a busy node
-// opens thousands of contexts in that time.
+// maxRoutine is how many routine events a published batch may have. The others are only counted, because a
+// busy node opens thousands of contexts in one Interval.
 const maxRoutine = 32
 
 // How many events a node keeps.
@@ -25,7 +25,8 @@ const (
 
 // A Node is the journal of one node.
 type Node struct {
-	// Direct returns the nodes to which this one is connected directly. It may be nil, and is set before Serve.
+	// Direct returns the nodes to which this one has a direct connection. It may be nil, and must be set
+	// before Serve is called.
 	Direct func() []identity.UUID
 	// Requests returns an event for each request that can be canceled at this node. Its Actor is the request,
 	// and it has no Context. If the request has a context open, Opener is set, and Peer and Endpoint are those
@@ -34,22 +35,22 @@ type Node struct {
 	// IsService reports whether an id is that of a service of the node. It is set like Direct.
 	IsService func(identity.ActorID) bool
 
-	id       identity.NodeID
-	bus      Bus
-	subjects subjects
-	ring     *Ring[Event]
-	running  func(limit int) (oldest []Event, total int)
-	told     uint64 // The number of the last published event. Used by Publish alone.
-	called   chan struct{}
+	id        identity.NodeID
+	bus       Bus
+	subjects  subjects
+	ring      *Ring[Event]
+	running   func(limit int) (oldest []Event, total int)
+	published uint64        // The number of the last published event. Only Publish uses it.
+	polled    chan struct{} // Signals that a collector has polled for that number.
 
 	mu    sync.Mutex // Guards what follows.
 	pools map[identity.UUID]func() Pool
-	runs  RunKeeper // nil: the node keeps none.
+	runs  RunKeeper // Nil if the node keeps no runs.
 }
 
 // NewNode returns the empty journal of a node.
 func NewNode(id identity.NodeID) *Node {
-	return &Node{id: id, ring: NewRing[Event](nodeSize, nodeRoutine), called: make(chan struct{}, 1)}
+	return &Node{id: id, ring: NewRing[Event](nodeSize, nodeRoutine), polled: make(chan struct{}, 1)}
 }
 
 // Add records a copy of e. If e has no time, it happened now. Add does not wait, and allocates only
@@ -65,6 +66,7 @@ func (n *Node) Add(e *Event) {
 // Events returns the events that are kept, in order.
 func (n *Node) Events() []Event { return n.events(n.ring.All()) }
 
+// events returns the events of entries, with Seq and Node filled in.
 func (n *Node) events(entries []Entry[Event]) []Event {
 	events := make([]Event, len(entries))
 	for i, entry := range entries {
@@ -80,10 +82,10 @@ func (n *Node) Serve(bus Bus, realm string, running func(limit int) (oldest []Ev
 	n.bus, n.subjects, n.running = bus, newSubjects(realm), running
 	_, err := bus.Subscribe(n.subjects.fetch(n.id.UUID), "", n.answer)
 	if err == nil {
-		_, err = bus.Subscribe(n.subjects.roll(), "", func(_, _ string, _ []byte) {
+		_, err = bus.Subscribe(n.subjects.poll(), "", func(_, _ string, _ []byte) {
 			select {
-			case n.called <- struct{}{}:
-			default: // The answer to the last call will do for this one.
+			case n.polled <- struct{}{}:
+			default: // A poll is already pending, and one answer serves both.
 			}
 		})
 	}
@@ -93,26 +95,26 @@ func (n *Node) Serve(bus Bus, realm string, running func(limit int) (oldest []Ev
 	return nil
 }
 
-// Publish publishes new events in batches until ctx is done, and then the rest. Without a
-// connection it keeps them for later.
+// Publish publishes new events in batches until ctx is done, and then flushes the remaining ones. While the
+// node has no connection, it keeps the events and retries.
 func (n *Node) Publish(ctx context.Context) {
 	pause := time.NewTimer(0)
 	defer pause.Stop()
 	for {
 		wait := Interval
-		if news := n.ring.Since(n.told, 1); news.Missed || len(news.Entries) > 0 {
-			if err := n.tell(); err != nil {
+		if next := n.ring.Since(n.published, 1); next.Missed || len(next.Entries) > 0 {
+			if err := n.publishBatch(); err != nil {
 				if ctx.Err() != nil {
-					return // There will be no connection any more.
+					return // The node is closing, so do not wait for a reconnect.
 				}
-				wait = offline
+				wait = retryInterval
 			}
 		} else {
 			select {
-			case <-news.Changed:
+			case <-next.Changed:
 				continue
-			case <-n.called:
-				_ = n.send(&batch{After: n.told, To: n.told}) // It will call again.
+			case <-n.polled:
+				_ = n.send(&batch{After: n.published, To: n.published}) // If this fails, the collector polls again.
 			case <-ctx.Done():
 				return
 			}
@@ -125,21 +127,22 @@ func (n *Node) Publish(ctx context.Context) {
 	}
 }
 
-// offline is when to try again what could not be published.
-const offline = 500 * time.Millisecond
+// retryInterval is how long Publish waits after a batch could not be published.
+const retryInterval = 500 * time.Millisecond
 
-// tell publishes the next batch.
-func (n *Node) tell() error {
-	entries, to := n.ring.Digest(n.told, n.ring.Last(), maxBatch-maxRoutine, maxRoutine)
-	b := &batch{After: n.told, To: to, Events: n.events(entries)}
+// publishBatch publishes the next batch of events.
+func (n *Node) publishBatch() error {
+	entries, to := n.ring.Digest(n.published, n.ring.Last(), maxBatch-maxRoutine, maxRoutine)
+	b := &batch{After: n.published, To: to, Events: n.events(entries)}
 	err := n.send(b)
 	if err == nil {
-		n.told = b.To
+		n.published = b.To
 	}
 	return err
 }
 
-// answer sends events to a registrar that missed them, as far as they are still kept.
+// answer replies to a registrar's question: for running work, for runs, or for missed events that the node
+// still has.
 func (n *Node) answer(_, reply string, data []byte) {
 	var q question
 	if err := decoder.Unmarshal(data, &q); err != nil || reply == "" {
@@ -158,7 +161,8 @@ func (n *Node) answer(_, reply string, data []byte) {
 	_ = n.bus.Publish(reply, "", n.encode(b)) // If it is lost, the registrar asks again.
 }
 
-// answerRunning fills b with the contexts that run now or with those that q selects.
+// answerRunning fills b with the work that runs now: all contexts, or the contexts and requests that match
+// the owner or the id in q.
 func (n *Node) answerRunning(q *question, b *batch) {
 	switch {
 	case q.Owner != "":
@@ -166,7 +170,7 @@ func (n *Node) answerRunning(q *question, b *batch) {
 		b.Events, b.Running = work[:min(len(work), maxBatch)], len(work)
 	case q.ID == "":
 		b.Events, b.Running = n.running(maxBatch)
-		b.Pools = n.look()
+		b.Pools = n.poolStates()
 		if n.Direct != nil {
 			b.Direct = n.Direct()
 		}
@@ -175,26 +179,30 @@ func (n *Node) answerRunning(q *question, b *batch) {
 		if n.Requests != nil {
 			all = append(all, n.Requests()...)
 		}
-		var ending []Event // They come last, since there may be too many.
+		// Work that is already being canceled comes last, because the answer may not have room for
+		// everything.
+		var canceling []Event
 		for _, e := range all {
 			switch {
-			case !e.isMeant(q.ID):
+			case !e.matchesID(q.ID):
 			case e.Canceller.IsZero():
 				b.Events = append(b.Events, e)
 			default:
-				ending = append(ending, e)
+				canceling = append(canceling, e)
 			}
 		}
-		b.Events = append(b.Events, ending...)
+		b.Events = append(b.Events, canceling...)
 		b.Running = len(b.Events)
 		b.Events = b.Events[:min(len(b.Events), maxBatch)]
 	}
+	// These events are not from the ring. Number them, because batch.check requires rising numbers.
 	for i := range b.Events {
 		b.Events[i].Seq = uint64(i + 1)
 	}
 	b.To = uint64(len(b.Events))
 }
 
+// send publishes b to all collectors.
 func (n *Node) send(b *batch) error {
 	return n.bus.Publish(n.subjects.batches(n.id.UUID.String()), "", n.encode(b))
 }

@@ -6,15 +6,15 @@ import (
 	"sync"
 )
 
-// A Ring keeps the newest of the values that were added. Each has a number, starting with 1.
-// Routine values have a part of the ring for themselves and can push out only each other. All
-// methods may be called at the same time. None waits.
+// A Ring keeps the newest of the values that were added. It numbers them from 1. Routine values are stored
+// separately and can evict only each other. A Ring is safe for concurrent use, and no method waits for
+// readers or writers.
 type Ring[T any] struct {
-	mu      sync.Mutex // Guards what follows.
-	parts   [2]part[T] // First all others, then the routine ones.
-	last    uint64     // The number of the newest value.
-	lost    uint64     // The number of the newest value that was not routine and is not kept any more.
-	changed chan struct{}
+	mu      sync.Mutex    // Guards what follows.
+	parts   [2]part[T]    // Index 0 has the important values, index 1 the routine ones.
+	last    uint64        // The number of the newest value.
+	lost    uint64        // The number of the newest important value that was evicted.
+	changed chan struct{} // Closed at the next change. Nil until a reader asks for it.
 	closed  bool
 }
 
@@ -40,7 +40,7 @@ func (r *Ring[T]) Add(value *T, routine bool) {
 	} else {
 		r.lost = max(r.lost, r.parts[0].add(r.last, value))
 	}
-	r.announce()
+	r.notify()
 }
 
 // Skip records that all values up to number n were missed. The ring drops older values, so that a
@@ -52,7 +52,7 @@ func (r *Ring[T]) Skip(n uint64) {
 	for i := range r.parts {
 		r.parts[i] = part[T]{max: r.parts[i].max}
 	}
-	r.announce()
+	r.notify()
 }
 
 // Close tells readers that no more values will come. It may be called twice.
@@ -60,11 +60,11 @@ func (r *Ring[T]) Close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.closed = true
-	r.announce()
+	r.notify()
 }
 
-// announce wakes all waiting readers. r.mu is held.
-func (r *Ring[T]) announce() {
+// notify wakes all waiting readers. r.mu must be held.
+func (r *Ring[T]) notify() {
 	if r.changed != nil {
 		close(r.changed)
 		r.changed = nil
@@ -81,13 +81,13 @@ func (r *Ring[T]) Last() uint64 {
 // News is the result of [Ring.Since].
 type News[T any] struct {
 	Entries []Entry[T]      // The next values.
-	Missed  bool            // Some of the next values that are not routine are not kept any more.
+	Missed  bool            // Some of the next values were evicted, and not only routine ones.
 	Closed  bool            // There will be no values after Entries.
-	Changed <-chan struct{} // If there are no Entries, closed when there may be some.
+	Changed <-chan struct{} // Set if Entries is empty. It is closed when there may be new values.
 }
 
-// Since returns the values after number n, in order, at most limit. If any of them that is not
-// routine is not kept any more, it returns only that fact.
+// Since returns at most limit values after number n, in order. If one of them was evicted and was not
+// routine, or if n is beyond the last number, Since sets Missed and returns no values.
 func (r *Ring[T]) Since(n uint64, limit int) News[T] {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -114,21 +114,21 @@ func (r *Ring[T]) All() []Entry[T] {
 	return r.merge(r.parts[0].after(0), r.parts[1].after(0), r.parts[0].size()+r.parts[1].size())
 }
 
-// Digest returns values after number n up to upTo: at most size that are not routine, and the
-// newest routine ones among them, at most routine. to is the number up to which nothing but routine
-// values is left out.
+// Digest returns values with numbers above n and up to upTo: the first size values that are not routine, and
+// the newest routine values in the same range, at most routine of them. The result to is the end of the range
+// that the entries cover. Within that range, Digest skips only routine values.
 func (r *Ring[T]) Digest(n, upTo uint64, size, routine int) (entries []Entry[T], to uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	to = min(upTo, r.last)
-	matters, rest := r.parts[0].between(n, to), r.parts[1].between(n, to)
-	if matters.size() > size {
-		matters.end = matters.begin + size
-		to = matters.number(matters.end - 1)
+	important, rest := r.parts[0].between(n, to), r.parts[1].between(n, to)
+	if important.size() > size {
+		important.end = important.begin + size
+		to = important.number(important.end - 1)
 		rest = r.parts[1].between(n, to)
 	}
 	rest.begin = max(rest.begin, rest.end-routine)
-	return r.merge(matters, rest, size+routine), to
+	return r.merge(important, rest, size+routine), to
 }
 
 // merge returns the values of a and b in order, at most limit.
@@ -150,12 +150,12 @@ func (r *Ring[T]) merge(a, b span[T], limit int) []Entry[T] {
 	return all
 }
 
-// A part is a ring of one kind of values.
+// A part is the circular buffer for either the routine or the important values.
 type part[T any] struct {
 	max     int
-	numbers []uint64   // Grows up to max; then the oldest is at oldest.
+	numbers []uint64   // The number of each value. It grows to max and then wraps around.
 	blocks  []block[T] // The values, in the same order.
-	oldest  int
+	oldest  int        // The index of the oldest value in numbers.
 }
 
 // add adds value n. It returns the number of the value that this pushed out, or 0.
@@ -167,7 +167,7 @@ func (p *part[T]) add(n uint64, value *T) (lost uint64) {
 		b := &p.blocks[i/blockSize]
 		p.numbers, b.values = append(p.numbers, n), append(b.open(), *value)
 		if len(b.values) == blockSize {
-			b.values = slices.Clone(b.values) // Without the spare room.
+			b.values = slices.Clone(b.values) // Release the spare capacity.
 		}
 		return 0
 	}
@@ -179,9 +179,10 @@ func (p *part[T]) add(n uint64, value *T) (lost uint64) {
 	return lost
 }
 
+// value returns the value at an index of numbers. It decompresses the block if necessary.
 func (p *part[T]) value(place int) *T { return &p.blocks[place/blockSize].open()[place%blockSize] }
 
-// A span is some entries of a part, counted from its oldest.
+// A span is the entries of a part from begin up to but not including end, counted from the oldest.
 type span[T any] struct {
 	*part[T]
 	begin, end int
@@ -191,7 +192,7 @@ func (s span[T]) size() int { return s.end - s.begin }
 
 func (p *part[T]) size() int { return len(p.numbers) }
 
-// place returns where entry i is, counted from the oldest.
+// place returns the index in numbers of the entry that is i positions after the oldest.
 func (p *part[T]) place(i int) int { return (p.oldest + i) % len(p.numbers) }
 
 func (p *part[T]) number(i int) uint64 { return p.numbers[p.place(i)] }
@@ -207,6 +208,7 @@ func (p *part[T]) between(n, to uint64) span[T] {
 	return span[T]{p, begin, max(begin, p.search(to))}
 }
 
+// search returns the position, counted from the oldest, of the first entry with a number above n.
 func (p *part[T]) search(n uint64) int {
 	return sort.Search(len(p.numbers), func(i int) bool { return p.number(i) > n })
 }

@@ -72,7 +72,7 @@ func TestRing_keepsTheLastOfEitherKind(t *testing.T) {
 	})
 }
 
-func TestRing_wakesWhoWaits(t *testing.T) {
+func TestRing_wakesWaitingReaders(t *testing.T) {
 	r := NewRing[int](2, 0)
 	changed := r.Since(0, 9).Changed
 	r.Add(new(int), false)
@@ -94,7 +94,7 @@ func TestRing_wakesWhoWaits(t *testing.T) {
 	}
 }
 
-// A full ring allocates nothing, so that who adds to it is as fast as before.
+// Adding to a full ring allocates nothing, so that recording events does not slow its caller.
 func TestNode_addAllocatesNothing(t *testing.T) {
 	n := NewNode(identity.NodeID{Name: "n", UUID: identity.New()})
 	for range nodeSize + nodeRoutine {

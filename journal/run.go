@@ -11,7 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// A Run is work that may go on while its client is away. One node keeps it.
+// A Run is work that continues while its client is disconnected. One node keeps its state and output.
 type Run struct {
 	ID        identity.UUID    `json:"id" cbor:"1,keyasint"`
 	Actor     identity.ActorID `json:"actor" cbor:"2,keyasint" doc:"The actor that does the work."`
@@ -34,14 +34,14 @@ const (
 	RunFailed   = "error"
 	RunCanceled = "canceled"
 	RunDeadline = "deadline"
-	RunLost     = "lost"    // Its node is gone, or that of its actor.
+	RunLost     = "lost"    // The node that keeps the run, or the node of its actor, is gone.
 	RunUnknown  = "unknown" // Its node does not answer, but may be alive.
 )
 
 // IsOver reports whether r is known to have ended.
 func (r *Run) IsOver() bool { return r.State != RunRunning && r.State != RunUnknown }
 
-// Verdict says in words how r has ended, or else its state.
+// Verdict describes how r ended. If r has not ended, it returns the state.
 func (r *Run) Verdict() string {
 	text := r.State
 	if r.State == RunCanceled {
@@ -63,7 +63,8 @@ func (r *Run) Event() Event {
 	return e
 }
 
-// Explain returns what r says of its end. [Explain] also finds the path of its cancel.
+// Explain explains the end of r from its own fields. The function [Explain] also finds the path of the
+// cancel.
 func (r *Run) Explain() *Explanation {
 	return &Explanation{
 		ID: r.ID.String(), Of: "run", Actor: r.Actor, Endpoint: r.Endpoint, Opener: r.Event().Actor,
@@ -84,7 +85,8 @@ func (e *Event) run() Run {
 	return r
 }
 
-// check returns an error unless r, which node has reported, can be shown. It shortens long texts.
+// check validates a run that node reported, and returns an error if JSON cannot represent it. It also sets
+// r.Node, converts times to UTC and shortens long texts.
 func (r *Run) check(node identity.NodeID) error {
 	r.Node, r.Since, r.Ended = node, r.Since.UTC(), r.Ended.UTC()
 	if !isJSONTime(r.Since) || !isJSONTime(r.Ended) {
@@ -98,11 +100,11 @@ func (r *Run) check(node identity.NodeID) error {
 
 // A RunQuery selects runs, the newest first.
 type RunQuery struct {
-	ID     string        `cbor:"1,keyasint,omitempty"` // Only runs whose id ends so.
-	By     string        `cbor:"2,keyasint,omitempty"` // Only runs of that name: alice also selects alice/bob.
+	ID     string        `cbor:"1,keyasint,omitempty"` // Only runs whose id ends with this text.
+	By     string        `cbor:"2,keyasint,omitempty"` // Only runs of this owner; see [IsOwnedBy].
 	Active bool          `cbor:"3,keyasint,omitempty"` // Only runs that are not over.
 	Before identity.UUID `cbor:"4,keyasint,omitzero"`  // Only runs that are older than this one.
-	Limit  int           `cbor:"5,keyasint,omitempty"` // At most so many. If zero, none.
+	Limit  int           `cbor:"5,keyasint,omitempty"` // The most runs to return. Zero returns none.
 }
 
 func (q *RunQuery) selects(r *Run) bool {
@@ -115,7 +117,7 @@ func (q *RunQuery) selects(r *Run) bool {
 // isOlder reports whether a was made before b. Ids begin with the time.
 func isOlder(a, b identity.UUID) bool { return bytes.Compare(a[:], b[:]) < 0 }
 
-// page returns the first runs that q selects, as many as share a message. It changes all.
+// page returns the newest runs that q selects, at most q.Limit and maxBatch. It modifies the slice all.
 func (q *RunQuery) page(all []Run) (page RunList) {
 	all = slices.DeleteFunc(all, func(r Run) bool { return !q.selects(&r) })
 	slices.SortFunc(all, func(a, b Run) int { return bytes.Compare(b.ID[:], a.ID[:]) })
@@ -123,7 +125,8 @@ func (q *RunQuery) page(all []Run) (page RunList) {
 	return RunList{Runs: all[:n], More: n < len(all)}
 }
 
-// list puts together the pages that next returns, until there are as many runs as q asks for.
+// list calls next for one page after another and joins the pages, until it has q.Limit runs or there are no
+// more.
 func (q *RunQuery) list(next func(RunQuery) (RunList, error)) (RunList, error) {
 	all, err := next(*q)
 	for rest, page := *q, all; err == nil && page.More && len(page.Runs) > 0 && len(all.Runs) < q.Limit; {
@@ -132,7 +135,7 @@ func (q *RunQuery) list(next func(RunQuery) (RunList, error)) (RunList, error) {
 		all.Runs, all.More = append(all.Runs, page.Runs...), page.More
 	}
 	if all.Runs == nil {
-		all.Runs = []Run{} // For JSON.
+		all.Runs = []Run{} // JSON must show [] instead of null.
 	}
 	return all, err
 }
@@ -145,7 +148,7 @@ type RunList struct {
 	Keepers []identity.NodeID `json:"-" cbor:"4,keyasint,omitempty"` // Some of the nodes that can keep runs.
 }
 
-// halve leaves out the older half of l, and reports whether there was one.
+// halve drops the older half of l. It reports false if l is nil or too short to halve.
 func (l *RunList) halve() bool {
 	if l == nil || len(l.Runs) < 2 {
 		return false
@@ -154,7 +157,7 @@ func (l *RunList) halve() bool {
 	return true
 }
 
-// A RunKeeper has the runs of a node. Its methods must not wait.
+// A RunKeeper holds the runs of a node. Its methods must not block.
 type RunKeeper interface {
 	// Runs returns a copy of all runs.
 	Runs() []Run
@@ -172,7 +175,7 @@ func (n *Node) KeepRuns(k RunKeeper) {
 // maxOutput is how many bytes of a run's output a registrar gets.
 const maxOutput = 32 << 10
 
-// answerRuns fills b with what q wants to know of runs.
+// answerRuns fills b with the runs, or the output of one run, that q asks for.
 func (n *Node) answerRuns(q *question, b *batch) {
 	n.mu.Lock()
 	k := n.runs
@@ -192,7 +195,7 @@ func (n *Node) answerRuns(q *question, b *batch) {
 // FindRuns asks a registrar for runs of all nodes. Registrars of earlier releases do not answer.
 func (n *Node) FindRuns(ctx context.Context, q RunQuery) (RunList, error) {
 	return q.list(func(q RunQuery) (page RunList, err error) {
-		ctx, stop := context.WithTimeout(ctx, locateAll+patience)
+		ctx, stop := context.WithTimeout(ctx, locateAll+answerTimeout)
 		defer stop()
 		answer, err := n.bus.Request(ctx, n.subjects.runs(), must(encoder.Marshal(q)))
 		if err == nil {

@@ -17,13 +17,14 @@ const (
 	maxKeepers = 8    // How many nodes that keep runs an answer names.
 )
 
-// pastRuns has the last that a registrar has heard of each run. The zero value is empty.
+// pastRuns holds the last state that a registrar received of each run. The zero value is empty.
 type pastRuns struct {
 	mu  sync.Mutex // Guards all.
 	all map[identity.UUID]Run
 }
 
-// put remembers r, unless its end is known already, or another node has reported that id.
+// put stores r, unless the run is already known to have ended or another node has reported its id. When the
+// table exceeds maxRuns, put evicts an eighth of it.
 func (p *pastRuns) put(r Run) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -33,6 +34,7 @@ func (p *pastRuns) put(r Run) {
 	if p.all == nil {
 		p.all = make(map[identity.UUID]Run)
 	}
+	// Only a current answer of the node can show these two.
 	r.Kept, r.Attached = false, 0
 	if p.all[r.ID] = r; len(p.all) <= maxRuns {
 		return
@@ -58,7 +60,7 @@ func (p *pastRuns) find(q *RunQuery) (found []Run) {
 	return found
 }
 
-// A RunIndex finds the runs of all nodes. Registrars have one. It asks the nodes each time, so it
+// A RunIndex finds the runs of all nodes. Each registrar has one. It asks the nodes for every query, so it
 // needs no state to survive a restart. From events it also knows the runs of nodes that are gone.
 type RunIndex struct {
 	Collector *Collector
@@ -105,9 +107,11 @@ func (x *RunIndex) page(q RunQuery) RunList {
 		return RunList{}
 	}
 	c := x.Collector
-	past := c.runs.find(&q) // First, so that no run is newer than its node's answer.
+	// Read the stored runs first, so that none of them is newer than its node's answer.
+	past := c.runs.find(&q)
 	nodes, doubt := x.Nodes()
-	if len(past) == 1 && digits(q.ID) == digits(past[0].ID.String()) { // No other node can have it.
+	// A full id names one run, so only the node of that run needs to be asked.
+	if len(past) == 1 && digits(q.ID) == digits(past[0].ID.String()) {
 		nodes = slices.DeleteFunc(nodes, func(n identity.NodeID) bool { return n.UUID != past[0].Node.UUID })
 	}
 	answers, silent := askAll(c.cfg.Bus, c.subjects, nodes, question{Runs: &q})
@@ -121,14 +125,15 @@ func (x *RunIndex) page(q RunQuery) RunList {
 	return q.merge(past, answers, silent, doubt)
 }
 
-// merge makes one page of what nodes have answered, and of the runs that were heard of in the past.
+// merge combines the nodes' answers and the stored runs into one page. A stored run that has not ended
+// becomes unknown if its node may be alive but did not answer, and lost if its node is gone.
 func (q *RunQuery) merge(past []Run, answers []*batch, silent []identity.NodeID, doubt string) RunList {
 	all := make(map[identity.UUID]Run)
 	for _, r := range past {
 		switch {
 		case r.IsOver():
 		case slices.ContainsFunc(answers, func(b *batch) bool { return b.Node.UUID == r.Node.UUID }):
-			continue // Its node knows better.
+			continue // The node's answer replaces the stored state.
 		case doubt != "" || slices.Contains(silent, r.Node):
 			r.State, r.Reason = RunUnknown, fmt.Sprintf("its node %v does not answer", r.Node)
 		default:
@@ -137,7 +142,8 @@ func (q *RunQuery) merge(past []Run, answers []*batch, silent []identity.NodeID,
 		all[r.ID] = r
 	}
 	var keepers []identity.NodeID
-	var end identity.UUID // Some node has left out the runs before this one, so the page ends there.
+	// If a node truncated its answer, its runs older than end are missing, so the page must stop at end.
+	var end identity.UUID
 	for _, b := range answers {
 		if b.Runs == nil {
 			continue

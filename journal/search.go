@@ -8,12 +8,12 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// Bounds of a search, in which a registrar asks all nodes for one of them.
+// Limits of a search, in which a registrar asks all nodes on behalf of one node.
 const (
-	locateSearches = 8                      // How many run at the same time.
-	locateAsks     = 16                     // How many nodes each of them asks at the same time.
+	locateSearches = 8                      // How many searches run concurrently.
+	locateAsks     = 16                     // How many nodes one search asks concurrently.
 	locateWait     = 500 * time.Millisecond // How long one node may take to answer.
-	locateAll      = 2 * time.Second        // How long all together may take.
+	locateAll      = 2 * time.Second        // How long a whole search may take.
 )
 
 // serveSearches answers requests on subject until stop is called. One registrar gets each request.
@@ -25,8 +25,10 @@ func serveSearches(bus Bus, subject string, search func(request []byte) []byte) 
 		if reply == "" {
 			return
 		}
-		request := string(data) // A copy.
-		slots <- struct{}{}     // Further ones wait in the connection, each for locateAll at most.
+		request := string(data) // Copy data, because the search outlives this callback.
+		// While all slots are taken, further requests queue in the connection. A slot is free after locateAll
+		// at most.
+		slots <- struct{}{}
 		searches.Go(func() {
 			defer func() { <-slots }()
 			if answer := search([]byte(request)); answer != nil {
@@ -51,7 +53,7 @@ func askAll(bus Bus, subjects subjects, nodes []identity.NodeID, q question) (an
 	}
 	close(next)
 	wait := locateWait
-	if len(nodes) == 1 { // It holds up no others.
+	if len(nodes) == 1 { // A single node delays no others, so it gets the whole time.
 		wait = locateAll
 	}
 	var mu sync.Mutex // Guards the results.

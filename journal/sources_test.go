@@ -9,8 +9,8 @@ import (
 	"github.com/tandem-actors/tandem/transport"
 )
 
-// Visitors are forgotten by number and by age. A node that goes on speaking is not, or its events would
-// be collected twice.
+// Short-lived nodes are forgotten by number and by age. A node that keeps publishing is not, or its events
+// would be collected twice.
 func TestCollector_forgetsSilentNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		bus := transport.NewMemory().Attach()
@@ -34,7 +34,7 @@ func TestCollector_forgetsSilentNodes(t *testing.T) {
 			}
 			check(time.Second, maxSources)
 		}
-		check(sourceFor/2, maxSources)
-		check(sourceFor/2+tidyEvery, 1)
+		check(sourceTTL/2, maxSources)
+		check(sourceTTL/2+tidyEvery, 1)
 	})
 }

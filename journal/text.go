@@ -20,7 +20,7 @@ func (x *Explanation) Lines() []string {
 	if x.Outcome == OutcomeRunning {
 		return append(lines, "nothing is known to have ended it")
 	}
-	lines = append(lines, x.verdict())
+	lines = append(lines, x.summary())
 	switch {
 	case x.isPassedOn():
 		lines = append(lines, "passed on by "+x.Canceller.String())
@@ -75,31 +75,32 @@ func (x *Explanation) isPassedOn() bool {
 	return !x.Origin.IsZero() && !x.Origin.Equal(x.Canceller) && x.Outcome != outcomeAsked && strings.HasPrefix(x.Reason, "canceled by ")
 }
 
-// verdict says how it ended, who began that, and why.
-func (x *Explanation) verdict() string {
-	verdict := words(x.Outcome)
+// summary returns the line that says how the subject ended, who caused that, and why.
+func (x *Explanation) summary() string {
+	text := words(x.Outcome)
 	switch x.Outcome {
 	case outcomeAsked:
 		return "asked others to end: " + x.Reason
 	case outcomeTold:
-		verdict = "told of a cancel"
+		text = "told of a cancel"
 	}
 	who, why := x.Canceller, x.Reason
 	if x.isPassedOn() {
 		who, why = x.Origin, x.Cause
 	}
 	if !who.IsZero() {
-		verdict += " by " + who.String()
+		text += " by " + who.String()
 	}
 	if why != "" {
-		verdict += ": " + why
+		text += ": " + why
 	}
-	return verdict
+	return text
 }
 
 // words returns an identifier as plain words.
 func words(name string) string { return strings.ReplaceAll(name, "_", " ") }
 
+// count returns n and the noun what, in the plural unless n is 1.
 func count(n int, what string) string {
 	if n == 1 {
 		return "1 " + what
@@ -125,7 +126,7 @@ func (x *Explanation) tree() (lines []string) {
 			after = "+" + milliseconds(s.AfterMS)
 		}
 		pad := strings.Repeat(" ", width-utf8.RuneCountInString(names[i]))
-		lines = append(lines, fmt.Sprintf("%s%s  %10s  %s", names[i], pad, after, s.says()))
+		lines = append(lines, fmt.Sprintf("%s%s  %10s  %s", names[i], pad, after, s.describe()))
 		for _, r := range s.Process {
 			line := below[i] + "process " + words(r.What) + " " + milliseconds(r.MS)
 			if r.Left > 0 {
@@ -140,11 +141,13 @@ func (x *Explanation) tree() (lines []string) {
 	return lines
 }
 
-// branches returns for each step the lines of the tree before it, and those before the text below
-// it.
+// branches draws the lines of the tree. For each step, to is the prefix of the step's own line, and below is
+// the prefix of the detail lines under it.
 func branches(path []Step) (to, below []string) {
 	to, below = make([]string, len(path)), make([]string, len(path))
-	var open []bool // By depth: whether another step of that depth comes below.
+	// open reports, for each depth, whether another step of that depth follows further down. The loop runs
+	// backward to know that.
+	var open []bool
 	pass := map[bool]string{true: "│  ", false: "   "}
 	for i, s := range slices.Backward(path) {
 		for len(open) <= s.Depth+1 {
@@ -159,13 +162,13 @@ func branches(path []Step) (to, below []string) {
 		}
 		to[i] += map[bool]string{true: "├─ ", false: "└─ "}[open[s.Depth]]
 		open = open[:s.Depth+1]
-		open[s.Depth] = s.Depth > 0 // Each first step stands below the actor that asked.
+		open[s.Depth] = s.Depth > 0 // Each root is drawn separately, under the actor that asked.
 	}
 	return to, below
 }
 
-// says describes what happened to the actor of a step.
-func (s *Step) says() string {
+// describe returns the text for what happened to the actor of a step.
+func (s *Step) describe() string {
 	var parts []string
 	over := ""
 	if s.Context != (identity.UUID{}) {
@@ -216,8 +219,8 @@ func milliseconds(ms float64) string {
 	return fmt.Sprintf("%.2f ms", ms)
 }
 
-// Short returns the end of an id, which is enough for [Explain]. The start is the time and differs
-// little.
+// Short returns the last eight digits of an id, which are enough for [Explain]. The start of an id is a
+// timestamp and differs little between ids.
 func Short(id identity.UUID) string {
 	text := id.String()
 	return text[len(text)-8:]

@@ -38,7 +38,7 @@ func newSubjects(realm string) subjects {
 	return subjects{"tandem." + cmp.Or(realm, identity.DefaultRealm) + "."}
 }
 
-func (s subjects) roll() string               { return s.prefix + "events" }
+func (s subjects) poll() string               { return s.prefix + "events" }
 func (s subjects) locate() string             { return s.prefix + "api.locate" }
 func (s subjects) owned() string              { return s.prefix + "api.owned" }
 func (s subjects) runs() string               { return s.prefix + "api.runs" }
@@ -55,25 +55,34 @@ func (s subjects) sender(subject string) string { return strings.TrimPrefix(subj
 // writes it.
 const wireVersion = 1
 
-// A batch has a node's events after number After, up to number To: all that are not routine, and
-// some that are.
+// A batch has a node's events with numbers above After and up to To: all that are not routine, and some that
+// are. It is also the answer to a question.
 type batch struct {
 	Version uint8           `cbor:"0,keyasint"`
 	Node    identity.NodeID `cbor:"1,keyasint"`
 	After   uint64          `cbor:"2,keyasint,omitempty"`
 	To      uint64          `cbor:"3,keyasint,omitempty"`
 	Events  []Event         `cbor:"4,keyasint,omitempty"`
-	Running int             `cbor:"5,keyasint,omitempty"` // See question.
-	Pools   []Pool          `cbor:"6,keyasint,omitempty"` // Likewise.
-	Runs    *RunList        `cbor:"7,keyasint,omitempty"` // Likewise; nil if the node keeps none.
-	Direct  []identity.UUID `cbor:"9,keyasint,omitempty"` // Likewise.
-	Output  []byte          `cbor:"8,keyasint,omitempty"` // Likewise.
+	// Running, Pools and Direct answer a question with Running set. Running is the number of contexts,
+	// including those that did not fit into Events.
+	Running int    `cbor:"5,keyasint,omitempty"`
+	Pools   []Pool `cbor:"6,keyasint,omitempty"` // At most maxPools.
+	// Runs answers question.Runs. It is nil if the node keeps no runs.
+	Runs   *RunList        `cbor:"7,keyasint,omitempty"`
+	Direct []identity.UUID `cbor:"9,keyasint,omitempty"` // The nodes with a direct connection.
+	// Output answers question.Output.
+	Output []byte `cbor:"8,keyasint,omitempty"`
 }
 
-// A question asks a node for the events after one number, up to another. If Running is set, it asks
-// for the contexts that run now, how many there are, the pools and the roads. The answer has an event for
-// each context, as if it started now. With an ID, it has only the contexts that this may mean, and with an Owner
-// only that owner's; older nodes know neither. It may also ask for Runs, or for the Output of one.
+// A question is a registrar's request to a node. By default it asks for the events with numbers above After
+// and up to To.
+//
+// If Running is set, it asks for the contexts that run now, their number, the pools and the direct
+// connections. The answer describes each context by an event, as if it started now. ID limits the answer to
+// the contexts that match it, and Owner to the work of that owner. Older nodes ignore both.
+//
+// If Runs is set, it asks for the runs that the query selects. If Output is set, it asks for the output of
+// that run.
 type question struct {
 	After   uint64 `cbor:"1,keyasint,omitempty"`
 	To      uint64 `cbor:"2,keyasint,omitempty"`
@@ -85,7 +94,7 @@ type question struct {
 	Output identity.UUID `cbor:"6,keyasint,omitzero"`
 }
 
-// maxBatch is how many events share a message.
+// maxBatch is the most events, runs or targets in one message.
 const maxBatch = 256
 
 var (
@@ -102,8 +111,8 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// check returns an error unless b is valid: the events must be in order, and about actors of the
-// node with that uuid.
+// check returns an error unless b is valid: the events must be in order, and about actors of the node with
+// that uuid. It also fills in each event's Node, converts times to UTC and shortens long texts.
 func (b *batch) check(node string) error {
 	switch {
 	case b.Version != wireVersion:
@@ -116,7 +125,8 @@ func (b *batch) check(node string) error {
 		return errors.New("a pool of another node")
 	case slices.ContainsFunc(b.Pools, func(p Pool) bool { return min(p.Workers, p.Busy, p.Idle, p.Starting, p.Ending, p.Waiting) < 0 }):
 		return errors.New("a pool with fewer workers or jobs than none")
-	case slices.ContainsFunc(b.Pools, func(p Pool) bool { return !(p.Share >= 0 && p.Share <= math.MaxInt32) }): // Nor is NaN.
+	// The negated comparison also rejects NaN.
+	case slices.ContainsFunc(b.Pools, func(p Pool) bool { return !(p.Share >= 0 && p.Share <= math.MaxInt32) }):
 		return errors.New("a pool with an impossible share of jobs")
 	}
 	if err := identity.CheckName(b.Node.Name); err != nil {
@@ -137,8 +147,9 @@ func (b *batch) check(node string) error {
 			return fmt.Errorf("%s of nobody", e.Kind)
 		case e.Actor.Node.UUID != b.Node.UUID, e.Kind == CancelRequested && e.Canceller.Node.UUID != b.Node.UUID:
 			return fmt.Errorf("%s of an actor of another node", e.Kind)
+		// One such value would break every JSON response that includes the event.
 		case math.IsNaN(e.TookMS) || math.IsInf(e.TookMS, 0) || !isJSONTime(e.Time) || e.isOfRun() && !isJSONTime(e.run().Since):
-			return errors.New("a number or time that JSON cannot represent") // Everything that shows events would fail.
+			return errors.New("a number or time that JSON cannot represent")
 		}
 		last = e.Seq
 		e.Node, e.Time = b.Node, e.Time.UTC()

@@ -9,8 +9,8 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// What a node says is shown to everybody as JSON: what has no form in it is refused, or
-// one event of one node would take the list, the explanations and the page from all.
+// Events are shown as JSON, so values that JSON cannot represent are rejected. Otherwise one event of one
+// node would break the list, the explanations and the dashboard for all users.
 func TestBatch_whatPassesIsShown(t *testing.T) {
 	node := identity.NodeID{Name: "n", UUID: identity.New()}
 	now := time.Now()
@@ -42,9 +42,8 @@ func TestBatch_whatPassesIsShown(t *testing.T) {
 	}
 }
 
-// The page draws a square for each worker: of fewer than none, it would draw nothing any
-// more.
-func TestBatch_poolsHaveNoFewerThanNone(t *testing.T) {
+// The dashboard draws a square for each worker, and a negative count would stop it from drawing.
+func TestBatch_poolCountsAreNotNegative(t *testing.T) {
 	node := identity.NodeID{Name: "n", UUID: identity.New()}
 	for count, want := range map[int]bool{0: true, 1: true, -1: false} {
 		b := batch{Version: wireVersion, Node: node, Pools: []Pool{{Actor: identity.ActorID{Name: "p", UUID: identity.New(), Node: node}, Workers: 1, Busy: count}}}
@@ -54,7 +53,7 @@ func TestBatch_poolsHaveNoFewerThanNone(t *testing.T) {
 	}
 }
 
-// An event of nobody would be shown without an actor, which no reader expects.
+// Readers expect every event to have an actor.
 func TestBatch_eventsHaveAnActor(t *testing.T) {
 	node := identity.NodeID{Name: "n", UUID: identity.New()}
 	b := batch{Version: wireVersion, Node: node, To: 1, Events: []Event{{Seq: 1, Kind: ContextOpened, Actor: identity.ActorID{Name: "a", Node: node}}}}
