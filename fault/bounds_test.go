@@ -112,8 +112,7 @@ func TestUnmarshal_I15_refusesWhatIsOverTheBounds(t *testing.T) {
 	}
 }
 
-// Counts that make no sense, and labels that nobody can have registered, do not
-// pass.
+// Impossible counts, and labels that no program can register, are not passed on.
 func TestUnmarshal_senselessBoxes(t *testing.T) {
 	data, _ := cbor.Marshal(&box{Elided: -1, Dropped: -1, Marks: []mark{{Label: strings.Repeat("x", maxLabel+1)}}})
 	err, e := Unmarshal(data)

@@ -20,16 +20,16 @@ func Cancellation(err error) (c *Canceled, ok bool) {
 	return c, true
 }
 
-// Told is [Cancellation] for an error that goes to others. A plain [context.Canceled] with words
-// around it, such as "page 3: context canceled", is then a failure: something canceled a part of the
-// work, nobody asked for the end of all of it, and the words say what happened.
+// Told is like [Cancellation], for an error that is sent to other actors. It treats a plain
+// [context.Canceled] with added text, such as "page 3: context canceled", as a failure. In that case only a
+// part of the work was canceled, no actor asked to end all of it, and the text explains what happened.
 func Told(err error) (c *Canceled, ok bool) {
 	c, ok = Cancellation(err)
-	return c, ok && (c != nil || !hasWords(err, 0))
+	return c, ok && (c != nil || !hasAddedText(err, 0))
 }
 
-// hasWords reports whether err, a plain cancel, has more text than that.
-func hasWords(err error, depth int) bool {
+// hasAddedText reports whether a wrapper in err adds text to the plain [context.Canceled] errors in it.
+func hasAddedText(err error, depth int) bool {
 	if isBare(err) {
 		return false
 	}
@@ -37,14 +37,15 @@ func hasWords(err error, depth int) bool {
 	if reflect.TypeOf(err) != plainJoin && (len(inner) != 1 || err.Error() != inner[0].Error()) || depth > maxDeep {
 		return true
 	}
-	return slices.ContainsFunc(inner, func(part error) bool { return hasWords(part, depth+1) })
+	return slices.ContainsFunc(inner, func(part error) bool { return hasAddedText(part, depth+1) })
 }
 
 // IsCancellation reports whether err only means that its scope has ended because of cause: every part
 // of it is cause or a plain [context.Canceled].
-func IsCancellation(err, cause error) bool { return err != nil && echoes(err, cause, 0) }
+func IsCancellation(err, cause error) bool { return err != nil && onlyWraps(err, cause, 0) }
 
-func echoes(err, cause error, depth int) bool {
+// onlyWraps reports whether every leaf of err's tree is cause or a plain [context.Canceled].
+func onlyWraps(err, cause error, depth int) bool {
 	if isBare(err) || same(err, cause) {
 		return true
 	}
@@ -53,15 +54,15 @@ func echoes(err, cause error, depth int) bool {
 		return false
 	}
 	for _, part := range inner {
-		if !echoes(part, cause, depth+1) {
+		if !onlyWraps(part, cause, depth+1) {
 			return false
 		}
 	}
 	return true
 }
 
-// firstFailure returns the first part of err that is more than a cancel, or nil. It is err itself
-// unless err joins several errors; split reports that.
+// firstFailure returns the first part of err that is not a cancel, or nil. That part is err itself, unless
+// err joins several errors. split reports whether the failure is a member of such a join.
 func firstFailure(err error, depth int) (split bool, failure error) {
 	if err == nil || isBare(err) || isCanceled(err) {
 		return false, nil
@@ -88,28 +89,31 @@ func firstFailure(err error, depth int) (split bool, failure error) {
 // when a dial is canceled. Other errors that match context.Canceled, such as that of a signal, give
 // a reason.
 func isBare(err error) bool {
-	return err == context.Canceled || err == netCanceled() //nolint:errorlint // Of these very errors.
+	return err == context.Canceled || err == netCanceled() //nolint:errorlint // Must not unwrap.
 }
 
+// netCanceled returns the unexported error with which package net reports a canceled dial. The only way to
+// get that error is to dial with a canceled context.
 var netCanceled = sync.OnceValue(func() error {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	_, err := new(net.Dialer).DialContext(ctx, "tcp", "127.0.0.1:1") // It does not even begin.
+	_, err := new(net.Dialer).DialContext(ctx, "tcp", "127.0.0.1:1") // No connection is attempted.
 	if op, ok := errors.AsType[*net.OpError](err); ok {
 		return op.Err
 	}
 	return context.Canceled
 })
 
+// isCanceled reports whether err itself is a [*Canceled], without unwrapping it.
 func isCanceled(err error) bool {
-	_, ok := err.(*Canceled) //nolint:errorlint // Of this very error.
+	_, ok := err.(*Canceled) //nolint:errorlint // Must not unwrap.
 	return ok
 }
 
 // parts returns what err directly wraps, without nils: several errors if it joins them. An error
 // from the wire has no parts, because it is a cancel or a failure as a whole.
 func parts(err error) (inner []error) {
-	switch e := err.(type) { //nolint:errorlint // Of this very error.
+	switch e := err.(type) { //nolint:errorlint // Must not unwrap.
 	case *Canceled, *RemoteError:
 	case interface{ Unwrap() error }:
 		if u := e.Unwrap(); u != nil {
@@ -126,4 +130,6 @@ func parts(err error) (inner []error) {
 }
 
 // same reports whether a and b are the same value. Not every error can be compared.
-func same(a, b error) bool { return reflect.ValueOf(a).Comparable() && a == b } //nolint:errorlint // This very value.
+func same(a, b error) bool {
+	return reflect.ValueOf(a).Comparable() && a == b //nolint:errorlint // Compares identity.
+}

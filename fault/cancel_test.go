@@ -114,7 +114,7 @@ func TestMarshal_C23_joinedFailuresSurvive(t *testing.T) {
 			c, ok := errors.AsType[*Canceled](err)
 			return ok && c.Canceller == a
 		}, "canceled by a@n-a"},
-		// Words around a cancel that nobody asked for say what has failed.
+		// Text around a plain context.Canceled describes a failure.
 		{fmt.Errorf("page 3: %w", context.Canceled), func(err error) bool { return !errors.Is(err, context.Canceled) }, "page 3: context canceled"},
 		{errors.Join(context.Canceled, context.Canceled), func(err error) bool { return errors.As(err, new(*Canceled)) }, "canceled by a@n-a"},
 	} {
@@ -125,7 +125,7 @@ func TestMarshal_C23_joinedFailuresSurvive(t *testing.T) {
 	}
 }
 
-// A chain passes a cancel on. Whoever is at its end reads first who asked first, and why.
+// When a chain of actors forwards a cancel, its text starts with the actor that asked first, and why.
 func TestCanceled_namesWhoAskedFirst(t *testing.T) {
 	chain := func(relays int, err error) *Canceled {
 		c := &Canceled{Canceller: actor("ann"), Cause: err}

@@ -6,15 +6,14 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// Check corrects what err says about peer, which has just sent it. Err is a [*Canceled] or a
-// [*RemoteError]. The last in its path must be peer or its node, the first must be the source, and
-// an error that nobody relayed must be peer's own. If Check changes anything, it notes that as the
-// Flaw of err (scenario I-16). What err says about others, including causes and members, cannot be
-// checked.
+// Check corrects what err claims about peer, which has just sent it. err is a [*Canceled] or a
+// [*RemoteError]. The last actor in its path must be peer or peer's node, the first must be the source, and
+// an error without relays must be peer's own. If Check changes anything, it records that in the Flaw of err.
+// Claims about other actors, including causes and members, cannot be checked.
 //
-// Call Check before anybody else has err, because it changes err.
+// Check modifies err, so call it before err is shared.
 func Check(err error, peer identity.ActorID) {
-	switch e := err.(type) { //nolint:errorlint // As it was unpacked.
+	switch e := err.(type) { //nolint:errorlint // Unmarshal does not wrap its result.
 	case *Canceled:
 		check(&e.Source, &e.Path, &e.Elided, &e.Flaw, peer)
 	case *RemoteError:
@@ -22,10 +21,11 @@ func Check(err error, peer identity.ActorID) {
 	}
 }
 
+// check is Check for the fields that Canceled and RemoteError have in common.
 func check(source *identity.ActorID, path *[]identity.ActorID, elided *int, flaw *string, peer identity.ActorID) {
 	if n := len(*path); n == 0 || !isAt((*path)[n-1], peer) {
 		b := box{Path: *path, Elided: *elided}
-		b.pass(peer)
+		b.appendRelay(peer)
 		*path, *elided = b.Path, b.Elided
 		*flaw = fmt.Sprintf("%v sent it in another's name", peer)
 	}

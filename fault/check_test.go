@@ -11,8 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// I-16: who sent an error is the last in its path, and the source of what
-// nobody relayed.
+// I-16: the sender of an error is the last actor in its path, and also its source if there was no relay.
 func TestCheck_I16_peersSpeakForThemselves(t *testing.T) {
 	peer, victim, relayed := actor("peer"), actor("victim"), actor("relayed")
 	node := identity.ActorID{Name: peer.Node.Name, UUID: peer.Node.UUID, Node: peer.Node}
@@ -104,8 +103,8 @@ func TestMarshal_handmadeErrors(t *testing.T) {
 	}
 }
 
-// K-09: a cancel without a canceller is its sender's; if nobody is known to have
-// sent it, it is refused. A cancel that nobody asked for is packed as one's own.
+// K-09: a cancel without a canceller is attributed to its sender, or rejected if the sender is unknown.
+// Marshal attributes such a cancel to the actor that sends it.
 func TestUnmarshal_K09_cancelByNobody(t *testing.T) {
 	a := actor("a")
 	for _, b := range []*box{

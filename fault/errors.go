@@ -23,13 +23,13 @@ var (
 	ErrWrongKind = errors.New("wrong kind of endpoint")
 	// ErrNotStarted: the endpoint returned without calling Started.
 	ErrNotStarted = errors.New("endpoint returned before it started")
-	// ErrUnreachable: nobody subscribes where the message was sent.
+	// ErrUnreachable: the subject that the message was sent to has no subscriber.
 	ErrUnreachable = errors.New("nobody listens there")
 	// ErrBusy: a bounded queue or table is full.
 	ErrBusy = errors.New("too busy")
-	// ErrDraining: the actor's node accepts no more work, and has not run this. Only the caller
-	// that was refused gets an error that matches it. If that caller was itself running for
-	// somebody else, the error that it returns does not match.
+	// ErrDraining: the actor's node accepts no more work, and has not run this call. Only the caller that was
+	// refused gets a matching error. If that caller is an endpoint and returns the error, the error that its
+	// own caller gets does not match.
 	ErrDraining = errors.New("node takes no more work")
 	// ErrRestarts: a supervised child ended more often than it may be restarted.
 	ErrRestarts = errors.New("too many restarts")
@@ -41,8 +41,8 @@ var (
 // canceled endpoint, and the error that openers of canceled work get. It matches
 // [context.Canceled], so code that does not know this type handles it correctly.
 type Canceled struct {
-	// Canceller is the actor that asked. It is never empty, and relays never change it (scenarios
-	// K-09, I-11). If it was itself canceled, Origin says who asked first.
+	// Canceller is the actor that asked for the cancel. It is never empty, and relays never change it. If
+	// that actor was itself canceled, [Canceled.Origin] returns the first request.
 	Canceller identity.ActorID
 	// Cause is the canceller's reason, or nil for a plain request.
 	Cause error
@@ -52,7 +52,7 @@ type Canceled struct {
 	Path []identity.ActorID
 	// Elided counts relays that were cut from a long Path, after the first.
 	Elided int
-	// Wave is the id of the cancel. Everything that one request canceled has the same.
+	// Wave is the id of the cancel. All work that one request canceled has the same Wave.
 	Wave identity.UUID
 	// Hop counts the links that the cancel crossed to get here.
 	Hop int
@@ -60,19 +60,19 @@ type Canceled struct {
 	Span [25]byte
 	// Flaw says what was wrong with this error and was corrected on its way, or is empty.
 	Flaw string
-	// Kill says that the work gets no time to clean up: pools kill its processes at once. Cancels
-	// that follow from this one say so, too.
+	// Kill means that the work gets no time to clean up: pools kill its processes at once. Cancels that
+	// result from this one inherit it.
 	Kill bool
-	// Stack is what the canceled work has said about where it was: the result of the method
-	// Trace() string of the error that its endpoint returned. It may be cut or empty.
+	// Stack shows where the canceled work was. It is the result of the method Trace() string of the error
+	// that its endpoint returned. It may be truncated or empty.
 	Stack string
 }
 
-// Error names who asked first and, if there is one, the reason. Those who passed the cancel on follow, with what they
-// said about it.
+// Error names the actor that asked first and its reason, if there is one. The actors that forwarded the
+// cancel follow, each with the text that it added.
 func (c *Canceled) Error() string {
-	var passed []*Canceled // The last one first.
-	for up := c.above(); up != nil; c, up = up, up.above() {
+	var passed []*Canceled // The forwarded cancels, the latest first.
+	for up := c.upstream(); up != nil; c, up = up, up.upstream() {
 		passed = append(passed, c)
 	}
 	first := "canceled by " + c.Canceller.String()
@@ -80,10 +80,12 @@ func (c *Canceled) Error() string {
 		first += ": " + c.Reason()
 	}
 	text, relays := first, make([]string, 0, len(passed))
-	for _, relay := range slices.Backward(passed) { // Each may have put words around the text so far.
+	// Each relay may have wrapped the text so far. Rebuild that text step by step, to find what each one
+	// added.
+	for _, relay := range slices.Backward(passed) {
 		name := relay.Canceller.String()
-		if relay.Cause != error(c) { //nolint:errorlint // Else there are no words around it.
-			if words := around(relay.Cause.Error(), text); words != "" {
+		if relay.Cause != error(c) { //nolint:errorlint // An unwrapped cause adds no text.
+			if words := addedText(relay.Cause.Error(), text); words != "" {
 				name += ": " + words
 			}
 		}
@@ -97,22 +99,22 @@ func (c *Canceled) Error() string {
 	return text
 }
 
-// Origin returns the request that began it all: its Canceller asked first, and its Reason says why. It is
-// c itself, unless Canceller only passed on that it was canceled.
+// Origin returns the cancel that started the chain: its Canceller asked first, and its Reason says why. The
+// result is c itself, unless c.Canceller only forwarded a cancel that it received.
 func (c *Canceled) Origin() *Canceled {
-	for up := c.above(); up != nil; up = c.above() {
+	for up := c.upstream(); up != nil; up = c.upstream() {
 		c = up
 	}
 	return c
 }
 
-// above returns the cancel that the canceller passed on, or nil.
-func (c *Canceled) above() *Canceled {
+// upstream returns the cancel that the canceller received and forwarded, or nil.
+func (c *Canceled) upstream() *Canceled {
 	up, _ := Cancellation(c.Cause)
 	return up
 }
 
-// maxRelays is how many of those who passed a cancel on its text names. If there were more, the first are left out.
+// maxRelays limits the list of relays in the text of a cancel. If there are more, the earliest are left out.
 const maxRelays = 3
 
 // Reason returns the text of Cause, or "requested" if there is none.
@@ -120,7 +122,9 @@ func (c *Canceled) Reason() string {
 	if c.Cause == nil {
 		return "requested"
 	}
-	if own, ok := c.Cause.(*RemoteError); ok && own.Source.Equal(c.Canceller) { //nolint:errorlint // Only a RemoteError of the canceller itself is in its own words.
+	// If the cause is the canceller's own error, leave out its source, which would repeat the canceller's
+	// name.
+	if own, ok := c.Cause.(*RemoteError); ok && own.Source.Equal(c.Canceller) { //nolint:errorlint // Wrappers add text.
 		return own.Message
 	}
 	return c.Cause.Error()

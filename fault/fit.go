@@ -10,15 +10,16 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// A cut limits the sizes of a box and of its inner boxes, which are causes and members.
-type cut struct {
+// A sizeLimits bounds the parts of a box. The fields named inner apply to nested boxes, which are causes and
+// members. inDepth limits the nesting of causes.
+type sizeLimits struct {
 	stack, text, detail                     int
 	innerStack, innerText, innerDetail      int
 	innerPath, innerNotes, members, inDepth int
 }
 
-// cuts are tried one after the other until a box fits. Every box fits with the last one.
-var cuts = []cut{
+// cuts lists ever stricter limits, which fit tries in order. Every box fits with the last one.
+var cuts = []sizeLimits{
 	{maxStack, maxText, maxDetail, maxStack, maxText, maxDetail, maxPath, maxNotes, maxMembers, maxDepth},
 	{24 << 10, maxText, maxDetail, 4 << 10, maxText, maxDetail, maxPath, maxNotes, maxMembers, maxDepth},
 	{8 << 10, maxText, maxDetail, 0, 4 << 10, maxDetail, maxPath, maxNotes, maxMembers, maxDepth},
@@ -29,7 +30,7 @@ var cuts = []cut{
 	{0, 4 << 10, 1 << 10, 0, 256, 0, 2, 0, 0, 1},
 }
 
-// fit encodes b within the bound of a box.
+// fit encodes b in at most maxBox bytes, and trims b as far as that requires.
 func fit(b *box) (data []byte) {
 	for i := range cuts {
 		if b.trim(&cuts[i], 0); i > 0 || data == nil {
@@ -42,8 +43,8 @@ func fit(b *box) (data []byte) {
 	return data
 }
 
-// trim shortens b, which is depth boxes deep within another.
-func (b *box) trim(c *cut, depth int) {
+// trim shortens b to the limits in c. depth is how deeply b is nested, and 0 for the outermost box.
+func (b *box) trim(c *sizeLimits, depth int) {
 	stack, text, detail := c.stack, c.text, c.detail
 	if depth > 0 {
 		stack, text, detail = c.innerStack, c.innerText, c.innerDetail
@@ -73,6 +74,7 @@ func (b *box) trim(c *cut, depth int) {
 	if depth >= c.inDepth {
 		b.Cause = nil
 	}
+	// Near the depth limit, skip the forwarded cancels, to leave room for the first request and its reason.
 	if b.Cause != nil && depth >= c.inDepth-2 {
 		b.Cause = b.Cause.origin()
 	}
@@ -81,8 +83,8 @@ func (b *box) trim(c *cut, depth int) {
 	}
 }
 
-// origin returns the box of the cancel that led to that of b, which may be b. So who asked first is never
-// among those who are left out.
+// origin returns the box of the first cancel in the chain that led to b, which may be b itself. trim uses it
+// so that the actor that asked first is never dropped.
 func (b *box) origin() *box {
 	for b.Canceller != nil && b.Cause != nil && b.Cause.Canceller != nil {
 		b = b.Cause
@@ -90,8 +92,8 @@ func (b *box) origin() *box {
 	return b
 }
 
-// brief returns id with names of a bounded length.
-func brief(id identity.ActorID) identity.ActorID {
+// clipNames returns id with its names shortened to [identity.MaxName] bytes.
+func clipNames(id identity.ActorID) identity.ActorID {
 	id.Name, id.Node.Name = clip(id.Name, identity.MaxName), clip(id.Node.Name, identity.MaxName)
 	return id
 }

@@ -88,8 +88,8 @@ func TestMembers_I07_depthIsBounded(t *testing.T) {
 	}
 }
 
-// I-07, I-15: a box has at most so many members and bytes: stacks go first, then
-// the members' texts, then members, which are counted.
+// I-07, I-15: a box has limits for members and bytes. Stacks are cut first, then the members' texts, then
+// members, which are counted.
 func TestMembers_I07_I15_sizeIsBounded(t *testing.T) {
 	stack := &Panic{Value: "v", Stack: strings.Repeat("s", 2*maxStack)}
 	text := errors.New(strings.Repeat("t", maxText))

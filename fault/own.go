@@ -19,8 +19,7 @@ func (e *LinkLost) Error() string { return fmt.Sprintf("link to %v lost: %s", e.
 // ErrorType returns the stable label of this error in telemetry.
 func (*LinkLost) ErrorType() string { return "link_lost" }
 
-// An Overrun says that one side sent faster than the other read, and the
-// receive buffer was full (scenarios F-17, K-02).
+// An Overrun says that one side sent faster than the other read, and the receive buffer was full.
 type Overrun struct {
 	Sender     identity.ActorID `cbor:"1,keyasint"`
 	Receiver   identity.ActorID `cbor:"2,keyasint"`
@@ -47,8 +46,7 @@ func (e *Overrun) Error() string {
 // ErrorType returns the stable label of this error in telemetry.
 func (*Overrun) ErrorType() string { return "overrun" }
 
-// A Lagged says that a slow reader missed messages at this point. Reading continues after the gap
-// (scenario F-07).
+// A Lagged says that a slow reader missed messages at this point. Reading continues after the gap.
 type Lagged struct {
 	Missed uint64 `cbor:"1,keyasint"`
 }
@@ -77,8 +75,7 @@ func (e *BadMessage) Error() string {
 // ErrorType returns the stable label of this error in telemetry.
 func (*BadMessage) ErrorType() string { return "bad_message" }
 
-// A TooLarge says that a message is larger than one of the nodes or the broker allows. None of it
-// was sent (scenario H-22).
+// A TooLarge says that a message is larger than one of the nodes or the broker allows. None of it was sent.
 type TooLarge struct {
 	Size  int `cbor:"1,keyasint"`
 	Limit int `cbor:"2,keyasint"`
@@ -112,10 +109,10 @@ func (*TooSlow) ErrorType() string { return "too_slow" }
 
 // An Exited says that the process of an actor ended before the actor did.
 type Exited struct {
-	Actor  identity.ActorID `cbor:"1,keyasint"` // Only a name, if it never started.
+	Actor  identity.ActorID `cbor:"1,keyasint"` // Has only a name if the actor never started.
 	PID    int              `cbor:"2,keyasint"`
 	Status string           `cbor:"3,keyasint"` // "exit status 2" or "signal: killed"
-	Output string           `cbor:"4,keyasint"` // The end of what it wrote to standard error.
+	Output string           `cbor:"4,keyasint"` // The end of the process's standard error.
 }
 
 // Error names the actor, the process and how it ended.
@@ -141,7 +138,7 @@ type Incompatible struct {
 	Ours   [2]int `cbor:"2,keyasint"`
 }
 
-// Error names the versions, and says who is behind.
+// Error names the versions, and says which process to upgrade.
 func (e *Incompatible) Error() string {
 	behind := "the other one"
 	if e.Ours[1] < e.Theirs[0] {

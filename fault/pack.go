@@ -21,9 +21,9 @@ import (
 // If the error is too long, the least useful parts are cut first: stacks, then texts of members and
 // causes, then members.
 func (t *Types) Marshal(err error, self identity.ActorID) (data []byte) {
-	p := packer{types: t.known(), self: brief(self), room: maxMembers}
+	p := packer{types: t.known(), self: clipNames(self), room: maxMembers}
 	defer func() {
-		if recover() != nil { // A method panicked that had not before.
+		if recover() != nil { // A method of err panicked, although it did not in Sane.
 			data = fit(p.pack(&Panic{Value: fmt.Sprintf("a method of the error of type %T", err)}, p.self, 0, false))
 		}
 	}()
@@ -33,32 +33,33 @@ func (t *Types) Marshal(err error, self identity.ActorID) (data []byte) {
 	return fit(p.pack(err, p.self, 0, false))
 }
 
-// A packer boxes one error.
+// A packer converts one error to a box, its form on the wire.
 type packer struct {
 	types *Types
 	self  identity.ActorID
 	room  int // how many more members fit
 }
 
-// pack encodes err as by would. If quoted is set, err is a cause or a member of somebody else's
-// error, and by is not added to its path.
+// pack converts err to a box, as sent by the actor by. If quoted is set, err is a cause or a member of
+// another actor's error, and by is not added to its path.
 func (p *packer) pack(err error, by identity.ActorID, depth int, quoted bool) *box {
 	if c, ok := Told(err); ok {
-		if c == nil { // A plain context.Canceled: nobody else asked (scenario C-16).
+		if c == nil { // A plain context.Canceled has no canceller, so it becomes by's own (scenario C-16).
 			c = &Canceled{}
 		}
 		return p.packCanceled(c, by, depth, quoted)
 	}
 	label, marks, core := p.descend(err)
-	if r, ok := core.(*RemoteError); ok { //nolint:errorlint // As far as it is the only one.
+	if r, ok := core.(*RemoteError); ok { //nolint:errorlint // descend has unwrapped it.
 		return p.packRemote(r, err, marks, by, depth, quoted)
 	}
 	b := &box{Message: clip(err.Error(), maxText), Source: by, Path: []identity.ActorID{by}}
 	joined := members(core)
-	if len(joined) > 1 { // It is of the kind of the first failure in it.
+	// A joined error takes the label and the marks of its first failure.
+	if len(joined) > 1 {
 		_, failure := firstFailure(core, 0)
 		its, more, first := p.descend(failure)
-		if r, ok := first.(*RemoteError); ok { //nolint:errorlint // As above.
+		if r, ok := first.(*RemoteError); ok { //nolint:errorlint // Must not unwrap.
 			its, more = r.Type, r.marks
 		}
 		label, marks = cmp.Or(label, its, TypeOf(failure)), join(marks, more)
@@ -70,15 +71,18 @@ func (p *packer) pack(err error, by identity.ActorID, depth int, quoted bool) *b
 	return b
 }
 
+// packCanceled converts c to a box. If c has no canceller, by becomes the canceller.
 func (p *packer) packCanceled(c *Canceled, by identity.ActorID, depth int, quoted bool) *box {
-	canceller := brief(c.Canceller)
+	canceller := clipNames(c.Canceller)
 	if canceller.IsZero() {
 		canceller = by
 	}
 	b := &box{Canceller: &canceller, Wave: c.Wave, Hop: c.Hop, Span: c.Span[:], Flaw: clip(c.Flaw, maxFlaw), Kill: c.Kill, Stack: clip(c.Stack, maxStack)}
-	b.travel(c.Source, c.Path, c.Elided, by, quoted)
+	b.setPath(c.Source, c.Path, c.Elided, by, quoted)
 	cause := c.Cause
-	if first := c.Origin(); first != c && depth == maxDepth-2 { // There is room for one more, and its reason: not for those in between.
+	// Only two levels are left. Use them for the first request and its reason, and skip the cancels in
+	// between.
+	if first := c.Origin(); first != c && depth == maxDepth-2 {
 		cause = first
 	}
 	if cause != nil && depth < maxDepth {
@@ -87,23 +91,25 @@ func (p *packer) packCanceled(c *Canceled, by identity.ActorID, depth int, quote
 	return b
 }
 
-// packRemote encodes r. Apart from r, whole has only text.
+// packRemote converts r, an error that is being relayed, to a box. whole is r with its local wrappers. Their
+// text becomes a note, and marks holds their registered types.
 func (p *packer) packRemote(r *RemoteError, whole error, marks []mark, by identity.ActorID, depth int, quoted bool) *box {
 	b := &box{
 		Type: clip(r.Type, maxType), Message: clip(r.Message, maxText), Stack: clip(r.Stack, maxStack),
 		Flaw: clip(r.Flaw, maxFlaw), Dropped: r.Dropped, Marks: join(r.marks, marks),
 	}
-	b.travel(r.Source, r.Path, r.Elided, by, quoted)
+	b.setPath(r.Source, r.Path, r.Elided, by, quoted)
 	for _, note := range r.Notes {
-		b.Notes, _ = push(b.Notes, Note{brief(note.By), clip(note.Text, maxNote)}, maxNotes)
+		b.Notes, _ = push(b.Notes, Note{clipNames(note.By), clip(note.Text, maxNote)}, maxNotes)
 	}
-	if text := around(whole.Error(), r.Error()); text != "" {
+	if text := addedText(whole.Error(), r.Error()); text != "" {
 		b.Notes, _ = push(b.Notes, Note{by, clip(text, maxNote)}, maxNotes)
 	}
 	p.packMembers(b, r.Members, by, depth, true)
 	return b
 }
 
+// packMembers adds the joined errors to b as members. It counts those beyond the limits in b.Dropped.
 func (p *packer) packMembers(b *box, joined []error, by identity.ActorID, depth int, quoted bool) {
 	for i, member := range joined {
 		if p.room == 0 || depth == maxDepth {
@@ -115,25 +121,26 @@ func (p *packer) packMembers(b *box, joined []error, by identity.ActorID, depth 
 	}
 }
 
-// travel records the source of an error, and that it passes through by.
-func (b *box) travel(source identity.ActorID, path []identity.ActorID, elided int, by identity.ActorID, quoted bool) {
-	b.Source, b.Elided = brief(source), elided
+// setPath sets the source and the path of b. It appends by to the path, unless the error is quoted and has a
+// path already.
+func (b *box) setPath(source identity.ActorID, path []identity.ActorID, elided int, by identity.ActorID, quoted bool) {
+	b.Source, b.Elided = clipNames(source), elided
 	if source.IsZero() {
 		b.Source = by
 	}
 	for _, relay := range path {
-		b.pass(brief(relay))
+		b.appendRelay(clipNames(relay))
 	}
 	if len(path) == 0 && !b.Source.Equal(by) {
-		b.pass(b.Source)
+		b.appendRelay(b.Source)
 	}
 	if !quoted || len(b.Path) == 0 {
-		b.pass(by)
+		b.appendRelay(by)
 	}
 }
 
-// pass appends by to the path. A full path keeps the source and the latest.
-func (b *box) pass(by identity.ActorID) {
+// appendRelay appends by to the path. A full path keeps the source and the latest relays.
+func (b *box) appendRelay(by identity.ActorID) {
 	path, full := push(b.Path, by, maxPath)
 	if full {
 		b.Elided++
@@ -150,8 +157,9 @@ func push[T any](s []T, v T, limit int) (longer []T, full bool) {
 	return append(s, v), full
 }
 
-// around returns what the text whole adds to part.
-func around(whole, part string) string {
+// addedText returns the text that whole adds to part. If part is not at the end of whole, an ellipsis marks
+// its place.
+func addedText(whole, part string) string {
 	if before, ok := strings.CutSuffix(whole, part); ok {
 		return strings.TrimSuffix(before, ": ")
 	}
@@ -170,6 +178,7 @@ func members(err error) (all []error) {
 	return all
 }
 
+// plainJoin is the type of the errors that errors.Join returns.
 var plainJoin = reflect.TypeOf(errors.Join(ErrMisuse))
 
 // descend follows err as long as it wraps just one error. It returns the label of the outermost of
@@ -181,7 +190,7 @@ func (p *packer) descend(err error) (label string, marks []mark, core error) {
 			return label, marks, err
 		}
 		more := p.marks(err)
-		if t, ok := err.(typed); ok && len(more) == 0 { //nolint:errorlint // As above.
+		if t, ok := err.(typed); ok && len(more) == 0 { //nolint:errorlint // Must not unwrap.
 			label = cmp.Or(label, t.ErrorType())
 		} else if len(more) > 0 {
 			label = cmp.Or(label, more[0].Label)
@@ -200,7 +209,7 @@ func (p *packer) marks(err error) (marks []mark) {
 	if k := p.types.byType(reflect.TypeOf(err)); k != nil {
 		detail, e := value.MarshalError(err)
 		if e != nil {
-			detail = nil // Label and text remain.
+			detail = nil // The error travels without its fields.
 		}
 		marks = append(marks, mark{k.label, detail})
 	}
@@ -210,7 +219,7 @@ func (p *packer) marks(err error) (marks []mark) {
 	return marks
 }
 
-// join returns a and what b adds to it, within bounds.
+// join appends to a the marks of b whose labels it lacks, up to maxMarks. It does not modify a.
 func join(a, b []mark) []mark {
 	a = slices.Clip(a)
 	for _, m := range b {

@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// A Panic is the value with which a task panicked. It also stands for a task that exited without
-// returning (scenario B-24). The node recovers and goes on.
+// A Panic is the value with which a task panicked. It also stands for a task that exited without returning.
+// The node recovers and keeps running.
 type Panic struct {
 	Value string
 	Stack string
@@ -21,7 +21,7 @@ func (*Panic) ErrorType() string { return "panic" }
 // Trace returns the stack.
 func (p *Panic) Trace() string { return p.Stack }
 
-// traced is an error that says where it happened.
+// traced is an error that carries a stack trace.
 type traced interface {
 	error
 	Trace() string
@@ -34,16 +34,16 @@ const (
 	maxNodes = 1 << 18
 )
 
-// Sane returns err if it is safe to use. If a method of err panics, as that of a nil pointer does,
-// or its tree has no end, Sane returns an error that says so. Errors from users' code pass through
-// it once, where they come in. Nothing later needs to take care.
+// Sane returns err if it is safe to use. If a method of err panics, as that of a nil pointer may, or err
+// wraps errors without end, Sane returns an error that says so. Errors from users' code pass through Sane
+// once, where they enter, so later code needs no such checks.
 func Sane(err error) (sane error) {
 	defer func() {
 		if recover() != nil {
 			sane = &Panic{Value: fmt.Sprintf("a method of the error of type %T", err)}
 		}
 	}()
-	if room := maxNodes; !ends(err, 0, &room) {
+	if room := maxNodes; !isFinite(err, 0, &room) {
 		return fmt.Errorf("%w: what the error of type %T wraps has no end", ErrMisuse, err)
 	}
 	if err != nil {
@@ -53,9 +53,9 @@ func Sane(err error) (sane error) {
 	return err
 }
 
-// ends reports whether err's tree is within the bounds. It calls no method but Unwrap, because the
-// others might follow a cycle.
-func ends(err error, depth int, room *int) bool {
+// isFinite reports whether err's tree is within maxDeep and has at most *room errors, which it counts down.
+// It calls no method but Unwrap, because the others might follow a cycle.
+func isFinite(err error, depth int, room *int) bool {
 	for ; err != nil; depth++ {
 		if *room--; *room < 0 || depth > maxDeep {
 			return false
@@ -65,7 +65,7 @@ func ends(err error, depth int, room *int) bool {
 			err = e.Unwrap()
 		case interface{ Unwrap() []error }:
 			for _, part := range e.Unwrap() {
-				if !ends(part, depth+1, room) {
+				if !isFinite(part, depth+1, room) {
 					return false
 				}
 			}

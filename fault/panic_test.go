@@ -31,11 +31,11 @@ type selfError struct{}
 func (e *selfError) Error() string { return "endless" }
 func (e *selfError) Unwrap() error { return e }
 
-// twins wraps itself twice: its tree doubles at every level.
-type twins struct{}
+// doublingError wraps itself twice: its tree doubles at every level.
+type doublingError struct{}
 
-func (e *twins) Error() string   { return "endless" }
-func (e *twins) Unwrap() []error { return []error{e, e} }
+func (e *doublingError) Error() string   { return "endless" }
+func (e *doublingError) Unwrap() []error { return []error{e, e} }
 
 // moody panics from the second time on.
 type moody struct{ asked int }
@@ -55,7 +55,7 @@ func cyclicCancel() error {
 
 // What wraps itself is replaced; nothing of this package walks it for ever.
 func TestSane_boundsEndlessTrees(t *testing.T) {
-	for _, err := range []error{&selfError{}, &twins{}, fmt.Errorf("x: %w", &selfError{}), errors.Join(ErrBusy, &twins{}), cyclicCancel()} {
+	for _, err := range []error{&selfError{}, &doublingError{}, fmt.Errorf("x: %w", &selfError{}), errors.Join(ErrBusy, &doublingError{}), cyclicCancel()} {
 		if got := Sane(err); !errors.Is(got, ErrMisuse) || !strings.Contains(got.Error(), fmt.Sprintf("%T", err)) {
 			t.Errorf("Sane of a %T = %v", err, got)
 		}
@@ -104,7 +104,7 @@ func TestMarshal_hostileErrors(t *testing.T) {
 		"nil remote":    {(*RemoteError)(nil), nil},
 		"nil in a join": {errors.Join(ErrBusy, (*nilError)(nil)), nil},
 		"wraps itself":  {&selfError{}, ErrMisuse},
-		"twins":         {&twins{}, ErrMisuse},
+		"doublingError": {&doublingError{}, ErrMisuse},
 		"cyclic cancel": {cyclicCancel(), ErrMisuse},
 		"moody":         {&moody{}, nil},
 		"1 MiB":         {fmt.Errorf("%w%s", ErrBusy, strings.Repeat("é", 1<<19)), ErrBusy},

@@ -28,18 +28,18 @@ type RemoteError struct {
 	// Notes are the texts that relays added to the error, the first relay first. If there are very
 	// many, some after the first are missing.
 	Notes []Note
-	// Members are the parts of a joined failure. Each is a *RemoteError or a *Canceled with a
-	// source of its own. A single failure has none (scenarios I-07, I-14).
+	// Members are the parts of a joined failure. Each is a *RemoteError or a *Canceled with a source of its
+	// own. A single failure has none.
 	Members []error
 	// Dropped counts the members that did not fit.
 	Dropped int
 	// Flaw says what was wrong with this error and was corrected on its way, or is empty.
 	Flaw string
-	// AfterStart says that the task that sent this error had sent its first value before. The
-	// receiving node sets it.
+	// AfterStart is true if the task that sent this error had already sent its first value. The receiving
+	// node sets it.
 	AfterStart bool
 
-	marks []mark  // What it is, as it arrived, for receivers that know more types.
+	marks []mark  // All marks as received, so that a relay passes on types that it does not know.
 	known []error // The errors that the marks stand for on this node.
 }
 
@@ -73,13 +73,13 @@ func (e *RemoteError) Error() string {
 	return b.String()
 }
 
-// Unwrap returns the errors that this one stands for: the rebuilt errors of this package and of
-// registered types, and the members. It leaves out members that are cancels. So a failure never
-// matches [context.Canceled] because other work was canceled along with it (scenarios C-20, C-23).
+// Unwrap returns the errors that this one stands for: the rebuilt errors of this package and of registered
+// types, and the members. It leaves out members that are cancels, so that a failure never matches
+// [context.Canceled] just because other work was canceled along with it.
 func (e *RemoteError) Unwrap() []error {
 	all := slices.Clone(e.known)
 	for _, member := range e.Members {
-		if _, canceled := member.(*Canceled); !canceled { //nolint:errorlint // Of this very member.
+		if _, canceled := member.(*Canceled); !canceled { //nolint:errorlint // Must not unwrap.
 			all = append(all, member)
 		}
 	}

@@ -11,11 +11,11 @@ import (
 	"github.com/tandem-actors/tandem/internal/value"
 )
 
-// Types are the error types and values of a program that survive the wire. They do so on nodes that
-// registered them. A nil *Types contains only those of this package. Types do not change, and
-// several goroutines may use them at once.
+// Types is a set of error types and values that keep their identity across nodes, provided that both nodes
+// registered them. A nil *Types contains only those of this package. Types is immutable and safe for
+// concurrent use.
 type Types struct {
-	base   *Types // the types that every node knows; nil: these are they
+	base   *Types // The types of this package. Nil in that set itself.
 	labels map[string]*kind
 	types  map[reflect.Type]*kind
 	values []*kind // In the order of registration.
@@ -29,9 +29,9 @@ type Registration struct{ kind }
 // A kind is the type or value that a label stands for.
 type kind struct {
 	label   string
-	typ     reflect.Type // Of a type: itself, or what it points to.
-	lenient bool         // Of a type: decoding ignores unknown fields.
-	value   error        // Of a value.
+	typ     reflect.Type // The registered type, or nil for a value.
+	lenient bool         // Whether decoding ignores unknown fields of typ.
+	value   error        // The registered value, or nil for a type.
 }
 
 // Type registers the type T. Its exported fields travel as the values of calls do. Decoding is
@@ -75,6 +75,8 @@ func newTypes(base *Types, registrations ...Registration) (*Types, error) {
 	return t, nil
 }
 
+// add registers k, and returns everything that is wrong with it. It adds even an invalid k, so that later
+// duplicates are reported too.
 func (t *Types) add(k *kind) error {
 	mistakes := []error{checkLabel(k.label), k.check()}
 	if t.byLabel(k.label) != nil {
@@ -118,7 +120,8 @@ func checkLabel(label string) error {
 	return nil
 }
 
-// check returns an error if the type or value of k cannot travel.
+// check returns an error if the type or value of k cannot be sent. It tests a type by encoding and decoding
+// its zero value.
 func (k *kind) check() (err error) {
 	if k.typ == nil {
 		if e, ok := errors.AsType[*incomparableError](k.value); ok {
@@ -198,7 +201,7 @@ func (k *kind) decode(detail []byte) (known, err error) {
 	return known, nil
 }
 
-// own are the types of this package, which every Types includes. Never change a released label.
+// own holds the types of this package, which every Types includes. Never change a released label.
 var own = must(newTypes(nil,
 	Value("closed", ErrClosed),
 	Value("not_found", ErrNotFound),
@@ -264,6 +267,7 @@ func (t *Types) byType(typ reflect.Type) *kind {
 	return nil
 }
 
+// hasValue returns the kind that was registered with exactly the value err, or nil.
 func (t *Types) hasValue(err error) *kind {
 	for ; t != nil; t = t.base {
 		for _, k := range t.values {

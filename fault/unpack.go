@@ -9,17 +9,15 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// Unmarshal decodes what [Types.Marshal] encoded. The first result is a [*Canceled] or a
-// [*RemoteError]. The second is set if data cannot be read. Fields that do not fit a registered
-// type are no such error: the first result then keeps its label and text, and its Flaw says so
-// (scenario I-03).
+// Unmarshal decodes what [Types.Marshal] encoded. The first result is a [*Canceled] or a [*RemoteError]. The
+// second is set if data cannot be decoded. Fields that do not fit a registered type do not cause such an
+// error: the first result then keeps its label and text, and its Flaw describes the mismatch.
 func (t *Types) Unmarshal(data []byte) (error, error) {
 	return t.unmarshal(data, identity.ActorID{})
 }
 
-// UnmarshalFrom is Unmarshal for an error that peer itself sent. It does not believe what peer says
-// about itself: it applies [Check], and a cancel without a canceller becomes peer's (scenario
-// K-09).
+// UnmarshalFrom is like Unmarshal, for an error that came directly from peer. It does not trust what peer
+// claims about itself: it applies [Check], and makes peer the canceller of a cancel that has none.
 func (t *Types) UnmarshalFrom(data []byte, peer identity.ActorID) (error, error) {
 	err, e := t.unmarshal(data, peer)
 	if e != nil {
@@ -41,7 +39,7 @@ func (t *Types) unmarshal(data []byte, peer identity.ActorID) (error, error) {
 	return u.unpack(b, 0)
 }
 
-// An unpacker unpacks one box.
+// An unpacker converts one box, with its causes and members, back to an error.
 type unpacker struct {
 	types *Types
 	peer  identity.ActorID // the sender, or zero
@@ -68,7 +66,9 @@ func (u *unpacker) unpack(b *box, depth int) (error, error) {
 		}
 		r.Members = append(r.Members, member)
 	}
-	if depth > 0 || len(b.Path) > 1 || len(b.Members) > 0 { // The sender has run, and was itself refused by another node.
+	// ErrDraining promises that the call has not run. A nested, relayed or joined error comes from a sender
+	// that did run and was itself refused by another node, so it must not match.
+	if depth > 0 || len(b.Path) > 1 || len(b.Members) > 0 {
 		b.Marks = slices.DeleteFunc(b.Marks, func(m mark) bool { return m.Label == draining })
 	}
 	u.rebuild(r, b.Marks)
@@ -95,6 +95,7 @@ func (u *unpacker) rebuild(r *RemoteError, marks []mark) {
 	}
 }
 
+// canceled converts b to a [*Canceled].
 func (u *unpacker) canceled(b *box, depth int) (error, error) {
 	c := &Canceled{
 		Source: b.Source, Path: b.Path, Elided: max(0, b.Elided), Wave: b.Wave, Hop: b.Hop, Flaw: clip(b.Flaw, maxFlaw),

@@ -8,10 +8,10 @@ import (
 
 // Bounds of an error on the wire. Longer parts are cut by the sender and refused by the receiver.
 const (
-	maxBox     = 64 << 10 // The whole, in bytes.
+	maxBox     = 64 << 10 // The whole encoded error, in bytes.
 	maxStack   = 64 << 10
 	maxText    = 16 << 10
-	maxDetail  = 8 << 10
+	maxDetail  = 8 << 10 // The encoded fields of one registered type.
 	maxType    = 256
 	maxNote    = 512
 	maxFlaw    = 512
@@ -19,7 +19,7 @@ const (
 	maxPath    = 32
 	maxMarks   = 8
 	maxMembers = 64 // At all depths together.
-	maxDepth   = 8  // of causes and members
+	maxDepth   = 8  // The nesting of causes and members.
 )
 
 // box is an error on the wire. A box with a canceller or a wave is a [Canceled].

@@ -158,7 +158,7 @@ func TestMarshal_I01_K02_ownTypesSurvive(t *testing.T) {
 	}
 }
 
-// I-03, I-16: a type that nobody registered is a label.
+// I-03, I-16: an unregistered type arrives as a label.
 func TestMarshal_I03_unknownTypesAreLabels(t *testing.T) {
 	err := over(t, &identity.NameError{Name: "x", Why: "is odd"}, actor("a"))
 	r, _ := errors.AsType[*RemoteError](err)

@@ -1,7 +1,8 @@
-// Package identity defines how nodes and actors are named, for all other packages.
+// Package identity defines the names and ids of nodes and actors. Programs meet its types in errors, events
+// and lookups, and can use it to validate a name before they register it.
 //
-// A node gets a new uuid each time it starts. That uuid is its identity everywhere, in subjects and
-// as a key, so nothing meant for an earlier run can reach a new one.
+// A node gets a new UUID each time it starts. That UUID identifies it everywhere, in subjects and as a key,
+// so a message for an earlier instance of the node cannot reach a new one.
 package identity
 
 import (
@@ -21,7 +22,7 @@ import (
 // and can be a map key.
 type UUID = uuid.UUID
 
-// last is the time of the youngest UUID, in units of 1/4096 ms since 1970.
+// last is the timestamp of the newest UUID, in units of 1/4096 ms since 1970.
 var last atomic.Int64
 
 // New returns a new UUID. Later ones of one process sort after earlier ones (RFC 9562, version 7,
@@ -32,6 +33,7 @@ func New() (id UUID) {
 	ticks := now.UnixMilli()<<12 | int64(now.Nanosecond()%1e6)<<12/1e6
 	for {
 		old := last.Load()
+		// Keep the timestamps rising, even if the clock stands still or goes back.
 		if ticks <= old {
 			ticks = old + 1
 		}
@@ -39,6 +41,8 @@ func New() (id UUID) {
 			break
 		}
 	}
+	// The layout is 48 bits of milliseconds, the version 7, 12 bits of fraction, the variant, and 62 random
+	// bits.
 	binary.BigEndian.PutUint64(id[:], uint64(ticks>>12)<<16|0x7000|uint64(ticks&0xFFF))
 	binary.BigEndian.PutUint64(id[8:], rand.Uint64()>>2|1<<63)
 	return id
@@ -47,11 +51,11 @@ func New() (id UUID) {
 // Born returns when id was made by [New], by the clock of that process.
 func Born(id UUID) time.Time {
 	ms := int64(binary.BigEndian.Uint64(id[:8]) >> 16)
-	part := int64(binary.BigEndian.Uint16(id[6:]) & 0xFFF) // Of 4096 in a millisecond.
+	part := int64(binary.BigEndian.Uint16(id[6:]) & 0xFFF) // The fraction, in units of 1/4096 ms.
 	return time.UnixMilli(ms).Add(time.Duration(part * 1e6 >> 12))
 }
 
-// A NodeID identifies one run of a node. A node that restarts keeps its name and gets a new UUID.
+// A NodeID identifies one instance of a node. A node that restarts keeps its name and gets a new UUID.
 type NodeID struct {
 	Name string `json:"name"`
 	UUID UUID   `json:"uuid"`
@@ -60,8 +64,8 @@ type NodeID struct {
 // String returns the node's name.
 func (n NodeID) String() string { return n.Name }
 
-// An ActorID identifies one actor. Names are labels, and several actors of a cluster may have the
-// same. Only the UUID decides equality (scenario A-01).
+// An ActorID identifies one actor. Several actors of a cluster may have the same name, so only the UUID
+// decides equality.
 type ActorID struct {
 	Name string `json:"name"`
 	UUID UUID   `json:"uuid"`
@@ -100,8 +104,8 @@ func (e *NameError) Error() string { return fmt.Sprintf("name %.64q %s", e.Name,
 // DefaultRealm is used where no realm is given.
 const DefaultRealm = "default"
 
-// CheckRealm returns an error unless realm is 1 to 63 of a-z, 0-9 and hyphen. Clusters in different
-// realms can share a broker and do not hear each other.
+// CheckRealm returns an error unless realm consists of 1 to 63 lower-case ASCII letters, digits and hyphens.
+// Clusters in different realms can share a broker without receiving each other's messages.
 func CheckRealm(realm string) error {
 	if realm == "" || len(realm) > 63 {
 		return fmt.Errorf("realm %.64q is %d bytes long, want 1 to 63", realm, len(realm))
@@ -114,9 +118,8 @@ func CheckRealm(realm string) error {
 	return nil
 }
 
-// CheckName returns a [*NameError] unless name is 1 to [MaxName] bytes of printable UTF-8 without a
-// space at either end. Names never become parts of subjects, paths or commands, so nothing else
-// needs escaping (scenario A-42).
+// CheckName returns a [*NameError] unless name is 1 to [MaxName] bytes of printable UTF-8 without a space at
+// either end. Names never become parts of subjects, paths or commands, so nothing else needs escaping.
 func CheckName(name string) error {
 	switch {
 	case name == "":
@@ -136,8 +139,9 @@ func CheckName(name string) error {
 	return nil
 }
 
-// CheckNewName is [CheckName] for what is named now. Such a name also needs a visible character.
-// Older nodes may have actors without one, which can still be found and canceled.
+// CheckNewName is like [CheckName], for a name that is being assigned. Such a name also needs a visible
+// character. CheckName does not require one, so that actors with such names on older nodes can still be found
+// and canceled.
 func CheckNewName(name string) error {
 	if err := CheckName(name); err != nil {
 		return err
@@ -148,8 +152,8 @@ func CheckNewName(name string) error {
 	return nil
 }
 
-// isVisible reports whether something shows where r is printed. Some letters are only
-// there to fill a place, or to change their neighbors.
+// isVisible reports whether printing r leaves a visible mark. Some printable characters are only fillers, or
+// only modify their neighbors.
 func isVisible(r rune) bool {
 	const blank = '\u2800' // Braille without a dot.
 	return r != ' ' && r != blank && !unicode.In(r, unicode.Other_Default_Ignorable_Code_Point, unicode.Variation_Selector)

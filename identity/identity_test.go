@@ -75,7 +75,7 @@ func TestCheckName_A42(t *testing.T) {
 	}
 }
 
-// Nothing gets a name that nobody can see, but older nodes may have such actors.
+// New names need a visible character, but older nodes may have actors without one.
 func TestCheckNewName_isVisible(t *testing.T) {
 	for _, name := range []string{"\u3164", "\u115f \u1160", "\u2800", "\ufe0f"} {
 		if err := CheckNewName(name); !errors.As(err, new(*NameError)) {

@@ -28,6 +28,7 @@ func InjectBaggage(ctx context.Context) string {
 		return text
 	}
 	members := strings.Split(text, ",") // Commas in values are escaped.
+	// Sort by length, with ties in alphabetical order, so that the same members are dropped every time.
 	slices.Sort(members)
 	slices.SortStableFunc(members, func(a, b string) int { return len(a) - len(b) })
 	for size := len(text); size > maxBaggage || len(members) > maxBaggageMembers; {

@@ -26,8 +26,8 @@ func Inject(ctx context.Context) Carrier {
 	return c
 }
 
-// Extract returns ctx with the span context of c as the remote parent of spans that start in it. If
-// c holds nothing or half an id, it returns ctx itself.
+// Extract returns ctx with the span context of c as the remote parent of spans that start in it. If c lacks
+// the trace id or the span id, it returns ctx itself.
 func Extract(ctx context.Context, c Carrier) context.Context {
 	sc := c.SpanContext()
 	if !sc.IsValid() {
@@ -36,8 +36,8 @@ func Extract(ctx context.Context, c Carrier) context.Context {
 	return trace.ContextWithRemoteSpanContext(ctx, sc)
 }
 
-// SpanContext returns the remote span context of c, as links need it. It is not valid if c holds
-// nothing.
+// SpanContext returns the remote span context of c, for use in a span link. The result is not valid if c is
+// zero.
 func (c Carrier) SpanContext() trace.SpanContext {
 	return trace.NewSpanContext(trace.SpanContextConfig{
 		TraceID:    trace.TraceID(c[:16]),

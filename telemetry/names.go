@@ -5,7 +5,7 @@ import "go.opentelemetry.io/otel/attribute"
 // Instrumentation is the name of the tracer, meter and logger of this module.
 const Instrumentation = "github.com/tandem-actors/tandem"
 
-// Names of spans. There are few different ones: ids are attributes.
+// Names of spans, each with its span kind. Ids go into attributes, so that there are few distinct names.
 const (
 	SpanRun             = "run"              // + actor/endpoint, see [RunSpan]; SERVER
 	SpanCancelRequest   = "cancel request"   // INTERNAL, the root of a wave
@@ -13,14 +13,18 @@ const (
 	SpanCancelApply     = "cancel apply"     // CONSUMER, links to the run that it ends
 )
 
-// Names of metrics. No attribute is an id, because there would be a time series for each. Where an
-// attribute could have many values, the code that measures limits them, and the rest is [Other].
+// Names of metrics. Each comment gives the unit and, after a colon, the attributes. No attribute is an id,
+// because each id would create a time series. Where an attribute could have many values, the measuring code
+// limits them and reports the rest as [Other].
 const (
-	MetricTasks          = "tandem.tasks.active"             // {task}: KeyActorKind
-	MetricTaskDuration   = "tandem.task.duration"            // s: KeyActorKind, KeyTaskOutcome, KeyErrorType
-	MetricTasksAbandoned = "tandem.tasks.abandoned"          // {task}
-	MetricOpenDuration   = "tandem.context.open.duration"    // s, of a Task until it has started: KeyTaskOutcome
-	MetricCallDuration   = "rpc.client.call.duration"        // s, of a Func until it has returned: KeyRPCSystem, KeyTaskOutcome, KeyErrorType
+	MetricTasks          = "tandem.tasks.active"    // {task}: KeyActorKind
+	MetricTaskDuration   = "tandem.task.duration"   // s: KeyActorKind, KeyTaskOutcome, KeyErrorType
+	MetricTasksAbandoned = "tandem.tasks.abandoned" // {task}
+	// MetricOpenDuration is the time until a Task has started, in s: KeyTaskOutcome.
+	MetricOpenDuration = "tandem.context.open.duration"
+	// MetricCallDuration is the time until a Func has returned, in s: KeyRPCSystem, KeyTaskOutcome,
+	// KeyErrorType.
+	MetricCallDuration   = "rpc.client.call.duration"
 	MetricContexts       = "tandem.contexts.active"          // {context}
 	MetricStreamMessages = "tandem.stream.messages"          // {message}: KeyDirection
 	MetricStreamOverruns = "tandem.stream.overruns"          // {overrun}: KeyPolicy
@@ -32,9 +36,10 @@ const (
 	MetricLookupDuration = "tandem.registry.lookup.duration" // s: KeyLookupResult
 
 	MetricDisconnected      = "tandem.nats.disconnected"  // {node} without a connection to NATS
-	MetricCertificateExpiry = "tandem.certificate.expiry" // s since 1970. Of nodes and registrars with TLS.
+	MetricCertificateExpiry = "tandem.certificate.expiry" // s since 1970; only nodes and registrars with TLS
 
-	MetricRegistryEntries = "tandem.registry.entries"   // {entry}: state. Of a registrar, like the next two, which shows them as text.
+	// MetricRegistryEntries and the next two are metrics of a registrar, which serves them as text.
+	MetricRegistryEntries = "tandem.registry.entries"   // {entry}: state
 	MetricEvictions       = "tandem.registry.evictions" // {entry}
 	MetricMembers         = "tandem.gossip.members"     // {registrar}: state
 
@@ -69,19 +74,22 @@ const (
 
 // Keys of attributes of running tasks and of links.
 const (
-	KeyTaskOutcome   = attribute.Key("tandem.task.outcome")
-	KeyTaskContinues = attribute.Key("tandem.task.continues") // Another span continues it and links to this one.
+	KeyTaskOutcome = attribute.Key("tandem.task.outcome")
+	// KeyTaskContinues marks a span whose task continues in another span, which links to this one.
+	KeyTaskContinues = attribute.Key("tandem.task.continues")
 	KeyLinkRole      = attribute.Key("tandem.link.role")
 )
 
 // Keys of attributes of a cancel wave, which is everything that one cancel reaches. All spans of
 // the wave have the first two, so a query for the id finds the whole wave.
 const (
-	KeyCancelID       = attribute.Key("tandem.cancel.id")
-	KeyCancelOrigin   = attribute.Key("tandem.cancel.origin") // Who asked first. The canceller may only have passed it on.
-	KeyCanceller      = attribute.Key("tandem.cancel.canceller")
-	KeyCancelReason   = attribute.Key("tandem.cancel.reason")
-	KeyCancelCause    = attribute.Key("tandem.cancel.cause") // What started it, if that is not the reason itself.
+	KeyCancelID = attribute.Key("tandem.cancel.id")
+	// KeyCancelOrigin is the actor that asked first. The canceller may only have forwarded the cancel.
+	KeyCancelOrigin = attribute.Key("tandem.cancel.origin")
+	KeyCanceller    = attribute.Key("tandem.cancel.canceller")
+	KeyCancelReason = attribute.Key("tandem.cancel.reason")
+	// KeyCancelCause is what started the cancel, if that differs from the reason.
+	KeyCancelCause    = attribute.Key("tandem.cancel.cause")
 	KeyCancelScope    = attribute.Key("tandem.cancel.scope")
 	KeyCancelHop      = attribute.Key("tandem.cancel.hop")
 	KeyCancelAck      = attribute.Key("tandem.cancel.ack")
@@ -147,7 +155,7 @@ const (
 const (
 	LookupHit        = "hit"
 	LookupMiss       = "miss"       // There is no actor of that name.
-	LookupUnanswered = "unanswered" // No registrar could say.
+	LookupUnanswered = "unanswered" // No registrar gave a definite answer.
 )
 
 // Values of [KeyWorkerState].
