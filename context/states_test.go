@@ -98,7 +98,7 @@ const statesIntro = `<!-- Written by TestStates_documentIsWhatTheTablesSay from 
 # The states of a context
 
 Each side of a context, the parent that opened it and the child that runs the endpoint, is a machine of its own.
-The tables of both are in [state.go](state.go), the rules (R1 to R12) in [doc.go](doc.go), worked examples in
+The tables of both are in [state.go](state.go), the rules (R1 to R13) in [doc.go](doc.go), worked examples in
 [testdata/transcripts](testdata/transcripts).
 
 | state | what it means |

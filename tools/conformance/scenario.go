@@ -41,7 +41,7 @@ func parseScenarios(text string) ([]scenario, error) {
 	return all, nil
 }
 
-// The rules of package context, R1 to R12, stand in names, too; they are no
+// The rules of package context, R1 to R13, stand in names, too; they are no
 // scenarios.
 var idInName = regexp.MustCompile(`^[A-QS-Z]\d\d$`)
 
