@@ -36,7 +36,7 @@ import (
 //
 // See [Place.Process] for what such actors mean for other child processes of the program.
 func RunChild(cfg Config) {
-	if process.IsAgain() {
+	if process.IsReexec() {
 		process.Quit(childMain(cfg))
 	}
 }

@@ -161,7 +161,7 @@ func (n *Node) exitGrace() time.Duration { return 2 * n.cfg.CancelGrace }
 
 // An actorProcess is a process whose node is up.
 type actorProcess struct {
-	*process.Again
+	*process.Reexec
 	host identity.ActorID
 }
 
@@ -192,7 +192,7 @@ func (n *Node) startProcess(ctx context.Context, name string, kind Kind, place P
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.OpenTimeout)
 	defer cancel()
 	var answer []byte
-	if p.Again, answer, err = g.StartAgain(ctx, c, task); err != nil {
+	if p.Reexec, answer, err = g.StartReexec(ctx, c, task); err != nil {
 		return p, err
 	}
 	first, err := decode[readiness](ctx, answer, "readiness", kind.Name, sameProgram{})

@@ -141,7 +141,7 @@ func (s *search) look() error {
 		ids[i] = e.Actor.UUID
 		s.entries[ids[i]] = e
 	}
-	s.orders = s.seeker.Know(ids)
+	s.orders = s.seeker.SetActors(ids)
 	return nil
 }
 
@@ -175,7 +175,7 @@ func (s *search) next() (*Portal, error) {
 			}
 			hurried = true
 			s.follow()
-			s.orders = s.seeker.Hurry()
+			s.orders = s.seeker.AskAll()
 		case <-s.ctx.Done():
 			return nil, context.Cause(s.ctx)
 		}
@@ -188,7 +188,7 @@ func (s *search) runOrders() (*Portal, error) {
 	s.orders = nil
 	for _, o := range orders {
 		switch o.Act {
-		case spread.Stand:
+		case spread.Join:
 			s.enqueue(o.Actor)
 		case spread.Leave:
 			s.leave(o.Actor)
@@ -285,7 +285,7 @@ func (s *search) receive(h poolAnswer) {
 			s.failure = cmp.Or(s.failure, h.err)
 		}
 	}
-	s.orders = s.seeker.Hear(h.actor, h.what)
+	s.orders = s.seeker.Receive(h.actor, h.what)
 }
 
 // wants returns the endpoints of which the job needs one, as far as they are known.
@@ -355,7 +355,7 @@ func (s *search) refused(p *Portal, err error) {
 		what = spread.Gone
 	}
 	s.failure = cmp.Or(s.failure, err)
-	s.orders = s.seeker.Hear(p.id.UUID, what)
+	s.orders = s.seeker.Receive(p.id.UUID, what)
 }
 
 // fail handles a search that has no actor left. If the actors were only draining, others may replace them, so it

@@ -72,7 +72,7 @@ func (c *childLog) takeFailure(line string) bool {
 
 // explain returns why the child did not start: its own error if it printed one, else
 // how it ended.
-func (c *childLog) explain(ctx context.Context, child *process.Again) error {
+func (c *childLog) explain(ctx context.Context, child *process.Reexec) error {
 	select {
 	case <-child.Done():
 	case <-ctx.Done():

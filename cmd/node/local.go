@@ -169,7 +169,7 @@ func (l *local) builtIn() []string {
 func nodeName(i int) string { return "node-" + strconv.Itoa(i+1) }
 
 // startRegistrar starts the registrar and waits until it is ready.
-func (l *local) startRegistrar(ctx context.Context) (*process.Again, daemon.Ready, error) {
+func (l *local) startRegistrar(ctx context.Context) (*process.Reexec, daemon.Ready, error) {
 	var ready daemon.Ready
 	c, err := l.start(ctx, "registrar", &ready, registrarGrace, "registrar", "--http", l.http, "--nats-listen", l.nats, "--realm", l.realm, "--keys", l.keys,
 		"--dashboard-actions="+strconv.FormatBool(l.actions))
@@ -178,8 +178,8 @@ func (l *local) startRegistrar(ctx context.Context) (*process.Again, daemon.Read
 
 // startNodes starts all nodes at the same time and waits until they are ready. The
 // first one serves HTTP, at the URL gateway.
-func (l *local) startNodes(ctx context.Context, registrar daemon.Ready) (nodes []*process.Again, gateway string, err error) {
-	nodes = make([]*process.Again, l.nodes)
+func (l *local) startNodes(ctx context.Context, registrar daemon.Ready) (nodes []*process.Reexec, gateway string, err error) {
+	nodes = make([]*process.Reexec, l.nodes)
 	errs := make([]error, l.nodes)
 	var wg sync.WaitGroup
 	for i := range nodes {
@@ -204,12 +204,12 @@ func (l *local) startNodes(ctx context.Context, registrar daemon.Ready) (nodes [
 
 // start runs this binary with args, waits until it is ready, and decodes what it then
 // reports into ready.
-func (l *local) start(ctx context.Context, name string, ready any, grace time.Duration, args ...string) (*process.Again, error) {
+func (l *local) start(ctx context.Context, name string, ready any, grace time.Duration, args ...string) (*process.Reexec, error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout+l.pools.startTimeout())
 	defer cancel()
 	output := &childLog{name: name, out: l.out}
 	ladder := process.Ladder{Interrupt: -1, Terminate: grace}
-	c, answer, err := l.group.StartAgain(ctx, process.Command{Args: args, Ladder: ladder, Stdout: output, Stderr: output}, nil)
+	c, answer, err := l.group.StartReexec(ctx, process.Command{Args: args, Ladder: ladder, Stdout: output, Stderr: output}, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -222,7 +222,7 @@ func (l *local) start(ctx context.Context, name string, ready any, grace time.Du
 
 // stop ends the nodes while the registrar still runs, so that they can deregister. When
 // ctx is done, it kills them.
-func (l *local) stop(ctx context.Context, nodes []*process.Again) {
+func (l *local) stop(ctx context.Context, nodes []*process.Reexec) {
 	var wg sync.WaitGroup
 	for i, n := range nodes {
 		if n != nil {
@@ -253,7 +253,7 @@ func untilSecondSignal(ctx context.Context) (context.Context, context.CancelFunc
 }
 
 // report prints that a node has ended by itself. It returns when ctx is done.
-func (l *local) report(ctx context.Context, name string, c *process.Again) {
+func (l *local) report(ctx context.Context, name string, c *process.Reexec) {
 	select {
 	case <-ctx.Done():
 	case <-c.Done():
@@ -310,7 +310,7 @@ func describe(e httpapi.Event) string {
 	return text
 }
 
-func (l *local) banner(ready daemon.Ready, registrar *process.Again, nodes []*process.Again, gateway string) {
+func (l *local) banner(ready daemon.Ready, registrar *process.Reexec, nodes []*process.Reexec, gateway string) {
 	actors := strings.Join(slices.Concat(l.builtIn(), slices.Sorted(maps.Keys(l.pools))), ", ")
 	var b strings.Builder
 	fmt.Fprintf(&b, "Tandem cluster on this machine, nodes: %d. Nothing is stored. Ctrl-C stops it.\n\n", len(nodes))

@@ -172,7 +172,7 @@ func (r *runner) offeredTools() gateway.Tools {
 // serve runs the actors until ctx is done, then leaves the cluster. It returns at once
 // when abort is closed.
 func (r *runner) serve(ctx context.Context, n *cluster.Node, f *front, log *slog.Logger, abort <-chan struct{}) error {
-	keeper, err := runs.Keep(n, runs.Limits{
+	keeper, err := runs.NewManager(n, runs.Limits{
 		Runs: r.maxRuns, Output: int(r.runOutput), Memory: int(r.runMemory), OwnerRuns: r.ownerRuns, OwnerArgs: int(r.ownerMemory),
 	}, log)
 	if err != nil {

@@ -112,7 +112,7 @@ func explainRun(err error) error {
 		return cli.Errorf(cli.NotFound, "list the runs with: node runs", "%w", err)
 	case errors.As(err, new(*journal.AmbiguousError)):
 		return cli.Errorf(cli.Usage, hintDigits, "%w", err)
-	case errors.Is(err, runs.ErrNoKeeper):
+	case errors.Is(err, runs.ErrNoManager):
 		return cli.Errorf(cli.Failed, "start a node of this release with: node run", "%w", err)
 	case isCutOff(err):
 		return cli.Errorf(cli.Unreachable, "see what runs with: node runs; and which nodes are up with: registrar nodes", "%w", err)

@@ -93,7 +93,7 @@ func startNode(t *testing.T, url string) {
 			t.Error(err)
 		}
 	})
-	_, answer, err := g.StartAgain(ctx, process.Command{Stderr: os.Stderr}, []byte(url))
+	_, answer, err := g.StartReexec(ctx, process.Command{Stderr: os.Stderr}, []byte(url))
 	if err != nil || len(answer) == 0 {
 		t.Fatalf("a node did not start: %v", err)
 	}

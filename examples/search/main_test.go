@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv(asMain) != "" {
 		main()
 	}
-	if process.IsAgain() {
+	if process.IsReexec() {
 		if err := serveNode(); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)

@@ -34,7 +34,7 @@ type parentGroup struct {
 // groupFor returns the control group that limits a resource for the tree with that mark.
 func groupFor(r Resource, mark uint64) (dir string, isV1 bool, err error) {
 	parent, err := parents[r]()
-	return string(means{groups: parent.dir}.leaf(mark)), parent.isV1, err
+	return string(features{groups: parent.dir}.leaf(mark)), parent.isV1, err
 }
 
 // findParent returns the control group of this process that has the controller, ready for groups below it.
@@ -48,7 +48,7 @@ func findParent(controller string) (parentGroup, error) {
 		removeOldGroups(dir)
 		return parentGroup{dir, true}, nil
 	}
-	m, err := findMeans()
+	m, err := findFeatures()
 	if err != nil {
 		return parentGroup{}, err
 	}
@@ -95,7 +95,7 @@ func enable(dir, controller string) (err error) {
 		if !errors.Is(err, syscall.EBUSY) {
 			break
 		}
-		time.Sleep(look)
+		time.Sleep(scanInterval)
 	}
 	return err
 }
@@ -116,7 +116,7 @@ func vacate(dir string) error {
 		}
 	}
 	host := filepath.Join(dir, hostGroup)
-	if err := os.Mkdir(host, 0o755); err != nil && !errors.Is(err, os.ErrExist) { //nolint:gosec // As other control groups.
+	if err := os.Mkdir(host, 0o755); err != nil && !errors.Is(err, os.ErrExist) { // The mode of other control groups.
 		return err
 	}
 	for _, pid := range append([]string{own}, others...) {
@@ -135,7 +135,8 @@ func vacate(dir string) error {
 func removeOldGroups(dir string) {
 	old, _ := filepath.Glob(filepath.Join(dir, leafPrefix+"*"))
 	for _, path := range old {
-		if info, err := os.Stat(path); err == nil && time.Since(info.ModTime()) > time.Minute { // Else it may be about to be used.
+		// Else it may be about to be used.
+		if info, err := os.Stat(path); err == nil && time.Since(info.ModTime()) > time.Minute {
 			_ = syscall.Rmdir(path)
 		}
 	}

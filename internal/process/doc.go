@@ -3,8 +3,8 @@
 //
 // # Trees
 //
-// A [Tree] is a program and all of its descendants, however they hide. Nothing is
-// expected of the program. On Linux a shim stands between this process and the
+// A [Tree] is a program and all of its descendants, even detached ones. The program
+// need not cooperate. On Linux a shim stands between this process and the
 // program:
 //
 //	this process ── shim ── program ── whatever it starts
@@ -18,7 +18,7 @@
 // The shim is a small binary named "shim" beside this program, or the one that
 // $TANDEM_SHIM names. Without either, this program starts itself as the shim.
 //
-// If somebody kills a shim, the kernel kills its program, and this process looks for
+// If a shim is killed, the kernel kills its program, and this process looks for
 // the rest. It finds the processes of a tree by their limit of file locks: that
 // limits nothing, and a program inherits it even if it drops its environment. If the
 // shim and this process are killed at the same moment, what the program has started
@@ -41,9 +41,9 @@
 // them, watches the limits, and cleans up even if this process has been killed. Limits work with
 // both versions of control groups.
 //
-// # This program, started again
+// # Re-executing this program
 //
-// [Group.StartAgain] runs another process of this program, gives it a task and waits
+// [Group.StartReexec] runs another process of this program, gives it a task and waits
 // until it is ready. Such a process ends when its parent does, on every system.
 //
 // # Goroutines

@@ -13,7 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/process/shim"
 )
 
-// ErrClosed is returned for a program that is to start in a closed Group.
+// ErrClosed is returned by an attempt to start a program in a closed Group.
 var ErrClosed = errors.New("process: group closed")
 
 // ErrMayHaveRun is matched by the error of a start that may have failed after the program began.
@@ -50,7 +50,7 @@ type Command struct {
 	// themselves, instead of Stdout and Stderr.
 	Input, Output, Errors *os.File
 
-	lifeline *os.File // Closed when the tree is done. May be nil.
+	lifeline *os.File // A pipe whose EOF ends the child. Closed when the tree is done; may be nil.
 }
 
 // A Group is a set of trees that live no longer than it. Its zero value is not
@@ -63,18 +63,18 @@ type Group struct {
 	mu     sync.Mutex // guards what follows
 	closed bool
 	trees  []*Tree // those that are not done
-	adopts bool    // orphans of this process's descendants
+	adopts bool    // whether this Group has called adopt, and so must call disown
 }
 
-// NewGroup returns an empty Group, to be closed.
+// NewGroup returns an empty Group. The caller must close it.
 func NewGroup() *Group {
 	g := &Group{spawns: make(chan func()), done: make(chan struct{})}
 	g.wg.Go(g.spawn) // Ends when Close closes done.
 	return g
 }
 
-// spawn starts all trees, on one thread that lives until they are gone: when the
-// thread that started a process ends, Linux tells that process that its parent has.
+// spawn is the spawner goroutine. It starts all trees on one thread that lives until they are gone, because
+// Linux sends a process its parent-death signal when the thread that started it ends.
 func (g *Group) spawn() {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -88,8 +88,8 @@ func (g *Group) spawn() {
 	}
 }
 
-// onSpawner has the spawner run f, which forks and execs at most, and returns
-// what f does.
+// onSpawner runs f on the spawner's thread, and returns its error. f must not block for longer than a fork and
+// exec.
 func (g *Group) onSpawner(ctx context.Context, f func() error) error {
 	result := make(chan error, 1)
 	select {
@@ -102,24 +102,23 @@ func (g *Group) onSpawner(ctx context.Context, f func() error) error {
 	}
 }
 
-// adopt has this process take in, and reap, the orphans of its descendants
-// until Close. mu is held.
+// adopt makes this process adopt and reap the orphans of its descendants until Close. mu is held.
 func (g *Group) adopt() {
 	if !g.adopts {
 		g.adopts = adopt() == nil
 	}
 }
 
-// forget is called when a tree is done.
+// forget removes a tree that is done from the group.
 func (g *Group) forget(t *Tree) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.trees = slices.DeleteFunc(g.trees, func(o *Tree) bool { return o == t })
 }
 
-// Close stops all trees side by side, as [Tree.Stop] does, and returns when they
-// are done. When ctx ends, all that is left is killed at once. The error says what
-// the kernel did not end in time. Close may be called twice; then both calls wait.
+// Close stops all trees concurrently, as [Tree.Stop] does, and returns when they are done. When ctx ends, all
+// that is left is killed at once. The error lists the processes that the kernel did not end in time. Close may
+// be called twice; then both calls wait.
 func (g *Group) Close(ctx context.Context) error {
 	g.mu.Lock()
 	first := !g.closed

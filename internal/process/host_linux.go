@@ -17,12 +17,12 @@ import (
 	"github.com/tandem-actors/tandem/internal/process/shim"
 )
 
-// Orphans of this process's descendants become its children while any Group
-// has trees: so what a killed shim leaves can be found, and is reaped.
-var orphanage struct {
+// reaper makes this process a subreaper while any Group has trees: the orphans of its descendants become its
+// children. So the processes that a killed shim leaves can be found and reaped.
+var reaper struct {
 	mu     sync.Mutex // guards groups, before, stop; held while it changes
-	groups int
-	before int32 // whether this process adopted orphans before: then it goes on to
+	groups int        // calls of adopt that have had no disown yet
+	before int32      // the subreaper flag before the first adopt, which disown restores
 	stop   chan struct{}
 	wg     sync.WaitGroup
 
@@ -30,13 +30,13 @@ var orphanage struct {
 	collected  atomic.Int64 // orphans that were reaped
 }
 
-// settle is how long the dead have to be collected by who started them. Only who
-// forks without package os has to keep to it, see collect.
-const settle = 20 * time.Millisecond
+// reapDelay is how long other code in this process has to wait for its dead children before they are reaped
+// here. It matters only to code that forks without package os, see collect.
+const reapDelay = 20 * time.Millisecond
 
-// adopt begins to adopt; each call needs one of disown.
+// adopt makes this process adopt and reap orphans. Each successful call needs a call of disown.
 func adopt() error {
-	o := &orphanage
+	o := &reaper
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.groups == 0 {
@@ -51,8 +51,9 @@ func adopt() error {
 	return nil
 }
 
+// disown undoes one call of adopt. The last one stops the reaping.
 func disown() {
-	o := &orphanage
+	o := &reaper
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.groups--; o.groups > 0 {
@@ -73,8 +74,9 @@ func First() (done func()) {
 	return disown
 }
 
+// reapOrphans calls collect after each SIGCHLD, until stop is closed.
 func reapOrphans(stop <-chan struct{}) {
-	died := make(chan os.Signal, 1) // A signal that finds no room is one too many.
+	died := make(chan os.Signal, 1) // One pending signal is enough, since collect reaps all children.
 	signal.Notify(died, syscall.SIGCHLD)
 	defer signal.Stop(died)
 	for {
@@ -85,19 +87,17 @@ func reapOrphans(stop <-chan struct{}) {
 			return
 		}
 		select {
-		case <-time.After(settle):
+		case <-time.After(reapDelay):
 		case <-stop:
 		}
 		collect()
 	}
 }
 
-// collect reaps the children that are dead and that nobody in this process
-// waits for: an os.Process holds a descriptor of its process until it has been
-// waited for. (Where the kernel has none, before Linux 5.4, nothing is
-// collected here.)
+// collect reaps the dead children that no os.Process waits for. It can tell them apart because an os.Process
+// holds a pidfd until it has been waited for. Before Linux 5.4 there are no pidfds, and collect reaps nothing.
 func collect() {
-	o := &orphanage
+	o := &reaper
 	o.collecting.Lock()
 	defer o.collecting.Unlock()
 	var info unix.Siginfo
@@ -127,8 +127,8 @@ func collect() {
 	}
 }
 
-// heldProcesses returns the ids of the processes that this one has descriptors
-// of. It reports false if os.Process has none here.
+// heldProcesses returns the ids of the processes for which this one holds a pidfd. It reports false if
+// os.Process does not use pidfds here.
 func heldProcesses() (pids []int, ok bool) {
 	self, err := os.FindProcess(os.Getpid())
 	if err != nil {

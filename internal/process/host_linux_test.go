@@ -372,9 +372,9 @@ func TestShim_isSmall(t *testing.T) {
 	if got, err := shimPath(); got != path || err != nil {
 		t.Fatalf("shimPath = %s, %v", got, err)
 	}
-	found := findMeans
-	findMeans = func() (means, error) { return means{shim: path}, nil }
-	defer func() { findMeans = found }()
+	found := findFeatures
+	findFeatures = func() (features, error) { return features{shim: path}, nil }
+	defer func() { findFeatures = found }()
 	g := newGroup(t)
 	start(t, g, "echo up; sleep 1000", Command{}) // The second shares with the first what all have in common.
 	tree := start(t, g, "echo up; sleep 1000", Command{})

@@ -11,16 +11,16 @@ import (
 // forwarded whole. A longer one goes on in a line of its own.
 const MaxLine = 64 << 10
 
-// A lineWriter passes on whole lines. It never fails: a writer that does loses
-// the output, and the child does not hear of it.
+// A lineWriter passes on whole lines. Its Write never fails: if the underlying writer does, the output is lost,
+// and the child is not affected.
 type lineWriter struct {
 	mu  *sync.Mutex // guards to, and what follows
 	to  io.Writer
-	buf []byte // the begin of a line, shorter than MaxLine
+	buf []byte // the start of a line, shorter than MaxLine
 }
 
-// relay returns what takes the output of a process that runs c, and the same
-// to be flushed at its end.
+// relay returns the writers for the output of a process that runs c. lines has the same writers, which must be
+// flushed when the process has ended.
 func relay(c Command) (stdout, stderr io.Writer, lines []*lineWriter) {
 	var mu sync.Mutex // Shared: both may lead to one writer.
 	pipe := func(to io.Writer) io.Writer {
@@ -35,7 +35,7 @@ func relay(c Command) (stdout, stderr io.Writer, lines []*lineWriter) {
 	return stdout, stderr, lines
 }
 
-// attach gives cmd the files that c has instead of what relay returns.
+// attach gives cmd the files Input, Output and Errors of c, where set, in place of the writers from relay.
 func attach(cmd *exec.Cmd, c Command) {
 	if c.Input != nil {
 		cmd.Stdin = c.Input
@@ -68,7 +68,7 @@ func (l *lineWriter) Write(p []byte) (int, error) {
 		}
 		end = min(end, MaxLine-1-len(l.buf)) // Room for a newline.
 		if end == i {
-			end++ // It is the newline that found no room otherwise.
+			end++ // The byte that would not fit is the newline itself.
 		}
 		l.buf = append(l.buf, p[:end]...)
 		p = p[end:]

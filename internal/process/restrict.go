@@ -56,7 +56,7 @@ func (r Restrictions) Prepare() error {
 	return trial.release()
 }
 
-// An allotment is what one tree gets because of its Restrictions.
+// An allotment has the resources that are reserved for one tree because of its Restrictions.
 type allotment struct {
 	shim.Restrictions
 	mark  uint64    // See shim.Job.

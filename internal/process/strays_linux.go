@@ -16,48 +16,47 @@ import (
 )
 
 const (
-	look  = 2 * time.Millisecond  // between two looks for strays
-	quiet = 20 * time.Millisecond // without a sign of them: they are gone
-	looks = 5                     // at the least in that time: on a busy machine one look may take as long
+	scanInterval = 2 * time.Millisecond  // the pause between two scans for processes of a tree
+	quietPeriod  = 20 * time.Millisecond // the processes count as gone after this long without a sign of them
+	minScans     = 5                     // and after this many scans, because one scan can be slow on a busy machine
 
-	chases = 100 // how often one look goes on to the processes that have begun meanwhile
+	maxRescans = 100 // how often one scan goes on to the processes that have begun meanwhile
 )
 
-// sweep kills what a shim that is gone has left, and returns how many the
-// kernel does not end in time.
+// sweep kills the processes that a dead shim has left, and returns how many the kernel does not end in time.
 //
-// That nobody is found is no proof: one may start its successor and end while
-// we look. But its dead then come to us, so as long as there are any, it goes on.
+// An empty scan proves nothing: a process may fork and exit during the scan. But this process then reaps it as
+// an orphan, so sweep goes on as long as orphans are reaped.
 //
-// Nor is who is found when the time is up a survivor: it was killed just now, and gets a
-// few looks more to end.
+// A process that is found at the deadline is not a survivor yet: it was killed just now, and gets a few more
+// scans to end.
 func (t *Tree) sweep() int {
 	var (
-		begin = time.Now()
-		calm  = begin // since when there is no sign of life
-		n     = 0     // looks since then
-		late  = 0     // looks since the time is up
-		dead  = orphanage.collected.Load()
+		begin    = time.Now()
+		lastSeen = begin // when a process was last found or reaped
+		n        = 0     // scans since then
+		late     = 0     // scans since the deadline
+		dead     = reaper.collected.Load()
 	)
 	defer t.leaf.Remove()
 	for {
 		_ = t.leaf.Kill()
 		alive := killStrays(t.mark)
 		collect()
-		now, collected := time.Now(), orphanage.collected.Load()
+		now, collected := time.Now(), reaper.collected.Load()
 		n++
 		if len(alive) > 0 || collected != dead {
-			calm, dead, n = now, collected, 0
+			lastSeen, dead, n = now, collected, 0
 		}
-		if now.Sub(calm) >= quiet && n >= looks {
+		if now.Sub(lastSeen) >= quietPeriod && n >= minScans {
 			return 0
 		}
 		if now.Sub(begin) > t.ladder.Kill {
-			if late++; late > looks {
+			if late++; late > minScans {
 				return len(alive)
 			}
 		}
-		time.Sleep(look)
+		time.Sleep(scanInterval)
 	}
 }
 
@@ -77,9 +76,9 @@ func killStrays(mark uint64) (alive []int) {
 	for _, pid := range allPIDs() {
 		try(pid)
 	}
-	for range chases {
+	for range maxRescans {
 		newest := newestPID()
-		if tried == 0 || newest <= tried { // If ids have wrapped around, the next look goes on.
+		if tried == 0 || newest <= tried { // If ids have wrapped around, the next scan goes on.
 			break
 		}
 		for ; tried < newest; tried++ {
@@ -91,7 +90,7 @@ func killStrays(mark uint64) (alive []int) {
 }
 
 func allPIDs() (pids []int) {
-	entries, _ := os.ReadDir("/proc") // Without it, nobody can be found.
+	entries, _ := os.ReadDir("/proc") // Without /proc, the list is empty.
 	for _, e := range entries {
 		if pid, err := strconv.Atoi(e.Name()); err == nil {
 			pids = append(pids, pid)
@@ -100,16 +99,17 @@ func allPIDs() (pids []int) {
 	return pids
 }
 
+// hasEnded reports whether the process is a zombie, is dead, or does not exist.
 func hasEnded(pid int) bool {
 	state, _ := shim.Stat(pid)
 	return state == 'Z' || state == 'X' || state == 0
 }
 
-// hasMark reports whether a process carries a tree's mark.
+// hasMark reports whether a process carries a tree's mark, which is its limit of file locks.
 func hasMark(pid int, mark uint64) bool {
 	var limit unix.Rlimit
 	err := unix.Prlimit(pid, unix.RLIMIT_LOCKS, nil, &limit)
-	if err != nil && !errors.Is(err, unix.ESRCH) { // The file is slower, but also tells of other users' processes.
+	if err != nil && !errors.Is(err, unix.ESRCH) { // The file is slower, but also covers other users' processes.
 		return field(fmt.Sprintf("/proc/%d/limits", pid), "Max file locks") == strconv.FormatUint(mark, 10)
 	}
 	return err == nil && limit.Cur == mark

@@ -10,7 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/process/shim"
 )
 
-func apart() *syscall.SysProcAttr { return nil }
+func newSession() *syscall.SysProcAttr { return nil }
 
 // signalGroup can only kill here, and only the process with that id: there are no groups.
 func signalGroup(id int, sig syscall.Signal) {
@@ -23,7 +23,7 @@ func endedBy(*os.ProcessState) syscall.Signal { return syscall.SIGKILL }
 
 func groupLives(int) bool { return false }
 
-// lockDir fails: without locks, nobody could tell which temporary directories are in use.
+// lockDir fails: without locks, other processes could not tell which temporary directories are in use.
 func lockDir(string) (*os.File, error) { return nil, errors.ErrUnsupported }
 
 func ownerOf(os.DirEntry) *shim.User { return nil }

@@ -73,8 +73,8 @@ func RemoveOldTmps() {
 	}
 }
 
-// KeepTmp notes what the temporary directory of the tree holds now, so that ClearTmp leaves it. Both
-// do nothing for a tree without a temporary directory, and they must not be called at the same time.
+// KeepTmp records what the temporary directory of the tree holds now, so that ClearTmp leaves it. Both do
+// nothing for a tree without a temporary directory, and they must not be called at the same time.
 func (t *Tree) KeepTmp() error {
 	d := t.allotment.tmp
 	if d == nil {

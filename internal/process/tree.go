@@ -15,15 +15,14 @@ import (
 // process holds open.
 const waitDelay = time.Second
 
-// A Ladder says how long a canceled program may take on each rung before the
-// next one. For a field that is zero there is a default; if one is negative,
-// the rung is skipped.
+// A Ladder has the timeouts of the steps that end a program. Each step, or [Rung], is more forceful than the
+// one before. A zero field has a default; a negative one skips its step.
 type Ladder struct {
-	Ask       time.Duration // to do what it is asked for in its own language; 1 s
+	Ask       time.Duration // after a request in the program's own protocol; 1 s
 	Interrupt time.Duration // after SIGINT; 600 ms
 	Terminate time.Duration // after SIGTERM; 1 s
-	// Kill is for the kernel: how long it may take to end what was killed,
-	// before the rest is given up and counted. It cannot be skipped; 2 s.
+	// Kill is how long the kernel may take to end the killed processes. Those that remain are counted as
+	// survivors. This step cannot be skipped; 2 s.
 	Kill time.Duration
 }
 
@@ -48,13 +47,13 @@ func (l Ladder) Longest() time.Duration {
 	return max(0, l.Ask) + max(0, l.Interrupt) + max(0, l.Terminate) + l.Kill
 }
 
-// A Rung is what was done last to end a program.
+// A Rung is a step of the [Ladder].
 type Rung int
 
-// The rungs, from the ground up.
+// The rungs, in the order in which they are tried.
 const (
 	Running     Rung = iota // nothing: it ended by itself
-	Asked                   // in its own language
+	Asked                   // a request in its own protocol
 	Interrupted             // SIGINT to its group
 	Terminated              // SIGTERM to its group
 	Killed                  // SIGKILL to all of its tree
@@ -70,16 +69,16 @@ type Exit struct {
 	Code int
 	// Signal is what ended the program, or 0.
 	Signal syscall.Signal
-	// Rung is the one that it took to end the program.
+	// Rung is the last step that was needed to end the program.
 	Rung Rung
 	// Spent is the time spent on each Rung; the last one ends with the tree.
 	Spent [Killed + 1]time.Duration
 	// Leftovers is how many processes were killed after the program had ended. It is counted only
 	// with [Command].Linger. On other systems than Linux it is at most 1.
 	Leftovers int
-	// Survivors is how many processes the kernel did not end in time. They are
-	// killed, and go when it lets them. On other systems than Linux it is always
-	// 0, and nobody looks for what left the program's group.
+	// Survivors is how many processes the kernel did not end in time. They have been sent SIGKILL, and end when
+	// the kernel lets them. On other systems than Linux it is always 0, because processes that left the
+	// program's group are not searched for.
 	Survivors int
 	// Exceeded is the resource whose limit the tree has exceeded, or 0. See [Restrictions].
 	Exceeded Resource
@@ -87,7 +86,7 @@ type Exit struct {
 	TmpError error
 }
 
-// String returns how the program ended, as package os has it.
+// String returns how the program ended, in the format of package os.
 func (e Exit) String() string {
 	if e.Signal != 0 {
 		return "signal: " + e.Signal.String()
@@ -108,28 +107,28 @@ type Tree struct {
 
 	lifeline *os.File  // See Command.
 	cmd      *exec.Cmd // its shim; on other systems than Linux, the program
-	hold               // how it is held, see tree_linux.go and tree_other.go
+	sysTree            // the part that depends on the system, see tree_linux.go and tree_other.go
 
 	started chan error    // gets one value: why it does not run, or nil
 	exited  chan struct{} // closed when the program is reaped
-	done    chan struct{} // closed when all are
+	done    chan struct{} // closed when all processes of the tree are reaped
 
 	mu       sync.Mutex // guards what follows
 	pid      int
-	climbing bool
+	stopping bool      // a call of Stop runs the ladder
 	since    time.Time // when exit.Rung began
 	exit     Exit      // complete when done is closed
 }
 
 // StartTree starts a program so that it can be ended with all that it starts,
 // also when this process is killed. It returns when the program runs or, if ctx is
-// done before, when nothing is left of it. ctx bounds StartTree only. The program has no terminal, its standard input is
-// empty, and of this process's files it gets c.Files only, which are closed
-// here when StartTree returns, also with an error.
+// done before, when nothing is left of it. ctx bounds StartTree only. The program has no terminal, its standard
+// input is empty, and of this process's files it gets c.Files only, which are closed here when StartTree
+// returns, also with an error.
 func (g *Group) StartTree(ctx context.Context, c Command) (*Tree, error) {
 	defer func() {
 		for _, f := range append(slices.Clip(c.Files), c.Input, c.Output, c.Errors) {
-			_ = f.Close() // Of nil, it does nothing.
+			_ = f.Close() // Closing a nil file is harmless.
 		}
 	}()
 	t := &Tree{group: g, ladder: c.Ladder.withDefaults(), lifeline: c.lifeline, started: make(chan error, 1), exited: make(chan struct{}), done: make(chan struct{})}
@@ -142,7 +141,7 @@ func (g *Group) StartTree(ctx context.Context, c Command) (*Tree, error) {
 		case err = <-t.started:
 		case <-ctx.Done():
 			t.end()
-			<-t.done // A bounded wait: end gives it a limit.
+			<-t.done // The wait is bounded, because end sets a deadline.
 			err = context.Cause(ctx)
 		}
 	}
@@ -152,7 +151,7 @@ func (g *Group) StartTree(ctx context.Context, c Command) (*Tree, error) {
 	return t, nil
 }
 
-// launch allots to t what c asks for, and starts its first process.
+// launch reserves for t the user, directory and control groups that c asks for, and starts its first process.
 func (g *Group) launch(ctx context.Context, t *Tree, c Command) (err error) {
 	if t.allotment, err = c.Restrictions.allot(); err != nil {
 		return err
@@ -191,38 +190,37 @@ func (t *Tree) Exit() Exit {
 	}
 }
 
-// Stop ends the tree, by the rungs of its Ladder, and returns when it is done. With
-// [Command].Linger, the rest of the program's process group gets SIGTERM and [LingerTime] before it is killed.
+// Stop ends the tree by the steps of its Ladder, and returns when it is done. With [Command].Linger, the rest
+// of the program's process group gets SIGTERM and [LingerTime] before it is killed.
 //
-// ask, if not nil, asks the program to end, in its own language. Its ctx is
-// done when the program has ended or its time is over, and ask must return
-// then. If it returns before, there is nothing to hope for, say because the
-// program does not listen, and SIGINT follows at once. SIGTERM is next, and
-// then everything is killed.
+// ask, if not nil, asks the program to end, in the program's own protocol. Its ctx is done when the program has
+// ended or its time is over, and ask must return then. If it returns earlier, for example because the program
+// does not listen, SIGINT follows at once. SIGTERM is next, and then everything is killed.
 //
-// When ctx ends, everything is killed at once. Many may call Stop, also at the
-// same time: the first one climbs, the others wait, and the ctx of each counts.
+// When ctx ends, everything is killed at once. Stop may be called several times, also concurrently: the first
+// call runs the ladder and the others wait, but the ctx of any call can kill the tree.
 func (t *Tree) Stop(ctx context.Context, ask func(ctx context.Context)) Exit {
 	defer context.AfterFunc(ctx, t.kill)()
 	t.mu.Lock()
-	first := !t.climbing
-	t.climbing = true
+	first := !t.stopping
+	t.stopping = true
 	t.mu.Unlock()
 	if first {
 		var asker sync.WaitGroup
-		t.climb(ctx, ask, &asker)
+		t.escalate(ctx, ask, &asker)
 		defer asker.Wait()
 	}
-	<-t.done // A bounded wait: the last rung is.
+	<-t.done // The wait is bounded by Ladder.Kill.
 	return t.exit
 }
 
-// climb ends when the program has, or is killed.
-func (t *Tree) climb(ctx context.Context, ask func(ctx context.Context), asker *sync.WaitGroup) {
+// escalate runs the steps of the ladder until the program has ended or is killed. ask runs in a goroutine of
+// asker.
+func (t *Tree) escalate(ctx context.Context, ask func(ctx context.Context), asker *sync.WaitGroup) {
 	if ask != nil && t.ladder.Ask > 0 && t.enter(ctx, Asked) {
 		asking, cancel := context.WithTimeout(ctx, t.ladder.Ask)
 		answered := make(chan struct{})
-		asker.Go(func() { // Ends when asking does, or when nobody is left to be asked.
+		asker.Go(func() { // Ends when asking is done, or when the program cannot be asked.
 			defer close(answered)
 			ask(asking)
 		})
@@ -233,8 +231,8 @@ func (t *Tree) climb(ctx context.Context, ask func(ctx context.Context), asker *
 		}
 		cancel()
 	}
-	t.demand(ctx, Interrupted, syscall.SIGINT, t.ladder.Interrupt)
-	t.demand(ctx, Terminated, syscall.SIGTERM, t.ladder.Terminate)
+	t.signalAndWait(ctx, Interrupted, syscall.SIGINT, t.ladder.Interrupt)
+	t.signalAndWait(ctx, Terminated, syscall.SIGTERM, t.ladder.Terminate)
 	if t.linger > 0 {
 		t.endGroup(ctx)
 	}
@@ -274,8 +272,9 @@ func (t *Tree) awaitGroup(ctx context.Context, limit time.Duration) bool {
 	}
 }
 
-// demand sends a signal to the program's group, and waits.
-func (t *Tree) demand(ctx context.Context, r Rung, sig syscall.Signal, limit time.Duration) {
+// signalAndWait enters rung r, sends sig to the program's group, and waits at most limit for the program to
+// end. A negative limit skips the rung.
+func (t *Tree) signalAndWait(ctx context.Context, r Rung, sig syscall.Signal, limit time.Duration) {
 	if limit < 0 || !t.enter(ctx, r) {
 		return
 	}
@@ -289,15 +288,16 @@ func (t *Tree) demand(ctx context.Context, r Rung, sig syscall.Signal, limit tim
 	}
 }
 
-// kill takes the last rung, unless the program has ended: then it kills only the rest.
+// kill enters the last rung and kills the tree. If the program has ended, it kills only the lingering
+// processes.
 func (t *Tree) kill() {
 	if t.enter(context.Background(), Killed) || t.linger > 0 {
 		t.end()
 	}
 }
 
-// enter begins a rung. It reports false if there is no need to: the program
-// has ended, is killed already, or shall be, since ctx has ended.
+// enter begins rung r. It reports false if the rung must be skipped: the program has ended, r or a later rung
+// has begun, or ctx is done, so that the tree is about to be killed.
 func (t *Tree) enter(ctx context.Context, r Rung) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -309,12 +309,12 @@ func (t *Tree) enter(ctx context.Context, r Rung) bool {
 	if ctx.Err() != nil || t.exit.Rung >= r {
 		return false
 	}
-	t.spend(r)
+	t.setRung(r)
 	return true
 }
 
-// spend ends the time of the present rung. mu is held.
-func (t *Tree) spend(next Rung) {
+// setRung adds the elapsed time to the current rung, and makes next the current one. mu is held.
+func (t *Tree) setRung(next Rung) {
 	now := time.Now()
 	if !t.since.IsZero() {
 		t.exit.Spent[t.exit.Rung] += now.Sub(t.since)
@@ -322,17 +322,17 @@ func (t *Tree) spend(next Rung) {
 	t.exit.Rung, t.since = next, now
 }
 
-// run notes that the program runs.
-func (t *Tree) run(pid int) {
+// setRunning records that the program runs with that pid.
+func (t *Tree) setRunning(pid int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.pid = pid
-	if t.exit.Rung == Running { // Else somebody is ending it already.
-		t.spend(Running)
+	if t.exit.Rung == Running { // Otherwise the ladder has begun already.
+		t.setRung(Running)
 	}
 }
 
-// ended notes how the program ended, once.
+// ended records how the program ended. It must be called only once.
 func (t *Tree) ended(code int, sig syscall.Signal) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -340,17 +340,17 @@ func (t *Tree) ended(code int, sig syscall.Signal) {
 	close(t.exited)
 }
 
-// finish is the end of the tree.
+// finish completes t.exit, releases the resources of the tree, and closes done.
 func (t *Tree) finish(leftovers, survivors int) {
 	for _, l := range t.lines {
 		l.flush()
 	}
 	t.mu.Lock()
 	t.exit.Leftovers, t.exit.Survivors = leftovers, survivors
-	t.spend(t.exit.Rung)
+	t.setRung(t.exit.Rung)
 	t.mu.Unlock()
-	t.exit.TmpError = t.allotment.release() // Nobody reads it before done is closed.
-	_ = t.lifeline.Close()                  // Of nil, it does nothing.
+	t.exit.TmpError = t.allotment.release() // No lock: it is read only after done is closed.
+	_ = t.lifeline.Close()                  // Closing a nil file is harmless.
 	t.group.forget(t)
 	close(t.done)
 }

@@ -17,26 +17,25 @@ import (
 	"github.com/tandem-actors/tandem/internal/process/shim"
 )
 
-// shimWait is how long a new shim may take to say whether its program runs.
-const shimWait = 10 * time.Second
+// shimTimeout is how long a new shim may take to report whether its program runs.
+const shimTimeout = 10 * time.Second
 
-// A program that finds no shim beside it is one itself: it starts itself under
-// another name. This comes before main and before most of what packages do
-// when they begin, and no program, nor test, can forget it.
+// A program without a shim beside it starts itself as the shim, under the name shim.Name. The check is in init,
+// so that it runs before main and before most other initialization, and no program or test can forget it.
 func init() {
 	if len(os.Args) > 0 && os.Args[0] == shim.Name {
 		shim.Main()
 	}
 }
 
-// A hold is the line to a tree's shim, see package shim.
-type hold struct {
-	line *os.File
-	mark uint64
-	leaf shim.Leaf
-	dir  string // of the program, or empty
+// A sysTree is the part of a Tree that is specific to Linux: the connection with its shim, see package shim.
+type sysTree struct {
+	conn *os.File
+	mark uint64    // identifies the processes of the tree, see hasMark
+	leaf shim.Leaf // the control group of the tree, or empty
+	dir  string    // of the program, or empty
 
-	limited bool // the shim has a deadline to end the tree; guarded by mu
+	hasDeadline bool // the shim has a deadline to end the tree; guarded by mu
 }
 
 // startTree starts the shim. It runs on the spawner.
@@ -47,7 +46,7 @@ func (g *Group) startTree(t *Tree, c Command) error {
 	}
 	program.Dir = c.Dir
 	program.Env = append([]string{}, c.Env...) // If it were nil, the program would inherit everything.
-	m, err := findMeans()
+	m, err := findFeatures()
 	if err != nil {
 		return err
 	}
@@ -58,9 +57,9 @@ func (g *Group) startTree(t *Tree, c Command) error {
 	theirs := os.NewFile(uintptr(pair[1]), "shim")
 	defer theirs.Close()
 	_ = unix.SetNonblock(pair[0], true) // So that reads can have deadlines.
-	t.line = os.NewFile(uintptr(pair[0]), "shim")
+	t.conn = os.NewFile(uintptr(pair[0]), "shim")
 	if c.Linger {
-		_, _ = t.line.Write([]byte{shim.Linger}) // A new socket has room for it.
+		_, _ = t.conn.Write([]byte{shim.Linger}) // A new socket has room for it.
 	}
 	t.mark, t.dir = t.allotment.mark, c.Dir
 	t.leaf = m.leaf(t.mark)
@@ -92,18 +91,18 @@ func (g *Group) startTree(t *Tree, c Command) error {
 		err = t.cmd.Start()
 	}
 	if err != nil {
-		_ = t.line.Close()
+		_ = t.conn.Close()
 		return err
 	}
 	g.trees = append(g.trees, t)
-	g.wg.Go(t.watch) // Ends when the shim does, which Close sees to.
+	g.wg.Go(t.watch) // Ends when the shim does, which Close ensures.
 	return nil
 }
 
-// watch hears what the shim tells, until it ends.
+// watch handles the records of the shim until it ends, and then finishes the tree.
 func (t *Tree) watch() {
-	defer t.line.Close()
-	_ = t.line.SetReadDeadline(time.Now().Add(shimWait))
+	defer t.conn.Close()
+	_ = t.conn.SetReadDeadline(time.Now().Add(shimTimeout))
 	gone, leftovers := false, 0
 	for {
 		kind, value, err := t.read()
@@ -115,8 +114,8 @@ func (t *Tree) watch() {
 		}
 		switch kind {
 		case shim.Started:
-			t.run(int(value))
-			t.unlimit()
+			t.setRunning(int(value))
+			t.clearDeadline()
 			t.started <- nil
 		case shim.Failed:
 			t.started <- t.explain(syscall.Errno(value))
@@ -128,7 +127,7 @@ func (t *Tree) watch() {
 			} else {
 				t.ended(status.ExitStatus(), 0)
 			}
-			t.limit(t.linger)
+			t.setDeadline(t.linger)
 		case shim.Exceeded:
 			t.exceed(Resource(value))
 		case shim.Gone:
@@ -136,7 +135,7 @@ func (t *Tree) watch() {
 		}
 	}
 	survivors := 0
-	if !gone { // Somebody killed the shim, or it is stuck.
+	if !gone { // The shim was killed, or is stuck.
 		_ = t.cmd.Process.Kill()
 		t.exceed(t.Exceeded())
 		survivors = t.sweep()
@@ -150,7 +149,7 @@ func (t *Tree) watch() {
 	t.finish(leftovers, survivors)
 }
 
-// exceed notes which limit the tree has exceeded.
+// exceed records which limit the tree has exceeded.
 func (t *Tree) exceed(r Resource) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -160,13 +159,14 @@ func (t *Tree) exceed(r Resource) {
 // read returns the next Record of the shim.
 func (t *Tree) read() (kind byte, value uint32, err error) {
 	var b [shim.RecordSize]byte
-	if _, err := io.ReadFull(t.line, b[:]); err != nil {
+	if _, err := io.ReadFull(t.conn, b[:]); err != nil {
 		return 0, 0, err
 	}
 	return b[0], binary.LittleEndian.Uint32(b[1:]), nil
 }
 
-// explain returns why the program could not be started.
+// explain returns why the program could not be started. A missing directory has the same errno as a missing
+// program, so explain checks the directory first.
 func (t *Tree) explain(err error) error {
 	if t.dir != "" {
 		if _, statErr := os.Stat(t.dir); statErr != nil {
@@ -176,29 +176,29 @@ func (t *Tree) explain(err error) error {
 	return err
 }
 
-// signal sends to the program's group.
-func (t *Tree) signal(sig syscall.Signal) { _, _ = t.line.Write([]byte{byte(sig)}) }
+// signal asks the shim to send sig to the program's process group.
+func (t *Tree) signal(sig syscall.Signal) { _, _ = t.conn.Write([]byte{byte(sig)}) }
 
-// end has everything killed.
+// end asks the shim to kill all processes of the tree.
 func (t *Tree) end() {
-	t.limit(0)
-	_, _ = t.line.Write([]byte{shim.End})
+	t.setDeadline(0)
+	_, _ = t.conn.Write([]byte{shim.End})
 }
 
-// limit gives the shim its time to end the tree, which it begins to do after that delay.
-func (t *Tree) limit(delay time.Duration) {
+// setDeadline gives the shim delay plus Ladder.Kill to end the tree. After that, watch kills the shim.
+func (t *Tree) setDeadline(delay time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.limited = true
-	_ = t.line.SetReadDeadline(time.Now().Add(delay + t.ladder.Kill))
+	t.hasDeadline = true
+	_ = t.conn.SetReadDeadline(time.Now().Add(delay + t.ladder.Kill))
 }
 
-// unlimit lets the program run as long as it likes, unless it is to end already.
-func (t *Tree) unlimit() {
+// clearDeadline removes the deadline for the start of the program, unless the tree is being ended already.
+func (t *Tree) clearDeadline() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !t.limited {
-		_ = t.line.SetReadDeadline(time.Time{})
+	if !t.hasDeadline {
+		_ = t.conn.SetReadDeadline(time.Time{})
 	}
 }
 
@@ -206,7 +206,7 @@ func (t *Tree) unlimit() {
 func (t *Tree) Memory() (int64, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", t.PID()))
 	select {
-	case <-t.exited: // What was read may be somebody else's.
+	case <-t.exited: // The pid may belong to another process by now.
 		return 0, fmt.Errorf("memory of process %d: %w", t.PID(), os.ErrProcessDone)
 	default:
 	}
@@ -224,11 +224,12 @@ func (t *Tree) Memory() (int64, error) {
 // widePipe is the size of the largest pipe that Linux gives to every user, by default.
 const widePipe = 1 << 20
 
-// Widen lets the pipe of f hold 1 MiB, if the system allows that. A program can then write so much
-// without waiting for a reader.
+// Widen lets the pipe of f hold 1 MiB, if the system allows that. A program can then write that much without
+// waiting for a reader.
 func Widen(f *os.File) {
 	if raw, err := f.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) { _, _ = unix.FcntlInt(fd, unix.F_SETPIPE_SZ, widePipe) }) // Otherwise it stays as it is.
+		// Otherwise it stays as it is.
+		_ = raw.Control(func(fd uintptr) { _, _ = unix.FcntlInt(fd, unix.F_SETPIPE_SZ, widePipe) })
 	}
 }
 

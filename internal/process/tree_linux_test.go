@@ -340,7 +340,7 @@ func TestTree_G18_G19_J08_ladder(t *testing.T) {
 func TestTree_J30_endOfTheLineIsTheEndOfAll(t *testing.T) {
 	g := newGroup(t)
 	tree := start(t, g, deaf+four, Command{Ladder: atOnce})
-	raw, err := tree.line.SyscallConn()
+	raw, err := tree.conn.SyscallConn()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,8 +11,8 @@ import (
 	"syscall"
 )
 
-// hold is nothing here: the program's group is all that there is to hold.
-type hold struct{}
+// A sysTree is empty on these systems, where a tree is only the program's process group.
+type sysTree struct{}
 
 // startTree starts the program itself. It runs on the spawner.
 func (g *Group) startTree(t *Tree, c Command) error {
@@ -20,7 +20,7 @@ func (g *Group) startTree(t *Tree, c Command) error {
 	t.cmd.Env = append([]string{}, c.Env...) // If it were nil, the program would inherit everything.
 	t.cmd.Dir = c.Dir
 	t.cmd.WaitDelay = waitDelay
-	t.cmd.SysProcAttr = apart()
+	t.cmd.SysProcAttr = newSession()
 	t.cmd.ExtraFiles = c.Files
 	t.cmd.Stdout, t.cmd.Stderr, t.lines = relay(c)
 	attach(t.cmd, c)
@@ -32,20 +32,20 @@ func (g *Group) startTree(t *Tree, c Command) error {
 	if err := t.cmd.Start(); err != nil {
 		return err
 	}
-	t.run(t.cmd.Process.Pid)
+	t.setRunning(t.cmd.Process.Pid)
 	t.started <- nil
 	g.trees = append(g.trees, t)
-	g.wg.Go(t.watch) // Ends when the program does, which Close sees to.
+	g.wg.Go(t.watch) // Ends when the program does, which Close ensures.
 	return nil
 }
 
-// watch waits for the program, kills what is left of its group, whose id is
-// taken as long as there is anything, and then for the last output.
+// watch waits for the program, kills the rest of its process group, and then waits for the last output. The id
+// of the group cannot be reused while the group has members.
 func (t *Tree) watch() {
 	state, err := t.cmd.Process.Wait()
 	switch {
 	case err != nil:
-		t.ended(-1, syscall.SIGKILL) // Somebody else has collected it.
+		t.ended(-1, syscall.SIGKILL) // Other code in this process has reaped it.
 	case state.Exited():
 		t.ended(state.ExitCode(), 0)
 	default:
@@ -63,7 +63,7 @@ func (t *Tree) watch() {
 // Widen does nothing here: pipes have a fixed size.
 func Widen(*os.File) {}
 
-// IsFull cannot tell here.
+// IsFull always reports false, because these systems do not expose how full a pipe is.
 func IsFull(*os.File) bool { return false }
 
 func (t *Tree) signal(sig syscall.Signal) { signalGroup(t.PID(), sig) }
@@ -76,13 +76,12 @@ func (t *Tree) end() {
 	}
 }
 
-// Memory returns how many bytes of the program itself are resident. It cannot
-// tell here.
+// Memory is not supported on these systems.
 func (t *Tree) Memory() (int64, error) {
 	return 0, fmt.Errorf("memory of process %d: %w", t.PID(), errors.ErrUnsupported)
 }
 
-// Orphans come to this process on Linux only.
+// adopt does nothing: only Linux lets a process adopt orphans.
 func adopt() error { return nil }
 func disown()      {}
 

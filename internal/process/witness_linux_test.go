@@ -63,19 +63,19 @@ var built = sync.OnceValues(func() (string, error) {
 // eachMeans runs f once with each of the ways in which this machine can hold
 // trees.
 func eachMeans(t *testing.T, f func(t *testing.T)) {
-	found := findMeans
+	found := findFeatures
 	best, err := found()
 	if err != nil {
 		t.Fatal(err)
 	}
-	with := func(name string, m means) {
+	with := func(name string, m features) {
 		t.Run(name, func(t *testing.T) {
-			findMeans = func() (means, error) { return m, nil }
-			defer func() { findMeans = found }()
+			findFeatures = func() (features, error) { return m, nil }
+			defer func() { findFeatures = found }()
 			f(t)
 		})
 	}
-	with("shim", means{shim: "/proc/self/exe"})
+	with("shim", features{shim: "/proc/self/exe"})
 	if best.groups != "" {
 		with("cgroup", best)
 	} else {

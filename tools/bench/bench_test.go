@@ -40,7 +40,7 @@ var (
 func TestMain(m *testing.M) {
 	flag.Parse()
 	run := func() error { return measure(m) }
-	if process.IsAgain() {
+	if process.IsReexec() {
 		run = serve
 	}
 	if err := run(); err != nil {
@@ -76,11 +76,11 @@ func measure(m *testing.M) (err error) {
 	ctx := context.Background()
 	others := process.NewGroup()
 	defer func() { err = errors.Join(err, others.Close(ctx)) }()
-	var last *process.Again
+	var last *process.Reexec
 	start := func(task string) (answer []byte, err error) {
 		ctx, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()
-		last, answer, err = others.StartAgain(ctx, process.Command{Stdout: os.Stderr, Stderr: os.Stderr}, []byte(task))
+		last, answer, err = others.StartReexec(ctx, process.Command{Stdout: os.Stderr, Stderr: os.Stderr}, []byte(task))
 		if err == nil && len(answer) == 0 {
 			err = errors.New("a process ended as it began")
 		}

@@ -14,7 +14,7 @@ import (
 func TestCancel_ofARunWhoseNodeIsOutOfTasks(t *testing.T) {
 	w := newRegistered(t, Config{})
 	full := w.node(cluster.Config{Name: "full", Join: w.join, MaxTasks: 4})
-	keeper, err := runs.Keep(full, runs.Limits{}, slog.New(slog.DiscardHandler))
+	keeper, err := runs.NewManager(full, runs.Limits{}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

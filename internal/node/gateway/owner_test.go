@@ -99,7 +99,7 @@ func TestOwner_limitsLeaveRoomForOthers(t *testing.T) {
 
 func TestOwner_limitOfRuns(t *testing.T) {
 	w := newRegistered(t, Config{Tokens: people(t)})
-	keeper, err := runs.Keep(w.far, runs.Limits{OwnerRuns: 2, OwnerArgs: 100}, slog.New(slog.DiscardHandler))
+	keeper, err := runs.NewManager(w.far, runs.Limits{OwnerRuns: 2, OwnerArgs: 100}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -37,7 +37,7 @@ func newRegistered(t *testing.T, cfg Config) *world {
 	})
 	w := &world{T: t, join: <-url}
 	w.far, w.near = w.node(cluster.Config{Name: "far", Join: w.join}), w.node(cluster.Config{Name: "near", Join: w.join})
-	keeper, err := runs.Keep(w.near, runs.Limits{}, slog.New(slog.DiscardHandler))
+	keeper, err := runs.NewManager(w.near, runs.Limits{}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

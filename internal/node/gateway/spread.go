@@ -92,5 +92,5 @@ func isRefusal(p *cluster.Portal, endpoint string, err error) bool {
 	case errors.As(err, new(*cluster.LinkLost)):
 		return false
 	}
-	return errors.As(err, new(*cluster.TooLarge)) || errors.Is(err, cluster.ErrUnreachable) || errors.Is(err, runs.ErrNoKeeper) // It was not sent.
+	return errors.As(err, new(*cluster.TooLarge)) || errors.Is(err, cluster.ErrUnreachable) || errors.Is(err, runs.ErrNoManager) // It was not sent.
 }

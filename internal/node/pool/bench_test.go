@@ -40,7 +40,7 @@ func BenchmarkCall(b *testing.B) {
 func BenchmarkFrames(b *testing.B) {
 	group := process.NewGroup()
 	defer group.Close(context.Background())
-	l, err := dial(b.Context(), group, Config{}.as("worker").run())
+	l, err := dial(b.Context(), group, Config{}.as("worker").command())
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/process"
 )
 
-// maxChunk is how many bytes of a program's output a message has at most.
+// maxChunk limits the bytes of a program's output in one message.
 const maxChunk = 32 << 10
 
 // An Exec is a program without a protocol that runs as if it were started by a shell. It gets
@@ -39,7 +39,7 @@ type Output struct {
 
 // An Exit says how a program has ended.
 type Exit struct {
-	Status uint8  // As shells have it: the exit status, or 128 and the number of the signal.
+	Status uint8  // As in shells: the exit status, or 128 plus the number of the signal.
 	Signal string `cbor:",omitempty"` // The name of that signal.
 	// Leftovers is how many processes of the job were killed because they went on after the program.
 	Leftovers int `cbor:",omitempty"`
@@ -56,7 +56,8 @@ func (e Exit) Warning() string {
 	return fmt.Sprintf("%d processes of the job were killed, because they went on after the program had ended", e.Leftovers)
 }
 
-// execs returns the endpoints for [ExecOf]. The name of an endpoint of the user has priority.
+// execs returns the endpoints for [ExecOf]. It skips a name that is invalid, or that the user's Config already
+// has.
 func (p *Pool) execs() (all []cluster.Endpoint) {
 	for _, name := range p.cfg.Endpoints {
 		task := ExecOf(name)
@@ -92,7 +93,7 @@ type byteOpener = cluster.Child[cluster.None, []byte, Output]
 type byteClient struct {
 	opener  *byteOpener
 	exit    Exit
-	failure error // If the exit status is not 0.
+	failure error // Set if the exit status is not 0. It is reported, but not returned.
 }
 
 func (c *byteClient) started(ctx context.Context) {
@@ -105,7 +106,8 @@ func (c *byteClient) stdin(ctx context.Context, in io.Writer) error {
 			return err
 		}
 		if _, err := in.Write(data); err != nil {
-			return nil //nolint:nilerr // The program reads no more, which is its own business.
+			// The program has closed its input, which is not an error.
+			return nil
 		}
 	}
 	return nil
@@ -119,7 +121,7 @@ func (c *byteClient) stderr(ctx context.Context, errs io.Reader) error {
 	return c.pass(ctx, errs, func(data []byte) Output { return Output{Stderr: data} })
 }
 
-// pass sends what it reads, until from ends.
+// pass sends what it reads from from to the opener, each chunk wrapped by as, until from ends.
 func (c *byteClient) pass(ctx context.Context, from io.Reader, as func(data []byte) Output) error {
 	for data := make([]byte, maxChunk); ; {
 		n, err := from.Read(data)
@@ -128,8 +130,8 @@ func (c *byteClient) pass(ctx context.Context, from io.Reader, as func(data []by
 				return err
 			}
 		}
-		if err != nil { // The program has ended, or what is left of it is given up.
-			return nil //nolint:nilerr // Likewise.
+		if err != nil { // The program has ended, or the wait for its surviving processes has timed out.
+			return nil
 		}
 	}
 }
@@ -143,11 +145,12 @@ func (c *byteClient) ended(exit process.Exit, _ string) error {
 	return nil
 }
 
+// exitOf converts exit to the form that shells use.
 func exitOf(exit process.Exit) Exit {
 	if exit.Signal == 0 {
-		return Exit{Status: uint8(exit.Code)} //nolint:gosec // Systems keep only these bits.
+		return Exit{Status: uint8(exit.Code)} // Systems keep only these bits.
 	}
-	return Exit{Status: signaled + uint8(exit.Signal), Signal: exit.Signal.String()} //nolint:gosec // There are at most 64 signals.
+	return Exit{Status: signaled + uint8(exit.Signal), Signal: exit.Signal.String()} // There are at most 64 signals.
 }
 
 // signaled is what shells add to the number of the signal that has ended a program.

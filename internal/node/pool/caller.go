@@ -17,11 +17,11 @@ func WaitForCleanup(p *cluster.Portal) *cluster.Portal {
 	return p.WithCancelGrace(MaxCleanup).WithLateMessages()
 }
 
-// Open opens the endpoint t of p, as [cluster.Task.Open] does with a portal from [WaitForCleanup]. When ctx is done,
-// the endpoint is canceled at once, even if body is busy.
+// Open opens the endpoint t of p, as [cluster.Task.Open] does with a portal from [WaitForCleanup]. When ctx is
+// done, the endpoint is canceled at once, even if body is busy.
 //
-// body reads with the ctx reading, which outlasts a cancel or a failure. So it gets all output, and then
-// the error.
+// body should read with its second context, reading, which outlasts a cancel or a failure. It then gets all
+// output before the error.
 func Open[Arg, First, Down, Up, Ret any](
 	ctx context.Context, p *cluster.Portal, t cluster.Task[Arg, First, Down, Up, Ret], arg Arg,
 	body func(ctx, reading context.Context, s *cluster.Parent[Down, Up, Ret], first First) error,
@@ -51,7 +51,7 @@ func endsByOwnCancel(s cluster.State) bool {
 	return s.CancelCalled && !s.Returned && (s.CancelAcked || !isCanceled)
 }
 
-// StackOf returns where the work of a context was when it was canceled, if it has said so.
+// StackOf returns the stack trace that the work of a context reported when it was canceled, or "".
 func StackOf(s cluster.State) string {
 	if c, ok := s.Failure.(*cluster.Canceled); ok { //nolint:errorlint // A wrapped one is the cancel of other work.
 		return c.Stack

@@ -157,6 +157,7 @@ func (b Bytes) MarshalText() ([]byte, error) {
 // exist.
 func (c Config) Check() error {
 	var mistakes []error
+	// wrong records a mistake.
 	wrong := func(format string, args ...any) { mistakes = append(mistakes, fmt.Errorf(format, args...)) }
 	if c.Dir != "" {
 		if info, err := os.Stat(c.Dir); err != nil {
@@ -225,7 +226,8 @@ func (c Config) Check() error {
 func (c Config) program() string {
 	path := c.Command[0]
 	if c.Dir != "" && !filepath.IsAbs(path) && strings.ContainsRune(path, filepath.Separator) {
-		return c.Dir + string(filepath.Separator) + path // filepath.Join would shorten ./a/../b to b, which is looked up in $PATH.
+		// filepath.Join would shorten ./a/../b to b, which is looked up in $PATH.
+		return c.Dir + string(filepath.Separator) + path
 	}
 	return path
 }
@@ -251,8 +253,8 @@ func (c Config) withDefaults() Config {
 // StartTime returns how long a worker may take to be ready for jobs.
 func (c Config) StartTime() time.Duration { return min(cmp.Or(c.StartTimeout, time.Minute), maxTime) }
 
-// defaultWorkers returns one worker per core, or as many as the memory and the users are enough for. A
-// container often sees all cores of a large machine, but has little of its memory.
+// defaultWorkers returns one worker per core, or fewer if the memory limit or the range of user ids is too
+// small for that. A container often sees all cores of a large machine, but has little of its memory.
 func (c Config) defaultWorkers(cores int) int {
 	n := int64(cores)
 	if c.NodeMemory > 0 {
@@ -264,6 +266,7 @@ func (c Config) defaultWorkers(cores int) int {
 	return int(max(1, n))
 }
 
+// rules returns the settings of the pool's machine.
 func (c Config) rules() rules {
 	r := rules{
 		workers: c.Workers, dying: c.Workers, queue: c.Queue,
@@ -275,8 +278,8 @@ func (c Config) rules() rules {
 	return r
 }
 
-// run returns the command with more arguments after its own.
-func (c Config) run(more ...string) process.Command {
+// command returns the command that starts the program, with more arguments after its own.
+func (c Config) command(more ...string) process.Command {
 	env := make([]string, 0, len(c.Env)+2)
 	for _, name := range slices.Sorted(maps.Keys(c.Env)) {
 		env = append(env, name+"="+c.Env[name])

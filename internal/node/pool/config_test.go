@@ -50,7 +50,7 @@ func TestConfig_reportsAllMistakesTogether(t *testing.T) {
 		}
 	}
 	here := t.TempDir()
-	if err := os.WriteFile(filepath.Join(here, "own"), []byte("#!/bin/sh\n"), 0o700); err != nil { //nolint:gosec // It is a program.
+	if err := os.WriteFile(filepath.Join(here, "own"), []byte("#!/bin/sh\n"), 0o700); err != nil { // It is a program.
 		t.Fatal(err)
 	}
 	t.Chdir(here)

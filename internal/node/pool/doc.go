@@ -23,7 +23,7 @@
 // spread explains how.
 //
 // When the caller cancels a waiting job, or is gone, the job never starts. If the job
-// runs, its worker is told who canceled it and why. Then the worker is interrupted,
+// runs, its worker learns who canceled it and why. Then the worker is interrupted,
 // terminated and killed, as far as that is needed, together with all processes that the
 // job has started. Only then does the call return. A new worker starts at once.
 //
@@ -45,7 +45,7 @@
 // # Inside
 //
 // The machine in machine.go makes all decisions and does no I/O. Pool carries them out:
-// proc.go has the life of a worker, job.go that of a job, line.go lets callers wait, and
+// proc.go starts and ends workers, job.go runs a job, queue.go lets callers wait, and
 // program.go runs programs without a protocol. Their callers get text (lines.go) or bytes
 // (bytes.go). Package process ends the processes.
 //

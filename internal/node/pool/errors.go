@@ -67,8 +67,7 @@ func (p *Pool) logFailure(j *job, err error) {
 	}
 }
 
-// outcome returns the error that the caller of j gets after the job has ended because of
-// why.
+// outcome returns the error that the caller of j gets, given the reason why the job has ended.
 func (p *Pool) outcome(j *job, why reason) error {
 	if cause := context.Cause(j.ctx); cause != nil && why != done {
 		return j.withStack(cause)
@@ -91,7 +90,7 @@ func (p *Pool) outcome(j *job, why reason) error {
 	}
 }
 
-// A canceledError is the cause of a job's cancel, with what the job said about where it was.
+// A canceledError wraps the cause of a job's cancel, and adds the stack trace that the job reported.
 type canceledError struct {
 	error
 	stack string

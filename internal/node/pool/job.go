@@ -20,30 +20,31 @@ import (
 // child is the pool's end of a context with the opener of a job.
 type child = cluster.Child[value.JSON, value.JSON, value.JSON]
 
-// A job is one call of an endpoint, or a caller that stands in line with one.
+// A job is one call of an endpoint. A caller that waits in the queue (see package spread) is a job too, with
+// only id, ctx, owner, active, called and ended set.
 type job struct {
 	id       uint64
-	ctx      context.Context // Of the call that the job is.
+	ctx      context.Context // The context of the endpoint call.
 	endpoint string
 	owner    string
 	info     worker.Info // What the job learns about itself.
 	arg      json.RawMessage
 	opener   *child // nil if the endpoint does not stream.
 
-	// talk is the ctx for messages from the opener. It is done when the job is canceled.
-	talk    context.Context
-	endTalk context.CancelFunc
+	// active is the ctx for messages from the opener. It is done when the job is canceled.
+	active    context.Context
+	endActive context.CancelFunc
 
 	// output is the ctx for messages to the opener, who also gets those after a cancel. It ends
 	// soon after the worker, so that an opener that does not read cannot hold up the pool.
 	output    context.Context
 	endOutput context.CancelFunc
 
-	called chan struct{} // Of a caller in line: closed when it shall send its job. Otherwise nil.
+	called chan struct{} // For a waiting caller: closed when it should send its job. Otherwise nil.
 
-	given chan *proc    // Gets the worker, if the job gets one.
-	told  chan struct{} // Closed when the worker was told of the job, or could not be.
-	ended chan reason   // Gets the reason why the job has ended.
+	assigned chan *proc    // Gets the worker, if the job gets one.
+	callSent chan struct{} // Closed after the call frame was written to the worker, or that failed.
+	ended    chan reason   // Gets the reason why the job has ended.
 
 	worker *proc // The worker that has the job.
 	result value.JSON
@@ -62,10 +63,10 @@ const pumpGrace = time.Second
 // its processes have ended.
 const outputWait = time.Second
 
-// limitOutput gives the opener that much time for the rest of the output: from now if the job has been
-// canceled, and otherwise from its cancel.
+// limitOutput ends j.output d after the cancel of the job, or d from now if the job is canceled already. That
+// bounds how long the opener may take to read the rest of the output.
 func (j *job) limitOutput(d time.Duration) {
-	context.AfterFunc(j.talk, func() {
+	context.AfterFunc(j.active, func() {
 		select {
 		case <-time.After(d):
 			j.endOutput()
@@ -99,7 +100,7 @@ func (p *Pool) do(ctx context.Context, endpoint string, arg value.JSON, opener *
 	if err := p.admit(ctx); err != nil {
 		return nil, err
 	}
-	data, err := fit(arg.OrNull())
+	data, err := checkSize(arg.OrNull())
 	if err != nil {
 		return nil, badArgument(endpoint, err)
 	}
@@ -117,15 +118,15 @@ func (p *Pool) do(ctx context.Context, endpoint string, arg value.JSON, opener *
 	return j.result.OrNull(), nil
 }
 
-// submit runs j to its end.
+// submit hands j to the machine, and returns the error of j when it has ended.
 func (p *Pool) submit(j *job) error {
 	ctx := j.ctx
 	if ctx.Err() != nil { // It was canceled before.
 		return context.Cause(ctx)
 	}
-	j.given, j.told, j.ended = make(chan *proc, 1), make(chan struct{}), make(chan reason, 1)
-	j.talk, j.endTalk = context.WithCancel(ctx)
-	defer j.endTalk()
+	j.assigned, j.callSent, j.ended = make(chan *proc, 1), make(chan struct{}), make(chan reason, 1)
+	j.active, j.endActive = context.WithCancel(ctx)
+	defer j.endActive()
 	j.output, j.endOutput = context.WithCancel(context.WithoutCancel(ctx))
 	defer j.endOutput()
 	state, _ := cluster.Current(ctx)
@@ -143,8 +144,8 @@ func (p *Pool) submit(j *job) error {
 
 	var why reason
 	select {
-	case w := <-j.given:
-		p.converse(w, j)
+	case w := <-j.assigned:
+		p.runJob(w, j)
 		why = <-j.ended
 	case why = <-j.ended:
 	}
@@ -155,15 +156,16 @@ func (p *Pool) submit(j *job) error {
 	return err
 }
 
-// fit returns v for a frame, if it fits.
-func fit(v value.JSON) (json.RawMessage, error) {
+// checkSize returns v as the payload of a frame, or an error if it is too large. It leaves 4 KiB for the other
+// fields of the frame.
+func checkSize(v value.JSON) (json.RawMessage, error) {
 	if limit := worker.MaxFrame - 4<<10; len(v) > limit {
 		return nil, &cluster.TooLarge{Size: len(v), Limit: limit}
 	}
 	return json.RawMessage(v), nil
 }
 
-// cancel tells the machine that j was canceled, and that it was killed if that happens before over is closed.
+// cancel reports to the machine that j was canceled. If j is killed before over is closed, it reports that too.
 func (p *Pool) cancel(j *job, over <-chan struct{}) {
 	isKilled := cluster.Killed(j.ctx)
 	select {
@@ -183,17 +185,16 @@ func (j *job) giveUp(p *Pool) func() {
 	return func() { p.step(input{event: canceled, job: j.id}) }
 }
 
-// converse gives j to w, and reads frames until w has answered or ended. After the
-// machine has ordered w to stop, its messages are still passed on, as far as the opener
-// takes them.
-func (p *Pool) converse(w *proc, j *job) {
+// runJob sends j to w, and reads frames until w has answered or ended. After the machine has ordered w to stop,
+// its messages are still passed on, as far as the opener takes them.
+func (p *Pool) runJob(w *proc, j *job) {
 	call := j.callFrame()
 	call.Mark = w.stderr.begin(j.label())
 	err := w.conn.Write(call)
-	close(j.told)
+	close(j.callSent)
 	stopPump := func() (cut bool) { return false }
 	if err == nil && j.opener != nil {
-		_ = j.opener.Started(j.talk, value.JSON(value.Null)) // It fails only if talk is done.
+		_ = j.opener.Started(j.active, value.JSON(value.Null)) // It fails only if active is done.
 		stopPump = j.pump(w, j.giveUp(p))
 	}
 	for err == nil {
@@ -202,13 +203,13 @@ func (p *Pool) converse(w *proc, j *job) {
 			break
 		}
 		if f.ID != j.id || f.Kind == worker.KindPong {
-			p.late()
+			p.countLate()
 			continue
 		}
 		var over bool
-		if over, err = j.hear(f); over {
+		if over, err = j.handleFrame(f); over {
 			isCut := stopPump()
-			p.over(w, input{event: answered, worker: w.id, job: j.id, retire: !p.settle(w, j) || isCut}, nil)
+			p.endJob(w, input{event: answered, worker: w.id, job: j.id, retire: !p.cleanUpJob(w, j) || isCut}, nil)
 			return
 		}
 		if err == nil && j.err != nil { // A message of the worker could not be sent to the opener.
@@ -216,12 +217,12 @@ func (p *Pool) converse(w *proc, j *job) {
 		}
 	}
 	stopPump()
-	p.over(w, input{event: broken, worker: w.id}, err)
+	p.endJob(w, input{event: broken, worker: w.id}, err)
 }
 
-// hear handles a frame about the job. over is true if it is the last one. An error is the
-// worker's fault.
-func (j *job) hear(f *worker.Frame) (over bool, err error) {
+// handleFrame handles a frame of the worker about the job. over is true if the frame ends the job. An error
+// means that the worker has broken the protocol.
+func (j *job) handleFrame(f *worker.Frame) (over bool, err error) {
 	switch f.Kind {
 	case worker.KindMessage:
 		if j.opener == nil {
@@ -231,7 +232,7 @@ func (j *job) hear(f *worker.Frame) (over bool, err error) {
 		if err != nil {
 			return false, &worker.BadFrame{Why: err.Error()}
 		}
-		if err := j.opener.Send(j.output, v); err != nil && j.talk.Err() == nil {
+		if err := j.opener.Send(j.output, v); err != nil && j.active.Err() == nil {
 			j.fail(err) // It is too large, for example.
 		}
 		return false, nil
@@ -252,25 +253,25 @@ func (j *job) hear(f *worker.Frame) (over bool, err error) {
 	return true, nil
 }
 
-// fail notes why the job fails. The first error counts.
+// fail records why the job fails. Only the first error is kept.
 func (j *job) fail(err error) {
 	if j.err == nil {
 		j.err = err
 	}
 }
 
-// pump sends the messages of the opener to the worker, until stop. If a message cannot be
-// sent, it calls giveUp. stop reports whether a frame was cut, after which the worker
-// cannot read any more frames.
+// pump starts a goroutine that sends the messages of the opener to the worker, until stop is called. If a
+// message is invalid or too large, it calls giveUp. stop reports whether a write failed, which may have left
+// half a frame in the pipe, so that the worker cannot read any more frames.
 func (j *job) pump(w *proc, giveUp func()) (stop func() (cut bool)) {
-	ctx, cancel := context.WithCancel(j.talk)
+	ctx, cancel := context.WithCancel(j.active)
 	var unfit, cut error
 	var wg sync.WaitGroup
 	wg.Go(func() { // Ends when ctx is done, or when the worker does not read any more.
 		for v, err := range j.opener.All(ctx) {
 			var data json.RawMessage
 			if err == nil {
-				data, err = fit(v)
+				data, err = checkSize(v)
 			}
 			if err != nil {
 				if ctx.Err() == nil {
@@ -299,6 +300,7 @@ func (j *job) pump(w *proc, giveUp func()) (stop func() (cut bool)) {
 	}
 }
 
+// callFrame returns the frame that starts j on a worker.
 func (j *job) callFrame() *worker.Frame {
 	f := &worker.Frame{Kind: worker.KindCall, ID: j.id, Endpoint: j.endpoint, Arg: j.arg, Traceparent: traceparent(j.ctx), Baggage: telemetry.InjectBaggage(j.ctx)}
 	f.JobID, f.Node, f.Caller, f.CallerID = j.info.ID, j.info.Node, j.info.Caller, j.info.CallerID
@@ -308,9 +310,9 @@ func (j *job) callFrame() *worker.Frame {
 	return f
 }
 
-// revoke tells w that the job is canceled, after w was told of the job.
-func (j *job) revoke(w *proc) error {
-	<-j.told // This is soon: converse does it first.
+// sendCancel sends the cancel frame to w. It waits for the call frame first, so that the two arrive in order.
+func (j *job) sendCancel(w *proc) error {
+	<-j.callSent // The wait is short: runJob writes the call frame first.
 	return w.conn.Write(j.cancelFrame())
 }
 

@@ -14,17 +14,18 @@ import (
 	"github.com/tandem-actors/tandem/internal/value"
 )
 
-// maxLine is how many bytes a line of a program may have. With NATS's default settings
-// it fits into a message.
+// maxLine limits the bytes in a line of a program's output. With NATS's default settings, such a line fits into
+// a message.
 const maxLine = 1<<20 - 4<<10
 
-// maxUpdate is after how many bytes the next carriage return ends a message.
+// maxUpdate is the size above which a redrawn line is sent at its next carriage return, even if more has come.
 const maxUpdate = 32 << 10
 
 // A Run is the argument of a program without a protocol. Each line of the program's
 // standard output becomes a message, without the newline. If the program redraws a line with
 // carriage returns, each message has what was written since the one before. There is no
-// result, except for a warning if processes were left behind. An exit status other than 0 is an [*ExitError]. See also [Exec].
+// result, except for a warning if processes were left behind. An exit status other than 0 is an [*ExitError].
+// See also [Exec].
 type Run struct {
 	Args  []string `json:"args,omitempty"`  // Added to those of the command.
 	Stdin string   `json:"stdin,omitempty"` // The program's standard input.
@@ -33,6 +34,8 @@ type Run struct {
 // maxArgs is more arguments than fit into the 2 MiB that Linux usually allows a program.
 const maxArgs = 250_000
 
+// parseRun decodes and checks the argument of a job. It counts the values first, to bound the memory of
+// decoding.
 func parseRun(arg json.RawMessage) (r Run, err error) {
 	if value.CountValues(arg) > maxArgs {
 		return r, fmt.Errorf("more than %d arguments; use stdin", maxArgs)
@@ -59,8 +62,8 @@ func checkArgs(args []string) error {
 type lineClient struct {
 	opener  *child
 	input   string
-	result  *value.JSON // Of the job.
-	damaged error       // About the first line that was not UTF-8.
+	result  *value.JSON // Points to the result of the job.
+	damaged error       // Describes the first line that was not UTF-8.
 }
 
 func (c *lineClient) started(ctx context.Context) {
@@ -118,7 +121,8 @@ type lineReader struct {
 func (r *lineReader) next() (line []byte, ok bool) {
 	returns := 0 // How many carriage returns line has.
 	for len(line) <= maxLine {
-		if redrawn := returns > 0 && returns < len(line); redrawn && (r.Buffered() == 0 && endsWhole(line) || len(line) > maxUpdate && line[len(line)-1] == '\r') {
+		// Return a redrawn line when no more output is buffered, or when it has grown large.
+		if redrawn := returns > 0 && returns < len(line); redrawn && (r.Buffered() == 0 && endsWithFullRune(line) || len(line) > maxUpdate && line[len(line)-1] == '\r') {
 			r.begun = true
 			return line, true
 		}
@@ -140,8 +144,8 @@ func (r *lineReader) next() (line []byte, ok bool) {
 	return line, true
 }
 
-// endsWhole reports whether line does not end within a character, whose rest has yet to come.
-func endsWhole(line []byte) bool {
+// endsWithFullRune reports whether line does not end in the middle of a UTF-8 character.
+func endsWithFullRune(line []byte) bool {
 	for i := 1; i <= min(len(line), utf8.UTFMax); i++ {
 		if end := line[len(line)-i:]; utf8.RuneStart(end[0]) {
 			return utf8.FullRune(end)

@@ -251,13 +251,13 @@ func (nearlyLate) Deadline() (time.Time, bool) { return time.Now(), true }
 func TestPool_leftoversDoNotMakeAJobLate(t *testing.T) {
 	s := open(t, Config{Command: []string{"sh", "-c"}, Protocol: Lines})
 	w, j := new(proc), &job{ctx: nearlyLate{s.ctx()}, program: &program{args: []string{"sleep 1000 &"}}}
-	w.abrupt, w.kill = context.WithCancel(t.Context())
+	w.killCtx, w.kill = context.WithCancel(t.Context())
 	streams, err := s.pool.startProgram(t.Context(), w, j)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer streams.close()
-	if exit := awaitProgram(t.Context(), w, j, streams); exit.Code != 0 || exit.Leftovers != 1 || w.abrupt.Err() == nil {
-		t.Errorf("exit = %+v, killed early: %v; want status 0, and one process killed before %v are over", exit, w.abrupt.Err() != nil, process.LingerTime)
+	if exit := awaitProgram(t.Context(), w, j, streams); exit.Code != 0 || exit.Leftovers != 1 || w.killCtx.Err() == nil {
+		t.Errorf("exit = %+v, killed early: %v; want status 0, and one process killed before %v are over", exit, w.killCtx.Err() != nil, process.LingerTime)
 	}
 }

@@ -16,16 +16,17 @@ import (
 //
 //  1. Every job ends exactly once: by an end order with its reason.
 //  2. A worker has one job at a time, and none before it is ready.
-//  3. A worker that was ordered to stop gets no more jobs, and only its end counts
-//     (scenario J-10).
-//  4. A job whose worker died is never given to another one (scenario J-13).
+//  3. A worker that was ordered to stop gets no more jobs, and only its end counts.
+//  4. A job whose worker died is never given to another one.
 //  5. At most rules.workers can take jobs, and at most rules.dying more are ending.
 type machine struct {
 	rules   rules
 	members []*member
-	queue   spread.Queue // Jobs that wait, here or at their callers, at most rules.queue between steps, and one for each worker that is held.
-	last    uint64       // The id of the latest member.
-	closed  bool
+	// queue has the jobs that wait, here or at their callers. Between steps it holds at most rules.queue of
+	// them, plus one for each worker that is held for a caller.
+	queue  spread.Queue
+	last   uint64 // The id of the latest member.
+	closed bool
 
 	failures    int       // How many workers without a job have failed since one has done a job.
 	lastFailure time.Time // When the latest of them failed.
@@ -35,7 +36,7 @@ type machine struct {
 	orders []order // The orders of this step.
 }
 
-// rules are the settings of a machine. Only those that say what zero means may be zero.
+// rules are the settings of a machine. A field may be zero only if its comment says what zero means.
 type rules struct {
 	workers int           // How many workers can take jobs.
 	dying   int           // How many more may be ending.
@@ -47,14 +48,14 @@ type rules struct {
 }
 
 const (
-	firstPause  = 100 * time.Millisecond // After the second failure in a row.
+	firstPause  = 100 * time.Millisecond // The pause after the second failure in a row.
 	maxPause    = 30 * time.Second
-	settled     = time.Minute // A worker that lived longer has not failed to start.
-	retryPause  = time.Second // While a program without a protocol cannot be started. A try costs little.
-	maxFailures = 3           // After so many in a row, jobs do not wait for a worker.
+	stableAge   = time.Minute // A worker that fails after this age begins a new count of failures.
+	retryPause  = time.Second // Between attempts to start a program without a protocol. They cost little.
+	maxFailures = 3           // After this many failures in a row, jobs do not wait for a worker.
 )
 
-// A phase is how far a member is.
+// A phase is the state of a member.
 type phase int
 
 const (
@@ -74,7 +75,7 @@ type member struct {
 	done  int    // How many jobs it has done.
 	born  time.Time
 	began time.Time // When it got its job.
-	asked time.Time // When it was asked, in that phase.
+	asked time.Time // When it entered the phase asked.
 }
 
 // An event is what happened.
@@ -83,10 +84,10 @@ type event int
 const (
 	tick      event = iota // Time has passed.
 	submitted              // There is a new job.
-	joined                 // A caller stands in line with a job. Here, that counts as a job.
-	comes                  // The caller that was called sends its job.
-	canceled               // The job was canceled, or the caller has left the line.
-	killed                 // The same, but its processes get no time to end. It may follow canceled.
+	joined                 // A caller joins the queue. The machine treats it as a job.
+	confirmed              // A caller that was called confirms that it sends its job.
+	canceled               // The job was canceled, or the caller has left the queue.
+	killed                 // Like canceled, but its processes get no time to end. It may follow canceled.
 	ready                  // The worker can take jobs.
 	unstarted              // The program for a job could not be started, and is gone.
 	answered               // The worker has reported the end of the job.
@@ -111,11 +112,11 @@ type act int
 const (
 	start act = iota // Start a worker; if there is a job, only for that job.
 	run              // Give the worker the job.
-	ask              // Tell the worker that its job is canceled.
+	ask              // Send the worker the cancel of its job, and let it answer.
 	stop             // End the worker; if there is a job, it was canceled.
-	end              // Tell the caller how the job has ended. In line, done means that the job has come.
-	call             // Tell the caller in line to send its job.
-	kill             // Skip the ladder when the worker is stopped, or what is left of it.
+	end              // Return from the job's call. For a waiting caller, done means that its job has come.
+	call             // Invite the waiting caller to send its job.
+	kill             // Skip the remaining steps of the ladder when the worker is stopped.
 )
 
 // A reason is how a job ended.
@@ -124,7 +125,7 @@ type reason int
 const (
 	died        reason = iota // Its worker has ended by itself.
 	done                      // Its worker has reported the end.
-	jobCanceled               // canceled
+	jobCanceled               // It was canceled.
 	refused                   // Too many jobs wait.
 	overShare                 // Too many jobs of its owner wait.
 	noWorker                  // No worker can start.
@@ -147,8 +148,8 @@ func (m *machine) step(now time.Time, in input) []order {
 	case tick:
 	case submitted, joined:
 		m.submit(now, in)
-	case comes:
-		if m.queue.Comes(in.job) {
+	case confirmed:
+		if m.queue.Confirm(in.job) {
 			m.end(in.job, done)
 		}
 	case canceled:
@@ -178,10 +179,11 @@ func (m *machine) step(now time.Time, in input) []order {
 	case closing:
 		m.close()
 	}
-	m.overdue(now)
+	m.expire(now)
 	m.dispatch(now)
 	spare := min(m.free(), m.queue.Held()) // These workers are held for callers, who may not need them.
 	limit := m.rules.queue + spare
+	// The limits are checked after dispatch, so a job that got a worker at once is never refused.
 	if in.event == submitted || in.event == joined {
 		if m.queue.RefuseOwner(in.job) {
 			m.end(in.job, overShare)
@@ -216,6 +218,7 @@ func (m *machine) wake() (at time.Time) {
 	return at
 }
 
+// submit adds a job or a waiting caller to the queue, or ends it if the pool is closed or down.
 func (m *machine) submit(now time.Time, in input) {
 	switch {
 	case m.closed:
@@ -252,7 +255,7 @@ func (m *machine) cancel(now time.Time, job uint64) {
 	}
 }
 
-// kill is cancel, after which the job's worker is killed.
+// kill is like cancel, but the job's worker is killed without the ladder.
 func (m *machine) kill(job uint64) {
 	if m.queue.Remove(job) {
 		m.end(job, jobCanceled)
@@ -308,22 +311,22 @@ func (m *machine) stop(w *member, why reason) {
 	m.order(o)
 }
 
-// fail notes that w has failed, and returns how its job ends. After the second failure in
-// a row of workers without a job, no worker starts for a while, which doubles each time.
-// Failures of workers that were started before the last failure do not count again.
+// fail records that w has failed, and returns how its job ends. After the second failure in a row of workers
+// without a job, no worker starts for a while, which doubles each time. Failures of workers that were started
+// before the last failure do not count again.
 func (m *machine) fail(now time.Time, w *member) reason {
 	switch {
 	case w.phase == asked: // It has ended instead of answering.
 		return jobCanceled
-	case m.rules.once: // Its end is its answer.
+	case m.rules.once: // A program without a protocol completes its job by exiting.
 		m.queue.Took(now.Sub(w.began))
 		m.failures = 0
 		return done
-	case w.phase == busy: // The job may be to blame. Other jobs do not have to wait, as this cannot repeat without a job.
+	case w.phase == busy: // The job may be to blame. No pause is needed: without a job, this cannot repeat.
 		return died
 	case w.born.Before(m.lastFailure) && m.failures > 0:
 		return died
-	case now.Sub(w.born) > settled:
+	case now.Sub(w.born) > stableAge:
 		m.failures = 0
 	}
 	m.failures++
@@ -350,6 +353,7 @@ func (m *machine) remove(now time.Time, w *member) {
 	}
 }
 
+// close ends all waiting jobs and stops all workers.
 func (m *machine) close() {
 	m.closed = true
 	m.flush(poolClosed)
@@ -367,8 +371,8 @@ func (m *machine) flush(why reason) {
 	}
 }
 
-// overdue stops workers that were asked and have not answered in time.
-func (m *machine) overdue(now time.Time) {
+// expire stops workers that were asked and have not answered in time, and ends a pause that is over.
+func (m *machine) expire(now time.Time) {
 	for _, w := range m.members {
 		if w.phase == asked && !now.Before(w.asked.Add(m.rules.keep)) {
 			m.stop(w, jobCanceled)
@@ -380,8 +384,8 @@ func (m *machine) overdue(now time.Time) {
 	}
 }
 
-// dispatch gives jobs to free workers, calls callers in line, and starts workers that are
-// missing. After a failure it starts the next one only when the one before is ready.
+// dispatch gives jobs to free workers, calls waiting callers, and starts workers that are missing. After a
+// failure it starts workers one at a time, each when the previous one is ready.
 func (m *machine) dispatch(now time.Time) {
 	for {
 		job, isCall, ok := m.queue.Next(now, m.free(), min(m.rules.workers, m.rules.queue))
@@ -420,7 +424,7 @@ func (m *machine) room() int {
 	return max(0, min(m.rules.workers-useful, m.rules.workers+m.rules.dying-len(m.members)))
 }
 
-// start starts a worker. It has a job if it is there only for that one.
+// start orders the start of a worker. If job is not 0, the worker exists only for that job.
 func (m *machine) start(now time.Time, job uint64) {
 	m.last++
 	w := &member{id: m.last, born: now}
@@ -433,6 +437,7 @@ func (m *machine) start(now time.Time, job uint64) {
 
 func (m *machine) order(o order) { m.orders = append(m.orders, o) }
 
+// end orders that job ends with the reason why.
 func (m *machine) end(job uint64, why reason) {
 	m.queue.Ended(job)
 	m.order(order{act: end, job: job, why: why})

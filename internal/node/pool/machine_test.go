@@ -154,7 +154,7 @@ func (p *simulation) inputs(maxJobs uint64) []input {
 	}
 	for _, line := range slices.Sorted(maps.Keys(p.called)) {
 		if p.called[line] {
-			in = append(in, input{event: comes, job: line})
+			in = append(in, input{event: confirmed, job: line})
 		}
 	}
 	for _, job := range slices.Sorted(maps.Keys(p.open)) {
@@ -190,7 +190,7 @@ func (p *simulation) inputs(maxJobs uint64) []input {
 // happen applies in to the simulation, then gives it to the machine.
 func (p *simulation) happen(in input) error {
 	switch in.event {
-	case broken, closing, comes: // They change nothing but the machine.
+	case broken, closing, confirmed: // They change nothing but the machine.
 	case tick:
 		if at := p.m.wake(); !at.IsZero() {
 			p.now = at

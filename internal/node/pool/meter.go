@@ -17,12 +17,12 @@ import (
 // A meter reports the Stats of a pool when metrics are collected, also after it has been
 // closed. It also measures how long it takes to end workers.
 type meter struct {
-	kill  metric.Float64Histogram
-	rungs [process.Killed + 1][]metric.RecordOption
+	kill  metric.Float64Histogram                   // How long it took to end workers.
+	rungs [process.Killed + 1][]metric.RecordOption // The attribute for each step of the ladder.
 
 	mu   sync.Mutex // Guards what follows. Held before the pool's mu.
 	pool *Pool      // nil after close.
-	last Stats
+	last Stats      // The latest Stats, which are reported after close.
 }
 
 // seconds are the bucket limits of explicit histograms.
@@ -53,10 +53,12 @@ func newMeter(p *Pool) (*meter, error) {
 	return m, nil
 }
 
+// with returns the option that adds one attribute to a measurement.
 func with(key attribute.Key, value string) metric.MeasurementOption {
 	return metric.WithAttributeSet(attribute.NewSet(key.String(value)))
 }
 
+// observe registers the instruments that are read from Stats at each collection.
 func (m *meter) observe(api metric.Meter) error {
 	workers, err1 := api.Int64ObservableUpDownCounter(telemetry.MetricWorkers, metric.WithUnit("{worker}"), metric.WithDescription("Workers of pools."))
 	waiting, err2 := api.Int64ObservableUpDownCounter(telemetry.MetricWorkerJobsQueue, metric.WithUnit("{job}"), metric.WithDescription("Jobs that wait for a worker."))
@@ -75,9 +77,9 @@ func (m *meter) observe(api metric.Meter) error {
 		o.ObserveInt64(workers, int64(s.Busy), busy)
 		o.ObserveInt64(workers, int64(s.Dying), dying)
 		o.ObserveInt64(waiting, int64(s.Queued))
-		o.ObserveInt64(jobs, int64(s.Jobs-s.Refused), accepted) //nolint:gosec // It stays below 1<<63.
-		o.ObserveInt64(jobs, int64(s.Refused), refused)         //nolint:gosec // Likewise.
-		o.ObserveInt64(failed, int64(s.Failed))                 //nolint:gosec // Likewise.
+		o.ObserveInt64(jobs, int64(s.Jobs-s.Refused), accepted)
+		o.ObserveInt64(jobs, int64(s.Refused), refused)
+		o.ObserveInt64(failed, int64(s.Failed))
 		return nil
 	}, workers, waiting, jobs, failed)
 	return err

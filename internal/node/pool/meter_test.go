@@ -40,7 +40,7 @@ func series(s *fixture, reader sdkmetric.Reader) map[string]int64 {
 			}
 		case metricdata.Histogram[float64]:
 			for _, p := range data.DataPoints {
-				add(m.Name, p.Attributes, int64(p.Count)) //nolint:gosec // It is 1.
+				add(m.Name, p.Attributes, int64(p.Count)) // It is 1.
 			}
 		default:
 			s.Errorf("%s is a %T", m.Name, data)

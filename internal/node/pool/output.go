@@ -14,18 +14,18 @@ const maxStderr = 2 << 10 // How many bytes of standard error an error quotes.
 // label returns the ids that the log lines of j have.
 func (j *job) label() string { return j.info.ID + "/" + j.info.CallerID }
 
-// A tail keeps the last maxStderr bytes of standard error that an error may quote. Before
-// the first job that is everything, then only what the process has written since its
-// current job began. The worker marks that place itself: what it wrote before may still be
-// on its way when the pool gives it the next job.
+// A tail keeps the last maxStderr bytes of standard error, for errors to quote. Before the first job it keeps
+// all output; later only what the process has written since its current job began, so that a caller never sees
+// output of another job. The worker writes a mark to standard error where a job begins, because earlier output
+// may still be in the pipe when the pool gives it the next job.
 type tail struct {
-	secret string // Begins all marks. If empty, there are none.
+	secret string // The random prefix of all marks. If empty, there are no marks.
 
 	mu     sync.Mutex // Guards what follows.
 	lines  []byte
 	job    string // The label of the latest job that the process was given.
 	ended  bool   // That job has ended.
-	skips  bool   // Its mark has not come yet.
+	skips  bool   // The mark of that job has not come yet, so lines belong to an earlier one.
 	marked string // The label in the latest mark that has come.
 }
 

@@ -24,7 +24,7 @@ const typeNotAllowed = "pool_not_allowed"
 // A notAllowedError refuses an owner that [Config].Allow does not list.
 type notAllowedError struct{ owner string }
 
-// Error names the owner and the setting. It does not tell a stranger who is allowed.
+// Error names the owner and the setting. It does not reveal which owners are allowed.
 func (e *notAllowedError) Error() string {
 	return fmt.Sprintf("%q may not use this pool; the pool's operator can add that name to its setting allow", e.owner)
 }
@@ -42,8 +42,8 @@ func IsNotAllowed(err error) bool {
 	return ok
 }
 
-// Denied is [IsNotAllowed] for the actor of p itself. It is false if that actor has begun the work, and passes on the
-// refusal of a pool that it has called.
+// Denied is like [IsNotAllowed], but true only if the actor of p itself has refused the job. It is false if
+// that actor has begun the work, and passes on the refusal of a pool that it has called.
 func Denied(p *cluster.Portal, err error) bool {
 	remote, ok := errors.AsType[*cluster.RemoteError](err)
 	return ok && remote.Type == typeNotAllowed && remote.Source.Equal(p.ID())

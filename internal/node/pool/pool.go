@@ -17,15 +17,15 @@ import (
 
 // A Pool runs jobs in processes. It is safe for concurrent use.
 type Pool struct {
-	cfg    Config
-	log    *slog.Logger
-	group  *process.Group
-	rights *process.Restrictions // Of all programs.
-	meter  *meter
-	abort  context.CancelFunc // Kills all processes at once.
-	abrupt context.Context    // Done after abort. It belongs to the pool, not to a call.
-	wg     sync.WaitGroup     // For the goroutines of all workers.
-	first  chan error         // The error, or nil, of the first worker to fail or to be ready.
+	cfg     Config
+	log     *slog.Logger
+	group   *process.Group
+	rights  *process.Restrictions // They apply to all programs of the pool.
+	meter   *meter
+	abort   context.CancelFunc // Kills all processes at once.
+	killCtx context.Context    // Done after abort. It belongs to the pool, not to a call.
+	wg      sync.WaitGroup     // For the goroutines of all workers.
+	first   chan error         // The error, or nil, of the first worker to fail or to be ready.
 
 	mu        sync.Mutex // Guards what follows.
 	machine   machine
@@ -34,9 +34,9 @@ type Pool struct {
 	lastJob   uint64
 	serves    []worker.Declared // The endpoints that the first worker, or the Config, has declared.
 	endpoints string            // The names of all endpoints, as in [spread.Place].
-	failure   error             // Of the latest worker that failed before its first job.
+	failure   error             // Why the latest worker that never had a job has failed.
 	timer     *time.Timer       // For the machine's next tick.
-	due       time.Time         // When that is.
+	due       time.Time         // When timer fires; zero if it is stopped.
 	count     Stats             // The counters that only grow.
 	reporter  reporter
 }
@@ -64,7 +64,7 @@ func Start(ctx context.Context, cfg Config, log *slog.Logger) (*Pool, error) {
 	if p.meter, err = newMeter(p); err != nil {
 		return nil, fmt.Errorf("pool: %w", err)
 	}
-	p.abrupt, p.abort = context.WithCancel(context.Background())
+	p.killCtx, p.abort = context.WithCancel(context.Background())
 	p.timer = time.AfterFunc(time.Hour, func() { p.step(input{event: tick}) })
 	if cfg.Protocol == Lines {
 		for _, name := range cfg.Endpoints {
@@ -108,7 +108,7 @@ func (p *Pool) Close(ctx context.Context) error {
 	return err
 }
 
-// step tells the machine what happened, and carries out its orders.
+// step passes an event to the machine, and carries out its orders.
 func (p *Pool) step(in input) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -138,17 +138,17 @@ func (p *Pool) execute(o order) {
 		p.count.Started++
 		p.start(o.worker, j)
 	case run:
-		w.talk, w.job, w.used = make(chan struct{}), j, true
+		w.jobDone, w.job, w.used = make(chan struct{}), j, true
 		j.worker = w
-		j.given <- w
+		j.assigned <- w
 	case ask:
 		w.asked = j
-		j.limitOutput(p.machine.rules.keep / 2) // The answer comes after the messages.
-		p.wg.Go(func() { _ = j.revoke(w) })     // Ends when the worker has read the frame, or is stopped.
+		j.limitOutput(p.machine.rules.keep / 2) // The answer follows the messages, so a slow opener delays it.
+		p.wg.Go(func() { _ = j.sendCancel(w) }) // Ends when the worker has read the frame, or is stopped.
 	case stop:
 		w.leaving, w.last = true, j
 		if j != nil {
-			j.endTalk()
+			j.endActive()
 		}
 		if j != nil && w.asked != j {
 			w.cancel = j
@@ -163,7 +163,7 @@ func (p *Pool) execute(o order) {
 			p.count.Refused++
 		}
 		if j.called != nil {
-			j.endTalk()
+			j.endActive()
 		}
 		delete(p.jobs, o.job)
 		j.ended <- o.why
@@ -174,16 +174,16 @@ func (p *Pool) execute(o order) {
 type Stats struct {
 	Starting, Idle, Busy, Dying int     // Workers, now.
 	Queued                      int     // Jobs that wait, now.
-	Share                       float64 // The same, where a job that waits for several pools counts as a part of one.
+	Share                       float64 // Like Queued, but a job that waits for n pools counts as 1/n.
 
-	Started uint64 // Workers.
+	Started uint64 // Workers that were started.
 	Failed  uint64 // Workers that ended by themselves, or were ended because they were broken.
 	Jobs    uint64 // All jobs, those that were refused too.
 	Refused uint64 // Jobs that were refused because too many waited.
 	Late    uint64 // Frames about jobs that had ended.
 
-	// Workers that the pool ended, by what it took: a request in the protocol, SIGINT,
-	// SIGTERM or SIGKILL.
+	// Workers that the pool ended, by the step that ended them: a request in the protocol, SIGINT, SIGTERM or
+	// SIGKILL.
 	Asked, Interrupted, Terminated, Killed uint64
 	Survivors                              uint64 // Processes that were still there some time after SIGKILL.
 }
@@ -198,8 +198,8 @@ func (p *Pool) Stats() Stats {
 	return s
 }
 
-// Endpoints returns the endpoints of the pool, and one at which callers wait, for [cluster.Node.Spawn]. After Close they
-// fail with [cluster.ErrClosed].
+// Endpoints returns the endpoints of the pool, and one at which callers wait, for [cluster.Node.Spawn]. After
+// Close they fail with [cluster.ErrClosed].
 func (p *Pool) Endpoints() []cluster.Endpoint {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -211,5 +211,5 @@ func (p *Pool) Endpoints() []cluster.Endpoint {
 	for i, e := range all {
 		all[i] = e.WithCancelGrace(process.Ladder(p.cfg.Ladder).Longest() + outputWait)
 	}
-	return append(all, p.line())
+	return append(all, p.queueEndpoint())
 }

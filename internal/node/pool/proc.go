@@ -31,17 +31,17 @@ type proc struct {
 	stderr tail
 	exit   process.Exit // Set when it is gone.
 
-	abrupt context.Context    // Done when it gets no more time to end.
-	kill   context.CancelFunc // Ends abrupt.
+	killCtx context.Context    // Done when the process must be killed at once.
+	kill    context.CancelFunc // Cancels killCtx.
 
 	// What follows is guarded by the pool's mu.
 	failure  error              // Why it is broken, or has ended by itself.
-	stop     context.CancelFunc // Ends it.
-	talk     chan struct{}      // Closed when its job reads no more frames; nil if it has no job.
-	job      *job               // That job.
-	asked    *job               // The job that it was told to cancel, after which it may stay.
-	cancel   *job               // The job whose cancel it has to be told of when it is ended.
-	last     *job               // The job because of which it is ended.
+	stop     context.CancelFunc // Begins to end the process by the ladder.
+	jobDone  chan struct{}      // Closed when its job reads no more frames; nil if it has no job.
+	job      *job               // The job that reads its frames, or nil.
+	asked    *job               // The job whose cancel it was sent, after which it may stay.
+	cancel   *job               // The job whose cancel askToEnd still has to send to it.
+	last     *job               // The job whose cancel is the reason to end it.
 	used     bool               // Whether it has had a job.
 	leaving  bool               // Whether it was ordered to end.
 	answered chan struct{}      // Closed when it has answered after that order.
@@ -52,7 +52,7 @@ type proc struct {
 func (p *Pool) start(id uint64, j *job) {
 	ctx, stop := context.WithCancel(context.Background())
 	w := &proc{id: id, stop: stop, answered: make(chan struct{})}
-	w.abrupt, w.kill = context.WithCancel(p.abrupt)
+	w.killCtx, w.kill = context.WithCancel(p.killCtx)
 	if j == nil {
 		w.stderr.secret = rand.Text()
 	}
@@ -111,7 +111,7 @@ func (p *Pool) prepare(ctx context.Context, w *proc) error {
 
 // launch starts the process.
 func (p *Pool) launch(ctx context.Context, w *proc) (err error) {
-	c := p.cfg.run()
+	c := p.cfg.command()
 	c.Stdout, c.Stderr, c.Restrictions = p.echo(w, "stdout"), p.echo(w, "stderr"), p.rights
 	w.link, err = dial(ctx, p.group, c)
 	return err
@@ -195,7 +195,7 @@ func (p *Pool) accept(f *worker.Frame) error {
 	return nil
 }
 
-// started tells Start that the first worker is ready, or why it has failed.
+// started passes to Start the outcome of the first worker: nil if it is ready. Later calls have no effect.
 func (p *Pool) started(err error) {
 	select {
 	case p.first <- err:
@@ -205,24 +205,25 @@ func (p *Pool) started(err error) {
 
 // end ends the worker's process, and returns when it is gone.
 func (p *Pool) end(w *proc) process.Exit {
-	process.Widen(w.out)
-	exit := w.tree.Stop(w.abrupt, func(ctx context.Context) { p.askToEnd(ctx, w) })
+	process.Widen(w.out) // A slow reader must not keep the worker from ending in time.
+	exit := w.tree.Stop(w.killCtx, func(ctx context.Context) { p.askToEnd(ctx, w) })
+	// A surviving process may hold the pipe open, and only Linux can tell that there is none.
 	if exit.Survivors > 0 || runtime.GOOS != "linux" {
 		_ = w.out.SetReadDeadline(time.Now().Add(orphanWait))
 	}
 	return exit
 }
 
-// askToEnd asks the worker to end by itself. If its job was canceled, it tells the worker
-// so and waits for the answer. Then it closes the worker's descriptor 3. It returns early
-// if the worker cannot be asked.
+// askToEnd asks the worker to end by itself. If its job was canceled, it sends the cancel frame and waits for
+// the answer. Then it closes the worker's descriptor 3. It returns early if the worker cannot be asked, so that
+// the ladder goes on to SIGINT.
 func (p *Pool) askToEnd(ctx context.Context, w *proc) {
 	p.mu.Lock()
 	asked, canceled := w.asked, w.cancel
 	p.mu.Unlock()
 	deadline, _ := ctx.Deadline()
 	_ = w.in.SetWriteDeadline(deadline)
-	if asked != nil || canceled != nil && canceled.revoke(w) != nil {
+	if asked != nil || canceled != nil && canceled.sendCancel(w) != nil {
 		return // The worker has had its time to answer, or does not read.
 	}
 	if canceled != nil {
@@ -236,8 +237,8 @@ func (p *Pool) askToEnd(ctx context.Context, w *proc) {
 	<-ctx.Done()
 }
 
-// over tells the machine how the job of w has ended.
-func (p *Pool) over(w *proc, in input, why error) {
+// endJob detaches w from its job, and passes in to the machine. why is the error of a broken worker, or nil.
+func (p *Pool) endJob(w *proc, in input, why error) {
 	if in.event == answered && p.cfg.Recycle.Memory > 0 {
 		in.memory, _ = w.tree.Memory()
 	}
@@ -253,27 +254,27 @@ func (p *Pool) over(w *proc, in input, why error) {
 		close(w.answered)
 		p.count.Late++
 	}
-	close(w.talk)
-	w.talk, w.job = nil, nil
+	close(w.jobDone)
+	w.jobDone, w.job = nil, nil
 	p.advance(in)
 }
 
-// late counts a frame about a job that has ended.
-func (p *Pool) late() {
+// countLate counts a frame about a job that has ended.
+func (p *Pool) countLate() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.count.Late++
 }
 
-// finish tells the machine that w is gone, after its job has read all frames. why is the
-// error of its start, if it has failed.
+// finish reports to the machine that w is gone, after its job has read all frames. why is the error of its
+// start, if that has failed.
 func (p *Pool) finish(w *proc, why error) {
 	p.mu.Lock()
-	for w.talk != nil {
-		talk := w.talk
+	for w.jobDone != nil {
+		jobDone := w.jobDone
 		w.job.limitOutput(outputWait)
 		p.mu.Unlock()
-		<-talk // The job only has to pass on what has come.
+		<-jobDone // The job only has to pass on what has come.
 		p.mu.Lock()
 	}
 	if w.failure == nil && !w.leaving {
@@ -281,7 +282,7 @@ func (p *Pool) finish(w *proc, why error) {
 	}
 	if w.failure != nil {
 		w.failure = p.explain(w)
-		if !w.used { // Otherwise the error may quote a job of somebody else.
+		if !w.used { // Otherwise the error may quote the output of another caller's job.
 			p.failure = w.failure
 		}
 		p.count.Failed++
@@ -291,7 +292,7 @@ func (p *Pool) finish(w *proc, why error) {
 	p.report(w)
 }
 
-// remove counts how w ended and tells the machine, as gone or unstarted. mu is held.
+// remove counts how w ended, and passes the event as, which is gone or unstarted, to the machine. mu is held.
 func (p *Pool) remove(w *proc, as event) {
 	p.meter.ended(w.exit)
 	p.reporter.exited(w)
@@ -314,7 +315,7 @@ func (p *Pool) remove(w *proc, as event) {
 // report logs that w has failed, or has left processes behind.
 func (p *Pool) report(w *proc) {
 	if w.failure != nil {
-		p.log.Warn("worker failed", slog.String("program", p.name()), slog.Uint64("worker", w.id), p.logged(w))
+		p.log.Warn("worker failed", slog.String("program", p.name()), slog.Uint64("worker", w.id), p.failureAttr(w))
 		p.started(w.failure)
 	}
 	if n := w.exit.Leftovers; n > 0 {
@@ -328,8 +329,8 @@ func (p *Pool) report(w *proc) {
 	}
 }
 
-// explain returns the failure of w for the caller of its job. If w closed its descriptor,
-// that is how its process ended.
+// explain returns the failure of w for the caller of its job. If the worker only closed its pipe, the exit
+// status of its process says more, so explain returns that.
 func (p *Pool) explain(w *proc) error {
 	exit := newExitError(w.exit, w.stderr.String())
 	switch {

@@ -25,15 +25,14 @@ type program struct {
 
 // A client gives a program its input, and gets its output. If a method fails, the job does.
 type client interface {
-	// started tells the client that the program runs. It comes first.
+	// started is called first, when the program runs.
 	started(ctx context.Context)
 	// stdin writes the standard input to in, and returns when it ends or in fails.
 	stdin(ctx context.Context, in io.Writer) error
 	// stdout and stderr pass on what the program writes. They need not read all of it.
 	stdout(ctx context.Context, out io.Reader) error
 	stderr(ctx context.Context, errs io.Reader) error
-	// ended tells the client how the program has ended. It comes last. stderr is the end of
-	// the standard error.
+	// ended is called last, with how the program has ended and the end of its standard error.
 	ended(exit process.Exit, stderr string) error
 }
 
@@ -43,7 +42,7 @@ func (p *Pool) runProgram(ctx context.Context, w *proc, j *job) {
 	s, err := p.startProgram(ctx, w, j)
 	switch {
 	case err == nil:
-		j.fail(p.attend(ctx, w, j, s))
+		j.fail(p.superviseProgram(ctx, w, j, s))
 		s.close()
 	case errors.Is(err, syscall.E2BIG): // No other pool could start it either.
 		j.fail(&cluster.BadMessage{What: "argument", Endpoint: j.endpoint, Want: "arguments of a program", Why: err.Error() + "; use stdin"})
@@ -64,7 +63,7 @@ func (p *Pool) runProgram(ctx context.Context, w *proc, j *job) {
 
 // startProgram starts the program of j. Unless it fails, the caller closes the streams.
 func (p *Pool) startProgram(ctx context.Context, w *proc, j *job) (stdio, error) {
-	c := p.cfg.run(j.program.args...)
+	c := p.cfg.command(j.program.args...)
 	c.Linger, c.Restrictions = true, p.rights
 	c.Env = append(c.Env, "TANDEM_JOB_ID="+j.info.ID, "TANDEM_JOB_NODE="+j.info.Node, "TANDEM_JOB_CALLER="+j.info.Caller, "TANDEM_JOB_CALLER_ID="+j.info.CallerID)
 	if t := traceparent(j.ctx); t != "" {
@@ -83,14 +82,16 @@ func (p *Pool) startProgram(ctx context.Context, w *proc, j *job) (stdio, error)
 	return s, err
 }
 
-// attend connects the program of j with its client, and returns when it has ended.
-func (p *Pool) attend(ctx context.Context, w *proc, j *job, s stdio) error {
+// superviseProgram connects the streams of the program of j with its client. It returns the error of the job
+// when the program has ended and its output has been passed on.
+func (p *Pool) superviseProgram(ctx context.Context, w *proc, j *job, s stdio) error {
 	to := j.program.client
-	to.started(j.talk)
+	to.started(j.active)
 
 	failed := make(chan error, 4) // There is room for each stream, and for the program.
+	// check cancels the job if a stream has failed, unless the job is canceled already.
 	check := func(err error) (ok bool) {
-		if err != nil && j.talk.Err() == nil {
+		if err != nil && j.active.Err() == nil {
 			failed <- err
 			j.giveUp(p)()
 		}
@@ -100,12 +101,13 @@ func (p *Pool) attend(ctx context.Context, w *proc, j *job, s stdio) error {
 		check(to(j.output, from))
 		_, _ = io.Copy(io.Discard, from) // So that the program is not blocked and can end.
 	}
-	feeding, fed := context.WithCancel(j.talk)
+	feeding, fed := context.WithCancel(j.active)
 	defer fed()
 	var wg sync.WaitGroup
 	wg.Go(func() { // Ends when the program ends or closes its input.
 		err := to.stdin(feeding, s.in)
-		if feeding.Err() == nil && check(err) { // Otherwise the program would take what it got for all of its input.
+		// Close the input only if it is complete. Otherwise the program would take a part for the whole.
+		if feeding.Err() == nil && check(err) {
 			_ = s.in.Close()
 		}
 	})
@@ -143,9 +145,9 @@ func (p *Pool) attend(ctx context.Context, w *proc, j *job, s stdio) error {
 	}
 }
 
-// resultTime is how long before its deadline a job stops waiting for the processes that its program has left
-// behind. So the job's result is not late.
-const resultTime = 100 * time.Millisecond
+// resultMargin is how long before its deadline a job stops waiting for the processes that its program has left
+// behind, so that the job's result is not late.
+const resultMargin = 100 * time.Millisecond
 
 // awaitProgram returns when the processes of j are gone. It ends them when ctx is done.
 func awaitProgram(ctx context.Context, w *proc, j *job, s stdio) process.Exit {
@@ -162,7 +164,7 @@ func awaitProgram(ctx context.Context, w *proc, j *job, s stdio) process.Exit {
 	}
 	var due <-chan time.Time
 	if deadline, ok := j.ctx.Deadline(); ok {
-		due = time.After(time.Until(deadline) - resultTime)
+		due = time.After(time.Until(deadline) - resultMargin)
 	}
 	select {
 	case <-w.tree.Done():
@@ -172,7 +174,7 @@ func awaitProgram(ctx context.Context, w *proc, j *job, s stdio) process.Exit {
 			w.kill()
 		}
 	}
-	exit := w.tree.Stop(w.abrupt, nil)
+	exit := w.tree.Stop(w.killCtx, nil)
 	if ctx.Err() != nil || exit.Exceeded != 0 {
 		exit.Leftovers = 0 // The program did not end by itself.
 	}
@@ -182,7 +184,7 @@ func awaitProgram(ctx context.Context, w *proc, j *job, s stdio) process.Exit {
 // A stdio has our ends of the standard streams of a program.
 type stdio struct{ in, out, errs *os.File }
 
-// newStdio gives c its ends, which StartTree closes. With merge, errs stays empty.
+// newStdio creates the pipes and gives c its ends, which StartTree closes. With merge, nothing comes on errs.
 func newStdio(c *process.Command, merge bool) (s stdio, err error) {
 	var wrong [3]error
 	c.Input, s.in, wrong[0] = os.Pipe()
@@ -190,7 +192,7 @@ func newStdio(c *process.Command, merge bool) (s stdio, err error) {
 	s.errs, c.Errors, wrong[2] = os.Pipe()
 	if err = errors.Join(wrong[:]...); err != nil {
 		s.close()
-		_, _, _ = c.Input.Close(), c.Output.Close(), c.Errors.Close() // Of nil, it does nothing.
+		_, _, _ = c.Input.Close(), c.Output.Close(), c.Errors.Close() // Closing a nil file is harmless.
 	} else if merge {
 		_ = c.Errors.Close() // Nothing was written.
 		c.Errors = c.Output

@@ -9,11 +9,11 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A reporter adds to a node's journal how workers end.
+// A reporter records in a node's journal how workers end.
 type reporter struct {
 	journal *journal.Node // nil until the pool has an actor.
 	actor   identity.ActorID
-	forget  func()
+	forget  func() // Removes the pool from the journal.
 }
 
 // ReportAs adds the state of the pool, and how its workers end, to the journal of n until

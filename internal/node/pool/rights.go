@@ -129,7 +129,8 @@ func (c Config) JobsCanRead(file string) bool {
 		return true
 	}
 	for i, source := range c.Command[1:] {
-		if !strings.Contains(c.Command[i], "bind") && !strings.Contains(c.Command[i], "overlay") { // As in --ro-bind SOURCE TARGET.
+		// As in --ro-bind SOURCE TARGET.
+		if !strings.Contains(c.Command[i], "bind") && !strings.Contains(c.Command[i], "overlay") {
 			continue
 		}
 		if !filepath.IsAbs(source) {
@@ -178,9 +179,9 @@ func (p *Pool) exceeded(w *proc, r process.Resource) *LimitError {
 	return &LimitError{"limits.memory", string(size), w.stderr.String()}
 }
 
-// settle checks the limits of a worker that has answered, and removes the temporary files of its job.
-// It reports whether the worker can do more jobs.
-func (p *Pool) settle(w *proc, j *job) (isFit bool) {
+// cleanUpJob checks the limits of a worker that has answered, and removes the temporary files of its job. It
+// reports whether the worker can do more jobs.
+func (p *Pool) cleanUpJob(w *proc, j *job) (isFit bool) {
 	if r := w.tree.Exceeded(); r != 0 { // The job may have caught the kernel's refusal.
 		j.err = p.exceeded(w, r)
 		return false
@@ -188,8 +189,9 @@ func (p *Pool) settle(w *proc, j *job) (isFit bool) {
 	return w.tree.ClearTmp() == nil
 }
 
-// logged returns the failure of w for the log. A quiet pool quotes the standard error only of workers that had no job.
-func (p *Pool) logged(w *proc) slog.Attr {
+// failureAttr returns the failure of w for the log. A quiet pool quotes the standard error only of workers that
+// had no job.
+func (p *Pool) failureAttr(w *proc) slog.Attr {
 	text := w.failure.Error()
 	if p.cfg.Quiet && w.used {
 		text = strings.TrimSuffix(text, ": "+w.stderr.String())

@@ -134,7 +134,7 @@ func TestUser_hasNothingOfTheNode(t *testing.T) {
 	}
 	cfg := s.pool.cfg
 	cfg.Dir = t.TempDir()
-	if err := os.Chmod(cfg.Dir, 0o700); err != nil { //nolint:gosec // It is a directory.
+	if err := os.Chmod(cfg.Dir, 0o700); err != nil { // It is a directory.
 		t.Fatal(err)
 	}
 	if _, err := Start(t.Context(), cfg, nil); err == nil || !strings.Contains(err.Error(), cfg.Dir+": permission denied") {

@@ -35,8 +35,8 @@ type Finding struct {
 }
 
 const (
-	answerTime = 5 * time.Second        // For an answer that needs no work.
-	beginTime  = 200 * time.Millisecond // Until a job is certainly running.
+	answerTimeout = 5 * time.Second        // How long to wait for an answer that needs no work.
+	beginTime     = 200 * time.Millisecond // How long to wait until a job is certainly running.
 )
 
 // Run tests the program and reports whether all tests have passed. The error says why it
@@ -56,8 +56,9 @@ func (t Trial) Run(ctx context.Context) (ok bool, err error) {
 			report(f)
 		}
 	}
-	for i, part := range []func(context.Context, link) bool{t.talk, t.interrupt} {
-		c := t.run()
+	// Each part ends the program, so each gets a new process.
+	for i, part := range []func(context.Context, link) bool{t.testProtocol, t.interrupt} {
+		c := t.command()
 		c.Stdout, c.Stderr = t.Output, t.Output
 		l, err := dial(ctx, group, c)
 		if err != nil {
@@ -75,11 +76,13 @@ func (t Trial) Run(ctx context.Context) (ok bool, err error) {
 	return ok, nil
 }
 
+// good reports a test that has passed, and returns true.
 func (t *Trial) good(what string, args ...any) bool {
 	t.Report(Finding{What: fmt.Sprintf(what, args...)})
 	return true
 }
 
+// wrong reports a test that has failed, and returns false.
 func (t *Trial) wrong(what, why string, args ...any) bool {
 	t.Report(Finding{Wrong: true, What: what, Why: fmt.Sprintf(why, args...)})
 	return false
@@ -130,8 +133,8 @@ func (t *Trial) hello(l link, first bool) bool {
 	return t.good("%s after %v, with endpoints %s", what, time.Since(begun).Round(time.Millisecond), strings.Join(names, ", "))
 }
 
-// talk tests everything that a worker must answer, then closes its descriptor 3.
-func (t *Trial) talk(ctx context.Context, l link) bool {
+// testProtocol tests everything that a worker must answer, then closes its descriptor 3.
+func (t *Trial) testProtocol(ctx context.Context, l link) bool {
 	if !t.ping(l, "answers a ping") {
 		return false
 	}
@@ -153,11 +156,12 @@ func (t *Trial) talk(ctx context.Context, l link) bool {
 	return t.leave(ctx, l)
 }
 
+// ping tests that the worker answers a ping, and reports the result as what.
 func (t *Trial) ping(l link, what string) bool {
 	err := l.conn.Write(&worker.Frame{Kind: worker.KindPing})
 	var f *worker.Frame
 	if err == nil {
-		f, err = l.read(answerTime)
+		f, err = l.read(answerTimeout)
 	}
 	if err != nil {
 		return t.wrong(what, "%v", err)
@@ -211,7 +215,7 @@ func (t *Trial) job(l link, id uint64, what string, call worker.Frame, want work
 func (t *Trial) leave(ctx context.Context, l link) bool {
 	const what = "ends when descriptor 3 does"
 	_ = l.in.Close()
-	timer := time.NewTimer(answerTime)
+	timer := time.NewTimer(answerTimeout)
 	defer timer.Stop()
 	select {
 	case <-l.tree.Done():
@@ -220,7 +224,7 @@ func (t *Trial) leave(ctx context.Context, l link) bool {
 		}
 		return t.good(what)
 	case <-timer.C:
-		return t.wrong(what, "it still runs after %v; read descriptor 3 to its end, also during a job", answerTime)
+		return t.wrong(what, "it still runs after %v; read descriptor 3 to its end, also during a job", answerTimeout)
 	case <-ctx.Done():
 		return false
 	}
@@ -231,7 +235,8 @@ func (t *Trial) leave(ctx context.Context, l link) bool {
 func (t *Trial) interrupt(ctx context.Context, l link) bool {
 	what := "ends when interrupted"
 	if t.Call != "" {
-		_ = l.conn.Write(&worker.Frame{Kind: worker.KindCall, ID: 1, Endpoint: t.Call, Arg: t.Arg}) // If it fails, the program has ended.
+		// If it fails, the program has ended.
+		_ = l.conn.Write(&worker.Frame{Kind: worker.KindCall, ID: 1, Endpoint: t.Call, Arg: t.Arg})
 		if f, err := l.read(beginTime); err != nil || f.Kind == worker.KindMessage {
 			what += " in the middle of a job"
 		}

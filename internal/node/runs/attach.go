@@ -12,20 +12,20 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// window is how many messages may be on their way from the work to its keeper, or from there to a reader.
+// window is how many messages may be on their way from the work to its manager, or from there to a reader.
 const window = 8
 
 // attach sends the output of a run until its reader leaves. A reader leaves by ending its direction
 // of the stream, so that a reload of a page is not recorded as a cancel.
-func (k *Keeper) attach(ctx context.Context, c *cluster.Child[journal.Run, cluster.None, news], a attachment) (none cluster.None, err error) {
-	r, err := k.find(a.ID)
+func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, cluster.None, update], a attachment) (none cluster.None, err error) {
+	r, err := m.find(a.ID)
 	if err != nil {
 		return none, err
 	}
-	k.countReader(r, a.View, +1)
-	defer k.countReader(r, a.View, -1)
-	at, to := k.span(r, a.View)
-	if err := c.Started(ctx, k.state(r)); err != nil {
+	m.countReader(r, a.View, +1)
+	defer m.countReader(r, a.View, -1)
+	at, to := m.span(r, a.View)
+	if err := c.Started(ctx, m.state(r)); err != nil {
 		return none, err
 	}
 	reading, left := context.WithCancel(ctx)
@@ -33,15 +33,16 @@ func (k *Keeper) attach(ctx context.Context, c *cluster.Child[journal.Run, clust
 	defer wg.Wait()
 	defer left()
 	wg.Go(func() {
+		// The reader sends no messages, so this loop ends when it leaves.
 		for range c.All(reading) {
 		}
 		left()
 	})
 	for reading.Err() == nil {
-		next, changed := k.next(r, &at, to)
+		next, changed := m.next(r, &at, to)
 		if changed == nil {
-			if next.End != nil && len(next.End.Result) > largeResult && k.takeTurn(reading) {
-				wg.Go(func() { k.endTurn(reading) })
+			if next.End != nil && len(next.End.Result) > largeResult && m.takeTurn(reading) {
+				wg.Go(func() { m.endTurn(reading) })
 			}
 			if err := c.Send(reading, next); err != nil && reading.Err() == nil {
 				return none, err
@@ -61,48 +62,48 @@ func (k *Keeper) attach(ctx context.Context, c *cluster.Child[journal.Run, clust
 // Readers of a large result take turns, because the result is copied several times on its way to each of them.
 const (
 	largeResult = 256 << 10
-	turnTime    = 2 * time.Second // How long a slow reader may hold up the others.
+	turnTimeout = 2 * time.Second // How long a slow reader may hold up the others.
 )
 
 // takeTurn waits until a large result may be sent. It reports false if ctx is done before.
-func (k *Keeper) takeTurn(ctx context.Context) bool {
+func (m *Manager) takeTurn(ctx context.Context) bool {
 	select {
-	case k.turn <- struct{}{}:
+	case m.turn <- struct{}{}:
 		return true
 	case <-ctx.Done():
 		return false
 	}
 }
 
-// endTurn lets the next reader have its turn when ctx is done, or after turnTime.
-func (k *Keeper) endTurn(ctx context.Context) {
+// endTurn lets the next reader have its turn when ctx is done, or after turnTimeout.
+func (m *Manager) endTurn(ctx context.Context) {
 	select {
-	case <-time.After(turnTime):
+	case <-time.After(turnTimeout):
 	case <-ctx.Done():
 	}
-	<-k.turn
+	<-m.turn
 }
 
-// countReader adds n to the readers of r.
-func (k *Keeper) countReader(r *run, v View, n int) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+// countReader adds n to the number of readers of r, and wakes Stop when the node's last reader has left.
+func (m *Manager) countReader(r *run, v View, n int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	if !v.OnlyEnd {
 		r.Run.Attached += n
-		k.watch(r)
+		m.resetUnattended(r)
 	}
-	if k.readers += n; k.readers == 0 {
+	if m.readers += n; m.readers == 0 {
 		select {
-		case k.unread <- struct{}{}:
-		default: // Nobody waits for that.
+		case m.noReaders <- struct{}{}:
+		default: // Stop is not waiting, or has been woken already.
 		}
 	}
 }
 
-// span returns the number after which the frames of v begin, and that of the last one.
-func (k *Keeper) span(r *run, v View) (after, to uint64) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+// span returns the range of frames that v selects: those numbered above after, up to and including to.
+func (m *Manager) span(r *run, v View) (after, to uint64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	last := r.output.last
 	after, to = min(v.After, math.MaxUint64-1), math.MaxUint64
 	if v.Tail != nil {
@@ -117,11 +118,11 @@ func (k *Keeper) span(r *run, v View) (after, to uint64) {
 	return after, to
 }
 
-// next returns the next message for a reader that has the frames up to *at, and wants those up to
-// number to. If there is none yet, changed is closed when there may be one.
-func (k *Keeper) next(r *run, at *uint64, to uint64) (next news, changed <-chan struct{}) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+// next returns the next message for a reader that has the frames up to *at and wants those up to number to, and
+// advances *at. If there is no message yet, it returns a channel that is closed when there may be one.
+func (m *Manager) next(r *run, at *uint64, to uint64) (next update, changed <-chan struct{}) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	switch {
 	case *at < r.output.last && (*at < to || r.Run.IsOver()):
 		before := *at
@@ -140,23 +141,23 @@ func (k *Keeper) next(r *run, at *uint64, to uint64) (next news, changed <-chan 
 	return next, changed
 }
 
-// announce wakes the readers of r. The keeper's lock is held.
-func (r *run) announce() {
+// wakeReaders wakes the readers that wait for output of r. The manager's lock is held.
+func (r *run) wakeReaders() {
 	if r.changed != nil {
 		close(r.changed)
 		r.changed = nil
 	}
 }
 
-// Output implements [journal.RunKeeper].
-func (k *Keeper) Output(id identity.UUID, size int) []byte {
-	r, err := k.find(id)
+// Output implements [journal.RunKeeper]. It returns the last size bytes of the output and result, as text.
+func (m *Manager) Output(id identity.UUID, size int) []byte {
+	r, err := m.find(id)
 	if err != nil {
 		return nil
 	}
-	k.mu.Lock()
+	m.mu.Lock()
 	blocks, result := slices.Clone(r.output.blocks), r.output.result
-	k.mu.Unlock()
+	m.mu.Unlock()
 	text := Frame{Kind: Value, Data: result}.Text()
 	for i := len(blocks) - 1; i >= 0 && len(text) < size; i-- {
 		var before []byte

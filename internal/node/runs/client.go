@@ -20,11 +20,11 @@ func (e *UnknownError) Error() string { return fmt.Sprintf("no run has the id %.
 
 // Errors of a [Client].
 var (
-	ErrNoKeeper = errors.New("no node of the cluster can keep a run")
-	ErrNoInput  = errors.New("the run takes no more input")
+	ErrNoManager = errors.New("no node of the cluster can keep a run")
+	ErrNoInput   = errors.New("the run takes no more input")
 )
 
-// A Client starts and uses runs on all nodes, through one. It acts in the name that its ctx has.
+// A Client starts and uses runs on all nodes, through Node. It acts under the identity that its ctx carries.
 type Client struct {
 	Node *cluster.Node
 	Kill bool // Its cancels leave no time to clean up, even after another cancel.
@@ -32,17 +32,19 @@ type Client struct {
 
 // Start starts a run on the actor of p, and returns when the actor has taken the work. ctx comes
 // from [cluster.Node.As], whose uuid becomes the id of the run. So within [cluster.Node.Spread],
-// the run gets the worker that a pool holds for it. Refusals of the keeper count as those of p.
+// the run gets the worker that a pool holds for it. Refusals of the manager count as those of p.
 //
 // If the run has started, Start returns it even if ctx is done by then.
 func (c Client) Start(ctx context.Context, p *cluster.Portal, spec Spec) (journal.Run, error) {
-	if _, err := c.List(ctx, journal.RunQuery{}); err != nil { // Nobody could find the run.
+	// Without a registrar that knows runs, clients could not find the run later.
+	if _, err := c.List(ctx, journal.RunQuery{}); err != nil {
 		return journal.Run{}, err
 	}
 	run, err := c.startOn(ctx, p.ID().Node, p, spec)
-	if !errors.Is(err, ErrNoKeeper) {
+	if !errors.Is(err, ErrNoManager) {
 		return run, err
 	}
+	// The actor's node has no manager, so try the nodes that have one, in random order.
 	list, failure := c.List(ctx, journal.RunQuery{Limit: 1})
 	if failure != nil {
 		return run, failure
@@ -55,7 +57,7 @@ func (c Client) Start(ctx context.Context, p *cluster.Portal, spec Spec) (journa
 	return run, err
 }
 
-// A refusalError says in its own words why nothing was done.
+// A refusalError reports that nothing was done. It has its own text, and wraps a standard error.
 type refusalError struct {
 	text string
 	why  error
@@ -66,17 +68,17 @@ func (e *refusalError) Error() string { return e.text }
 // Unwrap returns [cluster.ErrBusy], [cluster.ErrDraining] or [cluster.ErrUnreachable].
 func (e *refusalError) Unwrap() error { return e.why }
 
-// startOn is Start with the keeper of that node.
+// startOn starts the run through the manager on node.
 func (c Client) startOn(ctx context.Context, node identity.NodeID, p *cluster.Portal, spec Spec) (journal.Run, error) {
 	me, _ := cluster.Self(ctx)
-	keeper := c.Node.Service(node, service)
-	run, err := startRun.Call(c.Node.As(ctx, me.Name, identity.New()), keeper.WithLateMessages(), start{me.UUID, p.ID(), spec})
+	manager := c.Node.Service(node, service)
+	run, err := startRun.Call(c.Node.As(ctx, me.Name, identity.New()), manager.WithLateMessages(), start{me.UUID, p.ID(), spec})
 	switch _, isLost := errors.AsType[*cluster.LinkLost](err); {
-	case keeper.Refused(err, cluster.ErrNotFound):
-		err = ErrNoKeeper
-	case keeper.Refused(err, cluster.ErrBusy):
+	case manager.Refused(err, cluster.ErrNotFound):
+		err = ErrNoManager
+	case manager.Refused(err, cluster.ErrBusy):
 		err = &refusalError{err.Error(), cluster.ErrBusy}
-	case keeper.Refused(err, cluster.ErrDraining):
+	case manager.Refused(err, cluster.ErrDraining):
 		err = &refusalError{err.Error(), cluster.ErrDraining}
 	case isLost:
 		err = fmt.Errorf("run %v may have started: %w", me.UUID, err)
@@ -96,10 +98,10 @@ func (c Client) List(ctx context.Context, q journal.RunQuery) (journal.RunList, 
 	return list, &refusalError{"no registrar answers that knows runs; those of earlier releases do not: " + err.Error(), cluster.ErrUnreachable}
 }
 
-// While a registrar is in doubt, Find asks again after findPause, until findTime has passed.
+// While a registrar cannot rule out that a run exists, Find asks again after findPause, until findTimeout.
 const (
-	findPause = 200 * time.Millisecond
-	findTime  = 3 * time.Second
+	findPause   = 200 * time.Millisecond
+	findTimeout = 3 * time.Second
 )
 
 // Find returns the run whose id ends with id. The error is an [*UnknownError] only if all nodes
@@ -120,7 +122,7 @@ func (c Client) Find(ctx context.Context, id string) (none journal.Run, err erro
 			return none, &journal.AmbiguousError{ID: id, Matches: []string{list.Runs[0].ID.String(), list.Runs[1].ID.String()}}
 		case list.Doubt == "":
 			return none, &UnknownError{id}
-		case time.Since(begun) >= findTime:
+		case time.Since(begun) >= findTimeout:
 			return none, &refusalError{fmt.Sprintf("run %s was not found, but may exist: %s", id, list.Doubt), cluster.ErrUnreachable}
 		}
 		select {
@@ -136,12 +138,12 @@ func isGone(run journal.Run) bool { return run.IsOver() && !run.Kept }
 
 // A Reader gets the output of a run. If one of its functions fails, the reader leaves. All may be nil.
 type Reader struct {
-	Attached func(journal.Run) error     // Comes first.
+	Attached func(journal.Run) error     // Is called first, with the state of the run.
 	Frame    func(Frame) error           // Gets each frame once, in order.
-	Gap      func(from, to uint64) error // These frames are no longer kept.
-	Flush    func() error                // No more frames have arrived so far.
+	Gap      func(from, to uint64) error // Gets a range of frames that are no longer kept.
+	Flush    func() error                // Is called when all frames that have arrived were passed on.
 	Idle     func() error                // Is called every Pause.
-	Pause    time.Duration
+	Pause    time.Duration               // The interval for Idle.
 }
 
 // Attach gives the output of run to r, and returns how the run has ended. When ctx is done, the
@@ -155,10 +157,10 @@ func (c Client) Attach(ctx context.Context, run journal.Run, v View, r Reader) (
 	defer abort(nil)
 	opened := context.AfterFunc(ctx, func() { abort(context.Cause(ctx)) })
 	defer opened()
-	keeper := c.Node.Service(run.Node, service).WithBuffer(cluster.Buffer{Size: window, Overrun: cluster.OverrunBlocks})
+	manager := c.Node.Service(run.Node, service).WithBuffer(cluster.Buffer{Size: window, Overrun: cluster.OverrunBlocks})
 	began := false
-	_, failure := attachRun.Open(opening, keeper, attachment{run.ID, v}, func(_ context.Context, s *attached, now journal.Run) error {
-		opened() // From now on, the reader leaves in order.
+	_, failure := attachRun.Open(opening, manager, attachment{run.ID, v}, func(_ context.Context, s *attached, now journal.Run) error {
+		opened() // From now on, a done ctx ends the stream instead of canceling the context.
 		began = true
 		if r.Attached != nil {
 			err = r.Attached(now)
@@ -174,8 +176,8 @@ func (c Client) Attach(ctx context.Context, run journal.Run, v View, r Reader) (
 	return end, err
 }
 
-// attached is a reader's end of its context with a keeper.
-type attached = cluster.Parent[cluster.None, news, cluster.None]
+// attached is a reader's end of its context with a manager.
+type attached = cluster.Parent[cluster.None, update, cluster.None]
 
 // errIdle says that it is time to call [Reader.Idle].
 var errIdle = errors.New("idle")
@@ -218,7 +220,7 @@ func (r *Reader) pass(ctx context.Context, s *attached) (End, error) {
 }
 
 // take passes on the frames of a message.
-func (r *Reader) take(next news) error {
+func (r *Reader) take(next update) error {
 	if first := next.Frames.First; next.Dropped > 0 && r.Gap != nil {
 		if err := r.Gap(first-next.Dropped, first-1); err != nil {
 			return err
@@ -235,10 +237,10 @@ func (r *Reader) take(next news) error {
 	return nil
 }
 
-// Await returns the end of run, or its state if it has not ended within patience.
-func (c Client) Await(ctx context.Context, run journal.Run, patience time.Duration) (End, error) {
-	if patience > 0 {
-		limited, stop := context.WithTimeout(ctx, patience)
+// Await returns the end of run, or its current state if it has not ended within timeout.
+func (c Client) Await(ctx context.Context, run journal.Run, timeout time.Duration) (End, error) {
+	if timeout > 0 {
+		limited, stop := context.WithTimeout(ctx, timeout)
 		defer stop()
 		if end, err := c.Attach(limited, run, View{OnlyEnd: true}, Reader{}); err == nil || limited.Err() == nil {
 			return end, err
@@ -262,20 +264,20 @@ func (c Client) Send(ctx context.Context, run journal.Run, in Input) error {
 // Cancel cancels run, and returns it when its work has ended. A run that is over stays as it is.
 func (c Client) Cancel(ctx context.Context, run journal.Run, reason string) (journal.Run, error) {
 	switch {
-	case run.State == journal.RunLost && run.Ended.IsZero(): // Nobody has seen it end.
+	case run.State == journal.RunLost && run.Ended.IsZero(): // Its node is unreachable, so it may still run.
 		return run, &refusalError{fmt.Sprintf("run %s was not canceled: %s; the run goes on if the node is alive", journal.Short(run.ID), run.Reason), cluster.ErrUnreachable}
 	case run.IsOver():
 		return run, nil
 	}
-	keeper := c.Node.Service(run.Node, service)
-	ended, err := cancelRun.Call(ctx, keeper, cancellation{run.ID, reason, c.Kill})
+	manager := c.Node.Service(run.Node, service)
+	ended, err := cancelRun.Call(ctx, manager, cancellation{run.ID, reason, c.Kill})
 	switch {
-	case c.Kill && IsBadArgument(err): // The keeper is of an earlier release.
-		return cancelRun.Call(ctx, keeper, cancellation{run.ID, reason, false})
-	case keeper.Refused(err, cluster.ErrBusy):
+	case c.Kill && IsBadArgument(err): // The manager is of an earlier release.
+		return cancelRun.Call(ctx, manager, cancellation{run.ID, reason, false})
+	case manager.Refused(err, cluster.ErrBusy):
 		return c.cancelWork(ctx, run, reason)
 	case errors.As(err, new(*cluster.LinkLost)): // Its node may have stalled, and be back soon.
-		return cancelRun.Call(ctx, keeper, cancellation{run.ID, reason, c.Kill})
+		return cancelRun.Call(ctx, manager, cancellation{run.ID, reason, c.Kill})
 	}
 	return ended, err
 }
@@ -292,7 +294,7 @@ func (c Client) cancelWork(ctx context.Context, run journal.Run, reason string) 
 	if _, err := c.Node.StopID(ctx, run.ID.String(), cause); err != nil && !errors.Is(err, cluster.ErrNotFound) {
 		return run, err
 	}
-	for { // The keeper learns of the end a moment after the work's node.
+	for { // The manager learns of the end a moment after the work's node.
 		if now, err := c.Find(ctx, run.ID.String()); err != nil || now.IsOver() {
 			return now, err
 		}

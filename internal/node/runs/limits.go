@@ -4,9 +4,9 @@ import "cmp"
 
 // Limits bound the runs of a node. Zero fields have the value of [Defaults].
 type Limits struct {
-	Runs   int // How many may run. As many that have ended are kept.
-	Output int // Bytes of output that are kept of each.
-	Memory int // Bytes for the output and results of all. Their arguments may take as much again.
+	Runs   int // How many may run at once. The same number of ended runs is kept.
+	Output int // Bytes of output that are kept for each run.
+	Memory int // Bytes for the output and results of all runs. Their arguments may take as much again.
 
 	OwnerRuns int // How many runs one owner may have running. Zero means no limit.
 	OwnerArgs int // Bytes for their arguments. Zero means no limit.

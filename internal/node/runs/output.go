@@ -16,8 +16,8 @@ type Kind byte
 // The kinds of frames.
 const (
 	Value  Kind = iota + 1 // A message of an endpoint, as JSON.
-	Stdout                 // Bytes that a program has written.
-	Stderr                 // Likewise.
+	Stdout                 // Bytes of a program's standard output.
+	Stderr                 // Bytes of a program's standard error.
 )
 
 // A Frame is a piece of the output of a run.
@@ -41,7 +41,7 @@ func (f Frame) Text() []byte {
 	return slices.Concat(f.Data, []byte("\n"))
 }
 
-// isEmpty reports whether v is what endpoints send if they have nothing to say.
+// isEmpty reports whether v is a JSON value without content: nothing, null or {}.
 func isEmpty(v []byte) bool { return len(v) == 0 || string(v) == value.Null || string(v) == "{}" }
 
 // A block holds frames in a row, each as its kind, its length and its data. Bytes of a block never
@@ -82,11 +82,12 @@ type output struct {
 	last   uint64 // The number of the newest frame that there was.
 	result []byte
 	length int // Bytes in blocks.
-	memory int // What blocks and result take.
+	memory int // Bytes allocated for blocks and result.
 }
 
-// read returns some frames after number after, and the number of the last of them. If the next
-// frames were dropped, the block begins later. If all were, it is empty. after is less than o.last.
+// read returns the frames that follow number after, up to the end of their block, and the number of the last of
+// them. If the next frames were dropped, b begins later. If all were, b is empty. after must be less than
+// o.last.
 func (o *output) read(after uint64) (b block, last uint64) {
 	if len(o.blocks) == 0 {
 		return block{First: o.last + 1}, o.last
@@ -105,7 +106,7 @@ func (o *output) read(after uint64) (b block, last uint64) {
 // oldest frames, but never the newest. When all together have too much, the run that has the most
 // loses them. So no run can push out the output of a quieter one.
 type store struct {
-	each, total int // The limits, in bytes.
+	each, total int // The limits for one run and for all runs, in bytes.
 	used        int
 	all         []*output
 }
@@ -150,6 +151,7 @@ func (s *store) finish(o *output, result []byte) {
 	s.trim()
 }
 
+// count adds memory, which may be negative, to the bytes that o and the store use.
 func (s *store) count(o *output, memory int) {
 	o.memory += memory
 	s.used += memory

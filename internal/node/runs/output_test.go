@@ -103,7 +103,7 @@ func FuzzUnsplit(f *testing.F) {
 	f.Add([]byte("aä€😀"), uint8(0))
 	f.Add([]byte("😀\xf0\x9f\xff\xe2"), uint8(2))
 	f.Fuzz(func(t *testing.T, data []byte, size uint8) {
-		var u unsplit
+		var u runeBuffer
 		var all []byte
 		for chunk := range slices.Chunk(data, int(size)+1) {
 			frame := u.next(chunk)

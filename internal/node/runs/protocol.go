@@ -13,13 +13,13 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// service is the name under which a node offers its keeper.
+// service is the name under which a node offers its manager.
 const service = "runs"
 
-// The endpoints of a keeper.
+// The endpoints of a manager.
 const (
 	startRun  = cluster.Func[start, journal.Run]("start")
-	attachRun = cluster.Task[attachment, journal.Run, cluster.None, news, cluster.None]("attach")
+	attachRun = cluster.Task[attachment, journal.Run, cluster.None, update, cluster.None]("attach")
 	sendToRun = cluster.Func[input, bool]("send")
 	cancelRun = cluster.Func[cancellation, journal.Run]("cancel")
 )
@@ -47,13 +47,15 @@ func ParseUnattended(text string) (time.Duration, error) {
 
 // A Spec says what a run does.
 type Spec struct {
-	Endpoint   string
-	Arg        []byte         `cbor:",omitempty"` // JSON.
-	Program    *pool.ExecArgs `cbor:",omitempty"` // If not nil, the endpoint's program runs as a [pool.Exec], without Arg.
+	Endpoint string
+	Arg      []byte `cbor:",omitempty"` // JSON.
+	// If not nil, the endpoint's program runs as a [pool.Exec], without Arg.
+	Program    *pool.ExecArgs `cbor:",omitempty"`
 	NoInput    bool           `cbor:",omitempty"` // The work finds its input ended.
-	Unattended time.Duration  // The run is canceled when nobody has been attached for so long.
+	Unattended time.Duration  // The run is canceled after this long without a reader.
 	Timeout    time.Duration  `cbor:",omitempty"` // If zero, DefaultTimeout.
-	Kill       bool           `cbor:",omitempty"` // The timeout is a [cluster.Kill]. Keepers of earlier releases refuse that.
+	// The timeout is a [cluster.Kill]. Managers of earlier releases refuse that.
+	Kill bool `cbor:",omitempty"`
 }
 
 // size returns how many bytes the argument has.
@@ -75,7 +77,7 @@ type start struct {
 // A View says which output a reader wants.
 type View struct {
 	After    uint64  `cbor:",omitempty"` // The frames after this number.
-	Tail     *uint64 `cbor:",omitempty"` // If not nil, at most so many of the frames that exist already.
+	Tail     *uint64 `cbor:",omitempty"` // If not nil, limits how many existing frames are sent.
 	NoFollow bool    `cbor:",omitempty"` // Only the frames that exist already.
 	OnlyEnd  bool    `cbor:",omitempty"` // No frames. Such a reader does not keep the run going.
 }
@@ -86,21 +88,21 @@ type attachment struct {
 	View View
 }
 
-// A news is a message to a reader: frames, or the last message.
-type news struct {
+// An update is a message to a reader. It has either frames, or the End as the last message.
+type update struct {
 	Frames  block  `cbor:",omitzero"`
 	Dropped uint64 `cbor:",omitempty"` // How many frames before these are no longer kept.
 	End     *End   `cbor:",omitempty"`
 }
 
-// An End is the last that a reader gets. With [View.NoFollow], the run may still be running.
+// An End is the last message to a reader. With [View.NoFollow], the run may still be running.
 type End struct {
 	Run       journal.Run
 	Result    []byte     `cbor:",omitempty"` // JSON.
 	Exit      *pool.Exit `cbor:",omitempty"` // Of a [Spec.Program] that has ended by itself.
 	Source    string     `cbor:",omitempty"` // Of a failure, as in [cluster.RemoteError].
-	ErrorType string     `cbor:",omitempty"` // Likewise.
-	Stack     string     `cbor:",omitempty"` // Likewise, or of a cancel.
+	ErrorType string     `cbor:",omitempty"` // The Type of that RemoteError.
+	Stack     string     `cbor:",omitempty"` // The stack trace of a failure or of a cancel.
 }
 
 // An Input is a message to the work of a run. One of its fields is set.
@@ -120,5 +122,5 @@ type input struct {
 type cancellation struct {
 	ID     identity.UUID
 	Reason string `cbor:",omitempty"`
-	Kill   bool   `cbor:",omitempty"` // Keepers of earlier releases refuse that.
+	Kill   bool   `cbor:",omitempty"` // Managers of earlier releases refuse that.
 }

@@ -18,9 +18,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/value"
 )
 
-// refusalTime is how long a function may take to refuse its argument. Unlike a task, a function
+// refusalTimeout is how long a function may take to refuse its argument. Unlike a task, a function
 // does not say when it has begun. A later refusal ends a run that has started.
-const refusalTime = 100 * time.Millisecond
+const refusalTimeout = 100 * time.Millisecond
 
 // detached returns a ctx that has nothing of ctx but its trace and its baggage.
 func detached(ctx context.Context) context.Context {
@@ -28,7 +28,7 @@ func detached(ctx context.Context) context.Context {
 	return baggage.ContextWithBaggage(traced, baggage.FromContext(ctx))
 }
 
-// A timeoutError cancels a run that has taken so long.
+// A timeoutError cancels a run that has exceeded its timeout, which is the error's value.
 type timeoutError time.Duration
 
 func (e timeoutError) Error() string { return fmt.Sprintf("not done within %v", time.Duration(e)) }
@@ -39,7 +39,7 @@ func (timeoutError) Unwrap() error { return context.DeadlineExceeded }
 // timeout returns how long the work may take.
 func (s *Spec) timeout() time.Duration { return cmp.Or(s.Timeout, DefaultTimeout) }
 
-// limit returns a ctx that is also done when the work has taken that long.
+// limit returns a ctx that is also done when the timeout of the run has passed.
 func (s *Spec) limit(ctx context.Context) (context.Context, context.CancelFunc) {
 	var cause error = timeoutError(s.timeout())
 	if s.Kill {
@@ -48,13 +48,13 @@ func (s *Spec) limit(ctx context.Context) (context.Context, context.CancelFunc) 
 	return context.WithTimeoutCause(ctx, s.timeout(), cause)
 }
 
-// work has p do the work of r, and returns its result.
-func (k *Keeper) work(ctx context.Context, r *run, p *cluster.Portal, spec *Spec) (end End, err error) {
+// work calls the actor of p as spec says, and returns the result of r when the work has ended.
+func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *Spec) (end End, err error) {
 	p = p.WithBuffer(cluster.Buffer{Size: window, Overrun: cluster.OverrunBlocks}).OnEnd(func(s cluster.State) { end.Stack = pool.StackOf(s) })
 	if spec.Program != nil {
-		end.Exit, err = k.program(ctx, r, p, spec)
+		end.Exit, err = m.program(ctx, r, p, spec)
 	} else {
-		end.Result, err = k.endpoint(ctx, r, p, spec)
+		end.Result, err = m.endpoint(ctx, r, p, spec)
 	}
 	if deadline, _ := ctx.Deadline(); errors.Is(err, context.DeadlineExceeded) && !time.Now().Before(deadline) {
 		err = timeoutError(spec.timeout()) // The actor may have noticed it first.
@@ -62,25 +62,26 @@ func (k *Keeper) work(ctx context.Context, r *run, p *cluster.Portal, spec *Spec
 	return end, err
 }
 
-// endpoint runs a task or a function.
-func (k *Keeper) endpoint(ctx context.Context, r *run, p *cluster.Portal, spec *Spec) ([]byte, error) {
+// endpoint runs a JSON endpoint. Its kind is not known, so endpoint opens it as a task first, and calls it as a
+// function if the actor refuses that.
+func (m *Manager) endpoint(ctx context.Context, r *run, p *cluster.Portal, spec *Spec) ([]byte, error) {
 	arg := value.JSON(spec.Arg).OrNull()
 	task := cluster.Task[value.JSON, value.JSON, value.JSON, value.JSON, value.JSON](spec.Endpoint)
 	isTask := false
 	ret, err := pool.Open(ctx, p, task, arg, func(scope, reading context.Context, s *cluster.Parent[value.JSON, value.JSON, value.JSON], first value.JSON) error {
 		isTask = true
-		k.begin(r)
+		m.begin(r)
 		if !isEmpty(first) {
-			k.write(r, Value, first)
+			m.write(r, Value, first)
 		}
 		defer feed(scope, r, s, spec, func(in Input) value.JSON { return value.JSON(in.Value).OrNull() })()
-		return drain(reading, s, func(v value.JSON) { k.write(r, Value, v.OrNull()) })
+		return drain(reading, s, func(v value.JSON) { m.write(r, Value, v.OrNull()) })
 	})
 	if !isTask && p.Refused(err, cluster.ErrWrongKind) {
-		close(r.deaf)
-		defer time.AfterFunc(refusalTime, func() { k.begin(r) }).Stop()
+		close(r.inputClosed) // A function takes no input.
+		defer time.AfterFunc(refusalTimeout, func() { m.begin(r) }).Stop()
 		if ret, err = cluster.Func[value.JSON, value.JSON](spec.Endpoint).Call(ctx, pool.WaitForCleanup(p), arg); !isRefusal(p, err) {
-			k.begin(r)
+			m.begin(r)
 		}
 	}
 	if err != nil {
@@ -95,17 +96,17 @@ func isRefusal(p *cluster.Portal, err error) bool {
 }
 
 // program runs the program of a pool.
-func (k *Keeper) program(ctx context.Context, r *run, p *cluster.Portal, spec *Spec) (*pool.Exit, error) {
+func (m *Manager) program(ctx context.Context, r *run, p *cluster.Portal, spec *Spec) (*pool.Exit, error) {
 	exit, err := pool.Open(ctx, p, pool.ExecOf(spec.Endpoint), *spec.Program, func(scope, reading context.Context, s *cluster.Parent[[]byte, pool.Output, pool.Exit], _ cluster.None) error {
-		k.begin(r)
+		m.begin(r)
 		defer feed(scope, r, s, spec, func(in Input) []byte { return append(in.Bytes, Frame{Kind: Value, Data: in.Value}.Text()...) })()
-		var stdout, stderr unsplit
+		var stdout, stderr runeBuffer
 		err := drain(reading, s, func(o pool.Output) {
-			k.write(r, Stdout, stdout.next(o.Stdout))
-			k.write(r, Stderr, stderr.next(o.Stderr))
+			m.write(r, Stdout, stdout.next(o.Stdout))
+			m.write(r, Stderr, stderr.next(o.Stderr))
 		})
-		k.write(r, Stdout, stdout)
-		k.write(r, Stderr, stderr)
+		m.write(r, Stdout, stdout)
+		m.write(r, Stderr, stderr)
 		return err
 	})
 	if err != nil {
@@ -114,12 +115,12 @@ func (k *Keeper) program(ctx context.Context, r *run, p *cluster.Portal, spec *S
 	return &exit, nil
 }
 
-// An unsplit holds back the first bytes of a character until the others come. So a frame of text is
-// valid UTF-8, wherever the pipe has cut the text.
-type unsplit []byte
+// A runeBuffer holds back the first bytes of a character until the others come. So a frame of text is valid
+// UTF-8, wherever the pipe has cut the text.
+type runeBuffer []byte
 
-// next returns what may be passed on when data has come.
-func (u *unsplit) next(data []byte) []byte {
+// next returns the bytes held back so far and data, without an incomplete character at the end.
+func (u *runeBuffer) next(data []byte) []byte {
 	if len(*u) > 0 {
 		data, *u = append(*u, data...), nil
 	}
@@ -145,30 +146,31 @@ func drain[Down, Up, Ret any](ctx context.Context, s *cluster.Parent[Down, Up, R
 }
 
 // write adds a frame to the output of r, unless data is empty.
-func (k *Keeper) write(r *run, kind Kind, data []byte) {
+func (m *Manager) write(r *run, kind Kind, data []byte) {
 	if len(data) == 0 {
 		return
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	if !r.Run.IsOver() {
-		k.store.add(r.output, kind, data)
-		r.announce()
+		m.store.add(r.output, kind, data)
+		r.wakeReaders()
 	}
 }
 
 // A delivery is an Input on its way to the work.
 type delivery struct {
 	Input
-	sent chan error // Has room for the answer.
+	sent chan error // Gets the result of sending. It is buffered, so feed never blocks.
 }
 
-// feed sends the input of r to s until stop.
+// feed starts a goroutine that converts the input of r with message and sends it to s. It runs until the input
+// or the work ends, or until stop is called.
 func feed[Down, Up, Ret any](ctx context.Context, r *run, s *cluster.Parent[Down, Up, Ret], spec *Spec, message func(Input) Down) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		defer close(r.deaf)
+		defer close(r.inputClosed)
 		for ended := spec.NoInput; !ended; {
 			select {
 			case d := <-r.inbox:
@@ -189,19 +191,20 @@ func feed[Down, Up, Ret any](ctx context.Context, r *run, s *cluster.Parent[Down
 }
 
 // send gives input to the work of a run. It reports false if the work takes none.
-func (k *Keeper) send(ctx context.Context, in input) (bool, error) {
-	r, err := k.find(in.ID)
+func (m *Manager) send(ctx context.Context, in input) (bool, error) {
+	r, err := m.find(in.ID)
 	if err != nil {
 		return false, err
 	}
 	d := delivery{in.Input, make(chan error, 1)}
+	// The first round hands over d. Later rounds wait for the result, since a nil inbox blocks.
 	for inbox := r.inbox; ; inbox = nil {
 		select {
 		case inbox <- d:
 		case err := <-d.sent:
 			return true, err
-		case <-r.deaf:
-			if len(d.sent) == 0 {
+		case <-r.inputClosed:
+			if len(d.sent) == 0 { // Otherwise the input was taken, and the next round returns the result.
 				return false, nil
 			}
 		case <-ctx.Done():

@@ -7,27 +7,28 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// least is how long a job counts at least. Without it, most short jobs would go to the nearest
-// actor, which is the first to be done with them.
-const least = 50 * time.Millisecond
+// minJobTime is the least time for which a job counts as load. Without it, most short jobs would go to the
+// nearest actor, which is the first to be done with them.
+const minJobTime = 50 * time.Millisecond
 
 // A Load knows how many jobs one node has given to each actor. The zero Load is ready for use. It
 // is not safe for concurrent use.
 type Load struct{ shares map[identity.UUID]*share }
 
-// A share is what one actor has got.
+// A share is the load that this node has put on one actor.
 type share struct {
-	running int
-	ended   float64 // How much the jobs that have ended still count.
-	at      time.Time
+	running int       // The number of jobs that have not ended.
+	ended   float64   // The weight that short jobs still have after their end; see minJobTime.
+	at      time.Time // When ended was computed.
 }
 
 // Begin records that the actor gets a job.
 func (l *Load) Begin(now time.Time, actor identity.UUID) {
 	s := l.shares[actor]
 	if s == nil {
-		for id, old := range l.shares { // This is rare: actors are seldom new.
-			if old.running == 0 && old.fade(now) < 0.01 {
+		// Forget idle actors. The scan is rare, because new actors are.
+		for id, old := range l.shares {
+			if old.running == 0 && old.decayed(now) < 0.01 {
 				delete(l.shares, id)
 			}
 		}
@@ -40,23 +41,22 @@ func (l *Load) Begin(now time.Time, actor identity.UUID) {
 	s.running++
 }
 
-// End records that a job of the actor has ended, which took that long.
+// End records that a job of the actor has ended after the duration took.
 func (l *Load) End(now time.Time, actor identity.UUID, took time.Duration) {
 	s := l.shares[actor]
 	s.running--
-	s.ended = s.fade(now) + max(0, 1-float64(took)/float64(least))
+	s.ended = s.decayed(now) + max(0, 1-float64(took)/float64(minJobTime))
 	s.at = now
 }
 
-// fade returns how much ended jobs count now.
-func (s *share) fade(now time.Time) float64 {
-	return s.ended * math.Exp(-float64(now.Sub(s.at))/float64(least))
+// decayed returns the weight of ended jobs at now. It falls exponentially with time.
+func (s *share) decayed(now time.Time) float64 {
+	return s.ended * math.Exp(-float64(now.Sub(s.at))/float64(minJobTime))
 }
 
-// Pick returns the index of the actor that gets the next job: the one with the fewest, and of
-// several the first. Actors that are silent come last, and before them those that hold more than
-// twice their share of the jobs that run, because they may be stuck. It returns -1 if there is no
-// actor.
+// Pick returns the index of the actor that gets the next job: the first of those with the fewest jobs. Silent
+// actors rank last. Just before them rank actors that hold more than twice their share of the running jobs,
+// because they may be stuck. Pick returns -1 if there is no actor.
 func (l *Load) Pick(now time.Time, actors []identity.ActorID, isSilent func(identity.ActorID) bool) int {
 	total := 0
 	for _, id := range actors {
@@ -68,7 +68,7 @@ func (l *Load) Pick(now time.Time, actors []identity.ActorID, isSilent func(iden
 	for i, id := range actors {
 		jobs := 0.0
 		if s := l.shares[id.UUID]; s != nil {
-			jobs = float64(s.running) + s.fade(now)
+			jobs = float64(s.running) + s.decayed(now)
 			if s.running*len(actors) > 2*total {
 				jobs += 1e9
 			}

@@ -20,18 +20,21 @@ type Policy struct {
 type owners struct {
 	byName map[string]owner
 	ofJob  map[uint64]string // The owners of the jobs that run.
-	clock  uint64            // The latest turn.
+	clock  uint64            // A counter that numbers the turns.
 }
 
+// An owner is the state of one owner of jobs.
 type owner struct {
-	running int
-	turn    uint64 // When the owner came, or when one of its jobs last began or ended. The lowest is next.
+	running int // How many of its jobs have a worker.
+	// turn is the value of the clock when the owner arrived, or when one of its jobs last began or ended. Among
+	// owners with equally many workers, the lowest turn is next.
+	turn uint64
 }
 
 // running returns how many jobs of an owner run.
 func (o *owners) running(name string) int { return o.byName[name].running }
 
-// requeue moves an owner behind all others, and adds to the number of its jobs that run.
+// requeue moves an owner behind all others, and adds more to its number of running jobs.
 func (o *owners) requeue(name string, more int) {
 	o.clock++
 	o.byName[name] = owner{o.running(name) + more, o.clock}
@@ -40,10 +43,11 @@ func (o *owners) requeue(name string, more int) {
 // ordersByOwner reports whether the next job depends on its owner.
 func (q *Queue) ordersByOwner() bool { return q.Policy.Fair || q.Policy.Workers > 0 }
 
-// hasRoom reports whether an owner with so many workers may have another one.
+// hasRoom reports whether an owner that has this number of workers may get another one.
 func (q *Queue) hasRoom(workers int) bool { return q.Policy.Workers == 0 || workers < q.Policy.Workers }
 
-// arrive notes that an owner has a place. A new owner comes last, so leaving and coming back gains nothing.
+// arrive records that an owner has a place in the queue. If the owner is new, arrive also forgets the owners
+// without jobs. A new owner comes last, so leaving and coming back gains nothing.
 func (q *Queue) arrive(name string) {
 	o := &q.owners
 	if _, isKnown := o.byName[name]; isKnown || !q.ordersByOwner() {
@@ -69,7 +73,7 @@ func (q *Queue) start(i int) (id uint64) {
 	return q.take(i)
 }
 
-// Ended says that a job has ended. It does nothing unless Next has given the job a worker.
+// Ended records that a job has ended. It does nothing unless Next has given the job a worker.
 func (q *Queue) Ended(id uint64) {
 	if name, ok := q.owners.ofJob[id]; ok {
 		delete(q.owners.ofJob, id)
@@ -77,8 +81,8 @@ func (q *Queue) Ended(id uint64) {
 	}
 }
 
-// ranking returns functions that tell how many workers an owner has or is about to get, and which of
-// two owners comes first.
+// ranking returns two functions. workers counts the workers that run jobs of an owner or are held for it.
+// compare is negative if owner a is served before owner b.
 func (q *Queue) ranking() (workers func(name string) int, compare func(a, b string) int) {
 	held := make(map[string]int)
 	for _, p := range q.places {
@@ -92,7 +96,7 @@ func (q *Queue) ranking() (workers func(name string) int, compare func(a, b stri
 	}
 }
 
-// first returns the index of the next place among those that are ready, or -1.
+// first returns the index of the place that the Policy serves next among those that isReady accepts, or -1.
 func (q *Queue) first(isReady func(*place) bool) int {
 	if !q.ordersByOwner() {
 		for i := range q.places {
@@ -125,6 +129,7 @@ func (q *Queue) aheadInTurns(i int) (ahead int) {
 		}
 	}
 	workers, _ := q.ranking()
+	// Each other owner gets one turn for each earlier place of this owner, and one more if it is served first.
 	rounds := ahead
 	for other, places := range others {
 		if workers(other) == 0 && q.owners.byName[other].turn < q.owners.byName[name].turn {
@@ -136,34 +141,34 @@ func (q *Queue) aheadInTurns(i int) (ahead int) {
 	return ahead
 }
 
-// partsByOwner returns how much the waiting places of each owner count.
-func (q *Queue) partsByOwner() map[string]int64 {
-	parts := make(map[string]int64)
+// weightByOwner returns the total weight of the waiting places of each owner.
+func (q *Queue) weightByOwner() map[string]int64 {
+	weight := make(map[string]int64)
 	for _, p := range q.places {
-		parts[p.caller.Owner] += p.parts()
+		weight[p.caller.Owner] += p.weight()
 	}
-	return parts
+	return weight
 }
 
 // lastOfLargest returns the index of the last waiting place of the owner with the most jobs, running or
 // waiting. Some place must wait.
 func (q *Queue) lastOfLargest() (last int) {
 	workers, _ := q.ranking()
-	parts, most := q.partsByOwner(), int64(0)
+	weight, most := q.weightByOwner(), int64(0)
 	for i, p := range q.places {
-		if n := parts[p.caller.Owner] + int64(workers(p.caller.Owner))*part; p.waits() && n >= most {
+		if n := weight[p.caller.Owner] + int64(workers(p.caller.Owner))*fullWeight; p.waits() && n >= most {
 			last, most = i, n
 		}
 	}
 	return last
 }
 
-// RefuseOwner removes a job or caller that was just added if more of its owner wait than the Policy
-// allows, and reports whether it has. Callers in several lines count as they do for Refuse.
+// RefuseOwner removes a job or caller that was just added if its owner now has more waiting jobs than the
+// Policy allows. It reports whether it removed one. Callers in several queues count as they do for Refuse.
 func (q *Queue) RefuseOwner(id uint64) bool {
 	if q.Policy.Queue == 0 {
 		return false
 	}
 	i := q.index(id)
-	return i >= 0 && q.places[i].waits() && q.partsByOwner()[q.places[i].caller.Owner] > int64(max(0, q.Policy.Queue))*part && q.Remove(id)
+	return i >= 0 && q.places[i].waits() && q.weightByOwner()[q.places[i].caller.Owner] > int64(max(0, q.Policy.Queue))*fullWeight && q.Remove(id)
 }

@@ -8,59 +8,61 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// Limits of a line.
+// Timing of a queue.
 const (
-	// hold is how long a worker is held for a caller that was called. The caller may be frozen.
-	hold = time.Second
-	// short is how long jobs take, on average, for which it is not worth to hold a worker. Their
-	// callers are called before a worker is free.
-	short = 50 * time.Millisecond
-	// memory is over how many jobs that average goes, more or less.
-	memory = 16
+	// holdTimeout limits how long a worker is held for a caller that was called, because the caller may be
+	// frozen.
+	holdTimeout = time.Second
+	// shortJob is the average job duration below which holding a worker costs too much. Callers are then called
+	// before a worker is free.
+	shortJob = 50 * time.Millisecond
+	// averageWindow is roughly the number of jobs that the moving average of durations covers.
+	averageWindow = 16
 )
 
-// part is how much the place of a caller in one line counts. It can be divided by 1 to MaxLines.
-const part = 720720
+// fullWeight is the weight of a job that waits in this queue only. A caller in n queues weighs fullWeight/n in
+// each. The value is divisible by all numbers from 1 to MaxLines, so sums are exact.
+const fullWeight = 720720
 
-// A Queue holds what waits for the workers of one pool: jobs that have come, and callers that wait
-// with theirs. Those that have waited longest are first, unless the Policy says otherwise. The zero Queue
-// is ready for use.
+// A Queue holds what waits for the workers of one pool: jobs that have arrived, and callers that keep their job
+// until they are called. The longest wait is served first, unless the Policy says otherwise. The zero Queue is
+// ready for use.
 type Queue struct {
 	Policy Policy // It must not change once the queue is in use.
 
 	owners owners
-	places []place
+	places []place       // Sorted by since.
 	took   time.Duration // How long jobs take, on average; 0: not known.
 }
 
-// A Caller is who has a job.
+// A Caller identifies the sender of a job.
 type Caller struct {
 	ID    identity.UUID
 	Owner string // Several callers may have the same owner, see [Policy].
 }
 
-// A place is that of a job or, if lines is not 0, of a caller in line.
+// A place is an entry of a Queue: a job that has arrived or, if lines is not 0, a waiting caller.
 type place struct {
-	id     uint64
-	since  time.Time // When it began to wait, perhaps elsewhere.
-	caller Caller
-	lines  int       // In how many lines the caller stands.
-	called time.Time // When the caller was called; zero: not yet.
-	late   bool      // That was too long ago: no worker is held any more.
-	comes  bool      // The next job of the caller is the one that waits for this place.
-	early  bool      // The job may be one that was called, but no caller has answered yet.
-	due    bool      // The job was called, so it is next.
+	id        uint64
+	since     time.Time // When it began to wait, perhaps elsewhere.
+	caller    Caller
+	lines     int       // In how many queues the caller waits.
+	called    time.Time // When the caller was called; zero: not yet.
+	late      bool      // The call is older than holdTimeout, so no worker is held any more.
+	confirmed bool      // The caller has confirmed the call, so its next job takes this place.
+	early     bool      // The job may belong to a call that its caller has not confirmed yet.
+	due       bool      // The job has taken the place of its called caller, so it runs next.
 }
 
-// Add adds a job that has come. If its caller was called, the job gets that place, and line is the id
-// that the place had; otherwise line is 0.
+// Add adds a job that has arrived. If its caller was called, the job takes the caller's place, and line is the
+// id that the place had; otherwise line is 0.
 //
-// A caller may have several jobs, in one line or in different ones, and jobs do not say to which
-// place they belong. So the caller says at the place that a job comes, and any of its jobs may have
-// the place. What it says there may arrive after the job, which then waits for it.
+// A caller may have several jobs, in one queue or in different ones, and a job does not name its place. So the
+// caller confirms at the place that it sends a job (see Confirm), and any of its jobs may take that place. The
+// confirmation may arrive after the job, which then waits for it.
 func (q *Queue) Add(now time.Time, id uint64, caller Caller) (line uint64) {
 	for i := range q.places {
-		if p := &q.places[i]; p.comes && !p.called.IsZero() && p.caller == caller {
+		if p := &q.places[i]; p.confirmed && !p.called.IsZero() && p.caller == caller {
 			line = p.id
 			*p = place{id: id, since: p.since, caller: p.caller, due: true}
 			return line
@@ -76,15 +78,15 @@ func (q *Queue) Add(now time.Time, id uint64, caller Caller) (line uint64) {
 	return 0
 }
 
-// Comes says that the caller in line sends its job now. taken reports whether the job is here
-// already, and has got the place.
-func (q *Queue) Comes(id uint64) (taken bool) {
+// Confirm records that the caller at place id is sending its job. taken reports whether the job had arrived
+// already and has now taken the place.
+func (q *Queue) Confirm(id uint64) (taken bool) {
 	i := q.index(id)
 	if i < 0 {
 		return false
 	}
 	p := &q.places[i]
-	p.comes = true
+	p.confirmed = true
 	for k, job := range q.places {
 		if job.early && job.caller == p.caller {
 			*p = place{id: job.id, since: p.since, caller: p.caller, due: true}
@@ -95,20 +97,20 @@ func (q *Queue) Comes(id uint64) (taken bool) {
 	return false
 }
 
-// called returns how many workers are held for a caller that has not answered yet.
+// called returns how many workers are held for calls that caller has not confirmed yet.
 func (q *Queue) called(caller Caller) (n int) {
 	for _, p := range q.places {
-		if p.caller == caller && !p.called.IsZero() && !p.comes && !p.late {
+		if p.caller == caller && !p.called.IsZero() && !p.confirmed && !p.late {
 			n++
 		}
 	}
 	return n
 }
 
-// Join adds a caller in line.
+// Join adds a waiting caller. The time that it has waited elsewhere counts for its position.
 func (q *Queue) Join(now time.Time, id uint64, caller Caller, a Ask) {
 	q.insert(place{
-		id: id, since: now.Add(-max(0, a.Waited)), caller: caller, lines: min(max(1, a.Lines), MaxLines), comes: a.Single,
+		id: id, since: now.Add(-max(0, a.Waited)), caller: caller, lines: min(max(1, a.Lines), MaxLines), confirmed: a.Single,
 	})
 }
 
@@ -137,7 +139,7 @@ func (q *Queue) index(id uint64) int {
 	return slices.IndexFunc(q.places, func(p place) bool { return p.id == id })
 }
 
-// Clear removes all, and returns their ids.
+// Clear removes all jobs and callers, and returns their ids.
 func (q *Queue) Clear() (ids []uint64) {
 	for _, p := range q.places {
 		ids = append(ids, p.id)
@@ -146,17 +148,17 @@ func (q *Queue) Clear() (ids []uint64) {
 	return ids
 }
 
-// Next returns what to do next if so many workers are free: give one of them to a job, which leaves
-// the queue, or call a caller. ahead is how many may be called before a worker is free, if jobs are
-// short. ok is false if there is nothing to do.
+// Next returns what the pool does next, given the number of free workers. If call is false, the job id gets a
+// worker and leaves the queue; otherwise the pool calls the caller id. ahead is how many callers may be called
+// before a worker is free, if jobs are short. ok is false if there is nothing to do.
 func (q *Queue) Next(now time.Time, free, ahead int) (id uint64, call, ok bool) {
 	if i := slices.IndexFunc(q.places, func(p place) bool { return p.due && q.hasRoom(q.owners.running(p.caller.Owner)) }); i >= 0 && free > 0 {
 		return q.start(i), false, true
 	}
-	held, here := 0, 0 // Callers that were called, and jobs.
+	held, here := 0, 0 // Callers for which a worker is held, and jobs that have arrived.
 	for i := range q.places {
 		p := &q.places[i]
-		p.late = !p.called.IsZero() && now.Sub(p.called) >= hold
+		p.late = !p.called.IsZero() && now.Sub(p.called) >= holdTimeout
 		switch {
 		case p.lines == 0:
 			here++
@@ -164,12 +166,14 @@ func (q *Queue) Next(now time.Time, free, ahead int) (id uint64, call, ok bool) 
 			held++
 		}
 	}
-	calls := free - held
+	calls := free - held // How many more callers may be called.
 	if q.isShort() {
 		calls += ahead - here
 	} else {
 		free = calls // The other workers are held.
 	}
+	// A job needs a free worker, and an early one also waits for the confirmation. A caller is called only
+	// once.
 	i := q.first(func(p *place) bool {
 		return p.lines == 0 && free > 0 && (!p.early || q.called(p.caller) == 0) || p.lines > 0 && p.called.IsZero() && calls > 0
 	})
@@ -203,48 +207,49 @@ func (q *Queue) take(i int) (id uint64) {
 	return id
 }
 
-// isShort reports whether callers are called before a worker is free. Such a caller would get ahead of
-// an owner that comes later, and could take its owner over the limit.
+// isShort reports whether jobs are so short that callers are called before a worker is free. That is never done
+// if owners matter: such a caller would get ahead of an owner that arrives later, and could take its own owner
+// over the limit.
 func (q *Queue) isShort() bool {
-	return q.took > 0 && q.took < short && !q.ordersByOwner()
+	return q.took > 0 && q.took < shortJob && !q.ordersByOwner()
 }
 
-// Took records how long a job took.
+// Took adds the duration of a job to the moving average.
 func (q *Queue) Took(d time.Duration) {
 	if q.took == 0 {
 		q.took = d
 	}
-	q.took = max(1, q.took+(d-q.took)/memory)
+	q.took = max(1, q.took+(d-q.took)/averageWindow)
 }
 
-// Wake returns when a worker will have been held for too long, or the zero time.
+// Wake returns when the next hold of a worker times out, or the zero time if no worker is held.
 func (q *Queue) Wake() (at time.Time) {
 	for _, p := range q.places {
-		if end := p.called.Add(hold); !p.called.IsZero() && !p.late && (at.IsZero() || end.Before(at)) {
+		if end := p.called.Add(holdTimeout); !p.called.IsZero() && !p.late && (at.IsZero() || end.Before(at)) {
 			at = end
 		}
 	}
 	return at
 }
 
-// Refuse removes a job or caller that was just added if more wait than limit, and reports whether it
-// has. A caller in several lines counts as a part of a job in each, so all pools together hold
-// as many as their limits say. A fair queue leaves the choice to Trim.
+// Refuse removes a job or caller that was just added if more than limit jobs now wait, and reports whether it
+// removed one. A caller in several queues counts as a fraction of a job in each, so all pools together hold as
+// many jobs as the sum of their limits. A fair queue leaves the choice to Trim.
 func (q *Queue) Refuse(id uint64, limit int) bool {
 	i := q.index(id)
-	return !q.Policy.Fair && i >= 0 && q.places[i].waits() && q.parts() > int64(limit)*part && q.Remove(id)
+	return !q.Policy.Fair && i >= 0 && q.places[i].waits() && q.weight() > int64(limit)*fullWeight && q.Remove(id)
 }
 
-// Trim removes the last job or caller that waits, if more wait than limit. ok is false if not. A fair
-// queue removes the last one of the owner that has the most.
+// Trim removes the last waiting job or caller if more than limit jobs wait; otherwise ok is false. A fair queue
+// removes the last one of the owner that has the most jobs.
 func (q *Queue) Trim(limit int) (id uint64, ok bool) {
-	if q.parts() <= int64(limit)*part {
+	if q.weight() <= int64(limit)*fullWeight {
 		return 0, false
 	}
 	if q.Policy.Fair {
 		return q.take(q.lastOfLargest()), true
 	}
-	for i := len(q.places) - 1; ; i-- { // One waits, since parts is not 0.
+	for i := len(q.places) - 1; ; i-- { // The loop ends: the weight is not 0, so some place waits.
 		if q.places[i].waits() {
 			return q.take(i), true
 		}
@@ -254,30 +259,29 @@ func (q *Queue) Trim(limit int) (id uint64, ok bool) {
 // waits reports whether no worker is held for p.
 func (p *place) waits() bool { return p.called.IsZero() && !p.early && !p.due }
 
-// Waiting returns how many jobs wait. Of those that wait at their callers, each pool counts its
-// part.
-func (q *Queue) Waiting() int { return int((q.parts() + part - 1) / part) }
+// Waiting returns how many jobs wait, rounded up. A caller in n queues counts as 1/n of a job.
+func (q *Queue) Waiting() int { return int((q.weight() + fullWeight - 1) / fullWeight) }
 
-// Share returns the same without rounding, so that the sum over all pools of a name counts each job
-// once.
-func (q *Queue) Share() float64 { return float64(q.parts()) / part }
+// Share is Waiting without rounding, so that the sum over all pools of a name counts each job once.
+func (q *Queue) Share() float64 { return float64(q.weight()) / fullWeight }
 
-func (q *Queue) parts() (parts int64) {
+// weight returns the total weight of the waiting places.
+func (q *Queue) weight() (weight int64) {
 	for _, p := range q.places {
-		parts += p.parts()
+		weight += p.weight()
 	}
-	return parts
+	return weight
 }
 
-// parts returns how much p counts toward the limits of the queue.
-func (p *place) parts() int64 {
+// weight returns how much p counts toward the limits of the queue; see fullWeight.
+func (p *place) weight() int64 {
 	if !p.waits() {
 		return 0
 	}
-	return int64(part / max(1, p.lines))
+	return int64(fullWeight / max(1, p.lines))
 }
 
-// Ahead returns how many are before id; if that is not there, how many there are.
+// Ahead returns how many places are served before id. For an unknown id, it returns the number of places.
 func (q *Queue) Ahead(id uint64) int {
 	switch i := q.index(id); {
 	case i < 0:

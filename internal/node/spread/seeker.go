@@ -6,11 +6,11 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// A Seeker finds an actor for one job. It is told what happens, and returns what to do. The zero
-// Seeker knows no actor.
+// A Seeker finds an actor for one job. Its methods take events and return orders, which are valid until the
+// next event. The zero Seeker knows no actor.
 type Seeker struct {
 	actors []candidate // In the order in which to ask them.
-	waits  bool        // One of them has no free worker, so the caller stands in all lines.
+	waits  bool        // An actor is busy or slow, so the caller joins all queues.
 	orders []Order
 }
 
@@ -27,22 +27,22 @@ type Answer int
 const (
 	fresh  Answer = iota // It was not asked yet.
 	asked                // It has not answered yet.
-	Waits                // It has no free worker. The caller is in line.
+	Waits                // It has no free worker. The caller is in its queue.
 	Called               // It has called the caller.
-	Plain                // It has no line, so it takes what comes.
-	Full                 // It takes no more.
+	Plain                // It has no queue, so it takes any job at once.
+	Full                 // Its queue is full.
 	Gone                 // It has ended, or cannot be reached.
 	Unfit                // It lacks the endpoint of the job, and always will.
 )
 
-// An Act is what to do.
+// An Act is the kind of an [Order].
 type Act int
 
 // The acts of orders.
 const (
-	Stand Act = iota // Stand in line at the actor.
-	Leave            // Leave that line.
-	Use              // Give the job to the actor, and leave all other lines.
+	Join  Act = iota // Join the queue of the actor.
+	Leave            // Leave the queue of the actor.
+	Use              // Give the job to the actor, and leave all other queues.
 	Fail             // Give up: no actor is left.
 )
 
@@ -52,11 +52,11 @@ type Order struct {
 	Actor identity.UUID
 }
 
-// Know tells which actors there are. Those that are new come last. If the caller is in line
-// already, it asks again those that were full.
-func (s *Seeker) Know(actors []identity.UUID) []Order {
+// SetActors updates the list of actors that exist. New ones are asked last. If the caller is already waiting,
+// actors that were full are asked again.
+func (s *Seeker) SetActors(actors []identity.UUID) []Order {
 	s.orders = s.orders[:0]
-	known := make(map[identity.UUID]bool, len(s.actors)) // Whether it is there still.
+	known := make(map[identity.UUID]bool, len(s.actors)) // The value is true if the actor still exists.
 	for _, c := range s.actors {
 		known[c.id] = false
 	}
@@ -81,9 +81,9 @@ func (s *Seeker) Know(actors []identity.UUID) []Order {
 	return s.next()
 }
 
-// Hear tells what an actor has answered. If it has refused a job after Use, that is [Full], [Gone] or
-// [Unfit], and the search goes on.
-func (s *Seeker) Hear(actor identity.UUID, a Answer) []Order {
+// Receive handles the answer of an actor. If the actor has refused the job after Use, the answer is [Full],
+// [Gone] or [Unfit], and the search goes on.
+func (s *Seeker) Receive(actor identity.UUID, a Answer) []Order {
 	s.orders = s.orders[:0]
 	if c := s.find(actor); c != nil && c.state != Gone && c.state != Unfit {
 		c.state = a
@@ -95,13 +95,13 @@ func (s *Seeker) Hear(actor identity.UUID, a Answer) []Order {
 	return s.next()
 }
 
-// IsWaiting reports whether the caller stands in line, and every actor that was asked has answered.
+// IsWaiting reports whether the caller is in a queue, and every actor that was asked has answered.
 func (s *Seeker) IsWaiting() bool {
 	return s.lines() > 0 && !slices.ContainsFunc(s.actors, func(c candidate) bool { return c.state == asked })
 }
 
-// Hurry tells that the actor that was asked first takes its time. The others are asked, too.
-func (s *Seeker) Hurry() []Order {
+// AskAll asks the other actors too. The caller uses it when the first actor is slow to answer.
+func (s *Seeker) AskAll() []Order {
 	s.orders = s.orders[:0]
 	s.waits = true
 	return s.next()
@@ -113,14 +113,14 @@ func (s *Seeker) next() []Order {
 	for i := range s.actors {
 		if c := &s.actors[i]; c.state == fresh && (lines == 0 || s.waits && lines < MaxLines) {
 			c.state = asked
-			s.order(Stand, c.id)
+			s.order(Join, c.id)
 			lines++
 		}
 	}
 	if lines > 0 {
 		return s.orders
 	}
-	for i := range s.actors { // Nobody can be waited for.
+	for i := range s.actors { // No queue is left to wait in, so use an actor without one.
 		if c := &s.actors[i]; c.state == Plain {
 			return s.use(c)
 		}
@@ -141,7 +141,7 @@ func (s *Seeker) use(c *candidate) []Order {
 	return s.orders
 }
 
-// Lines returns in how many lines the caller will stand if it has to wait.
+// Lines returns how many queues the caller will join if it has to wait.
 func (s *Seeker) Lines() (lines int) {
 	for _, c := range s.actors {
 		if c.state != Plain && c.state != Gone && c.state != Unfit {
@@ -151,7 +151,7 @@ func (s *Seeker) Lines() (lines int) {
 	return min(max(1, lines), MaxLines)
 }
 
-// lines returns in how many lines the caller stands, or will when it is answered.
+// lines returns how many queues the caller has joined or has asked to join.
 func (s *Seeker) lines() (lines int) {
 	for _, c := range s.actors {
 		if c.state == asked || c.state == Waits {

@@ -141,13 +141,13 @@ func (w *world) arrive(j *simJob) {
 	ids[0], ids[i] = ids[i], ids[0]
 	j.first = ids[0]
 	j.from.load.Begin(w.now, j.first)
-	w.obey(j, j.seeker.Know(ids))
+	w.obey(j, j.seeker.SetActors(ids))
 }
 
 func (w *world) obey(j *simJob, orders []Order) {
 	for _, o := range slices.Clone(orders) {
 		switch o.Act {
-		case Stand:
+		case Join:
 			w.lastID++
 			l := &simLine{id: w.lastID, job: j, pool: w.pool(o.Actor)}
 			j.lines[o.Actor] = l
@@ -162,7 +162,7 @@ func (w *world) obey(j *simJob, orders []Order) {
 				}
 			}
 			if j.first != o.Actor {
-				j.from.load.End(w.now, j.first, least)
+				j.from.load.End(w.now, j.first, minJobTime)
 				j.from.load.Begin(w.now, o.Actor)
 				j.first = o.Actor
 			}
@@ -171,7 +171,7 @@ func (w *world) obey(j *simJob, orders []Order) {
 			life := p.life
 			if l := j.lines[o.Actor]; l != nil && j.caller == j.from.id {
 				w.sendOn(l, func() {
-					if p.queue.Comes(l.id) {
+					if p.queue.Confirm(l.id) {
 						w.dispatch(p)
 					}
 				})
@@ -199,7 +199,7 @@ func (w *world) tell(l *simLine, a Answer) {
 			if a == Full || a == Gone {
 				delete(l.job.lines, l.pool.id)
 			}
-			w.obey(l.job, l.job.seeker.Hear(l.pool.id, a))
+			w.obey(l.job, l.job.seeker.Receive(l.pool.id, a))
 		}
 	})
 }
@@ -226,7 +226,7 @@ func (w *world) submit(p *simPool, j *simJob, life int) {
 		w.send(func() { // Nobody listens, nothing has run.
 			j.used = nil
 			delete(j.lines, p.id)
-			w.obey(j, j.seeker.Hear(p.id, Gone))
+			w.obey(j, j.seeker.Receive(p.id, Gone))
 		})
 		return
 	}
@@ -303,7 +303,7 @@ func (w *world) die(p *simPool) {
 		p.up, p.free, p.queue, p.id = true, 4, Queue{}, w.newID()
 		for _, j := range w.jobs[w.oldest:] { // All that wait are told.
 			if j.runs == 0 && !j.lost && j.used == nil {
-				w.obey(j, j.seeker.Know(w.known()))
+				w.obey(j, j.seeker.SetActors(w.known()))
 			}
 		}
 	})
@@ -409,7 +409,7 @@ func TestSpread_isLikeOneQueue(t *testing.T) {
 			told := fmt.Sprintf("waits: mean %v, p99 %v; in one queue %v, %v; %.1f messages a job; idle in %d of %d looks",
 				mean, p99, bestMean, best, float64(w.sent)/float64(len(w.jobs)), w.wasted, w.looks)
 			t.Log(told)
-			if p99 > best*3/2+s.more || w.wasted > w.looks/200 && s.pools <= MaxLines && s.unit > short {
+			if p99 > best*3/2+s.more || w.wasted > w.looks/200 && s.pools <= MaxLines && s.unit > shortJob {
 				t.Error(told)
 			}
 		})

@@ -10,7 +10,7 @@ import (
 
 // Create creates the control group of l, unless another Limit has, and sets the limit.
 func (l Limit) Create() error {
-	if err := os.Mkdir(l.Group, 0o755); err != nil && !errors.Is(err, os.ErrExist) { //nolint:gosec // Programs read their limits.
+	if err := os.Mkdir(l.Group, 0o755); err != nil && !errors.Is(err, os.ErrExist) { // Programs read their limits.
 		return err
 	}
 	switch {

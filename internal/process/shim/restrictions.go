@@ -133,7 +133,7 @@ func RemoveAll(path string) error {
 	}
 	_ = filepath.WalkDir(path, func(path string, d fs.DirEntry, err error) error { // What fails here makes RemoveAll fail, too.
 		if err == nil && d.IsDir() {
-			_ = os.Chmod(path, 0o700) //nolint:gosec // It is a directory.
+			_ = os.Chmod(path, 0o700) // It is a directory.
 		}
 		return nil
 	})

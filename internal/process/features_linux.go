@@ -14,32 +14,32 @@ import (
 	"github.com/tandem-actors/tandem/internal/process/shim"
 )
 
-// shimVar names the file of the shim, if it does not lie beside the program.
+// shimVar is the environment variable with the path of the shim, for a shim that is not beside the program.
 const shimVar = "TANDEM_SHIM"
 
-// Means are what this machine has to hold trees. The kernel and the files do
-// not change while a process runs, so they are looked for once.
-type means struct {
-	shim      string // the file
-	restricts bool   // whether that takes shim.Restrictions
-	groups    string // the control group in which trees can have theirs; else empty
+// features describes what this machine offers to contain trees. The kernel and the files do not change while a
+// process runs, so they are detected once.
+type features struct {
+	shim      string // the path of the shim
+	restricts bool   // whether that shim supports shim.Restrictions
+	groups    string // the control group below which trees get theirs; empty if there is none
 }
 
-var findMeans = sync.OnceValues(func() (means, error) {
+var findFeatures = sync.OnceValues(func() (features, error) {
 	path, err := shimPath()
 	if err != nil {
-		return means{}, err
+		return features{}, err
 	}
-	m := means{shim: path, restricts: path == self || contains(path, shim.Restricts), groups: ownGroup()}
+	m := features{shim: path, restricts: path == self || contains(path, shim.Restricts), groups: ownGroup()}
 	if !m.groupsWork() {
 		m.groups = ""
 	}
 	return m, nil
 })
 
-// shimPath returns what the environment names, or the file "shim" beside this
-// program, or this program, see init. Another one's shim, or one of another
-// version, does not count.
+// shimPath returns the path in $TANDEM_SHIM, or else the file "shim" beside this program, or else this program
+// itself (see init). A file that is not a shim of this protocol version is an error in $TANDEM_SHIM, and is
+// ignored beside the program.
 func shimPath() (string, error) {
 	if path := os.Getenv(shimVar); path != "" {
 		if !isShim(path) {
@@ -58,6 +58,7 @@ func shimPath() (string, error) {
 // self is the file of this program.
 const self = "/proc/self/exe"
 
+// isShim reports whether the file is a shim of this protocol version, by the usage text that it contains.
 func isShim(path string) bool { return contains(path, shim.Usage) }
 
 func contains(path, text string) bool {
@@ -65,8 +66,7 @@ func contains(path, text string) bool {
 	return err == nil && bytes.Contains(b, []byte(text))
 }
 
-// ownGroup returns the directory of the control group, version 2, that this
-// process is in, if it is to be seen.
+// ownGroup returns the directory of this process's control group (version 2), or "" if that is not mounted.
 func ownGroup() string {
 	path := field("/proc/self/cgroup", "0::")
 	for _, mount := range []string{"/sys/fs/cgroup", "/sys/fs/cgroup/unified"} {
@@ -81,16 +81,16 @@ func ownGroup() string {
 const leafPrefix = "tandem-"
 
 // leaf returns the control group for a tree.
-func (m means) leaf(mark uint64) shim.Leaf {
+func (m features) leaf(mark uint64) shim.Leaf {
 	if m.groups == "" {
 		return ""
 	}
 	return shim.Leaf(filepath.Join(m.groups, leafPrefix+strconv.FormatUint(mark, 36)))
 }
 
-// groupsWork tries whether a process can be started in a new group, and killed
-// with it: it takes a writable file system, and a kernel since Linux 5.14.
-func (m means) groupsWork() bool {
+// groupsWork tests whether a process can be started in a new control group, and the group be killed. That needs
+// a writable file system, and Linux 5.14 or later.
+func (m features) groupsWork() bool {
 	if m.groups == "" {
 		return false
 	}
@@ -102,7 +102,7 @@ func (m means) groupsWork() bool {
 	}
 	defer leaf.Remove()
 	try := exec.Command(m.shim)
-	try.Args = []string{shim.Name} // It has nothing to do, and says so.
+	try.Args = []string{shim.Name} // Without a job, the shim exits at once.
 	try.SysProcAttr = &syscall.SysProcAttr{UseCgroupFD: true, CgroupFD: fd}
 	err = try.Start()
 	_ = syscall.Close(fd)

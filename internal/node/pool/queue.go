@@ -9,11 +9,12 @@ import (
 	"github.com/tandem-actors/tandem/internal/node/spread"
 )
 
-// waiting is the pool's end of a context with a caller in line.
+// waiting is the pool's end of a context with a caller in the queue.
 type waiting = cluster.Child[spread.Place, cluster.None, spread.Place]
 
-// line returns the endpoint at which callers stand in line, see package spread. mu is held.
-func (p *Pool) line() cluster.Endpoint {
+// queueEndpoint returns the endpoint at which callers join the queue, see package spread. It also sets
+// p.endpoints. mu is held.
+func (p *Pool) queueEndpoint() cluster.Endpoint {
 	var names []string
 	for _, d := range p.serves {
 		if names = append(names, d.Name); p.cfg.Protocol == Lines {
@@ -21,17 +22,18 @@ func (p *Pool) line() cluster.Endpoint {
 		}
 	}
 	p.endpoints = strings.Join(names, "\n")
-	return cluster.Task[spread.Ask, spread.Place, cluster.None, spread.Place, cluster.None](spread.Endpoint).Serve(p.stand)
+	return cluster.Task[spread.Ask, spread.Place, cluster.None, spread.Place, cluster.None](spread.Endpoint).Serve(p.serveQueue)
 }
 
-// stand keeps a caller in line until it leaves, or its job has come.
-func (p *Pool) stand(ctx context.Context, c *waiting, a spread.Ask) (none cluster.None, err error) {
+// serveQueue keeps a caller in the queue until it leaves, or its job has arrived. It sends the caller its place
+// at once, and again when the machine calls it.
+func (p *Pool) serveQueue(ctx context.Context, c *waiting, a spread.Ask) (none cluster.None, err error) {
 	if err := p.admit(ctx); err != nil {
 		return none, err
 	}
 	j := &job{ctx: ctx, owner: ownerOf(c.Peer()), called: make(chan struct{}), ended: make(chan reason, 1)}
-	j.talk, j.endTalk = context.WithCancel(ctx)
-	defer j.endTalk()
+	j.active, j.endActive = context.WithCancel(ctx)
+	defer j.endActive()
 	p.mu.Lock()
 	p.lastJob++
 	j.id = p.lastJob
@@ -55,24 +57,25 @@ func (p *Pool) stand(ctx context.Context, c *waiting, a spread.Ask) (none cluste
 			select {
 			case <-j.called:
 				place.Called = true
-				_ = c.Send(j.talk, place) // It fails only if the caller has left.
-			case <-j.talk.Done():
+				_ = c.Send(j.active, place) // It fails only if the caller has left.
+			case <-j.active.Done():
 			}
 		})
 	}
-	for _, err := range c.All(j.talk) {
+	for _, err := range c.All(j.active) {
 		if err == nil { // The only message says that the caller sends its job.
-			p.step(input{event: comes, job: j.id})
+			p.step(input{event: confirmed, job: j.id})
 		}
 	}
-	j.giveUp(p)() // The caller has left, unless the job has come.
+	j.giveUp(p)() // The caller has left. This does nothing if its job has taken the place.
 	if why := <-j.ended; why != jobCanceled {
 		err = p.outcome(j, why)
 	}
-	j.endTalk()
+	j.endActive()
 	return none, err
 }
 
+// isCalled reports whether the machine has called the waiting caller j.
 func (j *job) isCalled() bool {
 	select {
 	case <-j.called:

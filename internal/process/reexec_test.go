@@ -16,12 +16,12 @@ import (
 
 // A process that was started again does what its task says.
 func init() {
-	if !IsAgain() {
+	if !IsReexec() {
 		return
 	}
 	task, answer, err := Task()
 	switch {
-	case err != nil || IsAgain():
+	case err != nil || IsReexec():
 		Quit(2)
 	case string(task) == "answer":
 		if answer([]byte("here")) != nil {
@@ -37,7 +37,7 @@ func init() {
 
 func TestStartAgain_answers(t *testing.T) {
 	g := newGroup(t)
-	a, answer, err := g.StartAgain(deadline(t), Command{Ladder: Ladder{Interrupt: time.Minute}}, []byte("answer"))
+	a, answer, err := g.StartReexec(deadline(t), Command{Ladder: Ladder{Interrupt: time.Minute}}, []byte("answer"))
 	if err != nil || string(answer) != "here" {
 		t.Fatalf("answer %q, %v", answer, err)
 	}
@@ -48,7 +48,7 @@ func TestStartAgain_answers(t *testing.T) {
 
 func TestStartAgain_G23_endsWithoutAnAnswer(t *testing.T) {
 	g := newGroup(t)
-	a, answer, err := g.StartAgain(deadline(t), Command{}, []byte("fail"))
+	a, answer, err := g.StartReexec(deadline(t), Command{}, []byte("fail"))
 	if err != nil || len(answer) > 0 {
 		t.Fatalf("answer %q, %v", answer, err)
 	}
@@ -61,13 +61,13 @@ func TestStartAgain_G25_canceled(t *testing.T) {
 	g := newGroup(t)
 	ctx, cancel := context.WithTimeout(deadline(t), 100*time.Millisecond)
 	defer cancel()
-	if _, _, err := g.StartAgain(ctx, Command{}, []byte("wait")); !errors.Is(err, context.DeadlineExceeded) {
+	if _, _, err := g.StartReexec(ctx, Command{}, []byte("wait")); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v", err)
 	}
-	if _, _, err := g.StartAgain(ctx, Command{Path: "ignored"}, nil); !errors.Is(err, context.DeadlineExceeded) || strings.Contains(err.Error(), "ignored") {
+	if _, _, err := g.StartReexec(ctx, Command{Path: "ignored"}, nil); !errors.Is(err, context.DeadlineExceeded) || strings.Contains(err.Error(), "ignored") {
 		t.Errorf("got %v", err)
 	}
-	if IsAgain() || os.Getenv(againEnv) != "" {
+	if IsReexec() || os.Getenv(reexecEnv) != "" {
 		t.Error("this process takes itself for one of them")
 	}
 }
@@ -84,7 +84,7 @@ func TestTask_endsWithTheParent(t *testing.T) {
 	}
 	defer hear.Close()
 	cmd := exec.CommandContext(deadline(t), os.Args[0])
-	cmd.Env = append(os.Environ(), againEnv+"=1")
+	cmd.Env = append(os.Environ(), reexecEnv+"=1")
 	cmd.ExtraFiles = []*os.File{told, say}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

@@ -4,7 +4,7 @@ package process
 
 import "syscall"
 
-// closeOnExec keeps files from programs that this one starts.
+// closeOnExec keeps the children of this process from inheriting the descriptors.
 func closeOnExec(fds ...int) {
 	for _, fd := range fds {
 		syscall.CloseOnExec(fd)

@@ -23,7 +23,7 @@ type world struct {
 	Client
 	cluster *clustertest.Cluster
 	far     *cluster.Node
-	keeper  *Keeper
+	manager *Manager
 	actor   *cluster.Portal
 }
 
@@ -76,11 +76,11 @@ func inWorld(t *testing.T, limits Limits, f func(w *world)) {
 	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		w := &world{T: t, Client: Client{Node: c.Node("near")}, cluster: c, far: c.Node("far")}
 		var err error
-		if w.keeper, err = Keep(w.far, limits, slog.New(slog.DiscardHandler)); err != nil {
+		if w.manager, err = NewManager(w.far, limits, slog.New(slog.DiscardHandler)); err != nil {
 			t.Fatal(err)
 		}
-		defer w.keeper.Wait()
-		defer w.keeper.Stop(errors.New("the test is over"))
+		defer w.manager.Wait()
+		defer w.manager.Stop(errors.New("the test is over"))
 		p, err := w.far.Spawn(t.Context(), "math", endpoints...)
 		if err != nil {
 			t.Fatal(err)
@@ -237,7 +237,7 @@ func TestStart_refusedWorkIsNoRun(t *testing.T) {
 		if _, err := w.try(Spec{Endpoint: "sleep", Arg: make([]byte, 2<<10)}); !w.actor.Refused(err, cluster.ErrBusy) {
 			w.Errorf("a large argument: %v", err)
 		}
-		if _, err := w.startOn(w.as("alice"), w.Node.ID().Node, w.actor, Spec{}); !errors.Is(err, ErrNoKeeper) {
+		if _, err := w.startOn(w.as("alice"), w.Node.ID().Node, w.actor, Spec{}); !errors.Is(err, ErrNoManager) {
 			w.Errorf("on a node without a keeper: %v", err)
 		}
 		w.start("sleep", 100, Forever)
@@ -245,7 +245,7 @@ func TestStart_refusedWorkIsNoRun(t *testing.T) {
 		if _, err := w.try(Spec{Endpoint: "sleep", Arg: []byte("1")}); !w.actor.Refused(err, cluster.ErrBusy) || !strings.Contains(err.Error(), "limits.max_runs") {
 			w.Errorf("one too many: %v", err)
 		}
-		if all := w.keeper.Runs(); len(all) != 2 {
+		if all := w.manager.Runs(); len(all) != 2 {
 			w.Errorf("the runs are %+v", all)
 		}
 	})
@@ -270,12 +270,12 @@ func TestKeeper_forgetsEndedRunsByNumberAndAge(t *testing.T) {
 			w.start("count", 1, Forever)
 			time.Sleep(time.Minute)
 		}
-		if n := len(w.keeper.Runs()); n != 2 {
+		if n := len(w.manager.Runs()); n != 2 {
 			w.Errorf("%d runs are kept", n)
 		}
 		time.Sleep(keepEnded)
-		if n := len(w.keeper.Runs()); n != 0 || w.keeper.store.used != 0 {
-			w.Errorf("after an hour, %d runs are kept, with %d bytes", n, w.keeper.store.used)
+		if n := len(w.manager.Runs()); n != 0 || w.manager.store.used != 0 {
+			w.Errorf("after an hour, %d runs are kept, with %d bytes", n, w.manager.store.used)
 		}
 	})
 }
@@ -309,7 +309,7 @@ func TestKeeper_drainsWithItsNode(t *testing.T) {
 			ctx, stop := context.WithTimeout(w.Context(), 30*time.Second)
 			defer stop()
 			_ = w.far.Drain(ctx)
-			w.keeper.Stop(errors.New("its node was drained"))
+			w.manager.Stop(errors.New("its node was drained"))
 			_ = w.far.Close()
 		})
 		time.Sleep(15 * time.Second)

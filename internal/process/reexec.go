@@ -12,31 +12,30 @@ import (
 	"time"
 )
 
-// againEnv marks the environment of a program that [Group.StartAgain] started.
-// Its descriptor 3 has its task, and ends when the parent does. Descriptor 4
-// takes its answer.
-const againEnv = "TANDEM_PROCESS_TASK"
+// reexecEnv marks the environment of a process that [Group.StartReexec] started. The process reads its task
+// from descriptor 3, which reaches EOF when the parent ends. It writes its answer to descriptor 4.
+const reexecEnv = "TANDEM_PROCESS_TASK"
 
 // maxAnswer is how many bytes of an answer are read.
 const maxAnswer = 64 << 10
 
-// IsAgain reports whether this process was started by [Group.StartAgain] and has
+// IsReexec reports whether this process was started by [Group.StartReexec] and has
 // not yet asked for its task.
-func IsAgain() bool { return os.Getenv(againEnv) != "" }
+func IsReexec() bool { return os.Getenv(reexecEnv) != "" }
 
 // parentWatch has the goroutine that waits for the end of the parent.
 var parentWatch sync.WaitGroup
 
-// Task returns what [Group.StartAgain] started this process for. The process
+// Task returns what [Group.StartReexec] started this process for. The process
 // calls answer once, when it is ready. From now on it ends when its parent does,
 // on every system.
 //
 // Task may be called once. The children of this process do not inherit the task.
 func Task() (task []byte, answer func([]byte) error, err error) {
-	if !IsAgain() {
+	if !IsReexec() {
 		return nil, nil, errors.New("this process was not started by another one of its program")
 	}
-	if err := os.Unsetenv(againEnv); err != nil {
+	if err := os.Unsetenv(reexecEnv); err != nil {
 		return nil, nil, err
 	}
 	closeOnExec(3, 4)
@@ -48,27 +47,27 @@ func Task() (task []byte, answer func([]byte) error, err error) {
 		_, _ = io.Copy(io.Discard, in)
 		Quit(1) // A shim would have ended this process, but only Linux has shims.
 	})
-	return task, func(word []byte) error {
-		_, err := out.Write(word)
+	return task, func(data []byte) error {
+		_, err := out.Write(data)
 		return errors.Join(err, out.Close())
 	}, nil
 }
 
-// Quit ends this process, whatever its goroutines do.
+// Quit exits this process at once, without waiting for its goroutines.
 func Quit(status int) { os.Exit(status) }
 
-// Output returns what this process writes to, for children that share it.
+// Output returns the standard output and standard error of this process, for children that share them.
 func Output() (stdout, stderr io.Writer) { return os.Stdout, os.Stderr }
 
-// An Again is this program, started again.
-type Again struct {
+// A Reexec is a child process that runs the same executable as this one.
+type Reexec struct {
 	*Tree
 	last *tail
 }
 
 // Last returns the end of what the program has written to standard error, 16 KiB
 // at most. It is empty until the tree is done.
-func (a *Again) Last() string {
+func (a *Reexec) Last() string {
 	select {
 	case <-a.Done():
 		return strings.TrimSpace(string(a.last.last))
@@ -77,51 +76,51 @@ func (a *Again) Last() string {
 	}
 }
 
-// StartAgain starts this program again, as [Group.StartTree] starts others, and
+// StartReexec starts this program again, as [Group.StartTree] starts others, and
 // waits until it answers. The new process must ask for its [Task].
 //
 // The answer is nil if the process ended, or closed the descriptor, without one.
 // The tree is then the caller's to stop, as it is after an answer. An error says
 // why the process was not started, or is the cause of ctx; nothing is left of the
 // process then.
-func (g *Group) StartAgain(ctx context.Context, c Command, task []byte) (a *Again, answer []byte, err error) {
+func (g *Group) StartReexec(ctx context.Context, c Command, task []byte) (a *Reexec, answer []byte, err error) {
 	if c.Path, err = os.Executable(); err != nil {
 		return nil, nil, err
 	}
-	told, tell, err := os.Pipe()
+	taskReader, taskWriter, err := os.Pipe()
 	if err != nil {
 		return nil, nil, err
 	}
-	hear, say, err := os.Pipe()
+	answerReader, answerWriter, err := os.Pipe()
 	if err != nil {
-		return nil, nil, errors.Join(err, told.Close(), tell.Close())
+		return nil, nil, errors.Join(err, taskReader.Close(), taskWriter.Close())
 	}
-	defer hear.Close()
-	a = &Again{last: &tail{to: c.Stderr}}
-	c.Stderr, c.Files, c.lifeline = a.last, []*os.File{told, say}, tell
-	c.Env = append([]string{againEnv + "=1"}, c.Env...)
+	defer answerReader.Close()
+	a = &Reexec{last: &tail{to: c.Stderr}}
+	c.Stderr, c.Files, c.lifeline = a.last, []*os.File{taskReader, answerWriter}, taskWriter
+	c.Env = append([]string{reexecEnv + "=1"}, c.Env...)
 	if a.Tree, err = g.StartTree(ctx, c); err != nil {
-		_ = tell.Close() // Unless the tree has.
+		_ = taskWriter.Close() // The tree may have closed it already.
 		return nil, nil, err
 	}
-	heard := make(chan struct{})
-	var hearing sync.WaitGroup
-	hearing.Go(func() { // Ends when the program has answered or ended, or at the deadlines below.
-		defer close(heard)
-		if json.NewEncoder(tell).Encode(task) == nil { // With a newline, at which the other side stops reading.
-			answer, _ = io.ReadAll(io.LimitReader(hear, maxAnswer))
+	answered := make(chan struct{})
+	var wg sync.WaitGroup
+	wg.Go(func() { // Ends when the program has answered or ended, or at the deadlines below.
+		defer close(answered)
+		if json.NewEncoder(taskWriter).Encode(task) == nil { // With a newline, at which the other side stops reading.
+			answer, _ = io.ReadAll(io.LimitReader(answerReader, maxAnswer))
 		}
 	})
 	select {
-	case <-heard:
+	case <-answered:
 	case <-a.Exited():
 	case <-ctx.Done():
 		a.Stop(context.WithoutCancel(ctx), nil) // Bounded by its ladder.
 		err = fmt.Errorf("start %s: %w", c.Path, context.Cause(ctx))
 	}
-	_ = hear.SetReadDeadline(time.Now().Add(waitDelay)) // Somebody else may hold it open.
-	_ = tell.SetWriteDeadline(time.Now())
-	hearing.Wait()
+	_ = answerReader.SetReadDeadline(time.Now().Add(waitDelay)) // A descendant may hold the pipe open.
+	_ = taskWriter.SetWriteDeadline(time.Now())
+	wg.Wait()
 	return a, answer, err
 }
 

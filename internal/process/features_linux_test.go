@@ -9,7 +9,7 @@ import (
 // Hosts that start at the same time share a control group: none takes the other's
 // new one, which is still empty, for one that was left.
 func TestMeans_leavesNewGroupsToOthers(t *testing.T) {
-	m, err := findMeans()
+	m, err := findFeatures()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,365 @@
+package runs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/memlimit"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+const (
+	keepEnded   = time.Hour              // How long a run is kept after its end.
+	stopTimeout = 500 * time.Millisecond // How long Stop waits for readers to learn why their runs ended.
+)
+
+// A Manager holds the runs of a node. It is safe for concurrent use.
+type Manager struct {
+	node    *cluster.Node
+	limits  Limits
+	log     *slog.Logger
+	working sync.WaitGroup // For the goroutine of each run.
+	turn    chan struct{}  // Holds an element while a large result is sent.
+
+	mu        sync.Mutex // Guards what follows, and what changes in each run.
+	all       map[identity.UUID]*run
+	ended     []*run // The runs of all that are over, oldest first.
+	args      int    // Bytes of the arguments of runs whose work has not ended.
+	store     store
+	readers   int           // The number of readers of all runs.
+	noReaders chan struct{} // nil until Stop; then it gets a token when the last reader leaves.
+}
+
+// A run is the state of one run in its Manager.
+type run struct {
+	ctx         context.Context         // Of the work.
+	stop        context.CancelCauseFunc // Cancels it.
+	begun       chan struct{}           // Closed when the actor has taken the work.
+	done        chan struct{}           // Closed when the work has ended.
+	err         error                   // Why the work did not begin. It may be read after done is closed.
+	inbox       chan delivery           // Input for the work.
+	inputClosed chan struct{}           // Closed when the work takes no more input.
+
+	argSize    int           // What the run adds to Manager.args.
+	unattended time.Duration // See Spec.Unattended.
+	End                      // Its Run has no state until the work has begun. Its Result is in output.
+	output     *output
+	hadResult  bool          // The work returned a result, which the store may have dropped since.
+	changed    chan struct{} // Closed at the next frame, or at the end; nil if no reader waits.
+	timer      *time.Timer   // Cancels the run while it has no reader; forgets it after its end.
+}
+
+// NewManager offers the service for runs on n. The caller calls Stop before it closes n, and Wait afterwards.
+func NewManager(n *cluster.Node, limits Limits, log *slog.Logger) (*Manager, error) {
+	limits = limits.withDefaults(memlimit.Get())
+	m := &Manager{node: n, limits: limits, log: log, turn: make(chan struct{}, 1), all: make(map[identity.UUID]*run), store: store{each: limits.Output, total: limits.Memory}}
+	if err := n.Offer(service, startRun.Serve(m.start), attachRun.Serve(m.attach), sendToRun.Serve(m.send), cancelRun.Serve(m.cancel)); err != nil {
+		return nil, err
+	}
+	n.Journal().KeepRuns(m)
+	return m, nil
+}
+
+// start starts a run, and returns when its actor has taken the work or has refused it.
+func (m *Manager) start(ctx context.Context, s start) (journal.Run, error) {
+	r, err := m.admit(ctx, &s)
+	if err != nil {
+		return journal.Run{}, err
+	}
+	select {
+	case <-r.begun:
+	case <-r.done:
+		err = r.err
+	case <-ctx.Done():
+	}
+	if ctx.Err() != nil { // The caller will not learn of the run.
+		err = context.Cause(ctx)
+		r.stop(err)
+	}
+	return m.state(r), err
+}
+
+// admit adds a run if there is room, and starts its goroutine.
+func (m *Manager) admit(ctx context.Context, s *start) (*run, error) {
+	by, size := caller(ctx).Name, s.Spec.size()
+	leaving := errors.Is(m.node.Err(), cluster.ErrClosed)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	switch running := len(m.all) - len(m.ended); {
+	case leaving || m.noReaders != nil:
+		return nil, cluster.ErrDraining
+	case m.all[s.ID] != nil:
+		return nil, fmt.Errorf("%w: run %v exists already", cluster.ErrMisuse, s.ID)
+	case running >= m.limits.Runs:
+		return nil, fmt.Errorf("%w: this node has %d runs, which is its limit (limits.max_runs)", cluster.ErrBusy, running)
+	case m.args+size > m.limits.Memory:
+		return nil, fmt.Errorf("%w: the arguments of this node's runs would have more than %d bytes (limits.run_memory)", cluster.ErrBusy, m.limits.Memory)
+	}
+	if err := m.checkOwner(by, size); err != nil {
+		return nil, err
+	}
+	r := &run{
+		argSize: size,
+		begun:   make(chan struct{}), done: make(chan struct{}), inbox: make(chan delivery), inputClosed: make(chan struct{}),
+		unattended: s.Spec.Unattended, output: m.store.open(),
+	}
+	r.Run = journal.Run{ID: s.ID, Actor: s.Actor, Endpoint: s.Spec.Endpoint, By: by, Node: m.node.ID().Node, Kept: true}
+	ctx, release := s.Spec.limit(m.node.As(detached(ctx), by, s.ID))
+	r.ctx, r.stop = context.WithCancelCause(ctx)
+	m.all[s.ID] = r
+	m.args += size
+	m.working.Go(func() {
+		defer close(r.done)
+		defer release()
+		end, err := m.work(r.ctx, r, m.node.Portal(s.Actor), &s.Spec)
+		m.finish(r, end, err)
+	})
+	return r, nil
+}
+
+// checkOwner returns an error if the caller by may not start another run with an argument of that size. m.mu is held.
+func (m *Manager) checkOwner(by string, size int) error {
+	if m.limits.OwnerRuns == 0 && m.limits.OwnerArgs == 0 {
+		return nil
+	}
+	owner, _, _ := strings.Cut(by, "/")
+	running := 0
+	for _, r := range m.all {
+		if (r.Run.State == "" || !r.Run.IsOver()) && journal.IsOwnedBy(r.Run.By, owner) {
+			running, size = running+1, size+r.argSize
+		}
+	}
+	switch {
+	case m.limits.OwnerRuns > 0 && running >= m.limits.OwnerRuns:
+		return fmt.Errorf("%w: %s has %d runs on this node, which is the limit for one owner (limits.owner_runs)", cluster.ErrBusy, owner, running)
+	case m.limits.OwnerArgs > 0 && size > m.limits.OwnerArgs:
+		return fmt.Errorf("%w: the arguments of the runs of %s on this node would have more than %d bytes (limits.owner_memory)", cluster.ErrBusy, owner, m.limits.OwnerArgs)
+	}
+	return nil
+}
+
+// caller returns the actor that has called the endpoint that runs in ctx.
+func caller(ctx context.Context) identity.ActorID {
+	state, _ := cluster.Current(ctx)
+	return state.Peer
+}
+
+// begin marks r as running, because the actor has taken the work. Later calls do nothing.
+func (m *Manager) begin(r *run) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if r.Run.State != "" || m.all[r.Run.ID] != r {
+		return
+	}
+	r.Run.State, r.Run.Since = journal.RunRunning, time.Now().UTC()
+	m.node.Journal().Add(new(r.Run.Event()))
+	m.resetUnattended(r)
+	close(r.begun)
+}
+
+// resetUnattended stops the timer that cancels an unattended run, and starts it anew if r has no reader. m.mu
+// is held.
+func (m *Manager) resetUnattended(r *run) {
+	if r.Run.IsOver() {
+		return
+	}
+	if r.timer != nil {
+		r.timer.Stop()
+	}
+	if r.Run.Attached == 0 && r.unattended != Forever {
+		r.timer = time.AfterFunc(r.unattended, func() { r.stop(m.canceledByNode(fmt.Errorf("nobody was attached for %v", r.unattended))) })
+	}
+}
+
+// canceledByNode returns a cancel cause that names this node as the canceller.
+func (m *Manager) canceledByNode(why error) error {
+	return &cluster.Canceled{Canceller: m.node.ID(), Cause: why, Wave: identity.New()}
+}
+
+// finish records that the work of r has ended.
+func (m *Manager) finish(r *run, end End, err error) {
+	m.mu.Lock()
+	m.args -= r.argSize
+	if r.Run.State == "" { // The actor never took the work, so start returns the error.
+		r.err = err
+		m.forget(r)
+		m.mu.Unlock()
+		return
+	}
+	m.conclude(r, end, err)
+	info := r.Run
+	m.mu.Unlock()
+	m.log.Info("run ended", slog.String("run", info.ID.String()), slog.String("actor", info.Actor.Name),
+		slog.String("endpoint", info.Endpoint), slog.String("by", info.By), slog.String("outcome", info.Verdict()))
+}
+
+// conclude records the outcome of a running run, notifies its readers and the registrars, and schedules its
+// removal. m.mu is held.
+func (m *Manager) conclude(r *run, end End, err error) {
+	if r.Run.State != journal.RunRunning {
+		return
+	}
+	end.Run = r.Run
+	end.Run.Ended = time.Now().UTC()
+	wave := end.setOutcome(err)
+	m.store.finish(r.output, end.Result)
+	r.hadResult, end.Result = end.Result != nil, nil
+	r.End = end
+	e := r.Run.Event()
+	e.Wave = wave
+	m.node.Journal().Add(&e)
+	r.wakeReaders()
+
+	if r.timer != nil {
+		r.timer.Stop()
+	}
+	r.timer = time.AfterFunc(keepEnded, func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.forget(r)
+	})
+	if m.ended = append(m.ended, r); len(m.ended) > m.limits.Runs {
+		m.forget(m.ended[0])
+	}
+}
+
+// maxText is how many characters of an error, and of its stack, are kept.
+const maxText = 8 << 10
+
+// setOutcome fills in the outcome of work that has ended with err. It returns the id of its cancel, if any.
+func (e *End) setOutcome(err error) (wave identity.UUID) {
+	r := &e.Run
+	remote, isRemote := errors.AsType[*cluster.RemoteError](err)
+	_, isLost := errors.AsType[*cluster.LinkLost](err)
+	_, isLate := errors.AsType[timeoutError](err)
+	switch c, _ := fault.Cancellation(err); {
+	case err == nil && e.Exit != nil && e.Exit.Status != 0:
+		r.State, r.Reason = journal.RunFailed, fmt.Sprintf("exit status %d", e.Exit.Status)
+	case err == nil && e.Exit != nil:
+		r.State, r.Reason = journal.RunOK, e.Exit.Warning()
+	case err == nil:
+		r.State = journal.RunOK
+	case isLate:
+		r.State, r.Reason = journal.RunDeadline, err.Error()
+	case c != nil:
+		first := c.Origin()
+		r.State, r.Canceller, r.Reason, wave = journal.RunCanceled, first.Canceller, first.Reason(), c.Wave
+	case isRemote:
+		r.State, r.Reason = journal.RunFailed, err.Error()
+		e.Source, e.ErrorType, e.Stack = remote.Source.String(), remote.Type, fmt.Sprintf("%.*s", maxText, remote.Stack)
+	case isLost:
+		r.State, r.Reason = journal.RunLost, err.Error()
+	default:
+		r.State, r.Reason = journal.RunFailed, err.Error()
+	}
+	r.Reason = fmt.Sprintf("%.*s", maxText, r.Reason)
+	return wave
+}
+
+// forget drops a run that does not run. m.mu is held.
+func (m *Manager) forget(r *run) {
+	if r.timer != nil {
+		r.timer.Stop()
+	}
+	delete(m.all, r.Run.ID)
+	m.ended = slices.DeleteFunc(m.ended, func(other *run) bool { return other == r })
+	m.store.remove(r.output)
+}
+
+// find returns the run with that id.
+func (m *Manager) find(id identity.UUID) (*run, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if r := m.all[id]; r != nil && r.Run.State != "" {
+		return r, nil
+	}
+	return nil, &UnknownError{id.String()}
+}
+
+func (m *Manager) state(r *run) journal.Run {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return r.Run
+}
+
+// cancel cancels a run, and returns when its work has ended.
+func (m *Manager) cancel(ctx context.Context, c cancellation) (journal.Run, error) {
+	r, err := m.find(c.ID)
+	if err != nil {
+		return journal.Run{}, err
+	}
+	why := &cluster.Canceled{Canceller: caller(ctx), Wave: identity.New(), Kill: c.Kill}
+	if c.Reason != "" {
+		why.Cause = errors.New(c.Reason)
+	}
+	if r.stop(why); c.Kill && !errors.Is(context.Cause(r.ctx), why) { // Another cancel was first, or the timeout.
+		m.kill(ctx, r, why)
+	}
+	select {
+	case <-r.done: // The node gives up on work that takes longer than its grace.
+		return m.state(r), nil
+	case <-ctx.Done():
+		return journal.Run{}, context.Cause(ctx)
+	}
+}
+
+// kill ends the work of r without time to clean up. r has been canceled before, so its ctx cannot carry the
+// kill.
+func (m *Manager) kill(ctx context.Context, r *run, why error) {
+	if state := m.state(r); !state.IsOver() {
+		_, _ = m.node.CancelID(ctx, state.ID.String(), why) // If it fails, the work ends by its ladder.
+	}
+}
+
+// Runs implements [journal.RunKeeper].
+func (m *Manager) Runs() []journal.Run {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	all := make([]journal.Run, 0, len(m.all))
+	for _, r := range m.all {
+		if r.Run.State != "" {
+			all = append(all, r.Run)
+		}
+	}
+	return all
+}
+
+// Stop cancels all runs in the name of the node, with why as the cause, and refuses new ones. It returns when
+// all readers have left, or after half a second. It does not wait for the work.
+func (m *Manager) Stop(why error) {
+	why = m.canceledByNode(why)
+	noReaders := make(chan struct{}, 1)
+	m.mu.Lock()
+	m.noReaders = noReaders
+	for _, r := range m.all {
+		r.stop(why)
+		m.conclude(r, End{}, why) // Now, since the node may be gone before the work has ended.
+	}
+	readers := m.readers
+	m.mu.Unlock()
+	if readers > 0 {
+		select {
+		case <-noReaders:
+		case <-time.After(stopTimeout):
+		}
+	}
+}
+
+// Wait waits until the work of all runs has ended, and forgets them.
+func (m *Manager) Wait() {
+	m.working.Wait()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, r := range m.all {
+		m.forget(r)
+	}
+}
