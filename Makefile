@@ -16,10 +16,10 @@ lint: tools ## What CI demands of the text.
 	go mod tidy -diff
 
 api: ## Accept a change of the public surface.
-	go test -run TestAPI . -accept
+	go test ./tools/checks -run TestAPI -accept
 
 docs: ## Write docs/settings.md, and name the rows that docs/logs.md and docs/metrics.md lack.
-	REWRITE_DOCS=1 go test -p 1 -count 1 -run TestDocs_ ./cmd/node ./cmd/registrar .
+	REWRITE_DOCS=1 go test -p 1 -count 1 -run TestDocs_ ./cmd/node ./cmd/registrar ./tools/checks
 
 test: ## Every test, under the race detector, in random order.
 	go test -race -shuffle=on ./...

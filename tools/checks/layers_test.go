@@ -1,4 +1,4 @@
-package tandem
+package checks
 
 import (
 	"go/parser"
@@ -14,27 +14,94 @@ import (
 
 const module = "github.com/tandem-actors/tandem"
 
-// floors names every package of the module from the ground up. A package may
-// import only packages of the floors below its own.
-var floors = [][]string{
-	{"identity", "internal/address", "internal/escape", "internal/memlimit", "internal/process/shim", "internal/quiet", "internal/value", "worker"},
+// layers names every package of the module from the bottom up. A package may
+// import only packages of the layers below its own.
+var layers = [][]string{
+	{
+		"identity",
+		"internal/address",
+		"internal/escape",
+		"internal/memlimit",
+		"internal/process/shim",
+		"internal/quiet",
+		"internal/subject",
+		"internal/value",
+		"tools/checks",
+		"worker",
+	},
 	{"internal/keys", "internal/node/spread"},
-	{"fault", "telemetry", "internal/testkit/browser", "internal/testkit/external", "internal/testkit/hostile", "internal/process", "cluster/internal/stacks", "internal/statedir", "cluster/internal/supervision", "internal/testkit", "internal/web"},
-	{"context", "journal", "transport", "transport/broker", "discovery", "internal/testkit/sim"},
-	{"cluster/internal/endings", "cluster/internal/observe", "cluster/internal/parts", "internal/registrar/dashboard"},
+	{
+		"cluster/internal/stacks",
+		"cluster/internal/supervision",
+		"fault",
+		"internal/process",
+		"internal/statedir",
+		"internal/testkit",
+		"internal/testkit/browser",
+		"internal/testkit/external",
+		"internal/testkit/hostile",
+		"internal/web",
+		"telemetry",
+	},
+	{
+		"context",
+		"discovery",
+		"internal/testkit/sim",
+		"journal",
+		"transport",
+		"transport/broker",
+	},
+	{
+		"cluster/internal/endings",
+		"cluster/internal/observe",
+		"cluster/internal/parts",
+		"internal/registrar/dashboard",
+	},
 	{"cluster/internal/driver", "cluster/internal/nurseries"},
 	{"cluster/internal/engine"},
 	{"cluster"},
-	{"clustertest", "builtin/echo", "builtin/search", "internal/cli", "tools/conformance", "internal/registrar/httpapi", "internal/registrar/natsapi", "internal/otelsetup", "internal/testkit/otlpsink", "internal/node/pool", "tools/soak", "tools/cross"},
+	{
+		"builtin/echo",
+		"builtin/search",
+		"clustertest",
+		"internal/cli",
+		"internal/node/pool",
+		"internal/otelsetup",
+		"internal/registrar/httpapi",
+		"internal/registrar/natsapi",
+		"internal/testkit/otlpsink",
+		"tools/conformance",
+		"tools/cross",
+		"tools/soak",
+	},
 	{"internal/node/runs"},
-	{"internal/cli/asking", "internal/registrar/daemon", "internal/node/gateway", "internal/node/settings"},
-	{"cmd/node", "cmd/registrar", "cmd/shim", "examples/crash", "examples/hello", "examples/jobs", "examples/search", "tools/bench"},
-	{"e2e", "e2e/peer", "e2e/k8s/load", "e2e/k8s/tree"},
+	{
+		"internal/cli/asking",
+		"internal/node/gateway",
+		"internal/node/settings",
+		"internal/registrar/daemon",
+	},
+	{
+		"cmd/node",
+		"cmd/registrar",
+		"cmd/shim",
+		"examples/crash",
+		"examples/hello",
+		"examples/jobs",
+		"examples/search",
+		"tools/bench",
+	},
+	{
+		"e2e",
+		"e2e/k8s/load",
+		"e2e/k8s/tree",
+		"e2e/peer",
+	},
 }
 
-// owners names the only packages that may import each outside dependency, by
-// the prefix of its path; one that has no owner may not be imported. Who embeds a node
-// inherits none of the SDK, of HTTP frameworks or of command-line packages.
+// owners names the only packages that may import each outside dependency, by the prefix of its path. A dependency
+// without an owner may not be imported. So a program that embeds a node gets no OpenTelemetry SDK, no HTTP framework
+// and no command-line package.
 var owners = map[string][]string{
 	"github.com/nats-io/nats.go":        {"transport"},
 	"github.com/nats-io/nats-server":    {"transport/broker", "internal/testkit/external"},
@@ -71,13 +138,13 @@ var pure = []string{"context", "cluster/internal/supervision", "internal/node/sp
 
 var impure = []string{"context", "log/slog", "math/rand/v2", "net", "os", "sync", "sync/atomic"}
 
-func TestFloors_importsGoDown(t *testing.T) {
-	floor := func(pkg string) int {
-		return slices.IndexFunc(floors, func(f []string) bool { return slices.Contains(f, pkg) })
+func TestLayers_importsGoDown(t *testing.T) {
+	layer := func(pkg string) int {
+		return slices.IndexFunc(layers, func(f []string) bool { return slices.Contains(f, pkg) })
 	}
 	eachFile(t, func(path, pkg string) {
-		if floor(pkg) < 0 {
-			t.Errorf("%s: package stands on no floor", path)
+		if layer(pkg) < 0 {
+			t.Errorf("%s: the package is in no layer", path)
 		}
 		f, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ImportsOnly)
 		if err != nil {
@@ -88,8 +155,8 @@ func TestFloors_importsGoDown(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if dep, ok := strings.CutPrefix(imp, module+"/"); ok && floor(dep) >= floor(pkg) {
-				t.Errorf("%s imports %s, which is not on a lower floor", path, dep)
+			if dep, ok := strings.CutPrefix(imp, module+"/"); ok && layer(dep) >= layer(pkg) {
+				t.Errorf("%s imports %s, which is not in a lower layer", path, dep)
 			}
 			first, _, _ := strings.Cut(imp, "/")
 			owned := !strings.Contains(first, ".") || strings.HasPrefix(imp, module) // Go's own, or ours.

@@ -1,4 +1,4 @@
-package tandem
+package checks
 
 import (
 	"io/fs"
