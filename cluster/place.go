@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tandem-actors/tandem/cluster/internal/endings"
 	"github.com/tandem-actors/tandem/cluster/internal/engine"
 	"github.com/tandem-actors/tandem/cluster/internal/nurseries"
+	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
 	"github.com/tandem-actors/tandem/identity"
 )
 
@@ -104,7 +104,7 @@ func (nu *Nursery) onBest(ctx context.Context, fitting []candidate, name, kind s
 		return err
 	}
 	if !n.engine.HasExited(node.UUID) {
-		left.Fence = endings.Clamp(cmp.Or(host.Lease, n.lease())) + max(needs, n.cfg.CancelGrace)
+		left.Fence = shutdown.Clamp(cmp.Or(host.Lease, n.lease())) + max(needs, n.cfg.CancelGrace)
 	}
 	return left
 }
@@ -189,7 +189,7 @@ func (n *Node) candidates(ctx context.Context, kind string, p Place) (fitting []
 func (nu *Nursery) on(ctx context.Context, host *Portal, name, kind string, more time.Duration, up func(identity.ActorID)) (needs time.Duration, err error) {
 	_, err = ordering.Open(ctx, host, order{Kind: kind, Name: name}, func(ctx context.Context, c *Parent[None, time.Duration, None], a arrival) error {
 		grow := func(d time.Duration) {
-			needs = max(needs, endings.Clamp(d))
+			needs = max(needs, shutdown.Clamp(d))
 			d = needs + nu.node.cfg.CancelGrace
 			c.s.Raise(d)
 			nu.scope.Needs.Raise(d + more)

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster/internal/driver"
-	"github.com/tandem-actors/tandem/cluster/internal/endings"
 	"github.com/tandem-actors/tandem/cluster/internal/engine"
+	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/process"
@@ -124,7 +124,7 @@ func (b assignment) start(cfg Config) (*childProcess, error) {
 		return none, n.runOrdered(ctx, c, o, kinds[i])
 	})}), nil)
 	if err != nil {
-		return nil, endings.Join(err, n.Close())
+		return nil, shutdown.Join(err, n.Close())
 	}
 	return p, nil
 }

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tandem-actors/tandem/cluster/internal/endings"
 	"github.com/tandem-actors/tandem/cluster/internal/engine"
+	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/journal"
@@ -205,7 +205,7 @@ func (n *Node) startProcess(ctx context.Context, name string, kind Kind, place P
 		return p, p.exited(identity.ActorID{Name: name}, exit)
 	}
 	boxed, bad := n.engine.Unmarshal(first.Wrong, first.Host)
-	return p, endings.Join(boxed, bad)
+	return p, shutdown.Join(boxed, bad)
 }
 
 func (n *Node) assignment(name string, kind Kind) assignment {

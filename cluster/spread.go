@@ -13,7 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster/internal/engine"
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/node/spread"
+	"github.com/tandem-actors/tandem/internal/spread"
 )
 
 // Spread calls do with a live actor of that name that has room, and waits until one has. So actors

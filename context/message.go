@@ -31,7 +31,7 @@ const (
 	Pong   // Answers a Ping.
 
 	// A value that does not fit into one frame travels ahead of its message, see
-	// cluster/internal/parts. Only nodes that speak version 3 of the wire know these kinds.
+	// cluster/internal/chunks. Only nodes that speak version 3 of the wire know these kinds.
 
 	Announce // A value of Size bytes will follow for this context.
 	Take     // Asks for parts of the value, up to Size bytes in total.

@@ -29,7 +29,7 @@ var layers = [][]string{
 		"tools/checks",
 		"worker",
 	},
-	{"internal/keys", "internal/node/spread"},
+	{"internal/keys", "internal/spread"},
 	{
 		"cluster/internal/stacks",
 		"cluster/internal/supervision",
@@ -52,9 +52,9 @@ var layers = [][]string{
 		"transport/broker",
 	},
 	{
-		"cluster/internal/endings",
+		"cluster/internal/shutdown",
 		"cluster/internal/observe",
-		"cluster/internal/parts",
+		"cluster/internal/chunks",
 		"internal/registrar/dashboard",
 	},
 	{"cluster/internal/driver", "cluster/internal/nurseries"},
@@ -134,7 +134,7 @@ var owners = map[string][]string{
 
 // pure lists the state machines, and impure what they may not import: they have
 // no clock, no lock and no wire.
-var pure = []string{"context", "cluster/internal/supervision", "internal/node/spread"}
+var pure = []string{"context", "cluster/internal/supervision", "internal/spread"}
 
 var impure = []string{"context", "log/slog", "math/rand/v2", "net", "os", "sync", "sync/atomic"}
 

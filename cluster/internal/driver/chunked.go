@@ -3,7 +3,7 @@ package driver
 import (
 	"fmt"
 
-	"github.com/tandem-actors/tandem/cluster/internal/parts"
+	"github.com/tandem-actors/tandem/cluster/internal/chunks"
 	actorcontext "github.com/tandem-actors/tandem/context"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
@@ -80,7 +80,7 @@ func (s *Side) sendChunks(kind actorcontext.Kind, value []byte) (again <-chan st
 		return nil, fmt.Errorf("node %v takes less: %w", s.Peer().Node, &fault.TooLarge{Size: len(value), Limit: limit})
 	}
 	msg := actorcontext.Message{Kind: actorcontext.Part, Seq: s.sending.Number()}
-	size := min(parts.Size, s.host.maxPayload())
+	size := min(chunks.Size, s.host.maxPayload())
 	for part := s.sending.Next(size); len(part) > 0; part = s.sending.Next(size) {
 		if again, err = s.offerPart(&msg, part); again != nil || err != nil {
 			return again, err
@@ -107,7 +107,7 @@ func (s *Side) announceValue(kind actorcontext.Kind, value []byte) (again <-chan
 	if again != nil || err != nil {
 		return again, err
 	}
-	s.sending = parts.Send(number, value)
+	s.sending = chunks.Send(number, value)
 	return s.nextChange(), nil
 }
 

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tandem-actors/tandem/cluster/internal/endings"
+	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
 	"github.com/tandem-actors/tandem/cluster/internal/stacks"
 	actorcontext "github.com/tandem-actors/tandem/context"
 	"github.com/tandem-actors/tandem/identity"
@@ -88,7 +88,7 @@ func (c *LocalCall) Run(m stacks.Mark, e *Endpoint, arg []byte) {
 		s.mark.Store(uint64(m))
 	}
 	var result []byte
-	endings.Guard(func() (err error) {
+	shutdown.Guard(func() (err error) {
 		result, err = e.Func(c, c, arg)
 		return err
 	}, func(err error) {
@@ -240,7 +240,7 @@ func (c *LocalCall) Value(key any) any {
 	case SelfKey:
 		return c.owner.Self()
 	// Only a side can answer these keys, so they expand the call.
-	case CurrentKey, endpointKey, endings.WaiterKey:
+	case CurrentKey, endpointKey, shutdown.WaiterKey:
 	default:
 		if c.child.Load() == nil {
 			return nil

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/tandem-actors/tandem/cluster/internal/driver"
-	"github.com/tandem-actors/tandem/cluster/internal/endings"
+	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
 	actorcontext "github.com/tandem-actors/tandem/context"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
@@ -126,5 +126,5 @@ func checkCaller(from identity.UUID, caller identity.ActorID) error {
 	case caller.UUID == from:
 		return identity.CheckName(caller.Name)
 	}
-	return endings.Join(identity.CheckName(caller.Name), identity.CheckName(caller.Node.Name))
+	return shutdown.Join(identity.CheckName(caller.Name), identity.CheckName(caller.Node.Name))
 }

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster/internal/chunks"
 	"github.com/tandem-actors/tandem/cluster/internal/driver"
-	"github.com/tandem-actors/tandem/cluster/internal/parts"
 	actorcontext "github.com/tandem-actors/tandem/context"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
@@ -18,7 +18,7 @@ import (
 // while that of a link is held.
 type arrivals struct {
 	mu sync.Mutex // Guards what follows.
-	*parts.Arrivals
+	*chunks.Arrivals
 }
 
 func (a *arrivals) has(node identity.UUID) bool {
@@ -40,8 +40,8 @@ func (a *arrivals) lose(node identity.UUID) []actorcontext.Message {
 }
 
 // source identifies the side that sent msg.
-func source(from identity.UUID, msg *actorcontext.Message) parts.Source {
-	return parts.Source{Node: from, Context: msg.Context, Side: msg.From}
+func source(from identity.UUID, msg *actorcontext.Message) chunks.Source {
+	return chunks.Source{Node: from, Context: msg.Context, Side: msg.From}
 }
 
 // handleChunkMessage applies an Announce, Withdraw or Part message. It returns an error if the message breaks
@@ -123,7 +123,7 @@ func (n *Node) refusesArgument(l *Link, msg *actorcontext.Message) error {
 
 // expect registers an announced value. The heartbeat checks the link until the value has arrived, because the
 // peer may have no context with this node yet.
-func (l *Link) expect(from parts.Source, msg *actorcontext.Message) (refused bool, err error) {
+func (l *Link) expect(from chunks.Source, msg *actorcontext.Message) (refused bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
@@ -148,7 +148,7 @@ func (n *Node) takeValues() {
 		if !ok {
 			return
 		}
-		if place.Size() <= parts.Window {
+		if place.Size() <= chunks.Window {
 			n.takeValue(place)
 		} else {
 			n.workers.running.Go(func() {
@@ -162,7 +162,7 @@ func (n *Node) takeValues() {
 
 // takeValue allocates memory for a value and requests its chunks. It reports false if the value is no longer
 // needed.
-func (n *Node) takeValue(place parts.Place) bool {
+func (n *Node) takeValue(place chunks.Place) bool {
 	memory := make([]byte, 0, place.Size())
 	n.arrivals.mu.Lock()
 	answer, ok := n.arrivals.Begin(place, memory)

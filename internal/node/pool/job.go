@@ -11,7 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/node/spread"
+	"github.com/tandem-actors/tandem/internal/spread"
 	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/telemetry"
 	"github.com/tandem-actors/tandem/worker"

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/node/spread"
+	"github.com/tandem-actors/tandem/internal/spread"
 )
 
 // A machine makes all decisions of a pool: which worker does which job, which worker is

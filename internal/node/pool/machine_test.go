@@ -14,7 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/node/spread"
+	"github.com/tandem-actors/tandem/internal/spread"
 )
 
 // The machine is pure: it has no clock, no lock and no I/O.

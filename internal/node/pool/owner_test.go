@@ -15,7 +15,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/node/spread"
+	"github.com/tandem-actors/tandem/internal/spread"
 )
 
 func TestAllow_refusesOtherOwnersAtEveryEndpoint(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/node/spread"
 	"github.com/tandem-actors/tandem/internal/process"
+	"github.com/tandem-actors/tandem/internal/spread"
 	"github.com/tandem-actors/tandem/worker"
 )
 

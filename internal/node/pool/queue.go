@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/node/spread"
+	"github.com/tandem-actors/tandem/internal/spread"
 )
 
 // waiting is the pool's end of a context with a caller in the queue.

@@ -1,4 +1,4 @@
-package parts
+package chunks
 
 import (
 	"container/list"

@@ -1,4 +1,4 @@
-// Package parts carries values that do not fit into one frame, or would hold up others. They travel
+// Package chunks carries values that do not fit into one frame, or would hold up others. They travel
 // ahead of their messages, in parts, and the message of such a value has no payload of its own. The
 // package is a pure state machine: no goroutine, no clock, no lock, no I/O. Package driver sends the
 // parts, package engine receives them.
@@ -16,7 +16,7 @@
 // Parts are data, and few of them are under way at a time: other messages get in between, and
 // control messages overtake them. Each side of a context sends one such value after the other. If it
 // gives up, it sends Withdraw. The receiver may answer Refuse.
-package parts
+package chunks
 
 import "fmt"
 

@@ -1,4 +1,4 @@
-package endings
+package shutdown
 
 import (
 	"cmp"
@@ -102,7 +102,7 @@ func (a *Abandoned) Log(all []Goroutine) {
 		unknown = "not found: the task has ended, or labels itself for the profiler"
 		// Every task runs inside Guard. Keep this string in step with the names of that function and its
 		// package.
-		if where, err = stacks.Find("endings.Guard"); err != nil {
+		if where, err = stacks.Find("shutdown.Guard"); err != nil {
 			unknown = err.Error()
 		}
 	}

@@ -1,6 +1,6 @@
-// Package endings has the helpers for shutting work down: how long a shutdown may take, which goroutines did
+// Package shutdown has the helpers for shutting work down: how long a shutdown may take, which goroutines did
 // not end in time, and which of several failures are returned. It knows neither actors nor contexts.
-package endings
+package shutdown
 
 import (
 	"context"
