@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster/internal/engine"
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/namespace"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -221,7 +222,7 @@ func (n *Node) BeginRequest(ctx context.Context, name string, uuid identity.UUID
 // for people who have misspelled one: it fails if there are more than fit into one message, and in a cluster
 // in memory.
 func (n *Node) Names(ctx context.Context) ([]string, error) {
-	answer, err := n.control.Request(ctx, "tandem."+n.cfg.Realm+".api.list", nil)
+	answer, err := n.control.Request(ctx, namespace.Of(n.cfg.Realm)+"api.list", nil)
 	if err != nil {
 		return nil, fmt.Errorf("list actors: %w", err)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/namespace"
 )
 
 // A Bus is the part of a message bus that discovery needs. The buses of package transport implement
@@ -38,11 +39,11 @@ type subjects struct{ prefix string }
 
 func newSubjects(realm string) (subjects, error) {
 	realm = cmp.Or(realm, identity.DefaultRealm)
-	return subjects{"tandem." + realm + "."}, identity.CheckRealm(realm)
+	return subjects{namespace.Of(realm)}, identity.CheckRealm(realm)
 }
 
 func (s subjects) realm() string {
-	return strings.TrimSuffix(strings.TrimPrefix(s.prefix, "tandem."), ".")
+	return strings.TrimSuffix(strings.TrimPrefix(s.prefix, namespace.Root), ".")
 }
 
 // log is where a node publishes its operations, heartbeats and leave, in order.
@@ -56,7 +57,7 @@ func (s subjects) inbox(registrar identity.UUID, node string) string {
 // mayAnswer reports whether a node may publish on reply. It may on a registrar's inbox for that node, and on
 // subjects outside of any cluster. Brokers deny all others.
 func (s subjects) mayAnswer(reply string, node identity.UUID) bool {
-	if !strings.HasPrefix(reply, "tandem.") {
+	if !strings.HasPrefix(reply, namespace.Root) {
 		return reply != ""
 	}
 	name, _ := strings.CutSuffix(strings.TrimPrefix(reply, s.prefix+"reg.in."), "."+node.String())

@@ -13,6 +13,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/namespace"
 )
 
 // A Bus is the part of a message bus that a journal needs. The buses of package transport implement
@@ -35,7 +36,7 @@ type Bus interface {
 type subjects struct{ prefix string }
 
 func newSubjects(realm string) subjects {
-	return subjects{"tandem." + cmp.Or(realm, identity.DefaultRealm) + "."}
+	return subjects{namespace.Of(cmp.Or(realm, identity.DefaultRealm))}
 }
 
 func (s subjects) poll() string               { return s.prefix + "events" }

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/micro"
 
 	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/internal/namespace"
 )
 
 // A ServiceConfig describes a service to the tools of NATS.
@@ -64,7 +65,7 @@ func (n *NATS) serve(conn *nats.Conn, cfg ServiceConfig) (stop func(), err error
 func (n *NATS) endpoint(answer func(data []byte) ([]byte, error)) micro.Handler {
 	return micro.HandlerFunc(func(r micro.Request) {
 		// Check only reply subjects of the cluster. Outside clients may choose any other.
-		isOurs := strings.HasPrefix(r.Reply(), "tandem.")
+		isOurs := strings.HasPrefix(r.Reply(), namespace.Root)
 		if isOurs && n.allowedReply(r.Subject(), r.Reply()) == "" || !n.handlers.enter() {
 			return
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/namespace"
 )
 
 // The subjects of a node are made of uuids, so nothing in them needs escaping. A restarted node has a new
@@ -27,7 +28,7 @@ const (
 )
 
 func nodeSubject(realm string, node identity.UUID, leaf string) string {
-	return "tandem." + realm + ".n." + node.String() + "." + leaf
+	return namespace.Of(realm) + "n." + node.String() + "." + leaf
 }
 
 // classSubject returns the subject on which node receives batches of class from peer. The peer "*" stands for

@@ -24,7 +24,7 @@ var layers = [][]string{
 		"internal/memlimit",
 		"internal/process/shim",
 		"internal/quiet",
-		"internal/subject",
+		"internal/namespace",
 		"internal/value",
 		"tools/checks",
 		"worker",

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/keys"
+	"github.com/tandem-actors/tandem/internal/namespace"
 	"github.com/tandem-actors/tandem/transport"
 	"github.com/tandem-actors/tandem/transport/broker"
 )
@@ -117,7 +118,7 @@ func (c *credentials) LinkPasswords() []string {
 // nodeAccess is what a node may do on NATS: send in its own name, receive what is meant for it,
 // and ask registrars. docs/security.md has the same for a NATS that others run.
 func nodeAccess(realm string, node identity.UUID) *broker.Access {
-	all, id := "tandem."+realm+".", node.String()
+	all, id := namespace.Of(realm), node.String()
 	return &broker.Access{
 		Publish: []string{
 			all + "n.*.ctl." + id,  // Control messages for other nodes.

@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/address"
+	"github.com/tandem-actors/tandem/internal/namespace"
 )
 
 // A closed port often does no harm at first: connections in the other direction, or gossip over TCP,
@@ -36,7 +37,7 @@ type ports struct {
 }
 
 func (r *registrar) portsSubject(id identity.UUID) string {
-	return "tandem." + r.cfg.Realm + ".reg.ports." + id.String()
+	return namespace.Of(r.cfg.Realm) + "reg.ports." + id.String()
 }
 
 // servePorts answers askPorts requests from other registrars until the bus closes.
@@ -162,7 +163,7 @@ func (r *registrar) probeNodes(ctx context.Context, f *findings) {
 	for _, m := range members[:min(len(members), maxSilent)] {
 		f.Go(func() {
 			// A node that is closing has left the registry, but still listens to its peers.
-			listens, known := r.data.Holds(ctx, "tandem."+r.cfg.Realm+".n."+m.ID.String()+".ctl.*")
+			listens, known := r.data.Holds(ctx, namespace.Of(r.cfg.Realm)+"n."+m.ID.String()+".ctl.*")
 			if known && !listens && r.ring.Ping(m.ID) {
 				host, _, _ := net.SplitHostPort(m.Addr) // The ring has checked it.
 				f.addf("node %s on %s runs, but does not reach NATS: open that port (usually 4222), or see the node's log", m.Name, host)

@@ -24,6 +24,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/namespace"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -52,7 +53,7 @@ func Serve(bus Bus, r Registrar, version string) (stop func(), err error) {
 		Metadata: map[string]string{
 			"registrar": status.Name, "id": status.ID.String(), "realm": status.Realm, "version": version,
 		},
-		Prefix: "tandem." + status.Realm + ".api",
+		Prefix: namespace.Of(status.Realm) + "api",
 		Endpoints: map[string]func([]byte) ([]byte, error){
 			"find": func(data []byte) ([]byte, error) { return find(r, data) },
 			"list": func(data []byte) ([]byte, error) { return list(r, data) },
