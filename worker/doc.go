@@ -1,8 +1,11 @@
-// Package worker turns a program into a worker: a process that runs jobs for a pool
-// of a node. The node can end it at any time.
+// Package worker turns a Go program into a worker: a process that runs jobs for a pool
+// of a node, and that the node can end at any time. Use it for work that may crash, leak
+// or ignore its context, such as calls into C. Other Go code can be an actor of package
+// cluster and does not need this package.
 //
 //	func main() {
-//		if err := worker.Serve(worker.Func("resize", resize)); err != nil { // Serve returns when the node no longer needs this process.
+//		// Serve returns when the node no longer needs this process.
+//		if err := worker.Serve(worker.Func("resize", resize)); err != nil {
 //			log.Fatal(err)
 //		}
 //	}
@@ -30,22 +33,31 @@
 //	  hello    version, endpoints: [{name, streams}]   first and once, when the worker is ready
 //	  message  id, value                               if the endpoint streams
 //	  result   id, value                               ends the job
-//	  error    id, type, message, trace                ends the job
+//	  error    id, type, message, trace [code]         ends the job
 //	  canceled id [trace]                              ends the job, after a cancel
 //	  pong                                             answers a ping, also during a job
+//	  retire   reason                                  asks the node to replace the worker
 //	to the worker
 //	  call     id, endpoint, arg, job_id, node, caller, caller_id,
 //	           traceparent, baggage, deadline_ms, mark
 //	  message  id, value; or id, end: true             if the endpoint streams
-//	  cancel   id, canceller, reason
+//	  cancel   id, canceller, reason, grace_ms
 //	  ping
 //
-// A worker has one job at a time. Exactly one frame ends a job: result, error or
-// canceled. Both sides ignore frames for a job that is over.
+// By default, a worker has one job at a time. Exactly one frame ends a job:
+// result, error or canceled. Both sides ignore frames for a job that is over.
 //
-// After a cancel, the worker should clean up and end the job. The node then ends the
-// worker with everything that it has started, by SIGINT, SIGTERM and SIGKILL as needed.
-// A worker stays only if its pool has the setting "keep" and it ended the job in time.
+// After a cancel, the worker should clean up and end the job within grace_ms
+// milliseconds. The node then ends the worker with everything that it has started, by
+// SIGINT, SIGTERM and SIGKILL as needed. A worker that has ended the job in time stays
+// if it has the feature "clean" and the job has left nothing running, or if its pool has
+// the setting "keep".
+//
+// An error with the code "bad_request" is the caller's fault. It says nothing about the
+// health of the worker, and a gateway answers with status 422.
+//
+// A worker may send retire at any time after hello. It then gets no new jobs, except
+// those already on their way, and is replaced when its jobs have ended.
 //
 // At the end of descriptor 3, the worker must exit at once.
 //
@@ -63,4 +75,37 @@
 // The environment variable TANDEM_WORKER holds the node's version of the protocol. If
 // it is not set, no node has started the program. A worker must not pass the variable
 // or the two descriptors on to the programs that it starts.
+// TANDEM_WORKER_SLOT holds the worker's slot in its pool, counted from 0.
+//
+// # Features
+//
+// The member features of hello lists the optional parts of the protocol that the worker
+// supports. Nodes ignore features that they do not know.
+//
+// "ping": The node may ping the worker while it is idle, and replaces it if it does not
+// answer. So the answer should come from the part of the program that takes jobs.
+//
+// "concurrent": The worker runs as many jobs at once as the environment variable
+// TANDEM_WORKER_CONCURRENCY says. A frame that ends a canceled job then has the member
+// others: the ids of the child processes that belong to other jobs. The node takes any
+// other process that began after the job did for a leftover of the job.
+//
+// "clean": Each frame that ends a job has clean: true if the job has left no thread or
+// task running in the worker. The node itself looks for processes.
+//
+// "flow": If a call has the member window, the job has flow control. Each side starts
+// with that many bytes of credit and may send messages while its credit is above 0. A
+// message costs the length of its JSON plus its raw bytes; the end of the input is free.
+// The receiver returns the cost of the messages that it has consumed, at the latest when
+// that is half a window:
+//
+//	credit   id, credit                                in both directions
+//
+// So both sides can always read their descriptor, and a slow reader stalls only its own
+// job. A canceled job stops waiting for credit.
+//
+// "binary": If a call has the member max_bytes, the job may use binary frames. A call,
+// message or result with the member bytes has no arg or value. Instead, that many raw
+// bytes follow the JSON, at most max_bytes. JSON frames may then be as long as 4/3 of
+// max_bytes plus 64 KiB, so that the same bytes also fit as base64.
 package worker

@@ -24,6 +24,8 @@ func frames() []Frame {
 		{Kind: KindCancel, ID: 7, Canceller: "ann@n1", Reason: "too expensive"},
 		{Kind: KindCanceled, ID: 7},
 		{Kind: KindPing},
+		{Kind: KindCredit, ID: 7, Credit: 1 << 17},
+		{Kind: KindCanceled, ID: 7, Clean: true, Others: []int{12, 13}},
 	}
 }
 
@@ -44,6 +46,38 @@ func TestConn_carriesFrames(t *testing.T) {
 	}
 	if f, err := r.Read(); !errors.Is(err, io.EOF) {
 		t.Errorf("Read() at the end = %+v, %v, want EOF", f, err)
+	}
+}
+
+func TestConn_carriesBytesAndAgreesOnSizes(t *testing.T) {
+	var wire bytes.Buffer
+	c := NewConn(&wire, &wire)
+	c.SetMaxBytes(2 * MaxFrame)
+	for _, want := range []Frame{
+		{Kind: KindCall, ID: 1, Bytes: []byte{}},
+		{Kind: KindMessage, ID: 1, Bytes: []byte("\x00\xff{")},
+		{Kind: KindResult, ID: 1, Bytes: bytes.Repeat([]byte{7}, MaxFrame+1)},
+		{Kind: KindResult, ID: 1, Value: json.RawMessage(`"` + strings.Repeat("x", MaxFrame) + `"`)},
+	} {
+		wrote, err := c.WriteSized(&want)
+		if err != nil || wrote != wire.Len()-4 {
+			t.Fatalf("WriteSized() = %d, %v, want %d", wrote, err, wire.Len()-4)
+		}
+		if got, read, err := c.ReadSized(); err != nil || read != wrote || !reflect.DeepEqual(*got, want) {
+			t.Errorf("ReadSized() of a %s = %d, %v, want the same frame and %d", want.Kind, read, err, wrote)
+		}
+	}
+	c.SetMaxBytes(2)
+	if err := c.Write(&Frame{Kind: KindResult, Bytes: []byte("abc")}); err == nil || wire.Len() != 0 {
+		t.Errorf("Write of too many bytes = %v, and %d are on the wire; want an error and none", err, wire.Len())
+	}
+	for _, in := range []string{"\x00\x00\x00\x0b{\"bytes\":3}abc", "\x00\x00\x00\x0c{\"bytes\":-1}", "\x00\x00\x00\x0b{\"bytes\":2}a"} {
+		c := NewConn(strings.NewReader(in), nil)
+		c.SetMaxBytes(2)
+		_, err := c.Read()
+		if _, ok := errors.AsType[*BadFrame](err); !ok {
+			t.Errorf("Read() of %q = %v, want a BadFrame", in, err)
+		}
 	}
 }
 

@@ -1,0 +1,181 @@
+package worker
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"sync/atomic"
+)
+
+// large is the size above which a Conn avoids copying a value, and keeps no buffer for the next frame.
+const large = 64 << 10
+
+// A Conn reads and writes frames. One goroutine may read while many write.
+type Conn struct {
+	r *bufio.Reader
+
+	maxRead, maxWrite atomic.Int64 // limits of raw bytes in a frame; 0 means no binary frames
+
+	mu  sync.Mutex // guards what follows
+	w   io.Writer
+	buf bytes.Buffer
+	cut error // set after a frame was written only in part, because no frame can follow it
+}
+
+// A header is the JSON of a frame. Size is the number of raw bytes that follow it, or nil.
+type header struct {
+	*Frame
+	Size *int `json:"bytes,omitempty"`
+}
+
+// NewConn returns a Conn that reads from r and writes to w.
+func NewConn(r io.Reader, w io.Writer) *Conn {
+	return &Conn{r: bufio.NewReaderSize(r, 16<<10), w: w}
+}
+
+// SetMaxBytes allows binary frames with up to n raw bytes in both directions, and JSON
+// frames that are long enough for as many bytes in base64. A new Conn allows no binary
+// frames. SetMaxBytes may be called while c is in use.
+func (c *Conn) SetMaxBytes(n int) {
+	c.maxRead.Store(int64(n))
+	c.maxWrite.Store(int64(n))
+}
+
+// maxJSON returns the limit of a frame's JSON, given the limit of raw bytes.
+func maxJSON(maxBytes int64) int64 {
+	return min(max(MaxFrame, maxBytes*4/3+64<<10), 1<<31-1)
+}
+
+// Read returns the next frame. If the input ends between two frames, the error is
+// [io.EOF]. If the input is not a frame, the error is a [*BadFrame], and nothing more
+// can be read.
+func (c *Conn) Read() (*Frame, error) {
+	f, _, err := c.ReadSized()
+	return f, err
+}
+
+// ReadSized is like Read, and also returns the size of the frame: the length of its JSON
+// plus its raw bytes. That is what a message costs in flow control.
+func (c *Conn) ReadSized() (f *Frame, size int, err error) {
+	var head [4]byte
+	if _, err := io.ReadFull(c.r, head[:]); err != nil {
+		if errors.Is(err, io.ErrUnexpectedEOF) {
+			err = &BadFrame{"it ends within its length"}
+		}
+		return nil, 0, err
+	}
+	length, maxBytes := binary.BigEndian.Uint32(head[:]), c.maxRead.Load()
+	if limit := maxJSON(maxBytes); int64(length) > limit {
+		return nil, 0, &BadFrame{fmt.Sprintf("its length is %d bytes, more than %d; "+
+			"does something else write to this descriptor? It begins with %q", length, limit, head)}
+	}
+	body, err := c.readFull(int(length))
+	if err != nil {
+		return nil, 0, err
+	}
+	h := header{Frame: new(Frame)}
+	if err := json.Unmarshal(body, &h); err != nil {
+		return nil, 0, &BadFrame{fmt.Sprintf("%v: %.80q", err, body)}
+	}
+	if h.Size != nil && maxBytes > 0 { // Without the feature, bytes is an unknown member.
+		if *h.Size < 0 || int64(*h.Size) > maxBytes {
+			return nil, 0, &BadFrame{fmt.Sprintf("it announces %d raw bytes, and the limit is %d", *h.Size, maxBytes)}
+		}
+		if h.Bytes, err = c.readFull(*h.Size); err != nil {
+			return nil, 0, err
+		}
+	}
+	return h.Frame, len(body) + len(h.Bytes), nil
+}
+
+// readFull reads size bytes of a frame. A wrong size should not cost much memory, so it
+// allocates a large buffer only after the first bytes have arrived.
+func (c *Conn) readFull(size int) ([]byte, error) {
+	data := make([]byte, min(size, large))
+	_, err := io.ReadFull(c.r, data)
+	if err == nil && size > large {
+		all := make([]byte, size)
+		_, err = io.ReadFull(c.r, all[copy(all, data):])
+		data = all
+	}
+	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) {
+		err = &BadFrame{fmt.Sprintf("it ends within its %d bytes", size)}
+	}
+	return data, err
+}
+
+// Write sends f. If f is too long or holds invalid JSON, Write returns an error and
+// sends nothing. If only a part of f could be written, every later Write fails, too.
+func (c *Conn) Write(f *Frame) error {
+	_, err := c.WriteSized(f)
+	return err
+}
+
+// WriteSized is like Write, and also returns the size of the frame, as [Conn.ReadSized]
+// does on the other side.
+func (c *Conn) WriteSized(f *Frame) (size int, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.cut != nil {
+		return 0, c.cut
+	}
+	defer func() {
+		if c.buf.Cap() > 2*large {
+			c.buf = bytes.Buffer{}
+		}
+	}()
+	parts, size, err := c.encode(f)
+	if err != nil {
+		return 0, fmt.Errorf("%s frame: %w", f.Kind, err)
+	}
+	for _, part := range parts {
+		if len(part) == 0 {
+			continue
+		}
+		if _, err := c.w.Write(part); err != nil {
+			c.cut = fmt.Errorf("%s frame: %w", f.Kind, err)
+			return 0, c.cut
+		}
+	}
+	return size, nil
+}
+
+// encode returns the bytes of f and its size. The first part is in c.buf. A large value
+// is a part of its own, so that it is not copied.
+func (c *Conn) encode(f *Frame) (parts [2][]byte, size int, err error) {
+	h, maxBytes := header{Frame: f}, c.maxWrite.Load()
+	if f.Bytes != nil {
+		if maxBytes == 0 {
+			return parts, 0, errors.New("the other side takes no raw bytes")
+		}
+		if int64(len(f.Bytes)) > maxBytes {
+			return parts, 0, fmt.Errorf("it has %d raw bytes, more than %d", len(f.Bytes), maxBytes)
+		}
+		h.Size = new(len(f.Bytes))
+	}
+	c.buf.Reset()
+	c.buf.Write(make([]byte, 4))
+	e := json.NewEncoder(&c.buf)
+	e.SetEscapeHTML(false)
+	if err := e.Encode(h); err != nil {
+		return parts, 0, err
+	}
+	c.buf.Truncate(c.buf.Len() - 1) // Encode has added a newline.
+	length := c.buf.Len() - 4
+	if limit := maxJSON(maxBytes); int64(length) > limit {
+		return parts, 0, fmt.Errorf("its length is %d bytes, more than %d", length, limit)
+	}
+	binary.BigEndian.PutUint32(c.buf.Bytes(), uint32(length))
+	if len(f.Bytes) > large {
+		parts[1] = f.Bytes
+	} else {
+		c.buf.Write(f.Bytes)
+	}
+	parts[0] = c.buf.Bytes()
+	return parts, length + len(f.Bytes), nil
+}
