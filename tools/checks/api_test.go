@@ -53,34 +53,8 @@ var gaps, aligned = regexp.MustCompile(`\n(\s*// contains filtered[^\n]*)?\n`), 
 // exported returns the declarations of what pkg exports, without comments and values.
 func exported(t *testing.T, pkg string) string {
 	t.Helper()
-	fset := token.NewFileSet()
-	paths, err := filepath.Glob(filepath.Join(pkg, "*.go"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	var files []*ast.File
-	for _, path := range paths {
-		if strings.HasSuffix(path, "_test.go") {
-			continue
-		}
-		f, err := parser.ParseFile(fset, path, nil, parser.SkipObjectResolution)
-		if err != nil {
-			t.Fatal(err)
-		}
-		files = append(files, f)
-	}
-	p, err := doc.NewFromFiles(fset, files, module+"/"+pkg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	p := parsePackage(t, pkg)
 	var decls []string
-	add := func(decl ast.Decl) {
-		var b bytes.Buffer
-		if err := printer.Fprint(&b, fset, decl); err != nil {
-			t.Fatal(err)
-		}
-		decls = append(decls, aligned.ReplaceAllString(gaps.ReplaceAllString(b.String(), "\n"), "$1 "))
-	}
 	values := func(all []*doc.Value) {
 		for _, v := range all {
 			for _, name := range v.Names {
@@ -90,22 +64,111 @@ func exported(t *testing.T, pkg string) string {
 			}
 		}
 	}
-	funcs := func(all []*doc.Func) {
-		for _, f := range all {
-			f.Decl.Body = nil
-			add(f.Decl)
-		}
-	}
 	values(p.Consts)
 	values(p.Vars)
-	funcs(p.Funcs)
+	decls = append(decls, p.signatures(t, p.Funcs)...)
 	for _, typ := range p.Types {
-		add(typ.Decl)
 		values(typ.Consts)
 		values(typ.Vars)
-		funcs(typ.Funcs)
-		funcs(typ.Methods)
+		decls = append(decls, p.signatures(t, typ.Funcs)...)
+		decls = append(decls, p.members(t, typ)...)
 	}
 	slices.Sort(decls)
 	return strings.Join(decls, "\n") + "\n"
+}
+
+// A parsedPackage holds the exported declarations of a package.
+type parsedPackage struct {
+	*doc.Package
+	fset     *token.FileSet
+	internal map[string]string // the directories of the internal packages that it imports, by their names
+}
+
+func parsePackage(t *testing.T, pkg string) parsedPackage {
+	t.Helper()
+	p := parsedPackage{fset: token.NewFileSet(), internal: make(map[string]string)}
+	paths, err := filepath.Glob(filepath.Join(pkg, "*.go"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var files []*ast.File
+	for _, path := range paths {
+		if strings.HasSuffix(path, "_test.go") {
+			continue
+		}
+		f, err := parser.ParseFile(p.fset, path, nil, parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		files = append(files, f)
+		for _, spec := range f.Imports {
+			dir, ours := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), module+"/")
+			if !ours || !strings.Contains("/"+dir, "/internal/") {
+				continue
+			}
+			name := filepath.Base(dir)
+			if spec.Name != nil {
+				name = spec.Name.Name
+			}
+			p.internal[name] = dir
+		}
+	}
+	if p.Package, err = doc.NewFromFiles(p.fset, files, module+"/"+pkg); err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+// members returns the declarations of typ and its methods. If typ is an alias of a type in an internal package,
+// members returns those of that type, as if they stood in place of the alias. Users can reach them, and the
+// internal package has no api.txt.
+func (p parsedPackage) members(t *testing.T, typ *doc.Type) []string {
+	t.Helper()
+	dir, name, ok := p.internalTarget(typ)
+	if !ok {
+		return append(p.signatures(t, typ.Methods), p.format(t, typ.Decl))
+	}
+	target := parsePackage(t, dir)
+	i := slices.IndexFunc(target.Types, func(typ *doc.Type) bool { return typ.Name == name })
+	if i < 0 {
+		t.Fatalf("%s.%s is an alias of %s, which %s does not declare", p.Name, typ.Name, name, dir)
+	}
+	decls := target.members(t, target.Types[i])
+	for i, decl := range decls {
+		for qualifier := range target.internal {
+			decl = regexp.MustCompile(`\b`+qualifier+`\.`).ReplaceAllString(decl, "")
+		}
+		decls[i] = regexp.MustCompile(`([^.\t])\b`+name+`\b`).ReplaceAllString(decl, "${1}"+typ.Name)
+	}
+	return decls
+}
+
+// internalTarget reports whether typ is an alias of a type in an internal package, and which type that is.
+func (p parsedPackage) internalTarget(typ *doc.Type) (dir, name string, ok bool) {
+	spec := typ.Decl.Specs[0].(*ast.TypeSpec)
+	selector, ok := spec.Type.(*ast.SelectorExpr)
+	if !ok || !spec.Assign.IsValid() {
+		return "", "", false
+	}
+	dir, ok = p.internal[selector.X.(*ast.Ident).Name]
+	return dir, selector.Sel.Name, ok
+}
+
+// signatures returns the declarations of funcs without their bodies.
+func (p parsedPackage) signatures(t *testing.T, funcs []*doc.Func) (decls []string) {
+	t.Helper()
+	for _, f := range funcs {
+		f.Decl.Body = nil
+		decls = append(decls, p.format(t, f.Decl))
+	}
+	return decls
+}
+
+func (p parsedPackage) format(t *testing.T, decl ast.Decl) string {
+	t.Helper()
+	var b bytes.Buffer
+	if err := printer.Fprint(&b, p.fset, decl); err != nil {
+		t.Fatal(err)
+	}
+	return aligned.ReplaceAllString(gaps.ReplaceAllString(b.String(), "\n"), "$1 ")
 }
