@@ -2,13 +2,10 @@ package process
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
-	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -36,6 +33,7 @@ type sysTree struct {
 	dir  string    // of the program, or empty
 
 	hasDeadline bool // the shim has a deadline to end the tree; guarded by mu
+	firstMark   Mark // the first result of Mark; guarded by mu
 }
 
 // startTree starts the shim. It runs on the spawner.
@@ -200,25 +198,6 @@ func (t *Tree) clearDeadline() {
 	if !t.hasDeadline {
 		_ = t.conn.SetReadDeadline(time.Time{})
 	}
-}
-
-// Memory returns how many bytes of the program itself are resident.
-func (t *Tree) Memory() (int64, error) {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", t.PID()))
-	select {
-	case <-t.exited: // The pid may belong to another process by now.
-		return 0, fmt.Errorf("memory of process %d: %w", t.PID(), os.ErrProcessDone)
-	default:
-	}
-	if err != nil {
-		return 0, fmt.Errorf("memory of process %d: %w", t.PID(), err)
-	}
-	f := strings.Fields(string(b))
-	if len(f) < 2 {
-		return 0, fmt.Errorf("memory of process %d: %w", t.PID(), errors.ErrUnsupported)
-	}
-	pages, err := strconv.ParseInt(f[1], 10, 64)
-	return pages * int64(os.Getpagesize()), err
 }
 
 // widePipe is the size of the largest pipe that Linux gives to every user, by default.

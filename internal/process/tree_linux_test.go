@@ -444,11 +444,11 @@ func mustOpen(t *testing.T, path string) *os.File {
 func TestTree_memory(t *testing.T) {
 	g := newGroup(t)
 	tree := start(t, g, "echo up; sleep 1000", Command{})
-	if n, err := tree.Memory(); err != nil || n < 100<<10 || n > 100<<20 {
+	if n, err := tree.Memory(0); err != nil || n < 100<<10 || n > 100<<20 {
 		t.Errorf("Memory of a shell = %d, %v", n, err)
 	}
 	tree.Stop(canceled(), nil)
-	if n, err := tree.Memory(); !errors.Is(err, os.ErrProcessDone) {
+	if n, err := tree.Memory(0); !errors.Is(err, os.ErrProcessDone) {
 		t.Errorf("Memory after the end = %d, %v", n, err)
 	}
 }

@@ -76,8 +76,16 @@ func (t *Tree) end() {
 	}
 }
 
+// Mark returns the zero Mark, because processes are not listed on these systems.
+func (t *Tree) Mark() Mark { return Mark{} }
+
+// StartedSince always returns an error that matches [ErrCannotTell] on these systems.
+func (t *Tree) StartedSince(Mark, []int) ([]int, error) {
+	return nil, fmt.Errorf("%w: %w", ErrCannotTell, errors.ErrUnsupported)
+}
+
 // Memory is not supported on these systems.
-func (t *Tree) Memory() (int64, error) {
+func (t *Tree) Memory(int64) (int64, error) {
 	return 0, fmt.Errorf("memory of process %d: %w", t.PID(), errors.ErrUnsupported)
 }
 

@@ -240,7 +240,7 @@ func (p *Pool) askToEnd(ctx context.Context, w *proc) {
 // endJob detaches w from its job, and passes in to the machine. why is the error of a broken worker, or nil.
 func (p *Pool) endJob(w *proc, in input, why error) {
 	if in.event == answered && p.cfg.Recycle.Memory > 0 {
-		in.memory, _ = w.tree.Memory()
+		in.memory, _ = w.tree.Memory(int64(p.cfg.Recycle.Memory))
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
