@@ -116,7 +116,7 @@ func BenchmarkCall(b *testing.B) {
 		if err := server.Flush(); err != nil {
 			b.Fatal(err)
 		}
-		timed(b, func() error { _, err := client.Request("echo", value, patience); return err })
+		timed(b, func() error { _, err := client.Request("echo", value, testTimeout); return err })
 	})
 	b.Run("tandem", func(b *testing.B) {
 		p := benchNodes(b, url)
@@ -141,7 +141,7 @@ func BenchmarkCallBy64(b *testing.B) {
 		b.SetParallelism(32)
 		b.RunParallel(func(pb *testing.PB) {
 			for pb.Next() {
-				if _, err := client.Request("echo", value, patience); err != nil {
+				if _, err := client.Request("echo", value, testTimeout); err != nil {
 					b.Error(err)
 				}
 			}

@@ -126,7 +126,7 @@ func newBlip(t *testing.T) (*world, *blip) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 		defer cancel()
 		if err := errors.Join(r.Close(ctx), bus.Close()); err != nil {
 			t.Error(err)

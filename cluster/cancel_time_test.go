@@ -184,7 +184,7 @@ func TestCancel_C26_C37_scopeEnds(t *testing.T) {
 func TestCancel_C32_whatTheActorCancelReturns(t *testing.T) {
 	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, cl *clustertest.Cluster) {
 		a, b := cl.Node("a"), cl.Start(cluster.Config{Name: "b", CancelGrace: time.Second})
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 		defer cancel()
 		var portals []*cluster.Portal
 		for _, name := range []string{"one", "two"} {

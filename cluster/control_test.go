@@ -23,7 +23,7 @@ type registry struct {
 func newRegistry(t *testing.T) *registry {
 	t.Helper()
 	t.Cleanup(func() { noLeaks(t) })
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	t.Cleanup(cancel)
 	b, err := broker.Start(ctx, broker.Config{})
 	if err != nil {
@@ -42,7 +42,7 @@ func newRegistry(t *testing.T) *registry {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 		defer cancel()
 		if err := errors.Join(r.Close(ctx), bus.Close(), b.Close()); err != nil {
 			t.Error(err)
@@ -71,8 +71,8 @@ func TestNode_stalledDataDelaysNoHeartbeat(t *testing.T) {
 	load := make([]byte, 64<<10)
 	for data.Err() == nil { // Until the connection is found to be dead.
 		_ = data.Publish("load", "", load)
-		if time.Since(stalled) > patience {
-			t.Fatalf("the stall was not noticed within %v", patience)
+		if time.Since(stalled) > testTimeout {
+			t.Fatalf("the stall was not noticed within %v", testTimeout)
 		}
 	}
 	t.Logf("stalled for %v", time.Since(stalled))
@@ -112,7 +112,7 @@ func TestNode_A20_endIsToldByItsControlConnection(t *testing.T) {
 			if name == want {
 				return
 			}
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			t.Fatalf("nothing of %s", want)
 		}
 	}

@@ -74,7 +74,7 @@ var bodies = map[string]func(ctx context.Context, c *parent) error{
 	},
 }
 
-// answers are what an endpoint can return, likewise.
+// answers are what an endpoint can return, when its time is over or its ctx done.
 var answers = map[string]func(ctx context.Context) error{
 	"result":  func(context.Context) error { return nil },
 	"ctx.Err": func(ctx context.Context) error { return ctx.Err() },

@@ -259,7 +259,7 @@ func TestJournal_saysWhatRuns(t *testing.T) {
 				load, err := r.Running(w.ctx(), a.ID().UUID)
 				running := load.Contexts
 				if err != nil || load.Total != 1 || len(running) != 1 || running[0].Actor != actor.ID() || running[0].Peer != b.ID() ||
-					running[0].Canceller.Name != canceller || time.Since(running[0].Time).Abs() > patience {
+					running[0].Canceller.Name != canceller || time.Since(running[0].Time).Abs() > testTimeout {
 					w.Fatalf("what runs on a: %+v, %v", load, err)
 				}
 				return &running[0]

@@ -21,7 +21,7 @@ func TestKeys_comeWithTheNode(t *testing.T) {
 	if err := keys.Create(dir); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	serving, stop := context.WithCancel(ctx)
 	ready, ended := make(chan daemon.Ready, 1), make(chan error, 1)
@@ -39,7 +39,7 @@ func TestKeys_comeWithTheNode(t *testing.T) {
 		}
 	}()
 	url := (<-ready).NATSURL
-	n, err := cluster.Start(ctx, cluster.Config{Join: url, Keys: dir, LinkTimeout: patience, OpenTimeout: patience})
+	n, err := cluster.Start(ctx, cluster.Config{Join: url, Keys: dir, LinkTimeout: testTimeout, OpenTimeout: testTimeout})
 	if err != nil {
 		t.Fatal(err)
 	}

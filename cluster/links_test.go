@@ -133,7 +133,7 @@ func TestLinks_fullControlLaneHangsNobody(t *testing.T) {
 		for p, arg := range map[*cluster.Portal][]byte{there: big, back: nil} {
 			wg.Go(func() {
 				for range 10 { // Eight at a time are more than the lane holds.
-					ctx, cancel := context.WithTimeout(w.ctx(), patience/2)
+					ctx, cancel := context.WithTimeout(w.ctx(), testTimeout/2)
 					_, err := fail.Call(ctx, p, arg)
 					cancel()
 					calls.Add(1)

@@ -19,20 +19,20 @@ import (
 	"github.com/tandem-actors/tandem/transport/broker"
 )
 
-// patience bounds every wait of the tests. It says nothing about speed.
-const patience = 2 * time.Minute
+// testTimeout bounds every wait of the tests. It says nothing about speed.
+const testTimeout = 2 * time.Minute
 
 // A world is a cluster under test.
 type world struct {
 	*testing.T
-	url    string         // Of its NATS server; empty: in memory.
-	broker *broker.Broker // Likewise, if the world has it.
+	url    string         // The address of its NATS server; empty if it runs in memory.
+	broker *broker.Broker // Its NATS server, if the world has started one.
 	first  *cluster.Node
 	nodes  []*cluster.Node
 	gone   map[*cluster.Node]bool
 
 	isBubble bool // Its time is virtual.
-	crashes  bool // Its nodes do: who is not there is soon taken for dead.
+	crashes  bool // Its nodes may crash, so a missing node counts as dead after a short time.
 }
 
 // eachFabric runs test over a fabric in memory, in virtual time, and over real
@@ -58,7 +58,7 @@ func asBefore(t *testing.T, what string, count func() int) func() {
 	before := count()
 	return func() {
 		t.Helper()
-		deadline := time.Now().Add(patience)
+		deadline := time.Now().Add(testTimeout)
 		for now := count(); now > before; now = count() {
 			if time.Now().After(deadline) {
 				t.Errorf("%d %s, %d before", now, what, before)
@@ -83,7 +83,7 @@ func startNATS(t testing.TB) (url string) {
 
 func startBroker(t testing.TB) *broker.Broker {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	b, err := broker.Start(ctx, broker.Config{})
 	if err != nil {
@@ -102,7 +102,7 @@ func startBroker(t testing.TB) *broker.Broker {
 	}
 	_, _ = bus.Request(ctx, "nobody", nil) // The first one subscribes to the answers, for good.
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 		defer cancel()
 		if err := r.Close(ctx); err != nil {
 			t.Error(err)
@@ -125,9 +125,9 @@ func (w *world) with(cfg cluster.Config) *cluster.Node {
 	cfg.Join, cfg.Heartbeat = w.url, 50*time.Millisecond
 	if w.isBubble {
 		cfg.LinkTimeout = cmp.Or(cfg.LinkTimeout, 2*time.Second)
-	} else { // However busy the machine is, nobody is lost who is there.
-		cfg.LinkTimeout, cfg.ResumeGrace = cmp.Or(cfg.LinkTimeout, patience), cmp.Or(cfg.ResumeGrace, patience)
-		cfg.OpenTimeout, cfg.CancelGrace = cmp.Or(cfg.OpenTimeout, patience), cmp.Or(cfg.CancelGrace, patience)
+	} else { // Long timeouts, so that no live node counts as lost on a busy machine.
+		cfg.LinkTimeout, cfg.ResumeGrace = cmp.Or(cfg.LinkTimeout, testTimeout), cmp.Or(cfg.ResumeGrace, testTimeout)
+		cfg.OpenTimeout, cfg.CancelGrace = cmp.Or(cfg.OpenTimeout, testTimeout), cmp.Or(cfg.CancelGrace, testTimeout)
 		if w.crashes {
 			cfg = cfg.WithRefusal(250 * time.Millisecond)
 		}
@@ -146,9 +146,9 @@ func (w *world) with(cfg cluster.Config) *cluster.Node {
 	return n
 }
 
-// ctx returns a context that ends with the test, or when patience does.
+// ctx returns a context that ends with the test, or when testTimeout does.
 func (w *world) ctx() context.Context {
-	ctx, cancel := context.WithTimeout(w.Context(), patience)
+	ctx, cancel := context.WithTimeout(w.Context(), testTimeout)
 	w.Cleanup(cancel)
 	return ctx
 }
@@ -173,7 +173,7 @@ func (w *world) close() {
 // eventually waits until check returns nil.
 func (w *world) eventually(check func() error) {
 	w.Helper()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(testTimeout)
 	for {
 		err := check()
 		if err == nil {
@@ -231,8 +231,8 @@ func within[T any](w *world, what string, ch <-chan T) (v T) {
 	w.Helper()
 	select {
 	case v = <-ch:
-	case <-time.After(patience):
-		w.Fatalf("%s did not happen within %v\n%s", what, patience, stacks())
+	case <-time.After(testTimeout):
+		w.Fatalf("%s did not happen within %v\n%s", what, testTimeout, stacks())
 	}
 	return v
 }
@@ -253,7 +253,7 @@ func stacks() string {
 // noLeaks waits until no goroutine of ours is left.
 func noLeaks(t *testing.T) {
 	t.Helper()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(testTimeout)
 	for {
 		left := ours()
 		if len(left) == 0 {

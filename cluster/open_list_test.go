@@ -243,7 +243,7 @@ func TestOpenList_K04_badAddressIsAnError(t *testing.T) {
 	if err != nil || len(debugHooks(f)) != 5 {
 		t.Errorf("found %v, %v, want five", debugHooks(f), err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	for _, address := range []string{"nats://[::1", "\x00", "nats://a b", "://"} {
 		if n, err := cluster.Start(ctx, cluster.Config{Join: address}); err == nil {

@@ -83,9 +83,9 @@ func root(url string) int {
 	signals := make(chan os.Signal, 3)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	grace, _ := time.ParseDuration(os.Getenv(graceEnv)) // If not set, the default.
-	dialing, stop := context.WithTimeout(context.Background(), patience)
+	dialing, stop := context.WithTimeout(context.Background(), testTimeout)
 	defer stop()
-	n, err := cluster.Start(dialing, cluster.Config{Name: "root", Join: url, CancelGrace: grace, LinkTimeout: patience, OpenTimeout: patience})
+	n, err := cluster.Start(dialing, cluster.Config{Name: "root", Join: url, CancelGrace: grace, LinkTimeout: testTimeout, OpenTimeout: testTimeout})
 	if err != nil {
 		fmt.Println("error:", err)
 		return 1

@@ -180,12 +180,12 @@ func TestShared_E30_reentryDuringTeardownGetsAFreshOne(t *testing.T) {
 		one := &visit{key: "k", stays: sec}
 		two := &visit{key: "k", at: 2 * sec, stays: 5 * sec}
 		three := &visit{key: "k", at: 2*sec + 1, stays: sec}
-		impatient := &visit{key: "k", at: 2 * sec, cancels: 2*sec + sec/2}
-		d.visits(t, one, two, three, impatient)
+		leaver := &visit{key: "k", at: 2 * sec, cancels: 2*sec + sec/2}
+		d.visits(t, one, two, three, leaver)
 		one.expect(t, 1, nil, 3*sec)
 		two.expect(t, 2, nil, 10*sec)
 		three.expect(t, 2, nil, 4*sec)
-		impatient.expect(t, 0, errOutside, 2*sec+sec/2)
+		leaver.expect(t, 0, errOutside, 2*sec+sec/2)
 		if two.first == three.first {
 			t.Errorf("%v and %v were first, want one", two.first, three.first)
 		}

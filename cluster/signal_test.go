@@ -32,7 +32,7 @@ func startRoot(w *world, env ...string) *program {
 	p.Env = append(append(os.Environ(), rootEnv+"="+w.url), env...)
 	p.Stderr = os.Stderr
 	p.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	p.WaitDelay = patience
+	p.WaitDelay = testTimeout
 	out, err := p.StdoutPipe()
 	if err != nil {
 		w.Fatal(err)
@@ -65,7 +65,7 @@ func (p *program) end(w *world) (output []string, status syscall.WaitStatus) {
 				output = append(output, line)
 				continue
 			}
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			w.Fatal("the root did not end")
 		}
 		_ = p.Wait() // Its status says how.
@@ -148,7 +148,7 @@ func TestSignals_G17_whoObeysIsHeardOut(t *testing.T) {
 func TestSignals_G33_J26_secondSkipsTheGrace(t *testing.T) {
 	for signals := 2; signals <= 3; signals++ {
 		overNATS(t, func(w *world) {
-			p := startRoot(w, graceEnv+"="+(10*patience).String())
+			p := startRoot(w, graceEnv+"="+(10*testTimeout).String())
 			for _, pid := range p.pids[1:] {
 				if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
 					w.Fatal(err)

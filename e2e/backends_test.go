@@ -69,7 +69,7 @@ func startJaeger(t *testing.T) *jaeger {
 	launch(t, nil, there)
 	launch(t, nil, between)
 	for _, addr := range []string{query, store, receive} {
-		eventually(t, "an answer at "+addr, func() bool {
+		testkit.Eventually(t, "an answer at "+addr, func() bool {
 			c, err := net.Dial("tcp", addr)
 			return err == nil && c.Close() == nil
 		})
@@ -137,13 +137,13 @@ func TestBackends_D06_aCancelIsFoundByItsID(t *testing.T) {
 	})
 	s.cancel()
 	wave := s.of.Wave.String()
-	eventually(t, "the trace in Jaeger", func() bool {
+	testkit.Eventually(t, "the trace in Jaeger", func() bool {
 		var found struct{ Data []struct{ TraceID string } }
 		j.get(&found, "/api/traces", url.Values{"service": {"b"}, "tags": {`{"tandem.cancel.id":"` + wave + `"}`}})
 		return len(found.Data) == 1 && found.Data[0].TraceID == s.of.Trace.String()
 	})
 	var applies []storedSpan
-	eventually(t, "all spans in Jaeger", func() bool {
+	testkit.Eventually(t, "all spans in Jaeger", func() bool {
 		var trace stored
 		applies = nil
 		if !j.get(&trace, "/api/v3/traces/"+s.of.Trace.String(), nil) {

@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // A worked node is one whose pool has two jobs: one for another process, one for a
@@ -26,7 +28,7 @@ func work(t *testing.T, from string) *worked {
 	r := serve(t)
 	w := &worked{program: start(t, nil, "node", "run", "--config", sample, "--join", r.NATS, "--http", anyPort, "--name", "worker")}
 	w.url = w.prints(1, `"msg":"http","url":"([^"]+)"`)[1]
-	eventually(t, "readiness", func() bool { return isReady(w.url) })
+	testkit.Eventually(t, "readiness", func() bool { return isReady(w.url) })
 	w.exec = start(t, []string{"TANDEM_CLUSTER=" + r.NATS}, "node", "exec", "countdown", "--", from)
 	w.exec.prints(1, "^"+from+"$")
 	w.http = (&local{program: w.program, gateway: w.url}).post("/v1/actors/countdown/run", `{"args": ["`+from+`"]}`)

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/otlpsink"
 )
 
@@ -25,17 +26,17 @@ type entrance struct {
 }
 
 // by returns the stop of an entrance at which cancel ends work of alice's.
-func (o *office) by(cancel func(id string), headers ...string) func() string {
+func (o *runCluster) by(cancel func(id string), headers ...string) func() string {
 	return func() string {
 		w := o.count(headers...)
 		cancel(w.id)
-		return "error: " + w.until("end").Problem.Detail
+		return "error: " + w.next("end").Problem.Detail
 	}
 }
 
 const asRun = "X-Tandem-Unattended: 1h"
 
-func (o *office) entrances() []entrance {
+func (o *runCluster) entrances() []entrance {
 	command := func(args ...string) func(string) {
 		return func(id string) {
 			if out, code := o.node(append([]string{"cancel", id[len(id)-8:]}, args...)...); code != 0 {
@@ -90,7 +91,7 @@ func TestEntrances_nameTheCanceller(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = sink.Close() })
-	o := newOffice(t, sink.Env()...)
+	o := newRunCluster(t, sink.Env()...)
 	work := o.worker("work")
 	var walked []entrance
 	walk := func(e entrance) {
@@ -100,7 +101,7 @@ func TestEntrances_nameTheCanceller(t *testing.T) {
 			t.Errorf("%s: the client got %s", e.name, failure)
 		}
 		cancel := work.prints(1, fmt.Sprintf(`canceled",.*"actor":"countdown",.*"canceller":"%s","reason":"[^"]*%s[^"]*",.*"cancel":"([^"]+)"`, regexp.QuoteMeta(e.who), e.why))[1]
-		eventually(t, e.name+" in node explain", func() bool {
+		testkit.Eventually(t, e.name+" in node explain", func() bool {
 			out, _ := o.node("explain", cancel)
 			return strings.Contains(out, verdict) && strings.Contains(out, e.why)
 		})
@@ -112,7 +113,7 @@ func TestEntrances_nameTheCanceller(t *testing.T) {
 		if err != nil {
 			t.Errorf("%s: not in a trace: %v", e.name, err)
 		}
-		eventually(t, "the end of all processes after "+e.name, func() bool { return o.processes() == 0 })
+		testkit.Eventually(t, "the end of all processes after "+e.name, func() bool { return o.processes() == 0 })
 	}
 	for _, e := range o.entrances() {
 		walk(e)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 var churn = flag.Int("churn", 0, "measure a registrar's memory after so many actors and nodes have come and gone")
@@ -28,7 +29,7 @@ func TestFigures_churn(t *testing.T) {
 		t.Skip("no -churn")
 	}
 	r := serve(t, "--state-dir", t.TempDir())
-	eventually(t, "readiness of the registrar", r.isReady)
+	testkit.Eventually(t, "readiness of the registrar", r.isReady)
 	total, before := r.resident("at the start")
 	many := r.join("many")
 	inParallel(t, *churn, func(ctx context.Context, name string) error {
@@ -64,7 +65,7 @@ func inParallel(t *testing.T, n int, do func(ctx context.Context, name string) e
 	for range 32 {
 		wg.Go(func() {
 			for i := next.Add(1); i <= int64(n) && !t.Failed(); i = next.Add(1) {
-				ctx, stop := context.WithTimeout(t.Context(), patience)
+				ctx, stop := context.WithTimeout(t.Context(), testTimeout)
 				if err := do(ctx, fmt.Sprint("visitor-", i)); err != nil {
 					t.Error(err)
 				}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // All registrars restart twenty times, one after the other, under 500 calls a second and 100 streams with
@@ -37,7 +38,7 @@ func TestFigures_registrarRestarts(t *testing.T) {
 		i := n % len(registrars)
 		registrars[i].stop(syscall.SIGTERM)
 		registrars[i] = registrars[i].again("--name", fmt.Sprintf("r%d", i), "--join", gossip[(i+1)%3]+","+gossip[(i+2)%3])
-		eventually(t, "readiness of a registrar", registrars[i].isReady)
+		testkit.Eventually(t, "readiness of a registrar", registrars[i].isReady)
 		l.goOn()
 	}
 	stop()

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/browser"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -59,7 +60,7 @@ func TestFigures_dashboard(t *testing.T) {
 	looking.Wait()
 
 	p := &page{t, browser.Open(t, r.HTTP)}
-	eventually(t, "the page", func() bool {
+	testkit.Eventually(t, "the page", func() bool {
 		return evaluate[bool](p, `document.querySelector('#connection').dataset.state === 'live'`)
 	})
 	evaluate[*struct{}](p, `void (window.seen = {}, new MutationObserver(() => {
@@ -74,7 +75,7 @@ func TestFigures_dashboard(t *testing.T) {
 			t.Fatal(err)
 		}
 		<-time.After(spread)
-		eventually(t, "an arrow", func() bool { return evaluate[int](p, `Object.keys(seen).length`) > i })
+		testkit.Eventually(t, "an arrow", func() bool { return evaluate[int](p, `Object.keys(seen).length`) > i })
 	}
 	seen := evaluate[map[string]float64](p, `seen`)
 	var late []time.Duration

@@ -31,7 +31,7 @@ func TestFirstProcess_J02_reapsOrphans(t *testing.T) {
 		t.Fatal(err)
 	}
 	for begin := time.Now(); len(children(t, atoi(t, first))) > 0; time.Sleep(10 * time.Millisecond) { // Of real processes.
-		if time.Since(begin) > patience {
+		if time.Since(begin) > testTimeout {
 			t.Fatalf("process %s is still a child of the registrar", strings.TrimSpace(string(out)))
 		}
 	}

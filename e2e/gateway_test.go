@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/otlpsink"
 )
 
@@ -84,7 +85,7 @@ func TestGateway_J20_disconnectEndsTheProcess(t *testing.T) {
 	begun := time.Now()
 	_ = resp.Body.Close()
 	l.prints(1, `context canceled  countdown/run  by anyone@node-1: client disconnected$`)
-	eventually(t, "end of the process", func() bool { return !isRunning(t, mark) })
+	testkit.Eventually(t, "end of the process", func() bool { return !isRunning(t, mark) })
 	t.Logf("gone after %v", time.Since(begun).Round(time.Millisecond))
 }
 
@@ -104,7 +105,7 @@ func TestLocal_J22_takesTheLimitsOfItsSettings(t *testing.T) {
 	}
 	_ = resp.Body.Close()
 	l.prints(1, `context canceled  stubborn/run`)
-	eventually(t, "end of the process", func() bool { return !isRunning(t, mark) })
+	testkit.Eventually(t, "end of the process", func() bool { return !isRunning(t, mark) })
 	if text := strings.Join(l.printed(), "\n"); strings.Contains(text, "did not end in time") || strings.Contains(text, "abandoned") {
 		t.Error("the gateway did not wait for the end")
 	}
@@ -213,7 +214,7 @@ func TestExec_secondInterruptLeaves(t *testing.T) {
 		t.Errorf("exit code %d, want 130 before the work has ended", code)
 	}
 	p.prints(1, `^exited; the work ends when its node notices$`)
-	eventually(t, "end of the work", func() bool { return !isRunning(t, mark) })
+	testkit.Eventually(t, "end of the work", func() bool { return !isRunning(t, mark) })
 }
 
 // What a client asks for, and that it left, stand in the trace that it began.

@@ -209,7 +209,7 @@ func (h *history) startWithKey(j *historyJob, gateway *historyMachine, isBalance
 func (h *history) stream(j *historyJob, gateway *historyMachine) {
 	var stopper sync.WaitGroup
 	defer stopper.Wait()
-	ctx, leave := context.WithTimeout(h.Context(), 2*patience)
+	ctx, leave := context.WithTimeout(h.Context(), 2*testTimeout)
 	defer leave()
 	var headers []string
 	if j.kind == "run" {

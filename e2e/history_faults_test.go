@@ -44,7 +44,7 @@ func (h *history) injectFaults(random *rand.Rand) {
 		switch {
 		case isOver && len(active) == 0:
 			return
-		case time.Since(end) > patience:
+		case time.Since(end) > testTimeout:
 			h.Fatalf("%s does not end after SIGTERM", active[0].machine.name)
 		case !isOver && !isBusy && len(active) < *historyAtOnce && time.Now().After(at):
 			h.inject(next)

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/keys"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	workerlib "github.com/tandem-actors/tandem/worker"
 )
 
@@ -52,7 +53,7 @@ func TestHistory(t *testing.T) {
 			h.awaitService()
 			h.record(seed)
 			h.awaitService()
-			eventually(t, "the end of all processes of jobs", func() bool { return h.processes(h.mark) == 0 })
+			testkit.Eventually(t, "the end of all processes of jobs", func() bool { return h.processes(h.mark) == 0 })
 			h.verify()
 		})
 	}
@@ -184,7 +185,7 @@ func (h *history) isReady(m *historyMachine) bool {
 func (h *history) awaitReady(roles string) {
 	h.Helper()
 	for _, m := range h.withRoles(roles) {
-		eventually(h.T, "readiness of "+m.name, func() bool { return h.isReady(m) })
+		testkit.Eventually(h.T, "readiness of "+m.name, func() bool { return h.isReady(m) })
 	}
 }
 
@@ -194,8 +195,8 @@ func (h *history) awaitService() {
 	h.awaitReady("r,g,w")
 	for _, g := range h.withRoles("g") {
 		for _, path := range []string{jobPath, funcPath} {
-			eventually(h.T, "a job through "+g.name, func() bool {
-				return h.ask(patience, g, http.MethodPost, path, `{"args": ["check", "0", "plain"]}`).status == http.StatusOK
+			testkit.Eventually(h.T, "a job through "+g.name, func() bool {
+				return h.ask(testTimeout, g, http.MethodPost, path, `{"args": ["check", "0", "plain"]}`).status == http.StatusOK
 			})
 		}
 	}

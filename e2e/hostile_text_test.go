@@ -21,6 +21,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/cli"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/browser"
 	"github.com/tandem-actors/tandem/internal/testkit/hostile"
 	"github.com/tandem-actors/tandem/internal/testkit/otlpsink"
@@ -77,7 +78,7 @@ func TestHostileText_staysText(t *testing.T) {
 	registrar := []string{"--registrar", l.http}
 	var last string
 	for what, id := range ids {
-		eventually(t, "an explanation", func() bool {
+		testkit.Eventually(t, "an explanation", func() bool {
 			_, _, code := run(t, nil, "node", append([]string{"explain", id}, registrar...)...)
 			return code == 0
 		})
@@ -116,7 +117,7 @@ func TestHostileText_staysText(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, name.Text+" on the page", func() bool {
+		testkit.Eventually(t, name.Text+" on the page", func() bool {
 			return evaluate[bool](p, `document.body.textContent.includes(`+string(quoted)+`)`)
 		})
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/tandem-actors/tandem/builtin/echo"
 	"github.com/tandem-actors/tandem/builtin/search"
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/otlpsink"
 )
 
@@ -45,7 +46,7 @@ func (l *local) join(name string) *cluster.Node {
 // answer is left out.
 func findAll(t *testing.T, n *cluster.Node, name string, many int) (found []*cluster.Portal) {
 	t.Helper()
-	eventually(t, fmt.Sprintf("finding %d of %s", many, name), func() bool {
+	testkit.Eventually(t, fmt.Sprintf("finding %d of %s", many, name), func() bool {
 		var err error
 		if found, err = n.FindAll(soon(t), name); len(found) > many {
 			t.Fatalf("found %v, want %d", found, many)
@@ -160,7 +161,7 @@ func TestLocal_killedNode(t *testing.T) {
 		t.Errorf("the context ended with %v, want LinkLost", err)
 	}
 	t.Logf("link lost after %v", time.Since(killed).Round(time.Millisecond))
-	eventually(t, "eviction of node-3", func() bool { return !slices.Contains(l.listed(), "node-3") })
+	testkit.Eventually(t, "eviction of node-3", func() bool { return !slices.Contains(l.listed(), "node-3") })
 	t.Logf("not listed after %v", time.Since(killed).Round(time.Millisecond))
 	if got := l.listed(); !slices.Equal(got, []string{"node-1", "node-2"}) {
 		t.Errorf("listed are actors of %v", got)
@@ -239,7 +240,7 @@ func TestLocal_topSumsUpPoolsOfOneName(t *testing.T) {
 			}
 		})
 	}
-	eventually(t, "the line of all pools", func() bool {
+	testkit.Eventually(t, "the line of all pools", func() bool {
 		out, _, _ := run(t, nil, "node", "top", "--registrar", l.http)
 		return strings.Contains(out, "\nsleepy  3 of 3 workers busy on 3 nodes, 2 jobs wait\n")
 	})
@@ -257,7 +258,7 @@ func TestLocal_cancelFromTheShell(t *testing.T) {
 	var list struct {
 		Events []struct{ Wave string }
 	}
-	eventually(t, "the event of the cancel", func() bool {
+	testkit.Eventually(t, "the event of the cancel", func() bool {
 		resp, err := http.Get(l.http + "/v1/events?kind=actor_canceled&actor=searcher")
 		if err != nil {
 			t.Fatal(err)

@@ -21,10 +21,12 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
-// patience bounds every wait of the tests. It says nothing about speed.
-const patience = 30 * time.Second
+// testTimeout bounds every wait of the tests. It says nothing about speed.
+const testTimeout = 30 * time.Second
 
 // bin is where the binaries under test are.
 var bin string
@@ -59,7 +61,7 @@ func build(m *testing.M) (int, error) {
 
 func soon(t *testing.T) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -135,7 +137,7 @@ func (p *program) printed() []string {
 func (p *program) prints(n int, pattern string) []string {
 	p.t.Helper()
 	re := regexp.MustCompile(pattern)
-	timeout := time.After(patience)
+	timeout := time.After(testTimeout)
 	for {
 		p.mu.Lock()
 		lines, more := p.lines, p.more
@@ -175,7 +177,7 @@ func (p *program) wait() int {
 	p.t.Helper()
 	select {
 	case <-p.done:
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		p.t.Fatalf("%v does not end", p.cmd.Args)
 	}
 	return p.cmd.ProcessState.ExitCode()
@@ -236,7 +238,7 @@ func number(t *testing.T, s string) int {
 func (l *local) gone() {
 	l.t.Helper()
 	for _, pid := range l.pids {
-		eventually(l.t, fmt.Sprintf("end of process %d", pid), func() bool { return !alive(pid) })
+		testkit.Eventually(l.t, fmt.Sprintf("end of process %d", pid), func() bool { return !alive(pid) })
 	}
 }
 
@@ -251,15 +253,4 @@ func alive(pid int) bool {
 	}
 	_, after, _ := strings.Cut(string(stat), ") ")
 	return err == nil && !strings.HasPrefix(after, "Z")
-}
-
-func eventually(t *testing.T, what string, check func() bool) {
-	t.Helper()
-	ticker := time.NewTicker(10 * time.Millisecond)
-	defer ticker.Stop()
-	for deadline := time.Now().Add(patience); !check(); <-ticker.C {
-		if time.Now().After(deadline) {
-			t.Fatalf("%s did not happen within %v", what, patience)
-		}
-	}
 }

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // podMemory is what the chart gives a node.
@@ -33,7 +35,7 @@ func limitedGroup(t *testing.T) (procs string) {
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Skipf("no control group can be made here: %v", err)
 	}
-	t.Cleanup(func() { eventually(t, "an empty control group", func() bool { return os.Remove(dir) == nil }) })
+	t.Cleanup(func() { testkit.Eventually(t, "an empty control group", func() bool { return os.Remove(dir) == nil }) })
 	for file, limit := range limits {
 		if err := os.WriteFile(filepath.Join(dir, file), fmt.Append(nil, limit), 0); err != nil && limit > 0 {
 			t.Skipf("control groups cannot limit memory here: %v", err)
@@ -105,7 +107,7 @@ tools: {cat: {description: Counts.}}`
 	node := launch(t, []string{"TANDEM_CLUSTER=" + serve(t).NATS},
 		exec.Command("sh", "-c", `echo $$ >"$0" && exec "$@"`, procs, filepath.Join(bin, "node"), "run", "--http", anyPort, "--actor", "echo", "--config", filepath.Join(dir, "node.yaml")))
 	url := node.prints(1, `"url":"(http://[^"]+)"`)[1]
-	eventually(t, "a ready gateway", func() bool { return isReady(url) })
+	testkit.Eventually(t, "a ready gateway", func() bool { return isReady(url) })
 	_, id := largeRequest{path: "/v1/actors/nap/run", header: "Prefer: respond-async"}.send(t, url, []byte("{}"), 0)
 	for _, r := range largeRequests {
 		r.path = strings.Replace(cmp.Or(r.path, "/v1/actors/echo/echo"), "RUN", id, 1)
@@ -156,7 +158,7 @@ func (r largeRequest) send(t *testing.T, url string, body []byte, key int) (stat
 	if name, value, ok := strings.Cut(r.header, ": "); ok {
 		req.Header.Set(name, cmp.Or(value, fmt.Sprint(key)))
 	}
-	transport := &http.Transport{ExpectContinueTimeout: patience, DisableKeepAlives: true}
+	transport := &http.Transport{ExpectContinueTimeout: testTimeout, DisableKeepAlives: true}
 	resp, err := transport.RoundTrip(req)
 	if err == nil {
 		defer resp.Body.Close()

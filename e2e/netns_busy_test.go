@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // Eight nodes fill the link of a ninth, which carries 100 Mbit/s, with large calls. Nobody takes
@@ -18,12 +20,12 @@ func TestNetns_H02_busyLink(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes half a minute")
 	}
-	l := newRoadLab(t, "r1", "sleeper", "callers")
+	l := newDirectLab(t, "r1", "sleeper", "callers")
 	r1, far, callers := l.hosts[0], l.hosts[1], l.hosts[2]
 	far.narrow("100mbit")
 	url := "nats://" + r1.ip + ":4222"
 	r1.start("registrar", "serve", "--insecure", "--http", "127.0.0.1:8400", "--nats-listen", r1.ip+":4222")
-	eventually(t, "the registrar is ready", func() bool { status, _, err := r1.get("/readyz"); return err == nil && status == 200 })
+	testkit.Eventually(t, "the registrar is ready", func() bool { status, _, err := r1.get("/readyz"); return err == nil && status == 200 })
 	far.start("peer", "--join", url, "--name", "far", "--actor", "sleeper").prints(1, `"ready"`)
 	before := far.received()
 	var peers []*program
@@ -56,7 +58,7 @@ func TestNetns_H02_busyLink(t *testing.T) {
 	if calls == 0 || len(took) == 0 {
 		t.Fatalf("%d calls and %d cancels", calls, len(took))
 	}
-	l.checkRoads()
+	l.checkDirect()
 	slices.Sort(took)
 	t.Logf("%d calls, with %.1f %% more bytes than their arguments have; %d cancels, half of them in %d ms, 99 %% in %d ms",
 		calls, 100*float64(carried-needed)/float64(needed), len(took), took[len(took)/2], took[len(took)*99/100])

@@ -16,6 +16,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // The machine of one client vanishes, and another client stops reading. The first loses its job and
@@ -35,7 +37,7 @@ func TestNetns_vanishedClientIsCutOffButPausedOneIsNot(t *testing.T) {
 	registrar, gateway := server.ip+":8400", server.ip+":8080"
 	server.start("registrar", "serve", "--insecure", "--http", "0.0.0.0:8400").prints(1, "nats://")
 	server.start("node", "run", "--insecure", "--http", gateway, "--config", config)
-	eventually(t, "the start of the pool", func() bool {
+	testkit.Eventually(t, "the start of the pool", func() bool {
 		_, body, _ := server.get("/v1/actors?name=sh")
 		return strings.Contains(body, `"name":"sh"`)
 	})
@@ -43,7 +45,7 @@ func TestNetns_vanishedClientIsCutOffButPausedOneIsNot(t *testing.T) {
 
 	slow := paused.openStream(gateway, http.MethodPost, job, fmt.Sprintf(
 		`{"args": ["printf '%%01000d\\n' $(seq 200); until [ -e %s ]; do sleep 0.2; done; echo finished"]}`, finish))
-	eventually(t, "a closed receive window", func() bool { return strings.Contains(server.connectionsTo(paused), "backoff:") })
+	testkit.Eventually(t, "a closed receive window", func() bool { return strings.Contains(server.connectionsTo(paused), "backoff:") })
 
 	vanished.openStream(registrar, http.MethodGet, "/v1/watch", "")
 	lines, pid := bufio.NewScanner(vanished.openStream(gateway, http.MethodPost, job, `{"args": ["echo pid $$; exec sleep 600"]}`)), 0
@@ -56,7 +58,7 @@ func TestNetns_vanishedClientIsCutOffButPausedOneIsNot(t *testing.T) {
 		t.Fatalf("the job did not print its pid: %v", lines.Err())
 	}
 	vanished.drop([]string{""}, []string{""})
-	for tick, deadline := time.Tick(200*time.Millisecond), time.Now().Add(2*patience); alive(pid) || server.connectionsTo(vanished) != ""; <-tick {
+	for tick, deadline := time.Tick(200*time.Millisecond), time.Now().Add(2*testTimeout); alive(pid) || server.connectionsTo(vanished) != ""; <-tick {
 		if time.Now().After(deadline) {
 			t.Fatalf("job of the vanished client runs: %v; connections:\n%s", alive(pid), server.connectionsTo(vanished))
 		}
@@ -79,7 +81,7 @@ func (h *host) openStream(addr, method, path, body string) io.Reader {
 		h.lab.Fatal(err)
 	}
 	h.lab.Cleanup(func() { _ = c.Close() })
-	_ = c.SetDeadline(time.Now().Add(4 * patience))
+	_ = c.SetDeadline(time.Now().Add(4 * testTimeout))
 	_ = c.(*net.TCPConn).SetReadBuffer(64 << 10)
 	_, _ = fmt.Fprintf(c, "%s %s HTTP/1.1\r\nHost: %s\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", method, path, addr, len(body), body)
 	resp, err := http.ReadResponse(bufio.NewReader(c), nil)

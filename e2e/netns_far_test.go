@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // A node whose packets are late or get lost finds actors and calls them, with default settings.
@@ -22,12 +24,12 @@ func TestFigures_longAndLossyLinks(t *testing.T) {
 	for _, w := range []wire{{delay: 200 * time.Millisecond}, {loss: 0.1}, {200 * time.Millisecond, 0.1}} {
 		t.Run(fmt.Sprint(w.delay, ",", w.loss), func(t *testing.T) {
 			t.Parallel()
-			l := newRoadLab(t, "near", "far")
+			l := newDirectLab(t, "near", "far")
 			near, far := l.hosts[0], l.hosts[1]
 			w.connect(t, near.tunnel(), far.tunnel())
 			nats := near.ip + ":4222"
 			near.start("registrar", "serve", "--insecure", "--http", "127.0.0.1:8400", "--nats-listen", nats)
-			eventually(t, "the registrar is ready", func() bool { status, _, err := near.get("/readyz"); return err == nil && status == 200 })
+			testkit.Eventually(t, "the registrar is ready", func() bool { status, _, err := near.get("/readyz"); return err == nil && status == 200 })
 			far.start("peer", "--join", "nats://"+nats, "--name", "far", "--actor", "sleeper").prints(1, `"ready"`)
 			const calls = 100
 			caller := near.start("peer", "--join", "nats://"+nats, "--name", "near", "--calls", fmt.Sprint(calls))
@@ -36,7 +38,7 @@ func TestFigures_longAndLossyLinks(t *testing.T) {
 					t.Errorf("call %d: %s", i, line)
 				}
 			}
-			l.checkRoads()
+			l.checkDirect()
 			t.Log(loadavg())
 		})
 	}

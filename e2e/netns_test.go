@@ -34,7 +34,7 @@ type host struct {
 	name string
 	ip   string // In brackets if it is of IPv6.
 
-	roadPort int // The last one in use; zero if -roads does not apply.
+	directPort int // The last one in use; zero if -direct does not apply.
 }
 
 // newLab makes a network, which goes with the test, however that ends. It skips the
@@ -112,7 +112,7 @@ func (h *host) ns() string { return h.lab.id + "-" + h.name }
 // start starts a binary on the host.
 func (h *host) start(name string, args ...string) *program {
 	h.lab.Helper()
-	return launch(h.lab.T, h.roadEnv(), exec.Command("ip", append([]string{"netns", "exec", h.ns(), filepath.Join(bin, name)}, args...)...))
+	return launch(h.lab.T, h.directEnv(), exec.Command("ip", append([]string{"netns", "exec", h.ns(), filepath.Join(bin, name)}, args...)...))
 }
 
 // drop makes packets vanish on their way to the host, and from it: those that a

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // A site is a cluster on a lab: registrars, each with a NATS server, nodes with one
@@ -62,12 +63,12 @@ func newSite(t *testing.T, registrars int) *site {
 		names = append(names, fmt.Sprintf("r%d", i+1))
 	}
 	names = append(names, "n1", "n2", "n3", "n4", "looker")
-	s := &site{lab: newRoadLab(t, names...), nodes: make(map[string]*worker), stop: make(chan struct{})}
+	s := &site{lab: newDirectLab(t, names...), nodes: make(map[string]*worker), stop: make(chan struct{})}
 	for _, h := range s.hosts[:registrars] {
 		s.registrars = append(s.registrars, &keeper{host: h, program: h.start("registrar", s.serveArgs(h)...)})
 	}
 	for _, r := range s.registrars {
-		eventually(t, r.name+" is ready", func() bool { status, _, err := r.get("/readyz"); return err == nil && status == 200 })
+		testkit.Eventually(t, r.name+" is ready", func() bool { status, _, err := r.get("/readyz"); return err == nil && status == 200 })
 	}
 	s.startNode("n1", s.natsOf(0, 1))
 	s.startNode("n2", s.natsOf(0, 1))
@@ -75,7 +76,7 @@ func newSite(t *testing.T, registrars int) *site {
 	s.looker = s.host("looker").start("peer", "--name", "looker", "--find", "echo", "--join", s.natsOf(0, 1))
 	s.looker.prints(1, `"task":"look".*"found"`)
 	s.converge("at the start")
-	s.checkRoads()
+	s.checkDirect()
 	for _, r := range s.registrars {
 		s.watchers.Go(func() { s.watch(r) })
 	}
@@ -119,7 +120,7 @@ func (s *site) startNode(name, join string) *worker {
 	for _, old := range s.nodes {
 		known[old.uuid] = true
 	}
-	eventually(s.T, "registration of "+name, func() bool {
+	testkit.Eventually(s.T, "registration of "+name, func() bool {
 		for _, r := range s.registrars {
 			for _, a := range r.actors() {
 				if a.Node.Name == name && !known[a.Node.UUID.String()] {

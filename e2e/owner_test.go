@@ -13,7 +13,7 @@ import (
 )
 
 // answer sends a request with the token of who, and returns the status and the body.
-func (o *office) answer(who, method, url, body string, headers ...string) (status int, text string) {
+func (o *runCluster) answer(who, method, url, body string, headers ...string) (status int, text string) {
 	o.Helper()
 	r, err := http.NewRequestWithContext(soon(o.T), method, url, strings.NewReader(body))
 	o.check(err)
@@ -30,7 +30,7 @@ func (o *office) answer(who, method, url, body string, headers ...string) (statu
 }
 
 // exits runs a command, which must exit with that code and print that text.
-func (o *office) exits(want cli.Code, text string, args ...string) {
+func (o *runCluster) exits(want cli.Code, text string, args ...string) {
 	o.Helper()
 	if out, code := o.node(args...); code != int(want) || !strings.Contains(out, text) {
 		o.Errorf("node %q exits with %d and prints %q, want %d and %q", args, code, out, want, text)
@@ -40,17 +40,17 @@ func (o *office) exits(want cli.Code, text string, args ...string) {
 // Work that waits must not get the workers that the cancel frees.
 func TestOwner_cancelEndsRunningAndWaitingWork(t *testing.T) {
 	t.Parallel()
-	for name, cancel := range map[string]func(o *office){
-		"command": func(o *office) {
+	for name, cancel := range map[string]func(o *runCluster){
+		"command": func(o *runCluster) {
 			o.exits(cli.Usage, "node cancel --by alice\n", "cancel", "--by", o.tokens["alice"])
 			o.exits(cli.Usage, "node cancel --by alice\n", "cancel", "--by", "alice@gate")
 			o.exits(cli.OK, "canceled request", "cancel", "--by", "alice", "--reason", "enough")
 		},
-		"gateway": func(o *office) {
+		"gateway": func(o *runCluster) {
 			o.exits(cli.Permission, "scope", "cancel", "--by", "alice", "--gateway", o.url, "--token-file", o.path("agents"))
 			o.exits(cli.OK, "as alice/carol@gate", "cancel", "--by", "alice", "--reason", "enough", "--gateway", o.url, "--token-file", o.path("alice"))
 		},
-		"registrar": func(o *office) {
+		"registrar": func(o *runCluster) {
 			if status, text := o.answer("bob", "DELETE", o.registrar.HTTP+"/v1/contexts?by=alice&reason=enough", ""); status != http.StatusOK {
 				o.Errorf("%d: %s", status, text)
 			}
@@ -58,7 +58,7 @@ func TestOwner_cancelEndsRunningAndWaitingWork(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			o := newOffice(t)
+			o := newRunCluster(t)
 			o.write("pools.yaml", "pools:\n  countdown: {command: [sh, -c, 'echo 1; exec sleep 1000'], protocol: lines, workers: 2, env: {MARK: "+o.mark+"}}\n  other: {command: [sh], protocol: lines}")
 			o.worker("work")
 			streams := []*watched{o.count(), o.count(asRun)}
@@ -74,7 +74,7 @@ func TestOwner_cancelEndsRunningAndWaitingWork(t *testing.T) {
 				t.Errorf("%d processes are left when the cancel is answered", n)
 			}
 			for _, w := range streams {
-				if f := w.until("end"); f.Problem == nil || f.Problem.Reason != "enough" {
+				if f := w.next("end"); f.Problem == nil || f.Problem.Reason != "enough" {
 					t.Errorf("a stream ends with %+v", f)
 				}
 			}
@@ -91,7 +91,7 @@ func TestOwner_poolRefusesStrangersAtEveryEntrance(t *testing.T) {
 	if _, err := exec.LookPath("python3"); err != nil {
 		t.Skip("no python3 on this machine")
 	}
-	o := newOffice(t)
+	o := newRunCluster(t)
 	helper, _ := o.node("worker", "helper", "python")
 	o.write("worker.py", helper)
 	o.write("who.py", "import worker\ndef run(job, arg): return job.caller\nworker.serve(run)\n")

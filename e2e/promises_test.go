@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/node/gateway"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // A shell is a cluster without keys, and a directory in which its jobs run.
@@ -56,7 +57,7 @@ func (s *shell) launch(name, settings string, args ...string) member {
 func (s *shell) node(name, settings string, args ...string) member {
 	s.Helper()
 	m := s.launch(name, settings, args...)
-	eventually(s.T, "a ready node", func() bool { return isReady(m.url) })
+	testkit.Eventually(s.T, "a ready node", func() bool { return isReady(m.url) })
 	return m
 }
 
@@ -67,9 +68,9 @@ func (s *shell) has(name string) bool {
 	return err == nil
 }
 
-func (s *shell) await(name string) {
+func (s *shell) waitForFile(name string) {
 	s.Helper()
-	eventually(s.T, "the file "+name, func() bool { return s.has(name) })
+	testkit.Eventually(s.T, "the file "+name, func() bool { return s.has(name) })
 }
 
 // sh runs a script in which $node is the command, and returns all that it prints.
@@ -155,7 +156,7 @@ func TestExec_behavesAsAShell(t *testing.T) {
 	work.prints(1, `"context canceled".*"canceller":"carol".*broken pipe`)
 
 	id := s.wants(`$node exec sh -- 'kill -9 $$'`, 137, `node explain (\w+)`)[1]
-	eventually(t, "a failure in node explain", func() bool {
+	testkit.Eventually(t, "a failure in node explain", func() bool {
 		out, _ := s.sh(`$node explain ` + id)
 		return strings.Contains(out, "\nerror: signal: killed")
 	})
@@ -203,7 +204,7 @@ func TestCancel_waitsForTheCleanupOrKills(t *testing.T) {
 			id := resp.Header.Get("X-Tandem-Context")
 			s.wants(`true`+begun, 0, ``)
 			first := start(t, s.env, "node", "cancel", id, "--as", "dave", "--reason", "gently")
-			s.await("cleaning")
+			s.waitForFile("cleaning")
 			kill(id)
 			s.answers(resp, 200, `"canceller":"dave","reason":"gently"`)
 			if code := first.wait(); code != 0 || os.Remove(s.path("cleaning")) != nil {
@@ -223,7 +224,7 @@ func TestCancel_saysWhenItIsInDoubt(t *testing.T) {
 	s.answers(s.send("DELETE", route, ""), 503, `"code":"in-doubt"`)
 	s.answers(s.send("DELETE", other.url+"/v1/runs/"+waiting, ""), 503, `"code":"in-doubt"`) // By now the node may be evicted.
 	resume()
-	eventually(t, "a cancel that succeeds", func() bool { return s.send("DELETE", route, "").StatusCode == 200 })
+	testkit.Eventually(t, "a cancel that succeeds", func() bool { return s.send("DELETE", route, "").StatusCode == 200 })
 	s.answers(resp, 200, `"outcome":"canceled"`)
 }
 
@@ -298,7 +299,7 @@ worker.serve(chat, *([embed] if sys.argv[1] == "new" else []))`)
 	embed := func() *http.Response { return s.send("POST", gate.url+"/v1/actors/w/embed", "") }
 	s.answers(embed(), 404, "actor-not-found")
 	s.launch("new", fmt.Sprintf(settings, "new"))
-	eventually(t, "the answer to try again", func() bool { return embed().StatusCode == 503 })
+	testkit.Eventually(t, "the answer to try again", func() bool { return embed().StatusCode == 503 })
 	s.wants(`$node exec w/embed`, 1, `still starting.*try again`)
 	old := s.node("old", fmt.Sprintf(settings, "old"))
 	s.answers(embed(), 503, `"code":"starting"`)
@@ -307,13 +308,13 @@ worker.serve(chat, *([embed] if sys.argv[1] == "new" else []))`)
 	first := s.send("POST", old.url+"/v1/actors/w/chat", "", "Idempotency-Key: k", asStream)
 	s.wants(`until [ $(wc -c <chats) = 2 ]; do sleep 0.05; done`, 0, ``)
 	_ = first.Body.Close()
-	eventually(t, "the answer for a repeated key", func() bool {
+	testkit.Eventually(t, "the answer for a repeated key", func() bool {
 		return s.send("POST", old.url+"/v1/actors/w/chat", "", "Idempotency-Key: k", "X-Request-Timeout: 1s").Header.Get("Idempotency-Replayed") == "true"
 	})
 	s.wants(`wc -c <chats`, 0, `^2\n`)
 
 	put(t, s.path("loaded"), "")
-	eventually(t, "the new pool", func() bool { return embed().StatusCode == 200 })
+	testkit.Eventually(t, "the new pool", func() bool { return embed().StatusCode == 200 })
 	for range 20 {
 		s.answers(embed(), 200, "embedded")
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 const anyPort = "127.0.0.1:0"
@@ -160,7 +161,7 @@ func (s *stranger) isStillThere(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	eventually(t, "connection to the stranger", func() bool {
+	testkit.Eventually(t, "connection to the stranger", func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return len(s.conns) > before

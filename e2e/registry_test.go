@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // an interrupt of a process takes its actors out of the registry, which
@@ -52,7 +53,7 @@ func TestRegistry_A06_A07_interruptedProcessLeaves(t *testing.T) {
 				}
 				begun := time.Now()
 				sleeper.stop(sig)
-				eventually(t, "removal of the sleeper", func() bool { return slices.Equal(r.actors(), []string{"just_caller"}) })
+				testkit.Eventually(t, "removal of the sleeper", func() bool { return slices.Equal(r.actors(), []string{"just_caller"}) })
 				if d := time.Since(begun); d > 5*time.Second {
 					t.Errorf("its name was there for %v more, want 5s at most", d)
 				}
@@ -77,17 +78,17 @@ func TestRegistry_A18_stoppedProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	resume := strike(t, p, syscall.SIGSTOP)
-	eventually(t, "stop of the process", func() bool { return stopped(p.cmd.Process.Pid) })
+	testkit.Eventually(t, "stop of the process", func() bool { return stopped(p.cmd.Process.Pid) })
 	begun := time.Now()
 	if got, err := n.Find(soon(t), "sleeper"); !errors.Is(err, cluster.ErrUnreachable) {
 		t.Errorf("Find of the stopped = %v, %v, want that it does not answer", got, err)
 	}
 	t.Logf("given up after %v", time.Since(begun).Round(time.Millisecond))
-	eventually(t, "removal from the list", func() bool { return len(r.actors()) == 0 })
+	testkit.Eventually(t, "removal from the list", func() bool { return len(r.actors()) == 0 })
 	t.Logf("not listed after %v", time.Since(begun).Round(time.Millisecond))
 	resume()
-	eventually(t, "return to the list", func() bool { return slices.Equal(r.actors(), []string{"sleeper"}) })
-	eventually(t, "being found again", func() bool { _, err := n.Find(soon(t), "sleeper"); return err == nil })
+	testkit.Eventually(t, "return to the list", func() bool { return slices.Equal(r.actors(), []string{"sleeper"}) })
+	testkit.Eventually(t, "being found again", func() bool { _, err := n.Find(soon(t), "sleeper"); return err == nil })
 }
 
 // stopped reports whether SIGSTOP has arrived; where that cannot be seen, it has.
@@ -158,7 +159,7 @@ func TestRegistry_A41_manyNamesakes(t *testing.T) {
 			if d := time.Since(begun); d > 15*time.Second+time.Duration(many)*5*time.Second {
 				t.Errorf("it took %v", d)
 			}
-			eventually(t, "an empty list", func() bool { return len(r.actors()) == 0 })
+			testkit.Eventually(t, "an empty list", func() bool { return len(r.actors()) == 0 })
 		})
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // A keyedCluster is a directory with keys and a settings file, and a cluster of one node that runs in it.
@@ -62,8 +64,8 @@ func startKeyed(t *testing.T, prefix []string, settings string) *keyedCluster {
 	return s
 }
 
-// await waits until the cluster has the pool shell.
-func (s *keyedCluster) await() {
+// waitForPool waits until the cluster has the pool shell.
+func (s *keyedCluster) waitForPool() {
 	s.t.Helper()
 	registrar := s.prints(1, `^  registrar +pid \d+ +(http://\S+) +(nats://\S+)$`)
 	s.gateway = s.prints(1, `^  gateway +in node-1 +(http://\S+)$`)[1]
@@ -114,7 +116,7 @@ func TestRights_jobFindsNoSecrets(t *testing.T) {
 			t.Parallel()
 			prefix, settings := setup(t)
 			s := startKeyed(t, prefix, settings+"    workers: 2\n")
-			s.await()
+			s.waitForPool()
 			other := start(t, s.env, "node", "exec", "shell", "--", `n=other; echo $n-text | tee $n-name >/tmp/$TANDEM_JOB_ID; echo id $TANDEM_JOB_ID; exec sleep 600`)
 			id := other.prints(1, `^id (\S+)`)[1]
 			defer os.Remove("/tmp/" + id)
@@ -153,7 +155,7 @@ func TestRights_cancelLeavesNothingUnderBubblewrap(t *testing.T) {
 	t.Parallel()
 	prefix, settings := withBubblewrap(t)
 	s := startKeyed(t, prefix, settings)
-	s.await()
+	s.waitForPool()
 	seconds := fmt.Sprint("600.", os.Getpid())
 	sleepers := func() (n int) {
 		all, _ := filepath.Glob("/proc/[0-9]*/cmdline")
@@ -166,7 +168,7 @@ func TestRights_cancelLeavesNothingUnderBubblewrap(t *testing.T) {
 	}
 	job := start(t, s.env, "node", "exec", "shell", "--", fmt.Sprintf(`trap "" INT TERM HUP; echo id $TANDEM_JOB_ID; setsid sleep %s & (setsid sleep %[1]s &); sleep %[1]s`, seconds))
 	id := job.prints(1, `^id (\S+)`)[1]
-	eventually(t, "the start of three processes", func() bool { return sleepers() == 3 })
+	testkit.Eventually(t, "the start of three processes", func() bool { return sleepers() == 3 })
 	if _, errs, code := run(t, s.env, "node", "cancel", id); code != 0 || sleepers() > 0 {
 		t.Errorf("exit code %d, %d processes left: %s", code, sleepers(), errs)
 	}
@@ -177,7 +179,7 @@ func TestRights_withoutAUser(t *testing.T) {
 	t.Parallel()
 	prefix := unprivileged(t, "+setuid,+setgid,+kill")
 	s := startKeyed(t, prefix, "pools: {shell: {command: [sh, -c], protocol: lines, tmp: true, inherit: [PATH]}}")
-	s.await()
+	s.waitForPool()
 	s.prints(1, `jobs can read the keys of this node +shell: they can read keys/node`)
 	kill := func(pid int) {
 		job := start(t, s.env, "node", "exec", "shell", "--", "mkdir -p a/b; chmod 0 a; grep CapPrm /proc/self/status; exec sleep 600")
@@ -185,7 +187,7 @@ func TestRights_withoutAUser(t *testing.T) {
 		if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the removal of the job's directory", func() bool {
+		testkit.Eventually(t, "the removal of the job's directory", func() bool {
 			left, err := os.ReadDir(s.tmp)
 			return len(left) == 0 && err == nil
 		})
@@ -213,7 +215,7 @@ func TestRights_jobKnowsItsRequestAndRun(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "node.yaml")
 	put(t, file, "pools: {shell: {command: [sh, -c, 'echo for $TANDEM_JOB_CALLER_ID >&2; echo for $TANDEM_JOB_CALLER_ID'], protocol: lines}}")
 	l := localWith(t, nil, "--config", file)
-	eventually(t, "the pool", func() bool { return strings.Contains(strings.Join(l.printed(), "\n"), "actor registered  shell") })
+	testkit.Eventually(t, "the pool", func() bool { return strings.Contains(strings.Join(l.printed(), "\n"), "actor registered  shell") })
 	resp := l.post("/v1/actors/shell/run", "{}")
 	body, err := io.ReadAll(resp.Body)
 	if err = errors.Join(err, resp.Body.Close()); err != nil || !strings.Contains(string(body), `"for `+resp.Header.Get("X-Tandem-Context")+`"`) {

@@ -53,7 +53,7 @@ func (l *load) call() {
 }
 
 func (l *load) callOnce(text string) error {
-	ctx, stop := context.WithTimeout(context.Background(), patience)
+	ctx, stop := context.WithTimeout(context.Background(), testTimeout)
 	defer stop()
 	return l.node.Try(ctx, "echo", func(p *cluster.Portal) error {
 		got, err := echo.Call.Call(ctx, p, text)
@@ -100,7 +100,7 @@ func (l *load) read(buffer cluster.Buffer) {
 // goOn waits until a second's worth of the load has been served.
 func (l *load) goOn() {
 	calls, items := l.calls.Load(), l.items.Load()
-	eventually(l.T, "going on of the load", func() bool {
+	testkit.Eventually(l.T, "going on of the load", func() bool {
 		return l.calls.Load() >= calls+callers*int64(time.Second/callEvery) && l.items.Load() >= items+readers*10
 	})
 }
@@ -173,7 +173,7 @@ func TestRolling_losesNothing(t *testing.T) {
 		}
 		down := time.Now()
 		registrars[i] = registrars[i].again("--name", fmt.Sprintf("r%d", i), "--join", gossip[(i+1)%3]+","+gossip[(i+2)%3])
-		eventually(t, "readiness of a registrar", registrars[i].isReady)
+		testkit.Eventually(t, "readiness of a registrar", registrars[i].isReady)
 		t.Logf("registrar %d: stopped in %v, back in %v", i, down.Sub(begun).Round(time.Millisecond), time.Since(down).Round(time.Millisecond))
 	}
 	for i := range nodes {
@@ -204,7 +204,7 @@ func runEcho(t *testing.T, join, name string) *program {
 	t.Helper()
 	p := start(t, nil, "node", "run", "--join", join, "--name", name, "--actor", "echo", "--http", anyPort, "--drain-grace", "5s")
 	url := p.prints(1, `"msg":"http","url":"([^"]+)"`)[1]
-	eventually(t, "readiness of "+name, func() bool { return isReady(url) })
+	testkit.Eventually(t, "readiness of "+name, func() bool { return isReady(url) })
 	return p
 }
 
@@ -231,8 +231,8 @@ func threeRegistrars(t *testing.T) (registrars [3]*registrar, gossip []string) {
 		gossip = append(gossip, registrars[i].Gossip)
 	}
 	for _, r := range registrars {
-		eventually(t, "readiness of a registrar", r.isReady)
-		eventually(t, "meeting of the registrars", func() bool { return len(r.members()) == len(registrars) })
+		testkit.Eventually(t, "readiness of a registrar", r.isReady)
+		testkit.Eventually(t, "meeting of the registrars", func() bool { return len(r.members()) == len(registrars) })
 	}
 	return registrars, gossip
 }

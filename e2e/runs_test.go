@@ -35,7 +35,7 @@ func countsUp(t *testing.T, lines []string) (last int) {
 }
 
 func TestRuns_outliveGatewayAndRegistrar(t *testing.T) {
-	o := newOffice(t)
+	o := newRunCluster(t)
 	work := o.worker("work")
 	id := o.count(asRun).id
 	attach := start(t, o.env, "node", "attach", id)
@@ -45,24 +45,24 @@ func TestRuns_outliveGatewayAndRegistrar(t *testing.T) {
 	<-time.After(*runOutage)
 	o.registrar = o.registrar.again("--keys", o.path("keys"))
 	o.openGate("other")
-	eventually(t, "the run in the list", func() bool {
+	testkit.Eventually(t, "the run in the list", func() bool {
 		out, _ := o.node("runs", "--active", "-o", "name")
 		return strings.HasPrefix(out, id)
 	})
 	w := o.watch(o.ask("alice", "GET", "/v1/runs/"+id+"/events?after=2"))
-	if f := w.until("value"); f.Seq != 3 || string(f.Value) != `"3"` {
+	if f := w.next("value"); f.Seq != 3 || string(f.Value) != `"3"` {
 		t.Errorf("goes on with %+v", f)
 	}
 	o.ask("alice", "DELETE", "/v1/runs/"+id+"?reason=enough")
 	if n := o.processes(); n > 0 {
 		t.Errorf("%d processes are left when the cancel is answered", n)
 	}
-	if f := w.until("end"); f.Problem.Canceller != "alice@other" {
+	if f := w.next("end"); f.Problem.Canceller != "alice@other" {
 		t.Errorf("ends with %+v", f.Problem)
 	}
 	attach.prints(1, `^error: run \w+: canceled by alice@other: enough$`)
 	t.Logf("node attach has printed %d numbers", countsUp(t, attach.printed()))
-	eventually(t, "the registrar knows of the end", func() bool { // Unreported events die with their node.
+	testkit.Eventually(t, "the registrar knows of the end", func() bool { // Unreported events die with their node.
 		out, _ := o.node("runs")
 		return strings.Contains(out, "canceled by alice@other: enough")
 	})
@@ -72,7 +72,7 @@ func TestRuns_outliveGatewayAndRegistrar(t *testing.T) {
 	attach.prints(1, `^1$`)
 	begun := time.Now()
 	work.signal(syscall.SIGKILL)
-	if f := w.until("end"); f.Outcome != "link_lost" {
+	if f := w.next("end"); f.Outcome != "link_lost" {
 		t.Errorf("ends with %+v", f)
 	}
 	attach.prints(1, `trying to attach again$`)
@@ -92,7 +92,7 @@ func TestRuns_outliveGatewayAndRegistrar(t *testing.T) {
 
 // Bytes, standard error and the exit status of a program are the same for whoever attaches later.
 func TestRuns_keepWhatAProgramSays(t *testing.T) {
-	o := newOffice(t)
+	o := newRunCluster(t)
 	o.worker("work")
 	cmd := exec.Command(filepath.Join(bin, "node"), "exec", "-d", "-i", "sh", "--", "cat; echo oops >&2; exit 3")
 	const input = "caf\xe9\x00\xf0\x9f"
@@ -101,7 +101,7 @@ func TestRuns_keepWhatAProgramSays(t *testing.T) {
 	if out, errOut, code := run(t, o.env, "node", "attach", id[28:]); out != input || errOut != "oops\n" || code != 3 {
 		t.Errorf("node attach: exit %d, %q, %q", code, out, errOut)
 	}
-	if f := o.watch(o.ask("bob", "GET", "/v1/runs/"+id+"/events")).until("stdout"); !strings.HasPrefix(string(f.Bytes), "caf\xe9") {
+	if f := o.watch(o.ask("bob", "GET", "/v1/runs/"+id+"/events")).next("stdout"); !strings.HasPrefix(string(f.Bytes), "caf\xe9") {
 		t.Errorf("by HTTP: %+v", f)
 	}
 	for args, want := range map[string]struct {
@@ -138,19 +138,19 @@ func TestRuns_pageSurvivesReloadsAndStops(t *testing.T) {
 	if err != nil {
 		t.Skip("needs nginx")
 	}
-	o, addr := newOffice(t), testkit.FreeAddr(t)
+	o, addr := newRunCluster(t), testkit.FreeAddr(t)
 	work := o.worker("work")
 	root, err := filepath.Abs("../examples/runs")
 	o.check(err)
 	o.write("nginx.conf", fmt.Sprintf(nginxConfig, addr, root, o.url, o.tokens["alice"]))
 	launch(t, nil, exec.Command(nginx, "-p", o.dir, "-e", "stderr", "-c", "nginx.conf"))
-	eventually(t, "a proxy", func() bool { return isReady("http://" + addr + "/?") })
+	testkit.Eventually(t, "a proxy", func() bool { return isReady("http://" + addr + "/?") })
 
 	p := &page{t, browser.Open(t, "http://"+addr)}
 	const lines = `document.getElementById('output').textContent.split('\n')`
 	p.do(`document.getElementById('start').click()`)
 	for range 20 {
-		p.until(lines+`.length > %d`, len(evaluate[[]string](p, lines)))
+		p.waitFor(lines+`.length > %d`, len(evaluate[[]string](p, lines)))
 		o.check(chromedp.Do(p.ctx, chromedp.Reload()))
 	}
 	p.shows("#state", "running")

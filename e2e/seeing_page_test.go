@@ -10,6 +10,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/browser"
 )
 
@@ -24,7 +25,7 @@ type page struct {
 func (s *scene) open() *page {
 	s.t.Helper()
 	p := &page{s.t, browser.Open(s.t, s.HTTP)}
-	eventually(s.t, "bars of the work", func() bool {
+	testkit.Eventually(s.t, "bars of the work", func() bool {
 		return evaluate[bool](p, `(() => {
 			const now = document.querySelector('#lanes').getBoundingClientRect().right - 56;
 			const bars = [...document.querySelectorAll('.bars .running')];
@@ -56,7 +57,7 @@ func (p *page) click(id string) {
 		const bar = e.getBoundingClientRect();
 		return at ? [at.x, at.y] : [bar.left + 5, bar.top + bar.height / 2];
 	})()`, id)
-	eventually(p.T, "an explanation of "+id+" after a click", func() bool {
+	testkit.Eventually(p.T, "an explanation of "+id+" after a click", func() bool {
 		if at := evaluate[[]float64](p, where); len(at) == 2 {
 			if err := chromedp.Do(p.ctx, chromedp.MouseClickXY(at[0], at[1])); err != nil {
 				p.Fatal(err)
@@ -119,11 +120,11 @@ func (p *page) do(format string, args ...any) {
 	evaluate[bool](p, "{"+fmt.Sprintf(format, args...)+"}; true")
 }
 
-// until waits until an expression is true. The page may be loading meanwhile.
-func (p *page) until(format string, args ...any) {
+// waitFor waits until an expression is true. The page may be loading meanwhile.
+func (p *page) waitFor(format string, args ...any) {
 	p.Helper()
 	expression := fmt.Sprintf(format, args...)
-	eventually(p.T, expression, func() bool {
+	testkit.Eventually(p.T, expression, func() bool {
 		ok, err := chromedp.Run(p.ctx, chromedp.Evaluate[bool](expression))
 		return ok && err == nil
 	})
@@ -132,5 +133,5 @@ func (p *page) until(format string, args ...any) {
 // shows waits until one of the elements that selector selects has all of texts.
 func (p *page) shows(selector string, texts ...string) {
 	p.Helper()
-	p.until(`[...document.querySelectorAll(%q)].some((e) => %q.split('|').every((text) => e.textContent.includes(text)))`, selector, strings.Join(texts, "|"))
+	p.waitFor(`[...document.querySelectorAll(%q)].some((e) => %q.split('|').every((text) => e.textContent.includes(text)))`, selector, strings.Join(texts, "|"))
 }

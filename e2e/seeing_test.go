@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/otlpsink"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -100,7 +101,7 @@ func (s *scene) cancel() {
 	if e := s.front.ended(1, "begin"); e.Canceller != "alice" || e.Reason != "over budget" || e.Source != "middle" {
 		s.t.Errorf("front was told %+v", e)
 	}
-	eventually(s.t, "an explanation with all that the cancel reached", func() bool {
+	testkit.Eventually(s.t, "an explanation with all that the cancel reached", func() bool {
 		s.of = s.explain(list.Actors[0].Actor.UUID.String())
 		engine := slices.IndexFunc(s.of.Path, func(s journal.Step) bool { return s.Process != nil })
 		return engine >= 0 && slices.Equal(s.command(s.of).Hops, []string{

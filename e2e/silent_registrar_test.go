@@ -72,7 +72,7 @@ func TestSilentRegistrar_endsNoContext(t *testing.T) {
 	goOn := func() {
 		for _, c := range all {
 			want := c.answers.Load() + 50
-			eventually(t, "more answers", func() bool { return c.ended.Load() || c.answers.Load() >= want })
+			testkit.Eventually(t, "more answers", func() bool { return c.ended.Load() || c.answers.Load() >= want })
 		}
 	}
 	goOn()
@@ -83,7 +83,7 @@ func TestSilentRegistrar_endsNoContext(t *testing.T) {
 		if c.parent == c.child {
 			connections = 4
 		}
-		eventually(t, "the move to another registrar", func() bool { return strings.Count(c.log.String(), "broker connection restored") >= connections })
+		testkit.Eventually(t, "the move to another registrar", func() bool { return strings.Count(c.log.String(), "broker connection restored") >= connections })
 	}
 	goOn()
 }

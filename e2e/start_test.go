@@ -48,7 +48,7 @@ func TestStart_A02_firstRegistrarSeesItself(t *testing.T) {
 func TestStart_A25_nobodyThere(t *testing.T) {
 	r := serve(t, "--name", "r1", "--join", testkit.FreeAddr(t))
 	r.peer("n", "sleeper")
-	eventually(t, "registration", func() bool { return slices.Equal(r.actors(), []string{"sleeper"}) })
+	testkit.Eventually(t, "registration", func() bool { return slices.Equal(r.actors(), []string{"sleeper"}) })
 	if got := r.members(); !slices.Equal(got, []string{"r1"}) {
 		t.Errorf("it sees the registrars %q, want only itself", got)
 	}
@@ -63,8 +63,8 @@ func TestStart_A26_joinsTheOther(t *testing.T) {
 	}
 	r1.peer("n", "sleeper")
 	for _, r := range []*registrar{r1, r2} {
-		eventually(t, "meeting", func() bool { return slices.Equal(r.members(), []string{"r1", "r2"}) })
-		eventually(t, "registration", func() bool { return slices.Equal(r.actors(), []string{"sleeper"}) })
+		testkit.Eventually(t, "meeting", func() bool { return slices.Equal(r.members(), []string{"r1", "r2"}) })
+		testkit.Eventually(t, "registration", func() bool { return slices.Equal(r.actors(), []string{"sleeper"}) })
 	}
 }
 
@@ -134,7 +134,7 @@ func TestStart_A28_slowHandshake(t *testing.T) {
 	}
 	select {
 	case <-given:
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Error("the connection that stalled is still open")
 	}
 }
@@ -259,8 +259,8 @@ func TestStart_A34_addressesRoundTrip(t *testing.T) {
 	r.peer("n", "sleeper")
 	r2 := serve(t, "--name", "r2", "--http", "[::1]:0", "--gossip", "[::1]:0", "--nats", r.NATS, "--join", r.Gossip)
 	for _, r := range []*registrar{r, r2} {
-		eventually(t, "meeting", func() bool { return slices.Equal(r.members(), []string{"r1", "r2"}) })
-		eventually(t, "registration", func() bool { return slices.Equal(r.actors(), []string{"sleeper"}) })
+		testkit.Eventually(t, "meeting", func() bool { return slices.Equal(r.members(), []string{"r1", "r2"}) })
+		testkit.Eventually(t, "registration", func() bool { return slices.Equal(r.actors(), []string{"sleeper"}) })
 	}
 }
 

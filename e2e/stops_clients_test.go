@@ -93,7 +93,7 @@ func (cl *client) hasEnded() bool {
 func (cl *client) outcome(c *cell) string {
 	select {
 	case <-cl.done:
-	case <-time.After(2 * patience):
+	case <-time.After(2 * testTimeout):
 		c.Fatal("the client was never answered")
 	}
 	return cl.told

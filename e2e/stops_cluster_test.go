@@ -19,6 +19,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/node/gateway"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -101,14 +102,14 @@ func newTable(t *testing.T) *table {
 	}
 	for i := range s.gateways {
 		s.gateways[i] = node(fmt.Sprint("gate-", i), map[string]any{"tools": tools}, "--http", anyPort).prints(1, `"url":"(http://[^"]+)"`)[1]
-		eventually(t, "a ready gateway", func() bool { return isReady(s.gateways[i]) })
+		testkit.Eventually(t, "a ready gateway", func() bool { return isReady(s.gateways[i]) })
 	}
 	var err error
 	if s.api, err = httpapi.NewClient(s.registrar.HTTP); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(s.api.Close)
-	if s.operator, err = cluster.Start(soon(t), cluster.Config{Name: "operator", Join: s.registrar.NATS, LinkTimeout: stopsLinkTimeout, OpenTimeout: patience}); err != nil {
+	if s.operator, err = cluster.Start(soon(t), cluster.Config{Name: "operator", Join: s.registrar.NATS, LinkTimeout: stopsLinkTimeout, OpenTimeout: testTimeout}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = s.operator.Close() })
@@ -194,7 +195,7 @@ func (c *cell) occupy() {
 	var wg sync.WaitGroup
 	c.Cleanup(wg.Wait)
 	wg.Go(func() { _ = c.runOwn("occupy") })
-	c.until("a busy worker", func() bool { return c.has("occupied") })
+	testkit.Eventually(c.T, "a busy worker", func() bool { return c.has("occupied") })
 }
 
 // probe runs another job. Whatever had still waited would come before it.

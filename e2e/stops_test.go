@@ -4,7 +4,6 @@ package e2e_test
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -160,7 +160,7 @@ func (c *cell) play() {
 			c.Errorf("%d processes are left when the client is told: %s", n, told)
 		}
 	}
-	c.until("the end of the work", func() bool { return c.processes() == 0 && c.isIdle() })
+	testkit.Eventually(c.T, "the end of the work", func() bool { return c.processes() == 0 && c.isIdle() })
 	c.Logf("gone after %v", time.Since(stopped).Round(time.Millisecond))
 	if c.moment == atWaiting {
 		free()
@@ -173,14 +173,14 @@ func (c *cell) play() {
 func (c *cell) reach(client *client) {
 	isOver := func() bool { return c.way == byTimeout && client.hasEnded() }
 	if c.moment == atWaiting || c.moment == atStarting {
-		c.until("a waiting job", func() bool { return c.poolState().Waiting == 1 || isOver() })
+		testkit.Eventually(c.T, "a waiting job", func() bool { return c.poolState().Waiting == 1 || isOver() })
 		return
 	}
-	c.until("a running job", func() bool { return c.has("running") || isOver() })
+	testkit.Eventually(c.T, "a running job", func() bool { return c.has("running") || isOver() })
 	if c.moment != atCleanup {
 		return
 	}
-	c.until("a job that cleans up", func() bool {
+	testkit.Eventually(c.T, "a job that cleans up", func() bool {
 		for _, r := range c.census().Contexts {
 			if r.Actor.Name == c.pool && r.Canceller.IsZero() {
 				_, _ = c.operator.CancelID(c.Context(), r.Context.String(), errFirst) // The job shows whether it has worked.
@@ -249,7 +249,7 @@ func (c *cell) checkRun(who identity.ActorID, reasons []string) {
 
 // explanation returns what node explain says of the cell's job.
 func (c *cell) explanation() (x *journal.Explanation) {
-	c.until("the end of the job in node explain", func() bool {
+	testkit.Eventually(c.T, "the end of the job in node explain", func() bool {
 		var list httpapi.Happenings
 		resp, err := http.Get(c.registrar.HTTP + "/v1/events?kind=context_ended&actor=" + c.pool)
 		c.must(err)
@@ -274,20 +274,6 @@ func (c *cell) isIdle() bool {
 	return c.poolOf(all).Waiting == 0 && !slices.ContainsFunc(all.Contexts, func(r httpapi.Running) bool {
 		return r.Actor.Name == c.pool && r.Opener.Name != c.operator.ID().Name
 	})
-}
-
-// until is [eventually], with time for a vanished client to be noticed.
-func (c *cell) until(what string, check func() bool) {
-	c.Helper()
-	ctx, stop := context.WithTimeout(c.Context(), 3*patience)
-	defer stop()
-	for !check() {
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-ctx.Done():
-			c.Fatalf("%s did not happen", what)
-		}
-	}
 }
 
 func (c *cell) must(err error) {

@@ -20,6 +20,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // The story that this project began with: clients of a service leave while its
@@ -63,7 +65,7 @@ func TestTranscode_J01_J03_J20_halfOfTheClientsLeave(t *testing.T) {
 			t.Errorf("left are the files %q, the processes %v and the zombies %v", left, working, dead)
 		}
 	}()
-	eventually(t, "the end of all that was abandoned", func() bool {
+	testkit.Eventually(t, "the end of all that was abandoned", func() bool {
 		left, _ = filepath.Glob(filepath.Join(files, "*.part")) // The pattern is a good one.
 		working, dead = descendants(t, l.cmd.Process.Pid, "gzip"), descendants(t, l.cmd.Process.Pid, "(zombie)")
 		return len(left)+len(working)+len(dead) == 0
@@ -120,7 +122,7 @@ func awaitWork(ctx context.Context, pattern string, while time.Duration) {
 // transcode has a file transcoded, and compares the result with its source. It may
 // only fail because ctx is done.
 func (l *local) transcode(ctx context.Context, t *testing.T, files string, i int, source []byte) {
-	limited, cancel := context.WithTimeout(ctx, 4*patience)
+	limited, cancel := context.WithTimeout(ctx, 4*testTimeout)
 	defer cancel()
 	body := strings.NewReader(fmt.Sprintf(`{"file": %q}`, name(i)))
 	req, err := http.NewRequestWithContext(limited, http.MethodPost, l.gateway+"/v1/actors/transcoder/transcode", body)

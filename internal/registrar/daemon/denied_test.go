@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // foreign starts a NATS server as others run it, with those permissions for
@@ -59,7 +60,7 @@ func TestRegistrar_isNotReadyIfItIsDenied(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		_, _ = n.Spawn(ctx, "actor", count.Serve(countUp)) // A registrar would acknowledge it.
-		eventually(t, what+" is denied", func() bool {
+		testkit.Eventually(t, what+" is denied", func() bool {
 			status, text := readyz(t, r)
 			return status == http.StatusServiceUnavailable && strings.Contains(text, what)
 		})
@@ -69,7 +70,7 @@ func TestRegistrar_isNotReadyIfItIsDenied(t *testing.T) {
 // What a server keeps to itself is none of that; the status says so.
 func TestRegistrar_isReadyWithoutAdvisories(t *testing.T) {
 	r, _ := start(t, Config{NATS: foreign(t, &server.Permissions{Publish: &server.SubjectPermission{Deny: []string{"$SYS.>"}}})})
-	eventually(t, "ready", func() bool { status, _ := readyz(t, r); return status == http.StatusOK })
+	testkit.Eventually(t, "ready", func() bool { status, _ := readyz(t, r); return status == http.StatusOK })
 	s, err := client(t, r).Status(t.Context())
 	if err != nil || !strings.Contains(s.Advisories, "off") || !strings.Contains(s.Advisories, "disconnect advisories") {
 		t.Errorf("the status is %+v, %v", s, err)
@@ -88,5 +89,5 @@ func TestNode_isNotReadyIfItIsDenied(t *testing.T) {
 	url := foreign(t, &server.Permissions{Subscribe: &server.SubjectPermission{Deny: []string{"tandem.*.n.*.dat.>"}}})
 	start(t, Config{NATS: url})
 	n := node(t, cluster.Config{Join: url})
-	eventually(t, "the denial is known", func() bool { err := n.Err(); return err != nil && strings.Contains(err.Error(), ".dat") })
+	testkit.Eventually(t, "the denial is known", func() bool { err := n.Err(); return err != nil && strings.Contains(err.Error(), ".dat") })
 }

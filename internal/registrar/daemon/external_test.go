@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/external"
 )
 
@@ -51,7 +52,7 @@ func TestExternal_smallMessagesSuffice(t *testing.T) {
 	r, _ := start(t, Config{NATS: e.ClientURL()}) // It gets all of them at once.
 	two := node(t, cluster.Config{Name: "two", Join: e.ClientURL()})
 	wantLengths(ctx, t, two, "same")
-	eventually(t, "ready", func() bool { status, _ := readyz(t, r); return status == http.StatusOK })
+	testkit.Eventually(t, "ready", func() bool { status, _ := readyz(t, r); return status == http.StatusOK })
 }
 
 // Limits are lowered while all runs. Calls work again after that, or say what to set.
@@ -76,16 +77,16 @@ func TestExternal_limitsAreLowered(t *testing.T) {
 	}
 	wantLengths(ctx, t, two, "actor")
 	e.Reload(`max_payload: 64K, max_connections: -1`)
-	eventually(t, "the registrar says what is wrong", func() bool {
+	testkit.Eventually(t, "the registrar says what is wrong", func() bool {
 		status, text := readyz(t, r)
 		return status == http.StatusServiceUnavailable && strings.Contains(text, "raise max_connections")
 	})
-	eventually(t, "a node says what is wrong", func() bool {
+	testkit.Eventually(t, "a node says what is wrong", func() bool {
 		err := one.Err()
 		return err != nil && strings.Contains(err.Error(), "raise max_connections")
 	})
 	e.Reload(`max_payload: 64K`)
-	eventually(t, "all are back", func() bool {
+	testkit.Eventually(t, "all are back", func() bool {
 		status, _ := readyz(t, r)
 		return status == http.StatusOK && one.Err() == nil && two.Err() == nil
 	})
@@ -96,7 +97,7 @@ func TestExternal_limitsAreLowered(t *testing.T) {
 func TestExternal_slowLogins(t *testing.T) {
 	e := external.Start(t, ``, external.SlowLogin(1200*time.Millisecond))
 	r, _ := start(t, Config{NATS: e.ClientURL()})
-	eventually(t, "the registrar is ready", func() bool { status, _ := readyz(t, r); return status == http.StatusOK })
+	testkit.Eventually(t, "the registrar is ready", func() bool { status, _ := readyz(t, r); return status == http.StatusOK })
 	ctx, stop := context.WithTimeout(t.Context(), 20*time.Second)
 	defer stop()
 	n := node(t, cluster.Config{Name: "one", Join: e.ClientURL()})
@@ -129,13 +130,13 @@ func TestExternal_allAtOnce(t *testing.T) {
 	}
 	wantLengths(ctx, t, two, "actor")
 	says := func(setting string) {
-		eventually(t, "all say to raise "+setting, func() bool {
+		testkit.Eventually(t, "all say to raise "+setting, func() bool {
 			_, text := readyz(t, r)
 			return strings.Contains(text, "raise "+setting) && strings.Contains(fmt.Sprint(one.Err()), "raise "+setting)
 		})
 	}
 	works := func() {
-		eventually(t, "all are back", func() bool { return isReady(r) && one.Err() == nil && two.Err() == nil })
+		testkit.Eventually(t, "all are back", func() bool { return isReady(r) && one.Err() == nil && two.Err() == nil })
 		wantLengths(ctx, t, two, "actor")
 	}
 	e.Reload(usual + `, max_connections: -1`)

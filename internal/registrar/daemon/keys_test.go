@@ -83,7 +83,7 @@ func TestKeys_clusterWorks(t *testing.T) {
 		t.Errorf("without a token, the status is told: %v", err)
 	}
 	asks.Authorize(token)
-	eventually(t, "all are members, over encrypted gossip", func() bool {
+	testkit.Eventually(t, "all are members, over encrypted gossip", func() bool {
 		s, err := asks.Status(ctx)
 		return err == nil && len(s.Members) == 3 && s.Advisories == "on"
 	})
@@ -93,7 +93,7 @@ func TestKeys_clusterWorks(t *testing.T) {
 		}
 	}
 	for _, r := range ready {
-		eventually(t, r.Name+" is ready", func() bool { status, _ := readyz(t, r); return status == http.StatusOK })
+		testkit.Eventually(t, r.Name+" is ready", func() bool { status, _ := readyz(t, r); return status == http.StatusOK })
 	}
 }
 
@@ -123,7 +123,7 @@ func TestKeys_nodesSendCopies(t *testing.T) {
 	}
 	asks := client(t, is)
 	asks.Authorize(token)
-	eventually(t, "all actors are known again", func() bool {
+	testkit.Eventually(t, "all actors are known again", func() bool {
 		list, err := asks.Actors(t.Context(), httpapi.Query{Limit: 1})
 		return err == nil && list.Total == actors
 	})
@@ -183,7 +183,7 @@ func TestKeys_A48_B23_nodeSpeaksOnlyForItself(t *testing.T) {
 	all := "tandem.default."
 	for _, subject := range []string{
 		all + "reg.log." + victim,                                        // To write what it registers.
-		all + "reg.in." + identity.New().String() + "." + victim,         // Likewise.
+		all + "reg.in." + identity.New().String() + "." + victim,         // To send a snapshot in its name.
 		all + "n." + identity.New().String() + ".ctl." + victim,          // To cancel in its name.
 		all + "n." + victim + ".ack", all + "reg.node", all + "reg.roll", // To speak as a registrar.
 		all + "events." + victim, "$SRV.PING", "anything",
@@ -193,7 +193,7 @@ func TestKeys_A48_B23_nodeSpeaksOnlyForItself(t *testing.T) {
 			t.Fatal(err)
 		}
 		_ = bus.Publish(subject, "", []byte("lies")) // What the broker denies, it says later.
-		eventually(t, "publish to "+subject+" is denied", func() bool { return bus.Denied() != nil })
+		testkit.Eventually(t, "publish to "+subject+" is denied", func() bool { return bus.Denied() != nil })
 	}
 	for _, subject := range []string{">", all + ">", "_INBOX.>", "_INBOX." + victim + ".>", all + "n." + victim + ".>", all + "reg.log.*", all + "reg.query"} {
 		bus, err := dial(ring.Login(keys.Node, "default", keys.NewNodeKey()))
@@ -203,7 +203,7 @@ func TestKeys_A48_B23_nodeSpeaksOnlyForItself(t *testing.T) {
 		if _, err := bus.Subscribe(subject, "", func(_, _ string, _ []byte) {}); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "subscription to "+subject+" is denied", func() bool { return bus.Err() != nil })
+		testkit.Eventually(t, "subscription to "+subject+" is denied", func() bool { return bus.Err() != nil })
 	}
 	for what, login := range map[string]transport.Login{
 		"as a registrar": ring.Login(keys.Registrar, "default", keys.NewNodeKey()),
@@ -243,7 +243,7 @@ func TestKeys_B23_answersGoToInboxesOnly(t *testing.T) {
 	if err := bus.Publish(own, elsewhere, nil); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "an answer that would be another node's registration is denied", func() bool { return bus.Denied() != nil })
+	testkit.Eventually(t, "an answer that would be another node's registration is denied", func() bool { return bus.Denied() != nil })
 }
 
 // A node does not try to answer where it must not: it would count as one that is denied
@@ -378,10 +378,10 @@ func TestKeys_areReplacedWhileAllRuns(t *testing.T) {
 		if i == 0 {
 			copyKeys(t, dir, fresh, func(ring [][]byte) [][]byte { return ring[1:] })
 		}
-		eventually(t, "the new key is good", func() bool { all, _ := letsIn(fresh); return all })
+		testkit.Eventually(t, "the new key is good", func() bool { all, _ := letsIn(fresh); return all })
 		goesOn()
 	}
-	eventually(t, "the old key is not", func() bool { _, some := letsIn(old); return !some })
+	testkit.Eventually(t, "the old key is not", func() bool { _, some := letsIn(old); return !some })
 	goesOn()
 	close(over)
 	task.Wait()
@@ -415,7 +415,7 @@ func TestKeys_lateOnesAreNotTooLate(t *testing.T) {
 	}
 	cfg.Keys = after
 	start(t, cfg)
-	eventually(t, "it says why it is not back", func() bool { return errors.Is(n.Err(), transport.ErrRefused) })
+	testkit.Eventually(t, "it says why it is not back", func() bool { return errors.Is(n.Err(), transport.ErrRefused) })
 	for range 20 { // More often than nats.go would try by itself.
 		if err := n.Err(); !errors.Is(err, transport.ErrRefused) {
 			t.Errorf("a moment later it says %v", err)
@@ -423,7 +423,7 @@ func TestKeys_lateOnesAreNotTooLate(t *testing.T) {
 		time.Sleep(100 * time.Millisecond) // The time of a real connection.
 	}
 	copyKeys(t, after, own, func(ring [][]byte) [][]byte { return ring })
-	eventually(t, "it is back", func() bool { return n.Err() == nil })
+	testkit.Eventually(t, "it is back", func() bool { return n.Err() == nil })
 }
 
 // A-48, B-23: a registrar may publish everywhere, but whoever asks says where the answer
@@ -456,7 +456,7 @@ func TestKeys_A48_B23_nobodyMakesARegistrarSpeak(t *testing.T) {
 	if err := bystander.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "ready", func() bool { status, _ := readyz(t, r); return status == http.StatusOK })
+	testkit.Eventually(t, "ready", func() bool { status, _ := readyz(t, r); return status == http.StatusOK })
 	if err := bystander.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}

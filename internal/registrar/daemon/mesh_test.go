@@ -173,12 +173,12 @@ func TestRegistrar_readyOnesReachEachOther(t *testing.T) {
 		all[i] = startParts(t, cfg)
 	}
 	for _, r := range all {
-		eventually(t, r.cfg.Name+" is ready", func() bool { return r.isReady() == nil })
+		testkit.Eventually(t, r.cfg.Name+" is ready", func() bool { return r.isReady() == nil })
 	}
 	for _, from := range all {
 		for _, to := range all {
 			if from != to {
-				eventually(t, from.cfg.Name+" is linked to "+to.cfg.Name, func() bool { return from.broker.IsLinked(to.broker.ID()) })
+				testkit.Eventually(t, from.cfg.Name+" is linked to "+to.cfg.Name, func() bool { return from.broker.IsLinked(to.broker.ID()) })
 			}
 		}
 	}
@@ -195,7 +195,7 @@ func TestRegistrar_isNotReadyWhileItsNATSIsApart(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer other.Close(context.Background())
-	eventually(t, "it says why it is not ready", func() bool {
+	testkit.Eventually(t, "it says why it is not ready", func() bool {
 		err := r.isReady()
 		return err != nil && strings.Contains(err.Error(), "not linked to that of registrar other")
 	})
@@ -227,7 +227,7 @@ func meshed(t *testing.T, buses ...*transport.NATS) {
 			t.Fatal(err)
 		}
 		for _, from := range buses {
-			eventually(t, "a request through the others", func() bool {
+			testkit.Eventually(t, "a request through the others", func() bool {
 				ctx, stop := context.WithTimeout(t.Context(), time.Second)
 				defer stop()
 				_, err := from.Request(ctx, "greet", nil)
@@ -235,17 +235,6 @@ func meshed(t *testing.T, buses ...*transport.NATS) {
 			})
 		}
 		unsubscribe()
-	}
-}
-
-func eventually(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(20 * time.Second); !holds(); <-tick.C {
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: not within 20s", what)
-		}
 	}
 }
 
@@ -265,8 +254,8 @@ func TestRegistrar_joinedOnesAreOneNATS(t *testing.T) {
 	if err := stops[1](); err != nil {
 		t.Error(err)
 	}
-	eventually(t, "the node has moved", func() bool { return n.Err() == nil && buses[1].Err() == nil })
-	eventually(t, "its actor answers", func() bool {
+	testkit.Eventually(t, "the node has moved", func() bool { return n.Err() == nil && buses[1].Err() == nil })
+	testkit.Eventually(t, "its actor answers", func() bool {
 		ctx, stop := context.WithTimeout(t.Context(), 5*time.Second)
 		defer stop()
 		p, err := opener.Find(ctx, "actor")

@@ -30,7 +30,7 @@ func TestReach_namesANodeWithoutNATS(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	eventually(t, "the node is named", func() bool {
+	testkit.Eventually(t, "the node is named", func() bool {
 		r, _ := c.Reach(t.Context())
 		return len(r.Problems) == 1 && strings.HasPrefix(r.Problems[0], "node deaf on 127.0.0.1 runs, but does not reach NATS")
 	})
@@ -44,7 +44,7 @@ func TestReach_namesANodeWithoutNATS(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer port.Close()
-	eventually(t, "there is no problem", func() bool {
+	testkit.Eventually(t, "there is no problem", func() bool {
 		r, err := c.Reach(t.Context())
 		return err == nil && len(r.Problems) == 0
 	})

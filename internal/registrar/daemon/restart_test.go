@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 const count = cluster.Task[int, cluster.None, int, int, int]("count")
@@ -56,7 +57,7 @@ func TestRegistrar_rollingRestartLosesNoContext(t *testing.T) {
 			t.Errorf("stop %s: %v", ready[i].Name, err)
 		}
 		ready[i], stops[i] = again(t, ready[i], ready[(i+1)%3].GossipAddr, ready[(i+2)%3].GossipAddr)
-		eventually(t, ready[i].Name+" is back", func() bool { return isReady(ready[i]) && knows(t, ready[i], "counter") })
+		testkit.Eventually(t, ready[i].Name+" is back", func() bool { return isReady(ready[i]) && knows(t, ready[i], "counter") })
 		for range 3 { // The task has gone on since.
 			select {
 			case <-progress:

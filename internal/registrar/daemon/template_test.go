@@ -42,7 +42,7 @@ func TestTemplate_ofTheDocumentationSuffices(t *testing.T) {
 			t.Errorf("%v: %v", n.ID(), err)
 		}
 	}
-	eventually(t, "the registrar is ready", func() bool {
+	testkit.Eventually(t, "the registrar is ready", func() bool {
 		status, text := readyz(t, r)
 		return status == http.StatusOK || strings.Contains(text, "denies")
 	})
@@ -54,11 +54,11 @@ func TestTemplate_ofTheDocumentationSuffices(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer bus.Close()
-	eventually(t, "the server says which others it is linked to", func() bool {
+	testkit.Eventually(t, "the server says which others it is linked to", func() bool {
 		_, err := bus.Request(ctx, "$SYS.REQ.SERVER.PING.ROUTEZ", nil)
 		return err == nil
 	})
-	eventually(t, "the server reports connections that end", func() bool {
+	testkit.Eventually(t, "the server reports connections that end", func() bool {
 		_, err := bus.Disconnects(func(string) {})
 		return err == nil
 	})

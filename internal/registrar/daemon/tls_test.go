@@ -74,10 +74,10 @@ func TestTLS_nodesFollowANewAuthority(t *testing.T) {
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the node has lost its NATS", func() bool { return n.Err() != nil })
+	testkit.Eventually(t, "the node has lost its NATS", func() bool { return n.Err() != nil })
 	testkit.NewAuthority(t).Equip(cfg.Keys, testkit.Year)
 	start(t, cfg)
-	eventually(t, "the node is back", func() bool { return n.Err() == nil })
+	testkit.Eventually(t, "the node is back", func() bool { return n.Err() == nil })
 }
 
 func TestTLS_registrarChecksItsOwnCertificate(t *testing.T) {

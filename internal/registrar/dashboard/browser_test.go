@@ -47,7 +47,7 @@ func eval[T any](p *page, expression string, options ...chromedp.EvaluateOption)
 // until waits until an expression is true on the page.
 func (p *page) until(expression string) {
 	p.Helper()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(testTimeout)
 	for !eval[bool](p, "!!("+expression+")") {
 		if time.Now().After(deadline) {
 			p.keep("_failed")

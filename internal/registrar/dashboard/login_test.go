@@ -30,7 +30,7 @@ func TestLogin_fromAnotherMachineWithoutTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := open(t, "http://registrar.test:"+u.Port(), chromedp.Flag("host-resolver-rules", "MAP registrar.test 127.0.0.1"))
-	ctx, stop := context.WithTimeout(p.ctx, patience)
+	ctx, stop := context.WithTimeout(p.ctx, testTimeout)
 	defer stop()
 	answer, err := chromedp.RunResponse(ctx, chromedp.SendKeys("input", token), chromedp.Click("button"))
 	if err != nil {

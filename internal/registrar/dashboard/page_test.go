@@ -311,7 +311,7 @@ func TestPage_showsThatANodeDrains(t *testing.T) {
 	p := open(t, w.HTTPURL)
 	defer p.keep()
 	p.shows("#nodes .node.up .state", "up")
-	ctx, stop := context.WithTimeout(t.Context(), patience)
+	ctx, stop := context.WithTimeout(t.Context(), testTimeout)
 	defer stop()
 	if err := n.Drain(ctx); err != nil {
 		t.Fatal(err)

@@ -18,7 +18,7 @@ import (
 func TestPage_showsPoolsAndTheEndOfWorkers(t *testing.T) {
 	w := newWorld(t, daemon.Config{})
 	n := w.node("one")
-	ctx, stop := context.WithTimeout(t.Context(), patience)
+	ctx, stop := context.WithTimeout(t.Context(), testTimeout)
 	defer stop()
 	const moment = 20 * time.Millisecond
 	workers, err := pool.Start(ctx, pool.Config{
@@ -63,7 +63,7 @@ func TestPage_showsPoolsAndTheEndOfWorkers(t *testing.T) {
 // Pools of one name share their jobs, so one line says what they do together.
 func TestPage_sumsUpPoolsOfOneName(t *testing.T) {
 	w := newWorld(t, daemon.Config{})
-	ctx, stop := context.WithTimeout(t.Context(), patience)
+	ctx, stop := context.WithTimeout(t.Context(), testTimeout)
 	defer stop()
 	for _, name := range []string{"one", "two"} {
 		n := w.node(name)

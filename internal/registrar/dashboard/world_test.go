@@ -17,8 +17,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
-// patience bounds every wait of the tests. It says nothing about speed.
-const patience = 90 * time.Second
+// testTimeout bounds every wait of the tests. It says nothing about speed.
+const testTimeout = 90 * time.Second
 
 // A job runs for a while, or until it is canceled, and has others do a part of it.
 type job struct {
@@ -95,7 +95,7 @@ func runChild() error {
 }
 
 func startNode(ctx context.Context, name, url string, actors ...string) (*cluster.Node, error) {
-	ctx, stop := context.WithTimeout(ctx, patience)
+	ctx, stop := context.WithTimeout(ctx, testTimeout)
 	defer stop()
 	n, err := cluster.Start(ctx, cluster.Config{Name: name, Join: url})
 	if err != nil {
@@ -202,7 +202,7 @@ func (w *world) begin(n *cluster.Node, who string, j job) (stop func(reason stri
 // cancel cancels an actor in the name of who.
 func (w *world) cancel(n *cluster.Node, who, actor, reason string) {
 	w.Helper()
-	ctx, stop := context.WithTimeout(n.As(context.Background(), who, identity.New()), patience)
+	ctx, stop := context.WithTimeout(n.As(context.Background(), who, identity.New()), testTimeout)
 	defer stop()
 	p, err := n.WaitFor(ctx, actor)
 	if err == nil {

@@ -51,14 +51,14 @@ func TestClient_tellsUnreachableFromSlow(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		patience := 20 * time.Second
+		testTimeout := 20 * time.Second
 		if isSlow {
-			patience = 200 * time.Millisecond
+			testTimeout = 200 * time.Millisecond
 		}
-		ctx, stop := context.WithTimeout(t.Context(), patience)
+		ctx, stop := context.WithTimeout(t.Context(), testTimeout)
 		defer stop()
 		_, statusErr := c.Status(ctx)
-		watchErr := c.Watch(t.Context(), Query{}, "", patience, func(Event) error { return nil })
+		watchErr := c.Watch(t.Context(), Query{}, "", testTimeout, func(Event) error { return nil })
 		for _, err := range []error{statusErr, watchErr} {
 			if _, ok := errors.AsType[*UnreachableError](err); ok == isSlow || errors.Is(err, context.DeadlineExceeded) != isSlow {
 				t.Errorf("%s: %v, want slow: %v", addr, err, isSlow)

@@ -40,10 +40,10 @@ func (f *fake) Nodes() []discovery.NodeRecord { return nil }
 // An answered is an answer that is kept.
 type answered struct{ *httptest.ResponseRecorder }
 
-// SetWriteDeadline does nothing: who writes has time.
+// SetWriteDeadline does nothing, because a write to a recorder cannot block.
 func (answered) SetWriteDeadline(time.Time) error { return nil }
 
-// SetReadDeadline likewise.
+// SetReadDeadline does nothing, because the request is in memory.
 func (answered) SetReadDeadline(time.Time) error { return nil }
 
 // answerTo returns the answer of s to a request that came from nowhere.

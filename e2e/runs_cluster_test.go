@@ -23,9 +23,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit/browser"
 )
 
-// An office is a cluster with keys, and with tokens for alice and agents, who may call, and for bob,
+// A runCluster is a cluster with keys, and with tokens for alice and agents, who may call, and for bob,
 // who may do everything. Its pool countdown counts up, in five processes of three sessions.
-type office struct {
+type runCluster struct {
 	*testing.T
 	registrar *registrar
 	gate      *program
@@ -43,13 +43,13 @@ const officePools = `pools:
   sh: {command: [sh, -c], protocol: lines}
 `
 
-// newOffice starts the registrar and a gateway.
-func newOffice(t *testing.T, env ...string) *office {
+// newRunCluster starts the registrar and a gateway.
+func newRunCluster(t *testing.T, env ...string) *runCluster {
 	t.Helper()
 	if _, err := os.Stat("/proc/self/environ"); err != nil {
 		t.Skip("no /proc on this machine to look at")
 	}
-	o := &office{T: t, dir: t.TempDir(), mark: newMark(), tokens: make(map[string]string)}
+	o := &runCluster{T: t, dir: t.TempDir(), mark: newMark(), tokens: make(map[string]string)}
 	o.check(keys.Create(o.path("keys")))
 	for name, scope := range map[string]keys.Scope{"alice": keys.Call, "agents": keys.Call, "bob": keys.Admin} {
 		token, err := keys.AddToken(o.path("keys"), name, scope)
@@ -65,27 +65,29 @@ func newOffice(t *testing.T, env ...string) *office {
 	return o
 }
 
-func (o *office) check(err error) {
+func (o *runCluster) check(err error) {
 	o.Helper()
 	if err != nil {
 		o.Fatal(err)
 	}
 }
 
-func (o *office) path(name string) string { return filepath.Join(o.dir, name) }
+func (o *runCluster) path(name string) string { return filepath.Join(o.dir, name) }
 
-func (o *office) write(name, text string) { o.check(os.WriteFile(o.path(name), []byte(text), 0o600)) }
+func (o *runCluster) write(name, text string) {
+	o.check(os.WriteFile(o.path(name), []byte(text), 0o600))
+}
 
 // openGate starts the gateway that requests go to from now on.
-func (o *office) openGate(name string) {
+func (o *runCluster) openGate(name string) {
 	o.Helper()
 	o.gate = start(o.T, o.env, "node", "run", "--name", name, "--http", anyPort, "--config", o.path("tools.yaml"))
 	o.url = o.gate.prints(1, `"url":"(http://[^"]+)"`)[1]
-	eventually(o.T, "a ready gateway", func() bool { return isReady(o.url) })
+	testkit.Eventually(o.T, "a ready gateway", func() bool { return isReady(o.url) })
 }
 
 // worker starts a node with the pools.
-func (o *office) worker(name string) *program {
+func (o *runCluster) worker(name string) *program {
 	o.Helper()
 	p := start(o.T, o.env, "node", "run", "--name", name, "--config", o.path("pools.yaml"), "--drain-grace", "100ms")
 	p.prints(2, `"actor registered"`)
@@ -93,7 +95,7 @@ func (o *office) worker(name string) *program {
 }
 
 // node runs a command, and returns all that it has printed.
-func (o *office) node(args ...string) (output string, code int) {
+func (o *runCluster) node(args ...string) (output string, code int) {
 	o.Helper()
 	out, errOut, code := run(o.T, o.env, "node", args...)
 	return out + errOut, code
@@ -109,9 +111,9 @@ func (b bearer) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // ask sends a request to the gateway, with headers like "Name: value". It must succeed.
-func (o *office) ask(who, method, path string, headers ...string) *http.Response {
+func (o *runCluster) ask(who, method, path string, headers ...string) *http.Response {
 	o.Helper()
-	ctx, stop := context.WithTimeout(context.Background(), 2*patience)
+	ctx, stop := context.WithTimeout(context.Background(), 2*testTimeout)
 	o.Cleanup(stop)
 	r, err := http.NewRequestWithContext(ctx, method, o.url+path, nil)
 	o.check(err)
@@ -131,29 +133,29 @@ func (o *office) ask(who, method, path string, headers ...string) *http.Response
 
 // A watched is a stream of the gateway.
 type watched struct {
-	*office
+	*runCluster
 	id     string
 	body   io.Closer
 	frames *json.Decoder
 }
 
-func (o *office) watch(resp *http.Response) *watched {
+func (o *runCluster) watch(resp *http.Response) *watched {
 	o.Helper()
-	w := &watched{office: o, body: resp.Body, frames: json.NewDecoder(resp.Body)}
-	w.id = w.until("started").Context
+	w := &watched{runCluster: o, body: resp.Body, frames: json.NewDecoder(resp.Body)}
+	w.id = w.next("started").Context
 	return w
 }
 
 // count has alice start the pool, and returns when it counts.
-func (o *office) count(headers ...string) *watched {
+func (o *runCluster) count(headers ...string) *watched {
 	o.Helper()
 	w := o.watch(o.ask("alice", "POST", "/v1/actors/countdown/run", headers...))
-	w.until("value")
+	w.next("value")
 	return w
 }
 
-// until returns the next frame of a type.
-func (w *watched) until(kind string) gateway.Frame {
+// next returns the next frame of a type.
+func (w *watched) next(kind string) gateway.Frame {
 	w.Helper()
 	for {
 		var f gateway.Frame
@@ -164,7 +166,7 @@ func (w *watched) until(kind string) gateway.Frame {
 }
 
 // processes counts those of the pool.
-func (o *office) processes() (n int) {
+func (o *runCluster) processes() (n int) {
 	files, _ := filepath.Glob("/proc/[0-9]*/environ")
 	for _, f := range files {
 		if env, _ := os.ReadFile(f); bytes.Contains(env, []byte("MARK="+o.mark)) {
@@ -175,17 +177,17 @@ func (o *office) processes() (n int) {
 }
 
 // empties calls f when the pool has all of its processes, waits until none is left, and logs how long that took.
-func (o *office) empties(what string, f func()) {
+func (o *runCluster) empties(what string, f func()) {
 	o.Helper()
-	eventually(o.T, "five processes", func() bool { return o.processes() >= 5 })
+	testkit.Eventually(o.T, "five processes", func() bool { return o.processes() >= 5 })
 	begun := time.Now()
 	f()
-	eventually(o.T, "the end of all processes after "+what, func() bool { return o.processes() == 0 })
+	testkit.Eventually(o.T, "the end of all processes after "+what, func() bool { return o.processes() == 0 })
 	o.Logf("%s: no process left after %v", what, time.Since(begun).Round(time.Millisecond))
 }
 
 // agent has an MCP client of that name call the pool, and returns at its first progress.
-func (o *office) agent(name, version string) (cancel func()) {
+func (o *runCluster) agent(name, version string) (cancel func()) {
 	o.Helper()
 	progress, seen := context.WithCancel(soon(o.T))
 	client := mcp.NewClient(&mcp.Implementation{Name: name}, &mcp.ClientOptions{
@@ -206,7 +208,7 @@ func (o *office) agent(name, version string) (cancel func()) {
 }
 
 // dashboard has bob log in.
-func (o *office) dashboard(t *testing.T) *page {
+func (o *runCluster) dashboard(t *testing.T) *page {
 	t.Helper()
 	p := &page{t, browser.Open(t, o.registrar.HTTP+"/login")}
 	p.do(`document.forms[0].token.value = %q; setTimeout(() => document.forms[0].submit())`, o.tokens["bob"])
