@@ -78,8 +78,8 @@ func (c *Conn) ReadSized() (f *Frame, size int, err error) {
 	if err != nil {
 		return nil, 0, err
 	}
-	h := header{Frame: new(Frame)}
-	if err := json.Unmarshal(body, &h); err != nil {
+	h, err := decode(body)
+	if err != nil {
 		return nil, 0, &BadFrame{fmt.Sprintf("%v: %.80q", err, body)}
 	}
 	if h.Size != nil && maxBytes > 0 { // Without the feature, bytes is an unknown member.
@@ -147,7 +147,7 @@ func (c *Conn) WriteSized(f *Frame) (size int, err error) {
 
 // encode returns the bytes of f and its size. The first part is in c.buf. A large value
 // is a part of its own, so that it is not copied.
-func (c *Conn) encode(f *Frame) (parts [2][]byte, size int, err error) {
+func (c *Conn) encode(f *Frame) (parts [3][]byte, size int, err error) {
 	h, maxBytes := header{Frame: f}, c.maxWrite.Load()
 	if f.Bytes != nil {
 		if maxBytes == 0 {
@@ -158,6 +158,9 @@ func (c *Conn) encode(f *Frame) (parts [2][]byte, size int, err error) {
 		}
 		h.Size = new(len(f.Bytes))
 	}
+	var name string
+	var text []byte
+	h.Frame, name, text = withoutText(f)
 	c.buf.Reset()
 	c.buf.Write(make([]byte, 4))
 	e := json.NewEncoder(&c.buf)
@@ -166,7 +169,12 @@ func (c *Conn) encode(f *Frame) (parts [2][]byte, size int, err error) {
 		return parts, 0, err
 	}
 	c.buf.Truncate(c.buf.Len() - 1) // Encode has added a newline.
-	length := c.buf.Len() - 4
+	if text != nil {                // It becomes the last member.
+		c.buf.Truncate(c.buf.Len() - 1)
+		c.buf.WriteString(`,"` + name + `":`)
+		parts[1], parts[2] = text, []byte("}")
+	}
+	length := c.buf.Len() - 4 + len(parts[1]) + len(parts[2])
 	if limit := maxJSON(maxBytes); int64(length) > limit {
 		return parts, 0, fmt.Errorf("its length is %d bytes, more than %d", length, limit)
 	}

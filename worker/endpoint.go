@@ -2,20 +2,26 @@ package worker
 
 import (
 	"context"
+	"encoding"
 	"encoding/json"
 	"fmt"
-	"iter"
+	"os"
+	"strconv"
 )
 
 // An Endpoint is a function that a worker serves, see [Func] and [Stream].
 type Endpoint struct {
 	Declared
-	run func(ctx context.Context, job *Job, arg json.RawMessage) (any, error)
+	run func(ctx context.Context, job *Job, call *Frame) (any, error)
 }
 
 // Func returns an endpoint that callers call: run gets an argument and returns a
 // result. When the job is canceled, the ctx of run is done and its [context.Cause] is
 // a [*Canceled]. The result of run is then ignored.
+//
+// Arguments and results travel as JSON, except that a []byte travels as it is. If the
+// caller sends bytes, Arg may also be an [encoding.BinaryUnmarshaler]; other types get
+// base64 text. An argument that does not fit Arg fails the job as a [BadRequest].
 func Func[Arg, Ret any](name string, run func(ctx context.Context, arg Arg) (Ret, error)) Endpoint {
 	return endpoint(name, false, func(ctx context.Context, _ *Job, arg Arg) (Ret, error) { return run(ctx, arg) })
 }
@@ -27,13 +33,67 @@ func Stream[Arg, Ret any](name string, run func(ctx context.Context, job *Job, a
 }
 
 func endpoint[Arg, Ret any](name string, streams bool, run func(context.Context, *Job, Arg) (Ret, error)) Endpoint {
-	return Endpoint{Declared{name, streams}, func(ctx context.Context, job *Job, data json.RawMessage) (any, error) {
+	return Endpoint{Declared{name, streams}, func(ctx context.Context, job *Job, call *Frame) (any, error) {
 		var arg Arg
-		if err := json.Unmarshal(data, &arg); err != nil {
-			return nil, fmt.Errorf("argument of %q: %w", name, err)
+		if err := parseArg(call, &arg); err != nil {
+			return nil, BadRequest(fmt.Errorf("argument of %q: %w", name, err))
 		}
 		return run(ctx, job, arg)
 	}}
+}
+
+// parseArg stores the argument of call in the value that arg points to.
+func parseArg(call *Frame, arg any) error {
+	if call.Bytes != nil {
+		switch arg := arg.(type) {
+		case *[]byte:
+			*arg = call.Bytes
+			return nil
+		case encoding.BinaryUnmarshaler:
+			return arg.UnmarshalBinary(call.Bytes)
+		}
+	}
+	return json.Unmarshal(asJSON(call.Arg, call.Bytes), arg)
+}
+
+// asJSON returns the argument or value of a frame as JSON: raw bytes become base64 text.
+func asJSON(value json.RawMessage, raw []byte) json.RawMessage {
+	if raw != nil {
+		value, _ = json.Marshal(raw) // Bytes can always be encoded.
+	}
+	return value
+}
+
+// BadRequest wraps err to say that the job has failed by the fault of its caller. A
+// gateway answers with status 422 and the text of err, and the failure does not count
+// against the health of the worker. If err is nil, BadRequest returns nil.
+func BadRequest(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &badRequest{err}
+}
+
+type badRequest struct{ error }
+
+// Unwrap returns the error that was given to [BadRequest].
+func (e *badRequest) Unwrap() error { return e.error }
+
+// Retire asks the node to replace this worker, for example because its device has
+// failed. Jobs that are running go on to their end. ctx must be that of a job, or derived
+// from it. Nodes of earlier releases ignore the request.
+func Retire(ctx context.Context, reason string) {
+	if j, ok := ctx.Value(jobKey{}).(*Job); ok {
+		_ = j.conn.Write(&Frame{Kind: KindRetire, Reason: reason}) // If this fails, the node is gone.
+	}
+}
+
+// Slot returns the number of this worker in its pool, counted from 0. No two live workers
+// of a pool have the same slot, so it can select a device. Slot may be called before
+// [Serve]. Under nodes of earlier releases, it returns 0.
+func Slot() int {
+	slot, _ := strconv.Atoi(os.Getenv(EnvSlot))
+	return slot
 }
 
 // Info says which job runs, where, and for whom. Nodes of earlier releases leave it empty.
@@ -50,55 +110,13 @@ type Info struct {
 	CallerID string
 }
 
-type infoKey struct{}
+// jobKey is the context key of the *Job.
+type jobKey struct{}
 
 // InfoOf returns the Info of the job whose endpoint runs in ctx.
 func InfoOf(ctx context.Context) Info {
-	info, _ := ctx.Value(infoKey{}).(Info)
-	return info
-}
-
-// A Job is one run of an endpoint.
-type Job struct {
-	// Traceparent is the trace of the job in the format of W3C Trace Context.
-	// It may be empty.
-	Traceparent string
-	// Baggage is the caller's baggage in the format of W3C Baggage. It may be empty.
-	Baggage string
-
-	id      uint64
-	conn    *Conn
-	ctx     context.Context // of the job, which this is
-	stop    context.CancelCauseFunc
-	release context.CancelFunc   // of the deadline, if there is one
-	in      chan json.RawMessage // closed when no more come; nil if it does not stream
-	ended   bool                 // in is closed; belongs to whoever reads
-	done    chan struct{}        // closed when the job is over
-}
-
-// Send sends v, encoded as JSON, to the opener. It blocks while the opener does not
-// keep up.
-func (j *Job) Send(v any) error {
-	value, err := json.Marshal(v)
-	if err != nil {
-		return fmt.Errorf("send: %w", err)
+	if j, ok := ctx.Value(jobKey{}).(*Job); ok {
+		return j.info
 	}
-	return j.conn.Write(&Frame{Kind: KindMessage, ID: j.id, Value: value})
-}
-
-// Messages returns the messages from the opener, as JSON. The sequence ends when the
-// opener has sent its last message, or when ctx is done.
-func (j *Job) Messages(ctx context.Context) iter.Seq[json.RawMessage] {
-	return func(yield func(json.RawMessage) bool) {
-		for {
-			select {
-			case v, ok := <-j.in:
-				if !ok || !yield(v) {
-					return
-				}
-			case <-ctx.Done():
-				return
-			}
-		}
-	}
+	return Info{}
 }

@@ -116,7 +116,28 @@ func TestConn_longFrames(t *testing.T) {
 	}
 }
 
-// What follows half a frame would be read as its other half.
+// Long strings take a shortcut around package json, which must not change any outcome.
+func TestDecode_agreesWithPackageJSON(t *testing.T) {
+	long := strings.Repeat("x", large+3)
+	for _, body := range []string{
+		`{"frame":"result","value":"@"}`, `{"frame": "call", "arg": "@", "id": 3}`, `{"value":"@\"@"}`, `{"value":"@\n"}`,
+		`{"x":{"value":"@"},"value":""}`, `{"value":{"arg":"@"}}`, `{"value":"@","value":1}`, `{"value":"@","VALUE":null}`,
+		`{"a\"value":"@"}`, `{"value":"@`, `{"value":"@"`, "{\"value\":\"\n@\"}", "{\"value\":\"@\x1f\"}", `{"value":"é@"}`,
+	} {
+		data := []byte(strings.ReplaceAll(body, "@", long))
+		var want Frame
+		wantErr := json.Unmarshal(data, &want)
+		got, err := decode(data)
+		if (err != nil) != (wantErr != nil) || err == nil && !reflect.DeepEqual(*got.Frame, want) {
+			t.Errorf("decode(%s) differs: %v, want %v", body, err, wantErr)
+		}
+	}
+	if err := NewConn(nil, io.Discard).Write(&Frame{Value: []byte(`"` + long + `""`)}); err == nil {
+		t.Error("Write of a long value that is not JSON = nil, want an error")
+	}
+}
+
+// A frame that followed half a frame would be read as its other half.
 func TestConn_aCutFrameIsTheLast(t *testing.T) {
 	r, w, err := os.Pipe()
 	if err != nil {

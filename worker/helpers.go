@@ -1,6 +1,6 @@
 package worker
 
-import _ "embed" // For the libraries.
+import _ "embed" // For the sources of the helpers.
 
 // Python is the source of worker.py, which turns a Python program into a worker. The
 // module needs only the standard library: copy it next to the program.

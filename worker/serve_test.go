@@ -4,10 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"runtime"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -15,15 +17,16 @@ import (
 type host struct {
 	*testing.T
 	*Conn
-	hang  io.Closer // Ends descriptor 3.
+	input io.Closer // Ends descriptor 3.
 	ended chan error
 }
 
 func serveHere(t *testing.T, endpoints ...Endpoint) *host {
 	jobs, jobsW := io.Pipe()
 	results, resultsW := io.Pipe()
-	h := &host{T: t, Conn: NewConn(results, jobsW), hang: jobsW, ended: make(chan error, 1)}
-	go func() { h.ended <- serve(NewConn(jobs, resultsW), endpoints) }()
+	h := &host{T: t, Conn: NewConn(results, jobsW), input: jobsW, ended: make(chan error, 1)}
+	h.SetMaxBytes(1 << 20)
+	go func() { h.ended <- ServeConn(NewConn(jobs, resultsW), 2, endpoints...) }()
 	t.Cleanup(func() {
 		_ = jobsW.Close()
 		_ = results.Close()
@@ -76,7 +79,7 @@ func TestServe_jobsOneAfterTheOther(t *testing.T) {
 	}
 	for id, c := range []struct{ endpoint, arg, typ, text string }{
 		{"fail", "1", "*errors.errorString", "multiple Read calls"},
-		{"panic", "1", "panic", "oh"}, // Scenario J-14.
+		{"panic", "1", "panic", "oh"},
 		{"nan", "1", "*json.UnsupportedTypeError", "func()"},
 		{"double", `"x"`, "*json.UnmarshalTypeError", `argument of "double"`},
 		{"nope", "1", "*errors.errorString", `no endpoint "nope"`},
@@ -101,7 +104,7 @@ func TestServe_jobsOneAfterTheOther(t *testing.T) {
 	if f := h.want(KindResult); string(f.Value) != "7" {
 		t.Errorf("result = %s, want 7", f.Value)
 	}
-	_ = h.hang.Close()
+	_ = h.input.Close()
 	if err := <-h.ended; err != nil {
 		t.Errorf("serve = %v, want nil when the node is done with it", err)
 	}
@@ -128,7 +131,7 @@ func TestServe_aCancelSaysWhoAndWhy(t *testing.T) {
 		t.Errorf("cause = %v, want a deadline", err)
 	}
 	h.say(Frame{Kind: KindCall, ID: 3, Endpoint: "wait", Arg: json.RawMessage("null")})
-	_ = h.hang.Close()
+	_ = h.input.Close()
 	select {
 	case err := <-causes:
 		if !errors.Is(err, ErrNodeGone) {
@@ -141,4 +144,86 @@ func TestServe_aCancelSaysWhoAndWhy(t *testing.T) {
 	if err := <-h.ended; err != nil {
 		t.Errorf("serve = %v, want nil", err)
 	}
+}
+
+func TestServe_bytesAreRawOnlyIfBothSidesWantThem(t *testing.T) {
+	h := serveHere(t,
+		Func("bytes", func(_ context.Context, b []byte) ([]byte, error) { return b, nil }),
+		Func("text", func(_ context.Context, s string) (string, error) { return s, nil }))
+	h.want(KindHello)
+	for _, c := range []struct {
+		call         Frame
+		bytes, value string
+	}{
+		{Frame{Endpoint: "bytes", Bytes: []byte("abc"), MaxBytes: 9}, "abc", ""},
+		{Frame{Endpoint: "bytes", Arg: json.RawMessage(`"YWJj"`)}, "", `"YWJj"`},
+		{Frame{Endpoint: "text", Bytes: []byte("abc"), MaxBytes: 9}, "", `"YWJj"`},
+	} {
+		c.call.Kind = KindCall
+		h.say(c.call)
+		if f := h.want(KindResult); string(f.Bytes) != c.bytes || string(f.Value) != c.value {
+			t.Errorf("result of %+v = %+v", c.call, f)
+		}
+	}
+	h.say(Frame{Kind: KindCall, Endpoint: "bytes", Bytes: []byte("abc"), MaxBytes: 2})
+	if f := h.want(KindError); !strings.Contains(f.Message, "3 raw bytes, more than 2") {
+		t.Errorf("error = %+v, want the limit", f)
+	}
+}
+
+func TestServe_badRequestAndRetire(t *testing.T) {
+	h := serveHere(t, Func("pick", func(ctx context.Context, n int) (any, error) {
+		if n < 0 {
+			return nil, fmt.Errorf("n: %w", BadRequest(io.ErrNoProgress))
+		}
+		Retire(ctx, "the device is lost")
+		return nil, io.ErrNoProgress
+	}))
+	h.want(KindHello)
+	for _, arg := range []string{`-1`, `"x"`} {
+		h.say(Frame{Kind: KindCall, Endpoint: "pick", Arg: json.RawMessage(arg)})
+		if f := h.want(KindError); f.Code != CodeBadRequest || strings.Contains(f.Type, "badRequest") {
+			t.Errorf("error for %s = %+v, want a bad request with the type of its cause", arg, f)
+		}
+	}
+	h.say(Frame{Kind: KindCall, Endpoint: "pick", Arg: json.RawMessage("1")})
+	if retire, failed := h.want(KindRetire), h.want(KindError); retire.Reason != "the device is lost" || failed.Code != "" {
+		t.Errorf("got %+v and %+v", retire, failed)
+	}
+}
+
+func TestServe_aJobWithoutCreditStallsNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := serveHere(t,
+			Stream("flood", func(_ context.Context, job *Job, _ any) (any, error) {
+				for {
+					if err := job.Send("more"); err != nil {
+						return nil, err
+					}
+				}
+			}),
+			Stream("read", func(ctx context.Context, job *Job, _ any) (n int, err error) {
+				for range job.Messages(ctx) {
+					n++
+				}
+				return n, nil
+			}))
+		h.want(KindHello)
+		h.say(Frame{Kind: KindCall, ID: 1, Endpoint: "flood", Arg: json.RawMessage("null"), Window: 1})
+		_, cost, _ := h.ReadSized()
+		synctest.Wait() // Another message would now be the next frame.
+
+		h.say(Frame{Kind: KindCall, ID: 2, Endpoint: "read", Arg: json.RawMessage("null"), Window: 10})
+		size, _ := h.WriteSized(&Frame{Kind: KindMessage, ID: 2, Bytes: []byte("abc")})
+		if f := h.want(KindCredit); f.ID != 2 || f.Credit != size {
+			t.Errorf("credit = %+v, want %d for job 2", f, size)
+		}
+		h.say(Frame{Kind: KindMessage, ID: 2, End: true})
+		h.want(KindResult)
+
+		h.say(Frame{Kind: KindCredit, ID: 1, Credit: cost})
+		h.want(KindMessage)
+		h.say(Frame{Kind: KindCancel, ID: 1})
+		h.want(KindCanceled)
+	})
 }

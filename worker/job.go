@@ -1,0 +1,223 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"reflect"
+	"runtime/debug"
+	"sync"
+	"time"
+)
+
+// maxUnread is how many messages a job without flow control may leave unread. With one
+// more, the worker stops reading, so it does not see a cancel either. The node then ends
+// the worker by signals.
+const maxUnread = 1024
+
+// A Job is one run of an endpoint.
+type Job struct {
+	// Traceparent is the trace of the job in the format of W3C Trace Context.
+	// It may be empty.
+	Traceparent string
+	// Baggage is the caller's baggage in the format of W3C Baggage. It may be empty.
+	Baggage string
+
+	id      uint64
+	info    Info
+	conn    *Conn
+	streams bool
+	window  int  // 0 if the job has no flow control
+	binary  bool // whether the node takes raw bytes
+
+	ctx    context.Context // done when the job is canceled or over
+	cancel context.CancelCauseFunc
+
+	sending sync.Mutex // held during Send, so that only one message can overdraw the credit
+
+	mu       sync.Mutex // guards what follows
+	changed  sync.Cond  // signaled when one of these fields changes
+	inbox    []message
+	ended    bool // whether the opener has sent its last message
+	consumed int  // the cost of the messages that were read, but not yet returned as credit
+	credit   int  // how many more bytes the job may send
+}
+
+// A message is an unread message of the opener, with its cost in flow control.
+type message struct {
+	value json.RawMessage
+	cost  int
+}
+
+func newJob(ctx context.Context, conn *Conn, call *Frame, streams bool) *Job {
+	j := &Job{
+		Traceparent: call.Traceparent, Baggage: call.Baggage,
+		id: call.ID, info: Info{call.JobID, call.Node, call.Caller, call.CallerID}, conn: conn, streams: streams,
+		window: call.Window, credit: call.Window, binary: call.MaxBytes > 0,
+	}
+	j.changed.L = &j.mu
+	j.ctx, j.cancel = context.WithCancelCause(context.WithValue(ctx, jobKey{}, j))
+	return j
+}
+
+// Send sends v to the opener, encoded as JSON unless it is a []byte. It blocks while the
+// opener does not keep up. If the job is canceled meanwhile, Send returns the cause.
+func (j *Job) Send(v any) error {
+	f, err := j.frame(KindMessage, v)
+	if err != nil {
+		return fmt.Errorf("send: %w", err)
+	}
+	if j.window == 0 {
+		return j.conn.Write(f)
+	}
+	j.sending.Lock()
+	defer j.sending.Unlock()
+	j.mu.Lock()
+	ok := j.wait(j.ctx, func() bool { return j.credit > 0 })
+	j.mu.Unlock()
+	if !ok {
+		return context.Cause(j.ctx)
+	}
+	cost, err := j.conn.WriteSized(f)
+	j.mu.Lock()
+	j.credit -= cost
+	j.mu.Unlock()
+	return err
+}
+
+// Messages returns the messages from the opener, as JSON; bytes are base64 text. The
+// sequence ends when the opener has sent its last message, or when ctx is done.
+func (j *Job) Messages(ctx context.Context) iter.Seq[json.RawMessage] {
+	return func(yield func(json.RawMessage) bool) {
+		for ctx.Err() == nil {
+			if v, ok := j.next(ctx); !ok || !yield(v) {
+				return
+			}
+		}
+	}
+}
+
+// next waits for a message and takes it from the inbox. It returns credit to the node when
+// the job has consumed half a window.
+func (j *Job) next(ctx context.Context) (v json.RawMessage, ok bool) {
+	j.mu.Lock()
+	if !j.wait(ctx, func() bool { return len(j.inbox) > 0 || j.ended }) || len(j.inbox) == 0 {
+		j.mu.Unlock()
+		return nil, false
+	}
+	m := j.inbox[0]
+	j.inbox[0], j.inbox = message{}, j.inbox[1:]
+	j.changed.Broadcast()
+	var credit int
+	if j.consumed += m.cost; j.window > 0 && j.consumed >= j.window/2 {
+		credit, j.consumed = j.consumed, 0
+	}
+	j.mu.Unlock()
+	if credit > 0 {
+		_ = j.conn.Write(&Frame{Kind: KindCredit, ID: j.id, Credit: credit}) // If this fails, the node is gone.
+	}
+	return m.value, true
+}
+
+// wait blocks until ready returns true or ctx is done, and reports the last result of
+// ready. j.mu is held.
+func (j *Job) wait(ctx context.Context, ready func() bool) bool {
+	if ready() {
+		return true
+	}
+	defer context.AfterFunc(ctx, func() {
+		j.mu.Lock()
+		defer j.mu.Unlock()
+		j.changed.Broadcast()
+	})()
+	for !ready() && ctx.Err() == nil {
+		j.changed.Wait()
+	}
+	return ready()
+}
+
+// receive handles a frame of the node for this job. size is the size of the frame.
+func (j *Job) receive(f *Frame, size int) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	switch {
+	case f.Kind == KindCancel:
+		j.cancel(&Canceled{cmp.Or(f.Canceller, "somebody"), cmp.Or(f.Reason, "requested")})
+	case f.Kind == KindCredit:
+		j.credit += f.Credit
+	case f.Kind != KindMessage || !j.streams || j.ended: // The frame is ignored.
+	case f.End:
+		j.ended = true
+	case j.window > 0 || j.wait(j.ctx, func() bool { return len(j.inbox) < maxUnread }):
+		j.inbox = append(j.inbox, message{asJSON(f.Value, f.Bytes), size})
+	}
+	j.changed.Broadcast()
+}
+
+// run runs the job and sends its last frame, even if e panics or calls runtime.Goexit.
+func (j *Job) run(e Endpoint, call *Frame) {
+	end := &Frame{Kind: KindError, ID: j.id, Type: "panic", Message: "the endpoint exited its goroutine"}
+	defer func() {
+		if r := recover(); r != nil {
+			end.Message, end.Trace = fmt.Sprint(r), string(debug.Stack())
+		}
+		if err := j.conn.Write(end); err != nil { // The node is gone, or the result is too long.
+			_ = j.conn.Write(j.failure(err))
+		}
+		j.cancel(nil)
+	}()
+	ctx := j.ctx
+	if call.DeadlineMS > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Duration(call.DeadlineMS)*time.Millisecond)
+		defer cancel()
+	}
+	ret, err := e.run(ctx, j, call)
+	end = j.lastFrame(ctx, ret, err)
+}
+
+// lastFrame returns the frame that ends a job whose endpoint has run in ctx and returned
+// ret and err.
+func (j *Job) lastFrame(ctx context.Context, ret any, err error) *Frame {
+	if _, canceled := errors.AsType[*Canceled](context.Cause(ctx)); canceled {
+		return &Frame{Kind: KindCanceled, ID: j.id}
+	}
+	if err != nil {
+		return j.failure(err)
+	}
+	f, err := j.frame(KindResult, ret)
+	if err != nil {
+		return j.failure(err)
+	}
+	return f
+}
+
+// frame returns a message or result with the value v.
+func (j *Job) frame(kind Kind, v any) (f *Frame, err error) {
+	f = &Frame{Kind: kind, ID: j.id}
+	if raw, _ := v.([]byte); raw != nil && j.binary {
+		f.Bytes = raw
+	} else {
+		f.Value, err = json.Marshal(v)
+	}
+	return f, err
+}
+
+// failure returns the frame that ends the job with err. Its type is the Go type of err,
+// without the wrappers of fmt.Errorf and [BadRequest].
+func (j *Job) failure(err error) *Frame {
+	f := &Frame{Kind: KindError, ID: j.id, Message: err.Error()}
+	if _, ok := errors.AsType[*badRequest](err); ok {
+		f.Code = CodeBadRequest
+	}
+	for ; err != nil; err = errors.Unwrap(err) {
+		f.Type = reflect.TypeOf(err).String()
+		if f.Type != "*fmt.wrapError" && f.Type != "*worker.badRequest" {
+			break
+		}
+	}
+	return f
+}
