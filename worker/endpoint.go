@@ -113,6 +113,13 @@ type Info struct {
 // jobKey is the context key of the *Job.
 type jobKey struct{}
 
+// JobOf returns the job whose endpoint runs in ctx, or nil. It lets an endpoint made by
+// [Func] read the trace of its job. Such an endpoint must not send messages.
+func JobOf(ctx context.Context) *Job {
+	j, _ := ctx.Value(jobKey{}).(*Job)
+	return j
+}
+
 // InfoOf returns the Info of the job whose endpoint runs in ctx.
 func InfoOf(ctx context.Context) Info {
 	if j, ok := ctx.Value(jobKey{}).(*Job); ok {

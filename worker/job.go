@@ -25,13 +25,15 @@ type Job struct {
 	Traceparent string
 	// Baggage is the caller's baggage in the format of W3C Baggage. It may be empty.
 	Baggage string
+	// MaxBytes is the node's limit for the size of a result or message. Under nodes of
+	// earlier releases it is 0, and [MaxFrame] is the limit.
+	MaxBytes int
 
 	id      uint64
 	info    Info
 	conn    *Conn
 	streams bool
 	window  int  // 0 if the job has no flow control
-	binary  bool // whether the node takes raw bytes
 
 	ctx    context.Context // done when the job is canceled or over
 	cancel context.CancelCauseFunc
@@ -54,9 +56,9 @@ type message struct {
 
 func newJob(ctx context.Context, conn *Conn, call *Frame, streams bool) *Job {
 	j := &Job{
-		Traceparent: call.Traceparent, Baggage: call.Baggage,
+		Traceparent: call.Traceparent, Baggage: call.Baggage, MaxBytes: call.MaxBytes,
 		id: call.ID, info: Info{call.JobID, call.Node, call.Caller, call.CallerID}, conn: conn, streams: streams,
-		window: call.Window, credit: call.Window, binary: call.MaxBytes > 0,
+		window: call.Window, credit: call.Window,
 	}
 	j.changed.L = &j.mu
 	j.ctx, j.cancel = context.WithCancelCause(context.WithValue(ctx, jobKey{}, j))
@@ -198,7 +200,7 @@ func (j *Job) lastFrame(ctx context.Context, ret any, err error) *Frame {
 // frame returns a message or result with the value v.
 func (j *Job) frame(kind Kind, v any) (f *Frame, err error) {
 	f = &Frame{Kind: kind, ID: j.id}
-	if raw, _ := v.([]byte); raw != nil && j.binary {
+	if raw, _ := v.([]byte); raw != nil && j.MaxBytes > 0 {
 		f.Bytes = raw
 	} else {
 		f.Value, err = json.Marshal(v)
@@ -206,14 +208,19 @@ func (j *Job) frame(kind Kind, v any) (f *Frame, err error) {
 	return f, err
 }
 
-// failure returns the frame that ends the job with err. Its type is the Go type of err,
-// without the wrappers of fmt.Errorf and [BadRequest].
+// failure returns the frame that ends the job with err. Its type is what the method
+// ErrorType of err returns, as in OpenTelemetry. Without that method, it is the Go type of
+// err, without the wrappers of fmt.Errorf and [BadRequest].
 func (j *Job) failure(err error) *Frame {
 	f := &Frame{Kind: KindError, ID: j.id, Message: err.Error()}
 	if _, ok := errors.AsType[*badRequest](err); ok {
 		f.Code = CodeBadRequest
 	}
 	for ; err != nil; err = errors.Unwrap(err) {
+		if typed, ok := err.(interface{ ErrorType() string }); ok {
+			f.Type = typed.ErrorType()
+			break
+		}
 		f.Type = reflect.TypeOf(err).String()
 		if f.Type != "*fmt.wrapError" && f.Type != "*worker.badRequest" {
 			break
