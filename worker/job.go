@@ -33,7 +33,7 @@ type Job struct {
 	info    Info
 	conn    *Conn
 	streams bool
-	window  int  // 0 if the job has no flow control
+	window  int // 0 if the job has no flow control
 
 	ctx    context.Context // done when the job is canceled or over
 	cancel context.CancelCauseFunc
