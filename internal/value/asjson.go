@@ -11,8 +11,8 @@ import (
 	"unicode/utf8"
 )
 
-// Package encoding/json converts between Go values and JSON. Only types with the trait cborForm go
-// by way of CBOR, and even there encoding/json handles every part that has methods for it.
+// Package encoding/json converts between Go values and JSON. Only types with the trait cborForm are converted
+// through CBOR, and even there encoding/json handles every part that has JSON or text methods.
 
 // marshalJSON returns v as JSON.
 func marshalJSON(v any) (text JSON, err error) {
@@ -22,7 +22,7 @@ func marshalJSON(v any) (text JSON, err error) {
 	}
 	if s.needsCBOR {
 		e := encoder{mode: mode{inAny: true, toJSON: true}}
-		if err := e.general(v); err != nil {
+		if err := e.dynamic(v); err != nil {
 			return nil, err
 		}
 		return toJSON(e.Bytes())
@@ -42,18 +42,19 @@ func stdJSON(v any) (text JSON, err error) {
 	if err := enc.Encode(v); err != nil {
 		return nil, plainError(err)
 	}
-	if i := badByte(b.Bytes()); i >= 0 { // It is from a MarshalJSON.
+	if i := badByte(b.Bytes()); i >= 0 { // Only a MarshalJSON method can write such a byte.
 		return nil, fmt.Errorf("byte %d is not UTF-8", i)
 	}
 	return b.Bytes()[:b.Len()-1], nil // Without the newline.
 }
 
-// A scanner looks for what encoding/json would lose without an error.
+// A scanner searches a value for data that encoding/json would lose without an error.
 type scanner struct {
-	needsCBOR bool // A part has a name or a form that encoding/json would not use.
-	seesAll   bool // Look only for too many levels, also behind marshalers.
+	needsCBOR   bool // A part has a name or a form that encoding/json would not use.
+	isDepthOnly bool // Check only the depth, and also inside types that have marshalers.
 }
 
+// held scans x, the content of an interface.
 func (s *scanner) held(x any, levels int) error {
 	if x == nil {
 		return nil
@@ -61,12 +62,12 @@ func (s *scanner) held(x any, levels int) error {
 	return s.value(reflect.ValueOf(x), planOf(reflect.TypeOf(x)), levels)
 }
 
-// value looks through v, which may have that many levels.
+// value scans v, which may be nested that many levels.
 func (s *scanner) value(v reflect.Value, p *plan, levels int) error {
 	if levels < 0 {
 		return tooDeep()
 	}
-	if !s.seesAll {
+	if !s.isDepthOnly {
 		if isDone, err := s.check(v, p); isDone || err != nil {
 			return err
 		}
@@ -107,7 +108,7 @@ func (s *scanner) value(v reflect.Value, p *plan, levels int) error {
 	return nil
 }
 
-// check looks at v itself. isDone says that its parts do not matter.
+// check examines v without its parts. isDone reports that the parts need no scan.
 func (s *scanner) check(v reflect.Value, p *plan) (isDone bool, err error) {
 	if p.writes&textual != 0 {
 		if v.CanAddr() || p.typ.Implements(reflect.TypeFor[json.Marshaler]()) || p.typ.Implements(reflect.TypeFor[encoding.TextMarshaler]()) {
@@ -173,7 +174,7 @@ func (d *decoder) unquoted(v reflect.Value, p *plan) error {
 	return plainError(json.Unmarshal(text, v.Addr().Interface()))
 }
 
-// jsonItem reads the next item as the JSON that it was.
+// jsonItem converts the next item back to JSON, and decodes that into v.
 func (d *decoder) jsonItem(v reflect.Value, p *plan) error {
 	text, err := d.json()
 	switch {

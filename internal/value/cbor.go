@@ -18,7 +18,7 @@ const (
 	majorMap
 	majorTag
 	majorSimple
-	majorNone // No item has it.
+	majorNone // The major type of no item.
 
 	tagTime        = 0
 	tagEpoch       = 1
@@ -30,8 +30,8 @@ const (
 	itemTrue  = 0xf5
 	itemNull  = 0xf6
 
-	endless = math.MaxUint64 // The length of an item that ends with a break.
-	stop    = 0xff           // The break.
+	indefinite = math.MaxUint64 // The length of an item that ends with a break code.
+	breakCode  = 0xff           // The break code.
 )
 
 // Tags as they are encoded. Decoders of earlier releases skip the last two.
@@ -46,7 +46,7 @@ const (
 	tagOther = "\xda\x74\x6e\x64\x6d"
 )
 
-var errCut = errors.New("the value is cut")
+var errTruncated = errors.New("the value is cut")
 
 // appendHead appends the head of an item in its shortest form.
 func appendHead(b []byte, major byte, n uint64) []byte {
@@ -74,10 +74,10 @@ func appendInt(b []byte, n int64) []byte {
 // A reader reads items of CBOR from rest.
 type reader struct{ rest []byte }
 
-// head reads the head of an item. size is in how many bytes its argument is.
+// head reads the head of an item. size is the number of bytes that follow the first one.
 func (r *reader) head() (major byte, argument uint64, size int, err error) {
 	if len(r.rest) == 0 {
-		return 0, 0, 0, errCut
+		return 0, 0, 0, errTruncated
 	}
 	first := r.rest[0]
 	major, low := first>>5, first&31
@@ -87,13 +87,13 @@ func (r *reader) head() (major byte, argument uint64, size int, err error) {
 		return major, uint64(low), 0, nil
 	case low == 31:
 		r.rest = r.rest[1:]
-		return major, endless, 0, nil
+		return major, indefinite, 0, nil
 	case low > 27:
 		return 0, 0, 0, fmt.Errorf("byte %#x begins no value", first)
 	}
 	size = 1 << (low - 24)
 	if len(r.rest) < 1+size {
-		return 0, 0, 0, errCut
+		return 0, 0, 0, errTruncated
 	}
 	var full [8]byte
 	copy(full[8-size:], r.rest[1:])
@@ -103,19 +103,19 @@ func (r *reader) head() (major byte, argument uint64, size int, err error) {
 
 // bytes reads the content of a text or byte string of length n.
 func (r *reader) bytes(major byte, n uint64) (all []byte, err error) {
-	if n != endless {
+	if n != indefinite {
 		if n > uint64(len(r.rest)) {
-			return nil, errCut
+			return nil, errTruncated
 		}
 		all, r.rest = r.rest[:n], r.rest[n:]
 		return all, nil
 	}
-	for len(r.rest) > 0 && r.rest[0] != stop {
+	for len(r.rest) > 0 && r.rest[0] != breakCode {
 		m, n, _, err := r.head()
 		if err != nil {
 			return nil, err
 		}
-		if m != major || n == endless {
+		if m != major || n == indefinite {
 			return nil, errors.New("a part of a string is no string")
 		}
 		part, err := r.bytes(major, n)
@@ -125,7 +125,7 @@ func (r *reader) bytes(major byte, n uint64) (all []byte, err error) {
 		all = append(all, part...)
 	}
 	if len(r.rest) == 0 {
-		return nil, errCut
+		return nil, errTruncated
 	}
 	r.rest = r.rest[1:]
 	return all, nil
@@ -155,7 +155,7 @@ func (r *reader) item() ([]byte, error) {
 	case err != nil:
 	case major == majorBytes || major == majorText:
 		_, err = r.bytes(major, n)
-	case major == majorMap && n != endless:
+	case major == majorMap && n != indefinite:
 		err = r.parts(2*n, skip)
 	case major == majorMap || major == majorArray:
 		err = r.parts(n, skip)
@@ -174,17 +174,17 @@ func (r *reader) cut(prefix string) (found bool) {
 // cutNull skips null or undefined, and reports whether one was there.
 func (r *reader) cutNull() bool { return r.cut("\xf6") || r.cut("\xf7") }
 
-// skipMarks skips the tags that only say that CBOR follows.
+// skipMarks skips the self-described CBOR tags, which have no meaning for the value.
 func (r *reader) skipMarks() {
 	for r.cut(mark) || r.cut(shortMark) {
 		continue
 	}
 }
 
-// parts calls part for each of the n parts of an array or a map. n may be endless.
+// parts calls part for each of the n elements of an array or entries of a map. n may be indefinite.
 func (r *reader) parts(n uint64, part func(i int) error) error {
 	for i := range n {
-		if n == endless && len(r.rest) > 0 && r.rest[0] == stop {
+		if n == indefinite && len(r.rest) > 0 && r.rest[0] == breakCode {
 			r.rest = r.rest[1:]
 			return nil
 		}

@@ -6,15 +6,14 @@ import (
 	"reflect"
 )
 
-// choose writes a v that has marshalers or no exported fields, in the first form that keeps its data:
+// choose writes a value that has marshalers or no exported fields. It uses the first form that keeps the data:
 //
 //  1. MarshalCBOR or MarshalBinary
 //  2. its fields or elements, which is what earlier releases send; if a marshaler has the data of
 //     unexported fields, its output is added
 //  3. another marshaler
 //
-// If there is none, v is refused. Unexported fields beside exported ones are taken for a cache, and
-// are no reason for that.
+// If no form does, v is refused. Unexported fields beside exported ones count as a cache, and may be lost.
 func (e *encoder) choose(v reflect.Value, p *plan) error {
 	if ok, err := e.marshaled(v, p, native); ok || err != nil {
 		return err
@@ -29,7 +28,8 @@ func (e *encoder) choose(v reflect.Value, p *plan) error {
 		}
 	}
 	outer, start := e.mode, e.Len()
-	e.isOneWay = e.isOneWay && p.pairs&^native == 0 // A pair of marshalers is better than a form that may be refused.
+	// A pair of marshalers is better than a form that the reader may reject.
+	e.isOneWay = e.isOneWay && p.pairs&^native == 0
 	err := e.parts(v, p, hides)
 	e.mode = outer
 	if err == nil || isTooDeep(err) || p.pairs&^native == 0 || p.base != nil {
@@ -47,11 +47,12 @@ func (e *encoder) choose(v reflect.Value, p *plan) error {
 
 // checkDepth returns an error if v contains itself, since a marshaler might then overflow the stack.
 func (e *encoder) checkDepth(v reflect.Value, p *plan) error {
-	s := scanner{seesAll: true}
+	s := scanner{isDepthOnly: true}
 	return s.value(v, p, MaxDepth-e.depth)
 }
 
-// parts writes the fields or elements of v. hides says whether unexported fields have data.
+// parts writes the fields or elements of v. hides says whether unexported fields have data. If a marshaler keeps
+// that data, its output is written too.
 func (e *encoder) parts(v reflect.Value, p *plan, hides bool) (err error) {
 	var self []byte
 	if hides {
@@ -61,13 +62,13 @@ func (e *encoder) parts(v reflect.Value, p *plan, hides bool) (err error) {
 		}
 		if m != nil && p.hidesData(arrived) {
 			if p.isArray {
-				return errors.New("no place for its unexported fields") // The marshaler steps in.
+				return errors.New("no place for its unexported fields") // choose then uses the marshaler alone.
 			}
 			item := encoder{mode: e.mode}
 			if err := item.output(m, data); err != nil {
 				return err
 			}
-			self, e.differs = item.Bytes(), true
+			self, e.jsonDiffers = item.Bytes(), true
 		}
 	}
 	if p.reads&byCBOR != 0 && !p.checksItself() && !e.inAny {
@@ -87,11 +88,11 @@ func (e *encoder) parts(v reflect.Value, p *plan, hides bool) (err error) {
 	return err
 }
 
-// marshaled writes v with the first marshaler in set that has all of v. ok is false if there is none.
+// marshaled writes v with the first marshaler in set that encodes all of v. ok is false if there is none.
 func (e *encoder) marshaled(v reflect.Value, p *plan, set methodSet) (ok bool, err error) {
 	var m *marshaler
 	var data []byte
-	if e.inAny { // No method will read it. Text is more useful there than bytes.
+	if e.inAny { // No unmarshaler will read it, so text is more useful than bytes.
 		m, data, err = firstWriter(v, p, p.writes&set&(native|textual))
 	}
 	if m == nil && err == nil {
@@ -106,15 +107,15 @@ func (e *encoder) marshaled(v reflect.Value, p *plan, set methodSet) (ok bool, e
 	if m.bit != byCBOR && p.reads&byCBOR != 0 && !e.inAny {
 		e.WriteString(tagOther)
 	}
-	e.differs = true
+	e.jsonDiffers = true
 	return true, e.output(m, data)
 }
 
-// output writes data, which m has returned.
+// output writes data, the result of m, as a CBOR item.
 func (e *encoder) output(m *marshaler, data []byte) (err error) {
 	switch {
 	case m.bit == byCBOR:
-		return precise.MarshalToBuffer(CBOR(data), &e.Buffer) // It checks the data.
+		return textTimes.MarshalToBuffer(CBOR(data), &e.Buffer) // Package cbor validates the data.
 	case m.bit == byText:
 		e.bytes(majorText, data)
 	case m.bit != byJSON:
@@ -129,7 +130,8 @@ func (e *encoder) output(m *marshaler, data []byte) (err error) {
 	return err
 }
 
-// firstPair returns the first marshaler in set that has all of v, or nil. See [marshaler.roundTrip].
+// firstPair returns the first marshaler in set whose output for v is complete and can be read back, or nil. See
+// [marshaler.roundTrip].
 func firstPair(v reflect.Value, p *plan, set methodSet) (m *marshaler, data []byte, arrived reflect.Value, err error) {
 	var failure error
 	for ; set != 0; set &^= m.bit {

@@ -15,8 +15,8 @@ import (
 // it, see [traits], and leaves all others to package cbor.
 type decoder struct {
 	reader
-	modes    *pair
-	fromJSON bool // The CBOR is only a step on the way from JSON, see [JSON.decode].
+	modes    *decodeModes
+	fromJSON bool // The CBOR was converted from JSON, see [JSON.decode].
 }
 
 // value reads the next item into v, which is addressable and has the plan p.
@@ -87,7 +87,8 @@ func (p *plan) major() byte {
 	return majorNone
 }
 
-// marshaler returns the marshaler of p that has written the next item, or nil.
+// marshaler returns the marshaler of p that wrote the next item, judging by the item's major type. It returns nil
+// if the item has the plain form.
 func (d *decoder) marshaler(p *plan) *marshaler {
 	if p.pairs == 0 || d.fromJSON || len(d.rest) == 0 {
 		return nil
@@ -107,8 +108,8 @@ func (d *decoder) marshaler(p *plan) *marshaler {
 	return nil
 }
 
-// marshaled reads the next item with m. Some types, such as uuid.NullUUID, refuse what they write for their
-// zero value. That value arrives all the same.
+// marshaled reads the next item with m. Some types, such as uuid.NullUUID, cannot read what they write for their
+// zero value. marshaled recognizes that output, and sets v to zero.
 func (d *decoder) marshaled(v reflect.Value, m *marshaler) (err error) {
 	var data []byte
 	if m.bit == byJSON && !d.cut(tagEmbedded) {
@@ -119,7 +120,7 @@ func (d *decoder) marshaled(v reflect.Value, m *marshaler) (err error) {
 	if err != nil {
 		return err
 	}
-	if err = m.read(v, data); err != nil && m.repeats(reflect.New(v.Type()).Elem(), data) {
+	if err = m.read(v, data); err != nil && m.reproduces(reflect.New(v.Type()).Elem(), data) {
 		v.SetZero()
 		return nil
 	}
@@ -154,10 +155,11 @@ func (d *decoder) basic(v reflect.Value, p *plan) (err error) {
 	return err
 }
 
+// list reads n elements into a slice or an array.
 func (d *decoder) list(v reflect.Value, p *plan, n uint64) error {
 	if v.Kind() == reflect.Slice {
 		v.Set(reflect.MakeSlice(p.typ, 0, 0))
-		if n != endless {
+		if n != indefinite {
 			v.Grow(int(n))
 		}
 	}
@@ -176,6 +178,7 @@ func (d *decoder) list(v reflect.Value, p *plan, n uint64) error {
 	})
 }
 
+// entries reads n entries into a map.
 func (d *decoder) entries(v reflect.Value, p *plan, n uint64) error {
 	v.Set(reflect.MakeMap(p.typ))
 	elem := reflect.New(p.elem.typ).Elem()
@@ -189,13 +192,13 @@ func (d *decoder) entries(v reflect.Value, p *plan, n uint64) error {
 			return withinEntry(err, v, key)
 		}
 		if v.SetMapIndex(key, elem); v.Len() == i {
-			return withinEntry(errTwice, v, key)
+			return withinEntry(errDuplicate, v, key)
 		}
 		return nil
 	})
 }
 
-var errTwice = errors.New("it has arrived twice")
+var errDuplicate = errors.New("it has arrived twice")
 
 // key reads a key of a map.
 func (d *decoder) key(p *plan) (reflect.Value, error) {
@@ -231,7 +234,7 @@ func (d *decoder) fields(v reflect.Value, p *plan, n uint64) error {
 		}
 		switch {
 		case i >= 0 && seen[i]:
-			return within(errTwice, v, "."+p.fields[i].path)
+			return within(errDuplicate, v, "."+p.fields[i].path)
 		case i >= 0 && (!d.fromJSON || p.fields[i].extra == noExtra):
 			seen[i] = true
 			return d.field(v, &p.fields[i])
@@ -295,8 +298,9 @@ func (d *decoder) fieldsInOrder(v reflect.Value, p *plan, n uint64) error {
 	return err
 }
 
+// field reads the next item into the field f of the struct owner.
 func (d *decoder) field(owner reflect.Value, f *field) (err error) {
-	v := reach(owner, f.index)
+	v := settableField(owner, f.index)
 	v.SetZero() // A marshaler may have set it.
 	switch {
 	case f.extra == blank:

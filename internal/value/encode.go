@@ -15,21 +15,21 @@ import (
 type encoder struct {
 	bytes.Buffer
 	mode
-	depth   int
-	differs bool // The value has the trait jsonForm.
-	scratch [9]byte
+	depth       int
+	jsonDiffers bool // Whether a part that was written has the trait jsonForm.
+	scratch     [9]byte
 }
 
-// A mode says who reads the part of a value that is being written.
+// A mode describes the reader of the part that is being written.
 type mode struct {
-	inAny bool // The reader has no type for it.
+	inAny bool // The reader decodes the part into an interface, so it has no type for it.
 
-	// isOneWay permits forms that a reader of the same type refuses. That is right where the refusal
-	// reaches the caller, because a reader of another type, such as a worker, can use them.
+	// isOneWay permits forms that a reader of the same type rejects. It is set for arguments and results, where
+	// the caller gets that error, because a reader of another type, such as a worker, can use these forms.
 	isOneWay bool
 
-	toJSON   bool // The CBOR is only a step on the way to JSON, see marshalJSON.
-	walksAll bool // Package cbor gets no containers.
+	toJSON   bool // The CBOR will be converted to JSON, see marshalJSON.
+	walksAll bool // The encoder walks through all containers, to find the part that fails.
 }
 
 func (e *encoder) head(major byte, n uint64) { e.Write(appendHead(e.scratch[:0], major, n)) }
@@ -51,7 +51,7 @@ func (e *encoder) wroteNull(start int) bool {
 
 // value writes v, whose plan is p.
 func (e *encoder) value(v reflect.Value, p *plan) error {
-	e.differs = e.differs || p.has(jsonForm)
+	e.jsonDiffers = e.jsonDiffers || p.has(jsonForm)
 	if !p.has(walkToEncode) && !e.toJSON && (p.isLeaf || !e.walksAll && (!e.inAny || !p.has(compoundKeys))) {
 		return e.plain(v, p)
 	}
@@ -80,7 +80,7 @@ func (e *encoder) plain(v reflect.Value, p *plan) error {
 	if v.CanAddr() { // Saves a copy.
 		v = v.Addr()
 	}
-	return precise.MarshalToBuffer(v.Interface(), &e.Buffer)
+	return textTimes.MarshalToBuffer(v.Interface(), &e.Buffer)
 }
 
 // byKind writes v without calling its marshalers.
@@ -101,7 +101,7 @@ func (e *encoder) byKind(v reflect.Value, p *plan) error {
 	case kind == reflect.Array:
 		return e.list(v, p)
 	case kind != reflect.Slice && kind != reflect.Map && kind != reflect.Pointer && kind != reflect.Interface:
-		return &refusal{why: "is a " + p.typ.String() + ", which cannot travel", ofType: true}
+		return &partError{why: "is a " + p.typ.String() + ", which cannot travel", ofType: true}
 	case v.IsNil():
 		e.WriteByte(itemNull)
 	case kind == reflect.Slice:
@@ -127,7 +127,7 @@ func (e *encoder) bool(b bool) {
 func (e *encoder) float(f float64, kind reflect.Kind) error {
 	switch {
 	case math.IsNaN(f) || math.IsInf(f, 0):
-		return precise.MarshalToBuffer(f, &e.Buffer)
+		return textTimes.MarshalToBuffer(f, &e.Buffer)
 	case kind == reflect.Float32:
 		e.Write(binary.BigEndian.AppendUint32(append(e.scratch[:0], majorSimple<<5|26), math.Float32bits(float32(f))))
 	default:
@@ -140,13 +140,13 @@ func (e *encoder) float(f float64, kind reflect.Kind) error {
 func (e *encoder) time(t time.Time, isOptional bool) error {
 	switch {
 	case t.IsZero() && !isOptional:
-		e.differs = true
+		e.jsonDiffers = true
 		e.WriteByte(itemNull)
 		return nil
-	case isFar(t):
+	case lacksTextForm(t):
 		t = t.UTC()
 	}
-	if !isFar(t) {
+	if !lacksTextForm(t) {
 		var text [len(time.RFC3339Nano)]byte
 		e.head(majorTag, tagTime)
 		e.bytes(majorText, t.AppendFormat(text[:0], time.RFC3339Nano))
@@ -154,20 +154,21 @@ func (e *encoder) time(t time.Time, isOptional bool) error {
 	}
 	start := e.Len()
 	var arrived time.Time
-	if wide.MarshalToBuffer(t, &e.Buffer) != nil || Unmarshal(e.Bytes()[start:], &arrived) != nil || !arrived.Equal(t) {
+	if epochTimes.MarshalToBuffer(t, &e.Buffer) != nil || Unmarshal(e.Bytes()[start:], &arrived) != nil || !arrived.Equal(t) {
 		return refuse("is a time in the year %d, which must be in whole seconds", t.Year())
 	}
 	return nil
 }
 
-// isFar reports whether t has no form as text: its year has more than four digits, or its offset
-// has seconds or is a day or more.
-func isFar(t time.Time) bool {
+// lacksTextForm reports whether RFC 3339 cannot express t: its year does not have four digits, or its offset has
+// seconds or is a day or more.
+func lacksTextForm(t time.Time) bool {
 	_, offset := t.Zone()
 	year := t.Year()
 	return year < 0 || year > 9999 || offset%60 != 0 || max(offset, -offset) >= 24*60*60
 }
 
+// timeIn returns v, whose type is convertible to time.Time.
 func timeIn(v reflect.Value) time.Time {
 	if v.Type() != timeType {
 		v = v.Convert(timeType)
@@ -176,7 +177,7 @@ func timeIn(v reflect.Value) time.Time {
 	return t
 }
 
-// pointee writes v, to which a pointer points.
+// pointee writes v, the target of a pointer. If v is null, a tag distinguishes it from a nil pointer.
 func (e *encoder) pointee(v reflect.Value, p *plan) error {
 	if p.typ == timeType && !e.toJSON {
 		return e.time(timeIn(v), true)
@@ -202,12 +203,12 @@ func (e *encoder) held(x any, t reflect.Type) (err error) {
 	outer, start := e.mode, e.Len()
 	if t.NumMethod() == 0 || e.inAny {
 		e.inAny = true
-		err = e.general(x)
+		err = e.dynamic(x)
 		e.mode = outer
 		return err
 	}
 	if e.isOneWay {
-		if err = e.general(x); isTooDeep(err) || err == nil && !e.wroteNull(start) {
+		if err = e.dynamic(x); isTooDeep(err) || err == nil && !e.wroteNull(start) {
 			return err
 		}
 	}
@@ -218,8 +219,8 @@ func refuseInterface(t reflect.Type) error {
 	return refuse("has the type %v, an interface with methods, so the receiver cannot know its type: use a concrete type, or text for an error", t)
 }
 
-// general writes x. It needs no reflection for the types in which values arrive in interfaces.
-func (e *encoder) general(x any) (err error) {
+// dynamic writes x by its dynamic type. It needs no reflection for the types that decoding puts into interfaces.
+func (e *encoder) dynamic(x any) (err error) {
 	if e.depth >= MaxDepth {
 		return tooDeep()
 	}
@@ -240,7 +241,7 @@ func (e *encoder) general(x any) (err error) {
 		return e.time(v, true)
 	case []any:
 		if v == nil {
-			return e.general(nil)
+			return e.dynamic(nil)
 		}
 		e.head(majorArray, uint64(len(v)))
 		for i, part := range v {
@@ -250,7 +251,7 @@ func (e *encoder) general(x any) (err error) {
 		}
 	case map[string]any:
 		if v == nil {
-			return e.general(nil)
+			return e.dynamic(nil)
 		}
 		e.head(majorMap, uint64(len(v)))
 		for key, part := range v {
@@ -269,11 +270,12 @@ func (e *encoder) general(x any) (err error) {
 func (e *encoder) part(x any) error {
 	inAny := e.inAny
 	e.depth, e.inAny = e.depth+1, true
-	err := e.general(x)
+	err := e.dynamic(x)
 	e.depth, e.inAny = e.depth-1, inAny
 	return err
 }
 
+// list writes a slice or an array.
 func (e *encoder) list(v reflect.Value, p *plan) error {
 	if p.base == bytesType {
 		if v.Kind() == reflect.Array {
@@ -291,11 +293,13 @@ func (e *encoder) list(v reflect.Value, p *plan) error {
 	return nil
 }
 
+// entries writes a map.
 func (e *encoder) entries(v reflect.Value, p *plan) error {
 	if p.typ == reflect.TypeFor[map[string]any]() {
-		return e.general(v.Interface())
+		return e.dynamic(v.Interface())
 	}
-	var arrived map[any]bool // The keys as the reader gets them, if they may change on the way.
+	// arrived has the keys as the reader gets them. It is nil if no key can change in transit.
+	var arrived map[any]bool
 	if !e.toJSON && (p.key.has(walkToEncode|dropsFields) || e.inAny && p.own&compoundKeys != 0) {
 		arrived = make(map[any]bool, v.Len())
 	}
@@ -337,7 +341,7 @@ func (e *encoder) key(v reflect.Value, p *plan, arrived map[any]bool) error {
 	}
 	d := decoder{reader: reader{e.Bytes()[start:]}, modes: lenient}
 	switch key, err := d.key(p); {
-	case err != nil && e.isOneWay && !p.has(holdsAny): // The reader says why.
+	case err != nil && e.isOneWay && !p.has(holdsAny): // The reader reports the error.
 	case err != nil:
 		return refuse("is a key that the receiver cannot use: %v", err)
 	case arrived[key.Interface()]:
@@ -354,13 +358,13 @@ func (e *encoder) structure(v reflect.Value, p *plan) error {
 	case p.base == timeType:
 		return e.time(timeIn(v), e.inAny)
 	case p.base == bigType:
-		return precise.MarshalToBuffer(v.Convert(bigType).Interface(), &e.Buffer)
+		return textTimes.MarshalToBuffer(v.Convert(bigType).Interface(), &e.Buffer)
 	case p.typ == tagType:
 		if tag, _ := reflect.TypeAssert[cbor.Tag](v); tag.Number != 0 || tag.Content != nil {
 			e.head(majorTag, tag.Number)
 			return e.part(tag.Content)
 		}
-		return e.general(nil)
+		return e.dynamic(nil)
 	}
 	return e.fields(v, p, nil)
 }

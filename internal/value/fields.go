@@ -6,8 +6,9 @@ import (
 	"slices"
 )
 
-// fields writes the fields of the struct v. self, if not nil, is written first, see [selfName].
-// The embedded structs at the paths in wholes are written as a whole, instead of their fields.
+// fields writes the fields of the struct v. self, if not nil, is written first, see [selfName]. wholes has the
+// paths of embedded structs that are written by their marshalers instead of field by field. If a field of such a
+// struct is refused, fields starts over with that struct in wholes.
 func (e *encoder) fields(v reflect.Value, p *plan, self []byte, wholes ...string) error {
 	major := byte(majorMap)
 	if p.isArray {
@@ -40,6 +41,7 @@ func (e *encoder) fields(v reflect.Value, p *plan, self []byte, wholes ...string
 			count++
 		}
 	}
+	// The head was written before the number of omitted fields was known.
 	head := appendHead(e.scratch[:0], major, uint64(count))
 	if len(head) != headSize {
 		rest := bytes.Clone(e.Bytes()[start+headSize:])
@@ -51,7 +53,7 @@ func (e *encoder) fields(v reflect.Value, p *plan, self []byte, wholes ...string
 	return nil
 }
 
-// field writes a field of the struct owner, unless it is to be left out.
+// field writes a field of the struct owner, unless it is omitted. isNeeded forces an extra to be written.
 func (e *encoder) field(owner reflect.Value, p *plan, f *field, isNeeded bool) (isWritten bool, err error) {
 	inArray := p.isArray
 	v, ok := read(owner, f.index)
@@ -65,7 +67,7 @@ func (e *encoder) field(owner reflect.Value, p *plan, f *field, isNeeded bool) (
 		e.head(majorMap, 0)
 		return true, nil
 	case inArray && !ok:
-		return true, e.general(nil)
+		return true, e.dynamic(nil)
 	case inArray:
 		return true, e.value(v, f.plan)
 	case !ok || f.extra == noExtra && f.omits(v):

@@ -8,17 +8,18 @@ import (
 // A Finder finds the parts of values that have type T. The zero Finder is ready for use, also
 // concurrently.
 type Finder[T any] struct {
-	holds sync.Map // Whether a type can have such parts.
+	holds sync.Map // Maps a reflect.Type to whether it can contain a T.
 }
 
-// Each calls do for each T in what into points to. It does not look into interfaces, where a value
-// that has arrived has no type.
+// Each calls do for each T in the value that into points to. It does not look into interfaces, because decoded
+// values have no named types there.
 func (f *Finder[T]) Each(into any, do func(*T)) {
 	if v := reflect.ValueOf(into).Elem(); f.has(v.Type()) {
 		f.walk(v, do)
 	}
 }
 
+// has reports whether a value of type t can contain a T.
 func (f *Finder[T]) has(t reflect.Type) bool {
 	if known, ok := f.holds.Load(t); ok {
 		return known.(bool)
@@ -70,11 +71,12 @@ func (f *Finder[T]) walk(v reflect.Value, do func(*T)) {
 		for i := range v.Len() {
 			f.walk(v.Index(i), do)
 		}
-	case reflect.Map: // Its parts cannot be set.
+	case reflect.Map: // Map elements are not addressable.
 		eachEntry(v, func(part reflect.Value) { f.walk(part, do) })
 	case reflect.Struct:
 		for sf, field := range v.Fields() {
-			if field.CanSet() || sf.Anonymous && indirect(sf.Type).Kind() == reflect.Struct { // An embedded struct may have fields that can be set.
+			// An unexported embedded struct may have fields that can be set.
+			if field.CanSet() || sf.Anonymous && indirect(sf.Type).Kind() == reflect.Struct {
 				f.walk(field, do)
 			}
 		}

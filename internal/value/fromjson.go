@@ -9,8 +9,8 @@ import (
 	"strconv"
 )
 
-// fromJSON returns prefix, and then text in CBOR. A number becomes an integer if it is written as
-// one and fits into 64 bits, and otherwise a float64. With keepsDigits, it stays JSON.
+// fromJSON returns prefix followed by text in CBOR. A number becomes an integer if it is written as one and fits
+// into 64 bits, and otherwise a float64. With keepsDigits, numbers stay embedded JSON.
 func fromJSON(prefix string, text []byte, keepsDigits bool) ([]byte, error) {
 	if !json.Valid(text) {
 		_, err := ParseJSON(text)
@@ -38,7 +38,7 @@ func writeToken(out *output, text []byte, keepsDigits bool) (size int, err error
 	case '{':
 		out.byte(majorMap<<5 | 31)
 	case ']', '}':
-		out.byte(stop)
+		out.byte(breakCode)
 	case 'f':
 		out.byte(itemFalse)
 		return len("false"), nil

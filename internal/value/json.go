@@ -10,9 +10,8 @@ import (
 	"unicode/utf8"
 )
 
-// JSON is a value as JSON, without spaces between its parts. It travels as it is. An endpoint in
-// Go decodes it as package encoding/json does. What such an endpoint sends becomes JSON for those
-// who want it.
+// JSON is a value as compact JSON text. It is sent unchanged. A Go endpoint decodes it as package encoding/json
+// does, and answers in JSON.
 type JSON []byte
 
 // Null is the JSON of no value.
@@ -44,7 +43,7 @@ func ParseJSON(data []byte) (JSON, error) {
 
 // TakeJSON is [ParseJSON] for a caller that does not use data any more. It does not copy a long text.
 func TakeJSON(data []byte) (JSON, error) {
-	if len(data) <= maxSpare || !utf8.Valid(data) || !json.Valid(data) {
+	if len(data) <= maxSmall || !utf8.Valid(data) || !json.Valid(data) {
 		return ParseJSON(data)
 	}
 	text, inString, isEscaped := data[:0], false, false
@@ -57,7 +56,7 @@ func TakeJSON(data []byte) (JSON, error) {
 	return text, nil
 }
 
-// Text returns text as JSON. The text is UTF-8.
+// Text returns a JSON string. text must be valid UTF-8.
 func Text(text string) JSON {
 	b, err := json.Marshal(text)
 	if err != nil {
@@ -82,7 +81,7 @@ func badByte(data []byte) int {
 }
 
 // decode decodes j into the value that into points to.
-func (j JSON) decode(into any, modes *pair) (err error) {
+func (j JSON) decode(into any, modes *decodeModes) (err error) {
 	defer catch(&err)
 	v := reflect.ValueOf(into).Elem()
 	p := planOf(v.Type())
@@ -99,7 +98,8 @@ func (j JSON) decode(into any, modes *pair) (err error) {
 
 // decodeStd decodes j into v with encoding/json.
 func (j JSON) decodeStd(v reflect.Value, p *plan, strict bool) error {
-	if text, ok := reflect.TypeAssert[*string](v.Addr()); ok { // A Decoder would first copy j into a buffer that grows.
+	// A Decoder would first copy j into a growing buffer, which is slow for long strings.
+	if text, ok := reflect.TypeAssert[*string](v.Addr()); ok {
 		if err := json.Unmarshal(j, text); err != nil {
 			return plainError(err)
 		}
@@ -113,11 +113,12 @@ func (j JSON) decodeStd(v reflect.Value, p *plan, strict bool) error {
 	if err := d.Decode(v.Addr().Interface()); err != nil {
 		return plainError(err)
 	}
-	return settle(v, p)
+	return convertNumbers(v, p)
 }
 
-// settle replaces every json.Number in the interfaces of v.
-func settle(v reflect.Value, p *plan) (err error) {
+// convertNumbers replaces every json.Number in the interfaces of v by a uint64, an int64 or a float64, as if the
+// number had arrived in CBOR.
+func convertNumbers(v reflect.Value, p *plan) (err error) {
 	replace(v, p, func(part any) any {
 		n, ok := part.(json.Number)
 		if !ok {
@@ -138,7 +139,7 @@ func settle(v reflect.Value, p *plan) (err error) {
 	return err
 }
 
-// CBOR is a value in CBOR. It travels as it is.
+// CBOR is a value in CBOR. It is sent unchanged.
 type CBOR []byte
 
 // MarshalCBOR implements cbor.Marshaler.

@@ -14,7 +14,7 @@ import (
 
 func isToday() bool { return false }
 
-// arrives returns what an endpoint gets that takes a T.
+// arrives returns the value that an endpoint with the argument type T receives.
 func arrives[T any](t *testing.T, data []byte) (v T, err error) {
 	t.Helper()
 	err = value.Decode(data, &v, true, isToday)
@@ -41,7 +41,7 @@ func TestParseJSON_saysWhatIsWrong(t *testing.T) {
 	}
 }
 
-// What comes and leaves as JSON is not converted.
+// JSON is not converted between a sender and a reader of JSON.
 func TestJSON_staysJSON(t *testing.T) {
 	for _, text := range []string{`{"b":1.0,"a":[1e3,18446744073709551617,0.10,1e999]}`, `"\u00e9<"`, `null`} {
 		data, err := parse(t, text).Encode(false)
@@ -140,7 +140,7 @@ func TestDecodeJSON_refusesWhatJSONCannotHold(t *testing.T) {
 	}
 }
 
-// Bytes have no type on their way. Both sides must declare them.
+// Raw bytes carry no type, so both sides must declare []byte.
 func TestPayload_bytesAreNoValues(t *testing.T) {
 	encoded, err := value.Encode([]byte("hi"))
 	if err != nil {
@@ -182,7 +182,7 @@ func TestPayload_earlierReleases(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := value.Unmarshal(data, &got); got.ID != 7 || err != nil { // As they do.
+	if err := value.Unmarshal(data, &got); got.ID != 7 || err != nil { // This is how they decode.
 		t.Errorf("ours arrives as %+v, %v", got, err)
 	}
 }

@@ -114,8 +114,8 @@ func must[T any](v T, err error) T {
 
 var noon = time.Date(2026, 1, 2, 12, 0, 0, 7, time.UTC)
 
-// travelers returns pointers to values that package cbor alone would change.
-func travelers() []any {
+// specialValues returns pointers to values that package cbor alone would change.
+func specialValues() []any {
 	unknown := &timestamppb.Timestamp{Seconds: 1}
 	unknown.ProtoReflect().SetUnknown([]byte{0x48, 1})
 	return []any{
@@ -167,7 +167,7 @@ func travelers() []any {
 }
 
 func TestValue_arrivesEqual(t *testing.T) {
-	for _, want := range travelers() {
+	for _, want := range specialValues() {
 		got := reflect.New(reflect.TypeOf(want).Elem()).Interface()
 		data, err := value.Encode(want)
 		if value.IsJSON(data) {
@@ -350,7 +350,7 @@ func TestJSON_whereEncodingJSONWouldLoseData(t *testing.T) {
 func FuzzDecode(f *testing.F) {
 	var types []reflect.Type
 	old := released()
-	for _, v := range append(travelers(), &renamed{}, old["numbers"], old["containers"], old["keyasint"], old["toarray"], old["recursive"], old["any"], old["addresses"], &map[any]money{1: {1}}) {
+	for _, v := range append(specialValues(), &renamed{}, old["numbers"], old["containers"], old["keyasint"], old["toarray"], old["recursive"], old["any"], old["addresses"], &map[any]money{1: {1}}) {
 		f.Add(uint8(len(types)), false, must(value.Marshal(v)))
 		if text, err := asJSON(v); err == nil {
 			f.Add(uint8(len(types)), true, []byte(text))
@@ -369,7 +369,8 @@ func FuzzDecode(f *testing.F) {
 		v := reflect.New(typ)
 		err := value.Decode(data, v.Interface(), which >= 128, func() bool { return true })
 		if err != nil {
-			if strings.Contains(err.Error(), "runtime error") && (typ.Kind() != reflect.Struct || !typ.Field(0).Anonymous) { // A promoted method panics on nil.
+			// A promoted method panics on nil.
+			if strings.Contains(err.Error(), "runtime error") && (typ.Kind() != reflect.Struct || !typ.Field(0).Anonymous) {
 				t.Fatalf("a %v: %v", typ, err)
 			}
 			return

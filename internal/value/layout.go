@@ -16,12 +16,12 @@ type layout struct {
 	byName map[string]int
 	hidden [][]int // The indexes of unexported fields, other than locks.
 
-	isOpaque     bool // No field with a name has data.
+	isOpaque     bool // The struct keeps its data, if any, outside its exported fields.
 	isArray      bool // The struct has the option toarray.
-	hasExtras    bool
-	hasQuoted    bool
+	hasExtras    bool // The struct has a field that package cbor would lose, see extra.
+	hasQuoted    bool // A field has the JSON option string.
 	hasCBORNames bool // A cbor tag gives a field another name than encoding/json does.
-	dropsFields  bool
+	dropsFields  bool // A field is not sent.
 	needsSetting bool // Package cbor cannot set an embedded field of an unexported type.
 }
 
@@ -39,8 +39,8 @@ type field struct {
 	isTagged, omitEmpty, omitZero, isQuoted bool
 }
 
-// An extra is a field that package cbor would lose. It is sent only if it has data, so other values
-// keep the form that earlier releases read.
+// An extra is a kind of field that package cbor would lose. Such a field is sent only if it has data, so that
+// other values keep the form that earlier releases read.
 type extra uint8
 
 const (
@@ -54,6 +54,7 @@ const (
 // selfName is the name of the extra that has the output of the struct's own marshaler.
 const selfName = "_"
 
+// layoutOf returns the layout of the struct type t.
 func layoutOf(t reflect.Type) layout {
 	var l layout
 	if f, ok := t.FieldByName("_"); ok {
@@ -75,14 +76,16 @@ func layoutOf(t reflect.Type) layout {
 		l.isOpaque = l.isOpaque && (f.extra > shadowed || isLock(f.typ) || strings.HasPrefix(f.path, "XXX_"))
 	}
 	named = slices.Clone(l.fields)
-	l.fields = slices.DeleteFunc(l.fields, func(f field) bool { // Most pointers have a field that is always sent.
+	// An embedded pointer needs no blank extra if one of its fields is always sent.
+	l.fields = slices.DeleteFunc(l.fields, func(f field) bool {
 		return f.extra == blank && slices.ContainsFunc(named, func(g field) bool {
 			return g.isIn(&f) && len(g.index) == len(f.index)+1 && !g.omitEmpty && !g.omitZero
 		})
 	})
 	l.byName = make(map[string]int, len(l.fields))
 	slices.SortStableFunc(l.fields, func(a, b field) int { return cmp.Compare(b.extra, a.extra) })
-	for i := range slices.Backward(l.fields) { // Fields with names of their own choose first.
+	// Regular fields keep their names. An extra is named by its path, with dots in front until it is unique.
+	for i := range slices.Backward(l.fields) {
 		f := &l.fields[i]
 		if f.extra != noExtra {
 			l.hasExtras = l.hasExtras || f.extra != marshaled
@@ -96,7 +99,7 @@ func layoutOf(t reflect.Type) layout {
 	return l
 }
 
-// add adds the fields of t, which the structs in outer embed at index.
+// add adds the fields of the struct t. t is embedded at index and path, and outer has the structs that contain it.
 func (l *layout) add(t reflect.Type, index []int, path string, outer []reflect.Type) {
 	outer = append(slices.Clip(outer), t)
 	for sf := range t.Fields() {
@@ -124,7 +127,8 @@ func (l *layout) add(t reflect.Type, index []int, path string, outer []reflect.T
 	}
 }
 
-// embed adds f, which is the embedded struct sf.
+// embed adds the embedded struct sf, which f describes: field by field if that loses nothing, and otherwise as an
+// extra.
 func (l *layout) embed(sf reflect.StructField, f field, outer []reflect.Type) {
 	t := indirect(sf.Type)
 	var inner layout
@@ -149,11 +153,12 @@ func (l *layout) embed(sf reflect.StructField, f field, outer []reflect.Type) {
 	l.fields = append(l.fields, f)
 }
 
-// merge adds the layout of the embedded struct sf, which is f.
+// merge adds inner, the layout of the embedded struct sf, which f describes.
 func (l *layout) merge(inner layout, sf reflect.StructField, f field) {
 	switch {
 	case sf.Type.Kind() != reflect.Pointer:
-	case len(inner.fields) == 0 && len(inner.hidden) > 0 && !sf.IsExported(): // It is like any unexported field.
+	// Such a pointer counts as an unexported field.
+	case len(inner.fields) == 0 && len(inner.hidden) > 0 && !sf.IsExported():
 		inner.hidden = [][]int{f.index}
 	default:
 		f.extra = blank
@@ -189,7 +194,8 @@ func textKey(name string) []byte {
 	return append(appendHead(nil, majorText, uint64(len(name))), name...)
 }
 
-// losesTo reports whether g is another field that keeps f from using its name.
+// losesTo reports whether g shadows f. As in encoding/json, the less deeply embedded field wins, and then the
+// tagged one.
 func (f *field) losesTo(g field) bool {
 	if g.extra != noExtra || string(g.key) != string(f.key) || slices.Equal(g.index, f.index) {
 		return false
@@ -246,9 +252,9 @@ func read(v reflect.Value, index []int) (f reflect.Value, ok bool) {
 	return f, ok
 }
 
-// reach returns the field of the struct v at index, so that it can be set. It allocates what
-// embedded pointers on the way point to.
-func reach(v reflect.Value, index []int) reflect.Value {
+// settableField returns the field of the struct v at index, so that it can be set. It allocates the embedded
+// pointers on the way.
+func settableField(v reflect.Value, index []int) reflect.Value {
 	for _, i := range index {
 		if v.Kind() == reflect.Pointer && v.IsNil() {
 			v.Set(reflect.New(v.Type().Elem()))
@@ -306,8 +312,8 @@ func (f *field) omits(v reflect.Value) bool {
 
 type zeroer interface{ IsZero() bool }
 
-// embedsZeroer reports whether t may have IsZero from an embedded field, which knows nothing of the
-// other fields.
+// embedsZeroer reports whether the IsZero method of t may be promoted from an embedded field. Such a method
+// ignores the other fields.
 func embedsZeroer(t reflect.Type) bool {
 	for i := 0; t.Kind() == reflect.Struct && t != timeType && i < t.NumField(); i++ {
 		if f := t.Field(i); f.Anonymous && receiver(f.Type).Implements(reflect.TypeFor[zeroer]()) {
@@ -325,9 +331,9 @@ func isZero(v reflect.Value) bool {
 	switch {
 	case v.Kind() == reflect.Pointer && v.IsNil(), v.Kind() == reflect.Interface, embedsZeroer(indirect(v.Type())):
 	case v.Type().Implements(reflect.TypeFor[zeroer]()):
-		return v.Interface().(zeroer).IsZero() //nolint:forcetypeassert // It was checked.
+		return v.Interface().(zeroer).IsZero()
 	case reflect.PointerTo(v.Type()).Implements(reflect.TypeFor[zeroer]()):
-		return addressable(v).Addr().Interface().(zeroer).IsZero() //nolint:forcetypeassert // It was checked.
+		return addressable(v).Addr().Interface().(zeroer).IsZero()
 	}
 	return v.IsZero()
 }

@@ -46,7 +46,8 @@ func TestJSON_conversionsNeedLittleMemory(t *testing.T) {
 			}
 			return data
 		}
-		j := value.JSON(step("ParseJSON", 2.2, func() ([]byte, error) { return value.ParseJSON(text) })) // Under the race detector, a buffer grows by way of a copy.
+		// Under the race detector, a buffer grows by way of a copy.
+		j := value.JSON(step("ParseJSON", 2.2, func() ([]byte, error) { return value.ParseJSON(text) }))
 		data := step("Encode", 1.1, func() ([]byte, error) { return j.Encode(false) })
 		step("DecodeJSON", 2.2, func() ([]byte, error) { return value.DecodeJSON(data, isToday) })
 		data = step("Encode as CBOR", c.toOld, func() ([]byte, error) { return j.Encode(true) })

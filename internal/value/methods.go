@@ -19,7 +19,7 @@ const (
 	byBinary
 	byProtobuf
 	byGogo
-	byGob // Before text, which has too few digits for a big.Float.
+	byGob // Gob comes before text, which has too few digits for a big.Float.
 	byText
 	byJSON
 
@@ -64,8 +64,8 @@ func newMarshaler[M, U any](bit methodSet, name string, marshal func(M) ([]byte,
 		bit: bit, name: name,
 		writes:    func(t reflect.Type) bool { return t.Implements(reflect.TypeFor[M]()) },
 		reads:     func(t reflect.Type) bool { return t.Implements(reflect.TypeFor[U]()) },
-		marshal:   func(v any) ([]byte, error) { return marshal(v.(M)) },            //nolint:forcetypeassert // See writes.
-		unmarshal: func(v any, data []byte) error { return unmarshal(v.(U), data) }, //nolint:forcetypeassert // See reads.
+		marshal:   func(v any) ([]byte, error) { return marshal(v.(M)) },
+		unmarshal: func(v any, data []byte) error { return unmarshal(v.(U), data) },
 	}
 }
 
@@ -81,8 +81,10 @@ func (s methodSet) first() *marshaler {
 // methods are the marshalers of a type.
 type methods struct {
 	writes, reads methodSet
-	pairs         methodSet // Both directions. Of the binaries only the first counts: a reader could not tell them apart.
-	embedded      methodSet // An embedded field has one of these methods, so the type may have it from there.
+	// pairs has the marshalers with both methods. It has only the first of the binaries, because a reader could
+	// not tell them apart.
+	pairs    methodSet
+	embedded methodSet // The methods of embedded fields, which may be promoted to the type.
 }
 
 func methodsOf(t reflect.Type) (m methods) {
@@ -116,7 +118,8 @@ func receiver(t reflect.Type) reflect.Type {
 	return reflect.PointerTo(t)
 }
 
-// checksItself reports whether the type has an UnmarshalCBOR of its own that reads its fields.
+// checksItself reports whether the type has its own UnmarshalCBOR but no MarshalCBOR. Such a method reads the
+// plain form of the fields, and may reject it.
 func (m *methods) checksItself() bool { return m.reads&^m.writes&^m.embedded&byCBOR != 0 }
 
 // errPanic marks the panic of a marshaler. Methods that come from an embedded pointer panic if that
@@ -145,13 +148,13 @@ func (m *marshaler) read(v reflect.Value, data []byte) (err error) {
 	return m.unmarshal(v.Addr().Interface(), data)
 }
 
-// repeats reports whether m writes data for v.
-func (m *marshaler) repeats(v reflect.Value, data []byte) bool {
+// reproduces reports whether the output of m for v equals data.
+func (m *marshaler) reproduces(v reflect.Value, data []byte) bool {
 	again, err := m.write(v)
 	return err == nil && bytes.Equal(again, data)
 }
 
-// errPartial says that a marshaler comes from an embedded field, and misses the other fields.
+// errPartial means that a marshaler is promoted from an embedded field, and misses the other fields.
 var errPartial = errors.New("the method is that of an embedded field")
 
 // output returns what m writes for v. The error is errPartial if that is not all of v.
@@ -163,9 +166,9 @@ func (m *marshaler) output(v reflect.Value, p *plan) ([]byte, error) {
 	return data, err
 }
 
-// covers reports whether data, which m has written for v, stands for all of v. Package reflect does
-// not say whether a method is promoted. It counts as promoted if an embedded field writes the same,
-// or writes something else each time.
+// covers reports whether data, the output of m for v, represents all of v. That is false for a promoted method if
+// other fields have data. Package reflect does not say whether a method is promoted, so it counts as promoted if
+// an embedded field has the same output, or a different output on each call.
 func (m *marshaler) covers(v reflect.Value, data []byte) bool {
 	if v.Kind() != reflect.Struct {
 		return true
@@ -176,7 +179,7 @@ func (m *marshaler) covers(v reflect.Value, data []byte) bool {
 		}
 		f, _ := read(v, sf.Index)
 		inner, err := m.write(f)
-		if err != nil || !bytes.Equal(inner, data) && m.repeats(f, inner) {
+		if err != nil || !bytes.Equal(inner, data) && m.reproduces(f, inner) {
 			continue
 		}
 		for other, part := range v.Fields() {
@@ -190,8 +193,8 @@ func (m *marshaler) covers(v reflect.Value, data []byte) bool {
 	return true
 }
 
-// roundTrip returns what m writes for v, and the value that a reader makes of that. So the sender
-// gets the error that the reader would get.
+// roundTrip returns the output of m for v, and the value that a reader decodes from it. So the sender gets the
+// error that the reader would get.
 func (m *marshaler) roundTrip(v reflect.Value, p *plan) (data []byte, arrived reflect.Value, err error) {
 	if data, err = m.output(v, p); err != nil {
 		return nil, arrived, err
@@ -199,7 +202,7 @@ func (m *marshaler) roundTrip(v reflect.Value, p *plan) (data []byte, arrived re
 	arrived = reflect.New(p.typ).Elem()
 	err = m.read(arrived, bytes.Clone(data))
 	// An unmarshaler that is promoted, or has a value receiver, may succeed and set too little.
-	if err == nil && (p.embedded&m.bit != 0 || arrived.IsZero() && !v.IsZero()) && !m.repeats(arrived, data) && (arrived.IsZero() || m.repeats(v, data)) {
+	if err == nil && (p.embedded&m.bit != 0 || arrived.IsZero() && !v.IsZero()) && !m.reproduces(arrived, data) && (arrived.IsZero() || m.reproduces(v, data)) {
 		err = errors.New("the result is another value")
 	}
 	switch {

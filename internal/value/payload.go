@@ -11,21 +11,21 @@ import (
 	"unicode/utf8"
 )
 
-// A payload is a value as it travels between nodes, in one of three forms:
+// A payload is an encoded value that nodes exchange. It has one of three forms:
 //
 //	raw    a []byte, as it is
 //	CBOR   mark, then the value
 //	JSON   mark, tagEmbedded, its length, then the text
 //
-// The mark tells the last two from the first. To decoders it means "CBOR follows", and they skip
-// it. Its spelling is longer than necessary, so no file begins with it. Nodes of earlier releases
-// do not write it, so their payloads may be raw or CBOR, and they cannot read JSON.
+// The mark distinguishes the last two from the first. It is the self-described CBOR tag, which decoders
+// skip. Its encoding is longer than necessary, so that no ordinary file begins with it.
+// Nodes of earlier releases do not write it, so their payloads may be raw or CBOR, and they cannot read JSON.
 const mark = "\xda\x00\x00\xd9\xf7" // Tag 55799, in five bytes instead of three.
 
-// The JSON of a Go value is not always its CBOR, converted: a UUID is text in one and bytes in the
-// other. So a side that has received JSON sends JSON. The caller, who sends first, does not know what
-// the endpoint reads. If it matters, the argument has the mark twice. An endpoint in Go ignores
-// that. One that reads JSON answers with AskForJSON, and the caller calls again.
+// The JSON of a Go value is not always its converted CBOR: a UUID is text in one and bytes in the other. So a side
+// that has received JSON also sends JSON. The caller sends first, and does not know which format the endpoint
+// reads. If the two forms of its argument differ, it writes the mark twice. A Go endpoint ignores that. An
+// endpoint that reads JSON answers with AskForJSON, and the caller sends the argument again as JSON.
 
 // AskForJSON is the payload with which an endpoint asks for its argument as JSON.
 var AskForJSON = []byte(mark + "\xff")
@@ -45,18 +45,18 @@ var Nothing = []byte(mark + "\xa0")
 // IsNothing reports whether data is the payload of an empty struct.
 func IsNothing(data []byte) bool { return string(data) == mark+"\xa0" || string(data) == "\xa0" }
 
-// A Role is what a value is to a call.
+// A Role is the part that a value plays in a call.
 type Role uint8
 
-// If the reader cannot decode an Argument or a Result, the caller gets that error. A Message would
-// end the reader's stream, so its sender refuses all that a reader of the same type would.
+// If the reader cannot decode an Argument or a Result, the caller gets that error. An undecodable Message would
+// end the reader's stream, so the sender refuses every message that a reader of the same type would reject.
 const (
 	Message Role = iota
 	Argument
 	Result
 )
 
-// Encode returns the payload of v as a [Message]. The error names the part of v that cannot travel.
+// Encode returns the payload of v as a [Message]. The error names the part of v that cannot be sent.
 func Encode(v any) ([]byte, error) { return marshal(v, nil, mark, Message) }
 
 // EncodeAs is like [Encode] for a value of the declared type, which may be an interface.
@@ -66,7 +66,7 @@ func EncodeAs(v any, declared reflect.Type, role Role) ([]byte, error) {
 
 // EncodeJSON returns the payload of v for a reader of JSON.
 func EncodeJSON(v any) ([]byte, error) {
-	if text, ok := v.(string); ok && len(text) > maxSpare && utf8.ValidString(text) {
+	if text, ok := v.(string); ok && len(text) > maxSmall && utf8.ValidString(text) {
 		return encodeLongText(text), nil
 	}
 	text, err := marshalJSON(v)
@@ -76,8 +76,8 @@ func EncodeJSON(v any) ([]byte, error) {
 	return text.Encode(false)
 }
 
-// encodeLongText is EncodeJSON for valid UTF-8. Package json would make four copies of the text, and keep
-// one in its pool, so it gets only a part at a time.
+// encodeLongText is EncodeJSON for valid UTF-8. It encodes the text in pieces, because package json would make
+// four copies of a whole text, and keep one in its pool.
 func encodeLongText(text string) []byte {
 	b := appendBytes(append(make([]byte, 0, len(text)+len(text)/16), mark+tagEmbedded...), nil)
 	start := len(b)
@@ -99,7 +99,7 @@ func encodeLongText(text string) []byte {
 	return b
 }
 
-// EncodeRaw returns the payload of data, usually data itself.
+// EncodeRaw returns the payload of data. That is data itself, unless data begins with the mark.
 func EncodeRaw(data []byte) []byte {
 	if !bytes.HasPrefix(data, []byte(mark)) {
 		return data
@@ -107,7 +107,7 @@ func EncodeRaw(data []byte) []byte {
 	return appendBytes([]byte(mark), data)
 }
 
-// Encode returns the payload of j. If the reader is a node of an earlier release, isOld, it is
+// Encode returns the payload of j. If isOld is set, the reader is a node of an earlier release, and the payload is
 // CBOR.
 func (j JSON) Encode(isOld bool) ([]byte, error) {
 	j = j.OrNull()
@@ -123,12 +123,11 @@ func appendBytes(b, data []byte) []byte {
 	return append(binary.BigEndian.AppendUint64(append(b, 0x5b), uint64(len(data))), data...)
 }
 
-// errUntyped is about bytes that come for something else.
+// errUntyped is the error of raw bytes that arrive where another type is expected.
 var errUntyped = errors.New("bytes have arrived: both sides must declare the same type")
 
-// Decode decodes a payload into the value that into points to. If isStrict is set, struct fields
-// that it does not have are an error. isOld is called if it matters whether data is from a node of
-// an earlier release.
+// Decode decodes a payload into the value that into points to. If isStrict is set, unknown struct fields are an
+// error. isOld reports whether data is from a node of an earlier release, and is called only if that matters.
 func Decode(data []byte, into any, isStrict bool, isOld func() bool) error {
 	modes := lenient
 	if isStrict {
@@ -154,6 +153,7 @@ func DecodeRaw(data []byte) ([]byte, error) {
 	return decodeMarked(data)
 }
 
+// decodeMarked is DecodeRaw for a payload in CBOR or JSON.
 func decodeMarked(data []byte) (raw []byte, err error) {
 	if IsNothing(data) {
 		return nil, nil
@@ -178,8 +178,7 @@ func DecodeJSON(data []byte, isOld func() bool) (JSON, error) {
 	return toJSON(data)
 }
 
-// jsonIn returns the text of a payload, if that is JSON. The text is a part of data, and not
-// checked.
+// jsonIn returns the text of a JSON payload. The text is a slice of data, and is not validated.
 func jsonIn(data []byte) (text JSON, ok bool, err error) {
 	rest, ok := bytes.CutPrefix(data, []byte(mark+tagEmbedded))
 	if !ok {
@@ -188,7 +187,7 @@ func jsonIn(data []byte) (text JSON, ok bool, err error) {
 	r := reader{rest}
 	major, n, _, err := r.head()
 	if err == nil && (major != majorBytes || n != uint64(len(r.rest))) {
-		err = errCut
+		err = errTruncated
 	}
 	return r.rest, true, err
 }

@@ -17,16 +17,16 @@ import (
 type plan struct {
 	typ       reflect.Type
 	key, elem *plan
-	layout         // Of a struct.
-	methods        // Its marshalers.
+	layout         // Set only for a struct.
+	methods        // The marshalers of the type.
 	isLeaf    bool // Package cbor calls its marshalers, so its parts do not matter.
 
-	// base is the type as which package cbor can encode and decode the value without calling a
+	// base is the underlying type with which package cbor can encode and decode the value without calling a
 	// method. It is nil for containers.
 	base reflect.Type
 
-	own    traits // Of the type itself.
-	traits traits // Of the type and all its parts.
+	own    traits // The traits of the type itself.
+	traits traits // The traits of the type and of all its parts.
 }
 
 // traits say why a type needs more than package cbor does. Most types have none.
@@ -78,10 +78,12 @@ func baseOf(t reflect.Type) reflect.Type {
 }
 
 var (
-	plans  sync.Map                  // Of all types that were met.
-	recent [256]atomic.Pointer[plan] // By the address of the type. Every value needs a plan, and this is faster.
+	plans sync.Map // Maps each reflect.Type that has been used to its plan.
+	// recent caches plans by the address of the type. It is faster than plans, and every value needs a lookup.
+	recent [256]atomic.Pointer[plan]
 )
 
+// planOf returns the plan of t.
 func planOf(t reflect.Type) *plan {
 	slot := &recent[reflect.ValueOf(t).Pointer()/32%uintptr(len(recent))]
 	p := slot.Load()
@@ -92,10 +94,10 @@ func planOf(t reflect.Type) *plan {
 	return p
 }
 
-// findPlan returns the plan of t, which it makes if there is none.
+// findPlan returns the plan of t. The first call for a type builds it.
 func findPlan(t reflect.Type) *plan {
 	if known, ok := plans.Load(t); ok {
-		return known.(*plan) //nolint:forcetypeassert // Nothing else is stored.
+		return known.(*plan)
 	}
 	b := planner{made: make(map[reflect.Type]*plan), open: make(map[*plan]bool)}
 	root := b.plan(t)
@@ -118,6 +120,7 @@ type planner struct {
 	open map[*plan]bool // The plans that contain the one that is being made.
 }
 
+// plan returns the plan of t with its own traits. findPlan adds the traits of the parts.
 func (b *planner) plan(t reflect.Type) *plan {
 	if p := b.made[t]; p != nil {
 		if b.open[p] { // A value of this type can contain itself.
@@ -126,7 +129,7 @@ func (b *planner) plan(t reflect.Type) *plan {
 		return p
 	}
 	if known, ok := plans.Load(t); ok {
-		return known.(*plan) //nolint:forcetypeassert // Nothing else is stored.
+		return known.(*plan)
 	}
 	p := &plan{typ: t, methods: methodsOf(t), base: baseOf(t)}
 	b.made[t], b.open[p] = p, true
@@ -150,7 +153,8 @@ func (b *planner) plan(t reflect.Type) *plan {
 	p.own |= p.jsonTraits()
 	if p.isLeaf {
 		p.own &^= walkToEncode
-		if len(p.fields) > 0 && p.pairs&byCBOR == 0 { // It may not read its own zero value, see decoder.marshaled.
+		// The type may fail to read its own zero value, see decoder.marshaled.
+		if len(p.fields) > 0 && p.pairs&byCBOR == 0 {
 			p.own |= walkToDecode
 		}
 	} else {
@@ -159,7 +163,7 @@ func (b *planner) plan(t reflect.Type) *plan {
 	return p
 }
 
-// cborTraits returns the traits that matter between programs in Go, for a type that is no leaf.
+// cborTraits returns the traits that matter between Go programs, for a type that is not a leaf.
 func (p *plan) cborTraits() (own traits) {
 	const walk = walkToEncode | walkToDecode
 	if p.typ == timeType {
@@ -217,8 +221,8 @@ func (p *plan) jsonTraits() (own traits) {
 	return own
 }
 
-// hasOnlyCBORForm reports whether encoding/json would miss the content of the type, which its CBOR
-// or binary methods do not.
+// hasOnlyCBORForm reports whether only the CBOR or binary methods of the type can encode its content, which
+// encoding/json would lose.
 func (p *plan) hasOnlyCBORForm() bool {
 	isRaw := p.typ == reflect.TypeFor[CBOR]() || p.typ.PkgPath() == tagType.PkgPath()
 	return isRaw || p.writes&native != 0 && p.writes&textual == 0 && p.isOpaque && len(p.hidden) > 0
@@ -242,7 +246,8 @@ func (p *plan) inherit() traits {
 	case p.key != nil && p.key.has(dropsFields): // Two keys may become one.
 		all |= walkToEncode
 	}
-	if all&walkToEncode != 0 && (p.pairs != 0 || slices.ContainsFunc(p.fields, func(f field) bool { return f.whole != "" })) && p.typ != timeType { // A marshaler steps in if a part is refused.
+	// If a part is refused, the encoder falls back to a marshaler, whose output package cbor cannot read.
+	if all&walkToEncode != 0 && (p.pairs != 0 || slices.ContainsFunc(p.fields, func(f field) bool { return f.whole != "" })) && p.typ != timeType {
 		all |= walkToDecode
 	}
 	if p.reads&textual != 0 {

@@ -5,10 +5,9 @@ import (
 	"reflect"
 )
 
-// Generated protobuf messages have the method ProtoReflect. Its result offers the functions of
-// protoiface.Methods, which package proto calls, too. This file calls them by reflection, so that
-// programs without protobuf do not import it. The names of methods are constants, which lets the
-// linker keep dropping all others.
+// Generated protobuf messages have the method ProtoReflect. Its result offers the functions of protoiface.Methods,
+// which package proto also calls. This file calls them by reflection, so that programs without protobuf do not
+// import it. The method names are constants, because otherwise the linker would keep all methods of the program.
 
 // isProtobuf reports whether t is a generated message.
 func isProtobuf(t reflect.Type) bool {

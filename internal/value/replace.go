@@ -2,8 +2,8 @@ package value
 
 import "reflect"
 
-// replace replaces what the interfaces of v hold by what change returns for it, from the inside
-// out. It can set v.
+// replace calls change for the content of each interface in v, innermost first, and stores the result in the
+// interface. v must be settable.
 func replace(v reflect.Value, p *plan, change func(any) any) {
 	if !p.has(holdsAny) {
 		return
@@ -21,7 +21,7 @@ func replace(v reflect.Value, p *plan, change func(any) any) {
 		for i := range v.Len() {
 			replace(v.Index(i), p.elem, change)
 		}
-	case reflect.Map: // Its parts cannot be set.
+	case reflect.Map: // Map elements are not addressable.
 		eachEntry(v, func(part reflect.Value) { replace(part, p.elem, change) })
 	case reflect.Struct:
 		for i := range p.fields {
@@ -32,8 +32,8 @@ func replace(v reflect.Value, p *plan, change func(any) any) {
 	}
 }
 
-// eachEntry calls f with a copy of each part of a map, which it then puts in its place. A part whose
-// key is NaN has no place.
+// eachEntry calls f with a settable copy of each element of a map, and stores the copy in the map. It skips
+// elements whose key is NaN, because they cannot be looked up.
 func eachEntry(v reflect.Value, f func(part reflect.Value)) {
 	for _, key := range v.MapKeys() {
 		if old := v.MapIndex(key); old.IsValid() {
@@ -45,7 +45,7 @@ func eachEntry(v reflect.Value, f func(part reflect.Value)) {
 	}
 }
 
-// replaced returns what an interface held, after replace. It may change v.
+// replaced is replace for the content of an interface, and returns the new content. It may modify v.
 func replaced(v any, change func(any) any) any {
 	switch v := v.(type) {
 	case []any:
@@ -58,7 +58,8 @@ func replaced(v any, change func(any) any) any {
 		}
 	case map[any]any:
 		for key, part := range v {
-			if _, found := v[key]; found { // NaN is never found: it would be added, again and again.
+			// A NaN key is never found, and storing it would add entries without end.
+			if _, found := v[key]; found {
 				v[key] = replaced(part, change)
 			}
 		}

@@ -7,7 +7,7 @@ import (
 )
 
 func TestTakeJSON_isParseJSON(t *testing.T) {
-	long := strings.Repeat(" \r\n\t", maxSpare)
+	long := strings.Repeat(" \r\n\t", maxSmall)
 	for _, text := range []string{`{ "a b" : [ 1 , "\\" , "\" \\\" " ] }`, `" "`, `[1 2]`, "\"\xff\"", ``} {
 		want, wantErr := ParseJSON([]byte(text + long))
 		if got, err := TakeJSON([]byte(text + long)); !bytes.Equal(got, want) || (err == nil) != (wantErr == nil) {
@@ -25,7 +25,7 @@ func TestCBOR_SizeAsJSON(t *testing.T) {
 }
 
 func TestEncodeJSON_longText(t *testing.T) {
-	text := strings.Repeat("a\"<\x01ü\u2028😀", maxSpare)
+	text := strings.Repeat("a\"<\x01ü\u2028😀", maxSmall)
 	payload, err := EncodeJSON(text)
 	if err != nil {
 		t.Fatal(err)

@@ -17,8 +17,8 @@ import (
 	"unicode/utf8"
 )
 
-// toJSON returns a value in CBOR as JSON, with its keys in order. Bytes become base64, times text,
-// and integer keys names, as with encoding/json. What JSON cannot hold is an error.
+// toJSON converts CBOR to JSON, and keeps the order of keys. As in encoding/json, bytes become base64, times
+// become text, and integer keys become names. A value that JSON cannot express is an error.
 func toJSON(data []byte) (JSON, error) {
 	return convert(func(out *output) error {
 		w := &jsonWriter{reader: reader{data}, out: out}
@@ -39,7 +39,7 @@ type jsonWriter struct {
 	scratch [32]byte // For the digits of a number.
 }
 
-// value writes the next item, which may have that many levels.
+// value writes the next item, which may be nested that many levels.
 func (w *jsonWriter) value(levels int) error {
 	if levels < 0 {
 		return fmt.Errorf("more than %d levels", MaxDepth)
@@ -135,8 +135,8 @@ func (w *jsonWriter) object(n uint64, levels int) error {
 	return numbers.check()
 }
 
-// numericNames are the names in an object that are integers: the positive ones, and the negative
-// ones. The keys 1 and "1" differ in CBOR, but not in JSON.
+// numericNames collects the names in an object that are integers, the non-negative ones first. It detects
+// duplicates such as the keys 1 and "1", which differ in CBOR but not in JSON.
 type numericNames [2][]uint64
 
 func (names *numericNames) add(name []byte) {
@@ -216,7 +216,7 @@ func (w *jsonWriter) tagged(tag uint64, levels int) error {
 	switch tag {
 	case tagEpoch:
 		start := w.rest
-		if _, _, _, err := w.head(); err != nil { // A number is all head.
+		if _, _, _, err := w.head(); err != nil { // A number consists of its head only.
 			return err
 		}
 		var t time.Time
@@ -254,7 +254,7 @@ func (w *jsonWriter) tagged(tag uint64, levels int) error {
 // simple writes a value that has no parts. A floating-point number has size bytes.
 func (w *jsonWriter) simple(n uint64, size int) error {
 	switch size {
-	case 2: // Rare: package cbor knows how.
+	case 2: // Half precision is rare, so package cbor decodes it.
 		var f float64
 		if err := Unmarshal(binary.BigEndian.AppendUint16([]byte{majorSimple<<5 | 25}, uint16(n)), &f); err != nil {
 			return err

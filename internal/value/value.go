@@ -1,11 +1,11 @@
-// Package value turns Go values into bytes that travel, and back.
+// Package value encodes the Go values that nodes send to each other, and decodes them.
 //
-// A value arrives equal to what was sent, or its sender gets an error that names the part that cannot
-// be sent. docs/values.md has the rule and its exceptions.
+// A value arrives equal to what was sent, or its sender gets an error that names the part that cannot be sent.
+// docs/values.md has the rule and its exceptions.
 //
-// The encoding is CBOR (RFC 8949): fast, self-describing, and readable by every language. Package
-// cbor handles plain types. A [plan] says for each type where that is not enough, and there an
-// [encoder] and a [decoder] walk through the value. Readers of JSON get JSON, see [EncodeJSON].
+// The encoding is CBOR (RFC 8949), which is fast, self-describing, and readable in every language. Package cbor
+// handles plain types. A [plan] records for each type where that is not enough, and there an [encoder] and a
+// [decoder] walk through the value. Readers of JSON get JSON, see [EncodeJSON].
 package value
 
 import (
@@ -17,20 +17,20 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// MaxDepth is how deep values may be nested. Each struct, map, slice, pointer and interface
-// on the way counts as a level. It is that of encoding/json.
+// MaxDepth is how deeply values may be nested. Each struct, map, slice, pointer and interface counts as a level.
+// Package encoding/json has the same limit.
 const MaxDepth = 10_000
 
 var (
-	// precise writes times as text, which has room for nanoseconds and offsets.
-	precise = encMode(cbor.TimeRFC3339Nano)
-	// wide writes times as seconds since 1970, for those that text has no room for.
-	wide = encMode(cbor.TimeUnixDynamic)
+	// textTimes encodes times as text, which keeps nanoseconds and offsets.
+	textTimes = encMode(cbor.TimeRFC3339Nano)
+	// epochTimes encodes times as seconds since 1970. It is for times that RFC 3339 cannot express.
+	epochTimes = encMode(cbor.TimeUnixDynamic)
 
 	// strict rejects struct fields that the type does not have.
-	strict = decModes(cbor.ExtraDecErrorUnknownField)
-	// lenient leaves such fields out.
-	lenient = decModes(cbor.ExtraDecErrorNone)
+	strict = newDecodeModes(cbor.ExtraDecErrorUnknownField)
+	// lenient ignores such fields.
+	lenient = newDecodeModes(cbor.ExtraDecErrorNone)
 )
 
 func encMode(times cbor.TimeMode) cbor.UserBufferEncMode {
@@ -41,12 +41,12 @@ func encMode(times cbor.TimeMode) cbor.UserBufferEncMode {
 	return mode
 }
 
-// A pair of modes differs in what maps in interfaces become. With the first it is
-// map[string]any, and another key is an error; with the second, map[any]any.
-type pair [2]cbor.DecMode
+// decodeModes are two modes that differ in how they decode a map into an interface. The first makes a
+// map[string]any, and fails on other keys. The second makes a map[any]any.
+type decodeModes [2]cbor.DecMode
 
-func decModes(extra cbor.ExtraDecErrorCond) *pair {
-	var modes pair
+func newDecodeModes(extra cbor.ExtraDecErrorCond) *decodeModes {
+	var modes decodeModes
 	for i, maps := range []reflect.Type{reflect.TypeFor[map[string]any](), reflect.TypeFor[map[any]any]()} {
 		mode, err := cbor.DecOptions{
 			DefaultMapType:    maps,
@@ -66,11 +66,11 @@ func decModes(extra cbor.ExtraDecErrorCond) *pair {
 	return &modes
 }
 
-// Marshal returns v in CBOR. The error names the part of v that cannot travel.
+// Marshal returns v in CBOR. The error names the part of v that cannot be sent.
 func Marshal(v any) ([]byte, error) { return marshal(v, nil, "", Message) }
 
-// MarshalError is [Marshal] for the fields of a registered error. An error with only unexported
-// fields is sent without them, because its type is worth more than nothing and its text is sent, too.
+// MarshalError is [Marshal] for the fields of a registered error. An error that has only unexported fields is sent
+// without them, because its type and its text are still useful to the receiver.
 func MarshalError(err error) ([]byte, error) {
 	data, refused := marshal(err, nil, "", Result)
 	if p := planOf(indirect(reflect.TypeOf(err))); p.isOpaque && len(p.fields) == 0 && p.pairs == 0 {
@@ -79,29 +79,30 @@ func MarshalError(err error) ([]byte, error) {
 	return data, refused
 }
 
-// encoders are reused for their buffers, from which values are copied to their length.
+// encoders are reused for their buffers. A result is copied out of the buffer, so it has no spare capacity.
 var encoders = sync.Pool{New: func() any { return new(encoder) }}
 
-// maxSpare is the size of the largest buffer that is kept.
-const maxSpare = 64 << 10
+// maxSmall is the size of the largest buffer that is reused. Larger values take paths that avoid copies.
+const maxSmall = 64 << 10
 
-// marshal returns v in CBOR after prefix. declared may be nil.
+// marshal returns prefix followed by v in CBOR. declared is the static type of v, and may be nil.
 func marshal(v any, declared reflect.Type, prefix string, role Role) ([]byte, error) {
-	e := encoders.Get().(*encoder) //nolint:forcetypeassert // Nothing else is in the pool.
-	e.mode, e.differs = mode{isOneWay: role != Message}, false
+	e := encoders.Get().(*encoder)
+	e.mode, e.jsonDiffers = mode{isOneWay: role != Message}, false
 	e.WriteString(prefix)
 	err := e.root(v, declared)
-	if err != nil { // Package cbor does not say which part has failed.
+	if err != nil { // Package cbor does not say which part has failed, so a second pass finds it.
 		e.walksAll = true
 		return nil, cmp.Or(e.root(v, declared), err)
 	}
-	if _, isRaw := v.(CBOR); IsJSON(e.Bytes()) && !isRaw { // The output of a MarshalJSON is no payload in JSON.
+	// The output of a MarshalJSON method must not be mistaken for a JSON payload.
+	if _, isRaw := v.(CBOR); IsJSON(e.Bytes()) && !isRaw {
 		e.insert(len(mark), shortMark)
 	}
-	if e.differs && role == Argument {
+	if e.jsonDiffers && role == Argument { // See OffersJSON.
 		e.insert(0, mark)
 	}
-	if e.Cap() > maxSpare {
+	if e.Cap() > maxSmall {
 		return e.Bytes(), nil
 	}
 	data := bytes.Clone(e.Bytes())
@@ -113,7 +114,7 @@ func marshal(v any, declared reflect.Type, prefix string, role Role) ([]byte, er
 // root writes a whole value.
 func (e *encoder) root(v any, declared reflect.Type) error {
 	if v == nil {
-		return e.general(nil)
+		return e.dynamic(nil)
 	}
 	if declared != nil && declared.Kind() == reflect.Interface {
 		return e.held(v, declared)
@@ -122,26 +123,25 @@ func (e *encoder) root(v any, declared reflect.Type) error {
 	if p.has(walkToEncode) || p.base != nil || e.walksAll {
 		return e.value(reflect.ValueOf(v), p)
 	}
-	e.differs = p.has(jsonForm)
-	return precise.MarshalToBuffer(v, &e.Buffer)
+	e.jsonDiffers = p.has(jsonForm)
+	return textTimes.MarshalToBuffer(v, &e.Buffer)
 }
 
-// Unmarshal decodes data into the value that into points to. Struct fields that it does not
-// have are left out.
+// Unmarshal decodes data into the value that into points to. It ignores unknown struct fields.
 func Unmarshal(data []byte, into any) error { return lenient.unmarshal(data, into) }
 
-// UnmarshalStrict is like [Unmarshal], but fields that the value does not have are an error.
+// UnmarshalStrict is like [Unmarshal], but unknown struct fields are an error.
 func UnmarshalStrict(data []byte, into any) error { return strict.unmarshal(data, into) }
 
-func (m *pair) unmarshal(data []byte, into any) (err error) {
-	defer catch(&err) // The data is from another process, and unmarshalers get it.
+func (m *decodeModes) unmarshal(data []byte, into any) (err error) {
+	defer catch(&err) // A user's unmarshaler may panic on data from another process.
 	v := reflect.ValueOf(into).Elem()
 	p := planOf(v.Type())
 	if !p.has(walkToDecode) {
 		if err = m[0].Unmarshal(data, into); err == nil || !p.has(holdsAny) {
 			return err
 		}
-		v.SetZero() // It may be half full.
+		v.SetZero() // The failed attempt may have set some parts.
 	}
 	if err := m[0].Wellformed(data); err != nil {
 		return err
@@ -150,13 +150,14 @@ func (m *pair) unmarshal(data []byte, into any) (err error) {
 	return d.value(v, p)
 }
 
-// first has package cbor decode the first item of data into v.
-func (m *pair) first(data []byte, v reflect.Value, p *plan) (rest []byte, err error) {
+// first decodes the first item of data into v with package cbor. It uses the second mode only if the first one
+// fails.
+func (m *decodeModes) first(data []byte, v reflect.Value, p *plan) (rest []byte, err error) {
 	into := v.Addr().Interface()
 	if rest, err = m[0].UnmarshalFirst(data, into); err == nil || !p.has(holdsAny) {
 		return rest, err
 	}
-	v.SetZero() // It may be half full.
+	v.SetZero() // The failed attempt may have set some parts.
 	rest, other := m[1].UnmarshalFirst(data, into)
 	if other != nil {
 		return nil, err

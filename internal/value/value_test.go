@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
-// arrives sends v and returns what comes.
+// arrives encodes v and returns the decoded value.
 func arrives[T any](t *testing.T, v T) (got T) {
 	t.Helper()
 	data, err := Marshal(v)
@@ -30,7 +30,7 @@ func same(want, got any) string {
 	times := cmp.Comparer(func(a, b time.Time) bool {
 		_, x := a.Zone()
 		_, y := b.Zone()
-		return a.Equal(b) && (x == y || isFar(a) || isFar(b))
+		return a.Equal(b) && (x == y || lacksTextForm(a) || lacksTextForm(b))
 	})
 	return cmp.Diff(want, got, times, cmpopts.EquateNaNs())
 }
@@ -114,7 +114,7 @@ func randomType(r source, depth int) reflect.Type {
 	case 2:
 		keys := []reflect.Type{reflect.TypeFor[string](), reflect.TypeFor[int](), reflect.TypeFor[uint8]()}
 		return reflect.MapOf(keys[r.IntN(len(keys))], randomType(r, depth-1))
-	case 3: // A pointer to what can be nil arrives as nil if that is.
+	case 3: // A pointer to a nil value arrives as nil.
 		elem := randomType(r, depth-1)
 		switch elem.Kind() {
 		case reflect.Pointer, reflect.Slice, reflect.Map, reflect.Interface:
@@ -163,7 +163,7 @@ func fill(r source, v reflect.Value, depth int) {
 			v.Set(reflect.New(v.Type().Elem()))
 			fill(r, v.Elem(), depth-1)
 			if at, ok := reflect.TypeAssert[*time.Time](v); ok && at.IsZero() {
-				v.SetZero() // So it would arrive.
+				v.SetZero() // It would arrive as zero.
 			}
 		}
 	case reflect.Slice:

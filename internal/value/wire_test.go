@@ -130,7 +130,8 @@ func TestPayload_ofReleases(t *testing.T) {
 	if lines := strings.Count(string(golden), "\n"); lines != 2*len(values) {
 		t.Errorf("%d payloads for %d values", lines, len(values))
 	}
-	theirs, err := cbor.DecOptions{ExtraReturnErrors: cbor.ExtraDecErrorUnknownField}.DecMode() // Both read an argument so.
+	// Both releases decode an argument with these options.
+	theirs, err := cbor.DecOptions{ExtraReturnErrors: cbor.ExtraDecErrorUnknownField}.DecMode()
 	if err != nil {
 		t.Fatal(err)
 	}

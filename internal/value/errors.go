@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// A refusal says which part of a value cannot be encoded or decoded, and why.
-type refusal struct {
+// A partError says which part of a value cannot be encoded or decoded, and why.
+type partError struct {
 	why    string // Continues a sentence that begins with the name of the part.
 	steps  []step // From the part up to the whole value.
 	ofType bool   // No value of the type can be sent, so indexes and keys do not matter.
@@ -23,30 +23,30 @@ type step struct {
 	from place
 }
 
-// A place is where a pointer, map or slice points.
+// A place identifies the target of a pointer, map or slice. A place that occurs twice in a path is a cycle.
 type place struct {
 	typ     reflect.Type
 	address uintptr
 	length  int
 }
 
-func refuse(format string, args ...any) error { return &refusal{why: fmt.Sprintf(format, args...)} }
+func refuse(format string, args ...any) error { return &partError{why: fmt.Sprintf(format, args...)} }
 
-func tooDeep() error { return &refusal{isDeep: true} }
+func tooDeep() error { return &partError{isDeep: true} }
 
 func isTooDeep(err error) bool {
-	r, ok := errors.AsType[*refusal](err)
+	r, ok := errors.AsType[*partError](err)
 	return ok && r.isDeep
 }
 
-// within returns err, which is about the named part of v, as an error about v. err may be nil.
+// within adds a step to the path of err, which is about the named part of v. It returns nil if err is nil.
 func within(err error, v reflect.Value, name string) error {
 	if err == nil {
 		return nil
 	}
-	r, ok := err.(*refusal) //nolint:errorlint // A wrapped one is about a value inside a marshaler.
+	r, ok := err.(*partError) //nolint:errorlint // A wrapped partError is about a value inside a marshaler.
 	if !ok {
-		r = &refusal{why: "fails: " + err.Error()}
+		r = &partError{why: "fails: " + err.Error()}
 	}
 	s := step{name: name}
 	switch v.Kind() {
@@ -72,7 +72,7 @@ func withinEntry(err error, v reflect.Value, key any) error {
 	return within(err, v, fmt.Sprintf("[%.60s]", fmt.Sprint(key)))
 }
 
-func (r *refusal) Error() string {
+func (r *partError) Error() string {
 	var path strings.Builder
 	seen := make(map[place]bool)
 	for _, s := range slices.Backward(r.steps) {
