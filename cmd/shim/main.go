@@ -1,5 +1,5 @@
-// Command shim keeps hold of one program and of all that it starts. Programs
-// that use Tandem start it, when it lies beside them; see internal/process/shim.
+// Command shim runs one program, and ends it together with all of its descendants. Programs that use Tandem start
+// it if it is in their directory. See internal/process/shim.
 package main
 
 import "github.com/tandem-actors/tandem/internal/process/shim"

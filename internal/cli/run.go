@@ -22,7 +22,7 @@ import (
 // container it reaps orphans.
 func Main(root *cobra.Command) {
 	ctx, stop := withSignals(context.Background(), os.Exit)
-	done := process.First()
+	done := process.ReapAsInit()
 	code := Run(ctx, root, os.Args[1:], os.Stdout, os.Stderr)
 	done()
 	stop()

@@ -31,10 +31,10 @@ type parentGroup struct {
 	isV1 bool
 }
 
-// groupFor returns the control group that limits a resource for the tree with that mark.
-func groupFor(r Resource, mark uint64) (dir string, isV1 bool, err error) {
+// groupFor returns the control group that limits a resource for the tree with that tag.
+func groupFor(r Resource, tag uint64) (dir string, isV1 bool, err error) {
 	parent, err := parents[r]()
-	return string(features{groups: parent.dir}.leaf(mark)), parent.isV1, err
+	return string(features{groups: parent.dir}.leaf(tag)), parent.isV1, err
 }
 
 // findParent returns the control group of this process that has the controller, ready for groups below it.
@@ -124,7 +124,7 @@ func vacate(dir string) error {
 			return err
 		}
 	}
-	if len(others) > 0 { // Look again.
+	if len(others) > 0 { // The caller checks again, because they may have forked.
 		return syscall.EBUSY
 	}
 	return nil
@@ -135,7 +135,7 @@ func vacate(dir string) error {
 func removeOldGroups(dir string) {
 	old, _ := filepath.Glob(filepath.Join(dir, leafPrefix+"*"))
 	for _, path := range old {
-		// Else it may be about to be used.
+		// A younger group may be about to get its first process.
 		if info, err := os.Stat(path); err == nil && time.Since(info.ModTime()) > time.Minute {
 			_ = syscall.Rmdir(path)
 		}

@@ -34,6 +34,11 @@
 // the whole tree. What a program leaves behind is killed when it ends, or with
 // [Command].Linger a second later.
 //
+// # Leftovers
+//
+// [Tree.Mark] and [Tree.StartedSince] tell which processes a running program has started
+// since a given moment, for example during one job.
+//
 // # Restrictions
 //
 // A program can get fewer rights than this process has: see [Restrictions]. This process creates

@@ -81,11 +81,11 @@ func ownGroup() string {
 const leafPrefix = "tandem-"
 
 // leaf returns the control group for a tree.
-func (m features) leaf(mark uint64) shim.Leaf {
+func (m features) leaf(tag uint64) shim.Leaf {
 	if m.groups == "" {
 		return ""
 	}
-	return shim.Leaf(filepath.Join(m.groups, leafPrefix+strconv.FormatUint(mark, 36)))
+	return shim.Leaf(filepath.Join(m.groups, leafPrefix+strconv.FormatUint(tag, 36)))
 }
 
 // groupsWork tests whether a process can be started in a new control group, and the group be killed. That needs

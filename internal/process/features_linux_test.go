@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// Hosts that start at the same time share a control group: none takes the other's
-// new one, which is still empty, for one that was left.
-func TestMeans_leavesNewGroupsToOthers(t *testing.T) {
+// Hosts that start at the same time share a control group. One must not remove the other's new group, which is
+// still empty, as abandoned.
+func TestFeatures_leavesNewGroupsToOthers(t *testing.T) {
 	m, err := findFeatures()
 	if err != nil {
 		t.Fatal(err)

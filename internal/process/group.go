@@ -22,19 +22,18 @@ var ErrMayHaveRun = errors.New("the program may have run")
 // LingerTime is how long processes may outlive their program, see [Command].Linger.
 const LingerTime = shim.LingerTime
 
-// A Command says what to run.
+// A Command describes a program to run.
 type Command struct {
-	// Path is the program, as os/exec takes it; Args come after its name.
+	// Path is the program, as in os/exec. Args do not include its name.
 	Path string
 	Args []string
 	// Env is added to the environment of this process; later entries win.
 	Env []string
-	// Dir is where it runs; if empty, where this process does.
+	// Dir is the working directory. If it is empty, that of this process is used.
 	Dir string
-	// Stdout and Stderr get the output of the program. Each Write has one whole
-	// line with its newline, and there are never two at once. A line longer than
-	// [MaxLine] is broken. If nil, the output is discarded. A Write must not block:
-	// the tree is not done before its output has been taken.
+	// Stdout and Stderr receive the output of the program, one whole line with its newline per Write. Writes never
+	// overlap. A line longer than [MaxLine] is split. If a writer is nil, the output is discarded. Write must not
+	// block, because the tree is not done until its output is written.
 	Stdout, Stderr io.Writer
 	// Restrictions apply to the program. If nil, it has the rights of this process.
 	Restrictions *Restrictions
@@ -45,16 +44,14 @@ type Command struct {
 	Linger bool
 	// Files are descriptors 3, 4, … of the program.
 	Files []*os.File
-	// Input is what the program reads as its standard input, instead of
-	// nothing. Output and Errors are its standard output and standard error
-	// themselves, instead of Stdout and Stderr.
+	// Input is the program's standard input, which is otherwise empty. Output and Errors become its standard
+	// output and standard error, in place of Stdout and Stderr.
 	Input, Output, Errors *os.File
 
 	lifeline *os.File // A pipe whose EOF ends the child. Closed when the tree is done; may be nil.
 }
 
-// A Group is a set of trees that live no longer than it. Its zero value is not
-// usable, see [NewGroup]. It is safe for concurrent use.
+// A Group is a set of trees that end when it is closed. Create it with [NewGroup]. It is safe for concurrent use.
 type Group struct {
 	spawns chan func() // Unbuffered: StartTree waits for the spawner.
 	done   chan struct{}

@@ -64,10 +64,10 @@ func disown() {
 	o.wg.Wait()
 }
 
-// First reaps orphans until done is called, if this process is the first of its PID
-// namespace, as in a container: the kernel gives them to it, whoever started them, and
-// they stay zombies otherwise. Any other process has nothing to do.
-func First() (done func()) {
+// ReapAsInit reaps orphans until done is called, if this process is the first of its PID namespace, as in a
+// container. The kernel makes all orphans children of that process, and they would otherwise stay zombies. In any
+// other process, ReapAsInit does nothing.
+func ReapAsInit() (done func()) {
 	if os.Getpid() != 1 || adopt() != nil {
 		return func() {}
 	}

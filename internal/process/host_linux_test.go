@@ -22,13 +22,15 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tandem-actors/tandem/internal/process/shim"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // nobody is a user without any rights.
 const nobody = 65534
 
-// asNobody runs f as who runs the test and, if that is root, with what makes
-// a process that of a user without any rights.
+// asNobody runs f as the user of the test. If that is root, it runs f again with the attributes of an unprivileged
+// user.
 func asNobody(t *testing.T, f func(t *testing.T, attr *syscall.SysProcAttr)) {
 	t.Run("same user", func(t *testing.T) { f(t, &syscall.SysProcAttr{}) })
 	t.Run("nobody", func(t *testing.T) {
@@ -39,7 +41,7 @@ func asNobody(t *testing.T, f func(t *testing.T, attr *syscall.SysProcAttr)) {
 	})
 }
 
-// process returns a process of the test binary that plays r.
+// process returns a command that runs the test binary in role r.
 func process(r string, attr *syscall.SysProcAttr) (*exec.Cmd, *bytes.Buffer) {
 	cmd := exec.Command("/proc/self/exe")
 	cmd.Env = append(os.Environ(), role+"="+r)
@@ -50,8 +52,7 @@ func process(r string, attr *syscall.SysProcAttr) (*exec.Cmd, *bytes.Buffer) {
 	return cmd, &out
 }
 
-// Scenarios J-30, G-13: none of our code runs in a host that is killed, and
-// yet nothing is left of its trees.
+// Scenarios J-30, G-13: the trees of a killed host end, although none of the host's code runs.
 func TestHost_J30_killedHostTakesAllWithIt(t *testing.T) {
 	asNobody(t, func(t *testing.T, attr *syscall.SysProcAttr) {
 		for range 5 {
@@ -67,15 +68,15 @@ func TestHost_J30_killedHostTakesAllWithIt(t *testing.T) {
 				t.Fatal(err)
 			}
 			_ = w.theirs.Close()
-			await(t, up, "the host's tree")
+			testkit.Receive(t, "the host's tree", up)
 			_ = cmd.Process.Kill()
-			w.await(t)
+			w.waitAlone(t)
 			_ = cmd.Wait()
 		}
 	})
 }
 
-// A shim that is killed takes its program with it, also when its host cannot help.
+// The program of a killed shim ends, even if the host is stopped.
 func TestHost_J30_killedShimTakesItsProgramWithIt(t *testing.T) {
 	w, err := newWitness()
 	if err != nil {
@@ -93,7 +94,7 @@ func TestHost_J30_killedShimTakesItsProgramWithIt(t *testing.T) {
 		_ = host.Process.Kill()
 		_ = host.Wait()
 	}()
-	await(t, up, "the host's tree")
+	testkit.Receive(t, "the host's tree", up)
 	of := childOf(t, host.Process.Pid, "")
 	program := childOf(t, of, "sh")
 	_ = host.Process.Signal(syscall.SIGSTOP)
@@ -109,10 +110,10 @@ func TestHost_J30_killedShimTakesItsProgramWithIt(t *testing.T) {
 		}
 	}
 	_ = host.Process.Signal(syscall.SIGCONT) // Now it finds what the program has left.
-	w.await(t)
+	w.waitAlone(t)
 }
 
-// childOf returns the id of a process's child that runs that program, if it matters.
+// childOf returns the ID of a child of a process. If a program is given, the child must run it.
 func childOf(t *testing.T, parent int, program string) int {
 	t.Helper()
 	all, err := os.ReadDir("/proc")
@@ -131,9 +132,12 @@ func childOf(t *testing.T, parent int, program string) int {
 	return 0
 }
 
-// Scenario J-04: a host that has no rights, or that is the first process of a
-// container, reaps all that comes to it and steals no status from package exec.
+// Scenario J-04: a host without privileges, or as the first process of a container, reaps all orphans and takes no
+// exit status from package exec.
 func TestHost_J04_reapsWhatItAdopts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it starts many processes")
+	}
 	run := func(t *testing.T, r string, attr *syscall.SysProcAttr) {
 		cmd, out := process(r, attr)
 		err := cmd.Run()
@@ -153,9 +157,8 @@ func TestHost_J04_reapsWhatItAdopts(t *testing.T) {
 	})
 }
 
-// reap is a host that ends trees in all ways while it runs other processes and
-// leaves orphans. It fails if the status of one is lost, or if it has any child
-// left in the end.
+// reap is a host that ends trees in every way, while it runs other processes and creates orphans. It fails if an
+// exit status is lost, or if a child is left at the end.
 func reap() error {
 	g := NewGroup()
 	ctx := context.Background()
@@ -173,7 +176,7 @@ func reap() error {
 	for i := range 12 {
 		wg.Go(func() {
 			up := make(chan struct{})
-			t, err := g.StartTree(ctx, Command{Path: "sh", Args: []string{"-c", deaf + four}, Stdout: &signaling{up: up}})
+			t, err := g.StartTree(ctx, Command{Path: "sh", Args: []string{"-c", ignoreSignals + withDescendants}, Stdout: &signaling{up: up}})
 			if err != nil {
 				errs <- err
 				return
@@ -212,8 +215,7 @@ func reap() error {
 	return errors.Join(all...)
 }
 
-// Scenarios J-06, G-34: Ctrl-C at a terminal reaches the host only, whose
-// programs have none.
+// Scenarios J-06, G-34: Ctrl-C reaches only the host, because its programs have no terminal.
 func TestHost_J06_ctrlCIsTheHosts(t *testing.T) {
 	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
 	if err != nil {
@@ -238,7 +240,7 @@ func TestHost_J06_ctrlCIsTheHosts(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	await(t, out.up, "the host")
+	testkit.Receive(t, "the host", out.up)
 	if _, err := master.WriteString("\x03"); err != nil {
 		t.Error(err)
 	}
@@ -273,13 +275,13 @@ func atTerminal() error {
 
 var cycles = flag.Int("cycles", 60, "how many programs the test of scenario J-03 starts and ends")
 
-// Scenario J-03: however programs end, in the long run nothing adds up.
-func TestHost_J03_nothingAddsUp(t *testing.T) {
+// Scenario J-03: no resource leaks, however programs end.
+func TestHost_J03_nothingLeaks(t *testing.T) {
 	g := newGroup(t)
 	var mu sync.Mutex // guards took
 	var took []time.Duration
-	deafTree := func(t *testing.T) {
-		tree := start(t, g, deaf+four, Command{Ladder: atOnce})
+	stubbornTree := func(t *testing.T) {
+		tree := start(t, g, ignoreSignals+withDescendants, Command{Ladder: atOnce})
 		begin := time.Now()
 		tree.Stop(t.Context(), nil)
 		mu.Lock()
@@ -287,7 +289,7 @@ func TestHost_J03_nothingAddsUp(t *testing.T) {
 		mu.Unlock()
 		tree.mustBeGone(t)
 	}
-	deafTree(t) // What is made once is made now.
+	stubbornTree(t) // Create the resources that are created only once.
 	files, heap, begin := len(glob("/proc/self/fd/*")), heapInUse(), time.Now()
 	t.Run("all", func(t *testing.T) {
 		for w := range 4 {
@@ -296,7 +298,7 @@ func TestHost_J03_nothingAddsUp(t *testing.T) {
 				for i := w; i < *cycles; i += 4 {
 					t.Run(strconv.Itoa(i), func(t *testing.T) {
 						if i%6 == 5 {
-							deafTree(t)
+							stubbornTree(t)
 						} else {
 							endSomehow(t, g, i%6)
 						}
@@ -306,7 +308,7 @@ func TestHost_J03_nothingAddsUp(t *testing.T) {
 		}
 	})
 	slices.Sort(took)
-	t.Logf("%.0f programs a minute; from cancel to the end of a deaf tree of four: median %v, 99 %% %v, at most %v",
+	t.Logf("%.0f programs a minute; from cancel to the end of a tree of four that ignores signals: median %v, 99 %% %v, at most %v",
 		float64(*cycles)/time.Since(begin).Minutes(), took[len(took)/2], took[len(took)*99/100], took[len(took)-1])
 	if n := len(glob("/proc/self/fd/*")); n > files+*cycles/10 { // The runtime may have opened some.
 		t.Errorf("%d files are open, %d were", n, files)
@@ -324,24 +326,24 @@ func TestHost_J03_nothingAddsUp(t *testing.T) {
 // endSomehow runs a program that ends in one of five ways.
 func endSomehow(t *testing.T, g *Group, way int) {
 	switch way {
-	case 0: // Well, and leaves somebody.
-		start(t, g, strings.Replace(four, "wait", "exit 0", 1), Command{}).mustBeGone(t)
-	case 1: // Badly.
+	case 0: // It succeeds, and leaves a child.
+		start(t, g, strings.Replace(withDescendants, "wait", "exit 0", 1), Command{}).mustBeGone(t)
+	case 1: // It fails.
 		start(t, g, "echo up; exit 1", Command{}).mustBeGone(t)
-	case 2: // As it is asked to.
-		tree := start(t, g, `trap "exit 0" TERM; `+four, Command{Ladder: Ladder{Interrupt: -1}})
+	case 2: // It ends when it is asked to.
+		tree := start(t, g, `trap "exit 0" TERM; `+withDescendants, Command{Ladder: Ladder{Interrupt: -1}})
 		tree.Stop(t.Context(), nil)
 		tree.mustBeGone(t)
-	case 3: // Killed by a stranger.
-		tree := start(t, g, four, Command{})
+	case 3: // Another process kills it.
+		tree := start(t, g, withDescendants, Command{})
 		_ = syscall.Kill(tree.PID(), syscall.SIGKILL)
 		tree.mustBeGone(t)
-	case 4: // Before it is up.
+	case 4: // It is stopped while it starts.
 		w, err := newWitness()
 		if err != nil {
 			t.Fatal(err)
 		}
-		tree, err := g.StartTree(deadline(t), Command{Path: "sh", Args: []string{"-c", four}, Files: []*os.File{w.theirs}})
+		tree, err := g.StartTree(deadline(t), Command{Path: "sh", Args: []string{"-c", withDescendants}, Files: []*os.File{w.theirs}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -364,6 +366,9 @@ func glob(pattern string) []string {
 
 // There is one shim for each program, so it must be small.
 func TestShim_isSmall(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it builds the shim")
+	}
 	path, err := built()
 	if err != nil {
 		t.Skipf("cannot build the shim: %v", err)
@@ -376,7 +381,7 @@ func TestShim_isSmall(t *testing.T) {
 	findFeatures = func() (features, error) { return features{shim: path}, nil }
 	defer func() { findFeatures = found }()
 	g := newGroup(t)
-	start(t, g, "echo up; sleep 1000", Command{}) // The second shares with the first what all have in common.
+	start(t, g, "echo up; sleep 1000", Command{}) // Two shims share the pages of their binary.
 	tree := start(t, g, "echo up; sleep 1000", Command{})
 	sum := 0
 	for _, name := range []string{"Private_Clean:", "Private_Dirty:"} {

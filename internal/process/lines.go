@@ -7,8 +7,8 @@ import (
 	"sync"
 )
 
-// MaxLine is the length in bytes of the longest line, with its newline, that is
-// forwarded whole. A longer one goes on in a line of its own.
+// MaxLine is the length in bytes of the longest line, with its newline, that is forwarded whole. Longer lines are
+// split.
 const MaxLine = 64 << 10
 
 // A lineWriter passes on whole lines. Its Write never fails: if the underlying writer does, the output is lost,
@@ -48,8 +48,8 @@ func attach(cmd *exec.Cmd, c Command) {
 	}
 }
 
-// ByLine returns a writer that passes on whole lines to to, as [Command].Stderr gets
-// them. flush passes on a last line that has no newline.
+// ByLine returns a writer that forwards whole lines, as [Command].Stderr receives them. flush forwards a last line
+// that has no newline.
 func ByLine(to io.Writer) (w io.Writer, flush func()) {
 	l := &lineWriter{mu: new(sync.Mutex), to: to}
 	return l, l.flush
@@ -82,7 +82,7 @@ func (l *lineWriter) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// flush passes on a last line that has no newline, with one.
+// flush forwards an incomplete last line, and adds a newline to it.
 func (l *lineWriter) flush() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -15,10 +15,10 @@ import (
 	"time"
 )
 
-// role names what the test binary does instead of testing.
+// role is the environment variable that makes the test binary run one of the programs instead of the tests.
 const role = "TANDEM_PROCESS_TEST"
 
-// programs are what the test binary can be.
+// programs are the roles of the test binary.
 var programs = map[string]func() error{}
 
 func TestMain(m *testing.M) {
@@ -66,7 +66,7 @@ func deadline(t *testing.T) context.Context {
 	return ctx
 }
 
-// collected reports whether nothing is left of a process of ours, no zombie either.
+// collected reports whether a process has ended and is reaped.
 func collected(pid int) bool { return errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) }
 
 // startShell starts a shell script as a tree.

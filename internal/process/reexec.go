@@ -26,11 +26,10 @@ func IsReexec() bool { return os.Getenv(reexecEnv) != "" }
 // parentWatch has the goroutine that waits for the end of the parent.
 var parentWatch sync.WaitGroup
 
-// Task returns what [Group.StartReexec] started this process for. The process
-// calls answer once, when it is ready. From now on it ends when its parent does,
-// on every system.
+// Task returns the task that [Group.StartReexec] gave this process. The process must call answer once, when it is
+// ready. After Task, the process ends when its parent does, on every system.
 //
-// Task may be called once. The children of this process do not inherit the task.
+// Task may be called only once. The children of this process do not inherit the task.
 func Task() (task []byte, answer func([]byte) error, err error) {
 	if !IsReexec() {
 		return nil, nil, errors.New("this process was not started by another one of its program")
@@ -65,8 +64,7 @@ type Reexec struct {
 	last *tail
 }
 
-// Last returns the end of what the program has written to standard error, 16 KiB
-// at most. It is empty until the tree is done.
+// Last returns the last 16 KiB of the program's standard error. It is empty until the tree is done.
 func (a *Reexec) Last() string {
 	select {
 	case <-a.Done():
@@ -76,13 +74,11 @@ func (a *Reexec) Last() string {
 	}
 }
 
-// StartReexec starts this program again, as [Group.StartTree] starts others, and
-// waits until it answers. The new process must ask for its [Task].
+// StartReexec starts another process of this program as a tree, and waits until it answers. The new process must
+// call [Task].
 //
-// The answer is nil if the process ended, or closed the descriptor, without one.
-// The tree is then the caller's to stop, as it is after an answer. An error says
-// why the process was not started, or is the cause of ctx; nothing is left of the
-// process then.
+// The answer is nil if the process ended or closed the descriptor without answering. With or without an answer,
+// the caller must stop the tree. An error is that of the start or the cause of ctx, and no process is left then.
 func (g *Group) StartReexec(ctx context.Context, c Command, task []byte) (a *Reexec, answer []byte, err error) {
 	if c.Path, err = os.Executable(); err != nil {
 		return nil, nil, err
@@ -107,7 +103,7 @@ func (g *Group) StartReexec(ctx context.Context, c Command, task []byte) (a *Ree
 	var wg sync.WaitGroup
 	wg.Go(func() { // Ends when the program has answered or ended, or at the deadlines below.
 		defer close(answered)
-		if json.NewEncoder(taskWriter).Encode(task) == nil { // With a newline, at which the other side stops reading.
+		if json.NewEncoder(taskWriter).Encode(task) == nil { // Task reads up to the newline that Encode adds.
 			answer, _ = io.ReadAll(io.LimitReader(answerReader, maxAnswer))
 		}
 	})
@@ -127,7 +123,7 @@ func (g *Group) StartReexec(ctx context.Context, c Command, task []byte) (a *Ree
 // maxTail is how many bytes a tail keeps.
 const maxTail = 16 << 10
 
-// A tail passes on what it gets, and keeps the end of it.
+// A tail is a writer that forwards its input and keeps the last maxTail bytes.
 type tail struct {
 	to   io.Writer // may be nil
 	last []byte

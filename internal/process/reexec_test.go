@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// A process that was started again does what its task says.
+// The re-executed process does what its task says.
 func init() {
 	if !IsReexec() {
 		return
@@ -35,7 +35,7 @@ func init() {
 	time.Sleep(time.Hour)
 }
 
-func TestStartAgain_answers(t *testing.T) {
+func TestStartReexec_answers(t *testing.T) {
 	g := newGroup(t)
 	a, answer, err := g.StartReexec(deadline(t), Command{Ladder: Ladder{Interrupt: time.Minute}}, []byte("answer"))
 	if err != nil || string(answer) != "here" {
@@ -46,7 +46,7 @@ func TestStartAgain_answers(t *testing.T) {
 	}
 }
 
-func TestStartAgain_G23_endsWithoutAnAnswer(t *testing.T) {
+func TestStartReexec_G23_endsWithoutAnAnswer(t *testing.T) {
 	g := newGroup(t)
 	a, answer, err := g.StartReexec(deadline(t), Command{}, []byte("fail"))
 	if err != nil || len(answer) > 0 {
@@ -57,7 +57,7 @@ func TestStartAgain_G23_endsWithoutAnAnswer(t *testing.T) {
 	}
 }
 
-func TestStartAgain_G25_canceled(t *testing.T) {
+func TestStartReexec_G25_canceled(t *testing.T) {
 	g := newGroup(t)
 	ctx, cancel := context.WithTimeout(deadline(t), 100*time.Millisecond)
 	defer cancel()

@@ -22,7 +22,7 @@ type Restrictions struct {
 	// Inherit has patterns, as [path.Match] takes them, for the variables of this process that the
 	// program gets. If it is nil, the program gets all.
 	Inherit []string
-	// User is who the program runs as; if nil, the user of this process.
+	// User is the user of the program. If it is nil, the user of this process is used.
 	User *User
 	// Tmp gives the tree a temporary directory, which is removed when the tree is done. It is $TMPDIR,
 	// and the working directory unless [Command].Dir is set.
@@ -49,24 +49,24 @@ func (r Restrictions) Prepare() error {
 	if r.Tmp {
 		RemoveOldTmps()
 	}
-	trial, err := r.allot()
+	trial, err := r.reserve()
 	if err != nil {
 		return err
 	}
 	return trial.release()
 }
 
-// An allotment has the resources that are reserved for one tree because of its Restrictions.
-type allotment struct {
+// A reservation has the resources that one tree holds because of its Restrictions.
+type reservation struct {
 	shim.Restrictions
-	mark  uint64    // See shim.Job.
+	tag   uint64    // See shim.Job.
 	claim io.Closer // Keeps other trees from getting the same user. May be nil.
 	tmp   *tmpDir   // May be nil.
 }
 
-// allot returns the allotment of a new tree, which the caller releases.
-func (r *Restrictions) allot() (*allotment, error) {
-	a := new(allotment)
+// reserve returns the reservation for a new tree, which the caller must release. r may be nil.
+func (r *Restrictions) reserve() (*reservation, error) {
+	a := new(reservation)
 	err := a.take(r)
 	if err == nil && r != nil && r.Tmp {
 		if a.tmp, err = newTmpDir(a.User); err == nil {
@@ -79,20 +79,20 @@ func (r *Restrictions) allot() (*allotment, error) {
 	return a, nil
 }
 
-// release gives everything back. No process of the tree may be left.
-func (a *allotment) release() (err error) {
+// release frees the control groups, the directory and the user. No process of the tree may be left.
+func (a *reservation) release() (err error) {
 	a.removeGroups()
 	if a.tmp != nil {
 		err = a.tmp.remove()
 	}
 	if a.claim != nil {
-		_ = a.claim.Close() // Only now: the next tree of this user could read the directory.
+		_ = a.claim.Close() // The user goes last, because its next tree could read the directory.
 	}
 	return err
 }
 
 // restrict returns c with its whole environment in Env, and with the directory that a gives it.
-func (a *allotment) restrict(c Command) (Command, error) {
+func (a *reservation) restrict(c Command) (Command, error) {
 	env, r := os.Environ(), cmp.Or(c.Restrictions, new(Restrictions))
 	if r.Inherit != nil {
 		env = slices.DeleteFunc(env, func(variable string) bool { return !r.inherits(variable) })

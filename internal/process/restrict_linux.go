@@ -26,9 +26,9 @@ func (r Restrictions) prepareSystem() error {
 	return nil
 }
 
-// take gives a its mark, and the user and control groups that r asks for. r may be nil.
-func (a *allotment) take(r *Restrictions) (err error) {
-	a.mark = rand.Uint64() >> 1 // Never RLIM_INFINITY.
+// take gives a a random tag, and the user and control groups that r asks for. r may be nil.
+func (a *reservation) take(r *Restrictions) (err error) {
+	a.tag = rand.Uint64() >> 1 // Never RLIM_INFINITY.
 	if r == nil {
 		return nil
 	}
@@ -41,7 +41,7 @@ func (a *allotment) take(r *Restrictions) (err error) {
 		if l.Max == 0 {
 			continue
 		}
-		if l.Group, l.IsV1, err = groupFor(l.Resource, a.mark); err != nil {
+		if l.Group, l.IsV1, err = groupFor(l.Resource, a.tag); err != nil {
 			return err
 		}
 		a.Limits = append(a.Limits, l)
@@ -52,12 +52,12 @@ func (a *allotment) take(r *Restrictions) (err error) {
 	return nil
 }
 
-func (a *allotment) removeGroups() { a.Limits.Remove() }
+func (a *reservation) removeGroups() { a.Limits.Remove() }
 
 // Exceeded returns the resource whose limit the tree has exceeded, or 0. Such a tree is about to be
 // killed, if it still runs.
 func (t *Tree) Exceeded() Resource {
-	if r := t.allotment.Limits.Exceeded(); r != 0 {
+	if r := t.reservation.Limits.Exceeded(); r != 0 {
 		return r
 	}
 	t.mu.Lock()

@@ -15,8 +15,8 @@ func (r Restrictions) prepareSystem() error {
 	return nil
 }
 
-func (a *allotment) take(*Restrictions) error { return nil }
-func (a *allotment) removeGroups()            {}
+func (a *reservation) take(*Restrictions) error { return nil }
+func (a *reservation) removeGroups()            {}
 
 // Exceeded returns 0: trees have no limits here.
 func (t *Tree) Exceeded() Resource { return 0 }

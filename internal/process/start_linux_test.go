@@ -35,7 +35,7 @@ func TestTree_G25_canceledStartLeavesNothing(t *testing.T) {
 	}
 }
 
-// Who ends a program while it starts is not forgotten: it has not ended by itself.
+// A program that is stopped while it starts does not count as having ended by itself.
 func TestTree_endedAsItStarts(t *testing.T) {
 	slow := Ladder{Kill: 20 * time.Second} // A busy machine may take long to start it.
 	for range 50 {

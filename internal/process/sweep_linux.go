@@ -16,11 +16,11 @@ import (
 )
 
 const (
-	scanInterval = 2 * time.Millisecond  // the pause between two scans for processes of a tree
-	quietPeriod  = 20 * time.Millisecond // the processes count as gone after this long without a sign of them
-	minScans     = 5                     // and after this many scans, because one scan can be slow on a busy machine
+	scanInterval = 2 * time.Millisecond  // The pause between two scans for the processes of a tree.
+	quietPeriod  = 20 * time.Millisecond // The processes count as gone after this long without a sign of them.
+	minScans     = 5                     // They also must be missing from this many scans, which can be slow.
 
-	maxRescans = 100 // how often one scan goes on to the processes that have begun meanwhile
+	maxRescans = 100 // How often one scan goes on to the processes that started meanwhile.
 )
 
 // sweep kills the processes that a dead shim has left, and returns how many the kernel does not end in time.
@@ -41,7 +41,7 @@ func (t *Tree) sweep() int {
 	defer t.leaf.Remove()
 	for {
 		_ = t.leaf.Kill()
-		alive := killStrays(t.mark)
+		alive := killTagged(t.tag)
 		collect()
 		now, collected := time.Now(), reaper.collected.Load()
 		n++
@@ -60,14 +60,14 @@ func (t *Tree) sweep() int {
 	}
 }
 
-// killStrays kills the processes that carry a tree's mark, and returns those that have not ended yet.
+// killTagged kills the processes that have a tree's tag, and returns those that have not ended yet.
 //
-// A list of processes is old before it is read, and one that keeps forking is always ahead of it. So
-// the ids that the kernel has given out since then are tried as well, until there are no new ones.
-// To try an id takes far less time than to fork, and a process that was killed forks no more.
-func killStrays(mark uint64) (alive []int) {
+// A process that keeps forking and exiting is never in a list of processes for long. So killTagged also tries the
+// IDs that the kernel has assigned since the list was made, until there are no new ones. That ends, because trying
+// an ID is much faster than forking, and a killed process cannot fork.
+func killTagged(tag uint64) (alive []int) {
 	try := func(pid int) {
-		if hasMark(pid, mark) {
+		if hasTag(pid, tag) {
 			_ = syscall.Kill(pid, syscall.SIGKILL) // If that is not allowed, it is reported as a survivor.
 			alive = append(alive, pid)
 		}
@@ -105,17 +105,18 @@ func hasEnded(pid int) bool {
 	return state == 'Z' || state == 'X' || state == 0
 }
 
-// hasMark reports whether a process carries a tree's mark, which is its limit of file locks.
-func hasMark(pid int, mark uint64) bool {
+// hasTag reports whether a process has a tree's tag, which is its limit of file locks.
+func hasTag(pid int, tag uint64) bool {
 	var limit unix.Rlimit
 	err := unix.Prlimit(pid, unix.RLIMIT_LOCKS, nil, &limit)
-	if err != nil && !errors.Is(err, unix.ESRCH) { // The file is slower, but also covers other users' processes.
-		return field(fmt.Sprintf("/proc/%d/limits", pid), "Max file locks") == strconv.FormatUint(mark, 10)
+	// The file is slower, but also covers the processes of other users.
+	if err != nil && !errors.Is(err, unix.ESRCH) {
+		return field(fmt.Sprintf("/proc/%d/limits", pid), "Max file locks") == strconv.FormatUint(tag, 10)
 	}
-	return err == nil && limit.Cur == mark
+	return err == nil && limit.Cur == tag
 }
 
-// newestPID returns the id that the kernel has given out last, or 0 if it does not say.
+// newestPID returns the ID that the kernel has assigned last, or 0 if that is unknown.
 func newestPID() int {
 	b, _ := os.ReadFile("/proc/loadavg")
 	text := strings.TrimSpace(string(b))

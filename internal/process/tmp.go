@@ -18,9 +18,9 @@ const tmpPrefix = "tandem-job-"
 // tree's user.
 type tmpDir struct {
 	path string
-	user *shim.User // May be nil.
-	lock *os.File   // The directory itself. Its lock tells other processes that it is in use.
-	kept []os.DirEntry
+	user *shim.User    // May be nil.
+	lock *os.File      // The directory itself. Its lock tells other processes that it is in use.
+	kept []os.DirEntry // The entries that KeepTmp has recorded.
 }
 
 func newTmpDir(user *shim.User) (*tmpDir, error) {
@@ -29,7 +29,7 @@ func newTmpDir(user *shim.User) (*tmpDir, error) {
 		return nil, err
 	}
 	d := &tmpDir{user: user}
-	for range 3 { // Another process may take the directory for an old one before it is locked.
+	for range 3 { // RemoveOldTmps in another process may remove the directory before it is locked.
 		d.path = filepath.Join(base, tmpPrefix+rand.Text()[:12])
 		err = user.Do(func() (err error) {
 			if err := os.Mkdir(d.path, 0o700); err != nil {
@@ -52,8 +52,8 @@ func (d *tmpDir) remove() error {
 	return d.user.Do(func() error { return shim.RemoveAll(d.path) })
 }
 
-// RemoveOldTmps removes the directories of trees whose shim and host were both killed, as far as this
-// process may.
+// RemoveOldTmps removes the temporary directories of trees whose shim and host were both killed. It skips those
+// that this process may not remove.
 func RemoveOldTmps() {
 	entries, _ := os.ReadDir(os.TempDir())
 	for _, e := range entries {
@@ -76,7 +76,7 @@ func RemoveOldTmps() {
 // KeepTmp records what the temporary directory of the tree holds now, so that ClearTmp leaves it. Both do
 // nothing for a tree without a temporary directory, and they must not be called at the same time.
 func (t *Tree) KeepTmp() error {
-	d := t.allotment.tmp
+	d := t.reservation.tmp
 	if d == nil {
 		return nil
 	}
@@ -86,9 +86,9 @@ func (t *Tree) KeepTmp() error {
 	})
 }
 
-// ClearTmp removes the entries that the temporary directory has got since KeepTmp.
+// ClearTmp removes the entries that were added to the temporary directory after KeepTmp.
 func (t *Tree) ClearTmp() error {
-	d := t.allotment.tmp
+	d := t.reservation.tmp
 	if d == nil {
 		return nil
 	}

@@ -41,7 +41,7 @@ func (l Ladder) withDefaults() Ladder {
 	return l
 }
 
-// Longest returns how long the end of a program may take: all rungs together.
+// Longest returns the sum of all timeouts, which is how long it may take to end a program.
 func (l Ladder) Longest() time.Duration {
 	l = l.withDefaults()
 	return max(0, l.Ask) + max(0, l.Interrupt) + max(0, l.Terminate) + l.Kill
@@ -52,11 +52,11 @@ type Rung int
 
 // The rungs, in the order in which they are tried.
 const (
-	Running     Rung = iota // nothing: it ended by itself
-	Asked                   // a request in its own protocol
-	Interrupted             // SIGINT to its group
-	Terminated              // SIGTERM to its group
-	Killed                  // SIGKILL to all of its tree
+	Running     Rung = iota // No step: the program ended by itself.
+	Asked                   // A request in the program's own protocol.
+	Interrupted             // SIGINT to the program's process group.
+	Terminated              // SIGTERM to the program's process group.
+	Killed                  // SIGKILL to the whole tree.
 )
 
 func (r Rung) String() string {
@@ -94,37 +94,37 @@ func (e Exit) String() string {
 	return fmt.Sprintf("exit status %d", e.Code)
 }
 
-// A Tree is a program that was started and all that it started itself. When
-// the program ends, however it does, the rest is killed: at once, or after
-// [Command].Linger. It is safe for concurrent use.
+// A Tree is a running program and all of its descendants. When the program ends, for any reason, the descendants
+// are killed: at once, or after [Command].Linger. It is safe for concurrent use.
 type Tree struct {
 	group  *Group
 	ladder Ladder
 	linger time.Duration // LingerTime, or zero.
 	lines  []*lineWriter
 
-	allotment *allotment // Released when the tree is done.
+	reservation *reservation // Released when the tree is done.
 
 	lifeline *os.File  // See Command.
-	cmd      *exec.Cmd // its shim; on other systems than Linux, the program
-	sysTree            // the part that depends on the system, see tree_linux.go and tree_other.go
+	cmd      *exec.Cmd // The shim, or on other systems than Linux the program.
+	sysTree            // See tree_linux.go and tree_other.go.
 
-	started chan error    // gets one value: why it does not run, or nil
-	exited  chan struct{} // closed when the program is reaped
-	done    chan struct{} // closed when all processes of the tree are reaped
+	started chan error    // Receives nil when the program runs, or the error of its start.
+	exited  chan struct{} // Closed when the program is reaped.
+	done    chan struct{} // Closed when all processes of the tree are reaped.
 
-	mu       sync.Mutex // guards what follows
+	mu       sync.Mutex // Guards the fields below.
 	pid      int
-	stopping bool      // a call of Stop runs the ladder
-	since    time.Time // when exit.Rung began
-	exit     Exit      // complete when done is closed
+	stopping bool      // Whether a call of Stop runs the ladder.
+	since    time.Time // When exit.Rung began.
+	exit     Exit      // Complete when done is closed.
 }
 
-// StartTree starts a program so that it can be ended with all that it starts,
-// also when this process is killed. It returns when the program runs or, if ctx is
-// done before, when nothing is left of it. ctx bounds StartTree only. The program has no terminal, its standard
-// input is empty, and of this process's files it gets c.Files only, which are closed here when StartTree
-// returns, also with an error.
+// StartTree starts a program so that it can be ended with all of its descendants, even if this process is killed.
+// It returns when the program runs. If ctx is done before that, it returns when the tree is gone. Later, ctx has
+// no effect.
+//
+// The program has no terminal, and inherits only the files in c. StartTree closes those files in this process,
+// even if it fails.
 func (g *Group) StartTree(ctx context.Context, c Command) (*Tree, error) {
 	defer func() {
 		for _, f := range append(slices.Clip(c.Files), c.Input, c.Output, c.Errors) {
@@ -153,14 +153,14 @@ func (g *Group) StartTree(ctx context.Context, c Command) (*Tree, error) {
 
 // launch reserves for t the user, directory and control groups that c asks for, and starts its first process.
 func (g *Group) launch(ctx context.Context, t *Tree, c Command) (err error) {
-	if t.allotment, err = c.Restrictions.allot(); err != nil {
+	if t.reservation, err = c.Restrictions.reserve(); err != nil {
 		return err
 	}
-	if c, err = t.allotment.restrict(c); err == nil {
+	if c, err = t.reservation.restrict(c); err == nil {
 		err = g.onSpawner(ctx, func() error { return g.startTree(t, c) })
 	}
 	if err != nil {
-		_ = t.allotment.release() // No program has used it.
+		_ = t.reservation.release() // No program has used it.
 	}
 	return err
 }
@@ -172,12 +172,11 @@ func (t *Tree) PID() int {
 	return t.pid
 }
 
-// Exited is closed when the program itself has ended. What it started may live
-// for [LingerTime], and for the moment that it takes to kill it.
+// Exited is closed when the program itself has ended. Its descendants may live on for [LingerTime], plus the time
+// that it takes to kill them.
 func (t *Tree) Exited() <-chan struct{} { return t.exited }
 
-// Done is closed when all of the tree is gone and reaped, or given up, see
-// [Exit].Survivors.
+// Done is closed when all processes of the tree are reaped, or counted in [Exit].Survivors.
 func (t *Tree) Done() <-chan struct{} { return t.done }
 
 // Exit returns how the tree ended. It is the zero Exit until Done is closed.
@@ -250,7 +249,7 @@ func (t *Tree) endGroup(ctx context.Context) {
 		return
 	}
 	if !t.awaitGroup(ctx, flushTime) && ctx.Err() == nil {
-		signalGroup(t.PID(), syscall.SIGTERM) // The id of a group that has members is not given to another.
+		signalGroup(t.PID(), syscall.SIGTERM) // The kernel does not reuse the ID of a group that has members.
 		t.awaitGroup(ctx, t.linger)
 	}
 }
@@ -349,8 +348,8 @@ func (t *Tree) finish(leftovers, survivors int) {
 	t.exit.Leftovers, t.exit.Survivors = leftovers, survivors
 	t.setRung(t.exit.Rung)
 	t.mu.Unlock()
-	t.exit.TmpError = t.allotment.release() // No lock: it is read only after done is closed.
-	_ = t.lifeline.Close()                  // Closing a nil file is harmless.
+	t.exit.TmpError = t.reservation.release() // No lock: it is read only after done is closed.
+	_ = t.lifeline.Close()                    // Closing a nil file is harmless.
 	t.group.forget(t)
 	close(t.done)
 }

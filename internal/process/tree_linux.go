@@ -28,12 +28,12 @@ func init() {
 // A sysTree is the part of a Tree that is specific to Linux: the connection with its shim, see package shim.
 type sysTree struct {
 	conn *os.File
-	mark uint64    // identifies the processes of the tree, see hasMark
-	leaf shim.Leaf // the control group of the tree, or empty
-	dir  string    // of the program, or empty
+	tag  uint64    // Identifies the processes of the tree, see hasTag.
+	leaf shim.Leaf // The control group of the tree, or empty.
+	dir  string    // The working directory of the program, or empty.
 
-	hasDeadline bool // the shim has a deadline to end the tree; guarded by mu
-	firstMark   Mark // the first result of Mark; guarded by mu
+	hasDeadline bool // Whether the shim has a deadline to end the tree. Guarded by mu.
+	firstMark   Mark // The first result of Mark. Guarded by mu.
 }
 
 // startTree starts the shim. It runs on the spawner.
@@ -59,12 +59,12 @@ func (g *Group) startTree(t *Tree, c Command) error {
 	if c.Linger {
 		_, _ = t.conn.Write([]byte{shim.Linger}) // A new socket has room for it.
 	}
-	t.mark, t.dir = t.allotment.mark, c.Dir
-	t.leaf = m.leaf(t.mark)
+	t.tag, t.dir = t.reservation.tag, c.Dir
+	t.leaf = m.leaf(t.tag)
 
-	job := shim.Job{Mark: t.mark, Files: len(c.Files), Leaf: string(t.leaf), Dir: c.Dir, Path: program.Path, Args: program.Args}
+	job := shim.Job{Tag: t.tag, Files: len(c.Files), Leaf: string(t.leaf), Dir: c.Dir, Path: program.Path, Args: program.Args}
 	if c.Restrictions != nil {
-		if job.Restrictions = &t.allotment.Restrictions; !m.restricts {
+		if job.Restrictions = &t.reservation.Restrictions; !m.restricts {
 			m.shim = self // The shim is of an earlier release.
 		}
 	}
@@ -74,7 +74,7 @@ func (g *Group) startTree(t *Tree, c Command) error {
 		Env:        program.Environ(),
 		ExtraFiles: append([]*os.File{theirs}, c.Files...),
 		WaitDelay:  waitDelay,
-		// Its own session: it and its program have no terminal.
+		// In a new session, the shim and its program have no terminal.
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGTERM},
 	}
 	t.cmd.Stdout, t.cmd.Stderr, t.lines = relay(c)
@@ -154,7 +154,7 @@ func (t *Tree) exceed(r Resource) {
 	t.exit.Exceeded = r
 }
 
-// read returns the next Record of the shim.
+// read returns the next record of the shim.
 func (t *Tree) read() (kind byte, value uint32, err error) {
 	var b [shim.RecordSize]byte
 	if _, err := io.ReadFull(t.conn, b[:]); err != nil {

@@ -13,17 +13,18 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
-// four is a program that has three descendants: a plain one, one in a session
-// of its own, and one that forked twice, so that it is nobody's. It writes a
-// line when all are there.
-const four = `sleep 1000 & setsid sleep 1000 & (setsid sleep 1000 &); echo up; wait`
+// withDescendants is a script that starts three descendants: a child, a child in its own session, and an orphan.
+// It writes a line when all are running.
+const withDescendants = `sleep 1000 & setsid sleep 1000 & (setsid sleep 1000 &); echo up; wait`
 
-// deaf does not hear what the ladder says, and neither do its children.
-const deaf = `trap "" INT TERM HUP; `
+// ignoreSignals makes a script and its children ignore the signals of the ladder.
+const ignoreSignals = `trap "" INT TERM HUP; `
 
-// atOnce is a ladder of one rung.
+// atOnce is a ladder that only kills.
 var atOnce = Ladder{Ask: -1, Interrupt: -1, Terminate: -1}
 
 // A watched is a tree with a witness.
@@ -33,8 +34,7 @@ type watched struct {
 	out     *signaling
 }
 
-// start starts a shell script, or if c has a path that, as a tree, and waits
-// until it has written a line.
+// start starts a tree, and waits until it has written a line. The program is c.Path, or else the shell script.
 func start(t *testing.T, g *Group, script string, c Command) watched {
 	t.Helper()
 	w, err := newWitness()
@@ -51,7 +51,7 @@ func start(t *testing.T, g *Group, script string, c Command) watched {
 	if err != nil {
 		t.Fatal(err)
 	}
-	await(t, out.up, "the first line of "+script)
+	testkit.Receive(t, "the first line of "+script, out.up)
 	return watched{tree, w, out}
 }
 
@@ -74,28 +74,19 @@ func (s *signaling) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func await(t *testing.T, c <-chan struct{}, what string) {
-	t.Helper()
-	select {
-	case <-c:
-	case <-deadline(t).Done():
-		t.Fatalf("waited in vain for %s", what)
-	}
-}
-
 // mustBeGone waits for Done, and fails if anything of the tree is left, dead
 // or alive.
 func (w watched) mustBeGone(t *testing.T) {
 	t.Helper()
-	await(t, w.Done(), "the end of the tree")
+	testkit.Receive(t, "the end of the tree", w.Done())
 	if !w.witness.alone() {
-		if left := strays(w.mark); len(left) > 0 {
+		if left := taggedPIDs(w.tag); len(left) > 0 {
 			t.Errorf("processes %v live on", left)
 		}
 	}
 	// Another program that is being started has all files of this process
 	// for a moment.
-	w.witness.await(t)
+	w.witness.waitAlone(t)
 	_ = w.witness.ours.Close()
 	if n := w.Exit().Survivors; n != 0 {
 		t.Errorf("%d survivors", n)
@@ -105,15 +96,15 @@ func (w watched) mustBeGone(t *testing.T) {
 	}
 }
 
-// strays returns the processes that run and carry a tree's mark.
-func strays(mark uint64) []int {
-	return slices.DeleteFunc(allPIDs(), func(pid int) bool { return !hasMark(pid, mark) || hasEnded(pid) })
+// taggedPIDs returns the processes that run and carry a tree's tag.
+func taggedPIDs(tag uint64) []int {
+	return slices.DeleteFunc(allPIDs(), func(pid int) bool { return !hasTag(pid, tag) || hasEnded(pid) })
 }
 
 func TestTree_J02_helperThatLeftTheGroupGoesToo(t *testing.T) {
-	eachMeans(t, func(t *testing.T) {
+	eachMechanism(t, func(t *testing.T) {
 		g := newGroup(t)
-		tree := start(t, g, deaf+four, Command{Ladder: atOnce})
+		tree := start(t, g, ignoreSignals+withDescendants, Command{Ladder: atOnce})
 		if tree.witness.alone() {
 			t.Error("the witness does not see a tree that lives")
 		}
@@ -125,12 +116,12 @@ func TestTree_J02_helperThatLeftTheGroupGoesToo(t *testing.T) {
 	})
 }
 
-// What the program leaves goes with it, though nobody asked for anything.
-func TestTree_J02_endOfTheProgramIsTheEndOfAll(t *testing.T) {
-	eachMeans(t, func(t *testing.T) {
+// The descendants are killed when the program ends by itself.
+func TestTree_J02_endOfTheProgramEndsTheTree(t *testing.T) {
+	eachMechanism(t, func(t *testing.T) {
 		g := newGroup(t)
-		tree := start(t, g, deaf+strings.Replace(four, "wait", "exit 3", 1), Command{})
-		await(t, tree.Exited(), "the end of the program")
+		tree := start(t, g, ignoreSignals+strings.Replace(withDescendants, "wait", "exit 3", 1), Command{})
+		testkit.Receive(t, "the end of the program", tree.Exited())
 		tree.mustBeGone(t)
 		if exit := tree.Exit(); exit.Rung != Running || exit.Code != 3 {
 			t.Errorf("%v, %v; want exit status 3 by itself", exit.Rung, exit)
@@ -139,7 +130,7 @@ func TestTree_J02_endOfTheProgramIsTheEndOfAll(t *testing.T) {
 }
 
 func TestTree_J02_movingTargetIsCaught(t *testing.T) {
-	eachMeans(t, func(t *testing.T) {
+	eachMechanism(t, func(t *testing.T) {
 		g := newGroup(t)
 		for range 10 {
 			tree := startRole(t, g, "hopper")
@@ -156,14 +147,13 @@ func canceled() context.Context {
 	return ctx
 }
 
-// Scenario J-04: what a shim leaves that was killed comes to this process, which
-// ends and reaps it.
-func TestTree_J04_strayOfAKilledShimIsCaught(t *testing.T) {
-	eachMeans(t, func(t *testing.T) {
+// Scenario J-04: this process adopts, kills and reaps the processes of a killed shim.
+func TestTree_J04_orphanOfAKilledShimIsCaught(t *testing.T) {
+	eachMechanism(t, func(t *testing.T) {
 		g := newGroup(t)
 		for range 5 {
 			for _, tree := range []watched{
-				start(t, g, deaf+"unset "+role+"; "+four, Command{}),
+				start(t, g, ignoreSignals+"unset "+role+"; "+withDescendants, Command{}),
 				startRole(t, g, "hopper"),
 			} {
 				if err := tree.cmd.Process.Kill(); err != nil {
@@ -178,10 +168,13 @@ func TestTree_J04_strayOfAKilledShimIsCaught(t *testing.T) {
 	})
 }
 
-// Among many processes, a look at all of them takes much longer than a stray needs to move.
-func TestTree_J04_movingStrayIsCaughtInACrowd(t *testing.T) {
+// With many processes, one scan takes much longer than the hopper needs to fork and exit.
+func TestTree_J04_hopperIsCaughtAmongManyProcesses(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it starts 300 processes")
+	}
 	start(t, newGroup(t), `for i in $(seq 300); do sleep 1000 & done; echo up; wait`, Command{Ladder: atOnce})
-	eachMeans(t, func(t *testing.T) {
+	eachMechanism(t, func(t *testing.T) {
 		g := newGroup(t)
 		for range 3 {
 			tree := startRole(t, g, "hopper")
@@ -193,10 +186,10 @@ func TestTree_J04_movingStrayIsCaughtInACrowd(t *testing.T) {
 	})
 }
 
-// A shim that is stopped cannot kill; its time is over some day.
+// A stopped shim cannot kill its tree, so the host does that after the timeout.
 func TestTree_J04_stuckShimIsGivenUp(t *testing.T) {
 	g := newGroup(t)
-	tree := start(t, g, deaf+four, Command{Ladder: Ladder{Kill: 100 * time.Millisecond}})
+	tree := start(t, g, ignoreSignals+withDescendants, Command{Ladder: Ladder{Kill: 100 * time.Millisecond}})
 	if err := tree.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
@@ -222,7 +215,7 @@ func TestTree_startNamesWhatIsMissing(t *testing.T) {
 
 func TestTree_closedGroupStartsNone(t *testing.T) {
 	g := newGroup(t)
-	tree := start(t, g, deaf+four, Command{Ladder: atOnce})
+	tree := start(t, g, ignoreSignals+withDescendants, Command{Ladder: atOnce})
 	if err := g.Close(deadline(t)); err != nil {
 		t.Error(err)
 	}
@@ -232,13 +225,13 @@ func TestTree_closedGroupStartsNone(t *testing.T) {
 	}
 }
 
-// Scenario J-05: what is sent to a program does not come back, and it has no
-// files but those that it was given.
+// Scenario J-05: signals for a program do not reach the host, and the program has only the files that it was
+// given.
 func TestTree_J05_signalsAndFilesStayApart(t *testing.T) {
 	heard := make(chan os.Signal, 100)
 	signal.Notify(heard, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	defer signal.Stop(heard)
-	leak, err := syscall.Open("/dev/null", syscall.O_RDONLY, 0) // As somebody's parent may leave one.
+	leak, err := syscall.Open("/dev/null", syscall.O_RDONLY, 0) // A parent may leak such a descriptor.
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -252,7 +245,8 @@ func TestTree_J05_signalsAndFilesStayApart(t *testing.T) {
 		tree := start(t, g, script, Command{Ladder: Ladder{Interrupt: 100 * time.Millisecond}})
 		fds := tree.out.writes[0]
 		for i, name := range strings.Fields(fds) {
-			if !strings.HasSuffix(name, fmt.Sprintf("/fd/%d", i)) || i > 4 { // 4 is the shell's, to read that directory.
+			// The shell uses descriptor 4 to read the directory.
+			if !strings.HasSuffix(name, fmt.Sprintf("/fd/%d", i)) || i > 4 {
 				t.Errorf("descriptors of the program: %s, want 0 to 3", fds)
 			}
 		}
@@ -264,7 +258,7 @@ func TestTree_J05_signalsAndFilesStayApart(t *testing.T) {
 	}
 }
 
-// A host that ignores signals does not make its programs deaf.
+// Programs do not inherit the signals that their host ignores.
 func TestTree_G18_ignoredSignalsAreNotInherited(t *testing.T) {
 	signal.Ignore(syscall.SIGINT, syscall.SIGTERM)
 	defer signal.Reset(syscall.SIGINT, syscall.SIGTERM)
@@ -275,7 +269,7 @@ func TestTree_G18_ignoredSignalsAreNotInherited(t *testing.T) {
 	}
 }
 
-func TestTree_J07_anyExitIsOnlyTold(t *testing.T) {
+func TestTree_J07_everyExitIsReported(t *testing.T) {
 	g := newGroup(t)
 	for script, want := range map[string]string{
 		"exit 0":        "exit status 0",
@@ -295,8 +289,8 @@ func TestTree_J07_anyExitIsOnlyTold(t *testing.T) {
 	}
 }
 
-// Scenarios G-18, G-19, J-08: each rung has its time, and the first that helps
-// is the last.
+// Scenarios G-18, G-19, J-08: each rung gets its timeout, and the ladder stops at the first one that ends the
+// program.
 func TestTree_G18_G19_J08_ladder(t *testing.T) {
 	g := newGroup(t)
 	const loop = `; echo up; while :; do sleep 0.01; done`
@@ -308,13 +302,13 @@ func TestTree_G18_G19_J08_ladder(t *testing.T) {
 		{`trap "exit 3" HUP` + loop, Asked, 3},
 		{`trap "" HUP; trap "exit 4" INT` + loop, Interrupted, 4},
 		{`trap "" HUP INT; sleep 1000 & trap "kill $!; exit 0" TERM` + loop, Terminated, 0},
-		{deaf + `echo up; while :; do :; done`, Killed, -1},
+		{ignoreSignals + `echo up; while :; do :; done`, Killed, -1},
 	} {
 		t.Run(c.want.String(), func(t *testing.T) {
 			l := Ladder{Ask: 50 * time.Millisecond, Interrupt: 50 * time.Millisecond, Terminate: 50 * time.Millisecond}
 			for i, d := range []*time.Duration{&l.Ask, &l.Interrupt, &l.Terminate} {
 				if Rung(i+1) == c.want {
-					*d = time.Minute // What is to help has all the time that it needs.
+					*d = time.Minute // The rung that is expected to work must not time out.
 				}
 			}
 			tree := start(t, g, c.script, Command{Ladder: l})
@@ -335,11 +329,10 @@ func TestTree_G18_G19_J08_ladder(t *testing.T) {
 	}
 }
 
-// Scenario J-30: the end of its line to the host is enough for a shim to end all,
-// should the kernel's signal not reach it.
-func TestTree_J30_endOfTheLineIsTheEndOfAll(t *testing.T) {
+// Scenario J-30: a shim kills its tree when the socket to the host closes, even without the parent-death signal.
+func TestTree_J30_closedSocketEndsTheTree(t *testing.T) {
 	g := newGroup(t)
-	tree := start(t, g, deaf+four, Command{Ladder: atOnce})
+	tree := start(t, g, ignoreSignals+withDescendants, Command{Ladder: atOnce})
 	raw, err := tree.conn.SyscallConn()
 	if err != nil {
 		t.Fatal(err)
@@ -350,8 +343,8 @@ func TestTree_J30_endOfTheLineIsTheEndOfAll(t *testing.T) {
 	tree.mustBeGone(t)
 }
 
-// Who cannot be asked is not waited for.
-func TestTree_J25_deadLineDoesNotSkipTheLadder(t *testing.T) {
+// If the program cannot be asked, Stop goes on to the signals at once.
+func TestTree_J25_failedRequestDoesNotSkipTheLadder(t *testing.T) {
 	g := newGroup(t)
 	tree := start(t, g, `trap "exit 4" INT; echo up; while :; do sleep 0.01; done`, Command{Ladder: Ladder{Ask: time.Hour, Interrupt: time.Hour}})
 	exit := tree.Stop(deadline(t), func(context.Context) {})
@@ -361,10 +354,10 @@ func TestTree_J25_deadLineDoesNotSkipTheLadder(t *testing.T) {
 	tree.mustBeGone(t)
 }
 
-// The first climbs, but whoever has no time left ends it.
-func TestTree_stopOfMany(t *testing.T) {
+// The first call of Stop runs the ladder, but any call whose context ends kills the tree.
+func TestTree_concurrentStops(t *testing.T) {
 	g := newGroup(t)
-	tree := start(t, g, deaf+four, Command{Ladder: Ladder{Interrupt: time.Hour}})
+	tree := start(t, g, ignoreSignals+withDescendants, Command{Ladder: Ladder{Interrupt: time.Hour}})
 	exits := make(chan Exit, 3)
 	for range cap(exits) - 1 {
 		go func() { exits <- tree.Stop(context.Background(), nil) }()
@@ -378,10 +371,10 @@ func TestTree_stopOfMany(t *testing.T) {
 	tree.mustBeGone(t)
 }
 
-// Scenario G-20: the program is a host itself, whose own program does not obey,
-// and there is no time for its ladder.
+// Scenario G-20: the program is itself a host whose program ignores signals, and it is killed before its own
+// ladder ends.
 func TestTree_G20_hostInATree(t *testing.T) {
-	eachMeans(t, func(t *testing.T) {
+	eachMechanism(t, func(t *testing.T) {
 		g := newGroup(t)
 		tree := startRole(t, g, "host")
 		tree.Stop(canceled(), nil)
@@ -392,9 +385,11 @@ func TestTree_G20_hostInATree(t *testing.T) {
 	})
 }
 
-// Scenario J-29: neither a helper of the program nor a stranger who holds its
-// output delays the end for long.
+// Scenario J-29: a descendant or another process that holds the output open does not delay the end for long.
 func TestTree_J29_outputThatIsHeldOpen(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it waits for a second")
+	}
 	g := newGroup(t)
 	tree := start(t, g, `echo up; read x <&4; setsid sleep 1000 & exit 0`, Command{Files: []*os.File{mustOpen(t, "/dev/null")}})
 	tree.mustBeGone(t)
@@ -413,7 +408,7 @@ func TestTree_J29_outputThatIsHeldOpen(t *testing.T) {
 	tree.mustBeGone(t)
 }
 
-// Who feeds a program hears when it wants no more, though it lives on.
+// The writer of a program's input gets an error when the program closes it, even if the program keeps running.
 func TestTree_closedInputIsSeen(t *testing.T) {
 	g := newGroup(t)
 	in, ours, err := os.Pipe()
@@ -463,7 +458,7 @@ func init() {
 	programs["host"] = func() error {
 		up := make(chan struct{})
 		_, err := NewGroup().StartTree(context.Background(), Command{
-			Path: "sh", Args: []string{"-c", deaf + four}, Stdout: &signaling{up: up}, Files: []*os.File{os.NewFile(3, "witness")},
+			Path: "sh", Args: []string{"-c", ignoreSignals + withDescendants}, Stdout: &signaling{up: up}, Files: []*os.File{os.NewFile(3, "witness")},
 		})
 		if err != nil {
 			return err

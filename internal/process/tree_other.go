@@ -56,7 +56,7 @@ func (t *Tree) watch() {
 		leftovers = 1
 	}
 	t.end()
-	_ = t.cmd.Wait() // It cannot find the program any more, but takes the output.
+	_ = t.cmd.Wait() // The program is reaped already. This waits for its output.
 	t.finish(leftovers, 0)
 }
 
@@ -70,7 +70,7 @@ func (t *Tree) signal(sig syscall.Signal) { signalGroup(t.PID(), sig) }
 
 func (t *Tree) end() {
 	select {
-	case <-t.done: // The id of the group may be another's by now.
+	case <-t.done: // The kernel may have reused the ID of the group.
 	default:
 		signalGroup(t.PID(), syscall.SIGKILL)
 	}
@@ -93,5 +93,5 @@ func (t *Tree) Memory(int64) (int64, error) {
 func adopt() error { return nil }
 func disown()      {}
 
-// First does nothing here: containers run Linux.
-func First() (done func()) { return func() {} }
+// ReapAsInit does nothing here, because containers run Linux.
+func ReapAsInit() (done func()) { return func() {} }

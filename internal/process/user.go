@@ -11,9 +11,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/process/shim"
 )
 
-// A User is who programs run as: one user, or a range of ids of which each tree gets its own.
+// A User is the user of programs: either one user, or a range of IDs from which each tree gets its own.
 type User struct {
-	shim.User         // Of a range, the first.
+	shim.User         // For a range, its first IDs.
 	count      uint32 // How many ids there are.
 	name, home string // Empty if the system has no account for the user.
 }

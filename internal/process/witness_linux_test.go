@@ -15,9 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A witness knows whether anything of a tree is left, by the kernel's word: it
-// is a pipe that the program holds open as descriptor 3, and so does whatever
-// it starts, however that hides.
+// A witness tells whether any process of a tree is left. It is a pipe that the program has as descriptor 3, and
+// that all descendants inherit.
 type witness struct{ ours, theirs *os.File }
 
 func newWitness() (witness, error) {
@@ -25,15 +24,15 @@ func newWitness() (witness, error) {
 	return witness{ours, theirs}, err
 }
 
-// alone reports whether nobody holds the pipe any more.
+// alone reports whether all processes have closed the pipe.
 func (w witness) alone() bool {
 	fds := []unix.PollFd{{Fd: int32(w.ours.Fd())}}
 	_, err := unix.Poll(fds, 0)
 	return err == nil && fds[0].Revents&unix.POLLHUP != 0
 }
 
-// await waits until nobody holds the pipe.
-func (w witness) await(t *testing.T) {
+// waitAlone waits until all processes have closed the pipe.
+func (w witness) waitAlone(t *testing.T) {
 	t.Helper()
 	end, _ := deadline(t).Deadline()
 	_ = w.ours.SetReadDeadline(end)
@@ -60,9 +59,8 @@ var built = sync.OnceValues(func() (string, error) {
 	return path, err
 })
 
-// eachMeans runs f once with each of the ways in which this machine can hold
-// trees.
-func eachMeans(t *testing.T, f func(t *testing.T)) {
+// eachMechanism runs f with the shim alone, and with a control group if this machine allows that.
+func eachMechanism(t *testing.T, f func(t *testing.T)) {
 	found := findFeatures
 	best, err := found()
 	if err != nil {
@@ -83,10 +81,9 @@ func eachMeans(t *testing.T, f func(t *testing.T)) {
 	}
 }
 
-// leaveHopper starts a process that keeps moving: it forks a successor in a new
-// session and ends, again and again, so a list of processes is old before it is
-// complete. It has no runtime, only the kernel, and ends after some seconds.
-// Then it writes a byte to the witness.
+// leaveHopper starts a hopper: a process that repeatedly forks a successor in a new session and exits, so every
+// list of processes is out of date. It uses only system calls, because a forked child has no Go runtime. After
+// some seconds it writes a byte to the witness and ends.
 //
 //go:norace
 func leaveHopper() {

@@ -1,12 +1,11 @@
-// Package shim is the process that stands between a program and who started
-// it, so that the program and all that it starts can be ended for certain.
+// Package shim is the process that stands between a program and the host that starts it, so that the host can
+// reliably end the program and all of its descendants.
 //
-// A shim adopts whatever its program leaves behind, so when the kernel says
-// that the shim has no children, nothing of the tree is left: no helper in a
-// session of its own, no daemon that forked twice. It ends its tree when the
-// program has ended (see [Linger]), when its host says so, and when the host is gone.
+// A shim adopts the orphans of its program. So when the kernel says that the shim has no children, no process of
+// the tree is left, not even a daemon in a session of its own. The shim kills its tree when the program has ended
+// (see [Linger]), when the host orders it, and when the host is gone.
 //
-// It imports next to nothing: there is one for each running program.
+// The package has few imports, because each running program has a shim process.
 package shim
 
 import (
@@ -15,44 +14,43 @@ import (
 	"time"
 )
 
-// Name is the name, argument 0, of a shim. It ends in the version of the
-// language that host and shim speak; see [Job] and the Records.
+// Name is argument 0 of a shim. It ends with the version of the protocol between host and shim, see [Job], [End]
+// and [Started].
 const Name = "tandem-shim/1"
 
-// Usage is what a shim says when it is started by hand. A file that holds it
-// is a shim of this version.
+// Usage is the message of a shim that is started by hand. A file that contains this text is a shim of this
+// version.
 const Usage = Name + " is started by programs that use Tandem, not by hand"
 
-// Restricts is what a shim says instead if it takes [Restrictions]. Shims of earlier releases
-// refuse a Job that has them.
+// Restricts is the usage message of a shim that supports [Restrictions]. Shims of earlier releases refuse a Job
+// that has them.
 const Restricts = Usage + "; it holds and restricts one program"
 
-// A Job is what the host tells a shim, as its arguments. The shim's standard
-// files are those of the program, descriptor 3 is its line to the host, and
-// those that follow are descriptors 3, 4, … of the program.
+// A Job describes the program that a shim runs. The host passes it as command-line arguments.
+//
+// The shim's standard files are those of the program. Descriptor 3 is its socket to the host, and the following
+// ones setUser descriptors 3, 4, … of the program.
 type Job struct {
-	// Mark is what all processes of the tree have as soft limit of file
-	// locks, which limits nothing since Linux 2.4: they inherit it even when
-	// they drop their environment, and anybody can read it.
-	Mark uint64
-	// Files is how many descriptors follow.
+	// Tag identifies the processes of the tree. It becomes their soft limit of file locks, which has had no effect
+	// since Linux 2.4. A process inherits the limit even if it drops its environment, and every user can read it.
+	Tag uint64
+	// Files is the number of descriptors that follow the socket.
 	Files int
-	// Leaf is the path of a control group to make for the program; if empty,
-	// there is none.
+	// Leaf is the path of a control group to create for the program. If it is empty, the program gets none.
 	Leaf string
-	// Dir is where the program runs; if empty, where the shim does.
+	// Dir is the program's working directory. If it is empty, the shim's is used.
 	Dir string
-	// Path is the program, Args its arguments from 0 on.
+	// Path is the program's file, and Args are its arguments, including argument 0.
 	Path string
 	Args []string
 	// Restrictions apply to the program. If nil, it has the rights of the host.
 	Restrictions *Restrictions
 }
 
-// Argv returns the arguments of a shim that does j.
+// Argv returns the command line of a shim that runs j.
 func (j Job) Argv() []string {
 	argv := append([]string{Name}, j.Restrictions.options()...)
-	argv = append(argv, strconv.FormatUint(j.Mark, 10), strconv.Itoa(j.Files), j.Leaf, j.Dir, j.Path)
+	argv = append(argv, strconv.FormatUint(j.Tag, 10), strconv.Itoa(j.Files), j.Leaf, j.Dir, j.Path)
 	return append(argv, j.Args...)
 }
 
@@ -61,6 +59,7 @@ var errUsage = errors.New(Restricts)
 // maxFiles is the largest Job.Files.
 const maxFiles = 1024
 
+// parse is the inverse of [Job.Argv].
 func parse(argv []string) (Job, error) {
 	if len(argv) == 0 || argv[0] != Name {
 		return Job{}, errUsage
@@ -69,17 +68,16 @@ func parse(argv []string) (Job, error) {
 	if !ok || len(argv) < 6 {
 		return Job{}, errUsage
 	}
-	mark, err1 := strconv.ParseUint(argv[0], 10, 64)
+	tag, err1 := strconv.ParseUint(argv[0], 10, 64)
 	files, err2 := strconv.Atoi(argv[1])
 	if err1 != nil || err2 != nil || files < 0 || files > maxFiles {
 		return Job{}, errUsage
 	}
-	return Job{Mark: mark, Files: files, Leaf: argv[2], Dir: argv[3], Path: argv[4], Args: argv[5:], Restrictions: r}, nil
+	return Job{Tag: tag, Files: files, Leaf: argv[2], Dir: argv[3], Path: argv[4], Args: argv[5:], Restrictions: r}, nil
 }
 
-// End orders a shim to kill all. The host writes such orders, of a byte each:
-// any other is the number of a signal for the program's group. The end of the
-// line means End, too.
+// End orders a shim to kill its tree. Each order of the host is one byte. A byte other than End and Linger is the
+// number of a signal for the program's process group. Closing the socket also means End.
 const End = 0
 
 // Linger orders a shim to let the rest of the tree go on for LingerTime after the program has ended. The
@@ -90,14 +88,16 @@ const (
 	LingerTime = time.Second
 )
 
-// What a shim writes are Records: one of these and 4 bytes, little-endian.
+// A shim reports to the host in records. A record is one of these bytes, followed by a little-endian 32-bit value.
 const (
-	Started  = 's' // the program runs; its pid
-	Failed   = 'f' // it could not be started; the errno
-	Exited   = 'x' // it ended; its wait status
-	Exceeded = 'e' // the tree has exceeded a limit and is killed; the Resource
-	Gone     = 'g' // the whole tree is gone and reaped; with Linger, how many were killed after the program. The last one.
+	Started  = 's' // The program runs. The value is its process ID.
+	Failed   = 'f' // The program could not be started. The value is the errno.
+	Exited   = 'x' // The program has ended. The value is its wait status.
+	Exceeded = 'e' // The tree has exceeded a limit and is being killed. The value is the Resource.
+	// Gone is the last record: the whole tree has ended and is reaped. With Linger, the value is the number of
+	// processes that were killed after the program had ended.
+	Gone = 'g'
 )
 
-// RecordSize is the length of a Record in bytes.
+// RecordSize is the length of a record in bytes.
 const RecordSize = 5

@@ -11,7 +11,7 @@ var everything = Job{Leaf: "/a,b", Path: "x", Args: []string{"x"}, Restrictions:
 	Limits: Limits{{Resource: Memory, Max: 1 << 40, Group: "/a,b"}, {Resource: Processes, Max: 1, Group: "/c", IsV1: true}},
 }}
 
-// Arguments are refused, or describe a job that a shim can try and that survives its own arguments.
+// Arguments are either refused, or describe a valid job that Argv and parse reproduce.
 func FuzzParse(f *testing.F) {
 	f.Add(strings.Join(everything.Argv()[1:], "\x00"))
 	f.Add(strings.Join(Job{Files: 2, Path: "x", Args: []string{"x"}}.Argv()[1:], "\x00"))
@@ -29,9 +29,9 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-func TestJob_survivesItsArguments(t *testing.T) {
+func TestJob_argumentsRoundTrip(t *testing.T) {
 	for _, want := range []Job{
-		{Mark: 1<<63 - 1, Files: 2, Leaf: "/sys/fs/cgroup/x", Dir: "/tmp", Path: "/bin/sh", Args: []string{"sh", "-c", ""}},
+		{Tag: 1<<63 - 1, Files: 2, Leaf: "/sys/fs/cgroup/x", Dir: "/tmp", Path: "/bin/sh", Args: []string{"sh", "-c", ""}},
 		{Path: "x", Args: []string{"x"}},
 		{Path: "--tmp=/", Args: []string{"--restricted"}, Restrictions: &Restrictions{}},
 		everything,

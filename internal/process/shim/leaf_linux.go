@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// A Leaf is the directory of a control group, version 2, that holds nothing but
-// one tree. With it the kernel kills all of the tree in one stroke, however
-// fast it forks. The empty Leaf is none, and does nothing.
+// A Leaf is the directory of a control group (version 2) that contains only one tree. The kernel can kill such a
+// group atomically, however fast its processes fork. The empty Leaf stands for no group: Kill and Remove do
+// nothing.
 type Leaf string
 
-// Open makes the group and returns a descriptor of it to start a program with.
+// Open creates the group, and returns a descriptor for starting a program in it.
 func (l Leaf) Open() (fd int, err error) {
 	if err := syscall.Mkdir(string(l), 0o755); err != nil {
 		return -1, err
@@ -24,7 +24,7 @@ func (l Leaf) Open() (fd int, err error) {
 	return fd, err
 }
 
-// Kill ends all that is in the group, and in groups below it.
+// Kill kills all processes in the group and in the groups below it.
 func (l Leaf) Kill() error {
 	if l == "" {
 		return nil
@@ -32,8 +32,8 @@ func (l Leaf) Kill() error {
 	return os.WriteFile(filepath.Join(string(l), "cgroup.kill"), []byte("1"), 0)
 }
 
-// Remove removes the group and those that the tree has made below it. All
-// must have ended; the kernel may take a moment to notice.
+// Remove removes the group and those that the tree has created below it. Their processes must have ended. Remove
+// retries for about 50 ms, because the kernel may take a moment to notice that.
 func (l Leaf) Remove() {
 	if l == "" {
 		return

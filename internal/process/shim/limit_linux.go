@@ -10,7 +10,8 @@ import (
 
 // Create creates the control group of l, unless another Limit has, and sets the limit.
 func (l Limit) Create() error {
-	if err := os.Mkdir(l.Group, 0o755); err != nil && !errors.Is(err, os.ErrExist) { // Programs read their limits.
+	// The directory is readable by all, because programs read their own limits.
+	if err := os.Mkdir(l.Group, 0o755); err != nil && !errors.Is(err, os.ErrExist) {
 		return err
 	}
 	switch {
@@ -47,7 +48,7 @@ func (l Limit) leave() {
 	}
 }
 
-// Exceeded returns a resource of which the kernel has refused the tree more, or 0.
+// Exceeded returns a resource whose limit the tree has hit, or 0.
 func (all Limits) Exceeded() Resource {
 	for _, l := range all {
 		if l.isExceeded() {
@@ -61,7 +62,9 @@ func (l Limit) isExceeded() bool {
 	switch {
 	case l.Resource == Processes:
 		return l.read("pids.events", "max ") > 0
-	case l.IsV1: // The count of kills includes those for the lack of memory elsewhere.
+	// The count of kills includes those caused by a lack of memory outside the group, so the group must also have
+	// come near its limit.
+	case l.IsV1:
 		return l.read("memory.oom_control", "oom_kill ") > 0 && l.read("memory.max_usage_in_bytes", "") > l.Max-l.Max/8
 	default:
 		return l.read("memory.events", "oom ") > 0

@@ -18,7 +18,7 @@ type Restrictions struct {
 	Limits Limits
 }
 
-// A User is who a program runs as.
+// A User has the IDs under which a program runs.
 type User struct {
 	UID, GID uint32
 	Groups   []uint32 // Supplementary groups. The program has no others.
@@ -39,7 +39,7 @@ type Limit struct {
 	Resource Resource
 	Max      int64
 	Group    string // The directory of the control group that enforces it.
-	IsV1     bool   // Group has version 1. Otherwise it is the Leaf of the Job.
+	IsV1     bool   // Whether Group has version 1. Otherwise Group is the Leaf of the Job.
 }
 
 // Limits has at most one Limit for each Resource.
@@ -48,7 +48,7 @@ type Limits []Limit
 // restricted is the argument with which the options of Restrictions begin.
 const restricted = "--restricted"
 
-// options returns the arguments that stand for r.
+// options returns r as command-line arguments.
 func (r *Restrictions) options() []string {
 	if r == nil {
 		return nil
@@ -131,9 +131,10 @@ func RemoveAll(path string) error {
 	if os.RemoveAll(path) == nil {
 		return nil
 	}
-	_ = filepath.WalkDir(path, func(path string, d fs.DirEntry, err error) error { // What fails here makes RemoveAll fail, too.
+	// Errors are ignored here, because they make the second os.RemoveAll fail too.
+	_ = filepath.WalkDir(path, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.IsDir() {
-			_ = os.Chmod(path, 0o700) // It is a directory.
+			_ = os.Chmod(path, 0o700)
 		}
 		return nil
 	})

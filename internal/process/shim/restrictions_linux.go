@@ -24,10 +24,10 @@ var UserCapabilities = [...]struct {
 func (s *shim) forkRestricted(job Job, attr syscall.ProcAttr) (int, error) {
 	runtime.LockOSThread() // The program inherits capabilities and control groups from this thread.
 	r := job.Restrictions
-	if err := become(r.User, attr.Sys); err != nil {
+	if err := setUser(r.User, attr.Sys); err != nil {
 		return 0, err
 	}
-	defer volunteer()()
+	defer raiseOOMScore()()
 	s.limits = r.Limits
 	needsLeaf := false
 	for _, l := range r.Limits {
@@ -53,9 +53,9 @@ func (s *shim) forkRestricted(job Job, attr syscall.ProcAttr) (int, error) {
 	return syscall.ForkExec(job.Path, job.Args, &attr)
 }
 
-// become has the program run as u, which may be nil. A host that is not root changes users by ambient
-// capabilities, which the kernel would pass on to the program.
-func become(u *User, attr *syscall.SysProcAttr) error {
+// setUser makes the program run as u, or as the user of the shim if u is nil. It also drops the ambient
+// capabilities with which a host that is not root changes users, because the program would inherit them.
+func setUser(u *User, attr *syscall.SysProcAttr) error {
 	if u == nil {
 		for _, c := range UserCapabilities {
 			_ = prctl(ambient, ambientLower, c.Number) // It fails if the kernel has no ambient capabilities.
@@ -84,9 +84,9 @@ func prctl(option, a, b uintptr) error {
 	return nil
 }
 
-// volunteer makes this process the kernel's first choice when memory runs out, until restore is
-// called. A program that starts meanwhile inherits that. Without /proc, it does nothing.
-func volunteer() (restore func()) {
+// raiseOOMScore makes this process the kernel's first victim when memory runs out, until restore is called. A
+// program that starts meanwhile inherits the score. Without /proc, raiseOOMScore does nothing.
+func raiseOOMScore() (restore func()) {
 	fd, err := syscall.Open("/proc/self/oom_score_adj", syscall.O_RDWR|syscall.O_CLOEXEC, 0)
 	if err != nil {
 		return func() {}
@@ -127,7 +127,8 @@ func (u *User) Do(f func() error) error {
 	}
 	runtime.LockOSThread() // These ids belong to one thread.
 	defer runtime.UnlockOSThread()
-	_, _ = syscall.Setfsgid(int(u.GID)), syscall.Setfsuid(int(u.UID)) // The kernel reports no failure. Hosts check beforehand that they may.
+	// The kernel reports no failure of these calls. The host has checked that it may use the IDs.
+	_, _ = syscall.Setfsgid(int(u.GID)), syscall.Setfsuid(int(u.UID))
 	defer func() { _, _ = syscall.Setfsuid(os.Geteuid()), syscall.Setfsgid(os.Getegid()) }()
 	return f()
 }

@@ -11,39 +11,38 @@ import (
 )
 
 const (
-	watch     = 100 * time.Millisecond // between two looks at the limits of a tree
-	line      = 3                      // descriptor of the line to the host
-	rescan    = 2 * time.Millisecond   // between two looks at a tree that is to end
-	subreaper = 36                     // PR_SET_CHILD_SUBREAPER
-	limit     = 10                     // RLIMIT_LOCKS
+	checkInterval = 100 * time.Millisecond // How often the limits of a tree are checked.
+	hostFD        = 3                      // The descriptor of the socket to the host.
+	killInterval  = 2 * time.Millisecond   // How often the children are killed while the tree is ending.
+	setSubreaper  = 36                     // PR_SET_CHILD_SUBREAPER
+	rlimitLocks   = 10                     // RLIMIT_LOCKS
 )
 
-// A shim is the state of this process. One goroutine has it, which both
-// signals and reaps: so it never signals a pid that belongs to somebody else
-// by now.
+// A shim is the state of this process. One goroutine owns it, and both signals and reaps the children. So it never
+// signals an ID that the kernel has given to another process.
 type shim struct {
-	program int
-	exited  bool // the program is reaped
-	ending  bool // all are to be killed
-	leaf    Leaf // where it runs, if it has one
+	program int  // The process ID of the program.
+	exited  bool // Whether the program has been reaped.
+	ending  bool // Whether the whole tree is to be killed.
+	leaf    Leaf // The control group of the program, or empty.
 
-	lingers bool             // see Linger
-	timeout <-chan time.Time // fires when LingerTime is over; nil while the program runs
-	killed  uint32           // how many were killed after the program had ended
+	lingers bool             // Whether the host has ordered Linger.
+	timeout <-chan time.Time // Fires when LingerTime is over. It is nil while the program runs.
+	killed  uint32           // The number of processes killed after the program had ended.
 
 	limits   Limits
-	exceeded bool // whether a limit was reported
+	exceeded bool // Whether an exceeded limit has been reported.
 }
 
-// Main is all that a shim does. It does not return.
+// Main runs the shim. It does not return.
 func Main() {
 	job, err := parse(os.Args)
 	if err != nil {
 		_, _ = os.Stderr.WriteString(err.Error() + "\n")
 		os.Exit(2)
 	}
-	// Whoever ends this process by a signal that can be caught ends the tree. To
-	// catch them also means that the program does not inherit that they are ignored.
+	// A signal that asks this process to end kills the tree. Catching the signals also keeps the program from
+	// inheriting them as ignored, if the host ignores them.
 	signals := make(chan os.Signal, 16)
 	signal.Notify(signals, syscall.SIGCHLD, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT)
 	s := &shim{lingers: hasLinger()}
@@ -55,31 +54,31 @@ func Main() {
 	}
 	report(Started, uint32(s.program))
 	orders := make(chan byte)
-	go listen(orders) // Ends with the process.
+	go readOrders(orders)
 	s.run(signals, orders)
 	s.leaf.Remove()
 	report(Gone, s.killed)
-	job.Restrictions.release() // The host does that, too, but it may have been killed.
-	syscall.Exit(0)            // Not os.Exit, which in a test binary would first write what the tests covered.
+	job.Restrictions.release() // The host does this too, but it may have been killed.
+	syscall.Exit(0)            // In a test binary, os.Exit would first write coverage data.
 }
 
-// start starts the program and lets go of its files.
+// start starts the program, and closes the shim's copies of its files.
 func (s *shim) start(job Job) error {
-	if _, _, errno := syscall.RawSyscall(syscall.SYS_PRCTL, subreaper, 1, 0); errno != 0 {
+	if _, _, errno := syscall.RawSyscall(syscall.SYS_PRCTL, setSubreaper, 1, 0); errno != 0 {
 		return errno
 	}
-	mark(job.Mark)
+	setTag(job.Tag)
 	closeOnExec()
 	attr := syscall.ProcAttr{
 		Dir:   job.Dir,
 		Env:   os.Environ(),
 		Files: []uintptr{0, 1, 2},
-		// Should this process be killed, then the program at least goes, too.
-		// No thread of it ends before it does.
+		// If the shim is killed, the kernel kills the program. The signal is tied to the forking thread, but no
+		// thread of the shim ends early.
 		Sys: &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL},
 	}
 	for i := range job.Files {
-		attr.Files = append(attr.Files, uintptr(line+1+i))
+		attr.Files = append(attr.Files, uintptr(hostFD+1+i))
 	}
 	fork := s.fork
 	if job.Restrictions != nil {
@@ -90,9 +89,9 @@ func (s *shim) start(job Job) error {
 		return err
 	}
 	s.program = pid
-	// Who is at the other end of a file shall see when the program closes it.
+	// The other end of a pipe sees EOF only when the shim has closed its copy too.
 	for i := range job.Files {
-		_ = syscall.Close(line + 1 + i)
+		_ = syscall.Close(hostFD + 1 + i)
 	}
 	null, err := syscall.Open("/dev/null", syscall.O_RDWR|syscall.O_CLOEXEC, 0)
 	for fd := range 3 {
@@ -105,8 +104,8 @@ func (s *shim) start(job Job) error {
 	return nil
 }
 
-// fork starts the program in a control group of its own, or without if there
-// can be none: that is a help and no need.
+// fork starts the program in a control group of its own. If that fails, it starts the program without one: the
+// group only makes the kill faster.
 func (s *shim) fork(job Job, attr syscall.ProcAttr) (int, error) {
 	if job.Leaf != "" {
 		if fd, err := Leaf(job.Leaf).Open(); err == nil {
@@ -127,17 +126,17 @@ func (s *shim) fork(job Job, attr syscall.ProcAttr) (int, error) {
 	return syscall.ForkExec(job.Path, job.Args, &attr)
 }
 
-// run returns when the kernel says that there is no child, and so no
-// descendant, left.
+// run handles signals and orders, and reaps children. It returns when the kernel says that the shim has no
+// children, which means that the whole tree is gone.
 func (s *shim) run(signals <-chan os.Signal, orders <-chan byte) {
-	var tick, look <-chan time.Time
+	var tick, check <-chan time.Time
 	if len(s.limits) > 0 {
-		look = time.NewTicker(watch).C
+		check = time.NewTicker(checkInterval).C
 		defer s.checkLimits()
 	}
 	for {
 		select {
-		case <-look:
+		case <-check:
 			s.checkLimits()
 		case sig := <-signals:
 			s.ending = s.ending || sig != syscall.SIGCHLD
@@ -159,8 +158,9 @@ func (s *shim) run(signals <-chan os.Signal, orders <-chan byte) {
 		}
 		if s.ending {
 			if tick == nil {
-				tick = time.NewTicker(rescan).C // A look can miss a process that moves.
+				tick = time.NewTicker(killInterval).C // One scan can miss a process that forks and exits.
 			}
+			// The children of a killed child setUser children of the shim, and are killed in the next round.
 			_ = s.leaf.Kill()
 			for _, pid := range Children() {
 				_ = syscall.Kill(pid, syscall.SIGKILL)
@@ -169,7 +169,7 @@ func (s *shim) run(signals <-chan os.Signal, orders <-chan byte) {
 	}
 }
 
-// reap collects all the dead and reports whether nobody else is left.
+// reap reaps all children that have ended, and reports whether no child is left.
 func (s *shim) reap() bool {
 	for {
 		var status syscall.WaitStatus
@@ -194,18 +194,18 @@ func (s *shim) reap() bool {
 	}
 }
 
-// hasLinger reports whether the first order is Linger. It leaves the order to listen.
+// hasLinger reports whether the first order is Linger. It does not consume the order.
 func hasLinger() bool {
 	var b [1]byte
-	n, _, _ := syscall.Recvfrom(line, b[:], syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
+	n, _, _ := syscall.Recvfrom(hostFD, b[:], syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
 	return n == 1 && b[0] == Linger
 }
 
-// listen passes on what the host wants until it is gone.
-func listen(orders chan<- byte) {
+// readOrders sends the host's orders to the channel, and End when the host is gone.
+func readOrders(orders chan<- byte) {
 	var b [1]byte
 	for {
-		n, err := syscall.Read(line, b[:])
+		n, err := syscall.Read(hostFD, b[:])
 		switch {
 		case n == 1:
 			orders <- b[0]
@@ -216,39 +216,40 @@ func listen(orders chan<- byte) {
 	}
 }
 
-// report writes a Record. A host that is gone does not get it.
+// report sends a record to the host. The write fails if the host is gone, which readOrders notices.
 func report(kind byte, value uint32) {
-	_, _ = syscall.Write(line, binary.LittleEndian.AppendUint32([]byte{kind}, value))
+	_, _ = syscall.Write(hostFD, binary.LittleEndian.AppendUint32([]byte{kind}, value))
 }
 
-func mark(m uint64) {
+// setTag gives this process and its descendants the tag, see [Job].
+func setTag(tag uint64) {
 	var l syscall.Rlimit
-	if syscall.Getrlimit(limit, &l) == nil {
-		l.Cur = m
-		_ = syscall.Setrlimit(limit, &l)
+	if syscall.Getrlimit(rlimitLocks, &l) == nil {
+		l.Cur = tag
+		_ = syscall.Setrlimit(rlimitLocks, &l)
 	}
 }
 
-// closeOnExec sees to it that the program inherits no descriptor but those
-// that it is given: this process may have more, from the host's own parent.
+// closeOnExec keeps the program from inheriting descriptors that it was not given. The shim may have such
+// descriptors from the host's own parent.
 func closeOnExec() {
 	const closeRange, cloexec = 436, 4
-	if _, _, errno := syscall.RawSyscall(closeRange, line, ^uintptr(0)>>1, cloexec); errno == 0 {
+	if _, _, errno := syscall.RawSyscall(closeRange, hostFD, ^uintptr(0)>>1, cloexec); errno == 0 {
 		return
 	}
-	for _, fd := range numbers("/proc/self/fd") { // Before Linux 5.11.
-		if fd >= line {
+	for _, fd := range numericNames("/proc/self/fd") { // Before Linux 5.11.
+		if fd >= hostFD {
 			syscall.CloseOnExec(fd)
 		}
 	}
 }
 
-// Children returns the ids of this process's children, the dead and the
-// adopted too. It may miss one that comes meanwhile.
+// Children returns the IDs of this process's children, including zombies and adopted orphans. It may miss a child
+// that appears meanwhile.
 func Children() []int {
 	var pids []int
 	known := false
-	for _, tid := range numbers("/proc/self/task") {
+	for _, tid := range numericNames("/proc/self/task") {
 		b, err := os.ReadFile("/proc/self/task/" + strconv.Itoa(tid) + "/children")
 		if err != nil {
 			continue
@@ -263,7 +264,7 @@ func Children() []int {
 	if known {
 		return pids
 	}
-	for _, pid := range numbers("/proc") { // A kernel without CONFIG_PROC_CHILDREN.
+	for _, pid := range numericNames("/proc") { // A kernel without CONFIG_PROC_CHILDREN.
 		if _, parent := Stat(pid); parent == os.Getpid() {
 			pids = append(pids, pid)
 		}
@@ -271,8 +272,8 @@ func Children() []int {
 	return pids
 }
 
-// Stat returns the state of a process, as a letter, and its parent's id; zeros
-// if there is no such process.
+// Stat returns the state letter of a process and the ID of its parent. Both are zero if the process does not
+// exist.
 func Stat(pid int) (state byte, parent int) {
 	b, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	_, rest, _ := strings.Cut(string(b[max(0, strings.LastIndexByte(string(b), ')')):]), ") ")
@@ -284,8 +285,8 @@ func Stat(pid int) (state byte, parent int) {
 	return f[0][0], parent
 }
 
-// numbers returns the numeric names in a directory.
-func numbers(dir string) []int {
+// numericNames returns the names in a directory that are numbers.
+func numericNames(dir string) []int {
 	d, err := os.Open(dir)
 	if err != nil {
 		return nil

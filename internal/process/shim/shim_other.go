@@ -4,7 +4,7 @@ package shim
 
 import "os"
 
-// Main says that there is nothing to do: programs have no shims here.
+// Main prints an error and exits, because shims exist only on Linux.
 func Main() {
 	_, _ = os.Stderr.WriteString(errUsage.Error() + ", and on Linux\n")
 	os.Exit(2)
