@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/tandem-actors/tandem/fault"
 )
 
@@ -354,14 +356,16 @@ func (c *Client) refreshLoop() {
 // refresh queries the names again. It stops at the first failure, because the other queries would probably fail
 // too.
 func (c *Client) refresh(names []string) {
-	ctx, stop := context.WithCancel(c.done)
-	defer stop()
-	inParallel(maxRefreshes, names, func(_ int, name string) {
-		if ctx.Err() != nil {
-			return
-		}
-		if _, err := c.fetch(ctx, name, queryTimeout{queryWait, 1}); err != nil {
-			stop()
-		}
-	})
+	queries, ctx := errgroup.WithContext(c.done)
+	queries.SetLimit(maxRefreshes)
+	for _, name := range names {
+		queries.Go(func() error {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			_, err := c.fetch(ctx, name, queryTimeout{queryWait, 1})
+			return err
+		})
+	}
+	_ = queries.Wait() // Names that were not refreshed are due again at the next tick.
 }

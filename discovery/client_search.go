@@ -1,13 +1,14 @@
 package discovery
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/tandem-actors/tandem/identity"
 )
@@ -171,13 +172,19 @@ func (s *search) all(name string, others []Entry) []Entry {
 // not be verified.
 func (s *search) living(ctx context.Context, candidates []Entry) (actors []identity.ActorID, err error) {
 	lives := make([]bool, len(candidates))
-	errs := make([]error, len(candidates))
-	inParallel(maxVerifies, candidates, func(i int, e Entry) { lives[i], errs[i] = s.try(ctx, e) })
+	var probes errgroup.Group
+	probes.SetLimit(maxVerifies)
+	for i, e := range candidates {
+		probes.Go(func() (err error) {
+			lives[i], err = s.try(ctx, e)
+			return err
+		})
+	}
+	err = probes.Wait()
 	for i, e := range candidates {
 		if lives[i] {
 			actors = append(actors, e.Actor)
 		}
-		err = cmp.Or(err, errs[i])
 	}
 	return actors, err
 }

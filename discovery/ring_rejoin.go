@@ -6,6 +6,8 @@ import (
 	"net"
 	"slices"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // Bounds of the search for members.
@@ -44,9 +46,19 @@ func (r *group) rejoin(ctx context.Context) {
 // search tries to join all known addresses, and every address that a host name resolves to. It tries them
 // concurrently, so that a dead address does not delay the others.
 func (r *group) search(ctx context.Context) {
-	inParallel(maxJoins, r.searchAddrs(ctx), func(_ int, addr string) {
-		inParallel(maxJoins, r.resolve(ctx, addr), func(_ int, at string) { r.join(ctx, at) })
+	forEachAddr(r.searchAddrs(ctx), func(addr string) {
+		forEachAddr(r.resolve(ctx, addr), func(at string) { r.join(ctx, at) })
 	})
+}
+
+// forEachAddr calls try for each address, up to maxJoins at a time, and waits for all calls.
+func forEachAddr(addrs []string, try func(addr string)) {
+	var tries errgroup.Group
+	tries.SetLimit(maxJoins)
+	for _, addr := range addrs {
+		tries.Go(func() error { try(addr); return nil })
+	}
+	_ = tries.Wait() // No call returns an error.
 }
 
 // searchAddrs starts a new search and returns its addresses without duplicates: the seeds, and the remembered

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/tandem-actors/tandem/identity"
 )
 
@@ -47,33 +49,28 @@ func askAll(bus Bus, subjects subjects, nodes []identity.NodeID, q question) (an
 	ctx, stop := context.WithTimeout(context.Background(), locateAll)
 	defer stop()
 	request := must(encoder.Marshal(q))
-	next := make(chan identity.NodeID, len(nodes))
-	for _, n := range nodes {
-		next <- n
-	}
-	close(next)
 	wait := locateWait
 	if len(nodes) == 1 { // A single node delays no others, so it gets the whole time.
 		wait = locateAll
 	}
 	var mu sync.Mutex // Guards the results.
-	var asking sync.WaitGroup
-	for range min(locateAsks, len(nodes)) {
-		asking.Go(func() {
-			for n := range next {
-				limited, stop := context.WithTimeout(ctx, wait)
-				b, err := ask(limited, bus, subjects, n.UUID, request)
-				stop()
-				mu.Lock()
-				if err != nil {
-					silent = append(silent, n)
-				} else {
-					answers = append(answers, b)
-				}
-				mu.Unlock()
+	var asking errgroup.Group
+	asking.SetLimit(locateAsks)
+	for _, n := range nodes {
+		asking.Go(func() error {
+			limited, stop := context.WithTimeout(ctx, wait)
+			defer stop()
+			b, err := ask(limited, bus, subjects, n.UUID, request)
+			mu.Lock()
+			defer mu.Unlock()
+			if err != nil {
+				silent = append(silent, n)
+			} else {
+				answers = append(answers, b)
 			}
+			return nil
 		})
 	}
-	asking.Wait()
+	_ = asking.Wait() // Failures are in silent.
 	return answers, silent
 }

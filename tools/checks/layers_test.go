@@ -126,7 +126,7 @@ var owners = map[string][]string{
 	"github.com/spf13/pflag":            {"internal/cli", "internal/node/settings"},
 	"go.yaml.in/yaml":                   {"internal/cli", "internal/node/settings"},
 	"github.com/mattn/go-runewidth":     {"cmd/node"},
-	"golang.org/x/sync":                 {"tools/soak"},
+	"golang.org/x/sync":                 {"discovery", "journal", "tools/soak"},
 	"golang.org/x/sys":                  {"transport", "internal/process", "internal/quiet", "internal/web"},
 	"golang.org/x/tools":                {"tools/cross"},
 	"golang.org/x/term":                 {"internal/cli", "cmd/node", "examples/search"},
