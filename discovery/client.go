@@ -5,9 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
+	"math/rand/v2"
+	"strconv"
 	"sync"
 	"time"
 
+	"github.com/tandem-actors/tandem/discovery/internal/wire"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 )
@@ -42,15 +46,15 @@ type ClientConfig struct {
 	Logger *slog.Logger
 }
 
-func (c ClientConfig) withDefaults() (ClientConfig, subjects, error) {
+func (c ClientConfig) withDefaults() (ClientConfig, wire.Subjects, error) {
 	if c.Heartbeat == 0 {
-		c.Heartbeat = defaultHeartbeat
+		c.Heartbeat = wire.DefaultHeartbeat
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	s, err := newSubjects(c.Realm)
-	errs := []error{err, checkID(c.Node.Name, c.Node.UUID), checkHeartbeat(c.Heartbeat)}
+	s, err := wire.NewSubjects(c.Realm)
+	errs := []error{err, wire.CheckID(c.Node.Name, c.Node.UUID), wire.CheckHeartbeat(c.Heartbeat)}
 	if c.Bus == nil {
 		errs = append(errs, errors.New("no bus"))
 	}
@@ -61,8 +65,8 @@ func (c ClientConfig) withDefaults() (ClientConfig, subjects, error) {
 // node's actors, and looks up other actors. It is safe for concurrent use.
 type Client struct {
 	cfg       ClientConfig
-	subjects  subjects
-	requester requester
+	subjects  wire.Subjects
+	requester wire.Requester
 	started   time.Time
 
 	unsubscribe  []func()
@@ -76,8 +80,8 @@ type Client struct {
 	mu             sync.Mutex // guards all below
 	closed         bool
 	outbox         chan outMsg // in the order of the log; closed by Close
-	head           head        // Seq and Hash are in log; while Draining is set, log stays empty
-	log            nodeLog
+	head           wire.Head   // Seq and Hash are in log; while Draining is set, log stays empty
+	log            wire.NodeLog
 	lastRegistered int64      // time of the last registration; each one gets a later time
 	unsent         unsent     // operations that were written but not sent
 	acks           ackTracker // how much of the log each registrar has
@@ -103,19 +107,19 @@ func Join(ctx context.Context, cfg ClientConfig) (*Client, error) {
 	c := &Client{
 		cfg:       cfg,
 		subjects:  s,
-		requester: requester{Bus: cfg.Bus, subjects: s},
+		requester: wire.Requester{Bus: cfg.Bus, Subjects: s},
 		started:   time.Now(),
-		head:      head{Node: cfg.Node, Epoch: epoch},
-		log:       newNodeLog(),
+		head:      wire.Head{Node: cfg.Node, Epoch: epoch},
+		log:       wire.NewNodeLog(),
 		outbox:    make(chan outMsg, maxOutbox),
 		lookups:   lookups{view: newView(), flights: make(map[string]*flight)},
 	}
 	c.done, c.stop = context.WithCancelCause(context.Background())
 	for subject, handle := range map[string]func(subject, reply string, data []byte){
-		s.probe(cfg.Node.UUID): c.serve,
-		s.ack(cfg.Node.UUID):   c.handleAck,
-		s.rollCall():           c.handleRollCall,
-		s.node():               c.handleNodeState,
+		s.Probe(cfg.Node.UUID): c.serve,
+		s.Ack(cfg.Node.UUID):   c.handleAck,
+		s.RollCall():           c.handleRollCall,
+		s.Node():               c.handleNodeState,
 	} {
 		unsubscribe, err := cfg.Bus.Subscribe(subject, "", handle)
 		if err != nil {
@@ -132,9 +136,9 @@ func Join(ctx context.Context, cfg ClientConfig) (*Client, error) {
 		c.unsubscribeAll()
 		return nil, fmt.Errorf("join registry: %w", err)
 	}
-	c.requester.recordRoundTrip(time.Since(begun))
+	c.requester.RecordRoundTrip(time.Since(begun))
 	c.wg.Go(c.sendLoop)
-	c.sendHead(s.ack(cfg.Node.UUID)) // The answers show which registrars there are.
+	c.sendHead(s.Ack(cfg.Node.UUID)) // The answers show which registrars there are.
 	c.wg.Go(c.heartbeat)
 	c.wg.Go(c.refreshLoop)
 	return c, nil
@@ -169,40 +173,40 @@ func (c *Client) sendHead(reply string) {
 }
 
 // handleRollCall sends a heartbeat at once, for a registrar that is warming up.
-func (c *Client) handleRollCall(_, _ string, _ []byte) { c.sendHead(c.subjects.ack(c.cfg.Node.UUID)) }
+func (c *Client) handleRollCall(_, _ string, _ []byte) { c.sendHead(c.subjects.Ack(c.cfg.Node.UUID)) }
 
 // serve handles the messages on the node's probe subject. It answers probes and pulls, and refutes tombstones.
 func (c *Client) serve(_, reply string, data []byte) {
-	m, err := decode(data)
-	if reply != "" && !c.subjects.mayAnswer(reply, c.cfg.Node.UUID) {
+	m, err := wire.Decode(data)
+	if reply != "" && !c.subjects.MayAnswer(reply, c.cfg.Node.UUID) {
 		return // No registrar uses such a subject.
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err != nil {
-		if answer := incompatibleReply(err); answer != nil {
+		if answer := wire.IncompatibleReply(err); answer != nil {
 			c.enqueue(reply, "", answer)
 		}
 		return
 	}
 	switch m.Kind {
-	case kindProbe:
-		_, has := c.log.entries[m.Actor]
-		c.enqueue(reply, "", &message{Kind: kindAlive, Has: has, Update: &update{Head: c.log.stamp(c.head)}})
-	case kindPull:
-		c.enqueue(reply, c.subjects.ack(c.cfg.Node.UUID), updates(c.log.snapshot(c.head, payloadLimit(partSize, c.cfg.Bus)))...)
-	case kindTombstone:
+	case wire.KindProbe:
+		_, has := c.log.Entries[m.Actor]
+		c.enqueue(reply, "", &wire.Message{Kind: wire.KindAlive, Has: has, Update: &wire.Update{Head: c.log.Stamp(c.head)}})
+	case wire.KindPull:
+		c.enqueue(reply, c.subjects.Ack(c.cfg.Node.UUID), wire.Updates(c.log.Snapshot(c.head, wire.PayloadLimit(wire.PartSize, c.cfg.Bus)))...)
+	case wire.KindTombstone:
 		for _, ts := range m.Tombstones {
 			// A tombstone for an older incarnation is refuted already, and one for a newer incarnation cannot be
 			// genuine.
-			if ts.Node == c.cfg.Node && ts.Inc == c.head.Inc && !ts.isFinal() {
+			if ts.Node == c.cfg.Node && ts.Inc == c.head.Inc && !ts.IsFinal() {
 				c.head.Inc = ts.Inc + 1
 				c.cfg.Logger.Warn("eviction refuted", slog.String("by", ts.By), slog.String("reason", ts.Reason))
-				c.enqueueHead(c.subjects.ack(c.cfg.Node.UUID))
+				c.enqueueHead(c.subjects.Ack(c.cfg.Node.UUID))
 			}
 		}
-	case kindUpdate, kindLeave, kindAck, kindAlive, kindState, kindEvidence, kindQuery, kindAnswer, kindName, kindNode,
-		kindVoteRequest, kindVote, kindBye, kindIncompatible: // These kinds are not meant for this subject.
+	case wire.KindUpdate, wire.KindLeave, wire.KindAck, wire.KindAlive, wire.KindState, wire.KindEvidence, wire.KindQuery, wire.KindAnswer, wire.KindName, wire.KindNode,
+		wire.KindVoteRequest, wire.KindVote, wire.KindBye, wire.KindIncompatible: // These kinds are not meant for this subject.
 	}
 }
 
@@ -216,16 +220,40 @@ func (c *Client) Close(ctx context.Context) error {
 		c.closed = true
 		c.lookups.end()
 		close(c.outbox)
-		leave := &message{Kind: kindLeave, Update: &update{Head: c.log.stamp(c.head)}}
+		leave := &wire.Message{Kind: wire.KindLeave, Update: &wire.Update{Head: c.log.Stamp(c.head)}}
 		c.mu.Unlock()
 		c.stop(fault.ErrClosed)
 		c.wg.Wait()
 		c.unsubscribeFrom(c.lookups.forgetAll()...)
 		c.unsubscribeAll() // From now on, probes of this node fail at once.
-		subject := c.subjects.log(c.cfg.Node.UUID.String())
-		if _, err := c.requester.request(ctx, subject, leave, leaveWait, leaveTries); err != nil {
+		subject := c.subjects.Log(c.cfg.Node.UUID.String())
+		if _, err := c.requester.Request(ctx, subject, leave, leaveWait, leaveTries); err != nil {
 			c.closeErr = fmt.Errorf("leave registry: %w", err)
 		}
 	})
 	return c.closeErr
+}
+
+// nextEpoch returns and saves the epoch of an instance that starts now. The epoch is the time in milliseconds
+// followed by 16 random bits. It is higher than the one saved in s, even if the clock was set back.
+func nextEpoch(now time.Time, s Store) (uint64, error) {
+	epoch := uint64(now.UnixMilli())<<16 | rand.Uint64N(1<<16)
+	if s == nil {
+		return epoch, nil
+	}
+	text, err := s.Load()
+	if err != nil {
+		return 0, err
+	}
+	if text != nil {
+		last, err := strconv.ParseUint(string(text), 10, 64)
+		if err != nil {
+			return 0, fmt.Errorf("load state: %.32q is no epoch (remove it to let the clock decide)", text)
+		}
+		if last == math.MaxUint64 {
+			return 0, errors.New("load state: no epoch is above the last one (remove it to let the clock decide)")
+		}
+		epoch = max(epoch, last+1)
+	}
+	return epoch, s.Save([]byte(strconv.FormatUint(epoch, 10)))
 }

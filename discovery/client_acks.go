@@ -3,13 +3,12 @@ package discovery
 import (
 	"time"
 
+	"github.com/tandem-actors/tandem/discovery/internal/wire"
 	"github.com/tandem-actors/tandem/identity"
 )
 
-const (
-	maxAckers     = 16                    // the most registrars that a client waits for
-	stragglerWait = 50 * time.Millisecond // how long it waits for the others after the first has acknowledged
-)
+// stragglerWait is how long a client waits for the other registrars after the first has acknowledged.
+const stragglerWait = 50 * time.Millisecond
 
 // An ackTracker records how much of a node's log each registrar has acknowledged.
 type ackTracker struct {
@@ -25,11 +24,11 @@ func (a *ackTracker) record(registrar identity.UUID, seq uint64, total int) {
 		a.acked = make(map[identity.UUID]uint64)
 	}
 	old, known := a.acked[registrar]
-	if known || len(a.acked) < maxAckers {
+	if known || len(a.acked) < wire.MaxAckers {
 		a.acked[registrar] = max(old, seq)
 	}
 	if !known {
-		a.want = max(a.want, min(total, maxAckers))
+		a.want = max(a.want, min(total, wire.MaxAckers))
 	}
 }
 

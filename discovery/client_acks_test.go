@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/discovery/internal/wire"
 	"github.com/tandem-actors/tandem/identity"
 )
 
@@ -59,10 +60,10 @@ func TestCopies_A04_theLeastCounts(t *testing.T) {
 	if c.lowest() != 5 || len(c.acked) != 1 {
 		t.Errorf("%+v after the drop, want 5", c)
 	}
-	for range 2 * maxAckers {
+	for range 2 * wire.MaxAckers {
 		c.record(identity.New(), 9, 2)
 	}
-	if len(c.acked) != maxAckers || c.lowest() != 5 {
+	if len(c.acked) != wire.MaxAckers || c.lowest() != 5 {
 		t.Errorf("%d are remembered, all have %d", len(c.acked), c.lowest())
 	}
 }
@@ -70,22 +71,12 @@ func TestCopies_A04_theLeastCounts(t *testing.T) {
 // The same holds for a node that has just started, and has heard of one registrar
 // only.
 func TestClient_A04_alsoAtTheStart(t *testing.T) {
-	b, a := newBench(t, 1), newAuthor(1)
-	b.step(input{
-		message: &message{Kind: kindUpdate, Update: &update{Head: a.head}},
-		subject: b.subjects.log(a.head.Node.UUID.String()), reply: "ack",
-	})
-	for _, o := range b.take() {
-		if o.to == "ack" && o.messages[0].State != 2 {
-			t.Errorf("one of two registrars says that there are %d", o.messages[0].State)
-		}
-	}
 	inBubble(t, func(w *world) {
-		n := w.node("n")
-		_, err := n.bus.Subscribe(n.subjects.log("*"), "", func(_, reply string, data []byte) {
-			if m, fail := decode(data); fail == nil && reply != "" {
-				ack := &message{Kind: kindAck, Node: testUUID('r', 0), Update: m.Update, State: 2}
-				_ = n.bus.Publish(reply, "", ack.encode())
+		n, registrar := w.node("n"), identity.New()
+		_, err := n.bus.Subscribe(n.subjects.Log("*"), "", func(_, reply string, data []byte) {
+			if m, fail := wire.Decode(data); fail == nil && reply != "" {
+				ack := &wire.Message{Kind: wire.KindAck, Node: registrar, Update: m.Update, State: 2}
+				_ = n.bus.Publish(reply, "", ack.Encode())
 			}
 		})
 		if err != nil {

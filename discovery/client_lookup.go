@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tandem-actors/tandem/discovery/internal/wire"
 	"github.com/tandem-actors/tandem/fault"
 )
 
@@ -179,9 +180,9 @@ func (c *Client) subscribe(name string) (k *cachedName, version uint64) {
 	if !isNew {
 		return k, version
 	}
-	unsubscribe, err := c.cfg.Bus.Subscribe(c.subjects.name(name), "", func(_, _ string, data []byte) {
+	unsubscribe, err := c.cfg.Bus.Subscribe(c.subjects.Name(name), "", func(_, _ string, data []byte) {
 		// Another name may have the same hash.
-		if m, err := decode(data); err == nil && m.Kind == kindName && m.Name == name {
+		if m, err := wire.Decode(data); err == nil && m.Kind == wire.KindName && m.Name == name {
 			l.mu.Lock()
 			defer l.mu.Unlock()
 			l.view.invalidate(name)
@@ -253,10 +254,10 @@ func (c *Client) query(ctx context.Context, name string, p queryTimeout) (others
 	for _, f := range answer.Found {
 		// Skip local actors, which this node knows better, and accept only the exact name, never a uuid.
 		if f.Actor.Node.UUID != c.cfg.Node.UUID && f.Actor.Name == name {
-			others = append(others, f.entry())
+			others = append(others, f.Entry())
 		}
 	}
-	if answer.State == answerDoubtful && len(others) == 0 {
+	if answer.State == wire.AnswerDoubtful && len(others) == 0 {
 		return nil, 0, &doubtError{"registrars may not know all actors at the moment"}
 	}
 	return distinct(others), answer.State, nil
@@ -266,42 +267,42 @@ func (c *Client) query(ctx context.Context, name string, p queryTimeout) (others
 // has the same symptom.
 func (c *Client) inRealm() string {
 	if c.cfg.Bus.Err() != nil {
-		return fmt.Sprintf("in realm %q", c.subjects.realm())
+		return fmt.Sprintf("in realm %q", c.subjects.Realm())
 	}
-	return fmt.Sprintf("in realm %q (NATS is connected: do the registrars run, and with this realm?)", c.subjects.realm())
+	return fmt.Sprintf("in realm %q (NATS is connected: do the registrars run, and with this realm?)", c.subjects.Realm())
 }
 
 // askRegistrar sends the request of query. If this node has just reconnected, the broker's registrar may have
 // restarted with the broker and not be subscribed yet. askRegistrar then repeats a refused request for up to
-// reconnectWait. It needs that limit because a bus keeps reporting the error of a denied subscription.
-func (c *Client) askRegistrar(ctx context.Context, name string, p queryTimeout) (*message, error) {
+// wire.ReconnectWait. It needs that limit because a bus keeps reporting the error of a denied subscription.
+func (c *Client) askRegistrar(ctx context.Context, name string, p queryTimeout) (*wire.Message, error) {
 	for refused := (time.Time{}); ; {
-		answer, err := c.requester.request(ctx, c.subjects.query(), &message{Kind: kindQuery, Name: name, Has: true}, p.wait, p.tries)
+		answer, err := c.requester.Request(ctx, c.subjects.Query(), &wire.Message{Kind: wire.KindQuery, Name: name, Has: true}, p.wait, p.tries)
 		if refused.IsZero() {
 			refused = time.Now()
 		}
-		if !isRefused(err) || !c.wasOffline() || time.Since(refused) >= reconnectWait {
+		if !wire.IsRefused(err) || !c.wasOffline() || time.Since(refused) >= wire.ReconnectWait {
 			return answer, err
 		}
 		select {
-		case <-time.After(reconnectPoll):
+		case <-time.After(wire.ReconnectPoll):
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}
 	}
 }
 
-// wasOffline reports whether this node has no connection, or had none within the last reconnectWait.
+// wasOffline reports whether this node has no connection, or had none within the last wire.ReconnectWait.
 func (c *Client) wasOffline() bool {
 	c.lookups.mu.Lock()
 	defer c.lookups.mu.Unlock()
-	return time.Since(c.lookups.reconnectedAt) < reconnectWait || c.cfg.Bus.Err() != nil
+	return time.Since(c.lookups.reconnectedAt) < wire.ReconnectWait || c.cfg.Bus.Err() != nil
 }
 
 // handleNodeState handles a registrar's notification that an instance is suspect, gone or back.
 func (c *Client) handleNodeState(_, _ string, data []byte) {
-	m, err := decode(data)
-	if err != nil || m.Kind != kindNode || m.Node == c.cfg.Node.UUID {
+	m, err := wire.Decode(data)
+	if err != nil || m.Kind != wire.KindNode || m.Node == c.cfg.Node.UUID {
 		return
 	}
 	c.lookups.mu.Lock()

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tandem-actors/tandem/discovery/internal/wire"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 )
@@ -34,9 +35,10 @@ func (n *testNode) wantRequests(what string, want int64, f func()) {
 func (w *world) wantUnsubscribed(when, name string) {
 	w.Helper()
 	synctest.Wait()
+	subjects, _ := wire.NewSubjects("")                        // The default realm is valid.
 	ctx, stop := context.WithTimeout(w.Context(), time.Second) // A subscriber would never answer.
 	defer stop()
-	if _, err := w.attach().Request(ctx, subjects{"tandem.default."}.name(name), nil); !errors.Is(err, fault.ErrUnreachable) {
+	if _, err := w.attach().Request(ctx, subjects.Name(name), nil); !errors.Is(err, fault.ErrUnreachable) {
 		w.Errorf("%s: request to who hears news of %q: %v, want nobody", when, name, err)
 	}
 }

@@ -3,6 +3,8 @@ package discovery
 import (
 	"runtime"
 	"time"
+
+	"github.com/tandem-actors/tandem/discovery/internal/wire"
 )
 
 // maxOutbox limits the entries that wait for a stalled bus. Further ones are dropped. That is safe: the next
@@ -19,33 +21,33 @@ const (
 // messages stands for the head and all operations that are unsent when its turn comes.
 type outMsg struct {
 	subject, reply string
-	messages       []*message
+	messages       []*wire.Message
 }
 
 // unsent holds consecutive operations that wait to be sent. Operations that accumulate while the bus is busy
 // share a message, but none is delayed to fill one. It is not safe for concurrent use.
 type unsent struct {
-	ops    []op
+	ops    []wire.Op
 	hashes []uint64 // hash of the log after each operation
 	size   int      // approximate bytes of ops
 	queued bool     // the outbox has an entry that will send them
 }
 
 // add appends an operation. If the backlog exceeds maxUnsent, add discards it first.
-func (u *unsent) add(step op, hash uint64) {
+func (u *unsent) add(step wire.Op, hash uint64) {
 	if u.size > maxUnsent {
 		*u = unsent{queued: u.queued}
 	}
 	u.ops, u.hashes = append(u.ops, step), append(u.hashes, hash)
-	u.size += step.size()
+	u.size += step.Size()
 }
 
 // take removes the operations for one message. It returns them with h as it was after the last of them. u must
 // not be empty.
-func (u *unsent) take(h head) (head, []op) {
+func (u *unsent) take(h wire.Head) (wire.Head, []wire.Op) {
 	n, size := 0, 0
 	for ; n < len(u.ops); n++ {
-		next := u.ops[n].size()
+		next := u.ops[n].Size()
 		if n > 0 && size+next > maxBatch {
 			break
 		}
@@ -62,7 +64,7 @@ func (u *unsent) take(h head) (head, []op) {
 
 // enqueue adds messages to the outbox, unless the client is closed, subject is empty or the outbox is full. c.mu
 // must be held. enqueue never blocks, so a stalled bus cannot block other users of c.mu.
-func (c *Client) enqueue(subject, reply string, messages ...*message) (queued bool) {
+func (c *Client) enqueue(subject, reply string, messages ...*wire.Message) (queued bool) {
 	if c.closed || subject == "" {
 		return false
 	}
@@ -76,13 +78,13 @@ func (c *Client) enqueue(subject, reply string, messages ...*message) (queued bo
 
 // enqueueHead queues the head, with all operations that are still unsent when its turn comes. c.mu must be held.
 func (c *Client) enqueueHead(reply string) (queued bool) {
-	return c.enqueue(c.subjects.log(c.cfg.Node.UUID.String()), reply)
+	return c.enqueue(c.subjects.Log(c.cfg.Node.UUID.String()), reply)
 }
 
 // enqueueLog makes sure that the outbox has an entry for the unsent operations. c.mu must be held.
 func (c *Client) enqueueLog() {
 	if !c.unsent.queued {
-		c.unsent.queued = c.enqueueHead(c.subjects.ack(c.cfg.Node.UUID))
+		c.unsent.queued = c.enqueueHead(c.subjects.Ack(c.cfg.Node.UUID))
 	}
 }
 
@@ -102,9 +104,9 @@ func (c *Client) sendLoop() {
 }
 
 // send publishes m on p's subject, or drops it as described at sendLoop.
-func (c *Client) send(p outMsg, m *message) {
+func (c *Client) send(p outMsg, m *wire.Message) {
 	if c.cfg.Bus.Err() == nil && !c.isPastDeadline() {
-		_ = c.cfg.Bus.Publish(p.subject, p.reply, m.encode()) // A loss is repaired; see maxOutbox.
+		_ = c.cfg.Bus.Publish(p.subject, p.reply, m.Encode()) // A loss is repaired; see maxOutbox.
 	}
 }
 
@@ -127,7 +129,7 @@ func (c *Client) sendLog(p outMsg) {
 		runtime.Gosched()
 		c.mu.Lock()
 		c.unsent.queued = false
-		h, batch := c.log.stamp(c.head), []op(nil)
+		h, batch := c.log.Stamp(c.head), []wire.Op(nil)
 		if len(c.unsent.ops) > 0 {
 			h, batch = c.unsent.take(c.head)
 		}
@@ -135,6 +137,6 @@ func (c *Client) sendLog(p outMsg) {
 		if len(batch) == 0 && !first {
 			return
 		}
-		c.send(p, &message{Kind: kindUpdate, Update: &update{Head: h, Ops: batch}})
+		c.send(p, &wire.Message{Kind: wire.KindUpdate, Update: &wire.Update{Head: h, Ops: batch}})
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/discovery/internal/wire"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/transport"
@@ -76,7 +77,7 @@ func TestClient_silenceIsNoDenial(t *testing.T) {
 				}
 			}
 		}
-		wait(lease)
+		wait(wire.Lease)
 		r.wantState("in the end", m.id, StateEvicted)
 		n.wantNotFound("bob")
 	})
@@ -114,4 +115,59 @@ func TestClient_findsOverSlowConnections(t *testing.T) {
 			n.wantNotFound("eve")
 		})
 	}
+}
+
+// a node is on the registrars' word for its death as long as it can refute that.
+// Whoever else says that it is dead cannot take this from it.
+func TestClient_A48_forgedTombstoneIsNotTheLast(t *testing.T) {
+	inBubble(t, func(w *world) {
+		r, n, m := w.registrar(nil), w.node("n"), w.node("m")
+		bob := n.register("bob")
+		lie := (&wire.Message{Kind: wire.KindTombstone, Tombstones: []wire.Tombstone{{Node: n.id, Inc: wire.FinalIncarnation - 1, Reason: "a lie"}}}).Encode()
+		if err := w.attach().Publish(n.subjects.Probe(n.id.UUID), "", lie); err != nil {
+			w.Fatal(err)
+		}
+		wait(time.Second)
+		n.bus.frozen.Store(true)
+		wait(time.Minute)
+		r.wantState("while it is away", n.id, StateEvicted)
+		n.bus.frozen.Store(false)
+		wait(time.Minute)
+		m.wantFound("bob", bob)
+	})
+}
+
+// E6: that nobody listens is no proof as long as servers may not have heard of
+// each other's subscriptions; afterwards it is, at once.
+func TestFind_A04_newcomersAreAskedAgain(t *testing.T) {
+	inBubble(t, func(w *world) {
+		n, node := w.node("n"), aNode("late")
+		bus := w.attach()
+		time.AfterFunc(propagationWait/2, func() {
+			_, err := bus.Subscribe(n.subjects.Probe(node.UUID), "", func(_, reply string, _ []byte) {
+				_ = bus.Publish(reply, "", (&wire.Message{Kind: wire.KindAlive, Has: true, Update: &wire.Update{Head: wire.Head{Node: node}}}).Encode())
+			})
+			if err != nil {
+				w.Error(err)
+			}
+		})
+		e := Entry{Actor: identity.ActorID{Name: "bob", UUID: identity.New(), Node: node}, Registered: time.Now()}
+		if lives, err := n.verify(w.Context(), e, wire.ProbeTries); !lives || err != nil {
+			w.Errorf("a newcomer: %v, %v, want it alive", lives, err)
+		}
+		wait(2 * newFor)
+		for _, old := range []bool{true, false} {
+			gone, start, want := Entry{Actor: identity.ActorID{Name: "eve", UUID: identity.New()}}, time.Now(), propagationWait
+			gone.Actor.Node = aNode("gone")
+			if gone.Registered = start; old {
+				gone.Registered, want = start.Add(-newFor), 0
+			}
+			if lives, _ := n.verify(w.Context(), gone, wire.ProbeTries); lives {
+				w.Error("who is gone lives")
+			}
+			if d := time.Since(start); d < want || d > want+2*retryDelay {
+				w.Errorf("old %v: it took %v, want about %v", old, d, want)
+			}
+		}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tandem-actors/tandem/discovery/internal/wire"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 )
@@ -113,8 +114,8 @@ func TestClient_registersOnlyItsOwn_A48(t *testing.T) {
 		if err := n.Register(w.Context(), m.actor("bob"), nil); !errors.Is(err, fault.ErrMisuse) {
 			w.Errorf("Register of another node's actor = %v, want %v", err, fault.ErrMisuse)
 		}
-		forged := &message{Kind: kindLeave, Update: &update{Head: head{Node: m.id}}}
-		if err := n.bus.Publish(n.subjects.log(n.id.UUID.String()), "", forged.encode()); err != nil {
+		forged := &wire.Message{Kind: wire.KindLeave, Update: &wire.Update{Head: wire.Head{Node: m.id}}}
+		if err := n.bus.Publish(n.subjects.Log(n.id.UUID.String()), "", forged.Encode()); err != nil {
 			w.Fatal(err)
 		}
 		m.register("eve")
@@ -163,7 +164,7 @@ func TestClient_canceledWaiterLeavesNothing_A12(t *testing.T) {
 		}
 		synctest.Wait()
 		// Nobody listens for the name any more.
-		if _, err := m.bus.Request(w.Context(), m.subjects.name("nobody"), nil); !errors.Is(err, fault.ErrUnreachable) {
+		if _, err := m.bus.Request(w.Context(), m.subjects.Name("nobody"), nil); !errors.Is(err, fault.ErrUnreachable) {
 			w.Errorf("request to waiters = %v, want %v", err, fault.ErrUnreachable)
 		}
 	})
@@ -241,10 +242,10 @@ func TestClient_frozenNodeIsPassedOver_A18(t *testing.T) {
 		m.bus.frozen.Store(true)
 		start := time.Now()
 		n.wantFound("bob", older)
-		if d := time.Since(start); d != probeTries*probeWait {
+		if d := time.Since(start); d != wire.ProbeTries*wire.ProbeWait {
 			w.Errorf("Find took %v, want two tries", d)
 		}
-		wait(probeTries * probeWait)
+		wait(wire.ProbeTries * wire.ProbeWait)
 		r.wantNames("after the client's evidence", "bob")
 		start = time.Now()
 		n.wantFound("bob", older)
@@ -293,7 +294,7 @@ func TestClient_actorThatItsNodeDoesNotHaveIsDropped(t *testing.T) {
 		r, n, m := w.registrar(nil), w.node("n"), w.node("m")
 		bob := m.register("bob")
 		m.mu.Lock()
-		m.log.drop(bob.UUID) // Without telling.
+		m.log.Drop(bob.UUID) // Without telling.
 		m.mu.Unlock()
 		n.wantNotFound("bob")
 		wait(pullEvery)
@@ -316,7 +317,7 @@ func TestClient_silentBusReportsNoNode(t *testing.T) {
 		n, m := w.node("n"), w.node("m")
 		bob := m.register("bob")
 		n.bus.silent.Store(true)
-		if lives, err := n.verify(w.Context(), Entry{Actor: bob}, probeTries); lives || err == nil {
+		if lives, err := n.verify(w.Context(), Entry{Actor: bob}, wire.ProbeTries); lives || err == nil {
 			w.Errorf("verify = %t, %v, want that it cannot be asked", lives, err)
 		}
 		if n.lookups.view.isAvoided(time.Now(), m.id.UUID) {
@@ -381,7 +382,7 @@ func TestClient_findAsksAgainWhomItCouldNotAsk(t *testing.T) {
 		bob := n.register("bob")
 		m.wantFound("bob", bob) // So m knows him.
 		m.bus.silent.Store(true)
-		time.AfterFunc(probeTries*probeWait+probeWait+100*time.Millisecond, func() { m.bus.silent.Store(false) })
+		time.AfterFunc(wire.ProbeTries*wire.ProbeWait+wire.ProbeWait+100*time.Millisecond, func() { m.bus.silent.Store(false) })
 		m.wantFound("bob", bob)
 	})
 }

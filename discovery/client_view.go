@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tandem-actors/tandem/discovery/internal/wire"
 	"github.com/tandem-actors/tandem/identity"
 )
 
@@ -239,7 +240,7 @@ func (v *view) isIdle(k *cachedName) bool {
 // sent. A partial answer is added to the cached actors, and the nodes in a doubtful one are avoided. After
 // either, or if k was invalidated during the query, k stays stale, so the next lookup asks again.
 func (v *view) storeAnswer(asked, now time.Time, k *cachedName, version uint64, found []Entry, state uint8) {
-	if state == answerPartial {
+	if state == wire.AnswerPartial {
 		found = distinct(slices.Concat(found, k.actors))
 	}
 	isNew := !slices.EqualFunc(found, k.actors, func(a, b Entry) bool { return a.Actor.Equal(b.Actor) })
@@ -251,7 +252,7 @@ func (v *view) storeAnswer(asked, now time.Time, k *cachedName, version uint64, 
 	}
 	for _, e := range found {
 		id := e.Actor.Node.UUID
-		if state == answerDoubtful {
+		if state == wire.AnswerDoubtful {
 			v.avoid(now, id, avoidSuspectFor, true)
 			continue
 		}
@@ -308,14 +309,14 @@ func (v *view) removeMissing(actor identity.ActorID) {
 // actors are hidden at once.
 func (v *view) applyNodeState(now time.Time, node identity.UUID, state uint8) {
 	switch state {
-	case nodeBack: // The answers cached while the node was hidden lack its actors.
+	case wire.NodeBack: // The answers cached while the node was hidden lack its actors.
 		delete(v.avoided, node)
 		v.invalidateAll()
 		return
-	case nodeSuspect, nodeGone:
+	case wire.NodeSuspect, wire.NodeGone:
 		v.avoid(now, node, avoidReportedFor, true)
 		if a, ok := v.avoided[node]; ok {
-			a.gone = state == nodeGone
+			a.gone = state == wire.NodeGone
 			v.avoided[node] = a
 		}
 	default:
@@ -326,7 +327,7 @@ func (v *view) applyNodeState(now time.Time, node identity.UUID, state uint8) {
 		if !slices.ContainsFunc(k.actors, isOnNode) {
 			continue
 		}
-		if state == nodeGone {
+		if state == wire.NodeGone {
 			k.actors = slices.DeleteFunc(slices.Clone(k.actors), isOnNode)
 		}
 		k.signal(true)
@@ -338,7 +339,7 @@ func (v *view) avoid(now time.Time, node identity.UUID, d time.Duration, reporte
 	old, ok := v.avoided[node]
 	isNew = !v.isAvoided(now, node)
 	if ok || len(v.avoided) < maxAvoided {
-		v.avoided[node] = avoidance{since: now, until: later(old.until, now.Add(d)), reported: reported || old.reported, gone: old.gone}
+		v.avoided[node] = avoidance{since: now, until: wire.Later(old.until, now.Add(d)), reported: reported || old.reported, gone: old.gone}
 	}
 	return isNew
 }

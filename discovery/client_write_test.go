@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tandem-actors/tandem/discovery/internal/wire"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 )
@@ -21,25 +22,25 @@ func TestUnsent_isSentInBatches(t *testing.T) {
 			if len(u.ops) > 0 {
 				seq = u.ops[len(u.ops)-1].Seq + 1
 			}
-			u.add(op{Seq: seq, Actor: identity.New(), Name: "bob"}, seq*10)
+			u.add(wire.Op{Seq: seq, Actor: identity.New(), Name: "bob"}, seq*10)
 		}
 	}
 	add(1000)
 	var sent int
 	for len(u.ops) > 0 {
-		h, batch := u.take(head{Inc: 7})
+		h, batch := u.take(wire.Head{Inc: 7})
 		size := 0
 		for i, o := range batch {
-			size += o.size()
+			size += o.Size()
 			if want := uint64(sent + i + 1); o.Seq != want {
 				t.Fatalf("operation %d comes at %d", o.Seq, want)
 			}
 		}
 		sent += len(batch)
-		if size > maxBatch || len(u.ops) > 0 && size+batch[0].size() <= maxBatch {
+		if size > maxBatch || len(u.ops) > 0 && size+batch[0].Size() <= maxBatch {
 			t.Errorf("a batch of %d bytes, want as many as fit %d", size, maxBatch)
 		}
-		if want := (head{Inc: 7, Seq: uint64(sent), Hash: uint64(sent * 10)}); h != want {
+		if want := (wire.Head{Inc: 7, Seq: uint64(sent), Hash: uint64(sent * 10)}); h != want {
 			t.Errorf("head %+v, want that of its last operation, %+v", h, want)
 		}
 	}
@@ -126,8 +127,8 @@ func TestClient_A23_registersWhileItDrainsAsBefore(t *testing.T) {
 		if err := n.Register(w.Context(), eve, nil); !errors.Is(err, fault.ErrMisuse) {
 			w.Errorf("Register under another name = %v, want %v", err, fault.ErrMisuse)
 		}
-		for range maxEntries - 1 {
-			n.applyToView(op{Actor: identity.New(), Name: "many"})
+		for range wire.MaxEntries - 1 {
+			n.applyToView(wire.Op{Actor: identity.New(), Name: "many"})
 		}
 		if err := n.Register(w.Context(), n.actor("one-too-many"), nil); !errors.Is(err, fault.ErrBusy) {
 			w.Errorf("Register of one too many = %v, want %v", err, fault.ErrBusy)

@@ -81,7 +81,7 @@
 //
 // # Two gossip groups
 //
-// Registrars gossip heads and tombstones in a small group of their own (registrar_gossip.go). A second
+// Registrars gossip heads and tombstones in a small group of their own. A second
 // group, the [Ring], has all processes of the cluster as members, nodes included. It carries only
 // membership, and is a third way to see that a process is alive, besides its messages over NATS and
 // the broker's reports. Nodes ask a registrar for its addresses ([FindRing]). Both groups keep looking
@@ -95,15 +95,10 @@
 //
 // # Where to look
 //
-//	client*.go      a node's part: register, find, wait, watch
-//	core*.go        all decisions of a registrar, without I/O, clock or locks
-//	registrar*.go   the I/O around the core: the bus, gossip, probes, saved state
-//	ring*.go        memberlist, for both gossip groups
-//	log.go          the log of one instance
-//	requester.go    requests with retries
-//	wire.go, bus.go the messages and their subjects
+// This package holds the client. The other types are aliases (api.go) for those of three internal packages.
 //
-// To add a kind of message, add a constant to wire.go and validate its fields in message.check. Then
-// handle it in core_handle.go for registrars, or in Client.serve for nodes. The linter lists every
-// switch that lacks it. Older releases ignore unknown kinds and fields, so the version does not change.
+//	client*.go            a node's part: register, find, wait, watch; start at client.go
+//	internal/wire         the messages, their subjects, and the log of one instance
+//	internal/membership   memberlist, for both gossip groups
+//	internal/server       the registrar: a pure core, and the I/O around it
 package discovery

@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
 
@@ -52,15 +51,4 @@ func TestGossip_spreadsThatANodeDrains(t *testing.T) {
 		wait(2 * time.Second)
 		rs[1].wantDraining(w, "after", map[string]bool{"n": true})
 	})
-}
-
-// A head may come late, or through a registrar of a release that does not know the field.
-func TestRegistry_nodeKeepsDraining(t *testing.T) {
-	r := newRegistry(time.Second)
-	for _, draining := range []bool{false, true, false} {
-		r.observe(time.Time{}, head{Node: identity.NodeID{Name: "n", UUID: identity.UUID{1}}, Draining: draining}, false)
-	}
-	if got := r.nodes(); len(got) != 1 || !got[0].Draining {
-		t.Errorf("nodes = %+v, want one that drains", got)
-	}
 }

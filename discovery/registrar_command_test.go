@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/discovery/internal/fake"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
@@ -157,7 +158,7 @@ func TestRegistrar_whoTheFabricSeesStaysSuspectForTenSeconds(t *testing.T) {
 // A NATS of others may not tell who subscribes. A node that pauses must not lose its actors for that.
 func TestRegistrar_whoPausesIsNotEvictedIfTheFabricTellsNothing(t *testing.T) {
 	inBubble(t, func(w *world) {
-		r := w.registrarOf(RegistrarConfig{Oracle: mute{}})
+		r := w.registrarOf(RegistrarConfig{Oracle: fake.MuteOracle{}})
 		n := w.node("n")
 		n.register("bob")
 		wait(5 * time.Second)
@@ -181,7 +182,7 @@ func TestRegistrar_threeNeedTheConfirmationOfASecond_I6(t *testing.T) {
 		var rs []*testRegistrar
 		var seeds []string
 		for range 3 {
-			r := w.registrar(&GossipConfig{transport: net.Join(), Seeds: seeds})
+			r := w.registrar(over(net.Join(), seeds...))
 			seeds = append(seeds, r.GossipAddr())
 			rs = append(rs, r)
 		}
@@ -218,40 +219,4 @@ func TestRegistrar_threeNeedTheConfirmationOfASecond_I6(t *testing.T) {
 		wait(10 * time.Second)
 		rs[0].wantNames("after the heal")
 	})
-}
-
-func TestRegistrar_whoDrainsCountsNoMore(t *testing.T) {
-	inBubble(t, func(w *world) {
-		var net sim.Gossip
-		a := w.registrar(&GossipConfig{transport: net.Join()})
-		b := w.registrar(&GossipConfig{transport: net.Join(), Seeds: []string{a.GossipAddr()}})
-		wait(2 * time.Second)
-		if err := b.Drain(w.Context()); err != nil {
-			w.Fatal(err)
-		}
-		wait(200 * time.Millisecond)
-		if got := a.Status(); got.Known != 1 || len(got.Members) != 2 {
-			w.Errorf("Status = %+v, want one known and two members", got)
-		}
-	})
-}
-
-// An instance may end, and be forgotten, while a probe asks it on behalf of an operator.
-func TestRegistrar_evictionOfOneWhoLeavesMeanwhileEnds(t *testing.T) {
-	b, a := newBench(t, 0), newAuthor(1)
-	b.hears(a)
-	var got []error
-	cmd := &command{evict: &EvictTarget{Node: a.head.Node.UUID}, finish: func(EvictResult, error) {}}
-	b.step(input{command: cmd})
-	b.wantProbes("for the operator", 1)
-	b.step(input{subject: b.subjects.log(a.head.Node.UUID.String()), message: &message{Kind: kindLeave, Update: &update{Head: a.head}}})
-	b.finds(a, true, "")
-	for _, o := range b.take() {
-		if o.action == actFinish && o.command == cmd {
-			got = append(got, o.err)
-		}
-	}
-	if len(got) != 1 || !errors.Is(got[0], fault.ErrNotFound) {
-		t.Errorf("the command ended with %v, want once, with %v", got, fault.ErrNotFound)
-	}
 }

@@ -2,17 +2,12 @@ package discovery
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
-	"github.com/hashicorp/memberlist"
-
-	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/discovery/internal/fake"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
 
@@ -23,7 +18,7 @@ func gossipers(w *world, net *sim.Gossip, n int) []*testRegistrar {
 	var seeds []string
 	var all []*testRegistrar
 	for range n {
-		r := newWorld(w.T).registrar(&GossipConfig{Seeds: seeds, transport: net.Join()})
+		r := newWorld(w.T).registrar(over(net.Join(), seeds...))
 		seeds = append(seeds, r.GossipAddr())
 		all = append(all, r)
 	}
@@ -147,7 +142,7 @@ func TestGossip_restartedRegistrarCatchesUp_A44(t *testing.T) {
 		if got := len(rs[0].Status().Members); got != 1 {
 			w.Errorf("after a leave, %d members, want 1", got)
 		}
-		again := newWorld(w.T).registrar(&GossipConfig{Seeds: []string{rs[0].GossipAddr()}, transport: net.Join()})
+		again := newWorld(w.T).registrar(over(net.Join(), rs[0].GossipAddr()))
 		wait(2 * time.Second)
 		again.wantNames("2s after the restart", "bob")
 	})
@@ -173,8 +168,8 @@ func TestGossip_crashedRegistrarIsForgotten(t *testing.T) {
 func TestGossip_sharedBusServesAll(t *testing.T) {
 	inBubble(t, func(w *world) {
 		var net sim.Gossip
-		a := w.registrar(&GossipConfig{transport: net.Join()})
-		b := w.registrar(&GossipConfig{transport: net.Join(), Seeds: []string{a.GossipAddr()}})
+		a := w.registrar(over(net.Join()))
+		b := w.registrar(over(net.Join(), a.GossipAddr()))
 		n, m := w.node("n"), w.node("m")
 		n.register("bob")
 		m.register("eve")
@@ -218,118 +213,34 @@ func TestGossip_overRealSockets(t *testing.T) {
 	}
 }
 
-// With a wrong address to join, a registrar works, but alone; with the right one, nobody is warned.
-func TestGossip_saysThatNobodyIsThereToJoin(t *testing.T) {
-	inBubble(t, func(w *world) {
-		var net sim.Gossip
-		seed := ""
-		for _, isWrong := range []bool{true, false} {
-			var log testkit.Log
-			cfg := GossipConfig{transport: net.Join(), Seeds: []string{cmp.Or(seed, "10.9.9.9:7946")}}
-			r := newWorld(w.T).registrarOf(RegistrarConfig{Gossip: &cfg, Logger: log.Logger()})
-			seed = r.GossipAddr()
+// What a registrar tells the others when nothing happens grows with the nodes, by the
+// few bytes that say how far the log of each is.
+func TestGossip_bytesPerNodeAreConstant(t *testing.T) {
+	var least float64
+	for _, n := range []int{5, fake.RingSize()} {
+		inBubble(t, func(w *world) {
+			var nw sim.Gossip
+			m := &fake.Meter{NodeAwareTransport: nw.Join()}
+			a := w.registrar(over(m))
+			for range 2 {
+				w.registrar(over(nw.Join(), a.GossipAddr()))
+			}
+			for range n {
+				w.node("n").register("bob")
+			}
 			wait(time.Minute)
-			want := 0
-			if isWrong {
-				want = 1
+			m.Packets.Store(0)
+			m.Streams.Store(0)
+			const span = 5 * time.Minute
+			wait(span)
+			packets, streams := float64(m.Packets.Load())/span.Seconds(), float64(m.Streams.Load())/span.Seconds()
+			t.Logf("%d nodes: a registrar sends %.0f bytes/s in packets and exchanges %.0f in streams, %.0f for each node",
+				n, packets, streams, streams/float64(n))
+			if each := streams / float64(n); least == 0 {
+				least = each
+			} else if each > least {
+				t.Errorf("of %d nodes each takes %.0f bytes/s, of 5 %.0f", n, each, least)
 			}
-			if text := log.String(); strings.Count(text, "this one is alone") != want {
-				w.Errorf("wrong address: %t: %q, want %d warnings", isWrong, text, want)
-			}
-		}
-	})
-}
-
-func TestGossip_loneRegistrarQueuesNothing(t *testing.T) {
-	inBubble(t, func(w *world) {
-		var net sim.Gossip
-		r := w.registrar(&GossipConfig{transport: net.Join()})
-		for range 10 {
-			if err := w.node("n").Close(w.Context()); err != nil {
-				w.Error(err)
-			}
-		}
-		if got := r.gossip.queue.NumQueued(); got != 1 {
-			w.Errorf("%d broadcasts wait, want the ballast only", got)
-		}
-	})
-}
-
-func TestGossip_everyBroadcastFitsAPacket(t *testing.T) {
-	long := strings.Repeat("n", identity.MaxName)
-	node := identity.NodeID{Name: long, UUID: identity.New()}
-	h := head{Node: node, Epoch: finalIncarnation, Inc: finalIncarnation, Seq: finalIncarnation, Hash: finalIncarnation}
-	ts := tombstone{Node: node, Inc: finalIncarnation, Reason: clip(strings.Repeat("x", 2*maxWhy)), By: long, At: time.Now().UnixNano()}
-	for _, m := range []*message{
-		{Kind: kindUpdate, Update: &update{Head: h}},
-		{Kind: kindTombstone, Tombstones: []tombstone{ts}},
-	} {
-		m.From = identity.New().String()
-		if got := len(m.encode()); got > maxBroadcast {
-			t.Errorf("kind %d takes %d bytes, want %d at most", m.Kind, got, maxBroadcast)
-		}
+		})
 	}
-	c := memberlist.DefaultLANConfig()
-	label, encryption, headers := len("tandem-")+63+2, 45, 2+2+1
-	if room := c.UDPBufferSize - label - encryption - headers; room < maxBroadcast {
-		t.Errorf("a packet has room for %d bytes, want %d at least", room, maxBroadcast)
-	}
-}
-
-func TestGossip_longSnapshotsLoseNoPart(t *testing.T) {
-	inBubble(t, func(w *world) {
-		var net sim.Gossip
-		rs := gossipers(w, &net, 2)
-		a := newAuthor(1)
-		for range maxSends + 50 {
-			a.write(op{Actor: identity.New(), Name: "bob"})
-		}
-		var parts []*message
-		for i, u := range a.deltas {
-			parts = append(parts, &message{Kind: kindUpdate, Update: &update{a.log.stamp(a.head), u.Ops, i, len(a.deltas)}})
-		}
-		rs[0].gossip.send(rs[1].id.String(), parts...)
-		wait(2 * time.Second)
-		if got := len(rs[1].List(Query{})); got != len(a.deltas) {
-			w.Errorf("%d entries arrived, want %d", got, len(a.deltas))
-		}
-	})
-}
-
-func TestGossip_slowMemberHoldsUpNoOther(t *testing.T) {
-	inBubble(t, func(w *world) {
-		var net sim.Gossip
-		tr := &slowTransport{NodeAwareTransport: net.Join()}
-		a := newWorld(w.T).registrar(&GossipConfig{transport: tr})
-		seeds := []string{a.GossipAddr()}
-		b := newWorld(w.T).registrar(&GossipConfig{Seeds: seeds, transport: net.Join()})
-		c := newWorld(w.T).registrar(&GossipConfig{Seeds: seeds, transport: net.Join()})
-		wait(2 * time.Second)
-		tr.slow = c.GossipAddr()
-		m := func() *message { return &message{Kind: kindUpdate, Update: &update{Head: newAuthor(1).head}} }
-		a.gossip.send(c.id.String(), m())
-		a.gossip.send(b.id.String(), m())
-		wait(0)
-		if got := len(b.Nodes()); got != 1 {
-			w.Errorf("%d nodes known at once, want 1", got)
-		}
-	})
-}
-
-// A registrar that leaves is known no more; one that died is missed. So of three
-// that were scaled down to one, that one is whole, not isolated.
-func TestGossip_A47_whoLeftIsNotMissed(t *testing.T) {
-	inBubble(t, func(w *world) {
-		var net sim.Gossip
-		rs := gossipers(w, &net, 3)
-		for i, r := range rs[:2] {
-			if err := r.Close(w.Context()); err != nil {
-				w.Fatal(err)
-			}
-			wait(5 * time.Second)
-			if s := rs[2].Status(); s.Known != 2-i || s.Degraded != "" {
-				w.Errorf("after %d left: %d known, degraded %q", i+1, s.Known, s.Degraded)
-			}
-		}
-	})
 }

@@ -1,15 +1,16 @@
 package discovery
 
 import (
-	"context"
 	"errors"
 	"maps"
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/tandem-actors/tandem/discovery/internal/fake"
+	"github.com/tandem-actors/tandem/discovery/internal/wire"
+	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 	"github.com/tandem-actors/tandem/transport"
@@ -150,8 +151,8 @@ func TestRegistrar_largeLogsCrossInParts(t *testing.T) {
 		n := w.node("n")
 		n.mu.Lock()
 		for range 10_000 {
-			n.log.seq++
-			n.log.put(op{Seq: n.log.seq, Actor: identity.New(), Name: "bob", Endpoints: []string{"greet"}, Registered: 1}.entry(n.id))
+			n.log.Seq++
+			n.log.Put(wire.Op{Seq: n.log.Seq, Actor: identity.New(), Name: "bob", Endpoints: []string{"greet"}, Registered: 1}.Entry(n.id))
 		}
 		n.mu.Unlock()
 		r := w.registrar(nil)
@@ -208,7 +209,7 @@ func TestRegistrar_deniesNoActorBeforeItIsWarm(t *testing.T) {
 		m.wantFound("bob", bob)
 		start := time.Now()
 		m.wantNotFound("eve")
-		if d, most := time.Since(start), warmUpTime+reconnectTime+100*time.Millisecond; d > most {
+		if d, most := time.Since(start), settleTime+100*time.Millisecond; d > most {
 			w.Errorf("the denial took %v, want %v at most", d, most)
 		}
 		if err := r.Ready(); err != nil {
@@ -301,7 +302,7 @@ func TestRegistrar_answersFitAMessage(t *testing.T) {
 		name := strings.Repeat("a", identity.MaxName)
 		n := w.node(name)
 		for range 5000 {
-			if _, _, err := n.addActor(op{Actor: identity.New(), Name: name}); err != nil {
+			if _, _, err := n.addActor(wire.Op{Actor: identity.New(), Name: name}); err != nil {
 				w.Fatal(err)
 			}
 		}
@@ -312,27 +313,47 @@ func TestRegistrar_answersFitAMessage(t *testing.T) {
 			w.Fatalf("FindAll found %d, %v, want many", len(got), err)
 		}
 		m.wantFound(name, got[0])
-		newest := slices.MaxFunc(slices.Collect(maps.Values(n.log.entries)), func(a, b Entry) int { return CompareAge(b, a) })
+		newest := slices.MaxFunc(slices.Collect(maps.Values(n.log.Entries)), func(a, b Entry) int { return CompareAge(b, a) })
 		if got[0] != newest.Actor {
 			w.Errorf("FindAll has %v first, want the newest, %v", got[0].UUID, newest.Actor.UUID)
 		}
 	})
 }
 
-func TestRegistrar_closeEndsWithItsContext(t *testing.T) {
+// After a restart, a registrar denies nobody who was there before, until he is back or 10 seconds
+// have passed. A node that was restarted, too, holds nobody up.
+func TestRegistrar_remembersWhomItMisses(t *testing.T) {
 	inBubble(t, func(w *world) {
-		var net sim.Gossip
-		tr := &slowTransport{NodeAwareTransport: net.Join(), slow: "10.0.9.9:1"}
-		r, err := NewRegistrar(w.Context(), RegistrarConfig{Bus: w.attach(), Gossip: &GossipConfig{Seeds: []string{tr.slow}, transport: tr}})
-		if err != nil {
+		state := new(fake.Store)
+		r := w.registrarOf(RegistrarConfig{State: state})
+		n, m, o := w.node("n"), w.node("m"), w.node("o")
+		bob := m.register("bob")
+		o.register("eve")
+		wait(2 * saveEvery)
+		if err := r.Close(w.Context()); err != nil {
 			w.Fatal(err)
 		}
-		synctest.Wait()
-		ctx, stop := context.WithTimeout(w.Context(), time.Second)
-		defer stop()
-		start := time.Now()
-		if err := r.Close(ctx); !errors.Is(err, context.DeadlineExceeded) || time.Since(start) != time.Second {
-			w.Errorf("Close = %v after %v, want that a connection is left after 1s", err, time.Since(start))
+		o.kill()
+		w.node("o")
+		m.bus.Disconnect()
+		r = w.registrarOf(RegistrarConfig{State: state})
+		wait(2 * time.Second) // It is warm by now.
+		time.AfterFunc(2*time.Second, m.bus.Reconnect)
+		n.wantFound("bob", bob)
+		begun := time.Now()
+		n.wantNotFound("eve")
+		if d := time.Since(begun); d > 0 {
+			w.Errorf("eve, whose node was restarted, was denied after %v", d)
 		}
+		m.kill()
+		if err := r.Close(w.Context()); err != nil {
+			w.Fatal(err)
+		}
+		w.registrarOf(RegistrarConfig{State: state})
+		if _, err := n.Find(w.Context(), "bob"); !errors.Is(err, fault.ErrUnreachable) || errors.Is(err, fault.ErrNotFound) {
+			w.Errorf("Find = %v, want a doubt", err)
+		}
+		wait(wire.Lease)
+		n.wantNotFound("bob")
 	})
 }

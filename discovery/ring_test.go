@@ -1,28 +1,113 @@
 package discovery
 
 import (
-	"net"
-	"strconv"
+	"context"
+	"errors"
 	"testing"
+	"time"
 
-	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/discovery/internal/fake"
+	"github.com/tandem-actors/tandem/discovery/internal/wire"
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
 
-// A failed JoinRing leaves the port free for the next try.
-func TestJoinRing_failedLeavesThePortFree(t *testing.T) {
-	addr := net.JoinHostPort("127.0.0.1", strconv.Itoa(testkit.FreePort(t)))
-	cfg := RingConfig{ID: identity.New(), Name: "n", Role: RoleNode, GossipConfig: GossipConfig{Bind: addr, Advertise: ":7946"}}
-	if r, err := JoinRing(cfg); err == nil { // It says no host.
-		_ = r.Close(t.Context())
-		t.Fatal("it advertises no host")
-	}
-	cfg.Advertise = ""
-	r, err := JoinRing(cfg)
+// withRing is a registrar that takes part in the membership, and a node that
+// found it over the bus.
+func withRing(w *world, net *sim.Gossip, heartbeat time.Duration) (*testRegistrar, *testNode, *Ring) {
+	w.Helper()
+	bus, ring := w.attach(), member(w.T, net, RingConfig{Name: "r", Role: RoleRegistrar})
+	reg, err := NewRegistrar(w.Context(), RegistrarConfig{Bus: bus, Ring: ring, Heartbeat: heartbeat})
 	if err != nil {
-		t.Fatal(err)
+		w.Fatal(err)
 	}
-	if err := r.Close(t.Context()); err != nil {
-		t.Error(err)
+	w.Cleanup(func() { _ = reg.Close(context.Background()) })
+	n := w.node("n")
+	nodeRing := member(w.T, net, RingConfig{Name: "n", ID: n.id.UUID, Role: RoleNode, Find: func(ctx context.Context) []string {
+		addrs, err := FindRing(ctx, n.bus, "")
+		if err != nil && !errors.Is(err, fault.ErrClosed) {
+			w.Errorf("FindRing: %v", err)
+		}
+		return addrs
+	}})
+	wait(time.Second)
+	if got := ring.Members(); len(got) != 2 || got[0].Role != RoleNode || got[1].Role != RoleRegistrar {
+		w.Fatalf("members: %v, want the node and the registrar", got)
 	}
+	return &testRegistrar{reg, w.T, bus, w.fabric}, n, nodeRing
+}
+
+// A-45, E9: a node that does not answer on the bus but is seen by the membership
+// is hidden, and evicted only when that lasts; if it is not seen either, at once.
+func TestRing_A45_suspicionOfWhoIsSeenIsNotDeath(t *testing.T) {
+	for name, seen := range map[string]bool{"seen": true, "not seen": false} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(w *world) {
+				var net sim.Gossip
+				r, n, ring := withRing(w, &net, 0)
+				n.register("bob")
+				n.bus.frozen.Store(true)
+				if !seen {
+					_ = ring.Close(fake.Crash())
+				}
+				wait(6 * time.Second)
+				want := StateEvicted
+				if seen {
+					want = StateSuspect
+				}
+				r.wantState("6s after its silence", n.id, want)
+				r.wantNames("6s after its silence")
+				n.bus.frozen.Store(false)
+				wait(5 * time.Second)
+				r.wantState("5s after its return", n.id, StateUp)
+				r.wantNames("5s after its return", "bob")
+			})
+		})
+	}
+}
+
+// E9: whom the membership loses is probed without waiting for heartbeats.
+func TestRing_A20_lossCallsForAProbe(t *testing.T) {
+	inBubble(t, func(w *world) {
+		var net sim.Gossip
+		r, n, ring := withRing(w, &net, time.Hour) // It waits for no heartbeat.
+		n.register("bob")
+		n.kill()
+		wait(time.Minute)
+		r.wantNames("while it is a member", "bob")
+		_ = ring.Close(fake.Crash())
+		wait(30 * time.Second)
+		r.wantNames("30s after the membership lost it")
+	})
+}
+
+// Without a membership nobody is told of one, and hostile answers are refused.
+func TestFindRing_errors(t *testing.T) {
+	inBubble(t, func(w *world) {
+		w.registrar(nil)
+		bus := w.attach()
+		if _, err := FindRing(w.Context(), bus, ""); !errors.Is(err, fault.ErrUnreachable) {
+			w.Errorf("no membership: %v, want %v", err, fault.ErrUnreachable)
+		}
+		if _, err := FindRing(w.Context(), bus, "no realm"); err == nil {
+			w.Error("a realm that is none is taken")
+		}
+		answers := map[string][]byte{
+			"other": wire.Marshal(wire.SeedsMessage{Version: 9}), "empty": {}, "junk": []byte("\xff\xff"),
+			"address": wire.Marshal(wire.SeedsMessage{Version: wire.Version, Addrs: []string{"nowhere"}}),
+			"many":    wire.Marshal(wire.SeedsMessage{Version: wire.Version, Addrs: make([]string, wire.MaxSeeds+1)}),
+		}
+		for realm, answer := range answers {
+			s, err := wire.NewSubjects(realm)
+			if err != nil {
+				w.Fatal(err)
+			}
+			if _, err := bus.Subscribe(s.Ring(), "", func(_, reply string, _ []byte) { _ = bus.Publish(reply, "", answer) }); err != nil {
+				w.Fatal(err)
+			}
+			if _, err := FindRing(w.Context(), bus, realm); err == nil {
+				w.Errorf("%s: taken", realm)
+			}
+		}
+	})
 }

@@ -8,7 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/discovery/internal/fake"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
 
@@ -37,7 +39,7 @@ func newSwarm(w *world) *swarm {
 	for i := range swarmRegistrars {
 		ring := member(w.T, &c.net, RingConfig{Name: fmt.Sprint("r", i), Role: RoleRegistrar, GossipConfig: GossipConfig{Seeds: members}})
 		r := w.registrarOf(RegistrarConfig{
-			Name: fmt.Sprint("r", i), Ring: ring, Gossip: &GossipConfig{Seeds: gossip, transport: c.net.Join()},
+			Name: fmt.Sprint("r", i), Ring: ring, Gossip: over(c.net.Join(), gossip...),
 		})
 		members, gossip = append(members, ring.Addr()), append(gossip, r.GossipAddr())
 		c.rings, c.registrars = append(c.rings, ring), append(c.registrars, r)
@@ -73,21 +75,18 @@ func (c *swarm) start(n int) {
 func (c *swarm) crash() {
 	for _, n := range c.nodes {
 		n.kill()
-		_ = n.ring.Close(gone(c.T))
+		_ = n.ring.Close(fake.Crash())
 	}
 }
 
 // wantAll waits until everybody sees the nodes there are, and nobody else.
-func (c *swarm) wantAll(when string, timeout time.Duration) {
+func (c *swarm) wantAll(when string) {
 	c.Helper()
-	listed := until(c.T, timeout, func() string {
-		for _, r := range c.registrars {
-			if why := c.wrong(r); why != "" {
-				return why
-			}
-		}
-		return ""
-	})
+	began := time.Now()
+	for _, r := range c.registrars {
+		testkit.Retry(c.T, func() error { return c.check(r) })
+	}
+	listed := time.Since(began)
 	for i, n := range c.nodes {
 		other := c.nodes[(i+1)%len(c.nodes)]
 		n.wantFound(other.actor.Name, other.actor)
@@ -96,29 +95,30 @@ func (c *swarm) wantAll(when string, timeout time.Duration) {
 	for _, n := range c.nodes {
 		rings = append(rings, n.ring)
 	}
-	began := time.Now()
-	untilAllKnow(c.T, rings, len(rings), timeout)
+	for _, ring := range rings {
+		testkit.Eventually(c.T, when+": all members know each other", func() bool { return len(ring.Members()) == len(rings) })
+	}
 	c.Logf("%s: all registrars list the %d actors after %v, and all %d members know each other after %v",
-		when, len(c.nodes), listed, len(rings), listed+time.Since(began))
+		when, len(c.nodes), listed, len(rings), time.Since(began))
 }
 
-// wrong says what r has that is not so.
-func (c *swarm) wrong(r *testRegistrar) string {
+// check returns an error unless r is healthy and lists exactly the actors of the live nodes.
+func (c *swarm) check(r *testRegistrar) error {
+	s := r.Status()
 	actors := make(map[identity.UUID]bool)
 	for _, record := range r.List(Query{}) {
 		actors[record.Actor.UUID] = true
 	}
 	for _, n := range c.nodes {
 		if !actors[n.actor.UUID] {
-			return fmt.Sprintf("%s does not list %v", r.cfg.Name, n.actor)
+			return fmt.Errorf("%s does not list %v", s.Name, n.actor)
 		}
 	}
-	s := r.Status()
 	if len(actors) != len(c.nodes) || s.Nodes != len(c.nodes) || s.Suspects > 0 || s.Degraded != "" || s.Dropped > 0 {
-		return fmt.Sprintf("%s has %d actors on %d nodes, want %d; %d suspects, degraded %q, %d dropped",
+		return fmt.Errorf("%s has %d actors on %d nodes, want %d; %d suspects, degraded %q, %d dropped",
 			s.Name, len(actors), s.Nodes, len(c.nodes), s.Suspects, s.Degraded, s.Dropped)
 	}
-	return ""
+	return nil
 }
 
 // Many start at the same moment; then all die at the same moment, and are back under
@@ -126,11 +126,11 @@ func (c *swarm) wrong(r *testRegistrar) string {
 func TestSwarm_A44_joinStormAndMassRestart(t *testing.T) {
 	inBubble(t, func(w *world) {
 		c := newSwarm(w)
-		c.start(*ringMembers)
-		c.wantAll("after the storm", time.Minute)
+		c.start(fake.RingSize())
+		c.wantAll("after the storm")
 		c.crash()
 		wait(time.Second)
-		c.start(*ringMembers)
-		c.wantAll("after the restart", 2*time.Minute)
+		c.start(fake.RingSize())
+		c.wantAll("after the restart")
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
+	"github.com/tandem-actors/tandem/discovery/internal/wire"
 	"github.com/tandem-actors/tandem/fault"
 )
 
@@ -24,7 +25,7 @@ func (r release) write(data []byte) []byte {
 		panic(err)
 	}
 	r(m)
-	return must(cbor.Marshal(m))
+	return wire.Marshal(m)
 }
 
 // The next release says more, in new fields and in messages of new kinds. Nodes and
@@ -41,8 +42,8 @@ func TestVersions_moreFieldsAndKinds(t *testing.T) {
 			n.wantFound("bob", bob)
 			n.wantFound("eve", eve)
 		}
-		news := (&message{Kind: 99}).encode()
-		for _, subject := range []string{m.subjects.probe(m.cfg.Node.UUID), m.subjects.node(), m.subjects.log(m.cfg.Node.UUID.String()), m.subjects.evidence()} {
+		news := (&wire.Message{Kind: 99}).Encode()
+		for _, subject := range []string{m.subjects.Probe(m.cfg.Node.UUID), m.subjects.Node(), m.subjects.Log(m.cfg.Node.UUID.String()), m.subjects.Evidence()} {
 			if err := m.cfg.Bus.Publish(subject, "", news); err != nil {
 				w.Error(err)
 			}
@@ -60,8 +61,8 @@ func TestVersions_moreFieldsAndKinds(t *testing.T) {
 func TestVersions_incompatibleRegistrarIsForgotten(t *testing.T) {
 	inBubble(t, func(w *world) {
 		m := w.node("m")
-		refusal := (&message{Kind: kindIncompatible, Reads: [2]int{wireNewest + 1, wireNewest + 1}}).encode()
-		if err := w.attach().Publish(m.subjects.ack(m.id.UUID), "", refusal); err != nil {
+		refusal := (&wire.Message{Kind: wire.KindIncompatible, Reads: [2]int{wire.NewestVersion + 1, wire.NewestVersion + 1}}).Encode()
+		if err := w.attach().Publish(m.subjects.Ack(m.id.UUID), "", refusal); err != nil {
 			w.Fatal(err)
 		}
 		wait(time.Second)
@@ -79,11 +80,11 @@ func TestVersions_incompatible(t *testing.T) {
 	inBubble(t, func(w *world) {
 		w.registrar(nil)
 		bob := w.node("m").register("bob")
-		w.release = func(m map[uint64]any) { m[0] = wireNewest + 1 }
+		w.release = func(m map[uint64]any) { m[0] = wire.NewestVersion + 1 }
 		far := w.node("far")
 		begun := time.Now()
 		_, findErr := far.Find(w.Context(), "bob")
-		_, askErr := far.requester.probe(w.Context(), bob.Node.UUID, bob.UUID, 1)
+		_, askErr := far.requester.Probe(w.Context(), bob.Node.UUID, bob.UUID, 1)
 		for what, err := range map[string]error{"Register": far.Register(w.Context(), far.actor("eve"), nil), "Find": findErr, "a probe": askErr} {
 			if _, ok := errors.AsType[*fault.Incompatible](err); !ok || !strings.Contains(err.Error(), "upgrade") {
 				w.Errorf("%s: %v, want that the versions do not fit", what, err)

@@ -1,6 +1,7 @@
 package discovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -9,10 +10,23 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/memberlist"
+
+	"github.com/tandem-actors/tandem/discovery/internal/fake"
+	"github.com/tandem-actors/tandem/discovery/internal/membership"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 	"github.com/tandem-actors/tandem/transport"
+)
+
+// Times of a registrar that these tests rely on. Package server has its own constants for them.
+const (
+	pullEvery   = 500 * time.Millisecond // between two requests for a snapshot
+	saveEvery   = 2 * time.Second        // between two saves of the state
+	settleTime  = 2 * time.Second        // from the start to the first negative answer (rule 10)
+	lastSeenTTL = time.Minute            // rule 7
+	replicaTTL  = 5 * time.Minute        // rule 5
 )
 
 // A world is a fabric with registrars and nodes on it, in a bubble.
@@ -234,9 +248,27 @@ func eventTypes(w *Watcher) []EventType {
 	}
 }
 
+func faultDelay(d time.Duration) transport.Fault { return transport.Fault{Delay: d} }
+
+// wait lets d pass in the bubble, and then waits until all goroutines are idle.
 func wait(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
 
-func faultDelay(d time.Duration) transport.Fault { return transport.Fault{Delay: d} }
+// over returns the configuration for gossip over a network in memory.
+func over(network memberlist.NodeAwareTransport, seeds ...string) *GossipConfig {
+	return membership.WithTransport(GossipConfig{Seeds: seeds}, network)
+}
+
+// member joins the ring on net, until the test ends.
+func member(t *testing.T, net *sim.Gossip, cfg RingConfig) *Ring {
+	t.Helper()
+	cfg.GossipConfig, cfg.ID = *over(net.Join(), cfg.Seeds...), cmp.Or(cfg.ID, identity.New())
+	r, err := JoinRing(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = r.Close(fake.Crash()) })
+	return r
+}

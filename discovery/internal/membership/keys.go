@@ -1,0 +1,90 @@
+package membership
+
+import (
+	"bytes"
+	"log"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+)
+
+// syncKeys makes keyring hold exactly keys, the first of which encrypts. It may run while the keyring is in use,
+// but not concurrently with itself.
+//
+// When memberlist removes a key, it shifts the later ones while other goroutines may be decrypting with them. So
+// syncKeys only ever removes the last key.
+func syncKeys(keyring *memberlist.Keyring, keys [][]byte) error {
+	if len(keys) == 0 || slices.EqualFunc(keys, keyring.GetKeys(), bytes.Equal) {
+		return nil
+	}
+	if err := keyring.AddKey(keys[0]); err != nil {
+		return err
+	}
+	if err := keyring.UseKey(keys[0]); err != nil {
+		return err
+	}
+	isPrefix := func(all [][]byte) bool {
+		return len(all) <= len(keys) && slices.EqualFunc(all, keys[:len(all)], bytes.Equal)
+	}
+	for all := keyring.GetKeys(); !isPrefix(all); all = keyring.GetKeys() {
+		if err := keyring.RemoveKey(all[len(all)-1]); err != nil {
+			return err
+		}
+	}
+	for _, key := range keys {
+		if err := keyring.AddKey(key); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// keyWarnInterval is the shortest time between two warnings about different keys.
+const keyWarnInterval = 30 * time.Second
+
+// isKeyMismatch reports whether an error or log text of memberlist means that another process has different keys,
+// or none.
+func isKeyMismatch(text string) bool {
+	return strings.Contains(text, "decrypt") || strings.Contains(text, "remote state is")
+}
+
+// hasKeyMismatch reports whether a recent attempt of this member to join another failed because of different
+// keys. Attempts of other processes to join this one do not count.
+func (r *group) hasKeyMismatch() bool {
+	at := r.keyMismatchAt.Load()
+	return at != nil && time.Since(*at) < 3*rejoinEvery
+}
+
+// A logWriter passes memberlist's log to a slog.Logger at level debug. It raises messages about different keys to
+// warnings, because such processes would otherwise fail to find each other without any sign.
+type logWriter struct {
+	log *slog.Logger
+
+	mu       sync.Mutex // guards warnedAt
+	warnedAt time.Time
+}
+
+func newMemberlistLogger(l *slog.Logger) *log.Logger { return log.New(&logWriter{log: l}, "", 0) }
+
+// Write implements [io.Writer].
+func (l *logWriter) Write(line []byte) (int, error) {
+	text := strings.TrimSpace(string(line))
+	if isKeyMismatch(text) {
+		l.mu.Lock()
+		isNew := time.Since(l.warnedAt) >= keyWarnInterval
+		if isNew {
+			l.warnedAt = time.Now()
+		}
+		l.mu.Unlock()
+		if isNew {
+			l.log.Warn("gossip from a process with other keys, or none", slog.String("text", text))
+		}
+		return len(line), nil
+	}
+	l.log.Debug("gossip says", slog.String("text", text))
+	return len(line), nil
+}

@@ -1,0 +1,117 @@
+package server
+
+import (
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/discovery/internal/wire"
+)
+
+// asks sends a query for bob, by a node that understands doubts or by one of the release before.
+func (b *bench) asks(understands bool) {
+	b.step(input{Message: &wire.Message{Kind: wire.KindQuery, Name: "bob", Has: understands}, reply: "answer"})
+}
+
+// writes has the instance of a publish its last operation.
+func (b *bench) writes(a *author) {
+	b.step(input{Message: &wire.Message{Kind: wire.KindUpdate, Update: &a.deltas[len(a.deltas)-1]}, subject: b.subjects.Log(a.head.Node.UUID.String())})
+}
+
+// answered returns the answers to queries, and forgets the rest.
+func (b *bench) answered() []*wire.Message {
+	var answers []*wire.Message
+	for _, o := range b.take() {
+		if o.action == actPublish && o.to == "answer" {
+			answers = append(answers, o.messages...)
+		}
+	}
+	return answers
+}
+
+func (b *bench) wantAnswer(when string, state uint8, actors int) {
+	b.Helper()
+	if got := b.answered(); len(got) != 1 || got[0].State != state || len(got[0].Found) != actors {
+		b.Errorf("%s: %+v, want one answer in state %d with %d actors", when, got, state, actors)
+	}
+}
+
+func (b *bench) wantNoAnswer(when string) {
+	b.Helper()
+	if got := b.answered(); len(got) > 0 {
+		b.Errorf("%s: %+v, want no answer", when, got[0])
+	}
+}
+
+// Rule 10: nobody is denied while something speaks for him.
+func TestCore_deniesNoActorWhoseNodeIsSuspect(t *testing.T) {
+	b := newBench(t, 0)
+	b.pass(reconnectTime)
+	a := newAuthor(1)
+	a.write(wire.Op{Actor: testUUID('a', 1), Name: "bob"})
+	b.writes(a)
+	b.asks(true)
+	b.wantAnswer("the node is up", 0, 1)
+	b.reportsFailure(a)
+	b.finds(a, true, "the fabric")
+	b.wantState("it does not answer", a, StateSuspect)
+	b.take()
+	b.asks(true)
+	b.wantAnswer("a node that understands", wire.AnswerDoubtful, 1)
+	b.asks(false)
+	for range 12 { // It would take a doubt for a denial.
+		b.wantNoAnswer("a node of the release before")
+		b.pass(100 * time.Millisecond)
+	}
+	if n := len(b.postponed); n > 0 {
+		t.Errorf("%d queries still wait", n)
+	}
+	b.asks(false)
+	b.hears(a)
+	b.wantAnswer("it is heard again", 0, 1)
+}
+
+// Rule 10: a registrar that knows that it misses something does not know who does not exist.
+func TestCore_deniesNoActorWhileItIsBehind(t *testing.T) {
+	b := newBench(t, 0)
+	b.pass(reconnectTime)
+	b.asks(true)
+	b.wantAnswer("nobody is there", 0, 0)
+	a := newAuthor(1)
+	a.write(wire.Op{Actor: testUUID('a', 1), Name: "bob"})
+	b.hears(a)
+	b.take()
+	b.asks(true)
+	b.wantNoAnswer("something is missing")
+	b.writes(a)
+	b.wantAnswer("it has arrived", 0, 1)
+
+	a.write(wire.Op{Actor: testUUID('a', 2), Name: "eve"})
+	b.hears(a) // What it wrote never comes.
+	b.step(input{Message: &wire.Message{Kind: wire.KindQuery, Name: "joe", Has: true}, reply: "answer"})
+	b.take()
+	for range 10 {
+		b.pass(100 * time.Millisecond)
+	}
+	b.wantAnswer("still missing after a second", wire.AnswerDoubtful, 0)
+	for range 10 {
+		b.pass(time.Second)
+		b.hears(a)
+	}
+	b.take()
+	b.step(input{Message: &wire.Message{Kind: wire.KindQuery, Name: "joe", Has: true}, reply: "answer"})
+	b.wantAnswer("one broken node does not leave all in doubt", 0, 0)
+}
+
+// A node that has just started learns from the first acknowledgment how many registrars to wait for.
+func TestCore_A04_ackCountsTheRegistrars(t *testing.T) {
+	b, a := newBench(t, 1), newAuthor(1)
+	b.step(input{
+		Message: &wire.Message{Kind: wire.KindUpdate, Update: &wire.Update{Head: a.head}},
+		subject: b.subjects.Log(a.head.Node.UUID.String()), reply: "ack",
+	})
+	for _, o := range b.take() {
+		if o.to == "ack" && o.messages[0].State != 2 {
+			t.Errorf("one of two registrars says that there are %d", o.messages[0].State)
+		}
+	}
+}

@@ -1,0 +1,127 @@
+package server
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestCore_massFailureSuspendsAllEvictions_I12(t *testing.T) {
+	b := newBench(t, 0)
+	all := b.authors(10)
+	for _, a := range all[:4] { // One more than may go.
+		b.reportsFailure(a)
+	}
+	for range 3 {
+		for _, p := range b.probed() {
+			b.finds(all[p.node.UUID[15]], true, "")
+		}
+		b.pass(secondRoundDelay)
+		for _, a := range all[4:] {
+			b.hears(a)
+		}
+	}
+	for _, a := range all[:4] {
+		b.wantState("in a mass failure", a, StateSuspect)
+	}
+	if got := b.degraded(b.now); !strings.HasPrefix(got, "mass failure: 4 of 10") {
+		t.Errorf("degraded %q, want a mass failure", got)
+	}
+	for _, a := range all {
+		b.hears(a)
+	}
+	b.pass(0)
+	if got := b.degraded(b.now); got != "" {
+		t.Errorf("degraded %q when all are back, want nothing", got)
+	}
+}
+
+// After a mass failure has ended, nodes that really died are evicted.
+func TestCore_massFailureEndsWhenEnoughAnswer_I12(t *testing.T) {
+	b := newBench(t, 0)
+	all := b.authors(10)
+	probeFailed := func(n int) {
+		for _, a := range all[:n] {
+			b.reportsFailure(a)
+			b.finds(a, true, "")
+		}
+		b.pass(secondRoundDelay)
+		for _, a := range all[n:] {
+			b.hears(a)
+		}
+	}
+	probeFailed(5)
+	probeFailed(5)
+	for _, a := range all[1:] {
+		b.hears(a)
+	}
+	b.beats(probeBackoff[1], all[1:]...)
+	b.finds(all[0], true, "")
+	b.wantState("when the others are back", all[0], StateEvicted)
+}
+
+// Nodes that died and came back under their names were restarted, however many they
+// are. One newcomer takes the place of one, of those that were silent before.
+func TestCore_A44_massRestartIsNoMassFailure_I12(t *testing.T) {
+	for newcomers, want := range map[byte]State{5: StateEvicted, 1: StateSuspect} {
+		b := newBench(t, 0)
+		var old, living []*author
+		named := func(n, name byte) *author {
+			a := newAuthor(n)
+			a.head.Node.Name = fmt.Sprint("n", name)
+			return a
+		}
+		hearAll := func() {
+			for _, a := range living {
+				b.hears(a)
+			}
+		}
+		for i := range byte(5) {
+			old, living = append(old, named(i, i)), append(living, named(10+i, i))
+			b.hears(old[i])
+		}
+		hearAll()
+		for _, a := range old {
+			b.hears(a) // They are namesakes, not one another's successors.
+		}
+		b.pass(minProbeInterval)
+		hearAll()
+		for i := range newcomers {
+			living = append(living, named(20+i, i))
+		}
+		for range 2 {
+			hearAll()
+			for _, a := range old {
+				b.reportsFailure(a)
+				b.finds(a, true, "")
+			}
+			b.pass(secondRoundDelay)
+		}
+		for _, a := range old {
+			b.wantState(fmt.Sprint(newcomers, " came back"), a, want)
+		}
+	}
+}
+
+func TestCore_aFewMayGoTogether_I12(t *testing.T) {
+	b := newBench(t, 0)
+	all := b.authors(10)
+	for range 2 {
+		for _, a := range all[:3] {
+			b.reportsFailure(a)
+			b.finds(a, true, "")
+		}
+		b.pass(secondRoundDelay)
+		for _, a := range all[3:] {
+			b.hears(a)
+		}
+	}
+	for _, a := range all[:3] {
+		b.wantState("three of ten", a, StateEvicted)
+	}
+	b.reportsFailure(all[3])
+	b.finds(all[3], true, "")
+	b.pass(secondRoundDelay)
+	b.finds(all[3], true, "")
+	b.wantState("the fourth within ten seconds", all[3], StateSuspect)
+}

@@ -1,0 +1,125 @@
+package server
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/discovery/internal/wire"
+	"github.com/tandem-actors/tandem/identity"
+)
+
+func TestNodeLog_snapshotPartsAreBounded(t *testing.T) {
+	a := newAuthor(1)
+	for i := range 300 {
+		a.log.Seq++
+		id := identity.UUID{14: byte(i >> 8), 15: byte(i), 0: 1}
+		a.log.Put(wire.Op{Seq: a.log.Seq, Actor: id, Name: "bob", Endpoints: slices.Repeat([]string{"endpoint"}, 200)}.Entry(a.head.Node))
+	}
+	parts := a.log.Snapshot(a.head, wire.PartSize)
+	if len(parts) < 3 {
+		t.Fatalf("%d parts, want several", len(parts))
+	}
+	r := newRegistry(time.Second)
+	for i, u := range parts {
+		if n := len((&wire.Message{Kind: wire.KindUpdate, Update: &u}).Encode()); n > 2*wire.PartSize {
+			t.Errorf("part %d has %d bytes, want about %d", i, n, wire.PartSize)
+		}
+		r.merge(epoch, u, true)
+	}
+	if got := len(r.find("bob")); got != 300 {
+		t.Errorf("%d entries arrived, want 300", got)
+	}
+	r.merge(epoch, parts[1], true) // Again: ignored.
+	if o := r.instances[a.head.Node.UUID]; o.isBehind() {
+		t.Error("a stray part tore the copy")
+	}
+}
+
+func TestRegistry_snapshotPartsComeInAnyOrder(t *testing.T) {
+	a := newAuthor(1)
+	var copies [2][]wire.Update // Of one log, the second one longer.
+	for i := range copies {
+		for range 3 {
+			a.write(wire.Op{Actor: identity.New(), Name: "bob", Endpoints: slices.Repeat([]string{"endpoint"}, 20_000)})
+		}
+		copies[i] = a.log.Snapshot(a.head, wire.PartSize)
+	}
+	older, newer := copies[0], copies[1]
+	if len(older) != 3 || len(newer) != 6 {
+		t.Fatalf("%d and %d parts, want 3 and 6", len(older), len(newer))
+	}
+	take := func(now time.Time, parts ...wire.Update) func(want int) {
+		r := newRegistry(time.Second)
+		for _, u := range parts {
+			r.merge(now, u, false)
+			now = now.Add(pullEvery)
+		}
+		o := r.instances[a.head.Node.UUID]
+		return func(want int) {
+			t.Helper()
+			if got := len(o.log.slots); got != want || o.diverged {
+				t.Errorf("copy of %d entries, torn %t, want %d", got, o.diverged, want)
+			}
+			if len(parts) > 0 && !o.pulledAt.Equal(now.Add(-pullEvery)) {
+				t.Error("the last part did not put off the next pull")
+			}
+		}
+	}
+	take(epoch, older[2], older[0], older[0], older[1])(3)
+	take(epoch, older[2], older[0], older[2])(0)
+	mixed := slices.Concat(older[:1], newer[3:], older[1:], newer[:3])
+	take(epoch, mixed...)(6)
+}
+
+func TestRegistry_snapshotThatStaysIncompleteGivesWay(t *testing.T) {
+	a := newAuthor(1)
+	a.write(wire.Op{Actor: identity.New(), Name: "bob"})
+	whole := a.copies[1][0]
+	stuck := whole
+	stuck.Head.Seq, stuck.Parts = 9, 2
+	r := newRegistry(time.Second)
+	r.merge(epoch, stuck, false)
+	r.merge(epoch.Add(partialTimeout), whole, false)
+	if got := len(r.find("bob")); got != 0 {
+		t.Errorf("%d bobs from a snapshot that is older than the one coming in, want none", got)
+	}
+	r.merge(epoch.Add(2*partialTimeout), whole, false)
+	if got := len(r.find("bob")); got != 1 {
+		t.Errorf("%d bobs when no more parts of that came, want 1", got)
+	}
+}
+
+// FuzzMerge checks that a registry can merge every message that [wire.Decode] accepts.
+func FuzzMerge(f *testing.F) {
+	a := newAuthor(1)
+	a.write(wire.Op{Actor: testUUID('a', 1), Name: "bob", Endpoints: []string{"greet"}, Registered: 7})
+	a.write(wire.Op{Actor: testUUID('a', 1), Gone: &wire.Why{Reason: "over", Canceller: "alice"}})
+	for _, m := range wire.Updates(slices.Concat(a.deltas, a.copies[1])) {
+		f.Add(m.Encode())
+	}
+	f.Add((&wire.Message{
+		Kind:       wire.KindState,
+		Heads:      []wire.Sighting{{Head: a.log.Stamp(a.head), Silent: time.Second}},
+		Tombstones: []wire.Tombstone{{Node: a.head.Node, Inc: wire.FinalIncarnation, Reason: "left", By: "r", At: 1}},
+	}).Encode())
+	f.Fuzz(func(t *testing.T, data []byte) {
+		m, err := wire.Decode(data)
+		if err != nil {
+			return
+		}
+		r := newRegistry(time.Second)
+		if m.Update != nil {
+			r.merge(epoch, *m.Update, true)
+		}
+		for _, v := range m.Heads {
+			r.observe(epoch, v.Head, false)
+		}
+		for _, ts := range m.Tombstones {
+			r.addTombstone(epoch, ts)
+		}
+		if len(r.list) != len(r.instances) {
+			t.Errorf("%d instances are listed, but %d are indexed", len(r.list), len(r.instances))
+		}
+	})
+}

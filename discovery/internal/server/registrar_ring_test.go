@@ -1,0 +1,76 @@
+package server
+
+import (
+	"cmp"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/discovery/internal/fake"
+	"github.com/tandem-actors/tandem/discovery/internal/membership"
+	"github.com/tandem-actors/tandem/discovery/internal/wire"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/testkit/sim"
+)
+
+// A registrar that asks another for its vote waits for half a second. So nothing
+// that this one looks at may wait for something else that does not answer.
+func TestRegistrar_looksAtAllAtOnce(t *testing.T) {
+	sim.Bubble(t, func(t *testing.T) {
+		var net sim.Gossip
+		id := identity.New()
+		ring := member(t, &net, membership.RingConfig{Name: "r", Role: membership.RoleRegistrar})
+		n := member(t, &net, membership.RingConfig{Name: "n", ID: id, Role: membership.RoleNode, GossipConfig: membership.GossipConfig{Seeds: []string{ring.Addr()}}})
+		r := start(t, RegistrarConfig{Ring: ring, Oracle: fake.MuteOracle{}})
+		wait(2 * time.Second)
+		net.Cut(ring.Addr(), n.Addr())
+		began := time.Now()
+		if there, known := r.seenBy(t.Context(), id); there != "" || known {
+			t.Errorf("%s sees who is cut off", there)
+		}
+		if took := time.Since(began); took > wire.ProbeWait {
+			t.Errorf("looking took %v, longer than the %v that a question takes", took, wire.ProbeWait)
+		}
+	})
+}
+
+// Several registrars of one process may share its ring. One that is closed is no longer told of lost members.
+func TestRegistrar_sharesTheRing(t *testing.T) {
+	sim.Bubble(t, func(t *testing.T) {
+		var net sim.Gossip
+		ring := member(t, &net, membership.RingConfig{Name: "r", Role: membership.RoleRegistrar})
+		cfg := RegistrarConfig{Ring: ring, Heartbeat: time.Hour, Fresh: true} // Missed heartbeats cause no probe.
+		open, closed := start(t, cfg), start(t, cfg)
+		for range 2 {
+			if err := closed.Close(t.Context()); err != nil {
+				t.Error(err)
+			}
+		}
+		h := newAuthor(1).head
+		heartbeat := &wire.Message{Kind: wire.KindUpdate, Update: &wire.Update{Head: h}}
+		open.enqueue(input{Message: heartbeat, subject: open.subjects.Log(h.Node.UUID.String())})
+		node := member(t, &net, membership.RingConfig{
+			Name: "n", ID: h.Node.UUID, GossipConfig: membership.GossipConfig{Seeds: []string{ring.Addr()}},
+		})
+		wait(2 * time.Second)
+		_ = node.Close(fake.Crash())
+		wait(30 * time.Second)
+		if got := open.Nodes(); len(got) != 1 || got[0].State == StateUp {
+			t.Errorf("the open registrar has %+v, want a node that is not up", got)
+		}
+		if n := len(closed.inputs); n > 0 {
+			t.Errorf("the closed registrar got %d reports from the ring", n)
+		}
+	})
+}
+
+// member joins the ring on net, until the test ends.
+func member(t *testing.T, net *sim.Gossip, cfg membership.RingConfig) *membership.Ring {
+	t.Helper()
+	cfg.GossipConfig, cfg.ID = *over(net.Join(), cfg.Seeds...), cmp.Or(cfg.ID, identity.New())
+	r, err := membership.JoinRing(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = r.Close(fake.Crash()) })
+	return r
+}

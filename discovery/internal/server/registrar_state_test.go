@@ -1,0 +1,95 @@
+package server
+
+import (
+	"errors"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/discovery/internal/fake"
+	"github.com/tandem-actors/tandem/discovery/internal/membership"
+	"github.com/tandem-actors/tandem/discovery/internal/wire"
+	"github.com/tandem-actors/tandem/internal/testkit/sim"
+)
+
+// Rule 5, A-46: an instance that was dead before a registrar restarted stays dead, even if an old copy
+// comes back elsewhere. The registrar also finds the others without a seed.
+func TestRegistrar_A46_A47_remembersOverARestart(t *testing.T) {
+	sim.Bubble(t, func(t *testing.T) {
+		var net sim.Gossip
+		store := new(fake.Store)
+		other := start(t, RegistrarConfig{Gossip: over(net.Join())})
+		r := start(t, RegistrarConfig{Name: "r", State: store, Gossip: over(net.Join(), other.GossipAddr())})
+		wait(2 * time.Second)
+		dead := nodeID(1)
+		ts := wire.Tombstone{Node: dead, Inc: 3, Reason: "gone", By: "r", At: time.Now().UnixNano()}
+		r.onLoop(func() { r.core.addTombstone(time.Now(), ts) })
+		if err := r.Close(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		again := start(t, RegistrarConfig{Name: "r", State: store, Gossip: over(net.Join())})
+		wait(10 * time.Second)
+		if s := again.Status(); len(s.Members) != 2 || s.StateError != "" {
+			t.Errorf("after the restart: members %v, state error %q, want two and none", s.Members, s.StateError)
+		}
+		again.onLoop(func() {
+			if got := again.core.tombstones[dead.UUID]; got != ts {
+				t.Errorf("after the restart: tombstone %+v, want %+v", got, ts)
+			}
+		})
+	})
+}
+
+// What is damaged is an error at the start; what cannot be saved shows in the
+// status, for as long as it lasts.
+func TestRegistrar_saysWhatBecomesOfItsState(t *testing.T) {
+	sim.Bubble(t, func(t *testing.T) {
+		full := errors.New("no space left")
+		bad := wire.Marshal(savedState{Version: wire.Version, Peers: []string{"nowhere"}})
+		for name, s := range map[string]*fake.Store{
+			"unreadable": {LoadErr: full}, "junk": {Data: []byte("junk")}, "bad peer": {Data: bad}, "empty": {Data: []byte{}},
+		} {
+			if r, err := NewRegistrar(t.Context(), RegistrarConfig{Bus: newBus(t), State: s}); err == nil {
+				t.Errorf("%s: started, closed with %v", name, r.Close(t.Context()))
+			}
+		}
+		store := &fake.Store{SaveErr: full}
+		r, err := NewRegistrar(t.Context(), RegistrarConfig{Bus: newBus(t), State: store})
+		if err != nil {
+			t.Fatal(err)
+		}
+		wait(2*saveEvery + time.Millisecond)
+		if got := r.Status().StateError; !strings.Contains(got, full.Error()) {
+			t.Errorf("state error %q, want %v", got, full)
+		}
+		r.onLoop(func() { store.SaveErr = nil })
+		wait(saveEvery + time.Millisecond)
+		if got := r.Status().StateError; got != "" {
+			t.Errorf("state error %q when it can be saved again", got)
+		}
+		if err := r.Close(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// A registrar that cannot start, for example because its port is taken, still knows at the next
+// start where the others are.
+func TestRegistrar_failedStartKeepsItsState(t *testing.T) {
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = taken.Close() }()
+	before := wire.Marshal(savedState{Version: wire.Version, Peers: []string{"10.0.0.1:7946"}})
+	state := &fake.Store{Data: before}
+	r, err := NewRegistrar(t.Context(), RegistrarConfig{Bus: newBus(t), State: state, Gossip: &membership.GossipConfig{Bind: taken.Addr().String()}})
+	if err == nil {
+		_ = r.Close(t.Context())
+		t.Fatal("it started on a port that is taken")
+	}
+	if string(state.Data) != string(before) {
+		t.Errorf("it left %x, want %x as before", state.Data, before)
+	}
+}

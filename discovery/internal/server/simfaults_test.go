@@ -1,0 +1,309 @@
+package server
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/discovery/internal/wire"
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// planFaults decides what goes wrong, and when.
+func (w *simWorld) planFaults() {
+	kinds := []func() string{
+		w.faultCrash, w.faultCrash, w.faultLeave, w.faultFreeze, w.faultMass, w.faultPartition, w.faultPartition, w.faultIsolate,
+		w.faultOneWay, w.faultRestart, w.faultBusDown, w.faultBusSilent, w.faultClock, w.faultForce, w.faultEvict, w.faultEvidence,
+		w.faultForgery, w.faultWeather, w.faultHealth, w.faultStale, w.faultPause, w.faultCorrupt,
+	}
+	for range 1 + w.rng.IntN(12) {
+		kind := kinds[w.rng.IntN(len(kinds))]
+		w.after(2*time.Second+w.upTo(simChaos-6*time.Second), func() {
+			w.markTrouble()
+			w.log("fault: %s", kind())
+			w.markTrouble()
+		})
+	}
+}
+
+// until undoes a fault later, unless the calm has undone it.
+func (w *simWorld) until(longest time.Duration, undo func()) {
+	w.after(200*time.Millisecond+w.upTo(longest), func() {
+		if !w.calm {
+			w.markTrouble()
+			undo()
+		}
+	})
+}
+
+func (w *simWorld) anyOwner() *simOwner         { return w.owners[w.rng.IntN(simOwners)] }
+func (w *simWorld) anyRegistrar() *simRegistrar { return w.registrars[w.rng.IntN(simRegistrars)] }
+
+// again starts the node's next run, sometimes.
+func (w *simWorld) again(slot int) {
+	if w.chance(0.6) {
+		w.after(w.upTo(8*time.Second), func() {
+			if w.owners[slot] == nil && !w.calm {
+				w.startOwner(slot)
+			}
+		})
+	}
+}
+
+func (w *simWorld) faultCrash() string {
+	o := w.anyOwner()
+	if o != nil {
+		o.die(false)
+		w.again(o.slot)
+	}
+	return fmt.Sprint("crash of ", o)
+}
+
+func (w *simWorld) faultLeave() string {
+	o := w.anyOwner()
+	if o != nil {
+		o.die(true)
+		w.again(o.slot)
+	}
+	return fmt.Sprint("leave of ", o)
+}
+
+func (w *simWorld) faultFreeze() string {
+	o := w.anyOwner()
+	if o != nil {
+		o.frozen = true
+		w.until(15*time.Second, o.thaw)
+	}
+	return fmt.Sprint("freeze of ", o)
+}
+
+// faultMass takes most owners away at once, or the registrars from them.
+func (w *simWorld) faultMass() string {
+	if w.chance(0.5) {
+		for _, o := range w.owners {
+			if o != nil && w.chance(0.9) {
+				o.die(false)
+				w.again(o.slot)
+			}
+		}
+		return "mass crash"
+	}
+	for i := range simRegistrars {
+		w.bus.group[i] = 7
+	}
+	w.until(15*time.Second, func() { w.bus = simNet{} })
+	return "all registrars off the nodes' bus"
+}
+
+func (w *simWorld) faultPartition() string {
+	net, name := &w.bus, "bus"
+	if w.chance(0.4) {
+		net, name = &w.ring, "gossip"
+	}
+	for i := range net.group {
+		net.group[i] = w.rng.IntN(2)
+	}
+	w.until(15*time.Second, func() { *net = simNet{} })
+	return fmt.Sprint("partition of ", name, " ", net.group)
+}
+
+func (w *simWorld) faultIsolate() string {
+	r := w.anyRegistrar()
+	w.ring.group[r.slot] = 9
+	if w.chance(0.7) {
+		w.bus.group[r.slot] = 9
+	}
+	w.until(20*time.Second, func() { w.bus, w.ring = simNet{}, simNet{} })
+	return fmt.Sprint("isolation of ", r)
+}
+
+func (w *simWorld) faultOneWay() string {
+	net, name := &w.bus, "bus"
+	if w.chance(0.4) {
+		net, name = &w.ring, "gossip"
+	}
+	from, to := w.rng.IntN(len(net.group)), w.rng.IntN(len(net.group))
+	net.cut[from][to] = true
+	w.until(15*time.Second, func() { net.cut[from][to] = false })
+	return fmt.Sprintf("one-way cut of %s from %d to %d", name, from, to)
+}
+
+func (w *simWorld) faultRestart() string {
+	r := w.anyRegistrar()
+	if !r.up() {
+		return "none"
+	}
+	r.stop(w.chance(0.5))
+	w.until(8*time.Second, func() {
+		if !r.up() {
+			r.start()
+		}
+	})
+	return fmt.Sprint("restart of ", r)
+}
+
+func (w *simWorld) faultBusDown() string {
+	r := w.anyRegistrar()
+	r.busDown, r.busSince = true, w.now
+	w.until(10*time.Second, func() { r.busDown = false })
+	return fmt.Sprint("bus down at ", r)
+}
+
+func (w *simWorld) faultBusSilent() string {
+	r := w.anyRegistrar()
+	r.busSilent = true
+	w.until(10*time.Second, func() { r.busSilent = false })
+	return fmt.Sprint("bus silent at ", r)
+}
+
+// faultClock has a registrar's clock jump; back, it stands still until the time
+// is made up for.
+func (w *simWorld) faultClock() string {
+	r := w.anyRegistrar()
+	jump := w.upTo(time.Minute)
+	if w.chance(0.2) {
+		jump = -w.upTo(2 * time.Second)
+	}
+	r.skew += jump
+	r.started = w.now // What it knows is out of date at once.
+	for o := range simOwners {
+		w.blame(r.slot, o, w.now-min(0, jump))
+	}
+	return fmt.Sprint("clock jump of ", r, " by ", jump)
+}
+
+// faultForce has an operator evict a living run.
+func (w *simWorld) faultForce() string {
+	r, o := w.anyRegistrar(), w.anyOwner()
+	if o != nil && r.up() {
+		for i := range w.registrars {
+			w.blame(i, o.slot, w.now)
+		}
+		r.step(input{command: &command{evict: &EvictTarget{Node: o.head.Node.UUID, Force: true}, finish: func(EvictResult, error) {}}})
+	}
+	return fmt.Sprint("forced eviction of ", o, " at ", r)
+}
+
+// faultEvict has an operator evict an instance if it does not answer.
+func (w *simWorld) faultEvict() string {
+	r, o := w.anyRegistrar(), w.anyOwner()
+	if o != nil && r.up() {
+		r.step(input{command: &command{evict: &EvictTarget{Node: o.head.Node.UUID}, finish: func(EvictResult, error) {}}})
+	}
+	return fmt.Sprint("eviction of ", o, " at ", r)
+}
+
+// faultEvidence has a client tell something that is not so.
+func (w *simWorld) faultEvidence() string {
+	o := w.anyOwner()
+	if o == nil {
+		return "none"
+	}
+	var actor identity.UUID
+	if len(o.actors) > 0 && w.chance(0.5) {
+		actor = o.actors[0]
+	}
+	for _, r := range w.registrars {
+		r.evidence(o.head.Node.UUID, actor)
+	}
+	return fmt.Sprint("false evidence against ", o)
+}
+
+// faultForgery has a node write into another's log, and say leave for it.
+func (w *simWorld) faultForgery() string {
+	o, thief := w.anyOwner(), w.anyOwner()
+	if o == nil || thief == nil || o == thief {
+		return "none"
+	}
+	h := o.log.Stamp(o.head)
+	h.Seq++
+	forged := wire.Op{Seq: h.Seq, Actor: w.uuid('f'), Name: "forged"}
+	w.toRegistrars(thief, thief.logSubject, "", &wire.Message{Kind: wire.KindUpdate, Update: &wire.Update{Head: h, Ops: []wire.Op{forged}}})
+	w.toRegistrars(thief, thief.logSubject, "", &wire.Message{Kind: wire.KindLeave, Update: &wire.Update{Head: o.log.Stamp(o.head)}})
+	return fmt.Sprint("forgery by ", thief, " for ", o)
+}
+
+func (w *simWorld) faultWeather() string {
+	w.drop, w.dup, w.delay = 0.3*w.rng.Float64(), 0.2*w.rng.Float64(), 0.2*w.rng.Float64()
+	w.until(20*time.Second, func() { w.drop, w.dup, w.delay = 0, 0, 0 })
+	return fmt.Sprintf("weather: drop %.2f dup %.2f delay %.2f", w.drop, w.dup, w.delay)
+}
+
+func (w *simWorld) faultHealth() string {
+	r := w.anyRegistrar()
+	r.health, r.healthSince = maxHealth+1, w.now
+	w.until(10*time.Second, func() { r.health = 0 })
+	return fmt.Sprint("bad health at ", r)
+}
+
+// faultPause stops a registrar's process for a while.
+func (w *simWorld) faultPause() string {
+	r := w.anyRegistrar()
+	if r.up() {
+		r.paused = true
+		w.until(15*time.Second, r.resume)
+	}
+	return fmt.Sprint("pause of ", r)
+}
+
+// faultCorrupt drops an actor from a copy; the hash must tell.
+func (w *simWorld) faultCorrupt() string {
+	r := w.anyRegistrar()
+	if !r.up() || r.paused || len(r.core.list) == 0 {
+		return "none"
+	}
+	o := r.core.list[w.rng.IntN(len(r.core.list))]
+	truth := w.runs[o.head.Node.UUID]
+	if slots := o.sorted(); len(slots) > 0 && truth.lives {
+		truth.spoiled = true
+		r.core.drop(r.core.now, o, slots[0].actor, wire.Why{})
+		r.tickInfo() // Which tells who watches.
+	}
+	return fmt.Sprint("corruption of ", truth, " at ", r)
+}
+
+// faultStale has a registrar say much later what it knows now.
+func (w *simWorld) faultStale() string {
+	from, to := w.anyRegistrar(), w.anyRegistrar()
+	if !from.up() || from == to {
+		return "none"
+	}
+	via, m := from.id.String(), from.core.state(from.clock())
+	for _, o := range from.core.list {
+		old := wire.Updates(o.log.snapshot(o.head))
+		w.after(w.upTo(20*time.Second), func() {
+			for _, part := range old {
+				if to.up() {
+					to.step(input{Message: part, via: via})
+				}
+			}
+		})
+	}
+	w.after(w.upTo(20*time.Second), func() {
+		if to.up() {
+			to.step(input{Message: m, via: via})
+		}
+	})
+	return fmt.Sprint("stale state of ", from, " for ", to)
+}
+
+// heal ends all faults.
+func (w *simWorld) heal() {
+	w.log("heal")
+	w.markTrouble()
+	w.calm = true
+	w.bus, w.ring = simNet{}, simNet{}
+	w.drop, w.dup, w.delay = 0, 0, 0
+	for _, r := range w.registrars {
+		r.busDown, r.busSilent, r.health = false, false, 0
+		r.resume()
+		if !r.up() {
+			r.start()
+		}
+	}
+	for _, o := range slices.Clone(w.owners[:]) {
+		if o != nil && o.frozen {
+			o.thaw()
+		}
+	}
+}

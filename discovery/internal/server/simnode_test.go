@@ -1,0 +1,179 @@
+package server
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/tandem-actors/tandem/discovery/internal/wire"
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// A simOwner is one instance of a node: a pure model of discovery.Client.
+type simOwner struct {
+	w      *simWorld
+	slot   int
+	head   wire.Head
+	log    wire.NodeLog
+	hashes []uint64 // of the log, by its length
+	acked  uint64   // the longest that a registrar said it has
+
+	lives   bool
+	left    bool
+	forced  bool // an operator had it evicted
+	spoiled bool // a copy of its log was; others may have it from there until they hear the instance
+	died    time.Duration
+	frozen  bool
+	late    []func() // what waits for the thaw
+	actors  []identity.UUID
+	wrote   []time.Duration // when each operation was written
+
+	probeSubject, ackSubject, logSubject string
+}
+
+// at is the owner's place in the networks.
+func (o *simOwner) at() int { return simRegistrars + o.slot }
+
+func (o *simOwner) String() string {
+	if o == nil {
+		return "nobody"
+	}
+	return fmt.Sprintf("%s/%d", o.head.Node.Name, o.head.Epoch)
+}
+
+func (w *simWorld) startOwner(slot int) {
+	id := w.uuid('n')
+	o := &simOwner{
+		w: w, slot: slot, log: wire.NewNodeLog(), hashes: []uint64{0}, lives: true,
+		// The clock of a node is a hint only: later runs have greater epochs most of the time.
+		head:         wire.Head{Node: identity.NodeID{Name: fmt.Sprint("n", slot), UUID: id}, Epoch: uint64(1000 + w.now/time.Second*2 - w.upTo(8*time.Second)/time.Second)},
+		probeSubject: w.subjects.Probe(id), ackSubject: w.subjects.Ack(id), logSubject: w.subjects.Log(id.String()),
+	}
+	w.owners[slot], w.runs[id] = o, o
+	for i := range w.registrars {
+		w.blame(i, slot, w.now)
+	}
+	o.publish("")
+	w.every(simBeat, func() bool {
+		o.act(func() { o.publish("") })
+		return o.lives
+	})
+	o.work()
+}
+
+// act does something, after the thaw if the instance is frozen.
+func (o *simOwner) act(do func()) {
+	switch {
+	case !o.lives:
+	case o.frozen:
+		o.late = append(o.late, do)
+	default:
+		do()
+	}
+}
+
+// work has actors come and go.
+func (o *simOwner) work() {
+	o.w.after(o.w.upTo(5*time.Second), func() {
+		o.act(func() {
+			if o.w.now > simChaos+simCalm-simKnown {
+				return
+			}
+			if len(o.actors) > 0 && o.w.chance(0.4) {
+				i := o.w.rng.IntN(len(o.actors))
+				o.write(wire.Op{Actor: o.actors[i], Gone: &wire.Why{Reason: "over"}})
+				o.actors = append(o.actors[:i:i], o.actors[i+1:]...)
+				return
+			}
+			id := o.w.uuid('a')
+			o.actors = append(o.actors, id)
+			o.write(wire.Op{Actor: id, Name: fmt.Sprint("a", o.w.rng.IntN(4)), Registered: int64(o.w.now)})
+		})
+		if o.lives {
+			o.work()
+		}
+	})
+}
+
+func (o *simOwner) write(step wire.Op) {
+	o.log.Seq++
+	step.Seq = o.log.Seq
+	if step.Gone != nil {
+		o.log.Drop(step.Actor)
+	} else {
+		o.log.Put(step.Entry(o.head.Node))
+	}
+	o.hashes = append(o.hashes, o.log.Hash)
+	o.wrote = append(o.wrote, o.w.now)
+	o.publish(o.ackSubject, step)
+}
+
+func (o *simOwner) publish(reply string, steps ...wire.Op) {
+	m := &wire.Message{Kind: wire.KindUpdate, Update: &wire.Update{Head: o.log.Stamp(o.head), Ops: steps}}
+	o.w.toRegistrars(o, o.logSubject, reply, m)
+}
+
+// receive takes a message of a registrar.
+func (o *simOwner) receive(reply string, m *wire.Message) {
+	o.act(func() {
+		switch m.Kind {
+		case wire.KindAck:
+			o.acked = max(o.acked, m.Update.Head.Seq)
+		case wire.KindPull:
+			for _, part := range wire.Updates(o.log.Snapshot(o.head, wire.PartSize)) {
+				o.w.toRegistrars(o, reply, o.ackSubject, part)
+			}
+		case wire.KindTombstone:
+			if ts := m.Tombstones[0]; ts.Node == o.head.Node && ts.Inc == o.head.Inc && !ts.IsFinal() {
+				o.head.Inc = ts.Inc + 1
+				o.w.log("%v refutes", o)
+				o.publish(o.ackSubject)
+			}
+		default: // Probes are answered where they are asked.
+		}
+	})
+}
+
+// settled returns how far the log was a while ago.
+func (o *simOwner) settled() uint64 {
+	n := len(o.wrote)
+	for n > 0 && o.w.now-o.wrote[n-1] < simKnown {
+		n--
+	}
+	return uint64(n)
+}
+
+// die ends the instance as a crash, or with its leave.
+func (o *simOwner) die(gracefully bool) {
+	w := o.w
+	if gracefully && !o.frozen {
+		o.left = true
+		m := &wire.Message{Kind: wire.KindLeave, Update: &wire.Update{Head: o.log.Stamp(o.head)}}
+		for range 2 { // A client tries twice.
+			w.toRegistrars(o, o.logSubject, "", m)
+		}
+	}
+	o.lives, o.died = false, w.now
+	w.owners[o.slot] = nil
+	if w.advisories && !o.left {
+		for _, r := range w.registrars {
+			if r.up() && !r.busDown && !r.busSilent && w.bus.group[r.slot] == w.bus.group[o.at()] {
+				w.after(w.upTo(5*time.Millisecond), func() { r.evidence(o.head.Node.UUID, identity.UUID{}) })
+			}
+		}
+	}
+}
+
+// evidence is a client's or the broker's word against an instance.
+func (r *simRegistrar) evidence(node, actor identity.UUID) {
+	if r.up() {
+		r.step(input{Message: &wire.Message{Kind: wire.KindEvidence, Node: node, Actor: actor}})
+	}
+}
+
+func (o *simOwner) thaw() {
+	late := o.late
+	o.frozen, o.late = false, nil
+	for _, do := range late {
+		o.act(do)
+	}
+}

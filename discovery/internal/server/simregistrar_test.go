@@ -1,0 +1,295 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/discovery/internal/wire"
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// A simRegistrar is the driver of one core.
+type simRegistrar struct {
+	w           *simWorld
+	slot        int
+	id          identity.UUID
+	name, inbox string // of id, and its subject, but for the node
+	core        *core  // nil: it is down
+	skew        time.Duration
+
+	paused      bool // its process is stopped; what comes waits
+	late        []input
+	busDown     bool          // and it knows
+	busSince    time.Duration // since when
+	busSilent   bool          // and it does not know
+	health      int
+	healthSince time.Duration
+	sees        [simRegistrars]bool // whom its gossip has as alive
+	started     time.Duration
+	stopped     time.Duration // when it went down last
+
+	seen          map[identity.UUID]simSeen         // I3
+	actors        map[identity.UUID]identity.NodeID // I9
+	hidden        map[identity.UUID]bool
+	inProbeResult bool          // the step takes a probe result
+	taking        bool          // the step takes the word of another registrar
+	forced        bool          // the step carries out an operator's word
+	openSince     time.Duration // when evictions were last unblocked
+}
+
+// simSeen is how far a registrar was.
+type simSeen struct {
+	seq   uint64
+	inc   uint64 // of the tombstone
+	final bool
+}
+
+func (r *simRegistrar) up() bool         { return r.core != nil }
+func (r *simRegistrar) clock() time.Time { return epoch.Add(r.w.now + r.skew) }
+func (r *simRegistrar) String() string   { return fmt.Sprint("r", r.slot) }
+
+func (r *simRegistrar) member() wire.Member {
+	return wire.Member{Name: r.String(), ID: r.id, Addr: r.String()}
+}
+
+func (r *simRegistrar) start() {
+	r.id = r.w.uuid('r')
+	r.name, r.inbox = r.id.String(), r.w.subjects.Inbox(r.id, "")
+	r.core = newCore(r.clock(), r.id, r.String(), r.w.subjects, simBeat)
+	r.sees, r.health, r.paused, r.late = [simRegistrars]bool{}, 0, false, nil
+	r.seen = make(map[identity.UUID]simSeen)
+	r.actors, r.hidden = make(map[identity.UUID]identity.NodeID), make(map[identity.UUID]bool)
+	r.started = r.w.now
+	c := r.core
+	tick := func() bool {
+		if r.core == c {
+			r.tickInfo()
+		}
+		return r.core == c
+	}
+	tick()
+	r.w.every(simBeat/5, tick)
+}
+
+// tickInfo ticks, with what the gossip has noticed by now.
+func (r *simRegistrar) tickInfo() {
+	s := &tickInfo{health: r.health}
+	if r.busDown {
+		s.busError = "no connection"
+	}
+	for i, other := range r.w.registrars {
+		reached := i != r.slot && other != nil && other.up() && r.w.ring.reaches(r.slot, i) && r.w.ring.reaches(i, r.slot)
+		if reached != r.sees[i] && (r.w.calm || r.w.chance(0.1)) { // It takes a while to notice.
+			r.sees[i] = reached
+		}
+		if r.sees[i] && other.up() {
+			s.alive = append(s.alive, other.member())
+		}
+	}
+	r.step(input{tick: s})
+}
+
+// gossip carries a message to another registrar.
+func (r *simRegistrar) gossip(to *simRegistrar, m *wire.Message) {
+	id := to.id
+	from := r.name
+	if !r.w.ring.reaches(r.slot, to.slot) {
+		return
+	}
+	r.w.travel(10*time.Millisecond, func(time.Duration) {}, func() {
+		if to.up() && to.id == id {
+			to.step(input{Message: m, via: from})
+		}
+	})
+}
+
+// step steps the core and carries out what it says.
+func (r *simRegistrar) step(in input) {
+	if r.paused {
+		if in.tick == nil {
+			r.late = append(r.late, in)
+		}
+		return
+	}
+	r.w.steps++
+	r.forced = in.command != nil || in.probeResult != nil && r.isCommanded(in.probeResult)
+	r.inProbeResult = in.probeResult != nil
+	r.taking = in.Message != nil && (in.Kind == wire.KindTombstone || in.Kind == wire.KindState)
+	out := slices.Clone(r.core.Step(r.clock(), in))
+	for _, o := range out {
+		r.perform(o)
+	}
+	r.checkStep()
+}
+
+// isCommanded reports whether an operator waits for the probe result.
+func (r *simRegistrar) isCommanded(v *probeResult) bool {
+	o := r.core.instances[v.node.UUID]
+	return o != nil && v.asker == "" && len(r.core.waiting[v.node.UUID]) > 0
+}
+
+func (r *simRegistrar) perform(o output) {
+	w := r.w
+	w.note(r.slot, o)
+	switch o.action {
+	case actPublish:
+		for _, m := range o.messages {
+			r.publish(o.to, o.reply, m)
+		}
+	case actSend:
+		for _, other := range w.registrars {
+			if other != r && other.up() && other.name == o.to {
+				for _, m := range o.messages {
+					r.gossip(other, m)
+				}
+			}
+		}
+	case actBroadcast:
+		if m := o.messages[0]; m.Kind == wire.KindTombstone {
+			r.checkTombstone(m.Tombstones[0])
+		}
+		for _, other := range w.registrars {
+			if other != r && other.up() && !w.chance(0.05) {
+				w.after(w.upTo(300*time.Millisecond), func() { r.gossip(other, o.messages[0]) })
+			}
+		}
+	case actProbe:
+		r.runProbe(o.probe, 1)
+	case actEvent:
+		r.replay(o.event)
+	case actFinish:
+		o.command.finish(o.result, o.err)
+	}
+}
+
+// publish carries a message to an owner; what is for other nodes goes nowhere.
+func (r *simRegistrar) publish(subject, reply string, m *wire.Message) {
+	w := r.w
+	if r.busDown || r.busSilent {
+		return
+	}
+	for _, o := range w.owners {
+		if o != nil && subject == w.roll && w.bus.reaches(r.slot, o.at()) {
+			w.travel(4*time.Millisecond, func(until time.Duration) { w.blame(r.slot, o.slot, until) }, func() {
+				o.act(func() { o.publish(o.ackSubject) })
+			})
+			continue
+		}
+		if o == nil || subject != o.probeSubject && subject != o.ackSubject || !w.bus.reaches(r.slot, o.at()) {
+			continue
+		}
+		if m.Kind == wire.KindAck {
+			r.checkAck(o, m)
+		}
+		w.travel(4*time.Millisecond, func(until time.Duration) { w.blame(r.slot, o.slot, until) }, func() {
+			o.receive(reply, m)
+		})
+	}
+}
+
+// runProbe is what the driver of that name does: it tries to reach an instance, and asks
+// who else sees it.
+func (r *simRegistrar) runProbe(p probe, try int) {
+	w, c := r.w, r.core
+	resultIn := func(d time.Duration, v probeResult) {
+		v.probe = p
+		w.after(d, func() {
+			if r.core == c {
+				r.step(input{probeResult: &v})
+			}
+		})
+	}
+	o := w.runs[p.node.UUID]
+	listens := o != nil && o.lives && w.bus.group[r.slot] == w.bus.group[o.at()]
+	switch {
+	case r.busDown:
+		resultIn(0, probeResult{reason: errors.New("no connection").Error()})
+	case !r.busSilent && !listens:
+		resultIn(time.Millisecond, probeResult{dead: true, reason: "nobody listens"})
+	case !r.busSilent && !o.frozen && w.bus.reaches(r.slot, o.at()) && w.bus.reaches(o.at(), r.slot) && !w.chance(w.drop):
+		d := w.upTo(10 * time.Millisecond)
+		h := o.log.Stamp(o.head)
+		resultIn(d, probeResult{answer: &wire.Update{Head: h}})
+	default:
+		if o != nil && o.lives {
+			w.blame(r.slot, o.slot, w.now+wire.ProbeWait)
+		}
+		w.after(wire.ProbeWait, func() {
+			switch {
+			case r.core != c:
+			case try < p.tries:
+				r.runProbe(p, try+1)
+			case r.busSilent:
+				resultIn(wire.ProbeWait, probeResult{reason: "silent bus"})
+			default:
+				v := probeResult{dead: true, reason: "no answer"}
+				if w.oracle && o != nil && o.lives && w.bus.group[r.slot] == w.bus.group[o.at()] && w.chance(0.9) {
+					v.seenBy = "the fabric"
+				}
+				resultIn(0, v)
+			}
+		})
+	}
+}
+
+// resume goes on after a pause, with all that came meanwhile.
+func (r *simRegistrar) resume() {
+	late := r.late
+	r.paused, r.late = false, nil
+	r.started = r.w.now // What it knows is out of date.
+	for _, in := range late {
+		if r.up() {
+			r.step(in)
+		}
+	}
+}
+
+// stop ends the registrar, as a crash or with a word to the others.
+func (r *simRegistrar) stop(gracefully bool) {
+	if gracefully = gracefully && !r.paused; gracefully {
+		r.step(input{command: &command{finish: func(EvictResult, error) {}}})
+		for _, other := range r.w.registrars {
+			if other != r && other.up() {
+				other.core.registrars.leave(r.id) // Its word, which gossip carries reliably.
+			}
+		}
+	}
+	r.core, r.stopped = nil, r.w.now
+	for _, other := range r.w.registrars {
+		if gracefully {
+			other.sees[r.slot] = false
+		}
+	}
+}
+
+// replay applies an event to a watcher's list (I9).
+func (r *simRegistrar) replay(e Event) {
+	id := e.Node.UUID
+	switch e.Type {
+	case EventNodeSuspect:
+		r.hidden[id] = true
+		if r.inProbeResult {
+			r.checkSight("hides", r.w.runs[id])
+		}
+	case EventNodeRestored:
+		delete(r.hidden, id)
+	case EventNodeEvicted:
+		delete(r.hidden, id)
+		r.checkEvicted(r.w.runs[id])
+	case EventNodeLeft:
+		delete(r.hidden, id)
+		if o := r.w.runs[id]; o == nil || !o.left {
+			r.w.fail("I3: %v has it that %v left, which did not", r, o)
+		}
+	case EventActorRegistered:
+		r.actors[e.Actor.UUID] = e.Node
+	case EventActorDeregistered, EventActorCanceled, EventActorEvicted:
+		delete(r.actors, e.Actor.UUID)
+	case EventNodeUp, EventReset:
+	}
+	if e.Type != EventActorRegistered && e.Type != EventActorDeregistered {
+		r.w.log("%v: %s %v %s", r, e.Type, r.w.runs[id], e.Reason)
+	}
+}

@@ -1,0 +1,21 @@
+package wire
+
+import "github.com/tandem-actors/tandem/identity"
+
+// A Member is a live registrar, according to gossip.
+type Member struct {
+	Name string        `json:"name"`
+	ID   identity.UUID `json:"id"` // new for each start
+	Addr string        `json:"addr"`
+	// Route is the registrar's GossipConfig.Route.
+	Route string `json:"-"`
+}
+
+// MaxSeeds limits the addresses in a SeedsMessage.
+const MaxSeeds = 16
+
+// A SeedsMessage is a request for addresses of ring members or, with Addrs, the answer.
+type SeedsMessage struct {
+	Version uint8    `cbor:"0,keyasint"`
+	Addrs   []string `cbor:"1,keyasint"`
+}

@@ -1,0 +1,315 @@
+package wire
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/fxamacker/cbor/v2"
+
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// The versions of the messages between nodes and registrars. Processes of different releases receive the same
+// message, so the release that introduces a version only reads it, and the next release writes it. A process that
+// cannot read a message answers with the versions that it can read. New fields and kinds need no new version,
+// because older releases ignore them.
+const (
+	Version       = 1 // the version that this release writes
+	OldestVersion = 1 // the oldest version that it reads
+	NewestVersion = 1 // the newest version that it reads
+)
+
+// Bounds of a message. Larger ones are refused when they arrive.
+const (
+	maxMessage   = 4 << 20  // bytes
+	maxElements  = 16 << 10 // elements of one array
+	maxEndpoints = 1024     // endpoints of one actor
+	MaxWhy       = 512      // bytes of a reason or a canceller, so that a tombstone fits into a broadcast
+	maxParts     = 4096     // parts of one snapshot
+)
+
+// A Kind says what a message is for. Never change a number, because other releases use it. The package comment
+// says how to add one.
+type Kind uint8
+
+// The kinds of messages. Each comment says who sends the message to whom.
+const (
+	KindUpdate      Kind = iota + 1 // node or registrar: a head, with operations or a part of a snapshot
+	KindLeave                       // node to registrars: the instance shuts down
+	KindAck                         // registrar to node: the head of its replica; State counts the live registrars
+	KindProbe                       // any process to node: is the instance alive, and does it have Actor?
+	KindAlive                       // answer to KindProbe; Has is set if the node has the actor
+	KindPull                        // registrar to node or registrar: request for a snapshot
+	KindTombstone                   // registrar to registrar or node: these instances are dead
+	KindState                       // registrar to registrar: periodic exchange of heads and tombstones
+	KindEvidence                    // node to registrars: Node does not answer, or does not have Actor
+	KindQuery                       // node to one registrar: look up Name; Has means that it reads AnswerDoubtful
+	KindAnswer                      // answer to KindQuery: the actors, newest first
+	KindName                        // registrar to nodes: an actor with this name was added or removed
+	KindNode                        // registrar to nodes: an instance has changed to State
+	KindVoteRequest                 // registrar to registrar: probe Node and vote; Has means that its lease expired
+	KindVote                        // answer to KindVoteRequest; State is the vote
+	KindBye                         // registrar to registrars: the sender shuts down
+
+	// KindIncompatible answers a message in a version that the receiver cannot read. Reads has the versions that
+	// it can. This message is the same in all versions.
+	KindIncompatible Kind = 255
+)
+
+// The values of State in a KindNode message. They apply to all actors of the instance.
+const (
+	NodeBack    = 1 // it was suspect or gone, and is up again
+	NodeSuspect = 2
+	NodeGone    = 3 // evicted, or it left
+)
+
+// The values of State in a KindAnswer message. Zero means that the answer is complete.
+const (
+	// AnswerPartial means that actors may be missing, because the registrar is still warming up.
+	AnswerPartial = 1
+	// AnswerDoubtful means that the registrar knows no actor that is up, but cannot rule one out. The answer
+	// lists the actors on suspect nodes. Only a query with Has gets this state.
+	AnswerDoubtful = 2
+)
+
+// A Message is what nodes and registrars send to each other. Its kind decides which fields are
+// used.
+type Message struct {
+	Version    uint8         `cbor:"0,keyasint"`
+	Kind       Kind          `cbor:"1,keyasint"`
+	From       string        `cbor:"2,keyasint,omitempty"` // the registrar that sent it; gossip only
+	Update     *Update       `cbor:"3,keyasint,omitempty"`
+	Node       identity.UUID `cbor:"4,keyasint,omitzero"`
+	Actor      identity.UUID `cbor:"5,keyasint,omitzero"`
+	Has        bool          `cbor:"6,keyasint,omitempty"`
+	Name       string        `cbor:"7,keyasint,omitempty"`
+	Why        Why           `cbor:"8,keyasint,omitzero"`
+	Tombstones []Tombstone   `cbor:"9,keyasint,omitempty"`
+	Heads      []Sighting    `cbor:"10,keyasint,omitempty"`
+	Found      []FoundActor  `cbor:"11,keyasint,omitempty"`
+	State      uint8         `cbor:"12,keyasint,omitempty"`
+	Round      uint64        `cbor:"13,keyasint,omitempty"`
+	Reads      [2]int        `cbor:"14,keyasint,omitzero"` // the oldest and the newest version
+}
+
+// A Tombstone declares an instance dead, up to and including the incarnation Inc (rules 4 and 5).
+type Tombstone struct {
+	Node   identity.NodeID `cbor:"1,keyasint"`
+	Inc    uint64          `cbor:"2,keyasint"`
+	Reason string          `cbor:"3,keyasint,omitempty"`
+	By     string          `cbor:"4,keyasint,omitempty"` // the registrar or operator that decided it
+	At     int64           `cbor:"5,keyasint"`           // Unix nanoseconds, by the registrar's clock
+}
+
+// FinalIncarnation is the incarnation in the tombstone of an instance that has left. No incarnation is higher, so
+// the tombstone cannot be refuted.
+const FinalIncarnation = math.MaxUint64
+
+// IsFinal reports whether the instance has left, as opposed to being evicted.
+func (ts Tombstone) IsFinal() bool { return ts.Inc == FinalIncarnation }
+
+// A Sighting is the head of an instance, and the time since any registrar last heard the instance.
+type Sighting struct {
+	Head   Head          `cbor:"1,keyasint"`
+	Silent time.Duration `cbor:"2,keyasint"`
+}
+
+// A FoundActor is an actor in an answer.
+type FoundActor struct {
+	Actor      identity.ActorID `cbor:"1,keyasint"`
+	Registered int64            `cbor:"2,keyasint"` // Unix nanoseconds
+}
+
+// Entry returns f as an Entry, without endpoints and sequence number.
+func (f FoundActor) Entry() Entry {
+	return Entry{Actor: f.Actor, Registered: time.Unix(0, f.Registered).UTC()}
+}
+
+var decoder = must(cbor.DecOptions{
+	MaxNestedLevels:  8,
+	MaxArrayElements: maxElements,
+	MaxMapPairs:      32,
+}.DecMode())
+
+// Marshal encodes a message or a saved state. It panics if v cannot be encoded, which would be a bug.
+func Marshal(v any) []byte { return must(cbor.Marshal(v)) }
+
+// Unmarshal decodes data into v. It refuses data that is nested too deeply or has too many elements.
+func Unmarshal(data []byte, v any) error { return decoder.Unmarshal(data, v) }
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic("BUG: " + err.Error())
+	}
+	return v
+}
+
+// Updates returns the messages that carry the parts of a snapshot.
+func Updates(parts []Update) []*Message {
+	messages := make([]*Message, 0, len(parts))
+	for _, u := range parts {
+		messages = append(messages, &Message{Kind: KindUpdate, Update: &u})
+	}
+	return messages
+}
+
+// Encode sets the version of m and encodes it.
+func (m *Message) Encode() []byte {
+	m.Version = Version
+	return Marshal(m)
+}
+
+// CanRead reports whether this release can read that version.
+func CanRead(version uint8) bool { return OldestVersion <= version && version <= NewestVersion }
+
+// IncompatibleReply returns the reply to a message for which decode returned err. It returns nil unless the
+// message's version was the problem.
+func IncompatibleReply(err error) *Message {
+	if _, ok := errors.AsType[*fault.Incompatible](err); !ok {
+		return nil
+	}
+	return &Message{Kind: KindIncompatible, Reads: [2]int{OldestVersion, NewestVersion}}
+}
+
+// Decode parses and validates a message, so that handlers need no checks of their own. The message shares no
+// memory with data. If this release cannot read its version, or its sender reports that it cannot read ours, the
+// error is a [*fault.Incompatible].
+func Decode(data []byte) (*Message, error) {
+	if len(data) > maxMessage {
+		return nil, fmt.Errorf("decode registry message: %d bytes are over the limit of %d", len(data), maxMessage)
+	}
+	m := new(Message)
+	if err := Unmarshal(data, m); err != nil {
+		return nil, fmt.Errorf("decode registry message: %w", err)
+	}
+	if err := m.check(); err != nil {
+		return nil, fmt.Errorf("decode registry message: %w", err)
+	}
+	return m, nil
+}
+
+// check validates the version, and the fields that m's kind uses.
+func (m *Message) check() error {
+	ours, theirs := [2]int{OldestVersion, NewestVersion}, [2]int{int(m.Version), int(m.Version)}
+	if m.Kind == KindIncompatible {
+		return &fault.Incompatible{Theirs: m.Reads, Ours: ours}
+	}
+	if !CanRead(m.Version) {
+		return &fault.Incompatible{Theirs: theirs, Ours: ours}
+	}
+	if len(m.Why.Reason) > MaxWhy || len(m.Why.Canceller) > MaxWhy {
+		return errors.New("reason is too long")
+	}
+	switch m.Kind {
+	case KindUpdate, KindLeave, KindAck, KindAlive:
+		if m.Update == nil {
+			return fmt.Errorf("kind %d without an update", m.Kind)
+		}
+		return m.Update.check()
+	case KindProbe, KindPull, KindEvidence, KindNode, KindVoteRequest, KindVote, KindBye:
+		if m.Node == (identity.UUID{}) {
+			return fmt.Errorf("kind %d without a node", m.Kind)
+		}
+		if m.Update != nil {
+			return m.Update.check()
+		}
+	case KindQuery, KindName:
+		return identity.CheckName(m.Name)
+	case KindTombstone, KindState, KindAnswer:
+		return m.CheckLists()
+	default: // A kind from a later release is valid. Handlers ignore it.
+	}
+	return nil
+}
+
+// CheckLists validates the tombstones, heads and actors in m.
+func (m *Message) CheckLists() error {
+	var errs []error
+	for _, o := range m.Tombstones {
+		if len(o.Reason) > MaxWhy || len(o.By) > identity.MaxName {
+			errs = append(errs, errors.New("obit is too long"))
+		}
+		errs = append(errs, CheckID(o.Node.Name, o.Node.UUID))
+	}
+	for _, v := range m.Heads {
+		errs = append(errs, CheckID(v.Head.Node.Name, v.Head.Node.UUID))
+	}
+	for _, f := range m.Found {
+		errs = append(errs, CheckID(f.Actor.Name, f.Actor.UUID), CheckID(f.Actor.Node.Name, f.Actor.Node.UUID))
+	}
+	return errors.Join(errs...)
+}
+
+// check validates u. Sequence numbers must increase and stay within the head. They may have gaps only in a
+// snapshot, which in turn has no deregistrations.
+func (u *Update) check() error {
+	if u.Parts < 0 || u.Parts > maxParts || u.Part < 0 || u.Part > max(0, u.Parts-1) {
+		return fmt.Errorf("part %d of %d", u.Part, u.Parts)
+	}
+	var last uint64
+	for i, o := range u.Ops {
+		switch {
+		case o.Seq <= last || o.Seq > u.Head.Seq:
+			return fmt.Errorf("operation %d after %d in a log of %d", o.Seq, last, u.Head.Seq)
+		case u.Parts == 0 && i > 0 && o.Seq != last+1:
+			return fmt.Errorf("operation %d follows %d", o.Seq, last)
+		case u.Parts > 0 && o.Gone != nil:
+			return errors.New("snapshot with an actor that is gone")
+		}
+		if err := o.Check(); err != nil {
+			return err
+		}
+		last = o.Seq
+	}
+	return CheckID(u.Head.Node.Name, u.Head.Node.UUID)
+}
+
+// Check validates the fields of a registration or deregistration.
+func (o *Op) Check() error {
+	if o.Gone != nil {
+		if len(o.Gone.Reason) > MaxWhy || len(o.Gone.Canceller) > MaxWhy {
+			return errors.New("reason is too long")
+		}
+		return nil
+	}
+	if len(o.Endpoints) > maxEndpoints {
+		return fmt.Errorf("actor with %d endpoints, more than %d", len(o.Endpoints), maxEndpoints)
+	}
+	for _, e := range o.Endpoints {
+		if err := identity.CheckName(e); err != nil {
+			return err
+		}
+	}
+	return CheckID(o.Name, o.Actor)
+}
+
+// CheckID validates the name and uuid of a node or an actor.
+func CheckID(name string, id identity.UUID) error {
+	if id == (identity.UUID{}) {
+		return fmt.Errorf("%.64q has no uuid", name)
+	}
+	return identity.CheckName(name)
+}
+
+// Clip shortens s to MaxWhy bytes of valid UTF-8.
+func Clip(s string) string {
+	if len(s) > MaxWhy {
+		s = s[:MaxWhy-len("…")] + "…"
+	}
+	return strings.ToValidUTF8(s, "")
+}
+
+// ClipName shortens s to the length of a name.
+func ClipName(s string) string {
+	s = strings.ToValidUTF8(s, "")
+	for len(s) > identity.MaxName {
+		_, last := utf8.DecodeLastRuneInString(s)
+		s = s[:len(s)-last]
+	}
+	return s
+}

@@ -1,0 +1,163 @@
+package wire
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// A Requester sends requests over a bus, and repeats them until one is answered. Earlier tries stay open, so a
+// late answer to the first one still counts. Timeouts grow with the measured round-trip time. A requester is safe
+// for concurrent use.
+type Requester struct {
+	Bus       Bus
+	Subjects  Subjects
+	roundTrip atomic.Int64 // estimated round-trip time in nanoseconds
+}
+
+// maxSlack is the most that a slow round trip adds to a timeout.
+const maxSlack = time.Second
+
+// RoundTrip returns the estimated round-trip time, which errs on the high side.
+func (r *Requester) RoundTrip() time.Duration { return time.Duration(r.roundTrip.Load()) }
+
+// RecordRoundTrip updates the estimated round-trip time. The estimate rises at once but falls gradually, because
+// a timeout that is too short makes live nodes look dead.
+func (r *Requester) RecordRoundTrip(d time.Duration) {
+	old := r.RoundTrip()
+	if d < old {
+		d = old - (old-d)/8
+	}
+	r.roundTrip.Store(int64(d)) // Losing one of two concurrent samples does no harm.
+}
+
+// Timeout returns the total time to wait for the given number of tries, with slack for slow round trips.
+func (r *Requester) Timeout(wait time.Duration, tries int) time.Duration {
+	return time.Duration(tries)*wait + min(2*r.RoundTrip(), maxSlack)
+}
+
+// A noAnswerError means that a request timed out. Its subject may still have a subscriber.
+type noAnswerError struct {
+	subject string
+	tries   int
+	wait    time.Duration
+}
+
+func (e *noAnswerError) Error() string {
+	return fmt.Sprintf("no answer to %d tries of %v on %s", e.tries, e.wait, e.subject)
+}
+
+// Is makes e match [fault.ErrUnreachable], which counts as evidence that the peer has failed. Other errors of a
+// request point to a local problem.
+func (e *noAnswerError) Is(target error) bool { return target == fault.ErrUnreachable }
+
+// Probe asks a node for its head and whether it has the actor. After a timeout, probe checks its own connection,
+// because a bus may take seconds to notice that it is dead. A timeout is evidence against the node only if the
+// connection works.
+func (r *Requester) Probe(ctx context.Context, node, actor identity.UUID, tries int) (*Message, error) {
+	begun := time.Now()
+	answer, err := r.Request(ctx, r.Subjects.Probe(node), &Message{Kind: KindProbe, Node: node, Actor: actor}, ProbeWait, tries)
+	if _, silent := errors.AsType[*noAnswerError](err); silent {
+		ctx, stop := context.WithTimeout(ctx, r.Timeout(ProbeWait, 1))
+		defer stop()
+		if lost := r.Bus.Flush(ctx); lost != nil {
+			return nil, fmt.Errorf("probe %v: no answer over a silent bus: %w", node, lost)
+		}
+	}
+	if err == nil && (answer.Kind != KindAlive || answer.Update.Head.Node.UUID != node) {
+		return nil, fmt.Errorf("probe %v: another node answered", node)
+	}
+	if err == nil {
+		// Only probes are measured: nodes answer at once, while registrars may postpone a query.
+		r.RecordRoundTrip(time.Since(begun))
+	}
+	return answer, err
+}
+
+// Request sends q up to tries times, wait apart, and returns the first answer. Without one, the error is
+// [fault.ErrUnreachable]. If the bus is down, perhaps because its broker is being replaced, request waits for it
+// and starts over. That wait lasts as long as the tries would, but at most ReconnectWait.
+func (r *Requester) Request(ctx context.Context, subject string, q *Message, wait time.Duration, tries int) (*Message, error) {
+	data, deadline := q.Encode(), time.Now().Add(min(time.Duration(tries)*wait, ReconnectWait))
+	var failed error
+	for range tries {
+		answer, err := r.repeat(ctx, subject, data, wait, tries)
+		switch {
+		case err == nil:
+			return Decode(answer)
+		case ctx.Err() != nil:
+			return nil, context.Cause(ctx)
+		case errors.Is(err, context.DeadlineExceeded):
+			return nil, &noAnswerError{subject, tries, wait}
+		case errors.Is(err, fault.ErrUnreachable) || !waitForBus(ctx, r.Bus, deadline):
+			return nil, err
+		}
+		failed = err
+	}
+	return nil, failed
+}
+
+// repeat sends data up to tries times, wait apart. It returns the first answer or error of any try, after all
+// tries have ended.
+func (r *Requester) repeat(ctx context.Context, subject string, data []byte, wait time.Duration, tries int) (answer []byte, err error) {
+	ctx, stop := context.WithTimeout(ctx, r.Timeout(wait, tries))
+	var open sync.WaitGroup
+	defer open.Wait()
+	defer stop()
+	var once sync.Once
+	try := func() {
+		data, failed := r.Bus.Request(ctx, subject, data)
+		once.Do(func() {
+			answer, err = data, failed
+			stop() // Cancel the other tries.
+		})
+	}
+	for i := 1; i < tries; i++ {
+		open.Add(1)
+		again := time.AfterFunc(time.Duration(i)*wait, func() {
+			defer open.Done()
+			try()
+		})
+		defer func() {
+			if again.Stop() {
+				open.Done()
+			}
+		}()
+	}
+	try()
+	return answer, err
+}
+
+// How long requests wait for a bus that is down, and how often they check.
+const (
+	ReconnectWait = time.Second
+	ReconnectPoll = 10 * time.Millisecond
+)
+
+// waitForBus waits until the bus works and reports whether it does. It gives up at until, when ctx is done, or
+// when the bus is closed.
+func waitForBus(ctx context.Context, bus Bus, until time.Time) bool {
+	for {
+		err := bus.Err()
+		if err == nil || errors.Is(err, fault.ErrClosed) || !time.Now().Before(until) {
+			return err == nil
+		}
+		select {
+		case <-time.After(ReconnectPoll):
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// IsRefused reports whether a request failed because its subject has no subscriber, and not by a timeout.
+func IsRefused(err error) bool {
+	_, silent := errors.AsType[*noAnswerError](err)
+	return errors.Is(err, fault.ErrUnreachable) && !silent
+}

@@ -1,0 +1,88 @@
+package wire
+
+import (
+	"cmp"
+	"hash/fnv"
+	"strconv"
+	"strings"
+
+	"github.com/google/uuid"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/namespace"
+)
+
+// QueryQueue is shared by all registrars, so that one of them answers each query.
+const QueryQueue = "registrars"
+
+// Subjects builds the subjects of one realm. They contain uuids and hashes but never names, so they need no
+// escaping.
+type Subjects struct{ prefix string }
+
+// NewSubjects returns the subjects of a realm. An empty realm is the default one.
+func NewSubjects(realm string) (Subjects, error) {
+	realm = cmp.Or(realm, identity.DefaultRealm)
+	return Subjects{namespace.Of(realm)}, identity.CheckRealm(realm)
+}
+
+// Realm returns the name of the realm.
+func (s Subjects) Realm() string {
+	return strings.TrimSuffix(strings.TrimPrefix(s.prefix, namespace.Root), ".")
+}
+
+// Log is where a node publishes its operations, heartbeats and leave, in order.
+func (s Subjects) Log(node string) string { return s.prefix + "reg.log." + node }
+
+// Inbox is where a registrar gets the snapshots that it requested from a node.
+func (s Subjects) Inbox(registrar identity.UUID, node string) string {
+	return s.prefix + "reg.in." + registrar.String() + "." + node
+}
+
+// MayAnswer reports whether a node may publish on reply. It may on a registrar's inbox for that node, and on
+// subjects outside of any cluster. Brokers deny all others.
+func (s Subjects) MayAnswer(reply string, node identity.UUID) bool {
+	if !strings.HasPrefix(reply, namespace.Root) {
+		return reply != ""
+	}
+	name, _ := strings.CutSuffix(strings.TrimPrefix(reply, s.prefix+"reg.in."), "."+node.String())
+	registrar, err := uuid.Parse(name)
+	return err == nil && reply == s.Inbox(registrar, node.String())
+}
+
+// IsNodeSubject reports whether subject is prefix followed by the node's uuid. Only that node may publish there.
+func IsNodeSubject(subject, prefix string, node identity.UUID) bool {
+	name, ok := strings.CutPrefix(subject, prefix)
+	if !ok {
+		return false
+	}
+	id, err := uuid.Parse(name)
+	return err == nil && id == node
+}
+
+// Query is where nodes ask one of the registrars for the actors with a name.
+func (s Subjects) Query() string { return s.prefix + "reg.query" }
+
+// Evidence is where nodes report to all registrars that a node or an actor seems to be gone.
+func (s Subjects) Evidence() string { return s.prefix + "reg.evidence" }
+
+// Node is where registrars report that a whole instance is up again, suspect or gone.
+func (s Subjects) Node() string { return s.prefix + "reg.node" }
+
+// RollCall is where a registrar that does not know which nodes live asks all of them for a heartbeat.
+func (s Subjects) RollCall() string { return s.prefix + "reg.roll" }
+
+// Name is where registrars report that an actor of that name came or went.
+func (s Subjects) Name(name string) string {
+	h := fnv.New64a()
+	_, _ = h.Write([]byte(name)) // It never fails.
+	return s.prefix + "reg.name." + strconv.FormatUint(h.Sum64(), 16)
+}
+
+// Probe is where a node answers registrars and other nodes.
+func (s Subjects) Probe(node identity.UUID) string { return s.prefix + "n." + node.String() + ".probe" }
+
+// Ack is where registrars acknowledge a node's log.
+func (s Subjects) Ack(node identity.UUID) string { return s.prefix + "n." + node.String() + ".ack" }
+
+// Ring is where nodes ask a registrar for addresses of ring members.
+func (s Subjects) Ring() string { return s.prefix + "reg.ring" }
