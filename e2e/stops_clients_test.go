@@ -21,6 +21,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/node/gateway"
+	"github.com/tandem-actors/tandem/internal/node/invoke"
 	"github.com/tandem-actors/tandem/internal/node/pool"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/value"
@@ -105,19 +106,13 @@ const (
 )
 
 // runJSON runs the endpoint "run" of p, and returns what it has sent.
-func runJSON(ctx context.Context, caller *gateway.Caller, p *cluster.Portal, arg []byte) (output string, err error) {
-	_, isTask, err := caller.Call(ctx, p, "run", arg)
-	if isTask {
-		_, err = caller.Open(ctx, p, "run", arg, func(_, reading context.Context, s *gateway.Stream, _ value.JSON) error {
-			for v, err := range s.All(reading) {
-				if err != nil {
-					return err
-				}
-				output += string(v)
-			}
+func runJSON(ctx context.Context, p *cluster.Portal, arg []byte) (output string, err error) {
+	_, err = new(invoke.Caller).Run(ctx, p, "run", arg, func(_, reading context.Context, s *invoke.Stream, _ value.JSON) error {
+		return invoke.Copy(reading, s, func(v value.JSON) error {
+			output += string(v)
 			return nil
 		})
-	}
+	})
 	return output, err
 }
 
@@ -135,7 +130,7 @@ func startInGo(c *cell) *client {
 		defer stop()
 		var output string
 		err := n.Spread(ctx, c.pool, func(p *cluster.Portal) (err error) {
-			output, err = runJSON(ctx, new(gateway.Caller), pool.WaitForCleanup(p), c.argument())
+			output, err = runJSON(ctx, pool.WaitForCleanup(p), c.argument())
 			return err
 		})
 		return fmt.Sprint(output, " ", err)

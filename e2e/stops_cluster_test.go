@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/node/gateway"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
@@ -205,7 +204,7 @@ func (c *cell) probe() { c.must(c.runOwn("probe")) }
 func (c *cell) runOwn(arg string) error {
 	ctx := c.Context()
 	return c.operator.Spread(ctx, c.pool, func(p *cluster.Portal) error {
-		_, err := runJSON(ctx, new(gateway.Caller), p, fmt.Appendf(nil, `{"args": [%q]}`, arg))
+		_, err := runJSON(ctx, p, fmt.Appendf(nil, `{"args": [%q]}`, arg))
 		return err
 	})
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/node/gateway"
+	"github.com/tandem-actors/tandem/internal/node/gateway/client"
 	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -21,21 +22,21 @@ const cancelTimeout = time.Minute
 
 // throughGateway cancels target by HTTP, so that a token proves who does it.
 func (c *cancellation) throughGateway(cmd *cobra.Command, target string) error {
-	client, err := gateway.NewClient(c.gateway, c.name)
+	gw, err := client.New(c.gateway, c.name)
 	if err != nil {
 		return cli.Errorf(cli.Usage, "give the URL of a node with --http, like http://127.0.0.1:8080", "--gateway: %w", err)
 	}
-	if err := c.bearer.Equip(client); err != nil {
+	if err := c.bearer.Equip(gw); err != nil {
 		return err
 	}
 	ctx, stop := context.WithTimeout(cmd.Context(), cancelTimeout)
 	defer stop()
 	if c.by != "" {
-		return c.cancelOwnerThrough(ctx, cmd, client)
+		return c.cancelOwnerThrough(ctx, cmd, gw)
 	}
-	answer, err := client.CancelActor(ctx, target, c.all, c.why)
+	answer, err := gw.CancelActor(ctx, target, c.all, c.why)
 	if journal.IsID(target) && (codeOf(err) == cli.NotFound || codeOf(err) == cli.Permission) { // One's own runs need fewer rights.
-		run, failure := client.CancelRun(ctx, target, c.why)
+		run, failure := gw.CancelRun(ctx, target, c.why)
 		switch {
 		case failure == nil:
 			return tellRun(cmd, run)
@@ -44,7 +45,7 @@ func (c *cancellation) throughGateway(cmd *cobra.Command, target string) error {
 		case codeOf(err) == cli.Permission && codeOf(failure) != cli.NotFound:
 			return explainGateway(failure)
 		}
-		answer, err = client.CancelID(ctx, target, c.why)
+		answer, err = gw.CancelID(ctx, target, c.why)
 	}
 	if err != nil {
 		return explainGateway(err)

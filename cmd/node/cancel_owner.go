@@ -10,7 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/cli"
-	"github.com/tandem-actors/tandem/internal/node/gateway"
+	"github.com/tandem-actors/tandem/internal/node/gateway/client"
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
@@ -34,8 +34,8 @@ func (c *cancellation) cancelOwner(ctx context.Context, cmd *cobra.Command, n *c
 }
 
 // cancelOwnerThrough is cancelOwner through a gateway.
-func (c *cancellation) cancelOwnerThrough(ctx context.Context, cmd *cobra.Command, client *gateway.Client) error {
-	answer, err := client.CancelOwner(ctx, c.by, c.why)
+func (c *cancellation) cancelOwnerThrough(ctx context.Context, cmd *cobra.Command, gw *client.Client) error {
+	answer, err := gw.CancelOwner(ctx, c.by, c.why)
 	if p, ok := errors.AsType[*web.Problem](err); ok && p.Status == 405 { // It has only GET at that path.
 		return cli.Errorf(cli.Failed, "upgrade the gateway, or leave out --gateway", "this gateway is of an earlier release, which cannot cancel by owner")
 	}

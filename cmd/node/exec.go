@@ -17,7 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/cli"
-	"github.com/tandem-actors/tandem/internal/node/gateway"
+	"github.com/tandem-actors/tandem/internal/node/invoke"
 	"github.com/tandem-actors/tandem/internal/node/pool"
 	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/value"
@@ -387,11 +387,7 @@ func (e *execution) runEndpoint(ctx context.Context, p *cluster.Portal, name str
 	if e.unattended > 0 {
 		return e.startRun(ctx, p, runs.Spec{Endpoint: name, Arg: arg, NoInput: e.stdin == "" || e.program})
 	}
-	var caller gateway.Caller
-	ret, isTask, err := caller.Call(ctx, p, name, arg)
-	if isTask {
-		ret, err = caller.Open(ctx, p, name, arg, e.stream)
-	}
+	ret, err := new(invoke.Caller).Run(ctx, p, name, arg, e.stream)
 	if err != nil {
 		return err
 	}
@@ -399,7 +395,7 @@ func (e *execution) runEndpoint(ctx context.Context, p *cluster.Portal, name str
 }
 
 // stream prints the messages of an endpoint, and sends standard input if e says so.
-func (e *execution) stream(ctx, reading context.Context, s *gateway.Stream, first value.JSON) error {
+func (e *execution) stream(ctx, reading context.Context, s *invoke.Stream, first value.JSON) error {
 	err := e.print(first)
 	if err == nil {
 		err = e.out.Flush()
@@ -412,18 +408,12 @@ func (e *execution) stream(ctx, reading context.Context, s *gateway.Stream, firs
 	feed(ctx, stop, s, e.stdin != "" && !e.program, func() error {
 		return e.send(func(v value.JSON) error { return s.Send(ctx, v) })
 	})
-	for v, err := range s.All(reading) {
-		if err == nil {
-			err = e.print(v)
-		}
-		if err == nil && s.State().Unread == 0 {
-			err = e.out.Flush()
-		}
-		if err != nil {
+	err = invoke.Copy(reading, s, func(v value.JSON) error {
+		if err := e.print(v); err != nil || s.State().Unread > 0 {
 			return err
 		}
-	}
-	_, err = s.Result(reading)
+		return e.out.Flush()
+	})
 	if reading.Err() != nil {
 		return context.Cause(reading)
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/cli"
-	"github.com/tandem-actors/tandem/internal/node/gateway"
+	"github.com/tandem-actors/tandem/internal/node/invoke"
 	"github.com/tandem-actors/tandem/internal/node/pool"
 	"github.com/tandem-actors/tandem/internal/node/runs"
 )
@@ -33,7 +33,7 @@ func (e *execution) runProgram(ctx context.Context, p *cluster.Portal, name stri
 		if e.unattended > 0 {
 			return e.startRun(ctx, p, runs.Spec{Endpoint: name, Program: &arg, NoInput: e.stdin == ""})
 		}
-		e.exit, err = gateway.Open(ctx, p, pool.ExecOf(name), arg, e.attach)
+		e.exit, err = invoke.Open(ctx, p, pool.ExecOf(name), arg, e.attach)
 		return err
 	}
 	if err = run(pool.ExecArgs{Args: args, Merge: e.merge}); e.merge && runs.IsBadArgument(err) { // The node is of an earlier release.
@@ -66,16 +66,7 @@ func (e *execution) attach(ctx, reading context.Context, s *remoteProgram, _ clu
 	feed(ctx, stop, s, e.stdin != "", func() error {
 		return e.copyInput(func(data []byte) error { return s.Send(ctx, data) })
 	})
-	for o, err := range s.All(reading) {
-		if err == nil {
-			err = e.write(o)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	_, err := s.Result(reading)
-	return err
+	return invoke.Copy(reading, s, e.write)
 }
 
 // write writes what the program has written.

@@ -77,6 +77,7 @@ var layers = [][]string{
 		"tools/cross",
 		"tools/soak",
 	},
+	{"internal/node/invoke"},
 	{"internal/node/runs"},
 	{
 		"internal/cli/asking",
@@ -84,6 +85,7 @@ var layers = [][]string{
 		"internal/node/settings",
 		"internal/registrar/daemon",
 	},
+	{"internal/node/gateway/client"},
 	{
 		"cmd/node",
 		"cmd/registrar",
@@ -117,7 +119,7 @@ var owners = map[string][]string{
 	"github.com/google/jsonschema-go":   {"internal/node/gateway"},
 	"github.com/prometheus":             {"internal/registrar/httpapi", "internal/otelsetup"},
 	"github.com/spf13/cobra":            {"internal/cli/asking", "internal/cli", "cmd/node", "cmd/registrar", "examples/search"},
-	"net/http":                          {"internal/cli/asking", "internal/web", "internal/node/gateway", "internal/registrar/httpapi", "internal/otelsetup", "internal/testkit/otlpsink", "internal/registrar/daemon", "internal/registrar/dashboard", "cmd/registrar"},
+	"net/http":                          {"internal/cli/asking", "internal/web", "internal/node/gateway", "internal/node/gateway/client", "internal/registrar/httpapi", "internal/otelsetup", "internal/testkit/otlpsink", "internal/registrar/daemon", "internal/registrar/dashboard", "cmd/registrar"},
 	"github.com/vbauerster/mpb":         {"examples/search"},
 	"github.com/chromedp":               {"internal/testkit/browser"},
 	"go.opentelemetry.io/otel/propagat": {"internal/node/gateway", "internal/otelsetup"},

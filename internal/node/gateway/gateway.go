@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	tokens "github.com/tandem-actors/tandem/internal/keys"
+	"github.com/tandem-actors/tandem/internal/node/invoke"
 	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/telemetry"
 )
@@ -107,7 +108,7 @@ type Gateway struct {
 	web     *web.Server
 	node    atomic.Pointer[cluster.Node] // nil before Use and after Drain.
 	mcp     http.Handler
-	caller  Caller
+	caller  invoke.Caller
 	jobs    jobs
 	readers jobs // Requests that read or await runs.
 	keys    keys

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/node/invoke"
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
@@ -58,9 +59,9 @@ type job struct {
 
 	mu      sync.Mutex      // Guards what follows.
 	work    context.Context // Derived from ctx, with the timeout; nil until the search for an actor begins.
-	stream  *Stream         // nil unless values can be sent.
+	stream  *invoke.Stream  // nil unless values can be sent.
 	scope   context.Context
-	started *Stream // The same as stream, but it stays after the end.
+	started *invoke.Stream // The same as stream, but it stays after the end.
 	sending sync.WaitGroup
 }
 
@@ -216,7 +217,7 @@ func (j *jobs) list() []*job {
 
 // opened lets clients send messages to s, whose ctx is scope. The caller calls closed
 // before it leaves s.
-func (j *job) opened(scope context.Context, s *Stream) (closed func()) {
+func (j *job) opened(scope context.Context, s *invoke.Stream) (closed func()) {
 	scope, stop := context.WithCancelCause(scope)
 	j.mu.Lock()
 	j.scope, j.stream, j.started = scope, s, s
@@ -238,7 +239,7 @@ func (j *job) isCanceled() bool {
 }
 
 // startedStream returns the stream that the endpoint has started, which may have ended, or nil.
-func (j *job) startedStream() *Stream {
+func (j *job) startedStream() *invoke.Stream {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.started
@@ -268,7 +269,7 @@ func (j *job) isStream() bool {
 
 // use runs f with the job's stream, which stays open until f returns. The ctx of f is
 // done when ctx is, or when the stream ends.
-func (j *job) use(ctx context.Context, f func(ctx context.Context, s *Stream) error) error {
+func (j *job) use(ctx context.Context, f func(ctx context.Context, s *invoke.Stream) error) error {
 	j.mu.Lock()
 	s, scope := j.stream, j.scope
 	if s == nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	tokens "github.com/tandem-actors/tandem/internal/keys"
+	"github.com/tandem-actors/tandem/internal/node/invoke"
 	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/internal/web"
 )
@@ -51,7 +52,7 @@ func (g *Gateway) send(w http.ResponseWriter, r *http.Request, in *sendInput) er
 		return refusal
 	}
 	return g.deliver(w, r, in.Messages, func(ctx context.Context, all func(inlet) error) error {
-		err := j.use(ctx, func(ctx context.Context, s *Stream) error {
+		err := j.use(ctx, func(ctx context.Context, s *invoke.Stream) error {
 			return all(inlet{send: func(v value.JSON) error { return s.Send(ctx, v) }, end: func() error { return s.CloseSend(ctx) }})
 		})
 		if errors.Is(err, cluster.ErrClosed) || errors.Is(err, errOver) {

@@ -190,7 +190,7 @@ func (g *Gateway) try(to *reply, n *cluster.Node, j *job, in *runInput, arg []by
 		case isBinary(in.Type):
 			a, err = binary(ctx, p, in, arg)
 		default:
-			a, err = g.attempt(ctx, streaming, to, p, in, arg)
+			a, err = g.runJSON(ctx, streaming, to, p, in, arg)
 		}
 		return err
 	})
@@ -224,22 +224,21 @@ func binary(ctx context.Context, p *cluster.Portal, in *runInput, body []byte) (
 	return &answer{body: ret, kind: in.Type}, nil
 }
 
-// attempt runs the endpoint of p. If it streams, it runs in the ctx streaming.
-func (g *Gateway) attempt(ctx, streaming context.Context, to *reply, p *cluster.Portal, in *runInput, arg value.JSON) (*answer, error) {
-	ret, isTask, err := g.caller.Call(ctx, p, in.Endpoint, arg)
-	switch {
-	case err != nil:
-		return nil, err
-	case !isTask:
-		return &answer{body: ret}, nil
-	case in.Key != "":
-		return nil, web.Problemf(http.StatusUnprocessableEntity, "key-stream", "%s/%s returns a stream, which cannot be repeated", in.Name, in.Endpoint).
-			WithHint("leave out Idempotency-Key")
-	case to.kind == "" && in.Accept != "" && !strings.Contains(in.Accept, "*"):
-		return nil, web.Problemf(http.StatusNotAcceptable, "streams", "%s/%s returns a stream", in.Name, in.Endpoint).
-			WithHint("accept " + web.Lines + " or " + web.SSE)
-	}
-	return g.stream(streaming, to, p, in.Endpoint, arg)
+// runJSON runs the endpoint of p with a JSON argument. A function runs in ctx. A task runs in streaming, and its
+// values go to the client as they arrive.
+func (g *Gateway) runJSON(ctx, streaming context.Context, to *reply, p *cluster.Portal, in *runInput, arg value.JSON) (*answer, error) {
+	ret, err := g.caller.CallOr(ctx, p, in.Endpoint, arg, func() (value.JSON, error) {
+		switch {
+		case in.Key != "":
+			return nil, web.Problemf(http.StatusUnprocessableEntity, "key-stream", "%s/%s returns a stream, which cannot be repeated", in.Name, in.Endpoint).
+				WithHint("leave out Idempotency-Key")
+		case to.kind == "" && in.Accept != "" && !strings.Contains(in.Accept, "*"):
+			return nil, web.Problemf(http.StatusNotAcceptable, "streams", "%s/%s returns a stream", in.Name, in.Endpoint).
+				WithHint("accept " + web.Lines + " or " + web.SSE)
+		}
+		return stream(streaming, to, p, in.Endpoint, arg)
+	})
+	return &answer{body: ret}, err
 }
 
 // within returns ctx with the timeout d, or without one if d is zero.

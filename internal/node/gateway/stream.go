@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/node/invoke"
 	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/journal"
@@ -69,12 +70,12 @@ var errBeat = errors.New("heartbeat")
 type relay struct {
 	*web.Stream
 	to *reply
-	s  *Stream
+	s  *invoke.Stream
 }
 
 // stream opens the endpoint and answers with its stream. The caller writes the last frame.
-func (g *Gateway) stream(ctx context.Context, to *reply, p *cluster.Portal, endpoint string, arg value.JSON) (*answer, error) {
-	ret, err := g.caller.Open(ctx, p, endpoint, arg, func(ctx, reading context.Context, s *Stream, first value.JSON) error {
+func stream(ctx context.Context, to *reply, p *cluster.Portal, endpoint string, arg value.JSON) (value.JSON, error) {
+	ret, err := invoke.Open(ctx, p, invoke.Task(endpoint), arg, func(ctx, reading context.Context, s *invoke.Stream, first value.JSON) error {
 		defer to.j.opened(ctx, s)()
 		t := &relay{to.begin(), to, s}
 		if err := t.write(Frame{Type: frameStarted, Context: to.j.id.String()}, first); err != nil {
@@ -82,7 +83,7 @@ func (g *Gateway) stream(ctx context.Context, to *reply, p *cluster.Portal, endp
 		}
 		return t.pass(reading)
 	})
-	return &answer{body: ret.OrNull()}, err
+	return ret.OrNull(), err
 }
 
 // pass writes what the endpoint sends, until its outcome is known.

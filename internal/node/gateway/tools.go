@@ -20,6 +20,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	tokens "github.com/tandem-actors/tandem/internal/keys"
+	"github.com/tandem-actors/tandem/internal/node/invoke"
 	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/internal/web"
@@ -232,20 +233,15 @@ func startTool(ctx context.Context, c *toolCall, p *cluster.Portal) error {
 
 // callTool has p do the work of c.
 func (g *Gateway) callTool(ctx context.Context, c *toolCall, p *cluster.Portal) error {
-	ret, isTask, err := g.caller.Call(ctx, p, c.tool.Endpoint, c.arg)
-	if isTask {
-		ret, err = g.caller.Open(ctx, p, c.tool.Endpoint, c.arg, func(ctx, reading context.Context, s *Stream, first value.JSON) error {
-			c.say(runs.Frame{Kind: runs.Value, Data: first}.Text())
-			_ = s.CloseSend(ctx) // It fails only if the endpoint has ended, and All says how.
-			for v, err := range s.All(reading) {
-				if err != nil {
-					return err
-				}
-				c.say(runs.Frame{Kind: runs.Value, Data: v}.Text())
-			}
-			return nil
-		})
+	write := func(v value.JSON) error {
+		c.say(runs.Frame{Kind: runs.Value, Data: v}.Text())
+		return nil
 	}
+	ret, err := g.caller.Run(ctx, p, c.tool.Endpoint, c.arg, func(ctx, reading context.Context, s *invoke.Stream, first value.JSON) error {
+		_ = write(first)
+		_ = s.CloseSend(ctx) // It fails only if the endpoint has ended, and Copy reports how.
+		return invoke.Copy(reading, s, write)
+	})
 	c.setResult(ret)
 	return err
 }

@@ -14,6 +14,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/node/invoke"
 	"github.com/tandem-actors/tandem/internal/node/pool"
 	"github.com/tandem-actors/tandem/internal/value"
 )
@@ -62,28 +63,30 @@ func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *Spe
 	return end, err
 }
 
-// endpoint runs a JSON endpoint. Its kind is not known, so endpoint opens it as a task first, and calls it as a
-// function if the actor refuses that.
+// endpoint runs a JSON endpoint. It tries to open the endpoint first, because only for a function must it guess
+// when the work has begun.
 func (m *Manager) endpoint(ctx context.Context, r *run, p *cluster.Portal, spec *Spec) ([]byte, error) {
 	arg := value.JSON(spec.Arg).OrNull()
-	task := cluster.Task[value.JSON, value.JSON, value.JSON, value.JSON, value.JSON](spec.Endpoint)
-	isTask := false
-	ret, err := pool.Open(ctx, p, task, arg, func(scope, reading context.Context, s *cluster.Parent[value.JSON, value.JSON, value.JSON], first value.JSON) error {
-		isTask = true
+	handle := func(scope, reading context.Context, s *invoke.Stream, first value.JSON) error {
 		m.begin(r)
 		if !isEmpty(first) {
 			m.write(r, Value, first)
 		}
 		defer feed(scope, r, s, spec, func(in Input) value.JSON { return value.JSON(in.Value).OrNull() })()
-		return drain(reading, s, func(v value.JSON) { m.write(r, Value, v.OrNull()) })
-	})
-	if !isTask && p.Refused(err, cluster.ErrWrongKind) {
+		return invoke.Copy(reading, s, func(v value.JSON) error {
+			m.write(r, Value, v.OrNull())
+			return nil
+		})
+	}
+	ret, err := invoke.OpenOr(ctx, p, spec.Endpoint, arg, handle, func() (value.JSON, error) {
 		close(r.inputClosed) // A function takes no input.
 		defer time.AfterFunc(refusalTimeout, func() { m.begin(r) }).Stop()
-		if ret, err = cluster.Func[value.JSON, value.JSON](spec.Endpoint).Call(ctx, pool.WaitForCleanup(p), arg); !isRefusal(p, err) {
+		ret, err := invoke.Func(spec.Endpoint).Call(ctx, pool.WaitForCleanup(p), arg)
+		if !isRefusal(p, err) {
 			m.begin(r)
 		}
-	}
+		return ret, err
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -101,9 +104,10 @@ func (m *Manager) program(ctx context.Context, r *run, p *cluster.Portal, spec *
 		m.begin(r)
 		defer feed(scope, r, s, spec, func(in Input) []byte { return append(in.Bytes, Frame{Kind: Value, Data: in.Value}.Text()...) })()
 		var stdout, stderr runeBuffer
-		err := drain(reading, s, func(o pool.Output) {
+		err := invoke.Copy(reading, s, func(o pool.Output) error {
 			m.write(r, Stdout, stdout.next(o.Stdout))
 			m.write(r, Stderr, stderr.next(o.Stderr))
+			return nil
 		})
 		m.write(r, Stdout, stdout)
 		m.write(r, Stderr, stderr)
@@ -131,18 +135,6 @@ func (u *runeBuffer) next(data []byte) []byte {
 		}
 	}
 	return data
-}
-
-// drain passes on what s sends, until its work has ended.
-func drain[Down, Up, Ret any](ctx context.Context, s *cluster.Parent[Down, Up, Ret], keep func(Up)) error {
-	for v, err := range s.All(ctx) {
-		if err != nil {
-			return err
-		}
-		keep(v)
-	}
-	_, err := s.Result(ctx) // The work may still read input.
-	return err
 }
 
 // write adds a frame to the output of r, unless data is empty.

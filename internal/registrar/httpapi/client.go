@@ -12,7 +12,6 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -70,7 +69,7 @@ type Client struct {
 func NewClient(addrs ...string) (*Client, error) {
 	c := new(Client)
 	for _, addr := range addrs {
-		base, err := parse(addr)
+		base, err := web.ParseBaseURL(addr)
 		if err != nil {
 			return nil, fmt.Errorf("registrar address %q: %w", address.Hide(addr), err)
 		}
@@ -95,21 +94,6 @@ func (c *Client) Authorize(token string) { c.token = token }
 // Trust sets how the client verifies certificates. If cfg is nil, it uses the system's roots. It must be called
 // before the first request.
 func (c *Client) Trust(cfg *tls.Config) { c.http.Transport.(*http.Transport).TLSClientConfig = cfg }
-
-func parse(addr string) (*url.URL, error) {
-	addr = strings.TrimSpace(addr)
-	if !strings.Contains(addr, "://") {
-		addr = "http://" + addr
-	}
-	base, err := url.Parse(addr)
-	if wrapped, ok := errors.AsType[*url.Error](err); ok {
-		return nil, wrapped.Err // It repeats the address.
-	}
-	if base.Host == "" || base.Scheme != "http" && base.Scheme != "https" {
-		return nil, errors.New("want http://host:port")
-	}
-	return base, nil
-}
 
 // Close ends idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }

@@ -1,16 +1,17 @@
-package gateway
+// Package client cancels work through the HTTP API of a gateway, for node cancel --gateway.
+package client
 
 import (
 	"context"
 	"crypto/tls"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
 	"strings"
 
+	"github.com/tandem-actors/tandem/internal/node/gateway"
 	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -25,16 +26,17 @@ type Client struct {
 	transport          http.Transport
 }
 
-// NewClient returns a client of the gateway at addr, a URL or host:port. claim says for whom it
+// New returns a client of the gateway at addr, a URL or host:port. claim says for whom it
 // asks, and may be empty.
-func NewClient(addr, claim string) (*Client, error) {
-	if !strings.Contains(addr, "://") {
-		addr = "http://" + addr
+func New(addr, claim string) (*Client, error) {
+	base, err := web.ParseBaseURL(addr)
+	if err != nil {
+		return nil, web.ErrBaseURL // The details could quote a part of a password.
 	}
-	if u, err := url.Parse(addr); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return nil, errors.New("want http://host:port")
-	}
-	return &Client{base: strings.TrimRight(addr, "/"), claim: claim, transport: http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}}, nil
+	return &Client{
+		base: strings.TrimRight(base.String(), "/"), claim: claim,
+		transport: http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true},
+	}, nil
 }
 
 // Authorize sets the token that the client sends. It drops a claim that only repeats the token's name.
@@ -48,8 +50,8 @@ func (c *Client) Authorize(token string) {
 func (c *Client) Trust(cfg *tls.Config) { c.transport.TLSClientConfig = cfg }
 
 // CancelActor cancels the newest actor of that name, or all of them.
-func (c *Client) CancelActor(ctx context.Context, name string, all bool, why Why) (answer Canceled, err error) {
-	query := why.query()
+func (c *Client) CancelActor(ctx context.Context, name string, all bool, why gateway.Why) (answer gateway.Canceled, err error) {
+	query := queryOf(why)
 	if all {
 		query.Set("all", "true")
 	}
@@ -58,28 +60,28 @@ func (c *Client) CancelActor(ctx context.Context, name string, all bool, why Why
 }
 
 // CancelID cancels what has that id.
-func (c *Client) CancelID(ctx context.Context, id string, why Why) (answer Canceled, err error) {
-	err = c.delete(ctx, "/v1/contexts/"+url.PathEscape(id), why.query(), &answer)
+func (c *Client) CancelID(ctx context.Context, id string, why gateway.Why) (answer gateway.Canceled, err error) {
+	err = c.delete(ctx, "/v1/contexts/"+url.PathEscape(id), queryOf(why), &answer)
 	return answer, err
 }
 
 // CancelOwner cancels all work of owner.
-func (c *Client) CancelOwner(ctx context.Context, owner string, why Why) (answer CanceledWork, err error) {
-	query := why.query()
+func (c *Client) CancelOwner(ctx context.Context, owner string, why gateway.Why) (answer gateway.CanceledWork, err error) {
+	query := queryOf(why)
 	query.Set("by", owner)
-	err = c.delete(ctx, pathContexts, query, &answer)
+	err = c.delete(ctx, "/v1/contexts", query, &answer)
 	return answer, err
 }
 
 // CancelRun cancels a run, and returns it when it has ended.
-func (c *Client) CancelRun(ctx context.Context, id string, why Why) (run journal.Run, err error) {
-	err = c.delete(ctx, pathRuns+"/"+url.PathEscape(id), why.query(), &run)
+func (c *Client) CancelRun(ctx context.Context, id string, why gateway.Why) (run journal.Run, err error) {
+	err = c.delete(ctx, "/v1/runs/"+url.PathEscape(id), queryOf(why), &run)
 	return run, err
 }
 
-func (y Why) query() url.Values {
-	query := url.Values{"reason": {y.Reason}}
-	if y.Kill {
+func queryOf(why gateway.Why) url.Values {
+	query := url.Values{"reason": {why.Reason}}
+	if why.Kill {
 		query.Set("kill", "true")
 	}
 	return query
