@@ -57,7 +57,7 @@ written at one time.`,
 			f.view.Tail = &tail
 		}
 		f.out, f.errOut = bufio.NewWriter(cmd.OutOrStdout()), cmd.ErrOrStderr()
-		return m.visit(cmd, "node-attach", func(ctx context.Context, n *cluster.Node) (err error) {
+		return m.withNode(cmd, "node-attach", func(ctx context.Context, n *cluster.Node) (err error) {
 			f.client = runs.Client{Node: n}
 			if f.run, err = f.client.Find(ctx, args[0]); err != nil {
 				return explainRun(err)
@@ -84,11 +84,11 @@ written at one time.`,
 type follower struct {
 	client  runs.Client
 	run     journal.Run
-	view    runs.View // What is still to print.
+	view    runs.View // the frames that are still to be printed
 	out     *bufio.Writer
 	errOut  io.Writer
-	lost    time.Time // Since when the run cannot be reached; zero if it can.
-	dropped uint64    // Frames that were no longer kept.
+	lost    time.Time // when the connection to the run was lost; zero while attached
+	dropped uint64    // number of frames that were no longer kept
 }
 
 // follow prints the output and the result, and returns how the run has ended.
@@ -159,7 +159,7 @@ func (f *follower) gap(from, to uint64) error {
 	return f.print(runs.Frame{Seq: to, Kind: runs.Stderr, Data: fmt.Appendf(nil, "(frames %d to %d are no longer kept)\n", from, to)})
 }
 
-// outcome returns the error of a run that has not ended well, or whose output is gone.
+// outcome returns an error if the run has not succeeded, or its output is no longer kept.
 func outcome(end runs.End) error {
 	switch run, id := end.Run, journal.Short(end.Run.ID); {
 	case !run.Kept:

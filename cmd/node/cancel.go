@@ -21,7 +21,7 @@ type cancellation struct {
 	*member
 	why     gateway.Why
 	gateway string
-	by      string // The owner whose work is canceled, if there is no argument.
+	by      string // the owner whose work is canceled, if there is no argument
 	all     bool
 	bearer  *cli.Bearer
 }
@@ -93,10 +93,11 @@ func (c *cancellation) run(cmd *cobra.Command, args []string) error {
 	case cmd.Flags().Changed("token-file"):
 		return cli.Errorf(cli.Usage, "add --gateway URL", "--token-file: only gateways check tokens")
 	}
-	return c.visit(cmd, "node-cancel", func(ctx context.Context, n *cluster.Node) error {
+	return c.withNode(cmd, "node-cancel", func(ctx context.Context, n *cluster.Node) error {
 		if c.by != "" {
 			return c.cancelOwner(ctx, cmd, n)
 		}
+		// A target that looks like an id is one only if no actor has that name.
 		if journal.IsID(target) {
 			if _, err := n.Find(ctx, target); errors.Is(err, cluster.ErrNotFound) {
 				return cancelID(ctx, cmd, n, target, c.why)
@@ -115,7 +116,7 @@ func (c *cancellation) run(cmd *cobra.Command, args []string) error {
 		ctx, stop := context.WithTimeout(ctx, countTimeout)
 		defer stop()
 		others, _ := n.FindAll(ctx, target)
-		return tellOthers(cmd, len(others))
+		return printOthers(cmd, len(others))
 	})
 }
 
@@ -127,7 +128,7 @@ func cancel(ctx context.Context, n *cluster.Node, name string, cause error) (*cl
 	if err != nil {
 		return nil, err
 	}
-	return p, ended(p.Cancel(ctx, cause))
+	return p, explainGone(p.Cancel(ctx, cause))
 }
 
 // cancelAll cancels all actors of that name.
@@ -141,20 +142,21 @@ func cancelAll(ctx context.Context, cmd *cobra.Command, n *cluster.Node, name st
 			return errors.Join(err, failure)
 		}
 	}
-	return ended(err)
+	return explainGone(err)
 }
 
-// cancelID cancels what has that id, and waits for its end.
+// cancelID cancels the run, request, context or actor with that id, and waits for its end.
 func cancelID(ctx context.Context, cmd *cobra.Command, n *cluster.Node, id string, why gateway.Why) error {
 	ctx, stop := context.WithTimeoutCause(ctx, cancelTimeout, stillEnding(id))
 	defer stop()
 	client := runs.Client{Node: n, Kill: why.Kill}
-	if list, _ := client.List(ctx, journal.RunQuery{ID: id, Limit: 2}); len(list.Runs) == 1 { // StopID says what else is wrong.
+	// If the list fails or is ambiguous, StopID reports why.
+	if list, _ := client.List(ctx, journal.RunQuery{ID: id, Limit: 2}); len(list.Runs) == 1 {
 		run, err := client.Cancel(ctx, list.Runs[0], why.Reason)
 		if err != nil {
 			return explainRun(err)
 		}
-		return tellRun(cmd, run)
+		return printRun(cmd, run)
 	}
 	stopped, err := n.StopID(ctx, id, why.Cause())
 	for _, target := range stopped {
@@ -178,9 +180,9 @@ func stillEnding(id string) error {
 	return cli.Errorf(cli.Timeout, "end it at once with: node cancel "+id+" --kill", "%s is canceled, but has not ended yet", id)
 }
 
-// tellRun prints how a run has ended.
-func tellRun(cmd *cobra.Command, run journal.Run) error {
-	if run.Actor.IsZero() { // It has never had a worker.
+// printRun prints how a run has ended.
+func printRun(cmd *cobra.Command, run journal.Run) error {
+	if run.Actor.IsZero() { // The request was canceled while it waited for a worker.
 		_, err := fmt.Fprintf(cmd.OutOrStdout(), "canceled request %s, which had not begun\n", journal.Short(run.ID))
 		return err
 	}
@@ -205,34 +207,34 @@ func find(ctx context.Context, n *cluster.Node, name string) (*cluster.Portal, e
 	return p, err
 }
 
-// nearTime bounds the search for names that are like a misspelled one.
-const nearTime = 300 * time.Millisecond
+// suggestTimeout limits the search for a name that is similar to a misspelled one.
+const suggestTimeout = 300 * time.Millisecond
 
-// hintNear returns a hint for a name that no actor has: command with the name that was probably meant.
+// hintNear returns the hint for an unknown actor name. If a similar name exists, the hint suggests command with that
+// name.
 func hintNear(ctx context.Context, n *cluster.Node, name, command string) string {
-	ctx, stop := context.WithTimeout(ctx, nearTime)
+	ctx, stop := context.WithTimeout(ctx, suggestTimeout)
 	defer stop()
-	names, _ := n.Names(ctx) // They are only a help.
+	names, _ := n.Names(ctx) // Without names, the hint only lacks a suggestion.
 	if near := cli.Nearest(name, names); near != "" && near != name {
 		return "did you mean " + cli.Line(command, near) + "? or " + hintNames
 	}
 	return hintNames
 }
 
-// ended returns err with an exit code if it says that an actor, or its node, has ended since it was
-// found.
-func ended(err error) error {
+// explainGone adds an exit code and a hint to err if the actor, or its node, has ended since it was found.
+func explainGone(err error) error {
 	if errors.Is(err, cluster.ErrNotFound) || errors.Is(err, cluster.ErrUnreachable) {
 		return cli.Errorf(cli.NotFound, hintNames, "%w", err)
 	}
 	return err
 }
 
-// countTimeout is how long it may take to count the other actors of a name. Nodes that do not answer take longer.
+// countTimeout limits the time for counting the other actors of a name, so that a silent node cannot delay the command.
 const countTimeout = time.Second
 
-// tellOthers tells the user if other actors have the name of the one that was canceled.
-func tellOthers(cmd *cobra.Command, others int) (err error) {
+// printOthers tells the user if other actors have the name of the one that was canceled.
+func printOthers(cmd *cobra.Command, others int) (err error) {
 	switch others {
 	case 0:
 	case 1:

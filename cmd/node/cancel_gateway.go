@@ -20,7 +20,7 @@ import (
 // cancelTimeout is how long cancel waits for a gateway, or for the end of the work.
 const cancelTimeout = time.Minute
 
-// throughGateway cancels target by HTTP, so that a token proves who does it.
+// throughGateway cancels target through a gateway, where a token proves who the canceller is.
 func (c *cancellation) throughGateway(cmd *cobra.Command, target string) error {
 	gw, err := client.New(c.gateway, c.name)
 	if err != nil {
@@ -35,12 +35,14 @@ func (c *cancellation) throughGateway(cmd *cobra.Command, target string) error {
 		return c.cancelOwnerThrough(ctx, cmd, gw)
 	}
 	answer, err := gw.CancelActor(ctx, target, c.all, c.why)
-	if journal.IsID(target) && (codeOf(err) == cli.NotFound || codeOf(err) == cli.Permission) { // One's own runs need fewer rights.
+	// The target is no actor, or the token may not cancel actors. It may still be the id of a run or a request, which
+	// its owner can cancel with fewer rights.
+	if journal.IsID(target) && (codeOf(err) == cli.NotFound || codeOf(err) == cli.Permission) {
 		run, failure := gw.CancelRun(ctx, target, c.why)
 		switch {
 		case failure == nil:
-			return tellRun(cmd, run)
-		case errors.Is(failure, context.DeadlineExceeded): // The gateway has answered before.
+			return printRun(cmd, run)
+		case errors.Is(failure, context.DeadlineExceeded): // The gateway is reachable, so the run is still ending.
 			return stillEnding(target)
 		case codeOf(err) == cli.Permission && codeOf(failure) != cli.NotFound:
 			return explainGateway(failure)
@@ -57,10 +59,10 @@ func (c *cancellation) throughGateway(cmd *cobra.Command, target string) error {
 	if answer.Ending {
 		return stillEnding(target)
 	}
-	return tellOthers(cmd, answer.Others)
+	return printOthers(cmd, answer.Others)
 }
 
-// exitCodes has the exit code for each status of a gateway. Others mean [cli.Failed].
+// exitCodes maps the HTTP status of a gateway to an exit code. Other statuses mean [cli.Failed].
 var exitCodes = map[int]cli.Code{
 	400: cli.Usage, 401: cli.Permission, 403: cli.Permission, 404: cli.NotFound, 409: cli.Usage, 422: cli.Usage, 502: cli.Unreachable, 504: cli.Timeout,
 }

@@ -28,7 +28,7 @@ func (c *cancellation) cancelOwner(ctx context.Context, cmd *cobra.Command, n *c
 	case errors.Is(err, cluster.ErrUnreachable):
 		return cli.Errorf(cli.Unreachable, "try again in a moment; see which nodes are up with: registrar nodes; registrars of earlier releases do not know owners", "%w", err)
 	case err == nil && len(stopped) == 0:
-		return c.tellNoWork(cmd)
+		return c.reportNoWork(cmd)
 	}
 	return err
 }
@@ -36,7 +36,8 @@ func (c *cancellation) cancelOwner(ctx context.Context, cmd *cobra.Command, n *c
 // cancelOwnerThrough is cancelOwner through a gateway.
 func (c *cancellation) cancelOwnerThrough(ctx context.Context, cmd *cobra.Command, gw *client.Client) error {
 	answer, err := gw.CancelOwner(ctx, c.by, c.why)
-	if p, ok := errors.AsType[*web.Problem](err); ok && p.Status == 405 { // It has only GET at that path.
+	// The gateway supports only GET at that path.
+	if p, ok := errors.AsType[*web.Problem](err); ok && p.Status == 405 {
 		return cli.Errorf(cli.Failed, "upgrade the gateway, or leave out --gateway", "this gateway is of an earlier release, which cannot cancel by owner")
 	}
 	if err != nil {
@@ -51,14 +52,14 @@ func (c *cancellation) cancelOwnerThrough(ctx context.Context, cmd *cobra.Comman
 	case answer.Ending:
 		return c.ownerStillEnding()
 	case len(answer.Canceled) == 0:
-		return c.tellNoWork(cmd)
+		return c.reportNoWork(cmd)
 	}
 	return nil
 }
 
-// tellNoWork says that nothing was canceled. It fails if --by looks like a whole token, or like a caller in a log,
+// reportNoWork says that nothing was canceled. It fails if --by looks like a whole token, or like a caller in a log,
 // because the work that was meant may still run.
-func (c *cancellation) tellNoWork(cmd *cobra.Command) error {
+func (c *cancellation) reportNoWork(cmd *cobra.Command) error {
 	if i := strings.IndexAny(c.by, "~@"); i > 0 {
 		return cli.Errorf(cli.Usage, "give only the name: "+cli.Line("node cancel --by", c.by[:i]), "--by: no work runs under a name with %q", c.by[i:i+1])
 	}

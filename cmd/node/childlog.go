@@ -17,24 +17,24 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 )
 
-// childLog gets the log of a child process, one line per Write. It prints what the
-// registrar's events do not tell: canceled contexts, output of workers, warnings and
-// errors.
+// A childLog receives the log of a child process, one line per Write. It prints what the registrar's events lack:
+// canceled contexts, output of workers, warnings and errors.
 type childLog struct {
 	name string
-	out  *lines
+	out  *printer
 
-	isUp    atomic.Bool // Whether the child has started.
-	failure cli.Error   // Why it did not start; to be read after it has ended.
+	isUp    atomic.Bool // whether the child has started
+	failure cli.Error   // why it did not start; valid once it has ended
 }
 
 // A record is a line of a child's log.
 type record struct {
 	Level, Msg                                           string
 	Actor, Endpoint, Canceller, Reason, Peer, Why, Error string
-	Pool, Line                                           string // The pool of a worker, and a line of its output.
-	Of, Stacks                                           string // What takes too long to end, and the file with its stacks.
-	Text                                                 string // A message of the broker.
+	Pool, Line                                           string // the pool of a worker, and a line of its output
+	// what takes too long to end, and the file with its stacks
+	Of, Stacks string
+	Text       string // a message of the broker
 }
 
 // Write prints one line of the log, or nothing. It never fails.
@@ -47,11 +47,11 @@ func (c *childLog) Write(line []byte) (int, error) {
 	switch {
 	case err != nil && !c.isUp.Load() && c.takeFailure(strings.TrimSpace(string(line))):
 	case err != nil:
-		c.out.say(c.name, strings.TrimRight(string(line), "\n"))
+		c.out.event(c.name, strings.TrimRight(string(line), "\n"))
 	case r.Msg == "worker output":
-		c.out.say(c.name, r.Pool+" | "+r.Line)
+		c.out.event(c.name, r.Pool+" | "+r.Line)
 	case r.Level != "INFO" && r.Level != "DEBUG", r.Msg == "context canceled", r.Msg == msgLoading, r.Msg == msgLoaded:
-		c.out.say(c.name, r.String())
+		c.out.event(c.name, r.String())
 	}
 	return len(line), nil
 }
@@ -84,8 +84,8 @@ func (c *childLog) explain(ctx context.Context, child *process.Reexec) error {
 	return &c.failure
 }
 
-// answerWith returns a function that tells the process which started this one that
-// this one is ready, and where it is to be found.
+// answerWith returns a function that reports to the parent process that this one is ready. It sends its argument, which
+// has the addresses of this process, as JSON.
 func answerWith[T any](answer func([]byte) error) func(T) error {
 	return func(where T) error {
 		text, err := json.Marshal(where)

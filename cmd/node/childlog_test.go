@@ -20,7 +20,7 @@ func TestChildLog_printsWhatPeopleWantToKnow(t *testing.T) {
 		"panic: oh":                                                                                            "panic: oh",
 	} {
 		var got bytes.Buffer
-		out := newLines(&got)
+		out := newPrinter(&got)
 		log := &childLog{name: "node-1", out: out}
 		log.isUp.Store(true)
 		if _, err := log.Write([]byte(record + "\n")); err != nil {

@@ -58,9 +58,9 @@ func (r *runner) read(path string) (*settings.File, error) {
 	return file, err
 }
 
-// load completes the flags from the environment and the settings file, checks all
-// settings, and returns them with their origins. node local gives its nodes flags for
-// everything but pools, tools and limits, so these take only that from elsewhere.
+// load completes the flags from the environment and the settings file, checks all settings, and returns them with their
+// origins. A child of node local takes only pools, tools and limits from these sources, because it gets everything else
+// as flags.
 func (r *runner) load(cmd *cobra.Command) (settings.List, error) {
 	file, err := r.read(r.file)
 	if err != nil {
@@ -75,7 +75,7 @@ func (r *runner) load(cmd *cobra.Command) (settings.List, error) {
 		return nil, err
 	}
 	flag, err := r.check()
-	return all, all.Blame(flag, err)
+	return all, all.WithOrigin(flag, err)
 }
 
 func configCommand() *cobra.Command {

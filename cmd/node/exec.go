@@ -24,7 +24,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// What --stdin may be.
+// These are the values of --stdin.
 const (
 	stdinText = "text"
 	stdinJSON = "json"
@@ -39,27 +39,27 @@ const execGrace = 30 * time.Second
 // An execution holds the flags and arguments of exec.
 type execution struct {
 	*member
-	json, stdin string
-	timeout     time.Duration
-	errorCode   uint8 // What it exits with if it fails itself; 0: the code of the error.
-	detach      bool
-	kill        bool
-	alone       string // The text of --unattended.
+	json, stdin    string
+	timeout        time.Duration
+	errorCode      uint8 // exit code for the command's own failures; if zero, the code of the error
+	detach         bool
+	kill           bool
+	unattendedFlag string // text of --unattended
 
-	actor, endpoint string // The endpoint may be empty.
-	program         bool   // Whether the actor runs a program, which gets arguments or input.
+	actor, endpoint string // endpoint may be empty
+	program         bool   // whether the user has given arguments or input for a program
 	args            []string
 	arg             value.JSON
 	in              io.Reader
 	out             *bufio.Writer
-	notes           chan string // What to tell the user while the work goes on. It holds one note.
+	notes           chan string // a message for the user while the work goes on; buffers one
 	errOut          io.Writer
 	merge           bool          // See [pool.ExecArgs].
-	exit            pool.Exit     // How the program has ended, if one ran as if it ran here.
-	job             identity.UUID // The id of the work, once an actor has got it.
-	stack           string        // Where the work was when it was canceled, if it has said so.
+	exit            pool.Exit     // how the program has ended, if runProgram ran one
+	job             identity.UUID // id of the work, once an actor has accepted it
+	stack           string        // stack trace that the work reported when it was canceled, if any
 
-	unattended time.Duration // If not zero, the work is a run, and these describe it.
+	unattended time.Duration // If unattended is not zero, the work is a run, which the fields below describe.
 	client     runs.Client
 	spec       runs.Spec
 	started    journal.Run
@@ -100,7 +100,7 @@ returns as soon as the work has begun. See "node runs" and "node attach".`,
   printf 'b\na\n' | node exec sort -i
   tail -f app.log | node exec logs/filter -i
   node exec -d countdown -- 3600`,
-		Args: func(cmd *cobra.Command, args []string) error { return e.failed(e.parse(cmd, args)) },
+		Args: func(cmd *cobra.Command, args []string) error { return e.withErrorCode(e.parse(cmd, args)) },
 		RunE: e.run,
 	}
 	e.member = addMember(cmd)
@@ -112,7 +112,7 @@ returns as soon as the work has begun. See "node runs" and "node attach".`,
 	cmd.Flags().DurationVar(&e.timeout, "timeout", 0, "cancel the work after this time, like 10s (default: never; for a run, 24h)")
 	cmd.Flags().BoolVar(&e.kill, "kill", false, "at Ctrl-C or --timeout, kill the processes of the work at once, without time to clean up")
 	cmd.Flags().BoolVarP(&e.detach, "detach", "d", false, "start a run, print its id and return")
-	cmd.Flags().StringVar(&e.alone, "unattended", "", "let the work go on for this `TIME` while nobody is attached, like 30s or forever (default: 0; with -d, forever)")
+	cmd.Flags().StringVar(&e.unattendedFlag, "unattended", "", "let the work go on for this `TIME` while nobody is attached, like 30s or forever (default: 0; with -d, forever)")
 	cmd.Flags().Uint8Var(&e.errorCode, "error-code", 0, "exit with this `CODE` if this command fails itself, not the program (default: see help exit-codes)")
 	return cmd
 }
@@ -120,7 +120,8 @@ returns as soon as the work has begun. See "node runs" and "node attach".`,
 // parse checks the arguments and flags, and fills in e.
 func (e *execution) parse(cmd *cobra.Command, args []string) error {
 	before := cmd.ArgsLenAtDash()
-	if before == 0 && len(args) > 0 && strings.HasPrefix(args[0], "-") { // The first -- says only that this is no flag.
+	// The first -- only marks an actor's name that looks like a flag.
+	if before == 0 && len(args) > 0 && strings.HasPrefix(args[0], "-") {
 		before = -1
 		if i := slices.Index(args, "--"); i > 0 {
 			args, before = slices.Delete(slices.Clone(args), i, i+1), i
@@ -169,7 +170,7 @@ func (e *execution) parse(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// argument returns the argument of an endpoint. For a program it has all of standard input.
+// argument returns the JSON argument for the endpoint. For a program, it holds the arguments and all of standard input.
 func (e *execution) argument(ctx context.Context) (value.JSON, error) {
 	if !e.program {
 		return e.arg, nil
@@ -193,52 +194,54 @@ func (e *execution) argument(ctx context.Context) (value.JSON, error) {
 	}{e.args, stdin})
 }
 
-// failed gives err, with which this command itself has failed, the code of --error-code.
-func (e *execution) failed(err error) error {
+// withErrorCode gives the exit code of --error-code to err, a failure of this command itself.
+func (e *execution) withErrorCode(err error) error {
 	if err == nil || e.errorCode == 0 {
 		return err
 	}
 	return cli.WithCode(cli.Code(e.errorCode), err)
 }
 
-// run does the work. Signals are handled even if the terminal is stopped.
+// run runs the work in a goroutine, and reports signals and the outcome. It writes through a printer, so it handles
+// signals even while the terminal is stopped.
 func (e *execution) run(cmd *cobra.Command, _ []string) error {
-	remarks := newLines(cmd.ErrOrStderr())
-	defer remarks.close()
+	stderr := newPrinter(cmd.ErrOrStderr())
+	defer stderr.close()
 	e.in, e.out, e.errOut = cmd.InOrStdin(), bufio.NewWriter(cmd.OutOrStdout()), cmd.ErrOrStderr()
 	e.merge = e.shouldMerge(cmd.OutOrStdout(), cmd.ErrOrStderr())
 	e.notes = make(chan string, 1)
 	done := make(chan error, 1)
-	go func() { done <- e.visit(cmd, "node-exec", e.work) }() // A second signal does not wait for it.
+	// After a second signal, run returns without waiting for this goroutine.
+	go func() { done <- e.withNode(cmd, "node-exec", e.work) }()
 	ctx := cmd.Context()
 	for signaled := ctx.Done(); ; {
 		select {
 		case err := <-done:
 			if slow, ok := errors.AsType[*cluster.TooSlow](err); ok && ctx.Err() != nil {
-				remarks.write(slow.Error() + "\n")
+				stderr.write(slow.Error() + "\n")
 			}
 			if remote, ok := errors.AsType[*cluster.RemoteError](err); ok && remote.Stack != "" {
-				remarks.write(printable(remote.Stack))
+				stderr.write(printable(remote.Stack))
 			}
 			if e.stack != "" {
-				remarks.write(printable(e.stack))
+				stderr.write(printable(e.stack))
 			}
 			if err != nil {
-				return e.failed(e.withJob(err))
+				return e.withErrorCode(e.withJob(err))
 			}
 			return e.withJob(exitStatus(e.errOut, e.actor, e.exit))
 		case note := <-e.notes:
-			remarks.write(note)
+			stderr.write(note)
 		case <-signaled:
 			signaled = nil
 			if e.unattended == 0 || !cli.IsHungUp(ctx) {
-				remarks.write("canceling (Ctrl-C again to exit at once)\n")
+				stderr.write("canceling (Ctrl-C again to exit at once)\n")
 			}
 		case <-cli.Abort(ctx):
 			if e.unattended > 0 {
-				remarks.write("exited; see whether the run has ended with: node runs\n")
+				stderr.write("exited; see whether the run has ended with: node runs\n")
 			} else {
-				remarks.write("exited; the work ends when its node notices\n")
+				stderr.write("exited; the work ends when its node notices\n")
 			}
 			return context.Cause(ctx)
 		}
@@ -253,8 +256,8 @@ func (e *execution) withJob(err error) error {
 	return cli.WithHint(err, "see how the job ended with: node explain "+journal.Short(e.job))
 }
 
-// printable returns text from another node for a terminal. It keeps its lines, and ends with
-// a newline.
+// printable makes text from another node safe for a terminal. It keeps line breaks and tabs, and ends the text with a
+// newline.
 func printable(text string) string {
 	return strings.Map(func(r rune) rune {
 		if r == '\n' || r == '\t' {
@@ -273,20 +276,20 @@ func (e *execution) work(ctx context.Context, n *cluster.Node) error {
 	if e.unattended > 0 {
 		e.client, limited = runs.Client{Node: n, Kill: e.kill}, n.As(limited, e.name, identity.New())
 	}
-	patience := time.AfterFunc(time.Second, func() { e.explainWait(n) })
-	defer patience.Stop()
+	explainTimer := time.AfterFunc(time.Second, func() { e.explainWait(n) })
+	defer explainTimer.Stop()
 	err := e.spread(limited, n, func(ctx context.Context, p *cluster.Portal) error {
-		patience.Stop()
-		return e.call(ctx, pool.WaitForCleanup(p).OnEnd(func(s cluster.State) { e.ended(p, s) }))
+		explainTimer.Stop()
+		return e.call(ctx, pool.WaitForCleanup(p).OnEnd(func(s cluster.State) { e.recordEnd(p, s) }))
 	})
 	if e.unattended > 0 {
 		if err == nil {
 			e.job = e.started.ID
-			return e.attend(ctx)
+			return e.superviseRun(ctx)
 		}
 		err = explainRun(err)
 	}
-	if failure := e.out.Flush(); !errors.Is(err, failure) { // Unless that is what ended the work.
+	if failure := e.out.Flush(); !errors.Is(err, failure) { // Do not repeat a write error that has ended the work.
 		err = errors.Join(err, failure)
 	}
 	if _, isLost := errors.AsType[*cluster.LinkLost](err); isLost && pauses.longest() >= minLinkTimeout {
@@ -313,8 +316,8 @@ func (e *execution) limit(ctx context.Context) (context.Context, context.CancelF
 	return limited, func() { unwatch(); release(); cancel(nil) }
 }
 
-// ended notes the last state of a context with p.
-func (e *execution) ended(p *cluster.Portal, s cluster.State) {
+// recordEnd records the id and the stack trace of a context with p that has ended, unless p has refused it.
+func (e *execution) recordEnd(p *cluster.Portal, s cluster.State) {
 	for _, why := range []error{cluster.ErrNoEndpoint, cluster.ErrWrongKind, cluster.ErrBusy, cluster.ErrDraining} {
 		if p.Refused(s.Failure, why) {
 			return
@@ -461,7 +464,8 @@ func (e *execution) explain(ctx context.Context, n *cluster.Node, err error) err
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, context.DeadlineExceeded) && limited && !time.Now().Before(deadline): // Otherwise it is a deadline of the endpoint's own.
+	// Before --timeout has passed, the deadline was the endpoint's own.
+	case errors.Is(err, context.DeadlineExceeded) && limited && !time.Now().Before(deadline):
 		return cli.Errorf(cli.Timeout, "the work was canceled; give it more time with --timeout", "%s: not done within %v", e.actor, e.timeout)
 	case pool.IsNotAllowed(err):
 		return cli.Errorf(cli.Permission, "this command uses the name in --as", "%w", err)

@@ -13,16 +13,16 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// parseUnattended finds out whether the work is a run.
+// parseUnattended sets e.unattended from --unattended and --detach.
 func (e *execution) parseUnattended() (err error) {
-	if e.alone == "" {
+	if e.unattendedFlag == "" {
 		if e.detach {
 			e.unattended = runs.Forever
 		}
 		return nil
 	}
-	if e.unattended, err = runs.ParseUnattended(e.alone); err != nil {
-		return cli.Errorf(cli.Usage, "say how long the work may go on while nobody is attached", "--unattended %.40q: %w", e.alone, err)
+	if e.unattended, err = runs.ParseUnattended(e.unattendedFlag); err != nil {
+		return cli.Errorf(cli.Usage, "say how long the work may go on while nobody is attached", "--unattended %.40q: %w", e.unattendedFlag, err)
 	}
 	if e.detach && e.unattended == 0 {
 		return cli.Errorf(cli.Usage, "leave out one of them", "with -d and --unattended 0, the work would end at once")
@@ -41,15 +41,16 @@ func (e *execution) startRun(ctx context.Context, p *cluster.Portal, spec runs.S
 	return err
 }
 
-// attend gives the run its input, and follows it or prints its id.
-func (e *execution) attend(ctx context.Context) error {
+// superviseRun sends standard input to the run that has started. With --detach it then prints the run's id; otherwise
+// it prints the run's output meanwhile. It cancels the run on Ctrl-C, or if the input cannot be delivered.
+func (e *execution) superviseRun(ctx context.Context) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	fed := make(chan struct{})
 	go func() { // A read from a terminal cannot be interrupted; it ends with the process.
 		defer close(fed)
 		switch err := e.feedRun(ctx); {
-		case isCutOff(err): // The work must not go on with input that may have a hole.
+		case isCutOff(err): // A part of the input may be lost, so the work must not go on.
 			stop(fmt.Errorf("standard input was cut off: %w", err))
 		case err != nil && !errors.Is(err, runs.ErrNoInput): // Work may end before it has read everything.
 			stop(err)
@@ -68,13 +69,13 @@ func (e *execution) attend(ctx context.Context) error {
 			}
 			stop(fmt.Errorf("print the id of the run: %w", err))
 		}
-		return e.giveUp(ctx, nil)
+		return e.cancelRun(ctx, nil)
 	}
 	fmt.Fprintf(e.errOut, "run %s\n", journal.Short(e.started.ID))
 	f := follower{client: e.client, run: e.started, out: e.out, errOut: e.errOut}
 	switch end, err := f.follow(ctx); {
 	case err != nil && ctx.Err() != nil && !cli.IsHungUp(ctx):
-		return e.giveUp(ctx, &f)
+		return e.cancelRun(ctx, &f)
 	case err != nil:
 		return err
 	case f.dropped > 0 && end.Run.State == journal.RunOK:
@@ -104,9 +105,9 @@ func (e *execution) feedRun(ctx context.Context) (err error) {
 	return send(runs.Input{End: true})
 }
 
-// giveUp cancels the run because ctx is done, and waits for its end. Then f, unless it is nil, prints
+// cancelRun cancels the run because ctx is done, and waits for its end. Then f, unless it is nil, prints
 // the rest of the output.
-func (e *execution) giveUp(ctx context.Context, f *follower) error {
+func (e *execution) cancelRun(ctx context.Context, f *follower) error {
 	why := context.Cause(ctx)
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), pool.MaxCleanup)
 	defer stop()

@@ -9,8 +9,9 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// spread is [cluster.Node.Spread] for the actor of e. While no actor has the work, it is a request of this node, so
-// that node cancel --by finds it. Otherwise it would get a worker that this very cancel frees.
+// spread calls [cluster.Node.Spread] for the actor of e. While the work waits for a worker, it is registered as a
+// request of this node, so that node cancel --by finds it. Otherwise the work would take a worker that the same cancel
+// has just freed.
 func (e *execution) spread(ctx context.Context, n *cluster.Node, do func(context.Context, *cluster.Portal) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -25,8 +26,8 @@ func (e *execution) spread(ctx context.Context, n *cluster.Node, do func(context
 	})
 }
 
-// beginRequest passes the cancel of a new request on to cancel, until end is called. The work does not run
-// in the request's ctx, because others know it by the name of this node, or by the id of its run.
+// beginRequest registers a request, and calls cancel if the request is canceled before end is called. The work does not
+// run in the request's context, because other nodes must see it under the name of this node, or the id of its run.
 func (e *execution) beginRequest(ctx context.Context, n *cluster.Node, cancel context.CancelCauseFunc) (end func()) {
 	request, release, err := n.BeginRequest(context.WithoutCancel(ctx), e.name, identity.New())
 	if err != nil {

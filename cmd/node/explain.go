@@ -31,7 +31,7 @@ func (a *asker) client() (*httpapi.Client, error) { return asking.Client(a.addrs
 
 const hintDigits = "give more digits; the last ones differ most, since ids begin with the time"
 
-// failure adds a hint to err, as [asking.Explain] does, and has more of them for ids.
+// failure adds an exit code and a hint to an error of a registrar. It extends [asking.Explain] with hints about ids.
 func failure(err error) error {
 	if e, ok := errors.AsType[*httpapi.StatusError](err); ok {
 		switch e.Type {
@@ -85,13 +85,13 @@ output has a link to the trace.`,
 	return cmd
 }
 
-// An explained is an answer of the API that can be printed in every format.
+// An explained is a registrar's explanation, with the methods that package cli needs to print it.
 type explained httpapi.Explained
 
 // Table is the explanation in words.
 func (x explained) Table() cli.Table { return cli.Table{Text: x.Lines()} }
 
-// Names returns the name of who canceled it.
+// Names returns the name of the canceller, if there is one.
 func (x explained) Names() iter.Seq[string] {
 	if x.Canceller.IsZero() {
 		return func(func(string) bool) {}

@@ -39,17 +39,17 @@ const (
 	registrarGrace = registrarStop + 500*time.Millisecond
 )
 
-// A local holds the flags of local, and what it runs.
+// A local holds the flags of node local, and the processes that it runs.
 type local struct {
 	nodes             int
 	http, nats, realm string
 	gateway, keys     string
-	file              string // The settings file, from which the nodes take pools, tools and limits.
+	file              string // settings file from which the nodes take pools, tools and limits
 	pools             poolConfigs
 	tools             []string
-	actions           bool // Whether the dashboard may cancel actors.
+	actions           bool // whether the dashboard may cancel actors
 
-	out   *lines
+	out   *printer
 	group *process.Group
 }
 
@@ -98,20 +98,21 @@ func (l *local) run(cmd *cobra.Command, _ []string) (err error) {
 		return err
 	}
 	ctx := cmd.Context()
-	l.out = newLines(cmd.OutOrStdout())
+	l.out = newPrinter(cmd.OutOrStdout())
 	defer l.out.close()
 	defer l.pools.removeOldTmps()
 	l.group = process.NewGroup()
 	grace, cancel := untilSecondSignal(ctx)
 	defer cancel()
 	defer func() { err = errors.Join(err, l.group.Close(grace)) }()
-	defer context.AfterFunc(grace, func() { _ = l.group.Close(grace) })() // Also while processes start.
+	// A second signal also ends processes that are still starting.
+	defer context.AfterFunc(grace, func() { _ = l.group.Close(grace) })()
 
 	starting := fmt.Sprintf("starting a registrar and %d nodes", l.nodes)
 	if len(l.pools) > 0 {
 		starting += ", with the pools " + strings.Join(slices.Sorted(maps.Keys(l.pools)), ", ")
 	}
-	l.out.say("", starting)
+	l.out.event("", starting)
 	registrar, ready, err := l.startRegistrar(ctx)
 	if err != nil {
 		return startError(ctx, err)
@@ -128,11 +129,11 @@ func (l *local) run(cmd *cobra.Command, _ []string) (err error) {
 	l.banner(ready, registrar, nodes, gateway)
 	watch.Go(func() { l.watch(watching, ready.HTTPURL) })
 	for i, n := range nodes {
-		watch.Go(func() { l.report(watching, nodeName(i), n) })
+		watch.Go(func() { l.reportExit(watching, nodeName(i), n) })
 	}
 	select {
 	case <-ctx.Done():
-		l.out.say("", "stopping (Ctrl-C again to stop at once)")
+		l.out.event("", "stopping (Ctrl-C again to stop at once)")
 		return nil
 	case <-registrar.Done():
 		return fmt.Errorf("the registrar ended: %v", registrar.Exit())
@@ -228,7 +229,7 @@ func (l *local) stop(ctx context.Context, nodes []*process.Reexec) {
 		if n != nil {
 			wg.Go(func() {
 				if exit := n.Stop(ctx, nil); exit.Survivors > 0 {
-					l.out.say(nodeName(i), fmt.Sprintf("%d of its processes were killed and have not ended", exit.Survivors))
+					l.out.event(nodeName(i), fmt.Sprintf("%d of its processes were killed and have not ended", exit.Survivors))
 				}
 			})
 		}
@@ -252,8 +253,8 @@ func untilSecondSignal(ctx context.Context) (context.Context, context.CancelFunc
 	return grace, func() { cancel(); wg.Wait() }
 }
 
-// report prints that a node has ended by itself. It returns when ctx is done.
-func (l *local) report(ctx context.Context, name string, c *process.Reexec) {
+// reportExit prints a line if the node c ends before ctx is done.
+func (l *local) reportExit(ctx context.Context, name string, c *process.Reexec) {
 	select {
 	case <-ctx.Done():
 	case <-c.Done():
@@ -262,7 +263,7 @@ func (l *local) report(ctx context.Context, name string, c *process.Reexec) {
 			how = ": " + exit.String()
 		}
 		l.pools.removeOldTmps()
-		l.out.say(name, "ended"+how+"; the other nodes continue")
+		l.out.event(name, "ended"+how+"; the other nodes continue")
 	}
 }
 
@@ -276,13 +277,13 @@ func (l *local) watch(ctx context.Context, url string) {
 	if err == nil {
 		err = client.Watch(ctx, httpapi.Query{}, "", startTimeout, func(e httpapi.Event) error {
 			if what := describe(e); what != "" {
-				l.out.say(e.Node.Name, what)
+				l.out.event(e.Node.Name, what)
 			}
 			return nil
 		})
 	}
 	if err != nil && ctx.Err() == nil {
-		l.out.say("registrar", "no more events: "+err.Error())
+		l.out.event("registrar", "no more events: "+err.Error())
 	}
 }
 
@@ -310,6 +311,7 @@ func describe(e httpapi.Event) string {
 	return text
 }
 
+// banner prints what runs where, and which commands to try.
 func (l *local) banner(ready daemon.Ready, registrar *process.Reexec, nodes []*process.Reexec, gateway string) {
 	actors := strings.Join(slices.Concat(l.builtIn(), slices.Sorted(maps.Keys(l.pools))), ", ")
 	var b strings.Builder
@@ -323,15 +325,15 @@ func (l *local) banner(ready daemon.Ready, registrar *process.Reexec, nodes []*p
 		fmt.Fprintf(&b, "  MCP        for agents   %s/mcp  tools %s\n", gateway, strings.Join(l.tools, ", "))
 	}
 	fmt.Fprintf(&b, "  dashboard  in a browser %s\n", ready.HTTPURL)
-	b.WriteString("\nTry next, in another terminal:\n\n" + l.next(ready, gateway, nodes[len(nodes)-1].PID(), nodeName(len(nodes)-1)))
+	b.WriteString("\nTry next, in another terminal:\n\n" + l.nextSteps(ready, gateway, nodes[len(nodes)-1].PID(), nodeName(len(nodes)-1)))
 	l.out.write(b.String())
 }
 
-// next returns lines to paste into another terminal: variables, then commands that use
-// them. The last command kills the process pid, which is that node.
-func (l *local) next(ready daemon.Ready, gateway string, pid int, node string) string {
+// nextSteps returns lines to paste into another terminal: variables, then commands that use them. The last command
+// kills the given node, whose process is pid.
+func (l *local) nextSteps(ready daemon.Ready, gateway string, pid int, node string) string {
 	keys, token := showKeys(l.keys)
-	binary := siblings(os.Args[0])
+	binary := commandPaths(os.Args[0])
 	var b strings.Builder
 	fmt.Fprintf(&b, "  export REGISTRAR_ADDR=%s\n  export GATEWAY=%s\n  export TANDEM_CLUSTER=%s\n%s\n", ready.HTTPURL, gateway, ready.NATSURL, keys)
 	w := tabwriter.NewWriter(&b, 0, 0, 3, ' ', 0)
@@ -354,18 +356,19 @@ func (l *local) next(ready daemon.Ready, gateway string, pid int, node string) s
 		fmt.Fprintf(w, "  %s cancel echo --reason \"just trying\"\t# the log here says who did it\n", binary("node"))
 	}
 	fmt.Fprintf(w, "  kill -9 %d\t# kills %s; watch how the others react\n\n", pid, node)
-	_ = w.Flush() // Into memory.
+	_ = w.Flush() // A strings.Builder does not fail.
 	return b.String()
 }
 
-// ofGoRun is where go run builds a command: in $TMPDIR, or in its cache.
-var ofGoRun = regexp.MustCompile(`/go-build(\d+/b\d+/exe|/[0-9a-f]{2}/[0-9a-f]+-d)$`)
+// goRunDir matches the directories in which go run builds a command: in $TMPDIR, or in its cache.
+var goRunDir = regexp.MustCompile(`/go-build(\d+/b\d+/exe|/[0-9a-f]{2}/[0-9a-f]+-d)$`)
 
-// siblings returns how to call the command that was called as self, and the others beside it.
-func siblings(self string) func(name string) string {
+// commandPaths returns a function that says how to invoke a command in the same directory as self, the path by which
+// this process was started.
+func commandPaths(self string) func(name string) string {
 	return func(name string) string {
 		switch dir := filepath.Dir(self); {
-		case ofGoRun.MatchString(dir): // It is deleted at the end.
+		case goRunDir.MatchString(dir): // The binary is temporary, and has no other commands beside it.
 			return "go run ./cmd/" + name
 		case dir != "." || strings.HasPrefix(self, "."):
 			return cli.Quote(dir + string(filepath.Separator) + name)

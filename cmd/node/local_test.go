@@ -62,7 +62,7 @@ func TestLocal_showsTheToken(t *testing.T) {
 
 // The banner exports the variables that its commands need, and those of the docs.
 func TestLocal_saysWhatToExport(t *testing.T) {
-	text := new(local).next(daemon.Ready{HTTPURL: "http://a:1", NATSURL: "nats://b:2"}, "http://c:3", 42, "node-3")
+	text := new(local).nextSteps(daemon.Ready{HTTPURL: "http://a:1", NATSURL: "nats://b:2"}, "http://c:3", 42, "node-3")
 	exports, commands, _ := strings.Cut(text, "\n\n")
 	out, err := exec.CommandContext(t.Context(), "sh", "-c", exports+"\necho $REGISTRAR_ADDR $TANDEM_CLUSTER $GATEWAY").Output()
 	if want := "http://a:1 nats://b:2 http://c:3\n"; err != nil || string(out) != want {
@@ -85,7 +85,7 @@ func TestLocal_saysWhatToExport(t *testing.T) {
 // actor with its name.
 func TestLocal_knowsThePools(t *testing.T) {
 	l := &local{pools: poolConfigs{"b": {Protocol: pool.Lines}, "a c": {Protocol: pool.Lines}, "echo": {}}}
-	text := l.next(daemon.Ready{}, "", 42, "node-3")
+	text := l.nextSteps(daemon.Ready{}, "", 42, "node-3")
 	for _, want := range []string{"exec 'a c' ", "list -o wide "} {
 		if strings.Count(text, want) != 1 {
 			t.Errorf("no %q in %s", want, text)
@@ -106,7 +106,7 @@ func TestLocal_callsOtherCommandsAsItWasCalled(t *testing.T) {
 		"/root/.cache/go-build/a3/a3f-d/node": "go run ./cmd/registrar",
 		"/src/go-build/bin/node":              "/src/go-build/bin/registrar",
 	} {
-		if got := siblings(self)("registrar"); got != want {
+		if got := commandPaths(self)("registrar"); got != want {
 			t.Errorf("%s suggests %s, want %s", self, got, want)
 		}
 	}

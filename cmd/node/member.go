@@ -32,7 +32,7 @@ const joinTimeout = 5 * time.Second
 // deadline. A job may wait that long for a free worker of a pool.
 const openTimeout = time.Hour
 
-// linkTimeoutVar is the variable of the setting limits.link_timeout. Commands read it, too.
+// linkTimeoutVar is the environment variable of the setting limits.link_timeout. Other commands read it, too.
 const linkTimeoutVar = "TANDEM_LIMITS_LINK_TIMEOUT"
 
 // minLinkTimeout is three heartbeats of a node.
@@ -45,11 +45,11 @@ type member struct {
 	state             string        // See cluster.Config.StateDir.
 	ring              string        // See cluster.Config.Ring.
 	direct            string        // See cluster.Config.Direct.
-	joinTimeout       time.Duration // How long it tries to join; if zero, joinTimeout.
-	grace             time.Duration // If zero, the default of a node.
-	linkTimeout       time.Duration // Likewise.
-	tasks, buffer     int           // Likewise.
-	message           pool.Bytes    // Likewise. The size of the largest message.
+	joinTimeout       time.Duration // if zero, the constant joinTimeout
+	grace             time.Duration // if zero, the default of a node
+	linkTimeout       time.Duration // if zero, the default of a node
+	tasks, buffer     int           // if zero, the default of a node
+	message           pool.Bytes    // size of the largest message; if zero, the default of a node
 }
 
 func addMember(cmd *cobra.Command) *member {
@@ -116,6 +116,7 @@ func (m *member) explain(err error) error {
 	if errors.Is(err, transport.ErrListen) {
 		return cli.Errorf(cli.Failed, "choose another address with --direct; port 0 picks a free port, and off turns it off", "%w", err)
 	}
+	// The error of a ring that cannot listen has no type, so try its address to find out.
 	if m.ring != "" && !errors.Is(err, context.DeadlineExceeded) {
 		l, taken := net.Listen("tcp", m.ring)
 		if taken != nil {
@@ -131,8 +132,8 @@ func (m *member) addAs(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&m.name, "as", cli.Me(), "your name, as callees and canceled actors see it; also $TANDEM_AS")
 }
 
-// visit joins the cluster for as long as f runs.
-func (m *member) visit(cmd *cobra.Command, service string, f func(ctx context.Context, n *cluster.Node) error) (err error) {
+// withNode joins the cluster, calls f with the node, and leaves again. service names the command in telemetry.
+func (m *member) withNode(cmd *cobra.Command, service string, f func(ctx context.Context, n *cluster.Node) error) (err error) {
 	ctx := cmd.Context()
 	if text := os.Getenv(linkTimeoutVar); text != "" && !cmd.Flags().Changed("link-timeout") {
 		if m.linkTimeout, err = time.ParseDuration(text); err != nil {
@@ -150,7 +151,8 @@ func (m *member) visit(cmd *cobra.Command, service string, f func(ctx context.Co
 		return cli.Errorf(cli.Usage, "check the OTEL_ environment variables, which configure telemetry", "%w", err)
 	}
 	defer shutdown(ctx)
-	if os.Getenv("TANDEM_DIRECT") == cluster.DirectOff { // An address there is that of a node on this host.
+	// Ignore an address in the variable: it belongs to a node on this host.
+	if os.Getenv("TANDEM_DIRECT") == cluster.DirectOff {
 		m.direct = cluster.DirectOff
 	}
 	n, err := m.start(ctx, nil)

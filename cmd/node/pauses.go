@@ -5,28 +5,28 @@ import (
 	"time"
 )
 
-// pauses measures for how long this process did not run, as after Ctrl-Z or while a laptop sleeps.
-type pauses struct {
-	mu    sync.Mutex  // Guards what follows.
-	timer *time.Timer // nil after stop.
-	last  time.Time   // By the wall clock, which goes on while the machine sleeps.
+// A pauseDetector measures how long this process was suspended, as after Ctrl-Z or while a laptop sleeps.
+type pauseDetector struct {
+	mu    sync.Mutex  // guards the fields below
+	timer *time.Timer // nil after stop
+	last  time.Time   // time of the last check, by the wall clock, which keeps running during sleep
 	max   time.Duration
 }
 
-// pauseStep is how often pauses looks at the clock.
+// pauseStep is how often a pauseDetector reads the clock.
 const pauseStep = 250 * time.Millisecond
 
-// watchPauses measures until stop is called.
-func watchPauses() *pauses {
-	p := &pauses{last: time.Now().Round(0)}
+// watchPauses returns a pauseDetector that measures until its stop method is called.
+func watchPauses() *pauseDetector {
+	p := &pauseDetector{last: time.Now().Round(0)}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.timer = time.AfterFunc(pauseStep, func() { p.longest() })
 	return p
 }
 
-// longest returns the longest pause so far.
-func (p *pauses) longest() time.Duration {
+// longest records the time since the last check, and returns the longest such gap so far.
+func (p *pauseDetector) longest() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now().Round(0)
@@ -37,7 +37,7 @@ func (p *pauses) longest() time.Duration {
 	return p.max
 }
 
-func (p *pauses) stop() {
+func (p *pauseDetector) stop() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.timer.Stop()

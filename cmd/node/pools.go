@@ -23,7 +23,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/process"
 )
 
-// poolConfigs are the pools of a settings file. Each is an actor of that name.
+// poolConfigs holds the pools of a settings file by name. Each pool runs as an actor of that name.
 type poolConfigs map[string]pool.Config
 
 // check returns a usage error if a pool cannot work as it is configured.
@@ -32,16 +32,15 @@ func (c poolConfigs) check() error {
 		if err := errors.Join(identity.CheckName(name), c[name].Check()); err != nil {
 			return cli.Errorf(cli.Usage, "correct the settings file; node config checks it", "pools.%s: %s", name, strings.ReplaceAll(err.Error(), "\n", "; "))
 		}
-		if command := c[name].Command; isMistaken(command) {
+		if command := c[name].Command; confusesNodeJS(command) {
 			return cli.Errorf(cli.Usage, "Node.js is also called nodejs; or give its path", "pools.%s: command: %s is this program, not Node.js", name, command[0])
 		}
 	}
 	return nil
 }
 
-// isMistaken reports whether command gives a script for Node.js to this program, which is also
-// called node.
-func isMistaken(command []string) bool {
+// confusesNodeJS reports whether command would pass a script for Node.js to this program, which is also called node.
+func confusesNodeJS(command []string) bool {
 	if len(command) < 2 || !slices.Contains([]string{".js", ".mjs", ".cjs", ".ts", ".mts"}, filepath.Ext(command[1])) {
 		return false
 	}
@@ -65,8 +64,8 @@ func (c poolConfigs) startTimeout() (longest time.Duration) {
 
 const hintRights = "docs/pools.md says what each setting needs, under \"Rights of jobs\""
 
-// prepare returns an error if this process cannot enforce the settings of a pool. The nodes that it
-// starts afterwards get the control groups that they need.
+// prepare returns an error if this process cannot enforce the settings of a pool. It also sets up the control groups
+// for the nodes that this process starts afterwards.
 func (c poolConfigs) prepare() error {
 	for _, name := range slices.Sorted(maps.Keys(c)) {
 		if _, err := c[name].Prepare(); err != nil {
@@ -83,8 +82,8 @@ func (c poolConfigs) removeOldTmps() {
 	}
 }
 
-// warnOfKeys warns of each pool whose jobs could read a secret in the directory of keys, or the file of
-// credentials for NATS. Both may be empty.
+// warnOfKeys logs a warning for each pool whose jobs can read a secret in the key directory dir, or the NATS
+// credentials file. Both paths may be empty.
 func (c poolConfigs) warnOfKeys(dir, credentials string, log *slog.Logger) {
 	var secrets []string
 	if dir != "" {
@@ -103,18 +102,17 @@ func (c poolConfigs) warnOfKeys(dir, credentials string, log *slog.Logger) {
 	}
 }
 
-// A pooled is a pool that runs as an actor.
-type pooled struct {
+// A poolActor is a pool that runs as an actor.
+type poolActor struct {
 	pool  *pool.Pool
 	actor *cluster.Portal
-	wg    sync.WaitGroup // For the goroutine that waits for the actor's end.
+	wg    sync.WaitGroup // counts the goroutine that waits for the actor's end
 }
 
-// spawn makes the pool an actor of that name. When the actor is canceled, the pool
-// closes.
-func (p *pooled) spawn(ctx context.Context, n *cluster.Node, name string) error {
+// spawn starts an actor of that name that serves the pool. When the actor is canceled, the pool closes.
+func (p *poolActor) spawn(ctx context.Context, n *cluster.Node, name string) error {
 	spawned := make(chan error, 1)
-	p.wg.Go(func() { // Ends with the actor, which stop or the node cancels.
+	p.wg.Go(func() { // The goroutine ends when stop or the node cancels the actor.
 		_ = n.Nursery(context.WithoutCancel(ctx), func(_ context.Context, nursery *cluster.Nursery) (err error) {
 			if p.actor, err = nursery.Spawn(ctx, name, p.pool.Endpoints()...); err == nil {
 				p.pool.ReportAs(p.actor.ID(), n)
@@ -127,29 +125,28 @@ func (p *pooled) spawn(ctx context.Context, n *cluster.Node, name string) error 
 	return <-spawned
 }
 
-// stop cancels the actor, because of why, and ends the pool's workers. If ctx is done,
-// the actor ends only with its node, which must be closing.
-func (p *pooled) stop(ctx context.Context, why error) error {
+// stop cancels the actor with the cause why, and ends the pool's workers. If ctx is already done, the cancel may not be
+// sent; stop then waits until the node closes, so the caller must be closing it.
+func (p *poolActor) stop(ctx context.Context, why error) error {
 	defer p.wg.Wait()
 	if p.actor != nil {
-		_ = p.actor.Cancel(ctx, why) // It fails if somebody else has canceled it.
+		_ = p.actor.Cancel(ctx, why) // It fails if the actor was already canceled.
 	}
 	return p.pool.Close(ctx)
 }
 
-// slowStart is after how long a node says that it waits for the workers of a pool.
+// slowStart is how long a pool may take to start before the node logs that it is waiting.
 const slowStart = 2 * time.Second
 
-// What a node says then. People who run node local read it, too.
+// A node logs these messages for a pool that starts slowly. node local prints them, too.
 const (
 	msgLoading = "workers are loading"
 	msgLoaded  = "workers are ready"
 )
 
-// start starts all pools at the same time. The caller stops those that it returns, also
-// after an error.
-func (c poolConfigs) start(ctx context.Context, n *cluster.Node, log *slog.Logger) (running []*pooled, err error) {
-	var mu sync.Mutex // Guards running and err.
+// start starts all pools concurrently. The caller must stop the pools that it returns, also after an error.
+func (c poolConfigs) start(ctx context.Context, n *cluster.Node, log *slog.Logger) (running []*poolActor, err error) {
+	var mu sync.Mutex // guards running and err
 	var wg sync.WaitGroup
 	for name, cfg := range c {
 		wg.Go(func() {
@@ -167,7 +164,7 @@ func (c poolConfigs) start(ctx context.Context, n *cluster.Node, log *slog.Logge
 			} else if failure != nil {
 				failure = cli.Errorf(cli.Failed, "find out why with: node worker check "+cli.Quote(cfg.Command...), "%w", failure)
 			}
-			one := &pooled{pool: p}
+			one := &poolActor{pool: p}
 			if failure == nil {
 				failure = one.spawn(ctx, n, name)
 			}
@@ -187,7 +184,7 @@ func (c poolConfigs) start(ctx context.Context, n *cluster.Node, log *slog.Logge
 
 // announce tells the cluster that the workers of a pool are starting, until done is called.
 func announce(ctx context.Context, n *cluster.Node, name string, cfg pool.Config) (done func()) {
-	if cfg.Protocol != pool.Lines { // Such a pool is ready at once.
+	if cfg.Protocol != pool.Lines { // A pool with the protocol lines is ready at once.
 		done, _ = n.Starting(ctx, name) // If no registrar answers, registering the pool reports that.
 	}
 	if done == nil {
@@ -196,24 +193,23 @@ func announce(ctx context.Context, n *cluster.Node, name string, cfg pool.Config
 	return done
 }
 
-// An ending is why a node cancels its pools when it ends. Callers may get the same
-// cancel from the node first, so both have the same text and match [cluster.ErrClosed].
-type ending string
+// A stopReason is the cause with which a stopping node cancels its pools. The node's own cancel may reach a caller
+// first, so both have the same text and match [cluster.ErrClosed].
+type stopReason string
 
 const (
-	errStopping ending = "the node is stopping"
-	errDrained  ending = "its node was drained"
+	errStopping stopReason = "the node is stopping"
+	errDrained  stopReason = "its node was drained"
 )
 
 // Error returns the reason.
-func (e ending) Error() string { return string(e) }
+func (e stopReason) Error() string { return string(e) }
 
 // Unwrap returns [cluster.ErrClosed].
-func (ending) Unwrap() error { return cluster.ErrClosed }
+func (stopReason) Unwrap() error { return cluster.ErrClosed }
 
-// stopPools stops all pools at the same time, because of why. When ctx is done, their
-// workers are killed.
-func stopPools(ctx context.Context, running []*pooled, why error) error {
+// stopPools stops all pools concurrently, with the cause why. When ctx is done, their workers are killed.
+func stopPools(ctx context.Context, running []*poolActor, why error) error {
 	errs := make([]error, len(running))
 	var wg sync.WaitGroup
 	for i, p := range running {

@@ -16,14 +16,14 @@ import (
 	"github.com/tandem-actors/tandem/internal/node/runs"
 )
 
-// A remoteProgram is a program of a pool that runs as if it ran here.
+// A remoteProgram is the stream to a program of a pool: it takes standard input, and yields output and the exit status.
 type remoteProgram = cluster.Parent[[]byte, pool.Output, pool.Exit]
 
 // maxInput is how many bytes of standard input a message to a program has at most.
 const maxInput = 32 << 10
 
-// runProgram runs the program that the endpoint of that name runs, too. If the actor has no such
-// program, it refuses with [cluster.ErrNoEndpoint].
+// runProgram runs the program behind the named endpoint, with its raw input and output. If the endpoint is not the
+// program of a pool, the actor refuses with [cluster.ErrNoEndpoint].
 func (e *execution) runProgram(ctx context.Context, p *cluster.Portal, name string) (err error) {
 	args := make([][]byte, len(e.args))
 	for i, a := range e.args {
@@ -69,7 +69,7 @@ func (e *execution) attach(ctx, reading context.Context, s *remoteProgram, _ clu
 	return invoke.Copy(reading, s, e.write)
 }
 
-// write writes what the program has written.
+// write prints output of the program.
 func (e *execution) write(o pool.Output) error {
 	_, err := e.errOut.Write(o.Stderr)
 	if err == nil {
@@ -87,7 +87,7 @@ func (e *execution) write(o pool.Output) error {
 // copyInput sends standard input as it comes.
 func (e *execution) copyInput(to func([]byte) error) error {
 	for {
-		data := make([]byte, maxInput) // Send keeps it.
+		data := make([]byte, maxInput) // Send retains the slice, so it cannot be reused.
 		n, err := e.in.Read(data)
 		if n > 0 {
 			if err := to(data[:n]); err != nil {
@@ -103,16 +103,15 @@ func (e *execution) copyInput(to func([]byte) error) error {
 	}
 }
 
-// An inlet is where an endpoint gets its input from.
-type inlet interface {
+// An inputCloser is the part of a stream that feed needs to end the input.
+type inputCloser interface {
 	CloseSend(ctx context.Context) error
 	State() cluster.State
 }
 
-// feed has send send the input of an endpoint if there is any, and then ends it. If send fails, it
-// calls stop. It does not wait: a read from a terminal cannot be interrupted, and ends with the
-// process.
-func feed(ctx context.Context, stop context.CancelCauseFunc, to inlet, hasInput bool, send func() error) {
+// feed calls send in a goroutine if hasInput is set, and then ends the input of the endpoint. If sending fails, it
+// calls stop. Nothing waits for the goroutine: a read from a terminal cannot be interrupted, and ends with the process.
+func feed(ctx context.Context, stop context.CancelCauseFunc, to inputCloser, hasInput bool, send func() error) {
 	if !hasInput {
 		_ = to.CloseSend(ctx) // It fails only if the endpoint has ended, and the reader learns how.
 		return
@@ -136,7 +135,7 @@ func exitStatus(w io.Writer, actor string, exit pool.Exit) error {
 		fmt.Fprint(w, printable(fmt.Sprintf("warning: %s: %s\n  hint: have the program wait for its child processes", actor, warning)))
 	}
 	code := cli.Code(exit.Status)
-	if exit.Signal != "" { // A shell would say so, too.
+	if exit.Signal != "" { // A shell also reports the signal.
 		return cli.Errorf(code, "", "%s: the program was ended by a signal: %s", actor, exit.Signal)
 	}
 	return cli.Silent(code)

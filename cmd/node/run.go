@@ -22,42 +22,43 @@ import (
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/memlimit"
 	"github.com/tandem-actors/tandem/internal/node/gateway"
+	"github.com/tandem-actors/tandem/internal/node/mcptool"
 	"github.com/tandem-actors/tandem/internal/node/pool"
 	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/otelsetup"
 	"github.com/tandem-actors/tandem/internal/process"
 )
 
-// actors are those built into this binary. A node runs the ones that --actor names.
+// actors holds the actors that are built into this binary. A node runs the ones that --actor names.
 var actors = map[string]func() cluster.Endpoint{
 	echo.Name:   echo.Endpoint,
 	search.Name: search.Endpoint,
 }
 
 const (
-	startTimeout = 15 * time.Second // For a process of node local to be ready.
-	maxLimit     = 1 << 20          // The highest value of --max-tasks, --max-runs and --buffer.
+	startTimeout = 15 * time.Second // how long a node or a child of node local may take to be ready
+	maxLimit     = 1 << 20          // highest value of the flags that limit a count, such as --max-tasks
 )
 
-// A runner holds the settings of run.
+// A runner holds the settings of node run.
 type runner struct {
 	*member
-	file     string // The settings file.
+	file     string // path of the settings file
 	actors   []string
 	http     string
-	memory   pool.Bytes    // For the bodies of HTTP requests.
-	drain    time.Duration // How long running work may continue after SIGTERM.
+	memory   pool.Bytes    // memory for the bodies of HTTP requests
+	drain    time.Duration // how long running work may continue after SIGTERM
 	insecure bool
-	child    bool                   // Of node local.
-	ready    func(childReady) error // Tells node local that this child is ready.
+	child    bool                   // whether node local has started this process
+	ready    func(childReady) error // tells node local that this child is ready
 	level    slog.Level
 	pools    poolConfigs
-	tools    gateway.Tools
+	tools    mcptool.Set
 
 	maxRuns              int
 	runOutput, runMemory pool.Bytes
 
-	ownerRequests, ownerRuns int // Zero means no limit.
+	ownerRequests, ownerRuns int // zero means no limit
 	ownerMemory              pool.Bytes
 }
 
@@ -91,7 +92,7 @@ process at once.`,
 	return cmd
 }
 
-// addRunner gives cmd the flags of run.
+// addRunner adds the flags of node run to cmd.
 func addRunner(cmd *cobra.Command) *runner {
 	r := &runner{member: addMember(cmd)}
 	known := strings.Join(slices.Sorted(maps.Keys(actors)), ", ")
@@ -122,6 +123,7 @@ func addRunner(cmd *cobra.Command) *runner {
 	return r
 }
 
+// run runs the node until a signal arrives. The HTTP server starts first, so that /livez answers while the node joins.
 func (r *runner) run(cmd *cobra.Command) error {
 	if _, err := r.load(cmd); err != nil {
 		return err
@@ -144,7 +146,7 @@ func (r *runner) run(cmd *cobra.Command) error {
 	log = otelsetup.Logger(log)
 
 	memlimit.Apply()
-	f, err := newFront(r.http, r.keys, gateway.Config{
+	f, err := startHTTP(r.http, r.keys, gateway.Config{
 		MaxBody: int64(r.message), MaxMemory: int64(r.memory), MemoryLimit: memlimit.Get(), OwnerRequests: r.ownerRequests, OwnerMemory: int64(r.ownerMemory),
 		Insecure: r.insecure, Tools: r.offeredTools(), Metrics: page, Logger: log,
 	})
@@ -160,7 +162,7 @@ func (r *runner) run(cmd *cobra.Command) error {
 }
 
 // offeredTools returns the tools, each with the owners that its pool allows, if the pool is in the same file.
-func (r *runner) offeredTools() gateway.Tools {
+func (r *runner) offeredTools() mcptool.Set {
 	tools := maps.Clone(r.tools)
 	for name, t := range tools {
 		t.ActorAllows = r.pools[cmp.Or(t.Actor, name)].Allow
@@ -171,8 +173,8 @@ func (r *runner) offeredTools() gateway.Tools {
 
 // serve runs the actors until ctx is done, then leaves the cluster. It returns at once
 // when abort is closed.
-func (r *runner) serve(ctx context.Context, n *cluster.Node, f *front, log *slog.Logger, abort <-chan struct{}) error {
-	keeper, err := runs.NewManager(n, runs.Limits{
+func (r *runner) serve(ctx context.Context, n *cluster.Node, f *httpServer, log *slog.Logger, abort <-chan struct{}) error {
+	manager, err := runs.NewManager(n, runs.Limits{
 		Runs: r.maxRuns, Output: int(r.runOutput), Memory: int(r.runMemory), OwnerRuns: r.ownerRuns, OwnerArgs: int(r.ownerMemory),
 	}, log)
 	if err != nil {
@@ -186,24 +188,26 @@ func (r *runner) serve(ctx context.Context, n *cluster.Node, f *front, log *slog
 		log.Info("stopping", slog.String("reason", context.Cause(ctx).Error()))
 		if cli.IsTerminated(ctx) && !r.child && r.drain > 0 {
 			f.refuseWaiting()
-			abort, why = r.finish(n, log, abort), errDrained
+			abort, why = r.drainNode(n, log, abort), errDrained
 		}
 	}
-	keeper.Stop(why)
+	manager.Stop(why)
 	f.drain(why)
 	closed := make(chan error, 1)
-	go func() { // After abort nobody waits for it: the process ends, and the pools' workers end with the process.
-		limited, stop := context.WithCancel(context.Background()) // A pool ends in limited time: see pool.Ladder.
+	// After an abort, serve does not wait for this goroutine. The process ends, and the workers end with it.
+	go func() {
+		// No timeout is needed: [pool.Ladder] limits the time.
+		limited, stop := context.WithCancel(context.Background())
 		if r.child {
 			limited, stop = context.WithTimeout(limited, poolGrace)
 		}
 		defer stop()
-		var ending sync.WaitGroup
+		var wg sync.WaitGroup
 		var failure error
-		ending.Go(func() { failure = stopPools(limited, pools, why) })
+		wg.Go(func() { failure = stopPools(limited, pools, why) })
 		err := n.Close()
-		ending.Wait()
-		keeper.Wait()
+		wg.Wait()
+		manager.Wait()
 		closed <- errors.Join(err, failure)
 	}()
 	select {
@@ -214,9 +218,10 @@ func (r *runner) serve(ctx context.Context, n *cluster.Node, f *front, log *slog
 	}
 }
 
-// finish waits until running work has ended, the drain grace is over, or abort is
-// closed. After an abort it returns nil, so that the next signal ends the process.
-func (r *runner) finish(n *cluster.Node, log *slog.Logger, abort <-chan struct{}) (next <-chan struct{}) {
+// drainNode waits until running work has ended, the drain grace is over, or abort is closed. It returns the channel
+// that aborts the rest of the shutdown. That is nil if abort has ended the drain; the next signal then ends the
+// process.
+func (r *runner) drainNode(n *cluster.Node, log *slog.Logger, abort <-chan struct{}) (next <-chan struct{}) {
 	ctx, stop := context.WithTimeoutCause(context.Background(), r.drain, fmt.Errorf("it did not end within %v", r.drain))
 	defer stop()
 	drained := make(chan error, 1)
@@ -237,7 +242,7 @@ func (r *runner) finish(n *cluster.Node, log *slog.Logger, abort <-chan struct{}
 
 // spawn starts the actors and pools, and reports to node local that the node is ready.
 // The caller stops the pools that it returns, also after an error.
-func (r *runner) spawn(ctx context.Context, n *cluster.Node, f *front, log *slog.Logger) ([]*pooled, error) {
+func (r *runner) spawn(ctx context.Context, n *cluster.Node, f *httpServer, log *slog.Logger) ([]*poolActor, error) {
 	limited, cancel := context.WithTimeout(ctx, startTimeout+r.pools.startTimeout())
 	defer cancel()
 	for _, name := range r.actors {
@@ -260,11 +265,10 @@ func (r *runner) spawn(ctx context.Context, n *cluster.Node, f *front, log *slog
 type childReady struct {
 	Name string `json:"name"`
 	PID  int    `json:"pid"`
-	URL  string `json:"url,omitempty"` // Of its HTTP API.
+	URL  string `json:"url,omitempty"` // URL of its HTTP API, if any
 }
 
-// check returns a usage error for settings that cannot work, and the flag that is to
-// blame, if one is.
+// check returns a usage error if the settings cannot work. flag names the flag with the invalid value, if there is one.
 func (r *runner) check() (flag string, err error) {
 	if err := cli.CheckNames("--name", r.name, identity.DefaultRealm); err != nil {
 		return "name", err

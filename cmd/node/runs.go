@@ -43,7 +43,7 @@ runs whose node has died.
 		if err := cli.CheckNames("--as", m.name, m.realm); err != nil {
 			return err
 		}
-		return m.visit(cmd, "node-runs", func(ctx context.Context, n *cluster.Node) error {
+		return m.withNode(cmd, "node-runs", func(ctx context.Context, n *cluster.Node) error {
 			list, err := runs.Client{Node: n}.List(ctx, q)
 			if err != nil {
 				return err
@@ -63,7 +63,7 @@ runs whose node has died.
 	return cmd
 }
 
-// A runList is an answer of the API that can be printed in every format.
+// A runList is a list of runs, with the methods that package cli needs to print it.
 type runList gateway.Runs
 
 // Table has a row for each run.

@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	redraw    = time.Second
-	maxActors = 5000 // How many actors are shown. registrar list finds one among more.
+	redrawInterval = time.Second
+	maxActors      = 5000 // how many actors are shown; registrar list finds the others
 )
 
 func topCommand() *cobra.Command {
@@ -47,7 +47,7 @@ terminal, it is printed once.
 			return err
 		}
 		defer c.Close()
-		first, err := a.look(cmd.Context(), c, true)
+		first, err := a.fetch(cmd.Context(), c, true)
 		if err != nil {
 			return failure(err)
 		}
@@ -62,16 +62,16 @@ terminal, it is printed once.
 	return cmd
 }
 
-// A scene is the state of the cluster at one moment.
-type scene struct {
+// A snapshot is the state of the cluster at one moment.
+type snapshot struct {
 	nodes    httpapi.Nodes
 	actors   httpapi.Actors
 	contexts httpapi.Contexts
-	err      error // Why the latest update failed.
+	err      error // why the latest update failed, or nil
 }
 
-// look gets a scene from the registrar. Unless fresh is set, it may be a second old.
-func (a *asker) look(ctx context.Context, c *httpapi.Client, fresh bool) (s scene, err error) {
+// fetch gets a snapshot from the registrar. Unless fresh is set, its contexts may be a second old.
+func (a *asker) fetch(ctx context.Context, c *httpapi.Client, fresh bool) (s snapshot, err error) {
 	ctx, stop := context.WithTimeout(ctx, a.timeout)
 	defer stop()
 	if s.nodes, err = c.Nodes(ctx); err != nil {
@@ -84,14 +84,15 @@ func (a *asker) look(ctx context.Context, c *httpapi.Client, fresh bool) (s scen
 	return s, err
 }
 
-// watch draws scenes until somebody presses q or ctx is done.
-func (a *asker) watch(ctx context.Context, c *httpapi.Client, s scene, in, out *os.File) error {
+// watch draws s and its updates on the terminal, until the user quits or ctx is done.
+func (a *asker) watch(ctx context.Context, c *httpapi.Client, s snapshot, in, out *os.File) error {
 	before, err := term.MakeRaw(int(in.Fd()))
 	if err != nil {
 		return fmt.Errorf("terminal: %w", err)
 	}
-	const enter, leave = "\x1b[?1049h\x1b[?25l", "\x1b[?25h\x1b[?1049l" // To the terminal's second screen, without a cursor, and back.
-	_, _ = io.WriteString(out, enter)                                   // If it fails, so does draw.
+	// These sequences switch to the alternate screen and hide the cursor, and undo both.
+	const enter, leave = "\x1b[?1049h\x1b[?25l", "\x1b[?25h\x1b[?1049l"
+	_, _ = io.WriteString(out, enter) // If this write fails, so does draw.
 	defer func() {
 		_, _ = io.WriteString(out, leave)
 		_ = term.Restore(int(in.Fd()), before)
@@ -99,8 +100,8 @@ func (a *asker) watch(ctx context.Context, c *httpapi.Client, s scene, in, out *
 	keys := make(chan string)
 	done, stop := context.WithCancel(ctx)
 	defer stop()
-	go readKeys(done, in, keys) // Nothing ends a read from a terminal but the process.
-	ticker := time.NewTicker(redraw)
+	go readKeys(done, in, keys) // A read from a terminal cannot be interrupted; it ends with the process.
+	ticker := time.NewTicker(redrawInterval)
 	defer ticker.Stop()
 	for top := 0; ; {
 		if top, err = draw(out, s.lines(time.Now()), top); err != nil {
@@ -108,13 +109,14 @@ func (a *asker) watch(ctx context.Context, c *httpapi.Client, s scene, in, out *
 		}
 		select {
 		case key := <-keys:
-			move, ok := moves[key]
+			move, ok := scrollKeys[key]
+			// readKeys sends only keys that scroll or quit.
 			if !ok {
 				return nil
 			}
 			top += move
 		case <-ticker.C:
-			if next, err := a.look(ctx, c, false); err == nil {
+			if next, err := a.fetch(ctx, c, false); err == nil {
 				s = next
 			} else {
 				s.err = err
@@ -125,8 +127,8 @@ func (a *asker) watch(ctx context.Context, c *httpapi.Client, s scene, in, out *
 	}
 }
 
-// moves says by how many lines each key scrolls.
-var moves = map[string]int{"\x1b[A": -1, "\x1b[B": 1, "\x1b[5~": -20, "\x1b[6~": 20, "\x1bOA": -1, "\x1bOB": 1}
+// scrollKeys maps the sequences of the arrow and page keys to the number of lines that they scroll.
+var scrollKeys = map[string]int{"\x1b[A": -1, "\x1b[B": 1, "\x1b[5~": -20, "\x1b[6~": 20, "\x1bOA": -1, "\x1bOB": 1}
 
 // readKeys sends the keys that scroll or quit to keys, and "" at the end of the input.
 func readKeys(ctx context.Context, in io.Reader, keys chan<- string) {
@@ -134,7 +136,7 @@ func readKeys(ctx context.Context, in io.Reader, keys chan<- string) {
 	for {
 		n, err := in.Read(buf)
 		for key, rest := nextKey(string(buf[:n])); key != "" || err != nil; key, rest = nextKey(rest) {
-			if _, scrolls := moves[key]; !scrolls && !strings.Contains("qQ\x03\x04", key) { // In raw mode, Ctrl-C and Ctrl-D are keys.
+			if _, scrolls := scrollKeys[key]; !scrolls && !strings.Contains("qQ\x03\x04", key) { // In raw mode, Ctrl-C and Ctrl-D are keys.
 				continue
 			}
 			select {
@@ -149,7 +151,7 @@ func readKeys(ctx context.Context, in io.Reader, keys chan<- string) {
 	}
 }
 
-// nextKey cuts off the first key of what a terminal sent.
+// nextKey splits the first key off the input from a terminal. A key is one byte, or an escape sequence.
 func nextKey(text string) (key, rest string) {
 	end := min(1, len(text))
 	if strings.HasPrefix(text, "\x1b[") || strings.HasPrefix(text, "\x1bO") {
@@ -161,8 +163,8 @@ func nextKey(text string) (key, rest string) {
 	return text[:end], text[end:]
 }
 
-// draw shows the lines that fit on the terminal, from number top on, and returns where
-// it began.
+// draw shows the lines that fit on the terminal, starting at index top. It returns top, adjusted to the range that can
+// be scrolled.
 func draw(out *os.File, lines []string, top int) (int, error) {
 	width, height, err := term.GetSize(int(out.Fd()))
 	if err != nil {
@@ -173,7 +175,7 @@ func draw(out *os.File, lines []string, top int) (int, error) {
 	return top, err
 }
 
-// screen returns what draws lines, each cut to width columns: some characters take two.
+// screen returns the terminal output that draws lines. Each line is cut to width columns; some characters take two.
 func screen(lines []string, width int) string {
 	cut := make([]string, len(lines))
 	for i, line := range lines {
@@ -182,8 +184,8 @@ func screen(lines []string, width int) string {
 	return "\x1b[H" + strings.Join(cut, "\r\n") + "\x1b[J"
 }
 
-// lines returns the scene as a tree: nodes, their actors, what runs on these.
-func (s *scene) lines(now time.Time) []string {
+// lines formats the snapshot as a tree of nodes, their actors and the actors' contexts.
+func (s *snapshot) lines(now time.Time) []string {
 	lines := []string{fmt.Sprintf("%s, %d actors, %d contexts  %s", s.countNodes(), s.actors.Total, s.contexts.Total, now.Format(time.TimeOnly))}
 	if s.err != nil {
 		lines = append(lines, "out of date: "+failure(s.err).Error())
@@ -194,7 +196,8 @@ func (s *scene) lines(now time.Time) []string {
 	}
 	running := make(map[identity.UUID][]httpapi.Running)
 	for _, c := range s.contexts.Contexts {
-		if running[c.Actor.UUID] == nil && !slices.ContainsFunc(actors[c.Actor.Node.UUID], c.Actor.Equal) { // It is canceled, but its tasks have not ended.
+		// The actor is no longer registered, but its tasks have not ended.
+		if running[c.Actor.UUID] == nil && !slices.ContainsFunc(actors[c.Actor.Node.UUID], c.Actor.Equal) {
 			actors[c.Actor.Node.UUID] = append(actors[c.Actor.Node.UUID], c.Actor)
 		}
 		running[c.Actor.UUID] = append(running[c.Actor.UUID], c)
@@ -227,7 +230,7 @@ func (s *scene) lines(now time.Time) []string {
 			}
 			lines = append(lines, line)
 			for _, c := range running[a.UUID] {
-				lines = append(lines, "    "+says(c, now))
+				lines = append(lines, "    "+describeContext(c, now))
 			}
 		}
 	}
@@ -243,8 +246,8 @@ func (s *scene) lines(now time.Time) []string {
 	return lines
 }
 
-// countNodes says how many nodes are up, and how many of these drain.
-func (s *scene) countNodes() string {
+// countNodes describes how many nodes are up, and how many of these are draining.
+func (s *snapshot) countNodes() string {
 	up, draining := 0, 0
 	for _, n := range s.nodes.Nodes {
 		if n.State == discovery.StateUp {
@@ -261,8 +264,8 @@ func (s *scene) countNodes() string {
 	return text
 }
 
-// says describes one context.
-func says(c httpapi.Running, now time.Time) string {
+// describeContext returns the line for one context.
+func describeContext(c httpapi.Running, now time.Time) string {
 	text := fmt.Sprintf("%s %s  for %s  %v", squeeze(c.Endpoint), journal.Short(c.Context), squeeze(c.Opener.String()), max(0, now.Sub(c.Since)).Round(100*time.Millisecond))
 	if !c.Canceller.IsZero() {
 		text += fmt.Sprintf("  canceled by %s: %s", squeeze(c.Canceller.String()), squeeze(c.Reason))

@@ -19,7 +19,7 @@ func TestTop_drawsWhatRunsWhere(t *testing.T) {
 	id := func(n byte) (id identity.UUID) { id[15] = n; return id }
 	a, b := identity.NodeID{Name: "a", UUID: id(1)}, identity.NodeID{Name: "b\x1b[2J", UUID: id(2)}
 	echo, gone := identity.ActorID{Name: "echo", UUID: id(3), Node: a}, identity.ActorID{Name: "gone", UUID: id(4), Node: a}
-	s := scene{
+	s := snapshot{
 		nodes:  httpapi.Nodes{Nodes: []discovery.NodeRecord{{Node: a, State: discovery.StateUp}, {Node: b, State: discovery.StateSuspect, Reason: "no answer"}}},
 		actors: httpapi.Actors{Total: 3, Actors: []discovery.Record{{Entry: discovery.Entry{Actor: echo}}}},
 		contexts: httpapi.Contexts{Total: 2, Silent: []identity.NodeID{b}, Contexts: []httpapi.Running{
@@ -51,7 +51,7 @@ b�[2J did not report what it runs`
 }
 
 func TestTop_showsDrainingNodes(t *testing.T) {
-	s := scene{nodes: httpapi.Nodes{Nodes: []discovery.NodeRecord{
+	s := snapshot{nodes: httpapi.Nodes{Nodes: []discovery.NodeRecord{
 		{Node: identity.NodeID{Name: "a"}, State: discovery.StateUp},
 		{Node: identity.NodeID{Name: "b"}, State: discovery.StateUp, Draining: true},
 		{Node: identity.NodeID{Name: "c"}, State: discovery.StateEvicted, Draining: true},

@@ -64,11 +64,11 @@ its end, one is canceled, and one is interrupted.`,
 			if !json.Valid([]byte(arg)) {
 				return cli.Errorf(cli.Usage, `a JSON string needs its own quotes: --arg '"text"'`, "--arg %q is not JSON", arg)
 			}
-			out := newLines(cmd.OutOrStdout())
+			out := newPrinter(cmd.OutOrStdout())
 			defer out.close()
 			ok, err := pool.Trial{
 				Config: pool.Config{Command: args}, Call: call, Arg: json.RawMessage(arg),
-				Output: bar{out},
+				Output: prefixWriter{out},
 				Report: func(f pool.Finding) { out.write(finding(f)) },
 			}.Run(cmd.Context())
 			if err != nil {
@@ -86,7 +86,7 @@ its end, one is canceled, and one is interrupted.`,
 	return cmd
 }
 
-// finding returns a line that says f.
+// finding formats f as a line of output.
 func finding(f pool.Finding) string {
 	if f.Wrong {
 		return fmt.Sprintf("WRONG  %s: %s\n", f.What, f.Why)
@@ -94,11 +94,11 @@ func finding(f pool.Finding) string {
 	return fmt.Sprintf("ok     %s\n", f.What)
 }
 
-// bar prints the output of a program, each line after a bar.
-type bar struct{ *lines }
+// A prefixWriter prints the output of a program, each line after a vertical bar.
+type prefixWriter struct{ *printer }
 
 // Write implements [io.Writer].
-func (b bar) Write(line []byte) (int, error) {
+func (b prefixWriter) Write(line []byte) (int, error) {
 	b.write("     | " + string(line))
 	return len(line), nil
 }

@@ -14,6 +14,7 @@ import (
 var detached = map[string]string{
 	"cmd/node/exec.go":                    "a read of standard input cannot be interrupted, and a second signal exits at once",
 	"cmd/node/exec_run.go":                "a read of standard input cannot be interrupted",
+	"cmd/node/printer.go":                 "a write to a stopped terminal cannot be interrupted",
 	"cmd/node/program.go":                 "a read of standard input cannot be interrupted",
 	"cmd/node/top.go":                     "a read of standard input cannot be interrupted",
 	"cmd/node/run.go":                     "a further signal exits without waiting for the node",

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	tokens "github.com/tandem-actors/tandem/internal/keys"
+	"github.com/tandem-actors/tandem/internal/node/mcptool"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -158,7 +159,7 @@ var mcpMethods = []string{
 
 func TestAccess_everyMethodOfMCPWithEveryScope(t *testing.T) {
 	all, set := visitors(t)
-	tools := Tools{"later": testTools["later"], "mine": {Description: "Talks for alice.", Actor: "talk", Input: talkInput, Allow: []string{"alice"}}}
+	tools := mcptool.Set{"later": testTools["later"], "mine": {Description: "Talks for alice.", Actor: "talk", Input: talkInput, Allow: []string{"alice"}}}
 	w := newRegistered(t, Config{Tokens: set, Tools: tools})
 	w.spawnTalk()
 	ask := func(v visitor, method, params string) (int, string) {
@@ -177,10 +178,10 @@ func TestAccess_everyMethodOfMCPWithEveryScope(t *testing.T) {
 		access
 		arguments, success string
 	}{
-		"later":    {access{"tools call", "tools call"}, `{"lines":0}`, "has started"},
-		"mine":     {access{"tools call", ""}, `{"lines":1}`, "line 1"},
-		toolStatus: {access{"tools call", ""}, `{"id":"ID"}`, ": running"},
-		toolCancel: {access{"tools call", ""}, `{"id":"ID"}`, ": canceled by"},
+		"later":           {access{"tools call", "tools call"}, `{"lines":0}`, "has started"},
+		"mine":            {access{"tools call", ""}, `{"lines":1}`, "line 1"},
+		mcptool.RunStatus: {access{"tools call", ""}, `{"id":"ID"}`, ": running"},
+		mcptool.RunCancel: {access{"tools call", ""}, `{"id":"ID"}`, ": canceled by"},
 	}
 	for _, v := range all {
 		isAdmitted := routeAccess["POST /mcp"].allows(v)
@@ -196,7 +197,7 @@ func TestAccess_everyMethodOfMCPWithEveryScope(t *testing.T) {
 		_, started := ask(visitor{"alice", tokens.Tools}, "tools/call", `"name":"later","arguments":{"lines":0,"then":"wait"}`)
 		_, rest, _ := strings.Cut(started, "Run ")
 		id, _, _ := strings.Cut(rest, " ")
-		for _, name := range []string{"later", "mine", toolStatus, toolCancel} {
+		for _, name := range []string{"later", "mine", mcptool.RunStatus, mcptool.RunCancel} {
 			use := uses[name]
 			want := use.allows(v) && (name != "mine" || v.name == "alice") // A list of names holds for admins, too.
 			if _, got := ask(v, "tools/call", fmt.Sprintf(`"name":%q,"arguments":%s`, name, strings.Replace(use.arguments, "ID", id, 1))); strings.Contains(got, use.success) != want {

@@ -16,7 +16,7 @@ import (
 // apiVersion is the member "api" of documents.
 const apiVersion = "v1"
 
-// pathContexts is where the routes of contexts begin.
+// pathContexts is the prefix of the routes for contexts.
 const pathContexts = "/v1/contexts"
 
 // A runInput says what to run.
@@ -33,11 +33,11 @@ type runInput struct {
 	Accept string `header:"Accept" hidden:"true"`
 	Type   string `header:"Content-Type" hidden:"true"`
 
-	async      bool          // The client wants the id of a run, not its output.
-	unattended time.Duration // If zero, the work is no run.
+	async      bool          // the client wants the id of a run, not its output
+	unattended time.Duration // zero unless the work is a run
 }
 
-// A Claim is read by [web.Guard], and only described here.
+// A Claim puts the header X-Tandem-For into the API's description. [web.Guard] reads the header.
 type Claim struct {
 	For string `header:"X-Tandem-For" doc:"For whom the client asks, as others see it: after the name in its token and a slash. It is not checked."`
 }
@@ -106,7 +106,7 @@ func (g *Gateway) register(api huma.API) {
 		Content:     map[string]*huma.MediaType{web.JSON: schemaOf(api, reflect.TypeFor[RunState]())},
 	}}
 	huma.Register(api, run, func(_ context.Context, in *runInput) (*huma.StreamResponse, error) {
-		return direct(func(w http.ResponseWriter, r *http.Request) error { return g.run(w, r, in) })
+		return rawResponse(func(w http.ResponseWriter, r *http.Request) error { return g.run(w, r, in) })
 	})
 	huma.Register(api, operation("cancel-actor", http.MethodDelete, "/v1/actors/{name}", "Cancel an actor with all its tasks", 403, 404, 502, 503), g.cancelActor)
 	list := operation("list-contexts", http.MethodGet, pathContexts, "List what runs through this gateway, or all work of one owner", 403)
@@ -130,7 +130,7 @@ func (g *Gateway) register(api huma.API) {
 	huma.Register(api, cancel, g.cancelContext)
 	send := sendOperation(api, "send", "/v1/contexts/{id}/messages", "Send values to a stream")
 	huma.Register(api, send, func(_ context.Context, in *sendInput) (*huma.StreamResponse, error) {
-		return direct(func(w http.ResponseWriter, r *http.Request) error { return g.send(w, r, in) })
+		return rawResponse(func(w http.ResponseWriter, r *http.Request) error { return g.send(w, r, in) })
 	})
 	g.registerRuns(api)
 	describeMCP(api)
@@ -149,15 +149,15 @@ func schemaOf(api huma.API, t reflect.Type) *huma.MediaType {
 	return &huma.MediaType{Schema: api.OpenAPI().Components.Schemas.Schema(t, true, "")}
 }
 
-// direct lets f read the body and write the answer itself.
-func direct(f handler) (*huma.StreamResponse, error) {
+// rawResponse lets f read the body and write the response itself, without huma.
+func rawResponse(f handler) (*huma.StreamResponse, error) {
 	return &huma.StreamResponse{Body: func(hctx huma.Context) {
 		r, w := humago.Unwrap(hctx)
 		f.ServeHTTP(w, r)
 	}}, nil
 }
 
-// A handler answers a request, unless it returns an error. Then that is the answer.
+// A handler answers a request, or returns an error, which is then sent as a problem.
 type handler func(w http.ResponseWriter, r *http.Request) error
 
 // ServeHTTP implements [http.Handler].

@@ -61,18 +61,18 @@ func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journa
 	j, err := g.readers.begin(r.Context(), n, &job{})
 	if err == nil {
 		defer g.readers.end(j)
-		defer context.AfterFunc(r.Context(), j.left)()
+		defer context.AfterFunc(r.Context(), j.disconnected)()
 		to.j = j
-		end, err = runs.Client{Node: n}.Attach(j.ctx, run, view, to.reader())
+		end, err = runs.Client{Node: n}.Attach(j.ctx, run, view, to.runReader())
 	}
 	f, id := Frame{Type: frameEnd, Context: run.ID.String()}, ""
-	switch _, stops := errors.AsType[stopping](err); {
+	switch _, stops := errors.AsType[stoppingError](err); {
 	case err != nil && to.stream == nil:
 		p := explainRun(err)
 		p.Detail = "read run " + run.ID.String() + ": " + p.Detail
 		p.Write(to.w)
 		return
-	case stops: // The stream is cut, so the client attaches again through another gateway.
+	case stops: // End the stream without a last frame, so that the client attaches again through another gateway.
 		return
 	case err != nil:
 		f.Problem = explainRun(err)
@@ -87,8 +87,8 @@ func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journa
 	_ = errors.Join(f.send(out, id), out.Flush()) // The client is gone if it fails.
 }
 
-// reader returns what writes the frames of a run to the client.
-func (r *reply) reader() runs.Reader {
+// runReader returns the callbacks that write the frames of a run to the client.
+func (r *reply) runReader() runs.Reader {
 	send := func(f Frame) error {
 		id := ""
 		if f.Seq > 0 {
@@ -103,11 +103,11 @@ func (r *reply) reader() runs.Reader {
 		},
 		Frame: func(f runs.Frame) error { return send(frameOf(f)) },
 		Gap:   func(from, to uint64) error { return send(Frame{Type: frameGap, Seq: to, Dropped: to - from + 1}) },
-		Flush: flush, Idle: r.beat, Pause: r.pause,
+		Flush: flush, Idle: r.heartbeat, Pause: r.interval,
 	}
 }
 
-// frameOf returns f as clients get it.
+// frameOf converts a frame of a run to a frame of the HTTP API.
 func frameOf(f runs.Frame) Frame {
 	if f.Kind == runs.Value {
 		return Frame{Type: frameValue, Seq: f.Seq, Value: f.Data}

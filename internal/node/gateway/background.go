@@ -5,13 +5,13 @@ import (
 	"sync"
 )
 
-// A background runs what a request leaves to do after its answer.
+// A background owns the goroutines that continue after their request has been answered.
 type background struct {
-	closing context.Context //nolint:containedctx // Done when the gateway closes.
+	closing context.Context // done when the gateway closes
 	stop    context.CancelFunc
-	slots   chan struct{} // Holds an element for each function that runs.
+	slots   chan struct{} // holds one element for each running function
 
-	mu sync.Mutex // Keeps Go from adding to wg during close.
+	mu sync.Mutex // keeps Go from adding to wg during close
 	wg sync.WaitGroup
 }
 
@@ -21,8 +21,8 @@ func (b *background) init(limit int) {
 	b.slots = make(chan struct{}, limit)
 }
 
-// Go runs f with the values of ctx, until f returns or the gateway closes. It reports false if too many run,
-// or the gateway has closed.
+// Go calls f in a goroutine. The context of f has the values of ctx, and is done when the gateway closes. Go reports
+// false, and does not call f, if the limit is reached or the gateway has closed.
 func (b *background) Go(ctx context.Context, f func(context.Context)) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -40,7 +40,7 @@ func (b *background) Go(ctx context.Context, f func(context.Context)) bool {
 	return true
 }
 
-// close ends all functions, and waits for them.
+// close cancels all running functions, and waits for them.
 func (b *background) close() {
 	b.mu.Lock()
 	b.stop()

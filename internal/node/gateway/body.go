@@ -18,48 +18,51 @@ import (
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
-// How many bytes of memory one byte of a body becomes: in the request, in the message that is made of it, and
-// in an answer of the same size. An actor on the same node makes further copies for a moment, so bodies get only a
-// quarter of a node's memory. TestMemory in e2e checks these numbers against a real limit.
+// These constants say how many bytes of memory one byte of a body costs: it is held in the request, in the message to
+// the actor, and in an answer of the same size. An actor on the same node briefly makes further copies, so bodies get
+// only a quarter of a node's memory. TestMemory in e2e checks the numbers against a real limit.
 const (
 	costBytes = 2
-	costJSON  = 4 // Also of CBOR, unless its JSON is much longer.
-	costRun   = 6 // The keeper of a run holds the argument, too.
+	costJSON  = 4 // also for CBOR, unless it is much longer as JSON
+	costRun   = 6 // The manager of a run holds the argument, too.
 	costMCP   = 8
 
-	// costValue is how many bytes a value in a message of MCP takes besides its text. Schemas are checked on a tree of values.
+	// costValue is how many bytes each JSON value in an MCP message costs besides its text. The schema check builds a
+	// tree of all values.
 	costValue = 200
 )
 
-// A body is what a client sends with its request. It counts in the gateway's memory until free.
+// A body is the body of a request. It holds a share of the gateway's memory quota until free is called.
 type body struct {
 	g     *Gateway
 	owner string
-	// unmetered is up to how many bytes read takes no memory. The caller calls count if it wants that.
+	// unmetered is the size up to which read reserves no memory. For such a body, the caller decides whether to call
+	// reserve.
 	unmetered int64
 
 	data []byte
-	held int64 // What it has taken of the memory.
+	held int64 // bytes reserved in the memory quota
 }
 
 func (g *Gateway) newBody(r *http.Request) *body {
 	return &body{g: g, owner: ownerOf(web.Caller(r.Context()))}
 }
 
-// pace is how many bytes a client must send within [web.BodyTimeout].
-const pace = 4 << 20
+// progressBytes is how many bytes a client must send within [web.BodyTimeout].
+const progressBytes = 4 << 20
 
-// count notes that b takes that much memory in all. It returns a problem if that is too much now, or ever.
+// reserve raises the reservation of b to cost bytes. It returns a problem with status 429 if that much memory is not
+// free now, and with status 413 if it never can be.
 //
 // No body holds more than seven eighths of the memory, even if it needs more. Otherwise a large body
 // could not run while any other does.
-func (b *body) count(cost int64) error {
+func (b *body) reserve(cost int64) error {
 	memory := &b.g.memory
 	if cost > b.g.cfg.maxCost() {
-		return tooCostly(cost, b.g.cfg.maxCost(), "request", "limits.http_memory")
+		return tooCostlyError(cost, b.g.cfg.maxCost(), "request", "limits.http_memory")
 	}
 	if memory.perOwner > 0 && cost > memory.perOwner {
-		return tooCostly(cost, memory.perOwner, "owner", "limits.owner_memory")
+		return tooCostlyError(cost, memory.perOwner, "owner", "limits.owner_memory")
 	}
 	most := memory.max / 8 * 7
 	more := min(cost, most) - b.held
@@ -81,24 +84,24 @@ func (b *body) count(cost int64) error {
 	return nil
 }
 
-// countAnswer counts JSON of that size like a body, until the request of ctx has ended. It is for answers that a client can ask
-// for again. None is too large for good.
-func (g *Gateway) countAnswer(ctx context.Context, size int) error {
+// reserveAnswer reserves memory for a JSON answer of that size, until the request of ctx has ended. It may fail with
+// status 429, so it is only for answers that a client can request again. It never fails with 413.
+func (g *Gateway) reserveAnswer(ctx context.Context, size int) error {
 	if size <= smallBytes {
 		return nil
 	}
 	b := &body{g: g, owner: ownerOf(web.Caller(ctx))}
-	err := b.count(min(costJSON*int64(size), g.cfg.maxCost(), cmp.Or(g.memory.perOwner, math.MaxInt64)))
+	err := b.reserve(min(costJSON*int64(size), g.cfg.maxCost(), cmp.Or(g.memory.perOwner, math.MaxInt64)))
 	context.AfterFunc(ctx, b.free)
 	return err
 }
 
-func tooCostly(cost, limit int64, of, setting string) error {
+func tooCostlyError(cost, limit int64, of, setting string) error {
 	return web.Problemf(http.StatusRequestEntityTooLarge, "too-large", "this body would take %s of memory with its copies, and one %s may take %s", size(cost), of, size(limit)).
 		WithHint("send less at once, or ask the operator to raise " + setting)
 }
 
-// size returns a number of bytes for people, rounded up.
+// size formats a number of bytes for a message, rounded up.
 func size(n int64) string {
 	if n < 1<<20 {
 		return fmt.Sprintf("%d bytes", n)
@@ -106,24 +109,24 @@ func size(n int64) string {
 	return fmt.Sprintf("%d MiB", (n-1)>>20+1)
 }
 
-// free gives the memory back.
+// free drops the data and releases its memory.
 func (b *body) free() {
-	b.g.memory.give(b.owner, b.held)
+	b.g.memory.release(b.owner, b.held)
 	b.held, b.data = 0, nil
 }
 
-// read reads the body of r, which may have limit bytes, and counts cost for each byte. A body that announces too
-// many is refused before it is read. The caller frees b, also after an error.
+// read reads the body of r, up to limit bytes, and reserves cost bytes of memory for each. If Content-Length exceeds
+// the limit, it reads nothing. The caller frees b, also after an error.
 //
-// Only a body that has been read to its end, without a deadline for further reads,
-// lets net/http notice that the client is gone.
+// net/http reports a disconnect only after the body has been read to its end, and only if no read deadline is set. So
+// read clears the deadline at the end.
 func (b *body) read(w http.ResponseWriter, r *http.Request, limit, cost int64) error {
 	tooLarge := web.Problemf(http.StatusRequestEntityTooLarge, "too-large", "the body has more than %d bytes", limit).WithHint("send less at once")
 	if r.ContentLength > limit {
 		return tooLarge
 	}
 	client := &pacedReader{from: http.MaxBytesReader(w, r.Body, limit), control: http.NewResponseController(w)}
-	// Checks before this may have used up the time. The client is gone if it fails.
+	// Renew the deadline, since earlier checks may have used it up. If that fails, so does the first read.
 	_ = client.control.SetReadDeadline(time.Now().Add(web.BodyTimeout))
 	err := b.fill(client, r.ContentLength, cost)
 	if err == nil {
@@ -145,10 +148,10 @@ func (b *body) fill(client io.Reader, length, cost int64) error {
 	for total := int64(0); ; {
 		next := min(max(512, total), 1<<20)
 		if total == 0 && length >= 0 {
-			next = length + 1 // With room to read the end.
+			next = length + 1 // The extra byte lets the same chunk see io.EOF.
 		}
 		if known := max(total, length); known > b.unmetered {
-			if err := b.count(known * cost); err != nil {
+			if err := b.reserve(known * cost); err != nil {
 				return err
 			}
 		}
@@ -164,14 +167,14 @@ func (b *body) fill(client io.Reader, length, cost int64) error {
 			b.data = bytes.Join(chunks, nil)
 		}
 		if total > b.unmetered {
-			return b.count(total * cost)
+			return b.reserve(total * cost)
 		}
 		return nil
 	}
 }
 
-// readChunk reads until buf is full, or there is an error. Unlike [io.ReadFull], it tells the end of a body
-// from a connection that was cut.
+// readChunk reads until buf is full or an error occurs. Unlike [io.ReadFull], it keeps io.EOF, the end of the body,
+// apart from io.ErrUnexpectedEOF, a broken connection.
 func readChunk(r io.Reader, buf []byte) (_ []byte, err error) {
 	filled := 0
 	for n := 0; filled < len(buf) && err == nil; filled += n {
@@ -180,7 +183,7 @@ func readChunk(r io.Reader, buf []byte) (_ []byte, err error) {
 	return buf[:filled], err
 }
 
-// A pacedReader gives a client more time for each [pace] bytes that it has sent.
+// A pacedReader extends the read deadline each time the client has sent another [progressBytes].
 type pacedReader struct {
 	from    io.Reader
 	control *http.ResponseController
@@ -190,14 +193,14 @@ type pacedReader struct {
 // Read implements [io.Reader].
 func (p *pacedReader) Read(buf []byte) (n int, err error) {
 	n, err = p.from.Read(buf)
-	if p.total += n; err == nil && (p.total-n)/pace < p.total/pace {
+	if p.total += n; err == nil && (p.total-n)/progressBytes < p.total/progressBytes {
 		err = p.control.SetReadDeadline(time.Now().Add(web.BodyTimeout))
 	}
 	return n, err
 }
 
-// values returns the JSON values in data: one, or with lines one in each line. There may be none. It ends with the
-// first error. Each value is made when it is needed: a list of short lines would take many times their size.
+// values returns the JSON values in data: at most one, or one in each line if lines is set. The sequence ends at the
+// first error. Values are parsed on demand, because a slice of short lines would take many times their size.
 func values(data []byte, lines bool) iter.Seq2[value.JSON, error] {
 	return func(yield func(value.JSON, error) bool) {
 		parts := slices.Values([][]byte{data})

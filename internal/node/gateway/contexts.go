@@ -21,7 +21,7 @@ type Why struct {
 	Claim
 }
 
-// reason returns nil if there is none.
+// reason returns Reason as an error, or nil if it is empty.
 func (y Why) reason() error {
 	if y.Reason == "" {
 		return nil
@@ -37,7 +37,7 @@ func (y Why) Cause() error {
 	return y.reason()
 }
 
-// canceledBy returns the cancel by that canceller.
+// canceledBy returns a new cancel with this reason and that canceller.
 func (y Why) canceledBy(by identity.ActorID) *cluster.Canceled {
 	return &cluster.Canceled{Canceller: by, Cause: y.reason(), Wave: identity.New(), Kill: y.Kill}
 }
@@ -48,12 +48,13 @@ type cancelActorInput struct {
 	Why
 }
 
+// cancelActor cancels the newest actor of a name, or all of them.
 func (g *Gateway) cancelActor(ctx context.Context, in *cancelActorInput) (*output[Canceled], error) {
 	n, err := g.ready()
 	if err != nil {
 		return nil, err
 	}
-	ctx = named(ctx, n)
+	ctx = asClient(ctx, n)
 	by, _ := cluster.Self(ctx)
 	if in.All {
 		canceled, err := n.CancelAll(ctx, in.Name, in.Cause())
@@ -79,8 +80,7 @@ func (g *Gateway) cancelActor(ctx context.Context, in *cancelActorInput) (*outpu
 	return &output[Canceled]{Canceled{API: apiVersion, Canceled: p.String(), Canceller: by.String(), Others: len(others)}}, nil
 }
 
-// countTimeout is how long it may take to count the other actors of a name. Nodes that do not answer
-// take longer.
+// countTimeout limits the time for counting the other actors of a name, so that a silent node cannot delay the answer.
 const countTimeout = time.Second
 
 // A Target names a context in a request.
@@ -120,14 +120,14 @@ type cancelOutput struct {
 	Body   Canceled
 }
 
-// cancelContext cancels the work of a request, which is answered with the outcome, or whatever else has that id,
-// on any node.
+// cancelContext cancels the request, context or actor with that id, on any node, and waits for its end.
 func (g *Gateway) cancelContext(ctx context.Context, in *cancelContextInput) (*cancelOutput, error) {
 	n, err := g.ready()
 	if err != nil {
 		return nil, err
 	}
-	ctx, stop := context.WithTimeout(context.WithoutCancel(named(ctx, n)), endTimeout) // People press Stop and close the page.
+	// The cancel must go on if the client disconnects: users press Stop and close the page.
+	ctx, stop := context.WithTimeout(context.WithoutCancel(asClient(ctx, n)), endTimeout)
 	defer stop()
 	if err := g.mayCancel(ctx, n, in.ID); err != nil {
 		return nil, err
@@ -144,7 +144,7 @@ func (g *Gateway) cancelContext(ctx context.Context, in *cancelContextInput) (*c
 	return out, nil
 }
 
-// mayCancel returns nil if the client may cancel everything, or if it has started what has that id.
+// mayCancel returns nil if the client may cancel any work, or has itself started the work with that id.
 func (g *Gateway) mayCancel(ctx context.Context, n *cluster.Node, id string) error {
 	refusal := web.Require(ctx, tokens.Cancel)
 	if refusal == nil {
@@ -164,8 +164,8 @@ func (g *Gateway) mayCancel(ctx context.Context, n *cluster.Node, id string) err
 	return requireOwn(ctx, n, id, refusal)
 }
 
-// stopID cancels what has an id that ends with id, and waits for its end until ctx is done. It returns the
-// whole id, or a problem.
+// stopID cancels the work whose id ends with id, and waits for its end until ctx is done. It returns the whole id, or a
+// problem. Jobs of this gateway are tried first, because they need no registrar.
 func (g *Gateway) stopID(ctx context.Context, n *cluster.Node, id string, why Why) (whole string, hasEnded bool, err error) {
 	j, err := g.jobs.find(id)
 	switch {
@@ -187,11 +187,11 @@ func (g *Gateway) stopID(ctx context.Context, n *cluster.Node, id string, why Wh
 	return id, err == nil, nil
 }
 
-// cancel cancels the work of j in the name that ctx has, and waits for its end until ctx is done.
+// cancel cancels the work of j in the name that ctx carries, and waits for its end until ctx is done.
 func (j *job) cancel(ctx context.Context, why Why) (hasEnded bool, err error) {
 	by, _ := cluster.Self(ctx)
 	j.stop(why.canceledBy(by))
-	if !j.given.Load() { // No actor will get it any more.
+	if !j.assigned.Load() { // The work has not been sent to an actor, and now never will be.
 		return true, nil
 	}
 	err = j.wait(ctx)

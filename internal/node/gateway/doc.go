@@ -19,7 +19,7 @@
 //
 // When a client disconnects, or closes its half of the connection, its work is canceled
 // at once. Each request acts as an actor of its own, with the name in the client's token,
-// so whoever is canceled learns who did it. The id is in the header X-Tandem-Context.
+// so canceled work learns which client canceled it. The id is in the header X-Tandem-Context.
 //
 // That name also owns the work. With the scope call, a token lists, feeds and cancels only the work of its owner.
 //
@@ -36,7 +36,7 @@
 //
 //	requests that run something          1024 (Config.MaxContexts), then status 429
 //	requests that send messages          as many again, then 429
-//	requests that read or await runs     likewise
+//	requests that read or await runs     as many again, then 429
 //	body of a request                    64 MiB (Config.MaxBody), else 413; 4 MiB of it within 5 s, else 400
 //	body of bytes or CBOR                also what the node's MaxMessage allows
 //	all bodies with their copies         128 MiB (Config.MaxMemory), then 429; see body.go

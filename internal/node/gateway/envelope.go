@@ -6,18 +6,19 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/tandem-actors/tandem/internal/node/mcptool"
 	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
-// Methods of MCP that the gateway looks at.
+// The gateway looks at these MCP methods before the SDK handles them.
 const (
 	methodInitialize = "initialize"
 	methodCancel     = "notifications/cancelled" //nolint:misspell // So MCP spells it.
 	methodCall       = "tools/call"
 )
 
-// A request of MCP that starts no work and is this small takes no memory, so that it cannot be refused for load.
+// An MCP request within these limits reserves no memory unless it starts work. So a cancel is never refused for load.
 const (
 	smallBytes  = 64 << 10
 	smallValues = 256
@@ -26,12 +27,12 @@ const (
 // maxBatch is how many messages a request may have. Only version 2025-03-26 has batches.
 const maxBatch = 64
 
-// An envelope is what the gateway reads of a message before the SDK gets it.
+// An envelope holds the fields of an MCP message that the gateway reads before it passes the message to the SDK.
 type envelope struct {
 	ID     json.RawMessage
 	Method string
 	Params struct {
-		Name       string // Of a tool.
+		Name       string // name of the tool
 		RequestID  json.RawMessage
 		Reason     string
 		ClientInfo struct{ Name string }
@@ -42,7 +43,9 @@ type envelope struct {
 }
 
 // startsWork reports whether m may run for a long time.
-func (m envelope) startsWork() bool { return m.Method == methodCall && m.Params.Name != toolCancel }
+func (m envelope) startsWork() bool {
+	return m.Method == methodCall && m.Params.Name != mcptool.RunCancel
+}
 
 // readMessages reads the request of an MCP client into b, and returns its messages. There is at least one.
 func (b *body) readMessages(w http.ResponseWriter, r *http.Request) (all []envelope, err error) {
@@ -53,7 +56,7 @@ func (b *body) readMessages(w http.ResponseWriter, r *http.Request) (all []envel
 	values := value.CountValues(b.data)
 	cost := costMCP*int64(len(b.data)) + costValue*max(0, values-smallValues)
 	if len(b.data) > smallBytes || values > smallValues {
-		if err := b.count(cost); err != nil {
+		if err := b.reserve(cost); err != nil {
 			return nil, err
 		}
 	}
@@ -69,7 +72,7 @@ func (b *body) readMessages(w http.ResponseWriter, r *http.Request) (all []envel
 		return nil, web.Problemf(http.StatusRequestEntityTooLarge, "too-large", "the batch has more than %d messages", maxBatch).WithHint("send less at once")
 	}
 	if slices.ContainsFunc(all, envelope.startsWork) {
-		err = b.count(cost)
+		err = b.reserve(cost)
 	}
 	return all, err
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	tokens "github.com/tandem-actors/tandem/internal/keys"
 	"github.com/tandem-actors/tandem/internal/node/invoke"
+	"github.com/tandem-actors/tandem/internal/node/mcptool"
 	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/telemetry"
 )
@@ -35,9 +36,8 @@ type Config struct {
 	// MaxBody is how many bytes the body of a request may have. If zero, 64 MiB. Bytes and
 	// CBOR must also fit into a message of the cluster.
 	MaxBody int64
-	// MaxMemory is how many bytes the bodies of all requests may take together, with all
-	// that is made of them, until they are answered. Clients that would exceed it
-	// get status 429. If zero, 128 MiB, or a quarter of MemoryLimit if that is less.
+	// MaxMemory is how many bytes the bodies of all unanswered requests may take together, including their copies.
+	// Clients that would exceed it get status 429. If zero, 128 MiB, or a quarter of MemoryLimit if that is less.
 	MaxMemory int64
 	// MemoryLimit is how many bytes the whole process may take. Zero means that it has no limit.
 	MemoryLimit int64
@@ -53,8 +53,8 @@ type Config struct {
 	// MaxKeys is how many answers are kept for requests that are repeated with the same
 	// Idempotency-Key. If zero, 1024. They are kept for an hour, and take 64 MiB at most.
 	MaxKeys int
-	// Tools are offered to MCP clients. They must have passed [Tools.Check].
-	Tools Tools
+	// Tools are offered to MCP clients. They must have passed [mcptool.Set.Check].
+	Tools mcptool.Set
 	// Version is shown in the description of the API.
 	Version string
 	// Metrics serves /metrics. If nil, there is no such page.
@@ -65,13 +65,13 @@ type Config struct {
 
 const (
 	defaultMaxBody = 64 << 20
-	defaultMemory  = 128 << 20 // With that, a node fits into 256 MiB.
+	defaultMemory  = 128 << 20 // With this much, a node fits into 256 MiB.
 )
 
-// share returns most, or that part of MemoryLimit if it is less.
-func (c Config) share(part, most int64) int64 {
+// memoryShare returns MemoryLimit divided by divisor, but no more than most.
+func (c Config) memoryShare(divisor, most int64) int64 {
 	if c.MemoryLimit > 0 {
-		return min(most, c.MemoryLimit/part)
+		return min(most, c.MemoryLimit/divisor)
 	}
 	return most
 }
@@ -91,7 +91,7 @@ func (c Config) maxCost() int64 {
 func (c Config) withDefaults() Config {
 	c.MaxContexts = cmp.Or(c.MaxContexts, 1024)
 	c.MaxBody = cmp.Or(c.MaxBody, defaultMaxBody)
-	c.MaxMemory = cmp.Or(c.MaxMemory, c.share(4, defaultMemory))
+	c.MaxMemory = cmp.Or(c.MaxMemory, c.memoryShare(4, defaultMemory))
 	c.MaxWait = cmp.Or(c.MaxWait, time.Hour)
 	c.Heartbeat = cmp.Or(c.Heartbeat, web.Heartbeat)
 	c.MaxKeys = cmp.Or(c.MaxKeys, 1024)
@@ -106,18 +106,18 @@ func (c Config) withDefaults() Config {
 type Gateway struct {
 	cfg     Config
 	web     *web.Server
-	node    atomic.Pointer[cluster.Node] // nil before Use and after Drain.
+	node    atomic.Pointer[cluster.Node] // nil before Use and after Drain
 	mcp     http.Handler
 	caller  invoke.Caller
 	jobs    jobs
-	readers jobs // Requests that read or await runs.
+	readers jobs // requests that read or await runs
 	keys    keys
-	memory  quota // Bytes for bodies.
-	sends   quota // Requests that send messages.
+	memory  quota // bytes for bodies
+	sends   quota // requests that send messages
 
-	draining   context.Context // Done when work may not wait for a worker any more.
-	refuse     context.CancelFunc
-	background background
+	draining      context.Context // done once work may no longer wait for a worker
+	startDraining context.CancelFunc
+	background    background
 }
 
 // New returns a gateway. It does not listen before Serve, and runs nothing before Use.
@@ -127,9 +127,9 @@ func New(cfg Config) *Gateway {
 		q.max, q.perOwner = int64(g.cfg.MaxContexts), int64(g.cfg.OwnerRequests)
 	}
 	g.jobs.isWork = true
-	g.draining, g.refuse = context.WithCancel(context.Background())
+	g.draining, g.startDraining = context.WithCancel(context.Background())
 	g.background.init(g.cfg.MaxContexts)
-	g.keys.max, g.keys.maxBytes = g.cfg.MaxKeys, int(g.cfg.share(8, maxKeyBytes))
+	g.keys.max, g.keys.maxBytes = g.cfg.MaxKeys, int(g.cfg.memoryShare(8, maxKeyBytes))
 	g.memory.max, g.memory.perOwner = g.cfg.MaxMemory, g.cfg.OwnerMemory
 	mux := http.NewServeMux()
 	g.register(web.NewAPI(mux, "Tandem gateway", g.cfg.Version,
@@ -187,26 +187,26 @@ func (g *Gateway) Serve(l net.Listener) error { return g.web.Serve(l) }
 // only /livez succeeds.
 func (g *Gateway) Use(n *cluster.Node) { g.node.Store(n) }
 
-// A stopping is the cause with which a gateway that stops cancels its work.
-type stopping struct{ error }
+// A stoppingError is the cause with which a stopping gateway cancels its work.
+type stoppingError struct{ error }
 
-// Unwrap returns who stops it, and why.
-func (s stopping) Unwrap() error { return s.error }
+// Unwrap returns the reason for the stop.
+func (s stoppingError) Unwrap() error { return s.error }
 
-// errClosed is the cause if nobody has called Drain before Close.
+// errClosed is the cause if Close is called without Drain.
 var errClosed = errors.New("the node is stopping")
 
-// RefuseWaiting refuses all work that waits for a worker, now and from now on. It could begin too late to
-// end before the node does. Work that runs goes on, and so does new work that finds a free worker.
-func (g *Gateway) RefuseWaiting() { g.refuse() }
+// RefuseWaiting refuses all work that waits for a worker, now and from now on, because it might not end before the node
+// does. Running work continues, and new work that finds a free worker still runs.
+func (g *Gateway) RefuseWaiting() { g.startDraining() }
 
 // Drain refuses new work and cancels what runs, because of why. It does not wait.
 func (g *Gateway) Drain(why error) {
-	if n := g.node.Swap(nil); n != nil { // The node cancels, not who has sent the request.
+	if n := g.node.Swap(nil); n != nil { // The canceller is the node, not the client.
 		why = &cluster.Canceled{Canceller: n.ID(), Cause: why, Wave: identity.New()}
 	}
-	g.jobs.close(stopping{why})
-	g.readers.close(stopping{why})
+	g.jobs.close(stoppingError{why})
+	g.readers.close(stoppingError{why})
 }
 
 // Close drains the gateway and waits until every client has its answer. When ctx is

@@ -23,53 +23,56 @@ var (
 	errDisconnected = errors.New("client disconnected")
 	// errSlow cancels the work of a client that does not read.
 	errSlow = fmt.Errorf("client did not read for %v", web.WriteTimeout)
-	// errOver ends the sending of messages to a stream that has ended.
-	errOver = errors.New("the context has ended")
+	// errStreamEnded ends the sending of messages to a stream that has ended.
+	errStreamEnded = errors.New("the context has ended")
 )
 
-// jobs are the requests that run something.
+// jobs is a table of the requests in progress. A gateway has one for requests that run work, and one for requests that
+// read runs.
 type jobs struct {
 	slots  quota
-	isWork bool // They run work, so all nodes can cancel them by their ids.
+	isWork bool // whether the jobs are registered with the node, so that any node can cancel them
 
-	mu     sync.Mutex // Guards what follows.
+	mu     sync.Mutex // guards the fields below
 	all    map[identity.UUID]*job
-	early  recent[error]  // Cancels that found no job, which may still come.
-	ended  recent[func()] // MCP calls that have been answered. The function, if any, ends a watch for their cancel.
-	closed error          // Why new ones are refused; nil if they are not.
+	early  recent[error]  // causes of cancels that arrived before their MCP call
+	ended  recent[func()] // answered MCP calls, each with the function that ends watchLateCancel, or nil
+	closed error          // why new jobs are refused, or nil
 }
 
 // A job is a request that runs an endpoint. Clients know it as a context.
 type job struct {
-	id          identity.UUID
-	actor       string
-	endpoint    string
-	client      string // Its address.
-	by          string // Who it is.
-	since       time.Time
-	ctx         context.Context         // Of the work; its cause is why it was canceled.
-	stop        context.CancelCauseFunc // Ends the work.
-	release     func()                  // Ends what [cluster.Node.BeginRequest] began, if anything.
-	killOnLeave bool                    // A disconnect leaves the work no time to clean up.
-	isCancel    bool                    // It only cancels other work, so it needs no slot.
-	given       atomic.Bool             // An actor has got the work.
-	over        chan struct{}           // Closed when the work has ended.
-	failure     error                   // Of the work; to be read after over.
-	writing     atomic.Int64            // When the current or failed write to the client began, counted from since; 0 if there is none.
+	id               identity.UUID
+	actor            string
+	endpoint         string
+	client           string // address of the client
+	by               string // name of the client; see [web.Caller]
+	since            time.Time
+	ctx              context.Context         // context of the work; its cause says why it was canceled
+	stop             context.CancelCauseFunc // cancels ctx
+	release          func()                  // undoes [cluster.Node.BeginRequest], if that was called
+	killOnDisconnect bool                    // a disconnect leaves the work no time to clean up
+	isCancel         bool                    // the job only cancels other work, so it needs no slot
+	assigned         atomic.Bool             // the work was sent to an actor
+	done             chan struct{}           // closed when the work has ended
+	failure          error                   // error of the work; valid once done is closed
+	// writing is when the current or failed write to the client began, as a duration after since. It is zero if there
+	// is no such write.
+	writing atomic.Int64
 
-	mu      sync.Mutex      // Guards what follows.
-	work    context.Context // Derived from ctx, with the timeout; nil until the search for an actor begins.
-	stream  *invoke.Stream  // nil unless values can be sent.
-	scope   context.Context
-	started *invoke.Stream // The same as stream, but it stays after the end.
-	sending sync.WaitGroup
+	mu      sync.Mutex      // guards the fields below
+	work    context.Context // ctx with the timeout; nil until the search for an actor begins
+	stream  *invoke.Stream  // nil unless values can be sent
+	scope   context.Context // done when stream ends
+	started *invoke.Stream  // like stream, but kept after the end
+	sending sync.WaitGroup  // counts the calls of withStream
 }
 
-// begin completes one as the job of the request of ctx, in whose name n acts, and adds it. The
-// caller calls left when the client disconnects, and end afterwards.
+// begin fills in one for the request of ctx, and adds it to the table. In the job's ctx, n acts in the name of the
+// client. The caller must call disconnected if the client disconnects, and end when the work has ended.
 func (j *jobs) begin(ctx context.Context, n *cluster.Node, one *job) (_ *job, err error) {
 	one.id, one.by, one.since = cmp.Or(one.id, identity.New()), web.Caller(ctx), time.Now()
-	one.over, one.release = make(chan struct{}), func() {}
+	one.done, one.release = make(chan struct{}), func() {}
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	switch {
@@ -102,19 +105,19 @@ func (j *jobs) begin(ctx context.Context, n *cluster.Node, one *job) (_ *job, er
 	return one, nil
 }
 
-// named returns a ctx in which n acts in the name of who sent a request.
-func named(ctx context.Context, n *cluster.Node) context.Context {
+// asClient returns a context in which n acts in the name of the client of the request.
+func asClient(ctx context.Context, n *cluster.Node) context.Context {
 	return n.As(ctx, web.Caller(ctx), identity.New())
 }
 
-// left cancels the work of a client that has disconnected. net/http also reports a
-// disconnect after a write has timed out, so left tells the two apart.
-func (j *job) left() {
+// disconnected cancels the work of a client that has disconnected. net/http also reports a disconnect after a write has
+// timed out; the cause is then errSlow.
+func (j *job) disconnected() {
 	cause := errDisconnected
 	if began := time.Duration(j.writing.Load()); began != 0 && time.Since(j.since)-began >= web.WriteTimeout {
 		cause = errSlow
 	}
-	if j.killOnLeave {
+	if j.killOnDisconnect {
 		cause = cluster.Kill(cause)
 	}
 	j.stop(cause)
@@ -125,7 +128,7 @@ func (j *job) left() {
 func (j *job) write(f func() error) error {
 	j.writing.Store(int64(time.Since(j.since)))
 	err := f()
-	if err == nil { // After an error, left may still be called and reads this.
+	if err == nil { // After an error, disconnected may still need the time.
 		j.writing.Store(0)
 	}
 	switch {
@@ -151,19 +154,20 @@ func (j *jobs) end(one *job) {
 
 func (j *jobs) freeSlot(one *job) {
 	if !one.isCancel {
-		j.slots.give(ownerOf(one.by), 1)
+		j.slots.release(ownerOf(one.by), 1)
 	}
 }
 
-// answered notes that the MCP call with that id has been answered. unwatch may be nil.
+// answered records that the MCP call with that id has been answered. unwatch may be nil.
 func (j *jobs) answered(id identity.UUID, unwatch func()) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.ended.add(id, unwatch, time.Now())
 }
 
-// cancelCall cancels the MCP call with that id because of cause, even if it begins only soon. It reports
-// whether that is all there is to do: the call runs here, or has ended here without starting a run.
+// cancelCall cancels the MCP call with that id. If the call is unknown, the cancel is kept for a while, because it may
+// have overtaken the call. isDone reports that other nodes need not be searched: the call runs here, or has ended here
+// without starting a run.
 func (j *jobs) cancelCall(id identity.UUID, cause error) (isDone bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -215,9 +219,9 @@ func (j *jobs) list() []*job {
 	return all
 }
 
-// opened lets clients send messages to s, whose ctx is scope. The caller calls closed
-// before it leaves s.
-func (j *job) opened(scope context.Context, s *invoke.Stream) (closed func()) {
+// setStream lets clients send messages to s, whose context is scope. The caller must call unset before it leaves s;
+// unset ends the sends in progress and waits for them.
+func (j *job) setStream(scope context.Context, s *invoke.Stream) (unset func()) {
 	scope, stop := context.WithCancelCause(scope)
 	j.mu.Lock()
 	j.scope, j.stream, j.started = scope, s, s
@@ -226,7 +230,7 @@ func (j *job) opened(scope context.Context, s *invoke.Stream) (closed func()) {
 		j.mu.Lock()
 		j.stream = nil
 		j.mu.Unlock()
-		stop(errOver)
+		stop(errStreamEnded)
 		j.sending.Wait()
 	}
 }
@@ -245,15 +249,15 @@ func (j *job) startedStream() *invoke.Stream {
 	return j.started
 }
 
-// wait waits until the work, which an actor has got, has ended, and returns its error. It does not wait for
-// a client that is slow to read a stream.
+// wait waits until work that was sent to an actor has ended, and returns its error. It does not wait for a client that
+// is slow to read a stream.
 func (j *job) wait(ctx context.Context) error {
 	if s := j.startedStream(); s != nil {
 		_, err := s.Result(ctx)
 		return err
 	}
 	select {
-	case <-j.over:
+	case <-j.done:
 		return j.failure
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -267,9 +271,9 @@ func (j *job) isStream() bool {
 	return j.stream != nil
 }
 
-// use runs f with the job's stream, which stays open until f returns. The ctx of f is
-// done when ctx is, or when the stream ends.
-func (j *job) use(ctx context.Context, f func(ctx context.Context, s *invoke.Stream) error) error {
+// withStream calls f with the job's stream, which stays open until f returns. The context of f is done when ctx is, or
+// when the stream ends.
+func (j *job) withStream(ctx context.Context, f func(ctx context.Context, s *invoke.Stream) error) error {
 	j.mu.Lock()
 	s, scope := j.stream, j.scope
 	if s == nil {

@@ -20,7 +20,7 @@ func TestJob_slowClientIsNotADisconnectedOne(t *testing.T) {
 		if err := j.write(func() error { time.Sleep(web.WriteTimeout); return os.ErrDeadlineExceeded }); err != errSlow {
 			t.Errorf("the write says %v", err)
 		}
-		j.left()
+		j.disconnected()
 		if cause := context.Cause(j.ctx); cause != errSlow {
 			t.Errorf("the work ends because of %v", cause)
 		}

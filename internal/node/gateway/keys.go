@@ -10,23 +10,23 @@ import (
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
-// How long answers are kept, and how many bytes of them at most.
+// These constants limit how long answers are kept, and their total size.
 const (
-	keyTime     = time.Hour
+	keyTTL      = time.Hour
 	maxKeyBytes = 64 << 20
 )
 
-// keys keep the answers to requests with an Idempotency-Key, so that a repeated request runs nothing twice.
-// When there are too many, the owner who has most loses the oldest answer. So nobody can make another's work run
-// twice by filling the table. Requests that still run are kept.
+// keys stores the answers to requests with an Idempotency-Key, so that a repeated request runs nothing twice. When the
+// table is full, the owner with the largest share loses their oldest answer. So one owner cannot make another's work
+// run twice by filling the table. Entries of running requests are never evicted.
 type keys struct {
 	max, maxBytes int
 
-	mu    sync.Mutex // Guards what follows.
+	mu    sync.Mutex // guards the fields below
 	all   map[key]*list.Element
-	order list.List        // Of *attempt, the oldest first.
-	bytes int              // Of their answers.
-	kept  map[string]usage // The answers of each owner.
+	order list.List        // of *attempt, the oldest first
+	bytes int              // total size of the answers
+	kept  map[string]usage // by owner
 }
 
 // A key is an Idempotency-Key. Each owner has keys of their own.
@@ -38,13 +38,13 @@ type usage struct{ count, bytes int }
 // An attempt is a request with a key.
 type attempt struct {
 	key     key
-	request [sha256.Size]byte // Hash of the request.
+	request [sha256.Size]byte // hash of the request
 	at      time.Time
-	answer  *answer // nil while it runs.
+	answer  *answer // nil while the request runs
 }
 
-// begin returns the answer kept for id. If it is nil, the caller runs the request, and
-// then calls end. The error says that the first request still runs, or was another one.
+// begin returns the stored answer for id. If there is none, it returns nil; the caller then runs the request and calls
+// end. It fails if the first request with id still runs or had other content, or if running requests fill the table.
 func (k *keys) begin(id key, request [sha256.Size]byte, now time.Time) (*answer, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -71,8 +71,7 @@ func (k *keys) begin(id key, request [sha256.Size]byte, now time.Time) (*answer,
 	return nil, nil
 }
 
-// end keeps the answer to a request that begin let run. If a is nil, the key can be used
-// again.
+// end stores the answer to a request for which begin returned nil. If a is nil, the key can be used again.
 func (k *keys) end(id key, a *answer) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -94,7 +93,7 @@ func (k *keys) end(id key, a *answer) {
 
 // expire drops the answers that are too old at now.
 func (k *keys) expire(now time.Time) {
-	for e := k.order.Front(); e != nil && now.Sub(e.Value.(*attempt).at) >= keyTime; {
+	for e := k.order.Front(); e != nil && now.Sub(e.Value.(*attempt).at) >= keyTTL; {
 		next := e.Next()
 		if e.Value.(*attempt).answer != nil {
 			k.forget(e)

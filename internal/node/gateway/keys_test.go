@@ -134,10 +134,10 @@ func TestKeys_areBounded(t *testing.T) {
 		t.Error(err)
 	}
 	k.end(key{text: "last"}, &answer{body: []byte("1")})
-	if a, err := begin("last", now.Add(keyTime-1)); a == nil || err != nil {
+	if a, err := begin("last", now.Add(keyTTL-1)); a == nil || err != nil {
 		t.Errorf("within an hour: %v, %v", a, err)
 	}
-	if a, err := begin("last", now.Add(keyTime)); a != nil || err != nil {
+	if a, err := begin("last", now.Add(keyTTL)); a != nil || err != nil {
 		t.Errorf("after an hour: %v, %v", a, err)
 	}
 }

@@ -24,18 +24,18 @@ import (
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
-// The gateway serves every version of the Model Context Protocol without state. Clients of versions
-// before 2026-07-28 expect a session, and cancel a call by another request in it. They get a session
-// id that holds all there is to know, and the id of a call is a hash of that and its own. So any
-// gateway can take any request, also after a restart, and there are no sessions to bound or expire.
+// The gateway serves every version of the Model Context Protocol without keeping state. Clients of versions before
+// 2026-07-28 expect a session, and cancel a call by another request in that session. They get a session id that
+// consists of random text and the client's name. The id of a call is a hash of the session id and the JSON-RPC id. So
+// any gateway can take any request, also after a restart, and no sessions have to be limited or expired.
 
 const (
 	pathMCP       = "/mcp"
 	headerSession = "Mcp-Session-Id"
 
-	// reasonTime is how long the work of a client with a session goes on after a disconnect. Such a
-	// client may close its request just before it says why.
-	reasonTime = 100 * time.Millisecond
+	// reasonGrace is how long the work of a client with a session continues after a disconnect. Such a client may close
+	// its request just before it sends the cancel that has the reason.
+	reasonGrace = 100 * time.Millisecond
 
 	maxClientName = 64 // bytes
 )
@@ -50,7 +50,7 @@ func (g *Gateway) newMCP() http.Handler {
 	server.AddReceivingMiddleware(g.hideTools)
 	return mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return server }, &mcp.StreamableHTTPOptions{
 		Stateless:                  true,
-		DisableLocalhostProtection: true, // The guard does that, and lets in proxies where there are tokens.
+		DisableLocalhostProtection: true, // web.Guard checks the host, and admits proxies if there are tokens.
 		MaxRequestBodyBytes:        -1,   // serveMCP has read the body.
 	})
 }
@@ -100,10 +100,10 @@ func (g *Gateway) serveMCP(w http.ResponseWriter, r *http.Request) error {
 			g.cancelCall(x, x.idOf(m.Params.RequestID), m.Params.Reason, m.Params.Meta.Kill)
 		}
 	}
-	w.Header().Set("X-Accel-Buffering", "no") // As for every stream.
+	w.Header().Set("X-Accel-Buffering", "no") // Keep nginx from buffering the stream.
 	r = r.WithContext(context.WithValue(r.Context(), exchangeKey{}, x))
 	r.Body = io.NopCloser(bytes.NewReader(body.data))
-	g.mcp.ServeHTTP(x, r) // It waits for the tool.
+	g.mcp.ServeHTTP(x, r) // It returns when the tool has ended.
 	return nil
 }
 
@@ -116,7 +116,8 @@ func (g *Gateway) cancelCall(x *exchange, id identity.UUID, reason string, kill 
 	if kill {
 		cause = cluster.Kill(cause)
 	}
-	if g.jobs.cancelCall(id, cause) && !kill { // A kill may follow another cancel, and then has to go to the worker's node.
+	// A kill may follow another cancel, and must then reach the worker's node.
+	if g.jobs.cancelCall(id, cause) && !kill {
 		return
 	}
 	search := func(ctx context.Context, pauses ...time.Duration) {
@@ -126,18 +127,21 @@ func (g *Gateway) cancelCall(x *exchange, id identity.UUID, reason string, kill 
 			case <-ctx.Done():
 				return
 			}
-			if _, err := x.node.CancelID(ctx, id.String(), cause); err == nil { // A notification has no answer.
+			// A notification has no answer to report an error in.
+			if _, err := x.node.CancelID(ctx, id.String(), cause); err == nil {
 				return
 			}
 		}
 	}
-	ctx := named(context.WithoutCancel(x.caller(nil)), x.node)
-	if !g.background.Go(ctx, func(ctx context.Context) { search(ctx, cancelPauses...) }) { // Some clients send nothing else until they are answered.
+	ctx := asClient(context.WithoutCancel(x.caller(nil)), x.node)
+	// Search in the background if possible, because some clients send nothing else until they are answered.
+	if !g.background.Go(ctx, func(ctx context.Context) { search(ctx, cancelPauses...) }) {
 		search(ctx, 0)
 	}
 }
 
-// cancelPauses are the times before each search for a call at other gateways. The call may still be on its way.
+// cancelPauses are the delays before each search for a call at other gateways. The search is repeated because the
+// cancel may have overtaken the call.
 var cancelPauses = []time.Duration{0, 100 * time.Millisecond, 300 * time.Millisecond, time.Second, 3 * time.Second}
 
 // An exchange is one request of an MCP client, with its answer. Both the SDK and heartbeats write to it.
@@ -145,18 +149,19 @@ type exchange struct {
 	http.ResponseWriter
 	request *http.Request
 	node    *cluster.Node
-	session string        // Empty for the newest version.
-	id      identity.UUID // For the job of a call; zero if any will do.
-	kill    bool          // The disconnect that ends the call leaves no time to clean up.
-	isBatch bool          // The request has several messages, whose handlers run at the same time.
+	session string        // empty in versions without sessions
+	id      identity.UUID // id for the job of a call; zero to generate one
+	kill    bool          // a disconnect leaves the work no time to clean up
+	isBatch bool          // the request has several messages, whose handlers run concurrently
 
-	mu sync.Mutex // Guards the writer.
+	mu sync.Mutex // guards ResponseWriter
 }
 
+// exchangeKey is the context key under which the SDK's handlers find their *exchange.
 type exchangeKey struct{}
 
-// idOf returns the id for the call with that id of JSON-RPC, or zero if there is no session. It
-// depends on the token's owner, so that a stolen session id cancels nothing.
+// idOf returns the job id for a JSON-RPC id, or zero if there is no session. The id depends on the token's owner, so
+// another owner cannot cancel calls with a stolen session id.
 func (x *exchange) idOf(call json.RawMessage) identity.UUID {
 	if x.session == "" || len(call) == 0 {
 		return identity.UUID{}
@@ -165,8 +170,8 @@ func (x *exchange) idOf(call json.RawMessage) identity.UUID {
 	return identity.UUID(sum[:])
 }
 
-// caller returns the ctx of the request, with the name of the client's program as the claim for whom
-// it asks, unless a header makes another. info may be nil.
+// caller returns the context of the request, with the name of the client's program added to the caller's name, as in
+// alice/editor. The header X-Tandem-For takes precedence, and an invalid name is ignored. info may be nil.
 func (x *exchange) caller(info *mcp.Implementation) context.Context {
 	ctx := x.request.Context()
 	_, encoded, _ := strings.Cut(x.session, ".")
@@ -181,17 +186,17 @@ func (x *exchange) caller(info *mcp.Implementation) context.Context {
 	return claimed
 }
 
-// watch cancels j when its client disconnects, until stop. No stream can be resumed here, so the
-// result could reach nobody.
+// watch cancels j if its client disconnects before stop is called. Streams cannot be resumed here, so the client could
+// never get the result.
 func (x *exchange) watch(j *job) (stop func() bool) {
 	return context.AfterFunc(x.request.Context(), func() {
 		if x.session != "" {
 			select {
-			case <-time.After(reasonTime):
+			case <-time.After(reasonGrace):
 			case <-j.ctx.Done():
 			}
 		}
-		j.left()
+		j.disconnected()
 	})
 }
 
@@ -209,8 +214,8 @@ func (x *exchange) FlushError() error {
 	return http.NewResponseController(x.ResponseWriter).Flush()
 }
 
-// beat writes a comment into the stream of a call, so that proxies keep waiting.
-func (x *exchange) beat() {
+// heartbeat writes a comment into the stream of a call, so that proxies keep waiting.
+func (x *exchange) heartbeat() {
 	_, _ = io.WriteString(x, ": "+frameHeartbeat+"\n\n") // If it fails, the request ends.
 	_ = x.FlushError()
 }

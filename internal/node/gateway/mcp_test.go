@@ -14,11 +14,12 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/node/mcptool"
 )
 
 var (
 	talkInput = map[string]any{"required": []any{"lines"}, "properties": map[string]any{"lines": true, "then": true}}
-	testTools = Tools{
+	testTools = mcptool.Set{
 		"talk":  {Description: "Talks.", Input: talkInput},
 		"hurry": {Description: "Talks, but not for long.", Actor: "talk", Input: talkInput, Timeout: 50 * time.Millisecond},
 		"later": {Description: "Talks as a run.", Actor: "talk", Input: talkInput, Detach: true},
@@ -170,11 +171,11 @@ func TestMCP_detachedToolsAreRuns(t *testing.T) {
 	w.spawnTalk()
 	s := w.agent("2026-07-28", nil)
 	id := strings.Fields(w.use(s, "later", talk{Lines: 2}))[1]
-	if got := w.use(s, toolStatus, map[string]any{"id": id, "wait": 60}); got != "line 1\nline 2\n2\n|Run "+id+": ok" {
+	if got := w.use(s, mcptool.RunStatus, map[string]any{"id": id, "wait": 60}); got != "line 1\nline 2\n2\n|Run "+id+": ok" {
 		t.Errorf("status: %q", got)
 	}
 	id = strings.Fields(w.use(s, "later", talk{Then: "wait"}))[1]
-	if got := w.use(s, toolCancel, map[string]any{"id": id, "reason": "enough"}); got != "Run "+id+": canceled by robot@near: enough" {
+	if got := w.use(s, mcptool.RunCancel, map[string]any{"id": id, "reason": "enough"}); got != "Run "+id+": canceled by robot@near: enough" {
 		t.Errorf("cancel: %q", got)
 	}
 }
@@ -182,32 +183,15 @@ func TestMCP_detachedToolsAreRuns(t *testing.T) {
 func TestToolCall_longOutputKeepsBothEnds(t *testing.T) {
 	var c toolCall
 	for i := range 100_000 {
-		c.say(fmt.Appendf(nil, "%d\n", i))
+		c.output.Add(fmt.Appendf(nil, "%d\n", i))
 	}
 	got := c.answer(nil).Content[0].(*mcp.TextContent).Text
 	c.setResult(fmt.Appendf(nil, `{"text": %q}`, strings.Repeat("x", 1<<20)))
-	if text, _ := json.Marshal(c.answer(nil)); len(text) > 2*maxTranscript {
+	if text, _ := json.Marshal(c.answer(nil)); len(text) > 2*mcptool.MaxOutput {
 		t.Errorf("with a long result, the answer has %d bytes", len(text))
 	}
-	if len(got) > maxTranscript+100 || !strings.HasPrefix(got, "0\n1\n") || !strings.HasSuffix(got, "\n99999\n") || !strings.Contains(got, "are left out") {
+	if len(got) > mcptool.MaxOutput+100 || !strings.HasPrefix(got, "0\n1\n") || !strings.HasSuffix(got, "\n99999\n") || !strings.Contains(got, "are left out") {
 		t.Errorf("%d bytes: %.20q … %q", len(got), got, got[len(got)-20:])
-	}
-}
-
-func TestTools_mistakesNameTheKey(t *testing.T) {
-	for want, tools := range map[string]Tools{
-		"a b: the name":      {"a b": {Description: "x"}},
-		"run_status: ":       {toolStatus: {Description: "x"}},
-		"a: description":     {"a": {}},
-		"a: timeout":         {"a": {Description: "x", Timeout: -1}},
-		"a: actor, endpoint": {"a": {Description: "x", Actor: "\n"}},
-		"a: input":           {"a": {Description: "x", Input: map[string]any{"type": "string"}}},
-		"b: input":           {"b": {Description: "x", Input: map[string]any{"required": "width"}}},
-		"c: input":           {"c": {Description: "x", Input: map[string]any{"$ref": "other.json"}}},
-	} {
-		if err := tools.Check(); err == nil || !strings.HasPrefix(err.Error(), want) {
-			t.Errorf("got %v, want %s", err, want)
-		}
 	}
 }
 
@@ -269,7 +253,7 @@ func TestMCP_kills(t *testing.T) {
 		{"a disconnect that kills", func() { _ = start(3, kill).resp.Body.Close() }, true},
 		{"run_cancel", func() {
 			s := w.agent("2026-07-28", nil)
-			w.use(s, toolCancel, map[string]any{"id": strings.Fields(w.use(s, "later", talk{Then: "wait"}))[1], "kill": true})
+			w.use(s, mcptool.RunCancel, map[string]any{"id": strings.Fields(w.use(s, "later", talk{Then: "wait"}))[1], "kill": true})
 		}, true},
 	} {
 		tt.stop()

@@ -51,33 +51,33 @@ func (g *Gateway) send(w http.ResponseWriter, r *http.Request, in *sendInput) er
 	if refusal := web.RequireOwner(r.Context(), j.by, tokens.Admin); refusal != nil {
 		return refusal
 	}
-	return g.deliver(w, r, in.Messages, func(ctx context.Context, all func(inlet) error) error {
-		err := j.use(ctx, func(ctx context.Context, s *invoke.Stream) error {
-			return all(inlet{send: func(v value.JSON) error { return s.Send(ctx, v) }, end: func() error { return s.CloseSend(ctx) }})
+	return g.sendBody(w, r, in.Messages, func(ctx context.Context, sendAll func(inputSink) error) error {
+		err := j.withStream(ctx, func(ctx context.Context, s *invoke.Stream) error {
+			return sendAll(inputSink{send: func(v value.JSON) error { return s.Send(ctx, v) }, end: func() error { return s.CloseSend(ctx) }})
 		})
-		if errors.Is(err, cluster.ErrClosed) || errors.Is(err, errOver) {
+		if errors.Is(err, cluster.ErrClosed) || errors.Is(err, errStreamEnded) {
 			return web.Problemf(http.StatusConflict, "no-stream", "%s/%s takes no more messages", j.actor, j.endpoint)
 		}
 		return err
 	})
 }
 
-// An inlet is where work takes its input.
-type inlet struct {
+// An inputSink sends values to a stream or a run, and ends its input.
+type inputSink struct {
 	send func(value.JSON) error
 	end  func() error
 }
 
-// deliver reads the values of a request, and answers it. In between it calls open, which calls all
-// with the inlet that gets the values.
-func (g *Gateway) deliver(w http.ResponseWriter, r *http.Request, in Messages, open func(ctx context.Context, all func(inlet) error) error) error {
+// sendBody sends the values in the body of r to running work, and answers r. Once the body has been checked, it calls
+// withSink, which must call sendAll with the sink of the work and may translate the error.
+func (g *Gateway) sendBody(w http.ResponseWriter, r *http.Request, in Messages, withSink func(ctx context.Context, sendAll func(inputSink) error) error) error {
 	body := g.newBody(r)
 	defer body.free()
 	if err := g.sends.takeRequest(body.owner, "sending messages"); err != nil {
 		return err
 	}
-	defer g.sends.give(body.owner, 1)
-	wait, _, err := timeoutOf(r.Header)
+	defer g.sends.release(body.owner, 1)
+	wait, _, err := web.RequestTimeout(r.Header)
 	if err != nil {
 		return err
 	}
@@ -85,15 +85,15 @@ func (g *Gateway) deliver(w http.ResponseWriter, r *http.Request, in Messages, o
 		return err
 	}
 	all, total := values(body.data, web.StreamOf(in.Type) == web.Lines), 0
-	for _, err := range all { // Nothing is sent of a body with a wrong line.
+	for _, err := range all { // Check all lines first, so that nothing of an invalid body is sent.
 		if total++; err != nil {
 			return err
 		}
 	}
-	ctx, stop := within(r.Context(), min(cmp.Or(wait, g.cfg.MaxWait), g.cfg.MaxWait))
+	ctx, stop := withTimeout(r.Context(), min(cmp.Or(wait, g.cfg.MaxWait), g.cfg.MaxWait))
 	defer stop()
 	sent := Sent{API: apiVersion}
-	err = open(ctx, func(to inlet) error {
+	err = withSink(ctx, func(to inputSink) error {
 		for v := range all {
 			if err := to.send(v); err != nil {
 				return err

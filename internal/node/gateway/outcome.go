@@ -17,7 +17,7 @@ import (
 // same number; HTTP defines none.
 const statusGone = 499
 
-// Codes of problems that decide how a request or stream has ended.
+// These problem codes say how a request or a stream has ended.
 const (
 	codeFailed   = "failed"
 	codeCanceled = "canceled"
@@ -28,7 +28,7 @@ const (
 	codeBusy     = "busy"
 )
 
-// outcomes has the outcome of a stream for each of these codes. All others are errors.
+// outcomes maps problem codes to the outcome of a stream. All other codes mean an error.
 var outcomes = map[string]string{
 	codeCanceled: telemetry.OutcomeCanceled,
 	codeDeadline: telemetry.OutcomeDeadline,
@@ -46,13 +46,12 @@ func outcomeOf(p *web.Problem) string {
 	return telemetry.OutcomeError
 }
 
-// explain returns the problem for err, with which the work of target ended. target is
-// zero if no actor was found.
+// explain converts err, with which the work of target has ended, to a problem. target is zero if no actor was found.
 func explain(err error, target identity.ActorID) *web.Problem {
 	if p, ok := errors.AsType[*web.Problem](err); ok {
 		return p
 	}
-	_, stops := errors.AsType[stopping](err)
+	_, stops := errors.AsType[stoppingError](err)
 	switch {
 	case errors.Is(err, errDisconnected):
 		return web.Problemf(statusGone, codeGone, "%v", err)
@@ -78,7 +77,7 @@ func explain(err error, target identity.ActorID) *web.Problem {
 	return p
 }
 
-// canceled returns the problem for work that somebody else canceled.
+// canceled returns the problem for work that was canceled. It names the first canceller in the chain.
 func canceled(c *cluster.Canceled) *web.Problem {
 	p := web.Problemf(http.StatusConflict, codeCanceled, "%v", c)
 	first := c.Origin()
@@ -89,8 +88,8 @@ func canceled(c *cluster.Canceled) *web.Problem {
 	return p
 }
 
-// refused returns the problem for work that has not begun, or nil if it has. It has
-// begun if the endpoint itself was refused by somebody else.
+// refused returns the problem for work that has not begun, or nil if it has. A refusal by an actor other than target
+// means that the work has begun: the endpoint made a call of its own, and passed on the error.
 func refused(err error, target identity.ActorID) *web.Problem {
 	if remote, ok := errors.AsType[*cluster.RemoteError](err); ok && !remote.Source.Equal(target) {
 		return nil

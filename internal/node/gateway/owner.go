@@ -20,6 +20,8 @@ type listContextsInput struct {
 	By string `query:"by" maxLength:"255" doc:"Only the work of that name, but through all gateways, and with its runs. alice also selects alice/bob."`
 }
 
+// listContexts lists the jobs of this gateway, and for a single owner also the work on other nodes. A client without
+// the scope observe sees only its owner's work.
 func (g *Gateway) listContexts(ctx context.Context, in *listContextsInput) (*output[Contexts], error) {
 	if in.By == "" && web.Require(ctx, tokens.Observe) != nil {
 		in.By = web.Owner(ctx)
@@ -31,7 +33,7 @@ func (g *Gateway) listContexts(ctx context.Context, in *listContextsInput) (*out
 	for _, j := range g.jobs.list() {
 		if in.By == "" || journal.IsOwnedBy(j.by, in.By) {
 			list.Contexts = append(list.Contexts, Context{
-				Context: j.id.String(), Actor: j.actor, Endpoint: j.endpoint, Stream: j.isStream(), Waiting: !j.given.Load(),
+				Context: j.id.String(), Actor: j.actor, Endpoint: j.endpoint, Stream: j.isStream(), Waiting: !j.assigned.Load(),
 				Client: j.client, By: j.by, Since: j.since.UTC(),
 			})
 		}
@@ -44,7 +46,7 @@ func (g *Gateway) listContexts(ctx context.Context, in *listContextsInput) (*out
 	return &output[Contexts]{list}, nil
 }
 
-// addElsewhere adds the work of owner that list does not have yet.
+// addElsewhere adds the work of owner on other nodes to list. If a node does not answer, it sets list.Doubt.
 func (g *Gateway) addElsewhere(ctx context.Context, list *Contexts, owner string) error {
 	n, err := g.ready()
 	if err != nil {
@@ -82,8 +84,8 @@ func idOf(t journal.Target) identity.UUID {
 	return t.Opener.UUID
 }
 
-// requireOwn returns nil if id is that of work that the client has started. It is for clients that may not cancel
-// that of others.
+// requireOwn returns nil if id names work that the client has started, and refusal if it names other work. It is for
+// clients that may cancel only their own.
 func requireOwn(ctx context.Context, n *cluster.Node, id string, refusal *web.Problem) error {
 	found, err := n.Locate(ctx, id)
 	if err != nil {
@@ -99,6 +101,7 @@ func requireOwn(ctx context.Context, n *cluster.Node, id string, refusal *web.Pr
 	return nil
 }
 
+// digits returns an id in lower case and without hyphens, for comparing suffixes.
 func digits(id string) string { return strings.ToLower(strings.ReplaceAll(id, "-", "")) }
 
 type cancelOwnerInput struct {
@@ -129,7 +132,8 @@ func (g *Gateway) cancelOwner(ctx context.Context, in *cancelOwnerInput) (*cance
 	if err != nil {
 		return nil, err
 	}
-	ctx, stop := context.WithTimeout(context.WithoutCancel(named(ctx, n)), endTimeout) // People press Stop and close the page.
+	// The cancel must go on if the client disconnects: users press Stop and close the page.
+	ctx, stop := context.WithTimeout(context.WithoutCancel(asClient(ctx, n)), endTimeout)
 	defer stop()
 	by, _ := cluster.Self(ctx)
 	stopped, err := n.StopOwner(ctx, in.By, in.Cause())

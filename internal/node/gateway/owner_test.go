@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/value"
+	"github.com/tandem-actors/tandem/internal/web"
 )
 
 // hold starts a call that runs until it is canceled, or the test ends.
@@ -123,7 +124,7 @@ func TestCancel_isNeverRefusedForLoad(t *testing.T) {
 	w.hold("/v1/actors/math/wait", `""`)
 	var left int64
 	fill := func() {
-		w.gateway.memory.give("others", left)
+		w.gateway.memory.release("others", left)
 		w.gateway.memory.mu.Lock()
 		left = w.gateway.memory.max - w.gateway.memory.used
 		w.gateway.memory.mu.Unlock()
@@ -192,8 +193,8 @@ func FuzzTimeouts(f *testing.F) {
 	f.Add("wait=4294967295", "1e300", "99999999H", "-0")
 	f.Add("", "NaN", "", "1e-30")
 	f.Fuzz(func(t *testing.T, prefer, timeout, grpc, unattended string) {
-		h := map[string][]string{headerPrefer: {prefer}, headerTimeout: {timeout}, headerGRPC: {grpc}}
-		if d, _, err := timeoutOf(h); d < 0 || err == nil && d == 0 && timeout+grpc != "" || d > 0 && time.Now().Add(d).Before(time.Now().Add(-time.Hour)) {
+		h := map[string][]string{web.HeaderPrefer: {prefer}, web.HeaderTimeout: {timeout}, web.HeaderGRPCTimeout: {grpc}}
+		if d, _, err := web.RequestTimeout(h); d < 0 || err == nil && d == 0 && timeout+grpc != "" || d > 0 && time.Now().Add(d).Before(time.Now().Add(-time.Hour)) {
 			t.Errorf("a timeout of %v, %v", d, err)
 		}
 		if in := (&runInput{Unattended: unattended}); in.readMode(h) == nil && in.unattended < 0 {

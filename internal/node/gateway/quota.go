@@ -8,18 +8,18 @@ import (
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
-// ownerOf returns the owner of what the caller by has started, see [web.Caller].
+// ownerOf returns the owner in a caller's name: alice for alice/bob. See [web.Caller].
 func ownerOf(by string) string {
 	owner, _, _ := strings.Cut(by, "/")
 	return owner
 }
 
-// A quota bounds how much of something all clients together may use, and how much each owner may.
+// A quota limits the use of a resource, such as bytes or requests, in total and for each owner.
 type quota struct {
 	max      int64
-	perOwner int64 // Zero means no limit.
+	perOwner int64 // zero means no limit
 
-	mu      sync.Mutex // Guards what follows.
+	mu      sync.Mutex // guards the fields below
 	used    int64
 	byOwner map[string]int64
 }
@@ -50,8 +50,8 @@ func (q *quota) take(owner string, n int64) excess {
 	return noExcess
 }
 
-// give undoes take.
-func (q *quota) give(owner string, n int64) {
+// release undoes take.
+func (q *quota) release(owner string, n int64) {
 	if n == 0 {
 		return
 	}
@@ -63,7 +63,8 @@ func (q *quota) give(owner string, n int64) {
 	}
 }
 
-// takeRequest is take for a quota of requests. doing says what they do, for the error.
+// takeRequest takes one unit of a quota of requests, or returns a problem with status 429. doing describes the requests
+// in its text.
 func (q *quota) takeRequest(owner, doing string) error {
 	switch q.take(owner, 1) {
 	case overOwner:

@@ -6,16 +6,16 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// How long a [recent] keeps a value, and how many it keeps.
+// These constants limit how long a [recent] keeps a value, and how many values it keeps.
 const (
 	recentTime = time.Minute
 	maxRecent  = 4096
 )
 
-// A recent keeps a value for each id for a while. When there are too many, the oldest are dropped.
+// A recent maps ids to values that expire. When it is full, it drops the oldest. It has no lock of its own.
 type recent[V any] struct {
 	byID  map[identity.UUID]*recentValue[V]
-	order []*recentValue[V] // The oldest first. Some may have been taken or replaced.
+	order []*recentValue[V] // oldest first; may still hold values that were taken or replaced
 }
 
 type recentValue[V any] struct {
@@ -47,7 +47,7 @@ func (r *recent[V]) get(id identity.UUID, now time.Time) (value V, ok bool) {
 	return value, false
 }
 
-// take is get, and removes the value.
+// take returns the value of id, and removes it.
 func (r *recent[V]) take(id identity.UUID, now time.Time) (value V, ok bool) {
 	defer delete(r.byID, id)
 	return r.get(id, now)

@@ -12,34 +12,33 @@ import (
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
-// A reply is what the client of a request gets. If the client accepts a stream, its
-// heartbeats begin while there is nothing else to send: the work waits for a worker, or
-// an endpoint without a stream does it. Proxies would take the silence for a failure.
+// A reply writes the response to one request. If the client accepts a stream, the reply sends heartbeats while the work
+// waits for a worker or a function runs. Otherwise a proxy would take the silence for a failure.
 type reply struct {
-	w     http.ResponseWriter
-	j     *job
-	kind  string        // The type of stream that the client accepts, see [web.StreamOf].
-	pause time.Duration // Between heartbeats.
+	w        http.ResponseWriter
+	j        *job
+	kind     string        // the type of stream that the client accepts, or ""; see [web.StreamOf]
+	interval time.Duration // time between heartbeats
 
-	stream *web.Stream  // nil until it begins.
-	hush   func()       // Ends the heartbeats of hold; nil before.
-	place  chan Waiting // Takes one place in the queue, for hold to send; nil before.
+	stream        *web.Stream  // nil until the first frame
+	endHeartbeats func()       // ends the goroutine of startHeartbeats; nil if there is none
+	place         chan Waiting // passes the place in the queue to that goroutine; nil if there is none
 }
 
-// streamPause is the longest silence for a client that has asked for a stream. HTTP libraries may give up
+// maxStreamSilence is the longest silence for a client that has asked for a stream. HTTP libraries may give up
 // after 5 seconds.
-const streamPause = 3 * time.Second
+const maxStreamSilence = 3 * time.Second
 
 // newReply returns the reply to a request with that Accept header.
 func (g *Gateway) newReply(w http.ResponseWriter, accept string) *reply {
-	r := &reply{w: w, kind: web.StreamOf(accept), pause: g.cfg.Heartbeat}
+	r := &reply{w: w, kind: web.StreamOf(accept), interval: g.cfg.Heartbeat}
 	if r.kind != "" {
-		r.pause = min(r.pause, streamPause)
+		r.interval = min(r.interval, maxStreamSilence)
 	}
 	return r
 }
 
-// waits tells the client the place of its work in the queue, if hold sends heartbeats. It does not wait.
+// waits sends the place of the work in the queue, if heartbeats are being sent. It does not block.
 func (r *reply) waits(w cluster.Waiting) {
 	select {
 	case r.place <- Waiting{w.Ahead, w.Busy, w.Workers}:
@@ -47,23 +46,23 @@ func (r *reply) waits(w cluster.Waiting) {
 	}
 }
 
-// hold sends heartbeats until begin or end.
-func (r *reply) hold() {
+// startHeartbeats sends heartbeats until stopHeartbeats is called, if the client accepts a stream.
+func (r *reply) startHeartbeats() {
 	if r.kind == "" {
 		return
 	}
-	ctx, stop := context.WithCancel(context.Background()) // They go on while canceled work cleans up.
+	ctx, stop := context.WithCancel(context.Background()) // Heartbeats continue while canceled work cleans up.
 	r.place = make(chan Waiting, 1)
 	var wg sync.WaitGroup
-	r.hush = func() { stop(); wg.Wait() }
+	r.endHeartbeats = func() { stop(); wg.Wait() }
 	wg.Go(func() {
-		tick := time.NewTicker(r.pause)
+		tick := time.NewTicker(r.interval)
 		defer tick.Stop()
 		for {
 			var err error
 			select {
 			case <-tick.C:
-				err = r.beat()
+				err = r.heartbeat()
 			case w := <-r.place:
 				err = r.j.write(func() error { return r.send(Frame{Type: frameHeartbeat, Context: r.j.id.String(), Waiting: &w}) })
 			case <-ctx.Done():
@@ -77,19 +76,20 @@ func (r *reply) hold() {
 	})
 }
 
-// quiet ends the heartbeats of hold.
-func (r *reply) quiet() {
-	if r.hush != nil {
-		r.hush()
+// stopHeartbeats ends the heartbeats and waits for their goroutine. It may be called more than once.
+func (r *reply) stopHeartbeats() {
+	if r.endHeartbeats != nil {
+		r.endHeartbeats()
 	}
 }
 
-// begin returns the stream, on which only the caller now writes.
+// begin stops the heartbeats and returns the stream. From then on, only the caller writes to it.
 func (r *reply) begin() *web.Stream {
-	r.quiet()
+	r.stopHeartbeats()
 	return r.open()
 }
 
+// open returns the stream, and creates it on first use.
 func (r *reply) open() *web.Stream {
 	if r.stream == nil {
 		r.stream = web.NewStream(r.w, r.kind != web.SSE)
@@ -97,8 +97,8 @@ func (r *reply) open() *web.Stream {
 	return r.stream
 }
 
-// beat writes a heartbeat.
-func (r *reply) beat() error {
+// heartbeat writes one heartbeat: a frame, or a comment in server-sent events.
+func (r *reply) heartbeat() error {
 	return r.j.write(func() error {
 		f := Frame{Type: frameHeartbeat}
 		if r.stream == nil { // Clients read the id from the first frame.
@@ -117,9 +117,9 @@ func (r *reply) send(f Frame) error {
 	return errors.Join(f.send(out, ""), out.Flush())
 }
 
-// end writes a, which is all of the reply or the last frame of its stream.
+// end writes a, as the last frame if the response is a stream, and otherwise as the whole response.
 func (r *reply) end(a *answer) {
-	r.quiet()
+	r.stopHeartbeats()
 	switch isResult := a.problem == nil && a.kind == ""; {
 	case r.stream != nil, isResult && r.kind != "":
 		f := Frame{Type: frameEnd, Context: r.j.id.String(), Outcome: outcomeOf(a.problem), Result: a.body, Problem: a.problem}
@@ -129,10 +129,10 @@ func (r *reply) end(a *answer) {
 		p.Write(r.w)
 	case isResult:
 		r.w.Header().Set("Content-Type", web.JSON)
-		_, _ = r.w.Write(a.body) // Likewise.
+		_, _ = r.w.Write(a.body) // A write fails only if the client is gone.
 		_, _ = io.WriteString(r.w, "\n")
 	default:
 		r.w.Header().Set("Content-Type", a.kind)
-		_, _ = r.w.Write(a.body) // Likewise.
+		_, _ = r.w.Write(a.body) // A write fails only if the client is gone.
 	}
 }

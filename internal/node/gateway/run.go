@@ -20,7 +20,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// Headers of answers.
+// The gateway sets these headers in its responses.
 const (
 	headerContext  = "X-Tandem-Context"
 	headerRun      = "X-Tandem-Run"
@@ -28,15 +28,21 @@ const (
 	headerApplied  = "Preference-Applied"
 )
 
+// headerUnattended makes the work of a request a run.
+const headerUnattended = "X-Tandem-Unattended"
+
+// respondAsync is the preference (RFC 7240) of a client that does not wait for the work.
+const respondAsync = "respond-async"
+
 // An answer is the result of a call, or the problem with it.
 type answer struct {
-	body    []byte // Empty if there is a problem.
-	kind    string // The content type; if empty, it is JSON.
+	body    []byte // empty if there is a problem
+	kind    string // content type; JSON if empty
 	problem *web.Problem
-	run     *journal.Run // Instead of a result: the run that has started.
+	run     *journal.Run // the run that was started, in place of a result
 }
 
-// failure returns the answer for err, which no actor has caused.
+// failure returns the answer for an error that occurred before an actor was involved.
 func failure(err error) *answer { return &answer{problem: explain(err, identity.ActorID{})} }
 
 // run runs the endpoint that a request names, and answers the request.
@@ -50,17 +56,17 @@ func (g *Gateway) run(w http.ResponseWriter, r *http.Request, in *runInput) erro
 		return err
 	}
 	defer g.jobs.end(j)
-	defer context.AfterFunc(r.Context(), j.left)()
+	defer context.AfterFunc(r.Context(), j.disconnected)()
 	w.Header().Set(headerContext, j.id.String())
 	to := g.newReply(w, in.Accept)
 	to.j = j
 	body := g.newBody(r)
-	defer body.free() // Only after the answer, which may be as large.
+	defer body.free() // The reservation also covers the answer, which may be as large.
 	a := g.work(to, r, n, j, in, body)
 	if body.data = nil; a.run != nil {
 		body.free()
-		g.jobs.end(j) // Its id is now that of the run.
-		g.answerRun(to, r, n, g.passCancel(j.ctx, n, *a.run, context.Cause(j.ctx)), in.async)
+		g.jobs.end(j) // From here on, the job's id refers to the run.
+		g.answerRun(to, r, n, g.cancelNewRun(j.ctx, n, *a.run, context.Cause(j.ctx)), in.async)
 		return nil
 	}
 	to.end(a)
@@ -68,7 +74,7 @@ func (g *Gateway) run(w http.ResponseWriter, r *http.Request, in *runInput) erro
 	return nil
 }
 
-// logCancel logs why the work of j was canceled here, if it was.
+// logCancel logs the cause if this gateway has canceled the work of j.
 func (g *Gateway) logCancel(j *job) {
 	if cause := context.Cause(j.ctx); cause != nil {
 		g.cfg.Logger.Info("request canceled", slog.String("context", j.id.String()), slog.String("actor", j.actor),
@@ -78,11 +84,12 @@ func (g *Gateway) logCancel(j *job) {
 
 // work reads the request into body, and runs the endpoint for j.
 func (g *Gateway) work(to *reply, r *http.Request, n *cluster.Node, j *job, in *runInput, body *body) *answer {
-	in.Type, _, _ = mime.ParseMediaType(in.Type) // Without parameters, in lower case; an invalid one counts as JSON.
+	// This drops parameters and upper case. An invalid type counts as JSON.
+	in.Type, _, _ = mime.ParseMediaType(in.Type)
 	if err := in.readMode(r.Header); err != nil {
 		return failure(err)
 	}
-	wait, preferred, err := timeoutOf(r.Header)
+	wait, preferred, err := web.RequestTimeout(r.Header)
 	if err != nil {
 		return failure(err)
 	}
@@ -93,19 +100,19 @@ func (g *Gateway) work(to *reply, r *http.Request, n *cluster.Node, j *job, in *
 	if preferred && wait <= g.cfg.MaxWait {
 		to.w.Header().Set(headerApplied, fmt.Sprintf("wait=%d", int(wait.Seconds())))
 	}
-	try := func() (*answer, bool) { return g.try(to, n, j, in, body.data, wait) }
+	dispatch := func() (*answer, bool) { return g.dispatch(to, n, j, in, body.data, wait) }
 	if in.Key == "" {
-		a, _ := try()
+		a, _ := dispatch()
 		return a
 	}
-	return g.once(to.w, key{web.Owner(j.ctx), in.Key}, request, try)
+	return g.once(to.w, key{web.Owner(j.ctx), in.Key}, request, dispatch)
 }
 
 // readArgument reads the argument of a request into b. If the request has an Idempotency-Key, it also returns
 // a hash of all that must be the same when the request is repeated.
 func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput, maxMessage int) (request [sha256.Size]byte, err error) {
 	limit, cost := b.g.cfg.MaxBody, int64(costJSON)
-	if isBinary(in.Type) { // It is sent as it is. JSON may be longer than the message that it becomes.
+	if isBinary(in.Type) { // The body becomes the message. JSON, in contrast, may shrink when encoded.
 		limit = min(limit, int64(maxMessage))
 	}
 	if in.Type == web.Bytes {
@@ -124,8 +131,8 @@ func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput
 	}
 	switch in.Type {
 	case web.Bytes:
-	case web.CBOR: // A pool makes JSON of it, in which one byte may become six.
-		err = b.count(costBytes * int64(len(b.data)+value.CBOR(b.data).SizeAsJSON()))
+	case web.CBOR: // A pool converts CBOR to JSON, where one byte may become six.
+		err = b.reserve(costBytes * int64(len(b.data)+value.CBOR(b.data).SizeAsJSON()))
 	default:
 		if len(bytes.TrimSpace(b.data)) == 0 {
 			b.data = []byte(value.Null)
@@ -136,8 +143,8 @@ func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput
 	return request, err
 }
 
-// once returns the answer that the Idempotency-Key of a request has, or that of run. It
-// keeps the latter, unless it is certain that nothing has run.
+// once returns the stored answer for an Idempotency-Key. If there is none, it calls run and stores its answer, unless
+// it is certain that the work has not begun.
 func (g *Gateway) once(w http.ResponseWriter, id key, request [sha256.Size]byte, run func() (a *answer, mayHaveRun bool)) *answer {
 	first, err := g.keys.begin(id, request, time.Now())
 	if err != nil {
@@ -147,7 +154,8 @@ func (g *Gateway) once(w http.ResponseWriter, id key, request [sha256.Size]byte,
 		w.Header().Set(headerReplayed, "true")
 		return first
 	}
-	kept := failure(errors.New("the gateway has failed during the first request")) // It stays if run panics.
+	// This answer is stored if run panics.
+	kept := failure(errors.New("the gateway has failed during the first request"))
 	defer func() { g.keys.end(id, kept) }()
 	a, mayHaveRun := run()
 	if kept = nil; mayHaveRun {
@@ -156,7 +164,8 @@ func (g *Gateway) once(w http.ResponseWriter, id key, request [sha256.Size]byte,
 	return a
 }
 
-// forRepeats returns a, the answer to work that may have run, as repeated requests get it.
+// forRepeats returns the answer to store for work that may have run. It removes any advice to retry, because a request
+// with the same key will not run again.
 func forRepeats(a *answer) *answer {
 	if a.problem == nil || a.problem.Code == codeFailed {
 		return a
@@ -170,32 +179,32 @@ func forRepeats(a *answer) *answer {
 	return &answer{problem: &p}
 }
 
-// try runs the endpoint of an actor that does not refuse the work. wait is the timeout that the request
-// has asked for, or zero.
-func (g *Gateway) try(to *reply, n *cluster.Node, j *job, in *runInput, arg []byte, wait time.Duration) (a *answer, mayHaveRun bool) {
-	streaming, stop := within(j.ctx, wait) // MaxWait does not limit a stream.
+// dispatch finds an actor that accepts the work, and runs the endpoint in the way that the request asks for: as a run,
+// with a binary body, or with JSON. wait is the timeout of the request, or zero.
+func (g *Gateway) dispatch(to *reply, n *cluster.Node, j *job, in *runInput, arg []byte, wait time.Duration) (a *answer, mayHaveRun bool) {
+	streaming, stop := withTimeout(j.ctx, wait) // MaxWait does not limit a stream.
 	defer stop()
-	ctx, stop := within(streaming, g.cfg.MaxWait)
+	ctx, stop := withTimeout(streaming, g.cfg.MaxWait)
 	defer stop()
 	if !isBinary(in.Type) && !in.async {
-		if in.unattended > 0 && to.kind != "" { // Heartbeats may begin the answer.
+		if in.unattended > 0 && to.kind != "" { // Set the header now: the first heartbeat sends all headers.
 			to.w.Header().Set(headerRun, j.id.String())
 		}
-		to.hold()
+		to.startHeartbeats()
 	}
 	problem, mayHaveRun := g.spread(ctx, n, j, to.waits, func(p *cluster.Portal) (err error) {
 		switch {
 		case in.unattended > 0:
 			a, err = startRun(ctx, n, p, runs.Spec{Endpoint: in.Endpoint, Arg: arg, Unattended: in.unattended, Timeout: wait})
 		case isBinary(in.Type):
-			a, err = binary(ctx, p, in, arg)
+			a, err = callBinary(ctx, p, in, arg)
 		default:
 			a, err = g.runJSON(ctx, streaming, to, p, in, arg)
 		}
 		return err
 	})
 	if problem != nil {
-		to.quiet()
+		to.stopHeartbeats()
 		to.w.Header().Del(headerRun)
 		a = &answer{problem: problem}
 	}
@@ -205,9 +214,8 @@ func (g *Gateway) try(to *reply, n *cluster.Node, j *job, in *runInput, arg []by
 // isBinary reports whether a body of that type is sent to the endpoint as it is.
 func isBinary(kind string) bool { return kind == web.Bytes || kind == web.CBOR }
 
-// binary calls the endpoint of p with a body that needs no conversion: bytes, or a value
-// in CBOR.
-func binary(ctx context.Context, p *cluster.Portal, in *runInput, body []byte) (*answer, error) {
+// callBinary calls the endpoint of p with a body that needs no conversion: bytes, or a value in CBOR.
+func callBinary(ctx context.Context, p *cluster.Portal, in *runInput, body []byte) (*answer, error) {
 	var ret []byte
 	var err error
 	if in.Type == web.CBOR {
@@ -241,8 +249,8 @@ func (g *Gateway) runJSON(ctx, streaming context.Context, to *reply, p *cluster.
 	return &answer{body: ret}, err
 }
 
-// within returns ctx with the timeout d, or without one if d is zero.
-func within(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+// withTimeout is [context.WithTimeout], but sets no timeout if d is zero.
+func withTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	if d == 0 {
 		return context.WithCancel(ctx)
 	}

@@ -22,7 +22,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// pathRuns is where the routes of runs begin. They check the scopes of tokens themselves.
+// pathRuns is the prefix of the routes for runs. Their handlers check the scopes of tokens themselves.
 const pathRuns = "/v1/runs"
 
 // A RunState describes one run.
@@ -64,15 +64,16 @@ func (g *Gateway) registerRuns(api huma.API) {
 		"204": {Description: "Last-Event-ID is that of the end of the run. Browsers then stop reconnecting."},
 	}
 	huma.Register(api, attach, func(_ context.Context, in *attachInput) (*huma.StreamResponse, error) {
-		return direct(func(w http.ResponseWriter, r *http.Request) error { return g.attach(w, r, in) })
+		return rawResponse(func(w http.ResponseWriter, r *http.Request) error { return g.attach(w, r, in) })
 	})
 	huma.Register(api, sendOperation(api, "send-to-run", pathRuns+"/{id}/messages", "Send values to a run"), func(_ context.Context, in *sendToRunInput) (*huma.StreamResponse, error) {
-		return direct(func(w http.ResponseWriter, r *http.Request) error { return g.sendToRun(w, r, in) })
+		return rawResponse(func(w http.ResponseWriter, r *http.Request) error { return g.sendToRun(w, r, in) })
 	})
 }
 
-// findRun returns a run if the client has started it, or has that scope.
+// findRun returns the run with that id, if the client owns it or has the scope others.
 func findRun(ctx context.Context, n *cluster.Node, id string, others tokens.Scope) (journal.Run, error) {
+	// Refuse a client that may not even use its own runs before the lookup, which would reveal whether the run exists.
 	if refusal := web.Require(ctx, others); refusal != nil && web.RequireOwner(ctx, web.Owner(ctx), others) != nil {
 		return journal.Run{}, refusal
 	}
@@ -110,6 +111,7 @@ type listRunsInput struct {
 	Limit  int    `query:"limit" minimum:"1" maximum:"10000" default:"100" doc:"Maximum number of runs, the newest."`
 }
 
+// listRuns lists the runs of the cluster. A client without the scope observe sees only its owner's runs.
 func (g *Gateway) listRuns(ctx context.Context, in *listRunsInput) (*output[Runs], error) {
 	n, err := g.ready()
 	if err != nil {
@@ -133,6 +135,7 @@ type getRunInput struct {
 	Wait string `query:"wait" doc:"Answer when the run is over, or after this time, like 30s. Waiting does not count as being attached."`
 }
 
+// getRun returns the state of a run, after waiting for its end if the client asks for that.
 func (g *Gateway) getRun(ctx context.Context, in *getRunInput) (*output[RunState], error) {
 	n, err := g.ready()
 	if err != nil {
@@ -140,7 +143,7 @@ func (g *Gateway) getRun(ctx context.Context, in *getRunInput) (*output[RunState
 	}
 	var wait time.Duration
 	if in.Wait != "" && in.Wait != "0" {
-		if wait, err = parseTimeout(in.Wait); err != nil {
+		if wait, err = web.ParseTimeout(in.Wait); err != nil {
 			return nil, web.Problemf(http.StatusBadRequest, "timeout", "wait=%.40q: %v", in.Wait, err)
 		}
 	}
@@ -149,13 +152,14 @@ func (g *Gateway) getRun(ctx context.Context, in *getRunInput) (*output[RunState
 		return nil, err
 	}
 	end := runs.End{Run: run}
+	// Registrars know only the state. For the result, and to wait, ask the node of the run.
 	if run.State == journal.RunOK || !run.IsOver() && wait > 0 {
 		j, err := g.readers.begin(ctx, n, &job{})
 		if err != nil {
 			return nil, explainRun(err)
 		}
 		defer g.readers.end(j)
-		defer context.AfterFunc(ctx, j.left)()
+		defer context.AfterFunc(ctx, j.disconnected)()
 		if end, err = (runs.Client{Node: n}).Await(j.ctx, run, min(wait, g.cfg.MaxWait)); err != nil {
 			return nil, explainRun(err)
 		}
@@ -163,7 +167,7 @@ func (g *Gateway) getRun(ctx context.Context, in *getRunInput) (*output[RunState
 	if web.RequireOwner(ctx, run.By, tokens.Admin) != nil {
 		end.Result = nil
 	}
-	if err := g.countAnswer(ctx, len(end.Result)); err != nil {
+	if err := g.reserveAnswer(ctx, len(end.Result)); err != nil {
 		return nil, err
 	}
 	return &output[RunState]{RunState{apiVersion, end.Run, end.Result}}, nil
@@ -179,19 +183,20 @@ func (g *Gateway) cancelRun(ctx context.Context, in *cancelRunInput) (*output[Ru
 	if err != nil {
 		return nil, err
 	}
-	run, err := g.stopRun(named(ctx, n), n, in.ID, in.Why)
+	run, err := g.stopRun(asClient(ctx, n), n, in.ID, in.Why)
 	if err != nil {
 		return nil, err
 	}
 	return &output[RunState]{RunState{API: apiVersion, Run: run}}, nil
 }
 
-// stopRun cancels a run, even if the client does not wait: people press Stop and close the page.
+// stopRun cancels a run and waits for its end. It goes on if the client disconnects, because users press Stop and close
+// the page.
 func (g *Gateway) stopRun(ctx context.Context, n *cluster.Node, id string, why Why) (journal.Run, error) {
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), g.cfg.MaxWait)
 	defer stop()
 	run, err := findRun(ctx, n, id, tokens.Cancel)
-	if mayWait(err) && journal.IsID(id) {
+	if mayBeWaiting(err) && journal.IsID(id) {
 		run, err = g.stopWaiting(ctx, n, id, why)
 	}
 	if err != nil {
@@ -203,14 +208,15 @@ func (g *Gateway) stopRun(ctx context.Context, n *cluster.Node, id string, why W
 	return run, nil
 }
 
-// mayWait reports whether err, from [findRun], leaves it open that a request with that id waits for a worker.
-func mayWait(err error) bool {
+// mayBeWaiting reports whether, after err from [findRun], the id may still belong to a request that waits for a worker.
+func mayBeWaiting(err error) bool {
 	p, ok := errors.AsType[*web.Problem](err)
 	return ok && (p.Status == http.StatusNotFound || p.Status == http.StatusBadGateway)
 }
 
-// stopWaiting cancels a request that waits for a worker. Its client knows the id before there is a run.
-// If the run has begun meanwhile, stopWaiting returns that.
+// stopWaiting cancels a request that waits for a worker; its client knows the id before the run exists. If the run has
+// begun meanwhile, stopWaiting returns it, for the caller to cancel. Otherwise it describes the request as a canceled
+// run.
 func (g *Gateway) stopWaiting(ctx context.Context, n *cluster.Node, id string, why Why) (journal.Run, error) {
 	found, err := n.Locate(ctx, id)
 	if err != nil || !found[0].IsRequest() {
@@ -239,11 +245,11 @@ func (g *Gateway) stopWaiting(ctx context.Context, n *cluster.Node, id string, w
 	}, nil
 }
 
-// passCancel cancels run if cause is a cancel, which came just as its request started the run. It returns
-// the state of run.
-func (g *Gateway) passCancel(ctx context.Context, n *cluster.Node, run journal.Run, cause error) journal.Run {
+// cancelNewRun cancels run if cause is a cancel, which has then reached the request just as it started the run. It
+// returns the state of the run.
+func (g *Gateway) cancelNewRun(ctx context.Context, n *cluster.Node, run journal.Run, cause error) journal.Run {
 	c, ok := errors.AsType[*cluster.Canceled](cause)
-	if _, stops := errors.AsType[stopping](cause); !ok || stops { // A run does not need its gateway.
+	if _, stops := errors.AsType[stoppingError](cause); !ok || stops { // A run outlives a gateway that stops.
 		return run
 	}
 	ctx, stop := context.WithTimeout(n.As(context.WithoutCancel(ctx), c.Canceller.Name, identity.New()), endTimeout)
@@ -270,9 +276,9 @@ func (g *Gateway) sendToRun(w http.ResponseWriter, r *http.Request, in *sendToRu
 	if err != nil {
 		return err
 	}
-	return g.deliver(w, r, in.Messages, func(ctx context.Context, all func(inlet) error) error {
-		ctx, client := named(ctx, n), runs.Client{Node: n}
-		err := all(inlet{
+	return g.sendBody(w, r, in.Messages, func(ctx context.Context, sendAll func(inputSink) error) error {
+		ctx, client := asClient(ctx, n), runs.Client{Node: n}
+		err := sendAll(inputSink{
 			send: func(v value.JSON) error { return client.Send(ctx, run, runs.Input{Value: v}) },
 			end:  func() error { return client.Send(ctx, run, runs.Input{End: true}) },
 		})
@@ -283,9 +289,9 @@ func (g *Gateway) sendToRun(w http.ResponseWriter, r *http.Request, in *sendToRu
 	})
 }
 
-// readMode finds out whether the work of a request is a run, and whether its client waits.
+// readMode sets in.unattended and in.async from the headers: whether the work is a run, and whether its client waits.
 func (in *runInput) readMode(h http.Header) (err error) {
-	_, async := preference(h.Values(headerPrefer), respondAsync)
+	_, async := web.Preference(h.Values(web.HeaderPrefer), respondAsync)
 	switch {
 	case in.Unattended != "":
 		if in.unattended, err = runs.ParseUnattended(in.Unattended); err != nil {
@@ -298,7 +304,7 @@ func (in *runInput) readMode(h http.Header) (err error) {
 		return web.Problemf(http.StatusUnsupportedMediaType, "unattended", "the argument of a run must be JSON").WithHint("send JSON, or leave out " + headerUnattended)
 	}
 	if in.async = async && in.unattended > 0; in.async {
-		h.Del(headerPrefer) // Here its wait is about the answer (RFC 7240), and must not cancel the run.
+		h.Del(web.HeaderPrefer) // With respond-async, wait limits the time to the answer (RFC 7240), not the run.
 	}
 	return nil
 }
@@ -317,8 +323,8 @@ func startRun(ctx context.Context, n *cluster.Node, p *cluster.Portal, spec runs
 
 // answerRun answers a request that has started a run.
 func (g *Gateway) answerRun(to *reply, r *http.Request, n *cluster.Node, run journal.Run, async bool) {
-	to.quiet()
-	h := to.w.Header() // Without effect if heartbeats have begun. The first frame has the id, too.
+	to.stopHeartbeats()
+	h := to.w.Header() // Headers have no effect once a heartbeat was sent, but the first frame has the id, too.
 	h.Set(headerRun, run.ID.String())
 	if !async {
 		g.follow(to, r, n, run, runs.View{})

@@ -18,11 +18,12 @@ import (
 // errWouldWait refuses work that waits for a worker while the gateway drains.
 var errWouldWait = fmt.Errorf("%w: this gateway is stopping, and no worker is free", cluster.ErrDraining)
 
-// spread gives the work of j to an actor, as [cluster.Node.Spread] does, and follows it to its end. It
-// calls waits if the work has to wait for a worker. It returns the problem with the work, or nil. If
-// mayHaveRun is false, it is certain that nothing has run.
+// spread gives the work of j to an actor by calling do, as [cluster.Node.Spread] does, and waits for its end. It calls
+// waits if the work has to wait for a worker. It returns nil if the work has succeeded. If mayHaveRun is false, it is
+// certain that nothing has run.
 func (g *Gateway) spread(ctx context.Context, n *cluster.Node, j *job, waits func(cluster.Waiting), do func(p *cluster.Portal) error) (problem *web.Problem, mayHaveRun bool) {
-	search, refuse := context.WithCancelCause(context.WithValue(ctx, spread.WantedKey{}, j.endpoint)) // Its end stops no work that has begun.
+	// Canceling search ends only the wait for a worker, not work that has begun.
+	search, refuse := context.WithCancelCause(context.WithValue(ctx, spread.WantedKey{}, j.endpoint))
 	defer refuse(nil)
 	unwatch := func() bool { return false }
 	defer func() { unwatch() }()
@@ -31,14 +32,16 @@ func (g *Gateway) spread(ctx context.Context, n *cluster.Node, j *job, waits fun
 			waits(w)
 		}
 	})
-	var target identity.ActorID // The actor that has taken the work.
+	var target identity.ActorID // the actor that has accepted the work
 	var stack string
-	defer close(j.over)
+	defer close(j.done)
 	j.mu.Lock()
 	j.work = ctx
 	j.mu.Unlock()
 	j.failure = n.Spread(search, j.actor, func(p *cluster.Portal) error {
-		if j.given.Store(true); ctx.Err() != nil {
+		// Set assigned before checking ctx. job.cancel does the reverse, so either it waits for the work or the work
+		// never begins.
+		if j.assigned.Store(true); ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 		err := do(pool.WaitForCleanup(p).OnEnd(func(s cluster.State) { stack = pool.StackOf(s) }))
@@ -65,7 +68,8 @@ func (g *Gateway) spread(ctx context.Context, n *cluster.Node, j *job, waits fun
 	return problem, mayHaveRun
 }
 
-// recordCancel adds to the journal who has canceled work that no actor had got. ctx is that of the work.
+// recordCancel records in the journal who has canceled work that never reached an actor, so that node explain can show
+// it. ctx is the context of the work.
 func recordCancel(ctx context.Context, n *cluster.Node, j *job) {
 	me, _ := cluster.Self(j.ctx)
 	c, ok := errors.AsType[*cluster.Canceled](context.Cause(ctx))
@@ -78,6 +82,7 @@ func recordCancel(ctx context.Context, n *cluster.Node, j *job) {
 // isRefusal reports whether err proves that the actor of p has not run the endpoint.
 func isRefusal(p *cluster.Portal, endpoint string, err error) bool {
 	remote, isRemote := errors.AsType[*cluster.RemoteError](err)
+	// The gateway's own problems precede the work, except 502: the link was lost while a run was being started.
 	if own, ok := errors.AsType[*web.Problem](err); ok {
 		return own.Status != http.StatusBadGateway
 	}
@@ -87,10 +92,12 @@ func isRefusal(p *cluster.Portal, endpoint string, err error) bool {
 	switch {
 	case p.Refused(err, cluster.ErrBusy), p.Refused(err, cluster.ErrDraining), p.Refused(err, cluster.ErrNoEndpoint), pool.Denied(p, err):
 		return true
-	case isRemote: // A node says in its own name that an actor is gone. In the actor's name, it is a failure of the work.
+	// A node reports a missing actor in its own name. The same error in the actor's name comes from the work.
+	case isRemote:
 		return p.Refused(err, cluster.ErrNotFound) && remote.Source.Name != p.ID().Name
 	case errors.As(err, new(*cluster.LinkLost)):
 		return false
 	}
-	return errors.As(err, new(*cluster.TooLarge)) || errors.Is(err, cluster.ErrUnreachable) || errors.Is(err, runs.ErrNoManager) // It was not sent.
+	// The request was never sent.
+	return errors.As(err, new(*cluster.TooLarge)) || errors.Is(err, cluster.ErrUnreachable) || errors.Is(err, runs.ErrNoManager)
 }

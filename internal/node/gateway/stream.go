@@ -12,7 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// Types of frames.
+// These are the values of [Frame.Type].
 const (
 	frameStarted   = "started"
 	frameValue     = "value"
@@ -40,7 +40,7 @@ type Frame struct {
 	Waiting *Waiting        `json:"waiting,omitempty" doc:"In a heartbeat that comes at once if the work has to wait for a worker."`
 }
 
-// largeValue is from how many bytes the value of a frame is written without being copied.
+// largeValue is the size from which the value of a frame is written without being copied.
 const largeValue = 32 << 10
 
 // send writes f to out, as the event with that id.
@@ -63,8 +63,8 @@ type Waiting struct {
 	Workers int `json:"workers" doc:"How many workers there are."`
 }
 
-// errBeat says that it is time for a heartbeat.
-var errBeat = errors.New("heartbeat")
+// errHeartbeat interrupts a read from a stream when a heartbeat is due.
+var errHeartbeat = errors.New("heartbeat")
 
 // A relay passes the stream of an endpoint on to the client.
 type relay struct {
@@ -76,34 +76,34 @@ type relay struct {
 // stream opens the endpoint and answers with its stream. The caller writes the last frame.
 func stream(ctx context.Context, to *reply, p *cluster.Portal, endpoint string, arg value.JSON) (value.JSON, error) {
 	ret, err := invoke.Open(ctx, p, invoke.Task(endpoint), arg, func(ctx, reading context.Context, s *invoke.Stream, first value.JSON) error {
-		defer to.j.opened(ctx, s)()
+		defer to.j.setStream(ctx, s)()
 		t := &relay{to.begin(), to, s}
 		if err := t.write(Frame{Type: frameStarted, Context: to.j.id.String()}, first); err != nil {
 			return err
 		}
-		return t.pass(reading)
+		return t.copy(reading)
 	})
 	return ret.OrNull(), err
 }
 
-// pass writes what the endpoint sends, until its outcome is known.
-func (t *relay) pass(ctx context.Context) error {
+// copy writes the values of the endpoint, and heartbeats between them, until the endpoint has ended.
+func (t *relay) copy(ctx context.Context) error {
 	for ended := false; ; {
-		beat, stop := context.WithTimeoutCause(ctx, t.to.pause, errBeat)
+		beat, stop := context.WithTimeoutCause(ctx, t.to.interval, errHeartbeat)
 		var err error
 		if !ended {
 			ended, err = t.values(beat)
 		}
 		if ended && err == nil {
 			_, err = t.s.Result(beat) // The endpoint may go on working after its stream has ended.
-			if !errors.Is(err, errBeat) {
+			if !errors.Is(err, errHeartbeat) {
 				stop()
 				return nil // Open returns the outcome.
 			}
 		}
 		stop()
-		if errors.Is(err, errBeat) {
-			err = t.to.beat()
+		if errors.Is(err, errHeartbeat) {
+			err = t.to.heartbeat()
 		}
 		if err != nil {
 			return err

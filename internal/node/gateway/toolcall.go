@@ -7,53 +7,46 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/google/jsonschema-go/jsonschema"
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/node/mcptool"
 	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/value"
+	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/journal"
 )
 
-const (
-	// maxTranscript is how many bytes of output a call returns: half from its start, half from its
-	// end. All of it goes into the context of a model.
-	maxTranscript = 64 << 10
-
-	progressPause = 250 * time.Millisecond // The shortest time between two notifications.
-	maxProgress   = 1 << 10                // Bytes of a line that one of them has.
-)
+// progressPause is the shortest time between two progress notifications.
+const progressPause = 250 * time.Millisecond
 
 // A toolCall is one call of a tool.
 type toolCall struct {
-	tool Tool
+	tool mcptool.Tool
 	node *cluster.Node
 	job  *job
 	arg  value.JSON
 
-	result     []byte       // Text.
-	structured any          // The same for programs, or nil.
-	run        *journal.Run // The run that the call has started, if any.
-
-	mu         sync.Mutex // Guards what follows.
-	head, tail []byte     // Of the output.
-	size       int        // Of all output.
-	news       string     // Its last line, unless that has been sent as progress.
+	result     []byte       // the result as text
+	structured any          // the result as structured content, or nil
+	run        *journal.Run // the run that the call has started, or nil
+	output     mcptool.Output
 }
 
-// toolHandler returns what answers the calls of t by work. Failures are results, so that models can read them.
-func (g *Gateway) toolHandler(t Tool, schema *jsonschema.Resolved, work func(context.Context, *toolCall) error) mcp.ToolHandler {
+// toolHandler returns the SDK's handler for calls of t. It checks the arguments, registers the call as a job, and runs
+// work. A failure is returned as a result, not as a protocol error, so that the model can read it.
+func (g *Gateway) toolHandler(t mcptool.Tool, schema mcptool.Schema, work func(context.Context, *toolCall) error) mcp.ToolHandler {
 	return func(ctx context.Context, req *mcp.CallToolRequest) (_ *mcp.CallToolResult, err error) {
 		x := ctx.Value(exchangeKey{}).(*exchange)
-		c := &toolCall{tool: t, node: x.node, job: &job{id: x.id, actor: t.Actor, endpoint: t.Endpoint, client: x.request.RemoteAddr, killOnLeave: x.kill, isCancel: req.Params.Name == toolCancel}}
-		if c.arg, err = checkArguments(req.Params.Arguments, schema); err != nil {
-			return c.answer(err), nil
+		c := &toolCall{tool: t, node: x.node, job: &job{id: x.id, actor: t.Actor, endpoint: t.Endpoint, client: x.request.RemoteAddr, killOnDisconnect: x.kill, isCancel: req.Params.Name == mcptool.RunCancel}}
+		if c.arg, err = schema.Argument(req.Params.Arguments); err != nil {
+			return c.answer(web.Problemf(http.StatusUnprocessableEntity, "argument", "the arguments do not fit the tool: %.1000v", err)), nil
 		}
 		if _, err := g.jobs.begin(x.caller(req.ClientInfo()), x.node, c.job); err != nil {
 			return c.answer(err), nil
@@ -61,10 +54,10 @@ func (g *Gateway) toolHandler(t Tool, schema *jsonschema.Resolved, work func(con
 		if !x.isBatch {
 			x.Header().Set(headerContext, c.job.id.String())
 		}
-		if x.id != (identity.UUID{}) { // A notification can cancel it.
-			defer g.watchAnswer(c)
+		if x.id != (identity.UUID{}) { // Only a call in a session can be canceled by a notification.
+			defer g.watchLateCancel(c)
 		}
-		defer g.passOwnCancel(c)
+		defer g.cancelRunOfCall(c)
 		defer g.jobs.end(c.job)
 		defer g.logCancel(c.job)
 		defer x.watch(c.job)()
@@ -74,24 +67,25 @@ func (g *Gateway) toolHandler(t Tool, schema *jsonschema.Resolved, work func(con
 		defer stop()
 		done := make(chan struct{})
 		defer close(done)
-		wg.Go(func() { c.report(ctx, done, req, x, g.cfg.Heartbeat) })
+		wg.Go(func() { c.sendProgress(ctx, done, req, x, g.cfg.Heartbeat) })
 		return c.answer(work(limited, c)), nil
 	}
 }
 
-// answerTime is how long the answer to a call may take to reach its client.
-const answerTime = 2 * time.Second
+// answerTimeout is how long the answer to a call may take to reach its client.
+const answerTimeout = 2 * time.Second
 
-// passOwnCancel cancels the run that c has started, if any, if the call was canceled meanwhile. The client
-// ignores the answer then, so nobody would know of the run.
-func (g *Gateway) passOwnCancel(c *toolCall) {
+// cancelRunOfCall cancels the run that c has started, if the call was canceled meanwhile. The client ignores the answer
+// to a canceled call, so it would never learn the id of the run.
+func (g *Gateway) cancelRunOfCall(c *toolCall) {
 	if c.run != nil {
-		g.passCancel(c.job.ctx, c.node, *c.run, canceledBy(c.job.ctx))
+		g.cancelNewRun(c.job.ctx, c.node, *c.run, canceledBy(c.job.ctx))
 	}
 }
 
-// watchAnswer does the same for a cancel that crosses the answer. The job of c has ended.
-func (g *Gateway) watchAnswer(c *toolCall) {
+// watchLateCancel keeps the id of c valid for answerTimeout after its job has ended. If a cancel arrives in that time,
+// it has crossed the answer, and the run that c has started is canceled.
+func (g *Gateway) watchLateCancel(c *toolCall) {
 	if c.run == nil {
 		g.jobs.answered(c.job.id, nil)
 		return
@@ -103,12 +97,12 @@ func (g *Gateway) watchAnswer(c *toolCall) {
 	g.jobs.answered(c.job.id, end)
 	isWatched := g.background.Go(request, func(ctx context.Context) {
 		select {
-		case <-time.After(answerTime):
+		case <-time.After(answerTimeout):
 		case <-request.Done():
 		case <-ctx.Done():
 		}
 		end()
-		g.passCancel(ctx, c.node, *c.run, canceledBy(request))
+		g.cancelNewRun(ctx, c.node, *c.run, canceledBy(request))
 	})
 	if !isWatched {
 		end()
@@ -120,7 +114,7 @@ func (g *Gateway) watchAnswer(c *toolCall) {
 func canceledBy(ctx context.Context) error {
 	cause := context.Cause(ctx)
 	switch {
-	case cause == context.Canceled: //nolint:errorlint // The request has just ended.
+	case cause == context.Canceled: //nolint:errorlint // The request has ended normally.
 		return nil
 	case cause == nil || errors.As(cause, new(*cluster.Canceled)):
 		return cause
@@ -129,68 +123,51 @@ func canceledBy(ctx context.Context) error {
 	return &cluster.Canceled{Canceller: me, Cause: cause}
 }
 
-// waits tells the client the place of its call in the queue.
+// waits reports the place of the call in the queue as progress.
 func (c *toolCall) waits(w cluster.Waiting) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.news = fmt.Sprintf("waiting for a worker: %d of %d are busy, jobs ahead: %d", w.Busy, w.Workers, w.Ahead)
+	c.output.SetProgress(fmt.Sprintf("waiting for a worker: %d of %d are busy, jobs ahead: %d", w.Busy, w.Workers, w.Ahead))
 }
 
-// say adds text to the output.
-func (c *toolCall) say(text []byte) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if line := bytes.TrimSpace(text); len(line) > 0 {
-		line = line[bytes.LastIndexAny(line, "\r\n")+1:]
-		c.news = string(line[:min(len(line), maxProgress)])
-	}
-	c.size += len(text)
-	n := min(len(text), maxTranscript/2-len(c.head))
-	c.head, c.tail = append(c.head, text[:n]...), append(c.tail, text[n:]...)
-	c.tail = c.tail[max(0, len(c.tail)-maxTranscript/2):]
-}
-
-// setResult sets the result of the endpoint. A long one is shortened, as output is.
+// setResult sets the result of the endpoint. A long result is added to the output instead, which shortens it.
 func (c *toolCall) setResult(v value.JSON) {
 	c.result = bytes.TrimSuffix(runs.Frame{Kind: runs.Value, Data: v}.Text(), []byte("\n"))
 	switch {
-	case len(c.result) > maxTranscript:
-		c.say(c.result)
+	case len(c.result) > mcptool.MaxOutput:
+		c.output.Add(c.result)
 		c.result = nil
-	case len(c.result) > 0 && v[0] == '{' && c.size == 0: // Some clients then show nothing else.
+	// Some clients show only structured content, which would hide the output.
+	case len(c.result) > 0 && v[0] == '{' && c.output.String() == "":
 		c.structured = json.RawMessage(v)
 	}
 }
 
-// report sends progress until done is closed, and a sign of life at least every heartbeat.
-func (c *toolCall) report(ctx context.Context, done <-chan struct{}, req *mcp.CallToolRequest, x *exchange, heartbeat time.Duration) {
+// sendProgress sends progress notifications until done is closed, and at least one in each heartbeat interval. A client
+// that gave no progress token gets comments instead, which keep the connection alive.
+func (c *toolCall) sendProgress(ctx context.Context, done <-chan struct{}, req *mcp.CallToolRequest, x *exchange, heartbeat time.Duration) {
 	token := req.Params.GetProgressToken()
 	tick := time.NewTicker(min(progressPause, heartbeat))
 	defer tick.Stop()
-	x.beat()
+	x.heartbeat()
 	for count, last := 0.0, time.Now(); ; {
 		select {
 		case <-tick.C:
 		case <-done:
 			return
 		}
-		c.mu.Lock()
-		news := c.news
-		c.news = ""
-		c.mu.Unlock()
-		if (news == "" || token == nil) && time.Since(last) < heartbeat {
+		message := c.output.TakeProgress()
+		if (message == "" || token == nil) && time.Since(last) < heartbeat {
 			continue
 		}
 		if last = time.Now(); token == nil {
-			x.beat()
+			x.heartbeat()
 			continue
 		}
-		if !c.job.given.Load() {
-			news = cmp.Or(news, "waiting")
+		if !c.job.assigned.Load() {
+			message = cmp.Or(message, "waiting")
 		}
 		count++
-		// If it fails, the request ends.
-		_ = req.Session.NotifyProgress(ctx, &mcp.ProgressNotificationParams{ProgressToken: token, Progress: count, Message: cmp.Or(news, "running")})
+		// A failed write ends the request, which cancels the work.
+		_ = req.Session.NotifyProgress(ctx, &mcp.ProgressNotificationParams{ProgressToken: token, Progress: count, Message: cmp.Or(message, "running")})
 	}
 }
 
@@ -202,16 +179,12 @@ func (c *toolCall) answer(err error) *mcp.CallToolResult {
 			a.Content = append(a.Content, &mcp.TextContent{Text: strings.ToValidUTF8(text, "\uFFFD")})
 		}
 	}
-	if err != nil { // First, since some clients show only that of an error.
+	if err != nil { // The error comes first, because some clients show only the first text of a failed call.
 		p := explain(err, identity.ActorID{})
 		a.StructuredContent = p
 		add(strings.TrimSpace(p.Detail + "\n" + p.Hint))
 	}
-	gap := ""
-	if left := c.size - len(c.head) - len(c.tail); left > 0 {
-		gap = fmt.Sprintf("\n[%d bytes of output are left out]\n", left)
-	}
-	add(string(c.head) + gap + string(c.tail))
+	add(c.output.String())
 	add(string(c.result))
 	return a
 }

@@ -20,9 +20,9 @@ import (
 
 // A File is a settings file that was read. A nil File has no settings.
 type File struct {
-	path string
-	keys []leaf // The values of keys.
-	rest []leaf // The values in sections.
+	path   string
+	keys   []leaf // values of the keys that have flags
+	nested []leaf // values inside sections
 }
 
 // A leaf is a single value in a file.
@@ -31,9 +31,9 @@ type leaf struct {
 	line       int
 }
 
-// Read reads the YAML file at path. It may have values for keys, and sections: each is
-// decoded into the struct or map that sections points to under its name. Mistakes are
-// usage errors that name the line.
+// Read reads the YAML file at path. The file may contain the given keys and sections. sections maps the name of each
+// section to a pointer to the struct or map into which it is decoded. A mistake in the file is a usage error that names
+// its line.
 func Read(path string, keys []Key, sections map[string]any) (*File, error) {
 	text, err := readLimited(path)
 	if err != nil {
@@ -42,11 +42,11 @@ func Read(path string, keys []Key, sections map[string]any) (*File, error) {
 	return decode(path, text, keys, sections)
 }
 
-// Limits of a settings file.
+// These constants limit a settings file.
 const (
-	maxSize   = 8 << 20 // Bytes.
-	maxValues = 1 << 22 // Keys and values. An alias counts as all that it stands for.
-	maxDepth  = 1000    // Levels of keys below keys.
+	maxSize   = 8 << 20 // bytes
+	maxValues = 1 << 22 // keys and values, with aliases expanded
+	maxDepth  = 1000    // levels of nesting
 )
 
 // readLimited reads the file at path, which may be a pipe or a device that never ends.
@@ -68,7 +68,7 @@ func decode(path string, text []byte, keys []Key, sections map[string]any) (*Fil
 	f := &File{path: path}
 	root, err := parse(text)
 	if err != nil {
-		return nil, stray(path, text, err)
+		return nil, syntaxError(path, text, err)
 	}
 	p := &parser{File: f, sections: sections}
 	for _, k := range keys {
@@ -96,21 +96,21 @@ func parse(text []byte) (*yaml.Node, error) {
 	if root.Tag == "!!null" {
 		return nil, nil
 	}
-	if left := maxValues; !isFinite(root, maxDepth, &left) {
+	if left := maxValues; !isWithinLimits(root, maxDepth, &left) {
 		return nil, errors.New("an anchor contains itself, or the file has too many values or levels once its aliases are expanded")
 	}
 	var all map[string]any
 	return root, root.Decode(&all) // It returns an error for duplicate keys.
 }
 
-// isFinite reports whether n has at most so many levels and values. Package yaml checks that, too, but
-// it skips merged values that another key overrides.
-func isFinite(n *yaml.Node, levels int, values *int) bool {
+// isWithinLimits reports whether n is nested no deeper than levels, and has no more than *values values, which it
+// subtracts. Package yaml has its own check, but that skips merged values that another key overrides.
+func isWithinLimits(n *yaml.Node, levels int, values *int) bool {
 	if *values--; *values < 0 || levels == 0 {
 		return false
 	}
 	for _, child := range resolve(n).Content {
-		if !isFinite(child, levels-1, values) {
+		if !isWithinLimits(child, levels-1, values) {
 			return false
 		}
 	}
@@ -120,7 +120,7 @@ func isFinite(n *yaml.Node, levels int, values *int) bool {
 // A parser reads the settings in a file.
 type parser struct {
 	*File
-	known    []string // The names of all keys.
+	known    []string // names of all keys
 	sections map[string]any
 }
 
@@ -134,17 +134,17 @@ func (p *parser) mapping(n *yaml.Node, prefix string) error {
 		switch {
 		case slices.Contains(p.known, name):
 			err = p.value(name, value)
-		case isGroup && value.Tag == "!!null": // As absent.
+		case isGroup && value.Tag == "!!null": // An empty group counts as absent.
 		case isGroup && value.Kind == yaml.MappingNode:
 			err = p.mapping(value, name+".")
 		case isSection:
 			err = p.section(name, value, section)
-		case isGroup && value.Kind == yaml.ScalarNode && isPasted(value.Value):
-			err = p.wrong(name, value, nil)
+		case isGroup && value.Kind == yaml.ScalarNode && hasOddSpace(value.Value):
+			err = p.valueError(name, value, nil)
 		case isGroup:
-			err = cli.Errorf(cli.Usage, "set one of these below it: "+strings.Join(p.under(name+"."), ", "), "%s: %s has no value of its own", p.at(key.Line), name)
+			err = cli.Errorf(cli.Usage, "set one of these below it: "+strings.Join(p.keysUnder(name+"."), ", "), "%s: %s has no value of its own", p.at(key.Line), name)
 		default:
-			err = p.unknown(key, name, p.under(prefix))
+			err = p.unknown(key, name, p.keysUnder(prefix))
 		}
 		if err != nil {
 			return err
@@ -172,8 +172,8 @@ func resolve(n *yaml.Node) *yaml.Node {
 	return n
 }
 
-// under returns the keys that are allowed below prefix.
-func (p *parser) under(prefix string) (names []string) {
+// keysUnder returns the keys that are allowed directly below prefix.
+func (p *parser) keysUnder(prefix string) (names []string) {
 	for _, k := range p.known {
 		if rest, ok := strings.CutPrefix(k, prefix); ok {
 			name, _, _ := strings.Cut(rest, ".")
@@ -202,7 +202,7 @@ func (p *parser) unknown(key *yaml.Node, name string, known []string) error {
 
 // value reads the value of a key. A key without a value counts as absent.
 func (p *parser) value(name string, n *yaml.Node) error {
-	text, ok := plain(n, ",")
+	text, ok := scalarText(n, ",")
 	if !ok {
 		return cli.Errorf(cli.Usage, "give one value, or a list like [a, b]", "%s: %s cannot have keys below it", p.at(n.Line), name)
 	}
@@ -212,8 +212,8 @@ func (p *parser) value(name string, n *yaml.Node) error {
 	return nil
 }
 
-// plain returns a scalar, or a list of them joined by sep.
-func plain(n *yaml.Node, sep string) (text string, ok bool) {
+// scalarText returns the text of a scalar, or of a list of scalars joined by sep. ok is false for other nodes.
+func scalarText(n *yaml.Node, sep string) (text string, ok bool) {
 	switch n.Kind {
 	case yaml.ScalarNode:
 		return n.Value, true
@@ -231,9 +231,9 @@ func plain(n *yaml.Node, sep string) (text string, ok bool) {
 	}
 }
 
-// section decodes a section into what into points to.
+// section decodes the section n and stores the result in the value that into points to.
 func (p *parser) section(name string, n *yaml.Node, into any) error {
-	if err := p.fit(name, n, reflect.TypeOf(into).Elem(), ""); err != nil {
+	if err := p.coerce(name, n, reflect.TypeOf(into).Elem(), ""); err != nil {
 		return err
 	}
 	if err := n.Decode(into); err != nil {
@@ -244,10 +244,10 @@ func (p *parser) section(name string, n *yaml.Node, into any) error {
 	return nil
 }
 
-// fit makes n what a t is decoded from, however people have written it, or returns an
-// error with the right form. sep separates the items of a list that is written as one
-// value; without it, the list is a command.
-func (p *parser) fit(name string, n *yaml.Node, t reflect.Type, sep string) (err error) {
+// coerce rewrites n in place so that package yaml can decode it into a t. It accepts the same loose forms as for other
+// settings, and otherwise returns an error that shows the right form. sep separates the items of a list that is written
+// as one string; if sep is empty, the string is a command.
+func (p *parser) coerce(name string, n *yaml.Node, t reflect.Type, sep string) (err error) {
 	if t.Kind() == reflect.Interface { // Any value fits.
 		return nil
 	}
@@ -257,26 +257,26 @@ func (p *parser) fit(name string, n *yaml.Node, t reflect.Type, sep string) (err
 		return nil
 	}
 	if _, isText := reflect.TypeAssert[encoding.TextUnmarshaler](reflect.New(t)); isText {
-		return p.fitScalar(name, n, t)
+		return p.coerceScalar(name, n, t)
 	}
 	switch t.Kind() {
 	case reflect.Struct:
-		return p.fitStruct(name, n, t)
+		return p.coerceStruct(name, n, t)
 	case reflect.Map:
 		if n.Kind == yaml.SequenceNode && t.Elem().Kind() == reflect.String {
-			assign(n)
+			listToMapping(n)
 		}
 		if n.Kind != yaml.MappingNode {
-			return p.wrong(name, n, &misspelling{"it needs keys and values below it", "write them like  name: value"})
+			return p.valueError(name, n, &formatError{"it needs keys and values below it", "write them like  name: value"})
 		}
 		for key, value := range pairs(n) {
 			switch {
 			case key.Tag == "!!merge":
-				err = p.fitMerged(name, value, t)
-			case t.Elem().Kind() != reflect.String: // Texts stay as they are.
-				err = p.fit(name+"."+key.Value, value, t.Elem(), "")
+				err = p.coerceMerged(name, value, t)
+			case t.Elem().Kind() != reflect.String: // Strings in a map stay as they are.
+				err = p.coerce(name+"."+key.Value, value, t.Elem(), "")
 			case value.Kind != yaml.ScalarNode:
-				err = p.wrong(name+"."+key.Value, value, &misspelling{"it is not a single value", "give one value"})
+				err = p.valueError(name+"."+key.Value, value, &formatError{"it is not a single value", "give one value"})
 			}
 			if err != nil {
 				return err
@@ -284,13 +284,14 @@ func (p *parser) fit(name string, n *yaml.Node, t reflect.Type, sep string) (err
 		}
 		return nil
 	case reflect.Slice:
-		return p.fitList(name, n, sep)
+		return p.coerceList(name, n, sep)
 	default:
-		return p.fitScalar(name, n, t)
+		return p.coerceScalar(name, n, t)
 	}
 }
 
-func (p *parser) fitStruct(name string, n *yaml.Node, t reflect.Type) error {
+// coerceStruct is coerce for a struct. It refuses keys for which t has no field.
+func (p *parser) coerceStruct(name string, n *yaml.Node, t reflect.Type) error {
 	fields := make(map[string]reflect.StructField)
 	for f := range t.Fields() {
 		if tag, _, _ := strings.Cut(f.Tag.Get("yaml"), ","); tag != "-" {
@@ -299,18 +300,18 @@ func (p *parser) fitStruct(name string, n *yaml.Node, t reflect.Type) error {
 	}
 	known := slices.Sorted(maps.Keys(fields))
 	if n.Kind != yaml.MappingNode {
-		return p.wrong(name, n, &misspelling{"it needs keys and values below it", "known keys: " + strings.Join(known, ", ")})
+		return p.valueError(name, n, &formatError{"it needs keys and values below it", "known keys: " + strings.Join(known, ", ")})
 	}
 	for key, value := range pairs(n) {
 		f, ok := fields[key.Value]
 		var err error
 		switch {
 		case key.Tag == "!!merge":
-			err = p.fitMerged(name, value, t)
+			err = p.coerceMerged(name, value, t)
 		case !ok:
 			err = p.unknown(key, name+"."+key.Value, known)
 		default:
-			err = p.fit(name+"."+key.Value, value, f.Type, f.Tag.Get("sep"))
+			err = p.coerce(name+"."+key.Value, value, f.Type, f.Tag.Get("sep"))
 		}
 		if err != nil {
 			return err
@@ -319,60 +320,62 @@ func (p *parser) fitStruct(name string, n *yaml.Node, t reflect.Type) error {
 	return nil
 }
 
-// fitMerged is fit for what << merges into a mapping: another one, or a list of them.
-func (p *parser) fitMerged(name string, n *yaml.Node, t reflect.Type) error {
+// coerceMerged is coerce for the value of a merge key (<<): a mapping, or a list of mappings.
+func (p *parser) coerceMerged(name string, n *yaml.Node, t reflect.Type) error {
 	all := []*yaml.Node{n}
 	if n.Kind == yaml.SequenceNode {
 		all = n.Content
 	}
 	for _, one := range all {
-		if err := p.fit(name, one, t, ""); err != nil {
+		if err := p.coerce(name, one, t, ""); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (p *parser) fitList(name string, n *yaml.Node, sep string) error {
+// coerceList is coerce for a slice. It splits a single string into a list.
+func (p *parser) coerceList(name string, n *yaml.Node, sep string) error {
 	if n.Kind == yaml.ScalarNode {
-		text, err := spell(n.Value, "string")
+		text, err := normalize(n.Value, "string")
 		var parts []string
 		if sep != "" {
-			text, _ = spell(n.Value, "stringSlice") // It fails as above.
+			text, _ = normalize(n.Value, "stringSlice") // An error would be the same as err.
 			parts = strings.Split(text, sep)
 		} else if err == nil {
-			parts, err = words(text)
+			parts, err = splitCommand(text)
 		}
 		if err != nil {
-			return p.wrong(name, n, err)
+			return p.valueError(name, n, err)
 		}
 		n.Kind, n.Tag, n.Value, n.Style = yaml.SequenceNode, "!!seq", "", yaml.FlowStyle
 		for _, part := range parts {
 			n.Content = append(n.Content, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: part, Line: n.Line})
 		}
 	}
-	if _, ok := plain(n, ""); !ok {
-		return p.wrong(name, n, &misspelling{"it is not a list of single values", "write it like [a, b]"})
+	if _, ok := scalarText(n, ""); !ok {
+		return p.valueError(name, n, &formatError{"it is not a list of single values", "write it like [a, b]"})
 	}
-	if len(n.Content) > 0 { // Only the first item: arguments stay as they are.
-		_, err := spell(resolve(n.Content[0]).Value, "string")
+	if len(n.Content) > 0 { // Check only the first item for typographic quotes: arguments may contain them.
+		_, err := normalize(resolve(n.Content[0]).Value, "string")
 		if err != nil {
-			return p.wrong(name, n, err)
+			return p.valueError(name, n, err)
 		}
 	}
 	return nil
 }
 
-func (p *parser) fitScalar(name string, n *yaml.Node, t reflect.Type) error {
+// coerceScalar is coerce for a single value.
+func (p *parser) coerceScalar(name string, n *yaml.Node, t reflect.Type) error {
 	if n.Kind != yaml.ScalarNode {
-		return p.wrong(name, n, &misspelling{"it is not a single value", "give one value"})
+		return p.valueError(name, n, &formatError{"it is not a single value", "give one value"})
 	}
-	text, err := spell(n.Value, kindOf(t))
+	text, err := normalize(n.Value, kindOf(t))
 	if u, isText := reflect.TypeAssert[encoding.TextUnmarshaler](reflect.New(t)); isText && err == nil {
 		err = u.UnmarshalText([]byte(text))
 	}
 	if err != nil {
-		return p.wrong(name, n, err)
+		return p.valueError(name, n, err)
 	}
 	n.Value, n.Tag, n.Style = text, "", 0
 	if t.Kind() == reflect.String || t == reflect.TypeFor[time.Duration]() {
@@ -381,8 +384,9 @@ func (p *parser) fitScalar(name string, n *yaml.Node, t reflect.Type) error {
 	return nil
 }
 
-// assign makes a mapping of a list like [NAME=value], as other programs take variables.
-func assign(n *yaml.Node) {
+// listToMapping turns a list like [NAME=value], the form in which other programs take variables, into a mapping. It
+// leaves other lists unchanged.
+func listToMapping(n *yaml.Node) {
 	var all []*yaml.Node
 	for _, item := range n.Content {
 		name, value, ok := strings.Cut(resolve(item).Value, "=")
@@ -396,27 +400,27 @@ func assign(n *yaml.Node) {
 	n.Kind, n.Tag, n.Content = yaml.MappingNode, "!!map", all
 }
 
-// wrong returns the error for the value of a setting, with the hint that err may have.
-func (p *parser) wrong(name string, n *yaml.Node, err error) error {
-	if n.Kind == yaml.ScalarNode && isPasted(n.Value) {
-		err = &misspelling{oddSpace, "type its spaces again"}
+// valueError returns the usage error for an invalid value, with the hint of err if it has one.
+func (p *parser) valueError(name string, n *yaml.Node, err error) error {
+	if n.Kind == yaml.ScalarNode && hasOddSpace(n.Value) {
+		err = &formatError{oddSpace, "type its spaces again"}
 	}
 	hint := "correct the value"
-	if m, ok := errors.AsType[*misspelling](err); ok {
+	if m, ok := errors.AsType[*formatError](err); ok {
 		hint = m.hint
 	}
 	return cli.Errorf(cli.Usage, hint, "%s: %s: %w", p.at(n.Line), name, err)
 }
 
-// flatten notes each value in a section.
+// flatten records each value in a section under its dotted name, for node config.
 func (p *parser) flatten(name string, n *yaml.Node) {
-	if text, ok := plain(n, "\x00"); ok {
+	if text, ok := scalarText(n, "\x00"); ok {
 		if n.Kind == yaml.SequenceNode && len(n.Content) == 0 {
 			text = "[]"
 		} else if n.Kind == yaml.SequenceNode {
 			text = fmt.Sprintf("%q", strings.Split(text, "\x00"))
 		}
-		p.rest = append(p.rest, leaf{name, text, n.Line})
+		p.nested = append(p.nested, leaf{name, text, n.Line})
 		return
 	}
 	if n.Kind == yaml.SequenceNode {
@@ -450,7 +454,7 @@ func (f *File) sections() (all List) {
 	if f == nil {
 		return nil
 	}
-	for _, l := range f.rest {
+	for _, l := range f.nested {
 		all = append(all, Value{Key: l.name, Value: l.text, Origin: f.at(l.line)})
 	}
 	return all

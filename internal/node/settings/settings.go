@@ -1,10 +1,10 @@
 // Package settings completes the flags of a command from the environment and from a
 // settings file.
 //
-// A flag that the user gave counts first, then the environment, then the file, then the
-// default. Every value is set through its flag, so it means the same in all three
-// places. Outside of flags, people may write "yes", "30 S" or "a, b", too. Parts of the file that have no flags, like pools, are decoded into structs. An
-// unknown key is an error with its line, as is a file with more than one YAML document.
+// A flag on the command line takes precedence, then the environment, then the file, then the default. Every value is
+// set through its flag, so it means the same in all three places. The environment and the file also accept looser
+// forms, such as "yes", "30 S" or "a, b". Sections of the file that have no flags, such as pools, are decoded into
+// structs. An unknown key is an error that names its line, and so is a file with more than one YAML document.
 package settings
 
 import (
@@ -20,10 +20,10 @@ import (
 	"github.com/tandem-actors/tandem/internal/cli"
 )
 
-// envPrefix is how the names of all environment variables start.
+// envPrefix is the prefix of all environment variables.
 const envPrefix = "TANDEM_"
 
-// byDefault is the origin of a setting that nobody has set.
+// byDefault is the origin of a setting that has its default value.
 const byDefault = "default"
 
 // A Key is a setting of a command.
@@ -45,7 +45,7 @@ type Value struct {
 	Key    string `json:"key"`
 	Value  string `json:"value"`
 	Origin string `json:"origin"` // default, --flag, $VARIABLE, or file:line.
-	flag   string // The name of its flag, if it has one.
+	flag   string // name of its flag, if it has one
 }
 
 // Apply sets each flag that the user did not give, from the environment or from
@@ -55,7 +55,7 @@ func Apply(flags *pflag.FlagSet, keys []Key, file *File) (List, error) {
 	for _, k := range keys {
 		f := flags.Lookup(k.Flag)
 		text, inEnv := os.LookupEnv(k.Env())
-		said, inFile := file.find(k.Name)
+		entry, inFile := file.find(k.Name)
 		origin := byDefault
 		var err error
 		switch {
@@ -64,11 +64,11 @@ func Apply(flags *pflag.FlagSet, keys []Key, file *File) (List, error) {
 		case inEnv:
 			origin, err = "$"+k.Env(), set(f.Value, text)
 		case inFile:
-			origin, err = file.at(said.line), set(f.Value, said.text)
+			origin, err = file.at(entry.line), set(f.Value, entry.text)
 		}
 		if err != nil {
 			hint := "the value is that of --" + k.Flag + ": " + f.Usage
-			if m, ok := errors.AsType[*misspelling](err); ok {
+			if m, ok := errors.AsType[*formatError](err); ok {
 				hint = m.hint + "; " + hint
 			}
 			return nil, cli.Errorf(cli.Usage, hint, "%s: %s: %w", origin, k.Name, err)
@@ -78,9 +78,9 @@ func Apply(flags *pflag.FlagSet, keys []Key, file *File) (List, error) {
 	return append(all, file.sections()...), nil
 }
 
-// set sets a value as people write it.
+// set sets v from text, which may have any form that [normalize] accepts.
 func set(v pflag.Value, text string) error {
-	text, err := spell(text, v.Type())
+	text, err := normalize(text, v.Type())
 	if err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func set(v pflag.Value, text string) error {
 // show returns a value as the user would write it after its flag.
 func show(v pflag.Value) string {
 	text := v.String()
-	if _, isList := v.(pflag.SliceValue); isList { // A list is in brackets. So may an address be, which keeps them.
+	if _, isList := v.(pflag.SliceValue); isList { // pflag puts lists in brackets. An IPv6 address must keep its own.
 		text = text[1 : len(text)-1]
 	}
 	return text
@@ -99,9 +99,9 @@ func show(v pflag.Value) string {
 // A List is all settings of a command.
 type List []Value
 
-// Blame returns err, a usage error about the value of flag. If that value comes from the
-// environment or the file, the error says so. If err is nil, so is the result.
-func (l List) Blame(flag string, err error) error {
+// WithOrigin returns err, a usage error about the value of flag. If that value comes from the environment or the file,
+// the error begins with its origin. If err is nil, so is the result.
+func (l List) WithOrigin(flag string, err error) error {
 	i := slices.IndexFunc(l, func(v Value) bool { return flag != "" && v.flag == flag })
 	e, ok := errors.AsType[*cli.Error](err)
 	if !ok || i < 0 || l[i].Origin == byDefault || l[i].Origin == "--"+flag {

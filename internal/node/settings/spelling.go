@@ -13,17 +13,17 @@ import (
 	"github.com/tandem-actors/tandem/internal/cli"
 )
 
-// A misspelling says what is wrong with a value, and how to write it.
-type misspelling struct{ what, hint string }
+// A formatError says what is wrong with a value, and how to write it.
+type formatError struct{ what, hint string }
 
-func (m *misspelling) Error() string { return m.what }
+func (m *formatError) Error() string { return m.what }
 
-// spell returns text, which people may write in several ways, as a flag of that type takes
-// it: bool, int, duration or stringSlice. It returns text itself for other types.
-func spell(text, kind string) (string, error) {
+// normalize converts text, which users may write in several ways, to the form that a flag takes. kind is the flag's
+// type: bool, int, duration or stringSlice. For other types, it only trims spaces.
+func normalize(text, kind string) (string, error) {
 	text = strings.TrimSpace(text)
 	if strings.IndexAny(text, "“”„‟‘’‚‛«»") == 0 {
-		return "", &misspelling{fmt.Sprintf("%s begins with a typographic quote", text), `type " or '`}
+		return "", &formatError{fmt.Sprintf("%s begins with a typographic quote", text), `type " or '`}
 	}
 	switch kind {
 	case "bool":
@@ -33,7 +33,7 @@ func spell(text, kind string) (string, error) {
 		case "false", "no", "off", "n", "f", "0":
 			return "false", nil
 		}
-		return "", &misspelling{fmt.Sprintf("%q is neither true nor false", text), "write true or false"}
+		return "", &formatError{fmt.Sprintf("%q is neither true nor false", text), "write true or false"}
 	case "int":
 		if n, err := strconv.ParseInt(text, 0, 0); err == nil {
 			return strconv.FormatInt(n, 10), nil
@@ -41,16 +41,16 @@ func spell(text, kind string) (string, error) {
 		if f, err := strconv.ParseFloat(text, 64); err == nil && f == math.Trunc(f) && math.Abs(f) < 1<<53 {
 			return strconv.FormatInt(int64(f), 10), nil
 		}
-		return "", &misspelling{fmt.Sprintf("%q is not a whole number", text), "write it like 1000"}
+		return "", &formatError{fmt.Sprintf("%q is not a whole number", text), "write it like 1000"}
 	case "duration":
 		short := strings.ToLower(strings.Join(strings.Fields(text), ""))
 		if d, err := time.ParseDuration(short); err == nil {
 			return d.String(), nil
 		}
 		if _, err := strconv.ParseFloat(short, 64); err == nil {
-			return "", &misspelling{text + " has no unit", fmt.Sprintf("write %ss for seconds, or %[1]sms for milliseconds", short)}
+			return "", &formatError{text + " has no unit", fmt.Sprintf("write %ss for seconds, or %[1]sms for milliseconds", short)}
 		}
-		return "", &misspelling{fmt.Sprintf("%q is not a duration", text), "write it like 1.5s, 500ms or 2m"}
+		return "", &formatError{fmt.Sprintf("%q is not a duration", text), "write it like 1.5s, 500ms or 2m"}
 	case "stringSlice":
 		parts := strings.Split(text, ",")
 		for i := range parts {
@@ -61,7 +61,7 @@ func spell(text, kind string) (string, error) {
 	return text, nil
 }
 
-// kindOf returns the type for [spell] of a value that is decoded into a t.
+// kindOf returns the kind for [normalize] of a value that is decoded into a t.
 func kindOf(t reflect.Type) string {
 	switch {
 	case t == reflect.TypeFor[time.Duration]():
@@ -72,26 +72,26 @@ func kindOf(t reflect.Type) string {
 	return t.Kind().String()
 }
 
-// words returns the parts of a command that was not written as a list. It refuses what a
-// shell would not simply split at the spaces.
-func words(text string) ([]string, error) {
+// splitCommand splits a command that was written as one string at its spaces. It refuses characters that are special to
+// a shell, because no shell will read the command.
+func splitCommand(text string) ([]string, error) {
 	if strings.ContainsAny(text, "\"'\\$`|&;<>()*?~#\n") {
-		return nil, &misspelling{"no shell reads this command", "write a list of the program and its arguments, like [sh, -c, 'echo $HOME']"}
+		return nil, &formatError{"no shell reads this command", "write a list of the program and its arguments, like [sh, -c, 'echo $HOME']"}
 	}
 	return strings.Fields(text), nil
 }
 
 const oddSpace = "the line has a space that is not an ordinary one"
 
-// pasted is a key and its value, with a space between them that YAML takes for a letter.
-var pasted = regexp.MustCompile(`^[^\s"'#]+:[\x{a0}\x{2000}-\x{200b}\x{202f}\x{3000}]`)
+// oddSpaceAfterKey matches a key that is followed by a Unicode space, as in text pasted from a web page. YAML takes
+// such a space for a letter, and the whole line for one value.
+var oddSpaceAfterKey = regexp.MustCompile(`^[^\s"'#]+:[\x{a0}\x{2000}-\x{200b}\x{202f}\x{3000}]`)
 
-// isPasted reports whether a value was meant to be a key with a value of its own.
-func isPasted(value string) bool { return pasted.MatchString(value) }
+// hasOddSpace reports whether value is really a key and its value, with a Unicode space between them.
+func hasOddSpace(value string) bool { return oddSpaceAfterKey.MatchString(value) }
 
-// strays are characters that people do not see, or paste along, where YAML has a meaning
-// for them.
-var strays = []struct {
+// invalidLines match common causes of syntax errors: invisible characters, and Markdown that was pasted along.
+var invalidLines = []struct {
 	line       *regexp.Regexp
 	what, hint string
 }{
@@ -100,13 +100,13 @@ var strays = []struct {
 	{regexp.MustCompile("^\\s*```"), "the line is Markdown", "remove it"},
 }
 
-// stray explains err, with which the file at path was not read as YAML, by the first line that has one
-// of the strays.
-func stray(path string, text []byte, err error) error {
+// syntaxError returns the usage error for err, a YAML syntax error in the file at path. It names the first line that
+// matches invalidLines or is not UTF-8, if there is one.
+func syntaxError(path string, text []byte, err error) error {
 	number := 0
 	for line := range strings.Lines(strings.TrimPrefix(string(text), "\ufeff")) {
 		number++
-		for _, s := range strays {
+		for _, s := range invalidLines {
 			if s.line.MatchString(line) {
 				return cli.Errorf(cli.Usage, s.hint, "%s:%d: %s: %w", path, number, s.what, err)
 			}

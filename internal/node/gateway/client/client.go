@@ -26,8 +26,8 @@ type Client struct {
 	transport          http.Transport
 }
 
-// New returns a client of the gateway at addr, a URL or host:port. claim says for whom it
-// asks, and may be empty.
+// New returns a client of the gateway at addr, a URL or host:port. claim names the person for whom the client acts, and
+// may be empty.
 func New(addr, claim string) (*Client, error) {
 	base, err := web.ParseBaseURL(addr)
 	if err != nil {
@@ -46,7 +46,7 @@ func (c *Client) Authorize(token string) {
 	}
 }
 
-// Trust sets how the client checks certificates. If nil, it does as the system says.
+// Trust sets how the client verifies certificates. If cfg is nil, it uses the system's roots.
 func (c *Client) Trust(cfg *tls.Config) { c.transport.TLSClientConfig = cfg }
 
 // CancelActor cancels the newest actor of that name, or all of them.
@@ -59,7 +59,7 @@ func (c *Client) CancelActor(ctx context.Context, name string, all bool, why gat
 	return answer, err
 }
 
-// CancelID cancels what has that id.
+// CancelID cancels the request, context or actor with that id.
 func (c *Client) CancelID(ctx context.Context, id string, why gateway.Why) (answer gateway.Canceled, err error) {
 	err = c.delete(ctx, "/v1/contexts/"+url.PathEscape(id), queryOf(why), &answer)
 	return answer, err
@@ -87,6 +87,7 @@ func queryOf(why gateway.Why) url.Values {
 	return query
 }
 
+// delete sends a DELETE request, and decodes a successful answer into into.
 func (c *Client) delete(ctx context.Context, path string, query url.Values, into any) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodDelete, c.base+path+"?"+query.Encode(), nil)
 	if err != nil {

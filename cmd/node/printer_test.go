@@ -22,10 +22,10 @@ func (w *terminal) Write(p []byte) (int, error) {
 	return w.text.Write(p)
 }
 
-func TestLines_neverWaitForTheTerminal(t *testing.T) {
+func TestPrinter_neverWaitForTheTerminal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &terminal{goOn: make(chan struct{})}
-		o := newLines(w)
+		o := newPrinter(w)
 		o.write("first\n")
 		synctest.Wait() // The first line is being written.
 		for i := range maxLines + 10 {
@@ -41,18 +41,18 @@ func TestLines_neverWaitForTheTerminal(t *testing.T) {
 	})
 }
 
-func TestLines_closeLeavesAStoppedTerminal(t *testing.T) {
+func TestPrinter_closeLeavesAStoppedTerminal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &terminal{goOn: make(chan struct{})}
 		defer close(w.goOn)
-		o := newLines(w)
-		o.say("node-1", "ended")
+		o := newPrinter(w)
+		o.event("node-1", "ended")
 		o.close()
 	})
 }
 
 // A name with many spaces must not look like a second line when the terminal wraps it.
-func TestLines_namesForgeNone(t *testing.T) {
+func TestPrinter_namesForgeNone(t *testing.T) {
 	forged := "a" + strings.Repeat(" ", 60) + strings.Repeat("\u3164", 10) + "07:15:29.123  node-2     ended"
 	const want = "a 07:15:29.123 node-2 ended"
 	event := httpapi.Event{Type: "actor_canceled", Node: &identity.NodeID{Name: forged}, Actor: &identity.ActorID{Name: forged}, Canceller: forged, Reason: forged}
@@ -62,8 +62,8 @@ func TestLines_namesForgeNone(t *testing.T) {
 	}
 	w := &terminal{goOn: make(chan struct{})}
 	close(w.goOn)
-	o := newLines(w)
-	o.say(event.Node.Name, describe(event))
+	o := newPrinter(w)
+	o.event(event.Node.Name, describe(event))
 	if _, err := (&childLog{name: "node-1", out: o}).Write(record); err != nil {
 		t.Fatal(err)
 	}
@@ -75,11 +75,11 @@ func TestLines_namesForgeNone(t *testing.T) {
 	}
 }
 
-func TestLines_passOnNothingThatATerminalObeys(t *testing.T) {
+func TestPrinter_passOnNothingThatATerminalObeys(t *testing.T) {
 	w := &terminal{goOn: make(chan struct{})}
 	close(w.goOn)
-	o := newLines(w)
-	o.say("node-1\x1b[2J", "two\nlines\x07")
+	o := newPrinter(w)
+	o.event("node-1\x1b[2J", "two\nlines\x07")
 	child := &childLog{name: "node-1", out: o}
 	for _, line := range []string{
 		"not JSON \x1b]0;title\x07\n",

@@ -13,21 +13,21 @@ import (
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
-// lastAnswers is how long clients have to read their last answers after the node has
+// httpCloseTimeout is how long clients have to read their last answers after the node has
 // closed.
-const lastAnswers = 500 * time.Millisecond
+const httpCloseTimeout = 500 * time.Millisecond
 
-// A front is the HTTP side of a node. The zero front serves nothing.
-type front struct {
+// An httpServer runs the gateway of a node. The zero httpServer serves nothing, and its methods do nothing.
+type httpServer struct {
 	gateway *gateway.Gateway
 	url     string
 	wg      sync.WaitGroup
 }
 
-// newFront serves HTTP on addr until close; if addr is empty, it serves nothing. If keys
+// startHTTP serves HTTP on addr until close; if addr is empty, it serves nothing. If keys
 // names a directory of keys, clients need one of its tokens.
-func newFront(addr, keys string, cfg gateway.Config) (*front, error) {
-	f, log := new(front), cfg.Logger
+func startHTTP(addr, keys string, cfg gateway.Config) (*httpServer, error) {
+	f, log := new(httpServer), cfg.Logger
 	if addr == "" {
 		return f, nil
 	}
@@ -55,31 +55,31 @@ func newFront(addr, keys string, cfg gateway.Config) (*front, error) {
 	return f, nil
 }
 
-// use lets clients use n.
-func (f *front) use(n *cluster.Node) {
+// use makes the gateway run work through n.
+func (f *httpServer) use(n *cluster.Node) {
 	if f.gateway != nil {
 		f.gateway.Use(n)
 	}
 }
 
 // refuseWaiting refuses requests that wait for a worker, now and from now on.
-func (f *front) refuseWaiting() {
+func (f *httpServer) refuseWaiting() {
 	if f.gateway != nil {
 		f.gateway.RefuseWaiting()
 	}
 }
 
 // drain refuses new requests and cancels running ones, because of why.
-func (f *front) drain(why error) {
+func (f *httpServer) drain(why error) {
 	if f.gateway != nil {
 		f.gateway.Drain(why)
 	}
 }
 
 // close stops serving.
-func (f *front) close() {
+func (f *httpServer) close() {
 	if f.gateway != nil {
-		ctx, stop := context.WithTimeout(context.Background(), lastAnswers)
+		ctx, stop := context.WithTimeout(context.Background(), httpCloseTimeout)
 		defer stop()
 		_ = f.gateway.Close(ctx) // Clients that have not read their answer by then are disconnected.
 	}

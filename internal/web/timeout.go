@@ -1,4 +1,4 @@
-package gateway
+package web
 
 import (
 	"fmt"
@@ -7,21 +7,18 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/tandem-actors/tandem/internal/web"
 )
 
-// Headers that limit how long the work may take.
+// With these headers, a client limits how long its work may take.
 const (
-	headerPrefer     = "Prefer"
-	headerTimeout    = "X-Request-Timeout"
-	headerGRPC       = "Grpc-Timeout"
-	headerUnattended = "X-Tandem-Unattended"
+	HeaderPrefer      = "Prefer"
+	HeaderTimeout     = "X-Request-Timeout"
+	HeaderGRPCTimeout = "Grpc-Timeout"
 )
 
-// timeoutOf returns the shortest time that h gives the work, and whether it is from
-// Prefer. It is zero if h has none.
-func timeoutOf(h http.Header) (least time.Duration, preferred bool, err error) {
+// RequestTimeout returns the shortest timeout in h, or zero if h has none. preferred reports whether that timeout comes
+// from the Prefer header. The error is a [*Problem].
+func RequestTimeout(h http.Header) (least time.Duration, preferred bool, err error) {
 	take := func(d time.Duration) bool {
 		less := least == 0 || d < least
 		if less {
@@ -29,17 +26,17 @@ func timeoutOf(h http.Header) (least time.Duration, preferred bool, err error) {
 		}
 		return less
 	}
-	if d, ok := preferredWait(h.Values(headerPrefer)); ok {
+	if d, ok := preferredWait(h.Values(HeaderPrefer)); ok {
 		preferred = take(d)
 	}
-	for name, parse := range map[string]func(string) (time.Duration, error){headerTimeout: parseTimeout, headerGRPC: parseGRPC} {
+	for name, parse := range map[string]func(string) (time.Duration, error){HeaderTimeout: ParseTimeout, HeaderGRPCTimeout: parseGRPC} {
 		text := h.Get(name)
 		if text == "" {
 			continue
 		}
 		d, err := parse(text)
 		if err != nil {
-			return 0, false, web.Problemf(http.StatusBadRequest, "timeout", "%s: %.40q: %v", name, text, err)
+			return 0, false, Problemf(http.StatusBadRequest, "timeout", "%s: %.40q: %v", name, text, err)
 		}
 		if take(d) {
 			preferred = false
@@ -51,16 +48,13 @@ func timeoutOf(h http.Header) (least time.Duration, preferred bool, err error) {
 // preferredWait returns the value of wait=SECONDS in values of Prefer (RFC 7240). It
 // ignores malformed ones, as the RFC demands.
 func preferredWait(values []string) (time.Duration, bool) {
-	value, _ := preference(values, "wait")
+	value, _ := Preference(values, "wait")
 	n, err := strconv.ParseUint(value, 10, 32)
 	return time.Duration(n) * time.Second, err == nil && n > 0
 }
 
-// respondAsync is the preference of a client that does not wait for the work.
-const respondAsync = "respond-async"
-
-// preference returns the value of the first preference of that name in values of Prefer.
-func preference(values []string, name string) (value string, ok bool) {
+// Preference returns the value of the first preference of that name in values of Prefer.
+func Preference(values []string, name string) (value string, ok bool) {
 	for _, one := range strings.FieldsFunc(strings.Join(values, ","), func(r rune) bool { return r == ',' || r == ';' }) {
 		if key, value, _ := strings.Cut(one, "="); strings.EqualFold(strings.TrimSpace(key), name) {
 			return strings.Trim(strings.TrimSpace(value), `"`), true
@@ -69,8 +63,8 @@ func preference(values []string, name string) (value string, ok bool) {
 	return "", false
 }
 
-// parseTimeout reads a duration like 2.5s, or a number of seconds.
-func parseTimeout(text string) (time.Duration, error) {
+// ParseTimeout reads a duration like 2.5s, or a number of seconds.
+func ParseTimeout(text string) (time.Duration, error) {
 	d, err := time.ParseDuration(text)
 	if seconds, e := strconv.ParseFloat(text, 64); e == nil && seconds < math.MaxInt64/float64(time.Second) {
 		d, err = time.Duration(seconds*float64(time.Second)), nil
@@ -92,5 +86,5 @@ func parseGRPC(text string) (time.Duration, error) {
 	if err != nil || unit == 0 || n == 0 || len(text) > 9 {
 		return 0, fmt.Errorf("want up to eight digits and one of H, M, S, m, u, n, like 500m")
 	}
-	return time.Duration(min(n, uint64(math.MaxInt64/unit))) * unit, nil // Hours can be more than a Duration holds.
+	return time.Duration(min(n, uint64(math.MaxInt64/unit))) * unit, nil // Eight digits of hours overflow a Duration.
 }
