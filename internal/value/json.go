@@ -43,6 +43,9 @@ func ParseJSON(data []byte) (JSON, error) {
 
 // TakeJSON is [ParseJSON] for a caller that does not use data any more. It does not copy a long text.
 func TakeJSON(data []byte) (JSON, error) {
+	if isPlainString(data) {
+		return data, nil
+	}
 	if len(data) <= maxSmall || !utf8.Valid(data) || !json.Valid(data) {
 		return ParseJSON(data)
 	}

@@ -114,13 +114,19 @@ func (j JSON) Encode(isOld bool) ([]byte, error) {
 	if isOld {
 		return fromJSON(mark, j, false)
 	}
-	b := make([]byte, 0, len(mark)+len(tagEmbedded)+9+len(j))
+	b := make([]byte, 0, PayloadSize(len(j)))
 	return appendBytes(append(append(b, mark...), tagEmbedded...), j), nil
 }
 
+// longBytes is the first byte of a CBOR byte string whose length takes eight bytes.
+const longBytes = majorBytes<<5 | 27
+
+// PayloadSize returns the length of the payload of a JSON text of n bytes.
+func PayloadSize(n int) int { return len(mark) + len(tagEmbedded) + 9 + n }
+
 // appendBytes appends data as a byte string of CBOR.
 func appendBytes(b, data []byte) []byte {
-	return append(binary.BigEndian.AppendUint64(append(b, 0x5b), uint64(len(data))), data...)
+	return append(binary.BigEndian.AppendUint64(append(b, longBytes), uint64(len(data))), data...)
 }
 
 // errUntyped is the error of raw bytes that arrive where another type is expected.
@@ -158,6 +164,11 @@ func decodeMarked(data []byte) (raw []byte, err error) {
 	if IsNothing(data) {
 		return nil, nil
 	}
+	if text, isJSON, err := jsonIn(data); isJSON && err == nil {
+		if raw, ok := text.FromBase64(); ok { // This is much faster than package json.
+			return raw, nil
+		}
+	}
 	if err := Decode(data, &raw, true, nil); err != nil {
 		return nil, fmt.Errorf("%w: both sides must declare the same type, and JSON has bytes as base64", err)
 	}
@@ -173,7 +184,7 @@ func DecodeJSON(data []byte, isOld func() bool) (JSON, error) {
 	case isJSON:
 		return TakeJSON(text)
 	case !bytes.HasPrefix(data, []byte(mark)) && !isOld():
-		return toJSON(appendBytes(nil, data))
+		return Base64(data), nil
 	}
 	return toJSON(data)
 }

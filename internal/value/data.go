@@ -1,0 +1,115 @@
+package value
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/binary"
+	"unicode/utf8"
+)
+
+// Data is a value to send that is either raw bytes or JSON. Pools and the gateway use it, because they learn
+// which it is only at run time.
+type Data struct {
+	Bytes []byte // If not nil, these bytes are the value. They may be empty.
+	JSON  JSON
+}
+
+// Encode returns the payload of d. isOld is as in [Decode].
+func (d Data) Encode(isOld func() bool) ([]byte, error) {
+	if d.Bytes != nil {
+		return EncodeRaw(d.Bytes), nil
+	}
+	return d.JSON.Encode(isOld())
+}
+
+// Undecoded is a received value whose receiver decides at run time whether to decode it as bytes or as JSON.
+type Undecoded struct {
+	payload []byte
+	isOld   bool // The payload has no mark and is from an earlier release, so it may be raw or CBOR.
+}
+
+// Defer returns the payload data without decoding it. isOld is as in [Decode].
+func Defer(data []byte, isOld func() bool) Undecoded {
+	return Undecoded{data, !bytes.HasPrefix(data, []byte(mark)) && isOld()}
+}
+
+// IsBytes reports whether it is certain that the sender has sent a []byte.
+func (u Undecoded) IsBytes() bool {
+	if rest, isMarked := bytes.CutPrefix(u.payload, []byte(mark)); isMarked {
+		return len(rest) > 0 && rest[0] == longBytes // See EncodeRaw.
+	}
+	return !u.isOld
+}
+
+// Bytes returns the value as [DecodeRaw] does, but never returns nil without an error.
+func (u Undecoded) Bytes() ([]byte, error) {
+	data, err := DecodeRaw(u.payload)
+	if data == nil && err == nil {
+		data = []byte{}
+	}
+	return data, err
+}
+
+// JSON returns the value as [DecodeJSON] does. It may reuse the payload, so u must not be used afterwards.
+func (u Undecoded) JSON() (JSON, error) {
+	return DecodeJSON(u.payload, func() bool { return u.isOld })
+}
+
+// Base64 returns data as a JSON string in base64.
+func Base64(data []byte) JSON {
+	text := append(make([]byte, 0, Base64Size(len(data))), '"')
+	return append(base64.StdEncoding.AppendEncode(text, data), '"')
+}
+
+// Base64Size returns the length of the result of [Base64] for n bytes.
+func Base64Size(n int) int { return base64.StdEncoding.EncodedLen(n) + len(`""`) }
+
+// strictBase64 rejects text that is not the only encoding of its bytes.
+var strictBase64 = base64.StdEncoding.Strict()
+
+// FromBase64 is the inverse of [Base64]. ok is false if j is anything that Base64 does not return.
+func (j JSON) FromBase64() (data []byte, ok bool) {
+	content, ok := unquote(j)
+	if !ok || len(content)%4 != 0 {
+		return nil, false
+	}
+	// Most other text fails here, before the whole buffer is allocated.
+	var start [48]byte
+	if _, err := strictBase64.Decode(start[:], content[:min(len(content), 64)]); err != nil {
+		return nil, false
+	}
+	data = make([]byte, strictBase64.DecodedLen(len(content)))
+	n, err := strictBase64.Decode(data, content)
+	if err != nil || Base64Size(n) != len(j) { // The decoder skips newlines.
+		return nil, false
+	}
+	return data[:n], true
+}
+
+// unquote returns text without its first and last byte, if both are quotes.
+func unquote(text []byte) (content []byte, ok bool) {
+	if len(text) < 2 || text[0] != '"' || text[len(text)-1] != '"' {
+		return nil, false
+	}
+	return text[1 : len(text)-1], true
+}
+
+// isPlainString reports whether text is a JSON string without escapes, such as base64. It is many times faster
+// than the scanner of package json.
+func isPlainString(text []byte) bool {
+	content, ok := unquote(text)
+	return ok && bytes.IndexByte(content, '"') < 0 && bytes.IndexByte(content, '\\') < 0 &&
+		!hasControlByte(content) && utf8.Valid(content)
+}
+
+// hasControlByte reports whether text has a byte below a space. It tests eight bytes at a time.
+func hasControlByte(text []byte) bool {
+	const ones = 0x0101010101010101
+	for ; len(text) >= 8; text = text[8:] {
+		// The subtraction sets a high bit that was clear only if some byte is below a space.
+		if word := binary.LittleEndian.Uint64(text); (word-ones*' ')&^word&(ones*0x80) != 0 {
+			return true
+		}
+	}
+	return bytes.ContainsFunc(text, func(r rune) bool { return r < ' ' })
+}

@@ -1,0 +1,64 @@
+package value
+
+import (
+	"bytes"
+	"encoding/json"
+	"testing"
+	"unicode/utf8"
+)
+
+func isNew() bool { return false }
+
+func TestData_bytesArriveAsBytesOrAsBase64(t *testing.T) {
+	for _, data := range [][]byte{{}, {0}, []byte(`"text"`), []byte(mark), []byte(mark + tagEmbedded + "x")} {
+		payload, _ := Data{Bytes: data}.Encode(nil)
+		u := Defer(payload, isNew)
+		if got, err := u.Bytes(); !u.IsBytes() || got == nil || !bytes.Equal(got, data) {
+			t.Errorf("%q arrives as %q, %v; IsBytes = %v", data, got, err, u.IsBytes())
+		}
+		want, _ := json.Marshal(data)
+		if got, err := u.JSON(); !bytes.Equal(got, want) {
+			t.Errorf("%q arrives as the JSON %s, %v", data, got, err)
+		}
+	}
+}
+
+func TestUndecoded_otherValuesAreNotBytes(t *testing.T) {
+	text, _ := Data{JSON: JSON(`"aGk="`)}.Encode(isNew)
+	number, _ := Encode(7)
+	old, _ := Marshal(7)
+	for want, u := range map[string][]Undecoded{
+		`"aGk="`: {Defer(text, isNew)},
+		"7":      {Defer(number, isNew), Defer(old, func() bool { return true })},
+	} {
+		for _, u := range u {
+			isBytes := u.IsBytes()
+			if got, err := u.JSON(); isBytes || string(got) != want {
+				t.Errorf("JSON = %s, %v; IsBytes = %v; want %s", got, err, isBytes, want)
+			}
+		}
+	}
+}
+
+// The fast paths for long strings accept only what package json accepts, with the same result.
+func FuzzPlainString(f *testing.F) {
+	for _, seed := range []string{
+		`""`, `"`, `"aGk="`, `"aGl="`, `"aGk"`, "\"aG\n\n\n\nk=\"", `"a\/aa"`, `"a","b"`, `1234`, `"grüße, world"`,
+		"\"0123456\x1f01234567\"", "\"01234567\x00\"", "\"01234567\xff\"",
+	} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, text []byte) {
+		_, isQuoted := unquote(text)
+		want := isQuoted && json.Valid(text) && utf8.Valid(text) && !bytes.Contains(text, []byte(`\`))
+		if got := isPlainString(text); got != want {
+			t.Errorf("isPlainString(%q) = %v", text, got)
+		}
+		if data, ok := JSON(text).FromBase64(); ok && !bytes.Equal(Base64(data), text) {
+			t.Errorf("FromBase64(%q) = %q", text, data)
+		}
+		if data, ok := Base64(text).FromBase64(); !ok || !bytes.Equal(data, text) {
+			t.Errorf("%q comes back as %q, %v", text, data, ok)
+		}
+	})
+}
