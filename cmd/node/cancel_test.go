@@ -16,6 +16,7 @@ import (
 
 // What node top shows can be stopped, from elsewhere, without its actor.
 func TestCancel_endsOneJobByItsID(t *testing.T) {
+	slow(t)
 	url := startRegistry(t)
 	ctx := testkit.Soon(t)
 	n, err := cluster.Start(ctx, cluster.Config{Name: "far", Join: url})
@@ -57,6 +58,7 @@ func TestCancel_endsOneJobByItsID(t *testing.T) {
 }
 
 func TestCommands_suggestTheNameThatWasMeant(t *testing.T) {
+	slow(t)
 	url := startMath(t)
 	for _, command := range []string{"exec", "cancel"} {
 		code, stderr := node(t, command, "--join", url, "mth")

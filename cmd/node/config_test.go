@@ -63,7 +63,7 @@ func TestConfig_saysWhereAMistakeComesFrom(t *testing.T) {
 }
 
 // Users show the output to others, so it has no passwords.
-func TestConfig_tellsNoPassword(t *testing.T) {
+func TestConfig_hidesPasswords(t *testing.T) {
 	for _, format := range []string{"table", "json"} {
 		var out, errOut bytes.Buffer
 		code := cli.Run(t.Context(), root(), []string{"config", "--join", "nats://bob:s%2Fret@one:4222,nats://token@two:4222", "-o", format}, &out, &errOut)
@@ -74,7 +74,7 @@ func TestConfig_tellsNoPassword(t *testing.T) {
 }
 
 // The help shows defaults from the environment, without their passwords.
-func TestHelp_tellsNoPassword(t *testing.T) {
+func TestHelp_hidesPasswords(t *testing.T) {
 	t.Setenv("TANDEM_CLUSTER", "bob:secret@one:4222")
 	t.Setenv("REGISTRAR_ADDR", "http://bob:secret@one:8400")
 	for _, command := range []string{"run", "exec", "explain"} {

@@ -152,7 +152,7 @@ func TestExec_saysOnceThatItCannotPrint(t *testing.T) {
 // A job may have to wait for a free worker of its pool, which takes as long as the jobs
 // before it.
 func TestExec_waitsForTheBegin(t *testing.T) {
-	t.Parallel() // It takes a long time, but no CPU.
+	slow(t)
 	url := startRegistry(t)
 	n, err := cluster.Start(testkit.Soon(t), cluster.Config{Name: "far", Join: url})
 	if err != nil {
@@ -161,7 +161,7 @@ func TestExec_waitsForTheBegin(t *testing.T) {
 	defer n.Close()
 	if _, err := n.Spawn(t.Context(), "queue", cluster.Task[any, any, any, any, any]("run").Serve(func(ctx context.Context, c *cluster.Child[any, any, any], _ any) (any, error) {
 		select {
-		case <-time.After(11 * time.Second): // More than a node waits if nothing is said.
+		case <-time.After(11 * time.Second): // This is longer than the default OpenTimeout of a node.
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}

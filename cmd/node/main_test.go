@@ -22,6 +22,15 @@ import (
 	"github.com/tandem-actors/tandem/transport/broker"
 )
 
+// slow marks a test that waits for seconds. It is skipped with -short, and otherwise runs in parallel with others.
+func slow(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("takes seconds of real time")
+	}
+	t.Parallel()
+}
+
 // node runs a command to its end.
 func node(t *testing.T, args ...string) (code cli.Code, stderr string) {
 	t.Helper()
@@ -59,6 +68,7 @@ func TestCommands_refuseToJoinNothing(t *testing.T) {
 }
 
 func TestCommands_sayThatNoRegistrarRuns(t *testing.T) {
+	slow(t)
 	b, err := broker.Start(t.Context(), broker.Config{})
 	if err != nil {
 		t.Fatal(err)
@@ -100,7 +110,7 @@ func startRegistry(t *testing.T) (url string) {
 }
 
 // Errors of this host are not reported as an unreachable cluster.
-func TestRun_saysWhatOfThisHostIsInTheWay(t *testing.T) {
+func TestRun_reportsLocalErrors(t *testing.T) {
 	b, err := broker.Start(t.Context(), broker.Config{})
 	if err != nil {
 		t.Fatal(err)
@@ -140,6 +150,7 @@ func TestRun_saysWhichPoolDoesNotStart(t *testing.T) {
 
 // A node may start before its cluster does, and waits for it.
 func TestRun_waitsForTheCluster(t *testing.T) {
+	slow(t)
 	port := testkit.FreePort(t)
 	l, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
 	if err != nil {

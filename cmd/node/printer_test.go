@@ -22,7 +22,7 @@ func (w *terminal) Write(p []byte) (int, error) {
 	return w.text.Write(p)
 }
 
-func TestPrinter_neverWaitForTheTerminal(t *testing.T) {
+func TestPrinter_neverWaitsForTheTerminal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &terminal{goOn: make(chan struct{})}
 		o := newPrinter(w)
@@ -52,7 +52,7 @@ func TestPrinter_closeLeavesAStoppedTerminal(t *testing.T) {
 }
 
 // A name with many spaces must not look like a second line when the terminal wraps it.
-func TestPrinter_namesForgeNone(t *testing.T) {
+func TestPrinter_namesCannotForgeLines(t *testing.T) {
 	forged := "a" + strings.Repeat(" ", 60) + strings.Repeat("\u3164", 10) + "07:15:29.123  node-2     ended"
 	const want = "a 07:15:29.123 node-2 ended"
 	event := httpapi.Event{Type: "actor_canceled", Node: &identity.NodeID{Name: forged}, Actor: &identity.ActorID{Name: forged}, Canceller: forged, Reason: forged}
@@ -75,7 +75,7 @@ func TestPrinter_namesForgeNone(t *testing.T) {
 	}
 }
 
-func TestPrinter_passOnNothingThatATerminalObeys(t *testing.T) {
+func TestPrinter_removesControlCharacters(t *testing.T) {
 	w := &terminal{goOn: make(chan struct{})}
 	close(w.goOn)
 	o := newPrinter(w)

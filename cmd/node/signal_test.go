@@ -64,6 +64,9 @@ func TestMain(m *testing.M) {
 // J-23, J-22: the node acts on SIGINT within a second while tasks that cannot be
 // stopped take every core and its table of tasks is full, and then it ends.
 func TestRun_J23_interruptUnderFullLoad(t *testing.T) {
+	if testing.Short() {
+		t.Skip("keeps every core busy for seconds")
+	}
 	url := startRegistry(t)
 	client, err := cluster.Start(testkit.Soon(t), cluster.Config{Name: "client", Join: url})
 	if err != nil {
@@ -119,13 +122,13 @@ func interrupt(t *testing.T, client *cluster.Node, url string) time.Duration {
 		load.Go(func() { _, _ = stick.Call(ctx, sticker, cluster.None{}) })
 	}
 	log := json.NewDecoder(stderr)
-	await(t, log, "full")
+	nextRecord(t, log, "full")
 
 	sent := time.Now()
 	if err := cmd.Process.Signal(syscall.SIGINT); err != nil {
 		t.Fatal(err)
 	}
-	stopping := await(t, log, "stopping")
+	stopping := nextRecord(t, log, "stopping")
 	if stopping.Reason != "got signal interrupt" {
 		t.Errorf("it stops because %s", stopping.Reason)
 	}
@@ -138,14 +141,14 @@ func interrupt(t *testing.T, client *cluster.Node, url string) time.Duration {
 	return stopping.Time.Sub(sent)
 }
 
-// A remark is a line of a node's log.
-type remark struct {
+// A logRecord is a line of a node's log.
+type logRecord struct {
 	Time        time.Time
 	Msg, Reason string
 }
 
-// await returns the next line of log with the message msg.
-func await(t *testing.T, log *json.Decoder, msg string) (r remark) {
+// nextRecord returns the next line of log with the message msg.
+func nextRecord(t *testing.T, log *json.Decoder, msg string) (r logRecord) {
 	t.Helper()
 	for r.Msg != msg {
 		if err := log.Decode(&r); err != nil {

@@ -13,6 +13,9 @@ import (
 
 // A worker that uses the printed library passes the check.
 func TestWorker_checkAcceptsWhatHelperMakes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts Python and Node.js several times")
+	}
 	for language, of := range map[string]struct{ program, library, file, text string }{
 		"python": {"python3", "worker.py", "images.py", "import time, worker\ndef half(job, n):\n    time.sleep(0.05)\n    return n // 2\nworker.serve(half)\n"},
 		"node": {"nodejs", "worker.cjs", "images.mjs", `import { serve } from "./worker.cjs"

@@ -135,8 +135,8 @@ func (c *call) reconnect() {
 	c.must(control(c.socket, func(fd int) error { return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_DETACH_FILTER, 0) }))
 }
 
-// until polls the server's side of the connection, which must stay open, until done returns true.
-func (c *call) until(what string, done func(*unix.TCPInfo) bool) {
+// pollTCP polls the server's side of the connection, which must stay open, until done returns true.
+func (c *call) pollTCP(what string, done func(*unix.TCPInfo) bool) {
 	c.Helper()
 	for tick, deadline := time.Tick(20*time.Millisecond), time.Now().Add(testDeadline); time.Now().Before(deadline); <-tick {
 		info, err := tcpInfo(c.monitor.conn)
@@ -153,7 +153,7 @@ func (c *call) until(what string, done func(*unix.TCPInfo) bool) {
 // idleFor waits until the server has been unable to send, or has had nothing to send, for d.
 func (c *call) idleFor(d time.Duration) {
 	c.Helper()
-	c.until("the pause was over", func(i *unix.TCPInfo) bool { return int64(i.Last_data_sent) >= d.Milliseconds() })
+	c.pollTCP("the pause was over", func(i *unix.TCPInfo) bool { return int64(i.Last_data_sent) >= d.Milliseconds() })
 }
 
 func (c *call) wantCanceled() {
@@ -232,9 +232,9 @@ func TestServer_keepsClientsThatDoNotRead(t *testing.T) {
 func TestServer_pausedClientGetsTheEndOfItsAnswer(t *testing.T) {
 	runAll(t, map[string]callSpec{"paused": {backlog: true}}, func(c *call, _ callSpec) {
 		c.needBackoffLimit()
-		c.until("ten probes were sent", func(i *unix.TCPInfo) bool { return i.Backoff >= 10 })
+		c.pollTCP("ten probes were sent", func(i *unix.TCPInfo) bool { return i.Backoff >= 10 })
 		close(c.finish)
-		c.until("two more probes were sent", func(i *unix.TCPInfo) bool { return i.Backoff >= 12 })
+		c.pollTCP("two more probes were sent", func(i *unix.TCPInfo) bool { return i.Backoff >= 12 })
 		c.wantWholeAnswer()
 	})
 }
@@ -246,9 +246,9 @@ func TestServer_keepsClientsOverShortOutages(t *testing.T) {
 		"paused": {timeout: ClientTimeout, backlog: true},
 	}, func(c *call, _ callSpec) {
 		c.disconnect()
-		c.until("the outage was over", func(i *unix.TCPInfo) bool { return i.Last_ack_recv >= 6000 })
+		c.pollTCP("the outage was over", func(i *unix.TCPInfo) bool { return i.Last_ack_recv >= 6000 })
 		c.reconnect()
-		c.until("the client answered again", func(i *unix.TCPInfo) bool { return i.Last_ack_recv < 6000 })
+		c.pollTCP("the client answered again", func(i *unix.TCPInfo) bool { return i.Last_ack_recv < 6000 })
 		close(c.finish)
 		c.wantWholeAnswer()
 	})
@@ -257,7 +257,7 @@ func TestServer_keepsClientsOverShortOutages(t *testing.T) {
 func TestServer_closeDoesNotWaitForPausedClients(t *testing.T) {
 	runAll(t, map[string]callSpec{"paused": {backlog: true}}, func(c *call, _ callSpec) {
 		c.needBackoffLimit()
-		c.until("the backoff was limited", func(*unix.TCPInfo) bool { return c.monitor.isStalled() })
+		c.pollTCP("the backoff was limited", func(*unix.TCPInfo) bool { return c.monitor.isStalled() })
 		close(c.finish)
 		ctx, stop := context.WithTimeout(c.Context(), testDeadline)
 		defer stop()

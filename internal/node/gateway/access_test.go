@@ -31,7 +31,7 @@ func (v visitor) headers(more ...string) []string {
 
 var alice = visitor{"alice", tokens.Call}
 
-// visitors returns the owner and a stranger with each scope, and somebody whose token is not in the set.
+// visitors returns the owner and a stranger with each scope, and a client whose token is not in the set.
 func visitors(t *testing.T) (all []visitor, set *tokens.TokenSet) {
 	t.Helper()
 	text, dir := "", t.TempDir()
@@ -80,6 +80,7 @@ var routeAccess = map[string]access{
 }
 
 func TestAccess_everyRouteWithEveryScope(t *testing.T) {
+	slow(t)
 	all, set := visitors(t)
 	cfg := Config{Tokens: set, Tools: testTools, Metrics: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})}
 	w := newRegistered(t, cfg)
@@ -107,13 +108,13 @@ func (w *world) tryRoute(through *world, route string, v visitor, want bool) {
 	if strings.Contains(route, pathRuns+"/") {
 		run = w.detach("repeat", "0", alice.headers()...)
 		id = strings.TrimPrefix(run, pathRuns+"/")
-		defer w.says(200, "", "DELETE "+run, "", alice.headers()...)
+		defer w.expect(200, "", "DELETE "+run, "", alice.headers()...)
 	}
-	var stream *reading
+	var stream *clientStream
 	if strings.Contains(route, pathContexts) {
 		stream = w.open("/v1/actors/math/repeat", "0", alice.headers()...)
 		id = stream.next().Context
-		defer w.until("the stream has ended", func() bool { return len(w.gateway.jobs.list()) == 0 })
+		defer testkit.Eventually(w, "the stream has ended", func() bool { return len(w.gateway.jobs.list()) == 0 })
 		defer stream.resp.Body.Close()
 	}
 	if route == "DELETE /v1/actors/{name}" {
@@ -134,7 +135,7 @@ func (w *world) tryRoute(through *world, route string, v visitor, want bool) {
 		w.Errorf("%s by %v: %s, %s; allowed: %t", route, v, resp.Status, got, want)
 	}
 	if stream != nil && !want {
-		w.says(200, "", "POST /v1/contexts/"+id+"/messages", `"own"`, alice.headers()...)
+		w.expect(200, "", "POST /v1/contexts/"+id+"/messages", `"own"`, alice.headers()...)
 		if f := stream.next(); string(f.Value) != `"own"` {
 			w.Errorf("after %s by %v, the stream goes on with %+v", route, v, f)
 		}
@@ -145,7 +146,7 @@ func (w *world) tryRoute(through *world, route string, v visitor, want bool) {
 		}
 	}
 	if run != "" && (!want || method != "DELETE") {
-		w.says(200, `"state":"running"`, "GET "+run, "", alice.headers()...)
+		w.expect(200, `"state":"running"`, "GET "+run, "", alice.headers()...)
 	}
 }
 
@@ -213,13 +214,13 @@ func TestAccess_cancelOfAnMCPCall(t *testing.T) {
 	w := newRegistered(t, Config{Tokens: set, Tools: testTools})
 	w.spawnTalk()
 	r := w.open(pathMCP, callOf("talk", 1, ""), alice.headers(session...)...)
-	w.until("it runs", func() bool { return w.far.Stats().Tasks == 1 })
+	testkit.Eventually(w, "it runs", func() bool { return w.far.Stats().Tasks == 1 })
 	for _, v := range all {
 		if !(access{"tools call", ""}).allows(v) || v.name == "bob" {
 			w.do("POST", pathMCP, cancelOf(1, `,"_meta":{"tandem/kill":true}`), v.headers(session...)...)
 		}
 	}
-	w.says(202, "", "POST /mcp", strings.Replace(cancelOf(1, ""), "stop", "my own", 1), visitor{"alice", tokens.Tools}.headers(session...)...)
+	w.expect(202, "", "POST /mcp", strings.Replace(cancelOf(1, ""), "stop", "my own", 1), visitor{"alice", tokens.Tools}.headers(session...)...)
 	if got, _ := io.ReadAll(r.resp.Body); !strings.Contains(string(got), "my own") {
 		t.Errorf("the call has ended with %s", got)
 	}

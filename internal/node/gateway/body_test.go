@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // announce sends the headers of a request, but never its body, and returns the answer.
@@ -21,7 +22,7 @@ func (w *world) announce(path, kind string, length int) *http.Response {
 		w.Fatal(err)
 	}
 	w.Cleanup(func() { _ = c.Close() })
-	if err := c.SetDeadline(time.Now().Add(testPatience)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(testkit.Timeout)); err != nil {
 		w.Fatal(err)
 	}
 	if _, err := fmt.Fprintf(c, "POST %s HTTP/1.1\r\nHost: %s\r\nContent-Type: %s\r\nContent-Length: %d\r\n\r\n", path, w.addr, kind, length); err != nil {
@@ -53,6 +54,9 @@ func TestRun_refusesLongBodiesBeforeTheyCome(t *testing.T) {
 
 // What an actor in Go may be sent, a client of the gateway may send, too, and get.
 func TestRun_largeBodies(t *testing.T) {
+	if testing.Short() {
+		t.Skip("sends many megabytes")
+	}
 	w := newWorld(t, Config{})
 	const text, bytes = cluster.Func[string, string]("text"), cluster.Func[[]byte, []byte]("bytes")
 	if _, err := w.far.Spawn(t.Context(), "large",
@@ -77,7 +81,7 @@ func TestRun_smallBodiesLeaveRoomForALargeOne(t *testing.T) {
 			_ = resp.Body.Close()
 		}
 	}()
-	w.until("the small one runs", func() bool { return w.far.Stats().Tasks == 1 })
+	testkit.Eventually(w, "the small one runs", func() bool { return w.far.Stats().Tasks == 1 })
 	if resp, body := w.do("POST", "/v1/actors/math/double", "21"+strings.Repeat(" ", 3000)); body != "42" {
 		t.Errorf("the large one is answered %s, %s", resp.Status, body)
 	}
@@ -93,7 +97,7 @@ func TestRun_bodiesTakeOnlySoMuchMemory(t *testing.T) {
 			_ = resp.Body.Close()
 		}
 	}()
-	w.until("the first runs", func() bool { return w.far.Stats().Tasks == 1 })
+	testkit.Eventually(w, "the first runs", func() bool { return w.far.Stats().Tasks == 1 })
 	resp, body := w.do("POST", "/v1/actors/math/wait", text)
 	if p := w.problem(resp, body); p.Status != 429 || p.Code != "busy" || resp.Header.Get("Retry-After") == "" {
 		t.Errorf("the second is answered %s, %s", resp.Status, body)
@@ -113,7 +117,7 @@ func TestRun_bodiesTakeOnlySoMuchMemory(t *testing.T) {
 	if resp, body := w.do("DELETE", "/v1/actors/math", ""); resp.StatusCode != 200 {
 		t.Fatalf("%s, %s", resp.Status, body)
 	}
-	w.until("all memory is free", func() bool {
+	testkit.Eventually(w, "all memory is free", func() bool {
 		w.gateway.memory.mu.Lock()
 		defer w.gateway.memory.mu.Unlock()
 		return w.gateway.memory.used == 0

@@ -12,13 +12,14 @@ import (
 )
 
 func TestCancel_ofARunWhoseNodeIsOutOfTasks(t *testing.T) {
+	slow(t)
 	w := newRegistered(t, Config{})
 	full := w.node(cluster.Config{Name: "full", Join: w.join, MaxTasks: 4})
-	keeper, err := runs.NewManager(full, runs.Limits{}, slog.New(slog.DiscardHandler))
+	manager, err := runs.NewManager(full, runs.Limits{}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { keeper.Stop(errClosed); keeper.Wait() })
+	t.Cleanup(func() { manager.Stop(errClosed); manager.Wait() })
 	if _, err := full.Spawn(t.Context(), "other", repeat.Serve(w.repeat)); err != nil {
 		t.Fatal(err)
 	}
@@ -49,6 +50,6 @@ func TestCancel_ofARunWhoseNodeIsOutOfTasks(t *testing.T) {
 	if !errors.Is(err, cluster.ErrBusy) {
 		t.Fatal(err)
 	}
-	w.says(429, "", "GET "+run+"/events", "")
-	w.says(200, `"reason":"enough"`, "DELETE "+run+"?reason=enough", "")
+	w.expect(429, "", "GET "+run+"/events", "")
+	w.expect(200, `"reason":"enough"`, "DELETE "+run+"?reason=enough", "")
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -40,7 +41,7 @@ func TestKeys_nothingRunsTwice(t *testing.T) {
 		_, body := w.do("POST", path, "5", "Idempotency-Key: a")
 		first <- body
 	}()
-	w.until("it runs", func() bool { return runs.Load() == 1 })
+	testkit.Eventually(w, "it runs", func() bool { return runs.Load() == 1 })
 	resp, body := w.do("POST", path, "5", "Idempotency-Key: a")
 	if p := w.problem(resp, body); p.Code != "key-running" || p.Status != 409 {
 		t.Errorf("while it runs: %s", body)
@@ -80,7 +81,7 @@ func TestKeys_disconnectKeepsTheKey(t *testing.T) {
 		_, err := w.client.Do(w.request("POST", "/v1/actors/math/wait", `""`, "Idempotency-Key: k").WithContext(ctx))
 		left <- err
 	}()
-	w.until("it runs", func() bool { return w.far.Stats().Tasks == 1 })
+	testkit.Eventually(w, "it runs", func() bool { return w.far.Stats().Tasks == 1 })
 	leave()
 	if err := <-left; err == nil {
 		t.Error("answered a client that left")
@@ -88,7 +89,7 @@ func TestKeys_disconnectKeepsTheKey(t *testing.T) {
 	if err := w.end(); err == nil || !strings.Contains(err.Error(), "client disconnected") {
 		t.Errorf("the endpoint was %v", err)
 	}
-	w.until("idle", w.isIdle)
+	testkit.Eventually(w, "idle", w.isIdle)
 	resp, body := w.do("POST", "/v1/actors/math/wait", `""`, "Idempotency-Key: k")
 	if p := w.problem(resp, body); p.Code != codeCanceled || resp.Header.Get(headerReplayed) != "true" || !strings.Contains(p.Hint, "use a new key") {
 		t.Errorf("repeated: %s", body)
@@ -96,8 +97,9 @@ func TestKeys_disconnectKeepsTheKey(t *testing.T) {
 }
 
 // A request that reached no actor, as the node had no connection, runs again when repeated.
-func TestKeys_whatReachedNobodyIsNoAnswer(t *testing.T) {
-	w := newWorld(t, Config{})
+func TestKeys_undeliveredRequestFreesTheKey(t *testing.T) {
+	slow(t)
+	w := startWorld(t, Config{})
 	bus := transport.NewMemory().Attach()
 	w.gateway.Use(w.node(cluster.Config{Name: "away", Bus: bus}))
 	bus.Disconnect()

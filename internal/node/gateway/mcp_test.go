@@ -15,13 +15,14 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/node/mcptool"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 var (
 	talkInput = map[string]any{"required": []any{"lines"}, "properties": map[string]any{"lines": true, "then": true}}
 	testTools = mcptool.Set{
 		"talk":  {Description: "Talks.", Input: talkInput},
-		"hurry": {Description: "Talks, but not for long.", Actor: "talk", Input: talkInput, Timeout: 50 * time.Millisecond},
+		"brief": {Description: "Talks, but not for long.", Actor: "talk", Input: talkInput, Timeout: 50 * time.Millisecond},
 		"later": {Description: "Talks as a run.", Actor: "talk", Input: talkInput, Detach: true},
 		"gone":  {Description: "Has no actor."},
 	}
@@ -116,14 +117,14 @@ func TestMCP_servesEveryVersion(t *testing.T) {
 				{"talk", talk{1, "fail"}, "error|talk@far: unexpected EOF|line 1\n"},
 				{"talk", nil, "error|the arguments do not fit the tool"},
 				{"talk", map[string]int{"lines": 1, "Lines": 2}, "error|the arguments do not fit the tool"},
-				{"hurry", talk{0, "wait"}, "error|not done in time"},
+				{"brief", talk{0, "wait"}, "error|not done in time"},
 				{"gone", nil, "error|"},
 			} {
 				if got := w.use(s, tt.tool, tt.arg); !strings.HasPrefix(got, tt.want) {
 					t.Errorf("%s with %v: %q, want %q", tt.tool, tt.arg, got, tt.want)
 				}
 			}
-			w.until("nothing runs", w.isIdle)
+			testkit.Eventually(w, "nothing runs", w.isIdle)
 		})
 	}
 }
@@ -137,8 +138,8 @@ func TestMCP_sessionsNeedNoParticularGateway(t *testing.T) {
 	other.serve(cfg)
 	headers := []string{"Content-Type: application/json", "Accept: application/json, text/event-stream"}
 	const hello = `{"jsonrpc":"2.0","id":0,"method":"initialize","params":{"protocolVersion":"2025-11-25","clientInfo":{"name":"robot"}}}`
-	w.says(403, "scope", "POST /mcp", hello, append(headers, as("observe"))...)
-	w.says(405, "", "GET /mcp", "", as("alice"))
+	w.expect(403, "scope", "POST /mcp", hello, append(headers, as("observe"))...)
+	w.expect(405, "", "GET /mcp", "", as("alice"))
 	resp, _ := w.do("POST", pathMCP, hello, append(headers, as("alice"))...)
 	headers = append(headers, headerSession+": "+resp.Header.Get(headerSession))
 	for at, through := range map[string]*world{"near": w, "far": other} {
@@ -147,13 +148,13 @@ func TestMCP_sessionsNeedNoParticularGateway(t *testing.T) {
 			r.lines.Scan()
 		}
 		want, got := "canceled by alice/robot@"+at+": enough for alice", ""
-		w.until("the work is canceled", func() bool { // It may not have begun yet.
+		testkit.Eventually(w, "the work is canceled", func() bool { // It may not have begun yet.
 			if w.far.Stats().Tasks == 0 {
 				return len(w.ended) > 0
 			}
 			for _, who := range []string{"bob", "alice"} {
 				cancel := `{"jsonrpc":"2.0","method":"notifications/cancelled","params":{"requestId":"` + at + `","reason":"enough for ` + who + `"}}` //nolint:misspell // So MCP spells it.
-				through.says(202, "", "POST /mcp", cancel, append(headers, as(who))...)
+				through.expect(202, "", "POST /mcp", cancel, append(headers, as(who))...)
 			}
 			return false
 		})
@@ -213,22 +214,22 @@ func TestMCP_aCancelMayOvertakeItsCall(t *testing.T) {
 	other := &world{T: t, near: w.far}
 	other.serve(cfg)
 	for id, tool := range []string{"talk", "later"} {
-		w.says(202, "", "POST /mcp", cancelOf(id, ""), session...)
-		w.says(200, "canceled by anyone@near: stop", "POST /mcp", callOf(tool, id, ""), session...)
+		w.expect(202, "", "POST /mcp", cancelOf(id, ""), session...)
+		w.expect(200, "canceled by anyone@near: stop", "POST /mcp", callOf(tool, id, ""), session...)
 	}
 	if len(w.ended) > 0 || w.far.Stats().Tasks > 0 {
 		t.Error("a canceled call has run")
 	}
-	other.says(202, "", "POST /mcp", cancelOf(2, ""), session...)
-	w.says(200, "canceled by anyone@far: stop", "POST /mcp", callOf("talk", 2, ""), session...)
+	other.expect(202, "", "POST /mcp", cancelOf(2, ""), session...)
+	w.expect(200, "canceled by anyone@far: stop", "POST /mcp", callOf("talk", 2, ""), session...)
 }
 
 // The client ignores an answer that has crossed its cancel, so it never learns the id of the run.
 func TestMCP_aCancelThatCrossesTheAnswerEndsTheRun(t *testing.T) {
 	w := newRegistered(t, Config{Tools: testTools})
 	w.spawnTalk()
-	w.says(200, "has started", "POST /mcp", callOf("later", 1, ""), session...)
-	w.says(202, "", "POST /mcp", cancelOf(1, ""), session...)
+	w.expect(200, "has started", "POST /mcp", callOf("later", 1, ""), session...)
+	w.expect(202, "", "POST /mcp", cancelOf(1, ""), session...)
 	if err := w.end(); !strings.HasPrefix(err.Error(), "canceled by anyone@near: stop") {
 		t.Errorf("the run ended with %v", err)
 	}
@@ -238,9 +239,9 @@ func TestMCP_kills(t *testing.T) {
 	const kill = `,"_meta":{"tandem/kill":true}`
 	w := newRegistered(t, Config{Tools: testTools})
 	w.spawnTalk()
-	start := func(id int, more string) *reading {
+	start := func(id int, more string) *clientStream {
 		r := w.open(pathMCP, callOf("talk", id, more), session...)
-		w.until("it runs", func() bool { return w.far.Stats().Tasks == 1 })
+		testkit.Eventually(w, "it runs", func() bool { return w.far.Stats().Tasks == 1 })
 		return r
 	}
 	for _, tt := range []struct {
@@ -260,7 +261,7 @@ func TestMCP_kills(t *testing.T) {
 		if c, ok := errors.AsType[*cluster.Canceled](w.end()); !ok || c.Kill != tt.want {
 			t.Errorf("%s: the work ended with %#v", tt.name, c)
 		}
-		w.until("nothing runs", func() bool { return w.far.Stats().Tasks == 0 })
+		testkit.Eventually(w, "nothing runs", func() bool { return w.far.Stats().Tasks == 0 })
 	}
 }
 
@@ -269,11 +270,11 @@ func TestMCP_anIDMayBeUsedAgain(t *testing.T) {
 	w := newRegistered(t, Config{Tools: testTools})
 	w.spawnTalk()
 	for range 2 {
-		w.says(200, "has started", "POST /mcp", callOf("later", 1, ""), session...)
+		w.expect(200, "has started", "POST /mcp", callOf("later", 1, ""), session...)
 	}
 	for range 2 {
-		w.says(200, "not done in time", "POST /mcp", callOf("hurry", 1, ""), session...)
-		w.says(202, "", "POST /mcp", cancelOf(1, ""), session...) // Too late, and not for the next call.
+		w.expect(200, "not done in time", "POST /mcp", callOf("brief", 1, ""), session...)
+		w.expect(202, "", "POST /mcp", cancelOf(1, ""), session...) // Too late, and not for the next call.
 	}
 }
 

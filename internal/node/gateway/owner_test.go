@@ -12,6 +12,7 @@ import (
 	"unicode"
 
 	"github.com/tandem-actors/tandem/internal/node/runs"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/internal/web"
 )
@@ -27,10 +28,11 @@ func (w *world) hold(path, body string, headers ...string) {
 			_ = resp.Body.Close()
 		}
 	}()
-	w.until("it runs", func() bool { return w.far.Stats().Tasks > before })
+	testkit.Eventually(w, "it runs", func() bool { return w.far.Stats().Tasks > before })
 }
 
 func TestOwner_listsAndCancelsAllOwnWork(t *testing.T) {
+	slow(t)
 	cfg := Config{Tokens: people(t)}
 	w := newRegistered(t, cfg)
 	other := &world{T: t, near: w.far}
@@ -43,7 +45,7 @@ func TestOwner_listsAndCancelsAllOwnWork(t *testing.T) {
 	bobs.next()
 
 	var list Contexts
-	_ = json.Unmarshal([]byte(w.says(200, "", "GET /v1/contexts", "", as("alice"))), &list)
+	_ = json.Unmarshal([]byte(w.expect(200, "", "GET /v1/contexts", "", as("alice"))), &list)
 	var listed []string
 	for _, c := range list.Contexts {
 		listed = append(listed, c.Context)
@@ -51,29 +53,29 @@ func TestOwner_listsAndCancelsAllOwnWork(t *testing.T) {
 	if slices.Sort(listed); !slices.Equal(listed, want) {
 		t.Errorf("alice sees %+v, want %s", list, want)
 	}
-	w.says(200, `"contexts":[{"context":"`+there.id, "GET /v1/contexts?by=alice/carol", "", as("alice"))
-	w.says(200, `"canceled":[]`, "DELETE /v1/contexts?by=ali", "", as("cancel"))
-	w.says(422, "by", "DELETE /v1/contexts", "", as("alice"))
-	w.says(422, "name", "DELETE /v1/contexts?by=%0A", "", as("cancel"))
+	w.expect(200, `"contexts":[{"context":"`+there.id, "GET /v1/contexts?by=alice/carol", "", as("alice"))
+	w.expect(200, `"canceled":[]`, "DELETE /v1/contexts?by=ali", "", as("cancel"))
+	w.expect(422, "by", "DELETE /v1/contexts", "", as("alice"))
+	w.expect(422, "name", "DELETE /v1/contexts?by=%0A", "", as("cancel"))
 
 	var answer CanceledWork
-	_ = json.Unmarshal([]byte(w.says(200, "", "DELETE /v1/contexts?by=alice&reason=done", "", as("alice"))), &answer)
+	_ = json.Unmarshal([]byte(w.expect(200, "", "DELETE /v1/contexts?by=alice&reason=done", "", as("alice"))), &answer)
 	if !slices.Equal(answer.Canceled, want) {
 		t.Errorf("canceled %s, want %s", answer.Canceled, want)
 	}
 	attached.next() // Its first value.
-	for _, r := range []*reading{here, there, attached} {
+	for _, r := range []*clientStream{here, there, attached} {
 		if f := r.next(); f.Problem == nil || f.Problem.Canceller != "alice@near" || f.Problem.Reason != "done" {
 			t.Errorf("a stream ends with %+v, %+v", f, f.Problem)
 		}
 	}
-	w.says(200, `"reason":"done"`, "GET "+run+"?wait=1m", "", as("alice"))
-	w.says(200, "", "POST /v1/contexts/"+bobs.id+"/messages", "1", as("bob"))
+	w.expect(200, `"reason":"done"`, "GET "+run+"?wait=1m", "", as("alice"))
+	w.expect(200, "", "POST /v1/contexts/"+bobs.id+"/messages", "1", as("bob"))
 }
 
 func TestOwner_hasIdempotencyKeysOfTheirOwn(t *testing.T) {
 	w := newWorld(t, Config{Tokens: people(t), MaxKeys: 4})
-	w.says(200, "2", "POST /v1/actors/math/double", "1", as("alice"), "Idempotency-Key: 1")
+	w.expect(200, "2", "POST /v1/actors/math/double", "1", as("alice"), "Idempotency-Key: 1")
 	for i := 1; i < 10; i++ { // They fill the table, too.
 		if resp, body := w.do("POST", "/v1/actors/math/double", "1", as("bob"), fmt.Sprint("Idempotency-Key: ", i)); body != "2" || resp.Header.Get(headerReplayed) != "" {
 			t.Errorf("bob gets %s, %v", body, resp.Header)
@@ -82,40 +84,41 @@ func TestOwner_hasIdempotencyKeysOfTheirOwn(t *testing.T) {
 	if resp, _ := w.do("POST", "/v1/actors/math/double", "1", as("alice"), "Idempotency-Key: 1"); resp.Header.Get(headerReplayed) == "" {
 		t.Error("the work of alice has run twice")
 	}
-	w.says(200, "4", "POST /v1/actors/math/double", "2", as("alice"), "Idempotency-Key: 9")
+	w.expect(200, "4", "POST /v1/actors/math/double", "2", as("alice"), "Idempotency-Key: 9")
 }
 
 func TestOwner_limitsLeaveRoomForOthers(t *testing.T) {
 	w := newWorld(t, Config{Tokens: people(t), OwnerRequests: 2, OwnerMemory: 6000})
 	text := `"` + strings.Repeat("x", 998) + `"`
 	w.hold("/v1/actors/math/wait", text, as("alice"))
-	w.says(429, "limits.owner_memory", "POST /v1/actors/math/wait", text, as("alice"))
-	w.says(413, "limits.owner_memory", "POST /v1/actors/math/wait", text+strings.Repeat(" ", 1000), as("bob"))
+	w.expect(429, "limits.owner_memory", "POST /v1/actors/math/wait", text, as("alice"))
+	w.expect(413, "limits.owner_memory", "POST /v1/actors/math/wait", text+strings.Repeat(" ", 1000), as("bob"))
 	w.hold("/v1/actors/math/wait", `""`, as("alice"), "X-Tandem-For: carol")
-	w.says(429, "limits.owner_requests", "POST /v1/actors/math/double", "1", as("alice"), "X-Tandem-For: dave")
+	w.expect(429, "limits.owner_requests", "POST /v1/actors/math/double", "1", as("alice"), "X-Tandem-For: dave")
 	w.hold("/v1/actors/math/wait", text, as("bob"))
-	w.says(200, "", "DELETE /v1/contexts?by=alice", "", as("alice"))
-	w.until("alice has room again", func() bool { _, body := w.do("POST", "/v1/actors/math/double", "1", as("alice")); return body == "2" })
+	w.expect(200, "", "DELETE /v1/contexts?by=alice", "", as("alice"))
+	testkit.Eventually(w, "alice has room again", func() bool { _, body := w.do("POST", "/v1/actors/math/double", "1", as("alice")); return body == "2" })
 }
 
 func TestOwner_limitOfRuns(t *testing.T) {
 	w := newRegistered(t, Config{Tokens: people(t)})
-	keeper, err := runs.NewManager(w.far, runs.Limits{OwnerRuns: 2, OwnerArgs: 100}, slog.New(slog.DiscardHandler))
+	manager, err := runs.NewManager(w.far, runs.Limits{OwnerRuns: 2, OwnerArgs: 100}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { keeper.Stop(errClosed); keeper.Wait() })
+	t.Cleanup(func() { manager.Stop(errClosed); manager.Wait() })
 	first := w.detach("repeat", "0", as("alice"))
-	w.says(429, "limits.owner_memory", "POST /v1/actors/math/wait", `"`+strings.Repeat("x", 100)+`"`, as("alice"), "Prefer: respond-async")
+	w.expect(429, "limits.owner_memory", "POST /v1/actors/math/wait", `"`+strings.Repeat("x", 100)+`"`, as("alice"), "Prefer: respond-async")
 	w.detach("repeat", "0", as("alice"), "X-Tandem-For: carol")
-	w.says(429, "limits.owner_runs", "POST /v1/actors/math/repeat", "0", as("alice"), "Prefer: respond-async")
+	w.expect(429, "limits.owner_runs", "POST /v1/actors/math/repeat", "0", as("alice"), "Prefer: respond-async")
 	w.detach("repeat", "0", as("bob"))
-	w.says(200, "", "DELETE "+first, "", as("alice"))
+	w.expect(200, "", "DELETE "+first, "", as("alice"))
 	w.detach("repeat", "0", as("alice"))
 }
 
 // All slots and all memory are taken, and every kind of cancel still works.
 func TestCancel_isNeverRefusedForLoad(t *testing.T) {
+	slow(t)
 	w := newRegistered(t, Config{Tools: testTools, MaxContexts: 3, MaxMemory: 1 << 20})
 	w.spawnTalk()
 	paths := []string{w.detach("repeat", "0"), w.detach("repeat", "0")}
@@ -131,9 +134,9 @@ func TestCancel_isNeverRefusedForLoad(t *testing.T) {
 		w.gateway.memory.take("others", left)
 	}
 	fill()
-	w.says(429, "", "POST /mcp", callOf("talk", 3, ""), session...)
-	w.says(200, "canceled by", "POST /mcp", `{"jsonrpc":"2.0","id":4,"method":"tools/call","params":{"name":"run_cancel","arguments":{"id":"`+strings.TrimPrefix(paths[0], pathRuns+"/")+`"}}}`, session...)
-	w.says(200, `"state":"canceled"`, "DELETE "+paths[1], "")
+	w.expect(429, "", "POST /mcp", callOf("talk", 3, ""), session...)
+	w.expect(200, "canceled by", "POST /mcp", `{"jsonrpc":"2.0","id":4,"method":"tools/call","params":{"name":"run_cancel","arguments":{"id":"`+strings.TrimPrefix(paths[0], pathRuns+"/")+`"}}}`, session...)
+	w.expect(200, `"state":"canceled"`, "DELETE "+paths[1], "")
 	for _, cancel := range []string{cancelOf(1, ""), "[" + cancelOf(7, "") + "," + cancelOf(2, "") + "]"} {
 		fill()
 		before := w.far.Stats().Tasks
@@ -146,11 +149,11 @@ func TestCancel_isNeverRefusedForLoad(t *testing.T) {
 		if _ = resp.Body.Close(); resp.StatusCode != 202 {
 			t.Fatalf("%s: %s", cancel, resp.Status)
 		}
-		w.until("the call has ended", func() bool { return w.far.Stats().Tasks < before })
+		testkit.Eventually(w, "the call has ended", func() bool { return w.far.Stats().Tasks < before })
 	}
 	fill()
-	w.says(200, "", "DELETE /v1/contexts?by=anyone", "")
-	w.until("nothing runs", w.isIdle)
+	w.expect(200, "", "DELETE /v1/contexts?by=anyone", "")
+	testkit.Eventually(w, "nothing runs", w.isIdle)
 }
 
 // A request that will be refused is refused before its body is read.
@@ -165,9 +168,9 @@ func TestSend_checksBeforeItReads(t *testing.T) {
 
 func TestBody_tooCostlyIsRefusedForGood(t *testing.T) {
 	w := newWorld(t, Config{Tools: testTools, MemoryLimit: 16 << 20})
-	w.says(413, "limits.http_memory", "POST /mcp", callOf("talk", 1, `,"more":[`+strings.Repeat("0,", 30_000)+"0]"), session...)
-	w.says(413, "batch", "POST /mcp", "["+strings.Repeat(cancelOf(1, "")+",", maxBatch)+"{}]", session...)
-	w.says(413, "limits.http_memory", "POST /v1/actors/math/double", "\x7a\x00\x08\x00\x00"+strings.Repeat("\x01", 1<<19), "Content-Type: application/cbor")
+	w.expect(413, "limits.http_memory", "POST /mcp", callOf("talk", 1, `,"more":[`+strings.Repeat("0,", 30_000)+"0]"), session...)
+	w.expect(413, "batch", "POST /mcp", "["+strings.Repeat(cancelOf(1, "")+",", maxBatch)+"{}]", session...)
+	w.expect(413, "limits.http_memory", "POST /v1/actors/math/double", "\x7a\x00\x08\x00\x00"+strings.Repeat("\x01", 1<<19), "Content-Type: application/cbor")
 	if resp := w.announce("/v1/actors/math/double", "application/json", 1<<20+1); resp.StatusCode != 413 {
 		t.Errorf("JSON: %s", resp.Status)
 	}
@@ -179,7 +182,7 @@ func TestStream_largeValuesArriveWhole(t *testing.T) {
 	for _, accept := range []string{"application/x-ndjson", "text/event-stream"} {
 		r := w.open("/v1/actors/math/repeat", "0", "Accept: "+accept)
 		r.next()
-		w.says(200, "", "POST /v1/contexts/"+r.id+"/messages?end=true", `"`+text+`"`)
+		w.expect(200, "", "POST /v1/contexts/"+r.id+"/messages?end=true", `"`+text+`"`)
 		var got string
 		if f := r.next(); json.Unmarshal(f.Value, &got) != nil || got != text || r.next().Outcome != "ok" {
 			t.Errorf("%s: %.80s", accept, f.Value)

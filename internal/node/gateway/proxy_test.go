@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // proxies are the configurations of real proxies, as short as they can be: they listen on
@@ -33,6 +35,9 @@ http://localhost {
 
 // Heartbeats pass through a proxy at once, and a call behind it ends when its client leaves.
 func TestProxy_longCalls(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts real proxies")
+	}
 	for name, proxy := range proxies {
 		t.Run(name, func(t *testing.T) {
 			program, err := exec.LookPath(name)
@@ -62,7 +67,7 @@ func TestProxy_longCalls(t *testing.T) {
 			}}
 			t.Cleanup(through.CloseIdleConnections)
 			w.client.Transport, w.url = through, "http://localhost"
-			w.until("the proxy listens", func() bool {
+			testkit.Eventually(w, "the proxy listens", func() bool {
 				resp, err := w.client.Do(w.request("GET", "/livez", ""))
 				return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK
 			})

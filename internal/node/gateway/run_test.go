@@ -21,7 +21,7 @@ func TestRun_callsAnyEndpoint(t *testing.T) {
 	if f.Type != "end" || f.Outcome != "ok" || string(f.Result) != "4" || f.Context == "" {
 		t.Errorf("as a stream: %+v", f)
 	}
-	w.until("idle", w.isIdle)
+	testkit.Eventually(w, "idle", w.isIdle)
 }
 
 // What a client sends as JSON reaches an endpoint in Go as encoding/json decodes it, and what that
@@ -126,5 +126,5 @@ func TestRun_saysWhatIsWrong(t *testing.T) {
 			t.Errorf("%s %.20s %s: %s\nwant %d, %s, %s", tt.path, tt.body, tt.header, body, tt.status, tt.code, tt.detail)
 		}
 	}
-	w.until("idle", w.isIdle)
+	testkit.Eventually(w, "idle", w.isIdle)
 }

@@ -8,15 +8,17 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
-func TestStream_tellsAllOfIt(t *testing.T) {
+func TestStream_sendsEveryFrame(t *testing.T) {
 	w := newWorld(t, Config{})
 	for accept, kind := range map[string]string{"*/*": "application/x-ndjson", "text/event-stream": "text/event-stream"} {
 		r := w.open("/v1/actors/math/repeat", "10", "Accept: "+accept)
@@ -46,7 +48,7 @@ func TestStream_tellsAllOfIt(t *testing.T) {
 			t.Errorf("the endpoint was interrupted: %v", err)
 		}
 	}
-	w.until("idle", w.isIdle)
+	testkit.Eventually(w, "idle", w.isIdle)
 }
 
 func TestStream_endSaysWhoFailed(t *testing.T) {
@@ -58,7 +60,7 @@ func TestStream_endSaysWhoFailed(t *testing.T) {
 	if f.Outcome != "error" || f.Problem == nil || f.Problem.Source != "math@far" || f.Problem.ErrorType != "*errors.errorString" || !strings.Contains(f.Problem.Detail, "as you wish") {
 		t.Errorf("ends with %+v, %+v", f, f.Problem)
 	}
-	w.until("idle", w.isIdle) // The client may get the last frame a moment before.
+	testkit.Eventually(w, "idle", w.isIdle) // The client may get the last frame a moment before.
 	resp, body := w.do("POST", "/v1/contexts/"+r.id+"/messages", "1")
 	if p := w.problem(resp, body); p.Code != "context-not-found" {
 		t.Errorf("a message for what has ended: %s", body)
@@ -89,7 +91,7 @@ func TestStream_endSaysWhoCanceled(t *testing.T) {
 	if p := w.problem(resp, body); p.Code != "actor-not-found" {
 		t.Errorf("again: %s", body)
 	}
-	w.until("idle", w.isIdle)
+	testkit.Eventually(w, "idle", w.isIdle)
 }
 
 func TestStream_endSaysThatTheNodeCloses(t *testing.T) {
@@ -111,7 +113,7 @@ func TestRun_saysWhoCanceled(t *testing.T) {
 		resp, body := w.do("POST", "/v1/actors/math/wait", `""`)
 		answers <- resp.Status + body
 	}()
-	w.until("it runs", func() bool { return w.far.Stats().Tasks == 1 })
+	testkit.Eventually(w, "it runs", func() bool { return w.far.Stats().Tasks == 1 })
 	_, list := w.do("GET", "/v1/contexts", "")
 	id := w.gateway.jobs.list()[0].id.String()
 	if !strings.Contains(list, `{"context":"`+id+`","actor":"math","endpoint":"wait","stream":false,`) {
@@ -166,7 +168,7 @@ func TestRun_heartbeats(t *testing.T) {
 			t.Errorf("Accept: %s: %s", accept, body)
 		}
 	}
-	w.until("idle", w.isIdle)
+	testkit.Eventually(w, "idle", w.isIdle)
 }
 
 func TestStream_heartbeats(t *testing.T) {
@@ -220,7 +222,7 @@ func TestDisconnect_J20_cancelsTheWork(t *testing.T) {
 				if _, err := io.WriteString(conn, request); err != nil {
 					t.Fatal(err)
 				}
-				w.until("it runs", func() bool { return w.far.Stats().Tasks == 1 })
+				testkit.Eventually(w, "it runs", func() bool { return w.far.Stats().Tasks == 1 })
 				if err := leave(conn.(*net.TCPConn)); err != nil {
 					t.Fatal(err)
 				}
@@ -228,27 +230,31 @@ func TestDisconnect_J20_cancelsTheWork(t *testing.T) {
 				if want := "canceled by anyone@near: client disconnected"; cause == nil || cause.Error() != want {
 					t.Errorf("the endpoint was %v, want %s", cause, want)
 				}
-				w.until("idle", w.isIdle)
+				testkit.Eventually(w, "idle", w.isIdle)
 			})
 		}
 	}
 }
 
-// Both wait for timeouts of real connections, so they run in parallel.
-func TestGateway_patience(t *testing.T) {
-	w := newWorld(t, Config{})
-	t.Run("a slow answer is not a client that left", func(t *testing.T) { // By then, the deadline for the body has passed.
-		t.Parallel()
+// Both subtests wait for timeouts of real connections. They run at the same time, but take only one of the slots
+// for parallel tests.
+func TestGateway_timeoutsOfConnections(t *testing.T) {
+	slow(t)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	run := func(name string, f func(*testing.T)) { wg.Go(func() { t.Run(name, f) }) }
+	run("a slow answer is not a client that left", func(t *testing.T) { // By then, the deadline for the body has passed.
+		w := startWorld(t, Config{})
 		resp, body := w.do("POST", "/v1/actors/math/wait", `""`, "X-Request-Timeout: 5.5s")
 		if p := w.problem(resp, body); p.Code != "deadline" {
 			t.Errorf("got %s", body)
 		}
 	})
-	t.Run("a slow reader makes the endpoint wait, one that takes nothing loses it", func(t *testing.T) {
-		t.Parallel()
+	run("a slow reader makes the endpoint wait, one that takes nothing loses it", func(t *testing.T) {
+		w := startWorld(t, Config{})
 		r := w.open("/v1/actors/math/flood", "100000")
 		r.next()
-		w.until("the endpoint waits", func() bool {
+		testkit.Eventually(w, "the endpoint waits", func() bool {
 			before := w.far.Stats()
 			time.Sleep(50 * time.Millisecond)
 			return before == w.far.Stats()
@@ -258,11 +264,7 @@ func TestGateway_patience(t *testing.T) {
 				t.Fatalf("got %+v", f)
 			}
 		}
-		err := w.end()
-		if errors.Is(err, context.DeadlineExceeded) { // From the other subtest.
-			err = w.end()
-		}
-		if err == nil || !strings.Contains(err.Error(), "client did not read for 10s") {
+		if err := w.end(); err == nil || !strings.Contains(err.Error(), "client did not read for 10s") {
 			t.Errorf("the endpoint was %v", err)
 		}
 	})
@@ -273,7 +275,7 @@ func TestStream_cancelOvertakesASlowReader(t *testing.T) {
 	w := newWorld(t, Config{})
 	r := w.open("/v1/actors/math/flood", "500000")
 	r.next()
-	w.until("the endpoint waits", func() bool {
+	testkit.Eventually(w, "the endpoint waits", func() bool {
 		before := w.far.Stats()
 		time.Sleep(50 * time.Millisecond)
 		return before == w.far.Stats()
@@ -296,7 +298,7 @@ func TestGateway_isBounded(t *testing.T) {
 		t.Errorf("one too many: %s, %v", body, resp.Header)
 	}
 	_ = r.resp.Body.Close()
-	w.until("idle", w.isIdle)
+	testkit.Eventually(w, "idle", w.isIdle)
 	if resp, body := w.do("POST", "/v1/actors/math/double", "1"); resp.StatusCode != 200 {
 		t.Errorf("then: %s", body)
 	}

@@ -5,20 +5,57 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"flag"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"runtime"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
-// testPatience bounds every wait of the tests. It says nothing about speed.
-const testPatience = time.Minute
+// TestMain fails if the tests leave goroutines behind. It covers the parallel tests, which cannot check that
+// themselves.
+func TestMain(m *testing.M) {
+	before := runtime.NumGoroutine()
+	code := m.Run()
+	if isFuzzing := flag.Lookup("test.fuzz").Value.String() != ""; code == 0 && !isFuzzing {
+		for deadline := time.Now().Add(testkit.Timeout); checkLeaks(before) != nil && time.Now().Before(deadline); {
+			<-time.After(10 * time.Millisecond)
+		}
+		if err := checkLeaks(before); err != nil {
+			fmt.Println(err)
+			code = 1
+		}
+	}
+	os.Exit(code)
+}
+
+// checkLeaks returns an error with all stacks if more than want goroutines exist.
+func checkLeaks(want int) error {
+	if runtime.NumGoroutine() <= want {
+		return nil
+	}
+	stacks := make([]byte, 1<<20)
+	return fmt.Errorf("goroutines have not ended:\n%s", stacks[:runtime.Stack(stacks, true)])
+}
+
+// slow marks a test that takes seconds. It is skipped with -short, and otherwise runs in parallel with others, so it
+// must not use newWorld.
+func slow(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("takes seconds of real time")
+	}
+	t.Parallel()
+}
 
 // A world is a cluster in memory with actors on one node and the gateway on
 // another.
@@ -41,11 +78,18 @@ const (
 	flood = cluster.Task[int, cluster.None, cluster.None, string, int]("flood")
 )
 
+// newWorld starts a world, and checks that all of its goroutines end with the test.
 func newWorld(t *testing.T, cfg Config) *world {
 	t.Helper()
 	before := runtime.NumGoroutine()
+	t.Cleanup(func() { testkit.Retry(t, func() error { return checkLeaks(before) }) })
+	return startWorld(t, cfg)
+}
+
+// startWorld is newWorld without the check, for parallel tests.
+func startWorld(t *testing.T, cfg Config) *world {
+	t.Helper()
 	w := &world{T: t}
-	t.Cleanup(func() { w.until("all goroutines have ended", func() bool { return runtime.NumGoroutine() <= before }) })
 	w.far = w.node(cluster.Config{Name: "far"})
 	w.near = w.node(cluster.Config{Name: "near", Peer: w.far})
 	w.populate()
@@ -87,10 +131,10 @@ func (w *world) serve(cfg Config) {
 	served := make(chan error, 1)
 	go func() { served <- w.gateway.Serve(l) }()
 	w.addr, w.url = l.Addr().String(), "http://"+l.Addr().String()
-	w.client = &http.Client{Transport: &http.Transport{}, Timeout: testPatience}
+	w.client = &http.Client{Transport: &http.Transport{}, Timeout: testkit.Timeout}
 	w.Cleanup(func() {
 		w.client.CloseIdleConnections()
-		ctx, stop := context.WithTimeout(context.Background(), testPatience)
+		ctx, stop := context.WithTimeout(context.Background(), testkit.Timeout)
 		defer stop()
 		if err := errors.Join(w.gateway.Close(ctx), <-served); err != nil {
 			w.Error(err)
@@ -144,17 +188,6 @@ func (w *world) flood(ctx context.Context, c *cluster.Child[cluster.None, cluste
 	}
 }
 
-// until waits for a condition.
-func (w *world) until(what string, done func() bool) {
-	w.Helper()
-	for deadline := time.Now().Add(testPatience); !done(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			stacks := make([]byte, 1<<20)
-			w.Fatalf("never: %s\n%s", what, stacks[:runtime.Stack(stacks, true)])
-		}
-	}
-}
-
 // isIdle reports whether all contexts and tasks are gone.
 func (w *world) isIdle() bool {
 	return len(w.gateway.jobs.list()) == 0 && w.near.Stats().Contexts == 0 && w.far.Stats().Contexts == 0 && w.far.Stats().Tasks == 0
@@ -163,13 +196,7 @@ func (w *world) isIdle() bool {
 // end returns why the next endpoint ended.
 func (w *world) end() error {
 	w.Helper()
-	select {
-	case err := <-w.ended:
-		return err
-	case <-time.After(testPatience):
-		w.Fatal("the endpoint did not end")
-		return nil
-	}
+	return testkit.Receive(w, "the end of the endpoint", w.ended)
 }
 
 // request returns a request with headers given as "Name: value".
@@ -210,8 +237,8 @@ func (w *world) problem(resp *http.Response, body string) (p web.Problem) {
 	return p
 }
 
-// A reading is a stream that a test reads, frame by frame.
-type reading struct {
+// A clientStream is a stream that a test reads, frame by frame.
+type clientStream struct {
 	w     *world
 	resp  *http.Response
 	lines *bufio.Scanner
@@ -219,20 +246,20 @@ type reading struct {
 }
 
 // open begins a stream.
-func (w *world) open(path, body string, headers ...string) *reading {
+func (w *world) open(path, body string, headers ...string) *clientStream {
 	w.Helper()
 	resp, err := w.client.Do(w.request("POST", path, body, headers...))
 	if err != nil {
 		w.Fatal(err)
 	}
 	w.Cleanup(func() { _ = resp.Body.Close() })
-	r := &reading{w: w, resp: resp, lines: bufio.NewScanner(resp.Body), id: resp.Header.Get(headerContext)}
+	r := &clientStream{w: w, resp: resp, lines: bufio.NewScanner(resp.Body), id: resp.Header.Get(headerContext)}
 	r.lines.Buffer(nil, 8<<20)
 	return r
 }
 
 // next returns the next frame, in either format.
-func (r *reading) next() (f Frame) {
+func (r *clientStream) next() (f Frame) {
 	r.w.Helper()
 	for r.lines.Scan() {
 		line := strings.TrimPrefix(r.lines.Text(), "data: ")

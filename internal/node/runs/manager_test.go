@@ -264,7 +264,7 @@ func TestRun_endsAtItsTimeout(t *testing.T) {
 	})
 }
 
-func TestKeeper_forgetsEndedRunsByNumberAndAge(t *testing.T) {
+func TestManager_forgetsEndedRunsByNumberAndAge(t *testing.T) {
 	inWorld(t, Limits{Runs: 2}, func(w *world) {
 		for range 3 {
 			w.start("count", 1, Forever)
@@ -300,7 +300,7 @@ func TestSend_reachesTheWorkUntilItsInputEnds(t *testing.T) {
 }
 
 // A node that drains waits for its runs, lets readers attach, takes no new runs, and says at last why the rest ends.
-func TestKeeper_drainsWithItsNode(t *testing.T) {
+func TestManager_drainsWithItsNode(t *testing.T) {
 	inWorld(t, Limits{}, func(w *world) {
 		short, long := w.start("count", 10, Forever), w.start("count", 1000, Forever)
 		var wg sync.WaitGroup
