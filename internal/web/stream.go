@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"mime"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -17,16 +18,40 @@ import (
 func StreamOf(header string) string {
 	kind, best := "", 0.0
 	for part := range strings.SplitSeq(header, ",") {
-		name, params, _ := mime.ParseMediaType(part) // In lower case; empty if it is malformed.
-		weight, err := strconv.ParseFloat(params["q"], 64)
-		if err != nil {
-			weight = 1
-		}
+		name, weight := parseRange(part)
 		if (name == SSE || name == Lines) && (weight > best || weight == best && weight > 0 && name == Lines) {
 			kind, best = name, weight
 		}
 	}
 	return kind
+}
+
+// Quality returns the weight that the value of Accept gives to a media type, or 0 if it does not mention the
+// type. The most specific range counts, as RFC 9110 says.
+func Quality(accept, mediaType string) (quality float64) {
+	if accept == "" {
+		return 0
+	}
+	major, _, _ := strings.Cut(mediaType, "/")
+	ranges, best := []string{"*/*", major + "/*", mediaType}, -1
+	for part := range strings.SplitSeq(accept, ",") {
+		name, weight := parseRange(part)
+		if i := slices.Index(ranges, name); i > best {
+			quality, best = weight, i
+		}
+	}
+	return quality
+}
+
+// parseRange returns the media range in one element of Accept, and its weight. The name is in lower case, and
+// empty if the element is malformed.
+func parseRange(element string) (name string, weight float64) {
+	name, params, _ := mime.ParseMediaType(element)
+	weight, err := strconv.ParseFloat(params["q"], 64)
+	if err != nil {
+		weight = 1
+	}
+	return name, weight
 }
 
 // A Stream writes events in one of two formats: server-sent events, or a JSON

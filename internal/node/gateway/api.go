@@ -89,7 +89,8 @@ func (g *Gateway) register(api huma.API) {
 	run.Description = "The body is the argument of the endpoint, as JSON; no body means null. A function answers with its result. " +
 		"An endpoint that streams answers with frames: server-sent events if Accept has text/event-stream, else one line of JSON for each. " +
 		"When the client disconnects, the work is canceled, unless it is a run. " +
-		"Functions can also be sent bytes or CBOR, and answer in the same type. " +
+		"Functions can also be sent bytes or CBOR, and answer in the same type. Accept chooses between bytes and JSON for the result. " +
+		"An endpoint that streams takes bytes if Accept names a type of stream. " +
 		"Status 429 means that too many requests run, or that their bodies take too much memory: try again after Retry-After seconds."
 	run.RequestBody = &huma.RequestBody{Description: "The argument.", Content: map[string]*huma.MediaType{web.JSON: {}, web.Bytes: {}, web.CBOR: {}}}
 	text := &huma.Schema{Type: huma.TypeString}

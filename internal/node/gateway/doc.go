@@ -30,7 +30,8 @@
 //
 // JSON has no bytes, and no keys that are numbers. An endpoint that is called and needs
 // them can be sent application/octet-stream or application/cbor, and answers in the same
-// type. Endpoints that stream such values need a caller in Go.
+// type. Accept can ask for JSON after bytes, and for bytes after JSON. An endpoint that
+// streams takes bytes as its argument, but its values are JSON.
 //
 // # Limits
 //

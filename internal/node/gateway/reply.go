@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"strconv"
 	"sync"
 	"time"
 
@@ -133,6 +134,7 @@ func (r *reply) end(a *answer) {
 		_, _ = io.WriteString(r.w, "\n")
 	default:
 		r.w.Header().Set("Content-Type", a.kind)
+		r.w.Header().Set("Content-Length", strconv.Itoa(len(a.body))) // Clients can then read it into one buffer.
 		_, _ = r.w.Write(a.body) // A write fails only if the client is gone.
 	}
 }

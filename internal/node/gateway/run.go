@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"mime"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -196,8 +195,10 @@ func (g *Gateway) dispatch(to *reply, n *cluster.Node, j *job, in *runInput, arg
 		switch {
 		case in.unattended > 0:
 			a, err = startRun(ctx, n, p, runs.Spec{Endpoint: in.Endpoint, Arg: arg, Unattended: in.unattended, Timeout: wait})
-		case isBinary(in.Type):
-			a, err = callBinary(ctx, p, in, arg)
+		case in.Type == web.CBOR:
+			a, err = callCBOR(ctx, p, in, arg)
+		case in.Type == web.Bytes, to.kind == "" && in.wantsBytes():
+			a, err = runBytes(ctx, streaming, to, p, in, arg)
 		default:
 			a, err = g.runJSON(ctx, streaming, to, p, in, arg)
 		}
@@ -211,40 +212,11 @@ func (g *Gateway) dispatch(to *reply, n *cluster.Node, j *job, in *runInput, arg
 	return a, mayHaveRun
 }
 
-// isBinary reports whether a body of that type is sent to the endpoint as it is.
-func isBinary(kind string) bool { return kind == web.Bytes || kind == web.CBOR }
-
-// callBinary calls the endpoint of p with a body that needs no conversion: bytes, or a value in CBOR.
-func callBinary(ctx context.Context, p *cluster.Portal, in *runInput, body []byte) (*answer, error) {
-	var ret []byte
-	var err error
-	if in.Type == web.CBOR {
-		ret, err = cluster.Func[value.CBOR, value.CBOR](in.Endpoint).Call(ctx, p, body)
-	} else {
-		ret, err = cluster.Func[[]byte, []byte](in.Endpoint).Call(ctx, p, body)
-	}
-	if p.Refused(err, cluster.ErrWrongKind) {
-		return nil, web.Problemf(http.StatusUnsupportedMediaType, "streams", "%s/%s returns a stream", in.Name, in.Endpoint).WithHint("send JSON")
-	}
-	if err != nil {
-		return nil, err
-	}
-	return &answer{body: ret, kind: in.Type}, nil
-}
-
 // runJSON runs the endpoint of p with a JSON argument. A function runs in ctx. A task runs in streaming, and its
 // values go to the client as they arrive.
 func (g *Gateway) runJSON(ctx, streaming context.Context, to *reply, p *cluster.Portal, in *runInput, arg value.JSON) (*answer, error) {
 	ret, err := g.caller.CallOr(ctx, p, in.Endpoint, arg, func() (value.JSON, error) {
-		switch {
-		case in.Key != "":
-			return nil, web.Problemf(http.StatusUnprocessableEntity, "key-stream", "%s/%s returns a stream, which cannot be repeated", in.Name, in.Endpoint).
-				WithHint("leave out Idempotency-Key")
-		case to.kind == "" && in.Accept != "" && !strings.Contains(in.Accept, "*"):
-			return nil, web.Problemf(http.StatusNotAcceptable, "streams", "%s/%s returns a stream", in.Name, in.Endpoint).
-				WithHint("accept " + web.Lines + " or " + web.SSE)
-		}
-		return stream(streaming, to, p, in.Endpoint, arg)
+		return stream(streaming, to, p, in, value.Data{JSON: arg})
 	})
 	return &answer{body: ret}, err
 }

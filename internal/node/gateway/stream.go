@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"net/http"
+	"strings"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/node/invoke"
@@ -74,8 +76,16 @@ type relay struct {
 }
 
 // stream opens the endpoint and answers with its stream. The caller writes the last frame.
-func stream(ctx context.Context, to *reply, p *cluster.Portal, endpoint string, arg value.JSON) (value.JSON, error) {
-	ret, err := invoke.Open(ctx, p, invoke.Task(endpoint), arg, func(ctx, reading context.Context, s *invoke.Stream, first value.JSON) error {
+func stream(ctx context.Context, to *reply, p *cluster.Portal, in *runInput, arg value.Data) (value.JSON, error) {
+	switch {
+	case in.Key != "":
+		return nil, web.Problemf(http.StatusUnprocessableEntity, "key-stream", "%s/%s returns a stream, which cannot be repeated", in.Name, in.Endpoint).
+			WithHint("leave out Idempotency-Key")
+	case to.kind == "" && in.Accept != "" && !strings.Contains(in.Accept, "*"):
+		return nil, streamsError(in, http.StatusNotAcceptable).WithHint("accept " + web.Lines + " or " + web.SSE)
+	}
+	task := cluster.Task[value.Data, value.JSON, value.JSON, value.JSON, value.JSON](in.Endpoint)
+	ret, err := invoke.Open(ctx, p, task, arg, func(ctx, reading context.Context, s *invoke.Stream, first value.JSON) error {
 		defer to.j.setStream(ctx, s)()
 		t := &relay{to.begin(), to, s}
 		if err := t.write(Frame{Type: frameStarted, Context: to.j.id.String()}, first); err != nil {
@@ -84,6 +94,11 @@ func stream(ctx context.Context, to *reply, p *cluster.Portal, endpoint string, 
 		return t.copy(reading)
 	})
 	return ret.OrNull(), err
+}
+
+// streamsError refuses a request that does not suit an endpoint that streams.
+func streamsError(in *runInput, status int) *web.Problem {
+	return web.Problemf(status, "streams", "%s/%s returns a stream", in.Name, in.Endpoint)
 }
 
 // copy writes the values of the endpoint, and heartbeats between them, until the endpoint has ended.

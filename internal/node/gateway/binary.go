@@ -1,0 +1,71 @@
+package gateway
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/value"
+	"github.com/tandem-actors/tandem/internal/web"
+)
+
+// isBinary reports whether a body of that type is sent to the endpoint as it is.
+func isBinary(kind string) bool { return kind == web.Bytes || kind == web.CBOR }
+
+// wantsBytes reports whether the client prefers a result as bytes to one as JSON. If Accept does not decide that,
+// the result has the type of the request.
+func (in *runInput) wantsBytes() bool {
+	bytes, json := web.Quality(in.Accept, web.Bytes), web.Quality(in.Accept, web.JSON)
+	return bytes > json || bytes == json && in.Type == web.Bytes
+}
+
+// callCBOR calls the endpoint of p with a value in CBOR, and answers in CBOR.
+func callCBOR(ctx context.Context, p *cluster.Portal, in *runInput, arg value.CBOR) (*answer, error) {
+	ret, err := cluster.Func[value.CBOR, value.CBOR](in.Endpoint).Call(ctx, p, arg)
+	if p.Refused(err, cluster.ErrWrongKind) {
+		return nil, streamsError(in, http.StatusUnsupportedMediaType).WithHint("send JSON")
+	}
+	return &answer{body: ret, kind: web.CBOR}, err
+}
+
+// runBytes runs the endpoint of p for a client that sends bytes or wants them. The contexts are as in runJSON.
+func runBytes(ctx, streaming context.Context, to *reply, p *cluster.Portal, in *runInput, body []byte) (*answer, error) {
+	arg := value.Data{JSON: body}
+	if in.Type == web.Bytes {
+		arg = value.Data{Bytes: body}
+	}
+	ret, err := cluster.Func[value.Data, value.Undecoded](in.Endpoint).Call(ctx, p, arg)
+	switch isTask := p.Refused(err, cluster.ErrWrongKind); {
+	case isTask && in.Type == web.Bytes && to.kind == "":
+		return nil, streamsError(in, http.StatusUnsupportedMediaType).WithHint("send JSON, or accept " + web.Lines + " or " + web.SSE)
+	case isTask:
+		text, err := stream(streaming, to, p, in, arg)
+		return &answer{body: text}, err
+	case err != nil:
+		return nil, err
+	}
+	a, err := bytesAnswer(in, ret)
+	if err != nil {
+		return nil, &cluster.BadMessage{What: "result", Endpoint: in.Endpoint, Want: "bytes or JSON", Why: err.Error()}
+	}
+	return a, nil
+}
+
+// bytesAnswer returns the result as bytes if the client wants that and the result is bytes or base64 text.
+// Otherwise it returns JSON, even if the client does not accept that, because the work is done.
+func bytesAnswer(in *runInput, ret value.Undecoded) (*answer, error) {
+	wantsBytes := in.wantsBytes()
+	// After bytes, every result counts that a Go caller could decode into a []byte. So no result is an empty body.
+	if wantsBytes && (ret.IsBytes() || in.Type == web.Bytes) {
+		if data, err := ret.Bytes(); err == nil {
+			return &answer{body: data, kind: web.Bytes}, nil
+		}
+	}
+	text, err := ret.JSON()
+	if wantsBytes {
+		if data, ok := text.FromBase64(); ok {
+			return &answer{body: data, kind: web.Bytes}, nil
+		}
+	}
+	return &answer{body: text}, err
+}
