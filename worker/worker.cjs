@@ -1,187 +1,457 @@
 "use strict";
 /**
- * Turns a Node.js program into a worker of a Tandem pool. Needs only Node.js 18.
+ * Turns a Node.js program into a worker of a Tandem pool. Needs only Node.js 18 or later.
  *
  *     import { serve } from "./worker.cjs";    // or require it
  *
  *     serve({
- *       resize: (arg) => ({ width: arg.width / 2 }),    // callers call it: it gets an argument and returns a result
- *       async *double(arg, job) {                       // callers open it: it can also read and yield messages
+ *       resize: (arg) => ({ width: arg.width / 2 }),    // Callers call it: it gets an argument and returns a result.
+ *       async *double(arg, job) {                       // Callers open it: it can also read and yield messages.
  *         for await (const n of job) yield n * 2;
  *       },
  *     });
  *
- * When a job is canceled, job.signal aborts. Pass it to what you await, and clean up in `finally`.
+ * Values are JSON. Integers beyond Number.MAX_SAFE_INTEGER are BigInts. An endpoint may also return or yield a Buffer.
+ *
+ * When a job is canceled, job.signal aborts, and a generator ends at its next yield. Pass the signal to what you await,
+ * and clean up in `finally`. The worker stays if the job leaves no thread, timer, request, connection or process behind.
  */
-const { once } = require("node:events");
+const { AsyncResource, asyncWrapProviders, createHook, executionAsyncResource } = require("node:async_hooks");
 const { Socket } = require("node:net");
+const { performance } = require("node:perf_hooks");
+const { setImmediate: nextTurn, setTimeout: sleep } = require("node:timers/promises");
 const { inspect } = require("node:util");
+const { Worker } = require("node:worker_threads");
 
 /**
- * One run of an endpoint. It yields the messages of its caller. The reason of its signal says who canceled it, and why.
- * traceparent and baggage are the W3C headers of the job, and deadlineMs is how long its caller will wait.
- * jobId is the id that `node cancel` takes. node and caller are the names of the job's node and of its caller.
- * callerId is the id of the request or run that the job belongs to, or of the actor that has called.
- * @typedef {AsyncIterable<any> & {
- *   signal: AbortSignal, traceparent?: string, baggage?: string, deadlineMs?: number,
- *   jobId?: string, node?: string, caller?: string, callerId?: string
- * }} Job
- *
- * A generator function streams what it yields, and returns the result. Others only return it.
+ * One run of an endpoint. It yields the messages of its caller.
+ * @typedef {AsyncIterable<any> & JobFields} Job
+ */
+/**
+ * @typedef {object} JobFields
+ * @property {AbortSignal} signal Aborts when the job is canceled. Its reason says by whom, and why.
+ * @property {(reason: string) => void} retire Asks the node to replace this worker when its jobs have ended.
+ * @property {number} slot The number of this worker in its pool, from 0.
+ * @property {string} [traceparent] The W3C header of that name.
+ * @property {string} [baggage] The W3C header of that name.
+ * @property {number} [deadlineMs] How long the caller will wait.
+ * @property {string} [jobId] The id that `node cancel` takes.
+ * @property {string} [node] The name of the node that runs the job.
+ * @property {string} [caller] The name of the caller.
+ * @property {string} [callerId] The id of the request or run that the job belongs to, or of the calling actor.
+ */
+/**
+ * A generator function streams what it yields, and returns the result. Other functions only return it.
  * @typedef {(arg: any, job: Job) => unknown} Endpoint
  */
 
-const maxFrame = 16 << 20;
-const maxUnread = 1024; // Messages. With more, the worker stops reading, so the node cancels it by signals.
+const maxFrame = 16 << 20; // Bytes of JSON in a frame, unless the node allows more.
+const maxUnread = 1024; // Messages. With more, the worker stops reading, if the node has no flow control.
+const maxText = 256 << 10; // Characters of an error's message or trace.
 
-/** @param {Socket} input @param {any} call */
-function begin(input, call) {
-  /** @type {any[]} */
-  const inbox = [];
-  const control = new AbortController();
-  let ended = false;
-  let wake = () => {};
-  async function* messages() {
+/** The number of this worker in its pool, from 0. No two live workers of a pool have the same slot. */
+const slot = Number(process.env.TANDEM_WORKER_SLOT ?? 0);
+
+/** Throw it if the caller is at fault. A gateway answers with status 422 and the message. */
+class BadRequest extends Error {}
+
+// JSON knows no BigInt, so on the way through JSON.parse and JSON.stringify, one is a string with this prefix.
+const bigPrefix = `bigint-${Math.random().toString(36).slice(2)}:`;
+
+/**
+ * Is like JSON.parse, but keeps large integers exact.
+ * @param {string} text
+ */
+function parse(text) {
+  if (!/[:,[]\s*-?\d{16}/.test(text)) return JSON.parse(text);
+  let inString = false;
+  const marked = text.replace(/\\.|"|(?<![\d.eE+-])-?\d{16,}(?![\d.eE])/g, (token) => {
+    if (token === '"') inString = !inString;
+    return inString || token === '"' || Number.isSafeInteger(Number(token)) ? token : `"${bigPrefix}${token}"`;
+  });
+  return JSON.parse(marked, (_, v) => (typeof v === "string" && v.startsWith(bigPrefix) ? BigInt(v.slice(bigPrefix.length)) : v));
+}
+
+/** @param {Uint8Array} bytes */
+const base64 = (bytes) => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("base64");
+
+/**
+ * Is like JSON.stringify, but writes BigInts as numbers and bytes as base64.
+ * @param {unknown} value
+ * @returns {string}
+ */
+function stringify(value) {
+  try {
+    const text = JSON.stringify(value) ?? "null";
+    if (typeof value !== "object" || !/\{"(type":"Buffer"|0":)/.test(text)) return text; // There are no bytes in it.
+  } catch (e) {
+    if (!(e instanceof TypeError)) throw e;
+  }
+  const text = JSON.stringify(value, function (key, v) {
+    return this[key] instanceof Uint8Array ? base64(this[key]) : typeof v === "bigint" ? bigPrefix + v : v;
+  });
+  return text.replace(new RegExp(`"${bigPrefix}(-?\\d+)"`, "g"), "$1");
+}
+
+/**
+ * Returns the members of a frame that reports e.
+ * @param {any} e
+ */
+function failure(e) {
+  const [type, message, trace] = e instanceof Error
+    ? [e.name === "Error" ? e.constructor.name : e.name, e.message, inspect(e).slice(0, maxText)]
+    : [typeof e, typeof e === "string" ? e : inspect(e)];
+  const code = e instanceof BadRequest ? "bad_request" : undefined;
+  return "," + JSON.stringify({ type: String(type), message: String(message).slice(0, maxText), trace, code }).slice(1, -1);
+}
+
+/** The two descriptors of a worker. */
+class Connection {
+  /** @param {(frame: any, size: number) => void} receive Gets each frame, with raw bytes as its arg and value. */
+  constructor(receive) {
+    try {
+      this.input = new Socket({ fd: 3, readable: true, writable: false });
+      this.output = new Socket({ fd: 4, readable: false, writable: true });
+    } catch (cause) {
+      throw new Error("the launcher of this program must pass on descriptors 3 and 4", { cause });
+    }
+    this.output.on("error", () => {}); // The node is gone, which also ends the input.
+    const parser = Connection.parser(receive);
+    let need = parser.next().value;
+    /** @type {Buffer[]} */
+    let chunks = [];
+    let size = 0;
+    this.input.on("data", (/** @type {Buffer} */ chunk) => {
+      chunks.push(chunk);
+      size += chunk.length;
+      if (size < need) return;
+      const all = chunks.length > 1 ? Buffer.concat(chunks) : chunk;
+      let at = 0;
+      while (size - at >= need) need = parser.next(all.subarray(at, (at += need))).value;
+      size -= at;
+      chunks = size > 0 ? [all.subarray(at)] : [];
+    });
+  }
+
+  /**
+   * Yields how many bytes it needs next, and takes them.
+   * @param {(frame: any, size: number) => void} receive
+   * @returns {Generator<number, never, Buffer>}
+   */
+  static *parser(receive) {
     for (;;) {
-      control.signal.throwIfAborted();
-      if (inbox.length > 0) {
-        const value = inbox.shift();
-        input.resume();
-        yield value;
-      } else if (ended) {
+      const body = yield (yield 4).readUInt32BE();
+      let frame;
+      try {
+        frame = parse(body.toString());
+      } catch (e) { // The value has large integers and too many levels.
+        frame = JSON.parse(body.toString());
+        frame.arg = frame.value = new BadRequest(`Node.js cannot decode the value: ${e}`);
+      }
+      if (frame.bytes !== undefined) frame.arg = frame.value = yield frame.bytes;
+      receive(frame, body.length + (frame.bytes ?? 0));
+    }
+  }
+
+  /**
+   * Sends a frame, and returns its size.
+   * @param {string} json
+   * @param {Uint8Array} [raw]
+   */
+  write(json, raw) {
+    const length = Buffer.byteLength(json);
+    const frame = Buffer.allocUnsafe(4 + length + (raw?.length ?? 0));
+    frame.writeUInt32BE(length);
+    frame.write(json, 4);
+    if (raw) frame.set(raw, 4 + length);
+    this.output.write(frame);
+    return frame.length - 4;
+  }
+}
+
+const owner = Symbol("the run that has caused an async resource");
+
+/** Knows what jobs have started and what of it still runs. */
+class Tracker {
+  constructor() {
+    /** @type {Map<unknown, {run: Run, runs: () => unknown, resource?: any}>} By async id, or by a key of its own. */
+    this.work = new Map();
+    this.pruneAt = 64;
+    void process.stdout, process.stderr; // Node.js opens them at their first use, which must not be in a job.
+    createHook({
+      init: (id, type, _, /** @type {any} */ resource) => {
+        const run = /** @type {any} */ (executionAsyncResource())[owner];
+        if (run === undefined) return;
+        resource[owner] = run;
+        if (type !== "PROMISE" && !run.over) this.add(id, type, run, resource);
+      },
+      after: (id) => {
+        if (this.work.size > 0 && !this.work.get(id)?.resource) this.work.delete(id);
+      },
+    }).enable();
+
+    // A thread from before the job may work for it. After a message of the job, it counts until it is seen idle.
+    const { work } = this;
+    const { postMessage } = Worker.prototype;
+    Worker.prototype.postMessage = function (...args) {
+      const run = /** @type {any} */ (executionAsyncResource())[owner];
+      if (run && !run.over) {
+        let since = this.performance.eventLoopUtilization();
+        const runs = () => {
+          const { idle, active } = this.performance.eventLoopUtilization(since);
+          if (idle + active >= 1) since = this.performance.eventLoopUtilization();
+          return this.threadId !== -1 && (idle < 1 || active > idle / 10);
+        };
+        work.set(`${run.id} ${this.threadId}`, { run, runs });
+      }
+      return postMessage.apply(this, args);
+    };
+  }
+
+  /** @param {number} id @param {string} type @param {Run} run @param {any} resource */
+  add(id, type, run, resource) {
+    const isAddon = !(type in asyncWrapProviders || resource instanceof AsyncResource || /^(Tick|Timeout|Immed)/.test(type));
+    if (type === "WORKER" || type.startsWith("FSREQ") || isAddon) {
+      this.work.set(id, { run, runs: () => true }); // Until its callback has run.
+    } else if (type.endsWith("REQUEST")) {
+      this.work.set(id, { run, runs: () => resource.ondone }); // Synchronous calls of node:crypto have no callback.
+    } else if (resource.hasRef) { // A timer, socket or process. Idle connections of a pool have no ref.
+      this.work.set(id, { run, runs: () => !resource._destroyed && resource.hasRef(), resource });
+    }
+    if (this.work.size >= this.pruneAt) { // The new resource is spared, as it is not ready for questions.
+      for (const [key, w] of this.work) if (key !== id && (w.resource?.pid ? !w.runs() : w.run.over || !w.runs())) this.work.delete(key);
+      this.pruneAt = 64 + 2 * this.work.size;
+    }
+  }
+
+  /**
+   * Reports whether everything that run has started has ended.
+   * @param {Run} run
+   */
+  isClean(run) {
+    let clean = true;
+    for (const [key, w] of this.work) {
+      if (w.run === run && w.runs()) clean = false;
+      else if (w.run === run || (w.run.over && !w.resource?.pid)) this.work.delete(key);
+    }
+    return clean;
+  }
+
+  /**
+   * Returns the ids of the child processes that other runs have started.
+   * @param {Run} run
+   * @returns {number[]}
+   */
+  others(run) {
+    return [...this.work.values()].filter((w) => w.run !== run && w.resource?.pid).map((w) => w.resource.pid);
+  }
+}
+
+let lastPause = 0; // When a generator last let the event loop turn.
+
+/** The state of a job. */
+class Run {
+  /** @param {Connection} connection @param {any} call @param {boolean} binary Whether the endpoint wants Buffers. */
+  constructor(connection, call, binary) {
+    this.connection = connection;
+    this.binary = binary;
+    /** @type {number} */
+    this.id = call.id;
+    /** @type {number} 0 if the node takes no raw bytes. */
+    this.maxBytes = call.max_bytes ?? 0;
+    /** @type {number} 0 if the node has no flow control. */
+    this.window = call.window ?? 0;
+    this.credit = this.window; // Bytes that the job may send.
+    this.consumed = 0; // Bytes of messages that the job has read, and not yet returned as credit.
+    /** @type {{value: unknown, size: number}[]} */
+    this.inbox = [];
+    /** @type {((value: unknown) => void)[]} */
+    this.waiters = [];
+    this.inputEnded = false;
+    this.canceled = false;
+    this.over = false;
+    this.waitUntil = 0; // How long a canceled job waits for what it has started, by performance.now.
+    /** @type {AbortController | undefined} Made at its first use, because that is slow. */
+    this.control = undefined;
+    this.scope = Object.assign(new AsyncResource("TandemJob"), { [owner]: this });
+    const run = this;
+    /** @type {Job} */
+    this.job = {
+      get signal() { return (run.control ??= new AbortController()).signal; },
+      retire: (reason) => void connection.write(JSON.stringify({ frame: "retire", reason: String(reason).slice(0, maxText) })),
+      slot, traceparent: call.traceparent, baggage: call.baggage, deadlineMs: call.deadline_ms,
+      jobId: call.job_id, node: call.node, caller: call.caller, callerId: call.caller_id,
+      [Symbol.asyncIterator]: () => this.messages(),
+    };
+  }
+
+  /** Resolves at the next call of notify. */
+  changed() {
+    return new Promise((resolve) => this.waiters.push(resolve));
+  }
+
+  notify() {
+    for (const resolve of this.waiters.splice(0)) resolve(null);
+  }
+
+  /** @param {any} frame A message, credit or cancel. @param {number} size */
+  receive(frame, size) {
+    if (frame.frame === "credit") {
+      this.credit += frame.credit ?? 0;
+    } else if (frame.frame === "cancel") {
+      this.cancel(`canceled by ${frame.canceller}: ${frame.reason}`, frame.grace_ms ?? 0);
+    } else if (frame.frame === "message" && frame.end) {
+      this.inputEnded = true;
+    } else if (frame.frame === "message") {
+      if (this.inbox.push({ value: frame.value, size }) >= maxUnread && !this.window) this.connection.input.pause();
+    }
+    this.notify();
+  }
+
+  /** @param {string} why @param {number} graceMs */
+  cancel(why, graceMs) {
+    this.canceled = true;
+    this.waitUntil = performance.now() + graceMs / 2;
+    const control = (this.control ??= new AbortController());
+    this.scope.runInAsyncScope(() => control.abort(Object.assign(new Error(why), { name: "AbortError" })));
+    this.notify();
+  }
+
+  async *messages() {
+    while (!this.over) {
+      if (this.canceled) throw this.job.signal.reason;
+      const message = this.inbox.shift();
+      if (message) {
+        this.consumed += message.size;
+        if (!this.window) {
+          this.connection.input.resume();
+        } else if (this.consumed >= this.window >> 1) {
+          this.connection.write(`{"frame":"credit","id":${this.id},"credit":${this.consumed}}`);
+          this.consumed = 0;
+        }
+        yield this.decode(message.value);
+      } else if (this.inputEnded) {
         return;
       } else {
-        await new Promise((resolve) => (wake = () => resolve(null)));
+        await this.changed();
       }
     }
   }
-  return {
-    /** @type {Job} */
-    job: {
-      signal: control.signal, traceparent: call.traceparent, baggage: call.baggage, deadlineMs: call.deadline_ms,
-      jobId: call.job_id, node: call.node, caller: call.caller, callerId: call.caller_id, [Symbol.asyncIterator]: messages,
-    },
-    /** @param {any} frame */
-    hear(frame) {
-      if (frame.end) ended = true;
-      else if (inbox.push(frame.value) >= maxUnread) input.pause();
-      wake();
-    },
-    /** @param {string} why */
-    cancel(why) {
-      control.abort(Object.assign(new Error(why), { name: "AbortError" }));
-      wake();
-    },
-  };
-}
 
-/** @param {any} e */
-function failure(e) {
-  if (!(e instanceof Error)) return { frame: "error", type: typeof e, message: typeof e === "string" ? e : inspect(e) };
-  return { frame: "error", type: e.name === "Error" ? e.constructor.name : e.name, message: e.message, trace: inspect(e) };
+  /** @param {unknown} value The argument or a message. */
+  decode(value) {
+    if (value instanceof BadRequest) throw value;
+    return value instanceof Buffer && !this.binary ? base64(value) : value;
+  }
+
+  /**
+   * Returns the members and the raw bytes of a frame with that value.
+   * @param {unknown} value
+   * @returns {[string, Uint8Array?]}
+   */
+  encode(value) {
+    if (value instanceof Uint8Array && this.maxBytes) {
+      if (value.length > this.maxBytes) throw new RangeError(`the value is ${value.length} bytes long, more than ${this.maxBytes}`);
+      return [`,"bytes":${value.length}`, value];
+    }
+    const text = stringify(value instanceof Uint8Array ? base64(value) : value);
+    const limit = Math.max(maxFrame - 80, Math.floor((this.maxBytes * 4) / 3) + 1024);
+    if (text.length * 3 > limit && Buffer.byteLength(text) > limit) {
+      throw new RangeError(`the value is ${Buffer.byteLength(text)} bytes long as JSON, more than ${limit}`);
+    }
+    return [`,"value":${text}`];
+  }
+
+  /**
+   * Sends what a generator yields, and returns its result.
+   * @param {AsyncGenerator | Generator} items
+   */
+  async relay(items) {
+    const { connection } = this;
+    try {
+      while (!this.canceled) {
+        const { done, value } = await items.next();
+        if (done) return value;
+        const [members, raw] = this.encode(value);
+        this.credit -= connection.write(`{"frame":"message","id":${this.id}${members}}`, raw);
+        while (!this.canceled && (this.window ? this.credit <= 0 : connection.output.writableNeedDrain)) await this.changed();
+        if (performance.now() > lastPause + 1) { // A generator that only computes would keep frames from being read.
+          await nextTurn();
+          await nextTurn(); // The first one may come before the event loop has looked for input.
+          lastPause = performance.now();
+        }
+      }
+    } finally {
+      await items.return(null); // Runs what the generator has in `finally`.
+    }
+  }
 }
 
 /** @param {Endpoint} endpoint */
 const streams = (endpoint) => /Generator/.test(Object.prototype.toString.call(endpoint));
 
 /**
- * Runs jobs, one after the other. The process exits when its node no longer needs it.
+ * Runs jobs: one after the other, or as many at once as the setting `concurrency` of the pool says. The process exits
+ * when its node no longer needs it.
  * @param {Record<string, Endpoint>} endpoints
+ * @param {{binary?: boolean}} [options] With binary, bytes from a caller arrive as a Buffer instead of base64 text.
  */
-function serve(endpoints) {
+function serve(endpoints, { binary = false } = {}) {
   if (!process.env.TANDEM_WORKER) {
     throw new Error("not started by a node: add the program to a pool, or test it with: node worker check COMMAND");
   }
   delete process.env.TANDEM_WORKER; // Programs that endpoints start must not inherit it.
-  const input = new Socket({ fd: 3, readable: true, writable: false });
-  const output = new Socket({ fd: 4, readable: false, writable: true });
-  let current = { id: 0, ...begin(input, {}), done: Promise.resolve() };
+  /** @type {Map<number, Run>} */
+  const runs = new Map();
+  const tracker = new Tracker();
+  const connection = new Connection((frame, size) => {
+    if (frame.frame === "ping") {
+      connection.write('{"frame":"pong"}');
+    } else if (frame.frame === "call") {
+      const run = new Run(connection, frame, binary);
+      runs.set(run.id, run);
+      run.scope.runInAsyncScope(execute, null, run, frame);
+    } else {
+      runs.get(frame.id)?.receive(frame, size);
+    }
+  });
 
-  /** @param {object} frame */
-  function send(frame) {
-    const body = Buffer.from(JSON.stringify(frame));
-    if (body.length > maxFrame) throw new RangeError(`the frame is ${body.length} bytes long, more than ${maxFrame}`);
-    const size = Buffer.alloc(4);
-    size.writeUInt32BE(body.length);
-    return output.write(Buffer.concat([size, body]));
-  }
-
-  /** @param {any} call @param {Job} job */
-  async function run({ id, endpoint, arg, mark }, job) {
+  /** Calls the endpoint of a job, and sends the job's last frame. @param {Run} run @param {any} call */
+  async function execute(run, { endpoint, arg, mark }) {
     if (mark) process.stderr.write(mark + "\n"); // If the worker dies, the caller reads only what follows.
-    let end;
+    let kind = "result", members, raw;
     try {
       if (!Object.hasOwn(endpoints, endpoint)) throw new Error(`the worker has no endpoint ${endpoint}`);
-      let value = await endpoints[endpoint](arg, job);
-      if (streams(endpoints[endpoint])) value = await relay(id, /** @type {AsyncGenerator} */ (value), job.signal);
-      end = { frame: "result", value: value ?? null };
+      const value = endpoints[endpoint](run.decode(arg), run.job);
+      [members, raw] = run.encode(await (streams(endpoints[endpoint]) ? run.relay(/** @type {any} */ (value)) : value));
     } catch (e) {
-      end = failure(e);
+      [kind, members] = ["error", failure(e)];
     }
-    if (job.signal.aborted) end = { frame: "canceled", trace: "trace" in end ? end.trace : undefined };
-    current.id = 0; // What still comes for this job is dropped, so nothing waits to be read.
-    input.resume();
-    try {
-      send({ id, ...end });
-    } catch (e) {
-      send({ id, ...failure(e) });
+    if (run.canceled) await nextTurn(); // Work that only waits for promises goes on to its next timer or request.
+    let clean;
+    while (!(clean = tracker.isClean(run)) && performance.now() < run.waitUntil) await sleep(2);
+    if (run.canceled) {
+      [kind, members, raw] = ["canceled", `${kind === "error" ? members : ""},"others":[${tracker.others(run)}]`];
     }
+    run.over = true;
+    run.inbox = [];
+    run.notify();
+    runs.delete(run.id);
+    connection.input.resume(); // Messages that still come for this job are dropped.
+    connection.write(`{"frame":"${kind}","id":${run.id},"clean":${clean}${members}}`, raw);
+    if (connection.input.destroyed && runs.size === 0) process.exit();
   }
 
-  /** @param {number} id @param {AsyncGenerator} values @param {AbortSignal} signal */
-  async function relay(id, values, signal) {
-    try {
-      while (!signal.aborted) {
-        const { done, value } = await values.next();
-        if (done) return value;
-        if (!send({ frame: "message", id, value: value ?? null })) await once(output, "drain", { signal });
-      }
-    } finally {
-      await values.return(null); // Runs what it has in `finally`.
-    }
-  }
-
-  /** @param {any} frame */
-  function hear(frame) {
-    if (frame.frame === "ping") {
-      send({ frame: "pong" });
-    } else if (frame.frame === "call") {
-      input.resume();
-      const { job, ...more } = begin(input, frame);
-      current = { id: frame.id, job, ...more, done: run(frame, job) };
-    } else if (frame.id === current.id && frame.frame === "message") {
-      current.hear(frame);
-    } else if (frame.id === current.id && frame.frame === "cancel") {
-      current.cancel(`canceled by ${frame.canceller}: ${frame.reason}`);
-    }
-  }
-
-  /** @type {Buffer[]} */
-  let chunks = [];
-  let size = 0;
-  let need = 4; // Bytes of a frame, as far as its length is known.
-  input.on("data", (chunk) => {
-    chunks.push(chunk);
-    size += chunk.length;
-    while (size >= need) {
-      const all = chunks.length > 1 ? Buffer.concat(chunks) : chunks[0];
-      need = 4 + all.readUInt32BE();
-      chunks = [all];
-      if (size < need) return;
-      hear(JSON.parse(all.toString("utf8", 4, need)));
-      chunks = [all.subarray(need)];
-      size -= need;
-      need = 4;
-    }
-  });
-  output.on("error", () => {}); // The node is gone, which also ends the input.
-  input.on("close", () => {
-    current.cancel("the node is gone");
+  connection.output.on("drain", () => runs.forEach((run) => run.window || run.notify()));
+  connection.input.on("close", () => {
+    if (runs.size === 0) process.exit();
+    runs.forEach((run) => run.cancel("the node is gone", 0));
     setTimeout(() => process.exit(), 1000);
-    current.done.then(() => process.exit());
   });
-  const names = Object.entries(endpoints).map(([name, endpoint]) => ({ name, streams: streams(endpoint) }));
-  send({ frame: "hello", version: 1, endpoints: names });
+  connection.write(JSON.stringify({
+    frame: "hello", version: 1, features: ["clean", "concurrent", "flow", "binary", "ping"],
+    endpoints: Object.entries(endpoints).map(([name, endpoint]) => ({ name, streams: streams(endpoint) })),
+  }));
 }
 
-module.exports = { serve };
+module.exports = { serve, slot, BadRequest };

@@ -29,7 +29,7 @@ serve({
   info: (arg, job) => ({ ID: job.jobId, Node: job.node, Caller: job.caller, CallerID: job.callerId }),
   nothing() {},
   long: () => "x".repeat(16 << 20),
-  big: () => 1n,
+  circle() { const a = {}; return (a.a = a); },
   helper: () => execFileSync("sh", ["-c", ` + strconv.Quote(inherits) + `], { encoding: "utf8" }),
   async fail() { throw new Missing("no luck", { cause: new Error("no film") }); },
   die() { console.error("so long"); process.exit(3); },
@@ -49,8 +49,11 @@ serve({
   },
   *deaf() {
     process.on("SIGINT", () => {});
-    yield process.pid;
-    for (;;);
+    try {
+      yield process.pid;
+    } finally {
+      for (;;); // The cancel may arrive at the yield, or later.
+    }
   },
 });
 `
@@ -79,9 +82,9 @@ func TestPool_callsNodeJS(t *testing.T) {
 		t.Errorf("nothing = %v, %v", got, err)
 	}
 	for endpoint, want := range map[string][3]string{
-		"fail": {"Missing", "no luck", "no film"}, // The stack has the cause.
-		"long": {"RangeError", "bytes long", "worker.cjs"},
-		"big":  {"TypeError", "BigInt", "worker.cjs"},
+		"fail":   {"Missing", "no luck", "no film"}, // The stack has the cause.
+		"long":   {"RangeError", "bytes long", "worker.cjs"},
+		"circle": {"TypeError", "circular", "worker.cjs"},
 	} {
 		_, err := cluster.Func[any, any](endpoint).Call(s.ctx(), s.to, nil)
 		if r, ok := errors.AsType[*cluster.RemoteError](err); !ok || r.Type != want[0] || !strings.Contains(r.Message, want[1]) || !strings.Contains(r.Stack, want[2]) {

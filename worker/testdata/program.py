@@ -1,0 +1,138 @@
+"""The worker of helpers_test.go. program.cjs has the same endpoints, as far as they make sense there."""
+from __future__ import annotations
+
+import _thread, array, asyncio, concurrent.futures, multiprocessing, os, subprocess, sys, threading, time
+from typing import Any, AsyncIterator, Iterator
+
+import worker
+from worker import Job
+
+
+class OnlyWrites:  # Logging libraries put such objects in place of sys.stdout.
+    def write(self, text: str) -> None: pass
+    def flush(self) -> None: pass
+
+
+def echo(job: Job, arg: Any) -> Any:
+    return arg
+
+def reverse(job: Job, arg: bytes) -> bytes:
+    return arg[::-1]
+
+def nested(job: Job, arg: None) -> Any:
+    return {"bytes": b"abc"}
+
+def refuse(job: Job, arg: None) -> None:
+    raise worker.BadRequest("no such model")
+
+def retire(job: Job, arg: None) -> int:
+    job.retire("the device is lost")
+    return job.slot
+
+def vectors(job: Job, arg: None) -> Any:
+    try:
+        import numpy
+    except ImportError:  # An array of the standard library has the same method tolist.
+        return [array.array("f", [0.5, 2]), 3, True]
+    return [numpy.array([0.5, 2], dtype="float32"), numpy.int64(3), numpy.bool_(True)]
+
+def count(job: Job, n: int) -> Iterator[int]:
+    yield from range(n)
+
+async def count_async(job: Job, n: int) -> AsyncIterator[int]:
+    for i in range(n):
+        yield i
+
+@worker.stream
+async def count_unawaited(job: Job, n: int) -> None:
+    for i in range(n):
+        job.send(i)
+
+def relay(job: Job, arg: None) -> Iterator[Any]:
+    yield from job
+
+async def relay_async(job: Job, arg: None) -> AsyncIterator[Any]:
+    async for value in job:
+        yield value
+
+@worker.stream
+async def hoard(job: Job, arg: None) -> None:
+    await asyncio.sleep(1000)
+
+def compute(job: Job, path: str) -> Iterator[int]:
+    try:
+        while True:
+            yield sum(range(200_000))
+    finally:
+        open(path, "w").close()
+
+def spin(job: Job, arg: None) -> Iterator[int]:
+    yield 0
+    while True:
+        pass
+
+async def setup() -> None:
+    global requests, engine
+    requests = asyncio.Queue()
+
+    async def answer() -> None:
+        while True:
+            (await requests.get()).set_result("ok")
+    engine = asyncio.create_task(answer())
+
+async def ask(job: Job, arg: None) -> str:
+    answer = asyncio.get_running_loop().create_future()
+    requests.put_nowait(answer)
+    return await answer
+
+async def freeze(job: Job, path: str) -> None:
+    asyncio.get_running_loop().call_soon(lambda: open(path).close())  # path is a FIFO, so this blocks the loop.
+
+def nap(seconds: float) -> None:
+    time.sleep(seconds)
+
+def start_thread(seconds: float) -> threading.Thread:
+    thread = threading.Thread(target=nap, args=(seconds,), daemon=True)
+    thread.start()
+    return thread
+
+async def leave(job: Job, arg: dict[str, Any]) -> AsyncIterator[int]:
+    """Starts work that takes some seconds, and waits for its cancel."""
+    kind, seconds, pid = arg["kind"], arg["seconds"], 0
+    if kind == "thread":
+        start_thread(seconds)
+    elif kind == "raw thread":
+        started = threading.Event()
+        _thread.start_new_thread(lambda: started.set() or nap(seconds), ())
+        started.wait()
+    elif kind == "task":
+        task = asyncio.create_task(asyncio.sleep(seconds))
+    elif kind == "to_thread":
+        asyncio.get_running_loop().run_in_executor(None, nap, seconds)
+    elif kind == "executor":
+        threads.submit(nap, seconds)
+    elif kind == "thread of an executor":
+        threads.submit(start_thread, seconds).result()
+    elif kind == "process executor":
+        processes.submit(nap, seconds)
+    elif kind == "process pool":
+        pool.apply_async(nap, (seconds,))
+    elif kind == "process":
+        pid = subprocess.Popen(["sleep", str(seconds)]).pid
+    yield pid
+    await asyncio.sleep(1000)
+
+def join(job: Job, arg: None) -> Iterator[int]:
+    thread = start_thread(1000)
+    threading.Timer(0.01, job.send, (0,)).start()
+    thread.join()
+    yield 1
+
+
+sys.stdout = OnlyWrites()
+fork = multiprocessing.get_context("fork")
+pool = fork.Pool(1)
+processes = concurrent.futures.ProcessPoolExecutor(1, fork)
+threads = concurrent.futures.ThreadPoolExecutor(8)
+worker.serve(echo, reverse, nested, refuse, retire, vectors, count, count_async, count_unawaited, relay, relay_async, hoard,
+             compute, spin, ask, freeze, leave, join, setup=setup)
