@@ -10,8 +10,10 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/transport"
 	"github.com/tandem-actors/tandem/transport/broker"
+	"github.com/tandem-actors/tandem/transport/internal/bustest"
 )
 
 const frameSize = 128
@@ -78,12 +80,12 @@ func rawPair(b *testing.B, url string, handle nats.MsgHandler) *nats.Conn {
 // listenBench returns a port on a bus of its own.
 func listenBench(b *testing.B, url string, id identity.UUID, receiver transport.Receiver) *transport.Port {
 	b.Helper()
-	bus := dial(b, url)
+	bus := bustest.Dial(b, url)
 	port, err := transport.Listen(bus, "", id, receiver)
 	if err != nil {
 		b.Fatal(err)
 	}
-	flush(b, bus)
+	bustest.Flush(b, bus)
 	b.Cleanup(func() {
 		_ = port.Close()
 		_ = bus.Close()
@@ -94,7 +96,7 @@ func listenBench(b *testing.B, url string, id identity.UUID, receiver transport.
 // BenchmarkStream compares a port with nats.go alone, in one direction. The
 // port must be at least twice as fast.
 func BenchmarkStream(b *testing.B) {
-	addr := startBroker(b, broker.Config{}).URL()
+	addr := bustest.StartBroker(b, broker.Config{}).URL()
 	data := make([]byte, frameSize)
 	b.Run("raw", func(b *testing.B) {
 		c := newCountdown(b.N)
@@ -130,14 +132,14 @@ func BenchmarkStream(b *testing.B) {
 // BenchmarkPingPong compares one frame there and one back with a request of
 // nats.go alone. The port must take at most 1.05 times as long.
 func BenchmarkPingPong(b *testing.B) {
-	addr := startBroker(b, broker.Config{}).URL()
+	addr := bustest.StartBroker(b, broker.Config{}).URL()
 	data := make([]byte, frameSize)
 	b.Run("raw", func(b *testing.B) {
 		conn := rawPair(b, addr, func(m *nats.Msg) { _ = m.Respond(m.Data) })
 		b.ReportAllocs()
 		b.ResetTimer()
 		for range b.N {
-			if _, err := conn.Request("raw", data, testTimeout); err != nil {
+			if _, err := conn.Request("raw", data, testkit.Timeout); err != nil {
 				b.Fatal(err)
 			}
 		}
@@ -176,7 +178,7 @@ func TestPort_sendDoesNotAllocate(t *testing.T) {
 				t.Errorf("Send() = %v", err)
 			}
 		}
-		if n := testing.AllocsPerRun(20_000, send); n != 0 {
+		if n := testing.AllocsPerRun(2000, send); n != 0 { // So few frames fit the queue, and Send does not wait.
 			t.Errorf("%v allocations for each frame of class %d", n, class)
 		}
 	}
@@ -186,12 +188,12 @@ func TestPort_sendDoesNotAllocate(t *testing.T) {
 // must be faster.
 func BenchmarkPingPong64(b *testing.B) {
 	const pairs = 64
-	addr := startBroker(b, broker.Config{}).URL()
+	addr := bustest.StartBroker(b, broker.Config{}).URL()
 	b.Run("raw", func(b *testing.B) {
 		conn := rawPair(b, addr, func(m *nats.Msg) { _ = m.Respond(m.Data) })
 		data := make([]byte, frameSize)
 		atOnce(b, pairs, func(int) error {
-			_, err := conn.Request("raw", data, testTimeout)
+			_, err := conn.Request("raw", data, testkit.Timeout)
 			return err
 		})
 	})

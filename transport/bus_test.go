@@ -10,54 +10,14 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/fault"
-	"github.com/tandem-actors/tandem/transport"
+	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/transport/internal/bustest"
 )
 
-type message struct {
-	subject, reply string
-	data           []byte
-}
-
-// subscribe collects what arrives.
-func subscribe(t *testing.T, bus transport.Bus, subject, queue string) <-chan message {
-	t.Helper()
-	got := make(chan message, 1000)
-	_, err := bus.Subscribe(subject, queue, func(subject, reply string, data []byte) {
-		got <- message{subject, reply, data}
-	})
-	if err != nil {
-		t.Fatalf("Subscribe(%q) = %v", subject, err)
-	}
-	flush(t, bus)
-	return got
-}
-
-func publish(t *testing.T, bus transport.Bus, subject, reply, data string) {
-	t.Helper()
-	if err := bus.Publish(subject, reply, []byte(data)); err != nil {
-		t.Fatalf("Publish(%q) = %v", subject, err)
-	}
-}
-
-// echo answers requests with their own data.
-func echo(t *testing.T, bus transport.Bus, subject string) (unsubscribe func()) {
-	t.Helper()
-	unsubscribe, err := bus.Subscribe(subject, "", func(_, reply string, data []byte) {
-		if err := bus.Publish(reply, "", data); err != nil {
-			t.Errorf("Publish(%q) = %v", reply, err)
-		}
-	})
-	if err != nil {
-		t.Fatalf("Subscribe(%q) = %v", subject, err)
-	}
-	flush(t, bus)
-	return unsubscribe
-}
-
 func TestBus_keepsOrder(t *testing.T) {
-	onEachBackend(t, func(t *testing.T, be backend) {
-		a, b := be.bus(), be.bus()
-		got := subscribe(t, b, "s", "")
+	bustest.OnEachBackend(t, func(t *testing.T, be bustest.Backend) {
+		a, b := be.Bus(), be.Bus()
+		got := bustest.Subscribe(t, b, "s", "")
 		const n = 5000
 		go func() {
 			buffer := make([]byte, 0, 8) // Reused, since Publish copies.
@@ -69,22 +29,22 @@ func TestBus_keepsOrder(t *testing.T) {
 			}
 		}()
 		for i := range n {
-			if m := await(t, got, "message"); string(m.data) != strconv.Itoa(i) {
-				t.Fatalf("message %d is %q", i, m.data)
+			if m := testkit.Receive(t, "message", got); string(m.Data) != strconv.Itoa(i) {
+				t.Fatalf("message %d is %q", i, m.Data)
 			}
 		}
 	})
 }
 
 func TestBus_requestGetsAnswer(t *testing.T) {
-	onEachBackend(t, func(t *testing.T, be backend) {
-		a, b := be.bus(), be.bus()
-		echo(t, b, "echo")
+	bustest.OnEachBackend(t, func(t *testing.T, be bustest.Backend) {
+		a, b := be.Bus(), be.Bus()
+		bustest.Echo(t, b, "echo")
 		errs := make(chan error)
 		for i := range 50 {
 			go func() {
 				want := strconv.Itoa(i)
-				got, err := a.Request(soon(t), "echo", []byte(want))
+				got, err := a.Request(testkit.Soon(t), "echo", []byte(want))
 				if err == nil && string(got) != want {
 					err = errors.New("got " + string(got) + ", want " + want)
 				}
@@ -92,21 +52,21 @@ func TestBus_requestGetsAnswer(t *testing.T) {
 			}()
 		}
 		for range 50 {
-			if err := await(t, errs, "answer"); err != nil {
+			if err := testkit.Receive(t, "answer", errs); err != nil {
 				t.Error(err)
 			}
 		}
-		if got, err := a.Request(soon(t), "echo", nil); len(got) != 0 || err != nil {
+		if got, err := a.Request(testkit.Soon(t), "echo", nil); len(got) != 0 || err != nil {
 			t.Errorf("Request() = %q, %v, want an empty answer", got, err)
 		}
 	})
 }
 
 func TestBus_requestEndsWithContext(t *testing.T) {
-	onEachBackend(t, func(t *testing.T, be backend) {
-		a, b := be.bus(), be.bus()
-		asked := subscribe(t, b, "silent", "")
-		ctx, cancel := context.WithCancelCause(soon(t))
+	bustest.OnEachBackend(t, func(t *testing.T, be bustest.Backend) {
+		a, b := be.Bus(), be.Bus()
+		asked := bustest.Subscribe(t, b, "silent", "")
+		ctx, cancel := context.WithCancelCause(testkit.Soon(t))
 		cause := errors.New("enough")
 		go func() {
 			<-asked
@@ -119,48 +79,48 @@ func TestBus_requestEndsWithContext(t *testing.T) {
 }
 
 func TestBus_nobodyListens_H23(t *testing.T) {
-	onEachBackend(t, func(t *testing.T, be backend) {
-		a, b := be.bus(), be.bus()
+	bustest.OnEachBackend(t, func(t *testing.T, be bustest.Backend) {
+		a, b := be.Bus(), be.Bus()
 		start := time.Now()
-		if _, err := a.Request(soon(t), "nobody", nil); !errors.Is(err, fault.ErrUnreachable) {
+		if _, err := a.Request(testkit.Soon(t), "nobody", nil); !errors.Is(err, fault.ErrUnreachable) {
 			t.Errorf("Request() = %v, want %v", err, fault.ErrUnreachable)
 		}
 		if took := time.Since(start); took > time.Second {
 			t.Errorf("Request() took %v", took)
 		}
-		mine, others := subscribe(t, a, "back.*", ""), subscribe(t, b, "back.*", "")
-		publish(t, a, "nobody", "back.1", "x")
-		if m := await(t, mine, "notice"); m.subject != "back.1" || len(m.data) != 0 {
-			t.Errorf("notice %q on %q, want an empty one on back.1", m.data, m.subject)
+		mine, others := bustest.Subscribe(t, a, "back.*", ""), bustest.Subscribe(t, b, "back.*", "")
+		bustest.Publish(t, a, "nobody", "back.1", "x")
+		if m := testkit.Receive(t, "notice", mine); m.Subject != "back.1" || len(m.Data) != 0 {
+			t.Errorf("notice %q on %q, want an empty one on back.1", m.Data, m.Subject)
 		}
-		publish(t, a, "back.2", "", "end")
-		if m := await(t, others, "end"); m.subject != "back.2" {
-			t.Errorf("another bus got %q on %q", m.data, m.subject)
+		bustest.Publish(t, a, "back.2", "", "end")
+		if m := testkit.Receive(t, "end", others); m.Subject != "back.2" {
+			t.Errorf("another bus got %q on %q", m.Data, m.Subject)
 		}
 	})
 }
 
 func TestBus_queueSharesMessages(t *testing.T) {
-	onEachBackend(t, func(t *testing.T, be backend) {
-		a := be.bus()
+	bustest.OnEachBackend(t, func(t *testing.T, be bustest.Backend) {
+		a := be.Bus()
 		const n = 300
 		var shared atomic.Int64
 		for range 3 {
-			b := be.bus()
+			b := be.Bus()
 			_, err := b.Subscribe("work.>", "q", func(_, _ string, _ []byte) { shared.Add(1) })
 			if err != nil {
 				t.Fatal(err)
 			}
-			flush(t, b)
+			bustest.Flush(t, b)
 		}
-		all := subscribe(t, a, "work.*", "")
+		all := bustest.Subscribe(t, a, "work.*", "")
 		for i := range n {
-			publish(t, a, "work."+strconv.Itoa(i), "", "")
+			bustest.Publish(t, a, "work."+strconv.Itoa(i), "", "")
 		}
 		for range n {
-			await(t, all, "message")
+			testkit.Receive(t, "message", all)
 		}
-		eventually(t, "all shared", func() bool { return shared.Load() >= n })
+		testkit.Eventually(t, "all shared", func() bool { return shared.Load() >= n })
 		if got := shared.Load(); got != n {
 			t.Errorf("queue got %d messages, want %d", got, n)
 		}
@@ -168,20 +128,20 @@ func TestBus_queueSharesMessages(t *testing.T) {
 }
 
 func TestBus_wildcards(t *testing.T) {
-	onEachBackend(t, func(t *testing.T, be backend) {
-		bus := be.bus()
-		one, rest := subscribe(t, bus, "a.*.c", ""), subscribe(t, bus, "a.>", "")
+	bustest.OnEachBackend(t, func(t *testing.T, be bustest.Backend) {
+		bus := be.Bus()
+		one, rest := bustest.Subscribe(t, bus, "a.*.c", ""), bustest.Subscribe(t, bus, "a.>", "")
 		for _, subject := range []string{"a", "a.b", "a.b.c", "a.b.c.d", "b.b.c", "a.x.c", "a.end"} {
-			publish(t, bus, subject, "", "")
+			bustest.Publish(t, bus, subject, "", "")
 		}
 		for _, want := range []string{"a.b", "a.b.c", "a.b.c.d", "a.x.c", "a.end"} {
-			if m := await(t, rest, want); m.subject != want {
-				t.Errorf("a.> got %q, want %q", m.subject, want)
+			if m := testkit.Receive(t, want, rest); m.Subject != want {
+				t.Errorf("a.> got %q, want %q", m.Subject, want)
 			}
 		}
 		for _, want := range []string{"a.b.c", "a.x.c"} {
-			if m := await(t, one, want); m.subject != want {
-				t.Errorf("a.*.c got %q, want %q", m.subject, want)
+			if m := testkit.Receive(t, want, one); m.Subject != want {
+				t.Errorf("a.*.c got %q, want %q", m.Subject, want)
 			}
 		}
 		for _, bad := range []string{"", "a..b", ".a", "a.", "a.>.b", "a b"} {
@@ -193,8 +153,8 @@ func TestBus_wildcards(t *testing.T) {
 }
 
 func TestBus_dataBelongsToHandler(t *testing.T) {
-	onEachBackend(t, func(t *testing.T, be backend) {
-		bus := be.bus()
+	bustest.OnEachBackend(t, func(t *testing.T, be bustest.Backend) {
+		bus := be.Bus()
 		got := make(chan []byte, 2)
 		for range 2 {
 			_, err := bus.Subscribe("s", "", func(_, _ string, data []byte) {
@@ -205,9 +165,9 @@ func TestBus_dataBelongsToHandler(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		publish(t, bus, "s", "", "mine")
+		bustest.Publish(t, bus, "s", "", "mine")
 		for range 2 {
-			if data := await(t, got, "message"); string(data) != "mine" {
+			if data := testkit.Receive(t, "message", got); string(data) != "mine" {
 				t.Errorf("got %q, want mine", data)
 			}
 		}
@@ -215,50 +175,50 @@ func TestBus_dataBelongsToHandler(t *testing.T) {
 }
 
 func TestBus_unsubscribe(t *testing.T) {
-	onEachBackend(t, func(t *testing.T, be backend) {
-		a, b := be.bus(), be.bus()
-		unsubscribe := echo(t, b, "echo")
-		if _, err := a.Request(soon(t), "echo", nil); err != nil {
+	bustest.OnEachBackend(t, func(t *testing.T, be bustest.Backend) {
+		a, b := be.Bus(), be.Bus()
+		unsubscribe := bustest.Echo(t, b, "echo")
+		if _, err := a.Request(testkit.Soon(t), "echo", nil); err != nil {
 			t.Errorf("Request() = %v", err)
 		}
 		unsubscribe()
 		unsubscribe()
-		flush(t, b)
-		if _, err := a.Request(soon(t), "echo", nil); !errors.Is(err, fault.ErrUnreachable) {
+		bustest.Flush(t, b)
+		if _, err := a.Request(testkit.Soon(t), "echo", nil); !errors.Is(err, fault.ErrUnreachable) {
 			t.Errorf("Request() = %v, want %v", err, fault.ErrUnreachable)
 		}
 	})
 }
 
 func TestBus_tooLarge_H22(t *testing.T) {
-	onEachBackend(t, func(t *testing.T, be backend) {
-		bus := be.bus()
-		echo(t, bus, "echo")
+	bustest.OnEachBackend(t, func(t *testing.T, be bustest.Backend) {
+		bus := be.Bus()
+		bustest.Echo(t, bus, "echo")
 		data := make([]byte, bus.MaxPayload()+1)
-		_, requestErr := bus.Request(soon(t), "echo", data)
+		_, requestErr := bus.Request(testkit.Soon(t), "echo", data)
 		for _, err := range []error{bus.Publish("echo", "", data), requestErr} {
 			tooLarge, ok := errors.AsType[*fault.TooLarge](err)
 			if !ok || tooLarge.Size != len(data) || tooLarge.Limit != bus.MaxPayload() {
 				t.Errorf("got %v, want a TooLarge with both sizes", err)
 			}
 		}
-		if got, err := bus.Request(soon(t), "echo", data[1:]); len(got) != len(data)-1 || err != nil {
+		if got, err := bus.Request(testkit.Soon(t), "echo", data[1:]); len(got) != len(data)-1 || err != nil {
 			t.Errorf("Request() of the largest payload = %d bytes, %v", len(got), err)
 		}
 	})
 }
 
 func TestBus_close(t *testing.T) {
-	onEachBackend(t, func(t *testing.T, be backend) {
-		a, b, c := be.bus(), be.bus(), be.bus()
-		echo(t, b, "echo")
-		asked := subscribe(t, c, "silent", "")
+	bustest.OnEachBackend(t, func(t *testing.T, be bustest.Backend) {
+		a, b, c := be.Bus(), be.Bus(), be.Bus()
+		bustest.Echo(t, b, "echo")
+		asked := bustest.Subscribe(t, c, "silent", "")
 		pending := make(chan error)
 		go func() {
-			_, err := b.Request(soon(t), "silent", nil)
+			_, err := b.Request(testkit.Soon(t), "silent", nil)
 			pending <- err
 		}()
-		await(t, asked, "request")
+		testkit.Receive(t, "request", asked)
 		if err := b.Err(); err != nil {
 			t.Errorf("Err() = %v before Close", err)
 		}
@@ -268,21 +228,21 @@ func TestBus_close(t *testing.T) {
 			}
 		}
 		_, subscribeErr := b.Subscribe("s", "", func(string, string, []byte) {})
-		_, requestErr := b.Request(soon(t), "s", nil)
+		_, requestErr := b.Request(testkit.Soon(t), "s", nil)
 		for act, err := range map[string]error{
-			"pending request": await(t, pending, "pending request"),
+			"pending request": testkit.Receive(t, "pending request", pending),
 			"subscribe":       subscribeErr,
 			"request":         requestErr,
 			"publish":         b.Publish("s", "", nil),
-			"flush":           b.Flush(soon(t)),
+			"flush":           b.Flush(testkit.Soon(t)),
 			"err":             b.Err(),
 		} {
 			if !errors.Is(err, fault.ErrClosed) {
 				t.Errorf("%s = %v, want %v", act, err, fault.ErrClosed)
 			}
 		}
-		eventually(t, "subscription gone", func() bool {
-			ctx, stop := context.WithTimeout(soon(t), 100*time.Millisecond)
+		testkit.Eventually(t, "subscription gone", func() bool {
+			ctx, stop := context.WithTimeout(testkit.Soon(t), 100*time.Millisecond)
 			defer stop()
 			_, err := a.Request(ctx, "echo", nil)
 			return errors.Is(err, fault.ErrUnreachable)
@@ -291,8 +251,8 @@ func TestBus_close(t *testing.T) {
 }
 
 func TestBus_closeWaitsForHandler(t *testing.T) {
-	onEachBackend(t, func(t *testing.T, be backend) {
-		bus := be.bus()
+	bustest.OnEachBackend(t, func(t *testing.T, be bustest.Backend) {
+		bus := be.Bus()
 		entered, release := make(chan bool), make(chan bool)
 		var ended atomic.Bool
 		_, err := bus.Subscribe("s", "", func(_, _ string, _ []byte) {
@@ -303,8 +263,8 @@ func TestBus_closeWaitsForHandler(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		publish(t, bus, "s", "", "")
-		await(t, entered, "handler")
+		bustest.Publish(t, bus, "s", "", "")
+		testkit.Receive(t, "handler", entered)
 		time.AfterFunc(20*time.Millisecond, func() { close(release) })
 		if err := bus.Close(); err != nil || !ended.Load() {
 			t.Errorf("Close() = %v, handler ended: %v", err, ended.Load())

@@ -8,7 +8,7 @@ import (
 
 // Soon returns a ctx to connect with, which ends with the test, or after a minute: without a
 // deadline, who connects gives up after 5 seconds, and a loaded machine may need more.
-func Soon(t *testing.T) context.Context {
+func Soon(t testing.TB) context.Context {
 	t.Helper()
 	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(stop)

@@ -27,6 +27,8 @@ var layers = [][]string{
 		"internal/namespace",
 		"internal/value",
 		"tools/checks",
+		"transport/internal/errtypes",
+		"transport/internal/pubsub",
 		"worker",
 	},
 	{"internal/keys", "internal/spread"},
@@ -46,6 +48,7 @@ var layers = [][]string{
 	{"discovery/internal/fake", "discovery/internal/wire"},
 	{"discovery/internal/membership"},
 	{"discovery/internal/server"},
+	{"transport/internal/link", "transport/internal/membus", "transport/internal/natsbus"},
 	{
 		"context",
 		"discovery",
@@ -59,6 +62,7 @@ var layers = [][]string{
 		"cluster/internal/observe",
 		"cluster/internal/chunks",
 		"internal/registrar/dashboard",
+		"transport/internal/bustest",
 	},
 	{"cluster/internal/driver", "cluster/internal/nurseries"},
 	{"cluster/internal/engine"},
@@ -108,7 +112,7 @@ var layers = [][]string{
 // without an owner may not be imported. So a program that embeds a node gets no OpenTelemetry SDK, no HTTP framework
 // and no command-line package.
 var owners = map[string][]string{
-	"github.com/nats-io/nats.go":        {"transport"},
+	"github.com/nats-io/nats.go":        {"transport/internal/natsbus"},
 	"github.com/nats-io/nats-server":    {"transport/broker", "internal/testkit/external"},
 	"github.com/hashicorp/memberlist":   {"discovery/internal/fake", "discovery/internal/membership", "internal/testkit/sim"},
 	"go.opentelemetry.io/otel/sdk":      {"internal/otelsetup"},
@@ -127,12 +131,12 @@ var owners = map[string][]string{
 	"go.opentelemetry.io/otel":          {"telemetry", "cluster", "cluster/internal/driver", "cluster/internal/observe", "internal/cli", "internal/node/gateway", "internal/otelsetup", "internal/node/pool", "internal/node/runs", "examples/search"},
 	"google.golang.org/protobuf":        {"internal/testkit/otlpsink"},
 	"github.com/fxamacker/cbor":         {"cluster/internal/driver", "discovery/internal/wire", "fault", "internal/value", "journal"},
-	"github.com/google/uuid":            {"identity", "discovery/internal/membership", "discovery/internal/server", "discovery/internal/wire", "transport", "internal/keys", "internal/otelsetup"},
+	"github.com/google/uuid":            {"identity", "discovery/internal/membership", "discovery/internal/server", "discovery/internal/wire", "transport/internal/link", "internal/keys", "internal/otelsetup"},
 	"github.com/spf13/pflag":            {"internal/cli", "internal/node/settings"},
 	"go.yaml.in/yaml":                   {"internal/cli", "internal/node/settings"},
 	"github.com/mattn/go-runewidth":     {"cmd/node"},
 	"golang.org/x/sync":                 {"discovery", "discovery/internal/membership", "journal", "tools/soak"},
-	"golang.org/x/sys":                  {"transport", "internal/process", "internal/quiet", "internal/web"},
+	"golang.org/x/sys":                  {"transport/internal/natsbus", "internal/process", "internal/quiet", "internal/web"},
 	"golang.org/x/tools":                {"tools/cross"},
 	"golang.org/x/term":                 {"internal/cli", "cmd/node", "examples/search"},
 }

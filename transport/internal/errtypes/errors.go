@@ -1,0 +1,46 @@
+// Package transport declares the error types that package natsbus returns. It is imported as errtypes.
+//
+// It has the name of the public package because an error travels between nodes with the name of its Go type (see
+// fault.TypeOf), and that includes the name of the declaring package. Users and older nodes know these types as
+// *transport.AdvisoryError and *transport.signError.
+package transport
+
+import (
+	"errors"
+	"fmt"
+)
+
+// An AdvisoryError says why a NATS server does not report connections that end. The connection
+// itself works: the server's configuration keeps these reports from its clients.
+type AdvisoryError struct {
+	// Subject is where the reports would arrive. It is empty if the account is not known.
+	Subject string
+	// Err is the reason.
+	Err error
+}
+
+// Error names the subject and the reason.
+func (e *AdvisoryError) Error() string {
+	if e.Subject == "" {
+		return fmt.Sprintf("disconnect advisories: %v", e.Err)
+	}
+	return fmt.Sprintf("disconnect advisories on %s: %v", e.Subject, e.Err)
+}
+
+// Unwrap returns the reason.
+func (e *AdvisoryError) Unwrap() error { return e.Err }
+
+// A signError says why a login could not be signed. Trying again does not help.
+type signError struct{ err error }
+
+func (e *signError) Error() string { return e.err.Error() }
+func (e *signError) Unwrap() error { return e.err }
+
+// NewSignError marks err as the reason why a login could not be signed.
+func NewSignError(err error) error { return &signError{err} }
+
+// IsSignError reports whether err wraps a result of [NewSignError].
+func IsSignError(err error) bool {
+	_, ok := errors.AsType[*signError](err)
+	return ok
+}

@@ -1,0 +1,13 @@
+//go:build !unix
+
+package link
+
+import "net"
+
+// writeNow returns a function that writes nothing. On this system, directConn.writeLoop does all writes.
+func writeNow(*net.TCPConn) func([]byte) int { return func([]byte) int { return 0 } }
+
+// isRefused always returns false on this system, so dead peers are found by heartbeats instead.
+func isRefused(error) bool { return false }
+
+func readQuietly(c *net.TCPConn) func([]byte) (int, error) { return c.Read }

@@ -1,0 +1,121 @@
+package link_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/transport/internal/link"
+	"github.com/tandem-actors/tandem/transport/internal/membus"
+)
+
+func TestPort_closedBusIsNoReasonToWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		bus := membus.NewMemory().Attach()
+		e := listen(t, bus)
+		if err := bus.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if err := e.Send(t.Context(), identity.New(), link.Data, nil); err != nil {
+			t.Fatal(err)
+		}
+		start := time.Now()
+		e.shut()
+		if took := time.Since(start); took != 0 {
+			t.Errorf("Close() took %v", took)
+		}
+		if s := e.Stats(); s.FramesLost != 1 || s.WaitingBytes != 0 {
+			t.Errorf("Stats() = %+v, want one frame lost", s)
+		}
+	})
+}
+
+func TestPort_closeDoesNotWaitForSilentPeer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		memory := membus.NewMemory()
+		busA, busB := memory.Attach(), memory.Attach()
+		a, b := listen(t, busA), listen(t, busB)
+		memory.Cut(busA, busB)
+		ctx, stop := context.WithTimeout(t.Context(), 3050*time.Millisecond)
+		defer stop()
+		for a.Send(ctx, b.id, link.Data, make([]byte, 60<<10)) == nil {
+		}
+		start := time.Now()
+		a.shut()
+		if took := time.Since(start); took < time.Second || took > 1010*time.Millisecond {
+			t.Errorf("Close() took %v, want 1 s", took)
+		}
+		_, _ = busA.Close(), busB.Close()
+	})
+}
+
+// A peer that closes right after the last frame has received it, so the sender need not wait for an
+// acknowledgment.
+func TestPort_closeAcknowledgesWhatHasCome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		memory := membus.NewMemory()
+		busA, busB := memory.Attach(), memory.Attach()
+		a, b := listen(t, busA), listen(t, busB)
+		send(t, a, b, link.Control, "the result")
+		expect(t, b, a, link.Control, "the result")
+		start := time.Now()
+		b.shut()
+		if took := time.Since(start); took != 0 {
+			t.Errorf("Close() took %v", took)
+		}
+		synctest.Wait()
+		if s := a.Stats(); s.KeptBytes != 0 {
+			t.Errorf("%d bytes wait for a port that has them and is closed", s.KeptBytes)
+		}
+		a.shut()
+		_, _ = busA.Close(), busB.Close()
+	})
+}
+
+// What is asked for is whether the past has been heard: a node that never stops talking is
+// heard all the same.
+func TestPort_heardWhateverFollows(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		memory := membus.NewMemory()
+		busA, busB := memory.Attach(), memory.Attach()
+		a, b := listen(t, busA), listen(t, busB)
+		if !a.Heard()() {
+			t.Error("who has said nothing waits to be heard")
+		}
+		send(t, a, b, link.Control, "the result")
+		isHeard := a.Heard()
+		expect(t, b, a, link.Control, "the result")
+		if isHeard() {
+			t.Error("heard before anybody said so")
+		}
+		time.Sleep(20 * time.Millisecond)
+		send(t, a, b, link.Data, "more")
+		time.Sleep(10 * time.Millisecond)
+		send(t, a, b, link.Control, "and more")
+		if !isHeard() || a.Heard()() {
+			t.Errorf("heard: %v, and what followed: %v", isHeard(), a.Heard()())
+		}
+		expect(t, b, a, link.Data, "more")
+		expect(t, b, a, link.Control, "and more")
+		b.shut()
+		send(t, a, b, link.Control, "too late")
+		isHeard = a.Heard()
+		if synctest.Wait(); isHeard() {
+			t.Error("heard by who has left")
+		}
+		if a.Forget(b.id); !isHeard() || !a.Heard()() {
+			t.Error("who was given up is waited for")
+		}
+		if _, err := a.Beat(b.id, []byte("still there?")); err != nil || !a.Heard()() {
+			t.Errorf("a sign of life is waited for (%v)", err)
+		}
+		send(t, a, b, link.Control, "in the same batch")
+		if a.Heard()() {
+			t.Error("what shares a batch with a sign of life is not waited for")
+		}
+		a.shut()
+		_, _ = busA.Close(), busB.Close()
+	})
+}

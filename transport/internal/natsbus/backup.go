@@ -1,0 +1,90 @@
+package natsbus
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"sync/atomic"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/tandem-actors/tandem/internal/address"
+	"github.com/tandem-actors/tandem/transport/internal/pubsub"
+)
+
+// backupQueue is how many messages wait for a backup connection. More are dropped, and the port
+// repeats them.
+const backupQueue = 4096
+
+// moveTimeout is how long a bus may take to move to another broker, if it tries a silent one first.
+const moveTimeout = loginTimeout + connectTimeout
+
+// NATS embeds the hook under this name, so that the field is not exported.
+type failoverHook = pubsub.FailoverHook
+
+// failover implements [pubsub.Failover] for a bus. It is a type of its own because the methods of NATS are public.
+type failover struct{ bus *NATS }
+
+func (f failover) BrokerAddrs() []string { return f.bus.brokers.all() }
+
+func (f failover) IsMoving(bus pubsub.Bus) bool {
+	n, ok := bus.(*NATS)
+	return ok && n.Outage() < moveTimeout
+}
+
+// DialBackup opens a connection with the credentials and the name of the bus.
+func (f failover) DialBackup(ctx context.Context, addr string) (pubsub.Bus, string, error) {
+	n := f.bus
+	b := &NATS{cfg: n.cfg, log: slog.New(slog.DiscardHandler), brokers: n.brokers, isBackup: true}
+	b.cfg.Queue = backupQueue
+	d := &cancelingDialer{ctx: ctx, stop: func() bool { return false }}
+	conn, err := nats.Connect(addr, append(b.options(d), nats.NoReconnect(), nats.IgnoreDiscoveredServers())...)
+	if err == nil {
+		if err = b.start(conn); err != nil {
+			conn.Close()
+		}
+	}
+	d.stop()
+	if err != nil {
+		n.log.Debug("no backup connection", slog.String("url", address.Hide(addr)), slog.String("error", address.Hide(err.Error())))
+		return nil, "", err
+	}
+	n.log.Debug("backup connection opened", slog.String("url", address.Hide(addr)))
+	return b, conn.ConnectedServerId(), nil
+}
+
+// A cancelingDialer closes its last connection when ctx is done, until stop is called. nats.Connect takes
+// no ctx, and would wait for a silent broker for seconds.
+type cancelingDialer struct {
+	ctx  context.Context // Dial cannot take one.
+	stop func() bool
+}
+
+// Dial implements [nats.CustomDialer].
+func (d *cancelingDialer) Dial(network, addr string) (net.Conn, error) {
+	conn, err := dialer().DialContext(d.ctx, network, addr)
+	if err == nil {
+		d.stop()
+		d.stop = context.AfterFunc(d.ctx, func() { _ = conn.Close() })
+	}
+	return conn, err
+}
+
+// A skippingDialer refuses to dial one address, that of the broker that was just lost. nats.go already tries
+// that broker last. But it may know the broker twice, by name and by address, and a silent broker takes
+// seconds to fail.
+type skippingDialer struct {
+	next nats.CustomDialer
+	skip *atomic.Pointer[string] // holds nil if no address is skipped
+}
+
+var errSkipped = errors.New("other brokers are tried first")
+
+// Dial implements [nats.CustomDialer].
+func (d skippingDialer) Dial(network, addr string) (net.Conn, error) {
+	if skip := d.skip.Load(); skip != nil && *skip == addr {
+		return nil, errSkipped
+	}
+	return d.next.Dial(network, addr)
+}

@@ -1,0 +1,247 @@
+package natsbus_test
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/transport/broker"
+	"github.com/tandem-actors/tandem/transport/internal/bustest"
+	"github.com/tandem-actors/tandem/transport/internal/natsbus"
+	"github.com/tandem-actors/tandem/transport/internal/pubsub"
+)
+
+func TestDial_nobodyThere(t *testing.T) {
+	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	addr := l.Addr().String()
+	if err := l.Close(); err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithTimeout(t.Context(), 400*time.Millisecond)
+	defer stop()
+	start := time.Now()
+	_, err = natsbus.Dial(ctx, natsbus.DialConfig{URL: "nats://me:secret@" + addr})
+	if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), addr) || strings.Contains(err.Error(), "secret") {
+		t.Errorf("Dial() = %v, want the address, no secret, and %v", err, context.DeadlineExceeded)
+	}
+	if took := time.Since(start); took > 3*time.Second {
+		t.Errorf("Dial() took %v", took)
+	}
+}
+
+func TestDial_badAddress(t *testing.T) {
+	start := time.Now()
+	for _, bad := range []string{"nats://%zz", "http://127.0.0.1:8080", "nats://127.0.0.1:1,https://x"} {
+		if _, err := natsbus.Dial(t.Context(), natsbus.DialConfig{URL: bad}); err == nil {
+			t.Errorf("Dial(%q) succeeded", bad)
+		}
+	}
+	if took := time.Since(start); took > time.Second {
+		t.Errorf("Dial() took %v", took)
+	}
+}
+
+// serve is a server that says hello and then answers lines that begin with one
+// of the keys of answers.
+func serve(t *testing.T, answers map[string]string) (addr string) {
+	t.Helper()
+	return serveAs(t, func(_ int, act string) string { return answers[act] })
+}
+
+// serveAs is serve with an answer that also depends on how many have connected.
+func serveAs(t *testing.T, answer func(connections int, act string) string) (addr string) {
+	t.Helper()
+	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var serving sync.WaitGroup
+	t.Cleanup(func() {
+		_ = l.Close()
+		serving.Wait()
+	})
+	serving.Go(func() {
+		for connections := 1; ; connections++ {
+			conn, err := l.Accept()
+			if err != nil {
+				return
+			}
+			serving.Go(func() {
+				defer conn.Close()
+				_, _ = io.WriteString(conn, `INFO {"server_id":"x","max_payload":1048576,"headers":true}`+"\r\n")
+				for lines := bufio.NewScanner(conn); lines.Scan(); {
+					act, _, _ := strings.Cut(lines.Text(), " ")
+					_, _ = io.WriteString(conn, answer(connections, act))
+				}
+			})
+		}
+	})
+	return "nats://" + l.Addr().String()
+}
+
+func TestDial_wrongCredentials(t *testing.T) {
+	addr := serve(t, map[string]string{"CONNECT": "-ERR 'Authorization Violation'\r\n"})
+	start := time.Now()
+	_, err := natsbus.Dial(testkit.Soon(t), natsbus.DialConfig{URL: addr})
+	if err == nil || !strings.Contains(err.Error(), "credentials") {
+		t.Errorf("Dial() = %v, want a word about credentials", err)
+	}
+	if took := time.Since(start); took > 3*time.Second {
+		t.Errorf("Dial() took %v", took)
+	}
+}
+
+// A file that is not there is no trouble of the server's, and does not come by waiting.
+func TestDial_noCredentialsFile(t *testing.T) {
+	addr, start := serve(t, map[string]string{"PING": "PONG\r\n"}), time.Now()
+	_, err := natsbus.Dial(testkit.Soon(t), natsbus.DialConfig{URL: addr, Credentials: "/nope"})
+	if !errors.Is(err, natsbus.ErrCredentials) || !errors.Is(err, fs.ErrNotExist) || strings.Contains(err.Error(), "running") {
+		t.Errorf("Dial() = %v, want that there is no file", err)
+	}
+	if took := time.Since(start); took > time.Second {
+		t.Errorf("Dial() took %v", took)
+	}
+}
+
+// A connection that ends just after the login leaves no trace in the one that follows.
+func TestDial_firstConnectionEnds(t *testing.T) {
+	pings := 0
+	bus := bustest.Dial(t, serveAs(t, func(connections int, act string) string {
+		if connections == 1 && act == "PING" {
+			if pings++; pings > 1 {
+				return "-ERR 'The Moon Is Full'\r\n"
+			}
+		}
+		return map[string]string{"PING": "PONG\r\n"}[act]
+	}))
+	defer bus.Close()
+	if err := bus.Err(); err != nil {
+		t.Error(err)
+	}
+}
+
+// A broker whose settings change rejects clients that have connected and not yet logged in.
+func TestDial_oneRefusalMayBeChance(t *testing.T) {
+	bus := bustest.Dial(t, serveAs(t, func(connections int, act string) string {
+		if connections == 1 {
+			return "-ERR 'Authorization Violation'\r\n"
+		}
+		return map[string]string{"PING": "PONG\r\n"}[act]
+	}))
+	defer bus.Close()
+	if err := bus.Err(); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestNATS_refusedSubjectIsAnError(t *testing.T) {
+	bus := bustest.Dial(t, serve(t, map[string]string{
+		"PING": "PONG\r\n",
+		"SUB":  "-ERR 'Permissions Violation for Subscription to \"secret\"'\r\n",
+	}))
+	defer bus.Close()
+	if err := bus.Err(); err != nil {
+		t.Errorf("Err() = %v before Subscribe", err)
+	}
+	if _, err := bus.Subscribe("secret", "", func(string, string, []byte) {}); err != nil {
+		t.Fatal(err)
+	}
+	testkit.Eventually(t, "error known", func() bool {
+		err := bus.Err()
+		return err != nil && strings.Contains(err.Error(), "secret")
+	})
+}
+
+func TestNATS_refusedPublishIsNoError(t *testing.T) {
+	bus := bustest.Dial(t, serve(t, map[string]string{
+		"PING": "PONG\r\n",
+		"PUB":  "-ERR 'Permissions Violation for Publish to \"said\"'\r\n",
+		"SUB":  "-ERR 'Permissions Violation for Subscription to \"heard\"'\r\n",
+	}))
+	defer bus.Close()
+	if err := bus.Publish("said", "", nil); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := bus.Subscribe("heard", "", func(string, string, []byte) {}); err != nil {
+		t.Fatal(err)
+	}
+	testkit.Eventually(t, "error known", func() bool { return bus.Err() != nil })
+	if err := bus.Err(); !strings.Contains(err.Error(), "heard") { // Not the first refusal.
+		t.Errorf("Err() = %v, want the subscription that was refused", err)
+	}
+}
+
+func TestDial_waitsForBroker(t *testing.T) {
+	port := testkit.FreePort(t)
+	b := bustest.StartBroker(t, broker.Config{Port: port})
+	if err := b.Close(); err != nil {
+		t.Fatal(err)
+	}
+	dialed := make(chan error, 1)
+	go func() {
+		bus, err := natsbus.Dial(testkit.Soon(t), natsbus.DialConfig{URL: b.URL()})
+		if err == nil {
+			err = bus.Close()
+		}
+		dialed <- err
+	}()
+	bustest.StartBroker(t, broker.Config{Port: port})
+	if err := testkit.Receive(t, "Dial", dialed); err != nil {
+		t.Errorf("Dial() = %v", err)
+	}
+}
+
+func TestNATS_deniedIsToldWithItsSubject(t *testing.T) {
+	for act, text := range map[string]string{"PUB": "Publish to", "SUB": "Subscription to"} {
+		bus := bustest.Dial(t, serve(t, map[string]string{
+			"PING": "PONG\r\n",
+			act:    "-ERR 'Permissions Violation for " + text + " \"secret\"'\r\n",
+		}))
+		if err := bus.Denied(); err != nil {
+			t.Errorf("%s: %v before anything was denied", act, err)
+		}
+		_, err := bus.Subscribe("secret", "", func(string, string, []byte) {})
+		if err = errors.Join(err, bus.Publish("secret", "", nil)); err != nil {
+			t.Fatal(err)
+		}
+		testkit.Eventually(t, "denial of "+act, func() bool {
+			err := bus.Denied()
+			return err != nil && strings.Contains(err.Error(), `"secret"`)
+		})
+		_ = bus.Close()
+	}
+}
+
+// Whoever was told that the connection is gone must not hear from Err that all is well,
+// since that was told a moment earlier.
+func TestNATS_errAgreesWithPublish(t *testing.T) {
+	b := bustest.StartBroker(t, broker.Config{})
+	bus := bustest.Dial(t, b.URL())
+	defer bus.Close()
+	if err := b.Close(); err != nil {
+		t.Fatal(err)
+	}
+	for begin := time.Now(); ; {
+		err, after := bus.Publish("n", "", nil), bus.Err()
+		if errors.Is(err, pubsub.ErrDisconnected) {
+			if !errors.Is(after, pubsub.ErrDisconnected) {
+				t.Errorf("Err() = %v after %v", after, err)
+			}
+			return
+		}
+		if time.Since(begin) > testkit.Timeout {
+			t.Fatalf("Publish() = %v", err)
+		}
+	}
+}

@@ -1,0 +1,140 @@
+package natsbus_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/internal/testkit/external"
+	"github.com/tandem-actors/tandem/transport/internal/bustest"
+	"github.com/tandem-actors/tandem/transport/internal/natsbus"
+)
+
+// The limit of an account comes only after the login.
+func TestNATS_knowsTheLimitOfItsAccount(t *testing.T) {
+	o := external.Start(t, `no_auth_user: any, accounts { A { users: [{user: any, password: any}], limits { max_payload: 64K } } }`, nil)
+	bus := bustest.Dial(t, o.ClientURL())
+	defer bus.Close()
+	if got := bus.MaxPayload(); got != 64_000 {
+		t.Errorf("MaxPayload() = %d", got)
+	}
+	if err := bus.Denied(); err != nil {
+		t.Error(err)
+	}
+}
+
+// A server may tell a new limit to those that are connected. Then nats.go refuses what is larger.
+func TestNATS_learnsALimitThatIsAnnounced(t *testing.T) {
+	bus := bustest.Dial(t, serve(t, map[string]string{"PING": "PONG\r\n", "SUB": `INFO {"server_id":"x","max_payload":65536,"headers":true}` + "\r\n"}))
+	defer bus.Close()
+	if _, err := bus.Subscribe("x", "", func(_, _ string, _ []byte) {}); err != nil {
+		t.Fatal(err)
+	}
+	bustest.Flush(t, bus)
+	err := bus.Publish("x", "", make([]byte, 100<<10))
+	if tooLarge, ok := errors.AsType[*fault.TooLarge](err); !ok || tooLarge.Limit != 65536 || bus.MaxPayload() != 65536 {
+		t.Errorf("Publish() = %v, MaxPayload() = %d", err, bus.MaxPayload())
+	}
+}
+
+// A message that has become too large ends the connection for good, as nats.go sees it. The bus
+// makes a new one, with all subscriptions, and knows the new limit.
+func TestNATS_connectsAnewAfterALimitWasLowered(t *testing.T) {
+	o := external.Start(t, `max_payload: 1M`, nil)
+	var log testkit.Log
+	bus, err := natsbus.Dial(testkit.Soon(t), natsbus.DialConfig{URL: o.ClientURL(), Logger: log.Logger()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer bus.Close()
+	other := bustest.Dial(t, o.ClientURL())
+	defer other.Close()
+	stop, err := bus.Subscribe("echo", "", func(_, reply string, data []byte) { _ = bus.Publish(reply, "", data) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stop()
+	o.Reload(`max_payload: 64K`)
+	if err := bus.Publish("anywhere", "", make([]byte, 100<<10)); err != nil {
+		t.Fatal(err) // Nobody has told it yet.
+	}
+	testkit.Eventually(t, "the new limit is known", func() bool { return bus.MaxPayload() == 64_000 && bus.Err() == nil })
+	if err := bus.Publish("anywhere", "", make([]byte, 100<<10)); !errors.As(err, new(*fault.TooLarge)) {
+		t.Errorf("Publish() = %v", err)
+	}
+	if data, err := bus.Request(testkit.Soon(t), "echo", []byte("hello")); err != nil || string(data) != "hello" {
+		t.Errorf("the new connection: %q, %v", data, err)
+	}
+	testkit.Eventually(t, "others reach it", func() bool { _, err := other.Request(testkit.Soon(t), "echo", nil); return err == nil })
+}
+
+// An error that nobody knows does not end the bus, however often it comes.
+func TestNATS_survivesUnknownErrors(t *testing.T) {
+	var log testkit.Log
+	bus, err := natsbus.Dial(testkit.Soon(t), natsbus.DialConfig{Logger: log.Logger(), URL: serveAs(t, func(connections int, act string) string {
+		if act == "SUB" && connections < 3 {
+			return "-ERR 'The Moon Is Full'\r\n"
+		}
+		return map[string]string{"PING": "PONG\r\n"}[act]
+	})})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer bus.Close()
+	if _, err := bus.Subscribe("x", "", func(_, _ string, _ []byte) {}); err != nil {
+		t.Fatal(err)
+	}
+	testkit.Eventually(t, "the reason is logged", func() bool { return strings.Contains(log.String(), "The Moon Is Full") })
+	testkit.Eventually(t, "it works again", func() bool { return strings.Contains(log.String(), "restored") && bus.Err() == nil })
+}
+
+// Who may not connect any more says what to set, and comes back by itself.
+func TestNATS_saysWhichLimitKeepsItOut(t *testing.T) {
+	o := external.Start(t, `max_connections: 10`, nil)
+	bus := bustest.Dial(t, o.ClientURL())
+	defer bus.Close()
+	o.Reload(`max_connections: -1`)
+	testkit.Eventually(t, "it says so", func() bool {
+		err := bus.Err()
+		return err != nil && strings.Contains(err.Error(), "raise max_connections")
+	})
+	short, stop := context.WithTimeout(t.Context(), time.Second)
+	defer stop()
+	if _, err := natsbus.Dial(short, natsbus.DialConfig{URL: o.ClientURL()}); err == nil || !strings.Contains(err.Error(), "raise max_connections") {
+		t.Errorf("Dial() = %v", err)
+	}
+	o.Reload(`max_connections: 10`)
+	testkit.Eventually(t, "it is back", func() bool { return bus.Err() == nil })
+}
+
+// Who cannot subscribe any more says what to set.
+func TestNATS_reportsRefusedSubscriptions(t *testing.T) {
+	o := external.Start(t, `max_subscriptions: 2`, nil)
+	bus := bustest.Dial(t, o.ClientURL())
+	defer bus.Close()
+	for range 3 {
+		if _, err := bus.Subscribe("x", "", func(_, _ string, _ []byte) {}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	testkit.Eventually(t, "it says so", func() bool {
+		err := bus.Err()
+		return err != nil && strings.Contains(err.Error(), "raise max_subscriptions")
+	})
+	if err := bus.Denied(); err == nil || !strings.Contains(err.Error(), "raise max_subscriptions") {
+		t.Errorf("Denied() = %v", err)
+	}
+}
+
+// Servers give a login two seconds, for example because they ask another service.
+func TestDial_slowLogin(t *testing.T) {
+	s := external.Start(t, "", external.SlowLogin(1200*time.Millisecond))
+	bus := bustest.Dial(t, s.ClientURL())
+	if err := bus.Close(); err != nil {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,9 @@
+package natsbus_test
+
+import (
+	"testing"
+
+	"github.com/tandem-actors/tandem/transport/internal/bustest"
+)
+
+func TestMain(m *testing.M) { bustest.Main(m) }

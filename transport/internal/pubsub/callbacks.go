@@ -1,0 +1,65 @@
+package pubsub
+
+import (
+	"maps"
+	"slices"
+	"sync"
+)
+
+// Callbacks is a set of functions to call when a bus has reconnected. It is safe for concurrent use.
+type Callbacks struct {
+	mu  sync.Mutex // guards all
+	all map[*func()]bool
+}
+
+// Add registers f until stop is called. One call of f may still be running after that.
+func (c *Callbacks) Add(f func()) (stop func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.all == nil {
+		c.all = make(map[*func()]bool)
+	}
+	c.all[&f] = true
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.all, &f)
+	}
+}
+
+// Call calls every function, without holding the lock.
+func (c *Callbacks) Call() {
+	c.mu.Lock()
+	all := slices.Collect(maps.Keys(c.all))
+	c.mu.Unlock()
+	for _, f := range all {
+		(*f)()
+	}
+}
+
+// A Gate lets callbacks run until it is shut. It lets a Close method guarantee that no callback runs
+// after it returns.
+type Gate struct {
+	mu     sync.RWMutex // held for reading by each callback that runs
+	isShut bool
+}
+
+// Enter reports whether the callback may run. If so, the callback must call Leave when it is done.
+func (g *Gate) Enter() bool {
+	g.mu.RLock()
+	if g.isShut {
+		g.mu.RUnlock()
+		return false
+	}
+	return true
+}
+
+// Leave ends a callback that Enter has admitted.
+func (g *Gate) Leave() { g.mu.RUnlock() }
+
+// Shut admits no more callbacks and waits for those that are running.
+func (g *Gate) Shut() {
+	g.mu.Lock()
+	g.isShut = true
+	g.mu.Unlock()
+}

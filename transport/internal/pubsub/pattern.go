@@ -1,0 +1,46 @@
+package pubsub
+
+import (
+	"fmt"
+	"strings"
+)
+
+// CheckPattern returns an error unless pattern may be subscribed to.
+func CheckPattern(pattern string) error {
+	if strings.ContainsAny(pattern, " \t\r\n") {
+		return fmt.Errorf("subject %q contains white space", pattern)
+	}
+	for rest, more := pattern, true; more; {
+		var token string
+		token, rest, more = strings.Cut(rest, ".")
+		if token == "" {
+			return fmt.Errorf("subject %q has an empty token", pattern)
+		}
+		if token == ">" && more {
+			return fmt.Errorf("subject %q has > before its end", pattern)
+		}
+	}
+	return nil
+}
+
+// MayHaveWildcard reports whether pattern could match more than itself.
+func MayHaveWildcard(pattern string) bool { return strings.ContainsAny(pattern, "*>") }
+
+// Matches reports whether a message on subject is for subscribers of pattern.
+func Matches(pattern, subject string) bool {
+	for {
+		want, patternRest, patternMore := strings.Cut(pattern, ".")
+		got, subjectRest, subjectMore := strings.Cut(subject, ".")
+		switch {
+		case want == ">":
+			return true
+		case want != "*" && want != got:
+			return false
+		case patternMore != subjectMore:
+			return false
+		case !patternMore:
+			return true
+		}
+		pattern, subject = patternRest, subjectRest
+	}
+}
