@@ -226,7 +226,7 @@ func (f onData) Receive(_ identity.UUID, _ transport.Class, data []byte) { f(dat
 func (onData) Unreachable(identity.UUID)                                 {}
 func (onData) Lost(identity.UUID, error)                                 {}
 
-// atOnce does b.N times what do does, n at a time.
+// atOnce calls do b.N times, on n goroutines.
 func atOnce(b *testing.B, n int, do func(i int) error) {
 	b.Helper()
 	var work sync.WaitGroup

@@ -78,7 +78,7 @@ func TestBus_requestEndsWithContext(t *testing.T) {
 	})
 }
 
-func TestBus_nobodyListens_H23(t *testing.T) {
+func TestBus_noSubscriber_H23(t *testing.T) {
 	bustest.OnEachBackend(t, func(t *testing.T, be bustest.Backend) {
 		a, b := be.Bus(), be.Bus()
 		start := time.Now()
@@ -229,7 +229,7 @@ func TestBus_close(t *testing.T) {
 		}
 		_, subscribeErr := b.Subscribe("s", "", func(string, string, []byte) {})
 		_, requestErr := b.Request(testkit.Soon(t), "s", nil)
-		for act, err := range map[string]error{
+		for op, err := range map[string]error{
 			"pending request": testkit.Receive(t, "pending request", pending),
 			"subscribe":       subscribeErr,
 			"request":         requestErr,
@@ -238,7 +238,7 @@ func TestBus_close(t *testing.T) {
 			"err":             b.Err(),
 		} {
 			if !errors.Is(err, fault.ErrClosed) {
-				t.Errorf("%s = %v, want %v", act, err, fault.ErrClosed)
+				t.Errorf("%s = %v, want %v", op, err, fault.ErrClosed)
 			}
 		}
 		testkit.Eventually(t, "subscription gone", func() bool {

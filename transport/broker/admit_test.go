@@ -11,7 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/transport/broker"
 )
 
-// A fakeDoorman lets in who says its word, to do everything, and brokers with its passwords.
+// A fakeDoorman gives all permissions to clients that know its word, and admits brokers that know a password.
 type fakeDoorman struct {
 	mu        sync.Mutex // guards passwords
 	passwords []string
@@ -36,8 +36,8 @@ func (p *fakeDoorman) setPasswords(passwords ...string) {
 	p.passwords = passwords
 }
 
-// Other brokers say a password. When it is replaced, links that stand go on; one that
-// has to be made anew needs the new one.
+// Brokers log in to each other with a password. When it is replaced, existing links stay, and new ones need the new
+// password.
 func TestBroker_linksOutliveTheirPassword(t *testing.T) {
 	ours, theirs := &fakeDoorman{passwords: []string{"old"}}, &fakeDoorman{passwords: []string{"old"}}
 	a := start(t, broker.Config{ClusterName: "c", Doorman: ours})
@@ -75,13 +75,13 @@ func TestBroker_linksOutliveTheirPassword(t *testing.T) {
 	if err := c.Link([]string{route}); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(300 * time.Millisecond) // The time of a real connection, of several attempts.
+	time.Sleep(300 * time.Millisecond) // Long enough for several attempts to connect.
 	if c.IsLinked(b.ID()) || b.IsLinked(c.ID()) {
 		t.Error("a broker with a wrong password is linked")
 	}
 }
 
-func TestBroker_asksTheDoorman(t *testing.T) {
+func TestBroker_asksTheDoormanToAdmitClients(t *testing.T) {
 	b := start(t, broker.Config{Doorman: &fakeDoorman{passwords: []string{"x"}}})
 	if _, err := transport.Dial(soon(t), transport.DialConfig{URL: b.URL()}); !errors.Is(err, transport.ErrRefused) {
 		t.Errorf("a stranger: %v", err)

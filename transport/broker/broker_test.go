@@ -117,7 +117,7 @@ func TestBroker_clusterCarriesMessages(t *testing.T) {
 	ctx := soon(t)
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	for { // Until the route is up, nobody listens.
+	for { // Until the route is up, the subject has no subscriber.
 		data, err := near.Request(ctx, "echo", []byte("hello"))
 		if err == nil {
 			if string(data) != "hello" {

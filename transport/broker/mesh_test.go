@@ -42,7 +42,7 @@ func carries(t *testing.T, from, to *transport.NATS) {
 
 func route(b *broker.Broker) string { return "nats://" + b.ClusterAddr() }
 
-// Brokers that stand alone become one mesh, while their clients work.
+// Separate brokers can be linked into one mesh while their clients stay connected.
 func TestBroker_linksToOthersWhileItRuns(t *testing.T) {
 	var all [3]*broker.Broker
 	var buses [3]*transport.NATS
@@ -100,8 +100,7 @@ func TestBroker_linksToOthersWhileItRuns(t *testing.T) {
 	}
 }
 
-// A route to nobody is given up for good, and a broker that comes back at the
-// same address is found again.
+// A broker stops dialing a route that was removed. If a broker comes back at that address, it can be linked again.
 func TestBroker_forgetsRoutes(t *testing.T) {
 	a, gone := start(t, broker.Config{ClusterName: "c"}), start(t, broker.Config{ClusterName: "c"})
 	if err := a.Link([]string{route(gone)}); err != nil {
@@ -148,7 +147,7 @@ func TestBroker_clientsMoveToAnother(t *testing.T) {
 	carries(t, here, there)
 }
 
-// Clients go before the broker does, and only if there is where to go.
+// Drain moves clients away before the broker stops, but only if there is another broker.
 func TestBroker_drainMovesClients(t *testing.T) {
 	a, b := start(t, broker.Config{ClusterName: "c"}), start(t, broker.Config{ClusterName: "c"})
 	alone := dial(t, b)

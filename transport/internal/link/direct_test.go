@@ -20,7 +20,7 @@ import (
 	"github.com/tandem-actors/tandem/transport/internal/pubsub"
 )
 
-// A tapped bus counts what is published, and lets a test change offers.
+// A tapped bus counts the bytes that are published, and lets a test change the offers of direct connections.
 type tapped struct {
 	pubsub.Bus
 	bytes  atomic.Int64
@@ -35,7 +35,7 @@ func (b *tapped) Publish(subject, reply string, data []byte) error {
 	return b.Bus.Publish(subject, reply, data)
 }
 
-// field returns a change of offers, which gives a field the value that to returns for its old one.
+// field returns a function that rewrites an offer: it replaces the value of the named field by to(value).
 func field(name string, to func(old string) string) func([]byte) []byte {
 	pattern := regexp.MustCompile(`"` + name + `":"([^"]*)"`)
 	return func(offer []byte) []byte {
@@ -87,7 +87,7 @@ func (c *portPair) open(change func(i int, cfg *link.DirectConfig)) {
 	}
 }
 
-// talk talks until something holds.
+// talk sends frames in both directions until holds returns true.
 func (c *portPair) talk(what string, holds func() bool) {
 	c.Helper()
 	testkit.Eventually(c, what, func() bool {
@@ -138,7 +138,7 @@ func newKeys(t *testing.T) *keys.Keyring {
 	return ring
 }
 
-func TestDirect_carriesWhatTheBusDid(t *testing.T) {
+func TestDirect_takesOverFromTheBus(t *testing.T) {
 	for name, open := range map[string]func(c *portPair){
 		"plain": func(c *portPair) { c.open(nil) },
 		"with keys": func(c *portPair) {
@@ -164,7 +164,7 @@ func TestDirect_carriesWhatTheBusDid(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := newPortPair(t)
 			open(c)
-			exchange(t, c.ends[0], c.ends[1], 6000, func(int) {}) // Batches change their way meanwhile.
+			exchange(t, c.ends[0], c.ends[1], 6000, func(int) {}) // The link moves to the direct connection meanwhile.
 			c.talk("a direct connection", c.hasDirectConn)
 			before := c.buses[0].bytes.Load() + c.buses[1].bytes.Load()
 			large := strings.Repeat("x", c.ends[0].MaxFrame())
@@ -215,12 +215,12 @@ func TestDirect_deathNeedsAllEvidence(t *testing.T) {
 	t.Run("all connections are reset", func(t *testing.T) {
 		c := newPortPair(t)
 		proxy := c.behindProxy(time.Hour)
-		proxy.Stall() // Or the peer might say goodbye.
+		proxy.Stall() // Otherwise the peer could close the connection in an orderly way.
 		_ = c.buses[0].Close()
 		proxy.Cut()
-		send(t, c.ends[1], c.ends[0], link.Control, "anybody?")
-		for range 3 { // The last comes after all probes of the port.
-			testkit.Receive(t, "news that nobody subscribes", c.ends[1].missing)
+		send(t, c.ends[1], c.ends[0], link.Control, "ping")
+		for range 3 { // By the third, all probes of the peer's TCP port are over.
+			testkit.Receive(t, "Unreachable", c.ends[1].missing)
 		}
 		if len(c.ends[1].lost) > 0 {
 			t.Error("a peer that still listens is lost")
@@ -229,8 +229,8 @@ func TestDirect_deathNeedsAllEvidence(t *testing.T) {
 	t.Run("the process is gone", func(t *testing.T) {
 		c := newPortPair(t)
 		proxy := c.behindProxy(time.Hour)
-		settled(t, c.ends[:]...) // So nothing else would ever end the link.
-		proxy.Stall()            // Or the peer might say goodbye.
+		settled(t, c.ends[:]...) // With nothing unacknowledged, no timeout can end the link.
+		proxy.Stall()            // Otherwise the peer could close the connection in an orderly way.
 		_ = c.buses[0].Close()
 		proxy.Close()
 		testkit.Receive(t, "the loss", c.ends[1].lost)
@@ -276,7 +276,7 @@ func TestDirect_needsEveryProof(t *testing.T) {
 	}
 }
 
-func TestDirect_strangersGetNothing(t *testing.T) {
+func TestDirect_uninvitedClientsGetNoAnswer(t *testing.T) {
 	c := newPortPair(t)
 	addr := c.behindProxy(time.Hour).Addr
 	for _, text := range []string{"GET / HTTP/1.1\r\n\r\n", "\x02\x00\x00\x00\x02{}", "\x02\x00\x00\x00\x2f" + `{"node":"` + c.ends[1].id.String() + `"}`} {

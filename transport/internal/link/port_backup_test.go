@@ -29,7 +29,7 @@ func TestNATS_backupReplacesASilentConnection(t *testing.T) {
 				return listen(t, bus)
 			}
 			first, second := testkit.NewProxy(t, server.Addr()), testkit.NewProxy(t, server.Addr())
-			second.Stall() // So the bus connects by the first.
+			second.Stall() // This makes the bus connect through the first proxy.
 			a, b := join(url(first.Addr)+","+url(second.Addr)), join(url(server.Addr()))
 			second.Cut()
 			first.Stall()

@@ -17,7 +17,7 @@ func framesOf(frames []byte) [][]byte {
 	return all
 }
 
-// headers are all kinds that are legal.
+// headers has one example of each valid kind of header.
 func headers() []header {
 	id := identity.UUID{7}
 	return []header{

@@ -35,7 +35,7 @@ func (b *slowBus) Publish(subject, reply string, data []byte) error {
 	return b.Bus.Publish(subject, reply, data)
 }
 
-// offer is send, but the writer of the port publishes.
+// offer is like send, but leaves publishing to the writer of the port.
 func offer(t testing.TB, from, to *end, class link.Class, data string) {
 	t.Helper()
 	if room, err := from.Offer(to.id, class, nil, []byte(data)); room != nil || err != nil {
@@ -64,9 +64,8 @@ func permit(slow *slowBus) (stop func()) {
 	}
 }
 
-// stalled returns two ends in a bubble; the first one's bus needs permits, and
-// one of its data batches is waiting for one. That it is stalled does not
-// outlast the test.
+// stalled returns two ends in a bubble. The bus of a needs permits, and one data batch is already waiting for one.
+// The bus is released at the end of the test.
 func stalled(t *testing.T) (slow *slowBus, a, b *end) {
 	t.Helper()
 	memory := membus.NewMemory()
@@ -148,7 +147,7 @@ func TestPort_fullControlIsBusy(t *testing.T) {
 }
 
 // fill sends data frames until one waits, and returns what becomes of it.
-func fill(t *testing.T, a, b *end, ctx context.Context) <-chan error { //nolint:revive // t goes first.
+func fill(ctx context.Context, t *testing.T, a, b *end) <-chan error {
 	t.Helper()
 	result := make(chan error, 1)
 	go func() {
@@ -170,7 +169,7 @@ func TestPort_fullDataWaitsForContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, a, b := stalled(t)
 		ctx, cancel := context.WithCancelCause(t.Context())
-		result := fill(t, a, b, ctx)
+		result := fill(ctx, t, a, b)
 		cause := errors.New("enough")
 		cancel(cause)
 		if err := testkit.Receive(t, "Send", result); !errors.Is(err, cause) {
@@ -182,7 +181,7 @@ func TestPort_fullDataWaitsForContext(t *testing.T) {
 func TestPort_fullDataWaitsForClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow, a, b := stalled(t)
-		result := fill(t, a, b, t.Context())
+		result := fill(t.Context(), t, a, b)
 		go func() {
 			if err := a.Close(); err != nil {
 				t.Errorf("Close() = %v", err)
@@ -231,12 +230,12 @@ func TestPort_fullDataWaitsForRoom(t *testing.T) {
 	})
 }
 
-func TestPort_newcomersDoNotKeepLaneFull(t *testing.T) {
+func TestPort_laterSendersWaitTheirTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow, a, b := stalled(t)
 		ctx, cancel := context.WithCancel(t.Context())
-		result := fill(t, a, b, ctx)
-		slow.permits <- nil // One batch leaves; somebody waits for half to leave.
+		result := fill(ctx, t, a, b)
+		slow.permits <- nil // The waiting sender goes on only when half of the queue has left.
 		slow.permits <- nil
 		synctest.Wait()
 		late, giveUp := context.WithTimeout(t.Context(), time.Second)

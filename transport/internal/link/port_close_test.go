@@ -53,7 +53,7 @@ func TestPort_closeDoesNotWaitForSilentPeer(t *testing.T) {
 
 // A peer that closes right after the last frame has received it, so the sender need not wait for an
 // acknowledgment.
-func TestPort_closeAcknowledgesWhatHasCome(t *testing.T) {
+func TestPort_closeAcknowledgesWhatHasArrived(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		memory := membus.NewMemory()
 		busA, busB := memory.Attach(), memory.Attach()
@@ -74,21 +74,20 @@ func TestPort_closeAcknowledgesWhatHasCome(t *testing.T) {
 	})
 }
 
-// What is asked for is whether the past has been heard: a node that never stops talking is
-// heard all the same.
-func TestPort_heardWhateverFollows(t *testing.T) {
+// Heard covers only earlier frames. Otherwise it would never be true for a node that keeps sending.
+func TestPort_heardIgnoresLaterFrames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		memory := membus.NewMemory()
 		busA, busB := memory.Attach(), memory.Attach()
 		a, b := listen(t, busA), listen(t, busB)
 		if !a.Heard()() {
-			t.Error("who has said nothing waits to be heard")
+			t.Error("Heard is false before anything was sent")
 		}
 		send(t, a, b, link.Control, "the result")
 		isHeard := a.Heard()
 		expect(t, b, a, link.Control, "the result")
 		if isHeard() {
-			t.Error("heard before anybody said so")
+			t.Error("Heard is true before the acknowledgment")
 		}
 		time.Sleep(20 * time.Millisecond)
 		send(t, a, b, link.Data, "more")
@@ -103,17 +102,17 @@ func TestPort_heardWhateverFollows(t *testing.T) {
 		send(t, a, b, link.Control, "too late")
 		isHeard = a.Heard()
 		if synctest.Wait(); isHeard() {
-			t.Error("heard by who has left")
+			t.Error("Heard is true although the peer has closed")
 		}
 		if a.Forget(b.id); !isHeard() || !a.Heard()() {
-			t.Error("who was given up is waited for")
+			t.Error("Heard waits for a forgotten peer")
 		}
 		if _, err := a.Beat(b.id, []byte("still there?")); err != nil || !a.Heard()() {
-			t.Errorf("a sign of life is waited for (%v)", err)
+			t.Errorf("Heard waits for a heartbeat (%v)", err)
 		}
 		send(t, a, b, link.Control, "in the same batch")
 		if a.Heard()() {
-			t.Error("what shares a batch with a sign of life is not waited for")
+			t.Error("Heard ignores a frame that shares a batch with a heartbeat")
 		}
 		a.shut()
 		_, _ = busA.Close(), busB.Close()

@@ -57,7 +57,7 @@ func (m *mesh) connect(node string, broker int) *meshConn {
 	return c
 }
 
-// change calls f, and then cuts or heals the way between every two connections.
+// change calls f, and then cuts or heals the path between every two connections.
 func (m *mesh) change(f func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -114,7 +114,7 @@ func (c *meshConn) DialBackup(ctx context.Context, addr string) (pubsub.Bus, str
 	return c.mesh.connect(c.node, broker), strconv.Itoa(broker), nil
 }
 
-// A meshNode sends counters in both classes, checks those that it receives, and judges its peer as
+// A meshNode sends counters in both classes, checks those that it receives, and watches its peer as
 // package cluster does.
 type meshNode struct {
 	*Port
@@ -255,7 +255,7 @@ func TestPort_survivesDroppedConnections(t *testing.T) {
 	}
 }
 
-// Brokers without a route say that nobody subscribes, and that ends a link much sooner than silence.
+// A broker without routes reports that the peer has no subscription, which ends a link much sooner than silence.
 func TestPort_findsAPeerAtABrokerWithoutRoutes(t *testing.T) {
 	everyPosition(t, "", func(t *testing.T, brokerA, brokerB int, shift time.Duration) {
 		m := newMesh(t)

@@ -30,8 +30,8 @@ func TestLink_idleSessionEndsInSilence(t *testing.T) {
 	w.check()
 }
 
-// A node that tolerates long absences of the broker sends again what was under way, also
-// to a peer that has had to make room meanwhile.
+// A node with a long grace resends its batches after a long outage. The peer must recognize them as duplicates, even
+// if it has swept its table meanwhile.
 func TestLink_sweptPeersRepeatNothing_H19(t *testing.T) {
 	w := newWorld(t, 1, time.Hour)
 	a, b := w.ends[0], w.ends[1]
@@ -53,14 +53,14 @@ func TestLink_sweptPeersRepeatNothing_H19(t *testing.T) {
 	w.check()
 }
 
-func TestLink_sessionLastsWhileSomethingIsUnderWay(t *testing.T) {
+func TestLink_sessionLastsWhileBatchesAreInFlight(t *testing.T) {
 	w := newWorld(t, 1, time.Hour)
 	a := w.ends[0]
 	w.offer(a, Data, 1)
 	w.heal()
 	session := a.link(w).session
 	w.offer(a, Data, 1)
-	w.deaf(10)
+	w.cutFor(10)
 	w.now = w.now.Add(2 * sessionIdle)
 	w.offer(a, Data, 1)
 	w.heal()
@@ -77,22 +77,22 @@ func TestLink_refusedBatchIsTriedAgainSoon(t *testing.T) {
 	w.offer(a, Data, 1)
 	w.step()
 	w.refuse = 0
-	w.within(a, int((downDelay + 5*time.Millisecond).Milliseconds()))
+	w.wantArrived(a, int((downDelay + 5*time.Millisecond).Milliseconds()))
 	w.heal()
 	w.check()
 }
 
-func TestLink_busThatWorksAgainGetsAllAgain_H18(t *testing.T) {
+func TestLink_resendsAllWhenTheBusRecovers_H18(t *testing.T) {
 	w := newWorld(t, 1, time.Hour)
 	a := w.ends[0]
 	w.isCut = true
-	w.offer(a, Control, 1) // Taken by the bus, and lost with its connection.
+	w.offer(a, Control, 1) // The bus accepts this frame, and loses it with its connection.
 	w.step()
 	w.isCut, w.refuse = false, 1
 	w.offer(a, Data, 1)
 	w.step()
 	w.refuse = 0
-	w.within(a, int((downDelay + 5*time.Millisecond).Milliseconds()))
+	w.wantArrived(a, int((downDelay + 5*time.Millisecond).Milliseconds()))
 	w.heal()
 	w.check()
 }
@@ -140,7 +140,7 @@ func TestLink_lateSessionsAreDropped_H21(t *testing.T) {
 	}
 }
 
-func TestLink_forgettingEachOtherEnds(t *testing.T) {
+func TestLink_mutualForgetTerminates(t *testing.T) {
 	w := newWorld(t, 1, time.Hour)
 	w.run(50)
 	for _, e := range w.ends {
@@ -161,16 +161,16 @@ func TestLink_forgettingEachOtherEnds(t *testing.T) {
 	w.checkTables()
 }
 
-func TestLink_whoCannotBeToldIsToldLater(t *testing.T) {
+func TestLink_unreachablePeerLearnsOfTheLossLater(t *testing.T) {
 	w := newWorld(t, 1, time.Second)
 	a, b := w.ends[0], w.ends[1]
 	w.offer(a, Data, 1)
-	w.deaf(5000)
+	w.cutFor(5000)
 	if a.gaveUp != 1 || a.stats.FramesLost != 1 {
 		t.Errorf("given up %d times, %d frames lost, want 1 and 1", a.gaveUp, a.stats.FramesLost)
 	}
 	if len(a.timers) != 0 || !a.wakeAt.IsZero() {
-		t.Error("still calling a peer that does not answer")
+		t.Error("still sending to a peer that does not answer")
 	}
 	w.offer(a, Data, 1)
 	w.heal()
@@ -179,7 +179,7 @@ func TestLink_whoCannotBeToldIsToldLater(t *testing.T) {
 	}
 }
 
-func TestLink_wasStoppedItself(t *testing.T) {
+func TestLink_survivesAPauseOfItsOwnProcess(t *testing.T) {
 	w := newWorld(t, 1, time.Second)
 	w.offer(w.ends[0], Data, 1)
 	w.step()
@@ -205,7 +205,7 @@ func TestLink_slowIsNotLost(t *testing.T) {
 		w.arrive(b, Data, msg.data)
 		b.queueAck(b.link(w))
 		w.step()
-		w.deaf(900)
+		w.cutFor(900)
 	}
 	w.heal()
 	w.check()

@@ -8,7 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
 
-func TestLink_whateverTheBusDoes_H18(t *testing.T) {
+func TestLink_deliversOnceAndInOrder_H18(t *testing.T) {
 	for seed := range uint64(sim.Often(50)) {
 		w := newWorld(t, seed, time.Hour)
 		w.drop = w.random.Float64() * 0.3
@@ -48,7 +48,7 @@ func TestLink_lossIsReportedBeforeWhatFollows_H19(t *testing.T) {
 			}
 		}
 		w.heal()
-		for _, e := range w.ends { // Whatever was dropped at the end shows now.
+		for _, e := range w.ends { // One more frame reveals a loss at the very end.
 			w.offer(e, Control, 1)
 			w.offer(e, Data, 1)
 			reported, gaveUp = reported+e.reported, gaveUp+e.gaveUp
@@ -62,7 +62,7 @@ func TestLink_lossIsReportedBeforeWhatFollows_H19(t *testing.T) {
 		w.checkTables()
 	}
 	if reported < runs/2 || gaveUp < runs/2 {
-		t.Errorf("%d losses reported, %d given up: the test does not test", reported, gaveUp)
+		t.Errorf("%d losses reported, %d given up: too few for the test to prove anything", reported, gaveUp)
 	}
 }
 
@@ -78,7 +78,7 @@ func TestLink_perfectBusCostsNothing(t *testing.T) {
 	}
 }
 
-func TestLink_acksRide(t *testing.T) {
+func TestLink_acksTravelWithData(t *testing.T) {
 	w := newWorld(t, 1, time.Hour)
 	for i := range 3000 {
 		w.offer(w.ends[i%2], Data, 100)
@@ -86,7 +86,7 @@ func TestLink_acksRide(t *testing.T) {
 	}
 	w.heal()
 	for _, e := range w.ends {
-		if e.stats.AcksSent > 1 { // That of the last batch.
+		if e.stats.AcksSent > 1 { // Only the last batch needs an ack of its own.
 			t.Errorf("%d acks by themselves", e.stats.AcksSent)
 		}
 	}
@@ -96,7 +96,7 @@ func TestLink_gapIsReportedAtOnceAndOnce_H19(t *testing.T) {
 	w := newWorld(t, 1, time.Hour)
 	a, b := w.ends[0], w.ends[1]
 	w.lose(a, 2)
-	w.within(a, 3)
+	w.wantArrived(a, 3)
 	w.heal()
 	w.check()
 	w.delay = 0
@@ -143,7 +143,7 @@ func TestLink_refusedAckIsSentLater(t *testing.T) {
 	w.check()
 }
 
-func TestLink_whoReturnsAsksForWhatItMissed_H18(t *testing.T) {
+func TestLink_reconnectTriggersResend_H18(t *testing.T) {
 	for who := range 2 { // The sender, the receiver.
 		w := newWorld(t, 1, time.Hour)
 		a := w.ends[0]
@@ -152,7 +152,7 @@ func TestLink_whoReturnsAsksForWhatItMissed_H18(t *testing.T) {
 		w.lose(a, 1)
 		w.step()
 		w.ends[who].restore(w.now)
-		w.within(a, 3)
+		w.wantArrived(a, 3)
 		w.heal()
 		w.check()
 	}
@@ -169,9 +169,9 @@ func TestLink_lateAndFalseAcksAreIgnored_H14(t *testing.T) {
 	w.step()
 	w.isCut = false
 	for _, acked := range []ack{
-		{session, last - 1, true},      // Of a gap that is closed.
-		{session, last + 2, false},     // Of what was never sent.
-		{session + 1, last + 1, false}, // Of another session.
+		{session, last - 1, true},      // It reports a gap that is closed.
+		{session, last + 2, false},     // This batch was never sent.
+		{session + 1, last + 1, false}, // This session does not exist.
 	} {
 		h := header{sender: b.self, acks: [2]ack{Data: acked}}
 		w.arrive(a, Control, h.append(nil))
@@ -180,7 +180,7 @@ func TestLink_lateAndFalseAcksAreIgnored_H14(t *testing.T) {
 	if a.unacked == 0 || a.stats.BatchesResent != 0 {
 		t.Errorf("%d bytes kept, %d batches sent again, want 1 and 0", a.unacked, a.stats.BatchesResent)
 	}
-	for range 3 { // By three ways; one is enough.
+	for range 3 { // The same gap is reported three times.
 		h := header{sender: b.self, acks: [2]ack{Data: {session, last, true}}}
 		w.isCut = true
 		w.arrive(a, Control, h.append(nil))
@@ -209,7 +209,7 @@ func TestLink_muchIsAcknowledgedAtOnce(t *testing.T) {
 			w.publish(a, msg)
 			a.published(w.now, msg, nil)
 		}
-		w.within(a, 3)
+		w.wantArrived(a, 3)
 		if acks := w.ends[1].stats.AcksSent; acks == 0 {
 			t.Errorf("no ack by itself after many %s", what)
 		}
@@ -229,7 +229,7 @@ func TestLink_windowIsBounded(t *testing.T) {
 		}
 	}
 	l := &e.link(w).lanes[Data]
-	for _, bound := range []int{initialWindow, maxWindow} { // Before it is known how fast the link is, and when it is.
+	for _, bound := range []int{initialWindow, maxWindow} { // Before and after the link's speed is measured.
 		w.isCut = true
 		flood()
 		if l.cost < bound || l.cost > bound+2*batchSize || l.size < dataQueueLimit || l.size > dataQueueLimit+2*batchSize {
@@ -282,14 +282,14 @@ func TestLink_H02_slowLinkHasNoLongQueue(t *testing.T) {
 	}
 }
 
-// The way to a peer may be longer after either end has moved to another broker. What the link
-// carries does not stay less for that.
-func TestLink_longerWayAfterRestore(t *testing.T) {
-	t.Run("sender", func(t *testing.T) { testLongerWay(t, 0) })
-	t.Run("receiver", func(t *testing.T) { testLongerWay(t, 1) })
+// The round trip may be longer after either end has moved to another broker. The link must not mistake that for a
+// queue, and regains its throughput.
+func TestLink_throughputSurvivesALongerRoute(t *testing.T) {
+	t.Run("sender", func(t *testing.T) { testLongerRoute(t, 0) })
+	t.Run("receiver", func(t *testing.T) { testLongerRoute(t, 1) })
 }
 
-func testLongerWay(t *testing.T, moved int) {
+func testLongerRoute(t *testing.T, moved int) {
 	w := newWorld(t, 1, time.Hour)
 	a := w.ends[0]
 	load := func(seconds int) int {
@@ -303,10 +303,10 @@ func testLongerWay(t *testing.T, moved int) {
 		return int(a.peer.received[Data]-before) * 10_000 / seconds
 	}
 	load(2)
-	w.far = 60
+	w.latency = 60
 	w.ends[moved].restore(w.now)
 	load(5)
-	if rate, want := load(2), maxWindow/2/(2*w.far)*1000; rate < want {
+	if rate, want := load(2), maxWindow/2/(2*w.latency)*1000; rate < want {
 		t.Errorf("%d bytes in a second, want %d", rate, want)
 	}
 	w.heal()
@@ -322,7 +322,7 @@ func TestLink_silenceIsProbedWithOneBatch(t *testing.T) {
 		w.step()
 	}
 	published := e.stats.BatchesSent
-	w.deaf(3000)
+	w.cutFor(3000)
 	// After 0.2 s, 0.6 s, 1.4 s, and then each second; the first hundred steps count.
 	if n := e.stats.BatchesResent; e.stats.BatchesSent != published || n < 4 || n > 5 {
 		t.Errorf("%d batches sent again in 3 s, want the oldest 4 or 5 times", n)

@@ -24,7 +24,7 @@ func TestNATS_connectionResetsAreInvisible_H18(t *testing.T) {
 		t.Cleanup(func() { _ = bus.Close() })
 		ends[i] = listen(t, bus)
 	}
-	for range 20 { // A cut may find nothing under way.
+	for range 20 { // A cut may happen while no batch is in flight.
 		exchange(t, ends[0], ends[1], sim.Often(60_000), func(i int) { proxies[i%2].Cut() })
 		settled(t, ends[:]...)
 		if t.Failed() || ends[0].Stats().BatchesResent+ends[1].Stats().BatchesResent > 0 {

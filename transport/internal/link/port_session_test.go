@@ -17,9 +17,8 @@ import (
 	"github.com/tandem-actors/tandem/transport/internal/membus"
 )
 
-// exchange sends n numbered frames each way, and calls trouble(i) when the
-// first end has received a sixth of them for the i-th time, up to five times.
-// All must arrive, once and in order.
+// exchange sends n numbered frames each way, and checks that all arrive once and in order. Meanwhile it calls
+// trouble(0) to trouble(4), evenly spread over the frames that a receives.
 func exchange(t *testing.T, a, b *end, n int, trouble func(i int)) {
 	t.Helper()
 	ctx, stop := context.WithTimeout(t.Context(), 2*testkit.Timeout)
@@ -141,8 +140,8 @@ func TestPort_graceIsConfigured(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer port.Close()
-		start, nobody := time.Now(), identity.New()
-		if err := port.Send(t.Context(), nobody, link.Data, nil); err != nil {
+		start, absent := time.Now(), identity.New()
+		if err := port.Send(t.Context(), absent, link.Data, nil); err != nil {
 			t.Fatal(err)
 		}
 		testkit.Receive(t, "Lost", e.lost)
@@ -155,7 +154,7 @@ func TestPort_graceIsConfigured(t *testing.T) {
 	})
 }
 
-func TestPort_forgetIsToldBeforeWhatFollows(t *testing.T) {
+func TestPort_forgetIsReportedBeforeLaterFrames(t *testing.T) {
 	bustest.OnEachBackend(t, func(t *testing.T, be bustest.Backend) {
 		a, b := listen(t, be.Bus()), listen(t, be.Bus())
 		send(t, a, b, link.Data, "before")
@@ -190,7 +189,7 @@ func TestPort_forgetMakesRoom(t *testing.T) {
 		memory.Cut(busA, busB)
 		result := make(chan error, 1)
 		go func() {
-			for range 2 << 20 / (64 << 10) { // More than may be under way at first, and what may wait.
+			for range 2 << 20 / (64 << 10) { // More than the first window and the queue hold together.
 				if err := a.Send(t.Context(), b.id, link.Data, make([]byte, 64<<10)); err != nil {
 					result <- err
 					return
@@ -331,7 +330,7 @@ func TestPort_stalledReceiverLosesNothing_H18(t *testing.T) {
 	})
 }
 
-func TestPort_garbageHurtsNobody_H14_H17(t *testing.T) {
+func TestPort_garbageIsDropped_H14_H17(t *testing.T) {
 	bustest.OnEachBackend(t, func(t *testing.T, be bustest.Backend) {
 		a, b := listen(t, be.Bus()), listen(t, be.Bus())
 		stranger := be.Bus()

@@ -31,7 +31,7 @@ func TestTable_smallBatchesDoNotAllocate(t *testing.T) {
 	}
 }
 
-func TestTable_ackRidesOnWaitingData(t *testing.T) {
+func TestTable_ackTravelsWithWaitingData(t *testing.T) {
 	w := newWorld(t, 1, time.Hour)
 	a, b := w.ends[0], w.ends[1]
 	w.offer(a, Data, 1)
@@ -45,7 +45,7 @@ func TestTable_ackRidesOnWaitingData(t *testing.T) {
 	}
 }
 
-func TestTable_strangersFindNoRoom(t *testing.T) {
+func TestTable_refusesNewPeersWhenFull(t *testing.T) {
 	w := newWorld(t, 1, time.Minute)
 	w.run(50)
 	w.heal()
@@ -114,9 +114,8 @@ func TestTable_peersTakeTurns_F15(t *testing.T) {
 	}
 }
 
-// H-14: thousands of peers that do not answer are sent to again and again. Neither
-// what goes to the others nor what they wait for is held up by that.
-func TestTable_theDeadHoldUpNobody_H14(t *testing.T) {
+// H-14: control frames for many peers that do not answer delay neither data nor acknowledgments for other peers.
+func TestTable_deadPeersDelayNoOthers_H14(t *testing.T) {
 	tab := newTable("r", identity.UUID{1}, time.Hour)
 	now := time.Unix(1e9, 0)
 	for i := range 4 * maxControlStreak {

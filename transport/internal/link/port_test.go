@@ -26,7 +26,7 @@ type frame struct {
 	data  []byte
 }
 
-// An end is a node: a port, and what it has received.
+// An end is one end of a link: a port, and channels for what its receiver gets.
 type end struct {
 	*link.Port
 	id      identity.UUID
@@ -180,16 +180,16 @@ func TestPort_unreachableAfterPeerClosed_H23(t *testing.T) {
 		if took := time.Since(start); took > time.Second {
 			t.Errorf("Unreachable came after %v", took)
 		}
-		send(t, a, b, link.Data, "nobody hears, nobody tells")
+		send(t, a, b, link.Data, "data causes no Unreachable")
 		send(t, a, c, link.Control, "end")
 		expect(t, c, a, link.Control, "end")
-		for len(a.missing) > 0 { // What nobody heard is sent again.
+		for len(a.missing) > 0 { // Unacknowledged frames are resent, and each try is reported.
 			if got := <-a.missing; got != b.id {
 				t.Errorf("Unreachable(%v), want %v", got, b.id)
 			}
 		}
 		if got := len(c.missing); got != 0 {
-			t.Errorf("%d calls of Unreachable at who sent nothing", got)
+			t.Errorf("%d calls of Unreachable at a node that has sent nothing", got)
 		}
 	})
 }
@@ -230,28 +230,27 @@ func TestPort_malformedIsIgnored(t *testing.T) {
 	})
 }
 
-// B-23: who sends is who stands in the subject, where a broker checks it. A batch
-// that says otherwise is dropped.
-func TestPort_B23_forgedSenderIsNotHeard(t *testing.T) {
+// B-23: the subject names the sender, because a broker can check that. A batch that names another sender is dropped.
+func TestPort_B23_forgedSenderIsDropped(t *testing.T) {
 	bustest.OnEachBackend(t, func(t *testing.T, be bustest.Backend) {
 		a, b := listen(t, be.Bus()), listen(t, be.Bus())
-		liar := be.Bus()
+		forger := be.Bus()
 		// This forges the first batch of a's first session.
 		batch := append(append([]byte{2}, a.id[:]...), 1, 1, 1, 4, 'l', 'i', 'e', 's')
 		subject := "tandem.default.n." + b.id.String() + ".ctl."
-		if err := liar.Publish(subject+identity.New().String(), "", batch); err != nil {
+		if err := forger.Publish(subject+identity.New().String(), "", batch); err != nil {
 			t.Fatal(err)
 		}
 		testkit.Eventually(t, "refused", func() bool { return b.Stats().Malformed == 1 })
-		if err := liar.Publish(subject+a.id.String(), "", batch); err != nil { // What brokers with credentials deny.
+		if err := forger.Publish(subject+a.id.String(), "", batch); err != nil { // A broker with keys denies this.
 			t.Fatal(err)
 		}
 		expect(t, b, a, link.Control, "lies")
 	})
 }
 
-// B-23: nobody can say that another node speaks no version that this one does.
-func TestPort_B23_forgedRefusalSeparatesNobody(t *testing.T) {
+// B-23: a node cannot claim in another node's name that there is no common protocol version.
+func TestPort_B23_forgedRefusalIsDropped(t *testing.T) {
 	bustest.OnEachBackend(t, func(t *testing.T, be bustest.Backend) {
 		a, b := listen(t, be.Bus()), listen(t, be.Bus())
 		send(t, b, a, link.Control, "before")

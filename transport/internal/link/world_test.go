@@ -13,19 +13,18 @@ import (
 	"github.com/tandem-actors/tandem/transport/internal/pubsub"
 )
 
-// A world is two tables and what is between them. Its time passes in steps of
-// a millisecond.
+// A world simulates two tables and the network between them. Its time passes in steps of a millisecond.
 type world struct {
-	t      *testing.T
-	random *rand.Rand
-	now    time.Time
-	ends   [2]*worldEnd
-	air    []inFlightMsg
+	t        *testing.T
+	random   *rand.Rand
+	now      time.Time
+	ends     [2]*worldEnd
+	inFlight []inFlightMsg
 
 	drop, duplicate, refuse float64
-	delay                   int // milliseconds, at most: messages overtake each other
-	rate                    int // bytes that each way carries in a millisecond; 0: any number
-	far                     int // milliseconds that each message takes besides
+	delay                   int // the longest random delay in milliseconds, which reorders messages
+	rate                    int // bytes per millisecond in each direction; 0 means no limit
+	latency                 int // a fixed delay in milliseconds, in addition to the random one
 	isCut                   bool
 }
 
@@ -42,10 +41,10 @@ type worldEnd struct {
 	peer     *worldEnd
 	sent     [2]uint64
 	received [2]uint64
-	mayJump  [2]bool   // since a loss was reported
-	busyTill time.Time // until all that it has sent is through
-	reported int       // losses of what the peer sent, as told by the peer
-	gaveUp   int       // losses of what this one sent
+	mayJump  [2]bool   // a loss was reported, so the next counter may skip some
+	busyTill time.Time // when the last message will have left, if the rate is limited
+	reported int       // losses that the peer has reported
+	gaveUp   int       // how often this end has given up on the peer
 }
 
 func newWorld(t *testing.T, seed uint64, grace time.Duration) *world {
@@ -57,7 +56,7 @@ func newWorld(t *testing.T, seed uint64, grace time.Duration) *world {
 	return w
 }
 
-// link is what an end keeps of the other.
+// link returns the entry for the other end in the table of e.
 func (e *worldEnd) link(w *world) *peer {
 	return e.peerForSend(func() time.Time { return w.now }, e.peer.self)
 }
@@ -88,11 +87,11 @@ func (w *world) step() {
 			e.published(w.now, msg, err)
 		}
 	}
-	air := w.air
-	w.air = nil
-	for _, m := range air {
+	inFlight := w.inFlight
+	w.inFlight = nil
+	for _, m := range inFlight {
 		if m.at.After(w.now) {
-			w.air = append(w.air, m)
+			w.inFlight = append(w.inFlight, m)
 		} else {
 			w.arrive(m.to, m.class, m.data)
 		}
@@ -120,8 +119,8 @@ func (w *world) publish(e *worldEnd, msg outMsg) {
 			e.busyTill = e.busyTill.Add(time.Duration(len(msg.data)) * time.Millisecond / time.Duration(w.rate))
 			at = e.busyTill
 		}
-		at = at.Add(time.Duration(w.far) * time.Millisecond)
-		w.air = append(w.air, inFlightMsg{e.peer, class, bytes.Clone(msg.data), at})
+		at = at.Add(time.Duration(w.latency) * time.Millisecond)
+		w.inFlight = append(w.inFlight, inFlightMsg{e.peer, class, bytes.Clone(msg.data), at})
 	}
 }
 
@@ -151,7 +150,7 @@ func (w *world) arrive(e *worldEnd, class Class, data []byte) {
 	}
 }
 
-// run offers frames in both directions for so many steps.
+// run offers frames in both directions for the given number of steps.
 func (w *world) run(steps int) {
 	for range steps {
 		for _, e := range w.ends {
@@ -180,7 +179,7 @@ func (w *world) heal() {
 }
 
 func (w *world) isQuiet() bool {
-	return len(w.air) == 0 && !slices.ContainsFunc(w.ends[:], func(e *worldEnd) bool {
+	return len(w.inFlight) == 0 && !slices.ContainsFunc(w.ends[:], func(e *worldEnd) bool {
 		return e.unsent > 0 || !e.link(w).isIdle() || !e.wakeAt.IsZero()
 	})
 }
@@ -227,8 +226,8 @@ func (w *world) lose(e *worldEnd, n int) {
 	}
 }
 
-// within fails unless all of e has arrived after so many steps.
-func (w *world) within(e *worldEnd, steps int) {
+// wantArrived fails unless all that e has sent arrives within the given number of steps.
+func (w *world) wantArrived(e *worldEnd, steps int) {
 	w.t.Helper()
 	for range steps {
 		w.step()
@@ -238,8 +237,8 @@ func (w *world) within(e *worldEnd, steps int) {
 	}
 }
 
-// deaf has one end publish into nothing, and lets that end tick.
-func (w *world) deaf(steps int) {
+// cutFor drops all messages for the given number of steps.
+func (w *world) cutFor(steps int) {
 	w.isCut = true
 	for range steps {
 		w.step()

@@ -43,7 +43,7 @@ func TestMemory_fullSubscriptionDropsNewest(t *testing.T) {
 	})
 }
 
-func TestMemory_publishDoesNotAllocateForNobody(t *testing.T) {
+func TestMemory_publishWithoutSubscriberDoesNotAllocate(t *testing.T) {
 	bus := membus.NewMemory().Attach()
 	defer bus.Close()
 	data := make([]byte, 100)

@@ -18,7 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/transport/internal/pubsub"
 )
 
-// A faulty is two buses on a backend of their own, in a bubble.
+// A faulty is a test fixture: two buses on a Memory of their own, in a bubble.
 type faulty struct {
 	*testing.T
 	memory *membus.Memory
@@ -144,7 +144,7 @@ func TestFault_reorderHoldsBackBehindThree(t *testing.T) {
 	})
 }
 
-func TestFault_reorderedArrivesThoughNobodyFollows(t *testing.T) {
+func TestFault_reorderedArrivesWithoutASuccessor(t *testing.T) {
 	inFaulty(t, 1, func(w *faulty) {
 		w.memory.SetFault(w.a, w.b, membus.Fault{Reorder: 1, Delay: time.Second})
 		w.send(0, 1)
@@ -173,7 +173,7 @@ func TestFault_delayKeepsOrder(t *testing.T) {
 	})
 }
 
-func TestFault_changeDeliversWhatIsOnItsWay(t *testing.T) {
+func TestFault_changeDeliversMessagesInFlight(t *testing.T) {
 	inFaulty(t, 1, func(w *faulty) {
 		w.memory.SetFault(w.a, w.b, membus.Fault{Delay: time.Hour})
 		w.send(0, 10)
@@ -184,7 +184,7 @@ func TestFault_changeDeliversWhatIsOnItsWay(t *testing.T) {
 	})
 }
 
-// TestFault_decisionsFollowFromSeed: also while others send, too.
+// The same seed gives the same faults, even while other buses send.
 func TestFault_decisionsFollowFromSeed(t *testing.T) {
 	mix := membus.Fault{Drop: 0.1, Duplicate: 0.1, Reorder: 0.1, Jitter: 10 * time.Millisecond}
 	run := func(seed uint64, disturb bool) (got []arrival) {
@@ -213,9 +213,8 @@ func TestFault_decisionsFollowFromSeed(t *testing.T) {
 	}
 }
 
-// TestFault_directionsDecideApart guards against generators that follow each
-// other.
-func TestFault_directionsDecideApart(t *testing.T) {
+// The random generators of different directions must not produce the same sequence.
+func TestFault_directionsAreIndependent(t *testing.T) {
 	inFaulty(t, 1, func(w *faulty) {
 		w.memory.SetFaults(membus.Fault{Drop: 0.5})
 		const pairs, messages = 40, 64
@@ -244,7 +243,7 @@ func TestFault_directionsDecideApart(t *testing.T) {
 	})
 }
 
-func TestFault_ofAllHoldsForLaterBuses(t *testing.T) {
+func TestFault_setFaultsAppliesToLaterBuses(t *testing.T) {
 	inFaulty(t, 1, func(w *faulty) {
 		w.memory.SetFaults(membus.Fault{Drop: 1})
 		late := w.attach()
@@ -301,7 +300,7 @@ func TestFault_senderMayLeave(t *testing.T) {
 	})
 }
 
-func TestFault_closeForgetsThoseWhoLeft(t *testing.T) {
+func TestFault_closeForgetsDetachedBuses(t *testing.T) {
 	inFaulty(t, 1, func(w *faulty) {
 		w.memory.SetFaults(membus.Fault{Delay: time.Hour})
 		w.send(0, 3)
@@ -313,7 +312,7 @@ func TestFault_closeForgetsThoseWhoLeft(t *testing.T) {
 	})
 }
 
-func TestFault_noticesAreSpared_H23(t *testing.T) {
+func TestFault_noRespondersNoticesAreNotAffected_H23(t *testing.T) {
 	inFaulty(t, 1, func(w *faulty) {
 		w.memory.SetFault(w.a, w.a, membus.Fault{Drop: 1})
 		if _, err := w.a.Request(testkit.Soon(w), "nobody", nil); !errors.Is(err, fault.ErrUnreachable) {
@@ -339,7 +338,7 @@ func TestMemory_cutIsOneWayAndSilent(t *testing.T) {
 	inFaulty(t, 1, func(w *faulty) {
 		notices, back := bustest.Subscribe(w.T, w.a, "notice", ""), bustest.Subscribe(w.T, w.a, "back", "")
 		w.memory.SetFault(w.a, w.b, membus.Fault{Delay: time.Second})
-		w.send(0, 1) // On its way: lost, too.
+		w.send(0, 1) // This message is in flight, and is lost too.
 		w.memory.Cut(w.a, w.b)
 		bustest.Publish(w.T, w.a, "s", "notice", "1")
 		bustest.Publish(w.T, w.b, "back", "", "x")
@@ -410,7 +409,7 @@ func TestMemory_killedBusIsGone(t *testing.T) {
 		if err := w.b.Publish("s", "", nil); !errors.Is(err, fault.ErrClosed) || !errors.Is(w.b.Err(), fault.ErrClosed) {
 			w.Errorf("Publish() = %v, Err() = %v, want %v", err, w.b.Err(), fault.ErrClosed)
 		}
-		w.memory.Cut(w.a, w.b) // No harm.
+		w.memory.Cut(w.a, w.b) // Cutting a killed bus does nothing.
 		w.b.Disconnect()
 		w.want(0)
 	})
@@ -420,7 +419,7 @@ func TestMemory_disconnectedBusComesBack_H18(t *testing.T) {
 	inFaulty(t, 1, func(w *faulty) {
 		bustest.Echo(w.T, w.a, "echo")
 		w.memory.SetFault(w.a, w.b, membus.Fault{Delay: time.Second})
-		w.send(0, 1) // On its way: lost.
+		w.send(0, 1) // This message is in flight, and is lost.
 		w.b.Disconnect()
 		_, requestErr := w.b.Request(testkit.Soon(w), "echo", nil)
 		for act, err := range map[string]error{
@@ -450,7 +449,7 @@ func TestMemory_disconnectedBusComesBack_H18(t *testing.T) {
 	})
 }
 
-// listenDown is subscribe on a bus that may be disconnected.
+// listenDown is like bustest.Subscribe, for a bus that may be disconnected.
 func listenDown(t *testing.T, bus pubsub.Bus, subject string) <-chan struct{} {
 	t.Helper()
 	got := make(chan struct{}, 10)
@@ -460,8 +459,7 @@ func listenDown(t *testing.T, bus pubsub.Bus, subject string) <-chan struct{} {
 	return got
 }
 
-// TestMemory_queueSkipsDisconnected: a registrar whose connection is gone is
-// asked nothing.
+// A disconnected member of a queue group gets no messages, so a request does not go to a registrar that is cut off.
 func TestMemory_queueSkipsDisconnected(t *testing.T) {
 	inFaulty(t, 1, func(w *faulty) {
 		for _, bus := range []*membus.MemoryBus{w.a, w.b} {

@@ -12,7 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/transport/internal/natsbus"
 )
 
-func TestDial_tellsNoSecretOfAnAddress(t *testing.T) {
+func TestDial_hidesSecretsOfAnAddress(t *testing.T) {
 	for _, url := range []string{
 		"nats://me:hush@127.0.0.1:1", "nats://hush@127.0.0.1:1", "me:hush@127.0.0.1:1",
 		"nats://me:hu%sh@127.0.0.1:1", "nats://me:hu,sh@127.0.0.1:1", "nats://me:hu/sh@127.0.0.1:1", "nats://me:hu sh@127.0.0.1:1",
@@ -30,17 +30,17 @@ func TestDial_tellsNoSecretOfAnAddress(t *testing.T) {
 }
 
 func TestNATS_logsNoSecretOfAnAddress(t *testing.T) {
-	way := testkit.NewProxy(t, bustest.StartBroker(t, broker.Config{}).URL())
+	proxy := testkit.NewProxy(t, bustest.StartBroker(t, broker.Config{}).URL())
 	log := new(testkit.Log)
 	bus, err := natsbus.Dial(testkit.Soon(t), natsbus.DialConfig{
-		URL:    "nats://hush@" + way.Addr, // A token.
+		URL:    "nats://hush@" + proxy.Addr, // A token.
 		Logger: log.Logger(),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer bus.Close()
-	way.Cut()
+	proxy.Cut()
 	testkit.Eventually(t, "the connection is back", func() bool { return strings.Contains(log.String(), "restored") })
 	if strings.Contains(log.String(), "hush") {
 		t.Errorf("logged: %s", log)

@@ -19,7 +19,7 @@ import (
 	"github.com/tandem-actors/tandem/transport/internal/natsbus"
 )
 
-// named dials with a name of its own.
+// named dials a connection with the given name, and closes it at the end of the test.
 func named(t *testing.T, url, name string) *natsbus.NATS {
 	t.Helper()
 	bus, err := natsbus.Dial(testkit.Soon(t), natsbus.DialConfig{URL: url, Name: name})
@@ -43,23 +43,23 @@ func pair(t *testing.T) (a, b *broker.Broker) {
 	return a, b
 }
 
-func TestDisconnects_A20_toldWhenAConnectionIsCut(t *testing.T) {
+func TestDisconnects_A20_reportsACutConnection(t *testing.T) {
 	b := bustest.StartBroker(t, broker.Config{})
-	told := make(chan string, 100)
+	ended := make(chan string, 100)
 	bus := named(t, b.URL(), "registrar")
-	stop, err := bus.Disconnects(func(name string) { told <- name })
+	stop, err := bus.Disconnects(func(name string) { ended <- name })
 	if err != nil {
 		t.Fatal(err)
 	}
-	way := testkit.NewProxy(t, b.URL())
-	victim := named(t, "nats://"+way.Addr, "tandem:n1")
+	proxy := testkit.NewProxy(t, b.URL())
+	victim := named(t, "nats://"+proxy.Addr, "tandem:n1")
 	bustest.Flush(t, victim)
 	killed := time.Now()
-	way.Close()                                                            // As the kernel does for a process that is killed.
-	if name := testkit.Receive(t, "advisory", told); name != "tandem:n1" { // And nothing of the check.
-		t.Errorf("told of %q", name)
+	proxy.Close() // The kernel does this for a killed process.
+	if name := testkit.Receive(t, "advisory", ended); name != "tandem:n1" {
+		t.Errorf("notified of %q", name)
 	}
-	t.Log("told after", time.Since(killed))
+	t.Log("notified after", time.Since(killed))
 	for range 2 {
 		stop()
 	}
@@ -70,23 +70,23 @@ func TestDisconnects_A20_toldWhenAConnectionIsCut(t *testing.T) {
 	if again := named(t, b.URL(), "registrar"); again.Flush(testkit.Soon(t)) != nil {
 		t.Error("cannot flush")
 	}
-	if len(told) > 0 {
-		t.Errorf("told of %q after stop", <-told)
+	if len(ended) > 0 {
+		t.Errorf("notified of %q after stop", <-ended)
 	}
 }
 
-// victimURL makes this test binary a process that connects there, to be killed.
+// If the variable victimURL is set, this test binary connects to that URL and waits to be killed.
 const victimURL = "TANDEM_TEST_VICTIM"
 
-func TestDisconnects_A20_toldWhenAProcessIsKilled(t *testing.T) {
+func TestDisconnects_A20_reportsAKilledProcess(t *testing.T) {
 	if url := os.Getenv(victimURL); url != "" {
 		bustest.Flush(t, named(t, url, "tandem:victim"))
 		fmt.Println("ready")
-		<-t.Context().Done() // Never: it is killed.
+		<-t.Context().Done() // The process is killed before that.
 	}
 	b := bustest.StartBroker(t, broker.Config{})
-	told := make(chan string, 100)
-	if _, err := named(t, b.URL(), "registrar").Disconnects(func(name string) { told <- name }); err != nil {
+	ended := make(chan string, 100)
+	if _, err := named(t, b.URL(), "registrar").Disconnects(func(name string) { ended <- name }); err != nil {
 		t.Fatal(err)
 	}
 	victim := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
@@ -105,38 +105,38 @@ func TestDisconnects_A20_toldWhenAProcessIsKilled(t *testing.T) {
 	if err := victim.Process.Kill(); err != nil {
 		t.Error(err)
 	}
-	if name := testkit.Receive(t, "advisory", told); name != "tandem:victim" {
-		t.Errorf("told of %q", name)
+	if name := testkit.Receive(t, "advisory", ended); name != "tandem:victim" {
+		t.Errorf("notified of %q", name)
 	}
-	t.Log("told after", time.Since(killed))
+	t.Log("notified after", time.Since(killed))
 	_ = victim.Wait() // It was killed.
 }
 
-func TestDisconnects_A20_toldAcrossServersOnce(t *testing.T) {
+func TestDisconnects_A20_reportsAcrossServersOnce(t *testing.T) {
 	a, b := pair(t)
-	told := make(chan string, 100)
-	if _, err := named(t, a.URL(), "registrar").Disconnects(func(name string) { told <- name }); err != nil {
+	ended := make(chan string, 100)
+	if _, err := named(t, a.URL(), "registrar").Disconnects(func(name string) { ended <- name }); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Eventually(t, "the servers know who wants to be told", func() bool {
+	testkit.Eventually(t, "the subscription has reached the other server", func() bool {
 		if err := named(t, b.URL(), "first").Close(); err != nil {
 			t.Fatal(err)
 		}
-		return testkit.Hears(told, "first")
+		return testkit.Hears(ended, "first")
 	})
 	for _, name := range []string{"tandem:n1", "tandem:n2"} {
 		victim := named(t, b.URL(), name)
 		bustest.Flush(t, victim)
 		_ = victim.Close()
-		for got := testkit.Receive(t, "advisory", told); got != name; got = testkit.Receive(t, "advisory", told) {
+		for got := testkit.Receive(t, "advisory", ended); got != name; got = testkit.Receive(t, "advisory", ended) {
 			if strings.HasPrefix(got, "tandem:") {
-				t.Errorf("told of %q, want %q", got, name)
+				t.Errorf("notified of %q, want %q", got, name)
 			}
 		}
 	}
 }
 
-func TestDisconnects_saysWhenTheServerDoesNotTell(t *testing.T) {
+func TestDisconnects_failsIfTheServerSendsNoAdvisories(t *testing.T) {
 	for what, tt := range map[string]struct{ url, want string }{
 		"no requests at all": {serve(t, map[string]string{"PING": "PONG\r\n"}), "$SYS.REQ.USER.INFO"},
 		"not imported":       {foreign(t, nil), "has to import"},
@@ -163,8 +163,8 @@ func TestDisconnects_saysWhenTheServerDoesNotTell(t *testing.T) {
 	}
 }
 
-// foreign starts a NATS server as others run it, with those permissions for
-// everybody, and returns its URL.
+// foreign starts a plain NATS server, without the settings of package broker, and returns its URL. All clients get the
+// given permissions.
 func foreign(t *testing.T, permissions *server.Permissions) string {
 	t.Helper()
 	s, err := server.NewServer(&server.Options{

@@ -26,8 +26,8 @@ func TestNATS_remembersAllBrokers(t *testing.T) {
 	})
 }
 
-// Nobody is taken for a broker who only has some certificate of the same authority.
-func TestDial_certificateOfAnother(t *testing.T) {
+// A certificate of the right authority is not enough. It must have the name of a broker.
+func TestDial_rejectsACertificateForAnotherName(t *testing.T) {
 	cert, roots := bustest.CertificateFor(t, "elsewhere")
 	b, err := broker.Start(testkit.Soon(t), broker.Config{TLS: &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{cert}}})
 	if err != nil {
@@ -43,7 +43,7 @@ func TestDial_certificateOfAnother(t *testing.T) {
 	}
 }
 
-// Who checks certificates in a way of his own is asked, and gets what he needs for that.
+// The caller's own checks of certificates run, and get the verified chains.
 func TestDial_callerChecksCertificates(t *testing.T) {
 	cert, roots := bustest.CertificateFor(t, "localhost")
 	b, err := broker.Start(testkit.Soon(t), broker.Config{TLS: &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{cert}}})
@@ -69,7 +69,7 @@ func TestDial_callerChecksCertificates(t *testing.T) {
 	}
 }
 
-// Without TLS, as in a network of one's own.
+// A ws:// address works without TLS, as is usual in a private network.
 func TestDial_plainWebsocket(t *testing.T) {
 	o := external.Start(t, `websocket { host: "127.0.0.1", port: -1, no_tls: true }`, nil)
 	bus := bustest.Dial(t, o.WebsocketURL())
@@ -102,7 +102,7 @@ func rememberAllBrokers(t *testing.T, url string, server, client *tls.Config) {
 	}
 	defer bus.Close()
 	last := -1
-	for range all { // Each time the one that it uses.
+	for range all { // Each round stops the broker that the bus is connected to.
 		at := -1
 		testkit.Eventually(t, "connected", func() bool {
 			for i, b := range all {

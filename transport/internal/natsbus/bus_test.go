@@ -19,7 +19,7 @@ import (
 	"github.com/tandem-actors/tandem/transport/internal/pubsub"
 )
 
-func TestDial_nobodyThere(t *testing.T) {
+func TestDial_noServer(t *testing.T) {
 	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -52,15 +52,15 @@ func TestDial_badAddress(t *testing.T) {
 	}
 }
 
-// serve is a server that says hello and then answers lines that begin with one
-// of the keys of answers.
+// serve starts a fake NATS server. It sends its INFO, and answers each line with the entry of answers for the line's
+// first word.
 func serve(t *testing.T, answers map[string]string) (addr string) {
 	t.Helper()
-	return serveAs(t, func(_ int, act string) string { return answers[act] })
+	return serveAs(t, func(_ int, op string) string { return answers[op] })
 }
 
-// serveAs is serve with an answer that also depends on how many have connected.
-func serveAs(t *testing.T, answer func(connections int, act string) string) (addr string) {
+// serveAs is like serve, but the answer may also depend on how many clients have connected so far.
+func serveAs(t *testing.T, answer func(connections int, op string) string) (addr string) {
 	t.Helper()
 	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
@@ -81,8 +81,8 @@ func serveAs(t *testing.T, answer func(connections int, act string) string) (add
 				defer conn.Close()
 				_, _ = io.WriteString(conn, `INFO {"server_id":"x","max_payload":1048576,"headers":true}`+"\r\n")
 				for lines := bufio.NewScanner(conn); lines.Scan(); {
-					act, _, _ := strings.Cut(lines.Text(), " ")
-					_, _ = io.WriteString(conn, answer(connections, act))
+					op, _, _ := strings.Cut(lines.Text(), " ")
+					_, _ = io.WriteString(conn, answer(connections, op))
 				}
 			})
 		}
@@ -102,7 +102,7 @@ func TestDial_wrongCredentials(t *testing.T) {
 	}
 }
 
-// A file that is not there is no trouble of the server's, and does not come by waiting.
+// A missing credentials file is not the server's fault, so Dial does not retry.
 func TestDial_noCredentialsFile(t *testing.T) {
 	addr, start := serve(t, map[string]string{"PING": "PONG\r\n"}), time.Now()
 	_, err := natsbus.Dial(testkit.Soon(t), natsbus.DialConfig{URL: addr, Credentials: "/nope"})
@@ -117,13 +117,13 @@ func TestDial_noCredentialsFile(t *testing.T) {
 // A connection that ends just after the login leaves no trace in the one that follows.
 func TestDial_firstConnectionEnds(t *testing.T) {
 	pings := 0
-	bus := bustest.Dial(t, serveAs(t, func(connections int, act string) string {
-		if connections == 1 && act == "PING" {
+	bus := bustest.Dial(t, serveAs(t, func(connections int, op string) string {
+		if connections == 1 && op == "PING" {
 			if pings++; pings > 1 {
 				return "-ERR 'The Moon Is Full'\r\n"
 			}
 		}
-		return map[string]string{"PING": "PONG\r\n"}[act]
+		return map[string]string{"PING": "PONG\r\n"}[op]
 	}))
 	defer bus.Close()
 	if err := bus.Err(); err != nil {
@@ -132,12 +132,12 @@ func TestDial_firstConnectionEnds(t *testing.T) {
 }
 
 // A broker whose settings change rejects clients that have connected and not yet logged in.
-func TestDial_oneRefusalMayBeChance(t *testing.T) {
-	bus := bustest.Dial(t, serveAs(t, func(connections int, act string) string {
+func TestDial_retriesAfterOneRefusal(t *testing.T) {
+	bus := bustest.Dial(t, serveAs(t, func(connections int, op string) string {
 		if connections == 1 {
 			return "-ERR 'Authorization Violation'\r\n"
 		}
-		return map[string]string{"PING": "PONG\r\n"}[act]
+		return map[string]string{"PING": "PONG\r\n"}[op]
 	}))
 	defer bus.Close()
 	if err := bus.Err(); err != nil {
@@ -202,20 +202,20 @@ func TestDial_waitsForBroker(t *testing.T) {
 	}
 }
 
-func TestNATS_deniedIsToldWithItsSubject(t *testing.T) {
-	for act, text := range map[string]string{"PUB": "Publish to", "SUB": "Subscription to"} {
+func TestNATS_deniedNamesTheSubject(t *testing.T) {
+	for op, text := range map[string]string{"PUB": "Publish to", "SUB": "Subscription to"} {
 		bus := bustest.Dial(t, serve(t, map[string]string{
 			"PING": "PONG\r\n",
-			act:    "-ERR 'Permissions Violation for " + text + " \"secret\"'\r\n",
+			op:     "-ERR 'Permissions Violation for " + text + " \"secret\"'\r\n",
 		}))
 		if err := bus.Denied(); err != nil {
-			t.Errorf("%s: %v before anything was denied", act, err)
+			t.Errorf("%s: %v before anything was denied", op, err)
 		}
 		_, err := bus.Subscribe("secret", "", func(string, string, []byte) {})
 		if err = errors.Join(err, bus.Publish("secret", "", nil)); err != nil {
 			t.Fatal(err)
 		}
-		testkit.Eventually(t, "denial of "+act, func() bool {
+		testkit.Eventually(t, "denial of "+op, func() bool {
 			err := bus.Denied()
 			return err != nil && strings.Contains(err.Error(), `"secret"`)
 		})
@@ -223,8 +223,7 @@ func TestNATS_deniedIsToldWithItsSubject(t *testing.T) {
 	}
 }
 
-// Whoever was told that the connection is gone must not hear from Err that all is well,
-// since that was told a moment earlier.
+// Once Publish has returned ErrDisconnected, Err must return it too, although nats.go reports the loss later.
 func TestNATS_errAgreesWithPublish(t *testing.T) {
 	b := bustest.StartBroker(t, broker.Config{})
 	bus := bustest.Dial(t, b.URL())

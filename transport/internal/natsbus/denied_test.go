@@ -10,8 +10,8 @@ import (
 // When registrars are replaced, connections move, and nodes stay ready.
 func TestDenied_doesNotCountAnswersAfterAMove(t *testing.T) {
 	for _, test := range []struct {
-		act, subject string
-		moved, want  bool
+		op, subject string
+		moved, want bool
 	}{
 		{"Publish to", "_INBOX.a.b", true, false},
 		{"Publish to", "_INBOX.a.b", false, true},
@@ -20,7 +20,7 @@ func TestDenied_doesNotCountAnswersAfterAMove(t *testing.T) {
 	} {
 		n := new(NATS)
 		n.maxPayload.Store(minPayload)
-		n.denials.record(fmt.Errorf("%w: Permissions Violation for %s %q", nats.ErrPermissionViolation, test.act, test.subject), test.moved)
+		n.denials.record(fmt.Errorf("%w: Permissions Violation for %s %q", nats.ErrPermissionViolation, test.op, test.subject), test.moved)
 		if err := n.Denied(); (err != nil) != test.want {
 			t.Errorf("%+v: %v", test, err)
 		}

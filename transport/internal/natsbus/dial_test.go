@@ -25,7 +25,7 @@ func TestReconnectDelay_resetHealsSoon_H18(t *testing.T) {
 func TestNATS_skipsTheLostBrokerForOneRound(t *testing.T) {
 	n := new(NATS)
 	n.skip.Store(new("192.0.2.1:4222"))
-	d := skippingDialer{&gatedDialer{Dialer: new(net.Dialer)}, &n.skip} // The door is shut, so nothing is dialed.
+	d := skippingDialer{&gatedDialer{Dialer: new(net.Dialer)}, &n.skip} // The gate is closed, so nothing is dialed.
 	want := func(addr string, want error) {
 		t.Helper()
 		if _, err := d.Dial("tcp", addr); !errors.Is(err, want) {

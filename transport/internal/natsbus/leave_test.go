@@ -12,8 +12,8 @@ import (
 	"github.com/tandem-actors/tandem/transport/internal/bustest"
 )
 
-// A server that shuts down in lame duck mode tells all clients at once, and keeps them
-// for a while. Whoever leaves one that is alone finds nobody.
+// A server in lame duck mode notifies all clients at once, and keeps them for a while. If there is no other server, a
+// client gains nothing by leaving early.
 func TestNATS_staysWithALoneServerThatShutsDown(t *testing.T) {
 	const keeps = 1500 * time.Millisecond
 	for _, login := range []string{"", "me:hush@"} {

@@ -27,7 +27,7 @@ func TestNATS_knowsTheLimitOfItsAccount(t *testing.T) {
 	}
 }
 
-// A server may tell a new limit to those that are connected. Then nats.go refuses what is larger.
+// A server may announce a new limit to its clients. Then nats.go refuses what is larger.
 func TestNATS_learnsALimitThatIsAnnounced(t *testing.T) {
 	bus := bustest.Dial(t, serve(t, map[string]string{"PING": "PONG\r\n", "SUB": `INFO {"server_id":"x","max_payload":65536,"headers":true}` + "\r\n"}))
 	defer bus.Close()
@@ -43,7 +43,7 @@ func TestNATS_learnsALimitThatIsAnnounced(t *testing.T) {
 
 // A message that has become too large ends the connection for good, as nats.go sees it. The bus
 // makes a new one, with all subscriptions, and knows the new limit.
-func TestNATS_connectsAnewAfterALimitWasLowered(t *testing.T) {
+func TestNATS_reconnectsAfterALimitWasLowered(t *testing.T) {
 	o := external.Start(t, `max_payload: 1M`, nil)
 	var log testkit.Log
 	bus, err := natsbus.Dial(testkit.Soon(t), natsbus.DialConfig{URL: o.ClientURL(), Logger: log.Logger()})
@@ -60,7 +60,7 @@ func TestNATS_connectsAnewAfterALimitWasLowered(t *testing.T) {
 	defer stop()
 	o.Reload(`max_payload: 64K`)
 	if err := bus.Publish("anywhere", "", make([]byte, 100<<10)); err != nil {
-		t.Fatal(err) // Nobody has told it yet.
+		t.Fatal(err) // The bus does not know the new limit yet.
 	}
 	testkit.Eventually(t, "the new limit is known", func() bool { return bus.MaxPayload() == 64_000 && bus.Err() == nil })
 	if err := bus.Publish("anywhere", "", make([]byte, 100<<10)); !errors.As(err, new(*fault.TooLarge)) {
@@ -72,14 +72,14 @@ func TestNATS_connectsAnewAfterALimitWasLowered(t *testing.T) {
 	testkit.Eventually(t, "others reach it", func() bool { _, err := other.Request(testkit.Soon(t), "echo", nil); return err == nil })
 }
 
-// An error that nobody knows does not end the bus, however often it comes.
+// An error that nats.go does not know closes the connection for good. The bus replaces it, however often that happens.
 func TestNATS_survivesUnknownErrors(t *testing.T) {
 	var log testkit.Log
-	bus, err := natsbus.Dial(testkit.Soon(t), natsbus.DialConfig{Logger: log.Logger(), URL: serveAs(t, func(connections int, act string) string {
-		if act == "SUB" && connections < 3 {
+	bus, err := natsbus.Dial(testkit.Soon(t), natsbus.DialConfig{Logger: log.Logger(), URL: serveAs(t, func(connections int, op string) string {
+		if op == "SUB" && connections < 3 {
 			return "-ERR 'The Moon Is Full'\r\n"
 		}
-		return map[string]string{"PING": "PONG\r\n"}[act]
+		return map[string]string{"PING": "PONG\r\n"}[op]
 	})})
 	if err != nil {
 		t.Fatal(err)
@@ -92,8 +92,8 @@ func TestNATS_survivesUnknownErrors(t *testing.T) {
 	testkit.Eventually(t, "it works again", func() bool { return strings.Contains(log.String(), "restored") && bus.Err() == nil })
 }
 
-// Who may not connect any more says what to set, and comes back by itself.
-func TestNATS_saysWhichLimitKeepsItOut(t *testing.T) {
+// A bus that the server no longer admits names the setting to raise, and reconnects once it is raised.
+func TestNATS_namesTheLimitOnConnections(t *testing.T) {
 	o := external.Start(t, `max_connections: 10`, nil)
 	bus := bustest.Dial(t, o.ClientURL())
 	defer bus.Close()
@@ -111,7 +111,7 @@ func TestNATS_saysWhichLimitKeepsItOut(t *testing.T) {
 	testkit.Eventually(t, "it is back", func() bool { return bus.Err() == nil })
 }
 
-// Who cannot subscribe any more says what to set.
+// A bus whose subscription is refused names the setting to raise.
 func TestNATS_reportsRefusedSubscriptions(t *testing.T) {
 	o := external.Start(t, `max_subscriptions: 2`, nil)
 	bus := bustest.Dial(t, o.ClientURL())

@@ -18,7 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/transport/internal/pubsub"
 )
 
-// queued dials with a queue.
+// queued dials a bus with a queue, and closes it at the end of the test.
 func queued(t *testing.T, url string, size int) *natsbus.NATS {
 	t.Helper()
 	bus, err := natsbus.Dial(testkit.Soon(t), natsbus.DialConfig{URL: url, Queue: size})
@@ -29,17 +29,17 @@ func queued(t *testing.T, url string, size int) *natsbus.NATS {
 	return bus
 }
 
-// It is a bus like the others: in order, and flushed with what is queued.
+// A bus with a queue keeps the order of messages, and Flush includes the queued ones.
 func TestNATS_queueKeepsOrder(t *testing.T) {
 	b := bustest.StartBroker(t, broker.Config{})
 	from, to := queued(t, b.URL(), 8), bustest.Dial(t, b.URL())
 	defer to.Close()
-	heard := make(chan uint32, 1000)
+	received := make(chan uint32, 1000)
 	if _, err := to.Subscribe("n", "", func(_, reply string, data []byte) {
 		if reply != "" {
 			_ = to.Publish(reply, "", nil)
 		}
-		heard <- binary.BigEndian.Uint32(data)
+		received <- binary.BigEndian.Uint32(data)
 	}); err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func TestNATS_queueKeepsOrder(t *testing.T) {
 	}
 	clear(data) // It was copied.
 	for i := range uint32(1000) {
-		if got := testkit.Receive(t, "message", heard); got != i {
+		if got := testkit.Receive(t, "message", received); got != i {
 			t.Fatalf("got %d, want %d", got, i)
 		}
 	}
@@ -70,13 +70,13 @@ func TestNATS_queueKeepsOrder(t *testing.T) {
 	}
 }
 
-// Pitfall 28: nats.go would wait for seconds.
+// On a stalled connection, nats.go alone would block Publish for seconds.
 func TestNATS_queueNeverWaits(t *testing.T) {
 	b := bustest.StartBroker(t, broker.Config{})
-	way := testkit.NewProxy(t, b.URL())
-	bus := queued(t, "nats://"+way.Addr, 8)
+	proxy := testkit.NewProxy(t, b.URL())
+	bus := queued(t, "nats://"+proxy.Addr, 8)
 	bustest.Flush(t, bus)
-	way.Stall()
+	proxy.Stall()
 	load := make([]byte, 256<<10)
 	var busy, longest time.Duration
 	begin := time.Now()
@@ -100,10 +100,10 @@ func TestNATS_queueNeverWaits(t *testing.T) {
 	if busy == 0 {
 		t.Error("it was never busy: the black hole took everything")
 	}
-	if longest > 1500*time.Millisecond { // It would be two seconds.
+	if longest > 1500*time.Millisecond { // Without the queue, it takes two seconds.
 		t.Errorf("a Publish took %v", longest)
 	}
-	way.Cut()
+	proxy.Cut()
 	testkit.Eventually(t, "the connection is back", func() bool { return bus.Err() == nil })
 	bustest.Flush(t, bus)
 }
@@ -113,8 +113,8 @@ func TestNATS_queueIsClosed(t *testing.T) {
 	bus := queued(t, b.URL(), 64)
 	to := bustest.Dial(t, b.URL())
 	defer to.Close()
-	heard := make(chan string, 64)
-	if _, err := to.Subscribe("n", "", func(_, _ string, data []byte) { heard <- string(data) }); err != nil {
+	received := make(chan string, 64)
+	if _, err := to.Subscribe("n", "", func(_, _ string, data []byte) { received <- string(data) }); err != nil {
 		t.Fatal(err)
 	}
 	bustest.Flush(t, to)
@@ -129,7 +129,7 @@ func TestNATS_queueIsClosed(t *testing.T) {
 		}
 	}
 	for range 64 { // Close gives them time.
-		testkit.Receive(t, "message", heard)
+		testkit.Receive(t, "message", received)
 	}
 	if err := bus.Publish("n", "", nil); !errors.Is(err, fault.ErrClosed) {
 		t.Errorf("Publish() = %v, want %v", err, fault.ErrClosed)
@@ -142,7 +142,7 @@ func TestNATS_queueIsClosed(t *testing.T) {
 	}
 }
 
-// As [pubsub.Bus] has it, through the queue.
+// Requests through the queue behave as [pubsub.Bus] documents.
 func TestNATS_queuedRequests(t *testing.T) {
 	b := bustest.StartBroker(t, broker.Config{})
 	bus, other := queued(t, b.URL(), 8), named(t, b.URL(), "other")
@@ -187,10 +187,10 @@ func TestNATS_queuedRequests(t *testing.T) {
 // are full and nats.go waits for them.
 func TestNATS_queuedRequestEndsInTime(t *testing.T) {
 	b := bustest.StartBroker(t, broker.Config{})
-	way := testkit.NewProxy(t, b.URL())
-	bus := queued(t, "nats://"+way.Addr, 4096)
+	proxy := testkit.NewProxy(t, b.URL())
+	bus := queued(t, "nats://"+proxy.Addr, 4096)
 	bustest.Flush(t, bus)
-	way.Stall()
+	proxy.Stall()
 	load := make([]byte, 256<<10)
 	queuedLoad := 0
 	for begin := time.Now(); bus.Publish("load", "", load) == nil; queuedLoad += len(load) {
@@ -210,5 +210,5 @@ func TestNATS_queuedRequestEndsInTime(t *testing.T) {
 	if took := time.Since(begin); took > time.Second {
 		t.Errorf("Request() took %v", took)
 	}
-	way.Cut()
+	proxy.Cut()
 }

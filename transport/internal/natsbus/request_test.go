@@ -13,11 +13,11 @@ import (
 
 // Every node may publish where others get answers. So a process that was asked once must not be
 // able to guess where the next answer goes. Otherwise it could answer in place of a registrar.
-func TestNATS_whereAnswersComeCannotBeGuessed(t *testing.T) {
+func TestNATS_replySubjectsCannotBeGuessed(t *testing.T) {
 	b := bustest.StartBroker(t, broker.Config{})
 	spy := named(t, b.URL(), "spy")
-	heard := make(chan string, 100)
-	if _, err := spy.Subscribe("_INBOX.>", "", func(subject, _ string, _ []byte) { heard <- subject }); err != nil {
+	received := make(chan string, 100)
+	if _, err := spy.Subscribe("_INBOX.>", "", func(subject, _ string, _ []byte) { received <- subject }); err != nil {
 		t.Fatal(err)
 	}
 	bustest.Echo(t, spy, "echo")
@@ -28,24 +28,24 @@ func TestNATS_whereAnswersComeCannotBeGuessed(t *testing.T) {
 	}
 	survey := func(bus *natsbus.NATS) { bus.Holds(testkit.Soon(t), "echo") }
 	for name, bus := range map[string]*natsbus.NATS{"with a queue": queued(t, b.URL(), 8), "without": named(t, b.URL(), "without")} {
-		for act, ask := range map[string]func(*natsbus.NATS){"Request": request, "Holds": survey} {
+		for op, ask := range map[string]func(*natsbus.NATS){"Request": request, "Holds": survey} {
 			var places []string
 			for len(places) < 3 {
 				ask(bus)
 				// A survey adds one of these suffixes to its reply subject.
-				place := strings.TrimSuffix(strings.TrimSuffix(testkit.Receive(t, "an answer", heard), ".c"), ".l")
+				place := strings.TrimSuffix(strings.TrimSuffix(testkit.Receive(t, "an answer", received), ".c"), ".l")
 				if !slices.Contains(places, place) {
 					places = append(places, place)
 				}
 			}
-			if news := len(places[2]) - common(places[1], places[2]); news < 20 {
-				t.Errorf("%s, %s: only the last %d characters are new in %q", name, act, news, places)
+			if fresh := len(places[2]) - common(places[1], places[2]); fresh < 20 {
+				t.Errorf("%s, %s: only the last %d characters are new in %q", name, op, fresh, places)
 			}
-			for quiet := false; !quiet; { // The rest of what a survey was told.
+			for quiet := false; !quiet; { // Discard the remaining answers to a survey.
 				bustest.Flush(t, spy)
-				quiet = len(heard) == 0
-				for len(heard) > 0 {
-					<-heard
+				quiet = len(received) == 0
+				for len(received) > 0 {
+					<-received
 				}
 			}
 		}

@@ -43,12 +43,12 @@ func hold(t *testing.T, bus *natsbus.NATS, subject string) (undo func()) {
 	return func() { unsubscribe(); bustest.Flush(t, bus) }
 }
 
-func TestHolds_A18_whoSubscribesExactly(t *testing.T) {
+func TestHolds_A18_countsOnlyExactSubscriptions(t *testing.T) {
 	b := bustest.StartBroker(t, broker.Config{})
 	asker, node := named(t, b.URL(), "asker"), named(t, b.URL(), "node")
 	undo := hold(t, node, "n.1.probe")
 	hold(t, node, "n.2.*")
-	hold(t, node, ">") // Somebody listens in.
+	hold(t, node, ">") // A wildcard does not count.
 	wantHolds(t, asker, "n.1.probe", true, true)
 	wantHolds(t, asker, "n.2.probe", false, true)
 	wantHolds(t, asker, "n.3.probe", false, true)
@@ -92,29 +92,29 @@ func TestHolds_asksAllServers(t *testing.T) {
 	hold(t, node, "n.1.probe")
 	testkit.Eventually(t, "it is known everywhere", func() bool { holds, known := asker.Holds(testkit.Soon(t), "n.1.probe"); return holds && known })
 	wantHolds(t, asker, "n.2.probe", false, true)
-	_ = node.Close() // Or it moves to the other server.
+	_ = node.Close() // Otherwise it would move to the other server.
 	_ = b.Close()
 	testkit.Eventually(t, "the other server is gone", func() bool { holds, known := asker.Holds(testkit.Soon(t), "n.1.probe"); return !holds && known })
 }
 
-// A server that hangs is not proof that nobody is there.
+// A server that hangs may have the subscription, so the answer is unknown.
 func TestHolds_silentServerIsNotKnown(t *testing.T) {
 	a := bustest.StartBroker(t, broker.Config{ClusterName: "c"})
-	way := testkit.NewProxy(t, a.ClusterAddr())
-	b := bustest.StartBroker(t, broker.Config{ClusterName: "c", Routes: []string{"nats://" + way.Addr}})
+	proxy := testkit.NewProxy(t, a.ClusterAddr())
+	b := bustest.StartBroker(t, broker.Config{ClusterName: "c", Routes: []string{"nats://" + proxy.Addr}})
 	asker, node := named(t, a.URL(), "asker"), named(t, b.URL(), "node")
 	undo := hold(t, node, "n.1.probe")
 	testkit.Eventually(t, "the route carries", func() bool { holds, _ := asker.Holds(testkit.Soon(t), "n.1.probe"); return holds })
 	undo()
 	wantHolds(t, asker, "n.1.probe", false, true)
-	way.Stall()
+	proxy.Stall()
 	wantHolds(t, asker, "n.1.probe", false, false)
 }
 
 func TestHolds_foreignServersAreRemembered(t *testing.T) {
 	url := foreign(t, nil)
 	asker := named(t, url, "asker")
-	wantHolds(t, asker, "n.1.probe", false, false) // Who knows how many there are?
+	wantHolds(t, asker, "n.1.probe", false, false) // The first survey only finds out which servers exist.
 	wantHolds(t, asker, "n.1.probe", false, true)
 	hold(t, asker, "n.1.probe")
 	wantHolds(t, asker, "n.1.probe", true, true)
@@ -126,6 +126,6 @@ func TestHolds_deniedIsNotKnown(t *testing.T) {
 		wantHolds(t, asker, "n.1.probe", false, false)
 	}
 	if err := asker.Denied(); err != nil {
-		t.Error(err) // It is no need.
+		t.Error(err) // Surveys are optional, so their denial does not count.
 	}
 }
