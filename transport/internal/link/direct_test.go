@@ -15,6 +15,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/keys"
 	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/transport/internal/bustest"
 	"github.com/tandem-actors/tandem/transport/internal/link"
 	"github.com/tandem-actors/tandem/transport/internal/membus"
 	"github.com/tandem-actors/tandem/transport/internal/pubsub"
@@ -182,6 +183,7 @@ func TestDirect_takesOverFromTheBus(t *testing.T) {
 }
 
 func TestDirect_busTakesOverInMidStream(t *testing.T) {
+	bustest.Slow(t, "waits for timeouts of direct connections")
 	for name, trouble := range map[string]func(*testkit.Proxy){
 		"reset": (*testkit.Proxy).Cut, "refused": (*testkit.Proxy).Close, "blocked": (*testkit.Proxy).Stall, "blocked one way": (*testkit.Proxy).Hold,
 	} {

@@ -14,8 +14,10 @@ import (
 
 // A backup connection has the same settings for TLS as the primary one.
 func TestNATS_backupReplacesASilentConnection(t *testing.T) {
+	bustest.Slow(t, "waits for a failover in real time")
 	for _, scheme := range []string{"nats", "tls"} {
 		t.Run(scheme, func(t *testing.T) {
+			t.Parallel()
 			cert, roots := bustest.CertificateFor(t, "localhost")
 			server := bustest.StartBroker(t, broker.Config{TLS: &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{cert}}})
 			url := func(addr string) string { return scheme + "://" + strings.Replace(addr, "127.0.0.1", "localhost", 1) }
@@ -43,6 +45,7 @@ func TestNATS_backupReplacesASilentConnection(t *testing.T) {
 }
 
 func TestDirect_outlastsAMoveToAnotherBroker(t *testing.T) {
+	bustest.Slow(t, "waits until the bus stops moving")
 	server := bustest.StartBroker(t, broker.Config{})
 	c := &portPair{T: t}
 	for i := range c.ends {

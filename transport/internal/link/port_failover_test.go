@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/transport/internal/bustest"
 	"github.com/tandem-actors/tandem/transport/internal/membus"
 	"github.com/tandem-actors/tandem/transport/internal/pubsub"
 )
@@ -220,6 +221,7 @@ func everyPosition(t *testing.T, name string, f func(t *testing.T, brokerA, brok
 }
 
 func TestPort_survivesEveryCutOfOneBroker(t *testing.T) {
+	bustest.Slow(t, "simulates 96 clusters")
 	for set := range 1 << 4 {
 		var cut []string
 		for i, name := range []string{"a", "b", "0", "1"} {

@@ -6,10 +6,20 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
+	"github.com/tandem-actors/tandem/transport/internal/bustest"
 )
 
+// seeds returns how many random histories a test runs, given that a full run has n.
+func seeds(n int) int {
+	if testing.Short() {
+		return n / 10
+	}
+	return sim.Often(n)
+}
+
 func TestLink_deliversOnceAndInOrder_H18(t *testing.T) {
-	for seed := range uint64(sim.Often(50)) {
+	t.Parallel()
+	for seed := range uint64(seeds(50)) {
 		w := newWorld(t, seed, time.Hour)
 		w.drop = w.random.Float64() * 0.3
 		w.duplicate = w.random.Float64() * 0.3
@@ -28,8 +38,9 @@ func TestLink_deliversOnceAndInOrder_H18(t *testing.T) {
 }
 
 func TestLink_lossIsReportedBeforeWhatFollows_H19(t *testing.T) {
+	t.Parallel()
 	var reported, gaveUp int
-	runs := sim.Often(20)
+	runs := seeds(20)
 	for seed := range uint64(runs) {
 		w := newWorld(t, seed, 2*time.Second)
 		w.drop = w.random.Float64() * 0.5
@@ -43,7 +54,12 @@ func TestLink_lossIsReportedBeforeWhatFollows_H19(t *testing.T) {
 				e.forget(e.link(w))
 			case 1:
 				w.isCut = true
-				w.run(2500) // Longer than the grace.
+				for range 25 { // 2.5 s are longer than the grace.
+					w.run(10)
+					for range 90 {
+						w.step()
+					}
+				}
 				w.isCut = false
 			}
 		}
@@ -219,6 +235,7 @@ func TestLink_muchIsAcknowledgedAtOnce(t *testing.T) {
 }
 
 func TestLink_windowIsBounded(t *testing.T) {
+	bustest.Slow(t, "simulates gigabytes of traffic")
 	w := newWorld(t, 1, time.Hour)
 	e := w.ends[0]
 	flood := func() {
@@ -250,6 +267,7 @@ func TestLink_windowIsBounded(t *testing.T) {
 // H-02: what a link cannot carry waits at its sender, where it holds up nothing else. Nothing is
 // sent twice because its acknowledgment takes longer.
 func TestLink_H02_slowLinkHasNoLongQueue(t *testing.T) {
+	bustest.Slow(t, "simulates a minute of full load")
 	for _, rate := range []int{125, 1250, 12_500} { // 1, 10 and 100 Mbit/s.
 		w := newWorld(t, 1, time.Hour)
 		w.rate = rate
@@ -285,6 +303,7 @@ func TestLink_H02_slowLinkHasNoLongQueue(t *testing.T) {
 // The round trip may be longer after either end has moved to another broker. The link must not mistake that for a
 // queue, and regains its throughput.
 func TestLink_throughputSurvivesALongerRoute(t *testing.T) {
+	bustest.Slow(t, "simulates gigabytes of traffic")
 	t.Run("sender", func(t *testing.T) { testLongerRoute(t, 0) })
 	t.Run("receiver", func(t *testing.T) { testLongerRoute(t, 1) })
 }

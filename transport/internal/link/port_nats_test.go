@@ -35,6 +35,7 @@ func TestNATS_connectionResetsAreInvisible_H18(t *testing.T) {
 }
 
 func TestNATS_brokerRestartsAreInvisible_H18(t *testing.T) {
+	bustest.Slow(t, "restarts a broker five times")
 	port := testkit.FreePort(t)
 	server := bustest.StartBroker(t, broker.Config{Port: port})
 	be := bustest.Backend{T: t, Attach: func() pubsub.Bus { return bustest.Dial(t, server.URL()) }}

@@ -61,13 +61,16 @@ func (e *worldEnd) link(w *world) *peer {
 	return e.peerForSend(func() time.Time { return w.now }, e.peer.self)
 }
 
+// padding is the body of all frames. The table copies it.
+var padding [2 * batchSize]byte
+
 func (w *world) offer(e *worldEnd, class Class, size int) {
 	l := &e.link(w).lanes[class]
 	if l.isFull(size) {
 		return
 	}
 	e.sent[class]++
-	e.put(l, binary.BigEndian.AppendUint64(nil, e.sent[class]), make([]byte, size), batchSize)
+	e.put(l, binary.BigEndian.AppendUint64(nil, e.sent[class]), padding[:size], batchSize)
 }
 
 // step does what the ports would do within a millisecond.
@@ -88,7 +91,7 @@ func (w *world) step() {
 		}
 	}
 	inFlight := w.inFlight
-	w.inFlight = nil
+	w.inFlight = inFlight[:0]
 	for _, m := range inFlight {
 		if m.at.After(w.now) {
 			w.inFlight = append(w.inFlight, m)

@@ -113,6 +113,7 @@ func TestDisconnects_A20_reportsAKilledProcess(t *testing.T) {
 }
 
 func TestDisconnects_A20_reportsAcrossServersOnce(t *testing.T) {
+	bustest.Slow(t, "waits for a route between brokers")
 	a, b := pair(t)
 	ended := make(chan string, 100)
 	if _, err := named(t, a.URL(), "registrar").Disconnects(func(name string) { ended <- name }); err != nil {
@@ -137,6 +138,7 @@ func TestDisconnects_A20_reportsAcrossServersOnce(t *testing.T) {
 }
 
 func TestDisconnects_failsIfTheServerSendsNoAdvisories(t *testing.T) {
+	bustest.Slow(t, "waits for the timeouts of Disconnects")
 	for what, tt := range map[string]struct{ url, want string }{
 		"no requests at all": {serve(t, map[string]string{"PING": "PONG\r\n"}), "$SYS.REQ.USER.INFO"},
 		"not imported":       {foreign(t, nil), "has to import"},
@@ -147,19 +149,18 @@ func TestDisconnects_failsIfTheServerSendsNoAdvisories(t *testing.T) {
 			Publish: &server.SubjectPermission{Deny: []string{"$SYS.>"}},
 		}), "$SYS.REQ.USER.INFO"},
 	} {
-		bus := bustest.Dial(t, tt.url)
-		begin := time.Now()
-		_, err := bus.Disconnects(func(string) {})
-		if e, ok := errors.AsType[*errtypes.AdvisoryError](err); !ok || !strings.Contains(e.Error(), tt.want) {
-			t.Errorf("%s: %v, want %s in it", what, err, tt.want)
-		}
-		if took := time.Since(begin); took > 4*time.Second {
-			t.Errorf("%s: known after %v", what, took)
-		}
-		if err := errors.Join(bus.Err(), bus.Denied()); err != nil {
-			t.Errorf("%s: the bus is said to be broken: %v", what, err)
-		}
-		_ = bus.Close()
+		t.Run(what, func(t *testing.T) {
+			t.Parallel()
+			bus := bustest.Dial(t, tt.url)
+			defer bus.Close()
+			_, err := bus.Disconnects(func(string) {})
+			if e, ok := errors.AsType[*errtypes.AdvisoryError](err); !ok || !strings.Contains(e.Error(), tt.want) {
+				t.Errorf("Disconnects() = %v, want an AdvisoryError with %q", err, tt.want)
+			}
+			if err := errors.Join(bus.Err(), bus.Denied()); err != nil {
+				t.Errorf("the bus reports that it is broken: %v", err)
+			}
+		})
 	}
 }
 

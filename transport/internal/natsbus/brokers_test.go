@@ -18,6 +18,7 @@ import (
 // A client that was given one broker learns of the others, and still knows them after all of them
 // were down one after the other. It needs none of those that it was given.
 func TestNATS_remembersAllBrokers(t *testing.T) {
+	bustest.Slow(t, "starts and stops several brokers")
 	t.Run("plain", func(t *testing.T) { rememberAllBrokers(t, "nats://127.0.0.1", nil, nil) })
 	t.Run("certificates with names", func(t *testing.T) { // Brokers name each other by address.
 		cert, roots := bustest.CertificateFor(t, "localhost")

@@ -20,6 +20,7 @@ import (
 )
 
 func TestDial_noServer(t *testing.T) {
+	t.Parallel()
 	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -91,6 +92,7 @@ func serveAs(t *testing.T, answer func(connections int, op string) string) (addr
 }
 
 func TestDial_wrongCredentials(t *testing.T) {
+	t.Parallel()
 	addr := serve(t, map[string]string{"CONNECT": "-ERR 'Authorization Violation'\r\n"})
 	start := time.Now()
 	_, err := natsbus.Dial(testkit.Soon(t), natsbus.DialConfig{URL: addr})
@@ -116,6 +118,7 @@ func TestDial_noCredentialsFile(t *testing.T) {
 
 // A connection that ends just after the login leaves no trace in the one that follows.
 func TestDial_firstConnectionEnds(t *testing.T) {
+	t.Parallel()
 	pings := 0
 	bus := bustest.Dial(t, serveAs(t, func(connections int, op string) string {
 		if connections == 1 && op == "PING" {
@@ -133,6 +136,7 @@ func TestDial_firstConnectionEnds(t *testing.T) {
 
 // A broker whose settings change rejects clients that have connected and not yet logged in.
 func TestDial_retriesAfterOneRefusal(t *testing.T) {
+	t.Parallel()
 	bus := bustest.Dial(t, serveAs(t, func(connections int, op string) string {
 		if connections == 1 {
 			return "-ERR 'Authorization Violation'\r\n"
@@ -183,6 +187,7 @@ func TestNATS_refusedPublishIsNoError(t *testing.T) {
 }
 
 func TestDial_waitsForBroker(t *testing.T) {
+	t.Parallel()
 	port := testkit.FreePort(t)
 	b := bustest.StartBroker(t, broker.Config{Port: port})
 	if err := b.Close(); err != nil {

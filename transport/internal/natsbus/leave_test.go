@@ -15,6 +15,7 @@ import (
 // A server in lame duck mode notifies all clients at once, and keeps them for a while. If there is no other server, a
 // client gains nothing by leaving early.
 func TestNATS_staysWithALoneServerThatShutsDown(t *testing.T) {
+	bustest.Slow(t, "waits for the grace period of a real server")
 	const keeps = 1500 * time.Millisecond
 	for _, login := range []string{"", "me:hush@"} {
 		o := &server.Options{Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true, LameDuckGracePeriod: keeps, LameDuckDuration: keeps + time.Second}

@@ -74,6 +74,7 @@ func TestNATS_reconnectsAfterALimitWasLowered(t *testing.T) {
 
 // An error that nats.go does not know closes the connection for good. The bus replaces it, however often that happens.
 func TestNATS_survivesUnknownErrors(t *testing.T) {
+	bustest.Slow(t, "waits for the pauses between reconnects")
 	var log testkit.Log
 	bus, err := natsbus.Dial(testkit.Soon(t), natsbus.DialConfig{Logger: log.Logger(), URL: serveAs(t, func(connections int, op string) string {
 		if op == "SUB" && connections < 3 {
@@ -94,6 +95,7 @@ func TestNATS_survivesUnknownErrors(t *testing.T) {
 
 // A bus that the server no longer admits names the setting to raise, and reconnects once it is raised.
 func TestNATS_namesTheLimitOnConnections(t *testing.T) {
+	bustest.Slow(t, "waits until Dial gives up")
 	o := external.Start(t, `max_connections: 10`, nil)
 	bus := bustest.Dial(t, o.ClientURL())
 	defer bus.Close()
@@ -132,6 +134,7 @@ func TestNATS_reportsRefusedSubscriptions(t *testing.T) {
 
 // Servers give a login two seconds, for example because they ask another service.
 func TestDial_slowLogin(t *testing.T) {
+	bustest.Slow(t, "waits for a slow login")
 	s := external.Start(t, "", external.SlowLogin(1200*time.Millisecond))
 	bus := bustest.Dial(t, s.ClientURL())
 	if err := bus.Close(); err != nil {

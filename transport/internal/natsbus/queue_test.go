@@ -72,6 +72,7 @@ func TestNATS_queueKeepsOrder(t *testing.T) {
 
 // On a stalled connection, nats.go alone would block Publish for seconds.
 func TestNATS_queueNeverWaits(t *testing.T) {
+	bustest.Slow(t, "waits for the write timeout")
 	b := bustest.StartBroker(t, broker.Config{})
 	proxy := testkit.NewProxy(t, b.URL())
 	bus := queued(t, "nats://"+proxy.Addr, 8)
@@ -186,6 +187,7 @@ func TestNATS_queuedRequests(t *testing.T) {
 // A request into a black hole ends with its ctx, also when the system's buffers
 // are full and nats.go waits for them.
 func TestNATS_queuedRequestEndsInTime(t *testing.T) {
+	bustest.Slow(t, "fills a queue of 64 MiB")
 	b := bustest.StartBroker(t, broker.Config{})
 	proxy := testkit.NewProxy(t, b.URL())
 	bus := queued(t, "nats://"+proxy.Addr, 4096)

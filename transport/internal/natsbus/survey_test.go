@@ -76,6 +76,7 @@ func TestHolds_takesLittleMemory(t *testing.T) {
 }
 
 func TestHolds_pagesThroughManyConnections(t *testing.T) {
+	bustest.Slow(t, "opens 150 connections")
 	b := bustest.StartBroker(t, broker.Config{})
 	asker := named(t, b.URL(), "asker")
 	for i := range 150 { // More than two pages, each as an eavesdropper.
@@ -99,6 +100,7 @@ func TestHolds_asksAllServers(t *testing.T) {
 
 // A server that hangs may have the subscription, so the answer is unknown.
 func TestHolds_silentServerIsNotKnown(t *testing.T) {
+	bustest.Slow(t, "waits for the timeout of a survey")
 	a := bustest.StartBroker(t, broker.Config{ClusterName: "c"})
 	proxy := testkit.NewProxy(t, a.ClusterAddr())
 	b := bustest.StartBroker(t, broker.Config{ClusterName: "c", Routes: []string{"nats://" + proxy.Addr}})
@@ -112,6 +114,7 @@ func TestHolds_silentServerIsNotKnown(t *testing.T) {
 }
 
 func TestHolds_foreignServersAreRemembered(t *testing.T) {
+	bustest.Slow(t, "waits for the timeout of a survey")
 	url := foreign(t, nil)
 	asker := named(t, url, "asker")
 	wantHolds(t, asker, "n.1.probe", false, false) // The first survey only finds out which servers exist.
@@ -121,6 +124,7 @@ func TestHolds_foreignServersAreRemembered(t *testing.T) {
 }
 
 func TestHolds_deniedIsNotKnown(t *testing.T) {
+	bustest.Slow(t, "waits for the timeout of a survey")
 	asker := named(t, foreign(t, &server.Permissions{Publish: &server.SubjectPermission{Deny: []string{"$SYS.>"}}}), "asker")
 	for range 2 {
 		wantHolds(t, asker, "n.1.probe", false, false)
