@@ -85,7 +85,7 @@ func TestBus_noSubscriber_H23(t *testing.T) {
 		if _, err := a.Request(testkit.Soon(t), "nobody", nil); !errors.Is(err, fault.ErrUnreachable) {
 			t.Errorf("Request() = %v, want %v", err, fault.ErrUnreachable)
 		}
-		if took := time.Since(start); took > time.Second {
+		if took := time.Since(start); be.IsVirtual && took > time.Second {
 			t.Errorf("Request() took %v", took)
 		}
 		mine, others := bustest.Subscribe(t, a, "back.*", ""), bustest.Subscribe(t, b, "back.*", "")

@@ -17,6 +17,9 @@ import (
 type Backend struct {
 	T      *testing.T
 	Attach func() pubsub.Bus
+
+	// IsVirtual is set if the test runs in virtual time. Only then may it check how long something took.
+	IsVirtual bool
 }
 
 // Bus attaches a bus that is closed at the end of the test.
@@ -36,7 +39,7 @@ func OnEachBackend(t *testing.T, f func(t *testing.T, be Backend)) {
 	t.Run("memory", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) { // Fails if a goroutine is left.
 			memory := membus.NewMemory()
-			f(t, Backend{T: t, Attach: func() pubsub.Bus { return memory.Attach() }})
+			f(t, Backend{T: t, Attach: func() pubsub.Bus { return memory.Attach() }, IsVirtual: true})
 		})
 	})
 	t.Run("nats", func(t *testing.T) {

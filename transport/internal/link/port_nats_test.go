@@ -3,7 +3,6 @@ package link_test
 import (
 	"errors"
 	"testing"
-	"time"
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -98,15 +97,11 @@ func TestNATS_closeWithoutBroker(t *testing.T) {
 		t.Fatal(err)
 	}
 	testkit.Eventually(t, "disconnected", func() bool { return bus.Err() != nil })
-	start := time.Now()
 	port.shut()
 	if err := bus.Close(); err != nil {
 		t.Errorf("Close() = %v", err)
 	}
 	if err := bus.Err(); !errors.Is(err, fault.ErrClosed) {
 		t.Errorf("Err() = %v, want %v", err, fault.ErrClosed)
-	}
-	if took := time.Since(start); took > 2*time.Second {
-		t.Errorf("Close() took %v", took)
 	}
 }

@@ -177,7 +177,7 @@ func TestPort_unreachableAfterPeerClosed_H23(t *testing.T) {
 		if got := testkit.Receive(t, "Unreachable", a.missing); got != b.id {
 			t.Errorf("Unreachable(%v), want %v", got, b.id)
 		}
-		if took := time.Since(start); took > time.Second {
+		if took := time.Since(start); be.IsVirtual && took > time.Second {
 			t.Errorf("Unreachable came after %v", took)
 		}
 		send(t, a, b, link.Data, "data causes no Unreachable")

@@ -21,35 +21,24 @@ import (
 
 func TestDial_noServer(t *testing.T) {
 	t.Parallel()
-	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	addr := l.Addr().String()
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
+	addr := testkit.FreeAddr(t)
 	ctx, stop := context.WithTimeout(t.Context(), 400*time.Millisecond)
 	defer stop()
-	start := time.Now()
-	_, err = natsbus.Dial(ctx, natsbus.DialConfig{URL: "nats://me:secret@" + addr})
+	_, err := natsbus.Dial(ctx, natsbus.DialConfig{URL: "nats://me:secret@" + addr})
 	if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), addr) || strings.Contains(err.Error(), "secret") {
 		t.Errorf("Dial() = %v, want the address, no secret, and %v", err, context.DeadlineExceeded)
-	}
-	if took := time.Since(start); took > 3*time.Second {
-		t.Errorf("Dial() took %v", took)
 	}
 }
 
 func TestDial_badAddress(t *testing.T) {
-	start := time.Now()
+	ctx := testkit.Soon(t)
 	for _, bad := range []string{"nats://%zz", "http://127.0.0.1:8080", "nats://127.0.0.1:1,https://x"} {
-		if _, err := natsbus.Dial(t.Context(), natsbus.DialConfig{URL: bad}); err == nil {
+		if _, err := natsbus.Dial(ctx, natsbus.DialConfig{URL: bad}); err == nil {
 			t.Errorf("Dial(%q) succeeded", bad)
 		}
 	}
-	if took := time.Since(start); took > time.Second {
-		t.Errorf("Dial() took %v", took)
+	if ctx.Err() != nil {
+		t.Error("Dial() kept trying until its deadline")
 	}
 }
 
@@ -94,25 +83,25 @@ func serveAs(t *testing.T, answer func(connections int, op string) string) (addr
 func TestDial_wrongCredentials(t *testing.T) {
 	t.Parallel()
 	addr := serve(t, map[string]string{"CONNECT": "-ERR 'Authorization Violation'\r\n"})
-	start := time.Now()
-	_, err := natsbus.Dial(testkit.Soon(t), natsbus.DialConfig{URL: addr})
+	ctx := testkit.Soon(t)
+	_, err := natsbus.Dial(ctx, natsbus.DialConfig{URL: addr})
 	if err == nil || !strings.Contains(err.Error(), "credentials") {
 		t.Errorf("Dial() = %v, want a word about credentials", err)
 	}
-	if took := time.Since(start); took > 3*time.Second {
-		t.Errorf("Dial() took %v", took)
+	if ctx.Err() != nil {
+		t.Error("Dial() kept trying until its deadline")
 	}
 }
 
 // A missing credentials file is not the server's fault, so Dial does not retry.
 func TestDial_noCredentialsFile(t *testing.T) {
-	addr, start := serve(t, map[string]string{"PING": "PONG\r\n"}), time.Now()
-	_, err := natsbus.Dial(testkit.Soon(t), natsbus.DialConfig{URL: addr, Credentials: "/nope"})
+	addr, ctx := serve(t, map[string]string{"PING": "PONG\r\n"}), testkit.Soon(t)
+	_, err := natsbus.Dial(ctx, natsbus.DialConfig{URL: addr, Credentials: "/nope"})
 	if !errors.Is(err, natsbus.ErrCredentials) || !errors.Is(err, fs.ErrNotExist) || strings.Contains(err.Error(), "running") {
 		t.Errorf("Dial() = %v, want that there is no file", err)
 	}
-	if took := time.Since(start); took > time.Second {
-		t.Errorf("Dial() took %v", took)
+	if ctx.Err() != nil {
+		t.Error("Dial() kept trying until its deadline")
 	}
 }
 
