@@ -17,6 +17,10 @@ import (
 
 // TestClient_overNATS holds the core promises over the real fabric, in real time.
 func TestClient_overNATS(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it waits for an eviction in real time")
+	}
+	t.Parallel() // It starts after the tests in bubbles, which do not run in parallel.
 	ctx, stop := context.WithTimeout(t.Context(), testkit.Timeout)
 	defer stop()
 	server, err := broker.Start(ctx, broker.Config{})
@@ -94,8 +98,13 @@ func TestClient_overNATS(t *testing.T) {
 // broker tells of lost connections: alone after a second round of probes, with
 // others once one of them agrees.
 func TestRegistrar_killOverNATS_A20(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it waits for evictions in real time")
+	}
+	t.Parallel() // It starts after the tests in bubbles, which do not run in parallel.
 	for _, registrars := range []int{1, 3} {
 		t.Run(fmt.Sprint(registrars), func(t *testing.T) {
+			t.Parallel()
 			ctx, stop := context.WithTimeout(t.Context(), testkit.Timeout)
 			defer stop()
 			server, err := broker.Start(ctx, broker.Config{})

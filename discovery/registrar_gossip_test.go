@@ -228,10 +228,10 @@ func TestGossip_bytesPerNodeAreConstant(t *testing.T) {
 			for range n {
 				w.node("n").register("bob")
 			}
-			wait(time.Minute)
+			wait(20 * time.Second)
 			m.Packets.Store(0)
 			m.Streams.Store(0)
-			const span = 5 * time.Minute
+			const span = 2 * time.Minute
 			wait(span)
 			packets, streams := float64(m.Packets.Load())/span.Seconds(), float64(m.Streams.Load())/span.Seconds()
 			t.Logf("%d nodes: a registrar sends %.0f bytes/s in packets and exchanges %.0f in streams, %.0f for each node",

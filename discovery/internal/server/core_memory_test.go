@@ -12,6 +12,9 @@ import (
 
 // A registrar needs no more memory after many actors and nodes have come and gone than before.
 func TestCore_forgetsWhoIsGone(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it registers 100,000 actors")
+	}
 	const actors, most = 50_000, 1 << 20 // bytes; it was ten times as much, and more
 	b, a := newBench(t, 1), newAuthor(1)
 	before := int(heapInUse())
@@ -68,6 +71,9 @@ func TestCore_forgetsWhoIsGone(t *testing.T) {
 // Tombstones of very many instances take little memory, and still keep old copies from bringing an instance back
 // (rule 5).
 func TestRegistry_archivedTombstonesHold(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it stores 60,000 tombstones")
+	}
 	left, evicted, r := newAuthor(1), newAuthor(2), newRegistry(time.Second)
 	before := int(heapInUse())
 	first := wire.Tombstone{Node: left.head.Node, Inc: wire.FinalIncarnation}

@@ -182,6 +182,9 @@ func BenchmarkCore_heartbeat(b *testing.B) {
 // TestCore_aMillionActorsFit measures some, and reckons: all of them would take
 // a minute under the race detector. BenchmarkCore_find has them all.
 func TestCore_aMillionActorsFit(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it registers 100,000 actors")
+	}
 	const actors = largeActors / 10
 	before := heapInUse()
 	l := newLoader(t)

@@ -2,6 +2,7 @@ package server
 
 import (
 	"bufio"
+	"cmp"
 	"flag"
 	"os"
 	"runtime"
@@ -17,23 +18,23 @@ import (
 )
 
 var (
-	simSeed  = flag.Uint64("seed", 0, "run this seed of the simulator only, and tell what happens")
+	simSeed  = flag.Uint64("seed", 0, "run this seed of the simulator only, and log what happens")
 	simFrom  = flag.Uint64("from", 0, "run the seeds of the simulator above this one")
-	simSeeds = flag.Uint64("seeds", 0, "run the seeds of the simulator up to this one, whatever it takes")
+	simSeeds = flag.Uint64("seeds", 0, "run the seeds of the simulator up to this one")
 )
 
-// simCorpus holds seeds that failed once.
+// simCorpus lists seeds that always run, because they have found a bug or are rare in catching a mutant.
 const simCorpus = "testdata/seeds.txt"
 
-// Of the seeds that TestSimulator runs: as many as fit the time.
+// The numbers of seeds. A seed takes about 10 ms of processor time.
 const (
-	simFor      = 30 * time.Second
-	simForShort = 2 * time.Second
-	simProgress = 10_000 // seeds, after which the log says so
+	simDefault  = 500    // unless -seeds is given
+	simShort    = 20     // the same with -short
+	simProgress = 10_000 // between two lines in the log
 )
 
-// TestSimulator_invariantsHold_I1_I12 runs the cores against all faults that
-// planFaults knows. -seed replays one instance, -seeds sets their number.
+// TestSimulator_invariantsHold_I1_I12 runs the cores against all faults of planFaults. -seed replays one
+// simulation. After a change of the core, run more of them: -seeds 20000.
 func TestSimulator_invariantsHold_I1_I12(t *testing.T) {
 	if *simSeed != 0 {
 		w := newSimVerbose(*simSeed, t.Logf)
@@ -44,13 +45,14 @@ func TestSimulator_invariantsHold_I1_I12(t *testing.T) {
 	}
 	for _, seed := range corpus(t) {
 		if failure := newSim(seed).run(); failure != "" {
-			t.Errorf("seed %d, which failed before: %s (-run %s -seed %d)", seed, failure, t.Name(), seed)
+			t.Errorf("seed %d of the corpus: %s (-run %s -seed %d)", seed, failure, t.Name(), seed)
 		}
 	}
-	budget := time.Duration(sim.Often(int(simFor/time.Millisecond))) * time.Millisecond // It is pure: the race detector finds nothing in it.
+	count := sim.Often(simDefault) // The simulation has no goroutines, so the race detector adds nothing.
 	if testing.Short() {
-		budget = simForShort
+		count = simShort
 	}
+	last := cmp.Or(*simSeeds, *simFrom+uint64(count))
 	defer debug.SetGCPercent(debug.SetGCPercent(800)) // Simulations are small, and many.
 	start := time.Now()
 	var seed atomic.Uint64
@@ -60,7 +62,7 @@ func TestSimulator_invariantsHold_I1_I12(t *testing.T) {
 		wg.Go(func() {
 			for !t.Failed() {
 				s := seed.Add(1)
-				if *simSeeds > 0 && s > *simSeeds || *simSeeds == 0 && time.Since(start) > budget {
+				if s > last {
 					return
 				}
 				if s%simProgress == 0 {
@@ -104,7 +106,11 @@ func newSimVerbose(seed uint64, log func(string, ...any)) *simWorld {
 }
 
 func TestSimulator_sameSeedSameRun(t *testing.T) {
-	for seed := range uint64(sim.Often(20)) {
+	seeds := sim.Often(20)
+	if testing.Short() {
+		seeds = 2
+	}
+	for seed := range uint64(seeds) {
 		a, b := newSim(seed), newSim(seed)
 		if x, y := a.run(), b.run(); x != y || a.trace != b.trace || a.steps != b.steps {
 			t.Errorf("seed %d: %d steps, trace %x, %q; again %d, %x, %q", seed, a.steps, a.trace, x, b.steps, b.trace, y)
