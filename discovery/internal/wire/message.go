@@ -167,7 +167,7 @@ func (m *Message) Encode() []byte {
 // CanRead reports whether this release can read that version.
 func CanRead(version uint8) bool { return OldestVersion <= version && version <= NewestVersion }
 
-// IncompatibleReply returns the reply to a message for which decode returned err. It returns nil unless the
+// IncompatibleReply returns the reply to a message for which Decode returned err. It returns nil unless the
 // message's version was the problem.
 func IncompatibleReply(err error) *Message {
 	if _, ok := errors.AsType[*fault.Incompatible](err); !ok {

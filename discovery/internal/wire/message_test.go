@@ -42,7 +42,7 @@ func samples() []*Message {
 	}
 }
 
-func TestDecode_refusesWhatNobodyMaySend(t *testing.T) {
+func TestDecode_refusesInvalidMessages(t *testing.T) {
 	bad := map[string]func(m *Message){
 		"without":         func(m *Message) { m.Update = nil },
 		"has no uuid":     func(m *Message) { m.Update.Head.Node.UUID = identity.UUID{} },

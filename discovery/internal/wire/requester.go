@@ -8,12 +8,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	errtypes "github.com/tandem-actors/tandem/discovery/internal/errtypes"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 )
 
 // A Requester sends requests over a bus, and repeats them until one is answered. Earlier tries stay open, so a
-// late answer to the first one still counts. Timeouts grow with the measured round-trip time. A requester is safe
+// late answer to the first one still counts. Timeouts grow with the measured round-trip time. A Requester is safe
 // for concurrent use.
 type Requester struct {
 	Bus       Bus
@@ -42,28 +43,13 @@ func (r *Requester) Timeout(wait time.Duration, tries int) time.Duration {
 	return time.Duration(tries)*wait + min(2*r.RoundTrip(), maxSlack)
 }
 
-// A noAnswerError means that a request timed out. Its subject may still have a subscriber.
-type noAnswerError struct {
-	subject string
-	tries   int
-	wait    time.Duration
-}
-
-func (e *noAnswerError) Error() string {
-	return fmt.Sprintf("no answer to %d tries of %v on %s", e.tries, e.wait, e.subject)
-}
-
-// Is makes e match [fault.ErrUnreachable], which counts as evidence that the peer has failed. Other errors of a
-// request point to a local problem.
-func (e *noAnswerError) Is(target error) bool { return target == fault.ErrUnreachable }
-
-// Probe asks a node for its head and whether it has the actor. After a timeout, probe checks its own connection,
+// Probe asks a node for its head and whether it has the actor. After a timeout, Probe checks its own connection,
 // because a bus may take seconds to notice that it is dead. A timeout is evidence against the node only if the
 // connection works.
 func (r *Requester) Probe(ctx context.Context, node, actor identity.UUID, tries int) (*Message, error) {
 	begun := time.Now()
 	answer, err := r.Request(ctx, r.Subjects.Probe(node), &Message{Kind: KindProbe, Node: node, Actor: actor}, ProbeWait, tries)
-	if _, silent := errors.AsType[*noAnswerError](err); silent {
+	if errtypes.IsNoAnswer(err) {
 		ctx, stop := context.WithTimeout(ctx, r.Timeout(ProbeWait, 1))
 		defer stop()
 		if lost := r.Bus.Flush(ctx); lost != nil {
@@ -81,7 +67,7 @@ func (r *Requester) Probe(ctx context.Context, node, actor identity.UUID, tries 
 }
 
 // Request sends q up to tries times, wait apart, and returns the first answer. Without one, the error is
-// [fault.ErrUnreachable]. If the bus is down, perhaps because its broker is being replaced, request waits for it
+// [fault.ErrUnreachable]. If the bus is down, perhaps because its broker is being replaced, Request waits for it
 // and starts over. That wait lasts as long as the tries would, but at most ReconnectWait.
 func (r *Requester) Request(ctx context.Context, subject string, q *Message, wait time.Duration, tries int) (*Message, error) {
 	data, deadline := q.Encode(), time.Now().Add(min(time.Duration(tries)*wait, ReconnectWait))
@@ -94,7 +80,7 @@ func (r *Requester) Request(ctx context.Context, subject string, q *Message, wai
 		case ctx.Err() != nil:
 			return nil, context.Cause(ctx)
 		case errors.Is(err, context.DeadlineExceeded):
-			return nil, &noAnswerError{subject, tries, wait}
+			return nil, errtypes.NewNoAnswer(subject, tries, wait)
 		case errors.Is(err, fault.ErrUnreachable) || !waitForBus(ctx, r.Bus, deadline):
 			return nil, err
 		}
@@ -158,6 +144,5 @@ func waitForBus(ctx context.Context, bus Bus, until time.Time) bool {
 
 // IsRefused reports whether a request failed because its subject has no subscriber, and not by a timeout.
 func IsRefused(err error) bool {
-	_, silent := errors.AsType[*noAnswerError](err)
-	return errors.Is(err, fault.ErrUnreachable) && !silent
+	return errors.Is(err, fault.ErrUnreachable) && !errtypes.IsNoAnswer(err)
 }
