@@ -13,9 +13,9 @@ import (
 // joined returns two nodes in memory, in real time.
 func joined(tb testing.TB) (n, m *Client) {
 	tb.Helper()
-	fabric := transport.NewMemory()
+	broker := transport.NewMemory()
 	attach := func() Bus {
-		bus := fabric.Attach()
+		bus := broker.Attach()
 		tb.Cleanup(func() { _ = bus.Close() })
 		return bus
 	}
@@ -44,8 +44,7 @@ func register(tb testing.TB, c *Client, name string) identity.ActorID {
 	return actor
 }
 
-// settled makes n know the name for sure: no news of its own registration is under
-// way any more.
+// settled waits until n has cached the actor, and no notification about its registration is in flight.
 func settled(tb testing.TB, n *Client, bob identity.ActorID) {
 	tb.Helper()
 	deadline := time.Now().Add(20 * time.Second)
@@ -74,13 +73,14 @@ func TestClient_A36_queryDoesNotAllocate(t *testing.T) {
 	for i, who := range []*Client{m, n} {
 		bob := register(t, who, fmt.Sprint("bob", i))
 		settled(t, n, bob)
-		if got := testing.AllocsPerRun(1000, func() { _, _ = n.Query(t.Context(), bob.Name) }); got >= 1 { // A refresh may come between.
+		// A refresh may allocate now and then.
+		if got := testing.AllocsPerRun(1000, func() { _, _ = n.Query(t.Context(), bob.Name) }); got >= 1 {
 			t.Errorf("Query of %v allocates %v times, want 0", bob, got)
 		}
 	}
 }
 
-// BenchmarkQuery is one lookup of a name that is known, of another node's actor.
+// BenchmarkQuery measures the lookup of a cached actor on another node.
 func BenchmarkQuery(b *testing.B) {
 	n, m := joined(b)
 	for i := range 1000 {
@@ -100,7 +100,7 @@ func BenchmarkQuery(b *testing.B) {
 	}
 }
 
-// BenchmarkFind is one lookup that asks the actor's node.
+// BenchmarkFind measures a lookup that probes the actor's node.
 func BenchmarkFind(b *testing.B) {
 	n, m := joined(b)
 	settled(b, n, register(b, m, "bob"))
@@ -112,7 +112,7 @@ func BenchmarkFind(b *testing.B) {
 	}
 }
 
-// BenchmarkFindLinked is one of an actor that this node shares a context with.
+// BenchmarkFindLinked measures the lookup of an actor with which this node shares a context.
 func BenchmarkFindLinked(b *testing.B) {
 	n, m := joined(b)
 	settled(b, n, register(b, m, "bob"))
@@ -125,8 +125,7 @@ func BenchmarkFindLinked(b *testing.B) {
 	}
 }
 
-// BenchmarkRegister is one registration by one node on which many spawn at once,
-// until a registrar has acknowledged it.
+// BenchmarkRegister measures concurrent registrations on one node, each until a registrar has acknowledged it.
 func BenchmarkRegister(b *testing.B) {
 	n, _ := joined(b)
 	b.SetParallelism(128)

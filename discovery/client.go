@@ -205,8 +205,10 @@ func (c *Client) serve(_, reply string, data []byte) {
 				c.enqueueHead(c.subjects.Ack(c.cfg.Node.UUID))
 			}
 		}
-	case wire.KindUpdate, wire.KindLeave, wire.KindAck, wire.KindAlive, wire.KindState, wire.KindEvidence, wire.KindQuery, wire.KindAnswer, wire.KindName, wire.KindNode,
-		wire.KindVoteRequest, wire.KindVote, wire.KindBye, wire.KindIncompatible: // These kinds are not meant for this subject.
+	case wire.KindUpdate, wire.KindLeave, wire.KindAck, wire.KindAlive, wire.KindState, wire.KindEvidence,
+		wire.KindQuery, wire.KindAnswer, wire.KindName, wire.KindNode, wire.KindVoteRequest, wire.KindVote,
+		wire.KindBye, wire.KindIncompatible:
+		// These kinds are not meant for this subject.
 	}
 }
 

@@ -8,9 +8,8 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// a registration is done when every registrar has it. One that is stuck is
-// waited for once, until it is heard again.
-func TestClient_A04_everyRegistrarHasIt(t *testing.T) {
+// Register returns when every registrar has the actor. It waits only once for a registrar that is stuck.
+func TestClient_A04_registerWaitsForAllRegistrars(t *testing.T) {
 	inBubble(t, func(w *world) {
 		a, b := w.registrar(nil), w.registrar(nil)
 		n := w.node("n")
@@ -41,10 +40,10 @@ func TestClient_A04_everyRegistrarHasIt(t *testing.T) {
 	})
 }
 
-func TestCopies_A04_theLeastCounts(t *testing.T) {
+func TestAckTracker_A04_slowestRegistrarCounts(t *testing.T) {
 	var c ackTracker
 	if c.lowest() != 0 {
-		t.Error("somebody has something")
+		t.Error("a new tracker has an acknowledgment")
 	}
 	one, two := identity.New(), identity.New()
 	c.record(one, 5, 2)
@@ -52,7 +51,7 @@ func TestCopies_A04_theLeastCounts(t *testing.T) {
 		t.Error("one that has not said anything yet is not waited for")
 	}
 	c.record(two, 3, 2)
-	c.record(one, 4, 2) // Late.
+	c.record(one, 4, 2) // A delayed acknowledgment.
 	if c.highest != 5 || c.lowest() != 3 {
 		t.Errorf("%+v, want 5 and 3", c)
 	}
@@ -68,9 +67,8 @@ func TestCopies_A04_theLeastCounts(t *testing.T) {
 	}
 }
 
-// The same holds for a node that has just started, and has heard of one registrar
-// only.
-func TestClient_A04_alsoAtTheStart(t *testing.T) {
+// A node that has just started also waits for all registrars, although it has heard only one of them.
+func TestClient_A04_newNodeWaitsForAllRegistrars(t *testing.T) {
 	inBubble(t, func(w *world) {
 		n, registrar := w.node("n"), identity.New()
 		_, err := n.bus.Subscribe(n.subjects.Log("*"), "", func(_, reply string, data []byte) {

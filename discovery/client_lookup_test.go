@@ -21,7 +21,7 @@ func (n *testNode) wantQueried(when, name string, want identity.ActorID) {
 	}
 }
 
-// wantRequests demands that f makes so many requests.
+// wantRequests checks that f makes exactly want requests.
 func (n *testNode) wantRequests(what string, want int64, f func()) {
 	n.t.Helper()
 	before := n.bus.requests.Load()
@@ -31,7 +31,7 @@ func (n *testNode) wantRequests(what string, want int64, f func()) {
 	}
 }
 
-// wantUnsubscribed demands that n does not hear news of the name.
+// wantUnsubscribed checks that no client subscribes to notifications about the name.
 func (w *world) wantUnsubscribed(when, name string) {
 	w.Helper()
 	synctest.Wait()
@@ -39,7 +39,7 @@ func (w *world) wantUnsubscribed(when, name string) {
 	ctx, stop := context.WithTimeout(w.Context(), time.Second) // A subscriber would never answer.
 	defer stop()
 	if _, err := w.attach().Request(ctx, subjects.Name(name), nil); !errors.Is(err, fault.ErrUnreachable) {
-		w.Errorf("%s: request to who hears news of %q: %v, want nobody", when, name, err)
+		w.Errorf("%s: request to the subscribers of %q: %v, want none", when, name, err)
 	}
 }
 
@@ -48,7 +48,7 @@ func TestClient_A36_queryAsksARegistrarOnce(t *testing.T) {
 		w.fresh()
 		n, m := w.node("n"), w.node("m")
 		bob := m.register("bob")
-		synctest.Wait() // The news is over.
+		synctest.Wait() // The notifications have arrived.
 		n.wantRequests("the first Query", 1, func() { n.wantQueried("at first", "bob", bob) })
 		m.bus.frozen.Store(true) // It would not answer.
 		n.wantRequests("further ones", 0, func() {
@@ -57,13 +57,13 @@ func TestClient_A36_queryAsksARegistrarOnce(t *testing.T) {
 			}
 		})
 		m.bus.frozen.Store(false)
-		if got, err := n.Query(w.Context(), "nobody"); !errors.Is(err, fault.ErrNotFound) {
+		if got, err := n.Query(w.Context(), "unknown"); !errors.Is(err, fault.ErrNotFound) {
 			w.Errorf("Query = %v, %v, want %v", got, err, fault.ErrNotFound)
 		}
 		if got, err := n.Query(w.Context(), ""); err == nil {
 			w.Errorf("Query of no name = %v, want an error", got)
 		}
-		w.wantUnsubscribed("nobody has the name", "nobody")
+		w.wantUnsubscribed("no actor has the name", "unknown")
 	})
 }
 
@@ -74,7 +74,7 @@ func TestClient_A14_findWaitAndQueryChooseTheSame(t *testing.T) {
 		for i, at := range []*testNode{m, n, o, m} {
 			time.Sleep(time.Millisecond)
 			newest := at.register("bob")
-			synctest.Wait() // The news arrives.
+			synctest.Wait() // The notification arrives.
 			for _, who := range []*testNode{n, m, o} {
 				who.wantFound("bob", newest)
 				who.wantQueried(fmt.Sprint("bob ", i), "bob", newest)
@@ -86,7 +86,7 @@ func TestClient_A14_findWaitAndQueryChooseTheSame(t *testing.T) {
 	})
 }
 
-func TestClient_newsKeepQueriesUpToDate(t *testing.T) {
+func TestClient_notificationsKeepQueriesUpToDate(t *testing.T) {
 	inBubble(t, func(w *world) {
 		w.fresh()
 		n, m, o := w.node("n"), w.node("m"), w.node("o")
@@ -105,48 +105,48 @@ func TestClient_newsKeepQueriesUpToDate(t *testing.T) {
 		synctest.Wait()
 		n.wantQueried("another came", "bob", newer)
 		o.kill()
-		n.wantFound("bob", older) // Which finds out, and tells.
+		n.wantFound("bob", older) // Find notices the crash and reports it.
 		n.wantQueried("its node was killed", "bob", older)
 	})
 }
 
-func TestClient_lostNewsAreRepaired(t *testing.T) {
+func TestClient_refreshRepairsLostNotifications(t *testing.T) {
 	inBubble(t, func(w *world) {
 		r := w.fresh()
 		n, m := w.node("n"), w.node("m")
 		older := m.register("bob")
 		n.wantQueried("alone", "bob", older)
 		wait(refreshFirst + refreshTick)
-		w.fabric.Cut(r.bus.MemoryBus, n.bus.MemoryBus)
+		w.broker.Cut(r.bus.MemoryBus, n.bus.MemoryBus)
 		newer := m.register("bob")
 		synctest.Wait()
-		w.fabric.Heal(r.bus.MemoryBus, n.bus.MemoryBus)
-		n.wantQueried("the news got lost", "bob", older)
+		w.broker.Heal(r.bus.MemoryBus, n.bus.MemoryBus)
+		n.wantQueried("the notification was lost", "bob", older)
 		wait(refreshEvery + refreshTick)
 		n.wantQueried("10 s later", "bob", newer)
 
-		w.fabric.Cut(r.bus.MemoryBus, n.bus.MemoryBus)
+		w.broker.Cut(r.bus.MemoryBus, n.bus.MemoryBus)
 		if err := m.Deregister(newer.UUID, Why{})(w.Context()); err != nil {
 			w.Fatal(err)
 		}
 		synctest.Wait()
-		w.fabric.Heal(r.bus.MemoryBus, n.bus.MemoryBus)
-		n.wantFound("bob", older) // It does not trust what it knows.
+		w.broker.Heal(r.bus.MemoryBus, n.bus.MemoryBus)
+		n.wantFound("bob", older) // Find verifies the cached actor.
 		n.wantQueried("since Find has found out", "bob", older)
 	})
 }
 
-func TestClient_A19_allThatIsKnownIsDead(t *testing.T) {
+func TestClient_A19_asksARegistrarIfAllCachedActorsAreDead(t *testing.T) {
 	inBubble(t, func(w *world) {
 		r := w.fresh()
 		n, m, o := w.node("n"), w.node("m"), w.node("o")
 		old := m.register("bob")
 		n.wantQueried("alone", "bob", old)
-		w.fabric.Cut(r.bus.MemoryBus, n.bus.MemoryBus) // No news.
+		w.broker.Cut(r.bus.MemoryBus, n.bus.MemoryBus) // Notifications are lost.
 		m.kill()
 		bob := o.register("bob")
 		synctest.Wait()
-		w.fabric.Heal(r.bus.MemoryBus, n.bus.MemoryBus)
+		w.broker.Heal(r.bus.MemoryBus, n.bus.MemoryBus)
 		n.wantFound("bob", bob)
 	})
 }
@@ -189,14 +189,14 @@ func TestClient_A47_muteRegistrarsDelayLittle(t *testing.T) {
 		r := w.fresh()
 		n, m := w.node("n"), w.node("m")
 		bob := m.register("bob")
-		synctest.Wait() // The news is over.
+		synctest.Wait() // The notifications have arrived.
 		n.wantQueried("at first", "bob", bob)
-		w.fabric.Cut(n.bus.MemoryBus, r.bus.MemoryBus)
+		w.broker.Cut(n.bus.MemoryBus, r.bus.MemoryBus)
 		n.lookups.mu.Lock()
 		n.lookups.view.invalidate("bob")
 		n.lookups.mu.Unlock()
 		start := time.Now()
-		n.wantQueried("nobody answers", "bob", bob)
+		n.wantQueried("no registrar answers", "bob", bob)
 		if d := time.Since(start); d != shortQueryWait {
 			w.Errorf("Query took %v, want %v", d, shortQueryWait)
 		}
@@ -214,7 +214,7 @@ func TestClient_A17_liveContextIsProof(t *testing.T) {
 		w.fresh()
 		n, m := w.node("n"), w.node("m")
 		bob := m.register("bob")
-		synctest.Wait() // The news is over.
+		synctest.Wait() // The notifications have arrived.
 		linked := true
 		n.cfg.Linked = func(actor identity.ActorID) bool { return linked && actor.Equal(bob) }
 		n.wantFound("bob", bob)
@@ -224,14 +224,14 @@ func TestClient_A17_liveContextIsProof(t *testing.T) {
 	})
 }
 
-func TestClient_nodeNewsHideAndRestoreAtOnce(t *testing.T) {
+func TestClient_nodeNotificationsHideAndRestoreAtOnce(t *testing.T) {
 	inBubble(t, func(w *world) {
 		w.fresh()
 		n, m, o := w.node("n"), w.node("m"), w.node("o")
 		older := o.register("bob")
 		time.Sleep(time.Millisecond)
 		bob := m.register("bob")
-		synctest.Wait() // The news is over.
+		synctest.Wait() // The notifications have arrived.
 		n.wantQueried("at first", "bob", bob)
 		m.bus.frozen.Store(true)
 		wait(3 * time.Second) // Registrars miss heartbeats.
@@ -247,7 +247,7 @@ func TestClient_unusedNamesAreForgotten(t *testing.T) {
 		w.fresh()
 		n, m := w.node("n"), w.node("m")
 		bob := m.register("bob")
-		synctest.Wait() // The news is over.
+		synctest.Wait() // The notifications have arrived.
 		n.wantQueried("at first", "bob", bob)
 		before := n.bus.requests.Load()
 		wait(nameTTL)
@@ -264,17 +264,17 @@ func TestClient_unusedNamesAreForgotten(t *testing.T) {
 	})
 }
 
-func TestClient_manyWhoLookUpAskOnce(t *testing.T) {
+func TestClient_concurrentLookupsShareAQuery(t *testing.T) {
 	inBubble(t, func(w *world) {
 		r := w.fresh()
 		n, m := w.node("n"), w.node("m")
 		bob := m.register("bob")
-		synctest.Wait() // The news is over.
-		slow := w.fabric
-		for _, d := range [][2]*fabricBus{{n.bus, r.bus}, {r.bus, n.bus}} {
+		synctest.Wait() // The notifications have arrived.
+		slow := w.broker
+		for _, d := range [][2]*faultyBus{{n.bus, r.bus}, {r.bus, n.bus}} {
 			slow.SetFault(d[0].MemoryBus, d[1].MemoryBus, faultDelay(10*time.Millisecond))
 		}
-		n.wantRequests("100 queries", 2, func() { // Who comes while one is under way needs a newer one.
+		n.wantRequests("100 queries", 2, func() { // Callers that arrive during a query share the next one.
 			done := make(chan struct{})
 			for range 100 {
 				n.wg.Go(func() {
@@ -289,17 +289,17 @@ func TestClient_manyWhoLookUpAskOnce(t *testing.T) {
 	})
 }
 
-func TestClient_whoGivesUpDoesNotHoldUpOthers(t *testing.T) {
+func TestClient_canceledLookupDelaysNoOther(t *testing.T) {
 	inBubble(t, func(w *world) {
 		r := w.fresh()
 		n, m := w.node("n"), w.node("m")
 		bob := m.register("bob")
-		synctest.Wait() // The news is over.
-		w.fabric.Cut(n.bus.MemoryBus, r.bus.MemoryBus)
+		synctest.Wait() // The notifications have arrived.
+		w.broker.Cut(n.bus.MemoryBus, r.bus.MemoryBus)
 		cause := errors.New("no more interest")
 		ctx, stop := context.WithCancelCause(w.Context())
 		time.AfterFunc(100*time.Millisecond, func() {
-			w.fabric.Heal(n.bus.MemoryBus, r.bus.MemoryBus)
+			w.broker.Heal(n.bus.MemoryBus, r.bus.MemoryBus)
 			stop(cause)
 		})
 		done := make(chan error)
@@ -309,15 +309,15 @@ func TestClient_whoGivesUpDoesNotHoldUpOthers(t *testing.T) {
 		})
 		synctest.Wait()
 		n.wantQueried("behind one that gives up", "bob", bob)
-		if err := <-done; err != nil && !errors.Is(err, cause) { // It may still see what the other learned.
+		if err := <-done; err != nil && !errors.Is(err, cause) { // It may still get the other's result.
 			w.Errorf("the one that gave up got %v, want %v", err, cause)
 		}
 	})
 }
 
-// An actor that is replaced, first the new one and then the old one, is found all the
-// time: also when the answer of a registrar is out of date as it arrives.
-func TestClient_whoIsReplacedIsFound(t *testing.T) {
+// If a new actor takes a name before the old one ends, every lookup finds one of them, even if the registrar's
+// answer is out of date when it arrives.
+func TestClient_findsTheReplacementOfAnActor(t *testing.T) {
 	for what, find := range map[string]func(ctx context.Context, n *testNode) (identity.ActorID, error){
 		"Find":  func(ctx context.Context, n *testNode) (identity.ActorID, error) { return n.Find(ctx, "bob") },
 		"Query": func(ctx context.Context, n *testNode) (identity.ActorID, error) { return n.Query(ctx, "bob") },
@@ -337,16 +337,16 @@ func TestClient_whoIsReplacedIsFound(t *testing.T) {
 				if own {
 					at = n
 				} else if what == "Query" {
-					return // It asks for no proof.
+					return // Query does not verify actors.
 				}
 				old, replaced := at.register("bob"), make(chan identity.ActorID, 1)
-				w.fabric.SetFault(r.bus.MemoryBus, n.bus.MemoryBus, faultDelay(20*time.Millisecond))
+				w.broker.SetFault(r.bus.MemoryBus, n.bus.MemoryBus, faultDelay(20*time.Millisecond))
 				time.AfterFunc(10*time.Millisecond, func() {
 					replaced <- m.register("bob")
 					at.Deregister(old.UUID, Why{})
 				})
 				if got, err := find(w.Context(), n); err != nil || !got.Equal(<-replaced) {
-					w.Errorf("%s of who was replaced, own: %t: %v, %v", what, own, got, err)
+					w.Errorf("%s of a replaced actor, own: %t: %v, %v", what, own, got, err)
 				}
 			})
 		}

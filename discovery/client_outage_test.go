@@ -11,8 +11,8 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// A node that has no bus for 30 s finds what it knows as far as that is its own or a
-// peer's, blames nobody, and knows what has changed soon after.
+// A node without a bus for 30 s still finds its own and its cached actors, and reports no other node. It learns of
+// changes soon after it has reconnected.
 func TestClient_A47_withoutABusFor30Seconds(t *testing.T) {
 	inBubble(t, func(w *world) {
 		r := w.fresh()
@@ -29,9 +29,9 @@ func TestClient_A47_withoutABusFor30Seconds(t *testing.T) {
 		start := time.Now()
 		n.wantFound("own", own)
 		n.wantQueried("meanwhile", "bob", bob)
-		n.wantFound("bob", bob) // Without proof: nobody can be asked.
+		n.wantFound("bob", bob) // It cannot be verified, so the cache is trusted.
 		if got, err := n.Find(w.Context(), "eve"); !errors.Is(err, fault.ErrUnreachable) || errors.Is(err, fault.ErrNotFound) {
-			w.Errorf("Find without a bus = %v, %v, want that nobody could be asked", got, err)
+			w.Errorf("Find without a bus = %v, %v, want that no registrar could be asked", got, err)
 		}
 		if err := n.Register(contextOf(w, time.Second), n.actor("another"), nil); err == nil {
 			w.Error("Register without a bus, want an error")
@@ -58,14 +58,14 @@ func TestClient_A47_withoutABusFor30Seconds(t *testing.T) {
 	})
 }
 
-// News get lost in an outage that is over before anybody looks, too.
-func TestClient_A47_shortOutageLosesNoNews(t *testing.T) {
+// Even an outage between two ticks of refreshLoop may lose notifications, so it must invalidate the cache.
+func TestClient_A47_shortOutageInvalidatesTheCache(t *testing.T) {
 	inBubble(t, func(w *world) {
 		w.fresh()
 		n, m := w.node("n"), w.node("m")
 		bob := m.register("bob")
 		n.wantQueried("before", "bob", bob)
-		wait(2 * refreshFirst) // Now it is not asked for again for a while.
+		wait(2 * refreshFirst) // The next refresh is now far away.
 		n.wantQueried("before", "bob", bob)
 		n.bus.Disconnect()
 		bob = m.register("bob")
@@ -76,7 +76,7 @@ func TestClient_A47_shortOutageLosesNoNews(t *testing.T) {
 }
 
 // A broker may be back before the registrar that started with it listens.
-func TestClient_asksAgainWhereTheRegistrarJustStarts(t *testing.T) {
+func TestClient_retriesWhileTheRegistrarStarts(t *testing.T) {
 	inBubble(t, func(w *world) {
 		r := w.registrar(nil)
 		n, m := w.node("n"), w.node("m")
@@ -111,8 +111,8 @@ func contextOf(w *world, d time.Duration) context.Context {
 	return ctx
 }
 
-// Registrars come and go, so that there is one at most, and often none. Whoever is
-// in use is found all the time, and what is registered when one is there stays.
+// Registrars restart, so that there is one at most, and often none. A cached actor is found all the time, and each
+// new registrar learns of it.
 func TestClient_A47_registrarsRestart(t *testing.T) {
 	inBubble(t, func(w *world) {
 		n, m := w.node("n"), w.node("m")
@@ -163,7 +163,7 @@ func TestClient_closeEndsLookups(t *testing.T) {
 		r := w.fresh()
 		n, m := w.node("n"), w.node("m")
 		m.register("bob")
-		w.fabric.Cut(n.bus.MemoryBus, r.bus.MemoryBus) // Registrars do not answer.
+		w.broker.Cut(n.bus.MemoryBus, r.bus.MemoryBus) // Registrars do not answer.
 		errs := make(chan error)
 		for _, look := range []func() error{
 			func() error { _, err := n.Find(w.Context(), "bob"); return err },
@@ -175,7 +175,7 @@ func TestClient_closeEndsLookups(t *testing.T) {
 		}
 		time.Sleep(100 * time.Millisecond)
 		start := time.Now()
-		_ = n.Close(w.Context()) // Nobody hears its leave.
+		_ = n.Close(w.Context()) // No registrar gets its leave.
 		for range 4 {
 			if err := <-errs; !errors.Is(err, fault.ErrClosed) {
 				w.Errorf("a lookup ended with %v, want %v", err, fault.ErrClosed)
@@ -195,8 +195,7 @@ func TestClient_closeEndsLookups(t *testing.T) {
 	})
 }
 
-// A lookup that meets the moment in which its connection moves to another broker waits
-// for that, and finds whom it looks for.
+// A lookup waits while its connection moves to another broker, and then finds the actor.
 func TestClient_findsWhileItsConnectionMoves(t *testing.T) {
 	inBubble(t, func(w *world) {
 		w.registrar(nil)
@@ -217,20 +216,19 @@ func TestClient_waitsIfTheKnownActorBecomesSuspect(t *testing.T) {
 		bob := m.register("bob")
 		n.wantFound("bob", bob)
 		n.bus.cut.Store(true)
-		time.AfterFunc(time.Millisecond, func() { n.Suspect(bob.Node.UUID, "nobody listens") })
+		time.AfterFunc(time.Millisecond, func() { n.Suspect(bob.Node.UUID, "no responders") })
 		time.AfterFunc(2500*time.Millisecond, func() { n.bus.cut.Store(false) })
 		n.wantFound("bob", bob)
 	})
 }
 
-// Nobody is denied because his own connection moves to another broker just now, be he
-// known to who looks or not.
-func TestClient_findsWhoseConnectionMoves(t *testing.T) {
+// A lookup finds an actor whose node is moving to another broker, whether the actor is cached or not.
+func TestClient_findsAnActorWhoseNodeReconnects(t *testing.T) {
 	inBubble(t, func(w *world) {
 		w.registrar(nil)
 		m, n := w.node("m"), w.node("n")
 		bob := m.register("bob")
-		wait(3 * time.Second) // Long enough for him to be nothing new.
+		wait(3 * time.Second) // The actor no longer counts as new.
 		for range 2 {
 			m.bus.Disconnect()
 			time.AfterFunc(200*time.Millisecond, m.bus.Reconnect)
@@ -241,20 +239,20 @@ func TestClient_findsWhoseConnectionMoves(t *testing.T) {
 		begun := time.Now()
 		n.wantNotFound("bob")
 		if d := time.Since(begun); d > 3*time.Second {
-			w.Errorf("who is dead was denied after %v", d)
+			w.Errorf("a dead actor was reported as not found after %v", d)
 		}
 	})
 }
 
-// Work is canceled because somebody else cannot be reached. A lookup that it has under
-// way ends with that, and reports no node that it was asking.
-func TestClient_whyALookupEndsSpeaksAgainstNobody(t *testing.T) {
+// Work may be canceled because some other process is unreachable. Its lookup then fails with that cause, but does
+// not report the node that it was probing.
+func TestClient_canceledLookupReportsNoNode(t *testing.T) {
 	inBubble(t, func(w *world) {
 		w.fresh()
 		n, m := w.node("n"), w.node("m")
 		bob := m.register("bob")
 		n.wantFound("bob", bob)
-		w.fabric.SetFault(n.bus.MemoryBus, m.bus.MemoryBus, faultDelay(50*time.Millisecond))
+		w.broker.SetFault(n.bus.MemoryBus, m.bus.MemoryBus, faultDelay(50*time.Millisecond))
 		for name, look := range map[string]func(ctx context.Context) error{
 			"Find":    func(ctx context.Context) error { _, err := n.Find(ctx, "bob"); return err },
 			"FindAll": func(ctx context.Context) error { _, err := n.FindAll(ctx, "bob"); return err },
@@ -269,7 +267,7 @@ func TestClient_whyALookupEndsSpeaksAgainstNobody(t *testing.T) {
 	})
 }
 
-// Whoever gives a lookup up is told why, also while the connection is away.
+// A canceled lookup returns the cause of its context, even while the connection is down.
 func TestClient_lookupsEndWithTheirCtx(t *testing.T) {
 	inBubble(t, func(w *world) {
 		w.fresh()
@@ -294,13 +292,13 @@ func TestClient_lookupsEndWithTheirCtx(t *testing.T) {
 }
 
 // FindAll returns all actors, or an error that says why not.
-func TestClient_findAllGivesNoPart(t *testing.T) {
+func TestClient_findAllReturnsNoPartialList(t *testing.T) {
 	inBubble(t, func(w *world) {
 		w.fresh()
 		n, m := w.node("n"), w.node("m")
 		n.register("bob")
 		m.register("bob")
-		w.fabric.SetFault(n.bus.MemoryBus, m.bus.MemoryBus, faultDelay(50*time.Millisecond))
+		w.broker.SetFault(n.bus.MemoryBus, m.bus.MemoryBus, faultDelay(50*time.Millisecond))
 		ctx, stop := context.WithCancel(w.Context())
 		time.AfterFunc(20*time.Millisecond, stop)
 		for _, when := range []string{"meanwhile", "before"} {

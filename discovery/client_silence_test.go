@@ -14,12 +14,12 @@ import (
 	"github.com/tandem-actors/tandem/transport"
 )
 
-// A seeing is an oracle that sees everybody.
-type seeing struct{}
+// A holdsAll is an oracle that reports a subscriber for every subject.
+type holdsAll struct{}
 
-func (seeing) Holds(context.Context, string) (holds, known bool) { return true, true }
+func (holdsAll) Holds(context.Context, string) (holds, known bool) { return true, true }
 
-// lookups are the ways to look for one actor.
+// wantFoundBy checks that Find and FindAll both return want.
 func (n *testNode) wantFoundBy(when, name string, want identity.ActorID) {
 	n.t.Helper()
 	if got, err := n.Find(n.t.Context(), name); err != nil || !got.Equal(want) {
@@ -30,12 +30,11 @@ func (n *testNode) wantFoundBy(when, name string, want identity.ActorID) {
 	}
 }
 
-// A node that pauses for a moment is found, by those who ask during the pause and whatever
-// registrars think of it meanwhile.
+// Lookups that begin while a node pauses find its actor, even if registrars suspect the node meanwhile.
 func TestClient_pausedNodesAreFound(t *testing.T) {
 	for pause := 300 * time.Millisecond; pause <= 2*time.Second; pause += 340 * time.Millisecond {
 		inBubble(t, func(w *world) {
-			w.registrarOf(RegistrarConfig{Oracle: seeing{}})
+			w.registrarOf(RegistrarConfig{Oracle: holdsAll{}})
 			n, m := w.node("n"), w.node("m")
 			bob := m.register("bob")
 			wait(3 * time.Second)
@@ -54,11 +53,11 @@ func TestClient_pausedNodesAreFound(t *testing.T) {
 	}
 }
 
-// That a node does not answer does not mean that its actors do not exist. Only registrars can say
-// so, once they have evicted the node.
-func TestClient_silenceIsNoDenial(t *testing.T) {
+// A silent node does not prove that its actors are gone. Only registrars can say so, once they have evicted the
+// node.
+func TestClient_silentNodeIsUnreachable(t *testing.T) {
 	inBubble(t, func(w *world) {
-		r := w.registrarOf(RegistrarConfig{Oracle: seeing{}})
+		r := w.registrarOf(RegistrarConfig{Oracle: holdsAll{}})
 		n, m := w.node("n"), w.node("m")
 		m.register("bob")
 		wait(3 * time.Second)
@@ -86,8 +85,8 @@ func TestClient_silenceIsNoDenial(t *testing.T) {
 // On a long link, TCP delivers nothing for seconds if it loses the same packet a few times.
 func TestClient_waitsLongerOnLongLinks(t *testing.T) {
 	inBubble(t, func(w *world) {
-		w.fabric.SetFaults(transport.Fault{Delay: 200 * time.Millisecond})
-		w.registrarOf(RegistrarConfig{Oracle: seeing{}})
+		w.broker.SetFaults(transport.Fault{Delay: 200 * time.Millisecond})
+		w.registrarOf(RegistrarConfig{Oracle: holdsAll{}})
 		n, m := w.node("n"), w.node("m")
 		bob := m.register("bob")
 		wait(3 * time.Second)
@@ -98,11 +97,11 @@ func TestClient_waitsLongerOnLongLinks(t *testing.T) {
 	})
 }
 
-// However far away others are, and though messages get lost, they are found.
+// Actors are found over connections that are slow or lose messages.
 func TestClient_findsOverSlowConnections(t *testing.T) {
 	for _, f := range []transport.Fault{{Delay: 200 * time.Millisecond}, {Delay: 400 * time.Millisecond}, {Delay: 50 * time.Millisecond, Drop: 0.1}} {
 		inBubble(t, func(w *world) {
-			w.fabric.SetFaults(f)
+			w.broker.SetFaults(f)
 			r := w.registrar(nil)
 			n, m := w.node("n"), w.node("m")
 			for i := range 20 {
@@ -117,14 +116,13 @@ func TestClient_findsOverSlowConnections(t *testing.T) {
 	}
 }
 
-// a node is on the registrars' word for its death as long as it can refute that.
-// Whoever else says that it is dead cannot take this from it.
-func TestClient_A48_forgedTombstoneIsNotTheLast(t *testing.T) {
+// A tombstone for a future incarnation must not use up the incarnations that a node needs to refute real evictions.
+func TestClient_A48_ignoresATombstoneForAFutureIncarnation(t *testing.T) {
 	inBubble(t, func(w *world) {
 		r, n, m := w.registrar(nil), w.node("n"), w.node("m")
 		bob := n.register("bob")
-		lie := (&wire.Message{Kind: wire.KindTombstone, Tombstones: []wire.Tombstone{{Node: n.id, Inc: wire.FinalIncarnation - 1, Reason: "a lie"}}}).Encode()
-		if err := w.attach().Publish(n.subjects.Probe(n.id.UUID), "", lie); err != nil {
+		forgery := (&wire.Message{Kind: wire.KindTombstone, Tombstones: []wire.Tombstone{{Node: n.id, Inc: wire.FinalIncarnation - 1, Reason: "forged"}}}).Encode()
+		if err := w.attach().Publish(n.subjects.Probe(n.id.UUID), "", forgery); err != nil {
 			w.Fatal(err)
 		}
 		wait(time.Second)
@@ -137,9 +135,9 @@ func TestClient_A48_forgedTombstoneIsNotTheLast(t *testing.T) {
 	})
 }
 
-// E6: that nobody listens is no proof as long as servers may not have heard of
-// each other's subscriptions; afterwards it is, at once.
-func TestFind_A04_newcomersAreAskedAgain(t *testing.T) {
+// A subject without subscribers proves nothing while a new subscription may still be spreading among brokers.
+// Afterwards, it counts at once.
+func TestFind_A04_retriesTheProbeOfANewActor(t *testing.T) {
 	inBubble(t, func(w *world) {
 		n, node := w.node("n"), aNode("late")
 		bus := w.attach()
@@ -163,11 +161,22 @@ func TestFind_A04_newcomersAreAskedAgain(t *testing.T) {
 				gone.Registered, want = start.Add(-newFor), 0
 			}
 			if lives, _ := n.verify(w.Context(), gone, wire.ProbeTries); lives {
-				w.Error("who is gone lives")
+				w.Error("a dead actor counts as alive")
 			}
 			if d := time.Since(start); d < want || d > want+2*retryDelay {
 				w.Errorf("old %v: it took %v, want about %v", old, d, want)
 			}
+		}
+	})
+}
+
+// The name of an error's type appears in spans and reaches other nodes, so it must not change.
+func TestClient_timeoutKeepsItsTypeName(t *testing.T) {
+	inBubble(t, func(w *world) {
+		r, n := w.fresh(), w.node("n")
+		r.bus.frozen.Store(true)
+		if _, err := n.Find(w.Context(), "bob"); err == nil || fault.TypeOf(err) != "*discovery.noAnswerError" {
+			w.Errorf("Find = %v, want a *discovery.noAnswerError", err)
 		}
 	})
 }

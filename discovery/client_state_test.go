@@ -8,7 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery/internal/fake"
 )
 
-func TestState_epochsRiseWhateverTheClockSays(t *testing.T) {
+func TestNextEpoch_risesEvenIfTheClockGoesBack(t *testing.T) {
 	clock, state := time.Unix(2_000_000_000, 0), new(fake.Store)
 	var last uint64
 	for _, back := range []time.Duration{0, 0, time.Hour, 24 * time.Hour, -time.Hour} {
@@ -29,7 +29,7 @@ func TestState_epochsRiseWhateverTheClockSays(t *testing.T) {
 	}
 }
 
-// A node whose state cannot be read or kept does not start as if it had none.
+// A node whose state cannot be loaded or saved fails to start.
 func TestJoin_failsWithItsState(t *testing.T) {
 	inBubble(t, func(w *world) {
 		full := errors.New("no space left")
@@ -42,8 +42,8 @@ func TestJoin_failsWithItsState(t *testing.T) {
 	})
 }
 
-// A newcomer under the name of an instance that still answers: both live. One that
-// is dead is looked after at once.
+// A new instance may have the name of one that still answers, and both stay. If the newer one dies, lookups return
+// the actor of the older one.
 func TestClient_A14_newcomerUnderTheNameOfALiveInstance(t *testing.T) {
 	inBubble(t, func(w *world) {
 		r := w.fresh()
@@ -63,7 +63,7 @@ func TestClient_A14_newcomerUnderTheNameOfALiveInstance(t *testing.T) {
 		again := join()
 		second := again.register("bob")
 		wait(5 * time.Second)
-		r.wantNames("with two runs", "bob", "bob")
+		r.wantNames("with two instances", "bob", "bob")
 		n.wantFound("bob", second)
 		all, err := n.FindAll(w.Context(), "bob")
 		if err != nil || len(all) != 2 {

@@ -22,7 +22,7 @@ func TestClient_registerReturnsWhenListed_A04(t *testing.T) {
 		if len(records) != 1 || records[0].Actor != bob || !slices.Equal(records[0].Endpoints, []string{"greet"}) || records[0].State != StateUp {
 			w.Errorf("right after Register, List = %+v, want bob, up, with greet", records)
 		}
-		n.wantFound("bob", bob) // By its own node,
+		n.wantFound("bob", bob) // Its own node finds it too.
 		w.node("m").wantFound("bob", bob)
 	})
 }
@@ -55,7 +55,7 @@ func TestClient_deregister_A05_A24(t *testing.T) {
 		events := r.Watch()
 		defer events.Close()
 		if err := n.Deregister(identity.New(), Why{})(w.Context()); err != nil {
-			w.Errorf("Deregister of nobody = %v, want nil", err)
+			w.Errorf("Deregister of an unknown actor = %v, want nil", err)
 		}
 		if err := n.Deregister(bob.UUID, Why{Reason: "over", Canceller: "alice"})(w.Context()); err != nil {
 			w.Fatal(err)
@@ -92,7 +92,7 @@ func TestClient_registerWithoutRegistrarFailsInTime(t *testing.T) {
 		if _, err := n.Find(w.Context(), "bob"); !errors.Is(err, fault.ErrUnreachable) {
 			w.Errorf("Find = %v, want %v", err, fault.ErrUnreachable)
 		}
-		r := w.registrar(nil) // It comes late, and gets no bob.
+		r := w.registrar(nil) // A registrar that starts later does not learn of bob.
 		wait(time.Second)
 		r.wantNames("after a registration that failed")
 		n.register("eve")
@@ -159,12 +159,12 @@ func TestClient_canceledWaiterLeavesNothing_A12(t *testing.T) {
 		n, m := w.node("n"), w.node("m")
 		ctx, stop := context.WithTimeout(w.Context(), 500*time.Millisecond)
 		defer stop()
-		if a, err := n.WaitFor(ctx, "nobody"); !errors.Is(err, context.DeadlineExceeded) {
+		if a, err := n.WaitFor(ctx, "unknown"); !errors.Is(err, context.DeadlineExceeded) {
 			w.Errorf("WaitFor = %v, %v, want a deadline", a, err)
 		}
 		synctest.Wait()
-		// Nobody listens for the name any more.
-		if _, err := m.bus.Request(w.Context(), m.subjects.Name("nobody"), nil); !errors.Is(err, fault.ErrUnreachable) {
+		// The subscription for the name has ended.
+		if _, err := m.bus.Request(w.Context(), m.subjects.Name("unknown"), nil); !errors.Is(err, fault.ErrUnreachable) {
 			w.Errorf("request to waiters = %v, want %v", err, fault.ErrUnreachable)
 		}
 	})
@@ -175,7 +175,7 @@ func TestClient_waitEndsWithTheClient(t *testing.T) {
 		w.registrar(nil)
 		n := w.node("n")
 		time.AfterFunc(time.Minute, func() { _ = n.Close(context.Background()) })
-		if _, err := n.WaitFor(w.Context(), "nobody"); !errors.Is(err, fault.ErrClosed) {
+		if _, err := n.WaitFor(w.Context(), "unknown"); !errors.Is(err, fault.ErrClosed) {
 			w.Errorf("WaitFor = %v, want %v", err, fault.ErrClosed)
 		}
 	})
@@ -200,7 +200,7 @@ func TestClient_newestNamesakeIsFound_A14_A15(t *testing.T) {
 	})
 }
 
-func TestClient_uuidIsNoName_A16(t *testing.T) {
+func TestClient_findsOnlyTheExactName_A16(t *testing.T) {
 	inBubble(t, func(w *world) {
 		w.registrar(nil)
 		n := w.node("n")
@@ -232,7 +232,7 @@ func TestClient_findsTheLiveNamesake_A19(t *testing.T) {
 	})
 }
 
-// A frozen node holds up lookups no longer than two tries of a probe if somebody else has the name.
+// If another actor has the name, a frozen node delays a lookup by two tries of a probe at most.
 func TestClient_frozenNodeIsPassedOver_A18(t *testing.T) {
 	inBubble(t, func(w *world) {
 		r, n, m, o := w.registrar(nil), w.node("n"), w.node("m"), w.node("o")
@@ -268,7 +268,7 @@ func TestClient_suspectComesLastAndIsCleared(t *testing.T) {
 		n.Suspect(m.id.UUID, "connection reset")
 		n.wantFound("bob", older)
 		if got, err := n.Query(w.Context(), "bob"); err != nil || !got.Equal(older) {
-			w.Errorf("Query = %v, %v, want who is not suspect, %v", got, err, older)
+			w.Errorf("Query = %v, %v, want the one that is not suspect, %v", got, err, older)
 		}
 		if err := o.Deregister(older.UUID, Why{})(w.Context()); err != nil {
 			w.Fatal(err)
@@ -294,7 +294,7 @@ func TestClient_actorThatItsNodeDoesNotHaveIsDropped(t *testing.T) {
 		r, n, m := w.registrar(nil), w.node("n"), w.node("m")
 		bob := m.register("bob")
 		m.mu.Lock()
-		m.log.Drop(bob.UUID) // Without telling.
+		m.log.Drop(bob.UUID) // The registrars are not told.
 		m.mu.Unlock()
 		n.wantNotFound("bob")
 		wait(pullEvery)
@@ -336,7 +336,7 @@ func TestClient_findsItsOwnWithoutABus(t *testing.T) {
 	})
 }
 
-func TestClient_stalledBusHoldsUpNobody(t *testing.T) {
+func TestClient_stalledBusBlocksNoCaller(t *testing.T) {
 	inBubble(t, func(w *world) {
 		r := w.registrar(nil)
 		n, m := w.node("n"), w.node("m")
@@ -373,21 +373,21 @@ func TestClient_endpointsStayWithoutARegistrar(t *testing.T) {
 	})
 }
 
-// A node that could not be asked, since one's own connection failed, is not dead: Find
-// asks it again before it says that nobody is there.
-func TestClient_findAsksAgainWhomItCouldNotAsk(t *testing.T) {
+// A probe that fails because of the client's own connection proves nothing. Find repeats it before it reports the
+// actor as not found.
+func TestClient_findRetriesAfterItsOwnConnectionFailed(t *testing.T) {
 	inBubble(t, func(w *world) {
 		w.fresh()
 		n, m := w.node("n"), w.node("m")
 		bob := n.register("bob")
-		m.wantFound("bob", bob) // So m knows him.
+		m.wantFound("bob", bob) // Now m has cached it.
 		m.bus.silent.Store(true)
 		time.AfterFunc(wire.ProbeTries*wire.ProbeWait+wire.ProbeWait+100*time.Millisecond, func() { m.bus.silent.Store(false) })
 		m.wantFound("bob", bob)
 	})
 }
 
-// A bus that takes long to take what is published does not keep a node from ending.
+// A bus that is slow to publish does not delay Close for long.
 func TestClient_closeIsBoundedWhileTheBusStalls(t *testing.T) {
 	inBubble(t, func(w *world) {
 		w.fresh()
@@ -398,7 +398,7 @@ func TestClient_closeIsBoundedWhileTheBusStalls(t *testing.T) {
 		start := time.Now()
 		_ = n.Close(w.Context())
 		if d := time.Since(start); d > 5*time.Second {
-			w.Errorf("Close took %v with %d posts, want seconds", d, len(n.outbox))
+			w.Errorf("Close took %v with %d messages in the outbox, want seconds", d, len(n.outbox))
 		}
 	})
 }

@@ -19,8 +19,8 @@ func anEntry(name string, node identity.NodeID, registered int64) Entry {
 	return Entry{Actor: identity.ActorID{Name: name, UUID: identity.New(), Node: node}, Registered: time.Unix(registered, 0)}
 }
 
-// told makes v know the actors of that name on other nodes.
-func told(v *view, now time.Time, name string, found ...Entry) *cachedName {
+// answer stores a registrar's answer for the name in v.
+func answer(v *view, now time.Time, name string, found ...Entry) *cachedName {
 	k, _ := v.entry(now, name)
 	v.storeAnswer(now, now, k, k.version, found, 0)
 	return k
@@ -45,52 +45,52 @@ func TestView_A14_newestOfOwnAndOthers(t *testing.T) {
 	first, second, third, fourth := anEntry("bob", here, 1), anEntry("bob", there, 2), anEntry("bob", here, 3), anEntry("bob", there, 4)
 	v.put(first)
 	wantNoBest(t, "before a registrar was asked", &v, viewStart, "bob")
-	told(&v, viewStart, "bob", second)
+	answer(&v, viewStart, "bob", second)
 	wantBest(t, "one of each", &v, viewStart, "bob", second)
 	v.put(third)
 	wantBest(t, "an own one comes", &v, viewStart, "bob", third)
-	told(&v, viewStart, "bob", fourth, second)
+	answer(&v, viewStart, "bob", fourth, second)
 	wantBest(t, "another comes", &v, viewStart, "bob", fourth)
 	var all []identity.ActorID
 	for _, e := range v.all("bob", []Entry{fourth, second, second}) {
 		all = append(all, e.Actor)
 	}
-	if want := []identity.ActorID{fourth.Actor, third.Actor, second.Actor, first.Actor}; !slices.Equal(all, want) {
+	if want := []identity.ActorID{fourth.Actor, third.Actor, second.Actor, first.Actor}; !slices.Equal(all, want) {
 		t.Errorf("all = %v, want %v", all, want)
 	}
 	v.removeMissing(fourth.Actor)
 	wantNoBest(t, "one is denied", &v, viewStart, "bob")
 	if got, ok := v.cached(viewStart, "bob"); !ok || !got.Equal(third.Actor) {
-		t.Errorf("then guess = %v, %t, want %v", got, ok, third.Actor)
+		t.Errorf("then cached = %v, %t, want %v", got, ok, third.Actor)
 	}
 	v.drop(third.Actor.UUID)
 	v.drop(first.Actor.UUID)
 	v.drop(first.Actor.UUID)
 	if got, ok := v.cached(viewStart, "bob"); !ok || !got.Equal(second.Actor) {
-		t.Errorf("after own ones ended guess = %v, %t, want %v", got, ok, second.Actor)
+		t.Errorf("after own ones ended, cached = %v, %t, want %v", got, ok, second.Actor)
 	}
 	if len(v.own)+len(v.ownByID) > 0 {
 		t.Errorf("%d names and %d actors of its own are left", len(v.own), len(v.ownByID))
 	}
 }
 
-func TestView_newsDuringAQueryOutdatesItsAnswer(t *testing.T) {
+func TestView_notificationDuringAQueryOutdatesItsAnswer(t *testing.T) {
 	v, there := newView(), aNode("there")
 	k, _ := v.entry(viewStart, "bob")
-	news := k.version
+	version := k.version
 	v.invalidate("bob")
-	v.storeAnswer(viewStart, viewStart, k, news, []Entry{anEntry("bob", there, 1)}, 0)
-	wantNoBest(t, "an answer from before the news", &v, viewStart, "bob")
+	v.storeAnswer(viewStart, viewStart, k, version, []Entry{anEntry("bob", there, 1)}, 0)
+	wantNoBest(t, "an answer from before the notification", &v, viewStart, "bob")
 	v.storeAnswer(viewStart, viewStart, k, k.version, []Entry{anEntry("bob", there, 1)}, 0)
 	if _, ok := v.best(viewStart, "bob"); !ok {
-		t.Error("an answer from after the news does not count")
+		t.Error("an answer from after the notification does not count")
 	}
 }
 
-func TestView_A47_nodeNewsHideAndRestore(t *testing.T) {
+func TestView_A47_nodeNotificationsHideAndRestore(t *testing.T) {
 	v, a, b := newView(), aNode("a"), aNode("b")
 	older, newer := anEntry("bob", a, 1), anEntry("bob", b, 2)
-	k := told(&v, viewStart, "bob", newer, older)
+	k := answer(&v, viewStart, "bob", newer, older)
 	v.applyNodeState(viewStart, b.UUID, wire.NodeSuspect)
 	wantBest(t, "its node is suspect", &v, viewStart, "bob", older)
 	v.applyNodeState(viewStart, b.UUID, wire.NodeBack)
@@ -103,22 +103,23 @@ func TestView_A47_nodeNewsHideAndRestore(t *testing.T) {
 	if len(k.actors) != 1 {
 		t.Errorf("%d actors are remembered, want 1", len(k.actors))
 	}
-	// The news that it is back gets lost. A registrar that is behind does not count.
+	// The notification that the node is back gets lost. An early answer does not count: its registrar may be
+	// behind.
 	v.storeAnswer(viewStart.Add(overruleAfter/2), viewStart.Add(overruleAfter/2), k, k.version, []Entry{newer, older}, 0)
-	wantBest(t, "somebody still has it", &v, viewStart.Add(overruleAfter/2), "bob", older)
+	wantBest(t, "an early answer lists it", &v, viewStart.Add(overruleAfter/2), "bob", older)
 	v.storeAnswer(viewStart.Add(overruleAfter), viewStart.Add(overruleAfter), k, k.version, []Entry{newer, older}, 0)
-	wantBest(t, "somebody has it later", &v, viewStart.Add(overruleAfter), "bob", newer)
+	wantBest(t, "a later answer lists it", &v, viewStart.Add(overruleAfter), "bob", newer)
 }
 
-func TestView_suspicionOfOnesOwnEnds(t *testing.T) {
+func TestView_ownSuspicionExpires(t *testing.T) {
 	v, a, b := newView(), aNode("a"), aNode("b")
 	older, newer := anEntry("bob", a, 1), anEntry("bob", b, 2)
-	k := told(&v, viewStart, "bob", newer, older)
+	k := answer(&v, viewStart, "bob", newer, older)
 	if !v.avoid(viewStart, b.UUID, avoidSuspectFor, false) || v.avoid(viewStart, b.UUID, avoidSuspectFor, false) {
-		t.Error("the first suspicion is news, the second is not")
+		t.Error("the first suspicion must be new, and the second must not")
 	}
 	late := viewStart.Add(avoidSuspectFor - 1)
-	v.storeAnswer(late, late, k, k.version, []Entry{newer, older}, 0) // Registrars do not see what we see.
+	v.storeAnswer(late, late, k, k.version, []Entry{newer, older}, 0) // Registrars still list the node.
 	wantBest(t, "a suspicion of our own", &v, late, "bob", older)
 	good, doubtful := v.candidates(late, "bob", k.actors)
 	if len(good) != 1 || len(doubtful) != 1 || good[0].Actor != older.Actor || doubtful[0].Actor != newer.Actor {
@@ -135,14 +136,14 @@ func TestView_isBounded(t *testing.T) {
 	v, there := newView(), aNode("there")
 	var first *cachedName
 	for i := range maxNames {
-		k := told(&v, viewStart.Add(time.Duration(i)), fmt.Sprint(i), anEntry(fmt.Sprint(i), there, 1))
+		k := answer(&v, viewStart.Add(time.Duration(i)), fmt.Sprint(i), anEntry(fmt.Sprint(i), there, 1))
 		if i == 0 {
 			first = k
 		}
 	}
-	first.watchers[make(chan struct{}, 1)] = true // Somebody waits.
+	first.watchers[make(chan struct{}, 1)] = true // It has a watcher.
 	if _, evicted := v.entry(viewStart.Add(time.Hour), "one more"); evicted == nil || evicted.name != "1" {
-		t.Errorf("%+v makes room, want the least recently used that nobody watches", evicted)
+		t.Errorf("%+v makes room, want the least recently used without watchers", evicted)
 	}
 	for range 2 * maxAvoided {
 		v.avoid(viewStart, identity.New(), avoidSuspectFor, false)
@@ -152,19 +153,19 @@ func TestView_isBounded(t *testing.T) {
 	}
 }
 
-func TestView_tendRefreshesWhatIsUsedAndDropsTheRest(t *testing.T) {
+func TestView_expireRefreshesUsedNamesAndDropsTheRest(t *testing.T) {
 	v, there := newView(), aNode("there")
-	told(&v, viewStart, "bob", anEntry("bob", there, 1))
-	watched := told(&v, viewStart, "eve", anEntry("eve", there, 1))
+	answer(&v, viewStart, "bob", anEntry("bob", there, 1))
+	watched := answer(&v, viewStart, "eve", anEntry("eve", there, 1))
 	watched.watchers[make(chan struct{}, 1)] = true
 	due, _ := v.expire(viewStart.Add(refreshFirst - 1))
 	if len(due) > 0 {
-		t.Errorf("%q are due, want nobody yet", due)
+		t.Errorf("%q are due, want none yet", due)
 	}
 	if due, _ = v.expire(viewStart.Add(refreshFirst)); !slices.Equal(due, []string{"bob", "eve"}) {
 		t.Errorf("%q are due, want both for the first time", due)
 	}
-	told(&v, viewStart.Add(refreshFirst), "bob", anEntry("bob", there, 1))
+	answer(&v, viewStart.Add(refreshFirst), "bob", anEntry("bob", there, 1))
 	if due, _ = v.expire(viewStart.Add(refreshFirst + refreshEvery)); !slices.Equal(due, []string{"eve", "bob"}) {
 		t.Errorf("%q are due, want both, the longest due first", due)
 	}
@@ -174,14 +175,14 @@ func TestView_tendRefreshesWhatIsUsedAndDropsTheRest(t *testing.T) {
 	}
 }
 
-func TestView_A47_partialAnswersTakeNobodyAway(t *testing.T) {
+func TestView_A47_partialAnswersRemoveNoActor(t *testing.T) {
 	v, a, b := newView(), aNode("a"), aNode("b")
 	older, newer := anEntry("bob", a, 1), anEntry("bob", b, 2)
-	k := told(&v, viewStart, "bob", newer)
+	k := answer(&v, viewStart, "bob", newer)
 	v.storeAnswer(viewStart, viewStart, k, k.version, []Entry{older}, wire.AnswerPartial)
 	wantNoBest(t, "more may belong to the answer", &v, viewStart, "bob")
 	if got, ok := v.cached(viewStart, "bob"); !ok || !got.Equal(newer.Actor) || len(k.actors) != 2 {
-		t.Errorf("guess = %v, %t of %d, want %v of 2", got, ok, len(k.actors), newer.Actor)
+		t.Errorf("cached = %v, %t of %d, want %v of 2", got, ok, len(k.actors), newer.Actor)
 	}
 	v.storeAnswer(viewStart, viewStart, k, k.version, []Entry{older}, 0)
 	wantBest(t, "the whole answer", &v, viewStart, "bob", older)

@@ -24,7 +24,7 @@ func (n *testNode) waiting(name string) <-chan identity.ActorID {
 	return found
 }
 
-func TestClient_A13_theDepartedDoNotSatisfyAWait(t *testing.T) {
+func TestClient_A13_waitForIgnoresEndedActors(t *testing.T) {
 	inBubble(t, func(w *world) {
 		w.fresh()
 		n, m := w.node("n"), w.node("m")
@@ -50,7 +50,7 @@ func TestClient_A13_theDepartedDoNotSatisfyAWait(t *testing.T) {
 	})
 }
 
-func TestClient_A21_theDeadDoNotSatisfyAWait(t *testing.T) {
+func TestClient_A21_waitForIgnoresDeadActors(t *testing.T) {
 	inBubble(t, func(w *world) {
 		r, n, m := w.fresh(), w.node("n"), w.node("m")
 		m.register("bob")
@@ -64,21 +64,21 @@ func TestClient_A21_theDeadDoNotSatisfyAWait(t *testing.T) {
 		if d := time.Since(start); d != 10*time.Second {
 			w.Errorf("it took %v, want until its deadline", d)
 		}
-		r.wantNames("after somebody looked") // Evicted.
+		r.wantNames("after a lookup") // Evicted.
 		w.wantUnsubscribed("after a wait that was canceled", "bob")
 	})
 }
 
-func TestClient_A11_waitersWakeWithoutNews(t *testing.T) {
+func TestClient_A11_waitersWakeWithoutANotification(t *testing.T) {
 	inBubble(t, func(w *world) {
 		r := w.fresh()
 		n, m := w.node("n"), w.node("m")
 		found := n.waiting("late")
 		wait(time.Second + time.Millisecond)
-		w.fabric.Cut(r.bus.MemoryBus, n.bus.MemoryBus)
+		w.broker.Cut(r.bus.MemoryBus, n.bus.MemoryBus)
 		late := m.register("late")
 		synctest.Wait()
-		w.fabric.Heal(r.bus.MemoryBus, n.bus.MemoryBus)
+		w.broker.Heal(r.bus.MemoryBus, n.bus.MemoryBus)
 		start := time.Now()
 		if got := <-found; !got.Equal(late) {
 			w.Errorf("WaitFor = %v, want %v", got, late)
@@ -119,7 +119,7 @@ func wantSeen(t *testing.T, when string, got []string, want ...string) {
 	}
 }
 
-func TestClient_watchTellsWhoComesAndGoes(t *testing.T) {
+func TestClient_watchYieldsEachChange(t *testing.T) {
 	inBubble(t, func(w *world) {
 		r := w.fresh()
 		n, m, o := w.node("n"), w.node("m"), w.node("o")
@@ -174,8 +174,8 @@ func TestClient_watchesEndWithTheClient(t *testing.T) {
 		m.register("bob")
 		n.register("bob")
 		synctest.Wait()
-		nobody, ended := n.watching(w.Context(), "nobody")
-		wantSeen(t, "of nobody", nobody())
+		unknown, ended := n.watching(w.Context(), "unknown")
+		wantSeen(t, "of an unknown name", unknown())
 		bobs, endedToo := n.watching(w.Context(), "bob")
 		if got := bobs(); len(got) != 2 {
 			w.Errorf("Watch of two yielded %q", got)
@@ -186,13 +186,13 @@ func TestClient_watchesEndWithTheClient(t *testing.T) {
 		}
 		<-ended
 		<-endedToo
-		wantSeen(t, "at the end", bobs()) // Nobody has gone.
-		w.wantUnsubscribed("after Close", "nobody")
+		wantSeen(t, "at the end", bobs()) // Close does not look as if the actors had ended.
+		w.wantUnsubscribed("after Close", "unknown")
 		w.wantUnsubscribed("after Close", "bob")
 	})
 }
 
-func TestClient_watchMayBeLeft(t *testing.T) {
+func TestClient_breakEndsAWatch(t *testing.T) {
 	inBubble(t, func(w *world) {
 		w.fresh()
 		n, m := w.node("n"), w.node("m")

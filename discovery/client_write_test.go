@@ -1,6 +1,7 @@
 package discovery
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -84,7 +85,7 @@ func TestClient_A04_manyRegisterAtOnce(t *testing.T) {
 	})
 }
 
-func TestClient_whatABusDidNotTakeIsPulled(t *testing.T) {
+func TestClient_droppedOperationsArePulled(t *testing.T) {
 	inBubble(t, func(w *world) {
 		r, n := w.fresh(), w.node("n")
 		n.bus.stalled.Store(true)
@@ -107,7 +108,7 @@ func TestClient_whatABusDidNotTakeIsPulled(t *testing.T) {
 	})
 }
 
-// While a node drains, it is held to the same rules as before.
+// A draining node validates registrations as before.
 func TestClient_A23_registersWhileItDrainsAsBefore(t *testing.T) {
 	inBubble(t, func(w *world) {
 		w.fresh()
@@ -127,9 +128,13 @@ func TestClient_A23_registersWhileItDrainsAsBefore(t *testing.T) {
 		if err := n.Register(w.Context(), eve, nil); !errors.Is(err, fault.ErrMisuse) {
 			w.Errorf("Register under another name = %v, want %v", err, fault.ErrMisuse)
 		}
-		for range wire.MaxEntries - 1 {
-			n.applyToView(wire.Op{Actor: identity.New(), Name: "many"})
+		n.lookups.mu.Lock()
+		for at := n.lookups.view.ownByID[bob.UUID]; len(n.lookups.view.ownByID) < wire.MaxEntries; {
+			var id identity.UUID
+			binary.BigEndian.PutUint32(id[:], uint32(len(n.lookups.view.ownByID)))
+			n.lookups.view.ownByID[id] = at // Only the number of actors matters.
 		}
+		n.lookups.mu.Unlock()
 		if err := n.Register(w.Context(), n.actor("one-too-many"), nil); !errors.Is(err, fault.ErrBusy) {
 			w.Errorf("Register of one too many = %v, want %v", err, fault.ErrBusy)
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/transport/broker"
 )
 
-// TestClient_overNATS holds the core promises over the real fabric, in real time.
+// TestClient_overNATS checks registration, lookup and eviction over real NATS, in real time.
 func TestClient_overNATS(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it waits for an eviction in real time")
@@ -81,7 +81,7 @@ func TestClient_overNATS(t *testing.T) {
 		select {
 		case e := <-events.Events():
 			if e.Type == EventNodeUp {
-				continue // That n is there may be news yet.
+				continue // The event about n may come late.
 			}
 			if e.Type != want[0] || e.Node != id {
 				t.Errorf("event %+v, want %s of %v", e, want[0], id)
@@ -94,9 +94,8 @@ func TestClient_overNATS(t *testing.T) {
 	t.Log("evicted after", time.Since(killed))
 }
 
-// TestRegistrar_killOverNATS_A20 shows how soon a killed node is gone where the
-// broker tells of lost connections: alone after a second round of probes, with
-// others once one of them agrees.
+// TestRegistrar_killOverNATS_A20 checks that a killed node is evicted when the broker reports closed connections. A
+// single registrar needs two rounds of probes, and one of three also needs a vote.
 func TestRegistrar_killOverNATS_A20(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it waits for evictions in real time")
@@ -143,7 +142,7 @@ func TestRegistrar_killOverNATS_A20(t *testing.T) {
 			if fail := c.Register(ctx, identity.ActorID{Name: "bob", UUID: identity.New(), Node: id}, nil); fail != nil {
 				t.Fatal(fail)
 			}
-			for _, r := range rs { // Until all may evict, and know each other.
+			for _, r := range rs { // Wait until all know each other and may evict.
 				for s := r.Status(); s.Known < registrars || s.Degraded != "" || s.Nodes < 1; s = r.Status() {
 					if ctx.Err() != nil {
 						t.Fatalf("not ready: %+v", s)
@@ -169,9 +168,8 @@ func TestRegistrar_killOverNATS_A20(t *testing.T) {
 	}
 }
 
-// What holds for a node's log in memory holds over real NATS: registering twice is
-// registering once, ending what is not there is no error, and nobody writes in
-// another's name.
+// The rules for writers also hold over real NATS. Register is idempotent, deregistering an unknown actor is no
+// error, and no node can write to the log of another.
 func TestClient_A23_A24_A48_writers(t *testing.T) {
 	t.Run("nats", func(t *testing.T) {
 		ctx, stop := context.WithTimeout(t.Context(), 20*time.Second)
@@ -202,7 +200,7 @@ func TestClient_A23_A24_A48_writers(t *testing.T) {
 			t.Cleanup(func() { _ = c.Close(context.Background()) })
 			return c
 		}
-		n, liar := join("n"), join("liar")
+		n, forger := join("n"), join("forger")
 		bob := identity.ActorID{Name: "bob", UUID: identity.New(), Node: n.cfg.Node}
 		for range 3 {
 			if err := n.Register(ctx, bob, []string{"greet"}); err != nil {
@@ -210,19 +208,19 @@ func TestClient_A23_A24_A48_writers(t *testing.T) {
 			}
 		}
 		if err := n.Deregister(identity.New(), Why{})(ctx); err != nil {
-			t.Errorf("Deregister of nobody = %v", err)
+			t.Errorf("Deregister of an unknown actor = %v", err)
 		}
-		if err := liar.Register(ctx, bob, nil); !errors.Is(err, fault.ErrMisuse) {
+		if err := forger.Register(ctx, bob, nil); !errors.Is(err, fault.ErrMisuse) {
 			t.Errorf("Register of another node's actor = %v, want %v", err, fault.ErrMisuse)
 		}
-		lie := &wire.Message{Kind: wire.KindUpdate, Update: &wire.Update{
+		forgery := &wire.Message{Kind: wire.KindUpdate, Update: &wire.Update{
 			Head: wire.Head{Node: n.cfg.Node, Epoch: n.head.Epoch, Seq: 2}, Ops: []wire.Op{{Seq: 2, Actor: bob.UUID, Gone: &Why{}}},
 		}}
-		if err := liar.cfg.Bus.Publish(liar.subjects.Log(liar.cfg.Node.UUID.String()), "", lie.Encode()); err != nil {
+		if err := forger.cfg.Bus.Publish(forger.subjects.Log(forger.cfg.Node.UUID.String()), "", forgery.Encode()); err != nil {
 			t.Fatal(err)
 		}
-		eve := identity.ActorID{Name: "eve", UUID: identity.New(), Node: liar.cfg.Node}
-		if err := liar.Register(ctx, eve, nil); err != nil { // Behind the lie, on the same subject.
+		eve := identity.ActorID{Name: "eve", UUID: identity.New(), Node: forger.cfg.Node}
+		if err := forger.Register(ctx, eve, nil); err != nil { // It follows the forgery on the same subject.
 			t.Fatal(err)
 		}
 		records := r.List(Query{})

@@ -15,13 +15,13 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
 
-func TestRegistrar_evictsOnDemandWhoDoesNotAnswer(t *testing.T) {
+func TestRegistrar_evictsOnlyASilentNodeOnDemand(t *testing.T) {
 	inBubble(t, func(w *world) {
 		r, n := w.registrar(nil), w.node("n")
 		n.register("bob")
 		wait(2 * time.Second)
 		if _, err := r.Evict(w.Context(), EvictTarget{Node: identity.New()}); !errors.Is(err, fault.ErrNotFound) {
-			w.Errorf("Evict of nobody = %v, want %v", err, fault.ErrNotFound)
+			w.Errorf("Evict of an unknown node = %v, want %v", err, fault.ErrNotFound)
 		}
 		if _, err := r.Evict(w.Context(), EvictTarget{Node: n.id.UUID}); !errors.Is(err, ErrAlive) {
 			w.Errorf("Evict of a living node = %v, want %v", err, ErrAlive)
@@ -42,7 +42,7 @@ func TestRegistrar_evictsOnDemandWhoDoesNotAnswer(t *testing.T) {
 	})
 }
 
-func TestRegistrar_forcedEvictionIsRefutedByTheLiving(t *testing.T) {
+func TestRegistrar_liveNodeRefutesAForcedEviction(t *testing.T) {
 	inBubble(t, func(w *world) {
 		r, n := w.registrar(nil), w.node("n")
 		n.register("bob")
@@ -80,8 +80,7 @@ func TestRegistrar_drainLeavesQueriesToOthers(t *testing.T) {
 	})
 }
 
-// An advisor stands for the broker's word on connections, and for what it knows
-// of subscriptions.
+// An advisor stands for a broker's reports of closed connections and of subscriptions.
 type advisor struct {
 	notify func(connection string)
 	holds  atomic.Bool
@@ -98,7 +97,7 @@ func (a *advisor) Holds(context.Context, string) (holds, known bool) {
 	return a.holds.Load(), true
 }
 
-func TestRegistrar_killedNodeIsGoneWithinASecondOfTheBrokersWord_A20(t *testing.T) {
+func TestRegistrar_evictsWithinASecondOfAnAdvisory_A20(t *testing.T) {
 	inBubble(t, func(w *world) {
 		var a advisor
 		r, err := NewRegistrar(w.Context(), RegistrarConfig{Bus: w.attach(), Oracle: &a, Disconnects: a.disconnects})
@@ -119,7 +118,7 @@ func TestRegistrar_killedNodeIsGoneWithinASecondOfTheBrokersWord_A20(t *testing.
 		a.notify("tandem:nonsense")
 		wait(0)
 		if got := r.List(Query{}); len(got) > 0 {
-			w.Errorf("at once, List = %+v, want nobody", got)
+			w.Errorf("at once, List = %+v, want none", got)
 		}
 		wait(750 * time.Millisecond)
 		if got, want := eventTypes(events), []EventType{EventNodeSuspect, EventActorEvicted, EventNodeEvicted}; !slices.Equal(got, want) {
@@ -131,7 +130,7 @@ func TestRegistrar_killedNodeIsGoneWithinASecondOfTheBrokersWord_A20(t *testing.
 	})
 }
 
-func TestRegistrar_whoTheFabricSeesStaysSuspectForTenSeconds(t *testing.T) {
+func TestRegistrar_nodeThatBrokersSeeGetsALease(t *testing.T) {
 	inBubble(t, func(w *world) {
 		var a advisor
 		r, err := NewRegistrar(w.Context(), RegistrarConfig{Bus: w.attach(), Oracle: &a})
@@ -155,8 +154,8 @@ func TestRegistrar_whoTheFabricSeesStaysSuspectForTenSeconds(t *testing.T) {
 	})
 }
 
-// A NATS of others may not tell who subscribes. A node that pauses must not lose its actors for that.
-func TestRegistrar_whoPausesIsNotEvictedIfTheFabricTellsNothing(t *testing.T) {
+// An external NATS server may not report its subscriptions. A node that pauses must not be evicted because of that.
+func TestRegistrar_pausedNodeStaysIfBrokersReportNothing(t *testing.T) {
 	inBubble(t, func(w *world) {
 		r := w.registrarOf(RegistrarConfig{Oracle: fake.MuteOracle{}})
 		n := w.node("n")
@@ -170,7 +169,7 @@ func TestRegistrar_whoPausesIsNotEvictedIfTheFabricTellsNothing(t *testing.T) {
 		n.bus.frozen.Store(false)
 		wait(5 * time.Second)
 		r.wantNames("after the pause", "bob")
-		n.kill() // Then nobody subscribes, and that is known.
+		n.kill() // Now the probe has no responders, which needs no report.
 		wait(3 * time.Second)
 		r.wantNames("after its end")
 	})

@@ -11,8 +11,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
 
-// gossipers starts n registrars that gossip, each on a fabric of its own: what
-// one knows of the nodes of another, gossip told it.
+// gossipers starts n registrars that gossip. Each has a broker of its own, so it knows the nodes of the others only
+// by gossip.
 func gossipers(w *world, net *sim.Gossip, n int) []*testRegistrar {
 	w.Helper()
 	var seeds []string
@@ -31,10 +31,10 @@ func gossipers(w *world, net *sim.Gossip, n int) []*testRegistrar {
 	return all
 }
 
-// nodeAt starts a node on the fabric of r.
+// nodeAt starts a node on the broker of r.
 func nodeAt(w *world, r *testRegistrar, name string) *testNode {
 	w.Helper()
-	return (&world{T: w.T, fabric: r.fabric}).node(name)
+	return (&world{T: w.T, broker: r.broker}).node(name)
 }
 
 func between(a, b *testRegistrar, cutOrHeal func(from, to string)) {
@@ -73,7 +73,7 @@ func TestGossip_replicatesWithoutACommonBus(t *testing.T) {
 	})
 }
 
-func TestGossip_partitionHealsWithoutGhosts(t *testing.T) {
+func TestGossip_partitionHealsWithoutStaleActors(t *testing.T) {
 	inBubble(t, func(w *world) {
 		var net sim.Gossip
 		rs := gossipers(w, &net, 2)
@@ -106,7 +106,7 @@ func TestGossip_partitionHealsWithoutGhosts(t *testing.T) {
 	})
 }
 
-func TestGossip_staleCopyDoesNotResurrect_A46(t *testing.T) {
+func TestGossip_staleReplicaRevivesNoInstance_A46(t *testing.T) {
 	inBubble(t, func(w *world) {
 		var net sim.Gossip
 		rs := gossipers(w, &net, 2)
@@ -114,11 +114,11 @@ func TestGossip_staleCopyDoesNotResurrect_A46(t *testing.T) {
 		n.register("bob")
 		wait(2 * time.Second)
 		between(rs[0], rs[1], net.Cut)
-		rs[1].bus.cut.Store(true) // It cannot evict, and keeps its copy.
+		rs[1].bus.cut.Store(true) // It cannot evict, and keeps its replica.
 		n.kill()
 		wait(2 * replicaTTL)
 		rs[0].wantNames("long after the kill")
-		rs[1].wantNames("where nobody can know", "bob")
+		rs[1].wantNames("where it cannot be evicted", "bob")
 		events := rs[0].Watch()
 		defer events.Close()
 		between(rs[0], rs[1], net.Heal)
@@ -154,7 +154,7 @@ func TestGossip_crashedRegistrarIsForgotten(t *testing.T) {
 		rs := gossipers(w, &net, 3)
 		n := nodeAt(w, rs[0], "n")
 		bob := n.register("bob")
-		between(rs[0], rs[2], net.Cut) // Which is what a crash looks like.
+		between(rs[0], rs[2], net.Cut) // To the others, this looks like a crash.
 		between(rs[1], rs[2], net.Cut)
 		wait(30 * time.Second)
 		if got := len(rs[0].Status().Members); got != 2 {
@@ -175,7 +175,7 @@ func TestGossip_sharedBusServesAll(t *testing.T) {
 		m.register("eve")
 		a.wantNames("at once", "bob", "eve")
 		b.wantNames("at once", "bob", "eve")
-		a.bus.frozen.Store(true) // One of them hears nobody, and must not speak for both.
+		a.bus.frozen.Store(true) // Registrar a hears no node, and must not make b evict them.
 		wait(time.Minute)
 		b.wantNames("with a deaf registrar", "bob", "eve")
 		n.kill()
@@ -213,8 +213,7 @@ func TestGossip_overRealSockets(t *testing.T) {
 	}
 }
 
-// What a registrar tells the others when nothing happens grows with the nodes, by the
-// few bytes that say how far the log of each is.
+// The traffic of an idle registrar grows only by the size of a head for each node.
 func TestGossip_bytesPerNodeAreConstant(t *testing.T) {
 	var least float64
 	for _, n := range []int{5, fake.RingSize()} {

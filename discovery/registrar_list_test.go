@@ -39,7 +39,7 @@ func TestRegistrar_listSelects(t *testing.T) {
 			{Query{Name: "bob"}, []string{"bob@m", "bob@n"}},
 			{Query{Name: "bob", Node: "n"}, []string{"bob@n"}},
 			{Query{Node: n.id.UUID.String(), All: true}, []string{"bob@n", "eve@n"}},
-			{Query{Name: "nobody", All: true}, nil},
+			{Query{Name: "unknown", All: true}, nil},
 			{Query{Node: "nowhere"}, nil},
 		} {
 			var got []string
@@ -50,7 +50,7 @@ func TestRegistrar_listSelects(t *testing.T) {
 				w.Errorf("List(%+v) = %q, want %q", tt.query, got, tt.want)
 			}
 		}
-		if list := r.List(Query{Name: "nobody"}); list == nil {
+		if list := r.List(Query{Name: "unknown"}); list == nil {
 			w.Error("an empty list is nil")
 		}
 	})

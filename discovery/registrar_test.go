@@ -193,7 +193,7 @@ func TestRegistrar_evictsNoNodeOverASilentBus(t *testing.T) {
 	})
 }
 
-func TestRegistrar_deniesNoActorBeforeItIsWarm(t *testing.T) {
+func TestRegistrar_noNegativeAnswerDuringWarmUp(t *testing.T) {
 	inBubble(t, func(w *world) {
 		old := w.registrar(nil)
 		n, m := w.node("n"), w.node("m")
@@ -227,8 +227,8 @@ func TestRegistrar_deniesNoActorBeforeItIsWarm(t *testing.T) {
 	})
 }
 
-// A registrar that starts does not wait for heartbeats: it calls the nodes.
-func TestRegistrar_callsTheNodesWhenItStarts(t *testing.T) {
+// A registrar that starts sends a roll call, and need not wait for heartbeats.
+func TestRegistrar_sendsARollCallWhenItStarts(t *testing.T) {
 	inBubble(t, func(w *world) {
 		old := w.registrar(nil)
 		n := w.node("n")
@@ -242,8 +242,8 @@ func TestRegistrar_callsTheNodesWhenItStarts(t *testing.T) {
 	})
 }
 
-// In a cluster that has just been made, nobody need be waited for.
-func TestRegistrar_A09_freshOneDeniesAtOnce(t *testing.T) {
+// A registrar of a new cluster has no nodes to wait for.
+func TestRegistrar_A09_freshOneAnswersNotFoundAtOnce(t *testing.T) {
 	inBubble(t, func(w *world) {
 		r, err := NewRegistrar(w.Context(), RegistrarConfig{Bus: w.attach(), Fresh: true})
 		if err != nil {
@@ -258,7 +258,7 @@ func TestRegistrar_A09_freshOneDeniesAtOnce(t *testing.T) {
 	})
 }
 
-func TestRegistrar_findsAtOnceWhoCameWhileItWarmsUp(t *testing.T) {
+func TestRegistrar_findsKnownActorsDuringWarmUp(t *testing.T) {
 	inBubble(t, func(w *world) {
 		w.registrar(nil)
 		n, m := w.node("n"), w.node("m")
@@ -270,9 +270,9 @@ func TestRegistrar_findsAtOnceWhoCameWhileItWarmsUp(t *testing.T) {
 		}
 		time.AfterFunc(100*time.Millisecond, func() { n.register("eve") })
 		if _, err := m.Find(w.Context(), "eve"); err != nil || time.Since(start) != 100*time.Millisecond {
-			w.Errorf("Find = %v after %v, want eve when she came", err, time.Since(start))
+			w.Errorf("Find = %v after %v, want eve at its registration", err, time.Since(start))
 		}
-		wait(time.Second) // Until she knows that she is registered.
+		wait(time.Second) // Let the registration finish.
 	})
 }
 
@@ -283,7 +283,7 @@ func TestRegistrar_loopDoesNotWaitForALostBus(t *testing.T) {
 		n := nodeAt(w, rs[0], "n")
 		rs[1].bus.cut.Store(true)
 		for range 50 {
-			n.register("bob") // Gossip tells the other, who would tell its nodes.
+			n.register("bob") // The other registrar learns of it by gossip, and would publish a notification.
 		}
 		wait(2 * time.Second)
 		start := time.Now()
@@ -320,9 +320,9 @@ func TestRegistrar_answersFitAMessage(t *testing.T) {
 	})
 }
 
-// After a restart, a registrar denies nobody who was there before, until he is back or 10 seconds
-// have passed. A node that was restarted, too, holds nobody up.
-func TestRegistrar_remembersWhomItMisses(t *testing.T) {
+// After a restart, a registrar gives no negative answer until the nodes in its saved state are back or 10 seconds
+// have passed. It does not wait for a node that was restarted too.
+func TestRegistrar_waitsForSavedInstances(t *testing.T) {
 	inBubble(t, func(w *world) {
 		state := new(fake.Store)
 		r := w.registrarOf(RegistrarConfig{State: state})
@@ -337,7 +337,7 @@ func TestRegistrar_remembersWhomItMisses(t *testing.T) {
 		w.node("o")
 		m.bus.Disconnect()
 		r = w.registrarOf(RegistrarConfig{State: state})
-		wait(2 * time.Second) // It is warm by now.
+		wait(2 * time.Second) // The warm-up is over.
 		time.AfterFunc(2*time.Second, m.bus.Reconnect)
 		n.wantFound("bob", bob)
 		begun := time.Now()

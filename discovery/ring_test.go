@@ -12,8 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
 
-// withRing is a registrar that takes part in the membership, and a node that
-// found it over the bus.
+// withRing starts a registrar that is in the ring, and a node that has found the ring over the bus.
 func withRing(w *world, net *sim.Gossip, heartbeat time.Duration) (*testRegistrar, *testNode, *Ring) {
 	w.Helper()
 	bus, ring := w.attach(), member(w.T, net, RingConfig{Name: "r", Role: RoleRegistrar})
@@ -34,12 +33,12 @@ func withRing(w *world, net *sim.Gossip, heartbeat time.Duration) (*testRegistra
 	if got := ring.Members(); len(got) != 2 || got[0].Role != RoleNode || got[1].Role != RoleRegistrar {
 		w.Fatalf("members: %v, want the node and the registrar", got)
 	}
-	return &testRegistrar{reg, w.T, bus, w.fabric}, n, nodeRing
+	return &testRegistrar{reg, w.T, bus, w.broker}, n, nodeRing
 }
 
-// A-45, E9: a node that does not answer on the bus but is seen by the membership
-// is hidden, and evicted only when that lasts; if it is not seen either, at once.
-func TestRing_A45_suspicionOfWhoIsSeenIsNotDeath(t *testing.T) {
+// A node that is silent on the bus but answers in the ring is only hidden. If it is silent in both, it is evicted
+// soon.
+func TestRing_A45_silentMemberIsOnlySuspect(t *testing.T) {
 	for name, seen := range map[string]bool{"seen": true, "not seen": false} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(w *world) {
@@ -66,11 +65,11 @@ func TestRing_A45_suspicionOfWhoIsSeenIsNotDeath(t *testing.T) {
 	}
 }
 
-// E9: whom the membership loses is probed without waiting for heartbeats.
-func TestRing_A20_lossCallsForAProbe(t *testing.T) {
+// A node that the ring has lost is probed without waiting for missed heartbeats.
+func TestRing_A20_lostMemberIsProbed(t *testing.T) {
 	inBubble(t, func(w *world) {
 		var net sim.Gossip
-		r, n, ring := withRing(w, &net, time.Hour) // It waits for no heartbeat.
+		r, n, ring := withRing(w, &net, time.Hour) // Missed heartbeats cause no probe.
 		n.register("bob")
 		n.kill()
 		wait(time.Minute)
@@ -81,7 +80,7 @@ func TestRing_A20_lossCallsForAProbe(t *testing.T) {
 	})
 }
 
-// Without a membership nobody is told of one, and hostile answers are refused.
+// FindRing fails if no registrar is in the ring, and refuses invalid answers.
 func TestFindRing_errors(t *testing.T) {
 	inBubble(t, func(w *world) {
 		w.registrar(nil)

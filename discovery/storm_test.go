@@ -14,8 +14,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
 
-// A swarm is a cluster of many processes, which are what real ones are: registrars
-// with their gossip, nodes with their part in the registry, and the membership of all.
+// A swarm is a large cluster with all parts of discovery: registrars with their gossip, nodes with their clients,
+// and the ring of all of them.
 type swarm struct {
 	*world
 	net        sim.Gossip
@@ -48,8 +48,7 @@ func newSwarm(w *world) *swarm {
 	return c
 }
 
-// start starts n nodes at the same moment, each with an actor of its own name, which
-// is registered when it returns.
+// start starts n nodes at the same moment, and returns when each has registered an actor with a unique name.
 func (c *swarm) start(n int) {
 	c.Helper()
 	c.nodes = make([]*swarmNode, n)
@@ -79,7 +78,7 @@ func (c *swarm) crash() {
 	}
 }
 
-// wantAll waits until everybody sees the nodes there are, and nobody else.
+// wantAll waits until all registrars and ring members see exactly the live nodes.
 func (c *swarm) wantAll(when string) {
 	c.Helper()
 	began := time.Now()
@@ -121,8 +120,7 @@ func (c *swarm) check(r *testRegistrar) error {
 	return nil
 }
 
-// Many start at the same moment; then all die at the same moment, and are back under
-// their old names a moment later.
+// Many nodes start at the same moment. Then all die at once, and restart under their old names.
 func TestSwarm_A44_joinStormAndMassRestart(t *testing.T) {
 	inBubble(t, func(w *world) {
 		c := newSwarm(w)

@@ -12,8 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 )
 
-// A release does to what processes of this one say what those of another one would do
-// otherwise. Nil is this one.
+// A release rewrites outgoing messages, so that they look like those of another release. Nil changes nothing.
 type release func(m map[uint64]any)
 
 func (r release) write(data []byte) []byte {
@@ -28,11 +27,10 @@ func (r release) write(data []byte) []byte {
 	return wire.Marshal(m)
 }
 
-// The next release says more, in new fields and in messages of new kinds. Nodes and
-// registrars of this one do not mind.
+// A later release may add fields and kinds of messages. Nodes and registrars of this release ignore them.
 func TestVersions_moreFieldsAndKinds(t *testing.T) {
 	inBubble(t, func(w *world) {
-		w.release = func(m map[uint64]any) { m[99] = map[uint64]any{1: "news"} }
+		w.release = func(m map[uint64]any) { m[99] = map[uint64]any{1: "new"} }
 		r, n := w.registrar(nil), w.node("next")
 		w.release = nil
 		bob := n.register("bob")
@@ -42,9 +40,9 @@ func TestVersions_moreFieldsAndKinds(t *testing.T) {
 			n.wantFound("bob", bob)
 			n.wantFound("eve", eve)
 		}
-		news := (&wire.Message{Kind: 99}).Encode()
+		next := (&wire.Message{Kind: 99}).Encode()
 		for _, subject := range []string{m.subjects.Probe(m.cfg.Node.UUID), m.subjects.Node(), m.subjects.Log(m.cfg.Node.UUID.String()), m.subjects.Evidence()} {
-			if err := m.cfg.Bus.Publish(subject, "", news); err != nil {
+			if err := m.cfg.Bus.Publish(subject, "", next); err != nil {
 				w.Error(err)
 			}
 		}
@@ -56,8 +54,8 @@ func TestVersions_moreFieldsAndKinds(t *testing.T) {
 	})
 }
 
-// That one registrar was of a release too far away does not matter when it has been
-// replaced: who finds none for a moment waits, as ever.
+// A client forgets an incompatible registrar once another has answered. It then waits through a short outage as
+// usual.
 func TestVersions_incompatibleRegistrarIsForgotten(t *testing.T) {
 	inBubble(t, func(w *world) {
 		m := w.node("m")
@@ -74,8 +72,7 @@ func TestVersions_incompatibleRegistrarIsForgotten(t *testing.T) {
 	})
 }
 
-// A node of a release that has no version in common with the registrar's is told so at
-// once, whatever it wants, and does not wait in vain.
+// A node that has no version in common with the registrar gets that error at once, for every kind of request.
 func TestVersions_incompatible(t *testing.T) {
 	inBubble(t, func(w *world) {
 		w.registrar(nil)

@@ -29,11 +29,11 @@ const (
 	replicaTTL  = 5 * time.Minute        // rule 5
 )
 
-// A world is a fabric with registrars and nodes on it, in a bubble.
+// A world is a broker in memory, with registrars and nodes on it.
 type world struct {
 	*testing.T
-	fabric  *transport.Memory
-	release release // Of who comes next.
+	broker  *transport.Memory
+	release release // applies to the buses that are attached next
 }
 
 func inBubble(t *testing.T, f func(w *world)) {
@@ -43,19 +43,19 @@ func inBubble(t *testing.T, f func(w *world)) {
 
 func newWorld(t *testing.T) *world {
 	t.Helper()
-	return &world{T: t, fabric: transport.NewMemory()}
+	return &world{T: t, broker: transport.NewMemory()}
 }
 
-// A fabricBus is a bus that can fail in ways that the fabric in memory cannot.
-type fabricBus struct {
+// A faultyBus is a bus in memory with further faults that a test can switch on.
+type faultyBus struct {
 	*transport.MemoryBus
-	frozen  atomic.Bool // Its process is stopped: it neither hears nor says anything.
+	frozen  atomic.Bool // Its process is stopped, so it neither sends nor receives.
 	cut     atomic.Bool // The connection is gone, and the bus knows.
 	silent  atomic.Bool // The connection carries nothing, and the bus does not know yet.
-	stalled atomic.Bool // The connection takes long to take what is published.
+	stalled atomic.Bool // Publishing is slow.
 	denied  atomic.Bool // The broker denied a subscription. All others work.
 
-	requests atomic.Int64 // So many were made.
+	requests atomic.Int64 // counts the calls of Request
 	release  release
 }
 
@@ -65,7 +65,7 @@ const (
 	whileStalled = 2 * time.Second
 )
 
-func (b *fabricBus) Publish(subject, reply string, data []byte) error {
+func (b *faultyBus) Publish(subject, reply string, data []byte) error {
 	if b.cut.Load() {
 		time.Sleep(whileCut)
 		return transport.ErrDisconnected
@@ -79,7 +79,7 @@ func (b *fabricBus) Publish(subject, reply string, data []byte) error {
 	return b.MemoryBus.Publish(subject, reply, b.release.write(data))
 }
 
-func (b *fabricBus) Request(ctx context.Context, subject string, data []byte) ([]byte, error) {
+func (b *faultyBus) Request(ctx context.Context, subject string, data []byte) ([]byte, error) {
 	b.requests.Add(1)
 	if b.cut.Load() {
 		return nil, transport.ErrDisconnected
@@ -91,7 +91,7 @@ func (b *fabricBus) Request(ctx context.Context, subject string, data []byte) ([
 	return b.MemoryBus.Request(ctx, subject, b.release.write(data))
 }
 
-func (b *fabricBus) Flush(ctx context.Context) error {
+func (b *faultyBus) Flush(ctx context.Context) error {
 	if b.silent.Load() {
 		<-ctx.Done()
 		return context.Cause(ctx)
@@ -99,7 +99,7 @@ func (b *fabricBus) Flush(ctx context.Context) error {
 	return b.MemoryBus.Flush(ctx)
 }
 
-func (b *fabricBus) Subscribe(subject, queue string, handle func(subject, reply string, data []byte)) (func(), error) {
+func (b *faultyBus) Subscribe(subject, queue string, handle func(subject, reply string, data []byte)) (func(), error) {
 	return b.MemoryBus.Subscribe(subject, queue, func(subject, reply string, data []byte) {
 		if !b.frozen.Load() && !b.cut.Load() && !b.silent.Load() {
 			handle(subject, reply, data)
@@ -107,7 +107,7 @@ func (b *fabricBus) Subscribe(subject, queue string, handle func(subject, reply 
 	})
 }
 
-func (b *fabricBus) Err() error {
+func (b *faultyBus) Err() error {
 	if b.cut.Load() {
 		return transport.ErrDisconnected
 	}
@@ -117,8 +117,8 @@ func (b *fabricBus) Err() error {
 	return b.MemoryBus.Err()
 }
 
-func (w *world) attach() *fabricBus {
-	bus := &fabricBus{MemoryBus: w.fabric.Attach(), release: w.release}
+func (w *world) attach() *faultyBus {
+	bus := &faultyBus{MemoryBus: w.broker.Attach(), release: w.release}
 	w.Cleanup(func() { _ = bus.Close() })
 	return bus
 }
@@ -127,8 +127,8 @@ func (w *world) attach() *fabricBus {
 type testRegistrar struct {
 	*Registrar
 	t      *testing.T
-	bus    *fabricBus
-	fabric *transport.Memory
+	bus    *faultyBus
+	broker *transport.Memory
 }
 
 func (w *world) registrar(gossip *GossipConfig) *testRegistrar {
@@ -136,7 +136,7 @@ func (w *world) registrar(gossip *GossipConfig) *testRegistrar {
 	return w.registrarOf(RegistrarConfig{Gossip: gossip})
 }
 
-// fresh starts a registrar that knows that there is nobody else.
+// fresh starts a registrar that skips its warm-up.
 func (w *world) fresh() *testRegistrar {
 	w.Helper()
 	return w.registrarOf(RegistrarConfig{Fresh: true})
@@ -155,7 +155,7 @@ func (w *world) registrarOf(cfg RegistrarConfig) *testRegistrar {
 			w.Error(err)
 		}
 	})
-	return &testRegistrar{r, w.T, bus, w.fabric}
+	return &testRegistrar{r, w.T, bus, w.broker}
 }
 
 // names returns the names of the actors that are up.
@@ -189,7 +189,7 @@ func (r *testRegistrar) wantState(when string, node identity.NodeID, want State)
 type testNode struct {
 	*Client
 	t   *testing.T
-	bus *fabricBus
+	bus *faultyBus
 	id  identity.NodeID
 }
 
@@ -201,7 +201,7 @@ func (w *world) node(name string) *testNode {
 	if err != nil {
 		w.Fatal(err)
 	}
-	w.Cleanup(func() { _ = c.Close(context.Background()) }) // Nobody may be there to hear it.
+	w.Cleanup(func() { _ = c.Close(context.Background()) }) // There may be no registrar to confirm it.
 	return &testNode{c, w.T, bus, id}
 }
 
@@ -235,7 +235,7 @@ func (n *testNode) wantNotFound(name string) {
 	}
 }
 
-// eventTypes drains w.
+// eventTypes drains w, and returns the types of its events.
 func eventTypes(w *Watcher) []EventType {
 	var types []EventType
 	for {

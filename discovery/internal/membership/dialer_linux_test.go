@@ -12,8 +12,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// If a host is gone, nobody refuses connections to it: they just get no answer. A ring that leaves
-// must not wait for them.
+// A host that is gone does not refuse connections, so dials hang. A member that leaves must not wait for them.
 func TestDialer_endsWithItsRing(t *testing.T) {
 	addr := silence(t)
 	done, stop := context.WithCancel(t.Context())
@@ -35,7 +34,7 @@ func TestDialer_endsWithItsRing(t *testing.T) {
 	}
 }
 
-// silence returns an address that answers nobody: its queue is full.
+// silence returns an address at which dials hang, because its listen queue is full.
 func silence(t *testing.T) (addr string) {
 	t.Helper()
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)

@@ -29,7 +29,7 @@ func TestRing_ownAddress(t *testing.T) {
 	}
 }
 
-// Who listens on [::] tells others an address that they can reach.
+// A member that listens on all interfaces advertises an address that others can reach.
 func TestRing_allInterfacesAreNoAddress(t *testing.T) {
 	for _, bind := range []string{"[::]:0", "0.0.0.0:0", ":0"} {
 		r, err := JoinRing(RingConfig{GossipConfig: GossipConfig{Bind: bind}, ID: identity.New(), Name: "n"})

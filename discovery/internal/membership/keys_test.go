@@ -11,8 +11,8 @@ import (
 	"github.com/tandem-actors/tandem/discovery/internal/fake"
 )
 
-// Whatever the keys were, they become what they shall be, while others read them.
-func TestFollow_anyKeysToAny(t *testing.T) {
+// syncKeys turns any list of keys into any other, while other goroutines read the keyring.
+func TestSyncKeys_anyKeysToAny(t *testing.T) {
 	for _, from := range []string{"a", "ab", "abc"} {
 		for _, to := range []string{"a", "b", "ab", "ba", "bc", "cb", "c", "cab", "xy"} {
 			ring, err := memberlist.NewKeyring(nil, fake.Keys(from)[0])

@@ -10,8 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
 
-// What a member of the membership sends when nothing happens does not grow with the
-// ring: probes and their answers, and no states.
+// The traffic of an idle member does not grow with the ring. It sends only probes and their answers.
 func TestRing_bytesPerMemberAreConstant(t *testing.T) {
 	var least float64
 	for _, n := range []int{5, fake.RingSize()} {
@@ -48,7 +47,7 @@ func quietTraffic(t *testing.T, n int) (packets, streams float64) {
 	testkit.Eventually(t, "all members know each other", func() bool {
 		return !slices.ContainsFunc(all, func(r *Ring) bool { return int(r.group.alive.Load()) != n })
 	})
-	wait(30 * time.Second) // What the joins have stirred up.
+	wait(30 * time.Second) // The broadcasts about the joins end.
 	for _, m := range meters {
 		m.Packets.Store(0)
 		m.Streams.Store(0)

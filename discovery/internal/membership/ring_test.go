@@ -18,10 +18,10 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
 
-// member enters the membership of net; it is closed with the test.
-func member(t *testing.T, net *sim.Gossip, cfg RingConfig) *Ring {
+// member joins the ring on network, until the test ends.
+func member(t *testing.T, network *sim.Gossip, cfg RingConfig) *Ring {
 	t.Helper()
-	return memberOver(t, net.Join(), cfg)
+	return memberOver(t, network.Join(), cfg)
 }
 
 func memberOver(t *testing.T, tr memberlist.NodeAwareTransport, cfg RingConfig) *Ring {
@@ -46,8 +46,7 @@ func names(r *Ring) string {
 	return strings.Join(all, " ")
 }
 
-// members of one name do not disturb each other, and one that comes back at
-// another address is there at once.
+// Members with the same name do not disturb each other, and one that restarts at another address joins at once.
 func TestRing_A44_namesakesAndRestarts(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
 		var net sim.Gossip
@@ -61,7 +60,7 @@ func TestRing_A44_namesakesAndRestarts(t *testing.T) {
 			t.Fatalf("members: %s, want %s", got, all)
 		}
 		id := b.group.self
-		_ = b.Close(fake.Crash()) // It says nothing, as after a crash.
+		_ = b.Close(fake.Crash()) // The others are not told.
 		member(t, &net, RingConfig{Name: "bob", Role: RoleNode, GossipConfig: seeds})
 		wait(time.Second)
 		if got := names(a); got != "bob/node bob/node bob/node r/registrar" {
@@ -77,8 +76,7 @@ func TestRing_A44_namesakesAndRestarts(t *testing.T) {
 	})
 }
 
-// Whoever is reachable answers a ping, whoever is cut off, gone or unknown does
-// not; and a partition that memberlist has given up on heals.
+// Only a reachable member answers a ping. A partition heals even after memberlist has given up on it.
 func TestRing_A45_pingAndHeal(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
 		var net sim.Gossip
@@ -95,7 +93,7 @@ func TestRing_A45_pingAndHeal(t *testing.T) {
 		both := func(do func(from, to string)) { do(a.Addr(), b.Addr()); do(b.Addr(), a.Addr()) }
 		both(net.Cut)
 		if a.Ping(ids[1]) {
-			t.Error("who is cut off answers")
+			t.Error("a member that is cut off answers")
 		}
 		wait(5 * time.Minute)
 		if got := len(a.Members()); got != 1 {
@@ -116,8 +114,8 @@ func TestRing_A45_pingAndHeal(t *testing.T) {
 	})
 }
 
-// What a ring keeps of those that went is bounded.
-func TestRing_forgetsThoseThatWent(t *testing.T) {
+// A ring remembers a bounded number of former members.
+func TestRing_forgetsFormerMembers(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
 		var net sim.Gossip
 		a := member(t, &net, RingConfig{Name: "a"})
@@ -140,7 +138,7 @@ func TestRing_forgetsThoseThatWent(t *testing.T) {
 	})
 }
 
-// Wrong configurations are refused, and long or hostile names fit.
+// Invalid configurations are refused. Names fit into the metadata even if they are long or need escaping.
 func TestRing_names(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
 		var net sim.Gossip
@@ -169,7 +167,7 @@ func TestRing_names(t *testing.T) {
 func TestJoinRing_failedLeavesThePortFree(t *testing.T) {
 	addr := net.JoinHostPort("127.0.0.1", strconv.Itoa(testkit.FreePort(t)))
 	cfg := RingConfig{ID: identity.New(), Name: "n", Role: RoleNode, GossipConfig: GossipConfig{Bind: addr, Advertise: ":7946"}}
-	if r, err := JoinRing(cfg); err == nil { // It says no host.
+	if r, err := JoinRing(cfg); err == nil { // The address to advertise has no host.
 		_ = r.Close(t.Context())
 		t.Fatal("it advertises no host")
 	}
@@ -183,8 +181,8 @@ func TestJoinRing_failedLeavesThePortFree(t *testing.T) {
 	}
 }
 
-// A member that missed the news of a new one learns from the others' answers that they see more.
-func TestRing_findsOutWhatItMissed(t *testing.T) {
+// A member that missed the broadcast about a new one learns from ping answers that its list differs.
+func TestRing_repairsAMissedJoin(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
 		var net sim.Gossip
 		a := member(t, &net, RingConfig{Name: "a"})
@@ -194,10 +192,10 @@ func TestRing_findsOutWhatItMissed(t *testing.T) {
 		c := member(t, &net, RingConfig{Name: "c", GossipConfig: GossipConfig{Seeds: []string{b.Addr()}}})
 		toA := func(do func(from, to string)) { do(b.Addr(), a.Addr()); do(c.Addr(), a.Addr()) }
 		toA(net.Cut)
-		wait(1500 * time.Millisecond) // Too short to take anybody for dead.
+		wait(1500 * time.Millisecond) // Too short for a member to count as dead.
 		toA(net.Heal)
 		if got := len(a.Members()); got != 2 {
-			t.Fatalf("%d members, though the news was lost, want 2", got)
+			t.Fatalf("%d members, after the broadcast was lost, want 2", got)
 		}
 		wait(3 * rejoinEvery)
 		if got := len(a.Members()); got != 3 {

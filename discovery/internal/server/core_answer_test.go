@@ -7,17 +7,17 @@ import (
 	"github.com/tandem-actors/tandem/discovery/internal/wire"
 )
 
-// asks sends a query for bob, by a node that understands doubts or by one of the release before.
-func (b *bench) asks(understands bool) {
+// query sends a query for bob. Older nodes do not understand a doubtful answer.
+func (b *bench) query(understands bool) {
 	b.step(input{Message: &wire.Message{Kind: wire.KindQuery, Name: "bob", Has: understands}, reply: "answer"})
 }
 
-// writes has the instance of a publish its last operation.
-func (b *bench) writes(a *author) {
+// publishLast delivers the last operation of a.
+func (b *bench) publishLast(a *author) {
 	b.step(input{Message: &wire.Message{Kind: wire.KindUpdate, Update: &a.deltas[len(a.deltas)-1]}, subject: b.subjects.Log(a.head.Node.UUID.String())})
 }
 
-// answered returns the answers to queries, and forgets the rest.
+// answered returns the answers to queries, and discards all other outputs.
 func (b *bench) answered() []*wire.Message {
 	var answers []*wire.Message
 	for _, o := range b.take() {
@@ -42,51 +42,51 @@ func (b *bench) wantNoAnswer(when string) {
 	}
 }
 
-// Rule 10: nobody is denied while something speaks for him.
-func TestCore_deniesNoActorWhoseNodeIsSuspect(t *testing.T) {
+// A registrar gives no negative answer while a suspect instance has the actor (rule 10).
+func TestCore_noNegativeAnswerForASuspectNode(t *testing.T) {
 	b := newBench(t, 0)
 	b.pass(reconnectTime)
 	a := newAuthor(1)
 	a.write(wire.Op{Actor: testUUID('a', 1), Name: "bob"})
-	b.writes(a)
-	b.asks(true)
+	b.publishLast(a)
+	b.query(true)
 	b.wantAnswer("the node is up", 0, 1)
-	b.reportsFailure(a)
-	b.finds(a, true, "the fabric")
+	b.reportFailure(a)
+	b.failProbe(a, true, sourceBrokers)
 	b.wantState("it does not answer", a, StateSuspect)
 	b.take()
-	b.asks(true)
+	b.query(true)
 	b.wantAnswer("a node that understands", wire.AnswerDoubtful, 1)
-	b.asks(false)
-	for range 12 { // It would take a doubt for a denial.
+	b.query(false)
+	for range 12 { // An older node would take a doubtful answer for a negative one.
 		b.wantNoAnswer("a node of the release before")
 		b.pass(100 * time.Millisecond)
 	}
 	if n := len(b.postponed); n > 0 {
 		t.Errorf("%d queries still wait", n)
 	}
-	b.asks(false)
-	b.hears(a)
+	b.query(false)
+	b.heartbeat(a)
 	b.wantAnswer("it is heard again", 0, 1)
 }
 
-// Rule 10: a registrar that knows that it misses something does not know who does not exist.
-func TestCore_deniesNoActorWhileItIsBehind(t *testing.T) {
+// A registrar gives no negative answer while a replica is behind (rule 10).
+func TestCore_noNegativeAnswerWhileBehind(t *testing.T) {
 	b := newBench(t, 0)
 	b.pass(reconnectTime)
-	b.asks(true)
-	b.wantAnswer("nobody is there", 0, 0)
+	b.query(true)
+	b.wantAnswer("no actor exists", 0, 0)
 	a := newAuthor(1)
 	a.write(wire.Op{Actor: testUUID('a', 1), Name: "bob"})
-	b.hears(a)
+	b.heartbeat(a)
 	b.take()
-	b.asks(true)
+	b.query(true)
 	b.wantNoAnswer("something is missing")
-	b.writes(a)
+	b.publishLast(a)
 	b.wantAnswer("it has arrived", 0, 1)
 
 	a.write(wire.Op{Actor: testUUID('a', 2), Name: "eve"})
-	b.hears(a) // What it wrote never comes.
+	b.heartbeat(a) // The operation itself never arrives.
 	b.step(input{Message: &wire.Message{Kind: wire.KindQuery, Name: "joe", Has: true}, reply: "answer"})
 	b.take()
 	for range 10 {
@@ -95,7 +95,7 @@ func TestCore_deniesNoActorWhileItIsBehind(t *testing.T) {
 	b.wantAnswer("still missing after a second", wire.AnswerDoubtful, 0)
 	for range 10 {
 		b.pass(time.Second)
-		b.hears(a)
+		b.heartbeat(a)
 	}
 	b.take()
 	b.step(input{Message: &wire.Message{Kind: wire.KindQuery, Name: "joe", Has: true}, reply: "answer"})

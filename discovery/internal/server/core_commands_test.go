@@ -8,16 +8,16 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 )
 
-// An instance may end, and be forgotten, while a probe asks it on behalf of an operator.
-func TestRegistrar_evictionOfOneWhoLeavesMeanwhileEnds(t *testing.T) {
+// An instance may leave while it is probed for an operator's eviction. The command must still finish.
+func TestCore_evictCommandEndsIfTheInstanceLeaves(t *testing.T) {
 	b, a := newBench(t, 0), newAuthor(1)
-	b.hears(a)
+	b.heartbeat(a)
 	var got []error
 	cmd := &command{evict: &EvictTarget{Node: a.head.Node.UUID}, finish: func(EvictResult, error) {}}
 	b.step(input{command: cmd})
 	b.wantProbes("for the operator", 1)
 	b.step(input{subject: b.subjects.Log(a.head.Node.UUID.String()), Message: &wire.Message{Kind: wire.KindLeave, Update: &wire.Update{Head: a.head}}})
-	b.finds(a, true, "")
+	b.failProbe(a, true, "")
 	for _, o := range b.take() {
 		if o.action == actFinish && o.command == cmd {
 			got = append(got, o.err)

@@ -7,20 +7,20 @@ import (
 	"github.com/tandem-actors/tandem/discovery/internal/wire"
 )
 
-// delays has all instances send their next heartbeat. Those of the first n are delayed by d.
-func (b *bench) delays(all []*author, n int, d time.Duration) {
+// delayBeats delivers the next heartbeat of all instances. Those of the first n are delayed by d.
+func (b *bench) delayBeats(all []*author, n int, d time.Duration) {
 	b.beats(benchBeat, all[n:]...)
 	b.beats(d, all...)
 }
 
 // timeToEvict lets all probes of a fail, and returns how long it takes until a is evicted.
-func (b *bench) timeToEvict(a *author, there string, alive []*author) time.Duration {
+func (b *bench) timeToEvict(a *author, seenBy string, alive []*author) time.Duration {
 	b.Helper()
 	start := b.now
-	b.reportsFailure(a)
+	b.reportFailure(a)
 	for b.now.Sub(start) < time.Minute {
 		for range b.probed() {
-			b.finds(a, true, there)
+			b.failProbe(a, true, seenBy)
 		}
 		if b.hasTombstone(a.head.Node.UUID) {
 			break
@@ -33,13 +33,13 @@ func (b *bench) timeToEvict(a *author, there string, alive []*author) time.Durat
 
 func TestCore_A45_lateHeartbeatsDelayAnEviction(t *testing.T) {
 	for name, c := range map[string]struct {
-		late, dead int // of ten runs: how many are late, and which one dies
+		late, dead int // of ten instances: how many are late, and which one dies
 		by, ago    time.Duration
-		there      string
+		seenBy     string
 		want       time.Duration
 	}{
-		"the run was late":             {late: 1, by: lateBy + 1, want: gracePeriod},
-		"and the brokers still see it": {late: 1, by: lateBy + 1, there: sourceBrokers, want: gracePeriod},
+		"the instance was late":        {late: 1, by: lateBy + 1, want: gracePeriod},
+		"and the brokers still see it": {late: 1, by: lateBy + 1, seenBy: sourceBrokers, want: gracePeriod},
 		"but long ago":                 {late: 1, by: lateBy + 1, ago: lateFor, want: secondRoundDelay},
 		"all were delayed a little":    {late: 10, by: lateBy, want: secondRoundDelay},
 		"a few others were late":       {late: 3, dead: 9, by: lateBy + 1, want: secondRoundDelay},
@@ -48,10 +48,10 @@ func TestCore_A45_lateHeartbeatsDelayAnEviction(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := newBench(t, 0)
 			all := b.authors(10)
-			b.delays(all, c.late, c.by)
+			b.delayBeats(all, c.late, c.by)
 			b.beats(c.ago, all...)
 			all[0], all[c.dead] = all[c.dead], all[0]
-			if got := b.timeToEvict(all[0], c.there, all[1:]); got != c.want {
+			if got := b.timeToEvict(all[0], c.seenBy, all[1:]); got != c.want {
 				t.Errorf("evicted after %v, want %v", got, c.want)
 			}
 		})
@@ -61,9 +61,9 @@ func TestCore_A45_lateHeartbeatsDelayAnEviction(t *testing.T) {
 func TestCore_A44_restartedInstanceGetsNoGracePeriod(t *testing.T) {
 	b := newBench(t, 0)
 	old, younger := b.authors(1), newAuthor(1)
-	b.delays(old, 1, lateBy+1)
+	b.delayBeats(old, 1, lateBy+1)
 	younger.head.Node.Name = old[0].head.Node.Name
-	b.hears(younger)
+	b.heartbeat(younger)
 	if got := b.timeToEvict(old[0], "", []*author{younger}); got != secondRoundDelay {
 		t.Errorf("evicted after %v, want %v", got, secondRoundDelay)
 	}
@@ -73,7 +73,7 @@ func TestCore_A45_noConfirmationDuringTheGracePeriod(t *testing.T) {
 	for silence, want := range map[time.Duration]uint8{gracePeriod - 1: voteAlive, gracePeriod: voteDead} {
 		b := newBench(t, 2)
 		all := b.authors(1)
-		b.delays(all, 1, lateBy+1)
+		b.delayBeats(all, 1, lateBy+1)
 		b.pass(silence)
 		b.take()
 		b.step(input{via: testUUID('r', 1).String(), Message: &wire.Message{Kind: wire.KindVoteRequest, Node: all[0].head.Node.UUID}})
@@ -84,7 +84,7 @@ func TestCore_A45_noConfirmationDuringTheGracePeriod(t *testing.T) {
 	}
 }
 
-// A cancel by id must not take the work of a frozen node for gone, even after its eviction.
+// A cancel by id must not assume that the work of a frozen node is gone, even after its eviction.
 func TestCore_workMayRunOnANodeThatHasStalled(t *testing.T) {
 	for silence, want := range map[time.Duration]int{0: 9, 5 * time.Second: 10} {
 		b := newBench(t, 0)

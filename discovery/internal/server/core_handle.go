@@ -32,7 +32,9 @@ func (c *core) handle(now time.Time, in input) {
 		if !c.draining {
 			c.handleQuery(now, in)
 		}
-	case wire.KindAck, wire.KindProbe, wire.KindAlive, wire.KindAnswer, wire.KindName, wire.KindNode, wire.KindPull, wire.KindTombstone, wire.KindState, wire.KindVoteRequest, wire.KindVote, wire.KindBye, wire.KindIncompatible:
+	case wire.KindAck, wire.KindProbe, wire.KindAlive, wire.KindAnswer, wire.KindName, wire.KindNode,
+		wire.KindPull, wire.KindTombstone, wire.KindState, wire.KindVoteRequest, wire.KindVote, wire.KindBye,
+		wire.KindIncompatible:
 		// These kinds are meant for nodes, or are valid only in gossip.
 	}
 }
@@ -68,7 +70,8 @@ func (c *core) handleGossip(now time.Time, in input) {
 			c.registrars.leave(in.Node)
 		}
 	// These kinds pass between nodes and registrars, and are not valid in gossip.
-	case wire.KindLeave, wire.KindEvidence, wire.KindQuery, wire.KindAck, wire.KindProbe, wire.KindAlive, wire.KindAnswer, wire.KindName, wire.KindNode, wire.KindIncompatible:
+	case wire.KindLeave, wire.KindEvidence, wire.KindQuery, wire.KindAck, wire.KindProbe, wire.KindAlive,
+		wire.KindAnswer, wire.KindName, wire.KindNode, wire.KindIncompatible:
 	}
 }
 

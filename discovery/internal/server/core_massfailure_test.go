@@ -9,16 +9,16 @@ import (
 func TestCore_massFailureSuspendsAllEvictions_I12(t *testing.T) {
 	b := newBench(t, 0)
 	all := b.authors(10)
-	for _, a := range all[:4] { // One more than may go.
-		b.reportsFailure(a)
+	for _, a := range all[:4] { // One more than may be evicted together.
+		b.reportFailure(a)
 	}
 	for range 3 {
 		for _, p := range b.probed() {
-			b.finds(all[p.node.UUID[15]], true, "")
+			b.failProbe(all[p.node.UUID[15]], true, "")
 		}
 		b.pass(secondRoundDelay)
 		for _, a := range all[4:] {
-			b.hears(a)
+			b.heartbeat(a)
 		}
 	}
 	for _, a := range all[:4] {
@@ -28,7 +28,7 @@ func TestCore_massFailureSuspendsAllEvictions_I12(t *testing.T) {
 		t.Errorf("degraded %q, want a mass failure", got)
 	}
 	for _, a := range all {
-		b.hears(a)
+		b.heartbeat(a)
 	}
 	b.pass(0)
 	if got := b.degraded(b.now); got != "" {
@@ -42,26 +42,26 @@ func TestCore_massFailureEndsWhenEnoughAnswer_I12(t *testing.T) {
 	all := b.authors(10)
 	probeFailed := func(n int) {
 		for _, a := range all[:n] {
-			b.reportsFailure(a)
-			b.finds(a, true, "")
+			b.reportFailure(a)
+			b.failProbe(a, true, "")
 		}
 		b.pass(secondRoundDelay)
 		for _, a := range all[n:] {
-			b.hears(a)
+			b.heartbeat(a)
 		}
 	}
 	probeFailed(5)
 	probeFailed(5)
 	for _, a := range all[1:] {
-		b.hears(a)
+		b.heartbeat(a)
 	}
 	b.beats(probeBackoff[1], all[1:]...)
-	b.finds(all[0], true, "")
+	b.failProbe(all[0], true, "")
 	b.wantState("when the others are back", all[0], StateEvicted)
 }
 
-// Nodes that died and came back under their names were restarted, however many they
-// are. One newcomer takes the place of one, of those that were silent before.
+// Any number of nodes may restart at once without a mass failure. Each new instance replaces only one old one,
+// which must have been silent.
 func TestCore_A44_massRestartIsNoMassFailure_I12(t *testing.T) {
 	for newcomers, want := range map[byte]State{5: StateEvicted, 1: StateSuspect} {
 		b := newBench(t, 0)
@@ -73,16 +73,16 @@ func TestCore_A44_massRestartIsNoMassFailure_I12(t *testing.T) {
 		}
 		hearAll := func() {
 			for _, a := range living {
-				b.hears(a)
+				b.heartbeat(a)
 			}
 		}
 		for i := range byte(5) {
 			old, living = append(old, named(i, i)), append(living, named(10+i, i))
-			b.hears(old[i])
+			b.heartbeat(old[i])
 		}
 		hearAll()
 		for _, a := range old {
-			b.hears(a) // They are namesakes, not one another's successors.
+			b.heartbeat(a) // Both instances of each name are alive, so neither replaces the other.
 		}
 		b.pass(minProbeInterval)
 		hearAll()
@@ -92,8 +92,8 @@ func TestCore_A44_massRestartIsNoMassFailure_I12(t *testing.T) {
 		for range 2 {
 			hearAll()
 			for _, a := range old {
-				b.reportsFailure(a)
-				b.finds(a, true, "")
+				b.reportFailure(a)
+				b.failProbe(a, true, "")
 			}
 			b.pass(secondRoundDelay)
 		}
@@ -103,25 +103,25 @@ func TestCore_A44_massRestartIsNoMassFailure_I12(t *testing.T) {
 	}
 }
 
-func TestCore_aFewMayGoTogether_I12(t *testing.T) {
+func TestCore_aFewMayBeEvictedTogether_I12(t *testing.T) {
 	b := newBench(t, 0)
 	all := b.authors(10)
 	for range 2 {
 		for _, a := range all[:3] {
-			b.reportsFailure(a)
-			b.finds(a, true, "")
+			b.reportFailure(a)
+			b.failProbe(a, true, "")
 		}
 		b.pass(secondRoundDelay)
 		for _, a := range all[3:] {
-			b.hears(a)
+			b.heartbeat(a)
 		}
 	}
 	for _, a := range all[:3] {
 		b.wantState("three of ten", a, StateEvicted)
 	}
-	b.reportsFailure(all[3])
-	b.finds(all[3], true, "")
+	b.reportFailure(all[3])
+	b.failProbe(all[3], true, "")
 	b.pass(secondRoundDelay)
-	b.finds(all[3], true, "")
+	b.failProbe(all[3], true, "")
 	b.wantState("the fourth within ten seconds", all[3], StateSuspect)
 }

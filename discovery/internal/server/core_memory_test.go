@@ -11,15 +11,15 @@ import (
 )
 
 // A registrar needs no more memory after many actors and nodes have come and gone than before.
-func TestCore_forgetsWhoIsGone(t *testing.T) {
+func TestCore_freesTheMemoryOfEndedActors(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it registers 100,000 actors")
 	}
-	const actors, most = 50_000, 1 << 20 // bytes; it was ten times as much, and more
+	const actors, most = 50_000, 1 << 20 // most is in bytes
 	b, a := newBench(t, 1), newAuthor(1)
 	before := int(heapInUse())
 	write := func(o wire.Op) {
-		a.deltas, a.copies = nil, nil
+		a.deltas, a.snapshots = nil, nil
 		a.log.Seq++
 		o.Seq = a.log.Seq
 		b.step(input{Message: &wire.Message{Kind: wire.KindUpdate, Update: &wire.Update{Head: a.log.Stamp(a.head), Ops: []wire.Op{o}}}, subject: b.subjects.Log(a.head.Node.UUID.String())})
@@ -56,7 +56,7 @@ func TestCore_forgetsWhoIsGone(t *testing.T) {
 	if found := b.find("actor-1"); len(found) > 0 {
 		t.Error("an actor is found after its node has left")
 	}
-	for left := len(b.index.names); left > 0; { // Others do not wait for all of it.
+	for left := len(b.index.names); left > 0; { // The index is purged in batches.
 		b.pass(0)
 		now := len(b.index.names)
 		if left-now > purgeBatch || now == left {
@@ -68,8 +68,8 @@ func TestCore_forgetsWhoIsGone(t *testing.T) {
 	runtime.KeepAlive(b)
 }
 
-// Tombstones of very many instances take little memory, and still keep old copies from bringing an instance back
-// (rule 5).
+// Tombstones of very many instances take little memory, and still keep old replicas from reviving an instance (rule
+// 5).
 func TestRegistry_archivedTombstonesHold(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it stores 60,000 tombstones")
@@ -89,7 +89,7 @@ func TestRegistry_archivedTombstonesHold(t *testing.T) {
 		t.Errorf("the heap has grown by %d KB, want %d at most", grown>>10, most>>10)
 	}
 	if r.hasTombstone(first.Node.UUID) || r.addTombstone(epoch, first) {
-		t.Error("the oldest tombstone is not archived, or is news again")
+		t.Error("the oldest tombstone is not archived, or is accepted again")
 	}
 	for i, a := range []*author{left, evicted} {
 		a.write(wire.Op{Actor: testUUID('a', byte(i)), Name: "bob"})

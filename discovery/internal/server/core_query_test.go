@@ -9,7 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// crowd returns a registry of instances with as many actors each.
+// crowd returns a registry with the given number of instances, and of actors in each.
 func crowd(instances, actors int) *registry {
 	r := newRegistry(time.Second)
 	for n := range instances {
@@ -25,8 +25,8 @@ func crowd(instances, actors int) *registry {
 }
 
 func TestRegistry_listsInParts(t *testing.T) {
-	const runs, actors = 7, listBatch / 3
-	r := crowd(runs, actors)
+	const instances, actors = 7, listBatch / 3
+	r := crowd(instances, actors)
 	seen, parts := make(map[identity.UUID]bool), 0
 	for rest := r.instancesFor(Query{}); len(rest) > 0; parts++ {
 		var some []Record
@@ -38,35 +38,34 @@ func TestRegistry_listsInParts(t *testing.T) {
 			seen[record.Actor.UUID] = true
 		}
 	}
-	if len(seen) != runs*actors || parts < 2 {
-		t.Errorf("%d actors in %d parts, want %d in some", len(seen), parts, runs*actors)
+	if len(seen) != instances*actors || parts < 2 {
+		t.Errorf("%d actors in %d parts, want %d in some", len(seen), parts, instances*actors)
 	}
 	gone := r.instancesFor(Query{})
 	r.instances = nil
 	if some, rest := r.listSome(Query{}, gone); len(some) > 0 || len(rest) > 0 {
-		t.Errorf("of runs that went meanwhile it lists %d and leaves %d", len(some), len(rest))
+		t.Errorf("of instances that left meanwhile it lists %d and leaves %d", len(some), len(rest))
 	}
 }
 
-// Who looks for one actor of many gets no copy of the others, and the loop does other work in between.
+// Match copies only the matching actors, and works in batches so that the loop can do other work in between.
 func TestRegistry_matchesInParts(t *testing.T) {
-	const runs, actors = 7, listBatch / 3
-	r := crowd(runs, actors)
+	const instances, actors = 7, listBatch / 3
+	r := crowd(instances, actors)
 	asked, parts, found := 0, 0, 0
 	for rest := r.instancesFor(Query{}); len(rest) > 0; parts++ {
 		var some []identity.ActorID
 		some, rest = r.matchSome(func(a identity.ActorID) bool { asked++; return a.Name == "a5" }, rest)
-		if found += len(some); cap(some) > 2*runs {
+		if found += len(some); cap(some) > 2*instances {
 			t.Errorf("memory for %d actors, of which %d match", cap(some), len(some))
 		}
 	}
-	if found != runs || asked != runs*actors || parts < 2 {
-		t.Errorf("%d of %d match, in %d parts, want %d of %d in some", found, asked, parts, runs, runs*actors)
+	if found != instances || asked != instances*actors || parts < 2 {
+		t.Errorf("%d of %d match, in %d parts, want %d of %d in some", found, asked, parts, instances, instances*actors)
 	}
 }
 
-// BenchmarkRegistry_list shows how long a list of 100,000 actors keeps the loop
-// at a time.
+// BenchmarkRegistry_list measures the longest time for which a list of 100,000 actors blocks the loop.
 func BenchmarkRegistry_list(b *testing.B) {
 	for _, shape := range [][2]int{{1000, 100}, {100, 1000}} {
 		r := crowd(shape[0], shape[1])

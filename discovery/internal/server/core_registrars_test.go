@@ -12,7 +12,7 @@ import (
 func TestRegistrarSet_quickRestartCountsOnce(t *testing.T) {
 	for _, c := range []struct {
 		what  string
-		seen  []string // by a@1, every 20 seconds; a prime marks another start
+		seen  []string // name@address of those that a@1 sees, every 20 seconds; a prime marks a restart
 		known int
 	}{
 		{"new address", []string{"b@2 c@3", "b@2 c@3 c@4", "b@2 c@4"}, 3},

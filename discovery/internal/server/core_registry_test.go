@@ -22,17 +22,17 @@ func nodeID(n byte) identity.NodeID {
 	return identity.NodeID{Name: fmt.Sprintf("n%d", n), UUID: testUUID('n', n)}
 }
 
-// An author is an instance that writes its log, and keeps all it ever published.
+// An author is an instance that writes its log, and keeps every update that it has published.
 type author struct {
-	head   wire.Head
-	log    wire.NodeLog
-	deltas []wire.Update
-	copies [][]wire.Update // the snapshot after each delta
+	head      wire.Head
+	log       wire.NodeLog
+	deltas    []wire.Update
+	snapshots [][]wire.Update // the snapshot after each delta
 }
 
 func newAuthor(n byte) *author {
 	a := &author{head: wire.Head{Node: nodeID(n), Epoch: uint64(n) + 1}, log: wire.NewNodeLog()}
-	a.copies = [][]wire.Update{a.log.Snapshot(a.head, wire.PartSize)}
+	a.snapshots = [][]wire.Update{a.log.Snapshot(a.head, wire.PartSize)}
 	return a
 }
 
@@ -45,7 +45,7 @@ func (a *author) write(o wire.Op) {
 		a.log.Put(o.Entry(a.head.Node))
 	}
 	a.deltas = append(a.deltas, wire.Update{Head: a.log.Stamp(a.head), Ops: []wire.Op{o}})
-	a.copies = append(a.copies, a.log.Snapshot(a.head, wire.PartSize))
+	a.snapshots = append(a.snapshots, a.log.Snapshot(a.head, wire.PartSize))
 }
 
 // drawAuthor makes a history in which actors come, change and go, and the instance
@@ -66,8 +66,7 @@ func drawAuthor(t *rapid.T, n byte) *author {
 	return a
 }
 
-// digest is what the merge laws are about: for each instance how far its copy is and
-// whether it is dead.
+// digest returns what the merge laws are about: the position of each replica, and the tombstones.
 func (r *registry) digest() string {
 	var s []string
 	for id, o := range r.instances {
@@ -80,7 +79,7 @@ func (r *registry) digest() string {
 	return fmt.Sprint(s)
 }
 
-// A fact is all that one replica may say about one instance.
+// A fact is one thing that a registrar may learn about an instance: updates or a tombstone.
 type fact struct {
 	parts     []wire.Update
 	tombstone *wire.Tombstone
@@ -112,9 +111,9 @@ func drawFacts(t *rapid.T, label string, authors []*author) []fact {
 				return fact{parts: []wire.Update{rapid.SampledFrom(a.deltas).Draw(t, "delta")}}
 			}
 		case 6:
-			return fact{parts: []wire.Update{{Head: a.copies[rapid.IntRange(0, len(a.copies)-1).Draw(t, "head")][0].Head}}}
+			return fact{parts: []wire.Update{{Head: a.snapshots[rapid.IntRange(0, len(a.snapshots)-1).Draw(t, "head")][0].Head}}}
 		}
-		return fact{parts: rapid.SampledFrom(a.copies).Draw(t, "copy")}
+		return fact{parts: rapid.SampledFrom(a.snapshots).Draw(t, "copy")}
 	}), 0, 6).Draw(t, label)
 }
 
@@ -137,8 +136,7 @@ func TestRegistry_mergeLaws(t *testing.T) {
 	})
 }
 
-// What two registrars tell each other makes them equal, whatever each knew: the
-// laws hold for whole copies too, not only for the facts that they are made of.
+// An exchange of replicas makes two registries equal, whatever each knew before.
 func TestRegistry_exchangeMakesEqual(t *testing.T) {
 	tell := func(from, to *registry) {
 		for _, o := range from.list {
@@ -177,7 +175,7 @@ func TestRegistry_neverGoesBack(t *testing.T) {
 				}
 				seq[id] = o.log.Seq
 				if inc, ok := dead[id]; ok && !r.hasTombstone(id) && o.head.Inc <= inc {
-					t.Error("a dead run rose without a new incarnation")
+					t.Error("a dead instance was revived without a new incarnation")
 				}
 			}
 			clear(dead)
@@ -188,7 +186,7 @@ func TestRegistry_neverGoesBack(t *testing.T) {
 	})
 }
 
-func TestRegistry_copyIsTheTruthWhateverTheWay(t *testing.T) {
+func TestRegistry_replicaMatchesTheLogInAnyOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a := drawAuthor(t, 0)
 		var way []wire.Update
@@ -198,16 +196,16 @@ func TestRegistry_copyIsTheTruthWhateverTheWay(t *testing.T) {
 			}
 		}
 		for range rapid.IntRange(0, 2).Draw(t, "snapshots") {
-			way = append(way, rapid.SampledFrom(a.copies).Draw(t, "copy")...)
+			way = append(way, rapid.SampledFrom(a.snapshots).Draw(t, "copy")...)
 		}
 		r := newRegistry(time.Second)
 		for _, u := range rapid.Permutation(way).Draw(t, "way") {
 			o := r.merge(epoch, u, true)
-			if want := a.copies[o.log.Seq][0].Head.Hash; o.log.Hash != want {
+			if want := a.snapshots[o.log.Seq][0].Head.Hash; o.log.Hash != want {
 				t.Fatalf("copy at %d differs from the log", o.log.Seq)
 			}
 			if o.isBehind() != (o.log.Seq < o.head.Seq) {
-				t.Fatal("a copy that equals its log is torn")
+				t.Fatal("a copy that equals its log is diverged")
 			}
 		}
 		for _, u := range a.log.Snapshot(a.head, wire.PartSize) {
@@ -220,7 +218,7 @@ func TestRegistry_copyIsTheTruthWhateverTheWay(t *testing.T) {
 		if o.isBehind() || !maps.EqualFunc(o.log.slots, a.log.Entries, func(x *slot, y wire.Entry) bool { return x.seq == y.Seq }) {
 			t.Fatal("with a snapshot, the copy is not the log")
 		}
-		replayed := map[identity.UUID]bool{} // I9: events tell the same.
+		replayed := map[identity.UUID]bool{} // The events lead to the same actors (I9).
 		for _, e := range r.events {
 			if e.Type == EventActorRegistered {
 				replayed[e.Actor.UUID] = true
@@ -249,8 +247,8 @@ func hasName(l *wire.NodeLog, name string) bool {
 func TestRegistry_evictedInstanceReturnsOnlyByItself_A46(t *testing.T) {
 	a := newAuthor(1)
 	a.write(wire.Op{Actor: testUUID('a', 1), Name: "bob"})
-	r := newRegistry(time.Second).learn([]fact{{parts: a.copies[1]}})
-	stale := a.copies[1]
+	r := newRegistry(time.Second).learn([]fact{{parts: a.snapshots[1]}})
+	stale := a.snapshots[1]
 	if !r.addTombstone(epoch, wire.Tombstone{Node: a.head.Node, Inc: 0}) {
 		t.Fatal("tombstone not taken")
 	}
@@ -271,7 +269,7 @@ func TestRegistry_evictedInstanceReturnsOnlyByItself_A46(t *testing.T) {
 	check("after stale gossip ten minutes later", 0)
 	a.head.Inc = 1
 	o := r.merge(epoch, wire.Update{Head: a.log.Stamp(a.head)}, true)
-	check("after its heartbeat", 1) // From the stale copy: it was not behind.
+	check("after its heartbeat", 1) // The stale replica was complete.
 	if o.isBehind() || len(r.tombstones) > 0 {
 		t.Errorf("behind %t, %d tombstones, want neither", o.isBehind(), len(r.tombstones))
 	}
@@ -285,29 +283,29 @@ func TestRegistry_evictedInstanceReturnsOnlyByItself_A46(t *testing.T) {
 	}
 }
 
-func TestRegistry_tornCopyIsReplaced(t *testing.T) {
+func TestRegistry_divergedReplicaIsReplaced(t *testing.T) {
 	a := newAuthor(1)
 	a.write(wire.Op{Actor: testUUID('a', 1), Name: "bob"})
-	r := newRegistry(time.Second).learn([]fact{{parts: a.copies[1]}})
+	r := newRegistry(time.Second).learn([]fact{{parts: a.snapshots[1]}})
 	o := r.instances[a.head.Node.UUID]
 	r.remove(o, o.log.slots[testUUID('a', 1)])
 	if r.merge(epoch, wire.Update{Head: a.log.Stamp(a.head)}, true); !o.isBehind() {
 		t.Fatal("a wrong hash was not noticed")
 	}
-	if r.learn([]fact{{parts: a.copies[1]}}); o.isBehind() || len(r.find("bob")) != 1 {
+	if r.learn([]fact{{parts: a.snapshots[1]}}); o.isBehind() || len(r.find("bob")) != 1 {
 		t.Error("a snapshot did not mend the copy")
 	}
-	bad := a.copies[1][0]
+	bad := a.snapshots[1][0]
 	bad.Head.Hash++
 	if r.learn([]fact{{parts: []wire.Update{bad}}}); !o.isBehind() {
 		t.Error("a snapshot that does not fit its own hash was trusted")
 	}
 }
 
-func TestRegistry_doesNotTrustStrangeWriters(t *testing.T) {
+func TestRegistry_handlesRenamesAndRejectsNewEpochs(t *testing.T) {
 	a := newAuthor(1)
 	a.write(wire.Op{Actor: testUUID('a', 1), Name: "bob"})
-	a.write(wire.Op{Actor: testUUID('a', 1), Name: "eve"}) // No client of ours renames.
+	a.write(wire.Op{Actor: testUUID('a', 1), Name: "eve"}) // A real client never renames an actor.
 	r := newRegistry(time.Second)
 	for _, u := range a.deltas {
 		r.merge(epoch, u, true)
@@ -315,7 +313,7 @@ func TestRegistry_doesNotTrustStrangeWriters(t *testing.T) {
 	if x, y := len(r.find("bob")), len(r.find("eve")); x != 0 || y != 1 {
 		t.Errorf("renamed: %d bobs and %d eves, want only eve", x, y)
 	}
-	a.head.Epoch++ // One run does not have two.
+	a.head.Epoch++ // An instance never changes its epoch.
 	if o := r.merge(epoch, wire.Update{Head: a.log.Stamp(a.head)}, true); o != nil {
 		t.Error("an instance with another epoch was taken for the same")
 	}
@@ -326,7 +324,7 @@ func TestRegistry_newestIsFoundFirst_A14(t *testing.T) {
 	for i, at := range []int64{5, 7, 7, 6} {
 		a := newAuthor(byte(i))
 		a.write(wire.Op{Actor: testUUID('a', byte(i)), Name: "bob", Registered: at})
-		r.learn([]fact{{parts: a.copies[1]}})
+		r.learn([]fact{{parts: a.snapshots[1]}})
 	}
 	var got []identity.UUID
 	for _, f := range r.find("bob") {
@@ -336,18 +334,18 @@ func TestRegistry_newestIsFoundFirst_A14(t *testing.T) {
 		t.Errorf("find = %v, want %v", got, want)
 	}
 	if got := r.find(testUUID('a', 2).String()); len(got) > 0 {
-		t.Errorf("find by uuid = %v, want nobody", got)
+		t.Errorf("find by uuid = %v, want none", got)
 	}
 }
 
-// An instance that has as many actors as it may still gives one another endpoint.
+// An instance with the maximum number of actors can still add an endpoint to one.
 func TestRegistry_fullLogChanges(t *testing.T) {
 	a, r := newAuthor(1), newRegistry(time.Second)
 	a.write(wire.Op{Actor: testUUID('a', 1), Name: "bob"})
 	o := r.merge(epoch, a.deltas[0], true)
 	bob := o.log.slots[testUUID('a', 1)]
 	for range wire.MaxEntries - 1 {
-		o.log.slots[identity.New()] = bob // They only count.
+		o.log.slots[identity.New()] = bob // Only their number matters.
 	}
 	a.write(wire.Op{Actor: testUUID('a', 1), Name: "bob", Endpoints: []string{"greet"}})
 	if r.merge(epoch, a.deltas[1], true); o.diverged || r.merge(epoch, wire.Update{Head: a.log.Stamp(a.head)}, true).diverged {
@@ -355,21 +353,21 @@ func TestRegistry_fullLogChanges(t *testing.T) {
 	}
 }
 
-// What is remembered of instances that left ends by age, and so does what others still tell about them.
-func TestRegistry_obitsEndByAge(t *testing.T) {
+// Tombstones expire, and gossip does not bring expired ones back.
+func TestRegistry_tombstonesExpire(t *testing.T) {
 	b := newBench(t, 1)
-	const runs = 20_000
-	for i := range runs {
+	const instances = 20_000
+	for i := range instances {
 		h := wire.Head{Node: identity.NodeID{Name: "n", UUID: identity.New()}, Epoch: uint64(i) + 1}
 		b.step(input{Message: &wire.Message{Kind: wire.KindLeave, Update: &wire.Update{Head: h}}, subject: b.subjects.Log(h.Node.UUID.String())})
 	}
 	b.take()
-	if got := len(b.tombstones); got != runs {
-		t.Fatalf("%d tombstones, want %d", got, runs)
+	if got := len(b.tombstones); got != instances {
+		t.Fatalf("%d tombstones, want %d", got, instances)
 	}
 	reported := b.newestTombstones(stateTombstones)
 	b.now = b.now.Add(tombstoneTTL)
-	for range runs/sweepBatch + 1 {
+	for range instances/sweepBatch + 1 {
 		b.pass(benchBeat)
 	}
 	b.step(input{Message: &wire.Message{Kind: wire.KindState, Tombstones: reported}, via: testUUID('r', 1).String()})
@@ -378,8 +376,8 @@ func TestRegistry_obitsEndByAge(t *testing.T) {
 	}
 }
 
-// A tombstone stays as long as the copy that it covers, however many newer ones there
-// are: without it, the copy would count as alive.
+// A tombstone stays as long as its replica, however many newer ones there are. Otherwise the replica would count as
+// alive.
 func TestRegistry_sweepKeepsTheTombstonesOfReplicas(t *testing.T) {
 	a, r := newAuthor(1), newRegistry(time.Second)
 	a.write(wire.Op{Actor: testUUID('a', 1), Name: "bob"})

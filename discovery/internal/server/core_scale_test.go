@@ -11,16 +11,15 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// Of a registry that is large: as many instances as a cluster may have, and as many
-// actors as one registrar must hold.
+// The size of a large registry, which one registrar must be able to hold.
 const (
-	largeRuns   = 200
-	largeActors = 1_000_000
-	heapPerMil  = 600 << 20 // bytes that a million actors may take
+	largeInstances = 200
+	largeActors    = 1_000_000
+	heapPerMil     = 600 << 20 // bytes that a million actors may take
 )
 
-// largeOp is the registration of the n-th actor of all. Every fourth has a name of
-// its own; the others share some thousand.
+// largeOp returns the registration of the n-th actor. Every fourth has a unique name, and the others share a few
+// thousand names.
 func largeOp(n int) wire.Op {
 	o := wire.Op{Registered: int64(n), Name: fmt.Sprint("worker-", n%4096)}
 	o.Actor[0] = 'a'
@@ -28,21 +27,20 @@ func largeOp(n int) wire.Op {
 	if n%4 == 0 {
 		o.Name = fmt.Sprint("service-", n)
 	}
-	o.Endpoints = []string{"call", "open", fmt.Sprint("kind-", n%16)} // As decoded: nothing is shared.
+	o.Endpoints = []string{"call", "open", fmt.Sprint("kind-", n%16)} // Not shared, as after decoding.
 	return o
 }
 
-// A loader registers actors with a core, as nodes do: one operation, or a batch
-// of them, in each message.
+// A loader registers actors with a core, with one operation in each message.
 type loader struct {
-	core     *core
-	logs     [largeRuns]wire.NodeLog // but for their entries
-	heads    [largeRuns]wire.Head
-	subjects [largeRuns]string
-	replies  [largeRuns]string
-	runs     int // that actors are spread over
-	now      time.Time
-	n        int
+	core      *core
+	logs      [largeInstances]wire.NodeLog // without their entries
+	heads     [largeInstances]wire.Head
+	subjects  [largeInstances]string
+	replies   [largeInstances]string
+	instances int // number of instances that the actors are spread over
+	now       time.Time
+	n         int
 }
 
 func newLoader(tb testing.TB) *loader {
@@ -50,7 +48,7 @@ func newLoader(tb testing.TB) *loader {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	l := &loader{core: newCore(epoch, testUUID('r', 0), "r", s, time.Second), runs: largeRuns, now: epoch}
+	l := &loader{core: newCore(epoch, testUUID('r', 0), "r", s, time.Second), instances: largeInstances, now: epoch}
 	for i := range l.heads {
 		id := identity.NodeID{Name: fmt.Sprint("node-", i), UUID: testUUID('n', byte(i))}
 		id.UUID[1] = byte(i >> 8)
@@ -60,9 +58,9 @@ func newLoader(tb testing.TB) *loader {
 	return l
 }
 
-// next returns what registers the next actor.
+// next returns the input that registers the next actor.
 func (l *loader) next() input {
-	i := l.n % l.runs
+	i := l.n % l.instances
 	log := &l.logs[i]
 	o := largeOp(l.n)
 	o.Seq = log.Seq + 1
@@ -169,7 +167,7 @@ func BenchmarkCore_heartbeat(b *testing.B) {
 	for _, actors := range []int{1, wire.MaxEntries} {
 		b.Run(fmt.Sprint(actors), func(b *testing.B) {
 			l := newLoader(b)
-			l.runs = 1
+			l.instances = 1
 			l.load(actors)
 			in := input{Message: &wire.Message{Kind: wire.KindUpdate, Update: &wire.Update{Head: l.logs[0].Stamp(l.heads[0])}}, subject: l.subjects[0]}
 			for b.Loop() {
@@ -179,8 +177,8 @@ func BenchmarkCore_heartbeat(b *testing.B) {
 	}
 }
 
-// TestCore_aMillionActorsFit measures some, and reckons: all of them would take
-// a minute under the race detector. BenchmarkCore_find has them all.
+// TestCore_aMillionActorsFit measures a tenth of them and extrapolates, because all would take a minute under the
+// race detector. BenchmarkCore_find loads all.
 func TestCore_aMillionActorsFit(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it registers 100,000 actors")

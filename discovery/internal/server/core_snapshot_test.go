@@ -30,15 +30,15 @@ func TestNodeLog_snapshotPartsAreBounded(t *testing.T) {
 	if got := len(r.find("bob")); got != 300 {
 		t.Errorf("%d entries arrived, want 300", got)
 	}
-	r.merge(epoch, parts[1], true) // Again: ignored.
+	r.merge(epoch, parts[1], true) // A repeated part is ignored.
 	if o := r.instances[a.head.Node.UUID]; o.isBehind() {
-		t.Error("a stray part tore the copy")
+		t.Error("a stray part made the replica diverge")
 	}
 }
 
 func TestRegistry_snapshotPartsComeInAnyOrder(t *testing.T) {
 	a := newAuthor(1)
-	var copies [2][]wire.Update // Of one log, the second one longer.
+	var copies [2][]wire.Update // Two snapshots of one log. The second is longer.
 	for i := range copies {
 		for range 3 {
 			a.write(wire.Op{Actor: identity.New(), Name: "bob", Endpoints: slices.Repeat([]string{"endpoint"}, 20_000)})
@@ -59,7 +59,7 @@ func TestRegistry_snapshotPartsComeInAnyOrder(t *testing.T) {
 		return func(want int) {
 			t.Helper()
 			if got := len(o.log.slots); got != want || o.diverged {
-				t.Errorf("copy of %d entries, torn %t, want %d", got, o.diverged, want)
+				t.Errorf("copy of %d entries, diverged %t, want %d", got, o.diverged, want)
 			}
 			if len(parts) > 0 && !o.pulledAt.Equal(now.Add(-pullEvery)) {
 				t.Error("the last part did not put off the next pull")
@@ -72,10 +72,10 @@ func TestRegistry_snapshotPartsComeInAnyOrder(t *testing.T) {
 	take(epoch, mixed...)(6)
 }
 
-func TestRegistry_snapshotThatStaysIncompleteGivesWay(t *testing.T) {
+func TestRegistry_incompleteSnapshotTimesOut(t *testing.T) {
 	a := newAuthor(1)
 	a.write(wire.Op{Actor: identity.New(), Name: "bob"})
-	whole := a.copies[1][0]
+	whole := a.snapshots[1][0]
 	stuck := whole
 	stuck.Head.Seq, stuck.Parts = 9, 2
 	r := newRegistry(time.Second)
@@ -95,7 +95,7 @@ func FuzzMerge(f *testing.F) {
 	a := newAuthor(1)
 	a.write(wire.Op{Actor: testUUID('a', 1), Name: "bob", Endpoints: []string{"greet"}, Registered: 7})
 	a.write(wire.Op{Actor: testUUID('a', 1), Gone: &wire.Why{Reason: "over", Canceller: "alice"}})
-	for _, m := range wire.Updates(slices.Concat(a.deltas, a.copies[1])) {
+	for _, m := range wire.Updates(slices.Concat(a.deltas, a.snapshots[1])) {
 		f.Add(m.Encode())
 	}
 	f.Add((&wire.Message{

@@ -21,7 +21,7 @@ type bench struct {
 
 const benchBeat = time.Second
 
-// newBench returns a core that is warm and knows that many other registrars.
+// newBench returns a core that has warmed up and knows the given number of other registrars.
 func newBench(t *testing.T, others int) *bench {
 	s, err := wire.NewSubjects("")
 	if err != nil {
@@ -29,14 +29,14 @@ func newBench(t *testing.T, others int) *bench {
 	}
 	b := &bench{T: t, core: newCore(epoch, testUUID('r', 0), "r", s, benchBeat), now: epoch}
 	for i := range others {
-		b.view.alive = append(b.view.alive, otherRegistrarOf(byte(i+1)))
+		b.view.alive = append(b.view.alive, otherRegistrar(byte(i+1)))
 	}
 	b.pass(warmUpTime)
 	b.take()
 	return b
 }
 
-func otherRegistrarOf(n byte) wire.Member {
+func otherRegistrar(n byte) wire.Member {
 	return wire.Member{Name: "r", ID: testUUID('r', n), Addr: testUUID('r', n).String()}
 }
 
@@ -56,29 +56,29 @@ func (b *bench) take() []output {
 	return out
 }
 
-// hears has the instance of a say that it lives.
-func (b *bench) hears(a *author) *instance {
+// heartbeat delivers a heartbeat of a, and returns its instance.
+func (b *bench) heartbeat(a *author) *instance {
 	h := a.log.Stamp(a.head)
 	b.step(input{Message: &wire.Message{Kind: wire.KindUpdate, Update: &wire.Update{Head: h}}, subject: b.subjects.Log(h.Node.UUID.String())})
 	return b.instances[h.Node.UUID]
 }
 
-// beats lets time go by, in which these runs send their heartbeats on time.
+// beats lets d pass, while the instances send their heartbeats on time.
 func (b *bench) beats(d time.Duration, instances ...*author) {
 	for ; d > 0; d -= benchBeat {
 		b.pass(min(d, benchBeat))
 		for _, a := range instances {
-			b.hears(a)
+			b.heartbeat(a)
 		}
 	}
 }
 
-// reportsFailure gives evidence against a, which begins a probe.
-func (b *bench) reportsFailure(a *author) {
+// reportFailure delivers evidence against a, which starts a probe.
+func (b *bench) reportFailure(a *author) {
 	b.step(input{Message: &wire.Message{Kind: wire.KindEvidence, Node: a.head.Node.UUID}})
 }
 
-// probed returns what probes are asked for, and forgets the rest.
+// probed returns the probes that the core has requested, and discards all other outputs.
 func (b *bench) probed() []probe {
 	var probes []probe
 	for _, o := range b.take() {
@@ -89,8 +89,9 @@ func (b *bench) probed() []probe {
 	return probes
 }
 
-func (b *bench) finds(a *author, dead bool, there string) {
-	b.step(input{probeResult: &probeResult{probe: probe{node: a.head.Node}, dead: dead, seenBy: there, reason: "nobody listens"}})
+// failProbe delivers the result of a probe that a did not answer.
+func (b *bench) failProbe(a *author, dead bool, seenBy string) {
+	b.step(input{probeResult: &probeResult{probe: probe{node: a.head.Node}, dead: dead, seenBy: seenBy, reason: "no responders"}})
 }
 
 func (b *bench) wantState(when string, a *author, want State) {
@@ -107,8 +108,8 @@ func (b *bench) wantProbes(when string, want int) {
 	}
 }
 
-// says is another registrar's vote on a, in answer to the last question.
-func (b *bench) says(member byte, a *author, state uint8) {
+// vote delivers another registrar's vote on a in the last poll.
+func (b *bench) vote(member byte, a *author, state uint8) {
 	b.step(input{via: testUUID('r', member).String(), Message: &wire.Message{
 		Kind: wire.KindVote, Node: a.head.Node.UUID, Round: b.rounds, State: state,
 	}})
@@ -124,22 +125,22 @@ func (b *bench) asked() []string {
 	return members
 }
 
-func TestCore_silenceCallsForAProbe(t *testing.T) {
+func TestCore_missedHeartbeatsStartAProbe(t *testing.T) {
 	b, a := newBench(t, 0), newAuthor(1)
-	o := b.hears(a)
+	o := b.heartbeat(a)
 	b.pass(missedBeats * benchBeat)
 	b.wantProbes("after three beats", 0)
 	b.pass(1)
 	b.wantProbes("a moment later", 1)
 	b.pass(1)
 	b.wantProbes("while one is under way", 0)
-	b.finds(a, false, "")
+	b.failProbe(a, false, "")
 	b.wantState("after trouble of our own", a, StateUp)
 	b.pass(inconclusiveRetry)
 	b.wantProbes("after trouble of our own", 1)
 	b.now = b.now.Add(1)
-	b.hears(a)
-	b.finds(a, true, "")
+	b.heartbeat(a)
+	b.failProbe(a, true, "")
 	b.wantState("with a sign of life during the probe", a, StateUp)
 	if o.isSuspect() || o.probing {
 		t.Error("the probe left something")
@@ -149,40 +150,40 @@ func TestCore_silenceCallsForAProbe(t *testing.T) {
 func TestCore_aloneTheSecondRoundEvicts(t *testing.T) {
 	for _, others := range []int{0, 1} {
 		b, a := newBench(t, others), newAuthor(1)
-		b.hears(a)
-		b.reportsFailure(a)
+		b.heartbeat(a)
+		b.reportFailure(a)
 		b.wantProbes("with evidence", 1)
-		b.finds(a, true, "")
+		b.failProbe(a, true, "")
 		b.wantState("after one round", a, StateSuspect)
 		b.pass(secondRoundDelay - 1)
 		b.wantProbes("too early", 0)
 		b.pass(1)
 		b.wantProbes("in time", 1)
-		b.finds(a, true, "")
+		b.failProbe(a, true, "")
 		b.wantState("after two rounds", a, StateEvicted)
 		b.pass(time.Minute)
 		b.wantProbes("of the dead", 0)
 	}
 }
 
-func TestCore_whoIsThereAndDoesNotAnswerHasTenSeconds(t *testing.T) {
+func TestCore_silentInstanceThatIsSeenGetsALease(t *testing.T) {
 	b, a := newBench(t, 0), newAuthor(1)
-	b.hears(a)
-	b.reportsFailure(a)
+	b.heartbeat(a)
+	b.reportFailure(a)
 	b.probed()
 	start := b.now
 	var at []time.Duration
-	b.finds(a, true, "the fabric")
+	b.failProbe(a, true, sourceBrokers)
 	for b.now.Sub(start) < wire.Lease {
 		b.wantState("during the lease", a, StateSuspect)
 		if b.pass(100 * time.Millisecond); len(b.probed()) > 0 {
 			at = append(at, b.now.Sub(start))
-			b.finds(a, true, "the fabric")
+			b.failProbe(a, true, sourceBrokers)
 		}
 	}
 	for b.pass(time.Second); len(b.probed()) == 0; b.pass(time.Second) {
 	}
-	b.finds(a, true, "the fabric")
+	b.failProbe(a, true, sourceBrokers)
 	b.wantState("after the lease", a, StateEvicted)
 	if want := []time.Duration{500, 1500, 3500, 7500}; !slices.EqualFunc(at, want, func(g, w time.Duration) bool { return g == w*time.Millisecond }) {
 		t.Errorf("probed after %v, want %v ms", at, want)
@@ -192,37 +193,37 @@ func TestCore_whoIsThereAndDoesNotAnswerHasTenSeconds(t *testing.T) {
 func TestCore_evictsWithConfirmationOnly(t *testing.T) {
 	cases := []struct {
 		name  string
-		votes []uint8 // of the two that are asked; what is missing is not answered
+		votes []uint8 // of the two voters; a missing vote is never sent
 		want  State
 	}{
 		{"both agree", []uint8{voteDead, voteDead}, StateEvicted},
-		{"one agrees, one cannot tell", []uint8{voteDead, voteAbstain}, StateEvicted},
+		{"one agrees, one abstains", []uint8{voteDead, voteAbstain}, StateEvicted},
 		{"one agrees, one is silent", []uint8{voteDead}, StateEvicted},
-		{"nobody can tell", []uint8{voteAbstain, voteAbstain}, StateSuspect},
-		{"nobody answers", nil, StateSuspect},
-		{"one saw life", []uint8{voteDead, voteAlive}, StateSuspect},
+		{"both abstain", []uint8{voteAbstain, voteAbstain}, StateSuspect},
+		{"no registrar answers", nil, StateSuspect},
+		{"one votes alive", []uint8{voteDead, voteAlive}, StateSuspect},
 	}
 	for _, c := range cases {
 		b, a := newBench(t, 3), newAuthor(1)
-		b.hears(a)
-		b.reportsFailure(a)
+		b.heartbeat(a)
+		b.reportFailure(a)
 		b.probed()
-		b.finds(a, true, "")
+		b.failProbe(a, true, "")
 		b.wantState(c.name, a, StateSuspect)
 		if asked := b.asked(); len(asked) > 0 {
 			t.Fatalf("%s: %q are asked after one round", c.name, asked)
 		}
 		b.pass(secondRoundDelay)
 		b.wantProbes(c.name, 1)
-		b.finds(a, true, "")
+		b.failProbe(a, true, "")
 		asked := b.asked()
 		if len(asked) != maxVoters {
 			t.Fatalf("%q are asked, want %d", asked, maxVoters)
 		}
 		for i, state := range c.votes {
-			b.says(byte(slices.IndexFunc(b.view.alive, func(m wire.Member) bool { return m.ID.String() == asked[i] })+1), a, state)
+			b.vote(byte(slices.IndexFunc(b.view.alive, func(m wire.Member) bool { return m.ID.String() == asked[i] })+1), a, state)
 		}
-		b.says(9, a, voteDead) // A stranger.
+		b.vote(9, a, voteDead) // This registrar was not asked.
 		if len(c.votes) < maxVoters {
 			b.wantState(c.name+", before the deadline", a, StateSuspect)
 		}
@@ -242,15 +243,15 @@ func TestCore_evictionsAreBlockedWhileItsViewMayBeWrong_I6(t *testing.T) {
 	}
 	for want, blind := range cases {
 		b, a := newBench(t, 2), newAuthor(1)
-		b.hears(a)
-		b.reportsFailure(a)
+		b.heartbeat(a)
+		b.reportFailure(a)
 		b.probed()
 		b.pass(0)
 		blind(b)
 		if want != "stopped" {
 			b.pass(0)
 		}
-		b.finds(a, true, "")
+		b.failProbe(a, true, "")
 		b.wantState(want, a, StateUp)
 		if got := b.degraded(b.now); !strings.HasPrefix(got, want) {
 			t.Errorf("degraded %q, want %s", got, want)
@@ -263,28 +264,28 @@ func TestCore_evictionsAreBlockedWhileItsViewMayBeWrong_I6(t *testing.T) {
 	}
 }
 
-// authors returns n runs that b hears.
+// authors returns n instances whose heartbeats b has received.
 func (b *bench) authors(n byte) []*author {
 	var all []*author
 	for i := range n {
 		a := newAuthor(i)
-		b.hears(a)
+		b.heartbeat(a)
 		all = append(all, a)
 	}
 	return all
 }
 
-func TestCore_leavesToOthersWhatItDoesNotHear(t *testing.T) {
+func TestCore_doesNotProbeInstancesKnownByGossip(t *testing.T) {
 	b, a := newBench(t, 1), newAuthor(1)
 	via := testUUID('r', 1).String()
-	reportsSighting := func() {
+	reportSighting := func() {
 		b.step(input{via: via, Message: &wire.Message{Kind: wire.KindState, Heads: []wire.Sighting{{Head: a.log.Stamp(a.head)}}}})
 	}
-	reportsSighting()
-	b.reportsFailure(a)
+	reportSighting()
+	b.reportFailure(a)
 	b.pass(lastSeenTTL)
 	b.wantProbes("seen by another", 0)
-	reportsSighting()
+	reportSighting()
 	b.pass(lastSeenTTL)
 	b.wantProbes("seen by another again", 0)
 	b.pass(1)
@@ -294,31 +295,31 @@ func TestCore_leavesToOthersWhatItDoesNotHear(t *testing.T) {
 func TestCore_newerInstanceGetsTheOlderProbed_A44(t *testing.T) {
 	b, old, younger := newBench(t, 0), newAuthor(1), newAuthor(2)
 	younger.head.Node.Name = old.head.Node.Name
-	b.hears(old)
+	b.heartbeat(old)
 	b.pass(minProbeInterval)
-	b.wantProbes("of one run", 0)
-	b.hears(younger)
+	b.wantProbes("of one instance", 0)
+	b.heartbeat(younger)
 	b.pass(0)
 	if got := b.probed(); len(got) != 1 || got[0].node != old.head.Node {
-		t.Errorf("probes %+v, want the older run", got)
+		t.Errorf("probes %+v, want the older instance", got)
 	}
 }
 
 func TestCore_refusesToWriteForOthers_A48(t *testing.T) {
-	b, a, thief := newBench(t, 0), newAuthor(1), newAuthor(2)
-	b.hears(a)
+	b, a, forger := newBench(t, 0), newAuthor(1), newAuthor(2)
+	b.heartbeat(a)
 	a.write(wire.Op{Actor: testUUID('a', 1), Name: "bob"})
 	for _, kind := range []wire.Kind{wire.KindUpdate, wire.KindLeave} {
-		b.step(input{Message: &wire.Message{Kind: kind, Update: &a.deltas[0]}, subject: b.subjects.Log(thief.head.Node.UUID.String())})
+		b.step(input{Message: &wire.Message{Kind: kind, Update: &a.deltas[0]}, subject: b.subjects.Log(forger.head.Node.UUID.String())})
 	}
 	if len(b.find("bob")) > 0 || b.registry.state(b.instances[a.head.Node.UUID]) != StateUp || b.malformed != 2 {
 		t.Errorf("another node wrote: %d bobs, %d refused", len(b.find("bob")), b.malformed)
 	}
 }
 
-func TestRegistrarSet_countsWhoIsGoneButNotWhoLeft(t *testing.T) {
+func TestRegistrarSet_countsDeadRegistrarsButNotThoseThatLeft(t *testing.T) {
 	var r registrarSet
-	all := []wire.Member{otherRegistrarOf(1), otherRegistrarOf(2), otherRegistrarOf(3)}
+	all := []wire.Member{otherRegistrar(1), otherRegistrar(2), otherRegistrar(3)}
 	check := func(when string, known, alive int) {
 		t.Helper()
 		if k, a := r.count(); k != known || a != alive {
@@ -348,10 +349,9 @@ func TestRegistrarSet_countsWhoIsGoneButNotWhoLeft(t *testing.T) {
 	check("long ago", 1, 1)
 }
 
-// Evidence against an actor has its node asked for a copy. The node may write on
-// meanwhile, so that the copy comes too late to be taken: what was written is
-// acknowledged all the same.
-func TestCore_evidenceAgainstAnActorHoldsUpNoAck(t *testing.T) {
+// Evidence against an actor makes the registrar pull a snapshot. If the node keeps writing, the snapshot arrives
+// too late to be used. The writes must still be acknowledged.
+func TestCore_evidenceAgainstAnActorDelaysNoAck(t *testing.T) {
 	b, a := newBench(t, 0), newAuthor(1)
 	id := a.head.Node.UUID
 	writes := func(u wire.Update) (acked bool) {
@@ -370,18 +370,17 @@ func TestCore_evidenceAgainstAnActorHoldsUpNoAck(t *testing.T) {
 	a.write(wire.Op{Actor: testUUID('a', 1), Gone: &wire.Why{}})
 	a.write(wire.Op{Actor: testUUID('a', 2), Name: "eve"})
 	first, second := writes(a.deltas[1]), writes(a.deltas[2])
-	b.step(input{Message: &wire.Message{Kind: wire.KindUpdate, Update: &a.copies[1][0]}, subject: b.inboxPrefix + id.String(), reply: "ack"})
+	b.step(input{Message: &wire.Message{Kind: wire.KindUpdate, Update: &a.snapshots[1][0]}, subject: b.inboxPrefix + id.String(), reply: "ack"})
 	b.pass(pullEvery)
-	if b.hears(a); !first || !second || b.instances[id].isBehind() {
+	if b.heartbeat(a); !first || !second || b.instances[id].isBehind() {
 		t.Errorf("acknowledged %t and %t, behind %t, want that the copy is whole", first, second, b.instances[id].isBehind())
 	}
 }
 
-// A registrar that is asked for its vote, and sees an instance which does not answer,
-// does not agree that it is dead, unless the time that such an instance has is over.
-func TestCore_whoSeesAnInstanceDoesNotAgree(t *testing.T) {
+// A voter that still sees a silent instance votes that it is alive, until the lease has expired.
+func TestCore_votesAliveForAnInstanceThatIsSeen(t *testing.T) {
 	b, a := newBench(t, 2), newAuthor(1)
-	b.hears(a)
+	b.heartbeat(a)
 	for _, leased := range []bool{false, true} {
 		b.take()
 		b.step(input{via: testUUID('r', 1).String(), Message: &wire.Message{Kind: wire.KindVoteRequest, Node: a.head.Node.UUID, Round: 7, Has: leased}})
@@ -402,14 +401,15 @@ func TestCore_whoSeesAnInstanceDoesNotAgree(t *testing.T) {
 	}
 }
 
-// where a node's answers to pulls come, nothing else is taken: no copy of
-// another's log, no operation, and above all no leave, which nothing refutes.
+// A registrar's inbox accepts only snapshots of the sender's own log. Above all, it accepts no leave, which could
+// not be refuted.
 func TestCore_A48_inboxIsForSnapshots(t *testing.T) {
 	b, a := newBench(t, 0), newAuthor(1)
 	a.write(wire.Op{Actor: testUUID('a', 1), Name: "bob"})
-	snapshot := a.copies[1][0]
+	snapshot := a.snapshots[1][0]
 	inbox := b.inboxPrefix + a.head.Node.UUID.String()
-	b.step(input{subject: b.inboxPrefix + testUUID('n', 9).String(), Message: &wire.Message{Kind: wire.KindUpdate, Update: &snapshot}}) // By somebody else.
+	// The first snapshot comes from another node.
+	b.step(input{subject: b.inboxPrefix + testUUID('n', 9).String(), Message: &wire.Message{Kind: wire.KindUpdate, Update: &snapshot}})
 	b.step(input{subject: inbox, Message: &wire.Message{Kind: wire.KindUpdate, Update: &snapshot}})
 	a.write(wire.Op{Actor: testUUID('a', 1), Gone: &wire.Why{}})
 	b.step(input{subject: inbox, Message: &wire.Message{Kind: wire.KindUpdate, Update: &a.deltas[1]}})
@@ -419,15 +419,14 @@ func TestCore_A48_inboxIsForSnapshots(t *testing.T) {
 	}
 }
 
-// However many instances are due, each has its turn: those at the head of the list are
-// due again before all of it has been probed.
+// Every instance that is due gets probed, even if those at the front of the list are due again before its turn.
 func TestCore_everyInstanceHasItsTurn(t *testing.T) {
 	b := newBench(t, 0)
 	authors := make(map[identity.UUID]*author)
 	for i := range byte(2 * maxProbes) {
 		a := newAuthor(i)
 		authors[a.head.Node.UUID] = a
-		b.hears(a)
+		b.heartbeat(a)
 	}
 	b.take()
 	b.pass(missedBeats * benchBeat)
@@ -436,10 +435,10 @@ func TestCore_everyInstanceHasItsTurn(t *testing.T) {
 		b.pass(inconclusiveRetry)
 		for _, p := range b.probed() {
 			seen[p.node.UUID] = true
-			b.finds(authors[p.node.UUID], false, "")
+			b.failProbe(authors[p.node.UUID], false, "")
 		}
 	}
 	if len(seen) != len(authors) {
-		t.Errorf("%d of %d silent runs have been probed", len(seen), len(authors))
+		t.Errorf("%d of %d silent instances have been probed", len(seen), len(authors))
 	}
 }

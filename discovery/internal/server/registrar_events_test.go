@@ -2,7 +2,7 @@ package server
 
 import "testing"
 
-func TestWatcher_laggardGetsAReset(t *testing.T) {
+func TestWatcher_slowReaderGetsAReset(t *testing.T) {
 	var h history
 	w := h.watch()
 	for range watcherBuffer + 10 {

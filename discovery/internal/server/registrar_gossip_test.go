@@ -19,7 +19,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
 
-func TestGossip_tellsRoutes(t *testing.T) {
+func TestGossip_carriesRoutes(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
 		var net sim.Gossip
 		a := start(t, RegistrarConfig{Gossip: membership.WithTransport(membership.GossipConfig{Route: "127.0.0.1:1"}, net.Join())})
@@ -43,7 +43,7 @@ func TestGossip_routeIsOneShortLine(t *testing.T) {
 				t.Errorf("NewRegistrar() = %v, %v with route %q", r, err, bad)
 			}
 		}
-		var net sim.Gossip // The longest of both fit.
+		var net sim.Gossip // The longest name and the longest route fit together.
 		long := strings.Repeat("n", identity.MaxName)
 		one, err := NewRegistrar(t.Context(), RegistrarConfig{
 			Name: long, Bus: newBus(t), Gossip: membership.WithTransport(membership.GossipConfig{Route: strings.Repeat("x", 200)}, net.Join()),
@@ -58,8 +58,8 @@ func TestGossip_routeIsOneShortLine(t *testing.T) {
 	})
 }
 
-// With a wrong address to join, a registrar works, but alone; with the right one, nobody is warned.
-func TestGossip_saysThatNobodyIsThereToJoin(t *testing.T) {
+// A registrar with a wrong seed works, and warns once that it is alone. One with a right seed does not warn.
+func TestGossip_warnsIfNoSeedAnswers(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
 		var net sim.Gossip
 		seed := ""
@@ -100,7 +100,7 @@ func TestGossip_longSnapshotsLoseNoPart(t *testing.T) {
 	})
 }
 
-func TestGossip_slowMemberHoldsUpNoOther(t *testing.T) {
+func TestGossip_slowMemberDelaysNoOther(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
 		var net sim.Gossip
 		tr := &fake.SlowTransport{NodeAwareTransport: net.Join()}
@@ -122,9 +122,8 @@ func TestGossip_slowMemberHoldsUpNoOther(t *testing.T) {
 	})
 }
 
-// A registrar that leaves is known no more; one that died is missed. So of three
-// that were scaled down to one, that one is whole, not isolated.
-func TestGossip_A47_whoLeftIsNotMissed(t *testing.T) {
+// A registrar that has left no longer counts. So after three were scaled down to one, that one is not isolated.
+func TestGossip_A47_registrarThatLeftIsNotMissed(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
 		var net sim.Gossip
 		rs := gossipers(t, &net, 3)
@@ -140,7 +139,7 @@ func TestGossip_A47_whoLeftIsNotMissed(t *testing.T) {
 	})
 }
 
-func TestRegistrar_whoDrainsCountsNoMore(t *testing.T) {
+func TestRegistrar_drainingOneNoLongerCounts(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
 		var net sim.Gossip
 		a := start(t, RegistrarConfig{Gossip: over(net.Join())})
@@ -174,10 +173,9 @@ func TestRegistrar_closeEndsWithItsContext(t *testing.T) {
 	})
 }
 
-// A registrar that never finds the configured others may be a cluster of its own because of a typo.
-// It works, and reports that until it has met one. If the others were there and left, it is no
-// typo.
-func TestStatus_saysThatNobodyWasMet(t *testing.T) {
+// A registrar that never finds the configured others may be a cluster of its own because of a typo. It works, and
+// reports that until it has met one. It does not report others that were there and left.
+func TestStatus_reportsThatNoRegistrarWasMet(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
 		var net sim.Gossip
 		var log testkit.Log
@@ -185,10 +183,10 @@ func TestStatus_saysThatNobodyWasMet(t *testing.T) {
 		other := start(t, RegistrarConfig{
 			Realm: "other", Logger: log.Logger(), Gossip: over(net.Join(), a.GossipAddr()),
 		})
-		nobody := start(t, RegistrarConfig{Gossip: over(net.Join(), "1.0.0.1:1")})
+		alone := start(t, RegistrarConfig{Gossip: over(net.Join(), "1.0.0.1:1")})
 		wait(20 * time.Second)
 		for r, want := range map[*Registrar]string{
-			a: "", other: "no other registrar of realm other answers at " + a.GossipAddr(), nobody: "of realm default answers at 1.0.0.1:1",
+			a: "", other: "no other registrar of realm other answers at " + a.GossipAddr(), alone: "of realm default answers at 1.0.0.1:1",
 		} {
 			if got := r.Status().Degraded; !strings.Contains(got, want) || want == "" && got != "" {
 				t.Errorf("degraded: %q, want %q", got, want)
@@ -202,27 +200,27 @@ func TestStatus_saysThatNobodyWasMet(t *testing.T) {
 		}
 
 		met, err := NewRegistrar(t.Context(), RegistrarConfig{
-			Bus: newBus(t), Gossip: over(net.Join(), nobody.GossipAddr()),
+			Bus: newBus(t), Gossip: over(net.Join(), alone.GossipAddr()),
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
 		wait(time.Second)
-		if got := nobody.Status().Degraded; got != "" {
+		if got := alone.Status().Degraded; got != "" {
 			t.Errorf("degraded with another: %q", got)
 		}
 		if err := met.Close(t.Context()); err != nil {
 			t.Error(err)
 		}
 		wait(20 * time.Second)
-		if got := nobody.Status().Degraded; got != "" {
+		if got := alone.Status().Degraded; got != "" {
 			t.Errorf("degraded after another left: %q", got)
 		}
 	})
 }
 
-// Keys are replaced in three steps, which each registrar notices at another time,
-// and nobody loses anybody. Then the old key is good for nothing, which is told.
+// Keys are rotated in three steps, which each registrar notices at a different time, and no member is lost.
+// Afterwards, a registrar with the old key cannot join, and reports that.
 func TestGossip_newKeysWithoutASplit(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
 		var net sim.Gossip
@@ -243,8 +241,8 @@ func TestGossip_newKeysWithoutASplit(t *testing.T) {
 		wait(10 * time.Second)
 		for _, step := range []string{"ab", "ba", "b"} {
 			for i := range rs {
-				news := fake.Keys(step)
-				keys[i].Store(&news)
+				next := fake.Keys(step)
+				keys[i].Store(&next)
 				for range 20 {
 					wait(400 * time.Millisecond)
 					for _, r := range rs {
@@ -256,7 +254,7 @@ func TestGossip_newKeysWithoutASplit(t *testing.T) {
 			}
 		}
 		if text := log.String(); strings.Contains(text, "other keys") {
-			t.Errorf("somebody was not understood: %s", text)
+			t.Errorf("a member was not understood: %s", text)
 		}
 		late := start(t, RegistrarConfig{Gossip: membership.WithTransport(membership.GossipConfig{Seeds: []string{first}, Keys: func() [][]byte { return fake.Keys("a") }}, net.Join())})
 		wait(20 * time.Second)
@@ -270,7 +268,7 @@ func TestGossip_newKeysWithoutASplit(t *testing.T) {
 			t.Errorf("the others: %v", err)
 		}
 		if text := log.String(); !strings.Contains(text, "gossip from a process with other keys") {
-			t.Errorf("that somebody has other keys is not told: %s", text)
+			t.Errorf("the log does not report the other keys: %s", text)
 		}
 	})
 }

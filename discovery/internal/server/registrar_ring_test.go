@@ -12,9 +12,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
 
-// A registrar that asks another for its vote waits for half a second. So nothing
-// that this one looks at may wait for something else that does not answer.
-func TestRegistrar_looksAtAllAtOnce(t *testing.T) {
+// A registrar waits only half a second for a vote. So the voter must ask the ring and the brokers concurrently, and
+// give up on both in time.
+func TestRegistrar_asksRingAndBrokersConcurrently(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
 		var net sim.Gossip
 		id := identity.New()
@@ -25,7 +25,7 @@ func TestRegistrar_looksAtAllAtOnce(t *testing.T) {
 		net.Cut(ring.Addr(), n.Addr())
 		began := time.Now()
 		if there, known := r.seenBy(t.Context(), id); there != "" || known {
-			t.Errorf("%s sees who is cut off", there)
+			t.Errorf("%s sees a member that is cut off", there)
 		}
 		if took := time.Since(began); took > wire.ProbeWait {
 			t.Errorf("looking took %v, longer than the %v that a question takes", took, wire.ProbeWait)

@@ -13,8 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
 
-// Rule 5, A-46: an instance that was dead before a registrar restarted stays dead, even if an old copy
-// comes back elsewhere. The registrar also finds the others without a seed.
+// A registrar keeps its tombstones over a restart (rule 5). It also finds the other registrars without a seed.
 func TestRegistrar_A46_A47_remembersOverARestart(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
 		var net sim.Gossip
@@ -41,9 +40,8 @@ func TestRegistrar_A46_A47_remembersOverARestart(t *testing.T) {
 	})
 }
 
-// What is damaged is an error at the start; what cannot be saved shows in the
-// status, for as long as it lasts.
-func TestRegistrar_saysWhatBecomesOfItsState(t *testing.T) {
+// A damaged state is an error at the start. A failure to save shows in the status for as long as it lasts.
+func TestRegistrar_reportsErrorsOfItsState(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
 		full := errors.New("no space left")
 		bad := wire.Marshal(savedState{Version: wire.Version, Peers: []string{"nowhere"}})

@@ -11,38 +11,38 @@ import (
 //
 //	I1  no lost live entry     checkLive, each second; checkConvergence
 //	I2  bounded staleness      checkDead, each second; checkConvergence
-//	I3  no resurrection        checkStep, after each step; replay (a leave that was none)
+//	I3  no resurrection        checkStep, after each step; replay (a false leave)
 //	I4  convergence            checkConvergence
-//	I5  epoch fencing          checkStep: each copy has the hash that its own run had there
+//	I5  epoch fencing          checkStep: each replica has the hash that its instance had there
 //	I6  no false eviction      checkTombstone
-//	I7  refutation             checkLive: whoever is heard again is up again
+//	I7  refutation             checkLive: an instance that is heard again is up again
 //	I8  read your writes       checkAck
 //	I9  watch completeness     checkWatch, each second
-//	I10 bounds                 checkBounds, each second; of the driver: its channels
-//	I11 order of messages      not of the core: the suites of package transport
-//	I12 breaker                checkTombstone
+//	I10 bounds                 checkBounds, each second; Registrar has bounded channels
+//	I11 order of messages      the tests of package transport
+//	I12 mass failure           checkTombstone
 const (
-	simHealed = 4 * time.Second            // after which who hears an instance has it up
-	simKnown  = 2 * time.Second            // after which who hears an instance has what it wrote
-	simStale  = 6 * time.Second            // after which a silent run is not up any more
-	simLease  = wire.Lease + 4*time.Second // that an eviction may have begun before
-	simAgreed = 1500 * time.Millisecond    // that confirmation may be old
+	simHealed = 4 * time.Second            // a registrar that has heard an instance for this long lists it as up
+	simKnown  = 2 * time.Second            // a registrar that hears an instance has its operations after this long
+	simStale  = 6 * time.Second            // an instance that has been silent for this long is no longer up
+	simLease  = wire.Lease + 4*time.Second // the longest time from a fault to the eviction that it causes
+	simAgreed = 1500 * time.Millisecond    // the oldest that a confirming vote may be
 )
 
-// checkStep checks what holds after each step.
+// checkStep checks the invariants that hold after each step.
 func (r *simRegistrar) checkStep() {
 	c := r.core
 	for _, o := range c.list {
 		id := o.head.Node.UUID
-		truth, before := r.w.runs[id], r.seen[id]
+		truth, before := r.w.instances[id], r.seen[id]
 		switch {
 		case truth == nil:
-			r.w.fail("I3: %v knows a run that nobody started", r)
+			r.w.fail("I3: %v knows an instance that was never started", r)
 		case o.head.Inc > truth.head.Inc || o.head.Seq > truth.log.Seq:
 			r.w.fail("I3: %v has %v at inc %d, seq %d; it is at %d, %d", r, truth, o.head.Inc, o.head.Seq, truth.head.Inc, truth.log.Seq)
 		case o.log.Seq < before.seq:
 			r.w.fail("I3: %v had %v at %d and has it at %d", r, truth, before.seq, o.log.Seq)
-		case !o.diverged && !truth.spoiled && o.log.Hash != truth.hashes[o.log.Seq]:
+		case !o.diverged && !truth.corrupted && o.log.Hash != truth.hashes[o.log.Seq]:
 			r.w.fail("I5: %v has %v at %d with what it had not there", r, truth, o.log.Seq)
 		}
 		r.seen[id] = simSeen{o.log.Seq, before.inc, before.final}
@@ -50,16 +50,16 @@ func (r *simRegistrar) checkStep() {
 	for id, before := range r.seen {
 		ts, isDead := c.tombstones[id]
 		if before.final && !isDead {
-			r.w.fail("I3: %v forgot that %v left", r, r.w.runs[id])
+			r.w.fail("I3: %v forgot that %v left", r, r.w.instances[id])
 		}
 		if before.inc > 0 && !isDead {
 			if o := c.instances[id]; o == nil || o.head.Inc < before.inc {
-				r.w.fail("I3: %v has %v back, which did not refute", r, r.w.runs[id])
+				r.w.fail("I3: %v has %v back, which did not refute", r, r.w.instances[id])
 			}
 		}
 		now := simSeen{seq: before.seq}
 		if c.instances[id] == nil {
-			now.seq = 0 // It may learn it anew from the start.
+			now.seq = 0 // It may get a new, empty replica.
 		}
 		if isDead {
 			now.inc, now.final = ts.Inc+1, ts.IsFinal()
@@ -71,16 +71,16 @@ func (r *simRegistrar) checkStep() {
 	}
 }
 
-// checkTombstone checks a tombstone that r lays by its own judgment (I6, I12).
+// checkTombstone checks a tombstone that r has written by its own decision (I6, I12).
 func (r *simRegistrar) checkTombstone(ts wire.Tombstone) {
-	w, truth := r.w, r.w.runs[ts.Node.UUID]
+	w, truth := r.w, r.w.instances[ts.Node.UUID]
 	truth.forced = truth.forced || r.forced
 	if ts.IsFinal() || r.forced || r.taking {
 		return
 	}
 	r.checkSight("evicts", truth)
 	known, _ := r.core.registrars.count()
-	if run := r.core.instances[ts.Node.UUID]; r.core.now.Sub(run.suspectSince) < secondRoundDelay {
+	if inst := r.core.instances[ts.Node.UUID]; r.core.now.Sub(inst.suspectSince) < secondRoundDelay {
 		w.fail("I6: %v evicts %v after one round", r, truth)
 	}
 	if truth.lives {
@@ -97,20 +97,20 @@ func (r *simRegistrar) checkTombstone(ts wire.Tombstone) {
 			w.fail("I6: %v evicts %v, which all others could hear", r, truth)
 		}
 	}
-	if r.core.instances[ts.Node.UUID].replaced { // It is none of those who fall.
+	if r.core.instances[ts.Node.UUID].replaced { // It does not count toward a mass failure.
 		if truth.lives {
 			w.fail("I12: %v takes %v for restarted", r, truth)
 		}
 		return
 	}
-	fallen, live := r.fallen(massFailureWindow)
-	if fallen > max(massFailureMin, live*3/10) {
-		w.fail("I12: %v evicts %v while %d of %d fall", r, truth, fallen, live)
+	failing, live := r.failing(massFailureWindow)
+	if failing > max(massFailureMin, live*3/10) {
+		w.fail("I12: %v evicts %v while %d of %d fall", r, truth, failing, live)
 	}
 }
 
-// checkSight checks that r may evict: what it sees is not its own trouble (I6).
-func (r *simRegistrar) checkSight(verb string, truth *simOwner) {
+// checkSight checks that r may suspect or evict an instance, because r itself is healthy (I6).
+func (r *simRegistrar) checkSight(verb string, truth *simNode) {
 	known, alive := r.core.registrars.count()
 	switch {
 	case 2*alive < known:
@@ -122,9 +122,9 @@ func (r *simRegistrar) checkSight(verb string, truth *simOwner) {
 	}
 }
 
-// fallen returns how many instances r has on strike or evicted since a while, and of
-// how many. Those that were restarted do not count.
-func (r *simRegistrar) fallen(since time.Duration) (fallen, live int) {
+// failing returns how many instances are suspect or were evicted within since, and how many there are. Instances
+// that were restarted do not count.
+func (r *simRegistrar) failing(since time.Duration) (failing, live int) {
 	for _, o := range r.core.list {
 		isDead := r.core.hasTombstone(o.head.Node.UUID)
 		if o.replaced || isDead && r.core.now.Sub(o.since) > since {
@@ -132,40 +132,39 @@ func (r *simRegistrar) fallen(since time.Duration) (fallen, live int) {
 		}
 		live++
 		if isDead || o.isSuspect() {
-			fallen++
+			failing++
 		}
 	}
-	return fallen, live
+	return failing, live
 }
 
-// checkEvicted checks an eviction, whoever decided it: a registrar that hears a
-// run keeps it (I6).
-func (r *simRegistrar) checkEvicted(truth *simOwner) {
+// checkEvicted checks that r does not accept the eviction of an instance that it hears (I6).
+func (r *simRegistrar) checkEvicted(truth *simNode) {
 	if truth.lives && !truth.forced && !r.forced && r.w.now-r.w.trouble[r.slot][truth.slot] > simLease {
 		r.w.fail("I6: %v has %v evicted, which it hears", r, truth)
 	}
 }
 
 // checkAck checks that a registrar that acknowledges a write has it (I8).
-func (r *simRegistrar) checkAck(o *simOwner, m *wire.Message) {
+func (r *simRegistrar) checkAck(o *simNode, m *wire.Message) {
 	seq := m.Update.Head.Seq
-	run := r.core.instances[o.head.Node.UUID]
+	inst := r.core.instances[o.head.Node.UUID]
 	if o.left {
 		return
 	}
-	if run == nil || run.log.Seq < seq || run.isBehind() || r.core.registry.state(run) == StateEvicted {
+	if inst == nil || inst.log.Seq < seq || inst.isBehind() || r.core.registry.state(inst) == StateEvicted {
 		r.w.fail("I8: %v acknowledges %v up to %d and has less", r, o, seq)
 	}
 }
 
-// check checks what holds each second.
+// check checks the invariants that hold each second.
 func (r *simRegistrar) check() {
 	if !r.up() || r.paused {
 		return
 	}
 	r.checkWatch()
 	r.checkBounds()
-	for slot, o := range r.w.owners {
+	for slot, o := range r.w.nodes {
 		if o == nil {
 			continue
 		}
@@ -174,44 +173,44 @@ func (r *simRegistrar) check() {
 		}
 	}
 	if r.w.now-max(r.openSince, r.started) > simStale {
-		for _, run := range r.core.list {
-			if o := r.w.runs[run.head.Node.UUID]; !o.lives {
-				r.checkDead(o, run)
+		for _, inst := range r.core.list {
+			if o := r.w.instances[inst.head.Node.UUID]; !o.lives {
+				r.checkDead(o, inst)
 			}
 		}
 	}
 }
 
-// checkLive checks an instance that r hears for a while (I1, I7).
-func (r *simRegistrar) checkLive(o *simOwner) {
-	run := r.core.instances[o.head.Node.UUID]
-	if run == nil {
+// checkLive checks an instance that r has been able to hear for a while (I1, I7).
+func (r *simRegistrar) checkLive(o *simNode) {
+	inst := r.core.instances[o.head.Node.UUID]
+	if inst == nil {
 		r.w.fail("I1: %v does not know %v, which it hears", r, o)
-	} else if got := r.core.registry.state(run); got != StateUp {
+	} else if got := r.core.registry.state(inst); got != StateUp {
 		r.w.fail("I1: %v has %v %s, which it hears", r, o, got)
-	} else if want := o.settled(); run.log.Seq < want {
-		r.w.fail("I1: %v has %v at %d, which was at %d a while ago", r, o, run.log.Seq, want)
+	} else if want := o.settled(); inst.log.Seq < want {
+		r.w.fail("I1: %v has %v at %d, which was at %d a while ago", r, o, inst.log.Seq, want)
 	}
 }
 
 // checkDead checks an instance that ended (I2).
-func (r *simRegistrar) checkDead(o *simOwner, run *instance) {
-	if !run.lastHeard.IsZero() && r.core.now.Sub(run.lastHeard) > simStale && r.core.registry.state(run) == StateUp {
-		r.w.fail("I2: %v has %v up, which ended at %v and was heard last %v ago", r, o, o.died, r.core.now.Sub(run.lastHeard))
+func (r *simRegistrar) checkDead(o *simNode, inst *instance) {
+	if !inst.lastHeard.IsZero() && r.core.now.Sub(inst.lastHeard) > simStale && r.core.registry.state(inst) == StateUp {
+		r.w.fail("I2: %v has %v up, which ended at %v and was heard last %v ago", r, o, o.died, r.core.now.Sub(inst.lastHeard))
 	}
 }
 
 // checkWatch checks that a watcher that applied all events has the same list as the registrar (I9).
 func (r *simRegistrar) checkWatch() {
 	want, got := 0, 0
-	for _, run := range r.core.list {
-		if r.core.registry.state(run) != StateUp {
+	for _, inst := range r.core.list {
+		if r.core.registry.state(inst) != StateUp {
 			continue
 		}
-		want += len(run.log.slots)
-		for id := range run.log.slots {
-			if node, ok := r.actors[id]; !ok || node != run.head.Node {
-				r.w.fail("I9: %v lists an actor of %v that its events do not have", r, r.w.runs[run.head.Node.UUID])
+		want += len(inst.log.slots)
+		for id := range inst.log.slots {
+			if node, ok := r.actors[id]; !ok || node != inst.head.Node {
+				r.w.fail("I9: %v lists an actor of %v that its events do not have", r, r.w.instances[inst.head.Node.UUID])
 			}
 		}
 	}
@@ -225,14 +224,14 @@ func (r *simRegistrar) checkWatch() {
 	}
 }
 
-// checkBounds checks that nothing grows, and that the index is what is there (I10).
+// checkBounds checks that all collections are bounded, and that the index matches the replicas (I10).
 func (r *simRegistrar) checkBounds() {
 	c := r.core
 	slots, indexed := 0, 0
 	for i, o := range c.list {
 		slots += len(o.log.slots)
 		if o.listIndex != i || c.instances[o.head.Node.UUID] != o || !slices.Contains(c.byName[o.head.Node.Name], o) {
-			r.w.fail("I10: %v has a run that it does not find", r)
+			r.w.fail("I10: %v has an instance that it does not find", r)
 		}
 	}
 	for name, s := range c.index.names {
@@ -242,47 +241,46 @@ func (r *simRegistrar) checkBounds() {
 			}
 		}
 	}
-	if slots != indexed || len(c.instances) != len(c.list) || len(c.instances) > len(r.w.runs) {
-		r.w.fail("I10: %v has %d actors and indexes %d, %d runs and lists %d", r, slots, indexed, len(c.instances), len(c.list))
+	if slots != indexed || len(c.instances) != len(c.list) || len(c.instances) > len(r.w.instances) {
+		r.w.fail("I10: %v has %d actors and indexes %d, %d instances and lists %d", r, slots, indexed, len(c.instances), len(c.list))
 	}
-	if len(c.postponed) > maxPostponed || len(c.pendingHeads) > len(r.w.runs) || c.probes > maxProbes {
+	if len(c.postponed) > maxPostponed || len(c.pendingHeads) > len(r.w.instances) || c.probes > maxProbes {
 		r.w.fail("I10: %v has %d queries, %d heads and %d probes waiting", r, len(c.postponed), len(c.pendingHeads), c.probes)
 	}
 }
 
-// checkConvergence checks what holds when all faults are long over (I4).
+// checkConvergence checks that all registrars agree once the faults are long over (I4).
 func (w *simWorld) checkConvergence() {
-	// While a registrar has it that there is a mass failure, it gives no confirmation, and a moment longer: until the
-	// next probe.
+	// A registrar confirms no eviction during a mass failure, nor afterwards until the next probe.
 	massFailure := slices.ContainsFunc(w.registrars[:], func(r *simRegistrar) bool {
-		fallen, live := r.fallen(massFailureWindow + 2*probeBackoff[len(probeBackoff)-1])
-		return fallen > max(massFailureMin, live*3/10)
+		failing, live := r.failing(massFailureWindow + 2*probeBackoff[len(probeBackoff)-1])
+		return failing > max(massFailureMin, live*3/10)
 	})
 	for _, r := range w.registrars {
 		known, alive := r.core.registrars.count()
 		if why := r.core.evictionBlocked(r.core.now); why != "" || known != simRegistrars || alive != known {
 			w.fail("I4: %v sees %d of %d registrars and is %q", r, alive, known, why)
 		}
-		for _, o := range w.owners {
+		for _, o := range w.nodes {
 			if o == nil {
 				continue
 			}
-			run := r.core.instances[o.head.Node.UUID]
+			inst := r.core.instances[o.head.Node.UUID]
 			switch {
-			case run == nil || r.core.registry.state(run) != StateUp || run.isBehind():
+			case inst == nil || r.core.registry.state(inst) != StateUp || inst.isBehind():
 				w.fail("I4: %v does not have %v", r, o)
-			case run.log.Seq != o.log.Seq || run.log.Hash != o.log.Hash || len(run.log.slots) != len(o.log.Entries):
-				w.fail("I4: %v has %v at %d of %d", r, o, run.log.Seq, o.log.Seq)
+			case inst.log.Seq != o.log.Seq || inst.log.Hash != o.log.Hash || len(inst.log.slots) != len(o.log.Entries):
+				w.fail("I4: %v has %v at %d of %d", r, o, inst.log.Seq, o.log.Seq)
 			}
 		}
-		for _, run := range r.core.list {
-			o := w.runs[run.head.Node.UUID]
-			if got := r.core.registry.state(run); o.lives || got == StateEvicted || got == StateSuspect && massFailure {
+		for _, inst := range r.core.list {
+			o := w.instances[inst.head.Node.UUID]
+			if got := r.core.registry.state(inst); o.lives || got == StateEvicted || got == StateSuspect && massFailure {
 				continue
 			}
-			leftToOthers := run.lastHeard.IsZero() || run.refuted // Rule 7.
-			if !leftToOthers || r.core.now.Sub(wire.Later(run.since, run.lastSeen)) > lastSeenTTL+simStale {
-				w.fail("I4: %v has %v %s, which ended at %v", r, o, r.core.registry.state(run), o.died)
+			leftToOthers := inst.lastHeard.IsZero() || inst.refuted // Rule 7.
+			if !leftToOthers || r.core.now.Sub(wire.Later(inst.since, inst.lastSeen)) > lastSeenTTL+simStale {
+				w.fail("I4: %v has %v %s, which ended at %v", r, o, r.core.registry.state(inst), o.died)
 			}
 		}
 		r.checkWatch()

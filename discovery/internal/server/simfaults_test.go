@@ -14,7 +14,7 @@ func (w *simWorld) planFaults() {
 	kinds := []func() string{
 		w.faultCrash, w.faultCrash, w.faultLeave, w.faultFreeze, w.faultMass, w.faultPartition, w.faultPartition, w.faultIsolate,
 		w.faultOneWay, w.faultRestart, w.faultBusDown, w.faultBusSilent, w.faultClock, w.faultForce, w.faultEvict, w.faultEvidence,
-		w.faultForgery, w.faultWeather, w.faultHealth, w.faultStale, w.faultPause, w.faultCorrupt,
+		w.faultForgery, w.faultLossyNetwork, w.faultHealth, w.faultStale, w.faultPause, w.faultCorrupt,
 	}
 	for range 1 + w.rng.IntN(12) {
 		kind := kinds[w.rng.IntN(len(kinds))]
@@ -26,8 +26,8 @@ func (w *simWorld) planFaults() {
 	}
 }
 
-// until undoes a fault later, unless the calm has undone it.
-func (w *simWorld) until(longest time.Duration, undo func()) {
+// undoLater undoes a fault after a random time, unless heal has done so by then.
+func (w *simWorld) undoLater(longest time.Duration, undo func()) {
 	w.after(200*time.Millisecond+w.upTo(longest), func() {
 		if !w.calm {
 			w.markTrouble()
@@ -36,54 +36,54 @@ func (w *simWorld) until(longest time.Duration, undo func()) {
 	})
 }
 
-func (w *simWorld) anyOwner() *simOwner         { return w.owners[w.rng.IntN(simOwners)] }
+func (w *simWorld) anyNode() *simNode           { return w.nodes[w.rng.IntN(simNodes)] }
 func (w *simWorld) anyRegistrar() *simRegistrar { return w.registrars[w.rng.IntN(simRegistrars)] }
 
-// again starts the node's next run, sometimes.
-func (w *simWorld) again(slot int) {
+// maybeRestart may start a new instance of the node after a while.
+func (w *simWorld) maybeRestart(slot int) {
 	if w.chance(0.6) {
 		w.after(w.upTo(8*time.Second), func() {
-			if w.owners[slot] == nil && !w.calm {
-				w.startOwner(slot)
+			if w.nodes[slot] == nil && !w.calm {
+				w.startNode(slot)
 			}
 		})
 	}
 }
 
 func (w *simWorld) faultCrash() string {
-	o := w.anyOwner()
+	o := w.anyNode()
 	if o != nil {
 		o.die(false)
-		w.again(o.slot)
+		w.maybeRestart(o.slot)
 	}
 	return fmt.Sprint("crash of ", o)
 }
 
 func (w *simWorld) faultLeave() string {
-	o := w.anyOwner()
+	o := w.anyNode()
 	if o != nil {
 		o.die(true)
-		w.again(o.slot)
+		w.maybeRestart(o.slot)
 	}
 	return fmt.Sprint("leave of ", o)
 }
 
 func (w *simWorld) faultFreeze() string {
-	o := w.anyOwner()
+	o := w.anyNode()
 	if o != nil {
 		o.frozen = true
-		w.until(15*time.Second, o.thaw)
+		w.undoLater(15*time.Second, o.thaw)
 	}
 	return fmt.Sprint("freeze of ", o)
 }
 
-// faultMass takes most owners away at once, or the registrars from them.
+// faultMass crashes most nodes at once, or cuts all registrars off from them.
 func (w *simWorld) faultMass() string {
 	if w.chance(0.5) {
-		for _, o := range w.owners {
+		for _, o := range w.nodes {
 			if o != nil && w.chance(0.9) {
 				o.die(false)
-				w.again(o.slot)
+				w.maybeRestart(o.slot)
 			}
 		}
 		return "mass crash"
@@ -91,7 +91,7 @@ func (w *simWorld) faultMass() string {
 	for i := range simRegistrars {
 		w.bus.group[i] = 7
 	}
-	w.until(15*time.Second, func() { w.bus = simNet{} })
+	w.undoLater(15*time.Second, func() { w.bus = simNet{} })
 	return "all registrars off the nodes' bus"
 }
 
@@ -103,7 +103,7 @@ func (w *simWorld) faultPartition() string {
 	for i := range net.group {
 		net.group[i] = w.rng.IntN(2)
 	}
-	w.until(15*time.Second, func() { *net = simNet{} })
+	w.undoLater(15*time.Second, func() { *net = simNet{} })
 	return fmt.Sprint("partition of ", name, " ", net.group)
 }
 
@@ -113,7 +113,7 @@ func (w *simWorld) faultIsolate() string {
 	if w.chance(0.7) {
 		w.bus.group[r.slot] = 9
 	}
-	w.until(20*time.Second, func() { w.bus, w.ring = simNet{}, simNet{} })
+	w.undoLater(20*time.Second, func() { w.bus, w.ring = simNet{}, simNet{} })
 	return fmt.Sprint("isolation of ", r)
 }
 
@@ -124,7 +124,7 @@ func (w *simWorld) faultOneWay() string {
 	}
 	from, to := w.rng.IntN(len(net.group)), w.rng.IntN(len(net.group))
 	net.cut[from][to] = true
-	w.until(15*time.Second, func() { net.cut[from][to] = false })
+	w.undoLater(15*time.Second, func() { net.cut[from][to] = false })
 	return fmt.Sprintf("one-way cut of %s from %d to %d", name, from, to)
 }
 
@@ -134,7 +134,7 @@ func (w *simWorld) faultRestart() string {
 		return "none"
 	}
 	r.stop(w.chance(0.5))
-	w.until(8*time.Second, func() {
+	w.undoLater(8*time.Second, func() {
 		if !r.up() {
 			r.start()
 		}
@@ -145,19 +145,19 @@ func (w *simWorld) faultRestart() string {
 func (w *simWorld) faultBusDown() string {
 	r := w.anyRegistrar()
 	r.busDown, r.busSince = true, w.now
-	w.until(10*time.Second, func() { r.busDown = false })
+	w.undoLater(10*time.Second, func() { r.busDown = false })
 	return fmt.Sprint("bus down at ", r)
 }
 
 func (w *simWorld) faultBusSilent() string {
 	r := w.anyRegistrar()
 	r.busSilent = true
-	w.until(10*time.Second, func() { r.busSilent = false })
+	w.undoLater(10*time.Second, func() { r.busSilent = false })
 	return fmt.Sprint("bus silent at ", r)
 }
 
-// faultClock has a registrar's clock jump; back, it stands still until the time
-// is made up for.
+// faultClock makes a registrar's clock jump. After a jump back, the core's time stands still until the clock has
+// caught up.
 func (w *simWorld) faultClock() string {
 	r := w.anyRegistrar()
 	jump := w.upTo(time.Minute)
@@ -165,19 +165,19 @@ func (w *simWorld) faultClock() string {
 		jump = -w.upTo(2 * time.Second)
 	}
 	r.skew += jump
-	r.started = w.now // What it knows is out of date at once.
-	for o := range simOwners {
-		w.blame(r.slot, o, w.now-min(0, jump))
+	r.started = w.now // Its view is out of date at once.
+	for o := range simNodes {
+		w.recordTrouble(r.slot, o, w.now-min(0, jump))
 	}
 	return fmt.Sprint("clock jump of ", r, " by ", jump)
 }
 
-// faultForce has an operator evict a living run.
+// faultForce has an operator evict a live instance.
 func (w *simWorld) faultForce() string {
-	r, o := w.anyRegistrar(), w.anyOwner()
+	r, o := w.anyRegistrar(), w.anyNode()
 	if o != nil && r.up() {
 		for i := range w.registrars {
-			w.blame(i, o.slot, w.now)
+			w.recordTrouble(i, o.slot, w.now)
 		}
 		r.step(input{command: &command{evict: &EvictTarget{Node: o.head.Node.UUID, Force: true}, finish: func(EvictResult, error) {}}})
 	}
@@ -186,16 +186,16 @@ func (w *simWorld) faultForce() string {
 
 // faultEvict has an operator evict an instance if it does not answer.
 func (w *simWorld) faultEvict() string {
-	r, o := w.anyRegistrar(), w.anyOwner()
+	r, o := w.anyRegistrar(), w.anyNode()
 	if o != nil && r.up() {
 		r.step(input{command: &command{evict: &EvictTarget{Node: o.head.Node.UUID}, finish: func(EvictResult, error) {}}})
 	}
 	return fmt.Sprint("eviction of ", o, " at ", r)
 }
 
-// faultEvidence has a client tell something that is not so.
+// faultEvidence has a client report a live node or actor as gone.
 func (w *simWorld) faultEvidence() string {
-	o := w.anyOwner()
+	o := w.anyNode()
 	if o == nil {
 		return "none"
 	}
@@ -209,30 +209,30 @@ func (w *simWorld) faultEvidence() string {
 	return fmt.Sprint("false evidence against ", o)
 }
 
-// faultForgery has a node write into another's log, and say leave for it.
+// faultForgery has a node send an operation and a leave for another node.
 func (w *simWorld) faultForgery() string {
-	o, thief := w.anyOwner(), w.anyOwner()
-	if o == nil || thief == nil || o == thief {
+	o, forger := w.anyNode(), w.anyNode()
+	if o == nil || forger == nil || o == forger {
 		return "none"
 	}
 	h := o.log.Stamp(o.head)
 	h.Seq++
 	forged := wire.Op{Seq: h.Seq, Actor: w.uuid('f'), Name: "forged"}
-	w.toRegistrars(thief, thief.logSubject, "", &wire.Message{Kind: wire.KindUpdate, Update: &wire.Update{Head: h, Ops: []wire.Op{forged}}})
-	w.toRegistrars(thief, thief.logSubject, "", &wire.Message{Kind: wire.KindLeave, Update: &wire.Update{Head: o.log.Stamp(o.head)}})
-	return fmt.Sprint("forgery by ", thief, " for ", o)
+	w.toRegistrars(forger, forger.logSubject, "", &wire.Message{Kind: wire.KindUpdate, Update: &wire.Update{Head: h, Ops: []wire.Op{forged}}})
+	w.toRegistrars(forger, forger.logSubject, "", &wire.Message{Kind: wire.KindLeave, Update: &wire.Update{Head: o.log.Stamp(o.head)}})
+	return fmt.Sprint("forgery by ", forger, " for ", o)
 }
 
-func (w *simWorld) faultWeather() string {
+func (w *simWorld) faultLossyNetwork() string {
 	w.drop, w.dup, w.delay = 0.3*w.rng.Float64(), 0.2*w.rng.Float64(), 0.2*w.rng.Float64()
-	w.until(20*time.Second, func() { w.drop, w.dup, w.delay = 0, 0, 0 })
-	return fmt.Sprintf("weather: drop %.2f dup %.2f delay %.2f", w.drop, w.dup, w.delay)
+	w.undoLater(20*time.Second, func() { w.drop, w.dup, w.delay = 0, 0, 0 })
+	return fmt.Sprintf("lossy network: drop %.2f dup %.2f delay %.2f", w.drop, w.dup, w.delay)
 }
 
 func (w *simWorld) faultHealth() string {
 	r := w.anyRegistrar()
 	r.health, r.healthSince = maxHealth+1, w.now
-	w.until(10*time.Second, func() { r.health = 0 })
+	w.undoLater(10*time.Second, func() { r.health = 0 })
 	return fmt.Sprint("bad health at ", r)
 }
 
@@ -241,28 +241,28 @@ func (w *simWorld) faultPause() string {
 	r := w.anyRegistrar()
 	if r.up() {
 		r.paused = true
-		w.until(15*time.Second, r.resume)
+		w.undoLater(15*time.Second, r.resume)
 	}
 	return fmt.Sprint("pause of ", r)
 }
 
-// faultCorrupt drops an actor from a copy; the hash must tell.
+// faultCorrupt drops an actor from a replica. The hash must reveal that.
 func (w *simWorld) faultCorrupt() string {
 	r := w.anyRegistrar()
 	if !r.up() || r.paused || len(r.core.list) == 0 {
 		return "none"
 	}
 	o := r.core.list[w.rng.IntN(len(r.core.list))]
-	truth := w.runs[o.head.Node.UUID]
+	truth := w.instances[o.head.Node.UUID]
 	if slots := o.sorted(); len(slots) > 0 && truth.lives {
-		truth.spoiled = true
+		truth.corrupted = true
 		r.core.drop(r.core.now, o, slots[0].actor, wire.Why{})
-		r.tickInfo() // Which tells who watches.
+		r.tick() // The step passes the event to watchers.
 	}
 	return fmt.Sprint("corruption of ", truth, " at ", r)
 }
 
-// faultStale has a registrar say much later what it knows now.
+// faultStale delivers a registrar's present state to another much later.
 func (w *simWorld) faultStale() string {
 	from, to := w.anyRegistrar(), w.anyRegistrar()
 	if !from.up() || from == to {
@@ -301,7 +301,7 @@ func (w *simWorld) heal() {
 			r.start()
 		}
 	}
-	for _, o := range slices.Clone(w.owners[:]) {
+	for _, o := range slices.Clone(w.nodes[:]) {
 		if o != nil && o.frozen {
 			o.thaw()
 		}

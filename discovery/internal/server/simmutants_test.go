@@ -15,12 +15,12 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
 
-// A mutant is the core with one rule broken. All are compiled into one program,
-// in which mutant(n) reports whether the n-th is to be.
+// A mutant is the core with one rule broken. All are compiled into one program, and an environment variable selects
+// one.
 type mutant struct {
 	name      string
 	file      string
-	good, bad string // in bad, MUTANT stands for mutant(n)
+	good, bad string // in bad, MUTANT stands for isMutant(n)
 }
 
 var mutants = []mutant{
@@ -59,8 +59,7 @@ var mutants = []mutant{
 // mutantSeeds is how many seeds may pass before a mutant is caught.
 const mutantSeeds = 5000
 
-// TestSimulator_catchesEveryMutant shows that a simulation without a failure
-// means something.
+// TestSimulator_catchesEveryMutant checks that the simulator notices each broken rule.
 func TestSimulator_catchesEveryMutant(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds a program, and runs it for each mutant")

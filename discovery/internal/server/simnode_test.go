@@ -8,49 +8,49 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// A simOwner is one instance of a node: a pure model of discovery.Client.
-type simOwner struct {
+// A simNode is one instance of a node: a pure model of discovery.Client.
+type simNode struct {
 	w      *simWorld
 	slot   int
 	head   wire.Head
 	log    wire.NodeLog
-	hashes []uint64 // of the log, by its length
-	acked  uint64   // the longest that a registrar said it has
+	hashes []uint64 // hash of the log, by its length
+	acked  uint64   // highest sequence number that a registrar has acknowledged
 
-	lives   bool
-	left    bool
-	forced  bool // an operator had it evicted
-	spoiled bool // a copy of its log was; others may have it from there until they hear the instance
-	died    time.Duration
-	frozen  bool
-	late    []func() // what waits for the thaw
-	actors  []identity.UUID
-	wrote   []time.Duration // when each operation was written
+	lives     bool
+	left      bool
+	forced    bool // an operator has evicted it
+	corrupted bool // a replica of its log was corrupted, and may have spread
+	died      time.Duration
+	frozen    bool
+	late      []func() // what it does when it is no longer frozen
+	actors    []identity.UUID
+	wrote     []time.Duration // when each operation was written
 
 	probeSubject, ackSubject, logSubject string
 }
 
-// at is the owner's place in the networks.
-func (o *simOwner) at() int { return simRegistrars + o.slot }
+// at returns the node's index in a simNet.
+func (o *simNode) at() int { return simRegistrars + o.slot }
 
-func (o *simOwner) String() string {
+func (o *simNode) String() string {
 	if o == nil {
-		return "nobody"
+		return "no node"
 	}
 	return fmt.Sprintf("%s/%d", o.head.Node.Name, o.head.Epoch)
 }
 
-func (w *simWorld) startOwner(slot int) {
+func (w *simWorld) startNode(slot int) {
 	id := w.uuid('n')
-	o := &simOwner{
+	o := &simNode{
 		w: w, slot: slot, log: wire.NewNodeLog(), hashes: []uint64{0}, lives: true,
-		// The clock of a node is a hint only: later runs have greater epochs most of the time.
+		// The clock of a node is only a hint: later instances usually have higher epochs, but not always.
 		head:         wire.Head{Node: identity.NodeID{Name: fmt.Sprint("n", slot), UUID: id}, Epoch: uint64(1000 + w.now/time.Second*2 - w.upTo(8*time.Second)/time.Second)},
 		probeSubject: w.subjects.Probe(id), ackSubject: w.subjects.Ack(id), logSubject: w.subjects.Log(id.String()),
 	}
-	w.owners[slot], w.runs[id] = o, o
+	w.nodes[slot], w.instances[id] = o, o
 	for i := range w.registrars {
-		w.blame(i, slot, w.now)
+		w.recordTrouble(i, slot, w.now)
 	}
 	o.publish("")
 	w.every(simBeat, func() bool {
@@ -60,8 +60,8 @@ func (w *simWorld) startOwner(slot int) {
 	o.work()
 }
 
-// act does something, after the thaw if the instance is frozen.
-func (o *simOwner) act(do func()) {
+// act calls do now or, if the instance is frozen, when it resumes.
+func (o *simNode) act(do func()) {
 	switch {
 	case !o.lives:
 	case o.frozen:
@@ -71,8 +71,8 @@ func (o *simOwner) act(do func()) {
 	}
 }
 
-// work has actors come and go.
-func (o *simOwner) work() {
+// work registers and deregisters actors at random times.
+func (o *simNode) work() {
 	o.w.after(o.w.upTo(5*time.Second), func() {
 		o.act(func() {
 			if o.w.now > simChaos+simCalm-simKnown {
@@ -94,7 +94,7 @@ func (o *simOwner) work() {
 	})
 }
 
-func (o *simOwner) write(step wire.Op) {
+func (o *simNode) write(step wire.Op) {
 	o.log.Seq++
 	step.Seq = o.log.Seq
 	if step.Gone != nil {
@@ -107,13 +107,13 @@ func (o *simOwner) write(step wire.Op) {
 	o.publish(o.ackSubject, step)
 }
 
-func (o *simOwner) publish(reply string, steps ...wire.Op) {
+func (o *simNode) publish(reply string, steps ...wire.Op) {
 	m := &wire.Message{Kind: wire.KindUpdate, Update: &wire.Update{Head: o.log.Stamp(o.head), Ops: steps}}
 	o.w.toRegistrars(o, o.logSubject, reply, m)
 }
 
-// receive takes a message of a registrar.
-func (o *simOwner) receive(reply string, m *wire.Message) {
+// receive handles a message from a registrar.
+func (o *simNode) receive(reply string, m *wire.Message) {
 	o.act(func() {
 		switch m.Kind {
 		case wire.KindAck:
@@ -128,13 +128,13 @@ func (o *simOwner) receive(reply string, m *wire.Message) {
 				o.w.log("%v refutes", o)
 				o.publish(o.ackSubject)
 			}
-		default: // Probes are answered where they are asked.
+		default: // simRegistrar.runProbe answers probes.
 		}
 	})
 }
 
-// settled returns how far the log was a while ago.
-func (o *simOwner) settled() uint64 {
+// settled returns the length that the log had simKnown ago.
+func (o *simNode) settled() uint64 {
 	n := len(o.wrote)
 	for n > 0 && o.w.now-o.wrote[n-1] < simKnown {
 		n--
@@ -142,8 +142,8 @@ func (o *simOwner) settled() uint64 {
 	return uint64(n)
 }
 
-// die ends the instance as a crash, or with its leave.
-func (o *simOwner) die(gracefully bool) {
+// die ends the instance, with a leave or as a crash.
+func (o *simNode) die(gracefully bool) {
 	w := o.w
 	if gracefully && !o.frozen {
 		o.left = true
@@ -153,7 +153,7 @@ func (o *simOwner) die(gracefully bool) {
 		}
 	}
 	o.lives, o.died = false, w.now
-	w.owners[o.slot] = nil
+	w.nodes[o.slot] = nil
 	if w.advisories && !o.left {
 		for _, r := range w.registrars {
 			if r.up() && !r.busDown && !r.busSilent && w.bus.group[r.slot] == w.bus.group[o.at()] {
@@ -163,14 +163,14 @@ func (o *simOwner) die(gracefully bool) {
 	}
 }
 
-// evidence is a client's or the broker's word against an instance.
+// evidence delivers a client's or the broker's report against an instance.
 func (r *simRegistrar) evidence(node, actor identity.UUID) {
 	if r.up() {
 		r.step(input{Message: &wire.Message{Kind: wire.KindEvidence, Node: node, Actor: actor}})
 	}
 }
 
-func (o *simOwner) thaw() {
+func (o *simNode) thaw() {
 	late := o.late
 	o.frozen, o.late = false, nil
 	for _, do := range late {

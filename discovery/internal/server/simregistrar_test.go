@@ -10,36 +10,36 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// A simRegistrar is the driver of one core.
+// A simRegistrar feeds one core and performs its outputs, as Registrar does.
 type simRegistrar struct {
 	w           *simWorld
 	slot        int
 	id          identity.UUID
-	name, inbox string // of id, and its subject, but for the node
-	core        *core  // nil: it is down
+	name, inbox string // id as a string; the prefix of its inbox subjects
+	core        *core  // nil while it is down
 	skew        time.Duration
 
-	paused      bool // its process is stopped; what comes waits
+	paused      bool // its process is stopped, and inputs wait in late
 	late        []input
-	busDown     bool          // and it knows
-	busSince    time.Duration // since when
-	busSilent   bool          // and it does not know
+	busDown     bool          // the bus is down and reports that
+	busSince    time.Duration // when the bus went down
+	busSilent   bool          // the bus carries nothing, but reports no error
 	health      int
 	healthSince time.Duration
-	sees        [simRegistrars]bool // whom its gossip has as alive
+	sees        [simRegistrars]bool // the registrars that its gossip reports as alive
 	started     time.Duration
 	stopped     time.Duration // when it went down last
 
 	seen          map[identity.UUID]simSeen         // I3
 	actors        map[identity.UUID]identity.NodeID // I9
 	hidden        map[identity.UUID]bool
-	inProbeResult bool          // the step takes a probe result
-	taking        bool          // the step takes the word of another registrar
-	forced        bool          // the step carries out an operator's word
+	inProbeResult bool          // the current input is a probe result
+	taking        bool          // the current input has tombstones from another registrar
+	forced        bool          // the current input is or completes an operator's command
 	openSince     time.Duration // when evictions were last unblocked
 }
 
-// simSeen is how far a registrar was.
+// A simSeen is what a registrar had of an instance after the previous step.
 type simSeen struct {
 	seq   uint64
 	inc   uint64 // of the tombstone
@@ -65,7 +65,7 @@ func (r *simRegistrar) start() {
 	c := r.core
 	tick := func() bool {
 		if r.core == c {
-			r.tickInfo()
+			r.tick()
 		}
 		return r.core == c
 	}
@@ -73,8 +73,8 @@ func (r *simRegistrar) start() {
 	r.w.every(simBeat/5, tick)
 }
 
-// tickInfo ticks, with what the gossip has noticed by now.
-func (r *simRegistrar) tickInfo() {
+// tick passes a tick to the core, with what the gossip has noticed by now.
+func (r *simRegistrar) tick() {
 	s := &tickInfo{health: r.health}
 	if r.busDown {
 		s.busError = "no connection"
@@ -105,7 +105,7 @@ func (r *simRegistrar) gossip(to *simRegistrar, m *wire.Message) {
 	})
 }
 
-// step steps the core and carries out what it says.
+// step passes in to the core, and performs the outputs.
 func (r *simRegistrar) step(in input) {
 	if r.paused {
 		if in.tick == nil {
@@ -132,7 +132,7 @@ func (r *simRegistrar) isCommanded(v *probeResult) bool {
 
 func (r *simRegistrar) perform(o output) {
 	w := r.w
-	w.note(r.slot, o)
+	w.addToTrace(r.slot, o)
 	switch o.action {
 	case actPublish:
 		for _, m := range o.messages {
@@ -164,15 +164,15 @@ func (r *simRegistrar) perform(o output) {
 	}
 }
 
-// publish carries a message to an owner; what is for other nodes goes nowhere.
+// publish carries a message to a node. It drops notifications, because simulated nodes do no lookups.
 func (r *simRegistrar) publish(subject, reply string, m *wire.Message) {
 	w := r.w
 	if r.busDown || r.busSilent {
 		return
 	}
-	for _, o := range w.owners {
+	for _, o := range w.nodes {
 		if o != nil && subject == w.roll && w.bus.reaches(r.slot, o.at()) {
-			w.travel(4*time.Millisecond, func(until time.Duration) { w.blame(r.slot, o.slot, until) }, func() {
+			w.travel(4*time.Millisecond, func(until time.Duration) { w.recordTrouble(r.slot, o.slot, until) }, func() {
 				o.act(func() { o.publish(o.ackSubject) })
 			})
 			continue
@@ -183,14 +183,13 @@ func (r *simRegistrar) publish(subject, reply string, m *wire.Message) {
 		if m.Kind == wire.KindAck {
 			r.checkAck(o, m)
 		}
-		w.travel(4*time.Millisecond, func(until time.Duration) { w.blame(r.slot, o.slot, until) }, func() {
+		w.travel(4*time.Millisecond, func(until time.Duration) { w.recordTrouble(r.slot, o.slot, until) }, func() {
 			o.receive(reply, m)
 		})
 	}
 }
 
-// runProbe is what the driver of that name does: it tries to reach an instance, and asks
-// who else sees it.
+// runProbe models Registrar.runProbe: it tries to reach an instance, and asks whether the brokers still see it.
 func (r *simRegistrar) runProbe(p probe, try int) {
 	w, c := r.w, r.core
 	resultIn := func(d time.Duration, v probeResult) {
@@ -201,20 +200,20 @@ func (r *simRegistrar) runProbe(p probe, try int) {
 			}
 		})
 	}
-	o := w.runs[p.node.UUID]
+	o := w.instances[p.node.UUID]
 	listens := o != nil && o.lives && w.bus.group[r.slot] == w.bus.group[o.at()]
 	switch {
 	case r.busDown:
 		resultIn(0, probeResult{reason: errors.New("no connection").Error()})
 	case !r.busSilent && !listens:
-		resultIn(time.Millisecond, probeResult{dead: true, reason: "nobody listens"})
+		resultIn(time.Millisecond, probeResult{dead: true, reason: "no responders"})
 	case !r.busSilent && !o.frozen && w.bus.reaches(r.slot, o.at()) && w.bus.reaches(o.at(), r.slot) && !w.chance(w.drop):
 		d := w.upTo(10 * time.Millisecond)
 		h := o.log.Stamp(o.head)
 		resultIn(d, probeResult{answer: &wire.Update{Head: h}})
 	default:
 		if o != nil && o.lives {
-			w.blame(r.slot, o.slot, w.now+wire.ProbeWait)
+			w.recordTrouble(r.slot, o.slot, w.now+wire.ProbeWait)
 		}
 		w.after(wire.ProbeWait, func() {
 			switch {
@@ -226,7 +225,7 @@ func (r *simRegistrar) runProbe(p probe, try int) {
 			default:
 				v := probeResult{dead: true, reason: "no answer"}
 				if w.oracle && o != nil && o.lives && w.bus.group[r.slot] == w.bus.group[o.at()] && w.chance(0.9) {
-					v.seenBy = "the fabric"
+					v.seenBy = sourceBrokers
 				}
 				resultIn(0, v)
 			}
@@ -234,11 +233,11 @@ func (r *simRegistrar) runProbe(p probe, try int) {
 	}
 }
 
-// resume goes on after a pause, with all that came meanwhile.
+// resume ends a pause, and handles the inputs that arrived meanwhile.
 func (r *simRegistrar) resume() {
 	late := r.late
 	r.paused, r.late = false, nil
-	r.started = r.w.now // What it knows is out of date.
+	r.started = r.w.now // Its view is out of date.
 	for _, in := range late {
 		if r.up() {
 			r.step(in)
@@ -246,13 +245,13 @@ func (r *simRegistrar) resume() {
 	}
 }
 
-// stop ends the registrar, as a crash or with a word to the others.
+// stop ends the registrar, with an announcement or as a crash.
 func (r *simRegistrar) stop(gracefully bool) {
 	if gracefully = gracefully && !r.paused; gracefully {
 		r.step(input{command: &command{finish: func(EvictResult, error) {}}})
 		for _, other := range r.w.registrars {
 			if other != r && other.up() {
-				other.core.registrars.leave(r.id) // Its word, which gossip carries reliably.
+				other.core.registrars.leave(r.id) // The announcement is sent over TCP, so it arrives.
 			}
 		}
 	}
@@ -271,17 +270,17 @@ func (r *simRegistrar) replay(e Event) {
 	case EventNodeSuspect:
 		r.hidden[id] = true
 		if r.inProbeResult {
-			r.checkSight("hides", r.w.runs[id])
+			r.checkSight("hides", r.w.instances[id])
 		}
 	case EventNodeRestored:
 		delete(r.hidden, id)
 	case EventNodeEvicted:
 		delete(r.hidden, id)
-		r.checkEvicted(r.w.runs[id])
+		r.checkEvicted(r.w.instances[id])
 	case EventNodeLeft:
 		delete(r.hidden, id)
-		if o := r.w.runs[id]; o == nil || !o.left {
-			r.w.fail("I3: %v has it that %v left, which did not", r, o)
+		if o := r.w.instances[id]; o == nil || !o.left {
+			r.w.fail("I3: %v reports that %v left, which did not", r, o)
 		}
 	case EventActorRegistered:
 		r.actors[e.Actor.UUID] = e.Node
@@ -290,6 +289,6 @@ func (r *simRegistrar) replay(e Event) {
 	case EventNodeUp, EventReset:
 	}
 	if e.Type != EventActorRegistered && e.Type != EventActorDeregistered {
-		r.w.log("%v: %s %v %s", r, e.Type, r.w.runs[id], e.Reason)
+		r.w.log("%v: %s %v %s", r, e.Type, r.w.instances[id], e.Reason)
 	}
 }

@@ -10,17 +10,16 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// The simulator runs cores and owners of logs over a bus and a gossip that lose,
-// repeat, delay and reorder, in virtual time and from one seed: the same seed
-// gives the same run, bit for bit.
+// The simulator runs cores and nodes in virtual time. Their bus and gossip lose, repeat, delay and reorder
+// messages. The same seed gives the same simulation, bit for bit.
 
-// Of a simulation.
+// The size and timing of a simulation.
 const (
 	simRegistrars = 3
-	simOwners     = 5
+	simNodes      = 5
 	simBeat       = time.Second
-	simChaos      = 30 * time.Second // then all faults end,
-	simCalm       = 25 * time.Second // and all copies have this long to converge
+	simChaos      = 30 * time.Second // faults occur during this time
+	simCalm       = 25 * time.Second // the time that replicas then have to converge
 	simPushPull   = 5 * time.Second
 	simAsync      = 200 * time.Millisecond // a message that takes longer is a fault
 )
@@ -31,32 +30,32 @@ type simWorld struct {
 	rng   *rand.Rand
 	now   time.Duration
 	queue simQueue
-	next  uint64 // of the queue: what comes at the same time comes in order
+	next  uint64 // orders events with the same time
 
 	registrars [simRegistrars]*simRegistrar
-	owners     [simOwners]*simOwner // the instances of now
-	runs       map[identity.UUID]*simOwner
+	nodes      [simNodes]*simNode // the live instance of each node, or nil
+	instances  map[identity.UUID]*simNode
 	subjects   wire.Subjects
-	roll       string // a subject
+	roll       string // the subject of roll calls
 	ids        uint64
 
 	bus, ring  simNet
-	oracle     bool // there is one
+	oracle     bool // brokers report their subscriptions
 	advisories bool
-	drop       float64 // weather, of bus and gossip
+	drop       float64 // probabilities for each message, on bus and gossip
 	dup, delay float64
 	calm       bool
-	trouble    [simRegistrars][simOwners]time.Duration // when a registrar and an owner last did not hear each other well
+	trouble    [simRegistrars][simNodes]time.Duration // until when each registrar could not hear each node
 	failure    string
-	trace      uint64 // of all outputs
+	trace      uint64 // hash of all outputs
 	steps      int
 	verbose    func(format string, args ...any)
 }
 
 // A simNet says which processes reach each other. Groups are partitions, cuts are one-way.
 type simNet struct {
-	group [simRegistrars + simOwners]int
-	cut   [simRegistrars + simOwners][simRegistrars + simOwners]bool
+	group [simRegistrars + simNodes]int
+	cut   [simRegistrars + simNodes][simRegistrars + simNodes]bool
 }
 
 func (n *simNet) reaches(from, to int) bool { return n.group[from] == n.group[to] && !n.cut[from][to] }
@@ -82,7 +81,7 @@ func (q *simQueue) Pop() any {
 	return last
 }
 
-// after has do happen d from now.
+// after schedules do for d from now.
 func (w *simWorld) after(d time.Duration, do func()) {
 	w.next++
 	heap.Push(&w.queue, simEvent{w.now + d, w.next, do})
@@ -122,8 +121,8 @@ func (w *simWorld) log(format string, args ...any) {
 	}
 }
 
-// note mixes what somebody did into the trace.
-func (w *simWorld) note(slot int, o output) {
+// addToTrace mixes a registrar's output into the trace.
+func (w *simWorld) addToTrace(slot int, o output) {
 	mix := func(v uint64) { w.trace = (w.trace ^ v) * 1099511628211 }
 	mix(uint64(w.now))
 	mix(uint64(slot)<<16 | uint64(o.action)<<8 | uint64(len(o.messages)))
@@ -140,7 +139,7 @@ func (w *simWorld) note(slot int, o output) {
 
 // newSim prepares a simulation.
 func newSim(seed uint64) *simWorld {
-	w := &simWorld{seed: seed, rng: rand.New(rand.NewPCG(seed, 0)), runs: make(map[identity.UUID]*simOwner)}
+	w := &simWorld{seed: seed, rng: rand.New(rand.NewPCG(seed, 0)), instances: make(map[identity.UUID]*simNode)}
 	var err error
 	if w.subjects, err = wire.NewSubjects(""); err != nil {
 		panic(err)
@@ -151,8 +150,8 @@ func newSim(seed uint64) *simWorld {
 		w.registrars[i] = &simRegistrar{w: w, slot: i}
 		w.registrars[i].start()
 	}
-	for i := range w.owners {
-		w.startOwner(i)
+	for i := range w.nodes {
+		w.startNode(i)
 	}
 	w.planFaults()
 	w.every(time.Second, func() bool {
@@ -167,8 +166,7 @@ func newSim(seed uint64) *simWorld {
 	return w
 }
 
-// run runs the simulation, and returns which invariant did not hold; empty if
-// all did.
+// run runs the simulation. It returns the first violation of an invariant, or "".
 func (w *simWorld) run() string {
 	for len(w.queue) > 0 && w.failure == "" {
 		e := heap.Pop(&w.queue).(simEvent)
@@ -185,8 +183,8 @@ func (w *simWorld) run() string {
 	return w.failure
 }
 
-// travel carries what takes a hop of the bus or the gossip: it may be lost,
-// come twice or late. pair is called if it does not come in time.
+// travel carries a message over the bus or the gossip. It may be lost, repeated or delayed. late is called if it
+// does not arrive in time.
 func (w *simWorld) travel(usual time.Duration, late func(until time.Duration), arrive func()) {
 	if w.chance(w.drop) {
 		late(w.now)
@@ -208,25 +206,24 @@ func (w *simWorld) travel(usual time.Duration, late func(until time.Duration), a
 	}
 }
 
-// blame notes that a registrar and an owner did not hear each other well, until
-// a time.
-func (w *simWorld) blame(r, o int, until time.Duration) {
+// recordTrouble records that registrar r and node o cannot hear each other well, until the given time.
+func (w *simWorld) recordTrouble(r, o int, until time.Duration) {
 	w.trouble[r][o] = max(w.trouble[r][o], until)
 }
 
-// markTrouble blames all pairs that are apart now.
+// markTrouble records trouble for all registrars and nodes that cannot hear each other now.
 func (w *simWorld) markTrouble() {
 	for i, r := range w.registrars {
-		for j, o := range w.owners {
+		for j, o := range w.nodes {
 			if !r.up() || r.paused || r.busDown || r.busSilent || !w.bus.reaches(i, simRegistrars+j) || !w.bus.reaches(simRegistrars+j, i) || o == nil || o.frozen {
-				w.blame(i, j, w.now)
+				w.recordTrouble(i, j, w.now)
 			}
 		}
 	}
 }
 
-// toRegistrars carries a message of an owner to all registrars.
-func (w *simWorld) toRegistrars(o *simOwner, subject, reply string, m *wire.Message) {
+// toRegistrars carries a message of a node to the registrars that subscribe to its subject.
+func (w *simWorld) toRegistrars(o *simNode, subject, reply string, m *wire.Message) {
 	for _, r := range w.registrars {
 		if subject != o.logSubject && subject != r.inbox+o.head.Node.UUID.String() {
 			continue
@@ -235,12 +232,12 @@ func (w *simWorld) toRegistrars(o *simOwner, subject, reply string, m *wire.Mess
 	}
 }
 
-func (w *simWorld) toRegistrar(o *simOwner, r *simRegistrar, subject, reply string, m *wire.Message) {
+func (w *simWorld) toRegistrar(o *simNode, r *simRegistrar, subject, reply string, m *wire.Message) {
 	id := r.id
 	if !w.bus.reaches(o.at(), r.slot) {
 		return
 	}
-	w.travel(4*time.Millisecond, func(until time.Duration) { w.blame(r.slot, o.slot, until) }, func() {
+	w.travel(4*time.Millisecond, func(until time.Duration) { w.recordTrouble(r.slot, o.slot, until) }, func() {
 		if r.up() && r.id == id && !r.busDown && !r.busSilent {
 			r.step(input{Message: m, subject: subject, reply: reply})
 		}
