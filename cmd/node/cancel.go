@@ -133,7 +133,8 @@ func cancel(ctx context.Context, n *cluster.Node, name string, cause error) (*cl
 
 // cancelAll cancels all actors of that name.
 func cancelAll(ctx context.Context, cmd *cobra.Command, n *cluster.Node, name string, cause error) error {
-	if _, err := find(ctx, n, name); err != nil { // It fails if no registrar is reachable, so CancelAll does not fail for that.
+	// find reports an unreachable registrar. explainGone below would take that error for an actor that has ended.
+	if _, err := find(ctx, n, name); err != nil {
 		return err
 	}
 	canceled, err := n.CancelAll(ctx, name, cause)

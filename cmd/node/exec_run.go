@@ -34,7 +34,8 @@ func (e *execution) parseUnattended() (err error) {
 func (e *execution) startRun(ctx context.Context, p *cluster.Portal, spec runs.Spec) (err error) {
 	spec.Unattended, spec.Timeout, spec.Kill = e.unattended, e.timeout, e.kill
 	e.spec = spec
-	if e.started, err = e.client.Start(ctx, p, spec); spec.Kill && runs.IsBadArgument(err) { // The node is of an earlier release.
+	// A node of an earlier release refuses the field Kill. Try again without it.
+	if e.started, err = e.client.Start(ctx, p, spec); spec.Kill && runs.IsBadArgument(err) {
 		spec.Kill = false
 		e.started, err = e.client.Start(ctx, p, spec)
 	}

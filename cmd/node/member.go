@@ -144,7 +144,8 @@ func (m *member) withNode(cmd *cobra.Command, service string, f func(ctx context
 		return err
 	}
 	pipe := make(chan os.Signal, 1)
-	signal.Notify(pipe, syscall.SIGPIPE) // Otherwise a closed output would end the process, and the cluster would take that for a crash.
+	// Catch SIGPIPE. Otherwise a closed output would end the process, and the cluster would take that for a crash.
+	signal.Notify(pipe, syscall.SIGPIPE)
 	defer signal.Stop(pipe)
 	shutdown, err := otelsetup.Start(ctx, service, cli.NewLogger(cmd.ErrOrStderr(), slog.LevelWarn))
 	if err != nil {

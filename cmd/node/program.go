@@ -36,7 +36,8 @@ func (e *execution) runProgram(ctx context.Context, p *cluster.Portal, name stri
 		e.exit, err = invoke.Open(ctx, p, pool.ExecOf(name), arg, e.attach)
 		return err
 	}
-	if err = run(pool.ExecArgs{Args: args, Merge: e.merge}); e.merge && runs.IsBadArgument(err) { // The node is of an earlier release.
+	// A node of an earlier release refuses the field Merge. Try again without it.
+	if err = run(pool.ExecArgs{Args: args, Merge: e.merge}); e.merge && runs.IsBadArgument(err) {
 		return run(pool.ExecArgs{Args: args})
 	}
 	return err

@@ -136,7 +136,8 @@ func readKeys(ctx context.Context, in io.Reader, keys chan<- string) {
 	for {
 		n, err := in.Read(buf)
 		for key, rest := nextKey(string(buf[:n])); key != "" || err != nil; key, rest = nextKey(rest) {
-			if _, scrolls := scrollKeys[key]; !scrolls && !strings.Contains("qQ\x03\x04", key) { // In raw mode, Ctrl-C and Ctrl-D are keys.
+			// Ignore keys that neither scroll nor quit. In raw mode, Ctrl-C and Ctrl-D arrive as keys.
+			if _, scrolls := scrollKeys[key]; !scrolls && !strings.Contains("qQ\x03\x04", key) {
 				continue
 			}
 			select {

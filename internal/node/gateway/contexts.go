@@ -169,7 +169,8 @@ func (g *Gateway) mayCancel(ctx context.Context, n *cluster.Node, id string) err
 func (g *Gateway) stopID(ctx context.Context, n *cluster.Node, id string, why Why) (whole string, hasEnded bool, err error) {
 	j, err := g.jobs.find(id)
 	switch {
-	case err == nil && (!why.Kill || !j.isCanceled()): // A kill after a cancel or a timeout has to go to the worker's node.
+	// Cancel the job here, except for a kill after a cancel or a timeout: that must reach the worker's node.
+	case err == nil && (!why.Kill || !j.isCanceled()):
 		hasEnded, err = j.cancel(ctx, why)
 		return j.id.String(), hasEnded, err
 	case !journal.IsID(id):

@@ -43,8 +43,10 @@ const (
 // newMCP returns the handler of the SDK, with all tools.
 func (g *Gateway) newMCP() http.Handler {
 	server := mcp.NewServer(&mcp.Implementation{Name: "tandem", Version: g.cfg.Version}, &mcp.ServerOptions{
-		Capabilities: &mcp.ServerCapabilities{Tools: &mcp.ToolCapabilities{}},                               // The list never changes.
-		SetCacheable: func(_ context.Context, _ mcp.Request, c *mcp.Cacheable) { c.CacheScope = "private" }, // It depends on the token.
+		// The list of tools never changes.
+		Capabilities: &mcp.ServerCapabilities{Tools: &mcp.ToolCapabilities{}},
+		// The list depends on the token, so clients must not share it.
+		SetCacheable: func(_ context.Context, _ mcp.Request, c *mcp.Cacheable) { c.CacheScope = "private" },
 	})
 	g.addTools(server)
 	server.AddReceivingMiddleware(g.hideTools)

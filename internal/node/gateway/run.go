@@ -124,7 +124,8 @@ func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput
 	}
 	if in.Key != "" {
 		hash := sha256.New()
-		_, _ = fmt.Fprintf(hash, "%q %q %q %t ", in.Name, in.Endpoint, in.Type, in.unattended > 0) // A hash never fails.
+		// A write to a hash never fails.
+		_, _ = fmt.Fprintf(hash, "%q %q %q %t ", in.Name, in.Endpoint, in.Type, in.unattended > 0)
 		_, _ = hash.Write(b.data)
 		hash.Sum(request[:0])
 	}
