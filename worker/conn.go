@@ -27,10 +27,12 @@ type Conn struct {
 	cut error // set after a frame was written only in part, because no frame can follow it
 }
 
-// A header is the JSON of a frame. Size is the number of raw bytes that follow it, or nil.
+// A header is the JSON of a frame. At most one of Size and Text is set, and says how many
+// raw bytes follow.
 type header struct {
 	*Frame
 	Size *int `json:"bytes,omitempty"`
+	Text *int `json:"text,omitempty"`
 }
 
 // NewConn returns a Conn that reads from r and writes to w.
@@ -74,7 +76,7 @@ func (c *Conn) ReadSized() (f *Frame, size int, err error) {
 		return nil, 0, &BadFrame{fmt.Sprintf("its length is %d bytes, more than %d; "+
 			"does something else write to this descriptor? It begins with %q", length, limit, head)}
 	}
-	body, err := c.readFull(int(length))
+	body, err := c.readJSON(int(length))
 	if err != nil {
 		return nil, 0, err
 	}
@@ -82,31 +84,50 @@ func (c *Conn) ReadSized() (f *Frame, size int, err error) {
 	if err != nil {
 		return nil, 0, &BadFrame{fmt.Sprintf("%v: %.80q", err, body)}
 	}
-	if h.Size != nil && maxBytes > 0 { // Without the feature, bytes is an unknown member.
-		if *h.Size < 0 || int64(*h.Size) > maxBytes {
-			return nil, 0, &BadFrame{fmt.Sprintf("it announces %d raw bytes, and the limit is %d", *h.Size, maxBytes)}
-		}
-		if h.Bytes, err = c.readFull(*h.Size); err != nil {
-			return nil, 0, err
+	switch {
+	case maxBytes == 0: // Without the feature, bytes and text are unknown members.
+	case h.Size != nil:
+		size = *h.Size
+		h.Bytes, err = c.readRaw(size, maxBytes, 0)
+	case h.Text != nil:
+		size = *h.Text
+		if h.Value, err = c.readRaw(size, maxJSON(maxBytes), 1); err == nil {
+			h.Value = quote(h.Value)
 		}
 	}
-	return h.Frame, len(body) + len(h.Bytes), nil
+	if err != nil {
+		return nil, 0, err
+	}
+	return h.Frame, len(body) + size, nil
 }
 
-// readFull reads size bytes of a frame. A wrong size should not cost much memory, so it
+// readRaw reads the size raw bytes of a frame. The result has margin unused bytes on both sides.
+func (c *Conn) readRaw(size int, limit int64, margin int) ([]byte, error) {
+	if size < 0 || int64(size) > limit {
+		return nil, &BadFrame{fmt.Sprintf("it announces %d raw bytes, and the limit is %d", size, limit)}
+	}
+	data := make([]byte, size+2*margin)
+	return data, c.fill(data[margin:margin+size], size)
+}
+
+// readJSON reads the JSON of a frame. Stray output can look like a large size, so readJSON
 // allocates a large buffer only after the first bytes have arrived.
-func (c *Conn) readFull(size int) ([]byte, error) {
-	data := make([]byte, min(size, large))
+func (c *Conn) readJSON(size int) ([]byte, error) {
+	start := make([]byte, min(size, large))
+	if err := c.fill(start, size); err != nil || size <= large {
+		return start, err
+	}
+	data := make([]byte, size)
+	return data, c.fill(data[copy(data, start):], size)
+}
+
+// fill reads len(data) bytes. They belong to a part of a frame that has size bytes.
+func (c *Conn) fill(data []byte, size int) error {
 	_, err := io.ReadFull(c.r, data)
-	if err == nil && size > large {
-		all := make([]byte, size)
-		_, err = io.ReadFull(c.r, all[copy(all, data):])
-		data = all
-	}
 	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) {
-		err = &BadFrame{fmt.Sprintf("it ends within its %d bytes", size)}
+		return &BadFrame{fmt.Sprintf("it ends within its %d bytes", size)}
 	}
-	return data, err
+	return err
 }
 
 // Write sends f. If f is too long or holds invalid JSON, Write returns an error and

@@ -107,5 +107,7 @@
 // "binary": If a call has the member max_bytes, the job may use binary frames. A call,
 // message or result with the member bytes has no arg or value. Instead, that many raw
 // bytes follow the JSON, at most max_bytes. JSON frames may then be as long as 4/3 of
-// max_bytes plus 64 KiB, so that the same bytes also fit as base64.
+// max_bytes plus 64 KiB, so that the same bytes also fit as base64. To save the work
+// of escaping a long string, a worker may send a message or result with the member text:
+// that many bytes of UTF-8 follow the JSON, and are the value.
 package worker

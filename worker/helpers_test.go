@@ -147,7 +147,7 @@ func (h *helper) testValues() {
 	h.wantResult("nested", "null", `{"bytes":"YWJj"}`)
 	h.wantResult("echo", []byte("abc"), `"YWJj"`) // Released programs expect base64.
 	for _, tail := range []string{"", `\n`, `\"`} {
-		long := `"` + strings.Repeat("x", 3*large) + tail + `"`
+		long := `"` + strings.Repeat("x", 4*large) + tail + `"`
 		h.wantResult("echo", long, long)
 	}
 	for arg, want := range map[string]string{"": "", "ab\xff": "\xffba"} {

@@ -58,6 +58,16 @@ func withoutText(f *Frame) (rest *Frame, name string, text []byte) {
 	return f, "", nil
 }
 
+// quote returns text as a JSON string. The first and the last byte of text are not part of
+// it, but room for the quotes.
+func quote(text []byte) []byte {
+	text[0], text[len(text)-1] = '"', '"'
+	if !isLongText(text) {
+		text, _ = json.Marshal(string(text[1 : len(text)-1])) // A string can always be encoded.
+	}
+	return text
+}
+
 // isLongText reports whether data is a long JSON string without escapes.
 func isLongText(data []byte) bool {
 	if len(data) <= large || data[0] != '"' || data[len(data)-1] != '"' {

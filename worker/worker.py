@@ -24,14 +24,16 @@ cannot end a blocking call such as time.sleep, and arrives when the call returns
 """
 from __future__ import annotations
 
-import base64, collections, concurrent.futures, contextlib, contextvars, functools, inspect, json
-import os, queue, re, signal, sys, threading, time, traceback
-from typing import TYPE_CHECKING, Any, AsyncGenerator, Callable, Generator, Iterator, Sequence, TypeVar
+import base64, binascii, collections, concurrent.futures, contextlib, contextvars, functools, inspect, json
+import os, queue, re, signal, sys, threading, time, traceback, types
+from typing import TYPE_CHECKING, Any, AsyncGenerator, Callable, Generator, Iterator, Tuple, TypeVar, Union
 
 if TYPE_CHECKING:
     import asyncio  # Other imports of it are inside functions, because it is slow to load.
 
 Handler = TypeVar("Handler", bound=Callable[..., Any])
+_Raw = Union[bytes, str]  # What follows the JSON of a frame. A str is ASCII.
+_Frame = Tuple[bytes, _Raw]  # The length and the JSON, and the raw bytes.
 
 slot = int(os.environ.get("TANDEM_WORKER_SLOT", 0))
 """The number of this worker in its pool, from 0. No two live workers of a pool have the same slot."""
@@ -39,7 +41,7 @@ slot = int(os.environ.get("TANDEM_WORKER_SLOT", 0))
 _MAX_FRAME = 16 << 20  # Bytes of JSON in a frame, unless the node allows more.
 _MAX_UNREAD = 16 << 20  # Bytes of messages that wait for a handler, if the node has no flow control.
 _MAX_UNSENT = 4 << 20  # Bytes of messages that wait for the caller, if an async handler does not await job.send.
-_LARGE = 64 << 10  # Values above this size are not copied into their frame.
+_PIECE = 192 << 10  # Larger values are converted in pieces, because fresh memory is slow. A multiple of 3, for base64.
 
 
 class Canceled(BaseException):
@@ -53,61 +55,70 @@ class BadRequest(ValueError):
 class Job:
     """One run of a handler. Iterate over it, with `for` or `async for`, to read the messages of the caller."""
 
-    def __init__(self, **call: Any) -> None:
-        self.job_id: str | None = call.get("job_id")  # The id that `node cancel` takes.
-        self.node: str | None = call.get("node")  # The name of the node that runs the job.
-        self.caller: str | None = call.get("caller")  # The name of the caller.
-        self.caller_id: str | None = call.get("caller_id")  # The id of the request, run or calling actor.
-        self.traceparent: str | None = call.get("traceparent")  # The W3C header of that name.
-        self.baggage: str | None = call.get("baggage")  # The W3C header of that name.
-        self.deadline_ms: int | None = call.get("deadline_ms")  # How long the caller will wait.
-        self.slot = slot
-        self.canceled: str | None = None  # After a cancel: who canceled the job, and why.
-        self.id: int = call.get("id", 0)  # Matches frames to the job.
-        self._mark: str | None = call.get("mark")
-        self._window: int = call.get("window", 0)  # 0 if the node has no flow control.
-        self._max_bytes: int = call.get("max_bytes", 0)  # 0 if the node takes no raw bytes.
-        self._binary = False  # Whether the handler wants raw bytes.
-        self._task: asyncio.Task[None] | None = None  # Runs an async handler, until a cancel has reached it.
-        self._exposed: int | None = None  # The thread of a plain handler, while a cancel may interrupt it.
-        self._wait_until = 0.0  # How long a canceled job waits for its threads and tasks, by time.monotonic.
+    slot = slot  # The number of the worker in its pool.
+    canceled: str | None = None  # After a cancel: who canceled the job, and why.
+    _binary = False  # Whether the handler wants raw bytes.
+    _task: asyncio.Task[None] | None = None  # Runs an async handler, until a cancel has reached it.
+    _exposed: int | None = None  # The thread of a plain handler, while a cancel may interrupt it.
+    _wait_until = 0.0  # How long a canceled job waits for its threads and tasks, by time.monotonic.
+    _unread = _unsent = 0  # Bytes in the inbox and in the outbox.
+    _consumed = 0  # Bytes of messages that were read, but not yet returned as credit.
+    _input_ended = _over = False
+
+    def __init__(self, call: dict[str, Any] | None = None) -> None:
+        get = (call or {}).get
+        self.job_id: str | None = get("job_id")  # The id that `node cancel` takes.
+        self.node: str | None = get("node")  # The name of the node that runs the job.
+        self.caller: str | None = get("caller")  # The name of the caller.
+        self.caller_id: str | None = get("caller_id")  # The id of the request, run or calling actor.
+        self.traceparent: str | None = get("traceparent")  # The W3C header of that name.
+        self.baggage: str | None = get("baggage")  # The W3C header of that name.
+        self.deadline_ms: int | None = get("deadline_ms")  # How long the caller will wait.
+        self.id: int = get("id", 0)  # Matches frames to the job.
+        self._window: int = get("window", 0)  # 0 if the node has no flow control.
+        self._max_bytes: int = get("max_bytes", 0)  # 0 if the node takes no raw bytes.
         self._work: dict[Any, Callable[[Any], bool]] = {}  # What the job has started, and how to ask if it still runs.
         self._earlier_threads = set(sys._current_frames())
-        self._waiters: list[asyncio.Future[None]] = []  # Like _changed, for coroutines.
-        self._lock = threading.Lock()  # Guards what follows.
-        self._changed = threading.Condition(self._lock)
+        self._lock = threading.Lock()  # Guards the messages, the credit and the waiters.
         self._inbox: collections.deque[tuple[Any, int]] = collections.deque()  # Values, with the sizes of their frames.
-        self._outbox: collections.deque[tuple[list[bytes], int]] = collections.deque()  # Frames that wait for credit.
-        self._unread = self._unsent = 0  # Bytes in the inbox and in the outbox.
-        self._credit, self._consumed = self._window, 0  # Bytes that the job may send, and that it owes to the node.
-        self._input_ended = self._over = False
+        self._outbox: collections.deque[_Frame] = collections.deque()  # Messages that wait for credit.
+        self._credit = self._window  # Bytes that the job may send.
+        self._waiters: list[Callable[[], Any]] = []  # Each wakes a thread or coroutine at the next change.
 
     def send(self, value: Any) -> Any:
         """Sends a message to the caller, and waits while the caller does not keep up. In async code, await it."""
-        frame = _frame(f'"message","id":{self.id}', *self._encode(value))
-        on_loop = _worker.on_loop()
+        members, raw = self._encode(value)
+        frame = _frame(f'"message","id":{self.id}{members}', raw)
+        on_loop = _worker.looping and threading.get_ident() == _worker.main
         exposed = self._shield()
         if not self._window:
             _worker.write(frame)
         else:
             with self._lock:
-                if on_loop and self._unsent > _MAX_UNSENT:
-                    if _worker.concurrency > 1:  # To block the loop would stall the other jobs.
-                        raise BufferError("the caller reads too slowly: use `await job.send(...)` to wait for it")
-                    self._changed.wait_for(lambda: not self._outbox)
-                self._outbox.append(frame)
-                self._unsent += frame[1]
-                self._flush()
-                while self._outbox and not on_loop:
-                    self._changed.wait()
+                if self._credit > 0 and not self._outbox:
+                    self._credit -= len(frame[0]) - 4 + len(raw)
+                    _worker.write(frame)
+                else:
+                    self._queue(frame, on_loop)
         if on_loop:
             return _Sent(self)
         self._resume(exposed)
 
+    def _queue(self, frame: _Frame, on_loop: bool) -> None:
+        """Puts a message into the outbox. Unless that would block the loop, it waits for credit. The lock is held."""
+        full = self._unsent > _MAX_UNSENT
+        if on_loop and full and _worker.concurrency > 1:
+            raise BufferError("the caller reads too slowly: use `await job.send(...)` to wait for it")
+        self._outbox.append(frame)
+        self._unsent += _size(frame)
+        self._flush()
+        if full or not on_loop:
+            self._wait(lambda: not self._outbox)
+
     def retire(self, reason: str) -> None:
         """Asks the node to replace this worker when its jobs have ended, for example because its device has failed."""
         exposed = self._shield()
-        _worker.write(_frame('"retire"', [_members(reason=str(reason)[:_LARGE])]))
+        _worker.write(_frame('"retire"' + _members(reason=str(reason)[:_PIECE])))
         if exposed:
             self._resume(exposed)
 
@@ -131,7 +142,7 @@ class Job:
         exposed = self._shield()
         try:
             with self._lock:
-                self._changed.wait_for(self._readable)
+                self._wait(self._readable)
             return self._take()
         finally:
             self._resume(exposed)
@@ -145,13 +156,13 @@ class Job:
             self._unread -= size
             self._consumed += size
             if not self._window:
-                self._changed.notify_all()  # The thread that reads frames may be waiting for room.
+                self._notify()  # The thread that reads frames may be waiting for room.
             elif self._consumed >= self._window // 2:
                 _worker.write(_frame(f'"credit","id":{self.id},"credit":{self._consumed}'))
                 self._consumed = 0
         if isinstance(value, BadRequest):
             raise value
-        return self._decode(value)
+        return value
 
     def _receive(self, frame: dict[str, Any], size: int) -> None:
         """Handles a message, credit or cancel."""
@@ -165,7 +176,7 @@ class Job:
             elif frame["frame"] == "message" and frame.get("end"):
                 self._input_ended = True
             elif frame["frame"] == "message":
-                self._changed.wait_for(lambda: self._window or self._unread < _MAX_UNREAD or self._over)
+                self._wait(lambda: self._window > 0 or self._unread < _MAX_UNREAD or self._over)
                 self._inbox.append((frame.get("value"), size))
                 self._unread += size
             self._flush()
@@ -175,36 +186,55 @@ class Job:
         """Sends what the credit allows. A job that is canceled or over drops the rest. The lock is held."""
         while self._outbox and (self._credit > 0 or self.canceled or self._over):
             frame = self._outbox.popleft()
-            self._unsent -= frame[1]
+            self._unsent -= _size(frame)
             if self._credit > 0 and not self._over:
-                self._credit -= frame[1]
+                self._credit -= _size(frame)
                 _worker.write(frame)
 
     def _notify(self) -> None:
         """Wakes the threads and coroutines that wait for this job's state to change. The lock is held."""
-        self._changed.notify_all()
         while self._waiters:
-            waiter = self._waiters.pop()
-            with contextlib.suppress(RuntimeError):  # The waiter's loop is closed.
-                waiter.get_loop().call_soon_threadsafe(_wake, waiter)
+            self._waiters.pop()()
+
+    def _wait(self, ready: Callable[[], bool]) -> None:
+        """Blocks until ready returns true. The lock is held, except while it blocks."""
+        while not ready():
+            waiter = threading.Lock()
+            waiter.acquire()
+            self._waiters.append(waiter.release)
+            self._lock.release()
+            try:
+                waiter.acquire()
+            finally:
+                self._lock.acquire()
 
     async def _until(self, ready: Callable[[], bool]) -> None:
-        import asyncio
+        """Is like _wait for async code. The lock is not held."""
         while not ready():
+            import asyncio
             waiter = asyncio.get_running_loop().create_future()
+            wake = functools.partial(_wake, waiter)
             with self._lock:
                 if ready():
                     return
-                self._waiters = [w for w in self._waiters if not w.done()] + [waiter]
-            await waiter
+                self._waiters.append(wake)
+            try:
+                await waiter
+            finally:
+                with self._lock, contextlib.suppress(ValueError):
+                    self._waiters.remove(wake)  # It is still there after a timeout.
 
     def _shield(self) -> bool:
         """Keeps a cancel from interrupting this thread, as it must not cut a frame. Returns whether it could before."""
-        if self._exposed != threading.get_ident():
+        thread = threading.get_ident()
+        if self._exposed != thread:
             return False
-        with self._lock:
+        if thread == _worker.main:
             self._exposed = None
-        (lambda: None)()  # Python delivers an exception that is already on its way when it enters a function.
+        else:
+            with self._lock:  # keep_interrupting holds it while it raises an exception in this thread.
+                self._exposed = None
+            (lambda: None)()  # Python delivers such an exception at the latest when it enters a function.
         return True
 
     def _resume(self, exposed: bool) -> None:
@@ -228,22 +258,20 @@ class Job:
         if task:
             task.cancel()
 
-    def _decode(self, value: Any) -> Any:
-        return base64.b64encode(value).decode() if isinstance(value, bytes) and not self._binary else value
-
-    def _encode(self, value: Any) -> tuple[list[bytes], bytes]:
+    def _encode(self, value: Any) -> tuple[str, _Raw]:
         """Returns the members and the raw bytes of a frame with that value."""
-        if self._max_bytes and isinstance(value, (bytes, bytearray, memoryview)):
-            if len(raw := bytes(value)) > self._max_bytes:
-                raise ValueError(f"the value is {len(raw)} bytes long, more than {self._max_bytes}")
-            return [b',"bytes":%d' % len(raw)], raw
-        if isinstance(value, str) and len(value) > _LARGE and _needs_no_escapes(value):  # Probably base64.
-            members = [b',"value":"', text := value.encode(), b'"']
-        else:
-            members = [b',"value":', text := _to_json(value).encode()]
-        if len(text) > _MAX_FRAME - 80 and len(text) > (limit := max(_MAX_FRAME - 80, self._max_bytes * 4 // 3 + 1024)):
-            raise ValueError(f"the value is {len(text)} bytes long as JSON, more than {limit}")
-        return members, b""
+        if isinstance(value, (bytes, bytearray, memoryview)) and self._max_bytes:
+            raw = bytes(value)
+            return f',"bytes":{_checked(len(raw), self._max_bytes)}', raw
+        if isinstance(value, str) and len(value) > _PIECE and self._max_bytes and value.isascii():  # Probably base64.
+            return f',"text":{_checked(len(value), self._json_limit())}', value
+        text = _to_json(value)
+        if len(text) > _PIECE:
+            _checked(len(text), self._json_limit())
+        return ',"value":' + text, b""
+
+    def _json_limit(self) -> int:
+        return max(_MAX_FRAME - 80, self._max_bytes * 4 // 3 + 1024)  # The rest is for the other members.
 
     def _adopt(self, work: Any, runs: Callable[[Any], bool]) -> None:
         """Records that the job has started work: a task, a future, or the like."""
@@ -266,15 +294,17 @@ class Job:
             if self._work:
                 return False
         threads = threading.enumerate()  # Thread.is_alive can be wrong after a cancel has interrupted join.
-        if any(getattr(thread, "_tandem_job", None) is self for thread in threads):
-            return False
+        for thread in threads:
+            if getattr(thread, "_tandem_job", None) is self:
+                return False
         # A new thread that module threading has not started may belong to any job.
-        if new := sys._current_frames().keys() - self._earlier_threads:
-            if new - {thread.ident for thread in threads if type(thread).__name__ != "_DummyThread"}:
+        if not self._earlier_threads.issuperset(running := sys._current_frames().keys()):
+            known = {thread.ident for thread in threads if type(thread).__name__ != "_DummyThread"}
+            if running - self._earlier_threads - known:
                 return False
         if sys.version_info >= (3, 12) and _worker.loop:  # Before 3.12, the task factory records tasks.
             import asyncio
-            this = asyncio.current_task() if _worker.on_loop() else None
+            this = asyncio.current_task() if _worker.looping and threading.get_ident() == _worker.main else None
             if any(t is not this and t.get_context().get(_current) is self for t in asyncio.all_tasks(_worker.loop)):
                 return False
         return not self._work  # A thread may have handed on its work just before it ended.
@@ -299,17 +329,24 @@ class _Sent:
 
 
 _END = object()  # Marks the end of a job's messages.
-_ESCAPED = bytes(range(32)) + b'"\\'
 
 
 def _wake(waiter: asyncio.Future[None]) -> None:
-    if not waiter.done():
-        waiter.set_result(None)
+    with contextlib.suppress(RuntimeError):  # The waiter's loop is closed.
+        waiter.get_loop().call_soon_threadsafe(lambda: None if waiter.done() else waiter.set_result(None))
 
 
-def _needs_no_escapes(text: str) -> bool:
-    pieces = (text[i:i + _LARGE].encode() for i in range(0, len(text), _LARGE))
-    return text.isascii() and all(len(piece.translate(None, _ESCAPED)) == len(piece) for piece in pieces)
+def _checked(length: int, limit: int) -> int:
+    if length > limit:
+        raise ValueError(f"the value is {length} bytes long, more than {limit}")
+    return length
+
+
+def _read_base64(pipe: Any, size: int) -> str:
+    text = ""
+    for start in range(0, size, _PIECE):  # Python extends the string in place.
+        text += binascii.b2a_base64(pipe.read(min(_PIECE, size - start)), newline=False).decode()
+    return text
 
 
 def _as_json_type(value: Any) -> Any:
@@ -326,20 +363,29 @@ def _as_json_type(value: Any) -> Any:
 _to_json = json.JSONEncoder(allow_nan=False, separators=(",", ":"), default=_as_json_type).encode
 
 
-def _members(**members: Any) -> bytes:
-    return b"," + _to_json(members)[1:-1].encode()
+def _members(**members: Any) -> str:
+    return "," + _to_json(members)[1:-1]
 
 
-def _frame(start: str, members: Sequence[bytes] = (), raw: bytes = b"") -> tuple[list[bytes], int]:
-    """Returns the parts of a frame, and its size. start is the kind of the frame, as JSON, and maybe some members."""
-    head = b'{"frame":' + start.encode()
-    length = len(head) + sum(map(len, members)) + 1
-    return [length.to_bytes(4, "big"), head, *members, b"}", raw], length + len(raw)
+def _frame(content: str, raw: _Raw = b"") -> _Frame:
+    """content is the kind of the frame and its other members, as JSON."""
+    body = f'{{"frame":{content}}}'.encode()
+    return len(body).to_bytes(4, "big") + body, raw
 
 
-def _failure(job: Job, error: BaseException) -> list[bytes]:
+def _size(frame: _Frame) -> int:
+    return len(frame[0]) - 4 + len(frame[1])
+
+
+def _write_all(data: bytes) -> None:
+    done = os.write(4, data)
+    while done < len(data):
+        done += os.write(4, memoryview(data)[done:])
+
+
+def _failure(job: Job, error: BaseException) -> str:
     """Returns the members of the frame that ends a job with the error that is being handled."""
-    trace, kind = traceback.format_exc()[-4 * _LARGE:], type(error).__name__
+    trace, kind = traceback.format_exc()[-_PIECE:], type(error).__name__
     try:
         message = str(error)
     except Exception:
@@ -349,7 +395,7 @@ def _failure(job: Job, error: BaseException) -> list[bytes]:
     elif kind in ("Canceled", "CancelledError") and not isinstance(error, Exception) and not job.canceled:
         kind, message = "RuntimeError", "the handler was canceled by itself"
     code = {"code": "bad_request"} if isinstance(error, BadRequest) else {}
-    return [_members(type=kind, message=message[:4 * _LARGE], trace=trace, **code)]
+    return _members(type=kind, message=message[:_PIECE], trace=trace, **code)
 
 
 _current: contextvars.ContextVar[Job | None] = contextvars.ContextVar("tandem_job", default=None)
@@ -479,7 +525,10 @@ class _Worker:
 
     def __init__(self) -> None:
         self.concurrency = max(1, int(os.environ.get("TANDEM_WORKER_CONCURRENCY", 1)))
-        self.handlers: dict[str, tuple[Any, bool, bool]] = {}  # With each: whether it is async, and takes only bytes.
+        self.handlers: dict[Any, Any] = {}  # By name. The next three are sets of names.
+        self.stream: set[str] = set()
+        self.are_async: set[str] = set()
+        self.take_bytes: set[str] = set()
         self.binary = False
         self.jobs: dict[int, Job] = {}
         self.children: dict[int, int] = {}  # The job of each child process, if concurrency is above 1.
@@ -492,14 +541,16 @@ class _Worker:
         self.main = threading.main_thread().ident or 0
         self.writing = threading.Lock()
 
-    def write(self, frame: tuple[list[bytes], int]) -> None:
-        parts, size = frame
+    def write(self, frame: _Frame) -> None:
+        head, raw = frame
         with self.writing:
             try:
-                for part in parts if size > _LARGE else (b"".join(parts),):
-                    done = os.write(4, part)
-                    while done < len(part):
-                        done += os.write(4, memoryview(part)[done:])
+                _write_all(head)
+                if isinstance(raw, str):
+                    for start in range(0, len(raw), _PIECE):
+                        _write_all(raw[start:start + _PIECE].encode())
+                elif raw:
+                    _write_all(raw)
             except BrokenPipeError:
                 pass  # The node is gone, which also ends the input.
 
@@ -520,70 +571,73 @@ class _Worker:
                 raise
             bad = BadRequest(f"Python cannot decode the value: {error}")
             frame = {"frame": start[1].decode(), "id": int(start[2]), "arg": bad, "value": bad}
+        kind = frame["frame"]
+        job = Job(frame) if kind == "call" else self.jobs.get(frame.get("id", 0))
+        if job and kind == "call":
+            job._binary = self.binary or frame.get("endpoint") in self.take_bytes
+        size = frame.get("bytes", 0)
         if "bytes" in frame:
-            frame["arg"] = frame["value"] = pipe.read(frame["bytes"])
-        if frame["frame"] == "call":
-            self.begin(frame)
-        elif frame["frame"] == "ping" and self.jobs and self.concurrency == 1:
+            member = "arg" if kind == "call" else "value"
+            frame[member] = pipe.read(size) if job and job._binary else _read_base64(pipe, size)
+        if kind == "ping" and self.jobs and self.concurrency == 1:
             self.write(_frame('"pong"'))  # The job may have the main thread.
-        elif frame["frame"] == "ping":  # The answer proves that the main thread could start a job.
+        elif kind == "ping":  # The answer proves that the main thread could start a job.
             self.post(lambda: self.write(_frame('"pong"')))
-        elif job := self.jobs.get(frame.get("id", 0)):
-            job._receive(frame, len(body) + frame.get("bytes", 0))
+        elif job and kind == "call":
+            self.begin(job, frame)
+        elif job:
+            job._receive(frame, len(body) + size)
 
-    def begin(self, call: dict[str, Any]) -> None:
-        job = Job(**call)
+    def begin(self, job: Job, call: dict[str, Any]) -> None:
         self.jobs[job.id] = job
-        if pools := sys.modules.get("multiprocessing.pool"):
-            if hasattr(pools, "ThreadPool"):  # Otherwise the module is still being imported.
-                _track_pools(pools)
-        handler, is_async, _ = self.handlers.get(call.get("endpoint", ""), (None, False, False))
-        start = functools.partial(self.call, job, call)
-        if is_async:
-            self.post(lambda: self.spawn(job, handler, start))
+        if hasattr(pools := sys.modules.get("multiprocessing.pool"), "ThreadPool"):  # Its import is complete.
+            _track_pools(pools)
+        if call.get("endpoint") in self.are_async:
+            self.post(lambda: self.spawn(job, call, None))
         elif self.concurrency == 1:
-            self.post(lambda: self.run(job, handler, start))
+            self.post(functools.partial(self.run, job, call))
         else:
-            self.for_threads.put(lambda: self.run(job, handler, start))
+            self.for_threads.put(functools.partial(self.run, job, call))
             if self.threads < len(self.jobs):
                 self.threads += 1
                 threading.Thread(target=self.run_thread, name=f"job-{self.threads}", daemon=True).start()
 
     def call(self, job: Job, call: dict[str, Any]) -> Any:
         """Calls the handler of a job."""
-        with contextlib.suppress(Exception):  # The program may have closed or replaced its standard error.
+        try:
             sys.stderr.flush()
-        if job._mark:  # If the worker dies, the caller reads only what standard error gets from here on.
-            with contextlib.suppress(OSError):
-                os.write(2, f"{job._mark}\n".encode())
-        arg, _ = call.pop("arg", None), call.pop("value", None)
+        except Exception:
+            pass  # The program has closed or replaced its standard error.
+        try:
+            if "mark" in call:  # If the worker dies, the caller reads only what standard error gets from here on.
+                os.write(2, f"{call['mark']}\n".encode())
+        except OSError:
+            pass
+        name, arg = call.get("endpoint"), call.pop("arg", None)
         if isinstance(arg, BadRequest):
             raise arg
-        if call.get("endpoint") not in self.handlers:
-            raise LookupError(f"the worker has no endpoint {call.get('endpoint')!r}")
-        handler, _, takes_bytes = self.handlers[call["endpoint"]]
-        job._binary = self.binary or takes_bytes
-        if takes_bytes and arg is not None and not isinstance(arg, bytes):
+        if name not in self.handlers:
+            raise LookupError(f"the worker has no endpoint {name!r}")
+        if name in self.take_bytes and arg is not None and not isinstance(arg, bytes):
             try:
                 arg = base64.b64decode(arg, validate=True)
             except (TypeError, ValueError):
                 raise BadRequest("the argument must be bytes, or a JSON string in base64") from None
-        arg = job._decode(arg)
-        return handler(job, arg)
+        return self.handlers[name](job, arg)
 
-    def run(self, job: Job, handler: Any, start: Callable[[], Any]) -> None:
+    def run(self, job: Job, call: dict[str, Any]) -> None:
         """Runs a plain handler, and ends its job."""
         _current.set(job)
         try:
             try:
                 job._resume(True)
-                value = start()
-                if inspect.isgenerator(value) and _streams(handler):
+                value = self.call(job, call)
+                if isinstance(value, types.GeneratorType) and call["endpoint"] in self.stream:
                     value = _relay(job, value)
             finally:
                 job._shield()
-            if hasattr(value, "__await__") or inspect.isasyncgen(value):  # A decorator has hidden an async handler.
-                return self.post(lambda: self.spawn(job, handler, lambda: value))
+            if hasattr(value, "__await__") or isinstance(value, types.AsyncGeneratorType):
+                return self.post(lambda: self.spawn(job, call, value))  # A decorator has hidden an async handler.
             end = "result", *job._encode(value)
         except BaseException as error:
             end = self.outcome(job, error)
@@ -593,19 +647,19 @@ class _Worker:
             time.sleep(0.002)
         if job._outbox:
             with job._lock:
-                job._changed.wait_for(lambda: not job._outbox)
+                job._wait(lambda: not job._outbox)
         self.end(job, clean, *end)
 
-    async def run_async(self, job: Job, handler: Any, start: Callable[[], Any]) -> None:
-        """Runs an async handler, and ends its job."""
+    async def run_async(self, job: Job, call: dict[str, Any], value: Any) -> None:
+        """Runs an async handler, and ends its job. If the handler was called already, value is what it returned."""
         import asyncio
         _current.set(job)
         job._task = asyncio.current_task()
         try:
             if job.canceled:
                 raise asyncio.CancelledError
-            value = start()
-            if inspect.isasyncgen(value) and _streams(handler):
+            value = self.call(job, call) if value is None else value
+            if isinstance(value, types.AsyncGeneratorType) and call["endpoint"] in self.stream:
                 value = _relay_async(job, value)
             if hasattr(value, "__await__"):
                 value = await value
@@ -618,27 +672,28 @@ class _Worker:
             await asyncio.sleep(0.002)
         self.end(job, clean, *end)
 
-    def outcome(self, job: Job, error: BaseException) -> tuple[str, list[bytes], bytes]:
+    def outcome(self, job: Job, error: BaseException) -> tuple[str, str, _Raw]:
         """Returns the kind, members and raw bytes of the last frame of a job whose handler has raised error."""
         if isinstance(error, (KeyboardInterrupt, GeneratorExit)) and threading.get_ident() == self.main:
             del self.jobs[job.id]
             raise error  # The worker is ending.
         if isinstance(error, SystemExit) and error.code in (None, 0):  # argparse and click call sys.exit, too.
-            return "result", [b',"value":null'], b""
+            return "result", ',"value":null', b""
         return "error", _failure(job, error), b""
 
-    def end(self, job: Job, clean: bool, kind: str, members: list[bytes], raw: bytes) -> None:
+    def end(self, job: Job, clean: bool, kind: str, members: str, raw: _Raw) -> None:
         with job._lock:
             job._over = True
-            job._inbox.clear()
-            job._flush()
+            job._credit = 0  # Threads that outlive the job send nothing.
+            if job._outbox:
+                job._flush()
             job._notify()
         if job.canceled:
-            kind, members, raw = "canceled", members if kind == "error" else [], b""
+            kind, members, raw = "canceled", members if kind == "error" else "", b""
             if others := [pid for pid, owner in self.children.copy().items() if owner != job.id]:
-                members.append(_members(others=others))
+                members += _members(others=others)
         del self.jobs[job.id]
-        self.write(_frame(f'"{kind}","id":{job.id},"clean":{"true" if clean else "false"}', members, raw))
+        self.write(_frame(f'"{kind}","id":{job.id},"clean":{"true" if clean else "false"}{members}', raw))
 
     def cancel_all(self, why: str) -> None:
         for job in self.jobs.copy().values():
@@ -672,9 +727,6 @@ class _Worker:
             job._exposed = None
             raise Canceled(job.canceled)
 
-    def on_loop(self) -> bool:
-        return self.looping and threading.get_ident() == self.main
-
     def get_loop(self) -> asyncio.AbstractEventLoop:
         if not self.loop:
             import asyncio
@@ -686,7 +738,7 @@ class _Worker:
             asyncio.set_event_loop(self.loop)
         return self.loop
 
-    def spawn(self, job: Job, handler: Any, start: Callable[[], Any]) -> None:
+    def spawn(self, job: Job, call: dict[str, Any], value: Any) -> None:
         loop = self.get_loop()
         if sys.version_info < (3, 12) and not hasattr(factory := loop.get_task_factory(), "tracks_jobs"):
             import asyncio
@@ -698,7 +750,7 @@ class _Worker:
                 return task
             setattr(new_task, "tracks_jobs", True)
             loop.set_task_factory(new_task)
-        task = loop.create_task(self.run_async(job, handler, start))
+        task = loop.create_task(self.run_async(job, call, value))
         self.tasks.add(task)
         task.add_done_callback(self.tasks.discard)
 
@@ -777,19 +829,21 @@ def serve(*handlers: Callable[..., Any], setup: Callable[[], Any] | None = None,
     for out in sys.stdout, sys.__stdout__:
         with contextlib.suppress(Exception):  # A library may have replaced it.
             getattr(out, "reconfigure")(line_buffering=True)
-    _worker.handlers = {h.__name__: (h, _is_async(h), _takes_bytes(h)) for h in handlers}
+    _worker.handlers = {h.__name__: h for h in handlers}
+    _worker.stream, _worker.are_async, _worker.take_bytes = (
+        {h.__name__ for h in handlers if test(h)} for test in (_streams, _is_async, _takes_bytes))
     _worker.binary = binary
     _track_work()
     if _worker.concurrency > 1:
         _track_children(_worker.children)
-    if any(map(_is_async, handlers)):
+    if _worker.are_async:
         _worker.get_loop()
     if setup and inspect.isawaitable(pending := setup()):
         _worker.get_loop().run_until_complete(pending)
     signal.signal(signal.SIGURG, _worker.on_signal)
     endpoints = [{"name": h.__name__, "streams": _streams(h)} for h in handlers]
     features = ["clean", "concurrent", "flow", "binary", "ping"]
-    _worker.write(_frame('"hello"', [_members(version=1, endpoints=endpoints, features=features)]))
+    _worker.write(_frame('"hello"' + _members(version=1, endpoints=endpoints, features=features)))
     threading.Thread(target=_worker.read, name="frames", daemon=True).start()
     try:
         _worker.run_main()
