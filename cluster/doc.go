@@ -1,6 +1,6 @@
 // Package cluster runs actors on the nodes of a cluster and links tasks across
 // them. Work on another node can be stopped reliably, and everyone involved learns who
-// stopped it and why.
+// stopped it and why. This is the API of Tandem, and the only package that most programs need.
 //
 // A [Node] runs actors. An actor has a name, a UUID and endpoints, which are plain typed
 // functions. They run concurrently, so they must guard what they share. An endpoint is declared by
@@ -52,8 +52,7 @@
 // If an endpoint panics, its opener gets a [*RemoteError], and the node lives on. Only declared
 // endpoints can be reached.
 //
-// A comment may name a scenario, such as E-13. A test with that number in its name proves what the
-// comment promises; tools/conformance/scenarios.txt lists all scenarios.
+// Each promise has tests. tools/conformance/scenarios.txt lists the scenarios that they cover.
 //
 // # Replacing nodes
 //

@@ -25,23 +25,23 @@ const (
 	Transient When = iota
 	Permanent
 	Temporary
-	whens
+	numWhens
 )
 
 // An Ending is how a run of a child ended.
 type Ending uint8
 
-// The endings.
+// The ways in which a child can end.
 const (
 	Finished  Ending = iota // It returned no error, or was canceled from outside.
 	Failed                  // With an error; also a start that failed.
 	Dismissed               // Because its owner wanted it to end.
 	Moved                   // Because its node drains.
-	endings
+	numEnds
 )
 
 // restarts is the table of rule S1.
-var restarts = [whens][endings]bool{
+var restarts = [numWhens][numEnds]bool{
 	Transient: {Failed: true, Moved: true},
 	Permanent: {Failed: true, Moved: true, Finished: true},
 	Temporary: {},
@@ -62,7 +62,7 @@ func (p Policy) IsValid() bool {
 }
 
 // IsValid reports whether w is one of those declared here.
-func (w When) IsValid() bool { return w < whens }
+func (w When) IsValid() bool { return w < numWhens }
 
 // An ID tells a machine's children apart. Later ones are greater.
 type ID int

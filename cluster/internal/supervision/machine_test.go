@@ -163,9 +163,9 @@ type play struct {
 	over     bool
 }
 
-func newPlay(p Policy, whens []When) *play {
+func newPlay(p Policy, numWhens []When) *play {
 	pl := &play{Machine: New(p), now: epoch, runs: map[ID]bool{}, told: map[ID]bool{}, unready: map[ID]bool{}}
-	for _, when := range whens {
+	for _, when := range numWhens {
 		pl.runs[pl.Add(when)] = true
 	}
 	return pl
@@ -259,10 +259,10 @@ func (p *play) step(n int) (bool, error) {
 		if !p.runs[id] {
 			continue
 		}
-		if n < int(endings) {
+		if n < int(numEnds) {
 			return true, p.end(id, Ending(n))
 		}
-		n -= int(endings)
+		n -= int(numEnds)
 		if p.unready[id] {
 			if n == 0 {
 				delete(p.unready, id)
@@ -293,11 +293,11 @@ func TestMachine_G35_everySequenceHoldsTheRules(t *testing.T) {
 	p := Policy{Max: 2, Within: 3 * time.Second, Backoff: time.Second, MaxBackoff: 2 * time.Second}
 	walked := 0
 	for p.Strategy = range strategies {
-		whens := []When{Transient, Permanent, Temporary}
+		numWhens := []When{Transient, Permanent, Temporary}
 		var walk func(path []int)
 		walk = func(path []int) {
 			for n := 0; ; n++ {
-				pl := newPlay(p, whens)
+				pl := newPlay(p, numWhens)
 				for _, step := range path {
 					_, _ = pl.step(step) // Was checked.
 				}
@@ -332,7 +332,7 @@ func TestMachine_G35_randomPlays(t *testing.T) {
 			Strategy: Strategy(rapid.IntRange(0, int(strategies)-1).Draw(t, "strategy")),
 			Max:      rapid.IntRange(0, 5).Draw(t, "max"), Within: time.Duration(rapid.IntRange(1, 20).Draw(t, "within")) * time.Second,
 			Backoff: backoff, MaxBackoff: backoff * 3,
-		}, rapid.SliceOfN(rapid.Custom(func(t *rapid.T) When { return When(rapid.IntRange(0, int(whens)-1).Draw(t, "when")) }), 1, 6).Draw(t, "children"))
+		}, rapid.SliceOfN(rapid.Custom(func(t *rapid.T) When { return When(rapid.IntRange(0, int(numWhens)-1).Draw(t, "when")) }), 1, 6).Draw(t, "children"))
 		for _, n := range rapid.SliceOfN(rapid.IntRange(0, 20), 0, 60).Draw(t, "events") {
 			if _, err := pl.step(n); err != nil {
 				t.Fatal(err)
