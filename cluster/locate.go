@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/namespace"
+	"github.com/tandem-actors/tandem/internal/sleep"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -94,7 +95,7 @@ func (c *cancellation) run(ctx context.Context) error {
 			return nil
 		case c.doubt == "":
 			return unknownID(c.id)
-		case time.Now().After(deadline) || !wait(ctx, doubtPause):
+		case time.Now().After(deadline) || sleep.For(ctx, doubtPause) != nil:
 			return inDoubt{c.id, c.doubt}
 		}
 	}
@@ -139,7 +140,7 @@ func (n *Node) Locate(ctx context.Context, id string) ([]journal.Target, error) 
 			return found.Targets, nil
 		case doubtOf(found) == "":
 			return nil, unknownID(id)
-		case time.Now().After(deadline) || !wait(ctx, doubtPause):
+		case time.Now().After(deadline) || sleep.For(ctx, doubtPause) != nil:
 			return nil, inDoubt{id, doubtOf(found)}
 		}
 	}

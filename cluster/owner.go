@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster/internal/engine"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/sleep"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -90,7 +91,7 @@ func (c *ownerCancellation) run(ctx context.Context) error {
 			isRepeat = true
 		case doubt == "":
 			return nil
-		case time.Now().After(deadline) || !wait(ctx, doubtPause):
+		case time.Now().After(deadline) || sleep.For(ctx, doubtPause) != nil:
 			return c.inDoubt(doubt)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster/internal/nurseries"
 	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/sleep"
 )
 
 // A Place says where an actor runs. The zero Place is the node of the nursery.
@@ -72,7 +73,7 @@ func (nu *Nursery) elsewhere(ctx context.Context, name, kind string, place Place
 		if timeout <= 0 || left <= 0 || n.engine.IsClosed() {
 			return err
 		}
-		if !wait(ctx, min(pause, left)) {
+		if sleep.For(ctx, min(pause, left)) != nil {
 			return context.Cause(ctx)
 		}
 		pause = min(2*pause, time.Second)

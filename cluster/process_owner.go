@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/process"
+	"github.com/tandem-actors/tandem/internal/sleep"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -99,12 +100,7 @@ func (nu *Nursery) inProcess(ctx context.Context, name string, kind Kind, place 
 		if _, slow := errors.AsType[*TooSlow](err); slow {
 			return
 		}
-		timer := time.NewTimer(n.exitGrace())
-		defer timer.Stop()
-		select {
-		case <-asking.Done():
-		case <-timer.C:
-		}
+		_ = sleep.For(asking, n.exitGrace()) // asking is done as soon as the process exits.
 	})
 	why := "its process has ended: " + exit.String()
 	clean := exit.Code == 0 && exit.Signal == 0

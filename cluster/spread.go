@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster/internal/engine"
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/sleep"
 	"github.com/tandem-actors/tandem/internal/spread"
 )
 
@@ -366,7 +367,7 @@ func (s *search) fail() (*Portal, error) {
 		return nil, s.unfit
 	case s.failure == nil: // They have ended.
 		return s.node.Find(s.ctx, s.name) // It also waits for actors that may come back.
-	case s.drains == drainTries || !errors.Is(s.failure, ErrDraining) || !wait(s.ctx, engine.DrainPoll):
+	case s.drains == drainTries || !errors.Is(s.failure, ErrDraining) || sleep.For(s.ctx, engine.DrainPoll) != nil:
 		return nil, s.failure
 	}
 	s.drains++

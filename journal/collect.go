@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/sleep"
 )
 
 // A CollectorConfig configures a [Collector]. Bus is required.
@@ -301,9 +302,7 @@ func (c *Collector) fetch(g gap) (b *batch, err error) {
 		if err == nil {
 			return b, nil
 		}
-		select {
-		case <-time.After(fetchPause):
-		case <-c.done.Done():
+		if sleep.For(c.done, fetchPause) != nil {
 			return nil, err
 		}
 	}

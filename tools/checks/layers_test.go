@@ -25,6 +25,7 @@ var layers = [][]string{
 		"internal/process/shim",
 		"internal/quiet",
 		"internal/namespace",
+		"internal/sleep",
 		"internal/value",
 		"tools/checks",
 		"transport/internal/errtypes",

@@ -8,6 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster/internal/driver"
 	actorcontext "github.com/tandem-actors/tandem/context"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/sleep"
 )
 
 // An opening may wait for a long time in a socket or a broker, for example while this node is frozen. Its
@@ -76,10 +77,7 @@ func (n *Node) confirm(ctx context.Context, l *Link, s *driver.Side) error {
 				break
 			}
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(n.Cfg.Heartbeat):
-		}
+		_ = sleep.For(ctx, n.Cfg.Heartbeat) // The loop ends if ctx is done.
 	}
 	return context.Cause(ctx)
 }
