@@ -15,8 +15,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 )
 
-// changeTimeout is how long a registrar may take to change something. It includes the time
-// to ask a node.
+// changeTimeout is the default timeout of commands that change the registry. It includes the time that the registrar
+// needs to probe a node.
 const changeTimeout = 10 * time.Second
 
 func evictCommand() *cobra.Command {
@@ -60,7 +60,7 @@ it works only on the host of the registrar.`,
 	return cmd
 }
 
-// operator returns the name of the user and host that run this command, for people.
+// operator returns "user@host" for this process. The registrar records it as the author of an eviction.
 func operator() string {
 	by := cli.Me()
 	if host, err := os.Hostname(); err == nil {
@@ -69,7 +69,7 @@ func operator() string {
 	return by[:min(len(by), identity.MaxName)]
 }
 
-// nodeOf returns the uuid of the node that text names, by name or uuid.
+// nodeOf returns the uuid of the node that text identifies. A name must match exactly one node that is not evicted.
 func nodeOf(ctx context.Context, c *httpapi.Client, text string) (identity.UUID, error) {
 	if id, ok := parseUUID(text); ok {
 		return id, nil
@@ -78,7 +78,7 @@ func nodeOf(ctx context.Context, c *httpapi.Client, text string) (identity.UUID,
 	if err != nil {
 		return identity.UUID{}, err
 	}
-	var runs []identity.UUID
+	var matches []identity.UUID
 	var names, uuids []string
 	for _, n := range list.Nodes {
 		if n.State == discovery.StateEvicted {
@@ -86,12 +86,12 @@ func nodeOf(ctx context.Context, c *httpapi.Client, text string) (identity.UUID,
 		}
 		names = append(names, n.Node.Name)
 		if n.Node.Name == text {
-			runs, uuids = append(runs, n.Node.UUID), append(uuids, n.Node.UUID.String())
+			matches, uuids = append(matches, n.Node.UUID), append(uuids, n.Node.UUID.String())
 		}
 	}
-	switch len(runs) {
+	switch len(matches) {
 	case 1:
-		return runs[0], nil
+		return matches[0], nil
 	case 0:
 		hint := "list them with: registrar nodes"
 		if near := cli.Nearest(text, slices.Compact(names)); near != "" {
@@ -99,7 +99,7 @@ func nodeOf(ctx context.Context, c *httpapi.Client, text string) (identity.UUID,
 		}
 		return identity.UUID{}, cli.Errorf(cli.NotFound, hint, "no node %q is up or suspect", text)
 	default:
-		return identity.UUID{}, cli.Errorf(cli.Usage, "give --node the uuid of one: "+strings.Join(uuids, ", "), "%d nodes are named %q", len(runs), text)
+		return identity.UUID{}, cli.Errorf(cli.Usage, "give --node the uuid of one: "+strings.Join(uuids, ", "), "%d nodes are named %q", len(matches), text)
 	}
 }
 

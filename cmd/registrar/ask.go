@@ -14,7 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 )
 
-// degradedHint is what to do if answers may be out of date.
+// degradedHint is the hint for an answer that may be out of date.
 const degradedHint = "try again in a few seconds, or ask another registrar with --registrar"
 
 // An asker holds the flags of commands that ask a registrar.
@@ -27,7 +27,7 @@ type asker struct {
 	out     *cli.Output
 }
 
-// addAsker gives cmd the flags of an asker, and -o.
+// addAsker adds the flags of an asker to cmd, including -o.
 func addAsker(cmd *cobra.Command, timeout time.Duration) *asker {
 	a := &asker{cmd: cmd}
 	a.bearer = asking.AddFlags(cmd, &a.addrs, &a.timeout, timeout)
@@ -36,7 +36,7 @@ func addAsker(cmd *cobra.Command, timeout time.Duration) *asker {
 	return a
 }
 
-// client returns a client of the registrars that the flags name.
+// client returns a client for addrs or, if there are none, for the registrars of --registrar.
 func (a *asker) client(addrs ...string) (*httpapi.Client, error) {
 	if len(addrs) == 0 {
 		addrs = a.addrs
@@ -44,7 +44,7 @@ func (a *asker) client(addrs ...string) (*httpapi.Client, error) {
 	return asking.Client(addrs, a.timeout, a.bearer)
 }
 
-// ask calls question with a client, within the timeout.
+// ask calls question with a new client and the timeout, and adds an exit code and a hint to its error.
 func ask[T any](ctx context.Context, a *asker, question func(context.Context, *httpapi.Client) (T, error)) (v T, err error) {
 	c, err := a.client()
 	if err != nil {
@@ -57,37 +57,37 @@ func ask[T any](ctx context.Context, a *asker, question func(context.Context, *h
 	return v, asking.Explain(err)
 }
 
-// askSure asks one registrar after the other until an answer is not out of date. A registrar
-// that has just started, for example, does not know yet what the others know. If all may be
-// out of date, it returns the first answer.
-func askSure[T interface{ Doubt() string }](ctx context.Context, a *asker, question func(context.Context, *httpapi.Client) (T, error)) (T, error) {
-	ctx, stop := context.WithTimeout(ctx, a.timeout) // Of all together.
+// askFresh asks the registrars in turn until one gives an up-to-date answer. A registrar that has just started, for
+// example, may not have caught up with the others. If every answer may be out of date, askFresh returns the first.
+func askFresh[T interface{ Doubt() string }](ctx context.Context, a *asker, question func(context.Context, *httpapi.Client) (T, error)) (T, error) {
+	ctx, stop := context.WithTimeout(ctx, a.timeout) // One timeout covers all attempts.
 	defer stop()
 	v, err := ask(ctx, a, question)
-	if isSure(v, err) {
+	if isFresh(v, err) {
 		return v, err
 	}
 	others := a.addrs
 	if len(others) == 1 {
-		others = nil // It is the one that was asked.
+		others = nil // The only registrar has already answered.
 	}
 	for _, addr := range others {
 		one := *a
 		one.addrs = []string{addr}
-		if other, err := ask(ctx, &one, question); isAnswer(err) && isSure(other, err) {
+		if other, err := ask(ctx, &one, question); isAnswer(err) && isFresh(other, err) {
 			return other, err
 		}
 	}
-	if no, ok := errors.AsType[*httpapi.StatusError](err); ok && a.fresh {
-		err = cli.Errorf(cli.Degraded, degradedHint, "%w", no)
+	if refusal, ok := errors.AsType[*httpapi.StatusError](err); ok && a.fresh {
+		err = cli.Errorf(cli.Degraded, degradedHint, "%w", refusal)
 	}
 	return v, err
 }
 
-// isSure reports whether an answer v, or a refusal err, cannot be out of date.
-func isSure(v interface{ Doubt() string }, err error) bool {
-	if no, ok := errors.AsType[*httpapi.StatusError](err); ok {
-		return no.Doubt() == ""
+// isFresh reports whether the answer v, or the error status err, is up to date. It also returns true for errors that
+// are no answer at all, because ask has already tried every registrar then.
+func isFresh(v interface{ Doubt() string }, err error) bool {
+	if refusal, ok := errors.AsType[*httpapi.StatusError](err); ok {
+		return refusal.Doubt() == ""
 	}
 	return err != nil || v.Doubt() == ""
 }
@@ -103,12 +103,12 @@ func (a *asker) show(head httpapi.Head, v cli.Tabular) error {
 	if err := a.out.Print(a.cmd.OutOrStdout(), v); err != nil {
 		return err
 	}
-	return a.judge(head.Registrar, head.Degraded)
+	return a.reportStale(head.Registrar, head.Degraded)
 }
 
-// judge reports an answer that may be out of date, unless why is empty: as an error with
-// --require-fresh, otherwise as a remark.
-func (a *asker) judge(registrar, why string) error {
+// reportStale reports that an answer may be out of date for the reason why. It returns an error with --require-fresh,
+// and otherwise prints a note. It does nothing if why is empty.
+func (a *asker) reportStale(registrar, why string) error {
 	switch {
 	case why == "":
 		return nil
@@ -120,7 +120,7 @@ func (a *asker) judge(registrar, why string) error {
 	}
 }
 
-// remark prints a note for people on standard error.
+// remark prints a note on standard error, unless the output format is meant for programs.
 func (a *asker) remark(format string, args ...any) {
 	if !a.out.ForPrograms() {
 		fmt.Fprintln(a.cmd.ErrOrStderr(), "note:", strings.Map(cli.Printable, fmt.Sprintf(format, args...)))

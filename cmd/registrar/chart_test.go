@@ -8,7 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
-// The chart starts commands with flags that they take.
+// The commands accept the flags that the chart gives them.
 func TestCommands_takeWhatTheChartGives(t *testing.T) {
 	for _, c := range testkit.ChartCommands(t, "registrar") {
 		for name, value := range c.Env {

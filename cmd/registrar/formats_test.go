@@ -24,10 +24,11 @@ import (
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/keys"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/transport"
 )
 
-// hostile is a name that a table, a shell or YAML could stumble over.
+// hostile is a name that could break a table, a shell or YAML.
 const hostile = `yes: "[$(x)] | #日本`
 
 // A world is a served registrar in this process, and nodes that use it.
@@ -40,13 +41,13 @@ type world struct {
 	clients   []*discovery.Client
 }
 
-// newWorld starts a registrar. Whoever runs a command asks it.
+// newWorld starts a registrar, which the commands in this test use by default.
 func newWorld(t *testing.T) *world {
 	t.Helper()
 	return newWorldAt(t, "127.0.0.1:0")
 }
 
-// newWorldAt starts one at that address.
+// newWorldAt is like newWorld, with a given address.
 func newWorldAt(t *testing.T, addr string) *world {
 	t.Helper()
 	w := &world{t: t, fabric: transport.NewMemory()}
@@ -78,18 +79,10 @@ func newWorldAt(t *testing.T, addr string) *world {
 	return w
 }
 
-// warm waits until the registrar has heard all nodes.
+// warm waits until the registrar is no longer degraded by its start.
 func (w *world) warm() {
 	w.t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for late := time.After(20 * time.Second); w.registrar.Status().Degraded != ""; {
-		select {
-		case <-tick.C:
-		case <-late:
-			w.t.Fatalf("it stays degraded: %s", w.registrar.Status().Degraded)
-		}
-	}
+	testkit.Eventually(w.t, "the registrar is up to date", func() bool { return w.registrar.Status().Degraded == "" })
 }
 
 // join adds a node with one actor for each name, and returns them.
@@ -136,7 +129,7 @@ func executeUntil(t *testing.T, isDone func(string) bool, args ...string) (code 
 	return code, out.text.String(), errs.String()
 }
 
-// A tap stops what writes to it.
+// A tap is a writer that stops the command once it has printed enough.
 type tap struct {
 	text   strings.Builder
 	isDone func(string) bool
@@ -183,8 +176,8 @@ func TestCommands_allHonorEveryFormat(t *testing.T) {
 	for _, tt := range []struct {
 		command string
 		args    []string
-		name    string // of what -o name prints first
-		list    string // the member that holds the list; none: it is no list
+		name    string // the first line of -o name
+		list    string // the JSON member that holds the list, or empty
 		endless bool
 		stream  bool // not one document but many
 	}{
@@ -212,8 +205,8 @@ func TestCommands_allHonorEveryFormat(t *testing.T) {
 	} {
 		for _, format := range cli.Formats() {
 			args := append(append(strings.Fields(tt.command), tt.args...), "-o", format)
-			if tt.command == "evict" { // Another one each time.
-				node, _ := w.join(hostile, "worker") // That is acknowledged: the node is known.
+			if tt.command == "evict" { // Each run needs a new node to evict.
+				node, _ := w.join(hostile, "worker") // The registrar has acknowledged the node when join returns.
 				args = append(args, "--node", node.UUID.String())
 			}
 			if strings.HasPrefix(tt.command, "keys") {
@@ -224,7 +217,7 @@ func TestCommands_allHonorEveryFormat(t *testing.T) {
 				args = append(args, tt.name)
 			}
 			code, stdout, stderr := execute(t, tt.endless, args...)
-			if code != cli.OK && (!tt.endless || code != cli.Failed) { // It was stopped, but by no signal.
+			if code != cli.OK && (!tt.endless || code != cli.Failed) { // The test stopped it, without a signal.
 				t.Errorf("%q exits %d, prints %q and %q", args, code, stdout, stderr)
 				continue
 			}
@@ -245,7 +238,7 @@ func TestCommands_allHonorEveryFormat(t *testing.T) {
 	}
 }
 
-// freshKeys makes keys that the command can do its work on.
+// freshKeys creates keys in the state that the command needs.
 func freshKeys(t *testing.T, dir, command string) {
 	t.Helper()
 	err := os.RemoveAll(dir)
@@ -260,7 +253,7 @@ func freshKeys(t *testing.T, dir, command string) {
 	}
 }
 
-// parse reads what was printed in a format, as who uses it would.
+// parse parses output in the given format, as a consumer would.
 func parse(t *testing.T, format, text, list, name string, stream bool) {
 	t.Helper()
 	switch format {
@@ -313,7 +306,7 @@ func parseDocument(t *testing.T, in interface{ Decode(any) error }, list string,
 	}
 }
 
-// checkKeys wants snake_case everywhere.
+// checkKeys checks that all JSON keys are in snake_case.
 func checkKeys(t *testing.T, v any) {
 	t.Helper()
 	switch v := v.(type) {
@@ -392,7 +385,7 @@ func TestCommands_areDescribed(t *testing.T) {
 	}
 }
 
-// A new user has nothing but the help texts.
+// The help texts must be enough for a new user.
 func TestHelp_leadsFromTheFirstClusterToEverything(t *testing.T) {
 	_, help, _ := execute(t, false, "--help")
 	for _, step := range []string{

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"iter"
 	"strings"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/keys"
+	"github.com/tandem-actors/tandem/internal/sleep"
 )
 
 func keysCommand() *cobra.Command {
@@ -56,12 +56,13 @@ Clients use the token in it. In Kubernetes: kubectl create secret generic tandem
 	return cmd
 }
 
+// change returns a function that applies one step of a key rotation to a directory.
 func change(step keys.Step) func(dir string) error {
 	return func(dir string) error { return keys.Change(dir, step) }
 }
 
-// keysStep returns a command that changes a directory of keys, shows the result, and says what
-// to do next.
+// keysStep returns a command that runs do on a directory of keys. It then prints the instruction next and the
+// fingerprints of the keys.
 func keysStep(name, short string, do func(dir string) error, next string) *cobra.Command {
 	cmd := &cobra.Command{Use: name + " DIR", Short: short, Args: cli.Args("DIR")}
 	out := cli.AddOutput(cmd)
@@ -70,20 +71,21 @@ func keysStep(name, short string, do func(dir string) error, next string) *cobra
 			return cli.ExplainKeys(err)
 		}
 		if next != "" {
-			say(cmd, out, strings.ReplaceAll(next, "DIR", cli.Quote(args[0])))
+			printAdvice(cmd, out, strings.ReplaceAll(next, "DIR", cli.Quote(args[0])))
 		}
 		return show(cmd, out, args[0])
 	}
 	return cmd
 }
 
-// say prints a text for people on standard error.
-func say(cmd *cobra.Command, out *cli.Output, text string) {
+// printAdvice prints text on standard error, unless the output format is meant for programs.
+func printAdvice(cmd *cobra.Command, out *cli.Output, text string) {
 	if !out.ForPrograms() {
 		fmt.Fprintln(cmd.ErrOrStderr(), text)
 	}
 }
 
+// show prints the fingerprints of the keys in dir.
 func show(cmd *cobra.Command, out *cli.Output, dir string) error {
 	k := keyrings{API: cli.API, Dir: dir}
 	for _, name := range []string{keys.Node, keys.Registrar} {
@@ -105,6 +107,7 @@ type keyrings struct {
 	Files []keyring `json:"files"`
 }
 
+// A keyring holds the fingerprints of one key file: the key in use, and the other keys that are accepted.
 type keyring struct {
 	File  string   `json:"file"`
 	Used  string   `json:"used"`
@@ -137,9 +140,9 @@ func rotateCommand() *cobra.Command {
 		}
 		for i, step := range []keys.Step{keys.Add, keys.Use, keys.Drop} {
 			if i > 0 {
-				say(cmd, out, fmt.Sprintf("step %d of 3 is done; waiting %v until all processes have noticed it", i, *settle))
-				if err := pause(cmd.Context(), *settle); err != nil { // Of Ctrl-C itself nothing is said.
-					say(cmd, out, fmt.Sprintf("stopped after step %d of 3; the cluster keeps working. Later, continue with: registrar keys %s", i, [...]string{"use, then drop", "drop"}[i-1]))
+				printAdvice(cmd, out, fmt.Sprintf("step %d of 3 is done; waiting %v until all processes have noticed it", i, *settle))
+				if err := sleep.For(cmd.Context(), *settle); err != nil { // The error of a signal is not printed.
+					printAdvice(cmd, out, fmt.Sprintf("stopped after step %d of 3; the cluster keeps working. Later, continue with: registrar keys %s", i, [...]string{"use, then drop", "drop"}[i-1]))
 					return err
 				}
 			}
@@ -150,13 +153,4 @@ func rotateCommand() *cobra.Command {
 		return show(cmd, out, args[0])
 	}
 	return cmd
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/cli"
 )
 
-// Who stops a rotation has two keys in each file, and must know how it goes on.
+// An interrupted rotation leaves two keys in each file, and prints how to continue.
 func TestKeysRotate_stoppedSaysHowToGoOn(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "keys")
 	run := func(ctx context.Context, args ...string) (cli.Code, string) {
@@ -21,7 +21,8 @@ func TestKeysRotate_stoppedSaysHowToGoOn(t *testing.T) {
 	if code, stderr := run(t.Context(), "new", dir); code != cli.OK {
 		t.Fatalf("exits %d: %s", code, stderr)
 	}
-	if code, stderr := run(t.Context(), "rotate", dir, "--settle=-1s"); code != cli.Usage { // Nobody would notice the steps.
+	// Processes would have no time to see each step.
+	if code, stderr := run(t.Context(), "rotate", dir, "--settle=-1s"); code != cli.Usage {
 		t.Errorf("with less than no time, exits %d, prints %q", code, stderr)
 	}
 	stopped, stop := context.WithCancel(t.Context())

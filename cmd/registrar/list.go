@@ -47,7 +47,7 @@ func listCommand() *cobra.Command {
 		if err := checkQuery(q, len(args) > 0); err != nil {
 			return err
 		}
-		list, err := askSure(cmd.Context(), a, actorsOf(q))
+		list, err := askFresh(cmd.Context(), a, actorsOf(q))
 		if err != nil {
 			return err
 		}
@@ -68,6 +68,7 @@ var (
 	sorts  = []string{"name", "node", "registered"}
 )
 
+// checkQuery returns a usage error for invalid flags of list. named reports whether the user gave a NAME.
 func checkQuery(q httpapi.Query, named bool) error {
 	if !slices.Contains(states, q.State) {
 		return cli.Errorf(cli.Usage, "use up, suspect, evicted or all", "--state %q: no such state", q.State)
@@ -108,16 +109,16 @@ func findCommand() *cobra.Command {
 		if err := checkName(args[0]); err != nil {
 			return err
 		}
-		list, err := askSure(cmd.Context(), a, actorsOf(httpapi.Query{Name: args[0], State: "all", Sort: "registered"}))
+		list, err := askFresh(cmd.Context(), a, actorsOf(httpapi.Query{Name: args[0], State: "all", Sort: "registered"}))
 		if err != nil {
 			return err
 		}
-		there := len(list.Actors)
+		hidden := len(list.Actors)
 		list.Actors = slices.DeleteFunc(list.Actors, func(r discovery.Record) bool { return r.State != discovery.StateUp })
 		list.Total = len(list.Actors)
 		switch {
 		case len(list.Actors) == 0:
-			return a.notFound(cmd.Context(), args[0], there, list.Head)
+			return a.notFound(cmd.Context(), args[0], hidden, list.Head)
 		case all:
 			return a.show(list.Head, actors(list))
 		default:
@@ -127,10 +128,11 @@ func findCommand() *cobra.Command {
 	return cmd
 }
 
-// notFound says that no actor with that name is up, and what the user may have meant.
+// notFound returns the error for a name without an actor that is up, with a suggestion. hidden is the number of
+// suspect or evicted actors with that name.
 func (a *asker) notFound(ctx context.Context, name string, hidden int, head httpapi.Head) error {
 	if a.fresh && head.Degraded != "" {
-		return a.judge(head.Registrar, fmt.Sprintf("no actor %q is up, but the answer may be out of date: %s", name, head.Degraded))
+		return a.reportStale(head.Registrar, fmt.Sprintf("no actor %q is up, but the answer may be out of date: %s", name, head.Degraded))
 	}
 	because, hint := "", "list all actors with: registrar list --state all; or wait for it with: "+cli.Line("registrar wait", name)
 	if head.Degraded != "" {
@@ -154,7 +156,7 @@ func (a *asker) names(ctx context.Context) (names []string) {
 	defer stop()
 	list, err := ask(ctx, a, actorsOf(httpapi.Query{Limit: maxNames}))
 	if err != nil {
-		return nil // The names are only a help.
+		return nil // The names are only for suggestions.
 	}
 	for _, record := range list.Actors {
 		names = append(names, record.Actor.Name)
@@ -162,7 +164,7 @@ func (a *asker) names(ctx context.Context) (names []string) {
 	return slices.Compact(names)
 }
 
-// actorsOf is the question for the actors that q selects.
+// actorsOf returns a function for ask that lists the actors that q selects.
 func actorsOf(q httpapi.Query) func(context.Context, *httpapi.Client) (httpapi.Actors, error) {
 	return func(ctx context.Context, c *httpapi.Client) (httpapi.Actors, error) { return c.Actors(ctx, q) }
 }
@@ -180,7 +182,7 @@ func getCommand() *cobra.Command {
 		if !ok {
 			return cli.Errorf(cli.Usage, "registrar list -o wide shows uuids; registrar find takes names", "%.64q is not a uuid", args[0])
 		}
-		record, err := askSure(cmd.Context(), a, func(ctx context.Context, c *httpapi.Client) (httpapi.Actor, error) { return c.Actor(ctx, id) })
+		record, err := askFresh(cmd.Context(), a, func(ctx context.Context, c *httpapi.Client) (httpapi.Actor, error) { return c.Actor(ctx, id) })
 		if err != nil {
 			return err
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -36,14 +37,14 @@ func TestScripts(t *testing.T) {
 			"exits":  exits,
 			"signal": sendSignal,
 			"ready":  awaitReady,
-			"until":  until,
+			"until":  repeatUntil,
 			"mode":   mode,
 		},
 	})
 }
 
-// member is a command: a node with one actor, until a signal. SIGINT lets it
-// leave, anything else does not.
+// member is a script command that runs a node with one actor until a signal. Only on SIGINT does the node leave the
+// cluster gracefully.
 func member() {
 	url, name, actor := os.Args[1], os.Args[2], os.Args[3]
 	if err := runMember(url, name, actor); err != nil {
@@ -75,7 +76,7 @@ func runMember(url, name, actor string) error {
 	return client.Close(closing)
 }
 
-// exits is `exits CODE COMMAND...`: it runs a command that must exit so.
+// exits implements `exits CODE COMMAND...`, which runs a command and checks its exit code.
 func exits(ts *testscript.TestScript, _ bool, args []string) {
 	if got := strconv.Itoa(run(ts, args[1:])); got != args[0] {
 		ts.Fatalf("exits %s, want %s", got, args[0])
@@ -91,11 +92,11 @@ func mode(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-// until is `until PATTERN COMMAND...`: it runs a command again and again until
-// a line of its standard output, or `exit CODE`, matches.
-func until(ts *testscript.TestScript, _ bool, args []string) {
+// repeatUntil implements `until PATTERN COMMAND...`, which repeats a command until a line of its standard output, or
+// `exit CODE`, matches.
+func repeatUntil(ts *testscript.TestScript, _ bool, args []string) {
 	pattern := regexp.MustCompile("(?m)" + args[0])
-	eventually(ts, args[0], func() error {
+	retryScript(ts, args[0], func() error {
 		code := run(ts, args[1:])
 		if text := fmt.Sprintf("exit %d\n%s", code, ts.ReadFile("stdout")); !pattern.MatchString(text) {
 			return errors.New(text)
@@ -114,8 +115,8 @@ func run(ts *testscript.TestScript, command []string) int {
 	return 0
 }
 
-// sendSignal is `signal NAME CODE COMMAND...`: it sends a command the signal
-// when that has printed something, and wants it to exit so.
+// sendSignal implements `signal NAME CODE COMMAND...`, which signals a command after its first output, and checks its
+// exit code.
 func sendSignal(ts *testscript.TestScript, _ bool, args []string) {
 	sig := map[string]os.Signal{"INT": os.Interrupt, "TERM": syscall.SIGTERM, "HUP": syscall.SIGHUP}[args[0]]
 	if sig == syscall.SIGHUP && signal.Ignored(sig) {
@@ -145,7 +146,7 @@ func sendSignal(ts *testscript.TestScript, _ bool, args []string) {
 // says into PREFIX_HTTP, PREFIX_NATS, PREFIX_GOSSIP and PREFIX_PID.
 func awaitReady(ts *testscript.TestScript, _ bool, args []string) {
 	var text []byte
-	eventually(ts, args[0]+" exists", func() (err error) {
+	retryScript(ts, args[0]+" exists", func() (err error) {
 		text, err = os.ReadFile(ts.MkAbs(args[0]))
 		return err
 	})
@@ -157,11 +158,11 @@ func awaitReady(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Setenv(args[1]+"_PID", strconv.Itoa(r.PID))
 }
 
-// eventually tries until try succeeds, for a bounded time.
-func eventually(ts *testscript.TestScript, what string, try func() error) {
+// retryScript is testkit.Retry for a script, which has no testing.TB.
+func retryScript(ts *testscript.TestScript, what string, try func() error) {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	timeout := time.After(20 * time.Second)
+	timeout := time.After(testkit.Timeout)
 	for {
 		err := try()
 		if err == nil {

@@ -22,10 +22,10 @@ time it starts. A draining node takes no new work; in JSON and YAML, its state i
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		var running httpapi.Contexts
 		isWide := cmd.Flag("output").Value.String() == "wide"
-		list, err := askSure(cmd.Context(), a, func(ctx context.Context, c *httpapi.Client) (httpapi.Nodes, error) {
+		list, err := askFresh(cmd.Context(), a, func(ctx context.Context, c *httpapi.Client) (httpapi.Nodes, error) {
 			list, err := c.Nodes(ctx)
 			if err == nil && isWide {
-				running, _ = c.Contexts(ctx, true) // Nodes that are slow must not cost the list.
+				running, _ = c.Contexts(ctx, true) // Slow nodes must not make the list fail.
 			}
 			return list, err
 		})
@@ -48,7 +48,7 @@ func membersCommand() *cobra.Command {
 	}
 	a := addAsker(cmd, defaultTimeout)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		list, err := askSure(cmd.Context(), a, func(ctx context.Context, c *httpapi.Client) (httpapi.Registrars, error) { return c.Registrars(ctx) })
+		list, err := askFresh(cmd.Context(), a, func(ctx context.Context, c *httpapi.Client) (httpapi.Registrars, error) { return c.Registrars(ctx) })
 		if err != nil {
 			return err
 		}

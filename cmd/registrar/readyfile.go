@@ -15,18 +15,17 @@ import (
 
 const hintReadyFile = "give --ready-file a path in a directory that exists and that you can write to"
 
-// maxReadyFile is more bytes than any ready file has.
+// maxReadyFile is the size in bytes above which a file cannot be a ready file.
 const maxReadyFile = 16 << 10
 
-// A readyFile tells other programs where a registrar answers, from when it does until it stops.
+// A readyFile publishes the addresses of a registrar to other programs. The file exists while the registrar is ready.
 type readyFile struct {
 	path string // If empty, there is no file.
-	text []byte // What this registrar wrote; nil before that.
+	text []byte // the content that this registrar wrote, or nil
 }
 
-// check returns an error if something else is at the path, which must not be lost. A
-// registrar that was killed leaves its ready file behind, and the next one may replace it.
-// So may an empty file be replaced, as mktemp makes it.
+// check returns an error if writing the file would destroy other data. Two kinds of file may be replaced: the ready
+// file that a killed registrar left behind, and an empty file, such as mktemp creates.
 func (f *readyFile) check() error {
 	if f.path == "" {
 		return nil
@@ -50,12 +49,13 @@ func (f *readyFile) check() error {
 	return cli.Errorf(cli.Usage, "give --ready-file a new path, or remove what is there", "--ready-file: %s exists and is not the ready file of a registrar", f.path)
 }
 
+// isReadyFile reports whether text is empty or was written by a registrar.
 func isReadyFile(text []byte) bool {
 	var r daemon.Ready
 	return len(text) == 0 || json.Unmarshal(text, &r) == nil && r.PID > 0 && r.HTTPURL != "" && r.GossipAddr != ""
 }
 
-// write announces r.
+// write atomically writes r to the file.
 func (f *readyFile) write(r daemon.Ready) error {
 	if f.path == "" {
 		return nil

@@ -120,7 +120,7 @@ func (s *server) explain(err error) error {
 	return err
 }
 
-// hint adds what to do to an error of the operating system, if it is one.
+// hint adds the hint what and an exit code to an error of the operating system. It returns nil if err is nil.
 func hint(err error, what string) error {
 	switch {
 	case err == nil:
@@ -200,7 +200,7 @@ func (r ready) Table() cli.Table {
 // Names returns the name of the registrar.
 func (r ready) Names() iter.Seq[string] { return cli.One(r.Name) }
 
-// hintFor says how to choose another address.
+// hintFor returns the hint for a port that could not be opened.
 func hintFor(port daemon.Port) string {
 	flag := map[daemon.Port]string{
 		daemon.PortHTTP: "--http", daemon.PortNATS: "--nats-listen", daemon.PortGossip: "--gossip", daemon.PortRing: "--ring",

@@ -8,8 +8,7 @@ import (
 	"syscall"
 )
 
-// shell returns a command that runs line in a shell. When ctx is done, what the shell has started
-// ends with it.
+// shell returns a command that runs line in a shell. When ctx is done, the shell's whole process group gets SIGTERM.
 func shell(ctx context.Context, line string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", line)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

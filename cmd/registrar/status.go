@@ -76,20 +76,20 @@ check could not run).`,
 			return err
 		}
 		return cli.Errorf(cli.Failed, "for details, use registrar status, or curl URL/healthz?verbose",
-			"%d of %d registrars are not well", len(c.Registrars)-c.well(), len(c.Registrars))
+			"%d of %d registrars are not well", len(c.Registrars)-c.numHealthy(), len(c.Registrars))
 	}
 	return cmd
 }
 
-// A checkup is the result of check.
-type checkup struct {
-	API        string  `json:"api"`
-	Healthy    bool    `json:"healthy"`
-	Registrars []state `json:"registrars"`
+// A checkResult is the output of the command check.
+type checkResult struct {
+	API        string            `json:"api"`
+	Healthy    bool              `json:"healthy"`
+	Registrars []registrarHealth `json:"registrars"`
 }
 
-// A state says how one registrar is.
-type state struct {
+// A registrarHealth is the result of checking one registrar.
+type registrarHealth struct {
 	Addr    string `json:"addr"`
 	Name    string `json:"name,omitempty"`
 	Healthy bool   `json:"healthy"`
@@ -102,25 +102,25 @@ type state struct {
 }
 
 // checkAll checks all registrars at the same time, within the timeout.
-func (a *asker) checkAll(ctx context.Context) (checkup, error) {
-	c := checkup{API: cli.API}
+func (a *asker) checkAll(ctx context.Context) (checkResult, error) {
+	c := checkResult{API: cli.API}
 	if _, err := a.client(); err != nil {
 		return c, err // The flags are wrong.
 	}
-	c.Registrars = make([]state, len(a.addrs))
+	c.Registrars = make([]registrarHealth, len(a.addrs))
 	errs := make([]error, len(a.addrs))
 	var wg sync.WaitGroup
 	for i, addr := range a.addrs {
 		wg.Go(func() { c.Registrars[i], errs[i] = a.checkOne(ctx, addr) })
 	}
 	wg.Wait()
-	c.Healthy = c.well() == len(c.Registrars)
+	c.Healthy = c.numHealthy() == len(c.Registrars)
 	return c, cmp.Or(errs...)
 }
 
-// checkOne checks one registrar. It returns an error only if it cannot tell how the registrar
-// is: ctx is done, or the registrar wants a token.
-func (a *asker) checkOne(ctx context.Context, addr string) (s state, err error) {
+// checkOne checks one registrar. It returns an error only if the check itself could not run: ctx is done, or the
+// registrar requires a token.
+func (a *asker) checkOne(ctx context.Context, addr string) (s registrarHealth, err error) {
 	s.Addr = strings.TrimSpace(addr)
 	c, err := a.client(addr)
 	if err != nil {
@@ -155,7 +155,7 @@ func (a *asker) checkOne(ctx context.Context, addr string) (s state, err error) 
 	return s, context.Cause(ctx)
 }
 
-// problems returns what a registrar says is wrong with it.
+// problems returns the problems that a registrar reports in its status.
 func problems(s httpapi.Status) []string {
 	state := cmp.Or(s.Degraded, s.NotReady, s.BusError)
 	if alive := max(len(s.Members), 1); state == "" && alive < s.Known {
@@ -164,8 +164,8 @@ func problems(s httpapi.Status) []string {
 	return slices.DeleteFunc([]string{state, s.StateError, s.TokensError, s.CertificateError}, func(p string) bool { return p == "" })
 }
 
-// well counts the registrars that are healthy.
-func (c checkup) well() (n int) {
+// numHealthy returns the number of healthy registrars.
+func (c checkResult) numHealthy() (n int) {
 	for _, s := range c.Registrars {
 		if s.Healthy {
 			n++
@@ -175,14 +175,14 @@ func (c checkup) well() (n int) {
 }
 
 // severity returns the exit code of a monitoring plugin.
-func (c checkup) severity() cli.Code {
-	switch c.well() {
+func (c checkResult) severity() cli.Code {
+	switch c.numHealthy() {
 	case len(c.Registrars):
 		return 0
 	case 0:
 		for _, s := range c.Registrars {
 			if s.Name != "" {
-				return 1 // It answers.
+				return 1 // This registrar answered, so the state is not critical.
 			}
 		}
 		return 2
@@ -192,7 +192,7 @@ func (c checkup) severity() cli.Code {
 }
 
 // line returns the output of a monitoring plugin: result, reason and performance data.
-func (c checkup) line() string {
+func (c checkResult) line() string {
 	what, actors, nodes := "", 0, 0
 	for _, s := range c.Registrars {
 		actors, nodes = max(actors, s.Actors), max(nodes, s.Nodes)
@@ -204,5 +204,5 @@ func (c checkup) line() string {
 		what = fmt.Sprintf(", %d nodes and %d actors are up", nodes, actors)
 	}
 	return fmt.Sprintf("TANDEM %s - %d of %d registrars are well%s | well=%d;;;0;%d nodes=%d actors=%d",
-		[]string{"OK", "WARNING", "CRITICAL"}[c.severity()], c.well(), len(c.Registrars), what, c.well(), len(c.Registrars), nodes, actors)
+		[]string{"OK", "WARNING", "CRITICAL"}[c.severity()], c.numHealthy(), len(c.Registrars), what, c.numHealthy(), len(c.Registrars), nodes, actors)
 }

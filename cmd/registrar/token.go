@@ -58,7 +58,7 @@ token, delete them; either is enough. "node cancel --by NAME" ends its work.`,
 			return cli.Errorf(cli.Usage, "give a short name and scopes, like: registrar keys token keys alice --scope call,cancel", "%w", err)
 		}
 		t.Token = added.Token
-		say(cmd, out, "Keep this token: the file tokens has only its hash. If processes have copies of that file, copy it to them.")
+		printAdvice(cmd, out, "Keep this token: the file tokens has only its hash. If processes have copies of that file, copy it to them.")
 		if added.NeedsUpgrade != "" {
 			fmt.Fprintf(cmd.ErrOrStderr(), "Nodes and registrars of earlier releases cannot use the file, because %s.\n", added.NeedsUpgrade)
 		}
@@ -80,12 +80,14 @@ func parseExpiry(text string, now time.Time) (at time.Time, err error) {
 	if !at.After(now) {
 		return at, errors.New("not in the future")
 	}
-	if at = at.Add(time.Second - 1).Truncate(time.Second).UTC(); at.Year() > 9999 { // The file has whole seconds, and years of four digits.
+	// The file stores whole seconds, and years with four digits.
+	if at = at.Add(time.Second - 1).Truncate(time.Second).UTC(); at.Year() > 9999 {
 		return at, errors.New("after the year 9999")
 	}
 	return at, nil
 }
 
+// A newToken is the output of the command keys token.
 type newToken struct {
 	API     string       `json:"api"`
 	Name    string       `json:"name"`

@@ -13,8 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 )
 
-// The types below are those of the API, and know what they look like in every
-// format.
+// These types add the methods of cli.Tabular to types of the HTTP API, so that they print in every format.
 type (
 	actors  httpapi.Actors
 	actor   httpapi.Actor
@@ -50,7 +49,7 @@ func (l actors) Names() iter.Seq[string] {
 // Items returns the actors.
 func (l actors) Items() iter.Seq[any] { return items(l.Actors) }
 
-// Table is that of a list of one.
+// Table returns a list with one actor.
 func (a actor) Table() cli.Table { return actors{Actors: []discovery.Record{a.Record}}.Table() }
 
 // Names returns the name of the actor.
@@ -72,12 +71,12 @@ func (l nodes) Table() cli.Table {
 // wideNodes are nodes with their direct connections.
 type wideNodes struct {
 	nodes
-	roads httpapi.DirectPeers
+	direct httpapi.DirectPeers
 }
 
-// Table has one more column.
+// Table returns the table of the nodes, with an extra column for direct connections.
 func (l wideNodes) Table() cli.Table {
-	t, direct := l.nodes.Table(), l.roads.Names(l.Nodes)
+	t, direct := l.nodes.Table(), l.direct.Names(l.Nodes)
 	t.Header = append(t.Header, "DIRECT TO")
 	for i, n := range l.Nodes {
 		t.Rows[i] = append(t.Rows[i], direct(n.Node.UUID))
@@ -154,7 +153,7 @@ func (s status) Table() cli.Table {
 func (s status) Names() iter.Seq[string] { return cli.One(s.Name) }
 
 // Table lists the registrars that were checked, one per line.
-func (c checkup) Table() cli.Table {
+func (c checkResult) Table() cli.Table {
 	t := cli.Table{Header: []string{"REGISTRAR", "NAME", "HEALTHY", "TOOK", "NODES", "ACTORS", "WHY"}}
 	for _, s := range c.Registrars {
 		t.Rows = append(t.Rows, []string{
@@ -165,14 +164,14 @@ func (c checkup) Table() cli.Table {
 }
 
 // Names returns the addresses of the registrars that were checked.
-func (c checkup) Names() iter.Seq[string] {
-	return each(c.Registrars, func(s state) string { return s.Addr })
+func (c checkResult) Names() iter.Seq[string] {
+	return each(c.Registrars, func(s registrarHealth) string { return s.Addr })
 }
 
 // Items returns the registrars that were checked.
-func (c checkup) Items() iter.Seq[any] { return items(c.Registrars) }
+func (c checkResult) Items() iter.Seq[any] { return items(c.Registrars) }
 
-// Table says what was evicted.
+// Table describes the eviction.
 func (e evicted) Table() cli.Table {
 	return cli.Table{
 		Header: []string{"EVICTED", "ACTORS", "UUID", "WHY", "FORCED"},
@@ -183,7 +182,7 @@ func (e evicted) Table() cli.Table {
 // Names returns the name of the node.
 func (e evicted) Names() iter.Seq[string] { return cli.One(e.Node.Name) }
 
-// Table says which registrar drains.
+// Table describes the draining registrar.
 func (d drained) Table() cli.Table {
 	return cli.Table{Header: []string{"REGISTRAR", "DRAINING"}, Rows: [][]string{{d.Registrar, yes(d.Draining)}}}
 }
@@ -191,7 +190,7 @@ func (d drained) Table() cli.Table {
 // Names returns the name of the registrar.
 func (d drained) Names() iter.Seq[string] { return cli.One(d.Registrar) }
 
-// Table is the event on one line.
+// Table returns the event as one row.
 func (e event) Table() cli.Table {
 	row := []string{e.Time.Local().Format(time.TimeOnly), e.Type, "", "", e.Reason, e.Index, "", ""}
 	if e.Node != nil {
@@ -221,7 +220,7 @@ func (e event) Names() iter.Seq[string] {
 	}
 }
 
-// each returns what f makes of the elements of list, in order.
+// each returns the results of f for the elements of list, in order.
 func each[T, R any](list []T, f func(T) R) iter.Seq[R] {
 	return func(yield func(R) bool) {
 		for _, v := range list {
@@ -234,7 +233,8 @@ func each[T, R any](list []T, f func(T) R) iter.Seq[R] {
 
 func items[T any](list []T) iter.Seq[any] { return each(list, func(v T) any { return v }) }
 
-// seen says when a node was heard.
+// seen formats the time of a node's last heartbeat. The time is zero if the registrar knows the node only from
+// gossip.
 func seen(now, at time.Time) string {
 	if at.IsZero() {
 		return "by gossip"
@@ -249,7 +249,7 @@ func yes(b bool) string {
 	return "no"
 }
 
-// endpoints shortens a long list to its begin.
+// endpoints formats the first three names, and the number of the others.
 func endpoints(names []string) string {
 	const most = 3
 	if len(names) > most {

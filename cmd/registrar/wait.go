@@ -13,14 +13,20 @@ import (
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/cli/asking"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
+	"github.com/tandem-actors/tandem/internal/sleep"
 )
 
 const (
 	waitTimeout = 30 * time.Second
-	longTurn    = 20 * time.Second       // of one query; after that, a dead connection is noticed
-	shortTurn   = 500 * time.Millisecond // of one query to a registrar whose answers may be out of date
-	turnGrace   = 5 * time.Second        // for the answer to arrive after a turn
-	comeBack    = 500 * time.Millisecond // before a registrar that did not answer is asked again
+
+	// longPoll is how long one query waits for a change. Repeating the query reveals a dead connection.
+	longPoll = 20 * time.Second
+	// shortPoll replaces longPoll while the registrar's answers may be out of date.
+	shortPoll = 500 * time.Millisecond
+	// pollGrace is the extra time for the answer to arrive.
+	pollGrace = 5 * time.Second
+	// retryDelay is the pause before a registrar that did not answer is asked again.
+	retryDelay = 500 * time.Millisecond
 )
 
 // A waiter waits for actors with a name.
@@ -92,20 +98,20 @@ func (w *waiter) wait(ctx context.Context) (httpapi.Actors, error) {
 		return list, asking.Explain(err)
 	}
 	for !w.isDone(&list) {
-		turn := longTurn
-		if list.Degraded != "" { // No event tells when that is over.
-			turn = shortTurn
+		poll := longPoll
+		if list.Degraded != "" { // No event announces that the registrar has caught up.
+			poll = shortPoll
 		}
-		waiting, stop := context.WithTimeout(ctx, turn+turnGrace)
-		next, err := c.Await(waiting, q, list.Index, turn)
+		waiting, stop := context.WithTimeout(ctx, poll+pollGrace)
+		next, err := c.Await(waiting, q, list.Index, poll)
 		stop()
 		switch {
 		case err == nil:
 			list = next
 		case ctx.Err() != nil:
-			return list, w.late(ctx, err)
+			return list, w.ctxError(ctx, err)
 		default:
-			if err := w.isAway(ctx, err); err != nil {
+			if err := w.pauseForRetry(ctx, err); err != nil {
 				return list, err
 			}
 		}
@@ -115,18 +121,19 @@ func (w *waiter) wait(ctx context.Context) (httpapi.Actors, error) {
 
 // isDone reports whether the condition holds. It removes actors from list that are not up.
 func (w *waiter) isDone(list *httpapi.Actors) bool {
-	there := slices.DeleteFunc(slices.Clone(list.Actors), func(r discovery.Record) bool { return r.State == discovery.StateEvicted })
+	present := slices.DeleteFunc(slices.Clone(list.Actors), func(r discovery.Record) bool { return r.State == discovery.StateEvicted })
 	list.Actors = slices.DeleteFunc(list.Actors, func(r discovery.Record) bool { return r.State != discovery.StateUp })
 	list.Total = len(list.Actors)
 	if w.until == "gone" {
 		// A registrar whose answers may be out of date cannot say that they are gone.
-		return len(there) == 0 && list.Degraded == ""
+		return len(present) == 0 && list.Degraded == ""
 	}
 	return len(list.Actors) >= w.count
 }
 
-// late returns the error of a wait whose ctx is done: the timeout, or the signal that ended it.
-func (w *waiter) late(ctx context.Context, err error) error {
+// ctxError returns the error of a wait whose ctx is done, because of the timeout or a signal. err is the error of the
+// last query.
+func (w *waiter) ctxError(ctx context.Context, err error) error {
 	if !errors.Is(context.Cause(ctx), context.DeadlineExceeded) {
 		return fmt.Errorf("wait: %w", context.Cause(ctx))
 	}
@@ -144,19 +151,15 @@ func (w *waiter) late(ctx context.Context, err error) error {
 		"%s after %v", what, w.timeout)
 }
 
-// isAway waits a moment and returns nil if err says that no registrar answers. It returns
-// any other error, and one if the timeout is over.
-func (w *waiter) isAway(ctx context.Context, err error) error {
+// pauseForRetry waits for retryDelay and returns nil if err means that no registrar answered. It returns an error if
+// err is any other failure, or if ctx is done first.
+func (w *waiter) pauseForRetry(ctx context.Context, err error) error {
 	_, unreachable := errors.AsType[*httpapi.UnreachableError](err)
 	if !unreachable && !errors.Is(err, context.DeadlineExceeded) {
 		return asking.Explain(err)
 	}
-	t := time.NewTimer(comeBack)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return w.late(ctx, err)
+	if sleep.For(ctx, retryDelay) != nil {
+		return w.ctxError(ctx, err)
 	}
+	return nil
 }

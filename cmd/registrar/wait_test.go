@@ -11,7 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
-// awaitWaiters returns once so many queries wait at the registrar.
+// awaitWaiters returns once the given number of queries wait at the registrar.
 func (w *world) awaitWaiters(n int) {
 	w.t.Helper()
 	for {
@@ -26,11 +26,10 @@ func (w *world) awaitWaiters(n int) {
 	}
 }
 
-// Who waits before it is there wakes when it comes, and who waits for
-// its end when it ends.
+// A waiting command returns when the actor starts or, with --for gone, when it ends.
 func TestWait_wakesWhenItIsSo(t *testing.T) {
 	w := newWorld(t)
-	w.warm() // A registrar that is not sure is asked again and again.
+	w.warm() // A degraded registrar would be polled.
 	w.join("n1", "late")
 	for _, tt := range []struct {
 		args   []string
@@ -57,7 +56,7 @@ func TestWait_wakesWhenItIsSo(t *testing.T) {
 	}
 }
 
-// A registrar that restarts knows nothing of the index, and is asked anew.
+// A restarted registrar does not know the index, so the command starts over.
 func TestWait_outlivesARestart(t *testing.T) {
 	addr := testkit.FreeAddr(t)
 	one := newWorldAt(t, addr)

@@ -15,15 +15,16 @@ import (
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/cli/asking"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
+	"github.com/tandem-actors/tandem/internal/sleep"
 )
 
-// A watcher holds the flags of watch, and how far it has come.
+// A watcher holds the flags of watch and its position in the stream of events.
 type watcher struct {
 	*asker
 	query    httpapi.Query
 	from     string
 	exec     string
-	lastType string // of the last event
+	lastType string // the type of the last event of the current stream, or "" if it had none
 }
 
 func watchCommand() *cobra.Command {
@@ -82,32 +83,31 @@ func (w *watcher) run(ctx context.Context) error {
 		return err
 	}
 	defer c.Close()
-	var heard time.Time // When the last stream ended that had events.
+	var lastEvent time.Time // when the last stream that delivered events ended
 	for {
 		w.lastType = ""
-		err := c.Watch(ctx, w.query, w.from, w.timeout, func(e httpapi.Event) error { return w.take(ctx, e) })
+		err := c.Watch(ctx, w.query, w.from, w.timeout, func(e httpapi.Event) error { return w.handle(ctx, e) })
 		_, ended := errors.AsType[*httpapi.UnreachableError](err)
 		silent := w.lastType != "" && errors.Is(err, context.DeadlineExceeded)
 		if w.lastType != "" {
-			heard = time.Now()
+			lastEvent = time.Now()
 		}
-		// The only registrar is stopping, or no registrar has sent anything for too long.
-		if last := len(w.addrs) == 1 && w.lastType == httpapi.TypeEnd; last || !ended && !silent || time.Since(heard) > w.timeout || ctx.Err() != nil {
+		// Give up if the only registrar is stopping, if the error is not a broken or silent connection, or if no
+		// registrar has sent an event for too long.
+		if last := len(w.addrs) == 1 && w.lastType == httpapi.TypeEnd; last || !ended && !silent || time.Since(lastEvent) > w.timeout || ctx.Err() != nil {
 			return asking.Explain(err)
 		}
 		if w.lastType != "" {
 			w.remark("%v; reconnecting", err)
 		}
-		select {
-		case <-time.After(comeBack):
-		case <-ctx.Done():
-			return fmt.Errorf("watch: %w", context.Cause(ctx))
+		if err := sleep.For(ctx, retryDelay); err != nil {
+			return fmt.Errorf("watch: %w", err)
 		}
 	}
 }
 
-// take prints an event, or runs a command for it.
-func (w *watcher) take(ctx context.Context, e httpapi.Event) error {
+// handle prints an event, or runs the command of --exec for it.
+func (w *watcher) handle(ctx context.Context, e httpapi.Event) error {
 	w.lastType = e.Type
 	if e.Index != "" {
 		w.from = e.Index
@@ -122,7 +122,7 @@ func (w *watcher) take(ctx context.Context, e httpapi.Event) error {
 	}
 }
 
-// execGrace is how long a command may take to end when the watch does.
+// execGrace is how long the command of --exec may take to exit after the watch is stopped.
 const execGrace = 3 * time.Second
 
 // command runs the command of --exec. If that fails, the watch goes on.
@@ -145,8 +145,8 @@ func (w *watcher) command(ctx context.Context, e httpapi.Event) error {
 	return nil
 }
 
-// environment returns the variables of --exec. Names and reasons come from strangers: in
-// variables, the shell does not run them, and they have no line ends.
+// environment returns the variables for --exec. Other processes choose names and reasons, so these are passed in
+// variables, which the shell does not execute, and without control characters.
 func environment(e httpapi.Event) []string {
 	node, actor, uuid := "", "", ""
 	if e.Node != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 )
 
-// seenThat returns a condition that a text is in what was printed.
+// seenThat returns a condition that holds once the output contains a text.
 func seenThat(text string) func(string) bool {
 	return func(out string) bool { return strings.Contains(out, text) }
 }
@@ -42,7 +42,7 @@ func TestWatch_execThatFailsEndsNothing(t *testing.T) {
 	}
 }
 
-// A signal ends the command with the watch.
+// A signal stops both the watch and the command of --exec.
 func TestWatch_execIsInterrupted(t *testing.T) {
 	newWorld(t)
 	code, stdout, _ := executeUntil(t, seenThat("began"), "watch", "--exec", `echo began; sleep 60; echo over`)

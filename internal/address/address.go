@@ -1,5 +1,5 @@
-// Package address reads the addresses of servers, and takes users, passwords and tokens
-// out of them: who logs in, and with what, is no business of logs, errors and other nodes.
+// Package address inspects the addresses of servers and removes user names, passwords and tokens from them.
+// Credentials must not reach logs, errors or other nodes.
 package address
 
 import (
@@ -9,8 +9,7 @@ import (
 	"strings"
 )
 
-// IsLoopback reports whether addr, a host with or without a port, is of the loopback
-// interface.
+// IsLoopback reports whether addr, a host with or without a port, is a loopback address.
 func IsLoopback(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -23,18 +22,19 @@ func IsLoopback(addr string) bool {
 	return err == nil && ip.Unmap().IsLoopback()
 }
 
-// hidden stands for who logs in.
+// hidden replaces credentials.
 const hidden = "xxxxx"
 
-// scheme finds where an address begins that has one. A password may have :// in it.
+// scheme matches the scheme at the start of an address. It requires a separator before the scheme, because a password
+// may contain "://".
 var scheme = regexp.MustCompile(`(^|[\s,"'(\[])[A-Za-z][\w+.-]*://`)
 
-// Hide returns text with all that may say who logs in at an address in it covered, for
-// people. It is also for what cannot be read as an address, so it may cover too much.
+// Hide masks the credentials of all addresses in text, for display. It also handles addresses that do not parse, so
+// it may mask too much.
 func Hide(text string) string {
 	var b strings.Builder
 	for len(text) > 0 {
-		end := len(text) // Of what may belong to one address.
+		end := len(text) // One address cannot extend past the next scheme.
 		if next := scheme.FindStringIndex(text); next != nil {
 			end = next[1]
 		}
@@ -49,8 +49,7 @@ func Hide(text string) string {
 	return b.String()
 }
 
-// Strip returns addresses, with commas between them, without who logs in. They can be
-// dialed.
+// Strip removes the credentials from a comma-separated list of addresses. The result can still be dialed.
 func Strip(addresses string) string {
 	all := strings.Split(addresses, ",")
 	for i, one := range all {

@@ -13,7 +13,7 @@ func TestHide_tellsNoSecret(t *testing.T) {
 		"bob:secret@one:4222":                                 "xxxxx@one:4222",
 		"nats://bob:sec/re,t@secret@one":                      "nats://xxxxx@one",
 		"nats://bob:secret://x@one,tls://two":                 "nats://xxxxx@one,tls://two",
-		"bob:secret@one, bob:secret@two":                      "xxxxx@two", // Better too much.
+		"bob:secret@one, bob:secret@two":                      "xxxxx@two", // Masking too much is safe.
 		"dial nats-route://secret@10.0.0.1:6222: no route":    "dial nats-route://xxxxx@10.0.0.1:6222: no route",
 		"[http://bob:secret@one:8400,http://two:8400]":        "[http://xxxxx@one:8400,http://two:8400]",
 		"Error trying to connect to route (attempt 1): again": "Error trying to connect to route (attempt 1): again",

@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// CompleteWith returns those of names that a shell may be offered. Other processes choose
-// names, and shells insert what all completions have in common as it stands, then run the
-// line up to there to complete the rest. So only names that no shell has to quote are safe.
+// CompleteWith returns the names that are safe to offer as shell completions: those that no shell has to quote. Other
+// processes choose the names. A shell inserts the common prefix of all completions without quoting, and then
+// evaluates the line to complete the rest.
 func CompleteWith(names []string) []cobra.Completion {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !isPlainWord(name) })
 }
@@ -19,7 +19,8 @@ func CompleteWith(names []string) []cobra.Completion {
 // is not a flag, without quotes.
 func isPlainWord(name string) bool {
 	for i, r := range name {
-		isLetter := unicode.IsLetter(r) && !unicode.Is(unicode.Other_Default_Ignorable_Code_Point, r) // Some are invisible.
+		// Some letters are invisible.
+		isLetter := unicode.IsLetter(r) && !unicode.Is(unicode.Other_Default_Ignorable_Code_Point, r)
 		if !isLetter && !unicode.IsDigit(r) && r != '_' && (i == 0 || !strings.ContainsRune("-./:@+", r)) {
 			return false
 		}

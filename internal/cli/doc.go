@@ -1,6 +1,5 @@
-// Package cli holds what our commands have in common: exit codes, the form of
-// errors, formats of output, and what signals do.
+// Package cli holds the code that all commands share: exit codes, error messages, output formats and signal handling.
 //
-// Data goes to standard output, everything else to standard error. An error is
-// one line that says what did not work and one that says what to do.
+// Data goes to standard output, and everything else to standard error. An error has two lines: what failed, and what
+// to do about it.
 package cli

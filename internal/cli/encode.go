@@ -27,7 +27,7 @@ func writeJSON(w io.Writer, v any, indent string) error {
 	return nil
 }
 
-// writeLines writes an object per line: each thing of a list, or v as a whole.
+// writeLines writes one JSON object per line: each item if v is a List, and otherwise v itself.
 func writeLines(w io.Writer, v Tabular) error {
 	list, ok := v.(List)
 	if !ok {
@@ -42,11 +42,11 @@ func writeLines(w io.Writer, v Tabular) error {
 	return flush(lines)
 }
 
-// writeNames writes a name per line. What a terminal would obey is replaced.
+// writeNames writes one name per line, with control characters replaced.
 func writeNames(w io.Writer, v Tabular) error {
 	lines := bufio.NewWriter(w)
 	for name := range v.Names() {
-		_, _ = lines.WriteString(strings.Map(Printable, name) + "\n") // Flush says if it failed.
+		_, _ = lines.WriteString(strings.Map(Printable, name) + "\n") // Flush reports the error.
 	}
 	return flush(lines)
 }
@@ -58,8 +58,8 @@ func flush(w *bufio.Writer) error {
 	return nil
 }
 
-// writeYAML writes what JSON says, with its names and its order, as a document
-// of a stream.
+// writeYAML writes v as one document of a YAML stream. It converts from JSON, so that both formats have the same
+// field names and order.
 func writeYAML(w io.Writer, v any, first bool) error {
 	text, err := json.Marshal(v)
 	if err != nil {
@@ -86,7 +86,7 @@ func writeYAML(w io.Writer, v any, first bool) error {
 	return nil
 }
 
-// yamlNode returns the next value of in.
+// yamlNode converts the next JSON value of in.
 func yamlNode(in *json.Decoder) (*yaml.Node, error) {
 	token, err := in.Token()
 	if err != nil {
@@ -109,8 +109,8 @@ func yamlNode(in *json.Decoder) (*yaml.Node, error) {
 	}
 }
 
-// yamlStyle quotes a text that a reader would not take as it stands. Older ones
-// take yes for true and 1:30 for ninety.
+// yamlStyle returns the quoted style for strings that a parser could misread. YAML 1.1 parsers read yes as true and
+// 1:30 as 90.
 func yamlStyle(text string) yaml.Style {
 	switch strings.ToLower(text) {
 	case "y", "n", "yes", "no", "on", "off":
@@ -122,14 +122,14 @@ func yamlStyle(text string) yaml.Style {
 	return 0
 }
 
-// yamlNodes returns the object or array that open begins.
+// yamlNodes converts the JSON object or array whose opening delimiter, open, was just read.
 func yamlNodes(in *json.Decoder, open json.Delim) (*yaml.Node, error) {
 	all := &yaml.Node{Kind: yaml.SequenceNode}
 	if open == '{' {
 		all.Kind = yaml.MappingNode
 	}
 	for in.More() {
-		node, err := yamlNode(in) // Of an object, a name and then a value.
+		node, err := yamlNode(in) // In an object, keys and values alternate.
 		if err != nil {
 			return nil, err
 		}
@@ -138,6 +138,6 @@ func yamlNodes(in *json.Decoder, open json.Delim) (*yaml.Node, error) {
 	if len(all.Content) == 0 {
 		all.Style = yaml.FlowStyle // [] and {} have no other form.
 	}
-	_, err := in.Token() // Its end.
+	_, err := in.Token() // Consume the closing delimiter.
 	return all, err
 }

@@ -16,7 +16,7 @@ import (
 // once released, keeps its meaning.
 type Code int
 
-// What commands exit with.
+// The exit codes. See codes for their meanings.
 const (
 	OK          Code = 0
 	Failed      Code = 1
@@ -92,14 +92,14 @@ func (e *Error) Error() string { return e.Err.Error() }
 // Unwrap returns what went wrong.
 func (e *Error) Unwrap() error { return e.Err }
 
-// silent is an error that the command has told already.
+// silent is an error that the command has already reported.
 type silent struct{ code Code }
 
 // Error names the code.
 func (s *silent) Error() string { return "exit " + s.code.String() }
 
-// Silent returns an error that exits with code and prints nothing: what there is
-// to say stands in the output. It is nil if code is [OK].
+// Silent returns an error that exits with code and prints nothing, for commands whose output already reports the
+// failure. It returns nil if code is [OK].
 func Silent(code Code) error {
 	if code == OK {
 		return nil
@@ -107,8 +107,7 @@ func Silent(code Code) error {
 	return &silent{code}
 }
 
-// explain turns any error into one with a code: its own, or the one that the
-// cause stands for.
+// explain converts err to an *Error. If err wraps none, the exit code is derived from its cause.
 func explain(err error) *Error {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return &Error{Code: e.Code, Err: err, Hint: e.Hint}

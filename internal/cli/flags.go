@@ -11,9 +11,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/address"
 )
 
-// CheckBind returns a usage error unless addr, the host:port that flag says to
-// listen on, is one of the loopback interface, or there are keys, or insecure is
-// set: without keys, anyone who can connect can do everything.
+// CheckBind checks the listen address addr, the value of flag. An address other than loopback is a usage error unless
+// there are keys or insecure is set, because without keys anyone who can connect has full access.
 func CheckBind(flag, addr, keys string, insecure bool) error {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -26,8 +25,8 @@ func CheckBind(flag, addr, keys string, insecure bool) error {
 		"--%s %q: not a loopback address", flag, addr)
 }
 
-// HideLogin keeps the user and password of an address out of the help, where a flag has that
-// address from the environment.
+// HideLogin masks credentials in the default value of flag. Defaults can come from the environment, and --help prints
+// them.
 func HideLogin(cmd *cobra.Command, flag string) {
 	f := cmd.Flags().Lookup(flag)
 	f.DefValue = address.Hide(f.DefValue)
@@ -56,8 +55,8 @@ func CheckRoutes(flag string, routes []string) error {
 	return nil
 }
 
-// CheckNames returns a usage error unless name, from flag, and realm, from
-// --realm, can be used. No name is none given.
+// CheckNames returns a usage error if name, the value of flag, or realm is invalid. An empty name is allowed, and
+// means that the flag was not given.
 func CheckNames(flag, name, realm string) error {
 	if name != "" {
 		if err := identity.CheckName(name); err != nil {

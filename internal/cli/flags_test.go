@@ -67,7 +67,7 @@ func TestCheckNames_refusesWithAHint(t *testing.T) {
 	}
 }
 
-// Who names a file for one token needs no directory of keys.
+// With --token-file, no directory of keys is needed.
 func TestBearer_saysWhatATokenFileIs(t *testing.T) {
 	_, err := (&Bearer{file: "nowhere"}).token()
 	if e, ok := errors.AsType[*Error](err); !ok || e.Code != Permission || !strings.Contains(e.Error(), "nowhere") || !strings.Contains(e.Hint, "--token-file") {

@@ -15,20 +15,20 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit/hostile"
 )
 
-// said is a list of one text that somebody chose.
-type said string
+// untrusted is a list with one untrusted text.
+type untrusted string
 
-func (s said) Table() Table {
+func (s untrusted) Table() Table {
 	return Table{Header: []string{"WHO", "WHY"}, Rows: [][]string{{"a", string(s)}}}
 }
-func (s said) Names() iter.Seq[string] { return One(string(s)) }
-func (s said) Items() iter.Seq[any]    { return One(any(map[string]string{"why": string(s)})) }
-func (s said) MarshalJSON() ([]byte, error) {
+func (s untrusted) Names() iter.Seq[string] { return One(string(s)) }
+func (s untrusted) Items() iter.Seq[any]    { return One(any(map[string]string{"why": string(s)})) }
+func (s untrusted) MarshalJSON() ([]byte, error) {
 	return json.Marshal([]map[string]string{{"why": string(s)}})
 }
 
-// hostilePlaces are where commands write what others chose, and how many lines that takes. A new
-// place must be added; formats of -o are added by themselves.
+// hostilePlaces returns every place where commands print untrusted text, and the number of lines that it takes. Add
+// new places here. The formats of -o are added automatically.
 func hostilePlaces(t *testing.T) map[string]func(text string) (output string, lines int) {
 	t.Helper()
 	places := map[string]func(string) (string, int){
@@ -52,7 +52,7 @@ func hostilePlaces(t *testing.T) map[string]func(text string) (output string, li
 	for _, p := range printers {
 		places["-o "+p.format] = func(text string) (string, int) {
 			var out bytes.Buffer
-			if err := p.whole(&out, said(text)); err != nil {
+			if err := p.whole(&out, untrusted(text)); err != nil {
 				t.Error(err)
 			}
 			lines := map[string]int{"table": 2, "wide": 2, "json": 5}[p.format]
@@ -60,7 +60,7 @@ func hostilePlaces(t *testing.T) map[string]func(text string) (output string, li
 		}
 		places["-o "+p.format+", as a stream"] = func(text string) (string, int) {
 			var out bytes.Buffer
-			if err := p.next(&out, said(text), false); err != nil {
+			if err := p.next(&out, untrusted(text), false); err != nil {
 				t.Error(err)
 			}
 			return out.String(), 1 + strings.Count(out.String(), "---\n")
@@ -69,7 +69,7 @@ func hostilePlaces(t *testing.T) map[string]func(text string) (output string, li
 	return places
 }
 
-// failing returns what a command prints that fails with err.
+// failing returns the output of a command that fails with err.
 func failing(err error, args ...string) (output string, lines int) {
 	var out bytes.Buffer
 	cmd := &cobra.Command{Use: "test", RunE: func(*cobra.Command, []string) error { return err }}

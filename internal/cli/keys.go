@@ -13,7 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/transport"
 )
 
-// The variables for these flags.
+// These environment variables provide the defaults of the flags below.
 const (
 	envKeys        = "TANDEM_KEYS"
 	envCredentials = "TANDEM_NATS_CREDS"
@@ -25,7 +25,7 @@ func AddKeys(cmd *cobra.Command, dir *string) {
 	cmd.Flags().StringVar(dir, "keys", os.Getenv(envKeys), "directory with the cluster's keys, see \"registrar keys\"; also $"+envKeys+" (default: none)")
 }
 
-// AddCredentials gives cmd a flag for how to log in to a NATS that others run.
+// AddCredentials adds a flag to cmd for the credentials of an external NATS server.
 func AddCredentials(cmd *cobra.Command, file *string) {
 	cmd.Flags().StringVar(file, "nats-creds", os.Getenv(envCredentials), "credentials file for a NATS that is not the cluster's own; also $"+envCredentials+" (default: none)")
 }
@@ -57,7 +57,7 @@ func AboutKeys(err error) *Error {
 	return nil
 }
 
-// aboutCertificate says what to do about the certificate of a server that was rejected with err.
+// aboutCertificate returns the hint for err, a failure to verify a server's certificate.
 func aboutCertificate(err error) string {
 	if e, ok := errors.AsType[x509.CertificateInvalidError](err); ok && e.Reason == x509.Expired {
 		return "renew the certificate of the server, or that of its authority; if the dates are right, check the clock of this machine"
@@ -68,8 +68,8 @@ func aboutCertificate(err error) string {
 	return "put the certificate of its authority, as ca.crt, into the directory of --keys or $" + envKeys + "; intermediate authorities belong in the server's tls.crt"
 }
 
-// Serving returns what an HTTP server has of the keys in dir: the tokens that it
-// takes, and how it answers over TLS. Either may be nil.
+// Serving loads the accepted tokens and the TLS configuration of an HTTP server from the keys in dir. Either may be
+// nil.
 func Serving(dir string) (tokens *keys.TokenSet, server *tls.Config, err error) {
 	if dir == "" {
 		return nil, nil, nil
@@ -91,16 +91,16 @@ type Bearer struct {
 	file string
 }
 
-// A Client asks HTTP servers that may want a token, and have a certificate.
+// A Client is an HTTP client that can send a token and verify server certificates.
 type Client interface {
 	Authorize(token string)
 	Trust(cfg *tls.Config)
 }
 
-// Equip gives c what the keys in dir have for it.
+// Equip configures c with the token and the certificate authorities in dir.
 func Equip(c Client, dir string) error { return (&Bearer{keys: &dir}).Equip(c) }
 
-// Equip gives c the token and the authorities that it trusts.
+// Equip configures c with the token and the certificate authorities that the flags select.
 func (b *Bearer) Equip(c Client) error {
 	token, err := b.token()
 	if err != nil {
@@ -115,7 +115,7 @@ func (b *Bearer) Equip(c Client) error {
 	return nil
 }
 
-// AddToken gives cmd the flags for it.
+// AddToken adds the flags --keys and --token-file to cmd.
 func AddToken(cmd *cobra.Command) *Bearer {
 	dir := new(string)
 	AddKeys(cmd, dir)
@@ -129,7 +129,7 @@ func AddTokenFile(cmd *cobra.Command, dir *string) *Bearer {
 	return b
 }
 
-// token returns the token, or "" if there is none to show.
+// token returns the token to send, or "" if there is none.
 func (b *Bearer) token() (string, error) {
 	if b.file != "" {
 		token, err := keys.ReadToken(b.file)
@@ -142,7 +142,8 @@ func (b *Bearer) token() (string, error) {
 		return "", nil
 	}
 	token, err := keys.TokenOf(*b.keys)
-	if _, missing := os.Stat(*b.keys); missing == nil && errors.Is(err, fs.ErrNotExist) { // The servers may want none.
+	// A directory without tokens is not an error, because the servers may not require one.
+	if _, missing := os.Stat(*b.keys); missing == nil && errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}
 	return token, ExplainKeys(err)

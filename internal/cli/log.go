@@ -12,29 +12,28 @@ import (
 	"github.com/tandem-actors/tandem/internal/escape"
 )
 
-// NewLogger returns a logger on w: text on a terminal, JSON lines elsewhere. What is
-// logged in a trace says in which, as trace_id and span_id.
+// NewLogger returns a logger that writes to w: text on a terminal, and JSON lines elsewhere. Records logged within a
+// trace have the attributes trace_id and span_id.
 func NewLogger(w io.Writer, level slog.Level) *slog.Logger {
 	options := &slog.HandlerOptions{Level: level}
 	if f, ok := w.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 		return slog.New(inTrace{slog.NewTextHandler(w, options)})
 	}
-	return slog.New(inTrace{slog.NewJSONHandler(visible{w}, options)})
+	return slog.New(inTrace{slog.NewJSONHandler(escapingWriter{w}, options)})
 }
 
-// visible is a writer of JSON without characters that a terminal obeys. journalctl shows no line
-// that has any.
-type visible struct{ io.Writer }
+// escapingWriter escapes control characters in JSON. journalctl does not display a line that contains any.
+type escapingWriter struct{ io.Writer }
 
-// Write writes a line of a log.
-func (v visible) Write(line []byte) (int, error) {
-	if _, err := v.Writer.Write(escape.JSON(line)); err != nil {
+// Write writes one log record.
+func (w escapingWriter) Write(line []byte) (int, error) {
+	if _, err := w.Writer.Write(escape.JSON(line)); err != nil {
 		return 0, err
 	}
 	return len(line), nil
 }
 
-// inTrace is a handler that adds the trace of the ctx.
+// inTrace is a handler that adds the ids of the context's trace and span to each record.
 type inTrace struct{ slog.Handler }
 
 // Handle implements [slog.Handler].

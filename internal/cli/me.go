@@ -8,10 +8,10 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// Me returns the name of the person who runs this command: $TANDEM_AS, or who has called sudo, or
-// the user of the system.
+// Me returns the name of the person who runs this command: $TANDEM_AS, the user who invoked sudo, or the current
+// user.
 func Me() string {
-	if name := os.Getenv("TANDEM_AS"); name != "" { // Whoever uses it says what is wrong with it.
+	if name := os.Getenv("TANDEM_AS"); name != "" { // The caller validates this name and reports the error.
 		return name
 	}
 	for _, key := range []string{"SUDO_USER", "USER", "LOGNAME"} {
@@ -22,5 +22,5 @@ func Me() string {
 	if u, err := user.Current(); err == nil && identity.CheckNewName(u.Username) == nil {
 		return u.Username
 	}
-	return fmt.Sprintf("uid-%d", os.Getuid()) // As in most containers.
+	return fmt.Sprintf("uid-%d", os.Getuid()) // Users in containers often have no name.
 }

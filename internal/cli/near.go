@@ -2,29 +2,30 @@ package cli
 
 import "strings"
 
-// Limits of what counts as a typing error.
 const (
-	maxSlips   = 2
-	minSlipped = 3  // bytes of a name that is compared
-	maxSlipped = 64 // likewise
+	maxEdits = 2 // the largest edit distance that counts as a typo
+
+	// Nearest suggests nothing for a name whose length in bytes is outside these limits.
+	minNameLen = 3
+	maxNameLen = 64
 )
 
-// Nearest returns the one of names that somebody who wrote name probably meant,
-// or "": the one with the fewest slips, at most two and at most half of its
-// letters, or one that begins so.
+// Nearest returns the element of names that the misspelled name probably stands for, or "" if none is close. It
+// ignores case and picks the smallest edit distance. The distance may be at most 2, and at most half the length of
+// the candidate. A candidate that starts with name counts as at most two edits away.
 func Nearest(name string, names []string) (near string) {
-	if len(name) < minSlipped || len(name) > maxSlipped {
+	if len(name) < minNameLen || len(name) > maxNameLen {
 		return ""
 	}
 	name = strings.ToLower(name)
-	best := maxSlips + 1
+	best := maxEdits + 1
 	for _, other := range names {
-		if len(other) > maxSlipped {
+		if len(other) > maxNameLen {
 			continue
 		}
-		n := slips(name, strings.ToLower(other))
-		if n > maxSlips && strings.HasPrefix(strings.ToLower(other), name) {
-			n = maxSlips // A begin is no better than the worst slip.
+		n := editDistance(name, strings.ToLower(other))
+		if n > maxEdits && strings.HasPrefix(strings.ToLower(other), name) {
+			n = maxEdits // A prefix ranks with the worst typo.
 		}
 		if n < best && 2*n <= len(other) {
 			near, best = other, n
@@ -33,8 +34,8 @@ func Nearest(name string, names []string) (near string) {
 	return near
 }
 
-// slips counts the letters to insert, remove or replace to get from a to b.
-func slips(a, b string) int {
+// editDistance returns the Levenshtein distance: the number of bytes to insert, remove or replace to turn a into b.
+func editDistance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j

@@ -10,39 +10,38 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// A Tabular is data that can be printed in every format: as JSON it is the
-// type of the HTTP API, which is never poorer than the table.
+// A Tabular is data that can be printed in every format. Its JSON form is the type of the HTTP API, which has at
+// least the information of the table.
 type Tabular interface {
-	// Table returns what people see.
+	// Table returns the human-readable form.
 	Table() Table
 	// Names returns what -o name prints, one per line.
 	Names() iter.Seq[string]
 }
 
-// A List is a Tabular of many things of one kind. With -o jsonl it is printed
-// as a line for each.
+// A List is a Tabular with several items of one kind. -o jsonl prints one line for each item.
 type List interface {
 	Tabular
-	// Items returns the things, in order.
+	// Items returns the items in order.
 	Items() iter.Seq[any]
 }
 
 // One returns a sequence of v alone.
 func One[T any](v T) iter.Seq[T] { return func(yield func(T) bool) { yield(v) } }
 
-// A printer is one format.
+// A printer implements one output format.
 type printer struct {
 	format string
 	// whole prints a value that is complete.
 	whole func(w io.Writer, v Tabular) error
-	// next prints one of a stream of values: the first, or a later one.
+	// next prints one value of a stream. first is set for the first value.
 	next func(w io.Writer, v Tabular, first bool) error
-	// forPrograms says that errors have to be JSON, too.
+	// forPrograms marks machine-readable formats. With these, errors are printed as JSON.
 	forPrograms bool
 }
 
-// printers holds every format, in the order of help texts. What is printed goes
-// through it, so no command can accept a format and ignore it.
+// printers lists every format, in the order of the help text. All output goes through this table, so no command can
+// accept a format and ignore it.
 var printers = []printer{
 	{
 		format: "table",
@@ -88,7 +87,7 @@ func printerOf(format string) (p printer, ok bool) {
 	return printers[i], true
 }
 
-// Formats returns what -o may be, in the order of help texts.
+// Formats returns the values of -o, in the order of the help text.
 func Formats() (formats []string) {
 	for _, p := range printers {
 		formats = append(formats, p.format)
@@ -99,10 +98,10 @@ func Formats() (formats []string) {
 // An Output prints in the format that the user chose with -o.
 type Output struct {
 	printer
-	began bool
+	began bool // Next has been called
 }
 
-// AddOutput gives cmd the flag -o and returns what it will be set to.
+// AddOutput adds the flag -o to cmd, and returns the Output that the flag configures.
 func AddOutput(cmd *cobra.Command) *Output {
 	o := &Output{printer: printers[0]}
 	cmd.Flags().VarP(o, "output", "o", "format of what is printed: "+strings.Join(Formats(), "|"))
@@ -130,8 +129,7 @@ func (o *Output) String() string { return o.format }
 // Type returns the name of the flag's type in help texts.
 func (o *Output) Type() string { return "FORMAT" }
 
-// ForPrograms reports whether a program reads what is printed: remarks for
-// people would be in its way.
+// ForPrograms reports whether the format is machine-readable. Commands then omit notes for people.
 func (o *Output) ForPrograms() bool { return o.forPrograms }
 
 // Print prints v, which is complete.

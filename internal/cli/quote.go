@@ -8,11 +8,11 @@ import (
 	"unicode"
 )
 
-// bare matches words that mean themselves in every shell.
+// bare matches words that need no quotes in any shell.
 var bare = regexp.MustCompile(`^[A-Za-z0-9_@%+:,./-][A-Za-z0-9_@%+=:,./-]*$`)
 
-// Quote returns words as a shell reads them, with a space between: hints repeat what
-// users and strangers wrote, and are pasted.
+// Quote quotes words for a shell and joins them with spaces. Hints contain untrusted text, and users paste them into
+// a shell.
 func Quote(words ...string) string {
 	quoted := make([]string, len(words))
 	for i, word := range words {
@@ -28,7 +28,8 @@ func Quote(words ...string) string {
 	return strings.Join(quoted, " ")
 }
 
-// Line returns a command line to paste: command, with its flags, then args. None of them is taken for a flag.
+// Line returns a command line that is safe to paste: command, which may include flags, and the quoted args. It
+// inserts "--" if an argument looks like a flag.
 func Line(command string, args ...string) string {
 	if slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") }) {
 		command += " --"
@@ -36,9 +37,8 @@ func Line(command string, args ...string) string {
 	return command + " " + Quote(args...)
 }
 
-// quoteBytes returns word with an escape for each byte that may not show, and for each space after
-// another one, since hints are printed with single spaces. Plain sh does not know this form; bash,
-// zsh and ksh do.
+// quoteBytes quotes word as $'...', which bash, zsh and ksh support but plain sh does not. It escapes unprintable
+// bytes. It also escapes repeated spaces, because printing a hint collapses them.
 func quoteBytes(word string) string {
 	var b strings.Builder
 	for i, c := range []byte(word) {

@@ -29,8 +29,7 @@ func Main(root *cobra.Command) {
 	os.Exit(int(code))
 }
 
-// Run runs root with args and returns the exit code. What goes wrong is
-// printed on stderr in the form that args ask for.
+// Run runs root with args and returns the exit code. It prints errors in the format that args select.
 func Run(ctx context.Context, root *cobra.Command, args []string, stdout, stderr io.Writer) Code {
 	prepare(root)
 	root.SetArgs(args)
@@ -41,16 +40,16 @@ func Run(ctx context.Context, root *cobra.Command, args []string, stdout, stderr
 		return OK
 	}
 	if sig, ok := errors.AsType[*signaled](context.Cause(ctx)); ok && errors.Is(err, context.Canceled) {
-		return sig.code // Whoever sent it knows.
+		return sig.code // The sender of the signal needs no message.
 	}
 	if isBrokenPipe(err) {
 		return BrokenPipe // As if SIGPIPE had ended it.
 	}
-	if said, ok := errors.AsType[*silent](err); ok {
-		return said.code
+	if reported, ok := errors.AsType[*silent](err); ok {
+		return reported.code
 	}
 	e := explain(err)
-	asJSON, asPlugin := formOf(args)
+	asJSON, asPlugin := errorFormat(args)
 	if asPlugin && cmd.Flags().Lookup(NagiosFlag) != nil {
 		fmt.Fprintln(stdout, "TANDEM UNKNOWN -", e.line())
 		return pluginUnknown
@@ -59,34 +58,33 @@ func Run(ctx context.Context, root *cobra.Command, args []string, stdout, stderr
 	return e.Code
 }
 
-// isBrokenPipe reports whether err says that nobody reads the output any more.
+// isBrokenPipe reports whether err means that the reader of the output has closed the pipe.
 func isBrokenPipe(err error) bool {
 	_, isFile := errors.AsType[*fs.PathError](err) // Sockets have another type of error.
 	return isFile && errors.Is(err, syscall.EPIPE)
 }
 
-// NagiosFlag is the flag of commands that may be plugins of a monitoring system:
-// those say all on one line of standard output, also what is wrong with their
-// flags, and have exit codes of their own.
+// NagiosFlag is the flag that makes a command behave as a monitoring plugin. A plugin prints one line on standard
+// output, even for a usage error, and has its own exit codes.
 const NagiosFlag = "nagios"
 
-// pluginUnknown is what a plugin exits with that could not do its work.
+// pluginUnknown is the exit code of a plugin that could not run its check.
 const pluginUnknown Code = 3
 
-// formOf returns how args want errors to be told, whatever else is wrong with them:
-// an error about a flag must have the right form, too.
-func formOf(args []string) (asJSON, asPlugin bool) {
+// errorFormat returns the format for errors that args select. It parses args leniently, because an error about a flag
+// must have the right format too.
+func errorFormat(args []string) (asJSON, asPlugin bool) {
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	flags.ParseErrorsAllowlist.UnknownFlags = true
 	flags.Usage = func() {}
 	format := flags.StringP("output", "o", "", "")
 	plugin := flags.Bool(NagiosFlag, false, "")
-	_ = flags.Parse(args) // What it got until then counts.
+	_ = flags.Parse(args) // The flags before an error still count.
 	p, _ := printerOf(*format)
 	return p.forPrograms, *plugin
 }
 
-// prepare makes every command of the tree keep our conventions, so that no
+// prepare applies the shared conventions for errors, help and arguments to every command under root, so that no
 // command can forget them.
 func prepare(root *cobra.Command) {
 	root.SilenceErrors, root.SilenceUsage = true, true
@@ -110,7 +108,7 @@ func prepare(root *cobra.Command) {
 	})
 }
 
-// flagHint returns what to do about an error about a flag.
+// flagHint returns the hint for a flag error. For an unknown flag, it suggests a similar one.
 func flagHint(cmd *cobra.Command, err error) string {
 	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
 		var names []string
@@ -126,6 +124,7 @@ func flagHint(cmd *cobra.Command, err error) string {
 	return "see " + cmd.CommandPath() + " --help"
 }
 
+// walk calls visit for cmd and all commands below it.
 func walk(cmd *cobra.Command, visit func(*cobra.Command)) {
 	visit(cmd)
 	for _, sub := range cmd.Commands() {
@@ -133,7 +132,7 @@ func walk(cmd *cobra.Command, visit func(*cobra.Command)) {
 	}
 }
 
-// subcommand refuses args of a command that only groups others.
+// subcommand validates the arguments of a command that only groups others: any argument is an unknown command.
 func subcommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
@@ -175,7 +174,7 @@ func OptionalArg(name string) cobra.PositionalArgs {
 	}
 }
 
-// helpCommand is cobra's, but fails for what does not exist.
+// helpCommand replaces cobra's help command with one that fails for an unknown topic.
 func helpCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "help [COMMAND]",
@@ -208,8 +207,7 @@ func helpCommand() *cobra.Command {
 	}
 }
 
-// flagError returns an error about a flag without the words of package strconv, which speak of its
-// functions.
+// flagError rewrites the error for an invalid number, because the message of package strconv names Go functions.
 func flagError(err error) error {
 	flag, isValue := errors.AsType[*pflag.InvalidValueError](err)
 	number, isNumber := errors.AsType[*strconv.NumError](err)

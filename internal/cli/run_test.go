@@ -79,7 +79,7 @@ func newRoot(err error) *cobra.Command {
 	return root
 }
 
-// Some terminals obey characters that JSON need not escape.
+// Some terminals interpret characters that JSON does not have to escape.
 func TestOutput_noFormatCommandsATerminal(t *testing.T) {
 	const text = "\u009b31m\x7f\u202e\U000e0041ö 日\u3000<b>"
 	for _, format := range Formats() {
@@ -228,7 +228,7 @@ func TestOutput_listsInEveryFormat(t *testing.T) {
 	}
 }
 
-// What stands in YAML is what stands in JSON, whatever it looks like.
+// YAML output has the same values as JSON output, even for strings that look like other types.
 func TestOutput_yamlKeepsHostileTexts(t *testing.T) {
 	for _, text := range []string{
 		"", " ", "yes", "null", "~", "1", "1e3", "0x1f", "- a", "a: b", "# no", "a\nb", "a\r\nb\n", "\t", "\x00\x1b[2J", "\x7f\u2028\u0085",

@@ -19,7 +19,7 @@ type signaled struct {
 // Error names the signal.
 func (s *signaled) Error() string { return "got signal " + s.signal.String() }
 
-// Is makes a signaled match [context.Canceled], which it is a case of.
+// Is makes a signaled match [context.Canceled].
 func (s *signaled) Is(target error) bool { return target == context.Canceled }
 
 // abortKey is the key of the channel that [Abort] returns.
@@ -32,8 +32,8 @@ func Abort(ctx context.Context) <-chan struct{} {
 	return abort
 }
 
-// IsTerminated reports whether SIGTERM has ended ctx: who sends that gives time, and a
-// terminal sends another signal.
+// IsTerminated reports whether SIGTERM canceled ctx. A sender of SIGTERM usually allows time for an orderly stop,
+// whereas a terminal sends other signals.
 func IsTerminated(ctx context.Context) bool { return isSignal(ctx, syscall.SIGTERM) }
 
 // IsHungUp reports whether SIGHUP has ended ctx: the terminal is gone.
@@ -44,29 +44,27 @@ func isSignal(ctx context.Context, which os.Signal) bool {
 	return ok && sig.signal == which
 }
 
-// codesOf are the signals that ask us to stop, and what we exit with if work is
-// cut short.
+// codesOf maps each stop signal to the exit code of a command that it interrupts.
 var codesOf = map[os.Signal]Code{
 	os.Interrupt:    Interrupted,
 	syscall.SIGTERM: Terminated,
 	syscall.SIGHUP:  Hungup,
 }
 
-// echo is how long after a signal another one of its kind is the same wish: timeout(1)
-// and others send one to the process and one to its group. Nobody presses Ctrl-C twice so
-// fast.
-const echo = 100 * time.Millisecond
+// duplicateWindow is the time within which a repeated signal counts as the same request. timeout(1) and other tools
+// signal both the process and its group. A person does not press Ctrl-C twice that fast.
+const duplicateWindow = 100 * time.Millisecond
 
-// wishes counts what signals want.
-type wishes struct {
+// stopRequests counts the signals that ask the process to stop.
+type stopRequests struct {
 	last os.Signal
 	at   time.Time
 	n    int
 }
 
-// add counts sig, which came now, and returns which wish it is, or 0 for an echo.
-func (w *wishes) add(sig os.Signal, now time.Time) int {
-	if sig == w.last && now.Sub(w.at) < echo {
+// add records sig, which arrived at now. It returns the number of requests so far, or 0 if sig is a duplicate.
+func (w *stopRequests) add(sig os.Signal, now time.Time) int {
+	if sig == w.last && now.Sub(w.at) < duplicateWindow {
 		return 0
 	}
 	w.last, w.at = sig, now
@@ -74,12 +72,11 @@ func (w *wishes) add(sig os.Signal, now time.Time) int {
 	return w.n
 }
 
-// withSignals returns a context that the first of those signals cancels. The
-// second closes [Abort], the third exits at once. stop ends that; the signals
-// then act as they do by default. Who runs us under nohup does not want SIGHUP
-// to stop us: it stays ignored.
+// withSignals returns a context that the first stop signal cancels. The second signal closes the channel of [Abort],
+// and the third calls exit. Calling stop restores the default handling. If SIGHUP is ignored, as under nohup, it
+// stays ignored.
 func withSignals(parent context.Context, exit func(int)) (ctx context.Context, stop func()) {
-	signals := make(chan os.Signal, 8) // More than mean something; what does not fit is dropped.
+	signals := make(chan os.Signal, 8) // Only three signals matter, so dropping further ones is harmless.
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	if !signal.Ignored(syscall.SIGHUP) {
 		signal.Notify(signals, syscall.SIGHUP)
@@ -89,7 +86,7 @@ func withSignals(parent context.Context, exit func(int)) (ctx context.Context, s
 	done := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		for all := (wishes{}); ; {
+		for all := (stopRequests{}); ; {
 			select {
 			case <-done:
 				return

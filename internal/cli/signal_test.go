@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // kill sends sig to this process.
@@ -23,38 +25,27 @@ func kill(t *testing.T, sig syscall.Signal) {
 	}
 }
 
-func await[T any](t *testing.T, what string, c <-chan T) (v T) {
-	t.Helper()
-	select {
-	case v = <-c:
-	case <-time.After(10 * time.Second):
-		t.Fatalf("%s did not happen", what)
-	}
-	return v
-}
-
 func TestSignals_askThenAbortThenExit(t *testing.T) {
 	exited := make(chan int, 1)
 	ctx, stop := withSignals(t.Context(), func(code int) { exited <- code })
 	defer stop()
 	kill(t, syscall.SIGINT)
-	await(t, "cancel", ctx.Done())
+	testkit.Receive(t, "cancel", ctx.Done())
 	if isClosed(Abort(ctx)) {
 		t.Error("the first signal aborts")
 	}
 	kill(t, syscall.SIGTERM)
-	await(t, "abort", Abort(ctx))
+	testkit.Receive(t, "abort", Abort(ctx))
 	kill(t, syscall.SIGINT)
-	if code := await(t, "exit", exited); code != 130 {
+	if code := testkit.Receive(t, "exit", exited); code != 130 {
 		t.Errorf("exits %d, want 130", code)
 	}
 }
 
-// Who runs a command under timeout(1) wants it to stop in order: that sends each signal
-// twice at once.
+// timeout(1) sends each signal twice at once. The command must still stop gracefully.
 func TestSignals_echoIsNoSecondWish(t *testing.T) {
 	begin := time.Now()
-	var all wishes
+	var all stopRequests
 	for _, tt := range []struct {
 		after time.Duration
 		sig   os.Signal
@@ -65,7 +56,7 @@ func TestSignals_echoIsNoSecondWish(t *testing.T) {
 		{2 * time.Millisecond, os.Interrupt, 0},
 		{3 * time.Millisecond, syscall.SIGTERM, 2},
 		{4 * time.Millisecond, syscall.SIGTERM, 0},
-		{3*time.Millisecond + echo, syscall.SIGTERM, 3},
+		{3*time.Millisecond + duplicateWindow, syscall.SIGTERM, 3},
 	} {
 		if got := all.add(tt.sig, begin.Add(tt.after)); got != tt.want {
 			t.Errorf("%v after %v is wish %d, want %d", tt.sig, tt.after, got, tt.want)
@@ -83,7 +74,7 @@ func isClosed(c <-chan struct{}) bool {
 }
 
 func TestSignals_quietExitCode(t *testing.T) {
-	heedHangups() // Who runs the tests may have ignored them, as nohup does.
+	heedHangups() // The tests may be running under nohup.
 	for sig, want := range map[syscall.Signal]Code{syscall.SIGINT: Interrupted, syscall.SIGTERM: Terminated, syscall.SIGHUP: Hungup} {
 		ctx, stop := withSignals(t.Context(), func(int) {})
 		root := &cobra.Command{Use: "tool", RunE: func(cmd *cobra.Command, _ []string) error {
@@ -102,14 +93,14 @@ func TestSignals_quietExitCode(t *testing.T) {
 	}
 }
 
-// heedHangups ends that SIGHUP is ignored: only Notify does.
+// heedHangups stops ignoring SIGHUP, which only Notify can do.
 func heedHangups() {
 	c := make(chan os.Signal, 1)
 	signal.Notify(c, syscall.SIGHUP)
 	signal.Stop(c)
 }
 
-// nohup lets us live on when the terminal is gone.
+// Under nohup, the command survives the loss of its terminal.
 func TestSignals_ignoredHangupStaysIgnored(t *testing.T) {
 	signal.Ignore(syscall.SIGHUP)
 	defer heedHangups()
@@ -117,7 +108,7 @@ func TestSignals_ignoredHangupStaysIgnored(t *testing.T) {
 	defer stop()
 	kill(t, syscall.SIGHUP)
 	kill(t, syscall.SIGTERM)
-	await(t, "cancel", ctx.Done())
+	testkit.Receive(t, "cancel", ctx.Done())
 	if got := context.Cause(ctx).Error(); got != "got signal terminated" {
 		t.Errorf("cause is %s", got)
 	}

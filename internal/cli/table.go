@@ -9,18 +9,18 @@ import (
 	"unicode"
 )
 
-// A Table is what a value looks like to people. Its cells may hold anything;
-// what a terminal would obey is replaced.
+// A Table is the human-readable form of a value. Cells may contain any text: control characters are replaced when the
+// table is printed.
 type Table struct {
 	Header []string
 	Rows   [][]string
-	// Text are lines that people see instead, if there are any.
+	// Text, if not empty, is printed instead of the rows.
 	Text []string
-	// Wide is how many of the last columns only -o wide shows.
+	// Wide is the number of trailing columns that only -o wide shows.
 	Wide int
 }
 
-// columns returns those of row that are shown.
+// columns returns the cells of row that are shown.
 func (t Table) columns(row []string, wide bool) []string {
 	if wide {
 		return row
@@ -28,6 +28,8 @@ func (t Table) columns(row []string, wide bool) []string {
 	return row[:max(len(row)-t.Wide, 0)]
 }
 
+// writeTable prints t with columns at least width wide. Streams set a width so that rows that are printed separately
+// line up.
 func writeTable(w io.Writer, width int, t Table, wide, header bool) error {
 	for _, line := range t.Text {
 		if _, err := fmt.Fprintln(w, strings.Map(Printable, line)); err != nil {
@@ -64,8 +66,8 @@ func writeTable(w io.Writer, width int, t Table, wide, header bool) error {
 	return nil
 }
 
-// Printable replaces what a terminal could obey: names come from strangers. It
-// is for [strings.Map].
+// Printable is a function for [strings.Map] that replaces control characters, so that untrusted text cannot control a
+// terminal.
 func Printable(r rune) rune {
 	if unicode.IsPrint(r) {
 		return r

@@ -9,11 +9,11 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// API is the version of the documents that commands print and that the HTTP API
-// answers with. It changes when a field changes its meaning or goes.
+// API is the version of the documents that the commands print and the HTTP API returns. It changes when a field is
+// removed or changes its meaning.
 const API = "v1"
 
-// A Version says what a binary was built from.
+// A Version describes the build of a binary.
 type Version struct {
 	API      string `json:"api"`
 	Version  string `json:"version"`

@@ -1,5 +1,5 @@
-// Package escape keeps text that others wrote from being obeyed by those who show it: terminals,
-// journals, pagers.
+// Package escape escapes control characters in untrusted text, so that terminals, system journals and pagers do not
+// interpret them.
 package escape
 
 import (
@@ -34,6 +34,7 @@ func JSON(document []byte) []byte {
 	return out.Bytes()
 }
 
+// isHidden reports whether JSON escapes r.
 func isHidden(r rune) bool {
 	if r < utf8.RuneSelf {
 		return r < ' ' && r != '\n' || r == 0x7F

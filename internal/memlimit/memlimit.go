@@ -23,7 +23,7 @@ func Apply() {
 	}
 }
 
-// none is above all real limits. Version 1 writes a larger number if there is no limit.
+// none stands for "no limit". Version 1 of control groups reports an even larger number in that case.
 const none = 1 << 62
 
 // read is Get for the file system root. It returns the lowest limit of the process's group and those above it.

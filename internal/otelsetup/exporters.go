@@ -15,14 +15,14 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 )
 
-// An environment has the OTEL_ variables. What they ask for and nobody here can do is a warning: the specification
-// wants programs to go on with the rest.
+// An environment manages the OTEL_ variables during setup. An unsupported value only causes a warning, because the
+// specification requires programs to continue.
 type environment struct {
 	warn   func(error)
-	hidden map[string]func() // What gives variables back that the SDK must not read now.
+	hidden map[string]func() // restores each variable that is hidden from the SDK
 }
 
-// hide lets the SDK not read a variable, until show is called.
+// hide unsets a variable until show is called, so that the SDK does not read an invalid value.
 func (e *environment) hide(variable string) {
 	if e.hidden == nil {
 		e.hidden = make(map[string]func())
@@ -33,7 +33,7 @@ func (e *environment) hide(variable string) {
 	_ = os.Unsetenv(variable) // It fails only for impossible names.
 }
 
-// show undoes all that hide did: programs that this one starts may know more.
+// show restores all hidden variables, because child processes may support their values.
 func (e *environment) show() {
 	for _, back := range e.hidden {
 		back()
@@ -41,21 +41,21 @@ func (e *environment) show() {
 	clear(e.hidden)
 }
 
-// restore returns a function that makes a variable what it is now. An unset one is unset again: other programs read
-// an empty one as a value.
+// restore returns a function that resets variable to its current state. An unset variable is unset again, because
+// other programs treat an empty one as a value.
 func restore(variable string) (back func()) {
 	value, isSet := os.LookupEnv(variable)
 	return func() {
 		if isSet {
-			_ = os.Setenv(variable, value) // As above.
+			_ = os.Setenv(variable, value) // It fails only for impossible names.
 		} else {
 			_ = os.Unsetenv(variable)
 		}
 	}
 }
 
-// each makes every exporter that the environment names for a signal, of those that are known. autoexport takes
-// one, so the variable has one name at a time.
+// each calls create for every exporter that the environment lists for signal, and warns about names that are not in
+// known. autoexport supports only one name, so each sets the variable to one name at a time.
 func each[T any](ctx context.Context, signal string, env *environment, known []string, create func(context.Context) (T, error)) (all []T) {
 	variable := "OTEL_" + signal + "_EXPORTER"
 	value := os.Getenv(variable)
@@ -69,7 +69,7 @@ func each[T any](ctx context.Context, signal string, env *environment, known []s
 			env.warn(fmt.Errorf("%s: %q is none of %s, none; it is left out", variable, name, strings.Join(known, ", ")))
 			continue
 		}
-		_ = os.Setenv(variable, name) // As above.
+		_ = os.Setenv(variable, name) // It fails only for impossible names.
 		exporter, err := create(ctx)
 		if err != nil {
 			env.warn(fmt.Errorf("%s: this process goes on without %s: %w", variable, name, err))
@@ -80,7 +80,7 @@ func each[T any](ctx context.Context, signal string, env *environment, known []s
 	return all
 }
 
-// checkProtocols forgets the protocols that no exporter knows, such as http/json, so that the default is used.
+// checkProtocols hides unsupported protocols, such as http/json, so that the exporters use the default.
 func checkProtocols(env *environment) {
 	for _, signal := range []string{"", "TRACES_", "METRICS_", "LOGS_"} {
 		variable := "OTEL_EXPORTER_OTLP_" + signal + "PROTOCOL"
@@ -91,8 +91,8 @@ func checkProtocols(env *environment) {
 	}
 }
 
-// The exporters are those that autoexport knows, but for console: the standard
-// output of our programs belongs to what they print.
+// spanExporter and logExporter use autoexport, except that the console exporter writes to standard error. Standard
+// output is reserved for the output of the command.
 
 func spanExporter(ctx context.Context) (exporter sdktrace.SpanExporter, err error) {
 	if onConsole("TRACES") {

@@ -10,34 +10,34 @@ import (
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
-// Logger returns a logger that writes what log does, and sends it where the environment
-// wants logs to go; if it does not, that is log itself. It is called after [Start],
-// whose own log must stay on the console: it tells of records that got lost.
+// Logger returns a logger that writes to log and also exports its records. If the environment asks for no export of
+// logs, it returns log itself. Call it after [Start]. The logger given to Start must not export, because it reports
+// records that were lost.
 func Logger(log *slog.Logger) *slog.Logger {
 	if !asked("LOGS") {
 		return log
 	}
 	sent := otelslog.NewHandler(telemetry.Instrumentation, otelslog.WithLoggerProvider(otel.GetLoggerProvider()))
-	return slog.New(slog.NewMultiHandler(log.Handler(), &likewise{sent, log.Handler()}))
+	return slog.New(slog.NewMultiHandler(log.Handler(), &sameLevel{sent, log.Handler()}))
 }
 
-// likewise is a handler that takes the levels that another one does.
-type likewise struct {
+// sameLevel is a handler that is enabled for the same levels as the handler as.
+type sameLevel struct {
 	slog.Handler
 	as slog.Handler
 }
 
 // Enabled implements [slog.Handler].
-func (l *likewise) Enabled(ctx context.Context, level slog.Level) bool {
+func (l *sameLevel) Enabled(ctx context.Context, level slog.Level) bool {
 	return l.as.Enabled(ctx, level)
 }
 
 // WithAttrs implements [slog.Handler].
-func (l *likewise) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return &likewise{l.Handler.WithAttrs(attrs), l.as}
+func (l *sameLevel) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return &sameLevel{l.Handler.WithAttrs(attrs), l.as}
 }
 
 // WithGroup implements [slog.Handler].
-func (l *likewise) WithGroup(name string) slog.Handler {
-	return &likewise{l.Handler.WithGroup(name), l.as}
+func (l *sameLevel) WithGroup(name string) slog.Handler {
+	return &sameLevel{l.Handler.WithGroup(name), l.as}
 }

@@ -6,19 +6,18 @@ import (
 	"time"
 )
 
-// sayEvery is how long a collector may be dead before the log hears of it
-// again: a span a second would otherwise be a line a second.
-const sayEvery = time.Minute
+// lossLogInterval is the minimum time between warnings about lost telemetry. Without it, a dead collector would cause
+// a warning for every batch.
+const lossLogInterval = time.Minute
 
-// losses is the SDK's handler of errors, all of which mean that telemetry was
-// lost. It logs the first one, and of later ones at most one per sayEvery,
-// with their number. It is safe for concurrent use.
+// losses is the error handler of the SDK, whose errors all mean that telemetry was lost. It logs the first error, and
+// then at most one per lossLogInterval, with a count. It is safe for concurrent use.
 type losses struct {
 	log *slog.Logger
 
 	mu    sync.Mutex // Guards what follows.
-	count int        // that the log has not heard of
-	quiet time.Time  // until then
+	count int        // errors since the last warning
+	quiet time.Time  // no warning is logged before this time
 }
 
 // Handle implements [go.opentelemetry.io/otel.ErrorHandler].
@@ -31,5 +30,5 @@ func (l *losses) Handle(err error) {
 		return
 	}
 	l.log.Warn("telemetry was lost", slog.Any("error", err), slog.Int("times", l.count))
-	l.count, l.quiet = 0, now.Add(sayEvery)
+	l.count, l.quiet = 0, now.Add(lossLogInterval)
 }

@@ -20,11 +20,11 @@ import (
 	"go.opentelemetry.io/otel/sdk/resource"
 )
 
-// maxScrapes is how many may read the page at once; more are told to come back.
+// maxScrapes limits concurrent requests for the metrics page. Further ones get status 503.
 const maxScrapes = 4
 
-// metrics returns the provider, with what package runtime knows, and the page if it
-// is wanted.
+// metrics returns a provider that includes the metrics of the Go runtime. If paged is set, it also returns the
+// handler of a Prometheus page.
 func metrics(ctx context.Context, res *resource.Resource, paged bool, env *environment) (provider *sdkmetric.MeterProvider, page http.Handler, err error) {
 	options := []sdkmetric.Option{sdkmetric.WithResource(res)}
 	if asked("METRICS") {
@@ -45,11 +45,12 @@ func metrics(ctx context.Context, res *resource.Resource, paged bool, env *envir
 	return provider, page, runtime.Start(runtime.WithMeterProvider(provider))
 }
 
-// isPaged reports whether the environment leaves a page its metrics.
+// isPaged reports whether the environment allows a Prometheus page.
 func isPaged() bool {
 	return !strings.EqualFold(os.Getenv("OTEL_SDK_DISABLED"), "true") && os.Getenv("OTEL_METRICS_EXPORTER") != "none"
 }
 
+// metricReader returns a reader for the exporter that OTEL_METRICS_EXPORTER names.
 func metricReader(ctx context.Context) (sdkmetric.Reader, error) {
 	var exporter sdkmetric.Exporter
 	var err error
@@ -67,17 +68,17 @@ func metricReader(ctx context.Context) (sdkmetric.Reader, error) {
 	return sdkmetric.NewPeriodicReader(utf8Metrics{exporter}), nil
 }
 
-// otlp is autoexport's, but for its histograms: they are exponential, unless the
-// environment says what they are. A page of text can only show the other ones.
+// otlp returns an OTLP exporter like that of autoexport, but with exponential histograms unless the environment
+// chooses an aggregation. The Prometheus page keeps explicit buckets, because its text format has no others.
 func otlp(ctx context.Context) (sdkmetric.Exporter, error) {
-	isSaid := os.Getenv("OTEL_EXPORTER_OTLP_METRICS_DEFAULT_HISTOGRAM_AGGREGATION") != ""
+	isChosen := os.Getenv("OTEL_EXPORTER_OTLP_METRICS_DEFAULT_HISTOGRAM_AGGREGATION") != ""
 	protocol := cmp.Or(os.Getenv("OTEL_EXPORTER_OTLP_METRICS_PROTOCOL"), os.Getenv("OTEL_EXPORTER_OTLP_PROTOCOL"), "http/protobuf")
 	switch {
-	case protocol == "grpc" && isSaid:
+	case protocol == "grpc" && isChosen:
 		return otlpmetricgrpc.New(ctx)
 	case protocol == "grpc":
 		return otlpmetricgrpc.New(ctx, otlpmetricgrpc.WithAggregationSelector(exponential))
-	case protocol == "http/protobuf" && isSaid:
+	case protocol == "http/protobuf" && isChosen:
 		return otlpmetrichttp.New(ctx)
 	case protocol == "http/protobuf":
 		return otlpmetrichttp.New(ctx, otlpmetrichttp.WithAggregationSelector(exponential))

@@ -20,7 +20,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit/otlpsink"
 )
 
-// forget takes back what Start has installed.
+// forget uninstalls the providers that Start has installed.
 func forget() {
 	otel.SetTracerProvider(noop.NewTracerProvider())
 	otel.SetMeterProvider(metricnoop.NewMeterProvider())
@@ -41,9 +41,9 @@ func measure(t *testing.T, log *slog.Logger) {
 	log.With(slog.Int("n", 1)).InfoContext(ctx, "measured")
 }
 
-// What was measured and logged last is sent at the end, exponential and with its trace.
+// Shutdown exports the last measurements and logs, with exponential histograms and trace ids.
 func TestStart_sendsMetricsAndLogs(t *testing.T) {
-	patient(t)
+	extendFlushTime(t)
 	sink, err := otlpsink.Start()
 	if err != nil {
 		t.Fatal(err)
@@ -78,8 +78,7 @@ func TestStart_sendsMetricsAndLogs(t *testing.T) {
 	}
 }
 
-// The page is there if nothing is asked for, unless it is forbidden; Prometheus' own
-// parser reads it.
+// The page exists by default unless the environment disables it, and Prometheus's own parser accepts it.
 func TestStartPaged_showsMetrics(t *testing.T) {
 	for _, off := range []string{"OTEL_SDK_DISABLED=true", "OTEL_METRICS_EXPORTER=none"} {
 		setenv(t, off)
@@ -117,7 +116,7 @@ func TestStartPaged_showsMetrics(t *testing.T) {
 	}
 }
 
-// Whoever accepts and never answers does not hold up the end of a program.
+// A collector that accepts connections and never answers does not delay the exit.
 func TestStart_metricsEndInTime(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

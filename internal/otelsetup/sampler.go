@@ -33,8 +33,8 @@ func (s cancelSampler) ShouldSample(p sdktrace.SamplingParameters) sdktrace.Samp
 // Description names the sampler and the one that it wraps.
 func (s cancelSampler) Description() string { return "CancelSampler{" + s.next.Description() + "}" }
 
-// samplerFromEnv returns what OTEL_TRACES_SAMPLER and OTEL_TRACES_SAMPLER_ARG
-// ask for, or the default. The SDK reads them too, but does not let anyone wrap the result.
+// samplerFromEnv returns the sampler that OTEL_TRACES_SAMPLER and OTEL_TRACES_SAMPLER_ARG select, or the default. The
+// SDK reads these variables too, but its result cannot be wrapped.
 func samplerFromEnv(env *environment) sdktrace.Sampler {
 	name := strings.ToLower(strings.TrimSpace(os.Getenv("OTEL_TRACES_SAMPLER")))
 	switch name {
@@ -62,7 +62,7 @@ func ratioFromEnv(env *environment) float64 {
 		return 1
 	}
 	ratio, err := strconv.ParseFloat(arg, 64)
-	if err != nil || !(ratio >= 0 && ratio <= 1) { // So that NaN is wrong, too.
+	if err != nil || !(ratio >= 0 && ratio <= 1) { // This form also rejects NaN.
 		env.warn(fmt.Errorf("OTEL_TRACES_SAMPLER_ARG: %q is not a ratio from 0 to 1; 1 is used instead", arg))
 		env.hide("OTEL_TRACES_SAMPLER_ARG")
 		return 1

@@ -1,6 +1,5 @@
-// Package otelsetup installs the OpenTelemetry SDK in our programs, if their
-// environment asks for it. It is the only place that imports the SDK: who
-// embeds a node in a program of his own brings his own, or none.
+// Package otelsetup installs the OpenTelemetry SDK in Tandem's commands, if the environment asks for it. No other
+// package imports the SDK, so a program that embeds a node can install its own, or none.
 package otelsetup
 
 import (
@@ -29,8 +28,8 @@ import (
 // flushTime bounds the export of what is left at shutdown. Only tests change it.
 var flushTime = time.Second
 
-// batchTime is how long a finished span may wait for others, unless
-// OTEL_BSP_SCHEDULE_DELAY says otherwise: what a killed process loses.
+// batchTime is how long a finished span may wait for its batch, unless OTEL_BSP_SCHEDULE_DELAY is set. A killed
+// process loses the spans of that period.
 const batchTime = time.Second
 
 // Start installs a provider for each of traces, metrics and logs that the
@@ -40,24 +39,22 @@ const batchTime = time.Second
 // anywhere. The other OTEL_ variables mean what the specification says, but
 // the exporter console writes to standard error.
 //
-// service and attrs describe the program; OTEL_SERVICE_NAME and
-// OTEL_RESOURCE_ATTRIBUTES overrule them. Spans of a cancel wave are always
-// recorded, whatever the sampler says. Telemetry that is lost later on, for
-// example because nobody answers at the endpoint, is no error of the program:
-// log hears of the first time, and then at most once a minute how often.
+// service and attrs describe the program; OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES override them. Spans of a
+// cancel wave are always recorded, whatever the sampler decides. Losing telemetry later, for example because the
+// collector is down, does not fail the program. The first loss is written to log, and later ones at most once a
+// minute.
 //
-// shutdown is never nil. It exports what is left, for at most a second, even
-// if its ctx is done, and may be called twice. If a variable asks for something
-// that is unknown or does not work, log says so, and the rest is installed. If there
-// is an error, nothing is.
+// shutdown is never nil and may be called twice. It exports the remaining data for at most a second, even if its ctx
+// is done. If a variable asks for something that is unknown or does not work, Start logs a warning and installs the
+// rest. If Start returns an error, it has installed nothing.
 func Start(ctx context.Context, service string, log *slog.Logger, attrs ...attribute.KeyValue) (shutdown func(context.Context), err error) {
 	_, shutdown, err = StartPaged(ctx, service, log, false, attrs...)
 	return shutdown, err
 }
 
-// StartPaged is Start for a program that answers HTTP. If paged, page shows Prometheus
-// the program's metrics, also if the environment asks for nothing; it is nil if that
-// forbids it, by OTEL_SDK_DISABLED=true or OTEL_METRICS_EXPORTER=none.
+// StartPaged is like Start, for a program that serves HTTP. If paged is set, page serves the program's metrics to
+// Prometheus, even if the environment asks for no exporter. page is nil if OTEL_SDK_DISABLED=true or
+// OTEL_METRICS_EXPORTER=none.
 func StartPaged(ctx context.Context, service string, log *slog.Logger, paged bool, attrs ...attribute.KeyValue) (page http.Handler, shutdown func(context.Context), err error) {
 	nothing := func(context.Context) {}
 	env := &environment{warn: func(err error) { log.Warn("telemetry as far as possible", slog.String("error", err.Error())) }}
@@ -88,16 +85,16 @@ func StartPaged(ctx context.Context, service string, log *slog.Logger, paged boo
 	}, nil
 }
 
-// providers holds what was asked for; the rest is nil.
+// providers holds the providers that the environment asks for. The others are nil.
 type providers struct {
 	traces  *sdktrace.TracerProvider
 	metrics *sdkmetric.MeterProvider
-	page    http.Handler // Of the metrics.
+	page    http.Handler // serves the metrics to Prometheus
 	logs    *sdklog.LoggerProvider
 }
 
-// build makes the providers that the environment asks for, and changes nothing
-// outside. What it returns is to be shut down even if there is an error.
+// build creates the providers that the environment asks for, without installing them. The caller must shut the result
+// down even if there is an error.
 func build(ctx context.Context, service string, paged bool, attrs []attribute.KeyValue, env *environment) (*providers, error) {
 	p := new(providers)
 	if !asked("TRACES") && !asked("METRICS") && !asked("LOGS") && !paged {
@@ -151,8 +148,8 @@ func asked(signal string) bool {
 	return os.Getenv("OTEL_EXPORTER_OTLP_ENDPOINT") != "" || os.Getenv("OTEL_EXPORTER_OTLP_"+signal+"_ENDPOINT") != ""
 }
 
-// describe returns the resource. Command-line arguments are no part of it:
-// people write secrets there.
+// describe returns the resource that describes this process. It omits the command-line arguments, which may contain
+// secrets.
 func describe(ctx context.Context, service string, attrs []attribute.KeyValue) (*resource.Resource, error) {
 	own := append([]attribute.KeyValue{
 		telemetry.KeyServiceName.String(service),
@@ -170,7 +167,7 @@ func describe(ctx context.Context, service string, attrs []attribute.KeyValue) (
 	return resourceToUTF8(r), err
 }
 
-// propagators returns what OTEL_PROPAGATORS names, of the W3C ones.
+// propagators returns the propagators that OTEL_PROPAGATORS lists. Only the W3C ones are supported.
 func propagators(env *environment) propagation.TextMapPropagator {
 	value := os.Getenv("OTEL_PROPAGATORS")
 	if value == "" {
@@ -191,9 +188,9 @@ func propagators(env *environment) propagation.TextMapPropagator {
 	return propagation.NewCompositeTextMapPropagator(list...)
 }
 
-// shutdown flushes and ends all providers side by side, in bounded time.
+// shutdown flushes and stops all providers concurrently, within flushTime.
 func (p *providers) shutdown(ctx context.Context) error {
-	// A program that ends because ctx did still wants its last spans out.
+	// The last spans must be exported even if the program is exiting because ctx is done.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushTime)
 	defer cancel()
 	var wg sync.WaitGroup

@@ -41,9 +41,8 @@ func setenv(t *testing.T, pairs ...string) {
 	}
 }
 
-// patient gives exports at shutdown as long as they need: what is tested is that all
-// arrives.
-func patient(t *testing.T) {
+// extendFlushTime gives the export at shutdown ample time, for tests that check that everything arrives.
+func extendFlushTime(t *testing.T) {
 	before := flushTime
 	flushTime = 20 * time.Second
 	t.Cleanup(func() { flushTime = before })
@@ -87,9 +86,9 @@ func TestStart_installsOnlyWhatIsAskedFor(t *testing.T) {
 	}
 }
 
-// Programs that this one starts see the variables as they were: to some, an empty one is not an unset one.
+// Child processes see the original variables. Some programs distinguish an empty variable from an unset one.
 func TestStart_leavesVariablesUnset(t *testing.T) {
-	patient(t)
+	extendFlushTime(t)
 	sink, err := otlpsink.Start()
 	if err != nil {
 		t.Fatal(err)
@@ -119,9 +118,9 @@ func TestStart_leavesVariablesUnset(t *testing.T) {
 	}
 }
 
-// Platforms set variables for all of their programs. What is unknown here is a warning, and all that is known works.
+// Platforms set variables for all their programs. Unknown values cause a warning, and the known ones still work.
 func TestStart_goesOnWithWhatIsKnown(t *testing.T) {
-	patient(t)
+	extendFlushTime(t)
 	sink, err := otlpsink.Start()
 	if err != nil {
 		t.Fatal(err)
@@ -166,7 +165,7 @@ func TestStart_goesOnWithWhatIsKnown(t *testing.T) {
 }
 
 func TestStart_exportsToTheEndpoint(t *testing.T) {
-	patient(t)
+	extendFlushTime(t)
 	sink, err := otlpsink.Start()
 	if err != nil {
 		t.Fatal(err)
@@ -231,7 +230,7 @@ func TestStart_shutdownIsBounded(t *testing.T) {
 	}
 }
 
-// Nobody listens there, so every export is lost; the program is not to blame.
+// Without a collector, every export is lost, but the program does not fail.
 func TestStart_deadCollectorIsOneWarning(t *testing.T) {
 	setenv(t, "OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:1", "OTEL_LOGS_EXPORTER=none")
 	var log bytes.Buffer
@@ -271,7 +270,7 @@ func TestLosses_saidOnceAndThenOnceAMinute(t *testing.T) {
 	})
 }
 
-// Standard output belongs to what the programs print.
+// Standard output is reserved for the output of the program.
 func TestExporters_consoleIsStandardError(t *testing.T) {
 	setenv(t, "OTEL_TRACES_EXPORTER=console", "OTEL_METRICS_EXPORTER=console", "OTEL_LOGS_EXPORTER=console")
 	file, err := os.Create(filepath.Join(t.TempDir(), "stderr"))

@@ -17,7 +17,7 @@ import (
 // Output of jobs and reasons may have bytes that are not UTF-8. OTLP cannot carry those: it
 // discards a whole batch because of one. The exporters here replace them first.
 
-// utf8Spans is an exporter of spans.
+// utf8Spans replaces invalid UTF-8 in spans before it exports them.
 type utf8Spans struct{ sdktrace.SpanExporter }
 
 // ExportSpans implements [sdktrace.SpanExporter].
@@ -29,7 +29,7 @@ func (e utf8Spans) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpa
 	return e.SpanExporter.ExportSpans(ctx, valid)
 }
 
-// utf8Span is a span without other bytes.
+// utf8Span presents a span with invalid UTF-8 replaced.
 type utf8Span struct{ sdktrace.ReadOnlySpan }
 
 // Name implements [sdktrace.ReadOnlySpan].
@@ -63,7 +63,7 @@ func (s utf8Span) Links() []sdktrace.Link {
 	return links
 }
 
-// utf8Logs is an exporter of log records.
+// utf8Logs replaces invalid UTF-8 in log records before it exports them.
 type utf8Logs struct{ sdklog.Exporter }
 
 // Export implements [sdklog.Exporter].
@@ -83,7 +83,7 @@ func (e utf8Logs) Export(ctx context.Context, records []sdklog.Record) error {
 	return e.Exporter.Export(ctx, valid)
 }
 
-// utf8Metrics is an exporter of metrics.
+// utf8Metrics replaces invalid UTF-8 in attributes before it exports metrics.
 type utf8Metrics struct{ sdkmetric.Exporter }
 
 // Export implements [sdkmetric.Exporter]. It changes data, which belongs to the exporter until it
@@ -139,7 +139,7 @@ func pointToUTF8[N int64 | float64](set *attribute.Set, exemplars []metricdata.E
 	}
 }
 
-// resourceToUTF8 returns r, which all that is exported shares, without other bytes.
+// resourceToUTF8 returns r with invalid UTF-8 replaced. The resource is part of every export.
 func resourceToUTF8(r *resource.Resource) *resource.Resource {
 	return resource.NewWithAttributes(r.SchemaURL(), attributes(r.Attributes())...)
 }

@@ -22,10 +22,10 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit/otlpsink"
 )
 
-// TestExporters_replaceWhatIsNotUTF8 puts a byte that is not UTF-8 into every text that can be
-// exported. What a collector takes from the same batch must arrive as well.
+// TestExporters_replaceWhatIsNotUTF8 puts an invalid byte into every text that can be exported. The rest of the same
+// batch must still reach the collector.
 func TestExporters_replaceWhatIsNotUTF8(t *testing.T) {
-	patient(t)
+	extendFlushTime(t)
 	const text, want = "caf\xe9", "caf\uFFFD"
 	sink, err := otlpsink.Start()
 	if err != nil {

@@ -8,7 +8,8 @@ import (
 	"syscall"
 )
 
-// tryLock returns false if somebody else has locked f. A file system without locks stops nobody.
+// tryLock locks f, and returns false if another process holds the lock. On a file system without locks it returns
+// true.
 func tryLock(f *os.File) bool {
 	return !errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK)
 }

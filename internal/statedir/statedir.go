@@ -1,5 +1,4 @@
-// Package statedir keeps the little that a process must know again after a
-// restart, in files of one directory.
+// Package statedir stores the state that a process needs after a restart, in the files of one directory.
 package statedir
 
 import (
@@ -14,15 +13,14 @@ import (
 	"path/filepath"
 )
 
-// maxSize is of one file; a larger one is none of ours.
+// maxSize limits the size of a state file. Load treats a larger file as damaged.
 const maxSize = 16 << 20
 
 // A Dir is a directory of files that belong to one process at a time.
 type Dir struct{ path string }
 
-// Open returns the directory at path, and makes it if it is not there. The error
-// says whether it can be read and written: a process that cannot keep its state
-// shall hear of it at the start, not at the first change.
+// Open returns the directory at path, and creates it if needed. It fails if the directory is not writable, so that a
+// process learns this at startup and not when it first saves its state.
 func Open(path string) (*Dir, error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return nil, fmt.Errorf("state directory: %w", err)
@@ -40,7 +38,7 @@ func Open(path string) (*Dir, error) {
 // File returns the file of that name. It need not exist.
 func (d *Dir) File(name string) *File { return &File{filepath.Join(d.path, name)} }
 
-// A File holds some bytes, all of them or those of before.
+// A File holds state that is replaced atomically: after a crash it has either the old or the new content.
 type File struct{ path string }
 
 // ErrInUse means that another process has locked a file.
@@ -49,7 +47,8 @@ var ErrInUse = errors.New("another process uses it")
 // Lock claims the file until the result is closed or the process ends. It does not wait: if another
 // process has claimed the file, the error is [ErrInUse].
 func (f *File) Lock() (io.Closer, error) {
-	lock, err := os.OpenFile(f.path+".lock", os.O_CREATE|os.O_RDWR, 0o600) // Save replaces the file itself.
+	// Save replaces the state file, so that file cannot carry the lock.
+	lock, err := os.OpenFile(f.path+".lock", os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("lock state: %w", err)
 	}
@@ -97,8 +96,7 @@ func (f *File) Load() ([]byte, error) {
 	return body, nil
 }
 
-// Save puts data in place of what was saved before. When it returns nil, a crash
-// of the process or of the host loses nothing of it.
+// Save replaces the content of the file. After it returns nil, the data survives a crash of the process or the host.
 func (f *File) Save(data []byte) error {
 	if err := Replace(f.path, append([]byte(checksum(data)+"\n"), data...), 0o600); err != nil {
 		return fmt.Errorf("save state: %w", err)
@@ -106,8 +104,7 @@ func (f *File) Save(data []byte) error {
 	return nil
 }
 
-// Replace puts data in place of the file at path, at once for whoever reads it and
-// for good when it returns nil.
+// Replace atomically replaces the file at path with data. After it returns nil, the new content is on disk.
 func Replace(path string, data []byte, mode fs.FileMode) (err error) {
 	defer func() {
 		if err != nil {
@@ -128,7 +125,7 @@ func Replace(path string, data []byte, mode fs.FileMode) (err error) {
 	return syncDir(filepath.Dir(path))
 }
 
-// syncDir makes a rename in the directory last.
+// syncDir flushes the directory at path, so that a rename in it survives a crash.
 func syncDir(path string) error {
 	d, err := os.Open(path)
 	if err != nil {

@@ -35,8 +35,8 @@ func TestFile_keepsWhatWasSavedLast(t *testing.T) {
 	}
 }
 
-// A file that was cut, changed or written by somebody else is an error that
-// names it, never an empty state.
+// A file that was truncated, changed or written by another program is an error that names the file, never an empty
+// state.
 func TestFile_damageIsSaid(t *testing.T) {
 	dir, err := Open(t.TempDir())
 	if err != nil {

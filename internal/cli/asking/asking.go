@@ -1,5 +1,5 @@
-// Package asking is what all commands that ask registrars have in common: whom they
-// ask, for how long, and what to do about an answer that is none.
+// Package asking holds the code shared by commands that query registrars: the flags for addresses and the timeout,
+// and the exit codes and hints for failed requests.
 package asking
 
 import (
@@ -19,8 +19,8 @@ import (
 
 const defaultAddr = "http://127.0.0.1:8400"
 
-// AddFlags gives cmd the flags that say whom to ask, with which token, and how long to
-// wait, which is standard unless somebody says otherwise.
+// AddFlags adds the flags --registrar and --timeout to cmd, and those of [cli.AddToken]. standard is the default of
+// --timeout.
 func AddFlags(cmd *cobra.Command, addrs *[]string, timeout *time.Duration, standard time.Duration) *cli.Bearer {
 	cmd.Flags().StringSliceVar(addrs, "registrar", strings.Split(cmp.Or(os.Getenv("REGISTRAR_ADDR"), defaultAddr), ","),
 		"URLs of registrars, tried in turn; also $REGISTRAR_ADDR")
@@ -29,7 +29,7 @@ func AddFlags(cmd *cobra.Command, addrs *[]string, timeout *time.Duration, stand
 	return cli.AddToken(cmd)
 }
 
-// Client returns a client of the registrars at addrs, if the flags make sense.
+// Client returns a client for the registrars at addrs, or a usage error if a flag is invalid.
 func Client(addrs []string, timeout time.Duration, bearer *cli.Bearer) (*httpapi.Client, error) {
 	if timeout <= 0 {
 		return nil, cli.Errorf(cli.Usage, "give a duration, like 500ms or 10s", "--timeout %v: not positive", timeout)
@@ -60,7 +60,7 @@ func Explain(err error) error {
 	return err
 }
 
-// meaning returns the exit code for an answer that says no, and what to do.
+// meaning returns the exit code and the hint for an HTTP error status.
 func meaning(e *httpapi.StatusError) (code cli.Code, what string) {
 	const version = "is it of this version? registrar version says which one this is"
 	const path = "give --registrar or $REGISTRAR_ADDR the address alone, like " + defaultAddr

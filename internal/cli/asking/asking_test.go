@@ -27,7 +27,7 @@ func TestExplain_everyAnswerHasAHint(t *testing.T) {
 	}
 }
 
-// Whoever has not got the registrar's certificate right hears that, and not that none runs.
+// A certificate error is reported as such, not as a missing registrar.
 func TestExplain_tellsWhatIsWrongWithTLS(t *testing.T) {
 	s := httptest.NewUnstartedServer(http.NotFoundHandler())
 	s.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)

@@ -7,8 +7,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/cli"
 )
 
-// Of several registrars, one that has just started, or drains, does not know what
-// the others do: its word is not the last one.
+// If a registrar has just started or is draining, its answer may be out of date, so the command asks the next one.
 func TestCommands_askWhoIsSure(t *testing.T) {
 	unsure := newWorld(t)
 	if err := unsure.registrar.Drain(t.Context()); err != nil {
@@ -39,7 +38,7 @@ func TestCommands_askWhoIsSure(t *testing.T) {
 	}
 }
 
-// An address with a path is a mistake, not a name that nobody has.
+// An address with a path is a usage error, not an unknown name.
 func TestCommands_addressesHaveNoPath(t *testing.T) {
 	w := newWorld(t)
 	for _, command := range []string{"list", "nodes", "status"} {
