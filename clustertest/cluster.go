@@ -14,9 +14,9 @@ import (
 	"github.com/tandem-actors/tandem/transport"
 )
 
-// patience bounds the start of a node, the end of its contexts after a test, and
-// the end of the registrar.
-const patience = 30 * time.Second
+// timeout limits each wait of a Cluster: for the registrar or a node to start, for contexts to end after a test, and
+// for the registrar to close.
+const timeout = 30 * time.Second
 
 // Options configure a test cluster. The zero value is ready to use.
 type Options struct {
@@ -42,21 +42,21 @@ type Cluster struct {
 	fabric       *transport.Memory
 	registrar    *discovery.Registrar
 	registrarBus *transport.MemoryBus
-	dying        sync.WaitGroup // nodes that were killed
+	dying        sync.WaitGroup // waits for killed nodes to close
 
-	mu      sync.Mutex // guards all below
-	closed  bool
-	members []*member   // in the order of their start; the first is the registrar
-	back    time.Time   // when the broker is back
-	timer   *time.Timer // calls reconnect
+	mu          sync.Mutex // guards all below
+	closed      bool
+	members     []*member   // in the order of their start; the first is the registrar
+	reconnectAt time.Time   // when the broker restarts after a Blip
+	timer       *time.Timer // calls reconnect
 }
 
 // A member is a node on the fabric, or the registrar.
 type member struct {
-	node   *cluster.Node // nil: the registrar
-	bus    *transport.MemoryBus
-	back   time.Time // when its connection is; zero if it has one
-	killed bool
+	node        *cluster.Node // nil for the registrar
+	bus         *transport.MemoryBus
+	reconnectAt time.Time // when the member reconnects; zero while it is connected
+	killed      bool
 }
 
 // Test runs f in virtual time with a new cluster. See [New] for how the cluster ends.
@@ -85,7 +85,7 @@ func New(t testing.TB, o Options) *Cluster {
 	c := &Cluster{t: t, options: o, fabric: transport.NewMemory()}
 	c.fabric.Seed(o.Seed)
 	c.registrarBus = c.fabric.Attach()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	r, err := discovery.NewRegistrar(ctx, discovery.RegistrarConfig{Bus: c.registrarBus, Fresh: true, Logger: o.Logger})
 	if err != nil {
@@ -94,7 +94,7 @@ func New(t testing.TB, o Options) *Cluster {
 	c.registrar = r
 	c.members = []*member{{bus: c.registrarBus}}
 	c.timer = time.AfterFunc(time.Hour, c.reconnect)
-	c.timer.Stop() // Until a connection is to return.
+	c.timer.Stop() // arm starts the timer when a member is disconnected.
 	t.Cleanup(c.close)
 	return c
 }
@@ -114,7 +114,7 @@ func (c *Cluster) Start(cfg cluster.Config) *cluster.Node {
 	c.t.Helper()
 	bus := c.attach()
 	cfg.Join, cfg.Peer, cfg.Bus, cfg.Realm = "", nil, bus, ""
-	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(c.t.Context(), timeout)
 	defer cancel()
 	n, err := cluster.Start(ctx, cfg)
 	if err != nil {
@@ -127,14 +127,13 @@ func (c *Cluster) Start(cfg cluster.Config) *cluster.Node {
 	return n
 }
 
-// attach returns a bus for a new node. It has no connection while the broker is
-// away.
+// attach adds a member for a new node and returns its bus. During a Blip, the bus starts disconnected.
 func (c *Cluster) attach() *transport.MemoryBus {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	m := &member{bus: c.fabric.Attach()}
 	c.members = append(c.members, m)
-	if d := time.Until(c.back); d > 0 {
+	if d := time.Until(c.reconnectAt); d > 0 {
 		c.disconnect(d, m)
 	}
 	return m.bus
@@ -166,10 +165,10 @@ func (c *Cluster) member(n *cluster.Node) *member {
 	return c.members[i]
 }
 
-// close ends all that New and Start have begun.
+// close ends the cluster, as documented at New.
 func (c *Cluster) close() {
 	c.t.Helper()
-	nodes := slices.DeleteFunc(c.calm(), func(m *member) bool { return m.node == nil || m.killed })
+	nodes := slices.DeleteFunc(c.endFaults(), func(m *member) bool { return m.node == nil || m.killed })
 	if !c.t.Failed() {
 		c.settle(nodes)
 	}
@@ -179,7 +178,7 @@ func (c *Cluster) close() {
 		}
 	}
 	c.dying.Wait()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	if err := c.registrar.Close(ctx); err != nil {
 		c.t.Errorf("clustertest: %v", err)
@@ -190,8 +189,8 @@ func (c *Cluster) close() {
 	}
 }
 
-// calm ends all faults for good, and returns the members.
-func (c *Cluster) calm() []*member {
+// endFaults ends all faults permanently, and returns the members.
+func (c *Cluster) endFaults() []*member {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true
@@ -207,12 +206,12 @@ func (c *Cluster) calm() []*member {
 	return slices.Clone(c.members)
 }
 
-// settle waits until nodes hold neither contexts nor tasks, or fails the test.
+// settle waits until the nodes have no contexts or tasks left, and fails the test after the timeout.
 func (c *Cluster) settle(nodes []*member) {
 	c.t.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(timeout)
 	for _, m := range nodes {
 		s := m.node.Stats()
 		for ; s.Contexts+s.Tasks+s.Strays > 0 && time.Now().Before(deadline); s = m.node.Stats() {

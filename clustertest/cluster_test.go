@@ -70,7 +70,7 @@ func (w *world) mustCall() time.Duration {
 	return took
 }
 
-// wantRecovery calls until that succeeds, as whoever has lost a link does.
+// wantRecovery retries a call until it succeeds, as a program does after a lost link.
 func (w *world) wantRecovery() {
 	w.Helper()
 	var err error
@@ -83,7 +83,7 @@ func (w *world) wantRecovery() {
 	w.Errorf("call, 30 times: %v", err)
 }
 
-// hung returns the end of a call that only a cancel or a loss ends.
+// hung starts a call that ends only on a cancel or a lost link, and returns its outcome.
 func (w *world) hung() <-chan error {
 	ended := make(chan error, 1)
 	go func() {
@@ -172,7 +172,7 @@ func TestCluster_partitionHasTwoSides(t *testing.T) {
 			if _, err := c.Find(ctx, "actor"); err == nil {
 				w.Error("Find() across the partition succeeded")
 			}
-			if _, err := w.b.Find(w.Context(), "actor"); err != nil { // It is in use here.
+			if _, err := w.b.Find(w.Context(), "actor"); err != nil { // Puts the name into b's cache.
 				w.Errorf("Find() = %v, registrar on this side: %v", err, withRegistrar)
 			}
 			if _, err := w.b.Find(w.Context(), "another"); errors.Is(err, cluster.ErrNotFound) != withRegistrar {
@@ -240,7 +240,7 @@ func TestCluster_killedNodeIsLost_H05(t *testing.T) {
 		if _, err := w.b.Find(w.Context(), "actor"); !errors.Is(err, cluster.ErrNotFound) {
 			w.Errorf("Find() = %v, want %v", err, cluster.ErrNotFound)
 		}
-		again := w.Node("a") // In its place.
+		again := w.Node("a") // Replaces the old node.
 		if _, err := again.Spawn(w.Context(), "actor", Echo.Serve(echo)); err != nil {
 			w.Error(err)
 		}
@@ -271,7 +271,7 @@ func TestCluster_killedTasksAreCanceled(t *testing.T) {
 		case <-time.After(10 * time.Second):
 			w.Error("a task of a killed node runs on")
 		}
-		w.wantLinkLost(ended) // Not the cancel: that did not get out.
+		w.wantLinkLost(ended) // The killed node could not send its cancel.
 	})
 }
 
@@ -282,7 +282,7 @@ func TestCluster_killedRegistrarIsMissed(t *testing.T) {
 		if _, err := w.b.Find(w.Context(), "another"); !errors.Is(err, cluster.ErrUnreachable) {
 			w.Errorf("Find() = %v, want %v", err, cluster.ErrUnreachable)
 		}
-		if _, err := w.b.Find(w.Context(), "actor"); err != nil { // It is in use here.
+		if _, err := w.b.Find(w.Context(), "actor"); err != nil { // Puts the name into b's cache.
 			w.Errorf("Find() of a name in use = %v", err)
 		}
 	})
@@ -327,13 +327,13 @@ func TestCluster_resetIsShortAndOfOne(t *testing.T) {
 	})
 }
 
-// TestCluster_sameSeedSameFate takes one node, whose heartbeats nothing races.
+// TestCluster_sameSeedSameFate uses a single node, so that no other messages race with its heartbeats.
 func TestCluster_sameSeedSameFate(t *testing.T) {
 	run := func() (dropped []uint64) {
 		for seed := range uint64(5) {
 			clustertest.Test(t, clustertest.Options{Seed: 1 + seed}, func(_ *testing.T, c *clustertest.Cluster) {
 				n := c.Node("a")
-				synctest.Wait() // It has said hello.
+				synctest.Wait() // The node has sent its first message.
 				c.Fault(n, nil, clustertest.Fault{Drop: 0.2})
 				time.Sleep(100*time.Second + 100*time.Millisecond) // Between two heartbeats.
 				dropped = append(dropped, c.FaultStats().Dropped)

@@ -1,5 +1,5 @@
-// Package clustertest tests actors in a cluster that fails on request. It can lose,
-// delay and cut messages, stall, kill and disconnect nodes, and stop the broker.
+// Package clustertest runs a simulated cluster for tests. Use it to test how your actors behave when things fail: it
+// can lose, delay and cut messages, stall, kill and disconnect nodes, and stop the broker.
 //
 //	func TestOrders_survivePartition(t *testing.T) {
 //		clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {

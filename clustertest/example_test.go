@@ -41,7 +41,7 @@ func askThroughPartition(t *testing.T) {
 		}
 		start := time.Now()
 
-		// Nobody reaches the server for half a minute, which takes no time.
+		// The server is cut off for half a minute of virtual time.
 		c.Partition(server)
 		time.AfterFunc(30*time.Second, c.Heal)
 		got, err := ask(ctx, client, "tea")
@@ -49,7 +49,7 @@ func askThroughPartition(t *testing.T) {
 			t.Errorf("ask() = %d, %v after %v, want 42 after 30s", got, err, took)
 		}
 
-		// The server is killed, and nobody takes its place.
+		// The server is killed and not replaced.
 		c.Kill(server)
 		_, err = ask(ctx, client, "tea")
 		if !errors.Is(err, context.DeadlineExceeded) {
@@ -59,6 +59,6 @@ func askThroughPartition(t *testing.T) {
 }
 
 func Example() {
-	var t *testing.T // That of the test.
+	var t *testing.T // In a real test, this is the test's t.
 	askThroughPartition(t)
 }

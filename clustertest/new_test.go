@@ -21,7 +21,7 @@ func TestNew_worksInRealTime(t *testing.T) {
 	c.Kill(c.Start(cluster.Config{Name: "b", Join: "nats://nowhere"}))
 }
 
-// A recorder is a test whose failure is wanted.
+// A recorder is a fake testing.TB that records failures.
 type recorder struct {
 	testing.TB
 	failed   bool
@@ -29,7 +29,7 @@ type recorder struct {
 	cleanups []func()
 }
 
-// errFatal is the panic in place of the end of the goroutine.
+// errFatal is the panic with which a recorder replaces the goroutine exit of Fatalf.
 var errFatal = errors.New("fatal")
 
 func (r *recorder) Helper()                 {}
@@ -82,7 +82,7 @@ func TestNew_successSaysNothing(t *testing.T) {
 	})
 }
 
-// TestNew_endsAtOnce, whatever is broken.
+// A cluster closes without delay, whatever faults are active.
 func TestNew_endsAtOnce(t *testing.T) {
 	for what, wreck := range map[string]func(c *clustertest.Cluster, n *cluster.Node){
 		"cut":     func(c *clustertest.Cluster, n *cluster.Node) { c.Partition(n) },
@@ -148,7 +148,7 @@ func TestCluster_noStartWithoutBroker(t *testing.T) {
 	})
 }
 
-// TestCluster_slowNodeFails, unless it was killed.
+// A node that is too slow to close fails the test, unless it was killed.
 func TestCluster_slowNodeFails(t *testing.T) {
 	for _, kill := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {

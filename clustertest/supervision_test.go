@@ -66,8 +66,8 @@ func (c *census) on(node string) (actors int) {
 	return actors
 }
 
-// supervise starts actors from owner, and calls meanwhile. It returns nil if all of them run within a minute
-// after that, and otherwise why not.
+// supervise starts actors from owner, and calls meanwhile. It returns an error unless all actors run within a minute
+// after that.
 func (c *census) supervise(owner *cluster.Node, s cluster.Supervision, actors int, place cluster.Place, meanwhile func()) error {
 	return owner.Supervise(c.Context(), s, func(ctx context.Context, nursery *cluster.Nursery) error {
 		defer nursery.Cancel(nil)
@@ -157,7 +157,7 @@ func TestSupervise_G35_drainDoesNotCount(t *testing.T) {
 	}
 }
 
-// An actor waits for its only node to come back, but not for ever.
+// An actor waits for its only node to come back, but not forever.
 func TestSupervise_G35_waitsForItsPlace(t *testing.T) {
 	for away, want := range map[time.Duration]error{30 * time.Second: nil, 2 * time.Minute: cluster.ErrRestarts} {
 		clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {

@@ -87,10 +87,9 @@ func (c *Cluster) Release(n *cluster.Node) {
 	c.with(n, (*transport.MemoryBus).Release)
 }
 
-// Kill ends the node as SIGKILL would. The node sends nothing more, and senders learn
-// that nobody listens. Messages that it has already sent still arrive. Kill cancels
-// the node's tasks and does not wait for them. The error of the node's Close is
-// ignored.
+// Kill ends the node as SIGKILL would. The node sends nothing more, and senders learn that it is gone. Messages that
+// it has already sent still arrive. Kill cancels the node's tasks and does not wait for them. The error of the node's
+// Close is ignored.
 func (c *Cluster) Kill(n *cluster.Node) {
 	c.t.Helper()
 	c.mu.Lock()
@@ -124,8 +123,8 @@ func (c *Cluster) Reset(n *cluster.Node) {
 func (c *Cluster) Blip(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if back := time.Now().Add(d); back.After(c.back) {
-		c.back = back
+	if at := time.Now().Add(d); at.After(c.reconnectAt) {
+		c.reconnectAt = at
 	}
 	c.disconnect(d, c.members...)
 }
@@ -141,20 +140,20 @@ func (c *Cluster) disconnect(d time.Duration, members ...*member) {
 	}
 	for _, m := range members {
 		m.bus.Disconnect()
-		if back := time.Now().Add(d); back.After(m.back) {
-			m.back = back
+		if at := time.Now().Add(d); at.After(m.reconnectAt) {
+			m.reconnectAt = at
 		}
 	}
 	c.arm()
 }
 
-// arm sets the timer to the next return of a connection. c.mu is held.
+// arm sets the timer for the next member that is due to reconnect. c.mu is held.
 func (c *Cluster) arm() {
 	c.timer.Stop()
 	var next time.Time
 	for _, m := range c.members {
-		if !m.back.IsZero() && (next.IsZero() || m.back.Before(next)) {
-			next = m.back
+		if !m.reconnectAt.IsZero() && (next.IsZero() || m.reconnectAt.Before(next)) {
+			next = m.reconnectAt
 		}
 	}
 	if !next.IsZero() {
@@ -162,7 +161,7 @@ func (c *Cluster) arm() {
 	}
 }
 
-// reconnect brings back the connections whose time has come.
+// reconnect reconnects the members that are due.
 func (c *Cluster) reconnect() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -171,15 +170,15 @@ func (c *Cluster) reconnect() {
 	}
 	now := time.Now()
 	for _, m := range c.members {
-		if !m.back.After(now) {
+		if !m.reconnectAt.After(now) {
 			m.bus.Reconnect()
-			m.back = time.Time{}
+			m.reconnectAt = time.Time{}
 		}
 	}
 	c.arm()
 }
 
-// between does something with the connections of two nodes.
+// between calls do with the buses of two nodes, if both belong to the cluster.
 func (c *Cluster) between(from, to *cluster.Node, do func(from, to *transport.MemoryBus)) {
 	c.t.Helper()
 	c.mu.Lock()
@@ -189,7 +188,7 @@ func (c *Cluster) between(from, to *cluster.Node, do func(from, to *transport.Me
 	}
 }
 
-// with does something with the connection of a node.
+// with calls do with the bus of a node, if it belongs to the cluster.
 func (c *Cluster) with(n *cluster.Node, do func(*transport.MemoryBus)) {
 	c.t.Helper()
 	c.mu.Lock()

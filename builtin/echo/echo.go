@@ -1,5 +1,5 @@
-// Package echo is an actor that returns its argument. It is built into the node
-// command, to try a cluster.
+// Package echo is an actor that returns its argument. Use it to check that a cluster works: the node command has it
+// built in, and a Go program calls it with [Call] or runs its own with [Endpoint].
 package echo
 
 import (

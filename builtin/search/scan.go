@@ -7,38 +7,38 @@ import (
 	"slices"
 )
 
-// chunk is how much is read at once, which is what GNU grep reads at once: a
-// NUL byte makes a file binary from the chunk on in which it is found. (After a
-// longer line grep reads more, also of later files.)
+// chunk is the size of one read, the same as in GNU grep. A file counts as binary from the first chunk that contains
+// a NUL byte. (After a longer line, grep reads more at a time, even in later files.)
 const chunk = 96 << 10
 
-// newline ends a line, wherever bytes are needed.
+// newline is the line terminator, for functions that take a []byte.
 var newline = []byte{'\n'}
 
-// A Result says what Scan read.
+// A Result summarizes one call of [Scan].
 type Result struct {
-	Bytes int64
-	Lines int64 // that were emitted
-	// Binary says that r contains NUL bytes, and a match that was not emitted
-	// for that reason. Nothing behind it was read.
+	Bytes int64 // number of bytes read
+	Lines int64 // number of lines emitted
+	// Binary reports that a match was not emitted because the input contains NUL bytes. Scan stopped reading at that
+	// match.
 	Binary bool
 }
 
-// Scan calls emit for each line of r that contains pattern, with its number,
-// from 1, and without its newline. A last line without a newline counts, an
-// empty pattern matches every line, and carriage returns are like any byte:
-// what grep -nF does in the C locale, binary files included. text is valid
-// until emit returns.
+// Scan calls emit for each line of r that contains pattern. It passes the line number, starting at 1, and the text
+// without its newline. text is valid only until emit returns.
 //
-// A line has to fit into memory. pattern must not contain newlines. The error
-// is that of r or of emit, which ends the scan.
+// Scan behaves like grep -nF in the C locale, also for binary files: a last line without a newline counts, an empty
+// pattern matches every line, and a carriage return is an ordinary byte.
+//
+// Each line must fit into memory, and pattern must not contain newlines. An error from r or emit ends the scan and is
+// returned.
 func Scan(r io.Reader, pattern []byte, emit func(line int64, text []byte) error) (Result, error) {
 	return new(scanner).scan(r, pattern, emit)
 }
 
-// A scanner keeps the buffer from one file to the next.
+// A scanner reuses its buffer from one file to the next.
 type scanner struct{ buf []byte }
 
+// scan implements Scan.
 func (s *scanner) scan(r io.Reader, pattern []byte, emit func(int64, []byte) error) (res Result, err error) {
 	count := func(line int64, text []byte) error {
 		res.Lines++
@@ -47,7 +47,7 @@ func (s *scanner) scan(r io.Reader, pattern []byte, emit func(int64, []byte) err
 	buf, line, nul := s.buf[:0], int64(1), false
 	defer func() { s.buf = buf }()
 	for {
-		rest := len(buf) // the begin of a line
+		rest := len(buf) // the incomplete line left by the previous read
 		buf = slices.Grow(buf, chunk)
 		n, err := io.ReadFull(r, buf[rest:rest+chunk])
 		buf = buf[:rest+n]
@@ -57,15 +57,16 @@ func (s *scanner) scan(r io.Reader, pattern []byte, emit func(int64, []byte) err
 			return res, err
 		}
 		nul = nul || bytes.IndexByte(buf[rest:], 0) >= 0
-		full := len(buf) // what this round is done with
+		full := len(buf) // the number of bytes to drop after this round
 		if nul {
 			if len(buf) > 0 && bytes.Contains(buf, pattern) {
 				res.Binary = true
 				return res, nil
 			}
+			// Keep enough bytes to find a match that spans two reads.
 			full -= min(len(buf), max(0, len(pattern)-1))
 		} else {
-			if !last { // Keep the begin of a line, however long; rest has no newline.
+			if !last { // Keep an incomplete last line, however long it is.
 				full = wholeLines(buf, rest)
 			}
 			if line, err = scanLines(buf[:full], line, pattern, count); err != nil {
@@ -89,10 +90,10 @@ func wholeLines(buf []byte, rest int) int {
 	return rest + i + 1
 }
 
-// scanLines scans whole lines, the first of which has that number, and returns
-// the number of the line behind them. It looks at matches, not at lines.
+// scanLines emits the matches in data, which holds whole lines starting with the number line. It returns the number
+// of the next line. For speed it searches for pattern first, and only then for the line's boundaries.
 func scanLines(data []byte, line int64, pattern []byte, emit func(int64, []byte) error) (int64, error) {
-	counted := 0 // the newlines before it are in line
+	counted := 0 // line includes the newlines before this offset
 	for pos := 0; pos < len(data); {
 		i := bytes.Index(data[pos:], pattern)
 		if i < 0 {

@@ -15,7 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/builtin/search"
 )
 
-// nasty returns contents on which searchers differ.
+// nasty returns file contents on which search tools tend to disagree.
 func nasty() map[string]string {
 	pad := strings.Repeat("pad line with nothing in it\n", 4000) // more than a chunk
 	return map[string]string{
@@ -98,7 +98,7 @@ func TestScan_isLikeGrep(t *testing.T) {
 	}
 }
 
-// The slow way to do it, for text.
+// Scan agrees with a naive line-by-line search, for text.
 func TestScan_isLikeTheSimplestScan(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 2000 {
@@ -157,7 +157,7 @@ func FuzzScan(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, content, pattern []byte) {
 		if bytes.ContainsAny(pattern, "\n\x00") {
-			return // Refused before it gets to Scan.
+			return // Such patterns are rejected before Scan is called.
 		}
 		last := int64(0)
 		res, err := search.Scan(bytes.NewReader(content), pattern, func(line int64, text []byte) error {

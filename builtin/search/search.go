@@ -1,11 +1,10 @@
-// Package search is an actor that searches files of its machine for a fixed string. It
-// is built into the node command.
+// Package search is an actor that searches the files of its machine for a fixed string. The node command has it built
+// in. Import this package to write a client for it, as examples/search does, or to run a searcher in your own
+// program.
 //
-// The opener of a search sends batches of paths and receives matches. The searcher
-// works on one batch at a time, in order, and marks the end of each. As a context
-// buffers few messages, both directions are limited: there may be [MaxBatches]
-// unfinished batches, and the searcher waits while [MaxUnacked] of its messages are
-// not acknowledged.
+// The opener of a search sends batches of paths and receives matches. The searcher works on one batch at a time, in
+// order, and marks the end of each. A context buffers few messages, so both directions are limited: there may be
+// [MaxBatches] unfinished batches, and the searcher waits while [MaxUnacked] of its messages are not acknowledged.
 package search
 
 import (

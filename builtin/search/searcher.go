@@ -17,14 +17,14 @@ import (
 // sendAfter is how long matches wait for more while a long file is read.
 const sendAfter = 50 * time.Millisecond
 
-// Endpoint returns [Task] to be spawned. Whoever may open it reads what this
-// process may read.
+// Endpoint returns the endpoint [Task], for [cluster.Node.Spawn]. Any caller that may open it can read every file
+// that this process can read.
 func Endpoint() cluster.Endpoint { return Task.Serve(serve) }
 
-// child is this end of the context.
+// child is the searcher's side of the context.
 type child = cluster.Child[cluster.None, Down, Up]
 
-// serve is one search.
+// serve runs one search.
 func serve(ctx context.Context, c *child, q Query) (Summary, error) {
 	if err := q.check(); err != nil {
 		return Summary{}, err
@@ -38,7 +38,7 @@ func serve(ctx context.Context, c *child, q Query) (Summary, error) {
 	defer wg.Wait()
 	defer stop(nil)
 	wg.Go(func() { // Ends when the parent's stream or ctx does.
-		defer close(w.batches) // After stop: the end of the batches alone is a success.
+		defer close(w.batches) // Runs after stop, or work would report success.
 		if err := w.receive(ctx); err != nil {
 			stop(err)
 		}
@@ -46,23 +46,22 @@ func serve(ctx context.Context, c *child, q Query) (Summary, error) {
 	return w.work(ctx)
 }
 
-// A worker is one search under way. One goroutine receives for it, another one
-// searches.
+// A worker runs one search. One goroutine receives from the opener, and another searches.
 type worker struct {
 	child   *child
 	query   Query
-	batches chan [][]byte // Full: the opener broke the rule, the search ends.
-	unacked chan struct{} // Full: the searching goroutine waits for an ack.
+	batches chan [][]byte // if full, the opener exceeded MaxBatches and the search ends
+	unacked chan struct{} // one element per unacknowledged message
 
 	// The rest belongs to the searching goroutine.
 	scanner scanner
-	up      Up
-	size    int // of up, in bytes
-	since   time.Time
+	up      Up        // the message being filled
+	size    int       // approximate size of up in bytes
+	since   time.Time // when up got its first entry
 	sum     Summary
 }
 
-// receive takes what the opener sends, so that acks never wait behind batches.
+// receive reads the opener's messages. It queues batches without blocking, so that acks never wait behind them.
 func (w *worker) receive(ctx context.Context) error {
 	for down, err := range w.child.All(ctx) {
 		if err != nil {
@@ -107,8 +106,8 @@ func (w *worker) work(ctx context.Context) (Summary, error) {
 	return w.sum, nil
 }
 
-// search searches one file. The error is one that ends the whole search; what
-// is wrong with the file goes to the opener.
+// search searches file i of the batch. It reports problems with the file to the opener, and returns only errors that
+// end the whole search.
 func (w *worker) search(ctx context.Context, i int, path string) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -121,7 +120,7 @@ func (w *worker) search(ctx context.Context, i int, path string) error {
 	defer f.Close()
 	var fatal error // an error of this search, not of the file
 	in := readFunc(func(p []byte) (int, error) {
-		if fatal = w.breathe(ctx); fatal != nil {
+		if fatal = w.beforeRead(ctx); fatal != nil {
 			return 0, fatal
 		}
 		return f.Read(p)
@@ -147,8 +146,7 @@ func (w *worker) search(ctx context.Context, i int, path string) error {
 	return nil
 }
 
-// open opens a file below root for reading, if it is an ordinary one: anything
-// else might block for ever.
+// open opens a regular file below root for reading. It rejects other kinds of file, which might block forever.
 func open(root, path string) (*os.File, error) {
 	if !filepath.IsLocal(path) {
 		return nil, errors.New("path leads out of the root")
@@ -164,9 +162,8 @@ func open(root, path string) (*os.File, error) {
 	return os.Open(path)
 }
 
-// breathe is called between reads. It ends the search when ctx is done and
-// sends what has waited for long.
-func (w *worker) breathe(ctx context.Context) error {
+// beforeRead returns an error if ctx is done, and sends matches that have waited longer than sendAfter.
+func (w *worker) beforeRead(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -176,7 +173,7 @@ func (w *worker) breathe(ctx context.Context) error {
 	return nil
 }
 
-// report tells the opener what is wrong with file i. The opener knows the path.
+// report records err as the error of file i. It strips the path, which the opener knows.
 func (w *worker) report(ctx context.Context, i int, err error) error {
 	if e, ok := errors.AsType[*fs.PathError](err); ok {
 		err = e.Err
@@ -188,7 +185,7 @@ func (w *worker) report(ctx context.Context, i int, err error) error {
 	return sendErr
 }
 
-// match adds a line of file i.
+// match adds a matching line of file i to the message. A long line is split across messages.
 func (w *worker) match(ctx context.Context, i int, line int64, text []byte) error {
 	found, err := w.found(ctx, i)
 	if err != nil {
@@ -211,7 +208,8 @@ func (w *worker) match(ctx context.Context, i int, line int64, text []byte) erro
 	return nil
 }
 
-// found returns the entry of file i in a message that has room.
+// found returns the entry for file i in the current message. If the message is full, found sends it and starts
+// another.
 func (w *worker) found(ctx context.Context, i int) (*Found, error) {
 	if w.size >= MaxUp {
 		if err := w.send(ctx); err != nil {
@@ -223,12 +221,12 @@ func (w *worker) found(ctx context.Context, i int) (*Found, error) {
 			w.since = time.Now()
 		}
 		w.up.Found = append(w.up.Found, Found{File: i})
-		w.size += 32 // Its share of the message, about.
+		w.size += 32 // Approximate overhead of an entry.
 	}
 	return &w.up.Found[len(w.up.Found)-1], nil
 }
 
-// send sends the message that was gathered, when there is room for it.
+// send sends the current message, after waiting until fewer than MaxUnacked are unacknowledged.
 func (w *worker) send(ctx context.Context) error {
 	select {
 	case w.unacked <- struct{}{}:
@@ -238,11 +236,11 @@ func (w *worker) send(ctx context.Context) error {
 	if err := w.child.Send(ctx, w.up); err != nil {
 		return err
 	}
-	w.up, w.size = Up{Found: w.up.Found[:0]}, 0 // What was sent is encoded.
+	w.up, w.size = Up{Found: w.up.Found[:0]}, 0 // Send has encoded the slice, so it can be reused.
 	return nil
 }
 
-// readFunc is a function as an [io.Reader].
+// readFunc adapts a function to [io.Reader].
 type readFunc func(p []byte) (int, error)
 
 // Read implements [io.Reader].

@@ -119,7 +119,7 @@ func TestSearcher_answersBatchByBatch(t *testing.T) {
 	}
 }
 
-// What is more than a context buffers arrives whole, because it waits for acks.
+// Output that exceeds a context's buffer arrives complete, because the searcher waits for acks.
 func TestSearcher_waitsForAcks(t *testing.T) {
 	text := strings.Repeat(strings.Repeat("needle ", 100)+"\n", 10_000) // 7 MB of matches
 	query := tree(t, map[string]string{"big": text})

@@ -22,7 +22,7 @@ import (
 const (
 	// Convert converts a film. It sends how much is done, in percent.
 	Convert = cluster.Task[string, cluster.None, cluster.None, int, string]("convert")
-	// ConvertAll has films converted by all workers.
+	// ConvertAll spreads films over all workers.
 	ConvertAll = cluster.Func[[]string, cluster.None]("convert-all")
 )
 
@@ -35,7 +35,7 @@ func convert(ctx context.Context, c *cluster.Child[cluster.None, cluster.None, i
 	return film + ".webm", err
 }
 
-// order has a film converted by the worker that has the least to do.
+// order gives a film to the least busy worker.
 func order(ctx context.Context, node *cluster.Node, film string) error {
 	err := node.Spread(ctx, "worker", func(p *cluster.Portal) error {
 		result, err := Convert.Open(ctx, p, film, func(ctx context.Context, c *cluster.Parent[cluster.None, int, string], _ cluster.None) error {
@@ -73,7 +73,7 @@ func main() {
 	}
 }
 
-// run is a worker if there are no films.
+// run serves as a worker if there are no films, and otherwise has them converted.
 func run(ctx context.Context, node *cluster.Node, films []string) error {
 	if len(films) == 0 {
 		_, err := node.Spawn(ctx, "worker", Convert.Serve(convert))

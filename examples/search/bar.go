@@ -10,8 +10,8 @@ import (
 	"golang.org/x/term"
 )
 
-// A bar shows how many of the files that were found are searched. A nil bar
-// shows nothing. It is safe for concurrent use.
+// A bar shows how many of the files found so far have been searched. A nil bar shows nothing. It is safe for
+// concurrent use.
 type bar struct {
 	screen *mpb.Progress
 	bar    *mpb.Bar

@@ -20,8 +20,8 @@ import (
 	"github.com/tandem-actors/tandem/transport/broker"
 )
 
-// patience bounds what takes milliseconds on a machine that is not busy.
-const patience = 30 * time.Second
+// timeout limits waits that take milliseconds on an idle machine.
+const timeout = 30 * time.Second
 
 // serveNode makes this process a node of the cluster whose URL is its task. The node
 // has two actors: a searcher, and one that is killed with its node in the middle.
@@ -56,7 +56,7 @@ func serveNode() error {
 // startCluster starts a broker and a registrar.
 func startCluster(t *testing.T) (url string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	b, err := broker.Start(ctx, broker.Config{})
 	if err != nil {
@@ -73,7 +73,7 @@ func startCluster(t *testing.T) (url string) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		defer cancel()
 		_ = r.Close(ctx)
 	})
@@ -83,11 +83,11 @@ func startCluster(t *testing.T) (url string) {
 // startNode starts a process that is a node.
 func startNode(t *testing.T, url string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	g := process.NewGroup()
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		defer cancel()
 		if err := g.Close(ctx); err != nil {
 			t.Error(err)
@@ -109,7 +109,8 @@ func TestSearch_joinsACluster(t *testing.T) {
 	startNode(t, url)
 	want := runCommand(t, "needle", root)
 	var got result
-	for begun := time.Now(); !strings.Contains(got.stderr, "on 2 searchers") && time.Since(begun) < patience; { // Who is slow to answer is left out.
+	// A searcher that answers slowly is left out, so retry.
+	for begun := time.Now(); !strings.Contains(got.stderr, "on 2 searchers") && time.Since(begun) < timeout; {
 		got = runCommand(t, "--cluster", url, "-v", "needle", root)
 	}
 	if got.code != 0 || !strings.Contains(got.stderr, "on 2 searchers") {
@@ -127,7 +128,7 @@ func TestSearch_namesTheClusterThatIsNotThere(t *testing.T) {
 	}
 }
 
-// A killed process says nothing; its peers find out.
+// A killed process sends no notice, so its peers must detect the loss.
 func TestJob_killedSearcherLosesNothing(t *testing.T) {
 	url := startCluster(t)
 	startNode(t, url)
@@ -138,9 +139,9 @@ func TestJob_killedSearcherLosesNothing(t *testing.T) {
 	}
 	write(t, root, files)
 
-	c := new(crew)
+	c := new(session)
 	t.Cleanup(c.close)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	for _, name := range []string{"near", "own"} {
 		if _, err := c.start(ctx, cluster.Config{Name: name, Join: url}); err != nil {

@@ -14,28 +14,27 @@ import (
 // parent is our end of a context with a searcher.
 type parent = cluster.Parent[search.Down, search.Up, search.Summary]
 
-// A feeder is one searcher's share of a job. One goroutine gives it batches,
-// another one takes what it found.
+// A feeder drives one searcher. One goroutine sends it batches, and another receives its matches.
 type feeder struct {
 	job   *job
-	slots chan struct{} // Full: the giving goroutine waits for a batch to be done.
+	slots chan struct{} // one element per unfinished batch, at most window
 
-	mu    sync.Mutex // Guards under.
-	under []*batch   // given and not done, the oldest first; at most window
+	mu      sync.Mutex // Guards pending.
+	pending []*batch   // sent and not yet done, oldest first
 
-	// The rest belongs to the taking goroutine.
-	seen int    // records of the oldest batch that the searcher sent
-	line []byte // the begin of a line that goes on in the next message
+	// The rest belongs to the receiving goroutine.
+	seen int    // records received for the oldest batch
+	line []byte // the start of a line that the next message continues
 }
 
-// body is the block of the context.
+// body runs while the context with the searcher is open.
 func (f *feeder) body(ctx context.Context, c *parent, _ cluster.None) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer stop(nil)
 	wg.Go(func() { // Ends with the queue, or with ctx.
-		if err := f.give(ctx, c); err != nil {
+		if err := f.sendBatches(ctx, c); err != nil {
 			stop(err)
 		}
 	})
@@ -43,21 +42,21 @@ func (f *feeder) body(ctx context.Context, c *parent, _ cluster.None) error {
 		if err != nil {
 			return err
 		}
-		if err := f.take(up); err != nil {
+		if err := f.receive(up); err != nil {
 			return err
 		}
 		if err := c.Send(ctx, search.Down{Acks: 1}); err != nil {
 			return err
 		}
-		if up.Done { // After the ack: the last batch of all ends the stream.
+		if up.Done { // Only after the ack, because finishing the last batch closes the stream.
 			f.done(up.Bytes)
 		}
 	}
 	return nil
 }
 
-// give gives batch after batch, a window ahead, until all of the job is done.
-func (f *feeder) give(ctx context.Context, c *parent) error {
+// sendBatches keeps up to window batches at the searcher, until the whole job is done.
+func (f *feeder) sendBatches(ctx context.Context, c *parent) error {
 	for {
 		select {
 		case f.slots <- struct{}{}:
@@ -69,7 +68,7 @@ func (f *feeder) give(ctx context.Context, c *parent) error {
 			return c.CloseSend(ctx)
 		}
 		f.mu.Lock()
-		f.under = append(f.under, b)
+		f.pending = append(f.pending, b)
 		f.mu.Unlock()
 		if err := c.Send(ctx, search.Down{Paths: b.paths}); err != nil {
 			return err
@@ -77,11 +76,11 @@ func (f *feeder) give(ctx context.Context, c *parent) error {
 	}
 }
 
-// done takes the oldest batch off the list.
+// done marks the oldest batch as finished. read is the number of bytes that the searcher read for it.
 func (f *feeder) done(read int64) {
 	f.mu.Lock()
-	b := f.under[0]
-	f.under = f.under[1:]
+	b := f.pending[0]
+	f.pending = f.pending[1:]
 	f.mu.Unlock()
 	f.seen = 0
 	f.job.files.Add(int64(len(b.paths)))
@@ -91,16 +90,15 @@ func (f *feeder) done(read int64) {
 	<-f.slots
 }
 
-// take prints what is new. The error is why there is no more output, or what
-// is wrong with up.
-func (f *feeder) take(up search.Up) error {
+// receive prints the records in up. It returns an error if the output has ended or up is invalid.
+func (f *feeder) receive(up search.Up) error {
 	f.mu.Lock()
-	under := f.under
+	pending := f.pending
 	f.mu.Unlock()
-	if len(under) == 0 {
+	if len(pending) == 0 {
 		return errors.New("a message about no batch")
 	}
-	b := under[0]
+	b := pending[0]
 	for _, found := range up.Found {
 		if found.File < 0 || found.File >= len(b.paths) {
 			return fmt.Errorf("a message about file %d of %d", found.File, len(b.paths))
@@ -110,6 +108,7 @@ func (f *feeder) take(up search.Up) error {
 	return f.job.out.flush()
 }
 
+// print prints the records of one file: its matching lines, the note for a binary file, and its error.
 func (f *feeder) print(b *batch, name string, found search.Found) {
 	out := f.job.out
 	for rest := found.Lines; len(rest) > 0; {
@@ -127,12 +126,12 @@ func (f *feeder) print(b *batch, name string, found search.Found) {
 		out.binary(name)
 	}
 	if found.Err != "" && f.isNew(b) {
-		out.complain(name, found.Err)
+		out.fileError(name, found.Err)
 	}
 }
 
-// isNew counts a record of b and reports whether it is not printed yet: of a
-// batch that a lost searcher had begun, the first ones are.
+// isNew counts a record of b and reports whether it still has to be printed. If a lost searcher had begun b, its
+// first records have been printed already.
 func (f *feeder) isNew(b *batch) bool {
 	f.seen++
 	if f.seen <= b.printed {

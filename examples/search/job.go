@@ -13,8 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 )
 
-// window is how many batches one searcher holds: while it works on one, the
-// next is there.
+// window is how many batches one searcher holds. With two, the next batch is ready when it finishes one.
 const window = 2
 
 // A job is one search.
@@ -26,12 +25,12 @@ type job struct {
 	queue     *queue
 	root      string
 	prefix    string
-	alive     atomic.Int64 // searchers
+	alive     atomic.Int64 // searchers that have not been lost
 	files     atomic.Int64
 	bytes     atomic.Int64
 }
 
-func newJob(c *crew, opts options, out *output) *job {
+func newJob(c *session, opts options, out *output) *job {
 	j := &job{
 		opts: opts, node: c.node, searchers: c.searchers, out: out,
 		queue: newQueue(window * len(c.searchers)), prefix: opts.prefix(),
@@ -40,8 +39,8 @@ func newJob(c *crew, opts options, out *output) *job {
 	return j
 }
 
-// run searches until all is searched, enough was found or ctx is done. Nothing
-// of it runs on when it returns, on no node.
+// run searches until all files are done, enough lines were found, or ctx is done. When it returns, the search has
+// stopped on every node.
 func (j *job) run(ctx context.Context) (err error) {
 	if j.root, err = j.opts.root(); err == nil {
 		var info os.FileInfo
@@ -65,35 +64,35 @@ func (j *job) run(ctx context.Context) (err error) {
 	}
 	if j.opts.verbose {
 		took := time.Since(start).Seconds()
-		files := j.files.Load() // Without those that an early end left under way.
-		j.out.say("%d lines; %d files done, %.1f MB in %.2f s, %.0f files/s, on %d searchers",
+		files := j.files.Load() // Excludes batches that an early end left unfinished.
+		j.out.notef("%d lines; %d files done, %.1f MB in %.2f s, %.0f files/s, on %d searchers",
 			j.out.count(), files, float64(j.bytes.Load())/1e6, took, float64(files)/took, len(j.searchers))
 	}
 	return err
 }
 
-// feed keeps one searcher at work. If it is lost, the others get what it had
-// under way; only the loss of the last one is an error.
+// feed keeps one searcher busy. If the searcher is lost, its unfinished batches go to the others. Only the loss of
+// the last searcher is an error.
 func (j *job) feed(ctx context.Context, p *cluster.Portal) error {
 	f := &feeder{job: j, slots: make(chan struct{}, window)}
 	query := search.Query{Pattern: []byte(j.opts.pattern), Root: []byte(j.root)}
 	sum, err := search.Task.Open(ctx, p, query, f.body)
 	switch {
-	case j.out.ended() != nil: // Its own, or another one's: cancel the rest.
+	case j.out.ended() != nil: // Returning this error cancels the other searchers.
 		return j.out.ended()
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case err == nil && len(f.under) > 0:
+	case err == nil && len(f.pending) > 0:
 		err = errors.New("ended early")
 	}
 	if err == nil {
 		if j.opts.verbose {
-			j.out.say("%v: %d files, %.1f MB, %d lines", p, sum.Files, float64(sum.Bytes)/1e6, sum.Lines)
+			j.out.notef("%v: %d files, %.1f MB, %d lines", p, sum.Files, float64(sum.Bytes)/1e6, sum.Lines)
 		}
 		return nil
 	}
-	j.out.say("%v is lost: %v", p, err)
-	for _, b := range f.under {
+	j.out.notef("%v is lost: %v", p, err)
+	for _, b := range f.pending {
 		j.queue.again <- b
 	}
 	if j.alive.Add(-1) > 0 {

@@ -20,10 +20,10 @@ import (
 
 type child = cluster.Child[cluster.None, search.Down, search.Up]
 
-// newCrew returns a crew of one node per endpoint.
-func newCrew(t *testing.T, endpoints ...cluster.Endpoint) *crew {
+// newSession returns a session with one node per endpoint.
+func newSession(t *testing.T, endpoints ...cluster.Endpoint) *session {
 	t.Helper()
-	c := new(crew)
+	c := new(session)
 	t.Cleanup(c.close)
 	for i, e := range append([]cluster.Endpoint{{}}, endpoints...) {
 		node, err := c.start(t.Context(), cluster.Config{Peer: c.node})
@@ -48,7 +48,7 @@ func newCrew(t *testing.T, endpoints ...cluster.Endpoint) *crew {
 }
 
 // runJob searches for needles with c.
-func runJob(t *testing.T, c *crew, opts options) (result, error) {
+func runJob(t *testing.T, c *session, opts options) (result, error) {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
 	opts.pattern = "needle"
@@ -57,8 +57,7 @@ func runJob(t *testing.T, c *crew, opts options) (result, error) {
 	return result{stdout: stdout.String(), stderr: stderr.String()}, err
 }
 
-// dying returns an endpoint that finds lines in the first file that it gets,
-// and does what end does when these are printed.
+// dying returns an endpoint that reports matches in the first file it gets, and calls end once they are printed.
 func dying(lines string, end func(ctx context.Context) error) cluster.Endpoint {
 	return search.Task.Serve(func(ctx context.Context, c *child, _ search.Query) (sum search.Summary, err error) {
 		if err := c.Started(ctx, cluster.None{}); err != nil {
@@ -81,9 +80,9 @@ func dying(lines string, end func(ctx context.Context) error) cluster.Endpoint {
 	})
 }
 
-// oneByOne lets one searcher after the other search for needles, so that the
-// first one gets its share, checks what is printed, and returns what is said.
-func oneByOne(t *testing.T, c *crew, root string, files map[string]string) string {
+// oneByOne runs the searchers in turn, so that the first one is sure to get work. It checks the matches and returns
+// the notes.
+func oneByOne(t *testing.T, c *session, root string, files map[string]string) string {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
 	out := newOutput(&stdout, &stderr, 0)
@@ -113,8 +112,7 @@ func oneByOne(t *testing.T, c *crew, root string, files map[string]string) strin
 	return stderr.String()
 }
 
-// What a lost searcher had under way is searched again by another one; nothing
-// is printed twice, nothing is missing.
+// Another searcher repeats the unfinished batches of a lost one. No line is printed twice, and none is missing.
 func TestJob_lostSearcherLosesNothing(t *testing.T) {
 	root := t.TempDir()
 	files := map[string]string{"a": strings.Repeat("needle\n", 100)}
@@ -122,22 +120,22 @@ func TestJob_lostSearcherLosesNothing(t *testing.T) {
 		files[fmt.Sprintf("b%03d", i)] = "needle\n"
 	}
 	write(t, root, files)
-	for name, end := range map[string]func(ctx context.Context, c *crew) error{
-		"failure":   func(context.Context, *crew) error { return errors.New("broken") },
-		"early end": func(context.Context, *crew) error { return nil },
-		"panic":     func(context.Context, *crew) error { panic("broken") },
-		"canceled": func(ctx context.Context, c *crew) error {
+	for name, end := range map[string]func(ctx context.Context, c *session) error{
+		"failure":   func(context.Context, *session) error { return errors.New("broken") },
+		"early end": func(context.Context, *session) error { return nil },
+		"panic":     func(context.Context, *session) error { panic("broken") },
+		"canceled": func(ctx context.Context, c *session) error {
 			return errors.Join(c.searchers[0].Cancel(ctx, errors.New("broken")), context.Cause(ctx))
 		},
-		"node closed": func(ctx context.Context, c *crew) error {
-			go func() { _ = c.own[1].Close() }() // The crew's close waits for it.
+		"node closed": func(ctx context.Context, c *session) error {
+			go func() { _ = c.own[1].Close() }() // The session's close waits for it.
 			<-ctx.Done()
 			return context.Cause(ctx)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var c *crew
-			c = newCrew(t, dying("1:needle\n2:needle\n3:nee", func(ctx context.Context) error { return end(ctx, c) }), search.Endpoint())
+			var c *session
+			c = newSession(t, dying("1:needle\n2:needle\n3:nee", func(ctx context.Context) error { return end(ctx, c) }), search.Endpoint())
 			if got := oneByOne(t, c, root, files); !strings.HasPrefix(got, "search: searcher1@") || !strings.Contains(got, "is lost: ") || strings.Count(got, "\n") != 1 {
 				t.Errorf("stderr = %q, want one warning", got)
 			}
@@ -149,7 +147,7 @@ func TestJob_failsWithTheLastSearcher(t *testing.T) {
 	root := t.TempDir()
 	write(t, root, map[string]string{"a": "needle\n"})
 	broken := dying("", func(context.Context) error { return errors.New("broken") })
-	c := newCrew(t, broken, broken)
+	c := newSession(t, broken, broken)
 	r, err := runJob(t, c, options{dir: root})
 	if err == nil || !strings.Contains(err.Error(), "no searcher is left") {
 		t.Errorf("run = %v, want no searcher is left", err)
@@ -159,7 +157,7 @@ func TestJob_failsWithTheLastSearcher(t *testing.T) {
 	}
 }
 
-// The other searchers hear why they are to stop.
+// The other searchers get the reason for the cancel.
 func TestJob_endOfOutputIsTheCause(t *testing.T) {
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -177,29 +175,28 @@ func TestJob_endOfOutputIsTheCause(t *testing.T) {
 	} {
 		t.Run(cause, func(t *testing.T) {
 			heard := make(chan error, 1)
-			crew := findingAndWaiting(t, heard)
+			session := findingAndWaiting(t, heard)
 			root := t.TempDir()
 			for i := range 10 * batchFiles { // Enough for both, of which the waiting one never answers.
 				write(t, root, map[string]string{fmt.Sprintf("f%03d", i): ""})
 			}
 			out := newOutput(c.stdout, io.Discard, c.max)
-			err := newJob(crew, options{pattern: "needle", dir: root, max: c.max}, out).run(t.Context())
+			err := newJob(session, options{pattern: "needle", dir: root, max: c.max}, out).run(t.Context())
 			if !errors.Is(err, c.want) || !errors.Is(out.close(), c.want) || out.count() == 0 {
 				t.Errorf("run = %v after %d lines, want %v after some", err, out.count(), c.want)
 			}
 			got := <-heard
 			canceled, ok := errors.AsType[*cluster.Canceled](got)
-			if !ok || !canceled.Canceller.Equal(crew.node.ID()) || canceled.Reason() != cause {
-				t.Errorf("the other searcher heard %v, want %s from %v", got, cause, crew.node.ID())
+			if !ok || !canceled.Canceller.Equal(session.node.ID()) || canceled.Reason() != cause {
+				t.Errorf("the other searcher heard %v, want %s from %v", got, cause, session.node.ID())
 			}
 		})
 	}
 }
 
-// findingAndWaiting returns a crew of a searcher that finds lines in all it is
-// given, when the other one has begun, and of one that waits and tells heard
-// why it ended.
-func findingAndWaiting(t *testing.T, heard chan<- error) *crew {
+// findingAndWaiting returns a session with two searchers. One reports matches in every file, once the other has
+// begun. The other only waits, and sends the cause of its end to heard.
+func findingAndWaiting(t *testing.T, heard chan<- error) *session {
 	t.Helper()
 	begun := make(chan struct{})
 	waiting := search.Task.Serve(func(ctx context.Context, c *child, _ search.Query) (search.Summary, error) {
@@ -226,13 +223,13 @@ func findingAndWaiting(t *testing.T, heard chan<- error) *crew {
 		}
 		return search.Summary{}, nil
 	})
-	return newCrew(t, finding, waiting)
+	return newSession(t, finding, waiting)
 }
 
 func TestJob_unreadableFileIsNoEnd(t *testing.T) {
 	root := t.TempDir()
 	write(t, root, map[string]string{"a": "needle\n"})
-	c := newCrew(t, search.Endpoint())
+	c := newSession(t, search.Endpoint())
 	var stdout, stderr bytes.Buffer
 	out := newOutput(&stdout, &stderr, 0)
 	j := newJob(c, options{dir: root, pattern: "needle"}, out)
@@ -254,7 +251,7 @@ func TestJob_unreadableFileIsNoEnd(t *testing.T) {
 	}
 }
 
-// full is a writer that takes nothing.
+// full is a writer that always fails.
 type full struct{}
 
 var errFull = errors.New("device full")
@@ -264,7 +261,7 @@ func (full) Write([]byte) (int, error) { return 0, errFull }
 func TestJob_endsWithTheOutput(t *testing.T) {
 	root := t.TempDir()
 	write(t, root, map[string]string{"a": "needle\n"})
-	c := newCrew(t, search.Endpoint(), search.Endpoint())
+	c := newSession(t, search.Endpoint(), search.Endpoint())
 	out := newOutput(full{}, io.Discard, 0)
 	err := newJob(c, options{dir: root, pattern: "needle"}, out).run(t.Context())
 	if !errors.Is(err, errFull) {

@@ -28,8 +28,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/otelsetup"
 )
 
-// Exit statuses. That of a search which a signal ended is what shells use:
-// exitSignal and its number, SIGPIPE included.
+// Exit statuses. After a signal, including SIGPIPE, the status is exitSignal plus the signal's number, as in shells.
 const (
 	exitMatch   = 0
 	exitNoMatch = 1
@@ -43,14 +42,14 @@ type signaled struct{ signal syscall.Signal }
 // Error names the signal.
 func (s signaled) Error() string { return "got signal " + s.signal.String() }
 
-// Is makes a signaled match [context.Canceled], which it is a case of.
+// Is makes a signaled match [context.Canceled].
 func (s signaled) Is(target error) bool { return target == context.Canceled }
 
 func main() { os.Exit(run()) }
 
-// run ties the search to signals. A second signal ends the program at once.
+// run runs the search and cancels it on a signal. A second signal ends the program at once.
 func run() int {
-	signal.Ignore(syscall.SIGPIPE) // A closed output is an error of Write: there is work to cancel.
+	signal.Ignore(syscall.SIGPIPE) // Write then returns an error, so the search can be canceled first.
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	ctx, cancel := context.WithCancelCause(context.Background())
@@ -72,7 +71,7 @@ func run() int {
 	return code
 }
 
-// command is the whole program, but for signals, and returns its exit status.
+// command is the program without its signal handling. It returns the exit status.
 func command(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	opts, err := parse(args, os.Getenv, stdout)
 	if errors.Is(err, flag.ErrHelp) {
@@ -93,7 +92,7 @@ func command(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 	switch {
 	case errors.Is(err, errClosed):
-		return exitSignal + int(syscall.SIGPIPE) // Whoever closed it knows.
+		return exitSignal + int(syscall.SIGPIPE) // The reader left on purpose, so print nothing.
 	case err != nil:
 		fmt.Fprintln(stderr, "search:", err)
 		return exitError
@@ -106,11 +105,11 @@ func command(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 }
 
-// traced gathers searchers and searches, all in one trace.
+// traced connects to the cluster and searches, within one trace.
 func traced(ctx context.Context, opts options, out *output) error {
 	ctx, span := otel.Tracer("examples/search").Start(ctx, "search")
 	defer span.End()
-	c, err := gather(ctx, opts)
+	c, err := connect(ctx, opts)
 	if err != nil {
 		return err
 	}

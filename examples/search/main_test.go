@@ -39,13 +39,13 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// result is what a command left.
+// result is the output and exit status of a command.
 type result struct {
 	code           int
 	stdout, stderr string
 }
 
-// lines returns the sorted lines of text, without the name of who wrote them.
+// lines returns the sorted lines of text, without the program's name as a prefix.
 func lines(text, who string) []string {
 	var l []string
 	for line := range strings.Lines(text) {
@@ -109,7 +109,7 @@ func write(t *testing.T, root string, files map[string]string) {
 	}
 }
 
-// nastyTree makes a tree on which searchers differ.
+// nastyTree creates a tree on which search tools tend to disagree.
 func nastyTree(t *testing.T) string {
 	t.Helper()
 	root := t.TempDir()
@@ -258,7 +258,7 @@ func TestSearch_helpIsOutput(t *testing.T) {
 	}
 }
 
-// What an end leaves under way is not counted as done, what was printed is.
+// After an early end, printed lines are counted, but unfinished files are not.
 func TestSearch_verboseAddsUp(t *testing.T) {
 	root := t.TempDir()
 	write(t, root, map[string]string{"a": "needle\nneedle\n"})
@@ -269,7 +269,7 @@ func TestSearch_verboseAddsUp(t *testing.T) {
 	}
 }
 
-// Scenario: the user has enough; nothing goes on anywhere.
+// When the user has enough lines, the search stops on every node.
 func TestSearch_signalEndsIt(t *testing.T) {
 	for sig, want := range map[syscall.Signal]int{syscall.SIGINT: 130, syscall.SIGTERM: 143} {
 		root := t.TempDir()
@@ -305,8 +305,8 @@ func TestSearch_signalEndsIt(t *testing.T) {
 	}
 }
 
-// Scenario: search ... | head -1. An exit status means that the search left in
-// order: who dies of SIGPIPE has none.
+// This is search ... | head -1. An exit status shows that the search stopped gracefully, because a process that
+// SIGPIPE kills has none.
 func TestSearch_closedOutputEndsIt(t *testing.T) {
 	root := t.TempDir()
 	write(t, root, map[string]string{"a": strings.Repeat("needle\n", 100_000)}) // More than a pipe holds.

@@ -14,9 +14,9 @@ import (
 // options is the command line.
 type options struct {
 	cluster string // URL; if empty, start a cluster in this process
-	nodes   int    // of that cluster
+	nodes   int    // size of the cluster in this process
 	include []string
-	max     int // lines; 0: all
+	max     int // maximum number of lines, or 0 for all
 	verbose bool
 	pattern string
 	dir     string // as given; empty: the current one
@@ -29,8 +29,8 @@ a cluster. The output is that of grep -rnF in the C locale, in any order.
 
 `
 
-// parse reads the command line. Mistakes come back as errors; only the answer
-// to -h is printed to help, with [flag.ErrHelp].
+// parse parses the command line. It prints nothing, except that for -h it writes the usage to help and returns
+// [flag.ErrHelp].
 func parse(args []string, getenv func(string) string, help io.Writer) (options, error) {
 	var o options
 	f := flag.NewFlagSet("search", flag.ContinueOnError)
@@ -69,7 +69,7 @@ func parse(args []string, getenv func(string) string, help io.Writer) (options, 
 
 func isFlag(arg string) bool { return strings.HasPrefix(arg, "-") }
 
-// root returns the absolute path of the directory to search, through links.
+// root returns the absolute path of the directory to search, with symbolic links resolved.
 func (o options) root() (string, error) {
 	path, err := filepath.Abs(cmp.Or(o.dir, "."))
 	if err != nil {
@@ -78,7 +78,7 @@ func (o options) root() (string, error) {
 	return filepath.EvalSymlinks(path)
 }
 
-// prefix is what paths below the root are printed with, as grep does.
+// prefix returns the text that grep would print before a path relative to the root.
 func (o options) prefix() string {
 	if o.dir == "" {
 		return ""
@@ -89,7 +89,7 @@ func (o options) prefix() string {
 // wants reports whether the name of a file passes --include.
 func (o options) wants(name string) bool {
 	for _, glob := range o.include {
-		if ok, _ := filepath.Match(glob, name); ok { // parse saw to its syntax.
+		if ok, _ := filepath.Match(glob, name); ok { // parse has checked the syntax.
 			return true
 		}
 	}

@@ -15,16 +15,15 @@ const flushAt = 32 << 10
 // searchers get it as the cause of their cancel.
 var errEnough = errors.New("enough matches")
 
-// errClosed ends a search whose output nobody reads any more, as behind
-// `| head`. It is a cause, too.
+// errClosed ends a search whose output was closed, as by `| head`. The searchers get it as the cause of their cancel.
 var errClosed = errors.New("output closed")
 
-// An output prints for all feeders, line by line: lines never mix.
+// An output prints for all feeders. It writes whole lines, so their lines never mix.
 type output struct {
 	lines io.Writer
 	notes io.Writer
 	bar   *bar
-	max   int // lines; 0: all
+	max   int // maximum number of lines, or 0 for all
 
 	mu      sync.Mutex // Guards what follows, and writing.
 	buf     []byte     // whole lines; written when it reaches flushAt
@@ -34,8 +33,7 @@ type output struct {
 	err     error // why there is no more output
 }
 
-// newOutput returns an output to be closed. If stderr is a terminal, a bar
-// shows the progress there.
+// newOutput returns an output, which the caller must close. If stderr is a terminal, it shows a progress bar.
 func newOutput(stdout, stderr io.Writer, limit int) *output {
 	o := &output{lines: stdout, notes: stderr, max: limit}
 	if isTerminal(stderr) {
@@ -48,8 +46,7 @@ func newOutput(stdout, stderr io.Writer, limit int) *output {
 	return o
 }
 
-// close prints what is left and returns why the output ended, unless that was
-// as it should be.
+// close prints the buffered lines, and returns the error of a failed write.
 func (o *output) close() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -61,7 +58,7 @@ func (o *output) close() error {
 	return o.err
 }
 
-// match prints a line that comes in two parts.
+// match prints a line of the file name. The line is head followed by tail.
 func (o *output) match(name string, head, tail []byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -84,8 +81,7 @@ func (o *output) match(name string, head, tail []byte) {
 	}
 }
 
-// flush prints what was gathered. It returns errEnough when as many lines were
-// printed as were asked for, and the error of a write that went wrong.
+// flush prints the buffered lines. It returns errEnough once the maximum is reached, or the error of a failed write.
 func (o *output) flush() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -93,13 +89,14 @@ func (o *output) flush() error {
 	return o.err
 }
 
-// ended returns what flush returned last.
+// ended returns the reason why the output has ended, or nil.
 func (o *output) ended() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.err
 }
 
+// write writes the buffer. o.mu is held.
 func (o *output) write() {
 	if len(o.buf) == 0 {
 		return
@@ -121,24 +118,24 @@ func (o *output) count() int {
 	return o.printed
 }
 
-// binary says, as grep does, that there is a match which cannot be shown.
+// binary reports a match in a binary file, as grep does.
 func (o *output) binary(name string) {
 	o.mu.Lock()
 	o.matched = true
 	o.mu.Unlock()
-	o.say("%s: binary file matches", name)
+	o.notef("%s: binary file matches", name)
 }
 
-// complain says what is wrong with a file.
-func (o *output) complain(name, why string) {
+// fileError reports a file that could not be searched.
+func (o *output) fileError(name, why string) {
 	o.mu.Lock()
 	o.failed = true
 	o.mu.Unlock()
-	o.say("%s: %s", name, why)
+	o.notef("%s: %s", name, why)
 }
 
-// say prints a note.
-func (o *output) say(format string, args ...any) {
+// notef prints a note on standard error.
+func (o *output) notef(format string, args ...any) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	fmt.Fprintf(o.notes, "search: "+format+"\n", args...)

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 )
 
-// A batch is full when it has either. A batch is worth a message, and small
-// enough that searchers end at about the same time.
+// A batch is full when it reaches either limit. It is large enough to be worth a message, and small enough that all
+// searchers finish at about the same time.
 const (
 	batchFiles = 32
 	batchBytes = 1 << 20
@@ -19,15 +19,15 @@ const (
 type batch struct {
 	paths   [][]byte // relative to the root
 	bytes   int64
-	printed int // of its records; if it has to be searched again, these are known
+	printed int // records printed so far, which are skipped if the batch is searched again
 }
 
 // A queue hands out batches until each of them is finished.
 type queue struct {
-	fresh chan *batch   // from the walk; unbuffered, so that the walk keeps pace
+	fresh chan *batch   // from the walk; unbuffered, so the walk does not run ahead
 	again chan *batch   // from lost searchers; has room for all that they can hold
 	empty chan struct{} // closed when all is finished
-	open  atomic.Int64  // batches that are not finished, and the walk
+	open  atomic.Int64  // unfinished batches, plus one until the walk ends
 }
 
 // newQueue returns a queue for searchers that hold at most n batches.
@@ -37,7 +37,7 @@ func newQueue(n int) *queue {
 	return q
 }
 
-// add waits until somebody takes b.
+// add waits until a feeder takes b.
 func (q *queue) add(ctx context.Context, b *batch) error {
 	q.open.Add(1)
 	select {
@@ -59,7 +59,7 @@ func (q *queue) finish() {
 // ctx is done.
 func (q *queue) next(ctx context.Context) *batch {
 	select {
-	case b := <-q.again: // Somebody may be waiting for these lines.
+	case b := <-q.again: // Batches of lost searchers come first, as they are the oldest.
 		return b
 	default:
 	}
@@ -75,8 +75,8 @@ func (q *queue) next(ctx context.Context) *batch {
 	}
 }
 
-// walk fills the queue with the regular files below the root, in lexical order.
-// It does not follow links. What it cannot read it complains of and skips.
+// walk fills the queue with the regular files below the root, in lexical order. It does not follow links. It reports
+// and skips files that it cannot read.
 func (j *job) walk(ctx context.Context) error {
 	b := new(batch)
 	err := filepath.WalkDir(j.root, func(path string, d fs.DirEntry, err error) error {
@@ -85,14 +85,14 @@ func (j *job) walk(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		case err != nil:
-			j.out.complain(j.prefix+rel, reason(err).Error())
+			j.out.fileError(j.prefix+rel, reason(err).Error())
 			return nil
 		case !d.Type().IsRegular() || !j.opts.wants(d.Name()):
 			return nil
 		}
 		info, err := d.Info()
 		if err != nil {
-			j.out.complain(j.prefix+rel, reason(err).Error())
+			j.out.fileError(j.prefix+rel, reason(err).Error())
 			return nil
 		}
 		b.paths = append(b.paths, []byte(rel))

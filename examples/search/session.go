@@ -1,0 +1,70 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/tandem-actors/tandem/builtin/search"
+	"github.com/tandem-actors/tandem/cluster"
+)
+
+// A session holds this program's node and the searchers that it found.
+type session struct {
+	node      *cluster.Node
+	searchers []*cluster.Portal
+	own       []*cluster.Node // the nodes that this process started, in order
+}
+
+// connect joins the cluster that opts names, or starts one, and finds all searchers. The caller closes the session.
+func connect(ctx context.Context, opts options) (_ *session, err error) {
+	s := new(session)
+	defer func() {
+		if err != nil {
+			s.close()
+		}
+	}()
+	cfg := cluster.Config{Name: "search", Join: opts.cluster}
+	if opts.cluster != "" {
+		cfg.Keys = os.Getenv("TANDEM_KEYS") // The same variable as in Tandem's commands.
+	}
+	if s.node, err = s.start(ctx, cfg); err != nil {
+		return nil, err
+	}
+	if opts.cluster == "" {
+		for i := range opts.nodes {
+			node, err := s.start(ctx, cluster.Config{Name: fmt.Sprintf("node-%d", i+1), Peer: s.node})
+			if err != nil {
+				return nil, err
+			}
+			if _, err := node.Spawn(ctx, search.Name, search.Endpoint()); err != nil {
+				return nil, err
+			}
+		}
+	}
+	if s.searchers, err = s.node.FindAll(ctx, search.Name); err != nil && !errors.Is(err, cluster.ErrNotFound) {
+		return nil, err
+	}
+	if len(s.searchers) == 0 {
+		return nil, fmt.Errorf("no actor named %q runs in the cluster at %s", search.Name, opts.cluster)
+	}
+	return s, nil
+}
+
+// start starts a node that close will close.
+func (s *session) start(ctx context.Context, cfg cluster.Config) (*cluster.Node, error) {
+	node, err := cluster.Start(ctx, cfg)
+	if err == nil {
+		s.own = append(s.own, node)
+	}
+	return node, err
+}
+
+// close closes the nodes in reverse order, because the others are connected through the first.
+func (s *session) close() {
+	for _, node := range slices.Backward(s.own) {
+		_ = node.Close() // A late task does not matter, as the program is exiting.
+	}
+}
