@@ -13,12 +13,11 @@ import (
 	"time"
 )
 
-// With no values at all there is a cluster that is well, and the notes say what
-// works.
+// The default values give a healthy cluster, and the commands in the chart's notes work.
 func TestInstall_needsNoValues(t *testing.T) {
 	r := install(t)
 	t.Run("helm test passes", func(t *testing.T) {
-		run(t, "helm", "test", "tandem", "--namespace="+r.namespace, "--timeout="+patience.String())
+		run(t, "helm", "test", "tandem", "--namespace="+r.namespace, "--timeout="+waitTimeout.String())
 	})
 	t.Run("every command of the notes works", func(t *testing.T) { r.followNotes(t) })
 	t.Run("contexts go from pod to pod", func(t *testing.T) {
@@ -43,8 +42,8 @@ func (r *release) inside(t *testing.T, args ...string) string {
 	return r.kubectl(t, append([]string{"exec", "statefulset/tandem-registrar", "--"}, args...)...)
 }
 
-// followNotes runs the commands that the chart prints after an install, as they
-// stand there. What would run until Ctrl-C runs until it has said something.
+// followNotes runs the commands that the chart prints after an install, unchanged. A command that would run until
+// Ctrl-C is stopped after its first output.
 func (r *release) followNotes(t *testing.T) {
 	t.Helper()
 	dir, commands := t.TempDir(), 0
@@ -66,13 +65,13 @@ func (r *release) followNotes(t *testing.T) {
 	}
 }
 
-// A policy keeps strangers out and lets in whom the notes name.
+// The network policy blocks unknown pods, and admits those that follow the notes.
 func TestNetworkPolicy_isEnforced(t *testing.T) {
 	r := install(t, "nodes.default=null")
 	ask := []string{"registrar", "status", "--registrar=http://tandem-registrar:8400", "--timeout=3s"}
 	r.client(t, "friend", known, "tree")
 	r.client(t, "stranger", nil, "tree")
-	until(t, "a pod with the label reaches the registrar", func() error {
+	timeUntil(t, "a pod with the label reaches the registrar", func() error {
 		_, err := r.try(append([]string{"exec", "friend", "--"}, ask...)...)
 		return err
 	})
@@ -81,7 +80,7 @@ func TestNetworkPolicy_isEnforced(t *testing.T) {
 	}
 }
 
-// try is kubectl for what may fail.
+// try runs kubectl and returns its error.
 func (r *release) try(args ...string) (string, error) {
 	return try("kubectl", append([]string{"--namespace=" + r.namespace}, args...)...)
 }
@@ -111,7 +110,7 @@ func (r *release) client(t *testing.T, name string, labels map[string]string, co
 	t.Helper()
 	r.apply(t, fmt.Sprintf(client, name, encode(t, labels), encode(t, command)))
 	t.Cleanup(func() { r.kubectl(t, "delete", "pod", name, "--grace-period=5") })
-	r.kubectl(t, "wait", "--for=condition=Ready", "pod/"+name, "--timeout="+patience.String())
+	r.kubectl(t, "wait", "--for=condition=Ready", "pod/"+name, "--timeout="+waitTimeout.String())
 }
 
 // apply creates or changes an object.
@@ -127,12 +126,12 @@ func (r *release) apply(t *testing.T, object string) {
 // known is the label of pods that the network policy lets in.
 var known = map[string]string{"tandem-client": "true"}
 
-// A registrar needs little for many names.
+// A registrar needs little memory for many names.
 func TestRegistrar_carriesManyActors(t *testing.T) {
 	const actors, most = 10_000, 120
 	r := install(t, "nodes.default=null")
 	r.client(t, "many", known, "load", "--calls=0", "--streams=0", fmt.Sprint("--actors=", actors))
-	until(t, "the registrar knows all actors", func() error {
+	timeUntil(t, "the registrar knows all actors", func() error {
 		status := decode[struct{ Actors int }](t, r.inside(t, "registrar", "status", "--output=json"))
 		if status.Actors < actors {
 			return fmt.Errorf("it knows %d", status.Actors)
@@ -155,8 +154,8 @@ func TestUpgrade_canBeRolledBack(t *testing.T) {
 		t.Errorf("after the upgrade pods run %v", got)
 	}
 	r.names(t, "searcher", 2)
-	run(t, "helm", "rollback", "tandem", "1", "--namespace="+r.namespace, "--wait", "--timeout="+patience.String())
-	until(t, "the old pods are back", func() error {
+	run(t, "helm", "rollback", "tandem", "1", "--namespace="+r.namespace, "--wait", "--timeout="+waitTimeout.String())
+	timeUntil(t, "the old pods are back", func() error {
 		if got := r.images(t); fmt.Sprint(got) != fmt.Sprint(old) {
 			return fmt.Errorf("pods run %v, want %v", got, old)
 		}
@@ -181,7 +180,7 @@ func (r *release) images(t *testing.T) map[string]int {
 // names waits until the registrars know n actors of that name.
 func (r *release) names(t *testing.T, name string, n int) {
 	t.Helper()
-	until(t, fmt.Sprintf("there are %d actors %q", n, name), func() error {
+	timeUntil(t, fmt.Sprintf("there are %d actors %q", n, name), func() error {
 		out, err := r.try("exec", "statefulset/tandem-registrar", "--", "registrar", "list", name, "--output=json")
 		if err != nil {
 			return err

@@ -18,7 +18,7 @@ type seen struct {
 	Whys                                       map[string]int
 }
 
-// The load that the chart must bear: calls each second, and open streams.
+// The load that the chart must withstand: calls per second, and open streams.
 const (
 	calls   = 200
 	streams = 50
@@ -29,7 +29,7 @@ var groups = []string{"deployment/tandem-node", "statefulset/tandem-node-search"
 
 const registrars = "statefulset/tandem-registrar"
 
-// With three registrars a cluster under load bears what happens to pods and machines.
+// With three registrars, a cluster under load survives failures of pods and machines.
 func TestLoad_bearsWhatHappensToPods(t *testing.T) {
 	r := install(t, "registrar.replicas=3", "node.drainGrace=5s",
 		"nodes.search.kind=StatefulSet", "nodes.search.replicas=2", "nodes.search.actors={searcher}")
@@ -55,7 +55,7 @@ func TestLoad_bearsWhatHappensToPods(t *testing.T) {
 		{"the disruption budget holds an eviction", r.evict},
 	} {
 		if !t.Run(step.name, step.run) {
-			return // The next would blame what this has left.
+			return // Later subtests would fail because of this one.
 		}
 	}
 }
@@ -64,7 +64,7 @@ func TestLoad_bearsWhatHappensToPods(t *testing.T) {
 func (r *release) load(t *testing.T) {
 	t.Helper()
 	r.client(t, "load", known, "load", fmt.Sprint("--calls=", calls), fmt.Sprint("--streams=", streams))
-	until(t, "the load begins", func() error {
+	timeUntil(t, "the load begins", func() error {
 		if r.kubectl(t, "logs", "load", "--tail=1") == "" {
 			return errors.New("it has seen nothing yet")
 		}
@@ -83,9 +83,9 @@ func (r *release) seen(t *testing.T) seen {
 func (r *release) settled(t *testing.T) seen {
 	t.Helper()
 	for _, what := range append(groups, registrars) {
-		r.kubectl(t, "rollout", "status", what, "--timeout="+patience.String())
+		r.kubectl(t, "rollout", "status", what, "--timeout="+waitTimeout.String())
 	}
-	until(t, "old pods are gone", func() error {
+	timeUntil(t, "old pods are gone", func() error {
 		out := r.kubectl(t, "get", "pods", "--output=go-template={{range .items}}{{if .metadata.deletionTimestamp}}{{.metadata.name}} {{end}}{{end}}")
 		if out != "" {
 			return errors.New(out)
@@ -93,7 +93,7 @@ func (r *release) settled(t *testing.T) seen {
 		return nil
 	})
 	var last seen
-	until(t, "the load runs", func() error {
+	timeUntil(t, "the load runs", func() error {
 		s := r.seen(t)
 		defer func() { last = s }()
 		if s.Open != streams || s.Calls == last.Calls || s.Items == last.Items || s.Failed != last.Failed || s.Broken != last.Broken {
@@ -104,7 +104,7 @@ func (r *release) settled(t *testing.T) seen {
 	return last
 }
 
-// smoothly returns a test that nothing gets lost while something happens.
+// smoothly returns a test that checks that no call or stream item is lost during an event.
 func (r *release) smoothly(happens func(t *testing.T)) func(t *testing.T) {
 	return func(t *testing.T) {
 		before, begin := r.settled(t), time.Now()
@@ -135,7 +135,7 @@ func (r *release) restart(t *testing.T, workloads ...string) {
 	t.Helper()
 	r.kubectl(t, append([]string{"rollout", "restart"}, workloads...)...)
 	for _, w := range workloads {
-		r.kubectl(t, "rollout", "status", w, "--timeout="+patience.String())
+		r.kubectl(t, "rollout", "status", w, "--timeout="+waitTimeout.String())
 	}
 }
 
@@ -147,13 +147,13 @@ func (r *release) cancel(t *testing.T) {
 		Actors []struct{ Actor struct{ UUID string } }
 	}](t, r.inside(t, "registrar", "list", "searcher", "--sort=registered", "--limit=1", "--output=json"))
 	r.inside(t, "node", "cancel", "searcher", "--as=operator", "--reason="+reason)
-	until(t, "streams are told why", func() error {
+	timeUntil(t, "streams are told why", func() error {
 		if s := r.seen(t); s.Moved == before.Moved || s.Whys["moved: "+reason] == 0 {
 			return fmt.Errorf("the load sees %+v", s)
 		}
 		return nil
 	})
-	until(t, "the cancel is explained", func() error {
+	timeUntil(t, "the cancel is explained", func() error {
 		text, err := r.try("exec", "tandem-registrar-2", "--", "node", "explain", newest.Actors[0].Actor.UUID)
 		if err == nil && (!strings.Contains(text, "canceled by operator: "+reason) || !strings.Contains(text, "load")) {
 			err = errors.New(text)
@@ -217,34 +217,34 @@ func (r *release) cut(t *testing.T) {
 	link("down")
 	t.Cleanup(func() { link("up") })
 	begin := time.Now()
-	until(t, "the machine is known to be away", func() error {
+	timeUntil(t, "the machine is known to be away", func() error {
 		if out := run(t, "kubectl", "get", "node", machine, "--no-headers"); !strings.Contains(out, "NotReady") {
 			return errors.New(out)
 		}
 		return nil
 	})
 	before := r.seen(t)
-	until(t, "the others go on", func() error {
+	timeUntil(t, "the others go on", func() error {
 		if s := r.seen(t); s.Calls < before.Calls+calls || s.Open != streams {
 			return fmt.Errorf("the load sees %+v", s)
 		}
 		return nil
 	})
 	link("up")
-	run(t, "kubectl", "wait", "--for=condition=Ready", "node/"+machine, "--timeout="+patience.String())
+	run(t, "kubectl", "wait", "--for=condition=Ready", "node/"+machine, "--timeout="+waitTimeout.String())
 	r.settled(t)
 	r.names(t, "echo", 3)
 	figure(t, "cut off and whole again", time.Since(begin))
 }
 
-// evict evicts two registrars, as who empties machines does.
+// evict evicts two registrars, as kubectl drain would.
 func (r *release) evict(t *testing.T) {
 	evict := func(name string) error {
 		body := fmt.Sprintf(`{"apiVersion":"policy/v1","kind":"Eviction","metadata":{"name":%q,"namespace":%q}}`, name, r.namespace)
 		_, err := try("bash", "-c", fmt.Sprintf(`kubectl create --raw /api/v1/namespaces/%s/pods/%s/eviction -f - <<<'%s'`, r.namespace, name, body))
 		return err
 	}
-	until(t, "one registrar may go", func() error { return evict("tandem-registrar-0") })
+	timeUntil(t, "one registrar may go", func() error { return evict("tandem-registrar-0") })
 	if err := evict("tandem-registrar-1"); err == nil || !strings.Contains(err.Error(), "disruption budget") {
 		t.Errorf("the second eviction: %v; want a refusal", err)
 	}

@@ -17,8 +17,8 @@ import (
 	"time"
 )
 
-// patience bounds every wait of the tests. It says nothing about speed.
-const patience = 2 * time.Minute
+// waitTimeout limits every wait. It only ends tests that would hang.
+const waitTimeout = 2 * time.Minute
 
 const (
 	chart   = "../../helm/tandem"
@@ -27,7 +27,7 @@ const (
 
 // try runs a command and returns what it prints.
 func try(name string, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*waitTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, name, args...)
 	var out, errs bytes.Buffer
@@ -38,7 +38,7 @@ func try(name string, args ...string) (string, error) {
 	return out.String(), nil
 }
 
-// run is try for what must work.
+// run is like try, but fails the test on an error.
 func run(t *testing.T, name string, args ...string) string {
 	t.Helper()
 	out, err := try(name, args...)
@@ -48,8 +48,9 @@ func run(t *testing.T, name string, args ...string) string {
 	return out
 }
 
-// until waits until check no longer says what is missing.
-func until(t *testing.T, what string, check func() error) time.Duration {
+// timeUntil retries check until it returns nil, and returns how long that took. Kubernetes needs a longer timeout
+// than testkit.Retry has.
+func timeUntil(t *testing.T, what string, check func() error) time.Duration {
 	t.Helper()
 	begin := time.Now()
 	for {
@@ -57,10 +58,10 @@ func until(t *testing.T, what string, check func() error) time.Duration {
 		if err == nil {
 			return time.Since(begin)
 		}
-		if time.Since(begin) > patience {
-			t.Fatalf("%s, not within %v: %v", what, patience, err)
+		if time.Since(begin) > waitTimeout {
+			t.Fatalf("%s, not within %v: %v", what, waitTimeout, err)
 		}
-		time.Sleep(20 * time.Millisecond) // Of real processes.
+		time.Sleep(20 * time.Millisecond) // Real processes need real time.
 	}
 }
 
@@ -100,14 +101,14 @@ func prepare(t *testing.T) *release {
 // helm installs or upgrades the release and waits for its pods.
 func (r *release) helm(t *testing.T, verb string, values ...string) {
 	t.Helper()
-	args := []string{verb, "tandem", chart, "--namespace=" + r.namespace, "--wait", "--timeout=" + patience.String()}
+	args := []string{verb, "tandem", chart, "--namespace=" + r.namespace, "--wait", "--timeout=" + waitTimeout.String()}
 	for _, v := range values {
 		args = append(args, "--set="+v)
 	}
 	run(t, "helm", args...)
 }
 
-// describe tells what there is in the namespace.
+// describe reports the objects in the namespace.
 func (r *release) describe() string {
 	var all strings.Builder
 	for _, args := range [][]string{
@@ -130,10 +131,10 @@ func (r *release) remove(t *testing.T) {
 	if t.Failed() {
 		t.Log(r.describe())
 	}
-	if _, err := try("helm", "uninstall", "tandem", "--namespace="+r.namespace, "--wait", "--timeout="+patience.String()); err != nil {
+	if _, err := try("helm", "uninstall", "tandem", "--namespace="+r.namespace, "--wait", "--timeout="+waitTimeout.String()); err != nil {
 		t.Error(err)
 	}
-	until(t, "uninstall leaves nothing", func() error {
+	timeUntil(t, "uninstall leaves nothing", func() error {
 		kinds := strings.Join(strings.Fields(run(t, "kubectl", "api-resources", "--namespaced", "--verbs=list", "--output=name")), ",")
 		left := run(t, "kubectl", "--namespace="+r.namespace, "get", kinds, "--selector=app.kubernetes.io/instance=tandem", "--output=name", "--ignore-not-found")
 		if left != "" {
@@ -150,7 +151,7 @@ func (r *release) kubectl(t *testing.T, args ...string) string {
 	return run(t, "kubectl", append([]string{"--namespace=" + r.namespace}, args...)...)
 }
 
-// A pod is what the tests want to know of one.
+// A pod holds the fields of a Kubernetes pod that the tests use.
 type pod struct {
 	Metadata struct {
 		Name, UID, DeletionTimestamp string

@@ -47,7 +47,7 @@ func (r *release) request(t *testing.T, happens func()) {
 	machine := run(t, "kubectl", "get", "node", "m1", `--output=jsonpath={.status.addresses[?(@.type=="InternalIP")].address}`)
 	token := r.kubectl(t, "get", "secret", "tandem-keys", `--output=go-template={{index .data "admin-token" | base64decode}}`)
 	ask := func() error { return post("http://"+machine+":"+port+"/v1/actors/echo/echo", token) }
-	until(t, "the gateway answers", ask)
+	timeUntil(t, "the gateway answers", ask)
 
 	var mu sync.Mutex
 	var slowest time.Duration
@@ -84,7 +84,7 @@ func post(url, token string) error {
 		return err
 	}
 	req.Header.Set("Authorization", "Bearer "+token)
-	resp, err := (&http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}).Do(req)
+	resp, err := (&http.Client{Timeout: waitTimeout, Transport: &http.Transport{DisableKeepAlives: true}}).Do(req)
 	if err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func post(url, token string) error {
 // isWell waits until registrar check finds nothing.
 func (r *release) isWell(t *testing.T) {
 	t.Helper()
-	until(t, "registrar check passes", func() error {
+	timeUntil(t, "registrar check passes", func() error {
 		_, err := r.try("exec", registrars, "--", "registrar", "check")
 		return err
 	})
@@ -123,7 +123,7 @@ func TestAuthority_isReplacedUnderLoad(t *testing.T) {
 		want := r.kubectl(t, "get", "secret", "tandem-tls", `--output=go-template={{index .data "ca.crt" | base64decode}}`)
 		r.kubectl(t, "annotate", "pods", "--all", "renewed=true") // Otherwise kubelets look after a minute.
 		for _, p := range decode[struct{ Items []pod }](t, r.kubectl(t, "get", "pods", "--output=json")).Items {
-			until(t, p.Metadata.Name+" has the new files", func() error { return p.has("ca.crt", want) })
+			timeUntil(t, p.Metadata.Name+" has the new files", func() error { return p.has("ca.crt", want) })
 		}
 		r.restart(t, registrars)
 		r.isWell(t)
@@ -157,7 +157,7 @@ func TestReplicas_belongToAnAutoscaler(t *testing.T) {
 	r.names(t, "echo", 2)
 }
 
-// Without hooks nobody makes the keys. The notes say so, and their advice works.
+// Without hooks, the keys are not created. The notes explain this, and their advice works.
 func TestInstall_withoutHooks(t *testing.T) {
 	r := prepare(t)
 	if notes := run(t, "helm", "install", "tandem", chart, "--namespace="+r.namespace, "--no-hooks", "--set=nodes.default=null"); !strings.Contains(notes, "upgrade once with hooks") {

@@ -9,14 +9,14 @@ import (
 	"time"
 )
 
-// Programs that hide end with their job, and whatever ends in a pod is reaped.
+// Programs that detach themselves end with their job, and every process that exits in a pod is reaped.
 func TestPool_leavesNoProcess(t *testing.T) {
 	r := install(t, "node.replicas=1", "node.image.repository=localhost/tandem-e2e", "node.image.tag=v1",
 		"node.config.pools.tree.command={tree}", "node.config.pools.tree.protocol=lines")
 	r.names(t, "tree", 1)
 	node := r.pods(t, "node")[0]
 	alone := func() error { return r.alone(t, node, "node") }
-	until(t, "the node is the pod's only process", alone)
+	timeUntil(t, "the node is the pod's only process", alone)
 
 	job := start(t, "kubectl", "--namespace="+r.namespace, "exec", "statefulset/tandem-registrar", "--",
 		"node", "exec", "tree", "--timeout=10s", "--", "3")
@@ -25,7 +25,7 @@ func TestPool_leavesNoProcess(t *testing.T) {
 		t.Error("the job has no process")
 	}
 	job.prints(t, time.Time{}, "canceled")
-	figure(t, "canceled tree gone after", until(t, "nothing is left of the job", alone))
+	figure(t, "canceled tree gone after", timeUntil(t, "nothing is left of the job", alone))
 
 	// Others leave orphans, too, to the pod's first process.
 	start(t, "kubectl", "--namespace="+r.namespace, "exec", node.Metadata.Name, "--", "tree", "2").prints(t, time.Time{}, "grown")
@@ -34,7 +34,7 @@ func TestPool_leavesNoProcess(t *testing.T) {
 			p.kill(t)
 		}
 	}
-	until(t, "the orphan is reaped", alone)
+	timeUntil(t, "the orphan is reaped", alone)
 }
 
 // one returns one pod.
@@ -43,7 +43,7 @@ func (r *release) one(t *testing.T, name string) pod {
 	return decode[pod](t, r.kubectl(t, "get", "pod", name, "--output=json"))
 }
 
-// alone says what runs in a pod beside a process of that name, zombies too.
+// alone returns an error if a pod has any process, even a zombie, besides the named one.
 func (r *release) alone(t *testing.T, in pod, process string) error {
 	t.Helper()
 	var others []string

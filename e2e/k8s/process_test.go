@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-// A process is one of a pod, seen from the machine.
+// A process is a process of a pod, as the machine sees it.
 type process struct {
 	pid   int
 	name  string

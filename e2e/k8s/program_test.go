@@ -48,7 +48,7 @@ func start(t *testing.T, name string, args ...string) *program {
 			p.lines = append(p.lines, line{s.Text(), time.Now()})
 			p.mu.Unlock()
 		}
-		_ = cmd.Wait() // It was told to end, or what it printed tells.
+		_ = cmd.Wait() // The test checks the output, not the status.
 	})
 	t.Cleanup(func() {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
@@ -80,7 +80,7 @@ func (p *program) text() string {
 func (p *program) prints(t *testing.T, since time.Time, pattern string) (groups []string, at time.Time) {
 	t.Helper()
 	re := regexp.MustCompile(pattern)
-	until(t, p.name+" prints "+pattern, func() error {
+	timeUntil(t, p.name+" prints "+pattern, func() error {
 		for _, l := range p.printed() {
 			if groups = re.FindStringSubmatch(l.text); groups != nil && !l.at.Before(since) {
 				at = l.at

@@ -14,9 +14,9 @@ const (
 	floodSize  = 900_000
 )
 
-// flood calls the sleeper for a time, with more than its link can carry. Meanwhile it cancels tasks
-// there, one after the other. It reports how many calls have returned, and for each cancel how long it
-// took until the end of the task was known here.
+// flood calls the sleeper for d with more data than its link can carry, and meanwhile cancels tasks there one after
+// another. It reports the number of calls, and for each cancel the time until this node learned that the task had
+// ended.
 func (p *peer) flood(ctx context.Context, d time.Duration) error {
 	sleeper, err := p.node.WaitFor(ctx, "sleeper")
 	if err != nil {
@@ -49,7 +49,7 @@ func (p *peer) flood(ctx context.Context, d time.Duration) error {
 	return nil
 }
 
-// call finds the sleeper and calls it, so many times, and reports how each time has ended.
+// call finds and calls the sleeper the given number of times, and reports each outcome.
 func (p *peer) call(ctx context.Context, times int) {
 	for range times {
 		sleeper, err := p.node.Find(ctx, "sleeper")

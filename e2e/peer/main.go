@@ -1,7 +1,9 @@
-// Command peer is a node process with the actors of the scenarios D-01 to D-05 and
-// H-02 to H-09. It prints, as JSON lines, how each of their tasks ended. With --find
-// it has no actor, and prints again and again whom it finds, and calls them. With --flood, it has
-// none, and fills the link of the sleeper. With --through, its actor has others work for it.
+// Command peer is a node process for the end-to-end tests of scenarios D-01 to D-05 and H-02 to H-09. It prints how
+// each task of its actor ended, as JSON lines.
+//
+// With --find, it runs no actor, but repeatedly looks up a name and calls the actors that it finds. With --flood, it
+// runs no actor, and saturates the link to the sleeper. With --through, its actor starts a chain of tasks through
+// other actors.
 package main
 
 import (
@@ -25,7 +27,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/otelsetup"
 )
 
-// The endpoints. The test that opens them declares the same.
+// The tests that open these endpoints declare them again.
 const (
 	sleep = cluster.Task[cluster.None, string, cluster.None, cluster.None, cluster.None]("sleep")
 	count = cluster.Task[cluster.None, cluster.None, int, int, cluster.None]("count")
@@ -81,7 +83,7 @@ func run(join, name, actor, find, through string, drain, flood time.Duration, ca
 	}
 	if flood > 0 {
 		if err = p.flood(ctx, flood); err == nil {
-			<-ctx.Done() // Its connections stay, with their counts of bytes.
+			<-ctx.Done() // Keep the connections open, so that the test can read their byte counts.
 		}
 		return err
 	}
@@ -110,7 +112,7 @@ func run(join, name, actor, find, through string, drain, flood time.Duration, ca
 	return nil
 }
 
-// An end is how a task ended.
+// An end is one line of output. It reports how a task ended.
 type end struct {
 	Task         string `json:"task"`
 	Err          string `json:"err,omitempty"`
@@ -118,28 +120,27 @@ type end struct {
 	Reason       string `json:"reason,omitempty"`
 	Source       string `json:"source,omitempty"`
 	CancelCalled bool   `json:"cancel_called,omitempty"`
-	By           string `json:"by,omitempty"` // Whose ending ended the context.
+	By           string `json:"by,omitempty"` // the actor that ended the context
 
-	// Of a look: when it began and ended, in milliseconds of the clock, and the
-	// uuids of whom it found.
+	// For a lookup: its start and end in Unix milliseconds, and the uuids of the actors found.
 	Begun int64    `json:"begun,omitempty"`
 	Ended int64    `json:"ended,omitempty"`
 	Found []string `json:"found,omitempty"`
 
-	// Of a flood: how many calls have returned, or how many milliseconds a cancel took.
+	// For a flood: the number of calls, or the duration of a cancel in milliseconds.
 	Calls int   `json:"calls,omitempty"`
 	Took  int64 `json:"took,omitempty"`
 }
 
-// How often look looks, and how long it waits for an answer; how often it calls.
+// The interval and timeout of lookups, and the interval of calls to each actor found.
 const (
 	lookEvery = 200 * time.Millisecond
 	lookWait  = 10 * time.Second
 	echoEvery = 50 * time.Millisecond
 )
 
-// look reports whom it finds under a name, until ctx is done. It keeps calling each of them, since
-// only nodes that talk build roads.
+// look reports the actors with a name repeatedly, until ctx is done. It keeps calling each of them, because only
+// nodes that exchange messages open direct connections.
 func (p *peer) look(ctx context.Context, name string) {
 	var called sync.Map
 	var calling sync.WaitGroup
@@ -181,7 +182,7 @@ func (p *peer) echo(ctx context.Context, actor *cluster.Portal) {
 	}
 }
 
-// of fills in who canceled, if err says so.
+// of returns e with the text of err and, if err is a cancel, its canceller, reason and source.
 func (e end) of(err error) end {
 	if err == nil {
 		return e
@@ -251,7 +252,7 @@ func (p *peer) nap(ctx context.Context, _ cluster.None) (none cluster.None, err 
 	return none, ctx.Err()
 }
 
-// pour sends without end.
+// pour sends data until Send fails.
 func (p *peer) pour(ctx context.Context, c *cluster.Child[cluster.None, cluster.None, []byte], _ cluster.None) (none cluster.None, err error) {
 	defer func() { p.report(end{Task: "pour", By: c.State().EndedBy.Name}.of(err)) }()
 	for err = c.Started(ctx, none); err == nil; {
@@ -263,7 +264,7 @@ func (p *peer) pour(ctx context.Context, c *cluster.Child[cluster.None, cluster.
 // feedEvery is the time between two numbers of feed.
 const feedEvery = 20 * time.Millisecond
 
-// feed sends all numbers from one on.
+// feed sends consecutive numbers, starting at n.
 func (p *peer) feed(ctx context.Context, c *cluster.Child[cluster.None, cluster.None, int], n int) (none cluster.None, err error) {
 	ticker := time.NewTicker(feedEvery)
 	defer ticker.Stop()
@@ -278,7 +279,7 @@ func (p *peer) feed(ctx context.Context, c *cluster.Child[cluster.None, cluster.
 	return none, err
 }
 
-// hold holds a task of the sleeper's open, and reads nothing.
+// hold keeps the named task of the sleeper open, without reading from it.
 func (p *peer) hold(ctx context.Context, c *cluster.Child[cluster.None, cluster.None, cluster.None], task string) (none cluster.None, err error) {
 	defer func() { p.report(end{Task: "hold"}.of(err)) }()
 	sleeper, err := p.node.Find(ctx, "sleeper")
@@ -338,7 +339,7 @@ func (p *peer) visit(ctx context.Context, c *cluster.Child[cluster.None, cluster
 	return none, err
 }
 
-// obey cancels the actors that it is told to.
+// obey cancels each actor whose name it receives.
 func (p *peer) obey(ctx context.Context, c *cluster.Child[cluster.None, string, string], _ cluster.None) (none cluster.None, err error) {
 	defer func() { p.report(end{Task: "obey"}.of(context.Cause(ctx))) }()
 	if err := c.Started(ctx, none); err != nil {

@@ -14,8 +14,8 @@ type (
 	below = cluster.Parent[cluster.None, cluster.None, cluster.None]
 )
 
-// relay has the actors of a list work, each for the one before. The last starts an
-// engine, in a process of its own, and works with that.
+// relay opens a chain of tasks through the listed actors. The last one starts an engine in a child process, and opens
+// a task there.
 const relay = cluster.Task[[]string, cluster.None, cluster.None, cluster.None, cluster.None]("relay")
 
 // engine is an actor that does what the sleeper's sleep does.
@@ -23,14 +23,14 @@ var engine = cluster.Kind{Name: "engine", Serve: func(context.Context, *cluster.
 	return []cluster.Endpoint{sleep.Serve((&peer{out: json.NewEncoder(os.Stdout)}).sleep)}, nil
 }}
 
-// relay is its endpoint.
+// relay implements the endpoint relay.
 func (p *peer) relay(ctx context.Context, c *above, list []string) (none cluster.None, err error) {
-	return none, p.hand(ctx, list, func(ctx context.Context) error { return c.Started(ctx, none) })
+	return none, p.chain(ctx, list, func(ctx context.Context) error { return c.Started(ctx, none) })
 }
 
-// hand has the first actor of list work with the rest, until one of them ends.
-// ready is called once all work.
-func (p *peer) hand(ctx context.Context, list []string, ready func(context.Context) error) error {
+// chain opens relay on the first actor of list and passes it the rest. It calls ready once the whole chain is open,
+// and returns when any part of it ends.
+func (p *peer) chain(ctx context.Context, list []string, ready func(context.Context) error) error {
 	wait := func(ctx context.Context) error {
 		if err := ready(ctx); err != nil {
 			return err
@@ -56,11 +56,11 @@ func (p *peer) hand(ctx context.Context, list []string, ready func(context.Conte
 	return err
 }
 
-// begin runs an actor whose only task hands work to list, and reports its end.
+// begin runs an actor whose only task opens a chain through list, and reports how it ended.
 func (p *peer) begin(ctx context.Context, actor string, list []string) error {
 	kind := cluster.Kind{Name: actor, Serve: func(_ context.Context, own *cluster.Nursery) ([]cluster.Endpoint, error) {
 		own.Go(func(ctx context.Context) error {
-			return p.hand(ctx, slices.Clone(list), func(context.Context) error { p.report(end{Task: "ready"}); return nil })
+			return p.chain(ctx, slices.Clone(list), func(context.Context) error { p.report(end{Task: "ready"}); return nil })
 		})
 		return nil, nil
 	}}

@@ -14,35 +14,35 @@ import (
 	"time"
 )
 
-// Year is how long certificates of tests have been valid when they are made.
+// Year is 365 days. Test certificates become valid a year before they are created.
 const Year = 365 * 24 * time.Hour
 
-// An Authority signs certificates.
+// An Authority is a certificate authority for tests.
 type Authority struct {
-	t       *testing.T
-	cert    *x509.Certificate
-	key     *ecdsa.PrivateKey
-	root    []byte // PEM
-	between []byte // PEM of the intermediate authorities, this one first
+	t             *testing.T
+	cert          *x509.Certificate
+	key           *ecdsa.PrivateKey
+	root          []byte // PEM
+	intermediates []byte // PEM of the intermediate authorities, this one first
 }
 
 // NewAuthority returns a root authority that is valid for two more years.
 func NewAuthority(t *testing.T) *Authority {
 	t.Helper()
 	a := (&Authority{t: t}).Intermediate(2 * Year)
-	a.root, a.between = a.between, nil
+	a.root, a.intermediates = a.intermediates, nil
 	return a
 }
 
-// Intermediate returns an authority below a that expires after that time.
+// Intermediate returns an authority signed by a, which expires after left.
 func (a *Authority) Intermediate(left time.Duration) *Authority {
 	a.t.Helper()
 	cert, key := a.sign(&x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}, left)
 	return &Authority{a.t, cert, key, a.root, a.chain(cert)}
 }
 
-// Equip writes tls.crt, tls.key and ca.crt to dir. The certificate is for localhost and those hosts, and
-// expires after that time.
+// Equip writes tls.crt, tls.key and ca.crt to dir. The certificate is valid for localhost and hosts, and expires
+// after left.
 func (a *Authority) Equip(dir string, left time.Duration, hosts ...string) {
 	a.t.Helper()
 	c := &x509.Certificate{DNSNames: []string{"localhost"}}
@@ -61,10 +61,12 @@ func (a *Authority) Equip(dir string, left time.Duration, hosts ...string) {
 	a.must(os.WriteFile(filepath.Join(dir, "tls.crt"), a.chain(cert), 0o600))
 }
 
+// chain returns cert and the intermediate certificates in PEM form.
 func (a *Authority) chain(cert *x509.Certificate) []byte {
-	return append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Raw}), a.between...)
+	return append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Raw}), a.intermediates...)
 }
 
+// sign completes the template c and signs it for a new key. If a has no certificate yet, the result is self-signed.
 func (a *Authority) sign(c *x509.Certificate, left time.Duration) (*x509.Certificate, *ecdsa.PrivateKey) {
 	a.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

@@ -11,12 +11,12 @@ import (
 type ChartCommand struct {
 	Args     []string
 	Env      map[string]string
-	Settings string // What is in its settings file.
+	Settings string // the content of its settings file
 }
 
-// ChartCommands returns the commands that the chart starts of one program, which there
-// must be. The tests of the chart note them in its testdata; those of the program, which
-// run in the package's folder, two below the module's, see that it takes them.
+// ChartCommands returns the invocations of program in the Helm chart, and fails the test if there are none. The
+// chart's tests record them in helm/testdata, so that the program's tests can check that it accepts them. The test
+// must run two directories below the module's root.
 func ChartCommands(t *testing.T, program string) (commands []ChartCommand) {
 	t.Helper()
 	text, err := os.ReadFile("../../helm/testdata/commands.jsonl")

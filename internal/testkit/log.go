@@ -1,4 +1,4 @@
-// Package testkit holds what tests of several packages need.
+// Package testkit holds helpers that the tests of several packages share.
 package testkit
 
 import (
@@ -7,8 +7,7 @@ import (
 	"sync"
 )
 
-// A Log keeps what is logged. The zero Log is empty, and ready for use by several
-// goroutines.
+// A Log collects log output in memory. The zero Log is ready to use, and safe for concurrent use.
 type Log struct {
 	mu   sync.Mutex // Guards what follows.
 	text strings.Builder

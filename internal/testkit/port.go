@@ -8,16 +8,16 @@ import (
 	"testing"
 )
 
-// tried has the ports that FreePort has looked at.
+// tried holds the ports that FreePort has already considered.
 var tried sync.Map
 
-// FreePort returns a port of loopback that nobody listens on, by TCP or UDP, and that it
-// has not returned before. It is none that the system gives to who asks for any, or another
-// test would have it before the caller does, or while the caller's server restarts.
+// FreePort returns a loopback port that is free for TCP and UDP, and that it has not returned recently. The port is
+// below the ephemeral range. Otherwise another test could get it from the system before the caller binds it, or while
+// the caller's server restarts.
 func FreePort(t *testing.T) int {
 	t.Helper()
 	for try := range 200 {
-		if try == 100 { // Most have had their turn.
+		if try == 100 { // Most ports have been used, so allow them again.
 			tried.Clear()
 		}
 		port := 10_000 + rand.IntN(20_000)

@@ -8,8 +8,7 @@ import (
 	"testing"
 )
 
-// A Proxy passes TCP connections on to a server until it is told to break them, as
-// networks do.
+// A Proxy forwards TCP connections to a server, and simulates network failures on request.
 type Proxy struct {
 	Addr string // host:port, where it listens
 
@@ -19,9 +18,9 @@ type Proxy struct {
 
 	mu    sync.Mutex // Guards what follows.
 	conns []net.Conn
-	held  chan struct{} // While not nil, nothing of the server's gets through; closed when that ends.
-	mute  bool          // While held, nothing of the clients', either.
-	done  bool          // Nobody may connect any more.
+	held  chan struct{} // if not nil, data from the server is blocked until it is closed
+	mute  bool          // held also blocks data from clients
+	done  bool          // Close was called
 }
 
 // NewProxy starts a proxy for the server at an address, which may begin with nats://.
@@ -38,7 +37,7 @@ func NewProxy(t *testing.T, to string) *Proxy {
 	return p
 }
 
-// Close resets all connections, and lets nobody connect any more.
+// Close resets all connections and stops accepting new ones.
 func (p *Proxy) Close() {
 	p.mu.Lock()
 	p.done = true
@@ -60,7 +59,7 @@ func (p *Proxy) serve() {
 			continue
 		}
 		p.mu.Lock()
-		p.conns = append(p.conns, client, server) // Before the client hears anything: then Cut cuts it.
+		p.conns = append(p.conns, client, server) // Before any data flows, so that Cut cannot miss them.
 		done := p.done
 		p.mu.Unlock()
 		p.serving.Go(func() { p.copy(server, client, true) })
@@ -71,23 +70,23 @@ func (p *Proxy) serve() {
 	}
 }
 
-// copy passes on what one end says until one of them closes.
-func (p *Proxy) copy(to, from net.Conn, isClients bool) {
-	_, _ = io.Copy(gated{to, p, isClients}, from)
+// copy forwards data in one direction until either end closes.
+func (p *Proxy) copy(to, from net.Conn, fromClient bool) {
+	_, _ = io.Copy(gated{to, p, fromClient}, from)
 	_, _ = to.Close(), from.Close()
 }
 
-// A gated connection takes nothing while its proxy holds.
+// A gated connection blocks writes during a Hold or Stall.
 type gated struct {
 	net.Conn
-	proxy     *Proxy
-	isClients bool // What is written comes from a client.
+	proxy      *Proxy
+	fromClient bool // the data comes from a client
 }
 
 func (g gated) Write(b []byte) (int, error) {
 	g.proxy.mu.Lock()
 	held := g.proxy.held
-	if g.isClients && !g.proxy.mute {
+	if g.fromClient && !g.proxy.mute {
 		held = nil
 	}
 	g.proxy.mu.Unlock()
@@ -97,10 +96,10 @@ func (g gated) Write(b []byte) (int, error) {
 	return g.Conn.Write(b)
 }
 
-// Hold keeps everything that the server sends until Cut.
+// Hold blocks all data from the server until Cut.
 func (p *Proxy) Hold() { p.hold(false) }
 
-// Stall keeps everything, both ways, until Cut, and reads no more: the network has gone.
+// Stall blocks all data in both directions until Cut, like a dead network.
 func (p *Proxy) Stall() { p.hold(true) }
 
 func (p *Proxy) hold(mute bool) {

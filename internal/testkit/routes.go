@@ -14,8 +14,9 @@ import (
 // handle matches the start of a statement that adds a route to a mux, with a method.
 var handle = regexp.MustCompile(`mux\.Handle(Func)?\("[A-Z]+ `)
 
-// CoversRoutes fails the test unless routes, like "GET /v1/runs", has every operation of the OpenAPI document. It
-// must also have as many other routes as the packages in dirs add to a mux by hand, less those that are described.
+// CoversRoutes checks that a test's table of routes, such as "GET /v1/runs", is complete. routes must contain every
+// operation of the OpenAPI document. The number of its other routes must equal the number that the packages in dirs
+// add to a mux directly, minus described, the number of those that the document also has.
 func CoversRoutes(t *testing.T, routes []string, document string, described int, dirs ...string) {
 	t.Helper()
 	var api struct{ Paths map[string]map[string]any }

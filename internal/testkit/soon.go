@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Soon returns a ctx to connect with, which ends with the test, or after a minute: without a
-// deadline, who connects gives up after 5 seconds, and a loaded machine may need more.
+// Soon returns a context for connecting, which ends with the test or after a minute. Without a deadline, connecting
+// times out after 5 seconds, which can be too short on a loaded machine.
 func Soon(t testing.TB) context.Context {
 	t.Helper()
 	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
@@ -15,7 +15,7 @@ func Soon(t testing.TB) context.Context {
 	return ctx
 }
 
-// Hears reports whether want comes from told within a second. What comes before it is lost.
+// Hears reports whether want arrives on told within a second. It discards earlier values.
 func Hears(told <-chan string, want string) bool {
 	for late := time.After(time.Second); ; {
 		select {

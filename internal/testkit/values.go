@@ -8,8 +8,7 @@ import (
 	"time"
 )
 
-// A Sample has a field of every kind that can travel in every way: between nodes, to a worker, and
-// as JSON.
+// A Sample has a field of every kind that all encodings support: between nodes, to a worker, and as JSON.
 type Sample struct {
 	Bool   bool
 	Small  int8
@@ -40,7 +39,7 @@ type Pair[A, B any] struct {
 // A Place is embedded in a [Sample].
 type Place struct{ City string }
 
-// NewSample returns the values of that seed, with parts of so many levels.
+// NewSample returns a Sample with values derived from seed. Its Parts are nested levels deep.
 func NewSample(seed uint64, levels int) *Sample {
 	r := rand.New(rand.NewPCG(seed, uint64(levels)))
 	some := r.IntN(100)
@@ -62,7 +61,7 @@ func NewSample(seed uint64, levels int) *Sample {
 
 func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
 
-// moment returns a time with its offset, as package time parses it.
+// moment returns a random time with a zone offset, in the form that time.Parse returns.
 func moment(r *rand.Rand) time.Time {
 	offset := (r.IntN(96) - 48) * 900
 	text := time.Unix(r.Int64N(4e9), r.Int64N(1e9)).In(time.FixedZone("", offset)).Format(time.RFC3339Nano)
@@ -73,7 +72,7 @@ func moment(r *rand.Rand) time.Time {
 	return at
 }
 
-// Changed says what of s is different in got, which has arrived; it returns "" if nothing is.
+// Changed describes the first field in which got differs from s. It returns "" if they are equal.
 func (s *Sample) Changed(got *Sample) string {
 	if reflect.DeepEqual(s, got) {
 		return ""

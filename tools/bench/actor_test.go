@@ -39,10 +39,10 @@ const (
 // The subjects on which the server answers with nats.go alone.
 const (
 	rawEcho   = "raw.echo"
-	rawStream = "raw.stream" // Asks for so many messages on rawData.
+	rawStream = "raw.stream" // requests a number of messages on rawData
 	rawData   = "raw.data"
-	rawUsed   = "raw.used"   // Asks what the server has used; with any data, after a collection.
-	rawBroker = "raw.broker" // Asks the same of the broker.
+	rawUsed   = "raw.used"   // requests the server's usage; with a payload, after a GC
+	rawBroker = "raw.broker" // requests the broker's usage
 )
 
 // serve is the main function of the other processes: of the broker, if there is no
@@ -74,7 +74,7 @@ func serve() error {
 			}
 		}
 		id, err := json.Marshal(p)
-		if err := errors.Join(err, conn.FlushTimeout(patience), answer(id)); err != nil {
+		if err := errors.Join(err, conn.FlushTimeout(timeout), answer(id)); err != nil {
 			return err
 		}
 		select {} // Until the client ends this process.
@@ -87,7 +87,7 @@ func publish(conn *nats.Conn, m *nats.Msg) {
 	for i := 0; i < n && err == nil; i++ {
 		err = conn.Publish(rawData, value)
 	}
-	if err == nil && conn.FlushTimeout(patience) == nil {
+	if err == nil && conn.FlushTimeout(timeout) == nil {
 		_ = m.Respond(nil)
 	}
 }
@@ -118,7 +118,7 @@ func serveBroker(ctx context.Context, answer func([]byte) error) error {
 // withActor runs body with a node that has an actor, both of that name.
 func withActor(ctx context.Context, url, name string, body func(n *cluster.Node, p *cluster.Portal) error) (err error) {
 	n, err := cluster.Start(ctx, cluster.Config{
-		Name: name, Join: url, MaxTasks: 200_000, OpenTimeout: patience, CancelGrace: patience,
+		Name: name, Join: url, MaxTasks: 200_000, OpenTimeout: timeout, CancelGrace: timeout,
 		Buffer: cluster.Buffer{Size: 1 << 16, Overrun: cluster.OverrunBlocks}, // A sender that is further ahead waits.
 	})
 	if err != nil {
@@ -163,7 +163,7 @@ func withActor(ctx context.Context, url, name string, body func(n *cluster.Node,
 func same(_ context.Context, v []byte) ([]byte, error) { return v, nil }
 
 func request() error {
-	m, err := conn.Request(rawEcho, value, patience)
+	m, err := conn.Request(rawEcho, value, timeout)
 	if err == nil && len(m.Data) != len(value) {
 		err = errors.New("the echo is of another size")
 	}
@@ -189,15 +189,14 @@ func open(p *cluster.Portal) func() error {
 	}
 }
 
-// A usage is what a process has used so far, and what memory it has.
+// A usage holds the resources that a process has used so far, and its current memory.
 type usage struct {
 	Processor time.Duration
 	Mallocs   uint64
 	Memory    int64 // Heap and stacks.
 }
 
-// used returns what this process has used. If it is told to settle, it collects the
-// garbage before.
+// used returns the usage of this process. If settle is set, it runs the garbage collector first.
 func used(settle bool) usage {
 	if settle {
 		runtime.GC() // The first one only begins to empty pools.
@@ -226,7 +225,7 @@ func usedBy(b *testing.B, subject string, settle bool) (there usage) {
 	if settle {
 		ask = []byte("settle")
 	}
-	m, err := conn.Request(subject, ask, patience)
+	m, err := conn.Request(subject, ask, timeout)
 	if err == nil {
 		err = json.Unmarshal(m.Data, &there)
 	}
@@ -236,9 +235,9 @@ func usedBy(b *testing.B, subject string, settle bool) (there usage) {
 	return there
 }
 
-// byHand is what a good program does without Tandem to run a task of the same process
-// on a goroutine of its own: the task's ctx ends with the opener's, and a first value
-// must come in time. Nobody can find, see or cancel such a task from elsewhere.
+// byHand is the baseline for local tasks: the code that a careful program would write without Tandem. It runs a task
+// on its own goroutine, ends the task's ctx with the opener's, and requires a first value in time. Other processes
+// cannot find, see or cancel such a task.
 type byHand chan handTask
 
 type handTask struct {
@@ -269,7 +268,7 @@ func (h byHand) open() error {
 	defer stop(nil)
 	t := handTask{ctx, make(chan struct{}, 1), make(chan []byte, 1)}
 	h <- t
-	timer := time.NewTimer(patience)
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
 	case <-t.started:

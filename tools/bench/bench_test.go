@@ -22,12 +22,12 @@ import (
 	"github.com/tandem-actors/tandem/internal/process"
 )
 
-// patience bounds every wait.
-const patience = time.Minute
+// timeout limits every wait.
+const timeout = time.Minute
 
 var quick = flag.Bool("quick", false, "measure three short rounds: for a first look, not to be quoted")
 
-// What the client measures with.
+// The client's portals and connections.
 var (
 	far  *cluster.Portal // The actor in the server's process.
 	near *cluster.Portal // One like it on the client's own node.
@@ -78,7 +78,7 @@ func measure(m *testing.M) (err error) {
 	defer func() { err = errors.Join(err, others.Close(ctx)) }()
 	var last *process.Reexec
 	start := func(task string) (answer []byte, err error) {
-		ctx, cancel := context.WithTimeout(ctx, patience)
+		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		last, answer, err = others.StartReexec(ctx, process.Command{Stdout: os.Stderr, Stderr: os.Stderr}, []byte(task))
 		if err == nil && len(answer) == 0 {
@@ -125,7 +125,7 @@ func measure(m *testing.M) (err error) {
 	})
 }
 
-// beside measures the same without Tandem, and with it.
+// beside measures an operation without Tandem, and then with it.
 func beside(b *testing.B, raw, ours func(b *testing.B)) {
 	b.Run("with=raw", raw)
 	b.Run("with=tandem", ours)
@@ -149,7 +149,7 @@ func spending(b *testing.B) (done func()) {
 	}
 }
 
-// each does f over and over, which returns how long it took.
+// each calls f repeatedly. f returns the duration to record.
 func each(f func() (time.Duration, error)) func(b *testing.B) {
 	return func(b *testing.B) {
 		done := spending(b)
@@ -182,7 +182,7 @@ func once(b *testing.B) {
 	}
 }
 
-// timed makes f tell how long it took.
+// timed wraps f in a function that returns its duration.
 func timed(f func() error) func() (time.Duration, error) {
 	return func() (time.Duration, error) {
 		begun := time.Now()
@@ -233,7 +233,7 @@ func BenchmarkKilled(b *testing.B) {
 	})
 }
 
-// One message to and fro on a stream that is open.
+// One round trip on an open stream.
 func BenchmarkPingPong(b *testing.B) {
 	beside(b, each(timed(request)), func(b *testing.B) {
 		_, err := pingPong.Open(b.Context(), far, none, func(ctx context.Context, c *cluster.Parent[[]byte, []byte, cluster.None], _ cluster.None) error {
@@ -285,17 +285,17 @@ func BenchmarkStream(b *testing.B) {
 				close(all)
 			}
 		})
-		if err = errors.Join(err, sub.SetPendingLimits(-1, -1), conn.FlushTimeout(patience)); err != nil {
+		if err = errors.Join(err, sub.SetPendingLimits(-1, -1), conn.FlushTimeout(timeout)); err != nil {
 			b.Fatal(err)
 		}
 		defer sub.Unsubscribe()
 		defer spending(b)()
-		if _, err := conn.Request(rawStream, strconv.AppendInt(nil, int64(b.N), 10), patience); err != nil {
+		if _, err := conn.Request(rawStream, strconv.AppendInt(nil, int64(b.N), 10), timeout); err != nil {
 			b.Fatal(err)
 		}
 		select {
 		case <-all:
-		case <-time.After(patience):
+		case <-time.After(timeout):
 			b.Fatalf("not all of %d messages have arrived", b.N)
 		}
 	}, receive(far))
@@ -354,14 +354,14 @@ func BenchmarkIdle(b *testing.B) {
 		ended.Wait()
 		report(b, float64(hereNow.Memory-here.Memory)/float64(b.N), "opener-B/op")
 		report(b, float64(thereNow.Memory-there.Memory)/float64(b.N), "server-B/op")
-		b.ReportMetric(0, "ns/op") // Says nothing.
+		b.ReportMetric(0, "ns/op") // The time is meaningless here.
 	})
 }
 
 // How many bytes an actor with one endpoint takes on its node while nobody calls it: the mean of 10,000.
 func BenchmarkIdleActor(b *testing.B) {
 	b.Run("with=tandem", func(b *testing.B) {
-		n, err := cluster.Start(b.Context(), cluster.Config{Join: conn.ConnectedUrl(), CancelGrace: patience})
+		n, err := cluster.Start(b.Context(), cluster.Config{Join: conn.ConnectedUrl(), CancelGrace: timeout})
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -374,7 +374,7 @@ func BenchmarkIdleActor(b *testing.B) {
 		}
 		once(b)
 		report(b, float64(used(true).Memory-before.Memory)/float64(actors), "server-B/op")
-		b.ReportMetric(0, "ns/op") // Says nothing.
+		b.ReportMetric(0, "ns/op") // The time is meaningless here.
 	})
 }
 

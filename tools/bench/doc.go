@@ -1,13 +1,12 @@
-// Package bench measures Tandem beside raw nats.go, in one run, on one machine:
+// Package bench compares Tandem with plain nats.go, in one run on one machine:
 //
 //	make bench              # five rounds, for figures that are to be quoted
 //	make bench ARGS=-quick  # a first look
 //
-// Broker, server and client are processes of their own, as in a real cluster. Each
-// round measures every figure with nats.go alone and then with Tandem, so what else
-// the machine does meets both alike. Within one process, plain Go takes the place of
-// nats.go. The tables at the end have the ratios. To compare two commits, save the
-// output of both and give them to benchstat.
+// Broker, server and client are separate processes, as in a real cluster. Each round measures every figure with
+// nats.go and then with Tandem, so that other load on the machine affects both alike. For calls within one process,
+// the baseline is plain Go. The tables at the end show the ratios. To compare two commits, save the output of both
+// and run benchstat on it.
 //
-// Without -bench, every benchmark runs once, to see that it works.
+// Without -bench, every benchmark runs once, as a test.
 package bench

@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// A cell is what one side of a figure is measured in.
+// A cell identifies one entry of the table: a unit, a figure, and the implementation measured.
 type cell struct{ unit, figure, with string }
 
 // A table has a value for each round of each cell.
@@ -32,7 +32,8 @@ var measured = table{map[cell]float64{}, map[cell][]float64{}, nil}
 func report(b *testing.B, value float64, unit string) {
 	b.ReportMetric(value, unit)
 	figure, with, _ := strings.Cut(strings.TrimPrefix(b.Name(), "Benchmark"), "/with=")
-	measured.round[cell{unit, figure, with}] = value // Package testing runs each several times, the last time is the longest.
+	// Package testing runs each benchmark several times, and the last run is the longest.
+	measured.round[cell{unit, figure, with}] = value
 	if c := (cell{unit, figure, "tandem"}); !slices.Contains(measured.order, c) {
 		measured.order = append(measured.order, c)
 	}
@@ -96,7 +97,7 @@ func median(values []float64) float64 {
 	return (sorted[(n-1)/2] + sorted[n/2]) / 2
 }
 
-// machine tells what a figure depends on.
+// machine describes the machine, on which the figures depend.
 func machine() string {
 	load, err := os.ReadFile("/proc/loadavg")
 	if err != nil {

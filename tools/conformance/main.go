@@ -70,9 +70,9 @@ func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	return exitOK
 }
 
-// goTest runs go test with args and reads its results. It waits as long as go
-// does, which gives each package ten minutes. If there are results the error
-// says how go ended, otherwise why there are none.
+// goTest runs go test with args and reads its results. It has no timeout of its own, because go test limits each
+// package to ten minutes. If it returns results, the error is the exit status of go test. Otherwise the error
+// explains why there are none.
 func goTest(args []string, stderr io.Writer) ([]*result, error) {
 	cmd := exec.Command("go", append([]string{"test", "-json"}, args...)...)
 	cmd.Stderr = stderr
@@ -85,7 +85,7 @@ func goTest(args []string, stderr io.Writer) ([]*result, error) {
 	}
 	results, err := readResults(out, stderr)
 	if err != nil {
-		_ = cmd.Process.Kill() // It would wait for a reader.
+		_ = cmd.Process.Kill() // Otherwise it would block on its output.
 		_ = cmd.Wait()
 		return nil, fmt.Errorf("go test: %w", err)
 	}
@@ -95,10 +95,9 @@ func goTest(args []string, stderr io.Writer) ([]*result, error) {
 	return results, nil
 }
 
-// report prints what results say of the scenarios, and reports whether everything
-// has passed.
+// report prints the status of each scenario and the failures. It returns whether everything passed.
 func report(w io.Writer, scenarios []scenario, results []*result) bool {
-	rows, unknown := judge(scenarios, results)
+	rows, unknown := buildRows(scenarios, results)
 	printTable(w, rows)
 	for _, line := range unknown {
 		fmt.Fprintln(w, line)

@@ -14,18 +14,18 @@ import (
 )
 
 const (
-	maxLine   = 1 << 20  // of the input; a longer one is an error
-	maxOutput = 64 << 10 // of one test; what is older is dropped
+	maxLine   = 1 << 20  // bytes in a line of input; a longer line is an error
+	maxOutput = 64 << 10 // bytes of output kept per test; older output is dropped
 )
 
 // An event is one line of go test -json; see go doc test2json.
 type event struct {
 	Action, Output string
-	Package, Test  string // without Test it is the package's
-	ImportPath     string // instead of Package if it is a build's
+	Package, Test  string // Test is empty in events about the package
+	ImportPath     string // replaces Package in events about a build
 }
 
-// A key names a test, or, without a test, a package or build.
+// A key identifies a test or, if test is empty, a package or build.
 type key struct{ pkg, test string }
 
 // A result is what happened to a test, a package or a build. One that ran
@@ -39,9 +39,9 @@ type result struct {
 	size   int      // bytes in output
 }
 
-// readResults reads the output of go test -json to its end. It tells progress
-// of each package that ends. What has begun and not ended has failed. Results
-// are ordered by package and test, each package before its tests.
+// readResults reads the output of go test -json to its end, and writes a line to progress for each finished package.
+// A test that started and never ended counts as failed. Results are sorted by package and test, each package before
+// its tests.
 func readResults(r io.Reader, progress io.Writer) ([]*result, error) {
 	all := map[key]*result{}
 	lines := bufio.NewScanner(r)
@@ -70,11 +70,11 @@ func readResults(r io.Reader, progress io.Writer) ([]*result, error) {
 	return finish(all), nil
 }
 
-// finish says of all what only the end of the input shows.
+// finish resolves tests that never ended, marks tests that have subtests, and returns the sorted results.
 func finish(all map[key]*result) []*result {
 	for _, r := range all {
 		if r.running && strings.HasPrefix(r.test, "Benchmark") && all[key{pkg: r.pkg}].passed {
-			r.running, r.passed = false, true // Nothing tells the end of a benchmark that passes.
+			r.running, r.passed = false, true // go test reports no end for a benchmark that passes.
 		}
 		if r.running {
 			r.failed = true
@@ -107,7 +107,7 @@ func (r *result) apply(ev event) {
 	}
 }
 
-// print keeps line, unless it is a mark of go test's.
+// print appends line to the output, unless it is a status line of go test.
 func (r *result) print(line string) {
 	t := strings.TrimSpace(line)
 	if t == "" || t == "FAIL" || strings.HasPrefix(t, "=== ") || strings.HasPrefix(t, "--- ") {
@@ -121,7 +121,7 @@ func (r *result) print(line string) {
 
 var logLine = regexp.MustCompile(`^\s*\S+\.go:\d+: (.*)`)
 
-// reason returns what the test logged last: of one that was skipped, why.
+// reason returns the test's last log message. For a skipped test, that is the reason.
 func (r *result) reason() string {
 	for _, line := range slices.Backward(r.output) {
 		if m := logLine.FindStringSubmatch(line); m != nil {

@@ -41,18 +41,17 @@ func parseScenarios(text string) ([]scenario, error) {
 	return all, nil
 }
 
-// The rules of package context, R1 to R13, stand in names, too; they are no
-// scenarios.
+// idInName matches a scenario ID in a test name. It excludes R, because test names also carry the rules R1 to R13 of
+// package context.
 var idInName = regexp.MustCompile(`^[A-QS-Z]\d\d$`)
 
-// idsIn returns the IDs that a test carries: each letter with two digits, in
-// its name or a parent's, that stands after an underscore and before another
-// or the end. label is the name as far as the last subtest with an ID, so that
+// idsIn returns the scenario IDs in the name of a test and its parents. An ID is a letter and two digits, after an
+// underscore and before another underscore or the end. label is the name up to the last subtest with an ID, so that
 // variants of one test share it.
 func idsIn(test string) (ids []string, label string) {
 	elems := strings.Split(test, "/")
 	for i, elem := range elems {
-		elems[i], _, _ = strings.Cut(elem, "#") // the number of a namesake
+		elems[i], _, _ = strings.Cut(elem, "#") // go test numbers subtests with the same name
 		for _, word := range strings.Split(elems[i], "_")[1:] {
 			if idInName.MatchString(word) {
 				ids = append(ids, word[:1]+"-"+word[1:])

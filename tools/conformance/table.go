@@ -12,16 +12,16 @@ import (
 type row struct {
 	scenario
 	ran, failed bool
-	marks       []byte   // the letters of over, where nothing ran as '-'
-	tests       []string // then each skip, with its reason
+	marks       []byte   // the letters of over, with '-' for a fabric on which nothing ran
+	tests       []string // labels of the tests, and the reason of each skip
 }
 
 // over has a letter for each fabric: memory, nats, process, and unit for tests
 // that name none.
 const over = "mnpu"
 
-// fabricOf returns the place in over of what r ran over: the subtest says it,
-// by its name. The tests of e2e run over processes.
+// fabricOf returns the index in over of the fabric that r ran on. The name of a subtest gives the fabric. Tests in
+// e2e always run on processes.
 func fabricOf(r *result) int {
 	if slices.Contains(strings.Split(r.pkg, "/"), "e2e") {
 		return 2
@@ -35,9 +35,8 @@ func fabricOf(r *result) int {
 	return 3
 }
 
-// judge makes a row for each scenario, and a line for each ID in the name of a
-// test that is no scenario's.
-func judge(scenarios []scenario, results []*result) (rows []*row, unknown []string) {
+// buildRows returns a row for each scenario, and a message for each ID in a test name that matches no scenario.
+func buildRows(scenarios []scenario, results []*result) (rows []*row, unknown []string) {
 	byID := map[string]*row{}
 	for _, s := range scenarios {
 		r := &row{scenario: s, marks: []byte("----")}
@@ -57,8 +56,8 @@ func judge(scenarios []scenario, results []*result) (rows []*row, unknown []stri
 	return rows, unknown
 }
 
-// add counts res, which is listed as label. A test with subtests has passed or
-// was skipped as they were, but may fail by itself.
+// add records res under label. For a test with subtests only a failure counts, because the subtests report what
+// passed or was skipped.
 func (r *row) add(res *result, label string) {
 	if !slices.Contains(r.tests, label) {
 		r.tests = append(r.tests, label)
@@ -74,8 +73,8 @@ func (r *row) add(res *result, label string) {
 	}
 }
 
-// status is pass, FAIL, n/a, which any test overrules, or missing, which is
-// also what was only skipped.
+// status returns pass, FAIL, n/a or missing. A scenario is n/a only if it has no test, and missing if all its tests
+// were skipped.
 func (r *row) status() string {
 	switch {
 	case r.failed:
@@ -89,8 +88,7 @@ func (r *row) status() string {
 	}
 }
 
-// printTable prints a line for each row. Tests and reasons that do not fit go
-// on below the title.
+// printTable prints a line for each row. Long lists of tests continue on further lines.
 func printTable(w io.Writer, rows []*row) {
 	titles := 0
 	for _, r := range rows {
@@ -108,8 +106,8 @@ func printTable(w io.Writer, rows []*row) {
 	}
 }
 
-// wrap puts items behind head. An item that would end after column 120 goes to
-// a line of its own, and on to further lines if that is not enough.
+// wrap appends items to head. An item that would pass column 120 starts a new line, and is split at spaces if it
+// still does not fit.
 func wrap(head string, items []string) string {
 	var b strings.Builder
 	line := head
@@ -141,8 +139,8 @@ func wrap(head string, items []string) string {
 	return b.String() + strings.TrimRight(line, " ")
 }
 
-// printFailures prints what each failed test, package and build printed, and
-// returns how many there are. What failed only through a subtest is none.
+// printFailures prints the output of each failed test, package and build, and returns their number. It omits tests
+// that failed only because a subtest did.
 func printFailures(w io.Writer, results []*result) (n int) {
 	for _, r := range results {
 		if !r.failed || r.parent && len(r.output) == 0 {

@@ -16,7 +16,7 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the golden file in testdata")
 
-// recorded is what go test -json said of packages with every kind of outcome.
+// recorded returns recorded output of go test -json, with every kind of outcome.
 func recorded(t *testing.T) []byte {
 	t.Helper()
 	data, err := os.ReadFile("testdata/results.json")
@@ -90,19 +90,19 @@ func TestReadResults_orderDoesNotMatter(t *testing.T) {
 	}
 }
 
-// line is one of go test -json, of a test or package.
+// line returns one line of go test -json, for a test or package.
 func line(action, test string) string {
 	return fmt.Sprintf(`{"Action":%q,"Package":"p","Test":%q}`+"\n", action, test)
 }
 
-// judged returns the row of B-01 after events.
-func judged(t *testing.T, events string) *row {
+// rowAfter returns the row of B-01 after events.
+func rowAfter(t *testing.T, events string) *row {
 	t.Helper()
 	results, err := readResults(strings.NewReader(events), io.Discard)
 	if err != nil {
 		t.Fatal(err)
 	}
-	rows, _ := judge([]scenario{{id: "B-01", title: "x", na: "reason"}}, results)
+	rows, _ := buildRows([]scenario{{id: "B-01", title: "x", na: "reason"}}, results)
 	return rows[0]
 }
 
@@ -120,7 +120,7 @@ func TestJudge_oneFailureOfManyRunsFails(t *testing.T) {
 		{pass + line("fail", "TestZ_B01"), "FAIL"},
 		{line("pass", name+"/nats") + fail, "FAIL"},
 	} {
-		if got := judged(t, tt.events).status(); got != tt.want {
+		if got := rowAfter(t, tt.events).status(); got != tt.want {
 			t.Errorf("after\n%sthe status is %s, want %s", tt.events, got, tt.want)
 		}
 	}
@@ -137,7 +137,7 @@ func TestJudge_fabricsAreThoseOfSubtestsThatRan(t *testing.T) {
 		{strings.ReplaceAll(line("pass", "TestX_B01/nats"), `"p"`, `"m/e2e"`), "--p-"},
 		{strings.ReplaceAll(line("pass", "TestX_B01"), `"p"`, `"m/e2e2"`), "---u"},
 	} {
-		if got := string(judged(t, tt.events).marks); got != tt.want {
+		if got := string(rowAfter(t, tt.events).marks); got != tt.want {
 			t.Errorf("after\n%sit ran over %s, want %s", tt.events, got, tt.want)
 		}
 	}

@@ -32,7 +32,7 @@ import (
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
 
-// An image is what the flags say.
+// An image holds the flags, which describe the image to build.
 type image struct {
 	dir       string // Where the commands are built.
 	out       string
@@ -57,7 +57,7 @@ func main() {
 	}
 }
 
-// make writes the archive and says how large the image of each platform is.
+// make writes the archive and prints the size of each platform's image.
 func (i *image) make() (err error) {
 	dir, err := os.MkdirTemp("", "image-")
 	if err != nil {
@@ -143,8 +143,7 @@ func (i *image) labels() map[string]string {
 // epoch is the time of all files, so that the same files give the same image.
 var epoch = time.Unix(0, 0).UTC()
 
-// files returns a tar of what the image holds: the programs in dir, and whom TLS
-// may trust.
+// files returns a tar archive of the image's content: the programs in dir, and the root certificates for TLS.
 func files(dir string) ([]byte, error) {
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)

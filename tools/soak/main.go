@@ -29,12 +29,12 @@ import (
 )
 
 var (
-	times  = flag.Int("n", 100, "how many times to run each package")
-	only   = flag.String("run", "", "run only tests that match, as go test does")
-	skip   = flag.String("skip", "", "skip tests that match, as go test does")
-	keep   = flag.String("out", "soak", "directory for the output of failed runs")
-	limit  = flag.Duration("timeout", 15*time.Minute, "how long a run may take")
-	beside = flag.Int("p", 1, "how many runs at the same time")
+	times    = flag.Int("n", 100, "how many times to run each package")
+	only     = flag.String("run", "", "run only tests that match, as go test does")
+	skip     = flag.String("skip", "", "skip tests that match, as go test does")
+	keep     = flag.String("out", "soak", "directory for the output of failed runs")
+	limit    = flag.Duration("timeout", 15*time.Minute, "how long a run may take")
+	parallel = flag.Int("p", 1, "how many runs at the same time")
 )
 
 func main() {
@@ -56,7 +56,7 @@ func soak(ctx context.Context, packages []string) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = os.RemoveAll(dir) }() // What is left is in the folder for that.
+	defer func() { _ = os.RemoveAll(dir) }() // At worst, files stay in the temporary directory.
 	goroot, err := output(ctx, "env", "GOROOT")
 	if err != nil {
 		return err
@@ -76,7 +76,7 @@ func soak(ctx context.Context, packages []string) error {
 			return err
 		}
 		runs, ctx := errgroup.WithContext(ctx)
-		runs.SetLimit(max(1, *beside))
+		runs.SetLimit(max(1, *parallel))
 		for n := range *times {
 			runs.Go(func() error {
 				ok, err := run(ctx, pkg, folder, binary, n)
@@ -132,7 +132,7 @@ func run(ctx context.Context, pkg, folder, binary string, n int) (ok bool, err e
 			return false, err
 		}
 	}
-	load, _ := os.ReadFile("/proc/loadavg") // Where there is one.
+	load, _ := os.ReadFile("/proc/loadavg") // Only Linux has this file.
 	first, _, _ := strings.Cut(string(load), " ")
 	used := cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
 	fmt.Printf("%s %s run %d, GOMAXPROCS %s, load %s: %v, %v of processor time: %s\n", begun.Format(time.TimeOnly), pkg, n+1, processors,

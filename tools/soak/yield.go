@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Of sync/mutex.go: what is replaced, and by what.
+// These are the parts of sync/mutex.go that yielding edits, and the function that it adds.
 const (
 	imports = "import (\n"
 	lock    = "\tm.mu.Lock()\n"
@@ -25,9 +25,8 @@ func mayYield() {
 `
 )
 
-// yielding returns the source of sync/mutex.go with a Lock that lets others go
-// first now and then, before and after it has the mutex. Unlock must not: package
-// sync calls it where a goroutine may not leave its processor.
+// yielding returns the source of sync/mutex.go with a Lock that sometimes yields before and after it takes the mutex.
+// Unlock must not yield, because package sync calls it while the goroutine is pinned to its processor.
 func yielding(source string) (string, error) {
 	if strings.Count(source, imports) != 1 || strings.Count(source, lock) != 1 {
 		return "", errors.New("sync/mutex.go is not as this program knows it")

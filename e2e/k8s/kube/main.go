@@ -1,8 +1,6 @@
-// Command kube is etcd, the control plane and the machines' part of Kubernetes,
-// kubectl, a name server and an agent that enforces network policies, in one
-// program: its first argument, or the name it is called by, says which. It is what
-// rig.sh runs, and a module of its own, so that users of Tandem do not get its
-// dependencies.
+// Command kube bundles what rig.sh needs to run Kubernetes: etcd, the control plane, kubelet, kube-proxy, kubectl,
+// CoreDNS and an agent that enforces network policies. The first argument, or the name of the executable, selects the
+// component. It is a separate module, so that users of Tandem do not get its dependencies.
 package main
 
 import (
@@ -27,7 +25,7 @@ import (
 	kubelet "k8s.io/kubernetes/cmd/kubelet/app"
 )
 
-// parts are those that are commands of their own.
+// parts are the components that are plain cobra commands.
 var parts = map[string]func() *cobra.Command{
 	"kube-apiserver":          apiserver.NewAPIServerCommand,
 	"kube-controller-manager": manager.NewControllerManagerCommand,

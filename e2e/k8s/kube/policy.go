@@ -19,14 +19,14 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 )
 
-// enforce keeps the network policies of the pods of one machine: whenever a pod, a
-// namespace or a policy changes, it writes the whole nftables table anew. It knows
-// IPv4 only. Probes of the kubelet are not forwarded, so they are not filtered.
+// enforce enforces the network policies for the pods of one machine. Whenever a pod, a namespace or a policy changes,
+// it rewrites the whole nftables table. It supports only IPv4. The kubelet's probes are not forwarded, so they are
+// not filtered.
 func enforce(args []string) error {
 	flags := flag.NewFlagSet("policy", flag.ExitOnError)
 	kubeconfig := flags.String("kubeconfig", "", "how to reach the API server")
 	node := flags.String("node", "", "machine whose pods to guard")
-	_ = flags.Parse(args) // It exits.
+	_ = flags.Parse(args) // Parse exits on an error.
 	config, err := clientcmd.BuildConfigFromFlags("", *kubeconfig)
 	if err != nil {
 		return err
@@ -37,8 +37,8 @@ func enforce(args []string) error {
 	}
 	factory := informers.NewSharedInformerFactory(client, 0)
 	pods, namespaces, policies := factory.Core().V1().Pods(), factory.Core().V1().Namespaces(), factory.Networking().V1().NetworkPolicies()
-	changed := make(chan struct{}, 1) // Full: what changed is looked at anyway.
-	tell := func() {
+	changed := make(chan struct{}, 1) // One pending notification covers all changes.
+	notify := func() {
 		select {
 		case changed <- struct{}{}:
 		default:
@@ -46,7 +46,7 @@ func enforce(args []string) error {
 	}
 	for _, informer := range []cache.SharedIndexInformer{pods.Informer(), namespaces.Informer(), policies.Informer()} {
 		if _, err := informer.AddEventHandler(cache.ResourceEventHandlerFuncs{
-			AddFunc: func(any) { tell() }, UpdateFunc: func(any, any) { tell() }, DeleteFunc: func(any) { tell() },
+			AddFunc: func(any) { notify() }, UpdateFunc: func(any, any) { notify() }, DeleteFunc: func(any) { notify() },
 		}); err != nil {
 			return err
 		}
@@ -85,13 +85,13 @@ func enforce(args []string) error {
 	}
 }
 
-// selects reports whether a selector of the API takes these labels.
+// selects reports whether selector matches the labels in set.
 func selects(selector *metav1.LabelSelector, set labels.Set) bool {
 	s, err := metav1.LabelSelectorAsSelector(selector)
 	return err == nil && s.Matches(set)
 }
 
-// covers reports whether a policy is about what comes in, or about what goes out.
+// covers reports whether p applies to ingress, if in is set, or else to egress.
 func covers(p *netv1.NetworkPolicy, in bool) bool {
 	if len(p.Spec.PolicyTypes) == 0 {
 		return in || len(p.Spec.Egress) > 0
@@ -104,7 +104,7 @@ func covers(p *netv1.NetworkPolicy, in bool) bool {
 	return false
 }
 
-// add takes the pods that have an address of their own, ordered by it.
+// add adds the pods that have their own IP address, sorted by address.
 func (s *state) add(pods []*corev1.Pod) {
 	for _, p := range pods {
 		if p.Status.PodIP != "" && !p.Spec.HostNetwork && p.Status.Phase != corev1.PodSucceeded && p.Status.Phase != corev1.PodFailed {

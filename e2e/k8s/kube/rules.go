@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 )
 
-// A state is what the rules depend on.
+// A state holds the Kubernetes objects from which the rules are computed.
 type state struct {
 	node       string
 	pods       []*corev1.Pod // Those with an address of their own.
@@ -23,8 +23,8 @@ func sortBy[T any](all []T, key func(T) string) {
 	slices.SortFunc(all, func(a, b T) int { return strings.Compare(key(a), key(b)) })
 }
 
-// rules returns the nftables table: a chain for each pod and direction that a
-// policy is about, which drops what no policy allows.
+// rules returns the nftables table. It has a chain for each pod and direction that a policy covers, which drops the
+// packets that no policy allows.
 func (s *state) rules() string {
 	sortBy(s.policies, func(p *netv1.NetworkPolicy) string { return p.Namespace + "/" + p.Name })
 	var jumps, chains strings.Builder
@@ -48,7 +48,7 @@ func (s *state) rules() string {
 		"  chain input { type filter hook input priority -5; jump check; }\n}\n"
 }
 
-// side is where a packet has the address of its sender, or of its receiver.
+// side returns the nftables field for the address of a packet's sender or receiver.
 func side(sender bool) string {
 	if sender {
 		return "saddr"
@@ -56,8 +56,8 @@ func side(sender bool) string {
 	return "daddr"
 }
 
-// allowed returns a rule for all that may come to a pod, or leave it, and whether
-// there is a policy about that at all.
+// allowed returns the rules for the allowed ingress of pod, if in is set, or else for its egress. isolated reports
+// whether any policy covers that direction.
 func (s *state) allowed(pod *corev1.Pod, in bool) (rules string, isolated bool) {
 	var b strings.Builder
 	allow := func(namespace string, peers []netv1.NetworkPolicyPeer, ports []netv1.NetworkPolicyPort) {
@@ -89,9 +89,9 @@ func (s *state) allowed(pod *corev1.Pod, in bool) (rules string, isolated bool) 
 	return b.String(), isolated
 }
 
-// A match is whom one item of a policy means.
+// A match is the set of addresses and pods that one peer of a policy selects.
 type match struct {
-	addresses string // As an expression of nftables; empty: all.
+	addresses string // an nftables expression; empty matches all
 	pods      []*corev1.Pod
 }
 
@@ -127,8 +127,7 @@ func (s *state) match(namespace string, peers []netv1.NetworkPolicyPeer, in bool
 	return all
 }
 
-// portsOf returns an expression of nftables for each port; names are those that the
-// receivers give their ports.
+// portsOf returns an nftables expression for each port. It looks up named ports in the containers of receivers.
 func portsOf(ports []netv1.NetworkPolicyPort, receivers []*corev1.Pod) []string {
 	if len(ports) == 0 {
 		return []string{""}

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	patience = 10 * time.Second // of one call
-	maxCalls = 2000             // at once; more fail
+	callTimeout = 10 * time.Second // for each call
+	maxCalls    = 2000             // concurrent calls; further ones fail
 )
 
 // call starts n calls each second, until ctx is done, and waits for them.
@@ -35,14 +35,14 @@ func (l *load) call(ctx context.Context, n int) {
 				l.one(ctx)
 			})
 		default:
-			l.note(func(s *Seen) { s.Failed++; s.why("call", errors.New("too many are under way")) })
+			l.record(func(s *Seen) { s.Failed++; s.why("call", errors.New("too many are under way")) })
 		}
 	}
 }
 
-// one makes one call. Whoever refuses it has not run it, so another may.
+// one makes one call. An actor that refuses the call has not run it, so Try may use another.
 func (l *load) one(ctx context.Context) {
-	calling, cancel := context.WithTimeout(ctx, patience)
+	calling, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	err := l.node.Try(calling, echo.Name, func(p *cluster.Portal) error {
 		const text = "hello"
@@ -54,8 +54,8 @@ func (l *load) one(ctx context.Context) {
 	})
 	switch {
 	case err == nil:
-		l.note(func(s *Seen) { s.Calls++ })
-	case ctx.Err() == nil: // Else the load ends.
-		l.note(func(s *Seen) { s.Failed++; s.why("call", err) })
+		l.record(func(s *Seen) { s.Calls++ })
+	case ctx.Err() == nil: // Failures while the load stops do not count.
+		l.record(func(s *Seen) { s.Failed++; s.why("call", err) })
 	}
 }

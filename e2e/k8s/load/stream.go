@@ -9,19 +9,20 @@ import (
 
 	"github.com/tandem-actors/tandem/builtin/search"
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/sleep"
 )
 
 const (
-	window = 4                      // items under way
-	every  = 50 * time.Millisecond  // of which one is sent
-	pause  = 100 * time.Millisecond // before a second try
-	rounds = 7                      // Answers tell the numbers of items apart up to this.
+	window       = 4                      // unanswered items per stream
+	itemInterval = 50 * time.Millisecond  // pause between items
+	retryDelay   = 100 * time.Millisecond // pause before a stream is opened again
+	rounds       = 7                      // an answer identifies its item modulo this number
 )
 
 type parent = cluster.Parent[search.Down, search.Up, search.Summary]
 
-// stream keeps one stream open until ctx is done. Items are numbered: when the
-// stream goes elsewhere, it goes on with the first that was not answered.
+// stream keeps one stream open until ctx is done. Items are numbered, so that a stream that moves to another node
+// resumes with the first unanswered item.
 func (l *load) stream(ctx context.Context) {
 	next := 0 // The item whose answer comes next.
 	for ctx.Err() == nil {
@@ -31,17 +32,14 @@ func (l *load) stream(ctx context.Context) {
 		case ctx.Err() != nil:
 			return
 		case ok:
-			l.note(func(s *Seen) { s.Moved++; s.why("moved", errors.New(canceled.Reason())) })
+			l.record(func(s *Seen) { s.Moved++; s.why("moved", errors.New(canceled.Reason())) })
 			continue
 		case errors.Is(err, cluster.ErrDraining) || errors.Is(err, cluster.ErrNotFound):
-			l.note(func(s *Seen) { s.Refused++ })
+			l.record(func(s *Seen) { s.Refused++ })
 		default:
-			l.note(func(s *Seen) { s.Broken++; s.why("broken", err) })
+			l.record(func(s *Seen) { s.Broken++; s.why("broken", err) })
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
+		_ = sleep.For(ctx, retryDelay) // The loop ends if ctx is done.
 	}
 }
 
@@ -53,8 +51,8 @@ func (l *load) open(ctx context.Context, next *int) error {
 	}
 	query := search.Query{Pattern: []byte("x"), Root: []byte("/nowhere")}
 	_, err = search.Task.Open(ctx, all[rand.IntN(len(all))], query, func(ctx context.Context, c *parent, _ cluster.None) error {
-		l.note(func(s *Seen) { s.Open++ })
-		defer l.note(func(s *Seen) { s.Open-- })
+		l.record(func(s *Seen) { s.Open++ })
+		defer l.record(func(s *Seen) { s.Open-- })
 		return l.talk(ctx, c, next)
 	})
 	return err
@@ -74,7 +72,7 @@ func (l *load) talk(ctx context.Context, c *parent, next *int) error {
 		}
 		// Item n asks for n mod rounds + 1 files that are not there.
 		if skipped := (len(up.Found) - 1 - *next%rounds + rounds) % rounds; !up.Done || skipped != 0 {
-			l.note(func(s *Seen) {
+			l.record(func(s *Seen) {
 				if skipped < rounds/2 {
 					s.Lost += skipped
 				} else {
@@ -84,11 +82,9 @@ func (l *load) talk(ctx context.Context, c *parent, next *int) error {
 			return fmt.Errorf("answer with %d files to item %d", len(up.Found), *next)
 		}
 		*next++
-		l.note(func(s *Seen) { s.Items++ })
-		select {
-		case <-time.After(every):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		l.record(func(s *Seen) { s.Items++ })
+		if err := sleep.For(ctx, itemInterval); err != nil {
+			return err
 		}
 		if err := c.Send(ctx, item(sent, 1)); err != nil {
 			return err
@@ -98,7 +94,7 @@ func (l *load) talk(ctx context.Context, c *parent, next *int) error {
 	return errors.New("the stream ended")
 }
 
-// item returns the item of that number, which acknowledges that many answers.
+// item returns item n, which also acknowledges acks answers.
 func item(n, acks int) search.Down {
 	down := search.Down{Paths: make([][]byte, n%rounds+1), Acks: acks}
 	for i := range down.Paths {

@@ -1,4 +1,4 @@
-// Package browser opens pages in a real browser, for tests of what we show there.
+// Package browser opens pages in a real browser, for tests of the dashboard and other pages.
 package browser
 
 import (
@@ -15,12 +15,12 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// patience is how long a browser may take to start.
-const patience = 90 * time.Second
+// startTimeout is how long a browser may take to start.
+const startTimeout = 90 * time.Second
 
-// Open opens url in a browser that ends with the test, and returns the ctx of its tab
-// for chromedp. It skips the test if there is no browser. The test fails if a script of
-// the page does, or if the browser refuses something.
+// Open opens url in a browser that ends with the test, and returns the chromedp context of its tab. It skips the test
+// if no browser is installed. The test fails if a script throws an exception or the browser reports a security
+// violation.
 func Open(t testing.TB, url string, flags ...chromedp.ExecAllocatorOption) context.Context {
 	t.Helper()
 	path := ""
@@ -33,8 +33,8 @@ func Open(t testing.TB, url string, flags ...chromedp.ExecAllocatorOption) conte
 	if path == "" {
 		t.Skip("no Chromium: apt-get install --no-install-recommends chromium-headless-shell")
 	}
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.Flag("disable-dev-shm-usage", true), chromedp.WSURLReadTimeout(patience))
-	if os.Getuid() == 0 { // Its sandbox refuses root.
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.Flag("disable-dev-shm-usage", true), chromedp.WSURLReadTimeout(startTimeout))
+	if os.Getuid() == 0 { // Chromium's sandbox does not run as root.
 		options = append(options, chromedp.NoSandbox)
 	}
 	allocator, stop := chromedp.NewExecAllocator(context.Background(), append(options, flags...)...)

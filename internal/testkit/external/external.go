@@ -1,5 +1,5 @@
-// Package external runs NATS servers as others run them, for tests: with a configuration that Tandem
-// did not write, and that may change.
+// Package external runs NATS servers for tests, with configurations like those of a server that Tandem does not
+// manage.
 package external
 
 import (
@@ -12,8 +12,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// patience is how long a server may take to start on a busy machine.
-const patience = time.Minute
+// startTimeout is how long a server may take to start on a busy machine.
+const startTimeout = time.Minute
 
 // A Server listens on loopback, and ends with its test.
 type Server struct {
@@ -23,7 +23,7 @@ type Server struct {
 	path string
 }
 
-// Start starts a server with that text as its configuration, and what change sets, which may be nil.
+// Start starts a server with the configuration text config. If change is not nil, it can adjust the options first.
 func Start(t *testing.T, config string, change func(*server.Options)) *Server {
 	t.Helper()
 	e := &Server{t: t, path: filepath.Join(t.TempDir(), "nats.conf")}
@@ -38,7 +38,7 @@ func Start(t *testing.T, config string, change func(*server.Options)) *Server {
 	e.Server = s
 	s.Start()
 	t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
-	if !s.ReadyForConnections(patience) {
+	if !s.ReadyForConnections(startTimeout) {
 		t.Fatal("the server does not start")
 	}
 	return e
@@ -47,7 +47,7 @@ func Start(t *testing.T, config string, change func(*server.Options)) *Server {
 // Reload changes the configuration while clients are connected.
 func (e *Server) Reload(config string) {
 	e.t.Helper()
-	if err := e.ReloadOptions(e.options(config, e.Addr().(*net.TCPAddr).Port)); err != nil { //nolint:forcetypeassert // It listens on TCP.
+	if err := e.ReloadOptions(e.options(config, e.Addr().(*net.TCPAddr).Port)); err != nil {
 		e.t.Fatal(err)
 	}
 }
@@ -65,8 +65,7 @@ func (e *Server) options(config string, port int) *server.Options {
 	return options
 }
 
-// SlowLogin makes a server take that time for each login, which it accepts, as one that asks another
-// service does.
+// SlowLogin makes a server accept every login after d, like a server that asks an external service.
 func SlowLogin(d time.Duration) func(*server.Options) {
 	return func(o *server.Options) { o.CustomClientAuthentication = slow(d) }
 }

@@ -1,5 +1,5 @@
-// Package hostile has texts that others may choose as a name, reason, error or line of output, and
-// that harm where text is not kept text.
+// Package hostile has test inputs for names, reasons, errors and output. Each does harm if a program interprets it
+// and does not treat it as plain text.
 package hostile
 
 import (
@@ -9,13 +9,13 @@ import (
 	"unicode/utf8"
 )
 
-// A Text is one of them.
+// A Text is one hostile input.
 type Text struct {
-	What string // it tries
+	What string // the kind of input, for test names
 	Text string
 }
 
-// Texts are all of them. Every place where such text comes out has a test that sends it all.
+// Texts lists all inputs. Every place that outputs untrusted text has a test that uses all of them.
 var Texts = []Text{
 	{"markup", `<script>alert(1)</script><img src=x onerror=alert(1)>&lt;`},
 	{"quotes", "a\"b'c`d\\e"},
@@ -39,7 +39,7 @@ var Texts = []Text{
 	{"length", strings.Repeat("long ", 200_000)},
 }
 
-// Names returns those of Texts that actors and nodes may have as names.
+// Names returns the elements of Texts that isName accepts as the name of an actor or node.
 func Names(isName func(string) bool) (names []Text) {
 	for _, t := range Texts {
 		if isName(t.Text) {
@@ -49,8 +49,7 @@ func Names(isName func(string) bool) (names []Text) {
 	return names
 }
 
-// Find returns an error if output has what a terminal may obey, or what is not UTF-8. Ends of lines
-// are allowed.
+// Find returns an error if output contains invalid UTF-8, or a control character other than a newline.
 func Find(output string) error {
 	if !utf8.ValidString(output) {
 		return fmt.Errorf("%.200q is not UTF-8", output)

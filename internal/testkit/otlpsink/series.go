@@ -10,13 +10,12 @@ import (
 	resources "go.opentelemetry.io/proto/otlp/resource/v1"
 )
 
-// A Series is a metric with certain attributes, as it arrived last.
+// A Series is the latest value of a metric with one set of attributes.
 type Series struct {
 	Name       string
 	Unit       string
 	Attributes map[string]any
-	// Value is that of a counter or gauge; of a histogram, the number of
-	// measurements.
+	// Value is the value of a counter or gauge, or the number of measurements of a histogram.
 	Value       float64
 	Exponential bool     // It is an exponential histogram.
 	Exemplars   []string // Ids of traces that were measured.
@@ -25,12 +24,12 @@ type Series struct {
 	Instance string // service.instance.id of the resource
 }
 
-// String returns everything that tells the series from others, and its value.
+// String returns the identity of the series and its value.
 func (s Series) String() string {
 	return fmt.Sprintf("%s %s: %s%v %v", s.Service, s.Instance, s.Name, s.Attributes, s.Value)
 }
 
-// A Record is something that was logged.
+// A Record is a log record.
 type Record struct {
 	Message    string
 	Severity   string
@@ -46,7 +45,7 @@ func origin(r *resources.Resource) (service, instance string) {
 	return service, instance
 }
 
-// keepSeries puts what came into series.
+// keepSeries stores the data points of from in series, replacing earlier values.
 func keepSeries(series map[string]Series, from []*metrics.ResourceMetrics) {
 	for _, rm := range from {
 		service, instance := origin(rm.GetResource())

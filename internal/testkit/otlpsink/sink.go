@@ -38,7 +38,7 @@ type Sink struct {
 	spans   []Span
 	series  map[string]Series // the latest of each
 	records []Record
-	changed chan struct{} // closed when something comes, then replaced
+	changed chan struct{} // closed and replaced at each export
 }
 
 // Start starts a Sink on a free port of loopback.
@@ -78,8 +78,8 @@ func Start() (*Sink, error) {
 // URL returns the base URL, as OTEL_EXPORTER_OTLP_ENDPOINT wants it.
 func (s *Sink) URL() string { return s.url }
 
-// Env returns the environment that makes a program export its traces, and
-// only these, here, soon after they end, all of them.
+// Env returns the environment that makes a program export all its spans to s, soon after they end. It exports no
+// metrics or logs.
 func (s *Sink) Env() []string {
 	return []string{
 		"OTEL_SDK_DISABLED=false",
@@ -117,18 +117,18 @@ func (s *Sink) Spans() []Span {
 	return slices.Clone(s.spans)
 }
 
-// WaitFor blocks until done says so of all spans that arrived, and returns
-// them. If ctx ends first, the error lists the names of those that did.
+// WaitFor waits until done returns true for the spans received so far, and returns them. If ctx is done first, the
+// error lists their names.
 func (s *Sink) WaitFor(ctx context.Context, done func([]Span) bool) ([]Span, error) {
 	return wait(ctx, s, "spans", func() []Span { return slices.Clone(s.spans) }, done, func(span Span) string { return span.Service + ": " + span.Name })
 }
 
-// WaitForSeries is WaitFor of metrics: the latest that is known of each series.
+// WaitForSeries is like WaitFor, for the latest value of each metric series.
 func (s *Sink) WaitForSeries(ctx context.Context, done func([]Series) bool) ([]Series, error) {
 	return wait(ctx, s, "metrics", func() []Series { return slices.Collect(maps.Values(s.series)) }, done, Series.String)
 }
 
-// WaitForRecords is WaitFor of what was logged.
+// WaitForRecords is like WaitFor, for log records.
 func (s *Sink) WaitForRecords(ctx context.Context, done func([]Record) bool) ([]Record, error) {
 	return wait(ctx, s, "logs", func() []Record { return slices.Clone(s.records) }, done, func(r Record) string { return r.Service + ": " + r.Message })
 }
@@ -153,7 +153,7 @@ func wait[T any](ctx context.Context, s *Sink, what string, get func() []T, done
 	}
 }
 
-// receive reads an export into msg and has it kept, unless that says that it is full.
+// receive decodes an export into msg, and calls keep with s.mu held. keep returns false if the sink is full.
 func (s *Sink) receive(w http.ResponseWriter, r *http.Request, msg proto.Message, keep func() bool) {
 	if t := r.Header.Get("Content-Type"); t != "application/x-protobuf" {
 		http.Error(w, "want application/x-protobuf, got "+t, http.StatusUnsupportedMediaType)

@@ -28,7 +28,7 @@ type Span struct {
 
 	Service  string         // service.name of the resource
 	Instance string         // service.instance.id of the resource
-	Resource map[string]any // all of it
+	Resource map[string]any // all attributes of the resource
 }
 
 // A Link ties a span to another one, maybe of another trace.
@@ -56,8 +56,7 @@ func convert(from []*trace.ResourceSpans) []Span {
 	var spans []Span
 	for _, rs := range from {
 		resource := attributes(rs.GetResource().GetAttributes())
-		service, _ := resource["service.name"].(string)
-		instance, _ := resource["service.instance.id"].(string)
+		service, instance := origin(rs.GetResource())
 		for _, ss := range rs.GetScopeSpans() {
 			for _, p := range ss.GetSpans() {
 				span := convertSpan(p)
@@ -76,8 +75,8 @@ func convertSpan(p *trace.Span) Span {
 		TraceID:       hex.EncodeToString(p.GetTraceId()),
 		SpanID:        hex.EncodeToString(p.GetSpanId()),
 		ParentID:      hex.EncodeToString(p.GetParentSpanId()),
-		Start:         time.Unix(0, int64(p.GetStartTimeUnixNano())), //nolint:gosec // Until the year 2262.
-		End:           time.Unix(0, int64(p.GetEndTimeUnixNano())),   //nolint:gosec // Until the year 2262.
+		Start:         time.Unix(0, int64(p.GetStartTimeUnixNano())), //nolint:gosec
+		End:           time.Unix(0, int64(p.GetEndTimeUnixNano())),   //nolint:gosec
 		Attributes:    attributes(p.GetAttributes()),
 		Status:        statuses[p.GetStatus().GetCode()],
 		StatusMessage: p.GetStatus().GetMessage(),

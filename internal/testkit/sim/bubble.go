@@ -9,13 +9,11 @@ import (
 
 // Bubble runs f in a synctest bubble, in virtual time.
 //
-// It makes three allowances for what we do not own. nats.go keeps timers in
-// a sync.Pool, and a timer from an earlier bubble is fatal in a later one, so
-// Bubble empties all pools first. Memberlist's Shutdown does not wait for a
-// probe in flight, so Bubble gives stragglers a virtual minute to end,
-// after all cleanups of the test. And the race detector crashes when two threads
-// at once look at tickers of a bubble that are due, as the loops of memberlist do
-// (https://go.dev/issue/78156), so with it there is only one.
+// It works around three problems in other code. nats.go keeps timers in a sync.Pool, and using a timer from an
+// earlier bubble is fatal, so Bubble empties all pools first. Memberlist's Shutdown does not wait for a running
+// probe, so Bubble waits a virtual minute after all cleanups of the test. The race detector crashes when two threads
+// poll due tickers of a bubble at once, as memberlist's loops do (https://go.dev/issue/78156), so Bubble sets
+// GOMAXPROCS to 1 under the race detector.
 //
 // Because pools are shared, tests that use Bubble must not run in parallel.
 func Bubble(t *testing.T, f func(t *testing.T)) {

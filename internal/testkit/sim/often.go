@@ -8,9 +8,9 @@ import (
 
 var fullRun = flag.Bool("full", false, "repeat things as often under the race detector as without it")
 
-// Often returns how often to do what only repetition proves: n times, and a tenth
-// of that under the race detector, which is ten times as slow, unless the test
-// runs with -full. CI runs both, and each run adds to those before it.
+// Often returns the number of repetitions for a test that relies on repetition. It is n, or n/10 under the race
+// detector, which is ten times slower. The flag -full selects n in both cases. CI runs with and without the race
+// detector.
 func Often(n int) int {
 	if hasRaceDetector() && !*fullRun {
 		return n / 10
