@@ -16,7 +16,7 @@ const DirectOff = "off"
 
 // openDirect lets the node connect directly to others, as [Config.Direct] says. ring may be nil.
 func (n *Node) openDirect(ring *keys.Keyring, nodeKey *keys.NodeKey) error {
-	if n.cfg.Direct == DirectOff || n.cfg.Direct == "" && n.fabric.url == "" {
+	if n.cfg.Direct == DirectOff || n.cfg.Direct == "" && n.fabric.Join == "" {
 		return nil
 	}
 	// NATS takes over before anything times out.

@@ -20,7 +20,7 @@ func (n *Node) Ready() error {
 	if !errors.Is(err, transport.ErrDisconnected) {
 		return err
 	}
-	for _, b := range []bus{n.engine.Bus, n.control} {
+	for _, b := range []transport.Bus{n.engine.Bus, n.control} {
 		if o, ok := b.(interface{ Outage() time.Duration }); !ok || o.Outage() >= n.cfg.ResumeGrace {
 			return err
 		}
@@ -57,7 +57,7 @@ func (n *Node) measureHealth() error {
 			lost = 1
 		}
 		o.ObserveInt64(disconnected, lost)
-		if cert := n.fabric.tls.Expiring(); cert != nil {
+		if cert := n.fabric.TLS.Expiring(); cert != nil {
 			o.ObserveInt64(expiry, cert.NotAfter.Unix())
 		}
 		return nil

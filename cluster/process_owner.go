@@ -169,7 +169,7 @@ func (p actorProcess) exited(id identity.ActorID, exit process.Exit) error {
 // startProcess starts a process for an actor and waits until its node is up. If the node does not come up, the
 // error says why (scenarios G-23 to G-25).
 func (n *Node) startProcess(ctx context.Context, name string, kind Kind, place Place) (p actorProcess, err error) {
-	if n.fabric.url == "" || place.isElsewhere() {
+	if n.fabric.Join == "" || place.isElsewhere() {
 		return p, fmt.Errorf("%w: a process of its own needs a node that has joined a cluster over NATS, and excludes other places", ErrMisuse)
 	}
 	g, err := n.group()
@@ -210,7 +210,7 @@ func (n *Node) assignment(name string, kind Kind) assignment {
 		level = l
 	}
 	return assignment{
-		Join: n.fabric.url, Keys: n.fabric.keys, Credentials: n.fabric.credentials, Realm: n.cfg.Realm, Name: name, Kind: kind.Name, Owner: n.engine.ID.Node, Level: level,
+		Join: n.fabric.Join, Keys: n.fabric.Keys, Credentials: n.fabric.Credentials, Realm: n.cfg.Realm, Name: name, Kind: kind.Name, Owner: n.engine.ID.Node, Level: level,
 		CancelGrace: n.cfg.CancelGrace, OpenTimeout: n.cfg.OpenTimeout, NoDirect: n.cfg.Direct == DirectOff,
 		Heartbeat: n.cfg.Heartbeat, LinkTimeout: n.cfg.LinkTimeout, ResumeGrace: n.cfg.ResumeGrace,
 	}

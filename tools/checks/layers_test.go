@@ -66,8 +66,9 @@ var layers = [][]string{
 		"internal/registrar/dashboard",
 		"transport/internal/bustest",
 	},
-	{"cluster/internal/driver", "cluster/internal/nurseries"},
+	{"cluster/internal/driver", "cluster/internal/fabric", "cluster/internal/nurseries"},
 	{"cluster/internal/engine"},
+	{"cluster/internal/locate", "cluster/internal/sharing"},
 	{"cluster"},
 	{
 		"builtin/echo",

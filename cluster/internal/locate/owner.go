@@ -1,4 +1,4 @@
-package cluster
+package locate
 
 import (
 	"context"
@@ -8,25 +8,22 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster/internal/engine"
+	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/sleep"
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// LocateOwner returns the work of owner on all nodes: the requests that gateways have accepted under that name,
-// and the contexts that were opened under it, by runs, commands or [Node.As]. The name alice includes alice/bob.
-// Contexts that an actor of that name has opened are left out. The answer has at most 256 targets.
-//
-// The error matches [ErrUnreachable] if no registrar answers that knows owners; those of earlier releases do not.
-func (n *Node) LocateOwner(ctx context.Context, owner string) (journal.Located, error) {
+// LocateOwner asks a registrar once for the work of owner.
+func (l Client) LocateOwner(ctx context.Context, owner string) (journal.Located, error) {
 	if err := identity.CheckName(owner); err != nil {
-		return journal.Located{}, fmt.Errorf("%w: owner: %w", ErrMisuse, err)
+		return journal.Located{}, fmt.Errorf("%w: owner: %w", fault.ErrMisuse, err)
 	}
-	limited, stop := context.WithTimeout(ctx, n.cfg.LinkTimeout)
+	limited, stop := context.WithTimeout(ctx, l.Engine.Cfg.LinkTimeout)
 	defer stop()
-	found, err := journal.LocateOwned(limited, n.control, n.cfg.Realm, owner)
-	if err != nil && ctx.Err() == nil && (limited.Err() != nil || errors.Is(err, ErrUnreachable)) {
-		err = fmt.Errorf("no registrar answers that knows owners: %w", ErrUnreachable)
+	found, err := journal.LocateOwned(limited, l.Bus, l.Realm, owner)
+	if err != nil && ctx.Err() == nil && (limited.Err() != nil || errors.Is(err, fault.ErrUnreachable)) {
+		err = fmt.Errorf("no registrar answers that knows owners: %w", fault.ErrUnreachable)
 	}
 	if err != nil {
 		return found, fmt.Errorf("find the work of %q: %w", owner, err)
@@ -34,23 +31,17 @@ func (n *Node) LocateOwner(ctx context.Context, owner string) (journal.Located, 
 	return found, nil
 }
 
-// StopOwner cancels all work that [Node.LocateOwner] finds, however much it is, as [Node.StopID] would. It
-// returns that work when it has ended. It is no error if there is none. Work that the owner starts meanwhile may
-// be canceled, too.
-//
-// The error matches [ErrUnreachable] if a node does not answer within twice the LinkTimeout, so that some work may
-// still run. If ctx is done while the work ends, the error is the cause of ctx. In both cases StopOwner also returns
-// what it has canceled.
-func (n *Node) StopOwner(ctx context.Context, owner string, cause error) (stopped []journal.Target, err error) {
-	c := ownerCancellation{node: n, owner: owner, cause: cause, seen: make(map[journal.Target]bool)}
+// StopOwner cancels all work of owner, and waits for its end.
+func (l Client) StopOwner(ctx context.Context, owner string, cause error) (stopped []journal.Target, err error) {
+	c := ownerCancellation{client: l, owner: owner, cause: cause, seen: make(map[journal.Target]bool)}
 	if err := c.run(ctx); err != nil {
 		return c.distinct(), err
 	}
-	for _, t := range c.told {
+	for _, t := range c.notified {
 		if isWaiting(t) { // It is not running, and its node may be a command that exits now.
 			continue
 		}
-		switch err := n.engine.AwaitEnd(ctx, t); {
+		switch err := l.Engine.AwaitEnd(ctx, t); {
 		case err != nil && ctx.Err() != nil:
 			return c.distinct(), context.Cause(ctx)
 		case err != nil:
@@ -65,25 +56,25 @@ func isWaiting(t journal.Target) bool { return t.IsRequest() && t.Endpoint == ""
 
 // An ownerCancellation cancels the work of an owner, in as many rounds as it needs.
 type ownerCancellation struct {
-	node  *Node
-	owner string
-	cause error
+	client Client
+	owner  string
+	cause  error
 
-	told []journal.Target // Targets that have received this cancel or an earlier one.
-	seen map[journal.Target]bool
+	notified []journal.Target // Targets that have received this cancel or an earlier one.
+	seen     map[journal.Target]bool
 }
 
 // run returns nil when all of the owner's work has received the cancel.
 func (c *ownerCancellation) run(ctx context.Context) error {
-	deadline, isRepeat := c.node.doubtDeadline(), false
+	deadline, isRepeat := c.client.doubtDeadline(), false
 	for {
-		found, err := c.node.LocateOwner(ctx, c.owner)
+		found, err := c.client.LocateOwner(ctx, c.owner)
 		if err != nil {
 			return err
 		}
-		before := len(c.told)
+		before := len(c.notified)
 		doubt, err := c.cancel(ctx, found)
-		switch isNew := len(c.told) > before; {
+		switch isNew := len(c.notified) > before; {
 		case err != nil:
 			return err
 		case isNew && found.More:
@@ -112,17 +103,17 @@ func (c *ownerCancellation) cancel(ctx context.Context, found journal.Located) (
 		}
 	}
 	// Cancel waiting requests first. Otherwise they could take the workers that the running ones free.
-	failures := c.node.engine.CancelAll(ctx, waiting, c.cause)
-	failures = append(failures, c.node.engine.CancelAll(ctx, running, c.cause)...)
+	failures := c.client.Engine.CancelAll(ctx, waiting, c.cause)
+	failures = append(failures, c.client.Engine.CancelAll(ctx, running, c.cause)...)
 	targets := slices.Concat(waiting, running)
 	for i, failure := range failures {
 		switch t := targets[i]; {
 		case failure == nil, errors.Is(failure, engine.ErrEnding):
-			c.told, c.seen[t] = append(c.told, t), true
+			c.notified, c.seen[t] = append(c.notified, t), true
 		case errors.Is(failure, engine.ErrUnknown):
 			doubt = failure.Error()
-		case errors.Is(failure, ErrNotFound): // It has just ended.
-		case errors.Is(failure, ErrUnreachable), errors.As(failure, new(*TooSlow)):
+		case errors.Is(failure, fault.ErrNotFound): // It has just ended.
+		case errors.Is(failure, fault.ErrUnreachable), errors.As(failure, new(*fault.TooSlow)):
 			doubt = noAnswer(t.Actor.Node)
 		default:
 			err = errors.Join(err, failure)
@@ -134,10 +125,10 @@ func (c *ownerCancellation) cancel(ctx context.Context, found journal.Located) (
 // distinct returns the canceled targets. A request that was also found with its context appears only once.
 func (c *ownerCancellation) distinct() (targets []journal.Target) {
 	hasContext := make(map[identity.UUID]bool)
-	for _, t := range c.told {
+	for _, t := range c.notified {
 		hasContext[t.Opener.UUID] = hasContext[t.Opener.UUID] || !t.IsRequest()
 	}
-	for _, t := range c.told {
+	for _, t := range c.notified {
 		if !t.IsRequest() || !hasContext[t.Opener.UUID] {
 			targets = append(targets, t)
 			hasContext[t.Opener.UUID] = true
@@ -147,5 +138,5 @@ func (c *ownerCancellation) distinct() (targets []journal.Target) {
 }
 
 func (c *ownerCancellation) inDoubt(why string) error {
-	return fmt.Errorf("work of %q may still run: %s: %w", c.owner, why, ErrUnreachable)
+	return fmt.Errorf("work of %q may still run: %s: %w", c.owner, why, fault.ErrUnreachable)
 }

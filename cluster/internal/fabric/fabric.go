@@ -1,0 +1,138 @@
+// Package fabric connects the nodes of one process to their cluster: over NATS, in memory, or through a bus that the
+// program provides.
+package fabric
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+
+	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
+	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/internal/address"
+	"github.com/tandem-actors/tandem/internal/keys"
+	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/transport"
+)
+
+// A Config selects a fabric. Its fields are those of cluster.Config with the same names.
+type Config struct {
+	Join, Keys, Credentials string
+	Realm                   string
+	Bus                     transport.Bus
+	Logger                  *slog.Logger
+}
+
+// A Fabric is what the nodes of one cluster share within a process: the URL of a NATS server, or a whole cluster in
+// memory with its own registrar. The last node that leaves closes it.
+type Fabric struct {
+	Config
+	TLS keys.TLS // the TLS files in the directory Keys
+
+	// These fields are set only for a cluster in memory.
+	Memory       *transport.Memory
+	Registrar    *discovery.Registrar
+	registrarBus transport.Bus
+
+	mu    sync.Mutex // Guards nodes.
+	nodes int
+}
+
+// Open returns the fabric that c selects, with one node on it.
+func Open(ctx context.Context, c Config) (*Fabric, error) {
+	if c.Bus != nil {
+		return &Fabric{Config: c, nodes: 1}, nil
+	}
+	if c.Join != "" {
+		encrypted, err := keys.OpenTLS(c.Keys)
+		if err != nil {
+			return nil, err
+		}
+		return &Fabric{Config: c, TLS: *encrypted, nodes: 1}, nil
+	}
+	f := &Fabric{Config: c, Memory: transport.NewMemory(), nodes: 1}
+	f.registrarBus = f.Memory.Attach()
+	var err error
+	f.Registrar, err = discovery.NewRegistrar(ctx, discovery.RegistrarConfig{
+		Name: "memory", Realm: c.Realm, Bus: f.registrarBus, Fresh: true, Logger: c.Logger,
+	})
+	if err == nil {
+		// The locator stops when its bus closes.
+		_, err = (&journal.Locator{Bus: f.registrarBus, Realm: c.Realm, Match: f.Registrar.Match}).Serve()
+	}
+	if err != nil {
+		return nil, shutdown.Join(err, f.registrarBus.Close())
+	}
+	return f, nil
+}
+
+// String describes the fabric for logs.
+func (f *Fabric) String() string {
+	switch {
+	case f.Bus != nil:
+		return "given"
+	case f.Join == "":
+		return "in memory"
+	}
+	return address.Hide(f.Join)
+}
+
+// Hold adds a node to the fabric. It fails if the last node has already left.
+func (f *Fabric) Hold() (*Fabric, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.nodes == 0 {
+		return nil, fault.ErrClosed
+	}
+	f.nodes++
+	return f, nil
+}
+
+// Keyring reads the keys of the node. It returns nil if the cluster has none.
+func (f *Fabric) Keyring() (*keys.Keyring, error) {
+	if f.Keys == "" {
+		return nil, nil
+	}
+	return keys.OpenKeyring(f.Keys, keys.Node)
+}
+
+// Attach opens a node's connections for data and for the registry. Over NATS they are separate, so that heartbeats
+// and probes never wait behind data. The second one has the node's UUID in its name, so that registrars know which
+// node to probe when the broker reports its end.
+func (f *Fabric) Attach(ctx context.Context, name string, log *slog.Logger, ring *keys.Keyring, nodeKey *keys.NodeKey) (data, control transport.Bus, err error) {
+	switch {
+	case f.Bus != nil:
+		return f.Bus, f.Bus, nil
+	case f.Join == "":
+		b := f.Memory.Attach()
+		return b, b, nil
+	}
+	dial := transport.DialConfig{URL: f.Join, Name: name, Credentials: f.Credentials, Logger: log}
+	if ring != nil {
+		dial.Login = ring.Login(keys.Node, f.Realm, nodeKey)
+	}
+	dial.TLS, dial.Certificates = f.TLS.Client(), &f.TLS
+	d, err := transport.Dial(ctx, dial)
+	if err != nil {
+		return nil, nil, err
+	}
+	dial.Name = discovery.ConnectionPrefix + nodeKey.UUID().String()
+	c, err := transport.Dial(ctx, dial)
+	if err != nil {
+		return nil, nil, shutdown.Join(err, d.Close())
+	}
+	return d, c, nil
+}
+
+// Release removes a node from the fabric. After the last one, it closes a cluster in memory.
+func (f *Fabric) Release(ctx context.Context) error {
+	f.mu.Lock()
+	f.nodes--
+	last := f.nodes == 0
+	f.mu.Unlock()
+	if !last || f.Registrar == nil {
+		return nil
+	}
+	return shutdown.Join(f.Registrar.Close(ctx), f.registrarBus.Close())
+}

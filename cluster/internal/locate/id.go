@@ -1,0 +1,208 @@
+// Package locate finds running work anywhere in the cluster, by its id or its owner, and cancels it.
+//
+// A registrar asks all nodes for matching work. Its answer can be incomplete, for example because a node is silent.
+// The reason for that is called a doubt, and the search is repeated while there is one, up to a deadline.
+package locate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster/internal/engine"
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/sleep"
+	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/transport"
+)
+
+// A Client searches on behalf of one node. Its methods implement those of cluster.Node with the same names, which
+// document them.
+type Client struct {
+	Engine *engine.Node  // sends the cancels
+	Bus    transport.Bus // reaches the registrars
+	Realm  string
+}
+
+// CancelID cancels the work with the given id.
+func (l Client) CancelID(ctx context.Context, id string, cause error) (canceled []journal.Target, err error) {
+	c := cancellation{client: l, id: id, cause: cause}
+	if err = c.run(ctx); err == nil && len(c.canceled) == 0 {
+		err = fmt.Errorf("cancel %v: %w", c.ending[0], engine.ErrEnding)
+	}
+	return c.canceled, err
+}
+
+// StopID cancels the work with the given id, and waits for its end.
+func (l Client) StopID(ctx context.Context, id string, cause error) (stopped []journal.Target, err error) {
+	c := cancellation{client: l, id: id, cause: cause}
+	if err := c.run(ctx); err != nil {
+		return nil, err
+	}
+	stopped = slices.Concat(c.canceled, c.ending)
+	for _, t := range stopped {
+		switch err := l.Engine.AwaitEnd(ctx, t); {
+		case ctx.Err() != nil && err != nil:
+			return stopped, context.Cause(ctx)
+		case err != nil:
+			return nil, inDoubt{id, noAnswer(t.Actor.Node)}
+		}
+	}
+	// The request has opened a context, which may be on a node that was silent. Search again for it.
+	if first := stopped[0]; first.IsRequest() && first.Endpoint != "" && c.doubt != "" {
+		if _, err := l.StopID(ctx, id, cause); err != nil && !errors.Is(err, fault.ErrNotFound) {
+			return nil, err
+		}
+	}
+	return stopped, nil
+}
+
+// doubtPause is how long a cancel waits before it asks again for a node that did not answer.
+const doubtPause = 200 * time.Millisecond
+
+// A cancellation cancels what has an id.
+type cancellation struct {
+	client Client
+	id     string
+	cause  error
+
+	canceled []journal.Target
+	ending   []journal.Target // Targets that were already canceled before.
+	doubt    string           // Why the last round may have missed something, or empty.
+}
+
+// run repeats rounds until it has found targets and all of them have received the cancel. It returns an error if
+// there are none, or if a node stays silent.
+func (c *cancellation) run(ctx context.Context) error {
+	for deadline := c.client.doubtDeadline(); ; {
+		more, unanswered, err := c.round(ctx)
+		found := len(c.canceled)+len(c.ending) > 0
+		switch {
+		case err != nil && ctx.Err() != nil && c.doubt != "":
+			return inDoubt{c.id, c.doubt}
+		case err != nil:
+			return err
+		case more && (found || time.Now().Before(deadline)):
+		case found && !unanswered:
+			return nil
+		case c.doubt == "":
+			return unknownID(c.id)
+		case time.Now().After(deadline) || sleep.For(ctx, doubtPause) != nil:
+			return inDoubt{c.id, c.doubt}
+		}
+	}
+}
+
+// round cancels the targets that registrars find. more is set if another round may find further ones, and
+// unanswered if a target's node did not answer.
+func (c *cancellation) round(ctx context.Context) (more, unanswered bool, err error) {
+	found, err := c.client.locate(ctx, c.id)
+	if err != nil {
+		return false, false, err
+	}
+	c.doubt, c.ending = doubtOf(found), nil
+	before := len(c.canceled)
+	for i, failure := range c.client.Engine.CancelAll(ctx, found.Targets, c.cause) {
+		switch t := found.Targets[i]; {
+		case failure == nil:
+			c.canceled = append(c.canceled, t)
+		case errors.Is(failure, engine.ErrEnding):
+			c.ending = append(c.ending, t)
+		// This error has more detail than an unknownID.
+		case errors.Is(failure, engine.ErrUnknown) && len(found.Targets) == 1:
+			err = failure
+		case errors.Is(failure, fault.ErrNotFound): // It has just ended. A request may have become a run.
+			more = more || t.IsRequest()
+		case errors.Is(failure, fault.ErrUnreachable), errors.As(failure, new(*fault.TooSlow)):
+			c.doubt, unanswered = noAnswer(t.Actor.Node), true
+		default:
+			err = errors.Join(err, failure)
+		}
+	}
+	return more || found.More && len(c.canceled) > before, unanswered, err
+}
+
+// Locate returns the work with the given id.
+func (l Client) Locate(ctx context.Context, id string) ([]journal.Target, error) {
+	for deadline := l.doubtDeadline(); ; {
+		switch found, err := l.locate(ctx, id); {
+		case err != nil:
+			return nil, err
+		case len(found.Targets) > 0:
+			return found.Targets, nil
+		case doubtOf(found) == "":
+			return nil, unknownID(id)
+		case time.Now().After(deadline) || sleep.For(ctx, doubtPause) != nil:
+			return nil, inDoubt{id, doubtOf(found)}
+		}
+	}
+}
+
+// doubtDeadline returns the time until which a search that starts now waits for silent nodes.
+func (l Client) doubtDeadline() time.Time { return time.Now().Add(2 * l.Engine.Cfg.LinkTimeout) }
+
+// locate asks a registrar once for the work with the given ID.
+func (l Client) locate(ctx context.Context, id string) (found journal.Located, err error) {
+	if !journal.IsID(id) {
+		return found, fmt.Errorf("%w: %.64q is not an id: give at least its last six digits", fault.ErrMisuse, id)
+	}
+	limited, stop := context.WithTimeout(ctx, l.Engine.Cfg.LinkTimeout)
+	defer stop()
+	found, err = journal.Locate(limited, l.Bus, l.Realm, id)
+	switch {
+	case errors.Is(err, fault.ErrUnreachable):
+		err = fmt.Errorf("find what has id %s: no registrar answers that can look for ids: %w", id, err)
+	case err != nil && ctx.Err() == nil && limited.Err() != nil:
+		err = fmt.Errorf("find what has id %s: no registrar has answered within %v: %w", id, l.Engine.Cfg.LinkTimeout, fault.ErrUnreachable)
+	case err != nil:
+		err = fmt.Errorf("find what has id %s: %w", id, err)
+	}
+	return found, err
+}
+
+// An unknownID is the error for an ID that no running work has. It matches [fault.ErrNotFound].
+type unknownID string
+
+func (e unknownID) Error() string {
+	if len(e) < 2*len(identity.UUID{}) {
+		return "nothing that runs has an id that ends with " + string(e)
+	}
+	return "nothing that runs has the id " + string(e)
+}
+
+// Is reports whether target is [fault.ErrNotFound].
+func (unknownID) Is(target error) bool { return target == fault.ErrNotFound }
+
+// An inDoubt is the error for work that may still run on a node that does not answer. It matches [fault.ErrUnreachable].
+type inDoubt struct{ id, why string }
+
+func (e inDoubt) Error() string {
+	return fmt.Sprintf("what has the id %s may still run: %s", e.id, e.why)
+}
+
+// Is reports whether target is [fault.ErrUnreachable].
+func (inDoubt) Is(target error) bool { return target == fault.ErrUnreachable }
+
+// doubtOf returns why a registrar's search may have missed something, or "".
+func doubtOf(found journal.Located) string {
+	if len(found.Silent) > 0 {
+		return noAnswer(found.Silent...)
+	}
+	return found.Doubt
+}
+
+// noAnswer names the first few nodes that did not answer.
+func noAnswer(nodes ...identity.NodeID) string {
+	var names []string
+	for _, n := range nodes[:min(3, len(nodes))] {
+		names = append(names, n.String())
+	}
+	if more := len(nodes) - len(names); more > 0 {
+		names = append(names, fmt.Sprintf("%d more", more))
+	}
+	return "no answer from " + strings.Join(names, ", ")
+}
