@@ -145,7 +145,7 @@ func read(path string, limit int64) ([]byte, error) {
 	return data.Bytes(), nil
 }
 
-// readText is like read, but normalizes the encoding and line endings with decodeText.
+// readText is like read, but normalizes the encoding and line breaks with decodeText.
 func readText(path string, limit int64) (string, error) {
 	data, err := read(path, limit)
 	return decodeText(data), err

@@ -22,7 +22,7 @@ const (
 // its owner and at least one scope.
 //
 // The name is part of the token, like alice~SECRET. Servers compare the hash of the whole text, so
-// nobody can change the name. The owner of a token without one is called by the first digits of its hash,
+// the name cannot be changed. The owner of a token without a name is called by the first digits of its hash,
 // like token-9f86d081.
 func AddToken(dir, owner string, scopes ...Scope) (token string, err error) {
 	added, err := NewToken{Owner: owner, Scopes: scopes}.Add(dir)

@@ -105,7 +105,7 @@ func (c *class) next() *arrival {
 	return v
 }
 
-// An arrival is a value that was announced and whose message has not come.
+// An arrival is a value that was announced, and that its message has not claimed yet.
 type arrival struct {
 	from   Source
 	queue  *peerQueue
@@ -113,8 +113,8 @@ type arrival struct {
 	number uint64
 	size   int
 	state  state
-	asked  int    // How many bytes the sender may send by now.
-	value  []byte // What has come, with room for the rest.
+	asked  int    // How many bytes the sender is allowed to send so far.
+	value  []byte // The bytes received, with capacity for the rest.
 }
 
 // The states of an arrival.
@@ -217,17 +217,18 @@ func (a *Arrivals) Begin(p Place, memory []byte) (answer actorcontext.Message, o
 	return p.take(a.window()), true
 }
 
-// window is how many bytes of each value may be under way now.
+// window returns how many bytes of each value may be in flight. It shrinks as more values are in transit.
 func (a *Arrivals) window() int {
 	return min(Window, max(minWindow, maxUnderWay/max(1, a.small.taking.values+a.large.taking.values)))
 }
 
-// take allows the sender to send more.
+// take allows the sender to get window bytes ahead of what has arrived, and returns the Take message that says so.
 func (v *arrival) take(window int) actorcontext.Message {
 	v.asked = min(v.size, len(v.value)+window)
 	return v.answer(actorcontext.Take, uint64(v.asked))
 }
 
+// answer returns a message of the given kind about v, for its sender.
 func (v *arrival) answer(kind actorcontext.Kind, size uint64) actorcontext.Message {
 	return actorcontext.Message{Kind: kind, From: v.from.Side.Peer(), Context: v.from.Context, Seq: v.number, Size: size}
 }
@@ -286,14 +287,15 @@ func (a *Arrivals) remove(v *arrival) {
 	a.tidy(v.from.Node)
 }
 
-// Withdraw applies a Withdraw.
+// Withdraw forgets the value with the given number, because its sender has given it up.
 func (a *Arrivals) Withdraw(from Source, number uint64) {
 	if v := a.find(from); v != nil && v.number == number {
 		a.remove(v)
 	}
 }
 
-// Claim returns the value whose message has come. ok is false if the value is not there.
+// Claim removes and returns the value of from, when its message arrives. ok is false if the value is incomplete or
+// unknown.
 func (a *Arrivals) Claim(from Source) (value []byte, ok bool) {
 	v := a.find(from)
 	if v == nil || v.state != isThere {

@@ -88,8 +88,8 @@ func (s *Sending) IsThere() bool { return s.isThere }
 // Refuse applies a Refuse.
 func (s *Sending) Refuse(limit uint64) { s.refused = &limit }
 
-// Refused reports whether the peer does not take the value. limit is the size of the largest that it
-// takes; if it is 0, the value was lost.
+// Refused reports whether the peer has refused the value. limit is the largest size that the peer accepts, or 0 if it
+// has lost the value.
 func (s *Sending) Refused() (limit int, refused bool) {
 	if s.refused == nil {
 		return 0, false

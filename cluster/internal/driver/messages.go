@@ -319,7 +319,7 @@ func (s *Side) deliverControlLocal(msg *actorcontext.Message) bool {
 	return s.localPeer != nil
 }
 
-// grant tells the peer how much it may send by now.
+// grant sends the peer its current credit: how many messages it may send in total.
 func (s *Side) grant() {
 	s.mu.Lock()
 	limit, err := s.m.MaySend(actorcontext.Grant)

@@ -21,6 +21,7 @@ type arrivals struct {
 	*chunks.Arrivals
 }
 
+// has, len and lose call the methods of the same names with the lock held.
 func (a *arrivals) has(node identity.UUID) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -73,7 +73,7 @@ func isRefusalOf(actor identity.ActorID, e *fault.RemoteError, why error) bool {
 		return nodeRefusal.MatchString(e.Message)
 	}
 	return len(e.Members) == 0 || slices.ContainsFunc(e.Members, func(member error) bool {
-		own, ok := member.(*fault.RemoteError) //nolint:errorlint // This very member.
+		own, ok := member.(*fault.RemoteError) //nolint:errorlint // A wrapped member is not the actor's own.
 		return ok && isRefusalOf(actor, own, why)
 	})
 }
@@ -119,8 +119,8 @@ func outcome(ctx context.Context, err error, hasStarted bool) error {
 	return err
 }
 
-// asNode gives an [fault.ErrBusy] of this node the node as its source. An endpoint that passes it on then
-// relays a failure, and does not seem to refuse its own work.
+// asNode turns a [fault.ErrBusy] of this node into a remote error whose source is the node. Otherwise, an endpoint
+// that returned the error would seem to refuse its own work, although it has run.
 func (n *Node) asNode(err error) error {
 	if !errors.Is(err, fault.ErrBusy) {
 		return err

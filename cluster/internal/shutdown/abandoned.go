@@ -66,9 +66,8 @@ func (a *Abandoned) Len() int {
 	return len(a.left)
 }
 
-// Report has g logged soon, or when the node closes. Others that are reported until then are
-// logged with it: many are often abandoned together, and finding the stack of one costs as much
-// as finding those of many.
+// Report queues g to be logged soon, or when the node closes. Goroutines are logged in batches, because many are
+// often abandoned together, and finding one stack costs as much as finding many.
 func (a *Abandoned) Report(g Goroutine) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -24,7 +24,7 @@ var marks atomic.Uint64
 // NewMark returns a unique mark.
 func NewMark() Mark { return Mark(marks.Add(1)) }
 
-// Set marks the goroutine that calls it. Those that it starts have the same mark.
+// Set marks the calling goroutine. Goroutines that it starts inherit the mark.
 func (m Mark) Set() {
 	pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), pprof.Labels(label, strconv.FormatUint(uint64(m), 10))))
 }

@@ -64,7 +64,7 @@ func (p Policy) IsValid() bool {
 // IsValid reports whether w is one of those declared here.
 func (w When) IsValid() bool { return w < numWhens }
 
-// An ID tells a machine's children apart. Later ones are greater.
+// An ID identifies a child of a machine. Children that are added later have greater IDs.
 type ID int
 
 // A phase is where a child is in its life cycle.
@@ -106,7 +106,7 @@ type Machine struct {
 // New returns a machine without children. The policy must be valid.
 func New(policy Policy) *Machine { return &Machine{policy: policy} }
 
-// Add enters a child that runs. After the machine gave up, it is forgotten at once.
+// Add adds a running child. After the machine has given up, the child gets an ID but is not tracked.
 func (m *Machine) Add(when When) ID {
 	m.last++
 	if !m.gaveUp {
@@ -152,6 +152,7 @@ func (m *Machine) Lost(now time.Time, id ID, fence time.Duration) (stop []ID, ga
 	return m.end(now, id, Failed, true, fence)
 }
 
+// end implements Ended and Lost.
 func (m *Machine) end(now time.Time, id ID, how Ending, isLoss bool, fence time.Duration) (stop []ID, gaveUp bool) {
 	c := m.find(id)
 	if c == nil || m.gaveUp {
@@ -210,7 +211,7 @@ func (m *Machine) pause(id ID) time.Duration {
 	return d
 }
 
-// stopOthers tells those to end that start again together with c (rule S2).
+// stopOthers marks the children that restart together with c as stopping, and returns them (rule S2).
 func (m *Machine) stopOthers(c child) (stop []ID) {
 	if m.policy.Strategy == OneForOne {
 		return nil

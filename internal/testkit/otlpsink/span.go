@@ -75,8 +75,8 @@ func convertSpan(p *trace.Span) Span {
 		TraceID:       hex.EncodeToString(p.GetTraceId()),
 		SpanID:        hex.EncodeToString(p.GetSpanId()),
 		ParentID:      hex.EncodeToString(p.GetParentSpanId()),
-		Start:         time.Unix(0, int64(p.GetStartTimeUnixNano())), //nolint:gosec
-		End:           time.Unix(0, int64(p.GetEndTimeUnixNano())),   //nolint:gosec
+		Start:         time.Unix(0, int64(p.GetStartTimeUnixNano())),
+		End:           time.Unix(0, int64(p.GetEndTimeUnixNano())),
 		Attributes:    attributes(p.GetAttributes()),
 		Status:        statuses[p.GetStatus().GetCode()],
 		StatusMessage: p.GetStatus().GetMessage(),
