@@ -360,6 +360,7 @@ def _as_json_type(value: Any) -> Any:
     raise TypeError(f"Object of type {type(value).__name__} is not JSON serializable{hint}")
 
 
+_from_json = json.JSONDecoder().raw_decode
 _to_json = json.JSONEncoder(allow_nan=False, separators=(",", ":"), default=_as_json_type).encode
 
 
@@ -565,7 +566,7 @@ class _Worker:
 
     def receive(self, body: bytes, pipe: Any) -> None:
         try:
-            frame = json.loads(body.decode())
+            frame, _ = _from_json(body.decode())
         except (ValueError, RecursionError) as error:  # The value has too many digits or levels, for example.
             if not (start := re.match(rb'{"frame":"(call|message)","id":(\d+)', body)):
                 raise
@@ -590,7 +591,7 @@ class _Worker:
 
     def begin(self, job: Job, call: dict[str, Any]) -> None:
         self.jobs[job.id] = job
-        if hasattr(pools := sys.modules.get("multiprocessing.pool"), "ThreadPool"):  # Its import is complete.
+        if (pools := sys.modules.get("multiprocessing.pool")) and hasattr(pools, "ThreadPool"):  # It is fully imported.
             _track_pools(pools)
         if call.get("endpoint") in self.are_async:
             self.post(lambda: self.spawn(job, call, None))
