@@ -56,7 +56,8 @@ func workerCheckCommand() *cobra.Command {
 the program is printed after a bar. The exit code is 1 if a test fails.
 
 Jobs may have side effects, so they are tested only with --call. Then one job runs to
-its end, one is canceled, and one is interrupted.`,
+its end, one is canceled, and one is interrupted. The check also says which features the
+worker supports, and whether it would stay after that cancel.`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			return cli.Args("COMMAND")(cmd, args[:min(1, len(args))]) // The rest are the program's.
 		},

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -18,15 +19,15 @@ func TestTrial_findsWhatIsWrong(t *testing.T) {
 		what, call string
 		found      []string // one for each line; the last one is wrong if it ends in a “!”
 	}{
-		{"worker", "", []string{"says hello", "answers a ping", "fails a call", "ignores what", "ends when descriptor 3", "ends when interrupted"}},
-		{"worker", "pid", []string{"says hello", "answers", "fails", "ignores", "does a job: result", "ends a job when canceled", "ends when desc", "ends when interrupted"}},
-		{"worker", "sum", []string{"says hello", "answers", "fails", "ignores", "does a job: result 0", "ends a job when canceled: canceled", "ends when desc", "in the middle of a job"}},
-		{"worker", "panic", []string{"says hello", "answers", "fails", "ignores", "want result, got error panic oh!"}},
+		{"worker", "", []string{"says hello", "supports concurrency, flow control, raw bytes, health checks; not staying", "answers a ping", "fails a call", "ignores what", "ends when descriptor 3", "ends when interrupted"}},
+		{"worker", "pid", []string{"says hello", "supports", "answers", "fails", "ignores", "does a job: result", "ends a job when canceled", "ends when desc", "ends when interrupted"}},
+		{"worker", "sum", []string{"says hello", "supports", "answers", "fails", "ignores", "does a job: result 0", "ends a job when canceled: canceled", "ends when desc", "in the middle of a job"}},
+		{"worker", "panic", []string{"says hello", "supports", "answers", "fails", "ignores", "want result, got error panic oh!"}},
 		{"worker", "nope", []string{`it has no endpoint "nope", only double, pid!`}},
 		{"broken", "", []string{"says hello: the program ended: exit status 3!"}},
 		{"future", "", []string{"speaks version 99!"}},
 		{"prints", "", []string{"something else write to this descriptor!"}},
-		{"odd", "", []string{"says hello", "answers a ping!"}},
+		{"odd", "", []string{"says hello", "supports", "answers a ping!"}},
 	} {
 		var got []string
 		cfg := Config{Ladder: ladder}.as(c.what)
@@ -47,6 +48,41 @@ func TestTrial_findsWhatIsWrong(t *testing.T) {
 		}
 		if !fits || err != nil || ok == strings.HasSuffix(got[len(got)-1], "!") {
 			t.Errorf("%s, call %q: %v, %v\n%s\nwant %q", c.what, c.call, ok, err, strings.Join(got, "\n"), c.found)
+		}
+	}
+}
+
+func TestTrial_knowsFeatures(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts Python several times")
+	}
+	t.Parallel()
+	const program = `
+import os, threading, time, worker
+def count(job, arg):
+    if arg == "retire" and job.id == 2:
+        job.retire("enough")
+    if arg == "no credit":
+        os.write(4, b'\0\0\0\x1a{"frame":"message","id":2}' * 2)
+    if arg == "thread" and job.id == 3:
+        threading.Thread(target=time.sleep, args=(1000,), daemon=True).start()
+    yield from range(3)
+    return b"abc"
+worker.serve(count)
+`
+	cfg := python(t)
+	cfg.Command, cfg.Ladder = []string{"python3", "-c", program}, Ladder{Ask: 4 * time.Second}
+	for arg, want := range map[string][]string{
+		"retire":    {"supports staying after a cancel", "asks to be replaced: enough", "result of 3 bytes, after 3 messages"},
+		"thread":    {"would be replaced after this cancel, because the job has left a thread"},
+		"no credit": {"does a job: it sent a message without credit"},
+	} {
+		var got string
+		ok, err := Trial{Config: cfg, Call: "count", Arg: json.RawMessage(`"` + arg + `"`), Output: io.Discard, Report: func(f Finding) {
+			got += f.What + ": " + f.Why + "\n"
+		}}.Run(t.Context())
+		if err != nil || ok == (arg == "no credit") || slices.ContainsFunc(want, func(w string) bool { return !strings.Contains(got, w) }) {
+			t.Errorf("%s: %v, %v\n%swant %q", arg, ok, err, got, want)
 		}
 	}
 }
