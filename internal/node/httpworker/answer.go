@@ -1,0 +1,298 @@
+package httpworker
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"compress/gzip"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"mime"
+	"net/http"
+	"strings"
+	"unicode/utf8"
+)
+
+// done is the message with which servers in the style of OpenAI end a stream.
+const done = "[DONE]"
+
+// errDone stops the reading of a stream at the message done.
+var errDone = errors.New("end of stream")
+
+// A tooLargeError is the error for a result or message of more bytes than its value.
+type tooLargeError int
+
+func (limit tooLargeError) Error() string {
+	return fmt.Sprintf("the answer, or one of its messages, is larger than the limit of %d bytes", int(limit))
+}
+
+// An answer reads the body of a response.
+type answer struct {
+	body  io.Reader // Decompressed.
+	media string    // The Content-Type, without parameters.
+	limit int       // The most bytes of a result or message.
+	send  func(json.RawMessage) error
+
+	streamed bool            // The answer consists of messages, and has no result.
+	last     json.RawMessage // The latest message.
+}
+
+// newAnswer returns the reader of resp, which passes messages to send.
+func newAnswer(resp *http.Response, limit int, send func(json.RawMessage) error) (a *answer, err error) {
+	a = &answer{body: resp.Body, limit: limit, send: send}
+	a.media, _, _ = mime.ParseMediaType(resp.Header.Get("Content-Type"))
+	switch coding := strings.ToLower(resp.Header.Get("Content-Encoding")); {
+	case coding == "" || coding == "identity" || resp.ContentLength == 0:
+	case coding == "gzip": // Some servers compress although the request asks them not to.
+		a.body, err = gzip.NewReader(resp.Body)
+	default:
+		err = fmt.Errorf("the answer has the unsupported Content-Encoding %q; turn off compression in the server", coding)
+	}
+	return a, err
+}
+
+// read reads the whole answer and returns its result: JSON, bytes, or nil if there is none. The error is
+// errDone if the server has marked the end of its stream.
+func (a *answer) read() (result any, err error) {
+	switch a.media {
+	case "text/event-stream":
+		a.streamed = true
+		return nil, a.readEvents()
+	case "application/x-ndjson", "application/ndjson", "application/jsonl", "application/x-jsonl",
+		"application/jsonlines", "application/x-jsonlines", "application/json-lines", "application/stream+json":
+		a.streamed = true
+		return nil, a.readLines()
+	}
+	if a.media == "application/json" || strings.HasSuffix(a.media, "+json") {
+		return a.readJSON()
+	}
+	data, err := io.ReadAll(&budget{a.body, a.limit, a.limit})
+	switch {
+	case err != nil || len(data) == 0:
+		return nil, err
+	case !utf8.Valid(data) || a.media != "" && !strings.HasPrefix(a.media, "text/") && !strings.HasSuffix(a.media, "xml"):
+		return data, nil
+	case a.media == "":
+		return jsonOrString(data), nil
+	}
+	return jsonString(data), nil
+}
+
+// readJSON reads one JSON value as the result. Some servers give this media type to lines of JSON, so a second
+// value makes all values messages.
+func (a *answer) readJSON() (result any, err error) {
+	body := &budget{r: a.body, limit: a.limit}
+	decoder := json.NewDecoder(body)
+	var first json.RawMessage
+	for {
+		var v json.RawMessage
+		body.left = a.limit
+		err := decoder.Decode(&v)
+		if _, isSyntax := errors.AsType[*json.SyntaxError](err); isSyntax {
+			return nil, fmt.Errorf("the answer has the Content-Type %s, but is not JSON: %w", a.media, err)
+		}
+		switch v = validUTF8(v); {
+		case errors.Is(err, io.EOF) && (a.streamed || first == nil):
+			return nil, nil
+		case errors.Is(err, io.EOF):
+			return first, nil
+		case err != nil:
+		case first == nil:
+			first = v
+		case a.streamed:
+			err = a.emit(v)
+		default:
+			a.streamed = true
+			if err = a.emit(first); err == nil {
+				err = a.emit(v)
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+}
+
+// readLines reads lines of JSON as messages.
+func (a *answer) readLines() error {
+	return a.eachLine(func(line []byte) error {
+		switch line = bytes.TrimSpace(line); {
+		case len(line) == 0:
+			return nil
+		case string(line) == done:
+			return errDone
+		case !json.Valid(line):
+			return fmt.Errorf("the answer has the Content-Type %s, but this line is not JSON: %.80q", a.media, line)
+		}
+		return a.emit(bytes.Clone(validUTF8(line)))
+	})
+}
+
+// readEvents reads server-sent events as messages, see
+// https://html.spec.whatwg.org/multipage/server-sent-events.html#event-stream-interpretation.
+func (a *answer) readEvents() error {
+	var name string
+	var data []byte // Each line has its newline.
+	dispatch := func() error {
+		defer func() { name, data = "", nil }()
+		if data == nil {
+			return nil
+		}
+		return a.event(name, data[:len(data)-1])
+	}
+	err := a.eachLine(func(line []byte) error {
+		if len(line) == 0 {
+			return dispatch()
+		}
+		field, text, _ := bytes.Cut(line, []byte(":"))
+		switch text = bytes.TrimPrefix(text, []byte(" ")); string(field) {
+		case "event":
+			name = string(text)
+		case "error": // Older versions of llama.cpp report errors in this field.
+			return a.event("error", text)
+		case "data":
+			if len(data)+len(text) > a.limit {
+				return tooLargeError(a.limit)
+			}
+			data = append(append(data, text...), '\n')
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return dispatch() // Some servers leave out the last empty line.
+}
+
+// event handles one server-sent event.
+func (a *answer) event(name string, data []byte) error {
+	switch {
+	case string(data) == done:
+		return errDone
+	case name == "error":
+		return streamError(data)
+	case name == "" || name == "message":
+		return a.emit(jsonOrString(data))
+	}
+	return a.emit(fmt.Appendf(nil, `{"event":%s,"data":%s}`, jsonString([]byte(name)), jsonOrString(data)))
+}
+
+func (a *answer) emit(v json.RawMessage) error {
+	a.last = v
+	return a.send(v)
+}
+
+// lastError returns an error if the last message is an object with nothing but an error in it. That is how
+// OpenAI's API, vLLM and Ollama report a failure after they have sent the status.
+func (a *answer) lastError() error {
+	var members map[string]any
+	if json.Unmarshal(a.last, &members) != nil {
+		return nil
+	}
+	delete(members, "error_type")
+	switch members["error"].(type) {
+	case string, map[string]any:
+		if len(members) == 1 {
+			return streamError(a.last)
+		}
+	}
+	return nil
+}
+
+func streamError(data []byte) error {
+	return fmt.Errorf("the server ended its stream with an error: %s", messageOf(data))
+}
+
+// eachLine calls f for each line of the body, as soon as the line has arrived. Lines end with LF, CR or CRLF.
+func (a *answer) eachLine(f func(line []byte) error) error {
+	const overhead = 16 // Room for the name of a field, and the end of the line.
+	lines := bufio.NewScanner(a.body)
+	lines.Buffer(nil, a.limit+overhead)
+	var afterCR bool
+	var searched int // The bytes at the start of data that have no line ending.
+	lines.Split(func(data []byte, atEOF bool) (advance int, line []byte, err error) {
+		if afterCR && len(data) > 0 && data[0] == '\n' {
+			advance, data = 1, data[1:]
+		}
+		afterCR = afterCR && advance+len(data) == 0
+		if i := bytes.IndexAny(data[searched:], "\r\n"); i >= 0 {
+			i, searched = i+searched, 0
+			afterCR = data[i] == '\r'
+			return advance + i + 1, data[:i], nil
+		}
+		if atEOF && len(data) > 0 && lines.Err() == nil { // After an error, the rest is only a part of a line.
+			searched = 0
+			return advance + len(data), data, nil
+		}
+		searched = len(data)
+		return advance, nil, nil
+	})
+	for isFirst := true; lines.Scan(); isFirst = false {
+		line := lines.Bytes()
+		if isFirst {
+			line = bytes.TrimPrefix(line, []byte("\uFEFF"))
+		}
+		if err := f(line); err != nil {
+			return err
+		}
+	}
+	if errors.Is(lines.Err(), bufio.ErrTooLong) {
+		return tooLargeError(a.limit)
+	}
+	return lines.Err()
+}
+
+// A budget is a reader that fails once more than left bytes were read.
+type budget struct {
+	r           io.Reader
+	left, limit int
+}
+
+func (b *budget) Read(p []byte) (int, error) {
+	n, err := b.r.Read(p[:min(len(p), b.left+1)])
+	if b.left -= n; b.left < 0 {
+		return 0, tooLargeError(b.limit)
+	}
+	return n, err
+}
+
+// validUTF8 replaces the bytes of text that are not UTF-8, as browsers do. A token of a model may end in the
+// middle of a character.
+func validUTF8(text []byte) []byte {
+	if utf8.Valid(text) {
+		return text
+	}
+	return bytes.ToValidUTF8(text, []byte("\uFFFD"))
+}
+
+// jsonOrString returns data if it is JSON, and otherwise a JSON string that holds it.
+func jsonOrString(data []byte) json.RawMessage {
+	if json.Valid(data) {
+		return validUTF8(data)
+	}
+	return jsonString(data)
+}
+
+func jsonString(text []byte) json.RawMessage {
+	var b bytes.Buffer
+	e := json.NewEncoder(&b)
+	e.SetEscapeHTML(false)
+	_ = e.Encode(string(text)) // Every string can be encoded.
+	return bytes.TrimSpace(b.Bytes())
+}
+
+// maxQuote is how many characters of a server's message an error quotes.
+const maxQuote = 2000
+
+// messageOf returns the message in the body of an error. It knows the common forms of JSON, and takes any other
+// body as the message.
+func messageOf(body []byte) string {
+	var members map[string]any
+	_ = json.Unmarshal(body, &members) // If it is no object, it has no members.
+	text := func(v any) string { s, _ := v.(string); return s }
+	inner, _ := members["error"].(map[string]any)
+	message := cmp.Or(text(inner["message"]), text(members["message"]), text(members["detail"]), text(members["error"]), string(validUTF8(body)))
+	return fmt.Sprintf("%.*s", maxQuote, strings.TrimSpace(message))
+}

@@ -1,0 +1,207 @@
+package httpworker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/worker"
+)
+
+const (
+	// maxFailures is how many health checks in a row must fail before the server is given up.
+	maxFailures = 3
+	// minPoll and maxPoll bound the pause between two health checks while the server starts.
+	minPoll, maxPoll = 5 * time.Millisecond, 250 * time.Millisecond
+	// goneTimeout is how long a server may take to show that it is still there.
+	goneTimeout = 100 * time.Millisecond
+)
+
+// errSilent is the failure of a health check that timed out.
+var errSilent = errors.New("no answer")
+
+// A health decides from the health checks and the jobs of a server whether the server has stopped working.
+//
+// A server with one thread cannot answer a check during a job. So a check that times out does not count while a
+// job is running that began before the server fell silent. Later jobs are no excuse: with them, a hung server
+// under load would never be found.
+type health struct {
+	lastJob  uint64   // Jobs are numbered in the order in which they began.
+	running  []uint64 // In ascending order.
+	failures int      // The failed checks in a row that count.
+	isSilent bool     // The latest check timed out, and no job has had an answer since.
+	excusing uint64   // If isSilent: the latest job that began before the first of those timeouts.
+}
+
+func (h *health) begin() (job uint64) {
+	h.lastJob++
+	h.running = append(h.running, h.lastJob)
+	return h.lastJob
+}
+
+func (h *health) end(job uint64) {
+	h.running = slices.DeleteFunc(h.running, func(j uint64) bool { return j == job })
+}
+
+// heard records that the server has sent something for a job.
+func (h *health) heard() {
+	if h.isSilent {
+		h.isSilent, h.failures = false, 0
+	}
+}
+
+// checked records the outcome of a health check, and reports whether the server has stopped working.
+func (h *health) checked(err error) (isBroken bool) {
+	wasSilent := h.isSilent
+	h.isSilent = errors.Is(err, errSilent)
+	if h.isSilent && !wasSilent {
+		h.excusing = h.lastJob
+	}
+	switch {
+	case err == nil:
+		h.failures = 0
+	case h.isSilent && len(h.running) > 0 && h.running[0] <= h.excusing:
+	default:
+		h.failures++
+	}
+	return h.failures >= maxFailures
+}
+
+// track records a job as running until end is called.
+func (s *Server) track() (end func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	job := s.health.begin()
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.health.end(job)
+	}
+}
+
+func (s *Server) heard() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.health.heard()
+}
+
+// AwaitReady waits until the program p passes a health check. It returns [io.EOF] if p exits first, and
+// [ErrPortTaken] if another program has the port. If ctx is done, the error says what the server last did.
+func (s *Server) AwaitReady(ctx context.Context, p Process) error {
+	s.process = p
+	last := errSilent
+	for pause := minPoll; ; pause = min(pause*5/4, maxPoll) {
+		err := s.check(ctx)
+		if err == nil || errors.Is(err, ErrPortTaken) {
+			return err
+		}
+		if ctx.Err() == nil {
+			last = err
+		}
+		select {
+		case <-time.After(pause):
+		case <-p.Done():
+			if _, err := probe(s.addr.Port()); err != nil { // That is probably why the program has exited.
+				return ErrPortTaken
+			}
+			return io.EOF
+		case <-ctx.Done():
+			if isDialError(last) {
+				return fmt.Errorf("nothing listens on %v; the server must take its port from $%s, in its command or its environment", s.addr, EnvPort)
+			}
+			return fmt.Errorf("its health check %v fails: %w", s.healthRoute(), last)
+		}
+	}
+}
+
+// watch checks the health of the server until ctx is done or the program exits, and then returns nil. If the
+// server stops working before that, watch returns why.
+func (s *Server) watch(ctx context.Context, conn *worker.Conn) error {
+	for isRetired := false; ; {
+		select {
+		case <-time.After(s.cfg.HealthInterval):
+		case <-s.process.Done():
+			return nil
+		case <-ctx.Done():
+			return nil
+		}
+		err := s.check(ctx)
+		if ctx.Err() != nil {
+			return nil
+		}
+		if errors.Is(err, ErrPortTaken) {
+			return err
+		}
+		s.mu.Lock()
+		isBroken, isBusy := s.health.checked(err), len(s.health.running) > 0
+		s.mu.Unlock()
+		if !isBroken {
+			continue
+		}
+		err = fmt.Errorf("its health check %v failed %d times in a row: %w", s.healthRoute(), maxFailures, err)
+		if !isBusy || errors.Is(err, errSilent) {
+			return err
+		}
+		if !isRetired { // The server still answers, so its running jobs may end well.
+			isRetired = true
+			_ = conn.Write(&worker.Frame{Kind: worker.KindRetire, Reason: err.Error()}) // It fails only if the pool has hung up.
+		}
+	}
+}
+
+func (s *Server) healthRoute() route {
+	r := route{method: http.MethodGet}
+	if r.target.Path = "/health"; s.cfg.Health != "" {
+		r.target, _ = parsePath(s.cfg.Health) // Check has accepted it.
+	}
+	return r
+}
+
+// isTaken reports whether another program listens on the port of the server.
+func (s *Server) isTaken() bool { return !s.cfg.AnyListener && s.process.OutsiderListens(s.addr) }
+
+// check runs one health check.
+func (s *Server) check(ctx context.Context) error {
+	if s.isTaken() { // Another program must not get the request, whose headers may hold a secret.
+		return ErrPortTaken
+	}
+	resp, body, err := s.askHealth(ctx, s.cfg.HealthInterval)
+	switch {
+	case err != nil:
+		return err
+	case s.isTaken(): // The other program may have begun to listen since the first look.
+		return ErrPortTaken
+	case resp.StatusCode/100 == 2:
+		return nil
+	case s.cfg.Health == "" && (resp.StatusCode < 500 || resp.StatusCode == http.StatusNotImplemented):
+		return nil // The server has no /health.
+	}
+	return fmt.Errorf("the server answered %s: %.200q", statusOf(resp), messageOf(body))
+}
+
+// isGone reports whether the server refuses or drops a request. A connection alone would prove nothing, because
+// the kernel closes the sockets of a dying process one after the other.
+func (s *Server) isGone(ctx context.Context) bool {
+	_, _, err := s.askHealth(ctx, goneTimeout)
+	return err != nil && !errors.Is(err, errSilent)
+}
+
+// askHealth sends the request of a health check. It returns the response, whose Body is closed, and the start
+// of that body.
+func (s *Server) askHealth(ctx context.Context, timeout time.Duration) (*http.Response, []byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	resp, err := s.transport.RoundTrip(s.request(ctx, s.healthRoute(), nil))
+	if err != nil && ctx.Err() != nil {
+		return nil, nil, fmt.Errorf("%w within %v", errSilent, timeout)
+	} else if err != nil {
+		return nil, nil, err
+	}
+	defer func() { _ = resp.Body.Close() }()
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorBody)) // The status decides.
+	return resp, body, nil
+}

@@ -1,0 +1,115 @@
+// Package httpworker makes an existing HTTP server look like a worker.
+//
+// A [Server] runs in the process of the node. It speaks the protocol of package worker with a pool, and turns
+// each job into one request to a loopback port. The pool starts and ends the server's processes. So cancels,
+// concurrency and flow control work as they do for any worker.
+//
+// The settings alone decide the host, the path and the headers of a request. A caller supplies only the body,
+// or the query of a request without a body.
+package httpworker
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/worker"
+)
+
+// A Process is the running program of a server, with everything that it has started.
+type Process interface {
+	// Done returns a channel that is closed when all of these processes have ended.
+	Done() <-chan struct{}
+	// OutsiderListens reports whether a process outside of the program is known to listen at addr.
+	OutsiderListens(addr netip.AddrPort) bool
+}
+
+// A Server is the node's side of one HTTP server. Call [Server.AwaitReady] once the program runs, then
+// [Server.Serve], and [Server.Close] after the program has ended.
+type Server struct {
+	cfg       Config
+	addr      netip.AddrPort
+	transport *http.Transport
+	process   Process // Set by AwaitReady.
+
+	mu     sync.Mutex // Guards health.
+	health health
+}
+
+// New reserves a port for a server. cfg must have passed [Config.Check].
+func New(cfg Config) (*Server, error) {
+	addr, err := reservePort()
+	if err != nil {
+		return nil, err
+	}
+	cfg.HealthInterval = cmp.Or(cfg.HealthInterval, 5*time.Second)
+	// Requests go straight to a Transport without a Proxy, so neither a redirect nor $HTTP_PROXY leads elsewhere.
+	return &Server{cfg: cfg, addr: addr, transport: &http.Transport{
+		// A compressor would hold back the messages of a stream.
+		DisableCompression: true,
+		// A server may close an idle connection just as a job is sent on it, and a job is never sent twice.
+		DisableKeepAlives:      true,
+		MaxResponseHeaderBytes: 1 << 20,
+	}}, nil
+}
+
+// Close releases the port.
+func (s *Server) Close() { reserved.Delete(s.addr.Port()) }
+
+// Serve runs the jobs that arrive on conn, and keeps checking the health of the server. It calls hangUp once:
+// with nil when the input of conn ends or the program exits, and with an error when the server has stopped
+// working. hangUp must end all reads and writes of conn. Serve returns when the jobs have ended, too.
+func (s *Server) Serve(conn *worker.Conn, concurrency int, hangUp func(why error)) {
+	ctx, stop := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	wg.Go(func() { hangUp(s.watch(ctx, conn)) })              // Ends with ctx.
+	_ = worker.ServeConn(conn, concurrency, s.endpoints()...) // The pool notices a broken connection itself.
+	stop()
+	wg.Wait()
+}
+
+// endpoints returns the endpoints of the settings.
+func (s *Server) endpoints() (all []worker.Endpoint) {
+	for _, name := range slices.Sorted(maps.Keys(s.cfg.Calls)) {
+		r, _ := parseRoute(s.cfg.Calls[name]) // Check has accepted it.
+		all = append(all, worker.Func(name, func(ctx context.Context, arg argument) (any, error) { return s.call(ctx, r, arg) }))
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.cfg.Streams)) {
+		r, _ := parseRoute(s.cfg.Streams[name])
+		all = append(all, worker.Stream(name, func(ctx context.Context, job *worker.Job, arg argument) (any, error) {
+			return s.forward(ctx, r, arg, func(v json.RawMessage) error { return job.Send(v) })
+		}))
+	}
+	return all
+}
+
+// call runs a job whose caller takes no messages. If the server streams, the result is the list of the messages.
+func (s *Server) call(ctx context.Context, r route, arg argument) (any, error) {
+	var list []byte
+	result, err := s.forward(ctx, r, arg, func(v json.RawMessage) error {
+		if limit := sizeLimit(ctx); len(list)+len(v) > limit {
+			return tooLargeError(limit)
+		}
+		list = append(append(list, ','), v...)
+		return nil
+	})
+	if err != nil || list == nil {
+		return result, err
+	}
+	list[0] = '['
+	return json.RawMessage(append(list, ']')), nil
+}
+
+// isDialError reports whether err says that no connection was made.
+func isDialError(err error) bool {
+	e, ok := errors.AsType[*net.OpError](err)
+	return ok && e.Op == "dial"
+}
