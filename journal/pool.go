@@ -13,7 +13,7 @@ import (
 // A Pool describes the worker processes of an actor.
 type Pool struct {
 	Actor    identity.ActorID `json:"actor" cbor:"1,keyasint"`
-	Workers  int              `json:"workers" cbor:"2,keyasint" doc:"How many jobs can run at the same time."`
+	Workers  int              `json:"workers" cbor:"2,keyasint" doc:"How many workers the pool can have."`
 	Busy     int              `json:"busy" cbor:"3,keyasint,omitempty" doc:"Workers that have a job."`
 	Idle     int              `json:"idle" cbor:"4,keyasint,omitempty" doc:"Workers that wait for one."`
 	Starting int              `json:"starting" cbor:"5,keyasint,omitempty"`
@@ -21,6 +21,11 @@ type Pool struct {
 	Waiting  int              `json:"waiting" cbor:"7,keyasint,omitempty" doc:"Jobs that wait for a worker."`
 	Failed   uint64           `json:"failed" cbor:"8,keyasint,omitempty" doc:"Workers that ended, or had to, though nobody had asked for it."`
 	Share    float64          `json:"share,omitempty" cbor:"9,keyasint,omitempty" doc:"As waiting, but a job that waits for several pools counts as a part of one at each. Older nodes do not say it."`
+
+	// Nodes of earlier releases leave the following fields empty.
+	Down        bool `json:"down,omitempty" cbor:"10,keyasint,omitempty" doc:"The pool has no working worker. Workers that stopped because they were idle do not make it so."`
+	Concurrency int  `json:"concurrency,omitempty" cbor:"11,keyasint,omitempty" doc:"How many jobs each worker can run at the same time. Absent means 1."`
+	Running     int  `json:"running,omitempty" cbor:"12,keyasint,omitempty" doc:"Jobs that workers are running."`
 }
 
 // maxPools is how many pools a node reports.

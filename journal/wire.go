@@ -124,7 +124,9 @@ func (b *batch) check(node string) error {
 		return errors.New("a batch that no node makes")
 	case slices.ContainsFunc(b.Pools, func(p Pool) bool { return p.Actor.Node.UUID != b.Node.UUID }):
 		return errors.New("a pool of another node")
-	case slices.ContainsFunc(b.Pools, func(p Pool) bool { return min(p.Workers, p.Busy, p.Idle, p.Starting, p.Ending, p.Waiting) < 0 }):
+	case slices.ContainsFunc(b.Pools, func(p Pool) bool {
+		return min(p.Workers, p.Busy, p.Idle, p.Starting, p.Ending, p.Waiting, p.Concurrency, p.Running) < 0
+	}):
 		return errors.New("a pool with fewer workers or jobs than none")
 	// The negated comparison also rejects NaN.
 	case slices.ContainsFunc(b.Pools, func(p Pool) bool { return !(p.Share >= 0 && p.Share <= math.MaxInt32) }):

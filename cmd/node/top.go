@@ -215,7 +215,11 @@ func (s *snapshot) lines(now time.Time) []string {
 		if p.Waiting == 1 {
 			wait = "job waits"
 		}
-		lines = append(lines, fmt.Sprintf("%s  %d of %d workers busy on %d nodes, %d %s", squeeze(p.Name), p.Busy, p.Workers, p.Nodes, p.Waiting, wait))
+		line := fmt.Sprintf("%s  %d of %d workers busy on %d nodes, %d %s", squeeze(p.Name), p.Busy, p.Workers, p.Nodes, p.Waiting, wait)
+		if p.Down > 0 {
+			line += fmt.Sprintf(", NO WORKING WORKER on %d of them", p.Down)
+		}
+		lines = append(lines, line)
 	}
 	direct := s.contexts.Direct.Names(s.nodes.Nodes)
 	for _, n := range s.nodes.Nodes {
@@ -227,7 +231,7 @@ func (s *snapshot) lines(now time.Time) []string {
 		for _, a := range actors[n.Node.UUID] {
 			line := "  " + squeeze(a.Name)
 			if p, ok := pools[a.UUID]; ok {
-				line += fmt.Sprintf("  %d of %d workers busy, jobs waiting: %d, failed workers: %d", p.Busy, p.Workers, p.Waiting, p.Failed)
+				line += "  " + describePool(p)
 			}
 			lines = append(lines, line)
 			for _, c := range running[a.UUID] {
@@ -245,6 +249,17 @@ func (s *snapshot) lines(now time.Time) []string {
 		lines[i] = strings.Map(cli.Printable, line)
 	}
 	return lines
+}
+
+// describePool says what the workers of a pool are doing.
+func describePool(p journal.Pool) string {
+	workers := fmt.Sprintf("%d of %d workers busy", p.Busy, p.Workers)
+	if p.Down {
+		workers = "NO WORKING WORKER"
+	} else if p.Concurrency > 1 {
+		workers += fmt.Sprintf(", jobs running: %d of %d", p.Running, p.Workers*p.Concurrency)
+	}
+	return fmt.Sprintf("%s, jobs waiting: %d, failed workers: %d", workers, p.Waiting, p.Failed)
 }
 
 // countNodes describes how many nodes are up, and how many of these are draining.

@@ -50,6 +50,22 @@ b�[2J did not report what it runs`
 	}
 }
 
+func TestTop_showsTheHealthOfPools(t *testing.T) {
+	for want, p := range map[string]journal.Pool{
+		"NO WORKING WORKER, jobs waiting: 0, failed workers: 7":                          {Workers: 2, Starting: 1, Failed: 7, Down: true},
+		"0 of 2 workers busy, jobs waiting: 0, failed workers: 0":                        {Workers: 2},
+		"1 of 2 workers busy, jobs running: 5 of 16, jobs waiting: 0, failed workers: 0": {Workers: 2, Busy: 1, Concurrency: 8, Running: 5},
+	} {
+		if got := describePool(p); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	s := snapshot{contexts: httpapi.Contexts{Names: []httpapi.PoolName{{Name: "llm", Nodes: 3, Workers: 3, Down: 1}}}}
+	if got, want := s.lines(time.Time{})[2], "llm  0 of 3 workers busy on 3 nodes, 0 jobs wait, NO WORKING WORKER on 1 of them"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestTop_showsDrainingNodes(t *testing.T) {
 	s := snapshot{nodes: httpapi.Nodes{Nodes: []discovery.NodeRecord{
 		{Node: identity.NodeID{Name: "a"}, State: discovery.StateUp},

@@ -14,10 +14,11 @@ import (
 type PoolName struct {
 	Name    string `json:"name"`
 	Nodes   int    `json:"nodes" doc:"How many nodes have such a pool."`
-	Workers int    `json:"workers" doc:"How many jobs can run at the same time."`
+	Workers int    `json:"workers" doc:"How many workers the pools can have."`
 	Busy    int    `json:"busy" doc:"Workers that have a job."`
 	Idle    int    `json:"idle" doc:"Workers that wait for one."`
 	Waiting int    `json:"waiting" doc:"Jobs that wait for a worker. Each counts once."`
+	Down    int    `json:"down,omitempty" doc:"How many of the pools have no working worker."`
 }
 
 // sumUp returns the totals for each pool name that several nodes have, sorted by name.
@@ -33,6 +34,9 @@ func sumUp(pools []journal.Pool) (names []PoolName) {
 			sum.Workers += p.Workers
 			sum.Busy += p.Busy
 			sum.Idle += p.Idle
+			if p.Down {
+				sum.Down++
+			}
 			if waiting += p.Share; p.Share == 0 { // Older nodes do not report Share.
 				waiting += float64(p.Waiting)
 			}

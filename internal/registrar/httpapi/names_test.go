@@ -24,8 +24,9 @@ func TestSumUp_countsEachJobOnce(t *testing.T) {
 		pool("z", 0, 4, 18, 52./3), pool("z", 1, 4, 18, 52./3), pool("z", 2, 4, 18, 52./3),
 		pool("mixed", 0, 4, 1, 1./2), pool("mixed", 1, 4, 1, 1./2), pool("mixed", 2, 3, 2, 0),
 		pool("alone", 0, 1, 0, 0), pool("idle", 0, 0, 0, 0), pool("idle", 1, 0, 0, 0),
+		{Actor: identity.ActorID{Name: "idle", Node: nodes[2]}, Workers: 4, Down: true},
 	})
-	want := []PoolName{{"idle", 2, 8, 0, 8, 0}, {"mixed", 3, 12, 11, 1, 3}, {"z", 3, 12, 12, 0, 52}}
+	want := []PoolName{{"idle", 3, 12, 0, 8, 0, 1}, {"mixed", 3, 12, 11, 1, 3, 0}, {"z", 3, 12, 12, 0, 52, 0}}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}

@@ -10,7 +10,9 @@ export function drawPools(pools, names, explain) {
   byId('pool-names').hidden = names.length === 0;
   sync(byId('pool-names'), names, (n) => n.name, (n) => el('li', {}, name(n.name), ' ', el('span', { className: 'note' })), (item, n) => {
     const wait = `${count(n.waiting, 'job')} ${n.waiting === 1 ? 'waits' : 'wait'}`;
-    write(item.lastChild, `${number(n.busy)} of ${count(n.workers, 'worker')} busy on ${count(n.nodes, 'node')}, ${wait}`);
+    const down = n.down ? `, no working worker on ${count(n.down, 'node')}` : '';
+    write(item.lastChild, `${number(n.busy)} of ${count(n.workers, 'worker')} busy on ${count(n.nodes, 'node')}, ${wait}${down}`);
+    item.classList.toggle('down', Boolean(n.down));
   });
   sync(byId('pool-list'), pools, (p) => p.actor.uuid, (p) => {
     const button = el('button', { type: 'button' }, name(who(p.actor)));
@@ -19,11 +21,13 @@ export function drawPools(pools, names, explain) {
   }, (item, p) => {
     const [, workers, note] = item.children;
     const squares = states.flatMap((state) => Array(Math.min(p[state] ?? 0, maxSquares)).fill(state));
-    while (squares.length < Math.min(p.workers, maxSquares)) squares.push('none'); // Not started before the first job.
+    while (squares.length < Math.min(p.workers, maxSquares)) squares.push('none'); // Not started yet, or stopped.
     sync(workers, [...squares.slice(0, maxSquares).entries()], ([i]) => i, () => el('i'), (square, [, state]) => set(square, { class: state }));
-    const parts = [`${number(p.busy ?? 0)} of ${count(p.workers, 'worker')} busy`];
+    const parts = [p.down ? 'no working worker' : `${number(p.busy ?? 0)} of ${count(p.workers, 'worker')} busy`];
+    if (p.concurrency > 1 && !p.down) parts.push(`${number(p.running ?? 0)} of ${count(p.workers * p.concurrency, 'job')} running`);
     if (p.waiting) parts.push(`${count(p.waiting, 'job')} waiting`);
     if (p.failed) parts.push(`${count(p.failed, 'worker')} failed`);
     write(note, parts.join(', '));
+    item.classList.toggle('down', Boolean(p.down));
   });
 }
