@@ -477,7 +477,7 @@ func (e *execution) explain(ctx context.Context, n *cluster.Node, err error) err
 		return cli.Errorf(cli.NotFound, hintNear(context.WithoutCancel(ctx), n, e.actor, "node exec"), "%w", err)
 	case errors.Is(err, cluster.ErrBusy):
 		return cli.Errorf(cli.Failed, "try again in a moment", "%w", err)
-	case isBad && bad.What == "argument":
+	case isBad && bad.What == "argument", pool.IsBadRequest(err):
 		return cli.Errorf(cli.Usage, "give an argument that fits with --json", "%w", err)
 	}
 	return err

@@ -60,6 +60,10 @@ func (t *Tree) sweep() int {
 	}
 }
 
+// HasSurvivors reports whether any of the processes that [Exit].Survivors has counted is still there. The tree
+// must be done.
+func (t *Tree) HasSurvivors() bool { return len(killTagged(t.tag)) > 0 }
+
 // killTagged kills the processes that have a tree's tag, and returns those that have not ended yet.
 //
 // A process that keeps forking and exiting is never in a list of processes for long. So killTagged also tries the

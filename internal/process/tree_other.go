@@ -60,6 +60,9 @@ func (t *Tree) watch() {
 	t.finish(leftovers, 0)
 }
 
+// HasSurvivors always reports false, because these systems count no survivors.
+func (t *Tree) HasSurvivors() bool { return false }
+
 // Widen does nothing here: pipes have a fixed size.
 func Widen(*os.File) {}
 

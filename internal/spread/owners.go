@@ -40,6 +40,14 @@ func (o *owners) requeue(name string, more int) {
 	o.byName[name] = owner{o.running(name) + more, o.clock}
 }
 
+// SetPolicy changes the Policy. Jobs that began under a Policy that ignored owners do not count for their owners.
+func (q *Queue) SetPolicy(policy Policy) {
+	q.Policy = policy
+	for _, p := range q.places {
+		q.arrive(p.caller.Owner)
+	}
+}
+
 // ordersByOwner reports whether the next job depends on its owner.
 func (q *Queue) ordersByOwner() bool { return q.Policy.Fair || q.Policy.Workers > 0 }
 

@@ -1,7 +1,6 @@
 package spread
 
 import (
-	"maps"
 	"slices"
 	"time"
 
@@ -28,7 +27,7 @@ const fullWeight = 720720
 // until they are called. The longest wait is served first, unless the Policy says otherwise. The zero Queue is
 // ready for use.
 type Queue struct {
-	Policy Policy // It must not change once the queue is in use.
+	Policy Policy // Once the queue is in use, only SetPolicy may change it.
 
 	owners owners
 	places []place       // Sorted by since.
@@ -262,6 +261,22 @@ func (p *place) waits() bool { return p.called.IsZero() && !p.early && !p.due }
 // Waiting returns how many jobs wait, rounded up. A caller in n queues counts as 1/n of a job.
 func (q *Queue) Waiting() int { return int((q.weight() + fullWeight - 1) / fullWeight) }
 
+// Len returns how many jobs and callers the queue has, including those for which a worker is held.
+func (q *Queue) Len() int { return len(q.places) }
+
+// Demand is like Waiting, but also counts the jobs and callers for which a worker is held.
+func (q *Queue) Demand() int {
+	var weight int64
+	for _, p := range q.places {
+		if p.waits() {
+			weight += p.weight()
+		} else {
+			weight += fullWeight
+		}
+	}
+	return int((weight + fullWeight - 1) / fullWeight)
+}
+
 // Share is Waiting without rounding, so that the sum over all pools of a name counts each job once.
 func (q *Queue) Share() float64 { return float64(q.weight()) / fullWeight }
 
@@ -291,11 +306,4 @@ func (q *Queue) Ahead(id uint64) int {
 	default:
 		return i
 	}
-}
-
-// Clone returns an independent copy.
-func (q *Queue) Clone() Queue {
-	c := *q
-	c.places, c.owners.byName, c.owners.ofJob = slices.Clone(q.places), maps.Clone(q.owners.byName), maps.Clone(q.owners.ofJob)
-	return c
 }

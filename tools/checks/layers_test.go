@@ -37,6 +37,7 @@ var layers = [][]string{
 		"cluster/internal/stacks",
 		"cluster/internal/supervision",
 		"fault",
+		"internal/node/pool/scheduler",
 		"internal/process",
 		"internal/node/httpworker",
 		"internal/statedir",
@@ -147,7 +148,7 @@ var owners = map[string][]string{
 
 // pure lists the state machines, and impure what they may not import: they have
 // no clock, no lock and no wire.
-var pure = []string{"context", "cluster/internal/supervision", "internal/spread"}
+var pure = []string{"context", "cluster/internal/supervision", "internal/node/pool/scheduler", "internal/spread"}
 
 var impure = []string{"context", "log/slog", "math/rand/v2", "net", "os", "sync", "sync/atomic"}
 

@@ -67,6 +67,11 @@ func explain(err error, target identity.ActorID) *web.Problem {
 	if lost, ok := errors.AsType[*cluster.LinkLost](err); ok && !isRemote(err) {
 		return web.Problemf(http.StatusBadGateway, codeLinkLost, "%v", lost).WithHint("the node of the actor crashed or cannot be reached; its work may or may not have been done")
 	}
+	if remote, ok := errors.AsType[*cluster.RemoteError](err); ok && pool.IsBadRequest(err) && remote.Source.Equal(target) {
+		p := web.Problemf(http.StatusUnprocessableEntity, "bad-request", "%s", remote.Message)
+		p.Source = remote.Source.String()
+		return p
+	}
 	if p := refused(err, target); p != nil {
 		return p
 	}

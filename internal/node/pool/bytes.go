@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/process"
+	"github.com/tandem-actors/tandem/worker"
 )
 
 // maxChunk limits the bytes of a program's output in one message.
@@ -58,13 +59,18 @@ func (e Exit) Warning() string {
 
 // execs returns the endpoints for [ExecOf]. It skips a name that is invalid, or that the user's Config already
 // has.
-func (p *Pool) execs() (all []cluster.Endpoint) {
-	for _, name := range p.cfg.Endpoints {
-		task := ExecOf(name)
-		if slices.Contains(p.cfg.Endpoints, string(task)) || identity.CheckName(string(task)) != nil {
+func (e *Entrance) execs() (all []cluster.Endpoint) {
+	p := e.pool
+	for _, d := range e.serves {
+		task := ExecOf(d.Name)
+		if slices.Contains(e.serves, worker.Declared{Name: string(task), Streams: true}) || identity.CheckName(string(task)) != nil {
 			continue
 		}
 		all = append(all, task.Serve(func(ctx context.Context, opener *byteOpener, arg ExecArgs) (Exit, error) {
+			if err := e.enter(&e.jobs); err != nil {
+				return Exit{}, err
+			}
+			defer e.leave(&e.jobs)
 			if err := p.admit(ctx); err != nil {
 				return Exit{}, err
 			}

@@ -17,7 +17,9 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/node/pool/scheduler"
 	"github.com/tandem-actors/tandem/internal/process"
+	"github.com/tandem-actors/tandem/internal/spread"
 )
 
 // The protocols that a pool speaks with its program.
@@ -39,17 +41,30 @@ type Config struct {
 	// Endpoints are the endpoints of a program without a protocol; if empty, it has one
 	// with the name "run". Workers declare their endpoints themselves.
 	Endpoints []string `yaml:"endpoints" sep:","`
-	// Workers is how many workers there are, so how many jobs run at once. If zero, one
-	// per core, as far as NodeMemory and a range of users allow.
+	// Workers is how many workers there are. If zero, it is one for each of Slots, or one with Concurrency, or else
+	// one per core, as far as NodeMemory and a range of users allow.
 	Workers int `yaml:"workers"`
-	// Queue is how many jobs may wait for a worker. Further ones fail with
-	// [cluster.ErrBusy]. If zero, 64; if negative, none may wait.
+	// Concurrency is how many jobs each worker runs at once; if zero, one.
+	Concurrency int `yaml:"concurrency"`
+	// Slots has more variables for each worker, such as the number of its GPU. No two live workers have the same
+	// entry.
+	Slots []map[string]string `yaml:"slots"`
+	// Queue is how many jobs may wait for a worker. Further ones fail with [cluster.ErrBusy]. If zero, it is 64 or,
+	// with Concurrency, as many as can run if that is more. If negative, none may wait.
 	Queue int `yaml:"queue"`
 	// Ladder says how the worker of a canceled job is ended.
 	Ladder Ladder `yaml:"ladder"`
-	// Keep lets a worker stay if it ends its canceled job within Ladder.Ask. Processes
-	// that the job has left behind then live as long as the worker.
-	Keep bool `yaml:"keep"`
+	// Keep says whether a worker may stay after a cancel. It must answer within Ladder.Ask, and the job must have
+	// left nothing running. If Keep is nil, the worker stays only if the pool can verify that. If it is true, the
+	// worker also stays if the pool cannot. With Concurrency, nil means true.
+	Keep *bool `yaml:"keep"`
+	// DrainTimeout is how long the other jobs of a worker may go on after one has ignored its cancel. If zero, 30
+	// seconds; if negative, not at all.
+	DrainTimeout time.Duration `yaml:"drain_timeout"`
+	// IdleTimeout is how long a worker may be idle before it is stopped; if zero, forever.
+	IdleTimeout time.Duration `yaml:"idle_timeout"`
+	// Ping says how the pool finds workers that have stopped answering.
+	Ping Ping `yaml:"ping"`
 	// Recycle says when a worker is replaced.
 	Recycle Recycle `yaml:"recycle"`
 	// StartTimeout is how long a worker may take to be ready for jobs. If zero, a minute.
@@ -94,6 +109,14 @@ type Ladder struct {
 	Kill      time.Duration `yaml:"kill"`      // After SIGKILL; default 2 s.
 }
 
+// Ping has the settings for pings. A worker that does not answer one is replaced.
+type Ping struct {
+	Interval time.Duration `yaml:"interval"` // How long a worker may be silent; default 5 s. If negative, no pings are sent.
+	Timeout  time.Duration `yaml:"timeout"`  // How long it may take to answer; default 10 s.
+	// Busy also pings workers that run jobs. It is off by default, because a job may block its worker for good reasons.
+	Busy bool `yaml:"busy"`
+}
+
 // PerOwner says how much of a pool one owner may take. Zero fields have no effect.
 type PerOwner struct {
 	Workers int `yaml:"workers"` // Jobs that run at once. Further ones wait.
@@ -104,6 +127,8 @@ type PerOwner struct {
 const (
 	// maxWorkers is how many workers of the protocol a pool may have. They all start at once.
 	maxWorkers = 10000
+	// maxConcurrency is how many jobs a worker may run at once.
+	maxConcurrency = 10000
 	// maxCount and maxTime stand in for larger values, which mean "no limit" and would overflow.
 	maxCount = 1 << 29
 	maxTime  = 365 * 24 * time.Hour
@@ -173,11 +198,7 @@ func (c Config) Check() error {
 	} else if err != nil {
 		wrong("command: %w", err)
 	}
-	for _, name := range slices.Sorted(maps.Keys(c.Env)) {
-		if name == "" || strings.ContainsAny(name, "=\x00") || strings.Contains(c.Env[name], "\x00") {
-			wrong("env: %q is not a valid name of a variable, or its value has a zero byte", name)
-		}
-	}
+	c.checkVariables(wrong)
 	switch c.Protocol {
 	case "", Worker:
 		if len(c.Endpoints) > 0 {
@@ -187,8 +208,11 @@ func (c Config) Check() error {
 			wrong("workers: %d are too many, because they all start at once; give at most %d", c.Workers, maxWorkers)
 		}
 	case Lines:
-		if c.Keep || c.Recycle != (Recycle{}) {
+		if c.Keep != nil && *c.Keep || c.Recycle != (Recycle{}) {
 			wrong("keep, recycle: with protocol: %s each job has its own process; leave them out", Lines)
+		}
+		if c.Concurrency > 1 || c.IdleTimeout != 0 || c.DrainTimeout != 0 || c.Ping != (Ping{}) {
+			wrong("concurrency, idle_timeout, drain_timeout, ping: with protocol: %s each job has its own process; leave them out", Lines)
 		}
 	default:
 		wrong("protocol: %q is unknown; use %s or %s", c.Protocol, Worker, Lines)
@@ -216,10 +240,48 @@ func (c Config) Check() error {
 		wrong("per_owner.workers: negative; leave it out for no limit")
 	}
 	c.checkRights(wrong)
-	if c.Keep && c.Ladder.Ask < 0 {
+	c.checkLifetime(wrong)
+	return errors.Join(mistakes...)
+}
+
+// checkVariables reports the mistakes in Env and Slots.
+func (c Config) checkVariables(wrong func(format string, args ...any)) {
+	check := func(setting string, variables map[string]string) {
+		for _, name := range slices.Sorted(maps.Keys(variables)) {
+			if name == "" || strings.ContainsAny(name, "=\x00") || strings.Contains(variables[name], "\x00") {
+				wrong("%s: %q is not a valid name of a variable, or its value has a zero byte", setting, name)
+			} else if name == "TMPDIR" && c.Tmp {
+				wrong("%s: tmp sets TMPDIR; to move the directories of jobs, set TMPDIR for the node", setting)
+			}
+		}
+	}
+	check("env", c.Env)
+	for i, variables := range c.Slots {
+		check(fmt.Sprint("slots.", i), variables)
+	}
+	if n := len(c.Slots); n > 0 && c.Workers > n {
+		wrong("workers: %d are more than the %d slots; leave workers out, and list a slot twice if two workers may have its variables", c.Workers, n)
+	} else if n > maxWorkers {
+		wrong("slots: %d are too many; give at most %d", n, maxWorkers)
+	}
+}
+
+// checkLifetime reports the mistakes in the settings that say how long a worker stays.
+func (c Config) checkLifetime(wrong func(format string, args ...any)) {
+	if c.Concurrency < 0 || c.Concurrency > maxConcurrency {
+		wrong("concurrency: %d is not between 1 and %d", c.Concurrency, maxConcurrency)
+	}
+	if c.IdleTimeout < 0 || c.Ping.Timeout < 0 {
+		wrong("idle_timeout, ping.timeout: negative; leave a setting out to use its default")
+	}
+	switch {
+	case c.Concurrency > 1 && c.Keep != nil && !*c.Keep:
+		wrong("keep: with concurrency, false would let each cancel end the other jobs of its worker; leave keep out")
+	case c.Concurrency > 1 && c.Ladder.Ask < 0:
+		wrong("concurrency: needs a ladder.ask that is not negative, so that workers can answer a cancel")
+	case c.Keep != nil && *c.Keep && c.Ladder.Ask < 0:
 		wrong("keep: needs a ladder.ask that is not negative, so that workers can answer")
 	}
-	return errors.Join(mistakes...)
 }
 
 // program returns the path of the program, relative to the directory of this process.
@@ -234,14 +296,28 @@ func (c Config) program() string {
 
 func (c Config) withDefaults() Config {
 	c.Protocol = cmp.Or(c.Protocol, Worker)
-	c.Workers = cmp.Or(c.Workers, c.defaultWorkers(runtime.GOMAXPROCS(0)))
-	c.Queue = max(0, cmp.Or(c.Queue, 64))
+	c.Concurrency = max(1, c.Concurrency)
+	queue := 64
+	if c.Concurrency > 1 {
+		c.Workers, c.Keep = cmp.Or(c.Workers, len(c.Slots), 1), new(true)
+		queue = max(queue, c.Workers*c.Concurrency)
+	}
+	c.Workers = cmp.Or(c.Workers, len(c.Slots), c.defaultWorkers(runtime.GOMAXPROCS(0)))
+	c.Queue = max(0, cmp.Or(c.Queue, queue))
+	if c.Protocol != Lines {
+		c.DrainTimeout = max(0, cmp.Or(c.DrainTimeout, 30*time.Second))
+		c.Ping.Interval = max(0, cmp.Or(c.Ping.Interval, 5*time.Second))
+		c.Ping.Timeout = cmp.Or(c.Ping.Timeout, 10*time.Second)
+	}
 	c.StartTimeout = c.StartTime()
 	c.Ladder.Ask = cmp.Or(c.Ladder.Ask, time.Second)
 	for _, n := range []*int{&c.Workers, &c.Queue, &c.PerOwner.Queue} {
 		*n = min(*n, maxCount)
 	}
-	for _, d := range []*time.Duration{&c.Ladder.Ask, &c.Ladder.Interrupt, &c.Ladder.Terminate, &c.Ladder.Kill} {
+	for _, d := range []*time.Duration{
+		&c.Ladder.Ask, &c.Ladder.Interrupt, &c.Ladder.Terminate, &c.Ladder.Kill,
+		&c.DrainTimeout, &c.IdleTimeout, &c.Ping.Interval, &c.Ping.Timeout,
+	} {
 		*d = min(*d, maxTime)
 	}
 	if c.Protocol == Lines && len(c.Endpoints) == 0 {
@@ -266,23 +342,39 @@ func (c Config) defaultWorkers(cores int) int {
 	return int(max(1, n))
 }
 
-// rules returns the settings of the pool's machine.
-func (c Config) rules() rules {
-	r := rules{
-		workers: c.Workers, dying: c.Workers, queue: c.Queue,
-		jobs: c.Recycle.Jobs, memory: int64(c.Recycle.Memory), once: c.Protocol == Lines,
+// rules returns the settings of the pool's machine. c has its defaults.
+func (c Config) rules() scheduler.Rules {
+	r := scheduler.Rules{
+		Workers: c.Workers, Concurrency: c.Concurrency, Queue: c.Queue, PerJob: c.Protocol == Lines,
+		Policy:  spread.Policy{Fair: c.Fair, Workers: c.PerOwner.Workers, Queue: c.PerOwner.Queue},
+		MaxJobs: c.Recycle.Jobs, MaxMemory: int64(c.Recycle.Memory),
+		CancelTimeout: c.Ladder.Ask, DrainTimeout: c.DrainTimeout, IdleTimeout: c.IdleTimeout,
+		PingInterval: c.Ping.Interval, PingTimeout: c.Ping.Timeout, PingBusy: c.Ping.Busy,
 	}
-	if c.Keep {
-		r.keep = c.Ladder.Ask
+	for _, variables := range c.Slots {
+		r.Variables = append(r.Variables, fmt.Sprintf("%q", environ(variables)))
 	}
 	return r
 }
 
+// cancelGrace returns how long a job may take to end after its cancel. c has its defaults.
+func (c Config) cancelGrace() time.Duration {
+	grace := process.Ladder(c.Ladder).Longest() + outputWait
+	if c.Concurrency > 1 { // The worker drains first, and then its other jobs get their time to answer.
+		grace += c.Ladder.Ask + c.DrainTimeout
+	}
+	return grace
+}
+
 // command returns the command that starts the program, with more arguments after its own.
 func (c Config) command(more ...string) process.Command {
-	env := make([]string, 0, len(c.Env)+2)
-	for _, name := range slices.Sorted(maps.Keys(c.Env)) {
-		env = append(env, name+"="+c.Env[name])
+	return process.Command{Path: c.Command[0], Args: slices.Concat(c.Command[1:], more), Env: environ(c.Env), Dir: c.Dir, Ladder: process.Ladder(c.Ladder)}
+}
+
+// environ returns variables in the form NAME=value, sorted by name.
+func environ(variables map[string]string) (env []string) {
+	for _, name := range slices.Sorted(maps.Keys(variables)) {
+		env = append(env, name+"="+variables[name])
 	}
-	return process.Command{Path: c.Command[0], Args: slices.Concat(c.Command[1:], more), Env: env, Dir: c.Dir, Ladder: process.Ladder(c.Ladder)}
+	return env
 }

@@ -14,7 +14,7 @@ import (
 func TestConfig_reportsAllMistakesTogether(t *testing.T) {
 	c := Config{
 		Command: []string{"no-such-program"}, Dir: "/no/such/dir", Env: map[string]string{"A=B": ""},
-		Protocol: "grpc", Endpoints: []string{"a", "", "a"}, Workers: -1, Keep: true, Ladder: Ladder{Ask: -1},
+		Protocol: "grpc", Endpoints: []string{"a", "", "a"}, Workers: -1, Keep: new(true), Ladder: Ladder{Ask: -1},
 	}
 	err := c.Check()
 	if err == nil {
@@ -31,7 +31,7 @@ func TestConfig_reportsAllMistakesTogether(t *testing.T) {
 	for want, c := range map[string]Config{
 		"name the program":                           {},
 		"workers declare their endpoints themselves": {Command: []string{"sh"}, Endpoints: []string{"a"}},
-		"each job has its own process":               {Command: []string{"sh"}, Protocol: Lines, Keep: true},
+		"each job has its own process":               {Command: []string{"sh"}, Protocol: Lines, Keep: new(true)},
 		"is not a directory":                         {Command: []string{"sh"}, Dir: "/dev/null"},
 		"no such file":                               {Command: []string{"./sh"}, Dir: "/"},
 		"is not the name of a variable":              {Command: []string{"sh"}, Inherit: []string{"A=b"}},

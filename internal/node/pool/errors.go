@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,7 +9,9 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/node/pool/scheduler"
 	"github.com/tandem-actors/tandem/internal/process"
+	"github.com/tandem-actors/tandem/worker"
 )
 
 // An ExitError is the failure of a job whose program has ended: a worker died during the
@@ -40,7 +43,10 @@ func (e *ExitError) Error() string {
 func (*ExitError) ErrorType() string { return "process_exit" }
 
 // A JobError is a failure of a job that its worker reported.
-type JobError struct{ Type, Message, Stack string }
+type JobError struct {
+	Type, Message, Stack string
+	BadRequest           bool // The handler blames the caller. See [IsBadRequest].
+}
 
 // Error returns the worker's message.
 func (e *JobError) Error() string {
@@ -50,45 +56,100 @@ func (e *JobError) Error() string {
 	return e.Message
 }
 
-// ErrorType returns the type of the error in the worker's language.
-func (e *JobError) ErrorType() string { return e.Type }
+// ErrorType returns the type of the error in the worker's language, or the label by which other nodes recognize a
+// bad request.
+func (e *JobError) ErrorType() string {
+	if e.BadRequest {
+		return worker.CodeBadRequest
+	}
+	return e.Type
+}
 
 // Trace returns the stack trace in the worker's language.
 func (e *JobError) Trace() string { return e.Stack }
+
+// IsBadRequest reports whether the handler of a job, on any node, has rejected its input.
+func IsBadRequest(err error) bool {
+	if remote, ok := errors.AsType[*cluster.RemoteError](err); ok {
+		return remote.Type == worker.CodeBadRequest
+	}
+	e, ok := errors.AsType[*JobError](err)
+	return ok && e.BadRequest
+}
+
+// A ReplacedError is the failure of a job whose worker was replaced to end another job, which had been canceled.
+type ReplacedError struct {
+	Canceller, Reason string // Who canceled the other job, and why.
+	Answered          bool   // The other job answered its cancel, but left threads or processes running.
+}
+
+// Error says whose cancel it was.
+func (e *ReplacedError) Error() string {
+	return fmt.Sprintf("the worker was replaced, and this job ended with it, because another job %s after it was canceled by %s: %s", e.fault(), e.Canceller, e.Reason)
+}
+
+// fault says what the canceled job has done.
+func (e *ReplacedError) fault() string {
+	if e.Answered {
+		return "left threads or processes running"
+	}
+	return "did not end in time"
+}
+
+// ErrorType returns the label of this error in telemetry.
+func (*ReplacedError) ErrorType() string { return "worker_replaced" }
 
 // maxTrace is how many bytes of a stack trace are logged.
 const maxTrace = 16 << 10
 
 // logFailure logs err with its stack trace, if it has one.
 func (p *Pool) logFailure(j *job, err error) {
-	if e, ok := errors.AsType[*JobError](err); ok && e.Stack != "" {
+	if e, ok := errors.AsType[*JobError](err); ok && e.Stack != "" && !e.BadRequest {
 		p.log.Warn("job failed", slog.String("endpoint", j.endpoint), slog.String("context", j.info.ID),
 			slog.String("error", fmt.Sprintf("%s: %.*s\n%.*s", e.Type, maxStderr, e.Message, maxTrace, e.Stack)))
 	}
 }
 
-// outcome returns the error that the caller of j gets, given the reason why the job has ended.
-func (p *Pool) outcome(j *job, why reason) error {
-	if cause := context.Cause(j.ctx); cause != nil && why != done {
+// outcome returns the error that the caller of j gets, now that j has ended.
+func (p *Pool) outcome(j *job) error {
+	if j.reason == scheduler.Done {
+		return j.err
+	}
+	if cause := context.Cause(j.ctx); cause != nil {
 		return j.withStack(cause)
 	}
-	switch why {
-	case done, jobCanceled: // A job may be canceled by the pool, because of j.err.
+	cfg := p.config()
+	switch j.reason {
+	case scheduler.JobCanceled: // The pool has canceled it, because of j.err.
 		return j.err
-	case refused:
-		return fmt.Errorf("%w: %d jobs running, %d waiting in the pool of %s", cluster.ErrBusy, p.cfg.Workers, p.cfg.Queue, p.name())
-	case overShare:
-		return fmt.Errorf("%w: %q has %d jobs waiting in the pool of %s, as many as per_owner.queue allows", cluster.ErrBusy, j.owner, max(0, p.cfg.PerOwner.Queue), p.name())
-	case noWorker:
+	case scheduler.Refused:
+		return fmt.Errorf("%w: %d jobs running, %d waiting in the pool of %s", cluster.ErrBusy, cfg.Workers*cfg.Concurrency, cfg.Queue, cfg.name())
+	case scheduler.OverShare:
+		return fmt.Errorf("%w: %q has %d jobs waiting in the pool of %s, as many as per_owner.queue allows", cluster.ErrBusy, j.owner, max(0, cfg.PerOwner.Queue), cfg.name())
+	case scheduler.NoWorker:
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		return fmt.Errorf("%w: no worker can start: %w", cluster.ErrBusy, p.failure) // Another pool may do the job.
-	case poolClosed:
-		return fmt.Errorf("pool of %s: %w", p.name(), cluster.ErrClosed)
+		if j.worker != nil {
+			cfg = j.worker.cfg
+		}
+		// With ErrBusy, the job may go to another pool.
+		return fmt.Errorf("%w: no worker can start: %w", cluster.ErrBusy, cmp.Or(cfg.failure, errStillFailing))
+	case scheduler.PoolClosed:
+		return fmt.Errorf("pool of %s: %w", cfg.name(), cluster.ErrClosed)
 	default:
-		return fmt.Errorf("worker died: %w", j.worker.failure)
+	}
+	switch w := j.worker; {
+	case j.complete && w.exit.Exceeded == 0: // The worker had answered before it ended.
+		return j.err
+	case j.reason == scheduler.Collateral:
+		return w.culprit
+	default:
+		return fmt.Errorf("worker died: %w", w.failure)
 	}
 }
+
+// errStillFailing stands in for the failure of a worker that has not exited yet.
+var errStillFailing = errors.New("the node's log says why")
 
 // A canceledError wraps the cause of a job's cancel, and adds the stack trace that the job reported.
 type canceledError struct {
@@ -104,14 +165,17 @@ func (e canceledError) Trace() string { return e.stack }
 
 // withStack returns cause with the stack trace of the canceled job, and the end of its standard error.
 func (j *job) withStack(cause error) error {
-	var stderr string
+	var stack, stderr string
+	if j.answer != nil {
+		stack = j.answer.stack
+	}
 	switch {
 	case j.stderr != nil:
 		stderr = *j.stderr
 	case j.worker != nil && (j.program == nil || !j.program.sendsStderr):
 		stderr = j.worker.stderr.String()
 	}
-	stack := strings.TrimSpace(fmt.Sprintf("%.*s\n%s", maxTrace, strings.TrimSpace(j.stack), stderr))
+	stack = strings.TrimSpace(fmt.Sprintf("%.*s\n%s", maxTrace, strings.TrimSpace(stack), stderr))
 	if stack == "" {
 		return cause
 	}

@@ -2,23 +2,23 @@ package pool
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"sync"
+	"slices"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/node/pool/scheduler"
+	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/spread"
-	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/telemetry"
 	"github.com/tandem-actors/tandem/worker"
 )
 
 // child is the pool's end of a context with the opener of a job.
-type child = cluster.Child[value.JSON, value.JSON, value.JSON]
+type child = cluster.Child[payload, payload, payload]
 
 // A job is one call of an endpoint. A caller that waits in the queue (see package spread) is a job too, with
 // only id, ctx, owner, active, called and ended set.
@@ -28,39 +28,43 @@ type job struct {
 	endpoint string
 	owner    string
 	info     worker.Info // What the job learns about itself.
-	arg      json.RawMessage
-	opener   *child // nil if the endpoint does not stream.
+	arg      payload
+	opener   *child   // nil if the endpoint does not stream.
+	stream   *duplex  // Its messages from and to a worker; nil if it has none.
+	program  *program // What the job runs, if the program has no protocol.
 
 	// active is the ctx for messages from the opener. It is done when the job is canceled.
 	active    context.Context
 	endActive context.CancelFunc
 
-	// output is the ctx for messages to the opener, who also gets those after a cancel. It ends
-	// soon after the worker, so that an opener that does not read cannot hold up the pool.
+	// output is the ctx for messages to the opener, who also gets those after a cancel. It ends soon after a
+	// canceled job, so that an opener that does not read cannot hold up the pool.
 	output    context.Context
 	endOutput context.CancelFunc
 
-	called chan struct{} // For a waiting caller: closed when it should send its job. Otherwise nil.
-
-	assigned chan *proc    // Gets the worker, if the job gets one.
+	called   chan struct{} // For a waiting caller: closed when it should send its job. Otherwise nil.
+	assigned chan struct{} // Closed when a worker with the protocol gets the job.
 	callSent chan struct{} // Closed after the call frame was written to the worker, or that failed.
-	ended    chan reason   // Gets the reason why the job has ended.
+	answered chan struct{} // Closed when answer is set.
+	ended    chan struct{} // Closed when reason is set.
 
-	worker *proc // The worker that has the job.
-	result value.JSON
+	// The pool's mu guards these fields until the job has ended.
+	worker   *proc
+	answer   *answer   // The worker's report of the job's end, or nil.
+	askedAt  time.Time // When the pool decided to send the worker a cancel, or zero.
+	complete bool      // The answer came before the pool asked the worker to end the job.
+	settled  bool      // The answer is being passed to the machine, so a cancel comes too late.
+	reason   scheduler.Reason
+
+	// These fields belong to the goroutine that runs the job.
+	mark   process.Mark // The moment before the worker got the job.
+	result payload
 	err    error   // The failure of the job itself.
-	stack  string  // Where the job was when it was canceled, if its worker has said so.
 	stderr *string // The end of its standard error, if its worker has stayed for other jobs. Otherwise nil.
-
-	program *program // What the job runs, if the program has no protocol.
 }
 
-// pumpGrace is how long a worker that has answered may take to read messages that the
-// opener had sent before.
-const pumpGrace = time.Second
-
-// outputWait is how long the opener of a canceled job may take to read the rest of its output, after
-// its processes have ended.
+// outputWait is how long the opener of a canceled job may take to read the rest of its output, after the job's
+// processes have ended.
 const outputWait = time.Second
 
 // limitOutput ends j.output d after the cancel of the job, or d from now if the job is canceled already. That
@@ -75,18 +79,6 @@ func (j *job) limitOutput(d time.Duration) {
 	})
 }
 
-// endpoint returns the endpoint of the actor for the worker's endpoint d.
-func (p *Pool) endpoint(d worker.Declared) cluster.Endpoint {
-	if d.Streams {
-		return cluster.Task[value.JSON, value.JSON, value.JSON, value.JSON, value.JSON](d.Name).Serve(func(ctx context.Context, c *child, arg value.JSON) (value.JSON, error) {
-			return p.do(ctx, d.Name, arg, c)
-		}).WithBuffer(cluster.Buffer{Overrun: cluster.OverrunBlocks}) // A worker is slower than an actor in Go.
-	}
-	return cluster.Func[value.JSON, value.JSON](d.Name).Serve(func(ctx context.Context, arg value.JSON) (value.JSON, error) {
-		return p.do(ctx, d.Name, arg, nil)
-	})
-}
-
 // badArgument returns the error for an argument that cannot be given to a worker.
 func badArgument(endpoint string, why error) error {
 	if _, tooLarge := errors.AsType[*cluster.TooLarge](why); tooLarge {
@@ -96,21 +88,22 @@ func badArgument(endpoint string, why error) error {
 }
 
 // do runs a job. It returns when the worker has answered, or has ended.
-func (p *Pool) do(ctx context.Context, endpoint string, arg value.JSON, opener *child) (value.JSON, error) {
+func (p *Pool) do(ctx context.Context, endpoint string, arg payload, opener *child) (payload, error) {
 	if err := p.admit(ctx); err != nil {
 		return nil, err
 	}
-	data, err := checkSize(arg.OrNull())
-	if err != nil {
+	j := &job{ctx: ctx, endpoint: endpoint, arg: arg.OrNull(), opener: opener}
+	if err := checkSize(j.arg); err != nil {
 		return nil, badArgument(endpoint, err)
 	}
-	j := &job{ctx: ctx, endpoint: endpoint, arg: data, opener: opener}
-	if p.cfg.Protocol == Lines {
-		run, err := parseRun(data)
+	if p.config().Protocol == Lines {
+		run, err := parseRun([]byte(j.arg))
 		if err != nil {
 			return nil, badArgument(endpoint, err)
 		}
 		j.program = &program{args: run.Args, client: &lineClient{opener: opener, input: run.Stdin, result: &j.result}}
+	} else if opener != nil {
+		j.stream = newDuplex()
 	}
 	if err := p.submit(j); err != nil {
 		return nil, err
@@ -124,11 +117,14 @@ func (p *Pool) submit(j *job) error {
 	if ctx.Err() != nil { // It was canceled before.
 		return context.Cause(ctx)
 	}
-	j.assigned, j.callSent, j.ended = make(chan *proc, 1), make(chan struct{}), make(chan reason, 1)
-	j.active, j.endActive = context.WithCancel(ctx)
-	defer j.endActive()
-	j.output, j.endOutput = context.WithCancel(context.WithoutCancel(ctx))
-	defer j.endOutput()
+	j.assigned, j.callSent, j.answered, j.ended = make(chan struct{}), make(chan struct{}), make(chan struct{}), make(chan struct{})
+	j.active, j.endActive, j.output, j.endOutput = ctx, func() {}, ctx, func() {}
+	if j.stream != nil || j.program != nil { // A plain call has no messages, and is faster without these contexts.
+		j.active, j.endActive = context.WithCancel(ctx)
+		defer j.endActive()
+		j.output, j.endOutput = context.WithCancel(context.WithoutCancel(ctx))
+		defer j.endOutput()
+	}
 	state, _ := cluster.Current(ctx)
 	j.owner, j.info = ownerOf(state.Peer), worker.Info{ID: state.Context.String(), Node: state.Me.Node.Name, Caller: state.Peer.Name, CallerID: state.Peer.UUID.String()}
 	p.mu.Lock()
@@ -136,121 +132,55 @@ func (p *Pool) submit(j *job) error {
 	j.id = p.lastJob
 	p.jobs[j.id] = j
 	p.count.Jobs++
-	p.advance(input{event: submitted, job: j.id, caller: spread.Caller{ID: state.Peer.UUID, Owner: j.owner}})
+	p.advance(scheduler.Input{Event: scheduler.Submitted, Job: j.id, Caller: spread.Caller{ID: state.Peer.UUID, Owner: j.owner}})
 	p.mu.Unlock()
-	over := make(chan struct{})
-	defer close(over)
-	defer context.AfterFunc(ctx, func() { p.cancel(j, over) })()
+	defer context.AfterFunc(ctx, func() { p.cancel(j) })()
 
-	var why reason
 	select {
-	case w := <-j.assigned:
-		p.runJob(w, j)
-		why = <-j.ended
-	case why = <-j.ended:
+	case <-j.assigned:
+	case <-j.ended:
 	}
-	err := p.outcome(j, why)
+	if j.program == nil && j.worker != nil {
+		p.runJob(j.worker, j)
+	}
+	err := p.outcome(j)
 	if err != nil {
 		p.logFailure(j, err)
 	}
 	return err
 }
 
-// checkSize returns v as the payload of a frame, or an error if it is too large. It leaves 4 KiB for the other
-// fields of the frame.
-func checkSize(v value.JSON) (json.RawMessage, error) {
-	if limit := worker.MaxFrame - 4<<10; len(v) > limit {
-		return nil, &cluster.TooLarge{Size: len(v), Limit: limit}
-	}
-	return json.RawMessage(v), nil
-}
-
-// cancel reports to the machine that j was canceled. If j is killed before over is closed, it reports that too.
-func (p *Pool) cancel(j *job, over <-chan struct{}) {
-	isKilled := cluster.Killed(j.ctx)
-	select {
-	case <-isKilled:
-	default:
-		p.step(input{event: canceled, job: j.id})
-	}
-	select {
-	case <-isKilled:
-		p.step(input{event: killed, job: j.id})
-	case <-over:
-	}
-}
-
-// giveUp returns a function that cancels the job.
-func (j *job) giveUp(p *Pool) func() {
-	return func() { p.step(input{event: canceled, job: j.id}) }
-}
-
-// runJob sends j to w, and reads frames until w has answered or ended. After the machine has ordered w to stop,
-// its messages are still passed on, as far as the opener takes them.
+// runJob sends j to w, and returns when the machine has ended j and the opener has got its output.
 func (p *Pool) runJob(w *proc, j *job) {
-	call := j.callFrame()
-	call.Mark = w.stderr.begin(j.label())
+	if d := (worker.Declared{Name: j.endpoint, Streams: j.opener != nil}); !slices.Contains(w.endpoints, d) {
+		close(j.callSent)
+		j.fail(fmt.Errorf("%w %q: the pool was reloaded", cluster.ErrNoEndpoint, j.endpoint))
+		p.step(scheduler.Input{Event: scheduler.Answered, Worker: w.id, Job: j.id})
+		<-j.ended
+		return
+	}
+	call := j.callFrame(w)
+	call.Mark = w.begin(j)
 	err := w.conn.Write(call)
 	close(j.callSent)
-	stopPump := func() (cut bool) { return false }
-	if err == nil && j.opener != nil {
-		_ = j.opener.Started(j.active, value.JSON(value.Null)) // It fails only if active is done.
-		stopPump = j.pump(w, j.giveUp(p))
+	if err != nil {
+		p.broken(w, err)
+	} else if j.stream != nil {
+		p.startStream(w, j)
 	}
-	for err == nil {
-		var f *worker.Frame
-		if f, err = w.conn.Read(); err != nil {
-			break
-		}
-		if f.ID != j.id || f.Kind == worker.KindPong {
-			p.countLate()
-			continue
-		}
-		var over bool
-		if over, err = j.handleFrame(f); over {
-			isCut := stopPump()
-			p.endJob(w, input{event: answered, worker: w.id, job: j.id, retire: !p.cleanUpJob(w, j) || isCut}, nil)
-			return
-		}
-		if err == nil && j.err != nil { // A message of the worker could not be sent to the opener.
-			j.giveUp(p)()
-		}
+	select {
+	case <-j.answered:
+		p.conclude(w, j)
+		<-j.ended
+	case <-j.ended:
 	}
-	stopPump()
-	p.endJob(w, input{event: broken, worker: w.id}, err)
-}
-
-// handleFrame handles a frame of the worker about the job. over is true if the frame ends the job. An error
-// means that the worker has broken the protocol.
-func (j *job) handleFrame(f *worker.Frame) (over bool, err error) {
-	switch f.Kind {
-	case worker.KindMessage:
-		if j.opener == nil {
-			return false, &worker.BadFrame{Why: fmt.Sprintf("a message of %q, which was not declared to stream", j.endpoint)}
-		}
-		v, err := value.ParseJSON(f.Value)
-		if err != nil {
-			return false, &worker.BadFrame{Why: err.Error()}
-		}
-		if err := j.opener.Send(j.output, v); err != nil && j.active.Err() == nil {
-			j.fail(err) // It is too large, for example.
-		}
-		return false, nil
-	case worker.KindResult:
-		if len(f.Value) > 0 {
-			if j.result, err = value.ParseJSON(f.Value); err != nil {
-				return false, &worker.BadFrame{Why: err.Error()}
-			}
-		}
-	case worker.KindError:
-		j.fail(&JobError{Type: f.Type, Message: f.Message, Stack: f.Trace})
-	case worker.KindCanceled:
-		j.stack = f.Trace
-		j.fail(errors.New("the worker reports the job as canceled, but nobody has canceled it"))
-	default:
-		return false, &worker.BadFrame{Why: fmt.Sprintf("a worker may not send %q here", f.Kind)}
+	if j.stream != nil {
+		j.finishStream()
 	}
-	return true, nil
+	if j.answer != nil {
+		j.result = j.answer.result
+		j.fail(j.answer.err)
+	}
 }
 
 // fail records why the job fails. Only the first error is kept.
@@ -260,71 +190,16 @@ func (j *job) fail(err error) {
 	}
 }
 
-// pump starts a goroutine that sends the messages of the opener to the worker, until stop is called. If a
-// message is invalid or too large, it calls giveUp. stop reports whether a write failed, which may have left
-// half a frame in the pipe, so that the worker cannot read any more frames.
-func (j *job) pump(w *proc, giveUp func()) (stop func() (cut bool)) {
-	ctx, cancel := context.WithCancel(j.active)
-	var unfit, cut error
-	var wg sync.WaitGroup
-	wg.Go(func() { // Ends when ctx is done, or when the worker does not read any more.
-		for v, err := range j.opener.All(ctx) {
-			var data json.RawMessage
-			if err == nil {
-				data, err = checkSize(v)
-			}
-			if err != nil {
-				if ctx.Err() == nil {
-					unfit = fmt.Errorf("message of the opener: %w", err)
-					giveUp()
-				}
-				return
-			}
-			if cut = w.conn.Write(&worker.Frame{Kind: worker.KindMessage, ID: j.id, Value: data}); cut != nil {
-				return
-			}
-		}
-		if ctx.Err() == nil {
-			cut = w.conn.Write(&worker.Frame{Kind: worker.KindMessage, ID: j.id, End: true})
-		}
-	})
-	return func() bool {
-		cancel()
-		_ = w.in.SetWriteDeadline(time.Now().Add(pumpGrace))
-		wg.Wait()
-		_ = w.in.SetWriteDeadline(time.Time{})
-		if unfit != nil {
-			j.err = unfit // This is why the job was canceled, whatever the worker has answered.
-		}
-		return cut != nil
-	}
-}
-
-// callFrame returns the frame that starts j on a worker.
-func (j *job) callFrame() *worker.Frame {
-	f := &worker.Frame{Kind: worker.KindCall, ID: j.id, Endpoint: j.endpoint, Arg: j.arg, Traceparent: traceparent(j.ctx), Baggage: telemetry.InjectBaggage(j.ctx)}
+// callFrame returns the frame that starts j on w.
+func (j *job) callFrame(w *proc) *worker.Frame {
+	f := &worker.Frame{Kind: worker.KindCall, ID: j.id, Endpoint: j.endpoint, Traceparent: traceparent(j.ctx), Baggage: telemetry.InjectBaggage(j.ctx)}
 	f.JobID, f.Node, f.Caller, f.CallerID = j.info.ID, j.info.Node, j.info.Caller, j.info.CallerID
+	w.setArg(f, j.arg)
+	if j.stream != nil && w.has(worker.FeatureFlow) {
+		f.Window = window
+	}
 	if deadline, ok := j.ctx.Deadline(); ok {
 		f.DeadlineMS = max(1, time.Until(deadline).Milliseconds())
-	}
-	return f
-}
-
-// sendCancel sends the cancel frame to w. It waits for the call frame first, so that the two arrive in order.
-func (j *job) sendCancel(w *proc) error {
-	<-j.callSent // The wait is short: runJob writes the call frame first.
-	return w.conn.Write(j.cancelFrame())
-}
-
-// cancelFrame returns the frame that says who canceled the job, and why.
-func (j *job) cancelFrame() *worker.Frame {
-	f := &worker.Frame{Kind: worker.KindCancel, ID: j.id, Canceller: "the pool", Reason: "it closes, or cannot pass on a message"}
-	cause := context.Cause(j.ctx)
-	if c, ok := errors.AsType[*cluster.Canceled](cause); ok {
-		first := c.Origin()
-		f.Canceller, f.Reason = first.Canceller.String(), first.Reason()
-	} else if cause != nil {
-		f.Canceller, f.Reason = "the caller", cause.Error()
 	}
 	return f
 }
@@ -336,4 +211,56 @@ func traceparent(ctx context.Context) string {
 		return ""
 	}
 	return fmt.Sprintf("00-%s-%s-%s", sc.TraceID(), sc.SpanID(), sc.TraceFlags())
+}
+
+// begin prepares w for j, and returns the mark that w should write to its standard error.
+func (w *proc) begin(j *job) (mark string) {
+	w.jobsMu.Lock()
+	defer w.jobsMu.Unlock()
+	if w.running++; w.running > 1 {
+		w.stderr.share()
+	} else {
+		mark = w.stderr.begin(j.label())
+	}
+	if w.checksProcesses {
+		j.mark = w.tree.Mark()
+	}
+	return mark
+}
+
+// release undoes begin for a job that has left nothing running. After the last job, it clears the temporary
+// directory: before that, it cannot tell whose files are there.
+func (w *proc) release(j *job) error {
+	w.jobsMu.Lock()
+	defer w.jobsMu.Unlock()
+	j.stderr = new(w.stderr.String())
+	if w.running--; w.running > 0 {
+		return nil
+	}
+	w.stderr.end()
+	return w.tree.ClearTmp()
+}
+
+// conclude passes the answer of w to the machine, when the opener has read the job's messages and the job is
+// cleaned up. It does nothing if w is being stopped, because j then ends with w.
+func (p *Pool) conclude(w *proc, j *job) {
+	isFit := j.stream == nil || j.closeStream(w)
+	p.mu.Lock()
+	isLeaving, isCanceled := w.cause != 0, !j.askedAt.IsZero()
+	j.settled = !isLeaving && !isCanceled
+	p.mu.Unlock()
+	if isLeaving || isCanceled && !p.awaitClean(w, j) {
+		return
+	}
+	in := scheduler.Input{Event: scheduler.Answered, Worker: w.id, Job: j.id, Outcome: j.answer.outcome()}
+	if r := w.tree.Exceeded(); r != 0 { // The job may have caught the kernel's refusal.
+		j.err, in.Outcome, isFit = w.exceeded(r), scheduler.Neutral, false
+	}
+	if w.release(j) != nil || !isFit {
+		p.step(scheduler.Input{Event: scheduler.Retired, Worker: w.id})
+	}
+	if limit := int64(w.cfg.Recycle.Memory); limit > 0 {
+		in.Memory, _ = w.tree.Memory(limit)
+	}
+	p.step(in)
 }

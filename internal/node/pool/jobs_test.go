@@ -289,7 +289,7 @@ func TestPool_J15_J20_J21_whoGivesUpLeavesNothing(t *testing.T) {
 
 // A cancel does not overtake its job on the way to the worker, which would ignore it then.
 func TestPool_J21_cancelAsTheJobBegins(t *testing.T) {
-	s := open(t, Config{Workers: 1, Keep: true, Ladder: Ladder{Ask: 20 * time.Second}}.as("worker"))
+	s := open(t, Config{Workers: 1, Keep: new(true), Ladder: Ladder{Ask: 20 * time.Second}}.as("worker"))
 	for n := range 1000 {
 		ctx, cancel := context.WithCancelCause(s.ctx())
 		time.AfterFunc(time.Duration(n%100)*time.Microsecond, func() { cancel(errEnough) })

@@ -166,7 +166,7 @@ func TestPool_aPlainCommandsBadArgument(t *testing.T) {
 			t.Errorf("%+v = %v, want a bad argument", run, err)
 		}
 	}
-	if _, err := new(Pool).do(t.Context(), "run", value.Text(strings.Repeat("\x01", 3<<20)), nil); !errors.As(err, new(*cluster.TooLarge)) { // Each is six bytes of JSON.
+	if _, err := s.pool.do(t.Context(), "run", value.Text(strings.Repeat("\x01", 3<<20)), nil); !errors.As(err, new(*cluster.TooLarge)) { // Each is six bytes of JSON.
 		t.Errorf("18 MiB: %.200v", err)
 	}
 }
@@ -250,7 +250,7 @@ func (nearlyLate) Deadline() (time.Time, bool) { return time.Now(), true }
 // A program that has ended in time must not time out because of what it has left behind.
 func TestPool_leftoversDoNotMakeAJobLate(t *testing.T) {
 	s := open(t, Config{Command: []string{"sh", "-c"}, Protocol: Lines})
-	w, j := new(proc), &job{ctx: nearlyLate{s.ctx()}, program: &program{args: []string{"sleep 1000 &"}}}
+	w, j := &proc{cfg: s.pool.config()}, &job{ctx: nearlyLate{s.ctx()}, program: &program{args: []string{"sleep 1000 &"}}}
 	w.killCtx, w.kill = context.WithCancel(t.Context())
 	streams, err := s.pool.startProgram(t.Context(), w, j)
 	if err != nil {

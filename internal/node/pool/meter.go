@@ -29,7 +29,7 @@ type meter struct {
 var seconds = []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10}
 
 func newMeter(p *Pool) (*meter, error) {
-	provider := p.cfg.MeterProvider
+	provider := p.config().MeterProvider
 	if provider == nil {
 		provider = otel.GetMeterProvider()
 	}

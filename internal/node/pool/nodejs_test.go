@@ -126,8 +126,8 @@ func TestPool_J08_nodeJSCleansUp(t *testing.T) {
 	if err != nil || !strings.Contains(string(text), "far") || !strings.Contains(string(text), errEnough.Error()) {
 		t.Errorf("note = %q, %v, want who and why", text, err)
 	}
-	if st := s.pool.Stats(); st.Asked != 1 {
-		t.Errorf("stats = %+v, want one that ended when asked", st)
+	if st := s.pool.Stats(); st.Started != 1 || st.Idle != 1 {
+		t.Errorf("stats = %+v, want that the worker stays", st)
 	}
 }
 

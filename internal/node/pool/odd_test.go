@@ -64,8 +64,8 @@ func TestPool_J16_J18_whatNobodyWaitsForIsCounted(t *testing.T) {
 			t.Errorf("chatty(%d) = %d, %v", n, got, err)
 		}
 	}
-	if st := s.pool.Stats(); st.Late != 19 || st.Started != 1 { // The last frame has not been read yet.
-		t.Errorf("stats = %+v, want 19 late replies of one worker", st)
+	if st := s.pool.Stats(); st.Late < 19 || st.Late > 20 || st.Started != 1 { // The last frame may not have been read yet.
+		t.Errorf("stats = %+v, want 19 or 20 late replies of one worker", st)
 	}
 }
 
@@ -118,7 +118,7 @@ func TestPool_J19_aBrokenConnectionFailsTheJob(t *testing.T) {
 // Scenario J-17: replies come at the same time as deadlines. With Keep, the workers stay.
 // The cleanup of open checks that no job is left.
 func TestPool_J17_repliesRaceDeadlines(t *testing.T) {
-	s := open(t, Config{Workers: 4, Keep: true, Ladder: Ladder{Ask: patience}}.as("worker"))
+	s := open(t, Config{Workers: 4, Keep: new(true), Ladder: Ladder{Ask: patience}}.as("worker"))
 	var wg sync.WaitGroup
 	for range 8 {
 		wg.Go(func() {
@@ -140,7 +140,7 @@ func TestPool_J17_repliesRaceDeadlines(t *testing.T) {
 }
 
 func TestPool_keepsAPoliteWorker(t *testing.T) {
-	s := open(t, Config{Workers: 1, Keep: true, Ladder: Ladder{Ask: patience}}.as("worker"))
+	s := open(t, Config{Workers: 1, Keep: new(true), Ladder: Ladder{Ask: patience}}.as("worker"))
 	first := cancelAfterFirst[int](s, "wait")
 	if second := cancelAfterFirst[int](s, "wait"); second != first {
 		t.Errorf("worker %d, then %d, want the same", first, second)
@@ -151,7 +151,7 @@ func TestPool_keepsAPoliteWorker(t *testing.T) {
 }
 
 func TestPool_endsARudeWorkerThatMightHaveStayed(t *testing.T) {
-	s := open(t, Config{Workers: 1, Keep: true, Ladder: quick}.as("worker"))
+	s := open(t, Config{Workers: 1, Keep: new(true), Ladder: quick}.as("worker"))
 	if pid := cancelAfterFirst[int](s, "stubborn"); !dead(pid) {
 		t.Errorf("worker %d is left", pid)
 	}

@@ -17,14 +17,15 @@ func (j *job) label() string { return j.info.ID + "/" + j.info.CallerID }
 // A tail keeps the last maxStderr bytes of standard error, for errors to quote. Before the first job it keeps
 // all output; later only what the process has written since its current job began, so that a caller never sees
 // output of another job. The worker writes a mark to standard error where a job begins, because earlier output
-// may still be in the pipe when the pool gives it the next job.
+// may still be in the pipe when the pool gives it the next job. While jobs overlap, their output cannot be told
+// apart, so nothing is kept until a job begins alone.
 type tail struct {
 	secret string // The random prefix of all marks. If empty, there are no marks.
 
 	mu     sync.Mutex // Guards what follows.
 	lines  []byte
 	job    string // The label of the latest job that the process was given.
-	ended  bool   // That job has ended.
+	ended  bool   // That job has ended, or is not alone.
 	skips  bool   // The mark of that job has not come yet, so lines belong to an earlier one.
 	marked string // The label in the latest mark that has come.
 }
@@ -44,6 +45,13 @@ func (t *tail) end() {
 	t.lines, t.ended = nil, true
 }
 
+// share is like end, for a job that begins beside others. Further lines are logged without the ids of a job.
+func (t *tail) share() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.lines, t.ended, t.job, t.marked = nil, true, "", ""
+}
+
 // take keeps line if it may be quoted. It returns the line without a mark, and the label of the job that has
 // written it. ok is false if the line was only a mark.
 func (t *tail) take(line []byte) (rest []byte, job string, ok bool) {
@@ -54,6 +62,9 @@ func (t *tail) take(line []byte) (rest []byte, job string, ok bool) {
 		if before, mark, found := bytes.Cut(line, []byte(t.secret)); found {
 			job, t.marked = t.marked, string(bytes.TrimSpace(mark))
 			t.skips = t.skips && t.marked != t.job
+			if t.job == "" { // The mark is older than the call of share.
+				t.marked = ""
+			}
 			return before, job, len(before) > 0
 		}
 	}
@@ -103,8 +114,8 @@ func (e *echo) Write(line []byte) (int, error) {
 
 // echo returns the writer for a worker's output stream of that name.
 func (p *Pool) echo(w *proc, name string) io.Writer {
-	log := p.log.With(slog.String("program", p.name()), slog.Uint64("worker", w.id), slog.String("stream", name))
-	if p.cfg.Quiet {
+	log := p.log.With(slog.String("program", w.cfg.name()), slog.Uint64("worker", w.id), slog.String("stream", name))
+	if w.cfg.Quiet {
 		log = slog.New(slog.DiscardHandler)
 	}
 	return &echo{log, &w.stderr, name == "stderr"}

@@ -52,7 +52,7 @@ func Denied(p *cluster.Portal, err error) bool {
 // admit returns an error if the caller of the endpoint that runs in ctx may not use the pool.
 func (p *Pool) admit(ctx context.Context) error {
 	state, _ := cluster.Current(ctx)
-	if owner := ownerOf(state.Peer); len(p.cfg.Allow) > 0 && !slices.Contains(p.cfg.Allow, owner) {
+	if owner, allow := ownerOf(state.Peer), p.config().Allow; len(allow) > 0 && !slices.Contains(allow, owner) {
 		return &notAllowedError{owner}
 	}
 	return nil

@@ -5,87 +5,67 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
-	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/node/pool/scheduler"
 	"github.com/tandem-actors/tandem/internal/process"
-	"github.com/tandem-actors/tandem/internal/spread"
 	"github.com/tandem-actors/tandem/worker"
 )
 
 // A Pool runs jobs in processes. It is safe for concurrent use.
 type Pool struct {
-	cfg     Config
+	cfg     atomic.Pointer[settings] // See config.
 	log     *slog.Logger
 	group   *process.Group
-	rights  *process.Restrictions // They apply to all programs of the pool.
 	meter   *meter
 	abort   context.CancelFunc // Kills all processes at once.
 	killCtx context.Context    // Done after abort. It belongs to the pool, not to a call.
+	closing chan struct{}      // Closed when Close is called.
 	wg      sync.WaitGroup     // For the goroutines of all workers.
-	first   chan error         // The error, or nil, of the first worker to fail or to be ready.
 
-	mu        sync.Mutex // Guards what follows.
-	machine   machine
-	workers   map[uint64]*proc
-	jobs      map[uint64]*job
-	lastJob   uint64
-	serves    []worker.Declared // The endpoints that the first worker, or the Config, has declared.
-	endpoints string            // The names of all endpoints, as in [spread.Place].
-	failure   error             // Why the latest worker that never had a job has failed.
-	timer     *time.Timer       // For the machine's next tick.
-	due       time.Time         // When timer fires; zero if it is stopped.
-	count     Stats             // The counters that only grow.
-	reporter  reporter
+	mu       sync.Mutex // Guards what follows.
+	machine  *scheduler.Machine
+	trial    *settings // The settings that wait for their first worker, or nil.
+	entrance *Entrance // The current endpoints.
+	workers  map[uint64]*proc
+	jobs     map[uint64]*job
+	lastJob  uint64
+	timer    *time.Timer // For the machine's next tick.
+	due      time.Time   // When timer fires; zero if it is stopped.
+	count    Stats       // The counters that only grow.
+	reporter reporter
 }
 
-// Start starts a pool and its workers. It returns when the first worker is ready, or an
-// error if that one fails. ctx is for Start only. log gets the output and the failures of
-// workers; it may be nil.
+// Start starts a pool and its workers. It returns when the first worker is ready, or an error if all of them
+// fail. ctx is for Start only. log gets the output and the failures of workers; it may be nil.
 func Start(ctx context.Context, cfg Config, log *slog.Logger) (*Pool, error) {
-	if err := cfg.Check(); err != nil {
-		return nil, fmt.Errorf("pool: %w", err)
+	s, err := newSettings(cfg)
+	if err != nil {
+		return nil, err
 	}
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	cfg = cfg.withDefaults()
-	rights, err := cfg.Prepare()
-	if err != nil {
-		return nil, err
-	}
 	p := &Pool{
-		cfg: cfg, log: log, group: process.NewGroup(), rights: rights, first: make(chan error, 1),
-		machine: machine{rules: cfg.rules()}, workers: map[uint64]*proc{}, jobs: map[uint64]*job{},
+		log: log, group: process.NewGroup(), closing: make(chan struct{}),
+		machine: scheduler.New(), workers: map[uint64]*proc{}, jobs: map[uint64]*job{},
 	}
-	p.machine.queue.Policy = spread.Policy{Fair: cfg.Fair, Workers: cfg.PerOwner.Workers, Queue: cfg.PerOwner.Queue}
+	p.cfg.Store(s)
 	if p.meter, err = newMeter(p); err != nil {
-		return nil, fmt.Errorf("pool: %w", err)
+		return nil, errors.Join(fmt.Errorf("pool: %w", err), p.group.Close(ctx))
 	}
 	p.killCtx, p.abort = context.WithCancel(context.Background())
-	p.timer = time.AfterFunc(time.Hour, func() { p.step(input{event: tick}) })
-	if cfg.Protocol == Lines {
-		for _, name := range cfg.Endpoints {
-			p.serves = append(p.serves, worker.Declared{Name: name, Streams: true})
-		}
-		return p, nil
-	}
-	p.step(input{event: tick})
-	select {
-	case err = <-p.first:
-	case <-ctx.Done():
-		err = context.Cause(ctx)
-	}
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("pool: start %s: %w", p.name(), err), p.Close(ctx))
+	p.timer = time.AfterFunc(time.Hour, p.tick)
+	if _, err := p.apply(ctx, s); err != nil {
+		return nil, errors.Join(err, p.Close(ctx))
 	}
 	return p, nil
 }
 
-// name returns the command, for errors and logs.
-func (p *Pool) name() string { return fmt.Sprintf("%.80s", strings.Join(p.cfg.Command, " ")) }
+// config returns the current settings. Workers keep the settings with which they were started.
+func (p *Pool) config() *settings { return p.cfg.Load() }
 
 // Close fails all waiting jobs, cancels all running ones, ends all workers at the same
 // time, and returns when none of their processes is left. That takes as long as the
@@ -93,7 +73,14 @@ func (p *Pool) name() string { return fmt.Sprintf("%.80s", strings.Join(p.cfg.Co
 // twice; both calls wait.
 func (p *Pool) Close(ctx context.Context) error {
 	defer context.AfterFunc(ctx, p.abort)()
-	p.step(input{event: closing})
+	p.mu.Lock()
+	select {
+	case <-p.closing:
+	default:
+		close(p.closing)
+	}
+	p.advance(scheduler.Input{Event: scheduler.Closed})
+	p.mu.Unlock()
 	p.wg.Wait()
 	p.mu.Lock()
 	forget := p.reporter.forget
@@ -109,65 +96,77 @@ func (p *Pool) Close(ctx context.Context) error {
 }
 
 // step passes an event to the machine, and carries out its orders.
-func (p *Pool) step(in input) {
+func (p *Pool) step(in scheduler.Input) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.advance(in)
 }
 
+// tick runs when the timer fires.
+func (p *Pool) tick() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.due = time.Time{}
+	p.advance(scheduler.Input{Event: scheduler.Tick})
+}
+
 // advance is step with mu held.
-func (p *Pool) advance(in input) {
-	for _, o := range p.machine.step(time.Now(), in) {
+func (p *Pool) advance(in scheduler.Input) {
+	for _, o := range p.machine.Step(time.Now(), in) {
 		p.execute(o)
 	}
-	if due := p.machine.wake(); !due.Equal(p.due) {
+	// Nearly every job postpones a deadline. An early tick is cheaper than moving the timer each time.
+	if due := p.machine.Wake(); !due.IsZero() && (p.due.IsZero() || due.Before(p.due)) {
 		p.due = due
-		if due.IsZero() {
-			p.timer.Stop()
-		} else {
-			p.timer.Reset(time.Until(due))
-		}
+		p.timer.Reset(time.Until(due))
 	}
 }
 
 // execute carries out an order. It does not wait. mu is held.
-func (p *Pool) execute(o order) {
-	j, w := p.jobs[o.job], p.workers[o.worker]
-	switch o.act {
-	case start:
+func (p *Pool) execute(o scheduler.Order) {
+	j, w := p.jobs[o.Job], p.workers[o.Worker]
+	switch o.Action {
+	case scheduler.Start:
 		p.count.Started++
-		p.start(o.worker, j)
-	case run:
-		w.jobDone, w.job, w.used = make(chan struct{}), j, true
-		j.worker = w
-		j.assigned <- w
-	case ask:
-		w.asked = j
-		j.limitOutput(p.machine.rules.keep / 2) // The answer follows the messages, so a slow opener delays it.
+		p.start(o, j)
+	case scheduler.Run:
+		w.jobs[j.id], w.used, j.worker = j, true, w
+		close(j.assigned)
+	case scheduler.Ask:
+		j.askedAt = time.Now()
 		p.wg.Go(func() { _ = j.sendCancel(w) }) // Ends when the worker has read the frame, or is stopped.
-	case stop:
-		w.leaving, w.last = true, j
-		if j != nil {
-			j.endActive()
-		}
-		if j != nil && w.asked != j {
-			w.cancel = j
-		}
-		w.stop()
-	case kill:
+	case scheduler.Ping:
+		p.wg.Go(func() { _ = w.conn.Write(&worker.Frame{Kind: worker.KindPing}) }) // Likewise.
+	case scheduler.Stop:
+		w.leave(o.Cause, j)
+	case scheduler.Kill:
 		w.kill()
-	case call:
+	case scheduler.Call:
 		close(j.called)
-	case end:
-		if (o.why == refused || o.why == overShare) && j.called == nil {
-			p.count.Refused++
-		}
-		if j.called != nil {
-			j.endActive()
-		}
-		delete(p.jobs, o.job)
-		j.ended <- o.why
+	case scheduler.End:
+		p.endJob(j, o.Reason)
+	case scheduler.Commit, scheduler.Rollback:
+		p.decide(o.Action == scheduler.Commit)
+	case scheduler.Probation:
+		p.wg.Go(func() {
+			p.log.Warn("worker keeps failing", slog.String("program", p.config().name()), slog.Int("slot", o.Slot))
+		})
 	}
+}
+
+// endJob lets the call of j return. mu is held.
+func (p *Pool) endJob(j *job, why scheduler.Reason) {
+	if j.called != nil {
+		j.endActive()
+	} else if why == scheduler.Refused || why == scheduler.OverShare {
+		p.count.Refused++
+	}
+	if j.worker != nil {
+		delete(j.worker.jobs, j.id)
+	}
+	delete(p.jobs, j.id)
+	j.reason = why
+	close(j.ended)
 }
 
 // Stats are numbers about a pool.
@@ -175,6 +174,12 @@ type Stats struct {
 	Starting, Idle, Busy, Dying int     // Workers, now.
 	Queued                      int     // Jobs that wait, now.
 	Share                       float64 // Like Queued, but a job that waits for n pools counts as 1/n.
+
+	Workers           int  // The number of slots.
+	Running, Capacity int  // Jobs that run, and how many may run at once.
+	Suspect           int  // Slots that get only trial jobs, because they keep failing.
+	Asleep            int  // Slots whose worker was stopped after Config.IdleTimeout.
+	Down              bool // No worker is ready, and none could be started.
 
 	Started uint64 // Workers that were started.
 	Failed  uint64 // Workers that ended by themselves, or were ended because they were broken.
@@ -192,24 +197,9 @@ type Stats struct {
 func (p *Pool) Stats() Stats {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s, of := p.count, p.machine.count()
-	s.Starting, s.Idle, s.Busy, s.Dying = of[starting], of[idle], of[busy]+of[asked], of[ending]
-	s.Queued, s.Share = p.machine.queue.Waiting(), p.machine.queue.Share()
+	s, now := p.count, p.machine.Stats()
+	s.Starting, s.Idle, s.Busy, s.Dying, s.Queued, s.Share = now.Starting, now.Idle, now.Busy, now.Stopping, now.Queued, now.Share
+	s.Workers, s.Running, s.Capacity = p.config().Workers, now.Running, now.Capacity
+	s.Suspect, s.Asleep, s.Down = now.Suspect, now.Asleep, now.Down
 	return s
-}
-
-// Endpoints returns the endpoints of the pool, and one at which callers wait, for [cluster.Node.Spawn]. After
-// Close they fail with [cluster.ErrClosed].
-func (p *Pool) Endpoints() []cluster.Endpoint {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	var all []cluster.Endpoint
-	for _, d := range p.serves {
-		all = append(all, p.endpoint(d))
-	}
-	all = append(all, p.execs()...)
-	for i, e := range all {
-		all[i] = e.WithCancelGrace(process.Ladder(p.cfg.Ladder).Longest() + outputWait)
-	}
-	return append(all, p.queueEndpoint())
 }

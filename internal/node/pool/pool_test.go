@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/worker"
 )
@@ -34,6 +35,7 @@ func TestMain(m *testing.M) {
 		if err := os.Setenv("GORACE", os.Getenv("GORACE")+" atexit_sleep_ms=0"); err != nil {
 			panic(err)
 		}
+		new(process.Tree).Mark() // The first mark opens a file for good, which must not count as a leak.
 		os.Exit(m.Run())
 	case "worker":
 		if err := worker.Serve(endpoints()...); err != nil {
@@ -190,7 +192,7 @@ func open(t *testing.T, cfg Config) *fixture {
 				t.Error(err)
 			}
 		}
-		if len(p.jobs)+len(p.workers)+len(p.machine.members)+p.machine.queue.Waiting() > 0 {
+		if len(p.jobs)+len(p.workers)+p.machine.Ahead(0) > 0 {
 			t.Errorf("left in the tables: %v %v %+v", p.jobs, p.workers, p.machine)
 		}
 		for end := time.Now().Add(patience); len(ours()) > 0 || descriptors() > before; {

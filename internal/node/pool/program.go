@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/node/pool/scheduler"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/telemetry"
 )
@@ -38,33 +39,34 @@ type client interface {
 
 // runProgram runs the program of j in w, and ends it when ctx is done.
 func (p *Pool) runProgram(ctx context.Context, w *proc, j *job) {
-	as := gone
+	in := scheduler.Input{Event: scheduler.Exited}
 	s, err := p.startProgram(ctx, w, j)
 	switch {
 	case err == nil:
 		j.fail(p.superviseProgram(ctx, w, j, s))
 		s.close()
+		if w.exit.Code == 0 {
+			in.Outcome = scheduler.Success
+		} else if w.exit.Exceeded == 0 {
+			in.Outcome = scheduler.Failure
+		}
 	case errors.Is(err, syscall.E2BIG): // No other pool could start it either.
 		j.fail(&cluster.BadMessage{What: "argument", Endpoint: j.endpoint, Want: "arguments of a program", Why: err.Error() + "; use stdin"})
 	case ctx.Err() != nil || errors.Is(err, process.ErrMayHaveRun):
 		j.fail(err)
 	default:
-		as = unstarted
+		in.Event = scheduler.Unstarted
+		p.mu.Lock()
+		w.failure, w.cfg.failure = err, err
+		p.mu.Unlock()
 	}
-	p.mu.Lock()
-	if as == unstarted {
-		w.failure, p.failure = err, err
-		p.count.Failed++
-	}
-	p.remove(w, as)
-	p.mu.Unlock()
-	p.report(w)
+	p.remove(w, in)
 }
 
 // startProgram starts the program of j. Unless it fails, the caller closes the streams.
 func (p *Pool) startProgram(ctx context.Context, w *proc, j *job) (stdio, error) {
-	c := p.cfg.command(j.program.args...)
-	c.Linger, c.Restrictions = true, p.rights
+	c := w.cfg.workerCommand(w.slot, j.program.args...)
+	c.Linger = true
 	c.Env = append(c.Env, "TANDEM_JOB_ID="+j.info.ID, "TANDEM_JOB_NODE="+j.info.Node, "TANDEM_JOB_CALLER="+j.info.Caller, "TANDEM_JOB_CALLER_ID="+j.info.CallerID)
 	if t := traceparent(j.ctx); t != "" {
 		c.Env = append(c.Env, "TRACEPARENT="+t)
@@ -93,7 +95,7 @@ func (p *Pool) superviseProgram(ctx context.Context, w *proc, j *job, s stdio) e
 	check := func(err error) (ok bool) {
 		if err != nil && j.active.Err() == nil {
 			failed <- err
-			j.giveUp(p)()
+			p.giveUp(j)
 		}
 		return err == nil
 	}
@@ -131,7 +133,7 @@ func (p *Pool) superviseProgram(ctx context.Context, w *proc, j *job, s stdio) e
 	pass(s.out, to.stdout)
 	wg.Wait()
 	if w.exit.Exceeded != 0 {
-		err := p.exceeded(w, w.exit.Exceeded)
+		err := w.exceeded(w.exit.Exceeded)
 		if j.program.sendsStderr {
 			err.Stderr = ""
 		}

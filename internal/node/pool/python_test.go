@@ -244,8 +244,8 @@ func TestPool_pythonAwaits(t *testing.T) {
 	if text, err := os.ReadFile(note); err != nil || !strings.Contains(string(text), errEnough.Error()) {
 		t.Errorf("note = %q, %v, want why", text, err)
 	}
-	if st := s.pool.Stats(); st.Asked != 1 {
-		t.Errorf("stats = %+v, want one that ended when asked", st)
+	if st := s.pool.Stats(); st.Started != 1 || st.Idle != 1 {
+		t.Errorf("stats = %+v, want that the worker stays", st)
 	}
 	all, err := cluster.Task[any, any, int, int, []int]("impatient").Open(s.ctx(), s.to, nil, func(ctx context.Context, c *cluster.Parent[int, int, []int], _ any) error {
 		for _, err := range c.All(ctx) { // It has waited in vain before.
@@ -285,8 +285,8 @@ func TestPool_J08_pythonCleansUp(t *testing.T) {
 	if err != nil || !strings.Contains(string(text), "far") || !strings.Contains(string(text), errEnough.Error()) {
 		t.Errorf("note = %q, %v, want who and why", text, err)
 	}
-	if st := s.pool.Stats(); st.Asked != 1 {
-		t.Errorf("stats = %+v, want one that ended when asked", st)
+	if st := s.pool.Stats(); st.Started != 1 || st.Idle != 1 {
+		t.Errorf("stats = %+v, want that the worker stays", st)
 	}
 }
 

@@ -2,52 +2,47 @@ package pool
 
 import (
 	"context"
-	"strings"
 	"sync"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/node/pool/scheduler"
 	"github.com/tandem-actors/tandem/internal/spread"
 )
 
 // waiting is the pool's end of a context with a caller in the queue.
 type waiting = cluster.Child[spread.Place, cluster.None, spread.Place]
 
-// queueEndpoint returns the endpoint at which callers join the queue, see package spread. It also sets
-// p.endpoints. mu is held.
-func (p *Pool) queueEndpoint() cluster.Endpoint {
-	var names []string
-	for _, d := range p.serves {
-		if names = append(names, d.Name); p.cfg.Protocol == Lines {
-			names = append(names, string(ExecOf(d.Name)))
-		}
-	}
-	p.endpoints = strings.Join(names, "\n")
-	return cluster.Task[spread.Ask, spread.Place, cluster.None, spread.Place, cluster.None](spread.Endpoint).Serve(p.serveQueue)
-}
+// queueTask is the endpoint at which callers join the queue, see package spread.
+const queueTask = cluster.Task[spread.Ask, spread.Place, cluster.None, spread.Place, cluster.None](spread.Endpoint)
 
 // serveQueue keeps a caller in the queue until it leaves, or its job has arrived. It sends the caller its place
 // at once, and again when the machine calls it.
-func (p *Pool) serveQueue(ctx context.Context, c *waiting, a spread.Ask) (none cluster.None, err error) {
+func (e *Entrance) serveQueue(ctx context.Context, c *waiting, a spread.Ask) (none cluster.None, err error) {
+	if err := e.enter(&e.callers); err != nil {
+		return none, err
+	}
+	defer e.leave(&e.callers)
+	p := e.pool
 	if err := p.admit(ctx); err != nil {
 		return none, err
 	}
-	j := &job{ctx: ctx, owner: ownerOf(c.Peer()), called: make(chan struct{}), ended: make(chan reason, 1)}
+	j := &job{ctx: ctx, owner: ownerOf(c.Peer()), called: make(chan struct{}), ended: make(chan struct{})}
 	j.active, j.endActive = context.WithCancel(ctx)
 	defer j.endActive()
 	p.mu.Lock()
 	p.lastJob++
 	j.id = p.lastJob
 	p.jobs[j.id] = j
-	p.advance(input{event: joined, job: j.id, caller: spread.Caller{ID: c.Peer().UUID, Owner: j.owner}, ask: a})
-	of := p.machine.count()
-	place := spread.Place{Called: j.isCalled(), Ahead: p.machine.queue.Ahead(j.id), Busy: of[busy] + of[asked], Of: p.cfg.Workers}
+	p.advance(scheduler.Input{Event: scheduler.Joined, Job: j.id, Caller: spread.Caller{ID: c.Peer().UUID, Owner: j.owner}, Ask: a})
+	now := p.machine.Stats()
+	place := spread.Place{Called: j.isCalled(), Ahead: p.machine.Ahead(j.id), Busy: now.Running, Of: now.Capacity}
 	if !place.Called {
-		place.Endpoints = p.endpoints
+		place.Endpoints = e.names
 	}
 	p.mu.Unlock()
 	select {
-	case why := <-j.ended: // The pool is full, or closed.
-		return none, p.outcome(j, why)
+	case <-j.ended: // The pool is full, or closed.
+		return none, p.outcome(j)
 	default:
 	}
 	var wg sync.WaitGroup
@@ -64,12 +59,12 @@ func (p *Pool) serveQueue(ctx context.Context, c *waiting, a spread.Ask) (none c
 	}
 	for _, err := range c.All(j.active) {
 		if err == nil { // The only message says that the caller sends its job.
-			p.step(input{event: confirmed, job: j.id})
+			p.step(scheduler.Input{Event: scheduler.Confirmed, Job: j.id})
 		}
 	}
-	j.giveUp(p)() // The caller has left. This does nothing if its job has taken the place.
-	if why := <-j.ended; why != jobCanceled {
-		err = p.outcome(j, why)
+	p.giveUp(j) // The caller has left. This does nothing if its job has taken the place.
+	if <-j.ended; j.reason != scheduler.JobCanceled {
+		err = p.outcome(j)
 	}
 	j.endActive()
 	return none, err

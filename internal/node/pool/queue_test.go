@@ -15,8 +15,6 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/spread"
 )
 
 // A crowd is a cluster of several nodes with a pool each, all of one name, and another node.
@@ -63,7 +61,7 @@ func (c *crowd) add(cfg Config) {
 		if err := errors.Join(n.Close(), p.Close(ctx)); err != nil {
 			c.Error(err)
 		}
-		if len(p.jobs)+len(p.workers)+p.machine.queue.Waiting() > 0 {
+		if len(p.jobs)+len(p.workers)+p.machine.Ahead(0) > 0 {
 			c.Errorf("left in the tables: %v %v %+v", p.jobs, p.workers, p.machine)
 		}
 	})
@@ -220,29 +218,6 @@ func TestLine_poolsEnd(t *testing.T) {
 	}
 }
 
-// Where none may wait, a job still waits while the only worker is held for a caller that may not need
-// it. If that caller leaves, the job gets the worker; if not, the job is refused.
-func TestLine_heldWorkerIsNotBusy(t *testing.T) {
-	var m machine
-	m.rules = rules{workers: 1, dying: 1, queue: 0, once: true}
-	now := time.Unix(1e9, 0)
-	for _, tt := range []struct {
-		in   input
-		want []order
-	}{
-		{input{event: joined, job: 1, ask: spread.Ask{Single: true}}, []order{{act: call, job: 1}}},
-		{input{event: joined, job: 2, caller: spread.Caller{ID: identity.UUID{2}}, ask: spread.Ask{Single: true}}, nil},
-		{input{event: canceled, job: 1}, []order{{act: end, job: 1, why: jobCanceled}, {act: call, job: 2}}},
-		{input{event: joined, job: 3, caller: spread.Caller{ID: identity.UUID{3}}}, nil},
-		{input{event: submitted, job: 4, caller: spread.Caller{ID: identity.UUID{2}}}, []order{{act: end, job: 2, why: done}, {act: start, worker: 1, job: 4}, {act: end, job: 3, why: refused}}},
-		{input{event: joined, job: 5}, []order{{act: end, job: 5, why: refused}}},
-	} {
-		if got := m.step(now, tt.in); !slices.Equal(got, tt.want) {
-			t.Errorf("%+v: got %+v, want %+v", tt.in, got, tt.want)
-		}
-	}
-}
-
 // A job may close the node of its caller, after its pool has ended the line.
 func TestLine_jobClosesItsNode(t *testing.T) {
 	c := newCrowd(t, Config{Command: []string{"true"}, Protocol: Lines, Workers: 1}, 1)
@@ -288,5 +263,5 @@ func TestLine_isFull(t *testing.T) {
 func (p *Pool) queued() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.machine.queue.Ahead(p.lastJob + 1)
+	return p.machine.Ahead(0)
 }

@@ -22,12 +22,16 @@ func (p *Pool) ReportAs(actor identity.ActorID, n *cluster.Node) {
 	forget := n.Journal().AddPool(actor.UUID, func() journal.Pool {
 		s := p.Stats()
 		return journal.Pool{
-			Actor: actor, Workers: p.cfg.Workers, Busy: s.Busy, Idle: s.Idle, Starting: s.Starting, Ending: s.Dying, Waiting: s.Queued, Failed: s.Failed, Share: s.Share,
+			Actor: actor, Workers: s.Workers, Busy: s.Busy, Idle: s.Idle, Starting: s.Starting, Ending: s.Dying, Waiting: s.Queued, Failed: s.Failed, Share: s.Share,
 		}
 	})
 	p.mu.Lock()
-	defer p.mu.Unlock()
+	previous := p.reporter.forget
 	p.reporter = reporter{n.Journal(), actor, forget}
+	p.mu.Unlock()
+	if previous != nil { // The pool has a new actor after a reload.
+		previous()
+	}
 }
 
 // exited reports the steps that it took to end w, if w was ended to cancel a job. The

@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"os/exec"
@@ -29,12 +30,9 @@ func (c Config) checkRights(wrong func(format string, args ...any)) {
 			wrong("inherit: %q is not the name of a variable, or a pattern like LC_*; values belong in env", pattern)
 		}
 	}
-	if _, ok := c.Env["TMPDIR"]; ok && c.Tmp {
-		wrong("env: tmp sets TMPDIR; to move the directories of jobs, set TMPDIR for the node")
-	}
 	if user, err := c.user(); err != nil {
 		wrong("user: %w", err)
-	} else if user.IsRange() && user.Count()/2 < max(1, c.Workers) {
+	} else if user.IsRange() && user.Count()/2 < max(1, cmp.Or(c.Workers, len(c.Slots))) {
 		wrong("user: the range %s is too small; each worker needs two ids, because it is replaced while it ends", c.User)
 	}
 	if m := c.Limits.Memory; m != 0 && m < minMemory {
@@ -156,11 +154,15 @@ func realPath(file string) string {
 type LimitError struct {
 	Setting, Limit string
 	Stderr         string // The end of the job's standard error.
+	Shared         bool   // The limit applies to several jobs of a worker together.
 }
 
 // Error names the limit, and quotes the end of standard error.
 func (e *LimitError) Error() string {
 	text := fmt.Sprintf("the job exceeded the limit of its pool, %s: %s", e.Setting, e.Limit)
+	if e.Shared {
+		text = fmt.Sprintf("the jobs of a worker together exceeded the limit of their pool, %s: %s", e.Setting, e.Limit)
+	}
 	if e.Stderr != "" {
 		text += ": " + e.Stderr
 	}
@@ -170,30 +172,21 @@ func (e *LimitError) Error() string {
 // ErrorType returns the label of this error in telemetry.
 func (*LimitError) ErrorType() string { return "job_limit" }
 
-// exceeded returns the error of a job in w that has exceeded the limit of r.
-func (p *Pool) exceeded(w *proc, r process.Resource) *LimitError {
+// exceeded returns the error of a job in w, which has exceeded the limit of r.
+func (w *proc) exceeded(r process.Resource) *LimitError {
+	size, _ := w.cfg.Limits.Memory.MarshalText()
+	err := &LimitError{Setting: "limits.memory", Limit: string(size), Stderr: w.stderr.String(), Shared: w.cfg.Concurrency > 1}
 	if r == process.Processes {
-		return &LimitError{"limits.processes", fmt.Sprintf("%d processes and threads", p.cfg.Limits.Processes), w.stderr.String()}
+		err.Setting, err.Limit = "limits.processes", fmt.Sprintf("%d processes and threads", w.cfg.Limits.Processes)
 	}
-	size, _ := p.cfg.Limits.Memory.MarshalText()
-	return &LimitError{"limits.memory", string(size), w.stderr.String()}
-}
-
-// cleanUpJob checks the limits of a worker that has answered, and removes the temporary files of its job. It
-// reports whether the worker can do more jobs.
-func (p *Pool) cleanUpJob(w *proc, j *job) (isFit bool) {
-	if r := w.tree.Exceeded(); r != 0 { // The job may have caught the kernel's refusal.
-		j.err = p.exceeded(w, r)
-		return false
-	}
-	return w.tree.ClearTmp() == nil
+	return err
 }
 
 // failureAttr returns the failure of w for the log. A quiet pool quotes the standard error only of workers that
 // had no job.
-func (p *Pool) failureAttr(w *proc) slog.Attr {
+func (w *proc) failureAttr() slog.Attr {
 	text := w.failure.Error()
-	if p.cfg.Quiet && w.used {
+	if w.cfg.Quiet && w.used {
 		text = strings.TrimSuffix(text, ": "+w.stderr.String())
 	}
 	return slog.String("error", text)

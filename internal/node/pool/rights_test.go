@@ -29,7 +29,7 @@ func (c Config) asShell() Config {
 
 // sh runs a script in a pool of either protocol, and returns its output.
 func (s *fixture) sh(script string) (string, error) {
-	if s.pool.cfg.Protocol == Worker {
+	if s.pool.config().Protocol == Worker {
 		out, err := cluster.Func[string, string]("sh").Call(s.ctx(), s.to, script)
 		return strings.TrimSpace(out), err
 	}
@@ -100,7 +100,7 @@ func TestTmp_isRemovedHoweverTheJobEnds(t *testing.T) {
 		}
 	}
 	_, end := s.hold(litter + "exec sleep 600")
-	if _, err := s.pool.cfg.Prepare(); err != nil { // As another node does when it starts.
+	if _, err := s.pool.config().Prepare(); err != nil { // As another node does when it starts.
 		t.Error(err)
 	}
 	if left, _ := os.ReadDir(base); len(left) != 1 {
@@ -132,7 +132,7 @@ func TestUser_hasNothingOfTheNode(t *testing.T) {
 	if want := "60800\n60801\n3\n/\nalone"; got != want || err != nil {
 		t.Errorf("got %q, %v, want %q", got, err, want)
 	}
-	cfg := s.pool.cfg
+	cfg := s.pool.config().Config
 	cfg.Dir = t.TempDir()
 	if err := os.Chmod(cfg.Dir, 0o700); err != nil { // It is a directory.
 		t.Fatal(err)

@@ -251,6 +251,9 @@ func (p *parser) coerce(name string, n *yaml.Node, t reflect.Type, sep string) (
 	if t.Kind() == reflect.Interface { // Any value fits.
 		return nil
 	}
+	if t.Kind() == reflect.Pointer { // The setting is optional.
+		t = t.Elem()
+	}
 	n = resolve(n)
 	if n.Kind == yaml.ScalarNode && (n.Tag == "!!null" || n.Value == "" && t.Kind() != reflect.String) {
 		n.Tag, n.Value, n.Style = "!!null", "", 0 // A key without a value counts as absent.
@@ -284,6 +287,9 @@ func (p *parser) coerce(name string, n *yaml.Node, t reflect.Type, sep string) (
 		}
 		return nil
 	case reflect.Slice:
+		if t.Elem().Kind() == reflect.Map {
+			return p.coerceMaps(name, n, t.Elem())
+		}
 		return p.coerceList(name, n, sep)
 	default:
 		return p.coerceScalar(name, n, t)
@@ -328,6 +334,19 @@ func (p *parser) coerceMerged(name string, n *yaml.Node, t reflect.Type) error {
 	}
 	for _, one := range all {
 		if err := p.coerce(name, one, t, ""); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// coerceMaps is coerce for a list whose items are maps of type t.
+func (p *parser) coerceMaps(name string, n *yaml.Node, t reflect.Type) error {
+	if n.Kind != yaml.SequenceNode {
+		return p.valueError(name, n, &formatError{"it is not a list", "write it like [{name: a}, {name: b}]"})
+	}
+	for i, item := range n.Content {
+		if err := p.coerce(fmt.Sprintf("%s.%d", name, i), item, t, ""); err != nil {
 			return err
 		}
 	}

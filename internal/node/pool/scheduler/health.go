@@ -1,0 +1,166 @@
+package scheduler
+
+import (
+	"math"
+	"time"
+)
+
+// A failed job may be the fault of its worker or of its caller. The machine tells them apart by comparing slots.
+//
+// A slot becomes suspect when it has a streak of failures that is unlikely at the failure rate of the best slot.
+// That costs nothing but capacity: its worker stays, and gets single trial jobs, one success of which clears it.
+// A trial job is a probe if enough jobs have succeeded elsewhere since the slot's last failure. When so many
+// probes have failed that chance is ruled out, the worker is replaced. The slot stays suspect, so its replacement
+// must succeed in a probe, too, and probes become rare.
+//
+// If all slots would be suspect, the jobs are at fault. For that reason a pool with one worker never judges it.
+const (
+	minStreak     = 2    // A slot is never suspect after fewer failures in a row.
+	suspectChance = 1e-3 // A streak that is less likely makes its slot suspect.
+	replaceChance = 1e-6 // If the failed probes make it less likely than this, the worker is replaced.
+	rateWindow    = 64   // The failure rate of a slot covers about this many of its jobs.
+
+	// blindRetry is how long a waiting job spares a suspect slot while no job has succeeded elsewhere. It is short,
+	// because nothing shows yet that the other slots are better.
+	blindRetry = 2 * time.Second
+)
+
+// probation says when a suspect slot gets its next trial job, by how often its worker was replaced. That is after
+// so many successes of other slots or, if the job would otherwise have to wait, after so much time.
+var probation = [...]struct {
+	successes uint64
+	wait      time.Duration
+}{{12, 30 * time.Second}, {12, 30 * time.Second}, {256, 2 * time.Minute}, {1024, 10 * time.Minute}}
+
+// health is what the outcomes of jobs say about a slot.
+type health struct {
+	jobs, failures float64 // Decaying counts, see rateWindow.
+	suspect        bool
+	streak
+}
+
+// A streak describes the failures of a slot since its last success.
+type streak struct {
+	length   int
+	probes   int       // How many of the failures were probes.
+	replaced int       // How many workers were replaced for them.
+	failedAt time.Time // When the latest one happened.
+	// first and latest are the generation's count of successes at failure number minStreak, and at the latest one.
+	first, latest uint64
+}
+
+// judge records the outcome of a job of w, and retires w if it is to blame for its failures.
+func (m *Machine) judge(w *worker, outcome Outcome, probe bool) {
+	g, s := w.gen, &w.gen.slots[w.slot]
+	if outcome == Neutral || g != m.current {
+		return
+	}
+	const decay = 1 - 1.0/rateWindow
+	s.jobs, s.failures = s.jobs*decay+1, s.failures*decay
+	if outcome == Success {
+		if s.replaced > 0 { // Those failures say nothing about the callers' jobs.
+			s.jobs, s.failures = 1, 0
+		}
+		g.successes++
+		s.streak = streak{}
+		if g.suspects > 0 {
+			m.review(g)
+		}
+		return
+	}
+	s.failures++
+	s.length++
+	s.failedAt, s.latest = m.now, g.successes
+	if s.length <= minStreak {
+		s.first = g.successes
+	}
+	if probe && s.suspect {
+		s.probes++
+		if math.Pow(g.siblingRate(s), float64(minStreak+s.probes)) < replaceChance {
+			s.replaced++
+			w.retiring = Failing
+		}
+	}
+	m.review(g)
+}
+
+// review decides which slots of g are suspect.
+func (m *Machine) review(g *generation) {
+	best := 1.0 // The lowest failure rate.
+	for i := range g.slots {
+		if s := &g.slots[i]; !s.startFailed {
+			best = min(best, s.failures/max(1, s.jobs))
+		}
+	}
+	isOdd := func(s *slot) bool {
+		return s.replaced > 0 || s.length >= minStreak && math.Pow(best, float64(s.length)) < suspectChance
+	}
+	hasTrusted := func() bool {
+		for i := range g.slots {
+			if s := &g.slots[i]; !s.startFailed && !isOdd(s) {
+				return true
+			}
+		}
+		return false
+	}
+	if !hasTrusted() { // Jobs fail everywhere.
+		for i := range g.slots {
+			if s := &g.slots[i]; s.replaced == 0 {
+				s.streak = streak{}
+			}
+		}
+	}
+	hasAlternative := hasTrusted()
+	g.suspects = 0
+	for i := range g.slots {
+		s := &g.slots[i]
+		was := s.suspect
+		if s.suspect = hasAlternative && isOdd(s); s.suspect {
+			g.suspects++
+			if !was {
+				m.order(Order{Action: Probation, Slot: i})
+			}
+		}
+	}
+}
+
+// siblingRate returns the failure rate of the slots other than s, without those that are known to be broken.
+func (g *generation) siblingRate(s *slot) float64 {
+	var jobs, failures float64
+	for i := range g.slots {
+		if o := &g.slots[i]; o != s && o.replaced == 0 {
+			jobs, failures = jobs+o.jobs, failures+o.failures
+		}
+	}
+	return failures / max(1, jobs)
+}
+
+// isProbeDue reports whether s is suspect, and enough jobs have succeeded elsewhere for its next job to be a probe.
+func (g *generation) isProbeDue(s *slot) bool {
+	// The distance grows by one with each probe, so that probes do not keep meeting bad jobs that come periodically.
+	return s.suspect && g.successes-s.latest >= probation[min(s.replaced, len(probation)-1)].successes+uint64(s.probes)
+}
+
+// retryTime returns from when the suspect slot s gets a job for which no other worker has room.
+func (g *generation) retryTime(s *slot) time.Time {
+	if g.successes == s.first {
+		return s.failedAt.Add(blindRetry)
+	}
+	return s.failedAt.Add(probation[min(s.replaced, len(probation)-1)].wait)
+}
+
+// mayTry reports whether the suspect slot s may get a trial job now.
+func (m *Machine) mayTry(s *slot) bool {
+	if s.replaced > 1 && m.now.Sub(s.failedAt) < pause(s.replaced) { // Very short jobs must not cause constant reloads.
+		return false
+	}
+	return m.current.isProbeDue(s) || m.isPast(m.current.retryTime(s))
+}
+
+// rank is 1 for a slot that should get a job only if no other one has room, and otherwise 0.
+func (g *generation) rank(slot int) int {
+	if s := &g.slots[slot]; s.suspect && !g.isProbeDue(s) {
+		return 1
+	}
+	return 0
+}

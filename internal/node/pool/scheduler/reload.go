@@ -1,0 +1,147 @@
+package scheduler
+
+import "slices"
+
+// A trial is a generation that waits for its first ready worker. Until then the current one runs all jobs. The
+// trial starts a worker in each of its slots that is vacant. If none is, it takes over one slot from the current
+// generation. It fails when all these workers have failed.
+type trial struct {
+	*generation
+	target  int  // The slot that is being vacated, or -1.
+	started bool // Its workers were started.
+}
+
+// configure begins a trial of new rules.
+func (m *Machine) configure(r Rules) {
+	m.rollback()
+	g := &generation{Rules: r}
+	m.trial = &trial{generation: g, target: -1}
+	size := r.Workers
+	if r.PerJob && r.Variables == nil {
+		size = 0
+		for _, w := range m.workers { // vacancies takes the slots that are not listed for vacant.
+			size = max(size, min(w.slot+1, r.Workers))
+		}
+	}
+	g.slots = make([]slot, size)
+	switch {
+	case m.closed:
+		m.rollback()
+	case r.PerJob: // There is no worker to wait for.
+		m.commit()
+	}
+}
+
+// advanceTrial starts the workers of the trial, makes room for them, or ends the trial if they have failed.
+func (m *Machine) advanceTrial() {
+	t := m.trial
+	if t == nil {
+		return
+	}
+	if t.started {
+		if !slices.ContainsFunc(m.workers, func(w *worker) bool { return w.gen == t.generation && w.state != lingering }) {
+			m.rollback()
+		}
+		return
+	}
+	candidates := m.candidates()
+	for _, i := range candidates {
+		if m.isVacant(t.generation, i) {
+			m.start(t.generation, i, 0)
+			t.started = true
+		}
+	}
+	if t.started {
+		t.target = -1
+	} else if t.target < 0 {
+		t.target = slices.MinFunc(candidates, func(a, b int) int { return m.cost(a) - m.cost(b) })
+	}
+	for _, w := range m.workers {
+		w.yielding = t.reserves(w.gen, w.slot)
+	}
+}
+
+// candidates returns the slots in which the trial may start workers. It avoids those that fail with the current
+// rules, because a failure there would say nothing about the new ones.
+func (m *Machine) candidates() []int {
+	var all, good []int
+	for i := range m.trial.slots {
+		all = append(all, i)
+		if old := m.current; i >= len(old.slots) || !old.slots[i].startFailed && !old.slots[i].suspect {
+			good = append(good, i)
+		}
+	}
+	if len(good) == 0 {
+		return all
+	}
+	return good
+}
+
+// cost returns how many jobs must end before slot i of the trial is vacant.
+func (m *Machine) cost(i int) (jobs int) {
+	for _, w := range m.workers {
+		if conflicts(m.trial.generation, i, w.gen, w.slot) {
+			jobs += len(w.jobs)
+		}
+	}
+	return jobs
+}
+
+// reserves reports whether slot i of g must become vacant, or stay so, for the trial.
+func (t *trial) reserves(g *generation, i int) bool {
+	return t.target >= 0 && conflicts(t.generation, t.target, g, i)
+}
+
+// commit makes the trial the current generation. All other workers finish their jobs and stop.
+func (m *Machine) commit() {
+	m.current = m.trial.generation
+	m.surplus = m.queue.Waiting()
+	m.queue.SetPolicy(m.current.Policy)
+	m.endTrial(Commit)
+}
+
+// rollback drops the trial, if there is one.
+func (m *Machine) rollback() {
+	if m.trial != nil {
+		m.endTrial(Rollback)
+	}
+}
+
+// endTrial retires the workers that do not belong to the current generation, and reports how the trial has ended.
+func (m *Machine) endTrial(how Action) {
+	m.trial = nil
+	for _, w := range m.workers {
+		if w.yielding = false; w.gen != m.current {
+			w.retiring = Outdated
+		}
+	}
+	m.order(Order{Action: how})
+}
+
+// isVacant reports whether no live worker keeps a worker of g from starting in slot i.
+func (m *Machine) isVacant(g *generation, i int) bool {
+	if g.slots[i].occupied || g.live == len(m.workers) {
+		return !g.slots[i].occupied
+	}
+	return !slices.ContainsFunc(m.workers, func(w *worker) bool { return conflicts(g, i, w.gen, w.slot) })
+}
+
+// conflicts reports whether slot i of a and slot k of b must not have workers at the same time.
+func conflicts(a *generation, i int, b *generation, k int) bool {
+	switch {
+	case a == b:
+		return i == k
+	case a.Variables == nil && b.Variables == nil:
+		return i == k && a.PerJob
+	}
+	// A device may have moved to another slot, so all slots whose variables have changed exclude each other.
+	return i == k || a.variables(i) != b.variables(i) && a.variables(k) != b.variables(k)
+}
+
+// variables returns the variables of slot i, or "" if it has none.
+func (g *generation) variables(i int) string {
+	if i < len(g.Variables) {
+		return g.Variables[i]
+	}
+	return ""
+}

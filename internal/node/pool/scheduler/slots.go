@@ -1,0 +1,216 @@
+package scheduler
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+const (
+	firstPause  = 100 * time.Millisecond // The pause after the second failure in a row.
+	maxPause    = 30 * time.Second
+	stableAge   = time.Minute // A worker that fails after this age begins a new count of failures.
+	retryPause  = time.Second // The pause between attempts to start a program without a protocol. They cost little.
+	maxFailures = 3           // After this many failed starts in a row, jobs do not wait for a worker.
+)
+
+// A generation is a set of rules, with the state of its slots. Each reload begins a new one.
+type generation struct {
+	Rules
+	// slots has Workers entries. With PerJob, Workers may be huge, so entries are added as they are needed.
+	slots []slot
+	live  int // How many workers it has.
+
+	backoff  backoff   // It counts the failures that have left no slot able to start, and delays all slots.
+	failedAt time.Time // When backoff last counted a failure.
+	down     bool      // No worker can start, so jobs fail at once.
+
+	successes uint64 // How many jobs have succeeded.
+	suspects  int    // How many slots are suspect.
+}
+
+// A slot is the place of one worker. Its state outlives the worker, because a fault may lie in the slot's device.
+type slot struct {
+	occupied    bool    // A worker of this generation has it.
+	asleep      bool    // No worker starts until a job needs one.
+	startFailed bool    // Its latest worker did not become ready.
+	backoff     backoff // It counts the workers that have failed without a job.
+	turn        uint64  // When it was last freed, by Machine.turn.
+	health
+}
+
+// A backoff delays starts after failures.
+type backoff struct {
+	failures int       // How many failures there were in a row.
+	until    time.Time // No worker starts before this time.
+}
+
+// add counts a failure. From the second one on, it sets a pause that doubles each time.
+func (b *backoff) add(now time.Time) {
+	if b.failures++; b.failures > 1 {
+		b.until = now.Add(pause(b.failures - 2))
+	}
+}
+
+// pause returns firstPause doubled n times, and at most maxPause.
+func pause(n int) time.Duration { return min(maxPause, firstPause<<min(n, 16)) }
+
+// start orders the start of a worker of g in a vacant slot. If id is not 0, the worker exists only for that job.
+func (m *Machine) start(g *generation, slot int, id uint64) {
+	m.lastID++
+	w := &worker{id: m.lastID, gen: g, slot: slot, born: m.now}
+	if id != 0 {
+		w.state = ready
+		m.assign(w, id)
+	}
+	g.slots[slot].occupied = true
+	g.live++
+	m.workers = append(m.workers, w)
+	m.order(Order{Action: Start, Worker: w.id, Job: id, Slot: slot, Trial: g != m.current})
+}
+
+// accept lets w take jobs. The first worker of a trial proves that the new rules work.
+func (m *Machine) accept(w *worker, in Input) {
+	g := w.gen
+	w.state, w.keepable, w.pingable = ready, in.Keepable, in.Pingable
+	w.used, w.heard, w.turn = m.now, m.now, m.nextTurn()
+	g.slots[w.slot].startFailed, g.down, g.backoff = false, false, backoff{}
+	m.review(g)
+	if m.trial != nil && g == m.trial.generation {
+		m.commit()
+	}
+}
+
+// worked records that the worker of a slot has ended a job, so that earlier failed starts are forgotten.
+func (g *generation) worked(slot int) {
+	g.slots[slot].backoff = backoff{}
+	if g.PerJob {
+		g.backoff.failures = 0
+	}
+}
+
+// fail records that w has died, is broken or is unresponsive.
+func (m *Machine) fail(w *worker) {
+	if len(w.jobs) > 0 {
+		// A job may be to blame. No pause is needed, because this cannot repeat without another job.
+		if i := slices.IndexFunc(w.jobs, func(j job) bool { return !j.canceled }); i >= 0 {
+			m.judge(w, Failure, w.jobs[i].probe)
+		}
+		return
+	}
+	g, s := w.gen, &w.gen.slots[w.slot]
+	if w.state == ready && m.now.Sub(w.born) > stableAge {
+		s.backoff.failures = 0
+	}
+	s.backoff.add(m.now)
+	if w.state != starting {
+		return
+	}
+	s.startFailed = true
+	m.review(g)
+	// Workers that started together count as one failure.
+	if g.cannotStart() && (g.backoff.failures == 0 || !w.born.Before(g.failedAt)) {
+		g.backoff.add(m.now)
+		g.failedAt = m.now
+		if g.backoff.failures >= maxFailures && g == m.current {
+			g.down = true
+			m.flush(NoWorker)
+		}
+	}
+}
+
+// cannotStart reports whether the latest start has failed in every slot.
+func (g *generation) cannotStart() bool {
+	return len(g.slots) > 0 && !slices.ContainsFunc(g.slots, func(s slot) bool { return !s.startFailed })
+}
+
+// refuse removes w, whose program could not be started for its job, and refuses the job. After maxFailures in a
+// row, all jobs are refused for retryPause.
+func (m *Machine) refuse(w *worker) {
+	if g := w.gen; w.state < stopping {
+		w.state, w.reason = stopping, NoWorker
+		if g.backoff.failures++; g.backoff.failures >= maxFailures && g == m.current {
+			g.down, g.backoff.until = true, m.now.Add(retryPause)
+			m.flush(NoWorker)
+		}
+	}
+	m.exit(w, Input{})
+}
+
+// endPause lets a pool with PerJob take jobs again after retryPause. The next job shows whether its program starts.
+func (m *Machine) endPause() {
+	if g := m.current; g.PerJob && m.isPast(g.backoff.until) {
+		g.down, g.backoff.until = false, time.Time{}
+	}
+}
+
+// mayStart reports whether a worker of the current generation may start in slot i now.
+func (m *Machine) mayStart(i int) bool {
+	g := m.current
+	return !m.closed && m.isVacant(g, i) && !m.now.Before(g.backoff.until) && !m.now.Before(g.slots[i].backoff.until) &&
+		(m.trial == nil || !m.trial.reserves(g, i))
+}
+
+// startMissing starts workers in the vacant slots. Slots whose latest start has failed try again one at a time.
+func (m *Machine) startMissing() {
+	g := m.current
+	if g.PerJob {
+		return
+	}
+	m.wakeSlots()
+	retry := -1
+	for i := range g.slots {
+		switch s := &g.slots[i]; {
+		case s.occupied || s.asleep || !m.mayStart(i):
+		case !s.startFailed:
+			m.start(g, i, 0)
+		case retry < 0 || s.turn < g.slots[retry].turn:
+			retry = i
+		}
+	}
+	if retry >= 0 && !slices.ContainsFunc(m.workers, func(w *worker) bool { return w.state == starting }) {
+		m.start(g, retry, 0)
+	}
+}
+
+// wakeSlots wakes as many sleeping slots as the waiting jobs need.
+func (m *Machine) wakeSlots() {
+	g := m.current
+	if g.IdleTimeout == 0 || m.queue.Len() == 0 {
+		return
+	}
+	free := m.free()
+	if free > m.queue.Held() { // The jobs wait because of a limit of their owners.
+		return
+	}
+	need := m.queue.Demand() - free - m.expected(false)
+	for _, suspect := range []bool{false, true} {
+		for i := range g.slots {
+			if s := &g.slots[i]; need > 0 && s.asleep && s.suspect == suspect && (!suspect || m.mayTry(s)) {
+				s.asleep = false
+				need -= g.Concurrency
+			}
+		}
+	}
+}
+
+// vacancies returns how many programs of a pool with PerJob may start now, and the slot for the next one.
+func (m *Machine) vacancies() (n, best int) {
+	g := m.current
+	if m.closed || g.down {
+		return 0, 0
+	}
+	for len(g.slots) < min(g.Workers, len(m.workers)+1) { // So at least one is vacant, if the rules allow it.
+		g.slots = append(g.slots, slot{})
+	}
+	for i := range g.slots {
+		s := &g.slots[i]
+		if s.occupied || !m.mayStart(i) || s.suspect && !m.mayTry(s) {
+			continue
+		}
+		if n++; n == 1 || cmp.Or(cmp.Compare(g.rank(i), g.rank(best)), cmp.Compare(s.turn, g.slots[best].turn)) < 0 {
+			best = i
+		}
+	}
+	return n + g.Workers - len(g.slots), best
+}

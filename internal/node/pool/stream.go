@@ -1,0 +1,217 @@
+package pool
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/value"
+	"github.com/tandem-actors/tandem/worker"
+)
+
+const (
+	// window is how many bytes of a job's messages are buffered in each direction, apart from the last message.
+	window = 256 << 10
+	// lastOutput is how many more bytes a canceled job may buffer, so that a slow opener does not delay its end.
+	lastOutput = 1 << 20
+	// pumpGrace is how long a worker that has answered may take to read messages that the opener had sent before.
+	pumpGrace = time.Second
+)
+
+// A message is a value from the worker, with its cost in flow control.
+type message struct {
+	value payload
+	size  int
+}
+
+// A duplex carries the messages of one job. It has two goroutines: forward passes the worker's messages from a
+// buffer to the opener, and pump passes the opener's messages to the worker.
+//
+// A worker with flow control sends no more than the buffer holds, so a slow opener stalls only its own job. With
+// any other worker, the pool stops reading the pipe while the buffer is full.
+type duplex struct {
+	wg        sync.WaitGroup
+	forwarded chan struct{}      // Closed when forward has ended; nil if the stream was not started.
+	pumped    chan struct{}      // Closed when pump has ended.
+	stopPump  context.CancelFunc // Ends pump, unless it is writing.
+	// These errors may be read when their goroutine has ended.
+	forwardErr error // The opener cannot get a message.
+	pumpErr    error // The worker cannot get a message.
+	writeErr   error // The pipe may hold half a frame.
+
+	mu       sync.Mutex // Guards what follows.
+	changed  sync.Cond
+	buffer   []message
+	buffered int  // The total size of buffer, and of the message that is being forwarded.
+	credit   int  // How many more bytes pump may send.
+	canceled bool // The buffer may hold lastOutput more.
+	dropping bool // Further messages are discarded.
+	flushing bool // The worker has exited. The rest of its pipe is bounded, so put does not wait any more.
+	closed   bool // No more messages come.
+}
+
+func newDuplex() *duplex {
+	s := &duplex{credit: window}
+	s.changed.L = &s.mu
+	return s
+}
+
+// update calls f with mu held, and wakes the goroutines that wait for a change.
+func (s *duplex) update(f func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f()
+	s.changed.Broadcast()
+}
+
+// put adds m to the buffer, and waits for room if necessary. If the worker is shared with other jobs, it drops the
+// excess output of a canceled job instead, which would otherwise stall them.
+func (s *duplex) put(m message, isShared bool) {
+	s.update(func() {
+		for !s.dropping && !s.flushing && s.buffered >= window && (!s.canceled || s.buffered >= window+lastOutput) {
+			if s.dropping = s.canceled && isShared; !s.dropping {
+				s.changed.Wait()
+			}
+		}
+		if !s.dropping {
+			s.buffer, s.buffered = append(s.buffer, m), s.buffered+m.size
+		}
+	})
+}
+
+// next frees the room of the previous message, and returns the next one. ok is false after the last one.
+func (s *duplex) next(previous message) (m message, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.buffered -= previous.size
+	s.changed.Broadcast()
+	for len(s.buffer) == 0 && !s.closed {
+		s.changed.Wait()
+	}
+	if len(s.buffer) == 0 {
+		return m, false
+	}
+	m, s.buffer[0], s.buffer = s.buffer[0], message{}, s.buffer[1:]
+	return m, true
+}
+
+func (s *duplex) addCredit(n int) { s.update(func() { s.credit += n }) }
+
+// awaitCredit subtracts spent from the credit, and waits until some is left. It reports false if ctx is done.
+func (s *duplex) awaitCredit(ctx context.Context, spent int) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for s.credit -= spent; s.credit <= 0 && ctx.Err() == nil; {
+		s.changed.Wait()
+	}
+	return ctx.Err() == nil
+}
+
+// startStream tells the opener that j has started, and starts the goroutines of its stream. finishStream waits for
+// them.
+func (p *Pool) startStream(w *proc, j *job) {
+	s := j.stream
+	context.AfterFunc(j.active, func() { s.update(func() { s.canceled = true }) })
+	_ = j.opener.Started(j.active, payload(value.Null)) // It fails only if active is done.
+	ctx, cancel := context.WithCancel(j.active)
+	s.forwarded, s.pumped = make(chan struct{}), make(chan struct{})
+	s.stopPump = func() { s.update(cancel) }
+	s.wg.Go(func() { // Ends when the stream is closed, and the opener has read it or j.output is done.
+		defer close(s.forwarded)
+		p.forward(w, j)
+	})
+	s.wg.Go(func() { // Ends when ctx is done, and the worker has read the last frame or is gone.
+		defer close(s.pumped)
+		p.pump(ctx, w, j)
+	})
+}
+
+// forward sends the buffered messages to the opener, and returns their credit to the worker.
+func (p *Pool) forward(w *proc, j *job) {
+	s, owed := j.stream, 0
+	for m, ok := s.next(message{}); ok; m, ok = s.next(m) {
+		if err := j.opener.Send(j.output, m.value); err != nil && j.active.Err() == nil && s.forwardErr == nil {
+			s.forwardErr = err // It is too large, for example.
+			p.giveUp(j)
+		}
+		if owed += m.size; owed >= window/2 && w.has(worker.FeatureFlow) {
+			// The room is freed first, so that the reader never waits for it.
+			s.update(func() { s.buffered -= m.size })
+			_ = w.conn.Write(&worker.Frame{Kind: worker.KindCredit, ID: j.id, Credit: owed}) // The reader notices a failure.
+			owed, m.size = 0, 0
+		}
+	}
+}
+
+// pump sends the messages of the opener to the worker, until they end or ctx is done.
+func (p *Pool) pump(ctx context.Context, w *proc, j *job) {
+	s, spent := j.stream, 0
+	for v, err := range j.opener.All(ctx) {
+		if err == nil {
+			err = checkSize(v)
+		}
+		if err != nil {
+			if ctx.Err() == nil {
+				s.pumpErr = fmt.Errorf("message of the opener: %w", err)
+				p.giveUp(j)
+			}
+			return
+		}
+		if w.has(worker.FeatureFlow) && !s.awaitCredit(ctx, spent) {
+			return
+		}
+		f := &worker.Frame{Kind: worker.KindMessage, ID: j.id}
+		w.setValue(f, v)
+		if spent, s.writeErr = w.conn.WriteSized(f); s.writeErr != nil {
+			return
+		}
+	}
+	if ctx.Err() == nil {
+		s.writeErr = w.conn.Write(&worker.Frame{Kind: worker.KindMessage, ID: j.id, End: true})
+	}
+}
+
+// closeStream ends the stream of a job that w has answered. It waits until the opener has got all messages, unless
+// the job is canceled. It reports whether w can still read frames.
+func (j *job) closeStream(w *proc) (isFit bool) {
+	s := j.stream
+	if s.forwarded == nil {
+		return false
+	}
+	s.update(func() { s.closed = true })
+	s.stopPump()
+	select {
+	case <-s.forwarded:
+	case <-j.active.Done():
+	}
+	select {
+	case <-s.pumped:
+	case <-time.After(pumpGrace):
+		if w.cfg.Concurrency == 1 { // Otherwise the deadline would also cut the frames of other jobs.
+			_ = w.in.SetWriteDeadline(time.Now())
+			<-s.pumped
+			return false
+		}
+		<-s.pumped
+	}
+	return s.writeErr == nil
+}
+
+// finishStream waits for the goroutines of a job that has ended, and records their errors.
+func (j *job) finishStream() {
+	s := j.stream
+	if s.forwarded == nil {
+		return
+	}
+	s.update(func() { s.closed = true })
+	s.stopPump()
+	select {
+	case <-s.forwarded:
+	default:
+		j.limitOutput(outputWait)
+	}
+	s.wg.Wait()
+	j.fail(s.pumpErr) // These errors are why the job was canceled, whatever the worker has answered.
+	j.fail(s.forwardErr)
+}
