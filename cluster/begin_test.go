@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 var (
@@ -250,6 +251,7 @@ func (h *hostile) Error() string { return h.text }
 
 // A start that is there is used: what cancels the wait for it is too late.
 func TestBegin_C35_startBeforeTheCancelHolds(t *testing.T) {
+	testkit.SkipIfShort(t)
 	for range 50 {
 		var cancel context.CancelCauseFunc
 		b := begin(t, func(ctx context.Context, _ *cluster.Nursery) context.Context {

@@ -53,6 +53,7 @@ func newRegistry(t *testing.T) *registry {
 
 // Who moves much data, or cannot move it, is not taken for dead (pitfall 45).
 func TestNode_stalledDataDelaysNoHeartbeat(t *testing.T) {
+	testkit.SkipIfShort(t)
 	r := newRegistry(t)
 	way := testkit.NewProxy(t, r.url)
 	data := r.dial("nats://"+way.Addr, "data")

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
 
@@ -170,6 +171,7 @@ func (a *attempt) check(ctx context.Context, ret string, err error, took time.Du
 // However a context ends, the opener gets what the documentation says, and the same from an
 // actor of its own node as from one of another.
 func TestOpen_everyEnd(t *testing.T) {
+	testkit.SkipIfShort(t)
 	all := attempts()
 	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	all = all[:sim.Often(len(all))]

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -127,6 +128,7 @@ func findAndCall(ctx context.Context, n *cluster.Node, name string, do func(p *c
 // Callers by name do not notice that a node drains and closes: no call fails, though
 // all the time there are some.
 func TestDrain_callersByNameDoNotNotice(t *testing.T) {
+	testkit.SkipIfShort(t)
 	eachFabric(t, func(w *world) {
 		client := w.node("client")
 		w.spawn(w.node("stays"), "actor", serveDouble())

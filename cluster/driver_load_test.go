@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // crowd calls p's block n times at once, and gives each its error in the end.
@@ -44,6 +45,7 @@ func wordy(name string) string { return name + strings.Repeat("-", 200) }
 // A node that closes with very many contexts, which it runs or has opened, tells all of
 // their other sides who ended them, and why.
 func TestDriver_closeWithManyContexts(t *testing.T) {
+	testkit.SkipIfShort(t)
 	const contexts = 10_000
 	for _, opener := range []bool{false, true} {
 		inBubble(t, func(w *world) {
@@ -84,6 +86,7 @@ func TestDriver_closeWithManyContexts(t *testing.T) {
 
 // Both sides hold very many tasks that ignore the loss: they agree on it once.
 func TestDriver_stubbornTasksDoNotPingPong(t *testing.T) {
+	testkit.SkipIfShort(t)
 	const contexts = 8_000
 	inBubble(t, func(w *world) {
 		a, b := w.node(wordy("a")), w.node(wordy("b"))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
 
@@ -111,6 +112,7 @@ func TestDriver_lostTaskDoesNotSpoilTheHealedLink(t *testing.T) {
 
 // Openings that are refused as too many leave nothing behind.
 func TestDriver_refusedOpeningsLeaveNothing(t *testing.T) {
+	testkit.SkipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		n, err := cluster.Start(t.Context(), cluster.Config{Name: "a", MaxTasks: 1})
 		if err != nil {

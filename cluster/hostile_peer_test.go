@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	actorcontext "github.com/tandem-actors/tandem/context"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -22,6 +23,7 @@ import (
 // with a call: memory stays bounded, the rest is refused and counted, and nothing
 // of them is kept.
 func TestHostile_H14_unknownNodes(t *testing.T) {
+	testkit.SkipIfShort(t)
 	eachFabric(t, func(w *world) {
 		a, b := w.node("a"), w.node("b")
 		s := newStranger(w)

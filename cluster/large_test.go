@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // pattern returns a value of that size that begins with seed, and in which every part is different.
@@ -143,6 +144,7 @@ func TestLarge_olderNodes(t *testing.T) {
 // A stream that nobody reads holds no more than one value may have. The next one waits at its
 // sender, and other contexts are served.
 func TestLarge_nobodyReads(t *testing.T) {
+	testkit.SkipIfShort(t)
 	const size = 3 << 20
 	blobs := cluster.Task[cluster.None, cluster.None, cluster.None, []byte, cluster.None]("blobs")
 	eachFabric(t, func(w *world) {

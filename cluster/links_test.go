@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
 
@@ -296,6 +297,7 @@ func TestMaxTasks_oneAfterTheOtherOnABusyLink(t *testing.T) {
 
 // A task keeps its place until its answer is on its way, so a peer that reads nothing cannot make the node hold more.
 func TestMaxTasks_answersThatWaitCount(t *testing.T) {
+	testkit.SkipIfShort(t)
 	const most = 100
 	text := strings.Repeat("x", 16<<10)
 	ask := cluster.Func[cluster.None, string]("ask")

@@ -19,8 +19,8 @@ import (
 
 const lightly = cluster.Func[[]byte, []byte]("lightly")
 
-// spawnLight spawns an actor that runs serve. Calls of it from n begin without sides.
-func (w *world) spawnLight(n *cluster.Node, serve func(context.Context) ([]byte, error)) *cluster.Portal {
+// spawnLocal spawns an actor that runs serve. Calls of it from n begin without sides.
+func (w *world) spawnLocal(n *cluster.Node, serve func(context.Context) ([]byte, error)) *cluster.Portal {
 	w.Helper()
 	p := w.spawn(n, "actor", lightly.Serve(func(ctx context.Context, arg []byte) ([]byte, error) {
 		if len(arg) > 0 {
@@ -35,7 +35,7 @@ func (w *world) spawnLight(n *cluster.Node, serve func(context.Context) ([]byte,
 	return p
 }
 
-func isLight(ctx context.Context) bool { return fmt.Sprintf("%T", ctx) == "*driver.LocalCall" }
+func isLocalCall(ctx context.Context) bool { return fmt.Sprintf("%T", ctx) == "*driver.LocalCall" }
 
 // A runningCall is a call whose endpoint has not used its ctx yet.
 type runningCall struct {
@@ -79,12 +79,12 @@ func seenIn(ctx context.Context) string {
 }
 
 // story makes a call, and returns what everybody has seen of it. A trace gives it sides from the start.
-func story(t *testing.T, light bool, happen func(runningCall) any, end func(context.Context) ([]byte, error)) (told string) {
+func story(t *testing.T, isLocal bool, happen func(runningCall) any, end func(context.Context) ([]byte, error)) (told string) {
 	t.Helper()
 	inBubble(t, func(w *world) {
 		n := w.with(cluster.Config{Name: "a", MaxTasks: 1, MaxMessage: 1 << 20, CancelGrace: 200 * time.Millisecond})
 		running, goOn, outcome := make(chan context.Context, 1), make(chan struct{}), make(chan string, 1)
-		p := w.spawnLight(n, func(ctx context.Context) ([]byte, error) {
+		p := w.spawnLocal(n, func(ctx context.Context) ([]byte, error) {
 			running <- ctx
 			<-goOn
 			return end(ctx)
@@ -92,7 +92,7 @@ func story(t *testing.T, light bool, happen func(runningCall) any, end func(cont
 		ctx, cancel := context.WithCancelCause(w.ctx())
 		ctx, stop := context.WithTimeout(ctx, 10*time.Millisecond)
 		defer stop()
-		if !light {
+		if !isLocal {
 			ctx = trace.ContextWithSpanContext(ctx, trace.SpanContext{}.WithTraceID(trace.TraceID{1}).WithSpanID(trace.SpanID{1}))
 		}
 		go func() {
@@ -100,7 +100,7 @@ func story(t *testing.T, light bool, happen func(runningCall) any, end func(cont
 			outcome <- fmt.Sprintf("%s, %T: %[2]v", result, err)
 		}()
 		inner := within(w, "the start", running)
-		if isLight(inner) != light {
+		if isLocalCall(inner) != isLocal {
 			w.Errorf("the ctx of the endpoint is a %T", inner)
 		}
 		synctest.Wait()
@@ -114,7 +114,7 @@ func story(t *testing.T, light bool, happen func(runningCall) any, end func(cont
 	return regexp.MustCompile(`[0-9a-f-]{36}`).ReplaceAllString(told, "ID")
 }
 
-func TestLight_isLikeACallWithSides(t *testing.T) {
+func TestLocalCall_isLikeACallWithSides(t *testing.T) {
 	for what, happen := range meanwhile {
 		for how, end := range lastly {
 			t.Run(what+"/"+how, func(t *testing.T) {
@@ -127,11 +127,11 @@ func TestLight_isLikeACallWithSides(t *testing.T) {
 }
 
 // Calls get their sides at any moment, and none slips past the cancel of its actor.
-func TestLight_racesWithLooksAndCancels(t *testing.T) {
+func TestLocalCall_racesWithLooksAndCancels(t *testing.T) {
 	eachFabric(t, func(w *world) {
 		n, ctx := w.node("a"), w.ctx()
 		for round := range 50 {
-			p := w.spawnLight(n, func(ctx context.Context) ([]byte, error) {
+			p := w.spawnLocal(n, func(ctx context.Context) ([]byte, error) {
 				for ctx.Err() == nil {
 					runtime.Gosched()
 				}
@@ -165,10 +165,10 @@ func TestLight_racesWithLooksAndCancels(t *testing.T) {
 	})
 }
 
-func TestLight_sharesNoBytes(t *testing.T) {
+func TestLocalCall_sharesNoBytes(t *testing.T) {
 	inBubble(t, func(w *world) {
 		kept := []byte("kept")
-		p := w.spawnLight(w.node("a"), func(context.Context) ([]byte, error) { return kept, nil })
+		p := w.spawnLocal(w.node("a"), func(context.Context) ([]byte, error) { return kept, nil })
 		for _, arg := range [][]byte{nil, kept} {
 			got, err := lightly.Call(w.ctx(), p, arg)
 			if clear(got); err != nil || string(kept) != "kept" {
@@ -179,7 +179,7 @@ func TestLight_sharesNoBytes(t *testing.T) {
 }
 
 // The caller of an inline endpoint cannot cancel it, so the timer of the endpoint must.
-func TestLight_inlineEndpointHasItsDeadline(t *testing.T) {
+func TestLocalCall_inlineEndpointHasItsDeadline(t *testing.T) {
 	inBubble(t, func(w *world) {
 		p := w.spawn(w.node("a"), "actor", lightly.Serve(func(ctx context.Context, _ []byte) ([]byte, error) {
 			for ctx.Err() == nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
 
@@ -140,6 +141,7 @@ func calm(t *testing.T, n *cluster.Node, actor string) {
 // and whichever first: no value is lost or repeated before the break, both sides
 // end with LinkLost, and nobody needs to interrupt them.
 func TestLoss_H01_breakMatrix(t *testing.T) {
+	testkit.SkipIfShort(t)
 	breaks := map[string]func(x *pair){
 		"none":                 func(*pair) {},
 		"parent":               func(x *pair) { x.crash(x.b) },

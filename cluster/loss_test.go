@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	actorcontext "github.com/tandem-actors/tandem/context"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -199,6 +200,7 @@ func idleTask(ctx context.Context, _ *child) error { <-ctx.Done(); return contex
 // or a message, does something else, or sends. The wait ends with LinkLost, and
 // both sides know.
 func TestLoss_peerGone(t *testing.T) {
+	testkit.SkipIfShort(t)
 	outlive := func(ctx context.Context) context.Context { return context.WithoutCancel(ctx) }
 	for name, wait := range map[string]func(ctx context.Context, c *parent) error{
 		"result_H02": func(ctx context.Context, c *parent) error { _, err := c.Result(outlive(ctx)); return err },

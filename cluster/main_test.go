@@ -83,6 +83,9 @@ func startNATS(t testing.TB) (url string) {
 
 func startBroker(t testing.TB) *broker.Broker {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("-short leaves out the tests over real NATS")
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	b, err := broker.Start(ctx, broker.Config{})

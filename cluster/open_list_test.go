@@ -16,6 +16,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // burst is a little more than the buffers of K-01 hold.
@@ -179,6 +180,7 @@ var forbidden = []string{
 
 // K-04: no breakpoint, no terminal and no exit in what a node runs.
 func TestOpenList_K04_noDebugHooks(t *testing.T) {
+	testkit.SkipIfShort(t)
 	needed := map[string]bool{}
 	for _, pkg := range append(embedded(t), "transport/broker") { // Registrars embed that one.
 		eachSource(t, pkg, func(set *token.FileSet, name string, f *ast.File) {

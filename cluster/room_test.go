@@ -10,11 +10,13 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // Callers wait for room on their link, which holds a bounded number of bytes. The wait ends when there is room,
 // when their ctx is done, when the link is lost, or when their node closes.
 func TestCall_waitsForRoom(t *testing.T) {
+	testkit.SkipIfShort(t)
 	const (
 		measure = cluster.Func[[]byte, int]("measure")
 		take    = cluster.Task[[]byte, int, int, int, int]("take")

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 var (
@@ -22,6 +24,7 @@ var (
 // encoding/json. Package reflect cannot make types with methods, so this test writes their source,
 // and runs it with the program in testdata/values.
 func TestValues_generatedTypes(t *testing.T) {
+	testkit.SkipIfShort(t)
 	dir := *valuesKeep
 	if dir == "" {
 		dir = t.TempDir()

@@ -42,9 +42,6 @@ const historyClients = 8
 //
 // The seed fixes the order of the faults and what each client tries. It does not fix the timing.
 func TestHistory(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes most of a minute")
-	}
 	t.Parallel()
 	for i := range *historySeeds {
 		seed := *historySeed + i

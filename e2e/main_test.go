@@ -8,6 +8,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -32,6 +33,10 @@ const testTimeout = 30 * time.Second
 var bin string
 
 func TestMain(m *testing.M) {
+	if flag.Parse(); testing.Short() {
+		fmt.Println("-short leaves out the tests of e2e, which build and run the commands")
+		return
+	}
 	if signal.Ignored(syscall.SIGHUP) { // Under nohup. Children inherit that a signal is ignored, but not that it is caught.
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	}

@@ -23,9 +23,6 @@ import (
 // The machine of one client vanishes, and another client stops reading. The first loses its job and
 // its connection to the registrar. The second gets all of its output.
 func TestNetns_vanishedClientIsCutOffButPausedOneIsNot(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes half a minute")
-	}
 	t.Parallel()
 	l := newLab(t, "server", "vanished", "paused")
 	server, vanished, paused := l.hosts[0], l.hosts[1], l.hosts[2]

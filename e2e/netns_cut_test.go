@@ -40,9 +40,6 @@ var cuttings = map[string]cutting{
 func TestNetns_A46_A47_cutRegistrar(t *testing.T) {
 	for name, cut := range cuttings {
 		t.Run(name, func(t *testing.T) {
-			if testing.Short() && name != "isolated" {
-				t.Skip("takes half a minute")
-			}
 			t.Parallel()
 			s := newSite(t, 3)
 			whole, r3 := s.registrars[:2], s.registrars[2]

@@ -11,9 +11,6 @@ import (
 // Every host loses a quarter of the packets that come to it. Nobody is evicted, and
 // nobody dead is found.
 func TestNetns_A45_loss(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes half a minute")
-	}
 	t.Parallel()
 	s := newSite(t, 3)
 	begun := time.Now()
@@ -36,9 +33,6 @@ func TestNetns_A45_loss(t *testing.T) {
 func TestNetns_A45_stoppedNode(t *testing.T) {
 	for name, d := range map[string]time.Duration{"3s": 3 * time.Second, "30s": 30 * time.Second} {
 		t.Run(name, func(t *testing.T) {
-			if testing.Short() && name == "30s" {
-				t.Skip("takes half a minute")
-			}
 			t.Parallel()
 			s := newSite(t, 3)
 			n1, n2, n3 := s.nodes["n1"], s.nodes["n2"], s.nodes["n3"]
@@ -81,9 +75,6 @@ func TestNetns_A22_A44_restartUnderTheSameName(t *testing.T) {
 // Two of five registrars are killed at once. The three that are left lose nobody
 // who was not connected through those two, take registrations, and finding goes on.
 func TestNetns_A47_twoOfFiveRegistrars(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes half a minute")
-	}
 	t.Parallel()
 	s := newSite(t, 5)
 	left, gone := s.registrars[:3], s.registrars[3:]

@@ -224,7 +224,10 @@ func TestCancel_saysWhenItIsInDoubt(t *testing.T) {
 	s.answers(s.send("DELETE", route, ""), 503, `"code":"in-doubt"`)
 	s.answers(s.send("DELETE", other.url+"/v1/runs/"+waiting, ""), 503, `"code":"in-doubt"`) // By now the node may be evicted.
 	resume()
-	testkit.Eventually(t, "a cancel that succeeds", func() bool { return s.send("DELETE", route, "").StatusCode == 200 })
+	testkit.Eventually(t, "a cancel that is certain", func() bool {
+		status := s.send("DELETE", route, "").StatusCode
+		return status == 200 || status == 404 // The first cancel may have waited for the node, and ended the job by now.
+	})
 	s.answers(resp, 200, `"outcome":"canceled"`)
 }
 

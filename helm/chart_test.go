@@ -23,6 +23,9 @@ var rewrite = flag.Bool("rewrite", false, "rewrite the golden files in testdata,
 // tools` built.
 func tool(t *testing.T, name string) string {
 	t.Helper()
+	if testing.Short() {
+		t.Skipf("-short leaves out the tests that run %s", name)
+	}
 	variable := "TANDEM_" + strings.ToUpper(name)
 	if path := os.Getenv(variable); path != "" {
 		return path

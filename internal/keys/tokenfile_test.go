@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 func textOf(t *testing.T, dir, name string) string {
@@ -104,6 +106,7 @@ func TestTokens_callIncludesTools(t *testing.T) {
 }
 
 func TestAddToken_amongAHundredThousand(t *testing.T) {
+	testkit.SkipIfShort(t)
 	dir := newKeys(t)
 	text := []byte(textOf(t, dir, Tokens))
 	for i := range 100_000 {
@@ -149,6 +152,7 @@ func TestTokens_followsALargeFile(t *testing.T) {
 }
 
 func TestAddToken_writesNothingThatServersReject(t *testing.T) {
+	testkit.SkipIfShort(t)
 	for what, text := range map[string]string{
 		"a wrong line": "observe " + looks + "\nwatch " + looks + "\n",
 		"a full file":  "observe " + looks + "\n" + strings.Repeat("#", maxTokenFile-100),

@@ -51,3 +51,11 @@ func poll(holds func() bool) bool {
 	}
 	return true
 }
+
+// SkipIfShort skips a slow test under go test -short.
+func SkipIfShort(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
+}

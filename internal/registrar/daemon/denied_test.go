@@ -50,6 +50,7 @@ func readyz(t *testing.T, r Ready) (status int, text string) {
 // Pitfall 38: a registrar that is deaf or mute is not ready, and says on which
 // subject.
 func TestRegistrar_isNotReadyIfItIsDenied(t *testing.T) {
+	testkit.SkipIfShort(t)
 	for what, permissions := range map[string]*server.Permissions{
 		"reg.query": {Subscribe: &server.SubjectPermission{Deny: []string{"tandem.*.reg.query"}}},
 		".ack":      {Publish: &server.SubjectPermission{Deny: []string{"tandem.*.n.*.ack"}}},
@@ -69,6 +70,7 @@ func TestRegistrar_isNotReadyIfItIsDenied(t *testing.T) {
 
 // What a server keeps to itself is none of that; the status says so.
 func TestRegistrar_isReadyWithoutAdvisories(t *testing.T) {
+	testkit.SkipIfShort(t)
 	r, _ := start(t, Config{NATS: foreign(t, &server.Permissions{Publish: &server.SubjectPermission{Deny: []string{"$SYS.>"}}})})
 	testkit.Eventually(t, "ready", func() bool { status, _ := readyz(t, r); return status == http.StatusOK })
 	s, err := client(t, r).Status(t.Context())

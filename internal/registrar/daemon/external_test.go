@@ -36,6 +36,7 @@ func wantLengths(ctx context.Context, t *testing.T, from *cluster.Node, actor st
 // An account may take only small messages. Values of any size get through nevertheless, and registrars
 // copy and find more actors than fit into one message.
 func TestExternal_smallMessagesSuffice(t *testing.T) {
+	testkit.SkipIfShort(t)
 	e := external.Start(t, `no_auth_user: any, accounts { A { users: [{user: any, password: any}], limits { max_payload: 64K } } }`, nil)
 	_, end := start(t, Config{NATS: e.ClientURL()})
 	one := node(t, cluster.Config{Name: "one", Join: e.ClientURL()})
@@ -57,6 +58,7 @@ func TestExternal_smallMessagesSuffice(t *testing.T) {
 
 // Limits are lowered while all runs. Calls work again after that, or say what to set.
 func TestExternal_limitsAreLowered(t *testing.T) {
+	testkit.SkipIfShort(t)
 	e := external.Start(t, `max_payload: 1M`, nil)
 	r, _ := start(t, Config{NATS: e.ClientURL()})
 	one := node(t, cluster.Config{Name: "one", Join: e.ClientURL()})
@@ -95,6 +97,7 @@ func TestExternal_limitsAreLowered(t *testing.T) {
 
 // A NATS server may take more than a second to accept a login.
 func TestExternal_slowLogins(t *testing.T) {
+	testkit.SkipIfShort(t)
 	e := external.Start(t, ``, external.SlowLogin(1200*time.Millisecond))
 	r, _ := start(t, Config{NATS: e.ClientURL()})
 	testkit.Eventually(t, "the registrar is ready", func() bool { status, _ := readyz(t, r); return status == http.StatusOK })

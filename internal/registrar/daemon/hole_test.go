@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/transport/broker"
 )
 
@@ -66,6 +67,7 @@ func startHole(t *testing.T, to string) *hole {
 
 // Pitfall 28: a connection that takes nothing stops messages, not the registrar.
 func TestRegistrar_answersOverABlackHole(t *testing.T) {
+	testkit.SkipIfShort(t)
 	b, err := broker.Start(t.Context(), broker.Config{})
 	if err != nil {
 		t.Fatal(err)

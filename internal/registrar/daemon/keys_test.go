@@ -99,6 +99,7 @@ func TestKeys_clusterWorks(t *testing.T) {
 
 // A registrar that starts again gets a copy of each log from the node that writes it.
 func TestKeys_nodesSendCopies(t *testing.T) {
+	testkit.SkipIfShort(t)
 	dir := newKeys(t)
 	cfg := fixed(t, Config{Name: "r", Keys: dir})
 	was, stop := start(t, cfg)
@@ -328,6 +329,7 @@ func wantUse(ctx context.Context, t *testing.T, one, two *cluster.Node) {
 // Keys are replaced while a task runs over two brokers, which make their links anew:
 // it does not notice. Then the old keys are good for nothing.
 func TestKeys_areReplacedWhileAllRuns(t *testing.T) {
+	testkit.SkipIfShort(t)
 	dir, old, fresh := newKeys(t), t.TempDir(), t.TempDir()
 	copyKeys(t, dir, old, func(ring [][]byte) [][]byte { return ring })
 	ready := lockedTrio(t, dir)
@@ -405,6 +407,7 @@ func copyKeys(t *testing.T, from, to string, choose func([][]byte) [][]byte) {
 // A node whose keys are out of date says so, and does not give up: when it gets the
 // right ones, it is back.
 func TestKeys_lateOnesAreNotTooLate(t *testing.T) {
+	testkit.SkipIfShort(t)
 	before, after, own := newKeys(t), newKeys(t), t.TempDir()
 	copyKeys(t, before, own, func(ring [][]byte) [][]byte { return ring })
 	cfg := fixed(t, Config{Name: "r", Keys: before})

@@ -159,6 +159,7 @@ func TestMesh_theSmallerPartIsNotReady(t *testing.T) {
 // Three that start at once, each told of both others, are one NATS as soon as all
 // say that they are ready.
 func TestRegistrar_readyOnesReachEachOther(t *testing.T) {
+	testkit.SkipIfShort(t)
 	var routes, seeds []string
 	var cfgs [3]Config
 	for i := range cfgs {
@@ -241,6 +242,7 @@ func meshed(t *testing.T, buses ...*transport.NATS) {
 // Nothing but --join makes one NATS of three, and nodes that know one registrar
 // outlive it.
 func TestRegistrar_joinedOnesAreOneNATS(t *testing.T) {
+	testkit.SkipIfShort(t)
 	ready, stops := trio(t)
 	buses := []*transport.NATS{dial(t, ready[0].NATSURL), dial(t, ready[1].NATSURL), dial(t, ready[2].NATSURL)}
 	meshed(t, buses...)

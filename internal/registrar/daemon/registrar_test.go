@@ -201,6 +201,7 @@ func TestRegistrar_isNotReadyBeforeItHasMetOthers(t *testing.T) {
 
 // NATS servers of registrars form a cluster, so each serves the nodes of all.
 func TestRegistrar_routesNATS(t *testing.T) {
+	testkit.SkipIfShort(t)
 	r1, _ := start(t, Config{Name: "r1", NATSClusterPort: testkit.FreePort(t)})
 	r2, stop := start(t, Config{Name: "r2", NATSRoutes: []string{r1.NATSRoute}, Join: []string{r1.GossipAddr}})
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
@@ -280,6 +281,7 @@ func TestRegistrar_onlyADialIsADialError(t *testing.T) {
 
 // That of others may not run; its own does, but a busy host may be slow to let it answer.
 func TestRegistrar_waitsLongerForItsOwnNATS(t *testing.T) {
+	testkit.SkipIfShort(t)
 	for what, tt := range map[string]struct {
 		broker *broker.Broker
 		want   time.Duration

@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // post asks w's registrar to cancel an actor, as a page from origin would.
@@ -51,6 +52,7 @@ func (w *world) uuid(actor string) string {
 }
 
 func TestCancel_needsAReasonAndTheFlag(t *testing.T) {
+	testkit.SkipIfShort(t)
 	w := newWorld(t, daemon.Config{Actions: true})
 	w.node("one", "echo", "other")
 	uuid := w.uuid("echo")
@@ -102,6 +104,7 @@ func TestCancel_reachesTheOldestOfManyNamesakes(t *testing.T) {
 }
 
 func TestCancel_endsAllOfAName(t *testing.T) {
+	testkit.SkipIfShort(t)
 	w := newWorld(t, daemon.Config{Actions: true})
 	one := w.node("one", "echo", "other")
 	uuid := w.uuid("echo")
@@ -119,6 +122,7 @@ func TestCancel_endsAllOfAName(t *testing.T) {
 
 // The registrar's API ends a single context, also if its dashboard is read-only.
 func TestCancel_byTheAPI(t *testing.T) {
+	testkit.SkipIfShort(t)
 	w := newWorld(t, daemon.Config{})
 	one := w.node("one", "render")
 	c, err := httpapi.NewClient(w.HTTPURL)

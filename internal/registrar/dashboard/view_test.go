@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -100,6 +101,7 @@ func TestTable_filtersAndSorts(t *testing.T) {
 
 // Whoever is told that a context begins is told its end, however much happens.
 func TestStory_tellsWholeContexts(t *testing.T) {
+	testkit.SkipIfShort(t)
 	var s selection
 	open := make(map[identity.UUID]bool)
 	note := func(events []journal.Event) {

@@ -101,6 +101,7 @@ func TestClient_watchLetsTheHandlerTakeItsTime(t *testing.T) {
 }
 
 func TestClient_triesAddressesInTurn(t *testing.T) {
+	testkit.SkipIfShort(t)
 	w := newWorld(t, Config{})
 	slow := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
 	defer slow.Close()

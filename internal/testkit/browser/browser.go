@@ -23,6 +23,9 @@ const startTimeout = 90 * time.Second
 // violation.
 func Open(t testing.TB, url string, flags ...chromedp.ExecAllocatorOption) context.Context {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("-short leaves out the tests in a browser")
+	}
 	path := ""
 	for _, name := range []string{"chromium-headless-shell", "chromium", "google-chrome"} {
 		if found, err := exec.LookPath(name); err == nil {

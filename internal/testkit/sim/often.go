@@ -4,15 +4,16 @@ import (
 	"flag"
 	"runtime/debug"
 	"slices"
+	"testing"
 )
 
 var fullRun = flag.Bool("full", false, "repeat things as often under the race detector as without it")
 
 // Often returns the number of repetitions for a test that relies on repetition. It is n, or n/10 under the race
-// detector, which is ten times slower. The flag -full selects n in both cases. CI runs with and without the race
-// detector.
+// detector, which is ten times slower, unless the flag -full is set. CI runs with and without the race detector.
+// With -short, it is always n/10.
 func Often(n int) int {
-	if hasRaceDetector() && !*fullRun {
+	if testing.Short() || hasRaceDetector() && !*fullRun {
 		return n / 10
 	}
 	return n
