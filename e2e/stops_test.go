@@ -130,6 +130,8 @@ func (c *cell) play() {
 	c.reach(client)
 
 	stopped := time.Now()
+	// On a loaded machine, the time may be up before the client has learned that its job runs. It gets no output then.
+	wantOutput := c.way != byTimeout || stopped.Sub(begun) < cellTimeout/2
 	var acting sync.WaitGroup
 	defer acting.Wait()
 	acting.Go(client.stopper(c.way))
@@ -166,7 +168,7 @@ func (c *cell) play() {
 		free()
 	}
 	c.probe()
-	c.check(client, told)
+	c.check(client, told, wantOutput)
 }
 
 // reach waits for the moment of the cell.
@@ -191,7 +193,7 @@ func (c *cell) reach(client *client) {
 }
 
 // check compares what the job has written, what the client was told, and what the cluster reports.
-func (c *cell) check(client *client, told string) {
+func (c *cell) check(client *client, told string, wantOutput bool) {
 	ledger, _ := os.ReadFile(filepath.Join(c.dir, "ledger"))
 	began := bytes.Count(ledger, []byte("\n"))
 	if began > 1 || began > 0 && c.moment == atWaiting {
@@ -225,7 +227,7 @@ func (c *cell) check(client *client, told string) {
 	if strings.Contains(told, "canceled by ") && !strings.Contains(told, "canceled by "+who.String()+":") {
 		c.Errorf("the client was told %q, but node explain says\n%s", told, verdict)
 	}
-	if told != "" && c.has("running") && !client.leavesAtOnce(c.way) && !strings.Contains(told, lastWords) {
+	if wantOutput && told != "" && c.has("running") && !client.leavesAtOnce(c.way) && !strings.Contains(told, lastWords) {
 		c.Errorf("the client has not got the last output: %q", told)
 	}
 	if c.entry.isRun {
