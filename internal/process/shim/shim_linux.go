@@ -160,7 +160,7 @@ func (s *shim) run(signals <-chan os.Signal, orders <-chan byte) {
 			if tick == nil {
 				tick = time.NewTicker(killInterval).C // One scan can miss a process that forks and exits.
 			}
-			// The children of a killed child setUser children of the shim, and are killed in the next round.
+			// The children of a killed child become children of the shim, and are killed in the next round.
 			_ = s.leaf.Kill()
 			for _, pid := range Children() {
 				_ = syscall.Kill(pid, syscall.SIGKILL)
