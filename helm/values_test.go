@@ -259,3 +259,23 @@ func TestPods_letTheirMachinesGo(t *testing.T) {
 		}
 	}
 }
+
+// The chart does not know the settings of pools. It must keep their false, empty and large values, also where a
+// group overrides what all nodes have.
+func TestPools_reachTheNodeUnchanged(t *testing.T) {
+	const pool = `{
+		"protocol": "http", "command": ["llama-server", "--port", "$PORT", "-c", 1048576], "env": {"HOST": "127.0.0.1:${PORT}"},
+		"concurrency": 64, "keep": false, "inherit": [], "idle_timeout": "10m", "recycle": {"memory": 8589934592},
+		"slots": [{"CUDA_VISIBLE_DEVICES": 0}, {"CUDA_VISIBLE_DEVICES": ""}],
+		"http": {"health": "/health?a=1&b=2", "calls": {"models": "GET /v1/models"}, "streams": {"chat": "/v1/chat/completions"}}}`
+	all := objects(t, `node.config.pools.llm={"command": ["true"], "keep": true}`, "nodes.default.config.pools.llm="+pool)
+	var got struct{ Pools map[string]object }
+	var want object
+	text := all["ConfigMap/tandem-node"]["data"].(object)["node.yaml"].(string)
+	if err := errors.Join(yaml.Unmarshal([]byte(text), &got), yaml.Unmarshal([]byte(strings.ReplaceAll(pool, "\t", "")), &want)); err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(want, got.Pools["llm"]); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
