@@ -43,11 +43,14 @@ const (
 	MetricEvictions       = "tandem.registry.evictions" // {entry}
 	MetricMembers         = "tandem.gossip.members"     // {registrar}: state
 
-	MetricWorkers         = "tandem.workers"              // {worker}: KeyWorkerState
-	MetricWorkersFailed   = "tandem.workers.failed"       // {worker}
-	MetricWorkersKilled   = "tandem.worker.kill.duration" // s: KeyKillRung
-	MetricWorkerJobs      = "tandem.worker.jobs"          // {job}: KeyJobResult
-	MetricWorkerJobsQueue = "tandem.worker.jobs.waiting"  // {job}
+	// MetricWorkers and the other metrics of pools also have the attribute KeyPool.
+	MetricWorkers           = "tandem.workers"              // {worker}: KeyWorkerState
+	MetricWorkersFailed     = "tandem.workers.failed"       // {worker}
+	MetricWorkersKilled     = "tandem.worker.kill.duration" // s: KeyKillRung
+	MetricWorkerJobs        = "tandem.worker.jobs"          // {job}: KeyJobResult
+	MetricWorkerJobsQueue   = "tandem.worker.jobs.waiting"  // {job}
+	MetricWorkerJobsRunning = "tandem.worker.jobs.running"  // {job}
+	MetricPoolsDown         = "tandem.pools.down"           // {pool}
 )
 
 // Keys of attributes of metrics.
@@ -56,6 +59,7 @@ const (
 	KeyDirection    = attribute.Key("tandem.stream.direction")
 	KeyPolicy       = attribute.Key("tandem.stream.policy")
 	KeyLookupResult = attribute.Key("tandem.registry.result")
+	KeyPool         = attribute.Key("tandem.pool") // Name of the pool in the node's settings.
 	KeyWorkerState  = attribute.Key("tandem.worker.state")
 	KeyKillRung     = attribute.Key("tandem.kill.rung")
 	KeyJobResult    = attribute.Key("tandem.job.result")

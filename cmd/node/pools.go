@@ -152,7 +152,7 @@ func (c poolConfigs) start(ctx context.Context, n *cluster.Node, log *slog.Logge
 		wg.Go(func() {
 			log := log.With(slog.String("pool", name))
 			defer announce(ctx, n, name, cfg)()
-			cfg.NodeMemory = memlimit.Get()
+			cfg.Name, cfg.NodeMemory = name, memlimit.Get()
 			begun := time.Now()
 			late := time.AfterFunc(slowStart, func() { log.Info(msgLoading) })
 			p, failure := pool.Start(ctx, cfg, log)
@@ -161,6 +161,8 @@ func (c poolConfigs) start(ctx context.Context, n *cluster.Node, log *slog.Logge
 			}
 			if _, ok := errors.AsType[*pool.UnenforceableError](failure); ok {
 				failure = cli.Errorf(cli.Failed, hintRights, "%w", failure)
+			} else if failure != nil && cfg.Protocol == pool.HTTP {
+				failure = cli.Errorf(cli.Failed, `docs/pools.md says what a server must do, under "HTTP servers"`, "%w", failure)
 			} else if failure != nil {
 				failure = cli.Errorf(cli.Failed, "find out why with: node worker check "+cli.Quote(cfg.Command...), "%w", failure)
 			}

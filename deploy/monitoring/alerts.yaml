@@ -34,8 +34,15 @@ groups:
           summary: The certificate of {{ $labels.instance }}, or its authority, expires in {{ $value | humanizeDuration }}.
 
       - alert: TandemWorkersFail
-        expr: increase(tandem_workers_failed_total[5m]) > 3
+        expr: sum without (tandem_pool) (increase(tandem_workers_failed_total[5m])) > 3
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: Workers on {{ $labels.instance }} keep failing. Look for "worker failed" in its log.
+
+      - alert: TandemPoolDown
+        expr: tandem_pools_down > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Pool {{ $labels.tandem_pool }} on {{ $labels.instance }} has no working worker. Look for "worker failed" in the node's log.

@@ -194,9 +194,7 @@ func statusOf(resp *http.Response) string {
 
 // broken returns the error of a job whose connection has failed.
 func (s *Server) broken(ctx context.Context, r route, err error) error {
-	select {
-	case <-time.After(exitWait):
-	case <-ctx.Done(): // The job was canceled, or the program has exited and Serve has hung up.
+	if !pause(ctx, exitWait) { // The job was canceled, or Serve has hung up.
 		return context.Cause(ctx)
 	}
 	what := "the connection to the server broke before the answer was complete"

@@ -83,6 +83,12 @@ func (s *Server) track() (end func()) {
 	}
 }
 
+func (s *Server) isBusy() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.health.running) > 0
+}
+
 func (s *Server) heard() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -94,7 +100,7 @@ func (s *Server) heard() {
 func (s *Server) AwaitReady(ctx context.Context, p Process) error {
 	s.process = p
 	last := errSilent
-	for pause := minPoll; ; pause = min(pause*5/4, maxPoll) {
+	for poll := minPoll; ; poll = min(poll*5/4, maxPoll) {
 		err := s.check(ctx)
 		if err == nil || errors.Is(err, ErrPortTaken) {
 			return err
@@ -103,7 +109,7 @@ func (s *Server) AwaitReady(ctx context.Context, p Process) error {
 			last = err
 		}
 		select {
-		case <-time.After(pause):
+		case <-time.After(poll):
 		case <-p.Done():
 			if _, err := probe(s.addr.Port()); err != nil { // That is probably why the program has exited.
 				return ErrPortTaken
@@ -118,32 +124,21 @@ func (s *Server) AwaitReady(ctx context.Context, p Process) error {
 	}
 }
 
-// watch checks the health of the server until ctx is done or the program exits, and then returns nil. If the
-// server stops working before that, watch returns why.
+// watch checks the health of the server until it has stopped working or ctx is done, and returns why.
 func (s *Server) watch(ctx context.Context, conn *worker.Conn) error {
-	for isRetired := false; ; {
-		select {
-		case <-time.After(s.cfg.HealthInterval):
-		case <-s.process.Done():
-			return nil
-		case <-ctx.Done():
-			return nil
-		}
+	for isRetired := false; pause(ctx, s.cfg.HealthInterval); {
 		err := s.check(ctx)
-		if ctx.Err() != nil {
-			return nil
-		}
 		if errors.Is(err, ErrPortTaken) {
 			return err
 		}
 		s.mu.Lock()
-		isBroken, isBusy := s.health.checked(err), len(s.health.running) > 0
+		isBroken := s.health.checked(err)
 		s.mu.Unlock()
 		if !isBroken {
 			continue
 		}
 		err = fmt.Errorf("its health check %v failed %d times in a row: %w", s.healthRoute(), maxFailures, err)
-		if !isBusy || errors.Is(err, errSilent) {
+		if !s.isBusy() || errors.Is(err, errSilent) {
 			return err
 		}
 		if !isRetired { // The server still answers, so its running jobs may end well.
@@ -151,6 +146,7 @@ func (s *Server) watch(ctx context.Context, conn *worker.Conn) error {
 			_ = conn.Write(&worker.Frame{Kind: worker.KindRetire, Reason: err.Error()}) // It fails only if the pool has hung up.
 		}
 	}
+	return ctx.Err()
 }
 
 func (s *Server) healthRoute() route {

@@ -13,6 +13,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
 	"maps"
 	"net"
 	"net/http"
@@ -64,16 +65,60 @@ func New(cfg Config) (*Server, error) {
 // Close releases the port.
 func (s *Server) Close() { reserved.Delete(s.addr.Port()) }
 
-// Serve runs the jobs that arrive on conn, and keeps checking the health of the server. It calls hangUp once:
-// with nil when the input of conn ends or the program exits, and with an error when the server has stopped
-// working. hangUp must end all reads and writes of conn. Serve returns when the jobs have ended, too.
-func (s *Server) Serve(conn *worker.Conn, concurrency int, hangUp func(why error)) {
-	ctx, stop := context.WithCancel(context.Background())
+// Serve reads the frames of a pool from in, writes its own to out, and keeps checking the health of the server. If
+// the server stops working, Serve calls failed with the reason, which is [io.EOF] if the program has exited. Serve
+// returns when in has ended, or soon after the program. It closes in and out.
+func (s *Server) Serve(in io.ReadCloser, out io.WriteCloser, concurrency int, failed func(why error)) {
+	ctx, cancel := context.WithCancel(context.Background())
+	hangUp := func() {
+		_, _ = out.Close(), in.Close() // In this order, the jobs that the end of in cancels cannot report that.
+		cancel()
+	}
+	conn := worker.NewConn(input{in, hangUp}, out)
 	var wg sync.WaitGroup
-	wg.Go(func() { hangUp(s.watch(ctx, conn)) })              // Ends with ctx.
-	_ = worker.ServeConn(conn, concurrency, s.endpoints()...) // The pool notices a broken connection itself.
-	stop()
+	wg.Go(func() { // Ends with ctx.
+		if err := s.watch(ctx, conn); ctx.Err() == nil {
+			failed(err)
+		}
+	})
+	wg.Go(func() { // Ends with ctx or the program.
+		defer hangUp()
+		select {
+		case <-s.process.Done():
+			failed(io.EOF)
+		case <-ctx.Done():
+		}
+		if s.isBusy() { // The last messages of the server may still be on their way.
+			pause(ctx, exitWait)
+		}
+	})
+	_ = worker.ServeConn(conn, concurrency, s.endpoints()...) // The pool notices a broken pipe itself.
+	hangUp()
 	wg.Wait()
+}
+
+// An input is a reader that calls ended before it returns an error.
+type input struct {
+	r     io.Reader
+	ended func()
+}
+
+func (in input) Read(p []byte) (int, error) {
+	n, err := in.r.Read(p)
+	if err != nil {
+		in.ended()
+	}
+	return n, err
+}
+
+// pause waits for d. It reports false if ctx is done first.
+func pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // endpoints returns the endpoints of the settings.

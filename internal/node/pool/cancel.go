@@ -73,6 +73,9 @@ func (w *proc) isKeepable() bool {
 	if cfg.Keep != nil && !*cfg.Keep || cfg.Ladder.Ask < 0 {
 		return false
 	}
+	if cfg.Protocol == HTTP && cfg.Concurrency > 1 { // A server does not say which processes belong to other jobs.
+		return true
+	}
 	isWanted := cfg.Keep != nil
 	if w.has(worker.FeatureClean) || isWanted && len(w.features) > 0 {
 		// Some systems do not list processes. A worker then stays only if the settings ask for it.
@@ -149,7 +152,9 @@ func (p *Pool) askToEnd(ctx context.Context, w *proc) {
 		}
 	}
 	_ = w.in.Close()
-	<-ctx.Done()
+	if w.cfg.Protocol != HTTP { // A server does not have the descriptor, so only a signal ends it.
+		<-ctx.Done()
+	}
 }
 
 // cancelsJobs reports whether a worker that is stopped for this cause still works, so that its jobs can clean up.

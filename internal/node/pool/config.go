@@ -17,6 +17,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/node/httpworker"
 	"github.com/tandem-actors/tandem/internal/node/pool/scheduler"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/spread"
@@ -26,6 +27,7 @@ import (
 const (
 	Worker = "worker" // The protocol of package worker. A program does many jobs.
 	Lines  = "lines"  // No protocol. The program runs once for each job, see [Run].
+	HTTP   = "http"   // The program is an HTTP server, and each job is a request. See package httpworker.
 )
 
 // A Config configures a pool. Only Command is required.
@@ -36,13 +38,15 @@ type Config struct {
 	Env map[string]string `yaml:"env"`
 	// Dir is the working directory of the program; if empty, the one of Tmp, or that of this process.
 	Dir string `yaml:"dir"`
-	// Protocol is [Worker] or [Lines]; if empty, it is Worker.
+	// Protocol is [Worker], [Lines] or [HTTP]; if empty, it is Worker.
 	Protocol string `yaml:"protocol"`
 	// Endpoints are the endpoints of a program without a protocol; if empty, it has one
 	// with the name "run". Workers declare their endpoints themselves.
 	Endpoints []string `yaml:"endpoints" sep:","`
-	// Workers is how many workers there are. If zero, it is one for each of Slots, or one with Concurrency, or else
-	// one per core, as far as NodeMemory and a range of users allow.
+	// HTTP has the endpoints and the health check of an HTTP server.
+	HTTP httpworker.Config `yaml:"http"`
+	// Workers is how many workers there are. If zero, it is one for each of Slots, or one with Concurrency or HTTP, or
+	// else one per core, as far as NodeMemory and a range of users allow.
 	Workers int `yaml:"workers"`
 	// Concurrency is how many jobs each worker runs at once; if zero, one.
 	Concurrency int `yaml:"concurrency"`
@@ -56,7 +60,7 @@ type Config struct {
 	Ladder Ladder `yaml:"ladder"`
 	// Keep says whether a worker may stay after a cancel. It must answer within Ladder.Ask, and the job must have
 	// left nothing running. If Keep is nil, the worker stays only if the pool can verify that. If it is true, the
-	// worker also stays if the pool cannot. With Concurrency, nil means true.
+	// worker also stays if the pool cannot. With Concurrency or HTTP, nil means true.
 	Keep *bool `yaml:"keep"`
 	// DrainTimeout is how long the other jobs of a worker may go on after one has ignored its cancel. If zero, 30
 	// seconds; if negative, not at all.
@@ -90,6 +94,8 @@ type Config struct {
 	// PerOwner limits the jobs of each owner.
 	PerOwner PerOwner `yaml:"per_owner"`
 
+	// Name is the name of the pool in its metrics.
+	Name string `yaml:"-"`
 	// NodeMemory is the memory limit of this process and its children; 0 if there is none.
 	NodeMemory int64 `yaml:"-"`
 	// MeterProvider gets the pool's metrics. If nil, the global one of OpenTelemetry does.
@@ -200,8 +206,8 @@ func (c Config) Check() error {
 	}
 	c.checkVariables(wrong)
 	switch c.Protocol {
-	case "", Worker:
-		if len(c.Endpoints) > 0 {
+	case "", Worker, HTTP:
+		if len(c.Endpoints) > 0 && c.Protocol != HTTP {
 			wrong("endpoints: workers declare their endpoints themselves; leave this out, or set protocol: %s", Lines)
 		}
 		if c.Workers > maxWorkers {
@@ -215,7 +221,7 @@ func (c Config) Check() error {
 			wrong("concurrency, idle_timeout, drain_timeout, ping: with protocol: %s each job has its own process; leave them out", Lines)
 		}
 	default:
-		wrong("protocol: %q is unknown; use %s or %s", c.Protocol, Worker, Lines)
+		wrong("protocol: %q is unknown; use %s, %s or %s", c.Protocol, Worker, Lines, HTTP)
 	}
 	for i, name := range c.Endpoints {
 		if err := identity.CheckName(name); err != nil {
@@ -239,6 +245,7 @@ func (c Config) Check() error {
 	if c.PerOwner.Workers < 0 {
 		wrong("per_owner.workers: negative; leave it out for no limit")
 	}
+	c.checkHTTP(wrong)
 	c.checkRights(wrong)
 	c.checkLifetime(wrong)
 	return errors.Join(mistakes...)
@@ -297,6 +304,9 @@ func (c Config) program() string {
 func (c Config) withDefaults() Config {
 	c.Protocol = cmp.Or(c.Protocol, Worker)
 	c.Concurrency = max(1, c.Concurrency)
+	if c.Protocol == HTTP { // A server often holds a model, and uses all cores.
+		c.Workers, c.Keep = cmp.Or(c.Workers, len(c.Slots), 1), cmp.Or(c.Keep, new(true))
+	}
 	queue := 64
 	if c.Concurrency > 1 {
 		c.Workers, c.Keep = cmp.Or(c.Workers, len(c.Slots), 1), new(true)

@@ -198,7 +198,8 @@ func (j *job) callFrame(w *proc) *worker.Frame {
 	if j.stream != nil && w.has(worker.FeatureFlow) {
 		f.Window = window
 	}
-	if deadline, ok := j.ctx.Deadline(); ok {
+	// A request to an HTTP server ends by the cancel. Its own timeout would come first, and count as a failure.
+	if deadline, ok := j.ctx.Deadline(); ok && w.cfg.Protocol != HTTP {
 		f.DeadlineMS = max(1, time.Until(deadline).Milliseconds())
 	}
 	return f

@@ -40,6 +40,9 @@ func (p *Pool) prepare(ctx context.Context, w *proc) error {
 func (p *Pool) launch(ctx context.Context, w *proc) (err error) {
 	c := w.cfg.workerCommand(w.slot)
 	c.Stdout, c.Stderr = p.echo(w, "stdout"), p.echo(w, "stderr")
+	if w.cfg.Protocol == HTTP {
+		return p.launchServer(ctx, w, c)
+	}
 	w.link, err = dial(ctx, p.group, c)
 	return err
 }

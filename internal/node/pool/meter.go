@@ -17,6 +17,7 @@ import (
 // A meter reports the Stats of a pool when metrics are collected, also after it has been
 // closed. It also measures how long it takes to end workers.
 type meter struct {
+	name  attribute.KeyValue                        // The attribute that every measurement has.
 	kill  metric.Float64Histogram                   // How long it took to end workers.
 	rungs [process.Killed + 1][]metric.RecordOption // The attribute for each step of the ladder.
 
@@ -33,7 +34,7 @@ func newMeter(p *Pool) (*meter, error) {
 	if provider == nil {
 		provider = otel.GetMeterProvider()
 	}
-	m := &meter{pool: p}
+	m := &meter{pool: p, name: telemetry.KeyPool.String(p.config().Name)}
 	api := provider.Meter(telemetry.Instrumentation)
 	var err error
 	m.kill, err = api.Float64Histogram(telemetry.MetricWorkersKilled, metric.WithUnit("s"),
@@ -45,7 +46,7 @@ func newMeter(p *Pool) (*meter, error) {
 		return m, nil
 	}
 	for rung := range m.rungs {
-		m.rungs[rung] = []metric.RecordOption{with(telemetry.KeyKillRung, process.Rung(rung).String())}
+		m.rungs[rung] = []metric.RecordOption{m.with(telemetry.KeyKillRung, process.Rung(rung).String())}
 	}
 	if err = m.observe(api); err != nil {
 		return nil, fmt.Errorf("metrics: %w", err)
@@ -53,9 +54,9 @@ func newMeter(p *Pool) (*meter, error) {
 	return m, nil
 }
 
-// with returns the option that adds one attribute to a measurement.
-func with(key attribute.Key, value string) metric.MeasurementOption {
-	return metric.WithAttributeSet(attribute.NewSet(key.String(value)))
+// with returns the option that adds the name of the pool and one more attribute to a measurement.
+func (m *meter) with(key attribute.Key, value string) metric.MeasurementOption {
+	return metric.WithAttributeSet(attribute.NewSet(m.name, key.String(value)))
 }
 
 // observe registers the instruments that are read from Stats at each collection.
@@ -64,9 +65,12 @@ func (m *meter) observe(api metric.Meter) error {
 	waiting, err2 := api.Int64ObservableUpDownCounter(telemetry.MetricWorkerJobsQueue, metric.WithUnit("{job}"), metric.WithDescription("Jobs that wait for a worker."))
 	jobs, err3 := api.Int64ObservableCounter(telemetry.MetricWorkerJobs, metric.WithUnit("{job}"), metric.WithDescription("Jobs that were asked for."))
 	failed, err4 := api.Int64ObservableCounter(telemetry.MetricWorkersFailed, metric.WithUnit("{worker}"), metric.WithDescription("Workers that ended, or had to, though nobody had asked for it."))
-	if err := errors.Join(err1, err2, err3, err4); err != nil {
+	running, err5 := api.Int64ObservableUpDownCounter(telemetry.MetricWorkerJobsRunning, metric.WithUnit("{job}"), metric.WithDescription("Jobs that workers are running."))
+	down, err6 := api.Int64ObservableUpDownCounter(telemetry.MetricPoolsDown, metric.WithUnit("{pool}"), metric.WithDescription("Pools without a working worker."))
+	if err := errors.Join(err1, err2, err3, err4, err5, err6); err != nil {
 		return err
 	}
+	pool, with := metric.WithAttributeSet(attribute.NewSet(m.name)), m.with
 	starting, idle := with(telemetry.KeyWorkerState, telemetry.WorkerStarting), with(telemetry.KeyWorkerState, telemetry.WorkerIdle)
 	busy, dying := with(telemetry.KeyWorkerState, telemetry.WorkerBusy), with(telemetry.KeyWorkerState, telemetry.WorkerDying)
 	accepted, refused := with(telemetry.KeyJobResult, telemetry.JobAccepted), with(telemetry.KeyJobResult, telemetry.JobRefused)
@@ -76,12 +80,18 @@ func (m *meter) observe(api metric.Meter) error {
 		o.ObserveInt64(workers, int64(s.Idle), idle)
 		o.ObserveInt64(workers, int64(s.Busy), busy)
 		o.ObserveInt64(workers, int64(s.Dying), dying)
-		o.ObserveInt64(waiting, int64(s.Queued))
+		o.ObserveInt64(waiting, int64(s.Queued), pool)
+		o.ObserveInt64(running, int64(s.Running), pool)
 		o.ObserveInt64(jobs, int64(s.Jobs-s.Refused), accepted)
 		o.ObserveInt64(jobs, int64(s.Refused), refused)
-		o.ObserveInt64(failed, int64(s.Failed))
+		o.ObserveInt64(failed, int64(s.Failed), pool)
+		var isDown int64
+		if s.Down {
+			isDown = 1
+		}
+		o.ObserveInt64(down, isDown, pool)
 		return nil
-	}, workers, waiting, jobs, failed)
+	}, workers, waiting, running, jobs, failed, down)
 	return err
 }
 
@@ -99,7 +109,7 @@ func (m *meter) close() {
 	m.stats()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.pool = nil
+	m.pool, m.last.Down = nil, false // A closed pool must not keep an alert firing.
 }
 
 // ended records how long it took to end a worker, unless it ended by itself.

@@ -4,6 +4,8 @@ package pool
 
 import (
 	"maps"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -53,7 +55,7 @@ func series(s *fixture, reader sdkmetric.Reader) map[string]int64 {
 func TestPool_isMeasured(t *testing.T) {
 	reader := sdkmetric.NewManualReader()
 	s := open(t, Config{
-		Workers: 1, MeterProvider: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)),
+		Name: "p", Workers: 1, MeterProvider: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)),
 		Ladder: Ladder{Ask: 20 * time.Millisecond, Interrupt: 20 * time.Millisecond, Terminate: 20 * time.Millisecond},
 	}.as("worker"))
 	if _, err := cluster.Func[int, int]("double").Call(s.ctx(), s.to, 2); err != nil {
@@ -62,9 +64,25 @@ func TestPool_isMeasured(t *testing.T) {
 	cancelAfterFirst[int](s, "stubborn")
 	s.await("a fresh worker", func() bool { st := s.pool.Stats(); return st.Idle == 1 && st.Dying == 0 })
 	want := map[string]int64{
-		"tandem.workers{idle}": 1, "tandem.worker.jobs{accepted}": 2, "tandem.worker.kill.duration{killed}": 1,
+		"tandem.workers{p}{idle}": 1, "tandem.worker.jobs{accepted}{p}": 2, "tandem.worker.kill.duration{killed}{p}": 1,
 	}
 	if got := series(s, reader); !maps.Equal(got, want) {
 		t.Errorf("measured %v, want %v", got, want)
+	}
+}
+
+func TestPool_isDownWhileNoWorkerCanStart(t *testing.T) {
+	reader, broken := sdkmetric.NewManualReader(), filepath.Join(t.TempDir(), "broken")
+	cfg := Config{Name: "p", Workers: 1, MeterProvider: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader))}.as("worker")
+	cfg.Command = []string{"sh", "-c", `test ! -e "$1" && exec "$0"`, cfg.Command[0], broken}
+	s := open(t, cfg)
+	isDown := func() bool { return series(s, reader)["tandem.pools.down{p}"] == 1 }
+	if err := os.WriteFile(broken, nil, 0o600); err != nil || isDown() {
+		t.Fatalf("%v; a working pool is down: %v", err, isDown())
+	}
+	_, _ = cluster.Func[int, int]("exit").Call(s.ctx(), s.to, 1) // The job ends its worker.
+	s.await("the pool is down", isDown)
+	if err := s.pool.Close(s.ctx()); err != nil || isDown() {
+		t.Errorf("%v; a closed pool is down: %v", err, isDown())
 	}
 }

@@ -42,6 +42,8 @@ func TestMain(m *testing.M) {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
+	case "http":
+		serveHTTP()
 	case "odd":
 		odd()
 	case "future":

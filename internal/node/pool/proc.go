@@ -29,12 +29,13 @@ const (
 
 // A proc is a worker and its process.
 type proc struct {
-	id     uint64
-	slot   int
-	cfg    *settings
-	link   // Zero until it is started.
-	stderr tail
-	exit   process.Exit // Set when it is gone.
+	id      uint64
+	slot    int
+	cfg     *settings
+	link                   // Zero until it is started.
+	adapter sync.WaitGroup // With the protocol HTTP, the goroutine at the other end of link.
+	stderr  tail
+	exit    process.Exit // Set when it is gone.
 
 	// These fields are set before the worker is ready.
 	endpoints       []worker.Declared
@@ -152,6 +153,7 @@ func (p *Pool) end(w *proc) process.Exit {
 	if exit.Survivors > 0 || runtime.GOOS != "linux" {
 		_ = w.out.SetReadDeadline(time.Now().Add(orphanWait))
 	}
+	w.adapter.Wait()
 	_ = w.in.Close()
 	p.mu.Lock()
 	defer p.mu.Unlock()

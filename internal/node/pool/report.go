@@ -22,7 +22,9 @@ func (p *Pool) ReportAs(actor identity.ActorID, n *cluster.Node) {
 	forget := n.Journal().AddPool(actor.UUID, func() journal.Pool {
 		s := p.Stats()
 		return journal.Pool{
-			Actor: actor, Workers: s.Workers, Busy: s.Busy, Idle: s.Idle, Starting: s.Starting, Ending: s.Dying, Waiting: s.Queued, Failed: s.Failed, Share: s.Share,
+			Actor: actor, Workers: s.Workers, Busy: s.Busy, Idle: s.Idle, Starting: s.Starting, Ending: s.Dying,
+			Waiting: s.Queued, Share: s.Share, Running: s.Running, Concurrency: p.config().Concurrency,
+			Failed: s.Failed, Down: s.Down,
 		}
 	})
 	p.mu.Lock()
