@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tandem-actors/tandem/internal/process/shim"
 )
 
 const (
@@ -100,6 +102,12 @@ func (t *Tree) StartedSince(m Mark, except []int) ([]int, error) {
 		}
 	}
 	return nil, fmt.Errorf("%w below process %d: %w", ErrCannotTell, t.PID(), err)
+}
+
+// IsOrphan reports whether the parent of the tree's process pid has ended. It is also true if pid itself has.
+func (t *Tree) IsOrphan(pid int) bool {
+	_, parent := shim.Stat(pid)
+	return parent == 0 || parent == t.cmd.Process.Pid
 }
 
 // Memory returns how many bytes the processes of the tree have resident together.

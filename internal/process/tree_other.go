@@ -60,6 +60,9 @@ func (t *Tree) watch() {
 	t.finish(leftovers, 0)
 }
 
+// IsOrphan always reports true, because these systems do not list processes.
+func (t *Tree) IsOrphan(int) bool { return true }
+
 // HasSurvivors always reports false, because these systems count no survivors.
 func (t *Tree) HasSurvivors() bool { return false }
 

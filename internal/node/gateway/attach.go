@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/worker"
 )
 
 type attachInput struct {
@@ -135,6 +136,9 @@ func problemOf(end runs.End) (p *web.Problem) {
 		p = web.Problemf(http.StatusBadGateway, codeLinkLost, "%s", run.Reason).WithHint("the work is not started again")
 	case journal.RunFailed:
 		p = web.Problemf(http.StatusInternalServerError, codeFailed, "%s", run.Reason)
+		if end.ErrorType == worker.CodeBadRequest {
+			p = web.Problemf(http.StatusUnprocessableEntity, codeBadRequest, "%s", run.Reason)
+		}
 		p.Source, p.ErrorType = end.Source, end.ErrorType
 	}
 	return p

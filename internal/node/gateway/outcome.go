@@ -19,13 +19,14 @@ const statusGone = 499
 
 // These problem codes say how a request or a stream has ended.
 const (
-	codeFailed   = "failed"
-	codeCanceled = "canceled"
-	codeDeadline = "deadline"
-	codeLinkLost = "link-lost"
-	codeStopping = "stopping"
-	codeGone     = "gone"
-	codeBusy     = "busy"
+	codeFailed     = "failed"
+	codeCanceled   = "canceled"
+	codeDeadline   = "deadline"
+	codeLinkLost   = "link-lost"
+	codeStopping   = "stopping"
+	codeGone       = "gone"
+	codeBadRequest = "bad-request"
+	codeBusy       = "busy"
 )
 
 // outcomes maps problem codes to the outcome of a stream. All other codes mean an error.
@@ -68,8 +69,8 @@ func explain(err error, target identity.ActorID) *web.Problem {
 		return web.Problemf(http.StatusBadGateway, codeLinkLost, "%v", lost).WithHint("the node of the actor crashed or cannot be reached; its work may or may not have been done")
 	}
 	if remote, ok := errors.AsType[*cluster.RemoteError](err); ok && pool.IsBadRequest(err) && remote.Source.Equal(target) {
-		p := web.Problemf(http.StatusUnprocessableEntity, "bad-request", "%s", remote.Message)
-		p.Source = remote.Source.String()
+		p := web.Problemf(http.StatusUnprocessableEntity, codeBadRequest, "%s", remote.Message)
+		p.Source, p.ErrorType = remote.Source.String(), remote.Type
 		return p
 	}
 	if p := refused(err, target); p != nil {

@@ -135,6 +135,6 @@ func (r *reply) end(a *answer) {
 	default:
 		r.w.Header().Set("Content-Type", a.kind)
 		r.w.Header().Set("Content-Length", strconv.Itoa(len(a.body))) // Clients can then read it into one buffer.
-		_, _ = r.w.Write(a.body) // A write fails only if the client is gone.
+		_, _ = r.w.Write(a.body)                                      // A write fails only if the client is gone.
 	}
 }

@@ -3,6 +3,7 @@ package pool
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -103,7 +104,7 @@ func (p *Pool) awaitClean(w *proc, j *job) bool {
 		case <-w.stopping:
 			return false
 		}
-		if pids, err := w.tree.StartedSince(j.mark, j.answer.others); len(pids) == 0 && err == nil {
+		if !w.hasLeftovers(j) {
 			return true
 		}
 		if pause == leftoverPoll && time.Now().After(deadline) {
@@ -111,6 +112,18 @@ func (p *Pool) awaitClean(w *proc, j *job) bool {
 			pause = leftoverWait
 		}
 	}
+}
+
+// hasLeftovers reports whether processes that the answered job j has started may still run.
+func (w *proc) hasLeftovers(j *job) bool {
+	pids, err := w.tree.StartedSince(j.mark, j.answer.others)
+	if len(pids) > 0 && w.cfg.Concurrency > 1 {
+		// The answer cannot list the processes that other jobs have started since. A process of j that is so young
+		// descends from an older one, which counts, or from an orphan.
+		younger, _ := w.tree.StartedSince(j.answer.mark, j.answer.others)
+		return slices.ContainsFunc(pids, func(pid int) bool { return !slices.Contains(younger, pid) || w.tree.IsOrphan(pid) })
+	}
+	return len(pids) > 0 || err != nil
 }
 
 // askToEnd asks the worker to end by itself. If it is stopped because of a cancel or because the pool closes, each

@@ -43,6 +43,11 @@ func TestConfig_reportsAllMistakesTogether(t *testing.T) {
 		"looks like a whole token":                   {Command: []string{"sh"}, Allow: []string{"ann~secret"}},
 		"has a slash":                                {Command: []string{"sh"}, Allow: []string{"ann/bob"}},
 		"they all start at once":                     {Command: []string{"sh"}, Workers: math.MaxInt},
+		"are more than the 1 slots":                  {Command: []string{"sh"}, Workers: 2, Slots: []map[string]string{{"GPU": "0"}}},
+		`slots.0: "A=B"`:                             {Command: []string{"sh"}, Slots: []map[string]string{{"A=B": "0"}}},
+		"concurrency: -1":                            {Command: []string{"sh"}, Concurrency: -1},
+		"leave keep out":                             {Command: []string{"sh"}, Concurrency: 2, Keep: new(false)},
+		"drain_timeout, ping: with protocol":         {Command: []string{"sh"}, Concurrency: 2, Protocol: Lines},
 		"put commas between":                         {Command: []string{"sh -c ls"}},
 	} {
 		if err := c.Check(); err == nil || !strings.Contains(err.Error(), want) {
@@ -71,6 +76,19 @@ func TestConfig_defaultWorkersFitIntoMemory(t *testing.T) {
 	} {
 		if got := c.defaultWorkers(64); got != want {
 			t.Errorf("%d workers on 64 cores, want %d: %+v", got, want, c)
+		}
+	}
+}
+
+func TestConfig_defaultsFollowSlotsAndConcurrency(t *testing.T) {
+	slots := make([]map[string]string, 3)
+	for want, c := range map[[2]int]Config{
+		{3, 64}:  {Slots: slots},
+		{1, 64}:  {Concurrency: 8},
+		{3, 192}: {Concurrency: 64, Slots: slots},
+	} {
+		if c = c.withDefaults(); [2]int{c.Workers, c.Queue} != want {
+			t.Errorf("%d workers and a queue of %d, want %v", c.Workers, c.Queue, want)
 		}
 	}
 }

@@ -17,25 +17,21 @@
 //
 // # Jobs
 //
-// Each worker does one job at a time. A job waits for a free worker, and has started when
-// it gets one. If too many jobs wait, it fails with [cluster.ErrBusy]. Jobs that come by
-// [cluster.Node.Spread] wait at their callers, for all pools of the same name; package
-// spread explains how.
+// Each worker runs one job at a time, or [Config].Concurrency. A job waits until a worker has room, and has started
+// when it gets one. If too many jobs wait, it fails with [cluster.ErrBusy]. Jobs that come by [cluster.Node.Spread]
+// wait at their callers, for all pools of the same name; package spread explains how.
 //
-// When the caller cancels a waiting job, or is gone, the job never starts. If the job
-// runs, its worker learns who canceled it and why. Then the worker is interrupted,
-// terminated and killed, as far as that is needed, together with all processes that the
-// job has started. Only then does the call return. A new worker starts at once.
-//
-// When a worker dies, its job fails with an [*ExitError]. No job is run twice: the pool
-// cannot know whether that would do harm.
+// When a worker dies, its jobs fail with an [*ExitError]. No job is run twice: the pool cannot know whether that
+// would do harm.
 //
 // # Canceled jobs
 //
-// After a cancel the worker is always replaced, even if it answers that it has stopped
-// the job. The job may have started other processes, and only ending the worker's
-// process ends them for certain. Set [Config].Keep for workers that are expensive to
-// start, because they load a model, say. They then stay if they answer in time.
+// When the caller cancels a waiting job, or is gone, the job never starts. If the job runs, its worker learns who
+// canceled it and why. The worker stays if it answers in time and the job has left no thread or process behind; see
+// [Config].Keep. Otherwise the worker is interrupted, terminated and killed, as far as that is needed, with all its
+// processes. Only then does the call return, and a new worker start.
+//
+// A worker that runs other jobs drains first. Those that outlast [Config].DrainTimeout fail with a [*ReplacedError].
 //
 // # Rights and owners
 //
@@ -44,15 +40,17 @@
 //
 // # Inside
 //
-// The machine in machine.go makes all decisions and does no I/O. Pool carries them out:
-// proc.go starts and ends workers, job.go runs a job, queue.go lets callers wait, and
-// program.go runs programs without a protocol. Their callers get text (lines.go) or bytes
-// (bytes.go). Package process ends the processes.
+// Package scheduler makes all decisions and does no I/O. Pool carries them out. entrance.go has the endpoints, and
+// queue.go lets callers wait. launch.go starts a worker, reader.go reads its frames, and proc.go follows it to its
+// end. job.go runs a job, stream.go passes on its messages, and cancel.go ends it. reload.go changes the settings.
+// program.go runs programs without a protocol, whose callers get text (lines.go) or bytes (bytes.go). Package
+// process ends the processes.
 //
 // # Limits
 //
-//	workers                            one per core (workers) if memory allows, and as many that are being ended
+//	workers                            one per core (workers) if memory allows
 //	jobs that wait                     64 (queue); then ErrBusy, or status 429 from a gateway
+//	buffered messages of a job         256 KiB and one message, in each direction; then the sender waits
 //	a worker's start                   a minute (start_timeout); then it has failed
 //	the end of a canceled worker       1 s to end when told, 600 ms after SIGINT, 1 s after SIGTERM,
 //	                                   2 s after SIGKILL (ladder); survivors are logged

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/tandem-actors/tandem/internal/node/pool/scheduler"
+	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/worker"
 )
 
@@ -15,6 +16,7 @@ type answer struct {
 	stack  string // Where the job was when it was canceled.
 	clean  bool   // See [worker.Frame].
 	others []int
+	mark   process.Mark // When the answer arrived; only set if the worker runs several jobs at once.
 }
 
 // outcome returns what the answer says about the health of the worker.
@@ -76,6 +78,9 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 		a.stack, a.err = f.Trace, errors.New("the worker reports the job as canceled, but nobody has canceled it")
 	default:
 		return &worker.BadFrame{Why: fmt.Sprintf("a worker may not send %q here", f.Kind)}
+	}
+	if w.cfg.Concurrency > 1 && w.checksProcesses {
+		a.mark = w.tree.Mark()
 	}
 	p.mu.Lock()
 	j.answer, j.complete = new(a), j.askedAt.IsZero() && w.cause == 0
