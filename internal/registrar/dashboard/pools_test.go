@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/node/pool"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // Who looks at the page sees how many workers are busy, and what it took to end one
@@ -81,4 +82,30 @@ func TestPage_sumsUpPoolsOfOneName(t *testing.T) {
 	p := open(t, w.HTTPURL)
 	defer p.keep()
 	p.shows("#pool-names li", "<b>crowd 0 of 4 workers busy on 2 nodes, 0 jobs wait")
+}
+
+func TestPage_showsAPoolWithoutAWorkingWorker(t *testing.T) {
+	w := newWorld(t, daemon.Config{})
+	ctx, stop := context.WithTimeout(t.Context(), testTimeout)
+	defer stop()
+	for name, state := range map[string]journal.Pool{
+		"broken":  {Workers: 2, Concurrency: 8, Starting: 1, Failed: 5, Down: true},
+		"working": {Workers: 2, Concurrency: 8, Busy: 1, Idle: 1, Running: 3},
+		"asleep":  {Workers: 2},
+	} {
+		n := w.node(name)
+		actor, err := n.Spawn(ctx, "llm", cluster.Func[int, int]("run").Serve(func(_ context.Context, n int) (int, error) { return n, nil }))
+		if err != nil {
+			t.Fatal(err)
+		}
+		state.Actor = actor.ID()
+		defer n.Journal().AddPool(actor.ID().UUID, func() journal.Pool { return state })()
+	}
+	p := open(t, w.HTTPURL)
+	defer p.keep()
+	p.shows("#pool-list .down", "llm@broken")
+	p.shows("#pool-list .down .note", "no working worker, 5 workers failed")
+	p.shows("#pool-list", "1 of 2 workers busy, 3 of 16 jobs running")
+	p.shows("#pool-names .down", "on 3 nodes, 0 jobs wait, no working worker on 1 node")
+	p.until(`document.querySelectorAll("#pool-list .down").length === 1`)
 }
