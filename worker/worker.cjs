@@ -14,7 +14,8 @@
  * Values are JSON. Integers beyond Number.MAX_SAFE_INTEGER are BigInts. An endpoint may also return or yield a Buffer.
  *
  * When a job is canceled, job.signal aborts, and a generator ends at its next yield. Pass the signal to what you await,
- * and clean up in `finally`. The worker stays if the job leaves no thread, timer, request, connection or process behind.
+ * and clean up in `finally`. The worker stays if the job leaves no thread, timer, request, connection or process
+ * behind. To know that, serve installs an async hook and wraps Worker.postMessage; see Tracker.
  */
 const { AsyncResource, asyncWrapProviders, createHook, executionAsyncResource } = require("node:async_hooks");
 const { Socket } = require("node:net");
@@ -69,7 +70,8 @@ function parse(text) {
     if (token === '"') inString = !inString;
     return inString || token === '"' || Number.isSafeInteger(Number(token)) ? token : `"${bigPrefix}${token}"`;
   });
-  return JSON.parse(marked, (_, v) => (typeof v === "string" && v.startsWith(bigPrefix) ? BigInt(v.slice(bigPrefix.length)) : v));
+  const isBig = (/** @type {unknown} */ v) => typeof v === "string" && v.startsWith(bigPrefix);
+  return JSON.parse(marked, (_, v) => (isBig(v) ? BigInt(v.slice(bigPrefix.length)) : v));
 }
 
 /** @param {Uint8Array} bytes */
@@ -93,6 +95,11 @@ function stringify(value) {
   return text.replace(new RegExp(`"${bigPrefix}(-?\\d+)"`, "g"), "$1");
 }
 
+/** @param {number} length @param {number} limit */
+function checkLength(length, limit) {
+  if (length > limit) throw new RangeError(`the value is ${length} bytes long, more than ${limit}`);
+}
+
 /**
  * Returns the members of a frame that reports e.
  * @param {any} e
@@ -102,7 +109,8 @@ function failure(e) {
     ? [e.name === "Error" ? e.constructor.name : e.name, e.message, inspect(e).slice(0, maxText)]
     : [typeof e, typeof e === "string" ? e : inspect(e)];
   const code = e instanceof BadRequest ? "bad_request" : undefined;
-  return "," + JSON.stringify({ type: String(type), message: String(message).slice(0, maxText), trace, code }).slice(1, -1);
+  const members = { type: String(type), message: String(message).slice(0, maxText), trace, code };
+  return "," + JSON.stringify(members).slice(1, -1);
 }
 
 /** The two descriptors of a worker. */
@@ -193,7 +201,7 @@ class Tracker {
     // A thread from before the job may work for it. After a message of the job, it counts until it is seen idle.
     const { work } = this;
     const { postMessage } = Worker.prototype;
-    Worker.prototype.postMessage = function (...args) {
+    Worker.prototype.postMessage = function (/** @type {[any, any?]} */ ...args) {
       const run = /** @type {any} */ (executionAsyncResource())[owner];
       if (run && !run.over) {
         let since = this.performance.eventLoopUtilization();
@@ -210,8 +218,9 @@ class Tracker {
 
   /** @param {number} id @param {string} type @param {Run} run @param {any} resource */
   add(id, type, run, resource) {
-    const isAddon = !(type in asyncWrapProviders || resource instanceof AsyncResource || /^(Tick|Timeout|Immed)/.test(type));
-    if (type === "WORKER" || type.startsWith("FSREQ") || isAddon) {
+    const isBuiltIn = type in asyncWrapProviders || /^(TickObject|Timeout|Immediate)$/.test(type);
+    const isOfAddon = !isBuiltIn && !(resource instanceof AsyncResource); // Native code that works in a thread.
+    if (type === "WORKER" || type.startsWith("FSREQ") || isOfAddon) {
       this.work.set(id, { run, runs: () => true }); // Until its callback has run.
     } else if (type.endsWith("REQUEST")) {
       this.work.set(id, { run, runs: () => resource.ondone }); // Synchronous calls of node:crypto have no callback.
@@ -219,7 +228,9 @@ class Tracker {
       this.work.set(id, { run, runs: () => !resource._destroyed && resource.hasRef(), resource });
     }
     if (this.work.size >= this.pruneAt) { // The new resource is spared, as it is not ready for questions.
-      for (const [key, w] of this.work) if (key !== id && (w.resource?.pid ? !w.runs() : w.run.over || !w.runs())) this.work.delete(key);
+      for (const [key, w] of this.work) {
+        if (key !== id && (!w.runs() || (w.run.over && !w.resource?.pid))) this.work.delete(key);
+      }
       this.pruneAt = 64 + 2 * this.work.size;
     }
   }
@@ -278,7 +289,9 @@ class Run {
     /** @type {Job} */
     this.job = {
       get signal() { return (run.control ??= new AbortController()).signal; },
-      retire: (reason) => void connection.write(JSON.stringify({ frame: "retire", reason: String(reason).slice(0, maxText) })),
+      retire(reason) {
+        connection.write(JSON.stringify({ frame: "retire", reason: String(reason).slice(0, maxText) }));
+      },
       slot, traceparent: call.traceparent, baggage: call.baggage, deadlineMs: call.deadline_ms,
       jobId: call.job_id, node: call.node, caller: call.caller, callerId: call.caller_id,
       [Symbol.asyncIterator]: () => this.messages(),
@@ -351,14 +364,12 @@ class Run {
    */
   encode(value) {
     if (value instanceof Uint8Array && this.maxBytes) {
-      if (value.length > this.maxBytes) throw new RangeError(`the value is ${value.length} bytes long, more than ${this.maxBytes}`);
+      checkLength(value.length, this.maxBytes);
       return [`,"bytes":${value.length}`, value];
     }
     const text = stringify(value instanceof Uint8Array ? base64(value) : value);
     const limit = Math.max(maxFrame - 80, Math.floor((this.maxBytes * 4) / 3) + 1024);
-    if (text.length * 3 > limit && Buffer.byteLength(text) > limit) {
-      throw new RangeError(`the value is ${Buffer.byteLength(text)} bytes long as JSON, more than ${limit}`);
-    }
+    if (text.length * 3 > limit) checkLength(Buffer.byteLength(text), limit);
     return [`,"value":${text}`];
   }
 
@@ -374,7 +385,9 @@ class Run {
         if (done) return value;
         const [members, raw] = this.encode(value);
         this.credit -= connection.write(`{"frame":"message","id":${this.id}${members}}`, raw);
-        while (!this.canceled && (this.window ? this.credit <= 0 : connection.output.writableNeedDrain)) await this.changed();
+        while (!this.canceled && (this.window ? this.credit <= 0 : connection.output.writableNeedDrain)) {
+          await this.changed();
+        }
         if (performance.now() > lastPause + 1) { // A generator that only computes would keep frames from being read.
           await nextTurn();
           await nextTurn(); // The first one may come before the event loop has looked for input.
@@ -431,7 +444,8 @@ function serve(endpoints, { binary = false } = {}) {
     let clean;
     while (!(clean = tracker.isClean(run)) && performance.now() < run.waitUntil) await sleep(2);
     if (run.canceled) {
-      [kind, members, raw] = ["canceled", `${kind === "error" ? members : ""},"others":[${tracker.others(run)}]`];
+      members = `${kind === "error" ? members : ""},"others":[${tracker.others(run)}]`;
+      [kind, raw] = ["canceled", undefined];
     }
     run.over = true;
     run.inbox = [];
