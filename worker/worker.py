@@ -232,7 +232,7 @@ class Job:
         if thread == _worker.main:
             self._exposed = None
         else:
-            with self._lock:  # keep_interrupting holds it while it raises an exception in this thread.
+            with self._lock:  # interrupt_thread holds it while it raises an exception in this thread.
                 self._exposed = None
             (lambda: None)()  # Python delivers such an exception at the latest when it enters a function.
         return True
@@ -514,11 +514,12 @@ def _takes_bytes(handler: Any) -> bool:
         return False
 
 
-def _holds_lock_unguarded(frame: Any) -> bool:
-    """Reports whether an exception in this frame could leave a lock held for good, or would be ignored."""
-    name, module = frame.f_code.co_name, frame.f_globals.get("__name__")
-    risky = re.match("__enter__|__exit__|_?acquire|_?release|notify", name) and module in ("threading", "logging")
-    return bool(risky) or name == "__del__"
+def _is_fragile(frame: Any) -> bool:
+    """Reports whether an exception in this frame could break a lock or queue that jobs share, or would be ignored."""
+    name, module = frame.f_code.co_name, str(frame.f_globals.get("__name__"))
+    if module in ("threading", "queue", "logging", "concurrent.futures._base", "concurrent.futures.thread"):
+        return name not in ("wait", "join", "_wait_for_tstate_lock")  # These block, and are made to be interrupted.
+    return name == "__del__"
 
 
 class _Worker:
@@ -539,6 +540,7 @@ class _Worker:
         self.for_main: queue.SimpleQueue[Callable[[], Any] | None] = queue.SimpleQueue()
         self.for_threads: queue.SimpleQueue[Callable[[], Any]] = queue.SimpleQueue()
         self.threads = 0  # How many threads take jobs from for_threads.
+        self.to_interrupt: queue.SimpleQueue[Job] = queue.SimpleQueue()
         self.main = threading.main_thread().ident or 0
         self.writing = threading.Lock()
 
@@ -707,24 +709,32 @@ class _Worker:
         elif job._exposed:
             if job._exposed == self.main:
                 signal.pthread_kill(self.main, signal.SIGURG)
-            threading.Thread(target=self.keep_interrupting, args=(job,), daemon=True).start()
+            self.to_interrupt.put(job)
 
-    def keep_interrupting(self, job: Job) -> None:
-        while job._exposed:
+    def keep_interrupting(self) -> None:
+        """Interrupts the plain handlers of canceled jobs, every 20 ms until each has got its exception."""
+        jobs: list[Job] = []
+        while True:
+            jobs = [job for job in jobs if job._exposed] or [self.to_interrupt.get()]
+            jobs += [self.to_interrupt.get() for _ in range(self.to_interrupt.qsize())]
             time.sleep(0.02)  # A thread that streams soon reaches job.send, which is a safer place to stop.
-            with job._lock:
-                if (thread := job._exposed) == self.main:  # A signal is lost if it comes just before a blocking call.
-                    signal.pthread_kill(self.main, signal.SIGURG)
-                elif thread:
-                    import ctypes
-                    error = type("Canceled", (Canceled,), {"__str__": lambda _: job.canceled})
-                    if not _holds_lock_unguarded(sys._current_frames()[thread]):
-                        ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread), ctypes.py_object(error))
-                        job._exposed = None
+            for job in jobs:
+                self.interrupt_thread(job)
+
+    def interrupt_thread(self, job: Job) -> None:
+        with job._lock:
+            if (thread := job._exposed) == self.main:  # A signal is lost if it comes just before a blocking call.
+                signal.pthread_kill(self.main, signal.SIGURG)
+            elif thread:
+                import ctypes
+                error = type("Canceled", (Canceled,), {"__str__": lambda _: job.canceled})
+                if not _is_fragile(sys._current_frames()[thread]):
+                    ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread), ctypes.py_object(error))
+                    job._exposed = None
 
     def on_signal(self, _: int, frame: Any) -> None:
         job = next(iter(self.jobs.copy().values()), None)
-        if job and job.canceled and job._exposed == self.main and not _holds_lock_unguarded(frame):
+        if job and job.canceled and job._exposed == self.main and not _is_fragile(frame):
             job._exposed = None
             raise Canceled(job.canceled)
 
@@ -844,6 +854,7 @@ def serve(*handlers: Callable[..., Any], setup: Callable[[], Any] | None = None,
     signal.signal(signal.SIGURG, _worker.on_signal)
     endpoints = [{"name": h.__name__, "streams": _streams(h)} for h in handlers]
     features = ["clean", "concurrent", "flow", "binary", "ping"]
+    threading.Thread(target=_worker.keep_interrupting, name="cancels", daemon=True).start()
     _worker.write(_frame('"hello"' + _members(version=1, endpoints=endpoints, features=features)))
     threading.Thread(target=_worker.read, name="frames", daemon=True).start()
     try:
