@@ -516,7 +516,7 @@ def _takes_bytes(handler: Any) -> bool:
 
 def _is_fragile(frame: Any) -> bool:
     """Reports whether an exception in this frame could break a lock or queue that jobs share, or would be ignored."""
-    name, module = frame.f_code.co_name, str(frame.f_globals.get("__name__"))
+    name, module = str(frame.f_code.co_name), str(frame.f_globals.get("__name__"))
     if module in ("threading", "queue", "logging", "concurrent.futures._base", "concurrent.futures.thread"):
         return name not in ("wait", "join", "_wait_for_tstate_lock")  # These block, and are made to be interrupted.
     return name == "__del__"
