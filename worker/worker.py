@@ -678,8 +678,9 @@ class _Worker:
     def outcome(self, job: Job, error: BaseException) -> tuple[str, str, _Raw]:
         """Returns the kind, members and raw bytes of the last frame of a job whose handler has raised error."""
         if isinstance(error, (KeyboardInterrupt, GeneratorExit)) and threading.get_ident() == self.main:
+            job.canceled = job.canceled or "the worker is ending"  # The threads of the job may be watching for it.
             del self.jobs[job.id]
-            raise error  # The worker is ending.
+            raise error
         if isinstance(error, SystemExit) and error.code in (None, 0):  # argparse and click call sys.exit, too.
             return "result", ',"value":null', b""
         return "error", _failure(job, error), b""
