@@ -3,6 +3,7 @@
 package otelsetup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -169,10 +170,7 @@ func describe(ctx context.Context, service string, attrs []attribute.KeyValue) (
 
 // propagators returns the propagators that OTEL_PROPAGATORS lists. Only the W3C ones are supported.
 func propagators(env *environment) propagation.TextMapPropagator {
-	value := os.Getenv("OTEL_PROPAGATORS")
-	if value == "" {
-		value = "tracecontext,baggage"
-	}
+	value := cmp.Or(os.Getenv("OTEL_PROPAGATORS"), "tracecontext,baggage")
 	var list []propagation.TextMapPropagator
 	for name := range strings.SplitSeq(value, ",") {
 		switch strings.TrimSpace(name) {

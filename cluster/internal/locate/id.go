@@ -177,7 +177,8 @@ func (e unknownID) Error() string {
 // Is reports whether target is [fault.ErrNotFound].
 func (unknownID) Is(target error) bool { return target == fault.ErrNotFound }
 
-// An inDoubt is the error for work that may still run on a node that does not answer. It matches [fault.ErrUnreachable].
+// An inDoubt is the error for work that may still run on a node that does not answer. It matches
+// [fault.ErrUnreachable].
 type inDoubt struct{ id, why string }
 
 func (e inDoubt) Error() string {
