@@ -102,6 +102,7 @@ func TestRun_saysWhatIsWrong(t *testing.T) {
 		{"/v1/actors/math/double", `hello`, "", 400, "json", "not JSON"},
 		{"/v1/actors/math/double", "\"\xff\xfe\"", "", 400, "json", "not UTF-8"},
 		{"/v1/actors/math/double", `"` + strings.Repeat("x", 1000) + `"`, "", 413, "too-large", "1000 bytes"},
+		{"/v1/actors/math/double", "-422", "", 422, "bad-request", "the prompt is empty"},
 		{"/v1/actors/math/double", "-1", "", 500, "failed", "it is negative"},
 		{"/v1/actors/math/double", "1", "X-Request-Timeout: soon", 400, "timeout", "2.5s"},
 		{"/v1/actors/math/double", "1", "Grpc-Timeout: 5", 400, "timeout", "500m"},

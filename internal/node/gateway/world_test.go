@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/node/pool"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/web"
 )
@@ -103,6 +104,9 @@ func (w *world) populate() {
 	w.ended = make(chan error, 1024)
 	_, err := w.far.Spawn(w.Context(), "math",
 		double.Serve(func(_ context.Context, n int) (int, error) {
+			if n == -422 {
+				return 0, &pool.JobError{Message: "the prompt is empty", BadRequest: true}
+			}
 			if n < 0 {
 				return 0, errors.New("it is negative")
 			}

@@ -21,12 +21,13 @@ var keys = []settings.Key{{"cluster", "join"}, {"actors", "actor"}, {"limits.gra
 
 // A part is the content of a section.
 type part struct {
-	Command []string          `yaml:"command"`
-	Names   []string          `yaml:"names" sep:","`
-	Env     map[string]string `yaml:"env"`
-	Workers int               `yaml:"workers"`
-	Keep    bool              `yaml:"keep"`
-	Wait    time.Duration     `yaml:"wait"`
+	Command []string            `yaml:"command"`
+	Names   []string            `yaml:"names" sep:","`
+	Env     map[string]string   `yaml:"env"`
+	Workers int                 `yaml:"workers"`
+	Keep    *bool               `yaml:"keep"`
+	Slots   []map[string]string `yaml:"slots"`
+	Wait    time.Duration       `yaml:"wait"`
 	Ladder  struct {
 		Ask time.Duration `yaml:"ask"`
 	} `yaml:"ladder"`
@@ -117,6 +118,8 @@ func TestRead_namesTheLineAndWhatWasMeant(t *testing.T) {
 		"pools:\n  a:\n    wait: soon":             {`:3: pools.a.wait: "soon" is not a duration`, "write it like 1.5s"},
 		"pools:\n  a:\n    wait: 30":               {`:3: pools.a.wait: 30 has no unit`, "write 30s for seconds"},
 		"pools:\n  a:\n    workers: four":          {`:3: pools.a.workers: "four" is not a whole number`, "write it like 1000"},
+		"pools:\n  a:\n    slots: 4":               {`:3: pools.a.slots: it is not a list`, "write it like [{"},
+		"pools:\n  a:\n    slots: [0, 1]":          {`:3: pools.a.slots.0: it needs keys and values`, "write them like"},
 		"pools:\n  a:\n    keep: maybe":            {`:3: pools.a.keep: "maybe" is neither`, "write true or false"},
 		"pools:\n  a:\n    command: sh -c 'a b'":   {`:3: pools.a.command: no shell reads`, "write a list"},
 		"pools:\n  a:\n    command: {a: b}":        {`:3: pools.a.command: it is not a list`, "write it like [a, b]"},
@@ -200,7 +203,7 @@ pools:
 			t.Errorf("%s: got %s", how, got)
 		}
 		want := map[string]part{
-			"a": {Command: []string{"cat", "-n"}, Names: []string{"run", "cut"}, Env: map[string]string{"PORT": "80", "TEXT": "“a” = b"}, Workers: 4, Keep: true, Wait: 90 * time.Second},
+			"a": {Command: []string{"cat", "-n"}, Names: []string{"run", "cut"}, Env: map[string]string{"PORT": "80", "TEXT": "“a” = b"}, Workers: 4, Keep: new(true), Wait: 90 * time.Second},
 			"b": {Command: []string{"echo", "“hi”"}, Env: map[string]string{"DEBUG": "yes", "PORT": "8080", "NONE": ""}, Workers: 4},
 		}
 		if !reflect.DeepEqual(parts, want) {
