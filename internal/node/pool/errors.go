@@ -104,7 +104,7 @@ const maxTrace = 16 << 10
 
 // logFailure logs err with its stack trace, if it has one.
 func (p *Pool) logFailure(j *job, err error) {
-	if e, ok := errors.AsType[*JobError](err); ok && e.Stack != "" && !e.BadRequest {
+	if e, ok := errors.AsType[*JobError](err); ok && e.Stack != "" {
 		p.log.Warn("job failed", slog.String("endpoint", j.endpoint), slog.String("context", j.info.ID),
 			slog.String("error", fmt.Sprintf("%s: %.*s\n%.*s", e.Type, maxStderr, e.Message, maxTrace, e.Stack)))
 	}

@@ -207,9 +207,7 @@ func TestCancel_keepsTheWorkerAndItsOlderProcesses(t *testing.T) {
 }
 
 func TestCancel_endsWhatTheJobLeavesBeforeItIsAnswered(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts many workers")
-	}
+	testkit.SkipIfShort(t)
 	for name, keep := range map[string]*bool{"default": nil, "keep": new(true)} {
 		t.Run(name, func(t *testing.T) {
 			s := open(t, model(t, Config{Workers: 1, Keep: keep, Ladder: Ladder{Ask: 200 * time.Millisecond}}))
@@ -304,6 +302,7 @@ func (p *Pool) buffered() (n int) {
 }
 
 func TestConcurrency_aJobThatIgnoresItsCancelIsEnded(t *testing.T) {
+	testkit.SkipIfShort(t)
 	t.Run("after the others", func(t *testing.T) {
 		s := open(t, model(t, Config{Concurrency: 2, Ladder: quick, DrainTimeout: patience}))
 		other, deaf := s.begin("hold", ""), s.begin("deaf", nil)
@@ -336,6 +335,7 @@ func TestConcurrency_aJobThatIgnoresItsCancelIsEnded(t *testing.T) {
 }
 
 func TestConcurrency_processesCountOnlyForTheirOwnJob(t *testing.T) {
+	testkit.SkipIfShort(t)
 	s := open(t, model(t, Config{Concurrency: 2}))
 	innocent, parent := s.begin("hold", ""), s.begin("spawn", nil)
 	parent.input <- 0

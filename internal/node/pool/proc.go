@@ -237,8 +237,7 @@ func (p *Pool) report(w *proc) {
 func (w *proc) explain() error {
 	exit, err := newExitError(w.exit, w.stderr.String()), w.failure
 	switch {
-	case w.tree == nil:
-		return err
+	case w.tree == nil: // There is no exit status.
 	case w.exit.Exceeded != 0:
 		return w.exceeded(w.exit.Exceeded)
 	case errors.Is(err, io.EOF) || errors.Is(err, syscall.EPIPE) || errors.Is(err, os.ErrClosed):

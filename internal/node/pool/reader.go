@@ -73,7 +73,10 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 			return err
 		}
 	case worker.KindError:
-		a.err = &JobError{Type: f.Type, Message: f.Message, Stack: f.Trace, BadRequest: f.Code == worker.CodeBadRequest}
+		a.err = &JobError{Type: f.Type, Message: f.Message, Stack: f.Trace}
+		if f.Code == worker.CodeBadRequest { // The message is for the caller, to whom a traceback says nothing.
+			a.err = &JobError{Type: f.Type, Message: f.Message, BadRequest: true}
+		}
 	case worker.KindCanceled:
 		a.stack, a.err = f.Trace, errors.New("the worker reports the job as canceled, but nobody has canceled it")
 	default:

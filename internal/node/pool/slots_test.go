@@ -43,6 +43,7 @@ func openReady(t *testing.T, cfg Config) *fixture {
 }
 
 func TestSlots_aReplacementGetsTheDeviceWhenItIsFree(t *testing.T) {
+	testkit.SkipIfShort(t)
 	s := openReady(t, model(t, Config{Slots: gpus(2), Queue: -1, Ladder: quick}))
 	for slot := range 2 { // The longest idle worker is next, so both get a job.
 		if r := s.about(); r.GPU != strconv.Itoa(r.Slot) || slot == 1 && r.Slot == s.about().Slot {
@@ -87,11 +88,9 @@ func (s *fixture) run200(arg func(job int) string) int {
 }
 
 func TestHealth_aBrokenDeviceFailsFewJobs(t *testing.T) {
+	testkit.SkipIfShort(t)
 	for _, how := range []string{"fails", "dies"} {
 		t.Run(how, func(t *testing.T) {
-			if testing.Short() && how == "dies" {
-				t.Skip("starts many workers")
-			}
 			cfg := model(t, Config{Slots: gpus(4)})
 			s := openReady(t, cfg)
 			if err := os.WriteFile(filepath.Join(cfg.Dir, how+"2"), nil, 0o600); err != nil {
@@ -105,11 +104,12 @@ func TestHealth_aBrokenDeviceFailsFewJobs(t *testing.T) {
 }
 
 func TestHealth_badJobsReloadNothing(t *testing.T) {
+	testkit.SkipIfShort(t)
 	s := openReady(t, model(t, Config{Workers: 4}))
 	s.run200(func(int) string { return "fail" })
 	s.run200(func(job int) string { return []string{"", "fail"}[job%2] })
 	_, err := infer.Call(s.ctx(), s.to, "invalid")
-	if r, ok := errors.AsType[*cluster.RemoteError](err); !ok || !IsBadRequest(err) || r.Message != "the prompt is empty" {
+	if r, ok := errors.AsType[*cluster.RemoteError](err); !ok || !IsBadRequest(err) || r.Message != "the prompt is empty" || r.Stack != "" {
 		t.Errorf("a bad request = %v", err)
 	}
 	if st := s.pool.Stats(); st.Started != 4 {
@@ -118,6 +118,7 @@ func TestHealth_badJobsReloadNothing(t *testing.T) {
 }
 
 func TestHealth_workersRetireOrStopAnswering(t *testing.T) {
+	testkit.SkipIfShort(t)
 	s := open(t, model(t, Config{Workers: 1, Ladder: quick, Ping: Ping{Interval: 10 * time.Millisecond, Timeout: time.Second}}))
 	retired, err := infer.Call(s.ctx(), s.to, "retire")
 	next := s.about().PID
@@ -132,6 +133,7 @@ func TestHealth_workersRetireOrStopAnswering(t *testing.T) {
 }
 
 func TestHealth_aPoolWithoutAWorkerIsDown(t *testing.T) {
+	testkit.SkipIfShort(t)
 	cfg := Config{Workers: 1, Dir: t.TempDir()}.as("worker")
 	program, _ := filepath.Abs(cfg.Command[0])
 	cfg.Command = []string{"sh", "-c", `if [ -e broken ]; then echo no device >&2; exit 1; fi; exec "$0"`, program}
@@ -188,6 +190,7 @@ func (c Config) withVersion(version string) Config {
 }
 
 func TestReload_oldWorkersFinishAndWaitingJobsStay(t *testing.T) {
+	testkit.SkipIfShort(t)
 	for name, slots := range map[string][]map[string]string{"plain": nil, "devices": gpus(1)} {
 		t.Run(name, func(t *testing.T) {
 			cfg := model(t, Config{Workers: 1, Slots: slots})

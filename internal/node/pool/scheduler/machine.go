@@ -17,7 +17,7 @@ type Machine struct {
 
 	// queue has the jobs that wait, here or at their callers.
 	queue spread.Queue
-	// surplus is how many jobs may wait beyond the limit, because they came before a reload that lowered it.
+	// surplus is how many jobs may wait beyond the limit, because a reload has lowered it since they came.
 	surplus int
 
 	turn   uint64    // A counter that orders workers and slots by their latest use.

@@ -14,6 +14,7 @@ type trial struct {
 // configure begins a trial of new rules.
 func (m *Machine) configure(r Rules) {
 	m.rollback()
+	m.surplus = m.queue.Waiting() // The trial may take a worker that a job waits for.
 	g := &generation{Rules: r}
 	m.trial = &trial{generation: g, target: -1}
 	size := r.Workers
