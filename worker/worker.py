@@ -78,6 +78,7 @@ class Job:
         self._window: int = get("window", 0)  # 0 if the node has no flow control.
         self._max_bytes: int = get("max_bytes", 0)  # 0 if the node takes no raw bytes.
         self._work: dict[Any, Callable[[Any], bool]] = {}  # What the job has started, and how to ask if it still runs.
+        self._began = time.monotonic()
         self._earlier_threads = set(sys._current_frames())
         self._lock = threading.Lock()  # Guards the messages, the credit and the waiters.
         self._inbox: collections.deque[tuple[Any, int]] = collections.deque()  # Values, with the sizes of their frames.
@@ -471,6 +472,22 @@ def _track_children(children: dict[int, int]) -> None:
     _wrap(multiprocessing.process.BaseProcess, "start", start)
 
 
+def _reap_children(since: float) -> None:
+    """Reaps the ended children that started after since, by time.monotonic. Only Linux lists them.
+
+    A cancel can interrupt a handler before it waits for a child, or even before Popen knows the child's id.
+    """
+    with contextlib.suppress(OSError, AttributeError):
+        uptime = time.clock_gettime(time.CLOCK_BOOTTIME) - (time.monotonic() - since)
+        first_tick = int(uptime * os.sysconf("SC_CLK_TCK"))
+        with open(f"/proc/self/task/{os.getpid()}/children") as children:
+            pids = children.read().split()
+        for pid in pids:
+            with contextlib.suppress(OSError), open(f"/proc/{pid}/stat", "rb") as stat:
+                if int(stat.read().rpartition(b")")[2].split()[19]) >= first_tick:  # That field is the start time.
+                    os.waitpid(int(pid), os.WNOHANG)
+
+
 def _relay(job: Job, items: Generator[Any, None, Any]) -> Any:
     """Sends what a generator yields, and returns its result. If sending fails, the yield raises the error."""
     with contextlib.closing(items):
@@ -534,6 +551,7 @@ class _Worker:
         self.binary = False
         self.jobs: dict[int, Job] = {}
         self.children: dict[int, int] = {}  # The job of each child process, if concurrency is above 1.
+        self.reap_since: float | None = None  # When the latest canceled job began, until its children are reaped.
         self.loop: asyncio.AbstractEventLoop | None = None
         self.looping = False  # Whether run_main is running the loop.
         self.tasks: set[asyncio.Task[None]] = set()  # The loop itself has only weak references to its tasks.
@@ -575,6 +593,9 @@ class _Worker:
             bad = BadRequest(f"Python cannot decode the value: {error}")
             frame = {"frame": start[1].decode(), "id": int(start[2]), "arg": bad, "value": bad}
         kind = frame["frame"]
+        if self.reap_since is not None and kind in ("call", "ping"):  # The node has seen the job's processes end.
+            _reap_children(self.reap_since)
+            self.reap_since = None
         job = Job(frame) if kind == "call" else self.jobs.get(frame.get("id", 0))
         if job and kind == "call":
             job._binary = self.binary or frame.get("endpoint") in self.take_bytes
@@ -693,6 +714,8 @@ class _Worker:
                 job._flush()
             job._notify()
         if job.canceled:
+            if self.concurrency == 1:  # Otherwise the children could be those of other jobs.
+                self.reap_since = job._began
             kind, members, raw = "canceled", members if kind == "error" else "", b""
             if others := [pid for pid, owner in self.children.copy().items() if owner != job.id]:
                 members += _members(others=others)

@@ -49,6 +49,8 @@ def infer(job, arg):
         raise RuntimeError("CUDA error")
     return os.getpid()
 
+killed = []
+
 def leave(job, what):
     if what == "thread":
         threading.Thread(target=time.sleep, args=(600,), daemon=True).start()
@@ -63,6 +65,7 @@ def leave(job, what):
     finally:
         if what == "tidy":
             child.kill()
+            killed.append(child)  # So that subprocess does not reap it.
 
 async def count(job, n):
     for i in range(n):
@@ -199,9 +202,13 @@ func TestCancel_keepsTheWorkerAndItsOlderProcesses(t *testing.T) {
 	s := open(t, model(t, Config{Workers: 1, Env: map[string]string{"SERVER": "1"}}))
 	before := s.about()
 	for _, what := range []string{"nothing", "tidy"} {
-		s.begin("leave", what).end(t)
+		j := s.begin("leave", what)
+		j.end(t)
 		if after := s.about(); after != before || dead(before.Server) {
 			t.Errorf("%s: the worker is %+v, and was %+v", what, after, before)
+		}
+		if what == "tidy" && !dead(j.first) {
+			t.Error("the child that the job has killed is still a zombie")
 		}
 	}
 }
