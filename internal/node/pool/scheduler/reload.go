@@ -20,8 +20,8 @@ func (m *Machine) configure(r Rules) {
 	size := r.Workers
 	if r.PerJob && r.Variables == nil {
 		size = 0
-		for _, w := range m.workers { // vacancies takes the slots that are not listed for vacant.
-			size = max(size, min(w.slot+1, r.Workers))
+		for _, w := range m.workers { // Each slot that conflicts with an old worker needs an entry, see vacancies.
+			size = max(size, min(max(w.slot+1, len(w.gen.Variables)), r.Workers))
 		}
 	}
 	g.slots = make([]slot, size)

@@ -322,6 +322,12 @@ func TestMachine_reloads(t *testing.T) {
 			{0, submit(1), "run 2 j1"},
 			{0, exited(3), "rollback, start 4 s0"},
 		}),
+		"programs lose their variables": {
+			{0, configure(Rules{Workers: 2, PerJob: true, Variables: gpus.Variables}), "commit"},
+			{0, submit(1), "start 1 j1 s0"},
+			{0, configure(Rules{Workers: 3, PerJob: true}), "commit"},
+			{0, submit(2), "start 2 j2 s2"},
+		},
 		"it is aborted": started(gpus, script{
 			{0, submit(1), "run 1 j1"},
 			{0, submit(2), "run 2 j2"},

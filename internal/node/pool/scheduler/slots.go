@@ -200,9 +200,6 @@ func (m *Machine) vacancies() (n, best int) {
 	if m.closed || g.down {
 		return 0, 0
 	}
-	for len(g.slots) < min(g.Workers, len(m.workers)+1) { // So at least one is vacant, if the rules allow it.
-		g.slots = append(g.slots, slot{})
-	}
 	for i := range g.slots {
 		s := &g.slots[i]
 		if s.occupied || !m.mayStart(i) || s.suspect && !m.mayTry(s) {
@@ -211,6 +208,9 @@ func (m *Machine) vacancies() (n, best int) {
 		if n++; n == 1 || cmp.Or(cmp.Compare(g.rank(i), g.rank(best)), cmp.Compare(s.turn, g.slots[best].turn)) < 0 {
 			best = i
 		}
+	}
+	if n == 0 && len(g.slots) < g.Workers { // The slots that have no entry yet are all vacant.
+		n, best, g.slots = 1, len(g.slots), append(g.slots, slot{})
 	}
 	return n + g.Workers - len(g.slots), best
 }
