@@ -95,7 +95,11 @@ func (p *Pool) start(o scheduler.Order, j *job) {
 // runWorker starts a worker and returns when it has ended: by itself, or because ctx was done.
 func (p *Pool) runWorker(ctx context.Context, w *proc) {
 	var reader sync.WaitGroup
-	if err := p.prepare(ctx, w); err != nil {
+	err := p.prepare(ctx, w)
+	if err == nil {
+		err = w.cfg.awaitBarrier(ctx)
+	}
+	if err != nil {
 		p.broken(w, err)
 	} else {
 		p.step(scheduler.Input{Event: scheduler.Ready, Worker: w.id, Keepable: w.isKeepable(), Pingable: w.has(worker.FeaturePing)})

@@ -23,6 +23,8 @@ type settings struct {
 	Config
 	rights  *process.Restrictions // They apply to all its programs.
 	decided chan error            // Gets nil when the settings apply, or why they are dropped.
+	dropped chan struct{}         // Closed if they are dropped.
+	barrier *Barrier              // If not nil, their workers wait for it before they count as ready.
 
 	// The pool's mu guards what follows.
 	serves   []worker.Declared // The endpoints that the first worker, or the Config, has declared.
@@ -34,7 +36,7 @@ func newSettings(cfg Config) (*settings, error) {
 	if err := cfg.Check(); err != nil {
 		return nil, fmt.Errorf("pool: %w", err)
 	}
-	s := &settings{Config: cfg.withDefaults(), decided: make(chan error, 1)}
+	s := &settings{Config: cfg.withDefaults(), decided: make(chan error, 1), dropped: make(chan struct{})}
 	if s.Protocol == Lines {
 		for _, name := range s.Endpoints {
 			s.serves = append(s.serves, worker.Declared{Name: name, Streams: true})
@@ -74,6 +76,17 @@ func (s *settings) workerCommand(slot int, more ...string) process.Command {
 // An actor cannot change its endpoints. If the new settings need that, old is not nil. The caller then spawns a new
 // actor with [Pool.Endpoints], calls old.Drain, and cancels the old actor.
 func (p *Pool) Reload(ctx context.Context, cfg Config) (old *Entrance, err error) {
+	return p.ReloadAt(ctx, cfg, nil)
+}
+
+// A Barrier lets several pools change their settings together, or not at all.
+type Barrier struct {
+	Arrive func()          // Called at least once when the pool is ready for the change.
+	Open   <-chan struct{} // Closed when the change may happen.
+}
+
+// ReloadAt is [Pool.Reload], but the new settings apply only when b is open. To drop them instead, cancel ctx.
+func (p *Pool) ReloadAt(ctx context.Context, cfg Config, b *Barrier) (old *Entrance, err error) {
 	s, err := newSettings(cfg)
 	if err != nil {
 		return nil, err
@@ -81,7 +94,28 @@ func (p *Pool) Reload(ctx context.Context, cfg Config) (old *Entrance, err error
 	if (s.Protocol == Lines) != (p.config().Protocol == Lines) {
 		return nil, ErrProtocolChanged
 	}
+	s.barrier = b
+	if s.Protocol == Lines { // No worker starts that would wait.
+		if err := s.awaitBarrier(ctx); err != nil {
+			return nil, err
+		}
+	}
 	return p.apply(ctx, s)
+}
+
+// awaitBarrier returns when s has no closed barrier, s is dropped, or ctx is done.
+func (s *settings) awaitBarrier(ctx context.Context) error {
+	if s.barrier == nil {
+		return nil
+	}
+	s.barrier.Arrive()
+	select {
+	case <-s.barrier.Open:
+	case <-s.dropped:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	return nil
 }
 
 // apply gives the machine new settings, and waits for its decision.
@@ -117,6 +151,7 @@ func (p *Pool) decide(commit bool) {
 	s := p.trial
 	p.trial = nil
 	if !commit {
+		close(s.dropped)
 		s.decided <- cmp.Or(s.failure, cluster.ErrClosed)
 		return
 	}
