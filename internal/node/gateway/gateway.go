@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/modelcontextprotocol/go-sdk/mcp"
 	"go.opentelemetry.io/otel/propagation"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -53,7 +54,7 @@ type Config struct {
 	// MaxKeys is how many answers are kept for requests that are repeated with the same
 	// Idempotency-Key. If zero, 1024. They are kept for an hour, and take 64 MiB at most.
 	MaxKeys int
-	// Tools are offered to MCP clients. They must have passed [mcptool.Set.Check].
+	// Tools are offered to MCP clients until SetTools. They must have passed [mcptool.Set.Check].
 	Tools mcptool.Set
 	// Version is shown in the description of the API.
 	Version string
@@ -104,17 +105,22 @@ func (c Config) withDefaults() Config {
 
 // A Gateway is an HTTP server that runs endpoints for its clients.
 type Gateway struct {
-	cfg     Config
-	web     *web.Server
-	node    atomic.Pointer[cluster.Node] // nil before Use and after Drain
-	mcp     http.Handler
-	caller  invoke.Caller
-	jobs    jobs
-	readers jobs // requests that read or await runs
-	keys    keys
-	memory  quota // bytes for bodies
-	sends   quota // requests that send messages
+	cfg       Config
+	web       *web.Server
+	node      atomic.Pointer[cluster.Node] // nil before Use and after Drain
+	mcp       http.Handler
+	mcpServer *mcp.Server
+	tools     atomic.Pointer[mcptool.Set] // nil if there never were any
+	caller    invoke.Caller
+	jobs      jobs
+	readers   jobs // requests that read or await runs
+	keys      keys
+	memory    quota // bytes for bodies
+	sends     quota // requests that send messages
+	listens   quota // requests that wait for a change of the tools
 
+	stopped       context.Context // done after Drain
+	stop          context.CancelFunc
 	draining      context.Context // done once work may no longer wait for a worker
 	startDraining context.CancelFunc
 	background    background
@@ -123,11 +129,12 @@ type Gateway struct {
 // New returns a gateway. It does not listen before Serve, and runs nothing before Use.
 func New(cfg Config) *Gateway {
 	g := &Gateway{cfg: cfg.withDefaults()}
-	for _, q := range []*quota{&g.jobs.slots, &g.readers.slots, &g.sends} {
+	for _, q := range []*quota{&g.jobs.slots, &g.readers.slots, &g.sends, &g.listens} {
 		q.max, q.perOwner = int64(g.cfg.MaxContexts), int64(g.cfg.OwnerRequests)
 	}
 	g.jobs.isWork = true
 	g.draining, g.startDraining = context.WithCancel(context.Background())
+	g.stopped, g.stop = context.WithCancel(context.Background())
 	g.background.init(g.cfg.MaxContexts)
 	g.keys.max, g.keys.maxBytes = g.cfg.MaxKeys, int(g.cfg.memoryShare(8, maxKeyBytes))
 	g.memory.max, g.memory.perOwner = g.cfg.MaxMemory, g.cfg.OwnerMemory
@@ -205,6 +212,7 @@ func (g *Gateway) Drain(why error) {
 	if n := g.node.Swap(nil); n != nil { // The canceller is the node, not the client.
 		why = &cluster.Canceled{Canceller: n.ID(), Cause: why, Wave: identity.New()}
 	}
+	g.stop()
 	g.jobs.close(stoppingError{why})
 	g.readers.close(stoppingError{why})
 }

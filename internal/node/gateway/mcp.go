@@ -43,13 +43,13 @@ const (
 // newMCP returns the handler of the SDK, with all tools.
 func (g *Gateway) newMCP() http.Handler {
 	server := mcp.NewServer(&mcp.Implementation{Name: "tandem", Version: g.cfg.Version}, &mcp.ServerOptions{
-		// The list of tools never changes.
-		Capabilities: &mcp.ServerCapabilities{Tools: &mcp.ToolCapabilities{}},
+		Capabilities: &mcp.ServerCapabilities{Tools: &mcp.ToolCapabilities{ListChanged: true}},
 		// The list depends on the token, so clients must not share it.
 		SetCacheable: func(_ context.Context, _ mcp.Request, c *mcp.Cacheable) { c.CacheScope = "private" },
 	})
-	g.addTools(server)
-	server.AddReceivingMiddleware(g.hideTools)
+	g.mcpServer = server
+	g.SetTools(g.cfg.Tools)
+	server.AddReceivingMiddleware(g.hideTools, g.limitListening)
 	return mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return server }, &mcp.StreamableHTTPOptions{
 		Stateless:                  true,
 		DisableLocalhostProtection: true, // web.Guard checks the host, and admits proxies if there are tokens.
@@ -75,7 +75,7 @@ func (g *Gateway) serveMCP(w http.ResponseWriter, r *http.Request) error {
 	if refusal := web.Require(r.Context(), tokens.Tools); refusal != nil {
 		return refusal
 	}
-	if len(g.cfg.Tools) == 0 {
+	if g.tools.Load() == nil { // A gateway whose tools were all removed may still have calls to cancel.
 		return web.Problemf(http.StatusNotFound, "no-tools", "this node offers no tools").WithHint("list them under tools: in its settings file")
 	}
 	n, err := g.ready()

@@ -294,3 +294,48 @@ func TestRecent_isBounded(t *testing.T) {
 		t.Error("an old value still counts")
 	}
 }
+
+// Clients that listen learn of new tools. A running call outlives its tool, and can still be canceled.
+func TestMCP_takesNewTools(t *testing.T) {
+	w := newRegistered(t, Config{Tools: testTools})
+	w.spawnTalk()
+	changed := make(chan struct{}, 64)
+	client := mcp.NewClient(&mcp.Implementation{Name: "robot"}, &mcp.ClientOptions{
+		ToolListChangedHandler: func(context.Context, *mcp.ToolListChangedRequest) { changed <- struct{}{} },
+	})
+	s, err := client.Connect(w.Context(), &mcp.StreamableClientTransport{Endpoint: w.url + pathMCP, HTTPClient: w.client}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+
+	running := make(chan struct{}, 64)
+	old := w.agent("2025-11-25", func(string) { running <- struct{}{} })
+	ctx, cancel := context.WithCancel(w.Context())
+	defer cancel()
+	returned := make(chan error, 1)
+	go func() {
+		_, err := old.CallTool(ctx, &mcp.CallToolParams{Meta: mcp.Meta{"progressToken": "p"}, Name: "talk", Arguments: talk{1, "wait"}})
+		returned <- err
+	}()
+	testkit.Receive(t, "progress", running)
+
+	w.gateway.SetTools(mcptool.Set{"chat": {Description: "Talks.", Actor: "talk", Input: talkInput}})
+	testkit.Receive(t, "the notification", changed)
+	if list, err := s.ListTools(w.Context(), nil); err != nil || len(list.Tools) != 1 || list.Tools[0].Name != "chat" {
+		t.Errorf("got the tools %+v, %v", list, err)
+	}
+	if got := w.use(s, "chat", talk{Lines: 1}); !strings.Contains(got, "line 1") {
+		t.Errorf("the new tool returned %q", got)
+	}
+	w.gateway.SetTools(nil)
+	testkit.Receive(t, "the second notification", changed)
+	if list, err := old.ListTools(w.Context(), nil); err != nil || len(list.Tools) != 0 {
+		t.Errorf("got the tools %+v, %v", list, err)
+	}
+	cancel()
+	if err := testkit.Receive(t, "the end of the call", returned); !errors.Is(err, context.Canceled) {
+		t.Errorf("the call ended with %v", err)
+	}
+	testkit.Receive(t, "the end of the work", w.ended)
+}

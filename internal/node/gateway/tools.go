@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
@@ -34,17 +35,36 @@ const (
 		"kill": {"type": "boolean", "description": "Kill its processes at once, without time to clean up."}}}`
 )
 
-// addTools adds the configured tools to server. They have passed [mcptool.Set.Check], so their schemas are valid.
-func (g *Gateway) addTools(server *mcp.Server) {
+// SetTools replaces the tools, which must have passed [mcptool.Set.Check], and notifies the clients that listen for
+// that. Running calls go on. SetTools must not be called concurrently with itself.
+func (g *Gateway) SetTools(tools mcptool.Set) {
+	old := g.offered()
+	if len(old)+len(tools) == 0 || reflect.DeepEqual(old, tools) {
+		return
+	}
+	g.tools.Store(&tools)
+	for name := range old { // The tools for runs stay, because runs outlive the tool that started them.
+		if _, stays := tools[name]; !stays {
+			g.mcpServer.RemoveTools(name)
+		}
+	}
 	add := func(name string, t mcptool.Tool, schema string, work func(context.Context, *toolCall) error) {
 		resolved, err := mcptool.ParseSchema(schema)
 		if err != nil {
 			panic("BUG: " + err.Error())
 		}
 		t.Actor, t.Endpoint = cmp.Or(t.Actor, name), cmp.Or(t.Endpoint, "run")
-		server.AddTool(&mcp.Tool{Name: name, Description: t.Description, InputSchema: json.RawMessage(schema)}, g.toolHandler(t, resolved, work))
+		handle := g.toolHandler(t, resolved, work)
+		g.mcpServer.AddTool(&mcp.Tool{Name: name, Description: t.Description, InputSchema: json.RawMessage(schema)},
+			func(ctx context.Context, req *mcp.CallToolRequest) (*mcp.CallToolResult, error) {
+				// During SetTools, hideTools may have checked another version of this tool.
+				if err := checkTool(ctx, tools, name); err != nil {
+					return nil, err
+				}
+				return handle(ctx, req)
+			})
 	}
-	for name, t := range g.cfg.Tools {
+	for name, t := range tools {
 		schema, _ := t.InputSchema() // Set.Check has ruled out an error.
 		add(name, t, schema, g.useTool)
 		if t.Detach {
@@ -54,18 +74,39 @@ func (g *Gateway) addTools(server *mcp.Server) {
 	}
 }
 
+// offered returns the current tools.
+func (g *Gateway) offered() mcptool.Set {
+	if tools := g.tools.Load(); tools != nil {
+		return *tools
+	}
+	return nil
+}
+
+// clientOf returns the owner of the request that the SDK handles with ctx.
+func clientOf(ctx context.Context) string {
+	return ownerOf(web.Caller(ctx.Value(exchangeKey{}).(*exchange).request.Context()))
+}
+
+// checkTool returns an error unless the client may call the named one of tools.
+func checkTool(ctx context.Context, tools mcptool.Set, name string) error {
+	// An owner can always cancel runs, also those of a tool that was taken away since.
+	if name != mcptool.RunCancel && !tools.Allows(clientOf(ctx), name) {
+		return &jsonrpc.Error{Code: jsonrpc.CodeInvalidParams, Message: fmt.Sprintf("unknown tool %.64q", name)}
+	}
+	return nil
+}
+
 // hideTools makes the tools that a client may not use look as if they did not exist.
 func (g *Gateway) hideTools(next mcp.MethodHandler) mcp.MethodHandler {
 	return func(ctx context.Context, method string, req mcp.Request) (mcp.Result, error) {
-		x := ctx.Value(exchangeKey{}).(*exchange)
-		owner := ownerOf(web.Caller(x.request.Context()))
-		// An owner can always cancel runs, also those of a tool that was taken away since.
-		if call, ok := req.(*mcp.CallToolRequest); ok && call.Params.Name != mcptool.RunCancel && !g.cfg.Tools.Allows(owner, call.Params.Name) {
-			return nil, &jsonrpc.Error{Code: jsonrpc.CodeInvalidParams, Message: fmt.Sprintf("unknown tool %.64q", call.Params.Name)}
+		if call, ok := req.(*mcp.CallToolRequest); ok {
+			if err := checkTool(ctx, g.offered(), call.Params.Name); err != nil {
+				return nil, err
+			}
 		}
 		result, err := next(ctx, method, req)
 		if list, ok := result.(*mcp.ListToolsResult); ok && err == nil {
-			list.Tools = slices.DeleteFunc(list.Tools, func(t *mcp.Tool) bool { return !g.cfg.Tools.Allows(owner, t.Name) })
+			list.Tools = slices.DeleteFunc(list.Tools, func(t *mcp.Tool) bool { return !g.offered().Allows(clientOf(ctx), t.Name) })
 		}
 		return result, err
 	}

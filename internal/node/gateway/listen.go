@@ -1,0 +1,49 @@
+package gateway
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/modelcontextprotocol/go-sdk/mcp"
+)
+
+// methodListen opens the stream on which a client learns that the tools have changed. Versions of MCP before
+// 2026-07-28 need a stored session for that, which the gateway does not have.
+const methodListen = "subscriptions/listen"
+
+// limitListening limits the number of listening clients, sends them heartbeats, and ends their requests when the
+// gateway stops. It also keeps the SDK from promising notifications to clients of older versions.
+func (g *Gateway) limitListening(next mcp.MethodHandler) mcp.MethodHandler {
+	return func(ctx context.Context, method string, req mcp.Request) (mcp.Result, error) {
+		if method != methodListen {
+			result, err := next(ctx, method, req)
+			if first, ok := result.(*mcp.InitializeResult); ok && err == nil {
+				first.Capabilities.Tools = &mcp.ToolCapabilities{}
+			}
+			return result, err
+		}
+		x, owner := ctx.Value(exchangeKey{}).(*exchange), clientOf(ctx)
+		if err := g.listens.takeRequest(owner, "listening"); err != nil {
+			return nil, err
+		}
+		defer g.listens.release(owner, 1)
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		defer context.AfterFunc(g.stopped, cancel)()
+		defer context.AfterFunc(x.request.Context(), cancel)()
+		wg.Go(func() {
+			for {
+				select {
+				case <-time.After(g.cfg.Heartbeat):
+					x.heartbeat()
+				case <-ctx.Done():
+					return
+				}
+			}
+		})
+		return next(ctx, method, req)
+	}
+}
