@@ -50,7 +50,7 @@ func (c *childLog) Write(line []byte) (int, error) {
 		c.out.event(c.name, strings.TrimRight(string(line), "\n"))
 	case r.Msg == "worker output":
 		c.out.event(c.name, r.Pool+" | "+r.Line)
-	case r.Level != "INFO" && r.Level != "DEBUG", r.Msg == "context canceled", r.Msg == msgLoading, r.Msg == msgLoaded:
+	case r.Level != "INFO" && r.Level != "DEBUG", r.Msg == "context canceled", r.Msg == msgLoading, r.Msg == msgLoaded, r.Msg == msgReloaded:
 		c.out.event(c.name, r.String())
 	}
 	return len(line), nil

@@ -26,6 +26,7 @@ var keys = []settings.Key{
 	{Name: "insecure", Flag: "insecure"},
 	{Name: "state_dir", Flag: "state-dir"},
 	{Name: "log_level", Flag: "log-level"},
+	{Name: "watch_config", Flag: "watch-config"},
 	{Name: "actors", Flag: "actor"},
 	{Name: "limits.max_tasks", Flag: "max-tasks"},
 	{Name: "limits.buffer", Flag: "buffer"},
@@ -66,6 +67,7 @@ func (r *runner) load(cmd *cobra.Command) (settings.List, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.isEmpty = file.IsEmpty()
 	known := keys
 	if r.child {
 		known = slices.DeleteFunc(slices.Clone(keys), func(k settings.Key) bool { return !strings.HasPrefix(k.Name, "limits.") })

@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/node/gateway"
+	"github.com/tandem-actors/tandem/internal/node/mcptool"
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
@@ -59,6 +60,13 @@ func startHTTP(addr, keys string, cfg gateway.Config) (*httpServer, error) {
 func (f *httpServer) use(n *cluster.Node) {
 	if f.gateway != nil {
 		f.gateway.Use(n)
+	}
+}
+
+// setTools replaces the tools for MCP clients.
+func (f *httpServer) setTools(tools mcptool.Set) {
+	if f.gateway != nil {
+		f.gateway.SetTools(tools)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -45,6 +46,7 @@ type local struct {
 	http, nats, realm string
 	gateway, keys     string
 	file              string // settings file from which the nodes take pools, tools and limits
+	watchFile         bool   // whether the nodes reload that file when it changes
 	pools             poolConfigs
 	tools             []string
 	actions           bool // whether the dashboard may cancel actors
@@ -64,7 +66,9 @@ stored, and all processes end with this command.
 
 The command prints variables to export in another terminal. Other commands and curl
 use them to find the cluster: "registrar list" and "registrar watch" show what runs,
-and "node exec" runs work.`,
+and "node exec" runs work.
+
+SIGUSR1 and SIGUSR2 make all nodes reload their pools and tools, see "node run --help".`,
 		Args: cli.Args(),
 		RunE: l.run,
 	}
@@ -76,6 +80,7 @@ and "node exec" runs work.`,
 	cli.AddKeys(cmd, &l.keys)
 	cmd.Flags().BoolVar(&l.actions, "dashboard-actions", false, "allow canceling actors in the dashboard, from this machine only")
 	cmd.Flags().StringVar(&l.file, "config", os.Getenv("TANDEM_CONFIG"), "settings file whose pools, tools and limits apply to every node; also $TANDEM_CONFIG (default: none)")
+	cmd.Flags().BoolVar(&l.watchFile, "watch-config", false, usageWatch)
 	return cmd
 }
 
@@ -91,6 +96,8 @@ func (l *local) run(cmd *cobra.Command, _ []string) (err error) {
 	if err := cli.CheckNames("", "", l.realm); err != nil {
 		return err
 	}
+	reloads := notifyReloads()
+	defer signal.Stop(reloads)
 	if err := l.load(); err != nil {
 		return err
 	}
@@ -128,6 +135,7 @@ func (l *local) run(cmd *cobra.Command, _ []string) (err error) {
 	}
 	l.banner(ready, registrar, nodes, gateway)
 	watch.Go(func() { l.watch(watching, ready.HTTPURL) })
+	watch.Go(func() { forwardSignals(watching, reloads, nodes) })
 	for i, n := range nodes {
 		watch.Go(func() { l.reportExit(watching, nodeName(i), n) })
 	}
@@ -187,7 +195,7 @@ func (l *local) startNodes(ctx context.Context, registrar daemon.Ready) (nodes [
 		wg.Go(func() {
 			var ready childReady
 			args := []string{
-				"run", "--child", "--config", l.file,
+				"run", "--child", "--config", l.file, "--watch-config=" + strconv.FormatBool(l.watchFile),
 				"--name", nodeName(i), "--join", registrar.NATSURL, "--realm", l.realm, "--keys", l.keys, "--nats-creds=", "--actor", strings.Join(l.builtIn(), ","),
 			}
 			if i == 0 {
@@ -323,6 +331,9 @@ func (l *local) banner(ready daemon.Ready, registrar *process.Reexec, nodes []*p
 	fmt.Fprintf(&b, "  gateway    in node-1    %s\n", gateway)
 	if len(l.tools) > 0 {
 		fmt.Fprintf(&b, "  MCP        for agents   %s/mcp  tools %s\n", gateway, strings.Join(l.tools, ", "))
+	}
+	if l.file != "" && reloadSignal != nil {
+		fmt.Fprintf(&b, "  settings   to reload    kill -USR1 %d\n", os.Getpid())
 	}
 	fmt.Fprintf(&b, "  dashboard  in a browser %s\n", ready.HTTPURL)
 	b.WriteString("\nTry next, in another terminal:\n\n" + l.nextSteps(ready, gateway, nodes[len(nodes)-1].PID(), nodeName(len(nodes)-1)))

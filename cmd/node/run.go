@@ -44,6 +44,8 @@ const (
 type runner struct {
 	*member
 	file     string // path of the settings file
+	watch    bool   // whether a change of that file causes a reload
+	isEmpty  bool   // whether that file has no settings
 	actors   []string
 	http     string
 	memory   pool.Bytes    // memory for the bodies of HTTP requests
@@ -80,6 +82,10 @@ Settings not given as flags come from the environment (such as $TANDEM_HTTP), th
 from the file that --config names. "node config" lists all settings, with their names
 in the file and where each value comes from.
 
+SIGUSR1 reloads the pools and tools from that file, and so does --watch-config when the
+file changes. New workers start, and old ones finish their jobs. SIGUSR2 also replaces
+the workers of unchanged pools. The log says "settings reloaded" or "reload failed".
+
 SIGTERM drains the node: /readyz fails, new work goes to other nodes, requests that
 wait for a worker are refused, and running work may finish within --drain-grace. Then
 the node cancels what still runs, tells the callers why, and leaves the cluster.
@@ -97,6 +103,7 @@ func addRunner(cmd *cobra.Command) *runner {
 	r := &runner{member: addMember(cmd)}
 	known := strings.Join(slices.Sorted(maps.Keys(actors)), ", ")
 	cmd.Flags().StringVar(&r.file, "config", os.Getenv("TANDEM_CONFIG"), "settings file in YAML; also $TANDEM_CONFIG (default: none)")
+	cmd.Flags().BoolVar(&r.watch, "watch-config", false, usageWatch)
 	cmd.Flags().StringVar(&r.name, "name", "", "name of the node (default: a generated one)")
 	cmd.Flags().DurationVar(&r.joinTimeout, "join-timeout", joinTimeout, "how long to wait for the cluster's NATS server")
 	cmd.Flags().DurationVar(&r.grace, "cancel-grace", 3*time.Second, "how long canceled tasks may take to end before the node gives up on them, like 500ms")
@@ -125,7 +132,10 @@ func addRunner(cmd *cobra.Command) *runner {
 
 // run runs the node until a signal arrives. The HTTP server starts first, so that /livez answers while the node joins.
 func (r *runner) run(cmd *cobra.Command) error {
-	if _, err := r.load(cmd); err != nil {
+	reloads := newReloader(r, cmd)
+	defer reloads.close()
+	var err error
+	if reloads.initial, err = r.load(cmd); err != nil {
 		return err
 	}
 	ctx := cmd.Context()
@@ -158,7 +168,7 @@ func (r *runner) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	return r.serve(ctx, n, f, log, cli.Abort(cmd.Context()))
+	return r.serve(ctx, n, f, reloads, log, cli.Abort(cmd.Context()))
 }
 
 // offeredTools returns the tools, each with the owners that its pool allows, if the pool is in the same file.
@@ -173,7 +183,7 @@ func (r *runner) offeredTools() mcptool.Set {
 
 // serve runs the actors until ctx is done, then leaves the cluster. It returns at once
 // when abort is closed.
-func (r *runner) serve(ctx context.Context, n *cluster.Node, f *httpServer, log *slog.Logger, abort <-chan struct{}) error {
+func (r *runner) serve(ctx context.Context, n *cluster.Node, f *httpServer, reloads *reloader, log *slog.Logger, abort <-chan struct{}) error {
 	manager, err := runs.NewManager(n, runs.Limits{
 		Runs: r.maxRuns, Output: int(r.runOutput), Memory: int(r.runMemory), OwnerRuns: r.ownerRuns, OwnerArgs: int(r.ownerMemory),
 	}, log)
@@ -184,7 +194,9 @@ func (r *runner) serve(ctx context.Context, n *cluster.Node, f *httpServer, log 
 	pools, err := r.spawn(ctx, n, f, log)
 	if err == nil {
 		f.use(n)
-		<-ctx.Done()
+		set := &poolSet{node: n, log: log, current: pools}
+		reloads.run(ctx, set, f, log)
+		pools = slices.Concat(set.current, set.leaving)
 		log.Info("stopping", slog.String("reason", context.Cause(ctx).Error()))
 		if cli.IsTerminated(ctx) && !r.child && r.drain > 0 {
 			f.refuseWaiting()
@@ -245,10 +257,8 @@ func (r *runner) drainNode(n *cluster.Node, log *slog.Logger, abort <-chan struc
 func (r *runner) spawn(ctx context.Context, n *cluster.Node, f *httpServer, log *slog.Logger) ([]*poolActor, error) {
 	limited, cancel := context.WithTimeout(ctx, startTimeout+r.pools.startTimeout())
 	defer cancel()
+	r.pools.warnOfNames(r.actors, log)
 	for _, name := range r.actors {
-		if _, ok := r.pools[name]; ok {
-			log.Warn("a pool has the name of a built-in actor, so work may go to either: rename the pool, or do not run the actor", slog.String("name", name))
-		}
 		if _, err := n.Spawn(limited, name, actors[name]()); err != nil {
 			return nil, err
 		}

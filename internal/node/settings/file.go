@@ -23,6 +23,7 @@ type File struct {
 	path   string
 	keys   []leaf // values of the keys that have flags
 	nested []leaf // values inside sections
+	empty  bool   // it has nothing but comments and white space
 }
 
 // A leaf is a single value in a file.
@@ -74,7 +75,7 @@ func decode(path string, text []byte, keys []Key, sections map[string]any) (*Fil
 	for _, k := range keys {
 		p.known = append(p.known, k.Name)
 	}
-	if root == nil {
+	if f.empty = root == nil; f.empty {
 		return f, nil
 	}
 	return f, p.mapping(root, "")
@@ -452,6 +453,9 @@ func (p *parser) flatten(name string, n *yaml.Node) {
 		p.flatten(name+"."+key.Value, value)
 	}
 }
+
+// IsEmpty reports whether the file has nothing but comments and white space.
+func (f *File) IsEmpty() bool { return f == nil || f.empty }
 
 // find returns the value of a key.
 func (f *File) find(name string) (leaf, bool) {

@@ -78,6 +78,23 @@ func Apply(flags *pflag.FlagSet, keys []Key, file *File) (List, error) {
 	return append(all, file.sections()...), nil
 }
 
+// CopyFlags gives the flags in to the values that the user gave on the command line of from.
+func CopyFlags(to, from *pflag.FlagSet) (err error) {
+	from.Visit(func(f *pflag.Flag) {
+		other := to.Lookup(f.Name)
+		if other == nil {
+			return
+		}
+		other.Changed = true
+		if list, isList := other.Value.(pflag.SliceValue); isList {
+			err = errors.Join(err, list.Replace(f.Value.(pflag.SliceValue).GetSlice()))
+		} else {
+			err = errors.Join(err, other.Value.Set(f.Value.String()))
+		}
+	})
+	return err
+}
+
 // set sets v from text, which may have any form that [normalize] accepts.
 func set(v pflag.Value, text string) error {
 	text, err := normalize(text, v.Type())
@@ -139,4 +156,14 @@ func (l List) Items() iter.Seq[any] {
 			}
 		}
 	}
+}
+
+// Changed returns the keys with a flag that have another value in next.
+func (l List) Changed(next List) (keys []string) {
+	for _, v := range l {
+		if v.flag != "" && slices.ContainsFunc(next, func(n Value) bool { return n.flag == v.flag && n.Value != v.Value }) {
+			keys = append(keys, v.Key)
+		}
+	}
+	return keys
 }

@@ -1,0 +1,232 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"reflect"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/node/pool"
+)
+
+// slotTimeout is how long a reload waits for the jobs that occupy a slot which a new worker needs.
+const slotTimeout = 10 * time.Minute
+
+// A poolSet holds the pools of a running node, and changes them. It is not safe for concurrent use.
+type poolSet struct {
+	node    *cluster.Node
+	log     *slog.Logger
+	current []*poolActor
+	leaving []*poolActor // pools that finish their jobs, or whose workers are ending
+}
+
+// A poolChange is what a reload does to one pool.
+type poolChange struct {
+	name string
+	cfg  pool.Config
+	old  *poolActor // nil if the pool is added
+	next *poolActor // old, or the pool that was started instead; nil until then
+	err  error
+}
+
+// update makes the node run the pools in configs, and describes the changes. Pools keep their workers if their settings
+// are the same, unless replaceAll is set.
+//
+// No pool changes before each changed one has a ready worker. If one has none, applied is false. After that, an error
+// means that an actor could not be registered.
+func (s *poolSet) update(ctx context.Context, configs poolConfigs, replaceAll bool) (described []string, applied bool, err error) {
+	s.forgetEnded()
+	changes, err := s.plan(configs, replaceAll)
+	if err != nil {
+		return nil, false, err
+	}
+	applied, err = s.change(ctx, changes, startTimeout+configs.startTimeout())
+	for _, c := range changes {
+		switch {
+		case c.next == nil || c.next == c.old:
+		case c.err != nil:
+			c.next.end(errRetired)
+			s.leaving = append(s.leaving, c.next)
+		default:
+			s.remove(c.old)
+			s.current = append(s.current, c.next)
+		}
+		if c.old == nil {
+			described = append(described, "started "+c.name)
+		} else {
+			described = append(described, "changed "+c.name)
+		}
+	}
+	if !applied {
+		return nil, false, err
+	}
+	for _, p := range slices.Clone(s.current) {
+		if _, stays := configs[p.name]; !stays {
+			s.remove(p)
+			described = append(described, "removed "+p.name)
+		}
+	}
+	return described, true, err
+}
+
+// forgetEnded moves the pools whose actor was canceled to leaving, so that they start again, and drops closed pools.
+func (s *poolSet) forgetEnded() {
+	s.current = slices.DeleteFunc(s.current, func(p *poolActor) bool {
+		if p.life.Err() == nil {
+			return false
+		}
+		s.leaving = append(s.leaving, p)
+		return true
+	})
+	s.leaving = slices.DeleteFunc(s.leaving, func(p *poolActor) bool {
+		select {
+		case <-p.closed:
+			return true
+		default:
+			return false
+		}
+	})
+}
+
+// remove lets p finish its jobs and end. It does nothing if p is nil.
+func (s *poolSet) remove(p *poolActor) {
+	if i := slices.Index(s.current, p); i >= 0 {
+		s.current, s.leaving = slices.Delete(s.current, i, i+1), append(s.leaving, p)
+		p.retire(s.node, p.actor, p.pool.Drain)
+	}
+}
+
+// plan returns the pools to start or change, or an error if one of them cannot work.
+func (s *poolSet) plan(configs poolConfigs, replaceAll bool) (changes []*poolChange, err error) {
+	affected := poolConfigs{}
+	for _, name := range slices.Sorted(maps.Keys(configs)) {
+		c := &poolChange{name: name, cfg: configs[name]}
+		if i := slices.IndexFunc(s.current, func(p *poolActor) bool { return p.name == name }); i >= 0 {
+			c.old = s.current[i]
+			switch was := c.old.cfg; {
+			case !replaceAll && c.old.outdated == nil && reflect.DeepEqual(was, c.cfg):
+				continue
+			case (was.Protocol == pool.Lines) == (c.cfg.Protocol == pool.Lines):
+				c.next = c.old
+			case len(was.Slots)+len(c.cfg.Slots) > 0: // Two pools would run side by side, and share slots.
+				return nil, fmt.Errorf("pools.%s: a pool with slots cannot change to or from protocol: %s; remove it in one reload, and add it in the next", name, pool.Lines)
+			}
+		}
+		changes, affected[name] = append(changes, c), c.cfg
+	}
+	return changes, affected.prepare()
+}
+
+// change carries out all changes concurrently. They wait for each other at a barrier, and the first failure before it
+// cancels the others. passed reports whether the barrier has opened.
+func (s *poolSet) change(ctx context.Context, changes []*poolChange, timeout time.Duration) (passed bool, err error) {
+	if slices.ContainsFunc(changes, func(c *poolChange) bool { return len(c.cfg.Slots) > 0 || c.old != nil && len(c.old.cfg.Slots) > 0 }) {
+		timeout += slotTimeout
+	}
+	ctx, stop := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("no new worker was ready within %v", timeout))
+	defer stop()
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	open := make(chan struct{})
+	var missing atomic.Int64
+	missing.Store(int64(len(changes)))
+	var wg sync.WaitGroup
+	var first sync.Once
+	for _, c := range changes {
+		barrier := &pool.Barrier{Open: open, Arrive: sync.OnceFunc(func() {
+			if ctx.Err() == nil && missing.Add(-1) == 0 {
+				close(open)
+			}
+		})}
+		wg.Go(func() {
+			do := s.start
+			if c.next != nil {
+				do = s.roll
+			}
+			if c.err = do(ctx, c, barrier); c.err != nil {
+				first.Do(func() { err = fmt.Errorf("pools.%s: %w", c.name, c.err) })
+				if missing.Load() > 0 {
+					fail(c.err)
+				}
+			}
+		})
+	}
+	wg.Wait()
+	return missing.Load() == 0, err
+}
+
+// start starts a new pool for c, and gives it an actor when b opens.
+func (s *poolSet) start(ctx context.Context, c *poolChange, b *pool.Barrier) error {
+	if c.old == nil {
+		defer announce(ctx, s.node, c.name, c.cfg)()
+	}
+	for _, p := range s.leaving {
+		if p.name == c.name && len(p.cfg.Slots) > 0 { // Its workers still hold the slots.
+			if err := await(ctx, p.closed); err != nil {
+				return fmt.Errorf("the removed pool of this name still runs jobs: %w", err)
+			}
+		}
+	}
+	err := launch(s.node, c.name, c.cfg, s.log, func(cfg pool.Config, log *slog.Logger) error {
+		started, err := pool.Start(ctx, cfg, log)
+		if err == nil {
+			c.next = newPoolActor(c.name, c.cfg, started)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	b.Arrive()
+	if err := await(ctx, b.Open); err != nil {
+		return err
+	}
+	return s.spawn(ctx, c.next)
+}
+
+// roll gives the pool of c new workers, which take over when b opens. If its endpoints change, a new actor is
+// registered before the old one leaves.
+func (s *poolSet) roll(ctx context.Context, c *poolChange, b *pool.Barrier) error {
+	p := c.old
+	err := launch(s.node, c.name, c.cfg, s.log, func(cfg pool.Config, _ *slog.Logger) error {
+		old, err := p.pool.ReloadAt(ctx, cfg, b)
+		if err == nil {
+			p.cfg, p.outdated = c.cfg, cmp.Or(p.outdated, old)
+		}
+		return err
+	})
+	if err != nil || p.outdated == nil {
+		return err
+	}
+	previous := p.actor
+	if err := s.spawn(ctx, p); err != nil {
+		return err
+	}
+	p.retire(s.node, previous, p.outdated.Drain)
+	p.outdated = nil
+	return nil
+}
+
+// spawn gives p a new actor. It waits for a registrar no longer than a starting node does.
+func (s *poolSet) spawn(ctx context.Context, p *poolActor) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	return p.spawn(ctx, s.node)
+}
+
+// await returns when done is closed, or with the cause of ctx.
+func await(ctx context.Context, done <-chan struct{}) error {
+	select {
+	case <-done:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
