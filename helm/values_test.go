@@ -279,3 +279,17 @@ func TestPools_reachTheNodeUnchanged(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
+
+// With watchConfig, only settings that a node cannot reload replace its pods.
+func TestWatchConfig_keepsThePods(t *testing.T) {
+	pod := func(config string) string {
+		return fmt.Sprint(objects(t, "node.watchConfig=true", "node.config="+config)["Deployment/tandem-node"]["spec"])
+	}
+	first := pod(`{"pools":{"a":{"command":["a"]}}}`)
+	if !strings.Contains(first, "--watch-config") || first != pod(`{"pools":{"b":{"command":["b"]}},"tools":{"b":{"description":"B."}}}`) {
+		t.Errorf("want the same watching pods for other pools and tools, got %s", first)
+	}
+	if first == pod(`{"pools":{"a":{"command":["a"]}},"log_level":"debug"}`) {
+		t.Error("another log level does not replace the pods")
+	}
+}

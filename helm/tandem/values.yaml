@@ -139,6 +139,9 @@ node:
   # More settings, as in the file of `node run --config`: log_level, limits, pools and tools. Settings that the chart itself
   # makes are rejected.
   config: {}
+  # Whether running pods reload changed pools and tools, as with `node run --watch-config`. If false, any change of
+  # `config` replaces the pods. If true, `helm upgrade` does not wait for the reload: see the log of the pods.
+  watchConfig: false
   # Whether these nodes serve the gateway, which runs actors by HTTP.
   gateway: true
   # Whether these nodes connect to others directly, on port 7949. If false, everything goes through NATS.

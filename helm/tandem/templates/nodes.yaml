@@ -39,7 +39,8 @@ spec:
   template:
     metadata:
       {{- $own := merge (dict "tandem-gateway" (toString .gateway)) $labels }}
-      {{- $sums := ternary (dict "checksum/config" (sha256sum $config)) dict (not (empty .config)) }}
+      {{- $restarts := ternary (omit (default dict .config) "pools" "tools" | toYaml) $config (not (empty .watchConfig)) }}
+      {{- $sums := ternary (dict "checksum/config" (sha256sum $restarts)) dict (not (empty .config)) }}
       {{- include "tandem.podMetadata" (list $ . $own $sums "tmp") | nindent 6 }}
     spec:
       {{- include "tandem.podSpec" (list $ . $labels (include "tandem.nodeGrace" .)) | nindent 6 }}
@@ -65,6 +66,9 @@ spec:
             {{- end }}
             {{- if .config }}
             - --config=/etc/tandem/settings/node.yaml
+            {{- if .watchConfig }}
+            - --watch-config
+            {{- end }}
             {{- end }}
             {{- if $.Values.insecure }}
             - --insecure
