@@ -18,6 +18,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/telemetry"
 )
@@ -200,6 +201,7 @@ func TestPool_J13_aWorkerThatDiesIdleIsReplaced(t *testing.T) {
 
 // Scenario J-13: the same for a worker that dies when it gets a job.
 func TestPool_J13_deathAtAnyMoment(t *testing.T) {
+	testkit.SkipIfShort(t)
 	s := open(t, Config{Workers: 1}.as("worker"))
 	failed := 0
 	for n := range 40 {
@@ -289,6 +291,7 @@ func TestPool_J15_J20_J21_whoGivesUpLeavesNothing(t *testing.T) {
 
 // A cancel does not overtake its job on the way to the worker, which would ignore it then.
 func TestPool_J21_cancelAsTheJobBegins(t *testing.T) {
+	testkit.SkipIfShort(t)
 	s := open(t, Config{Workers: 1, Keep: new(true), Ladder: Ladder{Ask: 20 * time.Second}}.as("worker"))
 	for n := range 1000 {
 		ctx, cancel := context.WithCancelCause(s.ctx())

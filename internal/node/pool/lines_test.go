@@ -173,6 +173,7 @@ func TestPool_aPlainCommandsBadArgument(t *testing.T) {
 
 // A slow reader gets all output of a program, even long after the program has ended.
 func TestPool_aSlowReaderGetsEveryLine(t *testing.T) {
+	testkit.SkipIfShort(t)
 	s := open(t, Config{Command: []string{"seq"}, Protocol: Lines})
 	to := s.to.WithBuffer(cluster.Buffer{Size: 1, Overrun: cluster.OverrunBlocks})
 	const last = 10_000

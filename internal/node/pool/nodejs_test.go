@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/worker"
 )
 
@@ -133,6 +134,7 @@ func TestPool_J08_nodeJSCleansUp(t *testing.T) {
 
 // Scenario J-11: an endpoint that never waits is ended by a signal.
 func TestPool_J11_nodeJSThatIsBusy(t *testing.T) {
+	testkit.SkipIfShort(t)
 	cfg := nodeJS(t)
 	cfg.Ladder = Ladder{}
 	s := open(t, cfg)

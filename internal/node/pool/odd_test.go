@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/worker"
 )
 
@@ -118,6 +119,7 @@ func TestPool_J19_aBrokenConnectionFailsTheJob(t *testing.T) {
 // Scenario J-17: replies come at the same time as deadlines. With Keep, the workers stay.
 // The cleanup of open checks that no job is left.
 func TestPool_J17_repliesRaceDeadlines(t *testing.T) {
+	testkit.SkipIfShort(t)
 	s := open(t, Config{Workers: 4, Keep: new(true), Ladder: Ladder{Ask: patience}}.as("worker"))
 	var wg sync.WaitGroup
 	for range 8 {

@@ -201,6 +201,7 @@ func TestPool_pythonGetsTheSameJSON(t *testing.T) {
 
 // multiprocessing imports the program again in its child processes, unless it forks them.
 func TestPool_pythonHasChildProcesses(t *testing.T) {
+	testkit.SkipIfShort(t)
 	s := open(t, python(t))
 	for _, method := range []string{"fork", "spawn", "forkserver"} {
 		got, err := cluster.Func[string, []int]("squares").Call(s.ctx(), s.to, method)
@@ -292,6 +293,7 @@ func TestPool_J08_pythonCleansUp(t *testing.T) {
 
 // Scenarios J-09, J-11.
 func TestPool_J09_J11_pythonThatSwallowsEverything(t *testing.T) {
+	testkit.SkipIfShort(t)
 	cfg := python(t)
 	cfg.Ladder = Ladder{Ask: time.Second, Interrupt: time.Second, Terminate: time.Second}
 	s := open(t, cfg)

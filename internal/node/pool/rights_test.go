@@ -154,6 +154,7 @@ func TestUser_ofARangeBelongsToOneJob(t *testing.T) {
 }
 
 func TestLimits_failOnlyTheJobThatExceedsThem(t *testing.T) {
+	testkit.SkipIfShort(t)
 	limits := Limits{Memory: 200 << 20, Processes: 40}
 	for name, cfg := range map[string]Config{Lines: Config{}.asShell(), Worker: Config{}.as("worker")} {
 		t.Run(name, func(t *testing.T) {
@@ -209,6 +210,7 @@ func TestPool_jobsAreKilledFirstForMemory(t *testing.T) {
 }
 
 func TestPool_tellsAJobAboutItself(t *testing.T) {
+	testkit.SkipIfShort(t)
 	for name, cfg := range map[string]func(*testing.T) Config{
 		"Go": func(*testing.T) Config { return Config{Workers: 1}.as("worker") }, "Python": python, "Node.js": nodeJS,
 	} {

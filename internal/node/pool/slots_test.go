@@ -152,6 +152,7 @@ func TestHealth_aPoolWithoutAWorkerIsDown(t *testing.T) {
 }
 
 func TestIdle_theNextJobStartsAWorker(t *testing.T) {
+	testkit.SkipIfShort(t)
 	s := open(t, model(t, Config{Workers: 2, Queue: -1, IdleTimeout: 20 * time.Millisecond}))
 	for n, spread := range []bool{false, true} {
 		s.await("all workers have stopped", func() bool { st := s.pool.Stats(); return st.Asleep == 2 && st.Dying == 0 })
@@ -227,6 +228,7 @@ func TestReload_oldWorkersFinishAndWaitingJobsStay(t *testing.T) {
 }
 
 func TestReload_newEndpointsNeedANewActor(t *testing.T) {
+	testkit.SkipIfShort(t)
 	cfg := model(t, Config{Workers: 1})
 	s := open(t, cfg)
 	running := s.begin("hold", "")

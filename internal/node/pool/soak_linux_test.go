@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 var cycles = flag.Int("cycles", 200, "jobs of the test of scenario J-03, which wants 10000")
@@ -50,6 +51,7 @@ func below() map[int]string {
 
 // Scenario J-03: however jobs end, they leave no process, not even a zombie.
 func TestPool_J03_noZombiesOverTime(t *testing.T) {
+	testkit.SkipIfShort(t)
 	before := len(below())
 	s := open(t, Config{Workers: 4, Ladder: quick}.as("worker"))
 	ctx, cancel := context.WithCancel(t.Context())

@@ -13,6 +13,7 @@ import (
 // The error for a job whose worker dies quotes that job, and nothing that the worker
 // wrote before: not the end of an unfinished line either.
 func TestPool_anErrorQuotesOnlyItsOwnJob(t *testing.T) {
+	testkit.SkipIfShort(t)
 	for name, cfg := range map[string]Config{"Go": Config{Workers: 1}.as("worker"), "Python": python(t)} {
 		t.Run(name, func(t *testing.T) {
 			s := open(t, cfg)

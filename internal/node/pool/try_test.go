@@ -11,9 +11,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 func TestTrial_findsWhatIsWrong(t *testing.T) {
+	testkit.SkipIfShort(t)
 	ladder := Ladder{Ask: patience, Interrupt: patience}
 	for _, c := range []struct {
 		what, call string
