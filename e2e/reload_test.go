@@ -68,7 +68,7 @@ func startReloading(t *testing.T, settings string, args ...string) *reloading {
 
 func writeSettings(t *testing.T, path, text string) {
 	t.Helper()
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+	if err := os.WriteFile(path, []byte(text), 0o700); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -184,6 +184,7 @@ func TestReload_badSettingsChangeNothing(t *testing.T) {
 		{"pools:\n  a: {command: [pyth", "node.yaml"},
 		{"pools:\n" + pythonPool("a", "two") + "tools: {t: {}}", "tools.t"},
 		{"pools: {a: {command: [/no/such/program]}}", "pools.a"},
+		{"pools: {a: {command: [./main.py], dir: ., user: 60800-61099}}", "user cannot be enforced"}, // Only its owner may run it.
 		{"pools:\n" + pythonPool("a", "two") + pythonPool("c", "new") + "  d: {command: [cat], protocol: lines}\n" + late, "pools.b"},
 	} {
 		writeSettings(t, file, tt.settings)
