@@ -254,7 +254,7 @@ func launch(n *cluster.Node, name string, cfg pool.Config, log *slog.Logger, sta
 	case isRights:
 		return cli.Errorf(cli.Failed, hintRights, "%w", err)
 	case cfg.Protocol == pool.HTTP:
-		return cli.Errorf(cli.Failed, `docs/pools.md says what a server must do, under "HTTP servers"`, "%w", err)
+		return cli.Errorf(cli.Failed, `docs/workers.md says what a server must do, under "HTTP servers"`, "%w", err)
 	}
 	return cli.Errorf(cli.Failed, "find out why with: node worker check "+cli.Quote(cfg.Command...), "%w", err)
 }
