@@ -270,20 +270,20 @@ func announce(ctx context.Context, n *cluster.Node, name string, cfg pool.Config
 	return done
 }
 
-// A stopReason is the cause with which a stopping node cancels its pools. The node's own cancel may reach a caller
+// A stopError is the cause with which a stopping node cancels its pools. The node's own cancel may reach a caller
 // first, so both have the same text and match [cluster.ErrClosed].
-type stopReason string
+type stopError string
 
 const (
-	errStopping stopReason = "the node is stopping"
-	errDrained  stopReason = "its node was drained"
+	errStopping stopError = "the node is stopping"
+	errDrained  stopError = "its node was drained"
 )
 
 // Error returns the reason.
-func (e stopReason) Error() string { return string(e) }
+func (e stopError) Error() string { return string(e) }
 
 // Unwrap returns [cluster.ErrClosed].
-func (stopReason) Unwrap() error { return cluster.ErrClosed }
+func (stopError) Unwrap() error { return cluster.ErrClosed }
 
 // stopPools stops all pools concurrently, with the cause why. When ctx is done, their workers are killed.
 func stopPools(ctx context.Context, running []*poolActor, why error) error {

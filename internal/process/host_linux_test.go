@@ -22,7 +22,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tandem-actors/tandem/internal/process/shim"
-
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 

@@ -149,14 +149,14 @@ func startTool(ctx context.Context, c *toolCall, p *cluster.Portal) error {
 
 // callTool runs the endpoint of c on p, and collects its output and result in c.
 func (g *Gateway) callTool(ctx context.Context, c *toolCall, p *cluster.Portal) error {
-	write := func(v value.JSON) error {
-		c.output.Add(runs.Frame{Kind: runs.Value, Data: v}.Text())
-		return nil
-	}
+	write := func(v value.JSON) { c.output.Add(runs.Frame{Kind: runs.Value, Data: v}.Text()) }
 	ret, err := g.caller.Run(ctx, p, c.tool.Endpoint, c.arg, func(ctx, reading context.Context, s *invoke.Stream, first value.JSON) error {
-		_ = write(first)
+		write(first)
 		_ = s.CloseSend(ctx) // It fails only if the endpoint has ended, and Copy reports how.
-		return invoke.Copy(reading, s, write)
+		return invoke.Copy(reading, s, func(v value.JSON) error {
+			write(v)
+			return nil
+		})
 	})
 	c.setResult(ret)
 	return err
