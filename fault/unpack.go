@@ -109,7 +109,7 @@ func (u *unpacker) canceled(b *box, depth int) (error, error) {
 		c.Canceller = u.peer
 		c.Flaw = "it came without a canceller"
 	default:
-		return nil, errors.New("decode error: canceled by nobody")
+		return nil, errors.New("decode error: the cancel names no canceller")
 	}
 	if b.Cause != nil {
 		cause, err := u.unpack(b.Cause, depth+1)

@@ -147,7 +147,7 @@ func (b *batch) check(node string) error {
 		case e.Seq <= last || e.Seq > b.To:
 			return errors.New("events out of order")
 		case e.Actor.IsZero():
-			return fmt.Errorf("%s of nobody", e.Kind)
+			return fmt.Errorf("%s event names no actor", e.Kind)
 		case e.Actor.Node.UUID != b.Node.UUID, e.Kind == CancelRequested && e.Canceller.Node.UUID != b.Node.UUID:
 			return fmt.Errorf("%s of an actor of another node", e.Kind)
 		// One such value would break every JSON response that includes the event.

@@ -120,7 +120,7 @@ func Verify(rings map[string]*Keyring, statement string, signature, nonce []byte
 	}
 	words := strings.Split(statement, " ")
 	if len(words) != 5 || words[0] != claimVersion {
-		return Claim{}, errors.New("it speaks of keys in a way that is not known here")
+		return Claim{}, errors.New("its login has an unknown format")
 	}
 	id, err := uuid.Parse(words[3])
 	if err != nil {
@@ -131,9 +131,9 @@ func Verify(rings map[string]*Keyring, statement string, signature, nonce []byte
 	ring := rings[c.Role]
 	switch {
 	case ring == nil:
-		return Claim{}, fmt.Errorf("nobody is a %.20q here", c.Role)
+		return Claim{}, fmt.Errorf("the role %.20q is not accepted here", c.Role)
 	case identity.CheckRealm(c.Realm) != nil: // It becomes part of subjects.
-		return Claim{}, errors.New("its realm is none")
+		return Claim{}, errors.New("its realm is not a valid name")
 	case err != nil || len(key) != ed25519.PublicKeySize || fingerprint(id, key) != id:
 		return Claim{}, fmt.Errorf("uuid %v is not its own", id)
 	case len(nonce) == 0 || len(signature) != sha256.Size+ed25519.SignatureSize:

@@ -115,7 +115,7 @@ func (c *core) evictionBlocked(now time.Time) string {
 }
 
 func massFailureReason(failing, live int) string {
-	return fmt.Sprintf("mass failure: %d of %d nodes do not answer, so nobody is evicted", failing, live)
+	return fmt.Sprintf("mass failure: %d of %d nodes do not answer, so no node is evicted", failing, live)
 }
 
 // isMassFailure reports whether more instances are failing than may be evicted together (rule 12). It stores the

@@ -21,7 +21,7 @@ const ConnectionPrefix = "tandem:"
 // its node. It records in r.advisories whether that worked.
 func (r *Registrar) watchDisconnects() {
 	if r.cfg.Disconnects == nil {
-		r.advisories = "off: the fabric has none"
+		r.advisories = "off: the bus does not report closed connections"
 		return
 	}
 	stop, err := r.cfg.Disconnects(func(connection string) {
@@ -67,7 +67,7 @@ func (r *Registrar) runProbe(ctx context.Context, p probe) probeResult {
 }
 
 // sourceBrokers names the brokers in the reason why an instance is suspect.
-const sourceBrokers = "the fabric"
+const sourceBrokers = "a broker"
 
 // seenBy returns the source that sees an instance, the ring or the brokers, or "" if neither does. known is false
 // if the brokers did not report their subscriptions, which external brokers may not do. seenBy takes no longer

@@ -86,7 +86,7 @@ type Message struct {
 	Update     *Update       `cbor:"3,keyasint,omitempty"`
 	Node       identity.UUID `cbor:"4,keyasint,omitzero"`
 	Actor      identity.UUID `cbor:"5,keyasint,omitzero"`
-	Has        bool          `cbor:"6,keyasint,omitempty"`
+	Has        bool          `cbor:"6,keyasint,omitempty"` // a flag whose meaning depends on Kind
 	Name       string        `cbor:"7,keyasint,omitempty"`
 	Why        Why           `cbor:"8,keyasint,omitzero"`
 	Tombstones []Tombstone   `cbor:"9,keyasint,omitempty"`
@@ -232,7 +232,7 @@ func (m *Message) CheckLists() error {
 	var errs []error
 	for _, o := range m.Tombstones {
 		if len(o.Reason) > MaxWhy || len(o.By) > identity.MaxName {
-			errs = append(errs, errors.New("obit is too long"))
+			errs = append(errs, errors.New("the reason or the author of a tombstone is too long"))
 		}
 		errs = append(errs, CheckID(o.Node.Name, o.Node.UUID))
 	}

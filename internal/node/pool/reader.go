@@ -13,9 +13,9 @@ import (
 type answer struct {
 	result payload
 	err    error
-	stack  string // Where the job was when it was canceled.
-	clean  bool   // See [worker.Frame].
-	others []int
+	stack  string       // Where the job was when it was canceled.
+	clean  bool         // See [worker.Frame].
+	others []int        // The child processes that belong to other jobs of the worker.
 	mark   process.Mark // When the answer arrived; only set if the worker runs several jobs at once.
 }
 
@@ -78,7 +78,7 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 			a.err = &JobError{Type: f.Type, Message: f.Message, BadRequest: true}
 		}
 	case worker.KindCanceled:
-		a.stack, a.err = f.Trace, errors.New("the worker reports the job as canceled, but nobody has canceled it")
+		a.stack, a.err = f.Trace, errors.New("the worker reports the job as canceled, but the pool has not canceled it")
 	default:
 		return &worker.BadFrame{Why: fmt.Sprintf("a worker may not send %q here", f.Kind)}
 	}
