@@ -162,7 +162,7 @@ func (d *duet) wantCanceled(what string, err error, by string) *cluster.Canceled
 // idle is the block of who only waits.
 func idle(ctx context.Context, _ *parent) error { <-ctx.Done(); return ctx.Err() }
 
-// shielded returns ctx without its end: the test's testTimeout bounds it.
+// shielded returns a context that ignores the cancel of ctx. Only testTimeout bounds it.
 func (d *duet) shielded(ctx context.Context) context.Context {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), testTimeout)
 	d.Cleanup(cancel)

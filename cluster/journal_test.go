@@ -119,7 +119,7 @@ func names(path []journal.Step) string {
 	return strings.Join(all, " ")
 }
 
-// want returns an error unless x says what c does.
+// agrees returns an error unless x describes the cancel c.
 func agrees(x *journal.Explanation, c *cluster.Canceled, path string) error {
 	if !x.Canceller.Equal(c.Canceller) || x.Reason != c.Reason() || x.Wave != c.Wave || names(x.Path) != path {
 		return fmt.Errorf("it says %v: %s, cancel %v to %s; the task was told %v, cancel %v, want %s",

@@ -149,7 +149,7 @@ func (w *world) with(cfg cluster.Config) *cluster.Node {
 	return n
 }
 
-// ctx returns a context that ends with the test, or when testTimeout does.
+// ctx returns a context that ends with the test, or after testTimeout.
 func (w *world) ctx() context.Context {
 	ctx, cancel := context.WithTimeout(w.Context(), testTimeout)
 	w.Cleanup(cancel)

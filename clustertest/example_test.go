@@ -30,7 +30,7 @@ func ask(ctx context.Context, node *cluster.Node, article string) (price int, er
 	return 0, fmt.Errorf("ask for %s: %w", article, err)
 }
 
-// askThroughPartition tests ask. In a test file, it is a TestAsk.
+// askThroughPartition tests ask. In your own test file, name it TestAsk.
 func askThroughPartition(t *testing.T) {
 	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		ctx, server, client := t.Context(), c.Node("server"), c.Node("client")
@@ -58,6 +58,7 @@ func askThroughPartition(t *testing.T) {
 	})
 }
 
+// This example tests that a caller survives a partition. It needs a [testing.T], so copy it into a test to run it.
 func Example() {
 	var t *testing.T // In a real test, this is the test's t.
 	askThroughPartition(t)

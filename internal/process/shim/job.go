@@ -29,7 +29,7 @@ const Restricts = Usage + "; it holds and restricts one program"
 // A Job describes the program that a shim runs. The host passes it as command-line arguments.
 //
 // The shim's standard files are those of the program. Descriptor 3 is its socket to the host, and the following
-// ones setUser descriptors 3, 4, … of the program.
+// ones become descriptors 3, 4, … of the program.
 type Job struct {
 	// Tag identifies the processes of the tree. It becomes their soft limit of file locks, which has had no effect
 	// since Linux 2.4. A process inherits the limit even if it drops its environment, and every user can read it.
