@@ -224,6 +224,8 @@ func (c *Client) FindAll(ctx context.Context, name string) ([]identity.ActorID, 
 	return actors, nil
 }
 
+// findAll asks a registrar for the actors with a name, adds those of this node, and returns the ones that are
+// alive. It repeats that while the search allows another try.
 func (c *Client) findAll(ctx context.Context, name string) ([]identity.ActorID, error) {
 	if err := c.checkLookup(name); err != nil {
 		return nil, err

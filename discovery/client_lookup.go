@@ -75,27 +75,27 @@ func (l *lookups) forgetAll() (all []*cachedName) {
 }
 
 // lookup returns the actors with that name on other nodes, the newest first. It uses the cache if that is fresh
-// and has a usable actor, and otherwise asks a registrar, which asked reports. With a stale actor to fall back
-// on, it waits only briefly, and does not ask at all during the backoff. If no registrar answers, it returns the
-// cached actors and the error.
+// and has a usable actor, and otherwise asks a registrar and sets asked. With a stale actor to fall back on, it
+// waits only briefly, and does not ask at all during the backoff after an unanswered query. If no registrar answers,
+// it returns the cached actors and the error.
 func (c *Client) lookup(ctx context.Context, name string) (found []Entry, asked bool, err error) {
-	now, p := time.Now(), longTimeout
+	now, timeout := time.Now(), longTimeout
 	l := &c.lookups
 	l.mu.Lock()
 	k := l.view.names[name]
 	if k != nil {
 		k.used, found = now, k.actors
 	}
-	_, ok := l.view.best(now, name)
-	if _, known := l.view.cached(now, name); known {
-		p = shortTimeout
-		ok = ok || now.Before(l.backoffUntil)
+	_, useCache := l.view.best(now, name)
+	if _, hasFallback := l.view.cached(now, name); hasFallback {
+		timeout = shortTimeout
+		useCache = useCache || now.Before(l.backoffUntil)
 	}
 	l.mu.Unlock()
-	if ok {
+	if useCache {
 		return found, false, nil
 	}
-	found, err = c.fetch(ctx, name, p)
+	found, err = c.fetch(ctx, name, timeout)
 	return found, true, err
 }
 

@@ -87,7 +87,7 @@ func (v *view) put(e Entry) {
 	v.names[e.Actor.Name].signal(true)
 }
 
-// drop removes an actor of this node.
+// drop removes an actor of this node, and signals the watchers of its name.
 func (v *view) drop(actor identity.UUID) {
 	at := v.ownByID[actor]
 	if at == nil {

@@ -257,6 +257,7 @@ func (l *logger) Errorf(format string, v ...any) {
 	l.record(level, format, v)
 }
 
+// isHangUp reports whether v, an argument of a log message, is an error that says that the peer has disconnected.
 func isHangUp(v any) bool {
 	err, _ := v.(error)
 	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)

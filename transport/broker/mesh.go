@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/address"
 )
 
+// parseRoutes parses the addresses of other brokers. Its error names every invalid one, without any password.
 func parseRoutes(routes []string) ([]*url.URL, error) {
 	var urls []*url.URL
 	var errs []error
@@ -55,9 +56,9 @@ func (b *Broker) IsLinked(id string) bool {
 }
 
 // Link sets the brokers to connect to, in addition to those of the Config. The addresses have the same form
-// as [Config.Routes]. Connections to brokers that are no longer in the list are cut. Clients are not
-// affected, except that those with a user name must reconnect. The broker does not need user names. The
-// broker needs a ClusterName.
+// as [Config.Routes]. Connections to brokers that are no longer in the list are cut. Clients stay
+// connected, unless they have given a user name, which this broker never requires: such clients must
+// reconnect. Link needs [Config.ClusterName].
 func (b *Broker) Link(routes []string) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()

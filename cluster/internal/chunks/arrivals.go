@@ -190,7 +190,8 @@ func (p Place) Size() int { return p.size }
 // Node returns the node from which the value comes.
 func (p Place) Node() identity.UUID { return p.from.Node }
 
-// Next returns room for the value whose turn it is. ok is false if there is no value or no room.
+// Next takes the next waiting value off its queue, small ones first, and reserves room for it within the memory
+// limits. ok is false if no value waits, or if the limits leave no room for the next one.
 func (a *Arrivals) Next() (p Place, ok bool) {
 	next := a.small.next()
 	if next == nil {
@@ -204,7 +205,7 @@ func (a *Arrivals) Next() (p Place, ok bool) {
 	return Place{next}, true
 }
 
-// Begin takes the memory for a value, of length 0, and returns the first Take for its sender. ok is false if
+// Begin makes memory the buffer of a value, and returns the first Take message for its sender. ok is false if
 // the value was removed since Next. Only now is the room of such a value released, so a peer that keeps
 // replacing its value cannot make the node allocate memory for all of them at once.
 func (a *Arrivals) Begin(p Place, memory []byte) (answer actorcontext.Message, ok bool) {

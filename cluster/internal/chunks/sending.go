@@ -39,10 +39,10 @@ const (
 type Sending struct {
 	number  uint64
 	value   []byte
-	sent    int
-	allowed int
-	isThere bool
-	refused *uint64 // The Size of Refuse.
+	sent    int     // How many bytes have been sent.
+	allowed int     // How many bytes the peer has allowed so far.
+	isThere bool    // Whether the peer has confirmed the whole value.
+	refused *uint64 // The Size in the peer's Refuse message, or nil.
 }
 
 // Send returns the sender's state for a value that was announced under number.
@@ -61,10 +61,11 @@ func (s *Sending) Next(size int) []byte {
 	return s.value[s.sent:min(s.sent+size, s.allowed)]
 }
 
-// Sent records that a part has left.
+// Sent records that part has been sent.
 func (s *Sending) Sent(part []byte) { s.sent += len(part) }
 
-// Take applies a Take, or returns how it breaks the protocol.
+// Take handles the peer's Take message, which allows the first size bytes of the value to be sent. It returns an
+// error unless size is above the previous one and within the value.
 func (s *Sending) Take(size uint64) error {
 	if size <= uint64(s.allowed) || size > uint64(len(s.value)) {
 		return fmt.Errorf("the peer takes %d bytes of %d, after %d", size, len(s.value), s.allowed)
@@ -73,7 +74,8 @@ func (s *Sending) Take(size uint64) error {
 	return nil
 }
 
-// Got applies a Got, or returns how it breaks the protocol.
+// Got handles the peer's Got message, which confirms that the whole value has arrived. It returns an error if part
+// of the value has not been sent yet.
 func (s *Sending) Got() error {
 	if s.sent < len(s.value) {
 		return fmt.Errorf("the peer has got %d bytes, of which %d were sent", len(s.value), s.sent)

@@ -202,10 +202,10 @@ func (c *LocalCall) makeSides() {
 // LeaveForCaller is like [Side.LeaveForCaller].
 func (c *LocalCall) LeaveForCaller() { c.expand().LeaveForCaller() }
 
-// IsLocal is like [Side.IsLocal].
+// IsLocal returns true, because the caller is on this node. See [Side.IsLocal].
 func (*LocalCall) IsLocal() bool { return true }
 
-// IsBrief is like [Side.IsBrief].
+// IsBrief returns false, because a local call uses no direct connection. See [Side.IsBrief].
 func (*LocalCall) IsBrief() bool { return false }
 
 // SupportsV3 implements [Peer].

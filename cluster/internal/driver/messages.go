@@ -127,8 +127,8 @@ func (s *Side) cloneLarge(payload []byte) []byte {
 	return slices.Clone(payload)
 }
 
-// deliverLocal passes an ordered message to the local peer, or returns when to try again. s.mu is held, and
-// deliverLocal unlocks it.
+// deliverLocal passes an ordered message to the local peer, with a copy of payload. If the peer's buffer is full, it
+// returns a channel that is closed when the caller should try again. s.mu is held, and deliverLocal unlocks it.
 func (s *Side) deliverLocal(msg *actorcontext.Message, payload []byte) (again <-chan struct{}) {
 	t := s.localPeer
 	switch isYield := msg.Kind == actorcontext.Yield; {

@@ -21,7 +21,7 @@ type arrivals struct {
 	*chunks.Arrivals
 }
 
-// has, len and lose call the methods of the same names with the lock held.
+// has, len and lose call Has, Len and Lose of the embedded value with the lock held.
 func (a *arrivals) has(node identity.UUID) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -174,7 +174,8 @@ func (n *Node) takeValue(place chunks.Place) bool {
 	return ok
 }
 
-// handlePart adds a chunk to its value.
+// handlePart adds a chunk to its value, and sends the answer that is due, if any. When the value is complete,
+// it requests the next ones.
 func (n *Node) handlePart(from identity.UUID, msg *actorcontext.Message) error {
 	n.arrivals.mu.Lock()
 	answer, known, err := n.arrivals.Part(source(from, msg), msg.Seq, msg.Payload)

@@ -99,12 +99,15 @@ func unsent(ctx context.Context, c *Call, err error) error {
 // A ranError is an error that looks like a refusal, from a context whose endpoint may have run.
 type ranError struct{ error }
 
-// Unwrap returns that error.
+// Unwrap returns the error that looks like a refusal.
 func (e ranError) Unwrap() error { return e.error }
 
-// outcome returns err, the error of a context that was opened in ctx. The opener's block or the cause of ctx
-// may have brought in the refusal of another context. outcome wraps such an error in a ranError, so that
-// IsRefusal does not take it as proof that this endpoint never ran.
+// outcome returns err, the error of a context that was opened in ctx, in a form that cannot be mistaken for a
+// refusal. Callers retry refused work elsewhere, so that mistake would run the work twice.
+//
+// err may be the refusal of another context in two cases. If the endpoint has started, the opener's own code may
+// have returned it. If ctx is done, it may be the cause of ctx. outcome wraps such an error in a ranError, which
+// IsRefusal rejects.
 func outcome(ctx context.Context, err error, hasStarted bool) error {
 	if err == nil || !hasStarted && (ctx.Err() == nil || !errors.Is(err, context.Cause(ctx))) {
 		return err

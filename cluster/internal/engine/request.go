@@ -49,7 +49,8 @@ func (n *Node) BeginRequest(ctx context.Context, name string, uuid identity.UUID
 	}, nil
 }
 
-// runningRequests returns an event for each request, as [journal.Node].Requests describes them.
+// runningRequests returns an event for each request that can be canceled on this node, with the context that it has
+// open, if any. It implements [journal.Node].Requests.
 func (n *Node) runningRequests() []journal.Event {
 	opened := make(map[identity.UUID]*driver.Side) // By opener.
 	for _, s := range n.allSides() {

@@ -13,14 +13,15 @@ func ServiceID(node identity.NodeID, name string) identity.ActorID {
 	return identity.ActorID{Name: name, UUID: identity.UUID(sum[:]), Node: node}
 }
 
-// Offer starts a service: an actor with the ID from [ServiceID], which is not registered. See package cluster.
+// Offer starts a service: an actor that is not registered, and that other nodes address by [ServiceID]. See
+// Node.Offer of package cluster.
 func (n *Node) Offer(name string, endpoints []driver.Endpoint) error {
 	a := n.NewActor(name, "")
 	a.ID, a.isService = ServiceID(n.ID.Node, name), true
 	return n.Enter(a, endpoints, nil)
 }
 
-// serviceTasks is by how many tasks services may exceed MaxTasks. They may be needed to end work.
+// serviceTasks is how many tasks services may run beyond MaxTasks, because a full node may need them to end work.
 const serviceTasks = 4096
 
 // hasReserve reports whether an actor may start a task although that brings the node to tasks, which is above

@@ -100,7 +100,7 @@ func (l *Log) write() {
 	}
 }
 
-// write ignores errors, as package slog does.
+// write passes the record to its handler. It ignores errors, as package slog does.
 func (n *logged) write() { _ = n.handler.Handle(n.ctx, n.record) }
 
 // A logHandler is the handler of a Log.

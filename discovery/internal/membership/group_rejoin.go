@@ -27,7 +27,8 @@ const (
 )
 
 // rejoin looks for seeds and lost members until ctx is done, because memberlist gives up on them.
-// It also applies changed keys.
+// It also applies changed keys, and repairs member lists that differ. Its pauses vary by a fifth, so that members
+// do not act in step.
 func (r *group) rejoin(ctx context.Context) {
 	for {
 		if r.keys != nil {

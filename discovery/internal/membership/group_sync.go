@@ -30,10 +30,11 @@ func (r *group) toggleMember(name string) {
 	}
 }
 
-// AckPayload implements [memberlist.PingDelegate].
+// AckPayload implements [memberlist.PingDelegate]. It puts the hash of the member list into each ping answer.
 func (r *group) AckPayload() []byte { return binary.BigEndian.AppendUint64(nil, r.memberHash.Load()) }
 
-// NotifyPingComplete implements [memberlist.PingDelegate].
+// NotifyPingComplete implements [memberlist.PingDelegate]. It counts the consecutive answers whose hash differs from
+// that of this member, for syncMembers.
 func (r *group) NotifyPingComplete(other *memberlist.Node, _ time.Duration, payload []byte) {
 	if len(payload) != 8 {
 		return // Members of another version may send no hash.

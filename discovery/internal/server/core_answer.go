@@ -76,10 +76,10 @@ func (c *core) isCatchingUp(now time.Time) bool {
 // handleQuery answers a new query, or postpones it (rule 10).
 func (c *core) handleQuery(now time.Time, in input) { c.tryAnswer(now, postponed{in, now}) }
 
-// tryAnswer answers a query or postpones it. It answers that there is no such actor only if the registry is
-// settled and no suspect instance has one. Otherwise the answer is wire.AnswerDoubtful: at once if the registry is
-// settled, and else after postponeTimeout. Older nodes, whose queries lack Has, cannot read that state. Their
-// queries wait for the timeout and then get no answer.
+// tryAnswer answers a query or postpones it. Live actors with the name are reported at once. It answers that there
+// is no such actor only if the registry is settled (see isUnsettled) and no suspect instance has one. Otherwise the
+// answer is wire.AnswerDoubtful: at once if the registry is settled, and else after postponeTimeout. Older nodes
+// cannot read that state. Their queries wait for the timeout and then get no answer.
 func (c *core) tryAnswer(now time.Time, q postponed) {
 	m := &wire.Message{Kind: wire.KindAnswer, Found: c.find(q.Name)}
 	if now.Before(c.warmAt) {
@@ -89,13 +89,14 @@ func (c *core) tryAnswer(now time.Time, q postponed) {
 	if len(m.Found) == 0 {
 		isUnsettled := c.isUnsettled(now, q.Name)
 		if m.Found = c.findOn(StateSuspect, q.Name); isUnsettled || len(m.Found) > 0 {
-			switch isOver := now.Sub(q.since) >= postponeTimeout; {
-			case !isOver && (isUnsettled || !q.Has):
+			readsDoubtful := q.Has // See wire.KindQuery.
+			switch timedOut := now.Sub(q.since) >= postponeTimeout; {
+			case !timedOut && (isUnsettled || !readsDoubtful):
 				if len(c.postponed) < maxPostponed {
 					c.postponed = append(c.postponed, q)
 				}
 				return
-			case !q.Has:
+			case !readsDoubtful:
 				return
 			}
 			m.State = wire.AnswerDoubtful

@@ -73,6 +73,7 @@ func (w *Watcher) Close() {
 	w.history.remove(w)
 }
 
+// watch adds a watcher of future events. If the history is closed, the channel of the watcher is closed, too.
 func (h *history) watch() *Watcher {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -58,6 +58,7 @@ func (r *Registrar) loadState() (peers []string, err error) {
 	return k.Peers, nil
 }
 
+// check returns an error if a state that was read from a file has an unknown version or invalid contents.
 func (k *savedState) check() error {
 	if !wire.CanRead(k.Version) || len(k.Peers) > membership.MaxRemembered {
 		return fmt.Errorf("version %d with %d peers", k.Version, len(k.Peers))

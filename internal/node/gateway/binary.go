@@ -55,7 +55,8 @@ func runBytes(ctx, streaming context.Context, to *reply, p *cluster.Portal, in *
 // Otherwise it returns JSON, even if the client does not accept that, because the work is done.
 func bytesAnswer(in *runInput, ret value.Undecoded) (*answer, error) {
 	wantsBytes := in.wantsBytes()
-	// After bytes, every result counts that a Go caller could decode into a []byte. So no result is an empty body.
+	// If the request was bytes, too, accept every result that a Go caller could decode into a []byte. An endpoint
+	// that returns nothing then gives an empty body.
 	if wantsBytes && (ret.IsBytes() || in.Type == web.Bytes) {
 		if data, err := ret.Bytes(); err == nil {
 			return &answer{body: data, kind: web.Bytes}, nil

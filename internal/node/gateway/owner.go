@@ -78,6 +78,7 @@ func (g *Gateway) addElsewhere(ctx context.Context, list *Contexts, owner string
 
 // idOf returns the id by which the client knows its work t: that of the request or run, if there is one.
 func idOf(t journal.Target) identity.UUID {
+	// The id of a request or run is that of the opener. Work that a node has opened in its own name has neither.
 	if t.Opener.UUID == t.Opener.Node.UUID {
 		return t.Context
 	}

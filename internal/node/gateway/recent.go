@@ -24,7 +24,7 @@ type recentValue[V any] struct {
 	at    time.Time
 }
 
-// add sets the value of id.
+// add sets the value of id. It first drops the values that have expired, and the oldest one if r is full.
 func (r *recent[V]) add(id identity.UUID, value V, now time.Time) {
 	for len(r.order) > 0 && (len(r.order) >= maxRecent || now.Sub(r.order[0].at) >= recentTime) {
 		if oldest := r.order[0]; r.byID[oldest.id] == oldest {

@@ -90,7 +90,8 @@ func (r *reply) begin() *web.Stream {
 	return r.open()
 }
 
-// open returns the stream, and creates it on first use.
+// open returns the stream, and creates it on first use. It has lines of JSON, unless the client has asked for
+// server-sent events.
 func (r *reply) open() *web.Stream {
 	if r.stream == nil {
 		r.stream = web.NewStream(r.w, r.kind != web.SSE)

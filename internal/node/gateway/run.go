@@ -44,7 +44,8 @@ type answer struct {
 // failure returns the answer for an error that occurred before an actor was involved.
 func failure(err error) *answer { return &answer{problem: explain(err, identity.ActorID{})} }
 
-// run runs the endpoint that a request names, and answers the request.
+// run runs the endpoint that a request names, and answers the request. The request is listed as a job meanwhile, so
+// that its id can cancel it. If it has started a run, which may outlive it, the answer describes or follows that run.
 func (g *Gateway) run(w http.ResponseWriter, r *http.Request, in *runInput) error {
 	n, err := g.ready()
 	if err != nil {
@@ -60,11 +61,12 @@ func (g *Gateway) run(w http.ResponseWriter, r *http.Request, in *runInput) erro
 	to := g.newReply(w, in.Accept)
 	to.j = j
 	body := g.newBody(r)
-	defer body.free() // The reservation also covers the answer, which may be as large.
+	defer body.free() // The memory reserved for the body also covers the answer, which may be as large.
 	a := g.work(to, r, n, j, in, body)
 	if body.data = nil; a.run != nil {
 		body.free()
 		g.jobs.end(j) // From here on, the job's id refers to the run.
+		// If the job was canceled while the run started, cancelNewRun passes that on to the run.
 		g.answerRun(to, r, n, g.cancelNewRun(j.ctx, n, *a.run, context.Cause(j.ctx)), in.async)
 		return nil
 	}
@@ -213,8 +215,8 @@ func (g *Gateway) dispatch(to *reply, n *cluster.Node, j *job, in *runInput, arg
 	return a, mayHaveRun
 }
 
-// runJSON runs the endpoint of p with a JSON argument. A function runs in ctx. A task runs in streaming, and its
-// values go to the client as they arrive.
+// runJSON runs the endpoint of p with a JSON argument. A function is called with ctx, which MaxWait limits. A task
+// is opened with the context streaming, which MaxWait does not limit, and its values go to the client as they arrive.
 func (g *Gateway) runJSON(ctx, streaming context.Context, to *reply, p *cluster.Portal, in *runInput, arg value.JSON) (*answer, error) {
 	ret, err := g.caller.CallOr(ctx, p, in.Endpoint, arg, func() (value.JSON, error) {
 		return stream(streaming, to, p, in, value.Data{JSON: arg})

@@ -267,6 +267,7 @@ type sendToRunInput struct {
 	Messages
 }
 
+// sendToRun passes the messages in the body of a request to the input stream of a run.
 func (g *Gateway) sendToRun(w http.ResponseWriter, r *http.Request, in *sendToRunInput) error {
 	n, err := g.ready()
 	if err != nil {

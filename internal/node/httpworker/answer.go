@@ -210,7 +210,7 @@ func (a *answer) eachLine(f func(line []byte) error) error {
 	const overhead = 16 // Room for the name of a field, and the end of the line.
 	lines := bufio.NewScanner(a.body)
 	lines.Buffer(nil, a.limit+overhead)
-	var afterCR bool
+	var afterCR bool // The last line ended with CR, so an LF that follows belongs to that ending.
 	var searched int // The bytes at the start of data that have no line ending.
 	lines.Split(func(data []byte, atEOF bool) (advance int, line []byte, err error) {
 		if afterCR && len(data) > 0 && data[0] == '\n' {
@@ -231,7 +231,7 @@ func (a *answer) eachLine(f func(line []byte) error) error {
 	})
 	for isFirst := true; lines.Scan(); isFirst = false {
 		line := lines.Bytes()
-		if isFirst {
+		if isFirst { // A stream may begin with a byte order mark.
 			line = bytes.TrimPrefix(line, []byte("\uFEFF"))
 		}
 		if err := f(line); err != nil {

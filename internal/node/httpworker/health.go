@@ -143,12 +143,14 @@ func (s *Server) watch(ctx context.Context, conn *worker.Conn) error {
 		}
 		if !isRetired { // The server still answers, so its running jobs may end well.
 			isRetired = true
-			_ = conn.Write(&worker.Frame{Kind: worker.KindRetire, Reason: err.Error()}) // It fails only if the pool has hung up.
+			// The write fails only if the pool has hung up.
+			_ = conn.Write(&worker.Frame{Kind: worker.KindRetire, Reason: err.Error()})
 		}
 	}
 	return ctx.Err()
 }
 
+// healthRoute returns the request of a health check: a GET of the configured path, or of /health.
 func (s *Server) healthRoute() route {
 	r := route{method: http.MethodGet}
 	if r.target.Path = "/health"; s.cfg.Health != "" {

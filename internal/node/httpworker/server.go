@@ -149,7 +149,7 @@ func (s *Server) call(ctx context.Context, r route, arg argument) (any, error) {
 	if err != nil || list == nil {
 		return result, err
 	}
-	list[0] = '['
+	list[0] = '[' // It replaces the comma before the first message.
 	return json.RawMessage(append(list, ']')), nil
 }
 

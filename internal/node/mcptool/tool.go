@@ -63,6 +63,7 @@ func (all Set) Check() error {
 	return nil
 }
 
+// check returns the first mistake in the settings of the tool with the given name.
 func (t Tool) check(name string) (err error) {
 	switch {
 	case !toolName.MatchString(name):

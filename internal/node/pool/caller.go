@@ -53,7 +53,7 @@ func endsByOwnCancel(s cluster.State) bool {
 
 // StackOf returns the stack trace that the work of a context reported when it was canceled, or "".
 func StackOf(s cluster.State) string {
-	if c, ok := s.Failure.(*cluster.Canceled); ok { //nolint:errorlint // A wrapped one is the cancel of other work.
+	if c, ok := s.Failure.(*cluster.Canceled); ok { //nolint:errorlint // A wrapped Canceled belongs to other work.
 		return c.Stack
 	}
 	return ""

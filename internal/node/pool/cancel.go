@@ -118,8 +118,9 @@ func (p *Pool) awaitClean(w *proc, j *job) bool {
 func (w *proc) hasLeftovers(j *job) bool {
 	pids, err := w.tree.StartedSince(j.mark, j.answer.others)
 	if len(pids) > 0 && w.cfg.Concurrency > 1 {
-		// The answer cannot list the processes that other jobs have started since. A process of j that is so young
-		// descends from an older one, which counts, or from an orphan.
+		// Other jobs may have started processes after the answer, which could not list them. So ignore processes
+		// that are younger than the answer. If one of them does belong to j, either an older ancestor still runs
+		// and counts, or the process or a younger ancestor is an orphan, which counts too.
 		younger, _ := w.tree.StartedSince(j.answer.mark, j.answer.others)
 		return slices.ContainsFunc(pids, func(pid int) bool { return !slices.Contains(younger, pid) || w.tree.IsOrphan(pid) })
 	}

@@ -117,7 +117,7 @@ type Ladder struct {
 
 // Ping has the settings for pings. A worker that does not answer one is replaced.
 type Ping struct {
-	Interval time.Duration `yaml:"interval"` // How long a worker may be silent; default 5 s. If negative, no pings are sent.
+	Interval time.Duration `yaml:"interval"` // How long a worker may be silent; default 5 s. Negative: no pings.
 	Timeout  time.Duration `yaml:"timeout"`  // How long it may take to answer; default 10 s.
 	// Busy also pings workers that run jobs. It is off by default, because a job may block its worker for good reasons.
 	Busy bool `yaml:"busy"`
@@ -273,7 +273,8 @@ func (c Config) checkVariables(wrong func(format string, args ...any)) {
 	}
 }
 
-// checkLifetime reports the mistakes in the settings that say how long a worker stays.
+// checkLifetime reports the mistakes in the settings that say how many jobs a worker runs at once, and how long it
+// stays. It calls wrong for each.
 func (c Config) checkLifetime(wrong func(format string, args ...any)) {
 	if c.Concurrency < 0 || c.Concurrency > maxConcurrency {
 		wrong("concurrency: %d is not between 1 and %d", c.Concurrency, maxConcurrency)

@@ -136,7 +136,8 @@ func (p *Pool) execute(o scheduler.Order) {
 		j.askedAt = time.Now()
 		p.wg.Go(func() { _ = j.sendCancel(w) }) // Ends when the worker has read the frame, or is stopped.
 	case scheduler.Ping:
-		p.wg.Go(func() { _ = w.conn.Write(&worker.Frame{Kind: worker.KindPing}) }) // Likewise.
+		// The goroutine ends when the worker has read the frame, or is stopped.
+		p.wg.Go(func() { _ = w.conn.Write(&worker.Frame{Kind: worker.KindPing}) })
 	case scheduler.Stop:
 		w.leave(o.Cause, j)
 	case scheduler.Kill:

@@ -138,7 +138,8 @@ func (p *Pool) forward(w *proc, j *job) {
 		if owed += m.size; owed >= window/2 && w.has(worker.FeatureFlow) {
 			// The room is freed first, so that the reader never waits for it.
 			s.update(func() { s.buffered -= m.size })
-			_ = w.conn.Write(&worker.Frame{Kind: worker.KindCredit, ID: j.id, Credit: owed}) // The reader notices a failure.
+			// The reader notices a failure.
+			_ = w.conn.Write(&worker.Frame{Kind: worker.KindCredit, ID: j.id, Credit: owed})
 			owed, m.size = 0, 0
 		}
 	}

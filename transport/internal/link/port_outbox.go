@@ -89,6 +89,7 @@ func (t *table) take(now time.Time) (outMsg, bool) {
 		return outMsg{}, false
 	}
 	if t.controlStreak++; t.controlStreak > maxControlStreak {
+		// After a long streak, acknowledgments, data and control take turns, so that none of them starves.
 		switch t.controlStreak % 3 {
 		case 0:
 			if msg, ok := t.takeAcks(now); ok {

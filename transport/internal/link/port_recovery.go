@@ -221,6 +221,8 @@ func (t *table) abandon() {
 	}
 }
 
+// abandonBatch releases b without sending it again. It counts b as lost only if b was never published, because a
+// published batch may have arrived.
 func (t *table) abandonBatch(b *batch) {
 	if !b.published {
 		t.stats.BatchesLost++

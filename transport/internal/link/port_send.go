@@ -141,9 +141,10 @@ func (p *Port) push() {
 	p.wakeWriter()
 }
 
-// expectsNoMoreFrames guesses whether the frame just offered will stay alone in its batch. A node sends about
-// as many frames as it receives, and a short task sends two. If nothing was received since the last publish,
-// the guess depends on pushPause. p.mu must be held.
+// expectsNoMoreFrames guesses whether the frame just offered will stay alone in its batch, so that waiting for
+// more would only delay it. A node sends about as many frames as it receives, and a short task sends two. So more
+// frames are likely if over two have arrived since the last publish. If none has arrived, more are likely unless
+// the port has been idle for pushPause. p.mu must be held.
 func (p *Port) expectsNoMoreFrames(now time.Time) bool {
 	if heard := p.framesIn.Load() - p.framesInAtPublish; heard > 0 {
 		return heard <= 2

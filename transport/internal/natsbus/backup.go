@@ -65,7 +65,7 @@ type cancelingDialer struct {
 func (d *cancelingDialer) Dial(network, addr string) (net.Conn, error) {
 	conn, err := dialer().DialContext(d.ctx, network, addr)
 	if err == nil {
-		d.stop()
+		d.stop() // Only the newest connection is closed with ctx.
 		d.stop = context.AfterFunc(d.ctx, func() { _ = conn.Close() })
 	}
 	return conn, err

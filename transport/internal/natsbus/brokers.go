@@ -49,6 +49,7 @@ type learnedAddr struct {
 	namedAt time.Time // when it was last advertised
 }
 
+// newBrokers returns a list that starts with the brokers in urls, which are separated by commas.
 func newBrokers(urls string) *brokers {
 	b := new(brokers)
 	for one := range strings.SplitSeq(urls, ",") {

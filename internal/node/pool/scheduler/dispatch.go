@@ -18,11 +18,13 @@ func (m *Machine) submit(in Input) {
 	}
 }
 
-// dispatch gives jobs to workers that have room, and calls waiting callers.
+// dispatch gives queued jobs to workers that have room. The queue also holds callers that have not sent their job
+// yet. When it is the turn of such a caller, dispatch calls it: it tells the caller to send the job.
 func (m *Machine) dispatch() {
 	g := m.current
 	for m.queue.Len() > 0 {
-		// A caller that is called ahead is bound to this pool, so at least one worker must be running.
+		// ahead is how many callers may be called before a worker is free. Such a caller is then bound to this
+		// pool, so at least one worker must be running.
 		ahead := 0
 		if g.PerJob || m.isServing() {
 			ahead = min(g.Workers*g.Concurrency, g.Queue)
@@ -75,7 +77,8 @@ func (w *worker) serves() bool {
 	return w.state == ready && w.retiring == 0 && !w.draining && !w.yielding && (w.pinged.IsZero() || len(w.jobs) > 0)
 }
 
-// isServing reports whether any worker takes new jobs.
+// isServing reports whether any worker is running and not outdated. Unlike [worker.serves], it also counts a worker
+// that takes no job at the moment, for example because it drains or is about to be recycled.
 func (m *Machine) isServing() bool {
 	for _, w := range m.workers {
 		if w.state == ready && w.retiring != Outdated {

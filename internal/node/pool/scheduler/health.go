@@ -9,8 +9,8 @@ import (
 //
 // A slot becomes suspect when it has a streak of failures that is unlikely at the failure rate of the best slot.
 // That costs nothing but capacity: its worker stays, and gets single trial jobs, one success of which clears it.
-// A trial job is a probe if enough jobs have succeeded elsewhere since the slot's last failure. When so many
-// probes have failed that chance is ruled out, the worker is replaced. The slot stays suspect, so its replacement
+// A trial job is a probe if enough jobs have succeeded elsewhere since the slot's last failure. When enough
+// probes have failed to rule out chance, the worker is replaced. The slot stays suspect, so its replacement
 // must succeed in a probe, too, and probes become rare.
 //
 // If all slots would be suspect, the jobs are at fault. For that reason a pool with one worker never judges it.
@@ -25,8 +25,9 @@ const (
 	blindRetry = 2 * time.Second
 )
 
-// probation says when a suspect slot gets its next trial job, by how often its worker was replaced. That is after
-// so many successes of other slots or, if the job would otherwise have to wait, after so much time.
+// probation says when a suspect slot gets its next trial job, by how often its worker was replaced. The trial
+// is due after the given number of successes in other slots or, if the job would otherwise have to wait, after the
+// given time.
 var probation = [...]struct {
 	successes uint64
 	wait      time.Duration

@@ -338,6 +338,7 @@ func (w *worker) find(id uint64) int {
 // isPast reports whether the deadline t is set and has come.
 func (m *Machine) isPast(t time.Time) bool { return !t.IsZero() && !m.now.Before(t) }
 
+// nextTurn returns a number above all earlier ones, which marks a worker or slot as the one used last.
 func (m *Machine) nextTurn() uint64 {
 	m.turn++
 	return m.turn
