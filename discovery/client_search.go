@@ -141,6 +141,7 @@ func (s *search) resetUnverified() {
 	s.unverified = nil
 }
 
+// candidates calls [view.candidates] with the lock held.
 func (s *search) candidates(name string, found []Entry) (good, doubtful []Entry) {
 	s.client.lookups.mu.Lock()
 	defer s.client.lookups.mu.Unlock()

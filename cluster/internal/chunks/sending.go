@@ -87,7 +87,8 @@ func (s *Sending) Got() error {
 // IsThere reports whether the peer has all of the value.
 func (s *Sending) IsThere() bool { return s.isThere }
 
-// Refuse applies a Refuse.
+// Refuse handles the peer's Refuse message. limit is the size of the largest value that the peer accepts, or 0 if
+// the peer has lost a part of this one.
 func (s *Sending) Refuse(limit uint64) { s.refused = &limit }
 
 // Refused reports whether the peer has refused the value. limit is the largest size that the peer accepts, or 0 if it

@@ -93,7 +93,8 @@ func (s *Side) sendChunks(kind actorcontext.Kind, value []byte) (again <-chan st
 	return nil, nil
 }
 
-// announceValue sends the Announce message that starts the transfer of value. s.mu is held.
+// announceValue sends the Announce message that starts the transfer of value. Its results are those of
+// sendChunks: the caller waits for again, here until the port has room or the peer answers. s.mu is held.
 func (s *Side) announceValue(kind actorcontext.Kind, value []byte) (again <-chan struct{}, err error) {
 	if isV3, _ := s.host.SupportsV3(s.Peer().Node.UUID); !isV3 {
 		return nil, s.host.TooOld(s.Peer().Node, len(value))

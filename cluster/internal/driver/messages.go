@@ -233,7 +233,8 @@ func (s *Side) ReceiveError(msg *actorcontext.Message, run func(func())) {
 	})
 }
 
-// IsReceivingError reports whether ReceiveError has got a message that it has not applied yet.
+// IsReceivingError reports whether ReceiveError has got a message that it has not applied yet. The context is
+// then about to end, although [Side.Cause] does not show that.
 func (s *Side) IsReceivingError() bool { return s.decoding.Load() }
 
 // ReceiveControl applies a control message of the peer's.

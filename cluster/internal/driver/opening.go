@@ -15,7 +15,7 @@ const never = 100 * 365 * 24 * time.Hour
 func remaining(ctx context.Context) time.Duration {
 	if deadline, ok := ctx.Deadline(); ok {
 		if left := time.Until(deadline); left < never {
-			return max(1, left)
+			return max(1, left) // A deadline that has passed must not look like none.
 		}
 	}
 	return 0

@@ -41,6 +41,7 @@ func (c *core) startPoll(now time.Time, inst *instance) {
 	if asked := c.registrars.voters(id); len(asked) > 0 {
 		c.rounds++
 		inst.poll = &poll{round: c.rounds, deadline: now.Add(pollTimeout), pending: asked}
+		// Has tells the voters that the lease has expired. An instance that is still seen is polled only then.
 		for _, member := range asked {
 			c.send(member, &wire.Message{Kind: wire.KindVoteRequest, Node: id, Round: c.rounds, Has: !inst.presentSince.IsZero()})
 		}

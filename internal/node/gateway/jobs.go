@@ -158,7 +158,8 @@ func (j *jobs) freeSlot(one *job) {
 	}
 }
 
-// answered records that the MCP call with that id has been answered. unwatch may be nil.
+// answered records that the MCP call with that id has been answered, so that a late cancel is not kept for a
+// call that is still to come. unwatch ends watchLateCancel for that call, and may be nil.
 func (j *jobs) answered(id identity.UUID, unwatch func()) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

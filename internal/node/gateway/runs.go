@@ -164,7 +164,7 @@ func (g *Gateway) getRun(ctx context.Context, in *getRunInput) (*output[RunState
 			return nil, explainRun(err)
 		}
 	}
-	if web.RequireOwner(ctx, run.By, tokens.Admin) != nil {
+	if web.RequireOwner(ctx, run.By, tokens.Admin) != nil { // Only the owner and admins see the result.
 		end.Result = nil
 	}
 	if err := g.reserveAnswer(ctx, len(end.Result)); err != nil {

@@ -173,6 +173,7 @@ func addQuery(target url.URL, arg argument) (string, error) {
 func statusError(r route, resp *http.Response, body io.Reader) error {
 	text := fmt.Sprintf("%v: the server answered %s", r, statusOf(resp))
 	data, _ := io.ReadAll(io.LimitReader(body, maxErrorBody)) // A part of the message is better than none.
+	// The body of a redirect is left out: statusOf names its location instead.
 	if message := messageOf(data); message != "" && resp.StatusCode/100 != 3 {
 		text += ": " + message
 	}

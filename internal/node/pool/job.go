@@ -245,6 +245,7 @@ func (w *proc) release(j *job) error {
 // conclude passes the answer of w to the machine, when the opener has read the job's messages and the job is
 // cleaned up. It does nothing if w is being stopped, because j then ends with w.
 func (p *Pool) conclude(w *proc, j *job) {
+	// isFit says whether w can take another job. If not, it is retired.
 	isFit := j.stream == nil || j.closeStream(w)
 	p.mu.Lock()
 	isLeaving, isCanceled := w.cause != 0, !j.askedAt.IsZero()

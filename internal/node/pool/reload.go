@@ -95,7 +95,8 @@ func (p *Pool) ReloadAt(ctx context.Context, cfg Config, b *Barrier) (old *Entra
 		return nil, ErrProtocolChanged
 	}
 	s.barrier = b
-	if s.Protocol == Lines { // No worker starts that would wait.
+	// Otherwise the first new worker waits for the barrier. With Lines, no worker starts before a job, so wait here.
+	if s.Protocol == Lines {
 		if err := s.awaitBarrier(ctx); err != nil {
 			return nil, err
 		}

@@ -472,7 +472,8 @@ func (f *File) find(name string) (leaf, bool) {
 // at returns a line of the file as path:line, which editors can open.
 func (f *File) at(line int) string { return fmt.Sprintf("%s:%d", f.path, line) }
 
-// sections returns the values in sections.
+// sections returns the settings inside the sections of the file, which have no flags, each with the line that it
+// comes from. f may be nil.
 func (f *File) sections() (all List) {
 	if f == nil {
 		return nil

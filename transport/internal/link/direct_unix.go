@@ -37,6 +37,7 @@ func readQuietly(c *net.TCPConn) func([]byte) (int, error) {
 	if err != nil {
 		return c.Read
 	}
+	// All calls share read and its variables, so that a call allocates nothing.
 	var data []byte
 	var n int
 	var failure error

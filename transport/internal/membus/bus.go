@@ -134,6 +134,7 @@ func (m *Memory) deliver(from *MemoryBus, msg message) int {
 	for _, s := range m.exact[msg.subject] {
 		offer(s)
 	}
+	// Patterns whose only wildcard is a final * are stored under the prefix before it.
 	for _, s := range m.exact[msg.subject[:strings.LastIndexByte(msg.subject, '.')+1]] {
 		offer(s)
 	}
