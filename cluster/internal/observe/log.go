@@ -58,7 +58,8 @@ func (l *Log) Flush(timeout time.Duration) {
 	}
 }
 
-// put queues a record, and reports whether it is the only one.
+// put queues a record, or drops it if the queue is full. If no goroutine is writing the queue, put starts one and
+// reports true.
 func (l *Log) put(next logged) (isFirst bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -214,7 +214,8 @@ func traceparent(ctx context.Context) string {
 	return fmt.Sprintf("00-%s-%s-%s", sc.TraceID(), sc.SpanID(), sc.TraceFlags())
 }
 
-// begin prepares w for j, and returns the mark that w should write to its standard error.
+// begin prepares w for j. It returns the mark that w should write to its standard error, which shows where the
+// lines of j begin. The mark is empty if w runs other jobs, because their lines cannot be told apart.
 func (w *proc) begin(j *job) (mark string) {
 	w.jobsMu.Lock()
 	defer w.jobsMu.Unlock()
