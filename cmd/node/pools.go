@@ -241,7 +241,7 @@ func (c poolConfigs) start(ctx context.Context, n *cluster.Node, log *slog.Logge
 // long, and adds a hint to an error.
 func launch(n *cluster.Node, name string, cfg pool.Config, log *slog.Logger, start func(pool.Config, *slog.Logger) error) error {
 	log = log.With(slog.String("pool", name))
-	cfg.Name, cfg.NodeMemory = name, memlimit.Get()
+	cfg.Name, cfg.NodeMemory, cfg.MaxMessage = name, memlimit.Get(), n.MaxMessage()
 	begun := time.Now()
 	late := time.AfterFunc(slowStart, func() { log.Info(msgLoading) })
 	err := start(cfg, log)

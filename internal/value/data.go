@@ -86,6 +86,29 @@ func (j JSON) FromBase64() (data []byte, ok bool) {
 	return data[:n], true
 }
 
+// TakeBase64 is [JSON.FromBase64] for a caller that does not use j after a success. It decodes j in place, which
+// saves a large allocation. After a failure, j is unchanged.
+func (j JSON) TakeBase64() (data []byte, ok bool) {
+	rest, ok := unquote(j)
+	if !ok || len(rest)%4 != 0 {
+		return nil, false
+	}
+	var decoded [pieceSize]byte
+	for data = j[:0]; len(rest) > 0; {
+		piece := rest[:min(len(rest), pieceSize/3*4)]
+		rest = rest[len(piece):]
+		n, err := strictBase64.Decode(decoded[:], piece)
+		// The decoder skips newlines, and only the last piece may have padding.
+		if err != nil || strictBase64.EncodedLen(n) != len(piece) || len(rest) > 0 && n != pieceSize {
+			text := Base64(data)
+			copy(j, text[:len(text)-1]) // This restores the part that was overwritten.
+			return nil, false
+		}
+		data = append(data, decoded[:n]...)
+	}
+	return data, true
+}
+
 // unquote returns text without its first and last byte, if both are quotes.
 func unquote(text []byte) (content []byte, ok bool) {
 	if len(text) < 2 || text[0] != '"' || text[len(text)-1] != '"' {

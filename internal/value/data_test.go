@@ -3,6 +3,7 @@ package value
 import (
 	"bytes"
 	"encoding/json"
+	"strings"
 	"testing"
 	"unicode/utf8"
 )
@@ -48,14 +49,23 @@ func FuzzPlainString(f *testing.F) {
 	} {
 		f.Add([]byte(seed))
 	}
+	long := strings.Repeat("abcd", pieceSize/3-1)
+	for _, end := range []string{"abcdabcd", "abcd!!!!", "aGk=aGk=", "abcdaGk="} {
+		f.Add([]byte(`"` + long + end + `"`))
+	}
 	f.Fuzz(func(t *testing.T, text []byte) {
 		_, isQuoted := unquote(text)
 		want := isQuoted && json.Valid(text) && utf8.Valid(text) && !bytes.Contains(text, []byte(`\`))
 		if got := isPlainString(text); got != want {
 			t.Errorf("isPlainString(%q) = %v", text, got)
 		}
-		if data, ok := JSON(text).FromBase64(); ok && !bytes.Equal(Base64(data), text) {
+		data, ok := JSON(text).FromBase64()
+		if ok && !bytes.Equal(Base64(data), text) {
 			t.Errorf("FromBase64(%q) = %q", text, data)
+		}
+		own := JSON(bytes.Clone(text))
+		if got, isOK := own.TakeBase64(); isOK != ok || !bytes.Equal(got, data) || !ok && !bytes.Equal(own, text) {
+			t.Errorf("TakeBase64(%q) = %q, %v, and leaves %q", text, got, isOK, own)
 		}
 		if data, ok := Base64(text).FromBase64(); !ok || !bytes.Equal(data, text) {
 			t.Errorf("%q comes back as %q, %v", text, data, ok)

@@ -98,6 +98,8 @@ type Config struct {
 	Name string `yaml:"-"`
 	// NodeMemory is the memory limit of this process and its children; 0 if there is none.
 	NodeMemory int64 `yaml:"-"`
+	// MaxMessage is that of the node, see cluster.Config. If zero, it is the same default.
+	MaxMessage int `yaml:"-"`
 	// MeterProvider gets the pool's metrics. If nil, the global one of OpenTelemetry does.
 	MeterProvider metric.MeterProvider `yaml:"-"`
 }
@@ -321,6 +323,7 @@ func (c Config) withDefaults() Config {
 		c.Ping.Timeout = cmp.Or(c.Ping.Timeout, 10*time.Second)
 	}
 	c.StartTimeout = c.StartTime()
+	c.MaxMessage = cmp.Or(c.MaxMessage, defaultMaxMessage)
 	c.Ladder.Ask = cmp.Or(c.Ladder.Ask, time.Second)
 	for _, n := range []*int{&c.Workers, &c.Queue, &c.PerOwner.Queue} {
 		*n = min(*n, maxCount)

@@ -11,8 +11,9 @@
 //	result, err := Resize.Call(ctx, images, job)
 //
 // Workers read and write frames on descriptors 3 and 4, so whatever they print is their
-// log. Values are sent to them as JSON: integers stay integers, bytes become base64, and
-// fields of structs are named by their json tags. An endpoint that streams is a
+// log. Values are sent to them as JSON: integers stay integers, and fields of structs are
+// named by their json tags. A value that is a []byte is sent raw to workers that take that;
+// other bytes become base64. An endpoint that streams is a
 // [cluster.Task] without a first value.
 //
 // # Jobs
@@ -56,6 +57,7 @@
 //	                                   2 s after SIGKILL (ladder); survivors are logged
 //	failures of workers in a row       a pause before the next start, from 100 ms, doubling to 30 s;
 //	                                   after three, jobs fail at once while no worker runs
-//	a frame between pool and worker    16 MiB; a larger one fails the job
+//	a value between pool and worker    MaxMessage, or 16 MiB as JSON for workers without the feature
+//	                                   binary; a larger one fails the job
 //	a line of a program (lines)        1 MiB; a longer one fails the job, but not that of an Exec
 package pool

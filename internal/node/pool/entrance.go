@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/worker"
 )
 
@@ -72,18 +73,24 @@ func (p *Pool) Endpoints() []cluster.Endpoint {
 
 // endpoint returns the endpoint of the actor for the worker's endpoint d.
 func (e *Entrance) endpoint(d worker.Declared) cluster.Endpoint {
-	do := func(ctx context.Context, c *child, arg payload) (payload, error) {
+	do := func(ctx context.Context, c *child, sent value.Undecoded) (payload, error) {
+		arg, err := decode(sent)
+		if err != nil {
+			return null, badArgument(d.Name, err)
+		}
 		if err := e.enter(&e.jobs); err != nil {
-			return nil, err
+			return null, err
 		}
 		defer e.leave(&e.jobs)
 		return e.pool.do(ctx, d.Name, arg, c)
 	}
 	if d.Streams {
 		// A worker is slower than an actor in Go, so senders wait for it.
-		return cluster.Task[payload, payload, payload, payload, payload](d.Name).Serve(do).WithBuffer(cluster.Buffer{Overrun: cluster.OverrunBlocks})
+		return cluster.Task[value.Undecoded, payload, value.Undecoded, payload, payload](d.Name).Serve(do).WithBuffer(cluster.Buffer{Overrun: cluster.OverrunBlocks})
 	}
-	return cluster.Func[payload, payload](d.Name).Serve(func(ctx context.Context, arg payload) (payload, error) { return do(ctx, nil, arg) })
+	return cluster.Func[value.Undecoded, payload](d.Name).Serve(func(ctx context.Context, arg value.Undecoded) (payload, error) {
+		return do(ctx, nil, arg)
+	})
 }
 
 // Drain drains the current endpoints of the pool, see [Entrance.Drain].

@@ -13,12 +13,13 @@ import (
 	"github.com/tandem-actors/tandem/internal/node/pool/scheduler"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/spread"
+	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/telemetry"
 	"github.com/tandem-actors/tandem/worker"
 )
 
 // child is the pool's end of a context with the opener of a job.
-type child = cluster.Child[payload, payload, payload]
+type child = cluster.Child[payload, value.Undecoded, payload]
 
 // A job is one call of an endpoint. A caller that waits in the queue (see package spread) is a job too, with
 // only id, ctx, owner, active, called and ended set.
@@ -90,25 +91,26 @@ func badArgument(endpoint string, why error) error {
 // do runs a job. It returns when the worker has answered, or has ended.
 func (p *Pool) do(ctx context.Context, endpoint string, arg payload, opener *child) (payload, error) {
 	if err := p.admit(ctx); err != nil {
-		return nil, err
+		return null, err
 	}
-	j := &job{ctx: ctx, endpoint: endpoint, arg: arg.OrNull(), opener: opener}
-	if err := checkSize(j.arg); err != nil {
-		return nil, badArgument(endpoint, err)
-	}
+	j := &job{ctx: ctx, endpoint: endpoint, arg: arg, opener: opener}
 	if p.config().Protocol == Lines {
-		run, err := parseRun([]byte(j.arg))
-		if err != nil {
-			return nil, badArgument(endpoint, err)
+		var run Run
+		text, err := asJSON(arg, maxFrameValue)
+		if err == nil {
+			run, err = parseRun([]byte(text))
 		}
-		j.program = &program{args: run.Args, client: &lineClient{opener: opener, input: run.Stdin, result: &j.result}}
+		if err != nil {
+			return null, badArgument(endpoint, err)
+		}
+		j.program = &program{args: run.Args, client: &lineClient{opener: opener, input: run.Stdin, result: &j.result.JSON}}
 	} else if opener != nil {
 		j.stream = newDuplex()
 	}
 	if err := p.submit(j); err != nil {
-		return nil, err
+		return null, err
 	}
-	return j.result.OrNull(), nil
+	return j.result, nil
 }
 
 // submit hands j to the machine, and returns the error of j when it has ended.
@@ -152,16 +154,16 @@ func (p *Pool) submit(j *job) error {
 
 // runJob sends j to w, and returns when the machine has ended j and the opener has got its output.
 func (p *Pool) runJob(w *proc, j *job) {
-	if d := (worker.Declared{Name: j.endpoint, Streams: j.opener != nil}); !slices.Contains(w.endpoints, d) {
+	call, err := j.callFrame(w)
+	if err != nil {
 		close(j.callSent)
-		j.fail(fmt.Errorf("%w %q: the pool was reloaded", cluster.ErrNoEndpoint, j.endpoint))
+		j.fail(err)
 		p.step(scheduler.Input{Event: scheduler.Answered, Worker: w.id, Job: j.id})
 		<-j.ended
 		return
 	}
-	call := j.callFrame(w)
 	call.Mark = w.begin(j)
-	err := w.conn.Write(call)
+	err = w.conn.Write(call)
 	close(j.callSent)
 	if err != nil {
 		p.broken(w, err)
@@ -190,11 +192,17 @@ func (j *job) fail(err error) {
 	}
 }
 
-// callFrame returns the frame that starts j on w.
-func (j *job) callFrame(w *proc) *worker.Frame {
+// callFrame returns the frame that starts j on w, or an error if w cannot run j.
+func (j *job) callFrame(w *proc) (_ *worker.Frame, err error) {
+	if d := (worker.Declared{Name: j.endpoint, Streams: j.opener != nil}); !slices.Contains(w.endpoints, d) {
+		return nil, fmt.Errorf("%w %q: the pool was reloaded", cluster.ErrNoEndpoint, j.endpoint)
+	}
 	f := &worker.Frame{Kind: worker.KindCall, ID: j.id, Endpoint: j.endpoint, Traceparent: traceparent(j.ctx), Baggage: telemetry.InjectBaggage(j.ctx)}
 	f.JobID, f.Node, f.Caller, f.CallerID = j.info.ID, j.info.Node, j.info.Caller, j.info.CallerID
-	w.setArg(f, j.arg)
+	if f.Arg, f.Bytes, err = w.encode(j.arg); err != nil {
+		return nil, badArgument(j.endpoint, err)
+	}
+	f.MaxBytes = w.maxBytes()
 	if j.stream != nil && w.has(worker.FeatureFlow) {
 		f.Window = window
 	}
@@ -202,7 +210,7 @@ func (j *job) callFrame(w *proc) *worker.Frame {
 	if deadline, ok := j.ctx.Deadline(); ok && w.cfg.Protocol != HTTP {
 		f.DeadlineMS = max(1, time.Until(deadline).Milliseconds())
 	}
-	return f
+	return f, nil
 }
 
 // traceparent returns the trace of ctx in the format of W3C Trace Context, or "".

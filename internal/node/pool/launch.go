@@ -113,6 +113,7 @@ func (p *Pool) accept(w *proc, f *worker.Frame) error {
 		return err
 	}
 	w.endpoints, w.features = f.Endpoints, f.Features
+	w.conn.SetMaxBytes(w.maxBytes())
 	if n := w.cfg.Concurrency; n > 1 && !w.has(worker.FeatureConcurrent) {
 		return fmt.Errorf("it runs one job at a time, but the pool has concurrency: %d; update its library (node worker helper prints the current one), or leave that setting out", n)
 	}

@@ -67,7 +67,7 @@ type lineClient struct {
 }
 
 func (c *lineClient) started(ctx context.Context) {
-	_ = c.opener.Started(ctx, value.JSON(value.Null)) // It fails only if ctx is done.
+	_ = c.opener.Started(ctx, null) // It fails only if ctx is done.
 }
 
 func (c *lineClient) stdin(_ context.Context, in io.Writer) error {
@@ -90,7 +90,7 @@ func (c *lineClient) stdout(ctx context.Context, out io.Reader) error {
 		if c.damaged == nil && !utf8.Valid(line) {
 			c.damaged = fmt.Errorf("bytes of its output were replaced, because %.80q is not UTF-8: have the program write UTF-8 or base64, or run it with a current node exec, which passes on all bytes", line)
 		}
-		if err := c.opener.Send(ctx, value.Text(strings.ToValidUTF8(string(line), "\uFFFD"))); err != nil {
+		if err := c.opener.Send(ctx, payload{JSON: value.Text(strings.ToValidUTF8(string(line), "\uFFFD"))}); err != nil {
 			return err
 		}
 	}

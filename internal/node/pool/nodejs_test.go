@@ -75,7 +75,9 @@ func nodeJS(t *testing.T) Config {
 }
 
 func TestPool_callsNodeJS(t *testing.T) {
-	s := open(t, nodeJS(t))
+	cfg := nodeJS(t)
+	cfg.MaxMessage = 1 << 20
+	s := open(t, cfg)
 	if got, err := cluster.Func[string, struct{ Half float64 }]("cut").Call(s.ctx(), s.to, "film!"); got.Half != 2.5 || err != nil {
 		t.Errorf("cut = %+v, %v", got, err)
 	}

@@ -147,7 +147,9 @@ func python(t *testing.T) Config {
 }
 
 func TestPool_callsPython(t *testing.T) {
-	s := open(t, python(t))
+	cfg := python(t)
+	cfg.MaxMessage = 1 << 20
+	s := open(t, cfg)
 	const width = 1<<62 + 2 // Which a float64 cannot hold.
 	if got, err := cluster.Func[map[string]int64, struct {
 		Width int64   `json:"width"`

@@ -63,13 +63,13 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 		if j.stream == nil {
 			return &worker.BadFrame{Why: fmt.Sprintf("a message of %q, which was not declared to stream", j.endpoint)}
 		}
-		v, err := valueOf(f)
+		v, err := w.valueOf(j, f)
 		if err == nil {
 			j.stream.put(message{v, size}, w.cfg.Concurrency > 1)
 		}
 		return err
 	case worker.KindResult:
-		if a.result, err = valueOf(f); err != nil {
+		if a.result, err = w.valueOf(j, f); err != nil {
 			return err
 		}
 	case worker.KindError:

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/worker"
 )
 
@@ -113,7 +112,7 @@ func (s *duplex) awaitCredit(ctx context.Context, spent int) bool {
 func (p *Pool) startStream(w *proc, j *job) {
 	s := j.stream
 	context.AfterFunc(j.active, func() { s.update(func() { s.canceled = true }) })
-	_ = j.opener.Started(j.active, payload(value.Null)) // It fails only if active is done.
+	_ = j.opener.Started(j.active, null) // It fails only if active is done.
 	ctx, cancel := context.WithCancel(j.active)
 	s.forwarded, s.pumped = make(chan struct{}), make(chan struct{})
 	s.stopPump = func() { s.update(cancel) }
@@ -148,9 +147,10 @@ func (p *Pool) forward(w *proc, j *job) {
 // pump sends the messages of the opener to the worker, until they end or ctx is done.
 func (p *Pool) pump(ctx context.Context, w *proc, j *job) {
 	s, spent := j.stream, 0
-	for v, err := range j.opener.All(ctx) {
+	for sent, err := range j.opener.All(ctx) {
+		var f *worker.Frame
 		if err == nil {
-			err = checkSize(v)
+			f, err = w.messageFrame(j.id, sent)
 		}
 		if err != nil {
 			if ctx.Err() == nil {
@@ -162,8 +162,6 @@ func (p *Pool) pump(ctx context.Context, w *proc, j *job) {
 		if w.has(worker.FeatureFlow) && !s.awaitCredit(ctx, spent) {
 			return
 		}
-		f := &worker.Frame{Kind: worker.KindMessage, ID: j.id}
-		w.setValue(f, v)
 		if spent, s.writeErr = w.conn.WriteSized(f); s.writeErr != nil {
 			return
 		}
