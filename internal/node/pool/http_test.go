@@ -121,6 +121,10 @@ func TestHTTP_forwardsJobs(t *testing.T) {
 		}
 	}
 
+	got, err = cluster.Func[[]byte, echoed]("echo").Call(s.ctx(), s.to, []byte("raw"))
+	if got.Body != "raw" || got.Header.Get("Content-Type") != "application/octet-stream" || err != nil {
+		t.Errorf("bytes arrived as %+v, %v", got, err)
+	}
 	image := bytes.Repeat([]byte{0xff, 0, '"'}, 100_000)
 	if got, err := cluster.Func[[]byte, []byte]("mirror").Call(s.ctx(), s.to, image); !bytes.Equal(got, image) || err != nil {
 		t.Errorf("mirror returned %d of %d bytes, %v", len(got), len(image), err)
