@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/cli"
-	"github.com/tandem-actors/tandem/internal/node/pool"
+	"github.com/tandem-actors/tandem/internal/node/workercheck"
 	"github.com/tandem-actors/tandem/worker"
 )
 
@@ -67,10 +67,10 @@ worker supports, and whether it would stay after that cancel.`,
 			}
 			out := newPrinter(cmd.OutOrStdout())
 			defer out.close()
-			ok, err := pool.Trial{
-				Config: pool.Config{Command: args}, Call: call, Arg: json.RawMessage(arg),
+			ok, err := workercheck.Trial{
+				Command: args, Call: call, Arg: json.RawMessage(arg),
 				Output: prefixWriter{out},
-				Report: func(f pool.Finding) { out.write(finding(f)) },
+				Report: func(f workercheck.Finding) { out.write(finding(f)) },
 			}.Run(cmd.Context())
 			if err != nil {
 				return err
@@ -88,7 +88,7 @@ worker supports, and whether it would stay after that cancel.`,
 }
 
 // finding formats f as a line of output.
-func finding(f pool.Finding) string {
+func finding(f workercheck.Finding) string {
 	if f.Wrong {
 		return fmt.Sprintf("WRONG  %s: %s\n", f.What, f.Why)
 	}

@@ -40,21 +40,22 @@ func BenchmarkCall(b *testing.B) {
 func BenchmarkFrames(b *testing.B) {
 	group := process.NewGroup()
 	defer group.Close(context.Background())
-	l, err := dial(b.Context(), group, Config{}.as("worker").command())
+	_, in, out, err := Dial(b.Context(), group, Config{}.as("worker").command())
 	if err != nil {
 		b.Fatal(err)
 	}
-	if _, err := l.conn.Read(); err != nil {
+	conn := worker.NewConn(out, in)
+	if _, err := conn.Read(); err != nil {
 		b.Fatal(err)
 	}
 	median(b, func() error {
-		if err := l.conn.Write(&worker.Frame{Kind: worker.KindCall, ID: 1, Endpoint: string(double), Arg: []byte("2")}); err != nil {
+		if err := conn.Write(&worker.Frame{Kind: worker.KindCall, ID: 1, Endpoint: string(double), Arg: []byte("2")}); err != nil {
 			return err
 		}
-		_, err := l.conn.Read()
+		_, err := conn.Read()
 		return err
 	})
-	_, _ = l.in.Close(), l.out.Close()
+	_, _ = in.Close(), out.Close()
 }
 
 // median runs f b.N times and reports the median, which says more than the mean.

@@ -43,7 +43,8 @@ func (p *Pool) launch(ctx context.Context, w *proc) (err error) {
 	if w.cfg.Protocol == HTTP {
 		return p.launchServer(ctx, w, c)
 	}
-	w.link, err = dial(ctx, p.group, c)
+	w.tree, w.in, w.out, err = Dial(ctx, p.group, c)
+	w.conn = worker.NewConn(w.out, w.in)
 	return err
 }
 
@@ -54,23 +55,22 @@ type link struct {
 	conn    *worker.Conn
 }
 
-// dial starts a process that has the descriptors of a worker.
-func dial(ctx context.Context, group *process.Group, c process.Command) (l link, err error) {
-	in, ours, err := os.Pipe()
+// Dial starts a process that has the descriptors of a worker. in and out are our ends of its descriptors 3 and 4.
+func Dial(ctx context.Context, group *process.Group, c process.Command) (tree *process.Tree, in, out *os.File, err error) {
+	jobs, in, err := os.Pipe()
 	if err != nil {
-		return l, err
+		return nil, nil, nil, err
 	}
-	out, theirs, err := os.Pipe()
+	out, answers, err := os.Pipe()
 	if err != nil {
-		return l, errors.Join(err, in.Close(), ours.Close())
+		return nil, nil, nil, errors.Join(err, jobs.Close(), in.Close())
 	}
 	c.Env = append(c.Env, worker.Env+"="+strconv.Itoa(worker.Version))
-	c.Files = []*os.File{in, theirs}
-	tree, err := group.StartTree(ctx, c)
-	if err != nil {
-		return l, errors.Join(err, ours.Close(), out.Close())
+	c.Files = []*os.File{jobs, answers}
+	if tree, err = group.StartTree(ctx, c); err != nil {
+		return nil, nil, nil, errors.Join(err, in.Close(), out.Close())
 	}
-	return link{tree, ours, out, worker.NewConn(out, ours)}, nil
+	return tree, in, out, nil
 }
 
 // awaitHello waits for the worker's first frame, until ctx is done.
@@ -86,8 +86,8 @@ func (p *Pool) awaitHello(ctx context.Context, w *proc) error {
 	return p.accept(w, f)
 }
 
-// checkHello checks a worker's first frame.
-func checkHello(f *worker.Frame) error {
+// CheckHello checks a worker's first frame.
+func CheckHello(f *worker.Frame) error {
 	switch {
 	case f.Kind != worker.KindHello:
 		return &worker.BadFrame{Why: fmt.Sprintf("%q before hello", f.Kind)}
@@ -109,7 +109,7 @@ func checkHello(f *worker.Frame) error {
 
 // accept checks the hello of w. The first worker with the same settings decides which endpoints the pool has.
 func (p *Pool) accept(w *proc, f *worker.Frame) error {
-	if err := checkHello(f); err != nil {
+	if err := CheckHello(f); err != nil {
 		return err
 	}
 	w.endpoints, w.features = f.Endpoints, f.Features

@@ -1,6 +1,9 @@
-package pool
+// Package workercheck tests whether a program works as a worker, for the command "node worker check". It starts the
+// program as a pool would, and then sends it frames one at a time.
+package workercheck
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,16 +15,18 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/node/pool"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/worker"
 )
 
 // A Trial tests whether a program works as a worker.
 type Trial struct {
-	Config                 // Only Command, Env, Dir, Ladder and StartTimeout are used.
-	Call   string          // The endpoint to test with jobs; if empty, no job is run.
-	Arg    json.RawMessage // The argument of that endpoint.
-	Output io.Writer       // Gets the output of the program.
+	Command []string        // The program and its arguments.
+	Ladder  process.Ladder  // How long the program may take to end.
+	Call    string          // The endpoint to test with jobs; if empty, no job is run.
+	Arg     json.RawMessage // The argument of that endpoint.
+	Output  io.Writer       // Gets the output of the program.
 	// Report gets the results, in order.
 	Report func(Finding)
 
@@ -39,6 +44,7 @@ type Finding struct {
 const (
 	answerTimeout = 5 * time.Second        // How long to wait for an answer that needs no work.
 	beginTime     = 200 * time.Millisecond // How long to wait until a job is certainly running.
+	workTimeout   = time.Minute            // How long to wait for a hello, or for a frame of a job.
 	trialMaxBytes = 64 << 20               // The limit of raw bytes, as on a node with default settings.
 )
 
@@ -57,10 +63,10 @@ var featureTexts = []struct {
 // Run tests the program and reports whether all tests have passed. The error says why it
 // could not be tested. When ctx is done, the program is killed, and Run returns the cause.
 func (t Trial) Run(ctx context.Context) (ok bool, err error) {
-	if err := t.Check(); err != nil {
+	if err := (pool.Config{Command: t.Command}).Check(); err != nil {
 		return false, err
 	}
-	t.Config = t.withDefaults()
+	t.Ladder.Ask = cmp.Or(t.Ladder.Ask, time.Second)
 	group := process.NewGroup()
 	defer func() { err = errors.Join(err, group.Close(ctx)) }()
 	ok = true
@@ -73,10 +79,7 @@ func (t Trial) Run(ctx context.Context) (ok bool, err error) {
 	}
 	// Each part ends the program, so each gets a new process.
 	for i, part := range []func(context.Context, link) bool{t.testProtocol, t.interrupt} {
-		c := t.command()
-		c.Env = append(c.Env, worker.EnvSlot+"=0")
-		c.Stdout, c.Stderr = t.Output, t.Output
-		l, err := dial(ctx, group, c)
+		l, err := t.start(ctx, group)
 		if err != nil {
 			return false, err
 		}
@@ -90,6 +93,23 @@ func (t Trial) Run(ctx context.Context) (ok bool, err error) {
 		}
 	}
 	return ok, nil
+}
+
+// A link is a connection with the program.
+type link struct {
+	tree    *process.Tree
+	in, out *os.File // Our ends of its descriptors 3 and 4.
+	conn    *worker.Conn
+}
+
+// start starts the program as the first worker of a pool.
+func (t *Trial) start(ctx context.Context, group *process.Group) (l link, err error) {
+	l.tree, l.in, l.out, err = pool.Dial(ctx, group, process.Command{
+		Path: t.Command[0], Args: t.Command[1:], Env: []string{worker.EnvSlot + "=0"},
+		Stdout: t.Output, Stderr: t.Output, Ladder: t.Ladder,
+	})
+	l.conn = worker.NewConn(l.out, l.in)
+	return l, err
 }
 
 // good reports a test that has passed, and returns true.
@@ -140,9 +160,9 @@ func (l link) read(limit time.Duration) (*worker.Frame, error) {
 func (t *Trial) hello(l link, first bool) bool {
 	const what = "says hello"
 	begun := time.Now()
-	f, err := l.read(t.StartTimeout)
+	f, err := l.read(workTimeout)
 	if err == nil {
-		err = checkHello(f)
+		err = pool.CheckHello(f)
 	}
 	if err != nil {
 		return t.wrong(what, "%v; node worker helper prints a library for Python or Node.js, package worker is one for Go", err)
@@ -244,7 +264,7 @@ func (t *Trial) failUnknown(l link, call worker.Frame) bool {
 	if err := t.call(l, 1, call, math.MaxInt32); err != nil {
 		return t.wrong(what, "%v", err)
 	}
-	f, err := t.next(l, t.StartTimeout)
+	f, err := t.next(l, workTimeout)
 	return t.judge(what, 1, f, err, 0, worker.KindError)
 }
 
@@ -260,7 +280,7 @@ func (t *Trial) finishJob(l link, id uint64) bool {
 	messages, pinged := 0, false
 	for err == nil && (end == nil || pinged) {
 		var f *worker.Frame
-		switch f, err = t.next(l, t.StartTimeout); {
+		switch f, err = t.next(l, workTimeout); {
 		case err != nil:
 		case f.Kind == worker.KindPong && pinged:
 			pinged = false
