@@ -46,6 +46,8 @@ type ClientConfig struct {
 	Logger *slog.Logger
 }
 
+// withDefaults returns c with its defaults filled in, and the subjects of its realm. The error lists all invalid
+// fields.
 func (c ClientConfig) withDefaults() (ClientConfig, wire.Subjects, error) {
 	if c.Heartbeat == 0 {
 		c.Heartbeat = wire.DefaultHeartbeat
@@ -67,7 +69,7 @@ type Client struct {
 	cfg       ClientConfig
 	subjects  wire.Subjects
 	requester wire.Requester
-	started   time.Time
+	started   time.Time // time of Join; see isNew
 
 	unsubscribe  []func()
 	done         context.Context // canceled by Close; ends the background goroutines
@@ -79,16 +81,16 @@ type Client struct {
 
 	mu             sync.Mutex // guards all below
 	closed         bool
-	outbox         chan outMsg // in the order of the log; closed by Close
-	head           wire.Head   // Seq and Hash are in log; while Draining is set, log stays empty
-	log            wire.NodeLog
-	lastRegistered int64      // time of the last registration; each one gets a later time
-	unsent         unsent     // operations that were written but not sent
-	acks           ackTracker // how much of the log each registrar has
-	waiters        []*waiter  // calls that wait for acknowledgments, sorted by seq
-	abandoned      int        // number of waiters that have given up
-	ackRequestedAt time.Time
-	incompatible   error // set while a registrar reports that it cannot read our version
+	outbox         chan outMsg  // in the order of the log; closed by Close
+	head           wire.Head    // its Seq and Hash are unused: log.Stamp fills them in
+	log            wire.NodeLog // the actors that registrars should have; empty while draining
+	lastRegistered int64        // time of the last registration; each one gets a later time
+	unsent         unsent       // operations that were written but not sent
+	acks           ackTracker   // how much of the log each registrar has
+	waiters        []*waiter    // calls that wait for acknowledgments, sorted by seq
+	abandoned      int          // number of waiters that have given up
+	ackRequestedAt time.Time    // when requestAck last sent the head
+	incompatible   error        // set while a registrar reports that it cannot read our version
 
 	lookups lookups
 }
@@ -131,6 +133,8 @@ func Join(ctx context.Context, cfg ClientConfig) (*Client, error) {
 	if bus, ok := cfg.Bus.(restorer); ok {
 		c.unsubscribe = append(c.unsubscribe, bus.OnRestore(c.handleReconnect))
 	}
+	// After Flush, the broker knows the subscriptions, so a probe that follows the first head is not refused. Its
+	// duration is also the first estimate of the round-trip time.
 	begun := time.Now()
 	if err := cfg.Bus.Flush(ctx); err != nil {
 		c.unsubscribeAll()
@@ -144,6 +148,7 @@ func Join(ctx context.Context, cfg ClientConfig) (*Client, error) {
 	return c, nil
 }
 
+// unsubscribeAll ends the subscriptions that Join made. Those of cached names end in unsubscribeFrom.
 func (c *Client) unsubscribeAll() {
 	for _, unsubscribe := range c.unsubscribe {
 		unsubscribe()
@@ -175,7 +180,8 @@ func (c *Client) sendHead(reply string) {
 // handleRollCall sends a heartbeat at once, for a registrar that is warming up.
 func (c *Client) handleRollCall(_, _ string, _ []byte) { c.sendHead(c.subjects.Ack(c.cfg.Node.UUID)) }
 
-// serve handles the messages on the node's probe subject. It answers probes and pulls, and refutes tombstones.
+// serve handles the messages on the node's probe subject. It answers probes and pulls, and refutes tombstones. It
+// ignores a request whose reply subject this node may not publish on, because the broker would deny the answer.
 func (c *Client) serve(_, reply string, data []byte) {
 	m, err := wire.Decode(data)
 	if reply != "" && !c.subjects.MayAnswer(reply, c.cfg.Node.UUID) {
@@ -191,9 +197,11 @@ func (c *Client) serve(_, reply string, data []byte) {
 	}
 	switch m.Kind {
 	case wire.KindProbe:
+		// A draining node has an empty log, so it denies all its actors, and other nodes stop finding them.
 		_, has := c.log.Entries[m.Actor]
 		c.enqueue(reply, "", &wire.Message{Kind: wire.KindAlive, Has: has, Update: &wire.Update{Head: c.log.Stamp(c.head)}})
 	case wire.KindPull:
+		// The parts carry a reply subject, so that the registrar acknowledges the log once it has them all.
 		c.enqueue(reply, c.subjects.Ack(c.cfg.Node.UUID), wire.Updates(c.log.Snapshot(c.head, wire.PayloadLimit(wire.PartSize, c.cfg.Bus)))...)
 	case wire.KindTombstone:
 		for _, ts := range m.Tombstones {
@@ -228,6 +236,7 @@ func (c *Client) Close(ctx context.Context) error {
 		c.wg.Wait()
 		c.unsubscribeFrom(c.lookups.forgetAll()...)
 		c.unsubscribeAll() // From now on, probes of this node fail at once.
+		// sendLoop has ended, so no update of the log follows the leave.
 		subject := c.subjects.Log(c.cfg.Node.UUID.String())
 		if _, err := c.requester.Request(ctx, subject, leave, leaveWait, leaveTries); err != nil {
 			c.closeErr = fmt.Errorf("leave registry: %w", err)

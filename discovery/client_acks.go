@@ -17,7 +17,9 @@ type ackTracker struct {
 	want    int                      // number of registrars, as reported in the first ack of each
 }
 
-// record notes that a registrar has the log up to seq. total is the number of registrars that it reports.
+// record notes that a registrar has the log up to seq. total is the number of registrars that it reports. Only a
+// registrar's first acknowledgment raises want. Otherwise one that still counts a dead peer would undo drop, and
+// every Register would wait for that peer again.
 func (a *ackTracker) record(registrar identity.UUID, seq uint64, total int) {
 	a.highest = max(a.highest, seq)
 	if a.acked == nil {
@@ -44,7 +46,8 @@ func (a *ackTracker) lowest() uint64 {
 	return least
 }
 
-// drop stops waiting for registrars that have less than seq, until they acknowledge again.
+// drop stops waiting for registrars that have less than seq, until they acknowledge again. It also stops waiting for
+// those that have never acknowledged.
 func (a *ackTracker) drop(seq uint64) {
 	a.want = 0
 	for registrar, has := range a.acked {

@@ -23,6 +23,7 @@ func (c *Client) Suspect(node identity.UUID, why string) {
 	c.lookups.mu.Lock()
 	isNew := c.lookups.view.avoid(time.Now(), node, avoidSuspectFor, false)
 	c.lookups.mu.Unlock()
+	// A node that is avoided already is not reported again, so that many failing calls cause one report.
 	if isNew {
 		c.report(node, identity.UUID{}, why)
 	}
@@ -83,7 +84,8 @@ func (c *Client) Verify(ctx context.Context, e Entry) (bool, error) {
 	return c.verify(ctx, e, wire.ProbeTries)
 }
 
-// querySlow is the part of Query that asks a registrar, for a name without a fresh cache entry.
+// querySlow is the part of Query that asks a registrar, for a name without a fresh cache entry. It takes the result
+// from the cache, which combines the answer with local actors and avoided nodes.
 func (c *Client) querySlow(ctx context.Context, name string) (id identity.ActorID, err error) {
 	if err = c.checkLookup(name); err != nil {
 		return id, err
@@ -101,6 +103,7 @@ func (c *Client) querySlow(ctx context.Context, name string) (id identity.ActorI
 	if id, ok := c.cached(name); ok {
 		return id, nil
 	}
+	// A registrar has answered. If it knows an actor on an avoided node, "not found" would be wrong.
 	if err == nil {
 		c.lookups.mu.Lock()
 		err = c.lookups.view.doubt(name)
@@ -167,6 +170,7 @@ func (c *Client) findFast(name string) (identity.ActorID, bool) {
 	return id, ok && (id.Node.UUID == c.cfg.Node.UUID || c.isLinked(id))
 }
 
+// isLinked reports whether a live context proves that the actor is alive; see ClientConfig.Linked.
 func (c *Client) isLinked(actor identity.ActorID) bool {
 	return c.cfg.Linked != nil && c.cfg.Linked(actor)
 }
@@ -187,11 +191,13 @@ func (c *Client) findSlow(ctx context.Context, name string) (id identity.ActorID
 		s.outdated.Store(true)
 		doubtful = nil
 	}
+	// From here on, err is the error of the last query, and verifyErr that of a probe that could not be sent.
 	id, ok, verifyErr := s.first(ctx, slices.Concat(good, doubtful))
 	for !ok {
 		_, isKnown := c.cached(name) // Its node may have become suspect by now.
 		retryErr := err
-		// This node lost its connection between the query and the probe.
+		// This node lost its connection between the query and the probe. Clearing isKnown makes shouldRetry wait for
+		// the connection, although an actor is cached.
 		if err == nil && verifyErr != nil && c.wasOffline() {
 			retryErr, isKnown = &offlineError{verifyErr}, false
 		}
@@ -240,7 +246,7 @@ func (c *Client) findAll(ctx context.Context, name string) ([]identity.ActorID, 
 			err = verifyErr
 		}
 		switch {
-		case ctx.Err() == nil && s.mayBeReplaced():
+		case ctx.Err() == nil && s.mayBeReplaced(): // An actor had ended, so ask again at once for its successor.
 		case len(actors) > 0 && (err == nil || ctx.Err() == nil): // A list that ctx cut short is not returned.
 			return actors, nil
 		case !s.shouldRetry(ctx, err, false):
@@ -249,16 +255,18 @@ func (c *Client) findAll(ctx context.Context, name string) ([]identity.ActorID, 
 	}
 }
 
-// has reports whether this node has the actor.
+// has reports whether this node has the actor. It reads the view, so it also knows the actors of a draining node. A
+// closed client has none.
 func (c *Client) has(actor identity.UUID) bool {
 	c.lookups.mu.Lock()
 	defer c.lookups.mu.Unlock()
 	return c.lookups.view.ownByID[actor] != nil && !c.lookups.ended
 }
 
-// verify reports whether the actor is alive, which a live context with it or its node's answer proves. It updates
-// the cache and tells the registrars about a failure. If the node does not answer, the error is
-// [fault.ErrUnreachable]. Any other error means that the probe could not be sent.
+// verify reports whether the actor is alive, which a live context with it or its node's answer proves. It updates the
+// cache and tells the registrars about a failure. If the node does not answer, the error is [fault.ErrUnreachable].
+// Any other error means that the probe could not be sent. tries is how often the probe is sent before the node counts
+// as silent.
 func (c *Client) verify(ctx context.Context, e Entry, tries int) (bool, error) {
 	actor := e.Actor
 	if actor.Node.UUID == c.cfg.Node.UUID {
@@ -268,6 +276,7 @@ func (c *Client) verify(ctx context.Context, e Entry, tries int) (bool, error) {
 		return true, nil
 	}
 	answer, err := c.requester.Probe(ctx, actor.Node.UUID, actor.UUID, tries)
+	// The node's subscription may not have reached this broker yet; see newFor.
 	if wire.IsRefused(err) && c.isNew(e) {
 		answer, err = c.retryProbe(ctx, actor)
 	}
@@ -304,7 +313,8 @@ func isPeerFailure(ctx context.Context, err error) bool {
 	return !isOffline(err) && !isDoubt(err) && ctx.Err() == nil && errors.Is(err, fault.ErrUnreachable)
 }
 
-// isNew reports whether brokers may not know the actor or this client yet.
+// isNew reports whether brokers may not know the actor or this client yet. e.Registered comes from another machine's
+// clock, so it may lie in the future.
 func (c *Client) isNew(e Entry) bool {
 	return time.Since(e.Registered).Abs() < newFor || time.Since(c.started) < newFor
 }

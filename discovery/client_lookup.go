@@ -36,12 +36,12 @@ var (
 
 // A flight is a query in progress. Concurrent lookups of the same name share it.
 type flight struct {
-	number    uint64 // from lookups.counter; shows whether the flight began after a call
-	asked     time.Time
+	number    uint64        // from lookups.counter; shows whether the flight began after a call
+	asked     time.Time     // when the flight began
 	done      chan struct{} // closed when the fields below are final
 	found     []Entry       // on other nodes, the newest first
-	err       error
-	abandoned bool // its caller gave up, so other callers must not use the result
+	err       error         // why the query failed; found then has the cached actors
+	abandoned bool          // its caller gave up, so other callers must not use the result
 }
 
 // lookups is a client's state for looking up names. Its lock is taken after Client.mu, and is never held while
@@ -99,11 +99,13 @@ func (c *Client) lookup(ctx context.Context, name string) (found []Entry, asked 
 	return found, true, err
 }
 
-// fetch asks a registrar for the actors with that name on other nodes. It shares a flight with other callers only
-// if that began after this call, because an earlier one could miss an actor that has just registered. If the
-// query fails, fetch returns the cached actors with the error.
+// fetch asks a registrar for the actors with that name on other nodes. It shares a flight with other callers only if
+// that began after this call, because an earlier one could miss an actor that has just registered. If the query
+// fails, fetch returns the cached actors with the error. It returns none if it gives up waiting for another caller's
+// flight, or if the client is closed. p applies only to a flight that this call starts.
 func (c *Client) fetch(ctx context.Context, name string, p queryTimeout) ([]Entry, error) {
 	l := &c.lookups
+	// wanted is the counter's value at the start of this call. Flights with a higher number began later.
 	for wanted := uint64(0); ; {
 		l.mu.Lock()
 		l.counter++
@@ -139,6 +141,7 @@ func (c *Client) fetch(ctx context.Context, name string, p queryTimeout) ([]Entr
 // runFlight sends the query of f, stores the answer in the cache, and completes f.
 func (c *Client) runFlight(ctx context.Context, name string, f *flight, p queryTimeout) {
 	l := &c.lookups
+	// Subscribe before asking, so that a change after the answer is not missed.
 	k, version := c.subscribe(name)
 	state := uint8(0)
 	f.found, state, f.err = c.query(ctx, name, p)
@@ -149,11 +152,13 @@ func (c *Client) runFlight(ctx context.Context, name string, f *flight, p queryT
 	case f.err == nil:
 		l.view.storeAnswer(f.asked, now, k, version, f.found, state)
 		l.backoffUntil = time.Time{}
+	// No registrar answered. Spare the next lookups the same wait.
 	case isPeerFailure(ctx, f.err):
 		l.backoffUntil = now.Add(queryBackoff)
 	}
-	f.found = k.actors
+	f.found = k.actors // The merged answer or, after an error, what was cached before.
 	delete(l.flights, name)
+	// A name without actors is not cached (see view), so its subscription can end too.
 	var idle *cachedName
 	if l.view.isIdle(k) {
 		l.view.forget(k)
@@ -205,7 +210,8 @@ func (c *Client) subscribe(name string) (k *cachedName, version uint64) {
 	return k, version
 }
 
-// unsubscribeFrom ends the subscriptions of forgotten names. It skips nil entries.
+// unsubscribeFrom ends the subscriptions of forgotten names. It skips nil entries. The caller must not hold
+// c.lookups.mu.
 func (c *Client) unsubscribeFrom(forgotten ...*cachedName) {
 	for _, k := range forgotten {
 		if k == nil {
@@ -239,6 +245,7 @@ func (*doubtError) Is(target error) bool { return target == fault.ErrUnreachable
 // query asks a registrar for the actors with that name on other nodes. state is the State of the answer; if it is
 // not zero, there may be more actors.
 func (c *Client) query(ctx context.Context, name string, p queryTimeout) (others []Entry, state uint8, err error) {
+	// Close cancels the query too, with ErrClosed as the cause.
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	defer context.AfterFunc(c.done, func() { stop(context.Cause(c.done)) })()
@@ -257,6 +264,8 @@ func (c *Client) query(ctx context.Context, name string, p queryTimeout) (others
 			others = append(others, f.Entry())
 		}
 	}
+	// A doubtful answer with actors is no error: the caller can probe their nodes. Without any, it must not be taken
+	// for "not found".
 	if answer.State == wire.AnswerDoubtful && len(others) == 0 {
 		return nil, 0, &doubtError{"registrars may not know all actors at the moment"}
 	}
@@ -266,6 +275,7 @@ func (c *Client) query(ctx context.Context, name string, p queryTimeout) (others
 // inRealm returns the part of a "no registrar answered" error that names the realm, because a misspelled realm
 // has the same symptom.
 func (c *Client) inRealm() string {
+	// Without a connection, the hint about the registrars would mislead.
 	if c.cfg.Bus.Err() != nil {
 		return fmt.Sprintf("in realm %q", c.subjects.Realm())
 	}
@@ -276,6 +286,7 @@ func (c *Client) inRealm() string {
 // restarted with the broker and not be subscribed yet. askRegistrar then repeats a refused request for up to
 // wire.ReconnectWait. It needs that limit because a bus keeps reporting the error of a denied subscription.
 func (c *Client) askRegistrar(ctx context.Context, name string, p queryTimeout) (*wire.Message, error) {
+	// refused is when the first request returned. Has tells the registrar that this node reads doubtful answers.
 	for refused := (time.Time{}); ; {
 		answer, err := c.requester.Request(ctx, c.subjects.Query(), &wire.Message{Kind: wire.KindQuery, Name: name, Has: true}, p.wait, p.tries)
 		if refused.IsZero() {
@@ -299,7 +310,8 @@ func (c *Client) wasOffline() bool {
 	return time.Since(c.lookups.reconnectedAt) < wire.ReconnectWait || c.cfg.Bus.Err() != nil
 }
 
-// handleNodeState handles a registrar's notification that an instance is suspect, gone or back.
+// handleNodeState handles a registrar's notification that an instance is suspect, gone or back. It ignores those
+// about this node, which knows its own actors better.
 func (c *Client) handleNodeState(_, _ string, data []byte) {
 	m, err := wire.Decode(data)
 	if err != nil || m.Kind != wire.KindNode || m.Node == c.cfg.Node.UUID {
@@ -361,6 +373,7 @@ func (c *Client) refresh(names []string) {
 	queries.SetLimit(maxRefreshes)
 	for _, name := range names {
 		queries.Go(func() error {
+			// An earlier query has failed, or the client is closed.
 			if err := ctx.Err(); err != nil {
 				return err
 			}

@@ -20,7 +20,7 @@ const (
 // An outMsg is an entry of a client's outbox: one message, or the parts of one snapshot. An entry without
 // messages stands for the head and all operations that are unsent when its turn comes.
 type outMsg struct {
-	subject, reply string
+	subject, reply string // where to publish, and where to ask for an answer; reply may be empty
 	messages       []*wire.Message
 }
 
@@ -33,7 +33,8 @@ type unsent struct {
 	queued bool     // the outbox has an entry that will send them
 }
 
-// add appends an operation. If the backlog exceeds maxUnsent, add discards it first.
+// add appends an operation, and the hash that the log has after it. If the backlog exceeds maxUnsent, add discards it
+// first. Registrars then see a gap, and pull a snapshot.
 func (u *unsent) add(step wire.Op, hash uint64) {
 	if u.size > maxUnsent {
 		*u = unsent{queued: u.queued}
@@ -56,14 +57,16 @@ func (u *unsent) take(h wire.Head) (wire.Head, []wire.Op) {
 	batch := u.ops[:n:n]
 	h.Seq, h.Hash = batch[n-1].Seq, u.hashes[n-1]
 	u.ops, u.hashes, u.size = u.ops[n:], u.hashes[n:], u.size-size
+	// Release the arrays, which a burst may have made large.
 	if len(u.ops) == 0 {
 		u.ops, u.hashes = nil, nil
 	}
 	return h, batch
 }
 
-// enqueue adds messages to the outbox, unless the client is closed, subject is empty or the outbox is full. c.mu
-// must be held. enqueue never blocks, so a stalled bus cannot block other users of c.mu.
+// enqueue adds messages to the outbox, unless the client is closed, subject is empty or the outbox is full. c.mu must
+// be held. enqueue never blocks, so a stalled bus cannot block other users of c.mu. reply is the subject for an
+// answer, or empty. An empty subject means that the request being answered wanted no answer.
 func (c *Client) enqueue(subject, reply string, messages ...*wire.Message) (queued bool) {
 	if c.closed || subject == "" {
 		return false
@@ -76,12 +79,14 @@ func (c *Client) enqueue(subject, reply string, messages ...*wire.Message) (queu
 	}
 }
 
-// enqueueHead queues the head, with all operations that are still unsent when its turn comes. c.mu must be held.
+// enqueueHead queues the head, with all operations that are still unsent when its turn comes. c.mu must be held. If
+// reply is not empty, registrars acknowledge the log there.
 func (c *Client) enqueueHead(reply string) (queued bool) {
 	return c.enqueue(c.subjects.Log(c.cfg.Node.UUID.String()), reply)
 }
 
-// enqueueLog makes sure that the outbox has an entry for the unsent operations. c.mu must be held.
+// enqueueLog makes sure that the outbox has an entry for the unsent operations. c.mu must be held. If the outbox is
+// full, the operations go out with the next write or heartbeat.
 func (c *Client) enqueueLog() {
 	if !c.unsent.queued {
 		c.unsent.queued = c.enqueueHead(c.subjects.Ack(c.cfg.Node.UUID))
@@ -110,7 +115,8 @@ func (c *Client) send(p outMsg, m *wire.Message) {
 	}
 }
 
-// isPastDeadline reports whether leaveWait has passed since sendLoop first noticed that the client is closed.
+// isPastDeadline reports whether leaveWait has passed since sendLoop first noticed that the client is closed. Only
+// sendLoop may call it.
 func (c *Client) isPastDeadline() bool {
 	if c.done.Err() == nil {
 		return false
@@ -134,6 +140,7 @@ func (c *Client) sendLog(p outMsg) {
 			h, batch = c.unsent.take(c.head)
 		}
 		c.mu.Unlock()
+		// All operations are sent. Only the first pass sends a head without any, which is a heartbeat.
 		if len(batch) == 0 && !first {
 			return
 		}

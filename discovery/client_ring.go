@@ -29,6 +29,7 @@ func FindRing(ctx context.Context, bus Bus, realm string) ([]string, error) {
 	if !wire.CanRead(answer.Version) || len(answer.Addrs) > wire.MaxSeeds {
 		return nil, fmt.Errorf("find membership: an answer of version %d with %d addresses", answer.Version, len(answer.Addrs))
 	}
+	// The caller will dial these addresses, so each must be a host and a port.
 	var errs []error
 	for _, addr := range answer.Addrs {
 		_, _, err := net.SplitHostPort(addr)

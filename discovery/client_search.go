@@ -20,7 +20,7 @@ type search struct {
 	client   *Client
 	outdated atomic.Bool // an actor may have registered since a registrar was asked
 
-	begun time.Time
+	begun time.Time     // start of the search, from which its timeouts count
 	pause time.Duration // delay before the next round
 	tries int           // tries of each probe
 
@@ -46,6 +46,7 @@ func (c *Client) searchTimeout() time.Duration {
 	return min(max(minSearchTimeout, 24*c.requester.RoundTrip()), wire.Lease)
 }
 
+// newSearch starts a search. Its first round has the shortest pause and the fewest tries; shouldRetry raises both.
 func (c *Client) newSearch() *search {
 	return &search{client: c, begun: time.Now(), pause: retryDelay, tries: wire.ProbeTries, dead: make(map[identity.UUID]bool)}
 }
@@ -67,6 +68,7 @@ func (s *search) shouldRetry(ctx context.Context, err error, isKnown bool) bool 
 	}
 	s.mu.Lock()
 	again := (s.doubt != nil || isDoubt(err) || isOffline(err) && !isKnown) && time.Since(s.begun) < s.client.searchTimeout()
+	// The next round probes all candidates again, because a silent node may answer by then.
 	if again {
 		s.doubt = nil
 		clear(s.dead)
@@ -79,6 +81,8 @@ func (s *search) shouldRetry(ctx context.Context, err error, isKnown bool) bool 
 	case <-time.After(s.pause):
 	case <-ctx.Done():
 	}
+	// A node that was silent may only be slow, so later probes wait longer. If ctx has ended, the next round fails at
+	// once.
 	s.pause, s.tries = min(2*s.pause, maxPause), wire.MaxProbeTries
 	return true
 }
@@ -88,17 +92,19 @@ func unanswered(e Entry) error {
 	return &doubtError{fmt.Sprintf("node %v of actor %v does not answer", e.Actor.Node, e.Actor.UUID)}
 }
 
+// isOffline reports whether a query failed because this node's own connection is down.
 func isOffline(err error) bool {
 	_, ok := errors.AsType[*offlineError](err)
 	return ok
 }
 
+// isDoubt reports whether err says that an actor was not found but may exist.
 func isDoubt(err error) bool {
 	_, ok := errors.AsType[*doubtError](err)
 	return ok
 }
 
-// isDead reports whether the actor or its node was found dead.
+// isDead reports whether the actor is to be skipped in this round, because it or its node has failed a check.
 func (s *search) isDead(actor identity.ActorID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -121,7 +127,7 @@ func (s *search) try(ctx context.Context, e Entry) (lives bool, err error) {
 		s.doubt = unanswered(e)
 		err = nil
 	case err == nil && !lives:
-		s.outdated.Store(true)
+		s.outdated.Store(true) // The actor has ended, so a new one may have taken its name.
 	}
 	s.dead[actor.UUID] = !lives
 	if err != nil {
@@ -170,8 +176,8 @@ func (s *search) all(name string, others []Entry) []Entry {
 	return s.client.lookups.view.all(name, others)
 }
 
-// living verifies the candidates concurrently and returns the live ones. An error means that some candidate could
-// not be verified.
+// living verifies the candidates concurrently and returns the live ones. An error means that some candidate could not
+// be verified. The actors that were verified are returned with it, in the order of candidates.
 func (s *search) living(ctx context.Context, candidates []Entry) (actors []identity.ActorID, err error) {
 	lives := make([]bool, len(candidates))
 	var probes errgroup.Group

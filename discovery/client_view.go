@@ -98,9 +98,11 @@ func (v *view) drop(actor identity.UUID) {
 	if v.own[name].Remove(at); v.own[name].Len() == 0 {
 		delete(v.own, name)
 	}
+	// An actor that ends cannot satisfy WaitFor, so only Watch needs to wake up.
 	v.names[name].signal(false)
 }
 
+// entryAt returns the actor in an element of view.own.
 func entryAt(e *list.Element) *Entry {
 	entry, _ := e.Value.(*Entry)
 	return entry
@@ -115,7 +117,8 @@ func (v *view) newestOwn(name string) *Entry {
 }
 
 // best returns the newest live actor with that name (rule 8), if the cache is fresh. If ok is false, the caller
-// should ask a registrar. It does not allocate.
+// should ask a registrar. It does not allocate. A lookup in a fresh entry counts as a use, which keeps the name
+// cached.
 func (v *view) best(now time.Time, name string) (id identity.ActorID, ok bool) {
 	k := v.names[name]
 	if k == nil || !k.answered || k.stale {
@@ -131,6 +134,7 @@ func (v *view) cached(now time.Time, name string) (id identity.ActorID, ok bool)
 	if k := v.names[name]; k != nil {
 		for i := range k.actors {
 			e := &k.actors[i]
+			// k.actors is sorted, so from here on all are older than the local actor.
 			if best != nil && CompareAge(*e, *best) > 0 {
 				break
 			}
@@ -155,9 +159,9 @@ func (v *view) doubt(name string) error {
 	return nil
 }
 
-// candidates returns the actors that may be the newest live one of that name, in the order in which
-// to try them. Those on avoided nodes are doubtful and come last. The newest actor of this node is
-// certainly alive, so no older ones follow it.
+// candidates returns the actors that may be the newest live one of that name, in the order in which to try them.
+// Those on avoided nodes are doubtful and come last. The newest actor of this node is certainly alive, so no older
+// ones follow it. others are the actors on other nodes, the newest first.
 func (v *view) candidates(now time.Time, name string, others []Entry) (good, doubtful []Entry) {
 	own := v.newestOwn(name)
 	for _, e := range others {
@@ -203,7 +207,8 @@ func (v *view) live(now time.Time, name string) []Entry {
 }
 
 // entry returns the cache entry of a name, and creates it if necessary. If the cache is full, it evicts the least
-// recently used entry without watchers, which the caller must unsubscribe from.
+// recently used entry without watchers, which the caller must unsubscribe from. If all have watchers, evicted is nil
+// and the cache grows beyond maxNames.
 func (v *view) entry(now time.Time, name string) (k, evicted *cachedName) {
 	if k = v.names[name]; k != nil {
 		return k, nil
@@ -221,7 +226,8 @@ func (v *view) entry(now time.Time, name string) (k, evicted *cachedName) {
 	return k, evicted
 }
 
-// forget removes k from the cache, unless it is nil or has been removed already.
+// forget removes k from the cache, unless it is nil or has been removed already. The name may have a newer entry by
+// now, which must stay.
 func (v *view) forget(k *cachedName) {
 	if k != nil && v.names[k.name] == k {
 		delete(v.names, k.name)
@@ -236,9 +242,10 @@ func (v *view) isIdle(k *cachedName) bool {
 	return len(k.actors) == 0 && len(k.watchers) == 0 && v.own[k.name] == nil
 }
 
-// storeAnswer stores a registrar's answer in k. asked and version are the time and k.version when the query was
-// sent. A partial answer is added to the cached actors, and the nodes in a doubtful one are avoided. After
-// either, or if k was invalidated during the query, k stays stale, so the next lookup asks again.
+// storeAnswer stores a registrar's answer in k. asked and version are the time and k.version when the query was sent.
+// A partial answer is added to the cached actors, and the nodes in a doubtful one are avoided. After either, or if k
+// was invalidated during the query, k stays stale, so the next lookup asks again. state is the State of the answer,
+// and zero if it is complete.
 func (v *view) storeAnswer(asked, now time.Time, k *cachedName, version uint64, found []Entry, state uint8) {
 	if state == wire.AnswerPartial {
 		found = distinct(slices.Concat(found, k.actors))
@@ -270,6 +277,7 @@ func (v *view) storeAnswer(asked, now time.Time, k *cachedName, version uint64, 
 func refreshJitter(name string, now time.Time) time.Duration {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(name)) // It never fails.
+	// The multiplier is that of Fibonacci hashing. It spreads consecutive seconds over all 32 bits.
 	return time.Duration(h.Sum32()^uint32(now.Unix()*0x9E3779B1)) % (2 * time.Second)
 }
 
@@ -281,7 +289,8 @@ func (v *view) invalidate(name string) {
 	}
 }
 
-// markStale makes the next lookup ask a registrar.
+// markStale makes the next lookup ask a registrar. The new version keeps a query that is already in flight from
+// making k fresh again.
 func (k *cachedName) markStale() {
 	k.stale = true
 	k.version++
@@ -300,6 +309,8 @@ func (v *view) removeMissing(actor identity.ActorID) {
 	if k == nil {
 		return
 	}
+	// Lookups read the old slice without the lock, so it is copied. The name becomes stale because another actor may
+	// have taken it.
 	k.actors = slices.DeleteFunc(slices.Clone(k.actors), func(e Entry) bool { return e.Actor.Equal(actor) })
 	k.markStale()
 	k.signal(false)
@@ -315,11 +326,12 @@ func (v *view) applyNodeState(now time.Time, node identity.UUID, state uint8) {
 		return
 	case wire.NodeSuspect, wire.NodeGone:
 		v.avoid(now, node, avoidReportedFor, true)
+		// The node has no entry if avoid has reached maxAvoided.
 		if a, ok := v.avoided[node]; ok {
 			a.gone = state == wire.NodeGone
 			v.avoided[node] = a
 		}
-	default:
+	default: // The state is from a later release.
 		return
 	}
 	for _, k := range v.names {
@@ -327,6 +339,8 @@ func (v *view) applyNodeState(now time.Time, node identity.UUID, state uint8) {
 		if !slices.ContainsFunc(k.actors, isOnNode) {
 			continue
 		}
+		// The actors of a suspect node stay cached: a lookup that finds no other must not report "not found". The
+		// slice is copied because lookups read it without the lock.
 		if state == wire.NodeGone {
 			k.actors = slices.DeleteFunc(slices.Clone(k.actors), isOnNode)
 		}
@@ -334,7 +348,9 @@ func (v *view) applyNodeState(now time.Time, node identity.UUID, state uint8) {
 	}
 }
 
-// avoid hides a node's actors for at least d. isNew is false if they were hidden already.
+// avoid hides a node's actors for at least d. isNew is false if they were hidden already. reported says that a
+// registrar, and not this client, found the node silent. Only such an avoidance can be overruled by a later answer;
+// see storeAnswer.
 func (v *view) avoid(now time.Time, node identity.UUID, d time.Duration, reported bool) (isNew bool) {
 	old, ok := v.avoided[node]
 	isNew = !v.isAvoided(now, node)
@@ -347,6 +363,8 @@ func (v *view) avoid(now time.Time, node identity.UUID, d time.Duration, reporte
 // markAlive stops avoiding a node, because it has answered this client.
 func (v *view) markAlive(node identity.UUID) { delete(v.avoided, node) }
 
+// isAvoided reports whether lookups pass over the node's actors now. Usually no node is avoided, and the first check
+// then spares Query the map lookup.
 func (v *view) isAvoided(now time.Time, node identity.UUID) bool {
 	if len(v.avoided) == 0 {
 		return false
@@ -388,6 +406,8 @@ func (v *view) expire(now time.Time) (due []string, dropped []*cachedName) {
 }
 
 // signal wakes the watchers of k, which may be nil. Watchers with changesOnly are woken only if isChange is set.
+// isChange marks news that may let a failed Find succeed: a new local actor, a notification, or a reconnect. The
+// results of this client's own queries and probes are no such news.
 func (k *cachedName) signal(isChange bool) {
 	if k == nil {
 		return

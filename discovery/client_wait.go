@@ -16,9 +16,9 @@ import (
 // recheckInterval is how often WaitFor and Watch look again, in case a notification was lost.
 const recheckInterval = time.Second
 
-// watch keeps a name in the cache until stop is called. The channel receives a value whenever the actors with
-// that name may have changed. If changesOnly is set, the results of this client's own queries and probes do not
-// count, nor does the end of a local actor.
+// watch keeps a name in the cache until stop is called. The channel receives a value whenever the actors with that
+// name may have changed. If changesOnly is set, the results of this client's own queries and probes do not count, nor
+// does the end of a local actor. WaitFor sets it, because its own Find would otherwise wake it again at once.
 func (c *Client) watch(name string, changesOnly bool) (changed <-chan struct{}, stop func()) {
 	ch := make(chan struct{}, 1)
 	l := &c.lookups
@@ -32,6 +32,7 @@ func (c *Client) watch(name string, changesOnly bool) (changed <-chan struct{}, 
 		delete(k.watchers, ch)
 		k.used = time.Now()
 		var idle *cachedName
+		// A query in flight stores its answer in k, and forgets k itself if it is still idle then.
 		if l.view.isIdle(k) && l.flights[name] == nil {
 			l.view.forget(k)
 			idle = k
@@ -57,6 +58,7 @@ func (c *Client) WaitFor(ctx context.Context, name string) (identity.ActorID, er
 		if err == nil {
 			return actor, nil
 		}
+		// ErrClosed may also come from the bus. Only the end of this client ends the wait.
 		if errors.Is(err, fault.ErrClosed) && c.done.Err() != nil {
 			return identity.ActorID{}, fmt.Errorf("wait for %q: %w", name, context.Cause(c.done))
 		}
@@ -110,6 +112,7 @@ func (c *Client) liveActors(ctx context.Context, name string) []Entry {
 	l := &c.lookups
 	l.mu.Lock()
 	k := l.view.names[name] // The watcher keeps the entry, so it is nil only after Close.
+	// During the backoff, no registrar answers, so a query would only delay the watcher.
 	fresh := k == nil || k.answered && !k.stale || time.Now().Before(l.backoffUntil)
 	l.mu.Unlock()
 	if !fresh {
@@ -123,6 +126,8 @@ func (c *Client) liveActors(ctx context.Context, name string) []Entry {
 }
 
 // yieldChanges yields the differences between shown and live, and updates shown. It returns false if yield does.
+// shown holds the actors that the consumer believes to be alive. Those that are gone come first, sorted so that map
+// order does not show.
 func (*Client) yieldChanges(shown map[identity.UUID]identity.ActorID, live []Entry, yield func(identity.ActorID, bool) bool) bool {
 	isLive := make(map[identity.UUID]bool, len(live))
 	for _, e := range live {

@@ -26,7 +26,8 @@ func Crash() context.Context {
 	return ctx
 }
 
-// Keys returns one gossip key for each letter.
+// Keys returns one gossip key for each letter. Each key repeats its letter, so tests can name a set of keys by a
+// string such as "ab".
 func Keys(letters string) (keys [][]byte) {
 	for _, b := range []byte(letters) {
 		keys = append(keys, bytes.Repeat([]byte{b}, 32))

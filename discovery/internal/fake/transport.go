@@ -53,6 +53,7 @@ func (m *Meter) DialAddressTimeout(a memberlist.Address, d time.Duration) (net.C
 	return m.metered(m.NodeAwareTransport.DialAddressTimeout(a, d))
 }
 
+// metered wraps the result of a dial, so that the connection counts its bytes.
 func (m *Meter) metered(c net.Conn, err error) (net.Conn, error) {
 	if err != nil {
 		return nil, err
@@ -60,6 +61,7 @@ func (m *Meter) metered(c net.Conn, err error) (net.Conn, error) {
 	return meteredConn{c, m}, nil
 }
 
+// A meteredConn adds the bytes that it writes and reads to meter.Streams.
 type meteredConn struct {
 	net.Conn
 	meter *Meter

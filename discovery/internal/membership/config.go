@@ -46,8 +46,9 @@ func WithTransport(c GossipConfig, t memberlist.NodeAwareTransport) *GossipConfi
 	return &c
 }
 
-// memberlist returns a memberlist configuration with short timeouts, so that lost members are noticed soon.
-// Groups with different labels ignore each other.
+// memberlist returns a memberlist configuration with short timeouts, so that lost members are noticed soon. Groups
+// with different labels ignore each other. self is the id of this start of the process. Only the syntax of the seeds
+// is checked here, because their hosts may not exist yet.
 func (c GossipConfig) memberlist(label string, self identity.UUID, logger *slog.Logger) (*memberlist.Config, error) {
 	bind, err := net.ResolveTCPAddr("tcp", cmp.Or(c.Bind, "127.0.0.1:0"))
 	errs := []error{err}
@@ -69,6 +70,7 @@ func (c GossipConfig) memberlist(label string, self identity.UUID, logger *slog.
 	m.Name = self.String()
 	m.Label = label
 	m.BindAddr, m.BindPort, m.AdvertisePort = bind.IP.String(), bind.Port, bind.Port
+	// Bind has no host, which means all interfaces.
 	if bind.IP == nil {
 		m.BindAddr = "0.0.0.0"
 	}
@@ -87,7 +89,9 @@ func (c GossipConfig) memberlist(label string, self identity.UUID, logger *slog.
 	m.ProbeInterval, m.ProbeTimeout = 500*time.Millisecond, 200*time.Millisecond
 	m.GossipInterval = 100 * time.Millisecond
 	m.TCPTimeout = dialTimeout
+	// Messages go uncompressed, which trades bandwidth for processor time.
 	m.EnableCompression = false
+	// Memberlist drops received packets when this queue is full. Its default is 1024.
 	m.HandoffQueueDepth = 4096
 	m.Logger = newMemberlistLogger(logger)
 	return m, nil

@@ -19,8 +19,8 @@ type dialer struct {
 	done context.Context // cancels dials; a field because memberlist passes no context
 }
 
-// listen opens the TCP and UDP ports of c and sets c.Transport, unless a test has set it. It also picks the
-// address to advertise if memberlist finds no usable one.
+// listen opens the TCP and UDP ports of c and sets c.Transport, unless a test has set it. It also picks the address
+// to advertise if memberlist finds no usable one. Canceling done aborts the transport's dials.
 func listen(done context.Context, c *memberlist.Config) (err error) {
 	if c.Transport != nil {
 		return nil
@@ -30,6 +30,7 @@ func listen(done context.Context, c *memberlist.Config) (err error) {
 		d.NetTransport, err = memberlist.NewNetTransport(&memberlist.NetTransportConfig{
 			BindAddrs: []string{c.BindAddr}, BindPort: c.BindPort, Logger: c.Logger,
 		})
+		// Another try helps only if the kernel picks the port.
 		if err == nil || c.BindPort != 0 {
 			break
 		}
@@ -41,6 +42,8 @@ func listen(done context.Context, c *memberlist.Config) (err error) {
 		c.BindPort = d.GetAutoBindPort()
 		c.AdvertisePort = c.BindPort
 	}
+	// Ask memberlist which address it would advertise. It returns an unspecified one if it listens on [::], and only
+	// then can this process be reached over IPv6.
 	if ip, _, err := d.FinalAdvertiseAddr("", c.AdvertisePort); (err != nil || ip.IsUnspecified()) && c.AdvertiseAddr == "" {
 		addrs, err := net.InterfaceAddrs()
 		if err != nil {
@@ -63,6 +66,7 @@ func ownAddress(addrs []net.Addr, withIPv6 bool) string {
 		if !ok || !n.IP.IsGlobalUnicast() || n.IP.To4() == nil && !withIPv6 {
 			continue
 		}
+		// Any usable address beats the loopback address, and IPv4 outweighs being private.
 		score := 1
 		if n.IP.IsPrivate() {
 			score++

@@ -78,6 +78,7 @@ func JoinGossip(ctx context.Context, cfg GossipConfig, host Host) (*Gossip, erro
 	}
 	rounds := 0                                // consecutive searches that found no registrar
 	g.seeds = func(context.Context) []string { // The group calls this once per search.
+		// joinFailed has the outcome of the previous search. It counts only while this registrar is alone.
 		if rounds++; !g.joinFailed.Swap(false) || g.alive.Load() > 1 {
 			rounds = 0
 		}
@@ -90,8 +91,10 @@ func JoinGossip(ctx context.Context, cfg GossipConfig, host Host) (*Gossip, erro
 	}
 	g.savedAddrs, g.lookup, g.keys = host.Peers, cfg.lookup, cfg.Keys
 	g.queue.NumNodes = func() int { return int(g.alive.Load()) }
+	// Each broadcast is sent about 4*log10(members+1) times, as memberlist does with its own.
 	g.queue.RetransmitMult = 4
 	g.queue.QueueBroadcast(broadcast{"ballast", make([]byte, ballastSize)})
+	// A newline separates the name and the route in g.meta.
 	if len(cfg.Route) > maxRoute || strings.Contains(cfg.Route, "\n") {
 		return nil, fmt.Errorf("gossip: route %q is not one line of at most %d bytes", cfg.Route, maxRoute)
 	}
@@ -153,6 +156,7 @@ func (g *Gossip) HasWrongKeys() bool { return g.hasKeyMismatch() && len(g.member
 // addresses or a wrong realm. Otherwise it returns "".
 func (g *Gossip) AloneWarning() string {
 	g.mu.Lock()
+	// Saved addresses come from a meeting before the restart. g.peers includes this member and departed ones.
 	met := len(g.savedAddrs) > 0 || len(g.peers) > 1
 	g.mu.Unlock()
 	if met || len(g.configured) == 0 || !g.searchFailed.Load() {
@@ -162,7 +166,7 @@ func (g *Gossip) AloneWarning() string {
 		g.host.Realm, strings.Join(g.configured, ", "))
 }
 
-// encode adds the sender to m and encodes it.
+// encode adds the sender to m and encodes it. Memberlist does not tell a receiver who sent a message.
 func (g *Gossip) encode(m *wire.Message) []byte {
 	m.From = g.host.ID.String()
 	return m.Encode()
@@ -177,7 +181,8 @@ func (g *Gossip) Broadcast(name string, m *wire.Message) {
 }
 
 // Send queues messages for one member, to be sent over TCP. It never blocks: each member has its own queue and
-// goroutine, so a slow member delays no other.
+// goroutine, so a slow member delays no other. member is the registrar's id. The messages are dropped if it is not
+// alive, or if its queue is full.
 func (g *Gossip) Send(member string, messages ...*wire.Message) {
 	to, ok := g.peer(member)
 	if !ok || !to.alive {
@@ -225,10 +230,11 @@ func (g *Gossip) next(member string) []*wire.Message {
 	return waiting[0]
 }
 
-// NodeMeta implements [memberlist.Delegate].
+// NodeMeta implements [memberlist.Delegate]. It returns the name and route that other members see in Registrars.
 func (g *Gossip) NodeMeta(int) []byte { return g.meta }
 
-// NotifyMsg implements [memberlist.Delegate].
+// NotifyMsg implements [memberlist.Delegate]. It passes a broadcast or a direct message to the host. A message
+// without a sender is malformed: the host could not answer it, and would take it for one from a node.
 func (g *Gossip) NotifyMsg(data []byte) {
 	m, err := wire.Decode(data)
 	if err != nil || m.From == "" {
@@ -238,15 +244,17 @@ func (g *Gossip) NotifyMsg(data []byte) {
 	g.host.Receive(m)
 }
 
-// GetBroadcasts implements [memberlist.Delegate].
+// GetBroadcasts implements [memberlist.Delegate]. It returns queued broadcasts for a packet with room for limit
+// bytes, in which each takes overhead bytes more than its length.
 func (g *Gossip) GetBroadcasts(overhead, limit int) [][]byte {
 	return g.queue.GetBroadcasts(overhead, limit)
 }
 
-// LocalState implements [memberlist.Delegate]. It may block, because memberlist holds no lock here.
+// LocalState implements [memberlist.Delegate]. It returns this registrar's half of a state exchange. It may block,
+// because memberlist holds no lock here.
 func (g *Gossip) LocalState(bool) []byte { return g.encode(g.host.State()) }
 
-// MergeRemoteState implements [memberlist.Delegate].
+// MergeRemoteState implements [memberlist.Delegate]. The other half of a state exchange is an ordinary message.
 func (g *Gossip) MergeRemoteState(data []byte, _ bool) { g.NotifyMsg(data) }
 
 // Leave announces the shutdown to the other registrars, unless ctx is done, and leaves the group. The
@@ -269,7 +277,8 @@ func (g *Gossip) sendBye() {
 	}
 }
 
-// A broadcast is a message that waits in the queue of the gossip.
+// A broadcast is a message that waits in the queue of the gossip. It implements [memberlist.NamedBroadcast]. Finished
+// is empty because the sender does not wait for a broadcast.
 type broadcast struct {
 	name string
 	data []byte

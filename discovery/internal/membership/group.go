@@ -80,6 +80,7 @@ func (r *group) open(ctx context.Context, c *memberlist.Config) (err error) {
 		r.remembered[addr] = 0
 	}
 	c.Events, c.Ping, r.keyring = r, r, c.Keyring
+	// Dials do not end with ctx, because leave still needs connections after ctx is done.
 	var connecting context.Context
 	connecting, r.cancelDials = context.WithCancel(context.Background())
 	if err = listen(connecting, c); err == nil {
@@ -87,6 +88,7 @@ func (r *group) open(ctx context.Context, c *memberlist.Config) (err error) {
 	}
 	if err != nil {
 		r.cancelDials()
+		// Close the ports that listen opened. A transport that a test supplied stays open.
 		if d, ok := c.Transport.(*dialer); ok {
 			d.discard()
 		}
@@ -96,6 +98,7 @@ func (r *group) open(ctx context.Context, c *memberlist.Config) (err error) {
 	return nil
 }
 
+// addr returns the host and port that this member advertises.
 func (r *group) addr() string { return r.list.LocalNode().Address() }
 
 // members returns all live members, sorted by name.
@@ -112,6 +115,7 @@ func (r *group) members() []peer {
 	return alive
 }
 
+// peer returns the member of that name. It may have left or died; see peer.alive.
 func (r *group) peer(name string) (peer, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -125,7 +129,8 @@ func (r *group) ping(name string) bool {
 	return ok && p.alive && r.pingAt(name, p.addr)
 }
 
-// pingAt is like ping, but takes an address, so the process need not be a member.
+// pingAt is like ping, but takes an address, so the process need not be a member. addr must be an IP address and a
+// port. A process answers only a ping with its own name, so a successor at the same address does not count.
 func (r *group) pingAt(name, addr string) bool {
 	at, err := netip.ParseAddrPort(addr)
 	if err == nil {
@@ -141,6 +146,7 @@ func (r *group) leave(ctx context.Context) error {
 	r.leaving.Go(func() {
 		defer r.cancelDials()
 		if ctx.Err() == nil {
+			// Pending sends get a moment to connect. After that, a dial to a dead member must not delay the shutdown.
 			defer time.AfterFunc(leaveDialWindow, r.cancelDials).Stop()
 			_ = r.list.Leave(leaveTimeout) // Members that miss the message notice by their probes.
 		} else {
@@ -161,8 +167,9 @@ func (r *group) leave(ctx context.Context) error {
 	}
 }
 
-// recordPeer stores a copy of n, because memberlist may change n later, and calls the watchers. It also remembers
-// the address of a live member for later searches.
+// recordPeer stores a copy of n, because memberlist may change n later, and calls the watchers. It also remembers the
+// address of a live member for later searches. That resets the address's count of failures. Watchers are not told
+// about this member itself.
 func (r *group) recordPeer(n *memberlist.Node, alive bool) {
 	p := peer{n.Name, n.Address(), string(n.Meta), alive, slices.Clone(n.Addr), n.Port}
 	r.mu.Lock()
@@ -185,7 +192,7 @@ func (r *group) recordPeer(n *memberlist.Node, alive bool) {
 }
 
 // onChange calls changed for each member that joins, changes or leaves from now on. One call may still be running
-// after stop has returned.
+// after stop has returned. Functions cannot be compared, so stop finds the watcher by its pointer.
 func (r *group) onChange(changed func(p peer)) (stop func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

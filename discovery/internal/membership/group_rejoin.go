@@ -88,6 +88,7 @@ func (r *group) join(ctx context.Context, addr string) {
 	if err == nil {
 		return
 	}
+	// A process with other keys did answer, so it gets its own diagnosis; see HasWrongKeys and AloneWarning.
 	if now := time.Now(); isKeyMismatch(err.Error()) {
 		r.keyMismatchAt.Store(&now)
 	} else {
@@ -95,6 +96,7 @@ func (r *group) join(ctx context.Context, addr string) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	// Only remembered addresses are counted. Seeds are tried forever.
 	if failures, ok := r.remembered[addr]; ok {
 		if r.remembered[addr]++; failures >= maxFailures {
 			delete(r.remembered, addr)
@@ -114,7 +116,8 @@ func (r *group) hasMemberAt(addr string) bool {
 	return false
 }
 
-// resolve returns the addresses that addr resolves to, or none if it does not resolve now.
+// resolve returns the addresses that addr resolves to, or none if it does not resolve now. A host name may stand for
+// several processes, and for other ones in the next search.
 func (r *group) resolve(ctx context.Context, addr string) []string {
 	ctx, stop := context.WithTimeout(ctx, dialTimeout)
 	defer stop()

@@ -60,6 +60,7 @@ func (r *group) syncMembers(ctx context.Context) {
 		r.mismatches = 0
 	}
 	r.mu.Unlock()
+	// Joining a process that is a member already makes the two exchange their full lists.
 	if addr != "" && ctx.Err() == nil {
 		_, _ = r.list.Join([]string{addr}) // If it fails, the next answers show the difference again.
 	}

@@ -18,15 +18,19 @@ import (
 // When memberlist removes a key, it shifts the later ones while other goroutines may be decrypting with them. So
 // syncKeys only ever removes the last key.
 func syncKeys(keyring *memberlist.Keyring, keys [][]byte) error {
+	// An empty list leaves the keyring as it is, because encryption cannot be turned off while the group runs.
 	if len(keys) == 0 || slices.EqualFunc(keys, keyring.GetKeys(), bytes.Equal) {
 		return nil
 	}
+	// Switch to the new first key before removing any, because memberlist cannot remove the key in use.
 	if err := keyring.AddKey(keys[0]); err != nil {
 		return err
 	}
 	if err := keyring.UseKey(keys[0]); err != nil {
 		return err
 	}
+	// Remove keys from the end until the rest matches the start of keys. Then append the missing ones; AddKey skips
+	// those that are present.
 	isPrefix := func(all [][]byte) bool {
 		return len(all) <= len(keys) && slices.EqualFunc(all, keys[:len(all)], bytes.Equal)
 	}
@@ -46,14 +50,16 @@ func syncKeys(keyring *memberlist.Keyring, keys [][]byte) error {
 // keyWarnInterval is the shortest time between two warnings about different keys.
 const keyWarnInterval = 30 * time.Second
 
-// isKeyMismatch reports whether an error or log text of memberlist means that another process has different keys,
-// or none.
+// isKeyMismatch reports whether an error or log text of memberlist means that another process has different keys, or
+// none. Memberlist has no error values for that. "remote state is" occurs in its errors for the case that only one
+// side encrypts.
 func isKeyMismatch(text string) bool {
 	return strings.Contains(text, "decrypt") || strings.Contains(text, "remote state is")
 }
 
-// hasKeyMismatch reports whether a recent attempt of this member to join another failed because of different
-// keys. Attempts of other processes to join this one do not count.
+// hasKeyMismatch reports whether a recent attempt of this member to join another failed because of different keys.
+// Attempts of other processes to join this one do not count. Each search renews the mark, so it expires a few
+// searches after the keys are corrected.
 func (r *group) hasKeyMismatch() bool {
 	at := r.keyMismatchAt.Load()
 	return at != nil && time.Since(*at) < 3*rejoinEvery
@@ -68,9 +74,11 @@ type logWriter struct {
 	warnedAt time.Time
 }
 
+// newMemberlistLogger adapts l to the logger type that memberlist takes. It adds no time stamp, because slog does.
 func newMemberlistLogger(l *slog.Logger) *log.Logger { return log.New(&logWriter{log: l}, "", 0) }
 
-// Write implements [io.Writer].
+// Write implements [io.Writer] for one line of memberlist's log. Of the lines about different keys, it logs one per
+// keyWarnInterval and drops the rest, because every packet of such a process causes one.
 func (l *logWriter) Write(line []byte) (int, error) {
 	text := strings.TrimSpace(string(line))
 	if isKeyMismatch(text) {

@@ -85,16 +85,19 @@ func JoinRing(cfg RingConfig) (*Ring, error) {
 	if err := errors.Join(identity.CheckRealm(cfg.Realm), wire.CheckID(cfg.Name, cfg.ID)); err != nil {
 		return nil, fmt.Errorf("join membership: %w", err)
 	}
+	// The suffix makes the label differ from that of the realm's registrars, so the two groups stay apart.
 	c, err := cfg.memberlist("tandem-"+cfg.Realm+"-m", cfg.ID, cfg.Logger)
 	if err != nil {
 		return nil, fmt.Errorf("join membership: %w", err)
 	}
+	// Shortening the name may split a character, whose remaining bytes are dropped.
 	meta, err := json.Marshal(ringMeta{strings.ToValidUTF8(cfg.Name[:min(len(cfg.Name), maxMetaName)], ""), cfg.Role})
 	if err != nil {
 		return nil, fmt.Errorf("join membership: %w", err)
 	}
 	r := &Ring{}
 	r.group.lookup, r.group.keys = cfg.lookup, cfg.Keys
+	// The group calls seeds once per search, always from the same goroutine.
 	rounds := 0
 	r.group.seeds = func(ctx context.Context) []string {
 		rounds++
@@ -169,8 +172,8 @@ func OnLoss(r *Ring, lost func(id identity.UUID)) (stop func()) {
 	})
 }
 
-// SampleAddrs returns up to wire.MaxSeeds addresses in r: this member's, and those of random others. Like [OnLoss], it
-// is not a method.
+// SampleAddrs returns up to wire.MaxSeeds addresses in r: this member's, and those of random others. Like [OnLoss],
+// it is not a method. The random choice spreads the joins of new nodes over the ring.
 func SampleAddrs(r *Ring) []string {
 	addrs := []string{r.Addr()}
 	alive := r.group.members()

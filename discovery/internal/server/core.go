@@ -23,18 +23,18 @@ type core struct {
 
 	now          time.Time // time of the last step
 	registrars   registrarSet
-	lastTick     time.Time
-	busError     string // why the bus is down; empty if it works
-	health       int    // memberlist's health score; 0 is healthy
-	isAlone      bool   // see tickInfo.alone
+	lastTick     time.Time // a large gap to now shows that this process was paused
+	busError     string    // why the bus is down; empty if it works
+	health       int       // memberlist's health score; 0 is healthy
+	isAlone      bool      // see tickInfo.alone
 	started      time.Time
 	pausedUntil  time.Time // probes are suspended until then, because the bus was down
 	warmAt       time.Time // end of the warm-up, in which live nodes may not have been heard yet
 	lastRollCall time.Time // when all nodes were last asked for a heartbeat
-	draining     bool
-	probes       int    // number of probes in flight
-	nextProbe    int    // index in list at which probeDue resumes after it has reached maxProbes
-	rounds       uint64 // number of polls started so far
+	draining     bool      // set by drain, and never reset
+	probes       int       // number of probes in flight
+	nextProbe    int       // index in list at which probeDue resumes after it has reached maxProbes
+	rounds       uint64    // number of polls started so far
 
 	// waiting holds the evict commands that wait for the result of a probe, by instance. It is not a field of
 	// instance because the instance may leave before the result arrives.
@@ -100,6 +100,8 @@ type output struct {
 	err      error
 }
 
+// newCore returns the core of a registrar that starts at now, in its warm-up. id and name are the registrar's, and
+// beat is the interval of the nodes' heartbeats.
 func newCore(now time.Time, id identity.UUID, name string, s wire.Subjects, beat time.Duration) *core {
 	c := &core{
 		registry: *newRegistry(beat), id: id, name: name, subjects: s, inboxPrefix: s.Inbox(id, ""), logPrefix: s.Log(""), now: now, started: now,
@@ -139,15 +141,18 @@ const maxSpare = 1024
 
 func (c *core) addOutput(o output) { c.out = append(c.out, o) }
 
+// publish sends messages over the bus. reply is the subject for an answer, or empty.
 func (c *core) publish(subject, reply string, messages ...*wire.Message) {
 	c.addOutput(output{action: actPublish, to: subject, reply: reply, messages: messages})
 }
 
+// send sends messages directly to the registrar whose id is member. They may be lost.
 func (c *core) send(member string, messages ...*wire.Message) {
 	c.addOutput(output{action: actSend, to: member, messages: messages})
 }
 
-// broadcast gossips m. It replaces a queued broadcast with the same prefix about the same node.
+// broadcast gossips m. It replaces a queued broadcast with the same prefix about the same node. The prefix is "h/"
+// for a head and "o/" for a tombstone, so that neither replaces the other.
 func (c *core) broadcast(prefix string, node identity.NodeID, m *wire.Message) {
 	c.addOutput(output{action: actBroadcast, to: prefix + node.UUID.String(), messages: []*wire.Message{m}})
 }
@@ -158,16 +163,20 @@ func (c *core) tick(now time.Time, s *tickInfo) {
 	c.answerLimit = cmp.Or(s.answerLimit, maxAnswer)
 	c.registrars.self.Addr = s.addr
 	c.registrars.update(now, s.alive)
+	// No node can be heard now. Each tick extends the pause and the warm-up, so both count from the end of the
+	// outage.
 	if c.busError != "" {
 		c.pauseProbes(now)
 		c.warmUp(now)
 	} else if now.Before(c.warmAt) {
 		c.rollCall(now)
 	}
+	// A sweep visits all instances, so it runs once per heartbeat and not at every tick.
 	if now.Sub(c.swept) >= c.beat {
 		c.swept = now
 		c.sweep(now)
 	}
+	// Repeat pulls that got no answer, and end polls whose votes are overdue.
 	for _, inst := range c.list {
 		if inst.isBehind() {
 			c.pull(now, inst)
@@ -212,6 +221,7 @@ func (c *core) notifyNodes(e Event) {
 	case EventNodeEvicted, EventNodeLeft:
 		state = wire.NodeGone
 	case EventActorRegistered, EventActorDeregistered, EventActorCanceled, EventActorEvicted:
+		// The actors of a whole instance are covered by the one message about that instance.
 		if !e.bulk {
 			c.publish(c.subjects.Name(e.Actor.Name), "", &wire.Message{Kind: wire.KindName, Name: e.Actor.Name})
 		}

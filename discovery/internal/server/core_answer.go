@@ -25,14 +25,15 @@ const (
 // A postponed query waits until it can be answered.
 type postponed struct {
 	input
-	since time.Time
+	since time.Time // when the query arrived
 }
 
 // warmUp restarts the warm-up. The registrar may not have heard all live nodes, so it must not yet answer that an
 // actor does not exist.
 func (c *core) warmUp(now time.Time) { c.warmAt = now.Add(warmUpTime) }
 
-// RollCall asks all nodes for a heartbeat, at most once per wire.ProbeWait.
+// rollCall asks all nodes for a heartbeat, at most once per wire.ProbeWait. Nodes ignore the content of the message:
+// its subject is the request.
 func (c *core) rollCall(now time.Time) {
 	if now.Sub(c.lastRollCall) >= wire.ProbeWait {
 		c.lastRollCall = now
@@ -48,6 +49,7 @@ func (c *core) isUnsettled(now time.Time, name string) bool {
 		return true
 	}
 	for s := c.index.names[name]; s != nil; s = s.next {
+		// A node that moves to another broker has no subscription for a moment, so its probe is refused.
 		if inst := s.instance; inst.isSuspect() && inst.noResponders && !c.hasTombstone(inst.head.Node.UUID) && now.Sub(inst.suspectSince) < postponeTimeout {
 			return true
 		}
@@ -64,6 +66,8 @@ func (c *core) isCatchingUp(now time.Time) bool {
 	for id, l := range c.behind {
 		inst, isLate := c.instances[id], now.Sub(l.since) >= wire.Lease
 		switch {
+		// The instance is dead, or its replica has caught up, or it is a saved one that has timed out or whose node
+		// has restarted. A late replica that is still behind keeps its entry, or pull would start its lease again.
 		case c.hasTombstone(id), inst != nil && !inst.isBehind(), inst == nil && (isLate || len(c.byName[l.name]) > 0):
 			delete(c.behind, id)
 		case !isLate:
@@ -82,6 +86,7 @@ func (c *core) handleQuery(now time.Time, in input) { c.tryAnswer(now, postponed
 // cannot read that state. Their queries wait for the timeout and then get no answer.
 func (c *core) tryAnswer(now time.Time, q postponed) {
 	m := &wire.Message{Kind: wire.KindAnswer, Found: c.find(q.Name)}
+	// A newer actor may be on a node that has not been heard yet, so the client must not cache the answer as fresh.
 	if now.Before(c.warmAt) {
 		m.State = wire.AnswerPartial
 	}

@@ -33,6 +33,7 @@ func (c *core) runCommand(now time.Time, cmd *command) {
 		c.addOutput(output{action: actFinish, command: cmd, err: fault.ErrBusy})
 	default:
 		c.waiting[t.Node] = append(c.waiting[t.Node], cmd)
+		// If a probe is in flight, its result serves this command too.
 		if !inst.probing {
 			c.probe(now, inst)
 		}
@@ -60,7 +61,8 @@ func (c *core) evict(now time.Time, inst *instance, cmd *command, reason string)
 }
 
 // finishEvictions finishes the commands that waited for the probe of inst. inst is nil if the instance has left
-// meanwhile.
+// meanwhile. A command evicts only if the probe found the instance dead and this registrar can trust its probes (rule
+// 11). It needs no second round and no votes, and a mass failure does not stop it.
 func (c *core) finishEvictions(now time.Time, inst *instance, res probeResult) {
 	waiting := c.waiting[res.node.UUID]
 	delete(c.waiting, res.node.UUID)
@@ -71,7 +73,7 @@ func (c *core) finishEvictions(now time.Time, inst *instance, res probeResult) {
 			c.addOutput(output{action: actFinish, command: cmd, err: fault.ErrNotFound})
 		case res.answer != nil:
 			c.addOutput(output{action: actFinish, command: cmd, err: ErrAlive})
-		case c.hasTombstone(res.node.UUID):
+		case c.hasTombstone(res.node.UUID): // An earlier command or another registrar has evicted it.
 			c.addOutput(output{action: actFinish, command: cmd, err: fault.ErrNotFound})
 		case blocked != "":
 			c.addOutput(output{action: actFinish, command: cmd, err: fmt.Errorf("%w: this registrar cannot tell whether the node is alive: %s", fault.ErrBusy, blocked)})

@@ -35,7 +35,8 @@ type poll struct {
 	vetoed    bool // a registrar has voted that the instance is alive
 }
 
-// startPoll asks other registrars to probe inst and vote. It does nothing if none is alive.
+// startPoll asks other registrars to probe inst and vote. It does nothing if none is alive. The instance then stays
+// suspect, and its next failed probe tries again.
 func (c *core) startPoll(now time.Time, inst *instance) {
 	id := inst.head.Node.UUID
 	if asked := c.registrars.voters(id); len(asked) > 0 {
@@ -56,6 +57,8 @@ func (c *core) handleVoteRequest(now time.Time, in input) {
 		return
 	}
 	c.probes++
+	// A probe needs only the uuid, so this registrar can vote on an instance that it does not know. It makes a single
+	// try, because the asker waits only for pollTimeout.
 	node := identity.NodeID{UUID: in.Node}
 	if inst := c.instances[in.Node]; inst != nil {
 		node = inst.head.Node
@@ -63,8 +66,9 @@ func (c *core) handleVoteRequest(now time.Time, in input) {
 	c.addOutput(output{action: actProbe, probe: probe{node: node, tries: 1, asker: in.via, round: in.Round, leaseExpired: in.Has}})
 }
 
-// sendVote turns the result of a probe into a vote for the registrar that asked. If the instance answered,
-// sendVote also merges the answer.
+// sendVote turns the result of a probe into a vote for the registrar that asked. If the instance answered, sendVote
+// also merges the answer. The vote is "dead" only if this registrar could evict the instance itself (rules 11 and
+// 12). In doubt, it abstains.
 func (c *core) sendVote(now time.Time, res probeResult) {
 	m := &wire.Message{Kind: wire.KindVote, Node: res.node.UUID, Round: res.round, State: voteAbstain}
 	switch inst := c.instances[res.node.UUID]; {
@@ -89,12 +93,14 @@ func (c *core) handleVote(now time.Time, in input) {
 	if inst == nil {
 		return
 	}
+	// The voter has just heard the instance. That is second-hand evidence, so the instance stays suspect here.
 	if in.State == voteAlive && in.Update != nil && in.Update.Head.Node == inst.head.Node {
 		if c.merge(now, *in.Update, false) != nil {
 			inst.lastSeen, inst.source = now, in.via
 		}
 	}
 	t := inst.poll
+	// Count only votes for the open poll, and only one from each registrar that was asked.
 	if t == nil || !now.Before(t.deadline) || t.round != in.Round || !slices.Contains(t.pending, in.via) {
 		return
 	}

@@ -18,8 +18,8 @@ const (
 // wasLate reports whether a heartbeat of the instance has come late recently.
 func (l *liveness) wasLate(now time.Time) bool { return now.Sub(l.lastLate) < lateFor }
 
-// inGracePeriod reports whether an instance that does not answer gets more time, because the network may be
-// at fault (rule 16).
+// inGracePeriod reports whether an instance that does not answer gets more time, because the network may be at fault
+// (rule 16). An instance that was replaced gets none, because the restart explains its silence.
 func (c *core) inGracePeriod(now time.Time, inst *instance) bool {
 	if inst.replaced || now.Sub(inst.lastHeard) >= gracePeriod {
 		return false

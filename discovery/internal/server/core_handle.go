@@ -29,6 +29,7 @@ func (c *core) handle(now time.Time, in input) {
 			c.handleEvidence(now, inst, in)
 		}
 	case wire.KindQuery:
+		// A draining registrar leaves queries to the others, which the node reaches when it asks again.
 		if !c.draining {
 			c.handleQuery(now, in)
 		}
@@ -76,8 +77,8 @@ func (c *core) handleGossip(now time.Time, in input) {
 }
 
 // handleUpdate merges a heartbeat, operations or a part of a snapshot, from a node or another registrar. It
-// acknowledges only a complete replica, and pulls a snapshot otherwise. If the instance has a tombstone, the
-// sender gets that instead.
+// acknowledges only a complete replica, and pulls a snapshot otherwise. If the instance has a tombstone that the
+// update has not refuted, the sender gets that instead.
 func (c *core) handleUpdate(now time.Time, in input) {
 	heard := in.via == ""
 	inst := c.merge(now, *in.Update, heard)
@@ -85,11 +86,11 @@ func (c *core) handleUpdate(now time.Time, in input) {
 		c.sendTombstone(ts, in.via)
 		return
 	}
-	if inst == nil {
+	if inst == nil { // The head was rejected; see observe.
 		return
 	}
 	if !heard {
-		inst.source = in.via
+		inst.source = in.via // That registrar has this head, so it can supply a snapshot.
 	}
 	if inst.isBehind() {
 		c.pull(now, inst)
@@ -128,7 +129,8 @@ func (c *core) gossipHead(now time.Time, inst *instance) {
 	c.broadcast("h/", v.Node, &wire.Message{Kind: wire.KindUpdate, Update: &wire.Update{Head: v}})
 }
 
-// gossipPendingHeads broadcasts the heads that gossipHead postponed.
+// gossipPendingHeads broadcasts the heads that gossipHead postponed. It skips instances that have been forgotten
+// meanwhile. A head that is still too early is postponed again.
 func (c *core) gossipPendingHeads(now time.Time) {
 	late := c.pendingHeads
 	c.pendingHeads = nil
@@ -140,7 +142,8 @@ func (c *core) gossipPendingHeads(now time.Time) {
 	}
 }
 
-// handleLeave handles an instance's announcement that it shuts down. The tombstone cannot be refuted.
+// handleLeave handles an instance's announcement that it shuts down. The tombstone cannot be refuted. A repeated
+// leave is acknowledged too, because the first acknowledgment may have been lost.
 func (c *core) handleLeave(now time.Time, in input) {
 	h := in.Update.Head
 	ts := wire.Tombstone{Node: h.Node, Inc: wire.FinalIncarnation, Reason: "it said so", By: c.name, At: now.UnixNano()}
@@ -169,7 +172,8 @@ func (c *core) handleEvidence(now time.Time, inst *instance, in input) {
 	}
 }
 
-// handleSighting merges one head from another registrar's state, and pulls a snapshot if the replica is behind.
+// handleSighting merges one head from another registrar's state, and pulls a snapshot if the replica is behind. via
+// is that registrar. It gets the tombstone if the instance is dead here.
 func (c *core) handleSighting(now time.Time, v wire.Sighting, via string) {
 	inst := c.observe(now, v.Head, false)
 	if ts, isDead := c.tombstones[v.Head.Node.UUID]; isDead {
@@ -179,7 +183,9 @@ func (c *core) handleSighting(now time.Time, v wire.Sighting, via string) {
 	if inst == nil {
 		return
 	}
+	// Silent is a duration, so the clocks of the two registrars need not agree.
 	inst.lastSeen = wire.Later(inst.lastSeen, now.Add(-max(0, v.Silent)))
+	// Prefer a source that has more than this replica.
 	if v.Head.Seq > inst.log.Seq || inst.source == "" {
 		inst.source = via
 	}
@@ -188,11 +194,12 @@ func (c *core) handleSighting(now time.Time, v wire.Sighting, via string) {
 	}
 }
 
-// handleTombstone handles another registrar's report that an instance is dead (rule 7).
+// handleTombstone handles another registrar's report that an instance is dead (rule 7). via is that registrar. A
+// tombstone is passed on only if it is new here, which ends its spread.
 func (c *core) handleTombstone(now time.Time, ts wire.Tombstone, via string) {
 	inst := c.instances[ts.Node.UUID]
 	switch {
-	case c.isExpired(now, ts):
+	case c.isExpired(now, ts): // Storing it again would keep it circulating among the registrars.
 	case inst != nil && inst.head.Inc > ts.Inc:
 		// The instance has already refuted the tombstone. Correct the sender.
 		c.send(via, &wire.Message{Kind: wire.KindUpdate, Update: &wire.Update{Head: inst.replicaHead()}})
@@ -233,7 +240,8 @@ func (c *core) handlePull(in input) {
 }
 
 // pull requests a snapshot of inst, at most once per pullEvery. It asks the instance if this registrar hears it or
-// knows no other source, and otherwise the registrar that reported it (rule 9).
+// knows no other source, and otherwise the registrar that reported it (rule 9). It does not pull an evicted instance.
+// A replica that is behind also holds back negative answers (rule 10).
 func (c *core) pull(now time.Time, inst *instance) {
 	id := inst.head.Node.UUID
 	if c.hasTombstone(id) {
@@ -261,7 +269,8 @@ const (
 	stateTombstones = 512
 )
 
-// state returns the message for the next state exchange with another registrar.
+// state returns the message for the next state exchange with another registrar. It leaves out the heads of diverged
+// replicas, whose hash is wrong, and those of instances with a tombstone.
 func (c *core) state(now time.Time) *wire.Message {
 	m := &wire.Message{Kind: wire.KindState}
 	for range c.list {

@@ -76,9 +76,11 @@ func (r *registry) isHeard(now time.Time, inst *instance) bool {
 	return !inst.lastHeard.IsZero() && now.Sub(inst.lastHeard) <= missedBeats*r.beat
 }
 
-// recordAlive records a message from the instance itself, and restores the instance if it was suspect.
+// recordAlive records a message from the instance itself, and restores the instance if it was suspect. An evicted
+// instance is not restored here: it must refute its tombstone first.
 func (r *registry) recordAlive(now time.Time, inst *instance) {
 	restored := inst.isSuspect() && !r.hasTombstone(inst.head.Node.UUID)
+	// A gap in the heartbeats of a live instance is a sign of a poor network (rule 16).
 	if !inst.lastHeard.IsZero() && now.Sub(inst.lastHeard) > r.beat+lateBy {
 		inst.lastLate = now
 	}
@@ -100,10 +102,12 @@ func (c *core) evictionBlocked(now time.Time) string {
 		return "bus down: " + c.busError
 	case now.Before(c.pausedUntil):
 		return "bus down: until a moment ago"
+	// Five ticks are missing, so this process was paused or its loop was blocked.
 	case now.Sub(c.lastTick) > c.beat:
 		return "stopped: it has not looked around lately"
 	case now.Before(c.warmAt):
 		return "starting: it may not have heard all nodes yet"
+	// Exactly half is enough, so that one of two registrars can go on alone.
 	case 2*alive < known:
 		return fmt.Sprintf("isolated: it sees %d of %d registrars", alive, known)
 	// The health score improves only by probing other members, so it is ignored when there are none.
@@ -114,6 +118,7 @@ func (c *core) evictionBlocked(now time.Time) string {
 	}
 }
 
+// massFailureReason returns the text of Status.Degraded during a mass failure. live includes the failing nodes.
 func massFailureReason(failing, live int) string {
 	return fmt.Sprintf("mass failure: %d of %d nodes do not answer, so no node is evicted", failing, live)
 }
@@ -145,12 +150,13 @@ func (c *core) isMassFailure(now time.Time) bool {
 		}
 		c.live++
 	}
+	// Without a suspect there is no eviction to hold back, so recent evictions alone are no mass failure.
 	c.massFailure = suspects > 0 && c.failing > max(massFailureMin, c.live*3/10)
 	return c.massFailure
 }
 
 // requestProbe makes inst due for a probe. That has no effect if this registrar has never heard inst (rule 7). A
-// suspect instance keeps its backoff.
+// suspect instance keeps its backoff. For any other, the wait shrinks to minProbeInterval after its last probe.
 func (c *core) requestProbe(inst *instance) {
 	inst.needsProbe = true
 	if soon := inst.probedAt.Add(minProbeInterval); !inst.isSuspect() && inst.retryAt.After(soon) {
@@ -178,6 +184,7 @@ func (c *core) probeDue(now time.Time) {
 			return
 		}
 		inst := c.list[at]
+		// Skip an instance while a probe or a poll about it is open, during its backoff, and once it is evicted.
 		if !inst.probing && inst.poll == nil && !now.Before(inst.retryAt) && !c.hasTombstone(inst.head.Node.UUID) && c.isSuspicious(now, inst) {
 			c.probe(now, inst)
 		}
@@ -236,13 +243,14 @@ func (c *core) handleProbeResult(now time.Time, res probeResult) {
 		return
 	}
 	inst.probing = false
+	// The answer carries the instance's head, so it counts as a heartbeat and ends a suspicion.
 	if res.answer != nil {
 		inst.needsProbe, inst.retryAt = false, now.Add(minProbeInterval)
 		c.merge(now, *res.answer, true)
 	}
 	c.finishEvictions(now, inst, res)
 	switch {
-	case res.answer != nil, c.hasTombstone(res.node.UUID):
+	case res.answer != nil, c.hasTombstone(res.node.UUID): // It is alive, or evicted already.
 	case !res.dead, inst.lastHeard.After(inst.probedAt), now.Sub(inst.probedAt) > maxProbeAge, c.evictionBlocked(now) != "":
 		// The failure proves nothing: it may be this registrar's fault, or the instance has been heard since the
 		// probe began.
@@ -260,6 +268,7 @@ func (c *core) probeFailed(now time.Time, inst *instance, res probeResult) {
 		inst.suspectSince, inst.noResponders = now, res.noResponders
 		c.emit(now, Event{Type: EventNodeSuspect, Node: res.node, Reason: res.reason})
 	}
+	// The cases at the end of this function may move the next probe.
 	inst.retryAt = now.Add(probeBackoff[min(inst.failed, len(probeBackoff)-1)])
 	inst.failed++
 	// An instance that a broker or the ring still sees may only be paused, so it gets a lease.
@@ -284,6 +293,7 @@ func (c *core) probeFailed(now time.Time, inst *instance, res probeResult) {
 	case res.seenBy == "" && now.Sub(inst.absentSince) < secondRoundDelay:
 		inst.retryAt = inst.absentSince.Add(secondRoundDelay)
 	case c.inGracePeriod(now, inst):
+		// Probe when the grace period ends, so that the backoff does not delay the eviction further.
 		if end := inst.lastHeard.Add(gracePeriod); end.Before(inst.retryAt) {
 			inst.retryAt = end
 		}
@@ -294,7 +304,8 @@ func (c *core) probeFailed(now time.Time, inst *instance, res probeResult) {
 	}
 }
 
-// evictIfAllowed evicts inst, unless evictions are blocked or there is a mass failure.
+// evictIfAllowed evicts inst, unless evictions are blocked or there is a mass failure. In those cases inst stays
+// suspect, and its next failed probe tries again.
 func (c *core) evictIfAllowed(now time.Time, inst *instance) {
 	if c.evictionBlocked(now) == "" && !c.isMassFailure(now) {
 		c.evictInstance(now, inst, inst.reason, "")

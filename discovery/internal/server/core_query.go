@@ -48,6 +48,8 @@ type NodeRecord struct {
 	Draining bool `json:"draining,omitempty"`
 }
 
+// state returns the state of inst and its actors. A forgotten instance counts as evicted, because its actors stay in
+// the index until purgeDropped reaches them.
 func (r *registry) state(inst *instance) State {
 	switch {
 	case inst.isDropped || r.hasTombstone(inst.head.Node.UUID):
@@ -119,10 +121,10 @@ func (r *registry) instancesFor(q Query) (instances []identity.UUID) {
 // heartbeats. An instance is never split between batches.
 const listBatch = 4096
 
-// listSome returns one batch of the actors that q selects, unsorted, and the instances that remain for the next
-// call.
+// listSome returns one batch of the actors that q selects, unsorted, and the instances that remain for the next call.
+// instances comes from instancesFor. q.Name is ignored; see listByName.
 func (r *registry) listSome(q Query, instances []identity.UUID) (records []Record, rest []identity.UUID) {
-	n, actors := 0, 0
+	n, actors := 0, 0 // Count first, so that records is allocated once.
 	for n < len(instances) && actors < listBatch {
 		if inst := r.instances[instances[n]]; inst != nil {
 			actors += len(inst.log.slots)
@@ -180,7 +182,8 @@ const (
 	stalledFor = time.Minute
 )
 
-// mayWork returns the nodes on which work may run, unsorted: those that are up or suspect, or have stalled.
+// mayWork returns the nodes on which work may run, unsorted: those that are up or suspect, or have stalled. A stalled
+// node was evicted, but may only be paused, so its work may still go on; see stallTime.
 func (r *registry) mayWork(now time.Time) (nodes []identity.NodeID) {
 	for _, inst := range r.list {
 		ts, isEvicted := r.tombstones[inst.head.Node.UUID]
@@ -193,7 +196,8 @@ func (r *registry) mayWork(now time.Time) (nodes []identity.NodeID) {
 	return nodes
 }
 
-// living returns up to maxSavedInstances instances without a tombstone, sorted.
+// living returns up to maxSavedInstances instances without a tombstone, sorted. They are sorted so that saveLoop can
+// compare two results.
 func (r *registry) living() (instances []identity.NodeID) {
 	for _, inst := range r.list {
 		if !r.hasTombstone(inst.head.Node.UUID) && len(instances) < maxSavedInstances {
@@ -212,6 +216,7 @@ func (r *registry) reason(inst *instance) string {
 	return inst.reason
 }
 
+// compareNodes orders instances for display: by name and uuid.
 func compareNodes(a, b identity.NodeID) int {
 	return cmp.Or(cmp.Compare(a.Name, b.Name), wire.CompareUUIDs(a.UUID, b.UUID))
 }
@@ -226,7 +231,7 @@ func (c *core) report(now time.Time, s *Status) {
 	s.BusError, s.Draining, s.Degraded = c.busError, c.draining, c.degraded(now)
 	s.Known, _ = c.registrars.count()
 	s.Missing = c.registrars.dead()
-	s.Malformed += c.malformed
+	s.Malformed += c.malformed // s already counts the messages that could not be decoded.
 	for _, inst := range c.list {
 		switch c.registry.state(inst) {
 		case StateUp:

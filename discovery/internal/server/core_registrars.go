@@ -29,9 +29,9 @@ type registrarSet struct {
 type knownRegistrar struct {
 	wire.Member
 	alive     bool
-	left      bool // it has announced its shutdown, and no longer counts
-	lastSeen  time.Time
-	firstSeen time.Time
+	left      bool      // it has announced its shutdown, and no longer counts
+	lastSeen  time.Time // the last tick at which gossip reported it alive
+	firstSeen time.Time // when this registrar first saw it; see isReplaced
 }
 
 // update records which other registrars are alive, according to gossip. A new one replaces a dead
@@ -49,17 +49,20 @@ func (r *registrarSet) update(now time.Time, alive []wire.Member) {
 			newcomers = append(newcomers, m)
 		}
 	}
+	// A registrar that has left is kept while gossip still reports it. Otherwise it would come back as a newcomer.
 	r.others = slices.DeleteFunc(r.others, func(k *knownRegistrar) bool {
 		return !k.alive && (k.left || now.Sub(k.lastSeen) > deadRegistrarTTL)
 	})
 	for _, m := range newcomers {
 		r.add(now, m)
 	}
+	// The slice is copied because isReplaced reads r.others during the deletion.
 	r.others = slices.DeleteFunc(slices.Clone(r.others), r.isReplaced)
 	slices.SortFunc(r.others, func(a, b *knownRegistrar) int { return wire.CompareUUIDs(a.ID, b.ID) })
 }
 
-// add adds a new registrar, in place of a dead one with the same address or, failing that, the same name.
+// add adds a new registrar, in place of a dead one with the same address or, failing that, the same name. If it
+// replaces none and the set is full, the registrar is not recorded.
 func (r *registrarSet) add(now time.Time, m wire.Member) {
 	indexOfDead := func(same func(k *knownRegistrar) bool) int {
 		return slices.IndexFunc(r.others, func(k *knownRegistrar) bool { return !k.alive && same(k) })
@@ -96,9 +99,11 @@ func (r *registrarSet) isReplaced(k *knownRegistrar) bool {
 			namesakes = append(namesakes, o)
 		}
 	}
+	// If both were seen alive together for longer than gossip takes to notice a death, they are two registrars.
 	return namesDiffer && len(namesakes) == 1 && k.lastSeen.Sub(namesakes[0].firstSeen) < detectionTime
 }
 
+// find returns the other registrar with that id, dead or alive, or nil.
 func (r *registrarSet) find(id identity.UUID) *knownRegistrar {
 	if i := slices.IndexFunc(r.others, func(k *knownRegistrar) bool { return k.ID == id }); i >= 0 {
 		return r.others[i]

@@ -53,7 +53,7 @@ type registry struct {
 // An instance is a registrar's record of one start of a node: a replica of its log, and its liveness.
 type instance struct {
 	listIndex int                // position in registry.list
-	head      wire.Head          // newest head reported by any source; log may be behind it
+	head      wire.Head          // newest Inc and Seq from any source; its Hash is not kept current
 	log       replica            // the part of the log that has arrived
 	ahead     map[uint64]wire.Op // operations that arrived after a gap, by sequence number
 	diverged  bool               // the replica's hash differs from the node's at the same sequence number
@@ -77,13 +77,14 @@ type tombstoneAge struct {
 
 // A partial is a snapshot of which some parts have arrived, in any order.
 type partial struct {
-	head    wire.Head
+	head    wire.Head         // the head that all its parts carry
 	parts   int               // total number of parts
 	ops     map[int][]wire.Op // the parts that have arrived, by index
 	entries int               // number of operations in ops
 	touched time.Time         // when the last part arrived
 }
 
+// newRegistry returns an empty registry for nodes that send a heartbeat every beat.
 func newRegistry(beat time.Duration) *registry {
 	return &registry{
 		beat:        beat,
@@ -107,11 +108,13 @@ func (r *registry) hasTombstone(id identity.UUID) bool {
 	return ok
 }
 
+// emit queues an event that happened at now. The core passes it on at the end of the step.
 func (r *registry) emit(now time.Time, e Event) {
 	e.Time = now
 	r.events = append(r.events, e)
 }
 
+// emitActor emits an event about one actor. why is zero for a registration.
 func (r *registry) emitActor(now time.Time, t EventType, s *slot, why wire.Why) {
 	id := s.id()
 	r.emit(now, Event{Type: t, Node: id.Node, Actor: &id, Reason: why.Reason, Canceller: why.Canceller})
@@ -126,7 +129,7 @@ func (r *registry) emitAll(now time.Time, t EventType, inst *instance, reason st
 	if n := len(inst.log.slots); n > maxBulkEvents {
 		e := Event{Type: EventReset, Node: inst.head.Node, Reason: fmt.Sprintf("%s: %d actors at once", t, n)}
 		if t == EventActorEvicted {
-			e.evicted = uint64(n)
+			e.evicted = uint64(n) // Status.Evictions must count these actors too.
 		}
 		r.emit(now, e)
 		return
@@ -146,6 +149,8 @@ func (r *registry) merge(now time.Time, u wire.Update, heard bool) *instance {
 	case u.Parts > 0:
 		r.assemble(now, inst, u)
 	default:
+		// All new operations pass through ahead, from which advance applies them in order. Those that do not fit are
+		// dropped. The replica then stays behind, and a snapshot repairs it.
 		for _, step := range u.Ops {
 			if step.Seq > inst.log.Seq && len(inst.ahead) < maxAhead {
 				if inst.ahead == nil {
@@ -188,6 +193,7 @@ func (r *registry) observe(now time.Time, h wire.Head, heard bool) *instance {
 		r.liftTombstone(now, inst, heard)
 	}
 	inst.head.Seq = max(inst.head.Seq, h.Seq)
+	// Hashes can be compared only at the same sequence number.
 	if h.Seq == inst.log.Seq && h.Hash != inst.log.Hash {
 		inst.diverged = true
 	}
@@ -217,6 +223,7 @@ func (r *registry) add(now time.Time, h wire.Head) *instance {
 	r.instances[h.Node.UUID] = inst
 	r.list = append(r.list, inst)
 	r.byName[h.Node.Name] = append(r.byName[h.Node.Name], inst)
+	// The tombstone may have arrived before the first head. The instance then starts out as evicted.
 	if !r.hasTombstone(h.Node.UUID) {
 		r.emit(now, Event{Type: EventNodeUp, Node: h.Node})
 	}
@@ -225,6 +232,7 @@ func (r *registry) add(now time.Time, h wire.Head) *instance {
 
 // advance applies the buffered operations that continue the replica without a gap.
 func (r *registry) advance(now time.Time, inst *instance) {
+	// Drop the operations that a snapshot has covered meanwhile.
 	for seq := range inst.ahead {
 		if seq <= inst.log.Seq {
 			delete(inst.ahead, seq)
@@ -256,10 +264,12 @@ func (r *registry) assemble(now time.Time, inst *instance, u wire.Update) {
 	if u.Head.Seq < max(inst.log.Seq, p.head.Seq) {
 		return
 	}
+	// The part belongs to another snapshot. Parts of different snapshots must not be mixed, so start over.
 	if u.Head != p.head || u.Parts != p.parts {
 		*p = partial{head: u.Head, parts: u.Parts, ops: make(map[int][]wire.Op)}
 	}
-	p.touched, inst.pulledAt = now, now
+	p.touched, inst.pulledAt = now, now // While parts arrive, pull requests no further snapshot.
+	// Ignore a duplicate, and a part that would make the snapshot larger than any log can be.
 	if _, known := p.ops[u.Part]; known || p.entries+len(u.Ops) > wire.MaxEntries {
 		return
 	}
@@ -277,7 +287,8 @@ func (r *registry) assemble(now time.Time, inst *instance, u wire.Update) {
 	r.advance(now, inst)
 }
 
-// replace makes the replica equal to a snapshot, and emits events for the differences.
+// replace makes the replica equal to a snapshot, and emits events for the differences. h is the snapshot's head, and
+// steps are its registrations. An actor whose sequence number is unchanged causes no event.
 func (r *registry) replace(now time.Time, inst *instance, h wire.Head, steps []wire.Op) {
 	stays := make(map[identity.UUID]bool, len(steps))
 	for _, step := range steps {
@@ -289,7 +300,7 @@ func (r *registry) replace(now time.Time, inst *instance, h wire.Head, steps []w
 			gone = append(gone, s)
 		}
 	}
-	slices.SortFunc(gone, func(a, b *slot) int { return cmp.Compare(a.seq, b.seq) })
+	slices.SortFunc(gone, func(a, b *slot) int { return cmp.Compare(a.seq, b.seq) }) // Map order must not show.
 	for _, s := range gone {
 		r.drop(now, inst, s.actor, wire.Why{Reason: "not in its node's log any more"})
 	}
@@ -307,6 +318,7 @@ func (r *registry) put(now time.Time, inst *instance, step wire.Op) {
 	if old := inst.log.slots[step.Actor]; old != nil {
 		r.remove(inst, old)
 	}
+	// A correct node never exceeds this limit, because its client refuses such a registration.
 	if len(inst.log.slots) >= wire.MaxEntries {
 		return
 	}
@@ -314,6 +326,7 @@ func (r *registry) put(now time.Time, inst *instance, step wire.Op) {
 	r.index.add(s, step.Endpoints)
 	inst.log.slots[step.Actor] = s
 	inst.log.Hash ^= wire.EntryHash(s.actor, s.seq)
+	// The actors of an evicted instance stay hidden. If it returns, liftTombstone announces them.
 	if !r.hasTombstone(inst.head.Node.UUID) {
 		r.emitActor(now, EventActorRegistered, s, wire.Why{})
 	}
@@ -357,6 +370,7 @@ func (r *registry) addTombstone(now time.Time, ts wire.Tombstone) bool {
 	}
 	wasLive := inst != nil && !r.hasTombstone(id)
 	r.putTombstone(now, ts)
+	// Watchers hear of the end once, and only for an instance that they were told about.
 	if wasLive {
 		gone, left := EventActorEvicted, EventNodeEvicted
 		if ts.IsFinal() {
@@ -364,8 +378,9 @@ func (r *registry) addTombstone(now time.Time, ts wire.Tombstone) bool {
 		}
 		r.emitAll(now, gone, inst, ts.Reason)
 		r.emit(now, Event{Type: left, Node: ts.Node, Reason: ts.Reason})
-		inst.since = now
+		inst.since = now // replicaTTL and massFailureWindow count from here.
 	}
+	// An instance that has left cannot return, so its replica is of no use.
 	if ts.IsFinal() && inst != nil {
 		r.forget(inst)
 	}
@@ -373,7 +388,8 @@ func (r *registry) addTombstone(now time.Time, ts wire.Tombstone) bool {
 }
 
 // liftTombstone restores an instance that has refuted its tombstone. If the refutation came by gossip and the
-// instance was heard here before but is suspect now, it stays suspect.
+// instance was heard here before but is suspect now, it stays suspect. heard is true if the refutation came from the
+// instance itself. refuted keeps this registrar from evicting it again while the others hear it; see probeFailed.
 func (r *registry) liftTombstone(now time.Time, inst *instance, heard bool) {
 	r.deleteTombstone(inst.head.Node.UUID)
 	inst.lastSeen = now
@@ -394,6 +410,7 @@ func (r *registry) forget(inst *instance) {
 	inst.isDropped = true
 	inst.clearSuspicion()
 	r.dropped = append(r.dropped, inst)
+	// Move the last instance into the gap, which takes constant time.
 	last := r.list[len(r.list)-1]
 	r.list[inst.listIndex], last.listIndex = last, inst.listIndex
 	r.list[len(r.list)-1] = nil
@@ -429,6 +446,7 @@ func (r *registry) purgeDropped() {
 
 // sweep forgets evicted instances that have not returned, expires tombstones, and frees unused memory.
 func (r *registry) sweep(now time.Time) {
+	// The list is copied because forget reorders it.
 	for _, inst := range slices.Clone(r.list) {
 		if r.hasTombstone(inst.head.Node.UUID) && now.Sub(inst.since) > replicaTTL {
 			r.forget(inst)
@@ -436,6 +454,7 @@ func (r *registry) sweep(now time.Time) {
 		inst.log.slots = shrink(inst.log.slots, &inst.log.peak)
 	}
 	r.index.names = shrink(r.index.names, &r.index.peak)
+	// Like a map, a slice keeps its memory after most of its elements are gone.
 	if cap(r.list) > maxSpare && len(r.list) < cap(r.list)/8 {
 		r.list = slices.Clone(r.list)
 	}

@@ -22,6 +22,7 @@ type replica struct {
 // shrink returns a smaller copy of m if m has lost most of its entries, and otherwise m. A Go map never releases
 // memory by itself. *peak tracks the largest size that m has had.
 func shrink[K comparable, V any](m map[K]V, peak *int) map[K]V {
+	// A copy pays off only if the map once had small entries or more, and has at most 1/part of them left.
 	const small, part = 1024, 8
 	if *peak = max(*peak, len(m)); *peak < small || len(m) > *peak/part {
 		return m
@@ -32,7 +33,8 @@ func shrink[K comparable, V any](m map[K]V, peak *int) map[K]V {
 	return smaller
 }
 
-// snapshot returns the replica as the parts of a snapshot. There is at least one part.
+// snapshot returns the replica as the parts of a snapshot. There is at least one part. h is the instance's head. Its
+// Seq and Hash are replaced, because the replica may be behind it.
 func (c *replica) snapshot(h wire.Head) []wire.Update {
 	return wire.Snapshot(c.Stamp(h), c.slots, (*slot).op, wire.PartSize)
 }
@@ -58,6 +60,7 @@ func (s *slot) entry() wire.Entry {
 	return wire.Entry{Actor: s.id(), Endpoints: s.endpoints.names, Seq: s.seq, Registered: time.Unix(0, s.registered).UTC()}
 }
 
+// op returns the operation that registers s, for a snapshot.
 func (s *slot) op() wire.Op {
 	return wire.Op{Seq: s.seq, Actor: s.actor, Name: s.name, Endpoints: s.endpoints.names, Registered: s.registered}
 }
@@ -67,7 +70,7 @@ func compareSlots(a, b *slot) int {
 	return cmp.Or(cmp.Compare(b.registered, a.registered), wire.CompareUUIDs(b.actor, a.actor))
 }
 
-// sorted returns the entries of an instance by name and uuid.
+// sorted returns the entries of an instance by name and uuid. The order keeps events independent of map order.
 func (inst *instance) sorted() []*slot {
 	return slices.SortedFunc(maps.Values(inst.log.slots), func(a, b *slot) int {
 		return cmp.Or(cmp.Compare(a.name, b.name), wire.CompareUUIDs(a.actor, b.actor))

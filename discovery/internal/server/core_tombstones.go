@@ -27,7 +27,8 @@ type shortTombstone struct {
 	inc      uint64
 }
 
-// add appends a block. It sorts and keeps the slice. The tombstones must be newer than all in the archive.
+// add appends a block. It sorts and keeps the slice. The tombstones must be newer than all in the archive. since is
+// when the newest of them was stored.
 func (a *archive) add(since time.Time, tombstones []shortTombstone) {
 	if len(tombstones) > 0 {
 		slices.SortFunc(tombstones, func(a, b shortTombstone) int { return wire.CompareUUIDs(a.instance, b.instance) })
@@ -35,7 +36,8 @@ func (a *archive) add(since time.Time, tombstones []shortTombstone) {
 	}
 }
 
-// find returns the newest tombstone of an instance.
+// find returns the newest tombstone of an instance. The archive keeps neither its reason nor its time, so the result
+// has a general reason and the time of its block.
 func (a archive) find(node identity.NodeID) (wire.Tombstone, bool) {
 	for _, b := range slices.Backward(a) {
 		i, ok := slices.BinarySearchFunc(b.tombstones, node.UUID, func(ts shortTombstone, id identity.UUID) int { return wire.CompareUUIDs(ts.instance, id) })
@@ -61,8 +63,8 @@ func (r *registry) archived(node identity.NodeID) (wire.Tombstone, bool) {
 	return r.archive.find(node)
 }
 
-// sweepTombstones drops expired tombstones. Of the rest, it keeps at least the newest maxSavedTombstones, and
-// moves older ones to the archive in whole blocks.
+// sweepTombstones drops expired tombstones. Of the rest, it keeps at least the newest maxSavedTombstones, and moves
+// older ones to the archive in whole blocks. One call handles at most sweepBatch, so that it does not block the loop.
 func (r *registry) sweepTombstones(now time.Time) {
 	room := sweepBatch
 	for ; room > 0 && len(r.tombstoneAges) > 0 && now.Sub(r.tombstoneAges[0].since) >= tombstoneTTL; room-- {
@@ -101,12 +103,15 @@ func (r *registry) popOldestTombstone(now time.Time) (shortTombstone, bool) {
 	return shortTombstone{}, false
 }
 
+// putTombstone stores ts without the checks and events of addTombstone. Its lifetime counts from now. The entry in
+// tombstoneAges of a tombstone that it replaces is not searched for, but skipped later.
 func (r *registry) putTombstone(now time.Time, ts wire.Tombstone) {
 	r.tombstones[ts.Node.UUID] = ts
 	r.tombstoneAges = append(r.tombstoneAges, tombstoneAge{ts.Node.UUID, ts.Inc, now})
 	r.tombstoneVersion++
 }
 
+// deleteTombstone removes the tombstone of an instance. Its entry in tombstoneAges stays, and is skipped later.
 func (r *registry) deleteTombstone(id identity.UUID) {
 	delete(r.tombstones, id)
 	r.tombstoneVersion++
@@ -117,6 +122,7 @@ func (r *registry) newestTombstones(limit int) []wire.Tombstone {
 	all := make([]wire.Tombstone, 0, min(limit, len(r.tombstones)))
 	for i := len(r.tombstoneAges) - 1; i >= 0 && len(all) < limit; i-- {
 		g := r.tombstoneAges[i]
+		// Skip the entries of tombstones that were refuted or replaced.
 		if ts, ok := r.tombstones[g.instance]; ok && ts.Inc == g.inc {
 			all = append(all, ts)
 		}
@@ -124,7 +130,8 @@ func (r *registry) newestTombstones(limit int) []wire.Tombstone {
 	return all
 }
 
-// isExpired reports whether ts is older than tombstoneTTL and concerns an instance without a replica here.
+// isExpired reports whether ts is older than tombstoneTTL and concerns an instance without a replica here. If there
+// is a replica, even an old tombstone matters, because the replica would count as alive without it.
 func (r *registry) isExpired(now time.Time, ts wire.Tombstone) bool {
 	return r.instances[ts.Node.UUID] == nil && now.Sub(time.Unix(0, ts.At)) >= tombstoneTTL
 }

@@ -72,6 +72,8 @@ type Oracle interface {
 	Holds(ctx context.Context, subject string) (holds, known bool)
 }
 
+// withDefaults returns c with its defaults filled in, and the subjects of its realm. The error lists all invalid
+// fields.
 func (c RegistrarConfig) withDefaults() (RegistrarConfig, wire.Subjects, error) {
 	if c.Name == "" {
 		c.Name = "registrar"
@@ -171,6 +173,7 @@ func (r *Registrar) start(ctx context.Context, peers []string) (err error) {
 			return err
 		}
 	}
+	// Every registrar must get these messages, so they have no queue group.
 	for _, s := range []struct{ subject, queue string }{
 		{r.subjects.Log("*"), ""},
 		{r.subjects.Evidence(), ""},
@@ -182,6 +185,7 @@ func (r *Registrar) start(ctx context.Context, peers []string) (err error) {
 		}
 		r.unsubscribe = append(r.unsubscribe, unsubscribe)
 	}
+	// Each query goes to one registrar. Drain ends this subscription before the others.
 	unsubscribe, err := r.cfg.Bus.Subscribe(r.subjects.Query(), wire.QueryQueue, r.receive)
 	if err != nil {
 		return err
@@ -215,7 +219,8 @@ func (r *Registrar) receive(subject, reply string, data []byte) {
 	r.enqueue(input{Message: m, subject: subject, reply: reply})
 }
 
-// refuse counts a message that cannot be decoded. If its version is the problem, refuse tells the sender.
+// refuse counts a message that cannot be decoded. If its version is the problem, refuse tells the sender. reply is
+// the message's reply subject, or empty, and err is the error of wire.Decode.
 func (r *Registrar) refuse(reply string, err error) {
 	r.malformed.Add(1)
 	answer := wire.IncompatibleReply(err)
@@ -243,6 +248,7 @@ func (r *Registrar) enqueue(in input) {
 func (r *Registrar) loop() {
 	ticker := time.NewTicker(r.cfg.Heartbeat / 5)
 	defer ticker.Stop()
+	// Tick at once, so that the roll call starts now and the core knows the state of the bus.
 	r.step(input{tick: r.tickInfo()})
 	for {
 		select {
@@ -301,6 +307,7 @@ func (r *Registrar) step(in input) {
 			if r.gossip != nil {
 				r.gossip.Broadcast(o.to, o.messages[0])
 			}
+		// A probe waits for the network, so it runs outside the loop. The core limits how many run.
 		case actProbe:
 			r.wg.Go(func() {
 				res := r.runProbe(r.done, o.probe)
@@ -327,6 +334,7 @@ func (r *Registrar) submit(in input) bool {
 // recordEvent passes an event to watchers and the log.
 func (r *Registrar) recordEvent(e Event) {
 	e = r.history.add(e)
+	// Events are frequent, so do not build attributes that would be discarded.
 	if !r.cfg.Logger.Enabled(r.done, slog.LevelInfo) {
 		return
 	}
@@ -379,10 +387,11 @@ func (r *Registrar) Ready() error {
 	if err := r.cfg.Bus.Err(); err != nil {
 		return fmt.Errorf("registrar is not ready: %w", err)
 	}
+	// Such a registrar never learns of the others, so it would evict nodes without their votes.
 	if r.gossip != nil && r.gossip.HasWrongKeys() {
 		return errors.New("registrar is not ready: the other registrars use other keys or none, so it would be a cluster of its own")
 	}
-	err := fault.ErrClosed
+	err := fault.ErrClosed // This stays if the loop has ended, because onLoop then does nothing.
 	r.onLoop(func() {
 		switch {
 		case r.core.draining:
@@ -418,6 +427,7 @@ func (r *Registrar) Close(ctx context.Context) error {
 			unsubscribe()
 		}
 		r.stop(fault.ErrClosed)
+		// Once the loop has ended, this goroutine may read the core.
 		r.wg.Wait()
 		// If the gossip failed to start, saving would erase the addresses of the other registrars.
 		if r.cfg.State != nil && (r.gossip != nil || r.cfg.Gossip == nil) {

@@ -45,8 +45,9 @@ func (r *Registrar) Evict(ctx context.Context, t EvictTarget) (EvictResult, erro
 // next.
 func (r *Registrar) Drain(ctx context.Context) error {
 	r.leaveQueries()
-	_, err := r.command(ctx, command{})
+	_, err := r.command(ctx, command{}) // A command without an eviction drains the core.
 	if err == nil {
+		// After Flush, the broker knows that this registrar takes no more queries.
 		err = r.cfg.Bus.Flush(ctx)
 	}
 	if err != nil {
@@ -55,7 +56,8 @@ func (r *Registrar) Drain(ctx context.Context) error {
 	return nil
 }
 
-// command passes a command to the core and returns its result.
+// command passes a command to the core and returns its result. If ctx ends first, the command still runs. The channel
+// has room for its result, so that the loop does not block.
 func (r *Registrar) command(ctx context.Context, c command) (EvictResult, error) {
 	type outcome struct {
 		result EvictResult

@@ -103,7 +103,7 @@ func (h *history) add(e Event) Event {
 	defer h.mu.Unlock()
 	h.last++
 	e.Index = h.last
-	h.evicted += e.evicted
+	h.evicted += e.evicted // A reset may stand for many evicted actors.
 	if e.Type == EventActorEvicted {
 		h.evicted++
 	}
@@ -126,6 +126,7 @@ func (w *Watcher) offer(e Event) {
 	w.ch <- e
 }
 
+// close closes the channels of all watchers, and of those that are added later.
 func (h *history) close() {
 	h.mu.Lock()
 	defer h.mu.Unlock()

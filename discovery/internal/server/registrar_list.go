@@ -11,9 +11,10 @@ import (
 // closed. The actors of each node are a consistent snapshot, but different nodes may be read at slightly
 // different times.
 func (r *Registrar) List(q Query) []Record {
-	records := []Record{}
+	records := []Record{} // Not nil, so that an empty list is [] in JSON.
 	var instances []identity.UUID
 	r.onLoop(func() {
+		// The index finds one name in a single turn of the loop. Other lists are copied in batches; see listBatch.
 		if q.Name != "" {
 			records = append(records, r.core.listByName(q)...)
 			return
@@ -57,7 +58,8 @@ func (r *Registrar) Match(is func(identity.ActorID) bool) (nodes []identity.Node
 	return nodes, r.matchActors(is)
 }
 
-// matchActors returns the actors of [Registrar.Match].
+// matchActors returns the live actors for which is returns true, sorted. It reads them in batches, between which the
+// loop handles other inputs.
 func (r *Registrar) matchActors(is func(identity.ActorID) bool) (actors []identity.ActorID) {
 	var instances []identity.UUID
 	r.onLoop(func() { instances = r.core.instancesFor(Query{}) })

@@ -17,8 +17,9 @@ import (
 // follows. When such a connection ends, brokers tell registrars its name.
 const ConnectionPrefix = "tandem:"
 
-// watchDisconnects subscribes to the broker's reports of closed connections, each of which triggers a probe of
-// its node. It records in r.advisories whether that worked.
+// watchDisconnects subscribes to the broker's reports of closed connections, each of which triggers a probe of its
+// node. It records in r.advisories whether that worked. A failure is not fatal, because missed heartbeats reveal a
+// dead node too, only later.
 func (r *Registrar) watchDisconnects() {
 	if r.cfg.Disconnects == nil {
 		r.advisories = "off: the bus does not report closed connections"
@@ -26,6 +27,7 @@ func (r *Registrar) watchDisconnects() {
 	}
 	stop, err := r.cfg.Disconnects(func(connection string) {
 		name, ok := strings.CutPrefix(connection, ConnectionPrefix)
+		// Connections with other names are not those of a node's registry client.
 		if node, err := uuid.Parse(name); ok && err == nil {
 			r.enqueue(input{Message: &wire.Message{Kind: wire.KindEvidence, Node: node}})
 		}
@@ -56,6 +58,7 @@ func (r *Registrar) runProbe(ctx context.Context, p probe) probeResult {
 	}
 	wg.Wait()
 	if err != nil {
+		// Only a timeout or a refusal is evidence of death. After any other error, the probe is inconclusive.
 		res.noResponders = wire.IsRefused(err)
 		res.dead, res.reason, res.seenBy = errors.Is(err, fault.ErrUnreachable), wire.Clip(rootCause(err).Error()), seenBy
 		// The brokers did not say who subscribes. But the probe was not refused, so it had a subscriber.
@@ -76,7 +79,7 @@ func (r *Registrar) seenBy(ctx context.Context, node identity.UUID) (source stri
 	ctx, stop := context.WithTimeout(ctx, r.requester.Timeout(wire.ProbeWait, 1))
 	defer stop()
 	var isMember, holds bool
-	known = true
+	known = true // Without an oracle, no broker is asked, so no answer is missing.
 	var wg sync.WaitGroup
 	if r.cfg.Oracle != nil {
 		wg.Go(func() { holds, known = r.cfg.Oracle.Holds(ctx, r.subjects.Probe(node)) })

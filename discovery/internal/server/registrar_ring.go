@@ -18,6 +18,7 @@ func (r *Registrar) serveRing() error {
 	})
 	r.unsubscribe = append(r.unsubscribe, stop)
 	unsubscribe, err := r.cfg.Bus.Subscribe(r.subjects.Ring(), wire.QueryQueue, func(_, reply string, _ []byte) {
+		// Publishing on a bus that is down could block.
 		if reply == "" || r.cfg.Bus.Err() != nil {
 			return
 		}

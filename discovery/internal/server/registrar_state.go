@@ -46,11 +46,13 @@ func (r *Registrar) loadState() (peers []string, err error) {
 	if err := k.check(); err != nil {
 		return nil, fmt.Errorf("load state: %w", err)
 	}
+	// The tombstones were saved with the newest first, and must be added in the order in which they expire.
 	for _, ts := range slices.Backward(k.Tombstones) {
 		if !r.core.isExpired(r.started, ts) {
 			r.core.addTombstone(r.started, ts)
 		}
 	}
+	// These instances have no replica yet. Marking them holds back negative answers until they are heard (rule 10).
 	for _, node := range k.Instances {
 		r.core.markBehind(r.started, node)
 	}
@@ -107,10 +109,12 @@ type stateMark struct {
 	peers            []string
 }
 
+// equal reports whether the state is unchanged since o. o is nil before the first save, which is then due.
 func (m *stateMark) equal(o *stateMark) bool {
 	return o != nil && m.tombstoneVersion == o.tombstoneVersion && slices.Equal(m.instances, o.instances) && slices.Equal(m.peers, o.peers)
 }
 
+// peerAddresses returns the addresses of other registrars to save for the next start, or nil without gossip.
 func (r *Registrar) peerAddresses() []string {
 	if r.gossip == nil {
 		return nil
@@ -118,7 +122,8 @@ func (r *Registrar) peerAddresses() []string {
 	return r.gossip.Peers()
 }
 
-// save saves the state if it has changed. Only one save may run at a time.
+// save saves the state if it has changed. Only one save may run at a time. A failure is not returned: Status reports
+// it, and saveLoop tries again.
 func (r *Registrar) save(tombstones []wire.Tombstone, instances []identity.NodeID) {
 	k := savedState{Version: wire.Version, Tombstones: tombstones, Instances: instances, Peers: r.peerAddresses()}
 	data := wire.Marshal(k)

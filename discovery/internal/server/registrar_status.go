@@ -57,9 +57,11 @@ func (r *Registrar) Status() Status {
 		s.StateError = *why
 	}
 	r.onLoop(func() {
+		// Only the loop writes these counters, so reading them here needs no lock.
 		s.Events, s.Evictions = r.history.last, r.history.evicted
 		r.core.report(time.Now(), &s)
 	})
+	// Degraded gives one reason. The core's comes before the next two, and a bus that is down overrides all.
 	if s.Degraded == "" && r.gossip != nil {
 		s.Degraded = r.gossip.AloneWarning()
 	}

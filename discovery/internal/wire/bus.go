@@ -20,7 +20,7 @@ type Bus interface {
 }
 
 // PayloadLimit returns size, or half of the bus's maximum payload if that is less. The other half is room for the
-// rest of the message.
+// rest of the message. A bus without a MaxPayload method has no maximum.
 func PayloadLimit(size int, bus Bus) int {
 	if b, ok := bus.(interface{ MaxPayload() int }); ok {
 		size = min(size, b.MaxPayload()/2)

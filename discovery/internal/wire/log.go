@@ -60,8 +60,8 @@ type Op struct {
 type Update struct {
 	Head  Head `cbor:"1,keyasint"`
 	Ops   []Op `cbor:"2,keyasint,omitempty"`
-	Part  int  `cbor:"3,keyasint,omitempty"`
-	Parts int  `cbor:"4,keyasint,omitempty"`
+	Part  int  `cbor:"3,keyasint,omitempty"` // index of this part, from 0
+	Parts int  `cbor:"4,keyasint,omitempty"` // number of parts of the snapshot
 }
 
 // Entry returns the entry that o registers in the log of node.
@@ -79,7 +79,8 @@ func OpOf(e Entry) Op {
 	return Op{Seq: e.Seq, Actor: e.Actor.UUID, Name: e.Actor.Name, Endpoints: e.Endpoints, Registered: e.Registered.UnixNano()}
 }
 
-// Size returns about how many bytes o takes on the wire.
+// Size returns about how many bytes o takes on the wire. It allows 64 for the fields of fixed size and 3 for the
+// header of each endpoint, and does not count the texts in Gone.
 func (o Op) Size() int {
 	n := 64 + len(o.Name)
 	for _, e := range o.Endpoints {
@@ -106,7 +107,8 @@ func (p Progress) Stamp(h Head) Head {
 	return h
 }
 
-// Snapshot returns l as a snapshot in parts of about size bytes. There is at least one part.
+// Snapshot returns l as a snapshot in parts of about size bytes. There is at least one part. h gives the instance's
+// identity and incarnation; its Seq and Hash are replaced.
 func (l *NodeLog) Snapshot(h Head, size int) []Update {
 	return Snapshot(l.Stamp(h), l.Entries, OpOf, size)
 }
@@ -114,7 +116,7 @@ func (l *NodeLog) Snapshot(h Head, size int) []Update {
 // NewNodeLog returns an empty log.
 func NewNodeLog() NodeLog { return NodeLog{Entries: make(map[identity.UUID]Entry)} }
 
-// Put adds e, replacing an entry with the same uuid.
+// Put adds e, replacing an entry with the same uuid. Like Drop, it updates the hash, and leaves l.Seq to the caller.
 func (l *NodeLog) Put(e Entry) {
 	l.Drop(e.Actor.UUID)
 	l.Entries[e.Actor.UUID] = e
@@ -149,8 +151,10 @@ func Snapshot[E any](h Head, entries map[identity.UUID]E, toOp func(E) Op, size 
 	for _, e := range entries {
 		ops = append(ops, toOp(e))
 	}
+	// An empty log needs a part too, which tells the registrar to empty its replica.
 	parts := []Update{{Head: h}}
 	room := size
+	// Receivers reject operations that are out of order; see Update.check.
 	slices.SortFunc(ops, func(a, b Op) int { return cmp.Compare(a.Seq, b.Seq) })
 	for _, o := range ops {
 		if room -= o.Size(); room < 0 {

@@ -77,14 +77,15 @@ const (
 	AnswerDoubtful = 2
 )
 
-// A Message is what nodes and registrars send to each other. Its kind decides which fields are
-// used.
+// A Message is what nodes and registrars send to each other. Its kind decides which fields are used. Node is the
+// instance that the message is about. In KindAck, KindBye and a roll call, it is the id of the sending registrar
+// instead.
 type Message struct {
 	Version    uint8         `cbor:"0,keyasint"`
 	Kind       Kind          `cbor:"1,keyasint"`
 	From       string        `cbor:"2,keyasint,omitempty"` // the registrar that sent it; gossip only
-	Update     *Update       `cbor:"3,keyasint,omitempty"`
-	Node       identity.UUID `cbor:"4,keyasint,omitzero"`
+	Update     *Update       `cbor:"3,keyasint,omitempty"` // a head, perhaps with operations
+	Node       identity.UUID `cbor:"4,keyasint,omitzero"`  // an instance or a registrar; see above
 	Actor      identity.UUID `cbor:"5,keyasint,omitzero"`
 	Has        bool          `cbor:"6,keyasint,omitempty"` // a flag whose meaning depends on Kind
 	Name       string        `cbor:"7,keyasint,omitempty"`
@@ -92,9 +93,9 @@ type Message struct {
 	Tombstones []Tombstone   `cbor:"9,keyasint,omitempty"`
 	Heads      []Sighting    `cbor:"10,keyasint,omitempty"`
 	Found      []FoundActor  `cbor:"11,keyasint,omitempty"`
-	State      uint8         `cbor:"12,keyasint,omitempty"`
-	Round      uint64        `cbor:"13,keyasint,omitempty"`
-	Reads      [2]int        `cbor:"14,keyasint,omitzero"` // the oldest and the newest version
+	State      uint8         `cbor:"12,keyasint,omitempty"` // a number whose meaning depends on Kind
+	Round      uint64        `cbor:"13,keyasint,omitempty"` // the poll that a vote belongs to
+	Reads      [2]int        `cbor:"14,keyasint,omitzero"`  // the oldest and the newest version
 }
 
 // A Tombstone declares an instance dead, up to and including the incarnation Inc (rules 4 and 5).
@@ -130,6 +131,7 @@ func (f FoundActor) Entry() Entry {
 	return Entry{Actor: f.Actor, Registered: time.Unix(0, f.Registered).UTC()}
 }
 
+// decoder has tight limits, so that a malformed message cannot use much memory or stack.
 var decoder = must(cbor.DecOptions{
 	MaxNestedLevels:  8,
 	MaxArrayElements: maxElements,
@@ -142,6 +144,7 @@ func Marshal(v any) []byte { return must(cbor.Marshal(v)) }
 // Unmarshal decodes data into v. It refuses data that is nested too deeply or has too many elements.
 func Unmarshal(data []byte, v any) error { return decoder.Unmarshal(data, v) }
 
+// must panics on an error that only a bug in this program can cause, never input.
 func must[T any](v T, err error) T {
 	if err != nil {
 		panic("BUG: " + err.Error())
@@ -176,9 +179,9 @@ func IncompatibleReply(err error) *Message {
 	return &Message{Kind: KindIncompatible, Reads: [2]int{OldestVersion, NewestVersion}}
 }
 
-// Decode parses and validates a message, so that handlers need no checks of their own. The message shares no
-// memory with data. If this release cannot read its version, or its sender reports that it cannot read ours, the
-// error is a [*fault.Incompatible].
+// Decode parses and validates a message, so that handlers need no checks of their own. The message shares no memory
+// with data. If this release cannot read its version, or its sender reports that it cannot read ours, the error is a
+// [*fault.Incompatible]. KindIncompatible therefore never reaches a handler.
 func Decode(data []byte) (*Message, error) {
 	if len(data) > maxMessage {
 		return nil, fmt.Errorf("decode registry message: %d bytes are over the limit of %d", len(data), maxMessage)
@@ -196,6 +199,7 @@ func Decode(data []byte) (*Message, error) {
 // check validates the version, and the fields that m's kind uses.
 func (m *Message) check() error {
 	ours, theirs := [2]int{OldestVersion, NewestVersion}, [2]int{int(m.Version), int(m.Version)}
+	// This kind is the same in all versions, so it is read before the version is checked.
 	if m.Kind == KindIncompatible {
 		return &fault.Incompatible{Theirs: m.Reads, Ours: ours}
 	}
@@ -215,6 +219,7 @@ func (m *Message) check() error {
 		if m.Node == (identity.UUID{}) {
 			return fmt.Errorf("kind %d without a node", m.Kind)
 		}
+		// A vote may carry the instance's answer to the voter's probe.
 		if m.Update != nil {
 			return m.Update.check()
 		}
@@ -248,6 +253,7 @@ func (m *Message) CheckLists() error {
 // check validates u. Sequence numbers must increase and stay within the head. They may have gaps only in a
 // snapshot, which in turn has no deregistrations.
 func (u *Update) check() error {
+	// An update that is no snapshot has part 0 of 0.
 	if u.Parts < 0 || u.Parts > maxParts || u.Part < 0 || u.Part > max(0, u.Parts-1) {
 		return fmt.Errorf("part %d of %d", u.Part, u.Parts)
 	}
@@ -296,7 +302,8 @@ func CheckID(name string, id identity.UUID) error {
 	return identity.CheckName(name)
 }
 
-// Clip shortens s to MaxWhy bytes of valid UTF-8.
+// Clip shortens s to MaxWhy bytes of valid UTF-8. The cut may split a character, whose remaining bytes are dropped.
+// An ellipsis marks the cut.
 func Clip(s string) string {
 	if len(s) > MaxWhy {
 		s = s[:MaxWhy-len("…")] + "…"
@@ -304,7 +311,7 @@ func Clip(s string) string {
 	return strings.ToValidUTF8(s, "")
 }
 
-// ClipName shortens s to the length of a name.
+// ClipName shortens s to at most identity.MaxName bytes of valid UTF-8, the limit for the author of a tombstone.
 func ClipName(s string) string {
 	s = strings.ToValidUTF8(s, "")
 	for len(s) > identity.MaxName {

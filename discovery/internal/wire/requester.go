@@ -45,7 +45,8 @@ func (r *Requester) Timeout(wait time.Duration, tries int) time.Duration {
 
 // Probe asks a node for its head and whether it has the actor. After a timeout, Probe checks its own connection,
 // because a bus may take seconds to notice that it is dead. A timeout is evidence against the node only if the
-// connection works.
+// connection works. actor is zero if only the node matters. The error matches [fault.ErrUnreachable] if the node does
+// not answer or does not subscribe.
 func (r *Requester) Probe(ctx context.Context, node, actor identity.UUID, tries int) (*Message, error) {
 	begun := time.Now()
 	answer, err := r.Request(ctx, r.Subjects.Probe(node), &Message{Kind: KindProbe, Node: node, Actor: actor}, ProbeWait, tries)
@@ -72,6 +73,8 @@ func (r *Requester) Probe(ctx context.Context, node, actor identity.UUID, tries 
 func (r *Requester) Request(ctx context.Context, subject string, q *Message, wait time.Duration, tries int) (*Message, error) {
 	data, deadline := q.Encode(), time.Now().Add(min(time.Duration(tries)*wait, ReconnectWait))
 	var failed error
+	// Each pass makes all tries. Another pass follows only if the bus failed and works again, so tries also bounds
+	// the number of passes.
 	for range tries {
 		answer, err := r.repeat(ctx, subject, data, wait, tries)
 		switch {
@@ -81,6 +84,7 @@ func (r *Requester) Request(ctx context.Context, subject string, q *Message, wai
 			return nil, context.Cause(ctx)
 		case errors.Is(err, context.DeadlineExceeded):
 			return nil, errtypes.NewNoAnswer(subject, tries, wait)
+		// The subject has no subscriber, or the bus stays down.
 		case errors.Is(err, fault.ErrUnreachable) || !waitForBus(ctx, r.Bus, deadline):
 			return nil, err
 		}
@@ -93,6 +97,7 @@ func (r *Requester) Request(ctx context.Context, subject string, q *Message, wai
 // tries have ended.
 func (r *Requester) repeat(ctx context.Context, subject string, data []byte, wait time.Duration, tries int) (answer []byte, err error) {
 	ctx, stop := context.WithTimeout(ctx, r.Timeout(wait, tries))
+	// The deferred calls run in reverse: they stop the timers, cancel the running tries, and wait for them.
 	var open sync.WaitGroup
 	defer open.Wait()
 	defer stop()
@@ -111,6 +116,7 @@ func (r *Requester) repeat(ctx context.Context, subject string, data []byte, wai
 			try()
 		})
 		defer func() {
+			// The timer's function will never run, so it cannot call Done itself.
 			if again.Stop() {
 				open.Done()
 			}

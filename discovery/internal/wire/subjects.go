@@ -30,10 +30,12 @@ func (s Subjects) Realm() string {
 	return strings.TrimSuffix(strings.TrimPrefix(s.prefix, namespace.Root), ".")
 }
 
-// Log is where a node publishes its operations, heartbeats and leave, in order.
+// Log is where a node publishes its operations, heartbeats and leave, in order. node is a uuid, "*" for all nodes, or
+// "" to get the prefix of these subjects.
 func (s Subjects) Log(node string) string { return s.prefix + "reg.log." + node }
 
-// Inbox is where a registrar gets the snapshots that it requested from a node.
+// Inbox is where a registrar gets the snapshots that it requested from a node. node is as for Log. It is part of the
+// subject so that brokers can keep one node from sending another's snapshot.
 func (s Subjects) Inbox(registrar identity.UUID, node string) string {
 	return s.prefix + "reg.in." + registrar.String() + "." + node
 }
@@ -41,9 +43,12 @@ func (s Subjects) Inbox(registrar identity.UUID, node string) string {
 // MayAnswer reports whether a node may publish on reply. It may on a registrar's inbox for that node, and on
 // subjects outside of any cluster. Brokers deny all others.
 func (s Subjects) MayAnswer(reply string, node identity.UUID) bool {
+	// The inboxes of plain requests are outside of all clusters.
 	if !strings.HasPrefix(reply, namespace.Root) {
 		return reply != ""
 	}
+	// Extract the registrar's id, and rebuild the subject from it. The comparison rejects other realms, other nodes,
+	// and other spellings of a uuid.
 	name, _ := strings.CutSuffix(strings.TrimPrefix(reply, s.prefix+"reg.in."), "."+node.String())
 	registrar, err := uuid.Parse(name)
 	return err == nil && reply == s.Inbox(registrar, node.String())
@@ -71,7 +76,8 @@ func (s Subjects) Node() string { return s.prefix + "reg.node" }
 // RollCall is where a registrar that does not know which nodes live asks all of them for a heartbeat.
 func (s Subjects) RollCall() string { return s.prefix + "reg.roll" }
 
-// Name is where registrars report that an actor of that name came or went.
+// Name is where registrars report that an actor of that name came or went. Two names may have the same hash, so
+// receivers compare the name in the message.
 func (s Subjects) Name(name string) string {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(name)) // It never fails.
