@@ -24,7 +24,7 @@ func (n *Node) handleOpening(from identity.UUID, msg *actorcontext.Message) {
 		if err = n.accept(l, msg); !errors.Is(err, errStale) {
 			break
 		}
-		err = nil
+		err = nil // Try again with a new link.
 	}
 	switch {
 	case errors.Is(err, errRepeated): // The context that was opened first goes on.
@@ -41,6 +41,7 @@ func (n *Node) accept(l *Link, msg *actorcontext.Message) error {
 	if err != nil {
 		return err
 	}
+	// The opener of a late opening may have given up; see late.go. Born is the time of arrival.
 	if l.clock.isLate(s.Trail().Born, msg, n.lateAfter) {
 		e = n.withConfirmation(l, s, e)
 	}
@@ -51,6 +52,8 @@ func (n *Node) accept(l *Link, msg *actorcontext.Message) error {
 // that is on this node, and otherwise nil.
 func (n *Node) prepare(l *Link, msg *actorcontext.Message, localPeer *driver.Side) (*driver.Side, *driver.Endpoint, error) {
 	a, e, err := n.target(msg)
+	// Local openers are exempt, because running work may go on during a drain. ErrDraining replaces any error of
+	// target, so that the opener tries another actor.
 	if localPeer == nil && n.refuses(l, msg, a) {
 		err = fault.ErrDraining
 	}
@@ -61,15 +64,18 @@ func (n *Node) prepare(l *Link, msg *actorcontext.Message, localPeer *driver.Sid
 	return s, e, err
 }
 
-// launch enters the child's side into the tables and starts the endpoint.
+// launch enters the child's side s into the tables and starts the endpoint e with arg. It fails if the node is full or
+// closed, if l does not take s, or if the actor has been canceled. It then releases s, and the caller must tell the
+// opener or try again.
 func (n *Node) launch(l *Link, s *driver.Side, e *driver.Endpoint, arg []byte) error {
 	var err error
+	// The slot is taken before the check, so that concurrent openings cannot all get the last one.
 	if tasks := s.AcquireSlot(); tasks > int64(n.Cfg.MaxTasks) && !n.hasReserve(s.Me(), tasks) {
 		err = fmt.Errorf("%w: node %v runs %d tasks", fault.ErrBusy, n.ID, tasks-1)
 	} else {
 		err = n.add(l, s, nil)
 	}
-	if err == nil && !s.Begin() {
+	if err == nil && !s.Begin() { // The actor was canceled after prepare found it.
 		l.remove(s)
 		err = actorNotFound(s.Me().UUID)
 	}
@@ -85,22 +91,24 @@ func (n *Node) launch(l *Link, s *driver.Side, e *driver.Endpoint, arg []byte) e
 // refuses reports whether msg, from another node, may not open anything on a: because this node
 // drains or closes, or because a is reserved for its owner. a may be nil.
 func (n *Node) refuses(l *Link, msg *actorcontext.Message, a *Actor) bool {
+	// Services stay reachable during a drain, because other nodes may need them to end work.
 	if a != nil && a.isService && !n.closed.Load() {
 		return false
 	}
 	if !n.isLeaving() {
-		if a == nil {
+		if a == nil { // The caller reports that the actor is not found.
 			return false
 		}
 		if only := a.only.Load(); only == nil || *only == l.id.UUID {
 			return false
 		}
 	}
-	return l.find(sideKey{msg.Context, actorcontext.Child}) == nil // If the side exists, msg is a duplicate.
+	// If the side exists, msg is a duplicate. A refusal would end the context that was opened first.
+	return l.find(sideKey{msg.Context, actorcontext.Child}) == nil
 }
 
-// target returns the actor and the endpoint that msg opens. Openers recognize its errors by their texts, which
-// must not change; see nodeRefusal.
+// target returns the actor and the endpoint that msg opens. Openers recognize its errors by their texts, which must not
+// change; see nodeRefusal. If only the endpoint is missing or of the wrong kind, a is nil, too.
 func (n *Node) target(msg *actorcontext.Message) (a *Actor, e *driver.Endpoint, err error) {
 	if a = n.Actor(msg.Target); a == nil {
 		return nil, e, actorNotFound(msg.Target)
@@ -123,7 +131,7 @@ func checkCaller(from identity.UUID, caller identity.ActorID) error {
 	switch {
 	case caller.IsZero() || caller.Node.UUID != from:
 		return fmt.Errorf("%w: the caller is not of the node that asks", fault.ErrMisuse)
-	case caller.UUID == from:
+	case caller.UUID == from: // The caller is the node itself, not one of its actors.
 		return identity.CheckName(caller.Name)
 	}
 	return shutdown.Join(identity.CheckName(caller.Name), identity.CheckName(caller.Node.Name))

@@ -45,8 +45,9 @@ func source(from identity.UUID, msg *actorcontext.Message) chunks.Source {
 	return chunks.Source{Node: from, Context: msg.Context, Side: msg.From}
 }
 
-// handleChunkMessage applies an Announce, Withdraw or Part message. It returns an error if the message breaks
-// the protocol.
+// handleChunkMessage applies an Announce, Withdraw or Part message. It returns an error if the message breaks the
+// protocol. A withdrawn value is dropped in two places: its side may have postponed it, or it may be among the
+// arrivals, where it leaves room for others.
 func (n *Node) handleChunkMessage(from identity.UUID, msg *actorcontext.Message) error {
 	switch msg.Kind {
 	case actorcontext.Announce:
@@ -67,8 +68,9 @@ func (n *Node) handleChunkMessage(from identity.UUID, msg *actorcontext.Message)
 	}
 }
 
-// handleAnnounce accepts a chunked value when there is room for it, first in its reader's buffer and then in
-// the node. It refuses a value that is too large, and the argument of an opening that would be refused.
+// handleAnnounce accepts a chunked value when there is room for it, first in its reader's buffer and then in the node.
+// It refuses a value that is too large, and the argument of an opening that would be refused. It tells the sender of a
+// refusal, and returns an error only if msg breaks the protocol. msg is a copy, because a postponed value keeps it.
 func (n *Node) handleAnnounce(from identity.UUID, msg actorcontext.Message) error {
 	if err := checkCaller(from, msg.Caller); err != nil {
 		return err
@@ -76,21 +78,22 @@ func (n *Node) handleAnnounce(from identity.UUID, msg actorcontext.Message) erro
 	for {
 		l := n.Link(msg.Caller.Node)
 		s := l.find(sideKey{msg.Context, msg.From.Peer()})
+		// Only the argument of an opening has a Target. Its side is created when the opening itself arrives.
 		if s == nil && msg.Target != (identity.UUID{}) {
 			if err := n.refusesArgument(l, &msg); err != nil {
 				n.refuseOpening(from, &msg, err)
 				return nil
 			}
 		}
-		size := int(min(msg.Size, uint64(n.Cfg.MaxMessage)))
+		size := int(min(msg.Size, uint64(n.Cfg.MaxMessage))) // The conversion must not overflow; expect refuses more.
 		if s != nil && s.Postpone(&msg, size, func() { n.resume(from, msg) }) {
 			return nil
 		}
 		refused, err := l.expect(source(from, &msg), &msg)
 		switch {
-		case errors.Is(err, errStale):
+		case errors.Is(err, errStale): // The link was retired meanwhile.
 			continue
-		case refused:
+		case refused: // The answer tells the sender this node's limit.
 			n.SendControl(from, &actorcontext.Message{
 				Kind: actorcontext.Refuse, From: msg.From.Peer(), Context: msg.Context, Seq: msg.Seq, Size: uint64(n.Cfg.MaxMessage),
 			})
@@ -122,15 +125,16 @@ func (n *Node) refusesArgument(l *Link, msg *actorcontext.Message) error {
 	return nil
 }
 
-// expect registers an announced value. The heartbeat checks the link until the value has arrived, because the
-// peer may have no context with this node yet.
+// expect registers an announced value. The heartbeat checks the link until the value has arrived, because the peer may
+// have no context with this node yet. refused is true if the value is too large. err is errStale if l is retired; any
+// other error means that msg breaks the protocol.
 func (l *Link) expect(from chunks.Source, msg *actorcontext.Message) (refused bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
 	case l.gone:
 		return false, errStale
-	case l.isIdle():
+	case l.isIdle(): // An idle link is not pinged, so the silence until now must not count.
 		l.liveness, l.idle = actorcontext.NewLink(time.Now()), 0
 	}
 	arrivals := &l.node.arrivals
@@ -153,7 +157,7 @@ func (n *Node) takeValues() {
 			n.takeValue(place)
 		} else {
 			n.workers.running.Go(func() {
-				if !n.takeValue(place) {
+				if !n.takeValue(place) { // Its room is free again.
 					n.takeValues()
 				}
 			})
@@ -161,8 +165,8 @@ func (n *Node) takeValues() {
 	}
 }
 
-// takeValue allocates memory for a value and requests its chunks. It reports false if the value is no longer
-// needed.
+// takeValue allocates memory for a value and requests its chunks. It reports false if the value was withdrawn, replaced
+// or lost meanwhile. The room that place has reserved is then free.
 func (n *Node) takeValue(place chunks.Place) bool {
 	memory := make([]byte, 0, place.Size())
 	n.arrivals.mu.Lock()
@@ -174,13 +178,13 @@ func (n *Node) takeValue(place chunks.Place) bool {
 	return ok
 }
 
-// handlePart adds a chunk to its value, and sends the answer that is due, if any. When the value is complete,
-// it requests the next ones.
+// handlePart adds a chunk to its value, and sends the answer that is due, if any. When the value is complete, it
+// requests the next ones. It returns an error if the chunk was not requested.
 func (n *Node) handlePart(from identity.UUID, msg *actorcontext.Message) error {
 	n.arrivals.mu.Lock()
 	answer, known, err := n.arrivals.Part(source(from, msg), msg.Seq, msg.Payload)
 	n.arrivals.mu.Unlock()
-	if !known {
+	if !known { // The value was withdrawn, or lost with its link.
 		n.Count.Late.Add(1)
 	}
 	if answer.Kind != 0 {
@@ -206,6 +210,7 @@ func (n *Node) claim(from identity.UUID, msg *actorcontext.Message) bool {
 		return true
 	}
 	n.Count.Late.Add(1)
+	// An opening has no side yet, so it is refused. Any other context ends on this side, and the peer is told.
 	if msg.Kind == actorcontext.Open || msg.Kind == actorcontext.Call {
 		n.refuseOpening(from, msg, errMissing)
 	} else if l := n.LinkTo(from); l != nil {
@@ -217,8 +222,8 @@ func (n *Node) claim(from identity.UUID, msg *actorcontext.Message) bool {
 	return false
 }
 
-// beginChunked is begin for an argument that is sent in chunks. isKnown says whether the peer's version is
-// known; if not, the peer has not answered and the opening fails.
+// beginChunked is begin for an argument that is sent in chunks. isKnown says whether the peer's version is known; if
+// not, the peer has not answered and the opening fails. The error then says why SupportsV3 has stopped waiting.
 func (n *Node) beginChunked(ctx context.Context, l *Link, s *driver.Side, msg *actorcontext.Message, isKnown bool) error {
 	switch {
 	case isKnown:

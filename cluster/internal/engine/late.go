@@ -20,17 +20,20 @@ import (
 // nodes need not agree: if they do not, more openings seem late, which costs each a round trip. All times are
 // in milliseconds since 1970.
 type peerClock struct {
-	// skew is how far this node's clock is ahead of the peer's, at least. Only the reader of the link uses it.
+	// skew is how far this node's clock is ahead of the peer's, at least. At first the clocks are assumed to agree.
+	// Only the reader of the link uses it.
 	skew int64
 	// asked is the start time of the last completed round trip. Any opening that arrives now was sent after it.
 	asked atomic.Int64
 }
 
-// unknownSkew is less than any skew.
+// unknownSkew is less than any skew. With it, every opening seems late until a round trip has given a new estimate.
 const unknownSkew = -1 << 60
 
-// isLate reports whether an opening that arrives now may have been on its way for longer than limit.
+// isLate reports whether an opening that arrives now may have been on its way for longer than limit. It also improves
+// the estimate of the skew.
 func (c *peerClock) isLate(now time.Time, msg *actorcontext.Message, limit time.Duration) bool {
+	// Seq is the time of sending by the peer's clock. It is capped so that the sums below cannot overflow.
 	arrived, sent, most := now.UnixMilli(), int64(min(msg.Seq, 1<<50)), limit.Milliseconds()
 	if sent == 0 { // Earlier releases send no time, but an ID begins with one.
 		sent = min(identity.Born(msg.Context).UnixMilli(), arrived)
@@ -38,6 +41,7 @@ func (c *peerClock) isLate(now time.Time, msg *actorcontext.Message, limit time.
 	if arrived-sent < c.skew-most { // It would have arrived before it was sent, so skew is wrong.
 		c.skew = unknownSkew
 	}
+	// The opening was sent after asked, so sent plus the true skew is at least asked.
 	if asked := c.asked.Load(); asked != 0 {
 		c.skew = max(c.skew, asked-sent)
 	}
@@ -46,7 +50,7 @@ func (c *peerClock) isLate(now time.Time, msg *actorcontext.Message, limit time.
 
 // withConfirmation wraps e in an endpoint that runs it only if the opener of s still waits.
 func (n *Node) withConfirmation(l *Link, s *driver.Side, e *driver.Endpoint) *driver.Endpoint {
-	late := *e
+	late := *e // A copy, because other openings share e.
 	if e.Task != nil {
 		late.Task = func(ctx context.Context, s *driver.Side, arg []byte) ([]byte, error) {
 			if err := n.confirm(ctx, l, s); err != nil {
@@ -73,6 +77,7 @@ func (n *Node) confirm(ctx context.Context, l *Link, s *driver.Side) error {
 		// A slower answer may itself be out of date, so it proves nothing.
 		if n.roundTrip(ctx, l) && time.Since(began) < n.Cfg.LinkTimeout {
 			l.clock.asked.Store(began.UnixMilli())
+			// A cancel may have arrived without having ended ctx yet. The loop then waits for that.
 			if !s.IsReceivingError() && s.Cause() == nil {
 				break
 			}
@@ -98,7 +103,7 @@ func (n *Node) roundTrip(ctx context.Context, l *Link) bool {
 	select {
 	case err = <-answer:
 		return err == nil
-	case <-ctx.Done():
+	case <-ctx.Done(): // Withdraw the request, which is still pending.
 		l.resolveRequest(msg.Context, nil)
 		return false
 	}

@@ -50,6 +50,7 @@ var refusals = []error{fault.ErrBusy, fault.ErrDraining, fault.ErrNotFound, faul
 // IsRefusal reports whether err proves that nothing has run on actor, for the reason why. See Portal.Refused of
 // package cluster.
 func IsRefusal(err, why error, actor identity.ActorID) bool {
+	// A ranError and a cancel may wrap the refusal of another context, while this endpoint has run.
 	if !errors.Is(err, why) || errors.As(err, new(ranError)) || errors.As(err, new(*fault.Canceled)) {
 		return false
 	}
@@ -57,14 +58,17 @@ func IsRefusal(err, why error, actor identity.ActorID) bool {
 		return isRefusalOf(actor, remote, why)
 	}
 	if u, ok := errors.AsType[unsentError](err); ok {
-		return u.actor == actor.UUID
+		return u.actor == actor.UUID // An opening that was meant for another actor proves nothing about this one.
 	}
 	// err is neither remote nor unsent, so the caller has wrapped a refusal in an error of its own.
 	return slices.ContainsFunc(refusals, func(known error) bool { return errors.Is(why, known) })
 }
 
-// isRefusalOf is IsRefusal for an error that has come from an actor.
+// isRefusalOf is IsRefusal for an error that has come from an actor. It is a refusal only if actor itself made it,
+// before its task had started.
 func isRefusalOf(actor identity.ActorID, e *fault.RemoteError, why error) bool {
+	// Path begins with the source. If actor appears again, it has passed on the refusal of a call to itself, so one of
+	// its endpoints has run.
 	switch hasRelayed := len(e.Path) > 1 && slices.ContainsFunc(e.Path[1:], actor.Equal); {
 	case !e.Source.Equal(actor) || hasRelayed || e.AfterStart || !errors.Is(e, why):
 		return false
@@ -72,6 +76,7 @@ func isRefusalOf(actor identity.ActorID, e *fault.RemoteError, why error) bool {
 	case !errors.Is(why, fault.ErrBusy) && !errors.Is(why, fault.ErrDraining):
 		return nodeRefusal.MatchString(e.Message)
 	}
+	// A joined error may match why through a member that another actor made. One must be actor's own refusal.
 	return len(e.Members) == 0 || slices.ContainsFunc(e.Members, func(member error) bool {
 		own, ok := member.(*fault.RemoteError) //nolint:errorlint // A wrapped member is not the actor's own.
 		return ok && isRefusalOf(actor, own, why)
@@ -105,13 +110,14 @@ func (e ranError) Unwrap() error { return e.error }
 // outcome returns err, the error of a context that was opened in ctx, in a form that cannot be mistaken for a
 // refusal. Callers retry refused work elsewhere, so that mistake would run the work twice.
 //
-// err may be the refusal of another context in two cases. If the endpoint has started, the opener's own code may
-// have returned it. If ctx is done, it may be the cause of ctx. outcome wraps such an error in a ranError, which
-// IsRefusal rejects.
+// err may be the refusal of another context in two cases. If the endpoint has started, the opener's own code may have
+// returned it. If ctx is done, it may be the cause of ctx. outcome wraps such an error in a ranError, which IsRefusal
+// rejects. hasStarted says whether the child has sent Started; it is false for a call.
 func outcome(ctx context.Context, err error, hasStarted bool) error {
 	if err == nil || !hasStarted && (ctx.Err() == nil || !errors.Is(err, context.Cause(ctx))) {
 		return err
 	}
+	// Wrap err only if it would pass as the refusal of some actor. Any other error keeps its identity.
 	var actor identity.ActorID
 	if remote, ok := errors.AsType[*fault.RemoteError](err); ok {
 		actor = remote.Source

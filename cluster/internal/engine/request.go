@@ -15,33 +15,35 @@ import (
 // A request is work that this node does for a client that is not an actor. Other nodes can cancel it by its ID,
 // even while it has no context open.
 type request struct {
-	id   identity.ActorID
-	ctx  context.Context // The ctx in which the work runs.
+	id   identity.ActorID // The identity under which the work opens contexts.
+	ctx  context.Context  // The ctx in which the work runs.
 	stop context.CancelCauseFunc
 }
 
 // cancel cancels the ctx of r with c. It returns ErrEnding if that was done before.
 func (r *request) cancel(c *fault.Canceled) error {
-	c.Source, c.Path = r.id, nil
+	c.Source, c.Path = r.id, nil // The request is what c cancels, and c has not been relayed from here yet.
+	// A ctx keeps its first cause, so the cause shows whether this cancel was the first.
 	if r.stop(c); !errors.Is(context.Cause(r.ctx), c) {
 		return ErrEnding
 	}
 	return nil
 }
 
-// BeginRequest registers a request until end is called. A cancel of uuid cancels the returned ctx.
+// BeginRequest registers a request until end is called. Code in the returned ctx acts under name and uuid, and a cancel
+// of uuid cancels that ctx. So does end.
 func (n *Node) BeginRequest(ctx context.Context, name string, uuid identity.UUID) (_ context.Context, end func(), err error) {
 	r := &request{id: identity.ActorID{Name: name, UUID: uuid, Node: n.ID.Node}}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.requests[uuid] != nil || n.actors[uuid] != nil {
+	if n.requests[uuid] != nil || n.actors[uuid] != nil { // A Kill names its target by the UUID alone.
 		return nil, nil, fmt.Errorf("%w: the id %v is in use", fault.ErrMisuse, uuid)
 	}
 	r.ctx, r.stop = context.WithCancelCause(n.As(ctx, name, uuid))
 	n.requests[uuid] = r
 	return r.ctx, func() {
 		n.mu.Lock()
-		if n.requests[uuid] == r {
+		if n.requests[uuid] == r { // If end is called twice, uuid may belong to a newer request.
 			delete(n.requests, uuid)
 		}
 		n.mu.Unlock()
@@ -62,6 +64,8 @@ func (n *Node) runningRequests() []journal.Event {
 	defer n.mu.RUnlock()
 	all := make([]journal.Event, 0, len(n.requests))
 	for id, r := range n.requests {
+		// Peer names the opener, which is the request itself. If the request has a context open, Opener is set and Peer
+		// names the actor that does the work instead.
 		e := journal.Event{Kind: journal.ContextOpened, Actor: r.id, Peer: r.id}
 		if s := opened[id]; s != nil {
 			e.Opener, e.Peer, e.Endpoint = true, s.Peer(), s.Endpoint()

@@ -18,7 +18,7 @@ func ServiceID(node identity.NodeID, name string) identity.ActorID {
 func (n *Node) Offer(name string, endpoints []driver.Endpoint) error {
 	a := n.NewActor(name, "")
 	a.ID, a.isService = ServiceID(n.ID.Node, name), true
-	return n.Enter(a, endpoints, nil)
+	return n.Enter(a, endpoints, nil) // Unlike Spawn, it does not call Announce.
 }
 
 // serviceTasks is how many tasks services may run beyond MaxTasks, because a full node may need them to end work.

@@ -34,8 +34,8 @@ func (n *Node) SupportsV3(ctx context.Context, id identity.NodeID) (isV3, known 
 	}
 }
 
-// baggageFor returns the baggage of ctx if the node id can read it. It may block as SupportsV3 does. Baggage
-// must never make a call fail, so it is left out if it would take more than half a frame.
+// baggageFor returns the OpenTelemetry baggage of ctx, encoded, if the node id can read it. It may block as SupportsV3
+// does. Baggage must never make a call fail, so it is left out if it would take more than half a frame.
 func (n *Node) baggageFor(ctx context.Context, id identity.NodeID) string {
 	baggage := telemetry.InjectBaggage(ctx)
 	if baggage == "" || len(baggage) > n.Port.MaxFrame()/2 {
@@ -59,7 +59,8 @@ func (l *Link) awaitActivity() <-chan struct{} {
 	return l.activity
 }
 
-// recordFrame records that a frame of the peer has arrived.
+// recordFrame records that a frame of the peer has arrived. It runs for every frame, so it takes the lock only if
+// lastFrame was 0, as awaitActivity leaves it. For that reason it stores at least 1.
 func (l *Link) recordFrame() {
 	if l.lastFrame.Swap(max(1, l.node.beats.Load())) == 0 {
 		l.notifyActivity()

@@ -16,7 +16,8 @@ import (
 	"github.com/tandem-actors/tandem/transport"
 )
 
-// A Config selects a fabric. Its fields are those of cluster.Config with the same names.
+// A Config selects a fabric. Its fields are those of cluster.Config with the same names. Bus takes precedence over
+// Join. Without both, the cluster is in memory.
 type Config struct {
 	Join, Keys, Credentials string
 	Realm                   string
@@ -31,15 +32,16 @@ type Fabric struct {
 	TLS keys.TLS // the TLS files in the directory Keys
 
 	// These fields are set only for a cluster in memory.
-	Memory       *transport.Memory
-	Registrar    *discovery.Registrar
-	registrarBus transport.Bus
+	Memory       *transport.Memory    // Stands in for the NATS server.
+	Registrar    *discovery.Registrar // The only registrar of the cluster.
+	registrarBus transport.Bus        // The registrar's connection to Memory.
 
 	mu    sync.Mutex // Guards nodes.
-	nodes int
+	nodes int        // How many nodes use the fabric; 0 once it is closed.
 }
 
-// Open returns the fabric that c selects, with one node on it.
+// Open returns the fabric that c selects, with one node on it. That node must call Release. Only a cluster in memory
+// starts anything here; Attach connects to NATS.
 func Open(ctx context.Context, c Config) (*Fabric, error) {
 	if c.Bus != nil {
 		return &Fabric{Config: c, nodes: 1}, nil
@@ -54,11 +56,13 @@ func Open(ctx context.Context, c Config) (*Fabric, error) {
 	f := &Fabric{Config: c, Memory: transport.NewMemory(), nodes: 1}
 	f.registrarBus = f.Memory.Attach()
 	var err error
+	// No node can be on the new bus yet, so the registrar is Fresh: it need not wait for nodes to register again.
 	f.Registrar, err = discovery.NewRegistrar(ctx, discovery.RegistrarConfig{
 		Name: "memory", Realm: c.Realm, Bus: f.registrarBus, Fresh: true, Logger: c.Logger,
 	})
 	if err == nil {
-		// The locator stops when its bus closes.
+		// The locator finds work by its id or owner, as in a real registrar. It stops when its bus closes, so its stop
+		// function is not needed.
 		_, err = (&journal.Locator{Bus: f.registrarBus, Realm: c.Realm, Match: f.Registrar.Match}).Serve()
 	}
 	if err != nil {
@@ -67,7 +71,7 @@ func Open(ctx context.Context, c Config) (*Fabric, error) {
 	return f, nil
 }
 
-// String describes the fabric for logs.
+// String describes the fabric for logs. It hides any credentials in the URL.
 func (f *Fabric) String() string {
 	switch {
 	case f.Bus != nil:
@@ -78,7 +82,8 @@ func (f *Fabric) String() string {
 	return address.Hide(f.Join)
 }
 
-// Hold adds a node to the fabric. It fails if the last node has already left.
+// Hold adds a node to the fabric and returns f. That node must call Release. Hold fails if the last node has already
+// left.
 func (f *Fabric) Hold() (*Fabric, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -97,9 +102,10 @@ func (f *Fabric) Keyring() (*keys.Keyring, error) {
 	return keys.OpenKeyring(f.Keys, keys.Node)
 }
 
-// Attach opens a node's connections for data and for the registry. Over NATS they are separate, so that heartbeats
-// and probes never wait behind data. The second one has the node's UUID in its name, so that registrars know which
-// node to probe when the broker reports its end.
+// Attach opens a node's connections for data and for the registry. Over NATS they are separate, so that heartbeats and
+// probes never wait behind data. The second one has the node's UUID in its name, so that registrars know which node to
+// probe when the broker reports its end. The first one is called name. If the cluster has keys, the node logs in with
+// ring, and proves its UUID with nodeKey; otherwise ring is nil. Without NATS, data and control are the same bus.
 func (f *Fabric) Attach(ctx context.Context, name string, log *slog.Logger, ring *keys.Keyring, nodeKey *keys.NodeKey) (data, control transport.Bus, err error) {
 	switch {
 	case f.Bus != nil:
@@ -125,7 +131,8 @@ func (f *Fabric) Attach(ctx context.Context, name string, log *slog.Logger, ring
 	return d, c, nil
 }
 
-// Release removes a node from the fabric. After the last one, it closes a cluster in memory.
+// Release removes a node from the fabric. After the last one, it closes a cluster in memory. ctx bounds the wait for
+// its registrar.
 func (f *Fabric) Release(ctx context.Context) error {
 	f.mu.Lock()
 	f.nodes--

@@ -25,10 +25,11 @@ import (
 type Client struct {
 	Engine *engine.Node  // sends the cancels
 	Bus    transport.Bus // reaches the registrars
-	Realm  string
+	Realm  string        // selects the registrars, if several clusters share the bus
 }
 
-// CancelID cancels the work with the given id.
+// CancelID cancels the work with the given id. If all of that work was canceled before, the error matches
+// [engine.ErrEnding].
 func (l Client) CancelID(ctx context.Context, id string, cause error) (canceled []journal.Target, err error) {
 	c := cancellation{client: l, id: id, cause: cause}
 	if err = c.run(ctx); err == nil && len(c.canceled) == 0 {
@@ -37,7 +38,9 @@ func (l Client) CancelID(ctx context.Context, id string, cause error) (canceled 
 	return c.canceled, err
 }
 
-// StopID cancels the work with the given id, and waits for its end.
+// StopID cancels the work with the given id, and waits for its end. That includes work that was canceled before. If ctx
+// is done during the wait, StopID returns the targets and the cause of ctx. After any other error, it returns no
+// targets.
 func (l Client) StopID(ctx context.Context, id string, cause error) (stopped []journal.Target, err error) {
 	c := cancellation{client: l, id: id, cause: cause}
 	if err := c.run(ctx); err != nil {
@@ -49,10 +52,11 @@ func (l Client) StopID(ctx context.Context, id string, cause error) (stopped []j
 		case ctx.Err() != nil && err != nil:
 			return stopped, context.Cause(ctx)
 		case err != nil:
-			return nil, inDoubt{id, noAnswer(t.Actor.Node)}
+			return nil, inDoubt{id, noAnswer(t.Actor.Node)} // The node has stopped answering.
 		}
 	}
-	// The request has opened a context, which may be on a node that was silent. Search again for it.
+	// A request is a target only if none of its contexts was found. If it has an Endpoint, it has opened one, which may
+	// run on a node that was silent. Search again for that context.
 	if first := stopped[0]; first.IsRequest() && first.Endpoint != "" && c.doubt != "" {
 		if _, err := l.StopID(ctx, id, cause); err != nil && !errors.Is(err, fault.ErrNotFound) {
 			return nil, err
@@ -64,14 +68,15 @@ func (l Client) StopID(ctx context.Context, id string, cause error) (stopped []j
 // doubtPause is how long a cancel waits before it asks again for a node that did not answer.
 const doubtPause = 200 * time.Millisecond
 
-// A cancellation cancels what has an id.
+// A cancellation cancels the work that has an id. It works in rounds, each of which asks a registrar and cancels the
+// targets in the answer.
 type cancellation struct {
 	client Client
-	id     string
-	cause  error
+	id     string // A whole id, or its last digits.
+	cause  error  // The canceller's reason; it may be nil.
 
-	canceled []journal.Target
-	ending   []journal.Target // Targets that were already canceled before.
+	canceled []journal.Target // Targets that this cancellation has canceled, in all rounds.
+	ending   []journal.Target // Targets of the last round that were already canceled before.
 	doubt    string           // Why the last round may have missed something, or empty.
 }
 
@@ -82,14 +87,18 @@ func (c *cancellation) run(ctx context.Context) error {
 		more, unanswered, err := c.round(ctx)
 		found := len(c.canceled)+len(c.ending) > 0
 		switch {
+		// The caller gave up while a node was silent. The doubt tells it more than the error of ctx.
 		case err != nil && ctx.Err() != nil && c.doubt != "":
 			return inDoubt{c.id, c.doubt}
 		case err != nil:
 			return err
+		// Go on with the next round at once. The deadline applies only as long as nothing has been found.
 		case more && (found || time.Now().Before(deadline)):
+		// An id names one piece of work, so other silent nodes do not matter once its targets have answered. The
+		// exception is a request whose context is on such a node; see StopID.
 		case found && !unanswered:
 			return nil
-		case c.doubt == "":
+		case c.doubt == "": // All nodes have answered, and none has the id.
 			return unknownID(c.id)
 		case time.Now().After(deadline) || sleep.For(ctx, doubtPause) != nil:
 			return inDoubt{c.id, c.doubt}
@@ -123,10 +132,12 @@ func (c *cancellation) round(ctx context.Context) (more, unanswered bool, err er
 			err = errors.Join(err, failure)
 		}
 	}
+	// A truncated answer calls for another round only if this one made progress. Otherwise it would repeat forever.
 	return more || found.More && len(c.canceled) > before, unanswered, err
 }
 
-// Locate returns the work with the given id.
+// Locate returns the work with the given id. If it finds none while there is a doubt, it searches again until
+// doubtDeadline.
 func (l Client) Locate(ctx context.Context, id string) ([]journal.Target, error) {
 	for deadline := l.doubtDeadline(); ; {
 		switch found, err := l.locate(ctx, id); {
@@ -145,7 +156,8 @@ func (l Client) Locate(ctx context.Context, id string) ([]journal.Target, error)
 // doubtDeadline returns the time until which a search that starts now waits for silent nodes.
 func (l Client) doubtDeadline() time.Time { return time.Now().Add(2 * l.Engine.Cfg.LinkTimeout) }
 
-// locate asks a registrar once for the work with the given ID.
+// locate asks a registrar once for the work with the given ID. It waits for LinkTimeout at most. If no work has the ID,
+// there are no targets and no error.
 func (l Client) locate(ctx context.Context, id string) (found journal.Located, err error) {
 	if !journal.IsID(id) {
 		return found, fmt.Errorf("%w: %.64q is not an id: give at least its last six digits", fault.ErrMisuse, id)
@@ -156,7 +168,7 @@ func (l Client) locate(ctx context.Context, id string) (found journal.Located, e
 	switch {
 	case errors.Is(err, fault.ErrUnreachable):
 		err = fmt.Errorf("find what has id %s: no registrar answers that can look for ids: %w", id, err)
-	case err != nil && ctx.Err() == nil && limited.Err() != nil:
+	case err != nil && ctx.Err() == nil && limited.Err() != nil: // The timeout is ours, not the caller's.
 		err = fmt.Errorf("find what has id %s: no registrar has answered within %v: %w", id, l.Engine.Cfg.LinkTimeout, fault.ErrUnreachable)
 	case err != nil:
 		err = fmt.Errorf("find what has id %s: %w", id, err)
@@ -168,7 +180,7 @@ func (l Client) locate(ctx context.Context, id string) (found journal.Located, e
 type unknownID string
 
 func (e unknownID) Error() string {
-	if len(e) < 2*len(identity.UUID{}) {
+	if len(e) < 2*len(identity.UUID{}) { // A whole id has two hex digits for each byte.
 		return "nothing that runs has an id that ends with " + string(e)
 	}
 	return "nothing that runs has the id " + string(e)
@@ -196,7 +208,7 @@ func doubtOf(found journal.Located) string {
 	return found.Doubt
 }
 
-// noAnswer names the first few nodes that did not answer.
+// noAnswer names the first few nodes that did not answer. Its result is the text of a doubt.
 func noAnswer(nodes ...identity.NodeID) string {
 	var names []string
 	for _, n := range nodes[:min(3, len(nodes))] {

@@ -14,7 +14,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// LocateOwner asks a registrar once for the work of owner.
+// LocateOwner asks a registrar once for the work of owner. It waits for LinkTimeout at most. The answer may be
+// incomplete; its fields More, Silent and Doubt say so.
 func (l Client) LocateOwner(ctx context.Context, owner string) (journal.Located, error) {
 	if err := identity.CheckName(owner); err != nil {
 		return journal.Located{}, fmt.Errorf("%w: owner: %w", fault.ErrMisuse, err)
@@ -22,6 +23,7 @@ func (l Client) LocateOwner(ctx context.Context, owner string) (journal.Located,
 	limited, stop := context.WithTimeout(ctx, l.Engine.Cfg.LinkTimeout)
 	defer stop()
 	found, err := journal.LocateOwned(limited, l.Bus, l.Realm, owner)
+	// Registrars of earlier releases do not serve this request, which looks the same as having no registrar.
 	if err != nil && ctx.Err() == nil && (limited.Err() != nil || errors.Is(err, fault.ErrUnreachable)) {
 		err = fmt.Errorf("no registrar answers that knows owners: %w", fault.ErrUnreachable)
 	}
@@ -31,7 +33,8 @@ func (l Client) LocateOwner(ctx context.Context, owner string) (journal.Located,
 	return found, nil
 }
 
-// StopOwner cancels all work of owner, and waits for its end.
+// StopOwner cancels all work of owner, and waits for its end. With an error, it still returns what it has canceled so
+// far.
 func (l Client) StopOwner(ctx context.Context, owner string, cause error) (stopped []journal.Target, err error) {
 	c := ownerCancellation{client: l, owner: owner, cause: cause, seen: make(map[journal.Target]bool)}
 	if err := c.run(ctx); err != nil {
@@ -58,13 +61,14 @@ func isWaiting(t journal.Target) bool { return t.IsRequest() && t.Endpoint == ""
 type ownerCancellation struct {
 	client Client
 	owner  string
-	cause  error
+	cause  error // The canceller's reason; it may be nil.
 
-	notified []journal.Target // Targets that have received this cancel or an earlier one.
-	seen     map[journal.Target]bool
+	notified []journal.Target        // Targets that have received this cancel or an earlier one.
+	seen     map[journal.Target]bool // The same targets as a set, so that later rounds skip them.
 }
 
-// run returns nil when all of the owner's work has received the cancel.
+// run returns nil when all of the owner's work has received the cancel. Unlike an id, an owner may have work on any
+// node, so run fails if a doubt lasts until the deadline.
 func (c *ownerCancellation) run(ctx context.Context) error {
 	deadline, isRepeat := c.client.doubtDeadline(), false
 	for {
@@ -77,8 +81,9 @@ func (c *ownerCancellation) run(ctx context.Context) error {
 		switch isNew := len(c.notified) > before; {
 		case err != nil:
 			return err
-		case isNew && found.More:
-		case len(found.Targets) > 0 && !isRepeat: // Work may have moved between the nodes while they were asked.
+		case isNew && found.More: // The answer was truncated and this round made progress, so ask for the rest.
+		// Work may have moved between the nodes while they were asked, so search once more.
+		case len(found.Targets) > 0 && !isRepeat:
 			isRepeat = true
 		case doubt == "":
 			return nil
@@ -88,8 +93,8 @@ func (c *ownerCancellation) run(ctx context.Context) error {
 	}
 }
 
-// cancel cancels the targets that earlier rounds have not. doubt is the reason why some work may have been missed,
-// or "".
+// cancel cancels the targets that earlier rounds have not. doubt is the reason why some work may have been missed, or
+// "". err joins the failures that another round would not cure.
 func (c *ownerCancellation) cancel(ctx context.Context, found journal.Located) (doubt string, err error) {
 	doubt = doubtOf(found)
 	var waiting, running []journal.Target
@@ -110,7 +115,7 @@ func (c *ownerCancellation) cancel(ctx context.Context, found journal.Located) (
 		switch t := targets[i]; {
 		case failure == nil, errors.Is(failure, engine.ErrEnding):
 			c.notified, c.seen[t] = append(c.notified, t), true
-		case errors.Is(failure, engine.ErrUnknown):
+		case errors.Is(failure, engine.ErrUnknown): // Its node cannot cancel contexts, so it may still run.
 			doubt = failure.Error()
 		case errors.Is(failure, fault.ErrNotFound): // It has just ended.
 		case errors.Is(failure, fault.ErrUnreachable), errors.As(failure, new(*fault.TooSlow)):
@@ -124,6 +129,7 @@ func (c *ownerCancellation) cancel(ctx context.Context, found journal.Located) (
 
 // distinct returns the canceled targets. A request that was also found with its context appears only once.
 func (c *ownerCancellation) distinct() (targets []journal.Target) {
+	// A request and its contexts have the same Opener. Contexts are always listed, and a request only without them.
 	hasContext := make(map[identity.UUID]bool)
 	for _, t := range c.notified {
 		hasContext[t.Opener.UUID] = hasContext[t.Opener.UUID] || !t.IsRequest()
@@ -131,12 +137,13 @@ func (c *ownerCancellation) distinct() (targets []journal.Target) {
 	for _, t := range c.notified {
 		if !t.IsRequest() || !hasContext[t.Opener.UUID] {
 			targets = append(targets, t)
-			hasContext[t.Opener.UUID] = true
+			hasContext[t.Opener.UUID] = true // Rounds may have found a request in two states; list it once.
 		}
 	}
 	return targets
 }
 
+// inDoubt returns the error for work of the owner that may still run. why is the doubt.
 func (c *ownerCancellation) inDoubt(why string) error {
 	return fmt.Errorf("work of %q may still run: %s: %w", c.owner, why, fault.ErrUnreachable)
 }

@@ -20,9 +20,9 @@ const (
 // firstWriteWait. With a fast handler, a record that finds the queue empty is written before the logging call
 // returns. Other records are written soon after, so call Flush before the process exits.
 type Log struct {
-	mu      sync.Mutex // Guards what follows.
-	waiting []logged
-	dropped int
+	mu      sync.Mutex     // Guards what follows.
+	waiting []logged       // The queue, oldest first.
+	dropped int            // Records that were dropped and not reported yet.
 	written chan struct{}  // Closed when the queue is empty again; nil while it is.
 	writer  sync.WaitGroup // Owns the goroutine; Flush waits for written, with a deadline.
 }
@@ -36,7 +36,7 @@ type logged struct {
 
 // Logger returns a logger that writes to log through l.
 func (l *Log) Logger(log *slog.Logger) *slog.Logger {
-	if log.Handler() == slog.DiscardHandler {
+	if log.Handler() == slog.DiscardHandler { // It never blocks, so it needs no queue.
 		return log
 	}
 	return slog.New(&logHandler{l, log.Handler()})
@@ -76,7 +76,8 @@ func (l *Log) put(next logged) (isFirst bool) {
 	return true
 }
 
-// write writes until nothing waits.
+// write passes the queued records to their handlers until the queue is empty. If records were dropped, it adds a
+// warning with their number, through the handler of the last record.
 func (l *Log) write() {
 	for {
 		l.mu.Lock()
@@ -87,7 +88,7 @@ func (l *Log) write() {
 			return
 		}
 		next, dropped := l.waiting[0], 0
-		l.waiting[0] = logged{}
+		l.waiting[0] = logged{}                             // The array must not keep the record alive.
 		if l.waiting = l.waiting[1:]; len(l.waiting) == 0 { // What was dropped came after all of these.
 			dropped, l.dropped = l.dropped, 0
 		}
@@ -104,7 +105,7 @@ func (l *Log) write() {
 // write passes the record to its handler. It ignores errors, as package slog does.
 func (n *logged) write() { _ = n.handler.Handle(n.ctx, n.record) }
 
-// A logHandler is the handler of a Log.
+// A logHandler is a [slog.Handler] that queues its records in log, from where they go to next.
 type logHandler struct {
 	log  *Log
 	next slog.Handler
@@ -115,7 +116,8 @@ func (h *logHandler) Enabled(ctx context.Context, level slog.Level) bool {
 	return h.next.Enabled(ctx, level)
 }
 
-// Handle implements [slog.Handler].
+// Handle implements [slog.Handler]. The record may be written after Handle returns, so it is cloned, and the cancel of
+// ctx must not affect it. Only a caller that finds the queue empty waits; see [Log].
 func (h *logHandler) Handle(ctx context.Context, r slog.Record) error {
 	if h.log.put(logged{context.WithoutCancel(ctx), h.next, r.Clone()}) {
 		h.log.Flush(firstWriteWait)
