@@ -28,6 +28,7 @@ type Access struct {
 	Publish, Subscribe []string
 }
 
+// permissions returns a in the server's form, in which nil also allows everything.
 func (a *Access) permissions() *server.Permissions {
 	if a == nil {
 		return nil
@@ -105,6 +106,7 @@ func (a routeAuth) Check(c server.ClientAuthentication) bool {
 	if a.isAdmitted(c.GetID()) {
 		return true
 	}
+	// Compare with every password, in constant time, so that the time taken reveals nothing about them.
 	ok := 0
 	for _, password := range a.doorman.LinkPasswords() {
 		ok |= subtle.ConstantTimeCompare([]byte(password), []byte(c.GetOpts().Password))
@@ -122,7 +124,7 @@ func remoteAddr(c server.ClientAuthentication) string {
 	if addr := c.RemoteAddress(); addr != nil {
 		return addr.String()
 	}
-	return "this process"
+	return "this process" // A connection without a socket has no address.
 }
 
 // configure makes the options o use a for authentication, and adds a password to each route that has no user.
@@ -130,8 +132,8 @@ func remoteAddr(c server.ClientAuthentication) string {
 // new route gets the current password, which is then stored.
 func (a *clientAuth) configure(o *server.Options, passwords map[string]string) {
 	o.CustomClientAuthentication, o.CustomRouterAuthentication = a, routeAuth{a}
-	o.AlwaysEnableNonce = true
-	if o.Cluster.Name == "" {
+	o.AlwaysEnableNonce = true // Clients need a challenge to sign.
+	if o.Cluster.Name == "" {  // The broker is linked to no other, so it needs no password.
 		return
 	}
 	o.Cluster.Username, o.Cluster.Password = linkUser, a.doorman.LinkPasswords()[0]
@@ -142,7 +144,7 @@ func (a *clientAuth) configure(o *server.Options, passwords map[string]string) {
 		if passwords[route.Host] == "" {
 			passwords[route.Host] = o.Cluster.Password
 		}
-		signed := *route
+		signed := *route // Change a copy, so that the caller's URL gets no password.
 		signed.User = url.UserPassword(linkUser, passwords[route.Host])
 		o.Routes[i] = &signed
 	}

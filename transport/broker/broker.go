@@ -81,10 +81,11 @@ type Config struct {
 // options translates c into the server's options. It returns an error if a route is invalid.
 func (c Config) options() (*server.Options, error) {
 	o := &server.Options{
+		// Linked servers need different names. The suffix is the last group of a new uuid, which is random.
 		ServerName:    cmp.Or(c.Name, "broker") + "-" + identity.New().String()[24:],
 		Host:          cmp.Or(c.Host, "127.0.0.1"),
 		Port:          cmp.Or(c.Port, server.RANDOM_PORT),
-		NoSigs:        true,
+		NoSigs:        true, // Signals belong to the program that embeds the broker.
 		PingInterval:  pingInterval,
 		MaxPingsOut:   pingsMissed,
 		WriteDeadline: writeDeadline,
@@ -98,7 +99,7 @@ func (c Config) options() (*server.Options, error) {
 		// The server replaces port 0 with the one that it listens on.
 		o.ClientAdvertise = net.JoinHostPort(c.Advertise, "0")
 	}
-	if c.ClusterName == "" && c.ClusterPort == 0 && len(c.Routes) == 0 {
+	if c.ClusterName == "" && c.ClusterPort == 0 && len(c.Routes) == 0 { // The broker is linked to no other.
 		return o, nil
 	}
 	o.Cluster = server.ClusterOpts{
@@ -141,7 +142,7 @@ func Start(ctx context.Context, cfg Config) (*Broker, error) {
 		log.log = slog.New(slog.DiscardHandler)
 	}
 	b := &Broker{options: options, passwords: make(map[string]string)}
-	effective := options.Clone()
+	effective := options.Clone() // b.options stays without passwords, because link starts from it.
 	if cfg.Doorman != nil {
 		b.auth = &clientAuth{doorman: cfg.Doorman, log: log.log}
 		b.auth.configure(effective, b.passwords)
@@ -154,7 +155,7 @@ func Start(ctx context.Context, cfg Config) (*Broker, error) {
 	if b.server = s; b.auth != nil {
 		b.auth.server = s
 	}
-	s.SetLoggerV2(log, false, false, false)
+	s.SetLoggerV2(log, false, false, false) // No debug or trace messages.
 	s.Start()
 	if err := exportSystemSubjects(s); err != nil {
 		_ = b.Close() // The error of the start is the one to report.
@@ -162,6 +163,7 @@ func Start(ctx context.Context, cfg Config) (*Broker, error) {
 	}
 	ctx, stop := context.WithTimeout(ctx, startTimeout)
 	defer stop()
+	// Wait in short steps, to notice ctx and a fatal error, such as a port that is taken.
 	for !s.ReadyForConnections(startPoll) {
 		if err := errors.Join(log.fatal(), context.Cause(ctx)); err != nil {
 			_ = b.Close() // The error of the start is the one to report.
@@ -263,6 +265,7 @@ func isHangUp(v any) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
 }
 
+// Fatalf logs an error after which the server cannot go on, and keeps the first one for Start to return.
 func (l *logger) Fatalf(format string, v ...any) {
 	l.record(slog.LevelError, format, v)
 	l.mu.Lock()
@@ -270,6 +273,7 @@ func (l *logger) Fatalf(format string, v ...any) {
 	l.first = cmp.Or(l.first, fmt.Errorf(format, v...))
 }
 
+// record logs a message of the server. It formats the text only if level is enabled.
 func (l *logger) record(level slog.Level, format string, v []any) {
 	if l.log.Enabled(context.Background(), level) {
 		// The text may contain a route's URL with its password, which Hide removes.

@@ -52,6 +52,7 @@ func (b *Broker) IsLinked(id string) bool {
 			shared++
 		}
 	}
+	// The server spreads accounts over a pool of connections, so messages may be missed until the pool is complete.
 	return shared >= server.DEFAULT_ROUTE_POOL_SIZE
 }
 
@@ -63,7 +64,7 @@ func (b *Broker) Link(routes []string) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	routes = slices.Sorted(slices.Values(routes))
-	if slices.Equal(routes, b.routes) {
+	if slices.Equal(routes, b.routes) { // Spare the server a reload, which checks every connection again.
 		return nil
 	}
 	return b.link(routes)
@@ -74,7 +75,7 @@ func (b *Broker) Link(routes []string) error {
 // already.
 func (b *Broker) Renew(route string) error {
 	u, err := url.Parse(route)
-	if err != nil || b.auth == nil {
+	if err != nil || b.auth == nil { // Without a Doorman, routes have no password.
 		return err
 	}
 	b.mu.Lock()
@@ -82,7 +83,7 @@ func (b *Broker) Renew(route string) error {
 	if inUse := b.passwords[u.Host]; inUse == "" || inUse == b.auth.doorman.LinkPasswords()[0] {
 		return nil
 	}
-	delete(b.passwords, u.Host)
+	delete(b.passwords, u.Host) // link then gives the route the current password.
 	return b.link(b.routes)
 }
 
@@ -96,6 +97,7 @@ func (b *Broker) link(routes []string) error {
 	options.Routes = append(options.Routes, urls...)
 	if b.auth != nil {
 		b.auth.configure(options, b.passwords)
+		// Forget the passwords of removed routes, so that a route that returns gets the current one.
 		maps.DeleteFunc(b.passwords, func(host, _ string) bool {
 			return !slices.ContainsFunc(options.Routes, func(u *url.URL) bool { return u.Host == host })
 		})

@@ -18,6 +18,7 @@ func Main(m *testing.M) {
 	if status := m.Run(); status != 0 {
 		os.Exit(status)
 	}
+	// Goroutines may need a moment to exit after Close has returned, so look repeatedly.
 	for deadline := time.Now().Add(testkit.Timeout); ; <-time.After(5 * time.Millisecond) {
 		left := leakedGoroutines()
 		if len(left) == 0 {

@@ -86,7 +86,7 @@ func (p *Port) OpenDirect(cfg DirectConfig) error {
 	}
 	d.closing, d.close = context.WithCancel(context.Background())
 	d.listen = sync.OnceValues(func() (string, error) { return d.bind(at) })
-	if err == nil && at.Port != 0 {
+	if err == nil && at.Port != 0 { // Bind a fixed port now, so that the caller learns if it is taken.
 		_, err = d.listen()
 	}
 	p.mu.Lock()
@@ -95,7 +95,7 @@ func (p *Port) OpenDirect(cfg DirectConfig) error {
 	}
 	if err == nil {
 		p.direct, p.table.directTimeout = d, cmp.Or(cfg.Patience, 750*time.Millisecond)
-		p.seat.Open()
+		p.seat.Open() // This lets Soon wake the writer cheaply; see sleep.
 	}
 	p.mu.Unlock()
 	if err != nil {
@@ -163,7 +163,8 @@ func (d *direct) logFailure(peer identity.UUID, err error) {
 	}
 }
 
-// accept accepts connections on l until d stops, and runs the handshake of each on a new goroutine.
+// accept accepts connections on l until d stops, and runs the handshake of each on a new goroutine, with TLS if
+// encrypted is set.
 func (d *direct) accept(l *net.TCPListener, encrypted bool) {
 	for d.closing.Err() == nil {
 		tcp, err := l.AcceptTCP()
@@ -206,7 +207,8 @@ func (d *direct) sleep(t time.Duration) bool {
 	}
 }
 
-// invite sends an offer to a peer in the background. It never blocks, so p.mu may be held.
+// invite sends an offer to a peer in the background. It never blocks, so p.mu may be held. With too many handshakes in
+// progress, it sends nothing, and shouldOffer causes another try later.
 func (d *direct) invite(to *peer) { d.tryGo(d.dialing, func() { d.sendOffer(to) }) }
 
 // sendOffer asks a peer to connect to this node. The new ticket replaces that of any earlier offer.
@@ -247,7 +249,7 @@ func (d *direct) acceptOffer(to *peer, o *offer) {
 		_ = tcp.Close() // No batch was sent.
 	}
 	d.logFailure(to.id, err)
-	if !d.port.table.offersFirst(to) {
+	if !d.port.table.offersFirst(to) { // If this node offers first, o was already the offer in return.
 		d.sendOffer(to)
 	}
 }

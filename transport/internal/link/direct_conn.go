@@ -69,7 +69,7 @@ func (c *directConn) send(kind byte, data []byte) error {
 	defer c.mu.Unlock()
 	c.isUsed.Store(true)
 	message := append(binary.BigEndian.AppendUint32(append(c.message[:0], kind), uint32(len(data))), data...)
-	if cap(message) <= 2*batchSize {
+	if cap(message) <= 2*batchSize { // Do not hold on to the buffer of a large frame.
 		c.message = message
 	}
 	_, err := c.stream.Write(message)
@@ -103,7 +103,7 @@ func (c *directConn) readLoop(p *Port) (isBroken bool) {
 	from, head := bufio.NewReaderSize(c.stream, 16<<10), make([]byte, messageHeader)
 	for {
 		kind, data, err := readMessage(from, head, maxDirectMessage)
-		if err != nil || Class(kind) > Data {
+		if err != nil || Class(kind) > Data { // Any other kind, such as kindBye, ends the connection in order.
 			return err != nil && !c.isEnded.Load()
 		}
 		p.receiveFrom(c.peer.id, Class(kind), data)
@@ -179,7 +179,7 @@ func (s *socket) Write(data []byte) (int, error) {
 	defer s.mu.Unlock()
 	rest := data
 	switch {
-	case s.waiting == 0:
+	case s.waiting == 0: // Otherwise a direct write would overtake the backlog.
 		rest = rest[s.writeNow(rest):]
 	case s.waiting > maxBacklog:
 		return 0, errBacklog

@@ -49,12 +49,14 @@ func loopbackID() string {
 	return fmt.Sprintf("%.12x", sha256.Sum256([]byte(host+string(boot)+network)))
 }
 
+// newTicket returns the random secret of an offer.
 func newTicket() []byte { return []byte(rand.Text()) }
 
 // maxSignalSize limits the size in bytes of a signalMsg or a hello.
 const maxSignalSize = 4 << 10
 
-// sendSignal publishes n for a peer. It ignores errors, because timeouts recover from a lost message.
+// sendSignal publishes n for a peer. It ignores errors, because timeouts recover from a lost message. If reply is not
+// empty and the peer has no subscription, the broker reports that on reply.
 func (d *direct) sendSignal(to *peer, n signalMsg, reply string) {
 	text, _ := json.Marshal(n) // It cannot fail for these types.
 	_ = d.port.bus.Publish(to.lanes[Control].subject, reply, slices.Concat([]byte{refusal}, d.port.self[:], text))
@@ -120,13 +122,13 @@ func (d *direct) runHandshake(c *directConn, encrypted bool, ticket []byte) (err
 	if err == nil && !dialed {
 		err = h.sendHello()
 	}
-	c.id = binary.BigEndian.Uint64(h.mac(nil))
-	c.tcp.isBuffered = true
+	c.id = binary.BigEndian.Uint64(h.mac(nil)) // Both ends have the ticket, and the id does not reveal it.
+	c.tcp.isBuffered = true                    // From here on, a write must not block the port's writer.
 	return err
 }
 
-// encrypt runs the TLS handshake. It does not verify certificates, because the hellos prove who is at the
-// other end of this particular TLS session.
+// encrypt runs the TLS handshake. It does not verify certificates, because the hellos prove who is at the other end of
+// this particular TLS session. The node that dialed is the client.
 func (h *handshake) encrypt(dialed bool) error {
 	conn := tls.Client(h.conn.tcp, &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true})
 	if !dialed {
@@ -212,7 +214,7 @@ func (h *handshake) readHello() error {
 	if from == nil || from.id != theirs.Node || len(h.ticket) == 0 || !hmac.Equal(theirs.Seal, h.mac(challenge)) {
 		return errors.New("it does not have the ticket of the offer")
 	}
-	if h.conn.peer == nil {
+	if h.conn.peer == nil { // The peer dialed. Clearing the ticket keeps it from being used twice.
 		h.conn.peer, h.conn.peerAddr, from.direct.ticket = from, theirs.At, nil
 	}
 	return nil

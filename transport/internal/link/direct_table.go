@@ -52,8 +52,9 @@ func (s *directState) setRefusing(connID uint64, isRefusing bool) {
 // so that two nodes open only one connection.
 func (t *table) offersFirst(p *peer) bool { return bytes.Compare(t.self[:], p.id[:]) < 0 }
 
-// shouldOffer counts a message that goes to p over the bus, and reports whether to offer a direct connection
-// now. If so, it also sets the delay before the next offer.
+// shouldOffer counts a message that goes to p over the bus, and reports whether to offer a direct connection now. If
+// so, it also sets the delay before the next offer. The peer must be known to understand offers, and the port must have
+// room for a connection.
 func (t *table) shouldOffer(now time.Time, p *peer) bool {
 	s := &p.direct
 	if s.sent++; s.sent < offerAfter || now.Before(s.offerAt) {
@@ -88,7 +89,7 @@ func (t *table) detach(now time.Time, p *peer) *directConn {
 		return nil
 	}
 	delete(t.directPeers, p.id)
-	if p.direct.conn = nil; now.Sub(p.direct.since) >= maxOfferDelay {
+	if p.direct.conn = nil; now.Sub(p.direct.since) >= maxOfferDelay { // It has worked for long, so offer again soon.
 		p.direct.delay = 0
 	}
 	t.resume(now, p)
@@ -101,7 +102,7 @@ func (t *table) blockedAt(l *lane) time.Time {
 	switch s := &l.peer.direct; {
 	case s.conn == nil:
 		return time.Time{}
-	case s.since.After(l.waitingSince):
+	case s.since.After(l.waitingSince): // A new connection gets the full timeout.
 		return s.since.Add(t.directTimeout)
 	}
 	return l.waitingSince.Add(t.directTimeout)

@@ -19,7 +19,7 @@ func writeNow(c *net.TCPConn) func([]byte) int {
 	var n int
 	write := func(fd uintptr) bool { // Made once, so that a write allocates nothing.
 		n, _ = quiet.Write(fd, data)
-		return true
+		return true // Do not wait for the socket to become writable.
 	}
 	return func(b []byte) int {
 		if data, n = b, 0; err == nil {
@@ -43,7 +43,7 @@ func readQuietly(c *net.TCPConn) func([]byte) (int, error) {
 	var failure error
 	read := func(fd uintptr) bool {
 		n, failure = quiet.Read(fd, data)
-		return !errors.Is(failure, syscall.EAGAIN)
+		return !errors.Is(failure, syscall.EAGAIN) // False makes raw.Read wait for data and try again.
 	}
 	return func(b []byte) (int, error) {
 		data = b
@@ -52,7 +52,7 @@ func readQuietly(c *net.TCPConn) func([]byte) (int, error) {
 		switch {
 		case err != nil:
 			return 0, err
-		case errors.Is(failure, syscall.EINTR):
+		case errors.Is(failure, syscall.EINTR): // A signal interrupted the call. c.Read retries by itself.
 			return c.Read(b)
 		case n == 0 && len(b) > 0:
 			return 0, io.EOF

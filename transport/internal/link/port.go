@@ -166,7 +166,7 @@ func (c PortConfig) Listen(bus pubsub.Bus, self identity.UUID, receiver Receiver
 		table: newTable(realm, self, min(cmp.Or(c.Grace, defaultGrace), maxGrace)),
 	}
 	p.table.versions = p.versions
-	p.timer.Stop()
+	p.timer.Stop() // armTimer sets it when something is due.
 	if dialer := pubsub.FailoverOf(bus); dialer != nil {
 		p.backups.dialer, p.backups.all, p.table.failovers = dialer, make(map[string]*backup), make(map[identity.UUID]*peer)
 		p.backups.closing, p.backups.close = context.WithCancel(context.Background())

@@ -111,7 +111,7 @@ func (p *Port) recordArrival(from identity.UUID, via pubsub.Bus) {
 // run serves the failovers of the port, until there has been none for backupIdle or the port closes.
 func (b *backup) run() {
 	defer b.disconnect()
-	tick := time.NewTicker(probeEvery / 2)
+	tick := time.NewTicker(probeEvery / 2) // At probeEvery, a tick that is slightly early would skip a probe.
 	defer tick.Stop()
 	for usedAt := time.Now(); ; {
 		if b.bus != nil && b.bus.Err() != nil {
@@ -124,7 +124,7 @@ func (b *backup) run() {
 		if len(peers) > 0 {
 			usedAt = time.Now()
 		}
-		if b.bus == nil && isProbing {
+		if b.bus == nil && isProbing { // Dial only while a peer has yet to be reached.
 			b.connect()
 		}
 		if b.bus != nil && b.serve(peers) != nil {
@@ -169,7 +169,7 @@ func (b *backup) connect() {
 	}
 	b.bus, b.peers = bus, make(map[identity.UUID]*listener)
 	if !b.claim(broker) {
-		b.dialAt = time.Now().Add(failoverIdle)
+		b.dialAt = time.Now().Add(failoverIdle) // Another backup serves that broker, so wait longer.
 		b.disconnect()
 		return
 	}
@@ -242,7 +242,7 @@ func (b *backup) listen(from identity.UUID) error {
 	return errors.Join(errs...)
 }
 
-// probe sends a probe to a peer if one is due.
+// probe sends a probe to a peer if one is due. l is that peer's listener, and records when the last one was sent.
 func (b *backup) probe(to *peer, l *listener) {
 	p, now := b.port, time.Now()
 	var data []byte

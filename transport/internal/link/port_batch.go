@@ -67,7 +67,7 @@ type ack struct {
 // append adds the header to b.
 func (h *header) append(b []byte) []byte {
 	b = append(append(b, cmp.Or(h.version, currentVersions.Newest)), h.sender[:]...)
-	flags := len(b)
+	flags := len(b) // The index of the flags, which are set as the fields are added.
 	b = append(b, 0)
 	if h.number > 0 {
 		b[flags] |= flagNumbered
@@ -132,7 +132,7 @@ func (h *header) parseNumbers(flags byte, rest []byte) ([]byte, bool) {
 		if f&flagAck != 0 {
 			h.acks[class] = ack{next(), next(), f&flagResend != 0}
 			ok = ok && h.acks[class].session > 0
-		} else if f&flagResend != 0 {
+		} else if f&flagResend != 0 { // A request to resend needs an ack that says from where.
 			ok = false
 		}
 	}
@@ -151,5 +151,5 @@ func appendFrame(b, head, body []byte) []byte {
 func nextFrame(frames []byte) (frame, rest []byte) {
 	size, n := binary.Uvarint(frames)
 	end := n + int(size)
-	return frames[n:end:end], frames[end:]
+	return frames[n:end:end], frames[end:] // The capacity keeps an append from overwriting the next frame.
 }

@@ -43,8 +43,8 @@ func (p *peer) isProbing() bool {
 	return !p.failover.since.IsZero() && !p.isAllAcked() && !p.ackedAt.After(p.failover.since)
 }
 
-// stalledAt returns when a failover begins if l, which waits for an acknowledgment, gets none. It is
-// zero if a failover cannot help.
+// stalledAt returns when a failover begins if l, which waits for an acknowledgment, gets none. It is zero if a failover
+// cannot help. The wait starts anew with each acknowledgment of either class, and with each restart of the failover.
 func (t *table) stalledAt(l *lane) time.Time {
 	p := l.peer
 	if t.failovers == nil || p.isAbsent {
@@ -55,7 +55,7 @@ func (t *table) stalledAt(l *lane) time.Time {
 
 // failOver begins or restarts the failover of p.
 func (t *table) failOver(now time.Time, p *peer) {
-	t.needsBackups = t.needsBackups || !p.isProbing()
+	t.needsBackups = t.needsBackups || !p.isProbing() // If p is being probed, backups are running already.
 	p.failover = failover{since: now, usedAt: now}
 	t.failovers[p.id] = p
 	t.schedule(p, now.Add(failoverIdle))
@@ -74,7 +74,7 @@ func (t *table) tickFailover(now time.Time, p *peer) time.Time {
 		f.usedAt = now
 	}
 	switch end := f.usedAt.Add(failoverIdle); {
-	case f.since.IsZero():
+	case f.since.IsZero(): // There is no failover.
 	case now.Before(end):
 		return end
 	default:
@@ -143,7 +143,7 @@ func (t *table) probeMessage(p *peer) []byte {
 		h.session, h.number, h.dirty = p.session, b.number, p.isDirty
 		return append(h.append(nil), b.data[batchHeader:]...)
 	}
-	if p.in.session == 0 {
+	if p.in.session == 0 { // There is neither a batch to repeat nor one to acknowledge.
 		return nil
 	}
 	return h.append(nil)

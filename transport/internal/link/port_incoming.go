@@ -64,7 +64,7 @@ func (in *incoming) receive(now time.Time, class Class, h *header, size int) (v 
 	c.last++
 	c.bytes += size
 	c.batches++
-	c.resend = false
+	c.resend = false // Any gap that was to be reported has been filled.
 	c.scheduleAck(now)
 	return batchAccepted, lost
 }
@@ -116,7 +116,7 @@ func (in *incoming) takeAcks() (acks [2]ack) {
 // returnAcks schedules acknowledgments again that could not be sent.
 func (in *incoming) returnAcks(now time.Time, acks [2]ack) {
 	for i, a := range acks {
-		if a.session == in.session && a.session != 0 {
+		if a.session == in.session && a.session != 0 { // The ack of a session that has ended meanwhile is useless.
 			in.classes[i].scheduleAck(now)
 			in.classes[i].resend = in.classes[i].resend || a.resend
 		}
@@ -128,7 +128,7 @@ func (in *incoming) returnAcks(now time.Time, acks [2]ack) {
 func (in *incoming) requestResend(now time.Time) {
 	for i := range in.classes {
 		in.classes[i].scheduleAck(now)
-		in.classes[i].resend = in.session != 0
+		in.classes[i].resend = in.session != 0 // Without a session, there is nothing to resend.
 	}
 }
 

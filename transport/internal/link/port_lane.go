@@ -160,7 +160,7 @@ func (l *lane) take(now time.Time) *batch {
 	if b := l.resendNext; b != nil {
 		b.isResent = true
 		l.resendNext = b.next
-		if l.probe == b.number {
+		if l.probe == b.number { // A probe is resent alone.
 			l.resendNext = nil
 		}
 		return b
@@ -172,7 +172,7 @@ func (l *lane) take(now time.Time) *batch {
 	}
 	l.last++
 	b.number, b.takenAt = l.last, now
-	if l.window.first == nil {
+	if l.window.first == nil { // Otherwise the timer is already running for an older batch.
 		l.awaitAck(now)
 	}
 	l.window.push(b)
@@ -182,7 +182,7 @@ func (l *lane) take(now time.Time) *batch {
 
 // putBack makes the lane resend from b onward, after the bus has refused b.
 func (l *lane) putBack(b *batch) {
-	if l.resendNext == nil || b.number < l.resendNext.number {
+	if l.resendNext == nil || b.number < l.resendNext.number { // Do not skip an older batch that is due for a resend.
 		l.resendNext, l.probe = b, 0
 	}
 }
@@ -212,12 +212,12 @@ func (l *lane) advance(now time.Time, number uint64, done func(*batch)) {
 	for b := l.window.first; b != nil && b.number <= number; b = l.window.first {
 		l.window.pop()
 		l.cost -= b.cost()
-		if b.number == number {
+		if b.number == number { // Only the newest batch is measured: older ones have also waited for it.
 			l.pace.acknowledged(now.Sub(b.takenAt), b.isResent, inFlight-l.cost, inFlight, number, l.last)
 		}
 		done(b)
 	}
-	if skipTo {
+	if skipTo { // The batch that was to be resent next has arrived, so go on with the oldest that has not.
 		l.resendNext = l.window.first
 	}
 	l.awaitAck(now)
@@ -247,7 +247,7 @@ func (l *lane) retryIfDue(now time.Time) time.Time {
 	}
 	l.retry = min(2*l.retry, maxRetryDelay)
 	l.retryAt = now.Add(l.retry)
-	if l.resendNext == nil {
+	if l.resendNext == nil { // Otherwise a resend is already under way.
 		l.resendNext, l.probe = l.window.first, l.window.first.number
 	}
 	return l.retryAt

@@ -142,7 +142,7 @@ func (t *table) takeBatch(now time.Time, l *lane) outMsg {
 	h := header{version: t.version(p), sender: t.self, session: p.session, number: b.number, dirty: p.isDirty, acks: p.in.takeAcks()}
 	var room [batchHeader]byte
 	head := h.append(room[:0])
-	start := batchHeader - len(head)
+	start := batchHeader - len(head) // The header ends where the frames begin, so they need not be moved.
 	copy(b.data[start:], head)
 	return outMsg{l.subject, l.reply, b.data[start:], p, l, b, h.acks}
 }
@@ -194,7 +194,7 @@ func (t *table) published(now time.Time, msg outMsg, err error) {
 		t.publishedBatch(now, msg.lane, msg.b, err)
 	}
 	if err == nil {
-		if t.isDisconnected {
+		if t.isDisconnected { // The bus works again, and not every bus reports that itself.
 			t.restore(now)
 		}
 		return
@@ -216,7 +216,7 @@ func (t *table) publishedBatch(now time.Time, l *lane, b *batch, err error) {
 		l.retryAt = now.Add(l.retry) // Time spent in Publish does not count toward the timeout.
 	}
 	switch {
-	case err != nil:
+	case err != nil: // A batch that the bus has refused is not counted.
 	case b.published:
 		t.stats.BatchesResent++
 	default:
@@ -226,7 +226,7 @@ func (t *table) publishedBatch(now time.Time, l *lane, b *batch, err error) {
 		t.countFlushed(b)
 	}
 	switch {
-	case b.dropped:
+	case b.dropped: // It was acknowledged or given up during the publish, so release could not finish.
 		t.release(b)
 	case err != nil:
 		l.putBack(b)
@@ -234,11 +234,12 @@ func (t *table) publishedBatch(now time.Time, l *lane, b *batch, err error) {
 	}
 }
 
-// release removes an acknowledged or dropped batch from the totals, and keeps its buffer for reuse.
+// release removes an acknowledged or dropped batch from the totals, and keeps its buffer for reuse. If b is being
+// published, its buffer is still in use, and the rest waits for a second call.
 func (t *table) release(b *batch) {
 	if !b.dropped {
 		b.dropped = true
-		if b.number > 0 {
+		if b.number > 0 { // It was in the window, and not in the queue.
 			t.unacked -= b.cost()
 		} else {
 			t.waiting -= len(b.data)
@@ -250,7 +251,7 @@ func (t *table) release(b *batch) {
 	if !b.published {
 		t.countFlushed(b)
 	}
-	if len(t.spare) < spareBatches && cap(b.data) <= 2*batchSize {
+	if len(t.spare) < spareBatches && cap(b.data) <= 2*batchSize { // Do not hold on to the buffer of a large frame.
 		*b = batch{data: b.data}
 		t.spare = append(t.spare, b)
 	}

@@ -43,7 +43,7 @@ func (p *pace) acknowledged(rtt time.Duration, isRepeated bool, arrived, inFligh
 		return
 	}
 	if p.minRTT == 0 || rtt < p.minRTT {
-		p.minRTT = max(rtt, 1)
+		p.minRTT = max(rtt, 1) // Zero would mean that nothing was measured.
 	}
 	switch {
 	case rtt <= p.minRTT+paceSlack/2:

@@ -63,7 +63,7 @@ func (p *Port) receiveFrom(peer identity.UUID, class Class, data []byte) {
 			p.receiver.Receive(from.id, class, frame)
 		}
 	}
-	if v == batchAccepted || v == batchGap {
+	if v == batchAccepted || v == batchGap { // Only these can make an acknowledgment urgent.
 		p.ackIfUrgent(from)
 	}
 }
@@ -72,7 +72,7 @@ func (p *Port) receiveFrom(peer identity.UUID, class Class, data []byte) {
 func (p *Port) receiveAcks(now time.Time, class Class, h *header) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if from := p.table.peers[h.sender]; from != nil {
+	if from := p.table.peers[h.sender]; from != nil { // An unknown peer has nothing to acknowledge.
 		p.table.receive(now, from, class, h, 0)
 		p.wakeWriter()
 	}

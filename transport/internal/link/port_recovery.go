@@ -75,7 +75,7 @@ func (t *table) tick(now time.Time) {
 			t.scheduleTick(t.downUntil)
 		}
 	}
-	t.dueNow = t.dueNow[:0]
+	t.dueNow = t.dueNow[:0] // Collect the peers first: one that is due again at once would keep the loop going.
 	for len(t.timers) > 0 && !now.Before(t.timers[0].checkAt) {
 		t.dueNow = append(t.dueNow, heap.Pop(&t.timers).(*peer)) // The heap holds only peers.
 	}
@@ -88,9 +88,9 @@ func (t *table) tick(now time.Time) {
 	}
 }
 
-// tickPeer handles the timeouts of p. Depending on how long a lane has waited for an acknowledgment, it
-// resends a batch, detaches the direct connection, starts a failover, or gives up the link. It also queues
-// delayed acknowledgments that are due. It returns when to check p again, or zero if nothing is pending.
+// tickPeer handles the timeouts of p. Depending on how long a lane has waited for an acknowledgment, it resends a
+// batch, detaches the direct connection, starts a failover, or gives up the link. It also queues delayed
+// acknowledgments that are due. It returns when to check p again, or zero if nothing is pending.
 func (t *table) tickPeer(now time.Time, p *peer, isLate bool) (next time.Time) {
 	for class := range p.lanes {
 		l := &p.lanes[class]
@@ -99,7 +99,7 @@ func (t *table) tickPeer(now time.Time, p *peer, isLate bool) (next time.Time) {
 		}
 		// Each new acknowledgment restarts the grace period, so a link that is only slow is not lost.
 		end := l.waitingSince.Add(t.grace)
-		if isLate {
+		if isLate { // This process was paused, so acknowledgments may be waiting to be read; see lateTick.
 			end = now.Add(lateTick)
 		}
 		if !now.Before(end) {
@@ -197,7 +197,7 @@ func (t *table) drop(p *peer) (frames int) {
 	for class := range p.lanes {
 		p.lanes[class].clear(func(b *batch) {
 			frames += b.frames
-			t.stats.BatchesLost += uint64(min(b.frames, 1))
+			t.stats.BatchesLost += uint64(min(b.frames, 1)) // An empty batch is only a notification.
 			t.release(b)
 		})
 	}

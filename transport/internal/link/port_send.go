@@ -164,7 +164,7 @@ func (p *Port) Wake() {
 func (p *Port) Soon() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.wasSoon = true; p.ticket == 0 {
+	if p.wasSoon = true; p.ticket == 0 { // The writer is not on the seat. wasSoon makes it sleep there next.
 		p.wakeWriter()
 		return
 	}

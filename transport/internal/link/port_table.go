@@ -171,6 +171,7 @@ func (t *table) peerForReceive(now time.Time, id identity.UUID) *peer {
 	return t.add(id)
 }
 
+// add adds a peer without checking maxPeers; its callers decide whether there is room.
 func (t *table) add(id identity.UUID) *peer {
 	p := &peer{id: id}
 	for class := range p.lanes {
@@ -207,16 +208,16 @@ func (p *peer) isIdle() bool {
 	return p.isAllAcked() && p.lanes[Control].waiting.first == nil && p.lanes[Data].waiting.first == nil
 }
 
-// receive processes the header of a batch from p, starting with its acknowledgments. The result says whether
-// the caller should deliver the frames. If lost is set, frames that p sent earlier will never arrive.
+// receive processes the header of a batch of size bytes from p, starting with its acknowledgments. The result says
+// whether the caller should deliver the frames. If lost is set, frames that p sent earlier will never arrive.
 func (t *table) receive(now time.Time, p *peer, class Class, h *header, size int) (v batchResult, lost bool) {
 	t.recordVersion(p, h.version)
-	p.direct.misses, p.isAbsent = 0, false
+	p.direct.misses, p.isAbsent = 0, false // The peer is alive, whatever brokers have reported.
 	// A peer requests a resend of both classes when it has a new connection. The network path may have
 	// changed, so the measured pace is discarded.
 	isBack := h.acks[Control].resend && h.acks[Data].resend
 	for c, a := range h.acks {
-		if a.session != 0 && a.session == p.session {
+		if a.session != 0 && a.session == p.session { // An ack of an earlier session is outdated.
 			l := &p.lanes[c]
 			l.acknowledge(now, a.number, a.resend, t.release)
 			if isBack {
@@ -225,7 +226,7 @@ func (t *table) receive(now time.Time, p *peer, class Class, h *header, size int
 			t.markReady(l)
 		}
 	}
-	if h.number == 0 {
+	if h.number == 0 { // The batch carries only acknowledgments.
 		return batchAccepted, false
 	}
 	p.usedAt = now
@@ -275,8 +276,9 @@ func (t *table) queueAllAcks() {
 // have been published too, unless the bus is down.
 func (t *table) isDrained() bool { return t.unsent == 0 && !t.hasWork() }
 
-// isAckedUpTo reports whether all batches with a serial number of at most upTo have been acknowledged or
-// dropped. It ignores batches for which needsAck is not set.
+// isAckedUpTo reports whether all batches with a serial number of at most upTo have been acknowledged or dropped. It
+// ignores batches for which needsAck is not set. It looks only at the start of each list, because the lists are in the
+// order of serial numbers.
 func (t *table) isAckedUpTo(upTo uint64) bool {
 	for _, p := range t.peers {
 		for i := range p.lanes {

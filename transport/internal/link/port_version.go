@@ -70,10 +70,10 @@ func (p *Port) checkVersion(peer identity.UUID, data []byte) bool {
 		defer p.mu.Unlock()
 		p.table.handleRefusal(time.Now(), sender, Versions{data[refusalSize-2], data[refusalSize-1]})
 		p.wakeWriter()
-	case version == refusal && p.receiveSignal(sender, data):
+	case version == refusal && p.receiveSignal(sender, data): // A signalMsg also begins with a zero byte.
 	case version == refusal || sender == p.self:
 		p.malformed.Add(1)
-	default:
+	default: // The batch has a version that this node cannot read.
 		p.malformed.Add(1)
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -117,7 +117,7 @@ func (t *table) recordVersion(p *peer, version uint8) {
 // the batches in the newest common version. If there is none, the link is lost for good.
 func (t *table) handleRefusal(now time.Time, id identity.UUID, theirs Versions) {
 	p := t.peers[id]
-	if p == nil || p.versionErr != nil {
+	if p == nil || p.versionErr != nil { // Nothing was sent to it, or the loss is already reported.
 		return
 	}
 	version, err := t.versions.common(theirs)
@@ -127,7 +127,7 @@ func (t *table) handleRefusal(now time.Time, id identity.UUID, theirs Versions) 
 		p.versionErr = err
 		t.drop(p)
 		t.losses = append(t.losses, loss{id, err})
-	case version != t.version(p):
+	case version != t.version(p): // Otherwise an earlier refusal has already caused the switch.
 		p.version = version
 		t.resendAll(now, p)
 	}

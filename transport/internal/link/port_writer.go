@@ -47,6 +47,7 @@ func (p *Port) publish(now time.Time) bool {
 		return false
 	}
 	via, backup := msg.peer.direct.conn, msg.peer.failover.via
+	// Only messages that go through a broker count toward an offer of a direct connection.
 	if via == nil && p.direct != nil && !p.closed && p.table.shouldOffer(now, msg.peer) {
 		p.direct.invite(msg.peer)
 	}
@@ -77,7 +78,7 @@ func (p *Port) transmit(msg *outMsg, via *directConn, backup pubsub.Bus) error {
 		if (down == nil || p.isMoving(down)) && via.send(byte(class), msg.data) == nil {
 			return nil
 		}
-		via.shutdown()
+		via.shutdown() // The message goes another way, and the connection's goroutines detach it.
 	}
 	if backup != nil && backup.Publish(msg.subject, msg.reply, msg.data) == nil {
 		return nil
@@ -122,16 +123,16 @@ func (p *Port) sleep() {
 	p.armTimer()
 	p.isAsleep = true
 	p.updateIdle()
-	if p.wasSoon {
+	if p.wasSoon { // Senders use Soon, so wait where its next call can wake the writer cheaply.
 		p.ticket, p.wasSoon = p.seat.Take(), false
 	}
 	ticket := p.ticket
 	p.mu.Unlock()
-	isPassed := p.seat.Wait(context.Background(), ticket)
+	isPassed := p.seat.Wait(context.Background(), ticket) // Without a ticket, it returns at once.
 	isTimer := false
 	select {
 	case <-p.work:
-		if !isPassed {
+		if !isPassed { // After a Pass, the other goroutines have already had their turn.
 			// Let other senders run first. With many callers, ten frames then share a batch instead of two.
 			runtime.Gosched()
 		}
@@ -142,7 +143,7 @@ func (p *Port) sleep() {
 	p.isAsleep, p.ticket = false, 0
 	p.updateIdle()
 	if isTimer {
-		p.timerAt = time.Time{}
+		p.timerAt = time.Time{} // The timer has fired, so armTimer must set it anew.
 	}
 }
 

@@ -104,7 +104,7 @@ func (b *MemoryBus) Publish(subject, reply string, data []byte) error {
 		return fmt.Errorf("publish %s: %w", subject, err)
 	}
 	m := message{subject: subject, reply: reply, data: data}
-	if b.memory.deliver(b, m) == 0 && reply != "" {
+	if b.memory.deliver(b, m) == 0 && reply != "" { // As NATS does, report that there is no subscriber.
 		b.memory.deliver(b, message{subject: reply, noResponders: true})
 	}
 	return nil
@@ -119,7 +119,7 @@ func (m *Memory) deliver(from *MemoryBus, msg message) int {
 	var queues [][]*subscription
 	offer := func(s *subscription) {
 		switch {
-		case msg.noResponders && s.bus != from, s.bus.isDown:
+		case msg.noResponders && s.bus != from, s.bus.isDown: // s gets nothing, and does not count as a subscriber.
 		case s.queue == "":
 			m.deliverTo(from, s, msg)
 			delivered++
@@ -153,6 +153,7 @@ func (m *Memory) deliver(from *MemoryBus, msg message) int {
 // deliverTo passes msg to one subscription, through the faults between the two buses if there are any. m.mu
 // must be held.
 func (m *Memory) deliverTo(from *MemoryBus, s *subscription, msg message) {
+	// A no-responders notice comes from the broker, so the faults between buses do not apply to it.
 	if m.faults.faulty > 0 && !msg.noResponders {
 		if w := m.faults.paths[direction{from, s.bus}]; w != nil {
 			w.send(s, msg)
@@ -162,7 +163,8 @@ func (m *Memory) deliverTo(from *MemoryBus, s *subscription, msg message) {
 	s.push(msg)
 }
 
-// push queues a copy of m, unless the queue is full or has ended.
+// push queues a copy of m, unless the queue is full or has ended. The subscription of a request has no queue, and takes
+// only one message. push never blocks.
 func (s *subscription) push(m message) {
 	if s.answer != nil {
 		m.data = slices.Clone(m.data)
@@ -198,7 +200,7 @@ func (s *subscription) pop() (message, bool) {
 		return message{}, false
 	}
 	m := s.waiting[0]
-	s.waiting[0] = message{}
+	s.waiting[0] = message{} // Let the garbage collector free the data.
 	s.waiting = s.waiting[1:]
 	s.bytes -= m.size()
 	return m, true
@@ -243,7 +245,7 @@ func (b *MemoryBus) add(s *subscription) error {
 	} else {
 		mem.exact[key] = append(mem.exact[key], s)
 	}
-	if s.answer == nil {
+	if s.answer == nil { // A request reads its answer itself.
 		b.readers.Go(func() {
 			for m, ok := s.pop(); ok && b.waitUnstalled(nil); m, ok = s.pop() {
 				s.handle(m.subject, m.reply, m.data)
@@ -265,7 +267,8 @@ func (m *Memory) remove(s *subscription) {
 	}
 }
 
-// exactKey returns the key of pattern in Memory.exact, or "" if the pattern belongs in Memory.wild.
+// exactKey returns the key of pattern in Memory.exact, or "" if the pattern belongs in Memory.wild. A subject without
+// wildcards is its own key, and a.b.* has the key "a.b.". No subject ends with a dot, so the two kinds cannot collide.
 func exactKey(pattern string) string {
 	if key := strings.TrimSuffix(pattern, "*"); !pubsub.MayHaveWildcard(key) && (key == pattern || strings.HasSuffix(key, ".")) {
 		return key
@@ -308,7 +311,7 @@ func (b *MemoryBus) Request(ctx context.Context, subject string, data []byte) ([
 	select {
 	case m := <-s.answer:
 		switch {
-		case !b.waitUnstalled(ctx.Done()):
+		case !b.waitUnstalled(ctx.Done()): // A stalled bus has the answer, but may not see it yet.
 			return nil, fmt.Errorf("request %s: %w", subject, cmp.Or(context.Cause(ctx), fault.ErrClosed))
 		case m.noResponders:
 			return nil, fmt.Errorf("request %s: %w", subject, fault.ErrUnreachable)

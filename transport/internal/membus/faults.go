@@ -138,6 +138,7 @@ func (m *Memory) path(from, to *MemoryBus) *memoryPath {
 	key := direction{from, to}
 	p := m.faults.paths[key]
 	if p == nil {
+		// Each direction has its own random numbers, so traffic on one path does not change the decisions of another.
 		source := rand.NewPCG(m.faults.seed, from.number<<32|to.number)
 		p = &memoryPath{to: to, counts: &m.faults.counts, random: rand.New(source)}
 		if m.faults.paths == nil {
@@ -166,7 +167,7 @@ func (m *Memory) dropBus(b *MemoryBus) {
 		if d.to == b {
 			p.dropAll()
 		}
-		gone := d.to == b || d.from == b && p.isIdle()
+		gone := d.to == b || d.from == b && p.isIdle() // A path from b stays while it has messages to deliver.
 		if gone {
 			m.faults.faulty -= p.faulty()
 		}
@@ -189,7 +190,8 @@ func (b *MemoryBus) Release() {
 	}
 }
 
-// waitUnstalled waits while the bus is stalled. It returns false if the bus or stop is closed first.
+// waitUnstalled waits while the bus is stalled. It returns false if the bus or stop is closed first. stop may be nil.
+// It loops because the bus may be stalled again right after a Release.
 func (b *MemoryBus) waitUnstalled(stop <-chan struct{}) bool {
 	for s := b.stalled.Load(); s != nil; s = b.stalled.Load() {
 		select {
@@ -229,7 +231,7 @@ func (b *MemoryBus) Reconnect() {
 	wasDown := b.isDown
 	b.isDown = false
 	b.memory.mu.Unlock()
-	if wasDown {
+	if wasDown { // The lock is released first, because the callbacks may use the bus.
 		b.restore.Call()
 	}
 }

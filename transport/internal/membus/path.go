@@ -81,20 +81,21 @@ func (p *memoryPath) send(to *subscription, msg message) {
 		return
 	}
 	now := time.Now()
-	overtaken := p.overtake()
-	msg.data = slices.Clone(msg.data)
+	overtaken := p.overtake()         // Before hold, so that the new message does not overtake itself.
+	msg.data = slices.Clone(msg.data) // The publisher may reuse its buffer while the message is held.
 	p.hold(heldMessage{to, msg, now.Add(f.copies[0].delay), f.copies[0].behind}, now)
 	if f.duplicate {
 		p.counts.duplicated.Add(1)
 		p.hold(heldMessage{to, msg, now.Add(f.copies[1].delay), f.copies[1].behind}, now)
 	}
-	for _, u := range overtaken {
+	for _, u := range overtaken { // They go behind the message that has overtaken them.
 		p.enqueue(u)
 	}
 	p.deliver(now)
 }
 
-// hold adds a message to inOrder or to reordered. It drops the message if the path is full.
+// hold adds a message to inOrder or to reordered. It drops the message if the path is full. A message that is to be
+// overtaken waits for that up to reorderTimeout beyond its delay.
 func (p *memoryPath) hold(u heldMessage, now time.Time) {
 	if len(p.inOrder)+len(p.reordered) >= maxMessages || p.bytes+u.msg.size() > maxBytes {
 		p.to.dropped.Add(1)
@@ -131,7 +132,7 @@ func (p *memoryPath) overtake() (done []heldMessage) {
 			left = append(left, u)
 			continue
 		}
-		u.due = u.due.Add(-reorderTimeout)
+		u.due = u.due.Add(-reorderTimeout) // It need not wait any longer, so take back what hold has added.
 		done = append(done, u)
 	}
 	clear(p.reordered[len(left):])
@@ -156,12 +157,13 @@ func (p *memoryPath) deliver(now time.Time) {
 	p.arm(now)
 }
 
+// arrive passes u to its subscription. The caller holds p.mu, and removes u from its list.
 func (p *memoryPath) arrive(u heldMessage) {
 	p.bytes -= u.msg.size()
 	u.to.push(u.msg)
 }
 
-// arm sets the timer to the next arrival.
+// arm sets the timer to the next arrival, or stops it if no message is in flight. p.mu must be held.
 func (p *memoryPath) arm(now time.Time) {
 	var next time.Time
 	if len(p.inOrder) > 0 {
@@ -175,7 +177,7 @@ func (p *memoryPath) arm(now time.Time) {
 	if p.timer != nil && next.Equal(p.next) {
 		return
 	}
-	if p.timer != nil && p.timer.Stop() {
+	if p.timer != nil && p.timer.Stop() { // Its function will not run, so release its count here.
 		p.to.readers.Done()
 	}
 	p.timer, p.next = nil, next
@@ -228,7 +230,7 @@ func (p *memoryPath) dropAllLocked() {
 // reset empties both lists and stops the timer.
 func (p *memoryPath) reset() {
 	p.inOrder, p.reordered, p.bytes, p.last = nil, nil, 0, time.Time{}
-	p.arm(time.Time{})
+	p.arm(time.Time{}) // With empty lists, arm does not use the time.
 }
 
 // isIdle reports whether p holds nothing.
@@ -238,7 +240,7 @@ func (p *memoryPath) isIdle() bool {
 	return len(p.inOrder)+len(p.reordered) == 0
 }
 
-// faulty returns 1 if the path is cut or has a fault, and otherwise 0.
+// faulty returns what the path adds to faults.faulty: 1 if it is cut or has a fault, and otherwise 0.
 func (p *memoryPath) faulty() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()

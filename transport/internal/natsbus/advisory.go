@@ -104,8 +104,9 @@ func (n *NATS) account(ctx context.Context) (string, error) {
 	return info.Data.Account, nil
 }
 
-// checkAdvisories opens and closes a test connection, and waits for the signal on checked that the server has
-// reported it. It tries up to checkTries times.
+// checkAdvisories opens and closes a test connection, and waits for the signal on checked that the server has reported
+// it. It tries up to checkTries times. subject is where the advisories arrive. If the server has denied the
+// subscription to it, that denial is the error.
 func (n *NATS) checkAdvisories(ctx context.Context, subject string, checked <-chan struct{}) error {
 	for range checkTries {
 		if err := n.Flush(ctx); err != nil { // After the round trip, a denial of the subscription has arrived.

@@ -26,14 +26,18 @@ type failoverHook = pubsub.FailoverHook
 // failover implements [pubsub.Failover] for a bus. It is a type of its own because the methods of NATS are public.
 type failover struct{ bus *NATS }
 
+// BrokerAddrs implements [pubsub.Failover]. The addresses include credentials, so they must not be logged as they are.
 func (f failover) BrokerAddrs() []string { return f.bus.brokers.all() }
 
+// IsMoving implements [pubsub.Failover]. bus is what the port uses, which is not a *NATS if a user has wrapped it. An
+// outage longer than moveTimeout is no longer a move.
 func (f failover) IsMoving(bus pubsub.Bus) bool {
 	n, ok := bus.(*NATS)
 	return ok && n.Outage() < moveTimeout
 }
 
-// DialBackup opens a connection with the credentials and the name of the bus.
+// DialBackup opens a connection with the credentials and the name of the bus. The backup has a queue, so that its
+// Publish never blocks. It logs nothing itself, because losing a backup is no outage of the node.
 func (f failover) DialBackup(ctx context.Context, addr string) (pubsub.Bus, string, error) {
 	n := f.bus
 	b := &NATS{cfg: n.cfg, log: slog.New(slog.DiscardHandler), brokers: n.brokers, isBackup: true}
@@ -45,7 +49,7 @@ func (f failover) DialBackup(ctx context.Context, addr string) (pubsub.Bus, stri
 			conn.Close()
 		}
 	}
-	d.stop()
+	d.stop() // From here on, the connection outlives ctx.
 	if err != nil {
 		n.log.Debug("no backup connection", slog.String("url", address.Hide(addr)), slog.String("error", address.Hide(err.Error())))
 		return nil, "", err
@@ -58,7 +62,7 @@ func (f failover) DialBackup(ctx context.Context, addr string) (pubsub.Bus, stri
 // no ctx, and would wait for a silent broker for seconds.
 type cancelingDialer struct {
 	ctx  context.Context // Dial cannot take one.
-	stop func() bool
+	stop func() bool     // detaches the last connection from ctx; never nil
 }
 
 // Dial implements [nats.CustomDialer].

@@ -66,8 +66,8 @@ func newBrokers(urls string) *brokers {
 	return b
 }
 
-// learn records the addresses that brokers advertise now. It keeps earlier ones for learnedTTL, as far as
-// maxLearned allows.
+// learn records the addresses that brokers advertise now. It keeps earlier ones for learnedTTL, as far as maxLearned
+// allows. named holds their URLs. Those that were given to the bus are left out, because it keeps them anyway.
 func (b *brokers) learn(now time.Time, named []string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -102,8 +102,8 @@ func (b *brokers) all() (urls []string) {
 	return urls
 }
 
-// reachable is like all, but leaves out the learned addresses for which probe fails. It probes them
-// concurrently.
+// reachable is like all, but leaves out the learned addresses for which probe fails. It probes them concurrently. The
+// given addresses always stay, so the result is never empty.
 func (b *brokers) reachable(probe func(addr string) error) []string {
 	urls := b.all()
 	var wg sync.WaitGroup
@@ -133,9 +133,10 @@ func (b *brokers) hostName() string {
 	return ""
 }
 
-// tlsConfig returns a configuration for connecting to these brokers, based on c, which may be nil. A broker
-// that is advertised by IP address rarely has a certificate for that address. So the configuration accepts a
-// certificate for the host of any known broker.
+// tlsConfig returns a configuration for connecting to these brokers, based on c, which may be nil. A broker that is
+// advertised by IP address rarely has a certificate for that address. So the configuration accepts a certificate for
+// the host of any known broker. If current is not nil, each handshake trusts the authorities that it has at that
+// moment.
 func (b *brokers) tlsConfig(c *tls.Config, current Certificates) *tls.Config {
 	if c == nil {
 		c = &tls.Config{MinVersion: tls.VersionTLS12}
@@ -176,7 +177,7 @@ func (b *brokers) verifyHostname(cert *x509.Certificate, name string) (err error
 		}
 	}
 	for _, host := range hosts {
-		if host == "" {
+		if host == "" { // name is empty if the client has dialed an IP address.
 			continue
 		}
 		mismatch := cert.VerifyHostname(host)
@@ -196,9 +197,10 @@ func (n *NATS) recordBrokers(conn *nats.Conn) {
 	}
 }
 
-// refreshServerPool is called when no broker in the pool of conn can be reached. It sets the pool to the
-// given addresses and the learned ones that accept connections. It probes them first because nats.go would
-// wait for each silent address in turn, and the addresses of former pods are silent.
+// refreshServerPool is called when no broker in the pool of conn can be reached. It sets the pool to the given
+// addresses and the learned ones that accept connections. It probes them first because nats.go would wait for each
+// silent address in turn, and the addresses of former pods are silent. attempt counts from 1, and gives later probes
+// more time, for brokers that are far away.
 func (n *NATS) refreshServerPool(conn *nats.Conn, attempt int) {
 	if attempt == 1 { // The pool is still as it was when the connection was lost.
 		n.recordBrokers(conn)

@@ -70,7 +70,8 @@ type NATS struct {
 	servers   map[string]time.Time // servers that have answered a survey, and when
 }
 
-// disconnected is called by nats.go when the connection is lost or closed.
+// disconnected is called by nats.go when the connection is lost or closed. err is the reason, and may be nil, for
+// example after Close.
 func (n *NATS) disconnected(nc *nats.Conn, err error) {
 	n.lost.Store(nc)
 	down := pubsub.ErrDisconnected
@@ -95,6 +96,7 @@ func (n *NATS) reconnected(nc *nats.Conn) {
 	n.setDown(nil)
 	n.log.Info("broker connection restored", slog.String("url", address.Hide(nc.ConnectedUrl())))
 	n.restore.Call()
+	// The round trip may time out on a busy server. Repeat it for as long as the connection lasts.
 	for n.syncServerInfo(nc) != nil {
 		if !nc.IsConnected() {
 			return // The connection is lost again. The next reconnect calls this handler anew.
@@ -111,6 +113,7 @@ func (n *NATS) syncServerInfo(nc *nats.Conn) error {
 		return err
 	}
 	size := nc.MaxPayload()
+	// Log only a limit that has changed, so that a reconnect does not repeat the error.
 	if n.maxPayload.Swap(size) != size && size < minPayload {
 		n.log.Error("broker allows only small messages", slog.Any("error", tooSmall(size)))
 	}
@@ -123,7 +126,7 @@ func (n *NATS) syncServerInfo(nc *nats.Conn) error {
 // away, whereas nats.go would wait until the connection is closed. The move has a random delay, because all
 // clients are told at once.
 func (n *NATS) lameDuck(nc *nats.Conn) {
-	if n.isBackup {
+	if n.isBackup { // A backup belongs to one broker. Its port opens a new one if it needs to.
 		nc.Close()
 		return
 	}
@@ -158,8 +161,8 @@ func (n *NATS) OnRestore(f func()) (stop func()) {
 	return n.restore.Add(f)
 }
 
-// asyncError is called by nats.go for errors that have no caller, such as denied permissions. It records
-// denials and logs the error.
+// asyncError is called by nats.go for errors that have no caller, such as denied permissions. It records denials and
+// logs the error. sub is the subscription that the error concerns, or nil.
 func (n *NATS) asyncError(conn *nats.Conn, sub *nats.Subscription, err error) {
 	if isFinal(err) {
 		return // The server rejects this process, which nextReconnectDelay reports.
@@ -184,13 +187,13 @@ func (n *NATS) asyncError(conn *nats.Conn, sub *nats.Subscription, err error) {
 func (n *NATS) setDown(err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.down == nil {
+	if n.down == nil { // A new reason during an outage does not restart its clock.
 		n.since = time.Now()
 	}
 	if !errors.Is(n.down, fault.ErrClosed) { // A closed bus stays closed.
 		n.down = err
 	}
-	n.failing.Store(false)
+	n.failing.Store(false) // down is up to date now.
 	if r := n.requests.Load(); err != nil && r != nil {
 		r.fail(n.down)
 	}
@@ -244,7 +247,7 @@ func (n *NATS) startQueue(size int) error {
 	return nil
 }
 
-// flushQueue waits until all queued messages have been published.
+// flushQueue waits until all queued messages have been published. A bus without a queue has nothing to wait for.
 func (n *NATS) flushQueue(ctx context.Context) error {
 	if n.queue == nil {
 		return nil
@@ -305,7 +308,7 @@ func (n *NATS) allowedReply(subject, reply string) string {
 	}
 	var isAllowed bool
 	if inbox, isInbox := strings.CutPrefix(reply, InboxPrefix); isInbox {
-		isAllowed = !slices.Contains(strings.Split(inbox, "."), "")
+		isAllowed = !slices.Contains(strings.Split(inbox, "."), "") // A subject with an empty token is invalid.
 	} else if strings.HasPrefix(reply, namespace.Root) {
 		requester := subject[strings.LastIndexByte(subject, '.')+1:]
 		isAllowed = len(requester) == uuidSize && strings.Contains(reply, requester) || strings.HasSuffix(reply, "."+n.cfg.Login.UUID().String())
@@ -321,6 +324,7 @@ func (n *NATS) MaxPayload() int { return int(n.maxPayload.Load()) }
 
 // Flush implements [pubsub.Bus].
 func (n *NATS) Flush(ctx context.Context) error {
+	// Fail at once: nats.go would wait for the reconnect. A denied subscription does not prevent a flush.
 	if err := n.Err(); errors.Is(err, pubsub.ErrDisconnected) {
 		return fmt.Errorf("flush: %w", err)
 	}
@@ -399,10 +403,11 @@ func (n *NATS) wrap(op, subject string, size int, err error) error {
 			n.maxPayload.Store(limit)
 		}
 		err = &fault.TooLarge{Size: size, Limit: n.MaxPayload()}
+	// The reconnect buffer is disabled, so nats.go reports every publish during a reconnect as exceeding it.
 	case errors.Is(err, nats.ErrReconnectBufExceeded), errors.Is(err, nats.ErrDisconnected):
 		n.failing.Store(true)
 		err = pubsub.ErrDisconnected
-	case errors.Is(err, nats.ErrConnectionClosed):
+	case errors.Is(err, nats.ErrConnectionClosed): // Unless the bus is closing, NATS.closed replaces it.
 		err = pubsub.ErrDisconnected
 		if n.closing.Load() {
 			err = fault.ErrClosed

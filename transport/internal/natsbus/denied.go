@@ -52,14 +52,15 @@ func (d *denials) record(err error, moved bool) {
 		d.system[subject] = err
 	case strings.Contains(err.Error(), "Subscription to"):
 		d.subscribe = cmp.Or(d.subscribe, err)
+	// An answer to a request from before the reconnect; see above.
 	case moved && strings.HasPrefix(subject, InboxPrefix):
 	default:
 		d.publish = cmp.Or(d.publish, err)
 	}
 }
 
-// reset forgets the denials of a connection that has ended. The next connection renews all subscriptions, so
-// the server denies them again if the cause remains.
+// reset forgets the denials of a connection that has ended. The next connection renews all subscriptions, so the server
+// denies them again if the cause remains. The denials of $SYS subjects are kept.
 func (d *denials) reset() {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -131,6 +131,7 @@ func Dial(ctx context.Context, cfg DialConfig) (*NATS, error) {
 		}
 		err = fmt.Errorf("connect to broker at %s: %w", address.Hide(cfg.URL), withSettingHint(err))
 		isRefused := errors.Is(err, nats.ErrAuthorization)
+		// A rejected login ends the attempts only if the previous one was rejected, too.
 		if isFinal(err) && (wasRefused || !isRefused) {
 			return nil, cfg.explainRefusal(err)
 		}
@@ -141,7 +142,7 @@ func Dial(ctx context.Context, cfg DialConfig) (*NATS, error) {
 			if isRefused {
 				return nil, cfg.explainRefusal(err)
 			}
-			if settingOf(err) == "" {
+			if settingOf(err) == "" { // Otherwise err already has its hint.
 				err = fmt.Errorf("%w (%s)", err, connectHint(err))
 			}
 			return nil, fmt.Errorf("%w: %w", err, context.Cause(ctx))
@@ -157,7 +158,7 @@ func connectHint(err error) string {
 		return "the server does not begin with TLS: " + schemeTLSFirst + ":// is for servers with handshake_first"
 	case isNet && op.Op == "read" && op.Timeout():
 		return "something there accepts the connection and says nothing: if it is a NATS server with handshake_first, use " + schemeTLSFirst + "://"
-	case isNet && op.Op == "remote error", errors.Is(err, nats.ErrTLS):
+	case isNet && op.Op == "remote error", errors.Is(err, nats.ErrTLS): // crypto/tls gives this Op to a peer's alert.
 		return "the server ends the TLS handshake: if it has verify, this process needs a tls.crt for clients, of an authority that the server trusts"
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET) {
@@ -168,6 +169,7 @@ func connectHint(err error) string {
 
 // start completes the setup of the bus with conn, its first connection.
 func (n *NATS) start(conn *nats.Conn) error {
+	// The round trip also reveals a server that accepts the login and then ends the connection.
 	if err := n.syncServerInfo(conn); err != nil {
 		return cmp.Or(conn.LastError(), err) // The server may have said why.
 	}
@@ -200,7 +202,7 @@ func isFinal(err error) bool {
 	if errtypes.IsSignError(err) || isFileError(err) {
 		return true
 	}
-	_, ok := errors.AsType[*url.Error](err)
+	_, ok := errors.AsType[*url.Error](err) // An address cannot be parsed.
 	return ok
 }
 
@@ -220,11 +222,11 @@ func (n *NATS) options(d nats.CustomDialer) []nats.Option {
 		nats.Timeout(loginTimeout),
 		nats.SetCustomDialer(skippingDialer{d, &n.skip}),
 		nats.FlusherTimeout(writeTimeout),
-		nats.SyncQueueLen(surveyAnswers),
+		nats.SyncQueueLen(surveyAnswers), // Only a survey subscribes synchronously.
 		nats.CustomReconnectDelay(n.nextReconnectDelay),
-		nats.MaxReconnects(-1),
-		nats.ReconnectBufSize(-1), // Do not buffer while reconnecting: a port resends lost batches itself.
-		nats.IgnoreAuthErrorAbort(),
+		nats.MaxReconnects(-1),      // Never give up.
+		nats.ReconnectBufSize(-1),   // Do not buffer while reconnecting: a port resends lost batches itself.
+		nats.IgnoreAuthErrorAbort(), // Keep trying after a rejection, because new keys may be on their way.
 		nats.DisconnectErrHandler(n.disconnected),
 		nats.ReconnectHandler(n.reconnected),
 		nats.ClosedHandler(n.closed),

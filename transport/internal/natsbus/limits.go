@@ -9,6 +9,7 @@ import (
 // minPayload is the smallest max_payload with which a broker is usable.
 const minPayload = 64_000
 
+// tooSmall returns the error for a server whose max_payload, size, is below minPayload.
 func tooSmall(size int64) error {
 	return fmt.Errorf("the NATS server allows messages of %d bytes: raise max_payload, of the server or of this user's account, to at least %d", size, minPayload)
 }

@@ -79,11 +79,11 @@ func (c DialConfig) hasUser() bool {
 // explainRefusal adds to err what the user should check when a broker rejects this process.
 func (c DialConfig) explainRefusal(err error) error {
 	switch {
-	case !isFinal(err) || errtypes.IsSignError(err):
+	case !isFinal(err) || errtypes.IsSignError(err): // It is no rejection, or the Login has already said why.
 		return err
 	case isFileError(err):
 		return fmt.Errorf("%w: %w", ErrCredentials, err)
-	case !errors.Is(err, nats.ErrAuthorization):
+	case !errors.Is(err, nats.ErrAuthorization): // For example, a bad certificate or expired credentials.
 		return fmt.Errorf("%w (check address and credentials)", err)
 	case c.Login == nil && c.Credentials == "" && !c.hasUser():
 		return fmt.Errorf("%w: %w (this process was given no keys or credentials)", ErrRefused, err)
@@ -102,7 +102,7 @@ const refusedWait = 2 * time.Second
 // the clients that used it, but accepts their next key. If the broker still rejects this process, that is
 // logged once and attempts slow down. They never stop, since new keys may be on their way.
 func (n *NATS) nextReconnectDelay(attempt int) time.Duration {
-	n.skip.Store(nil)
+	n.skip.Store(nil) // All other brokers have been tried, so the lost one may be dialed again.
 	lost := n.lost.Load()
 	if lost != nil {
 		n.refreshServerPool(lost, attempt)
@@ -110,7 +110,7 @@ func (n *NATS) nextReconnectDelay(attempt int) time.Duration {
 	if lost != nil && (attempt > 2 || n.isFlapping.Load()) {
 		if err := lost.LastError(); isFinal(err) || settingOf(err) != "" {
 			n.reportRefusal(withSettingHint(err))
-			return refusedWait + rand.N(refusedWait/4)
+			return refusedWait + rand.N(refusedWait/4) // The jitter keeps clients from returning all at once.
 		}
 	}
 	if n.isFlapping.Load() {

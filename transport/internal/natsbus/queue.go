@@ -32,7 +32,8 @@ type queued struct {
 	settled        chan<- struct{}
 }
 
-// newQueue returns a queue for size messages, and starts the goroutine that passes them to publish.
+// newQueue returns a queue for size messages, and starts the goroutine that passes them to publish. Errors of publish
+// go to log, because the publisher has already returned.
 func newQueue(size int, publish func(subject, reply string, data []byte) error, log *slog.Logger) *queue {
 	q := &queue{messages: make(chan queued, size), done: make(chan struct{})}
 	q.wg.Go(func() {
@@ -57,6 +58,7 @@ func newQueue(size int, publish func(subject, reply string, data []byte) error, 
 
 // put queues a message. It does not wait: if the queue is full, the error is [fault.ErrBusy].
 func (q *queue) put(m queued) error {
+	// Reserve the bytes first, so that concurrent calls cannot exceed the limit together. A refusal undoes that below.
 	if size := q.size.Add(int64(len(m.data))); size <= maxQueueSize {
 		select {
 		case q.messages <- m:

@@ -69,6 +69,7 @@ func (n *NATS) closed(old *nats.Conn) {
 	err := withSettingHint(old.LastError())
 	n.setDown(fmt.Errorf("%w: %w", pubsub.ErrDisconnected, err))
 	n.log.Error("broker ended the connection; a new one replaces it", slog.Any("error", err))
+	// The gate stays shut until all subscriptions are attached to the new connection.
 	gated := &gatedDialer{Dialer: dialer()}
 	conn, err := nats.Connect(n.cfg.servers(), append(n.options(gated), nats.RetryOnFailedConnect(true), nats.ConnectHandler(n.reconnected))...)
 	if err != nil {
@@ -78,7 +79,7 @@ func (n *NATS) closed(old *nats.Conn) {
 	}
 	n.isFlapping.Store(time.Since(n.attached.renewed) < 2*refusedWait)
 	n.attached.renewed = time.Now()
-	n.lost.Store(conn)
+	n.lost.Store(conn) // It has never been connected, so disconnected will not store it for nextReconnectDelay.
 	n.conn.Store(conn)
 	for a := range n.attached.all {
 		if a.detach, err = a.attach(conn); err != nil {

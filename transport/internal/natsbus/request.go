@@ -48,7 +48,7 @@ func (r *requests) deliver(reply string, a answer) {
 	}
 }
 
-// drop unregisters a request.
+// drop unregisters a request whose caller no longer waits. It does nothing if the request was answered.
 func (r *requests) drop(reply string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

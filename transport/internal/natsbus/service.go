@@ -61,7 +61,8 @@ func (n *NATS) serve(conn *nats.Conn, cfg ServiceConfig) (stop func(), err error
 	return func() { _ = s.Stop() }, nil // It fails only without a connection.
 }
 
-// endpoint adapts answer to a handler that replies with its result or its error.
+// endpoint adapts answer to a handler that replies with its result or its error. The handler drops a request whose
+// reply subject is not allowed, or that arrives after Close.
 func (n *NATS) endpoint(answer func(data []byte) ([]byte, error)) micro.Handler {
 	return micro.HandlerFunc(func(r micro.Request) {
 		// Check only reply subjects of the cluster. Outside clients may choose any other.

@@ -37,9 +37,9 @@ func (n *NATS) Holds(ctx context.Context, subject string) (holds, known bool) {
 	switch {
 	case s.holds:
 		return true, true
-	case err == nil:
+	case err == nil: // Every server has listed all its connections.
 		return false, true
-	case !errors.Is(err, errNoRouteInfo) && len(s.linked) > 0:
+	case !errors.Is(err, errNoRouteInfo) && len(s.linked) > 0: // Routes are reported, but an answer is missing.
 		return false, false
 	}
 	// The routes are unknown, so require a complete answer from each server that answered recently.
@@ -54,8 +54,9 @@ func (n *NATS) Holds(ctx context.Context, subject string) (holds, known bool) {
 // errNoRouteInfo means that the servers do not answer the request for their routes.
 var errNoRouteInfo = errors.New("no account of the servers")
 
-// runSurvey asks all servers for their routes and connections, and adds the answers to s until s is finished
-// or ctx is done.
+// runSurvey asks all servers for their routes and connections, and adds the answers to s until s is finished or ctx is
+// done. It returns nil only if s is finished. The error is errNoRouteInfo if the time ran out after one of the requests
+// had found no subscriber.
 func (n *NATS) runSurvey(ctx context.Context, s *survey) error {
 	conn := n.conn.Load()
 	inbox := newInbox(conn)
@@ -73,10 +74,10 @@ func (n *NATS) runSurvey(ctx context.Context, s *survey) error {
 		return err
 	}
 	refused := false
-	for asked := 0; !s.isFinished(); {
+	for asked := 0; !s.isFinished(); { // asked is the offset of the last page requested.
 		m, err := sub.NextMsgWithContext(ctx)
 		switch {
-		case errors.Is(err, nats.ErrNoResponders):
+		case errors.Is(err, nats.ErrNoResponders): // Keep reading: the other request may still be answered.
 			refused = true
 		case err != nil && refused:
 			return errNoRouteInfo
@@ -97,8 +98,8 @@ func (n *NATS) runSurvey(ctx context.Context, s *survey) error {
 	return nil
 }
 
-// remember records that servers have answered now. It returns the servers that had answered within serverTTL
-// before this call.
+// remember records that servers have answered now. It returns the servers that had answered within serverTTL before
+// this call. Only the keys of servers count: a server that has sent just a part of its list exists, too.
 func (n *NATS) remember(servers map[string]bool) (before []string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -160,7 +161,7 @@ func (s *survey) addPage(data []byte) {
 		return
 	}
 	s.pages[server] += shown
-	s.complete[server] = shown < surveyPage
+	s.complete[server] = shown < surveyPage // A page that is not full is the last one.
 }
 
 // nextOffset returns the highest offset at which a server has more connections to list, or 0 if all lists are
@@ -201,6 +202,7 @@ func (s *survey) isFinished() bool {
 	if s.holds {
 		return true
 	}
+	// Each server that is named in a list of routes must have sent both its own routes and all its connections.
 	for server, links := range s.linked {
 		for _, other := range append(links, server) {
 			if _, ok := s.linked[other]; !ok || !s.complete[other] {
@@ -208,6 +210,7 @@ func (s *survey) isFinished() bool {
 			}
 		}
 	}
+	// A server that has sent only connections may have routes to servers that are not known yet.
 	for server := range s.complete {
 		if _, ok := s.linked[server]; !ok {
 			return false

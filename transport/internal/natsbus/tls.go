@@ -38,11 +38,12 @@ func (c DialConfig) servers() string {
 // configureTLS is a nats.Option that completes the settings for TLS. It must be the last option, because it
 // builds on the others.
 func (n *NATS) configureTLS(o *nats.Options) error {
-	o.TLSHandshakeFirst = n.cfg.servers() != n.cfg.URL
+	o.TLSHandshakeFirst = n.cfg.servers() != n.cfg.URL // The two differ if an address has schemeTLSFirst.
 	current := n.cfg.Certificates
 	c := n.brokers.tlsConfig(o.TLSConfig, current).Clone()
 	if current != nil && c.Certificates == nil && c.GetClientCertificate == nil {
 		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			// An empty certificate means none; nil would panic.
 			return cmp.Or(current.Certificate(), new(tls.Certificate)), nil
 		}
 	}
@@ -50,7 +51,9 @@ func (n *NATS) configureTLS(o *nats.Options) error {
 	case o.TLSConfig == nil && n.brokers.hasScheme("ws"): // Any configuration would make nats.go use TLS.
 	case o.Secure || n.brokers.hasScheme("tls") || n.brokers.hasScheme("wss"):
 		o.Secure, o.TLSConfig = true, c // Also for a backup connection, which gets only one of the addresses.
+	// The addresses do not ask for TLS, but a server may still require it.
 	default:
+		// nats.go resolves host names itself, so the dialer may see only an IP address.
 		c.ServerName = n.brokers.hostName()
 		o.CustomDialer = optionalTLSDialer{o.CustomDialer, c}
 	}
@@ -105,7 +108,7 @@ func (c *optionalTLSConn) Read(b []byte) (int, error) {
 		return n, nil
 	}
 	n, err := c.Conn.Read(b)
-	if c.isUnproven && n > 0 {
+	if c.isUnproven && n > 0 { // The server has answered, so it has accepted the certificate.
 		c.isUnproven = false
 	}
 	return n, c.explain(err)
@@ -128,6 +131,7 @@ func (c *optionalTLSConn) negotiate() error {
 	config := c.config
 	c.config, c.greeting = nil, line
 	if !requiresTLS(line) {
+		// r may have read beyond the line, and Read must return those bytes, too.
 		rest, _ := r.Peek(r.Buffered()) // It cannot fail.
 		c.greeting = append(c.greeting, rest...)
 		return nil
@@ -142,7 +146,8 @@ func (c *optionalTLSConn) negotiate() error {
 	return nil
 }
 
-// explain marks the end of a connection directly after the handshake as a TLS error, as nats.go does.
+// explain marks the end of a connection directly after the handshake as a TLS error, as nats.go does. In TLS 1.3, the
+// client completes its handshake before the server checks its certificate, so a rejection may look like a hangup.
 func (c *optionalTLSConn) explain(err error) error {
 	if err != nil && c.isUnproven && (errors.Is(err, io.EOF) || errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)) {
 		return fmt.Errorf("%w: connection closed by remote after TLS handshake: %w", nats.ErrTLS, err)
@@ -152,7 +157,7 @@ func (c *optionalTLSConn) explain(err error) error {
 
 // requiresTLS reports whether a server that greets with this line requires TLS.
 func requiresTLS(greeting []byte) bool {
-	_, body, _ := bytes.Cut(greeting, []byte(" "))
+	_, body, _ := bytes.Cut(greeting, []byte(" ")) // The line is INFO, a space, and JSON.
 	var info struct {
 		TLSRequired bool `json:"tls_required"`
 	}

@@ -19,7 +19,7 @@ func (c *Callbacks) Add(f func()) (stop func()) {
 	if c.all == nil {
 		c.all = make(map[*func()]bool)
 	}
-	c.all[&f] = true
+	c.all[&f] = true // Functions are not comparable, so the address of this copy is the key.
 	return func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -27,7 +27,8 @@ func (c *Callbacks) Add(f func()) (stop func()) {
 	}
 }
 
-// Call calls every function, without holding the lock.
+// Call calls every function, in no particular order. It does not hold the lock meanwhile, so a function may call Add or
+// stop.
 func (c *Callbacks) Call() {
 	c.mu.Lock()
 	all := slices.Collect(maps.Keys(c.all))

@@ -24,6 +24,7 @@ type FailoverHook struct{ f Failover }
 // NewFailoverHook returns a hook through which [FailoverOf] finds f.
 func NewFailoverHook(f Failover) FailoverHook { return FailoverHook{f} }
 
+// failover is the method that [FailoverOf] looks for. Every type that embeds the hook inherits it.
 func (h FailoverHook) failover() Failover { return h.f }
 
 // FailoverOf returns the Failover of bus, or nil if it has none.

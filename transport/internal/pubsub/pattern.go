@@ -26,7 +26,8 @@ func CheckPattern(pattern string) error {
 // MayHaveWildcard reports whether pattern could match more than itself.
 func MayHaveWildcard(pattern string) bool { return strings.ContainsAny(pattern, "*>") }
 
-// Matches reports whether a message on subject is for subscribers of pattern.
+// Matches reports whether a message on subject is for subscribers of pattern. A token * matches any one token, and a
+// last token > matches one or more. pattern must have passed [CheckPattern].
 func Matches(pattern, subject string) bool {
 	for {
 		want, patternRest, patternMore := strings.Cut(pattern, ".")
@@ -36,7 +37,7 @@ func Matches(pattern, subject string) bool {
 			return true
 		case want != "*" && want != got:
 			return false
-		case patternMore != subjectMore:
+		case patternMore != subjectMore: // One of the two has more tokens.
 			return false
 		case !patternMore:
 			return true
