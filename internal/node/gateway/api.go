@@ -142,10 +142,13 @@ func (g *Gateway) register(api huma.API) {
 	huma.Register(api, operation("readyz", http.MethodGet, "/readyz", "Whether the node is in its cluster", 503), g.readyz)
 }
 
+// operation describes a route. errors are the statuses of the problems that the API's description lists for it.
 func operation(id, method, path, summary string, errors ...int) huma.Operation {
 	return huma.Operation{OperationID: id, Method: method, Path: path, Summary: summary, Errors: errors}
 }
 
+// schemaOf adds the schema of t to the API's description, and returns a reference to it. It is for responses whose type
+// huma cannot infer from a handler.
 func schemaOf(api huma.API, t reflect.Type) *huma.MediaType {
 	return &huma.MediaType{Schema: api.OpenAPI().Components.Schemas.Schema(t, true, "")}
 }
@@ -168,6 +171,7 @@ func (f handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// readyz succeeds while the node is ready in its cluster. Otherwise its status 503 tells load balancers to use another.
 func (g *Gateway) readyz(context.Context, *struct{}) (*output[web.Health], error) {
 	n, err := g.ready()
 	if err != nil {

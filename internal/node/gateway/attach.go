@@ -35,7 +35,7 @@ func (g *Gateway) attach(w http.ResponseWriter, r *http.Request, in *attachInput
 	}
 	view := runs.View{After: in.After, NoFollow: !in.Follow}
 	switch {
-	case in.LastID == frameEnd:
+	case in.LastID == frameEnd: // The client has seen the end. Status 204 stops a browser from reconnecting.
 		w.WriteHeader(http.StatusNoContent)
 		return nil
 	case in.LastID != "":
@@ -50,7 +50,7 @@ func (g *Gateway) attach(w http.ResponseWriter, r *http.Request, in *attachInput
 		return err
 	}
 	w.Header().Set(headerRun, run.ID.String())
-	if r.Method != http.MethodHead {
+	if r.Method != http.MethodHead { // An answer to HEAD has no body, so it must not wait for the run.
 		g.follow(g.newReply(w, in.Accept), r, n, run, view)
 	}
 	return nil
@@ -68,20 +68,20 @@ func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journa
 	}
 	f, id := Frame{Type: frameEnd, Context: run.ID.String()}, ""
 	switch _, stops := errors.AsType[stoppingError](err); {
-	case err != nil && to.stream == nil:
+	case err != nil && to.stream == nil: // Nothing was written yet, so the answer can have a status.
 		p := explainRun(err)
 		p.Detail = "read run " + run.ID.String() + ": " + p.Detail
 		p.Write(to.w)
 		return
 	case stops: // End the stream without a last frame, so that the client attaches again through another gateway.
 		return
-	case err != nil:
+	case err != nil: // Reading has failed. The frame has no Run, because the run may go on.
 		f.Problem = explainRun(err)
 		f.Outcome = outcomeOf(f.Problem)
 	case end.Run.IsOver():
 		f.Run, f.Result, f.Problem, id = &end.Run, end.Result, problemOf(end), frameEnd
 		f.Outcome = outcomeOf(f.Problem)
-	default:
+	default: // The client did not want to follow, and the run goes on.
 		f.Run = &end.Run
 	}
 	out := to.open()
@@ -92,7 +92,7 @@ func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journa
 func (r *reply) runReader() runs.Reader {
 	send := func(f Frame) error {
 		id := ""
-		if f.Seq > 0 {
+		if f.Seq > 0 { // A browser sends the last id back when it reconnects, and continues after it.
 			id = strconv.FormatUint(f.Seq, 10)
 		}
 		return r.j.write(func() error { return f.send(r.open(), id) })
@@ -108,7 +108,8 @@ func (r *reply) runReader() runs.Reader {
 	}
 }
 
-// frameOf converts a frame of a run to a frame of the HTTP API.
+// frameOf converts a frame of a run to a frame of the HTTP API. JSON strings must be valid UTF-8, so other output also
+// comes as Bytes, which are exact.
 func frameOf(f runs.Frame) Frame {
 	if f.Kind == runs.Value {
 		return Frame{Type: frameValue, Seq: f.Seq, Value: f.Data}

@@ -44,6 +44,7 @@ type body struct {
 	held int64 // bytes reserved in the memory quota
 }
 
+// newBody returns an empty body, whose memory will count against the owner of r.
 func (g *Gateway) newBody(r *http.Request) *body {
 	return &body{g: g, owner: ownerOf(web.Caller(r.Context()))}
 }
@@ -96,6 +97,8 @@ func (g *Gateway) reserveAnswer(ctx context.Context, size int) error {
 	return err
 }
 
+// tooCostlyError returns the problem for a body that can never fit. of says what limit applies to, "request" or
+// "owner", and setting names the setting that raises it.
 func tooCostlyError(cost, limit int64, of, setting string) error {
 	return web.Problemf(http.StatusRequestEntityTooLarge, "too-large", "this body would take %s of memory with its copies, and one %s may take %s", size(cost), of, size(limit)).
 		WithHint("send less at once, or ask the operator to raise " + setting)
@@ -141,12 +144,13 @@ func (b *body) read(w http.ResponseWriter, r *http.Request, limit, cost int64) e
 	return web.Problemf(http.StatusBadRequest, "body", "the body did not arrive: %v", err).WithHint(fmt.Sprintf("send all of it, or at least 4 MiB, within %v", web.BodyTimeout))
 }
 
-// fill reads client to its end. length is negative if it is not known. Then the body is read in
-// chunks, since a buffer that doubles would take memory that is not counted.
+// fill reads client to its end. length is negative if it is not known. Then the body is read in chunks, since a buffer
+// that doubles would take memory that is not counted. For each byte, fill reserves cost bytes of memory: in advance if
+// length is known, and otherwise as the chunks arrive.
 func (b *body) fill(client io.Reader, length, cost int64) error {
 	var chunks [][]byte
 	for total := int64(0); ; {
-		next := min(max(512, total), 1<<20)
+		next := min(max(512, total), 1<<20) // Chunks grow with the body, up to 1 MiB.
 		if total == 0 && length >= 0 {
 			next = length + 1 // The extra byte lets the same chunk see io.EOF.
 		}
@@ -227,6 +231,7 @@ func values(data []byte, lines bool) iter.Seq2[value.JSON, error] {
 	}
 }
 
+// notJSON returns the problem for a body that could not be parsed.
 func notJSON(err error) error {
 	return web.Problemf(http.StatusBadRequest, "json", "%v", err).WithHint(`send one JSON value: a string needs its quotes, like "hello"`)
 }

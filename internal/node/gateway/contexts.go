@@ -76,7 +76,7 @@ func (g *Gateway) cancelActor(ctx context.Context, in *cancelActorInput) (*outpu
 	}
 	ctx, stop := context.WithTimeout(ctx, countTimeout)
 	defer stop()
-	others, _ := n.FindAll(ctx, in.Name)
+	others, _ := n.FindAll(ctx, in.Name) // The cancel has succeeded, so an error only leaves the count at zero.
 	return &output[Canceled]{Canceled{API: apiVersion, Canceled: p.String(), Canceller: by.String(), Others: len(others)}}, nil
 }
 
@@ -150,6 +150,7 @@ func (g *Gateway) mayCancel(ctx context.Context, n *cluster.Node, id string) err
 	if refusal == nil {
 		return nil
 	}
+	// Only a client with a name and the scope call can have started work.
 	if web.Owner(ctx) == "" || web.Require(ctx, tokens.Call) != nil {
 		return refusal
 	}
@@ -158,7 +159,7 @@ func (g *Gateway) mayCancel(ctx context.Context, n *cluster.Node, id string) err
 		return nil
 	case err == nil:
 		return refusal
-	case !journal.IsID(id):
+	case !journal.IsID(id): // No other node can have it either.
 		return err
 	}
 	return requireOwn(ctx, n, id, refusal)
@@ -180,6 +181,7 @@ func (g *Gateway) stopID(ctx context.Context, n *cluster.Node, id string, why Wh
 	if len(stopped) == 0 {
 		return "", false, explainID(err)
 	}
+	// id may be the end of the id of a context, an actor or a request. Find out which, to return all of it.
 	for _, uuid := range []identity.UUID{stopped[0].Context, stopped[0].Actor.UUID, stopped[0].Opener.UUID} {
 		if uuid != (identity.UUID{}) && strings.HasSuffix(uuid.String(), id) {
 			return uuid.String(), err == nil, nil
@@ -188,7 +190,8 @@ func (g *Gateway) stopID(ctx context.Context, n *cluster.Node, id string, why Wh
 	return id, err == nil, nil
 }
 
-// cancel cancels the work of j in the name that ctx carries, and waits for its end until ctx is done.
+// cancel cancels the work of j in the name that ctx carries, and waits for its end until ctx is done. The error is a
+// problem if the link to the work's node was lost, because the work may then still run.
 func (j *job) cancel(ctx context.Context, why Why) (hasEnded bool, err error) {
 	by, _ := cluster.Self(ctx)
 	j.stop(why.canceledBy(by))

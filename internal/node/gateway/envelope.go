@@ -64,14 +64,14 @@ func (b *body) readMessages(w http.ResponseWriter, r *http.Request) (all []envel
 	if bytes.HasPrefix(bytes.TrimSpace(b.data), []byte("[")) {
 		_ = json.Unmarshal(b.data, &all)
 	}
-	if len(all) == 0 {
+	if len(all) == 0 { // It is a single message, or invalid.
 		all = make([]envelope, 1)
 		_ = json.Unmarshal(b.data, &all[0])
 	}
 	if len(all) > maxBatch {
 		return nil, web.Problemf(http.StatusRequestEntityTooLarge, "too-large", "the batch has more than %d messages", maxBatch).WithHint("send less at once")
 	}
-	if slices.ContainsFunc(all, envelope.startsWork) {
+	if slices.ContainsFunc(all, envelope.startsWork) { // Work holds its body for long, so a small one counts, too.
 		err = b.reserve(cost)
 	}
 	return all, err

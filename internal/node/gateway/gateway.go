@@ -69,7 +69,8 @@ const (
 	defaultMemory  = 128 << 20 // With this much, a node fits into 256 MiB.
 )
 
-// memoryShare returns MemoryLimit divided by divisor, but no more than most.
+// memoryShare returns MemoryLimit divided by divisor, but no more than most. If the process has no limit, it returns
+// most.
 func (c Config) memoryShare(divisor, most int64) int64 {
 	if c.MemoryLimit > 0 {
 		return min(most, c.MemoryLimit/divisor)
@@ -77,8 +78,8 @@ func (c Config) memoryShare(divisor, most int64) int64 {
 	return most
 }
 
-// maxCost returns how much memory one body may take. A body that needs more than MaxMemory runs without
-// other large ones.
+// maxCost returns how much memory one body may take. A body that needs more than MaxMemory runs without other large
+// ones. It may then take a quarter of the process's limit or, if there is none, at least the default memory.
 func (c Config) maxCost() int64 {
 	switch {
 	case c.MemoryLimit > 0:
@@ -160,7 +161,8 @@ func scopeOf(r *http.Request) tokens.Scope {
 	return tokens.Call
 }
 
-// checksScopes reports whether the handler of r decides which scope it needs.
+// checksScopes reports whether the handler of r decides which scope it needs. On these routes, the scope depends on who
+// owns the work, or is the scope tools, so the guard cannot decide by the method alone.
 func checksScopes(r *http.Request) bool {
 	if r.URL.Path == pathContexts || r.Method == http.MethodDelete && strings.HasPrefix(r.URL.Path, pathContexts+"/") {
 		return true

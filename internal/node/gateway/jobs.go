@@ -91,6 +91,7 @@ func (j *jobs) begin(ctx context.Context, n *cluster.Node, one *job) (_ *job, er
 	if unwatch, _ := j.ended.take(one.id, one.since); unwatch != nil { // The client uses the id again.
 		unwatch()
 	}
+	// The job does not end with the request's ctx, because disconnected must choose the cause of the cancel.
 	if ctx = context.WithoutCancel(ctx); !j.isWork {
 		ctx = n.As(ctx, one.by, one.id)
 	} else if ctx, one.release, err = n.BeginRequest(ctx, one.by, one.id); err != nil {
@@ -98,7 +99,7 @@ func (j *jobs) begin(ctx context.Context, n *cluster.Node, one *job) (_ *job, er
 		return nil, web.Problemf(http.StatusConflict, "id-running", "%v", err)
 	}
 	one.ctx, one.stop = context.WithCancelCause(ctx)
-	if cause, ok := j.early.take(one.id, one.since); ok {
+	if cause, ok := j.early.take(one.id, one.since); ok { // The cancel has overtaken the call.
 		one.stop(cause)
 	}
 	j.all[one.id] = one
@@ -123,8 +124,8 @@ func (j *job) disconnected() {
 	j.stop(cause)
 }
 
-// write calls f, which writes to the client. Its error is the cause with which to cancel
-// the work.
+// write calls f, which writes to the client. Its error is the cause with which to cancel the work. It records when the
+// write began, so that disconnected can tell a slow client from one that has left.
 func (j *job) write(f func() error) error {
 	j.writing.Store(int64(time.Since(j.since)))
 	err := f()
@@ -140,7 +141,7 @@ func (j *job) write(f func() error) error {
 	return nil
 }
 
-// end removes a job, and ends its ctx.
+// end removes a job, and ends its ctx. It may be called twice, even if another job has taken the id since.
 func (j *jobs) end(one *job) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -152,6 +153,7 @@ func (j *jobs) end(one *job) {
 	one.stop(nil)
 }
 
+// freeSlot returns the slot that begin has taken for one. A cancel takes none, so that a full gateway can still cancel.
 func (j *jobs) freeSlot(one *job) {
 	if !one.isCancel {
 		j.slots.release(ownerOf(one.by), 1)
@@ -193,7 +195,7 @@ func (j *jobs) close(cause error) {
 	}
 }
 
-// find returns the job of that id.
+// find returns the job of that id, which must be whole. Otherwise it returns a problem with status 404.
 func (j *jobs) find(id string) (*job, error) {
 	var uuid identity.UUID
 	if err := uuid.UnmarshalText([]byte(id)); err == nil {

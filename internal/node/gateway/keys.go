@@ -80,6 +80,7 @@ func (k *keys) end(id key, a *answer) {
 		k.forget(e)
 		return
 	}
+	// Keep a problem in place of the result, so that a repeat still does not run the work again.
 	if len(a.body) > k.maxBytes {
 		a = &answer{problem: web.Problemf(http.StatusConflict, "key-done", "the first request with this Idempotency-Key has succeeded, but its result of %s was too large to keep", size(int64(len(a.body)))).
 			WithHint("to run the work again, use a new key")}
@@ -95,14 +96,15 @@ func (k *keys) end(id key, a *answer) {
 func (k *keys) expire(now time.Time) {
 	for e := k.order.Front(); e != nil && now.Sub(e.Value.(*attempt).at) >= keyTTL; {
 		next := e.Next()
-		if e.Value.(*attempt).answer != nil {
+		if e.Value.(*attempt).answer != nil { // A request that still runs keeps its key.
 			k.forget(e)
 		}
 		e = next
 	}
 }
 
-// evict drops the oldest answer of the owner with the highest weight. It reports false if there is no answer.
+// evict drops the oldest answer of the owner with the highest weight. It reports false if there is no answer. weight
+// picks what is scarce: the number of answers or their bytes. k.mu must be held.
 func (k *keys) evict(weight func(usage) int) bool {
 	most := 0
 	for _, u := range k.kept {
@@ -117,6 +119,8 @@ func (k *keys) evict(weight func(usage) int) bool {
 	return false
 }
 
+// forget removes the attempt in e, so that its key can be used again. Only an attempt with an answer counts in its
+// owner's usage. k.mu must be held.
 func (k *keys) forget(e *list.Element) {
 	a := k.order.Remove(e).(*attempt)
 	delete(k.all, a.key)
@@ -125,7 +129,7 @@ func (k *keys) forget(e *list.Element) {
 	}
 }
 
-// add changes the usage of owner.
+// add adds count answers and their bytes to the usage of owner. Both are negative for a removal. k.mu must be held.
 func (k *keys) add(owner string, count, bytes int) {
 	u := k.kept[owner]
 	k.kept[owner] = usage{u.count + count, u.bytes + bytes}

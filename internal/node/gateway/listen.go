@@ -19,6 +19,7 @@ func (g *Gateway) limitListening(next mcp.MethodHandler) mcp.MethodHandler {
 		if method != methodListen {
 			result, err := next(ctx, method, req)
 			if first, ok := result.(*mcp.InitializeResult); ok && err == nil {
+				// Only older clients send initialize. Drop ListChanged.
 				first.Capabilities.Tools = &mcp.ToolCapabilities{}
 			}
 			return result, err

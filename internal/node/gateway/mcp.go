@@ -95,6 +95,7 @@ func (g *Gateway) serveMCP(w http.ResponseWriter, r *http.Request) error {
 	}
 	for _, m := range messages {
 		switch m.Method {
+		// The session id carries the client's name, because later requests do not repeat it; see exchange.caller.
 		case methodInitialize:
 			name := m.Params.ClientInfo.Name
 			w.Header().Set(headerSession, rand.Text()+"."+base64.RawURLEncoding.EncodeToString([]byte(name[:min(len(name), maxClientName)])))
@@ -109,9 +110,10 @@ func (g *Gateway) serveMCP(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// cancelCall cancels the call with that id, through whichever gateway it runs.
+// cancelCall cancels the call with that id, through whichever gateway it runs. x is the request that carries the
+// cancel. With kill, the work gets no time to clean up.
 func (g *Gateway) cancelCall(x *exchange, id identity.UUID, reason string, kill bool) {
-	if id == (identity.UUID{}) {
+	if id == (identity.UUID{}) { // Without a session, a client cancels by disconnecting.
 		return
 	}
 	cause := fmt.Errorf("%.1024s", cmp.Or(reason, "the client canceled the call"))
@@ -176,7 +178,7 @@ func (x *exchange) idOf(call json.RawMessage) identity.UUID {
 // alice/editor. The header X-Tandem-For takes precedence, and an invalid name is ignored. info may be nil.
 func (x *exchange) caller(info *mcp.Implementation) context.Context {
 	ctx := x.request.Context()
-	_, encoded, _ := strings.Cut(x.session, ".")
+	_, encoded, _ := strings.Cut(x.session, ".") // serveMCP has put the name from initialize there.
 	name, _ := base64.RawURLEncoding.DecodeString(encoded)
 	if info != nil {
 		name = []byte(info.Name)
@@ -192,7 +194,7 @@ func (x *exchange) caller(info *mcp.Implementation) context.Context {
 // never get the result.
 func (x *exchange) watch(j *job) (stop func() bool) {
 	return context.AfterFunc(x.request.Context(), func() {
-		if x.session != "" {
+		if x.session != "" { // A cancel with a reason may follow; see reasonGrace.
 			select {
 			case <-time.After(reasonGrace):
 			case <-j.ctx.Done():

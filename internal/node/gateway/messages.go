@@ -42,7 +42,8 @@ type sendInput struct {
 	Messages
 }
 
-// send sends values to the work of another request.
+// send sends values to the stream of another request, which must run through this gateway. Only its owner and admins
+// may send.
 func (g *Gateway) send(w http.ResponseWriter, r *http.Request, in *sendInput) error {
 	j, err := g.jobs.find(in.ID)
 	if err != nil {
@@ -106,7 +107,7 @@ func (g *Gateway) sendBody(w http.ResponseWriter, r *http.Request, in Messages, 
 		return nil
 	})
 	if err != nil {
-		p := explain(err, identity.ActorID{})
+		p := explain(err, identity.ActorID{}) // The count tells the client where to continue.
 		p.Detail = fmt.Sprintf("%s; %d of %d messages were sent", p.Detail, sent.Sent, total)
 		return p
 	}

@@ -47,7 +47,9 @@ func outcomeOf(p *web.Problem) string {
 	return telemetry.OutcomeError
 }
 
-// explain converts err, with which the work of target has ended, to a problem. target is zero if no actor was found.
+// explain converts err, with which the work of target has ended, to a problem. target is zero if no actor was found. A
+// closed node, a timeout or a lost link has its own status only if it is this gateway's. If the work has returned such
+// an error, the work has failed.
 func explain(err error, target identity.ActorID) *web.Problem {
 	if p, ok := errors.AsType[*web.Problem](err); ok {
 		return p
@@ -68,6 +70,7 @@ func explain(err error, target identity.ActorID) *web.Problem {
 	if lost, ok := errors.AsType[*cluster.LinkLost](err); ok && !isRemote(err) {
 		return web.Problemf(http.StatusBadGateway, codeLinkLost, "%v", lost).WithHint("the node of the actor crashed or cannot be reached; its work may or may not have been done")
 	}
+	// A bad request is the client's fault only if target says so, and not an actor that target has called.
 	if remote, ok := errors.AsType[*cluster.RemoteError](err); ok && pool.IsBadRequest(err) && remote.Source.Equal(target) {
 		p := web.Problemf(http.StatusUnprocessableEntity, codeBadRequest, "%s", remote.Message)
 		p.Source, p.ErrorType = remote.Source.String(), remote.Type
@@ -133,6 +136,7 @@ func refused(err error, target identity.ActorID) *web.Problem {
 	return nil
 }
 
+// isRemote reports whether err was returned by another actor or its node, and did not arise in this gateway's own call.
 func isRemote(err error) bool {
 	_, ok := errors.AsType[*cluster.RemoteError](err)
 	return ok

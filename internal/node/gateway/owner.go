@@ -46,7 +46,9 @@ func (g *Gateway) listContexts(ctx context.Context, in *listContextsInput) (*out
 	return &output[Contexts]{list}, nil
 }
 
-// addElsewhere adds the work of owner on other nodes to list. If a node does not answer, it sets list.Doubt.
+// addElsewhere adds the work of owner on other nodes to list. If a node does not answer, it sets list.Doubt. A failed
+// search is no error either, so that the client still gets the jobs of this gateway. Only a misuse, such as an invalid
+// owner, or a gateway that is not ready fails.
 func (g *Gateway) addElsewhere(ctx context.Context, list *Contexts, owner string) error {
 	n, err := g.ready()
 	if err != nil {
@@ -66,9 +68,10 @@ func (g *Gateway) addElsewhere(ctx context.Context, list *Contexts, owner string
 	list.More = found.More
 	for _, t := range found.Targets {
 		c := Context{Context: idOf(t).String(), Endpoint: t.Endpoint, Waiting: t.Endpoint == "", By: t.Opener.Name, Node: t.Opener.Node.Name}
-		if !t.IsRequest() {
+		if !t.IsRequest() { // In a request, Actor is the client and not the actor that does the work.
 			c.Actor = t.Actor.Name
 		}
+		// The search also finds the jobs of this gateway, and may find both a request and its context.
 		if !slices.ContainsFunc(list.Contexts, func(have Context) bool { return have.Context == c.Context }) {
 			list.Contexts = append(list.Contexts, c)
 		}
@@ -140,7 +143,7 @@ func (g *Gateway) cancelOwner(ctx context.Context, in *cancelOwnerInput) (*cance
 	stopped, err := n.StopOwner(ctx, in.By, in.Cause())
 	out := &cancelOwnerOutput{http.StatusOK, CanceledWork{API: apiVersion, By: in.By, Canceled: []string{}, Canceller: by.String()}}
 	switch {
-	case errors.Is(err, context.DeadlineExceeded):
+	case errors.Is(err, context.DeadlineExceeded): // The work is canceled, but still cleans up.
 		out.Status, out.Body.Ending = http.StatusAccepted, true
 	case err != nil:
 		for _, j := range g.jobs.list() { // The work of this gateway needs no registrar.
@@ -154,6 +157,6 @@ func (g *Gateway) cancelOwner(ctx context.Context, in *cancelOwnerInput) (*cance
 		out.Body.Canceled = append(out.Body.Canceled, idOf(t).String())
 	}
 	slices.Sort(out.Body.Canceled)
-	out.Body.Canceled = slices.Compact(out.Body.Canceled)
+	out.Body.Canceled = slices.Compact(out.Body.Canceled) // A request and its context have the same id.
 	return out, nil
 }

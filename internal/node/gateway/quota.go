@@ -33,7 +33,8 @@ const (
 	overOwner
 )
 
-// take adds n to what owner uses, unless that would exceed a limit.
+// take adds n to what owner uses, unless that would exceed a limit. It returns which limit that is, or noExcess. The
+// caller must call release after noExcess.
 func (q *quota) take(owner string, n int64) excess {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -27,7 +27,7 @@ type recentValue[V any] struct {
 // add sets the value of id. It first drops the values that have expired, and the oldest one if r is full.
 func (r *recent[V]) add(id identity.UUID, value V, now time.Time) {
 	for len(r.order) > 0 && (len(r.order) >= maxRecent || now.Sub(r.order[0].at) >= recentTime) {
-		if oldest := r.order[0]; r.byID[oldest.id] == oldest {
+		if oldest := r.order[0]; r.byID[oldest.id] == oldest { // Otherwise the id was taken, or has a newer value.
 			delete(r.byID, oldest.id)
 		}
 		r.order[0], r.order = nil, r.order[1:]
@@ -39,7 +39,7 @@ func (r *recent[V]) add(id identity.UUID, value V, now time.Time) {
 	r.byID[id], r.order = v, append(r.order, v)
 }
 
-// get returns the value of id.
+// get returns the value of id, unless it has expired at now.
 func (r *recent[V]) get(id identity.UUID, now time.Time) (value V, ok bool) {
 	if v := r.byID[id]; v != nil && now.Sub(v.at) < recentTime {
 		return v.value, true

@@ -43,7 +43,7 @@ func (g *Gateway) newReply(w http.ResponseWriter, accept string) *reply {
 func (r *reply) waits(w cluster.Waiting) {
 	select {
 	case r.place <- Waiting{w.Ahead, w.Busy, w.Workers}:
-	default:
+	default: // There are no heartbeats, or the last place has not been sent yet.
 	}
 }
 
@@ -70,7 +70,7 @@ func (r *reply) startHeartbeats() {
 				return
 			}
 			if err != nil {
-				r.j.stop(err)
+				r.j.stop(err) // The client is gone or does not read, so cancel its work.
 				return
 			}
 		}
@@ -123,6 +123,7 @@ func (r *reply) send(f Frame) error {
 func (r *reply) end(a *answer) {
 	r.stopHeartbeats()
 	switch isResult := a.problem == nil && a.kind == ""; {
+	// A stream has begun, or the client has asked for one. A problem before the first frame still gets its status.
 	case r.stream != nil, isResult && r.kind != "":
 		f := Frame{Type: frameEnd, Context: r.j.id.String(), Outcome: outcomeOf(a.problem), Result: a.body, Problem: a.problem}
 		_ = r.send(f) // The client is gone if it fails.
@@ -133,7 +134,7 @@ func (r *reply) end(a *answer) {
 		r.w.Header().Set("Content-Type", web.JSON)
 		_, _ = r.w.Write(a.body) // A write fails only if the client is gone.
 		_, _ = io.WriteString(r.w, "\n")
-	default:
+	default: // The result is bytes or CBOR.
 		r.w.Header().Set("Content-Type", a.kind)
 		r.w.Header().Set("Content-Length", strconv.Itoa(len(a.body))) // Clients can then read it into one buffer.
 		_, _ = r.w.Write(a.body)                                      // A write fails only if the client is gone.

@@ -63,7 +63,7 @@ func (g *Gateway) run(w http.ResponseWriter, r *http.Request, in *runInput) erro
 	body := g.newBody(r)
 	defer body.free() // The memory reserved for the body also covers the answer, which may be as large.
 	a := g.work(to, r, n, j, in, body)
-	if body.data = nil; a.run != nil {
+	if body.data = nil; a.run != nil { // Drop the argument now, because writing the answer may take long.
 		body.free()
 		g.jobs.end(j) // From here on, the job's id refers to the run.
 		// If the job was canceled while the run started, cancelNewRun passes that on to the run.
@@ -75,7 +75,7 @@ func (g *Gateway) run(w http.ResponseWriter, r *http.Request, in *runInput) erro
 	return nil
 }
 
-// logCancel logs the cause if this gateway has canceled the work of j.
+// logCancel logs the cause if the work of j was canceled. It must be called before jobs.end, which also ends j.ctx.
 func (g *Gateway) logCancel(j *job) {
 	if cause := context.Cause(j.ctx); cause != nil {
 		g.cfg.Logger.Info("request canceled", slog.String("context", j.id.String()), slog.String("actor", j.actor),
@@ -83,7 +83,9 @@ func (g *Gateway) logCancel(j *job) {
 	}
 }
 
-// work reads the request into body, and runs the endpoint for j.
+// work reads the request into body, and runs the endpoint for j. It returns the answer for the caller to write, which
+// is the stored one if the request repeats an Idempotency-Key. Heartbeats and the values of a stream are written
+// meanwhile.
 func (g *Gateway) work(to *reply, r *http.Request, n *cluster.Node, j *job, in *runInput, body *body) *answer {
 	// This drops parameters and upper case. An invalid type counts as JSON.
 	in.Type, _, _ = mime.ParseMediaType(in.Type)
@@ -98,7 +100,7 @@ func (g *Gateway) work(to *reply, r *http.Request, n *cluster.Node, j *job, in *
 	if err != nil {
 		return failure(err)
 	}
-	if preferred && wait <= g.cfg.MaxWait {
+	if preferred && wait <= g.cfg.MaxWait { // Confirm Prefer: wait only if MaxWait does not shorten it.
 		to.w.Header().Set(headerApplied, fmt.Sprintf("wait=%d", int(wait.Seconds())))
 	}
 	dispatch := func() (*answer, bool) { return g.dispatch(to, n, j, in, body.data, wait) }
@@ -109,8 +111,9 @@ func (g *Gateway) work(to *reply, r *http.Request, n *cluster.Node, j *job, in *
 	return g.once(to.w, key{web.Owner(j.ctx), in.Key}, request, dispatch)
 }
 
-// readArgument reads the argument of a request into b. If the request has an Idempotency-Key, it also returns
-// a hash of all that must be the same when the request is repeated.
+// readArgument reads the argument of a request into b. If the request has an Idempotency-Key, it also returns a hash of
+// all that must be the same when the request is repeated. maxMessage is the size of the largest message of the cluster.
+// An empty JSON body becomes null.
 func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput, maxMessage int) (request [sha256.Size]byte, err error) {
 	limit, cost := b.g.cfg.MaxBody, int64(costJSON)
 	if isBinary(in.Type) { // The body becomes the message. JSON, in contrast, may shrink when encoded.
@@ -132,7 +135,7 @@ func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput
 		hash.Sum(request[:0])
 	}
 	switch in.Type {
-	case web.Bytes:
+	case web.Bytes: // Bytes are passed on as they are.
 	case web.CBOR: // A pool converts CBOR to JSON, where one byte may become six.
 		err = b.reserve(costBytes * int64(len(b.data)+value.CBOR(b.data).SizeAsJSON()))
 	default:
@@ -146,7 +149,8 @@ func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput
 }
 
 // once returns the stored answer for an Idempotency-Key. If there is none, it calls run and stores its answer, unless
-// it is certain that the work has not begun.
+// it is certain that the work has not begun. request is the hash from readArgument. A stored answer is marked as such
+// in the headers of w.
 func (g *Gateway) once(w http.ResponseWriter, id key, request [sha256.Size]byte, run func() (a *answer, mayHaveRun bool)) *answer {
 	first, err := g.keys.begin(id, request, time.Now())
 	if err != nil {
@@ -160,7 +164,7 @@ func (g *Gateway) once(w http.ResponseWriter, id key, request [sha256.Size]byte,
 	kept := failure(errors.New("the gateway has failed during the first request"))
 	defer func() { g.keys.end(id, kept) }()
 	a, mayHaveRun := run()
-	if kept = nil; mayHaveRun {
+	if kept = nil; mayHaveRun { // With nil, the key is free for another try.
 		kept = forRepeats(a)
 	}
 	return a
@@ -169,11 +173,11 @@ func (g *Gateway) once(w http.ResponseWriter, id key, request [sha256.Size]byte,
 // forRepeats returns the answer to store for work that may have run. It removes any advice to retry, because a request
 // with the same key will not run again.
 func forRepeats(a *answer) *answer {
-	if a.problem == nil || a.problem.Code == codeFailed {
+	if a.problem == nil || a.problem.Code == codeFailed { // The work's own outcome is repeated as it is.
 		return a
 	}
 	p := *a.problem
-	if p.Code == codeGone {
+	if p.Code == codeGone { // The client that repeats the request has not disconnected, so 499 would be wrong.
 		p = *web.Problemf(http.StatusConflict, codeCanceled, "the work was canceled when the client of the first request disconnected")
 		p.Reason = errDisconnected.Error()
 	}
@@ -188,7 +192,7 @@ func (g *Gateway) dispatch(to *reply, n *cluster.Node, j *job, in *runInput, arg
 	defer stop()
 	ctx, stop := withTimeout(streaming, g.cfg.MaxWait)
 	defer stop()
-	if !isBinary(in.Type) && !in.async {
+	if !isBinary(in.Type) && !in.async { // The other answers are not streams, and a heartbeat would begin one.
 		if in.unattended > 0 && to.kind != "" { // Set the header now: the first heartbeat sends all headers.
 			to.w.Header().Set(headerRun, j.id.String())
 		}
@@ -209,7 +213,7 @@ func (g *Gateway) dispatch(to *reply, n *cluster.Node, j *job, in *runInput, arg
 	})
 	if problem != nil {
 		to.stopHeartbeats()
-		to.w.Header().Del(headerRun)
+		to.w.Header().Del(headerRun) // The header was set in advance, and the start has failed.
 		a = &answer{problem: problem}
 	}
 	return a, mayHaveRun

@@ -178,6 +178,7 @@ type cancelRunInput struct {
 	Why
 }
 
+// cancelRun cancels a run in the name of the client, and returns its state when its work has ended.
 func (g *Gateway) cancelRun(ctx context.Context, in *cancelRunInput) (*output[RunState], error) {
 	n, err := g.ready()
 	if err != nil {
@@ -209,6 +210,7 @@ func (g *Gateway) stopRun(ctx context.Context, n *cluster.Node, id string, why W
 }
 
 // mayBeWaiting reports whether, after err from [findRun], the id may still belong to a request that waits for a worker.
+// That is so if no run was found (404), or if the search was incomplete (502).
 func mayBeWaiting(err error) bool {
 	p, ok := errors.AsType[*web.Problem](err)
 	return ok && (p.Status == http.StatusNotFound || p.Status == http.StatusBadGateway)
@@ -219,8 +221,9 @@ func mayBeWaiting(err error) bool {
 // run.
 func (g *Gateway) stopWaiting(ctx context.Context, n *cluster.Node, id string, why Why) (journal.Run, error) {
 	found, err := n.Locate(ctx, id)
-	if err != nil || !found[0].IsRequest() {
+	if err != nil || !found[0].IsRequest() { // No request waits, but the run may have begun meanwhile.
 		run, failure := findRun(ctx, n, id, tokens.Cancel)
+		// A silent node may have the request, so the outcome is in doubt.
 		if failure != nil && errors.Is(err, cluster.ErrUnreachable) {
 			failure = explainID(err)
 		}
@@ -231,6 +234,7 @@ func (g *Gateway) stopWaiting(ctx context.Context, n *cluster.Node, id string, w
 		return journal.Run{}, refusal
 	}
 	_, _, failure := g.stopID(ctx, n, request.UUID.String(), why)
+	// The request may have started its run just before the cancel arrived.
 	if run, err := findRun(ctx, n, id, tokens.Cancel); err == nil {
 		return run, nil
 	}
@@ -267,7 +271,8 @@ type sendToRunInput struct {
 	Messages
 }
 
-// sendToRun passes the messages in the body of a request to the input stream of a run.
+// sendToRun passes the messages in the body of a request to the input stream of a run. Only the owner of the run and
+// admins may send.
 func (g *Gateway) sendToRun(w http.ResponseWriter, r *http.Request, in *sendToRunInput) error {
 	n, err := g.ready()
 	if err != nil {
@@ -310,7 +315,8 @@ func (in *runInput) readMode(h http.Header) (err error) {
 	return nil
 }
 
-// startRun starts a run on p.
+// startRun starts a run on p. A lost link becomes a problem with status 502, which tells isRefusal that the run may
+// have started.
 func startRun(ctx context.Context, n *cluster.Node, p *cluster.Portal, spec runs.Spec) (*answer, error) {
 	run, err := runs.Client{Node: n}.Start(ctx, p, spec)
 	if _, isLost := errors.AsType[*cluster.LinkLost](err); isLost {
@@ -322,7 +328,8 @@ func startRun(ctx context.Context, n *cluster.Node, p *cluster.Portal, spec runs
 	return &answer{run: &run}, nil
 }
 
-// answerRun answers a request that has started a run.
+// answerRun answers a request that has started a run. If async is set, the answer is status 202 with the run's
+// location. Otherwise it is the stream of the run's output.
 func (g *Gateway) answerRun(to *reply, r *http.Request, n *cluster.Node, run journal.Run, async bool) {
 	to.stopHeartbeats()
 	h := to.w.Header() // Headers have no effect once a heartbeat was sent, but the first frame has the id, too.

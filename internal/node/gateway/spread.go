@@ -25,6 +25,7 @@ func (g *Gateway) spread(ctx context.Context, n *cluster.Node, j *job, waits fun
 	// Canceling search ends only the wait for a worker, not work that has begun.
 	search, refuse := context.WithCancelCause(context.WithValue(ctx, spread.WantedKey{}, j.endpoint))
 	defer refuse(nil)
+	// Only work that has to wait is refused by a drain, so the watch begins when the wait does.
 	unwatch := func() bool { return false }
 	defer func() { unwatch() }()
 	search = cluster.OnWaiting(search, func(w cluster.Waiting) {
@@ -45,7 +46,7 @@ func (g *Gateway) spread(ctx context.Context, n *cluster.Node, j *job, waits fun
 			return context.Cause(ctx)
 		}
 		err := do(pool.WaitForCleanup(p).OnEnd(func(s cluster.State) { stack = pool.StackOf(s) }))
-		if j.startedStream() != nil || !isRefusal(p, j.endpoint, err) {
+		if j.startedStream() != nil || !isRefusal(p, j.endpoint, err) { // A stream proves that the work ran.
 			target = p.ID()
 		}
 		return err
@@ -54,6 +55,7 @@ func (g *Gateway) spread(ctx context.Context, n *cluster.Node, j *job, waits fun
 	if j.failure == nil {
 		return nil, mayHaveRun
 	}
+	// explain recognizes a refusal only if it comes from target, so name the actor or node that has refused.
 	if remote, ok := errors.AsType[*cluster.RemoteError](j.failure); ok && !mayHaveRun {
 		target = remote.Source
 	}
@@ -73,6 +75,7 @@ func (g *Gateway) spread(ctx context.Context, n *cluster.Node, j *job, waits fun
 func recordCancel(ctx context.Context, n *cluster.Node, j *job) {
 	me, _ := cluster.Self(j.ctx)
 	c, ok := errors.AsType[*cluster.Canceled](context.Cause(ctx))
+	// A disconnect or a timeout names no canceller, so it counts as a cancel by the client.
 	if !ok {
 		c = &cluster.Canceled{Canceller: me, Cause: context.Cause(ctx), Wave: identity.New()}
 	}
@@ -87,6 +90,7 @@ func isRefusal(p *cluster.Portal, endpoint string, err error) bool {
 		return own.Status != http.StatusBadGateway
 	}
 	if bad, ok := errors.AsType[*cluster.BadMessage](err); ok {
+		// The same error about another endpoint or actor comes from a call that the work itself has made.
 		return bad.What == "argument" && bad.Endpoint == endpoint && (!isRemote || remote.Source.Equal(p.ID()))
 	}
 	switch {
@@ -95,7 +99,7 @@ func isRefusal(p *cluster.Portal, endpoint string, err error) bool {
 	// A node reports a missing actor in its own name. The same error in the actor's name comes from the work.
 	case isRemote:
 		return p.Refused(err, cluster.ErrNotFound) && remote.Source.Name != p.ID().Name
-	case errors.As(err, new(*cluster.LinkLost)):
+	case errors.As(err, new(*cluster.LinkLost)): // The request may have arrived before the link was lost.
 		return false
 	}
 	// The request was never sent.

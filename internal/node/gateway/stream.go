@@ -45,7 +45,8 @@ type Frame struct {
 // largeValue is the size from which the value of a frame is written without being copied.
 const largeValue = 32 << 10
 
-// send writes f to out, as the event with that id.
+// send writes f to out, as the event with that id. id may be empty. A large value or result is written separately,
+// because encoding it with the frame would copy it.
 func (f Frame) send(out *web.Stream, id string) error {
 	switch v, result := f.Value, f.Result; {
 	case len(v) >= largeValue:
@@ -75,7 +76,9 @@ type relay struct {
 	s  *invoke.Stream
 }
 
-// stream opens the endpoint and answers with its stream. The caller writes the last frame.
+// stream opens the endpoint and answers with its stream. The caller writes the last frame. It refuses a request with an
+// Idempotency-Key, because a stream is not stored for a repeat, and a client whose Accept header rules out a stream.
+// The result is that of the endpoint.
 func stream(ctx context.Context, to *reply, p *cluster.Portal, in *runInput, arg value.Data) (value.JSON, error) {
 	switch {
 	case in.Key != "":
@@ -86,6 +89,7 @@ func stream(ctx context.Context, to *reply, p *cluster.Portal, in *runInput, arg
 	}
 	task := cluster.Task[value.Data, value.JSON, value.JSON, value.JSON, value.JSON](in.Endpoint)
 	ret, err := invoke.Open(ctx, p, task, arg, func(ctx, reading context.Context, s *invoke.Stream, first value.JSON) error {
+		// Other requests may send messages to the stream until this function returns.
 		defer to.j.setStream(ctx, s)()
 		t := &relay{to.begin(), to, s}
 		if err := t.write(Frame{Type: frameStarted, Context: to.j.id.String()}, first); err != nil {
@@ -103,7 +107,7 @@ func streamsError(in *runInput, status int) *web.Problem {
 
 // copy writes the values of the endpoint, and heartbeats between them, until the endpoint has ended.
 func (t *relay) copy(ctx context.Context) error {
-	for ended := false; ; {
+	for ended := false; ; { // Each round lasts until the next heartbeat is due.
 		beat, stop := context.WithTimeoutCause(ctx, t.to.interval, errHeartbeat)
 		var err error
 		if !ended {
@@ -126,7 +130,8 @@ func (t *relay) copy(ctx context.Context) error {
 	}
 }
 
-// values writes the values of the stream until ctx is done or the stream ends.
+// values writes the values of the stream until ctx is done or the stream ends. ended reports that the stream has ended
+// without an error.
 func (t *relay) values(ctx context.Context) (ended bool, err error) {
 	for v, err := range t.s.All(ctx) {
 		if err != nil {

@@ -51,12 +51,13 @@ func (g *Gateway) toolHandler(t mcptool.Tool, schema mcptool.Schema, work func(c
 		if _, err := g.jobs.begin(x.caller(req.ClientInfo()), x.node, c.job); err != nil {
 			return c.answer(err), nil
 		}
-		if !x.isBatch {
+		if !x.isBatch { // The calls of a batch run concurrently, and share one response.
 			x.Header().Set(headerContext, c.job.id.String())
 		}
 		if x.id != (identity.UUID{}) { // Only a call in a session can be canceled by a notification.
 			defer g.watchLateCancel(c)
 		}
+		// The deferred calls run from the bottom up, so the job has ended before this one and watchLateCancel run.
 		defer g.cancelRunOfCall(c)
 		defer g.jobs.end(c.job)
 		defer g.logCancel(c.job)
@@ -98,13 +99,13 @@ func (g *Gateway) watchLateCancel(c *toolCall) {
 	isWatched := g.background.Go(request, func(ctx context.Context) {
 		select {
 		case <-time.After(answerTimeout):
-		case <-request.Done():
+		case <-request.Done(): // A cancel has arrived, or the client has used the id again.
 		case <-ctx.Done():
 		}
 		end()
 		g.cancelNewRun(ctx, c.node, *c.run, canceledBy(request))
 	})
-	if !isWatched {
+	if !isWatched { // The gateway is closing, or has too much to watch.
 		end()
 	}
 }
@@ -142,13 +143,14 @@ func (c *toolCall) setResult(v value.JSON) {
 }
 
 // sendProgress sends progress notifications until done is closed, and at least one in each heartbeat interval. A client
-// that gave no progress token gets comments instead, which keep the connection alive.
+// that gave no progress token gets comments instead, which keep the connection alive. req is the call, and x is the
+// response that carries the comments.
 func (c *toolCall) sendProgress(ctx context.Context, done <-chan struct{}, req *mcp.CallToolRequest, x *exchange, heartbeat time.Duration) {
 	token := req.Params.GetProgressToken()
 	tick := time.NewTicker(min(progressPause, heartbeat))
 	defer tick.Stop()
 	x.heartbeat()
-	for count, last := 0.0, time.Now(); ; {
+	for count, last := 0.0, time.Now(); ; { // MCP requires a progress value that grows, so count the notifications.
 		select {
 		case <-tick.C:
 		case <-done:
@@ -171,7 +173,8 @@ func (c *toolCall) sendProgress(ctx context.Context, done <-chan struct{}, req *
 	}
 }
 
-// answer returns the result of a call whose work has ended with err.
+// answer returns the result of a call whose work has ended with err. err may be nil. Invalid UTF-8 is replaced, because
+// a program may print anything and shortening may cut a character.
 func (c *toolCall) answer(err error) *mcp.CallToolResult {
 	a := &mcp.CallToolResult{Content: []mcp.Content{}, StructuredContent: c.structured, IsError: err != nil}
 	add := func(text string) {

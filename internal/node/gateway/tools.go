@@ -39,7 +39,7 @@ const (
 // that. Running calls go on. SetTools must not be called concurrently with itself.
 func (g *Gateway) SetTools(tools mcptool.Set) {
 	old := g.offered()
-	if len(old)+len(tools) == 0 || reflect.DeepEqual(old, tools) {
+	if len(old)+len(tools) == 0 || reflect.DeepEqual(old, tools) { // DeepEqual tells nil from an empty set.
 		return
 	}
 	g.tools.Store(&tools)
@@ -48,6 +48,7 @@ func (g *Gateway) SetTools(tools mcptool.Set) {
 			g.mcpServer.RemoveTools(name)
 		}
 	}
+	// add offers t under that name, replacing any earlier version. work runs a call whose arguments fit schema.
 	add := func(name string, t mcptool.Tool, schema string, work func(context.Context, *toolCall) error) {
 		resolved, err := mcptool.ParseSchema(schema)
 		if err != nil {
@@ -87,7 +88,8 @@ func clientOf(ctx context.Context) string {
 	return ownerOf(web.Caller(ctx.Value(exchangeKey{}).(*exchange).request.Context()))
 }
 
-// checkTool returns an error unless the client may call the named one of tools.
+// checkTool returns an error unless the client may call the named one of tools. The error is that for an unknown tool,
+// so that it does not reveal which tools exist.
 func checkTool(ctx context.Context, tools mcptool.Set, name string) error {
 	// An owner can always cancel runs, also those of a tool that was taken away since.
 	if name != mcptool.RunCancel && !tools.Allows(clientOf(ctx), name) {
@@ -112,7 +114,8 @@ func (g *Gateway) hideTools(next mcp.MethodHandler) mcp.MethodHandler {
 	}
 }
 
-// useTool finds an actor for the call, and runs the tool's endpoint there or starts it as a run.
+// useTool finds an actor for the call, and runs the tool's endpoint there or starts it as a run. If the work fails, its
+// stack trace is added to the output, where the model can read it.
 func (g *Gateway) useTool(ctx context.Context, c *toolCall) error {
 	use := g.callTool
 	if c.tool.Detach { // A run needs a new id that begins with the time. The id of a call may be a hash.
@@ -130,13 +133,14 @@ func (g *Gateway) useTool(ctx context.Context, c *toolCall) error {
 	if cause := context.Cause(c.job.ctx); cause != nil && !errors.As(cause, new(*cluster.Canceled)) && errors.Is(c.job.failure, cause) {
 		return canceledBy(c.job.ctx)
 	}
-	if p.Code == codeDeadline {
+	if p.Code == codeDeadline { // The usual hint names HTTP headers, which do not apply to tools.
 		p.Hint = "the work was canceled; the setting timeout of the tool gives it more time"
 	}
 	return p
 }
 
-// startTool starts the work of c on p as a run.
+// startTool starts the work of c on p as a run. The run needs no reader, because an MCP client only asks for its state
+// now and then.
 func startTool(ctx context.Context, c *toolCall, p *cluster.Portal) error {
 	spec := runs.Spec{Endpoint: c.tool.Endpoint, Arg: c.arg, NoInput: true, Unattended: runs.Forever, Timeout: c.tool.Timeout}
 	a, err := startRun(ctx, c.node, p, spec)
@@ -152,6 +156,7 @@ func (g *Gateway) callTool(ctx context.Context, c *toolCall, p *cluster.Portal) 
 	write := func(v value.JSON) { c.output.Add(runs.Frame{Kind: runs.Value, Data: v}.Text()) }
 	ret, err := g.caller.Run(ctx, p, c.tool.Endpoint, c.arg, func(ctx, reading context.Context, s *invoke.Stream, first value.JSON) error {
 		write(first)
+		// A call of a tool has no input besides its argument.
 		_ = s.CloseSend(ctx) // It fails only if the endpoint has ended, and Copy reports how.
 		return invoke.Copy(reading, s, func(v value.JSON) error {
 			write(v)
@@ -172,7 +177,8 @@ type runArgs struct {
 // statusFrames is how many of the latest frames run_status returns.
 const statusFrames = 200
 
-// runStatus implements the tool run_status.
+// runStatus implements the tool run_status. It waits for the end of the run if the arguments ask for that. Then it
+// returns the state as the result, and the latest frames and the run's result as the output.
 func runStatus(ctx context.Context, c *toolCall) error {
 	var in runArgs
 	_ = json.Unmarshal(c.arg, &in) // The schema has checked the argument.
@@ -189,7 +195,7 @@ func runStatus(ctx context.Context, c *toolCall) error {
 	var last uint64
 	end, err := client.Attach(ctx, run, runs.View{Tail: new(uint64(statusFrames)), NoFollow: true}, runs.Reader{
 		Frame: func(f runs.Frame) error {
-			if f.Seq > last+1 {
+			if f.Seq > last+1 { // The frames before are beyond statusFrames, or no longer kept.
 				c.output.Add(fmt.Appendf(nil, "[%d messages are left out]\n", f.Seq-last-1))
 			}
 			last = f.Seq
@@ -220,6 +226,7 @@ func (g *Gateway) runCancel(ctx context.Context, c *toolCall) error {
 	return err
 }
 
+// describeRun returns the line that tells a model the state of run.
 func describeRun(run journal.Run) []byte {
 	return fmt.Appendf(nil, "Run %v: %s", run.ID, run.Verdict())
 }

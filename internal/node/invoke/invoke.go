@@ -61,12 +61,14 @@ func (c *Caller) CallOr(ctx context.Context, p *cluster.Portal, name string, arg
 	return ifTask()
 }
 
+// isTask reports whether e is known to be a task. If not, it is a function or has not been tried yet.
 func (c *Caller) isTask(e endpoint) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.tasks[e]
 }
 
+// addTask remembers that e is a task. Forgetting all others at the limit costs only one more round trip for each.
 func (c *Caller) addTask(e endpoint) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -84,6 +86,7 @@ func OpenOr(ctx context.Context, p *cluster.Portal, name string, arg value.JSON,
 		started = true
 		return handle(ctx, reading, s, first)
 	})
+	// Once the task has started, no error may lead to a second run as a function.
 	if !started && p.Refused(err, cluster.ErrWrongKind) {
 		return ifFunc()
 	}

@@ -29,11 +29,11 @@ func (o *Output) Add(text []byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if line := bytes.TrimSpace(text); len(line) > 0 {
-		line = line[bytes.LastIndexAny(line, "\r\n")+1:]
+		line = line[bytes.LastIndexAny(line, "\r\n")+1:] // Progress bars end their lines with \r.
 		o.progress = string(line[:min(len(line), maxProgress)])
 	}
 	o.size += len(text)
-	n := min(len(text), MaxOutput/2-len(o.head))
+	n := min(len(text), MaxOutput/2-len(o.head)) // The head is filled first. The tail keeps the newest of the rest.
 	o.head, o.tail = append(o.head, text[:n]...), append(o.tail, text[n:]...)
 	o.tail = o.tail[max(0, len(o.tail)-MaxOutput/2):]
 }

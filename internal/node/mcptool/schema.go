@@ -15,7 +15,9 @@ const programInput = `{"type": "object", "additionalProperties": false, "propert
 		"args": {"type": "array", "items": {"type": "string"}, "description": "Arguments of the program."},
 		"stdin": {"type": "string", "description": "Its standard input."}}}`
 
-// InputSchema returns the JSON Schema of the tool's argument.
+// InputSchema returns the JSON Schema of the tool's argument. The type defaults to object, and any other is an error,
+// because MCP requires an object. Keys that the schema does not list are refused, unless it lists none or sets
+// additionalProperties itself.
 func (t Tool) InputSchema() (string, error) {
 	if len(t.Input) == 0 {
 		return programInput, nil

@@ -80,6 +80,7 @@ func (t Tool) check(name string) (err error) {
 			return errors.New("allow: list names of tokens, like alice, without ~ or / and what follows them")
 		}
 	}
+	// An empty Actor or Endpoint has a valid default. The tool's name, which is valid, stands in for it.
 	if err := errors.Join(identity.CheckName(cmp.Or(t.Actor, name)), identity.CheckName(cmp.Or(t.Endpoint, name))); err != nil {
 		return fmt.Errorf("actor, endpoint: %w", err)
 	}
@@ -110,6 +111,7 @@ func (all Set) Allows(owner, name string) bool {
 	return false
 }
 
+// allows reports whether owner is on the lists of both the tool and its actor. An empty list allows every owner.
 func (t Tool) allows(owner string) bool {
 	has := func(names []string) bool { return len(names) == 0 || slices.Contains(names, owner) }
 	return has(t.Allow) && has(t.ActorAllows)

@@ -40,7 +40,7 @@ func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, clus
 	})
 	for reading.Err() == nil {
 		next, changed := m.next(r, &at, to)
-		if changed == nil {
+		if changed == nil { // There is a message to send.
 			if next.End != nil && len(next.End.Result) > largeResult && m.takeTurn(reading) {
 				wg.Go(func() { m.endTurn(reading) })
 			}
@@ -51,6 +51,7 @@ func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, clus
 				continue
 			}
 		}
+		// After the End, changed is nil, so this waits until the reader has left.
 		select {
 		case <-changed:
 		case <-reading.Done():
@@ -84,7 +85,8 @@ func (m *Manager) endTurn(ctx context.Context) {
 	<-m.turn
 }
 
-// countReader adds n to the number of readers of r, and wakes Stop when the node's last reader has left.
+// countReader adds n to the number of readers of r, and wakes Stop when the node's last reader has left. n is +1 or -1.
+// A reader that wants only the end does not count as attached, so it does not keep an unattended run going.
 func (m *Manager) countReader(r *run, v View, n int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -105,12 +107,13 @@ func (m *Manager) span(r *run, v View) (after, to uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	last := r.output.last
+	// Keep after below the maximum. Otherwise next would send the End at once to a reader that follows the run.
 	after, to = min(v.After, math.MaxUint64-1), math.MaxUint64
 	if v.Tail != nil {
 		after = max(after, last-min(last, *v.Tail))
 	}
 	if v.OnlyEnd {
-		after = to - 1
+		after = to - 1 // No frame has such a number, so the reader waits for the end.
 	}
 	if v.NoFollow {
 		to = last
@@ -124,6 +127,7 @@ func (m *Manager) next(r *run, at *uint64, to uint64) (next update, changed <-ch
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch {
+	// Once the run is over, frames beyond to are sent as well, so that its End never comes with output missing.
 	case *at < r.output.last && (*at < to || r.Run.IsOver()):
 		before := *at
 		next.Frames, *at = r.output.read(before)
@@ -132,7 +136,7 @@ func (m *Manager) next(r *run, at *uint64, to uint64) (next update, changed <-ch
 		next.End = new(r.End)
 		next.End.Result = r.output.result
 		next.End.Run.Kept = !r.hadResult || r.output.result != nil // A result is dropped last.
-	case r.changed == nil:
+	case r.changed == nil: // The first reader that waits creates the channel for all.
 		r.changed = make(chan struct{})
 		fallthrough
 	default:
@@ -149,7 +153,8 @@ func (r *run) wakeReaders() {
 	}
 }
 
-// Output implements [journal.RunKeeper]. It returns the last size bytes of the output and result, as text.
+// Output implements [journal.RunKeeper]. It returns the last size bytes of the output and result, as text, or nil if
+// the run is unknown. It builds the text without the lock, which is safe because the bytes of a block never change.
 func (m *Manager) Output(id identity.UUID, size int) []byte {
 	r, err := m.find(id)
 	if err != nil {

@@ -45,7 +45,7 @@ func (c Client) Start(ctx context.Context, p *cluster.Portal, spec Spec) (journa
 		return run, err
 	}
 	// The actor's node has no manager, so try the nodes that have one, in random order.
-	list, failure := c.List(ctx, journal.RunQuery{Limit: 1})
+	list, failure := c.List(ctx, journal.RunQuery{Limit: 1}) // Only list.Keepers is needed.
 	if failure != nil {
 		return run, failure
 	}
@@ -68,10 +68,13 @@ func (e *refusalError) Error() string { return e.text }
 // Unwrap returns [cluster.ErrBusy], [cluster.ErrDraining] or [cluster.ErrUnreachable].
 func (e *refusalError) Unwrap() error { return e.why }
 
-// startOn starts the run through the manager on node.
+// startOn starts the run through the manager on node. The error is ErrNoManager if the node has none, and a
+// *refusalError if it is busy or draining, so that Start may try another.
 func (c Client) startOn(ctx context.Context, node identity.NodeID, p *cluster.Portal, spec Spec) (journal.Run, error) {
 	me, _ := cluster.Self(ctx)
 	manager := c.Node.Service(node, service)
+	// The call gets an id of its own, because me.UUID is that of the run. WithLateMessages returns a run that has
+	// started even if ctx is canceled meanwhile.
 	run, err := startRun.Call(c.Node.As(ctx, me.Name, identity.New()), manager.WithLateMessages(), start{me.UUID, p.ID(), spec})
 	switch _, isLost := errors.AsType[*cluster.LinkLost](err); {
 	case manager.Refused(err, cluster.ErrNotFound):
@@ -112,7 +115,7 @@ func (c Client) Find(ctx context.Context, id string) (none journal.Run, err erro
 		return none, &UnknownError{id}
 	}
 	for begun := time.Now(); ; {
-		list, err := c.List(ctx, journal.RunQuery{ID: id, Limit: 2})
+		list, err := c.List(ctx, journal.RunQuery{ID: id, Limit: 2}) // Two show that id is ambiguous.
 		switch {
 		case err != nil:
 			return none, err
@@ -120,7 +123,7 @@ func (c Client) Find(ctx context.Context, id string) (none journal.Run, err erro
 			return list.Runs[0], nil
 		case len(list.Runs) > 1:
 			return none, &journal.AmbiguousError{ID: id, Matches: []string{list.Runs[0].ID.String(), list.Runs[1].ID.String()}}
-		case list.Doubt == "":
+		case list.Doubt == "": // All nodes have answered.
 			return none, &UnknownError{id}
 		case time.Since(begun) >= findTimeout:
 			return none, &refusalError{fmt.Sprintf("run %s was not found, but may exist: %s", id, list.Doubt), cluster.ErrUnreachable}
@@ -150,9 +153,11 @@ type Reader struct {
 // reader leaves, and the run goes on. An error is never that of the work: after a
 // [*cluster.LinkLost], too, the run may go on, and the reader may attach again.
 func (c Client) Attach(ctx context.Context, run journal.Run, v View, r Reader) (end End, err error) {
-	if isGone(run) {
+	if isGone(run) { // No manager has its output any more.
 		return End{Run: run}, nil
 	}
+	// ctx cancels the context only until the manager has answered. After that, the reader leaves by ending the stream,
+	// so that leaving is not recorded as a cancel.
 	opening, abort := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer abort(nil)
 	opened := context.AfterFunc(ctx, func() { abort(context.Cause(ctx)) })
@@ -170,7 +175,7 @@ func (c Client) Attach(ctx context.Context, run journal.Run, v View, r Reader) (
 		}
 		return nil
 	})
-	if !began {
+	if !began { // Otherwise err says how reading has ended, and the close of the stream adds nothing.
 		return end, failure
 	}
 	return end, err
@@ -182,7 +187,7 @@ type attached = cluster.Parent[cluster.None, update, cluster.None]
 // errIdle says that it is time to call [Reader.Idle].
 var errIdle = errors.New("idle")
 
-// read reads s to its last message.
+// read reads s to its last message. If r has an Idle function, read interrupts itself after each Pause to call it.
 func (r *Reader) read(ctx context.Context, s *attached) (End, error) {
 	if r.Idle == nil {
 		return r.pass(ctx, s)
@@ -200,7 +205,8 @@ func (r *Reader) read(ctx context.Context, s *attached) (End, error) {
 	}
 }
 
-// pass passes on the messages of s until ctx is done.
+// pass gives the messages of s to the functions of r, and returns the End when that arrives. It fails if ctx is done or
+// a function fails. It flushes only when no more messages wait, so that a burst takes few writes.
 func (r *Reader) pass(ctx context.Context, s *attached) (End, error) {
 	for next, err := range s.All(ctx) {
 		if err == nil && next.End != nil {
@@ -219,7 +225,7 @@ func (r *Reader) pass(ctx context.Context, s *attached) (End, error) {
 	return End{}, fmt.Errorf("%v has ended the output without an outcome", s.Peer())
 }
 
-// take passes on the frames of a message.
+// take passes on the frames of a message, after reporting the gap before them, if there is one.
 func (r *Reader) take(next update) error {
 	if first := next.Frames.First; next.Dropped > 0 && r.Gap != nil {
 		if err := r.Gap(first-next.Dropped, first-1); err != nil {
@@ -237,7 +243,8 @@ func (r *Reader) take(next update) error {
 	return nil
 }
 
-// Await returns the end of run, or its current state if it has not ended within timeout.
+// Await returns the end of run, or its current state if it has not ended within timeout. With a timeout of zero, it
+// does not wait. Waiting does not count as being attached.
 func (c Client) Await(ctx context.Context, run journal.Run, timeout time.Duration) (End, error) {
 	if timeout > 0 {
 		limited, stop := context.WithTimeout(ctx, timeout)
@@ -249,7 +256,8 @@ func (c Client) Await(ctx context.Context, run journal.Run, timeout time.Duratio
 	return c.Attach(ctx, run, View{OnlyEnd: true, NoFollow: true}, Reader{})
 }
 
-// Send gives input to the work of run. It waits while the work does not read.
+// Send gives input to the work of run. It waits while the work does not read. The error is [ErrNoInput] if the run is
+// over, or its input has ended.
 func (c Client) Send(ctx context.Context, run journal.Run, in Input) error {
 	if run.IsOver() {
 		return ErrNoInput

@@ -88,14 +88,15 @@ func (m *Manager) start(ctx context.Context, s start) (journal.Run, error) {
 	return m.state(r), err
 }
 
-// admit adds a run if there is room, and starts its goroutine.
+// admit adds a run if there is room, and starts its goroutine. The work acts in the name of the caller of ctx, under
+// the id of the run, and does not end with ctx.
 func (m *Manager) admit(ctx context.Context, s *start) (*run, error) {
 	by, size := caller(ctx).Name, s.Spec.size()
 	leaving := errors.Is(m.node.Err(), cluster.ErrClosed)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch running := len(m.all) - len(m.ended); {
-	case leaving || m.noReaders != nil:
+	case leaving || m.noReaders != nil: // The node is closing, or Stop has been called.
 		return nil, cluster.ErrDraining
 	case m.all[s.ID] != nil:
 		return nil, fmt.Errorf("%w: run %v exists already", cluster.ErrMisuse, s.ID)
@@ -131,9 +132,10 @@ func (m *Manager) checkOwner(by string, size int) error {
 	if m.limits.OwnerRuns == 0 && m.limits.OwnerArgs == 0 {
 		return nil
 	}
-	owner, _, _ := strings.Cut(by, "/")
+	owner, _, _ := strings.Cut(by, "/") // alice/bob counts against the limits of alice.
 	running := 0
 	for _, r := range m.all {
+		// A run that has not begun has no state, which IsOver takes for an end.
 		if (r.Run.State == "" || !r.Run.IsOver()) && journal.IsOwnedBy(r.Run.By, owner) {
 			running, size = running+1, size+r.argSize
 		}
@@ -157,7 +159,7 @@ func caller(ctx context.Context) identity.ActorID {
 func (m *Manager) begin(r *run) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if r.Run.State != "" || m.all[r.Run.ID] != r {
+	if r.Run.State != "" || m.all[r.Run.ID] != r { // The timer of a function may fire after a refusal.
 		return
 	}
 	r.Run.State, r.Run.Since = journal.RunRunning, time.Now().UTC()
@@ -169,7 +171,7 @@ func (m *Manager) begin(r *run) {
 // resetUnattended stops the timer that cancels an unattended run, and starts it anew if r has no reader. m.mu
 // is held.
 func (m *Manager) resetUnattended(r *run) {
-	if r.Run.IsOver() {
+	if r.Run.IsOver() { // The timer now forgets the run, and must keep running.
 		return
 	}
 	if r.timer != nil {
@@ -185,7 +187,8 @@ func (m *Manager) canceledByNode(why error) error {
 	return &cluster.Canceled{Canceller: m.node.ID(), Cause: why, Wave: identity.New()}
 }
 
-// finish records that the work of r has ended.
+// finish records that the work of r has ended. end and err are the results of work. A run that has never begun is
+// forgotten, and leaves no record.
 func (m *Manager) finish(r *run, end End, err error) {
 	m.mu.Lock()
 	m.args -= r.argSize
@@ -205,14 +208,14 @@ func (m *Manager) finish(r *run, end End, err error) {
 // conclude records the outcome of a running run, notifies its readers and the registrars, and schedules its
 // removal. m.mu is held.
 func (m *Manager) conclude(r *run, end End, err error) {
-	if r.Run.State != journal.RunRunning {
+	if r.Run.State != journal.RunRunning { // It has not begun, or Stop has already concluded it.
 		return
 	}
 	end.Run = r.Run
 	end.Run.Ended = time.Now().UTC()
 	wave := end.setOutcome(err)
 	m.store.finish(r.output, end.Result)
-	r.hadResult, end.Result = end.Result != nil, nil
+	r.hadResult, end.Result = end.Result != nil, nil // Only the store holds the result, so that it can free it.
 	r.End = end
 	e := r.Run.Event()
 	e.Wave = wave
@@ -244,14 +247,14 @@ func (e *End) setOutcome(err error) (wave identity.UUID) {
 	switch c, _ := fault.Cancellation(err); {
 	case err == nil && e.Exit != nil && e.Exit.Status != 0:
 		r.State, r.Reason = journal.RunFailed, fmt.Sprintf("exit status %d", e.Exit.Status)
-	case err == nil && e.Exit != nil:
+	case err == nil && e.Exit != nil: // The program has succeeded, possibly with a warning.
 		r.State, r.Reason = journal.RunOK, e.Exit.Warning()
 	case err == nil:
 		r.State = journal.RunOK
-	case isLate:
+	case isLate: // This comes before the cancel, because a timeout also cancels the work.
 		r.State, r.Reason = journal.RunDeadline, err.Error()
 	case c != nil:
-		first := c.Origin()
+		first := c.Origin() // Name who began the cancel, not who passed it on.
 		r.State, r.Canceller, r.Reason, wave = journal.RunCanceled, first.Canceller, first.Reason(), c.Wave
 	case isRemote:
 		r.State, r.Reason = journal.RunFailed, err.Error()
@@ -275,7 +278,7 @@ func (m *Manager) forget(r *run) {
 	m.store.remove(r.output)
 }
 
-// find returns the run with that id.
+// find returns the run with that id. A run that has not begun counts as unknown, because its actor may still refuse it.
 func (m *Manager) find(id identity.UUID) (*run, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -285,6 +288,7 @@ func (m *Manager) find(id identity.UUID) (*run, error) {
 	return nil, &UnknownError{id.String()}
 }
 
+// state returns a copy of the current state of r. m.mu must not be held.
 func (m *Manager) state(r *run) journal.Run {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -312,15 +316,16 @@ func (m *Manager) cancel(ctx context.Context, c cancellation) (journal.Run, erro
 	}
 }
 
-// kill ends the work of r without time to clean up. r has been canceled before, so its ctx cannot carry the
-// kill.
+// kill ends the work of r without time to clean up. r has been canceled before, so its ctx cannot carry the kill.
+// Instead, the kill is sent to the run's id, with why as its cause.
 func (m *Manager) kill(ctx context.Context, r *run, why error) {
 	if state := m.state(r); !state.IsOver() {
-		_, _ = m.node.CancelID(ctx, state.ID.String(), why) // If it fails, the work ends by its ladder.
+		_, _ = m.node.CancelID(ctx, state.ID.String(), why) // If it fails, the earlier cancel still ends the work.
 	}
 }
 
-// Runs implements [journal.RunKeeper].
+// Runs implements [journal.RunKeeper]. It leaves out runs that have not begun, because their actors may still refuse
+// them.
 func (m *Manager) Runs() []journal.Run {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -92,8 +92,9 @@ func (o *output) read(after uint64) (b block, last uint64) {
 	if len(o.blocks) == 0 {
 		return block{First: o.last + 1}, o.last
 	}
+	// next is the block after the one with frame after+1. If that frame was dropped, the oldest block takes its place.
 	next := max(1, sort.Search(len(o.blocks), func(i int) bool { return o.blocks[i].First > after+1 }))
-	for b = o.blocks[next-1]; b.First <= after; {
+	for b = o.blocks[next-1]; b.First <= after; { // Skip the frames that the reader already has.
 		_, b, _ = b.cut()
 	}
 	if next < len(o.blocks) {
@@ -111,7 +112,7 @@ type store struct {
 	all         []*output
 }
 
-// open returns a new output.
+// open returns a new output, which counts toward the total limit until remove is called.
 func (s *store) open() *output {
 	s.all = append(s.all, new(output))
 	return s.all[len(s.all)-1]
@@ -121,7 +122,7 @@ func (s *store) open() *output {
 func (s *store) remove(o *output) {
 	s.all = slices.DeleteFunc(s.all, func(other *output) bool { return other == o })
 	s.used -= o.memory
-	*o = output{last: o.last}
+	*o = output{last: o.last} // A reader that is still attached can then tell how many frames it has missed.
 }
 
 // add adds a copy of data to o, as its next frame.
@@ -138,13 +139,14 @@ func (s *store) add(o *output, kind Kind, data []byte) {
 	b.Data = append(append(slices.Grow(b.Data, size), head...), data...)
 	o.length += size
 	s.count(o, cap(b.Data)-before)
+	// Drop a block only if the rest still reaches the limit, so that a run keeps at least that much.
 	for len(o.blocks) > 1 && o.length-len(o.blocks[0].Data) >= s.each {
 		s.drop(o)
 	}
 	s.trim()
 }
 
-// finish gives o its result.
+// finish gives o its result. The result counts toward the total limit, so it may be dropped at once.
 func (s *store) finish(o *output, result []byte) {
 	o.result = result
 	s.count(o, cap(result))
@@ -173,6 +175,6 @@ func (s *store) drop(o *output) {
 	}
 	o.length -= len(o.blocks[0].Data)
 	s.count(o, -cap(o.blocks[0].Data))
-	o.blocks[0] = block{}
+	o.blocks[0] = block{} // Let the garbage collector free the data.
 	o.blocks = o.blocks[1:]
 }

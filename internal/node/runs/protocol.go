@@ -30,7 +30,7 @@ const Forever = time.Duration(math.MaxInt64)
 // DefaultTimeout is how long a run may take unless its [Spec] says otherwise.
 const DefaultTimeout = 24 * time.Hour
 
-// ParseUnattended reads a duration like 30s, a number of seconds, or "forever".
+// ParseUnattended reads a duration like 30s, a number of seconds, or "forever". The result is for [Spec.Unattended].
 func ParseUnattended(text string) (time.Duration, error) {
 	if strings.EqualFold(text, "forever") {
 		return Forever, nil
@@ -58,7 +58,8 @@ type Spec struct {
 	Kill bool `cbor:",omitempty"`
 }
 
-// size returns how many bytes the argument has.
+// size returns how many bytes the argument has, or the arguments of the program. The manager counts them against its
+// memory limits.
 func (s *Spec) size() int {
 	size := len(s.Arg)
 	for i := 0; s.Program != nil && i < len(s.Program.Args); i++ {

@@ -23,7 +23,8 @@ import (
 // does not say when it has begun. A later refusal ends a run that has started.
 const refusalTimeout = 100 * time.Millisecond
 
-// detached returns a ctx that has nothing of ctx but its trace and its baggage.
+// detached returns a ctx that has nothing of ctx but its trace and its baggage. A run uses it to outlive the request
+// that has started it.
 func detached(ctx context.Context) context.Context {
 	traced := trace.ContextWithSpanContext(context.Background(), trace.SpanContextFromContext(ctx))
 	return baggage.ContextWithBaggage(traced, baggage.FromContext(ctx))
@@ -40,7 +41,8 @@ func (timeoutError) Unwrap() error { return context.DeadlineExceeded }
 // timeout returns how long the work may take.
 func (s *Spec) timeout() time.Duration { return cmp.Or(s.Timeout, DefaultTimeout) }
 
-// limit returns a ctx that is also done when the timeout of the run has passed.
+// limit returns a ctx that is also done when the timeout of the run has passed. Its cause is then a timeoutError, which
+// with s.Kill also tells the work not to clean up.
 func (s *Spec) limit(ctx context.Context) (context.Context, context.CancelFunc) {
 	var cause error = timeoutError(s.timeout())
 	if s.Kill {
@@ -51,6 +53,8 @@ func (s *Spec) limit(ctx context.Context) (context.Context, context.CancelFunc) 
 
 // work calls the actor of p as spec says, and returns the result of r when the work has ended.
 func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *Spec) (end End, err error) {
+	// Work that produces output faster than the manager stores it waits, and loses nothing. OnEnd keeps the stack trace
+	// that canceled work reports.
 	p = p.WithBuffer(cluster.Buffer{Size: window, Overrun: cluster.OverrunBlocks}).OnEnd(func(s cluster.State) { end.Stack = pool.StackOf(s) })
 	if spec.Program != nil {
 		end.Exit, err = m.program(ctx, r, p, spec)
@@ -63,13 +67,14 @@ func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *Spe
 	return end, err
 }
 
-// endpoint runs a JSON endpoint. It tries to open the endpoint first, because only for a function must it guess
-// when the work has begun.
+// endpoint runs a JSON endpoint, and returns its result. It tries to open the endpoint as a task first, because a task
+// reports when it has begun. A function does not, so it counts as begun when it has returned without a refusal, or
+// after refusalTimeout.
 func (m *Manager) endpoint(ctx context.Context, r *run, p *cluster.Portal, spec *Spec) ([]byte, error) {
 	arg := value.JSON(spec.Arg).OrNull()
 	handle := func(scope, reading context.Context, s *invoke.Stream, first value.JSON) error {
 		m.begin(r)
-		if !isEmpty(first) {
+		if !isEmpty(first) { // A task that only reports its start produces no frame.
 			m.write(r, Value, first)
 		}
 		defer feed(scope, r, s, spec, func(in Input) value.JSON { return value.JSON(in.Value).OrNull() })()
@@ -98,7 +103,8 @@ func isRefusal(p *cluster.Portal, err error) bool {
 	return p.Refused(err, cluster.ErrBusy) || p.Refused(err, cluster.ErrDraining) || pool.Denied(p, err) || IsBadArgument(err)
 }
 
-// program runs the program of a pool.
+// program runs the program of a pool, passes it the input of r, and stores what it prints. It returns how the program
+// has exited. A non-zero status is not an error.
 func (m *Manager) program(ctx context.Context, r *run, p *cluster.Portal, spec *Spec) (*pool.Exit, error) {
 	exit, err := pool.Open(ctx, p, pool.ExecOf(spec.Endpoint), *spec.Program, func(scope, reading context.Context, s *cluster.Parent[[]byte, pool.Output, pool.Exit], _ cluster.None) error {
 		m.begin(r)
@@ -109,7 +115,7 @@ func (m *Manager) program(ctx context.Context, r *run, p *cluster.Portal, spec *
 			m.write(r, Stderr, stderr.next(o.Stderr))
 			return nil
 		})
-		m.write(r, Stdout, stdout)
+		m.write(r, Stdout, stdout) // No more bytes will come, so write any incomplete character as it is.
 		m.write(r, Stderr, stderr)
 		return err
 	})
@@ -128,6 +134,7 @@ func (u *runeBuffer) next(data []byte) []byte {
 	if len(*u) > 0 {
 		data, *u = append(*u, data...), nil
 	}
+	// An incomplete character can begin only within the last three bytes.
 	for i := max(0, len(data)-utf8.UTFMax+1); i < len(data); i++ {
 		if !utf8.FullRune(data[i:]) {
 			*u = slices.Clone(data[i:])
@@ -144,7 +151,7 @@ func (m *Manager) write(r *run, kind Kind, data []byte) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !r.Run.IsOver() {
+	if !r.Run.IsOver() { // Stop ends a run before its work has ended. No frame may follow the end.
 		m.store.add(r.output, kind, data)
 		r.wakeReaders()
 	}
@@ -156,8 +163,8 @@ type delivery struct {
 	sent chan error // Gets the result of sending. It is buffered, so feed never blocks.
 }
 
-// feed starts a goroutine that converts the input of r with message and sends it to s. It runs until the input
-// or the work ends, or until stop is called.
+// feed starts a goroutine that converts the input of r with message and sends it to s. It runs until the input or the
+// work ends, or until stop is called. With spec.NoInput, it ends the input at once. stop waits for the goroutine.
 func feed[Down, Up, Ret any](ctx context.Context, r *run, s *cluster.Parent[Down, Up, Ret], spec *Spec, message func(Input) Down) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -169,9 +176,9 @@ func feed[Down, Up, Ret any](ctx context.Context, r *run, s *cluster.Parent[Down
 				if ended = d.End; ended {
 					d.sent <- nil
 				} else if err := s.Send(ctx, message(d.Input)); err == nil || ctx.Err() == nil && !errors.Is(err, cluster.ErrClosed) {
-					d.sent <- err
+					d.sent <- err // An error here concerns only this message, so later ones may still be sent.
 				} else {
-					return
+					return // The work takes no more input, which Manager.send learns from inputClosed.
 				}
 			case <-ctx.Done():
 				return

@@ -57,7 +57,7 @@ func readLimited(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, maxSize+1))
+	text, err := io.ReadAll(io.LimitReader(f, maxSize+1)) // The extra byte reveals a file that is too large.
 	if len(text) > maxSize {
 		return nil, fmt.Errorf("%s is larger than %d MiB, the limit for a settings file", path, maxSize>>20)
 	}
@@ -94,7 +94,7 @@ func parse(text []byte) (*yaml.Node, error) {
 		return nil, errors.New("more than one document")
 	}
 	root := doc.Content[0]
-	if root.Tag == "!!null" {
+	if root.Tag == "!!null" { // The document has no content, as with a lone "---".
 		return nil, nil
 	}
 	if left := maxValues; !isWithinLimits(root, maxDepth, &left) {
@@ -125,7 +125,8 @@ type parser struct {
 	sections map[string]any
 }
 
-// mapping reads the keys below prefix, which is empty or ends with a dot.
+// mapping reads the keys below prefix, which is empty or ends with a dot. A group is a key that only holds others, like
+// limits in limits.buffer.
 func (p *parser) mapping(n *yaml.Node, prefix string) error {
 	for key, value := range pairs(n) {
 		name := prefix + key.Value
@@ -140,6 +141,8 @@ func (p *parser) mapping(n *yaml.Node, prefix string) error {
 			err = p.mapping(value, name+".")
 		case isSection:
 			err = p.section(name, value, section)
+		// The key below the group is followed by a Unicode space, so YAML took its line for a value. valueError says
+		// so.
 		case isGroup && value.Kind == yaml.ScalarNode && hasOddSpace(value.Value):
 			err = p.valueError(name, value, nil)
 		case isGroup:
@@ -154,10 +157,10 @@ func (p *parser) mapping(n *yaml.Node, prefix string) error {
 	return nil
 }
 
-// pairs yields the keys and values of a mapping.
+// pairs yields the keys and values of a mapping. It resolves values that are aliases.
 func pairs(n *yaml.Node) func(yield func(key, value *yaml.Node) bool) {
 	return func(yield func(key, value *yaml.Node) bool) {
-		for i := 0; i+1 < len(n.Content); i += 2 {
+		for i := 0; i+1 < len(n.Content); i += 2 { // Content holds keys and values in turn.
 			if !yield(n.Content[i], resolve(n.Content[i+1])) {
 				return
 			}
@@ -181,16 +184,18 @@ func (p *parser) keysUnder(prefix string) (names []string) {
 			names = append(names, name)
 		}
 	}
-	if prefix == "" {
+	if prefix == "" { // Sections exist only at the top level.
 		for name := range p.sections {
 			names = append(names, name)
 		}
 	}
 	slices.Sort(names)
-	return slices.Compact(names)
+	return slices.Compact(names) // A group appears once for each of its keys.
 }
 
-// unknown returns the error for an unknown key, with the most likely correction.
+// unknown returns the error for an unknown key, with the most likely correction. name is the key's full dotted name,
+// and known lists the keys that are allowed at its place. If none of them is similar, the key may belong into another
+// group.
 func (p *parser) unknown(key *yaml.Node, name string, known []string) error {
 	hint := "known keys: " + strings.Join(known, ", ")
 	if near := cli.Nearest(key.Value, known); near != "" {
@@ -201,7 +206,8 @@ func (p *parser) unknown(key *yaml.Node, name string, known []string) error {
 	return cli.Errorf(cli.Usage, hint, "%s: unknown key %q", p.at(key.Line), name)
 }
 
-// value reads the value of a key. A key without a value counts as absent.
+// value reads the value of a key. A key without a value counts as absent. The items of a list are joined by commas, as
+// its flag takes them.
 func (p *parser) value(name string, n *yaml.Node) error {
 	text, ok := scalarText(n, ",")
 	if !ok {
@@ -232,13 +238,14 @@ func scalarText(n *yaml.Node, sep string) (text string, ok bool) {
 	}
 }
 
-// section decodes the section n and stores the result in the value that into points to.
+// section decodes the section n and stores the result in the value that into points to. It also records the section's
+// values, so that they can be listed with their origins.
 func (p *parser) section(name string, n *yaml.Node, into any) error {
 	if err := p.coerce(name, n, reflect.TypeOf(into).Elem(), ""); err != nil {
 		return err
 	}
 	if err := n.Decode(into); err != nil {
-		text := strings.TrimPrefix(err.Error(), "yaml: unmarshal errors:\n  ")
+		text := strings.TrimPrefix(err.Error(), "yaml: unmarshal errors:\n  ") // The heading tells users nothing.
 		return cli.Errorf(cli.Usage, "durations are like 1.5s, sizes like 512MiB, lists like [a, b]", "%s: %s: %s", p.path, name, text)
 	}
 	p.flatten(name, n)
@@ -247,7 +254,7 @@ func (p *parser) section(name string, n *yaml.Node, into any) error {
 
 // coerce rewrites n in place so that package yaml can decode it into a t. It accepts the same loose forms as for other
 // settings, and otherwise returns an error that shows the right form. sep separates the items of a list that is written
-// as one string; if sep is empty, the string is a command.
+// as one string; if sep is empty, the string is a command. name is the dotted name of n, for errors.
 func (p *parser) coerce(name string, n *yaml.Node, t reflect.Type, sep string) (err error) {
 	if t.Kind() == reflect.Interface { // Any value fits.
 		return nil
@@ -260,6 +267,7 @@ func (p *parser) coerce(name string, n *yaml.Node, t reflect.Type, sep string) (
 		n.Tag, n.Value, n.Style = "!!null", "", 0 // A key without a value counts as absent.
 		return nil
 	}
+	// A type that parses its own text, such as a size, takes a single value whatever its kind is.
 	if _, isText := reflect.TypeAssert[encoding.TextUnmarshaler](reflect.New(t)); isText {
 		return p.coerceScalar(name, n, t)
 	}
@@ -297,7 +305,8 @@ func (p *parser) coerce(name string, n *yaml.Node, t reflect.Type, sep string) (
 	}
 }
 
-// coerceStruct is coerce for a struct. It refuses keys for which t has no field.
+// coerceStruct is coerce for a struct. It refuses keys for which t has no field. A field's tag yaml names its key, and
+// its tag sep is the sep for coerce.
 func (p *parser) coerceStruct(name string, n *yaml.Node, t reflect.Type) error {
 	fields := make(map[string]reflect.StructField)
 	for f := range t.Fields() {
@@ -354,7 +363,7 @@ func (p *parser) coerceMaps(name string, n *yaml.Node, t reflect.Type) error {
 	return nil
 }
 
-// coerceList is coerce for a slice. It splits a single string into a list.
+// coerceList is coerce for a slice. It splits a single string into a list: at sep or, if sep is empty, as a command.
 func (p *parser) coerceList(name string, n *yaml.Node, sep string) error {
 	if n.Kind == yaml.ScalarNode {
 		text, err := normalize(n.Value, "string")
@@ -392,11 +401,13 @@ func (p *parser) coerceScalar(name string, n *yaml.Node, t reflect.Type) error {
 	}
 	text, err := normalize(n.Value, kindOf(t))
 	if u, isText := reflect.TypeAssert[encoding.TextUnmarshaler](reflect.New(t)); isText && err == nil {
-		err = u.UnmarshalText([]byte(text))
+		err = u.UnmarshalText([]byte(text)) // Only a check: an error of the later Decode would not name the key.
 	}
 	if err != nil {
 		return p.valueError(name, n, err)
 	}
+	// Without a tag and quotes, package yaml infers the type from the new text, so "5" can become an int. Strings and
+	// durations must stay text, even if they look like something else.
 	n.Value, n.Tag, n.Style = text, "", 0
 	if t.Kind() == reflect.String || t == reflect.TypeFor[time.Duration]() {
 		n.Tag = "!!str"
@@ -420,7 +431,8 @@ func listToMapping(n *yaml.Node) {
 	n.Kind, n.Tag, n.Content = yaml.MappingNode, "!!map", all
 }
 
-// valueError returns the usage error for an invalid value, with the hint of err if it has one.
+// valueError returns the usage error for an invalid value, with the hint of err if it has one. If the value is really a
+// key with a Unicode space after it, that replaces err, which may then be nil.
 func (p *parser) valueError(name string, n *yaml.Node, err error) error {
 	if n.Kind == yaml.ScalarNode && hasOddSpace(n.Value) {
 		err = &formatError{oddSpace, "type its spaces again"}
@@ -434,6 +446,7 @@ func (p *parser) valueError(name string, n *yaml.Node, err error) error {
 
 // flatten records each value in a section under its dotted name, for node config.
 func (p *parser) flatten(name string, n *yaml.Node) {
+	// Join with NUL, which items do not contain in practice, so that the list can be split again and shown with quotes.
 	if text, ok := scalarText(n, "\x00"); ok {
 		if n.Kind == yaml.SequenceNode && len(n.Content) == 0 {
 			text = "[]"
@@ -457,7 +470,7 @@ func (p *parser) flatten(name string, n *yaml.Node) {
 // IsEmpty reports whether the file has nothing but comments and white space.
 func (f *File) IsEmpty() bool { return f == nil || f.empty }
 
-// find returns the value of a key.
+// find returns the value of a key. It reports false if the file does not set the key, or f is nil.
 func (f *File) find(name string) (leaf, bool) {
 	if f == nil {
 		return leaf{}, false

@@ -78,7 +78,8 @@ func Apply(flags *pflag.FlagSet, keys []Key, file *File) (List, error) {
 	return append(all, file.sections()...), nil
 }
 
-// CopyFlags gives the flags in to the values that the user gave on the command line of from.
+// CopyFlags gives the flags in to the values that the user gave on the command line of from. It marks them as given, so
+// that [Apply] leaves them alone when a node reloads its settings. Flags that to does not have are skipped.
 func CopyFlags(to, from *pflag.FlagSet) (err error) {
 	from.Visit(func(f *pflag.Flag) {
 		other := to.Lookup(f.Name)
@@ -86,6 +87,7 @@ func CopyFlags(to, from *pflag.FlagSet) (err error) {
 			return
 		}
 		other.Changed = true
+		// The String of a list has brackets, which Set would take for a part of the items.
 		if list, isList := other.Value.(pflag.SliceValue); isList {
 			err = errors.Join(err, list.Replace(f.Value.(pflag.SliceValue).GetSlice()))
 		} else {
@@ -117,7 +119,8 @@ func show(v pflag.Value) string {
 type List []Value
 
 // WithOrigin returns err, a usage error about the value of flag. If that value comes from the environment or the file,
-// the error begins with its origin. If err is nil, so is the result.
+// the error begins with its origin. If err is nil, so is the result. Other errors, and those about a value from the
+// command line or a default, are returned unchanged.
 func (l List) WithOrigin(flag string, err error) error {
 	i := slices.IndexFunc(l, func(v Value) bool { return flag != "" && v.flag == flag })
 	e, ok := errors.AsType[*cli.Error](err)
@@ -158,7 +161,8 @@ func (l List) Items() iter.Seq[any] {
 	}
 }
 
-// Changed returns the keys with a flag that have another value in next.
+// Changed returns the keys with a flag that have another value in next. Values inside sections have no flag, and are
+// not compared.
 func (l List) Changed(next List) (keys []string) {
 	for _, v := range l {
 		if v.flag != "" && slices.ContainsFunc(next, func(n Value) bool { return n.flag == v.flag && n.Value != v.Value }) {

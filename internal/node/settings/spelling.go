@@ -22,6 +22,7 @@ func (m *formatError) Error() string { return m.what }
 // type: bool, int, duration or stringSlice. For other types, it only trims spaces.
 func normalize(text, kind string) (string, error) {
 	text = strings.TrimSpace(text)
+	// Editors and web pages replace quotes by typographic ones, which would silently become part of the value.
 	if strings.IndexAny(text, "“”„‟‘’‚‛«»") == 0 {
 		return "", &formatError{fmt.Sprintf("%s begins with a typographic quote", text), `type " or '`}
 	}
@@ -38,6 +39,7 @@ func normalize(text, kind string) (string, error) {
 		if n, err := strconv.ParseInt(text, 0, 0); err == nil {
 			return strconv.FormatInt(n, 10), nil
 		}
+		// Accept whole numbers like 1e6 and 10.0, too, as far as a float64 holds them exactly.
 		if f, err := strconv.ParseFloat(text, 64); err == nil && f == math.Trunc(f) && math.Abs(f) < 1<<53 {
 			return strconv.FormatInt(int64(f), 10), nil
 		}
@@ -111,6 +113,7 @@ func syntaxError(path string, text []byte, err error) error {
 				return cli.Errorf(cli.Usage, s.hint, "%s:%d: %s: %w", path, number, s.what, err)
 			}
 		}
+		// Package yaml also reads UTF-16, whose byte order mark contains 0xff. Such a file is not at fault.
 		if isUTF16 := slices.Contains(text[:min(2, len(text))], 0xff); !isUTF16 && strings.ToValidUTF8(line, "") != line {
 			return cli.Errorf(cli.Usage, "save the file as UTF-8", "%s:%d: the line is not UTF-8", path, number)
 		}

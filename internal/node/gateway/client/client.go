@@ -39,7 +39,8 @@ func New(addr, claim string) (*Client, error) {
 	}, nil
 }
 
-// Authorize sets the token that the client sends. It drops a claim that only repeats the token's name.
+// Authorize sets the token that the client sends. It drops a claim that only repeats the token's name. A token begins
+// with its name and a tilde, and such a claim would make the canceller alice/alice.
 func (c *Client) Authorize(token string) {
 	if c.token = token; strings.HasPrefix(token, c.claim+"~") {
 		c.claim = ""
@@ -79,6 +80,7 @@ func (c *Client) CancelRun(ctx context.Context, id string, why gateway.Why) (run
 	return run, err
 }
 
+// queryOf returns the query parameters that all cancels share. The claim travels in a header instead.
 func queryOf(why gateway.Why) url.Values {
 	query := url.Values{"reason": {why.Reason}}
 	if why.Kill {
@@ -87,7 +89,9 @@ func queryOf(why gateway.Why) url.Values {
 	return query
 }
 
-// delete sends a DELETE request, and decodes a successful answer into into.
+// delete sends a DELETE request, and decodes a successful answer into into. Status 202 also counts as success: the work
+// is canceled, and still cleans up. An answer that is neither a result nor a problem comes from another server, such as
+// a proxy.
 func (c *Client) delete(ctx context.Context, path string, query url.Values, into any) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodDelete, c.base+path+"?"+query.Encode(), nil)
 	if err != nil {
