@@ -54,6 +54,10 @@ func TestHelpers(t *testing.T) {
 			run("an undecodable value fails only its job", h.testUndecodable)
 			run("flow control", h.testFlow)
 			run("a cancel reaches code that computes", h.testBusyCancel)
+			if h.python {
+				run("a forked child can send, and does not answer the job", h.testFork)
+				run("other ways to read and send", h.testStyles)
+			}
 			run("clean only if nothing is left", h.testClean)
 		})
 	}
@@ -164,6 +168,7 @@ func (h *helper) testValues() {
 		h.wantResult("vectors", "null", "[[0.5,2.0],3,true]")
 	} else {
 		h.wantResult("types", numbers, `["bigint","bigint","number","string","object"]`)
+		h.wantResult("ownSignal", "null", "true")
 	}
 
 	h.call("refuse", "null")
@@ -198,6 +203,9 @@ func TestNodeJS_getsBuffersIfItAsks(t *testing.T) {
 	h.call("echo", []byte("abc"))
 	if f := h.want(KindResult); string(f.Bytes) != "abc" {
 		t.Errorf("echo = %+v, want raw bytes", f)
+	}
+	for _, n := range []int{1, 2} { // The lengths of their frames differ by one byte, so one at most is aligned.
+		h.wantResult("floats", make([]byte, 8*n), strconv.Itoa(n))
 	}
 }
 
@@ -298,11 +306,66 @@ func (h *helper) testBusyCancel() {
 		if f := h.cancel(id, time.Minute); !f.Clean || !strings.Contains(f.Trace, "canceled by ann: enough") {
 			h.Errorf("spin ends with %+v, want who has canceled it", f)
 		}
+		id = h.call("slow_start", "null")
+		h.want(KindMessage)
+		if f := h.cancel(id, time.Minute); strings.Contains(f.Trace, "_started.wait") {
+			h.Errorf("the cancel has interrupted Thread.start:\n%s", f.Trace)
+		}
+		for _, function := range []string{`"run"`, `"check_call"`} { // They block in C until their child has ended.
+			id := h.call("run_child", function)
+			pid, _ := strconv.Atoi(string(h.want(KindMessage).Value))
+			if h.cancel(id, time.Minute); !errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) {
+				h.Errorf("the child of subprocess.%s outlives the cancel", function)
+			}
+		}
+	}
+}
+
+func (h *helper) testFork() {
+	for how, status := range map[string]string{`"exit"`: "7", `"return"`: "0"} {
+		h.call("forks", how)
+		for range 3 {
+			h.want(KindMessage)
+		}
+		if f := h.want(KindResult); string(f.Value) != status {
+			h.Errorf("forks(%s) = %s, want the child's exit status %s", how, f.Value, status)
+		}
+	}
+}
+
+func (h *helper) testStyles() {
+	id := h.call("poll", "null")
+	empty := h.want(KindMessage)
+	h.say(Frame{Kind: KindMessage, ID: id, Value: json.RawMessage("5")})
+	h.say(Frame{Kind: KindMessage, ID: id, End: true})
+	if f := h.want(KindMessage); string(empty.Value) != "true" || string(f.Value) != "[5,true]" {
+		h.Errorf("job.inbox gives %s and %s, want a timeout, the message and the end", empty.Value, f.Value)
+	}
+	h.want(KindResult)
+
+	h.call("own_loop", "null")
+	h.want(KindMessage)
+	h.want(KindResult)
+}
+
+// If a launcher closes descriptors 3 and 4, the first files that the program opens get these numbers.
+func TestPython_writesNoFrameToAFileOfTheProgram(t *testing.T) {
+	t.Parallel()
+	python, path := cmp.Or(os.Getenv("PYTHON"), "python3"), filepath.Join(t.TempDir(), "log")
+	if _, err := exec.LookPath(python); err != nil {
+		t.Skipf("needs %s", python)
+	}
+	const program = "import sys, worker; files = [open(sys.argv[1], 'a+') for _ in range(2)]; worker.serve()"
+	cmd := exec.Command(python, "-B", "-c", program, path)
+	cmd.Env = append(os.Environ(), "PYTHONPATH=.", Env+"=1")
+	out, _ := cmd.CombinedOutput()
+	if data, err := os.ReadFile(path); err != nil || len(data) > 0 || !bytes.Contains(out, []byte("descriptors 3 and 4")) {
+		t.Errorf("the file holds %q, %v, and the program prints %q; want only a hint at the launcher", data, err, out)
 	}
 }
 
 func (h *helper) testClean() {
-	kinds := []string{"thread", "task", "executor", "earlier thread"}
+	kinds := []string{"thread", "task", "interval", "executor", "earlier thread"}
 	if h.python {
 		kinds = []string{"thread", "raw thread", "task", "to_thread", "executor", "thread of an executor", "process executor", "process pool"}
 	}
@@ -358,13 +421,17 @@ func TestPython_hasOneLoopAndAnswersPingsOnIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.wantResult("freeze", strconv.Quote(fifo), "null")
+	writer, err := os.OpenFile(fifo, os.O_WRONLY, 0) // When it returns, the loop is blocked.
+	if err != nil {
+		t.Fatal(err)
+	}
 	h.say(Frame{Kind: KindPing})
 	_ = h.out.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
 	if f, err := h.Read(); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatalf("Read() = %+v, %v, want no pong while the loop is blocked", f, err)
 	}
 	_ = h.out.SetReadDeadline(time.Now().Add(time.Minute))
-	if err := os.WriteFile(fifo, nil, 0o600); err != nil {
+	if err := writer.Close(); err != nil {
 		t.Fatal(err)
 	}
 	h.want(KindPong)

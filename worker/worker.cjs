@@ -225,7 +225,8 @@ class Tracker {
     } else if (type.endsWith("REQUEST")) {
       this.work.set(id, { run, runs: () => resource.ondone }); // Synchronous calls of node:crypto have no callback.
     } else if (resource.hasRef) { // A timer, socket or process. Idle connections of a pool have no ref.
-      this.work.set(id, { run, runs: () => !resource._destroyed && resource.hasRef(), resource });
+      const runs = () => !resource._destroyed && (resource.hasRef() || resource._repeat); // An interval needs no ref.
+      this.work.set(id, { run, runs, resource });
     }
     if (this.work.size >= this.pruneAt) { // The new resource is spared, as it is not ready for questions.
       for (const [key, w] of this.work) {
@@ -289,6 +290,7 @@ class Run {
     /** @type {Job} */
     this.job = {
       get signal() { return (run.control ??= new AbortController()).signal; },
+      set signal(value) { Object.defineProperty(this, "signal", { value, writable: true }); },
       retire(reason) {
         connection.write(JSON.stringify({ frame: "retire", reason: String(reason).slice(0, maxText) }));
       },
@@ -332,7 +334,7 @@ class Run {
 
   async *messages() {
     while (!this.over) {
-      if (this.canceled) throw this.job.signal.reason;
+      if (this.canceled) throw this.control?.signal.reason;
       const message = this.inbox.shift();
       if (message) {
         this.consumed += message.size;
@@ -354,7 +356,9 @@ class Run {
   /** @param {unknown} value The argument or a message. */
   decode(value) {
     if (value instanceof BadRequest) throw value;
-    return value instanceof Buffer && !this.binary ? base64(value) : value;
+    if (!(value instanceof Buffer)) return value;
+    if (!this.binary) return base64(value);
+    return value.byteOffset % 8 === 0 ? value : Buffer.from(value); // A view such as Float32Array needs alignment.
   }
 
   /**

@@ -24,9 +24,9 @@ cannot end a blocking call such as time.sleep, and arrives when the call returns
 """
 from __future__ import annotations
 
-import base64, binascii, collections, concurrent.futures, contextlib, contextvars, functools, inspect, json
-import os, queue, re, signal, sys, threading, time, traceback, types
-from typing import TYPE_CHECKING, Any, AsyncGenerator, Callable, Generator, Iterator, Tuple, TypeVar, Union
+import _thread, base64, binascii, collections, concurrent.futures, contextlib, contextvars, functools, inspect, json
+import os, queue, re, signal, stat, sys, threading, time, traceback, types
+from typing import TYPE_CHECKING, Any, AsyncGenerator, Callable, Generator, Iterator, NoReturn, Tuple, TypeVar, Union
 
 if TYPE_CHECKING:
     import asyncio  # Other imports of it are inside functions, because it is slow to load.
@@ -75,11 +75,12 @@ class Job:
         self.baggage: str | None = get("baggage")  # The W3C header of that name.
         self.deadline_ms: int | None = get("deadline_ms")  # How long the caller will wait.
         self.id: int = get("id", 0)  # Matches frames to the job.
+        self.mark: str | None = get("mark")  # The line of standard error at which the job's output begins.
         self._window: int = get("window", 0)  # 0 if the node has no flow control.
         self._max_bytes: int = get("max_bytes", 0)  # 0 if the node takes no raw bytes.
         self._work: dict[Any, Callable[[Any], bool]] = {}  # What the job has started, and how to ask if it still runs.
         self._began = time.monotonic()
-        self._earlier_threads = set(sys._current_frames())
+        self._earlier_threads = _raw_threads()
         self._lock = threading.Lock()  # Guards the messages, the credit and the waiters.
         self._inbox: collections.deque[tuple[Any, int]] = collections.deque()  # Values, with the sizes of their frames.
         self._outbox: collections.deque[_Frame] = collections.deque()  # Messages that wait for credit.
@@ -104,6 +105,8 @@ class Job:
         if on_loop:
             return _Sent(self)
         self._resume(exposed)
+        running_loop = getattr(sys.modules.get("asyncio"), "_get_running_loop", None)
+        return _Sent(self) if running_loop and running_loop() else None  # The handler may run a loop of its own.
 
     def _queue(self, frame: _Frame, on_loop: bool) -> None:
         """Puts a message into the outbox. Unless that would block the loop, it waits for credit. The lock is held."""
@@ -118,10 +121,12 @@ class Job:
 
     def retire(self, reason: str) -> None:
         """Asks the node to replace this worker when its jobs have ended, for example because its device has failed."""
-        exposed = self._shield()
-        _worker.write(_frame('"retire"' + _members(reason=str(reason)[:_PIECE])))
-        if exposed:
-            self._resume(exposed)
+        self._shielded(_worker.write, _frame('"retire"' + _members(reason=str(reason)[:_PIECE])))
+
+    @property
+    def inbox(self) -> _Inbox:
+        """The messages of the caller as a queue, for reading with a timeout. The job itself marks their end."""
+        return _Inbox(self)
 
     def __iter__(self) -> Iterator[Any]:
         return iter(self._read, _END)
@@ -246,6 +251,15 @@ class Job:
             self._shield()
             raise Canceled(self.canceled)
 
+    def _shielded(self, function: Callable[..., Any], *args: Any) -> Any:
+        """Calls function. If a cancel would interrupt it, Canceled is raised afterwards instead."""
+        exposed = self._shield()
+        try:
+            return function(*args)
+        finally:
+            if exposed:
+                self._resume(exposed)
+
     def _check_task(self) -> None:
         """Is like _resume for async code. Task.cancel is not enough: before Python 3.12, wait_for can swallow it."""
         if self.canceled and _owner() is self:
@@ -294,15 +308,11 @@ class Job:
             self._forget_finished()
             if self._work:
                 return False
-        threads = threading.enumerate()  # Thread.is_alive can be wrong after a cancel has interrupted join.
-        for thread in threads:
+        for thread in threading.enumerate():  # Thread.is_alive can be wrong after a cancel has interrupted join.
             if getattr(thread, "_tandem_job", None) is self:
                 return False
-        # A new thread that module threading has not started may belong to any job.
-        if not self._earlier_threads.issuperset(running := sys._current_frames().keys()):
-            known = {thread.ident for thread in threads if type(thread).__name__ != "_DummyThread"}
-            if running - self._earlier_threads - known:
-                return False
+        if _raw_threads() - self._earlier_threads:  # Such a thread may belong to any job.
+            return False
         if sys.version_info >= (3, 12) and _worker.loop:  # Before 3.12, the task factory records tasks.
             import asyncio
             this = asyncio.current_task() if _worker.looping and threading.get_ident() == _worker.main else None
@@ -327,6 +337,31 @@ class _Sent:
             yield from asyncio.sleep(0).__await__()  # A handler that awaits nothing else must not starve the loop.
             _Sent.last_pause = time.monotonic()
         self.job._check_task()
+
+
+class _Inbox:
+    """The reading methods of a queue.SimpleQueue."""
+
+    def __init__(self, job: Job) -> None:
+        self.job = job
+
+    def qsize(self) -> int:
+        return len(self.job._inbox) + self.job._input_ended
+
+    def empty(self) -> bool:
+        return not self.qsize()
+
+    def get_nowait(self) -> Any:
+        return self.get(False)
+
+    def get(self, block: bool = True, timeout: float | None = None) -> Any:
+        if timeout is not None or not block:
+            deadline = time.monotonic() + (block and timeout or 0)
+            while not self.job._readable():
+                if time.monotonic() >= deadline:
+                    raise queue.Empty
+                time.sleep(0.001)
+        return next(iter(self.job), self.job)
 
 
 _END = object()  # Marks the end of a job's messages.
@@ -408,6 +443,26 @@ def _owner() -> Job | None:
     return _current.get() or getattr(threading.current_thread(), "_tandem_job", None)
 
 
+def _raw_threads() -> set[int]:
+    """Returns the ids of the threads that module _thread has started without module threading."""
+    if _thread._count() == 2:  # Only the two threads of serve are running.
+        return set()
+    known = [t.ident for t in threading.enumerate() if t.ident and type(t).__name__ != "_DummyThread"]
+    if _thread._count() < len(known):  # The count leaves out the main thread.
+        return set()  # _current_frames is slow, and in Python 3.11 it can deadlock with the garbage collector.
+    return sys._current_frames().keys() - known
+
+
+def _exit_forked(error: BaseException | None) -> NoReturn:
+    """Ends a child of os.fork that has left the handler. It must neither answer the job nor wait for the next one."""
+    code = error.code if isinstance(error, SystemExit) else error and traceback.format_exc()
+    if code is not None and not isinstance(code, int):
+        with contextlib.suppress(Exception):
+            print(code, file=sys.stderr, flush=True)
+        code = 1
+    os._exit(code or 0)
+
+
 def _wrap(cls: type, name: str, wrapper: Callable[..., Any]) -> None:
     """Makes the calls that jobs make to a method go through wrapper(job, method, self, ...)."""
     method = getattr(cls, name)
@@ -426,7 +481,7 @@ def _track_work() -> None:
         # Executors share their threads among jobs. Their futures tell whose work they do.
         if not str(getattr(origin, "__module__", "")).startswith("concurrent.futures"):
             thread._tandem_job = job
-        start(thread)
+        job._shielded(start, thread)  # Until it runs, the thread has its starter's id and could get its exception.
 
     def new_future(job: Job, init: Any, future: Any, /) -> None:
         init(future)
@@ -441,7 +496,7 @@ def _track_work() -> None:
                 _current.reset(token)
         if type(executor).__name__ == "InterpreterPoolExecutor":  # It cannot take a closure.
             return submit(executor, fn, *args, **kwargs)
-        return submit(executor, as_job)
+        return job._shielded(submit, executor, as_job)
 
     _wrap(threading.Thread, "start", start_thread)
     _wrap(concurrent.futures.Future, "__init__", new_future)
@@ -475,7 +530,7 @@ def _track_children(children: dict[int, int]) -> None:
 def _reap_children(since: float) -> None:
     """Reaps the ended children that started after since, by time.monotonic. Only Linux lists them.
 
-    A cancel can interrupt a handler before it waits for a child, or even before Popen knows the child's id.
+    A cancel can interrupt a handler before it waits for a child.
     """
     with contextlib.suppress(OSError, AttributeError):
         uptime = time.clock_gettime(time.CLOCK_BOOTTIME) - (time.monotonic() - since)
@@ -483,8 +538,8 @@ def _reap_children(since: float) -> None:
         with open(f"/proc/self/task/{os.getpid()}/children") as children:
             pids = children.read().split()
         for pid in pids:
-            with contextlib.suppress(OSError), open(f"/proc/{pid}/stat", "rb") as stat:
-                if int(stat.read().rpartition(b")")[2].split()[19]) >= first_tick:  # That field is the start time.
+            with contextlib.suppress(OSError), open(f"/proc/{pid}/stat", "rb") as file:
+                if int(file.read().rpartition(b")")[2].split()[19]) >= first_tick:  # That field is the start time.
                     os.waitpid(int(pid), os.WNOHANG)
 
 
@@ -532,11 +587,21 @@ def _takes_bytes(handler: Any) -> bool:
 
 
 def _is_fragile(frame: Any) -> bool:
-    """Reports whether an exception in this frame could break a lock or queue that jobs share, or would be ignored."""
+    """Reports whether an exception in this frame could break a shared lock or queue, lose a child, or be ignored."""
     name, module = str(frame.f_code.co_name), str(frame.f_globals.get("__name__"))
     if module in ("threading", "queue", "logging", "concurrent.futures._base", "concurrent.futures.thread"):
         return name not in ("wait", "join", "_wait_for_tstate_lock")  # These block, and are made to be interrupted.
+    if module == "subprocess" and name in ("__init__", "_execute_child", "_close_pipe_fds"):
+        return True  # The handler could not kill a child whose Popen it has not got yet.
     return name == "__del__"
+
+
+def _kill_awaited_child(top: Any) -> None:
+    """Ends the wait of a thread in subprocess.run or call. They would kill their child if an exception reached them."""
+    for frame, _ in traceback.walk_stack(top):
+        if frame.f_globals.get("__name__") == "subprocess" and frame.f_code.co_name in ("run", "call"):
+            with contextlib.suppress(OSError, KeyError):
+                frame.f_locals["process" if "process" in frame.f_locals else "p"].kill()
 
 
 class _Worker:
@@ -561,6 +626,13 @@ class _Worker:
         self.to_interrupt: queue.SimpleQueue[Job] = queue.SimpleQueue()
         self.main = threading.main_thread().ident or 0
         self.writing = threading.Lock()
+        self.forked = False  # Whether this is a child process of the worker.
+
+    def after_fork(self) -> None:
+        """Lets a child process send messages. It gets no credit, and lacks the threads that may hold the locks."""
+        self.forked, self.looping, self.writing = True, False, threading.Lock()
+        for job in self.jobs.values():
+            job._window, job._lock, job._outbox = 0, threading.Lock(), collections.deque()
 
     def write(self, frame: _Frame) -> None:
         head, raw = frame
@@ -633,8 +705,8 @@ class _Worker:
         except Exception:
             pass  # The program has closed or replaced its standard error.
         try:
-            if "mark" in call:  # If the worker dies, the caller reads only what standard error gets from here on.
-                os.write(2, f"{call['mark']}\n".encode())
+            if job.mark:  # If the worker dies, the caller reads only what standard error gets from here on.
+                os.write(2, f"{job.mark}\n".encode())
         except OSError:
             pass
         name, arg = call.get("endpoint"), call.pop("arg", None)
@@ -698,6 +770,8 @@ class _Worker:
 
     def outcome(self, job: Job, error: BaseException) -> tuple[str, str, _Raw]:
         """Returns the kind, members and raw bytes of the last frame of a job whose handler has raised error."""
+        if self.forked:
+            _exit_forked(error)
         if isinstance(error, (KeyboardInterrupt, GeneratorExit)) and threading.get_ident() == self.main:
             job.canceled = job.canceled or "the worker is ending"  # The threads of the job may be watching for it.
             del self.jobs[job.id]
@@ -707,6 +781,8 @@ class _Worker:
         return "error", _failure(job, error), b""
 
     def end(self, job: Job, clean: bool, kind: str, members: str, raw: _Raw) -> None:
+        if self.forked:
+            _exit_forked(None)
         with job._lock:
             job._over = True
             job._credit = 0  # Threads that outlive the job send nothing.
@@ -752,9 +828,10 @@ class _Worker:
             elif thread:
                 import ctypes
                 error = type("Canceled", (Canceled,), {"__str__": lambda _: job.canceled})
-                if not _is_fragile(sys._current_frames()[thread]):
+                if not _is_fragile(frame := sys._current_frames()[thread]):
                     ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread), ctypes.py_object(error))
                     job._exposed = None
+                    _kill_awaited_child(frame)
 
     def on_signal(self, _: int, frame: Any) -> None:
         job = next(iter(self.jobs.copy().values()), None)
@@ -769,7 +846,7 @@ class _Worker:
             if sys.version_info < (3, 10):  # There, queues and locks that exist already are tied to this loop.
                 with contextlib.suppress(RuntimeError):
                     loop = asyncio.get_event_loop()
-            self.loop = loop if loop and not loop.is_closed() else asyncio.new_event_loop()
+            self.loop = loop if loop and not (loop.is_closed() or loop.is_running()) else asyncio.new_event_loop()
             asyncio.set_event_loop(self.loop)
         return self.loop
 
@@ -857,10 +934,11 @@ def serve(*handlers: Callable[..., Any], setup: Callable[[], Any] | None = None,
     if not os.environ.pop("TANDEM_WORKER", None):
         sys.exit("not started by a node: add the program to a pool, or test it with: node worker check COMMAND")
     for fd in 3, 4:
-        try:
-            os.set_inheritable(fd, False)  # Programs that handlers start must not inherit it.
-        except OSError:
-            sys.exit(f"descriptor {fd} is closed: the launcher of this program must pass on descriptors 3 and 4")
+        with contextlib.suppress(OSError):  # If the descriptor was closed, a file of the program may have its number.
+            if stat.S_IFMT(os.fstat(fd).st_mode) in (stat.S_IFIFO, stat.S_IFSOCK):
+                os.set_inheritable(fd, False)  # Programs that handlers start must not inherit it.
+                continue
+        sys.exit(f"descriptor {fd} is closed: the launcher of this program must pass on descriptors 3 and 4")
     for out in sys.stdout, sys.__stdout__:
         with contextlib.suppress(Exception):  # A library may have replaced it.
             getattr(out, "reconfigure")(line_buffering=True)
@@ -868,6 +946,7 @@ def serve(*handlers: Callable[..., Any], setup: Callable[[], Any] | None = None,
     _worker.stream, _worker.are_async, _worker.take_bytes = (
         {h.__name__ for h in handlers if test(h)} for test in (_streams, _is_async, _takes_bytes))
     _worker.binary = binary
+    os.register_at_fork(after_in_child=_worker.after_fork)
     _track_work()
     if _worker.concurrency > 1:
         _track_children(_worker.children)

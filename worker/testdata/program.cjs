@@ -18,6 +18,12 @@ serve({
   reverse: (arg) => Buffer.from(arg, "base64").reverse(),
   nested: () => ({ bytes: Buffer.from("abc") }),
   types: (arg) => arg.map((/** @type {unknown} */ v) => typeof v),
+  floats: (arg) => new Float64Array(arg.buffer, arg.byteOffset, arg.length / 8).length,
+  ownSignal(_, job) {
+    "use strict";
+    const signal = (job.signal = new AbortController().signal);
+    return job.signal === signal;
+  },
   refuse() { throw new BadRequest("no such model"); },
   retire(_, job) {
     job.retire("the device is lost");
@@ -38,6 +44,7 @@ serve({
     let pid = 0;
     if (kind === "thread") new Worker(busy(seconds), { eval: true }).unref();
     if (kind === "task") (async () => { for (let i = 0; i < seconds * 100; i++) await sleep(10); })();
+    if (kind === "interval") setTimeout(clearInterval, seconds * 1000, setInterval(() => {}, 5).unref()).unref();
     if (kind === "executor") pbkdf2("a", "b", 1 + seconds * 1e6, 1, "sha1", () => {});
     if (kind === "process") pid = spawn("sleep", [String(seconds)]).pid ?? 0;
     if (kind === "earlier thread") {

@@ -1,7 +1,7 @@
 """The worker of helpers_test.go. program.cjs has the same endpoints, as far as they make sense there."""
 from __future__ import annotations
 
-import _thread, array, asyncio, concurrent.futures, multiprocessing, os, subprocess, sys, threading, time
+import _thread, array, asyncio, concurrent.futures, multiprocessing, os, queue, subprocess, sys, threading, time
 from typing import Any, AsyncIterator, Iterator
 
 import worker
@@ -86,7 +86,7 @@ async def ask(job: Job, arg: None) -> str:
     return await answer
 
 async def freeze(job: Job, path: str) -> None:
-    asyncio.get_running_loop().call_soon(lambda: open(path).close())  # path is a FIFO, so this blocks the loop.
+    asyncio.get_running_loop().call_soon(lambda: open(path).read())  # path is a FIFO, so this blocks the loop.
 
 def nap(seconds: float) -> None:
     time.sleep(seconds)
@@ -128,6 +128,46 @@ def join(job: Job, arg: None) -> Iterator[int]:
     thread.join()
     yield 1
 
+@worker.stream
+def forks(job: Job, how: str) -> int:
+    """Returns the exit status of a child that sends more than a window, and then leaves the handler."""
+    if pid := os.fork():
+        return os.WEXITSTATUS(os.waitpid(pid, 0)[1])
+    for _ in range(3):
+        job.send("x" * 100)
+    return sys.exit(7) if how == "exit" else 9
+
+@worker.stream
+def run_child(job: Job, name: str) -> None:
+    def before_exec() -> None:  # The cancel arrives while Popen waits for this.
+        job.send(os.getpid())
+        time.sleep(0.05)
+    getattr(subprocess, name)(["sleep", "1000"], preexec_fn=before_exec)
+
+@worker.stream
+def slow_start(job: Job, arg: None) -> None:
+    class Slow(threading.Thread):
+        def _bootstrap(self) -> None:  # The cancel arrives while start waits for this.
+            job.send(0)
+            time.sleep(0.05)
+            getattr(super(), "_bootstrap")()
+    Slow().start()
+    while True:
+        time.sleep(0.001)
+
+def poll(job: Job, arg: None) -> Iterator[Any]:
+    try:
+        job.inbox.get(timeout=0.001)
+    except queue.Empty:
+        yield job.inbox.empty()
+    yield [job.inbox.get(timeout=1000), job.inbox.get() is job]
+
+@worker.stream
+def own_loop(job: Job, arg: None) -> None:
+    async def send() -> None:
+        await job.send(1)
+    asyncio.run(send())
+
 
 sys.stdout = OnlyWrites()
 fork = multiprocessing.get_context("fork")
@@ -135,4 +175,4 @@ pool = fork.Pool(1)
 processes = concurrent.futures.ProcessPoolExecutor(1, fork)
 threads = concurrent.futures.ThreadPoolExecutor(8)
 worker.serve(echo, reverse, nested, refuse, retire, vectors, count, count_async, count_unawaited, relay, relay_async, hoard,
-             compute, spin, ask, freeze, leave, join, setup=setup)
+             compute, spin, ask, freeze, leave, join, forks, run_child, slow_start, poll, own_loop, setup=setup)
