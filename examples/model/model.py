@@ -39,7 +39,7 @@ async def generate(job: worker.Job, arg: Any) -> AsyncIterator[dict[str, Any]]:
     """Streams max_tokens tokens that continue prompt. A cancel ends it at the await or at the yield."""
     try:
         text, count = arg["prompt"].split() or ["..."], int(arg.get("max_tokens", 20))
-    except (AttributeError, KeyError, TypeError, ValueError):
+    except (AttributeError, KeyError, OverflowError, TypeError, ValueError):
         raise worker.BadRequest('send an argument like {"prompt": "to be or not", "max_tokens": 20}') from None
     for _ in range(count):
         turn = asyncio.get_running_loop().create_future()
