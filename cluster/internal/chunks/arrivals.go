@@ -41,8 +41,8 @@ type Arrivals struct {
 
 // A peer is a node that sends values.
 type peer struct {
-	all          map[Source]*arrival
-	small, large peerQueue
+	all          map[Source]*arrival // The value of each side; a side sends one at a time.
+	small, large peerQueue           // Its values by class.
 }
 
 // A load is a number of values and their total size.
@@ -63,7 +63,7 @@ type class struct {
 // A peerQueue holds the values of one class that one peer sends.
 type peerQueue struct {
 	*class
-	taking   load
+	taking   load      // What is in transit from this peer. It hides the field of the class.
 	waiting  list.List // Of *arrival. A list, so that a withdrawal takes constant time.
 	hasATurn bool      // It is among the turns of its class.
 }
@@ -91,7 +91,8 @@ func (l *peerQueue) add(values, bytes int) {
 	}
 }
 
-// next returns the value whose turn it is, or nil if there is none or no room for it.
+// next removes the value whose turn it is from its queue, reserves room for it, and returns it. It returns nil if no
+// value waits or there is no room for that one. Later values do not overtake it, so smaller ones cannot starve it.
 func (c *class) next() *arrival {
 	if len(c.turns) == 0 || !c.taking.hasRoom(c.turns[0].first().size, c.all) {
 		return nil
@@ -110,8 +111,8 @@ type arrival struct {
 	from   Source
 	queue  *peerQueue
 	place  *list.Element // Its element in the queue, while it waits.
-	number uint64
-	size   int
+	number uint64        // The sender's number for the value; later values have higher ones.
+	size   int           // The announced size in bytes.
 	state  state
 	asked  int    // How many bytes the sender is allowed to send so far.
 	value  []byte // The bytes received, with capacity for the rest.
@@ -121,11 +122,11 @@ type arrival struct {
 type state uint8
 
 const (
-	waits   state = iota
-	begins        // There is room, but no memory yet.
-	taken         // Its parts are arriving.
-	isThere       // All parts have arrived.
-	isGone        // It was withdrawn, replaced, lost or claimed.
+	waits   state = iota // It is queued until there is room.
+	begins               // There is room, but no memory yet.
+	taken                // Its parts are arriving.
+	isThere              // All parts have arrived.
+	isGone               // It was withdrawn, replaced, lost or claimed.
 )
 
 // NewArrivals returns the arrivals of a node that takes values up to limit bytes.
@@ -133,6 +134,8 @@ func NewArrivals(limit int) *Arrivals {
 	return &Arrivals{
 		limit: limit,
 		peers: make(map[identity.UUID]*peer),
+		// Small values are limited only per peer. One peer may use half of the room for large values, so that a slow
+		// one cannot block all others.
 		small: class{each: load{maxAtOnce, 2 * min(limit, small)}, all: load{math.MaxInt, math.MaxInt}},
 		large: class{each: load{maxAtOnce / 2, limit}, all: load{maxAtOnce, 2 * limit}},
 	}
@@ -146,9 +149,10 @@ func (a *Arrivals) find(from Source) *arrival {
 	return nil
 }
 
-// Announce applies an Announce message. refused is true if the value is too large. Of two values from one side,
-// the one with the higher number replaces the other, because a side announces a value only when it is done with
-// the previous one.
+// Announce applies an Announce message. refused is true if the value is too large. Of two values from one side, the
+// one with the higher number replaces the other, because a side announces a value only when it is done with the
+// previous one. err is set if the peer broke the protocol or too many values wait. An accepted value is only queued,
+// so the caller must call Next.
 func (a *Arrivals) Announce(from Source, number, size uint64) (refused bool, err error) {
 	switch {
 	case size == 0:
@@ -157,7 +161,7 @@ func (a *Arrivals) Announce(from Source, number, size uint64) (refused bool, err
 		return true, nil
 	}
 	other := a.find(from)
-	if other != nil && number < other.number {
+	if other != nil && number < other.number { // This Announce is out of date.
 		return false, nil
 	}
 	a.remove(other)
@@ -234,8 +238,9 @@ func (v *arrival) answer(kind actorcontext.Kind, size uint64) actorcontext.Messa
 	return actorcontext.Message{Kind: kind, From: v.from.Side.Peer(), Context: v.from.Context, Seq: v.number, Size: size}
 }
 
-// Part applies a Part message. If answer has a kind, it must be sent. known is false if the value is not
-// expected, for example because it was lost with its link.
+// Part applies a Part message. If answer has a kind, it must be sent. known is false if the value is not expected,
+// for example because it was lost with its link. err is set if the sender was not allowed to send that part. After a
+// Got, there may be room, so the caller must call Next.
 func (a *Arrivals) Part(from Source, number uint64, part []byte) (answer actorcontext.Message, known bool, err error) {
 	v := a.find(from)
 	switch {
@@ -250,6 +255,7 @@ func (a *Arrivals) Part(from Source, number uint64, part []byte) (answer actorco
 		v.free()
 		v.state = isThere
 		return v.answer(actorcontext.Got, 0), true, nil
+	// Ask for more when half of the window is used, so that the sender need not pause for the Take.
 	case v.asked < v.size && left <= a.window()/2:
 		return v.take(a.window()), true, nil
 	}
@@ -269,7 +275,7 @@ func (a *Arrivals) tidy(node identity.UUID) {
 	}
 }
 
-// remove forgets v, which may be nil.
+// remove forgets v, which may be nil, and releases its place in the queue or its room.
 func (a *Arrivals) remove(v *arrival) {
 	if v == nil {
 		return
@@ -288,7 +294,8 @@ func (a *Arrivals) remove(v *arrival) {
 	a.tidy(v.from.Node)
 }
 
-// Withdraw forgets the value with the given number, because its sender has given it up.
+// Withdraw forgets the value with the given number, because its sender has given it up. Another number is ignored,
+// because the Withdraw may concern a value that was replaced or has not been announced yet.
 func (a *Arrivals) Withdraw(from Source, number uint64) {
 	if v := a.find(from); v != nil && v.number == number {
 		a.remove(v)
@@ -321,7 +328,8 @@ func (a *Arrivals) Len() (values int) {
 	return values
 }
 
-// Lose forgets all values of a node, and returns the Refuse messages to send in case the node is alive.
+// Lose forgets all values of a node, and returns the Refuse messages to send in case the node is alive. Their Size is
+// 0, which tells the sender that the value was lost, not too large.
 func (a *Arrivals) Lose(node identity.UUID) (answers []actorcontext.Message) {
 	p := a.peers[node]
 	if p == nil {

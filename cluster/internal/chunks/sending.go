@@ -37,8 +37,8 @@ const (
 
 // A Sending is a value on its way to another node.
 type Sending struct {
-	number  uint64
-	value   []byte
+	number  uint64  // Identifies the value in all messages about it.
+	value   []byte  // It is not copied, so it must not change meanwhile.
 	sent    int     // How many bytes have been sent.
 	allowed int     // How many bytes the peer has allowed so far.
 	isThere bool    // Whether the peer has confirmed the whole value.
@@ -51,12 +51,14 @@ func Send(number uint64, value []byte) *Sending { return &Sending{number: number
 // Number returns the number under which the value was announced.
 func (s *Sending) Number() uint64 { return s.number }
 
-// Is reports whether value is the same slice as the one being sent, not just an equal one.
+// Is reports whether value is the same slice as the one being sent, not just an equal one. That tells a sender's
+// retry from another goroutine's value.
 func (s *Sending) Is(value []byte) bool {
 	return len(value) == len(s.value) && len(value) > 0 && &value[0] == &s.value[0]
 }
 
-// Next returns the next part, of at most size bytes. It is empty if the peer allows no more for now.
+// Next returns the next part, of at most size bytes. It is empty if the peer allows no more for now. It returns the
+// same part until Sent is called, so the caller can retry when the port is full.
 func (s *Sending) Next(size int) []byte {
 	return s.value[s.sent:min(s.sent+size, s.allowed)]
 }

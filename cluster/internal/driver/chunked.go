@@ -29,6 +29,7 @@ func (s *Side) isChunked(kind actorcontext.Kind, value []byte) bool {
 	if len(value) > s.host.maxPayload() || kind == actorcontext.Yield || !s.host.MayChunk(value) {
 		return len(value) > s.host.maxPayload()
 	}
+	// The value fits into a frame, so chunks are optional, and an older node gets the value whole.
 	isV3, _ := s.host.SupportsV3(s.Peer().Node.UUID)
 	return isV3
 }
@@ -66,7 +67,7 @@ func (s *Side) sendChunks(kind actorcontext.Kind, value []byte) (again <-chan st
 	switch {
 	case s.sending == nil:
 		return s.announceValue(kind, value)
-	case s.sending.Is(value):
+	case s.sending.Is(value): // The transfer of this value goes on below.
 	case kind == actorcontext.Return: // A result replaces a value that may never be read.
 		return s.announceValue(kind, value)
 	default:
@@ -87,6 +88,7 @@ func (s *Side) sendChunks(kind actorcontext.Kind, value []byte) (again <-chan st
 		}
 		s.sending.Sent(part)
 	}
+	// All that the peer allows is sent. Wait for its next Take or its Got, which ReceiveAnswer broadcasts.
 	if !s.sending.IsThere() {
 		return s.nextChange(), nil
 	}
@@ -101,6 +103,7 @@ func (s *Side) announceValue(kind actorcontext.Kind, value []byte) (again <-chan
 	}
 	number := s.host.values.Add(1)
 	msg := actorcontext.Message{Kind: actorcontext.Announce, Seq: number, Caller: s.Me(), Size: uint64(len(value)), For: kind}
+	// The peer has no side yet. With the target, it can refuse the opening before the argument is sent.
 	if s.isOpening() {
 		msg.Target = s.Peer().UUID
 	}
@@ -151,6 +154,7 @@ func (s *Side) ReceiveAnswer(msg *actorcontext.Message) {
 		}
 		return
 	}
+	// The peer breaks the protocol if its answer does not match what was sent. That ends the context below.
 	var err error
 	switch msg.Kind {
 	case actorcontext.Take:
@@ -171,9 +175,11 @@ func (s *Side) ReceiveAnswer(msg *actorcontext.Message) {
 // makeRoom reports whether a value of the given size fits beside the unread ones. If the buffer's policy allows
 // it, makeRoom drops the oldest messages until it does. s.mu is held.
 func (s *Side) makeRoom(size int) bool {
+	// Small values are limited only in number, and a task that has ended discards all that arrives.
 	if size <= large || s.leaving {
 		return true
 	}
+	// If no large value is unread, the new one is accepted whatever its size.
 	for s.box.large > 0 && s.box.large+size > s.host.Cfg.MaxMessage {
 		if !s.front.drops {
 			return false
@@ -187,9 +193,10 @@ func (s *Side) makeRoom(size int) bool {
 	return true
 }
 
-// Postpone reports whether the chunked value that msg announces must not be accepted now. If it must wait until
-// a reader takes other values, try is called when there may be room. Only a Yield waits for readers; a result
-// never does (rule R12). If the sender has withdrawn the value, Postpone returns true and never calls try.
+// Postpone reports whether the chunked value that msg announces must not be accepted now. If it must wait until a
+// reader takes other values, try is called when there may be room. Only a Yield waits for readers; a result never
+// does (rule R12). If the sender has withdrawn the value, Postpone returns true and never calls try. size is that of
+// the value, in bytes.
 func (s *Side) Postpone(msg *actorcontext.Message, size int, try func()) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -204,7 +211,8 @@ func (s *Side) Postpone(msg *actorcontext.Message, size int, try func()) bool {
 	return true
 }
 
-// Withdrawn records that the sender of a large value has given it up.
+// Withdrawn records that the sender has given up the chunked value with that number. Postpone then rejects the
+// value's Announce, which the Withdraw may have overtaken.
 func (s *Side) Withdrawn(number uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -221,7 +229,8 @@ func (s *Side) expect(number uint64) {
 	}
 }
 
-// tookLarge makes room when a reader has taken a large value.
+// tookLarge releases the size bytes of a large value that a reader has taken, and resumes a value that waits for that
+// room. s.mu must not be held.
 func (s *Side) tookLarge(size int) {
 	s.mu.Lock()
 	s.box.large -= size

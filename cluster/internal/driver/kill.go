@@ -16,12 +16,14 @@ func (e killError) Unwrap() error { return e.error }
 // Kill wraps cause, which may be nil, so that a cancel made from it has [fault.Canceled].Kill set.
 func Kill(cause error) error {
 	if cause = fault.Sane(cause); cause == nil {
+		// A killError needs an error to wrap. NewCancel treats this one as no reason.
 		cause = context.Canceled
 	}
 	return killError{cause}
 }
 
-// isKill reports whether cause leaves no time to clean up.
+// isKill reports whether cause leaves no time to clean up: it comes from [Kill], or from a cancel that was a kill. So
+// a kill stays one along a chain of cancels.
 func isKill(cause error) bool {
 	if c, ok := errors.AsType[*fault.Canceled](cause); ok && c.Kill {
 		return true

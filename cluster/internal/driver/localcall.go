@@ -23,7 +23,7 @@ import (
 // A LocalCall is also the ctx of its endpoint.
 type LocalCall struct {
 	host     *Host
-	owner    owner
+	owner    owner // The actor that runs the endpoint.
 	endpoint *Endpoint
 	caller   *identity.ActorID
 	deadline time.Time     // The caller's deadline, or zero.
@@ -50,7 +50,7 @@ type localCalls struct {
 	channels sync.Pool
 }
 
-// remove takes c out. l.mu is held.
+// remove takes c out in constant time, by moving the last call into its place. l.mu is held.
 func (l *localCalls) remove(c *LocalCall) {
 	last := len(l.all) - 1
 	l.all[last].place = c.place
@@ -58,8 +58,9 @@ func (l *localCalls) remove(c *LocalCall) {
 	l.all = l.all[:last]
 }
 
-// NewLocalCall begins a call of e, an endpoint of the actor o. It returns nil if the call might be refused,
-// which only the ordinary path can report. Otherwise the caller must have [LocalCall.Run] called.
+// NewLocalCall begins a call of e, an endpoint of the actor o. It returns nil if the call might be refused, which
+// only the ordinary path can report. Otherwise the caller must have [LocalCall.Run] called. Only the deadline of ctx
+// is used here; Leave watches for its cancel.
 func NewLocalCall(ctx context.Context, h *Host, o owner, e *Endpoint, caller *identity.ActorID) *LocalCall {
 	c := &LocalCall{host: h, owner: o, endpoint: e, caller: caller}
 	if deadline, ok := ctx.Deadline(); ok {
@@ -72,6 +73,8 @@ func NewLocalCall(ctx context.Context, h *Host, o owner, e *Endpoint, caller *id
 	}
 	h.localCalls.mu.Lock()
 	defer h.localCalls.mu.Unlock()
+	// IsEnding is checked under the lock that ExpandAll takes. So an actor that ends either refuses the call here, or
+	// finds it among its tasks.
 	if h.Count.Tasks.Add(1) > int64(h.Cfg.MaxTasks) || o.IsEnding() {
 		h.Count.Tasks.Add(-1)
 		return nil
@@ -84,6 +87,7 @@ func NewLocalCall(ctx context.Context, h *Host, o owner, e *Endpoint, caller *id
 // Run is like [Side.Run].
 func (c *LocalCall) Run(m stacks.Mark, e *Endpoint, arg []byte) {
 	c.mark.Store(uint64(m))
+	// If the call has expanded already, makeSides may have found no mark to copy.
 	if s := c.child.Load(); s != nil {
 		s.mark.Store(uint64(m))
 	}
@@ -92,6 +96,7 @@ func (c *LocalCall) Run(m stacks.Mark, e *Endpoint, arg []byte) {
 		result, err = e.Func(c, c, arg)
 		return err
 	}, func(err error) {
+		// Only sides can report an error.
 		if err != nil || !c.finish(result) {
 			c.expand().end(result, err)
 		}
@@ -101,12 +106,13 @@ func (c *LocalCall) Run(m stacks.Mark, e *Endpoint, arg []byte) {
 // finish gives the caller its result, and reports whether that was possible without sides.
 func (c *LocalCall) finish(result []byte) bool {
 	h := c.host
+	// A result that is too large becomes an error, which needs sides.
 	if c.child.Load() != nil || h.CheckSize(result) != nil {
 		return false
 	}
-	result = Clone(result)
+	result = Clone(result) // The endpoint may reuse its slice. The copy is made before locking.
 	h.localCalls.mu.Lock()
-	if c.child.Load() != nil {
+	if c.child.Load() != nil { // The call has expanded meanwhile.
 		h.localCalls.mu.Unlock()
 		return false
 	}
@@ -116,12 +122,12 @@ func (c *LocalCall) finish(result []byte) bool {
 	c.returned.Store(true)
 	h.localCalls.mu.Unlock()
 	if c.changed != nil {
-		c.changed <- struct{}{}
+		c.changed <- struct{}{} // It has room for this one token.
 	}
 	return true
 }
 
-// Clone is [slices.Clone], but faster: it leaves no room to grow.
+// Clone is [slices.Clone], but faster: it leaves no room to grow. A nil slice stays nil.
 func Clone(b []byte) []byte {
 	if b == nil {
 		return nil
@@ -137,15 +143,17 @@ func (c *LocalCall) Leave(ctx context.Context) (result []byte, err error) {
 	switch {
 	// An inline call has ended already, so there is nothing to wait for.
 	case c.changed == nil:
-	case ctx.Done() == nil:
+	case ctx.Done() == nil: // ctx cannot end, and a plain receive is cheaper than a select.
 		_, gotToken = <-c.changed
 	default:
 		select {
 		case _, gotToken = <-c.changed:
 		case <-ctx.Done():
+			// Only sides can cancel the endpoint. The parent's Leave below does that.
 			c.expand()
 		}
 	}
+	// Only a channel whose token was taken can be reused. Any other may be closed, or still get its token.
 	if gotToken {
 		c.host.localCalls.channels.Put(c.changed)
 	}
@@ -188,15 +196,18 @@ func (c *LocalCall) makeSides() {
 	msg := parent.Opening(c, actorcontext.Call, nil, "")
 	child, _ := NewChild(h, h.Here, c.owner, nil, c.endpoint, &msg, parent) // A new machine accepts any Call.
 	if c.returned.Load() {
+		// The endpoint has kept its ctx and uses it after returning. The sides only provide a ctx that is done, so
+		// they enter no table.
 		child.finish(nil, nil)
 	} else {
+		// The sides take over the channel on which the caller waits, and the slot that NewLocalCall acquired.
 		parent.changed, child.counted = c.changed, true
 		h.localCalls.remove(c)
 		h.Here.Enter(parent, child)
 		child.Begin() // It cannot fail, see owner.IsEnding.
 	}
 	c.child.Store(child)
-	child.mark.CompareAndSwap(0, c.mark.Load())
+	child.mark.CompareAndSwap(0, c.mark.Load()) // Run may have stored the mark since the line above.
 }
 
 // LeaveForCaller is like [Side.LeaveForCaller].
@@ -223,10 +234,11 @@ func (c *LocalCall) String() string { return "call of " + c.endpoint.Name }
 // Deadline implements [context.Context].
 func (c *LocalCall) Deadline() (time.Time, bool) { return c.deadline, !c.deadline.IsZero() }
 
-// Done implements [context.Context].
+// Done implements [context.Context]. It expands the call, because only a side has a ctx that can be canceled.
 func (c *LocalCall) Done() <-chan struct{} { return c.expand().scope.Done() }
 
-// Err implements [context.Context].
+// Err implements [context.Context]. A cancel expands the call, so a call without sides that still runs within its
+// deadline has no error, and need not expand to say so.
 func (c *LocalCall) Err() error {
 	if c.child.Load() == nil && !c.returned.Load() && !isPast(c) {
 		return nil
@@ -242,6 +254,8 @@ func (c *LocalCall) Value(key any) any {
 	// Only a side can answer these keys, so they expand the call.
 	case CurrentKey, endpointKey, shutdown.WaiterKey:
 	default:
+		// An endpoint does not inherit its caller's values. Once there is a side, its ctx must answer, because
+		// package context finds the cause through Value.
 		if c.child.Load() == nil {
 			return nil
 		}

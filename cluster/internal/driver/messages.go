@@ -11,8 +11,9 @@ import (
 	"github.com/tandem-actors/tandem/transport"
 )
 
-// Send sends an ordered message. It waits while there is no room or no credit
-// for it, until ctx is done.
+// Send sends an ordered message: Started, Yield or Stop. It waits while there is no room or no credit for it, until
+// ctx is done. If it fails, it withdraws a payload that was partly sent in chunks, so that the peer frees the memory.
+// The caller may reuse payload afterwards.
 func (s *Side) Send(ctx context.Context, kind actorcontext.Kind, payload []byte) error {
 	if err := s.host.CheckSize(payload); err != nil {
 		return err
@@ -42,14 +43,15 @@ func (s *Side) CloseSend(ctx context.Context) error {
 	err := s.Send(ctx, actorcontext.Stop, nil)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	// Send fails if Stop was sent before, but the direction is closed, as the caller wants.
 	if s.m.Stopped() {
 		return nil
 	}
 	return err
 }
 
-// offer sends an ordered message if that is possible now, or returns when to
-// try again.
+// offer sends an ordered message if that is possible without waiting. If again is not nil, the caller must wait for
+// it and offer the same payload again. If both results are nil, the message is sent. s.mu must not be held.
 func (s *Side) offer(kind actorcontext.Kind, payload []byte) (again <-chan struct{}, err error) {
 	msg := actorcontext.Message{Kind: kind, From: s.Which(), Context: s.ID()}
 	s.mu.Lock()
@@ -67,13 +69,15 @@ func (s *Side) offer(kind actorcontext.Kind, payload []byte) (again <-chan struc
 		return nil, err
 	}
 	if kind == actorcontext.Started {
+		// Started carries the child's first credit, as Open does the parent's.
 		msg.Credit = s.m.Credit()
 	}
 	if s.localPeer != nil {
-		return s.deliverLocal(&msg, payload), nil
+		return s.deliverLocal(&msg, payload), nil // It unlocks s.mu.
 	}
 	if s.isChunked(kind, payload) {
 		again, err = s.sendChunks(kind, payload)
+		// The peer has the whole value, but its message must still wait for credit.
 		if needsCredit && again == nil && err == nil {
 			again = s.nextChange()
 		}
@@ -82,8 +86,9 @@ func (s *Side) offer(kind actorcontext.Kind, payload []byte) (again <-chan struc
 			s.host.Port.Push()
 			return again, err
 		}
-		msg.Ahead, payload = true, nil
+		msg.Ahead, payload = true, nil // The peer has the value, so the message only claims it.
 	}
+	// A Return is the child's last message; see releaseSlot.
 	var accepted func()
 	if kind == actorcontext.Return {
 		accepted = s.releaseSlot
@@ -98,11 +103,12 @@ func (s *Side) offer(kind actorcontext.Kind, payload []byte) (again <-chan struc
 	}
 	s.mu.Unlock()
 	switch {
-	case again != nil || err != nil:
+	case again != nil || err != nil: // The port has not taken the message.
 	// Started and Stop are not pushed at once, because they often share a batch with the next message.
 	case kind != actorcontext.Started && kind != actorcontext.Stop:
 		s.host.Port.Push()
 	case kind == actorcontext.Started && s.isBrief:
+		// The result will probably follow at once and take Started along, so no thread is woken for it.
 		s.host.Port.Soon()
 	default:
 		s.host.Port.Wake()
@@ -128,7 +134,8 @@ func (s *Side) cloneLarge(payload []byte) []byte {
 }
 
 // deliverLocal passes an ordered message to the local peer, with a copy of payload. If the peer's buffer is full, it
-// returns a channel that is closed when the caller should try again. s.mu is held, and deliverLocal unlocks it.
+// returns a channel that is closed when the caller should try again. s.mu is held, and deliverLocal unlocks it. The
+// peer shares that lock.
 func (s *Side) deliverLocal(msg *actorcontext.Message, payload []byte) (again <-chan struct{}) {
 	t := s.localPeer
 	switch isYield := msg.Kind == actorcontext.Yield; {
@@ -162,6 +169,8 @@ func (s *Side) Receive(msg *actorcontext.Message) {
 func (s *Side) receive(msg *actorcontext.Message) {
 	do, broken := s.applyMessage(msg)
 	if msg.Kind == actorcontext.Started || msg.Kind == actorcontext.Return {
+		// The opener may wait on the seat for this message. Pass is cheaper than the Wake in broadcast, which does
+		// nothing once the ticket is cleared.
 		s.host.Seat.Pass(s.ticket)
 		s.ticket = 0
 	}
@@ -176,6 +185,7 @@ func (s *Side) receive(msg *actorcontext.Message) {
 // applyMessage passes msg to the machine and stores its payload. If the peer broke the protocol, the context is
 // lost and broken says how. s.mu is held.
 func (s *Side) applyMessage(msg *actorcontext.Message) (do actorcontext.Do, broken error) {
+	// Readers report to the machine only now and then. Update its count before it decides on an overrun.
 	if s.m.IsFull() {
 		do = s.m.Took(s.taken())
 	}
@@ -226,7 +236,7 @@ func (s *Side) ReceiveError(msg *actorcontext.Message, run func(func())) {
 		s.host.Count.Late.Add(1)
 		return
 	}
-	own := *msg
+	own := *msg // The caller may reuse msg when ReceiveError returns.
 	run(func() {
 		defer s.decoding.Store(false)
 		s.ReceiveControl(&own)
@@ -237,7 +247,8 @@ func (s *Side) ReceiveError(msg *actorcontext.Message, run func(func())) {
 // then about to end, although [Side.Cause] does not show that.
 func (s *Side) IsReceivingError() bool { return s.decoding.Load() }
 
-// ReceiveControl applies a control message of the peer's.
+// ReceiveControl applies a control message of the peer's. It decodes the error in an Error or a Cancel, which may run
+// user code, so the reader of a link must pass those to ReceiveError.
 func (s *Side) ReceiveControl(msg *actorcontext.Message) {
 	if msg.Kind == actorcontext.Error || msg.Kind == actorcontext.Cancel {
 		if msg.Err = s.decodeError(msg); msg.Err == nil {
@@ -266,15 +277,17 @@ func (s *Side) decodeError(msg *actorcontext.Message) error {
 	c, canceled := boxed.(*fault.Canceled) //nolint:errorlint // Only the outermost error is meant.
 	switch {
 	case msg.Kind == actorcontext.Cancel:
+		// A Cancel must name its canceller, so any other error becomes the cause of a new one.
 		if !canceled {
 			c = &fault.Canceled{Canceller: s.Peer(), Cause: boxed, Wave: identity.New(), Hop: 1}
 		}
-		c.Canceller = s.Peer() // A peer cannot cancel in another actor's name.
-		c.Source, c.Path = s.Me(), nil
-		if s.claimFirstCancel() { // Otherwise the peer only needs its ack.
+		c.Canceller = s.Peer()         // A peer cannot cancel in another actor's name.
+		c.Source, c.Path = s.Me(), nil // This is the canceled task, so the way back starts here.
+		if s.claimFirstCancel() {      // Otherwise the peer only needs its ack.
 			s.trail.Reached(c)
 		}
 		return c
+	// The child reports another actor's cancel, which now reaches this side. The opener has recorded its own.
 	case canceled && !c.Canceller.Equal(s.Me()):
 		s.trail.Reached(c)
 	}
@@ -320,7 +333,8 @@ func (s *Side) deliverControlLocal(msg *actorcontext.Message) bool {
 	return s.localPeer != nil
 }
 
-// grant sends the peer its current credit: how many messages it may send in total.
+// grant sends the peer its current credit: how many messages it may send in total. It sends nothing if the state has
+// changed since the machine asked for the Grant and no longer allows one.
 func (s *Side) grant() {
 	s.mu.Lock()
 	limit, err := s.m.MaySend(actorcontext.Grant)
@@ -330,8 +344,8 @@ func (s *Side) grant() {
 	}
 }
 
-// GiveUp tells the peer that this side has ended the context because of err: a child sends an Error, and a
-// parent a Cancel.
+// GiveUp tells the peer that this side has ended the context because of err: a child sends an Error, and a parent a
+// Cancel. It bypasses the machine, which allows no such message after [Side.Lose].
 func (s *Side) GiveUp(err error) {
 	kind := actorcontext.Cancel
 	if s.Which() == actorcontext.Child {

@@ -21,8 +21,9 @@ func remaining(ctx context.Context) time.Duration {
 	return 0
 }
 
-// Opening returns the Open or Call message of the context. The machine counts it as sent, so the caller must
-// send it.
+// Opening returns the Open or Call message of the context. The machine counts it as sent, so the caller must send it.
+// The message carries the deadline and the span of ctx, the encoded argument arg, and baggage in W3C form. Opening
+// takes no lock, so it must be called before the side is shared.
 func (s *Side) Opening(ctx context.Context, kind actorcontext.Kind, arg []byte, baggage string) actorcontext.Message {
 	msg := actorcontext.Message{
 		Kind: kind, Context: s.ID(), Target: s.Peer().UUID, Caller: s.Me(), Endpoint: s.Endpoint(), Payload: arg, Credit: s.m.Credit(),
@@ -42,7 +43,8 @@ func (s *Side) Opening(ctx context.Context, kind actorcontext.Kind, arg []byte, 
 // it is worth another try.
 type Offer func() (room <-chan struct{}, err error)
 
-// OpenChunked sends the argument in msg in chunks, and then msg itself, which opens the context.
+// OpenChunked sends the argument in msg in chunks, and then msg itself, which opens the context. offer sends msg. If
+// OpenChunked returns an error, the context was not opened.
 func (s *Side) OpenChunked(ctx context.Context, msg *actorcontext.Message, offer Offer) error {
 	arg := msg.Payload
 	defer s.withdraw(arg) // This does nothing once the transfer is complete.
@@ -66,6 +68,7 @@ func (s *Side) OpenInTurn(ctx context.Context, turn chan struct{}, msg *actorcon
 		s.mu.Lock()
 		cause, changed := s.m.Cause(), s.nextChange()
 		s.mu.Unlock()
+		// The link may be lost, or the node may close, while the opener waits for its turn.
 		if cause != nil {
 			return cause
 		}
@@ -80,7 +83,8 @@ func (s *Side) OpenInTurn(ctx context.Context, turn chan struct{}, msg *actorcon
 	}
 }
 
-// offerAnew offers an opening that has waited, after updating its timeout and time of sending.
+// offerAnew offers an opening that has waited, after updating its timeout and time of sending. If the port is full,
+// it drops the port's ErrBusy, because this opener can wait for room.
 func offerAnew(ctx context.Context, msg *actorcontext.Message, offer Offer) (room <-chan struct{}, err error) {
 	msg.Timeout, msg.Seq = remaining(ctx), uint64(time.Now().UnixMilli())
 	if room, err = offer(); room != nil {
@@ -101,7 +105,7 @@ func (s *Side) retryOpening(ctx context.Context, try func() (again <-chan struct
 		}
 		changed := s.nextChange()
 		s.mu.Unlock()
-		s.host.Port.Push()
+		s.host.Port.Push() // It sends what try has offered. It may block, so s.mu is not held.
 		if again == nil {
 			return err
 		}

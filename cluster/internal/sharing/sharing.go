@@ -29,7 +29,8 @@ type Manager[K comparable, V any] struct {
 	Grace time.Duration
 }
 
-// Use runs body with the resource of key, which it opens if needed.
+// Use runs body with the resource of key, which it opens if needed. first is true for the earliest user that waited
+// for the opening. The ctx of body ends with ctx, and when the resource fails.
 func (m *Manager[K, V]) Use(ctx context.Context, key K, body func(ctx context.Context, v V, first bool) error) (err error) {
 	scope, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -37,10 +38,11 @@ func (m *Manager[K, V]) Use(ctx context.Context, key K, body func(ctx context.Co
 	if err != nil {
 		return err
 	}
+	// leave is deferred, so that the resource is released even if body panics.
 	defer func() { err = m.leave(ctx, scope, key, inst, me, err) }()
 	select {
 	case <-inst.opened:
-	case <-scope.Done():
+	case <-scope.Done(): // ctx is done, or the opening has failed.
 		if m.withdraw(inst, me) {
 			return context.Cause(scope)
 		}
@@ -56,16 +58,16 @@ type instance[V any] struct {
 	opened chan struct{}           // Closed when v and first are there; they do not change afterwards.
 	unused chan struct{}           // Closed when the last user has left.
 	over   chan struct{}           // Closed when Open has returned, or was given up, and the key is free.
-	v      V
-	first  *user
+	v      V                       // The resource.
+	first  *user                   // The user whose body gets first; nil if none waited.
 
 	// Guarded by the mutex of the Table:
-	users   map[*user]struct{}
-	entered int // Users so far.
-	isOpen  bool
-	closing bool // No new user may join.
-	isOver  bool
-	err     error // Why Open failed, once it is over.
+	users   map[*user]struct{} // The calls of Use that have joined and not left.
+	entered int                // How many users have joined so far; it numbers their turns.
+	isOpen  bool               // opened is closed.
+	closing bool               // No new user may join.
+	isOver  bool               // over is closed.
+	err     error              // Why Open failed, once it is over.
 }
 
 // A user is one call of Use.
@@ -94,7 +96,8 @@ func (m *Manager[K, V]) enter(ctx context.Context, key K, stop context.CancelCau
 	return nil, nil, context.Cause(ctx)
 }
 
-// join is like enter, but does not wait. It returns a nil user if the instance is closing.
+// join is like enter, but does not wait. It returns a nil user if the instance is closing. The caller must then wait
+// until that instance is over, and try again.
 func (m *Manager[K, V]) join(ctx context.Context, key K, stop context.CancelCauseFunc) (*instance[V], *user, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -121,7 +124,8 @@ func (m *Manager[K, V]) start(ctx context.Context, key K) *instance[V] {
 		over:   make(chan struct{}),
 		users:  make(map[*user]struct{}),
 	}
-	// Open must outlive its first user, so only inst.stop cancels its ctx.
+	// Open must outlive its first user, so only inst.stop cancels its ctx. The value under the key inst lets join
+	// recognize a Use from within this Open.
 	ctx, inst.stop = context.WithCancelCause(context.WithValue(context.WithoutCancel(ctx), inst, true))
 	if m.open == nil {
 		m.open = make(map[K]*instance[V])
@@ -144,7 +148,9 @@ func (m *Manager[K, V]) run(ctx context.Context, key K, inst *instance[V]) {
 	})
 }
 
-// use implements the function that Open calls with the resource.
+// use implements the function that Open calls with the resource. It returns nil when the last user has left. If ctx
+// is done first, the resource has failed: use cancels the users, waits up to Grace for them to leave, and returns the
+// cause.
 func (m *Manager[K, V]) use(ctx context.Context, inst *instance[V], v V) error {
 	if err := m.present(inst, v); err != nil {
 		return err
@@ -155,7 +161,7 @@ func (m *Manager[K, V]) use(ctx context.Context, inst *instance[V], v V) error {
 	case <-ctx.Done():
 	}
 	cause := context.Cause(ctx)
-	if !m.interrupt(inst, cause) {
+	if !m.interrupt(inst, cause) { // No user is left, so the failure has affected none.
 		return nil
 	}
 	timer := time.NewTimer(m.Grace)
@@ -168,7 +174,8 @@ func (m *Manager[K, V]) use(ctx context.Context, inst *instance[V], v V) error {
 	}
 }
 
-// present publishes v to the waiting users, and marks the earliest of them as first.
+// present publishes v to the waiting users, and marks the earliest of them as first. It returns an error if the
+// resource was published before.
 func (m *Manager[K, V]) present(inst *instance[V], v V) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -225,7 +232,7 @@ func (m *Manager[K, V]) release(key K, inst *instance[V], err error) {
 }
 
 // leave removes the user me and returns the result of Use. err is the body's error, and scope the body's ctx. The
-// last user waits for Open to return.
+// last user waits for Open to return. ctx is the one that was passed to Use.
 func (m *Manager[K, V]) leave(ctx, scope context.Context, key K, inst *instance[V], me *user, err error) error {
 	err = shutdown.Because(scope, err)
 	last, wasOpen := m.depart(inst, me)
@@ -240,6 +247,7 @@ func (m *Manager[K, V]) leave(ctx, scope context.Context, key K, inst *instance[
 	case failure == nil, err != nil && fault.IsCancellation(failure, err):
 		return err // The failure was its cause, or there is none.
 	case ctx.Err() != nil && fault.IsCancellation(err, context.Cause(ctx)):
+		// The body only reports the caller's own cancel, so the failure of Open replaces it.
 		return failure
 	}
 	return shutdown.Join(err, failure)
@@ -258,8 +266,9 @@ func (m *Manager[K, V]) depart(inst *instance[V], me *user) (last, wasOpen bool)
 	return last, inst.isOpen
 }
 
-// settle waits for Open to return. An open resource gets a grace period to close by itself. An opening without
-// users is canceled at once, with cause.
+// settle waits for Open to return. An open resource gets a grace period to close by itself. An opening without users
+// is canceled at once, with cause. If Open has not returned Grace after its cancel, settle abandons it and frees the
+// key. ctx only names the actor in that error; it does not end the wait.
 func (m *Manager[K, V]) settle(ctx context.Context, key K, inst *instance[V], wasOpen bool, cause error) {
 	timer := time.NewTimer(m.Grace)
 	defer timer.Stop()

@@ -16,22 +16,23 @@ type Abandoned struct {
 	log   *slog.Logger
 	every time.Duration // How long Report collects goroutines before it logs them.
 
-	mu       sync.Mutex // Guards what follows.
-	left     map[stacks.Mark]*fault.TooSlow
-	unlogged []Goroutine // Those that are not logged yet.
+	mu       sync.Mutex                     // Guards what follows.
+	left     map[stacks.Mark]*fault.TooSlow // The goroutines that still run, each with the error that reports it.
+	unlogged []Goroutine                    // Those that are not logged yet.
 }
 
-// A Goroutine is one that was just abandoned.
+// A Goroutine describes an abandoned goroutine for the log.
 type Goroutine struct {
-	Mark     stacks.Mark
-	Slow     *fault.TooSlow
-	Endpoint string // Empty if it is a task of a nursery.
+	Mark     stacks.Mark    // Finds its stack.
+	Slow     *fault.TooSlow // Names its actor and the grace period that it exceeded.
+	Endpoint string         // Empty if it is a task of a nursery.
 }
 
 // Init sets where abandoned goroutines are logged, and how soon.
 func (a *Abandoned) Init(log *slog.Logger, every time.Duration) { a.log, a.every = log, every }
 
-// Add records that the goroutine with the mark m was abandoned.
+// Add records that the goroutine with the mark m was abandoned. slow is what Errors returns for it. Add logs nothing;
+// see Report.
 func (a *Abandoned) Add(m stacks.Mark, slow *fault.TooSlow) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -48,7 +49,8 @@ func (a *Abandoned) Remove(m stacks.Mark) {
 	delete(a.left, m)
 }
 
-// Errors returns an error for each actor that has abandoned goroutines.
+// Errors returns the errors of the abandoned goroutines that still run. Those with the same actor and grace period
+// share one error.
 func (a *Abandoned) Errors() (errs []error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -72,7 +74,7 @@ func (a *Abandoned) Report(g Goroutine) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.unlogged = append(a.unlogged, g)
-	if len(a.unlogged) == 1 {
+	if len(a.unlogged) == 1 { // The first of a batch starts the timer.
 		time.AfterFunc(a.every, func() { a.Log(a.Take()) })
 	}
 }
@@ -95,7 +97,7 @@ func (a *Abandoned) Log(all []Goroutine) {
 		return
 	}
 	var where map[stacks.Mark]string
-	unknown := "not taken: too many tasks were abandoned"
+	unknown := "not taken: too many tasks were abandoned" // It is logged in place of a missing stack.
 	if max(len(all), a.Len()) <= maxStacks {
 		var err error
 		unknown = "not found: the task has ended, or labels itself for the profiler"

@@ -13,8 +13,8 @@ import (
 // time, and is not abandoned in turn.
 type Bound struct {
 	terms Terms
-	needs atomic.Int64
-	above func(time.Duration) // Called whenever the bound grows. It may be nil.
+	needs atomic.Int64        // The current bound, as a time.Duration. It only grows.
+	above func(time.Duration) // Tells whatever waits for this one that the bound has grown. It may be nil.
 }
 
 // Terms are the limits that all ends on a node have in common.
@@ -43,8 +43,8 @@ func (b *Bound) Raise(d time.Duration) {
 // Hold raises the bound so that it covers waiting for something that may take d to end.
 func (b *Bound) Hold(d time.Duration) { b.Raise(d + b.terms.Grace) }
 
-// Wait waits until ended is closed. It returns false if the bound, which may grow meanwhile, passes first, or
-// if Terms.Hard is closed.
+// Wait waits until ended is closed. It returns false if the bound, which may grow meanwhile, passes first, or if
+// Terms.Hard is closed. The bound counts from the call, and Wait adds Terms.More to it.
 func (b *Bound) Wait(ended <-chan struct{}) bool {
 	for since := time.Now(); ; {
 		timer := time.NewTimer(time.Until(since.Add(b.Get() + b.terms.More)))
@@ -53,6 +53,7 @@ func (b *Bound) Wait(ended <-chan struct{}) bool {
 			timer.Stop()
 			return true
 		case now := <-timer.C:
+			// If the bound has grown since the timer was set, wait for the rest.
 			if now.Sub(since) >= b.Get()+b.terms.More {
 				return false
 			}

@@ -12,16 +12,16 @@ import (
 // Failures collects errors in the order in which they are added, without duplicates.
 type Failures struct {
 	errs []error
-	seen map[any]bool
+	seen map[any]bool // The keys of errs; see keyOf.
 }
 
 // A failure identifies an error that came from another actor: the same one may arrive over
 // several contexts.
 type failure struct {
-	source      identity.UUID
-	label, text string
-	notes       string
-	canceled    bool
+	source      identity.UUID // The actor that failed, or the canceller.
+	label, text string        // The error's type name, and its message or the cancel's reason.
+	notes       string        // The error's notes as one string, since a slice cannot be part of a key.
+	canceled    bool          // Keeps a cancel apart from a failure with the same text.
 }
 
 // keyOf returns a key that is the same for all errors that report the same failure. It is nil if
@@ -35,6 +35,7 @@ func keyOf(err error) any {
 	case *fault.Canceled:
 		return failure{source: e.Canceller.UUID, text: e.Reason(), canceled: true}
 	}
+	// Any other error is its own key, unless it is not comparable, which would make the map panic.
 	if reflect.ValueOf(err).Comparable() {
 		return err
 	}
@@ -44,7 +45,8 @@ func keyOf(err error) any {
 // joined is the type of error that [errors.Join] returns. It adds no information, so Add unpacks it.
 var joined = reflect.TypeOf(errors.Join(fault.ErrClosed))
 
-// Add adds err, or each error that is joined in it, unless it was added before.
+// Add adds err, or each error that is joined in it, unless it was added before. An error without a key is always
+// added. err must not be nil.
 func (f *Failures) Add(err error) {
 	if reflect.TypeOf(err) == joined {
 		for _, part := range err.(interface{ Unwrap() []error }).Unwrap() {
@@ -76,7 +78,7 @@ func (f *Failures) Join() error {
 	return Join(left...)
 }
 
-// root returns the failure at the end of a chain of cancels, or nil.
+// root returns the failure that began the chain of cancels that ends in c, or nil if the first cancel had no cause.
 func root(c *fault.Canceled) error {
 	for c.Cause != nil {
 		next, ok := errors.AsType[*fault.Canceled](c.Cause)

@@ -9,9 +9,10 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 )
 
-// Guard calls f and then end with its error. If f panics or calls runtime.Goexit, end gets a [*fault.Panic].
+// Guard calls f and then end with its error. If f panics or calls runtime.Goexit, end gets a [*fault.Panic]. A panic
+// stops there. After a Goexit, end still runs, but Guard does not return.
 func Guard(f func() error, end func(error)) {
-	returned := false
+	returned := false // recover alone cannot tell a Goexit from a return.
 	var err error
 	defer func() {
 		if returned {
@@ -28,7 +29,8 @@ func Guard(f func() error, end func(error)) {
 	returned = true
 }
 
-// Because returns err, or the cause of ctx if err only says that ctx is done.
+// Because returns err, or the cause of ctx if err only says that ctx is done. Unlike a plain context.Canceled, the
+// cause says who canceled and why.
 func Because(ctx context.Context, err error) error {
 	if ctx.Err() == nil {
 		return err
@@ -54,5 +56,5 @@ func Join(errs ...error) error {
 	return one
 }
 
-// ErrRequested is the cause of a cancel that has none.
+// ErrRequested is the cause of a nursery's cancel for which the caller gave no reason.
 var ErrRequested = errors.New("nursery canceled")

@@ -19,12 +19,13 @@ type Mark uint64
 // label is the name of the profiler label that is a Mark.
 const label = "tandem"
 
+// marks is the last mark that NewMark returned. Marks start at 1, so zero means none.
 var marks atomic.Uint64
 
 // NewMark returns a unique mark.
 func NewMark() Mark { return Mark(marks.Add(1)) }
 
-// Set marks the calling goroutine. Goroutines that it starts inherit the mark.
+// Set marks the calling goroutine, replacing its other profiler labels. Goroutines that it starts inherit the mark.
 func (m Mark) Set() {
 	pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), pprof.Labels(label, strconv.FormatUint(uint64(m), 10))))
 }
@@ -36,6 +37,7 @@ var found = regexp.MustCompile(`"` + label + `":"(\d+)"`)
 // goroutines that only inherited the mark. Find takes about 20 microseconds for every goroutine of the process.
 func Find(within string) (map[Mark]string, error) {
 	var b bytes.Buffer
+	// Format 1 prints the labels, and separates the stacks by blank lines.
 	if err := pprof.Lookup("goroutine").WriteTo(&b, 1); err != nil {
 		return nil, fmt.Errorf("dump goroutines: %w", err)
 	}
@@ -57,6 +59,7 @@ func Write() (path string, err error) {
 	if err != nil {
 		return "", fmt.Errorf("write stacks: %w", err)
 	}
+	// Format 2 is that of a panic: it shows what each goroutine waits for, and for how long.
 	err = pprof.Lookup("goroutine").WriteTo(f, 2)
 	if closed := f.Close(); err == nil {
 		err = closed

@@ -11,10 +11,10 @@ type Strategy uint8
 
 // The strategies (rule S2).
 const (
-	OneForOne Strategy = iota
-	OneForAll
-	RestForOne
-	strategies
+	OneForOne  Strategy = iota // Only the child that ended.
+	OneForAll                  // All children.
+	RestForOne                 // The child that ended, and those that were added after it.
+	strategies                 // The number of strategies.
 )
 
 // A When says after which ends a child starts again (rule S1).
@@ -22,9 +22,9 @@ type When uint8
 
 // When a child starts again.
 const (
-	Transient When = iota
-	Permanent
-	Temporary
+	Transient When = iota // After a failure or a move.
+	Permanent             // Also after it has finished.
+	Temporary             // Never.
 	numWhens
 )
 
@@ -53,7 +53,7 @@ type Policy struct {
 	Max        int           // How many restarts are allowed in the window.
 	Within     time.Duration // The window.
 	Backoff    time.Duration // Before the first restart within the window.
-	MaxBackoff time.Duration
+	MaxBackoff time.Duration // The longest pause, at which the doubling stops.
 }
 
 // IsValid reports whether all fields are in range.
@@ -77,18 +77,19 @@ const (
 	down                  // Has ended and is to start again.
 )
 
+// A child is the machine's record of a child that runs or will start again.
 type child struct {
 	id    ID
 	when  When
 	phase phase
 	due   time.Time // When it may start again.
-	after int       // How many restarts had been counted when its last run began.
+	after int       // How many restarts had been counted when its last run began (rule S8).
 }
 
 // A restart is one that counts (rule S6).
 type restart struct {
 	at     time.Time
-	number int
+	number int // Its position among all counted restarts, from 1; see child.after.
 	child  ID
 	isLoss bool // A node has closed or was lost.
 }
@@ -96,11 +97,11 @@ type restart struct {
 // A Machine is one supervisor. It is not safe for concurrent use.
 type Machine struct {
 	policy   Policy
-	last     ID
+	last     ID        // The ID that Add returned last.
 	children []child   // Sorted by ID. A child that will not run again is removed.
 	recent   []restart // Those within the window.
 	counted  int       // How many restarts have counted so far.
-	gaveUp   bool
+	gaveUp   bool      // No child starts any more.
 }
 
 // New returns a machine without children. The policy must be valid.
@@ -133,7 +134,8 @@ func (m *Machine) find(id ID) *child {
 	return &m.children[i]
 }
 
-// Up records that a restarted child is up.
+// Up records that a restarted child is up. It ignores a child in any other phase, because one that was told to stop
+// may still report its start.
 func (m *Machine) Up(id ID) {
 	if c := m.find(id); c != nil && c.phase == starting {
 		c.phase = up
@@ -152,26 +154,27 @@ func (m *Machine) Lost(now time.Time, id ID, fence time.Duration) (stop []ID, ga
 	return m.end(now, id, Failed, true, fence)
 }
 
-// end implements Ended and Lost.
+// end implements Ended and Lost. isLoss says that the child's node closed or was lost. The child does not start again
+// before fence has passed, so that it never runs twice at a time (rule S4).
 func (m *Machine) end(now time.Time, id ID, how Ending, isLoss bool, fence time.Duration) (stop []ID, gaveUp bool) {
 	c := m.find(id)
 	if c == nil || m.gaveUp {
 		return nil, false
 	}
-	byItself := c.phase != stopping
+	byItself := c.phase != stopping // It was not stopped because of another child.
 	again := restarts[c.when][how]
 	if !byItself { // Rule S3.
 		again = c.when != Temporary && how != Dismissed
 	}
-	if !again {
+	if !again { // A child that ends for good makes no other child stop.
 		m.children = slices.DeleteFunc(m.children, func(o child) bool { return o.id == id })
 		return nil, false
 	}
 	c.phase, c.due = down, now.Add(fence)
-	if !byItself {
+	if !byItself { // A stop because of another child does not count as a restart (rule S6).
 		return nil, false
 	}
-	if how != Moved {
+	if how != Moved { // A move is no restart and has no pause (rule S8).
 		if !m.count(now, c, isLoss) {
 			m.GiveUp()
 			return nil, true
@@ -184,6 +187,7 @@ func (m *Machine) end(now time.Time, id ID, how Ending, isLoss bool, fence time.
 // count records a restart of c and reports whether it is allowed (rules S7 and S8).
 func (m *Machine) count(now time.Time, c *child, isLoss bool) bool {
 	m.recent = slices.DeleteFunc(m.recent, func(r restart) bool { return now.Sub(r.at) >= m.policy.Within })
+	// Another loss has counted since this run began, so the two are taken as one event.
 	if isLoss && slices.ContainsFunc(m.recent, func(r restart) bool { return r.isLoss && r.number > c.after }) {
 		return true
 	}
@@ -203,6 +207,7 @@ func (m *Machine) pause(id ID) time.Duration {
 			own++
 		}
 	}
+	// own includes this restart if it has counted, so the first one waits for Backoff. d <= 0 catches an overflow.
 	for range own - 1 {
 		if d *= 2; d >= m.policy.MaxBackoff || d <= 0 {
 			return m.policy.MaxBackoff
@@ -211,7 +216,8 @@ func (m *Machine) pause(id ID) time.Duration {
 	return d
 }
 
-// stopOthers marks the children that restart together with c as stopping, and returns them (rule S2).
+// stopOthers marks the children that restart together with c as stopping, and returns them (rule S2). The children
+// that were added last come first. Those that are stopping or down already are left out.
 func (m *Machine) stopOthers(c child) (stop []ID) {
 	if m.policy.Strategy == OneForOne {
 		return nil
@@ -259,7 +265,7 @@ func (m *Machine) startNext(now time.Time) (start []ID, wait time.Duration) {
 	var next *child
 	for i := range m.children {
 		switch c := &m.children[i]; c.phase {
-		case stopping, starting:
+		case stopping, starting: // No timer is needed: that child's Ended or Up leads to the next call.
 			return nil, 0
 		case down:
 			next = cmp.Or(next, c)
