@@ -323,7 +323,7 @@ func (m *Machine) Stats() Stats {
 			s.Asleep++
 		}
 	}
-	s.Down = !m.closed && (g.down || g.cannotStart())
+	s.Down = !m.closed && (g.down || m.isStuck())
 	return s
 }
 

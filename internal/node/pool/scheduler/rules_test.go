@@ -179,6 +179,20 @@ func TestMachine_J01_aReplacementWaitsForItsSlotAndJobsWaitForIt(t *testing.T) {
 	}.play(t)
 }
 
+func TestMachine_isDownWhileSurvivorsHoldEverySlot(t *testing.T) {
+	m := started(Rules{Workers: 1, Variables: []string{"GPU=0"}}, script{
+		{0, submit(1), "run 1 j1"},
+		{0, kill(1), "kill 1, stop 1 j1 cancel"},
+		{0, Input{Event: Exited, Worker: 1, Survivors: true}, "end j1 canceled"},
+	}).play(t)
+	if !m.Stats().Down {
+		t.Error("the pool is not down, although no worker can start")
+	}
+	if m.Step(m.now, exited(1)); m.Stats().Down {
+		t.Error("the pool is down, although its slot is free again")
+	}
+}
+
 func TestMachine_keepsAWorkerThatEndsItsJobCleanly(t *testing.T) {
 	started(Rules{Workers: 1, Queue: 1, CancelTimeout: time.Second}, script{
 		{0, submit(1), "run 1 j1"},

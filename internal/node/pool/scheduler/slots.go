@@ -124,6 +124,19 @@ func (g *generation) cannotStart() bool {
 	return len(g.slots) > 0 && !slices.ContainsFunc(g.slots, func(s slot) bool { return !s.startFailed })
 }
 
+// isStuck reports whether no slot can get a worker. In each one, the latest start has failed, or processes that the
+// kernel has not ended yet are in the way.
+func (m *Machine) isStuck() bool {
+	g := m.current
+	for i := range g.slots {
+		blocks := func(w *worker) bool { return w.state == lingering && conflicts(g, i, w.gen, w.slot) }
+		if !g.slots[i].startFailed && !slices.ContainsFunc(m.workers, blocks) {
+			return false
+		}
+	}
+	return len(g.slots) > 0
+}
+
 // refuse removes w, whose program could not be started for its job, and refuses the job. After maxFailures in a
 // row, all jobs are refused for retryPause.
 func (m *Machine) refuse(w *worker) {

@@ -149,7 +149,7 @@ type Stats struct {
 	Capacity int  // How many jobs the rules allow to run at once.
 	Suspect  int  // Slots that get only trial jobs.
 	Asleep   int  // Slots whose worker was stopped because it was idle.
-	Down     bool // No worker is ready, and the latest start has failed in every slot.
+	Down     bool // No worker is ready, and in every slot the latest start has failed or survivors remain.
 
 	Queued int     // See [spread.Queue.Waiting].
 	Share  float64 // See [spread.Queue.Share].
