@@ -284,6 +284,12 @@ func (c Config) checkLifetime(wrong func(format string, args ...any)) {
 	if c.IdleTimeout < 0 || c.Ping.Timeout < 0 {
 		wrong("idle_timeout, ping.timeout: negative; leave a setting out to use its default")
 	}
+	if c.Protocol != Lines && c.DrainTimeout != 0 && c.Concurrency == 0 {
+		wrong("drain_timeout: applies only to a worker that runs several jobs at once; set concurrency, or leave it out")
+	}
+	if c.Ping.Interval < 0 && c.Ping.Busy {
+		wrong("ping.busy: a negative ping.interval turns pings off; leave out one of the two")
+	}
 	switch {
 	case c.Concurrency > 1 && c.Keep != nil && !*c.Keep:
 		wrong("keep: with concurrency, false would let each cancel end the other jobs of its worker; leave keep out")

@@ -48,6 +48,8 @@ func TestConfig_reportsAllMistakesTogether(t *testing.T) {
 		"concurrency: -1":                            {Command: []string{"sh"}, Concurrency: -1},
 		"leave keep out":                             {Command: []string{"sh"}, Concurrency: 2, Keep: new(false)},
 		"drain_timeout, ping: with protocol":         {Command: []string{"sh"}, Concurrency: 2, Protocol: Lines},
+		"drain_timeout: applies only":                {Command: []string{"sh"}, DrainTimeout: time.Second},
+		"turns pings off":                            {Command: []string{"sh"}, Ping: Ping{Interval: -1, Busy: true}},
 		"put commas between":                         {Command: []string{"sh -c ls"}},
 	} {
 		if err := c.Check(); err == nil || !strings.Contains(err.Error(), want) {
