@@ -86,9 +86,10 @@
 // answer. So the answer should come from the part of the program that takes jobs.
 //
 // "concurrent": The worker runs as many jobs at once as the environment variable
-// TANDEM_WORKER_CONCURRENCY says. A frame that ends a canceled job then has the member
-// others: the ids of the child processes that belong to other jobs. The node takes any
-// other process that began after the job did for a leftover of the job.
+// TANDEM_WORKER_CONCURRENCY says. Each frame that ends a job then has the member others:
+// the ids of the child processes that belong to other jobs. If the job is canceled, even
+// after that frame, the node takes any other process that began after the job did for a
+// leftover of the job. [Serve] cannot tell whose children are whose, and sends no others.
 //
 // "clean": Each frame that ends a job has clean: true if the job has left no thread or
 // task running in the worker. The node itself looks for processes.

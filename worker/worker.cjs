@@ -447,10 +447,9 @@ function serve(endpoints, { binary = false } = {}) {
     if (run.canceled) await nextTurn(); // Work that only waits for promises goes on to its next timer or request.
     let clean;
     while (!(clean = tracker.isClean(run)) && performance.now() < run.waitUntil) await sleep(2);
-    if (run.canceled) {
-      members = `${kind === "error" ? members : ""},"others":[${tracker.others(run)}]`;
-      [kind, raw] = ["canceled", undefined];
-    }
+    if (run.canceled) [kind, members, raw] = ["canceled", kind === "error" ? members : "", undefined];
+    const others = tracker.others(run); // A result needs them too, because a cancel may be on its way.
+    if (others.length > 0) members += `,"others":[${others}]`;
     run.over = true;
     run.inbox = [];
     run.notify();

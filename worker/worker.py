@@ -793,8 +793,8 @@ class _Worker:
             if self.concurrency == 1:  # Otherwise the children could be those of other jobs.
                 self.reap_since = job._began
             kind, members, raw = "canceled", members if kind == "error" else "", b""
-            if others := [pid for pid, owner in self.children.copy().items() if owner != job.id]:
-                members += _members(others=others)
+        if others := [pid for pid, owner in self.children.copy().items() if owner != job.id]:
+            members += _members(others=others)  # A result needs them too, because a cancel may be on its way.
         del self.jobs[job.id]
         self.write(_frame(f'"{kind}","id":{job.id},"clean":{"true" if clean else "false"}{members}', raw))
 
