@@ -143,6 +143,8 @@ func (p *Pool) outcome(j *job) error {
 		return j.err
 	case j.reason == scheduler.Collateral:
 		return w.culprit
+	case w.cfg.Concurrency > 1 && errors.As(w.failure, new(*worker.BadFrame)): // It may quote another job's output.
+		return errors.New("worker died: it sent a bad frame; the node's log has the details")
 	default:
 		return fmt.Errorf("worker died: %w", w.failure)
 	}

@@ -57,6 +57,10 @@ type job struct {
 	settled  bool      // The answer is being passed to the machine, so a cancel comes too late.
 	reason   scheduler.Reason
 
+	// stderrMark is what the worker writes to its standard error where the lines of this job begin. It is set before
+	// assigned is closed, and is empty if the worker runs other jobs.
+	stderrMark string
+
 	// These fields belong to the goroutine that runs the job.
 	mark   process.Mark // The moment before the worker got the job.
 	result payload
@@ -158,11 +162,12 @@ func (p *Pool) runJob(w *proc, j *job) {
 	if err != nil {
 		close(j.callSent)
 		j.fail(err)
+		j.stderr = new("")
 		p.step(scheduler.Input{Event: scheduler.Answered, Worker: w.id, Job: j.id})
 		<-j.ended
 		return
 	}
-	call.Mark = w.begin(j)
+	w.begin(j)
 	err = w.conn.Write(call)
 	close(j.callSent)
 	if err != nil {
@@ -202,7 +207,7 @@ func (j *job) callFrame(w *proc) (_ *worker.Frame, err error) {
 	if f.Arg, f.Bytes, err = w.encode(j.arg); err != nil {
 		return nil, badArgument(j.endpoint, err)
 	}
-	f.MaxBytes = w.maxBytes()
+	f.MaxBytes, f.Mark = w.maxBytes(), j.stderrMark
 	if j.stream != nil && w.has(worker.FeatureFlow) {
 		f.Window = window
 	}
@@ -222,20 +227,28 @@ func traceparent(ctx context.Context) string {
 	return fmt.Sprintf("00-%s-%s-%s", sc.TraceID(), sc.SpanID(), sc.TraceFlags())
 }
 
-// begin prepares w for j. It returns the mark that w should write to its standard error, which shows where the
-// lines of j begin. The mark is empty if w runs other jobs, because their lines cannot be told apart.
-func (w *proc) begin(j *job) (mark string) {
-	w.jobsMu.Lock()
-	defer w.jobsMu.Unlock()
-	if w.running++; w.running > 1 {
+// assign gives j to w. The pool's mu is held.
+//
+// From now on, j fails if w dies, with an error that quotes standard error. So the lines of other jobs must be
+// forgotten here, and not only when the goroutine of j gets to run.
+func (w *proc) assign(j *job) {
+	if len(w.jobs) > 0 {
 		w.stderr.share()
 	} else {
-		mark = w.stderr.begin(j.label())
+		j.stderrMark = w.stderr.begin(j.label())
 	}
+	w.jobs[j.id], w.used, j.worker = j, true, w
+	close(j.assigned)
+}
+
+// begin counts j as running in w, just before w gets its call frame.
+func (w *proc) begin(j *job) {
+	w.jobsMu.Lock()
+	defer w.jobsMu.Unlock()
+	w.running++
 	if w.checksProcesses {
 		j.mark = w.tree.Mark()
 	}
-	return mark
 }
 
 // release undoes begin for a job that has left nothing running. After the last job, it clears the temporary
@@ -256,6 +269,9 @@ func (w *proc) release(j *job) error {
 func (p *Pool) conclude(w *proc, j *job) {
 	// isFit says whether w can take another job. If not, it is retired.
 	isFit := j.stream == nil || j.closeStream(w)
+	if j.ctx.Err() != nil { // The machine may not know yet, and the job must not escape the search for leftovers.
+		p.abandon(j, scheduler.Canceled)
+	}
 	p.mu.Lock()
 	isLeaving, isCanceled := w.cause != 0, !j.askedAt.IsZero()
 	j.settled = !isLeaving && !isCanceled

@@ -90,6 +90,18 @@ async def spawn(job, arg):
     async for _ in job:
         yield subprocess.Popen(["sleep", "600"]).pid
 
+async def burst(job, what):
+    yield subprocess.Popen(["sleep", "600"]).pid if what == "child" else 0
+    async for _ in job:
+        pass
+    for i in range(2000):
+        yield i
+
+async def garble(job, what):
+    body = b'{"frame":"%s","id":%d,"value":"secret\xff"' % (what.encode(), job.id) + b"}" * (what != "syntax")
+    os.write(4, len(body).to_bytes(4, "big") + body)
+    yield 0
+
 async def deaf(job, arg):
     job.send(os.getpid())
     while True:
@@ -101,7 +113,7 @@ async def deaf(job, arg):
 def extra(job, arg):
     return version
 
-worker.serve(about, infer, leave, count, flood, hold, spawn, worker.stream(deaf), *[extra] * (version == "extra"))
+worker.serve(about, infer, leave, count, flood, hold, spawn, burst, garble, worker.stream(deaf), *[extra] * (version == "extra"))
 `
 
 // model returns cfg for a pool of modelScript. Unless cfg has a ladder, workers have ample time to answer a cancel.

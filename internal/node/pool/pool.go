@@ -130,9 +130,10 @@ func (p *Pool) execute(o scheduler.Order) {
 		p.count.Started++
 		p.start(o, j)
 	case scheduler.Run:
-		w.jobs[j.id], w.used, j.worker = j, true, w
-		close(j.assigned)
+		w.assign(j)
 	case scheduler.Ask:
+		// If the pool has canceled the job, a slow opener must not make it overdue.
+		j.endActive()
 		j.askedAt = time.Now()
 		p.wg.Go(func() { _ = j.sendCancel(w) }) // Ends when the worker has read the frame, or is stopped.
 	case scheduler.Ping:

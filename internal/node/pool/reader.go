@@ -51,8 +51,9 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 	if j == nil {
 		return nil
 	}
-	a := answer{clean: f.Clean, others: f.Others}
-	var err error
+	// A value that is not valid JSON leaves the connection intact. So it need not end the other jobs of a worker.
+	isShared := w.cfg.Concurrency > 1
+	a := answer{clean: f.Clean}
 	switch f.Kind {
 	case worker.KindCredit:
 		if j.stream != nil {
@@ -64,13 +65,14 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 			return &worker.BadFrame{Why: fmt.Sprintf("a message of %q, which was not declared to stream", j.endpoint)}
 		}
 		v, err := w.valueOf(j, f)
-		if err == nil {
-			j.stream.put(message{v, size}, w.cfg.Concurrency > 1)
-		}
-		return err
-	case worker.KindResult:
-		if a.result, err = w.valueOf(j, f); err != nil {
+		if err != nil && !isShared {
 			return err
+		}
+		j.stream.put(message{v, err, size}, isShared)
+		return nil
+	case worker.KindResult:
+		if a.result, a.err = w.valueOf(j, f); a.err != nil && !isShared {
+			return a.err
 		}
 	case worker.KindError:
 		a.err = &JobError{Type: f.Type, Message: f.Message, Stack: f.Trace}
@@ -82,8 +84,8 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 	default:
 		return &worker.BadFrame{Why: fmt.Sprintf("a worker may not send %q here", f.Kind)}
 	}
-	if w.cfg.Concurrency > 1 && w.checksProcesses {
-		a.mark = w.tree.Mark()
+	if isShared && w.checksProcesses { // Otherwise every new process is the job's, even below that of an earlier job.
+		a.others, a.mark = f.Others, w.tree.Mark()
 	}
 	p.mu.Lock()
 	j.answer, j.complete = new(a), j.askedAt.IsZero() && w.cause == 0

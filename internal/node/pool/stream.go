@@ -21,6 +21,7 @@ const (
 // A message is a value from the worker, with its cost in flow control.
 type message struct {
 	value payload
+	err   error // Why the frame has no valid value, or nil.
 	size  int
 }
 
@@ -130,7 +131,11 @@ func (p *Pool) startStream(w *proc, j *job) {
 func (p *Pool) forward(w *proc, j *job) {
 	s, owed := j.stream, 0
 	for m, ok := s.next(message{}); ok; m, ok = s.next(m) {
-		if err := j.opener.Send(j.output, m.value); err != nil && j.active.Err() == nil && s.forwardErr == nil {
+		err := m.err
+		if err == nil && s.forwardErr == nil { // After a lost message, the rest would be a stream with a gap.
+			err = j.opener.Send(j.output, m.value)
+		}
+		if err != nil && j.active.Err() == nil && s.forwardErr == nil {
 			s.forwardErr = err // It is too large, for example.
 			p.giveUp(j)
 		}

@@ -331,7 +331,7 @@ func (t *Trial) cancelJob(l link, id uint64) bool {
 		return true
 	}
 	const replaced = "would be replaced after this cancel, because "
-	switch pids, err := l.tree.StartedSince(mark, f.Others); {
+	switch pids, err := l.tree.StartedSince(mark, nil); {
 	case len(pids) > 0:
 		return t.good(replaced+"the job has left processes running: %v", pids)
 	case !f.Clean:
