@@ -168,6 +168,7 @@ func (p *Pool) runJob(w *proc, j *job) {
 		return
 	}
 	w.begin(j)
+	w.widenFor(len(call.Arg) + len(call.Bytes))
 	err = w.conn.Write(call)
 	close(j.callSent)
 	if err != nil {

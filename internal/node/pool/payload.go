@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/worker"
 )
@@ -54,6 +55,15 @@ func (w *proc) maxBytes() int {
 		return 0
 	}
 	return w.cfg.MaxMessage
+}
+
+// widenFor enlarges the pipes of w if a frame of that size would need many turns of reader and writer. Pipes are
+// not wide from the start, because Linux limits the size of all pipes of a user together.
+func (w *proc) widenFor(size int) {
+	if size >= 512<<10 {
+		process.Widen(w.in)
+		process.Widen(w.out)
+	}
 }
 
 // encode returns v as the JSON or the raw bytes of a frame for w.

@@ -36,6 +36,7 @@ func (p *Pool) read(w *proc) {
 	for {
 		f, size, err := w.conn.ReadSized()
 		if err == nil {
+			w.widenFor(size)
 			err = p.route(w, f, size)
 		}
 		if err != nil {
