@@ -8,7 +8,7 @@ import (
 )
 
 // Data is a value to send that is either raw bytes or JSON. Pools and the gateway use it, because they learn
-// which it is only at run time.
+// which it is only at run time. An endpoint that returns Data must not use it afterwards.
 type Data struct {
 	Bytes []byte // If not nil, these bytes are the value. They may be empty.
 	JSON  JSON

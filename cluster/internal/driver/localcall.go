@@ -98,7 +98,8 @@ func (c *LocalCall) Run(m stacks.Mark, e *Endpoint, arg []byte) {
 	}, func(err error) {
 		// Only sides can report an error.
 		if err != nil || !c.finish(result) {
-			c.expand().end(result, err)
+			s := c.expand()
+			s.end(s.cloneLarge(result), err)
 		}
 	})
 }
