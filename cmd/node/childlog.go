@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/cli"
+	"github.com/tandem-actors/tandem/internal/node/poolset"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 )
@@ -50,7 +51,7 @@ func (c *childLog) Write(line []byte) (int, error) {
 		c.out.event(c.name, strings.TrimRight(string(line), "\n"))
 	case r.Msg == "worker output":
 		c.out.event(c.name, r.Pool+" | "+r.Line)
-	case r.Level != "INFO" && r.Level != "DEBUG", r.Msg == "context canceled", r.Msg == msgLoading, r.Msg == msgLoaded, r.Msg == msgReloaded:
+	case r.Level != "INFO" && r.Level != "DEBUG", r.Msg == "context canceled", r.Msg == poolset.MsgLoading, r.Msg == poolset.MsgLoaded, r.Msg == msgReloaded:
 		c.out.event(c.name, r.String())
 	}
 	return len(line), nil

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"strings"
 	"testing"
+
+	"github.com/tandem-actors/tandem/internal/node/poolset"
 )
 
 func TestChildLog_printsWhatPeopleWantToKnow(t *testing.T) {
@@ -15,7 +17,7 @@ func TestChildLog_printsWhatPeopleWantToKnow(t *testing.T) {
 		`{"level":"WARN","msg":"link lost","peer":"node-2","reason":"c"}`:                                      "link lost  node-2: c",
 		`{"level":"ERROR","msg":"broker says","text":"no room"}`:                                               "broker says: no room",
 		`{"level":"ERROR","msg":"end takes too long","of":"actor a","bound":"3s","stacks":"/tmp/stacks"}`:      "end takes too long  actor a: /tmp/stacks",
-		`{"level":"INFO","msg":"` + msgLoading + `","pool":"images"}`:                                          "workers are loading  images",
+		`{"level":"INFO","msg":"` + poolset.MsgLoading + `","pool":"images"}`:                                  "workers are loading  images",
 		`{"level":"INFO","msg":"joined"}`:                                                                      "",
 		"panic: oh":                                                                                            "panic: oh",
 	} {

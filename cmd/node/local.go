@@ -23,6 +23,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/node/pool"
+	"github.com/tandem-actors/tandem/internal/node/poolset"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
@@ -47,7 +48,7 @@ type local struct {
 	gateway, keys     string
 	file              string // settings file from which the nodes take pools, tools and limits
 	watchFile         bool   // whether the nodes reload that file when it changes
-	pools             poolConfigs
+	pools             poolset.Configs
 	tools             []string
 	actions           bool // whether the dashboard may cancel actors
 
@@ -101,13 +102,13 @@ func (l *local) run(cmd *cobra.Command, _ []string) (err error) {
 	if err := l.load(); err != nil {
 		return err
 	}
-	if err := l.pools.prepare(); err != nil {
+	if err := l.pools.Prepare(); err != nil {
 		return err
 	}
 	ctx := cmd.Context()
 	l.out = newPrinter(cmd.OutOrStdout())
 	defer l.out.close()
-	defer l.pools.removeOldTmps()
+	defer l.pools.RemoveOldTmps()
 	l.group = process.NewGroup()
 	grace, cancel := untilSecondSignal(ctx)
 	defer cancel()
@@ -214,7 +215,7 @@ func (l *local) startNodes(ctx context.Context, registrar daemon.Ready) (nodes [
 // start runs this binary with args, waits until it is ready, and decodes what it then
 // reports into ready.
 func (l *local) start(ctx context.Context, name string, ready any, grace time.Duration, args ...string) (*process.Reexec, error) {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout+l.pools.startTimeout())
+	ctx, cancel := context.WithTimeout(ctx, startTimeout+l.pools.StartTimeout())
 	defer cancel()
 	output := &childLog{name: name, out: l.out}
 	ladder := process.Ladder{Interrupt: -1, Terminate: grace}
@@ -270,7 +271,7 @@ func (l *local) reportExit(ctx context.Context, name string, c *process.Reexec) 
 		if exit := c.Exit(); exit.Code != 0 {
 			how = ": " + exit.String()
 		}
-		l.pools.removeOldTmps()
+		l.pools.RemoveOldTmps()
 		l.out.event(name, "ended"+how+"; the other nodes continue")
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/node/pool"
+	"github.com/tandem-actors/tandem/internal/node/poolset"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 )
@@ -84,7 +85,7 @@ func TestLocal_saysWhatToExport(t *testing.T) {
 // Pools of --config appear among the commands to try. A pool takes the place of the built-in
 // actor with its name.
 func TestLocal_knowsThePools(t *testing.T) {
-	l := &local{pools: poolConfigs{"b": {Protocol: pool.Lines}, "a c": {Protocol: pool.Lines}, "echo": {}}}
+	l := &local{pools: poolset.Configs{"b": {Protocol: pool.Lines}, "a c": {Protocol: pool.Lines}, "echo": {}}}
 	text := l.nextSteps(daemon.Ready{}, "", 42, "node-3")
 	for _, want := range []string{"exec 'a c' ", "list -o wide "} {
 		if strings.Count(text, want) != 1 {

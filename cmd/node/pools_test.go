@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/node/pool"
+	"github.com/tandem-actors/tandem/internal/node/poolset"
 )
 
 // Where this program is installed, the name node may no longer mean Node.js.
@@ -29,12 +30,12 @@ func TestPools_tellNodeFromNodeJS(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
-	err = poolConfigs{"films": {Command: []string{"node", "films.mjs"}}}.check()
+	err = poolset.Configs{"films": {Command: []string{"node", "films.mjs"}}}.Check()
 	if e, ok := errors.AsType[*cli.Error](err); !ok || !strings.Contains(e.Error(), "pools.films: command: node is this program") || !strings.Contains(e.Hint, "nodejs") {
 		t.Errorf("got %v", err)
 	}
 	for _, command := range [][]string{{"node", "exec"}, {"sh", "films.mjs"}} {
-		if err := (poolConfigs{"films": {Command: command}}).check(); err != nil {
+		if err := (poolset.Configs{"films": {Command: command}}).Check(); err != nil {
 			t.Errorf("%q: %v", command, err)
 		}
 	}
@@ -49,10 +50,11 @@ func TestPools_endWithTheirActor(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer n.Close()
-	pools := poolConfigs{"pids": pool.Config{Command: []string{"pid-worker"}, Workers: 1}}
-	running, err := pools.start(ctx, n, slog.New(slog.DiscardHandler))
+	pools := poolset.Configs{"pids": pool.Config{Command: []string{"pid-worker"}, Workers: 1}}
+	running := poolset.New(n, slog.New(slog.DiscardHandler))
+	err = running.Start(ctx, pools)
 	defer func() {
-		if err := stopPools(ctx, running, errStopping); err != nil {
+		if err := running.Stop(ctx, errStopping); err != nil {
 			t.Error(err)
 		}
 	}()

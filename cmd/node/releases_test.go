@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/node/pool"
+	"github.com/tandem-actors/tandem/internal/node/poolset"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -53,13 +54,18 @@ func outputOf(t *testing.T, cfg pool.Config) (output []string) {
 		t.Fatal(err)
 	}
 	defer n.Close()
-	running, err := poolConfigs{"program": cfg}.start(ctx, n, slog.New(slog.DiscardHandler))
-	defer func() { _ = stopPools(ctx, running, errStopping) }()
+	running := poolset.New(n, slog.New(slog.DiscardHandler))
+	err = running.Start(ctx, poolset.Configs{"program": cfg})
+	defer func() { _ = running.Stop(ctx, errStopping) }()
 	if err != nil {
 		t.Fatal(err)
 	}
 	const other = cluster.Task[pool.Run, any, cluster.None, string, any]("other")
-	_, err = other.Open(ctx, running[0].actor, pool.Run{}, func(ctx context.Context, c *cluster.Parent[cluster.None, string, any], _ any) error {
+	program, err := n.Find(ctx, "program")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = other.Open(ctx, program, pool.Run{}, func(ctx context.Context, c *cluster.Parent[cluster.None, string, any], _ any) error {
 		for line, err := range c.All(ctx) {
 			if err != nil {
 				return err

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/cli"
+	"github.com/tandem-actors/tandem/internal/node/poolset"
 	"github.com/tandem-actors/tandem/internal/node/settings"
 	"github.com/tandem-actors/tandem/internal/process"
 )
@@ -92,7 +93,7 @@ func isSameVersion(a, b os.FileInfo) bool {
 }
 
 // run carries out reloads, one after the other, until ctx is done.
-func (l *reloader) run(ctx context.Context, pools *poolSet, f *httpServer, log *slog.Logger) {
+func (l *reloader) run(ctx context.Context, pools *poolset.Set, f *httpServer, log *slog.Logger) {
 	var ticks <-chan time.Time
 	if l.runner.watch {
 		ticks = time.Tick(watchInterval)
@@ -124,18 +125,18 @@ func (l *reloader) run(ctx context.Context, pools *poolSet, f *httpServer, log *
 }
 
 // reload reads and applies the settings. If applied is false, nothing has changed.
-func (l *reloader) reload(ctx context.Context, pools *poolSet, f *httpServer, replaceAll bool, log *slog.Logger) (applied bool, err error) {
+func (l *reloader) reload(ctx context.Context, pools *poolset.Set, f *httpServer, replaceAll bool, log *slog.Logger) (applied bool, err error) {
 	next, all, err := l.read()
 	if err != nil {
 		return false, err
 	}
-	changes, applied, err := pools.update(ctx, next.pools, replaceAll)
+	changes, applied, err := pools.Update(ctx, next.pools, replaceAll)
 	if !applied {
 		return false, err
 	}
 	f.setTools(next.offeredTools())
-	next.pools.warnOfNames(l.runner.actors, log)
-	next.pools.warnOfKeys(l.runner.keys, l.runner.credentials, log)
+	next.pools.WarnOfNames(l.runner.actors, log)
+	next.pools.WarnOfKeys(l.runner.keys, l.runner.credentials, log)
 	if changed := l.initial.Changed(all); len(changed) > 0 {
 		log.Warn("changed settings need a restart", slog.String("reason", strings.Join(changed, ", ")))
 	}

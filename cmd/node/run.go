@@ -24,6 +24,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/node/gateway"
 	"github.com/tandem-actors/tandem/internal/node/mcptool"
 	"github.com/tandem-actors/tandem/internal/node/pool"
+	"github.com/tandem-actors/tandem/internal/node/poolset"
 	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/otelsetup"
 	"github.com/tandem-actors/tandem/internal/process"
@@ -54,7 +55,7 @@ type runner struct {
 	child    bool                   // whether node local has started this process
 	ready    func(childReady) error // tells node local that this child is ready
 	level    slog.Level
-	pools    poolConfigs
+	pools    poolset.Configs
 	tools    mcptool.Set
 
 	maxRuns              int
@@ -191,12 +192,10 @@ func (r *runner) serve(ctx context.Context, n *cluster.Node, f *httpServer, relo
 		return errors.Join(err, n.Close())
 	}
 	why := errStopping
-	pools, err := r.spawn(ctx, n, f, log)
-	if err == nil {
+	pools := poolset.New(n, log)
+	if err = r.spawn(ctx, n, pools, f, log); err == nil {
 		f.use(n)
-		set := &poolSet{node: n, log: log, current: pools}
-		reloads.run(ctx, set, f, log)
-		pools = slices.Concat(set.current, set.leaving)
+		reloads.run(ctx, pools, f, log)
 		log.Info("stopping", slog.String("reason", context.Cause(ctx).Error()))
 		if cli.IsTerminated(ctx) && !r.child && r.drain > 0 {
 			f.refuseWaiting()
@@ -216,7 +215,7 @@ func (r *runner) serve(ctx context.Context, n *cluster.Node, f *httpServer, relo
 		defer stop()
 		var wg sync.WaitGroup
 		var failure error
-		wg.Go(func() { failure = stopPools(limited, pools, why) })
+		wg.Go(func() { failure = pools.Stop(limited, why) })
 		err := n.Close()
 		wg.Wait()
 		manager.Wait()
@@ -252,23 +251,37 @@ func (r *runner) drainNode(n *cluster.Node, log *slog.Logger, abort <-chan struc
 	}
 }
 
+// A stopError is the cause with which a stopping node cancels its pools. The node's own cancel may reach a caller
+// first, so both have the same text and match [cluster.ErrClosed].
+type stopError string
+
+const (
+	errStopping stopError = "the node is stopping"
+	errDrained  stopError = "its node was drained"
+)
+
+// Error returns the reason.
+func (e stopError) Error() string { return string(e) }
+
+// Unwrap returns [cluster.ErrClosed].
+func (stopError) Unwrap() error { return cluster.ErrClosed }
+
 // spawn starts the actors and pools, and reports to node local that the node is ready.
-// The caller stops the pools that it returns, also after an error.
-func (r *runner) spawn(ctx context.Context, n *cluster.Node, f *httpServer, log *slog.Logger) ([]*poolActor, error) {
-	limited, cancel := context.WithTimeout(ctx, startTimeout+r.pools.startTimeout())
+func (r *runner) spawn(ctx context.Context, n *cluster.Node, pools *poolset.Set, f *httpServer, log *slog.Logger) error {
+	limited, cancel := context.WithTimeout(ctx, startTimeout+r.pools.StartTimeout())
 	defer cancel()
-	r.pools.warnOfNames(r.actors, log)
+	r.pools.WarnOfNames(r.actors, log)
 	for _, name := range r.actors {
 		if _, err := n.Spawn(limited, name, actors[name]()); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	r.pools.warnOfKeys(r.keys, r.credentials, log)
-	pools, err := r.pools.start(limited, n, log)
+	r.pools.WarnOfKeys(r.keys, r.credentials, log)
+	err := pools.Start(limited, r.pools)
 	if err == nil && r.child {
 		err = r.ready(childReady{Name: n.ID().Name, PID: os.Getpid(), URL: f.url})
 	}
-	return pools, err
+	return err
 }
 
 // childReady is what a node reports to node local when it is ready.
@@ -339,5 +352,5 @@ func (r *runner) check() (flag string, err error) {
 			return flag, err
 		}
 	}
-	return "", r.pools.check()
+	return "", r.pools.Check()
 }

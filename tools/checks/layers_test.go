@@ -86,7 +86,7 @@ var layers = [][]string{
 		"tools/cross",
 		"tools/soak",
 	},
-	{"internal/node/invoke", "internal/node/mcptool", "internal/node/workercheck"},
+	{"internal/node/invoke", "internal/node/mcptool", "internal/node/poolset", "internal/node/workercheck"},
 	{"internal/node/runs"},
 	{
 		"internal/cli/asking",

@@ -10,7 +10,7 @@ import (
 
 // Messages are constants; the linter sees to that. Those with a name begin with msg.
 func TestDocs_haveAllLogEvents(t *testing.T) {
-	const message = `(?:\.(?:Info|Warn|Error)(?:\(|Context\(\w+, )|slog\.Level(?:Info|Warn|Error), |, level, |\bmsg[A-Z]\w* += )"([^"]+)"`
+	const message = `(?:\.(?:Info|Warn|Error)(?:\(|Context\(\w+, )|slog\.Level(?:Info|Warn|Error), |, level, |\b[mM]sg[A-Z]\w* += )"([^"]+)"`
 	var code []string
 	eachFile(t, func(path, pkg string) {
 		if !regexp.MustCompile(`^(examples|e2e|tools|clustertest|internal/testkit)`).MatchString(pkg) {

@@ -1,8 +1,9 @@
-package main
+package poolset
 
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -19,16 +20,67 @@ import (
 // slotTimeout is how long a reload waits for the jobs that occupy a slot which a new worker needs.
 const slotTimeout = 10 * time.Minute
 
-// A poolSet holds the pools of a running node, and changes them. It is not safe for concurrent use.
-type poolSet struct {
+// registerTimeout is how long a reload waits for a registrar.
+const registerTimeout = 15 * time.Second
+
+// A Set holds the pools of a running node, and changes them. It is not safe for concurrent use.
+type Set struct {
 	node    *cluster.Node
 	log     *slog.Logger
 	current []*poolActor
 	leaving []*poolActor // pools that finish their jobs, or whose workers are ending
 }
 
-// A poolChange is what a reload does to one pool.
-type poolChange struct {
+// New returns a Set without pools.
+func New(n *cluster.Node, log *slog.Logger) *Set { return &Set{node: n, log: log} }
+
+// Start starts the pools in configs concurrently. The caller must stop s, also after an error.
+func (s *Set) Start(ctx context.Context, configs Configs) (err error) {
+	n, log := s.node, s.log
+	var mu sync.Mutex // guards s.current and err
+	var wg sync.WaitGroup
+	for name, cfg := range configs {
+		wg.Go(func() {
+			defer announce(ctx, n, name, cfg)()
+			var p *poolActor
+			failure := launch(n, name, cfg, log, func(full pool.Config, log *slog.Logger) error {
+				started, err := pool.Start(ctx, full, log)
+				if err == nil {
+					p = newPoolActor(name, cfg, started)
+				}
+				return err
+			})
+			if failure == nil {
+				failure = p.spawn(ctx, n)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			if p != nil {
+				s.current = append(s.current, p)
+			}
+			if failure != nil {
+				err = errors.Join(err, fmt.Errorf("pools.%s: %w", name, failure))
+			}
+		})
+	}
+	wg.Wait()
+	return err
+}
+
+// Stop stops all pools concurrently, with the cause why. When ctx is done, their workers are killed.
+func (s *Set) Stop(ctx context.Context, why error) error {
+	all := slices.Concat(s.current, s.leaving)
+	errs := make([]error, len(all))
+	var wg sync.WaitGroup
+	for i, p := range all {
+		wg.Go(func() { errs[i] = p.stop(ctx, why) })
+	}
+	wg.Wait()
+	return errors.Join(errs...)
+}
+
+// A change is what a reload does to one pool.
+type change struct {
 	name string
 	cfg  pool.Config
 	old  *poolActor // nil if the pool is added
@@ -36,18 +88,18 @@ type poolChange struct {
 	err  error
 }
 
-// update makes the node run the pools in configs, and describes the changes. Pools keep their workers if their settings
+// Update makes the node run the pools in configs, and describes the changes. Pools keep their workers if their settings
 // are the same, unless replaceAll is set.
 //
 // No pool changes before each changed one has a ready worker. If one has none, applied is false. After that, an error
 // means that an actor could not be registered.
-func (s *poolSet) update(ctx context.Context, configs poolConfigs, replaceAll bool) (described []string, applied bool, err error) {
+func (s *Set) Update(ctx context.Context, configs Configs, replaceAll bool) (described []string, applied bool, err error) {
 	s.forgetEnded()
 	changes, err := s.plan(configs, replaceAll)
 	if err != nil {
 		return nil, false, err
 	}
-	applied, err = s.change(ctx, changes, startTimeout+configs.startTimeout())
+	applied, err = s.apply(ctx, changes, registerTimeout+configs.StartTimeout())
 	for _, c := range changes {
 		switch {
 		case c.next == nil || c.next == c.old:
@@ -77,7 +129,7 @@ func (s *poolSet) update(ctx context.Context, configs poolConfigs, replaceAll bo
 }
 
 // forgetEnded moves the pools whose actor was canceled to leaving, so that they start again, and drops closed pools.
-func (s *poolSet) forgetEnded() {
+func (s *Set) forgetEnded() {
 	s.current = slices.DeleteFunc(s.current, func(p *poolActor) bool {
 		if p.life.Err() == nil {
 			return false
@@ -96,7 +148,7 @@ func (s *poolSet) forgetEnded() {
 }
 
 // remove lets p finish its jobs and end. It does nothing if p is nil.
-func (s *poolSet) remove(p *poolActor) {
+func (s *Set) remove(p *poolActor) {
 	if i := slices.Index(s.current, p); i >= 0 {
 		s.current, s.leaving = slices.Delete(s.current, i, i+1), append(s.leaving, p)
 		p.retire(s.node, p.actor, p.pool.Drain)
@@ -104,10 +156,10 @@ func (s *poolSet) remove(p *poolActor) {
 }
 
 // plan returns the pools to start or change, or an error if one of them cannot work.
-func (s *poolSet) plan(configs poolConfigs, replaceAll bool) (changes []*poolChange, err error) {
-	affected := poolConfigs{}
+func (s *Set) plan(configs Configs, replaceAll bool) (changes []*change, err error) {
+	affected := Configs{}
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
-		c := &poolChange{name: name, cfg: configs[name]}
+		c := &change{name: name, cfg: configs[name]}
 		if i := slices.IndexFunc(s.current, func(p *poolActor) bool { return p.name == name }); i >= 0 {
 			c.old = s.current[i]
 			switch was := c.old.cfg; {
@@ -121,13 +173,13 @@ func (s *poolSet) plan(configs poolConfigs, replaceAll bool) (changes []*poolCha
 		}
 		changes, affected[name] = append(changes, c), c.cfg
 	}
-	return changes, affected.prepare()
+	return changes, affected.Prepare()
 }
 
-// change carries out all changes concurrently. They wait for each other at a barrier, and the first failure before it
+// apply carries out all changes concurrently. They wait for each other at a barrier, and the first failure before it
 // cancels the others. passed reports whether the barrier has opened.
-func (s *poolSet) change(ctx context.Context, changes []*poolChange, timeout time.Duration) (passed bool, err error) {
-	if slices.ContainsFunc(changes, func(c *poolChange) bool { return len(c.cfg.Slots) > 0 || c.old != nil && len(c.old.cfg.Slots) > 0 }) {
+func (s *Set) apply(ctx context.Context, changes []*change, timeout time.Duration) (passed bool, err error) {
+	if slices.ContainsFunc(changes, func(c *change) bool { return len(c.cfg.Slots) > 0 || c.old != nil && len(c.old.cfg.Slots) > 0 }) {
 		timeout += slotTimeout
 	}
 	ctx, stop := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("no new worker was ready within %v", timeout))
@@ -163,7 +215,7 @@ func (s *poolSet) change(ctx context.Context, changes []*poolChange, timeout tim
 }
 
 // start starts a new pool for c, and gives it an actor when b opens.
-func (s *poolSet) start(ctx context.Context, c *poolChange, b *pool.Barrier) error {
+func (s *Set) start(ctx context.Context, c *change, b *pool.Barrier) error {
 	if c.old == nil {
 		defer announce(ctx, s.node, c.name, c.cfg)()
 	}
@@ -193,7 +245,7 @@ func (s *poolSet) start(ctx context.Context, c *poolChange, b *pool.Barrier) err
 
 // roll gives the pool of c new workers, which take over when b opens. If its endpoints change, a new actor is
 // registered before the old one leaves.
-func (s *poolSet) roll(ctx context.Context, c *poolChange, b *pool.Barrier) error {
+func (s *Set) roll(ctx context.Context, c *change, b *pool.Barrier) error {
 	p := c.old
 	err := launch(s.node, c.name, c.cfg, s.log, func(cfg pool.Config, _ *slog.Logger) error {
 		old, err := p.pool.ReloadAt(ctx, cfg, b)
@@ -214,9 +266,9 @@ func (s *poolSet) roll(ctx context.Context, c *poolChange, b *pool.Barrier) erro
 	return nil
 }
 
-// spawn gives p a new actor. It waits for a registrar no longer than a starting node does.
-func (s *poolSet) spawn(ctx context.Context, p *poolActor) error {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+// spawn gives p a new actor.
+func (s *Set) spawn(ctx context.Context, p *poolActor) error {
+	ctx, cancel := context.WithTimeout(ctx, registerTimeout)
 	defer cancel()
 	return p.spawn(ctx, s.node)
 }
