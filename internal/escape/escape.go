@@ -4,7 +4,7 @@ package escape
 
 import (
 	"bytes"
-	"fmt"
+	"encoding/hex"
 	"strings"
 	"unicode"
 	"unicode/utf16"
@@ -27,8 +27,10 @@ func JSON(document []byte) []byte {
 			out.WriteRune(r)
 			continue
 		}
-		for _, half := range utf16.Encode([]rune{r}) {
-			fmt.Fprintf(out, `\u%04x`, half)
+		var halves [2]uint16
+		for _, half := range utf16.AppendRune(halves[:0], r) {
+			// Package fmt is too slow here: a document may have millions of such characters.
+			out.Write(hex.AppendEncode(append(out.AvailableBuffer(), `\u`...), []byte{byte(half >> 8), byte(half)}))
 		}
 	}
 	return out.Bytes()
