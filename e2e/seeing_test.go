@@ -231,7 +231,9 @@ func (w traced) checkLinks(t *testing.T, apply otlpsink.Span, sampled bool) {
 	for _, link := range apply.Links {
 		work := w.byID(link.SpanID)
 		isBack := func(l otlpsink.Link) bool {
-			return l.SpanID == apply.SpanID && l.Attributes["tandem.link.role"] == "canceller"
+			// If the cancel has reached the work in two ways at once, the work is linked to the first.
+			isSameCancel := w.byID(l.SpanID).Name == apply.Name && l.TraceID == apply.TraceID
+			return (l.SpanID == apply.SpanID || isSameCancel) && l.Attributes["tandem.link.role"] == "canceller"
 		}
 		hasOpened := work.Kind == "client" // Its span has ended when the context was open.
 		if link.Attributes["tandem.link.role"] != "victim" || sampled != (work.Name != "") || sampled && !hasOpened && !slices.ContainsFunc(work.Links, isBack) {
