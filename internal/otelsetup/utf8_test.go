@@ -32,7 +32,8 @@ func TestExporters_replaceWhatIsNotUTF8(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = sink.Close() }()
-	setenv(t, append(sink.EnvOfAll(), "OTEL_RESOURCE_ATTRIBUTES=team=caf%e9")...)
+	// Logs are exported only at the shutdown, which would cancel a periodic export that is under way.
+	setenv(t, append(sink.EnvOfAll(), "OTEL_RESOURCE_ATTRIBUTES=team=caf%e9", "OTEL_BLRP_SCHEDULE_DELAY=3600000")...)
 	var lost bytes.Buffer
 	local := slog.New(slog.NewTextHandler(&lost, nil))
 	shutdown, err := Start(t.Context(), "test", local)
