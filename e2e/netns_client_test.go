@@ -34,9 +34,9 @@ func TestNetns_vanishedClientIsCutOffButPausedOneIsNot(t *testing.T) {
 	registrar, gateway := server.ip+":8400", server.ip+":8080"
 	server.start("registrar", "serve", "--insecure", "--http", "0.0.0.0:8400").prints(1, "nats://")
 	server.start("node", "run", "--insecure", "--http", gateway, "--config", config)
-	testkit.Eventually(t, "the start of the pool", func() bool {
-		_, body, _ := server.get("/v1/actors?name=sh")
-		return strings.Contains(body, `"name":"sh"`)
+	testkit.Eventually(t, "a ready gateway", func() bool {
+		status, _, _ := server.getFrom(gateway, "/readyz")
+		return status == http.StatusOK
 	})
 	const job = "/v1/actors/sh/run"
 

@@ -171,10 +171,14 @@ func (h *host) inside(f func() error) (err error) {
 	return f()
 }
 
-// get asks the HTTP server on the host's loopback, and returns the status and the
-// body.
+// get asks the registrar on the host's loopback, and returns the status and the body.
 func (h *host) get(path string) (status int, body string, err error) {
-	c, err := h.dial("127.0.0.1:8400")
+	return h.getFrom("127.0.0.1:8400", path)
+}
+
+// getFrom is like get, for the server at addr.
+func (h *host) getFrom(addr, path string) (status int, body string, err error) {
+	c, err := h.dial(addr)
 	if err != nil {
 		return 0, "", err
 	}

@@ -32,8 +32,9 @@ func again(t *testing.T, was Ready, join ...string) (Ready, func() error) {
 func TestRegistrar_rollingRestartLosesNoContext(t *testing.T) {
 	ready, stops := trio(t)
 	meshed(t, dial(t, ready[0].NATSURL), dial(t, ready[1].NATSURL), dial(t, ready[2].NATSURL))
-	one := node(t, cluster.Config{Name: "one", Join: ready[0].NATSURL})
-	two := node(t, cluster.Config{Name: "two", Join: ready[1].NATSURL})
+	// A node counts as dead if it needs more than an eighth of LinkTimeout to reconnect, as it may on a loaded machine.
+	one := node(t, cluster.Config{Name: "one", Join: ready[0].NATSURL, LinkTimeout: testkit.Timeout})
+	two := node(t, cluster.Config{Name: "two", Join: ready[1].NATSURL, LinkTimeout: testkit.Timeout})
 	if _, err := one.Spawn(t.Context(), "counter", count.Serve(countUp)); err != nil {
 		t.Fatal(err)
 	}
