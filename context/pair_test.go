@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // A step changes a world, or reports that it is not possible there.
@@ -263,6 +264,7 @@ func TestPair_everyInterleaving(t *testing.T) {
 
 // The same from where both tasks are up.
 func TestPair_everyInterleavingOfAStream(t *testing.T) {
+	testkit.SkipIfShort(t)
 	for i, buffer := range buffers {
 		t.Run(fmt.Sprintf("%v %d", buffer.Overrun, buffer.Size), func(t *testing.T) {
 			t.Parallel()
@@ -277,6 +279,7 @@ func TestPair_everyInterleavingOfAStream(t *testing.T) {
 
 // Over a reliable link, neither side ever breaks the protocol or waits forever.
 func TestPair_wholeLinkKeepsEverybodyGoing(t *testing.T) {
+	testkit.SkipIfShort(t)
 	for _, buffer := range buffers {
 		t.Run(fmt.Sprintf("%v %d", buffer.Overrun, buffer.Size), func(t *testing.T) {
 			t.Parallel()
@@ -287,6 +290,7 @@ func TestPair_wholeLinkKeepsEverybodyGoing(t *testing.T) {
 
 // R13: the same with a parent that reads on after its cancel. It misses nothing that the child sends.
 func TestPair_R13_lateReaderGetsEveryValue(t *testing.T) {
+	testkit.SkipIfShort(t)
 	for name, steps := range map[string][]step{"whole link": slices.Concat(local, gentle), "any link": everything} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

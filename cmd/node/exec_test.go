@@ -69,6 +69,7 @@ func startMath(t *testing.T) (url string) {
 }
 
 func TestExec_printsWhatTheWorkGives(t *testing.T) {
+	testkit.SkipIfShort(t)
 	url := startMath(t)
 	for _, tt := range []struct {
 		args, stdin string

@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/internal/process"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/transport"
 	"github.com/tandem-actors/tandem/transport/broker"
 )
@@ -100,6 +101,7 @@ func startNode(t *testing.T, url string) {
 }
 
 func TestSearch_joinsACluster(t *testing.T) {
+	testkit.SkipIfShort(t)
 	url := startCluster(t)
 	root := nastyTree(t)
 	if r := runCommand(t, "--cluster", url, "needle", root); r.code != 2 || !strings.Contains(r.stderr, `no actor named "searcher"`) {
@@ -122,6 +124,7 @@ func TestSearch_joinsACluster(t *testing.T) {
 }
 
 func TestSearch_namesTheClusterThatIsNotThere(t *testing.T) {
+	testkit.SkipIfShort(t)
 	r := runCommand(t, "--cluster=nats://127.0.0.1:1", "x")
 	if r.code != 2 || !strings.Contains(r.stderr, "127.0.0.1:1") || strings.Count(r.stderr, "\n") != 1 {
 		t.Errorf("exit status %d, stderr %q, want one line with the address", r.code, r.stderr)
@@ -130,6 +133,7 @@ func TestSearch_namesTheClusterThatIsNotThere(t *testing.T) {
 
 // A killed process sends no notice, so its peers must detect the loss.
 func TestJob_killedSearcherLosesNothing(t *testing.T) {
+	testkit.SkipIfShort(t)
 	url := startCluster(t)
 	startNode(t, url)
 	root := t.TempDir()

@@ -18,6 +18,7 @@ import (
 
 	"github.com/tandem-actors/tandem/builtin/search"
 	"github.com/tandem-actors/tandem/internal/process"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/otlpsink"
 	"github.com/tandem-actors/tandem/telemetry"
 )
@@ -150,6 +151,7 @@ func nastyTree(t *testing.T) string {
 }
 
 func TestSearch_isLikeGrep(t *testing.T) {
+	testkit.SkipIfShort(t)
 	root := nastyTree(t)
 	t.Chdir(root)
 	for _, args := range [][]string{

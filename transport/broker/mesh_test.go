@@ -44,6 +44,7 @@ func route(b *broker.Broker) string { return "nats://" + b.ClusterAddr() }
 
 // Separate brokers can be linked into one mesh while their clients stay connected.
 func TestBroker_linksToOthersWhileItRuns(t *testing.T) {
+	testkit.SkipIfShort(t)
 	var all [3]*broker.Broker
 	var buses [3]*transport.NATS
 	for i := range all {

@@ -353,6 +353,7 @@ func TestPool_tooManyJobsAreRefused(t *testing.T) {
 
 // Scenario J-12: Close ends workers of all kinds, at the same time.
 func TestPool_J12_closeIsBounded(t *testing.T) {
+	testkit.SkipIfShort(t)
 	rung := 200 * time.Millisecond
 	p, err := Start(t.Context(), Config{Workers: 8, Ladder: Ladder{Ask: rung, Interrupt: rung, Terminate: rung}}.as("worker"), nil)
 	if err != nil {

@@ -250,6 +250,7 @@ func TestCancel_replacesTheWorkerIfKeepIsFalse(t *testing.T) {
 
 // One worker streams to 64 clients. Each stream that is not canceled arrives whole.
 func TestConcurrency_randomCancelsDisturbNoOtherStream(t *testing.T) {
+	testkit.SkipIfShort(t)
 	s := open(t, model(t, Config{Concurrency: 64}))
 	want := int64(1000)
 	if testing.Short() {

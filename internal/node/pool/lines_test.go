@@ -197,6 +197,7 @@ func TestPool_aSlowReaderGetsEveryLine(t *testing.T) {
 // J-22: a node waits for a program that is being ended, even if that takes longer than the
 // node's own CancelGrace.
 func TestPool_J22_theNodeWaitsForTheLadder(t *testing.T) {
+	testkit.SkipIfShort(t)
 	s := open(t, Config{Command: []string{"sh", "-c"}, Protocol: Lines, Workers: 1, Ladder: Ladder{Interrupt: time.Second, Terminate: 10 * time.Millisecond}})
 	hasty, err := cluster.Start(s.ctx(), cluster.Config{Name: "hasty", Peer: s.near, CancelGrace: time.Millisecond, Heartbeat: 100 * time.Millisecond})
 	if err != nil {

@@ -75,6 +75,7 @@ func nodeJS(t *testing.T) Config {
 }
 
 func TestPool_callsNodeJS(t *testing.T) {
+	testkit.SkipIfShort(t)
 	cfg := nodeJS(t)
 	cfg.MaxMessage = 1 << 20
 	s := open(t, cfg)

@@ -96,6 +96,7 @@ func TestPool_J09_J10_whoWasToldToStopHasNoMoreSay(t *testing.T) {
 
 // Scenario J-19: the process runs, but breaks the protocol.
 func TestPool_J19_aBrokenConnectionFailsTheJob(t *testing.T) {
+	testkit.SkipIfShort(t)
 	s := open(t, Config{Workers: 1, Ladder: quick}.as("odd"))
 	for endpoint, want := range map[string]string{
 		"mute":    "signal: killed",
@@ -183,6 +184,7 @@ func TestPool_recyclesWorkers(t *testing.T) {
 }
 
 func TestStart_saysWhyNoWorkerStarts(t *testing.T) {
+	testkit.SkipIfShort(t)
 	for what, want := range map[string]string{
 		"broken": "exit status 3: no module named torch",
 		"future": "it speaks version 99 of the worker protocol",

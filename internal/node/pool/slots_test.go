@@ -170,6 +170,7 @@ func TestIdle_theNextJobStartsAWorker(t *testing.T) {
 }
 
 func TestStart_namesTheLikelyMistake(t *testing.T) {
+	testkit.SkipIfShort(t)
 	closes := model(t, Config{Workers: 1})
 	closes.Command = []string{"python3", "-c", `import subprocess, sys; sys.exit(subprocess.call(["python3", "model.py"]))`}
 	for want, cfg := range map[string]Config{

@@ -54,6 +54,7 @@ func lockedTrio(t *testing.T, dir string) (ready [3]Ready) {
 // With keys, all works as without, through brokers that are linked, and a node is
 // denied nothing that it needs.
 func TestKeys_clusterWorks(t *testing.T) {
+	testkit.SkipIfShort(t)
 	dir := newKeys(t)
 	ready := lockedTrio(t, dir)
 	far := node(t, cluster.Config{Name: "far", Join: ready[2].NATSURL, Keys: dir, Ring: anyPort})

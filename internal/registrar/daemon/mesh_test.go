@@ -187,6 +187,7 @@ func TestRegistrar_readyOnesReachEachOther(t *testing.T) {
 
 // Another registrar is a member, and nobody listens where its NATS should be.
 func TestRegistrar_isNotReadyWhileItsNATSIsApart(t *testing.T) {
+	testkit.SkipIfShort(t)
 	r := startParts(t, Config{Gossip: anyPort})
 	other, err := discovery.NewRegistrar(t.Context(), discovery.RegistrarConfig{
 		Name: "other", Bus: dial(t, r.broker.URL()),

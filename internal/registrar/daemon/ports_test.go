@@ -15,6 +15,7 @@ import (
 // Among three registrars with open ports, a node without NATS is the only problem. A node that is not
 // registered but listens to its peers, as while it closes, is none.
 func TestReach_namesANodeWithoutNATS(t *testing.T) {
+	testkit.SkipIfShort(t)
 	t.Parallel()
 	ready, _ := trio(t)
 	id := identity.New()

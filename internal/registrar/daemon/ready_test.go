@@ -11,6 +11,7 @@ import (
 )
 
 func TestNode_staysReadyForResumeGrace(t *testing.T) {
+	testkit.SkipIfShort(t)
 	t.Parallel()
 	r, stop := start(t, fixed(t, Config{}))
 	waiting := node(t, cluster.Config{Join: r.NATSURL, ResumeGrace: time.Hour})

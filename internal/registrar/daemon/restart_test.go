@@ -30,6 +30,7 @@ func again(t *testing.T, was Ready, join ...string) (Ready, func() error) {
 // Registrars are replaced one after the other: tasks that run over all of that
 // do not notice, and nobody is evicted.
 func TestRegistrar_rollingRestartLosesNoContext(t *testing.T) {
+	testkit.SkipIfShort(t)
 	ready, stops := trio(t)
 	meshed(t, dial(t, ready[0].NATSURL), dial(t, ready[1].NATSURL), dial(t, ready[2].NATSURL))
 	// A node counts as dead if it needs more than an eighth of LinkTimeout to reconnect, as it may on a loaded machine.

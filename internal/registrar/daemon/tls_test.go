@@ -66,6 +66,7 @@ func TestTLS_everywhere(t *testing.T) {
 }
 
 func TestTLS_nodesFollowANewAuthority(t *testing.T) {
+	testkit.SkipIfShort(t)
 	t.Parallel()
 	cfg := fixed(t, Config{Keys: newKeys(t)})
 	testkit.NewAuthority(t).Equip(cfg.Keys, testkit.Year)
@@ -104,6 +105,7 @@ func TestTLS_registrarChecksItsOwnCertificate(t *testing.T) {
 }
 
 func TestTLS_ofAnExternalNATS(t *testing.T) {
+	testkit.SkipIfShort(t)
 	t.Parallel()
 	dir := newKeys(t)
 	testkit.NewAuthority(t).Equip(dir, testkit.Year, "127.0.0.1")
