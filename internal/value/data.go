@@ -8,7 +8,7 @@ import (
 )
 
 // Data is a value to send that is either raw bytes or JSON. Pools and the gateway use it, because they learn
-// which it is only at run time. An endpoint that returns Data must not use it afterwards.
+// which it is only at run time. Data is not copied for a receiver on the same node, so its sender must not change it.
 type Data struct {
 	Bytes []byte // If not nil, these bytes are the value. They may be empty.
 	JSON  JSON
