@@ -327,8 +327,15 @@ func (r *registrar) startService(ctx context.Context, url string) (err error) {
 	if _, err = r.runs().Serve(); err != nil { // The run index serves until its bus closes.
 		return err
 	}
-	r.stopService, err = natsapi.Serve(r.data, r.discovery, r.cfg.Version)
-	return err
+	if r.stopService, err = natsapi.Serve(r.data, r.discovery, r.cfg.Version); err != nil {
+		return err
+	}
+	// Wait until the broker has the subscriptions, or the first request could find no responder. If the
+	// connection is down, they are sent when it is back.
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	_ = r.data.Flush(ctx)
+	return nil
 }
 
 // startDiscovery joins the other registrars.
