@@ -197,3 +197,24 @@ func TestLocalCall_inlineEndpointHasItsDeadline(t *testing.T) {
 		}
 	})
 }
+
+// A portal with options calls through sides, which copy large values in other places than a LocalCall does.
+func TestLocalCall_withSidesSharesNoBytes(t *testing.T) {
+	inBubble(t, func(w *world) {
+		kept, arg := make([]byte, 1<<20), make([]byte, 1<<20)
+		p := w.spawn(w.node("a"), "actor", lightly.Serve(func(_ context.Context, arg []byte) ([]byte, error) {
+			arg[0] = 1
+			return kept, nil
+		}))
+		got, err := lightly.Call(w.ctx(), p.WithCancelGrace(time.Minute), arg)
+		if err != nil {
+			w.Fatal(err)
+		}
+		if arg[0] != 0 {
+			w.Error("the endpoint has changed the caller's argument")
+		}
+		if got[0] = 1; kept[0] != 0 {
+			w.Error("the caller has changed the endpoint's result")
+		}
+	})
+}
