@@ -201,7 +201,7 @@ func TestLocalCall_inlineEndpointHasItsDeadline(t *testing.T) {
 // A portal with options calls through sides, which copy large values in other places than a LocalCall does.
 func TestLocalCall_withSidesSharesNoBytes(t *testing.T) {
 	inBubble(t, func(w *world) {
-		kept, arg := make([]byte, 1<<20), make([]byte, 1<<20)
+		kept, arg := make([]byte, 8<<20), make([]byte, 8<<20)
 		p := w.spawn(w.node("a"), "actor", lightly.Serve(func(_ context.Context, arg []byte) ([]byte, error) {
 			arg[0] = 1
 			return kept, nil
