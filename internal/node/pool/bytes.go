@@ -30,12 +30,26 @@ type ExecArgs struct {
 	// Merge sends standard error as standard output, in the order in which both are written. Pools of
 	// earlier releases refuse it with a [*cluster.BadMessage].
 	Merge bool `cbor:",omitempty"`
+
+	// The pool must allow each of the following. Pools of earlier releases refuse them like Merge.
+
+	// Env has more variables for the program.
+	Env map[string]string `cbor:",omitempty"`
+	// Dir is the program's working directory, relative to the one that it would have otherwise.
+	Dir string `cbor:",omitempty"`
+	// Files says that the input begins with a tar archive, which ends with its two zero blocks. The archive is
+	// unpacked into the job's scratch directory before the program starts. Standard input follows it.
+	Files bool `cbor:",omitempty"`
+	// Fetch has paths or patterns in the scratch directory. After the program has ended, what they match is sent as
+	// a tar archive, in [Output].Files.
+	Fetch []string `cbor:",omitempty"`
 }
 
-// An Output is what a program has written, to one of two streams.
+// An Output is what a program has written, to one of two streams, or a part of the archive with its results.
 type Output struct {
 	Stdout []byte `cbor:",omitempty"`
 	Stderr []byte `cbor:",omitempty"`
+	Files  []byte `cbor:",omitempty"` // Only with [ExecArgs].Fetch.
 }
 
 // An Exit says how a program has ended.

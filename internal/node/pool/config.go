@@ -85,6 +85,8 @@ type Config struct {
 	Limits Limits `yaml:"limits"`
 	// Quiet keeps the output of the program out of the log.
 	Quiet bool `yaml:"quiet"`
+	// History says whether registrars may store the arguments, results and output of runs. If nil, they may.
+	History *bool `yaml:"history"`
 
 	// Allow lists the owners that may use the pool; if empty, all may. The owner of a job is the
 	// name of its caller up to the first slash. See [IsNotAllowed].
@@ -345,6 +347,9 @@ func (c Config) withDefaults() Config {
 	}
 	return c
 }
+
+// KeepsHistory reports whether registrars may store the arguments, results and output of the pool's runs.
+func (c Config) KeepsHistory() bool { return c.History == nil || *c.History }
 
 // StartTime returns how long a worker may take to be ready for jobs.
 func (c Config) StartTime() time.Duration { return min(cmp.Or(c.StartTimeout, time.Minute), maxTime) }

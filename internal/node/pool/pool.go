@@ -67,6 +67,9 @@ func Start(ctx context.Context, cfg Config, log *slog.Logger) (*Pool, error) {
 // config returns the current settings. Workers keep the settings with which they were started.
 func (p *Pool) config() *settings { return p.cfg.Load() }
 
+// KeepsHistory reports [Config.KeepsHistory] of the current settings.
+func (p *Pool) KeepsHistory() bool { return p.config().KeepsHistory() }
+
 // Close fails all waiting jobs, cancels all running ones, ends all workers at the same
 // time, and returns when none of their processes is left. That takes as long as the
 // Ladder at most. When ctx is done, all processes are killed at once. Close may be called
