@@ -154,7 +154,7 @@ func (w *world) tryRoute(through *world, route string, v visitor, want bool) {
 var mcpMethods = []string{
 	"initialize", "server/discover", "ping", "tools/list", "tools/call", "completion/complete", "logging/setLevel",
 	"prompts/list", "prompts/get", "resources/list", "resources/templates/list", "resources/read", "resources/subscribe",
-	"resources/unsubscribe", "subscriptions/listen", methodCancel, "notifications/initialized", "notifications/progress",
+	"resources/unsubscribe", "subscriptions/listen", "notifications/cancelled", "notifications/initialized", "notifications/progress", //nolint:misspell // So MCP spells it.
 	"notifications/roots/list_changed",
 }
 

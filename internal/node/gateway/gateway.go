@@ -11,13 +11,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/modelcontextprotocol/go-sdk/mcp"
 	"go.opentelemetry.io/otel/propagation"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	tokens "github.com/tandem-actors/tandem/internal/keys"
 	"github.com/tandem-actors/tandem/internal/node/invoke"
+	"github.com/tandem-actors/tandem/internal/node/mcpserver"
 	"github.com/tandem-actors/tandem/internal/node/mcptool"
 	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/telemetry"
@@ -106,25 +106,20 @@ func (c Config) withDefaults() Config {
 
 // A Gateway is an HTTP server that runs endpoints for its clients.
 type Gateway struct {
-	cfg       Config
-	web       *web.Server
-	node      atomic.Pointer[cluster.Node] // nil before Use and after Drain
-	mcp       http.Handler
-	mcpServer *mcp.Server
-	tools     atomic.Pointer[mcptool.Set] // nil if there never were any
-	caller    invoke.Caller
-	jobs      jobs
-	readers   jobs // requests that read or await runs
-	keys      keys
-	memory    quota // bytes for bodies
-	sends     quota // requests that send messages
-	listens   quota // requests that wait for a change of the tools
+	cfg     Config
+	web     *web.Server
+	node    atomic.Pointer[cluster.Node] // nil before Use and after Drain
+	mcp     *mcpserver.Server
+	caller  invoke.Caller
+	jobs    jobs
+	readers jobs // requests that read or await runs
+	keys    keys
+	memory  quota // bytes for bodies
+	sends   quota // requests that send messages
+	listens quota // requests that wait for a change of the tools
 
-	stopped       context.Context // done after Drain
-	stop          context.CancelFunc
 	draining      context.Context // done once work may no longer wait for a worker
 	startDraining context.CancelFunc
-	background    background
 }
 
 // New returns a gateway. It does not listen before Serve, and runs nothing before Use.
@@ -135,8 +130,6 @@ func New(cfg Config) *Gateway {
 	}
 	g.jobs.isWork = true
 	g.draining, g.startDraining = context.WithCancel(context.Background())
-	g.stopped, g.stop = context.WithCancel(context.Background())
-	g.background.init(g.cfg.MaxContexts)
 	g.keys.max, g.keys.maxBytes = g.cfg.MaxKeys, int(g.cfg.memoryShare(8, maxKeyBytes))
 	g.memory.max, g.memory.perOwner = g.cfg.MaxMemory, g.cfg.OwnerMemory
 	mux := http.NewServeMux()
@@ -214,7 +207,7 @@ func (g *Gateway) Drain(why error) {
 	if n := g.node.Swap(nil); n != nil { // The canceller is the node, not the client.
 		why = &cluster.Canceled{Canceller: n.ID(), Cause: why, Wave: identity.New()}
 	}
-	g.stop()
+	g.mcp.Stop()
 	g.jobs.close(stoppingError{why})
 	g.readers.close(stoppingError{why})
 }
@@ -223,7 +216,7 @@ func (g *Gateway) Drain(why error) {
 // done, it closes the connections of the others. It may be called twice.
 func (g *Gateway) Close(ctx context.Context) error {
 	g.Drain(errClosed)
-	defer g.background.close()
+	defer g.mcp.Close()
 	return g.web.Close(ctx)
 }
 

@@ -35,9 +35,7 @@ type jobs struct {
 
 	mu     sync.Mutex // guards the fields below
 	all    map[identity.UUID]*job
-	early  recent[error]  // causes of cancels that arrived before their MCP call
-	ended  recent[func()] // answered MCP calls, each with the function that ends watchLateCancel, or nil
-	closed error          // why new jobs are refused, or nil
+	closed error // why new jobs are refused, or nil
 }
 
 // A job is a request that runs an endpoint. Clients know it as a context.
@@ -88,9 +86,6 @@ func (j *jobs) begin(ctx context.Context, n *cluster.Node, one *job) (_ *job, er
 			return nil, err
 		}
 	}
-	if unwatch, _ := j.ended.take(one.id, one.since); unwatch != nil { // The client uses the id again.
-		unwatch()
-	}
 	// The job does not end with the request's ctx, because disconnected must choose the cause of the cancel.
 	if ctx = context.WithoutCancel(ctx); !j.isWork {
 		ctx = n.As(ctx, one.by, one.id)
@@ -99,9 +94,6 @@ func (j *jobs) begin(ctx context.Context, n *cluster.Node, one *job) (_ *job, er
 		return nil, web.Problemf(http.StatusConflict, "id-running", "%v", err)
 	}
 	one.ctx, one.stop = context.WithCancelCause(ctx)
-	if cause, ok := j.early.take(one.id, one.since); ok { // The cancel has overtaken the call.
-		one.stop(cause)
-	}
 	j.all[one.id] = one
 	return one, nil
 }
@@ -158,31 +150,6 @@ func (j *jobs) freeSlot(one *job) {
 	if !one.isCancel {
 		j.slots.release(ownerOf(one.by), 1)
 	}
-}
-
-// answered records that the MCP call with that id has been answered, so that a late cancel is not kept for a
-// call that is still to come. unwatch ends watchLateCancel for that call, and may be nil.
-func (j *jobs) answered(id identity.UUID, unwatch func()) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.ended.add(id, unwatch, time.Now())
-}
-
-// cancelCall cancels the MCP call with that id. If the call is unknown, the cancel is kept for a while, because it may
-// have overtaken the call. isDone reports that other nodes need not be searched: the call runs here, or has ended here
-// without starting a run.
-func (j *jobs) cancelCall(id identity.UUID, cause error) (isDone bool) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if one := j.all[id]; one != nil {
-		one.stop(cause)
-		return true
-	}
-	unwatch, hasEnded := j.ended.get(id, time.Now())
-	if !hasEnded {
-		j.early.add(id, cause, time.Now())
-	}
-	return hasEnded && unwatch == nil
 }
 
 // close cancels all jobs because of cause, and refuses new ones.

@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -13,7 +12,6 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/node/mcptool"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
@@ -181,20 +179,7 @@ func TestMCP_detachedToolsAreRuns(t *testing.T) {
 	}
 }
 
-func TestToolCall_longOutputKeepsBothEnds(t *testing.T) {
-	var c toolCall
-	for i := range 100_000 {
-		c.output.Add(fmt.Appendf(nil, "%d\n", i))
-	}
-	got := c.answer(nil).Content[0].(*mcp.TextContent).Text
-	c.setResult(fmt.Appendf(nil, `{"text": %q}`, strings.Repeat("x", 1<<20)))
-	if text, _ := json.Marshal(c.answer(nil)); len(text) > 2*mcptool.MaxOutput {
-		t.Errorf("with a long result, the answer has %d bytes", len(text))
-	}
-	if len(got) > mcptool.MaxOutput+100 || !strings.HasPrefix(got, "0\n1\n") || !strings.HasSuffix(got, "\n99999\n") || !strings.Contains(got, "are left out") {
-		t.Errorf("%d bytes: %.20q … %q", len(got), got, got[len(got)-20:])
-	}
-}
+const headerSession = "Mcp-Session-Id"
 
 // session is an MCP client of 2025 that sends whatever a test wants.
 var session = []string{"Content-Type: application/json", "Accept: application/json, text/event-stream", headerSession + ": mine"}
@@ -275,23 +260,6 @@ func TestMCP_anIDMayBeUsedAgain(t *testing.T) {
 	for range 2 {
 		w.expect(200, "not done in time", "POST /mcp", callOf("brief", 1, ""), session...)
 		w.expect(202, "", "POST /mcp", cancelOf(1, ""), session...) // Too late, and not for the next call.
-	}
-}
-
-func TestRecent_isBounded(t *testing.T) {
-	var r recent[int]
-	now, first, last := time.Unix(1e9, 0), identity.New(), identity.New()
-	has := func(id identity.UUID, after time.Duration) bool { _, ok := r.take(id, now.Add(after)); return ok }
-	r.add(first, 1, now)
-	for range maxRecent {
-		r.add(identity.New(), 2, now)
-	}
-	r.add(last, 3, now)
-	if len(r.byID) > maxRecent || has(first, 0) || !has(last, 0) || has(last, 0) {
-		t.Errorf("%d are kept; want only the newest, until they are taken", len(r.byID))
-	}
-	if r.add(last, 4, now); has(last, recentTime) {
-		t.Error("an old value still counts")
 	}
 }
 

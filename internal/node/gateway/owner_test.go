@@ -11,6 +11,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/tandem-actors/tandem/internal/node/mcpserver"
 	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/value"
@@ -169,7 +170,7 @@ func TestSend_checksBeforeItReads(t *testing.T) {
 func TestBody_tooCostlyIsRefusedForGood(t *testing.T) {
 	w := newWorld(t, Config{Tools: testTools, MemoryLimit: 16 << 20})
 	w.expect(413, "limits.http_memory", "POST /mcp", callOf("talk", 1, `,"more":[`+strings.Repeat("0,", 30_000)+"0]"), session...)
-	w.expect(413, "batch", "POST /mcp", "["+strings.Repeat(cancelOf(1, "")+",", maxBatch)+"{}]", session...)
+	w.expect(413, "batch", "POST /mcp", "["+strings.Repeat(cancelOf(1, "")+",", mcpserver.MaxBatch)+"{}]", session...)
 	w.expect(413, "limits.http_memory", "POST /v1/actors/math/double", "\x7a\x00\x08\x00\x00"+strings.Repeat("\x01", 1<<19), "Content-Type: application/cbor")
 	if resp := w.announce("/v1/actors/math/double", "application/json", 1<<20+1); resp.StatusCode != 413 {
 		t.Errorf("JSON: %s", resp.Status)

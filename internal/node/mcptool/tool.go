@@ -1,5 +1,5 @@
 // Package mcptool describes the tools that a gateway offers to MCP clients: their settings, who may use them, which
-// arguments they take, and how much of their output a model gets. Package gateway serves and runs them.
+// arguments they take, and how much of their output a model gets. Package mcpserver serves and runs them.
 package mcptool
 
 import (

@@ -1,4 +1,4 @@
-package gateway
+package mcpserver
 
 import (
 	"context"
@@ -14,7 +14,7 @@ const methodListen = "subscriptions/listen"
 
 // limitListening limits the number of listening clients, sends them heartbeats, and ends their requests when the
 // gateway stops. It also keeps the SDK from promising notifications to clients of older versions.
-func (g *Gateway) limitListening(next mcp.MethodHandler) mcp.MethodHandler {
+func (s *Server) limitListening(next mcp.MethodHandler) mcp.MethodHandler {
 	return func(ctx context.Context, method string, req mcp.Request) (mcp.Result, error) {
 		if method != methodListen {
 			result, err := next(ctx, method, req)
@@ -24,21 +24,22 @@ func (g *Gateway) limitListening(next mcp.MethodHandler) mcp.MethodHandler {
 			}
 			return result, err
 		}
-		x, owner := ctx.Value(exchangeKey{}).(*exchange), clientOf(ctx)
-		if err := g.listens.takeRequest(owner, "listening"); err != nil {
+		x := ctx.Value(exchangeKey{}).(*exchange)
+		release, err := s.cfg.Host.Listen(clientOf(ctx))
+		if err != nil {
 			return nil, err
 		}
-		defer g.listens.release(owner, 1)
+		defer release()
 		var wg sync.WaitGroup
 		defer wg.Wait()
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		defer context.AfterFunc(g.stopped, cancel)()
+		defer context.AfterFunc(s.stopped, cancel)()
 		defer context.AfterFunc(x.request.Context(), cancel)()
 		wg.Go(func() {
 			for {
 				select {
-				case <-time.After(g.cfg.Heartbeat):
+				case <-time.After(s.cfg.Heartbeat):
 					x.heartbeat()
 				case <-ctx.Done():
 					return

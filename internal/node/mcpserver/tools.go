@@ -1,4 +1,4 @@
-package gateway
+package mcpserver
 
 import (
 	"cmp"
@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
@@ -15,7 +16,6 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	tokens "github.com/tandem-actors/tandem/internal/keys"
 	"github.com/tandem-actors/tandem/internal/node/invoke"
 	"github.com/tandem-actors/tandem/internal/node/mcptool"
 	"github.com/tandem-actors/tandem/internal/node/runs"
@@ -37,15 +37,15 @@ const (
 
 // SetTools replaces the tools, which must have passed [mcptool.Set.Check], and notifies the clients that listen for
 // that. Running calls go on. SetTools must not be called concurrently with itself.
-func (g *Gateway) SetTools(tools mcptool.Set) {
-	old := g.offered()
+func (s *Server) SetTools(tools mcptool.Set) {
+	old := s.offered()
 	if len(old)+len(tools) == 0 || reflect.DeepEqual(old, tools) { // DeepEqual tells nil from an empty set.
 		return
 	}
-	g.tools.Store(&tools)
+	s.tools.Store(&tools)
 	for name := range old { // The tools for runs stay, because runs outlive the tool that started them.
 		if _, stays := tools[name]; !stays {
-			g.mcpServer.RemoveTools(name)
+			s.sdk.RemoveTools(name)
 		}
 	}
 	// add offers t under that name, replacing any earlier version. work runs a call whose arguments fit schema.
@@ -55,8 +55,8 @@ func (g *Gateway) SetTools(tools mcptool.Set) {
 			panic("BUG: " + err.Error())
 		}
 		t.Actor, t.Endpoint = cmp.Or(t.Actor, name), cmp.Or(t.Endpoint, "run")
-		handle := g.toolHandler(t, resolved, work)
-		g.mcpServer.AddTool(&mcp.Tool{Name: name, Description: t.Description, InputSchema: json.RawMessage(schema)},
+		handle := s.toolHandler(t, resolved, work)
+		s.sdk.AddTool(&mcp.Tool{Name: name, Description: t.Description, InputSchema: json.RawMessage(schema)},
 			func(ctx context.Context, req *mcp.CallToolRequest) (*mcp.CallToolResult, error) {
 				// During SetTools, hideTools may have checked another version of this tool.
 				if err := checkTool(ctx, tools, name); err != nil {
@@ -67,17 +67,17 @@ func (g *Gateway) SetTools(tools mcptool.Set) {
 	}
 	for name, t := range tools {
 		schema, _ := t.InputSchema() // Set.Check has ruled out an error.
-		add(name, t, schema, g.useTool)
+		add(name, t, schema, s.useTool)
 		if t.Detach {
-			add(mcptool.RunStatus, mcptool.Tool{Description: "Shows the state of a run, its latest output and its result."}, statusInput, runStatus)
-			add(mcptool.RunCancel, mcptool.Tool{Description: "Cancels a run, and returns when all of its processes have ended."}, cancelInput, g.runCancel)
+			add(mcptool.RunStatus, mcptool.Tool{Description: "Shows the state of a run, its latest output and its result."}, statusInput, s.runStatus)
+			add(mcptool.RunCancel, mcptool.Tool{Description: "Cancels a run, and returns when all of its processes have ended."}, cancelInput, s.runCancel)
 		}
 	}
 }
 
 // offered returns the current tools.
-func (g *Gateway) offered() mcptool.Set {
-	if tools := g.tools.Load(); tools != nil {
+func (s *Server) offered() mcptool.Set {
+	if tools := s.tools.Load(); tools != nil {
 		return *tools
 	}
 	return nil
@@ -85,7 +85,8 @@ func (g *Gateway) offered() mcptool.Set {
 
 // clientOf returns the owner of the request that the SDK handles with ctx.
 func clientOf(ctx context.Context) string {
-	return ownerOf(web.Caller(ctx.Value(exchangeKey{}).(*exchange).request.Context()))
+	owner, _, _ := strings.Cut(web.Caller(ctx.Value(exchangeKey{}).(*exchange).request.Context()), "/")
+	return owner
 }
 
 // checkTool returns an error unless the client may call the named one of tools. The error is that for an unknown tool,
@@ -99,16 +100,16 @@ func checkTool(ctx context.Context, tools mcptool.Set, name string) error {
 }
 
 // hideTools makes the tools that a client may not use look as if they did not exist.
-func (g *Gateway) hideTools(next mcp.MethodHandler) mcp.MethodHandler {
+func (s *Server) hideTools(next mcp.MethodHandler) mcp.MethodHandler {
 	return func(ctx context.Context, method string, req mcp.Request) (mcp.Result, error) {
 		if call, ok := req.(*mcp.CallToolRequest); ok {
-			if err := checkTool(ctx, g.offered(), call.Params.Name); err != nil {
+			if err := checkTool(ctx, s.offered(), call.Params.Name); err != nil {
 				return nil, err
 			}
 		}
 		result, err := next(ctx, method, req)
 		if list, ok := result.(*mcp.ListToolsResult); ok && err == nil {
-			list.Tools = slices.DeleteFunc(list.Tools, func(t *mcp.Tool) bool { return !g.offered().Allows(clientOf(ctx), t.Name) })
+			list.Tools = slices.DeleteFunc(list.Tools, func(t *mcp.Tool) bool { return !s.offered().Allows(clientOf(ctx), t.Name) })
 		}
 		return result, err
 	}
@@ -116,24 +117,24 @@ func (g *Gateway) hideTools(next mcp.MethodHandler) mcp.MethodHandler {
 
 // useTool finds an actor for the call, and runs the tool's endpoint there or starts it as a run. If the work fails, its
 // stack trace is added to the output, where the model can read it.
-func (g *Gateway) useTool(ctx context.Context, c *toolCall) error {
-	use := g.callTool
+func (s *Server) useTool(ctx context.Context, c *toolCall) error {
+	use := s.callTool
 	if c.tool.Detach { // A run needs a new id that begins with the time. The id of a call may be a hash.
-		ctx, use = c.node.As(ctx, c.job.by, identity.New()), startTool
+		ctx, use = c.node.As(ctx, c.by, identity.New()), s.startTool
 	}
-	p, _ := g.spread(ctx, c.node, c.job, c.waits, func(p *cluster.Portal) error { return use(ctx, c, p) })
+	p, failure := c.job.Spread(ctx, c.waits, func(p *cluster.Portal) error { return use(ctx, c, p) })
 	if p == nil {
 		return nil
 	}
-	if remote, ok := errors.AsType[*cluster.RemoteError](c.job.failure); ok {
+	if remote, ok := errors.AsType[*cluster.RemoteError](failure); ok {
 		c.output.Add([]byte(remote.Stack))
 	}
 	c.output.Add([]byte(p.Stack))
 	// If the client has ended the call itself, report that as a cancel in its name.
-	if cause := context.Cause(c.job.ctx); cause != nil && !errors.As(cause, new(*cluster.Canceled)) && errors.Is(c.job.failure, cause) {
-		return canceledBy(c.job.ctx)
+	if cause := context.Cause(c.job.Context()); cause != nil && !errors.As(cause, new(*cluster.Canceled)) && errors.Is(failure, cause) {
+		return canceledBy(c.job.Context())
 	}
-	if p.Code == codeDeadline { // The usual hint names HTTP headers, which do not apply to tools.
+	if p.Code == "deadline" { // The usual hint names HTTP headers, which do not apply to tools.
 		p.Hint = "the work was canceled; the setting timeout of the tool gives it more time"
 	}
 	return p
@@ -141,24 +142,24 @@ func (g *Gateway) useTool(ctx context.Context, c *toolCall) error {
 
 // startTool starts the work of c on p as a run. The run needs no reader, because an MCP client only asks for its state
 // now and then.
-func startTool(ctx context.Context, c *toolCall, p *cluster.Portal) error {
+func (s *Server) startTool(ctx context.Context, c *toolCall, p *cluster.Portal) error {
 	spec := runs.Spec{Endpoint: c.tool.Endpoint, Arg: c.arg, NoInput: true, Unattended: runs.Forever, Timeout: c.tool.Timeout}
-	a, err := startRun(ctx, c.node, p, spec)
+	run, err := s.cfg.Host.StartRun(ctx, c.node, p, spec)
 	if err == nil {
-		c.result = fmt.Appendf(nil, "Run %v has started. Use %s for its output and result, or %s to stop it.", a.run.ID, mcptool.RunStatus, mcptool.RunCancel)
-		c.structured, c.run = a.run, a.run
+		c.result = fmt.Appendf(nil, "Run %v has started. Use %s for its output and result, or %s to stop it.", run.ID, mcptool.RunStatus, mcptool.RunCancel)
+		c.structured, c.run = &run, &run
 	}
 	return err
 }
 
 // callTool runs the endpoint of c on p, and collects its output and result in c.
-func (g *Gateway) callTool(ctx context.Context, c *toolCall, p *cluster.Portal) error {
+func (s *Server) callTool(ctx context.Context, c *toolCall, p *cluster.Portal) error {
 	write := func(v value.JSON) { c.output.Add(runs.Frame{Kind: runs.Value, Data: v}.Text()) }
-	ret, err := g.caller.Run(ctx, p, c.tool.Endpoint, c.arg, func(ctx, reading context.Context, s *invoke.Stream, first value.JSON) error {
+	ret, err := s.caller.Run(ctx, p, c.tool.Endpoint, c.arg, func(ctx, reading context.Context, stream *invoke.Stream, first value.JSON) error {
 		write(first)
 		// A call of a tool has no input besides its argument.
-		_ = s.CloseSend(ctx) // It fails only if the endpoint has ended, and Copy reports how.
-		return invoke.Copy(reading, s, func(v value.JSON) error {
+		_ = stream.CloseSend(ctx) // It fails only if the endpoint has ended, and Copy reports how.
+		return invoke.Copy(reading, stream, func(v value.JSON) error {
 			write(v)
 			return nil
 		})
@@ -179,17 +180,17 @@ const statusFrames = 200
 
 // runStatus implements the tool run_status. It waits for the end of the run if the arguments ask for that. Then it
 // returns the state as the result, and the latest frames and the run's result as the output.
-func runStatus(ctx context.Context, c *toolCall) error {
+func (s *Server) runStatus(ctx context.Context, c *toolCall) error {
 	var in runArgs
 	_ = json.Unmarshal(c.arg, &in) // The schema has checked the argument.
-	run, err := findRun(ctx, c.node, in.ID, tokens.Admin)
+	run, err := s.cfg.Host.FindRun(ctx, c.node, in.ID)
 	if err != nil {
 		return err
 	}
 	client := runs.Client{Node: c.node}
 	if in.Wait > 0 {
 		if _, err := client.Await(ctx, run, time.Duration(in.Wait*float64(time.Second))); err != nil {
-			return explainRun(err)
+			return err
 		}
 	}
 	var last uint64
@@ -204,7 +205,7 @@ func runStatus(ctx context.Context, c *toolCall) error {
 		},
 	})
 	if err != nil {
-		return explainRun(err)
+		return err
 	}
 	c.output.Add(runs.Frame{Kind: runs.Value, Data: end.Result}.Text())
 	c.output.Add([]byte(end.Stack))
@@ -216,10 +217,10 @@ func runStatus(ctx context.Context, c *toolCall) error {
 }
 
 // runCancel implements the tool run_cancel.
-func (g *Gateway) runCancel(ctx context.Context, c *toolCall) error {
+func (s *Server) runCancel(ctx context.Context, c *toolCall) error {
 	var in runArgs
 	_ = json.Unmarshal(c.arg, &in) // The schema has checked the argument.
-	run, err := g.stopRun(ctx, c.node, in.ID, Why{Reason: in.Reason, Kill: in.Kill})
+	run, err := s.cfg.Host.StopRun(ctx, c.node, in.ID, in.Reason, in.Kill)
 	if err == nil {
 		c.result = describeRun(run)
 	}

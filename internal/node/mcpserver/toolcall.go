@@ -1,4 +1,4 @@
-package gateway
+package mcpserver
 
 import (
 	"bytes"
@@ -29,8 +29,11 @@ const progressPause = 250 * time.Millisecond
 // A toolCall is one call of a tool.
 type toolCall struct {
 	tool mcptool.Tool
+	host Host
 	node *cluster.Node
-	job  *job
+	id   identity.UUID
+	by   string // the name of the client
+	job  Job
 	arg  value.JSON
 
 	result     []byte       // the result as text
@@ -41,34 +44,41 @@ type toolCall struct {
 
 // toolHandler returns the SDK's handler for calls of t. It checks the arguments, registers the call as a job, and runs
 // work. A failure is returned as a result, not as a protocol error, so that the model can read it.
-func (g *Gateway) toolHandler(t mcptool.Tool, schema mcptool.Schema, work func(context.Context, *toolCall) error) mcp.ToolHandler {
+func (s *Server) toolHandler(t mcptool.Tool, schema mcptool.Schema, work func(context.Context, *toolCall) error) mcp.ToolHandler {
 	return func(ctx context.Context, req *mcp.CallToolRequest) (_ *mcp.CallToolResult, err error) {
 		x := ctx.Value(exchangeKey{}).(*exchange)
-		c := &toolCall{tool: t, node: x.node, job: &job{id: x.id, actor: t.Actor, endpoint: t.Endpoint, client: x.request.RemoteAddr, killOnDisconnect: x.kill, isCancel: req.Params.Name == mcptool.RunCancel}}
+		c := &toolCall{tool: t, node: x.node, host: s.cfg.Host, id: cmp.Or(x.id, identity.New())}
 		if c.arg, err = schema.Argument(req.Params.Arguments); err != nil {
 			return c.answer(web.Problemf(http.StatusUnprocessableEntity, "argument", "the arguments do not fit the tool: %.1000v", err)), nil
 		}
-		if _, err := g.jobs.begin(x.caller(req.ClientInfo()), x.node, c.job); err != nil {
+		caller := x.caller(req.ClientInfo())
+		c.by = web.Caller(caller)
+		c.job, err = s.calls.begin(c.id, func() (Job, error) {
+			return c.host.Begin(caller, x.node, Work{
+				ID: c.id, Actor: t.Actor, Endpoint: t.Endpoint, Client: x.request.RemoteAddr,
+				KillOnDisconnect: x.kill, IsCancel: req.Params.Name == mcptool.RunCancel,
+			})
+		})
+		if err != nil {
 			return c.answer(err), nil
 		}
 		if !x.isBatch { // The calls of a batch run concurrently, and share one response.
-			x.Header().Set(headerContext, c.job.id.String())
+			x.Header().Set(headerContext, c.id.String())
 		}
 		if x.id != (identity.UUID{}) { // Only a call in a session can be canceled by a notification.
-			defer g.watchLateCancel(c)
+			defer s.watchLateCancel(c)
 		}
 		// The deferred calls run from the bottom up, so the job has ended before this one and watchLateCancel run.
-		defer g.cancelRunOfCall(c)
-		defer g.jobs.end(c.job)
-		defer g.logCancel(c.job)
+		defer c.cancelRun()
+		defer s.calls.end(c.id, c.job)
 		defer x.watch(c.job)()
 		var wg sync.WaitGroup
 		defer wg.Wait()
-		limited, stop := context.WithTimeout(c.job.ctx, cmp.Or(t.Timeout, g.cfg.MaxWait))
+		limited, stop := context.WithTimeout(c.job.Context(), cmp.Or(t.Timeout, s.cfg.MaxWait))
 		defer stop()
 		done := make(chan struct{})
 		defer close(done)
-		wg.Go(func() { c.sendProgress(ctx, done, req, x, g.cfg.Heartbeat) })
+		wg.Go(func() { c.sendProgress(ctx, done, req, x, s.cfg.Heartbeat) })
 		return c.answer(work(limited, c)), nil
 	}
 }
@@ -76,34 +86,34 @@ func (g *Gateway) toolHandler(t mcptool.Tool, schema mcptool.Schema, work func(c
 // answerTimeout is how long the answer to a call may take to reach its client.
 const answerTimeout = 2 * time.Second
 
-// cancelRunOfCall cancels the run that c has started, if the call was canceled meanwhile. The client ignores the answer
+// cancelRun cancels the run that c has started, if the call was canceled meanwhile. The client ignores the answer
 // to a canceled call, so it would never learn the id of the run.
-func (g *Gateway) cancelRunOfCall(c *toolCall) {
+func (c *toolCall) cancelRun() {
 	if c.run != nil {
-		g.cancelNewRun(c.job.ctx, c.node, *c.run, canceledBy(c.job.ctx))
+		c.host.CancelNewRun(c.job.Context(), c.node, *c.run, canceledBy(c.job.Context()))
 	}
 }
 
 // watchLateCancel keeps the id of c valid for answerTimeout after its job has ended. If a cancel arrives in that time,
 // it has crossed the answer, and the run that c has started is canceled.
-func (g *Gateway) watchLateCancel(c *toolCall) {
+func (s *Server) watchLateCancel(c *toolCall) {
 	if c.run == nil {
-		g.jobs.answered(c.job.id, nil)
+		s.calls.answered(c.id, nil)
 		return
 	}
-	request, end, err := c.node.BeginRequest(context.WithoutCancel(c.job.ctx), c.job.by, c.job.id)
+	request, end, err := c.node.BeginRequest(context.WithoutCancel(c.job.Context()), c.by, c.id)
 	if err != nil { // The client has used the id again.
 		return
 	}
-	g.jobs.answered(c.job.id, end)
-	isWatched := g.background.Go(request, func(ctx context.Context) {
+	s.calls.answered(c.id, end)
+	isWatched := s.background.Go(request, func(ctx context.Context) {
 		select {
 		case <-time.After(answerTimeout):
 		case <-request.Done(): // A cancel has arrived, or the client has used the id again.
 		case <-ctx.Done():
 		}
 		end()
-		g.cancelNewRun(ctx, c.node, *c.run, canceledBy(request))
+		c.host.CancelNewRun(ctx, c.node, *c.run, canceledBy(request))
 	})
 	if !isWatched { // The gateway is closing, or has too much to watch.
 		end()
@@ -164,7 +174,7 @@ func (c *toolCall) sendProgress(ctx context.Context, done <-chan struct{}, req *
 			x.heartbeat()
 			continue
 		}
-		if !c.job.assigned.Load() {
+		if !c.job.IsAssigned() {
 			message = cmp.Or(message, "waiting")
 		}
 		count++
@@ -183,7 +193,7 @@ func (c *toolCall) answer(err error) *mcp.CallToolResult {
 		}
 	}
 	if err != nil { // The error comes first, because some clients show only the first text of a failed call.
-		p := explain(err, identity.ActorID{})
+		p := c.host.Explain(err)
 		a.StructuredContent = p
 		add(strings.TrimSpace(p.Detail + "\n" + p.Hint))
 	}

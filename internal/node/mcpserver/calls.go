@@ -1,0 +1,71 @@
+package mcpserver
+
+import (
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// calls matches cancels with their calls, in whichever order the two arrive. The zero value is ready for use.
+type calls struct {
+	mu      sync.Mutex // guards the fields below
+	running map[identity.UUID]Job
+	early   recent[error]  // causes of cancels that arrived before their call
+	ended   recent[func()] // answered calls, each with the function that ends watchLateCancel, or nil
+}
+
+// begin adds the job that admit returns for the call with that id. Unless it fails, the caller must call end.
+func (c *calls) begin(id identity.UUID, admit func() (Job, error)) (Job, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	if unwatch, _ := c.ended.take(id, now); unwatch != nil { // The client uses the id again.
+		unwatch()
+	}
+	j, err := admit()
+	if err != nil {
+		return nil, err
+	}
+	if cause, ok := c.early.take(id, now); ok { // The cancel has overtaken the call.
+		j.Cancel(cause)
+	}
+	if c.running == nil {
+		c.running = make(map[identity.UUID]Job)
+	}
+	c.running[id] = j
+	return j, nil
+}
+
+// end ends j, the job of the call with that id.
+func (c *calls) end(id identity.UUID, j Job) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.running, id)
+	j.End()
+}
+
+// answered records that the call with that id has been answered, so that a late cancel is not kept for a call that is
+// still to come. unwatch ends watchLateCancel for that call, and may be nil.
+func (c *calls) answered(id identity.UUID, unwatch func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.ended.add(id, unwatch, time.Now())
+}
+
+// cancel cancels the call with that id. If the call is unknown, the cancel is kept for a while, because it may have
+// overtaken the call. isDone reports that other nodes need not be searched: the call runs here, or has ended here
+// without starting a run.
+func (c *calls) cancel(id identity.UUID, cause error) (isDone bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if j := c.running[id]; j != nil {
+		j.Cancel(cause)
+		return true
+	}
+	unwatch, hasEnded := c.ended.get(id, time.Now())
+	if !hasEnded {
+		c.early.add(id, cause, time.Now())
+	}
+	return hasEnded && unwatch == nil
+}
