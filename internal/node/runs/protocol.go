@@ -2,10 +2,13 @@ package runs
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
@@ -22,6 +25,10 @@ const (
 	attachRun = cluster.Task[attachment, journal.Run, cluster.None, update, cluster.None]("attach")
 	sendToRun = cluster.Func[input, bool]("send")
 	cancelRun = cluster.Func[cancellation, journal.Run]("cancel")
+
+	// Managers of earlier releases lack these.
+	queueRun    = cluster.Func[submission, journal.Run]("queue")
+	cancelBatch = cluster.Func[batchCancellation, batchCanceled]("cancel-batch")
 )
 
 // Forever is the [Spec.Unattended] of a run that needs no reader.
@@ -53,9 +60,27 @@ type Spec struct {
 	Program    *pool.ExecArgs `cbor:",omitempty"`
 	NoInput    bool           `cbor:",omitempty"` // The work finds its input ended.
 	Unattended time.Duration  // The run is canceled after this long without a reader.
-	Timeout    time.Duration  `cbor:",omitempty"` // If zero, DefaultTimeout.
-	// The timeout is a [cluster.Kill]. Managers of earlier releases refuse that.
-	Kill bool `cbor:",omitempty"`
+	Timeout    time.Duration  `cbor:",omitempty"` // Counts from the begin of the work. If zero, DefaultTimeout.
+	// The timeout is a [cluster.Kill]. Managers of earlier releases refuse that, and the following fields.
+	Kill  bool          `cbor:",omitempty"`
+	Label string        `cbor:",omitempty"` // For people; see [CheckLabel].
+	Batch identity.UUID `cbor:",omitzero"`  // Runs of one batch are listed and canceled together.
+}
+
+// maxLabel is how many bytes a label may have.
+const maxLabel = 255
+
+// CheckLabel returns an error if text cannot be a [Spec.Label].
+func CheckLabel(text string) error {
+	switch {
+	case len(text) > maxLabel:
+		return fmt.Errorf("a label may have %d bytes, and this one has %d", maxLabel, len(text))
+	case !utf8.ValidString(text):
+		return errors.New("a label must be UTF-8")
+	case strings.ContainsFunc(text, unicode.IsControl):
+		return errors.New("a label must be one line, without control characters")
+	}
+	return nil
 }
 
 // size returns how many bytes the argument has, or the arguments of the program. The manager counts them against its
@@ -72,6 +97,13 @@ func (s *Spec) size() int {
 type start struct {
 	ID    identity.UUID
 	Actor identity.ActorID
+	Spec  Spec
+}
+
+// A submission asks for a queued run in the name of the caller.
+type submission struct {
+	ID    identity.UUID
+	Actor string // Any actor of this name may do the work.
 	Spec  Spec
 }
 
@@ -124,4 +156,20 @@ type cancellation struct {
 	ID     identity.UUID
 	Reason string `cbor:",omitempty"`
 	Kill   bool   `cbor:",omitempty"` // Managers of earlier releases refuse that.
+}
+
+// A batchCancellation cancels the runs of a batch in the name of the caller.
+type batchCancellation struct {
+	Batch      identity.UUID
+	Owner      string        `cbor:",omitempty"` // If not empty, only the runs of this owner.
+	Wave       identity.UUID // The same on all nodes, which makes it one cancel.
+	Reason     string        `cbor:",omitempty"`
+	Kill       bool          `cbor:",omitempty"`
+	OnlyQueued bool          `cbor:",omitempty"`
+}
+
+// A batchCanceled is the answer to a batchCancellation. It comes when the canceled runs have ended.
+type batchCanceled struct {
+	Runs      int               // How many runs were canceled.
+	Elsewhere []identity.NodeID `cbor:",omitempty"` // The nodes to which runs of the batch have just moved.
 }
