@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/node/gateway"
+	"github.com/tandem-actors/tandem/internal/node/remote"
 	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -120,8 +121,6 @@ func (c *cancellation) run(cmd *cobra.Command, args []string) error {
 	})
 }
 
-const hintNames = "list all actors with: registrar list"
-
 // cancel cancels the newest actor of that name.
 func cancel(ctx context.Context, n *cluster.Node, name string, cause error) (*cluster.Portal, error) {
 	p, err := find(ctx, n, name)
@@ -155,7 +154,7 @@ func cancelID(ctx context.Context, cmd *cobra.Command, n *cluster.Node, id strin
 	if list, _ := client.List(ctx, journal.RunQuery{ID: id, Limit: 2}); len(list.Runs) == 1 {
 		run, err := client.Cancel(ctx, list.Runs[0], why.Reason)
 		if err != nil {
-			return explainRun(err)
+			return remote.ExplainRun(err)
 		}
 		return printRun(cmd, run)
 	}
@@ -167,7 +166,7 @@ func cancelID(ctx context.Context, cmd *cobra.Command, n *cluster.Node, id strin
 	}
 	switch _, several := errors.AsType[*journal.AmbiguousError](err); {
 	case several:
-		return cli.Errorf(cli.Usage, hintDigits, "%w", err)
+		return cli.Errorf(cli.Usage, remote.HintDigits, "%w", err)
 	case errors.Is(err, cluster.ErrNotFound):
 		return cli.Errorf(cli.NotFound, "see how it ended with: node explain "+id+"; or what runs with: node top", "%w", err)
 	case errors.Is(err, cluster.ErrUnreachable):
@@ -203,30 +202,15 @@ func printRun(cmd *cobra.Command, run journal.Run) error {
 func find(ctx context.Context, n *cluster.Node, name string) (*cluster.Portal, error) {
 	p, err := n.Find(ctx, name)
 	if errors.Is(err, cluster.ErrNotFound) {
-		return nil, cli.Errorf(cli.NotFound, hintNear(ctx, n, name, "node cancel"), "%w", err)
+		return nil, cli.Errorf(cli.NotFound, remote.HintNear(ctx, n, name, "node cancel"), "%w", err)
 	}
 	return p, err
-}
-
-// suggestTimeout limits the search for a name that is similar to a misspelled one.
-const suggestTimeout = 300 * time.Millisecond
-
-// hintNear returns the hint for an unknown actor name. If a similar name exists, the hint suggests command with that
-// name.
-func hintNear(ctx context.Context, n *cluster.Node, name, command string) string {
-	ctx, stop := context.WithTimeout(ctx, suggestTimeout)
-	defer stop()
-	names, _ := n.Names(ctx) // Without names, the hint only lacks a suggestion.
-	if near := cli.Nearest(name, names); near != "" && near != name {
-		return "did you mean " + cli.Line(command, near) + "? or " + hintNames
-	}
-	return hintNames
 }
 
 // explainGone adds an exit code and a hint to err if the actor, or its node, has ended since it was found.
 func explainGone(err error) error {
 	if errors.Is(err, cluster.ErrNotFound) || errors.Is(err, cluster.ErrUnreachable) {
-		return cli.Errorf(cli.NotFound, hintNames, "%w", err)
+		return cli.Errorf(cli.NotFound, remote.HintNames, "%w", err)
 	}
 	return err
 }

@@ -84,8 +84,8 @@ func TestExec_takesNamesLikeFlags(t *testing.T) {
 			t.Fatal(err)
 		}
 		e.name = "ann"
-		if err := e.parse(cmd, cmd.Flags().Args()); err != nil || e.actor != tt.actor || strings.Join(e.args, " ") != tt.rest || e.program != (tt.rest != "") {
-			t.Errorf("%s: actor %q, program %v with %q, %v", tt.args, e.actor, e.program, e.args, err)
+		if err := e.parse(cmd, cmd.Flags().Args()); err != nil || e.job.Actor != tt.actor || strings.Join(e.job.Args, " ") != tt.rest || e.job.Program != (tt.rest != "") {
+			t.Errorf("%s: actor %q, program %v with %q, %v", tt.args, e.job.Actor, e.job.Program, e.job.Args, err)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/cli/asking"
+	"github.com/tandem-actors/tandem/internal/node/remote"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -29,8 +30,6 @@ func addAsker(cmd *cobra.Command) *asker {
 
 func (a *asker) client() (*httpapi.Client, error) { return asking.Client(a.addrs, a.timeout, a.bearer) }
 
-const hintDigits = "give more digits; the last ones differ most, since ids begin with the time"
-
 // failure adds an exit code and a hint to an error of a registrar. It extends [asking.Explain] with hints about ids.
 func failure(err error) error {
 	if e, ok := errors.AsType[*httpapi.StatusError](err); ok {
@@ -38,7 +37,7 @@ func failure(err error) error {
 		case "urn:tandem:not-found":
 			return cli.Errorf(cli.NotFound, "logs and traces go further back; or ask another registrar with --registrar", "%s", e.Detail)
 		case "urn:tandem:ambiguous":
-			return cli.Errorf(cli.Usage, hintDigits, "%s", e.Detail)
+			return cli.Errorf(cli.Usage, remote.HintDigits, "%s", e.Detail)
 		}
 	}
 	return asking.Explain(err)

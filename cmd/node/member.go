@@ -18,6 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/node/pool"
+	"github.com/tandem-actors/tandem/internal/node/remote"
 	"github.com/tandem-actors/tandem/internal/otelsetup"
 	"github.com/tandem-actors/tandem/internal/statedir"
 	"github.com/tandem-actors/tandem/transport"
@@ -34,9 +35,6 @@ const openTimeout = time.Hour
 
 // linkTimeoutVar is the environment variable of the setting limits.link_timeout. Other commands read it, too.
 const linkTimeoutVar = "TANDEM_LIMITS_LINK_TIMEOUT"
-
-// minLinkTimeout is three heartbeats of a node.
-const minLinkTimeout = 1500 * time.Millisecond
 
 // A member holds the flags of commands that join a cluster.
 type member struct {
@@ -79,8 +77,8 @@ func (m *member) checkJoin() error {
 
 // checkLinkTimeout returns a usage error if --link-timeout is too short.
 func (m *member) checkLinkTimeout() error {
-	if m.linkTimeout < minLinkTimeout {
-		return cli.Errorf(cli.Usage, "give at least "+minLinkTimeout.String()+", like 10s", "--link-timeout %v: too short", m.linkTimeout)
+	if m.linkTimeout < remote.MinLinkTimeout {
+		return cli.Errorf(cli.Usage, "give at least "+remote.MinLinkTimeout.String()+", like 10s", "--link-timeout %v: too short", m.linkTimeout)
 	}
 	return nil
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"strconv"
@@ -13,7 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/node/gateway"
-	"github.com/tandem-actors/tandem/internal/node/runs"
+	"github.com/tandem-actors/tandem/internal/node/remote"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -44,7 +43,7 @@ runs whose node has died.
 			return err
 		}
 		return m.withNode(cmd, "node-runs", func(ctx context.Context, n *cluster.Node) error {
-			list, err := runs.Client{Node: n}.List(ctx, q)
+			list, err := remote.Joined(n).List(ctx, q)
 			if err != nil {
 				return err
 			}
@@ -55,7 +54,7 @@ runs whose node has died.
 				fmt.Fprintln(cmd.ErrOrStderr(), "there are older runs; --limit lists more")
 			}
 			if list.Doubt != "" {
-				fmt.Fprint(cmd.ErrOrStderr(), printable("runs may be missing: "+list.Doubt))
+				fmt.Fprint(cmd.ErrOrStderr(), cli.Text("runs may be missing: "+list.Doubt))
 			}
 			return nil
 		})
@@ -98,24 +97,4 @@ func (l runList) Items() iter.Seq[any] {
 			}
 		}
 	}
-}
-
-// isCutOff reports whether err says that a run cannot be reached just now.
-func isCutOff(err error) bool {
-	return errors.As(err, new(*cluster.LinkLost)) || errors.Is(err, cluster.ErrUnreachable)
-}
-
-// explainRun gives an error of a [runs.Client] an exit code and a hint.
-func explainRun(err error) error {
-	switch {
-	case errors.As(err, new(*runs.UnknownError)):
-		return cli.Errorf(cli.NotFound, "list the runs with: node runs", "%w", err)
-	case errors.As(err, new(*journal.AmbiguousError)):
-		return cli.Errorf(cli.Usage, hintDigits, "%w", err)
-	case errors.Is(err, runs.ErrNoManager):
-		return cli.Errorf(cli.Failed, "start a node of this release with: node run", "%w", err)
-	case isCutOff(err):
-		return cli.Errorf(cli.Unreachable, "see what runs with: node runs; and which nodes are up with: registrar nodes", "%w", err)
-	}
-	return err
 }

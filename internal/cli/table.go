@@ -78,6 +78,17 @@ func Printable(r rune) rune {
 	return unicode.ReplacementChar
 }
 
+// Text makes text from another process safe for a terminal. It keeps line breaks and tabs, and ends the text with a
+// newline.
+func Text(text string) string {
+	return strings.Map(func(r rune) rune {
+		if r == '\n' || r == '\t' {
+			return r
+		}
+		return Printable(r)
+	}, strings.TrimRight(text, "\n")) + "\n"
+}
+
 // Ago returns how long before now t was, as tables show it.
 func Ago(now, t time.Time) string {
 	if t.IsZero() {

@@ -12,12 +12,11 @@ import (
 // are not waited for. All of them belong to commands, so the end of the process ends them. Everything else
 // starts goroutines through sync.WaitGroup.Go or a Nursery, and waits for them.
 var detached = map[string]string{
-	"cmd/node/exec.go":                    "a read of standard input cannot be interrupted, and a second signal exits at once",
-	"cmd/node/exec_run.go":                "a read of standard input cannot be interrupted",
+	"cmd/node/exec.go":                    "a second signal exits at once",
 	"cmd/node/printer.go":                 "a write to a stopped terminal cannot be interrupted",
-	"cmd/node/program.go":                 "a read of standard input cannot be interrupted",
 	"cmd/node/top.go":                     "a read of standard input cannot be interrupted",
 	"cmd/node/run.go":                     "a further signal exits without waiting for the node",
+	"internal/node/remote/input.go":       "a read of standard input cannot be interrupted",
 	"internal/process/shim/shim_linux.go": "the shim reads orders until it exits",
 	"internal/registrar/daemon/stop.go":   "a part that hangs must not keep the registrar from exiting",
 }

@@ -96,6 +96,7 @@ var layers = [][]string{
 		"internal/registrar/daemon",
 	},
 	{"internal/node/gateway/client"},
+	{"internal/node/remote"},
 	{
 		"cmd/node",
 		"cmd/registrar",

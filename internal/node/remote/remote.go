@@ -1,0 +1,62 @@
+// Package remote runs jobs on a cluster for the commands, and follows runs.
+//
+// A command reaches its cluster as a node of its own, or through a gateway. [Cluster] hides which, so that output, exit
+// codes and Ctrl-C are the same for both. Errors have the exit codes and hints of package cli.
+package remote
+
+import (
+	"context"
+	"io"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/node/pool"
+	"github.com/tandem-actors/tandem/internal/node/runs"
+	"github.com/tandem-actors/tandem/internal/value"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A Cluster is a command's connection to a cluster. It is safe for concurrent use.
+type Cluster interface {
+	// List, Find and Attach are those of [runs.Client].
+	List(ctx context.Context, q journal.RunQuery) (journal.RunList, error)
+	Find(ctx context.Context, id string) (journal.Run, error)
+	Attach(ctx context.Context, run journal.Run, v runs.View, r runs.Reader) (runs.End, error)
+
+	// execute gives the job of e to an actor, and waits for its end. If the job is a run, execute only starts it.
+	execute(ctx context.Context, e *execution) error
+	// feedRun sends all of in to a run, and then ends the run's input.
+	feedRun(ctx context.Context, run journal.Run, in source) error
+	// cancelRun cancels a run, and waits for its end.
+	cancelRun(ctx context.Context, run journal.Run, reason string, kill bool) error
+}
+
+// A Job is work for an actor.
+type Job struct {
+	Actor    string
+	Endpoint string // If empty, "run", or else the endpoint with the actor's name.
+
+	Program bool       // The user has given arguments or input for a program.
+	Args    []string   // The arguments of a program.
+	JSON    value.JSON // The argument of an endpoint, or nil.
+	Merge   bool       // See [pool.ExecArgs].
+
+	Stdin          io.Reader // If nil, the work finds its input ended.
+	StdinIsJSON    bool      // Each line for an endpoint is a JSON value, not text.
+	Stdout, Stderr io.Writer
+
+	Timeout    time.Duration
+	Kill       bool          // A cancel or the timeout leaves no time to clean up.
+	Unattended time.Duration // If not zero, the job is a run.
+	Detach     bool          // Print the id of the run in place of its output.
+
+	// Note gets a line for the user if the job waits long for a worker. It must not block, and may be nil.
+	Note func(line string)
+}
+
+// A Result says what is known of a job that has ended, even if it has failed.
+type Result struct {
+	ID    identity.UUID // Zero unless an actor has accepted the job.
+	Exit  pool.Exit     // How the program has ended, if the job ran one.
+	Stack string        // The stack trace of a failure or of a cancel, if the work has reported one.
+}
