@@ -23,6 +23,10 @@ import (
 // metrics leave these contexts out.
 const Endpoint = "pool:line"
 
+// WatchEndpoint is the endpoint at which a gateway watches a job that has sent it a request. Events, spans and
+// metrics leave these contexts out, too.
+const WatchEndpoint = "pool:watch"
+
 // MaxLines limits the number of queues in which a caller waits with one job.
 const MaxLines = 16
 

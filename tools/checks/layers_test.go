@@ -72,6 +72,7 @@ var layers = [][]string{
 	{"cluster/internal/engine"},
 	{"cluster/internal/locate", "cluster/internal/sharing"},
 	{"cluster"},
+	{"internal/node/parent"},
 	{
 		"builtin/echo",
 		"builtin/search",

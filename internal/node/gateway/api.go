@@ -29,6 +29,7 @@ type runInput struct {
 	GRPC       string `header:"Grpc-Timeout" doc:"How long the work may take, in the format of gRPC: 500m is 500 ms."`
 	Parent     string `header:"Traceparent" doc:"The trace that the work belongs to (W3C Trace Context)."`
 	Unattended string `header:"X-Tandem-Unattended" doc:"Makes the work a run, which goes on for so long while nobody is attached: like 30s, or forever. The answer is a stream."`
+	Job        string `header:"X-Tandem-Parent" doc:"The job that sends the request, as JOB_ID@NODE. If that job is canceled, so is this work, with the same cause."`
 	Claim
 	Accept string `header:"Accept" hidden:"true"`
 	Type   string `header:"Content-Type" hidden:"true"`

@@ -194,7 +194,7 @@ func (g *Gateway) stopID(ctx context.Context, n *cluster.Node, id string, why Wh
 // problem if the link to the work's node was lost, because the work may then still run.
 func (j *job) cancel(ctx context.Context, why Why) (hasEnded bool, err error) {
 	by, _ := cluster.Self(ctx)
-	j.stop(why.canceledBy(by))
+	j.stop(j.cause(why.canceledBy(by)))
 	if !j.assigned.Load() { // The work has not been sent to an actor, and now never will be.
 		return true, nil
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/node/invoke"
 	"github.com/tandem-actors/tandem/internal/node/mcpserver"
 	"github.com/tandem-actors/tandem/internal/node/mcptool"
+	"github.com/tandem-actors/tandem/internal/node/parent"
 	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/telemetry"
 )
@@ -111,6 +112,7 @@ type Gateway struct {
 	node    atomic.Pointer[cluster.Node] // nil before Use and after Drain
 	mcp     *mcpserver.Server
 	caller  invoke.Caller
+	parents parent.Watcher
 	jobs    jobs
 	readers jobs // requests that read or await runs
 	keys    keys
@@ -142,7 +144,7 @@ func New(cfg Config) *Gateway {
 	}
 	mux.HandleFunc("/", web.NotFound(mux))
 	guard := &web.Guard{Where: "node", Tokens: g.cfg.Tokens, Needs: scopeOf, Defers: checksScopes, Insecure: g.cfg.Insecure}
-	g.web = web.NewServer(guard.Protect(g.closeWhenStopping(traced(mux)), g.cfg.Logger), g.cfg.Logger)
+	g.web = web.NewServer(guard.Protect(g.closeWhenStopping(traced(withParent(mux))), g.cfg.Logger), g.cfg.Logger)
 	return g
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/node/invoke"
+	"github.com/tandem-actors/tandem/internal/node/parent"
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
@@ -57,6 +58,8 @@ type job struct {
 	// writing is when the current or failed write to the client began, as a duration after since. It is zero if there
 	// is no such write.
 	writing atomic.Int64
+	// parent ties the work to the job that has sent the request, if there is one.
+	parent atomic.Pointer[parent.Tie]
 
 	mu      sync.Mutex      // guards the fields below
 	work    context.Context // ctx with the timeout; nil until the search for an actor begins
@@ -113,7 +116,7 @@ func (j *job) disconnected() {
 	if j.killOnDisconnect {
 		cause = cluster.Kill(cause)
 	}
-	j.stop(cause)
+	j.stop(j.cause(cause))
 }
 
 // write calls f, which writes to the client. Its error is the cause with which to cancel the work. It records when the
@@ -128,7 +131,7 @@ func (j *job) write(f func() error) error {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return errSlow
 	case err != nil:
-		return errDisconnected
+		return j.cause(errDisconnected)
 	}
 	return nil
 }

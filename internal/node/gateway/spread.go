@@ -22,6 +22,8 @@ var errWouldWait = fmt.Errorf("%w: this gateway is stopping, and no worker is fr
 // waits if the work has to wait for a worker. It returns nil if the work has succeeded. If mayHaveRun is false, it is
 // certain that nothing has run.
 func (g *Gateway) spread(ctx context.Context, n *cluster.Node, j *job, waits func(cluster.Waiting), do func(p *cluster.Portal) error) (problem *web.Problem, mayHaveRun bool) {
+	untie := g.tie(n, j)
+	defer func() { problem = untie(problem) }()
 	// Canceling search ends only the wait for a worker, not work that has begun.
 	search, refuse := context.WithCancelCause(context.WithValue(ctx, spread.WantedKey{}, j.endpoint))
 	defer refuse(nil)

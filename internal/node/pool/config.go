@@ -18,6 +18,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/node/httpworker"
+	"github.com/tandem-actors/tandem/internal/node/parent"
 	"github.com/tandem-actors/tandem/internal/node/pool/scheduler"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/spread"
@@ -102,6 +103,8 @@ type Config struct {
 	NodeMemory int64 `yaml:"-"`
 	// MaxMessage is that of the node, see cluster.Config. If zero, it is the same default.
 	MaxMessage int `yaml:"-"`
+	// Jobs lets gateways watch the jobs of the pool. It may be nil.
+	Jobs *parent.Jobs `yaml:"-"`
 	// MeterProvider gets the pool's metrics. If nil, the global one of OpenTelemetry does.
 	MeterProvider metric.MeterProvider `yaml:"-"`
 }

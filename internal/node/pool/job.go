@@ -133,6 +133,9 @@ func (p *Pool) submit(j *job) error {
 	}
 	state, _ := cluster.Current(ctx)
 	j.owner, j.info = ownerOf(state.Peer), worker.Info{ID: state.Context.String(), Node: state.Me.Node.Name, Caller: state.Peer.Name, CallerID: state.Peer.UUID.String()}
+	watched := p.config().Jobs
+	watched.Add(ctx, state.Context)
+	defer watched.Remove(state.Context)
 	p.mu.Lock()
 	p.lastJob++
 	j.id = p.lastJob

@@ -109,9 +109,9 @@ const (
 
 // launch calls start, which starts workers, with the complete settings and the logger of a pool. It logs if that takes
 // long, and adds a hint to an error.
-func launch(n *cluster.Node, name string, cfg pool.Config, log *slog.Logger, start func(pool.Config, *slog.Logger) error) error {
-	log = log.With(slog.String("pool", name))
-	cfg.Name, cfg.NodeMemory, cfg.MaxMessage = name, memlimit.Get(), n.MaxMessage()
+func (s *Set) launch(name string, cfg pool.Config, start func(pool.Config, *slog.Logger) error) error {
+	log := s.log.With(slog.String("pool", name))
+	cfg.Name, cfg.NodeMemory, cfg.MaxMessage, cfg.Jobs = name, memlimit.Get(), s.node.MaxMessage(), s.jobs
 	begun := time.Now()
 	late := time.AfterFunc(slowStart, func() { log.Info(MsgLoading) })
 	err := start(cfg, log)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/node/parent"
 	"github.com/tandem-actors/tandem/internal/node/pool"
 )
 
@@ -27,6 +28,7 @@ const registerTimeout = 15 * time.Second
 type Set struct {
 	node    *cluster.Node
 	log     *slog.Logger
+	jobs    *parent.Jobs // of all pools; nil before Start
 	current []*poolActor
 	leaving []*poolActor // pools that finish their jobs, or whose workers are ending
 }
@@ -36,14 +38,17 @@ func New(n *cluster.Node, log *slog.Logger) *Set { return &Set{node: n, log: log
 
 // Start starts the pools in configs concurrently. The caller must stop s, also after an error.
 func (s *Set) Start(ctx context.Context, configs Configs) (err error) {
-	n, log := s.node, s.log
+	n := s.node
+	if s.jobs, err = parent.Offer(n); err != nil {
+		return err
+	}
 	var mu sync.Mutex // guards s.current and err
 	var wg sync.WaitGroup
 	for name, cfg := range configs {
 		wg.Go(func() {
 			defer announce(ctx, n, name, cfg)()
 			var p *poolActor
-			failure := launch(n, name, cfg, log, func(full pool.Config, log *slog.Logger) error {
+			failure := s.launch(name, cfg, func(full pool.Config, log *slog.Logger) error {
 				started, err := pool.Start(ctx, full, log)
 				if err == nil {
 					p = newPoolActor(name, cfg, started)
@@ -226,7 +231,7 @@ func (s *Set) start(ctx context.Context, c *change, b *pool.Barrier) error {
 			}
 		}
 	}
-	err := launch(s.node, c.name, c.cfg, s.log, func(cfg pool.Config, log *slog.Logger) error {
+	err := s.launch(c.name, c.cfg, func(cfg pool.Config, log *slog.Logger) error {
 		started, err := pool.Start(ctx, cfg, log)
 		if err == nil {
 			c.next = newPoolActor(c.name, c.cfg, started)
@@ -247,7 +252,7 @@ func (s *Set) start(ctx context.Context, c *change, b *pool.Barrier) error {
 // registered before the old one leaves.
 func (s *Set) roll(ctx context.Context, c *change, b *pool.Barrier) error {
 	p := c.old
-	err := launch(s.node, c.name, c.cfg, s.log, func(cfg pool.Config, _ *slog.Logger) error {
+	err := s.launch(c.name, c.cfg, func(cfg pool.Config, _ *slog.Logger) error {
 		old, err := p.pool.ReloadAt(ctx, cfg, b)
 		if err == nil {
 			p.cfg, p.outdated = c.cfg, cmp.Or(p.outdated, old)

@@ -1,0 +1,194 @@
+package parent
+
+import (
+	"context"
+	"errors"
+	"net/url"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+const (
+	// tieTimeout is how long a request waits for the node of its parent before it begins.
+	tieTimeout = 2 * time.Second
+	// askTimeout is how long a cancel waits for that node to say whether the parent was canceled first.
+	askTimeout = time.Second
+	// maxNodes limits the nodes that a [Watcher] remembers.
+	maxNodes = 4096
+)
+
+// A Job names a parent.
+type Job struct {
+	ID   identity.UUID
+	Node string // The name of its node. It only saves a search.
+}
+
+// Parse reads ID@NODE, where ID is a whole id and NODE may be percent-encoded.
+func Parse(text string) (job Job, err error) {
+	id, node, _ := strings.Cut(text, "@")
+	if job.Node, err = url.PathUnescape(node); err != nil || node == "" || job.ID.UnmarshalText([]byte(id)) != nil {
+		return Job{}, errors.New("want JOB_ID@NODE, with the whole id")
+	}
+	return job, nil
+}
+
+// A Watcher ties requests to their parents. Its zero value is ready for use.
+type Watcher struct {
+	mu    sync.Mutex
+	nodes map[string]identity.NodeID // By name: the node on which a parent was found last.
+}
+
+// A Tie connects one request to its parent. A nil *Tie stands for a request without one.
+type Tie struct {
+	wg    sync.WaitGroup
+	stop  context.CancelFunc // Ends the watch.
+	ask   func()             // Closes asked.
+	asked chan struct{}      // Closed when the request wants to know now whether its parent is canceled.
+	begun func()             // Lets the request begin.
+	done  chan struct{}      // Closed when the watch has ended. Until then, the fields below belong to its goroutine.
+
+	owner  string
+	cancel *cluster.Canceled
+}
+
+// Tie watches job for the request that runs in ctx, and calls cancel if the job is canceled. The caller must close the
+// result. If the job cannot be found, the request just has no parent: it still ends when its client disconnects.
+func (w *Watcher) Tie(ctx context.Context, n *cluster.Node, job Job, cancel func(cause error)) *Tie {
+	// The node watches in its own name, so that the watch does not count as work of the request's owner.
+	watching, stop := context.WithCancel(context.Background())
+	begun, asked := make(chan struct{}), make(chan struct{})
+	t := &Tie{
+		stop: stop, asked: asked, done: make(chan struct{}),
+		ask: sync.OnceFunc(func() { close(asked) }), begun: sync.OnceFunc(func() { close(begun) }),
+	}
+	t.wg.Go(func() {
+		defer close(t.done)
+		defer t.begun()
+		if w.watch(watching, n, job, t); t.cancel != nil && ctx.Err() == nil {
+			record(ctx, n, t.cancel)
+			cancel(t.cancel)
+		}
+	})
+	// Without this wait, a parent that is killed now could be gone before the watch has reached it.
+	select {
+	case <-begun:
+	case <-ctx.Done():
+	case <-time.After(tieTimeout):
+	}
+	return t
+}
+
+// watch finds the node of job, and watches the job there.
+func (w *Watcher) watch(ctx context.Context, n *cluster.Node, job Job, t *Tie) {
+	node := w.guess(n, job.Node)
+	if node != (identity.NodeID{}) && t.watchAt(ctx, n, node, job.ID) {
+		return
+	}
+	found, err := n.Locate(ctx, job.ID.String())
+	if err != nil || found[0].Context != job.ID || found[0].Actor.Node == node {
+		return
+	}
+	node = found[0].Actor.Node
+	w.remember(node)
+	t.watchAt(ctx, n, node, job.ID)
+}
+
+// guess returns the node that probably has that name, or zero.
+func (w *Watcher) guess(n *cluster.Node, name string) identity.NodeID {
+	if own := n.ID().Node; own.Name == name {
+		return own
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.nodes[name]
+}
+
+func (w *Watcher) remember(node identity.NodeID) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.nodes == nil || len(w.nodes) >= maxNodes {
+		w.nodes = make(map[string]identity.NodeID)
+	}
+	w.nodes[node.Name] = node
+}
+
+// watchAt watches the job id on node until the job is canceled or has ended. It reports false if the job may be on
+// another node.
+func (t *Tie) watchAt(ctx context.Context, n *cluster.Node, node identity.NodeID, id identity.UUID) (isSettled bool) {
+	// A node that does not answer must not hold up the end of the request.
+	p := n.Service(node, service).WithCancelGrace(askTimeout)
+	packed, err := watch.Open(ctx, p, id, func(ctx context.Context, c *cluster.Parent[cluster.None, cluster.None, []byte], owner *string) error {
+		if isSettled = owner != nil; !isSettled {
+			return nil
+		}
+		t.owner = *owner
+		t.begun()
+		return t.await(ctx, c)
+	})
+	if len(packed) > 0 {
+		cause, _ := fault.Unmarshal(packed) // If it is unreadable, the request ends by its disconnect.
+		t.cancel, _ = errors.AsType[*cluster.Canceled](cause)
+	}
+	return isSettled || p.Refused(err, cluster.ErrNotFound) // Nodes of earlier releases lack the service.
+}
+
+// await waits for the result of c. It asks for that result at once when the request wants it.
+func (t *Tie) await(ctx context.Context, c *cluster.Parent[cluster.None, cluster.None, []byte]) error {
+	ctx, stop := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer stop()
+	wg.Go(func() {
+		select {
+		case <-t.asked:
+			_ = c.CloseSend(ctx) // It fails only if the result or an error is there already.
+		case <-ctx.Done():
+		}
+	})
+	_, err := c.Result(ctx)
+	return err
+}
+
+// record adds the step from the parent to the request that runs in ctx to the journal, for node explain.
+func record(ctx context.Context, n *cluster.Node, c *cluster.Canceled) {
+	me, _ := cluster.Self(ctx)
+	e := journal.Event{Kind: journal.CancelReached, Actor: me, Peer: c.Canceller, Canceller: c.Canceller, Reason: c.Reason(), Wave: c.Wave, Hop: c.Hop}
+	if first := c.Origin(); first != c {
+		e.Cause, e.Origin, e.OriginReason = first.Error(), first.Canceller, first.Reason()
+	}
+	n.Journal().Add(&e)
+}
+
+// Cause returns the cause with which to cancel a request whose client has left or asks for that: the parent's cancel
+// if there is one, and otherwise own. A canceled job may drop its requests before the watch has reported the cancel, so
+// Cause asks the parent's node, which ends the watch.
+func (t *Tie) Cause(own error) error {
+	if t == nil {
+		return own
+	}
+	t.ask()
+	select {
+	case <-t.done:
+		if t.cancel != nil {
+			return t.cancel
+		}
+	case <-time.After(askTimeout):
+	}
+	return own
+}
+
+// Close ends the watch. If the parent was canceled, it returns the name of the caller that has started the parent.
+func (t *Tie) Close() (owner string, wasCanceled bool) {
+	if t == nil {
+		return "", false
+	}
+	t.stop()
+	t.wg.Wait()
+	return t.owner, t.cancel != nil
+}
