@@ -17,9 +17,10 @@ import (
 // client of its gateway.
 type worked struct {
 	*program
-	url  string
-	exec *program
-	http *http.Response
+	url       string
+	registrar string
+	exec      *program
+	http      *http.Response
 }
 
 // work starts such a node, whose jobs count down from that number.
@@ -27,6 +28,7 @@ func work(t *testing.T, from string) *worked {
 	t.Helper()
 	r := serve(t)
 	w := &worked{program: start(t, nil, "node", "run", "--config", sample, "--join", r.NATS, "--http", anyPort, "--name", "worker")}
+	w.registrar = r.HTTP
 	w.url = w.prints(1, `"msg":"http","url":"([^"]+)"`)[1]
 	testkit.Eventually(t, "readiness", func() bool { return isReady(w.url) })
 	w.exec = start(t, []string{"TANDEM_CLUSTER=" + r.NATS}, "node", "exec", "countdown", "--", from)
@@ -86,5 +88,32 @@ func TestDrain_isCutShort(t *testing.T) {
 				t.Errorf("the other process got %s, want why: %s", text, tt.why)
 			}
 		})
+	}
+}
+
+// An operator drains a node from elsewhere, and then ends the drain early. The callers learn who did that, and why.
+func TestDrain_byAnOperator(t *testing.T) {
+	w := work(t, "1000")
+	env := []string{"REGISTRAR_ADDR=" + w.registrar, "TANDEM_AS=alice"}
+	for _, wrong := range [][]string{{"--node", ""}, {"--grace", "1h"}, {"--node", "worker", "--grace", "-1s"}} {
+		if _, stderr, code := run(t, env, "registrar", append([]string{"drain"}, wrong...)...); code != 2 {
+			t.Errorf("%q: exit code %d, want a usage error: %s", wrong, code, stderr)
+		}
+	}
+	waiting := start(t, env, "registrar", "drain", "--node", "worker", "--grace", "8h")
+	waiting.prints(1, `^worker +[78]h`)
+	w.prints(1, `"msg":"node draining"`)
+	if _, stderr, code := run(t, env, "registrar", "drain", "--node", "worker", "--grace", "0", "--reason", "new driver"); code != 0 {
+		t.Errorf("exit code %d: %s", code, stderr)
+	}
+	if node, command := w.wait(), waiting.wait(); node != 0 || command != 0 {
+		t.Errorf("the node exits with %d, the waiting command with %d", node, command)
+	}
+	<-w.exec.eof
+	body, _ := io.ReadAll(w.http.Body)
+	for _, text := range []string{strings.Join(w.exec.printed(), "\n"), string(body)} {
+		if !strings.Contains(text, "its node was drained at the request of alice: new driver") {
+			t.Errorf("a caller got %s", text)
+		}
 	}
 }

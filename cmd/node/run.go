@@ -21,6 +21,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/memlimit"
+	"github.com/tandem-actors/tandem/internal/node/drain"
 	"github.com/tandem-actors/tandem/internal/node/gateway"
 	"github.com/tandem-actors/tandem/internal/node/mcptool"
 	"github.com/tandem-actors/tandem/internal/node/pool"
@@ -54,6 +55,7 @@ type runner struct {
 	insecure bool
 	child    bool                   // whether node local has started this process
 	ready    func(childReady) error // tells node local that this child is ready
+	systemd  drain.Systemd
 	level    slog.Level
 	pools    poolset.Configs
 	tools    mcptool.Set
@@ -91,7 +93,7 @@ SIGTERM drains the node: /readyz fails, new work goes to other nodes, requests t
 wait for a worker are refused, and running work may finish within --drain-grace. Then
 the node cancels what still runs, tells the callers why, and leaves the cluster.
 SIGINT (Ctrl-C), SIGHUP or a second signal skips the drain. One more signal ends the
-process at once.`,
+process at once. "registrar drain --node NAME" drains a node from another machine.`,
 		Args: cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) error { return r.run(cmd) },
 	}
@@ -108,7 +110,7 @@ func addRunner(cmd *cobra.Command) *runner {
 	cmd.Flags().StringVar(&r.name, "name", "", "name of the node (default: a generated one)")
 	cmd.Flags().DurationVar(&r.joinTimeout, "join-timeout", joinTimeout, "how long to wait for the cluster's NATS server")
 	cmd.Flags().DurationVar(&r.grace, "cancel-grace", 3*time.Second, "how long canceled tasks may take to end before the node gives up on them, like 500ms")
-	cmd.Flags().DurationVar(&r.drain, "drain-grace", 30*time.Second, "how long running work may continue after SIGTERM; 0 cancels it at once")
+	cmd.Flags().DurationVar(&r.drain, "drain-grace", 30*time.Second, "how long running work may continue when the node drains, like 8h; 0 cancels it at once")
 	cmd.Flags().IntVar(&r.tasks, "max-tasks", 100000, "how many endpoints may run at once; further calls fail because the node is busy")
 	cmd.Flags().IntVar(&r.buffer, "buffer", 64, "message buffer of each stream: how many unread messages it holds")
 	cmd.Flags().TextVar(&r.message, "max-message", pool.Bytes(64<<20), "largest `size` of an argument, a result or a message of a stream")
@@ -140,6 +142,7 @@ func (r *runner) run(cmd *cobra.Command) error {
 		return err
 	}
 	ctx := cmd.Context()
+	r.systemd = drain.TakeSystemd()
 	if r.child {
 		_, answer, err := process.Task()
 		if err != nil {
@@ -191,15 +194,25 @@ func (r *runner) serve(ctx context.Context, n *cluster.Node, f *httpServer, relo
 	if err != nil {
 		return errors.Join(err, n.Close())
 	}
+	running, stopRunning := context.WithCancelCause(ctx)
+	defer stopRunning(nil)
+	drainer, err := drain.Offer(n, r.drain, func(asked drain.Request) { stopRunning(fmt.Errorf("draining %v", asked)) })
+	if err != nil {
+		return errors.Join(err, n.Close())
+	}
+	defer r.holdSystemd(ctx, log)()
 	why := errStopping
 	pools := poolset.New(n, log)
 	if err = r.spawn(ctx, n, pools, f, log); err == nil {
 		f.use(n)
-		reloads.run(ctx, pools, f, log)
-		log.Info("stopping", slog.String("reason", context.Cause(ctx).Error()))
-		if cli.IsTerminated(ctx) && !r.child && r.drain > 0 {
+		reloads.run(running, pools, f, log)
+		log.Info("stopping", slog.String("reason", context.Cause(running).Error()))
+		if r.allowsDrain(ctx) {
+			drainer.Begin()
+		}
+		if begun, _ := drainer.State(); begun {
 			f.refuseWaiting()
-			abort, why = r.drainNode(n, log, abort), errDrained
+			abort, why = r.drainNode(ctx, drainer, log, abort)
 		}
 	}
 	manager.Stop(why)
@@ -216,6 +229,9 @@ func (r *runner) serve(ctx context.Context, n *cluster.Node, f *httpServer, relo
 		var wg sync.WaitGroup
 		var failure error
 		wg.Go(func() { failure = pools.Stop(limited, why) })
+		if why != errStopping && why != errDrained {
+			wg.Wait() // The cause of the node's own cancel would not name the operator.
+		}
 		err := n.Close()
 		wg.Wait()
 		manager.Wait()
@@ -228,43 +244,6 @@ func (r *runner) serve(ctx context.Context, n *cluster.Node, f *httpServer, relo
 		return errors.Join(err, errors.New("exited without telling the cluster"))
 	}
 }
-
-// drainNode waits until running work has ended, the drain grace is over, or abort is closed. It returns the channel
-// that aborts the rest of the shutdown. That is nil if abort has ended the drain; the next signal then ends the
-// process.
-func (r *runner) drainNode(n *cluster.Node, log *slog.Logger, abort <-chan struct{}) (next <-chan struct{}) {
-	ctx, stop := context.WithTimeoutCause(context.Background(), r.drain, fmt.Errorf("it did not end within %v", r.drain))
-	defer stop()
-	drained := make(chan error, 1)
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	wg.Go(func() { drained <- n.Drain(ctx) })
-	select {
-	case err := <-drained:
-		if err != nil {
-			log.Warn("canceling what still runs", slog.String("reason", err.Error()))
-		}
-		return abort
-	case <-abort:
-		stop()
-		return nil
-	}
-}
-
-// A stopError is the cause with which a stopping node cancels its pools. The node's own cancel may reach a caller
-// first, so both have the same text and match [cluster.ErrClosed].
-type stopError string
-
-const (
-	errStopping stopError = "the node is stopping"
-	errDrained  stopError = "its node was drained"
-)
-
-// Error returns the reason.
-func (e stopError) Error() string { return string(e) }
-
-// Unwrap returns [cluster.ErrClosed].
-func (stopError) Unwrap() error { return cluster.ErrClosed }
 
 // spawn starts the actors and pools, and reports to node local that the node is ready.
 func (r *runner) spawn(ctx context.Context, n *cluster.Node, pools *poolset.Set, f *httpServer, log *slog.Logger) error {

@@ -102,36 +102,3 @@ func nodeOf(ctx context.Context, c *httpapi.Client, text string) (identity.UUID,
 		return identity.UUID{}, cli.Errorf(cli.Usage, "give --node the uuid of one: "+strings.Join(uuids, ", "), "%d nodes are named %q", len(matches), text)
 	}
 }
-
-func drainCommand() *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "drain",
-		Short: "Prepare to stop a registrar",
-		Long: `Prepare to stop a registrar. It is no longer ready, and leaves queries and
-evictions to the other registrars, but still answers lists. Then stop its
-process with a signal.
-
-If the cluster has keys, this needs a token with the scope admin. Without keys,
-it works only on the host of the registrar.`,
-	}
-	a := addAsker(cmd, changeTimeout)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if len(a.addrs) != 1 {
-			return cli.Errorf(cli.Usage, "give the address of the one to drain", "--registrar names %d registrars", len(a.addrs))
-		}
-		result, err := ask(cmd.Context(), a, func(ctx context.Context, c *httpapi.Client) (httpapi.Drained, error) { return c.Drain(ctx) })
-		if err != nil {
-			return err
-		}
-		if err := a.out.Print(cmd.OutOrStdout(), drained(result)); err != nil {
-			return err
-		}
-		if result.Others == 0 {
-			a.remark("registrar %s sees no other registrar; until one starts, nodes find only actors that they know already", result.Registrar)
-			return nil
-		}
-		a.remark("registrar %s still answers lists; stop its process when the others have taken over", result.Registrar)
-		return nil
-	}
-	return cmd
-}

@@ -11,6 +11,9 @@ ring: 10.0.0.4:7947
 # Other nodes connect to this port directly, at the address above.
 direct: 0.0.0.0:7949
 actors: [echo]
+limits:
+  # How long running jobs may go on when the node is stopped or restarted. Other nodes take new work meanwhile.
+  drain_grace: 1h
 
 # Give every pool a user. Otherwise its jobs run as tandem, and can read the keys.
 # pools:

@@ -148,8 +148,9 @@ node:
   direct: true
   # How long a stopping node still accepts work, until all of Kubernetes has noticed.
   preStopGrace: 5s
-  # After that, how long running work may continue while other nodes take new work. The rest is canceled.
-  drainGrace: 30s
+  # After that, how long running work may continue while other nodes take new work, like 8h. The pod ends as soon as its
+  # work has ended. The rest is canceled.
+  drainGrace: 1h
   # How long canceled work may take to end. The chart computes the pods' terminationGracePeriodSeconds from these
   # three values and the ladders of pools.
   cancelGrace: 3s

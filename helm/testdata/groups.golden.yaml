@@ -361,7 +361,7 @@ spec:
       serviceAccountName: "tandem"
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 46
+      terminationGracePeriodSeconds: 3616
       securityContext:
         runAsNonRoot: true
         seccompProfile:
@@ -402,7 +402,7 @@ spec:
             - --join-timeout=2m # They start at the same time.
             - --http=:8080
             - --ring=[$(POD_IP)]:7947
-            - --drain-grace=30s
+            - --drain-grace=1h
             - --cancel-grace=3s
             - "--actor=echo"
             - "--actor=searcher"
@@ -532,7 +532,7 @@ spec:
       serviceAccountName: "tandem"
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 216
+      terminationGracePeriodSeconds: 3786
       securityContext:
         runAsNonRoot: true
         seccompProfile:
@@ -570,7 +570,7 @@ spec:
             - --join-timeout=2m # They start at the same time.
             - --http=:8080
             - --ring=[$(POD_IP)]:7947
-            - --drain-grace=30s
+            - --drain-grace=1h
             - --cancel-grace=1m30s
             - --link-timeout=10s
             - --config=/etc/tandem/settings/node.yaml

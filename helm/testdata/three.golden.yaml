@@ -291,7 +291,7 @@ spec:
       serviceAccountName: "tandem"
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 46
+      terminationGracePeriodSeconds: 3616
       securityContext:
         fsGroup: 65532
         runAsGroup: 65532
@@ -333,7 +333,7 @@ spec:
             - --join-timeout=2m # They start at the same time.
             - --http=:8080
             - --ring=[$(POD_IP)]:7947
-            - --drain-grace=30s
+            - --drain-grace=1h
             - --cancel-grace=3s
             - "--actor=echo"
           ports:

@@ -73,6 +73,7 @@ var layers = [][]string{
 	{"cluster/internal/locate", "cluster/internal/sharing"},
 	{"cluster"},
 	{"internal/node/parent"},
+	{"internal/node/drain"},
 	{
 		"builtin/echo",
 		"builtin/search",

@@ -124,7 +124,7 @@ because Helm renders them in any order. */}}
 {{- define "tandem.complete" -}}
 {{- $service := dict "service" (dict "type" "ClusterIP") "ingress" dict "httpRoute" dict -}}
 {{- $registrar := merge (dict "preStopGrace" "3s") (deepCopy $service) -}}
-{{- $node := dict "kind" "Deployment" "preStopGrace" "5s" "drainGrace" "30s" "cancelGrace" "3s" -}}
+{{- $node := dict "kind" "Deployment" "preStopGrace" "5s" "drainGrace" "1h" "cancelGrace" "3s" -}}
 {{- $_ := merge $node (dict "autoscaling" (dict "minReplicas" 2 "maxReplicas" 10) "updateStrategy" dict) -}}
 {{- $nats := dict "credentials" (dict "key" "nats.creds") -}}
 {{- $rest := dict "commonLabels" dict "networkPolicy" (dict "egress" dict) "serviceMonitor" (dict "labels" dict) -}}

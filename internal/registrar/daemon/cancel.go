@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/node/drain"
 	"github.com/tandem-actors/tandem/internal/registrar/dashboard"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
@@ -22,30 +23,45 @@ const dashboardName = "dashboard"
 const cancelTimeout = 8 * time.Second
 
 // canceller returns the function that cancels actors and contexts for API clients and dashboard users.
-//
-// Only nodes can cancel, so each cancel starts a node and closes it: that takes some 15 ms.
-// A node that stayed would be in every list, count and picture of the cluster's nodes.
 func (r *registrar) canceller(url string) func(context.Context, dashboard.Cancel) error {
 	return func(ctx context.Context, c dashboard.Cancel) error {
 		ctx, stop := context.WithTimeout(ctx, cancelTimeout)
 		defer stop()
-		bus, err := transport.Dial(ctx, r.dialConfig(url, dashboardName, 0))
-		if err != nil {
-			return fmt.Errorf("join the cluster: %w", err)
-		}
-		n, err := cluster.Start(ctx, cluster.Config{Name: dashboardName, Bus: bus, Realm: r.cfg.Realm, Logger: r.cfg.Logger})
-		if err != nil {
-			return fmt.Errorf("join the cluster: %w", errors.Join(err, bus.Close()))
-		}
-		defer func() {
-			if err := n.Close(); err != nil { // Only log the error: it does not change the result of the cancel.
-				r.cfg.Logger.Warn("node of the dashboard did not close", slog.Any("error", err))
-			}
-		}()
-		ctx = n.As(ctx, c.By, identity.New())
-		r.cfg.Logger.Info("dashboard cancels", slog.String("actor", c.Actor.String()), slog.String("id", c.ID), slog.String("owner", c.Owner), slog.Bool("all", c.All), slog.String("by", c.By), slog.String("reason", c.Reason))
-		return cancel(ctx, n, c)
+		return r.withNode(ctx, url, func(n *cluster.Node) error {
+			r.cfg.Logger.Info("dashboard cancels", slog.String("actor", c.Actor.String()), slog.String("id", c.ID), slog.String("owner", c.Owner), slog.Bool("all", c.All), slog.String("by", c.By), slog.String("reason", c.Reason))
+			return cancel(n.As(ctx, c.By, identity.New()), n, c)
+		})
 	}
+}
+
+// drainer returns the function that drains nodes for API clients.
+func (r *registrar) drainer(url string) func(context.Context, identity.NodeID, drain.Request) (time.Duration, error) {
+	return func(ctx context.Context, node identity.NodeID, request drain.Request) (left time.Duration, err error) {
+		err = r.withNode(ctx, url, func(n *cluster.Node) (err error) {
+			left, err = drain.Ask(ctx, n, node, request)
+			return err
+		})
+		return left, err
+	}
+}
+
+// withNode calls f with a new node, because only nodes can cancel and call. Starting and closing it takes some 15 ms.
+// A node that stayed would be in every list, count and picture of the cluster's nodes.
+func (r *registrar) withNode(ctx context.Context, url string, f func(*cluster.Node) error) error {
+	bus, err := transport.Dial(ctx, r.dialConfig(url, dashboardName, 0))
+	if err != nil {
+		return fmt.Errorf("join the cluster: %w", err)
+	}
+	n, err := cluster.Start(ctx, cluster.Config{Name: dashboardName, Bus: bus, Realm: r.cfg.Realm, Logger: r.cfg.Logger})
+	if err != nil {
+		return fmt.Errorf("join the cluster: %w", errors.Join(err, bus.Close()))
+	}
+	defer func() {
+		if err := n.Close(); err != nil { // Only log the error: it does not change the result of f.
+			r.cfg.Logger.Warn("node of the dashboard did not close", slog.Any("error", err))
+		}
+	}()
+	return f(n)
 }
 
 // cancel cancels what c names, through n.

@@ -32,7 +32,7 @@ var routeScopes = map[string]keys.Scope{
 	"DELETE /v1/contexts": keys.Cancel, "DELETE /v1/contexts/{id}": keys.Cancel, "POST /dashboard/cancel/{uuid}": keys.Cancel,
 
 	"GET /v1/runs/{id}/output":    keys.Admin, // Or two scopes of its owner, see TestRuns_outputIsForItsOwnerAndAdmins.
-	"POST /v1/nodes/{uuid}/evict": keys.Admin, "POST /v1/drain": keys.Admin,
+	"POST /v1/nodes/{uuid}/evict": keys.Admin, "POST /v1/nodes/{uuid}/drain": keys.Admin, "POST /v1/drain": keys.Admin,
 }
 
 func TestAccess_everyRouteWithEveryScope(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/keys"
+	"github.com/tandem-actors/tandem/internal/node/drain"
 	"github.com/tandem-actors/tandem/internal/registrar/dashboard"
 	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/journal"
@@ -42,6 +43,8 @@ type Config struct {
 	TraceURL string
 	// Cancel cancels an actor or a context for a client. If nil, clients cannot cancel.
 	Cancel func(ctx context.Context, c dashboard.Cancel) error
+	// DrainNode asks a node to drain, as [drain.Ask] does. If nil, clients cannot drain nodes.
+	DrainNode func(ctx context.Context, node identity.NodeID, r drain.Request) (time.Duration, error)
 	// ReadOnly says that users of the dashboard may not cancel anything there.
 	ReadOnly bool
 	// Ready returns why /readyz shall fail, or nil. If nil, the server is

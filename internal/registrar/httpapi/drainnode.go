@@ -1,0 +1,86 @@
+package httpapi
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/node/drain"
+	"github.com/tandem-actors/tandem/internal/web"
+)
+
+// A NodeDrain says how to drain a node, and for whom.
+type NodeDrain struct {
+	Grace  string `json:"grace,omitempty" maxLength:"32" doc:"How long running work may go on, like 8h. The default is the node's --drain-grace."`
+	Reason string `json:"reason,omitempty" maxLength:"255" doc:"Shown to the callers of work that is canceled."`
+	By     string `json:"by,omitempty" maxLength:"255" doc:"For whom the client asks, as others see it: after the name in its token and a slash. It is not checked."`
+}
+
+// DrainingNode says which node drains.
+type DrainingNode struct {
+	API   string          `json:"api" enum:"v1"`
+	Node  identity.NodeID `json:"node"`
+	Until time.Time       `json:"until" doc:"When the node cancels the work that still runs."`
+}
+
+func drainNodeOperation() huma.Operation {
+	return change("drain-node", "/v1/nodes/{uuid}/drain", "Drain a node",
+		"The node takes no new work, lets running work finish, and exits. The answer comes at once. Another request can shorten the drain, but not lengthen it. "+
+			"Status 409 means that the node cannot be drained this way.",
+		http.StatusNotFound, http.StatusConflict, http.StatusBadGateway)
+}
+
+type drainNodeInput struct {
+	UUID uuidParam `path:"uuid"`
+	Body NodeDrain `required:"false"`
+}
+
+func (s *Server) drainNode(ctx context.Context, in *drainNodeInput) (*answer[DrainingNode], error) {
+	id, err := in.UUID.parse("path.uuid")
+	if err != nil {
+		return nil, err
+	}
+	request := drain.Request{By: web.Caller(web.For(ctx, in.Body.By)), Reason: in.Body.Reason}
+	if in.Body.Grace != "" {
+		grace, err := time.ParseDuration(in.Body.Grace)
+		if err != nil || grace < 0 {
+			return nil, web.Problemf(http.StatusUnprocessableEntity, "invalid", "grace %q: want a duration like 30s or 8h", in.Body.Grace)
+		}
+		request.Grace = &grace
+	}
+	nodes := s.cfg.Registrar.Nodes()
+	i := slices.IndexFunc(nodes, func(n discovery.NodeRecord) bool { return n.Node.UUID == id && n.State != discovery.StateEvicted })
+	if i < 0 || s.cfg.DrainNode == nil {
+		return nil, web.Problemf(http.StatusNotFound, "not-found", "no node has uuid %v", id)
+	}
+	node := nodes[i].Node
+	ctx, stop := context.WithTimeout(ctx, changeTimeout)
+	defer stop()
+	switch left, err := s.cfg.DrainNode(ctx, node, request); {
+	case errors.Is(err, fault.ErrNotFound):
+		return nil, web.Problemf(http.StatusConflict, "cannot-drain", "%s is a program of your own, a command, or a node of an earlier release", node.Name).
+			WithHint("stop it on its machine; node run drains after SIGTERM")
+	case err != nil:
+		return nil, web.Problemf(http.StatusBadGateway, "unreachable", "%s may not drain: %v", node.Name, err).WithHint("try again in a moment")
+	default:
+		return &answer[DrainingNode]{DrainingNode{apiVersion, node, time.Now().Add(left).UTC()}}, nil
+	}
+}
+
+// DrainNode makes a node drain and then exit. It does not wait for that.
+func (c *Client) DrainNode(ctx context.Context, node identity.UUID, how NodeDrain) (DrainingNode, error) {
+	body, err := json.Marshal(how)
+	if err != nil {
+		return DrainingNode{}, fmt.Errorf("encode request: %w", err)
+	}
+	return ask[DrainingNode](ctx, c, request{method: http.MethodPost, path: "v1/nodes/" + node.String() + "/drain", body: body})
+}
