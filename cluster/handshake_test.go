@@ -93,7 +93,7 @@ func TestHandshake_B06_startedIsEnteredBehindAFailure(t *testing.T) {
 		p := spawnOn(t, a, b, stream.Serve(func(ctx context.Context, c *child, arg int) (string, error) {
 			return "", errors.Join(c.Started(ctx, arg), errOwn)
 		}))
-		c.FaultAll(clustertest.Fault{Delay: time.Millisecond, Jitter: 20 * time.Millisecond})
+		c.FaultAll(clustertest.Fault{Delay: time.Millisecond, Reorder: 0.5}) // Jitter alone would keep the order.
 		behind := 0
 		for i := range 50 {
 			entered := false
