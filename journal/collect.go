@@ -31,6 +31,9 @@ type CollectorConfig struct {
 	Call time.Duration
 	// Logger gets the number of missed events. If nil, nothing is logged.
 	Logger *slog.Logger
+	// History gets what should last. If nil, the collector remembers the latest runs for a [RunIndex], and leaves the
+	// reports of nodes to other collectors.
+	History History
 }
 
 // Limits and intervals of a collector.
@@ -161,10 +164,14 @@ func (c *Collector) poll() {
 
 // receive handles a batch that a node published. If events before the batch are missing, it queues the gap
 // for the fetchers.
-func (c *Collector) receive(subject, _ string, data []byte) {
+func (c *Collector) receive(subject, reply string, data []byte) {
 	var b batch
 	if err := decoder.Unmarshal(data, &b); err != nil || b.check(c.subjects.sender(subject)) != nil {
 		return // Only a faulty node sends an invalid batch.
+	}
+	if b.Report != nil {
+		c.receiveReport(b.Node, b.Report, reply)
+		return
 	}
 	last := c.advance(&b)
 	if b.After > last {
@@ -221,9 +228,7 @@ func (c *Collector) add(b *batch, last uint64) {
 		if e := &b.Events[i]; e.Seq > last {
 			c.ring.Add(e, e.isRoutine())
 			c.cancels.add(e)
-			if e.isOfRun() {
-				c.runs.put(e.run())
-			}
+			c.remember(e)
 			added++
 		}
 	}

@@ -19,7 +19,7 @@ func IsOwnedBy(name, owner string) bool { return name == owner || strings.HasPre
 // has a name for which [IsOwnedBy] is true. The work of registered actors and of services is left out.
 // Registrars of earlier releases do not answer.
 func LocateOwned(ctx context.Context, bus Bus, realm, owner string) (found Located, err error) {
-	answer, err := bus.Request(ctx, newSubjects(realm).owned(), []byte(owner))
+	answer, err := askRegistrars(ctx, bus, newSubjects(realm).owned(), []byte(owner), slowSearch)
 	if err != nil {
 		return found, err
 	}

@@ -42,15 +42,18 @@ type Node struct {
 	running   func(limit int) (oldest []Event, total int)
 	published uint64        // The number of the last published event. Only Publish uses it.
 	polled    chan struct{} // Signals that a collector has polled for that number.
+	outbox    outbox
 
 	mu    sync.Mutex // Guards what follows.
 	pools map[identity.UUID]func() Pool
 	runs  RunKeeper // Nil if the node keeps no runs.
+	// ballots has a channel for each claim that waits for votes, by its Attempt. It is nil until the first claim.
+	ballots map[identity.UUID]chan Vote
 }
 
 // NewNode returns the empty journal of a node.
 func NewNode(id identity.NodeID) *Node {
-	return &Node{id: id, ring: NewRing[Event](nodeSize, nodeRoutine), polled: make(chan struct{}, 1)}
+	return &Node{id: id, ring: NewRing[Event](nodeSize, nodeRoutine), polled: make(chan struct{}, 1), outbox: newOutbox()}
 }
 
 // Add records a copy of e. If e has no time, it happened now. Add does not wait, and allocates only
@@ -96,8 +99,11 @@ func (n *Node) Serve(bus Bus, realm string, running func(limit int) (oldest []Ev
 }
 
 // Publish publishes new events in batches until ctx is done, and then flushes the remaining ones. While the
-// node has no connection, it keeps the events and retries.
+// node has no connection, it keeps the events and retries. It also delivers the reports of runs.
 func (n *Node) Publish(ctx context.Context) {
+	var reporting sync.WaitGroup
+	defer reporting.Wait()
+	reporting.Go(func() { n.deliver(ctx) })
 	pause := time.NewTimer(0)
 	defer pause.Stop()
 	for {

@@ -53,7 +53,7 @@ func (p *pastRuns) find(q *RunQuery) (found []Run) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, r := range p.all {
-		if q.selects(&r) {
+		if q.Selects(&r) {
 			found = append(found, r)
 		}
 	}
@@ -71,7 +71,7 @@ type RunIndex struct {
 // Serve answers nodes until stop is called.
 func (x *RunIndex) Serve() (stop func(), err error) {
 	bus := x.Collector.cfg.Bus
-	return serveSearches(bus, x.Collector.subjects.runs(), func(data []byte) []byte {
+	return serveSearches(bus, x.Collector.subjects.runs(), locateSearches, func(data []byte) []byte {
 		var q RunQuery
 		if decoder.Unmarshal(data, &q) != nil {
 			return nil
@@ -86,7 +86,7 @@ func (x *RunIndex) Serve() (stop func(), err error) {
 
 // Find returns the runs that q selects.
 func (x *RunIndex) Find(q RunQuery) RunList {
-	all, _ := q.list(func(q RunQuery) (RunList, error) { return x.page(q), nil })
+	all, _ := q.List(func(q RunQuery) (RunList, error) { return x.page(q), nil })
 	return all
 }
 
@@ -157,7 +157,7 @@ func (q *RunQuery) merge(past []Run, answers []*batch, silent []identity.NodeID,
 		}
 	}
 	maps.DeleteFunc(all, func(id identity.UUID, _ Run) bool { return isOlder(id, end) })
-	page := q.page(slices.Collect(maps.Values(all)))
+	page := q.Page(slices.Collect(maps.Values(all)))
 	page.More = page.More || end != identity.UUID{}
 	page.Keepers, page.Doubt = keepers[:min(len(keepers), maxKeepers)], doubt
 	if len(silent) > 0 {

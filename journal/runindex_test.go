@@ -22,10 +22,10 @@ func TestRunQuery_listsEachRunOnce(t *testing.T) {
 			past.put(r)
 		}
 		q := RunQuery{Limit: rapid.IntRange(1, 50).Draw(t, "limit")}
-		list, _ := q.list(func(q RunQuery) (RunList, error) {
+		list, _ := q.List(func(q RunQuery) (RunList, error) {
 			var answers []*batch
 			for i, n := range nodes[:2] {
-				page := q.page(slices.Clone(on[i]))
+				page := q.Page(slices.Clone(on[i]))
 				for range rapid.IntRange(0, 3).Draw(t, "halvings") {
 					page.halve()
 				}

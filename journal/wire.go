@@ -32,18 +32,23 @@ type Bus interface {
 //	tandem.<realm>.n.<node>.events       asks node for more
 //	tandem.<realm>.api.locate            asks a registrar what has an id
 //	tandem.<realm>.api.owned             asks a registrar for the work of an owner
-//	tandem.<realm>.api.runs              asks a registrar for runs
+//	tandem.<realm>.api.runs              asks a registrar of any release for runs
+//	tandem.<realm>.api.history           asks a registrar for runs, a record or a key
+//	tandem.<realm>.api.<name>_all        asks all registrars, after the one that got the question was slow
+//	tandem.<realm>.n.<node>.votes        answers of registrars to the node's claims of keys
 type subjects struct{ prefix string }
 
 func newSubjects(realm string) subjects {
 	return subjects{namespace.Of(cmp.Or(realm, identity.DefaultRealm))}
 }
 
-func (s subjects) poll() string               { return s.prefix + "events" }
-func (s subjects) locate() string             { return s.prefix + "api.locate" }
-func (s subjects) owned() string              { return s.prefix + "api.owned" }
-func (s subjects) runs() string               { return s.prefix + "api.runs" }
-func (s subjects) batches(node string) string { return s.prefix + "events." + node }
+func (s subjects) poll() string                    { return s.prefix + "events" }
+func (s subjects) locate() string                  { return s.prefix + "api.locate" }
+func (s subjects) owned() string                   { return s.prefix + "api.owned" }
+func (s subjects) runs() string                    { return s.prefix + "api.runs" }
+func (s subjects) history() string                 { return s.prefix + "api.history" }
+func (s subjects) votes(node identity.UUID) string { return s.prefix + "n." + node.String() + ".votes" }
+func (s subjects) batches(node string) string      { return s.prefix + "events." + node }
 func (s subjects) fetch(node identity.UUID) string {
 	return s.prefix + "n." + node.String() + ".events"
 }
@@ -73,6 +78,10 @@ type batch struct {
 	Direct []identity.UUID `cbor:"9,keyasint,omitempty"` // The nodes with a direct connection.
 	// Output answers question.Output.
 	Output []byte `cbor:"8,keyasint,omitempty"`
+	// Reports is set in answers about runs. Nodes of earlier releases send no reports, and must be asked.
+	Reports bool `cbor:"10,keyasint,omitempty"`
+	// A batch with a Report has nothing else. Registrars of earlier releases take it for an empty one.
+	Report *Report `cbor:"11,keyasint,omitempty"`
 }
 
 // A question is a registrar's request to a node. By default it asks for the events with numbers above After
@@ -83,7 +92,8 @@ type batch struct {
 // the contexts that match it, and Owner to the work of that owner. Older nodes ignore both.
 //
 // If Runs is set, it asks for the runs that the query selects. If Output is set, it asks for the output of
-// that run.
+// that run. IDs limits the answer to these runs, which older nodes ignore. Queued says that the registrar knows that
+// state.
 type question struct {
 	After   uint64 `cbor:"1,keyasint,omitempty"`
 	To      uint64 `cbor:"2,keyasint,omitempty"`
@@ -91,8 +101,10 @@ type question struct {
 	ID      string `cbor:"4,keyasint,omitempty"`
 	Owner   string `cbor:"7,keyasint,omitempty"`
 
-	Runs   *RunQuery     `cbor:"5,keyasint,omitempty"`
-	Output identity.UUID `cbor:"6,keyasint,omitzero"`
+	Runs   *RunQuery       `cbor:"5,keyasint,omitempty"`
+	Output identity.UUID   `cbor:"6,keyasint,omitzero"`
+	IDs    []identity.UUID `cbor:"8,keyasint,omitempty"`
+	Queued bool            `cbor:"9,keyasint,omitempty"`
 }
 
 // maxBatch is the most events, runs or targets in one message.
@@ -139,6 +151,9 @@ func (b *batch) check(node string) error {
 		if err := b.Runs.Runs[i].check(b.Node); err != nil {
 			return err
 		}
+	}
+	if err := b.Report.check(b.Node); err != nil {
+		return err
 	}
 	last := b.After
 	for i := range b.Events {

@@ -1,0 +1,234 @@
+package journal
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/sleep"
+)
+
+// A History keeps runs and cancels for a [Collector], beyond the life of their nodes. Its methods must not block.
+type History interface {
+	// AddEvent gets each event that is about a cancel, or about the end of a process.
+	AddEvent(e *Event)
+	// AddRun gets what an event says about a run. Nodes of earlier releases report no more than that.
+	AddRun(r Run)
+	// AddReport gets a report of node, and calls confirm once it has stored the report.
+	AddReport(node identity.NodeID, r *Report, confirm func())
+	// Vote calls send with the vote for c, unless the history cannot vote now.
+	Vote(c Claim, send func(Vote))
+}
+
+// A Finder answers the questions of nodes about the history. Each answer takes two seconds at most.
+type Finder interface {
+	// Page returns the first runs that q selects, at most [MaxPage].
+	Page(q RunQuery) RunList
+	// Record returns the record of a run, or nil and why it may exist nevertheless.
+	Record(id identity.UUID) (r *RunRecord, doubt string)
+	// Holder returns a claim of key, or nil.
+	Holder(key Hash) *Claim
+}
+
+// remember passes on what should last of e.
+func (c *Collector) remember(e *Event) {
+	h := c.cfg.History
+	if h == nil {
+		if e.isOfRun() {
+			c.runs.put(e.run())
+		}
+		return
+	}
+	if e.isOfRun() {
+		h.AddRun(e.run())
+	}
+	if e.Wave != (identity.UUID{}) && !e.isPlainClose() || e.Kind == ProcessStep || e.Kind == ContextAbandoned {
+		h.AddEvent(e)
+	}
+}
+
+// receiveReport passes a report of node to the history, and sends the answer when there is one. The node repeats a
+// report whose answer is lost.
+func (c *Collector) receiveReport(node identity.NodeID, r *Report, reply string) {
+	switch h := c.cfg.History; {
+	case h == nil:
+	case r.Claim != nil:
+		h.Vote(*r.Claim, func(v Vote) { _ = c.cfg.Bus.Publish(c.subjects.votes(node.UUID), "", must(encoder.Marshal(v))) })
+	default:
+		h.AddReport(node, r, func() {
+			if reply != "" {
+				_ = c.cfg.Bus.Publish(reply, "", []byte{wireVersion})
+			}
+		})
+	}
+}
+
+// NodeRuns is what a node says about its runs.
+type NodeRuns struct {
+	RunList
+	Keeps   bool // The node can keep runs.
+	Reports bool // It sends their records by itself, unlike nodes of earlier releases.
+}
+
+// RunsOf asks a node for the first runs that q selects. With ids, the answer may leave out all others.
+func (c *Collector) RunsOf(ctx context.Context, node identity.UUID, q RunQuery, ids []identity.UUID) (NodeRuns, error) {
+	b, err := c.ask(ctx, node, must(encoder.Marshal(question{Runs: &q, IDs: ids, Queued: true})))
+	switch {
+	case err != nil:
+		return NodeRuns{}, fmt.Errorf("ask node %v for its runs: %w", node, err)
+	case b.Runs == nil:
+		return NodeRuns{Reports: b.Reports}, nil
+	}
+	return NodeRuns{*b.Runs, true, b.Reports}, nil
+}
+
+// A historyQuestion has one of its fields set. If none is, the answer is empty.
+type historyQuestion struct {
+	Runs   *RunQuery     `cbor:"1,keyasint,omitempty"`
+	Record identity.UUID `cbor:"2,keyasint,omitzero"`
+	Key    Hash          `cbor:"3,keyasint,omitzero"`
+}
+
+// A historyAnswer answers a historyQuestion. Runs.Doubt also applies to a Record that is missing.
+type historyAnswer struct {
+	Runs   RunList    `cbor:"1,keyasint"`
+	Record *RunRecord `cbor:"2,keyasint,omitempty"`
+	Holder *Claim     `cbor:"3,keyasint,omitempty"`
+}
+
+// maxLookups is how many questions about the history a registrar answers at a time.
+const maxLookups = 512
+
+// ServeHistory answers the nodes' questions from f until stop is called. It takes the place of [RunIndex.Serve].
+func (c *Collector) ServeHistory(f Finder) (stop func(), err error) {
+	bus := c.cfg.Bus
+	fit := func(answer any, page *RunList) []byte {
+		for {
+			if data := must(encoder.Marshal(answer)); len(data) <= bus.MaxPayload() || !page.halve() {
+				return data
+			}
+		}
+	}
+	stopOld, err := serveSearches(bus, c.subjects.runs(), maxLookups, func(data []byte) []byte {
+		var q RunQuery
+		if decoder.Unmarshal(data, &q) != nil {
+			return nil
+		}
+		page := f.Page(q)
+		page.hideQueued()
+		return fit(&page, &page)
+	})
+	if err != nil {
+		return nil, err
+	}
+	stopNew, err := serveSearches(bus, c.subjects.history(), maxLookups, func(data []byte) []byte {
+		var q historyQuestion
+		var a historyAnswer
+		switch {
+		case decoder.Unmarshal(data, &q) != nil:
+			return nil
+		case q.Runs != nil:
+			a.Runs = f.Page(*q.Runs)
+		case q.Record != identity.UUID{}:
+			if a.Record, a.Runs.Doubt = f.Record(q.Record); a.Record != nil {
+				a.Record.Fit(bus.MaxPayload())
+			}
+		case q.Key != Hash{}:
+			a.Holder = f.Holder(q.Key)
+		}
+		return fit(&a, &a.Runs)
+	})
+	if err != nil {
+		stopOld()
+		return nil, err
+	}
+	return func() { stopOld(); stopNew() }, nil
+}
+
+const (
+	historyTimeout = 8 * time.Second // For one question; long enough to replace a connection to a frozen broker.
+	reconnectWait  = 2 * time.Second // How long a question waits for a node that has no connection.
+)
+
+// isUnserved reports whether a request has failed because nobody subscribes to its subject.
+func isUnserved(err error) bool { return errors.Is(err, fault.ErrUnreachable) }
+
+// askPatiently is askRegistrars with a deadline. It also waits a moment for a node that is changing its broker.
+func (n *Node) askPatiently(ctx context.Context, subject string, question, answer any) error {
+	ctx, stop := context.WithTimeout(ctx, historyTimeout)
+	defer stop()
+	request := must(encoder.Marshal(question))
+	for giveUp := time.Now().Add(reconnectWait); ; {
+		data, err := askRegistrars(ctx, n.bus, subject, request, slowLookup)
+		if err == nil {
+			return decoder.Unmarshal(data, answer)
+		}
+		if isUnserved(err) || errors.Is(err, fault.ErrClosed) || time.Now().After(giveUp) || sleep.For(ctx, fetchPause) != nil {
+			return err
+		}
+	}
+}
+
+// askHistory asks a registrar that keeps a history. The error matches ErrNoHistory if there is none.
+func (n *Node) askHistory(ctx context.Context, q historyQuestion) (a historyAnswer, err error) {
+	if err = n.askPatiently(ctx, n.subjects.history(), q, &a); isUnserved(err) {
+		err = ErrNoHistory
+	}
+	return a, err
+}
+
+// FindRuns asks a registrar for runs of all nodes. If that registrar is slow, it asks the others.
+func (n *Node) FindRuns(ctx context.Context, q RunQuery) (RunList, error) {
+	isOld := false
+	list, err := q.List(func(q RunQuery) (RunList, error) {
+		a, err := n.askHistory(ctx, historyQuestion{Runs: &q})
+		if errors.Is(err, ErrNoHistory) {
+			isOld, err = true, n.askPatiently(ctx, n.subjects.runs(), q, &a.Runs)
+		}
+		for i := 0; i < len(a.Runs.Runs) && err == nil; i++ {
+			err = a.Runs.Runs[i].check(a.Runs.Runs[i].Node)
+		}
+		if err != nil {
+			return RunList{}, fmt.Errorf("ask a registrar for runs: %w", err)
+		}
+		a.Runs.Oldest = a.Runs.Oldest.UTC()
+		return a.Runs, nil
+	})
+	if isOld && q.isNew() {
+		list.Runs = slices.DeleteFunc(list.Runs, func(r Run) bool { return !q.Selects(&r) })
+		list.Doubt = "the registrars are of an earlier release, which cannot select runs by state, label, batch or time"
+	}
+	return list, err
+}
+
+// FindRecord asks a registrar for the record of the run with that id. The caller decides who may read it. The error
+// matches [fault.ErrNotFound] if the history has none, and [ErrNoHistory] if no registrar keeps one.
+func (n *Node) FindRecord(ctx context.Context, id identity.UUID) (RunRecord, error) {
+	a, err := n.askHistory(ctx, historyQuestion{Record: id})
+	switch {
+	case err != nil:
+	case a.Record != nil:
+		if err = a.Record.Run.check(a.Record.Run.Node); err == nil {
+			return *a.Record, nil
+		}
+	case a.Runs.Doubt != "":
+		err = fmt.Errorf("%w: %s", fault.ErrUnreachable, a.Runs.Doubt)
+	default:
+		err = fault.ErrNotFound
+	}
+	return RunRecord{}, fmt.Errorf("ask a registrar for the record of run %v: %w", id, err)
+}
+
+// FindKey asks one registrar for a claim of key, and returns nil if that one knows none. The answer may be out of date:
+// only [Node.ClaimKey] decides whether a run may start.
+func (n *Node) FindKey(ctx context.Context, key Hash) (*Claim, error) {
+	a, err := n.askHistory(ctx, historyQuestion{Key: key})
+	if err != nil {
+		return nil, fmt.Errorf("ask a registrar for a key: %w", err)
+	}
+	return a.Holder, nil
+}

@@ -1,0 +1,158 @@
+package journal
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// A RunRecord is a run with what only its owner and admins may read. Registrars keep it after the node is gone.
+type RunRecord struct {
+	Run    Run    `cbor:"1,keyasint"`
+	Args   []byte `cbor:"2,keyasint,omitempty"` // JSON.
+	Result []byte `cbor:"3,keyasint,omitempty"` // JSON.
+	// Details is JSON with whatever else the node tells readers about the end, such as a stack trace.
+	Details []byte     `cbor:"4,keyasint,omitempty"`
+	Output  []RunFrame `cbor:"5,keyasint,omitempty"` // The last frames, without gaps.
+	// Frames is how many frames the run has had. So the last one of Output has this number.
+	Frames uint64 `cbor:"6,keyasint,omitempty"`
+
+	// These say that the run had arguments or a result, and that the record lacks them.
+	NoArgs   bool `cbor:"7,keyasint,omitempty"`
+	NoResult bool `cbor:"8,keyasint,omitempty"`
+	// Cut says that the first frame of Output lacks its beginning.
+	Cut bool `cbor:"9,keyasint,omitempty"`
+	// Partial says that the node's report of this state is missing, as it is from nodes of earlier releases. The record
+	// then has no result and no output. Only registrars set it.
+	Partial bool `cbor:"10,keyasint,omitempty"`
+
+	// Key and Request are those of the run's [Claim], if it has one.
+	Key     Hash `cbor:"11,keyasint,omitzero"`
+	Request Hash `cbor:"12,keyasint,omitzero"`
+}
+
+// A Hash is a SHA-256 sum.
+type Hash = [32]byte
+
+// A RunFrame is a piece of the output of a run.
+type RunFrame struct {
+	_    struct{} `cbor:",toarray"`
+	Kind byte     // FrameValue, or another number for the bytes of a program.
+	Data []byte
+}
+
+// FrameValue is the Kind of a [RunFrame] whose Data is JSON.
+const FrameValue = 1
+
+// Limits of a [RunRecord]. [Node.Report] leaves out what exceeds them.
+const (
+	MaxRecordArgs   = 64 << 10
+	MaxRecordResult = 512 << 10
+	MaxRecordOutput = 32 << 10 // Bytes of all frames.
+	MaxRecordFrames = 500
+	maxDetails      = 96 << 10
+	maxSummary      = 200 // Characters.
+)
+
+// Size returns roughly how many bytes r takes in a message or in memory.
+func (r *RunRecord) Size() int {
+	size := 512 + len(r.Run.Reason) + len(r.Run.Label) + len(r.Run.Summary) + len(r.Args) + len(r.Result) + len(r.Details)
+	for _, f := range r.Output {
+		size += 32 + len(f.Data)
+	}
+	return size
+}
+
+// trim applies the limits to r. It does not modify the slices that r has.
+func (r *RunRecord) trim() {
+	r.Run.Reason, r.Run.Summary = clip(r.Run.Reason), oneLine(r.Run.Summary)
+	if len(r.Args) > MaxRecordArgs {
+		r.Args, r.NoArgs = nil, true
+	}
+	if len(r.Result) > MaxRecordResult {
+		r.Result, r.NoResult = nil, true
+	}
+	if len(r.Details) > maxDetails {
+		r.Details = nil
+	}
+	r.Frames = max(r.Frames, uint64(len(r.Output)))
+	var kept []RunFrame
+	room := MaxRecordOutput
+	for _, f := range slices.Backward(r.Output) {
+		if len(kept) == MaxRecordFrames || room == 0 || len(f.Data) > room && f.Kind == FrameValue {
+			break
+		}
+		if len(f.Data) > room {
+			f.Data, r.Cut = f.Data[len(f.Data)-room:], true
+		}
+		// The copy lets the node free the rest of its output.
+		kept, room = append(kept, RunFrame{Kind: f.Kind, Data: bytes.Clone(f.Data)}), room-len(f.Data)
+	}
+	slices.Reverse(kept)
+	r.Output = kept
+}
+
+// Fit leaves out the arguments, the result and the output if r needs more than size bytes with them.
+func (r *RunRecord) Fit(size int) {
+	const texts = 12 << 10 // An upper bound for the names in r.Run, which Size does not count.
+	if r.Size()+texts > size {
+		r.NoArgs, r.NoResult = r.NoArgs || r.Args != nil, r.NoResult || r.Result != nil
+		r.Args, r.Result, r.Details, r.Output, r.Cut = nil, nil, nil, nil, false
+	}
+}
+
+// oneLine returns the start of text, with spaces in place of control characters.
+func oneLine(text string) string {
+	var b strings.Builder
+	n := 0
+	for _, c := range text {
+		if n++; n > maxSummary {
+			return b.String() + "…"
+		}
+		if unicode.IsControl(c) {
+			c = ' '
+		}
+		b.WriteRune(c)
+	}
+	return b.String()
+}
+
+// A Report is what a node asks all registrars to store. An empty one only says that the node keeps runs.
+type Report struct {
+	Records []RunRecord `cbor:"1,keyasint,omitempty"`
+	// Released are claims whose runs have not begun, and never will.
+	Released []Claim `cbor:"2,keyasint,omitempty"`
+	// Claim asks for the votes of the registrars. The report then has nothing else.
+	Claim *Claim `cbor:"3,keyasint,omitempty"`
+	// Quick asks for the answer as soon as lists show the records. Otherwise it comes when they are on disk.
+	Quick bool `cbor:"4,keyasint,omitempty"`
+}
+
+// check validates a report of node, which may be nil, and applies the limits to it.
+func (r *Report) check(node identity.NodeID) error {
+	if r == nil {
+		return nil
+	}
+	for i := range r.Records {
+		record := &r.Records[i]
+		if err := record.Run.check(node); err != nil {
+			return err
+		}
+		if !slices.Contains(RunStates, record.Run.State) || record.Run.State == RunUnknown {
+			return errors.New("a run in a state that no node reports")
+		}
+		record.Partial = false
+		record.trim()
+	}
+	for i := range r.Released {
+		r.Released[i].Node.Name = clip(r.Released[i].Node.Name)
+	}
+	if r.Claim != nil {
+		r.Claim.Node, r.Claim.Started = node, false
+	}
+	return nil
+}
