@@ -19,6 +19,7 @@ var keys = []settings.Key{
 	{Name: "realm", Flag: "realm"},
 	{Name: "name", Flag: "name"},
 	{Name: "http", Flag: "http"},
+	{Name: "allow_origins", Flag: "allow-origin"},
 	{Name: "ring", Flag: "ring"},
 	{Name: "direct", Flag: "direct"},
 	{Name: "keys", Flag: "keys"},
@@ -60,8 +61,8 @@ func (r *runner) read(path string) (*settings.File, error) {
 }
 
 // load completes the flags from the environment and the settings file, checks all settings, and returns them with their
-// origins. A child of node local takes only pools, tools and limits from these sources, because it gets everything else
-// as flags.
+// origins. A child of node local takes only pools, tools, limits and allowed origins from these sources, because it gets
+// everything else as flags.
 func (r *runner) load(cmd *cobra.Command) (settings.List, error) {
 	file, err := r.read(r.file)
 	if err != nil {
@@ -70,7 +71,9 @@ func (r *runner) load(cmd *cobra.Command) (settings.List, error) {
 	r.isEmpty = file.IsEmpty()
 	known := keys
 	if r.child {
-		known = slices.DeleteFunc(slices.Clone(keys), func(k settings.Key) bool { return !strings.HasPrefix(k.Name, "limits.") })
+		known = slices.DeleteFunc(slices.Clone(keys), func(k settings.Key) bool {
+			return !strings.HasPrefix(k.Name, "limits.") && k.Flag != "allow-origin"
+		})
 	}
 	all, err := settings.Apply(cmd.Flags(), known, file)
 	if err != nil {

@@ -26,6 +26,7 @@ func TestConfig_saysWhatIsWrong(t *testing.T) {
 		"http: 0.0.0.0:80":                         `:1: --http "0.0.0.0:80": not a loopback address`,
 		"http: 8080":                               `:1: --http "8080": not host:port`,
 		"realm: A":                                 `:1: --realm: `,
+		`allow_origins: ["*"]`:                     `:1: --allow-origin "*": wildcards are not allowed`,
 		"actors: [nobody]":                         `:1: --actor "nobody": no such actor`,
 		"pools: {x: {comand: [sh]}}":               `hint: did you mean command?`,
 		"pools: {x: {}}":                           `pools.x: command: missing`,
@@ -37,7 +38,7 @@ func TestConfig_saysWhatIsWrong(t *testing.T) {
 			t.Fatal(err)
 		}
 		commands := []string{"run", "config"}
-		if strings.HasPrefix(text, "pools") || strings.HasPrefix(text, "limits") { // local uses nothing else.
+		if strings.HasPrefix(text, "pools") || strings.HasPrefix(text, "limits") || strings.HasPrefix(text, "allow") { // local uses nothing else.
 			commands = append(commands, "local")
 		}
 		for _, cmd := range commands {

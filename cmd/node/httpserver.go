@@ -25,6 +25,19 @@ type httpServer struct {
 	wg      sync.WaitGroup
 }
 
+const usageOrigin = "`origins` whose web pages may use the gateway (CORS), like https://app.example.com (default: none)"
+
+// normalizeOrigins rewrites the values of --allow-origin as browsers send them.
+func normalizeOrigins(origins []string) (err error) {
+	for i, text := range origins {
+		if origins[i], err = web.ParseOrigin(text); err != nil {
+			const hint = "name each site as a browser's address bar does, like https://app.example.com or http://localhost:8000"
+			return cli.Errorf(cli.Usage, hint, "--allow-origin %q: %w", text, err)
+		}
+	}
+	return nil
+}
+
 // startHTTP serves HTTP on addr until close; if addr is empty, it serves nothing. If keys
 // names a directory of keys, clients need one of its tokens.
 func startHTTP(addr, keys string, cfg gateway.Config) (*httpServer, error) {

@@ -46,6 +46,7 @@ type local struct {
 	nodes             int
 	http, nats, realm string
 	gateway, keys     string
+	origins           []string
 	file              string // settings file from which the nodes take pools, tools and limits
 	watchFile         bool   // whether the nodes reload that file when it changes
 	pools             poolset.Configs
@@ -77,10 +78,11 @@ SIGUSR1 and SIGUSR2 make all nodes reload their pools and tools, see "node run -
 	cmd.Flags().StringVar(&l.http, "http", "127.0.0.1:0", "host:port of the registrar's HTTP API; port 0 picks a free port")
 	cmd.Flags().StringVar(&l.nats, "nats-listen", "127.0.0.1:0", "host:port of the NATS server; port 0 picks a free port")
 	cmd.Flags().StringVar(&l.gateway, "gateway", "127.0.0.1:0", "host:port of the gateway; port 0 picks a free port")
+	cmd.Flags().StringSliceVar(&l.origins, "allow-origin", nil, usageOrigin)
 	cmd.Flags().StringVar(&l.realm, "realm", identity.DefaultRealm, "name of the cluster on its NATS server")
 	cli.AddKeys(cmd, &l.keys)
 	cmd.Flags().BoolVar(&l.actions, "dashboard-actions", false, "allow canceling actors in the dashboard, from this machine only")
-	cmd.Flags().StringVar(&l.file, "config", os.Getenv("TANDEM_CONFIG"), "settings file whose pools, tools and limits apply to every node; also $TANDEM_CONFIG (default: none)")
+	cmd.Flags().StringVar(&l.file, "config", os.Getenv("TANDEM_CONFIG"), "settings file whose pools, tools, limits and allowed origins apply to every node; also $TANDEM_CONFIG (default: none)")
 	cmd.Flags().BoolVar(&l.watchFile, "watch-config", false, usageWatch)
 	return cmd
 }
@@ -95,6 +97,9 @@ func (l *local) run(cmd *cobra.Command, _ []string) (err error) {
 		}
 	}
 	if err := cli.CheckNames("", "", l.realm); err != nil {
+		return err
+	}
+	if err := normalizeOrigins(l.origins); err != nil {
 		return err
 	}
 	reloads := notifyReloads()
@@ -201,6 +206,9 @@ func (l *local) startNodes(ctx context.Context, registrar daemon.Ready) (nodes [
 			}
 			if i == 0 {
 				args = append(args, "--http", l.gateway)
+				for _, origin := range l.origins {
+					args = append(args, "--allow-origin", origin)
+				}
 			}
 			nodes[i], errs[i] = l.start(ctx, nodeName(i), &ready, nodeGrace, args...)
 			if i == 0 {

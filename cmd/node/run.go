@@ -50,6 +50,7 @@ type runner struct {
 	isEmpty  bool   // whether that file has no settings
 	actors   []string
 	http     string
+	origins  []string
 	memory   pool.Bytes    // memory for the bodies of HTTP requests
 	drain    time.Duration // how long running work may continue after SIGTERM
 	insecure bool
@@ -116,6 +117,7 @@ func addRunner(cmd *cobra.Command) *runner {
 	cmd.Flags().TextVar(&r.message, "max-message", pool.Bytes(64<<20), "largest `size` of an argument, a result or a message of a stream")
 	cmd.Flags().StringSliceVar(&r.actors, "actor", nil, "built-in actors to run: "+known)
 	cmd.Flags().StringVar(&r.http, "http", "", "host:port of the HTTP API; port 0 picks a free port (default: no HTTP)")
+	cmd.Flags().StringSliceVar(&r.origins, "allow-origin", nil, usageOrigin)
 	cmd.Flags().TextVar(&r.memory, "http-memory", pool.Bytes(0), "memory `size` for the bodies of all running HTTP requests, with their copies; further requests get status 429; 0 means 128MiB, or a quarter of the container's memory limit if that is less")
 	cmd.Flags().IntVar(&r.ownerRequests, "owner-requests", 0, "how many HTTP requests of one owner may run work at once; as many may send messages, and as many read runs; 0 means no limit")
 	cmd.Flags().IntVar(&r.ownerRuns, "owner-runs", 0, "how many runs of one owner this node keeps at once; 0 means no limit")
@@ -162,7 +164,7 @@ func (r *runner) run(cmd *cobra.Command) error {
 	memlimit.Apply()
 	f, err := startHTTP(r.http, r.keys, gateway.Config{
 		MaxBody: int64(r.message), MaxMemory: int64(r.memory), MemoryLimit: memlimit.Get(), OwnerRequests: r.ownerRequests, OwnerMemory: int64(r.ownerMemory),
-		Insecure: r.insecure, Tools: r.offeredTools(), Metrics: page, Logger: log,
+		Insecure: r.insecure, Origins: r.origins, Tools: r.offeredTools(), Metrics: page, Logger: log,
 	})
 	if err != nil {
 		return err
@@ -314,6 +316,9 @@ func (r *runner) check() (flag string, err error) {
 		if size != 0 && size < 64<<10 {
 			return flag, cli.Errorf(cli.Usage, "give at least 64KiB", "--%s %d: too little", flag, size)
 		}
+	}
+	if err := normalizeOrigins(r.origins); err != nil {
+		return "allow-origin", err
 	}
 	if err := r.tools.Check(); err != nil {
 		return "", cli.Errorf(cli.Usage, "correct the settings file; node config checks it", "tools.%w", err)

@@ -228,6 +228,8 @@ nodes:
   default: {}
 
 gateway:
+  # Sites whose web pages may use the gateway (CORS): `[https://app.example.com]`.
+  allowOrigins: []
   service:
     # Type of the gateway service, which runs actors by HTTP: ClusterIP, NodePort or LoadBalancer.
     type: ClusterIP

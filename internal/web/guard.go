@@ -15,7 +15,7 @@ import (
 
 // A Guard decides which requests are carried out. With tokens, a request needs one that
 // allows it. Without tokens, every process that can connect may read, and only processes
-// on this host may change anything. Web pages of other sites may do neither.
+// on this host may change anything. Web pages of other sites may do neither, unless they are among the Origins.
 type Guard struct {
 	// Where names the server's process in errors: "registrar" or "node".
 	Where string
@@ -35,6 +35,9 @@ type Guard struct {
 	// Insecure lets every process that can connect change things. It has no effect if
 	// there are Tokens.
 	Insecure bool
+	// Origins are the sites whose pages may send requests (CORS), as [ParseOrigin] returns them. All other rules
+	// apply to these requests, too.
+	Origins []string
 
 	crossOrigin http.CrossOriginProtection
 }
@@ -66,7 +69,7 @@ func (g *Guard) admit(r *http.Request) (owner string, refusal *Problem) {
 	if reads && r.ContentLength != 0 {
 		return "", Problemf(http.StatusBadRequest, "body", "%s takes no body", r.Method)
 	}
-	if !reads {
+	if !reads && !g.allowsOrigin(r) {
 		if err := g.crossOrigin.Check(r); err != nil {
 			return "", Problemf(http.StatusForbidden, "cross-site", "web pages of other sites may not change anything: %v", err).WithHint(passHost)
 		}
@@ -175,7 +178,7 @@ func (g *Guard) checkLocal(r *http.Request) *Problem {
 	switch {
 	case !address.IsLoopback(r.RemoteAddr):
 		why = "this request came from " + r.RemoteAddr
-	case isProxied(r):
+	case g.isProxied(r):
 		why = "this request came through a proxy"
 	case !address.IsLoopback(r.Host): // See checkHost.
 		return Problemf(http.StatusForbidden, "loopback-only", "without keys, requests to %.200q may not change anything", r.Host).
@@ -194,12 +197,13 @@ var proxyHeaders = []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", 
 // remote. A proxy that adds none of the headers may still speak HTTP/1.0, as nginx does by default in most
 // versions, or pass on the Origin of a page that knows this server by another name. A proxy that shows no sign at
 // all looks like any process on this host.
-func isProxied(r *http.Request) bool {
+func (g *Guard) isProxied(r *http.Request) bool {
 	for _, name := range proxyHeaders {
 		if len(r.Header.Values(name)) > 0 {
 			return true
 		}
 	}
 	origin, err := url.Parse(r.Header.Get("Origin"))
-	return !r.ProtoAtLeast(1, 1) || err == nil && origin.Host != "" && !strings.EqualFold(origin.Host, r.Host)
+	isRenamed := err == nil && origin.Host != "" && !strings.EqualFold(origin.Host, r.Host) && !g.allowsOrigin(r)
+	return !r.ProtoAtLeast(1, 1) || isRenamed
 }

@@ -61,6 +61,11 @@ spec:
             {{- with .linkTimeout }}
             - --link-timeout={{ . }}
             {{- end }}
+            {{- if .gateway }}
+            {{- range $.Values.gateway.allowOrigins }}
+            - {{ printf "--allow-origin=%s" . | quote }}
+            {{- end }}
+            {{- end }}
             {{- range .actors }}
             - {{ printf "--actor=%s" . | quote }}
             {{- end }}

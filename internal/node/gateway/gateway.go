@@ -32,6 +32,8 @@ type Config struct {
 	// Insecure lets clients on other hosts run and cancel work, too. It has no effect if
 	// there are Tokens.
 	Insecure bool
+	// Origins are the sites whose pages may use the gateway; see [web.Guard].
+	Origins []string
 	// MaxContexts is how many requests may run something at once, how many more may read runs,
 	// and how many may send messages. Further ones get status 429. If zero, 1024.
 	MaxContexts int
@@ -143,7 +145,7 @@ func New(cfg Config) *Gateway {
 		mux.Handle("GET /metrics", g.cfg.Metrics)
 	}
 	mux.HandleFunc("/", web.NotFound(mux))
-	guard := &web.Guard{Where: "node", Tokens: g.cfg.Tokens, Needs: scopeOf, Defers: checksScopes, Insecure: g.cfg.Insecure}
+	guard := &web.Guard{Where: "node", Tokens: g.cfg.Tokens, Needs: scopeOf, Defers: checksScopes, Insecure: g.cfg.Insecure, Origins: g.cfg.Origins}
 	g.web = web.NewServer(guard.Protect(g.closeWhenStopping(traced(withParent(mux))), g.cfg.Logger), g.cfg.Logger)
 	return g
 }
