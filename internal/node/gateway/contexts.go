@@ -18,6 +18,7 @@ import (
 type Why struct {
 	Reason string `query:"reason" maxLength:"1024" doc:"Shown to everyone who is told of the cancel."`
 	Kill   bool   `query:"kill" doc:"Kill the processes of the work at once, without time to clean up. For a context or a run, this also works after another cancel."`
+	Wave   string `query:"wave" format:"uuid" doc:"An id for the cancel, chosen by the client. Cancels of requests with the same id are one cancel for node explain."`
 	Claim
 }
 
@@ -39,7 +40,11 @@ func (y Why) Cause() error {
 
 // canceledBy returns a new cancel with this reason and that canceller.
 func (y Why) canceledBy(by identity.ActorID) *cluster.Canceled {
-	return &cluster.Canceled{Canceller: by, Cause: y.reason(), Wave: identity.New(), Kill: y.Kill}
+	c := &cluster.Canceled{Canceller: by, Cause: y.reason(), Kill: y.Kill}
+	if c.Wave.UnmarshalText([]byte(y.Wave)) != nil {
+		c.Wave = identity.New()
+	}
+	return c
 }
 
 type cancelActorInput struct {
@@ -177,7 +182,11 @@ func (g *Gateway) stopID(ctx context.Context, n *cluster.Node, id string, why Wh
 	case !journal.IsID(id):
 		return "", false, err
 	}
-	stopped, err := n.StopID(ctx, id, why.Cause())
+	cause := why.Cause()
+	if by, _ := cluster.Self(ctx); why.Wave != "" {
+		cause = why.canceledBy(by)
+	}
+	stopped, err := n.StopID(ctx, id, cause)
 	if len(stopped) == 0 {
 		return "", false, explainID(err)
 	}
