@@ -5,7 +5,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/node/remote"
 	"github.com/tandem-actors/tandem/internal/node/runs"
@@ -31,23 +30,19 @@ written at one time.`,
   node attach 3f2a91c4 --tail 20 --no-follow`,
 		Args: cli.Args("ID"),
 	}
-	m := addMember(cmd)
-	m.addAs(cmd)
+	c := addConnection(cmd)
 	cmd.Flags().Uint64Var(&view.After, "after", 0, "begin after frame number `N` (default: with the first)")
 	cmd.Flags().Uint64Var(&tail, "tail", 0, "begin with the last `N` frames (default: all)")
 	cmd.Flags().BoolVar(&view.NoFollow, "no-follow", false, "print only the output so far")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !journal.IsID(args[0]) {
-			return cli.Errorf(cli.Usage, "give at least its last six digits; node runs lists the ids", "%.64q is not the id of a run", args[0])
-		}
-		if err := cli.CheckNames("--as", m.name, m.realm); err != nil {
-			return err
+			return notARun(args[0])
 		}
 		if cmd.Flags().Changed("tail") {
 			view.Tail = &tail
 		}
-		return m.withNode(cmd, "node-attach", func(ctx context.Context, n *cluster.Node) error {
-			return remote.Attach(ctx, remote.Joined(n), args[0], view, cmd.OutOrStdout(), cmd.ErrOrStderr())
+		return c.withCluster(cmd, "node-attach", func(ctx context.Context, to remote.Cluster) error {
+			return remote.Attach(ctx, to, args[0], view, cmd.OutOrStdout(), cmd.ErrOrStderr())
 		})
 	}
 	return cmd

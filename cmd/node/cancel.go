@@ -19,27 +19,25 @@ import (
 
 // A cancellation holds the flags of cancel.
 type cancellation struct {
-	*member
-	why     gateway.Why
-	gateway string
-	by      string // the owner whose work is canceled, if there is no argument
-	all     bool
-	bearer  *cli.Bearer
+	*connection
+	why gateway.Why
+	by  string // the owner whose work is canceled, if there is no argument
+	all bool
 }
 
 func cancelCommand() *cobra.Command {
 	c := new(cancellation)
 	cmd := &cobra.Command{
-		Use:   "cancel NAME|ID | --by OWNER",
-		Short: "Cancel an actor, one job or run, or all work of an owner",
+		Use:   "cancel NAME | ID... | --by OWNER",
+		Short: "Cancel an actor, jobs, runs, a batch, or all work of an owner",
 		Long: `Cancel the actor of that name, or what has that id. Everyone involved is told who
 canceled it and why.
 
 An ID is that of a single job, as "node top", "node explain", logs and errors show it; its
 last eight digits are enough. Only that job ends, on whatever node it runs. An actor's id
-works, too, and so does that of a run. The command waits until a job or run has ended, with
-all of its processes, for up to a minute. If a node that may have the id does not answer,
-the exit code is 5.
+works, too, and so do that of a run and the whole id of a batch. Several ids are canceled at
+once. The command waits until a job or run has ended, with all of its processes, for up to a
+minute. If a node that may have the id does not answer, the exit code is 5.
 
 A canceled job gets time to clean up. --kill kills its processes at once, also if the job
 is cleaning up after an earlier cancel.
@@ -51,10 +49,10 @@ before an id.
 With --by, all requests and runs that were started under that name end, on all nodes, also
 those that wait. alice includes alice/bob. Use it after you have revoked a token.
 
-Without --gateway, the command joins the cluster and claims the name of --as. With it, you
-need only a token, and others see the name that the token proves.`,
+Others see the name of --as as the canceller, or through a gateway the name that your token
+proves.`,
 		Example: `  node cancel 3f2a91c4 --reason "too expensive"
-  node cancel 3f2a91c4 --kill
+  node cancel 3f2a91c4 77b0d2e1 --kill
   node cancel echo --all
   node cancel --by alice --reason "token revoked"
   node cancel 3f2a91c4 --gateway https://tandem.example.com --token-file alice.token`,
@@ -62,63 +60,72 @@ need only a token, and others see the name that the token proves.`,
 			if cmd.Flags().Changed("by") {
 				return cli.Args()(cmd, args)
 			}
-			return cli.Args("NAME|ID")(cmd, args)
+			return someArgs("NAME|ID")(cmd, args)
 		},
 		RunE: c.run,
 	}
-	c.member = addMember(cmd)
-	c.addAs(cmd)
-	c.bearer = cli.AddTokenFile(cmd, &c.keys)
+	c.connection = addConnection(cmd)
 	cmd.Flags().BoolVar(&c.all, "all", false, "cancel all actors of that name, on all nodes")
 	cmd.Flags().StringVar(&c.by, "by", "", "cancel all work of this `OWNER`, such as the name of a token (default: none)")
 	cmd.Flags().BoolVar(&c.why.Kill, "kill", false, "kill the processes of the work at once, without time to clean up")
 	cmd.Flags().StringVar(&c.why.Reason, "reason", "", "why; shown to everyone who is told of the cancel")
-	cmd.Flags().StringVar(&c.gateway, "gateway", "", "cancel through the gateway at this `URL`, in the name that your token proves (default: join the cluster)")
 	return cmd
 }
 
-func (c *cancellation) run(cmd *cobra.Command, args []string) error {
-	what, target := "--by", c.by
-	if len(args) > 0 {
-		what, target = "NAME", args[0]
-	}
-	switch err := errors.Join(cli.CheckNames("--as", c.name, c.realm), cli.CheckNames(what, target, c.realm)); {
-	case err != nil:
-		return err
-	case len(args) == 0 && c.by == "":
+func (c *cancellation) run(cmd *cobra.Command, targets []string) error {
+	what := "NAME"
+	switch {
+	case len(targets) == 0 && c.by == "":
 		return cli.Errorf(cli.Usage, "give the name of a token, like --by alice", "--by: empty")
 	case c.by != "" && c.all:
 		return cli.Errorf(cli.Usage, "leave out --all: --by cancels all work of the owner", "both --by and --all")
-	case cmd.Flags().Changed("gateway"):
-		return c.throughGateway(cmd, target)
-	case cmd.Flags().Changed("token-file"):
-		return cli.Errorf(cli.Usage, "add --gateway URL", "--token-file: only gateways check tokens")
+	case c.by != "":
+		what, targets = "--by", []string{c.by}
+	}
+	for _, target := range targets {
+		if err := errors.Join(cli.CheckNames("--as", c.name, c.realm), cli.CheckNames(what, target, c.realm)); err != nil {
+			return err
+		}
+		// Otherwise the words of a reason without quotes would cancel actors.
+		if len(targets) > 1 && !journal.IsID(target) {
+			return cli.Errorf(cli.Usage, "give one name, or several ids", "%.64q is not an id", target)
+		}
+	}
+	if usesGateway, err := c.usesGateway(cmd); err != nil {
+		return err
+	} else if usesGateway {
+		return c.throughGateway(cmd, targets)
 	}
 	return c.withNode(cmd, "node-cancel", func(ctx context.Context, n *cluster.Node) error {
 		if c.by != "" {
 			return c.cancelOwner(ctx, cmd, n)
 		}
-		// A target that looks like an id is one only if no actor has that name.
-		if journal.IsID(target) {
-			if _, err := n.Find(ctx, target); errors.Is(err, cluster.ErrNotFound) {
-				return cancelID(ctx, cmd, n, target, c.why)
-			}
-		}
-		if c.all {
-			return cancelAll(ctx, cmd, n, target, c.why.Cause())
-		}
-		p, err := cancel(ctx, n, target, c.why.Cause())
-		if err != nil {
-			return err
-		}
-		if _, err := fmt.Fprintf(cmd.OutOrStdout(), "canceled %v\n", p); err != nil {
-			return err
-		}
-		ctx, stop := context.WithTimeout(ctx, countTimeout)
-		defer stop()
-		others, _ := n.FindAll(ctx, target)
-		return printOthers(cmd, len(others))
+		return cancelEach(cmd, targets, func(out console, target string) error { return c.cancelTarget(ctx, out, n, target) })
 	})
+}
+
+// cancelTarget cancels the actor of that name, or what has that id.
+func (c *cancellation) cancelTarget(ctx context.Context, cmd console, n *cluster.Node, target string) error {
+	// A target that looks like an id is one only if no actor has that name.
+	if journal.IsID(target) {
+		if _, err := n.Find(ctx, target); errors.Is(err, cluster.ErrNotFound) {
+			return c.cancelID(ctx, cmd, n, target)
+		}
+	}
+	if c.all {
+		return cancelAll(ctx, cmd, n, target, c.why.Cause())
+	}
+	p, err := cancel(ctx, n, target, c.why.Cause())
+	if err != nil {
+		return err
+	}
+	if _, err := fmt.Fprintf(cmd.OutOrStdout(), "canceled %v\n", p); err != nil {
+		return err
+	}
+	ctx, stop := context.WithTimeout(ctx, countTimeout)
+	defer stop()
+	others, _ := n.FindAll(ctx, target)
+	return printOthers(cmd, len(others))
 }
 
 // cancel cancels the newest actor of that name.
@@ -131,7 +138,7 @@ func cancel(ctx context.Context, n *cluster.Node, name string, cause error) (*cl
 }
 
 // cancelAll cancels all actors of that name.
-func cancelAll(ctx context.Context, cmd *cobra.Command, n *cluster.Node, name string, cause error) error {
+func cancelAll(ctx context.Context, cmd console, n *cluster.Node, name string, cause error) error {
 	// find reports an unreachable registrar. explainGone below would take that error for an actor that has ended.
 	if _, err := find(ctx, n, name); err != nil {
 		return err
@@ -145,8 +152,9 @@ func cancelAll(ctx context.Context, cmd *cobra.Command, n *cluster.Node, name st
 	return explainGone(err)
 }
 
-// cancelID cancels the run, request, context or actor with that id, and waits for its end.
-func cancelID(ctx context.Context, cmd *cobra.Command, n *cluster.Node, id string, why gateway.Why) error {
+// cancelID cancels the run, batch, request, context or actor with that id, and waits for its end.
+func (c *cancellation) cancelID(ctx context.Context, cmd console, n *cluster.Node, id string) error {
+	why := c.why
 	ctx, stop := context.WithTimeoutCause(ctx, cancelTimeout, stillEnding(id))
 	defer stop()
 	client := runs.Client{Node: n, Kill: why.Kill}
@@ -157,6 +165,9 @@ func cancelID(ctx context.Context, cmd *cobra.Command, n *cluster.Node, id strin
 			return remote.ExplainRun(err)
 		}
 		return printRun(cmd, run)
+	}
+	if isBatch, err := c.cancelBatch(ctx, cmd, remote.Joined(n), id); isBatch {
+		return err
 	}
 	stopped, err := n.StopID(ctx, id, why.Cause())
 	for _, target := range stopped {
@@ -181,8 +192,8 @@ func stillEnding(id string) error {
 }
 
 // printRun prints how a run has ended.
-func printRun(cmd *cobra.Command, run journal.Run) error {
-	if run.Actor.IsZero() { // The request was canceled while it waited for a worker.
+func printRun(cmd console, run journal.Run) error {
+	if run.Actor.Name == "" { // The request was canceled while it waited for a worker.
 		_, err := fmt.Fprintf(cmd.OutOrStdout(), "canceled request %s, which had not begun\n", journal.Short(run.ID))
 		return err
 	}
@@ -219,7 +230,7 @@ func explainGone(err error) error {
 const countTimeout = time.Second
 
 // printOthers tells the user if other actors have the name of the one that was canceled.
-func printOthers(cmd *cobra.Command, others int) (err error) {
+func printOthers(cmd console, others int) (err error) {
 	switch others {
 	case 0:
 	case 1:

@@ -6,16 +6,15 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/spf13/cobra"
-
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/node/gateway/client"
+	"github.com/tandem-actors/tandem/internal/node/remote"
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
 // cancelOwner cancels all work of the owner that --by names, and waits for its end.
-func (c *cancellation) cancelOwner(ctx context.Context, cmd *cobra.Command, n *cluster.Node) error {
+func (c *cancellation) cancelOwner(ctx context.Context, cmd console, n *cluster.Node) error {
 	ctx, stop := context.WithTimeoutCause(ctx, cancelTimeout, c.ownerStillEnding())
 	defer stop()
 	stopped, err := n.StopOwner(ctx, c.by, c.why.Cause())
@@ -34,14 +33,14 @@ func (c *cancellation) cancelOwner(ctx context.Context, cmd *cobra.Command, n *c
 }
 
 // cancelOwnerThrough is cancelOwner through a gateway.
-func (c *cancellation) cancelOwnerThrough(ctx context.Context, cmd *cobra.Command, gw *client.Client) error {
+func (c *cancellation) cancelOwnerThrough(ctx context.Context, cmd console, gw *client.Client) error {
 	answer, err := gw.CancelOwner(ctx, c.by, c.why)
 	// The gateway supports only GET at that path.
 	if p, ok := errors.AsType[*web.Problem](err); ok && p.Status == 405 {
 		return cli.Errorf(cli.Failed, "upgrade the gateway, or leave out --gateway", "this gateway is of an earlier release, which cannot cancel by owner")
 	}
 	if err != nil {
-		return explainGateway(err)
+		return remote.ExplainGateway(err)
 	}
 	for _, id := range answer.Canceled {
 		if _, err := fmt.Fprintln(cmd.OutOrStdout(), strings.Map(cli.Printable, "canceled "+id+" as "+answer.Canceller)); err != nil {
@@ -59,7 +58,7 @@ func (c *cancellation) cancelOwnerThrough(ctx context.Context, cmd *cobra.Comman
 
 // reportNoWork says that nothing was canceled. It fails if --by looks like a whole token, or like a caller in a log,
 // because the work that was meant may still run.
-func (c *cancellation) reportNoWork(cmd *cobra.Command) error {
+func (c *cancellation) reportNoWork(cmd console) error {
 	if i := strings.IndexAny(c.by, "~@"); i > 0 {
 		return cli.Errorf(cli.Usage, "give only the name: "+cli.Line("node cancel --by", c.by[:i]), "--by: no work runs under a name with %q", c.by[i:i+1])
 	}

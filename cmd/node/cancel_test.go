@@ -79,7 +79,7 @@ func TestExec_takesNamesLikeFlags(t *testing.T) {
 	} {
 		var e execution
 		cmd := execCommand()
-		e.member = addMember(new(cobra.Command))
+		e.connection = addConnection(new(cobra.Command))
 		if err := cmd.ParseFlags(strings.Fields(tt.args)); err != nil {
 			t.Fatal(err)
 		}

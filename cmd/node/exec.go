@@ -32,7 +32,8 @@ const execGrace = 30 * time.Second
 
 // An execution holds the flags and arguments of exec.
 type execution struct {
-	*member
+	*connection
+	each        each
 	job         remote.Job
 	json, stdin string
 	unattended  string
@@ -67,18 +68,23 @@ with Ctrl-Z for longer than --link-timeout, the work is canceled.
 
 With --unattended, the work is a run: it goes on for that long if this command is killed
 or loses its terminal or its connection. With -d, the command prints the id of the run and
-returns as soon as the work has begun. See "node runs" and "node attach".`,
+returns as soon as the work has begun. See "node runs" and "node attach". With --queue, the
+run gets its id at once, and waits in the cluster for a worker.
+
+` + eachHelp,
 		Example: `  node exec echo --json '"hello"'
   node exec thumbnails -- --width 100 /data/cat.jpg
   node exec images/resize --json '{"width": 100}' --timeout 10s
   printf 'b\na\n' | node exec sort -i
   tail -f app.log | node exec logs/filter -i
-  node exec -d countdown -- 3600`,
+  node exec -d countdown -- 3600
+  find . -name '*.log' | node exec gzip --each - -- -9 {}
+  node exec images/resize --each photos.txt --json '{"file": "{}", "width": 100}'`,
 		Args: func(cmd *cobra.Command, args []string) error { return e.withErrorCode(e.parse(cmd, args)) },
 		RunE: e.run,
 	}
-	e.member = addMember(cmd)
-	e.addAs(cmd)
+	e.connection = addConnection(cmd)
+	e.each.addFlags(cmd)
 	e.grace = execGrace
 	cmd.Flags().StringVar(&e.json, "json", "", "argument of the endpoint, as JSON (default: null)")
 	cmd.Flags().StringVarP(&e.stdin, "stdin", "i", "", "also send standard input: to a program as it is, else each line as text; with --stdin=json each line is a JSON value")
@@ -87,6 +93,8 @@ returns as soon as the work has begun. See "node runs" and "node attach".`,
 	cmd.Flags().BoolVar(&e.job.Kill, "kill", false, "at Ctrl-C or --timeout, kill the processes of the work at once, without time to clean up")
 	cmd.Flags().BoolVarP(&e.job.Detach, "detach", "d", false, "start a run, print its id and return")
 	cmd.Flags().StringVar(&e.unattended, "unattended", "", "let the work go on for this `TIME` while nobody is attached, like 30s or forever (default: 0; with -d, forever)")
+	cmd.Flags().BoolVar(&e.job.Queue, "queue", false, "start a run that waits in the cluster for a worker, and needs this command no longer")
+	cmd.Flags().StringVar(&e.job.Label, "label", "", "a `TEXT` by which node runs finds the run (default: none)")
 	cmd.Flags().Uint8Var(&e.errorCode, "error-code", 0, "exit with this `CODE` if this command fails itself, not the program (default: see help exit-codes)")
 	return cmd
 }
@@ -117,7 +125,7 @@ func (e *execution) parse(cmd *cobra.Command, args []string) error {
 	case e.job.Timeout < 0:
 		return cli.Errorf(cli.Usage, "give a duration, like 500ms or 10s", "--timeout %v: negative", e.job.Timeout)
 	}
-	if err := e.parseUnattended(); err != nil {
+	if err := e.parseRun(); err != nil {
 		return err
 	}
 	e.job.Actor = args[0]
@@ -134,29 +142,37 @@ func (e *execution) parse(cmd *cobra.Command, args []string) error {
 		e.job.Program = true
 	}
 	e.job.Args = args[before:]
-	if e.json == "" {
-		return nil
+	err := e.parseEach(cmd)
+	if err != nil || e.json == "" || e.each.list != "" {
+		return err
 	}
-	var err error
 	if e.job.JSON, err = value.ParseJSON([]byte(e.json)); err != nil {
 		return cli.Errorf(cli.Usage, `a JSON string needs its own quotes: --json '"hello"'`, "--json %.100q: %w", e.json, err)
 	}
 	return nil
 }
 
-// parseUnattended sets e.job.Unattended from --unattended and --detach.
-func (e *execution) parseUnattended() (err error) {
-	if e.unattended == "" {
-		if e.job.Detach {
-			e.job.Unattended = runs.Forever
+// parseRun checks the flags of runs, and sets e.job.Unattended.
+func (e *execution) parseRun() (err error) {
+	job := &e.job
+	if job.Detach || job.Queue {
+		job.Unattended = runs.Forever
+	}
+	if e.unattended != "" {
+		if job.Unattended, err = runs.ParseUnattended(e.unattended); err != nil {
+			return cli.Errorf(cli.Usage, "say how long the work may go on while nobody is attached", "--unattended %.40q: %w", e.unattended, err)
 		}
-		return nil
 	}
-	if e.job.Unattended, err = runs.ParseUnattended(e.unattended); err != nil {
-		return cli.Errorf(cli.Usage, "say how long the work may go on while nobody is attached", "--unattended %.40q: %w", e.unattended, err)
-	}
-	if e.job.Detach && e.job.Unattended == 0 {
+	switch {
+	case job.Detach && job.Unattended == 0:
 		return cli.Errorf(cli.Usage, "leave out one of them", "with -d and --unattended 0, the work would end at once")
+	case job.Queue && job.Unattended == 0:
+		return cli.Errorf(cli.Usage, "leave out one of them", "with --queue the work is a run, and with --unattended 0 it is none")
+	case job.Label != "" && job.Unattended == 0:
+		return cli.Errorf(cli.Usage, "add -d, --queue or --unattended", "--label: only runs have one")
+	}
+	if err := runs.CheckLabel(job.Label); err != nil {
+		return cli.Errorf(cli.Usage, "give one short line of text", "--label: %w", err)
 	}
 	return nil
 }
@@ -183,8 +199,16 @@ func (e *execution) run(cmd *cobra.Command, _ []string) error {
 	var result remote.Result
 	done := make(chan error, 1)
 	go func() { // After a second signal, run returns without waiting for this goroutine.
-		done <- e.withNode(cmd, "node-exec", func(ctx context.Context, n *cluster.Node) (err error) {
-			result, err = remote.Exec(ctx, remote.Joined(n), job)
+		if e.each.list != "" {
+			code, err := e.runEach(cmd)
+			result.Exit.Status = uint8(code)
+			done <- err
+			return
+		}
+		done <- e.withCluster(cmd, "node-exec", func(ctx context.Context, to remote.Cluster) (err error) {
+			ctx, release := to.WithParent(ctx, job.Unattended > 0)
+			defer release()
+			result, err = remote.Exec(ctx, to, job)
 			return err
 		})
 	}()

@@ -355,7 +355,7 @@ func (l *local) nextSteps(ready daemon.Ready, gateway string, pid int, node stri
 	keys, token := showKeys(l.keys)
 	binary := commandPaths(os.Args[0])
 	var b strings.Builder
-	fmt.Fprintf(&b, "  export REGISTRAR_ADDR=%s\n  export GATEWAY=%s\n  export TANDEM_CLUSTER=%s\n%s\n", ready.HTTPURL, gateway, ready.NATSURL, keys)
+	fmt.Fprintf(&b, "  export REGISTRAR_ADDR=%s\n  export GATEWAY=%s\n  export TANDEM_GATEWAY=%s\n  export TANDEM_CLUSTER=%s\n%s\n", ready.HTTPURL, gateway, gateway, ready.NATSURL, keys)
 	w := tabwriter.NewWriter(&b, 0, 0, 3, ' ', 0)
 	fmt.Fprintf(w, "  %s list\t# also find, wait, watch, status; see --help\n", binary("registrar"))
 	if len(l.pools) > 0 {

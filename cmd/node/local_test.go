@@ -65,8 +65,8 @@ func TestLocal_showsTheToken(t *testing.T) {
 func TestLocal_saysWhatToExport(t *testing.T) {
 	text := new(local).nextSteps(daemon.Ready{HTTPURL: "http://a:1", NATSURL: "nats://b:2"}, "http://c:3", 42, "node-3")
 	exports, commands, _ := strings.Cut(text, "\n\n")
-	out, err := exec.CommandContext(t.Context(), "sh", "-c", exports+"\necho $REGISTRAR_ADDR $TANDEM_CLUSTER $GATEWAY").Output()
-	if want := "http://a:1 nats://b:2 http://c:3\n"; err != nil || string(out) != want {
+	out, err := exec.CommandContext(t.Context(), "sh", "-c", exports+"\necho $REGISTRAR_ADDR $TANDEM_CLUSTER $GATEWAY $TANDEM_GATEWAY").Output()
+	if want := "http://a:1 nats://b:2 http://c:3 http://c:3\n"; err != nil || string(out) != want {
 		t.Errorf("%s\ngives %q, %v; want %q", exports, out, err, want)
 	}
 	if strings.Contains(commands, "://") {

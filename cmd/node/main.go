@@ -20,6 +20,6 @@ func root() *cobra.Command {
   node cancel --join nats://10.0.0.5:4222 searcher --reason "too expensive"
   node explain 3f2a91c4                                   # who stopped it, when and why`,
 	}
-	cmd.AddCommand(localCommand(), runCommand(), execCommand(), runsCommand(), attachCommand(), cancelCommand(), explainCommand(), topCommand(), configCommand(), registrarCommand(), workerCommand(), cli.VersionCommand())
+	cmd.AddCommand(localCommand(), runCommand(), execCommand(), runsCommand(), attachCommand(), waitCommand(), cancelCommand(), explainCommand(), topCommand(), configCommand(), registrarCommand(), workerCommand(), cli.VersionCommand())
 	return cmd
 }

@@ -52,7 +52,7 @@ type member struct {
 
 func addMember(cmd *cobra.Command) *member {
 	m := new(member)
-	cmd.Flags().StringVar(&m.join, "join", cmp.Or(os.Getenv("TANDEM_CLUSTER"), defaultNATS),
+	cmd.Flags().StringVar(&m.join, "join", cmp.Or(os.Getenv(clusterVar), defaultNATS),
 		"URL of the cluster's NATS server; also $TANDEM_CLUSTER")
 	cli.HideLogin(cmd, "join")
 	cmd.Flags().StringVar(&m.realm, "realm", identity.DefaultRealm, "name of the cluster, where several share a NATS server")
@@ -141,10 +141,7 @@ func (m *member) withNode(cmd *cobra.Command, service string, f func(ctx context
 	if err := m.checkLinkTimeout(); err != nil {
 		return err
 	}
-	pipe := make(chan os.Signal, 1)
-	// Catch SIGPIPE. Otherwise a closed output would end the process, and the cluster would take that for a crash.
-	signal.Notify(pipe, syscall.SIGPIPE)
-	defer signal.Stop(pipe)
+	defer catchBrokenPipe()()
 	shutdown, err := otelsetup.Start(ctx, service, cli.NewLogger(cmd.ErrOrStderr(), slog.LevelWarn))
 	if err != nil {
 		return cli.Errorf(cli.Usage, "check the OTEL_ environment variables, which configure telemetry", "%w", err)
@@ -160,4 +157,12 @@ func (m *member) withNode(cmd *cobra.Command, service string, f func(ctx context
 	}
 	defer func() { err = errors.Join(err, n.Close()) }()
 	return f(ctx, n)
+}
+
+// catchBrokenPipe catches SIGPIPE until stop is called. Otherwise a closed output would end the process, and the
+// cluster would take that for a crash.
+func catchBrokenPipe() (stop func()) {
+	pipe := make(chan os.Signal, 1)
+	signal.Notify(pipe, syscall.SIGPIPE)
+	return func() { signal.Stop(pipe) }
 }

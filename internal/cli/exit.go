@@ -126,6 +126,9 @@ func explain(err error) *Error {
 	return &Error{Code: code, Err: err, Hint: hint}
 }
 
+// CodeOf returns the exit code of a command that fails with err.
+func CodeOf(err error) Code { return explain(err).Code }
+
 // WithCode returns err with another exit code.
 func WithCode(code Code, err error) error {
 	e := explain(err)

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/tandem-actors/tandem/internal/keys"
 	"github.com/tandem-actors/tandem/transport"
@@ -18,6 +20,7 @@ const (
 	envKeys        = "TANDEM_KEYS"
 	envCredentials = "TANDEM_NATS_CREDS"
 	envToken       = "TANDEM_TOKEN_FILE"
+	envTokenText   = "TANDEM_TOKEN"
 )
 
 // AddKeys gives cmd a flag for the directory with the cluster's keys.
@@ -87,8 +90,9 @@ func Serving(dir string) (tokens *keys.TokenSet, server *tls.Config, err error) 
 // A Bearer holds the flags that say which token a client sends to HTTP servers, and which
 // certificates it trusts.
 type Bearer struct {
-	keys *string
-	file string
+	keys  *string
+	file  string
+	flags *pflag.FlagSet // nil if there are none
 }
 
 // A Client is an HTTP client that can send a token and verify server certificates.
@@ -124,13 +128,19 @@ func AddToken(cmd *cobra.Command) *Bearer {
 
 // AddTokenFile is [AddToken] for a command that has the flag of [AddKeys] already.
 func AddTokenFile(cmd *cobra.Command, dir *string) *Bearer {
-	b := &Bearer{keys: dir}
-	cmd.Flags().StringVar(&b.file, "token-file", os.Getenv(envToken), "file with a token for HTTP; also $"+envToken+" (default: the file tokens of --keys)")
+	b := &Bearer{keys: dir, flags: cmd.Flags()}
+	cmd.Flags().StringVar(&b.file, "token-file", os.Getenv(envToken), "file with a token for HTTP; also $"+envToken+", or the token itself in $"+envTokenText+" (default: the file tokens of --keys)")
 	return b
 }
 
 // token returns the token to send, or "" if there is none.
 func (b *Bearer) token() (string, error) {
+	if token := strings.TrimSpace(os.Getenv(envTokenText)); token != "" && b.flags != nil && !b.flags.Changed("token-file") {
+		if strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
+			return "", Errorf(Permission, "set it to the token alone, like alice~…; a file goes into $"+envToken, "$%s is not a token", envTokenText)
+		}
+		return token, nil
+	}
 	if b.file != "" {
 		token, err := keys.ReadToken(b.file)
 		if errors.Is(err, fs.ErrNotExist) {

@@ -99,6 +99,7 @@ var layers = [][]string{
 	},
 	{"internal/node/gateway/client"},
 	{"internal/node/remote"},
+	{"internal/node/batch"},
 	{
 		"cmd/node",
 		"cmd/registrar",
@@ -135,9 +136,9 @@ var owners = map[string][]string{
 	"net/http":                          {"internal/cli/asking", "internal/web", "internal/node/gateway", "internal/node/gateway/client", "internal/node/httpworker", "internal/node/mcpserver", "internal/registrar/httpapi", "internal/otelsetup", "internal/testkit/otlpsink", "internal/registrar/daemon", "internal/registrar/dashboard", "cmd/registrar"},
 	"github.com/vbauerster/mpb":         {"examples/search"},
 	"github.com/chromedp":               {"internal/testkit/browser"},
-	"go.opentelemetry.io/otel/propagat": {"internal/node/gateway", "internal/otelsetup"},
+	"go.opentelemetry.io/otel/propagat": {"internal/node/remote", "internal/node/gateway", "internal/otelsetup"},
 	"go.opentelemetry.io/otel/exporter": {"internal/otelsetup"},
-	"go.opentelemetry.io/otel":          {"telemetry", "cluster", "cluster/internal/driver", "cluster/internal/observe", "internal/cli", "internal/node/gateway", "internal/otelsetup", "internal/node/pool", "internal/node/runs", "examples/search"},
+	"go.opentelemetry.io/otel":          {"internal/node/remote", "telemetry", "cluster", "cluster/internal/driver", "cluster/internal/observe", "internal/cli", "internal/node/gateway", "internal/otelsetup", "internal/node/pool", "internal/node/runs", "examples/search"},
 	"google.golang.org/protobuf":        {"internal/testkit/otlpsink"},
 	"github.com/fxamacker/cbor":         {"cluster/internal/driver", "discovery/internal/wire", "fault", "internal/value", "journal"},
 	"github.com/google/uuid":            {"identity", "discovery/internal/membership", "discovery/internal/server", "discovery/internal/wire", "transport/internal/link", "internal/keys", "internal/otelsetup"},
@@ -147,7 +148,7 @@ var owners = map[string][]string{
 	"golang.org/x/sync":                 {"discovery", "discovery/internal/membership", "journal", "tools/soak"},
 	"golang.org/x/sys":                  {"transport/internal/natsbus", "internal/process", "internal/quiet", "internal/web"},
 	"golang.org/x/tools":                {"tools/cross"},
-	"golang.org/x/term":                 {"internal/cli", "cmd/node", "examples/search"},
+	"golang.org/x/term":                 {"internal/node/batch", "internal/cli", "cmd/node", "examples/search"},
 }
 
 // pure lists the state machines, and impure what they may not import: they have

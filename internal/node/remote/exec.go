@@ -24,6 +24,10 @@ type execution struct {
 	out     *bufio.Writer // buffers Stdout
 	spec    runs.Spec     // what the actor was last asked to do
 	run     journal.Run   // the run that has started, if the job is one
+
+	deadline    time.Time // when the timeout ends, once it counts
+	hasBegun    bool      // a worker has the job
+	printFailed bool      // a gateway's output is dropped, because it cannot be printed
 }
 
 // Exec runs job on c, and returns when it has ended. When ctx is done, Exec cancels the job, and still waits for its
@@ -46,27 +50,42 @@ func (e *execution) work(ctx context.Context) error {
 		err = errors.Join(err, failure)
 	}
 	// Before the timeout has passed, the deadline was the endpoint's own.
-	if deadline, ok := limited.Deadline(); ok && errors.Is(err, context.DeadlineExceeded) && !time.Now().Before(deadline) {
+	if !e.deadline.IsZero() && errors.Is(err, context.DeadlineExceeded) && !time.Now().Before(e.deadline) {
 		return cli.Errorf(cli.Timeout, "the work was canceled; give it more time with --timeout", "%s: not done within %v", e.Actor, e.Timeout)
 	}
 	return err
 }
 
-// limit returns the ctx of the work, which is done when ctx is, or after the timeout.
+// limit returns the ctx of the work, which is done when ctx is, or after the timeout. The timeout of a queued run is
+// left to the cluster.
 func (e *execution) limit(ctx context.Context) (context.Context, context.CancelFunc) {
-	because := func(cause error) error {
-		if e.Kill {
-			return cluster.Kill(cause)
-		}
-		return cause
+	unwatch, release := func() bool { return false }, context.CancelFunc(func() {})
+	if outer := ctx; e.Kill { // The cause must change on its way.
+		var cancel context.CancelCauseFunc
+		ctx, cancel = context.WithCancelCause(context.WithoutCancel(outer))
+		unwatch = context.AfterFunc(outer, func() { cancel(e.because(context.Cause(outer))) })
 	}
-	limited, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	unwatch := context.AfterFunc(ctx, func() { cancel(because(context.Cause(ctx))) })
-	release := context.CancelFunc(func() {})
-	if e.Timeout > 0 {
-		limited, release = context.WithTimeoutCause(limited, e.Timeout, because(context.DeadlineExceeded))
+	if !e.TimeoutAtBegin && !e.Queue {
+		ctx, release = e.withTimeout(ctx)
 	}
-	return limited, func() { unwatch(); release(); cancel(nil) }
+	return ctx, func() { unwatch(); release() }
+}
+
+// withTimeout returns a ctx that is also done when the timeout of the job has passed, from now on.
+func (e *execution) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	if e.Timeout == 0 {
+		return ctx, func() {}
+	}
+	e.deadline = time.Now().Add(e.Timeout)
+	return context.WithDeadlineCause(ctx, e.deadline, e.because(context.DeadlineExceeded))
+}
+
+// because returns the cause with which to cancel the work.
+func (e *execution) because(cause error) error {
+	if e.Kill {
+		return cluster.Kill(cause)
+	}
+	return cause
 }
 
 // try sets e.spec to each way in which an actor may offer the job, and calls ask, until the actor has that endpoint.
@@ -77,7 +96,7 @@ func (e *execution) try(ctx context.Context, ask func() error, isMissing func(er
 		names = []string{"run", e.Actor}
 	}
 	for _, name := range names {
-		e.spec = runs.Spec{Endpoint: name, Unattended: e.Unattended, Timeout: e.Timeout, Kill: e.Kill}
+		e.spec = runs.Spec{Endpoint: name, Unattended: e.Unattended, Timeout: e.Timeout, Kill: e.Kill, Label: e.Label, Batch: e.Batch}
 		if e.Program || e.JSON == nil && e.Stdin == nil {
 			e.spec.Program, e.spec.NoInput = e.programArgs(), e.Stdin == nil
 			if err = ask(); !isMissing(err) {
@@ -136,8 +155,19 @@ const noteAfter = time.Second
 
 // noteWait tells the user that the work has not begun because all workers are busy.
 func (e *execution) noteWait(w cluster.Waiting) {
+	e.note(fmt.Sprintf("waiting for a worker: %d of %d are busy, jobs ahead: %d\n", w.Busy, w.Workers, w.Ahead))
+}
+
+func (e *execution) note(line string) {
 	if e.Note != nil {
-		e.Note(fmt.Sprintf("waiting for a worker: %d of %d are busy, jobs ahead: %d\n", w.Busy, w.Workers, w.Ahead))
+		e.Note(line)
+	}
+}
+
+// begin records that a worker has the job.
+func (e *execution) begin() {
+	if e.hasBegun = true; e.OnBegin != nil {
+		e.OnBegin()
 	}
 }
 

@@ -27,6 +27,9 @@ type source func(send func(runs.Input) error) error
 
 // source returns the input for e.spec: bytes for a program, and values for other endpoints.
 func (e *execution) source() source {
+	if e.spec.NoInput {
+		return func(func(runs.Input) error) error { return nil }
+	}
 	if e.spec.Program != nil {
 		return e.sendBytes
 	}

@@ -27,35 +27,81 @@ type joined struct {
 // Joined returns the cluster that n has joined. Jobs run in the name of n.
 func Joined(n *cluster.Node) Cluster { return &joined{Client: runs.Client{Node: n}} }
 
-func (c *joined) execute(ctx context.Context, e *execution) error {
-	n := c.Node
+// Group also registers the jobs as one request, so that node cancel ends all of them by that id or by their owner.
+func (c *joined) Group(ctx context.Context, id identity.UUID) (context.Context, func()) {
+	ctx, cancel, release := oneWave(ctx, c.Node.ID(), id)
+	end := c.beginRequest(ctx, id, cancel)
+	return ctx, func() { end(); release() }
+}
+
+func (c *joined) execute(ctx context.Context, e *execution) (err error) {
 	pauses := watchPauses()
 	defer pauses.stop()
-	if e.Unattended > 0 {
-		ctx = n.As(ctx, n.ID().Name, identity.New())
+	// A run needs an id. And a pool lets a caller with several jobs send one before a worker is free, so a job whose
+	// timeout counts from then must be a caller of its own.
+	if e.Unattended > 0 || e.TimeoutAtBegin && e.Timeout > 0 {
+		ctx = c.Node.As(ctx, c.Node.ID().Name, identity.New())
 	}
-	note := time.AfterFunc(noteAfter, func() {
-		for _, w := range n.Waiting() {
-			e.noteWait(w)
-		}
-	})
-	defer note.Stop()
-	err := c.spread(ctx, e.Actor, func(ctx context.Context, p *cluster.Portal) error {
-		note.Stop()
-		watched := pool.WaitForCleanup(p).OnEnd(func(s cluster.State) { e.recordEnd(p, s) })
-		return e.try(ctx, func() error { return c.ask(ctx, e, watched) }, func(err error) bool { return watched.Refused(err, cluster.ErrNoEndpoint) })
-	})
+	if e.Queue {
+		err = c.queue(ctx, e)
+	} else {
+		err = c.run(ctx, e)
+	}
+	if err == nil {
+		return nil
+	}
 	if remote, ok := errors.AsType[*cluster.RemoteError](err); ok && remote.Stack != "" {
 		e.Stack = remote.Stack
 	}
-	if _, isLost := errors.AsType[*cluster.LinkLost](err); isLost && pauses.longest() >= MinLinkTimeout {
+	_, isLost := errors.AsType[*cluster.LinkLost](err)
+	if isLost && pauses.longest() >= MinLinkTimeout {
 		return cli.Errorf(cli.Failed, "for work that should survive Ctrl-Z or a sleeping laptop, add --unattended 1h",
 			"%s: the work was canceled, because this command was suspended for %v and its node was taken for lost", e.Actor, pauses.longest().Round(time.Second))
+	}
+	switch {
+	case isLost || e.ID != identity.UUID{}:
+	case errors.Is(err, cluster.ErrBusy), errors.Is(err, cluster.ErrDraining), errors.Is(err, cluster.ErrStarting):
+		e.Refusal = Busy
+	case errors.Is(err, cluster.ErrNotFound), errors.Is(err, cluster.ErrNoEndpoint), errors.Is(err, cluster.ErrUnreachable), errors.Is(err, runs.ErrNoManager):
+		e.Refusal = Absent
+	case pool.IsNotAllowed(err):
+		e.Refusal = Denied
 	}
 	if e.Unattended > 0 {
 		err = ExplainRun(err)
 	}
 	return c.explain(context.WithoutCancel(ctx), e.Actor, err)
+}
+
+func (c *joined) queue(ctx context.Context, e *execution) error {
+	return e.try(ctx, func() (err error) {
+		e.run, err = c.Queue(ctx, e.Actor, e.spec)
+		return err
+	}, func(err error) bool { return errors.Is(err, cluster.ErrNoEndpoint) })
+}
+
+// run waits for a worker, and gives it the job.
+func (c *joined) run(ctx context.Context, e *execution) error {
+	note := time.AfterFunc(noteAfter, func() {
+		for _, w := range c.Node.Waiting() {
+			e.noteWait(w)
+		}
+	})
+	defer note.Stop()
+	if e.OnWait != nil {
+		ctx = cluster.OnWaiting(ctx, e.OnWait)
+	}
+	return c.spread(ctx, e.Actor, func(ctx context.Context, p *cluster.Portal) error {
+		note.Stop()
+		if e.begin(); e.TimeoutAtBegin {
+			var stop context.CancelFunc
+			ctx, stop = e.withTimeout(ctx)
+			defer stop()
+		}
+		e.Node = p.ID().Node.Name
+		watched := pool.WaitForCleanup(p).OnEnd(func(s cluster.State) { e.recordEnd(p, s) })
+		return e.try(ctx, func() error { return c.ask(ctx, e, watched) }, func(err error) bool { return watched.Refused(err, cluster.ErrNoEndpoint) })
+	})
 }
 
 // spread calls [cluster.Node.Spread]. While the work waits for a worker, it is registered as a request of this node, so
@@ -181,11 +227,19 @@ func feedStream[Down, Up, Ret any](ctx context.Context, e *execution, s *cluster
 	})
 }
 
-func (c *joined) feedRun(ctx context.Context, run journal.Run, from source) error {
-	if err := from(func(in runs.Input) error { return c.Send(ctx, run, in) }); err != nil {
+func (c *joined) feedRun(ctx context.Context, e *execution) error {
+	if e.spec.NoInput {
+		return nil
+	}
+	if err := e.source()(func(in runs.Input) error { return c.Send(ctx, e.run, in) }); err != nil {
 		return err
 	}
-	return c.Send(ctx, run, runs.Input{End: true})
+	return c.Send(ctx, e.run, runs.Input{End: true})
+}
+
+func (c *joined) CancelBatch(ctx context.Context, batch identity.UUID, reason string, kill bool) (int, error) {
+	n, err := runs.Client{Node: c.Node, Kill: kill}.CancelBatch(ctx, batch, "", reason)
+	return n, ExplainRun(err)
 }
 
 func (c *joined) cancelRun(ctx context.Context, run journal.Run, reason string, kill bool) error {

@@ -18,10 +18,7 @@ func (e *execution) superviseRun(ctx context.Context) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	fed := feed(func() {
-		if e.spec.NoInput {
-			return
-		}
-		switch err := e.cluster.feedRun(ctx, e.run, e.source()); {
+		switch err := e.cluster.feedRun(ctx, e); {
 		case isCutOff(err): // A part of the input may be lost, so the work must not go on.
 			stop(fmt.Errorf("standard input was cut off: %w", err))
 		case err != nil && !errors.Is(err, runs.ErrNoInput): // Work may end before it has read everything.

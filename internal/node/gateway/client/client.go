@@ -1,15 +1,21 @@
-// Package client cancels work through the HTTP API of a gateway, for node cancel --gateway.
+// Package client uses the HTTP API of a gateway, for the commands.
 package client
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
+	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"strings"
+	"sync/atomic"
+	"time"
 
 	"github.com/tandem-actors/tandem/internal/node/gateway"
 	"github.com/tandem-actors/tandem/internal/web"
@@ -17,12 +23,21 @@ import (
 )
 
 // maxAnswer is how many bytes of an answer a Client reads.
-const maxAnswer = 16 << 20
+const maxAnswer = 256 << 20
 
-// A Client cancels work through a gateway, in the name that its token proves. If the gateway
-// refuses, the error is a [*web.Problem].
+const (
+	connectTimeout = 10 * time.Second
+	// idleTimeout is shorter than that of usual proxies, so that they do not close a connection just as it is used.
+	idleTimeout = 30 * time.Second
+	// maxIdle is how many connections wait for another request. Without HTTP/2, each job of a batch needs one.
+	maxIdle = 1024
+)
+
+// A Client starts and cancels work through a gateway, in the name that its token proves. If the gateway refuses, the
+// error is a [*web.Problem], and without its answer a [*ConnectionError]. Requests may be concurrent.
 type Client struct {
 	base, claim, token string
+	parent             Parent
 	transport          http.Transport
 }
 
@@ -35,7 +50,10 @@ func New(addr, claim string) (*Client, error) {
 	}
 	return &Client{
 		base: strings.TrimRight(base.String(), "/"), claim: claim,
-		transport: http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true},
+		transport: http.Transport{
+			Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: connectTimeout}).DialContext, TLSHandshakeTimeout: connectTimeout,
+			ForceAttemptHTTP2: true, DisableCompression: true, MaxIdleConnsPerHost: maxIdle, IdleConnTimeout: idleTimeout,
+		},
 	}, nil
 }
 
@@ -49,6 +67,9 @@ func (c *Client) Authorize(token string) {
 
 // Trust sets how the client verifies certificates. If cfg is nil, it uses the system's roots.
 func (c *Client) Trust(cfg *tls.Config) { c.transport.TLSClientConfig = cfg }
+
+// Close closes the connections that no request uses.
+func (c *Client) Close() { c.transport.CloseIdleConnections() }
 
 // CancelActor cancels the newest actor of that name, or all of them.
 func (c *Client) CancelActor(ctx context.Context, name string, all bool, why gateway.Why) (answer gateway.Canceled, err error) {
@@ -74,44 +95,105 @@ func (c *Client) CancelOwner(ctx context.Context, owner string, why gateway.Why)
 	return answer, err
 }
 
-// CancelRun cancels a run, and returns it when it has ended.
-func (c *Client) CancelRun(ctx context.Context, id string, why gateway.Why) (run journal.Run, err error) {
+// CanceledRuns is a run that was canceled. For a batch, it has only Batch, and the number of its canceled runs.
+type CanceledRuns struct {
+	journal.Run
+	Canceled int
+}
+
+// CancelRun cancels the run or the batch with that id, and returns when its work has ended.
+func (c *Client) CancelRun(ctx context.Context, id string, why gateway.Why) (run CanceledRuns, err error) {
 	err = c.delete(ctx, "/v1/runs/"+url.PathEscape(id), queryOf(why), &run)
 	return run, err
 }
 
 // queryOf returns the query parameters that all cancels share. The claim travels in a header instead.
 func queryOf(why gateway.Why) url.Values {
-	query := url.Values{"reason": {why.Reason}}
+	query := url.Values{"reason": {fmt.Sprintf("%.1024s", why.Reason)}} // Gateways refuse a longer one.
 	if why.Kill {
 		query.Set("kill", "true")
+	}
+	if why.Wave != "" {
+		query.Set("wave", why.Wave)
 	}
 	return query
 }
 
-// delete sends a DELETE request, and decodes a successful answer into into. Status 202 also counts as success: the work
-// is canceled, and still cleans up. An answer that is neither a result nor a problem comes from another server, such as
-// a proxy.
+// delete sends a DELETE request. Status 202 also counts as success: the work is canceled, and still cleans up.
 func (c *Client) delete(ctx context.Context, path string, query url.Values, into any) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodDelete, c.base+path+"?"+query.Encode(), nil)
+	return c.call(ctx, request{method: http.MethodDelete, path: path, query: query}, into)
+}
+
+// A ConnectionError says that no gateway has answered, or that its answer was cut off.
+type ConnectionError struct {
+	Err            error
+	MayHaveArrived bool // A gateway may have begun to do what was asked.
+}
+
+// Error returns the text of Err.
+func (e *ConnectionError) Error() string { return e.Err.Error() }
+
+// Unwrap returns Err.
+func (e *ConnectionError) Unwrap() error { return e.Err }
+
+// strangerError returns the error for an answer that comes from another server, such as a proxy. Only after a 5xx may
+// that server have passed the request on.
+func strangerError(resp *http.Response) error {
+	return &ConnectionError{fmt.Errorf("the answer of %s is not that of a gateway: %s", resp.Request.URL.Host, resp.Status), resp.StatusCode >= 500}
+}
+
+type request struct {
+	method, path string
+	query        url.Values
+	header       http.Header
+	body         []byte
+}
+
+// call sends r, and decodes the answer into into.
+func (c *Client) call(ctx context.Context, r request, into any) error {
+	resp, err := c.send(ctx, r)
 	if err != nil {
 		return err
 	}
+	defer resp.Body.Close() //nolint:errcheck // Nothing was written.
+	data, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	if err != nil {
+		return &ConnectionError{fmt.Errorf("the answer of the gateway at %s was cut off: %w", resp.Request.URL.Host, err), true}
+	}
+	if json.Unmarshal(data, into) != nil {
+		return strangerError(resp)
+	}
+	return nil
+}
+
+// send sends r, and returns the answer if its status is 200 or 202.
+func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
+	var isConnected atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GetConn: func(string) { isConnected.Store(false) }, // The transport tries again only if that is safe.
+		GotConn: func(httptrace.GotConnInfo) { isConnected.Store(true) },
+	})
+	req, err := http.NewRequestWithContext(ctx, r.method, c.base+r.path, bytes.NewReader(r.body))
+	if err != nil {
+		return nil, err
+	}
+	req.URL.RawQuery = r.query.Encode()
+	maps.Copy(req.Header, r.header)
 	req.Header.Set(web.HeaderFor, c.claim)
 	if c.token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.token)
 	}
-	resp, err := c.transport.RoundTrip(req) // It follows no redirect, which would turn DELETE into GET.
+	resp, err := c.transport.RoundTrip(req) // It follows no redirect, which would turn the request into a GET.
 	if err != nil {
-		return fmt.Errorf("no gateway answers at %s: %w", req.URL.Host, err)
+		return nil, &ConnectionError{fmt.Errorf("no gateway answers at %s: %w", req.URL.Host, err), isConnected.Load()}
+	}
+	if resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusAccepted {
+		return resp, nil
 	}
 	defer resp.Body.Close() //nolint:errcheck // Nothing was written.
-	body, problem := json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)), new(web.Problem)
-	switch ok := resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusAccepted; {
-	case ok && body.Decode(into) == nil:
-		return nil
-	case !ok && body.Decode(problem) == nil && problem.Code != "":
-		return problem
+	problem := new(web.Problem)
+	if data, _ := io.ReadAll(io.LimitReader(resp.Body, maxAnswer)); json.Unmarshal(data, problem) == nil && problem.Code != "" {
+		return nil, problem
 	}
-	return fmt.Errorf("the answer of %s is not that of a gateway: %s", req.URL.Host, resp.Status)
+	return nil, strangerError(resp)
 }

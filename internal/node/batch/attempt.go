@@ -1,0 +1,128 @@
+package batch
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/cli"
+	"github.com/tandem-actors/tandem/internal/node/remote"
+)
+
+// An attempt offers one job to the cluster. Only a job that has certainly not begun gets a second one.
+type attempt struct {
+	task
+	position int // In runner.todo.
+
+	stdout, stderr output
+	begun          time.Time
+	result         remote.Result
+	err            error
+	isCanceled     bool  // The job has ended because the batch was stopped.
+	broken         error // The logs could not be written.
+}
+
+// attempt runs the job of a, and records how it has ended. Several goroutines call it at once.
+func (r *runner) attempt(ctx context.Context, a *attempt) {
+	job := r.job(a.task)
+	if job.Detach {
+		job.Queue, job.Batch, job.Stdout, job.Stderr = true, r.id, io.Discard, io.Discard
+		a.run(ctx, r.cluster, job)
+		if a.err == nil {
+			a.broken = r.files.recordSubmission(a.key, submission{a.result.ID, r.id})
+		}
+		return
+	}
+	path := filepath.Join(r.files.dir, fileName(r.cfg.Items[a.index].Text, a.key))
+	a.stdout.path, a.stderr.path = path+".out", path+".err"
+	job.Stdout, job.Stderr, job.TimeoutAtBegin = &a.stdout, &a.stderr, true
+	isWaiting := false
+	stopWaiting := func() {
+		if isWaiting {
+			isWaiting = false
+			r.change(func(w *window) { w.waiting-- })
+		}
+	}
+	job.OnWait = func(place cluster.Waiting) {
+		stopWaiting()
+		isWaiting = true
+		r.change(func(w *window) { w.waits(place.Workers, place.Ahead) })
+	}
+	job.OnBegin = func() { stopWaiting(); a.begun = time.Now() }
+	a.run(ctx, r.cluster, job)
+	stopWaiting()
+	if a.result.Refusal == remote.NotRefused && (!a.isCanceled || a.result.ID != identity.UUID{}) {
+		a.broken = a.record(r.files, &job)
+	}
+}
+
+func (a *attempt) run(ctx context.Context, c remote.Cluster, job remote.Job) {
+	a.begun = time.Now()
+	a.result, a.err = remote.Exec(ctx, c, job)
+	a.isCanceled = a.err != nil && ctx.Err() != nil
+}
+
+// record completes the logs of a job that has ended. Its success comes last, so a job that is skipped has its logs.
+func (a *attempt) record(files *results, job *remote.Job) error {
+	if a.result.Stack != "" {
+		fmt.Fprint(&a.stderr, cli.Text(a.result.Stack))
+	}
+	if problem := a.problem(); problem != "" { // The log gets it here, and the user from runner.print.
+		size, held := a.stderr.size, a.stderr.held
+		fmt.Fprint(&a.stderr, cli.Text("tandem: "+problem))
+		a.stderr.size, a.stderr.held = size, held
+	}
+	if a.stderr.file == nil { // An earlier try may have left one.
+		if err := os.Remove(a.stderr.path); !errors.Is(err, fs.ErrNotExist) {
+			a.stderr.err = cmp.Or(a.stderr.err, err)
+		}
+	}
+	a.stdout.create()
+	if err := errors.Join(a.stdout.close(), a.stderr.close()); err != nil {
+		return err
+	}
+	// As in GNU parallel, a signal has a column of its own, and -1 stands for a job without an exit status.
+	status, signal := int(a.result.Exit.Status), 0
+	switch {
+	case a.err != nil:
+		status = -1
+	case a.result.Exit.Signal != "":
+		status, signal = 0, status-128
+	}
+	_, err := fmt.Fprintf(files.joblog, "%d\t%s\t%.3f\t%10.3f\t0\t%d\t%d\t%d\t%s\n", a.index+1, cli.Quote(cmp.Or(a.result.Node, ":")),
+		float64(a.begun.UnixMilli())/1000, time.Since(a.begun).Seconds(), a.stdout.size, status, signal, describe(job))
+	if err != nil || a.status() != cli.OK {
+		return err
+	}
+	return files.recordSuccess(a.key)
+}
+
+// status returns the exit code that node exec would have had for the job.
+func (a *attempt) status() cli.Code {
+	if a.err != nil {
+		return cli.CodeOf(a.err)
+	}
+	return cli.Code(a.result.Exit.Status)
+}
+
+// problem says what went wrong with the job, or returns "".
+func (a *attempt) problem() string {
+	switch exit := a.result.Exit; {
+	case a.err != nil:
+		return a.err.Error()
+	case exit.Signal != "":
+		return "ended by a signal: " + exit.Signal
+	case exit.Status != 0:
+		return fmt.Sprintf("exit status %d", exit.Status)
+	default:
+		return exit.Warning()
+	}
+}

@@ -1,0 +1,170 @@
+// Package batch runs one job for each line of a list, for node exec --each. It follows the conventions of GNU parallel.
+//
+// A job is known by a key: the hash of all that it is told to do. A directory of results records the keys of the jobs
+// that have succeeded, so the same command again skips exactly these, however the list was edited meanwhile.
+package batch
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/cli"
+	"github.com/tandem-actors/tandem/internal/node/remote"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A Config describes a batch. If its template has Detach, the jobs are queued as runs, and nothing waits for them.
+type Config struct {
+	Template
+	Items     []Item
+	Jobs      int  // The most jobs at once. If zero, as many as keep all workers busy.
+	KeepOrder bool // Print the outputs in the order of the list.
+	Halt      Halt
+	Dir       string // The directory of results.
+	Joblog    string // The path of the job log. If empty, it is in Dir.
+	Again     bool   // Also run the jobs that have succeeded.
+
+	Stdout, Stderr io.Writer
+}
+
+// A Batch is a list of jobs that are ready to run.
+type Batch struct {
+	cfg   Config
+	tasks []task // One for each item.
+}
+
+// A task is a job before its template is filled, which takes less memory.
+type task struct {
+	index int // In Config.Items.
+	key   key
+}
+
+// New checks that each item makes a job, so that a bad line is reported before anything runs.
+func New(cfg Config) (*Batch, error) {
+	b := &Batch{cfg: cfg, tasks: make([]task, len(cfg.Items))}
+	seen := make(map[key]int32, len(cfg.Items))
+	for i, item := range cfg.Items {
+		job, err := cfg.fill(input{item.Text, i + 1})
+		if err != nil {
+			return nil, cli.Errorf(cli.Usage, HintJSON, "line %d, %.100q: %w", item.Line, item.Text, err)
+		}
+		k := keyOf(&job)
+		if seen[k]++; seen[k] > 1 { // Each copy of a line is a job of its own.
+			k = hash([]string{string(k[:]), strconv.Itoa(int(seen[k]))})
+		}
+		b.tasks[i] = task{i, k}
+	}
+	return b, nil
+}
+
+// job returns the job of t.
+func (b *Batch) job(t task) remote.Job {
+	job, _ := b.cfg.fill(input{b.cfg.Items[t.index].Text, t.index + 1}) // New has seen it succeed.
+	return job
+}
+
+// DryRun prints the command of each job that has not succeeded yet.
+func (b *Batch) DryRun() error {
+	var done progress
+	if !b.cfg.Again {
+		var err error
+		if done, err = loadProgress(b.cfg.Dir); err != nil {
+			return err
+		}
+	}
+	out, skipped := bufio.NewWriter(b.cfg.Stdout), 0
+	for _, t := range b.tasks {
+		if done.succeeded[t.key] {
+			skipped++
+			continue
+		}
+		fmt.Fprintln(out, "node exec", describe(new(b.job(t))))
+	}
+	if err := out.Flush(); err != nil {
+		return fmt.Errorf("print: %w", err)
+	}
+	if skipped > 0 {
+		fmt.Fprintf(b.cfg.Stderr, "%s would be skipped; --again runs all\n", count(skipped, "job"))
+	}
+	return nil
+}
+
+// Run runs the jobs on c, and prints a summary. When ctx is done, it cancels them as one cancel, and waits for their
+// end. code is the exit code for the jobs that have failed, and err is a failure of the batch itself.
+func (b *Batch) Run(ctx context.Context, c remote.Cluster) (code cli.Code, err error) {
+	files, err := openResults(b.cfg.Dir, b.cfg.Joblog, b.cfg.Again)
+	if err != nil {
+		return cli.OK, err
+	}
+	defer func() { err = errors.Join(err, files.close()) }()
+	done, err := loadProgress(b.cfg.Dir)
+	if err != nil {
+		return cli.OK, err
+	}
+	r := newRunner(b, c, files)
+	active, err := done.settle(ctx, c, files)
+	if err != nil {
+		return cli.OK, err
+	}
+	for _, t := range b.tasks {
+		s, isSubmitted := done.submitted[t.key]
+		if isSubmitted && bytes.Compare(s.batch[:], r.earlier[:]) > 0 { // Ids begin with the time.
+			r.earlier = s.batch
+		}
+		switch {
+		case done.succeeded[t.key]:
+			r.skipped++
+		case isSubmitted && active[s.run]:
+			r.pending++
+		default:
+			r.todo = append(r.todo, t)
+		}
+	}
+	return r.run(ctx)
+}
+
+// settle asks how the runs that earlier commands have queued are doing. It records those that have succeeded, and
+// returns those that have not ended.
+func (p progress) settle(ctx context.Context, c remote.Cluster, files *results) (active map[identity.UUID]bool, err error) {
+	keys := make(map[identity.UUID]key, len(p.submitted))
+	var batches []identity.UUID
+	for k, s := range p.submitted {
+		if keys[s.run] = k; !slices.Contains(batches, s.batch) {
+			batches = append(batches, s.batch)
+		}
+	}
+	active = make(map[identity.UUID]bool)
+	for _, batch := range batches {
+		all, err := remote.BatchRuns(ctx, c, batch)
+		if err != nil {
+			return nil, cli.WithHint(fmt.Errorf("ask which runs of batch %v have succeeded: %w", batch, err), "--again runs all jobs without asking")
+		}
+		for _, run := range all {
+			switch k, ok := keys[run.ID]; {
+			case ok && run.State == journal.RunOK:
+				p.succeeded[k] = true
+				if err := files.recordSuccess(k); err != nil {
+					return nil, err
+				}
+			case !run.IsOver():
+				active[run.ID] = true
+			}
+		}
+	}
+	return active, nil
+}
+
+// count returns n with noun, in the plural if needed.
+func count(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return strconv.Itoa(n) + " " + noun
+}

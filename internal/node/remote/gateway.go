@@ -1,0 +1,309 @@
+package remote
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/cli"
+	"github.com/tandem-actors/tandem/internal/node/gateway"
+	"github.com/tandem-actors/tandem/internal/node/gateway/client"
+	"github.com/tandem-actors/tandem/internal/node/pool"
+	"github.com/tandem-actors/tandem/internal/node/runs"
+	"github.com/tandem-actors/tandem/internal/sleep"
+	"github.com/tandem-actors/tandem/internal/value"
+	"github.com/tandem-actors/tandem/internal/web"
+)
+
+const (
+	// answerTimeout is how long a gateway may take to answer a question.
+	answerTimeout = 30 * time.Second
+	// idTimeout is how long a cancel waits for the id of its work. Then it closes the connection instead.
+	idTimeout = 5 * time.Second
+)
+
+// viaGateway is a [Cluster] that the command reaches through a gateway.
+type viaGateway struct{ gw *client.Client }
+
+// Through returns the cluster behind gw. Jobs run in the name that its token proves.
+func Through(gw *client.Client) Cluster { return viaGateway{gw} }
+
+func (c viaGateway) Group(ctx context.Context, id identity.UUID) (context.Context, func()) {
+	ctx, _, release := oneWave(ctx, identity.ActorID{}, id)
+	return ctx, release
+}
+
+func (c viaGateway) execute(ctx context.Context, e *execution) error {
+	ask := c.ask
+	if e.Queue {
+		ask = c.queue
+	}
+	err := e.try(ctx, func() error { return ask(ctx, e) }, func(err error) bool {
+		// A gateway of an earlier release has no route for programs.
+		return !e.hasBegun && (hasCode(err, "endpoint-not-found") || e.spec.Program != nil && hasCode(err, "no-operation"))
+	})
+	if err == nil {
+		return c.checkRun(ctx, e)
+	}
+	if !e.hasBegun {
+		if e.Refusal = refusalOf(err); e.Refusal != NotRefused {
+			e.ID = identity.UUID{}
+		}
+	}
+	p, ok := errors.AsType[*web.Problem](err)
+	if !ok {
+		return ExplainGateway(err)
+	}
+	// The hints of a gateway are about HTTP, so these are the ones that a joined command gives.
+	switch e.Stack = p.Stack; p.Code {
+	case "endpoint-not-found":
+		return cli.Errorf(cli.NotFound, hintEndpoint(e.Actor), "%w", err)
+	case "actor-not-found":
+		return cli.Errorf(cli.NotFound, HintNames, "%w", err)
+	case "busy", "starting", "draining":
+		return cli.Errorf(cli.Failed, hintLater, "%w", err)
+	case "argument", "bad-request":
+		return cli.Errorf(cli.Usage, hintArgument, "%w", err)
+	case "not-allowed":
+		return cli.Errorf(cli.Permission, "this command uses the name in your token", "%w", err)
+	case "deadline":
+		return cli.Errorf(cli.Timeout, "the work was canceled", "%w", marked{err, context.DeadlineExceeded})
+	case "canceled", "failed", "link-lost":
+		return cli.Errorf(cli.Failed, "", "%w", err)
+	}
+	return ExplainGateway(err)
+}
+
+// checkRun cancels a run that has started without its label or its batch, which a gateway of an earlier release
+// ignores.
+func (c viaGateway) checkRun(ctx context.Context, e *execution) error {
+	if e.run.Label == e.Label && e.run.Batch == e.Batch {
+		return nil
+	}
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), answerTimeout)
+	defer stop()
+	e.Refusal = Denied
+	return cli.Errorf(cli.Failed, "upgrade the gateway and the nodes, or leave out --label and --each", "%w",
+		errors.Join(errNoLabels, c.cancelRun(ctx, e.run, errNoLabels.Error(), false)))
+}
+
+var errNoLabels = errors.New("the run was canceled, because an earlier release knows no labels and batches")
+
+func (c viaGateway) queue(ctx context.Context, e *execution) (err error) {
+	// A run that the gateway has accepted must be known, so that it can be canceled.
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), answerTimeout)
+	defer stop()
+	e.run, err = c.gw.Queue(ctx, e.Actor, e.spec)
+	return err
+}
+
+// ask has the gateway do what e.spec says. When ctx is done, it cancels the work by its id, and goes on reading: a
+// closed connection would end the work, too, but without the reason, its last output, and the proof of its end.
+func (c viaGateway) ask(ctx context.Context, e *execution) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	request, abort := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer abort(nil)
+	work, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	spec := e.spec
+	if e.TimeoutAtBegin && spec.Program != nil { // read starts the timer.
+		spec.Timeout = 0
+	} else if e.TimeoutAtBegin && e.Timeout > 0 {
+		e.deadline = time.Now().Add(e.Timeout)
+	}
+	ids, canceled := make(chan string, 1), make(chan struct{})
+	unwatch := context.AfterFunc(work, func() {
+		defer close(canceled)
+		// The gateway has its own timer, and reports its end as a deadline.
+		if cause := context.Cause(work); spec.Timeout == 0 || !errors.Is(cause, context.DeadlineExceeded) {
+			c.cancel(request, e, ids, cause, abort)
+		}
+	})
+	defer func() {
+		if abort(nil); !unwatch() {
+			<-canceled
+		}
+	}()
+	s, err := c.gw.Open(request, e.Actor, spec)
+	if err == nil {
+		defer s.Close()
+		ids <- s.ID
+		_ = e.ID.UnmarshalText([]byte(s.ID)) // Without an id, errors only lack a hint.
+		err = c.read(work, e, s, stop)
+	}
+	if cause := context.Cause(work); cause != nil && e.run.ID == (identity.UUID{}) && (err == nil && e.printFailed || hasCode(err, "canceled") || request.Err() != nil) {
+		if p, ok := errors.AsType[*web.Problem](err); ok {
+			e.Stack = p.Stack
+		}
+		return cause
+	}
+	return err
+}
+
+// cancel cancels the work whose id arrives on ids. If it cannot, it calls abort, which closes the connection.
+func (c viaGateway) cancel(ctx context.Context, e *execution, ids <-chan string, cause error, abort context.CancelCauseFunc) {
+	why := gateway.Why{Reason: cause.Error(), Kill: e.Kill}
+	if wave, ok := errors.AsType[*cluster.Canceled](cause); ok {
+		why.Reason, why.Wave = wave.Reason(), wave.Wave.String()
+	}
+	select {
+	case <-ctx.Done():
+	case <-time.After(idTimeout):
+		abort(cause)
+	case id := <-ids:
+		var err error
+		if e.Unattended > 0 {
+			_, err = c.gw.CancelRun(ctx, id, why)
+		} else {
+			_, err = c.gw.CancelID(ctx, id, why)
+		}
+		if err != nil && ctx.Err() == nil && GatewayCode(err) != cli.NotFound { // Otherwise the work has ended.
+			e.note(cli.Text(fmt.Sprintf("the cancel was not confirmed: %v", err)))
+			abort(cause)
+		}
+	}
+}
+
+// read handles the frames of the work of e until its end, or until its run has started. ctx is done when the work is
+// being canceled, and stop cancels it.
+func (c viaGateway) read(ctx context.Context, e *execution, s *client.Stream, stop context.CancelCauseFunc) error {
+	var timers []*time.Timer
+	stopTimers := func() {
+		for _, t := range timers {
+			t.Stop()
+		}
+	}
+	defer stopTimers()
+	for asked := time.Now(); ; {
+		f, err := s.Next()
+		if err != nil {
+			return err
+		}
+		switch f.Type {
+		case "heartbeat":
+			place := cluster.Waiting{Ahead: f.Waiting.Ahead, Busy: f.Waiting.Busy, Workers: f.Waiting.Workers}
+			if e.OnWait != nil {
+				e.OnWait(place)
+			}
+			timers = append(timers, time.AfterFunc(noteAfter-time.Since(asked), func() { e.noteWait(place) }))
+		case "started":
+			stopTimers()
+			if e.begin(); f.Run != nil {
+				e.run = *f.Run
+				return nil
+			}
+			if e.TimeoutAtBegin && e.Timeout > 0 && e.spec.Program != nil {
+				e.deadline = time.Now().Add(e.Timeout)
+				timers = append(timers, time.AfterFunc(e.Timeout, func() { stop(context.DeadlineExceeded) }))
+			}
+			c.feedStream(ctx, e, s.ID, stop)
+		case "end":
+			if f.Problem != nil {
+				return f.Problem
+			}
+			if f.Exit != nil {
+				e.Exit = *f.Exit
+				return nil
+			}
+			return e.print(value.JSON(f.Result), false)
+		}
+		if !e.printFailed {
+			if err := e.printFrame(f, s.HasMore()); err != nil {
+				e.printFailed = true
+				stop(err)
+			}
+		}
+	}
+}
+
+// printFrame prints the output that f has, if any.
+func (e *execution) printFrame(f client.Frame, more bool) error {
+	switch f.Type {
+	case "stdout":
+		return e.write(pool.Output{Stdout: f.Bytes})
+	case "stderr":
+		return e.write(pool.Output{Stderr: f.Bytes})
+	case "files":
+		return e.write(pool.Output{Files: f.Bytes})
+	case "started", "value":
+		return e.print(value.JSON(f.Value), more && f.Type == "value")
+	}
+	return nil
+}
+
+// feedStream begins to send the input of e to the work with that id. If that fails, it calls stop.
+func (c viaGateway) feedStream(ctx context.Context, e *execution, id string, stop context.CancelCauseFunc) {
+	from, isBytes := e.source(), e.spec.Program != nil
+	if e.spec.NoInput && isBytes { // The request has ended the input of the program.
+		return
+	}
+	feed(func() {
+		if err := c.send(ctx, id, false, isBytes, from); err != nil && !errors.Is(err, runs.ErrNoInput) {
+			stop(err)
+		}
+	})
+}
+
+// maxSend is about how many bytes of input one request has. Proxies such as nginx refuse more than 1 MiB by default.
+const maxSend = 1<<20 - 2*maxInput
+
+// send passes all input of from to the work with that id, and then ends the input. Each request takes what has been
+// read meanwhile. One long request would be simpler, but proxies hold back a body until it is complete.
+func (c viaGateway) send(ctx context.Context, id string, isRun, isBytes bool, from source) error {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	pieces := make(chan runs.Input, maxSend/maxInput)
+	var failure error // It is valid once pieces is closed.
+	feed(func() {
+		defer close(pieces)
+		failure = from(func(in runs.Input) error {
+			select {
+			case pieces <- in:
+				return nil
+			case <-ctx.Done():
+				return context.Cause(ctx)
+			}
+		})
+	})
+	for isOpen := true; isOpen; {
+		m := client.Messages{IsBytes: isBytes}
+		for isOpen && (len(m.Data) == 0 || len(pieces) > 0 && len(m.Data) < maxSend) {
+			var in runs.Input
+			select {
+			case in, isOpen = <-pieces:
+			case <-ctx.Done():
+				return context.Cause(ctx)
+			}
+			if m.Data = append(m.Data, in.Bytes...); in.Value != nil {
+				m.Data = append(append(m.Data, in.Value...), '\n')
+			}
+		}
+		if m.IsLast = !isOpen && failure == nil; m.IsLast || len(m.Data) > 0 {
+			if err := c.post(ctx, id, isRun, m); err != nil {
+				return err
+			}
+		}
+	}
+	return failure
+}
+
+// post sends m. While the gateway has no room for the request, it tries again, until ctx is done.
+func (c viaGateway) post(ctx context.Context, id string, isRun bool, m client.Messages) error {
+	for {
+		switch err := c.gw.Send(ctx, id, isRun, m); {
+		case hasCode(err, "no-stream"), hasCode(err, "context-not-found"):
+			return runs.ErrNoInput
+		case !hasCode(err, "busy") || refusalOf(err) != Busy:
+			return explainRead(cmp.Or(context.Cause(ctx), err))
+		}
+		if err := sleep.For(ctx, time.Second); err != nil {
+			return err
+		}
+	}
+}
