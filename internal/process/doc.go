@@ -18,6 +18,9 @@
 // The shim is a small binary named "shim" beside this program, or the one that
 // $TANDEM_SHIM names. Without either, this program starts itself as the shim.
 //
+// A shim has one tree at a time. After a program whose standard streams are all pipes of the caller, it waits a few
+// seconds for another one with the same [Restrictions], because a new shim costs more than many programs do.
+//
 // If a shim is killed, the kernel kills its program, and this process looks for
 // the rest. It finds the processes of a tree by their limit of file locks: that
 // limits nothing, and a program inherits it even if it drops its environment. If the
@@ -44,7 +47,8 @@
 // A program can get fewer rights than this process has: see [Restrictions]. This process creates
 // the temporary directory and the control groups of a tree, and picks its user. The shim applies
 // them, watches the limits, and cleans up even if this process has been killed. Limits work with
-// both versions of control groups.
+// both versions of control groups. A [Scratch] holds all of these before and after the tree, so that this process can
+// put files into the directory, and take results out.
 //
 // # Re-executing this program
 //

@@ -22,6 +22,7 @@ const shimVar = "TANDEM_SHIM"
 type features struct {
 	shim      string // the path of the shim
 	restricts bool   // whether that shim supports shim.Restrictions
+	lasts     bool   // whether it supports shim.Lasting
 	groups    string // the control group below which trees get theirs; empty if there is none
 }
 
@@ -31,6 +32,7 @@ var findFeatures = sync.OnceValues(func() (features, error) {
 		return features{}, err
 	}
 	m := features{shim: path, restricts: path == self || contains(path, shim.Restricts), groups: ownGroup()}
+	m.lasts = path == self || contains(path, shim.Lasts)
 	if !m.groupsWork() {
 		m.groups = ""
 	}

@@ -37,6 +37,8 @@ type Command struct {
 	Stdout, Stderr io.Writer
 	// Restrictions apply to the program. If nil, it has the rights of this process.
 	Restrictions *Restrictions
+	// Scratch, if not nil, has the user, the limits and the temporary directory of the tree, in place of Restrictions.
+	Scratch *Scratch
 	// Ladder is how the program is ended.
 	Ladder Ladder
 	// Linger lets the processes that the program has started go on for [LingerTime] after it has ended by
@@ -45,7 +47,8 @@ type Command struct {
 	// Files are descriptors 3, 4, … of the program.
 	Files []*os.File
 	// Input is the program's standard input, which is otherwise empty. Output and Errors become its standard
-	// output and standard error, in place of Stdout and Stderr.
+	// output and standard error, in place of Stdout and Stderr. A program that has these three and no Files starts
+	// much faster on Linux, because it needs no new shim.
 	Input, Output, Errors *os.File
 
 	lifeline *os.File // A pipe whose EOF ends the child. Closed when the tree is done; may be nil.
@@ -55,12 +58,13 @@ type Command struct {
 type Group struct {
 	spawns chan func() // Unbuffered: StartTree waits for the spawner.
 	done   chan struct{}
-	wg     sync.WaitGroup // the spawner and one watcher per tree
+	wg     sync.WaitGroup // the spawner, one watcher per tree, and those that end idle shims
 
 	mu     sync.Mutex // guards what follows
 	closed bool
 	trees  []*Tree // those that are not done
-	adopts bool    // whether this Group has called adopt, and so must call disown
+	idle   idleShims
+	adopts bool // whether this Group has called adopt, and so must call disown
 }
 
 // NewGroup returns an empty Group. The caller must close it.
@@ -133,6 +137,7 @@ func (g *Group) Close(ctx context.Context) error {
 	}
 	wg.Wait()
 	if first {
+		g.closeIdleShims()
 		close(g.done)
 	}
 	g.wg.Wait()

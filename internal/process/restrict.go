@@ -62,6 +62,8 @@ type reservation struct {
 	tag   uint64    // See shim.Job.
 	claim io.Closer // Keeps other trees from getting the same user. May be nil.
 	tmp   *tmpDir   // May be nil.
+	// keeper is the lasting shim that cleans up if this process is killed. It may be nil.
+	keeper *lastingShim
 }
 
 // reserve returns the reservation for a new tree, which the caller must release. r may be nil.
@@ -89,6 +91,12 @@ func (a *reservation) release() (err error) {
 		_ = a.claim.Close() // The user goes last, because its next tree could read the directory.
 	}
 	return err
+}
+
+// release frees a, and then its shim for another tree.
+func (g *Group) release(a *reservation) error {
+	defer g.releaseShim(a)
+	return a.release()
 }
 
 // restrict returns c with its whole environment in Env, and with the directory that a gives it.

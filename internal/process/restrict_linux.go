@@ -26,9 +26,12 @@ func (r Restrictions) prepareSystem() error {
 	return nil
 }
 
+// newTag returns a random tag, see [shim.Job]. It is never RLIM_INFINITY.
+func newTag() uint64 { return rand.Uint64() >> 1 }
+
 // take gives a a random tag, and the user and control groups that r asks for. r may be nil.
 func (a *reservation) take(r *Restrictions) (err error) {
-	a.tag = rand.Uint64() >> 1 // Never RLIM_INFINITY.
+	a.tag = newTag()
 	if r == nil {
 		return nil
 	}

@@ -102,7 +102,8 @@ type Tree struct {
 	linger time.Duration // LingerTime, or zero.
 	lines  []*lineWriter
 
-	reservation *reservation // Released when the tree is done.
+	reservation *reservation // Released when the tree is done, unless hasScratch is set.
+	hasScratch  bool
 
 	lifeline *os.File  // See Command.
 	cmd      *exec.Cmd // The shim, or on other systems than Linux the program.
@@ -132,13 +133,16 @@ func (g *Group) StartTree(ctx context.Context, c Command) (*Tree, error) {
 		}
 	}()
 	t := &Tree{group: g, ladder: c.Ladder.withDefaults(), lifeline: c.lifeline, started: make(chan error, 1), exited: make(chan struct{}), done: make(chan struct{})}
-	if c.Linger {
+	if t.hasScratch = c.Scratch != nil; c.Linger {
 		t.linger = LingerTime
 	}
 	err := g.launch(ctx, t, c)
 	if err == nil {
 		select {
 		case err = <-t.started:
+			if err != nil {
+				<-t.done // The wait is bounded, because the shim still has its deadline.
+			}
 		case <-ctx.Done():
 			t.end()
 			<-t.done // The wait is bounded, because end sets a deadline.
@@ -153,16 +157,26 @@ func (g *Group) StartTree(ctx context.Context, c Command) (*Tree, error) {
 
 // launch reserves for t the user, directory and control groups that c asks for, and starts its first process.
 func (g *Group) launch(ctx context.Context, t *Tree, c Command) (err error) {
-	if t.reservation, err = c.Restrictions.reserve(); err != nil {
+	if c.Scratch != nil {
+		t.reservation, c.Restrictions = c.Scratch.reservation, c.Scratch.rights
+	} else if t.reservation, err = c.Restrictions.reserve(); err != nil {
 		return err
 	}
 	if c, err = t.reservation.restrict(c); err == nil {
-		err = g.onSpawner(ctx, func() error { return g.startTree(t, c) })
+		err = g.startTree(ctx, t, c)
 	}
 	if err != nil {
-		_ = t.reservation.release() // No program has used it.
+		_ = t.release() // No program has used it.
 	}
 	return err
+}
+
+// release frees the reservation of t, unless a [Scratch] holds it.
+func (t *Tree) release() error {
+	if t.hasScratch {
+		return nil
+	}
+	return t.group.release(t.reservation)
 }
 
 // PID returns the id of the program and of its group.
@@ -348,8 +362,8 @@ func (t *Tree) finish(leftovers, survivors int) {
 	t.exit.Leftovers, t.exit.Survivors = leftovers, survivors
 	t.setRung(t.exit.Rung)
 	t.mu.Unlock()
-	t.exit.TmpError = t.reservation.release() // No lock: it is read only after done is closed.
-	_ = t.lifeline.Close()                    // Closing a nil file is harmless.
+	t.exit.TmpError = t.release() // No lock: it is read only after done is closed.
+	_ = t.lifeline.Close()        // Closing a nil file is harmless.
 	t.group.forget(t)
 	close(t.done)
 }

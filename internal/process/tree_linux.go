@@ -1,6 +1,7 @@
 package process
 
 import (
+	"context"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -27,83 +28,100 @@ func init() {
 
 // A sysTree is the part of a Tree that is specific to Linux: the connection with its shim, see package shim.
 type sysTree struct {
-	conn *os.File
-	tag  uint64    // Identifies the processes of the tree, see hasTag.
-	leaf shim.Leaf // The control group of the tree, or empty.
-	dir  string    // The working directory of the program, or empty.
+	conn    *os.File
+	records io.Reader    // Reads conn.
+	lasting *lastingShim // nil if the shim ends with the tree.
+	tag     uint64       // Identifies the processes of the tree, see hasTag.
+	leaf    shim.Leaf    // The control group of the tree, or empty.
+	dir     string       // The working directory of the program, or empty.
 
 	hasDeadline bool // Whether the shim has a deadline to end the tree. Guarded by mu.
+	isDetached  bool // Whether the shim takes no more orders, because it may have another tree. Guarded by mu.
 	firstMark   Mark // The first result of Mark. Guarded by mu.
 }
 
-// startTree starts the shim. It runs on the spawner.
-func (g *Group) startTree(t *Tree, c Command) error {
+// startTree gives the program of c to a shim.
+func (g *Group) startTree(ctx context.Context, t *Tree, c Command) error {
 	program := exec.Command(c.Path, c.Args...)
 	if program.Err != nil {
 		return program.Err
 	}
-	program.Dir = c.Dir
 	program.Env = append([]string{}, c.Env...) // If it were nil, the program would inherit everything.
 	m, err := findFeatures()
 	if err != nil {
 		return err
 	}
-	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return os.NewSyscallError("socketpair", err)
-	}
-	theirs := os.NewFile(uintptr(pair[1]), "shim")
-	defer theirs.Close()
-	_ = unix.SetNonblock(pair[0], true) // So that reads can have deadlines.
-	t.conn = os.NewFile(uintptr(pair[0]), "shim")
-	if c.Linger {
-		_, _ = t.conn.Write([]byte{shim.Linger}) // A new socket has room for it.
-	}
 	t.tag, t.dir = t.reservation.tag, c.Dir
 	t.leaf = m.leaf(t.tag)
-
-	job := shim.Job{Tag: t.tag, Files: len(c.Files), Leaf: string(t.leaf), Dir: c.Dir, Path: program.Path, Args: program.Args}
+	r := shim.Request{Env: program.Environ(), Linger: c.Linger}
+	r.Job = shim.Job{Tag: t.tag, Files: len(c.Files), Leaf: string(t.leaf), Dir: c.Dir, Path: program.Path, Args: program.Args}
 	if c.Restrictions != nil {
-		if job.Restrictions = &t.reservation.Restrictions; !m.restricts {
+		if r.Restrictions = &t.reservation.Restrictions; !m.restricts {
 			m.shim = self // The shim is of an earlier release.
 		}
 	}
-	t.cmd = &exec.Cmd{
-		Path:       m.shim,
-		Args:       job.Argv(),
-		Env:        program.Environ(),
-		ExtraFiles: append([]*os.File{theirs}, c.Files...),
+	if c.Input != nil && c.Output != nil && c.Errors != nil && len(c.Files) == 0 {
+		return g.startLasting(ctx, t, c, r)
+	}
+	return g.onSpawner(ctx, func() error { return g.startShim(t, c, m.shim, r) })
+}
+
+// startShim starts a shim for the one program of r. It runs on the spawner.
+func (g *Group) startShim(t *Tree, c Command, path string, r shim.Request) (err error) {
+	if t.cmd, t.conn, err = newShim(path, r.Argv(), r.Env); err != nil {
+		return err
+	}
+	defer t.cmd.ExtraFiles[0].Close()
+	if t.records = t.conn; c.Linger {
+		_, _ = t.conn.Write([]byte{shim.Linger}) // A new socket has room for it.
+	}
+	t.cmd.ExtraFiles = append(t.cmd.ExtraFiles, c.Files...)
+	t.cmd.Stdout, t.cmd.Stderr, t.lines = relay(c)
+	attach(t.cmd, c)
+	if err = g.add(t, t.cmd.Start); err != nil {
+		_ = t.conn.Close()
+	}
+	return err
+}
+
+// newShim returns the command of a shim, and our end of its socket. The other end is the first of its ExtraFiles.
+func newShim(path string, args, env []string) (*exec.Cmd, *os.File, error) {
+	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return nil, nil, os.NewSyscallError("socketpair", err)
+	}
+	_ = unix.SetNonblock(pair[0], true) // So that reads can have deadlines.
+	return &exec.Cmd{
+		Path: path, Args: args, Env: env,
+		ExtraFiles: []*os.File{os.NewFile(uintptr(pair[1]), "shim")},
 		WaitDelay:  waitDelay,
 		// In a new session, the shim and its program have no terminal.
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGTERM},
-	}
-	t.cmd.Stdout, t.cmd.Stderr, t.lines = relay(c)
-	attach(t.cmd, c)
+	}, os.NewFile(uintptr(pair[0]), "shim"), nil
+}
 
+// add calls start, and makes t a tree of g unless that fails.
+func (g *Group) add(t *Tree, start func() error) error {
 	g.mu.Lock() // Held, so that Close sees every tree.
 	defer g.mu.Unlock()
 	if g.closed {
-		err = ErrClosed
-	} else {
-		g.adopt()
-		err = t.cmd.Start()
+		return ErrClosed
 	}
-	if err != nil {
-		_ = t.conn.Close()
+	g.adopt()
+	if err := start(); err != nil {
 		return err
 	}
+	_ = t.conn.SetReadDeadline(time.Now().Add(shimTimeout))
 	g.trees = append(g.trees, t)
-	g.wg.Go(t.watch) // Ends when the shim does, which Close ensures.
+	g.wg.Go(t.watch) // Ends with the tree, which Close ensures.
 	return nil
 }
 
-// watch handles the records of the shim until it ends, and then finishes the tree.
+// watch handles the records of the shim until the tree is gone, and then finishes the tree.
 func (t *Tree) watch() {
-	defer t.conn.Close()
-	_ = t.conn.SetReadDeadline(time.Now().Add(shimTimeout))
-	gone, leftovers := false, 0
-	for {
-		kind, value, err := t.read()
+	gone, leftovers, survivors := false, 0, 0
+	for !gone || t.lasting == nil { // Another shim still cleans up after its last record.
+		kind, value, err := readRecord(t.records)
 		if err != nil {
 			if !gone && t.PID() == 0 {
 				t.started <- fmt.Errorf("shim %s: %w; %w", t.cmd.Path, err, ErrMayHaveRun)
@@ -132,13 +150,19 @@ func (t *Tree) watch() {
 			gone, leftovers = true, int(value)
 		}
 	}
-	survivors := 0
+	t.mu.Lock()
+	t.isDetached = true
+	t.mu.Unlock()
 	if !gone { // The shim was killed, or is stuck.
 		_ = t.cmd.Process.Kill()
 		t.exceed(t.Exceeded())
 		survivors = t.sweep()
 	}
-	_ = t.cmd.Wait()
+	if t.lasting == nil {
+		_, _ = t.cmd.Wait(), t.conn.Close()
+	} else if !gone {
+		t.lasting.close()
+	}
 	select {
 	case <-t.exited:
 	default:
@@ -154,10 +178,10 @@ func (t *Tree) exceed(r Resource) {
 	t.exit.Exceeded = r
 }
 
-// read returns the next record of the shim.
-func (t *Tree) read() (kind byte, value uint32, err error) {
+// readRecord returns the next record of a shim.
+func readRecord(records io.Reader) (kind byte, value uint32, err error) {
 	var b [shim.RecordSize]byte
-	if _, err := io.ReadFull(t.conn, b[:]); err != nil {
+	if _, err := io.ReadFull(records, b[:]); err != nil {
 		return 0, 0, err
 	}
 	return b[0], binary.LittleEndian.Uint32(b[1:]), nil
@@ -175,20 +199,30 @@ func (t *Tree) explain(err error) error {
 }
 
 // signal asks the shim to send sig to the program's process group.
-func (t *Tree) signal(sig syscall.Signal) { _, _ = t.conn.Write([]byte{byte(sig)}) }
+func (t *Tree) signal(sig syscall.Signal) { t.order(byte(sig)) }
 
 // end asks the shim to kill all processes of the tree.
 func (t *Tree) end() {
 	t.setDeadline(0)
-	_, _ = t.conn.Write([]byte{shim.End})
+	t.order(shim.End)
+}
+
+// order sends the shim an order. The socket has room for the few that a tree gets.
+func (t *Tree) order(b byte) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.isDetached {
+		_, _ = t.conn.Write([]byte{b})
+	}
 }
 
 // setDeadline gives the shim delay plus Ladder.Kill to end the tree. After that, watch kills the shim.
 func (t *Tree) setDeadline(delay time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.hasDeadline = true
-	_ = t.conn.SetReadDeadline(time.Now().Add(delay + t.ladder.Kill))
+	if t.hasDeadline = true; !t.isDetached {
+		_ = t.conn.SetReadDeadline(time.Now().Add(delay + t.ladder.Kill))
+	}
 }
 
 // clearDeadline removes the deadline for the start of the program, unless the tree is being ended already.
@@ -198,6 +232,20 @@ func (t *Tree) clearDeadline() {
 	if !t.hasDeadline {
 		_ = t.conn.SetReadDeadline(time.Time{})
 	}
+}
+
+// pipe returns a pipe of which this process uses one end. The other end is for a program: it blocks, and the poller
+// of this process does not know it.
+func pipe(weRead bool) (ours, theirs *os.File, err error) {
+	var ends [2]int
+	if err := unix.Pipe2(ends[:], unix.O_CLOEXEC); err != nil {
+		return nil, nil, os.NewSyscallError("pipe2", err)
+	}
+	if !weRead {
+		ends[0], ends[1] = ends[1], ends[0]
+	}
+	_, _ = unix.FcntlInt(uintptr(ends[0]), unix.F_SETFL, unix.O_NONBLOCK) // It cannot fail for a new pipe.
+	return os.NewFile(uintptr(ends[0]), "pipe"), os.NewFile(uintptr(ends[1]), "pipe"), nil
 }
 
 // widePipe is the size of the largest pipe that Linux gives to every user, by default.

@@ -14,8 +14,30 @@ import (
 // A sysTree is empty on these systems, where a tree is only the program's process group.
 type sysTree struct{}
 
-// startTree starts the program itself. It runs on the spawner.
-func (g *Group) startTree(t *Tree, c Command) error {
+// Only Linux has shims.
+type (
+	lastingShim struct{}
+	idleShims   struct{}
+)
+
+func (g *Group) guard(context.Context, *reservation, *Restrictions) error { return nil }
+func (g *Group) releaseShim(*reservation)                                 {}
+func (g *Group) closeIdleShims()                                          {}
+
+// pipe returns a pipe of which this process uses one end, and a program the other.
+func pipe(weRead bool) (ours, theirs *os.File, err error) {
+	if ours, theirs, err = os.Pipe(); !weRead {
+		ours, theirs = theirs, ours
+	}
+	return ours, theirs, err
+}
+
+func (g *Group) startTree(ctx context.Context, t *Tree, c Command) error {
+	return g.onSpawner(ctx, func() error { return g.startProgram(t, c) })
+}
+
+// startProgram starts the program itself. It runs on the spawner.
+func (g *Group) startProgram(t *Tree, c Command) error {
 	t.cmd = exec.Command(c.Path, c.Args...)
 	t.cmd.Env = append([]string{}, c.Env...) // If it were nil, the program would inherit everything.
 	t.cmd.Dir = c.Dir

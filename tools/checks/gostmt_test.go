@@ -17,7 +17,7 @@ var detached = map[string]string{
 	"cmd/node/top.go":                     "a read of standard input cannot be interrupted",
 	"cmd/node/run.go":                     "a further signal exits without waiting for the node",
 	"internal/node/remote/input.go":       "a read of standard input cannot be interrupted",
-	"internal/process/shim/shim_linux.go": "the shim reads orders until it exits",
+	"internal/process/shim/shim_linux.go": "the shim waits for signals until it exits",
 	"internal/registrar/daemon/stop.go":   "a part that hangs must not keep the registrar from exiting",
 }
 

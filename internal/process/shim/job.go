@@ -5,6 +5,8 @@
 // the tree is left, not even a daemon in a session of its own. The shim kills its tree when the program has ended
 // (see [Linger]), when the host orders it, and when the host is gone.
 //
+// A shim runs the one program of its command line, or with [Lasting] many, one after another.
+//
 // The package has few imports, because each running program has a shim process.
 package shim
 
@@ -54,7 +56,7 @@ func (j Job) Argv() []string {
 	return append(argv, j.Args...)
 }
 
-var errUsage = errors.New(Restricts)
+var errUsage = errors.New(Lasts)
 
 // maxFiles is the largest Job.Files.
 const maxFiles = 1024
@@ -90,11 +92,12 @@ const (
 
 // A shim reports to the host in records. A record is one of these bytes, followed by a little-endian 32-bit value.
 const (
+	Ready    = 'r' // A lasting shim takes requests.
 	Started  = 's' // The program runs. The value is its process ID.
 	Failed   = 'f' // The program could not be started. The value is the errno.
 	Exited   = 'x' // The program has ended. The value is its wait status.
 	Exceeded = 'e' // The tree has exceeded a limit and is being killed. The value is the Resource.
-	// Gone is the last record: the whole tree has ended and is reaped. With Linger, the value is the number of
+	// Gone is the last record of a tree: the whole tree has ended and is reaped. With Linger, the value is the number of
 	// processes that were killed after the program had ended.
 	Gone = 'g'
 )

@@ -21,14 +21,14 @@ var UserCapabilities = [...]struct {
 }{{7, "CAP_SETUID"}, {6, "CAP_SETGID"}, {5, "CAP_KILL"}}
 
 // forkRestricted is fork for a Job with Restrictions.
-func (s *shim) forkRestricted(job Job, attr syscall.ProcAttr) (int, error) {
-	runtime.LockOSThread() // The program inherits capabilities and control groups from this thread.
+func (s *shim) forkRestricted(t *tree, job Job, attr syscall.ProcAttr) (int, error) {
 	r := job.Restrictions
-	if err := setUser(r.User, attr.Sys); err != nil {
+	if err := setUser(r.User, attr); err != nil {
 		return 0, err
 	}
-	defer raiseOOMScore()()
-	s.limits = r.Limits
+	s.score.set([]byte("1000")) // The program inherits it, and is the kernel's first victim when memory runs out.
+	defer s.score.set(s.score.own)
+	t.limits = r.Limits
 	needsLeaf := false
 	for _, l := range r.Limits {
 		if !l.IsV1 {
@@ -41,21 +41,21 @@ func (s *shim) forkRestricted(job Job, attr syscall.ProcAttr) (int, error) {
 		defer l.leave()
 	}
 	if !needsLeaf {
-		return s.fork(job, attr)
+		return s.fork(t, job, attr)
 	}
 	fd, err := syscall.Open(job.Leaf, syscall.O_RDONLY|syscall.O_DIRECTORY|syscall.O_CLOEXEC, 0)
 	if err != nil {
 		return 0, err
 	}
 	defer func() { _ = syscall.Close(fd) }()
-	s.leaf = Leaf(job.Leaf)
+	t.leaf = Leaf(job.Leaf)
 	attr.Sys.UseCgroupFD, attr.Sys.CgroupFD = true, fd
 	return syscall.ForkExec(job.Path, job.Args, &attr)
 }
 
 // setUser makes the program run as u, or as the user of the shim if u is nil. It also drops the ambient
 // capabilities with which a host that is not root changes users, because the program would inherit them.
-func setUser(u *User, attr *syscall.SysProcAttr) error {
+func setUser(u *User, attr syscall.ProcAttr) error {
 	if u == nil {
 		for _, c := range UserCapabilities {
 			_ = prctl(ambient, ambientLower, c.Number) // It fails if the kernel has no ambient capabilities.
@@ -65,13 +65,13 @@ func setUser(u *User, attr *syscall.SysProcAttr) error {
 	if err := prctl(ambient, ambientClear, 0); err != nil {
 		return err
 	}
-	attr.Credential = &syscall.Credential{Uid: u.UID, Gid: u.GID, Groups: u.Groups}
+	attr.Sys.Credential = &syscall.Credential{Uid: u.UID, Gid: u.GID, Groups: u.Groups}
 	if u.Private {
 		syscall.Umask(0o077)
 	}
-	for fd := range 3 { // Only the owner of a pipe could otherwise open it as /dev/stdout.
-		if st := new(syscall.Stat_t); syscall.Fstat(fd, st) == nil && st.Mode&syscall.S_IFMT == syscall.S_IFIFO {
-			_ = syscall.Fchmod(fd, 0o666)
+	for _, fd := range attr.Files[:3] { // Only the owner of a pipe could otherwise open it as /dev/stdout.
+		if st := new(syscall.Stat_t); syscall.Fstat(int(fd), st) == nil && st.Mode&syscall.S_IFMT == syscall.S_IFIFO {
+			_ = syscall.Fchmod(int(fd), 0o666)
 		}
 	}
 	return prctl(noNewPrivileges, 1, 0)
@@ -84,29 +84,21 @@ func prctl(option, a, b uintptr) error {
 	return nil
 }
 
-// raiseOOMScore makes this process the kernel's first victim when memory runs out, until restore is called. A
-// program that starts meanwhile inherits the score. Without /proc, raiseOOMScore does nothing.
-func raiseOOMScore() (restore func()) {
-	fd, err := syscall.Open("/proc/self/oom_score_adj", syscall.O_RDWR|syscall.O_CLOEXEC, 0)
-	if err != nil {
-		return func() {}
-	}
-	before := make([]byte, 16)
-	n, _ := syscall.Read(fd, before)
-	_, _ = syscall.Write(fd, []byte("1000"))
-	return func() {
-		_, _ = syscall.Write(fd, before[:max(0, n)])
-		_ = syscall.Close(fd)
-	}
+// An oomScore is the setting by which the kernel chooses its victim when memory runs out. The file stays open, because
+// a lasting shim loses the right to open it.
+type oomScore struct {
+	fd  int    // -1 without /proc.
+	own []byte // The score with which this process has started.
 }
 
-// checkLimits ends the tree if it has exceeded a limit.
-func (s *shim) checkLimits() {
-	if r := s.limits.Exceeded(); r != 0 && !s.exceeded {
-		s.exceeded, s.ending = true, true
-		report(Exceeded, uint32(r))
-	}
+func openOOMScore() oomScore {
+	fd, _ := syscall.Open("/proc/self/oom_score_adj", syscall.O_RDWR|syscall.O_CLOEXEC, 0)
+	own := make([]byte, 16)
+	n, _ := syscall.Read(fd, own)
+	return oomScore{fd, own[:max(0, n)]}
 }
+
+func (o oomScore) set(score []byte) { _, _ = syscall.Write(o.fd, score) }
 
 // release removes the control groups and the temporary directory. r may be nil.
 func (r *Restrictions) release() {

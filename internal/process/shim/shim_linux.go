@@ -4,193 +4,148 @@ import (
 	"encoding/binary"
 	"os"
 	"os/signal"
+	"runtime"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
-	"time"
 )
 
 const (
-	checkInterval = 100 * time.Millisecond // How often the limits of a tree are checked.
-	hostFD        = 3                      // The descriptor of the socket to the host.
-	killInterval  = 2 * time.Millisecond   // How often the children are killed while the tree is ending.
-	setSubreaper  = 36                     // PR_SET_CHILD_SUBREAPER
-	rlimitLocks   = 10                     // RLIMIT_LOCKS
+	hostFD       = 3  // The descriptor of the socket to the host.
+	setSubreaper = 36 // PR_SET_CHILD_SUBREAPER
+	rlimitLocks  = 10 // RLIMIT_LOCKS
 )
 
-// A shim is the state of this process. One goroutine owns it, and both signals and reaps the children. So it never
-// signals an ID that the kernel has given to another process.
+// A shim is the state of this process that outlasts a tree.
 type shim struct {
-	program int  // The process ID of the program.
-	exited  bool // Whether the program has been reaped.
-	ending  bool // Whether the whole tree is to be killed.
-	leaf    Leaf // The control group of the program, or empty.
-
-	lingers bool             // Whether the host has ordered Linger.
-	timeout <-chan time.Time // Fires when LingerTime is over. It is nil while the program runs.
-	killed  uint32           // The number of processes killed after the program had ended.
-
-	limits   Limits
-	exceeded bool // Whether an exceeded limit has been reported.
+	failure error // Why this process cannot adopt orphans, or nil.
+	leaf    Leaf  // The control group that the shim has created, or empty.
+	leafFD  int   // Its descriptor.
+	score   oomScore
 }
 
 // Main runs the shim. It does not return.
 func Main() {
+	// Programs inherit capabilities and control groups from the thread that starts them, and it gets their SIGCHLD.
+	runtime.LockOSThread()
+	isLasting := slices.Equal(os.Args, []string{Name, Lasting})
 	job, err := parse(os.Args)
-	if err != nil {
+	if err != nil && !isLasting {
 		_, _ = os.Stderr.WriteString(err.Error() + "\n")
 		os.Exit(2)
 	}
-	// A signal that asks this process to end kills the tree. Catching the signals also keeps the program from
-	// inheriting them as ignored, if the host ignores them.
-	signals := make(chan os.Signal, 16)
-	signal.Notify(signals, syscall.SIGCHLD, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT)
-	s := &shim{lingers: hasLinger()}
-	if err := s.start(job); err != nil {
-		errno, _ := err.(syscall.Errno) //nolint:errorlint // start returns nothing else, and does not wrap it.
-		report(Failed, uint32(errno))
-		job.Restrictions.release()
-		syscall.Exit(1)
+	// A signal that asks this process to end counts as the end of the host. Catching the signals also keeps programs
+	// from inheriting them as ignored, if the host ignores them.
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, endSignals...)
+	go func() {
+		<-signals
+		refuseOrders()
+	}()
+	closeOnExec()
+	s := &shim{failure: prctl(setSubreaper, 1, 0), score: openOOMScore()}
+	if isLasting {
+		s.serve()
+	} else {
+		s.runOnce(job)
 	}
-	report(Started, uint32(s.program))
-	orders := make(chan byte)
-	go readOrders(orders)
-	s.run(signals, orders)
-	s.leaf.Remove()
-	report(Gone, s.killed)
-	job.Restrictions.release() // The host does this too, but it may have been killed.
-	syscall.Exit(0)            // In a test binary, os.Exit would first write coverage data.
+	syscall.Exit(0) // In a test binary, os.Exit would first write coverage data.
 }
 
-// start starts the program, and closes the shim's copies of its files.
-func (s *shim) start(job Job) error {
-	if _, _, errno := syscall.RawSyscall(syscall.SYS_PRCTL, setSubreaper, 1, 0); errno != 0 {
-		return errno
-	}
-	setTag(job.Tag)
-	closeOnExec()
-	attr := syscall.ProcAttr{
-		Dir:   job.Dir,
-		Env:   os.Environ(),
-		Files: []uintptr{0, 1, 2},
-		// If the shim is killed, the kernel kills the program. The signal is tied to the forking thread, but no
-		// thread of the shim ends early.
-		Sys: &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL},
-	}
+// endSignals ask this process to end.
+var endSignals = []os.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT}
+
+// refuseOrders ends the socket for reading, as the end of the host does. The shim can still report.
+func refuseOrders() { _ = syscall.Shutdown(hostFD, syscall.SHUT_RD) }
+
+// runOnce runs the program of the command line, with the files and variables of this process.
+func (s *shim) runOnce(job Job) {
+	defer job.Restrictions.release() // The host does this too, but it may have been killed.
+	files := []uintptr{0, 1, 2}
 	for i := range job.Files {
-		attr.Files = append(attr.Files, uintptr(hostFD+1+i))
+		files = append(files, uintptr(hostFD+1+i))
 	}
-	fork := s.fork
-	if job.Restrictions != nil {
-		fork = s.forkRestricted
-	}
-	pid, err := fork(job, attr)
+	t, err := s.start(Request{Job: job, Env: os.Environ(), Linger: hasLinger()}, files)
 	if err != nil {
-		return err
+		reportFailure(err)
+		return
 	}
-	s.program = pid
 	// The other end of a pipe sees EOF only when the shim has closed its copy too.
-	for i := range job.Files {
-		_ = syscall.Close(hostFD + 1 + i)
-	}
 	null, err := syscall.Open("/dev/null", syscall.O_RDWR|syscall.O_CLOEXEC, 0)
-	for fd := range 3 {
-		if err == nil {
-			_ = syscall.Dup3(null, fd, 0)
+	for _, fd := range files {
+		if err == nil && fd < hostFD {
+			_ = syscall.Dup3(null, int(fd), 0)
 		} else {
-			_ = syscall.Close(fd)
+			_ = syscall.Close(int(fd))
 		}
 	}
-	return nil
+	t.run()
+	s.dropLeaf()
+	report(t.pending, Gone, t.killed)
 }
+
+// start starts the program of r. files become its descriptors.
+func (s *shim) start(r Request, files []uintptr) (t *tree, err error) {
+	if s.failure != nil {
+		return nil, s.failure
+	}
+	setTag(r.Tag)
+	t = &tree{pidfd: -1, lingers: r.Linger}
+	// If the shim is killed, the kernel kills the program. The signal is tied to the forking thread, but no thread
+	// of the shim ends early.
+	sys := &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	if hasPidfds() {
+		sys.PidFD = &t.pidfd
+	}
+	fork := s.fork
+	if r.Restrictions != nil {
+		fork = s.forkRestricted
+	}
+	t.program, err = fork(t, r.Job, syscall.ProcAttr{Dir: r.Dir, Env: r.Env, Files: files, Sys: sys})
+	return t, err
+}
+
+// hasPidfds reports whether a descriptor can tell of the end of a process. Sandboxes that lack the feature refuse to
+// fork with it, so package os tests it first.
+var hasPidfds = sync.OnceValue(func() bool {
+	self, err := os.FindProcess(os.Getpid())
+	if err != nil {
+		return false
+	}
+	defer self.Release() //nolint:errcheck // It cannot fail here.
+	return self.WithHandle(func(uintptr) {}) == nil
+})
 
 // fork starts the program in a control group of its own. If that fails, it starts the program without one: the
 // group only makes the kill faster.
-func (s *shim) fork(job Job, attr syscall.ProcAttr) (int, error) {
-	if job.Leaf != "" {
+func (s *shim) fork(t *tree, job Job, attr syscall.ProcAttr) (int, error) {
+	if s.leaf == "" && job.Leaf != "" {
 		if fd, err := Leaf(job.Leaf).Open(); err == nil {
-			s.leaf = Leaf(job.Leaf)
-			in := *attr.Sys
-			in.UseCgroupFD, in.CgroupFD = true, fd
-			with := attr
-			with.Sys = &in
-			pid, err := syscall.ForkExec(job.Path, job.Args, &with)
-			_ = syscall.Close(fd)
-			if err == nil {
-				return pid, nil
-			}
-			s.leaf.Remove()
-			s.leaf = ""
+			s.leaf, s.leafFD = Leaf(job.Leaf), fd
 		}
+	}
+	if s.leaf != "" {
+		in := *attr.Sys
+		in.UseCgroupFD, in.CgroupFD = true, s.leafFD
+		with := attr
+		with.Sys = &in
+		if pid, err := syscall.ForkExec(job.Path, job.Args, &with); err == nil {
+			t.leaf = s.leaf
+			return pid, nil
+		}
+		s.dropLeaf()
 	}
 	return syscall.ForkExec(job.Path, job.Args, &attr)
 }
 
-// run handles signals and orders, and reaps children. It returns when the kernel says that the shim has no
-// children, which means that the whole tree is gone.
-func (s *shim) run(signals <-chan os.Signal, orders <-chan byte) {
-	var tick, check <-chan time.Time
-	if len(s.limits) > 0 {
-		check = time.NewTicker(checkInterval).C
-		defer s.checkLimits()
-	}
-	for {
-		select {
-		case <-check:
-			s.checkLimits()
-		case sig := <-signals:
-			s.ending = s.ending || sig != syscall.SIGCHLD
-		case order := <-orders:
-			if order == End {
-				s.ending = true
-			} else if order != Linger && !s.exited {
-				_ = syscall.Kill(-s.program, syscall.Signal(order))
-			}
-		case <-s.timeout:
-			s.ending = true
-		case <-tick:
-		}
-		if s.ending && !s.exited {
-			_ = syscall.Kill(-s.program, syscall.SIGKILL)
-		}
-		if s.reap() {
-			return
-		}
-		if s.ending {
-			if tick == nil {
-				tick = time.NewTicker(killInterval).C // One scan can miss a process that forks and exits.
-			}
-			// The children of a killed child become children of the shim, and are killed in the next round.
-			_ = s.leaf.Kill()
-			for _, pid := range Children() {
-				_ = syscall.Kill(pid, syscall.SIGKILL)
-			}
-		}
-	}
-}
-
-// reap reaps all children that have ended, and reports whether no child is left.
-func (s *shim) reap() bool {
-	for {
-		var status syscall.WaitStatus
-		pid, err := syscall.Wait4(-1, &status, syscall.WNOHANG, nil)
-		switch {
-		case err == syscall.ECHILD:
-			return true
-		case err == nil && pid == 0:
-			return false
-		case err == nil && pid == s.program:
-			s.exited = true
-			s.checkLimits()
-			if s.lingers {
-				s.timeout = time.After(LingerTime)
-			} else {
-				s.ending = true
-			}
-			report(Exited, uint32(status))
-		case err == nil && s.lingers && s.exited && s.ending && status.Signal() == syscall.SIGKILL:
-			s.killed++
-		}
+// dropLeaf removes the control group that the shim has created, if any.
+func (s *shim) dropLeaf() {
+	if s.leaf != "" {
+		_ = syscall.Close(s.leafFD)
+		s.leaf.Remove()
+		s.leaf = ""
 	}
 }
 
@@ -201,24 +156,24 @@ func hasLinger() bool {
 	return n == 1 && b[0] == Linger
 }
 
-// readOrders sends the host's orders to the channel, and End when the host is gone.
-func readOrders(orders chan<- byte) {
-	var b [1]byte
-	for {
-		n, err := syscall.Read(hostFD, b[:])
-		switch {
-		case n == 1:
-			orders <- b[0]
-		case err != syscall.EINTR:
-			orders <- End
-			return
-		}
-	}
+// report sends the host the pending records, and one more.
+func report(pending []byte, kind byte, value uint32) { flush(appendRecord(pending, kind, value)) }
+
+// reportFailure sends the host the error of [shim.start].
+func reportFailure(err error) {
+	errno, _ := err.(syscall.Errno) //nolint:errorlint // start returns nothing else, and does not wrap it.
+	report(nil, Failed, uint32(errno))
 }
 
-// report sends a record to the host. The write fails if the host is gone, which readOrders notices.
-func report(kind byte, value uint32) {
-	_, _ = syscall.Write(hostFD, binary.LittleEndian.AppendUint32([]byte{kind}, value))
+func appendRecord(records []byte, kind byte, value uint32) []byte {
+	return binary.LittleEndian.AppendUint32(append(records, kind), value)
+}
+
+// flush sends records to the host. The write fails if the host is gone, which the next read notices.
+func flush(records []byte) {
+	if len(records) > 0 {
+		_, _ = syscall.Write(hostFD, records)
+	}
 }
 
 // setTag gives this process and its descendants the tag, see [Job].

@@ -1,0 +1,161 @@
+package shim
+
+import (
+	"syscall"
+	"time"
+	"unsafe"
+)
+
+const (
+	checkInterval = 100 * time.Millisecond // How often the limits of a tree are checked.
+	killInterval  = 2 * time.Millisecond   // How often the children are killed while the tree is ending.
+	// reapInterval is how long a dead orphan may stay a zombie. That is rare, because its SIGCHLD ends the shim's
+	// wait, unless it comes just before the wait.
+	reapInterval = time.Second
+	// watchInterval replaces reapInterval when the next SIGCHLD may be the end of the program or of the tree.
+	watchInterval = 10 * time.Millisecond
+)
+
+// A tree is a program and its descendants. One goroutine owns it, and both signals and reaps the children. So it never
+// signals an ID that the kernel has given to another process.
+type tree struct {
+	program int  // The process ID of the program.
+	pidfd   int  // Readable when the program has ended; -1 if the kernel has none, or the program is reaped.
+	exited  bool // Whether the program has been reaped.
+	ending  bool // Whether the whole tree is to be killed.
+	leaf    Leaf // The control group of the program, or empty.
+
+	lingers   bool      // Whether the host has ordered Linger.
+	deadline  time.Time // When LingerTime is over. It is zero while the program runs.
+	killed    uint32    // The number of processes killed after the program had ended.
+	hasKilled bool      // Whether the shim has killed the control group.
+
+	limits   Limits
+	exceeded bool // Whether an exceeded limit has been reported.
+
+	hostIsGone bool
+	pending    []byte // Records that are not written yet, so that the host wakes only once for Exited and Gone.
+}
+
+// run reports the start, carries out orders, and reaps children. It returns when the kernel says that the shim has no
+// children, which means that the whole tree is gone.
+func (t *tree) run() {
+	defer t.checkLimits()
+	t.pending = appendRecord(nil, Started, uint32(t.program))
+	for checked := time.Now(); ; {
+		flush(t.pending)
+		t.pending = t.pending[:0]
+		t.await()
+		now := time.Now()
+		if now.Sub(checked) >= checkInterval {
+			checked = now
+			t.checkLimits()
+		}
+		t.ending = t.ending || t.exited && now.After(t.deadline)
+		if t.ending && !t.exited {
+			_ = syscall.Kill(-t.program, syscall.SIGKILL)
+		}
+		if t.reap() {
+			return
+		}
+		if t.ending {
+			// The children of a killed child become children of the shim, and are killed in the next round.
+			_ = t.leaf.Kill()
+			for _, pid := range Children() {
+				_ = syscall.Kill(pid, syscall.SIGKILL)
+			}
+			t.hasKilled = true
+		}
+	}
+}
+
+// await waits until something may have happened, and carries out an order if one has come.
+func (t *tree) await() {
+	limit := reapInterval
+	switch {
+	case t.ending: // One scan can miss a process that forks and exits.
+		limit = killInterval
+	case t.pidfd < 0:
+		limit = watchInterval
+	case len(t.limits) > 0:
+		limit = checkInterval
+	}
+	polled := [...]pollFD{{fd: hostFD}, {fd: int32(t.pidfd)}}
+	if t.hostIsGone {
+		polled[0].fd = -1
+	}
+	if poll(polled[:], limit); polled[0].returned == 0 {
+		return
+	}
+	var order [1]byte
+	switch n, err := syscall.Read(hostFD, order[:]); {
+	case err == syscall.EINTR:
+	case n <= 0:
+		t.ending, t.hostIsGone = true, true
+	case order[0] == End:
+		t.ending = true
+	case order[0] != Linger && !t.exited:
+		_ = syscall.Kill(-t.program, syscall.Signal(order[0]))
+	}
+}
+
+// reap reaps all children that have ended, and reports whether no child is left.
+func (t *tree) reap() bool {
+	for {
+		var status syscall.WaitStatus
+		pid, err := syscall.Wait4(-1, &status, syscall.WNOHANG, nil)
+		switch {
+		case err == syscall.ECHILD:
+			return true
+		case err == nil && pid == 0:
+			return false
+		case err == nil && pid == t.program && !t.exited:
+			_ = syscall.Close(t.pidfd)
+			t.pidfd, t.exited, t.deadline = -1, true, time.Now().Add(LingerTime)
+			t.checkLimits()
+			t.ending = t.ending || !t.lingers
+			t.pending = appendRecord(t.pending, Exited, uint32(status))
+		case err == nil && t.lingers && t.exited && t.ending && status.Signal() == syscall.SIGKILL:
+			t.killed++
+		}
+	}
+}
+
+// checkLimits ends the tree if it has exceeded a limit.
+func (t *tree) checkLimits() {
+	if r := t.limits.Exceeded(); r != 0 && !t.exceeded {
+		t.exceeded, t.ending = true, true
+		t.pending = appendRecord(t.pending, Exceeded, uint32(r))
+	}
+}
+
+// A pollFD is the kernel's struct pollfd. A negative fd is skipped.
+type pollFD struct {
+	fd               int32
+	wanted, returned int16
+}
+
+// briefWait is how long poll waits without telling Go's scheduler. When it is told, the scheduler wakes other threads
+// to look for work, and there is none. For a short program, that would cost more than the rest of the shim.
+const briefWait = 5 * time.Millisecond
+
+// poll waits until one of fds is readable or closed, a signal comes, or limit has passed. A negative limit is none.
+func poll(fds []pollFD, limit time.Duration) {
+	const readable = 1 // POLLIN
+	for i := range fds {
+		fds[i].wanted = readable
+	}
+	brief := briefWait
+	if limit >= 0 {
+		brief = min(brief, limit)
+	}
+	timeout := new(syscall.NsecToTimespec(int64(brief)))
+	n, _, _ := syscall.RawSyscall6(syscall.SYS_PPOLL, uintptr(unsafe.Pointer(&fds[0])), uintptr(len(fds)), uintptr(unsafe.Pointer(timeout)), 0, 0, 0)
+	if n != 0 || limit == brief {
+		return
+	}
+	if *timeout = syscall.NsecToTimespec(int64(limit - brief)); limit < 0 {
+		timeout = nil
+	}
+	_, _, _ = syscall.Syscall6(syscall.SYS_PPOLL, uintptr(unsafe.Pointer(&fds[0])), uintptr(len(fds)), uintptr(unsafe.Pointer(timeout)), 0, 0, 0)
+}
