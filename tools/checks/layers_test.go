@@ -20,6 +20,7 @@ var layers = [][]string{
 	{
 		"identity",
 		"internal/address",
+		"internal/archive",
 		"internal/escape",
 		"internal/memlimit",
 		"internal/process/shim",

@@ -1,0 +1,271 @@
+//go:build unix
+
+package archive
+
+import (
+	"archive/tar"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// made returns a new directory in which script has run.
+func made(t *testing.T, script string) string {
+	t.Helper()
+	dir := t.TempDir()
+	t.Cleanup(func() { _ = exec.Command("chmod", "-R", "u+rwx", dir).Run() })
+	cmd := exec.Command("sh", "-ec", script)
+	cmd.Dir = dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return dir
+}
+
+func rootOf(t *testing.T, dir string) *os.Root {
+	t.Helper()
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = root.Close() })
+	return root
+}
+
+// describe returns a line for each entry below dir, with all that an archive keeps.
+func describe(t *testing.T, dir string) (lines []string) {
+	t.Helper()
+	err := filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
+		if err != nil || path == dir {
+			return err
+		}
+		name := strings.TrimPrefix(path, dir+"/")
+		if target, err := os.Readlink(path); err == nil {
+			lines = append(lines, name+" -> "+target)
+		} else {
+			content, _ := os.ReadFile(path)
+			lines = append(lines, fmt.Sprintf("%s %v %d %q", name, info.Mode(), info.ModTime().UnixNano(), content))
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return lines
+}
+
+func names(t *testing.T, dir string) string {
+	t.Helper()
+	lines := describe(t, dir)
+	for i := range lines {
+		lines[i], _, _ = strings.Cut(lines[i], " ")
+	}
+	return strings.Join(lines, " ")
+}
+
+func patterns(t *testing.T, texts ...string) []Pattern {
+	t.Helper()
+	all, err := ParsePatterns(texts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return all
+}
+
+// forged returns an archive with entries like "name", "name/", "name -> target", "name => hard link" and "name |".
+func forged(entries ...string) *bytes.Buffer {
+	var b bytes.Buffer
+	w := tar.NewWriter(&b)
+	for _, e := range entries {
+		f := append(strings.Fields(e), "", "")
+		kind := map[string]byte{"": tar.TypeReg, "->": tar.TypeSymlink, "=>": tar.TypeLink, "|": tar.TypeFifo, "c": tar.TypeChar}[f[1]]
+		h := &tar.Header{Typeflag: kind, Name: f[0], Linkname: f[2], Mode: 0o6755}
+		if strings.HasSuffix(e, "/") && kind == tar.TypeReg {
+			h.Typeflag = tar.TypeDir
+		} else if kind == tar.TypeReg {
+			h.Size = 3
+		}
+		_ = w.WriteHeader(h)
+		_, _ = w.Write([]byte("new")[:h.Size])
+	}
+	_ = w.Close()
+	return &b
+}
+
+func TestArchive_keepsModesTimesAndLinks(t *testing.T) {
+	from := made(t, `mkdir -p ro/deep empty "é è"; echo a >ro/deep/a; echo b >"é è/$(printf 'new\nline')"; : >`+strings.Repeat("n", 255)+`
+		seq 30000 >tool; chmod 751 tool; touch -t 200102030405 tool; ln tool twin; ln -s ../../tool ro/deep/up; ln -s none dangling
+		chmod 400 ro/deep/a; chmod 555 ro/deep ro`)
+	var b bytes.Buffer
+	w, counter := NewWriter(&b), NewWriter(nil)
+	if err := errors.Join(w.Add(t.Context(), from, "."), w.Close(), counter.Add(t.Context(), from, ".")); err != nil {
+		t.Fatal(err)
+	}
+	b.WriteString("input")
+	to := made(t, "")
+	if err := Unpack(rootOf(t, to), &b, counter.Size()); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := describe(t, to), describe(t, from); !slices.Equal(got, want) {
+		t.Errorf("got %.80q\nwant %.80q", got, want)
+	}
+	if b.String() != "input" {
+		t.Errorf("after the archive comes %q", b.String())
+	}
+}
+
+func TestWriter_leavesOutWhatLeadsOut(t *testing.T) {
+	from := made(t, `mkdir d .git; touch d/file .git/x d/y.o; mkfifo pipe; ln -s /etc abs; ln -s ../x up; ln -s .. d/top; ln -s d/top/.. chain`)
+	var b bytes.Buffer
+	var skipped []string
+	w := NewWriter(&b)
+	w.Exclude, w.Skipped = patterns(t, ".git", "**/*.o"), func(name, _ string) { skipped = append(skipped, name) }
+	to := t.TempDir()
+	if err := errors.Join(w.Add(t.Context(), from, "."), w.Close(), Unpack(rootOf(t, to), &b, 0)); err != nil {
+		t.Fatal(err)
+	}
+	if got := names(t, to); got != "d d/file d/top" || strings.Join(skipped, " ") != "abs chain pipe up" {
+		t.Errorf("sent %s, skipped %s", got, skipped)
+	}
+}
+
+func TestUnpack_writesNothingOutside(t *testing.T) {
+	for _, entries := range [][]string{
+		{"../evil"},
+		{"a/../../evil"},
+		{"OUTSIDE/evil"},
+		{"l -> OUTSIDE", "l/evil"},
+		{"l -> ..", "l/evil"},
+		{"d/l -> ../.."},
+		{"here -> .", "l -> here/.."},
+		{"d/top -> ..", "d/top/l -> .."},
+		{"d/top -> ..", "l => d/top"},
+		{"l => ../secret"},
+		{"l => OUTSIDE/secret"},
+		{"l => away/secret"},
+		{"l -> away/secret"},
+		{"away/evil"},
+		{"away/"},
+		{"pipe |"},
+		{"device c"},
+		{"d/", "d -> ."},
+		{"."},
+	} {
+		outside := made(t, "echo old >secret; mkdir in; ln -s .. in/away")
+		for i := range entries {
+			entries[i] = strings.ReplaceAll(entries[i], "OUTSIDE", outside)
+		}
+		err := Unpack(rootOf(t, outside+"/in"), forged(entries...), 0)
+		if all := names(t, outside); !errors.As(err, new(*BadError)) || strings.Contains(all, "evil") || strings.Contains(all+" ", "/l ") {
+			t.Errorf("%q: %v, and there is %s", entries, err, all)
+		}
+	}
+}
+
+func TestUnpack_replacesLinksInsteadOfWritingThroughThem(t *testing.T) {
+	outside := made(t, "printf old >secret; mkdir in; ln -s ../secret in/soft; ln secret in/hard")
+	if err := Unpack(rootOf(t, outside+"/in"), forged("./", "./soft", "hard", "twin => hard"), 0); err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]string{"secret": "old", "in/soft": "new", "in/hard": "new", "in/twin": "new"} {
+		got, _ := os.ReadFile(filepath.Join(outside, name))
+		if info, err := os.Lstat(filepath.Join(outside, name)); err != nil || string(got) != want || info.Mode()&^fs.ModePerm != 0 {
+			t.Errorf("%s has %q: %v, %v", name, got, info, err)
+		}
+	}
+}
+
+func TestUnpack_aBrokenStreamLeavesWholeFiles(t *testing.T) {
+	whole := forged("a", "b").Bytes()
+	for _, size := range []int{0, 100, 512, 514, 1024, 1536, 1537, 2048, 2560, len(whole) - 1} {
+		to := made(t, "printf old >a; printf old >b")
+		err := Unpack(rootOf(t, to), bytes.NewReader(whole[:size]), 0)
+		if err == nil || !strings.Contains(err.Error(), "incomplete") || names(t, to) != "a b" {
+			t.Errorf("%d bytes: %v, and there is %s", size, err, names(t, to))
+		}
+		for _, line := range describe(t, to) {
+			if !strings.HasSuffix(line, `"old"`) && !strings.HasSuffix(line, `"new"`) {
+				t.Errorf("%d bytes leave %s", size, line)
+			}
+		}
+	}
+}
+
+func TestMaxSize_holdsAtBothEnds(t *testing.T) {
+	w := NewWriter(io.Discard)
+	w.MaxSize = 5
+	for _, err := range []error{Unpack(rootOf(t, t.TempDir()), forged("a", "b"), 5), w.Add(t.Context(), made(t, "echo 12 >a; echo 34 >b"), ".")} {
+		if !errors.Is(err, ErrTooLarge) {
+			t.Errorf("6 bytes with a limit of 5: %v", err)
+		}
+	}
+}
+
+func TestMatches_areAllThatIsFetched(t *testing.T) {
+	from := rootOf(t, made(t, `mkdir -p out/sub src/x; touch out/sub/a src/x/r.xml src/b r.xml 'f[1]' other; ln -s /etc away`))
+	for want, texts := range map[string][]string{
+		"out out/sub out/sub/a":       {"./out/", "out/sub/a"},
+		"r.xml src src/x src/x/r.xml": {"**/*.xml"},
+		"f[1] src src/b":              {"f[1]", "s*/b"},
+		"other;none away/passwd":      {"none", "other", "away/passwd"},
+	} {
+		var b bytes.Buffer
+		w, to := NewWriter(&b), t.TempDir()
+		if err := errors.Join(w.AddMatches(t.Context(), from, patterns(t, texts...)), w.Close()); err != nil {
+			t.Fatal(err)
+		}
+		missing, err := UnpackMatches(rootOf(t, to), &b, patterns(t, texts...))
+		if got := strings.TrimSuffix(names(t, to)+";"+strings.Join(missing, " "), ";"); got != want || err != nil {
+			t.Errorf("%q: got %s, %v; want %s", texts, got, err, want)
+		}
+	}
+	for _, entries := range [][]string{{"mine"}, {"outer"}, {"out/l -> ..", "out/l/mine"}, {"out/l => mine"}} {
+		to := made(t, "printf old >mine")
+		_, err := UnpackMatches(rootOf(t, to), forged(entries...), patterns(t, "out"))
+		if mine, _ := os.ReadFile(to + "/mine"); !errors.As(err, new(*BadError)) || string(mine) != "old" {
+			t.Errorf("%q for out: %v, and mine has %q", entries, err, mine)
+		}
+	}
+}
+
+func TestAddMatches_skipsHardLinksToFilesOfOthers(t *testing.T) {
+	if os.Getuid() != 0 {
+		t.Skip("only root can give a file to somebody else")
+	}
+	from := made(t, "echo key >secret; mkdir job; touch job/own; ln job/own job/twin; ln secret job/stolen; chown 60800 job job/own")
+	var skipped []string
+	w := NewWriter(io.Discard)
+	w.Skipped = func(name, _ string) { skipped = append(skipped, name) }
+	if err := w.AddMatches(t.Context(), rootOf(t, from+"/job"), patterns(t, ".")); err != nil || !slices.Equal(skipped, []string{"stolen"}) {
+		t.Errorf("skipped %q, %v", skipped, err)
+	}
+}
+
+// Whatever an archive has, nothing appears beside the root, and no link in the root leads out.
+func FuzzUnpack(f *testing.F) {
+	f.Add("d/\nd/f\nd/top -> ..\nl -> d/top/d\nh => d/f")
+	f.Add("here -> .\nl -> here/..")
+	f.Fuzz(func(t *testing.T, entries string) {
+		outside := t.TempDir()
+		if err := os.Mkdir(outside+"/in", 0o700); err != nil {
+			t.Fatal(err)
+		}
+		u := unpacker{root: rootOf(t, outside+"/in")}
+		_ = Unpack(u.root, strings.NewReader(entries), 1<<20)
+		_ = Unpack(u.root, forged(strings.Split(entries, "\n")...), 0)
+		_ = filepath.WalkDir(outside, func(path string, _ fs.DirEntry, _ error) error {
+			if name, isInside := strings.CutPrefix(path, outside+"/in/"); isInside && u.leadsOut(name) || !isInside && len(path) > len(outside) && path != outside+"/in" {
+				t.Errorf("%s is outside, or leads there", path)
+			}
+			return nil
+		})
+	})
+}

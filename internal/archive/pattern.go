@@ -1,0 +1,75 @@
+package archive
+
+import (
+	"path"
+	"slices"
+	"strings"
+)
+
+// A Pattern selects paths, each with all that is below it. An element matches itself, and what it matches for
+// [path.Match]. The element ** stands for any number of elements.
+type Pattern struct {
+	text     string
+	elements []string
+}
+
+// maxPatterns bounds the work for each name.
+const maxPatterns = 1000
+
+// ParsePatterns returns the patterns with these texts. Each must be a name that [Clean] accepts.
+func ParsePatterns(texts []string) ([]Pattern, error) {
+	if len(texts) > maxPatterns {
+		return nil, &BadError{texts[maxPatterns], "is one path too many; name a directory, or use a pattern"}
+	}
+	var all []Pattern
+	for _, text := range texts {
+		name, err := Clean(text)
+		if err != nil {
+			return nil, err
+		}
+		p := Pattern{text: text}
+		if name != "." {
+			p.elements = strings.Split(name, "/")
+		}
+		all = append(all, p)
+	}
+	return all, nil
+}
+
+// match reports whether p selects the clean name, and whether it may select something below the name.
+func (p Pattern) match(name string) (selects, leads bool) {
+	last := len(p.elements)
+	at, next := make([]bool, last+1), make([]bool, last+1) // at[i]: the first i elements match the name so far.
+	at[0] = true
+	for rest := name; ; {
+		for i, e := range p.elements {
+			at[i+1] = at[i+1] || at[i] && e == "**"
+		}
+		if at[last] || rest == "" {
+			return at[last], slices.Contains(at, true)
+		}
+		var element string
+		element, rest, _ = strings.Cut(rest, "/")
+		clear(next)
+		for i, e := range p.elements {
+			if at[i] && e == "**" {
+				next[i] = true
+			} else if at[i] {
+				matches, _ := path.Match(e, element) // What is no valid pattern matches only itself.
+				next[i+1] = matches || e == element
+			}
+		}
+		at, next = next, at
+	}
+}
+
+// matchAny is [Pattern.match] for several patterns.
+func matchAny(patterns []Pattern, name string) (selects, leads bool) {
+	for _, p := range patterns {
+		s, l := p.match(name)
+		if leads = leads || l; s {
+			return true, true
+		}
+	}
+	return false, leads
+}

@@ -1,0 +1,18 @@
+//go:build unix
+
+package archive
+
+import (
+	"io/fs"
+	"syscall"
+)
+
+// noWait is the flag with which a named pipe opens at once.
+const noWait = syscall.O_NONBLOCK
+
+// isForeign reports whether a file has several names, and another owner than the directory top.
+func isForeign(file, top fs.FileInfo) bool {
+	f, ok1 := file.Sys().(*syscall.Stat_t)
+	t, ok2 := top.Sys().(*syscall.Stat_t)
+	return ok1 && ok2 && f.Nlink > 1 && f.Uid != t.Uid
+}
