@@ -35,6 +35,28 @@ func BenchmarkCall(b *testing.B) {
 	})
 }
 
+// BenchmarkProgram runs a program that does nothing, from the pool's own node.
+func BenchmarkProgram(b *testing.B) {
+	p, err := Start(b.Context(), Config{Command: []string{"true"}, Protocol: Lines, Workers: 1}, nil)
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer p.Close(context.Background())
+	n, err := cluster.Start(b.Context(), cluster.Config{})
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer n.Close()
+	to, err := n.Spawn(b.Context(), "pool", p.Endpoints()...)
+	if err != nil {
+		b.Fatal(err)
+	}
+	median(b, func() error {
+		_, err := ExecOf("run").Open(b.Context(), to, ExecArgs{}, func(context.Context, *session, cluster.None) error { return nil })
+		return err
+	})
+}
+
 // BenchmarkFrames runs the same job on the same worker, over plain pipes. The difference
 // to BenchmarkCall is what the cluster and the pool take.
 func BenchmarkFrames(b *testing.B) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
@@ -14,6 +15,9 @@ import (
 
 // maxChunk limits the bytes of a program's output in one message.
 const maxChunk = 32 << 10
+
+// chunks has buffers for output. Allocating two for each job would keep the garbage collector busy.
+var chunks = sync.Pool{New: func() any { return new([maxChunk]byte) }}
 
 // An Exec is a program without a protocol that runs as if it were started by a shell. It gets
 // its standard input as it comes, and its output arrives as it is written, whatever bytes it
@@ -95,8 +99,12 @@ func (e *Entrance) execs() (all []cluster.Endpoint) {
 			if err := checkArgs(args); err != nil {
 				return Exit{}, badArgument(string(task), err)
 			}
-			c := &byteClient{opener: opener}
-			err := p.submit(&job{ctx: ctx, endpoint: string(task), program: &program{args: args, client: c, merge: arg.Merge, sendsStderr: true}})
+			if err := p.config().accepts(&arg); err != nil {
+				return Exit{}, err
+			}
+			c := &byteClient{opener: opener, arg: &arg}
+			run := &program{args: args, env: environ(arg.Env), dir: arg.Dir, client: c, merge: arg.Merge, sendsStderr: true}
+			err := p.submit(&job{ctx: ctx, endpoint: string(task), program: run})
 			if c.failure != nil {
 				cluster.ReportFailure(ctx, c.failure)
 			}
@@ -111,22 +119,31 @@ type byteOpener = cluster.Child[cluster.None, []byte, Output]
 
 // A byteClient is the [client] of an [Exec].
 type byteClient struct {
-	opener  *byteOpener
-	exit    Exit
-	failure error // Set if the exit status is not 0. It is reported, but not returned.
+	opener     *byteOpener
+	arg        *ExecArgs
+	hasStarted bool
+	unread     []byte // The rest of the message with which an archive has ended.
+	exit       Exit
+	failure    error // Set if the exit status is not 0. It is reported, but not returned.
 }
 
 func (c *byteClient) started(ctx context.Context) {
-	_ = c.opener.Started(ctx, cluster.None{}) // It fails only if ctx is done.
+	if !c.hasStarted {
+		c.hasStarted = true
+		_ = c.opener.Started(ctx, cluster.None{}) // It fails only if ctx is done.
+	}
 }
 
+// stdin ignores the errors of in: a program may close its input.
 func (c *byteClient) stdin(ctx context.Context, in io.Writer) error {
+	if len(c.unread) > 0 {
+		_, _ = in.Write(c.unread)
+	}
 	for data, err := range c.opener.All(ctx) {
 		if err != nil {
 			return err
 		}
 		if _, err := in.Write(data); err != nil {
-			// The program has closed its input, which is not an error.
 			return nil
 		}
 	}
@@ -143,8 +160,10 @@ func (c *byteClient) stderr(ctx context.Context, errs io.Reader) error {
 
 // pass sends what it reads from from to the opener, each chunk wrapped by as, until from ends.
 func (c *byteClient) pass(ctx context.Context, from io.Reader, as func(data []byte) Output) error {
-	for data := make([]byte, maxChunk); ; {
-		n, err := from.Read(data)
+	data := chunks.Get().(*[maxChunk]byte)
+	defer chunks.Put(data)
+	for {
+		n, err := from.Read(data[:])
 		if n > 0 {
 			if err := c.opener.Send(ctx, as(data[:n])); err != nil {
 				return err

@@ -89,6 +89,9 @@ type Config struct {
 	// History says whether registrars may store the arguments, results and output of runs. If nil, they may.
 	History *bool `yaml:"history"`
 
+	// Accept says what callers may pass to a program without a protocol.
+	Accept Accept `yaml:"accept"`
+
 	// Allow lists the owners that may use the pool; if empty, all may. The owner of a job is the
 	// name of its caller up to the first slash. See [IsNotAllowed].
 	Allow []string `yaml:"allow" sep:","`
@@ -254,6 +257,7 @@ func (c Config) Check() error {
 	}
 	c.checkHTTP(wrong)
 	c.checkRights(wrong)
+	c.checkAccept(wrong)
 	c.checkLifetime(wrong)
 	return errors.Join(mistakes...)
 }
@@ -264,7 +268,7 @@ func (c Config) checkVariables(wrong func(format string, args ...any)) {
 		for _, name := range slices.Sorted(maps.Keys(variables)) {
 			if name == "" || strings.ContainsAny(name, "=\x00") || strings.Contains(variables[name], "\x00") {
 				wrong("%s: %q is not a valid name of a variable, or its value has a zero byte", setting, name)
-			} else if name == "TMPDIR" && c.Tmp {
+			} else if name == "TMPDIR" && c.hasTmp() {
 				wrong("%s: tmp sets TMPDIR; to move the directories of jobs, set TMPDIR for the node", setting)
 			}
 		}

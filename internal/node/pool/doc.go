@@ -44,8 +44,8 @@
 // Package scheduler makes all decisions and does no I/O. Pool carries them out. entrance.go has the endpoints, and
 // queue.go lets callers wait. launch.go starts a worker, reader.go reads its frames, and proc.go follows it to its
 // end. job.go runs a job, stream.go passes on its messages, and cancel.go ends it. reload.go changes the settings.
-// program.go runs programs without a protocol, whose callers get text (lines.go) or bytes (bytes.go). Package
-// process ends the processes.
+// program.go runs programs without a protocol, whose callers get text (lines.go) or bytes (bytes.go). These may
+// also pass variables and files (accept.go, files.go). Package process ends the processes.
 //
 // # Limits
 //

@@ -258,7 +258,7 @@ func TestPool_leftoversDoNotMakeAJobLate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer streams.close()
+	defer streams.Close()
 	if exit := awaitProgram(t.Context(), w, j, streams); exit.Code != 0 || exit.Leftovers != 1 || w.killCtx.Err() == nil {
 		t.Errorf("exit = %+v, killed early: %v; want status 0, and one process killed before %v are over", exit, w.killCtx.Err() != nil, process.LingerTime)
 	}

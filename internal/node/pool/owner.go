@@ -21,19 +21,17 @@ func ownerOf(caller identity.ActorID) string {
 // typeNotAllowed is the label by which other nodes recognize a notAllowedError.
 const typeNotAllowed = "pool_not_allowed"
 
-// A notAllowedError refuses an owner that [Config].Allow does not list.
-type notAllowedError struct{ owner string }
+// A notAllowedError refuses an owner that [Config].Allow does not list, or a job that [Config].Accept does not allow.
+type notAllowedError struct{ text string }
 
-// Error names the owner and the setting. It does not reveal which owners are allowed.
-func (e *notAllowedError) Error() string {
-	return fmt.Sprintf("%q may not use this pool; the pool's operator can add that name to its setting allow", e.owner)
-}
+// Error names the setting. It does not reveal what is allowed.
+func (e *notAllowedError) Error() string { return e.text }
 
 // ErrorType returns the label of this error in telemetry.
 func (*notAllowedError) ErrorType() string { return typeNotAllowed }
 
-// IsNotAllowed reports whether a pool, on any node, has refused a job because [Config].Allow does not
-// list the job's owner. The job has not begun.
+// IsNotAllowed reports whether a pool, on any node, has refused a job because of [Config].Allow or
+// [Config].Accept. The job has not begun.
 func IsNotAllowed(err error) bool {
 	if remote, ok := errors.AsType[*cluster.RemoteError](err); ok {
 		return remote.Type == typeNotAllowed
@@ -53,7 +51,7 @@ func Denied(p *cluster.Portal, err error) bool {
 func (p *Pool) admit(ctx context.Context) error {
 	state, _ := cluster.Current(ctx)
 	if owner, allow := ownerOf(state.Peer), p.config().Allow; len(allow) > 0 && !slices.Contains(allow, owner) {
-		return &notAllowedError{owner}
+		return &notAllowedError{fmt.Sprintf("%q may not use this pool; the pool's operator can add that name to its setting allow", owner)}
 	}
 	return nil
 }

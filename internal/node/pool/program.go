@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"os"
 	"runtime"
 	"sync"
 	"syscall"
@@ -18,7 +17,10 @@ import (
 
 // A program is what a job runs in a pool whose program has no protocol.
 type program struct {
-	args        []string // Added to those of the command.
+	args        []string         // Added to those of the command.
+	env         []string         // The variables of the caller.
+	dir         string           // See [ExecArgs].
+	scratch     *process.Scratch // Set while the job has one.
 	client      client
 	merge       bool // Standard error goes to standard output.
 	sendsStderr bool // The client gets all of standard error.
@@ -40,19 +42,24 @@ type client interface {
 // runProgram runs the program of j in w, and ends it when ctx is done.
 func (p *Pool) runProgram(ctx context.Context, w *proc, j *job) {
 	in := scheduler.Input{Event: scheduler.Exited}
-	s, err := p.startProgram(ctx, w, j)
+	var err error
+	switch c, isExec := j.program.client.(*byteClient); {
+	case isExec && w.cfg.accepts(c.arg) != nil: // The pool was reloaded while the job waited.
+		j.fail(w.cfg.accepts(c.arg))
+	case isExec && (c.arg.Files || len(c.arg.Fetch) > 0):
+		err = p.runInScratch(ctx, w, j, c)
+	default:
+		err = p.execProgram(ctx, w, j)
+	}
 	switch {
+	case err == nil && (w.tree == nil || w.exit.Exceeded != 0): // That says nothing about the slot.
+	case err == nil && w.exit.Code == 0:
+		in.Outcome = scheduler.Success
 	case err == nil:
-		j.fail(p.superviseProgram(ctx, w, j, s))
-		s.close()
-		if w.exit.Code == 0 {
-			in.Outcome = scheduler.Success
-		} else if w.exit.Exceeded == 0 {
-			in.Outcome = scheduler.Failure
-		}
+		in.Outcome = scheduler.Failure
 	case errors.Is(err, syscall.E2BIG): // No other pool could start it either.
 		j.fail(&cluster.BadMessage{What: "argument", Endpoint: j.endpoint, Want: "arguments of a program", Why: err.Error() + "; use stdin"})
-	case ctx.Err() != nil || errors.Is(err, process.ErrMayHaveRun):
+	case ctx.Err() != nil || errors.Is(err, process.ErrMayHaveRun) || IsBadRequest(err):
 		j.fail(err)
 	default:
 		in.Event = scheduler.Unstarted
@@ -63,9 +70,23 @@ func (p *Pool) runProgram(ctx context.Context, w *proc, j *job) {
 	p.remove(w, in)
 }
 
+// execProgram runs the program of j to its end. It returns an error only if the program does not start.
+func (p *Pool) execProgram(ctx context.Context, w *proc, j *job) error {
+	s, err := p.startProgram(ctx, w, j)
+	if err == nil {
+		j.fail(p.superviseProgram(ctx, w, j, s))
+		s.Close()
+	}
+	return err
+}
+
 // startProgram starts the program of j. Unless it fails, the caller closes the streams.
-func (p *Pool) startProgram(ctx context.Context, w *proc, j *job) (stdio, error) {
+func (p *Pool) startProgram(ctx context.Context, w *proc, j *job) (process.Stdio, error) {
 	c := w.cfg.workerCommand(w.slot, j.program.args...)
+	c.Env = append(c.Env, j.program.env...)
+	if err := j.program.enter(&c); err != nil {
+		return process.Stdio{}, err
+	}
 	c.Linger = true
 	c.Env = append(c.Env, "TANDEM_JOB_ID="+j.info.ID, "TANDEM_JOB_NODE="+j.info.Node, "TANDEM_JOB_CALLER="+j.info.Caller, "TANDEM_JOB_CALLER_ID="+j.info.CallerID)
 	if t := traceparent(j.ctx); t != "" {
@@ -74,19 +95,19 @@ func (p *Pool) startProgram(ctx context.Context, w *proc, j *job) (stdio, error)
 	if b := telemetry.InjectBaggage(j.ctx); b != "" {
 		c.Env = append(c.Env, "BAGGAGE="+b)
 	}
-	s, err := newStdio(&c, j.program.merge)
+	s, err := process.NewStdio(&c, j.program.merge)
 	if err != nil {
 		return s, err
 	}
 	if w.tree, err = p.group.StartTree(ctx, c); err != nil {
-		s.close()
+		s.Close()
 	}
 	return s, err
 }
 
 // superviseProgram connects the streams of the program of j with its client. It returns the error of the job
 // when the program has ended and its output has been passed on.
-func (p *Pool) superviseProgram(ctx context.Context, w *proc, j *job, s stdio) error {
+func (p *Pool) superviseProgram(ctx context.Context, w *proc, j *job, s process.Stdio) error {
 	to := j.program.client
 	to.started(j.active)
 
@@ -107,30 +128,30 @@ func (p *Pool) superviseProgram(ctx context.Context, w *proc, j *job, s stdio) e
 	defer fed()
 	var wg sync.WaitGroup
 	wg.Go(func() { // Ends when the program ends or closes its input.
-		err := to.stdin(feeding, s.in)
+		err := to.stdin(feeding, s.In)
 		// Close the input only if it is complete. Otherwise the program would take a part for the whole.
 		if feeding.Err() == nil && check(err) {
-			_ = s.in.Close()
+			_ = s.In.Close()
 		}
 	})
 	wg.Go(func() { // Ends with the program, whose end the Ladder limits.
-		if w.exit = awaitProgram(ctx, w, j, s); w.exit.Leftovers > 0 && (process.IsFull(s.out) || process.IsFull(s.errs)) {
+		if w.exit = awaitProgram(ctx, w, j, s); w.exit.Leftovers > 0 && (process.IsFull(s.Out) || process.IsFull(s.Errs)) {
 			failed <- errors.New("its output is incomplete: processes of the job still waited for a slow reader after the program had ended, and were killed; have the program wait for them")
 		}
 		j.limitOutput(outputWait)
 		fed()
-		_ = s.in.SetWriteDeadline(time.Unix(1, 0))
+		_ = s.In.SetWriteDeadline(time.Unix(1, 0))
 		if w.exit.Survivors > 0 || runtime.GOOS != "linux" {
-			_ = s.out.SetReadDeadline(time.Now().Add(orphanWait))
-			_ = s.errs.SetReadDeadline(time.Now().Add(orphanWait))
+			_ = s.Out.SetReadDeadline(time.Now().Add(orphanWait))
+			_ = s.Errs.SetReadDeadline(time.Now().Add(orphanWait))
 		}
 	})
 	wg.Go(func() { // Ends with the program, too.
 		log, flush := process.ByLine(p.echo(w, "stderr"))
-		pass(io.TeeReader(s.errs, log), to.stderr)
+		pass(io.TeeReader(s.Errs, log), to.stderr)
 		flush()
 	})
-	pass(s.out, to.stdout)
+	pass(s.Out, to.stdout)
 	wg.Wait()
 	if w.exit.Exceeded != 0 {
 		err := w.exceeded(w.exit.Exceeded)
@@ -152,7 +173,7 @@ func (p *Pool) superviseProgram(ctx context.Context, w *proc, j *job, s stdio) e
 const resultMargin = 100 * time.Millisecond
 
 // awaitProgram returns when the processes of j are gone. It ends them when ctx is done.
-func awaitProgram(ctx context.Context, w *proc, j *job, s stdio) process.Exit {
+func awaitProgram(ctx context.Context, w *proc, j *job, s process.Stdio) process.Exit {
 	select {
 	case <-ctx.Done():
 	case <-w.tree.Exited():
@@ -161,8 +182,8 @@ func awaitProgram(ctx context.Context, w *proc, j *job, s stdio) process.Exit {
 	case <-w.tree.Done():
 		return w.tree.Exit()
 	default: // A slow reader must not keep the processes from ending in time.
-		process.Widen(s.out)
-		process.Widen(s.errs)
+		process.Widen(s.Out)
+		process.Widen(s.Errs)
 	}
 	var due <-chan time.Time
 	if deadline, ok := j.ctx.Deadline(); ok {
@@ -182,24 +203,3 @@ func awaitProgram(ctx context.Context, w *proc, j *job, s stdio) process.Exit {
 	}
 	return exit
 }
-
-// A stdio has our ends of the standard streams of a program.
-type stdio struct{ in, out, errs *os.File }
-
-// newStdio creates the pipes and gives c its ends, which StartTree closes. With merge, nothing comes on errs.
-func newStdio(c *process.Command, merge bool) (s stdio, err error) {
-	var wrong [3]error
-	c.Input, s.in, wrong[0] = os.Pipe()
-	s.out, c.Output, wrong[1] = os.Pipe()
-	s.errs, c.Errors, wrong[2] = os.Pipe()
-	if err = errors.Join(wrong[:]...); err != nil {
-		s.close()
-		_, _, _ = c.Input.Close(), c.Output.Close(), c.Errors.Close() // Closing a nil file is harmless.
-	} else if merge {
-		_ = c.Errors.Close() // Nothing was written.
-		c.Errors = c.Output
-	}
-	return s, err
-}
-
-func (s stdio) close() { _, _, _ = s.in.Close(), s.out.Close(), s.errs.Close() }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os/exec"
-	"path"
 	"path/filepath"
 	"strings"
 
@@ -25,11 +24,7 @@ const (
 
 // checkRights reports the mistakes in the settings that take rights away from jobs.
 func (c Config) checkRights(wrong func(format string, args ...any)) {
-	for _, pattern := range c.Inherit {
-		if _, err := path.Match(pattern, ""); err != nil || pattern == "" || strings.Contains(pattern, "=") {
-			wrong("inherit: %q is not the name of a variable, or a pattern like LC_*; values belong in env", pattern)
-		}
-	}
+	checkPatterns("inherit", c.Inherit, wrong)
 	if user, err := c.user(); err != nil {
 		wrong("user: %w", err)
 	} else if user.IsRange() && user.Count()/2 < max(1, cmp.Or(c.Workers, len(c.Slots))) {
@@ -59,7 +54,7 @@ func (c Config) Prepare() (*process.Restrictions, error) {
 	if err != nil {
 		return nil, fmt.Errorf("user: %w", err)
 	}
-	r := process.Restrictions{Inherit: c.Inherit, User: user, Tmp: c.Tmp, Memory: int64(c.Limits.Memory), Processes: int64(min(c.Limits.Processes, maxProcesses))}
+	r := process.Restrictions{Inherit: c.Inherit, User: user, Tmp: c.hasTmp(), Memory: int64(c.Limits.Memory), Processes: int64(min(c.Limits.Processes, maxProcesses))}
 	for _, setting := range []struct {
 		name    string
 		prepare func() error
@@ -101,7 +96,7 @@ func (c Config) checkAccess(user *process.User) error {
 		return nil
 	}
 	program, err := exec.LookPath(c.program())
-	if err == nil && c.Tmp && c.Dir == "" { // The program starts elsewhere.
+	if err == nil && c.hasTmp() && c.Dir == "" { // The program starts elsewhere.
 		program, err = filepath.Abs(program)
 	}
 	if err == nil && c.Dir != "" {
