@@ -36,7 +36,10 @@ type entryPoint struct {
 	start      func(*cell) *client
 }
 
-const runRoute = "POST /v1/actors/{name}/{endpoint}"
+const (
+	runRoute  = "POST /v1/actors/{name}/{endpoint}"
+	execRoute = "POST /v1/exec/{name}"
+)
 
 // entryPoints are all entrances.
 var entryPoints = []entryPoint{
@@ -46,6 +49,7 @@ var entryPoints = []entryPoint{
 	{name: "HTTP run", route: runRoute, isRun: true, start: func(c *cell) *client {
 		return startByHTTP(c, "Accept: application/x-ndjson", "X-Tandem-Unattended: 3s")
 	}},
+	{name: "HTTP program", route: execRoute, start: func(c *cell) *client { return startByHTTP(c, "Accept: application/vnd.tandem.frames") }},
 	{name: "MCP with a session", route: "POST /mcp", start: func(c *cell) *client { return startByMCP(c, "2025-11-25") }},
 	{name: "MCP", route: "POST /mcp", start: func(c *cell) *client { return startByMCP(c, "2026-07-28") }},
 	{name: "node exec", route: "node exec", start: startByCommand},
@@ -214,7 +218,8 @@ func httpReasons(cancel ...string) map[string][]string {
 }
 
 func startByHTTP(c *cell, headers ...string) *client {
-	r, err := http.NewRequest(http.MethodPost, c.gateways[0]+"/v1/actors/"+c.pool+"/run", bytes.NewReader(c.argument()))
+	path := strings.NewReplacer("POST ", "", "{name}", c.pool, "{endpoint}", "run").Replace(c.entry.route)
+	r, err := http.NewRequest(http.MethodPost, c.gateways[0]+path, bytes.NewReader(c.argument()))
 	c.must(err)
 	for _, h := range append(headers, "X-Request-Timeout: "+c.timeout().String()) {
 		name, text, _ := strings.Cut(h, ": ")

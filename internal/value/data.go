@@ -12,6 +12,8 @@ import (
 type Data struct {
 	Bytes []byte // If not nil, these bytes are the value. They may be empty.
 	JSON  JSON
+	// WasBytes says that JSON is the result of [Base64]. Only [Undecoded.SentBytes] tells that from other text.
+	WasBytes bool
 }
 
 // Encode returns the payload of d. isOld is as in [Decode].
@@ -19,8 +21,17 @@ func (d Data) Encode(isOld func() bool) ([]byte, error) {
 	if d.Bytes != nil {
 		return EncodeRaw(d.Bytes), nil
 	}
-	return d.JSON.Encode(isOld())
+	old := isOld()
+	if d.WasBytes && !old {
+		b := append(make([]byte, 0, PayloadSize(len(d.JSON))), base64Prefix...)
+		return append(binary.BigEndian.AppendUint32(b, uint32(len(d.JSON))), d.JSON...), nil
+	}
+	return d.JSON.Encode(old)
 }
+
+// base64Prefix begins the payload of JSON that stands for bytes. Its length takes four bytes, and that of all other
+// JSON eight. Every release reads both.
+const base64Prefix = mark + tagEmbedded + "\x5a"
 
 // Undecoded is a received value whose receiver decides at run time whether to decode it as bytes or as JSON.
 type Undecoded struct {
@@ -39,6 +50,15 @@ func (u Undecoded) IsBytes() bool {
 		return len(rest) > 0 && rest[0] == longBytes // See EncodeRaw.
 	}
 	return !u.isOld
+}
+
+// SentBytes returns the value if it is certain that the sender has sent bytes, raw or as [Data.WasBytes].
+func (u Undecoded) SentBytes() (data []byte, ok bool) {
+	if !u.IsBytes() && !bytes.HasPrefix(u.payload, []byte(base64Prefix)) {
+		return nil, false
+	}
+	data, err := u.Bytes()
+	return data, err == nil
 }
 
 // Bytes returns the value as [DecodeRaw] does, but never returns nil without an error.

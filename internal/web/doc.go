@@ -15,15 +15,16 @@ const (
 	JSON        = "application/json"
 	ProblemJSON = "application/problem+json"
 	SSE         = "text/event-stream"
-	Lines       = "application/x-ndjson" // A JSON document per line.
+	Lines       = "application/x-ndjson"          // A JSON document per line.
+	Frames      = "application/vnd.tandem.frames" // Lines, of which some are followed by raw bytes.
 	Bytes       = "application/octet-stream"
 	CBOR        = "application/cbor"
 )
 
 // Limits of every server.
 const (
-	WriteTimeout      = 10 * time.Second // for one response, or one write to a stream
-	BodyTimeout       = 5 * time.Second  // for reading the body of a request
+	WriteTimeout      = 10 * time.Second // for a client that reads nothing of a response
+	BodyTimeout       = 5 * time.Second  // for reading the body of a request, unless a [Body] reads it
 	Heartbeat         = 15 * time.Second // between heartbeats on an idle stream
 	ClientTimeout     = 20 * time.Second // until an unresponsive client machine counts as gone
 	readHeaderTimeout = 5 * time.Second

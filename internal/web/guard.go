@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -198,12 +199,12 @@ var proxyHeaders = []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", 
 // versions, or pass on the Origin of a page that knows this server by another name. A proxy that shows no sign at
 // all looks like any process on this host.
 func (g *Guard) isProxied(r *http.Request) bool {
-	for _, name := range proxyHeaders {
-		if len(r.Header.Values(name)) > 0 {
-			return true
-		}
-	}
 	origin, err := url.Parse(r.Header.Get("Origin"))
 	isRenamed := err == nil && origin.Host != "" && !strings.EqualFold(origin.Host, r.Host) && !g.allowsOrigin(r)
-	return !r.ProtoAtLeast(1, 1) || isRenamed
+	return isRenamed || ShowsProxy(r)
+}
+
+// ShowsProxy reports whether r has a header that proxies add, or is of HTTP/1.0.
+func ShowsProxy(r *http.Request) bool {
+	return !r.ProtoAtLeast(1, 1) || slices.ContainsFunc(proxyHeaders, func(name string) bool { return len(r.Header.Values(name)) > 0 })
 }

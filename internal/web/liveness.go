@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -23,6 +24,8 @@ type tcpState struct {
 	unanswered bool          // The client has not answered the latest data, or several probes.
 	backingOff bool          // Retransmissions or window probes are sent at growing intervals.
 	inFlight   bool          // Data was sent that is not acknowledged.
+	unsent     bool          // Data waits for the client to make room.
+	acked      uint64        // How many bytes the client has acknowledged.
 }
 
 // A monitor closes a connection whose client's machine has not answered for timeout.
@@ -32,15 +35,21 @@ type tcpState struct {
 // disconnects a live client whose receive window stays closed. So keep-alive only makes an idle
 // client answer, and the monitor asks the kernel when the last answer came. Where the kernel does
 // not tell, only keep-alive is left.
+//
+// A monitor also extends the write deadline while a slow client makes progress. The kernel wakes a writer only when a
+// third of its buffer is free, which may be more than a megabyte.
 type monitor struct {
 	conn    *net.TCPConn
 	timeout time.Duration
 	cancel  context.CancelFunc // Cancels the requests of conn.
 
+	writeTimeout atomic.Int64 // of the latest response, as a [time.Duration]; if zero, no deadline is extended
+
 	mu         sync.Mutex  // Guards the fields below, and is held during a check.
 	timer      *time.Timer // runs the next check; nil once stopped
 	requests   int         // number of requests being handled
 	unanswered bool        // tcpState.unanswered at the last check
+	acked      uint64      // tcpState.acked at the last check
 	limited    bool        // limitBackoff has lowered the kernel's maximum backoff
 }
 
@@ -84,15 +93,22 @@ func (m *monitor) check() {
 	}
 	// It takes two checks, because the answer to a packet that was just sent may be on its way.
 	if state.closed || state.silence >= m.timeout && state.unanswered && m.unanswered {
-		m.cancel()              // net/http notices a closed connection only while it reads from it.
-		_ = m.conn.SetLinger(0) // Discard unsent data, which the client will never read.
-		_ = m.conn.Close()
+		m.cancel() // net/http notices a closed connection only while it reads from it.
+		m.reset()
 		return
 	}
-	m.unanswered = state.unanswered
+	if d := time.Duration(m.writeTimeout.Load()); d > 0 && state.unsent && state.acked > m.acked {
+		_ = m.conn.SetWriteDeadline(time.Now().Add(d)) // It fails if the connection is closed.
+	}
+	m.unanswered, m.acked = state.unanswered, state.acked
 	m.limitBackoff(state)
 	step := m.timeout / 20
 	m.timer.Reset(min(max(m.timeout-step-state.silence, step), m.timeout/4))
+}
+
+// reset closes the connection, and discards unsent data.
+func (m *monitor) reset() {
+	_, _ = m.conn.SetLinger(0), m.conn.Close() // They fail if it is closed already.
 }
 
 // limitBackoff makes the kernel probe a client that does not read every few seconds. By default

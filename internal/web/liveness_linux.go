@@ -24,6 +24,8 @@ func readTCPState(c *net.TCPConn) (tcpState, error) {
 		unanswered: max(info.Probes, info.Retransmits) >= lostPackets || info.Unacked > 0 && info.Last_data_sent < silence,
 		backingOff: info.Backoff > 0,
 		inFlight:   info.Unacked > 0,
+		unsent:     info.Notsent_bytes > 0,
+		acked:      info.Bytes_acked,
 	}, nil
 }
 

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"net/http"
@@ -8,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/tandem-actors/tandem/internal/escape"
 )
 
 // A Problem is an error as clients get it (RFC 9457). Its type is urn:tandem: and
@@ -20,7 +23,8 @@ type Problem struct { //nolint:errname // The word of the RFC.
 	Reason    string `json:"reason,omitempty" doc:"Why the work was canceled."`
 	Source    string `json:"source,omitempty" doc:"Whose failure it is: name@node of an actor."`
 	ErrorType string `json:"error_type,omitempty" doc:"Type of the error at its source."`
-	Stack     string `json:"stack,omitempty" doc:"Where canceled work was: its stack trace, or the end of its standard error."`
+	Stack     string `json:"stack,omitempty" doc:"The stack trace of a failure. For canceled work, where it was: its stack trace, or the end of its standard error."`
+	Begun     *bool  `json:"begun,omitempty" doc:"false if it is certain that the work of this request has not begun. Absent if it may have."`
 	// RetryAfter is also sent as the Retry-After header.
 	RetryAfter int `json:"retry_after,omitempty" doc:"After how many seconds to try again."`
 
@@ -79,8 +83,12 @@ func init() {
 func (p *Problem) Write(w http.ResponseWriter) {
 	maps.Copy(w.Header(), p.GetHeaders())
 	w.Header().Set("Content-Type", ProblemJSON)
+	var body bytes.Buffer
+	_ = huma.DefaultJSONFormat.Marshal(&body, p) // Its members are strings and numbers, or were JSON before.
+	text := escape.JSON(body.Bytes())
+	w.Header().Set("Content-Length", strconv.Itoa(len(text))) // The answer is complete even if the handler goes on.
 	w.WriteHeader(p.Status)
-	_ = huma.DefaultJSONFormat.Marshal(w, p) // The client is gone if it fails.
+	_, _ = w.Write(text) // The client is gone if it fails.
 }
 
 // NotFound returns the handler for requests that match no operation on mux. It responds with 405 if the path

@@ -8,13 +8,9 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"slices"
 	"strings"
 	"sync"
 	"time"
-	"unicode/utf8"
-
-	"github.com/tandem-actors/tandem/internal/escape"
 )
 
 // A Server serves HTTP requests and disconnects slow clients: a request has [BodyTimeout] for its body, and each
@@ -59,10 +55,12 @@ func (g *Guard) Protect(h http.Handler, log *slog.Logger) http.Handler {
 	}
 	return http.HandlerFunc(func(plain http.ResponseWriter, r *http.Request) {
 		w := &safeWriter{ResponseWriter: plain, control: http.NewResponseController(plain)}
+		w.monitor, _ = r.Context().Value(monitorKey{}).(*monitor)
+		w.setTimeout(r, WriteTimeout)
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		// This deadline covers what net/http itself writes.
-		if err := w.control.SetWriteDeadline(time.Now().Add(WriteTimeout)); err != nil {
+		if err := w.renew(); err != nil {
 			log.Warn("connection has no write deadline", slog.Any("error", err))
 		}
 		if r.ContentLength != 0 { // Do not wait for a body that arrives slowly or never.
@@ -86,70 +84,14 @@ func (g *Guard) Protect(h http.Handler, log *slog.Logger) http.Handler {
 			refusal.Write(w)
 			return
 		}
+		named = named.WithContext(context.WithValue(named.Context(), writerKey{}, w))
 		defer func() { r.Pattern = named.Pattern }() // The request metrics read the pattern from r.
 		h.ServeHTTP(w, named)
 		w.finish()
 		// A response without a body is only sent now, so it needs a new deadline. A failure was logged above.
-		_ = w.control.SetWriteDeadline(time.Now().Add(WriteTimeout))
+		_ = w.renew()
 	})
 }
-
-// A safeWriter sets a new deadline for each write. In JSON and events it also escapes terminal control characters,
-// because names and reasons come from other users and people read responses with curl.
-type safeWriter struct {
-	http.ResponseWriter
-	control *http.ResponseController
-	partial []byte // the first bytes of a character that the last write split
-}
-
-// Write implements [io.Writer].
-func (w *safeWriter) Write(text []byte) (int, error) {
-	if err := w.control.SetWriteDeadline(time.Now().Add(WriteTimeout)); err != nil {
-		return 0, err
-	}
-	if !escape.IsJSON(w.Header().Get("Content-Type")) {
-		return w.ResponseWriter.Write(text)
-	}
-	for part := range slices.Chunk(text, escapeChunk) {
-		if err := w.writeEscaped(part); err != nil {
-			return 0, err
-		}
-	}
-	return len(text), nil
-}
-
-// escapeChunk is how many bytes are escaped at once. Their copy may be six times as long.
-const escapeChunk = 64 << 10
-
-// writeEscaped writes text, but keeps a character that is cut at its end for the next call.
-func (w *safeWriter) writeEscaped(text []byte) error {
-	all := text
-	if len(w.partial) > 0 {
-		all = append(w.partial, text...)
-	}
-	end := len(all)
-	for i := 1; i < utf8.UTFMax && i <= len(all); i++ {
-		if last := all[len(all)-i:]; utf8.RuneStart(last[0]) {
-			if !utf8.FullRune(last) {
-				end -= i
-			}
-			break
-		}
-	}
-	w.partial = slices.Clone(all[end:])
-	_, err := w.ResponseWriter.Write(escape.JSON(all[:end]))
-	return err
-}
-
-// finish writes the remaining bytes if the response ends in the middle of a character.
-func (w *safeWriter) finish() {
-	if len(w.partial) > 0 {
-		_, _ = w.ResponseWriter.Write(escape.JSON(w.partial)) // The client is gone if it fails.
-	}
-}
-
-// Unwrap lets [http.ResponseController] find the connection.
-func (w *safeWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // Handler returns the server's handler.
 func (s *Server) Handler() http.Handler { return s.http.Handler }

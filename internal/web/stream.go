@@ -26,6 +26,18 @@ func StreamOf(header string) string {
 	return kind
 }
 
+// FormatOf is [StreamOf] for a server that can also answer with [Frames]. They win if Accept names them, and gives no
+// other stream a higher weight.
+func FormatOf(accept string) string {
+	kind := StreamOf(accept)
+	for part := range strings.SplitSeq(accept, ",") {
+		if name, weight := parseRange(part); name == Frames && weight > 0 && (kind == "" || weight >= Quality(accept, kind)) {
+			return Frames
+		}
+	}
+	return kind
+}
+
 // Quality returns the weight that the value of Accept gives to a media type, or 0 if it does not mention the
 // type. The most specific range counts, as RFC 9110 says.
 func Quality(accept, mediaType string) (quality float64) {
@@ -70,6 +82,22 @@ func NewStream(w http.ResponseWriter, lines bool) *Stream {
 	}
 	w.Header().Set("X-Accel-Buffering", "no") // Ask proxies not to buffer events.
 	return &Stream{w: w, control: http.NewResponseController(w), lines: lines}
+}
+
+// NewFrames starts a streaming response of the type [Frames].
+func NewFrames(w http.ResponseWriter) *Stream {
+	s := NewStream(w, true)
+	w.Header().Set("Content-Type", Frames)
+	return s
+}
+
+// SendBytes writes an event of [Frames] that is followed by raw bytes. The event must state their number.
+func (s *Stream) SendBytes(event any, data []byte) error {
+	if err := s.Send("", "", event); err != nil {
+		return err
+	}
+	_, err := s.w.Write(data)
+	return err
 }
 
 // Lines reports whether a document per line is written.

@@ -91,6 +91,7 @@ var layers = [][]string{
 	},
 	{"internal/node/invoke", "internal/node/mcptool", "internal/node/poolset", "internal/node/workercheck"},
 	{"internal/node/runs"},
+	{"internal/node/upload"},
 	{"internal/node/mcpserver"},
 	{
 		"internal/cli/asking",
@@ -134,7 +135,7 @@ var owners = map[string][]string{
 	"github.com/google/jsonschema-go":   {"internal/node/mcptool"},
 	"github.com/prometheus":             {"internal/registrar/httpapi", "internal/otelsetup"},
 	"github.com/spf13/cobra":            {"internal/cli/asking", "internal/cli", "cmd/node", "cmd/registrar", "examples/search"},
-	"net/http":                          {"internal/cli/asking", "internal/web", "internal/node/gateway", "internal/node/gateway/client", "internal/node/httpworker", "internal/node/mcpserver", "internal/registrar/httpapi", "internal/otelsetup", "internal/testkit/otlpsink", "internal/registrar/daemon", "internal/registrar/dashboard", "cmd/registrar"},
+	"net/http":                          {"internal/cli/asking", "internal/web", "internal/node/gateway", "internal/node/gateway/client", "internal/node/httpworker", "internal/node/mcpserver", "internal/node/upload", "internal/registrar/httpapi", "internal/otelsetup", "internal/testkit/otlpsink", "internal/registrar/daemon", "internal/registrar/dashboard", "cmd/registrar"},
 	"github.com/vbauerster/mpb":         {"examples/search"},
 	"github.com/chromedp":               {"internal/testkit/browser"},
 	"go.opentelemetry.io/otel/propagat": {"internal/node/remote", "internal/node/gateway", "internal/otelsetup"},

@@ -63,6 +63,7 @@ func (a access) allows(v visitor) bool {
 
 var routeAccess = map[string]access{
 	"POST /v1/actors/{name}/{endpoint}": {"call", "call"},
+	"POST /v1/exec/{name}":              {"call", "call"},
 	"DELETE /v1/actors/{name}":          {"cancel", "cancel"},
 	"GET /v1/contexts":                  {"observe call", "observe"},
 	"DELETE /v1/contexts":               {"cancel call", "cancel"},
@@ -84,13 +85,14 @@ func TestAccess_everyRouteWithEveryScope(t *testing.T) {
 	all, set := visitors(t)
 	cfg := Config{Tokens: set, Tools: testTools, Metrics: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})}
 	w := newRegistered(t, cfg)
+	w.spawnPrograms()
 	other := &world{T: t, near: w.far}
 	other.serve(cfg)
 	_, document := w.do("GET", "/openapi.json", "")
 	testkit.CoversRoutes(t, slices.Collect(maps.Keys(routeAccess)), document, 1, ".")
 	for route, access := range routeAccess {
 		gateways := []*world{w}
-		if method, _, _ := strings.Cut(route, " "); method == "DELETE" { // The work may run through another gateway.
+		if method, _, _ := strings.Cut(route, " "); method == "DELETE" || strings.HasSuffix(route, "/messages") { // The work may run through another gateway.
 			gateways = append(gateways, other)
 		}
 		for _, through := range gateways {
@@ -122,11 +124,13 @@ func (w *world) tryRoute(through *world, route string, v visitor, want bool) {
 			w.Fatal(err)
 		}
 	}
-	request := strings.NewReplacer("{name}/{endpoint}", "math/double", "{name}", "spare", "{id}", id).Replace(route)
+	request := strings.NewReplacer("{name}/{endpoint}", "math/double", "exec/{name}", "exec/sh", "{name}", "spare", "{id}", id).Replace(route)
 	method, path, _ := strings.Cut(request, " ")
 	body := map[string]string{"POST": "21"}[method]
 	if path == pathMCP {
 		body = `{"jsonrpc":"2.0","id":1,"method":"ping"}`
+	} else if path == "/v1/exec/sh" {
+		body = `{"args": ["args"]}`
 	}
 	path += map[string]string{pathContexts: "?by=alice", pathRuns: "?by=alice", run + "/events": "?follow=false"}[path]
 	resp, got := through.do(method, path, body, v.headers(session...)...)

@@ -10,6 +10,7 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/node/upload"
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
@@ -21,8 +22,20 @@ const pathContexts = "/v1/contexts"
 
 // A runInput says what to run.
 type runInput struct {
-	Name       string `path:"name" doc:"Name of the actor. If several have it, the newest is used."`
-	Endpoint   string `path:"endpoint" doc:"Name of the endpoint."`
+	Name     string `path:"name" doc:"Name of the actor. If several have it, the newest is used."`
+	Endpoint string `path:"endpoint" doc:"Name of the endpoint."`
+	Arg      string `query:"arg" doc:"With input=body, the argument of the endpoint, as JSON."`
+	Options
+
+	program *Program // nil unless the request runs a program
+}
+
+// inputBody is the only value of [Options.Input].
+const inputBody = "body"
+
+// Options are the parameters that all requests which start work share.
+type Options struct {
+	Input      string `query:"input" enum:"body" doc:"The body is the input stream of the work, and may have any size: lines of JSON for an endpoint if its type is application/x-ndjson, and otherwise bytes."`
 	Key        string `header:"Idempotency-Key" maxLength:"255" doc:"Each owner has keys of their own. A call that is repeated with the same key within an hour runs nothing and gets the first answer again, unless it is certain that the work had not begun. Not for endpoints that stream, unless they start a run."`
 	Prefer     string `header:"Prefer" doc:"wait=10 gives the work 10 seconds. Of this and the next two headers, the shortest time counts. respond-async starts a run, and answers with 202 as soon as the work has begun; wait is then ignored."`
 	Timeout    string `header:"X-Request-Timeout" doc:"How long the work may take, like 2.5s."`
@@ -31,6 +44,7 @@ type runInput struct {
 	Unattended string `header:"X-Tandem-Unattended" doc:"Makes the work a run, which goes on for so long while nobody is attached: like 30s, or forever. The answer is a stream."`
 	Job        string `header:"X-Tandem-Parent" doc:"The job that sends the request, as JOB_ID@NODE. If that job is canceled, so is this work, with the same cause."`
 	Claim
+	Pause
 	Accept string `header:"Accept" hidden:"true"`
 	Type   string `header:"Content-Type" hidden:"true"`
 
@@ -66,8 +80,9 @@ type Contexts struct {
 
 // Sent says how many messages were sent.
 type Sent struct {
-	API  string `json:"api" enum:"v1"`
-	Sent int    `json:"sent"`
+	API   string `json:"api" enum:"v1"`
+	Sent  int    `json:"sent"`
+	Bytes int64  `json:"bytes,omitempty" doc:"How many bytes they had, if they were bytes."`
 }
 
 // Canceled says what was canceled, and in whose name.
@@ -85,28 +100,14 @@ type output[T any] struct{ Body T }
 
 // register declares every operation.
 func (g *Gateway) register(api huma.API) {
-	frame := schemaOf(api, reflect.TypeFor[Frame]())
-	run := operation("run", http.MethodPost, "/v1/actors/{name}/{endpoint}", "Run an endpoint", 400, 403, 404, 406, 409, 413, 415, 422, 429, 500, 502, 503, 504)
+	run := startOperation(api, "run", "/v1/actors/{name}/{endpoint}", "Run an endpoint", web.JSON, web.Bytes, web.CBOR)
 	run.Description = "The body is the argument of the endpoint, as JSON; no body means null. A function answers with its result. " +
-		"An endpoint that streams answers with frames: server-sent events if Accept has text/event-stream, else one line of JSON for each. " +
+		"An endpoint that streams answers with frames: server-sent events if Accept has text/event-stream, else one line of JSON for each. With Accept: application/octet-stream, it answers with the bytes that it sends. " +
 		"When the client disconnects, the work is canceled, unless it is a run. " +
 		"Functions can also be sent bytes or CBOR, and answer in the same type. Accept chooses between bytes and JSON for the result. " +
 		"An endpoint that streams takes bytes if Accept names a type of stream. " +
 		"Status 429 means that too many requests run, or that their bodies take too much memory: try again after Retry-After seconds."
-	run.RequestBody = &huma.RequestBody{Description: "The argument.", Content: map[string]*huma.MediaType{web.JSON: {}, web.Bytes: {}, web.CBOR: {}}}
-	text := &huma.Schema{Type: huma.TypeString}
-	run.Responses = map[string]*huma.Response{"200": {
-		Description: "The result as JSON, or the stream.",
-		Headers: map[string]*huma.Param{
-			headerContext: {Description: "Id of the context. Traces have it as tandem.peer.id, and node explain takes it.", Schema: text},
-			headerRun:     {Description: "Id of the run, if the work is one.", Schema: text},
-		},
-		Content: map[string]*huma.MediaType{web.JSON: {}, web.Bytes: {}, web.CBOR: {}, web.Lines: frame, web.SSE: frame},
-	}, "202": {
-		Description: "The run has started.",
-		Headers:     map[string]*huma.Param{"Location": {Description: "Path of the run.", Schema: text}},
-		Content:     map[string]*huma.MediaType{web.JSON: schemaOf(api, reflect.TypeFor[RunState]())},
-	}}
+	run.RequestBody = &huma.RequestBody{Description: "The argument.", Content: map[string]*huma.MediaType{web.JSON: {}, web.Bytes: {}, web.CBOR: {}, web.Lines: {}}}
 	huma.Register(api, run, func(_ context.Context, in *runInput) (*huma.StreamResponse, error) {
 		return rawResponse(func(w http.ResponseWriter, r *http.Request) error { return g.run(w, r, in) })
 	})
@@ -132,8 +133,9 @@ func (g *Gateway) register(api huma.API) {
 	huma.Register(api, cancel, g.cancelContext)
 	send := sendOperation(api, "send", "/v1/contexts/{id}/messages", "Send values to a stream")
 	huma.Register(api, send, func(_ context.Context, in *sendInput) (*huma.StreamResponse, error) {
-		return rawResponse(func(w http.ResponseWriter, r *http.Request) error { return g.send(w, r, in) })
+		return g.sendResponse(in.Messages, func(ctx context.Context) (upload.Work, error) { return g.findWork(ctx, in.ID) })
 	})
+	g.registerExec(api)
 	g.registerRuns(api)
 	describeMCP(api)
 	huma.Register(api, operation("livez", http.MethodGet, "/livez", "Whether the process works, even without its cluster"),
@@ -146,6 +148,35 @@ func (g *Gateway) register(api huma.API) {
 // operation describes a route. errors are the statuses of the problems that the API's description lists for it.
 func operation(id, method, path, summary string, errors ...int) huma.Operation {
 	return huma.Operation{OperationID: id, Method: method, Path: path, Summary: summary, Errors: errors}
+}
+
+// startOperation describes a route that starts work. plain are the types of its answers that are not streams of frames.
+func startOperation(api huma.API, id, path, summary string, plain ...string) huma.Operation {
+	start := operation(id, http.MethodPost, path, summary, 400, 403, 404, 406, 409, 413, 415, 422, 429, 500, 502, 503, 504)
+	content := streamsOf(api)
+	for _, kind := range plain {
+		content[kind] = &huma.MediaType{}
+	}
+	text := &huma.Schema{Type: huma.TypeString}
+	start.Responses = map[string]*huma.Response{"200": {
+		Description: "The result, or the stream.",
+		Headers: map[string]*huma.Param{
+			headerContext: {Description: "Id of the context. Traces have it as tandem.peer.id, and node explain takes it.", Schema: text},
+			headerRun:     {Description: "Id of the run, if the work is one.", Schema: text},
+		},
+		Content: content,
+	}, "202": {
+		Description: "The run has started.",
+		Headers:     map[string]*huma.Param{"Location": {Description: "Path of the run.", Schema: text}},
+		Content:     map[string]*huma.MediaType{web.JSON: schemaOf(api, reflect.TypeFor[RunState]())},
+	}}
+	return start
+}
+
+// streamsOf describes the formats of a stream of frames.
+func streamsOf(api huma.API) map[string]*huma.MediaType {
+	frame := schemaOf(api, reflect.TypeFor[Frame]())
+	return map[string]*huma.MediaType{web.Lines: frame, web.SSE: frame, web.Frames: frame}
 }
 
 // schemaOf adds the schema of t to the API's description, and returns a reference to it. It is for responses whose type

@@ -2,17 +2,13 @@ package gateway
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"net/http"
 	"strconv"
-	"strings"
-	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/cluster"
 	tokens "github.com/tandem-actors/tandem/internal/keys"
 	"github.com/tandem-actors/tandem/internal/node/runs"
-	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/worker"
@@ -25,6 +21,7 @@ type attachInput struct {
 	Follow bool   `query:"follow" default:"true" doc:"With false, the stream ends after the frames that exist already."`
 	LastID string `header:"Last-Event-ID" doc:"Replaces after and tail. Browsers send it when they reconnect."`
 	Accept string `header:"Accept" hidden:"true"`
+	Pause
 }
 
 // attach answers with the output of a run.
@@ -50,8 +47,12 @@ func (g *Gateway) attach(w http.ResponseWriter, r *http.Request, in *attachInput
 		return err
 	}
 	w.Header().Set(headerRun, run.ID.String())
+	to := g.newReply(w, in.Accept)
+	if err := to.setPause(r, false); err != nil {
+		return err
+	}
 	if r.Method != http.MethodHead { // An answer to HEAD has no body, so it must not wait for the run.
-		g.follow(g.newReply(w, in.Accept), r, n, run, view)
+		g.follow(to, r, n, run, view)
 	}
 	return nil
 }
@@ -80,7 +81,7 @@ func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journa
 		f.Outcome = outcomeOf(f.Problem)
 	case end.Run.IsOver():
 		f.Run, f.Result, f.Problem, id = &end.Run, end.Result, problemOf(end), frameEnd
-		f.Outcome = outcomeOf(f.Problem)
+		f.Outcome, f.Exit = outcomeOf(f.Problem), (*Exit)(end.Exit)
 	default: // The client did not want to follow, and the run goes on.
 		f.Run = &end.Run
 	}
@@ -102,25 +103,23 @@ func (r *reply) runReader() runs.Reader {
 		Attached: func(run journal.Run) error {
 			return errors.Join(send(Frame{Type: frameStarted, Context: run.ID.String(), Run: &run}), flush())
 		},
-		Frame: func(f runs.Frame) error { return send(frameOf(f)) },
+		Frame: func(f runs.Frame) error { return send(r.frameOf(f)) },
 		Gap:   func(from, to uint64) error { return send(Frame{Type: frameGap, Seq: to, Dropped: to - from + 1}) },
 		Flush: flush, Idle: r.heartbeat, Pause: r.interval,
 	}
 }
 
-// frameOf converts a frame of a run to a frame of the HTTP API. JSON strings must be valid UTF-8, so other output also
-// comes as Bytes, which are exact.
-func frameOf(f runs.Frame) Frame {
-	if f.Kind == runs.Value {
-		return Frame{Type: frameValue, Seq: f.Seq, Value: f.Data}
+// frameOf converts a frame of a run to a frame of the HTTP API.
+func (r *reply) frameOf(f runs.Frame) (out Frame) {
+	switch f.Kind {
+	case runs.Value:
+		out = Frame{Type: frameValue, Value: f.Data}
+	case runs.Stderr:
+		out = r.outputFrame(frameStderr, f.Data)
+	default:
+		out = r.outputFrame(frameStdout, f.Data)
 	}
-	out := Frame{Type: frameStdout, Seq: f.Seq, Value: json.RawMessage(value.Text(strings.ToValidUTF8(string(f.Data), "\uFFFD")))}
-	if f.Kind == runs.Stderr {
-		out.Type = frameStderr
-	}
-	if !utf8.Valid(f.Data) {
-		out.Bytes = f.Data
-	}
+	out.Seq = f.Seq
 	return out
 }
 
@@ -140,7 +139,7 @@ func problemOf(end runs.End) (p *web.Problem) {
 		if end.ErrorType == worker.CodeBadRequest {
 			p = web.Problemf(http.StatusUnprocessableEntity, codeBadRequest, "%s", run.Reason)
 		}
-		p.Source, p.ErrorType = end.Source, end.ErrorType
+		p.Source, p.ErrorType, p.Stack = end.Source, end.ErrorType, end.Stack
 	}
 	return p
 }

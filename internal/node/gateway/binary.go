@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"net/http"
+	"strings"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/value"
@@ -28,27 +29,48 @@ func callCBOR(ctx context.Context, p *cluster.Portal, in *runInput, arg value.CB
 	return &answer{body: ret, kind: web.CBOR}, err
 }
 
-// runBytes runs the endpoint of p for a client that sends bytes or wants them. The contexts are as in runJSON.
-func runBytes(ctx, streaming context.Context, to *reply, p *cluster.Portal, in *runInput, body []byte) (*answer, error) {
+// runBytes runs the endpoint of p for a client that sends bytes or may get them. The contexts are as in runJSON.
+func (g *Gateway) runBytes(ctx, streaming context.Context, to *reply, p *cluster.Portal, in *runInput, body []byte) (*answer, error) {
 	arg := value.Data{JSON: body}
 	if in.Type == web.Bytes {
 		arg = value.Data{Bytes: body}
 	}
-	ret, err := cluster.Func[value.Data, value.Undecoded](in.Endpoint).Call(ctx, p, arg)
-	switch isTask := p.Refused(err, cluster.ErrWrongKind); {
-	case isTask && in.Type == web.Bytes && to.kind == "":
-		return nil, streamsError(in, http.StatusUnsupportedMediaType).WithHint("send JSON, or accept " + web.Lines + " or " + web.SSE)
+	switch ret, isTask, err := g.caller.CallData(ctx, p, in.Endpoint, arg); {
+	case isTask && in.Type == web.Bytes && to.kind == "" && !strings.Contains(strings.ToLower(in.Accept), web.Bytes):
+		return nil, streamsError(in, http.StatusUnsupportedMediaType).
+			WithHint("accept " + web.Lines + " or " + web.SSE + "; to send the body as the input of the stream, add ?input=body")
 	case isTask:
-		text, err := stream(streaming, to, p, in, arg)
-		return &answer{body: text}, err
+		return stream(streaming, to, p, in, arg)
 	case err != nil:
 		return nil, err
+	case to.kind == web.Frames:
+		return to.result(in, ret)
+	default:
+		a, err := bytesAnswer(in, ret)
+		return a, badResult(in, err)
 	}
-	a, err := bytesAnswer(in, ret)
-	if err != nil {
-		return nil, &cluster.BadMessage{What: "result", Endpoint: in.Endpoint, Want: "bytes or JSON", Why: err.Error()}
+}
+
+// result returns the answer for the result of work whose client gets frames or raw output.
+func (r *reply) result(in *runInput, ret value.Undecoded) (*answer, error) {
+	if r.kind == web.Frames || r.isRaw && in.wantsBytes() {
+		if data, ok := ret.SentBytes(); ok {
+			return &answer{body: data, kind: web.Bytes}, nil
+		}
 	}
-	return a, nil
+	text, err := ret.JSON()
+	if r.isRaw && in.wantsBytes() && string(text.OrNull()) == string(value.Null) {
+		return &answer{kind: web.Bytes}, badResult(in, err)
+	}
+	return &answer{body: text.OrNull()}, badResult(in, err)
+}
+
+// badResult returns the error for a result that cannot be converted, or nil if err is nil.
+func badResult(in *runInput, err error) error {
+	if err == nil {
+		return nil
+	}
+	return &cluster.BadMessage{What: "result", Endpoint: in.Endpoint, Want: "bytes or JSON", Why: err.Error()}
 }
 
 // bytesAnswer returns the result as bytes if the client wants that and the result is bytes or base64 text.

@@ -4,17 +4,14 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"iter"
 	"math"
 	"net/http"
 	"runtime/debug"
-	"slices"
+	"sync"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
@@ -49,8 +46,9 @@ func (g *Gateway) newBody(r *http.Request) *body {
 	return &body{g: g, owner: ownerOf(web.Caller(r.Context()))}
 }
 
-// progressBytes is how many bytes a client must send within [web.BodyTimeout].
-const progressBytes = 4 << 20
+// wholePace is the slowest that a client may send a body that is kept in memory. The more it has sent, the more it must
+// send, so that it cannot hold much memory with a trickle.
+var wholePace = web.Pace{Pause: web.ClientTimeout, Step: func(total int64) int64 { return max(4<<10, total/512) }}
 
 // reserve raises the reservation of b to cost bytes. It returns a problem with status 429 if that much memory is not
 // free now, and with status 413 if it never can be.
@@ -120,61 +118,116 @@ func (b *body) free() {
 
 // read reads the body of r, up to limit bytes, and reserves cost bytes of memory for each. If Content-Length exceeds
 // the limit, it reads nothing. The caller frees b, also after an error.
-//
-// net/http reports a disconnect only after the body has been read to its end, and only if no read deadline is set. So
-// read clears the deadline at the end.
-func (b *body) read(w http.ResponseWriter, r *http.Request, limit, cost int64) error {
-	tooLarge := web.Problemf(http.StatusRequestEntityTooLarge, "too-large", "the body has more than %d bytes", limit).WithHint("send less at once")
-	if r.ContentLength > limit {
-		return tooLarge
+func (b *body) read(w http.ResponseWriter, r *http.Request, limit, cost int64) (err error) {
+	client := web.NewBody(w, r, wholePace)
+	switch {
+	case r.ContentLength > limit:
+		return tooLargeError(limit)
+	case r.ContentLength >= 0:
+		b.data, err = b.readKnown(client, r.ContentLength, cost)
+	default:
+		b.data, err = b.readUnknown(client, limit, cost)
 	}
-	client := &pacedReader{from: http.MaxBytesReader(w, r.Body, limit), control: http.NewResponseController(w)}
-	// Renew the deadline, since earlier checks may have used it up. If that fails, so does the first read.
-	_ = client.control.SetReadDeadline(time.Now().Add(web.BodyTimeout))
-	err := b.fill(client, r.ContentLength, cost)
-	if err == nil {
-		err = client.control.SetReadDeadline(time.Time{})
-	}
-	if _, isProblem := errors.AsType[*web.Problem](err); err == nil || isProblem {
+	if err != nil {
+		client.Stop(web.Linger) // net/http reads on, and must not wait for ever.
 		return err
 	}
-	if _, isLarger := errors.AsType[*http.MaxBytesError](err); isLarger {
-		return tooLarge
-	}
-	return web.Problemf(http.StatusBadRequest, "body", "the body did not arrive: %v", err).WithHint(fmt.Sprintf("send all of it, or at least 4 MiB, within %v", web.BodyTimeout))
+	return b.meter(int64(len(b.data)), cost)
 }
 
-// fill reads client to its end. length is negative if it is not known. Then the body is read in chunks, since a buffer
-// that doubles would take memory that is not counted. For each byte, fill reserves cost bytes of memory: in advance if
-// length is known, and otherwise as the chunks arrive.
-func (b *body) fill(client io.Reader, length, cost int64) error {
-	var chunks [][]byte
-	for total := int64(0); ; {
-		next := min(max(512, total), 1<<20) // Chunks grow with the body, up to 1 MiB.
-		if total == 0 && length >= 0 {
-			next = length + 1 // The extra byte lets the same chunk see io.EOF.
-		}
-		if known := max(total, length); known > b.unmetered {
-			if err := b.reserve(known * cost); err != nil {
-				return err
-			}
-		}
-		chunk, err := readChunk(client, make([]byte, next))
-		chunks, total = append(chunks, chunk), total+int64(len(chunk))
-		if err != nil && err != io.EOF { //nolint:errorlint // Readers do not wrap it.
-			return err
-		}
-		if err == nil {
-			continue
-		}
-		if b.data = chunks[0]; len(chunks) > 1 {
-			b.data = bytes.Join(chunks, nil)
-		}
-		if total > b.unmetered {
-			return b.reserve(total * cost)
-		}
+// tooLargeError returns the problem for a body of more than limit bytes.
+func tooLargeError(limit int64) error {
+	return web.Problemf(http.StatusRequestEntityTooLarge, "too-large", "the body has more than %d bytes", limit).
+		WithHint("send less at once, or send it as the input of a program or a stream, which may have any size")
+}
+
+// meter reserves cost bytes of memory for each of size bytes, unless such a body is unmetered.
+func (b *body) meter(size, cost int64) error {
+	if size <= b.unmetered {
 		return nil
 	}
+	return b.reserve(size * cost)
+}
+
+// A client is fast as long as it sends fastBytes within each fastTime.
+const (
+	fastBytes = 1 << 20
+	fastTime  = time.Second
+	minBuffer = 4 << 10
+)
+
+// readKnown reads a body of that length. It reserves the whole cost in advance, so that a refusal comes before the
+// upload. But only a fast client keeps that reservation. A slow one holds just its buffer, which grows with the body.
+func (b *body) readKnown(client io.Reader, length, cost int64) (data []byte, err error) {
+	if err := b.meter(length, cost); err != nil {
+		return nil, err
+	}
+	if length < minBuffer {
+		data, err = readChunk(client, make([]byte, length+1)) // The extra byte lets it see io.EOF.
+		return data, ignoreEOF(err)
+	}
+	var mu sync.Mutex // guards buffer and the reservation against slow
+	var buffer int64  // negative when the reading has ended
+	slow := time.AfterFunc(fastTime, func() {
+		mu.Lock()
+		defer mu.Unlock()
+		if buffer >= 0 && b.held > buffer {
+			b.g.memory.release(b.owner, b.held-buffer)
+			b.held = buffer
+		}
+	})
+	resize := func(size int64) error {
+		mu.Lock()
+		defer mu.Unlock()
+		buffer = size
+		return b.meter(size, 1)
+	}
+	defer resize(-1) //nolint:errcheck // It reserves nothing.
+	defer slow.Stop()
+	for err == nil {
+		if len(data) == cap(data) {
+			size := length + 1
+			for size/8 > max(int64(len(data)), minBuffer) { // Few and small copies lead to the whole length.
+				size /= 8
+			}
+			if err := resize(min(size, length)); err != nil {
+				return nil, err
+			}
+			data = append(make([]byte, 0, size), data...)
+		}
+		var part []byte
+		part, err = readChunk(client, data[len(data):min(cap(data), len(data)+fastBytes)])
+		if data = data[:len(data)+len(part)]; len(part) == fastBytes {
+			slow.Reset(fastTime)
+		}
+	}
+	return data, ignoreEOF(err)
+}
+
+// readUnknown reads a body of up to limit bytes. It reads in chunks, since a buffer that doubles would take memory that
+// is not counted, and reserves their cost as they arrive.
+func (b *body) readUnknown(client io.Reader, limit, cost int64) ([]byte, error) {
+	var chunks [][]byte
+	for total := int64(0); ; {
+		if err := b.meter(total, cost); err != nil {
+			return nil, err
+		}
+		chunk, err := readChunk(client, make([]byte, min(max(512, total), 1<<20))) // Chunks grow with the body.
+		if chunks, total = append(chunks, chunk), total+int64(len(chunk)); total > limit {
+			return nil, tooLargeError(limit)
+		}
+		if err != nil {
+			return bytes.Join(chunks, nil), ignoreEOF(err)
+		}
+	}
+}
+
+// ignoreEOF returns err unless it is the end of a complete body.
+func ignoreEOF(err error) error {
+	if err == io.EOF { //nolint:errorlint // Readers do not wrap it.
+		return nil
+	}
+	return err
 }
 
 // readChunk reads until buf is full or an error occurs. Unlike [io.ReadFull], it keeps io.EOF, the end of the body,
@@ -185,53 +238,4 @@ func readChunk(r io.Reader, buf []byte) (_ []byte, err error) {
 		n, err = r.Read(buf[filled:])
 	}
 	return buf[:filled], err
-}
-
-// A pacedReader extends the read deadline each time the client has sent another [progressBytes].
-type pacedReader struct {
-	from    io.Reader
-	control *http.ResponseController
-	total   int
-}
-
-// Read implements [io.Reader].
-func (p *pacedReader) Read(buf []byte) (n int, err error) {
-	n, err = p.from.Read(buf)
-	if p.total += n; err == nil && (p.total-n)/progressBytes < p.total/progressBytes {
-		err = p.control.SetReadDeadline(time.Now().Add(web.BodyTimeout))
-	}
-	return n, err
-}
-
-// values returns the JSON values in data: at most one, or one in each line if lines is set. The sequence ends at the
-// first error. Values are parsed on demand, because a slice of short lines would take many times their size.
-func values(data []byte, lines bool) iter.Seq2[value.JSON, error] {
-	return func(yield func(value.JSON, error) bool) {
-		parts := slices.Values([][]byte{data})
-		if lines {
-			parts = bytes.Lines(data)
-		}
-		number := 0
-		for part := range parts {
-			if number++; len(bytes.TrimSpace(part)) == 0 {
-				continue
-			}
-			v, err := value.ParseJSON(part)
-			if err != nil && lines {
-				err = fmt.Errorf("line %d: %w", number, err)
-			}
-			if err != nil {
-				yield(nil, notJSON(err))
-				return
-			}
-			if !yield(v, nil) {
-				return
-			}
-		}
-	}
-}
-
-// notJSON returns the problem for a body that could not be parsed.
-func notJSON(err error) error {
-	return web.Problemf(http.StatusBadRequest, "json", "%v", err).WithHint(`send one JSON value: a string needs its quotes, like "hello"`)
 }

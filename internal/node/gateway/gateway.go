@@ -20,6 +20,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/node/mcpserver"
 	"github.com/tandem-actors/tandem/internal/node/mcptool"
 	"github.com/tandem-actors/tandem/internal/node/parent"
+	"github.com/tandem-actors/tandem/internal/node/upload"
 	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/telemetry"
 )
@@ -68,8 +69,9 @@ type Config struct {
 }
 
 const (
-	defaultMaxBody = 64 << 20
-	defaultMemory  = 128 << 20 // With this much, a node fits into 256 MiB.
+	defaultMaxBody       = 64 << 20
+	defaultMemory        = 128 << 20 // With this much, a node fits into 256 MiB.
+	maxSpool       int64 = 4 << 30   // for answers that wait in temporary files
 )
 
 // memoryShare returns MemoryLimit divided by divisor, but no more than most. If the process has no limit, it returns
@@ -115,6 +117,8 @@ type Gateway struct {
 	mcp     *mcpserver.Server
 	caller  invoke.Caller
 	parents parent.Watcher
+	relay   upload.Relay
+	spool   upload.Spool
 	jobs    jobs
 	readers jobs // requests that read or await runs
 	keys    keys
@@ -133,6 +137,7 @@ func New(cfg Config) *Gateway {
 		q.max, q.perOwner = int64(g.cfg.MaxContexts), int64(g.cfg.OwnerRequests)
 	}
 	g.jobs.isWork = true
+	g.spool.Max, g.spool.Log = maxSpool, g.cfg.Logger
 	g.draining, g.startDraining = context.WithCancel(context.Background())
 	g.keys.max, g.keys.maxBytes = g.cfg.MaxKeys, int(g.cfg.memoryShare(8, maxKeyBytes))
 	g.memory.max, g.memory.perOwner = g.cfg.MaxMemory, g.cfg.OwnerMemory
@@ -191,7 +196,12 @@ func (g *Gateway) Serve(l net.Listener) error { return g.web.Serve(l) }
 
 // Use makes the gateway run endpoints through n, which the caller closes. Before Use,
 // only /livez succeeds.
-func (g *Gateway) Use(n *cluster.Node) { g.node.Store(n) }
+func (g *Gateway) Use(n *cluster.Node) {
+	if err := g.serveInput(n); err != nil {
+		g.cfg.Logger.Warn("other gateways cannot pass input to this one", slog.Any("error", err))
+	}
+	g.node.Store(n)
+}
 
 // A stoppingError is the cause with which a stopping gateway cancels its work.
 type stoppingError struct{ error }

@@ -4,18 +4,19 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/node/invoke"
 	"github.com/tandem-actors/tandem/internal/node/parent"
+	"github.com/tandem-actors/tandem/internal/node/pool"
+	"github.com/tandem-actors/tandem/internal/node/upload"
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
@@ -23,7 +24,7 @@ var (
 	// errDisconnected cancels the work of a client that has disconnected.
 	errDisconnected = errors.New("client disconnected")
 	// errSlow cancels the work of a client that does not read.
-	errSlow = fmt.Errorf("client did not read for %v", web.WriteTimeout)
+	errSlow = slowError(web.WriteTimeout)
 	// errStreamEnded ends the sending of messages to a stream that has ended.
 	errStreamEnded = errors.New("the context has ended")
 )
@@ -58,22 +59,34 @@ type job struct {
 	// writing is when the current or failed write to the client began, as a duration after since. It is zero if there
 	// is no such write.
 	writing atomic.Int64
+	// pause replaces [web.WriteTimeout], unless it is zero.
+	pause atomic.Int64
+	// body is the body of the request, if the work reads it as its input.
+	body atomic.Pointer[web.Body]
 	// parent ties the work to the job that has sent the request, if there is one.
 	parent atomic.Pointer[parent.Tie]
 
 	mu      sync.Mutex      // guards the fields below
 	work    context.Context // ctx with the timeout; nil until the search for an actor begins
-	stream  *invoke.Stream  // nil unless values can be sent
+	stream  *jobStream      // nil unless values can be sent
 	scope   context.Context // done when stream ends
-	started *invoke.Stream  // like stream, but kept after the end
+	started *jobStream      // like stream, but kept after the end
 	sending sync.WaitGroup  // counts the calls of withStream
+
+	turn     chan struct{} // holds an element while a stream of bytes is sent; guards isBroken
+	isBroken bool          // such a stream has broken off
+}
+
+// String names the endpoint of j as its client does.
+func (j *job) String() string {
+	return j.actor + "/" + strings.TrimSuffix(j.endpoint, string(pool.ExecOf("")))
 }
 
 // begin fills in one for the request of ctx, and adds it to the table. In the job's ctx, n acts in the name of the
 // client. The caller must call disconnected if the client disconnects, and end when the work has ended.
 func (j *jobs) begin(ctx context.Context, n *cluster.Node, one *job) (_ *job, err error) {
 	one.id, one.by, one.since = cmp.Or(one.id, identity.New()), web.Caller(ctx), time.Now()
-	one.done, one.release = make(chan struct{}), func() {}
+	one.done, one.turn, one.release = make(chan struct{}), make(chan struct{}, 1), func() {}
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	switch {
@@ -106,17 +119,28 @@ func asClient(ctx context.Context, n *cluster.Node) context.Context {
 	return n.As(ctx, web.Caller(ctx), identity.New())
 }
 
-// disconnected cancels the work of a client that has disconnected. net/http also reports a disconnect after a write has
-// timed out; the cause is then errSlow.
+// disconnected cancels the work of a client that has disconnected. net/http also reports a disconnect after a read or
+// a write has timed out; the cause then says so.
 func (j *job) disconnected() {
 	cause := errDisconnected
-	if began := time.Duration(j.writing.Load()); began != 0 && time.Since(j.since)-began >= web.WriteTimeout {
-		cause = errSlow
+	pause, slow := j.slowness()
+	if began := time.Duration(j.writing.Load()); began != 0 && time.Since(j.since)-began >= pause {
+		cause = slow
+	} else if body := j.body.Load(); body != nil && body.Stalled() != nil {
+		cause = body.Stalled()
 	}
 	if j.killOnDisconnect {
 		cause = cluster.Kill(cause)
 	}
 	j.stop(j.cause(cause))
+}
+
+// slowness returns how long the client may read nothing, and the cause with which its work is canceled then.
+func (j *job) slowness() (pause time.Duration, cause error) {
+	if pause = time.Duration(j.pause.Load()); pause > 0 {
+		return pause, slowError(pause)
+	}
+	return web.WriteTimeout, errSlow
 }
 
 // write calls f, which writes to the client. Its error is the cause with which to cancel the work. It records when the
@@ -129,7 +153,8 @@ func (j *job) write(f func() error) error {
 	}
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return errSlow
+		_, slow := j.slowness()
+		return slow
 	case err != nil:
 		return j.cause(errDisconnected)
 	}
@@ -194,7 +219,7 @@ func (j *jobs) list() []*job {
 
 // setStream lets clients send messages to s, whose context is scope. The caller must call unset before it leaves s;
 // unset ends the sends in progress and waits for them.
-func (j *job) setStream(scope context.Context, s *invoke.Stream) (unset func()) {
+func (j *job) setStream(scope context.Context, s *jobStream) (unset func()) {
 	scope, stop := context.WithCancelCause(scope)
 	j.mu.Lock()
 	j.scope, j.stream, j.started = scope, s, s
@@ -216,7 +241,7 @@ func (j *job) isCanceled() bool {
 }
 
 // startedStream returns the stream that the endpoint has started, which may have ended, or nil.
-func (j *job) startedStream() *invoke.Stream {
+func (j *job) startedStream() *jobStream {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.started
@@ -226,8 +251,7 @@ func (j *job) startedStream() *invoke.Stream {
 // is slow to read a stream.
 func (j *job) wait(ctx context.Context) error {
 	if s := j.startedStream(); s != nil {
-		_, err := s.Result(ctx)
-		return err
+		return s.result(ctx)
 	}
 	select {
 	case <-j.done:
@@ -235,6 +259,13 @@ func (j *job) wait(ctx context.Context) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+}
+
+// hasEnded reports whether the stream of j has ended or failed. It must have started.
+func (j *job) hasEnded() bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.scope.Err() != nil || j.started.isOver()
 }
 
 // isStream reports whether values can be sent to j.
@@ -246,12 +277,12 @@ func (j *job) isStream() bool {
 
 // withStream calls f with the job's stream, which stays open until f returns. The context of f is done when ctx is, or
 // when the stream ends.
-func (j *job) withStream(ctx context.Context, f func(ctx context.Context, s *invoke.Stream) error) error {
+func (j *job) withStream(ctx context.Context, f func(ctx context.Context, s *jobStream) error) error {
 	j.mu.Lock()
 	s, scope := j.stream, j.scope
 	if s == nil {
 		j.mu.Unlock()
-		return web.Problemf(http.StatusConflict, "no-stream", "%s/%s takes no messages: it does not stream, has not started, or has ended", j.actor, j.endpoint)
+		return web.Problemf(http.StatusConflict, upload.CodeNoStream, "%s takes no messages: it does not stream, has not started, or has ended", j)
 	}
 	j.sending.Add(1)
 	j.mu.Unlock()

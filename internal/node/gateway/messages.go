@@ -1,10 +1,12 @@
 package gateway
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"mime"
 	"net/http"
 	"reflect"
 
@@ -13,23 +15,26 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	tokens "github.com/tandem-actors/tandem/internal/keys"
-	"github.com/tandem-actors/tandem/internal/node/invoke"
-	"github.com/tandem-actors/tandem/internal/value"
+	"github.com/tandem-actors/tandem/internal/node/runs"
+	"github.com/tandem-actors/tandem/internal/node/upload"
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
 // Messages describes the values in the body of a request.
 type Messages struct {
-	End  bool   `query:"end" doc:"These values are the last ones. The body may be empty."`
+	End   bool `query:"end" doc:"These values are the last ones. The body may be empty."`
+	Whole bool `query:"whole" doc:"A body of bytes is one message. Otherwise it is cut into pieces."`
+	Pause
 	Type string `header:"Content-Type" hidden:"true"`
 }
 
 // sendOperation describes an operation that sends values to running work.
 func sendOperation(api huma.API, id, path, summary string) huma.Operation {
-	send := operation(id, http.MethodPost, path, summary, 400, 403, 404, 409, 413, 429, 504)
-	send.Description = "Only the owner of the work and tokens with the scope admin may send. The body is one JSON value, or one in each line if Content-Type is application/x-ndjson. The answer comes when all are sent. " +
+	send := operation(id, http.MethodPost, path, summary, 400, 403, 404, 409, 413, 429, 502, 503, 504)
+	send.Description = "Only the owner of the work and tokens with the scope admin may send. The body is one JSON value, or one in each line if Content-Type is application/x-ndjson, or bytes if it is application/octet-stream. " +
+		"Lines and bytes may have any total size, and are passed on as they arrive. If a body of bytes breaks off, the work is canceled. The answer comes when all are sent. " +
 		"If the endpoint reads slowly, its buffer decides what happens: pools make the client wait, other endpoints end with an overrun."
-	send.RequestBody = &huma.RequestBody{Description: "The values.", Content: map[string]*huma.MediaType{web.JSON: {}, web.Lines: {}}}
+	send.RequestBody = &huma.RequestBody{Description: "The values.", Content: map[string]*huma.MediaType{web.JSON: {}, web.Lines: {}, web.Bytes: {}}}
 	send.Responses = map[string]*huma.Response{"200": {
 		Description: "The values were sent.",
 		Content:     map[string]*huma.MediaType{web.JSON: schemaOf(api, reflect.TypeFor[Sent]())},
@@ -42,36 +47,93 @@ type sendInput struct {
 	Messages
 }
 
-// send sends values to the stream of another request, which must run through this gateway. Only its owner and admins
-// may send.
-func (g *Gateway) send(w http.ResponseWriter, r *http.Request, in *sendInput) error {
-	j, err := g.jobs.find(in.ID)
+// findWork returns the work of the request with that id, at any gateway. Only its owner and admins may send to it.
+func (g *Gateway) findWork(ctx context.Context, id string) (upload.Work, error) {
+	j, notHere := g.jobs.find(id)
+	if notHere == nil {
+		if refusal := web.RequireOwner(ctx, j.by, tokens.Admin); refusal != nil {
+			return nil, refusal
+		}
+		return j.feed, nil
+	}
+	var uuid identity.UUID
+	if uuid.UnmarshalText([]byte(id)) != nil {
+		return nil, notHere
+	}
+	n, err := g.ready()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if refusal := web.RequireOwner(r.Context(), j.by, tokens.Admin); refusal != nil {
-		return refusal
+	request, err := g.relay.Find(ctx, n, uuid)
+	switch {
+	case errors.Is(err, cluster.ErrUnreachable):
+		return nil, web.Problemf(http.StatusBadGateway, "unreachable", "%v", err).WithHint("nothing was sent; try again in a moment").WithRetry(1)
+	case err != nil:
+		return nil, explainID(err)
 	}
-	return g.sendBody(w, r, in.Messages, func(ctx context.Context, sendAll func(inputSink) error) error {
-		err := j.withStream(ctx, func(ctx context.Context, s *invoke.Stream) error {
-			return sendAll(inputSink{send: func(v value.JSON) error { return s.Send(ctx, v) }, end: func() error { return s.CloseSend(ctx) }})
-		})
-		if errors.Is(err, cluster.ErrClosed) || errors.Is(err, errStreamEnded) {
-			return web.Problemf(http.StatusConflict, "no-stream", "%s/%s takes no more messages", j.actor, j.endpoint)
+	if refusal := web.RequireOwner(ctx, request.Name, tokens.Admin); refusal != nil {
+		return nil, refusal
+	}
+	return upload.Remote(n, request), nil
+}
+
+// serveInput lets other gateways pass input to the jobs of this one, through n.
+func (g *Gateway) serveInput(n *cluster.Node) error {
+	return upload.Serve(n, func(id identity.UUID, by string) (upload.Work, error) {
+		j, err := g.jobs.find(id.String())
+		if err != nil || j.by != by {
+			return nil, web.Problemf(http.StatusNotFound, "context-not-found", "the context %v has ended", id)
+		}
+		return j.feed, nil
+	}, func(err error) *web.Problem { return explain(err, identity.ActorID{}) })
+}
+
+// findRunWork returns the work of the run with that id. Only its owner and admins may send to it.
+func (g *Gateway) findRunWork(ctx context.Context, id string) (upload.Work, error) {
+	n, err := g.ready()
+	if err != nil {
+		return nil, err
+	}
+	run, err := findRun(ctx, n, id, tokens.Admin)
+	if err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context, isPartial bool, send func(context.Context, upload.Sink) error) error {
+		ctx, client := asClient(ctx, n), runs.Client{Node: n}
+		err := send(ctx, func(ctx context.Context, m upload.Message) error { return client.Send(ctx, run, m) })
+		if errors.Is(err, runs.ErrNoInput) {
+			return web.Problemf(http.StatusConflict, upload.CodeNoStream, "%v", err)
+		}
+		if err != nil && isPartial {
+			ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), endTimeout)
+			defer stop()
+			_, _ = client.Cancel(ctx, run, brokenError(err).Detail) // If this fails, the input still has no end.
 		}
 		return err
+	}, nil
+}
+
+// sendResponse sends the body of a request to the work that find returns, and answers the request.
+func (g *Gateway) sendResponse(in Messages, find func(context.Context) (upload.Work, error)) (*huma.StreamResponse, error) {
+	return rawResponse(func(w http.ResponseWriter, r *http.Request) error {
+		pause, err := pauseOf(r)
+		if err != nil {
+			return err
+		}
+		from := web.NewBody(w, r, web.Pace{Pause: pause})
+		work, err := find(r.Context())
+		if err == nil {
+			err = g.send(w, r, in, from, work)
+		}
+		if err != nil {
+			from.Refuse(explain(err, identity.ActorID{}))
+		}
+		return nil
 	})
 }
 
-// An inputSink sends values to a stream or a run, and ends its input.
-type inputSink struct {
-	send func(value.JSON) error
-	end  func() error
-}
-
-// sendBody sends the values in the body of r to running work, and answers r. Once the body has been checked, it calls
-// withSink, which must call sendAll with the sink of the work and may translate the error.
-func (g *Gateway) sendBody(w http.ResponseWriter, r *http.Request, in Messages, withSink func(ctx context.Context, sendAll func(inputSink) error) error) error {
+// send sends the body of r to work. It answers r unless it fails. from reads the body if that is a stream.
+func (g *Gateway) send(w http.ResponseWriter, r *http.Request, in Messages, from *web.Body, work upload.Work) error {
 	body := g.newBody(r)
 	defer body.free()
 	if err := g.sends.takeRequest(body.owner, "sending messages"); err != nil {
@@ -82,36 +144,54 @@ func (g *Gateway) sendBody(w http.ResponseWriter, r *http.Request, in Messages, 
 	if err != nil {
 		return err
 	}
-	if err := body.read(w, r, g.cfg.MaxBody, costJSON); err != nil {
-		return err
-	}
-	all, total := values(body.data, web.StreamOf(in.Type) == web.Lines), 0
-	for _, err := range all { // Check all lines first, so that nothing of an invalid body is sent.
-		if total++; err != nil {
+	kind, _, _ := mime.ParseMediaType(in.Type) // An invalid type counts as JSON.
+	isPartial := kind == web.Bytes && !in.Whole && r.ContentLength != 0
+	all, total := body.messages(from, kind == web.Lines), ""
+	if !isPartial && (kind != web.Lines || isSmall(r)) {
+		from.Skip()
+		if all, total, err = body.readWhole(w, r, kind); err != nil {
 			return err
 		}
+		wait = min(cmp.Or(wait, g.cfg.MaxWait), g.cfg.MaxWait) // The body takes memory meanwhile.
 	}
-	ctx, stop := withTimeout(r.Context(), min(cmp.Or(wait, g.cfg.MaxWait), g.cfg.MaxWait))
+	ctx, stop := withTimeout(r.Context(), wait)
 	defer stop()
-	sent := Sent{API: apiVersion}
-	err = withSink(ctx, func(to inputSink) error {
-		for v := range all {
-			if err := to.send(v); err != nil {
-				return err
-			}
-			sent.Sent++
-		}
-		if in.End {
-			return to.end()
-		}
-		return nil
+	var sent upload.Count
+	err = work(ctx, isPartial, func(ctx context.Context, sink upload.Sink) error {
+		return from.Within(ctx, func() error { return sent.Send(ctx, sink, all, in.End) })
 	})
 	if err != nil {
-		p := explain(err, identity.ActorID{}) // The count tells the client where to continue.
-		p.Detail = fmt.Sprintf("%s; %d of %d messages were sent", p.Detail, sent.Sent, total)
-		return p
+		p := *explain(err, identity.ActorID{})
+		if !isPartial { // The count tells the client where to continue.
+			p.Detail = fmt.Sprintf("%s; %d%s messages were sent", p.Detail, sent.Messages, total)
+		}
+		return &p
 	}
 	w.Header().Set("Content-Type", web.JSON)
-	_ = huma.DefaultJSONFormat.Marshal(w, sent) // The client is gone if it fails.
+	_ = huma.DefaultJSONFormat.Marshal(w, Sent{apiVersion, sent.Messages, sent.Bytes}) // The client is gone if it fails.
 	return nil
+}
+
+// readWhole reads a body of messages into b and checks all of them, so that nothing of an invalid body is sent. total
+// says how many there are, for an error message.
+func (b *body) readWhole(w http.ResponseWriter, r *http.Request, kind string) (all upload.Messages, total string, err error) {
+	cost := int64(costJSON)
+	if kind == web.Bytes {
+		cost = costBytes
+	}
+	if err := b.read(w, r, b.g.cfg.MaxBody, cost); err != nil {
+		return nil, "", err
+	}
+	if kind == web.Lines { // They are parsed twice, because a slice of short lines would take many times their size.
+		all = func(yield func(upload.Message, error) bool) { b.messages(bytes.NewReader(b.data), true)(yield) }
+	} else {
+		all = upload.Whole(b.data, kind == web.Bytes)
+	}
+	count := 0
+	for _, err := range all {
+		if count++; err != nil {
+			return nil, "", err
+		}
+	}
+	return all, fmt.Sprintf(" of %d", count), nil
 }

@@ -81,8 +81,15 @@ func explain(err error, target identity.ActorID) *web.Problem {
 	}
 	p := web.Problemf(http.StatusInternalServerError, codeFailed, "%v", err)
 	if remote, ok := errors.AsType[*cluster.RemoteError](err); ok {
-		p.Source, p.ErrorType = remote.Source.String(), remote.Type
+		p.Source, p.ErrorType, p.Stack = remote.Source.String(), remote.Type, remote.Stack
 	}
+	return p
+}
+
+// notBegun returns a copy of p that says that the work has certainly not begun.
+func notBegun(p *web.Problem) *web.Problem {
+	p = new(*p)
+	p.Begun = new(false)
 	return p
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/node/mcpserver"
 	"github.com/tandem-actors/tandem/internal/node/runs"
+	"github.com/tandem-actors/tandem/internal/node/upload"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/internal/web"
@@ -201,7 +203,7 @@ func FuzzTimeouts(f *testing.F) {
 		if d, _, err := web.RequestTimeout(h); d < 0 || err == nil && d == 0 && timeout+grpc != "" || d > 0 && time.Now().Add(d).Before(time.Now().Add(-time.Hour)) {
 			t.Errorf("a timeout of %v, %v", d, err)
 		}
-		if in := (&runInput{Unattended: unattended}); in.readMode(h) == nil && in.unattended < 0 {
+		if in := (&runInput{Options: Options{Unattended: unattended}}); in.readMode(h) == nil && in.unattended < 0 {
 			t.Errorf("unattended for %v", in.unattended)
 		}
 	})
@@ -215,18 +217,24 @@ func FuzzBody(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte, lines bool) {
 		b := &body{g: g}
 		defer b.free()
-		if err := b.fill(strings.NewReader(string(data)), -1, costJSON); err != nil || string(b.data) != string(data) || b.held != costJSON*int64(len(data)) {
+		r := httptest.NewRequest("POST", "/", struct{ io.Reader }{strings.NewReader(string(data))}) // Its length is unknown.
+		if err := b.read(httptest.NewRecorder(), r, defaultMaxBody, costJSON); err != nil || string(b.data) != string(data) || b.held != costJSON*int64(len(data)) {
 			t.Fatalf("read %q and counted %d: %v", b.data, b.held, err)
 		}
 		if strings.ContainsFunc(string(data), func(r rune) bool { return unicode.IsSpace(r) && !strings.ContainsRune(" \t\r\n", r) }) {
 			return // The gateway also skips lines with other spaces than those of JSON.
 		}
+		messages := upload.Whole(data, false)
+		if lines {
+			messages, data = b.messages(strings.NewReader(string(data)), true), []byte(strings.TrimPrefix(string(data), "\uFEFF"))
+		}
 		all := json.NewDecoder(strings.NewReader(string(data)))
 		all.UseNumber()
-		for v, err := range values(data, lines) {
+		for m, err := range messages {
 			if err != nil {
 				return
 			}
+			v := m.Value
 			var want, got any
 			one := json.NewDecoder(strings.NewReader(string(v)))
 			one.UseNumber()

@@ -18,8 +18,14 @@ import (
 type reply struct {
 	w        http.ResponseWriter
 	j        *job
-	kind     string        // the type of stream that the client accepts, or ""; see [web.StreamOf]
+	kind     string        // the type of stream that the client accepts, or ""; see [web.FormatOf]
 	interval time.Duration // time between heartbeats
+	pause    time.Duration // how long the client may pause in a stream; see setPause
+	input    *bodyInput    // nil unless the body of the request is the input of the work
+
+	isRaw  bool // the client gets the bytes of a stream without frames
+	hasRaw bool // some of them were written
+	isCut  bool // the work has failed after that, so the response must break off
 
 	stream        *web.Stream  // nil until the first frame
 	endHeartbeats func()       // ends the goroutine of startHeartbeats; nil if there is none
@@ -32,12 +38,27 @@ const maxStreamSilence = 3 * time.Second
 
 // newReply returns the reply to a request with that Accept header.
 func (g *Gateway) newReply(w http.ResponseWriter, accept string) *reply {
-	r := &reply{w: w, kind: web.StreamOf(accept), interval: g.cfg.Heartbeat}
+	r := &reply{w: w, kind: web.FormatOf(accept), interval: g.cfg.Heartbeat}
 	if r.kind != "" {
 		r.interval = min(r.interval, maxStreamSilence)
 	}
 	return r
 }
+
+// setPause sets how long the client of req may pause. Clients of JSON streams must read within [web.WriteTimeout]
+// unless they ask for more. carriesBytes says that the request or its answer may be a stream of bytes.
+func (r *reply) setPause(req *http.Request, carriesBytes bool) (err error) {
+	if r.pause, err = pauseOf(req); err != nil || !carriesBytes && r.kind != web.Frames && req.Header.Get(headerPause) == "" {
+		return err
+	}
+	if web.SetWriteTimeout(req, r.pause); r.j != nil {
+		r.j.pause.Store(int64(r.pause))
+	}
+	return nil
+}
+
+// firstHeartbeat is when a client of [web.Frames] gets the headers at the latest. It can then cancel its work by id.
+const firstHeartbeat = 100 * time.Millisecond
 
 // waits sends the place of the work in the queue, if heartbeats are being sent. It does not block.
 func (r *reply) waits(w cluster.Waiting) {
@@ -59,10 +80,14 @@ func (r *reply) startHeartbeats() {
 	wg.Go(func() {
 		tick := time.NewTicker(r.interval)
 		defer tick.Stop()
+		if r.kind == web.Frames {
+			tick.Reset(min(r.interval, firstHeartbeat))
+		}
 		for {
 			var err error
 			select {
 			case <-tick.C:
+				tick.Reset(r.interval)
 				err = r.heartbeat()
 			case w := <-r.place:
 				err = r.j.write(func() error { return r.send(Frame{Type: frameHeartbeat, Context: r.j.id.String(), Waiting: &w}) })
@@ -84,23 +109,34 @@ func (r *reply) stopHeartbeats() {
 	}
 }
 
-// begin stops the heartbeats and returns the stream. From then on, only the caller writes to it.
-func (r *reply) begin() *web.Stream {
-	r.stopHeartbeats()
-	return r.open()
+// begin stops the heartbeats and writes the frame started, which has the first value of a stream. From then on, only
+// the caller writes.
+func (r *reply) begin(started Frame) error {
+	if r.stopHeartbeats(); r.isRaw {
+		return r.writeRaw(started.raw)
+	}
+	started.Type, started.Context = frameStarted, r.j.id.String()
+	return r.write(started)
 }
 
 // open returns the stream, and creates it on first use. It has lines of JSON, unless the client has asked for
-// server-sent events.
+// another format.
 func (r *reply) open() *web.Stream {
-	if r.stream == nil {
+	switch {
+	case r.stream != nil:
+	case r.kind == web.Frames:
+		r.stream = web.NewFrames(r.w)
+	default:
 		r.stream = web.NewStream(r.w, r.kind != web.SSE)
 	}
 	return r.stream
 }
 
-// heartbeat writes one heartbeat: a frame, or a comment in server-sent events.
+// heartbeat writes one heartbeat: a frame, or a comment in server-sent events. Raw output has none.
 func (r *reply) heartbeat() error {
+	if r.isRaw {
+		return nil
+	}
 	return r.j.write(func() error {
 		f := Frame{Type: frameHeartbeat}
 		if r.stream == nil { // Clients read the id from the first frame.
@@ -113,6 +149,33 @@ func (r *reply) heartbeat() error {
 	})
 }
 
+// write writes f, which may stay in a buffer until flush.
+func (r *reply) write(f Frame) error { return r.j.write(func() error { return f.send(r.open(), "") }) }
+
+// writeRaw writes raw output, which may stay in a buffer until flush. The first byte fixes the status.
+func (r *reply) writeRaw(data []byte) error {
+	if len(data) == 0 {
+		return nil
+	}
+	if !r.hasRaw {
+		r.hasRaw = true
+		r.w.Header().Set("Content-Type", web.Bytes)
+		r.w.Header().Set("X-Accel-Buffering", "no") // See [web.NewStream].
+	}
+	return r.j.write(func() error {
+		_, err := r.w.Write(data)
+		return err
+	})
+}
+
+// flush sends what was written of a stream.
+func (r *reply) flush() error {
+	if r.isRaw && !r.hasRaw { // A failure can still get its status.
+		return nil
+	}
+	return r.j.write(http.NewResponseController(r.w).Flush)
+}
+
 // send writes f at once.
 func (r *reply) send(f Frame) error {
 	out := r.open()
@@ -123,9 +186,18 @@ func (r *reply) send(f Frame) error {
 func (r *reply) end(a *answer) {
 	r.stopHeartbeats()
 	switch isResult := a.problem == nil && a.kind == ""; {
+	case r.hasRaw:
+		if r.isCut = a.problem != nil; a.kind == web.Bytes {
+			_ = r.writeRaw(a.body) // The client is gone if it fails.
+		}
 	// A stream has begun, or the client has asked for one. A problem before the first frame still gets its status.
-	case r.stream != nil, isResult && r.kind != "":
-		f := Frame{Type: frameEnd, Context: r.j.id.String(), Outcome: outcomeOf(a.problem), Result: a.body, Problem: a.problem}
+	case r.stream != nil, isResult && r.kind != "", a.kind == web.Bytes && r.kind == web.Frames:
+		f := Frame{Type: frameEnd, Context: r.j.id.String(), Outcome: outcomeOf(a.problem), Problem: a.problem, Exit: a.exit}
+		if a.kind == web.Bytes {
+			f = f.withBytes(a.body)
+		} else {
+			f.Result = a.body
+		}
 		_ = r.send(f) // The client is gone if it fails.
 	case a.problem != nil:
 		p := *a.problem // Requests with the same Idempotency-Key may write it at the same time.
@@ -138,5 +210,13 @@ func (r *reply) end(a *answer) {
 		r.w.Header().Set("Content-Type", a.kind)
 		r.w.Header().Set("Content-Length", strconv.Itoa(len(a.body))) // Clients can then read it into one buffer.
 		_, _ = r.w.Write(a.body)                                      // A write fails only if the client is gone.
+	}
+}
+
+// finish completes the response to req after end, and must be the last thing that its handler does. It breaks off raw
+// output that is incomplete, because the client could not tell otherwise.
+func (r *reply) finish(w http.ResponseWriter, req *http.Request) {
+	if r.input != nil && !r.input.finish(r.w) || r.isCut {
+		web.Abort(w, req)
 	}
 }

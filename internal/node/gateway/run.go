@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -9,11 +10,14 @@ import (
 	"log/slog"
 	"mime"
 	"net/http"
+	"net/url"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/node/pool"
 	"github.com/tandem-actors/tandem/internal/node/runs"
+	"github.com/tandem-actors/tandem/internal/node/upload"
 	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/journal"
@@ -39,27 +43,32 @@ type answer struct {
 	kind    string // content type; JSON if empty
 	problem *web.Problem
 	run     *journal.Run // the run that was started, in place of a result
+	exit    *Exit        // of a program, in place of a result
 }
 
-// failure returns the answer for an error that occurred before an actor was involved.
+// failure returns the answer for an error that is not that of an actor.
 func failure(err error) *answer { return &answer{problem: explain(err, identity.ActorID{})} }
+
+// refusal returns the answer for an error that has kept the work from beginning.
+func refusal(err error) *answer { return &answer{problem: notBegun(explain(err, identity.ActorID{}))} }
 
 // run runs the endpoint that a request names, and answers the request. The request is listed as a job meanwhile, so
 // that its id can cancel it. If it has started a run, which may outlive it, the answer describes or follows that run.
 func (g *Gateway) run(w http.ResponseWriter, r *http.Request, in *runInput) error {
 	n, err := g.ready()
 	if err != nil {
-		return err
+		return refusal(err).problem
 	}
-	j, err := g.jobs.begin(r.Context(), n, &job{actor: in.Name, endpoint: in.Endpoint, client: r.RemoteAddr})
+	j, err := g.jobs.begin(r.Context(), n, &job{actor: in.Name, endpoint: in.wanted(), client: r.RemoteAddr})
 	if err != nil {
-		return err
+		return refusal(err).problem
 	}
+	to := g.newReply(w, in.Accept)
+	to.j = j
+	defer to.finish(w, r)
 	defer g.jobs.end(j)
 	defer context.AfterFunc(r.Context(), j.disconnected)()
 	w.Header().Set(headerContext, j.id.String())
-	to := g.newReply(w, in.Accept)
-	to.j = j
 	body := g.newBody(r)
 	defer body.free() // The memory reserved for the body also covers the answer, which may be as large.
 	a := g.work(to, r, n, j, in, body)
@@ -71,8 +80,28 @@ func (g *Gateway) run(w http.ResponseWriter, r *http.Request, in *runInput) erro
 		return nil
 	}
 	to.end(a)
+	if to.isCut { // The client cannot be told why.
+		g.cfg.Logger.Info("answer broken off", slog.String("context", j.id.String()), slog.String("reason", a.problem.Detail))
+	}
 	g.logCancel(j)
 	return nil
+}
+
+// wanted returns the name of the endpoint that in runs, as actors know it.
+func (in *runInput) wanted() string {
+	if in.program == nil {
+		return in.Endpoint
+	}
+	return string(pool.ExecOf(cmp.Or(in.Endpoint, defaultEndpoint)))
+}
+
+// spec describes the work of in. arg is its argument, and timeout may be zero.
+func (in *runInput) spec(arg []byte, timeout time.Duration) runs.Spec {
+	spec := runs.Spec{Endpoint: in.Endpoint, Arg: arg, Unattended: in.unattended, Timeout: timeout}
+	if p := in.program; p != nil {
+		spec.Endpoint, spec.Arg, spec.Program, spec.NoInput = cmp.Or(in.Endpoint, defaultEndpoint), nil, p.execArgs(), !p.takesInput()
+	}
+	return spec
 }
 
 // logCancel logs the cause if the work of j was canceled. It must be called before jobs.end, which also ends j.ctx.
@@ -89,16 +118,19 @@ func (g *Gateway) logCancel(j *job) {
 func (g *Gateway) work(to *reply, r *http.Request, n *cluster.Node, j *job, in *runInput, body *body) *answer {
 	// This drops parameters and upper case. An invalid type counts as JSON.
 	in.Type, _, _ = mime.ParseMediaType(in.Type)
+	if in.program != nil && in.Type == web.Bytes {
+		in.Input = inputBody
+	}
 	if err := in.readMode(r.Header); err != nil {
-		return failure(err)
+		return refusal(err)
 	}
 	wait, preferred, err := web.RequestTimeout(r.Header)
 	if err != nil {
-		return failure(err)
+		return refusal(err)
 	}
-	request, err := body.readArgument(to.w, r, in, n.MaxMessage())
+	request, err := g.readRequest(to, r, in, body, n.MaxMessage())
 	if err != nil {
-		return failure(err)
+		return refusal(err)
 	}
 	if preferred && wait <= g.cfg.MaxWait { // Confirm Prefer: wait only if MaxWait does not shorten it.
 		to.w.Header().Set(headerApplied, fmt.Sprintf("wait=%d", int(wait.Seconds())))
@@ -109,6 +141,38 @@ func (g *Gateway) work(to *reply, r *http.Request, n *cluster.Node, j *job, in *
 		return a
 	}
 	return g.once(to.w, key{web.Owner(j.ctx), in.Key}, request, dispatch)
+}
+
+// readRequest reads the argument of a request into b, and prepares the input if that is its body. It returns the hash
+// from readArgument.
+func (g *Gateway) readRequest(to *reply, r *http.Request, in *runInput, b *body, maxMessage int) (request [sha256.Size]byte, err error) {
+	query, err := url.ParseQuery(r.URL.RawQuery) // r.URL.Query would drop what it cannot read.
+	if err != nil && (in.program != nil || in.Input != "") {
+		return request, web.Problemf(http.StatusBadRequest, "invalid", "the query: %.200v", err).WithHint("percent-encode its values: %3B for ; and %25 for %")
+	}
+	if err := to.setPause(r, in.program != nil || in.Input != "" || in.wantsBytes()); err != nil {
+		return request, err
+	}
+	switch {
+	case in.Input == "" && in.Arg != "":
+		err = web.Problemf(http.StatusUnprocessableEntity, "invalid", "arg is only for input=body").WithHint("send the argument as the body")
+	case in.Input == "":
+		request, err = b.readArgument(to.w, r, in, maxMessage)
+	case in.unattended > 0:
+		err = web.Problemf(http.StatusUnprocessableEntity, "unattended", "the body cannot be the input of a run").
+			WithHint("start the run, then send its input to " + pathRuns + "/ID/messages")
+	default:
+		if b.data, err = value.ParseJSON([]byte(cmp.Or(in.Arg, string(value.Null)))); err != nil {
+			err = upload.NotJSON(fmt.Errorf("arg: %w", err))
+		}
+	}
+	if err == nil && in.program != nil {
+		err = b.readProgram(in, query)
+	}
+	if err == nil && in.Input != "" {
+		err = g.readInput(to, r, in)
+	}
+	return request, err
 }
 
 // readArgument reads the argument of a request into b. If the request has an Idempotency-Key, it also returns a hash of
@@ -131,6 +195,9 @@ func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput
 		hash := sha256.New()
 		// A write to a hash never fails.
 		_, _ = fmt.Fprintf(hash, "%q %q %q %t ", in.Name, in.Endpoint, in.Type, in.unattended > 0)
+		if in.program != nil {
+			_, _ = fmt.Fprintf(hash, "program %q ", r.URL.Query().Encode())
+		}
 		_, _ = hash.Write(b.data)
 		hash.Sum(request[:0])
 	}
@@ -142,7 +209,7 @@ func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput
 		if len(bytes.TrimSpace(b.data)) == 0 {
 			b.data = []byte(value.Null)
 		} else if b.data, err = value.TakeJSON(b.data); err != nil {
-			err = notJSON(err)
+			err = upload.NotJSON(err)
 		}
 	}
 	return request, err
@@ -192,20 +259,33 @@ func (g *Gateway) dispatch(to *reply, n *cluster.Node, j *job, in *runInput, arg
 	defer stop()
 	ctx, stop := withTimeout(streaming, g.cfg.MaxWait)
 	defer stop()
-	if !isBinary(in.Type) && !in.async { // The other answers are not streams, and a heartbeat would begin one.
+	// The other answers are not streams, and a heartbeat would begin one.
+	if !in.async && (!isBinary(in.Type) || in.Input != "" || in.Type == web.Bytes && to.kind == web.Frames) {
 		if in.unattended > 0 && to.kind != "" { // Set the header now: the first heartbeat sends all headers.
 			to.w.Header().Set(headerRun, j.id.String())
 		}
 		to.startHeartbeats()
 	}
+	spec := in.spec(arg, wait)
 	problem, mayHaveRun := g.spread(ctx, n, j, to.waits, func(p *cluster.Portal) (err error) {
 		switch {
+		case in.program != nil:
+			a, err = tryProgram(p, in, spec, func(spec runs.Spec) (*answer, error) {
+				if in.unattended > 0 {
+					return startRun(ctx, n, p, spec)
+				}
+				return runProgram(streaming, to, p, in, spec)
+			})
 		case in.unattended > 0:
-			a, err = startRun(ctx, n, p, runs.Spec{Endpoint: in.Endpoint, Arg: arg, Unattended: in.unattended, Timeout: wait})
+			a, err = startRun(ctx, n, p, spec)
+		case in.Input != "":
+			if a, err = stream(streaming, to, p, in, value.Data{JSON: arg}); p.Refused(err, cluster.ErrWrongKind) {
+				err = web.Problemf(http.StatusUnprocessableEntity, upload.CodeNoStream, "%s takes no input stream", j).WithHint("leave out input=body, and the body is its argument")
+			}
 		case in.Type == web.CBOR:
 			a, err = callCBOR(ctx, p, in, arg)
-		case in.Type == web.Bytes, to.kind == "" && in.wantsBytes():
-			a, err = runBytes(ctx, streaming, to, p, in, arg)
+		case in.Type == web.Bytes, to.kind == "" && in.wantsBytes(), to.kind == web.Frames:
+			a, err = g.runBytes(ctx, streaming, to, p, in, arg)
 		default:
 			a, err = g.runJSON(ctx, streaming, to, p, in, arg)
 		}
@@ -214,6 +294,9 @@ func (g *Gateway) dispatch(to *reply, n *cluster.Node, j *job, in *runInput, arg
 	if problem != nil {
 		to.stopHeartbeats()
 		to.w.Header().Del(headerRun) // The header was set in advance, and the start has failed.
+		if !mayHaveRun {
+			problem = notBegun(problem)
+		}
 		a = &answer{problem: problem}
 	}
 	return a, mayHaveRun
@@ -222,10 +305,12 @@ func (g *Gateway) dispatch(to *reply, n *cluster.Node, j *job, in *runInput, arg
 // runJSON runs the endpoint of p with a JSON argument. A function is called with ctx, which MaxWait limits. A task
 // is opened with the context streaming, which MaxWait does not limit, and its values go to the client as they arrive.
 func (g *Gateway) runJSON(ctx, streaming context.Context, to *reply, p *cluster.Portal, in *runInput, arg value.JSON) (*answer, error) {
-	ret, err := g.caller.CallOr(ctx, p, in.Endpoint, arg, func() (value.JSON, error) {
-		return stream(streaming, to, p, in, value.Data{JSON: arg})
+	var streamed *answer
+	ret, err := g.caller.CallOr(ctx, p, in.Endpoint, arg, func() (_ value.JSON, err error) {
+		streamed, err = stream(streaming, to, p, in, value.Data{JSON: arg})
+		return nil, err
 	})
-	return &answer{body: ret}, err
+	return cmp.Or(streamed, &answer{body: ret}), err
 }
 
 // withTimeout is [context.WithTimeout], but sets no timeout if d is zero.

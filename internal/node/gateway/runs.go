@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"reflect"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -17,7 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	tokens "github.com/tandem-actors/tandem/internal/keys"
 	"github.com/tandem-actors/tandem/internal/node/runs"
-	"github.com/tandem-actors/tandem/internal/value"
+	"github.com/tandem-actors/tandem/internal/node/upload"
 	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -58,16 +57,15 @@ func (g *Gateway) registerRuns(api huma.API) {
 	attach := describe(operation("attach", http.MethodGet, pathRuns+"/{id}/events", "Read the output of a run", 400, 403, 404, 409, 429, 502, 503),
 		"The answer is a stream of frames: first the output that is kept, then new output. A disconnect does not cancel the run. "+
 			"The run is over if the last frame has the member run, with a state other than running. Otherwise attach again, after the last seq.")
-	frame := schemaOf(api, reflect.TypeFor[Frame]())
 	attach.Responses = map[string]*huma.Response{
-		"200": {Description: "The stream.", Content: map[string]*huma.MediaType{web.Lines: frame, web.SSE: frame}},
+		"200": {Description: "The stream.", Content: streamsOf(api)},
 		"204": {Description: "Last-Event-ID is that of the end of the run. Browsers then stop reconnecting."},
 	}
 	huma.Register(api, attach, func(_ context.Context, in *attachInput) (*huma.StreamResponse, error) {
 		return rawResponse(func(w http.ResponseWriter, r *http.Request) error { return g.attach(w, r, in) })
 	})
 	huma.Register(api, sendOperation(api, "send-to-run", pathRuns+"/{id}/messages", "Send values to a run"), func(_ context.Context, in *sendToRunInput) (*huma.StreamResponse, error) {
-		return rawResponse(func(w http.ResponseWriter, r *http.Request) error { return g.sendToRun(w, r, in) })
+		return g.sendResponse(in.Messages, func(ctx context.Context) (upload.Work, error) { return g.findRunWork(ctx, in.ID) })
 	})
 }
 
@@ -269,30 +267,6 @@ func (g *Gateway) cancelNewRun(ctx context.Context, n *cluster.Node, run journal
 type sendToRunInput struct {
 	RunID
 	Messages
-}
-
-// sendToRun passes the messages in the body of a request to the input stream of a run. Only the owner of the run and
-// admins may send.
-func (g *Gateway) sendToRun(w http.ResponseWriter, r *http.Request, in *sendToRunInput) error {
-	n, err := g.ready()
-	if err != nil {
-		return err
-	}
-	run, err := findRun(r.Context(), n, in.ID, tokens.Admin)
-	if err != nil {
-		return err
-	}
-	return g.sendBody(w, r, in.Messages, func(ctx context.Context, sendAll func(inputSink) error) error {
-		ctx, client := asClient(ctx, n), runs.Client{Node: n}
-		err := sendAll(inputSink{
-			send: func(v value.JSON) error { return client.Send(ctx, run, runs.Input{Value: v}) },
-			end:  func() error { return client.Send(ctx, run, runs.Input{End: true}) },
-		})
-		if errors.Is(err, runs.ErrNoInput) {
-			return web.Problemf(http.StatusConflict, "no-stream", "%v", err)
-		}
-		return err
-	})
 }
 
 // readMode sets in.unattended and in.async from the headers: whether the work is a run, and whether its client waits.

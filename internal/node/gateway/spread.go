@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -65,7 +66,7 @@ func (g *Gateway) spread(ctx context.Context, n *cluster.Node, j *job, waits fun
 		recordCancel(ctx, n, j)
 	}
 	problem = explain(j.failure, target)
-	problem.Stack = stack
+	problem.Stack = cmp.Or(stack, problem.Stack)
 	if mayHaveRun && problem.Code == codeStopping {
 		problem.Hint = "the work had begun, and was canceled; if it may run twice, try again at another node"
 	}

@@ -61,6 +61,19 @@ func (c *Caller) CallOr(ctx context.Context, p *cluster.Portal, name string, arg
 	return ifTask()
 }
 
+// CallData is [Caller.CallOr] for an argument and a result that may be bytes. If the endpoint is a task, nothing runs,
+// and isTask is set.
+func (c *Caller) CallData(ctx context.Context, p *cluster.Portal, name string, arg value.Data) (ret value.Undecoded, isTask bool, err error) {
+	if e := (endpoint{p.ID().UUID, name}); !c.isTask(e) {
+		ret, err = cluster.Func[value.Data, value.Undecoded](name).Call(ctx, p, arg)
+		if !p.Refused(err, cluster.ErrWrongKind) {
+			return ret, false, err
+		}
+		c.addTask(e)
+	}
+	return ret, true, nil
+}
+
 // isTask reports whether e is known to be a task. If not, it is a function or has not been tried yet.
 func (c *Caller) isTask(e endpoint) bool {
 	c.mu.Lock()

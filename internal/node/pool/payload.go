@@ -102,7 +102,7 @@ func (w *proc) valueOf(j *job, f *worker.Frame) (payload, error) {
 	fits := func(size int) bool { return value.PayloadSize(size) <= w.cfg.MaxMessage }
 	if f.Bytes != nil {
 		if size := value.Base64Size(len(f.Bytes)); size <= worker.MaxFrame && fits(size) {
-			return payload{JSON: value.Base64(f.Bytes)}, nil
+			return payload{JSON: value.Base64(f.Bytes), WasBytes: true}, nil
 		}
 		return payload{Bytes: f.Bytes}, nil
 	}

@@ -109,10 +109,10 @@ func (m *Manager) program(ctx context.Context, r *run, p *cluster.Portal, spec *
 	exit, err := pool.Open(ctx, p, pool.ExecOf(spec.Endpoint), *spec.Program, func(scope, reading context.Context, s *cluster.Parent[[]byte, pool.Output, pool.Exit], _ cluster.None) error {
 		m.begin(r)
 		defer feed(scope, r, s, spec, func(in Input) []byte { return append(in.Bytes, Frame{Kind: Value, Data: in.Value}.Text()...) })()
-		var stdout, stderr runeBuffer
+		var stdout, stderr RuneBuffer
 		err := invoke.Copy(reading, s, func(o pool.Output) error {
-			m.write(r, Stdout, stdout.next(o.Stdout))
-			m.write(r, Stderr, stderr.next(o.Stderr))
+			m.write(r, Stdout, stdout.Next(o.Stdout))
+			m.write(r, Stderr, stderr.Next(o.Stderr))
 			return nil
 		})
 		m.write(r, Stdout, stdout) // No more bytes will come, so write any incomplete character as it is.
@@ -125,12 +125,12 @@ func (m *Manager) program(ctx context.Context, r *run, p *cluster.Portal, spec *
 	return &exit, nil
 }
 
-// A runeBuffer holds back the first bytes of a character until the others come. So a frame of text is valid
+// A RuneBuffer holds back the first bytes of a character until the others come. So a frame of text is valid
 // UTF-8, wherever the pipe has cut the text.
-type runeBuffer []byte
+type RuneBuffer []byte
 
-// next returns the bytes held back so far and data, without an incomplete character at the end.
-func (u *runeBuffer) next(data []byte) []byte {
+// Next returns the bytes held back so far and data, without an incomplete character at the end.
+func (u *RuneBuffer) Next(data []byte) []byte {
 	if len(*u) > 0 {
 		data, *u = append(*u, data...), nil
 	}

@@ -1,0 +1,107 @@
+package web
+
+import (
+	"net/http"
+	"slices"
+	"time"
+	"unicode/utf8"
+
+	"github.com/tandem-actors/tandem/internal/escape"
+)
+
+// A safeWriter gives each part of a response a deadline of its own, so that a slow client can read a response of any
+// size. In JSON and events it also escapes terminal control characters, because names and reasons come from other users
+// and people read responses with curl.
+type safeWriter struct {
+	http.ResponseWriter
+	control *http.ResponseController
+	monitor *monitor      // may be nil
+	timeout time.Duration // how long the client may read nothing
+	partial []byte        // the first bytes of a character that the last write split
+}
+
+// writerKey is the key of the safeWriter in the context of its request.
+type writerKey struct{}
+
+// SetWriteTimeout replaces [WriteTimeout] for the response to r, which has passed a [Guard].
+func SetWriteTimeout(r *http.Request, d time.Duration) {
+	r.Context().Value(writerKey{}).(*safeWriter).setTimeout(r, d)
+}
+
+// setTimeout sets how long the client of r may read nothing.
+func (w *safeWriter) setTimeout(r *http.Request, d time.Duration) {
+	if w.timeout = d; w.monitor != nil && r.ProtoMajor == 1 { // In HTTP/2, requests share the connection.
+		w.monitor.writeTimeout.Store(int64(d))
+	}
+}
+
+// renew gives the next write its full time.
+func (w *safeWriter) renew() error { return w.control.SetWriteDeadline(time.Now().Add(w.timeout)) }
+
+// writePart is how many bytes are written under one deadline. Their escaped copy may be six times as long.
+const writePart = 64 << 10
+
+// Write implements [io.Writer].
+func (w *safeWriter) Write(text []byte) (int, error) {
+	isJSON := escape.IsJSON(w.Header().Get("Content-Type"))
+	for part := range slices.Chunk(text, writePart) {
+		err := w.renew()
+		if err == nil && isJSON {
+			err = w.writeEscaped(part)
+		} else if err == nil {
+			_, err = w.ResponseWriter.Write(part)
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+	return len(text), nil
+}
+
+// FlushError is called by [http.ResponseController.Flush].
+func (w *safeWriter) FlushError() error {
+	if err := w.renew(); err != nil {
+		return err
+	}
+	return w.control.Flush()
+}
+
+// writeEscaped writes text, but keeps a character that is cut at its end for the next call.
+func (w *safeWriter) writeEscaped(text []byte) error {
+	all := text
+	if len(w.partial) > 0 {
+		all = append(w.partial, text...)
+	}
+	end := len(all)
+	for i := 1; i < utf8.UTFMax && i <= len(all); i++ {
+		if last := all[len(all)-i:]; utf8.RuneStart(last[0]) {
+			if !utf8.FullRune(last) {
+				end -= i
+			}
+			break
+		}
+	}
+	w.partial = slices.Clone(all[end:])
+	_, err := w.ResponseWriter.Write(escape.JSON(all[:end]))
+	return err
+}
+
+// finish writes the remaining bytes if the response ends in the middle of a character.
+func (w *safeWriter) finish() {
+	if len(w.partial) > 0 {
+		_, _ = w.ResponseWriter.Write(escape.JSON(w.partial)) // The client is gone if it fails.
+	}
+}
+
+// Unwrap lets [http.ResponseController] find the connection.
+func (w *safeWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+// Abort breaks off the response to r, so that its client cannot take it for complete. It does not return.
+func Abort(w http.ResponseWriter, r *http.Request) {
+	_ = http.NewResponseController(w).Flush() // The client is gone if it fails.
+	// In HTTP/1.0, which nginx speaks by default, a response ends with its connection. Only a reset shows a failure.
+	if m, ok := r.Context().Value(monitorKey{}).(*monitor); ok && !r.ProtoAtLeast(1, 1) {
+		m.reset()
+	}
+	panic(http.ErrAbortHandler)
+}
