@@ -36,6 +36,7 @@ type execution struct {
 	each        each
 	job         remote.Job
 	json, stdin string
+	env         []string
 	unattended  string
 	errorCode   uint8 // exit code for the command's own failures; if zero, the code of the error
 }
@@ -71,12 +72,13 @@ or loses its terminal or its connection. With -d, the command prints the id of t
 returns as soon as the work has begun. See "node runs" and "node attach". With --queue, the
 run gets its id at once, and waits in the cluster for a worker.
 
-` + eachHelp,
+` + filesHelp + eachHelp,
 		Example: `  node exec echo --json '"hello"'
   node exec thumbnails -- --width 100 /data/cat.jpg
   node exec images/resize --json '{"width": 100}' --timeout 10s
   printf 'b\na\n' | node exec sort -i
   tail -f app.log | node exec logs/filter -i
+  node exec go --send . --fetch cover.out -- test -coverprofile cover.out ./...
   node exec -d countdown -- 3600
   find . -name '*.log' | node exec gzip --each - -- -9 {}
   node exec images/resize --each photos.txt --json '{"file": "{}", "width": 100}'`,
@@ -85,6 +87,7 @@ run gets its id at once, and waits in the cluster for a worker.
 	}
 	e.connection = addConnection(cmd)
 	e.each.addFlags(cmd)
+	e.addFileFlags(cmd)
 	e.grace = execGrace
 	cmd.Flags().StringVar(&e.json, "json", "", "argument of the endpoint, as JSON (default: null)")
 	cmd.Flags().StringVarP(&e.stdin, "stdin", "i", "", "also send standard input: to a program as it is, else each line as text; with --stdin=json each line is a JSON value")
@@ -126,6 +129,9 @@ func (e *execution) parse(cmd *cobra.Command, args []string) error {
 		return cli.Errorf(cli.Usage, "give a duration, like 500ms or 10s", "--timeout %v: negative", e.job.Timeout)
 	}
 	if err := e.parseRun(); err != nil {
+		return err
+	}
+	if err := e.parseFiles(); err != nil {
 		return err
 	}
 	e.job.Actor = args[0]
@@ -192,7 +198,7 @@ func (e *execution) run(cmd *cobra.Command, _ []string) error {
 	defer stderr.close()
 	job := e.job
 	job.Stdout, job.Stderr, job.Note = cmd.OutOrStdout(), cmd.ErrOrStderr(), stderr.write
-	job.Merge = e.shouldMerge(job.Stdout, job.Stderr)
+	job.Merge, job.Progress = e.shouldMerge(job.Stdout, job.Stderr), terminalOrNil(job.Stderr)
 	if e.stdin != "" {
 		job.Stdin, job.StdinIsJSON = cmd.InOrStdin(), e.stdin == stdinJSON
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -21,6 +22,7 @@ type execution struct {
 	Job
 	Result
 	cluster Cluster
+	files   transfer
 	out     *bufio.Writer // buffers Stdout
 	spec    runs.Spec     // what the actor was last asked to do
 	run     journal.Run   // the run that has started, if the job is one
@@ -34,7 +36,10 @@ type execution struct {
 // last output. A program's exit status is not an error; see [ExitStatus].
 func Exec(ctx context.Context, c Cluster, job Job) (Result, error) {
 	e := &execution{Job: job, cluster: c, out: bufio.NewWriter(job.Stdout)}
-	err := e.work(ctx)
+	err := e.prepareFiles(ctx)
+	if err == nil {
+		err = e.finishFiles(e.work(ctx))
+	}
 	return e.Result, err
 }
 
@@ -98,9 +103,11 @@ func (e *execution) try(ctx context.Context, ask func() error, isMissing func(er
 	for _, name := range names {
 		e.spec = runs.Spec{Endpoint: name, Unattended: e.Unattended, Timeout: e.Timeout, Kill: e.Kill, Label: e.Label, Batch: e.Batch}
 		if e.Program || e.JSON == nil && e.Stdin == nil {
-			e.spec.Program, e.spec.NoInput = e.programArgs(), e.Stdin == nil
+			e.spec.Program, e.spec.NoInput = e.programArgs(), e.Stdin == nil && len(e.Send) == 0
 			if err = ask(); !isMissing(err) {
 				return err
+			} else if e.NeedsPool() {
+				continue
 			}
 		}
 		e.spec.Program, e.spec.NoInput = nil, e.Stdin == nil || e.Program
@@ -120,12 +127,15 @@ func (e *execution) programArgs() *pool.ExecArgs {
 	for i, a := range e.Args {
 		args[i] = []byte(a)
 	}
-	return &pool.ExecArgs{Args: args, Merge: e.Merge}
+	return &pool.ExecArgs{Args: args, Merge: e.Merge, Env: e.Env, Dir: filepath.ToSlash(e.Dir), Files: len(e.Send) > 0, Fetch: slashed(e.Fetch)}
 }
 
-// write prints output of a program.
+// write prints output of a program, or stores its results.
 func (e *execution) write(o pool.Output) (err error) {
-	if len(o.Stderr) > 0 {
+	if len(o.Files) > 0 {
+		return e.files.receive(o.Files)
+	}
+	if e.files.progress.hide(); len(o.Stderr) > 0 {
 		_, err = e.Stderr.Write(o.Stderr)
 	}
 	if err == nil && len(o.Stdout) > 0 {

@@ -36,8 +36,13 @@ func (e *execution) source() source {
 	return e.sendLines
 }
 
-// sendBytes sends standard input as it comes.
+// sendBytes sends the files of the job, and then standard input as it comes.
 func (e *execution) sendBytes(send func(runs.Input) error) error {
+	if len(e.Send) > 0 {
+		if err := e.sendFiles(send); err != nil || e.Stdin == nil {
+			return err
+		}
+	}
 	for {
 		data := make([]byte, maxInput) // send retains the slice, so it cannot be reused.
 		n, err := e.Stdin.Read(data)

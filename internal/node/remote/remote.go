@@ -51,6 +51,15 @@ type Job struct {
 	JSON    value.JSON // The argument of an endpoint, or nil.
 	Merge   bool       // See [pool.ExecArgs].
 
+	// Only programs take these, see [pool.ExecArgs].
+	Env      map[string]string
+	Dir      string
+	Send     []string // Local files and directories.
+	Exclude  []string // Patterns for what Send leaves out.
+	Fetch    []string
+	Into     string    // The local directory for Fetch; if empty, the current one.
+	Progress io.Writer // A terminal that shows how far a long transfer is; may be nil.
+
 	Stdin          io.Reader // If nil, the work finds its input ended.
 	StdinIsJSON    bool      // Each line for an endpoint is a JSON value, not text.
 	Stdout, Stderr io.Writer
