@@ -2,13 +2,7 @@
 // and timeouts.
 package web
 
-import (
-	"net/http"
-	"time"
-
-	"github.com/danielgtaylor/huma/v2"
-	"github.com/danielgtaylor/huma/v2/adapters/humago"
-)
+import "time"
 
 // Content types.
 const (
@@ -31,20 +25,6 @@ const (
 	idleTimeout       = 2 * time.Minute
 	maxHeaderBytes    = 16 << 10
 )
-
-// NewAPI returns an API on mux that describes itself at /openapi.json.
-func NewAPI(mux *http.ServeMux, title, version, description string) huma.API {
-	config := huma.DefaultConfig(title, version)
-	config.Info.Description = description
-	// The docs page would load files from other sites, and the default hooks would add a field to response bodies.
-	config.DocsPath, config.SchemasPath, config.CreateHooks = "", "", nil
-	config.RejectUnknownQueryParameters = true
-	config.Components.SecuritySchemes = map[string]*huma.SecurityScheme{"token": {
-		Type: "http", Scheme: "bearer", Description: "A token from the file tokens in the keys directory of the server. A server without keys needs none.",
-	}}
-	config.Security = []map[string][]string{{"token": {}}, {}}
-	return humago.New(mux, config)
-}
 
 // Health is the answer of a probe that passed.
 type Health struct {

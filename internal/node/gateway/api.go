@@ -158,16 +158,20 @@ func startOperation(api huma.API, id, path, summary string, plain ...string) hum
 		content[kind] = &huma.MediaType{}
 	}
 	text := &huma.Schema{Type: huma.TypeString}
+	headers := map[string]*huma.Param{
+		headerContext:  {Description: "Id of the context. Traces have it as tandem.peer.id, and node explain takes it.", Schema: text},
+		headerApplied:  {Description: "Confirms the header Prefer.", Schema: text},
+		headerReplayed: {Description: "true if this is the stored answer for an Idempotency-Key.", Schema: text},
+		headerRun:      {Description: "Id of the run, if the work is one.", Schema: text},
+		"Location":     {Description: "With status 202, the path of the run.", Schema: text},
+	}
 	start.Responses = map[string]*huma.Response{"200": {
 		Description: "The result, or the stream.",
-		Headers: map[string]*huma.Param{
-			headerContext: {Description: "Id of the context. Traces have it as tandem.peer.id, and node explain takes it.", Schema: text},
-			headerRun:     {Description: "Id of the run, if the work is one.", Schema: text},
-		},
-		Content: content,
+		Headers:     headers,
+		Content:     content,
 	}, "202": {
 		Description: "The run has started.",
-		Headers:     map[string]*huma.Param{"Location": {Description: "Path of the run.", Schema: text}},
+		Headers:     headers,
 		Content:     map[string]*huma.MediaType{web.JSON: schemaOf(api, reflect.TypeFor[RunState]())},
 	}}
 	return start

@@ -42,9 +42,15 @@ func describeMCP(api huma.API) {
 		OperationID: "mcp", Method: http.MethodPost, Path: pathMCP, Summary: "Use tools by the Model Context Protocol",
 		Description: "The Streamable HTTP transport of MCP, for the tools in the settings of the node. When a client cancels a call or disconnects, the work is canceled.",
 		RequestBody: &huma.RequestBody{Description: "A JSON-RPC message.", Content: map[string]*huma.MediaType{web.JSON: {}}},
+		Errors:      []int{404, 413, 429, 503},
 		Responses: map[string]*huma.Response{
-			"200": {Description: "Progress, then the response.", Content: map[string]*huma.MediaType{web.SSE: {}}},
+			"200": {Description: "Progress, then the response.", Content: map[string]*huma.MediaType{web.SSE: {}, web.JSON: {}}, Headers: map[string]*huma.Param{
+				headerContext: {Description: "Id of the context of a tool's call.", Schema: &huma.Schema{Type: huma.TypeString}},
+			}},
 			"202": {Description: "The notification was accepted."},
+			"400": {Description: "The request is not valid MCP.", Content: map[string]*huma.MediaType{web.JSON: {}, "text/plain": {}}},
+			"404": {Description: "There is no such method, or no tool at all.", Content: map[string]*huma.MediaType{web.JSON: {}}},
+			"415": {Description: "The body is not of the type application/json.", Content: map[string]*huma.MediaType{"text/plain": {}}},
 		},
 	})
 }

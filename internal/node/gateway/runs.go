@@ -58,7 +58,9 @@ func (g *Gateway) registerRuns(api huma.API) {
 		"The answer is a stream of frames: first the output that is kept, then new output. A disconnect does not cancel the run. "+
 			"The run is over if the last frame has the member run, with a state other than running. Otherwise attach again, after the last seq.")
 	attach.Responses = map[string]*huma.Response{
-		"200": {Description: "The stream.", Content: streamsOf(api)},
+		"200": {Description: "The stream.", Content: streamsOf(api), Headers: map[string]*huma.Param{
+			headerRun: {Description: "The whole id of the run.", Schema: &huma.Schema{Type: huma.TypeString}},
+		}},
 		"204": {Description: "Last-Event-ID is that of the end of the run. Browsers then stop reconnecting."},
 	}
 	huma.Register(api, attach, func(_ context.Context, in *attachInput) (*huma.StreamResponse, error) {

@@ -19,6 +19,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/node/pool"
 	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/internal/testkit/apidoc"
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
@@ -229,7 +230,19 @@ func (w *world) do(method, path, body string, headers ...string) (*http.Response
 	if err != nil {
 		w.Fatal(err)
 	}
+	w.checkDescribed(resp, text)
 	return resp, strings.TrimSuffix(string(text), "\n")
+}
+
+// described is the OpenAPI document, against which the tests hold the answers that they get.
+var described = apidoc.Load("testdata/openapi.json")
+
+// checkDescribed fails the test unless the OpenAPI document describes resp, with that body or line of a stream.
+func (w *world) checkDescribed(resp *http.Response, body []byte) {
+	w.Helper()
+	if err := described.Check(resp, body); err != nil {
+		w.Error(err)
+	}
 }
 
 // problem returns the problem in an answer.
@@ -273,6 +286,7 @@ func (r *clientStream) next() (f Frame) {
 		if err := json.Unmarshal([]byte(line), &f); err != nil {
 			r.w.Fatal(err)
 		}
+		r.w.checkDescribed(r.resp, r.lines.Bytes())
 		return f
 	}
 	r.w.Fatalf("the stream was cut: %v", r.lines.Err())

@@ -69,6 +69,9 @@ func TestAccess_everyRouteWithEveryScope(t *testing.T) {
 			r := httptest.NewRequestWithContext(ended, method, path, http.NoBody)
 			r.Header.Set("Authorization", "Bearer "+token)
 			got := answerTo(w.server, r)
+			if err := described.Check(&http.Response{Request: r, StatusCode: got.Code, Header: got.Header()}, got.Body.Bytes()); err != nil {
+				t.Error(err)
+			}
 			if want := need == open || has == need || has == keys.Admin; (got.Code != 401 && got.Code != 403) != want || got.Code == 405 {
 				t.Errorf("%s by %.5s with %q: %d, %s; allowed: %t", route, token, has, got.Code, got.Body, want)
 			}

@@ -104,6 +104,7 @@ func (s *Server) register(api huma.API) {
 	huma.Register(api, operation("livez", "/livez", "Whether the process works, whatever the state of the cluster"), s.livez)
 	huma.Register(api, operation("readyz", "/readyz", "Whether answers are up to date", http.StatusServiceUnavailable), s.readyz)
 	huma.Register(api, operation("healthz", "/healthz", "Whether there is no problem", http.StatusServiceUnavailable), s.healthz)
+	describeHealth(api.OpenAPI().Paths["/healthz"].Get)
 }
 
 func operation(id, path, summary string, errors ...int) huma.Operation {

@@ -89,6 +89,13 @@ type plain struct {
 	Body        []byte
 }
 
+// describeHealth corrects the description of /healthz, whose answers huma takes for JSON.
+func describeHealth(op *huma.Operation) {
+	text := &huma.MediaType{Schema: &huma.Schema{Type: huma.TypeString}}
+	op.Responses["200"] = &huma.Response{Description: "The word ok, or with verbose a line for each check.", Content: map[string]*huma.MediaType{"text/plain": text}}
+	op.Responses["503"].Content["text/plain"] = text // With verbose.
+}
+
 func (s *Server) healthz(_ context.Context, in *healthInput) (*plain, error) {
 	var list strings.Builder
 	var failed []string

@@ -18,6 +18,7 @@ import (
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/testkit/apidoc"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -118,8 +119,14 @@ func (w *world) get(method, path string) (resp *http.Response, body string) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
+	if err := described.Check(resp, text); err != nil {
+		w.t.Error(err)
+	}
 	return resp, string(text)
 }
+
+// described is the OpenAPI document, against which the tests hold the answers that they get.
+var described = apidoc.Load("testdata/openapi.json")
 
 func TestServer_listsWhatIsRegistered(t *testing.T) {
 	w := newWorld(t, Config{})

@@ -1,0 +1,56 @@
+package web
+
+import (
+	"net/http"
+	"reflect"
+	"strconv"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
+)
+
+// NewAPI returns an API on mux that describes itself at /openapi.json.
+func NewAPI(mux *http.ServeMux, title, version, description string) huma.API {
+	config := huma.DefaultConfig(title, version)
+	config.Info.Description = description
+	// The docs page would load files from other sites, and the default hooks would add a field to response bodies.
+	config.DocsPath, config.SchemasPath, config.CreateHooks = "", "", nil
+	config.RejectUnknownQueryParameters = true
+	config.Components.SecuritySchemes = map[string]*huma.SecurityScheme{"token": {
+		Type: "http", Scheme: "bearer", Description: "A token from the file tokens in the keys directory of the server. A server without keys needs none.",
+	}}
+	config.Security = []map[string][]string{{"token": {}}, {}}
+	config.OnAddOperation = append(config.OnAddOperation, describeProblems)
+	return humago.New(mux, config)
+}
+
+// describeProblems adds to op the problems that come before its handler, from a [Guard] or from the check of its
+// parameters, and a default for all others.
+func describeProblems(api *huma.OpenAPI, op *huma.Operation) {
+	statuses := append([]int{http.StatusBadRequest}, op.Errors...)
+	if !isOpen(op.Path) {
+		statuses = append(statuses, http.StatusUnauthorized, http.StatusForbidden)
+	}
+	if len(op.Parameters) > 0 {
+		statuses = append(statuses, http.StatusUnprocessableEntity)
+	}
+	describe := func(key, text string) *huma.Response {
+		if op.Responses[key] == nil {
+			op.Responses[key] = &huma.Response{Description: text}
+		}
+		if op.Responses[key].Content == nil {
+			op.Responses[key].Content = make(map[string]*huma.MediaType)
+		}
+		op.Responses[key].Content[ProblemJSON] = &huma.MediaType{Schema: api.Components.Schemas.Schema(reflect.TypeFor[Problem](), true, "")}
+		return op.Responses[key]
+	}
+	describe("default", "Error")
+	for _, status := range statuses {
+		switch answer := describe(strconv.Itoa(status), http.StatusText(status)); status {
+		case http.StatusUnauthorized:
+			answer.Headers = map[string]*huma.Param{"WWW-Authenticate": {Description: "Asks for a bearer token.", Schema: &huma.Schema{Type: huma.TypeString}}}
+		case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable:
+			answer.Headers = map[string]*huma.Param{"Retry-After": {Description: "After how many seconds to try again, if that may help.", Schema: &huma.Schema{Type: huma.TypeInteger}}}
+		}
+	}
+}
