@@ -128,6 +128,12 @@ func TestSend_streamsThroughAnyGateway(t *testing.T) {
 		_ = c.Close()
 	}
 
+	run := home.frames(home.request("POST", "/v1/actors/sh/count", "", acceptFrames, "X-Tandem-Unattended: 1m"))
+	other.expect(200, "", "POST "+pathRuns+"/"+run.next().Context+"/messages?whole=true&end=true", "\xff\xfe", sendsBytes)
+	if _, end := run.rest(); string(end.Result) != "[2]" {
+		t.Errorf("bytes arrive at the endpoint of a run as %s", end.Result)
+	}
+
 	s := home.frames(home.request("POST", "/v1/actors/sh/count", "", acceptFrames))
 	path := pathContexts + "/" + s.next().Context + "/messages"
 	other.expect(413, "", "POST "+path+"?whole=true", noise(maxBody+1), sendsBytes)

@@ -23,6 +23,8 @@ type (
 	Task = cluster.Task[value.JSON, value.JSON, value.JSON, value.JSON, value.JSON]
 	// A Stream is the parent's side of a Task that has started.
 	Stream = cluster.Parent[value.JSON, value.JSON, value.JSON]
+	// A DataStream is a Stream that can also send bytes.
+	DataStream = cluster.Parent[value.Data, value.JSON, value.JSON]
 	// A Handler uses the stream of a Task. It sends with ctx and reads with reading, which outlasts a cancel so
 	// that the task's last output arrives; see [pool.Open].
 	Handler = func(ctx, reading context.Context, s *Stream, first value.JSON) error
@@ -93,9 +95,13 @@ func (c *Caller) addTask(e endpoint) {
 
 // OpenOr opens the endpoint of p, as [pool.Open] does. If the endpoint is a function, nothing runs, and OpenOr
 // returns the result of ifFunc. Unlike [Caller.CallOr], it lets the caller know the kind before a function begins.
-func OpenOr(ctx context.Context, p *cluster.Portal, name string, arg value.JSON, handle Handler, ifFunc func() (value.JSON, error)) (value.JSON, error) {
+func OpenOr(
+	ctx context.Context, p *cluster.Portal, name string, arg value.JSON,
+	handle func(ctx, reading context.Context, s *DataStream, first value.JSON) error, ifFunc func() (value.JSON, error),
+) (value.JSON, error) {
+	task := cluster.Task[value.JSON, value.JSON, value.Data, value.JSON, value.JSON](name)
 	started := false
-	ret, err := pool.Open(ctx, p, Task(name), arg, func(ctx, reading context.Context, s *Stream, first value.JSON) error {
+	ret, err := pool.Open(ctx, p, task, arg, func(ctx, reading context.Context, s *DataStream, first value.JSON) error {
 		started = true
 		return handle(ctx, reading, s, first)
 	})

@@ -141,7 +141,7 @@ type End struct {
 // An Input is a message to the work of a run. One of its fields is set.
 type Input struct {
 	Value []byte `cbor:",omitempty"` // JSON. A program gets it as a line.
-	Bytes []byte `cbor:",omitempty"` // For a program.
+	Bytes []byte `cbor:",omitempty"` // Managers of earlier releases pass them only to programs.
 	End   bool   `cbor:",omitempty"` // No more input follows.
 }
 

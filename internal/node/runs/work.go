@@ -72,12 +72,12 @@ func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *Spe
 // after refusalTimeout.
 func (m *Manager) endpoint(ctx context.Context, r *run, p *cluster.Portal, spec *Spec) ([]byte, error) {
 	arg := value.JSON(spec.Arg).OrNull()
-	handle := func(scope, reading context.Context, s *invoke.Stream, first value.JSON) error {
+	handle := func(scope, reading context.Context, s *invoke.DataStream, first value.JSON) error {
 		m.begin(r)
 		if !isEmpty(first) { // A task that only reports its start produces no frame.
 			m.write(r, Value, first)
 		}
-		defer feed(scope, r, s, spec, func(in Input) value.JSON { return value.JSON(in.Value).OrNull() })()
+		defer feed(scope, r, s, spec, func(in Input) value.Data { return value.Data{Bytes: in.Bytes, JSON: in.Value} })()
 		return invoke.Copy(reading, s, func(v value.JSON) error {
 			m.write(r, Value, v.OrNull())
 			return nil
