@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/node/pool"
@@ -124,6 +125,7 @@ func (s *frameStream) next() (f Frame) {
 	if err != nil {
 		s.w.Fatalf("%.200q: %v", line, err)
 	}
+	s.w.checkDescribed(s.resp, line)
 	if f.Type == frameHeartbeat {
 		return s.next()
 	}
@@ -147,7 +149,7 @@ func (w *world) outcome(path, body string, headers ...string) (end Frame) {
 	if resp.StatusCode != http.StatusOK {
 		return Frame{Problem: new(w.problem(resp, text))}
 	}
-	_, end = (&frameStream{w: w, in: bufio.NewReader(strings.NewReader(text + "\n"))}).rest()
+	_, end = (&frameStream{w, resp, bufio.NewReader(strings.NewReader(text + "\n"))}).rest()
 	return end
 }
 
@@ -270,4 +272,24 @@ func TestRaw_failureNeverLooksLikeSuccess(t *testing.T) {
 			t.Errorf("%+v: %d, %q, %v", tt, resp.StatusCode, got, err)
 		}
 	}
+}
+
+func TestStream_badRequestBeforeTheFirstValueHasItsStatus(t *testing.T) {
+	w := newWorld(t, Config{})
+	w.gateway.startDelay = time.Hour
+	_, err := w.far.Spawn(t.Context(), "model", cluster.Task[int, any, cluster.None, int, cluster.None]("generate").Serve(
+		func(ctx context.Context, c *cluster.Child[any, cluster.None, int], tokens int) (cluster.None, error) {
+			if _ = c.Started(ctx, nil); tokens > 0 {
+				_ = c.Send(ctx, 1)
+			}
+			return cluster.None{}, &pool.JobError{Message: "no prompt", BadRequest: tokens >= 0}
+		}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	const request = "POST /v1/actors/model/generate"
+	w.expect(422, "no prompt", request, "0")
+	w.expect(200, `"type":"started"`, request, "1")
+	w.expect(200, `"type":"started"`, request, "-1")
+	w.expect(200, `"code":"bad-request"`, request, "0", "Accept: "+web.Lines)
 }

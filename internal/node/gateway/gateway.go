@@ -126,13 +126,14 @@ type Gateway struct {
 	sends   quota // requests that send messages
 	listens quota // requests that wait for a change of the tools
 
+	startDelay    time.Duration   // Tests lengthen it.
 	draining      context.Context // done once work may no longer wait for a worker
 	startDraining context.CancelFunc
 }
 
 // New returns a gateway. It does not listen before Serve, and runs nothing before Use.
 func New(cfg Config) *Gateway {
-	g := &Gateway{cfg: cfg.withDefaults()}
+	g := &Gateway{cfg: cfg.withDefaults(), startDelay: startDelay}
 	for _, q := range []*quota{&g.jobs.slots, &g.readers.slots, &g.sends, &g.listens} {
 		q.max, q.perOwner = int64(g.cfg.MaxContexts), int64(g.cfg.OwnerRequests)
 	}

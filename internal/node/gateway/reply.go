@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
@@ -22,6 +24,10 @@ type reply struct {
 	interval time.Duration // time between heartbeats
 	pause    time.Duration // how long the client may pause in a stream; see setPause
 	input    *bodyInput    // nil unless the body of the request is the input of the work
+
+	// started is the first frame while it is held back; see begin. startDelay is how long that may last.
+	started    *Frame
+	startDelay time.Duration
 
 	isRaw  bool // the client gets the bytes of a stream without frames
 	hasRaw bool // some of them were written
@@ -38,7 +44,7 @@ const maxStreamSilence = 3 * time.Second
 
 // newReply returns the reply to a request with that Accept header.
 func (g *Gateway) newReply(w http.ResponseWriter, accept string) *reply {
-	r := &reply{w: w, kind: web.FormatOf(accept), interval: g.cfg.Heartbeat}
+	r := &reply{w: w, kind: web.FormatOf(accept), interval: g.cfg.Heartbeat, startDelay: g.startDelay}
 	if r.kind != "" {
 		r.interval = min(r.interval, maxStreamSilence)
 	}
@@ -56,6 +62,9 @@ func (r *reply) setPause(req *http.Request, carriesBytes bool) (err error) {
 	}
 	return nil
 }
+
+// startDelay is how long the first frame of a stream may be held back; see [reply.begin].
+const startDelay = 250 * time.Millisecond
 
 // firstHeartbeat is when a client of [web.Frames] gets the headers at the latest. It can then cancel its work by id.
 const firstHeartbeat = 100 * time.Millisecond
@@ -111,11 +120,18 @@ func (r *reply) stopHeartbeats() {
 
 // begin stops the heartbeats and writes the frame started, which has the first value of a stream. From then on, only
 // the caller writes.
+//
+// Pools report a start before the handler has seen its argument. So for a client that has not asked for a stream, begin
+// holds an empty first value back for a moment. A handler that rejects its argument then causes status 422.
 func (r *reply) begin(started Frame) error {
 	if r.stopHeartbeats(); r.isRaw {
 		return r.writeRaw(started.raw)
 	}
 	started.Type, started.Context = frameStarted, r.j.id.String()
+	if r.kind == "" && string(started.Value) == string(value.Null) {
+		r.started = &started
+		return nil
+	}
 	return r.write(started)
 }
 
@@ -134,8 +150,11 @@ func (r *reply) open() *web.Stream {
 
 // heartbeat writes one heartbeat: a frame, or a comment in server-sent events. Raw output has none.
 func (r *reply) heartbeat() error {
-	if r.isRaw {
+	switch {
+	case r.isRaw:
 		return nil
+	case r.started != nil:
+		return cmp.Or(r.writeStarted(), r.flush())
 	}
 	return r.j.write(func() error {
 		f := Frame{Type: frameHeartbeat}
@@ -150,7 +169,29 @@ func (r *reply) heartbeat() error {
 }
 
 // write writes f, which may stay in a buffer until flush.
-func (r *reply) write(f Frame) error { return r.j.write(func() error { return f.send(r.open(), "") }) }
+func (r *reply) write(f Frame) error {
+	if err := r.writeStarted(); err != nil {
+		return err
+	}
+	return r.j.write(func() error { return f.send(r.open(), "") })
+}
+
+// writeStarted writes the first frame, if begin has held it back.
+func (r *reply) writeStarted() error {
+	started := r.started
+	if r.started = nil; started == nil {
+		return nil
+	}
+	return r.write(*started)
+}
+
+// silence returns how long r may write nothing before heartbeat is due.
+func (r *reply) silence() time.Duration {
+	if r.started != nil {
+		return r.startDelay
+	}
+	return r.interval
+}
 
 // writeRaw writes raw output, which may stay in a buffer until flush. The first byte fixes the status.
 func (r *reply) writeRaw(data []byte) error {
@@ -170,7 +211,7 @@ func (r *reply) writeRaw(data []byte) error {
 
 // flush sends what was written of a stream.
 func (r *reply) flush() error {
-	if r.isRaw && !r.hasRaw { // A failure can still get its status.
+	if r.isRaw && !r.hasRaw || r.started != nil { // A failure can still get its status.
 		return nil
 	}
 	return r.j.write(http.NewResponseController(r.w).Flush)
@@ -185,6 +226,9 @@ func (r *reply) send(f Frame) error {
 // end writes a, as the last frame if the response is a stream, and otherwise as the whole response.
 func (r *reply) end(a *answer) {
 	r.stopHeartbeats()
+	if a.problem == nil || a.problem.Code != codeBadRequest {
+		_ = r.writeStarted() // The client is gone if it fails.
+	}
 	switch isResult := a.problem == nil && a.kind == ""; {
 	case r.hasRaw:
 		if r.isCut = a.problem != nil; a.kind == web.Bytes {

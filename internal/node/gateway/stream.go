@@ -183,7 +183,7 @@ func relay[Down, Up, Ret any](ctx context.Context, to *reply, s *cluster.Parent[
 		err = flush()
 	}
 	for err == nil { // Each round lasts until the next heartbeat is due.
-		beat, stop := context.WithTimeoutCause(ctx, to.interval, errHeartbeat)
+		beat, stop := context.WithTimeoutCause(ctx, to.silence(), errHeartbeat)
 		err = copyValues(beat, s, write, flush)
 		if err == nil {
 			// The endpoint may go on working after its stream has ended.
