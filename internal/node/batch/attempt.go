@@ -43,7 +43,7 @@ func (r *runner) attempt(ctx context.Context, a *attempt) {
 	}
 	path := filepath.Join(r.files.dir, fileName(r.cfg.Items[a.index].Text, a.key))
 	a.stdout.path, a.stderr.path = path+".out", path+".err"
-	job.Stdout, job.Stderr, job.TimeoutAtBegin = &a.stdout, &a.stderr, true
+	job.Stdout, job.Stderr, job.InBatch = &a.stdout, &a.stderr, true
 	isWaiting := false
 	stopWaiting := func() {
 		if isWaiting {
@@ -80,7 +80,7 @@ func (a *attempt) record(files *results, job *remote.Job) error {
 		fmt.Fprint(&a.stderr, cli.Text("tandem: "+problem))
 		a.stderr.size, a.stderr.held = size, held
 	}
-	if a.stderr.file == nil { // An earlier try may have left one.
+	if a.stderr.file == nil && !files.isNew { // An earlier command may have left one.
 		if err := os.Remove(a.stderr.path); !errors.Is(err, fs.ErrNotExist) {
 			a.stderr.err = cmp.Or(a.stderr.err, err)
 		}

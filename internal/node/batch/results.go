@@ -109,6 +109,7 @@ func (p progress) add(fields []string) {
 // results is the directory in which a batch keeps its progress and its logs. It is safe for concurrent use.
 type results struct {
 	dir              string
+	isNew            bool // No earlier command has used dir.
 	lock             io.Closer
 	progress, joblog *os.File
 }
@@ -116,7 +117,8 @@ type results struct {
 // openResults claims dir for this process. joblog is the path of the job log, or "" for one in dir. If again is set,
 // it forgets the progress so far.
 func openResults(dir, joblog string, again bool) (_ *results, err error) {
-	r := &results{dir: dir}
+	_, err = os.Stat(dir)
+	r := &results{dir: dir, isNew: errors.Is(err, fs.ErrNotExist)}
 	state, err := statedir.Open(dir)
 	if err == nil {
 		r.lock, err = state.File(progressFile).Lock()

@@ -70,7 +70,7 @@ func (e *execution) limit(ctx context.Context) (context.Context, context.CancelF
 		ctx, cancel = context.WithCancelCause(context.WithoutCancel(outer))
 		unwatch = context.AfterFunc(outer, func() { cancel(e.because(context.Cause(outer))) })
 	}
-	if !e.TimeoutAtBegin && !e.Queue {
+	if !e.InBatch && !e.Queue {
 		ctx, release = e.withTimeout(ctx)
 	}
 	return ctx, func() { unwatch(); release() }

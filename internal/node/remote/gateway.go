@@ -112,9 +112,9 @@ func (c viaGateway) ask(ctx context.Context, e *execution) error {
 	work, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	spec := e.spec
-	if e.TimeoutAtBegin && spec.Program != nil { // read starts the timer.
+	if e.InBatch && spec.Program != nil { // read starts the timer.
 		spec.Timeout = 0
-	} else if e.TimeoutAtBegin && e.Timeout > 0 {
+	} else if e.InBatch && e.Timeout > 0 {
 		e.deadline = time.Now().Add(e.Timeout)
 	}
 	ids, canceled := make(chan string, 1), make(chan struct{})
@@ -198,7 +198,7 @@ func (c viaGateway) read(ctx context.Context, e *execution, s *client.Stream, st
 				e.run = *f.Run
 				return nil
 			}
-			if e.TimeoutAtBegin && e.Timeout > 0 && e.spec.Program != nil {
+			if e.InBatch && e.Timeout > 0 && e.spec.Program != nil {
 				e.deadline = time.Now().Add(e.Timeout)
 				timers = append(timers, time.AfterFunc(e.Timeout, func() { stop(context.DeadlineExceeded) }))
 			}

@@ -64,14 +64,14 @@ type Job struct {
 	StdinIsJSON    bool      // Each line for an endpoint is a JSON value, not text.
 	Stdout, Stderr io.Writer
 
-	Timeout        time.Duration
-	TimeoutAtBegin bool          // The wait for a worker does not count for the timeout.
-	Kill           bool          // A cancel or the timeout leaves no time to clean up.
-	Unattended     time.Duration // If not zero, the job is a run.
-	Detach         bool          // Print the id of the run in place of its output.
-	Queue          bool          // The run gets its id at once, and waits for a worker in the cluster.
-	Label          string
-	Batch          identity.UUID
+	Timeout    time.Duration
+	InBatch    bool          // Many jobs for the same actor run at once. The wait for a worker does not count for the timeout.
+	Kill       bool          // A cancel or the timeout leaves no time to clean up.
+	Unattended time.Duration // If not zero, the job is a run.
+	Detach     bool          // Print the id of the run in place of its output.
+	Queue      bool          // The run gets its id at once, and waits for a worker in the cluster.
+	Label      string
+	Batch      identity.UUID
 
 	// Note gets a line for the user if the job waits long for a worker. It must not block, and may be nil.
 	Note func(line string)
