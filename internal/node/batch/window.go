@@ -1,10 +1,12 @@
 package batch
 
-// Without -j, a window begins with firstJobs. It grows to blindJobs, or further if there are that many workers.
-const (
-	firstJobs = 4
-	blindJobs = 256
-)
+import "cmp"
+
+// firstJobs is the size with which a window begins, unless the user has chosen one.
+const firstJobs = 4
+
+// blindJobs is how far a window grows while no job has had to wait, as with actors that are not pools.
+const blindJobs = 1000
 
 // MaxJobs is the most jobs that a user may ask for at once.
 const MaxJobs = 10_000
@@ -73,12 +75,9 @@ func (w *window) tick() {
 	if w.isPaused = false; w.active < w.limit || w.waiting > 0 {
 		return
 	}
-	step, most := w.limit, w.most
+	step := w.limit
 	if w.wasRefused || w.workers > 0 {
 		step = max(1, w.limit/8)
 	}
-	if most == 0 {
-		most = max(blindJobs, 2*w.workers)
-	}
-	w.limit = min(w.limit+step, most)
+	w.limit = min(w.limit+step, cmp.Or(w.most, max(blindJobs, 2*w.workers)))
 }
