@@ -47,6 +47,7 @@ func (s subjects) locate() string                  { return s.prefix + "api.loca
 func (s subjects) owned() string                   { return s.prefix + "api.owned" }
 func (s subjects) runs() string                    { return s.prefix + "api.runs" }
 func (s subjects) history() string                 { return s.prefix + "api.history" }
+func (s subjects) explain() string                 { return s.prefix + "api.explain" }
 func (s subjects) votes(node identity.UUID) string { return s.prefix + "n." + node.String() + ".votes" }
 func (s subjects) batches(node string) string      { return s.prefix + "events." + node }
 func (s subjects) fetch(node identity.UUID) string {

@@ -268,6 +268,9 @@ func (r *registrar) start(ctx context.Context) (err error) {
 		Tokens: r.keys.clients(), Sessions: r.keys.browsers(), Public: !address.IsLoopback(r.listener.Addr().String()),
 		Ready: r.isReady, Probe: r.probe, Certificate: r.certificate, Version: r.cfg.Version, Logger: r.cfg.Logger,
 	})
+	if _, err := r.journal.ServeExplanations(r.http.Explain); err != nil { // It serves until its bus closes.
+		return err
+	}
 	r.served = make(chan error, 1)
 	listener := r.listener
 	if c := r.keys.encrypted().Server(); c != nil {

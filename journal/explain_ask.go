@@ -1,0 +1,85 @@
+package journal
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/tandem-actors/tandem/fault"
+)
+
+// maxExplains is how many explanations a registrar works on at a time for nodes.
+const maxExplains = 4
+
+// An explainAnswer answers the question of a node about an id.
+type explainAnswer struct {
+	Explanation []byte `cbor:"1,keyasint,omitempty"` // JSON, or nothing after a failure.
+	Failure     string `cbor:"2,keyasint,omitempty"`
+	IsAmbiguous bool   `cbor:"3,keyasint,omitempty"`
+}
+
+// ServeExplanations answers the questions of [Node.Explain] with explain until stop is called. An error of explain that
+// matches [fault.ErrMisuse] says that the id is ambiguous, and any other that it is unknown.
+func (c *Collector) ServeExplanations(explain func(id string) (*Explanation, error)) (stop func(), err error) {
+	return serveSearches(c.cfg.Bus, c.subjects.explain(), maxExplains, func(data []byte) []byte {
+		var id string
+		if decoder.Unmarshal(data, &id) != nil || !IsID(id) {
+			return nil
+		}
+		x, err := explain(id)
+		for err == nil {
+			var text []byte
+			if text, err = json.Marshal(x); err != nil {
+				break
+			}
+			if answer := must(encoder.Marshal(explainAnswer{Explanation: text})); len(answer) <= c.cfg.Bus.MaxPayload() || len(x.Path)+len(x.Others) == 0 {
+				return answer
+			}
+			x.Path, x.Others = x.Path[:len(x.Path)/2], x.Others[:len(x.Others)/2] // The counts still say how many there are.
+		}
+		return must(encoder.Marshal(explainAnswer{Failure: err.Error(), IsAmbiguous: errors.Is(err, fault.ErrMisuse)}))
+	})
+}
+
+// Explain asks a registrar who has stopped what has that id; see the function [Explain]. The error matches
+// [fault.ErrNotFound] if nothing is known of id, [fault.ErrMisuse] if it is no id or several things have it, and
+// [fault.ErrUnreachable] if no registrar answers. Those of earlier releases do not.
+func (n *Node) Explain(ctx context.Context, id string) (*Explanation, error) {
+	if !IsID(id) {
+		return nil, &answerError{fmt.Sprintf("%.64q is not an id", id), fault.ErrMisuse}
+	}
+	var a explainAnswer
+	x := new(Explanation)
+	switch err := n.askPatiently(ctx, n.subjects.explain(), id, &a); {
+	case err != nil && ctx.Err() != nil:
+		return nil, context.Cause(ctx)
+	case err != nil:
+		return nil, &answerError{"no registrar answers that explains ids to nodes; those of earlier releases do not: " + err.Error(), fault.ErrUnreachable}
+	case a.IsAmbiguous:
+		return nil, &answerError{a.Failure, fault.ErrMisuse}
+	case a.Failure != "":
+		return nil, &answerError{a.Failure, fault.ErrNotFound}
+	}
+	if err := json.Unmarshal(a.Explanation, x); err != nil {
+		return nil, fmt.Errorf("the explanation of a registrar: %w", err)
+	}
+	// Lines trusts the depths of the steps.
+	for i, s := range x.Path {
+		if s.Depth < 0 || s.Depth > i {
+			return nil, fmt.Errorf("the explanation of a registrar: step %d has the depth %d", i, s.Depth)
+		}
+	}
+	return x, nil
+}
+
+// An answerError has a text of its own, and matches a standard error.
+type answerError struct {
+	text string
+	kind error
+}
+
+func (e *answerError) Error() string { return e.text }
+
+// Unwrap returns the standard error.
+func (e *answerError) Unwrap() error { return e.kind }
