@@ -66,9 +66,11 @@ var routeAccess = map[string]access{
 	"POST /v1/exec/{name}":              {"call", "call"},
 	"DELETE /v1/actors/{name}":          {"cancel", "cancel"},
 	"GET /v1/contexts":                  {"observe call", "observe"},
+	"POST /v1/contexts":                 {"call", "call"},
 	"DELETE /v1/contexts":               {"cancel call", "cancel"},
 	"DELETE /v1/contexts/{id}":          {"cancel call", "cancel"},
 	"POST /v1/contexts/{id}/messages":   {"call", ""},
+	"GET /v1/explain/{id}":              {"observe call", "observe"},
 	"GET /v1/runs":                      {"observe call", "observe"},
 	"GET /v1/runs/{id}":                 {"observe call", "observe"},
 	"DELETE /v1/runs/{id}":              {"cancel call", "cancel"},
@@ -106,8 +108,16 @@ func TestAccess_everyRouteWithEveryScope(t *testing.T) {
 // tryRoute has v use a route on fresh work of alice, and checks that only an allowed request has an effect.
 func (w *world) tryRoute(through *world, route string, v visitor, want bool) {
 	w.Helper()
+	if route == "POST /v1/contexts" && want { // Its answer has no end.
+		held := through.open(pathContexts, "", v.headers()...)
+		defer held.resp.Body.Close()
+		if f := held.next(); f.Type != frameStarted {
+			w.Errorf("%s by %v begins with %+v", route, v, f)
+		}
+		return
+	}
 	var run, id string
-	if strings.Contains(route, pathRuns+"/") {
+	if strings.Contains(route, pathRuns+"/") || strings.Contains(route, pathExplain) {
 		run = w.detach("repeat", "0", alice.headers()...)
 		id = strings.TrimPrefix(run, pathRuns+"/")
 		defer w.expect(200, "", "DELETE "+run, "", alice.headers()...)
@@ -132,7 +142,9 @@ func (w *world) tryRoute(through *world, route string, v visitor, want bool) {
 	} else if path == "/v1/exec/sh" {
 		body = `{"args": ["args"]}`
 	}
-	path += map[string]string{pathContexts: "?by=alice", pathRuns: "?by=alice", run + "/events": "?follow=false"}[path]
+	if method != "POST" {
+		path += map[string]string{pathContexts: "?by=alice", pathRuns: "?by=alice", run + "/events": "?follow=false"}[path]
+	}
 	resp, got := through.do(method, path, body, v.headers(session...)...)
 	refusal := map[bool]int{false: 403, true: 401}[v.scope == "unknown"]
 	if want && resp.StatusCode != 200 || !want && resp.StatusCode != refusal {

@@ -40,6 +40,7 @@ type Options struct {
 	Prefer     string `header:"Prefer" doc:"wait=10 gives the work 10 seconds. Of this and the next two headers, the shortest time counts. respond-async starts a run, and answers with 202 as soon as the work has begun; wait is then ignored."`
 	Timeout    string `header:"X-Request-Timeout" doc:"How long the work may take, like 2.5s."`
 	GRPC       string `header:"Grpc-Timeout" doc:"How long the work may take, in the format of gRPC: 500m is 500 ms."`
+	Kill       bool   `header:"X-Tandem-Kill" doc:"When the time is up, kill the processes of the work at once, without time to clean up."`
 	Parent     string `header:"Traceparent" doc:"The trace that the work belongs to (W3C Trace Context)."`
 	Unattended string `header:"X-Tandem-Unattended" doc:"Makes the work a run, which goes on for so long while nobody is attached: like 30s, or forever. The answer is a stream."`
 	Job        string `header:"X-Tandem-Parent" doc:"The job that sends the request, as JOB_ID@NODE. If that job is canceled, so is this work, with the same cause."`
@@ -136,7 +137,9 @@ func (g *Gateway) register(api huma.API) {
 		return g.sendResponse(in.Messages, func(ctx context.Context) (upload.Work, error) { return g.findWork(ctx, in.ID) })
 	})
 	g.registerExec(api)
+	g.registerHold(api)
 	g.registerRuns(api)
+	g.registerExplain(api)
 	describeMCP(api)
 	huma.Register(api, operation("livez", http.MethodGet, "/livez", "Whether the process works, even without its cluster"),
 		func(context.Context, *struct{}) (*output[web.Health], error) {

@@ -170,7 +170,7 @@ func checksScopes(r *http.Request) bool {
 	if r.URL.Path == pathContexts || r.Method == http.MethodDelete && strings.HasPrefix(r.URL.Path, pathContexts+"/") {
 		return true
 	}
-	return r.URL.Path == pathMCP || r.URL.Path == pathRuns || strings.HasPrefix(r.URL.Path, pathRuns+"/")
+	return strings.HasPrefix(r.URL.Path, pathExplain) || r.URL.Path == pathMCP || r.URL.Path == pathRuns || strings.HasPrefix(r.URL.Path, pathRuns+"/")
 }
 
 // closeWhenStopping returns h, but closes connections while the node leaves its cluster.

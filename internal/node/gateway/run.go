@@ -97,7 +97,7 @@ func (in *runInput) wanted() string {
 
 // spec describes the work of in. arg is its argument, and timeout may be zero.
 func (in *runInput) spec(arg []byte, timeout time.Duration) runs.Spec {
-	spec := runs.Spec{Endpoint: in.Endpoint, Arg: arg, Unattended: in.unattended, Timeout: timeout}
+	spec := runs.Spec{Endpoint: in.Endpoint, Arg: arg, Unattended: in.unattended, Timeout: timeout, Kill: in.Kill}
 	if p := in.program; p != nil {
 		spec.Endpoint, spec.Arg, spec.Program, spec.NoInput = cmp.Or(in.Endpoint, defaultEndpoint), nil, p.execArgs(), !p.takesInput()
 	}
@@ -255,7 +255,7 @@ func forRepeats(a *answer) *answer {
 // dispatch finds an actor that accepts the work, and runs the endpoint in the way that the request asks for: as a run,
 // with a binary body, or with JSON. wait is the timeout of the request, or zero.
 func (g *Gateway) dispatch(to *reply, n *cluster.Node, j *job, in *runInput, arg []byte, wait time.Duration) (a *answer, mayHaveRun bool) {
-	streaming, stop := withTimeout(j.ctx, wait) // MaxWait does not limit a stream.
+	streaming, stop := in.withTimeout(j.ctx, wait) // MaxWait does not limit a stream.
 	defer stop()
 	ctx, stop := withTimeout(streaming, g.cfg.MaxWait)
 	defer stop()
@@ -311,6 +311,14 @@ func (g *Gateway) runJSON(ctx, streaming context.Context, to *reply, p *cluster.
 		return nil, err
 	})
 	return cmp.Or(streamed, &answer{body: ret}), err
+}
+
+// withTimeout returns the ctx for work that the client has given d, which may be zero.
+func (o *Options) withTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+	if o.Kill && d > 0 {
+		return context.WithTimeoutCause(ctx, d, cluster.Kill(context.DeadlineExceeded))
+	}
+	return withTimeout(ctx, d)
 }
 
 // withTimeout is [context.WithTimeout], but sets no timeout if d is zero.

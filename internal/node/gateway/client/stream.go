@@ -20,7 +20,7 @@ import (
 )
 
 // accept asks for frames with raw bytes. Gateways of earlier releases answer with lines of JSON.
-const accept = "application/vnd.tandem.frames, " + web.Lines + ";q=0.9"
+const accept = web.Frames + ", " + web.Lines + ";q=0.9"
 
 // A stream counts as cut off after this many checks without a byte, although gateways send a heartbeat every 3 seconds.
 // A single timer would also fire when this process was suspended.
@@ -77,6 +77,7 @@ func (c *Client) stream(ctx context.Context, r request) (*Stream, error) {
 	})
 	s.timer.Reset(silenceStep) // Only now may the function use s.timer.
 	r.header.Set("Accept", accept)
+	r.header.Set("X-Tandem-Max-Pause", "1h") // The output may go to a pager.
 	resp, err := c.send(ctx, r)
 	if err == nil && !strings.Contains(accept, mediaType(resp)) {
 		_ = resp.Body.Close() // Nothing was written.

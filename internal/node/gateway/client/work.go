@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"net/http"
 	"net/url"
 	"slices"
@@ -31,6 +30,11 @@ func (c *Client) WorkFor(p Parent) { c.parent = p }
 // Open has an actor of that name do what spec says. The work is a run if spec.Unattended is not zero.
 func (c *Client) Open(ctx context.Context, actor string, spec runs.Spec) (*Stream, error) {
 	return c.stream(ctx, c.work(actor, spec))
+}
+
+// Hold opens a context that does nothing until it is canceled, as by a cancel of all work of its owner.
+func (c *Client) Hold(ctx context.Context) (*Stream, error) {
+	return c.stream(ctx, request{method: http.MethodPost, path: "/v1/contexts", header: http.Header{}})
 }
 
 // Queue adds a run that waits for a worker, and returns it at once.
@@ -92,18 +96,9 @@ func segment(name string) string {
 // program returns the body of the request for the program of spec.
 func program(spec runs.Spec) []byte {
 	p := spec.Program
-	body := struct {
-		Args   []string          `json:"args,omitempty"`
-		Base64 [][]byte          `json:"args_base64,omitempty"`
-		Input  bool              `json:"input,omitempty"`
-		Merge  bool              `json:"merge,omitempty"`
-		Env    map[string]string `json:"env,omitempty"`
-		Dir    string            `json:"dir,omitempty"`
-		Files  bool              `json:"files,omitempty"`
-		Fetch  []string          `json:"fetch,omitempty"`
-	}{Input: !spec.NoInput, Merge: p.Merge, Env: p.Env, Dir: p.Dir, Files: p.Files, Fetch: p.Fetch}
+	body := gateway.Program{Input: !spec.NoInput, Merge: p.Merge, Env: p.Env, Dir: p.Dir, Files: p.Files, Fetch: p.Fetch}
 	if slices.ContainsFunc(p.Args, func(arg []byte) bool { return !utf8.Valid(arg) }) {
-		body.Base64 = p.Args
+		body.ArgsBase64 = p.Args
 	} else {
 		for _, arg := range p.Args {
 			body.Args = append(body.Args, string(arg))
@@ -143,7 +138,7 @@ func (c *Client) Run(ctx context.Context, id string) (run journal.Run, err error
 
 // Limits of a list: how many runs a Client asks for at once, and how long it waits for them.
 const (
-	maxPage     = 1000
+	maxPage     = 10_000
 	pageTimeout = 30 * time.Second
 )
 
@@ -153,9 +148,6 @@ func (c *Client) Runs(ctx context.Context, q journal.RunQuery) (journal.RunList,
 		ctx, stop := context.WithTimeout(ctx, pageTimeout)
 		defer stop()
 		err = c.call(ctx, request{method: http.MethodGet, path: "/v1/runs", query: queryOfRuns(&q)}, &page)
-		if slices.ContainsFunc(page.Runs, func(r journal.Run) bool { return !q.Selects(&r) }) {
-			return journal.RunList{}, errors.New("this gateway is of an earlier release, which filters runs only by --by and --active, and lists at most 1000")
-		}
 		return page, err
 	})
 }
@@ -176,6 +168,12 @@ func queryOfRuns(q *journal.RunQuery) url.Values {
 	set("since", q.Since.Format(time.RFC3339Nano), !q.Since.IsZero())
 	set("until", q.Until.Format(time.RFC3339Nano), !q.Until.IsZero())
 	return query
+}
+
+// Explain says who has stopped what has that id.
+func (c *Client) Explain(ctx context.Context, id string) (*journal.Explanation, error) {
+	x := new(journal.Explanation)
+	return x, c.call(ctx, request{method: http.MethodGet, path: "/v1/explain/" + segment(id)}, x)
 }
 
 // Events returns the output of a run.
