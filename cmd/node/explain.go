@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"os"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,6 +16,9 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
+// askTimeout is the default of --timeout.
+const askTimeout = 5 * time.Second
+
 // An asker holds the flags of commands that query a registrar.
 type asker struct {
 	addrs   []string
@@ -24,7 +28,7 @@ type asker struct {
 
 func addAsker(cmd *cobra.Command) *asker {
 	a := new(asker)
-	a.bearer = asking.AddFlags(cmd, &a.addrs, &a.timeout, 5*time.Second)
+	a.bearer = asking.AddFlags(cmd, &a.addrs, &a.timeout, askTimeout)
 	return a
 }
 
@@ -63,25 +67,65 @@ output has a link to the trace.`,
   node explain 3f2a91c4 -o json | jq -r .canceller.name`,
 		Args: cli.Args("ID"),
 	}
-	a, out := addAsker(cmd), cli.AddOutput(cmd)
+	c, out := addConnection(cmd), cli.AddOutput(cmd)
+	cmd.Long += ` It asks a registrar instead if it has --registrar,
+or if it has none of these flags and $REGISTRAR_ADDR is set, or if nothing is set.`
+	a := &asker{bearer: c.bearer}
+	asking.AddAddress(cmd, &a.addrs, &a.timeout, askTimeout)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !journal.IsID(args[0]) {
 			return cli.Errorf(cli.Usage, "give at least its last six digits", "%.64q is not an id", args[0])
 		}
-		c, err := a.client()
+		x, err := explain(cmd, c, a, args[0])
 		if err != nil {
 			return err
-		}
-		defer c.Close()
-		ctx, stop := context.WithTimeout(cmd.Context(), a.timeout)
-		defer stop()
-		x, err := c.Explain(ctx, args[0])
-		if err != nil {
-			return failure(err)
 		}
 		return out.Print(cmd.OutOrStdout(), explained(x))
 	}
 	return cmd
+}
+
+// explain gets the explanation of id in the way that the flags and variables choose.
+func explain(cmd *cobra.Command, c *connection, a *asker, id string) (x httpapi.Explained, err error) {
+	given := cmd.Flags().Changed
+	hasFlag := given("join") || given("gateway")
+	switch {
+	case hasFlag && given("registrar"):
+		return x, cli.Errorf(cli.Usage, "leave out one of them", "both --registrar and --join or --gateway")
+	case a.timeout <= 0, given("registrar"):
+		return a.explain(cmd.Context(), id)
+	case !hasFlag && (os.Getenv(asking.AddrVar) != "" || c.gateway == "" && (given("token-file") || os.Getenv(clusterVar) == "")):
+		return a.explain(cmd.Context(), id)
+	}
+	err = c.withCluster(cmd, "node-explain", func(ctx context.Context, to remote.Cluster) error {
+		ctx, stop := context.WithTimeout(ctx, a.timeout)
+		defer stop()
+		found, err := to.Explain(ctx, id)
+		if err == nil {
+			x.API, x.Explanation = cli.API, *found
+		}
+		return err
+	})
+	// Earlier releases ignored $TANDEM_CLUSTER here, and asked the registrar on this machine. That still works.
+	if usesGateway, _ := c.usesGateway(cmd); err != nil && !hasFlag && !usesGateway && cli.CodeOf(err) != cli.NotFound {
+		if x, failure := a.explain(cmd.Context(), id); failure == nil || cli.CodeOf(failure) != cli.Unreachable {
+			return x, failure
+		}
+	}
+	return x, err
+}
+
+// explain asks a registrar about id.
+func (a *asker) explain(ctx context.Context, id string) (x httpapi.Explained, err error) {
+	c, err := a.client()
+	if err != nil {
+		return x, err
+	}
+	defer c.Close()
+	ctx, stop := context.WithTimeout(ctx, a.timeout)
+	defer stop()
+	x, err = c.Explain(ctx, id)
+	return x, failure(err)
 }
 
 // An explained is a registrar's explanation, with the methods that package cli needs to print it.

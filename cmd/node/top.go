@@ -48,8 +48,10 @@ terminal, it is printed once.
 		}
 		defer c.Close()
 		first, err := a.fetch(cmd.Context(), c, true)
-		if err != nil {
-			return failure(err)
+		if err = failure(err); err != nil && cli.CodeOf(err) == cli.Unreachable && os.Getenv(gatewayVar) != "" {
+			return cli.WithHint(err, "this command cannot use $"+gatewayVar+", but node runs --active can")
+		} else if err != nil {
+			return err
 		}
 		in, inIsFile := cmd.InOrStdin().(*os.File)
 		out, outIsFile := cmd.OutOrStdout().(*os.File)

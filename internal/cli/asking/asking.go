@@ -19,14 +19,22 @@ import (
 
 const defaultAddr = "http://127.0.0.1:8400"
 
+// AddrVar is the environment variable with the addresses of registrars.
+const AddrVar = "REGISTRAR_ADDR"
+
 // AddFlags adds the flags --registrar and --timeout to cmd, and those of [cli.AddToken]. standard is the default of
 // --timeout.
 func AddFlags(cmd *cobra.Command, addrs *[]string, timeout *time.Duration, standard time.Duration) *cli.Bearer {
-	cmd.Flags().StringSliceVar(addrs, "registrar", strings.Split(cmp.Or(os.Getenv("REGISTRAR_ADDR"), defaultAddr), ","),
+	AddAddress(cmd, addrs, timeout, standard)
+	return cli.AddToken(cmd)
+}
+
+// AddAddress is [AddFlags] for a command that has the flags for tokens already.
+func AddAddress(cmd *cobra.Command, addrs *[]string, timeout *time.Duration, standard time.Duration) {
+	cmd.Flags().StringSliceVar(addrs, "registrar", strings.Split(cmp.Or(os.Getenv(AddrVar), defaultAddr), ","),
 		"URLs of registrars, tried in turn; also $REGISTRAR_ADDR")
 	cli.HideLogin(cmd, "registrar")
 	cmd.Flags().DurationVar(timeout, "timeout", standard, "how long to wait for an answer")
-	return cli.AddToken(cmd)
 }
 
 // Client returns a client for the registrars at addrs, or a usage error if a flag is invalid.

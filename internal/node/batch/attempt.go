@@ -60,7 +60,7 @@ func (r *runner) attempt(ctx context.Context, a *attempt) {
 	a.run(ctx, r.cluster, job)
 	stopWaiting()
 	if a.result.Refusal == remote.NotRefused && (!a.isCanceled || a.result.ID != identity.UUID{}) {
-		a.broken = a.record(r.files, &job)
+		a.broken = a.record(r.files, r.cfg.describe(&job))
 	}
 }
 
@@ -71,7 +71,7 @@ func (a *attempt) run(ctx context.Context, c remote.Cluster, job remote.Job) {
 }
 
 // record completes the logs of a job that has ended. Its success comes last, so a job that is skipped has its logs.
-func (a *attempt) record(files *results, job *remote.Job) error {
+func (a *attempt) record(files *results, command string) error {
 	if a.result.Stack != "" {
 		fmt.Fprint(&a.stderr, cli.Text(a.result.Stack))
 	}
@@ -98,7 +98,7 @@ func (a *attempt) record(files *results, job *remote.Job) error {
 		status, signal = 0, status-128
 	}
 	_, err := fmt.Fprintf(files.joblog, "%d\t%s\t%.3f\t%10.3f\t0\t%d\t%d\t%d\t%s\n", a.index+1, cli.Quote(cmp.Or(a.result.Node, ":")),
-		float64(a.begun.UnixMilli())/1000, time.Since(a.begun).Seconds(), a.stdout.size, status, signal, describe(job))
+		float64(a.begun.UnixMilli())/1000, time.Since(a.begun).Seconds(), a.stdout.size, status, signal, command)
 	if err != nil || a.status() != cli.OK {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"io"
 	"slices"
 	"strconv"
+	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/cli"
@@ -53,7 +54,11 @@ func New(cfg Config) (*Batch, error) {
 	for i, item := range cfg.Items {
 		job, err := cfg.fill(input{item.Text, i + 1})
 		if err != nil {
-			return nil, cli.Errorf(cli.Usage, HintJSON, "line %d, %.100q: %w", item.Line, item.Text, err)
+			hint := "save the list as UTF-8"
+			if utf8.ValidString(item.Text) {
+				hint = hintJSON
+			}
+			return nil, cli.Errorf(cli.Usage, hint, "line %d, %.100q: %w", item.Line, item.Text, err)
 		}
 		k := keyOf(&job)
 		if seen[k]++; seen[k] > 1 { // Each copy of a line is a job of its own.
@@ -85,7 +90,7 @@ func (b *Batch) DryRun() error {
 			skipped++
 			continue
 		}
-		fmt.Fprintln(out, "node exec", describe(new(b.job(t))))
+		fmt.Fprintln(out, "node exec", b.cfg.describe(new(b.job(t))))
 	}
 	if err := out.Flush(); err != nil {
 		return fmt.Errorf("print: %w", err)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -144,8 +145,8 @@ type Template struct {
 	JSON string     // If not empty, the argument of an endpoint, with placeholders.
 }
 
-// HintJSON explains placeholders in JSON.
-const HintJSON = `in --json, "{}" is the line as text, {} is the line as JSON, and { } is an empty object`
+// hintJSON explains placeholders in JSON.
+const hintJSON = `in --json, "{}" is the line as text, {} is the line as JSON, and { } is an empty object`
 
 // Check returns a usage error if t cannot make a job of any line.
 func (t *Template) Check() error {
@@ -153,10 +154,10 @@ func (t *Template) Check() error {
 		return nil
 	}
 	if _, err := (input{"1", 1}).fillJSON(t.JSON); err != nil {
-		return cli.Errorf(cli.Usage, HintJSON, "--json %.100q: %w", t.JSON, err)
+		return cli.Errorf(cli.Usage, hintJSON, "--json %.100q: %w", t.JSON, err)
 	}
 	if !hasPlaceholder(t.JSON) {
-		return cli.Errorf(cli.Usage, HintJSON, "--json %.100q has no placeholder, so all jobs would be the same", t.JSON)
+		return cli.Errorf(cli.Usage, hintJSON, "--json %.100q has no placeholder, so all jobs would be the same", t.JSON)
 	}
 	return nil
 }
@@ -168,19 +169,34 @@ func (t *Template) fill(in input) (job remote.Job, err error) {
 		job.JSON, err = in.fillJSON(t.JSON)
 		return job, err
 	}
-	job.Program, job.Args = true, in.fillAll(job.Args, nil)
-	if !slices.ContainsFunc(t.Job.Args, hasPlaceholder) {
+	job.Program, job.Args, job.Dir, job.Into = true, in.fillAll(job.Args, nil), in.fill(job.Dir, nil), in.fill(job.Into, nil)
+	job.Send, job.Exclude, job.Fetch = in.fillAll(job.Send, nil), in.fillAll(job.Exclude, literal), in.fillAll(job.Fetch, literal)
+	hasLine := hasPlaceholder(t.Job.Dir) || slices.ContainsFunc(t.Job.Args, hasPlaceholder)
+	job.Env = maps.Clone(job.Env)
+	for name, text := range t.Job.Env {
+		hasLine = hasLine || hasPlaceholder(text)
+		if job.Env[name] = in.fill(text, nil); !utf8.ValidString(job.Env[name]) {
+			return job, errors.New("not valid UTF-8, which --env needs")
+		}
+	}
+	if !hasLine {
 		job.Args = append(job.Args, in.line)
 	}
 	return job, nil
 }
+
+// wildcards escapes the characters that have a meaning in a pattern.
+var wildcards = strings.NewReplacer("*", "[*]", "?", "[?]", "[", "[[]", `\`, `\\`)
+
+// literal returns the pattern that matches only path.
+func literal(path string) string { return wildcards.Replace(filepath.ToSlash(path)) }
 
 // A key identifies a job by all that it is told to do.
 type key [16]byte
 
 // keyOf returns the key of job.
 func keyOf(job *remote.Job) key {
-	return hash([]string{job.Actor, job.Endpoint, string(job.JSON)}, job.Args)
+	return hash([]string{job.Actor, job.Endpoint, string(job.JSON), job.Dir, job.Into}, job.Args, variables(job.Env), job.Send, job.Exclude, job.Fetch)
 }
 
 // hash returns a key that differs for lists that differ in any way.
@@ -204,12 +220,31 @@ func variables(env map[string]string) (list []string) {
 	return list
 }
 
-// describe returns the arguments of node exec that would run job by itself, quoted for a shell.
-func describe(job *remote.Job) string {
+// describe returns the arguments of node exec that would run job by itself, quoted for a shell. It shows the value
+// of a variable only if the line is a part of it, because others may be secrets.
+func (t *Template) describe(job *remote.Job) string {
 	words := []string{job.Actor}
 	if job.Endpoint != "" {
 		words[0] += "/" + job.Endpoint
 	}
+	add := func(flag string, values ...string) {
+		for _, text := range values {
+			if text != "" {
+				words = append(words, flag, text)
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(job.Env)) {
+		if job.Env[name] != t.Job.Env[name] {
+			name += "=" + job.Env[name]
+		}
+		add("--env", name)
+	}
+	add("--dir", job.Dir)
+	add("--send", job.Send...)
+	add("--exclude", job.Exclude...)
+	add("--fetch", job.Fetch...)
+	add("--into", job.Into)
 	if job.JSON != nil {
 		return cli.Quote(append(words, "--json", string(job.JSON))...)
 	}

@@ -41,6 +41,17 @@ func TestFill_appendsTheLineUnlessItHasAPlace(t *testing.T) {
 	}
 }
 
+func TestFill_reachesPathsAndVariables(t *testing.T) {
+	template := Template{Job: remote.Job{
+		Actor: "a", Env: map[string]string{"N": "{#}", "SECRET": "x"}, Send: []string{"{}"}, Fetch: []string{"{.}.*"}, Into: "{//}",
+	}}
+	job, err := template.fill(input{"d/[1]*.c", 2})
+	want := `a --env N=2 --env SECRET --send 'd/[1]*.c' --fetch 'd/[[]1][*].*' --into d --`
+	if got := template.describe(&job); err != nil || got != want {
+		t.Errorf("%s, %v", got, err)
+	}
+}
+
 func TestFillJSON_neverChangesTheStructure(t *testing.T) {
 	for _, tt := range []struct{ template, line, want string }{
 		{`{"f": "in/{}", "n": {#}, "o": { }}`, `a","b":"\`, `{"f":"in/a\",\"b\":\"\\","n":3,"o":{}}`},
@@ -67,6 +78,13 @@ func TestKeyOf_differsForEveryChangeOfTheCommand(t *testing.T) {
 		{Actor: "a", Args: []string{"x y"}},
 		{Actor: "a", Args: []string{"x", "y"}},
 		{Actor: "a", Args: []string{"xy", ""}},
+		{Actor: "a", Env: map[string]string{"x": "1"}},
+		{Actor: "a", Env: map[string]string{"x": "2"}},
+		{Actor: "a", Dir: "x"},
+		{Actor: "a", Into: "x"},
+		{Actor: "a", Send: []string{"x"}},
+		{Actor: "a", Exclude: []string{"x"}},
+		{Actor: "a", Fetch: []string{"x"}},
 	} {
 		if j, ok := seen[keyOf(&job)]; ok {
 			t.Errorf("jobs %d and %d have the same key", j, i)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -24,6 +25,8 @@ const (
 	answerTimeout = 30 * time.Second
 	// idTimeout is how long a cancel waits for the id of its work. Then it closes the connection instead.
 	idTimeout = 5 * time.Second
+	// holdPause is how long a group waits before it holds another context, after a gateway has ended one.
+	holdPause = time.Second
 )
 
 // viaGateway is a [Cluster] that the command reaches through a gateway.
@@ -32,9 +35,46 @@ type viaGateway struct{ gw *client.Client }
 // Through returns the cluster behind gw. Jobs run in the name that its token proves.
 func Through(gw *client.Client) Cluster { return viaGateway{gw} }
 
+// A waveError is the cause with which all jobs of a group are canceled.
+type waveError struct {
+	error
+	wave identity.UUID
+}
+
+// Unwrap returns why the group was canceled.
+func (e waveError) Unwrap() error { return e.error }
+
+// Group also holds a context at the gateway, so that a cancel of all work of the owner ends the group.
 func (c viaGateway) Group(ctx context.Context, id identity.UUID) (context.Context, func()) {
-	ctx, _, release := oneWave(ctx, identity.ActorID{}, id)
-	return ctx, release
+	group, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	unwatch := context.AfterFunc(ctx, func() { cancel(waveError{context.Cause(ctx), id}) })
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		// If this fails, the jobs fail in the same way, or the gateway is of an earlier release.
+		for again := true; again; again = sleep.For(group, holdPause) == nil {
+			if err := c.hold(group); hasCode(err, "canceled") {
+				cancel(waveError{err, id})
+			}
+		}
+	})
+	return group, func() { unwatch(); cancel(nil); wg.Wait() }
+}
+
+// hold holds a context at the gateway, and returns how it has ended.
+func (c viaGateway) hold(ctx context.Context) error {
+	s, err := c.gw.Hold(ctx)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	for {
+		if f, err := s.Next(); err != nil || f.Type == "end" {
+			if f.Problem != nil {
+				return f.Problem
+			}
+			return err
+		}
+	}
 }
 
 func (c viaGateway) execute(ctx context.Context, e *execution) error {
@@ -149,8 +189,8 @@ func (c viaGateway) ask(ctx context.Context, e *execution) error {
 // cancel cancels the work whose id arrives on ids. If it cannot, it calls abort, which closes the connection.
 func (c viaGateway) cancel(ctx context.Context, e *execution, ids <-chan string, cause error, abort context.CancelCauseFunc) {
 	why := gateway.Why{Reason: cause.Error(), Kill: e.Kill}
-	if wave, ok := errors.AsType[*cluster.Canceled](cause); ok {
-		why.Reason, why.Wave = wave.Reason(), wave.Wave.String()
+	if group, ok := errors.AsType[waveError](cause); ok {
+		why.Wave = group.wave.String()
 	}
 	select {
 	case <-ctx.Done():
@@ -160,8 +200,8 @@ func (c viaGateway) cancel(ctx context.Context, e *execution, ids <-chan string,
 		var err error
 		if e.Unattended > 0 {
 			_, err = c.gw.CancelRun(ctx, id, why)
-		} else {
-			_, err = c.gw.CancelID(ctx, id, why)
+		} else if _, err = c.gw.CancelID(ctx, id, why); isUnknownParameter(err) {
+			_, err = c.gw.CancelID(ctx, id, gateway.Why{Reason: why.Reason})
 		}
 		if err != nil && ctx.Err() == nil && GatewayCode(err) != cli.NotFound { // Otherwise the work has ended.
 			e.note(cli.Text(fmt.Sprintf("the cancel was not confirmed: %v", err)))
@@ -299,7 +339,7 @@ func (c viaGateway) post(ctx context.Context, id string, isRun bool, m client.Me
 		switch err := c.gw.Send(ctx, id, isRun, m); {
 		case hasCode(err, "no-stream"), hasCode(err, "context-not-found"):
 			return runs.ErrNoInput
-		case !hasCode(err, "busy") || refusalOf(err) != Busy:
+		case !hasCode(err, "busy"):
 			return explainRead(cmp.Or(context.Cause(ctx), err))
 		}
 		if err := sleep.For(ctx, time.Second); err != nil {

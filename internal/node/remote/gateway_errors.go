@@ -42,6 +42,9 @@ func ExplainGateway(err error) error {
 	if !ok {
 		return err
 	}
+	if isUnknownParameter(err) {
+		return cli.Errorf(cli.Failed, "upgrade the gateway, or use --join", "this gateway is of an earlier release, which does not know a part of this request: %w", err)
+	}
 	hint := p.Hint
 	switch p.Code {
 	case "token":
@@ -68,6 +71,12 @@ func hasCode(err error, code string) bool {
 	return ok && p.Code == code
 }
 
+// isUnknownParameter reports whether a gateway has refused a request for a query parameter that it does not know.
+func isUnknownParameter(err error) bool {
+	p, ok := errors.AsType[*web.Problem](err)
+	return ok && len(p.Errors) > 0 && p.Errors[0] != nil && p.Errors[0].Message == "unknown query parameter"
+}
+
 // refusalOf says whether err proves that the work has not begun.
 func refusalOf(err error) Refusal {
 	if lost, ok := errors.AsType[*client.ConnectionError](err); ok && !lost.MayHaveArrived {
@@ -78,12 +87,20 @@ func refusalOf(err error) Refusal {
 		return NotRefused
 	}
 	switch p.Code {
-	case "busy", "starting", "draining":
-		return Busy
-	case "actor-not-found", "endpoint-not-found", "unreachable", "no-operation":
-		return Absent
-	case "token", "scope", "not-allowed":
+	case "token", "scope", "no-operation": // The request has not reached a route.
 		return Denied
+	}
+	if p.Begun == nil || *p.Begun {
+		return NotRefused
+	}
+	switch p.Code {
+	case "busy", "starting", "draining", "stopping":
+		return Busy
+	case "not-allowed":
+		return Denied
+	}
+	if p.Status == 404 || p.Status >= 502 && p.Status <= 503 {
+		return Absent
 	}
 	return NotRefused
 }

@@ -102,3 +102,8 @@ func (c viaGateway) CancelBatch(ctx context.Context, batch identity.UUID, reason
 	answer, err := c.gw.CancelRun(ctx, batch.String(), gateway.Why{Reason: reason, Kill: kill})
 	return answer.Canceled, ExplainGateway(err)
 }
+
+func (c viaGateway) Explain(ctx context.Context, id string) (*journal.Explanation, error) {
+	x, err := c.gw.Explain(ctx, id)
+	return x, ExplainGateway(err)
+}

@@ -30,9 +30,16 @@ func Joined(n *cluster.Node) Cluster { return &joined{Client: runs.Client{Node: 
 
 // Group also registers the jobs as one request, so that node cancel ends all of them by that id or by their owner.
 func (c *joined) Group(ctx context.Context, id identity.UUID) (context.Context, func()) {
-	ctx, cancel, release := oneWave(ctx, c.Node.ID(), id)
-	end := c.beginRequest(ctx, id, cancel)
-	return ctx, func() { end(); release() }
+	group, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	unwatch := context.AfterFunc(ctx, func() {
+		cause := context.Cause(ctx)
+		if !errors.As(cause, new(*cluster.Canceled)) { // A parent's cancel has its wave already.
+			cause = &cluster.Canceled{Canceller: c.Node.ID(), Cause: cause, Wave: id}
+		}
+		cancel(cause)
+	})
+	end := c.beginRequest(group, id, cancel)
+	return group, func() { end(); unwatch(); cancel(nil) }
 }
 
 func (c *joined) execute(ctx context.Context, e *execution) (err error) {
@@ -272,6 +279,19 @@ func (c *joined) CancelBatch(ctx context.Context, batch identity.UUID, reason st
 func (c *joined) cancelRun(ctx context.Context, run journal.Run, reason string, kill bool) error {
 	_, err := runs.Client{Node: c.Node, Kill: kill}.Cancel(ctx, run, reason)
 	return err
+}
+
+func (c *joined) Explain(ctx context.Context, id string) (*journal.Explanation, error) {
+	x, err := c.Node.Journal().Explain(ctx, id)
+	switch {
+	case errors.Is(err, cluster.ErrMisuse):
+		err = cli.Errorf(cli.Usage, HintDigits, "%w", err)
+	case errors.Is(err, cluster.ErrNotFound):
+		err = cli.Errorf(cli.NotFound, "logs and traces go further back", "%w", err)
+	case errors.Is(err, cluster.ErrUnreachable):
+		err = cli.Errorf(cli.Unreachable, "ask a registrar by HTTP, with --registrar or $REGISTRAR_ADDR", "%w", err)
+	}
+	return x, err
 }
 
 // explain adds an exit code and a hint to err, with which a job for actor has ended.

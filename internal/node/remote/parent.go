@@ -2,14 +2,11 @@ package remote
 
 import (
 	"context"
-	"errors"
 	"net/url"
 	"os"
 
 	"go.opentelemetry.io/otel/propagation"
 
-	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/node/gateway/client"
 	"github.com/tandem-actors/tandem/internal/node/parent"
 	"github.com/tandem-actors/tandem/telemetry"
@@ -46,18 +43,4 @@ func (c *joined) WithParent(ctx context.Context, isRun bool) (context.Context, f
 	// A pool signals the processes of a canceled job, and the signal may overtake the cancel.
 	unwatch := context.AfterFunc(ctx, func() { cancel(tie.Cause(context.Cause(ctx))) })
 	return tied, func() { unwatch(); tie.Close(); cancel(nil) }
-}
-
-// oneWave returns a ctx that ends when ctx does, or by cancel. Its cause is a cancel by that actor, so all work that
-// it ends belongs to one wave.
-func oneWave(ctx context.Context, by identity.ActorID, wave identity.UUID) (_ context.Context, cancel context.CancelCauseFunc, release func()) {
-	joint, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	unwatch := context.AfterFunc(ctx, func() {
-		cause := context.Cause(ctx)
-		if !errors.As(cause, new(*cluster.Canceled)) { // A parent's cancel has its wave already.
-			cause = &cluster.Canceled{Canceller: by, Cause: cause, Wave: wave}
-		}
-		cancel(cause)
-	})
-	return joint, cancel, func() { unwatch(); cancel(nil) }
 }

@@ -23,6 +23,8 @@ type Cluster interface {
 	List(ctx context.Context, q journal.RunQuery) (journal.RunList, error)
 	Find(ctx context.Context, id string) (journal.Run, error)
 	Attach(ctx context.Context, run journal.Run, v runs.View, r runs.Reader) (runs.End, error)
+	// Explain says who has stopped what has that id.
+	Explain(ctx context.Context, id string) (*journal.Explanation, error)
 	// CancelBatch cancels the runs of a batch as one cancel, and returns their number when they have ended.
 	CancelBatch(ctx context.Context, batch identity.UUID, reason string, kill bool) (int, error)
 	// WithParent returns the ctx for the work of this process. If the process is a part of a job, its work belongs to
