@@ -29,6 +29,7 @@ const (
 	Worker = "worker" // The protocol of package worker. A program does many jobs.
 	Lines  = "lines"  // No protocol. The program runs once for each job, see [Run].
 	HTTP   = "http"   // The program is an HTTP server, and each job is a request. See package httpworker.
+	MCP    = "mcp"    // The program is an MCP server, and each job is a call of a tool. See package mcpworker.
 )
 
 // A Config configures a pool. Only Command is required.
@@ -39,15 +40,15 @@ type Config struct {
 	Env map[string]string `yaml:"env"`
 	// Dir is the working directory of the program; if empty, the one of Tmp, or that of this process.
 	Dir string `yaml:"dir"`
-	// Protocol is [Worker], [Lines] or [HTTP]; if empty, it is Worker.
+	// Protocol is [Worker], [Lines], [HTTP] or [MCP]; if empty, it is Worker.
 	Protocol string `yaml:"protocol"`
 	// Endpoints are the endpoints of a program without a protocol; if empty, it has one
 	// with the name "run". Workers declare their endpoints themselves.
 	Endpoints []string `yaml:"endpoints" sep:","`
 	// HTTP has the endpoints and the health check of an HTTP server.
 	HTTP httpworker.Config `yaml:"http"`
-	// Workers is how many workers there are. If zero, it is one for each of Slots, or one with Concurrency or HTTP, or
-	// else one per core, as far as NodeMemory and a range of users allow.
+	// Workers is how many workers there are. If zero, it is one for each of Slots, or one with Concurrency, HTTP or
+	// MCP, or else one per core, as far as NodeMemory and a range of users allow.
 	Workers int `yaml:"workers"`
 	// Concurrency is how many jobs each worker runs at once; if zero, one.
 	Concurrency int `yaml:"concurrency"`
@@ -216,7 +217,7 @@ func (c Config) Check() error {
 	}
 	c.checkVariables(wrong)
 	switch c.Protocol {
-	case "", Worker, HTTP:
+	case "", Worker, HTTP, MCP:
 		if len(c.Endpoints) > 0 && c.Protocol != HTTP {
 			wrong("endpoints: workers declare their endpoints themselves; leave this out, or set protocol: %s", Lines)
 		}
@@ -231,7 +232,7 @@ func (c Config) Check() error {
 			wrong("concurrency, idle_timeout, drain_timeout, ping: with protocol: %s each job has its own process; leave them out", Lines)
 		}
 	default:
-		wrong("protocol: %q is unknown; use %s, %s or %s", c.Protocol, Worker, Lines, HTTP)
+		wrong("protocol: %q is unknown; use %s, %s, %s or %s", c.Protocol, Worker, Lines, HTTP, MCP)
 	}
 	for i, name := range c.Endpoints {
 		if err := identity.CheckName(name); err != nil {
@@ -300,6 +301,8 @@ func (c Config) checkLifetime(wrong func(format string, args ...any)) {
 		wrong("ping.busy: a negative ping.interval turns pings off; leave out one of the two")
 	}
 	switch {
+	case c.Protocol == MCP && c.Keep != nil && *c.Keep:
+		wrong("keep: an MCP server does not confirm a cancel, so it is always replaced after one; leave keep out")
 	case c.Concurrency > 1 && c.Keep != nil && !*c.Keep:
 		wrong("keep: with concurrency, false would let each cancel end the other jobs of its worker; leave keep out")
 	case c.Concurrency > 1 && c.Ladder.Ask < 0:
@@ -324,6 +327,9 @@ func (c Config) withDefaults() Config {
 	c.Concurrency = max(1, c.Concurrency)
 	if c.Protocol == HTTP { // A server often holds a model, and uses all cores.
 		c.Workers, c.Keep = cmp.Or(c.Workers, len(c.Slots), 1), cmp.Or(c.Keep, new(true))
+	}
+	if c.Protocol == MCP { // A server may keep state between calls.
+		c.Workers, c.Keep = cmp.Or(c.Workers, len(c.Slots), 1), new(false)
 	}
 	queue := 64
 	if c.Concurrency > 1 {

@@ -21,7 +21,7 @@ func TestConfig_reportsAllMistakesTogether(t *testing.T) {
 		t.Fatal("no mistakes found")
 	}
 	for _, want := range []string{
-		"dir: ", `command: exec: "no-such-program"`, `env: "A=B"`, `protocol: "grpc" is unknown; use worker, lines or http`,
+		"dir: ", `command: exec: "no-such-program"`, `env: "A=B"`, `protocol: "grpc" is unknown; use worker, lines, http or mcp`,
 		"endpoints: ", `"a" is listed twice`, "start_timeout: negative", "keep: needs a ladder.ask",
 	} {
 		if !strings.Contains(err.Error(), want) {

@@ -19,6 +19,7 @@ type Entrance struct {
 	pool    *Pool
 	serves  []worker.Declared
 	isLines bool
+	isMCP   bool
 	names   string        // The names of all endpoints, as in [spread.Place].
 	grace   time.Duration // How long a job may take to end after a cancel.
 	empty   chan struct{} // Closed when it is draining and has no job or caller.
@@ -30,7 +31,7 @@ type Entrance struct {
 }
 
 func newEntrance(p *Pool, s *settings) *Entrance {
-	e := &Entrance{pool: p, serves: s.serves, isLines: s.Protocol == Lines, grace: s.cancelGrace(), empty: make(chan struct{})}
+	e := &Entrance{pool: p, serves: s.serves, isLines: s.Protocol == Lines, isMCP: s.Protocol == MCP, grace: s.cancelGrace(), empty: make(chan struct{})}
 	var names []string
 	for _, d := range e.serves {
 		if names = append(names, d.Name); e.isLines {
@@ -44,7 +45,8 @@ func newEntrance(p *Pool, s *settings) *Entrance {
 // fits reports whether e can also serve a pool with the settings s.
 func (e *Entrance) fits(s *settings) bool {
 	isNew := func(d worker.Declared) bool { return !slices.Contains(e.serves, d) }
-	return len(s.serves) == len(e.serves) && !slices.ContainsFunc(s.serves, isNew) && s.cancelGrace() <= e.grace
+	return len(s.serves) == len(e.serves) && !slices.ContainsFunc(s.serves, isNew) && s.cancelGrace() <= e.grace &&
+		e.isMCP == (s.Protocol == MCP)
 }
 
 // currentEntrance returns the entrance for the current settings.
@@ -67,6 +69,9 @@ func (p *Pool) Endpoints() []cluster.Endpoint {
 	}
 	for i := range all {
 		all[i] = all[i].WithCancelGrace(e.grace)
+	}
+	if e.isMCP {
+		all = append(all, Tools.Serve(p.listTools))
 	}
 	return append(all, queueTask.Serve(e.serveQueue))
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 
 	"github.com/tandem-actors/tandem/internal/node/httpworker"
@@ -80,8 +81,14 @@ func withPort(c process.Command, server *httpworker.Server) process.Command {
 	return c
 }
 
+// An adapter speaks the protocol of workers for a program that speaks another one.
+type adapter interface {
+	Serve(in io.ReadCloser, out io.WriteCloser, concurrency int, failed func(why error))
+	Close()
+}
+
 // connect runs server at the other end of the pipes of w, where other workers have their process.
-func (p *Pool) connect(w *proc, server *httpworker.Server) error {
+func (p *Pool) connect(w *proc, server adapter) error {
 	jobs, in, err := os.Pipe()
 	if err != nil {
 		return err

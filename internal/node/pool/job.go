@@ -102,7 +102,7 @@ func (p *Pool) do(ctx context.Context, endpoint string, arg payload, opener *chi
 		var run Run
 		text, err := asJSON(arg, maxFrameValue)
 		if err == nil {
-			run, err = parseRun([]byte(text))
+			run, err = ParseRun([]byte(text))
 		}
 		if err != nil {
 			return null, badArgument(endpoint, err)
@@ -215,8 +215,8 @@ func (j *job) callFrame(w *proc) (_ *worker.Frame, err error) {
 	if j.stream != nil && w.has(worker.FeatureFlow) {
 		f.Window = window
 	}
-	// A request to an HTTP server ends by the cancel. Its own timeout would come first, and count as a failure.
-	if deadline, ok := j.ctx.Deadline(); ok && w.cfg.Protocol != HTTP {
+	// A request to a server ends by the cancel. Its own timeout would come first, and count as a failure.
+	if deadline, ok := j.ctx.Deadline(); ok && w.cfg.Protocol == Worker {
 		f.DeadlineMS = max(1, time.Until(deadline).Milliseconds())
 	}
 	return f, nil

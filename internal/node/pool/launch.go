@@ -43,6 +43,9 @@ func (p *Pool) launch(ctx context.Context, w *proc) (err error) {
 	if w.cfg.Protocol == HTTP {
 		return p.launchServer(ctx, w, c)
 	}
+	if w.cfg.Protocol == MCP {
+		return p.launchMCP(ctx, w, c)
+	}
 	w.tree, w.in, w.out, err = Dial(ctx, p.group, c)
 	w.conn = worker.NewConn(w.out, w.in)
 	return err

@@ -34,9 +34,9 @@ type Run struct {
 // maxArgs is more arguments than fit into the 2 MiB that Linux usually allows a program.
 const maxArgs = 250_000
 
-// parseRun decodes and checks the argument of a job. It counts the values first, to bound the memory of
+// ParseRun decodes and checks the argument of a job. It counts the values first, to bound the memory of
 // decoding.
-func parseRun(arg json.RawMessage) (r Run, err error) {
+func ParseRun(arg json.RawMessage) (r Run, err error) {
 	if value.CountValues(arg) > maxArgs {
 		return r, fmt.Errorf("more than %d arguments; use stdin", maxArgs)
 	}

@@ -33,7 +33,7 @@ type proc struct {
 	slot    int
 	cfg     *settings
 	link                   // Zero until it is started.
-	adapter sync.WaitGroup // With the protocol HTTP, the goroutine at the other end of link.
+	adapter sync.WaitGroup // With the protocol HTTP or MCP, the goroutine at the other end of link.
 	stderr  tail
 	exit    process.Exit // Set when it is gone.
 

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/node/pool/scheduler"
 	"github.com/tandem-actors/tandem/internal/process"
+	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/worker"
 )
 
@@ -28,6 +29,7 @@ type settings struct {
 
 	// The pool's mu guards what follows.
 	serves   []worker.Declared // The endpoints that the first worker, or the Config, has declared.
+	tools    value.JSON        // The tools that the first MCP server has listed.
 	failure  error             // Why the latest worker that never had a job has failed.
 	replaced *Entrance         // The entrance that did not fit these settings, or nil.
 }

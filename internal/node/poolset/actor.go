@@ -125,6 +125,8 @@ func (s *Set) launch(name string, cfg pool.Config, start func(pool.Config, *slog
 		return cli.Errorf(cli.Failed, hintRights, "%w", err)
 	case cfg.Protocol == pool.HTTP:
 		return cli.Errorf(cli.Failed, `docs/workers.md says what a server must do, under "HTTP servers"`, "%w", err)
+	case cfg.Protocol == pool.MCP:
+		return cli.Errorf(cli.Failed, `the server must speak MCP on its standard input and output; see "MCP servers" in docs/agents.md`, "%w", err)
 	}
 	return cli.Errorf(cli.Failed, "find out why with: node worker check "+cli.Quote(cfg.Command...), "%w", err)
 }
