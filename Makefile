@@ -5,9 +5,10 @@ TOOLS    = $${XDG_CACHE_HOME:-$$HOME/.cache}/tandem/bin
 GOLANGCI = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.13.1
 HELM     = helm.sh/helm/v4/cmd/helm@v4.3.1
 CONFORM  = github.com/yannh/kubeconform/cmd/kubeconform@v0.8.0
+MCPSUITE = @modelcontextprotocol/conformance@0.1.16
 COMPOSE  = github.com/compose-spec/compose-go/v2/cmd@v2.13.0
 
-.PHONY: all lint api docs test conformance tools backends bench soak fuzz image e2e-k8s e2e-ops
+.PHONY: all lint api docs test conformance mcp-conformance tools backends bench soak fuzz image e2e-k8s e2e-ops
 
 all: lint test
 
@@ -26,6 +27,9 @@ test: ## Every test, under the race detector, in random order.
 
 conformance: ## What the tests prove, scenario by scenario.
 	go run ./tools/conformance $(ARGS)
+
+mcp-conformance: ## The official suite of MCP, against a gateway. It needs Node.js 22.
+	go test ./internal/node/mcpserver -count 1 -v -run Conformance -conformance "npx --yes $(MCPSUITE)"
 
 tools: ## What lint and the tests of the chart need.
 	test -x $(TOOLS)/golangci-lint || GOBIN=$(TOOLS) go install $(GOLANGCI)

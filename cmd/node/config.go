@@ -1,6 +1,8 @@
 package main
 
 import (
+	"fmt"
+	"log/slog"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -83,6 +85,13 @@ func (r *runner) load(cmd *cobra.Command) (settings.List, error) {
 	return all, all.WithOrigin(flag, err)
 }
 
+// warnOfTools logs why calls of tools would fail.
+func (r *runner) warnOfTools(log *slog.Logger) {
+	for _, warning := range r.tools.Warnings(r.pools) {
+		log.Warn("calls of a tool will fail", slog.String("reason", "tools."+warning))
+	}
+}
+
 func configCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config",
@@ -90,6 +99,7 @@ func configCommand() *cobra.Command {
 		Long: `Print the settings that "node run" would use with the same flags, and where each
 comes from: a flag, an environment variable, a line of the settings file, or the
 default. Nothing is started. Settings that "node run" would refuse are errors.
+Tools whose calls would fail get a warning on standard error.
 
 KEY is the name of a setting in the file. The variable for limits.buffer is
 $TANDEM_LIMITS_BUFFER, and so on.`,
@@ -108,6 +118,9 @@ $TANDEM_LIMITS_BUFFER, and so on.`,
 			if all[i].Key == "cluster" { // It may hold a password. Other settings may contain an @ for other reasons.
 				all[i].Value = address.Hide(all[i].Value)
 			}
+		}
+		for _, warning := range r.tools.Warnings(r.pools) {
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: tools.%s\n", warning)
 		}
 		return out.Print(cmd.OutOrStdout(), all)
 	}

@@ -16,20 +16,24 @@ import (
 // names the line, or the hint the correction.
 func TestConfig_saysWhatIsWrong(t *testing.T) {
 	for text, want := range map[string]string{
-		"actor: [echo]":                            `:1: unknown key "actor"` + "\n  hint: did you mean actors?",
-		"limits: {cancel_grace: 3}":                `:1: limits.cancel_grace: 3 has no unit` + "\n  hint: write 3s for seconds",
-		"limits: {max_tasks: 0}":                   `:1: --max-tasks 0: out of range`,
-		"limits: {max_message: 5}":                 `:1: --max-message 5: out of range`,
-		"limits: {http_memory: 5}":                 `:1: --http-memory 5: too little`,
-		"limits: {http_memory: much}":              `:1: limits.http_memory: "much" is not a size`,
-		"limits: {drain_grace: -1s}":               `:1: --drain-grace -1s: negative`,
-		"http: 0.0.0.0:80":                         `:1: --http "0.0.0.0:80": not a loopback address`,
-		"http: 8080":                               `:1: --http "8080": not host:port`,
-		"realm: A":                                 `:1: --realm: `,
-		`allow_origins: ["*"]`:                     `:1: --allow-origin "*": wildcards are not allowed`,
-		"actors: [nobody]":                         `:1: --actor "nobody": no such actor`,
-		"pools: {x: {comand: [sh]}}":               `hint: did you mean command?`,
-		"pools: {x: {}}":                           `pools.x: command: missing`,
+		"actor: [echo]":                 `:1: unknown key "actor"` + "\n  hint: did you mean actors?",
+		"limits: {cancel_grace: 3}":     `:1: limits.cancel_grace: 3 has no unit` + "\n  hint: write 3s for seconds",
+		"limits: {max_tasks: 0}":        `:1: --max-tasks 0: out of range`,
+		"limits: {max_message: 5}":      `:1: --max-message 5: out of range`,
+		"limits: {http_memory: 5}":      `:1: --http-memory 5: too little`,
+		"limits: {http_memory: much}":   `:1: limits.http_memory: "much" is not a size`,
+		"limits: {drain_grace: -1s}":    `:1: --drain-grace -1s: negative`,
+		"http: 0.0.0.0:80":              `:1: --http "0.0.0.0:80": not a loopback address`,
+		"http: 8080":                    `:1: --http "8080": not host:port`,
+		"realm: A":                      `:1: --realm: `,
+		`allow_origins: ["*"]`:          `:1: --allow-origin "*": wildcards are not allowed`,
+		"actors: [nobody]":              `:1: --actor "nobody": no such actor`,
+		"pools: {x: {comand: [sh]}}":    `hint: did you mean command?`,
+		"tools: {x: {args: '-e {x}'}}":  `:1: tools.x.args: it has the wrong form` + "\n  hint: give a list of words",
+		"tools: {x: {args: [[-e, ~]]}}": `:1: tools.x.args: it has the wrong form`,
+		"tools: {x: {stdin: [a]}}":      `:1: tools.x.stdin: it has the wrong form`,
+		"pools: {x: {command: [sh], protocol: mcp, keep: true}}": `always replaced`,
+		"pools: {x: {}}": `pools.x: command: missing`,
 		"pools: {x: {command: [no-such-program]}}": `no-such-program`,
 		"pools: {' x': {command: [sh]}}":           `begins or ends with a space`,
 	} {
@@ -102,4 +106,16 @@ func TestConfig_keysAreFlags(t *testing.T) {
 			t.Errorf("--%s cannot stand in a file", f.Name)
 		}
 	})
+}
+
+// Earlier releases started with such a tool, so it is no error.
+func TestConfig_warnsOfToolsThatCanNeverWork(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "node.yaml")
+	text := "pools: {x: {command: [sh], protocol: lines}}\ntools: {x: {description: Searches., input: {required: [pattern]}}}"
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if code, stderr := node(t, "config", "--config", file); code != 0 || !strings.Contains(stderr, `warning: tools.x: input: `) {
+		t.Errorf("node config exits %d, and prints %s", code, stderr)
+	}
 }

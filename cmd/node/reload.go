@@ -135,6 +135,7 @@ func (l *reloader) reload(ctx context.Context, pools *poolset.Set, f *httpServer
 		return false, err
 	}
 	f.setTools(next.offeredTools())
+	next.warnOfTools(log)
 	next.pools.WarnOfNames(l.runner.actors, log)
 	next.pools.WarnOfKeys(l.runner.keys, l.runner.credentials, log)
 	if changed := l.initial.Changed(all); len(changed) > 0 {

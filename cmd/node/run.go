@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -181,7 +180,7 @@ func (r *runner) run(cmd *cobra.Command) error {
 func (r *runner) offeredTools() mcptool.Set {
 	tools := maps.Clone(r.tools)
 	for name, t := range tools {
-		t.ActorAllows = r.pools[cmp.Or(t.Actor, name)].Allow
+		t.ActorAllows = r.pools[t.ActorOf(name)].Allow
 		tools[name] = t
 	}
 	return tools
@@ -252,6 +251,7 @@ func (r *runner) spawn(ctx context.Context, n *cluster.Node, pools *poolset.Set,
 	limited, cancel := context.WithTimeout(ctx, startTimeout+r.pools.StartTimeout())
 	defer cancel()
 	r.pools.WarnOfNames(r.actors, log)
+	r.warnOfTools(log)
 	for _, name := range r.actors {
 		if _, err := n.Spawn(limited, name, actors[name]()); err != nil {
 			return err

@@ -198,6 +198,7 @@ func TestAccess_everyMethodOfMCPWithEveryScope(t *testing.T) {
 		"later":           {access{"tools call", "tools call"}, `{"lines":0}`, "has started"},
 		"mine":            {access{"tools call", ""}, `{"lines":1}`, "line 1"},
 		mcptool.RunStatus: {access{"tools call", ""}, `{"id":"ID"}`, ": running"},
+		mcptool.RunList:   {access{"tools call", ""}, `{}`, "by alice"},
 		mcptool.RunCancel: {access{"tools call", ""}, `{"id":"ID"}`, ": canceled by"},
 	}
 	for _, v := range all {
@@ -214,9 +215,9 @@ func TestAccess_everyMethodOfMCPWithEveryScope(t *testing.T) {
 		_, started := ask(visitor{"alice", tokens.Tools}, "tools/call", `"name":"later","arguments":{"lines":0,"then":"wait"}`)
 		_, rest, _ := strings.Cut(started, "Run ")
 		id, _, _ := strings.Cut(rest, " ")
-		for _, name := range []string{"later", "mine", mcptool.RunStatus, mcptool.RunCancel} {
+		for _, name := range []string{"later", "mine", mcptool.RunStatus, mcptool.RunList, mcptool.RunCancel} {
 			use := uses[name]
-			want := use.allows(v) && (name != "mine" || v.name == "alice") // A list of names holds for admins, too.
+			want := use.allows(v) && (name != "mine" && name != mcptool.RunList || v.name == "alice") // These two limit admins, too.
 			if _, got := ask(v, "tools/call", fmt.Sprintf(`"name":%q,"arguments":%s`, name, strings.Replace(use.arguments, "ID", id, 1))); strings.Contains(got, use.success) != want {
 				t.Errorf("%s by %v: %s; allowed: %t", name, v, got, want)
 			}

@@ -27,7 +27,8 @@ const (
 // newMCP returns the server for MCP clients, with the tools of the settings.
 func (g *Gateway) newMCP() *mcpserver.Server {
 	s := mcpserver.New(mcpserver.Config{
-		Host: mcpHost{g}, Version: g.cfg.Version, Heartbeat: g.cfg.Heartbeat, MaxWait: g.cfg.MaxWait, MaxWatch: g.cfg.MaxContexts,
+		Host: mcpHost{g}, Logger: g.cfg.Logger,
+		Version: g.cfg.Version, Heartbeat: g.cfg.Heartbeat, MaxWait: g.cfg.MaxWait, MaxWatch: g.cfg.MaxContexts,
 	})
 	s.SetTools(g.cfg.Tools)
 	return s

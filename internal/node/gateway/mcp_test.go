@@ -97,7 +97,7 @@ func TestMCP_servesEveryVersion(t *testing.T) {
 					cancel()
 				}
 			})
-			if list, err := s.ListTools(ctx, nil); err != nil || len(list.Tools) != len(testTools)+2 {
+			if list, err := s.ListTools(ctx, nil); err != nil || len(list.Tools) != len(testTools)+3 {
 				t.Errorf("tools: %+v, %v", list, err)
 			}
 			call := &mcp.CallToolParams{Name: "talk", Arguments: talk{3, "wait"}}
@@ -112,7 +112,7 @@ func TestMCP_servesEveryVersion(t *testing.T) {
 				want string
 			}{
 				{"talk", talk{Lines: 2}, "line 1\nline 2\n|2"},
-				{"talk", talk{1, "fail"}, "error|talk@far: unexpected EOF|line 1\n"},
+				{"talk", talk{1, "fail"}, "error|talk@far: unexpected EOF\n\nline 1\n"},
 				{"talk", nil, "error|the arguments do not fit the tool"},
 				{"talk", map[string]int{"lines": 1, "Lines": 2}, "error|the arguments do not fit the tool"},
 				{"brief", talk{0, "wait"}, "error|not done in time"},

@@ -10,8 +10,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A Host is the gateway in which a [Server] runs. Calls of tools count toward its limits, and its routes list and cancel
-// them like other requests. Each ctx has the values of the client's request.
+// A Host is the gateway in which a [Server] runs. Calls of tools count toward its limits, and its routes list and
+// cancel them like other requests. Each ctx has the values of the client's request.
 type Host interface {
 	// Begin admits a call. Unless it fails, the caller must end the job.
 	Begin(ctx context.Context, n *cluster.Node, w Work) (Job, error)

@@ -24,8 +24,8 @@ func (s *Server) limitListening(next mcp.MethodHandler) mcp.MethodHandler {
 			}
 			return result, err
 		}
-		x := ctx.Value(exchangeKey{}).(*exchange)
-		release, err := s.cfg.Host.Listen(clientOf(ctx))
+		x := exchangeOf(ctx)
+		release, err := s.cfg.Host.Listen(x.owner())
 		if err != nil {
 			return nil, err
 		}
@@ -41,6 +41,7 @@ func (s *Server) limitListening(next mcp.MethodHandler) mcp.MethodHandler {
 				select {
 				case <-time.After(s.cfg.Heartbeat):
 					x.heartbeat()
+					s.refresh(x, time.Now().Add(-s.cfg.Heartbeat)) // The SDK notifies the client of a change.
 				case <-ctx.Done():
 					return
 				}

@@ -17,10 +17,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
@@ -29,7 +29,6 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	tokens "github.com/tandem-actors/tandem/internal/keys"
 	"github.com/tandem-actors/tandem/internal/node/invoke"
-	"github.com/tandem-actors/tandem/internal/node/mcptool"
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
@@ -47,6 +46,7 @@ const (
 // A Config says how to serve. All fields are required.
 type Config struct {
 	Host      Host
+	Logger    *slog.Logger
 	Version   string        // the version that clients are told
 	Heartbeat time.Duration // how long an answer may be silent
 	MaxWait   time.Duration // how long a call may take, unless its tool has a timeout
@@ -58,8 +58,9 @@ type Server struct {
 	cfg        Config
 	sdk        *mcp.Server
 	handler    http.Handler
-	tools      atomic.Pointer[mcptool.Set] // nil if there never were any
+	catalog    catalog
 	caller     invoke.Caller
+	others     actorSet // actors that have turned out not to run programs
 	calls      calls
 	background background
 
@@ -77,7 +78,7 @@ func New(cfg Config) *Server {
 		// The list depends on the token, so clients must not share it.
 		SetCacheable: func(_ context.Context, _ mcp.Request, c *mcp.Cacheable) { c.CacheScope = "private" },
 	})
-	s.sdk.AddReceivingMiddleware(s.hideTools, s.limitListening)
+	s.sdk.AddReceivingMiddleware(s.selectTools, s.limitListening)
 	s.handler = mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return s.sdk }, &mcp.StreamableHTTPOptions{
 		Stateless:                  true,
 		DisableLocalhostProtection: true, // web.Guard checks the host, and admits proxies if there are tokens.
@@ -85,9 +86,6 @@ func New(cfg Config) *Server {
 	})
 	return s
 }
-
-// IsUsed reports whether s has ever had tools. A server whose tools were all removed may still have calls to cancel.
-func (s *Server) IsUsed() bool { return s.tools.Load() != nil }
 
 // Stop ends the requests that listen for changes. It does not wait.
 func (s *Server) Stop() { s.stop() }
@@ -173,6 +171,8 @@ type exchange struct {
 
 // exchangeKey is the context key under which the SDK's handlers find their *exchange.
 type exchangeKey struct{}
+
+func exchangeOf(ctx context.Context) *exchange { return ctx.Value(exchangeKey{}).(*exchange) }
 
 // idOf returns the job id for a JSON-RPC id, or zero if there is no session. The id depends on the token's owner, so
 // another owner cannot cancel calls with a stolen session id.

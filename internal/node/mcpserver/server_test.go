@@ -13,19 +13,17 @@ import (
 	"github.com/tandem-actors/tandem/internal/node/mcptool"
 )
 
-// The tests of whole requests are in package gateway.
-
-func TestToolCall_longOutputKeepsBothEnds(t *testing.T) {
-	var c toolCall
+func TestResult_longOutputKeepsBothEnds(t *testing.T) {
+	r := result{tool: &mcptool.Offer{}}
 	for i := range 100_000 {
-		c.output.Add(fmt.Appendf(nil, "%d\n", i))
+		r.message(fmt.Appendf(nil, `"%d"`, i))
 	}
-	got := c.answer(nil).Content[0].(*mcp.TextContent).Text
-	c.setResult(fmt.Appendf(nil, `{"text": %q}`, strings.Repeat("x", 1<<20)))
-	if text, _ := json.Marshal(c.answer(nil)); len(text) > 2*mcptool.MaxOutput {
+	got := r.answer().Content[0].(*mcp.TextContent).Text
+	r.value = fmt.Appendf(nil, `{"text": %q}`, strings.Repeat("x", 1<<20))
+	if text, _ := json.Marshal(r.answer()); len(text) > 2*maxOutput {
 		t.Errorf("with a long result, the answer has %d bytes", len(text))
 	}
-	if len(got) > mcptool.MaxOutput+100 || !strings.HasPrefix(got, "0\n1\n") || !strings.HasSuffix(got, "\n99999\n") || !strings.Contains(got, "are left out") {
+	if len(got) > maxOutput+100 || !strings.HasPrefix(got, "0\n1\n") || !strings.HasSuffix(got, "\n99999\n") || !strings.Contains(got, "are left out") {
 		t.Errorf("%d bytes: %.20q … %q", len(got), got, got[len(got)-20:])
 	}
 }

@@ -1,86 +1,98 @@
 package mcpserver
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
+	"go.opentelemetry.io/otel/propagation"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/node/mcptool"
-	"github.com/tandem-actors/tandem/internal/node/runs"
+	"github.com/tandem-actors/tandem/internal/node/pool"
 	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/telemetry"
 )
-
-// progressPause is the shortest time between two progress notifications.
-const progressPause = 250 * time.Millisecond
 
 // A toolCall is one call of a tool.
 type toolCall struct {
-	tool mcptool.Tool
-	host Host
-	node *cluster.Node
-	id   identity.UUID
-	by   string // the name of the client
-	job  Job
-	arg  value.JSON
-
-	result     []byte       // the result as text
-	structured any          // the result as structured content, or nil
-	run        *journal.Run // the run that the call has started, or nil
-	output     mcptool.Output
+	result
+	host    Host
+	node    *cluster.Node
+	id      identity.UUID
+	by      string // the name of the client
+	job     Job
+	arg     value.JSON
+	program *pool.Run     // arg for a program, or nil if no program would take it
+	report  func(*report) // passes progress on to the client
+	run     *journal.Run  // the run that the call has started, or nil
 }
 
-// toolHandler returns the SDK's handler for calls of t. It checks the arguments, registers the call as a job, and runs
+// handleCall is the SDK's handler for all tools. It checks the arguments, registers the call as a job, and runs its
 // work. A failure is returned as a result, not as a protocol error, so that the model can read it.
-func (s *Server) toolHandler(t mcptool.Tool, schema mcptool.Schema, work func(context.Context, *toolCall) error) mcp.ToolHandler {
-	return func(ctx context.Context, req *mcp.CallToolRequest) (_ *mcp.CallToolResult, err error) {
-		x := ctx.Value(exchangeKey{}).(*exchange)
-		c := &toolCall{tool: t, node: x.node, host: s.cfg.Host, id: cmp.Or(x.id, identity.New())}
-		if c.arg, err = schema.Argument(req.Params.Arguments); err != nil {
-			return c.answer(web.Problemf(http.StatusUnprocessableEntity, "argument", "the arguments do not fit the tool: %.1000v", err)), nil
-		}
-		caller := x.caller(req.ClientInfo())
-		c.by = web.Caller(caller)
-		c.job, err = s.calls.begin(c.id, func() (Job, error) {
-			return c.host.Begin(caller, x.node, Work{
-				ID: c.id, Actor: t.Actor, Endpoint: t.Endpoint, Client: x.request.RemoteAddr,
-				KillOnDisconnect: x.kill, IsCancel: req.Params.Name == mcptool.RunCancel,
-			})
-		})
-		if err != nil {
-			return c.answer(err), nil
-		}
-		if !x.isBatch { // The calls of a batch run concurrently, and share one response.
-			x.Header().Set(headerContext, c.id.String())
-		}
-		if x.id != (identity.UUID{}) { // Only a call in a session can be canceled by a notification.
-			defer s.watchLateCancel(c)
-		}
-		// The deferred calls run from the bottom up, so the job has ended before this one and watchLateCancel run.
-		defer c.cancelRun()
-		defer s.calls.end(c.id, c.job)
-		defer x.watch(c.job)()
-		var wg sync.WaitGroup
-		defer wg.Wait()
-		limited, stop := context.WithTimeout(c.job.Context(), cmp.Or(t.Timeout, s.cfg.MaxWait))
-		defer stop()
-		done := make(chan struct{})
-		defer close(done)
-		wg.Go(func() { c.sendProgress(ctx, done, req, x, s.cfg.Heartbeat) })
-		return c.answer(work(limited, c)), nil
+func (s *Server) handleCall(ctx context.Context, req *mcp.CallToolRequest) (*mcp.CallToolResult, error) {
+	x := exchangeOf(ctx)
+	t, err := s.catalog.callable(x.owner(), req.Params.Name) // The tools may have changed since selectTools looked.
+	if err != nil {
+		return nil, err
 	}
+	caller := withTrace(x.caller(req.ClientInfo()), req.Params.Meta)
+	c := &toolCall{result: result{tool: t.Offer}, host: s.cfg.Host, node: x.node, id: cmp.Or(x.id, identity.New()), by: web.Caller(caller)}
+	if c.arg, c.program, err = t.Argument(req.Params.Arguments); err != nil {
+		return c.failure(web.Problemf(http.StatusUnprocessableEntity, "argument", "the arguments do not fit the tool: %.1000v", err)), nil
+	}
+	c.job, err = s.calls.begin(c.id, func() (Job, error) {
+		return c.host.Begin(caller, x.node, Work{
+			ID: c.id, Actor: t.Actor, Endpoint: t.Endpoint, Client: x.request.RemoteAddr,
+			KillOnDisconnect: x.kill, IsCancel: req.Params.Name == mcptool.RunCancel,
+		})
+	})
+	if err != nil {
+		return c.failure(c.host.Explain(err)), nil
+	}
+	if !x.isBatch { // The calls of a batch run concurrently, and share one response.
+		x.Header().Set(headerContext, c.id.String())
+	}
+	if x.id != (identity.UUID{}) { // Only a call in a session can be canceled by a notification.
+		defer s.watchLateCancel(c)
+	}
+	// The deferred calls run from the bottom up, so the job has ended before this one and watchLateCancel run.
+	defer c.cancelRun()
+	defer s.calls.end(c.id, c.job)
+	defer x.watch(c.job)()
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	limited, stop := context.WithTimeout(c.job.Context(), cmp.Or(t.Timeout, s.cfg.MaxWait))
+	defer stop()
+	done := make(chan struct{})
+	defer close(done)
+	p := &progress{request: req, step: 1, last: time.Now()}
+	if t.Returns == mcptool.Content {
+		p.step = tinyStep
+	}
+	c.report = func(r *report) { p.report(ctx, r) }
+	wg.Go(func() { p.run(ctx, done, c, x, s.cfg.Heartbeat) })
+	answer, err := t.work(limited, c)
+	if err != nil {
+		answer = c.failure(c.host.Explain(err))
+	}
+	return answer, nil
+}
+
+// withTrace returns ctx with the trace and the baggage in the _meta of a call. They take the place of those in the
+// headers, which may belong to a connection or a proxy.
+func withTrace(ctx context.Context, meta mcp.Meta) context.Context {
+	text := func(key string) string { v, _ := meta[key].(string); return v }
+	ctx = telemetry.ExtractBaggage(ctx, text("baggage"))
+	return propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{"traceparent": text("traceparent"), "tracestate": text("tracestate")})
 }
 
 // answerTimeout is how long the answer to a call may take to reach its client.
@@ -136,68 +148,5 @@ func canceledBy(ctx context.Context) error {
 
 // waits reports the place of the call in the queue as progress.
 func (c *toolCall) waits(w cluster.Waiting) {
-	c.output.SetProgress(fmt.Sprintf("waiting for a worker: %d of %d are busy, jobs ahead: %d", w.Busy, w.Workers, w.Ahead))
-}
-
-// setResult sets the result of the endpoint. A long result is added to the output instead, which shortens it.
-func (c *toolCall) setResult(v value.JSON) {
-	c.result = bytes.TrimSuffix(runs.Frame{Kind: runs.Value, Data: v}.Text(), []byte("\n"))
-	switch {
-	case len(c.result) > mcptool.MaxOutput:
-		c.output.Add(c.result)
-		c.result = nil
-	// Some clients show only structured content, which would hide the output.
-	case len(c.result) > 0 && v[0] == '{' && c.output.String() == "":
-		c.structured = json.RawMessage(v)
-	}
-}
-
-// sendProgress sends progress notifications until done is closed, and at least one in each heartbeat interval. A client
-// that gave no progress token gets comments instead, which keep the connection alive. req is the call, and x is the
-// response that carries the comments.
-func (c *toolCall) sendProgress(ctx context.Context, done <-chan struct{}, req *mcp.CallToolRequest, x *exchange, heartbeat time.Duration) {
-	token := req.Params.GetProgressToken()
-	tick := time.NewTicker(min(progressPause, heartbeat))
-	defer tick.Stop()
-	x.heartbeat()
-	for count, last := 0.0, time.Now(); ; { // MCP requires a progress value that grows, so count the notifications.
-		select {
-		case <-tick.C:
-		case <-done:
-			return
-		}
-		message := c.output.TakeProgress()
-		if (message == "" || token == nil) && time.Since(last) < heartbeat {
-			continue
-		}
-		if last = time.Now(); token == nil {
-			x.heartbeat()
-			continue
-		}
-		if !c.job.IsAssigned() {
-			message = cmp.Or(message, "waiting")
-		}
-		count++
-		// A failed write ends the request, which cancels the work.
-		_ = req.Session.NotifyProgress(ctx, &mcp.ProgressNotificationParams{ProgressToken: token, Progress: count, Message: cmp.Or(message, "running")})
-	}
-}
-
-// answer returns the result of a call whose work has ended with err. err may be nil. Invalid UTF-8 is replaced, because
-// a program may print anything and shortening may cut a character.
-func (c *toolCall) answer(err error) *mcp.CallToolResult {
-	a := &mcp.CallToolResult{Content: []mcp.Content{}, StructuredContent: c.structured, IsError: err != nil}
-	add := func(text string) {
-		if text != "" {
-			a.Content = append(a.Content, &mcp.TextContent{Text: strings.ToValidUTF8(text, "\uFFFD")})
-		}
-	}
-	if err != nil { // The error comes first, because some clients show only the first text of a failed call.
-		p := c.host.Explain(err)
-		a.StructuredContent = p
-		add(strings.TrimSpace(p.Detail + "\n" + p.Hint))
-	}
-	add(c.output.String())
-	add(string(c.result))
-	return a
+	c.all.setProgress(fmt.Sprintf("waiting for a worker: %d of %d are busy, jobs ahead: %d", w.Busy, w.Workers, w.Ahead))
 }

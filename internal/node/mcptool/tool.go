@@ -1,19 +1,17 @@
 // Package mcptool describes the tools that a gateway offers to MCP clients: their settings, who may use them, which
-// arguments they take, and how much of their output a model gets. Package mcpserver serves and runs them.
+// arguments they take, and how these become a command line. Package mcpserver serves and runs them.
 package mcptool
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/tandem-actors/tandem/identity"
 )
@@ -21,17 +19,44 @@ import (
 // A Set holds the tools that a gateway offers, by name.
 type Set map[string]Tool
 
-// A Tool is an endpoint as MCP clients see it. Only Description is required.
+// A Tool is an endpoint as MCP clients see it. Only Description is required. With From, it stands for the tools of an
+// MCP server instead.
 type Tool struct {
 	// Description tells the model what the tool does, and when to use it.
 	Description string `yaml:"description"`
+	// Title is the name that clients show to people.
+	Title string `yaml:"title"`
+	// Annotations tell clients what a call may do.
+	Annotations Annotations `yaml:"annotations"`
 	// Actor is the name of the actor or pool. If empty, it is the name of the tool.
 	Actor string `yaml:"actor"`
 	// Endpoint is the name of the endpoint; if empty, "run".
 	Endpoint string `yaml:"endpoint"`
-	// Input is the JSON Schema of the argument, which is an object. If empty, the tool takes args and
-	// stdin, as the program of a pool does.
+	// Input is the JSON Schema of the argument, which is an object. If empty, the tool takes a string for each name in
+	// Args and Stdin. Without these, it takes args and stdin, as the program of a pool does.
 	Input map[string]any `yaml:"input"`
+
+	// Args are added to the command of a program, with the arguments of the call in place of their names.
+	Args Args `yaml:"args"`
+	// Stdin is the standard input of the program, in the same way.
+	Stdin Word `yaml:"stdin"`
+	// AllowDash lists the arguments whose values may begin with a dash where the program could take them for options.
+	AllowDash []string `yaml:"allow_dash" sep:","`
+	// Success lists the exit statuses that mean success; if empty, only 0 does.
+	Success []int `yaml:"success" sep:","`
+
+	// Output is the JSON Schema of the result, which is then an object. A program prints it.
+	Output map[string]any `yaml:"output"`
+	// Returns is [Image] or [Content], if the result must be that.
+	Returns string `yaml:"returns"`
+
+	// From is the name of a pool with the protocol mcp, whose tools are offered in place of this one.
+	From string `yaml:"from"`
+	// Only lists which of these tools are offered; if empty, all are.
+	Only []string `yaml:"only" sep:","`
+	// Prefix is put before their names.
+	Prefix string `yaml:"prefix"`
+
 	// Timeout is how long the work may take. If zero, an hour, or a day with Detach.
 	Timeout time.Duration `yaml:"timeout"`
 	// Detach makes a call start a run and return its id, for the tools run_status and run_cancel.
@@ -44,14 +69,33 @@ type Tool struct {
 	ActorAllows []string `yaml:"-"`
 }
 
-// A gateway adds these tools if one of its own has [Tool.Detach].
+// Annotations are hints for clients, which may ask their user before a call. Nothing enforces them.
+type Annotations struct {
+	ReadOnly    bool  `yaml:"read_only"`   // A call changes nothing.
+	Destructive *bool `yaml:"destructive"` // A call may delete or overwrite. If nil, clients assume that.
+	Idempotent  bool  `yaml:"idempotent"`  // A second call with the same arguments changes nothing more.
+	OpenWorld   *bool `yaml:"open_world"`  // A call may reach other systems. If nil, clients assume that.
+}
+
+// These are the values of [Tool.Returns].
+const (
+	Image   = "image"   // the bytes of an image
+	Content = "content" // a result in the form of MCP, like {"content": [{"type": "text", "text": "a"}]}
+)
+
+// A gateway adds these tools if one of its own has [Tool.Detach]. A tool in the settings may take the place of RunList,
+// because earlier releases allowed that name.
 const (
 	RunStatus = "run_status"
 	RunCancel = "run_cancel"
+	RunList   = "run_list"
 )
 
-// toolName matches the names that all common clients accept. MCP itself allows more.
-var toolName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
+// maxName is the length of the longest name that all common clients accept.
+const maxName = 64
+
+// notInName matches the characters that some clients refuse in a name. MCP itself allows more.
+var notInName = regexp.MustCompile(`[^A-Za-z0-9_-]`)
 
 // Check returns an error for the first invalid tool. The error begins with the name of that tool.
 func (all Set) Check() error {
@@ -64,14 +108,12 @@ func (all Set) Check() error {
 }
 
 // check returns the first mistake in the settings of the tool with the given name.
-func (t Tool) check(name string) (err error) {
+func (t Tool) check(name string) error {
 	switch {
-	case !toolName.MatchString(name):
+	case name == "" || len(name) > maxName || notInName.MatchString(name):
 		return errors.New("the name of a tool has 1 to 64 letters of English, digits, underscores and hyphens; actor: says what it runs")
 	case name == RunStatus || name == RunCancel:
 		return errors.New("the gateway has a tool of that name; choose another")
-	case t.Description == "":
-		return errors.New("description: missing; say what the tool does, because models choose tools by that")
 	case t.Timeout < 0:
 		return errors.New("timeout: negative; leave it out to use its default")
 	}
@@ -80,39 +122,66 @@ func (t Tool) check(name string) (err error) {
 			return errors.New("allow: list names of tokens, like alice, without ~ or / and what follows them")
 		}
 	}
-	// An empty Actor or Endpoint has a valid default. The tool's name, which is valid, stands in for it.
-	if err := errors.Join(identity.CheckName(cmp.Or(t.Actor, name)), identity.CheckName(cmp.Or(t.Endpoint, name))); err != nil {
+	switch {
+	case t.From != "":
+		return t.checkFrom()
+	case len(t.Only) > 0 || t.Prefix != "":
+		return errors.New("only, prefix: these choose and name the tools of an MCP server; name its pool with from:")
+	case t.Description == "":
+		return errors.New("description: missing; say what the tool does, because models choose tools by that")
+	case t.Returns != "" && t.Returns != Image && t.Returns != Content:
+		return fmt.Errorf("returns: %q is unknown; use %s or %s, or leave it out for text", t.Returns, Image, Content)
+	case t.Returns == Image && len(t.Output) > 0:
+		return errors.New("output: an image has no schema; leave out output or returns")
+	case slices.ContainsFunc(t.Success, func(status int) bool { return status < 0 || status > 255 }):
+		return errors.New("success: list exit statuses from 0 to 255, like [0, 1]")
+	}
+	if err := errors.Join(identity.CheckName(t.ActorOf(name)), identity.CheckName(t.endpoint())); err != nil {
 		return fmt.Errorf("actor, endpoint: %w", err)
 	}
-	schema, err := t.InputSchema()
-	if err == nil {
-		_, err = ParseSchema(schema)
+	_, err := t.Offer(name)
+	return err
+}
+
+// checkFrom is check for a Tool with From.
+func (t Tool) checkFrom() error {
+	allowed := Tool{From: t.From, Only: t.Only, Prefix: t.Prefix, Timeout: t.Timeout, Detach: t.Detach, Allow: t.Allow, ActorAllows: t.ActorAllows}
+	switch err := identity.CheckName(t.From); {
+	case err != nil:
+		return fmt.Errorf("from: %w", err)
+	case !reflect.DeepEqual(t, allowed):
+		return errors.New("from: the server describes its tools itself; beside from, set nothing but only, prefix, timeout, detach and allow")
+	case len(t.Prefix) > maxName/2 || notInName.MatchString(t.Prefix):
+		return errors.New("prefix: give up to 32 letters of English, digits, underscores and hyphens")
 	}
-	if err != nil {
-		return fmt.Errorf("input: not the JSON Schema of an object: %w", err)
-	}
-	defer func() { // The SDK has further rules, and panics if one is broken.
-		if p := recover(); p != nil {
-			err = fmt.Errorf("input: %v", p)
-		}
-	}()
-	mcp.NewServer(new(mcp.Implementation), nil).AddTool(&mcp.Tool{Name: name, InputSchema: json.RawMessage(schema)}, nil)
 	return nil
 }
 
-// Allows reports whether owner may use the named tool. RunStatus and RunCancel are allowed to every owner who may use a
-// tool that starts runs.
-func (all Set) Allows(owner, name string) bool {
-	for other, t := range all {
-		if (other == name || t.Detach && (name == RunStatus || name == RunCancel)) && t.allows(owner) {
+// ActorOf returns the name of the actor that does the work of t, if t has that name.
+func (t Tool) ActorOf(name string) string { return cmp.Or(t.From, t.Actor, name) }
+
+func (t Tool) endpoint() string { return cmp.Or(t.Endpoint, "run") }
+
+// IsSuccess reports whether a program that exits with that status has succeeded.
+func (t Tool) IsSuccess(status int) bool {
+	return slices.Contains(t.Success, status) || len(t.Success) == 0 && status == 0
+}
+
+// NeedsWhole reports whether the answer is made from all that a program prints, and not from a shortened text.
+func (t Tool) NeedsWhole() bool { return t.Returns != "" || len(t.Output) > 0 }
+
+// Allows reports whether owner is on the lists of both the tool and its actor. An empty list allows every owner.
+func (t Tool) Allows(owner string) bool {
+	has := func(names []string) bool { return len(names) == 0 || slices.Contains(names, owner) }
+	return has(t.Allow) && has(t.ActorAllows)
+}
+
+// AllowsRuns reports whether owner may use a tool that starts runs.
+func (all Set) AllowsRuns(owner string) bool {
+	for _, t := range all {
+		if t.Detach && t.Allows(owner) {
 			return true
 		}
 	}
 	return false
-}
-
-// allows reports whether owner is on the lists of both the tool and its actor. An empty list allows every owner.
-func (t Tool) allows(owner string) bool {
-	has := func(names []string) bool { return len(names) == 0 || slices.Contains(names, owner) }
-	return has(t.Allow) && has(t.ActorAllows)
 }

@@ -113,7 +113,7 @@ func (m *Manager) admit(ctx context.Context, s *start) (*run, error) {
 		begun:   make(chan struct{}), done: make(chan struct{}), inbox: make(chan delivery), inputClosed: make(chan struct{}),
 		unattended: s.Spec.Unattended, output: m.store.open(),
 	}
-	r.Run = journal.Run{ID: s.ID, Actor: s.Actor, Endpoint: s.Spec.Endpoint, By: by, Node: m.node.ID().Node, Kept: true}
+	r.Run = journal.Run{ID: s.ID, Actor: s.Actor, Endpoint: s.Spec.Endpoint, By: by, Node: m.node.ID().Node, Kept: true, Label: s.Spec.Label}
 	ctx, release := s.Spec.limit(m.node.As(detached(ctx), by, s.ID))
 	r.ctx, r.stop = context.WithCancelCause(ctx)
 	m.all[s.ID] = r

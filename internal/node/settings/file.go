@@ -267,6 +267,12 @@ func (p *parser) coerce(name string, n *yaml.Node, t reflect.Type, sep string) (
 		n.Tag, n.Value, n.Style = "!!null", "", 0 // A key without a value counts as absent.
 		return nil
 	}
+	if v, ok := reflect.TypeAssert[selfDecoder](reflect.New(t)); ok { // The type decides which forms it takes.
+		if err := n.Decode(v); err != nil {
+			return p.valueError(name, n, &formatError{"it has the wrong form", err.Error()})
+		}
+		return nil
+	}
 	// A type that parses its own text, such as a size, takes a single value whatever its kind is.
 	if _, isText := reflect.TypeAssert[encoding.TextUnmarshaler](reflect.New(t)); isText {
 		return p.coerceScalar(name, n, t)
@@ -303,6 +309,11 @@ func (p *parser) coerce(name string, n *yaml.Node, t reflect.Type, sep string) (
 	default:
 		return p.coerceScalar(name, n, t)
 	}
+}
+
+// A selfDecoder decodes itself from YAML. Its error says which forms it takes.
+type selfDecoder interface {
+	UnmarshalYAML(decode func(any) error) error
 }
 
 // coerceStruct is coerce for a struct. It refuses keys for which t has no field. A field's tag yaml names its key, and

@@ -1,4 +1,4 @@
-package mcptool
+package mcpserver
 
 import (
 	"bytes"
@@ -7,25 +7,25 @@ import (
 )
 
 const (
-	// MaxOutput is how many bytes of output a call returns: half from its start, and half from its end. The limit
+	// maxOutput is how many bytes of output a call returns: half from its start, and half from its end. The limit
 	// is low because all of it goes into the context of a model.
-	MaxOutput = 64 << 10
+	maxOutput = 64 << 10
 
 	// maxProgress limits the bytes of a line that is sent as progress.
 	maxProgress = 1 << 10
 )
 
-// An Output collects what the work of one call prints, and keeps its start and its end. The zero Output is ready
+// An output collects what the work of one call prints, and keeps its start and its end. The zero output is ready
 // for use. It is safe for concurrent use.
-type Output struct {
+type output struct {
 	mu         sync.Mutex // guards the fields below
 	head, tail []byte
 	size       int    // bytes added, including the dropped ones
-	progress   string // the latest line, until TakeProgress returns it
+	progress   string // the latest line, until takeProgress returns it
 }
 
-// Add appends text. Its last line becomes the progress message.
-func (o *Output) Add(text []byte) {
+// add appends text. Its last line becomes the progress message.
+func (o *output) add(text []byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if line := bytes.TrimSpace(text); len(line) > 0 {
@@ -33,20 +33,20 @@ func (o *Output) Add(text []byte) {
 		o.progress = string(line[:min(len(line), maxProgress)])
 	}
 	o.size += len(text)
-	n := min(len(text), MaxOutput/2-len(o.head)) // The head is filled first. The tail keeps the newest of the rest.
+	n := min(len(text), maxOutput/2-len(o.head)) // The head is filled first. The tail keeps the newest of the rest.
 	o.head, o.tail = append(o.head, text[:n]...), append(o.tail, text[n:]...)
-	o.tail = o.tail[max(0, len(o.tail)-MaxOutput/2):]
+	o.tail = o.tail[max(0, len(o.tail)-maxOutput/2):]
 }
 
-// SetProgress sets the progress message without adding it to the output.
-func (o *Output) SetProgress(message string) {
+// setProgress sets the progress message without adding it to the output.
+func (o *output) setProgress(message string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.progress = message
 }
 
-// TakeProgress returns the progress message, or "" if there is no new one since the last call.
-func (o *Output) TakeProgress() (message string) {
+// takeProgress returns the progress message, or "" if there is no new one since the last call.
+func (o *output) takeProgress() (message string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	message, o.progress = o.progress, ""
@@ -54,7 +54,7 @@ func (o *Output) TakeProgress() (message string) {
 }
 
 // String returns the output. If bytes were dropped from its middle, a line in their place says how many.
-func (o *Output) String() string {
+func (o *output) String() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	gap := ""
@@ -62,4 +62,11 @@ func (o *Output) String() string {
 		gap = fmt.Sprintf("\n[%d bytes of output are left out]\n", dropped)
 	}
 	return string(o.head) + gap + string(o.tail)
+}
+
+// shorten returns text, without its middle if it is longer than maxOutput.
+func shorten(text []byte) string {
+	var o output
+	o.add(text)
+	return o.String()
 }
