@@ -1,0 +1,91 @@
+package runlog
+
+import (
+	"errors"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// A Writer writes the log of one run. It never fails: output that cannot be written is missing from the log, and the
+// Dir logs a warning. A nil Writer does nothing. It is not safe for concurrent use.
+type Writer struct {
+	dir     *Dir
+	log     *runLog
+	file    *os.File // The last segment, or nil if the next frame begins a new one.
+	first   uint64   // Of that segment.
+	size    int      // Of that segment.
+	retry   time.Time
+	isWhole bool
+}
+
+// Create returns the Writer for a run that has begun. The caller closes it. A nil Dir returns nil.
+func (d *Dir) Create(id identity.UUID) *Writer {
+	if d == nil {
+		return nil
+	}
+	l := &runLog{id: id}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.logs[id], d.open = l, append(d.open, l)
+	return &Writer{dir: d, log: l, isWhole: true}
+}
+
+// Write appends the frame with the number seq. It does not buffer, so the log also holds the last words of a run whose
+// node is killed.
+func (w *Writer) Write(seq uint64, frame []byte) {
+	if w == nil || w.file == nil && time.Now().Before(w.retry) {
+		return
+	}
+	if err := w.write(seq, frame); err != nil || w.size >= segmentSize {
+		w.endFile(err)
+	}
+}
+
+// write appends data to the open file, or to a new one with the number first.
+func (w *Writer) write(first uint64, data []byte) (err error) {
+	if w.file == nil {
+		if w.file, err = os.OpenFile(w.dir.name(w.log.id, first), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600); err != nil {
+			return err
+		}
+		w.first, w.size, data = first, 0, append([]byte(header), data...)
+	}
+	n, err := w.file.Write(data)
+	w.size += n
+	if w.size == 0 { // A full disk would otherwise get an empty file for each try.
+		return errors.Join(err, os.Remove(w.file.Name()))
+	}
+	w.dir.update(func() { w.dir.add(w.log, w.first, int64(n)) })
+	return err
+}
+
+// endFile closes the open file. err is the error of the last write, if that has failed.
+func (w *Writer) endFile(err error) {
+	if w.file != nil {
+		err, w.file = errors.Join(err, w.file.Close()), nil
+	}
+	if err != nil {
+		w.retry, w.isWhole = time.Now().Add(retryPause), false
+		w.dir.warn(err)
+	}
+}
+
+// Close writes how the run has ended. It reports whether all writes have succeeded.
+func (w *Writer) Close(end []byte) (isWhole bool) {
+	if w == nil {
+		return false
+	}
+	w.endFile(nil)
+	w.endFile(w.write(0, end))
+	w.dir.update(func() {
+		w.dir.open = slices.DeleteFunc(w.dir.open, func(l *runLog) bool { return l == w.log })
+		if len(w.log.files) == 0 {
+			delete(w.dir.logs, w.log.id)
+		} else {
+			w.dir.closed = append(w.dir.closed, w.log)
+		}
+	})
+	return w.isWhole
+}
