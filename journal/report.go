@@ -28,6 +28,15 @@ type letter struct {
 	size    int
 }
 
+// isAhead reports whether l has a later state of its run than other.
+func (l *letter) isAhead(other *letter) bool {
+	if l.record == nil || other.record == nil {
+		return false
+	}
+	a, b := &l.record.Run, &other.record.Run
+	return a.Moves > b.Moves || a.Moves == b.Moves && a.IsOver() && !b.IsOver()
+}
+
 // An outbox holds the letters of a node. A newer letter replaces one with the same id.
 type outbox struct {
 	wake chan struct{} // Signals that there is something to send.
@@ -63,6 +72,9 @@ func (o *outbox) add(l *letter) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if old := o.byID[l.id]; old != nil {
+		if old.Value.(*letter).isAhead(l) { // An Announce has crossed a later Report.
+			return
+		}
 		o.remove(old)
 	}
 	o.byID[l.id], o.size = o.letters.PushBack(l), o.size+l.size

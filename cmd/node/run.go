@@ -25,7 +25,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/node/mcptool"
 	"github.com/tandem-actors/tandem/internal/node/pool"
 	"github.com/tandem-actors/tandem/internal/node/poolset"
-	"github.com/tandem-actors/tandem/internal/node/runs"
+	"github.com/tandem-actors/tandem/internal/node/runs/runlog"
 	"github.com/tandem-actors/tandem/internal/otelsetup"
 	"github.com/tandem-actors/tandem/internal/process"
 )
@@ -60,8 +60,7 @@ type runner struct {
 	pools    poolset.Configs
 	tools    mcptool.Set
 
-	maxRuns              int
-	runOutput, runMemory pool.Bytes
+	runSettings
 
 	ownerRequests, ownerRuns int // zero means no limit
 	ownerMemory              pool.Bytes
@@ -121,9 +120,7 @@ func addRunner(cmd *cobra.Command) *runner {
 	cmd.Flags().IntVar(&r.ownerRequests, "owner-requests", 0, "how many HTTP requests of one owner may run work at once; as many may send messages, and as many read runs; 0 means no limit")
 	cmd.Flags().IntVar(&r.ownerRuns, "owner-runs", 0, "how many runs of one owner this node keeps at once; 0 means no limit")
 	cmd.Flags().TextVar(&r.ownerMemory, "owner-memory", pool.Bytes(0), "memory `size` for the HTTP bodies of one owner, and as much for the arguments of the owner's runs; 0 means no limit")
-	cmd.Flags().IntVar(&r.maxRuns, "max-runs", runs.Defaults.Runs, "how many runs this node keeps at once; further ones are refused because the node is busy")
-	cmd.Flags().TextVar(&r.runOutput, "run-output", pool.Bytes(runs.Defaults.Output), "`size` of the latest output that is kept of each run")
-	cmd.Flags().TextVar(&r.runMemory, "run-memory", pool.Bytes(0), "memory `size` for the output of all runs; 0 means 256MiB, or an eighth of the container's memory limit if that is less")
+	r.addRunFlags(cmd)
 	cmd.Flags().StringVar(&r.ring, "ring", "127.0.0.1:0", "host:port (TCP and UDP) of the gossip that detects dead processes; port 0 picks a free port, empty turns it off")
 	cmd.Flags().StringVar(&r.direct, "direct", "", "host:port (TCP) for direct connections between nodes; off sends everything through NATS (default: a free port, with keys on the host of --ring, else on 127.0.0.1)")
 	cmd.Flags().StringVar(&r.state, "state-dir", "", "directory for this node alone, so that restarts stay in order even if the clock is set back (default: none)")
@@ -160,6 +157,11 @@ func (r *runner) run(cmd *cobra.Command) error {
 	defer shutdown(ctx)
 	log = otelsetup.Logger(log)
 
+	release, err := r.openLogs(log)
+	if err != nil {
+		return err
+	}
+	defer release()
 	memlimit.Apply()
 	f, err := startHTTP(r.http, r.keys, gateway.Config{
 		MaxBody: int64(r.message), MaxMemory: int64(r.memory), MemoryLimit: memlimit.Get(), OwnerRequests: r.ownerRequests, OwnerMemory: int64(r.ownerMemory),
@@ -189,9 +191,8 @@ func (r *runner) offeredTools() mcptool.Set {
 // serve runs the actors until ctx is done, then leaves the cluster. It returns at once
 // when abort is closed.
 func (r *runner) serve(ctx context.Context, n *cluster.Node, f *httpServer, reloads *reloader, log *slog.Logger, abort <-chan struct{}) error {
-	manager, err := runs.NewManager(n, runs.Limits{
-		Runs: r.maxRuns, Output: int(r.runOutput), Memory: int(r.runMemory), OwnerRuns: r.ownerRuns, OwnerArgs: int(r.ownerMemory),
-	}, log)
+	pools := poolset.New(n, log)
+	manager, err := r.newManager(n, pools, log)
 	if err != nil {
 		return errors.Join(err, n.Close())
 	}
@@ -201,9 +202,9 @@ func (r *runner) serve(ctx context.Context, n *cluster.Node, f *httpServer, relo
 	if err != nil {
 		return errors.Join(err, n.Close())
 	}
+	drainer.Work = manager.Drain
 	defer r.holdSystemd(ctx, log)()
 	why := errStopping
-	pools := poolset.New(n, log)
 	if err = r.spawn(ctx, n, pools, f, log); err == nil {
 		f.use(n)
 		reloads.run(running, pools, f, log)
@@ -294,7 +295,7 @@ func (r *runner) check() (flag string, err error) {
 	if r.drain < 0 {
 		return "drain-grace", cli.Errorf(cli.Usage, "give a duration, like 30s, or 0", "--drain-grace %v: negative", r.drain)
 	}
-	for flag, n := range map[string]int{"max-tasks": r.tasks, "buffer": r.buffer, "max-runs": r.maxRuns} {
+	for flag, n := range map[string]int{"max-tasks": r.tasks, "buffer": r.buffer, "max-runs": r.maxRuns, "max-queued": r.maxQueued} {
 		if n < 1 || n > maxLimit {
 			return flag, cli.Errorf(cli.Usage, fmt.Sprintf("give a number from 1 to %d", maxLimit), "--%s %d: out of range", flag, n)
 		}
@@ -319,6 +320,9 @@ func (r *runner) check() (flag string, err error) {
 	}
 	if err := normalizeOrigins(r.origins); err != nil {
 		return "allow-origin", err
+	}
+	if r.logSize < runlog.MinSize {
+		return "run-log-size", cli.Errorf(cli.Usage, "give at least 4MiB", "--run-log-size %d: too little", r.logSize)
 	}
 	if err := r.tools.Check(); err != nil {
 		return "", cli.Errorf(cli.Usage, "correct the settings file; node config checks it", "tools.%w", err)

@@ -33,7 +33,7 @@ var layers = [][]string{
 		"transport/internal/pubsub",
 		"worker",
 	},
-	{"internal/keys", "internal/spread"},
+	{"internal/keys", "internal/node/runs/runlog", "internal/node/runs/runqueue", "internal/spread"},
 	{
 		"cluster/internal/stacks",
 		"cluster/internal/supervision",
@@ -93,7 +93,7 @@ var layers = [][]string{
 	},
 	{"internal/node/invoke", "internal/node/mcptool", "internal/node/poolset", "internal/node/workercheck"},
 	{"internal/node/runs"},
-	{"internal/node/upload"},
+	{"internal/node/runapi", "internal/node/upload"},
 	{"internal/node/mcpserver"},
 	{
 		"internal/cli/asking",
@@ -137,7 +137,7 @@ var owners = map[string][]string{
 	"github.com/google/jsonschema-go":   {"internal/testkit/apidoc", "internal/node/mcptool"},
 	"github.com/prometheus":             {"internal/registrar/httpapi", "internal/otelsetup"},
 	"github.com/spf13/cobra":            {"internal/cli/asking", "internal/cli", "cmd/node", "cmd/registrar", "examples/search"},
-	"net/http":                          {"internal/cli/asking", "internal/web", "internal/node/gateway", "internal/node/gateway/client", "internal/node/httpworker", "internal/node/mcpserver", "internal/node/upload", "internal/registrar/httpapi", "internal/otelsetup", "internal/testkit/apidoc", "internal/testkit/otlpsink", "internal/registrar/daemon", "internal/registrar/dashboard", "cmd/registrar"},
+	"net/http":                          {"internal/cli/asking", "internal/web", "internal/node/gateway", "internal/node/gateway/client", "internal/node/httpworker", "internal/node/mcpserver", "internal/node/runapi", "internal/node/upload", "internal/registrar/httpapi", "internal/otelsetup", "internal/testkit/apidoc", "internal/testkit/otlpsink", "internal/registrar/daemon", "internal/registrar/dashboard", "cmd/registrar"},
 	"github.com/vbauerster/mpb":         {"examples/search"},
 	"github.com/chromedp":               {"internal/testkit/browser"},
 	"go.opentelemetry.io/otel/propagat": {"internal/node/mcpserver", "internal/node/remote", "internal/node/gateway", "internal/otelsetup"},
@@ -157,7 +157,7 @@ var owners = map[string][]string{
 
 // pure lists the state machines, and impure what they may not import: they have
 // no clock, no lock and no wire.
-var pure = []string{"context", "cluster/internal/supervision", "internal/node/pool/scheduler", "internal/spread"}
+var pure = []string{"context", "cluster/internal/supervision", "internal/node/pool/scheduler", "internal/node/runs/runqueue", "internal/spread"}
 
 var impure = []string{"context", "log/slog", "math/rand/v2", "net", "os", "sync", "sync/atomic"}
 

@@ -41,7 +41,9 @@ func Ask(ctx context.Context, from *cluster.Node, node identity.NodeID, r Reques
 
 // A Drainer drains one node. The deadline of a drain can only move closer, because a service manager may rely on it.
 type Drainer struct {
-	node  *cluster.Node
+	// Work drains the node once. It is [cluster.Node.Drain], unless the caller replaces it before Wait.
+	Work func(context.Context) error
+
 	grace time.Duration
 	asked func(Request)
 	moved chan struct{} // Has a value if the deadline has changed.
@@ -54,7 +56,7 @@ type Drainer struct {
 // Offer returns the Drainer of n, and lets other nodes reach it. grace is how long work may go on by default. asked is
 // called for each request, and must lead to a call of [Drainer.Wait].
 func Offer(n *cluster.Node, grace time.Duration, asked func(Request)) (*Drainer, error) {
-	d := &Drainer{node: n, grace: grace, asked: asked, moved: make(chan struct{}, 1)}
+	d := &Drainer{Work: n.Drain, grace: grace, asked: asked, moved: make(chan struct{}, 1)}
 	return d, n.Offer(service, begin.Serve(d.serve))
 }
 
@@ -110,7 +112,7 @@ func (d *Drainer) Wait(ctx context.Context) error {
 		limited, stop := context.WithDeadlineCause(ctx, deadline, late)
 		var err error
 		var wg sync.WaitGroup
-		wg.Go(func() { defer stop(); err = d.node.Drain(limited) })
+		wg.Go(func() { defer stop(); err = d.Work(limited) })
 		select {
 		case <-limited.Done():
 			wg.Wait()

@@ -10,6 +10,8 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/node/runapi"
+	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/node/upload"
 	"github.com/tandem-actors/tandem/internal/web"
 )
@@ -35,22 +37,22 @@ const inputBody = "body"
 
 // Options are the parameters that all requests which start work share.
 type Options struct {
-	Input      string `query:"input" enum:"body" doc:"The body is the input stream of the work, and may have any size: lines of JSON for an endpoint if its type is application/x-ndjson, and otherwise bytes."`
-	Key        string `header:"Idempotency-Key" maxLength:"255" doc:"Each owner has keys of their own. A call that is repeated with the same key within an hour runs nothing and gets the first answer again, unless it is certain that the work had not begun. Not for endpoints that stream, unless they start a run."`
-	Prefer     string `header:"Prefer" doc:"wait=10 gives the work 10 seconds. Of this and the next two headers, the shortest time counts. respond-async starts a run, and answers with 202 as soon as the work has begun; wait is then ignored."`
-	Timeout    string `header:"X-Request-Timeout" doc:"How long the work may take, like 2.5s."`
-	GRPC       string `header:"Grpc-Timeout" doc:"How long the work may take, in the format of gRPC: 500m is 500 ms."`
-	Kill       bool   `header:"X-Tandem-Kill" doc:"When the time is up, kill the processes of the work at once, without time to clean up."`
-	Parent     string `header:"Traceparent" doc:"The trace that the work belongs to (W3C Trace Context)."`
-	Unattended string `header:"X-Tandem-Unattended" doc:"Makes the work a run, which goes on for so long while nobody is attached: like 30s, or forever. The answer is a stream."`
-	Job        string `header:"X-Tandem-Parent" doc:"The job that sends the request, as JOB_ID@NODE. If that job is canceled, so is this work, with the same cause."`
+	Input   string `query:"input" enum:"body" doc:"The body is the input stream of the work, and may have any size: lines of JSON for an endpoint if its type is application/x-ndjson, and otherwise bytes."`
+	Key     string `header:"Idempotency-Key" maxLength:"255" doc:"Each owner has keys of their own. A call that is repeated with the same key within an hour runs nothing and gets the first answer again, unless it is certain that the work had not begun. Not for endpoints that stream, unless they start a run. The key of a run holds at every gateway, for 24 hours."`
+	Prefer  string `header:"Prefer" doc:"wait=10 gives the work 10 seconds. Of this and the next two headers, the shortest time counts. respond-async starts a run, and answers with 202 as soon as the work has begun; wait is then ignored."`
+	Timeout string `header:"X-Request-Timeout" doc:"How long the work may take, like 2.5s."`
+	GRPC    string `header:"Grpc-Timeout" doc:"How long the work may take, in the format of gRPC: 500m is 500 ms."`
+	Kill    bool   `header:"X-Tandem-Kill" doc:"When the time is up, kill the processes of the work at once, without time to clean up."`
+	Parent  string `header:"Traceparent" doc:"The trace that the work belongs to (W3C Trace Context)."`
+	Job     string `header:"X-Tandem-Parent" doc:"The job that sends the request, as JOB_ID@NODE. If that job is canceled, so is this work, with the same cause."`
+	runapi.Headers
 	Claim
 	Pause
 	Accept string `header:"Accept" hidden:"true"`
 	Type   string `header:"Content-Type" hidden:"true"`
 
-	async      bool          // the client wants the id of a run, not its output
-	unattended time.Duration // zero unless the work is a run
+	mode runapi.Mode
+	key  runs.Spec // only the key of a run
 }
 
 // A Claim puts the header X-Tandem-For into the API's description. [web.Guard] reads the header.
@@ -173,7 +175,7 @@ func startOperation(api huma.API, id, path, summary string, plain ...string) hum
 		Headers:     headers,
 		Content:     content,
 	}, "202": {
-		Description: "The run has started.",
+		Description: "The run has started, or is queued.",
 		Headers:     headers,
 		Content:     map[string]*huma.MediaType{web.JSON: schemaOf(api, reflect.TypeFor[RunState]())},
 	}}

@@ -5,19 +5,21 @@ import (
 	"errors"
 	"net/http"
 	"strconv"
+	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	tokens "github.com/tandem-actors/tandem/internal/keys"
+	"github.com/tandem-actors/tandem/internal/node/runapi"
 	"github.com/tandem-actors/tandem/internal/node/runs"
+	"github.com/tandem-actors/tandem/internal/sleep"
 	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/journal"
-	"github.com/tandem-actors/tandem/worker"
 )
 
 type attachInput struct {
 	RunID
 	After  uint64 `query:"after" doc:"Only frames after this seq."`
-	Tail   int64  `query:"tail" minimum:"-1" default:"-1" doc:"Only the last so many of the frames that exist already. -1 means all."`
+	Tail   int64  `query:"tail" minimum:"-1" default:"-1" doc:"Only the last so many of the values, or of the lines of a program, that exist already. -1 means all."`
 	Follow bool   `query:"follow" default:"true" doc:"With false, the stream ends after the frames that exist already."`
 	LastID string `header:"Last-Event-ID" doc:"Replaces after and tail. Browsers send it when they reconnect."`
 	Accept string `header:"Accept" hidden:"true"`
@@ -64,6 +66,7 @@ func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journa
 	if err == nil {
 		defer g.readers.end(j)
 		defer context.AfterFunc(r.Context(), j.disconnected)()
+		defer g.dismissOnDrain(n, j, run)()
 		to.j = j
 		end, err = runs.Client{Node: n}.Attach(j.ctx, run, view, to.runReader())
 	}
@@ -80,13 +83,26 @@ func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journa
 		f.Problem = explainRun(err)
 		f.Outcome = outcomeOf(f.Problem)
 	case end.Run.IsOver():
-		f.Run, f.Result, f.Problem, id = &end.Run, end.Result, problemOf(end), frameEnd
+		f.Run, f.Result, f.Problem, id = &end.Run, end.Result, runapi.ProblemOf(end), frameEnd
 		f.Outcome, f.Exit = outcomeOf(f.Problem), (*Exit)(end.Exit)
 	default: // The client did not want to follow, and the run goes on.
 		f.Run = &end.Run
 	}
 	out := to.open()
 	_ = errors.Join(f.send(out, id), out.Flush()) // The client is gone if it fails.
+}
+
+// readerGrace is how long a gateway that drains still serves readers of runs on other nodes.
+const readerGrace = 30 * time.Second
+
+// dismissOnDrain ends the reader j a while after the gateway has begun to drain, unless run works on this node. Otherwise
+// the reader would hold up the drain, although any gateway can serve it. The caller calls stop when j has ended.
+func (g *Gateway) dismissOnDrain(n *cluster.Node, j *job, run journal.Run) (stop func() bool) {
+	return context.AfterFunc(g.draining, func() {
+		if (run.Node != n.ID().Node || run.State == journal.RunQueued) && sleep.For(j.ctx, readerGrace) == nil {
+			j.stop(stoppingError{errClosed})
+		}
+	})
 }
 
 // runReader returns the callbacks that write the frames of a run to the client.
@@ -121,25 +137,4 @@ func (r *reply) frameOf(f runs.Frame) (out Frame) {
 	}
 	out.Seq = f.Seq
 	return out
-}
-
-// problemOf returns what went wrong with a run, or nil.
-func problemOf(end runs.End) (p *web.Problem) {
-	switch run := end.Run; run.State {
-	case journal.RunCanceled:
-		p = web.Problemf(http.StatusConflict, codeCanceled, "%s", run.Verdict())
-		p.Canceller, p.Reason, p.Stack = run.Canceller.String(), run.Reason, end.Stack
-	case journal.RunDeadline:
-		p = web.Problemf(http.StatusGatewayTimeout, codeDeadline, "%s", run.Reason).WithHint("the work was canceled; X-Request-Timeout gives it more time")
-		p.Stack = end.Stack
-	case journal.RunLost:
-		p = web.Problemf(http.StatusBadGateway, codeLinkLost, "%s", run.Reason).WithHint("the work is not started again")
-	case journal.RunFailed:
-		p = web.Problemf(http.StatusInternalServerError, codeFailed, "%s", run.Reason)
-		if end.ErrorType == worker.CodeBadRequest {
-			p = web.Problemf(http.StatusUnprocessableEntity, codeBadRequest, "%s", run.Reason)
-		}
-		p.Source, p.ErrorType, p.Stack = end.Source, end.ErrorType, end.Stack
-	}
-	return p
 }

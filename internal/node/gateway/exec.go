@@ -104,7 +104,7 @@ func (b *body) readProgram(in *runInput, query url.Values) error {
 		return programError("the body does not describe a program: %.200v", err)
 	case len(p.Args) > 0 && len(p.ArgsBase64) > 0:
 		return programError("the body has both args and args_base64")
-	case in.unattended > 0 && len(p.Fetch) > 0:
+	case in.mode.Unattended > 0 && len(p.Fetch) > 0:
 		return programError("a run cannot fetch files, because nobody may be there to take them")
 	}
 	return nil

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/node/runapi"
+	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
@@ -53,10 +55,9 @@ func (k *keys) begin(id key, request [sha256.Size]byte, now time.Time) (*answer,
 		a := e.Value.(*attempt)
 		switch {
 		case a.request != request:
-			return nil, web.Problemf(http.StatusUnprocessableEntity, "key-reused", "the Idempotency-Key was used for another request").
-				WithHint("use a new key, except to repeat the same request")
+			return nil, runapi.ExplainStart(runs.ErrKeyReused)
 		case a.answer == nil:
-			return nil, web.Problemf(http.StatusConflict, "key-running", "the first request with this Idempotency-Key is still running").
+			return nil, web.Problemf(http.StatusConflict, runapi.CodeKeyRunning, "the first request with this Idempotency-Key is still running").
 				WithHint("repeat the request later to get its answer").WithRetry(1)
 		}
 		return a.answer, nil

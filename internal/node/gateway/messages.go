@@ -100,7 +100,11 @@ func (g *Gateway) findRunWork(ctx context.Context, id string) (upload.Work, erro
 	}
 	return func(ctx context.Context, isPartial bool, send func(context.Context, upload.Sink) error) error {
 		ctx, client := asClient(ctx, n), runs.Client{Node: n}
-		err := send(ctx, func(ctx context.Context, m upload.Message) error { return client.Send(ctx, run, m) })
+		run, err := client.Begun(ctx, run)
+		if err != nil {
+			return explainRun(err)
+		}
+		err = send(ctx, func(ctx context.Context, m upload.Message) error { return client.Send(ctx, run, m) })
 		if errors.Is(err, runs.ErrNoInput) {
 			return web.Problemf(http.StatusConflict, upload.CodeNoStream, "%v", err)
 		}

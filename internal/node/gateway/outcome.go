@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/node/pool"
+	"github.com/tandem-actors/tandem/internal/node/runapi"
 	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/telemetry"
 )
@@ -88,6 +89,9 @@ func explain(err error, target identity.ActorID) *web.Problem {
 
 // notBegun returns a copy of p that says that the work has certainly not begun.
 func notBegun(p *web.Problem) *web.Problem {
+	if p.Code == runapi.CodeKeyInDoubt { // The work of the first request may have begun.
+		return p
+	}
 	p = new(*p)
 	p.Begun = new(false)
 	return p

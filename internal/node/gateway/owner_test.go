@@ -13,6 +13,7 @@ import (
 	"unicode"
 
 	"github.com/tandem-actors/tandem/internal/node/mcpserver"
+	"github.com/tandem-actors/tandem/internal/node/runapi"
 	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/node/upload"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -203,8 +204,8 @@ func FuzzTimeouts(f *testing.F) {
 		if d, _, err := web.RequestTimeout(h); d < 0 || err == nil && d == 0 && timeout+grpc != "" || d > 0 && time.Now().Add(d).Before(time.Now().Add(-time.Hour)) {
 			t.Errorf("a timeout of %v, %v", d, err)
 		}
-		if in := (&runInput{Options: Options{Unattended: unattended}}); in.readMode(h) == nil && in.unattended < 0 {
-			t.Errorf("unattended for %v", in.unattended)
+		if mode, err := (&runapi.Headers{Unattended: unattended}).Mode(h, true); err == nil && mode.Unattended < 0 {
+			t.Errorf("unattended for %v", mode.Unattended)
 		}
 	})
 }

@@ -31,19 +31,14 @@ const (
 	headerApplied  = "Preference-Applied"
 )
 
-// headerUnattended makes the work of a request a run.
-const headerUnattended = "X-Tandem-Unattended"
-
-// respondAsync is the preference (RFC 7240) of a client that does not wait for the work.
-const respondAsync = "respond-async"
-
 // An answer is the result of a call, or the problem with it.
 type answer struct {
-	body    []byte // empty if there is a problem
-	kind    string // content type; JSON if empty
-	problem *web.Problem
-	run     *journal.Run // the run that was started, in place of a result
-	exit    *Exit        // of a program, in place of a result
+	body     []byte // empty if there is a problem
+	kind     string // content type; JSON if empty
+	problem  *web.Problem
+	run      *journal.Run // the run that was started, in place of a result
+	exit     *Exit        // of a program, in place of a result
+	isReplay bool         // an earlier request with the same key has started the run
 }
 
 // failure returns the answer for an error that is not that of an actor.
@@ -75,8 +70,12 @@ func (g *Gateway) run(w http.ResponseWriter, r *http.Request, in *runInput) erro
 	if body.data = nil; a.run != nil { // Drop the argument now, because writing the answer may take long.
 		body.free()
 		g.jobs.end(j) // From here on, the job's id refers to the run.
+		if a.isReplay {
+			to.stopHeartbeats()
+			w.Header().Set(headerReplayed, "true")
+		}
 		// If the job was canceled while the run started, cancelNewRun passes that on to the run.
-		g.answerRun(to, r, n, g.cancelNewRun(j.ctx, n, *a.run, context.Cause(j.ctx)), in.async)
+		g.answerRun(to, r, n, g.cancelNewRun(j.ctx, n, *a.run, context.Cause(j.ctx)), in.mode.Async)
 		return nil
 	}
 	to.end(a)
@@ -97,7 +96,8 @@ func (in *runInput) wanted() string {
 
 // spec describes the work of in. arg is its argument, and timeout may be zero.
 func (in *runInput) spec(arg []byte, timeout time.Duration) runs.Spec {
-	spec := runs.Spec{Endpoint: in.Endpoint, Arg: arg, Unattended: in.unattended, Timeout: timeout, Kill: in.Kill}
+	spec := runs.Spec{Endpoint: in.Endpoint, Arg: arg, Unattended: in.mode.Unattended, Timeout: timeout, Kill: in.Kill}
+	spec.Label, spec.Batch, spec.Key, spec.Request = in.mode.Label, in.mode.Batch, in.key.Key, in.key.Request
 	if p := in.program; p != nil {
 		spec.Endpoint, spec.Arg, spec.Program, spec.NoInput = cmp.Or(in.Endpoint, defaultEndpoint), nil, p.execArgs(), !p.takesInput()
 	}
@@ -121,7 +121,8 @@ func (g *Gateway) work(to *reply, r *http.Request, n *cluster.Node, j *job, in *
 	if in.program != nil && in.Type == web.Bytes {
 		in.Input = inputBody
 	}
-	if err := in.readMode(r.Header); err != nil {
+	var err error
+	if in.mode, err = in.Mode(r.Header, !isBinary(in.Type)); err != nil {
 		return refusal(err)
 	}
 	wait, preferred, err := web.RequestTimeout(r.Header)
@@ -139,6 +140,12 @@ func (g *Gateway) work(to *reply, r *http.Request, n *cluster.Node, j *job, in *
 	if in.Key == "" {
 		a, _ := dispatch()
 		return a
+	}
+	if in.mode.Unattended > 0 {
+		in.key.SetKey(web.Owner(j.ctx), in.Key, request)
+		if a := repeatedRun(j.ctx, n, in.key); a != nil {
+			return a
+		}
 	}
 	return g.once(to.w, key{web.Owner(j.ctx), in.Key}, request, dispatch)
 }
@@ -158,7 +165,7 @@ func (g *Gateway) readRequest(to *reply, r *http.Request, in *runInput, b *body,
 		err = web.Problemf(http.StatusUnprocessableEntity, "invalid", "arg is only for input=body").WithHint("send the argument as the body")
 	case in.Input == "":
 		request, err = b.readArgument(to.w, r, in, maxMessage)
-	case in.unattended > 0:
+	case in.mode.Unattended > 0:
 		err = web.Problemf(http.StatusUnprocessableEntity, "unattended", "the body cannot be the input of a run").
 			WithHint("start the run, then send its input to " + pathRuns + "/ID/messages")
 	default:
@@ -185,7 +192,7 @@ func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput
 	}
 	if in.Type == web.Bytes {
 		cost = costBytes
-	} else if in.unattended > 0 {
+	} else if in.mode.Unattended > 0 {
 		cost = costRun
 	}
 	if err := b.read(w, r, limit, cost); err != nil {
@@ -194,7 +201,7 @@ func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput
 	if in.Key != "" {
 		hash := sha256.New()
 		// A write to a hash never fails.
-		_, _ = fmt.Fprintf(hash, "%q %q %q %t ", in.Name, in.Endpoint, in.Type, in.unattended > 0)
+		_, _ = fmt.Fprintf(hash, "%q %q %q %t ", in.Name, in.Endpoint, in.Type, in.mode.Unattended > 0)
 		if in.program != nil {
 			_, _ = fmt.Fprintf(hash, "program %q ", r.URL.Query().Encode())
 		}
@@ -255,13 +262,16 @@ func forRepeats(a *answer) *answer {
 // dispatch finds an actor that accepts the work, and runs the endpoint in the way that the request asks for: as a run,
 // with a binary body, or with JSON. wait is the timeout of the request, or zero.
 func (g *Gateway) dispatch(to *reply, n *cluster.Node, j *job, in *runInput, arg []byte, wait time.Duration) (a *answer, mayHaveRun bool) {
+	if in.mode.Queue {
+		return queueRun(n, j, in, in.spec(arg, wait))
+	}
 	streaming, stop := in.withTimeout(j.ctx, wait) // MaxWait does not limit a stream.
 	defer stop()
 	ctx, stop := withTimeout(streaming, g.cfg.MaxWait)
 	defer stop()
 	// The other answers are not streams, and a heartbeat would begin one.
-	if !in.async && (!isBinary(in.Type) || in.Input != "" || in.Type == web.Bytes && to.kind == web.Frames) {
-		if in.unattended > 0 && to.kind != "" { // Set the header now: the first heartbeat sends all headers.
+	if !in.mode.Async && (!isBinary(in.Type) || in.Input != "" || in.Type == web.Bytes && to.kind == web.Frames) {
+		if in.mode.Unattended > 0 && to.kind != "" { // Set the header now: the first heartbeat sends all headers.
 			to.w.Header().Set(headerRun, j.id.String())
 		}
 		to.startHeartbeats()
@@ -271,12 +281,12 @@ func (g *Gateway) dispatch(to *reply, n *cluster.Node, j *job, in *runInput, arg
 		switch {
 		case in.program != nil:
 			a, err = tryProgram(p, in, spec, func(spec runs.Spec) (*answer, error) {
-				if in.unattended > 0 {
+				if in.mode.Unattended > 0 {
 					return startRun(ctx, n, p, spec)
 				}
 				return runProgram(streaming, to, p, in, spec)
 			})
-		case in.unattended > 0:
+		case in.mode.Unattended > 0:
 			a, err = startRun(ctx, n, p, spec)
 		case in.Input != "":
 			if a, err = stream(streaming, to, p, in, value.Data{JSON: arg}); p.Refused(err, cluster.ErrWrongKind) {

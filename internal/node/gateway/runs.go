@@ -3,7 +3,6 @@ package gateway
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -15,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	tokens "github.com/tandem-actors/tandem/internal/keys"
+	"github.com/tandem-actors/tandem/internal/node/runapi"
 	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/node/upload"
 	"github.com/tandem-actors/tandem/internal/web"
@@ -22,20 +22,13 @@ import (
 )
 
 // pathRuns is the prefix of the routes for runs. Their handlers check the scopes of tokens themselves.
-const pathRuns = "/v1/runs"
+const pathRuns = runapi.Path
 
-// A RunState describes one run.
-type RunState struct {
-	API string `json:"api" enum:"v1"`
-	journal.Run
-	Result json.RawMessage `json:"result,omitempty" doc:"The result of the endpoint, while it is kept, for clients that may read the output. Any JSON."`
-}
-
-// Runs lists runs of the whole cluster.
-type Runs struct {
-	API string `json:"api" enum:"v1"`
-	journal.RunList
-}
+// The documents of these routes.
+type (
+	RunState = runapi.RunState
+	Runs     = runapi.Runs
+)
 
 // A RunID names a run in a request.
 type RunID struct {
@@ -48,15 +41,16 @@ func (g *Gateway) registerRuns(api huma.API) {
 		op.Description = text
 		return op
 	}
-	huma.Register(api, describe(operation("list-runs", http.MethodGet, pathRuns, "List runs", 403, 502, 503),
+	huma.Register(api, describe(operation("list-runs", http.MethodGet, pathRuns, "List runs", 400, 403, 502, 503),
 		"A token with the scope observe lists all runs of the cluster. One with the scope call lists those of its owner."), g.listRuns)
 	huma.Register(api, operation("get-run", http.MethodGet, pathRuns+"/{id}", "Show a run, or wait for its end", 400, 403, 404, 409, 429, 502, 503), g.getRun)
-	huma.Register(api, describe(operation("cancel-run", http.MethodDelete, pathRuns+"/{id}", "Cancel a run", 403, 404, 409, 502, 503),
-		"The answer comes when the work has ended, with all of its processes. A run that is over stays as it is, so the request can be repeated."), g.cancelRun)
+	huma.Register(api, describe(operation("cancel-run", http.MethodDelete, pathRuns+"/{id}", "Cancel a run or a batch", 403, 404, 409, 502, 503),
+		"The answer comes when the work has ended, with all of its processes. A run that is over stays as it is, so the request can be repeated. "+
+			"The whole id of a batch cancels its runs as one cancel."), g.cancelRun)
 
 	attach := describe(operation("attach", http.MethodGet, pathRuns+"/{id}/events", "Read the output of a run", 400, 403, 404, 409, 429, 502, 503),
 		"The answer is a stream of frames: first the output that is kept, then new output. A disconnect does not cancel the run. "+
-			"The run is over if the last frame has the member run, with a state other than running. Otherwise attach again, after the last seq.")
+			"The run is over if the last frame has the member run, with a state other than queued and running. Otherwise attach again, after the last seq.")
 	attach.Responses = map[string]*huma.Response{
 		"200": {Description: "The stream.", Content: streamsOf(api), Headers: map[string]*huma.Param{
 			headerRun: {Description: "The whole id of the run.", Schema: &huma.Schema{Type: huma.TypeString}},
@@ -73,61 +67,29 @@ func (g *Gateway) registerRuns(api huma.API) {
 
 // findRun returns the run with that id, if the client owns it or has the scope others.
 func findRun(ctx context.Context, n *cluster.Node, id string, others tokens.Scope) (journal.Run, error) {
-	// Refuse a client that may not even use its own runs before the lookup, which would reveal whether the run exists.
-	if refusal := web.Require(ctx, others); refusal != nil && web.RequireOwner(ctx, web.Owner(ctx), others) != nil {
-		return journal.Run{}, refusal
-	}
-	run, err := runs.Client{Node: n}.Find(ctx, id)
+	run, err := runapi.Find(ctx, n, id, others)
 	if err != nil {
 		return run, explainRun(err)
-	}
-	if refusal := web.RequireOwner(ctx, run.By, others); refusal != nil {
-		return run, refusal
 	}
 	return run, nil
 }
 
 // explainRun returns the problem for an error of a [runs.Client].
 func explainRun(err error) *web.Problem {
-	_, isUnknown := errors.AsType[*runs.UnknownError](err)
-	_, isLost := errors.AsType[*cluster.LinkLost](err)
-	switch _, several := errors.AsType[*journal.AmbiguousError](err); {
-	case several:
-		return web.Problemf(http.StatusConflict, "ambiguous", "%v", err).WithHint("give the whole id")
-	case isUnknown:
-		return web.Problemf(http.StatusNotFound, "run-not-found", "%v", err).WithHint("GET " + pathRuns + " lists the runs")
-	case errors.Is(err, cluster.ErrBusy): // The node of the run is out of tasks.
-		return web.Problemf(http.StatusTooManyRequests, codeBusy, "%v", err).WithRetry(1)
-	case isLost:
-		return web.Problemf(http.StatusBadGateway, codeLinkLost, "%v", err).WithRetry(1).
-			WithHint("the run goes on if its node is alive; try again, or ask GET " + pathRuns + "/ID")
-	}
-	return explain(err, identity.ActorID{})
+	return cmp.Or(runapi.Explain(err), explain(err, identity.ActorID{}))
 }
 
-type listRunsInput struct {
-	By     string `query:"by" maxLength:"255" doc:"Only runs of that name. alice also selects alice/bob."`
-	Active bool   `query:"active" doc:"Only runs that are not over."`
-	Limit  int    `query:"limit" minimum:"1" maximum:"10000" default:"100" doc:"Maximum number of runs, the newest."`
-}
-
-// listRuns lists the runs of the cluster. A client without the scope observe sees only its owner's runs.
-func (g *Gateway) listRuns(ctx context.Context, in *listRunsInput) (*output[Runs], error) {
+// listRuns lists the runs of the cluster.
+func (g *Gateway) listRuns(ctx context.Context, in *runapi.Filter) (*output[Runs], error) {
 	n, err := g.ready()
 	if err != nil {
 		return nil, err
 	}
-	if in.By == "" && web.Require(ctx, tokens.Observe) != nil {
-		in.By = web.Owner(ctx)
-	}
-	if refusal := web.RequireOwner(ctx, in.By, tokens.Observe); refusal != nil {
-		return nil, refusal
-	}
-	list, err := runs.Client{Node: n}.List(ctx, journal.RunQuery{By: in.By, Active: in.Active, Limit: in.Limit})
+	list, err := runapi.List(ctx, n, *in)
 	if err != nil {
 		return nil, explainRun(err)
 	}
-	return &output[Runs]{Runs{apiVersion, list}}, nil
+	return &output[Runs]{list}, nil
 }
 
 type getRunInput struct {
@@ -152,25 +114,24 @@ func (g *Gateway) getRun(ctx context.Context, in *getRunInput) (*output[RunState
 		return nil, err
 	}
 	end := runs.End{Run: run}
-	// Registrars know only the state. For the result, and to wait, ask the node of the run.
-	if run.State == journal.RunOK || !run.IsOver() && wait > 0 {
+	// The list has only the state. For the result, and to wait, ask the node of the run or the history.
+	if run.State == journal.RunOK && runapi.MayRead(ctx, run) || !run.IsOver() && wait > 0 {
 		j, err := g.readers.begin(ctx, n, &job{})
 		if err != nil {
 			return nil, explainRun(err)
 		}
 		defer g.readers.end(j)
 		defer context.AfterFunc(ctx, j.disconnected)()
+		defer g.dismissOnDrain(n, j, run)()
 		if end, err = (runs.Client{Node: n}).Await(j.ctx, run, min(wait, g.cfg.MaxWait)); err != nil {
 			return nil, explainRun(err)
 		}
 	}
-	if web.RequireOwner(ctx, run.By, tokens.Admin) != nil { // Only the owner and admins see the result.
-		end.Result = nil
-	}
-	if err := g.reserveAnswer(ctx, len(end.Result)); err != nil {
+	state := runapi.Describe(ctx, n, end)
+	if err := g.reserveAnswer(ctx, len(state.Result)); err != nil {
 		return nil, err
 	}
-	return &output[RunState]{RunState{apiVersion, end.Run, end.Result}}, nil
+	return &output[RunState]{state}, nil
 }
 
 type cancelRunInput struct {
@@ -184,11 +145,19 @@ func (g *Gateway) cancelRun(ctx context.Context, in *cancelRunInput) (*output[Ru
 	if err != nil {
 		return nil, err
 	}
-	run, err := g.stopRun(asClient(ctx, n), n, in.ID, in.Why)
+	// Like stopRun, this goes on if the client disconnects.
+	ctx, stop := context.WithTimeout(context.WithoutCancel(asClient(ctx, n)), g.cfg.MaxWait)
+	defer stop()
+	if state, ok, err := runapi.CancelBatch(ctx, runs.Client{Node: n, Kill: in.Kill}, in.ID, in.Reason); err != nil {
+		return nil, explainRun(err)
+	} else if ok {
+		return &output[RunState]{state}, nil
+	}
+	run, err := g.stopRun(ctx, n, in.ID, in.Why)
 	if err != nil {
 		return nil, err
 	}
-	return &output[RunState]{RunState{API: apiVersion, Run: run}}, nil
+	return &output[RunState]{runapi.StateOf(run)}, nil
 }
 
 // stopRun cancels a run and waits for its end. It goes on if the client disconnects, because users press Stop and close
@@ -271,37 +240,53 @@ type sendToRunInput struct {
 	Messages
 }
 
-// readMode sets in.unattended and in.async from the headers: whether the work is a run, and whether its client waits.
-func (in *runInput) readMode(h http.Header) (err error) {
-	_, async := web.Preference(h.Values(web.HeaderPrefer), respondAsync)
-	switch {
-	case in.Unattended != "":
-		if in.unattended, err = runs.ParseUnattended(in.Unattended); err != nil {
-			return web.Problemf(http.StatusBadRequest, "unattended", "%s: %.40q: %v", headerUnattended, in.Unattended, err)
-		}
-	case async && !isBinary(in.Type): // A preference may be ignored.
-		in.unattended = runs.Forever
-	}
-	if in.unattended > 0 && isBinary(in.Type) {
-		return web.Problemf(http.StatusUnsupportedMediaType, "unattended", "the argument of a run must be JSON").WithHint("send JSON, or leave out " + headerUnattended)
-	}
-	if in.async = async && in.unattended > 0; in.async {
-		h.Del(web.HeaderPrefer) // With respond-async, wait limits the time to the answer (RFC 7240), not the run.
-	}
-	return nil
-}
-
 // startRun starts a run on p. A lost link becomes a problem with status 502, which tells isRefusal that the run may
 // have started.
 func startRun(ctx context.Context, n *cluster.Node, p *cluster.Portal, spec runs.Spec) (*answer, error) {
 	run, err := runs.Client{Node: n}.Start(ctx, p, spec)
-	if _, isLost := errors.AsType[*cluster.LinkLost](err); isLost {
-		return nil, web.Problemf(http.StatusBadGateway, codeLinkLost, "%v", err).WithHint("ask GET " + pathRuns + "/ID before you start it again")
-	}
 	if err != nil {
-		return nil, err
+		return nil, runapi.ExplainStart(err)
 	}
-	return &answer{run: &run}, nil
+	me, _ := cluster.Self(ctx)
+	return &answer{run: &run, isReplay: run.ID != me.UUID}, nil
+}
+
+// queueRun adds the work of j to the queue of a node. It goes on if the client disconnects, so that no key is left in
+// doubt. The run gets a new id, because that of j is in use on this node, which may be the one with the queue.
+func queueRun(n *cluster.Node, j *job, in *runInput, spec runs.Spec) (a *answer, mayExist bool) {
+	id := identity.New()
+	ctx, stop := context.WithTimeout(n.As(context.WithoutCancel(j.ctx), j.by, id), endTimeout)
+	defer stop()
+	run, err := runs.Client{Node: n}.Queue(ctx, in.Name, spec)
+	if in.program != nil && in.Endpoint == "" && errors.Is(err, cluster.ErrNoEndpoint) {
+		spec.Endpoint = in.Name
+		if run, err = (runs.Client{Node: n}).Queue(ctx, in.Name, spec); errors.Is(err, cluster.ErrNoEndpoint) {
+			err = noProgramError{err, in}
+		}
+	}
+	if err == nil {
+		return &answer{run: &run, isReplay: run.ID != id}, true
+	}
+	var refuser identity.ActorID
+	if remote, ok := errors.AsType[*cluster.RemoteError](err); ok {
+		refuser = remote.Source
+	}
+	p := explain(runapi.ExplainStart(err), refuser)
+	if mayExist = errors.As(err, new(*runs.QueueDoubtError)); !mayExist {
+		p = notBegun(p)
+	}
+	return &answer{problem: p}, mayExist
+}
+
+// repeatedRun returns the answer for a request whose key has started a run through any gateway, or nil.
+func repeatedRun(ctx context.Context, n *cluster.Node, spec runs.Spec) *answer {
+	switch run, ok, err := (runs.Client{Node: n}).Repeated(ctx, spec); {
+	case err != nil:
+		return failure(runapi.ExplainStart(err))
+	case ok:
+		return &answer{run: &run, isReplay: true}
+	}
+	return nil
 }
 
 // answerRun answers a request that has started a run. If async is set, the answer is status 202 with the run's
@@ -310,13 +295,14 @@ func (g *Gateway) answerRun(to *reply, r *http.Request, n *cluster.Node, run jou
 	to.stopHeartbeats()
 	h := to.w.Header() // Headers have no effect once a heartbeat was sent, but the first frame has the id, too.
 	h.Set(headerRun, run.ID.String())
+	h.Set(headerContext, run.ID.String())
 	if !async {
 		g.follow(to, r, n, run, runs.View{})
 		return
 	}
 	h.Set("Location", fmt.Sprintf("%s/%v", pathRuns, run.ID))
-	h.Set(headerApplied, respondAsync)
+	h.Set(headerApplied, runapi.RespondAsync)
 	h.Set("Content-Type", web.JSON)
 	to.w.WriteHeader(http.StatusAccepted)
-	_ = huma.DefaultJSONFormat.Marshal(to.w, RunState{API: apiVersion, Run: run}) // The client is gone if it fails.
+	_ = huma.DefaultJSONFormat.Marshal(to.w, runapi.StateOf(run)) // The client is gone if it fails.
 }

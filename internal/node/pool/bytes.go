@@ -89,7 +89,7 @@ func (e *Entrance) execs() (all []cluster.Endpoint) {
 				return Exit{}, err
 			}
 			defer e.leave(&e.jobs)
-			if err := p.admit(ctx); err != nil {
+			if err := p.Admit(ctx); err != nil {
 				return Exit{}, err
 			}
 			args := make([]string, len(arg.Args))

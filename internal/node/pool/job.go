@@ -94,7 +94,7 @@ func badArgument(endpoint string, why error) error {
 
 // do runs a job. It returns when the worker has answered, or has ended.
 func (p *Pool) do(ctx context.Context, endpoint string, arg payload, opener *child) (payload, error) {
-	if err := p.admit(ctx); err != nil {
+	if err := p.Admit(ctx); err != nil {
 		return null, err
 	}
 	j := &job{ctx: ctx, endpoint: endpoint, arg: arg, opener: opener}

@@ -19,7 +19,7 @@ const Tools = cluster.Func[value.JSON, value.JSON](mcpworker.ToolsEndpoint)
 // listTools serves [Tools]. Gateways ask in the name of their node, for all of their clients.
 func (p *Pool) listTools(ctx context.Context, _ value.JSON) (value.JSON, error) {
 	state, _ := cluster.Current(ctx)
-	if err := p.admit(ctx); err != nil && state.Peer.UUID != state.Peer.Node.UUID {
+	if err := p.Admit(ctx); err != nil && state.Peer.UUID != state.Peer.Node.UUID {
 		return nil, err
 	}
 	p.mu.Lock()

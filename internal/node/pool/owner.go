@@ -47,8 +47,8 @@ func Denied(p *cluster.Portal, err error) bool {
 	return ok && remote.Type == typeNotAllowed && remote.Source.Equal(p.ID())
 }
 
-// admit returns an error if the caller of the endpoint that runs in ctx may not use the pool.
-func (p *Pool) admit(ctx context.Context) error {
+// Admit returns an error if the caller of the endpoint that runs in ctx may not use the pool.
+func (p *Pool) Admit(ctx context.Context) error {
 	state, _ := cluster.Current(ctx)
 	if owner, allow := ownerOf(state.Peer), p.config().Allow; len(allow) > 0 && !slices.Contains(allow, owner) {
 		return &notAllowedError{fmt.Sprintf("%q may not use this pool; the pool's operator can add that name to its setting allow", owner)}

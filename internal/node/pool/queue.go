@@ -23,7 +23,7 @@ func (e *Entrance) serveQueue(ctx context.Context, c *waiting, a spread.Ask) (no
 	}
 	defer e.leave(&e.callers)
 	p := e.pool
-	if err := p.admit(ctx); err != nil {
+	if err := p.Admit(ctx); err != nil {
 		return none, err
 	}
 	j := &job{ctx: ctx, owner: ownerOf(c.Peer()), called: make(chan struct{}), ended: make(chan struct{})}

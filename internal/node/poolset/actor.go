@@ -18,6 +18,7 @@ type poolActor struct {
 	name string
 	cfg  pool.Config // as in the settings file
 	pool *pool.Pool
+	set  *Set
 	// outdated is the entrance of actor if a reload has given the pool a new one, which has no actor yet.
 	outdated *pool.Entrance
 
@@ -31,8 +32,8 @@ type poolActor struct {
 }
 
 // newPoolActor returns a poolActor that has no actor yet. The caller must stop it.
-func newPoolActor(name string, cfg pool.Config, running *pool.Pool) *poolActor {
-	p := &poolActor{name: name, cfg: cfg, pool: running, closed: make(chan struct{})}
+func (s *Set) newPoolActor(name string, cfg pool.Config, running *pool.Pool) *poolActor {
+	p := &poolActor{name: name, cfg: cfg, pool: running, set: s, closed: make(chan struct{})}
 	p.life, p.end = context.WithCancelCause(context.Background())
 	p.wg.Go(func() {
 		defer close(p.closed)
@@ -49,6 +50,7 @@ func (p *poolActor) spawn(ctx context.Context, n *cluster.Node) error {
 		var actor *cluster.Portal
 		_ = n.Nursery(context.WithoutCancel(ctx), func(scope context.Context, nursery *cluster.Nursery) (err error) {
 			if actor, err = nursery.Spawn(ctx, p.name, p.pool.Endpoints()...); err == nil {
+				p.set.byActor.Store(actor.ID().UUID, p.pool)
 				p.pool.ReportAs(actor.ID(), n)
 				p.mu.Lock()
 				p.actor = actor
@@ -58,6 +60,9 @@ func (p *poolActor) spawn(ctx context.Context, n *cluster.Node) error {
 			spawned <- err
 			return err
 		}) // The actor's callers get the error.
+		if actor != nil {
+			p.set.byActor.Delete(actor.ID().UUID)
+		}
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if actor != nil && actor == p.actor {

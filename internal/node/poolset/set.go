@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/node/parent"
 	"github.com/tandem-actors/tandem/internal/node/pool"
 )
@@ -31,10 +32,18 @@ type Set struct {
 	jobs    *parent.Jobs // of all pools; nil before Start
 	current []*poolActor
 	leaving []*poolActor // pools that finish their jobs, or whose workers are ending
+	byActor sync.Map     // from the uuid of each running actor to its *pool.Pool
 }
 
 // New returns a Set without pools.
 func New(n *cluster.Node, log *slog.Logger) *Set { return &Set{node: n, log: log} }
+
+// Find returns the pool that an actor serves, or nil. Unlike the other methods, it is safe for concurrent use.
+func (s *Set) Find(actor identity.UUID) *pool.Pool {
+	found, _ := s.byActor.Load(actor)
+	p, _ := found.(*pool.Pool)
+	return p
+}
 
 // Start starts the pools in configs concurrently. The caller must stop s, also after an error.
 func (s *Set) Start(ctx context.Context, configs Configs) (err error) {
@@ -51,7 +60,7 @@ func (s *Set) Start(ctx context.Context, configs Configs) (err error) {
 			failure := s.launch(name, cfg, func(full pool.Config, log *slog.Logger) error {
 				started, err := pool.Start(ctx, full, log)
 				if err == nil {
-					p = newPoolActor(name, cfg, started)
+					p = s.newPoolActor(name, cfg, started)
 				}
 				return err
 			})
@@ -234,7 +243,7 @@ func (s *Set) start(ctx context.Context, c *change, b *pool.Barrier) error {
 	err := s.launch(c.name, c.cfg, func(cfg pool.Config, log *slog.Logger) error {
 		started, err := pool.Start(ctx, cfg, log)
 		if err == nil {
-			c.next = newPoolActor(c.name, c.cfg, started)
+			c.next = s.newPoolActor(c.name, c.cfg, started)
 		}
 		return err
 	})

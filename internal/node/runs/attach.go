@@ -2,7 +2,6 @@ package runs
 
 import (
 	"context"
-	"math"
 	"slices"
 	"sync"
 	"time"
@@ -20,11 +19,13 @@ const window = 8
 func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, cluster.None, update], a attachment) (none cluster.None, err error) {
 	r, err := m.find(a.ID)
 	if err != nil {
-		return none, err
+		if r = m.fromLog(a.ID); r == nil {
+			return none, err
+		}
 	}
 	m.countReader(r, a.View, +1)
 	defer m.countReader(r, a.View, -1)
-	at, to := m.span(r, a.View)
+	at := m.newCursor(r, a.View)
 	if err := c.Started(ctx, m.state(r)); err != nil {
 		return none, err
 	}
@@ -39,8 +40,10 @@ func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, clus
 		left()
 	})
 	for reading.Err() == nil {
-		next, changed := m.next(r, &at, to)
+		next, changed := m.next(r, &at)
 		if changed == nil { // There is a message to send.
+			m.complete(a.ID, &next, &at)
+			at.cutFirst(&next.Frames)
 			if next.End != nil && len(next.End.Result) > largeResult && m.takeTurn(reading) {
 				wg.Go(func() { m.endTurn(reading) })
 			}
@@ -102,40 +105,49 @@ func (m *Manager) countReader(r *run, v View, n int) {
 	}
 }
 
-// span returns the range of frames that v selects: those numbered above after, up to and including to.
-func (m *Manager) span(r *run, v View) (after, to uint64) {
+// newCursor returns the cursor of a new reader of r.
+func (m *Manager) newCursor(r *run, v View) cursor {
 	m.mu.Lock()
-	defer m.mu.Unlock()
-	last := r.output.last
-	// Keep after below the maximum. Otherwise next would send the End at once to a reader that follows the run.
-	after, to = min(v.After, math.MaxUint64-1), math.MaxUint64
+	id, last := r.Run.ID, r.output.last
+	var blocks []block
 	if v.Tail != nil {
-		after = max(after, last-min(last, *v.Tail))
+		blocks = slices.Clone(r.output.blocks)
 	}
-	if v.OnlyEnd {
-		after = to - 1 // No frame has such a number, so the reader waits for the end.
-	}
-	if v.NoFollow {
-		to = last
-	}
-	return after, to
+	m.mu.Unlock()
+	return v.cursor(last, func(yield func(block) bool) {
+		for _, b := range slices.Backward(blocks) {
+			if !yield(b) {
+				return
+			}
+		}
+		segments, _ := m.logs.Segments(id)
+		for _, first := range slices.Backward(segments) {
+			if (len(blocks) == 0 || first < blocks[0].First) && !yield(block{first, m.logs.Read(id, first)}) {
+				return
+			}
+		}
+	})
 }
 
-// next returns the next message for a reader that has the frames up to *at and wants those up to number to, and
-// advances *at. If there is no message yet, it returns a channel that is closed when there may be one.
-func (m *Manager) next(r *run, at *uint64, to uint64) (next update, changed <-chan struct{}) {
+// next returns the next message for a reader, and advances its cursor. If there is no message yet, it returns a channel
+// that is closed when there may be one.
+func (m *Manager) next(r *run, c *cursor) (next update, changed <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch {
-	// Once the run is over, frames beyond to are sent as well, so that its End never comes with output missing.
-	case *at < r.output.last && (*at < to || r.Run.IsOver()):
-		before := *at
-		next.Frames, *at = r.output.read(before)
+	case r.hasLeft:
+		next.End, next.Moved = &End{Run: r.Run}, true
+	// Once the run is over, frames beyond c.to are sent as well, so that its End never comes with output missing.
+	case c.at < r.output.last && (c.at < c.to || r.Run.IsOver()):
+		before := c.at
+		next.Frames, c.at = r.output.read(before)
 		next.Dropped = next.Frames.First - before - 1
-	case *at >= to || r.Run.IsOver():
+	case c.at >= c.to || r.Run.IsOver():
 		next.End = new(r.End)
 		next.End.Result = r.output.result
-		next.End.Run.Kept = !r.hadResult || r.output.result != nil // A result is dropped last.
+		next.End.NoResult = r.hadResult && r.output.result == nil
+		next.End.Run.Kept = !next.End.NoResult // A result is dropped last.
+		r.isSafe = r.isSafe || r.Run.IsOver() && (r.hadResult || c.at == r.output.last)
 	case r.changed == nil: // The first reader that waits creates the channel for all.
 		r.changed = make(chan struct{})
 		fallthrough

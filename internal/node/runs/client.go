@@ -9,14 +9,23 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/sleep"
 	"github.com/tandem-actors/tandem/journal"
 )
 
 // An UnknownError says that no run has an id.
-type UnknownError struct{ ID string }
+type UnknownError struct {
+	ID     string
+	Oldest time.Time // How far back the history reaches, if that is known.
+}
 
 // Error names the id.
-func (e *UnknownError) Error() string { return fmt.Sprintf("no run has the id %.40q", e.ID) }
+func (e *UnknownError) Error() string {
+	if e.Oldest.IsZero() {
+		return fmt.Sprintf("no run has the id %.40q", e.ID)
+	}
+	return fmt.Sprintf("no run has the id %.40q; the history reaches back to %s", e.ID, e.Oldest.Format(time.RFC3339))
+}
 
 // Errors of a [Client].
 var (
@@ -34,23 +43,29 @@ type Client struct {
 // from [cluster.Node.As], whose uuid becomes the id of the run. So within [cluster.Node.Spread],
 // the run gets the worker that a pool holds for it. Refusals of the manager count as those of p.
 //
-// If the run has started, Start returns it even if ctx is done by then.
+// If the run has started, Start returns it even if ctx is done by then. If another run has the [Spec.Key], Start returns
+// that one.
 func (c Client) Start(ctx context.Context, p *cluster.Portal, spec Spec) (journal.Run, error) {
-	// Without a registrar that knows runs, clients could not find the run later.
-	if _, err := c.List(ctx, journal.RunQuery{}); err != nil {
-		return journal.Run{}, err
-	}
+	return c.once(ctx, &spec, func() (run journal.Run, mayHaveBegun bool, err error) {
+		run, err = c.start(ctx, p, spec)
+		isUnsent := errors.Is(err, ErrNoManager) || errors.As(err, new(*refusalError))
+		return run, !isUnsent && fateOf(p, err) != refused, err
+	})
+}
+
+// start is Start without the claim of a key.
+func (c Client) start(ctx context.Context, p *cluster.Portal, spec Spec) (journal.Run, error) {
 	run, err := c.startOn(ctx, p.ID().Node, p, spec)
 	if !errors.Is(err, ErrNoManager) {
 		return run, err
 	}
 	// The actor's node has no manager, so try the nodes that have one, in random order.
-	list, failure := c.List(ctx, journal.RunQuery{Limit: 1}) // Only list.Keepers is needed.
+	keepers, failure := c.keepers(ctx)
 	if failure != nil {
 		return run, failure
 	}
-	for _, i := range rand.Perm(len(list.Keepers)) {
-		if run, err = c.startOn(ctx, list.Keepers[i], p, spec); !errors.As(err, new(*refusalError)) {
+	for _, i := range rand.Perm(len(keepers)) {
+		if run, err = c.startOn(ctx, keepers[i], p, spec); !errors.As(err, new(*refusalError)) {
 			break
 		}
 	}
@@ -72,10 +87,30 @@ func (e *refusalError) Unwrap() error { return e.why }
 // *refusalError if it is busy or draining, so that Start may try another.
 func (c Client) startOn(ctx context.Context, node identity.NodeID, p *cluster.Portal, spec Spec) (journal.Run, error) {
 	me, _ := cluster.Self(ctx)
+	run, err := c.call(ctx, node, start{ID: me.UUID, Actor: p.ID(), Spec: spec})
+	if isTooNew(err) && spec.Key != (journal.Hash{}) { // The claim holds without the key in the run's record.
+		spec.Key, spec.Request = journal.Hash{}, journal.Hash{}
+		run, err = c.call(ctx, node, start{ID: me.UUID, Actor: p.ID(), Spec: spec})
+	}
+	if isTooNew(err) && (spec.Label != "" || spec.Batch != identity.UUID{}) {
+		err = fmt.Errorf("node %v is of an earlier release, which has no labels and batches: %w", node, err)
+	}
+	return run, err
+}
+
+// isTooNew reports whether a manager has refused a start because it does not know some of its fields.
+func isTooNew(err error) bool {
+	bad, ok := errors.AsType[*cluster.BadMessage](err)
+	return ok && bad.What == "argument" && bad.Endpoint == string(startRun)
+}
+
+// call sends s to the manager on node. Its errors are those of startOn.
+func (c Client) call(ctx context.Context, node identity.NodeID, s start) (journal.Run, error) {
+	me, _ := cluster.Self(ctx)
 	manager := c.Node.Service(node, service)
 	// The call gets an id of its own, because me.UUID is that of the run. WithLateMessages returns a run that has
 	// started even if ctx is canceled meanwhile.
-	run, err := startRun.Call(c.Node.As(ctx, me.Name, identity.New()), manager.WithLateMessages(), start{me.UUID, p.ID(), spec})
+	run, err := startRun.Call(c.Node.As(ctx, me.Name, identity.New()), manager.WithLateMessages(), s)
 	switch _, isLost := errors.AsType[*cluster.LinkLost](err); {
 	case manager.Refused(err, cluster.ErrNotFound):
 		err = ErrNoManager
@@ -112,7 +147,7 @@ const (
 // if several runs may be meant.
 func (c Client) Find(ctx context.Context, id string) (none journal.Run, err error) {
 	if !journal.IsID(id) {
-		return none, &UnknownError{id}
+		return none, &UnknownError{ID: id}
 	}
 	for begun := time.Now(); ; {
 		list, err := c.List(ctx, journal.RunQuery{ID: id, Limit: 2}) // Two show that id is ambiguous.
@@ -124,7 +159,7 @@ func (c Client) Find(ctx context.Context, id string) (none journal.Run, err erro
 		case len(list.Runs) > 1:
 			return none, &journal.AmbiguousError{ID: id, Matches: []string{list.Runs[0].ID.String(), list.Runs[1].ID.String()}}
 		case list.Doubt == "": // All nodes have answered.
-			return none, &UnknownError{id}
+			return none, &UnknownError{id, list.Oldest}
 		case time.Since(begun) >= findTimeout:
 			return none, &refusalError{fmt.Sprintf("run %s was not found, but may exist: %s", id, list.Doubt), cluster.ErrUnreachable}
 		}
@@ -136,129 +171,13 @@ func (c Client) Find(ctx context.Context, id string) (none journal.Run, err erro
 	}
 }
 
-// isGone reports whether only registrars still know of run.
-func isGone(run journal.Run) bool { return run.IsOver() && !run.Kept }
-
-// A Reader gets the output of a run. If one of its functions fails, the reader leaves. All may be nil.
-type Reader struct {
-	Attached func(journal.Run) error     // Is called first, with the state of the run.
-	Frame    func(Frame) error           // Gets each frame once, in order.
-	Gap      func(from, to uint64) error // Gets a range of frames that are no longer kept.
-	Flush    func() error                // Is called when all frames that have arrived were passed on.
-	Idle     func() error                // Is called every Pause.
-	Pause    time.Duration               // The interval for Idle.
-}
-
-// Attach gives the output of run to r, and returns how the run has ended. When ctx is done, the
-// reader leaves, and the run goes on. An error is never that of the work: after a
-// [*cluster.LinkLost], too, the run may go on, and the reader may attach again.
-func (c Client) Attach(ctx context.Context, run journal.Run, v View, r Reader) (end End, err error) {
-	if isGone(run) { // No manager has its output any more.
-		return End{Run: run}, nil
-	}
-	// ctx cancels the context only until the manager has answered. After that, the reader leaves by ending the stream,
-	// so that leaving is not recorded as a cancel.
-	opening, abort := context.WithCancelCause(context.WithoutCancel(ctx))
-	defer abort(nil)
-	opened := context.AfterFunc(ctx, func() { abort(context.Cause(ctx)) })
-	defer opened()
-	manager := c.Node.Service(run.Node, service).WithBuffer(cluster.Buffer{Size: window, Overrun: cluster.OverrunBlocks})
-	began := false
-	_, failure := attachRun.Open(opening, manager, attachment{run.ID, v}, func(_ context.Context, s *attached, now journal.Run) error {
-		opened() // From now on, a done ctx ends the stream instead of canceling the context.
-		began = true
-		if r.Attached != nil {
-			err = r.Attached(now)
-		}
-		if err == nil {
-			end, err = r.read(ctx, s)
-		}
-		return nil
-	})
-	if !began { // Otherwise err says how reading has ended, and the close of the stream adds nothing.
-		return end, failure
-	}
-	return end, err
-}
-
-// attached is a reader's end of its context with a manager.
-type attached = cluster.Parent[cluster.None, update, cluster.None]
-
-// errIdle says that it is time to call [Reader.Idle].
-var errIdle = errors.New("idle")
-
-// read reads s to its last message. If r has an Idle function, read interrupts itself after each Pause to call it.
-func (r *Reader) read(ctx context.Context, s *attached) (End, error) {
-	if r.Idle == nil {
-		return r.pass(ctx, s)
-	}
-	for {
-		limited, stop := context.WithTimeoutCause(ctx, r.Pause, errIdle)
-		end, err := r.pass(limited, s)
-		stop()
-		if !errors.Is(err, errIdle) {
-			return end, err
-		}
-		if err := r.Idle(); err != nil {
-			return end, err
-		}
-	}
-}
-
-// pass gives the messages of s to the functions of r, and returns the End when that arrives. It fails if ctx is done or
-// a function fails. It flushes only when no more messages wait, so that a burst takes few writes.
-func (r *Reader) pass(ctx context.Context, s *attached) (End, error) {
-	for next, err := range s.All(ctx) {
-		if err == nil && next.End != nil {
-			return *next.End, nil
-		}
-		if err == nil {
-			err = r.take(next)
-		}
-		if err == nil && r.Flush != nil && s.State().Unread == 0 {
-			err = r.Flush()
-		}
-		if err != nil {
-			return End{}, err
-		}
-	}
-	return End{}, fmt.Errorf("%v has ended the output without an outcome", s.Peer())
-}
-
-// take passes on the frames of a message, after reporting the gap before them, if there is one.
-func (r *Reader) take(next update) error {
-	if first := next.Frames.First; next.Dropped > 0 && r.Gap != nil {
-		if err := r.Gap(first-next.Dropped, first-1); err != nil {
-			return err
-		}
-	}
-	if r.Frame == nil {
-		return nil
-	}
-	for f := range next.Frames.frames() {
-		if err := r.Frame(f); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// Await returns the end of run, or its current state if it has not ended within timeout. With a timeout of zero, it
-// does not wait. Waiting does not count as being attached.
-func (c Client) Await(ctx context.Context, run journal.Run, timeout time.Duration) (End, error) {
-	if timeout > 0 {
-		limited, stop := context.WithTimeout(ctx, timeout)
-		defer stop()
-		if end, err := c.Attach(limited, run, View{OnlyEnd: true}, Reader{}); err == nil || limited.Err() == nil {
-			return end, err
-		}
-	}
-	return c.Attach(ctx, run, View{OnlyEnd: true, NoFollow: true}, Reader{})
-}
-
-// Send gives input to the work of run. It waits while the work does not read. The error is [ErrNoInput] if the run is
-// over, or its input has ended.
+// Send gives input to the work of run. It waits while the run is queued, or the work does not read. The error is
+// [ErrNoInput] if the run is over, or its input has ended. To send much to a queued run, call [Client.Begun] first.
 func (c Client) Send(ctx context.Context, run journal.Run, in Input) error {
+	run, err := c.Begun(ctx, run)
+	if err != nil {
+		return err
+	}
 	if run.IsOver() {
 		return ErrNoInput
 	}
@@ -269,25 +188,64 @@ func (c Client) Send(ctx context.Context, run journal.Run, in Input) error {
 	return err
 }
 
+// relocate is called when the node of *run has failed a request with err. If the run is no longer there, relocate
+// updates *run and returns true.
+func (c Client) relocate(ctx context.Context, run *journal.Run, err error) bool {
+	if ctx.Err() != nil || errors.Is(err, cluster.ErrBusy) {
+		return false
+	}
+	if run.IsOver() {
+		run.Kept = false
+		return true
+	}
+	// Registrars learn a moment later where a queued run has gone, or that it is lost.
+	for deadline := time.Now().Add(findTimeout); ; {
+		now, err := c.Find(ctx, run.ID.String())
+		if err == nil && (now.IsOver() || now.Node != run.Node) {
+			*run = now
+			return true
+		}
+		if err != nil || run.State != journal.RunQueued || time.Now().After(deadline) || sleep.For(ctx, findPause) != nil {
+			return false
+		}
+	}
+}
+
 // Cancel cancels run, and returns it when its work has ended. A run that is over stays as it is.
 func (c Client) Cancel(ctx context.Context, run journal.Run, reason string) (journal.Run, error) {
-	switch {
-	case run.State == journal.RunLost && run.Ended.IsZero(): // Its node is unreachable, so it may still run.
+	return c.cancel(ctx, run, cancellation{ID: run.ID, Reason: reason, Kill: c.Kill})
+}
+
+// cancel sends request to the manager of run, and follows the run if that has moved.
+func (c Client) cancel(ctx context.Context, run journal.Run, request cancellation) (journal.Run, error) {
+	for !run.IsOver() {
+		now, err := c.cancelAt(ctx, run, request)
+		if err == nil {
+			run = now
+		} else if !c.relocate(ctx, &run, err) {
+			return now, err
+		}
+	}
+	if run.State == journal.RunLost && run.Ended.IsZero() { // Its node is unreachable, so it may still run.
 		return run, &refusalError{fmt.Sprintf("run %s was not canceled: %s; the run goes on if the node is alive", journal.Short(run.ID), run.Reason), cluster.ErrUnreachable}
-	case run.IsOver():
-		return run, nil
 	}
+	return run, nil
+}
+
+// cancelAt sends request to the manager of run.
+func (c Client) cancelAt(ctx context.Context, run journal.Run, request cancellation) (journal.Run, error) {
 	manager := c.Node.Service(run.Node, service)
-	ended, err := cancelRun.Call(ctx, manager, cancellation{run.ID, reason, c.Kill})
+	now, err := cancelRun.Call(ctx, manager, request)
 	switch {
-	case c.Kill && IsBadArgument(err): // The manager is of an earlier release.
-		return cancelRun.Call(ctx, manager, cancellation{run.ID, reason, false})
+	case request.Kill && IsBadArgument(err): // The manager is of an earlier release.
+		request.Kill = false
+		return cancelRun.Call(ctx, manager, request)
 	case manager.Refused(err, cluster.ErrBusy):
-		return c.cancelWork(ctx, run, reason)
+		return Client{Node: c.Node, Kill: request.Kill}.cancelWork(ctx, run, request.Reason)
 	case errors.As(err, new(*cluster.LinkLost)): // Its node may have stalled, and be back soon.
-		return cancelRun.Call(ctx, manager, cancellation{run.ID, reason, c.Kill})
+		return cancelRun.Call(ctx, manager, request)
 	}
-	return ended, err
+	return now, err
 }
 
 // cancelWork is Cancel for a run whose node is too busy for calls. A cancel by id needs no task on any node.

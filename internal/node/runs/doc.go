@@ -9,12 +9,20 @@
 // or cancels contexts also works for runs.
 //
 // A manager is a service of its node ([cluster.Node.Offer]), which HTTP clients cannot call by name. Gateways
-// decide who may do what with a run; nodes trust each other. Registrars find a run by asking the nodes
-// ([journal.RunIndex]).
+// decide who may do what with a run; nodes trust each other. Managers report each state of a run to the registrars,
+// whose history answers when the manager is gone ([journal.RunRecord]).
+//
+// A queued run waits in a manager until a worker is free anywhere. Then that manager starts it like any client, on the
+// worker's node. A node that drains moves its queued runs to another manager.
 //
 // # Inside
 //
-// output.go decides which output is kept, and does no I/O. manager.go starts and ends runs, work.go calls the
-// actor, and attach.go serves readers. client.go is the client of a manager. Each run has one goroutine, for
-// which [Manager.Wait] waits.
+// manager.go starts and ends runs, work.go calls the actor, and attach.go serves readers. Each running run has one
+// goroutine, for which [Manager.Wait] waits. output.go decides which output stays in memory, and cursor.go what a reader
+// gets; neither does I/O. log.go writes output to package runlog, and record.go reports to the registrars.
+//
+// Package runqueue decides what happens to queued runs, and queue.go carries that out. attempt.go starts such a run, and
+// drain.go moves them. ticket.go finds out who has a run if an answer is lost.
+//
+// [Client] is in client.go, submit.go, reader.go, replay.go, key.go and batch.go.
 package runs

@@ -5,16 +5,19 @@ import "cmp"
 // Limits bound the runs of a node. Zero fields have the value of [Defaults].
 type Limits struct {
 	Runs   int // How many may run at once. The same number of ended runs is kept.
+	Queued int // How many may wait for a worker.
 	Output int // Bytes of output that are kept for each run.
-	Memory int // Bytes for the output and results of all runs. Their arguments may take as much again.
+	// Memory is the bytes for the output and results of all runs. The arguments of running ones may take as much again,
+	// and so may the queued runs.
+	Memory int
 
 	OwnerRuns int // How many runs one owner may have running. Zero means no limit.
-	OwnerArgs int // Bytes for their arguments. Zero means no limit.
+	OwnerArgs int // Bytes for their arguments, and as many for the owner's queued runs. Zero means no limit.
 }
 
 // Defaults are the limits unless others are set. In a process with a memory limit, Memory is at
 // most an eighth of that, so that output does not get the node killed.
-var Defaults = Limits{Runs: 1024, Output: 4 << 20, Memory: 256 << 20}
+var Defaults = Limits{Runs: 1024, Queued: 50_000, Output: 4 << 20, Memory: 256 << 20}
 
 // withDefaults fills in the zero fields of l. memoryLimit is that of the process, or zero.
 func (l Limits) withDefaults(memoryLimit int64) Limits {
@@ -23,5 +26,6 @@ func (l Limits) withDefaults(memoryLimit int64) Limits {
 		memory = min(memory, memoryLimit/8)
 	}
 	l.Runs, l.Output, l.Memory = cmp.Or(l.Runs, Defaults.Runs), cmp.Or(l.Output, Defaults.Output), cmp.Or(l.Memory, int(memory))
+	l.Queued = cmp.Or(l.Queued, Defaults.Queued)
 	return l
 }

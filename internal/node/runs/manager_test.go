@@ -69,6 +69,7 @@ var endpoints = []cluster.Endpoint{
 		return sum, nil
 	}),
 	cluster.Func[int, int]("sleep").Serve(func(ctx context.Context, n int) (int, error) { return n, pause(ctx, time.Duration(n)*time.Second) }),
+	cluster.Func[int, string]("fill").Serve(func(_ context.Context, n int) (string, error) { return strings.Repeat("x", n), nil }),
 	cluster.Func[int, int]("full").Serve(func(context.Context, int) (int, error) { return 0, cluster.ErrBusy }),
 }
 
@@ -319,6 +320,34 @@ func TestManager_drainsWithItsNode(t *testing.T) {
 		}
 		if _, end := w.read(long, View{}, time.Minute); end.Run.Verdict() != "canceled by far: its node was drained" {
 			w.Errorf("ends with %+v", end)
+		}
+	})
+}
+
+// A node that drains stays for a result that is too large for the history, until a client has it or a minute is over.
+func TestManager_drainWaitsForUnreadResult(t *testing.T) {
+	for wait, want := range map[time.Duration]time.Duration{20 * time.Second: 20 * time.Second, time.Hour: keepUnread} {
+		inWorld(t, Limits{}, func(w *world) {
+			run, begun := w.start("fill", journal.MaxRecordResult, Forever), time.Now()
+			defer time.AfterFunc(wait, func() { w.is(run, "ok") }).Stop()
+			if err := w.manager.Drain(w.Context()); err != nil || time.Since(begun).Round(10*time.Second) != want {
+				w.Errorf("the drain has taken %v, want %v; %v", time.Since(begun), want, err)
+			}
+		})
+	}
+}
+
+func TestSend_waitsWhileTheRunIsQueued(t *testing.T) {
+	inWorld(t, Limits{Runs: 1}, func(w *world) {
+		w.start("sleep", 10, Forever)
+		run, err := w.Queue(w.as("alice"), "math", Spec{Endpoint: "sum", Arg: []byte("1"), Unattended: Forever})
+		for _, in := range []Input{{Value: []byte("20")}, {End: true}} {
+			if err == nil {
+				err = w.Send(w.Context(), run, in)
+			}
+		}
+		if _, end := w.read(run, View{}, time.Minute); err != nil || string(end.Result) != "21" {
+			w.Errorf("ends with %+v, %v", end, err)
 		}
 	})
 }

@@ -67,6 +67,23 @@ func (b block) cut() (f Frame, rest block, ok bool) {
 	return Frame{b.First, Kind(b.Data[0]), data[:size:size]}, block{b.First + 1, data[size:]}, true
 }
 
+// appendFrame appends a frame to the data of a block.
+func appendFrame(to []byte, kind Kind, data []byte) []byte {
+	return append(binary.AppendUvarint(append(to, byte(kind)), uint64(len(data))), data...)
+}
+
+// after returns the frames of b whose numbers are higher than seq. Its Data is empty if there are none.
+func (b block) after(seq uint64) block {
+	for ok := true; ok; {
+		var rest block
+		if _, rest, ok = b.cut(); ok && b.First > seq {
+			return b
+		}
+		b = rest
+	}
+	return block{First: b.First}
+}
+
 // frames yields the frames of b.
 func (b block) frames() iter.Seq[Frame] {
 	return func(yield func(Frame) bool) {
@@ -83,6 +100,7 @@ type output struct {
 	result []byte
 	length int // Bytes in blocks.
 	memory int // Bytes allocated for blocks and result.
+	ended  bool
 }
 
 // read returns the frames that follow number after, up to the end of their block, and the number of the last of
@@ -94,9 +112,7 @@ func (o *output) read(after uint64) (b block, last uint64) {
 	}
 	// next is the block after the one with frame after+1. If that frame was dropped, the oldest block takes its place.
 	next := max(1, sort.Search(len(o.blocks), func(i int) bool { return o.blocks[i].First > after+1 }))
-	for b = o.blocks[next-1]; b.First <= after; { // Skip the frames that the reader already has.
-		_, b, _ = b.cut()
-	}
+	b = o.blocks[next-1].after(after)
 	if next < len(o.blocks) {
 		return b, o.blocks[next].First - 1
 	}
@@ -104,12 +120,11 @@ func (o *output) read(after uint64) (b block, last uint64) {
 }
 
 // A store bounds the output of all runs of a node. When a run has more than its limit, it loses its
-// oldest frames, but never the newest. When all together have too much, the run that has the most
-// loses them. So no run can push out the output of a quieter one.
+// oldest frames, but never the newest. When all together have too much, see victim.
 type store struct {
 	each, total int // The limits for one run and for all runs, in bytes.
 	used        int
-	all         []*output
+	all         []*output // Those that have ended are in the order of their ends.
 }
 
 // open returns a new output, which counts toward the total limit until remove is called.
@@ -146,11 +161,14 @@ func (s *store) add(o *output, kind Kind, data []byte) {
 	s.trim()
 }
 
-// finish gives o its result. The result counts toward the total limit, so it may be dropped at once.
+// finish gives o its result. That is dropped at once only if it is larger than the total limit.
 func (s *store) finish(o *output, result []byte) {
-	o.result = result
-	s.count(o, cap(result))
-	s.trim()
+	s.all = append(slices.DeleteFunc(s.all, func(other *output) bool { return other == o }), o)
+	if o.ended = true; cap(result) <= s.total {
+		o.result = result
+		s.count(o, cap(result))
+		s.trim()
+	}
 }
 
 // count adds memory, which may be negative, to the bytes that o and the store use.
@@ -162,8 +180,36 @@ func (s *store) count(o *output, memory int) {
 // trim drops output until all of it fits.
 func (s *store) trim() {
 	for s.used > s.total {
-		s.drop(slices.MaxFunc(s.all, func(a, b *output) int { return a.memory - b.memory }))
+		s.drop(s.victim())
 	}
+}
+
+// victim returns the output that loses something because all together have too much. Runs that ended long ago lose
+// first, because their readers have had the most time. But no run pushes out one that has said little, and running ones
+// push out results only to get half of the memory.
+func (s *store) victim() *output {
+	var loudest, newest *output
+	running := 0
+	for _, o := range s.all {
+		if o.ended {
+			newest = o
+		} else {
+			running += o.memory
+		}
+		if len(o.blocks) > 0 && (loudest == nil || o.length > loudest.length) {
+			loudest = o
+		}
+	}
+	little := s.total / (4 * len(s.all))
+	for _, o := range s.all {
+		if o.ended && o != newest && o.memory > little && (len(o.blocks) > 0 || running <= s.total/2) {
+			return o
+		}
+	}
+	if loudest != nil {
+		return loudest
+	}
+	return s.all[slices.IndexFunc(s.all, func(o *output) bool { return o.memory > 0 })] // The oldest result.
 }
 
 // drop drops the oldest block of o or, if there is none, its result.

@@ -3,6 +3,7 @@ package runs
 import (
 	"bytes"
 	"slices"
+	"strings"
 	"testing"
 	"unicode/utf8"
 
@@ -103,10 +104,10 @@ func FuzzUnsplit(f *testing.F) {
 	f.Add([]byte("aä€😀"), uint8(0))
 	f.Add([]byte("😀\xf0\x9f\xff\xe2"), uint8(2))
 	f.Fuzz(func(t *testing.T, data []byte, size uint8) {
-		var u runeBuffer
+		var u RuneBuffer
 		var all []byte
 		for chunk := range slices.Chunk(data, int(size)+1) {
-			frame := u.next(chunk)
+			frame := u.Next(chunk)
 			if utf8.Valid(data) && !utf8.Valid(frame) {
 				t.Errorf("%q is cut within a character", frame)
 			}
@@ -114,6 +115,53 @@ func FuzzUnsplit(f *testing.F) {
 		}
 		if all = append(all, u...); !bytes.Equal(all, data) {
 			t.Errorf("%q became %q", data, all)
+		}
+	})
+}
+
+func TestStore_oldRunsMakeRoomForNewResults(t *testing.T) {
+	for name, fill := range map[string]func(*store, *output){
+		"results": func(s *store, o *output) { s.finish(o, make([]byte, 5<<10)) },
+		"output":  func(s *store, o *output) { s.add(o, Stdout, make([]byte, 5<<10)); s.finish(o, nil) },
+		"running": func(s *store, o *output) { s.add(o, Stdout, make([]byte, 5<<10)) },
+	} {
+		s := store{each: 1 << 20, total: 1 << 20}
+		late := s.open() // It is the oldest, and ends last.
+		for range 300 {
+			fill(&s, s.open())
+		}
+		if s.finish(late, make([]byte, 400<<10)); late.result == nil || s.used > s.total {
+			t.Errorf("%s: the result is gone, or %d bytes are used", name, s.used)
+		}
+		before := s.used
+		if s.finish(s.open(), make([]byte, 2<<20)); s.used != before {
+			t.Errorf("%s: a result that cannot fit has left %d of %d bytes", name, s.used, before)
+		}
+	}
+}
+
+// However a program's text is cut into frames, the tail is that of the command tail.
+func TestView_tailCountsLines(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		s := store{each: 1 << 20, total: 1 << 30}
+		o, text := s.open(), ""
+		for _, piece := range rapid.SliceOf(rapid.StringMatching(`[ab\n]{1,5}`)).Draw(t, "frames") {
+			s.add(o, Stdout, []byte(piece))
+			text += piece
+		}
+		n := rapid.IntRange(0, 8).Draw(t, "lines")
+		lines := slices.Collect(strings.Lines(text))
+		want, got := strings.Join(lines[max(0, len(lines)-n):], ""), ""
+		c := View{Tail: new(uint64(n))}.cursor(o.last, slices.Values(o.blocks))
+		if c.at < o.last {
+			b, _ := o.read(c.at)
+			c.cutFirst(&b)
+			for f := range b.frames() {
+				got += string(f.Data)
+			}
+		}
+		if got != want {
+			t.Fatalf("the last %d lines of %q are %q, want %q", n, text, got, want)
 		}
 	})
 }

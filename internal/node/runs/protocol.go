@@ -1,6 +1,8 @@
 package runs
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -28,6 +30,9 @@ const (
 
 	// Managers of earlier releases lack these.
 	queueRun    = cluster.Func[submission, journal.Run]("queue")
+	adoptRuns   = cluster.Func[transfer, cluster.None]("adopt")
+	settleRuns  = cluster.Func[inquiry, fate]("settle")
+	hasLog      = cluster.Func[identity.UUID, bool]("has-log")
 	cancelBatch = cluster.Func[batchCancellation, batchCanceled]("cancel-batch")
 )
 
@@ -65,6 +70,9 @@ type Spec struct {
 	Kill  bool          `cbor:",omitempty"`
 	Label string        `cbor:",omitempty"` // For people; see [CheckLabel].
 	Batch identity.UUID `cbor:",omitzero"`  // Runs of one batch are listed and canceled together.
+	// Key and Request are set by [Spec.SetKey].
+	Key     journal.Hash `cbor:",omitzero"`
+	Request journal.Hash `cbor:",omitzero"`
 }
 
 // maxLabel is how many bytes a label may have.
@@ -90,7 +98,33 @@ func (s *Spec) size() int {
 	for i := 0; s.Program != nil && i < len(s.Program.Args); i++ {
 		size += len(s.Program.Args[i])
 	}
+	if s.Program != nil {
+		size += len(s.Program.Dir)
+		for name, value := range s.Program.Env {
+			size += len(name) + len(value)
+		}
+	}
 	return size
+}
+
+// check returns an error if no run can do s.
+func (s *Spec) check() error {
+	err := CheckLabel(s.Label)
+	if s.Program != nil && len(s.Program.Fetch) > 0 {
+		err = errors.New("a run cannot fetch files, because nobody may be there to take them")
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", cluster.ErrMisuse, err)
+	}
+	return nil
+}
+
+// wanted returns the name of the endpoint that the actor must declare.
+func (s *Spec) wanted() string {
+	if s.Program != nil {
+		return string(pool.ExecOf(s.Endpoint))
+	}
+	return s.Endpoint
 }
 
 // A start asks for a run in the name of the caller.
@@ -98,19 +132,57 @@ type start struct {
 	ID    identity.UUID
 	Actor identity.ActorID
 	Spec  Spec
+	// Ticket and Past are set if the run was queued, and the caller is the manager that hands it over.
+	Ticket identity.UUID `cbor:",omitzero"`
+	Past   past          `cbor:",omitzero"`
+}
+
+// A past is what a queued run takes along to another manager.
+type past struct {
+	Since   time.Time
+	Moves   int  // Including this one.
+	Private bool `cbor:",omitempty"` // The run's pool keeps arguments out of the history.
+}
+
+// A transfer hands queued runs over to another manager, which takes all or none. Without runs, it only asks whether the
+// manager is ready for some.
+type transfer struct {
+	Ticket identity.UUID
+	Runs   []movingRun `cbor:",omitempty"`
+	// Flush delays the answer until registrars know where the runs are. They would count as lost if the sender left before.
+	Flush bool `cbor:",omitempty"`
+}
+
+// A movingRun is a queued run in a transfer.
+type movingRun struct {
+	ID    identity.UUID
+	By    string
+	Actor string
+	Spec  Spec
+	Past  past
+	Trace traceContext `cbor:",omitzero"`
+}
+
+// An inquiry asks what has become of a start or a transfer whose answer was lost. If that has not arrived yet, the
+// manager will refuse it.
+type inquiry struct {
+	Ticket identity.UUID
+	Run    identity.UUID `cbor:",omitzero"`  // Of a start.
+	Cancel *cancellation `cbor:",omitempty"` // Applies if the start still waits for its actor.
 }
 
 // A submission asks for a queued run in the name of the caller.
 type submission struct {
-	ID    identity.UUID
-	Actor string // Any actor of this name may do the work.
+	ID identity.UUID
+	// Any actor with the name of Actor may do the work. The manager refuses work that Actor itself would refuse.
+	Actor identity.ActorID
 	Spec  Spec
 }
 
 // A View says which output a reader wants.
 type View struct {
 	After    uint64  `cbor:",omitempty"` // The frames after this number.
-	Tail     *uint64 `cbor:",omitempty"` // If not nil, limits how many existing frames are sent.
+	Tail     *uint64 `cbor:",omitempty"` // If not nil, limits how many existing values or lines are sent.
 	NoFollow bool    `cbor:",omitempty"` // Only the frames that exist already.
 	OnlyEnd  bool    `cbor:",omitempty"` // No frames. Such a reader does not keep the run going.
 }
@@ -126,12 +198,14 @@ type update struct {
 	Frames  block  `cbor:",omitzero"`
 	Dropped uint64 `cbor:",omitempty"` // How many frames before these are no longer kept.
 	End     *End   `cbor:",omitempty"`
+	Moved   bool   `cbor:",omitempty"` // The queued run has started or moved. End.Run says where to attach next.
 }
 
 // An End is the last message to a reader. With [View.NoFollow], the run may still be running.
 type End struct {
 	Run       journal.Run
 	Result    []byte     `cbor:",omitempty"` // JSON.
+	NoResult  bool       `cbor:",omitempty"` // The run had a result, which is no longer kept.
 	Exit      *pool.Exit `cbor:",omitempty"` // Of a [Spec.Program] that has ended by itself.
 	Source    string     `cbor:",omitempty"` // Of a failure, as in [cluster.RemoteError].
 	ErrorType string     `cbor:",omitempty"` // The Type of that RemoteError.
@@ -155,17 +229,28 @@ type input struct {
 type cancellation struct {
 	ID     identity.UUID
 	Reason string `cbor:",omitempty"`
-	Kill   bool   `cbor:",omitempty"` // Managers of earlier releases refuse that.
+	Kill   bool   `cbor:",omitempty"` // Managers of earlier releases refuse that, and the following fields.
+	// A manager that passes a cancel on names its canceller and its wave.
+	By   identity.ActorID `cbor:",omitzero"`
+	Wave identity.UUID    `cbor:",omitzero"`
+}
+
+// cause returns the cause with which to cancel the work. ctx is that of the endpoint that has received c.
+func (c *cancellation) cause(ctx context.Context) *cluster.Canceled {
+	why := &cluster.Canceled{Canceller: cmp.Or(c.By, caller(ctx)), Wave: cmp.Or(c.Wave, identity.New()), Kill: c.Kill}
+	if c.Reason != "" {
+		why.Cause = errors.New(c.Reason)
+	}
+	return why
 }
 
 // A batchCancellation cancels the runs of a batch in the name of the caller.
 type batchCancellation struct {
 	Batch      identity.UUID
-	Owner      string        `cbor:",omitempty"` // If not empty, only the runs of this owner.
-	Wave       identity.UUID // The same on all nodes, which makes it one cancel.
-	Reason     string        `cbor:",omitempty"`
-	Kill       bool          `cbor:",omitempty"`
-	OnlyQueued bool          `cbor:",omitempty"`
+	Owner      string `cbor:",omitempty"` // If not empty, only the runs of this owner.
+	Reason     string `cbor:",omitempty"`
+	Kill       bool   `cbor:",omitempty"`
+	OnlyQueued bool   `cbor:",omitempty"`
 }
 
 // A batchCanceled is the answer to a batchCancellation. It comes when the canceled runs have ended.

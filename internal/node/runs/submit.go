@@ -2,6 +2,7 @@ package runs
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/node/pool"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -18,54 +20,86 @@ var ErrNoQueue = fmt.Errorf("%w that waits: that needs a node of this release", 
 // Queue adds a run that waits for a worker of any actor with that name, and returns it at once. ctx comes from
 // [cluster.Node.As], whose uuid becomes the id of the run. The queued runs of one owner start in the order of their ids.
 //
-// After a [*cluster.LinkLost], the run may exist. After any other error it does not.
+// After a [*QueueDoubtError], the run may exist. After any other error it does not. The error matches
+// [cluster.ErrNotFound] or [cluster.ErrNoEndpoint] if no actor can do the work. If another run has the
+// [Spec.Key], Queue returns that one.
 func (c Client) Queue(ctx context.Context, name string, spec Spec) (journal.Run, error) {
+	return c.once(ctx, &spec, func() (run journal.Run, mayExist bool, err error) {
+		run, err = c.queue(ctx, name, spec)
+		return run, err == nil || errors.As(err, new(*QueueDoubtError)), err
+	})
+}
+
+// A QueueDoubtError says that a run was sent to a manager whose answer has not arrived. The run may exist.
+type QueueDoubtError struct {
+	ID  identity.UUID
+	Err error
+}
+
+// Error names the run.
+func (e *QueueDoubtError) Error() string {
+	return fmt.Sprintf("run %v may have been queued: %v", e.ID, e.Err)
+}
+
+// Unwrap returns the reason, such as a [*cluster.LinkLost].
+func (e *QueueDoubtError) Unwrap() error { return e.Err }
+
+// queue is Queue without the claim of a key.
+func (c Client) queue(ctx context.Context, name string, spec Spec) (run journal.Run, err error) {
 	me, _ := cluster.Self(ctx)
 	actors, err := c.Node.FindAll(ctx, name)
 	if err != nil {
 		return journal.Run{}, err
 	}
-	run, err := c.queueOn(ctx, nodesOf(actors), submission{me.UUID, name, spec})
-	if !errors.Is(err, ErrNoQueue) {
-		return run, err
-	}
-	keepers, err := c.keepers(ctx)
-	if err != nil {
-		return run, err
-	}
-	return c.queueOn(ctx, keepers, submission{me.UUID, name, spec})
-}
-
-// queueOn gives s to the first of nodes that takes it.
-func (c Client) queueOn(ctx context.Context, nodes []identity.NodeID, s submission) (journal.Run, error) {
-	me, _ := cluster.Self(ctx)
-	refusal := ErrNoQueue
-	for _, node := range nodes {
+	ids, s := oldestActors(actors), submission{ID: me.UUID, Spec: spec}
+	var refusal error
+	// try reports whether the manager on node has taken the run, or has failed.
+	try := func(node identity.NodeID) bool {
 		manager := c.Node.Service(node, service)
-		// The call has an id of its own and takes a late answer, for the reasons in startOn.
-		run, err := queueRun.Call(c.Node.As(ctx, me.Name, identity.New()), manager.WithLateMessages(), s)
+		// The call has an id of its own and takes a late answer, for the reasons in call.
+		run, err = queueRun.Call(c.Node.As(ctx, me.Name, identity.New()), manager.WithLateMessages(), s)
 		switch {
-		case manager.Refused(err, cluster.ErrNotFound), manager.Refused(err, cluster.ErrNoEndpoint):
+		case manager.Refused(err, cluster.ErrNotFound), manager.Refused(err, cluster.ErrNoEndpoint): // It has no queue.
 		case manager.Refused(err, cluster.ErrBusy):
 			refusal = &refusalError{err.Error(), cluster.ErrBusy}
 		case manager.Refused(err, cluster.ErrDraining):
 			refusal = &refusalError{err.Error(), cluster.ErrDraining}
-		case errors.As(err, new(*cluster.LinkLost)):
-			return run, fmt.Errorf("run %v may have been queued: %w", s.ID, err)
+		case pool.IsNotAllowed(err), errors.Is(err, cluster.ErrNoEndpoint): // Another actor of the name may differ.
+			refusal = cmp.Or(refusal, err)
+		case errors.As(err, new(*cluster.LinkLost)), err != nil && ctx.Err() != nil:
+			err = &QueueDoubtError{s.ID, err}
+			return true
 		default:
+			return true
+		}
+		return false
+	}
+	for _, s.Actor = range ids {
+		if try(s.Actor.Node) {
 			return run, err
 		}
 	}
-	return journal.Run{}, refusal
+	if refusal != nil {
+		return run, refusal
+	}
+	keepers, err := c.keepers(ctx) // No actor has a manager of this release beside it.
+	if err != nil {
+		return run, err
+	}
+	if slices.ContainsFunc(keepers, try) {
+		return run, err
+	}
+	return run, cmp.Or(refusal, ErrNoQueue)
 }
 
-// nodesOf returns the nodes of actors, the oldest first. All clients thus choose the same node for the queued runs of a
-// name, also after another node has joined, and that keeps the runs in order.
-func nodesOf(actors []*cluster.Portal) (nodes []identity.NodeID) {
+// oldestActors returns the ids of actors, those on the oldest nodes first. All clients thus choose the same node for the
+// queued runs of a name, also after another node has joined, and that keeps the runs in order.
+func oldestActors(actors []*cluster.Portal) (ids []identity.ActorID) {
 	for _, p := range actors {
-		nodes = append(nodes, p.ID().Node)
+		ids = append(ids, p.ID())
 	}
-	return oldestFirst(nodes)
+	slices.SortStableFunc(ids, func(a, b identity.ActorID) int { return bytes.Compare(a.Node.UUID[:], b.Node.UUID[:]) })
+	return ids
 }
 
 // oldestFirst sorts nodes by the time of their start, and removes duplicates.

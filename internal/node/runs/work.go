@@ -149,6 +149,7 @@ func (m *Manager) write(r *run, kind Kind, data []byte) {
 	if len(data) == 0 {
 		return
 	}
+	m.writeLog(r, kind, data) // First, so that a reader finds there what the store drops at once.
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !r.Run.IsOver() { // Stop ends a run before its work has ended. No frame may follow the end.
@@ -194,6 +195,9 @@ func (m *Manager) send(ctx context.Context, in input) (bool, error) {
 	r, err := m.find(in.ID)
 	if err != nil {
 		return false, err
+	}
+	if r.inbox == nil { // It was queued, so its caller has waited for its start. It has ended without one.
+		return false, nil
 	}
 	d := delivery{in.Input, make(chan error, 1)}
 	// The first round hands over d. Later rounds wait for the result, since a nil inbox blocks.

@@ -1,0 +1,132 @@
+package runs
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// logTimeout is how long a node may take to say whether it has the log of a run.
+const logTimeout = time.Second
+
+// Record returns what the history has of run. If it has nothing, the record is Partial. The caller decides who may read
+// it. The error matches [cluster.ErrUnreachable] if no registrar answers.
+func (c Client) Record(ctx context.Context, run journal.Run) (journal.RunRecord, error) {
+	record, err := c.Node.Journal().FindRecord(ctx, run.ID)
+	switch {
+	case err == nil:
+		return record, nil
+	case ctx.Err() != nil:
+		return record, context.Cause(ctx)
+	case errors.Is(err, journal.ErrNoHistory), errors.Is(err, cluster.ErrNotFound):
+		return journal.RunRecord{Run: run, Partial: true}, nil
+	}
+	return record, &refusalError{err.Error(), cluster.ErrUnreachable}
+}
+
+// replay is Attach for a run that its manager no longer has in memory. In the result, Run.Kept is false if the result of
+// the run, or all of its output, is gone.
+func (c Client) replay(ctx context.Context, run journal.Run, v View, r Reader) (End, error) {
+	record, err := c.Record(ctx, run)
+	if err != nil {
+		return End{}, err
+	}
+	hasEnd := !record.Partial && record.Run.IsOver() && !record.Run.Ended.IsZero()
+	if hasEnd {
+		run = record.Run
+	}
+	run.Summary, run.Attached, run.Kept = "", 0, hasEnd && !record.NoResult && (len(record.Output) > 0 || record.Frames == 0 || record.Result != nil)
+	frames := block{First: record.Frames - uint64(len(record.Output)) + 1}
+	for _, f := range record.Output {
+		frames.Data = appendFrame(frames.Data, Kind(f.Kind), f.Data)
+	}
+	at := v.cursor(record.Frames, slices.Values([]block{frames}))
+	// The reader misses the start of a frame that was cut, unless its first line begins later.
+	isCut := record.Cut && at.at < frames.First && (at.partial != frames.First || at.skip == 0)
+	if !hasEnd || record.NoResult || isCut || at.at+1 < frames.First {
+		if node, ok := c.findLog(ctx, run); ok {
+			return c.readLog(ctx, node, run, v, r)
+		}
+	}
+	if err := r.Attached(run); err != nil {
+		return End{}, err
+	}
+	if err := r.takeRecorded(frames, at, isCut); err != nil {
+		return End{}, err
+	}
+	var d details
+	_ = json.Unmarshal(record.Details, &d) // Most runs have none.
+	end := d.end(run)
+	end.Result, end.NoResult = record.Result, record.NoResult
+	return end, nil
+}
+
+// takeRecorded passes on the frames of a record that follow the cursor. If isCut is set, the first one is incomplete.
+func (r *Reader) takeRecorded(frames block, at cursor, isCut bool) error {
+	next := update{Frames: frames.after(at.at)}
+	if at.at+1 < frames.First {
+		next.Dropped = frames.First - at.at - 1
+	}
+	if isCut && next.Dropped == 0 && r.Gap != nil { // The gap has the number of the frame whose start it stands for.
+		if err := r.Gap(frames.First, frames.First); err != nil {
+			return err
+		}
+	}
+	at.cutFirst(&next.Frames)
+	if err := r.take(next); err != nil || r.Flush == nil {
+		return err
+	}
+	return r.Flush()
+}
+
+// findLog returns a node that has the log of run. A node gets a new id when it restarts, and perhaps a new name, so
+// findLog asks the nodes that have the run's actor now, and others that keep runs.
+func (c Client) findLog(ctx context.Context, run journal.Run) (node identity.NodeID, ok bool) {
+	ctx, stop := context.WithTimeout(ctx, 2*logTimeout)
+	defer stop()
+	nodes, _ := c.keepers(ctx) // Without a registrar, there is nobody to ask.
+	looking, stopLooking := context.WithTimeout(ctx, logTimeout)
+	defer stopLooking()
+	actors, _ := c.Node.FindAll(looking, run.Actor.Name)
+	for _, p := range actors {
+		nodes = append(nodes, p.ID().Node)
+	}
+	nodes = oldestFirst(nodes)
+	answers := make(chan identity.NodeID, len(nodes))
+	var wg sync.WaitGroup
+	for _, node := range nodes {
+		wg.Go(func() {
+			// A node that fails to answer has no log to offer.
+			if has, _ := hasLog.Call(ctx, c.Node.Service(node, service), run.ID); has {
+				answers <- node
+			}
+		})
+	}
+	wg.Wait()
+	close(answers)
+	node, ok = <-answers
+	return node, ok
+}
+
+// readLog attaches r to the log of run on node. Registrars know better than a log without an end what has become of run.
+func (c Client) readLog(ctx context.Context, node identity.NodeID, run journal.Run, v View, r Reader) (End, error) {
+	run.Kept = true
+	attached := r.Attached
+	r.Attached = func(journal.Run) error { return attached(run) }
+	last, err := c.attachAt(ctx, node, attachment{run.ID, v}, r)
+	if err != nil {
+		return End{}, fmt.Errorf("read the log on node %v: %w", node, err)
+	}
+	if last.End.Run.By == "" {
+		last.End.Run = run
+	}
+	return *last.End, nil
+}
