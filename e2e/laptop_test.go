@@ -35,6 +35,7 @@ type user struct {
 	cluster *runCluster
 	env     []string
 	dir     string
+	flag    string // Names the cluster as env does.
 }
 
 // bothWays starts a cluster, and calls test for alice with the node key, and for alice with only her token.
@@ -42,6 +43,7 @@ func bothWays(t *testing.T, tests map[string]func(u *user)) {
 	o := newRunCluster(t)
 	o.write("laptop.yaml", fmt.Sprintf(laptopPools, o.mark))
 	start(t, o.env, "node", "run", "--name", "far", "--actor", "echo", "--config", o.path("laptop.yaml")).prints(3, `"actor registered"`)
+	flags := map[string]string{"joined": "--join=" + o.registrar.NATS, "gateway": "--gateway=" + o.url}
 	for way, env := range map[string][]string{
 		"joined":  {"TANDEM_KEYS=" + o.path("keys"), "TANDEM_CLUSTER=" + o.registrar.NATS},
 		"gateway": {"TANDEM_GATEWAY=" + o.url, "TANDEM_TOKEN=" + o.tokens["alice"]},
@@ -49,7 +51,7 @@ func bothWays(t *testing.T, tests map[string]func(u *user)) {
 		for name, test := range tests {
 			t.Run(way+"/"+name, func(t *testing.T) {
 				dir := t.TempDir()
-				test(&user{t, o, append(slices.Clone(env), "TANDEM_AS=alice", "XDG_STATE_HOME="+dir, "DIR="+dir), dir})
+				test(&user{t, o, append(slices.Clone(env), "TANDEM_AS=alice", "XDG_STATE_HOME="+dir), dir, flags[way]})
 			})
 		}
 	}
@@ -114,7 +116,7 @@ func (u *user) explains(id, pattern string) {
 		}
 	}()
 	testkit.Eventually(u.T, "an explanation like "+pattern, func() bool {
-		text, _ = u.command("explain", id).CombinedOutput()
+		text, _ = u.command("explain", id, u.flag).CombinedOutput()
 		return regexp.MustCompile(pattern).Match(text)
 	})
 }
@@ -135,6 +137,9 @@ func programsBehaveAsHere(u *user) {
 	u.equal(u.exits(0, `^$`, "", "exec", "echo", "--json", `"hi"`), "hi\n")
 	u.exits(137, `^error: sh: the program was ended by a signal: killed\n  hint: see how the job ended with: node explain`, "", "exec", "sh", "--", "kill -9 $$")
 	u.exits(4, `error: sh: not done within 50ms\n`, "", "exec", "sh", "--timeout", "50ms", "--", "sleep 1000")
+	if out := u.exits(4, `not done within`, "", "exec", "sh", "--kill", "--timeout", "200ms", "--", cleansUp); strings.Contains(out, "cleaned up") {
+		u.Error("--kill has left time to clean up")
+	}
 	u.exits(3, `hint: list all actors`, "", "exec", "nobody")
 	u.exits(3, `hint: name one of its endpoints`, "", "exec", "sh/none")
 	u.exits(2, `hint: give an argument that fits`, "", "exec", "echo", "--json", "1")

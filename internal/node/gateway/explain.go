@@ -52,7 +52,14 @@ func (g *Gateway) explainID(ctx context.Context, in *explainInput) (*output[Expl
 	case err != nil:
 		return nil, explain(err, identity.ActorID{})
 	}
-	if refusal := web.RequireOwner(ctx, x.Opener.Name, tokens.Observe); refusal != nil {
+	owner := x.Opener
+	switch x.Of {
+	case "actor": // A request that was canceled by its id counts as one.
+		owner = x.Actor
+	case "cancel":
+		owner = x.Origin
+	}
+	if refusal := web.RequireOwner(ctx, owner.Name, tokens.Observe); refusal != nil {
 		return nil, refusal
 	}
 	if web.RequireOwner(ctx, x.Origin.Name, tokens.Observe) != nil {

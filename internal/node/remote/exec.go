@@ -85,6 +85,16 @@ func (e *execution) withTimeout(ctx context.Context) (context.Context, context.C
 	return context.WithDeadlineCause(ctx, e.deadline, e.because(context.DeadlineExceeded))
 }
 
+// timeProgram starts the timeout of a program in a batch, which has just begun. Unless stop is called first, it then
+// calls cancel.
+func (e *execution) timeProgram(cancel context.CancelCauseFunc) (stop func() bool) {
+	if !e.InBatch || e.Timeout == 0 || e.spec.Program == nil {
+		return func() bool { return false }
+	}
+	e.deadline = time.Now().Add(e.Timeout)
+	return time.AfterFunc(e.Timeout, func() { cancel(e.because(context.DeadlineExceeded)) }).Stop
+}
+
 // because returns the cause with which to cancel the work.
 func (e *execution) because(cause error) error {
 	if e.Kill {

@@ -90,16 +90,14 @@ func (c viaGateway) execute(ctx context.Context, e *execution) error {
 		return c.checkRun(ctx, e)
 	}
 	if !e.hasBegun {
-		if e.Refusal = refusalOf(err); e.Refusal != NotRefused {
-			e.ID = identity.UUID{}
-		}
+		e.Refusal = refusalOf(err)
 	}
 	p, ok := errors.AsType[*web.Problem](err)
 	if !ok {
 		return ExplainGateway(err)
 	}
 	// The hints of a gateway are about HTTP, so these are the ones that a joined command gives.
-	switch e.Stack = p.Stack; p.Code {
+	switch p.Code {
 	case "endpoint-not-found":
 		return cli.Errorf(cli.NotFound, hintEndpoint(e.Actor), "%w", err)
 	case "actor-not-found":
@@ -177,10 +175,15 @@ func (c viaGateway) ask(ctx context.Context, e *execution) error {
 		_ = e.ID.UnmarshalText([]byte(s.ID)) // Without an id, errors only lack a hint.
 		err = c.read(work, e, s, stop)
 	}
-	if cause := context.Cause(work); cause != nil && e.run.ID == (identity.UUID{}) && (err == nil && e.printFailed || hasCode(err, "canceled") || request.Err() != nil) {
-		if p, ok := errors.AsType[*web.Problem](err); ok {
-			e.Stack = p.Stack
+	if p, ok := errors.AsType[*web.Problem](err); ok {
+		if e.Stack = p.Stack; p.Begun != nil && !*p.Begun {
+			e.ID = identity.UUID{}
+		} else if s == nil {
+			_ = e.ID.UnmarshalText([]byte(p.Instance)) // As above.
 		}
+	}
+	// The gateway reports this command's own cancel like any other.
+	if cause := context.Cause(work); cause != nil && (e.printFailed || hasCode(err, "canceled") || err != nil && request.Err() != nil) {
 		return cause
 	}
 	return err
@@ -213,10 +216,10 @@ func (c viaGateway) cancel(ctx context.Context, e *execution, ids <-chan string,
 // read handles the frames of the work of e until its end, or until its run has started. ctx is done when the work is
 // being canceled, and stop cancels it.
 func (c viaGateway) read(ctx context.Context, e *execution, s *client.Stream, stop context.CancelCauseFunc) error {
-	var timers []*time.Timer
+	var timers []func() bool // Each one stops a timer.
 	stopTimers := func() {
-		for _, t := range timers {
-			t.Stop()
+		for _, stop := range timers {
+			stop()
 		}
 	}
 	defer stopTimers()
@@ -231,17 +234,14 @@ func (c viaGateway) read(ctx context.Context, e *execution, s *client.Stream, st
 			if e.OnWait != nil {
 				e.OnWait(place)
 			}
-			timers = append(timers, time.AfterFunc(noteAfter-time.Since(asked), func() { e.noteWait(place) }))
+			timers = append(timers, time.AfterFunc(noteAfter-time.Since(asked), func() { e.noteWait(place) }).Stop)
 		case "started":
 			stopTimers()
 			if e.begin(); f.Run != nil {
 				e.run = *f.Run
 				return nil
 			}
-			if e.InBatch && e.Timeout > 0 && e.spec.Program != nil {
-				e.deadline = time.Now().Add(e.Timeout)
-				timers = append(timers, time.AfterFunc(e.Timeout, func() { stop(context.DeadlineExceeded) }))
-			}
+			timers = append(timers, e.timeProgram(stop))
 			c.feedStream(ctx, e, s.ID, stop)
 		case "end":
 			if f.Problem != nil {

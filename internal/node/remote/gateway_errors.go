@@ -86,20 +86,14 @@ func refusalOf(err error) Refusal {
 	if !ok {
 		return NotRefused
 	}
-	switch p.Code {
-	case "token", "scope", "no-operation": // The request has not reached a route.
+	switch {
+	case p.Status == 401, p.Status == 403, p.Code == "no-operation":
 		return Denied
-	}
-	if p.Begun == nil || *p.Begun {
+	case p.Begun == nil || *p.Begun:
 		return NotRefused
-	}
-	switch p.Code {
-	case "busy", "starting", "draining", "stopping":
+	case p.Status == 429, p.Status == 503:
 		return Busy
-	case "not-allowed":
-		return Denied
-	}
-	if p.Status == 404 || p.Status >= 502 && p.Status <= 503 {
+	case p.Status == 404, p.Status == 502:
 		return Absent
 	}
 	return NotRefused

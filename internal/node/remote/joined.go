@@ -45,9 +45,7 @@ func (c *joined) Group(ctx context.Context, id identity.UUID) (context.Context, 
 func (c *joined) execute(ctx context.Context, e *execution) (err error) {
 	pauses := watchPauses()
 	defer pauses.stop()
-	// A run needs an id. And a pool lets a caller with several jobs send one before a worker is free, so a job whose
-	// timeout counts from then must be a caller of its own.
-	if e.Unattended > 0 || e.InBatch && e.Timeout > 0 {
+	if e.Unattended > 0 {
 		ctx = c.Node.As(ctx, c.Node.ID().Name, identity.New())
 	}
 	if e.Queue {
@@ -90,8 +88,8 @@ func (c *joined) queue(ctx context.Context, e *execution) error {
 
 // run waits for a worker, and gives it the job.
 func (c *joined) run(ctx context.Context, e *execution) error {
-	// The place of a turn may be behind another job, and that wait would count for a timeout.
-	sharesTurns := e.InBatch && e.Timeout == 0
+	// The place of a turn may be behind another job, and that wait would count for the timeout of a call.
+	sharesTurns := e.InBatch && (e.Program || e.Timeout == 0)
 	use := func(ctx context.Context, t turn) error {
 		err := c.runAt(ctx, e, t.actor)
 		if err == nil && sharesTurns {
@@ -121,11 +119,7 @@ func (c *joined) run(ctx context.Context, e *execution) error {
 
 // runAt gives the job to p.
 func (c *joined) runAt(ctx context.Context, e *execution, p *cluster.Portal) error {
-	if e.begin(); e.InBatch {
-		var stop context.CancelFunc
-		ctx, stop = e.withTimeout(ctx)
-		defer stop()
-	}
+	e.begin()
 	e.Node = p.ID().Node.Name
 	watched := pool.WaitForCleanup(p).OnEnd(func(s cluster.State) { e.recordEnd(p, s) })
 	return e.try(ctx, func() error { return c.ask(ctx, e, watched) }, func(err error) bool { return watched.Refused(err, cluster.ErrNoEndpoint) })
@@ -209,8 +203,13 @@ func (c *joined) askOnce(ctx context.Context, e *execution, p *cluster.Portal) (
 	case e.Unattended > 0:
 		e.run, err = runs.Client{Node: c.Node, Kill: e.Kill}.Start(ctx, p, e.spec)
 	case e.spec.Program != nil:
-		e.Exit, err = invoke.Open(ctx, p, pool.ExecOf(e.spec.Endpoint), *e.spec.Program, e.streamProgram)
+		e.Exit, err = e.openProgram(ctx, p)
 	default:
+		if e.InBatch { // A call does not say when it begins, so this is the best guess.
+			var stop context.CancelFunc
+			ctx, stop = e.withTimeout(ctx)
+			defer stop()
+		}
 		var result value.JSON
 		if result, err = c.caller.Run(ctx, p, e.spec.Endpoint, e.spec.Arg, e.streamValues); err == nil {
 			err = e.print(result, false)
@@ -219,12 +218,17 @@ func (c *joined) askOnce(ctx context.Context, e *execution, p *cluster.Portal) (
 	return err
 }
 
-// streamProgram connects a program with the standard streams of the job.
-func (e *execution) streamProgram(ctx, reading context.Context, s *cluster.Parent[[]byte, pool.Output, pool.Exit], _ cluster.None) error {
-	reading, stop := context.WithCancelCause(reading)
-	defer stop(nil)
-	feedStream(ctx, e, s, stop, func(in runs.Input) []byte { return in.Bytes })
-	return invoke.Copy(reading, s, e.write)
+// openProgram runs the program of p, and connects it with the standard streams of the job.
+func (e *execution) openProgram(ctx context.Context, p *cluster.Portal) (pool.Exit, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	return invoke.Open(ctx, p, pool.ExecOf(e.spec.Endpoint), *e.spec.Program, func(ctx, reading context.Context, s *cluster.Parent[[]byte, pool.Output, pool.Exit], _ cluster.None) error {
+		defer e.timeProgram(cancel)()
+		reading, stop := context.WithCancelCause(reading)
+		defer stop(nil)
+		feedStream(ctx, e, s, stop, func(in runs.Input) []byte { return in.Bytes })
+		return invoke.Copy(reading, s, e.write)
+	})
 }
 
 // streamValues prints the messages of an endpoint, and sends it the lines of standard input.

@@ -3,6 +3,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -124,6 +125,9 @@ func (c *Client) delete(ctx context.Context, path string, query url.Values, into
 	return c.call(ctx, request{method: http.MethodDelete, path: path, query: query}, into)
 }
 
+// headerContext has the id of a request's work. A problem gets it as its Instance.
+const headerContext = "X-Tandem-Context"
+
 // A ConnectionError says that no gateway has answered, or that its answer was cut off.
 type ConnectionError struct {
 	Err            error
@@ -193,6 +197,7 @@ func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
 	defer resp.Body.Close() //nolint:errcheck // Nothing was written.
 	problem := new(web.Problem)
 	if data, _ := io.ReadAll(io.LimitReader(resp.Body, maxAnswer)); json.Unmarshal(data, problem) == nil && problem.Code != "" {
+		problem.Instance = cmp.Or(problem.Instance, resp.Header.Get(headerContext))
 		return nil, problem
 	}
 	return nil, strangerError(resp)
