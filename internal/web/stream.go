@@ -1,15 +1,18 @@
 package web
 
 import (
+	"bufio"
 	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"mime"
 	"net/http"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 // StreamOf returns the type of stream that the value of Accept or Content-Type names: [SSE],
@@ -72,6 +75,18 @@ type Stream struct {
 	w       http.ResponseWriter
 	control *http.ResponseController
 	lines   bool
+	burst   *bufio.Writer // Holds raw bytes, and all that follows them, until Flush. Otherwise it is nil.
+}
+
+// bursts has the buffers for raw bytes. Without one, each frame would take several system calls and chunks of HTTP.
+var bursts = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, writePart) }}
+
+// out returns where events are written.
+func (s *Stream) out() io.Writer {
+	if s.burst != nil {
+		return s.burst
+	}
+	return s.w
 }
 
 // NewStream starts a streaming response: JSON lines if lines is set, and server-sent events otherwise.
@@ -93,10 +108,14 @@ func NewFrames(w http.ResponseWriter) *Stream {
 
 // SendBytes writes an event of [Frames] that is followed by raw bytes. The event must state their number.
 func (s *Stream) SendBytes(event any, data []byte) error {
+	if s.burst == nil {
+		s.burst = bursts.Get().(*bufio.Writer)
+		s.burst.Reset(s.w)
+	}
 	if err := s.Send("", "", event); err != nil {
 		return err
 	}
-	_, err := s.w.Write(data)
+	_, err := s.out().Write(data)
 	return err
 }
 
@@ -111,10 +130,10 @@ func (s *Stream) Send(kind, id string, event any) error {
 		return fmt.Errorf("encode event: %w", err)
 	}
 	if s.lines {
-		_, err = s.w.Write(append(data, '\n'))
+		_, err = s.out().Write(append(data, '\n'))
 		return err
 	}
-	_, err = fmt.Fprintf(s.w, "%s%s\n\n", eventHead(kind, id), data)
+	_, err = fmt.Fprintf(s.out(), "%s%s\n\n", eventHead(kind, id), data)
 	return err
 }
 
@@ -133,7 +152,7 @@ func (s *Stream) SendWith(kind, id string, event any, name string, value []byte)
 		head, tail = eventHead(kind, id)+head, "}\n\n"
 	}
 	for _, part := range [][]byte{[]byte(head), value, []byte(tail)} {
-		if _, err := s.w.Write(part); err != nil {
+		if _, err := s.out().Write(part); err != nil {
 			return err
 		}
 	}
@@ -157,9 +176,19 @@ func (s *Stream) Comment(text, id string) error {
 	if id != "" {
 		id = "id: " + id + "\n"
 	}
-	_, err := fmt.Fprintf(s.w, ": %s\n%s\n", text, id)
+	_, err := fmt.Fprintf(s.out(), ": %s\n%s\n", text, id)
 	return errors.Join(err, s.Flush())
 }
 
 // Flush sends what was written.
-func (s *Stream) Flush() error { return s.control.Flush() }
+func (s *Stream) Flush() error {
+	if b := s.burst; b != nil {
+		if err := b.Flush(); err != nil {
+			return err
+		}
+		s.burst = nil
+		b.Reset(nil)
+		bursts.Put(b)
+	}
+	return s.control.Flush()
+}

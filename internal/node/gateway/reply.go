@@ -214,6 +214,9 @@ func (r *reply) flush() error {
 	if r.isRaw && !r.hasRaw || r.started != nil { // A failure can still get its status.
 		return nil
 	}
+	if r.stream != nil { // It may have a buffer of its own.
+		return r.j.write(r.stream.Flush)
+	}
 	return r.j.write(http.NewResponseController(r.w).Flush)
 }
 
