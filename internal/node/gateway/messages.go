@@ -166,6 +166,9 @@ func (g *Gateway) send(w http.ResponseWriter, r *http.Request, in Messages, from
 	})
 	if err != nil {
 		p := *explain(err, identity.ActorID{})
+		if sent.Messages > 0 { // A client must not send the body again, even if the problem is a refusal.
+			p.Begun = new(true)
+		}
 		if !isPartial { // The count tells the client where to continue.
 			p.Detail = fmt.Sprintf("%s; %d%s messages were sent", p.Detail, sent.Messages, total)
 		}
