@@ -1,0 +1,80 @@
+"""Reading the output of a run."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from . import _errors, _wire
+from ._data import parse_run
+from ._errors import Error, OutputLost
+from ._files import Source
+from ._gateway import Gateway, Retry
+from ._job import AsyncJob
+from ._wire import Frame, Request
+
+
+class Attachment(AsyncJob[Any]):
+    """A job that reads a run and does not own it. After a lost connection, it goes on after the last frame it has."""
+
+    _kind = "runs"
+
+    def __init__(self, gateway: Gateway, id: str, after: int, tail: int | None, follow: bool) -> None:
+        super().__init__(gateway, id)
+        self.id, self.seq, self._tail, self._follow = id, after, tail, follow
+        self._retry = Retry(gateway)
+        self._is_connected = False
+        self._dropped = 0
+
+    def _request(self) -> Request:
+        tail, follow = None if self.seq else self._tail, None if self._follow else "false"
+        return Request("GET", _wire.path("runs", self.id, "events", after=self.seq or None, tail=tail, follow=follow))
+
+    async def _prepare(self) -> tuple[Request, list[Source]]:
+        return self._request(), []
+
+    async def _start(self, request: Request) -> None:
+        while not (self._has_started or self._has_ended):
+            await self._handle(await self._read_frame())
+
+    async def _read_frame(self) -> Frame:
+        while True:
+            try:
+                if not self._is_connected:
+                    await self._connect(self._request())
+                    self._is_connected = True
+                frame = await super()._read_frame()
+                if frame["type"] == "end" and "run" not in frame:  # Only the reading has ended.
+                    raise _errors.from_problem(frame.get("problem") or {"status": 502}, self.id)
+                if frame["type"] != "started":
+                    self._retry.reset()
+                return frame
+            except Error as error:
+                self._is_connected = False
+                await self._disconnect()
+                delay = self._retry.delay(error, is_repeatable=True)
+            await self._io.sleep(delay)
+
+    async def _handle(self, frame: Frame) -> tuple[Any] | None:
+        self.seq = frame.get("seq", self.seq)
+        self._dropped += frame.get("dropped", 0)
+        if frame["type"] == "end" and not parse_run(frame["run"]).is_over:  # The client does not follow.
+            frame = {"type": "end"}
+        return await super()._handle(frame)
+
+    async def __anext__(self) -> Any:
+        try:
+            return await super().__anext__()
+        except StopAsyncIteration:
+            self._check_complete()
+            raise
+
+    async def save(self, destination: Any) -> Any:
+        result = await super().save(destination)
+        self._check_complete()
+        return result
+
+    def _check_complete(self) -> None:
+        """Raises OutputLost after a gap. That comes last, so that the reader gets all that is left."""
+        if self._dropped:
+            message = f"{self._dropped} frames of the output of run {self.id} are no longer kept"
+            raise OutputLost(message, code="gap", id=self.id) from None

@@ -1,0 +1,293 @@
+"""What a client can do. Client runs the same methods without an event loop; see _io."""
+
+from __future__ import annotations
+
+import functools
+import time
+import uuid
+from collections.abc import AsyncIterable, Callable, Iterable, Mapping
+from datetime import datetime, timedelta
+from typing import Any
+
+from . import _job, _parent, _wire
+from ._archive import Files, LocalPath, Paths
+from ._attach import Attachment
+from ._data import Completed, Output, Run, parse_run
+from ._errors import BadRequest, NotFound, Timeout
+from ._files import Destination, Input, read_argument
+from ._gateway import Gateway, Verify
+from ._io import IO, AsyncIO
+from ._job import AsyncJob
+from ._map import AsyncResults
+from ._program import Program, ProgramJob
+from ._wire import Argument, Request, Seconds, Target
+
+PAGE = 1000  # Runs in one answer.
+POLL = 10.0  # Seconds that one request waits for the end of a run.
+
+
+class AsyncClient:
+    """A client of a Tandem gateway, for asyncio. Any number of tasks may share it.
+
+    url and token default to $TANDEM_GATEWAY or $GATEWAY, and to $TANDEM_TOKEN or the file $TANDEM_TOKEN_FILE.
+    on_behalf_of names the user for whom the client asks; others see it after the name in the token.
+    verify is the file of a private certificate authority, or an ssl.SSLContext.
+    retry is for how many seconds a request is tried again while its work has certainly not begun.
+    With parent=False, work that a job starts does not inherit that job's cancel, deadline and trace.
+    headers are added to each request.
+    """
+
+    _new_io: Callable[[], IO] = AsyncIO
+
+    def __init__(
+        self,
+        url: str | None = None,
+        token: str | None = None,
+        *,
+        on_behalf_of: str | None = None,
+        verify: Verify = True,
+        retry: Seconds = 30,
+        parent: bool = True,
+        headers: Mapping[str, str] | None = None,
+    ) -> None:
+        headers = {**({"X-Tandem-For": on_behalf_of} if on_behalf_of else {}), **(headers or {})}
+        self._gateway = Gateway(self._new_io(), url, token, verify, _wire.seconds(retry), headers)
+        self._has_parent = parent
+
+    def __repr__(self) -> str:
+        return f"<tandem client of {self._gateway.url}>"
+
+    async def __aenter__(self) -> AsyncClient:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    async def close(self) -> None:
+        """Closes the idle connections. Jobs end with their own blocks."""
+        await self._gateway.close()
+
+    # Work that ends with its scope
+
+    async def call(
+        self, target: Target, arg: Any = None, *, timeout: Seconds | None = None, key: str | None = None
+    ) -> Any:
+        """Calls "ACTOR/ENDPOINT", and returns its result.
+
+        arg is a JSON value, or bytes. A Path, a file object or an iterator stands for its bytes.
+        After timeout seconds, the work is canceled. A repeated call with the same key gets the first one's answer.
+        """
+        job: AsyncJob[Any] = AsyncJob(self._gateway, target, arg, timeout=timeout, key=key, has_parent=self._has_parent)
+        async with job:
+            if job._has_started:
+                raise BadRequest(f"{target} returns a stream", code="streams", hint="use stream or exec", id=job.id)
+            return job._result
+
+    def stream(
+        self, target: Target, arg: Any = None, *, input: Input | None = None, timeout: Seconds | None = None
+    ) -> AsyncJob[Any]:
+        """Returns the job for an endpoint that streams. It starts when its block is entered.
+
+        input is sent in the background, and then ended: each item of an iterable as one message, or bytes, a Path or a
+        file object in pieces. Without it, the job's methods send and end_input do that.
+        """
+        return AsyncJob(self._gateway, target, arg, input=input, timeout=timeout, has_parent=self._has_parent)
+
+    async def exec(
+        self,
+        pool: Target,
+        args: Iterable[Argument] = (),
+        *,
+        input: Input | None = None,
+        stdout: Destination | None = None,
+        stderr: Destination | None = None,
+        merge: bool = False,
+        env: Mapping[str, str] | None = None,
+        dir: str | None = None,
+        send: Files | None = None,
+        exclude: Paths = (),
+        fetch: Paths = (),
+        into: LocalPath = ".",
+        check: bool = True,
+        timeout: Seconds | None = None,
+    ) -> Completed:
+        """Runs the program of a pool with more arguments, and waits for its end. It is like subprocess.run.
+
+        input is its standard input: bytes, text, a Path, a file object or an iterable of bytes.
+        stdout and stderr are paths or file objects. Output without one is captured. merge sends both to stdout.
+        env and dir are its variables and its directory.
+        send names files and directories for its scratch directory. A dict maps names there to paths or bytes.
+        exclude has patterns for what to leave out of the directories.
+        fetch names files, directories or patterns there, which are then written below the directory into.
+        With check, a status other than 0 raises ExitError, and a path to fetch that matches nothing raises NotFound.
+        """
+        program = Program(pool, args, merge, env, dir, send, exclude, fetch, into, check)
+        return await ProgramJob(self._gateway, program, input, timeout, self._has_parent).run(stdout, stderr)
+
+    def spawn(
+        self,
+        pool: Target,
+        args: Iterable[Argument] = (),
+        *,
+        input: Input | None = None,
+        merge: bool = False,
+        env: Mapping[str, str] | None = None,
+        dir: str | None = None,
+        send: Files | None = None,
+        exclude: Paths = (),
+        fetch: Paths = (),
+        into: LocalPath = ".",
+        check: bool = True,
+        timeout: Seconds | None = None,
+    ) -> AsyncJob[Output]:
+        """Is like exec, but returns a job that yields the output as it arrives.
+
+        Without input, the program's standard input stays open for the job's methods send and end_input.
+        """
+        program = Program(pool, args, merge, env, dir, send, exclude, fetch, into, check)
+        return ProgramJob(self._gateway, program, input, timeout, self._has_parent)
+
+    def map(
+        self,
+        work: Target | Callable[[Any], Any],
+        inputs: Iterable[Any] | AsyncIterable[Any],
+        *,
+        concurrency: int = 8,
+        ordered: bool = True,
+        return_exceptions: bool = False,
+        timeout: Seconds | None = None,
+    ) -> AsyncResults:
+        """Calls an endpoint, or a function that uses the client, for each input. Iterate over the results.
+
+        Inputs are read as they are needed. Unless ordered, results come as soon as they are ready.
+        The first failure cancels the rest and is raised. With return_exceptions, each one is a result instead.
+        timeout is for each call of an endpoint.
+        """
+        if callable(work):
+            if timeout is not None:
+                raise TypeError("timeout is for an endpoint; a function passes it to its own calls")
+            function = work
+        else:
+            function = self._caller(_wire.split(work), timeout)
+        return AsyncResults(self._gateway.io, function, inputs, concurrency, ordered, return_exceptions)
+
+    def _caller(self, target: Target, timeout: Seconds | None) -> Callable[[Any], Any]:
+        return functools.partial(self.call, target, timeout=timeout)
+
+    # Runs: work that goes on without its client
+
+    async def start(
+        self,
+        target: Target,
+        arg: Any = None,
+        *,
+        queue: bool = False,
+        label: str | None = None,
+        batch: str | uuid.UUID | None = None,
+        key: str | None = None,
+        unattended: Seconds | None = None,
+        timeout: Seconds | None = None,
+    ) -> Run:
+        """Starts a run of an endpoint, and returns when a worker has taken it or, with queue, at once.
+
+        batch is a UUID of your choice, by which runs are listed and canceled together.
+        A repeated start with the same key returns the first one's run.
+        The run is canceled when nobody has been attached for unattended seconds, or after timeout seconds.
+        """
+        body = _wire.to_json(await read_argument(self._gateway.io, arg))  # The argument of a run is always JSON.
+        request = Request("POST", _wire.path("actors", *_wire.split(target)), {"Content-Type": _wire.JSON}, body)
+        return await self._start(request, queue, label, batch, key, unattended, timeout)
+
+    async def start_exec(
+        self,
+        pool: Target,
+        args: Iterable[Argument] = (),
+        *,
+        merge: bool = False,
+        env: Mapping[str, str] | None = None,
+        dir: str | None = None,
+        queue: bool = False,
+        label: str | None = None,
+        batch: str | uuid.UUID | None = None,
+        key: str | None = None,
+        unattended: Seconds | None = None,
+        timeout: Seconds | None = None,
+    ) -> Run:
+        """Is like start, for the program of a pool. Its standard input is empty."""
+        request = _wire.program_request(pool, args, env, dir=dir, merge=merge)
+        return await self._start(request, queue, label, batch, key, unattended, timeout)
+
+    async def _start(
+        self,
+        request: Request,
+        queue: bool,
+        label: str | None,
+        batch: str | uuid.UUID | None,
+        key: str | None,
+        unattended: Seconds | None,
+        timeout: Seconds | None,
+    ) -> Run:
+        request.headers.update(_wire.run_headers(queue, label, batch, key, unattended, timeout))
+        if self._has_parent:
+            request.headers.update(_parent.find().headers(is_run=True))
+        return parse_run(await self._gateway.ask(request, silence=None))
+
+    async def runs(
+        self,
+        *,
+        state: str | Iterable[str] | None = None,
+        label: str | None = None,
+        batch: str | uuid.UUID | None = None,
+        by: str | None = None,
+        since: datetime | timedelta | None = None,
+        until: datetime | timedelta | None = None,
+        limit: int | None = 100,
+    ) -> list[Run]:
+        """Returns the newest runs that match, up to limit; None means all. A timedelta is the time so long ago."""
+        states = state if state is None or isinstance(state, str) else ",".join(state)
+        query = {"state": states, "label": label, "batch": batch, "by": by}
+        query.update(since=_wire.moment(since), until=_wire.moment(until))
+        found: list[Run] = []
+        after = None
+        while (wanted := PAGE if limit is None else min(PAGE, limit - len(found))) > 0:
+            page = await self._gateway.ask(Request("GET", _wire.path("runs", **query, limit=wanted, after=after)))
+            found += map(parse_run, page.get("runs") or ())
+            if not (after := page.get("next")):
+                break
+        return found
+
+    async def get_run(self, run: Run | str) -> Run:
+        """Returns what is known about a run now, with its result."""
+        return parse_run(await self._gateway.ask(Request("GET", _wire.path("runs", _id_of(run)))))
+
+    async def wait(self, run: Run | str, *, timeout: Seconds | None = None) -> Run:
+        """Waits until a run is over, however it ends. After timeout seconds it raises Timeout, and the run goes on."""
+        deadline = time.monotonic() + _wire.seconds(timeout)
+        while True:
+            wait = min(POLL, deadline - time.monotonic())
+            path = _wire.path("runs", _id_of(run), wait=_wire.duration(wait))
+            if (run := parse_run(await self._gateway.ask(Request("GET", path)))).is_over:
+                return run
+            if time.monotonic() >= deadline:
+                raise Timeout(f"run {run.id} is still {run.state}", code="wait", id=run.id)
+            await self._gateway.io.sleep(0.1)  # The answer comes at once if the run's node is silent.
+
+    def attach(self, run: Run | str, *, after: int = 0, tail: int | None = None, follow: bool = True) -> AsyncJob[Any]:
+        """Returns a job that yields the output of a run: values, or Output of a program. Leaving it cancels nothing.
+
+        If the connection is lost, it attaches again, and nothing is lost or repeated.
+        after is the seq of an earlier job. tail skips all but so many values or lines of what exists already.
+        Without follow, the job ends after the output that exists already.
+        """
+        return Attachment(self._gateway, _id_of(run), after, tail, follow)
+
+    async def cancel(self, work: Run | str | uuid.UUID, reason: str = "", *, kill: bool = False) -> None:
+        """Cancels a run, a batch or a job by its id, and waits for its end. kill leaves it no time to clean up."""
+        try:
+            await _job.cancel(self._gateway, "runs", _id_of(work), reason, kill)
+        except NotFound:
+            await _job.cancel(self._gateway, "contexts", _id_of(work), reason, kill)
+
+
+def _id_of(work: Run | str | uuid.UUID) -> str:
+    return work.id if isinstance(work, Run) else str(work)

@@ -1,0 +1,165 @@
+"""The exceptions of the client, and how the problems of a gateway map to them."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ._data import Completed
+
+
+class Error(Exception):
+    """The base class of all errors that come from a cluster, or from the way there."""
+
+    code = ""
+    """The gateway's word for the problem, such as "busy"."""
+    hint = ""
+    """What to do now."""
+    http_status = 0
+    id = ""
+    """The id of the job or run, if it has one. `node explain` takes it."""
+    begun = True
+    """False only if it is certain that the work has not begun."""
+    traceback = ""
+    """Where the remote work was when it failed or was canceled."""
+    retry_after = 0.0
+    """How many seconds the gateway asks clients to wait."""
+
+    def __init__(self, message: str, **attributes: Any) -> None:
+        super().__init__(message)
+        self.__dict__.update(attributes)
+
+    def __init_subclass__(cls) -> None:
+        if cls.__module__ == __name__:
+            cls.__module__ = "tandem"  # Tracebacks then show the name that users write.
+
+    def __str__(self) -> str:
+        return f"{self.args[0]} ({self.hint})" if self.hint else str(self.args[0])
+
+
+Error.__module__ = "tandem"
+
+
+class Canceled(Error):
+    """Somebody has canceled the work."""
+
+    canceller = ""
+    """Who asked first, as name@node."""
+    reason = ""
+
+
+class Timeout(Error, TimeoutError):
+    """The time was up. Unless the timeout was that of `wait`, the work was canceled."""
+
+
+class RemoteError(Error):
+    """The work has failed. The text of the error includes the remote traceback."""
+
+    type = ""
+    """The type of the error at its source, such as "ValueError"."""
+    source = ""
+    """The actor that has failed, as name@node."""
+
+    def __str__(self) -> str:
+        text = super().__str__()
+        return text if self.traceback.strip() in text else f"{text}\n\n{self.traceback.rstrip()}"
+
+
+class ExitError(RemoteError):
+    """A program has ended with a status other than 0."""
+
+    completed: Completed
+    """Its status, its output and the files that were fetched."""
+
+    @property
+    def status(self) -> int:
+        return self.completed.status
+
+    @property
+    def signal(self) -> str:
+        return self.completed.signal
+
+    @property
+    def stderr(self) -> bytes:
+        return self.completed.stderr
+
+
+class BadRequest(Error):
+    """The request is at fault: the gateway or the worker has rejected its argument, its size or an option."""
+
+
+class NotFound(Error):
+    """No actor, endpoint, job, run or file has that name."""
+
+
+class Denied(Error):
+    """The token is missing or does not allow this, or the pool does not."""
+
+
+class Unavailable(Error):
+    """The work has not begun, because the cluster is busy or cannot be reached. It is safe to try again."""
+
+    begun = False
+
+
+class ConnectionLost(Error):
+    """The connection to the gateway or to the work's node was lost. The work may have been done, in part or in full."""
+
+
+class OutputLost(Error):
+    """A part of a run's output, or its result, was no longer kept when the client asked for it."""
+
+
+# Gateways of earlier releases do not say whether work has begun. These codes mean that it has not.
+_REFUSALS = ("busy", "starting", "draining", "not-ready")
+
+_BY_CODE: dict[str, type[Error]] = {
+    "key-running": Unavailable,  # The first request with the key has no answer yet. Asking again runs nothing.
+    "key-in-doubt": ConnectionLost,
+    "result-gone": OutputLost,
+}
+_BY_STATUS: dict[int, type[Error]] = {401: Denied, 403: Denied, 404: NotFound, 407: Denied, 500: RemoteError}
+
+
+def from_problem(problem: dict[str, Any], id: str = "") -> Error:
+    """Returns the exception for a problem of a gateway (RFC 9457)."""
+    get = problem.get
+    code, status = get("code", ""), get("status", 500)
+    begun = get("begun", code not in _REFUSALS)
+    message = "; ".join([get("detail") or get("title") or code, *(_invalid(e) for e in get("errors") or ())])
+    kind: type[Error]
+    more: dict[str, Any] = {}
+    if code == "canceled":
+        kind, more = Canceled, {"canceller": get("canceller", ""), "reason": get("reason", "")}
+    elif code == "deadline":  # Its hint is about headers.
+        kind, more = Timeout, {"hint": ""}
+    elif code == "token":  # So is this one.
+        kind, more = Denied, {"hint": "pass token=, or set TANDEM_TOKEN or TANDEM_TOKEN_FILE"}
+    elif code in _BY_CODE:
+        kind = _BY_CODE[code]
+    elif status in (429, 502, 503, 504):
+        kind = ConnectionLost if begun else Unavailable
+    else:
+        kind = _BY_STATUS.get(status, BadRequest if status < 500 else Error)
+    if kind is RemoteError:
+        more = {"type": get("error_type", ""), "source": get("source", "")}
+    known = {"hint": get("hint", ""), "traceback": get("stack", ""), "retry_after": get("retry_after", 0), **more}
+    return kind(message, code=code, http_status=status, id=id, begun=begun, **known)
+
+
+def _invalid(error: dict[str, Any]) -> str:
+    return f"{error.get('location', '')}: {error.get('message', '')}"
+
+
+def from_stranger(url: str, status: int, text: str) -> Error:
+    """Returns the exception for an answer that is not from a gateway, such as the error page of a proxy."""
+    message = f"{url} answers with status {status}, and not as a gateway does: {' '.join(text.split())[:200]!r}"
+    if status >= 500:
+        return ConnectionLost(message, http_status=status)
+    kind = Unavailable if status == 429 else _BY_STATUS.get(status, BadRequest if status >= 400 else Error)
+    return kind(message, http_status=status, begun=status < 300)
+
+
+def from_exit(completed: Completed, last_words: bytes, id: str) -> ExitError:
+    """Returns the exception for a program that has failed. last_words is the end of its standard error."""
+    message = f"the program was ended by {completed.signal}" if completed.signal else f"exit status {completed.status}"
+    return ExitError(message, code="exit", id=id, completed=completed, traceback=last_words.decode(errors="replace"))

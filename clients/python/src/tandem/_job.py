@@ -1,0 +1,374 @@
+"""Running work, and the scope that owns it."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import logging
+import math
+import time
+from collections.abc import AsyncIterator
+from typing import Any, Generic, TypeVar, cast
+
+from . import _errors, _parent, _wire
+from ._data import Completed, Output
+from ._errors import Canceled, ConnectionLost, Error, NotFound, Timeout
+from ._feeder import Feeder, post
+from ._files import Destination, Input, Piece, Sink, Source, piece_of, read_argument
+from ._gateway import SILENCE, Exchange, Gateway, Retry
+from ._wire import Frame, Request
+
+V = TypeVar("V")
+
+END_TIMEOUT = 10.0  # How long leaving a block waits for the end of the work.
+LATE = 10.0  # How long after a deadline the client still waits for the gateway to report it.
+LAST_WORDS = 4096  # Bytes of standard error in the text of an ExitError.
+
+_log = logging.getLogger("tandem")
+
+
+class AsyncJob(Generic[V]):
+    """Work that runs while its `async with` block does. Iterate over it to get its values as they arrive.
+
+    If the block is left before the work has ended, the work is canceled with the reason, and the block waits for its
+    end. One task may read a job while others send to it or cancel it.
+    """
+
+    id = ""
+    """The id that `node cancel` and `node explain` take."""
+    first: Any = None
+    """The value with which an endpoint in Go has started."""
+    seq = 0
+    """Of a run: the number of the last frame that was read. `attach` takes it as `after`."""
+
+    _kind = "contexts"  # Its routes are below /v1/contexts.
+    _is_program = False
+    _checks_exit = True
+
+    def __init__(
+        self,
+        gateway: Gateway,
+        target: _wire.Target,
+        arg: Any = None,
+        *,
+        input: Input | None = None,
+        timeout: _wire.Seconds | None = None,
+        key: str | None = None,
+        has_parent: bool = False,
+    ) -> None:
+        self._gateway, self._io = gateway, gateway.io
+        self._target, self._arg, self._input, self._key = target, arg, input, key
+        self._timeout, self._has_parent = _wire.seconds(timeout), has_parent
+        self._parent, self._deadline = _parent.Parent(), math.inf
+        self._resources = contextlib.ExitStack()
+        self._exchange: Exchange | None = None
+        self._feeder: Feeder | None = None
+        self._is_entered = self._has_started = self._has_ended = False
+        self._owns_work = False  # Whether work may be running that this job must end.
+        self._result: Any = None
+        self._error: BaseException | None = None
+        self._last_words = b""
+        self._interruption: BaseException | None = None  # Why another task has canceled the work.
+        self._must_leave = False  # That cancel may have failed, so the reader must not wait for its effect.
+
+    def __repr__(self) -> str:
+        return f"<tandem job {self.id or 'not started'}>"
+
+    # The scope
+
+    async def __aenter__(self) -> AsyncJob[V]:
+        if self._is_entered:
+            raise RuntimeError("a job runs only once")
+        self._is_entered = True
+        try:
+            self._resources.callback(self._io.watch(lambda reason: self._interrupt(asyncio.CancelledError(reason))))
+            self._parent = _parent.find() if self._has_parent else self._parent
+            self._deadline = min(time.monotonic() + self._timeout, self._parent.deadline)
+            request, sources = await self._prepare()
+            await self._start(request)
+            if sources and not self._has_ended:
+                end = None if self._keeps_input_open() else self._empty_piece()
+                self._feeder = Feeder(self._gateway, (self._kind, self.id), sources, end, self._interrupt)
+        except BaseException as error:
+            await self._leave(error)
+            raise
+        return self
+
+    async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        await self._leave(error)
+
+    async def _prepare(self) -> tuple[Request, list[Source]]:
+        """Returns the request and the sources of its input. What can fail here fails before the work begins."""
+        request = _wire.endpoint_request(self._target, await read_argument(self._io, self._arg))
+        return request, [] if self._input is None else [self._open(self._input)]
+
+    def _open(self, input: Input) -> Source:
+        return self._resources.enter_context(contextlib.closing(Source(self._io, input, self._is_program)))
+
+    def _keeps_input_open(self) -> bool:
+        return self._input is None
+
+    def _empty_piece(self) -> Piece:
+        return Piece(b"", _wire.BYTES if self._is_program else _wire.LINES)
+
+    async def _start(self, request: Request) -> None:
+        """Returns when the work has started or ended. It tries again while the work has certainly not begun."""
+        request.headers.update(self._parent.headers(is_run=False))
+        if self._key is not None:
+            request.headers["Idempotency-Key"] = self._key
+        retry = Retry(self._gateway, self._deadline)
+        while True:
+            try:
+                self._owns_work = True
+                await self._connect(request)
+                while not (self._has_started or self._has_ended):
+                    await self._handle(await self._read_frame())
+                if self._error:
+                    raise self._error
+                return
+            except Error as error:
+                self._owns_work = False
+                delay = retry.delay(error)
+            self.id, self._has_ended, self._error = "", False, None
+            await self._disconnect()
+            await self._io.sleep(delay)
+
+    async def _leave(self, error: BaseException | None) -> None:
+        if not self._has_ended:
+            self._has_ended, self._error = True, Canceled("the block of the job was left", id=self.id)
+        if self._owns_work or self._feeder:
+            await self._io.finish(self._clean_up(reason_of(error)))
+        else:  # Most calls end this way, and a task would only slow them down.
+            await self._clean_up("")
+
+    async def _clean_up(self, reason: str) -> None:
+        with self._resources:
+            try:
+                # If the parent is canceled, the gateway passes that on. Waiting would use up the parent's grace period.
+                if self._owns_work and self._exchange and not self._parent.is_canceled:
+                    self.id = self.id or await self._exchange.interrupted()
+                    await self._end_work(reason)
+            finally:
+                self._owns_work = False
+                await self._disconnect()  # This ends the work in any case.
+                if self._feeder:
+                    await self._feeder.stop()
+
+    async def _end_work(self, reason: str) -> bool:
+        """Cancels the work that this job owns, and reports whether that has ended."""
+        if not self.id or not self._owns_work:
+            return False
+        try:
+            request = Request("DELETE", _wire.path(self._kind, self.id, reason=reason))
+            answer = await self._gateway.ask(request, silence=END_TIMEOUT, retry=Retry(self._gateway, deadline=0))
+        except NotFound:
+            return True
+        except Error as error:
+            _log.info("job %s ends by a disconnect, as its cancel has failed: %s", self.id, error)
+            return False
+        return not answer.get("ending")
+
+    async def _interrupt(self, why: BaseException) -> None:
+        """Ends the work from another task. The reader then raises why."""
+        self._interruption = why
+        self._must_leave = not await self._end_work(reason_of(why))
+
+    # Frames
+
+    async def _connect(self, request: Request) -> None:
+        left = self._deadline - time.monotonic()
+        request.headers.update(_wire.STREAM_HEADERS)
+        if left < math.inf:
+            request.headers["X-Request-Timeout"] = _wire.duration(left)
+        self._frames = _wire.FrameReader()
+        exchange = self._exchange = self._gateway.exchange()
+        try:
+            await exchange.send(request, min(SILENCE, max(left, 0) + LATE), hold=self._owns_work)
+        except ConnectionLost as error:
+            raise self._lost(error) from None
+        self.id = self.id or exchange.id
+
+    async def _disconnect(self) -> None:
+        if self._exchange:
+            await self._exchange.close()
+
+    def _lost(self, error: ConnectionLost) -> BaseException:
+        self._owns_work = False
+        if error.code == "silent" and time.monotonic() > self._deadline:
+            return Timeout(f"not done in time, and {error}", code="deadline", id=self.id)
+        return self._interruption or error
+
+    async def _read_frame(self) -> Frame:
+        exchange = cast(Exchange, self._exchange)
+        if self._must_leave and self._interruption:
+            raise self._interruption
+        try:
+            if exchange.type not in (_wire.FRAMES, _wire.LINES):
+                return await self._read_plain_answer(exchange)
+            while (frame := self._frames.next()) is None:
+                if not (data := await exchange.read()):
+                    raise exchange.lost("the stream was cut off")
+                self._frames.feed(data)
+            if frame["type"] == "end":
+                self._owns_work = False
+                with contextlib.suppress(ConnectionLost):
+                    await exchange.read()  # Only an answer that was read to its end leaves the connection open.
+                await exchange.close()
+        except ValueError as error:
+            raise self._lost(exchange.lost(f"the stream is damaged: {error}")) from None
+        except ConnectionLost as error:
+            raise self._lost(error) from None
+        return frame
+
+    async def _read_plain_answer(self, exchange: Exchange) -> Frame:
+        """Returns a result without frames as the frame end. Earlier gateways answer an argument of bytes so."""
+        if exchange.type not in (_wire.JSON, _wire.BYTES) or not exchange.id:
+            raise await exchange.stranger()
+        body = await exchange.body()
+        self._owns_work = False
+        return {"type": "end", "result": json.loads(body) if exchange.type == _wire.JSON else body}
+
+    async def _handle(self, frame: Frame) -> tuple[Any] | None:
+        """Takes note of a frame, and returns its value if it has one for the reader."""
+        kind = frame["type"]
+        if kind == "value":
+            return (frame.get("value"),)
+        if kind in ("stdout", "stderr"):
+            if kind == "stderr":
+                self._last_words = (self._last_words + frame["value"])[-LAST_WORDS:]
+            return (Output(kind, frame["value"]),)
+        if kind == "started":
+            self._has_started, self.id, self.first = True, frame.get("context", self.id), frame.get("value")
+        elif kind == "end":
+            self._has_ended = True
+            try:
+                self._result = await self._conclude(frame)
+            except BaseException as error:
+                self._error = error
+        return None
+
+    async def _conclude(self, end: Frame) -> Any:
+        """Returns the result in the last frame, or raises the error there."""
+        problem, why = end.get("problem"), self._interruption
+        # If input could not be sent because the work has ended, that end is the better explanation.
+        if why and (not isinstance(why, Error) or (problem and problem.get("reason") == reason_of(why))):
+            raise why
+        if problem and not ("exit" in end and problem.get("code") == "failed"):
+            raise _errors.from_problem(problem, self.id)
+        if "exit" not in end:
+            return end.get("result")
+        completed = await self._complete(end["exit"])
+        if completed.status and self._checks_exit:
+            raise _errors.from_exit(completed, self._last_words, self.id)
+        return completed
+
+    async def _complete(self, exit: dict[str, Any]) -> Completed:
+        return Completed(exit.get("status", 0), exit.get("signal", ""), leftovers=exit.get("leftovers", 0))
+
+    def _check_entered(self) -> None:
+        if not self._is_entered:
+            raise RuntimeError("the job has not started: use it in a with statement")
+
+    async def _read_to_end(self, outputs: dict[str, Sink]) -> None:
+        """Reads the remaining frames. Values go to the sink for stdout, if there is one."""
+        self._check_entered()
+        while not self._has_ended:
+            if found := await self._handle(await self._read_frame()):
+                stream, data = found[0] if isinstance(found[0], Output) else ("stdout", found[0])
+                if sink := outputs.get(stream):
+                    if not isinstance(data, bytes):
+                        raise TypeError(f"only bytes can be saved, but the job has sent {type(data).__name__}")
+                    await sink.write(data)
+
+    # What users call
+
+    def __aiter__(self) -> AsyncIterator[V]:
+        return self if self._is_entered else self._in_own_block()
+
+    async def _in_own_block(self) -> AsyncIterator[V]:
+        async with self:
+            async for value in self:
+                yield value
+
+    async def __anext__(self) -> V:
+        self._check_entered()
+        while not self._has_ended:
+            if found := await self._handle(await self._read_frame()):
+                return cast(V, found[0])
+        if self._error:
+            raise self._error
+        raise StopAsyncIteration
+
+    async def result(self) -> Any:
+        """Waits for the end of the work, and returns its result: for a program, a Completed. Unread values are lost."""
+        await self._read_to_end({})
+        if self._error:
+            raise self._error
+        return self._result
+
+    async def save(self, destination: Destination) -> Any:
+        """Writes the bytes that the work sends, or a program's standard output, to a file. It returns the result."""
+        with contextlib.closing(Sink(self._io, destination)) as sink:
+            await self._read_to_end({"stdout": sink})
+        if self._error:
+            raise self._error
+        return self._result
+
+    async def send(self, value: Any) -> bool:
+        """Sends a message, or bytes or text to a program. It waits while the work does not read.
+
+        The result is False if the work takes no more input. Reading the job then tells why.
+        """
+        piece = piece_of(value, self._is_program)
+        if piece.is_whole and not piece.data:
+            raise ValueError("a gateway passes on no message of zero bytes; send None, or call end_input")
+        return await self._post(piece, end=False)
+
+    async def end_input(self) -> None:
+        """Tells the work that no more messages follow, or closes the standard input of a program."""
+        await self._post(self._empty_piece(), end=True)
+
+    async def _post(self, piece: Piece, end: bool) -> bool:
+        self._check_entered()
+        if not self._keeps_input_open():
+            raise RuntimeError("the job gets its input from input=")
+        if self._feeder:  # The files of a program come first.
+            await self._feeder.wait()
+        return not self._has_ended and await post(self._gateway, (self._kind, self.id), piece, end)
+
+    async def cancel(self, reason: str = "", *, kill: bool = False) -> None:
+        """Cancels the work, and waits for its end. kill leaves it no time to clean up.
+
+        The job still yields what was sent until then, and then raises Canceled.
+        """
+        self._check_entered()
+        if not self._has_ended:
+            with contextlib.suppress(NotFound):
+                await cancel(self._gateway, self._kind, self.id, reason, kill)
+
+
+async def cancel(gateway: Gateway, kind: str, id: str, reason: str, kill: bool) -> None:
+    """Cancels a context or a run, and waits for its end."""
+    request = Request("DELETE", _wire.path(kind, id, reason=reason[: _wire.MAX_REASON] or None, kill=kill))
+    answer = await gateway.ask(request, silence=None)
+    with contextlib.suppress(NotFound):  # It has ended between two requests.
+        while answer.get("ending"):
+            answer = await gateway.ask(request, silence=None)
+
+
+def reason_of(error: BaseException | None) -> str:
+    """Returns the reason of the cancel for a block that error has left."""
+    if error is None:
+        return "the client left the block"
+    if isinstance(error, GeneratorExit):
+        return "the client stopped reading"
+    if isinstance(error, KeyboardInterrupt):
+        return "the client was interrupted (Ctrl-C)"
+    if isinstance(error, SystemExit):
+        return "the client exited"
+    text = " ".join(str(error.args[0] if isinstance(error, Error) else error).split())[:300]
+    if not isinstance(error, asyncio.CancelledError):
+        return f"the client failed with {type(error).__name__}" + (text and f": {text}")
+    # anyio gives the address of its cancel scope as the message.
+    return text if text and "cancel scope" not in text else "the client's task was canceled"

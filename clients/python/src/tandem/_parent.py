@@ -1,0 +1,57 @@
+"""Finds the job in which the calling code runs, so that its requests inherit the job's cancel, deadline and trace."""
+
+from __future__ import annotations
+
+import contextvars
+import math
+import os
+import threading
+from dataclasses import dataclass
+from typing import Any
+from urllib.parse import quote
+
+
+@dataclass(frozen=True)
+class Parent:
+    """The job that sends a request. The default stands for none."""
+
+    id: str | None = None
+    node: str | None = None
+    traceparent: str | None = None
+    baggage: str | None = None
+    deadline: float = math.inf  # By time.monotonic.
+    job: Any = None  # The worker.Job, if the parent is a handler.
+
+    @property
+    def is_canceled(self) -> bool:
+        return bool(self.job and self.job.canceled)
+
+    def headers(self, is_run: bool) -> dict[str, str]:
+        """Returns the headers of a request. A run outlives its parent, so it inherits only the trace."""
+        headers = {"Traceparent": self.traceparent, "Baggage": self.baggage}
+        if self.id and self.node and not is_run:
+            headers["X-Tandem-Parent"] = f"{self.id}@{quote(self.node, safe='')}"
+        return {name: value for name, value in headers.items() if value}
+
+
+def find() -> Parent:
+    job = _handler_job()
+    if job is None:  # A program gets these variables from its pool.
+        get = os.environ.get
+        return Parent(get("TANDEM_JOB_ID"), get("TANDEM_JOB_NODE"), get("TRACEPARENT"), get("BAGGAGE"))
+    if job._over:  # The calling task or thread has outlived the job that started it.
+        return Parent()
+    # After a cancel, the job cleans up. The deadline may be what has canceled it.
+    deadline = job._began + job.deadline_ms / 1000 if job.deadline_ms and not job.canceled else math.inf
+    return Parent(job.job_id, job.node, job.traceparent, job.baggage, deadline, job)
+
+
+def _handler_job() -> Any:
+    """Returns the worker.Job of the calling code, or None.
+
+    It does not import the worker helper, because the program may have saved a copy of its own, under any name.
+    """
+    for variable, job in contextvars.copy_context().items():
+        if variable.name == "tandem_job" and job:
+            return job
+    return getattr(threading.current_thread(), "_tandem_job", None)

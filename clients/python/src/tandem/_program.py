@@ -1,0 +1,114 @@
+"""Jobs that run the program of a pool."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import tempfile
+from collections.abc import Iterable, Mapping
+from pathlib import Path
+from typing import IO, Any
+
+from . import _archive, _wire
+from ._archive import Files, LocalPath, Paths
+from ._data import Completed, Output
+from ._errors import NotFound
+from ._files import Destination, Input, Sink, Source
+from ._gateway import Gateway
+from ._job import AsyncJob
+from ._wire import Frame, Request
+
+
+@dataclasses.dataclass
+class Program:
+    """What to run. `AsyncClient.exec` documents the fields."""
+
+    pool: _wire.Target
+    args: Iterable[_wire.Argument]
+    merge: bool
+    env: Mapping[str, str] | None
+    dir: str | None
+    send: Files | None
+    exclude: Paths
+    fetch: Paths
+    into: LocalPath
+    check: bool
+
+
+class ProgramJob(AsyncJob[Output]):
+    _is_program = True
+
+    def __init__(
+        self, gateway: Gateway, program: Program, input: Input | None, timeout: _wire.Seconds | None, has_parent: bool
+    ) -> None:
+        super().__init__(gateway, program.pool, input=input, timeout=timeout, has_parent=has_parent)
+        self._program, self._checks_exit = program, program.check
+        self._wanted = _archive.patterns(program.fetch)
+        self._fetched: IO[bytes] | None = None  # Holds the archive, so that a job that is cut off changes no file.
+        self._destinations: dict[str, Destination | None] = {}  # By stream; empty unless the job is run by `run`.
+        self._sinks: dict[str, Sink] = {}
+
+    async def run(self, stdout: Destination | None, stderr: Destination | None) -> Completed:
+        """Runs the program to its end."""
+        self._destinations = {"stdout": stdout, "stderr": stderr}
+        async with self:
+            await self._read_to_end(self._sinks)
+            completed: Completed = await self.result()
+            return completed
+
+    def _keeps_input_open(self) -> bool:
+        return self._input is None and not self._destinations
+
+    async def _prepare(self) -> tuple[Request, list[Source]]:
+        p, keep = self._program, self._resources.enter_context
+        has_files, has_input = p.send is not None, self._input is not None or self._keeps_input_open()
+        request = _wire.program_request(
+            p.pool, p.args, p.env, dir=p.dir, merge=p.merge, input=has_input, files=has_files, fetch=self._wanted
+        )
+        sources = []
+        if p.send is not None:
+            entries = await self._io.blocking(_archive.collect, p.send, _archive.patterns(p.exclude))
+            sources.append(self._open(_archive.pack(entries)))
+        if self._input is not None:
+            sources.append(self._open(self._input))
+        if self._wanted:
+            self._fetched = keep(_scratch_file(Path(p.into)))
+        for stream, destination in self._destinations.items():
+            _check_distinct(self._input, destination)
+            is_shared = destination is not None and stream == "stderr" and destination == self._destinations["stdout"]
+            sink = self._sinks["stdout"] if is_shared else keep(contextlib.closing(Sink(self._io, destination)))
+            self._sinks[stream] = sink
+        return request, sources
+
+    async def _handle(self, frame: Frame) -> tuple[Any] | None:
+        if frame["type"] == "files" and self._fetched:
+            self._fetched.write(frame["value"])
+        return await super()._handle(frame)
+
+    async def _complete(self, exit: dict[str, Any]) -> Completed:
+        completed = await super()._complete(exit)
+        files: list[Path] = []
+        if self._fetched:
+            into = Path(self._program.into)
+            files, missing = await self._io.blocking(_archive.unpack, self._fetched, into, self._wanted)
+            if missing and not completed.status and self._checks_exit:
+                message = f"the program has left no {', '.join(map(repr, missing))} to fetch"
+                raise NotFound(message, code="fetch", id=self.id)
+        output = {stream: sink.collected() for stream, sink in self._sinks.items()}
+        return dataclasses.replace(
+            completed, files=files, stdout=output.get("stdout", b""), stderr=output.get("stderr", b"")
+        )
+
+
+def _scratch_file(directory: Path) -> IO[bytes]:
+    """Returns a file without a name. It is where the fetched files go, because /tmp may be small."""
+    directory.mkdir(parents=True, exist_ok=True)
+    return tempfile.TemporaryFile(dir=directory)
+
+
+def _check_distinct(input: Any, destination: Any) -> None:
+    """Keeps the output from emptying the file that holds the input."""
+    if isinstance(input, Path) and isinstance(destination, (str, Path)):
+        with contextlib.suppress(OSError):
+            if input.is_file() and input.samefile(destination):
+                raise ValueError(f"{input} cannot be both input and output")

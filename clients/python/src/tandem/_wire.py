@@ -1,0 +1,179 @@
+"""The HTTP API of a gateway, without I/O: what requests look like, and how answers are read."""
+
+from __future__ import annotations
+
+import base64
+import json
+import math
+import os
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta, timezone
+from typing import Any, Union
+from urllib.parse import quote, urlencode
+
+JSON = "application/json"
+LINES = "application/x-ndjson"
+BYTES = "application/octet-stream"
+FRAMES = "application/vnd.tandem.frames"
+
+Frame = dict[str, Any]
+Target = Union[str, tuple[str, str]]
+Argument = Union[str, bytes, int, float, "os.PathLike[str]"]
+Seconds = Union[float, timedelta]
+
+# A reader may pause, as in a debugger. If its machine is gone, the gateway notices that by other means.
+STREAM_HEADERS = {"Accept": f"{FRAMES}, {LINES};q=0.5", "X-Tandem-Max-Pause": "24h"}
+
+MAX_REASON = 1024  # The gateway refuses a cancel with more characters.
+
+
+@dataclass
+class Request:
+    method: str
+    path: str
+    headers: dict[str, str] = field(default_factory=dict)
+    body: bytes = b""
+
+
+def path(*segments: str, **query: object) -> str:
+    """Returns a path under /v1. The query leaves out what is None or False."""
+    for segment in segments:
+        if not isinstance(segment, str) or not segment:
+            raise ValueError(f"{segment!r} is neither a name nor an id")
+    # URLs drop the segments "." and "..", unless they are escaped.
+    escaped = "/".join(quote(s, safe="") if s.strip(".") else "%2E" * len(s) for s in segments)
+    given = {name: "true" if v is True else v for name, v in query.items() if v is not None and v is not False}
+    return f"/v1/{escaped}?{urlencode(given, errors='replace')}" if given else f"/v1/{escaped}"
+
+
+def split(target: Target) -> tuple[str, str]:
+    """Returns the actor and the endpoint of a target."""
+    actor, endpoint = target.rpartition("/")[::2] if isinstance(target, str) else target
+    if not actor or not endpoint:
+        raise ValueError(f'want "ACTOR/ENDPOINT" or (ACTOR, ENDPOINT), not {target!r}')
+    return actor, endpoint
+
+
+def endpoint_request(target: Target, arg: Any) -> Request:
+    """Returns the request that runs an endpoint. Bytes travel as they are, and everything else as JSON."""
+    url = path("actors", *split(target))
+    if isinstance(arg, (bytes, bytearray, memoryview)):
+        return Request("POST", url, {"Content-Type": BYTES}, bytes(arg))
+    return Request("POST", url, {"Content-Type": JSON}, to_json(arg))
+
+
+def program_request(pool: Target, args: Iterable[Argument], env: Mapping[str, str] | None, **members: Any) -> Request:
+    """Returns the request that runs the program of a pool. members are those of its body."""
+    if isinstance(args, (str, bytes)):
+        raise TypeError(f"args must be a list of arguments, as no shell splits {args!r}")
+    raw = [str(a).encode() if isinstance(a, (int, float)) else _encode_argument(a) for a in args]
+    try:
+        members["args"] = [a.decode() for a in raw]
+    except UnicodeDecodeError:
+        members["args_base64"] = raw
+    members["env"] = env and dict(env)
+    url = path("exec", pool) if isinstance(pool, str) else path("exec", pool[0], endpoint=pool[1])
+    return Request("POST", url, {"Content-Type": JSON}, to_json({name: v for name, v in members.items() if v}))
+
+
+def run_headers(
+    queue: bool, label: str | None, batch: object, key: str | None, unattended: Seconds | None, timeout: Seconds | None
+) -> dict[str, str]:
+    """Returns the headers that make the work of a request a run."""
+    alone, limit = seconds(unattended), seconds(timeout)
+    headers = {
+        "Prefer": "respond-async",
+        "X-Tandem-Queue": "true" if queue else None,
+        "X-Tandem-Label": label and quote(label, safe=""),
+        "X-Tandem-Batch": str(batch) if batch else None,
+        "Idempotency-Key": key,
+        "X-Tandem-Unattended": duration(alone) if alone < math.inf else "forever",
+        "X-Request-Timeout": duration(limit) if limit < math.inf else None,
+    }
+    return {name: value for name, value in headers.items() if value}
+
+
+def _encode_argument(argument: str | bytes | os.PathLike[str]) -> bytes:
+    text = os.fspath(argument)
+    return text if isinstance(text, bytes) else text.encode(errors="surrogateescape")
+
+
+def _as_json_type(value: Any) -> Any:
+    if isinstance(value, (bytes, bytearray, memoryview)):
+        return base64.b64encode(value).decode()
+    if hasattr(value, "tolist"):  # Scalars and arrays of numpy, and tensors.
+        return value.tolist()
+    raise TypeError(f"Object of type {type(value).__name__} is not JSON serializable")
+
+
+_encode = json.JSONEncoder(allow_nan=False, separators=(",", ":"), default=_as_json_type).encode
+
+
+def to_json(value: Any) -> bytes:
+    return _encode(value).encode()
+
+
+def seconds(time: Seconds | None) -> float:
+    """Returns a timeout in seconds. None becomes infinity."""
+    if time is None:
+        return math.inf
+    number = time.total_seconds() if isinstance(time, timedelta) else time
+    if not number >= 0:
+        raise ValueError(f"want a time that is not negative, not {time!r}")
+    return number
+
+
+def duration(time: float) -> str:
+    """Returns seconds as a header takes them, which is never zero."""
+    return f"{max(time, 0.001):.3f}s"
+
+
+def moment(time: datetime | timedelta | None) -> str | None:
+    """Returns a time, or the time so long ago, as a query takes it."""
+    if isinstance(time, timedelta):  # The gateway's clock may differ from ours.
+        return duration(time.total_seconds())
+    return time.astimezone(timezone.utc).isoformat() if time else None
+
+
+class FrameReader:
+    """Cuts a stream of bytes into frames. A frame with a size gets the bytes that follow it as its value or result."""
+
+    def __init__(self) -> None:
+        self._buffer = bytearray()
+        self._searched = 0  # The buffer has no newline before this position.
+        self._frame: Frame | None = None  # It waits for its bytes.
+
+    def feed(self, data: bytes) -> None:
+        self._buffer += data
+
+    def next(self) -> Frame | None:
+        """Returns the next frame, or None if it is not complete yet. It raises ValueError for anything else."""
+        buffer = self._buffer
+        while self._frame is None:
+            end = buffer.find(b"\n", self._searched)
+            if end < 0:
+                self._searched = len(buffer)
+                return None
+            line, self._searched = buffer[:end], 0
+            del buffer[: end + 1]
+            if line:
+                self._frame = _parse_frame(line)
+        frame = self._frame
+        if "size" in frame:
+            size = frame["size"]
+            if len(buffer) < size:
+                return None
+            frame["result" if frame["type"] == "end" else "value"] = bytes(memoryview(buffer)[:size])
+            del buffer[:size]
+        elif frame["type"] in ("stdout", "stderr", "files"):  # Plain NDJSON has text, and bytes if that is not exact.
+            frame["value"] = base64.b64decode(frame["bytes"]) if "bytes" in frame else frame.get("value", "").encode()
+        self._frame = None
+        return frame
+
+
+def _parse_frame(line: bytearray) -> Frame:
+    frame = json.loads(line.decode(errors="replace"))
+    if not isinstance(frame, dict) or "type" not in frame:
+        raise ValueError(f"{bytes(line[:80])!r} is no frame")
+    return frame

@@ -1,0 +1,186 @@
+"""A real cluster with keys, and both clients. ../python_test.go builds the commands and runs pytest."""
+
+import asyncio
+import inspect
+import os
+import re
+import signal
+import subprocess
+import sys
+import threading
+from pathlib import Path
+
+import pytest
+from support import ROOT, Relay, eventually
+
+import tandem
+
+POOLS = """
+  test:
+    command: [python3, {tests}/handlers.py]
+    workers: 1
+    concurrency: 256
+    queue: 256
+  "a/b ?#%é":
+    command: [echo]
+    protocol: lines
+  "..":
+    command: [echo]
+    protocol: lines
+  middle:
+    command: [python3, middle.py]
+    dir: .
+    env: {{TANDEM_GATEWAY: "{gateway}", TANDEM_TOKEN_FILE: service.token}}
+    workers: 2
+  python:
+    command: [python3, -c]
+    protocol: lines
+    env: {{TANDEM_GATEWAY: "{gateway}", TANDEM_TOKEN_FILE: "{directory}/service.token"}}
+"""
+
+
+class Cluster:
+    def __init__(self, commands, directory):
+        self.commands, self.directory = commands, directory
+        self.env = {**os.environ, "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"}
+        self.run("registrar", "keys", "new", "keys")
+        self.token = self.run("registrar", "keys", "token", "keys", "alice", "--scope", "call").split()[-1]
+        service = self.run("registrar", "keys", "token", "keys", "service", "--scope", "call").split()[-1]
+        (directory / "service.token").write_text(service + "\r\n")
+        self.relay = Relay()  # The pools need an address of the gateway before that listens.
+        self.write_pools()
+        log = directory / "log"
+        with log.open("wb") as out:
+            command = [commands / "node", "local", "--nodes", "1", "--keys", "keys", "--config", "node.yaml"]
+            self.process = subprocess.Popen(command, cwd=directory, env=self.env, stdout=out, stderr=out)
+        eventually(lambda: "TANDEM_GATEWAY=" in log.read_text() or self.process.poll() is not None)
+        assert self.process.poll() is None, log.read_text()
+        self.env.update(re.findall(r"(\w+)=(\S+)", "\n".join(re.findall(r"export .*", log.read_text()))))
+        self.url = self.env.pop("TANDEM_GATEWAY")
+        self.relay.target = self.url
+
+    def write_pools(self):
+        tests, example, directory = Path(__file__).parent, ROOT / "examples/python", self.directory
+        for source in example / "text.py", tests / "middle.py":
+            (directory / source.name).write_bytes(source.read_bytes())
+        (directory / "saved_helper.py").write_text(self.run("node", "worker", "helper", "python"))
+        gateway = f"TANDEM_TOKEN_FILE: service.token\n      TANDEM_GATEWAY: {self.relay.url}"
+        pools = (example / "node.yaml").read_text().replace("TANDEM_GATEWAY: 127.0.0.1:8080", gateway)
+        more = POOLS.format(tests=tests, gateway=self.relay.url, directory=directory)
+        (directory / "node.yaml").write_text(pools + more, encoding="utf-8")
+
+    def run(self, command, *args):
+        done = subprocess.run([self.commands / command, *args], cwd=self.directory, env=self.env, capture_output=True)
+        return done.stdout.decode() or done.stderr.decode()
+
+    def explains(self, id, *texts):
+        """Waits until node explain has all texts. Events reach the registrar in batches."""
+        said = ""
+
+        def has_all():
+            nonlocal said
+            said = self.run("node", "explain", id, "--keys", "keys")
+            return all(text in said for text in texts)
+
+        eventually(has_all, lambda: f"want {texts} in:\n{said}")
+
+    def stop(self):
+        self.process.terminate()
+        self.process.wait()
+        self.relay.close()
+
+
+@pytest.fixture(scope="session")
+def cluster(tmp_path_factory):
+    if not (commands := os.environ.get("TANDEM_TEST_BIN")):
+        pytest.skip("TANDEM_TEST_BIN must name the directory with node, registrar and shim")
+    cluster = Cluster(Path(commands).resolve(), tmp_path_factory.mktemp("cluster"))
+    yield cluster
+    cluster.stop()
+
+
+@pytest.fixture(autouse=True)
+def environment(monkeypatch, tmp_path):
+    """Each test has a directory of its own, and gets no gateway, token or proxy from outside."""
+    monkeypatch.chdir(tmp_path)
+    for name in list(os.environ):
+        if re.fullmatch(r"TANDEM_(?!TEST).*|GATEWAY|.*_PROXY", name.upper()):
+            monkeypatch.delenv(name)
+
+
+@pytest.fixture(autouse=True)
+def deadline():
+    signal.signal(signal.SIGALRM, lambda *_: pytest.fail("the test hangs"))
+    signal.alarm(int(os.environ.get("TANDEM_TEST_TIMEOUT", 120)))
+    yield
+    signal.alarm(0)
+
+
+@pytest.fixture
+def logged_in(cluster, monkeypatch):
+    monkeypatch.setenv("TANDEM_GATEWAY", cluster.url)
+    monkeypatch.setenv("TANDEM_TOKEN", cluster.token)
+
+
+@pytest.fixture(scope="session")
+def loop():
+    loop = asyncio.new_event_loop()
+    thread = threading.Thread(target=loop.run_forever)
+    thread.start()
+    yield loop
+    loop.call_soon_threadsafe(loop.stop)
+    thread.join()
+    loop.close()
+
+
+class Awaiting:
+    """Makes an AsyncClient, or what it returns, look like its blocking twin, so that one test covers both."""
+
+    def __init__(self, inner, loop):
+        self._inner, self._loop = inner, loop
+
+    def _wait(self, value):
+        if inspect.iscoroutine(value):
+            value = asyncio.run_coroutine_threadsafe(value, self._loop).result()
+        return Awaiting(value, self._loop) if isinstance(value, (tandem.AsyncJob, tandem.AsyncResults)) else value
+
+    def __getattr__(self, name):
+        member = getattr(self._inner, name)
+        return (lambda *args, **kwargs: self._wait(member(*args, **kwargs))) if callable(member) else member
+
+    def __enter__(self):
+        return self._wait(self._inner.__aenter__())
+
+    def __exit__(self, *error):
+        self._wait(self._inner.__aexit__(*error))
+
+    def __iter__(self):
+        return self
+
+    def __next__(self):
+        try:
+            return self._wait(self._inner.__anext__())
+        except StopAsyncIteration:
+            raise StopIteration from None
+
+
+@pytest.fixture(params=["blocking", "asyncio"])
+def connect(request, loop):
+    """Makes clients of one kind, and closes them."""
+    clients = []
+
+    def connect(*args, **kwargs):
+        if request.param == "blocking":
+            clients.append(tandem.Client(*args, **kwargs))
+        else:
+            clients.append(Awaiting(tandem.AsyncClient(*args, **kwargs), loop))
+        return clients[-1]
+
+    yield connect
+    for client in clients:
+        client.close()
+
+
+@pytest.fixture
+def client(connect, logged_in):
+    return connect()

@@ -1,0 +1,45 @@
+"""The examples of docs/python.md, and what the package contains."""
+
+import re
+import subprocess
+import sys
+
+from support import ROOT
+
+import tandem
+
+
+def test_the_examples_print_what_their_comments_say(logged_in, capsys):
+    page = (ROOT / "docs/python.md").read_text(encoding="utf-8")
+    *examples, handler = re.findall(r"^```python\n(.*?)^```", page, re.S | re.M)
+    assert len(examples) > 5
+    names = {}
+    for example in examples:
+        exec(example, names)
+        printed = capsys.readouterr().out.splitlines()
+        for expected in re.findall(r"print\(.*\)  # (.*)", example):
+            assert expected in printed, example
+    assert handler in (ROOT / "examples/python/text.py").read_text()
+    with names["client"] as client:
+        assert client.call("text/total", ["to be", "or not to be"]) == 6
+
+
+def test_the_worker_is_the_one_that_the_node_prints(cluster):
+    with open(tandem.worker.__file__) as file:
+        assert file.read() == cluster.run("node", "worker", "helper", "python")
+
+
+def test_the_worker_needs_no_other_package():
+    code = "import sys; from tandem import worker; print(*sys.modules)"
+    loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()
+    assert "tandem.worker" in loaded
+    assert not {"httpx", "asyncio", "tandem._client"} & set(loaded)
+
+
+def test_both_clients_have_the_same_methods():
+    def public(cls):
+        return {name for name in dir(cls) if not name.startswith("_")}
+
+    assert public(tandem.Client) == public(tandem.AsyncClient)
+    assert public(tandem.Job) == public(tandem.AsyncJob)
+    assert all(getattr(tandem, name).__name__ == name for name in tandem.__all__)

@@ -1,0 +1,166 @@
+"""Retries, proxies and TLS. A scripted server stands in for a gateway where a real one cannot be made to fail."""
+
+import contextlib
+import http.server
+import json
+import shutil
+import ssl
+import subprocess
+import sys
+import threading
+from pathlib import Path
+
+import pytest
+from support import SLEEPER, Relay, are_gone, eventually
+
+import tandem
+
+FRAMES, PROBLEM = "application/vnd.tandem.frames", "application/problem+json"
+
+
+def frames(*all):
+    return 200, FRAMES, "".join(json.dumps(frame) + "\n" for frame in all)
+
+
+def refusal(status, code, **members):
+    return status, PROBLEM, json.dumps({"status": status, "code": code, **members})
+
+
+OK = frames({"type": "unknown to us"}, {"type": "end", "result": "done"})
+BUSY = {"status": 429, "code": "busy", "begun": False}
+
+
+@pytest.fixture
+def script():
+    """Starts a server that gives the answers in turn, and records the paths. For None, it closes the connection."""
+    with contextlib.ExitStack() as stack:
+
+        def start(*answers):
+            paths = []
+
+            class Handler(http.server.BaseHTTPRequestHandler):
+                def do_GET(self):
+                    self.rfile.read(int(self.headers.get("Content-Length", 0)))
+                    paths.append(self.path)
+                    if answer := answers[min(len(paths), len(answers)) - 1]:
+                        self.send_response(answer[0])
+                        self.send_header("Content-Type", answer[1])
+                        self.end_headers()
+                        self.wfile.write(answer[2].encode())
+
+                do_POST = do_GET
+
+                def log_message(self, *args):
+                    pass
+
+            server = stack.enter_context(http.server.HTTPServer(("127.0.0.1", 0), Handler))
+            threading.Thread(target=server.serve_forever, args=[0.005]).start()
+            stack.callback(server.shutdown)
+            return f"127.0.0.1:{server.server_port}/prefix/", paths
+
+        yield start
+
+
+def test_work_that_has_not_begun_is_tried_again(connect, script):
+    url, paths = script(refusal(503, "draining"), frames({"type": "end", "problem": BUSY}), OK)
+    assert connect(url).call("a/b") == "done"
+    assert paths == ["/prefix/v1/actors/a/b"] * 3
+
+
+@pytest.mark.parametrize(
+    ("answer", "kind"),
+    [
+        (None, tandem.ConnectionLost),
+        (frames({"type": "heartbeat"}), tandem.ConnectionLost),
+        ((200, FRAMES, '{"type":"end","size":9}\nhalf'), tandem.ConnectionLost),
+        ((200, FRAMES, "[]\n"), tandem.ConnectionLost),
+        (refusal(503, "stopping", retry_after=1), tandem.ConnectionLost),
+        (refusal(502, "link-lost"), tandem.ConnectionLost),
+        ((503, "text/html", "<h1>No upstream</h1>"), tandem.ConnectionLost),
+        ((200, "text/html", "<h1>Log in</h1>"), tandem.Error),
+    ],
+)
+def test_work_that_may_have_begun_is_not(connect, script, answer, kind):
+    url, paths = script(answer, OK)
+    with pytest.raises(kind) as caught:
+        connect(url).call("a/b")
+    assert (type(caught.value), caught.value.begun, len(paths)) == (kind, True, 1)
+
+
+def test_retries_end(connect, script):
+    url, _ = script(refusal(**BUSY))
+    with pytest.raises(tandem.Unavailable):
+        connect(url, retry=0.1).call("a/b")
+    with pytest.raises(tandem.Unavailable):
+        connect(url, retry=600).call("a/b", timeout=0.1)
+
+
+def test_a_gap_is_reported_after_the_rest(connect, script):
+    end = {"type": "end", "run": {"id": "x", "state": "ok"}}
+    gap, value = {"type": "gap", "seq": 7, "dropped": 7}, {"type": "value", "seq": 8, "value": "rest"}
+    url, paths = script(frames({"type": "started"}, gap, value), refusal(502, "link-lost"), frames(end))
+    with connect(url).attach("x") as job:
+        assert next(job) == "rest"
+        with pytest.raises(tandem.OutputLost, match="7 frames"):
+            next(job)
+    assert paths[-1] == "/prefix/v1/runs/x/events?after=8"
+
+
+def test_the_address_is_checked(connect):
+    for url, text in (None, "TANDEM_GATEWAY"), ("nats://127.0.0.1:4222", "URL of a gateway"), ("http://a:b", "invalid"):
+        with pytest.raises(ValueError, match=text):
+            connect(url)
+    assert "secret" not in repr(tandem.Client("http://user:secret@127.0.0.1:1", "secret"))
+
+
+def test_calls_share_a_connection_until_it_is_lost(connect, cluster):
+    with contextlib.closing(Relay(cluster.url)) as relay:
+        client = connect(relay.url, cluster.token)
+        assert [client.call("test/echo", n) for n in range(20)] == list(range(20))
+        assert relay.connections < 20
+        with client.spawn("sh", [SLEEPER]) as job:
+            pids = next(job).data
+            relay.cut()
+            with pytest.raises(tandem.ConnectionLost):
+                job.result()
+    eventually(lambda: are_gone(pids))
+
+
+@pytest.fixture(scope="module")
+def authority(tmp_path_factory):
+    """Returns the file of a private authority, and a server's context with a certificate that it has signed."""
+    if not (openssl := shutil.which("openssl", path=Path(sys.executable).parent) or shutil.which("openssl")):
+        pytest.skip("needs openssl")
+    directory = tmp_path_factory.mktemp("tls")
+    new = "req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256"
+    for command in (
+        f"{new} -subj /CN=authority -keyout ca.key -out ca.pem -addext keyUsage=critical,keyCertSign",
+        f"{new} -subj /CN=gateway -keyout key.pem -out cert.pem -CA ca.pem -CAkey ca.key"
+        " -addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:gateway.test,IP:127.0.0.1",
+    ):
+        subprocess.run([openssl, *command.split()], cwd=directory, check=True, capture_output=True)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(directory / "cert.pem", directory / "key.pem")
+    return directory / "ca.pem", context
+
+
+def test_tls_with_a_private_authority(connect, cluster, authority):
+    with contextlib.closing(Relay(cluster.url, tls=authority[1])) as front:
+        with pytest.raises(tandem.Unavailable, match="verify="):
+            connect(front.url, cluster.token).call("test/echo")
+        with connect(front.url, cluster.token, verify=authority[0]).stream("test/mirror", input=[1]) as job:
+            assert list(job) == [1]
+
+
+def test_proxies_come_from_the_environment(connect, cluster, authority, monkeypatch):
+    with contextlib.ExitStack() as stack:
+        front = stack.enter_context(contextlib.closing(Relay(cluster.url, tls=authority[1])))
+        for scheme, target, request in ("http", cluster.url, "POST http://"), ("https", front.url, "CONNECT "):
+            proxy = stack.enter_context(contextlib.closing(Relay(target, is_proxy=True)))
+            monkeypatch.setenv(f"{scheme}_proxy", proxy.url)
+            assert connect(f"{scheme}://gateway.test", cluster.token, verify=authority[0]).call("test/echo", 1) == 1
+            assert connect(cluster.url, cluster.token).call("test/echo", 1) == 1  # It is on this host.
+            assert len(proxy.requests) == 1
+            assert proxy.requests[0].startswith(request + "gateway.test")
+    monkeypatch.setenv("no_proxy", "other.test, .test")
+    assert tandem.Client("http://gateway.test")._inner._gateway._options["proxy"] is None
