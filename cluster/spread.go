@@ -48,13 +48,18 @@ func (n *Node) spread(ctx context.Context, name string, do func(p *Portal) error
 	if err := s.look(); err != nil {
 		return false, err
 	}
+	if n.spreading.hasPass(s.loaded) { // After a refusal, the search asks as usual.
+		if refused, err := s.attempt(new(attempt), n.Portal(s.entries[s.loaded].Actor), do); !refused {
+			return true, err
+		}
+	}
 	for {
 		p, err := s.next()
 		if err != nil {
 			return false, err
 		}
 		a := new(attempt)
-		refused, err := a.run(p, do)
+		refused, err := s.attempt(a, p, do)
 		if !refused {
 			return true, err
 		}
@@ -63,6 +68,14 @@ func (n *Node) spread(ctx context.Context, name string, do func(p *Portal) error
 		}
 		s.refused(p, err)
 	}
+}
+
+// attempt gives the job to p. If it fails, p may be gone, so the next job asks again.
+func (s *search) attempt(a *attempt, p *Portal, do func(p *Portal) error) (refused bool, err error) {
+	if refused, err = a.run(p, do); err != nil {
+		s.node.spreading.setPass(s.since, p.id.UUID, 0)
+	}
+	return refused, err
 }
 
 // These are the timeouts of a search.
@@ -280,6 +293,7 @@ func (s *search) receive(h poolAnswer) {
 		s.node.spreading.wait(s, h.actor, h.place)
 		s.follow()
 	case spread.Called:
+		s.node.spreading.setPass(s.since, h.actor, h.place.Pass)
 	default:
 		s.leave(h.actor)
 		if isCanceled || errors.Is(h.err, ErrBusy) || errors.Is(h.err, ErrDraining) {

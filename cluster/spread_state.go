@@ -77,6 +77,20 @@ func (g *spreadState) count(actor identity.UUID) (done func()) {
 	}
 }
 
+// setPass calls [spread.Load.SetPass].
+func (g *spreadState) setPass(asked time.Time, actor identity.UUID, pass int) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.load.SetPass(asked, actor, pass)
+}
+
+// hasPass calls [spread.Load.HasPass].
+func (g *spreadState) hasPass(actor identity.UUID) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.load.HasPass(time.Now(), actor)
+}
+
 // enter counts a job of caller until done is called, and reports whether it is the only one.
 func (g *spreadState) enter(caller identity.UUID) (isSingle bool, done func()) {
 	g.mu.Lock()

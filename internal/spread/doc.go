@@ -7,6 +7,10 @@
 // caller to send its job. That caller sends it and leaves the other queues. So callers need not guess where a
 // worker will be free next. In the protocol, a queue is named "line".
 //
+// For a stream of very short jobs, asking would be a large part of the work. So a pool with short jobs and a short
+// queue gives a pass with its call ([Place].Pass). For a moment, the caller's node then sends jobs without asking,
+// but no more than the pool would have called ahead of time.
+//
 // A [Policy] lets the owners of jobs take turns instead, and limits each of them. Every pool applies it by
 // itself, because all waiting callers are in its queue.
 package spread
@@ -47,6 +51,10 @@ type Place struct {
 	Ahead  int  `cbor:"ahead"`  // How many jobs and callers are before it.
 	Busy   int  `cbor:"busy"`   // How many workers are busy.
 	Of     int  `cbor:"of"`     // How many workers the pool has.
+
+	// Pass is up to how many jobs the caller's node may have at the pool without asking, see [Load.HasPass]. Pools of
+	// earlier releases leave it 0.
+	Pass int `cbor:"pass,omitempty"`
 
 	// Endpoints has the names of the pool's endpoints, one in each line, if the caller has to wait. Pools of
 	// earlier releases leave it empty.

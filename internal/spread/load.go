@@ -11,6 +11,13 @@ import (
 // nearest actor, which is the first to be done with them.
 const minJobTime = 50 * time.Millisecond
 
+const (
+	// passTime is how long a pass is valid. Callers that wait in the queue may be overtaken for that long.
+	passTime = shortJob
+	// minStream is how much weight of recent short jobs makes a stream. That takes about 40 jobs a second.
+	minStream = 2
+)
+
 // A Load knows how many jobs one node has given to each actor. The zero Load is ready for use. It
 // is not safe for concurrent use.
 type Load struct{ shares map[identity.UUID]*share }
@@ -20,6 +27,9 @@ type share struct {
 	running int       // The number of jobs that have not ended.
 	ended   float64   // The weight that short jobs still have after their end; see minJobTime.
 	at      time.Time // When ended was computed.
+
+	pass  int       // See [Place].Pass.
+	asked time.Time // When the pool was asked for that.
 }
 
 // Begin records that the actor gets a job.
@@ -47,6 +57,21 @@ func (l *Load) End(now time.Time, actor identity.UUID, took time.Duration) {
 	s.running--
 	s.ended = s.decayed(now) + max(0, 1-float64(took)/float64(minJobTime))
 	s.at = now
+}
+
+// SetPass records the pass that an actor has given when it was asked at that time. A pass of 0
+// takes an earlier one away.
+func (l *Load) SetPass(asked time.Time, actor identity.UUID, pass int) {
+	if s := l.shares[actor]; s != nil {
+		s.pass, s.asked = pass, asked
+	}
+}
+
+// HasPass reports whether the job that has just begun for the actor may be sent without asking. Asking also proves
+// that the actor lives, so another job must be under way, whose failure would take the pass away.
+func (l *Load) HasPass(now time.Time, actor identity.UUID) bool {
+	s := l.shares[actor]
+	return s != nil && s.running > 1 && s.running <= s.pass && now.Sub(s.asked) < passTime && s.decayed(now) >= minStream
 }
 
 // decayed returns the weight of ended jobs at now. It falls exponentially with time.

@@ -213,6 +213,14 @@ func (q *Queue) isShort() bool {
 	return q.took > 0 && q.took < shortJob && !q.ordersByOwner()
 }
 
+// Pass returns [Place].Pass for a pool that runs capacity jobs at once, and calls that many more ahead of time.
+func (q *Queue) Pass(capacity, ahead int) int {
+	if !q.isShort() || ahead == 0 || q.Waiting() > 2*ahead {
+		return 0
+	}
+	return capacity + ahead
+}
+
 // Took adds the duration of a job to the moving average.
 func (q *Queue) Took(d time.Duration) {
 	if q.took == 0 {

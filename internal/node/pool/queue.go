@@ -35,7 +35,7 @@ func (e *Entrance) serveQueue(ctx context.Context, c *waiting, a spread.Ask) (no
 	p.jobs[j.id] = j
 	p.advance(scheduler.Input{Event: scheduler.Joined, Job: j.id, Caller: spread.Caller{ID: c.Peer().UUID, Owner: j.owner}, Ask: a})
 	now := p.machine.Stats()
-	place := spread.Place{Called: j.isCalled(), Ahead: p.machine.Ahead(j.id), Busy: now.Running, Of: now.Capacity}
+	place := spread.Place{Called: j.isCalled(), Ahead: p.machine.Ahead(j.id), Busy: now.Running, Of: now.Capacity, Pass: p.machine.Pass()}
 	if !place.Called {
 		place.Endpoints = e.names
 	}

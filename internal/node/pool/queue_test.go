@@ -265,3 +265,28 @@ func (p *Pool) queued() int {
 	defer p.mu.Unlock()
 	return p.machine.Ahead(0)
 }
+
+// Streams of short jobs go to pools without asking. Each job still runs once, also if a pool then refuses it.
+func TestSpread_aStreamOfShortJobsSurvivesADrain(t *testing.T) {
+	const callers, each = 4, 25
+	c := newCrowd(t, Config{Command: []string{"sh", "-c"}, Protocol: Lines, Workers: 2}, 2)
+	var wg sync.WaitGroup
+	for caller := range callers {
+		wg.Go(func() {
+			for i := range each {
+				if caller == 0 && i == each/2 {
+					if err := c.pools[0].Drain(t.Context()); err != nil {
+						t.Error(err)
+					}
+				}
+				if err := c.run(t.Context(), "echo >>count"); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+	}
+	wg.Wait()
+	if count, err := os.ReadFile(filepath.Join(c.dir, "count")); len(count) != callers*each {
+		t.Errorf("%d jobs have run, want %d: %v", len(count), callers*each, err)
+	}
+}

@@ -18,18 +18,26 @@ func (m *Machine) submit(in Input) {
 	}
 }
 
+// ahead returns how many callers may be called before a worker is free. Such a caller is then bound to this pool, so
+// at least one worker must be running.
+func (m *Machine) ahead() int {
+	if g := m.current; g.PerJob || m.isServing() {
+		return min(g.Workers*g.Concurrency, g.Queue)
+	}
+	return 0
+}
+
+// Pass returns up to how many jobs a caller may send without asking, see package spread.
+func (m *Machine) Pass() int {
+	return m.queue.Pass(m.current.Workers*m.current.Concurrency, m.ahead())
+}
+
 // dispatch gives queued jobs to workers that have room. The queue also holds callers that have not sent their job
 // yet. When it is the turn of such a caller, dispatch calls it: it tells the caller to send the job.
 func (m *Machine) dispatch() {
 	g := m.current
 	for m.queue.Len() > 0 {
-		// ahead is how many callers may be called before a worker is free. Such a caller is then bound to this
-		// pool, so at least one worker must be running.
-		ahead := 0
-		if g.PerJob || m.isServing() {
-			ahead = min(g.Workers*g.Concurrency, g.Queue)
-		}
-		id, isCall, ok := m.queue.Next(m.now, m.free(), ahead)
+		id, isCall, ok := m.queue.Next(m.now, m.free(), m.ahead())
 		switch {
 		case !ok:
 			return
