@@ -60,6 +60,8 @@ type Group struct {
 	done   chan struct{}
 	wg     sync.WaitGroup // the spawner, one watcher per tree, and those that end idle shims
 
+	paths pathCache
+
 	mu     sync.Mutex // guards what follows
 	closed bool
 	trees  []*Tree // those that are not done

@@ -85,7 +85,7 @@ func (g *Group) newLastingShim(ctx context.Context, rights *Restrictions) (*last
 		m.shim = self // The shim is of an earlier release.
 	}
 	s := &lastingShim{rights: rights, leaf: m.leaf(newTag())}
-	if s.cmd, s.conn, err = newShim(m.shim, []string{shim.Name, shim.Lasting}, []string{"GOMAXPROCS=1"}); err != nil {
+	if s.cmd, s.conn, err = newShim(m.shim, []string{shim.Name, shim.Lasting}, shim.LastingEnv); err != nil {
 		return nil, err
 	}
 	err = g.onSpawner(ctx, s.cmd.Start)

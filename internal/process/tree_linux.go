@@ -42,10 +42,11 @@ type sysTree struct {
 
 // startTree gives the program of c to a shim.
 func (g *Group) startTree(ctx context.Context, t *Tree, c Command) error {
-	program := exec.Command(c.Path, c.Args...)
-	if program.Err != nil {
-		return program.Err
+	path, err := g.paths.find(c.Path)
+	if err != nil {
+		return err
 	}
+	program := exec.Cmd{Path: path, Args: append([]string{c.Path}, c.Args...)}
 	program.Env = append([]string{}, c.Env...) // If it were nil, the program would inherit everything.
 	m, err := findFeatures()
 	if err != nil {

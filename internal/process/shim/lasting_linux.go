@@ -43,6 +43,7 @@ func (s *shim) runRequest(r Request, files []uintptr) {
 		_ = syscall.Close(int(fd))
 	}
 	if err == nil {
+		t.mayBeShort = true
 		t.run()
 	}
 	// Stop delivers the signals that have come. One that this program has sent must not end the next program.
@@ -63,12 +64,8 @@ func (s *shim) runRequest(r Request, files []uintptr) {
 func readRequest() (r Request, files []uintptr, ok bool) {
 	var header [headerSize]byte
 	var control [64]byte
+	poll([]pollFD{{fd: hostFD, wanted: readable}}, briefWait, true)
 	for header[0] != next { // Other bytes are orders for the tree before.
-		var polled [1]pollFD
-		polled[0].fd = hostFD
-		if poll(polled[:], -1); polled[0].returned == 0 {
-			continue
-		}
 		n, controlSize, _, _, err := syscall.Recvmsg(hostFD, header[:1], control[:], syscall.MSG_CMSG_CLOEXEC)
 		if n <= 0 && err != syscall.EINTR {
 			return r, nil, false

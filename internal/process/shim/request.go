@@ -15,6 +15,10 @@ import (
 // and ignores orders that came too late. It exits when its socket ends.
 const Lasting = "--lasting"
 
+// LastingEnv is the environment of a lasting shim, which has work for one thread. The signals with which Go interrupts
+// a goroutine would only end its waits early.
+var LastingEnv = []string{"GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1"}
+
 // Lasts is the usage message of a shim that supports [Lasting].
 const Lasts = Restricts + " at a time"
 

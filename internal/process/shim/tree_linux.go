@@ -33,6 +33,7 @@ type tree struct {
 	limits   Limits
 	exceeded bool // Whether an exceeded limit has been reported.
 
+	mayBeShort bool // Whether the next wait is brief, see briefWait.
 	hostIsGone bool
 	pending    []byte // Records that are not written yet, so that the host wakes only once for Exited and Gone.
 }
@@ -80,11 +81,12 @@ func (t *tree) await() {
 	case len(t.limits) > 0:
 		limit = checkInterval
 	}
-	polled := [...]pollFD{{fd: hostFD}, {fd: int32(t.pidfd)}}
+	polled := [...]pollFD{{fd: hostFD, wanted: readable}, {fd: int32(t.pidfd), wanted: readable}}
 	if t.hostIsGone {
 		polled[0].fd = -1
 	}
-	if poll(polled[:], limit); polled[0].returned == 0 {
+	poll(polled[:], limit, t.mayBeShort)
+	if t.mayBeShort = false; polled[0].returned == 0 {
 		return
 	}
 	var order [1]byte
@@ -135,27 +137,22 @@ type pollFD struct {
 	wanted, returned int16
 }
 
-// briefWait is how long poll waits without telling Go's scheduler. When it is told, the scheduler wakes other threads
-// to look for work, and there is none. For a short program, that would cost more than the rest of the shim.
-const briefWait = 5 * time.Millisecond
+// readable is POLLIN.
+const readable = 1
 
-// poll waits until one of fds is readable or closed, a signal comes, or limit has passed. A negative limit is none.
-func poll(fds []pollFD, limit time.Duration) {
-	const readable = 1 // POLLIN
-	for i := range fds {
-		fds[i].wanted = readable
-	}
-	brief := briefWait
-	if limit >= 0 {
-		brief = min(brief, limit)
-	}
-	timeout := new(syscall.NsecToTimespec(int64(brief)))
-	n, _, _ := syscall.RawSyscall6(syscall.SYS_PPOLL, uintptr(unsafe.Pointer(&fds[0])), uintptr(len(fds)), uintptr(unsafe.Pointer(timeout)), 0, 0, 0)
-	if n != 0 || limit == brief {
+// briefWait is the longest wait of which Go's scheduler is not told. When it is told, it wakes other threads to look
+// for work, and there is none. For short programs, that would double the shim's own cost. Only the goroutine for
+// signals can be held up by such a wait.
+const briefWait = 50 * time.Millisecond
+
+// poll waits until one of fds is readable or closed, a signal comes, or limit has passed. With isBrief, it waits for
+// briefWait at most.
+func poll(fds []pollFD, limit time.Duration, isBrief bool) {
+	if isBrief {
+		timeout := syscall.NsecToTimespec(int64(min(limit, briefWait)))
+		_, _, _ = syscall.RawSyscall6(syscall.SYS_PPOLL, uintptr(unsafe.Pointer(&fds[0])), uintptr(len(fds)), uintptr(unsafe.Pointer(&timeout)), 0, 0, 0)
 		return
 	}
-	if *timeout = syscall.NsecToTimespec(int64(limit - brief)); limit < 0 {
-		timeout = nil
-	}
-	_, _, _ = syscall.Syscall6(syscall.SYS_PPOLL, uintptr(unsafe.Pointer(&fds[0])), uintptr(len(fds)), uintptr(unsafe.Pointer(timeout)), 0, 0, 0)
+	timeout := syscall.NsecToTimespec(int64(limit))
+	_, _, _ = syscall.Syscall6(syscall.SYS_PPOLL, uintptr(unsafe.Pointer(&fds[0])), uintptr(len(fds)), uintptr(unsafe.Pointer(&timeout)), 0, 0, 0)
 }
