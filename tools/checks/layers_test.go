@@ -38,6 +38,7 @@ var layers = [][]string{
 		"cluster/internal/stacks",
 		"cluster/internal/supervision",
 		"fault",
+		"internal/node/pool/output",
 		"internal/node/pool/scheduler",
 		"internal/process",
 		"internal/node/httpworker",

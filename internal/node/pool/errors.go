@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/node/pool/output"
 	"github.com/tandem-actors/tandem/internal/node/pool/scheduler"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/worker"
@@ -106,7 +107,7 @@ const maxTrace = 16 << 10
 func (p *Pool) logFailure(j *job, err error) {
 	if e, ok := errors.AsType[*JobError](err); ok && e.Stack != "" {
 		p.log.Warn("job failed", slog.String("endpoint", j.endpoint), slog.String("context", j.info.ID),
-			slog.String("error", fmt.Sprintf("%s: %.*s\n%.*s", e.Type, maxStderr, e.Message, maxTrace, e.Stack)))
+			slog.String("error", fmt.Sprintf("%s: %.*s\n%.*s", e.Type, output.MaxTail, e.Message, maxTrace, e.Stack)))
 	}
 }
 

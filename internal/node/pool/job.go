@@ -74,8 +74,8 @@ const outputWait = time.Second
 
 // limitOutput ends j.output d after the cancel of the job, or d from now if the job is canceled already. That
 // bounds how long the opener may take to read the rest of the output.
-func (j *job) limitOutput(d time.Duration) {
-	context.AfterFunc(j.active, func() {
+func (j *job) limitOutput(d time.Duration) (stop func() bool) {
+	return context.AfterFunc(j.active, func() {
 		select {
 		case <-time.After(d):
 			j.endOutput()
@@ -194,6 +194,9 @@ func (p *Pool) runJob(w *proc, j *job) {
 	}
 }
 
+// label returns the ids that the log lines of j have.
+func (j *job) label() string { return j.info.ID + "/" + j.info.CallerID }
+
 // fail records why the job fails. Only the first error is kept.
 func (j *job) fail(err error) {
 	if j.err == nil {
@@ -237,9 +240,9 @@ func traceparent(ctx context.Context) string {
 // forgotten here, and not only when the goroutine of j gets to run.
 func (w *proc) assign(j *job) {
 	if len(w.jobs) > 0 {
-		w.stderr.share()
+		w.stderr.Share()
 	} else {
-		j.stderrMark = w.stderr.begin(j.label())
+		j.stderrMark = w.stderr.Begin(j.label())
 	}
 	w.jobs[j.id], w.used, j.worker = j, true, w
 	close(j.assigned)
@@ -264,7 +267,7 @@ func (w *proc) release(j *job) error {
 	if w.running--; w.running > 0 {
 		return nil
 	}
-	w.stderr.end()
+	w.stderr.End()
 	return w.tree.ClearTmp()
 }
 

@@ -10,16 +10,10 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/tandem-actors/tandem/internal/node/pool/output"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/value"
 )
-
-// maxLine limits the bytes in a line of a program's output. With NATS's default settings, such a line fits into
-// a message.
-const maxLine = 1<<20 - 4<<10
-
-// maxUpdate is the size above which a redrawn line is sent at its next carriage return, even if more has come.
-const maxUpdate = 32 << 10
 
 // A Run is the argument of a program without a protocol. Each line of the program's
 // standard output becomes a message, without the newline. If the program redraws a line with
@@ -78,14 +72,14 @@ func (c *lineClient) stdin(_ context.Context, in io.Writer) error {
 // stdout sends each line. A message is JSON, which cannot hold all bytes. The program goes on
 // even if some are replaced, but its job fails.
 func (c *lineClient) stdout(ctx context.Context, out io.Reader) error {
-	r := lineReader{Reader: bufio.NewReaderSize(out, 64<<10)}
+	r := output.LineReader{Reader: bufio.NewReaderSize(out, 64<<10)}
 	for {
-		line, ok := r.next()
+		line, ok := r.Next()
 		if !ok {
 			return nil
 		}
-		if len(line) > maxLine {
-			return fmt.Errorf("a line of its output is longer than %d bytes", maxLine)
+		if len(line) > output.MaxLine {
+			return fmt.Errorf("a line of its output is longer than %d bytes", output.MaxLine)
 		}
 		if c.damaged == nil && !utf8.Valid(line) {
 			c.damaged = fmt.Errorf("bytes of its output were replaced, because %.80q is not UTF-8: have the program write UTF-8 or base64, or run it with a current node exec, which passes on all bytes", line)
@@ -106,50 +100,4 @@ func (c *lineClient) ended(exit process.Exit, stderr string) error {
 		*c.result = fmt.Appendf(nil, `{"warning":%s}`, value.Text(warning))
 	}
 	return c.damaged
-}
-
-// A lineReader reads the lines of a program. It does not wait for the end of a line that the
-// program redraws with carriage returns, as progress displays do.
-type lineReader struct {
-	*bufio.Reader
-	begun bool // The start of the current line was returned already.
-}
-
-// next returns the next line without its newline, or a part of it: what has come of a line
-// with a carriage return, or the start of a line that is longer than maxLine. ok is false at
-// the end of the output.
-func (r *lineReader) next() (line []byte, ok bool) {
-	returns := 0 // How many carriage returns line has.
-	for len(line) <= maxLine {
-		// Return a redrawn line when no more output is buffered, or when it has grown large.
-		if redrawn := returns > 0 && returns < len(line); redrawn && (r.Buffered() == 0 && endsWithFullRune(line) || len(line) > maxUpdate && line[len(line)-1] == '\r') {
-			r.begun = true
-			return line, true
-		}
-		b, err := r.ReadByte()
-		switch {
-		case err != nil:
-			return line, len(line) > 0
-		case b == '\n' && r.begun && len(line) == 0: // All of the line was returned.
-			r.begun = false
-			continue
-		case b == '\n':
-			r.begun = false
-			return line, true
-		case b == '\r':
-			returns++
-		}
-		line = append(line, b)
-	}
-	return line, true
-}
-
-// endsWithFullRune reports whether line does not end in the middle of a UTF-8 character.
-func endsWithFullRune(line []byte) bool {
-	for i := 1; i <= min(len(line), utf8.UTFMax); i++ {
-		if end := line[len(line)-i:]; utf8.RuneStart(end[0]) {
-			return utf8.FullRune(end)
-		}
-	}
-	return true
 }

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/node/pool/output"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/value"
@@ -92,7 +93,7 @@ func TestPool_showsALineThatIsRedrawn(t *testing.T) {
 		t.Errorf("got %q, %v, want %q", got, err, want)
 	}
 	s.to = s.to.WithBuffer(cluster.Buffer{Overrun: cluster.OverrunBlocks})
-	got, _, err = lines(s, Run{Args: []string{`seq -f '%070g' 20000 | tr '\n' '\r'; echo; echo done`}}) // More than maxLine.
+	got, _, err = lines(s, Run{Args: []string{`seq -f '%070g' 20000 | tr '\n' '\r'; echo; echo done`}}) // More than output.MaxLine.
 	if text := strings.Join(got, ""); strings.Count(text, "\r") != 20_000 || got[len(got)-1] != "done" || err != nil {
 		t.Errorf("%d updates, %v, want 20000 and a last line", strings.Count(text, "\r"), err)
 	}
@@ -114,9 +115,9 @@ func TestLineReader_endsOfLines(t *testing.T) {
 		for _, text := range c.writes {
 			out = append(out, strings.NewReader(text))
 		}
-		r := lineReader{Reader: bufio.NewReader(io.MultiReader(out...))}
+		r := output.LineReader{Reader: bufio.NewReader(io.MultiReader(out...))}
 		var got []string
-		for line, ok := r.next(); ok; line, ok = r.next() {
+		for line, ok := r.Next(); ok; line, ok = r.Next() {
 			got = append(got, string(line))
 		}
 		if !slices.Equal(got, c.want) {

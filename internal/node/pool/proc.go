@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/node/pool/output"
 	"github.com/tandem-actors/tandem/internal/node/pool/scheduler"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/worker"
@@ -34,7 +35,7 @@ type proc struct {
 	cfg     *settings
 	link                   // Zero until it is started.
 	adapter sync.WaitGroup // With the protocol HTTP or MCP, the goroutine at the other end of link.
-	stderr  tail
+	stderr  output.Tail
 	exit    process.Exit // Set when it is gone.
 
 	// These fields are set before the worker is ready.
@@ -76,10 +77,10 @@ func (p *Pool) start(o scheduler.Order, j *job) {
 	w.killCtx, w.kill = context.WithCancel(p.killCtx)
 	p.workers[w.id] = w
 	if j == nil {
-		w.stderr.secret = rand.Text()
+		w.stderr.Secret = rand.Text()
 	} else {
 		w.jobs[j.id], j.worker = j, w
-		w.stderr.begin(j.label())
+		w.stderr.Begin(j.label())
 	}
 	p.wg.Go(func() { // Ends with the process, whose end the Ladder limits.
 		defer stop()
@@ -253,4 +254,16 @@ func (w *proc) explain() error {
 		err = fmt.Errorf("%w (%s)", err, hint)
 	}
 	return err
+}
+
+// echo returns the writer for a worker's output stream of that name.
+func (p *Pool) echo(w *proc, name string) io.Writer {
+	base := p.log
+	log := sync.OnceValue(func() *slog.Logger {
+		if w.cfg.Quiet {
+			return slog.New(slog.DiscardHandler)
+		}
+		return base.With(slog.String("program", w.cfg.name()), slog.Uint64("worker", w.id), slog.String("stream", name))
+	})
+	return &output.Echo{Log: log, Tail: &w.stderr, IsStderr: name == "stderr"}
 }

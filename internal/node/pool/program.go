@@ -127,6 +127,7 @@ func (p *Pool) superviseProgram(ctx context.Context, w *proc, j *job, s process.
 	feeding, fed := context.WithCancel(j.active)
 	defer fed()
 	var wg sync.WaitGroup
+	var unlimit func() bool
 	wg.Go(func() { // Ends when the program ends or closes its input.
 		err := to.stdin(feeding, s.In)
 		// Close the input only if it is complete. Otherwise the program would take a part for the whole.
@@ -138,7 +139,7 @@ func (p *Pool) superviseProgram(ctx context.Context, w *proc, j *job, s process.
 		if w.exit = awaitProgram(ctx, w, j, s); w.exit.Leftovers > 0 && (process.IsFull(s.Out) || process.IsFull(s.Errs)) {
 			failed <- errors.New("its output is incomplete: processes of the job still waited for a slow reader after the program had ended, and were killed; have the program wait for them")
 		}
-		j.limitOutput(outputWait)
+		unlimit = j.limitOutput(outputWait)
 		fed()
 		_ = s.In.SetWriteDeadline(time.Unix(1, 0))
 		if w.exit.Survivors > 0 || runtime.GOOS != "linux" {
@@ -153,6 +154,7 @@ func (p *Pool) superviseProgram(ctx context.Context, w *proc, j *job, s process.
 	})
 	pass(s.Out, to.stdout)
 	wg.Wait()
+	unlimit() // All output has been passed on.
 	if w.exit.Exceeded != 0 {
 		err := w.exceeded(w.exit.Exceeded)
 		if j.program.sendsStderr {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tandem-actors/tandem/internal/node/pool/output"
 	"github.com/tandem-actors/tandem/internal/node/pool/scheduler"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/worker"
@@ -107,7 +108,7 @@ func (p *Pool) recipient(w *proc, f *worker.Frame) *job {
 	case f.Kind == worker.KindPong:
 		p.advance(scheduler.Input{Event: scheduler.Ponged, Worker: w.id})
 	case f.Kind == worker.KindRetire:
-		w.retired = fmt.Sprintf("it has retired: %.*s", maxStderr, f.Reason)
+		w.retired = fmt.Sprintf("it has retired: %.*s", output.MaxTail, f.Reason)
 		p.advance(scheduler.Input{Event: scheduler.Retired, Worker: w.id})
 	case j != nil && j.answer == nil:
 		return j

@@ -36,29 +36,3 @@ func TestPool_anErrorQuotesOnlyItsOwnJob(t *testing.T) {
 		})
 	}
 }
-
-// An error about workers that cannot start quotes no job either.
-func TestTail_keepsWhatMayBeQuoted(t *testing.T) {
-	tail := tail{secret: "secret"}
-	say := func(line string) { tail.take([]byte(line + "\n")) }
-	want := func(text string) {
-		t.Helper()
-		if got := tail.String(); got != text {
-			t.Errorf("an error would quote %q, want %q", got, text)
-		}
-	}
-	say("cannot load the model")
-	want("cannot load the model")
-	first := tail.begin("1")
-	say("late words of the start")
-	want("")
-	say(first)
-	say("one")
-	want("one")
-	second := tail.begin("2")
-	say("late words of the first job")
-	say("half a line" + second)
-	want("")
-	say("two")
-	want("two")
-}

@@ -1,4 +1,4 @@
-package pool
+package output
 
 import (
 	"bufio"
@@ -21,10 +21,10 @@ func FuzzLineReader(f *testing.F) {
 		for write := range slices.Chunk(text, 1+int(size)) {
 			writes = append(writes, bytes.NewReader(write))
 		}
-		r := lineReader{Reader: bufio.NewReader(io.MultiReader(writes...))}
-		isValid, isPlain := utf8.Valid(text), !bytes.Contains(text, []byte("\r")) && len(text) <= maxLine
+		r := LineReader{Reader: bufio.NewReader(io.MultiReader(writes...))}
+		isValid, isPlain := utf8.Valid(text), !bytes.Contains(text, []byte("\r")) && len(text) <= MaxLine
 		rest := text
-		for line, ok := r.next(); ok; line, ok = r.next() {
+		for line, ok := r.Next(); ok; line, ok = r.Next() {
 			if rest, ok = bytes.CutPrefix(rest, line); !ok || bytes.Contains(line, []byte("\n")) || isValid && !utf8.Valid(line) {
 				t.Fatalf("got %q, but the output goes on with %q", line, rest)
 			}

@@ -1,0 +1,59 @@
+package output
+
+import (
+	"bufio"
+	"unicode/utf8"
+)
+
+// MaxLine limits the bytes in a line of a program's output. With NATS's default settings, such a line fits into
+// a message.
+const MaxLine = 1<<20 - 4<<10
+
+// maxUpdate is the size above which a redrawn line is sent at its next carriage return, even if more has come.
+const maxUpdate = 32 << 10
+
+// A LineReader reads the lines of a program. It does not wait for the end of a line that the
+// program redraws with carriage returns, as progress displays do.
+type LineReader struct {
+	*bufio.Reader
+	begun bool // The start of the current line was returned already.
+}
+
+// Next returns the next line without its newline, or a part of it: what has come of a line
+// with a carriage return, or the start of a line that is longer than MaxLine. ok is false at
+// the end of the output.
+func (r *LineReader) Next() (line []byte, ok bool) {
+	returns := 0 // How many carriage returns line has.
+	for len(line) <= MaxLine {
+		// Return a redrawn line when no more output is buffered, or when it has grown large.
+		if redrawn := returns > 0 && returns < len(line); redrawn && (r.Buffered() == 0 && endsWithFullRune(line) || len(line) > maxUpdate && line[len(line)-1] == '\r') {
+			r.begun = true
+			return line, true
+		}
+		b, err := r.ReadByte()
+		switch {
+		case err != nil:
+			return line, len(line) > 0
+		case b == '\n' && r.begun && len(line) == 0: // All of the line was returned.
+			r.begun = false
+			continue
+		case b == '\n':
+			r.begun = false
+			return line, true
+		case b == '\r':
+			returns++
+		}
+		line = append(line, b)
+	}
+	return line, true
+}
+
+// endsWithFullRune reports whether line does not end in the middle of a UTF-8 character.
+func endsWithFullRune(line []byte) bool {
+	for i := 1; i <= min(len(line), utf8.UTFMax); i++ {
+		if end := line[len(line)-i:]; utf8.RuneStart(end[0]) {
+			return utf8.FullRune(end)
+		}
+	}
+	return true
+}

@@ -1,0 +1,113 @@
+// Package output reads what the programs of a pool print: it splits that into lines, logs them, and keeps the end of
+// standard error for errors to quote.
+package output
+
+import (
+	"bytes"
+	"cmp"
+	"log/slog"
+	"strings"
+	"sync"
+)
+
+// MaxTail is how many bytes of standard error an error quotes.
+const MaxTail = 2 << 10
+
+// A Tail keeps the last MaxTail bytes of standard error, for errors to quote. Before the first job it keeps
+// all output; later only what the process has written since its current job began, so that a caller never sees
+// output of another job. The worker writes a mark to standard error where a job begins, because earlier output
+// may still be in the pipe when the pool gives it the next job. While jobs overlap, their output cannot be told
+// apart, so nothing is kept until a job begins alone.
+type Tail struct {
+	Secret string // The random prefix of all marks. If empty, there are no marks.
+
+	mu     sync.Mutex // Guards what follows.
+	lines  []byte
+	job    string // The label of the latest job that the process was given.
+	ended  bool   // That job has ended, or is not alone.
+	skips  bool   // The mark of that job has not come yet, so lines belong to an earlier one.
+	marked string // The label in the latest mark that has come.
+}
+
+// Begin forgets everything, and returns the mark of the job with that label.
+func (t *Tail) Begin(job string) (mark string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.lines, t.job, t.ended, t.skips = nil, job, false, t.Secret != ""
+	return t.Secret + job
+}
+
+// End forgets everything, and keeps nothing until the next job begins.
+func (t *Tail) End() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.lines, t.ended = nil, true
+}
+
+// Share is like End, for a job that begins beside others. Further lines are logged without the ids of a job.
+func (t *Tail) Share() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.lines, t.ended, t.job, t.marked = nil, true, "", ""
+}
+
+// take keeps line if it may be quoted. It returns the line without a mark, and the label of the job that has
+// written it. ok is false if the line was only a mark.
+func (t *Tail) take(line []byte) (rest []byte, job string, ok bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	job = cmp.Or(t.marked, t.job) // Old helpers write no marks.
+	if t.Secret != "" {
+		if before, mark, found := bytes.Cut(line, []byte(t.Secret)); found {
+			job, t.marked = t.marked, string(bytes.TrimSpace(mark))
+			t.skips = t.skips && t.marked != t.job
+			if t.job == "" { // The mark is older than the call of Share.
+				t.marked = ""
+			}
+			return before, job, len(before) > 0
+		}
+	}
+	if !t.skips && !t.ended {
+		t.lines = append(t.lines, line...)
+		if extra := len(t.lines) - MaxTail; extra > 0 {
+			t.lines = append(t.lines[:0], t.lines[extra:]...)
+		}
+	}
+	return line, job, true
+}
+
+// latest returns the label of the latest job that the process was given, or "".
+func (t *Tail) latest() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.job
+}
+
+// String returns what an error may quote.
+func (t *Tail) String() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return strings.TrimSpace(strings.ToValidUTF8(string(t.lines), "\uFFFD"))
+}
+
+// An Echo writes each line of a worker's output to the log, with the ids of the job and its caller.
+type Echo struct {
+	Log      func() *slog.Logger // Most programs never write to standard error, and need none.
+	Tail     *Tail
+	IsStderr bool
+}
+
+// Write implements [io.Writer].
+func (e *Echo) Write(line []byte) (int, error) {
+	text, job, ok := line, e.Tail.latest(), true
+	if e.IsStderr {
+		text, job, ok = e.Tail.take(line)
+	}
+	attr := slog.String("line", strings.TrimSuffix(string(text), "\n"))
+	if id, caller, isJob := strings.Cut(job, "/"); ok && isJob {
+		e.Log().Info("worker output", attr, slog.String("context", id), slog.String("caller_id", caller))
+	} else if ok {
+		e.Log().Info("worker output", attr)
+	}
+	return len(line), nil
+}
