@@ -17,7 +17,7 @@ type Explanation struct {
 	Actor    identity.ActorID `json:"actor,omitzero" doc:"The actor, or whose endpoint the context runs."`
 	Endpoint string           `json:"endpoint,omitempty"`
 	Opener   identity.ActorID `json:"opener,omitzero" doc:"Who opened the context."`
-	Outcome  string           `json:"outcome" doc:"running, ok, canceled, or what went wrong. An actor that had a part in a cancel and was not canceled itself asked for it, or was told."`
+	Outcome  string           `json:"outcome" doc:"running, ok, canceled, or what went wrong; unknown if the events do not tell. An actor that had a part in a cancel and was not canceled itself asked for it, or was told."`
 	Time     time.Time        `json:"time,omitzero" doc:"When it ended, or was canceled."`
 
 	Canceller identity.ActorID `json:"canceller,omitzero" doc:"Who canceled it, as it was told itself."`

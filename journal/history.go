@@ -86,6 +86,16 @@ func (c *Collector) RunsOf(ctx context.Context, node identity.UUID, q RunQuery, 
 	return NodeRuns{*b.Runs, true, b.Reports}, nil
 }
 
+// IsRunning asks a node whether the context with that id runs there.
+func (c *Collector) IsRunning(ctx context.Context, node, id identity.UUID) (bool, error) {
+	b, err := c.ask(ctx, node, must(encoder.Marshal(question{Running: true, ID: id.String()})))
+	if err != nil {
+		return false, fmt.Errorf("ask node %v what runs: %w", node, err)
+	}
+	// Nodes of the first release ignore the id, and may have left the context out.
+	return b.Running > len(b.Events) || slices.ContainsFunc(b.Events, func(e Event) bool { return e.Context == id }), nil
+}
+
 // A historyQuestion has one of its fields set. If none is, the answer is empty.
 type historyQuestion struct {
 	Runs   *RunQuery     `cbor:"1,keyasint,omitempty"`

@@ -2,6 +2,7 @@ package journal
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"slices"
 	"strings"
@@ -103,6 +104,23 @@ func (r *RunRecord) Fit(size int) {
 		r.NoArgs, r.NoResult = r.NoArgs || r.Args != nil, r.NoResult || r.Result != nil
 		r.Args, r.Result, r.Details, r.Output, r.Cut = nil, nil, nil, nil, false
 	}
+}
+
+// Text returns the output and the result for people. A value becomes a line: a string as it is, others as JSON.
+func (r *RunRecord) Text() (text []byte) {
+	for _, f := range slices.Concat(r.Output, []RunFrame{{Kind: FrameValue, Data: r.Result}}) {
+		var line string
+		switch data := string(f.Data); {
+		case f.Kind != FrameValue:
+			text = append(text, data...)
+		case data == "" || data == "null" || data == "{}":
+		case json.Unmarshal(f.Data, &line) == nil:
+			text = append(text, line+"\n"...)
+		default:
+			text = append(text, data+"\n"...)
+		}
+	}
+	return text[max(0, len(text)-maxOutput):]
 }
 
 // oneLine returns the start of text, with spaces in place of control characters.

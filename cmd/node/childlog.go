@@ -140,9 +140,13 @@ func registrarCommand() *cobra.Command {
 			if taken, ok := errors.AsType[*daemon.ListenError](err); ok {
 				return cli.Errorf(cli.Failed, "is another cluster running? leave out --http and --nats-listen to use free ports", "%w", taken)
 			}
+			if errors.As(err, new(*daemon.StateError)) {
+				return cli.Errorf(cli.Failed, "give --state-dir a directory that you can write to, and that no other cluster uses", "%w", err)
+			}
 			return err
 		},
 	}
+	cmd.Flags().StringVar(&cfg.StateDir, "state-dir", "", "")
 	cmd.Flags().StringVar(&cfg.HTTP, "http", "", "")
 	cmd.Flags().StringVar(&cfg.NATSListen, "nats-listen", "", "")
 	cmd.Flags().StringVar(&cfg.Realm, "realm", "", "")

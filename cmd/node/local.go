@@ -47,6 +47,7 @@ type local struct {
 	http, nats, realm string
 	gateway, keys     string
 	origins           []string
+	state             string // directory of the registrar
 	file              string // settings file from which the nodes take pools, tools and limits
 	watchFile         bool   // whether the nodes reload that file when it changes
 	pools             poolset.Configs
@@ -63,8 +64,8 @@ func localCommand() *cobra.Command {
 		Use:   "local",
 		Short: "Run a whole cluster on this machine until Ctrl-C",
 		Long: `Run a registrar and several nodes on this machine, each in its own process. They
-listen on the loopback interface only, and each event prints one line. Nothing is
-stored, and all processes end with this command.
+listen on the loopback interface only, and each event prints one line. All processes
+end with this command, and so does the history of runs, unless --state-dir is given.
 
 The command prints variables to export in another terminal. Other commands and curl
 use them to find the cluster: "registrar list" and "registrar watch" show what runs,
@@ -83,6 +84,7 @@ SIGUSR1 and SIGUSR2 make all nodes reload their pools and tools, see "node run -
 	cli.AddKeys(cmd, &l.keys)
 	cmd.Flags().BoolVar(&l.actions, "dashboard-actions", false, "allow canceling actors in the dashboard, from this machine only")
 	cmd.Flags().StringVar(&l.file, "config", os.Getenv("TANDEM_CONFIG"), "settings file whose pools, tools, limits and allowed origins apply to every node; also $TANDEM_CONFIG (default: none)")
+	cmd.Flags().StringVar(&l.state, "state-dir", "", "directory in which the history of runs and cancels lasts until the next start (default: none)")
 	cmd.Flags().BoolVar(&l.watchFile, "watch-config", false, usageWatch)
 	return cmd
 }
@@ -187,7 +189,7 @@ func nodeName(i int) string { return "node-" + strconv.Itoa(i+1) }
 func (l *local) startRegistrar(ctx context.Context) (*process.Reexec, daemon.Ready, error) {
 	var ready daemon.Ready
 	c, err := l.start(ctx, "registrar", &ready, registrarGrace, "registrar", "--http", l.http, "--nats-listen", l.nats, "--realm", l.realm, "--keys", l.keys,
-		"--dashboard-actions="+strconv.FormatBool(l.actions))
+		"--state-dir="+l.state, "--dashboard-actions="+strconv.FormatBool(l.actions))
 	return c, ready, err
 }
 

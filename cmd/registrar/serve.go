@@ -40,6 +40,9 @@ func serveCommand() *cobra.Command {
 and shares what it knows with the registrars that --join names. It also runs a
 NATS server, unless --nats names one.
 
+It keeps a history of runs and cancels, which registrars copy from each other.
+Without --state-dir, its copy ends with the process.
+
 When the registrar is ready, it prints its addresses on standard output, with -o
 json on one line. Its HTTP address shows a dashboard in a browser.
 
@@ -59,7 +62,8 @@ at once.`,
 	flags.StringVar(&s.Gossip, "gossip", "127.0.0.1:7946", "host:port for gossip with other registrars, TCP and UDP")
 	flags.StringVar(&s.Ring, "ring", "", "host:port for the membership of all processes, TCP and UDP (default: a free port on the host of --gossip)")
 	flags.StringVar(&s.Advertise, "advertise", "", "host name or address where others reach this registrar (default: from --gossip)")
-	flags.StringVar(&s.StateDir, "state-dir", "", "directory for this registrar alone, where it remembers the other registrars and dead nodes (default: none)")
+	flags.StringVar(&s.StateDir, "state-dir", "", "directory for this registrar alone, where it keeps the history and remembers the other registrars and dead nodes (default: none)")
+	s.addHistoryFlags(cmd)
 	flags.StringSliceVar(&s.Join, "join", nil, "host:port of the gossip of other registrars")
 	flags.BoolVar(&s.Actions, "dashboard-actions", false, "let users of the dashboard cancel actors; without keys, only from this host. The API may cancel without it: a token's scope decides")
 	flags.BoolVar(&s.insecure, "insecure", false, "allow addresses other than loopback without keys; anyone who can connect can do everything")

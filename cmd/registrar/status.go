@@ -43,9 +43,9 @@ func checkCommand() *cobra.Command {
 problem. Exits with code 0 if all are well, and with code 1 if not.
 
 Each registrar tries the ports of the others. It also reports dead registrars,
-nodes that run but do not reach NATS, files of tokens or state that it cannot
-use, and a certificate that is about to expire. Name all registrars, because
-each reports only what it sees.
+nodes that run but do not reach NATS, files of tokens, state or history that it
+cannot use, and a certificate that is about to expire. Name all registrars,
+because each reports only what it sees.
 
 With --nagios, print one line and exit with the code of a monitoring plugin: 0
 OK, 1 WARNING (some are not well), 2 CRITICAL (none answers), 3 UNKNOWN (the
@@ -161,7 +161,7 @@ func problems(s httpapi.Status) []string {
 	if alive := max(len(s.Members), 1); state == "" && alive < s.Known {
 		state = fmt.Sprintf("it sees only %d of %d registrars", alive, s.Known)
 	}
-	return slices.DeleteFunc([]string{state, s.StateError, s.TokensError, s.CertificateError}, func(p string) bool { return p == "" })
+	return slices.DeleteFunc([]string{state, s.StateError, s.History.Error, s.TokensError, s.CertificateError}, func(p string) bool { return p == "" })
 }
 
 // numHealthy returns the number of healthy registrars.

@@ -137,6 +137,13 @@ func (s status) Table() cli.Table {
 	if s.StateError != "" {
 		t.Rows = append(t.Rows, []string{"state", "not saved: " + s.StateError})
 	}
+	if h := s.History; !h.Oldest.IsZero() {
+		text := fmt.Sprintf("back to %s, %d MiB", h.Oldest.Format(time.RFC3339), (h.Bytes+1<<20-1)>>20)
+		if !h.Lasts {
+			text += ", until this process ends"
+		}
+		t.Rows = append(t.Rows, []string{"history", cmp.Or(h.Error, text)})
+	}
 	if s.TokensError != "" {
 		t.Rows = append(t.Rows, []string{"tokens", s.TokensError})
 	}

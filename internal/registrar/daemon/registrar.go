@@ -19,6 +19,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/address"
 	"github.com/tandem-actors/tandem/internal/keys"
+	"github.com/tandem-actors/tandem/internal/registrar/history"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 	"github.com/tandem-actors/tandem/internal/registrar/natsapi"
 	"github.com/tandem-actors/tandem/internal/statedir"
@@ -68,9 +69,12 @@ type Config struct {
 	// Join are host:port of other registrars' gossip.
 	Join []string
 	// StateDir is a directory for this registrar alone. There it remembers the addresses of
-	// other registrars and which nodes are dead, for its next start. If empty, nothing is
-	// remembered. If it cannot be used, the error is a [*StateError].
+	// other registrars, which nodes are dead, and the history. If empty, nothing outlasts the
+	// process. If it cannot be used, the error is a [*StateError].
 	StateDir string
+	// HistoryAge and HistorySize bound the history of runs and cancels. If zero, they have defaults.
+	HistoryAge  time.Duration
+	HistorySize int64
 	// StopGrace is how long an orderly stop may take. Parts that have not ended a quarter of a
 	// second later are abandoned. If zero, 5 seconds.
 	StopGrace time.Duration
@@ -227,6 +231,7 @@ type registrar struct {
 	http        *httpapi.Server
 	data        *transport.NATS // For events and requests, so that the registry never waits for them.
 	journal     *journal.Collector
+	history     *history.History
 	stopService func()     // stops the NATS API on data
 	served      chan error // receives the result of the HTTP server, once
 	wg          sync.WaitGroup
@@ -264,9 +269,9 @@ func (r *registrar) start(ctx context.Context) (err error) {
 	}
 	r.startMesh()
 	r.http = httpapi.NewServer(httpapi.Config{
-		Registrar: r.discovery, Journal: r.journal, Runs: r.runs(), TraceURL: r.cfg.TraceURL, Cancel: r.canceller(url), DrainNode: r.drainer(url), ReadOnly: !r.cfg.Actions,
+		Registrar: r.discovery, Journal: r.journal, Runs: r.history, History: r.history, TraceURL: r.cfg.TraceURL, Cancel: r.canceller(url), DrainNode: r.drainer(url), ReadOnly: !r.cfg.Actions,
 		Tokens: r.keys.clients(), Sessions: r.keys.browsers(), Public: !address.IsLoopback(r.listener.Addr().String()),
-		Ready: r.isReady, Probe: r.probe, Certificate: r.certificate, Version: r.cfg.Version, Logger: r.cfg.Logger,
+		Ready: r.isServing, Probe: r.probe, Certificate: r.certificate, Version: r.cfg.Version, Logger: r.cfg.Logger,
 	})
 	if _, err := r.journal.ServeExplanations(r.http.Explain); err != nil { // It serves until its bus closes.
 		return err
@@ -316,8 +321,7 @@ func (r *registrar) startService(ctx context.Context, url string) (err error) {
 	if r.data, err = r.dial(ctx, url, natsapi.Name+" "+r.cfg.Name, 0); err != nil {
 		return err
 	}
-	r.journal, err = journal.Collect(journal.CollectorConfig{Bus: r.data, Realm: r.cfg.Realm, Logger: r.cfg.Logger})
-	if err != nil {
+	if err := r.startHistory(); err != nil {
 		return err
 	}
 	// The locator serves until its bus closes.
@@ -325,9 +329,6 @@ func (r *registrar) startService(ctx context.Context, url string) (err error) {
 		return err
 	}
 	if err := r.servePorts(); err != nil {
-		return err
-	}
-	if _, err = r.runs().Serve(); err != nil { // The run index serves until its bus closes.
 		return err
 	}
 	if r.stopService, err = natsapi.Serve(r.data, r.discovery, r.cfg.Version); err != nil {

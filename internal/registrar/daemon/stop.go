@@ -49,7 +49,7 @@ func (r *registrar) parts() (parts []part) {
 	return parts
 }
 
-// closeService ends the API over NATS and the collection of events.
+// closeService ends the API over NATS, the collection of events, and the history.
 func (r *registrar) closeService() error {
 	if r.stopService != nil {
 		r.stopService()
@@ -57,7 +57,11 @@ func (r *registrar) closeService() error {
 	if r.journal != nil {
 		r.journal.Close()
 	}
-	return r.data.Close()
+	var err error
+	if r.history != nil { // Before the bus, over which it confirms its last writes.
+		err = r.history.Close()
+	}
+	return errors.Join(err, r.data.Close())
 }
 
 // stop ends parts, one after the other. When the grace is over, or abort is closed, they have to

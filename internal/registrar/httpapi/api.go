@@ -75,6 +75,8 @@ type Status struct {
 
 	CertificateExpires time.Time `json:"certificate_expires,omitzero" doc:"When its certificate, or that of an authority above it, expires."`
 	CertificateError   string    `json:"certificate_error,omitempty" doc:"What is wrong with the files for TLS, or that it is time to renew them."`
+
+	History HistoryStatus `json:"history,omitzero" doc:"Absent at registrars of earlier releases."`
 }
 
 // An answer is a response with status 200 and a body of type T.
@@ -256,7 +258,7 @@ func (s *Server) getStatus(context.Context, *struct{}) (*headed[Status], error) 
 	v := s.view()
 	status := Status{
 		API: apiVersion, Index: v.index.String(), Status: v.Status,
-		Watchers: len(s.watchers), Waiters: len(s.waiters), Ready: true,
+		Watchers: len(s.watchers), Waiters: len(s.waiters), Ready: true, History: s.historyStatus(),
 	}
 	if err := s.notReady(); err != nil {
 		status.Ready, status.NotReady = false, err.Error()

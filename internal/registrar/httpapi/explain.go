@@ -3,8 +3,10 @@ package httpapi
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/sleep"
 	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -25,7 +28,7 @@ type Explained struct {
 func (s *Server) explainOperation() huma.Operation {
 	op := operation("explain", "/v1/explain/{id}", "Explain who stopped something, when and why, and what else it stopped", http.StatusNotFound, http.StatusConflict)
 	op.Description = "The id is that of a context, a run, an actor, a cancel or a trace. Its last eight digits are enough. If several ids match, the answer is a 409 that lists them. " +
-		"The registrar keeps events for a limited time: a 404 says how far back they reach."
+		"The registrar keeps runs and cancels in its history, and other events for a short time: a 404 says how far back they reach."
 	return op
 }
 
@@ -33,34 +36,20 @@ type explainInput struct {
 	ID string `path:"id" minLength:"6" maxLength:"36" doc:"The id, or at least six hex digits from its beginning or end."`
 }
 
-func (s *Server) explain(_ context.Context, in *explainInput) (*headed[Explained], error) {
+func (s *Server) explain(ctx context.Context, in *explainInput) (*headed[Explained], error) {
 	v := s.view()
-	all := s.cfg.Journal.Ring().All()
-	events := make([]journal.Event, len(all))
-	type number struct {
-		node identity.UUID
-		seq  uint64
-	}
-	kept := make(map[number]bool, len(all))
-	for i := range all {
-		events[i] = all[i].Value
-		kept[number{events[i].Node.UUID, events[i].Seq}] = true
-	}
-	for _, e := range s.cfg.Journal.Cancels() { // The ring may have dropped these events.
-		if !kept[number{e.Node.UUID, e.Seq}] {
-			events = append(events, e)
+	x, err := s.explainID(in.ID)
+	if err == nil && x.Outcome == journal.OutcomeRunning {
+		// The lack of an event does not show that something runs, because events get lost and expire.
+		if doubt := s.doubtRunning(ctx, x); doubt != "" {
+			_ = sleep.For(ctx, 4*journal.Interval) // The event of its end may be on its way.
+			if x, err = s.explainID(in.ID); err == nil && x.Outcome == journal.OutcomeRunning {
+				x.Outcome, x.Reason = journal.RunUnknown, doubt
+			}
 		}
 	}
-	x, err := s.explainWith(events, in.ID)
 	if _, several := errors.AsType[*journal.AmbiguousError](err); several {
 		return nil, web.Problemf(http.StatusConflict, "ambiguous", "%v", err)
-	}
-	// Only the ring is complete since its first event, so report that time, not that of an older cancel.
-	if unknown, ok := errors.AsType[*journal.UnknownError](err); ok {
-		unknown.Oldest = time.Time{}
-		if len(all) > 0 {
-			unknown.Oldest = all[0].Value.Time
-		}
 	}
 	if err != nil {
 		return nil, web.Problemf(http.StatusNotFound, "not-found", "%v", err)
@@ -72,15 +61,73 @@ func (s *Server) explain(_ context.Context, in *explainInput) (*headed[Explained
 	return answerWith(v, head, Explained{head, *x}), nil
 }
 
+// explainID explains id from the journal's latest events and from the history.
+func (s *Server) explainID(id string) (*journal.Explanation, error) {
+	var events []journal.Event
+	type number struct {
+		node identity.UUID
+		seq  uint64
+	}
+	has := make(map[number]bool)
+	add := func(more ...journal.Event) {
+		for _, e := range more {
+			if n := (number{e.Node.UUID, e.Seq}); !has[n] {
+				has[n], events = true, append(events, e)
+			}
+		}
+	}
+	for _, e := range s.cfg.Journal.Ring().All() {
+		has[number{e.Value.Node.UUID, e.Value.Seq}], events = true, append(events, e.Value)
+	}
+	add(s.cfg.Journal.Cancels()...)
+	if s.cfg.History != nil && journal.IsID(id) {
+		add(s.cfg.History.Events(id)...)
+	}
+	return s.explainWith(events, id)
+}
+
+// doubtRunning returns why it is unknown whether the subject of x still runs, or "" if it does.
+func (s *Server) doubtRunning(ctx context.Context, x *journal.Explanation) string {
+	const ended = "it no longer runs, and no event is left that says how it ended"
+	var id identity.UUID
+	if s.cfg.History == nil || id.UnmarshalText([]byte(x.ID)) != nil {
+		return ""
+	}
+	switch {
+	case x.Of == "context" && !x.Actor.IsZero():
+		if runs, err := s.cfg.History.IsRunning(ctx, x.Actor.Node, id); err != nil {
+			return fmt.Sprintf("its node %v does not answer, and no event says how it ended", x.Actor.Node)
+		} else if !runs {
+			return ended
+		}
+	// Actors without a name in the registry cannot be checked, so events count while they are complete.
+	case x.Of == "actor" && s.cfg.Journal.Ring().Since(0, 1).Missed:
+		if x.Actor.IsZero() || !slices.ContainsFunc(s.cfg.Registrar.List(discovery.Query{Name: x.Actor.Name}), func(r discovery.Record) bool { return r.Actor.UUID == id }) {
+			return "it is not registered, and no event is left that says whether it has ended"
+		}
+	}
+	return ""
+}
+
 // explainWith is like [journal.Explain], but also consults the run index and the registry. The events of a run or
 // an actor may be dropped while it lives, and a node that dies sends none.
 func (s *Server) explainWith(events []journal.Event, id string) (*journal.Explanation, error) {
 	x, err := journal.Explain(events, id)
 	isRequest := err == nil && x.Of == "context" && !strings.Contains(x.ID, strings.ToLower(id))
-	isUnknown := errors.As(err, new(*journal.UnknownError)) && journal.IsID(id)
-	if isUnknown || err == nil && (x.Of == "run" || isRequest) && x.Outcome == journal.OutcomeRunning {
-		if found := s.findRuns(journal.RunQuery{ID: id, Limit: 2}).Runs; len(found) == 1 {
-			return found[0].Explain(), nil
+	unknown, isUnknown := errors.AsType[*journal.UnknownError](err)
+	if isUnknown { // Only the ring is complete since its first event, so report that time, not that of an older cancel.
+		unknown.Oldest = s.oldestEvent()
+	}
+	isOpen := err == nil && (x.Outcome == journal.OutcomeRunning || x.Outcome == journal.RunQueued)
+	// A run whose own events are gone may still be named by others, and then looks like an actor or a request.
+	if isUnknown && journal.IsID(id) || isOpen && (x.Of == "run" || isRequest || x.Of == "actor" && x.Actor.IsZero()) {
+		switch found := s.findRuns(journal.RunQuery{ID: id, Limit: 2}); {
+		case len(found.Runs) == 1:
+			return found.Runs[0].Explain(), nil
+		case isUnknown && len(found.Runs) > 1:
+			return nil, &journal.AmbiguousError{ID: id, Matches: []string{"run " + found.Runs[0].ID.String(), "run " + found.Runs[1].ID.String()}}
+		case isUnknown:
+			return nil, fmt.Errorf("%w%s", err, reach(found))
 		}
 	}
 	if isRequest { // The ID may instead be that of an actor that opened this context.
@@ -90,6 +137,14 @@ func (s *Server) explainWith(events []journal.Event, id string) (*journal.Explan
 		return journal.Explain(events, id)
 	}
 	return x, err
+}
+
+// oldestEvent returns the time of the first event in the journal's ring, or zero.
+func (s *Server) oldestEvent() time.Time {
+	if all := s.cfg.Journal.Ring().All(); len(all) > 0 {
+		return all[0].Value.Time
+	}
+	return time.Time{}
 }
 
 // Explain reports who stopped the work with the given ID, which may be a prefix or suffix. The error is a

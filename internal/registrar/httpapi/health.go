@@ -60,6 +60,9 @@ func (s *Server) checks() []check {
 	if alive := max(len(status.Members), 1); alive < status.Known {
 		checks[len(checks)-1].err = fmt.Errorf("%d of %d registrars are alive", alive, status.Known)
 	}
+	if s.cfg.History != nil {
+		checks = append(checks, check{"history", s.cfg.History.Status().Problem})
+	}
 	if s.cfg.Tokens != nil {
 		checks = append(checks, check{"tokens", s.cfg.Tokens.Err()})
 	}

@@ -71,6 +71,11 @@ var (
 	metricExpiry    = gauge(textName(telemetry.MetricCertificateExpiry)+"_seconds", "When the certificate or one of its authorities expires, in Unix time.")
 	metricWatchers  = gauge("tandem_registrar_watchers", "Open streams.")
 	metricWaiters   = gauge("tandem_registrar_waiters", "Queries that wait for a change.")
+
+	metricHistoryBytes   = gauge("tandem_history_bytes", "Bytes of the history's file that are in use.")
+	metricHistoryOldest  = gauge("tandem_history_oldest_seconds", "How far back the history reaches, in Unix time.")
+	metricHistoryFailing = gauge("tandem_history_failing", "1 if the history cannot be saved, or its file is damaged or of a later release.")
+	metricHistoryDropped = counter("tandem_history_dropped_total", "Records and events that this registrar could not save when they arrived.")
 )
 
 // Describe sends nothing, which makes this an unchecked collector for Prometheus.
@@ -105,6 +110,13 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	send(metricDraining, number(s.Draining))
 	if cert, _ := m.of.cfg.Certificate(); cert != nil {
 		send(metricExpiry, float64(cert.NotAfter.Unix()))
+	}
+	if m.of.cfg.History != nil {
+		history := m.of.cfg.History.Status()
+		send(metricHistoryBytes, float64(history.Bytes))
+		send(metricHistoryOldest, float64(history.Oldest.Unix()))
+		send(metricHistoryFailing, number(history.Problem != nil))
+		send(metricHistoryDropped, float64(history.Dropped))
 	}
 	send(metricWatchers, float64(len(m.of.watchers)))
 	send(metricWaiters, float64(len(m.of.waiters)))

@@ -1,18 +1,22 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/keys"
 	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A RunIndex finds the runs of all nodes. [*journal.RunIndex] implements it.
+// A RunIndex finds the runs of all nodes. The history of a registrar implements it.
 type RunIndex interface {
 	Find(q journal.RunQuery) journal.RunList
 	Output(ctx context.Context, r journal.Run) ([]byte, error)
@@ -22,6 +26,7 @@ type RunIndex interface {
 type Runs struct {
 	Head
 	journal.RunList
+	Next identity.UUID `json:"next,omitzero" doc:"The value of after for the next page, if there is one."`
 }
 
 // A RunOutput is a run with the end of its output.
@@ -32,7 +37,7 @@ type RunOutput struct {
 }
 
 func (s *Server) registerRuns(api huma.API) {
-	huma.Register(api, operation("list-runs", "/v1/runs", "List runs"), s.listRuns)
+	huma.Register(api, operation("list-runs", "/v1/runs", "List runs", http.StatusBadRequest), s.listRuns)
 	op := operation("get-run-output", "/v1/runs/{id}/output", "Show the latest output of a run", http.StatusForbidden, http.StatusNotFound, http.StatusBadGateway)
 	op.Description = "This needs a token with the scope admin, or one of the run's owner with observe and call. Without tokens, only processes on the host of the registrar can do it."
 	huma.Register(api, op, s.runOutput)
@@ -49,12 +54,51 @@ func (s *Server) findRuns(q journal.RunQuery) journal.RunList {
 type runsInput struct {
 	By     string `query:"by" maxLength:"255" doc:"Only runs of that name. alice also selects alice/bob."`
 	Active bool   `query:"active" doc:"Only runs that are not over."`
+	State  string `query:"state" maxLength:"255" doc:"Only runs in one of these states, separated by commas."`
+	Label  string `query:"label" maxLength:"1024" doc:"Only runs with exactly this label."`
+	Batch  string `query:"batch" format:"uuid" doc:"Only runs of this batch."`
+	Since  string `query:"since" maxLength:"64" doc:"Only runs that were requested at this time or later: RFC 3339, or how long ago, like 2h."`
+	Until  string `query:"until" maxLength:"64" doc:"Only runs that were requested before this time."`
+	After  string `query:"after" format:"uuid" doc:"Only runs that follow this one in the list: next of the page before."`
 	Limit  int    `query:"limit" minimum:"1" maximum:"10000" default:"100" doc:"Maximum number of runs, the newest."`
 }
 
-func (s *Server) listRuns(_ context.Context, in *runsInput) (*headed[Runs], error) {
+// query returns the query that in stands for.
+func (in *runsInput) query() (q journal.RunQuery, err error) {
+	q = journal.RunQuery{By: in.By, Active: in.Active, States: in.State, Label: in.Label, Limit: in.Limit, Private: true}
+	id := func(text string, to *identity.UUID) error {
+		if text == "" {
+			return nil
+		}
+		return to.UnmarshalText([]byte(text))
+	}
+	moment := func(text string, to *time.Time) error {
+		if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
+			*to = time.Now().Add(-ago)
+		} else if text != "" && to.UnmarshalText([]byte(text)) != nil {
+			return fmt.Errorf("%q is neither a time like 2030-01-31T18:00:00Z nor a duration like 2h", text)
+		}
+		return nil
+	}
+	err = cmp.Or(q.Check(), id(in.Batch, &q.Batch), id(in.After, &q.Before), moment(in.Since, &q.Since), moment(in.Until, &q.Until))
+	return q, err
+}
+
+func (s *Server) listRuns(ctx context.Context, in *runsInput) (*headed[Runs], error) {
+	q, err := in.query()
+	if err != nil {
+		return nil, web.Problemf(http.StatusBadRequest, "bad-filter", "%v", err)
+	}
 	v := s.view()
-	list := Runs{v.head(0), s.findRuns(journal.RunQuery{By: in.By, Active: in.Active, Limit: in.Limit})}
+	list := Runs{Head: v.head(0), RunList: s.findRuns(q)}
+	for i, r := range list.Runs {
+		if r.Summary != "" && web.RequireOwner(ctx, r.By, keys.Admin) != nil {
+			list.Runs[i].Summary = ""
+		}
+		if list.More {
+			list.Next = r.ID
+		}
+	}
 	return answerWith(v, list.Head, list), nil
 }
 
@@ -64,20 +108,33 @@ type runInput struct {
 
 func (s *Server) runOutput(ctx context.Context, in *runInput) (*headed[RunOutput], error) {
 	v := s.view()
-	found := s.findRuns(journal.RunQuery{ID: in.ID, Limit: 1}).Runs
-	if len(found) == 0 {
-		return nil, web.Problemf(http.StatusNotFound, "not-found", "no run with the id %s is known", in.ID)
+	found := s.findRuns(journal.RunQuery{ID: in.ID, Limit: 1, Private: true})
+	switch {
+	case len(found.Runs) > 0:
+	case found.Doubt != "":
+		return nil, web.Problemf(http.StatusBadGateway, "unreachable", "run %s was not found, but may exist: %s", in.ID, found.Doubt)
+	default:
+		return nil, web.Problemf(http.StatusNotFound, "not-found", "no run with the id %s is known%s", in.ID, reach(found))
 	}
-	answer := RunOutput{Head: v.head(0), Run: found[0]}
+	answer := RunOutput{Head: v.head(0), Run: found.Runs[0]}
 	if refusal := web.RequireOwner(ctx, answer.Run.By, keys.Admin); refusal != nil {
 		return nil, refusal
 	}
-	if answer.Run.Kept {
-		text, err := s.cfg.Runs.Output(ctx, answer.Run)
-		if err != nil {
-			return nil, web.Problemf(http.StatusBadGateway, "unreachable", "%v", err)
-		}
-		answer.Output = strings.ToValidUTF8(string(text), "\uFFFD")
+	text, err := s.cfg.Runs.Output(ctx, answer.Run)
+	if err != nil {
+		return nil, web.Problemf(http.StatusBadGateway, "unreachable", "%v", err)
 	}
+	answer.Output = strings.ToValidUTF8(string(text), "\uFFFD")
 	return answerWith(v, answer.Head, answer), nil
+}
+
+// reach says how much a list without runs proves, as the end of a sentence.
+func reach(l journal.RunList) (text string) {
+	if !l.Oldest.IsZero() {
+		text = "; the history of runs and cancels reaches back to " + l.Oldest.Format(time.RFC3339)
+	}
+	if l.Doubt != "" {
+		text += "; something may be missing: " + l.Doubt
+	}
+	return text
 }

@@ -38,6 +38,8 @@ type Config struct {
 	Journal Journal
 	// Runs finds the runs of nodes. If nil, there are none.
 	Runs RunIndex
+	// History has the cancels that Journal has dropped. If nil, there are none.
+	History History
 	// TraceURL is the URL of a trace, with {trace_id} in place of its id. If empty, answers
 	// have no links to traces.
 	TraceURL string

@@ -1,0 +1,292 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// Find returns the runs that q selects.
+func (h *History) Find(q journal.RunQuery) journal.RunList {
+	all, _ := q.List(func(q journal.RunQuery) (journal.RunList, error) { return h.Page(q), nil })
+	return all
+}
+
+// Page implements [journal.Finder].
+func (h *History) Page(q journal.RunQuery) journal.RunList {
+	if q.Limit = min(q.Limit, journal.MaxPage); q.Limit <= 0 {
+		return journal.RunList{}
+	}
+	s := &search{History: h, q: q, census: h.census(), said: make(map[place]*journal.Run)}
+	if q.ID != "" {
+		s.lookUp()
+	} else {
+		s.list()
+	}
+	return s.result()
+}
+
+// A search answers one query.
+type search struct {
+	*History
+	q      journal.RunQuery
+	census census
+	found  // From the store, or from another registrar.
+
+	mu sync.Mutex // Guards said and census.nodes while several nodes are asked.
+	// said has what nodes have just said about runs. It has nil for a run that its node does not have.
+	said       map[place]*journal.Run
+	askedNodes bool // Nodes that keep runs were needed for the answer, not only for the state of its runs.
+}
+
+// A place is a run on a node.
+type place struct{ run, node identity.UUID }
+
+func placeOf(r *journal.Run) place { return place{r.ID, r.Node.UUID} }
+
+// list finds the runs of a query without an id.
+func (s *search) list() {
+	s.askAll(node.mustBeAsked)
+	s.read()
+	if s.refresh() {
+		s.read()
+	}
+}
+
+// lookUp finds the runs of a query with an id. If the store has none, or one that seems lost, a report may be on its way
+// or have gone to other registrars only. Then it asks these, and the nodes.
+func (s *search) lookUp() {
+	s.read()
+	isChanged := s.refresh()
+	if len(s.Entries) == 0 || slices.ContainsFunc(s.Entries, s.isMissing) {
+		var asking sync.WaitGroup
+		asking.Go(func() { s.fetchFromPeers(s.q.ID) })
+		s.askedNodes = true
+		s.askAll(node.mayKeep)
+		asking.Wait()
+		isChanged = true
+	}
+	if isChanged {
+		s.read()
+	}
+}
+
+// read reads the runs from the store. A registrar that is behind prefers the store of another.
+func (s *search) read() {
+	if !s.peers.state().isCurrent {
+		if theirs, ok := s.askPeers(peerQuestion{Runs: &s.q}, found.isGood); ok && (len(theirs.Entries) > 0 || s.q.ID == "") {
+			s.found = theirs
+			return
+		}
+	}
+	s.found = s.stored(s.q, s.census)
+}
+
+// stored returns the runs in the store that q selects.
+func (h *History) stored(q journal.RunQuery, c census) found {
+	if strings.Contains(q.States, journal.RunLost) {
+		h.markLost(c)
+	}
+	f := h.describe()
+	f.Entries, f.More = h.store.Runs(q, func(e *store.Entry) bool { return q.Selects(new(c.judge(e))) })
+	return f
+}
+
+// isMissing reports whether e is an open run that its node does not have, because it has moved or the node is gone.
+func (s *search) isMissing(e *store.Entry) bool {
+	r, isSaid := s.said[placeOf(&e.Record.Run)]
+	_, isAlive := s.census.nodes[e.Record.Run.Node]
+	return e.IsOpen() && (!isAlive || isSaid && r == nil)
+}
+
+// askAll asks the nodes for which is returns true for the runs of the query, unless they are known to be silent.
+func (s *search) askAll(is func(node) bool) {
+	q := journal.RunQuery{ID: s.q.ID, By: s.q.By, Active: s.q.Active, Before: s.q.Before, Limit: s.q.Limit}
+	each(s.census.where(func(n node) bool { return is(n) && !n.isSilent }), func(id identity.NodeID) {
+		page, _ := s.ask(id, q, nil, shortWait)
+		s.note(id, page)
+	})
+}
+
+// note records the answer of a node, or that it gave none.
+func (s *search) note(id identity.NodeID, page journal.RunList) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.nodes.change(id, func(n *node) { s.census.nodes[id] = *n })
+	for _, r := range page.Runs {
+		s.said[placeOf(&r)] = &r
+	}
+}
+
+// refresh asks the nodes of the runs that were found about these runs. Only they know whether they still have the
+// output, and who reads it. It reports whether the state of a run has changed.
+func (s *search) refresh() (isChanged bool) {
+	ids := make(map[identity.NodeID][]identity.UUID) // The newest first.
+	var nodes []identity.NodeID
+	wait := shortWait
+	for _, e := range s.Entries {
+		r := &e.Record.Run
+		n, isAlive := s.census.nodes[r.Node]
+		// A list does not wait for a node that is known to be silent.
+		if !isAlive || s.said[placeOf(r)] != nil || n.isSilent && s.q.ID == "" {
+			continue
+		}
+		if s.q.ID != "" && !n.isSilent {
+			wait = longWait
+		}
+		if ids[r.Node] = append(ids[r.Node], r.ID); len(ids[r.Node]) == 1 {
+			nodes = append(nodes, r.Node)
+		}
+	}
+	each(nodes, func(id identity.NodeID) {
+		// Nodes of earlier releases ignore the ids, so the query must include these runs.
+		page, ok := s.ask(id, journal.RunQuery{ID: s.q.ID, Before: s.q.Before, Limit: journal.MaxPage}, ids[id], wait)
+		s.note(id, page)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		for _, run := range ids[id] {
+			if p := (place{run, id.UUID}); ok && !page.More && s.said[p] == nil {
+				s.said[p] = nil
+			}
+		}
+	})
+	return slices.ContainsFunc(s.Entries, func(e *store.Entry) bool {
+		r, isSaid := s.said[placeOf(&e.Record.Run)]
+		return isSaid && (r == nil && e.IsOpen() || r != nil && r.State != e.Record.Run.State)
+	})
+}
+
+// judge returns the run of e, in the state that follows from what is known about its node.
+func (c census) judge(e *store.Entry) journal.Run {
+	r := e.Record.Run
+	switch n, isAlive := c.nodes[r.Node]; {
+	case r.IsOver() || isAlive && !n.isSilent:
+	case isAlive || c.doubt != "" && e.Verdict != store.Lost:
+		r.State, r.Reason = journal.RunUnknown, fmt.Sprintf("its node %v does not answer", r.Node)
+	case r.State == journal.RunQueued:
+		r.State, r.Reason = journal.RunLost, fmt.Sprintf("never begun: its node %v has died or was cut off", r.Node)
+	default:
+		r.State, r.Reason = journal.RunLost, fmt.Sprintf("its node %v has died or was cut off", r.Node)
+	}
+	return r
+}
+
+// result returns the answer.
+func (s *search) result() journal.RunList {
+	keepers := s.census.where(func(n node) bool { return n.keeps && !n.isSilent })
+	list := journal.RunList{More: s.More, Oldest: s.Oldest.UTC(), Keepers: keepers[:min(len(keepers), maxKeepers)]}
+	for _, e := range s.Entries {
+		r := s.census.judge(e)
+		r.Since, r.Begun, r.Ended = r.Since.UTC(), r.Begun.UTC(), r.Ended.UTC()
+		switch now, isSaid := s.said[placeOf(&r)]; {
+		case now != nil && now.IsOver() && !r.IsOver():
+			summary := r.Summary
+			r, r.Summary = *now, summary
+		case now != nil:
+			r.Kept, r.Attached = now.Kept, now.Attached
+		case isSaid && now == nil && !r.IsOver():
+			r.State, r.Reason = journal.RunUnknown, fmt.Sprintf("its node %v no longer has it, and has not said how it ended", r.Node)
+		default:
+			r.Kept = r.State == journal.RunQueued || r.State == journal.RunRunning
+		}
+		if !s.q.Private {
+			r.Summary = ""
+		}
+		list.Runs = append(list.Runs, r)
+	}
+	list.Doubt = cmp.Or(s.census.doubt, s.Doubt, s.silence(list.Runs))
+	return list
+}
+
+// silence names a silent node that matters for the answer, or returns "".
+func (s *search) silence(runs []journal.Run) string {
+	for _, id := range s.census.where(func(n node) bool { return n.isSilent && n.mayKeep() }) {
+		if s.q.ID == "" || s.askedNodes || slices.ContainsFunc(runs, func(r journal.Run) bool { return r.Node == id }) {
+			return fmt.Sprintf("node %v does not answer", id)
+		}
+	}
+	return ""
+}
+
+// Record implements [journal.Finder].
+func (h *History) Record(id identity.UUID) (_ *journal.RunRecord, doubt string) {
+	e := h.store.Get(id)
+	if e == nil || e.Source != store.FromReport || e.IsOpen() && !h.peers.state().isCurrent {
+		h.fetchFromPeers(id.String())
+		e = h.store.Get(id)
+	}
+	if e == nil || e.Record == nil {
+		return nil, h.describe().Doubt
+	}
+	record := *e.Record
+	record.Run = h.census().judge(e)
+	return &record, ""
+}
+
+// Output returns the end of the output of r: from its node if that has it, and otherwise from its record.
+func (h *History) Output(ctx context.Context, r journal.Run) ([]byte, error) {
+	if r.Kept {
+		return (&journal.RunIndex{Collector: h.collector}).Output(ctx, r)
+	}
+	if record, _ := h.Record(r.ID); record != nil {
+		return record.Text(), nil
+	}
+	return nil, nil
+}
+
+// Limits of the events for one explanation.
+const (
+	maxOwnEvents  = 256  // Those that name the id.
+	maxWaves      = 8    // The cancels among them whose other events are added.
+	maxWaveEvents = 2048 // Of each such cancel.
+	maxContexts   = 128  // How many contexts of a cancel show the steps that ended their processes.
+)
+
+// Events returns the stored events that explain an id, or the end of one. Some may appear twice.
+func (h *History) Events(id string) []journal.Event {
+	entries := h.storedEvents(id)
+	if len(entries) == 0 || !h.peers.state().isCurrent {
+		theirs, _ := h.askPeers(peerQuestion{Events: id}, func(f found) bool { return len(f.Entries) > 0 })
+		entries = append(entries, theirs.Entries...)
+	}
+	var events []journal.Event
+	for _, e := range entries {
+		if e.Event != nil {
+			event := *e.Event
+			event.Node, event.Time = e.Node, event.Time.UTC()
+			events = append(events, event)
+		}
+	}
+	return events
+}
+
+// storedEvents returns the events that name id, and then those of their cancels.
+func (h *History) storedEvents(id string) []*store.Entry {
+	all := h.store.Events(id, maxOwnEvents)
+	follow := func(most, limit int, of func(*journal.Event) identity.UUID) {
+		seen := map[identity.UUID]bool{{}: true}
+		for _, e := range all { // The range ends with the entries that were there before.
+			if next := of(e.Event); !seen[next] && len(seen) <= most {
+				seen[next] = true
+				all = append(all, h.store.Events(next.String(), limit)...)
+			}
+		}
+	}
+	follow(maxWaves, maxWaveEvents, func(e *journal.Event) identity.UUID { return e.Wave })
+	follow(maxContexts, maxOwnEvents, func(e *journal.Event) identity.UUID { return e.Context })
+	return all
+}
+
+// IsRunning asks a node whether a context runs there.
+func (h *History) IsRunning(ctx context.Context, on identity.NodeID, id identity.UUID) (bool, error) {
+	ctx, stop := context.WithTimeout(ctx, longWait)
+	defer stop()
+	return h.collector.IsRunning(ctx, on.UUID, id)
+}

@@ -1,0 +1,148 @@
+// Package history is what a registrar knows about runs and cancels, also after their nodes are gone.
+//
+// Nodes send their reports and events to all registrars, and each one puts them into its store (package store). What a
+// registrar has missed, it copies from the others (peers.go). Entries merge in any order, so no registrar leads.
+//
+// Questions are answered from the store's indexes (find.go). A node is asked only about its own runs in the answer, or
+// if an id is in no index (nodes.go). Whether a run is lost follows from the registry. keys.go votes on claims of keys.
+//
+// A History has three goroutines: for the nodes, for the other registrars, and for votes. [History.Close] waits for them.
+package history
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A Config configures a [History]. Only Store and Realm may be zero.
+type Config struct {
+	Store store.Config
+	Bus   journal.Bus
+	Realm string
+	// Self is this registrar.
+	Self Registrar
+	// Nodes returns whether each node in the registry may be alive, and why some may be missing, or "".
+	Nodes func() (isAlive map[identity.NodeID]bool, doubt string)
+	// Group returns the present state of the registrars.
+	Group func() Group
+}
+
+// A Registrar has a name that outlasts restarts, and an id that does not.
+type Registrar struct {
+	Name string
+	ID   identity.UUID
+}
+
+// A Group is what a registrar knows about the others.
+type Group struct {
+	Others  []Registrar // Those that are alive.
+	Size    int         // How many there are, with this one and the dead ones.
+	IsReady bool        // This one has joined them, and its NATS reaches theirs.
+}
+
+// A History implements [journal.History] and [journal.Finder].
+type History struct {
+	cfg       Config
+	store     *store.Store
+	collector *journal.Collector
+	nodes     nodeTable
+	peers     peerTable
+	ballots   chan ballot
+
+	done    context.Context
+	stop    context.CancelFunc
+	running sync.WaitGroup
+	serving []func() // Each ends a subscription.
+}
+
+// Open opens the history, which then takes events and reports. The caller must close it.
+func Open(cfg Config) *History {
+	h := &History{cfg: cfg, store: store.Open(cfg.Store), ballots: make(chan ballot, maxBallots)}
+	h.nodes.all = make(map[identity.NodeID]*node)
+	h.done, h.stop = context.WithCancel(context.Background())
+	return h
+}
+
+// Serve makes the history answer nodes and other registrars. c is the collector that feeds it.
+func (h *History) Serve(c *journal.Collector) error {
+	h.collector = c
+	stop, err := h.cfg.Bus.Subscribe(h.subject(h.cfg.Self.ID), "", h.answerPeer)
+	if err != nil {
+		return err
+	}
+	h.serving = append(h.serving, stop)
+	if stop, err = c.ServeHistory(h); err != nil {
+		return err
+	}
+	h.serving = append(h.serving, stop)
+	h.running.Go(h.watchNodes)
+	h.running.Go(h.copyFromPeers)
+	h.running.Go(h.countBallots)
+	return nil
+}
+
+// Close stops the history, and writes what has arrived.
+func (h *History) Close() error {
+	h.stop()
+	for _, stop := range h.serving {
+		stop()
+	}
+	h.running.Wait()
+	return h.store.Close()
+}
+
+// Status describes the store.
+func (h *History) Status() store.Status { return h.store.Status() }
+
+// Ready returns an error while the registrar copies much from the others. A rolling update must wait for that, or the
+// last copy could go before there is a new one.
+func (h *History) Ready() error {
+	if h.peers.state().isCopying {
+		return errors.New("it is copying the history from the other registrars")
+	}
+	return nil
+}
+
+// AddEvent implements [journal.History].
+func (h *History) AddEvent(e *journal.Event) {
+	h.store.Put([]*store.Entry{{Event: new(*e), Node: e.Node}}, nil)
+}
+
+// AddRun implements [journal.History].
+func (h *History) AddRun(r journal.Run) {
+	h.store.Put([]*store.Entry{partial(r, store.FromEvent)}, nil)
+}
+
+// partial returns the entry for a run whose record is missing.
+func partial(r journal.Run, source store.Source) *store.Entry {
+	r.Kept, r.Attached, r.Summary = false, 0, ""
+	return &store.Entry{Record: &journal.RunRecord{Run: r, Partial: true, NoArgs: true}, Source: source}
+}
+
+// AddReport implements [journal.History].
+func (h *History) AddReport(from identity.NodeID, r *journal.Report, confirm func()) {
+	h.nodes.reported(from)
+	var entries []*store.Entry
+	for _, record := range r.Records {
+		record.Run.Kept, record.Run.Attached = false, 0 // Only a current answer of the node can show these two.
+		entries = append(entries, &store.Entry{Record: &record, Source: store.FromReport})
+	}
+	for _, c := range r.Released {
+		entries = append(entries, &store.Entry{Claim: &c, Released: true})
+	}
+	if r.Quick {
+		h.store.Put(entries, nil)
+		confirm()
+		return
+	}
+	h.store.Put(entries, func(err error) {
+		if err == nil { // Otherwise another registrar confirms the report, or the node repeats it.
+			confirm()
+		}
+	})
+}

@@ -1,0 +1,208 @@
+package history
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/sleep"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// Limits and intervals of questions to nodes.
+const (
+	watchEvery   = time.Second            // How often new, silent and dead nodes are looked for.
+	shortWait    = 500 * time.Millisecond // For a node, or another registrar, without which there is an answer, too.
+	longWait     = 2 * time.Second        // For the node of the one run that was asked for.
+	youngFor     = 5 * time.Second        // How long after its start a node may still begin to keep runs.
+	maxAsks      = 64                     // How many nodes one question asks at a time.
+	maxWaiting   = 64                     // How many questions wait for a node that has stalled. Others do without it.
+	stalledAfter = 250 * time.Millisecond
+	maxKeepers   = 8    // How many nodes that keep runs an answer names.
+	maxLost      = 4096 // How many runs of a dead node are marked at a time.
+)
+
+// A node is what a history knows about a node that is alive.
+type node struct {
+	since    time.Time // When the history learned of it.
+	reported time.Time // When its last report arrived.
+	answered bool      // keeps and reports are known.
+	keeps    bool
+	reports  bool
+	isSilent bool      // It has left the last question unanswered.
+	isCopied bool      // All of its runs have been fetched.
+	waiting  int       // How many questions wait for it.
+	awaited  time.Time // Since when they have waited without any answer.
+}
+
+// mustBeAsked reports whether the node may have runs that are not in the store, even if nothing has failed.
+func (n node) mustBeAsked() bool { return !n.answered || n.keeps && !n.reports }
+
+// mayKeep reports whether the node may have runs.
+func (n node) mayKeep() bool { return !n.answered || n.keeps }
+
+// A nodeTable holds the nodes that are alive.
+type nodeTable struct {
+	mu  sync.Mutex // Guards all, and the nodes in it.
+	all map[identity.NodeID]*node
+}
+
+// change calls f with a node, which it adds if necessary.
+func (t *nodeTable) change(id identity.NodeID, f func(*node)) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.all[id] == nil {
+		t.all[id] = &node{since: time.Now()}
+	}
+	f(t.all[id])
+}
+
+func (t *nodeTable) reported(id identity.NodeID) {
+	t.change(id, func(n *node) {
+		n.reported, n.answered, n.keeps, n.reports, n.isSilent = time.Now(), true, true, true, false
+	})
+}
+
+// A census has the nodes that are alive at one moment.
+type census struct {
+	nodes map[identity.NodeID]node
+	doubt string // Why nodes may be missing.
+}
+
+// census brings the table up to date with the registry, and returns a copy.
+func (h *History) census() census {
+	isAlive, doubt := h.cfg.Nodes()
+	c := census{make(map[identity.NodeID]node, len(isAlive)), doubt}
+	t := &h.nodes
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id, alive := range isAlive {
+		if alive && t.all[id] == nil {
+			t.all[id] = &node{since: time.Now()}
+		}
+	}
+	for id, n := range t.all {
+		// The first report of a node may arrive before the registry knows the node.
+		if alive, isKnown := isAlive[id]; alive || !isKnown && time.Since(n.reported) < longWait {
+			c.nodes[id] = *n
+		} else {
+			delete(t.all, id)
+		}
+	}
+	return c
+}
+
+// where returns the nodes for which is returns true.
+func (c census) where(is func(node) bool) []identity.NodeID {
+	return slices.DeleteFunc(slices.Collect(maps.Keys(c.nodes)), func(id identity.NodeID) bool { return !is(c.nodes[id]) })
+}
+
+// ask asks a node for runs, and stores them. It reports false if there is no answer.
+func (h *History) ask(id identity.NodeID, q journal.RunQuery, ids []identity.UUID, wait time.Duration) (journal.RunList, bool) {
+	isCrowded := false
+	h.nodes.change(id, func(n *node) {
+		if n.waiting == 0 {
+			n.awaited = time.Now()
+		}
+		if isCrowded = n.waiting >= maxWaiting && time.Since(n.awaited) > stalledAfter; !isCrowded {
+			n.waiting++
+		}
+	})
+	if isCrowded {
+		return journal.RunList{}, false
+	}
+	ctx, stop := context.WithTimeout(h.done, wait)
+	defer stop()
+	answer, err := h.collector.RunsOf(ctx, id.UUID, q, ids)
+	h.nodes.change(id, func(n *node) {
+		if n.waiting, n.isSilent = max(n.waiting-1, 0), err != nil; err == nil {
+			n.awaited, n.answered, n.keeps, n.reports = time.Now(), true, n.keeps || answer.Keeps, answer.Reports
+		}
+	})
+	entries := make([]*store.Entry, len(answer.Runs))
+	for i, r := range answer.Runs {
+		entries[i] = partial(r, store.FromList)
+		entries[i].Verdict = store.Alive
+	}
+	if len(entries) > 0 {
+		h.store.Put(entries, nil)
+	}
+	return answer.RunList, err == nil
+}
+
+// each calls f for all nodes, several at a time.
+func each(nodes []identity.NodeID, f func(identity.NodeID)) {
+	var asking errgroup.Group
+	asking.SetLimit(maxAsks)
+	for _, id := range nodes {
+		asking.Go(func() error { f(id); return nil })
+	}
+	_ = asking.Wait() // Nothing fails.
+}
+
+// watchNodes marks the runs of dead nodes as lost, and fetches those of new nodes, until the history closes. It also
+// notices when a silent node answers again.
+func (h *History) watchNodes() {
+	for sleep.For(h.done, watchEvery) == nil {
+		c := h.census()
+		for h.markLost(c) && h.store.Write(h.done, nil) == nil {
+			c = h.census()
+		}
+		each(c.where(func(n node) bool {
+			return !n.isCopied || n.isSilent || !n.keeps && !n.reports && time.Since(n.since) < youngFor
+		}), h.copyRuns)
+	}
+}
+
+// copyRuns fetches all runs of a node, whose reports may have gone to other registrars only.
+func (h *History) copyRuns(id identity.NodeID) {
+	for q := (journal.RunQuery{Limit: journal.MaxPage}); ; {
+		page, ok := h.ask(id, q, nil, watchEvery)
+		if !ok {
+			return
+		}
+		if !page.More || len(page.Runs) == 0 {
+			h.nodes.change(id, func(n *node) { n.isCopied = true })
+			return
+		}
+		last := page.Runs[len(page.Runs)-1].ID
+		if !q.Selects(&journal.Run{ID: last}) { // A faulty node must not keep this loop going.
+			return
+		}
+		q.Before = last
+		_ = h.store.Write(h.done, nil) // This only keeps pace with the disk.
+	}
+}
+
+// markLost marks open runs of dead nodes as lost, so that the index has them under that state. It reports whether there
+// may be more.
+func (h *History) markLost(c census) (more bool) {
+	if c.doubt != "" {
+		return false
+	}
+	dead := h.store.BusyNodes()
+	for id := range c.nodes {
+		delete(dead, id.UUID)
+	}
+	if len(dead) == 0 {
+		return false
+	}
+	for id := range h.census().nodes { // A node may have started since c was taken.
+		delete(dead, id.UUID)
+	}
+	for id := range dead {
+		open := h.store.OpenOn(id, maxLost)
+		for i, e := range open {
+			open[i] = &store.Entry{Record: e.Record, Source: e.Source, Verdict: store.Lost}
+		}
+		h.store.Put(open, nil)
+		more = more || len(open) == maxLost
+	}
+	return more
+}

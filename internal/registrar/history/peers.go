@@ -1,0 +1,333 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/namespace"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/sleep"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// Limits and intervals of copying.
+const (
+	copyEvery   = time.Second            // How often the other registrars are asked for their changes.
+	catchUpWait = 100 * time.Millisecond // The same, until this one has caught up.
+	copyTurn    = time.Second            // How long one registrar is copied from before it is the next one's turn.
+	giveUpAfter = 3 * time.Second        // How long a registrar that does not answer keeps this one from being current.
+	maxChanges  = 1024                   // In one answer.
+	maxAnswer   = 1 << 20                // Bytes of one answer, unless its first entry has more.
+)
+
+// A peerQuestion is a question of another registrar. One of its fields is set.
+type peerQuestion struct {
+	Changes *store.Cursor     `cbor:"1,keyasint,omitempty"` // The changes after this place.
+	Get     []identity.UUID   `cbor:"2,keyasint,omitempty"` // These entries, whole.
+	Runs    *journal.RunQuery `cbor:"3,keyasint,omitempty"` // These runs, without the bodies of their records.
+	Whole   string            `cbor:"4,keyasint,omitempty"` // The runs whose ids end like this, whole.
+	Events  string            `cbor:"5,keyasint,omitempty"` // The events that explain this id.
+}
+
+// A found is what one store has for a question.
+type found struct {
+	Entries []*store.Entry `cbor:"1,keyasint,omitempty"`
+	Changes []store.Change `cbor:"2,keyasint,omitempty"`
+	Next    store.Cursor   `cbor:"3,keyasint,omitzero"`  // The place after Changes.
+	More    bool           `cbor:"4,keyasint,omitempty"` // Further entries or changes were left out.
+	Oldest  time.Time      `cbor:"5,keyasint,omitzero"`  // How far back the store reaches.
+	Doubt   string         `cbor:"6,keyasint,omitempty"` // Why it may lack something.
+}
+
+func (f found) isGood() bool { return f.Doubt == "" }
+
+// describe returns what holds for every answer from the store.
+func (h *History) describe() found {
+	status := h.store.Status()
+	f := found{Oldest: status.Oldest}
+	switch group := h.peers.state(); {
+	case status.Failure != nil && (status.Dropped > 0 || group.isBehind):
+		f.Doubt = "registrar " + h.cfg.Self.Name + " cannot save its history, and lacks a part of it"
+	case !group.isCurrent:
+		f.Doubt = "registrar " + h.cfg.Self.Name + " is still catching up with the history of the others"
+	}
+	return f
+}
+
+// A groupState is what the last round of copying has shown. The zero value is that before the first round.
+type groupState struct {
+	others    []Registrar // Those that keep a history.
+	voters    int         // How many registrars vote on keys, if they are alive.
+	isCurrent bool        // The store has what the others had when it opened, or cannot get it.
+	isCopying bool        // It has found that it lacks much.
+	isBehind  bool        // It lacks something that it cannot write.
+}
+
+// A peerTable holds the state of the group for readers.
+type peerTable struct {
+	mu   sync.Mutex // Guards last.
+	last groupState
+}
+
+func (t *peerTable) state() groupState {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.last
+}
+
+func (t *peerTable) set(s groupState) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.last = s
+}
+
+// A peer is what the copying goroutine knows about another registrar.
+type peer struct {
+	failingSince time.Time // Zero if it has answered the last question.
+	hasHistory   bool      // It has answered at least once.
+	isUnserved   bool      // Nobody listened to the last question.
+	isCopied     bool      // All of its changes have been copied at least once.
+}
+
+// isGivenUp reports whether p has not answered for a while.
+func (p *peer) isGivenUp() bool {
+	return !p.failingSince.IsZero() && time.Since(p.failingSince) >= giveUpAfter
+}
+
+// isOld reports whether p is of a release without a history.
+func (p *peer) isOld() bool { return p.isGivenUp() && p.isUnserved && !p.hasHistory }
+
+// subject returns where a registrar answers the others. Nodes can neither publish nor subscribe there.
+func (h *History) subject(registrar identity.UUID) string {
+	return namespace.Of(cmp.Or(h.cfg.Realm, identity.DefaultRealm)) + "reg.history." + registrar.String()
+}
+
+// copyFromPeers copies what the other registrars have and this one lacks, until the history closes.
+func (h *History) copyFromPeers() {
+	var peers map[Registrar]*peer
+	var file identity.UUID
+	var state groupState
+	for pause := time.Duration(0); sleep.For(h.done, pause) == nil; {
+		if id := h.store.Status().ID; id != file { // The store has begun anew.
+			file, peers, state = id, nil, groupState{}
+		}
+		group := h.cfg.Group()
+		known := peers
+		peers = make(map[Registrar]*peer)
+		for _, r := range group.Others {
+			peers[r] = cmp.Or(known[r], new(peer))
+		}
+		more := h.copyRound(group, peers, &state)
+		h.peers.set(state)
+		switch pause = copyEvery; {
+		case more:
+			pause = 0
+		case !state.isCurrent:
+			pause = catchUpWait
+		}
+	}
+}
+
+// copyRound gives each peer a turn, and updates state. It reports whether one of them has more to copy.
+func (h *History) copyRound(group Group, peers map[Registrar]*peer, state *groupState) (more bool) {
+	isSettled, hasSource, isBehind := true, false, false
+	var others []Registrar
+	voters := max(group.Size, len(group.Others)+1)
+	for _, r := range group.Others {
+		p := peers[r]
+		t := h.copyFrom(r, p, func() {
+			state.isCurrent, state.isCopying = false, true
+			h.peers.set(*state)
+		})
+		more, hasSource, isBehind = more || t.more, hasSource || t.isSource, isBehind || t.isBehind
+		isSettled = isSettled && (p.isCopied || p.isGivenUp())
+		if p.isOld() && group.IsReady {
+			voters--
+		} else {
+			others = append(others, r)
+		}
+	}
+	state.others, state.voters, state.isBehind = others, voters, isBehind
+	state.isCopying = state.isCopying && more && !hasSource
+	state.isCurrent = state.isCurrent || isBehind || group.IsReady && (isSettled || hasSource)
+	return more
+}
+
+// A turn is the result of copying from one registrar.
+type turn struct {
+	more     bool // Its time was up before all was copied.
+	isSource bool // All was copied, and the registrar had no doubt itself.
+	isBehind bool // The store could not write.
+}
+
+// copyFrom copies changes of r for one turn. It calls lacksMuch if r has much that this registrar has never had.
+func (h *History) copyFrom(r Registrar, p *peer, lacksMuch func()) turn {
+	cursor := h.store.CursorOf(r.Name)
+	for end := time.Now().Add(copyTurn); time.Now().Before(end); {
+		page, err := h.askPeer(h.done, r, peerQuestion{Changes: &cursor}, longWait)
+		if p.isUnserved = errors.Is(err, fault.ErrUnreachable); err != nil {
+			p.failingSince = cmp.Or(p.failingSince, time.Now())
+			return turn{}
+		}
+		p.failingSince, p.hasHistory = time.Time{}, true
+		ids := h.store.Lacks(page.Changes)
+		if page.More && !p.isCopied && len(ids) > len(page.Changes)/2 {
+			lacksMuch()
+		}
+		if err = h.copyEntries(r, ids); err == nil && (page.Next != cursor || !p.isCopied) {
+			oldest := page.Oldest
+			if page.More {
+				oldest = time.Time{}
+			}
+			err = h.store.Copied(h.done, r.Name, page.Next, oldest)
+		}
+		if err != nil {
+			return turn{isBehind: h.store.Status().Failure != nil}
+		}
+		if cursor = page.Next; !page.More {
+			p.isCopied = true
+			return turn{isSource: page.isGood()}
+		}
+	}
+	return turn{more: true}
+}
+
+// copyEntries fetches entries from r, and writes them.
+func (h *History) copyEntries(r Registrar, ids []identity.UUID) error {
+	for len(ids) > 0 {
+		if err := h.store.Status().Failure; err != nil { // Old entries must not displace new ones in memory.
+			return err
+		}
+		page, err := h.askPeer(h.done, r, peerQuestion{Get: ids}, longWait)
+		if err == nil {
+			err = h.store.Write(h.done, facts(page.Entries))
+		}
+		if err != nil || !page.More || len(page.Entries) == 0 {
+			return err
+		}
+		i := slices.Index(ids, page.Entries[len(page.Entries)-1].ID())
+		if i < 0 {
+			return errors.New("an answer to another question")
+		}
+		ids = ids[i+1:]
+	}
+	return nil
+}
+
+// facts removes the verdicts of another registrar from entries that it has sent.
+func facts(entries []*store.Entry) []*store.Entry {
+	for _, e := range entries {
+		e.Verdict = 0
+	}
+	return entries
+}
+
+// askPeer asks one registrar.
+func (h *History) askPeer(ctx context.Context, r Registrar, q peerQuestion, wait time.Duration) (f found, err error) {
+	ctx, stop := context.WithTimeout(ctx, wait)
+	defer stop()
+	answer, err := h.cfg.Bus.Request(ctx, h.subject(r.ID), store.Marshal(q))
+	if err == nil {
+		err = store.Unmarshal(answer, &f)
+	}
+	// A later release may have further kinds of entries.
+	f.Entries = slices.DeleteFunc(f.Entries, func(e *store.Entry) bool { return e == nil || !e.IsValid() || q.Runs != nil && e.Record == nil })
+	return f, err
+}
+
+// askPeers asks all other registrars at once, and returns the first answer for which suffices is true.
+func (h *History) askPeers(q peerQuestion, suffices func(found) bool) (found, bool) {
+	others := h.peers.state().others
+	if others == nil { // The first round of copying may not be over yet.
+		others = h.cfg.Group().Others
+	}
+	ctx, stop := context.WithCancel(h.done)
+	defer stop()
+	answers := make(chan found, len(others))
+	var asking sync.WaitGroup
+	for _, r := range others {
+		asking.Go(func() {
+			if f, err := h.askPeer(ctx, r, q, shortWait); err == nil && suffices(f) {
+				answers <- f
+				stop()
+			}
+		})
+	}
+	asking.Wait()
+	close(answers)
+	f, ok := <-answers
+	return f, ok
+}
+
+// fetchFromPeers copies the runs whose ids end with id, if another registrar knows more about them.
+func (h *History) fetchFromPeers(id string) {
+	f, _ := h.askPeers(peerQuestion{Whole: id}, func(f found) bool {
+		return slices.ContainsFunc(f.Entries, func(e *store.Entry) bool {
+			own := h.store.Get(e.ID())
+			return own == nil || own.Version() < e.Version()
+		})
+	})
+	if len(f.Entries) > 0 {
+		h.store.Put(facts(f.Entries), nil)
+	}
+}
+
+// answerPeer answers another registrar from the store alone.
+func (h *History) answerPeer(_, reply string, data []byte) {
+	var q peerQuestion
+	if store.Unmarshal(data, &q) != nil || reply == "" {
+		return
+	}
+	f := h.describe()
+	switch {
+	case q.Changes != nil:
+		f.Changes, f.Next, f.More = h.store.Changes(*q.Changes, min(maxChanges, h.cfg.Bus.MaxPayload()/64))
+	case q.Runs != nil:
+		q.Runs.Limit = min(max(q.Runs.Limit, 0), journal.MaxPage)
+		f = h.stored(*q.Runs, h.census())
+	case q.Events != "":
+		f.Entries = h.storedEvents(q.Events)
+	case q.Whole != "":
+		runs, _ := h.store.Runs(journal.RunQuery{ID: q.Whole, Limit: 2}, func(e *store.Entry) bool {
+			return (&journal.RunQuery{ID: q.Whole}).Selects(&e.Record.Run)
+		})
+		for _, e := range runs {
+			q.Get = append(q.Get, e.ID())
+		}
+	}
+	size := 0
+	for _, id := range q.Get {
+		if f.More = size > maxAnswer; f.More {
+			break
+		}
+		if e := h.store.Get(id); e != nil {
+			f.Entries, size = append(f.Entries, e), size+e.Size()
+		}
+	}
+	_ = h.cfg.Bus.Publish(reply, "", f.encode(h.cfg.Bus.MaxPayload())) // If it is lost, the registrar asks again.
+}
+
+// encode encodes f, with as many of its first entries as fit into size bytes.
+func (f found) encode(size int) []byte {
+	for {
+		data := store.Marshal(f)
+		switch {
+		case len(data) <= size:
+			return data
+		case len(f.Entries) > 1:
+			f.Entries, f.More = f.Entries[:len(f.Entries)/2], true
+			continue
+		case len(f.Entries) == 1 && f.Entries[0].Record != nil: // The broker has taken larger messages before.
+			e, r := *f.Entries[0], *f.Entries[0].Record
+			r.Fit(size)
+			e.Record, f.Entries = &r, []*store.Entry{&e}
+		}
+		return store.Marshal(f)
+	}
+}

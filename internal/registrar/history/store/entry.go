@@ -1,0 +1,172 @@
+package store
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
+	"math"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// An Entry is a run, an event or a claim: exactly one of these fields is set. An entry does not change once the store
+// has it, and callers must not change those that they get.
+type Entry struct {
+	Record  *journal.RunRecord `cbor:"1,keyasint,omitempty"`
+	Source  Source             `cbor:"2,keyasint,omitempty"` // Of Record.
+	Verdict Verdict            `cbor:"3,keyasint,omitempty"` // About Record.
+
+	Event *journal.Event  `cbor:"4,keyasint,omitempty"`
+	Node  identity.NodeID `cbor:"5,keyasint,omitzero"` // Of Event, whose encoding leaves it out.
+
+	Claim    *journal.Claim `cbor:"6,keyasint,omitempty"`
+	Released bool           `cbor:"7,keyasint,omitempty"` // Claim no longer holds its key.
+}
+
+// A Source says from where a registrar knows the state of a run. Later sources tell more.
+type Source uint8
+
+// The sources of a run.
+const (
+	FromEvent  Source = iota // It has the owner, the actor and the outcome.
+	FromList                 // The node has listed it, without anything private.
+	FromReport               // The node has reported its record.
+)
+
+// A Verdict is what one registrar thinks of a run that is not over. It is not a fact, since a node that was cut off may
+// return. So registrars do not copy it from each other.
+type Verdict uint8
+
+// The verdicts. Zero leaves the earlier one in place.
+const (
+	Alive Verdict = iota + 1 // Its node has just listed it.
+	Lost                     // Its node is gone.
+)
+
+// IsValid reports whether e is exactly one thing.
+func (e *Entry) IsValid() bool {
+	kinds := 0
+	for _, is := range [...]bool{e.Record != nil, e.Event != nil, e.Claim != nil} {
+		if is {
+			kinds++
+		}
+	}
+	return kinds == 1
+}
+
+// ID returns the id of e, which begins with its time and is the same at all registrars.
+func (e *Entry) ID() (id identity.UUID) {
+	switch {
+	case e.Record != nil:
+		return e.Record.Run.ID
+	case e.Claim != nil:
+		return e.Claim.Attempt
+	}
+	sum := sha256.Sum256(binary.BigEndian.AppendUint64(e.Node.UUID[:], e.Event.Seq))
+	id = firstID(e.Event.Time)
+	copy(id[6:], sum[:])
+	return id
+}
+
+// firstID returns the lowest id of the millisecond of t.
+func firstID(t time.Time) (id identity.UUID) {
+	binary.BigEndian.PutUint64(id[:], uint64(min(max(t.UnixMilli(), 0), 1<<48-1))<<16)
+	return id
+}
+
+// isOlder reports whether a sorts before b.
+func isOlder(a, b identity.UUID) bool { return bytes.Compare(a[:], b[:]) < 0 }
+
+// Version orders the entries that have one id. The highest wins, so registrars agree in whatever order they get them.
+func (e *Entry) Version() uint32 {
+	if e.Record == nil {
+		if e.Released {
+			return 2
+		}
+		return 1
+	}
+	r := &e.Record.Run
+	stage := uint32(2)
+	if r.State == journal.RunQueued {
+		stage = 1
+	} else if r.IsOver() {
+		stage = 3
+	}
+	// Moves come first: a node that has handed a run over without an answer calls it lost, and the other may run it.
+	return uint32(min(max(r.Moves, 0), 1<<24-1))<<8 | stage<<4 | uint32(e.Source)
+}
+
+// IsOpen reports whether e is a run that may still be going on.
+func (e *Entry) IsOpen() bool { return e.Record != nil && !e.Record.Run.IsOver() && e.Verdict != Lost }
+
+// state returns the state under which the run of e is indexed.
+func (e *Entry) state() string {
+	if r := &e.Record.Run; r.IsOver() || e.Verdict != Lost {
+		return r.State
+	}
+	return journal.RunLost
+}
+
+// touched returns the Unix milliseconds from which the age of e counts. An open run has no age.
+func (e *Entry) touched() int64 {
+	born := identity.Born(e.ID()).UnixMilli()
+	switch {
+	case e.IsOpen():
+		return math.MaxInt64
+	case e.Record != nil:
+		return max(born, e.Record.Run.Ended.UnixMilli())
+	}
+	return born
+}
+
+// Size returns roughly how many bytes of memory e takes.
+func (e *Entry) Size() int {
+	switch {
+	case e.Record != nil:
+		return 512 + e.Record.Size()
+	case e.Event != nil:
+		return 768 + len(e.Event.Reason) + len(e.Event.Cause) + len(e.Event.OriginReason)
+	}
+	return 512
+}
+
+// merge returns what is known from old and next, which have the same id. Either may be nil. The result is old itself if
+// next adds nothing.
+func merge(old, next *Entry) *Entry {
+	switch {
+	case old == nil || next == nil:
+		return cmp.Or(old, next)
+	case old.Claim != nil && next.Claim != nil && next.Version() > old.Version():
+		return next
+	case old.Record == nil || next.Record == nil:
+		return old
+	}
+	was, now := &old.Record.Run, &next.Record.Run
+	switch sameNode := was.Node.UUID == now.Node.UUID; {
+	case !sameNode && now.Moves <= was.Moves: // Only the node to which a run has moved may speak for it.
+		return old
+	case next.Version() > old.Version():
+		return complete(next, old)
+	case sameNode && old.IsOpen() && next.Verdict == Lost, sameNode && old.Verdict == Lost && next.Verdict == Alive:
+		judged := *old
+		judged.Verdict = next.Verdict
+		return &judged
+	}
+	return old
+}
+
+// complete returns e with what only the entry of an earlier state has, because the node's report is still missing.
+func complete(e, earlier *Entry) *Entry {
+	if e.Source == FromReport {
+		return e
+	}
+	whole, r, from := *e, *e.Record, earlier.Record
+	whole.Record = &r
+	r.Args, r.NoArgs, r.Key, r.Request = from.Args, from.NoArgs, from.Key, from.Request
+	r.Run.Summary, r.Run.Label, r.Run.Batch = from.Run.Summary, cmp.Or(r.Run.Label, from.Run.Label), cmp.Or(r.Run.Batch, from.Run.Batch)
+	r.Run.Begun, r.Run.Moves = cmp.Or(r.Run.Begun, from.Run.Begun), max(r.Run.Moves, from.Run.Moves)
+	return &whole
+}

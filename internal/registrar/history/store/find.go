@@ -1,0 +1,272 @@
+package store
+
+import (
+	"bytes"
+	"cmp"
+	"maps"
+	"slices"
+	"sort"
+	"strings"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// newest is above every id.
+var newest = identity.UUID(bytes.Repeat([]byte{0xff}, len(identity.UUID{})))
+
+// A seeker returns the newest id of a set that is older than before, and false if there is none.
+type seeker func(before identity.UUID) (identity.UUID, bool)
+
+// seeker returns the seeker for the entries of a term.
+func (t *txn) seeker(of term) seeker {
+	if t.Tx == nil {
+		return anyOf()
+	}
+	c := t.index(of).Cursor()
+	return func(before identity.UUID) (identity.UUID, bool) {
+		k, _ := c.Seek(row(of, before))
+		if k == nil {
+			k, _ = c.Last()
+		} else {
+			k, _ = c.Prev()
+		}
+		if id, ok := bytes.CutPrefix(k, []byte(of)); ok {
+			return identity.UUID(id), true
+		}
+		return identity.UUID{}, false
+	}
+}
+
+// among returns the seeker for ids. It sorts them.
+func among(ids []identity.UUID) seeker {
+	slices.SortFunc(ids, func(a, b identity.UUID) int { return bytes.Compare(a[:], b[:]) })
+	return func(before identity.UUID) (identity.UUID, bool) {
+		if n := sort.Search(len(ids), func(i int) bool { return !isOlder(ids[i], before) }); n > 0 {
+			return ids[n-1], true
+		}
+		return identity.UUID{}, false
+	}
+}
+
+// anyOf returns the seeker for the union of sets. Each call must have a lower argument than the last, or the same.
+func anyOf(sets ...seeker) seeker {
+	next := slices.Repeat([]identity.UUID{newest}, len(sets)) // The last answer of each set; zero after its end.
+	return func(before identity.UUID) (best identity.UUID, ok bool) {
+		for i, seek := range sets {
+			if !isOlder(next[i], before) {
+				next[i], _ = seek(before)
+			}
+			if isOlder(best, next[i]) {
+				best, ok = next[i], true
+			}
+		}
+		return best, ok
+	}
+}
+
+// allOf returns the seeker for the intersection of sets. Each set skips to the candidate of the one before it, so the
+// smallest set determines the cost.
+func allOf(sets ...seeker) seeker {
+	return func(before identity.UUID) (candidate identity.UUID, ok bool) {
+		for i, agreed := 0, 0; agreed < len(sets); i = (i + 1) % len(sets) {
+			id, ok := sets[i](before)
+			if !ok {
+				return id, false
+			}
+			if id != candidate {
+				candidate, before, agreed = id, successor(id), 0
+			}
+			agreed++
+		}
+		return candidate, true
+	}
+}
+
+// successor returns the lowest id above id.
+func successor(id identity.UUID) identity.UUID {
+	for i := len(id) - 1; i >= 0; i-- {
+		if id[i]++; id[i] != 0 {
+			break
+		}
+	}
+	return id
+}
+
+// A search says which entries to read.
+type search struct {
+	in       func(*txn) seeker // The candidates in the file.
+	from, to identity.UUID     // Their range, without to. If to is zero, the range has no end.
+	is       func(*Entry) bool // Checks each candidate.
+	mayBe    func(*Entry) bool // Checks an entry that waits, before it is merged with the file's. If nil, is does.
+	limit    int
+}
+
+// find returns the newest entries of a search, without the bodies of records, and whether there are more.
+func (s *Store) find(q search) (found []*Entry, more bool) {
+	if q.mayBe == nil {
+		q.mayBe = q.is
+	}
+	// Memory comes first: an entry that leaves it afterwards is in the file by then.
+	waiting := make(map[identity.UUID]*Entry)
+	s.mu.Lock()
+	for id, w := range s.waiting {
+		waiting[id] = w.merged
+	}
+	s.mu.Unlock()
+	ids := slices.DeleteFunc(slices.Collect(maps.Keys(waiting)), func(id identity.UUID) bool { return !q.mayBe(waiting[id]) })
+	s.file.Load().view(func(t *txn) {
+		found, more = nil, false
+		seek := anyOf(among(ids), q.in(t))
+		for id, ok := seek(cmp.Or(q.to, newest)); ok && !isOlder(id, q.from); id, ok = seek(id) {
+			if e := merge(t.get(id, false), waiting[id]); e != nil && q.is(e) {
+				if more = len(found) == q.limit; more {
+					return
+				}
+				found = append(found, e)
+			}
+		}
+	})
+	for i, e := range found {
+		if e.Record != nil && waiting[e.ID()] != nil {
+			head, r := *e, *e.Record
+			r.Args, r.Result, r.Details, r.Output = nil, nil, nil, nil
+			head.Record, found[i] = &r, &head
+		}
+	}
+	return found, more
+}
+
+// Get returns the entry with that id, with all of its record, or nil.
+func (s *Store) Get(id identity.UUID) (e *Entry) {
+	var waiting *Entry
+	s.mu.Lock()
+	if w := s.waiting[id]; w != nil {
+		waiting = w.merged
+	}
+	s.mu.Unlock()
+	s.file.Load().view(func(t *txn) { e = merge(t.get(id, true), waiting) })
+	return e
+}
+
+// maxMatches limits the entries that are read for the end of an id.
+const maxMatches = 4096
+
+// ending returns the candidates for the end of an id.
+func ending(id string) func(*txn) seeker {
+	prefix, ok := endPrefix(id)
+	return func(t *txn) seeker {
+		switch {
+		case !ok || t.Tx == nil:
+			return anyOf()
+		case len(prefix) == len(endTerm(newest)):
+			return t.seeker(prefix)
+		}
+		var ids []identity.UUID
+		c := t.index(prefix).Cursor()
+		for k, _ := c.Seek([]byte(prefix)); bytes.HasPrefix(k, []byte(prefix)) && len(ids) < maxMatches; k, _ = c.Next() {
+			ids = append(ids, identity.UUID(k[len(prefix)+1:]))
+		}
+		return among(ids)
+	}
+}
+
+// Runs returns the newest runs for which selects is true, at most q.Limit, and whether there are more. It reads only the
+// candidates for q, of which selects must apply all filters. A run that is open is a candidate for the state unknown.
+func (s *Store) Runs(q journal.RunQuery, selects func(*Entry) bool) (found []*Entry, more bool) {
+	within := search{
+		in: func(t *txn) seeker { return t.runs(&q) }, from: firstID(q.Since), to: cmp.Or(q.Before, newest), limit: q.Limit,
+		mayBe: func(e *Entry) bool { return e.Record != nil && (q.ID == "" || endsWith(e.ID(), digits(q.ID))) },
+		is:    func(e *Entry) bool { return e.Record != nil && selects(e) },
+	}
+	if until := firstID(q.Until.Add(time.Millisecond)); !q.Until.IsZero() && isOlder(until, within.to) {
+		within.to = successor(until)
+	}
+	if q.ID != "" {
+		within.in = ending(q.ID)
+	}
+	return s.find(within)
+}
+
+// runs returns the candidates for q, by all of its filters that have an index.
+func (t *txn) runs(q *journal.RunQuery) seeker {
+	states := journal.RunStates
+	if q.States != "" {
+		states = strings.Split(q.States, ",")
+	}
+	var inState []seeker
+	for _, state := range journal.RunStates {
+		isOpen := state == journal.RunQueued || state == journal.RunRunning
+		if slices.Contains(states, state) && (isOpen || !q.Active) || isOpen && slices.Contains(states, journal.RunUnknown) {
+			inState = append(inState, t.seeker(hashed(byState, state)))
+		}
+	}
+	var sets []seeker
+	if owners := ownerTerms(q.By); q.By != "" {
+		sets = append(sets, t.seeker(owners[len(owners)-1]))
+	}
+	if q.Label != "" {
+		sets = append(sets, t.seeker(hashed(byLabel, q.Label)))
+	}
+	if q.Batch != (identity.UUID{}) {
+		sets = append(sets, t.seeker(hashed(byBatch, string(q.Batch[:]))))
+	}
+	if len(sets) == 0 || q.States != "" || q.Active {
+		sets = append(sets, anyOf(inState...))
+	}
+	return allOf(sets...)
+}
+
+// Events returns the newest events that help to explain an id, or the end of one; at most limit.
+func (s *Store) Events(id string, limit int) []*Entry {
+	d := digits(id)
+	found, _ := s.find(search{in: ending(id), limit: limit, is: func(e *Entry) bool {
+		return e.Event != nil && slices.ContainsFunc(subjects(e.Event), func(of [16]byte) bool { return endsWith(of, d) })
+	}})
+	return found
+}
+
+// WithKey returns the runs that have a key, and its claims that were not released; the newest first.
+func (s *Store) WithKey(key journal.Hash) []*Entry {
+	found, _ := s.find(search{
+		in: func(t *txn) seeker { return t.seeker(hashed(byKey, string(key[:]))) }, limit: maxMatches,
+		is: func(e *Entry) bool {
+			return e.Record != nil && e.Record.Key == key || e.Claim != nil && e.Claim.Key == key && !e.Released
+		},
+	})
+	return found
+}
+
+// OpenOn returns the newest open runs of a node, at most limit.
+func (s *Store) OpenOn(node identity.UUID, limit int) []*Entry {
+	found, _ := s.find(search{
+		in: func(t *txn) seeker { return t.seeker(nodeTerm(node)) }, limit: limit,
+		is: func(e *Entry) bool { return e.IsOpen() && e.Record.Run.Node.UUID == node },
+	})
+	return found
+}
+
+// BusyNodes returns the nodes that have open runs.
+func (s *Store) BusyNodes() map[identity.UUID]bool {
+	nodes := make(map[identity.UUID]bool)
+	s.mu.Lock()
+	for _, w := range s.waiting {
+		if w.merged.IsOpen() {
+			nodes[w.merged.Record.Run.Node.UUID] = true
+		}
+	}
+	s.mu.Unlock()
+	s.file.Load().view(func(t *txn) {
+		if t.Tx == nil {
+			return
+		}
+		c := t.Bucket(bucketLists).Cursor()
+		for k, _ := c.Seek([]byte(byNode)); bytes.HasPrefix(k, []byte(byNode)); {
+			node := identity.UUID(k[len(byNode):])
+			nodes[node] = true
+			k, _ = c.Seek(append(row(nodeTerm(node), newest), 0))
+		}
+	})
+	return nodes
+}

@@ -1,0 +1,108 @@
+package store
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
+	"strings"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A term is something by which entries are found. A row of an index is a term and the id of an entry, so the entries of a
+// term are in the order of their age. The first byte of a term says what follows, and so how long it is. Hashes are
+// short, so a reader checks each entry that it finds.
+type term string
+
+// The first bytes of terms.
+const (
+	byState = "s" // The hash of the state of a run.
+	byOwner = "o" // The hash of its owner.
+	byLabel = "l" // The hash of its label.
+	byBatch = "b" // The hash of its batch.
+	byNode  = "n" // The uuid of the node of an open run.
+	byKey   = "k" // The hash of the key of a run or a claim.
+	byEnd   = "e" // The last four bytes of an id, the last one first.
+)
+
+func hashed(kind, text string) term {
+	sum := sha256.Sum256([]byte(text))
+	return term(kind + string(sum[:6]))
+}
+
+// ownerTerms returns the terms of a name: that of alice, and for alice/bob also its own. Further parts have none.
+func ownerTerms(name string) (all []term) {
+	parts := strings.SplitN(name, "/", 3)
+	for n := range min(len(parts), 2) {
+		all = append(all, hashed(byOwner, strings.Join(parts[:n+1], "/")))
+	}
+	return all
+}
+
+func nodeTerm(node identity.UUID) term { return term(byNode + string(node[:])) }
+
+func endTerm(id [16]byte) term { return term(append([]byte(byEnd), id[15], id[14], id[13], id[12])) }
+
+// digits returns the hex digits of an id, or of the end of one.
+func digits(id string) string { return strings.ToLower(strings.ReplaceAll(id, "-", "")) }
+
+// endPrefix returns the start of the terms of all ids that end with the digits of id. It reports false if id is not
+// the end of an id.
+func endPrefix(id string) (term, bool) {
+	if !journal.IsID(id) {
+		return "", false
+	}
+	d := digits(id)
+	end, _ := hex.DecodeString(d[len(d)-min(8, len(d)&^1):]) // IsID has checked the digits.
+	slices.Reverse(end)
+	return term(byEnd + string(end)), true
+}
+
+// isScattered reports whether new rows of t fall all over the index, rather than at the end of a few terms.
+func (t term) isScattered() bool { return t[:1] == byEnd || t[:1] == byKey }
+
+// terms returns the terms of e, which may be nil.
+func (e *Entry) terms() (all []term) {
+	switch {
+	case e == nil:
+	case e.Record != nil:
+		r := &e.Record.Run
+		all = append(ownerTerms(r.By), hashed(byState, e.state()), endTerm(r.ID))
+		if r.Label != "" {
+			all = append(all, hashed(byLabel, r.Label))
+		}
+		if r.Batch != (identity.UUID{}) {
+			all = append(all, hashed(byBatch, string(r.Batch[:])))
+		}
+		if e.IsOpen() {
+			all = append(all, nodeTerm(r.Node.UUID))
+		}
+		if key := e.Record.Key; key != (journal.Hash{}) {
+			all = append(all, hashed(byKey, string(key[:])))
+		}
+	case e.Event != nil:
+		for _, id := range subjects(e.Event) {
+			all = append(all, endTerm(id))
+		}
+	case !e.Released:
+		all = []term{hashed(byKey, string(e.Claim.Key[:]))}
+	}
+	return all
+}
+
+// subjects returns the ids whose end e helps to explain.
+func subjects(e *journal.Event) [][16]byte {
+	ids := [][16]byte{e.Context, e.Wave, e.Trace}
+	switch {
+	case e.Kind == journal.ActorCanceled, e.Kind == journal.RunEnded, e.Kind == journal.ContextEnded && e.Opener:
+		ids = append(ids, e.Actor.UUID)
+	// The opener of a context may be a request. A process without a context is that of an actor.
+	case e.Kind == journal.ContextEnded, e.Kind == journal.ProcessStep && e.Context == identity.UUID{}:
+		ids = append(ids, e.Peer.UUID)
+	}
+	return slices.DeleteFunc(ids, func(id [16]byte) bool { return id == [16]byte{} })
+}
+
+// endsWith reports whether the text of id ends with the digits d.
+func endsWith(id [16]byte, d string) bool { return strings.HasSuffix(hex.EncodeToString(id[:]), d) }

@@ -1,0 +1,284 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/sleep"
+)
+
+// Limits and intervals of writing.
+const (
+	maxWaiting  = 24 << 20    // Bytes of entries that wait in memory.
+	maxWrites   = 512         // Entries of one transaction.
+	maxBytes    = 4 << 20     // Their bytes.
+	retryPause  = time.Second // After a write has failed.
+	expireEvery = time.Minute
+)
+
+// ErrBusy says that too many entries wait for the disk.
+var ErrBusy = errors.New("the disk does not keep up with the history")
+
+// A write is an element of the queue. Each of its fields may be nil.
+type write struct {
+	entry *Entry
+	apply func(*txn) error
+	done  func(error) // Is called once: when all up to here is on disk, or when writing has failed.
+}
+
+// Put adds entries without waiting. Unless done is nil, it is called with nil once they are on disk, or with an error.
+// It must not block.
+//
+// While the file cannot be written, the entries displace the oldest ones in memory. If the file is only slow, Put
+// refuses what does not fit, with [ErrBusy].
+func (s *Store) Put(entries []*Entry, done func(error)) { s.enqueue(entries, write{done: done}) }
+
+// enqueue adds entries to the queue, and last after them.
+func (s *Store) enqueue(entries []*Entry, last write) {
+	s.mu.Lock()
+	err := s.failure
+	if err == nil && s.size >= maxWaiting {
+		err, s.dropped = ErrBusy, s.dropped+uint64(len(entries))
+		entries = nil
+	}
+	for _, e := range entries {
+		s.hold(e)
+	}
+	if err == nil && (last.done != nil || last.apply != nil) {
+		s.queue = append(s.queue, last)
+	}
+	s.mu.Unlock()
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+	if err != nil && last.done != nil {
+		last.done(err)
+	}
+}
+
+// hold queues e, unless an entry that waits already says as much. s.mu is held.
+func (s *Store) hold(e *Entry) {
+	id := e.ID()
+	w := s.waiting[id]
+	if w == nil {
+		w = new(waiter)
+		s.waiting[id] = w
+	}
+	merged := merge(w.merged, e)
+	if merged == w.merged && (e.Verdict == 0 || e.Verdict == merged.Verdict) {
+		return
+	}
+	w.merged, w.writes = merged, w.writes+1
+	s.queue, s.size = append(s.queue, write{entry: e}), s.size+e.Size()
+	for s.failure != nil && s.size > maxWaiting {
+		s.pop()
+		s.dropped++
+	}
+}
+
+// pop removes the first write of the queue. s.mu is held.
+func (s *Store) pop() {
+	if e := s.queue[0].entry; e != nil {
+		id := e.ID()
+		s.size -= e.Size()
+		if s.waiting[id].writes--; s.waiting[id].writes == 0 {
+			delete(s.waiting, id)
+		}
+	}
+	s.queue[0] = write{}
+	s.queue = s.queue[1:]
+}
+
+// Write is [Store.Put] that waits until the entries are on disk.
+func (s *Store) Write(ctx context.Context, entries []*Entry) error { return s.await(ctx, entries, nil) }
+
+// await queues entries and then apply, which may be nil, and waits until both are on disk.
+func (s *Store) await(ctx context.Context, entries []*Entry, apply func(*txn) error) error {
+	done := make(chan error, 1)
+	s.enqueue(entries, write{apply: apply, done: func(err error) { done <- err }})
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// run writes the queue and removes old entries, until ctx is done and the queue is empty or cannot be written.
+func (s *Store) run(ctx context.Context) {
+	expiry := time.NewTicker(expireEvery)
+	defer expiry.Stop()
+	for isDue := true; ; {
+		f, err := s.usableFile()
+		more := false
+		if err == nil {
+			more, err = s.commit(f)
+		}
+		if err == nil && ctx.Err() == nil {
+			isDue, err = s.expire(f, isDue)
+		}
+		s.settle(err)
+		switch {
+		case ctx.Err() != nil && (err != nil || !more):
+			return
+		case err != nil:
+			_ = sleep.For(ctx, retryPause) // The next round is the last if ctx is done.
+		case more || isDue:
+		default:
+			select {
+			case <-s.wake:
+			case <-expiry.C:
+				isDue = true
+				f.release()
+			case <-ctx.Done():
+			}
+		}
+	}
+}
+
+// commit writes the start of the queue in one transaction, and reports whether it had anything to write.
+func (s *Store) commit(f *file) (wrote bool, err error) {
+	s.mu.Lock()
+	n := 0
+	for size := 0; n < min(len(s.queue), maxWrites) && size < maxBytes; n++ {
+		if e := s.queue[n].entry; e != nil {
+			size += e.Size()
+		}
+	}
+	writes, dropped, isFailing := slices.Clone(s.queue[:n]), s.dropped, s.failure != nil
+	s.mu.Unlock()
+	if n == 0 {
+		return false, nil
+	}
+	if err := f.update(func(t *txn) error { return t.apply(writes) }); err != nil {
+		return false, err
+	}
+	s.mu.Lock()
+	if isFailing { // Newer entries may have displaced some of these.
+		n -= int(min(s.dropped-dropped, uint64(n)))
+	}
+	for range n {
+		s.pop()
+	}
+	s.mu.Unlock()
+	for _, w := range writes {
+		if w.done != nil {
+			w.done(nil)
+		}
+	}
+	return true, nil
+}
+
+// apply carries out writes.
+func (t *txn) apply(writes []write) error {
+	floor, result := t.meta(metaFloor), errUnchanged
+	for _, w := range writes {
+		changed, err := w.apply != nil, error(nil)
+		if w.entry != nil {
+			changed, err = t.put(w.entry, floor)
+		} else if w.apply != nil {
+			err = w.apply(t)
+		}
+		if err != nil {
+			return err
+		}
+		if changed {
+			result = nil
+		}
+	}
+	return result
+}
+
+// settle records how the last write went, and logs a change. After a failure only entries stay in the queue, and those
+// who wait for them get the error.
+func (s *Store) settle(err error) {
+	if err != nil {
+		err = fmt.Errorf("the history cannot be written: %w", err)
+	}
+	var failed []func(error)
+	s.mu.Lock()
+	was := s.failure
+	if s.failure = err; err != nil {
+		s.queue = slices.DeleteFunc(s.queue, func(w write) bool {
+			if w.done != nil {
+				failed = append(failed, w.done)
+			}
+			return w.entry == nil
+		})
+	}
+	s.mu.Unlock()
+	for _, done := range failed {
+		done(err)
+	}
+	if err != nil && was == nil {
+		s.cfg.Logger.Error("history is not saved", slog.Any("error", err))
+	} else if err == nil && was != nil {
+		s.cfg.Logger.Info("history is saved again")
+	}
+}
+
+// expire removes some of the oldest entries if the file is too large or, with byAge, if they are too old. It reports
+// whether it should be called again.
+func (s *Store) expire(f *file, byAge bool) (more bool, err error) {
+	limit, isLarge := s.limit(f), false
+	// The margin is for the pages that a transaction needs before it frees others.
+	f.view(func(t *txn) { isLarge = t.Tx != nil && f.used(t) > limit-limit/8 })
+	if !byAge && !isLarge {
+		return false, nil
+	}
+	now := time.Now()
+	err = f.update(func(t *txn) error {
+		was := t.meta(metaFloor)
+		floor := max(was, now.Add(-s.cfg.Age).UnixMilli())
+		old := t.olderThan(floor)
+		if len(old) == 0 && isLarge {
+			floor = min(t.nextFloor(floor, limit/32), now.UnixMilli())
+			old = t.olderThan(floor)
+		}
+		if len(old) == 0 && (floor == was || !isLarge && floor <= t.meta(metaSince)) {
+			return errUnchanged
+		}
+		more = len(old) > 0
+		for _, id := range old {
+			if err := t.remove(id); err != nil {
+				return err
+			}
+		}
+		return t.setMeta(metaFloor, floor)
+	})
+	return more, err
+}
+
+// olderThan returns the first ids of entries that were last touched before floor.
+func (t *txn) olderThan(floor int64) (ids []identity.UUID) {
+	end := firstID(time.UnixMilli(floor))
+	c := t.Bucket(bucketEntries).Cursor()
+	for k, v := c.First(); k != nil && len(ids) < 2*maxWrites && isOlder(identity.UUID(k), end); k, v = c.Next() {
+		if headerOf(v).touched < floor {
+			ids = append(ids, identity.UUID(k))
+		}
+	}
+	return ids
+}
+
+// nextFloor returns a floor above the present one that makes about size bytes expire, or as many entries as a
+// transaction takes.
+func (t *txn) nextFloor(floor, size int64) int64 {
+	start := firstID(time.UnixMilli(floor))
+	c := t.Bucket(bucketEntries).Cursor()
+	n := 0
+	for k, v := c.Seek(start[:]); k != nil && n < 2*maxWrites && size > 0; k, v = c.Next() {
+		floor = identity.Born(identity.UUID(k)).UnixMilli() + 1
+		n, size = n+1, size-int64(len(v)+len(t.Bucket(bucketBodies).Get(k)))
+	}
+	if n == 0 { // Only runs are left that began before the floor and ended after it.
+		return floor + time.Minute.Milliseconds()
+	}
+	return floor
+}

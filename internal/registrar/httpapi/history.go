@@ -1,0 +1,37 @@
+package httpapi
+
+import (
+	"context"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A History has what a registrar keeps for longer than its journal.
+type History interface {
+	Events(id string) []journal.Event
+	IsRunning(ctx context.Context, on identity.NodeID, id identity.UUID) (bool, error)
+	Status() store.Status
+}
+
+// A HistoryStatus describes the history of a registrar.
+type HistoryStatus struct {
+	Oldest time.Time `json:"oldest" doc:"How far back it reaches."`
+	Bytes  int64     `json:"bytes" doc:"How much of its file is in use."`
+	Lasts  bool      `json:"lasts" doc:"Whether the file outlives the process."`
+	Error  string    `json:"error,omitempty" doc:"What is wrong with the file."`
+}
+
+func (s *Server) historyStatus() (h HistoryStatus) {
+	if s.cfg.History == nil {
+		return h
+	}
+	status := s.cfg.History.Status()
+	h = HistoryStatus{Oldest: status.Oldest, Bytes: status.Bytes, Lasts: status.Lasts}
+	if status.Problem != nil {
+		h.Error = status.Problem.Error()
+	}
+	return h
+}
