@@ -35,8 +35,10 @@ services:
       - --nats-listen=:4222
       - --gossip=:7946
       - --ring=:7947
+      - --state-dir=/state
+    volumes: ["keys:/keys", "state:/state"]
     ports: ["127.0.0.1:8400:8400"]
-    healthcheck: {test: [CMD, registrar, check], interval: 2s, retries: 15}
+    healthcheck: {test: [CMD, registrar, status, --require-fresh], interval: 2s, retries: 15} # A full disk does not fail it.
 
   node:
     <<: *tandem
@@ -54,3 +56,4 @@ services:
 
 volumes:
   keys:
+  state: # The history of runs and cancels.

@@ -58,8 +58,8 @@ ID is the id of a context, a run, an actor, a cancel or a trace. Logs, traces an
 have them, as do answers of a gateway, in the header X-Tandem-Context. The last eight digits
 are enough.
 
-Nodes and registrars keep only the latest few thousand events. If none of them is about
-ID, the exit code is 3.
+Registrars keep runs and cancels in their history, and the latest few thousand other
+events. If nothing of that is about ID, the exit code is 3.
 
 If the registrar has $TANDEM_TRACE_URL, like http://jaeger:16686/trace/{trace_id}, the
 output has a link to the trace.`,

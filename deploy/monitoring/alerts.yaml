@@ -19,6 +19,13 @@ groups:
         annotations:
           summary: Registrar {{ $labels.instance }} may give wrong answers. "registrar check" says why.
 
+      - alert: TandemHistoryFailing
+        expr: tandem_history_failing == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Registrar {{ $labels.instance }} does not save its history. "registrar check" says why.
+
       - alert: TandemNodeDisconnected
         expr: tandem_nats_disconnected > 0
         for: 1m

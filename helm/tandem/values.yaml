@@ -61,6 +61,20 @@ registrar:
   # How long a stopping registrar still accepts requests, until all of Kubernetes has noticed. Then it has 10 seconds
   # to stop. The sum is its terminationGracePeriodSeconds.
   preStopGrace: 3s
+  # Bounds of the history of runs and cancels.
+  history:
+    # How long it is kept, like `12h` or `90d`. If empty, 30 days.
+    age: ""
+    # How large it may get, like `512MiB`. If empty, 2GiB.
+    size: ""
+  # A volume for each registrar. Without volumes, the history lasts only while one pod is left to copy it from.
+  persistence:
+    # Create the volumes. In an installed release that takes three steps, which `helm upgrade` prints.
+    enabled: false
+    # Size of each. Make it a little larger than history.size.
+    size: 3Gi
+    # Their storage class. If empty, the cluster's default.
+    storageClass: ""
   # Extra arguments for `registrar serve`.
   extraArgs: []
   service:

@@ -338,6 +338,8 @@ spec:
             - --ring=[$(POD_IP)]:7947
             - --drain-grace=1h
             - --cancel-grace=3s
+            - "--allow-origin=https://app.example.com"
+            - "--allow-origin=http://[::1]:8000"
             - "--actor=echo"
           ports:
             - {name: http, containerPort: 8080}

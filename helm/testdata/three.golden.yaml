@@ -472,6 +472,8 @@ spec:
             - --nats-listen=:4222
             - --nats-cluster-port=6222
             - --state-dir=/var/lib/tandem
+            - --history-age=90d
+            - --history-size=8GiB
           ports:
             - {name: http, containerPort: 8400}
             - {name: gossip, containerPort: 7946}
@@ -520,7 +522,6 @@ spec:
             - {name: tmp, mountPath: /tmp}
             - {name: keys, mountPath: /etc/tandem/keys, readOnly: true}
       volumes:
-        - {name: state, emptyDir: {}} # What a registrar that crashed knew; a new pod asks the others.
         - {name: tmp, emptyDir: {}}
         - name: keys
           projected:
@@ -532,6 +533,15 @@ spec:
                     - {key: node, path: node}
                     - {key: registrar, path: registrar}
                     - {key: tokens, path: tokens}
+  volumeClaimTemplates:
+    - metadata:
+        name: state
+      spec:
+        accessModes: [ReadWriteOnce]
+        storageClassName: "fast"
+        resources:
+          requests:
+            storage: 10Gi
 
 ---
 # Source: tandem/templates/servicemonitor.yaml

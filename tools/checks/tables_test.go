@@ -24,7 +24,7 @@ func TestDocs_haveAllLogEvents(t *testing.T) {
 func TestDocs_haveAllMetricsAndAlerts(t *testing.T) {
 	code := slices.Concat(
 		matches(t, "telemetry/names.go", `\bMetric\w+ += "(.+?)"`),
-		matches(t, "internal/registrar/httpapi/metrics.go", `"(tandem_\w+?)(?:_total)?"`),
+		matches(t, "internal/registrar/httpapi/metrics.go", `"(tandem_\w+?)(?:_seconds|_bytes)?(?:_total)?"`),
 		matches(t, "deploy/monitoring/alerts.yaml", `alert: (\w+)`),
 	)
 	for i := range code {

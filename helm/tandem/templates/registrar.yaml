@@ -3,7 +3,15 @@
 {{- $name := printf "%s-registrar" (include "tandem.fullname" .) }}
 {{- $component := dict "app.kubernetes.io/component" "registrar" }}
 {{- $embedded := not .Values.nats.url }}
-{{- $several := gt (int .Values.registrar.replicas) 1 -}}
+{{- $several := gt (int .Values.registrar.replicas) 1 }}
+{{- $history := default dict .Values.registrar.history }}
+{{- $volume := default dict .Values.registrar.persistence }}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- if ne (empty .spec.volumeClaimTemplates) (not $volume.enabled) }}
+{{- $kubectl := printf "kubectl -n %s" $.Release.Namespace }}
+{{- fail (printf "registrar.persistence.enabled has changed, and Kubernetes cannot change the volumes of a StatefulSet. 1. Run `%s delete statefulset %s --cascade=orphan`, which leaves its pods running. 2. Repeat this upgrade, without --wait. 3. Run `%s delete pod %s-0`, wait until the new pod is ready, and go on with the next number." $kubectl $name $kubectl $name) }}
+{{- end }}
+{{- end -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -46,6 +54,12 @@ spec:
             {{- end }}
             {{- end }}
             - --state-dir=/var/lib/tandem
+            {{- with $history.age }}
+            - --history-age={{ . }}
+            {{- end }}
+            {{- with $history.size }}
+            - --history-size={{ . }}
+            {{- end }}
             {{- if $.Values.insecure }}
             - --insecure
             {{- end }}
@@ -75,11 +89,26 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
       volumes:
+        {{- if not $volume.enabled }}
         - {name: state, emptyDir: {}} # What a registrar that crashed knew; a new pod asks the others.
+        {{- end }}
         {{- include "tandem.volumes" (list . "node" "registrar" "tokens") | nindent 8 }}
         {{- with .Values.registrar.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
+  {{- if $volume.enabled }}
+  volumeClaimTemplates:
+    - metadata:
+        name: state
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with $volume.storageClass }}
+        storageClassName: {{ . | quote }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ default "3Gi" $volume.size }}
+  {{- end }}
 {{- with .Values.registrar.podDisruptionBudget }}
 ---
 {{ include "tandem.podDisruptionBudget" (list $ $name "registrar" . $component) }}

@@ -72,7 +72,7 @@ var (
 	metricWatchers  = gauge("tandem_registrar_watchers", "Open streams.")
 	metricWaiters   = gauge("tandem_registrar_waiters", "Queries that wait for a change.")
 
-	metricHistoryBytes   = gauge("tandem_history_bytes", "Bytes of the history's file that are in use.")
+	metricHistoryBytes   = gauge("tandem_history_size_bytes", "Bytes of the history's file that are in use.")
 	metricHistoryOldest  = gauge("tandem_history_oldest_seconds", "How far back the history reaches, in Unix time.")
 	metricHistoryFailing = gauge("tandem_history_failing", "1 if the history cannot be saved, or its file is damaged or of a later release.")
 	metricHistoryDropped = counter("tandem_history_dropped_total", "Records and events that this registrar could not save when they arrived.")
