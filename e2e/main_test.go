@@ -33,6 +33,12 @@ const testTimeout = 30 * time.Second
 var bin string
 
 func TestMain(m *testing.M) {
+	if os.Getenv("TANDEM_WORKER") != "" { // A pool has started this binary.
+		if err := serveCopy(); err != nil {
+			panic(err)
+		}
+		return
+	}
 	if flag.Parse(); testing.Short() {
 		fmt.Println("-short leaves out the tests of e2e, which build and run the commands")
 		return
