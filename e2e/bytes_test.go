@@ -76,6 +76,7 @@ func TestBytes_thereAndBack(t *testing.T) {
 		testkit.Eventually(t, "a ready gateway", func() bool { return isReady(urls[len(urls)-1]) })
 	}
 	nodes[1].prints(strings.Count(pools, "command"), "actor registered")
+	before := []int{nodes[0].peak(), nodes[1].peak()}
 
 	// way checks what pass writes. It needs those programs.
 	way := func(name string, pass func(t *testing.T, out io.Writer) error, needs ...string) {
@@ -85,12 +86,12 @@ func TestBytes_thereAndBack(t *testing.T) {
 					t.Skip("needs " + program)
 				}
 			}
-			before, got, began := []int{nodes[0].peak(), nodes[1].peak()}, crc32.NewIEEE(), time.Now()
+			got, began := crc32.NewIEEE(), time.Now()
 			if err := pass(t, got); err != nil || got.Sum32() != sum.Sum32() {
 				t.Fatalf("the file has not come back: %v", err)
 			}
 			grown := []int{nodes[0].peak() - before[0], nodes[1].peak() - before[1]}
-			t.Logf("%v; the peak of the gateway has grown by %d MB, and that of the pool's node by %d MB", time.Since(began).Round(time.Millisecond), grown[0]/1e6, grown[1]/1e6)
+			t.Logf("%v; so far the gateway has grown by %d MB, and the pool's node by %d MB", time.Since(began).Round(time.Millisecond), grown[0]/1e6, grown[1]/1e6)
 			if *figures && max(grown[0], grown[1]) > 64e6 {
 				t.Error("that is more than 64 MB")
 			}

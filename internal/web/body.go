@@ -159,13 +159,14 @@ func (b *Body) Refuse(p *Problem) {
 	b.w.Header().Set("Connection", "close")
 	p.Write(b.w)
 	_ = b.control.Flush() // The client is gone if it fails.
-	b.Drain()
+	b.Drain(Linger)
 }
 
-// Drain discards what comes of the body within [Linger]. It leaves net/http as much time for its own last reads.
-func (b *Body) Drain() {
-	b.Stop(2 * Linger)
-	for buf, began := make([]byte, 32<<10), time.Now(); time.Since(began) < Linger; {
+// Drain discards the rest of the body, for that long at most, or until nothing has come for [Linger].
+func (b *Body) Drain(limit time.Duration) {
+	buf := make([]byte, 32<<10)
+	for began := time.Now(); time.Since(began) < limit; {
+		b.Stop(Linger)
 		if _, err := b.Read(buf); err != nil {
 			return
 		}

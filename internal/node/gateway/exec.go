@@ -110,10 +110,12 @@ func (b *body) readProgram(in *runInput, query url.Values) error {
 	return nil
 }
 
+// programHint says how to run a program.
+const programHint = `send an object like {"args": ["-v"]}; or send standard input as the body, to ?input=body&arg=-v`
+
 // programError returns the problem for a request that does not say how to run a program.
 func programError(format string, args ...any) error {
-	return web.Problemf(http.StatusUnprocessableEntity, "argument", format, args...).
-		WithHint(`send an object like {"args": ["-v"]}; or send standard input as the body, to ?input=body&arg=-v`)
+	return web.Problemf(http.StatusUnprocessableEntity, "argument", format, args...).WithHint(programHint)
 }
 
 // execArgs returns the argument for the pool.

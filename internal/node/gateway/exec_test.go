@@ -78,6 +78,9 @@ func (w *world) program(ctx context.Context, c *cluster.Child[cluster.None, []by
 		return pool.Exit{Status: 3}, errors.Join(c.Send(ctx, pool.Output{Stdout: bytes.Join(arg.Args[1:], nil)}), c.Send(ctx, pool.Output{Stderr: []byte("no such file\n")}))
 	case "split":
 		err = errors.Join(c.Send(ctx, pool.Output{Stdout: []byte("a\xc3")}), c.Send(ctx, pool.Output{Stdout: []byte("\xa9\xc3")}), c.Send(ctx, pool.Output{Files: []byte("tar")}))
+	case "sleep":
+		<-ctx.Done()
+		w.ended <- context.Cause(ctx)
 	case "cat", "head":
 		defer func() { w.ended <- context.Cause(ctx) }()
 		for data, err := range c.All(ctx) {

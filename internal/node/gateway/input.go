@@ -135,7 +135,7 @@ func (g *Gateway) readInput(to *reply, r *http.Request, in *runInput) error {
 		u.messages = u.memory.messages(bytes.NewReader(u.memory.data), isLines)
 		return err
 	}
-	if r.ProtoAtLeast(1, 1) && strings.EqualFold(r.Header.Get("Expect"), "100-continue") {
+	if expectsContinue(r) {
 		to.w.WriteHeader(http.StatusContinue) // net/http would not send it after the first frame.
 	}
 	_ = http.NewResponseController(to.w).EnableFullDuplex() // Every server of net/http can do that.
@@ -143,6 +143,7 @@ func (g *Gateway) readInput(to *reply, r *http.Request, in *runInput) error {
 	u.from = web.NewBody(to.w, r, web.Pace{Pause: to.pause})
 	u.messages = u.memory.messages(u.from, isLines)
 	to.j.body.Store(u.from)
+	to.interval = min(to.interval, maxStreamSilence) // Only a write shows that a client with unread data has died.
 	if web.ShowsProxy(r) {
 		u.held = g.spool.Hold(to.w)
 		to.w = u.held
@@ -170,6 +171,24 @@ func (u *bodyInput) start(j *job) {
 // release sends what was held back of the answer.
 func (u *bodyInput) release() (isWhole bool) { return u.held == nil || u.held.Release() == nil }
 
+// probe sends one more status 100 to a client that has asked for one, before the answer. Raw output has no
+// heartbeats, and the end of a connection queues behind the data of the body. But the kernel of a dead client answers
+// any data with a reset.
+func (u *bodyInput) probe(w http.ResponseWriter) {
+	if u.from != nil && u.held == nil && expectsContinue(u.r) {
+		w.WriteHeader(http.StatusContinue)
+	}
+}
+
+// expectsContinue reports whether the client of r waits for status 100 before it sends the body.
+func expectsContinue(r *http.Request) bool {
+	return r.ProtoAtLeast(1, 1) && strings.EqualFold(r.Header.Get("Expect"), "100-continue")
+}
+
+// maxDrain is how long the gateway discards a file that its work has not read to the end. curl reports a failure if it
+// cannot send all of it.
+const maxDrain = 30 * time.Second
+
 // finish ends the input of work that has ended, and reports whether the client got all of the answer.
 func (u *bodyInput) finish(w http.ResponseWriter) (isWhole bool) {
 	defer u.memory.free()
@@ -181,7 +200,11 @@ func (u *bodyInput) finish(w http.ResponseWriter) (isWhole bool) {
 	u.from.Stop(web.Linger)
 	u.wg.Wait()
 	isWhole = u.release()
-	u.from.Drain()
+	if u.r.ContentLength > 0 {
+		u.from.Drain(maxDrain)
+	} else { // It may never end.
+		u.from.Drain(web.Linger)
+	}
 	return isWhole
 }
 

@@ -188,6 +188,30 @@ func TestInput_incompleteBodyCancelsTheWork(t *testing.T) {
 	testkit.Eventually(w, "idle", w.isIdle)
 }
 
+// The gateway reads nothing while the work does not, and raw output has no heartbeats.
+func TestInput_deathOfAWaitingClientIsNoticed(t *testing.T) {
+	w := newWorld(t, Config{Heartbeat: 10 * time.Millisecond})
+	w.spawnPrograms()
+	c := w.dial("/v1/exec/sh?arg=sleep", "", sendsBytes, acceptBytes, "Content-Length: 1000000000", "Expect: 100-continue")
+	for piece := make([]byte, 1<<20); ; {
+		_ = c.SetWriteDeadline(time.Now().Add(100 * time.Millisecond))
+		if _, err := c.Write(piece); err != nil { // All buffers are full.
+			break
+		}
+	}
+	for in := bufio.NewReader(c); ; { // A close with unread data would be a reset.
+		if resp, err := http.ReadResponse(in, nil); err != nil || resp.StatusCode != http.StatusContinue {
+			t.Fatalf("got %v, %v", resp, err)
+		} else if in.Buffered() == 0 && w.far.Stats().Tasks == 1 {
+			break
+		}
+	}
+	_ = c.Close()
+	if err := w.end(); err == nil || !strings.Contains(err.Error(), "client disconnected") {
+		t.Errorf("the program was %v", err)
+	}
+}
+
 func TestStream_clientSetsItsPause(t *testing.T) {
 	w := newWorld(t, Config{})
 	w.dial("/v1/actors/math/flood", "100000", "Content-Length: 6", "Accept: "+web.Frames, "X-Tandem-Max-Pause: 300ms")

@@ -152,6 +152,9 @@ func (r *reply) open() *web.Stream {
 func (r *reply) heartbeat() error {
 	switch {
 	case r.isRaw:
+		if r.input != nil && !r.hasRaw {
+			r.input.probe(r.w)
+		}
 		return nil
 	case r.started != nil:
 		return cmp.Or(r.writeStarted(), r.flush())

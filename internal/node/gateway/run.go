@@ -173,6 +173,9 @@ func (g *Gateway) readRequest(to *reply, r *http.Request, in *runInput, b *body,
 			err = upload.NotJSON(fmt.Errorf("arg: %w", err))
 		}
 	}
+	if p, ok := errors.AsType[*web.Problem](err); ok && p.Code == "json" && in.program != nil {
+		p.Hint = programHint
+	}
 	if err == nil && in.program != nil {
 		err = b.readProgram(in, query)
 	}
