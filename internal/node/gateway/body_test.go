@@ -118,8 +118,6 @@ func TestRun_bodiesTakeOnlySoMuchMemory(t *testing.T) {
 		t.Fatalf("%s, %s", resp.Status, body)
 	}
 	testkit.Eventually(w, "all memory is free", func() bool {
-		w.gateway.memory.mu.Lock()
-		defer w.gateway.memory.mu.Unlock()
-		return w.gateway.memory.used == 0
+		return w.gateway.memory.Used() == 0
 	})
 }

@@ -2,14 +2,15 @@
 // language: JSON in, JSON or a stream of it out.
 //
 //	POST   /v1/actors/{name}/{endpoint}   run an endpoint
+//	POST   /v1/exec/{name}                run the program of a pool
 //	DELETE /v1/actors/{name}              cancel an actor
 //	GET    /v1/contexts                   list what runs through this gateway, or all work of an owner
 //	DELETE /v1/contexts?by={owner}        cancel all work of an owner
-//	POST   /v1/contexts/{id}/messages     send values to a running stream
+//	POST   /v1/contexts/{id}/messages     send input to a running stream
 //	DELETE /v1/contexts/{id}              cancel what a request runs
 //	GET    /v1/runs, /v1/runs/{id}        list runs, show one
 //	GET    /v1/runs/{id}/events           read the output of a run
-//	POST   /v1/runs/{id}/messages         send values to a run
+//	POST   /v1/runs/{id}/messages         send input to a run
 //	DELETE /v1/runs/{id}                  cancel a run
 //	POST   /mcp                           use tools by the Model Context Protocol
 //
@@ -30,19 +31,19 @@
 //
 // JSON has no bytes, and no keys that are numbers. An endpoint that is called and needs
 // them can be sent application/octet-stream or application/cbor, and answers in the same
-// type. Accept can ask for JSON after bytes, and for bytes after JSON. An endpoint that
-// streams takes bytes as its argument, but its values are JSON.
+// type. Accept can ask for JSON after bytes, and for bytes after JSON. Streams carry
+// bytes of any size, in frames with raw bytes or without frames; see docs/streams.md and package upload.
 //
 // # Limits
 //
 //	requests that run something          1024 (Config.MaxContexts), then status 429
 //	requests that send messages          as many again, then 429
 //	requests that read or await runs     as many again, then 429
-//	body of a request                    64 MiB (Config.MaxBody), else 413; 4 MiB of it within 5 s, else 400
+//	body of a request                    64 MiB (Config.MaxBody), else 413; a stream of input has no limit
 //	body of bytes or CBOR                also what the node's MaxMessage allows
-//	all bodies with their copies         128 MiB (Config.MaxMemory), then 429; see body.go
+//	all bodies with their copies         128 MiB (Config.MaxMemory), then 429; see package budget
 //	requests and bodies of one owner     none (Config.OwnerRequests, Config.OwnerMemory)
 //	a call                               an hour (Config.MaxWait), or less if its headers say so; then 504
-//	one write to a client                10 s, then its work is canceled
+//	a client that reads nothing          10 s, or a minute for bytes; then its work is canceled
 //	answers kept for an Idempotency-Key  1024 (Config.MaxKeys), 64 MiB, an hour; see keys.go
 package gateway

@@ -88,16 +88,16 @@ func (b *body) readProgram(in *runInput, query url.Values) error {
 		}
 		p.Env[name] = text
 	}
-	if string(b.data) == string(value.Null) {
+	if string(b.Data) == string(value.Null) {
 		return nil
 	}
 	if len(p.Args)+len(p.Env) > 0 {
 		return programError("both the query and the body have arguments")
 	}
-	if err := b.reserve(costJSON*int64(len(b.data)) + costArgument*value.CountValues(b.data)); err != nil {
+	if err := b.Reserve(costJSON*int64(len(b.Data)) + costArgument*value.CountValues(b.Data)); err != nil {
 		return err
 	}
-	d := json.NewDecoder(bytes.NewReader(b.data))
+	d := json.NewDecoder(bytes.NewReader(b.Data))
 	d.DisallowUnknownFields()
 	switch err := d.Decode(p); {
 	case err != nil:

@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	tokens "github.com/tandem-actors/tandem/internal/keys"
+	"github.com/tandem-actors/tandem/internal/node/budget"
 	"github.com/tandem-actors/tandem/internal/node/invoke"
 	"github.com/tandem-actors/tandem/internal/node/mcpserver"
 	"github.com/tandem-actors/tandem/internal/node/mcptool"
@@ -122,9 +123,9 @@ type Gateway struct {
 	jobs    jobs
 	readers jobs // requests that read or await runs
 	keys    keys
-	memory  quota // bytes for bodies
-	sends   quota // requests that send messages
-	listens quota // requests that wait for a change of the tools
+	memory  budget.Memory // bytes for bodies
+	sends   budget.Quota  // requests that send messages
+	listens budget.Quota  // requests that wait for a change of the tools
 
 	startDelay    time.Duration   // Tests lengthen it.
 	draining      context.Context // done once work may no longer wait for a worker
@@ -134,14 +135,14 @@ type Gateway struct {
 // New returns a gateway. It does not listen before Serve, and runs nothing before Use.
 func New(cfg Config) *Gateway {
 	g := &Gateway{cfg: cfg.withDefaults(), startDelay: startDelay}
-	for _, q := range []*quota{&g.jobs.slots, &g.readers.slots, &g.sends, &g.listens} {
-		q.max, q.perOwner = int64(g.cfg.MaxContexts), int64(g.cfg.OwnerRequests)
+	for _, q := range []*budget.Quota{&g.jobs.slots, &g.readers.slots, &g.sends, &g.listens} {
+		q.Max, q.PerOwner = int64(g.cfg.MaxContexts), int64(g.cfg.OwnerRequests)
 	}
 	g.jobs.isWork = true
 	g.spool.Max, g.spool.Log = maxSpool, g.cfg.Logger
 	g.draining, g.startDraining = context.WithCancel(context.Background())
 	g.keys.max, g.keys.maxBytes = g.cfg.MaxKeys, int(g.cfg.memoryShare(8, maxKeyBytes))
-	g.memory.max, g.memory.perOwner = g.cfg.MaxMemory, g.cfg.OwnerMemory
+	g.memory.Max, g.memory.PerOwner, g.memory.MaxCost = g.cfg.MaxMemory, g.cfg.OwnerMemory, g.cfg.maxCost()
 	mux := http.NewServeMux()
 	g.register(web.NewAPI(mux, "Tandem gateway", g.cfg.Version,
 		"Runs endpoints of actors in a Tandem cluster, for programs in any language. When a client disconnects, its work is canceled."))
@@ -199,7 +200,7 @@ func (g *Gateway) Serve(l net.Listener) error { return g.web.Serve(l) }
 // only /livez succeeds.
 func (g *Gateway) Use(n *cluster.Node) {
 	if err := g.serveInput(n); err != nil {
-		g.cfg.Logger.Warn("other gateways cannot pass input to this one", slog.Any("error", err))
+		g.cfg.Logger.Warn("input not relayed", slog.Any("error", err))
 	}
 	g.node.Store(n)
 }

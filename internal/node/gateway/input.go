@@ -111,7 +111,7 @@ func (b *body) messages(from io.Reader, isLines bool) upload.Messages {
 		if int64(length) > b.g.cfg.MaxBody {
 			return web.Problemf(http.StatusRequestEntityTooLarge, "too-large", "a line has more than %d bytes", b.g.cfg.MaxBody).WithHint("send less at once")
 		}
-		return b.reserve(costJSON * int64(length))
+		return b.Reserve(costJSON * int64(length))
 	})
 }
 
@@ -127,12 +127,12 @@ type bodyInput struct {
 
 // readInput makes the body of the request the input of its work. A large body is read while the answer is written.
 func (g *Gateway) readInput(to *reply, r *http.Request, in *runInput) error {
-	u := &bodyInput{r: r, memory: g.newBody(r)}
+	u := &bodyInput{r: r, memory: g.newBody(r.Context())}
 	to.input = u
 	isLines := in.program == nil && in.Type == web.Lines
 	if isSmall(r) {
-		err := u.memory.read(to.w, r, maxWhole, costBytes)
-		u.messages = u.memory.messages(bytes.NewReader(u.memory.data), isLines)
+		err := u.memory.Load(to.w, r, maxWhole, costBytes)
+		u.messages = u.memory.messages(bytes.NewReader(u.memory.Data), isLines)
 		return err
 	}
 	if expectsContinue(r) {
@@ -191,7 +191,7 @@ const maxDrain = 30 * time.Second
 
 // finish ends the input of work that has ended, and reports whether the client got all of the answer.
 func (u *bodyInput) finish(w http.ResponseWriter) (isWhole bool) {
-	defer u.memory.free()
+	defer u.memory.Free()
 	if u.from == nil {
 		u.wg.Wait()
 		return true

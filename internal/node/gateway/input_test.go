@@ -227,9 +227,7 @@ func TestBody_slowClientLeavesMemoryToOthers(t *testing.T) {
 	body := "21" + strings.Repeat(" ", 200_000)
 	c := w.dial("/v1/actors/math/double", body[:1], fmt.Sprint("Content-Length: ", len(body)))
 	testkit.Eventually(w, "it holds only its buffer", func() bool {
-		w.gateway.memory.mu.Lock()
-		defer w.gateway.memory.mu.Unlock()
-		return w.gateway.memory.used > 0 && w.gateway.memory.used <= 8*minBuffer
+		return w.gateway.memory.Used() > 0 && w.gateway.memory.Used() <= 32<<10
 	})
 	w.expect(200, "42", "POST /v1/actors/math/double", body)
 	testkit.Eventually(w, "the other one has ended", func() bool { return len(w.gateway.jobs.list()) == 1 })

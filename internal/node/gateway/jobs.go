@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/node/budget"
 	"github.com/tandem-actors/tandem/internal/node/parent"
 	"github.com/tandem-actors/tandem/internal/node/pool"
 	"github.com/tandem-actors/tandem/internal/node/upload"
@@ -32,7 +33,7 @@ var (
 // jobs is a table of the requests in progress. A gateway has one for requests that run work, and one for requests that
 // read runs.
 type jobs struct {
-	slots  quota
+	slots  budget.Quota
 	isWork bool // whether the jobs are registered with the node, so that any node can cancel them
 
 	mu     sync.Mutex // guards the fields below
@@ -98,7 +99,7 @@ func (j *jobs) begin(ctx context.Context, n *cluster.Node, one *job) (_ *job, er
 		j.all = make(map[identity.UUID]*job)
 	}
 	if !one.isCancel {
-		if err := j.slots.takeRequest(ownerOf(one.by), "running"); err != nil {
+		if err := j.slots.TakeRequest(ownerOf(one.by), "running"); err != nil {
 			return nil, err
 		}
 	}
@@ -176,7 +177,7 @@ func (j *jobs) end(one *job) {
 // freeSlot returns the slot that begin has taken for one. A cancel takes none, so that a full gateway can still cancel.
 func (j *jobs) freeSlot(one *job) {
 	if !one.isCancel {
-		j.slots.release(ownerOf(one.by), 1)
+		j.slots.Release(ownerOf(one.by), 1)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/node/budget"
 	"github.com/tandem-actors/tandem/internal/node/runapi"
 	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/web"
@@ -83,7 +84,7 @@ func (k *keys) end(id key, a *answer) {
 	}
 	// Keep a problem in place of the result, so that a repeat still does not run the work again.
 	if len(a.body) > k.maxBytes {
-		a = &answer{problem: web.Problemf(http.StatusConflict, "key-done", "the first request with this Idempotency-Key has succeeded, but its result of %s was too large to keep", size(int64(len(a.body)))).
+		a = &answer{problem: web.Problemf(http.StatusConflict, "key-done", "the first request with this Idempotency-Key has succeeded, but its result of %s was too large to keep", budget.Size(int64(len(a.body)))).
 			WithHint("to run the work again, use a new key")}
 	}
 	e.Value.(*attempt).answer = a

@@ -68,8 +68,8 @@ func (g *Gateway) serveMCP(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	body := g.newBody(r)
-	defer body.free()
+	body := g.newBody(r.Context())
+	defer body.Free()
 	messages, err := body.readMessages(w, r)
 	if err == nil {
 		g.mcp.Serve(w, r, n, messages)
@@ -79,20 +79,20 @@ func (g *Gateway) serveMCP(w http.ResponseWriter, r *http.Request) error {
 
 // readMessages reads the request of an MCP client into b.
 func (b *body) readMessages(w http.ResponseWriter, r *http.Request) (mcpserver.Body, error) {
-	b.unmetered = smallBytes
-	if err := b.read(w, r, b.g.cfg.MaxBody, costMCP); err != nil {
+	b.Unmetered = smallBytes
+	if err := b.Load(w, r, b.g.cfg.MaxBody, costMCP); err != nil {
 		return mcpserver.Body{}, err
 	}
-	values := value.CountValues(b.data)
-	cost := costMCP*int64(len(b.data)) + costValue*max(0, values-smallValues)
-	if len(b.data) > smallBytes || values > smallValues {
-		if err := b.reserve(cost); err != nil {
+	values := value.CountValues(b.Data)
+	cost := costMCP*int64(len(b.Data)) + costValue*max(0, values-smallValues)
+	if len(b.Data) > smallBytes || values > smallValues {
+		if err := b.Reserve(cost); err != nil {
 			return mcpserver.Body{}, err
 		}
 	}
-	messages, err := mcpserver.ParseBody(b.data)
+	messages, err := mcpserver.ParseBody(b.Data)
 	if messages.StartsWork() { // Work holds its body for long, so a small one counts, too.
-		err = b.reserve(cost)
+		err = b.Reserve(cost)
 	}
 	return messages, err
 }
@@ -111,7 +111,7 @@ func (h mcpHost) Begin(ctx context.Context, n *cluster.Node, w mcpserver.Work) (
 }
 
 func (h mcpHost) Listen(owner string) (release func(), err error) {
-	return func() { h.g.listens.release(owner, 1) }, h.g.listens.takeRequest(owner, "listening")
+	return func() { h.g.listens.Release(owner, 1) }, h.g.listens.TakeRequest(owner, "listening")
 }
 
 func (mcpHost) Explain(err error) *web.Problem { return explainRun(err) }

@@ -138,12 +138,12 @@ func (g *Gateway) sendResponse(in Messages, find func(context.Context) (upload.W
 
 // send sends the body of r to work. It answers r unless it fails. from reads the body if that is a stream.
 func (g *Gateway) send(w http.ResponseWriter, r *http.Request, in Messages, from *web.Body, work upload.Work) error {
-	body := g.newBody(r)
-	defer body.free()
-	if err := g.sends.takeRequest(body.owner, "sending messages"); err != nil {
+	body := g.newBody(r.Context())
+	defer body.Free()
+	if err := g.sends.TakeRequest(body.Owner, "sending messages"); err != nil {
 		return err
 	}
-	defer g.sends.release(body.owner, 1)
+	defer g.sends.Release(body.Owner, 1)
 	wait, _, err := web.RequestTimeout(r.Header)
 	if err != nil {
 		return err
@@ -186,13 +186,13 @@ func (b *body) readWhole(w http.ResponseWriter, r *http.Request, kind string) (a
 	if kind == web.Bytes {
 		cost = costBytes
 	}
-	if err := b.read(w, r, b.g.cfg.MaxBody, cost); err != nil {
+	if err := b.Load(w, r, b.g.cfg.MaxBody, cost); err != nil {
 		return nil, "", err
 	}
 	if kind == web.Lines { // They are parsed twice, because a slice of short lines would take many times their size.
-		all = func(yield func(upload.Message, error) bool) { b.messages(bytes.NewReader(b.data), true)(yield) }
+		all = func(yield func(upload.Message, error) bool) { b.messages(bytes.NewReader(b.Data), true)(yield) }
 	} else {
-		all = upload.Whole(b.data, kind == web.Bytes)
+		all = upload.Whole(b.Data, kind == web.Bytes)
 	}
 	count := 0
 	for _, err := range all {

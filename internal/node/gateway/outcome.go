@@ -8,6 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/node/budget"
 	"github.com/tandem-actors/tandem/internal/node/pool"
 	"github.com/tandem-actors/tandem/internal/node/runapi"
 	"github.com/tandem-actors/tandem/internal/web"
@@ -27,7 +28,7 @@ const (
 	codeStopping   = "stopping"
 	codeGone       = "gone"
 	codeBadRequest = "bad-request"
-	codeBusy       = "busy"
+	codeBusy       = budget.CodeBusy
 )
 
 // outcomes maps problem codes to the outcome of a stream. All other codes mean an error.

@@ -129,13 +129,14 @@ func TestCancel_isNeverRefusedForLoad(t *testing.T) {
 	w.hold(pathMCP, callOf("talk", 1, ""), session...)
 	w.hold(pathMCP, callOf("talk", 2, ""), session...)
 	w.hold("/v1/actors/math/wait", `""`)
-	var left int64
+	a, b := w.gateway.newBody(t.Context()), w.gateway.newBody(t.Context()) // One body may not take everything.
 	fill := func() {
-		w.gateway.memory.release("others", left)
-		w.gateway.memory.mu.Lock()
-		left = w.gateway.memory.max - w.gateway.memory.used
-		w.gateway.memory.mu.Unlock()
-		w.gateway.memory.take("others", left)
+		a.Free()
+		b.Free()
+		left := w.gateway.memory.Max - w.gateway.memory.Used()
+		if a.Reserve(left/2) != nil || b.Reserve(left-left/2) != nil {
+			t.Fatal("the memory cannot be filled")
+		}
 	}
 	fill()
 	w.expect(429, "", "POST /mcp", callOf("talk", 3, ""), session...)
@@ -216,11 +217,11 @@ func FuzzBody(f *testing.F) {
 	f.Add([]byte("[1,\n2]"), false)
 	g := New(Config{})
 	f.Fuzz(func(t *testing.T, data []byte, lines bool) {
-		b := &body{g: g}
-		defer b.free()
+		b := g.newBody(t.Context())
+		defer b.Free()
 		r := httptest.NewRequest("POST", "/", struct{ io.Reader }{strings.NewReader(string(data))}) // Its length is unknown.
-		if err := b.read(httptest.NewRecorder(), r, defaultMaxBody, costJSON); err != nil || string(b.data) != string(data) || b.held != costJSON*int64(len(data)) {
-			t.Fatalf("read %q and counted %d: %v", b.data, b.held, err)
+		if err := b.Load(httptest.NewRecorder(), r, defaultMaxBody, costJSON); err != nil || string(b.Data) != string(data) || g.memory.Used() != costJSON*int64(len(data)) {
+			t.Fatalf("read %q and counted %d: %v", b.Data, g.memory.Used(), err)
 		}
 		if strings.ContainsFunc(string(data), func(r rune) bool { return unicode.IsSpace(r) && !strings.ContainsRune(" \t\r\n", r) }) {
 			return // The gateway also skips lines with other spaces than those of JSON.

@@ -64,11 +64,11 @@ func (g *Gateway) run(w http.ResponseWriter, r *http.Request, in *runInput) erro
 	defer g.jobs.end(j)
 	defer context.AfterFunc(r.Context(), j.disconnected)()
 	w.Header().Set(headerContext, j.id.String())
-	body := g.newBody(r)
-	defer body.free() // The memory reserved for the body also covers the answer, which may be as large.
+	body := g.newBody(r.Context())
+	defer body.Free() // The memory reserved for the body also covers the answer, which may be as large.
 	a := g.work(to, r, n, j, in, body)
-	if body.data = nil; a.run != nil { // Drop the argument now, because writing the answer may take long.
-		body.free()
+	if body.Data = nil; a.run != nil { // Drop the argument now, because writing the answer may take long.
+		body.Free()
 		g.jobs.end(j) // From here on, the job's id refers to the run.
 		if a.isReplay {
 			to.stopHeartbeats()
@@ -136,7 +136,7 @@ func (g *Gateway) work(to *reply, r *http.Request, n *cluster.Node, j *job, in *
 	if preferred && wait <= g.cfg.MaxWait { // Confirm Prefer: wait only if MaxWait does not shorten it.
 		to.w.Header().Set(headerApplied, fmt.Sprintf("wait=%d", int(wait.Seconds())))
 	}
-	dispatch := func() (*answer, bool) { return g.dispatch(to, n, j, in, body.data, wait) }
+	dispatch := func() (*answer, bool) { return g.dispatch(to, n, j, in, body.Data, wait) }
 	if in.Key == "" {
 		a, _ := dispatch()
 		return a
@@ -169,7 +169,7 @@ func (g *Gateway) readRequest(to *reply, r *http.Request, in *runInput, b *body,
 		err = web.Problemf(http.StatusUnprocessableEntity, "unattended", "the body cannot be the input of a run").
 			WithHint("start the run, then send its input to " + pathRuns + "/ID/messages")
 	default:
-		if b.data, err = value.ParseJSON([]byte(cmp.Or(in.Arg, string(value.Null)))); err != nil {
+		if b.Data, err = value.ParseJSON([]byte(cmp.Or(in.Arg, string(value.Null)))); err != nil {
 			err = upload.NotJSON(fmt.Errorf("arg: %w", err))
 		}
 	}
@@ -198,7 +198,7 @@ func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput
 	} else if in.mode.Unattended > 0 {
 		cost = costRun
 	}
-	if err := b.read(w, r, limit, cost); err != nil {
+	if err := b.Load(w, r, limit, cost); err != nil {
 		return request, err
 	}
 	if in.Key != "" {
@@ -208,17 +208,17 @@ func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput
 		if in.program != nil {
 			_, _ = fmt.Fprintf(hash, "program %q ", r.URL.Query().Encode())
 		}
-		_, _ = hash.Write(b.data)
+		_, _ = hash.Write(b.Data)
 		hash.Sum(request[:0])
 	}
 	switch in.Type {
 	case web.Bytes: // Bytes are passed on as they are.
 	case web.CBOR: // A pool converts CBOR to JSON, where one byte may become six.
-		err = b.reserve(costBytes * int64(len(b.data)+value.CBOR(b.data).SizeAsJSON()))
+		err = b.Reserve(costBytes * int64(len(b.Data)+value.CBOR(b.Data).SizeAsJSON()))
 	default:
-		if len(bytes.TrimSpace(b.data)) == 0 {
-			b.data = []byte(value.Null)
-		} else if b.data, err = value.TakeJSON(b.data); err != nil {
+		if len(bytes.TrimSpace(b.Data)) == 0 {
+			b.Data = []byte(value.Null)
+		} else if b.Data, err = value.TakeJSON(b.Data); err != nil {
 			err = upload.NotJSON(err)
 		}
 	}

@@ -74,7 +74,7 @@ func (h *Held) Write(data []byte) (int, error) {
 		if err == nil {
 			return len(data), nil
 		}
-		h.spool.Log.Warn("answer cannot wait for the end of its upload, which a proxy may now stop", slog.Any("error", err))
+		h.spool.Log.Warn("answer not held back", slog.Any("error", err))
 		h.release()
 	}
 	if h.failure != nil {
