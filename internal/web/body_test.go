@@ -59,6 +59,19 @@ func TestBody_deadlineMeasuresProgress(t *testing.T) {
 	}
 }
 
+func TestGuard_lateInformationalStatusHasTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := &timed{ResponseRecorder: httptest.NewRecorder()}
+		h := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			time.Sleep(2 * WriteTimeout)
+			if w.WriteHeader(http.StatusContinue); time.Until(a.until) != WriteTimeout {
+				t.Errorf("it has %v", time.Until(a.until))
+			}
+		})
+		new(Guard).Protect(h, slog.New(slog.DiscardHandler)).ServeHTTP(a, httptest.NewRequest(http.MethodGet, "/", nil))
+	})
+}
+
 func TestGuard_slowClientReadsALargeAnswer(t *testing.T) {
 	for pause, want := range map[time.Duration]bool{WriteTimeout / 2: true, 2 * WriteTimeout: false} {
 		synctest.Test(t, func(t *testing.T) {

@@ -58,6 +58,12 @@ func (w *safeWriter) Write(text []byte) (int, error) {
 	return len(text), nil
 }
 
+// WriteHeader implements [http.ResponseWriter]. An informational status is written at once, so it needs a deadline.
+func (w *safeWriter) WriteHeader(status int) {
+	_ = w.renew() // If it fails, so does the write.
+	w.ResponseWriter.WriteHeader(status)
+}
+
 // FlushError is called by [http.ResponseController.Flush].
 func (w *safeWriter) FlushError() error {
 	if err := w.renew(); err != nil {
