@@ -84,12 +84,17 @@ def test_a_large_file_through_ffmpeg(cluster, logged_in, output):
 
 
 def test_the_cost_of_a_call(cluster, logged_in):
-    calls = 1000
+    calls, options = 1000, {"base_url": cluster.url, "headers": {"Authorization": f"Bearer {cluster.token}"}}
 
     def report(name, begun):
         print(f"  {name}: {(time.process_time() - begun) / calls * 1e6:.0f} µs")
 
     async def with_asyncio():
+        async with httpx.AsyncClient(**options) as plain:
+            begun = time.process_time()
+            for n in range(calls):
+                (await plain.post("/v1/actors/test/echo", json=n)).json()
+            report("httpx.AsyncClient.post", begun)
         async with tandem.AsyncClient() as client:
             await client.call("test/echo")
             begun = time.process_time()
@@ -101,7 +106,7 @@ def test_the_cost_of_a_call(cluster, logged_in):
             report("AsyncClient.map, 64 at once", begun)
 
     print("\nprocessor time of the client for one call:")
-    with httpx.Client(base_url=cluster.url, headers={"Authorization": f"Bearer {cluster.token}"}) as plain:
+    with httpx.Client(**options) as plain:
         begun = time.process_time()
         for n in range(calls):
             plain.post("/v1/actors/test/echo", json=n).json()

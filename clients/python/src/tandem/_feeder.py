@@ -11,6 +11,8 @@ from ._files import PIECE, Piece, Source
 from ._gateway import Gateway
 from ._io import Work
 
+STOP_TIMEOUT = 0.5
+
 # These problems say that the work has ended or reads no more. Its own stream says why.
 _NO_READER = ("no-stream", "context-not-found", "canceled")
 
@@ -114,7 +116,8 @@ class Feeder:
     async def stop(self) -> None:
         """Ends both tasks. A thread that is stuck in the user's source is left behind, until that returns."""
         self._halt()
+        self._reader.cancel("the job has ended")
+        await self._sender.join(STOP_TIMEOUT)  # Its last request ends with the work, and leaves its connection open.
+        self._sender.cancel("the job has ended")
         for task in self._sender, self._reader:
-            task.cancel("the job has ended")
-        for task in self._sender, self._reader:
-            await task.join(timeout=0.5)
+            await task.join(STOP_TIMEOUT)

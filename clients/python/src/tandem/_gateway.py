@@ -73,11 +73,15 @@ class Gateway:
         )
 
     async def put_back(self, connection: Connection) -> None:
-        await connection.release()
-        if self._is_closed or len(self._idle) >= MAX_IDLE:
-            await connection.close()
-        else:
-            self._idle.append(connection)
+        is_kept = False
+        try:
+            await connection.release()  # A cancel may interrupt this.
+            is_kept = not self._is_closed and len(self._idle) < MAX_IDLE
+        finally:
+            if is_kept:
+                self._idle.append(connection)
+            else:
+                await connection.close()
 
     async def ask(
         self, request: _wire.Request, *, silence: float | None = SILENCE, retry: Retry | None = None
@@ -134,9 +138,9 @@ class Exchange:
         response = await self._connection.interrupted()
         return str(response.headers.get("X-Tandem-Context", "")) if response else ""
 
-    async def read(self) -> bytes:
+    async def read(self, hold: bool = False) -> bytes:
         try:
-            return await self._connection.read()
+            return await self._connection.read(hold)
         except httpx.TransportError as error:
             raise self.lost(error) from None
 

@@ -53,8 +53,8 @@ class Connection(Protocol):
     async def interrupted(self) -> httpx.Response | None:
         """Returns the headers that an interrupted send would have returned, if they come soon."""
 
-    async def read(self) -> bytes:
-        """Returns the next bytes of the answer, or none at its end."""
+    async def read(self, hold: bool) -> bytes:
+        """Returns the next bytes of the answer, or none at its end. With hold, an interrupted read can be repeated."""
 
     async def release(self) -> None:
         """Ends the request. If its answer was read to the end, the socket stays open for the next one."""
@@ -145,8 +145,8 @@ class _AsyncConnection:
             await asyncio.wait([self._pending], timeout=1)  # A gateway sends its headers within 100 ms.
         return self._response
 
-    async def read(self) -> bytes:
-        return await self._shielded(self._read)
+    async def read(self, hold: bool) -> bytes:
+        return await (self._shielded(self._read) if hold else self._read())
 
     async def _read(self) -> bytes:
         async for chunk in self._chunks:
@@ -289,7 +289,7 @@ class _BlockingConnection:
     async def interrupted(self) -> httpx.Response | None:
         return self._response
 
-    async def read(self) -> bytes:
+    async def read(self, hold: bool) -> bytes:
         return next(filter(None, self._chunks), b"")
 
     async def release(self) -> None:

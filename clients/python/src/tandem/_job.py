@@ -66,6 +66,7 @@ class AsyncJob(Generic[V]):
         self._feeder: Feeder | None = None
         self._is_entered = self._has_started = self._has_ended = False
         self._owns_work = False  # Whether work may be running that this job must end.
+        self._is_answered = False  # Whether the exchange has delivered its last frame.
         self._result: Any = None
         self._error: BaseException | None = None
         self._last_words = b""
@@ -190,8 +191,14 @@ class AsyncJob(Generic[V]):
         self.id = self.id or exchange.id
 
     async def _disconnect(self) -> None:
+        is_answered, self._is_answered = self._is_answered, False
         if self._exchange:
-            await self._exchange.close()
+            try:
+                if is_answered:  # Only an answer that was read to its very end leaves the connection open.
+                    with contextlib.suppress(ConnectionLost):
+                        await self._exchange.read()
+            finally:
+                await self._exchange.close()
 
     def _lost(self, error: ConnectionLost) -> BaseException:
         self._owns_work = False
@@ -207,14 +214,11 @@ class AsyncJob(Generic[V]):
             if exchange.type not in (_wire.FRAMES, _wire.LINES):
                 return await self._read_plain_answer(exchange)
             while (frame := self._frames.next()) is None:
-                if not (data := await exchange.read()):
+                if not (data := await exchange.read(hold=True)):
                     raise exchange.lost("the stream was cut off")
                 self._frames.feed(data)
             if frame["type"] == "end":
-                self._owns_work = False
-                with contextlib.suppress(ConnectionLost):
-                    await exchange.read()  # Only an answer that was read to its end leaves the connection open.
-                await exchange.close()
+                self._owns_work, self._is_answered = False, True
         except ValueError as error:
             raise self._lost(exchange.lost(f"the stream is damaged: {error}")) from None
         except ConnectionLost as error:
