@@ -1,7 +1,9 @@
 package web
 
 import (
+	"errors"
 	"net/http/httptest"
+	"strings"
 	"testing"
 )
 
@@ -38,5 +40,15 @@ func TestStreamOf_readsHeadersAsTheyAreWritten(t *testing.T) {
 		if got := StreamOf(header); got != want {
 			t.Errorf("%q asks for %q, want %q", header, got, want)
 		}
+	}
+}
+
+func TestStream_rawFramesKeepTheirOrder(t *testing.T) {
+	w := httptest.NewRecorder()
+	s := NewFrames(w)
+	large := strings.Repeat("x", 2*writePart)
+	err := errors.Join(s.SendBytes(1, []byte("a")), s.Send("", "", 2), s.SendBytes(3, []byte(large)), s.Flush(), s.Send("", "", 4))
+	if got := w.Body.String(); err != nil || got != "1\na2\n3\n"+large+"4\n" {
+		t.Errorf("got %.20q, %d bytes, %v", got, len(got), err)
 	}
 }

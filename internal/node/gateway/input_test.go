@@ -94,7 +94,7 @@ func TestSend_streamsThroughAnyGateway(t *testing.T) {
 			t.Errorf("%s: got %+v", way.name, f)
 		}
 		_ = c.CloseWrite()
-		if resp, body := w.answerOn(c); resp.StatusCode != 400 || !strings.Contains(body, "1 messages were sent") {
+		if resp, body := w.answerOn(c); resp.StatusCode != 400 || !strings.Contains(body, "1 messages were sent") || !strings.Contains(body, `"begun":true`) {
 			t.Errorf("%s: broken lines are answered with %s", way.name, body)
 		}
 
