@@ -435,6 +435,7 @@ def _failure(job: Job, error: BaseException) -> str:
     return _members(type=kind, message=message[:_PIECE], trace=trace, **code)
 
 
+# The client in the package tandem finds the job by the name of this variable, and reads its _began and _over.
 _current: contextvars.ContextVar[Job | None] = contextvars.ContextVar("tandem_job", default=None)
 
 

@@ -32,6 +32,7 @@ POOLS = """
     dir: .
     env: {{TANDEM_GATEWAY: "{gateway}", TANDEM_TOKEN_FILE: service.token}}
     workers: 2
+    ladder: {{ask: 2m}}
   python:
     command: [python3, -c]
     protocol: lines
@@ -109,7 +110,10 @@ def environment(monkeypatch, tmp_path):
 
 
 @pytest.fixture(autouse=True)
-def deadline():
+def deadline(monkeypatch):
+    """Ends a test that hangs. The client waits just as long, because a busy machine must not change a result."""
+    for name in "_io.HEADERS_TIMEOUT", "_job.END_TIMEOUT", "_job.LATE":
+        monkeypatch.setattr("tandem." + name, 120)
     signal.signal(signal.SIGALRM, lambda *_: pytest.fail("the test hangs"))
     signal.alarm(int(os.environ.get("TANDEM_TEST_TIMEOUT", 120)))
     yield

@@ -97,7 +97,8 @@ def test_names_of_sent_files(outside):
 
     assert names(["./src/", "src/a", outside / "file"]) == ["src", "src/a", "file"]
     assert names({".": "src", "b/c": b""}) == ["a", "b/c"]
-    assert names("src", "a") == names("src", "s*/a") == ["src"]
+    assert names("src", "a") == names("src", "s*/a") == names("src", "/src/a") == ["src"]
+    assert names("src", "/a") == ["src", "src/a"]
     with pytest.warns(UserWarning, match="leads out"):
         assert names("into") == ["into"]
     for files, text in ({"../a": b""}, "leads out"), ({"a": b"", ".": "src"}, "two files"):

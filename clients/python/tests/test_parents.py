@@ -20,7 +20,7 @@ def test_the_leaf_names_who_asked_first(alice, tmp_path, middle):
     run = alice.start_exec("python", [PROGRAM, path]) if middle == "program" else alice.start(("middle", middle), path)
     written(tmp_path / "leaf.begun")
     alice.cancel(run, "wrong input")
-    assert written(tmp_path / "leaf.ended") == f"canceled by {alice.get_run(run).canceller}: wrong input"
+    assert written(tmp_path / "leaf.ended") == f"canceled by {alice.wait(run).canceller}: wrong input"
 
 
 def test_even_if_the_middle_is_killed(alice, cluster, tmp_path):

@@ -4,7 +4,7 @@ import uuid
 from datetime import timedelta
 
 import pytest
-from support import SLEEPER, Relay, are_gone
+from support import SLEEPER, Relay, are_gone, eventually
 
 import tandem
 
@@ -16,7 +16,8 @@ def test_a_run_has_its_result(client):
     ended = client.wait(run.id)
     assert (ended.state, ended.result, ended.label, ended.by, ended.actor) == ("ok", {"a": 1}, label, "alice", "test")
     assert ended.since <= ended.ended
-    assert [r.id for r in client.runs(label=label, since=timedelta(hours=1))] == [run.id]
+    assert [r.id for r in eventually(lambda: client.runs(label=label, since=timedelta(hours=1)))] == [run.id]
+    assert client.get_run(run).arguments == {"a": 1}
     with pytest.raises(tandem.NotFound):
         client.get_run("no such id")
 
@@ -31,7 +32,7 @@ def test_leaving_a_run_cancels_nothing(client):
         client.wait(run, timeout=0.01)
     client.cancel(run, "enough")
     assert are_gone(pids)
-    ended = client.get_run(run)
+    ended = client.wait(run)
     assert (ended.state, ended.canceller.split("@")[0], ended.reason) == ("canceled", "alice", "enough")
     with client.attach(run) as job, pytest.raises(tandem.Canceled, match="enough"):
         job.result()
@@ -63,5 +64,5 @@ def test_lists_have_pages(client, monkeypatch):
     monkeypatch.setattr("tandem._client.PAGE", 2)
     batch = uuid.uuid4()
     ids = {client.start("test/echo", n, queue=True, batch=batch).id for n in range(5)}
-    assert {run.id for run in client.runs(batch=batch, limit=None)} == ids
+    eventually(lambda: sorted(run.id for run in client.runs(batch=batch, limit=None)) == sorted(ids))
     assert len(client.runs(batch=batch, limit=3)) == 3

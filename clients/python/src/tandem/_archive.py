@@ -24,18 +24,18 @@ Files = Union[Paths, Mapping[str, Union[LocalPath, bytes]]]
 Entry = tuple[tarfile.TarInfo, Union[Path, bytes]]
 
 
-def collect(files: Files, exclude: Sequence[str]) -> list[Entry]:
+def collect(files: Files, exclude: Paths) -> list[Entry]:
     """Returns what the archive of files holds. It fails now if a file is missing, and not when the job has begun.
 
     A relative path keeps its name. A path that is absolute or has ".." is sent under its last element.
     A pattern in exclude that has no slash applies at any depth.
     """
-    exclude = [pattern if "/" in pattern else "**/" + pattern for pattern in exclude]
+    unwanted = [p.as_posix().lstrip("/") if len(p.parts) > 1 else f"**/{p}" for p in _paths(exclude)]
     named: Iterable[tuple[str, LocalPath | bytes]]
     if isinstance(files, Mapping):
         named = files.items()
     else:
-        paths = [Path(files)] if isinstance(files, (str, os.PathLike)) else map(Path, files)
+        paths = _paths(files)
         named = [(p.as_posix() if _is_inside(p) else os.path.basename(os.path.abspath(p)), p) for p in paths]
     entries: dict[str, Entry] = {}
     for name, content in named:
@@ -44,11 +44,15 @@ def collect(files: Files, exclude: Sequence[str]) -> list[Entry]:
         if isinstance(content, bytes):
             found: Iterable[Entry] = [(_header(remote, tarfile.REGTYPE, 0o644, time.time(), len(content)), content)]
         else:
-            found = _walk(remote, Path(content), os.stat(content), exclude)  # A link that is named is followed.
+            found = _walk(remote, Path(content), os.stat(content), unwanted)  # A link that is named is followed.
         for info, source in found:
             if entries.setdefault(info.name, (info, source))[1] != source and not info.isdir():
                 raise ValueError(f"cannot send two files as {info.name!r}; a dict gives each a name")
     return list(entries.values())
+
+
+def _paths(given: Paths) -> list[Path]:
+    return [Path(given)] if isinstance(given, (str, os.PathLike)) else [Path(p) for p in given]
 
 
 def _is_inside(path: PurePath) -> bool:
@@ -108,8 +112,8 @@ def pack(entries: Iterable[Entry]) -> Generator[bytes, None, None]:
 
 
 def patterns(given: Paths) -> list[str]:
-    """Returns patterns of paths in the job's directory, as a pool takes them."""
-    paths = [PurePath(given)] if isinstance(given, (str, os.PathLike)) else [PurePath(p) for p in given]
+    """Returns the patterns to fetch, as a pool takes them."""
+    paths = _paths(given)
     for path in paths:
         if not _is_inside(path):
             raise ValueError(f"the path {str(path)!r} leads out of the job's directory")

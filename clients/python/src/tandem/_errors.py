@@ -134,6 +134,8 @@ def from_problem(problem: dict[str, Any], id: str = "") -> Error:
         kind, more = Timeout, {"hint": ""}
     elif code == "token":  # So is this one.
         kind, more = Denied, {"hint": "pass token=, or set TANDEM_TOKEN or TANDEM_TOKEN_FILE"}
+    elif code == "no-operation":
+        kind, more = NotFound, {"hint": "the URL is not that of a gateway, or the gateway is of an earlier release"}
     elif code in _BY_CODE:
         kind = _BY_CODE[code]
     elif status in (429, 502, 503, 504):

@@ -22,6 +22,8 @@ T = TypeVar("T")
 Work = Coroutine[Any, Any, T]
 OnCancel = Callable[[str], Work[None]]
 
+HEADERS_TIMEOUT = 1.0  # How long a cancel waits for the id of its work. A gateway sends it within 100 ms.
+
 
 class Event(Protocol):
     def set(self) -> None: ...
@@ -142,7 +144,7 @@ class _AsyncConnection:
 
     async def interrupted(self) -> httpx.Response | None:
         if self._pending and not self._response:
-            await asyncio.wait([self._pending], timeout=1)  # A gateway sends its headers within 100 ms.
+            await asyncio.wait([self._pending], timeout=HEADERS_TIMEOUT)
         return self._response
 
     async def read(self, hold: bool) -> bytes:

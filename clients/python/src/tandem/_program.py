@@ -67,7 +67,7 @@ class ProgramJob(AsyncJob[Output]):
         )
         sources = []
         if p.send is not None:
-            entries = await self._io.blocking(_archive.collect, p.send, _archive.patterns(p.exclude))
+            entries = await self._io.blocking(_archive.collect, p.send, p.exclude)
             sources.append(self._open(_archive.pack(entries)))
         if self._input is not None:
             sources.append(self._open(self._input))
