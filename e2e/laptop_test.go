@@ -38,20 +38,36 @@ type user struct {
 	flag    string // Names the cluster as env does.
 }
 
-// bothWays starts a cluster, and calls test for alice with the node key, and for alice with only her token.
-func bothWays(t *testing.T, tests map[string]func(u *user)) {
+// Each part runs for alice with only her token, and for alice with the node key.
+func TestCommands_behaveTheSameJoinedAndThroughAGateway(t *testing.T) {
+	t.Parallel()
 	o := newRunCluster(t)
 	o.write("laptop.yaml", fmt.Sprintf(laptopPools, o.mark))
 	start(t, o.env, "node", "run", "--name", "far", "--actor", "echo", "--config", o.path("laptop.yaml")).prints(3, `"actor registered"`)
-	flags := map[string]string{"joined": "--join=" + o.registrar.NATS, "gateway": "--gateway=" + o.url}
-	for way, env := range map[string][]string{
-		"joined":  {"TANDEM_KEYS=" + o.path("keys"), "TANDEM_CLUSTER=" + o.registrar.NATS},
-		"gateway": {"TANDEM_GATEWAY=" + o.url, "TANDEM_TOKEN=" + o.tokens["alice"]},
+	for _, way := range []struct {
+		name, flag string
+		env        []string
+	}{
+		{"gateway", "--gateway=" + o.url, []string{"TANDEM_GATEWAY=" + o.url, "TANDEM_TOKEN=" + o.tokens["alice"]}},
+		{"joined", "--join=" + o.registrar.NATS, []string{"TANDEM_KEYS=" + o.path("keys"), "TANDEM_CLUSTER=" + o.registrar.NATS}},
 	} {
-		for name, test := range tests {
-			t.Run(way+"/"+name, func(t *testing.T) {
+		for _, part := range []struct {
+			name string
+			test func(*user)
+		}{
+			{"programs", programsBehaveAsHere},
+			{"Ctrl-C", interruptCancels},
+			{"runs", runsOutliveTheCommand},
+			{"parent", leafNamesFirstCanceller},
+			{"each", eachRunsEveryLine},
+			{"each Ctrl-C", eachStopsAsOne},
+			{"each -d", eachQueuesABatch},
+			{"each again", eachSkipsSuccesses}, // It comes last, because a killed node leaves searches in doubt for a while.
+		} {
+			t.Run(way.name+"/"+part.name, func(t *testing.T) {
 				dir := t.TempDir()
-				test(&user{t, o, append(slices.Clone(env), "TANDEM_AS=alice", "XDG_STATE_HOME="+dir), dir, flags[way]})
+				part.test(&user{t, o, append(slices.Clone(way.env), "TANDEM_AS=alice", "XDG_STATE_HOME="+dir), dir, way.flag})
+				testkit.Eventually(t, "the end of all processes", func() bool { return o.processes() == 0 })
 			})
 		}
 	}
@@ -121,14 +137,6 @@ func (u *user) explains(id, pattern string) {
 	})
 }
 
-func TestCommands_behaveTheSameJoinedAndThroughAGateway(t *testing.T) {
-	t.Parallel()
-	bothWays(t, map[string]func(*user){
-		"programs": programsBehaveAsHere, "Ctrl-C": interruptCancels, "parent": leafNamesFirstCanceller,
-		"each": eachRunsEveryLine, "each again": eachSkipsSuccesses, "each Ctrl-C": eachStopsAsOne,
-	})
-}
-
 func programsBehaveAsHere(u *user) {
 	noise := strings.Repeat("\x00\xff\r\né", 500_000)
 	u.equal(u.exits(0, `^$`, noise, "exec", "sh", "-i", "--", "cat"), noise)
@@ -161,6 +169,24 @@ func interruptCancels(u *user) {
 	}
 }
 
+func runsOutliveTheCommand(u *user) {
+	label := u.Name() + " é"
+	fails := strings.TrimSpace(u.exits(0, `^$`, "typed\n", "exec", "sh", "-d", "-i", "--label", label, "--", "cat; echo err >&2; exit 7"))
+	u.exits(7, `exit 7.*exit status 7`, "", "wait", fails)
+	u.equal(u.exits(7, `^err\n$`, "", "attach", fails), "typed\n")
+	var ids []string
+	for range 2 {
+		ids = append(ids, strings.TrimSpace(u.exits(0, `^$`, "", "exec", "sh", "-d", "--queue", "--label", label, "--", "sleep 1000")))
+	}
+	u.exits(4, `not ended within 10ms`, "", "wait", "--timeout", "10ms", ids[0])
+	if out := u.exits(0, `^$`, "", "cancel", "--reason", "enough", ids[0], ids[1]); strings.Count(out, ": enough\n") != 2 {
+		u.Errorf("cancel prints %q", out)
+	}
+	u.exits(1, `2 runs: 2 canceled\n$`, "", "wait", ids[0], ids[1])
+	u.equal(u.exits(0, `^$`, "", "runs", "--label", label, "--state", "error", "--since", "1h", "-o", "name"), fails+"\n")
+	u.equal(u.exits(0, `^$`, "", "runs", "--label", label, "--until", "1h", "-o", "name"), "")
+}
+
 func leafNamesFirstCanceller(u *user) {
 	script := fmt.Sprintf(`env %s %s exec sh -- 'echo leaf $TANDEM_JOB_ID; sleep 1000'`, strings.Join(u.env, " "), filepath.Join(bin, "node"))
 	p := u.start("exec", "sh", "--", "echo top $TANDEM_JOB_ID; "+script)
@@ -181,6 +207,7 @@ func eachRunsEveryLine(u *user) {
 	u.equal(u.exits(0, `40 succeeded`, lines.String(), "exec", "sh", "--each", "-", "-k", "-j", "20", "--", "echo $0"), lines.String())
 	u.exits(9, `exit status 9.*\n.*1 succeeded, 1 failed, 1 not started`, "0\n9\n0\n", "exec", "sh", "--each", "-", "-j1", "--halt", "now,fail=1", "--", "exit $0")
 	u.exits(1, `line 1, "1000": sh: not done within 50ms`, "1000", "exec", "sh", "--each", "-", "--timeout", "50ms", "--", "sleep $0")
+	u.exits(0, `1 succeeded`, "a", "exec", "echo", "--each", "-", "--timeout", "1h", "--json", `"{}"`)
 	u.exits(3, `^error: .*nobody`, "a\nb\n", "exec", "nobody", "--each", "-")
 	u.write("a [1].txt", "a")
 	u.write("b.txt", "b")
@@ -232,4 +259,22 @@ func eachStopsAsOne(u *user) {
 	if p.prints(1, `^error: canceled by carol: enough`); p.wait() != 1 {
 		u.Errorf("printed %q", p.printed())
 	}
+}
+
+func eachQueuesABatch(u *user) {
+	// There are more jobs than the pool runs and queues together.
+	u.write("list", strings.Repeat("0\n", 10)+"5\n"+strings.Repeat("0\n", 9))
+	args := []string{"exec", "sh", "--each", "list", "-d", "--", "exit $0"}
+	batch := strings.TrimSpace(u.exits(0, `^20 jobs: 20 queued\n$`, "", args...))
+	u.exits(5, `20 runs: 19 ok, 1 error\n$`, "", "wait", batch)
+	if out := u.exits(0, `^$`, "", "runs", "--batch", batch, "--state", "failed"); !regexp.MustCompile(`^ID.*\n.*exit \$0.* 5.*\n$`).MatchString(out) {
+		u.Errorf("the failed runs:\n%s", out)
+	}
+	u.exits(5, "", "", "wait", strings.TrimSpace(u.exits(0, `1 queued, 19 skipped`, "", args...)))
+
+	args[len(args)-1] = "sleep 1000"
+	batch = strings.TrimSpace(u.exits(0, `20 queued`, "", args...))
+	u.equal(u.exits(0, `0 queued, 20 skipped \(still`, "", args...), batch+"\n")
+	u.equal(u.exits(0, `^$`, "", "cancel", batch), "canceled 20 runs of batch "+batch[len(batch)-8:]+"\n")
+	u.exits(1, `20 runs: 20 canceled\n$`, "", "wait", batch)
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/node/gateway/client"
 	"github.com/tandem-actors/tandem/internal/node/remote"
@@ -45,8 +44,8 @@ func (c *cancellation) cancelThrough(ctx context.Context, cmd console, gw *clien
 	if journal.IsID(target) && (remote.GatewayCode(err) == cli.NotFound || remote.GatewayCode(err) == cli.Permission) {
 		run, failure := gw.CancelRun(ctx, target, c.why)
 		switch {
-		case failure == nil && run.ID == identity.UUID{}:
-			return printBatch(cmd, run.Batch, run.Canceled)
+		case failure == nil && run.Canceled != nil:
+			return printBatch(cmd, run.Batch, *run.Canceled)
 		case failure == nil:
 			return printRun(cmd, run.Run)
 		case errors.Is(failure, context.DeadlineExceeded): // The gateway is reachable, so the run is still ending.

@@ -60,12 +60,8 @@ func cancelEach(cmd *cobra.Command, targets []string, cancel func(to console, ta
 
 // cancelBatch cancels the runs of a batch. isBatch is false if id is not the whole id of a batch of runs.
 func (c *cancellation) cancelBatch(ctx context.Context, out console, to remote.Cluster, id string) (isBatch bool, err error) {
-	var batch identity.UUID
-	if batch.UnmarshalText([]byte(id)) != nil {
-		return false, nil
-	}
-	// If the list fails, the cancel by id reports why.
-	if list, _ := to.List(ctx, journal.RunQuery{Batch: batch, Limit: 1}); len(list.Runs) == 0 {
+	batch, isBatch := remote.FindBatch(ctx, to, id)
+	if !isBatch {
 		return false, nil
 	}
 	canceled, err := to.CancelBatch(ctx, batch, c.why.Reason, c.why.Kill)

@@ -89,3 +89,19 @@ func TestExec_takesNamesLikeFlags(t *testing.T) {
 		}
 	}
 }
+
+func TestCancelEach_goesOnAfterAFailure(t *testing.T) {
+	var out bytes.Buffer
+	cmd := new(cobra.Command)
+	cmd.SetOut(&out)
+	err := cancelEach(cmd, []string{"a", "gone", "b"}, func(to console, target string) error {
+		if target == "gone" {
+			return cli.Errorf(cli.NotFound, "", "no such run")
+		}
+		_, err := to.OutOrStdout().Write([]byte(target))
+		return err
+	})
+	if out.String() != "ab" || cli.CodeOf(err) != cli.NotFound || err.Error() != "[gone] no such run" {
+		t.Errorf("printed %q, %v", &out, err)
+	}
+}

@@ -71,14 +71,13 @@ func TestWindow_fillsTheWorkersAndLittleMore(t *testing.T) {
 		w                           window
 		workers, queue, least, most int
 	}{
-		{"one worker", newWindow(0, false), 1, 64, 2, 4},
-		{"a few", newWindow(0, false), 6, 64, 7, 8},
-		{"many", newWindow(0, false), 200, 64, 201, 256},
-		{"no pool", newWindow(0, false), 1 << 20, 0, blindJobs, blindJobs},
-		{"no queue", newWindow(0, false), 20, 0, 20, 20},
-		{"no spare", newWindow(0, true), 6, 64, 6, 7},
-		{"-j", newWindow(3, false), 6, 64, 3, 3},
-		{"-j beyond the queue", newWindow(500, false), 6, 4, 10, 10},
+		{"one worker", newWindow(0), 1, 64, 2, 4},
+		{"a few", newWindow(0), 6, 64, 7, 8},
+		{"many", newWindow(0), 200, 64, 201, 256},
+		{"no pool", newWindow(0), 1 << 20, 0, blindJobs, blindJobs},
+		{"no queue", newWindow(0), 20, 0, 20, 20},
+		{"-j", newWindow(3), 6, 64, 3, 3},
+		{"-j beyond the queue", newWindow(500), 6, 4, 10, 10},
 	} {
 		if got := settle(tt.w, tt.workers, tt.queue); got < tt.least || got > tt.most {
 			t.Errorf("%s: %d jobs, want %d to %d", tt.name, got, tt.least, tt.most)

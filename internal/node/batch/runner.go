@@ -58,12 +58,10 @@ type runner struct {
 func newRunner(b *Batch, c remote.Cluster, files *results) *runner {
 	r := &runner{
 		Batch: b, cluster: c, files: files, id: identity.New(),
-		display: newDisplay(b.cfg.Stdout, b.cfg.Stderr), unprinted: make(map[int]*attempt),
+		display: newDisplay(b.cfg.Stdout, b.cfg.Stderr), unprinted: make(map[int]*attempt), window: newWindow(b.cfg.Jobs),
 	}
-	// A gateway counts the wait for a worker as part of the timeout of a call.
-	r.window = newWindow(b.cfg.Jobs, b.cfg.Job.Timeout > 0 && b.cfg.JSON != "")
 	if b.cfg.Job.Detach {
-		r.window = newWindow(submitters, false)
+		r.window = newWindow(submitters)
 	}
 	return r
 }

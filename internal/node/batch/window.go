@@ -17,8 +17,7 @@ const MaxJobs = 10_000
 // waits, and then keeps a few more jobs under way than there are workers. These spare jobs wait in the cluster, where a
 // worker that becomes free finds one without a round trip to the client.
 type window struct {
-	most    int  // The user's limit, or zero.
-	noSpare bool // Jobs should not wait in the cluster.
+	most int // The user's limit, or zero.
 
 	limit      int
 	active     int  // The jobs under way.
@@ -28,26 +27,12 @@ type window struct {
 	isPaused   bool // No job starts before the next tick.
 }
 
-func newWindow(most int, noSpare bool) window {
-	w := window{most: most, noSpare: noSpare, limit: most}
-	if most == 0 {
-		w.limit = firstJobs
-	}
-	if most == 0 && noSpare {
-		w.limit = 1
-	}
-	return w
-}
+func newWindow(most int) window { return window{most: most, limit: cmp.Or(most, firstJobs)} }
 
 func (w *window) hasRoom() bool { return w.active < w.limit && !w.isPaused }
 
 // spare returns how many jobs should wait in the cluster.
-func (w *window) spare() int {
-	if w.noSpare {
-		return 0
-	}
-	return max(2, w.workers/4)
-}
+func (w *window) spare() int { return max(2, w.workers/4) }
 
 // waits records that a job has to wait behind ahead others, for one of that many workers.
 func (w *window) waits(workers, ahead int) {

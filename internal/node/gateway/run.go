@@ -268,7 +268,11 @@ func (g *Gateway) dispatch(to *reply, n *cluster.Node, j *job, in *runInput, arg
 	if in.mode.Queue {
 		return queueRun(n, j, in, in.spec(arg, wait))
 	}
-	streaming, stop := in.withTimeout(j.ctx, wait) // MaxWait does not limit a stream.
+	fromRequest, fromWorker := wait, time.Duration(0)
+	if in.From == "worker" {
+		fromRequest, fromWorker = 0, wait
+	}
+	streaming, stop := in.withTimeout(j.ctx, fromRequest) // MaxWait does not limit a stream.
 	defer stop()
 	ctx, stop := withTimeout(streaming, g.cfg.MaxWait)
 	defer stop()
@@ -281,6 +285,10 @@ func (g *Gateway) dispatch(to *reply, n *cluster.Node, j *job, in *runInput, arg
 	}
 	spec := in.spec(arg, wait)
 	problem, mayHaveRun := g.spread(ctx, n, j, to.waits, func(p *cluster.Portal) (err error) {
+		streaming, stopStream := in.withTimeout(streaming, fromWorker)
+		defer stopStream()
+		ctx, stop := in.withTimeout(ctx, fromWorker)
+		defer stop()
 		switch {
 		case in.program != nil:
 			a, err = tryProgram(p, in, spec, func(spec runs.Spec) (*answer, error) {
@@ -328,10 +336,13 @@ func (g *Gateway) runJSON(ctx, streaming context.Context, to *reply, p *cluster.
 
 // withTimeout returns the ctx for work that the client has given d, which may be zero.
 func (o *Options) withTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
-	if o.Kill && d > 0 {
+	switch {
+	case d == 0:
+		return ctx, func() {}
+	case o.Kill:
 		return context.WithTimeoutCause(ctx, d, cluster.Kill(context.DeadlineExceeded))
 	}
-	return withTimeout(ctx, d)
+	return context.WithTimeout(ctx, d)
 }
 
 // withTimeout is [context.WithTimeout], but sets no timeout if d is zero.

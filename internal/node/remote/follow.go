@@ -26,6 +26,9 @@ func Attach(ctx context.Context, c Cluster, id string, view runs.View, stdout, s
 	if err != nil {
 		return ExplainRun(err)
 	}
+	if run.State == journal.RunQueued {
+		fmt.Fprintln(stderr, "the run waits for a worker")
+	}
 	f := follower{cluster: c, run: run, view: view, out: bufio.NewWriter(stdout), errOut: stderr}
 	switch end, err := f.follow(ctx); {
 	case err != nil && ctx.Err() != nil:
@@ -34,7 +37,7 @@ func Attach(ctx context.Context, c Cluster, id string, view runs.View, stdout, s
 	case err != nil:
 		return err
 	case f.dropped > 0 && (end.Run.State == journal.RunOK || !end.Run.IsOver()):
-		return cli.Errorf(cli.Failed, "a node keeps only the latest output of a run: raise its limits.run_output, or ask for less with --tail", "run %s: %d frames of its output are missing", journal.Short(run.ID), f.dropped)
+		return cli.Errorf(cli.Failed, "nodes and the history keep only the latest output of a run: give nodes --run-log-dir or a higher limits.run_output, or ask for less with --tail", "run %s: %d frames of its output are missing", journal.Short(run.ID), f.dropped)
 	case end.Exit != nil:
 		return ExitStatus(stderr, run.Actor.Name, *end.Exit)
 	default:
@@ -125,7 +128,7 @@ func (f *follower) gap(from, to uint64) error {
 func outcome(end runs.End) error {
 	switch run, id := end.Run, journal.Short(end.Run.ID); {
 	case !run.Kept:
-		return cli.Errorf(cli.NotFound, "a node keeps output in its memory, for an hour at most", "run %s: %s; its output is no longer kept", id, run.Verdict())
+		return cli.Errorf(cli.NotFound, "a node keeps output for an hour at most, unless it has --run-log-dir; the history keeps a part of it, unless the pool has history: false", "run %s: %s; its output is no longer kept", id, run.Verdict())
 	case run.State == journal.RunOK || !run.IsOver():
 		return nil
 	case run.State == journal.RunDeadline:

@@ -168,7 +168,7 @@ func (c viaGateway) ask(ctx context.Context, e *execution) error {
 			<-canceled
 		}
 	}()
-	s, err := c.gw.Open(request, e.Actor, spec)
+	s, err := c.gw.Open(request, e.Actor, spec, e.InBatch && spec.Timeout > 0)
 	if err == nil {
 		defer s.Close()
 		ids <- s.ID

@@ -100,7 +100,10 @@ func (c viaGateway) cancelRun(ctx context.Context, run journal.Run, reason strin
 
 func (c viaGateway) CancelBatch(ctx context.Context, batch identity.UUID, reason string, kill bool) (int, error) {
 	answer, err := c.gw.CancelRun(ctx, batch.String(), gateway.Why{Reason: reason, Kill: kill})
-	return answer.Canceled, ExplainGateway(err)
+	if answer.Canceled == nil {
+		return 0, ExplainGateway(err)
+	}
+	return *answer.Canceled, nil
 }
 
 func (c viaGateway) Explain(ctx context.Context, id string) (*journal.Explanation, error) {

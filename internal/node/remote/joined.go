@@ -22,7 +22,6 @@ const MinLinkTimeout = 1500 * time.Millisecond
 type joined struct {
 	runs.Client
 	caller invoke.Caller
-	turns  turns // of the one batch that a command may run
 }
 
 // Joined returns the cluster that n has joined. Jobs run in the name of n.
@@ -88,20 +87,6 @@ func (c *joined) queue(ctx context.Context, e *execution) error {
 
 // run waits for a worker, and gives it the job.
 func (c *joined) run(ctx context.Context, e *execution) error {
-	// The place of a turn may be behind another job, and that wait would count for the timeout of a call.
-	sharesTurns := e.InBatch && (e.Program || e.Timeout == 0)
-	use := func(ctx context.Context, t turn) error {
-		err := c.runAt(ctx, e, t.actor)
-		if err == nil && sharesTurns {
-			c.turns.put(t)
-		}
-		return err
-	}
-	if t, ok := c.turns.take(); ok {
-		if err := use(ctx, t); !isRefusal(t.actor, err) {
-			return err
-		}
-	}
 	note := time.AfterFunc(noteAfter, func() {
 		for _, w := range c.Node.Waiting() {
 			e.noteWait(w)
@@ -113,28 +98,11 @@ func (c *joined) run(ctx context.Context, e *execution) error {
 	}
 	return c.spread(ctx, e.Actor, func(ctx context.Context, p *cluster.Portal) error {
 		note.Stop()
-		return use(ctx, turn{p, time.Now().Add(turnTime)})
+		e.begin()
+		e.Node = p.ID().Node.Name
+		watched := pool.WaitForCleanup(p).OnEnd(func(s cluster.State) { e.recordEnd(p, s) })
+		return e.try(ctx, func() error { return c.ask(ctx, e, watched) }, func(err error) bool { return watched.Refused(err, cluster.ErrNoEndpoint) })
 	})
-}
-
-// runAt gives the job to p.
-func (c *joined) runAt(ctx context.Context, e *execution, p *cluster.Portal) error {
-	e.begin()
-	e.Node = p.ID().Node.Name
-	watched := pool.WaitForCleanup(p).OnEnd(func(s cluster.State) { e.recordEnd(p, s) })
-	return e.try(ctx, func() error { return c.ask(ctx, e, watched) }, func(err error) bool { return watched.Refused(err, cluster.ErrNoEndpoint) })
-}
-
-// isRefusal reports whether err says that p has not taken the work, which another actor may then take.
-func isRefusal(p *cluster.Portal, err error) bool {
-	if err == nil {
-		return false
-	}
-	// A node reports a missing actor in its own name. The same error in the actor's name comes from the work.
-	if remote, ok := errors.AsType[*cluster.RemoteError](err); ok && p.Refused(err, cluster.ErrNotFound) {
-		return remote.Source.Name != p.ID().Name
-	}
-	return p.Refused(err, cluster.ErrNoEndpoint) || p.Refused(err, cluster.ErrBusy) || p.Refused(err, cluster.ErrDraining)
 }
 
 // spread calls [cluster.Node.Spread]. While the work waits for a worker, it is registered as a request of this node, so
@@ -176,7 +144,12 @@ func (c *joined) beginRequest(ctx context.Context, id identity.UUID, cancel cont
 
 // recordEnd records the id and the stack trace of a context with p that has ended, unless p has refused it.
 func (e *execution) recordEnd(p *cluster.Portal, s cluster.State) {
-	if s.Failure == nil || !isRefusal(p, s.Failure) && !p.Refused(s.Failure, cluster.ErrWrongKind) && !pool.Denied(p, s.Failure) {
+	for _, why := range []error{cluster.ErrNoEndpoint, cluster.ErrWrongKind, cluster.ErrBusy, cluster.ErrDraining} {
+		if p.Refused(s.Failure, why) {
+			return
+		}
+	}
+	if !pool.Denied(p, s.Failure) {
 		e.ID, e.Stack = s.Context, pool.StackOf(s)
 	}
 }

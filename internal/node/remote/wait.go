@@ -11,7 +11,6 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/cli"
-	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/sleep"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -21,6 +20,16 @@ const (
 	minPoll = 50 * time.Millisecond
 	maxPoll = time.Second
 )
+
+// FindBatch reports whether id is the whole id of a batch of runs. A failure counts as no: the caller then takes id for
+// that of a run, and learns of the failure that way.
+func FindBatch(ctx context.Context, c Cluster, id string) (batch identity.UUID, ok bool) {
+	if batch.UnmarshalText([]byte(id)) != nil || batch == (identity.UUID{}) {
+		return batch, false
+	}
+	list, _ := c.List(ctx, journal.RunQuery{Batch: batch, Limit: 1})
+	return batch, len(list.Runs) > 0
+}
 
 // BatchRuns returns all runs of a batch, the oldest first. It fails if some may be missing.
 func BatchRuns(ctx context.Context, c Cluster, batch identity.UUID) ([]journal.Run, error) {
@@ -42,11 +51,11 @@ func listAll(ctx context.Context, c Cluster, q journal.RunQuery) ([]journal.Run,
 // count as being attached. It polls, so it needs no connection that lasts, and outlives restarts of the whole cluster.
 // note gets a line for the user when the cluster stops answering.
 func Wait(ctx context.Context, c Cluster, id string, note func(line string)) ([]journal.Run, error) {
-	var batch identity.UUID
-	ended, err := endOfRun(ctx, c, id)
-	if errors.As(err, new(*runs.UnknownError)) && batch.UnmarshalText([]byte(id)) == nil {
-		ended, err = endOfBatch(ctx, c, batch)
+	check := func() ([]journal.Run, error) { return endOfRun(ctx, c, id) }
+	if batch, ok := FindBatch(ctx, c, id); ok {
+		check = func() ([]journal.Run, error) { return endOfBatch(ctx, c, batch) }
 	}
+	ended, err := check()
 	if err != nil {
 		return nil, ExplainRun(err)
 	}
@@ -55,12 +64,7 @@ func Wait(ctx context.Context, c Cluster, id string, note func(line string)) ([]
 		if err := sleep.For(ctx, pause); err != nil {
 			return nil, context.Cause(ctx)
 		}
-		if batch == (identity.UUID{}) {
-			ended, err = endOfRun(ctx, c, id)
-		} else {
-			ended, err = endOfBatch(ctx, c, batch)
-		}
-		switch {
+		switch ended, err = check(); {
 		case err == nil:
 			lost = time.Time{}
 		case ctx.Err() != nil:
@@ -81,6 +85,12 @@ func endOfRun(ctx context.Context, c Cluster, id string) ([]journal.Run, error) 
 	if err != nil || !run.IsOver() {
 		return nil, err
 	}
+	if run.State != journal.RunOK && run.Summary == "" { // A joined command gets the arguments only in lists.
+		list, _ := c.List(ctx, journal.RunQuery{ID: run.ID.String(), Limit: 1, Private: true})
+		if len(list.Runs) == 1 && list.Runs[0].ID == run.ID {
+			run.Summary = list.Runs[0].Summary
+		}
+	}
 	return []journal.Run{run}, nil
 }
 
@@ -95,7 +105,7 @@ func endOfBatch(ctx context.Context, c Cluster, batch identity.UUID) ([]journal.
 	case err != nil:
 		return nil, err
 	case len(all) == 0:
-		return nil, cli.Errorf(cli.NotFound, "list the runs with: node runs -o wide", "no run or batch has the id %v", batch)
+		return nil, cli.Errorf(cli.NotFound, "list the runs with: node runs -o wide", "the runs of batch %v are no longer known", batch)
 	case slices.ContainsFunc(all, func(r journal.Run) bool { return !r.IsOver() }):
 		return nil, nil
 	}

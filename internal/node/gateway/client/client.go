@@ -96,10 +96,10 @@ func (c *Client) CancelOwner(ctx context.Context, owner string, why gateway.Why)
 	return answer, err
 }
 
-// CanceledRuns is a run that was canceled. For a batch, it has only Batch, and the number of its canceled runs.
+// CanceledRuns is a run that was canceled, or the newest run of a batch.
 type CanceledRuns struct {
 	journal.Run
-	Canceled int
+	Canceled *int // How many runs of the batch were canceled; nil for a single run.
 }
 
 // CancelRun cancels the run or the batch with that id, and returns when its work has ended.

@@ -27,9 +27,14 @@ type Parent struct {
 // WorkFor makes all work that c starts belong to the trace of p. Unless the work is a run, it also ends with that job.
 func (c *Client) WorkFor(p Parent) { c.parent = p }
 
-// Open has an actor of that name do what spec says. The work is a run if spec.Unattended is not zero.
-func (c *Client) Open(ctx context.Context, actor string, spec runs.Spec) (*Stream, error) {
-	return c.stream(ctx, c.work(actor, spec))
+// Open has an actor of that name do what spec says. The work is a run if spec.Unattended is not zero. With fromWorker,
+// the wait for a worker does not count for spec.Timeout.
+func (c *Client) Open(ctx context.Context, actor string, spec runs.Spec, fromWorker bool) (*Stream, error) {
+	r := c.work(actor, spec)
+	if fromWorker {
+		r.header.Set("X-Tandem-Timeout-From", "worker")
+	}
+	return c.stream(ctx, r)
 }
 
 // Hold opens a context that does nothing until it is canceled, as by a cancel of all work of its owner.
