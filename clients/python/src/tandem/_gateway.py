@@ -139,6 +139,8 @@ class Exchange:
         return str(response.headers.get("X-Tandem-Context", "")) if response else ""
 
     async def read(self, hold: bool = False) -> bytes:
+        if self._is_closed:  # Another thread has left the job's block, and the connection may serve another request.
+            raise self.lost("the request was closed")
         try:
             return await self._connection.read(hold)
         except httpx.TransportError as error:
