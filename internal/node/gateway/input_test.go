@@ -170,7 +170,7 @@ func TestInput_incompleteBodyCancelsTheWork(t *testing.T) {
 		reason              string
 	}{
 		{"/v1/exec/sh?arg=cat&input=body", "1\r\na\r\n", sendsBytes, true, "client disconnected"},
-		{"/v1/exec/sh?arg=cat&input=body", "1\r\na\r\n", "X-Tandem-Max-Pause: 200ms", false, "the body did not arrive"},
+		{"/v1/exec/sh?arg=cat&input=body", "1\r\na\r\n", "X-Tandem-Max-Pause: 500ms", false, "the body did not arrive"},
 		{"/v1/actors/math/repeat?input=body&arg=0", "2\r\n{\n\r\n", sendsLines, false, "line 1"},
 	} {
 		c := w.dial(tt.path, tt.start, tt.header, chunked)

@@ -161,9 +161,15 @@ func (g *Gateway) send(w http.ResponseWriter, r *http.Request, in Messages, from
 	ctx, stop := withTimeout(r.Context(), wait)
 	defer stop()
 	var sent upload.Count
+	var own error
 	err = work(ctx, isPartial, func(ctx context.Context, sink upload.Sink) error {
-		return from.Within(ctx, func() error { return sent.Send(ctx, sink, all, in.End) })
+		own = from.Within(ctx, func() error { return sent.Send(ctx, sink, all, in.End) })
+		return own
 	})
+	// If the body is at fault, another gateway reports only that the upload was canceled.
+	if errors.As(own, new(*web.Problem)) && !upload.IsClosed(err) {
+		err = own
+	}
 	if err != nil {
 		p := *explain(err, identity.ActorID{})
 		if sent.Messages > 0 { // A client must not send the body again, even if the problem is a refusal.
