@@ -49,11 +49,14 @@ func TestBytes_thereAndBack(t *testing.T) {
 	}
 	self, _ := os.Executable()
 	pools := fmt.Sprintf("pools:\n  sh: {command: [sh, -c], protocol: lines, workers: 2}\n  go: {command: [%q], workers: 1}\n", self)
+	const cat = "/v1/exec/sh?input=body&arg=cat"
+	paths := []string{cat, "/v1/actors/go/copy?input=body"}
 	for language, w := range copyWorkers {
 		if program, err := exec.LookPath(w.program); err == nil {
 			helper, _, _ := run(t, nil, "node", "worker", "helper", language)
 			write(w.helper, helper)
 			write(w.file, w.text)
+			paths = append(paths, "/v1/actors/"+language+"/copy?input=body")
 			pools += fmt.Sprintf("  %s: {command: [%q, %s], dir: ., workers: 1}\n", language, program, w.file)
 		}
 	}
@@ -75,7 +78,9 @@ func TestBytes_thereAndBack(t *testing.T) {
 		nodes, urls = append(nodes, node), append(urls, node.prints(1, `"url":"(http://[^"]+)"`)[1])
 		testkit.Eventually(t, "a ready gateway", func() bool { return isReady(urls[len(urls)-1]) })
 	}
-	nodes[1].prints(strings.Count(pools, "command"), "actor registered")
+	for _, path := range paths {
+		testkit.Retry(t, func() error { return postFile(urls[0]+path, os.DevNull) })
+	}
 	before := []int{nodes[0].peak(), nodes[1].peak()}
 
 	// way checks what pass writes. It needs those programs.
@@ -108,7 +113,6 @@ func TestBytes_thereAndBack(t *testing.T) {
 	curl := func(args ...string) func(*testing.T, io.Writer) error {
 		return command("curl", append([]string{"-fsS", "-m", "600", "-X", "POST", "-T", file, "-H", "Accept: " + web.Bytes}, args...)...)
 	}
-	const cat = "/v1/exec/sh?input=body&arg=cat"
 	way("curl", curl(urls[0]+cat), "curl")
 	way("node exec", command(filepath.Join(bin, "node"), "exec", "sh", "-i", "--", "cat"))
 	way("two requests", func(t *testing.T, out io.Writer) error { return catByFrames(t, urls[0], urls[0], file, out) })

@@ -68,9 +68,9 @@ func TestStops_everyEntranceMomentAndWay(t *testing.T) {
 // A route or command that starts work has to be in the table of entrances.
 func TestStops_coverEveryEntrance(t *testing.T) {
 	known := []string{ // These start no work for a client.
-		"POST /v1/contexts/{id}/messages", "POST /v1/runs/{id}/messages",
+		"POST /v1/contexts", "POST /v1/contexts/{id}/messages", "POST /v1/runs/{id}/messages",
 		"node attach", "node cancel", "node completion", "node config", "node explain", "node help", "node local",
-		"node run", "node runs", "node top", "node version", "node worker",
+		"node run", "node runs", "node top", "node version", "node wait", "node worker",
 	}
 	for _, d := range entryPoints {
 		known = append(known, d.route)
