@@ -18,6 +18,7 @@ import (
 	tokens "github.com/tandem-actors/tandem/internal/keys"
 	"github.com/tandem-actors/tandem/internal/node/budget"
 	"github.com/tandem-actors/tandem/internal/node/invoke"
+	"github.com/tandem-actors/tandem/internal/node/keytable"
 	"github.com/tandem-actors/tandem/internal/node/mcpserver"
 	"github.com/tandem-actors/tandem/internal/node/mcptool"
 	"github.com/tandem-actors/tandem/internal/node/parent"
@@ -122,7 +123,7 @@ type Gateway struct {
 	spool   upload.Spool
 	jobs    jobs
 	readers jobs // requests that read or await runs
-	keys    keys
+	keys    keytable.Table[answer]
 	memory  budget.Memory // bytes for bodies
 	sends   budget.Quota  // requests that send messages
 	listens budget.Quota  // requests that wait for a change of the tools
@@ -141,7 +142,7 @@ func New(cfg Config) *Gateway {
 	g.jobs.isWork = true
 	g.spool.Max, g.spool.Log = maxSpool, g.cfg.Logger
 	g.draining, g.startDraining = context.WithCancel(context.Background())
-	g.keys.max, g.keys.maxBytes = g.cfg.MaxKeys, int(g.cfg.memoryShare(8, maxKeyBytes))
+	g.keys.Max, g.keys.MaxBytes = g.cfg.MaxKeys, int(g.cfg.memoryShare(8, maxKeyBytes))
 	g.memory.Max, g.memory.PerOwner, g.memory.MaxCost = g.cfg.MaxMemory, g.cfg.OwnerMemory, g.cfg.maxCost()
 	mux := http.NewServeMux()
 	g.register(web.NewAPI(mux, "Tandem gateway", g.cfg.Version,

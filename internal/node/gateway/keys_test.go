@@ -7,10 +7,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/node/keytable"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -113,35 +115,38 @@ func TestKeys_undeliveredRequestFreesTheKey(t *testing.T) {
 }
 
 func TestKeys_areBounded(t *testing.T) {
-	k := keys{max: 2, maxBytes: 4} // One of them runs on.
-	now := time.Now()
-	begin := func(text string, at time.Time) (*answer, error) { return k.begin(key{text: text}, [32]byte{}, at) }
-	for _, key := range []string{"runs", "done"} {
-		if a, err := begin(key, now); a != nil || err != nil {
-			t.Errorf("%s: %v, %v", key, a, err)
+	synctest.Test(t, func(t *testing.T) {
+		g := &Gateway{keys: keytable.Table[answer]{Max: 2, MaxBytes: 4}}
+		// try returns the code of the answer, or "ran" if the work has run. That calls meanwhile.
+		try := func(key, result string, meanwhile func()) (code string) {
+			a := g.once(httptest.NewRecorder(), keytable.Key{Text: key}, [32]byte{}, func() (*answer, bool) {
+				code = "ran"
+				meanwhile()
+				return &answer{body: []byte(result)}, true
+			})
+			if a.problem != nil {
+				return a.problem.Code
+			}
+			return code
 		}
-	}
-	if _, err := begin("more", now); err == nil || !strings.Contains(err.Error(), "2 requests") {
-		t.Errorf("one too many: %v", err)
-	}
-	k.end(key{text: "done"}, &answer{body: []byte("1")})
-	if a, err := begin("more", now); a != nil || err != nil || k.bytes != 0 {
-		t.Errorf("the oldest answer does not go: %v, %v, %d bytes", a, err, k.bytes)
-	}
-	k.end(key{text: "more"}, &answer{body: make([]byte, 5)})
-	if a, _ := begin("more", now); k.bytes != 0 || a == nil || a.problem.Code != "key-done" {
-		t.Errorf("after an answer that is too large, %d bytes are kept, and a repeat gets %v", k.bytes, a)
-	}
-	if _, err := begin("last", now); err != nil {
-		t.Error(err)
-	}
-	k.end(key{text: "last"}, &answer{body: []byte("1")})
-	if a, err := begin("last", now.Add(keyTTL-1)); a == nil || err != nil {
-		t.Errorf("within an hour: %v, %v", a, err)
-	}
-	if a, err := begin("last", now.Add(keyTTL)); a != nil || err != nil {
-		t.Errorf("after an hour: %v, %v", a, err)
-	}
+		expect := func(key, result, want string) {
+			t.Helper()
+			if got := try(key, result, func() {}); got != want {
+				t.Errorf("%s: %q, want %q", key, got, want)
+			}
+		}
+		try("runs", "", func() { // It keeps its place meanwhile.
+			try("done", "1", func() { expect("more", "", codeBusy) })
+			expect("more", "large", "ran") // The oldest answer goes.
+			expect("more", "large", "key-done")
+			expect("done", "1", "ran")
+			time.Sleep(keytable.TTL - 1)
+			expect("done", "1", "")
+			time.Sleep(1)
+			expect("done", "1", "ran")
+			expect("runs", "", "key-running")
+		})
+	})
 }
 
 // A key is free again only if nothing has run. An endpoint may fail with the errors that a refusal has.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/node/keytable"
 	"github.com/tandem-actors/tandem/internal/node/pool"
 	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/node/upload"
@@ -147,7 +148,7 @@ func (g *Gateway) work(to *reply, r *http.Request, n *cluster.Node, j *job, in *
 			return a
 		}
 	}
-	return g.once(to.w, key{web.Owner(j.ctx), in.Key}, request, dispatch)
+	return g.once(to.w, keytable.Key{Owner: web.Owner(j.ctx), Text: in.Key}, request, dispatch)
 }
 
 // readRequest reads the argument of a request into b, and prepares the input if that is its body. It returns the hash
@@ -223,43 +224,6 @@ func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput
 		}
 	}
 	return request, err
-}
-
-// once returns the stored answer for an Idempotency-Key. If there is none, it calls run and stores its answer, unless
-// it is certain that the work has not begun. request is the hash from readArgument. A stored answer is marked as such
-// in the headers of w.
-func (g *Gateway) once(w http.ResponseWriter, id key, request [sha256.Size]byte, run func() (a *answer, mayHaveRun bool)) *answer {
-	first, err := g.keys.begin(id, request, time.Now())
-	if err != nil {
-		return failure(err)
-	}
-	if first != nil {
-		w.Header().Set(headerReplayed, "true")
-		return first
-	}
-	// This answer is stored if run panics.
-	kept := failure(errors.New("the gateway has failed during the first request"))
-	defer func() { g.keys.end(id, kept) }()
-	a, mayHaveRun := run()
-	if kept = nil; mayHaveRun { // With nil, the key is free for another try.
-		kept = forRepeats(a)
-	}
-	return a
-}
-
-// forRepeats returns the answer to store for work that may have run. It removes any advice to retry, because a request
-// with the same key will not run again.
-func forRepeats(a *answer) *answer {
-	if a.problem == nil || a.problem.Code == codeFailed { // The work's own outcome is repeated as it is.
-		return a
-	}
-	p := *a.problem
-	if p.Code == codeGone { // The client that repeats the request has not disconnected, so 499 would be wrong.
-		p = *web.Problemf(http.StatusConflict, codeCanceled, "the work was canceled when the client of the first request disconnected")
-		p.Reason = errDisconnected.Error()
-	}
-	p.Hint, p.RetryAfter = "the work may have been done in part or in full, so it does not run again with this Idempotency-Key; to run it again, use a new key", 0
-	return &answer{problem: &p}
 }
 
 // dispatch finds an actor that accepts the work, and runs the endpoint in the way that the request asks for: as a run,

@@ -1,0 +1,138 @@
+// Package keytable stores the answers of one gateway to requests with an Idempotency-Key, so that a repeated request
+// runs nothing twice.
+package keytable
+
+import (
+	"container/list"
+	"crypto/sha256"
+	"errors"
+	"sync"
+	"time"
+)
+
+// TTL is how long an answer is kept.
+const TTL = time.Hour
+
+// Errors of [Table.Begin].
+var (
+	ErrReused  = errors.New("the key was used for another request")
+	ErrRunning = errors.New("the first request with the key is still running")
+	ErrFull    = errors.New("running requests fill the table")
+)
+
+// A Table holds answers of type A. When it is full, the owner with the largest share loses their oldest answer. So one
+// owner cannot make another's work run twice by filling the table. Entries of running requests are never evicted.
+type Table[A any] struct {
+	Max, MaxBytes int
+
+	mu    sync.Mutex // guards the fields below
+	all   map[Key]*list.Element
+	order list.List        // of *attempt, the oldest first
+	bytes int              // total size of the answers
+	kept  map[string]usage // by owner
+}
+
+// A Key is an Idempotency-Key. Each owner has keys of their own.
+type Key struct{ Owner, Text string }
+
+// A usage counts answers.
+type usage struct{ count, bytes int }
+
+// An attempt is a request with a key.
+type attempt[A any] struct {
+	key     Key
+	request [sha256.Size]byte // hash of the request
+	at      time.Time
+	answer  *A // nil while the request runs
+	size    int
+}
+
+// Begin returns the stored answer for id. If there is none, it returns nil; the caller then runs the request and calls
+// End.
+func (k *Table[A]) Begin(id Key, request [sha256.Size]byte, now time.Time) (*A, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.expire(now)
+	if e, ok := k.all[id]; ok {
+		a := e.Value.(*attempt[A])
+		switch {
+		case a.request != request:
+			return nil, ErrReused
+		case a.answer == nil:
+			return nil, ErrRunning
+		}
+		return a.answer, nil
+	}
+	if len(k.all) >= k.Max && !k.evict(func(u usage) int { return u.count }) {
+		return nil, ErrFull
+	}
+	if k.all == nil {
+		k.all, k.kept = make(map[Key]*list.Element), make(map[string]usage)
+	}
+	k.all[id] = k.order.PushBack(&attempt[A]{key: id, request: request, at: now})
+	return nil, nil
+}
+
+// End stores the answer to a request for which Begin returned nil. Its size is at most MaxBytes. If answer is nil, the
+// key can be used again.
+func (k *Table[A]) End(id Key, answer *A, size int) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	e := k.all[id]
+	if answer == nil {
+		k.forget(e)
+		return
+	}
+	a := e.Value.(*attempt[A])
+	a.answer, a.size = answer, size
+	k.add(id.Owner, 1, size)
+	for k.bytes > k.MaxBytes {
+		k.evict(func(u usage) int { return u.bytes })
+	}
+}
+
+// expire drops the answers that are too old at now.
+func (k *Table[A]) expire(now time.Time) {
+	for e := k.order.Front(); e != nil && now.Sub(e.Value.(*attempt[A]).at) >= TTL; {
+		next := e.Next()
+		if e.Value.(*attempt[A]).answer != nil { // A request that still runs keeps its key.
+			k.forget(e)
+		}
+		e = next
+	}
+}
+
+// evict drops the oldest answer of the owner with the highest weight. It reports false if there is no answer. weight
+// picks what is scarce: the number of answers or their bytes. k.mu must be held.
+func (k *Table[A]) evict(weight func(usage) int) bool {
+	most := 0
+	for _, u := range k.kept {
+		most = max(most, weight(u))
+	}
+	for e := k.order.Front(); e != nil; e = e.Next() {
+		if a := e.Value.(*attempt[A]); a.answer != nil && weight(k.kept[a.key.Owner]) == most {
+			k.forget(e)
+			return true
+		}
+	}
+	return false
+}
+
+// forget removes the attempt in e, so that its key can be used again. Only an attempt with an answer counts in its
+// owner's usage. k.mu must be held.
+func (k *Table[A]) forget(e *list.Element) {
+	a := k.order.Remove(e).(*attempt[A])
+	delete(k.all, a.key)
+	if a.answer != nil {
+		k.add(a.key.Owner, -1, -a.size)
+	}
+}
+
+// add adds count answers and their bytes to the usage of owner. Both are negative for a removal. k.mu must be held.
+func (k *Table[A]) add(owner string, count, bytes int) {
+	u := k.kept[owner]
+	k.kept[owner] = usage{u.count + count, u.bytes + bytes}
+	if k.bytes += bytes; k.kept[owner].count == 0 {
+		delete(k.kept, owner)
+	}
+}
