@@ -38,9 +38,15 @@ func BatchRuns(ctx context.Context, c Cluster, batch identity.UUID) ([]journal.R
 	return list, err
 }
 
+// doubtTime is how long listAll asks again while runs may be missing, as they may just after a registrar has started.
+const doubtTime = 5 * time.Second
+
 // listAll returns the runs that q selects, or an error that satisfies isCutOff if some may be missing.
 func listAll(ctx context.Context, c Cluster, q journal.RunQuery) ([]journal.Run, error) {
 	list, err := c.List(ctx, q)
+	for begun := time.Now(); err == nil && list.Doubt != "" && time.Since(begun) < doubtTime && sleep.For(ctx, 4*minPoll) == nil; {
+		list, err = c.List(ctx, q)
+	}
 	if err == nil && list.Doubt != "" {
 		err = marked{errors.New("runs may be missing: " + list.Doubt), cluster.ErrUnreachable}
 	}
