@@ -136,6 +136,18 @@ func (n *Node) KeepRuns(k RunKeeper) {
 // maxOutput is how many bytes of a run's output a registrar gets.
 const maxOutput = 32 << 10
 
+// runsFor returns the runs of k that may answer q. A keeper with many runs can look them up by id.
+func runsFor(k RunKeeper, q *question) []Run {
+	ids := q.IDs
+	if whole := new(identity.UUID); len(ids) == 0 && whole.UnmarshalText([]byte(q.Runs.ID)) == nil {
+		ids = []identity.UUID{*whole}
+	}
+	if index, ok := k.(interface{ RunsWith([]identity.UUID) []Run }); ok && len(ids) > 0 {
+		return index.RunsWith(ids)
+	}
+	return slices.DeleteFunc(k.Runs(), func(r Run) bool { return len(ids) > 0 && !slices.Contains(ids, r.ID) })
+}
+
 // answerRuns fills b with the runs, or the output of one run, that q asks for.
 func (n *Node) answerRuns(q *question, b *batch) {
 	n.mu.Lock()
@@ -147,11 +159,7 @@ func (n *Node) answerRuns(q *question, b *batch) {
 	case q.Runs == nil:
 		b.Output = k.Output(q.Output, min(maxOutput, n.bus.MaxPayload()/2))
 	default:
-		all := k.Runs()
-		if len(q.IDs) > 0 {
-			all = slices.DeleteFunc(all, func(r Run) bool { return !slices.Contains(q.IDs, r.ID) })
-		}
-		b.Runs = new(q.Runs.Page(all))
+		b.Runs = new(q.Runs.Page(runsFor(k, q)))
 		for i := range b.Runs.Runs {
 			b.Runs.Runs[i].Reason = clip(b.Runs.Runs[i].Reason)
 		}

@@ -37,7 +37,8 @@ func (s *runSettings) addRunFlags(cmd *cobra.Command) {
 	cmd.Flags().TextVar(&s.logSize, "run-log-size", pool.Bytes(runlog.DefaultSize), "`size` of all logs in --run-log-dir; the oldest are removed")
 }
 
-// openLogs opens the directory for the logs of runs, if there is one. The caller calls release when the node has closed.
+// openLogs opens the directory for the logs of runs, if there is one. The caller calls release when the node has
+// closed.
 func (s *runSettings) openLogs(log *slog.Logger) (release func(), err error) {
 	if release = func() {}; s.logDir == "" {
 		return release, nil

@@ -95,8 +95,9 @@ func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journa
 // readerGrace is how long a gateway that drains still serves readers of runs on other nodes.
 const readerGrace = 30 * time.Second
 
-// dismissOnDrain ends the reader j a while after the gateway has begun to drain, unless run works on this node. Otherwise
-// the reader would hold up the drain, although any gateway can serve it. The caller calls stop when j has ended.
+// dismissOnDrain ends the reader j a while after the gateway has begun to drain, unless run works on this node.
+// Otherwise the reader would hold up the drain, although any gateway can serve it. The caller calls stop when j has
+// ended.
 func (g *Gateway) dismissOnDrain(n *cluster.Node, j *job, run journal.Run) (stop func() bool) {
 	return context.AfterFunc(g.draining, func() {
 		if (run.Node != n.ID().Node || run.State == journal.RunQueued) && sleep.For(j.ctx, readerGrace) == nil {

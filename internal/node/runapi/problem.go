@@ -20,8 +20,8 @@ const (
 
 const codeLinkLost = "link-lost"
 
-// Explain returns the problem for an error with which a [runs.Client] has failed to find or use a run. It returns nil for
-// errors that other work can have, too.
+// Explain returns the problem for an error with which a [runs.Client] has failed to find or use a run. It returns nil
+// for errors that other work can have, too.
 func Explain(err error) *web.Problem {
 	switch {
 	case errors.As(err, new(*journal.AmbiguousError)):

@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,8 +44,8 @@ type Client struct {
 // from [cluster.Node.As], whose uuid becomes the id of the run. So within [cluster.Node.Spread],
 // the run gets the worker that a pool holds for it. Refusals of the manager count as those of p.
 //
-// If the run has started, Start returns it even if ctx is done by then. If another run has the [Spec.Key], Start returns
-// that one.
+// If the run has started, Start returns it even if ctx is done by then. If another run has the [Spec.Key], Start
+// returns that one.
 func (c Client) Start(ctx context.Context, p *cluster.Portal, spec Spec) (journal.Run, error) {
 	return c.once(ctx, &spec, func() (run journal.Run, mayHaveBegun bool, err error) {
 		run, err = c.start(ctx, p, spec)
@@ -59,17 +60,19 @@ func (c Client) start(ctx context.Context, p *cluster.Portal, spec Spec) (journa
 	if !errors.Is(err, ErrNoManager) {
 		return run, err
 	}
-	// The actor's node has no manager, so try the nodes that have one, in random order.
+	// The actor's node has no manager, so try the nodes that have one, in random order. This node comes last, and also
+	// serves if no registrar answers.
 	keepers, failure := c.keepers(ctx)
-	if failure != nil {
-		return run, failure
-	}
-	for _, i := range rand.Perm(len(keepers)) {
-		if run, err = c.startOn(ctx, keepers[i], p, spec); !errors.As(err, new(*refusalError)) {
-			break
+	rand.Shuffle(len(keepers), func(i, j int) { keepers[i], keepers[j] = keepers[j], keepers[i] })
+	for _, node := range append(keepers, c.Node.ID().Node) {
+		switch run, err = c.startOn(ctx, node, p, spec); {
+		case errors.As(err, new(*refusalError)):
+			failure = err
+		case !errors.Is(err, ErrNoManager):
+			return run, err
 		}
 	}
-	return run, err
+	return run, cmp.Or(failure, ErrNoManager)
 }
 
 // A refusalError reports that nothing was done. It has its own text, and wraps a standard error.
@@ -205,7 +208,7 @@ func (c Client) relocate(ctx context.Context, run *journal.Run, err error) bool 
 			*run = now
 			return true
 		}
-		if err != nil || run.State != journal.RunQueued || time.Now().After(deadline) || sleep.For(ctx, findPause) != nil {
+		if err != nil || run.State == journal.RunRunning || time.Now().After(deadline) || sleep.For(ctx, findPause) != nil {
 			return false
 		}
 	}

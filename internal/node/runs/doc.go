@@ -18,11 +18,11 @@
 // # Inside
 //
 // manager.go starts and ends runs, work.go calls the actor, and attach.go serves readers. Each running run has one
-// goroutine, for which [Manager.Wait] waits. output.go decides which output stays in memory, and cursor.go what a reader
-// gets; neither does I/O. log.go writes output to package runlog, and record.go reports to the registrars.
+// goroutine, for which [Manager.Wait] waits. output.go decides which output stays in memory, and cursor.go what a
+// reader gets; neither does I/O. log.go writes output to package runlog, and record.go reports to the registrars.
 //
-// Package runqueue decides what happens to queued runs, and queue.go carries that out. attempt.go starts such a run, and
-// drain.go moves them. ticket.go finds out who has a run if an answer is lost.
+// Package runqueue decides what happens to queued runs, and queue.go carries that out. attempt.go starts such a run,
+// and drain.go moves them. ticket.go finds out who has a run if an answer is lost.
 //
 // [Client] is in client.go, submit.go, reader.go, replay.go, key.go and batch.go.
 package runs

@@ -27,8 +27,8 @@ const (
 	drainPoll       = 20 * time.Millisecond // How often a drain checks whether it is done.
 )
 
-// Drain is [cluster.Node.Drain] for a node with runs. It also moves the queued runs to other nodes, and waits for such a
-// node if there is none. Finally it gives clients a minute to read results and output that the history lacks. It may
+// Drain is [cluster.Node.Drain] for a node with runs. It also moves the queued runs to other nodes, and waits for such
+// a node if there is none. Finally it gives clients a minute to read results and output that the history lacks. It may
 // be called several times.
 func (m *Manager) Drain(ctx context.Context) error {
 	m.mu.Lock()

@@ -13,8 +13,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// Errors about the key of a [Spec]. Besides these, a start with a key may fail with [journal.ErrNoMajority]. After any of
-// them, the request has started nothing.
+// Errors about the key of a [Spec]. Besides these, a start with a key may fail with [journal.ErrNoMajority]. After any
+// of them, the request has started nothing.
 var (
 	ErrKeyReused  = errors.New("the key was used for another request")
 	ErrKeyBusy    = errors.New("the first request with this key is just starting its run")
@@ -32,8 +32,8 @@ func (s *Spec) SetKey(owner, key string, request journal.Hash) {
 	s.Key, s.Request = sha256.Sum256(fmt.Appendf(nil, "%q %q", owner, key)), request
 }
 
-// Repeated returns the run that has the key of spec, if one registrar knows it. A caller asks before it waits for a worker.
-// ok may be false although there is such a run, which Start and Queue then find.
+// Repeated returns the run that has the key of spec, if one registrar knows it. A caller asks before it waits for a
+// worker. ok may be false although there is such a run, which Start and Queue then find.
 func (c Client) Repeated(ctx context.Context, spec Spec) (run journal.Run, ok bool, err error) {
 	holder, _ := c.Node.Journal().FindKey(ctx, spec.Key)
 	if holder == nil {

@@ -42,11 +42,7 @@ func (m *Manager) closeLog(r *run, end End, result []byte) {
 	}
 	end.Run.Attached = 0
 	data, _ := json.Marshal(loggedEnd{end.Run, r.written, result, detailsOf(&end)}) // All of its types can be encoded.
-	if r.log.Close(data) {                                                          // The log serves readers again when the node is back.
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		r.isSafe = true
-	}
+	r.log.Close(data)
 }
 
 // hasLog reports whether this node has the log of a run.
@@ -63,8 +59,9 @@ func (m *Manager) readEnd(id identity.UUID) (end loggedEnd, ok bool) {
 	return end, true
 }
 
-// fromLog returns a run that only the log still knows, for one reader, or nil. If the log has no end, the node was killed
-// or its disk was full. The run then counts as lost, and has no owner; the reader takes the registrars' word instead.
+// fromLog returns a run that only the log still knows, for one reader, or nil. If the log has no end, the node was
+// killed or its disk was full. The run then counts as lost, and has no owner; the reader takes the registrars' word
+// instead.
 func (m *Manager) fromLog(id identity.UUID) *run {
 	segments, ok := m.logs.Segments(id)
 	if !ok {

@@ -73,7 +73,7 @@ type run struct {
 	End                      // Its Run has no state until the work has begun. Its Result is in output.
 	output     *output
 	hadResult  bool          // The work returned a result, which the store may have dropped since.
-	isSafe     bool          // The history or the log has all of its result and output, or a reader has got them.
+	isSafe     bool          // The history has all of its result and output, or a reader has got them.
 	changed    chan struct{} // Closed at the next frame, or at the end; nil if no reader waits.
 	timer      *time.Timer   // Cancels the run while it has no reader; forgets it after its end.
 }
@@ -314,7 +314,8 @@ func (m *Manager) forget(r *run) {
 	m.store.remove(r.output)
 }
 
-// find returns the run with that id. A start counts only when the work has begun, because the actor may still refuse it.
+// find returns the run with that id. A start counts only when the work has begun, because the actor may still refuse
+// it.
 func (m *Manager) find(id identity.UUID) (*run, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -334,7 +335,8 @@ func (m *Manager) state(r *run) journal.Run {
 	return r.Run
 }
 
-// cancel cancels a run, and returns when its work has ended. If the run has left the queue, the result says where it is.
+// cancel cancels a run, and returns when its work has ended. If the run has left the queue, the result says where it
+// is.
 func (m *Manager) cancel(ctx context.Context, c cancellation) (journal.Run, error) {
 	r, err := m.find(c.ID)
 	if err != nil {
@@ -384,6 +386,20 @@ func (m *Manager) Runs() []journal.Run {
 		}
 	}
 	return all
+}
+
+// RunsWith returns those of Runs that have one of the ids, without copying the others.
+func (m *Manager) RunsWith(ids []identity.UUID) (found []journal.Run) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, id := range ids {
+		if r := m.all[id]; r != nil && r.Run.State != "" {
+			found = append(found, r.Run)
+		} else if r := m.queue.runs[id]; r != nil && r.waiting != nil {
+			found = append(found, r.Run)
+		}
+	}
+	return found
 }
 
 // Stop cancels all runs in the name of the node, with why as the cause, and refuses new ones. It waits briefly for

@@ -149,7 +149,8 @@ type past struct {
 type transfer struct {
 	Ticket identity.UUID
 	Runs   []movingRun `cbor:",omitempty"`
-	// Flush delays the answer until registrars know where the runs are. They would count as lost if the sender left before.
+	// Flush delays the answer until registrars know where the runs are. They would count as lost if the sender left
+	// before.
 	Flush bool `cbor:",omitempty"`
 }
 

@@ -125,8 +125,8 @@ func (m *Manager) checkRoom(leaving bool, runs ...movingRun) error {
 	return nil
 }
 
-// newQueued returns a run for enqueue. ctx has its trace. The run is a request of the node, so that a cancel by id or by
-// owner finds it.
+// newQueued returns a run for enqueue. ctx has its trace. The run is a request of the node, so that a cancel by id or
+// by owner finds it.
 func (m *Manager) newQueued(ctx context.Context, from *movingRun) (*run, error) {
 	ctx, endRequest, err := m.node.BeginRequest(ctx, from.By, from.ID)
 	if err != nil {

@@ -189,6 +189,7 @@ func TestQueue_startsRunsInOrderOnAnyNode(t *testing.T) {
 }
 
 func TestQueue_movesWhenItsNodeDrains(t *testing.T) {
+	testkit.SkipIfShort(t)
 	inFarm(t, Limits{}, func(f *farm) {
 		a := f.add("a")
 		all := f.submitAll(2*transferRuns + 1)
@@ -258,6 +259,7 @@ func TestQueue_cancelWinsOverMoveAndStart(t *testing.T) {
 
 // The answers of b are lost for longer than a link lasts, at each stage of a move or a start.
 func TestQueue_runsEachOnceIfAnswersAreLost(t *testing.T) {
+	testkit.SkipIfShort(t)
 	for step := range 16 {
 		inFarm(t, Limits{}, func(f *farm) {
 			a := f.add("a")

@@ -21,8 +21,8 @@ type Reader struct {
 	Pause    time.Duration               // The interval for Idle.
 }
 
-// Attach gives the output of run to r, and returns how the run has ended. It follows a queued run to the node where that
-// starts. If the node of the run is gone, the output comes from its log or from the history. When ctx is done, the
+// Attach gives the output of run to r, and returns how the run has ended. It follows a queued run to the node where
+// that starts. If the node of the run is gone, the output comes from its log or from the history. When ctx is done, the
 // reader leaves, and the run goes on. An error is never that of the work: after a [*cluster.LinkLost], too, the run may
 // go on, and the reader may attach again.
 func (c Client) Attach(ctx context.Context, run journal.Run, v View, r Reader) (End, error) {
@@ -161,9 +161,10 @@ func (c Client) Await(ctx context.Context, run journal.Run, timeout time.Duratio
 // errBegun ends the wait of [Client.Begun].
 var errBegun = errors.New("the run has begun")
 
-// Begun waits while run is queued, and returns it when it has begun or is over. Waiting does not count as being attached.
+// Begun waits while run is queued, and returns it when it has begun or is over. Waiting does not count as being
+// attached.
 func (c Client) Begun(ctx context.Context, run journal.Run) (journal.Run, error) {
-	for run.State == journal.RunQueued {
+	for run.State == journal.RunQueued || run.State == journal.RunUnknown {
 		last, err := c.attachAt(ctx, run.Node, attachment{run.ID, View{OnlyEnd: true}}, Reader{Attached: func(now journal.Run) error {
 			if run = now; now.State != journal.RunQueued {
 				return errBegun

@@ -32,8 +32,8 @@ func (c Client) Record(ctx context.Context, run journal.Run) (journal.RunRecord,
 	return record, &refusalError{err.Error(), cluster.ErrUnreachable}
 }
 
-// replay is Attach for a run that its manager no longer has in memory. In the result, Run.Kept is false if the result of
-// the run, or all of its output, is gone.
+// replay is Attach for a run that its manager no longer has in memory. In the result, Run.Kept is false if the result
+// of the run, or all of its output, is gone.
 func (c Client) replay(ctx context.Context, run journal.Run, v View, r Reader) (End, error) {
 	record, err := c.Record(ctx, run)
 	if err != nil {
@@ -116,7 +116,8 @@ func (c Client) findLog(ctx context.Context, run journal.Run) (node identity.Nod
 	return node, ok
 }
 
-// readLog attaches r to the log of run on node. Registrars know better than a log without an end what has become of run.
+// readLog attaches r to the log of run on node. Registrars know better than a log without an end what has become of
+// run.
 func (c Client) readLog(ctx context.Context, node identity.NodeID, run journal.Run, v View, r Reader) (End, error) {
 	run.Kept = true
 	attached := r.Attached

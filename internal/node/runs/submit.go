@@ -18,7 +18,8 @@ import (
 var ErrNoQueue = fmt.Errorf("%w that waits: that needs a node of this release", ErrNoManager)
 
 // Queue adds a run that waits for a worker of any actor with that name, and returns it at once. ctx comes from
-// [cluster.Node.As], whose uuid becomes the id of the run. The queued runs of one owner start in the order of their ids.
+// [cluster.Node.As], whose uuid becomes the id of the run. The queued runs of one owner start in the order of their
+// ids.
 //
 // After a [*QueueDoubtError], the run may exist. After any other error it does not. The error matches
 // [cluster.ErrNotFound] or [cluster.ErrNoEndpoint] if no actor can do the work. If another run has the
@@ -92,8 +93,8 @@ func (c Client) queue(ctx context.Context, name string, spec Spec) (run journal.
 	return run, cmp.Or(refusal, ErrNoQueue)
 }
 
-// oldestActors returns the ids of actors, those on the oldest nodes first. All clients thus choose the same node for the
-// queued runs of a name, also after another node has joined, and that keeps the runs in order.
+// oldestActors returns the ids of actors, those on the oldest nodes first. All clients thus choose the same node for
+// the queued runs of a name, also after another node has joined, and that keeps the runs in order.
 func oldestActors(actors []*cluster.Portal) (ids []identity.ActorID) {
 	for _, p := range actors {
 		ids = append(ids, p.ID())

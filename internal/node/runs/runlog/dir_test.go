@@ -75,9 +75,9 @@ func TestWriter_goesOnAfterFailure(t *testing.T) {
 		_ = os.Mkdir(path, 0o700)
 		time.Sleep(retryPause)
 		w.Write(2, []byte("kept"))
-		isWhole := w.Close(nil)
-		if kept, _ := d.Segments(id); isWhole || !slices.Equal(kept, []uint64{2}) || string(d.Read(id, 2)) != "kept" || strings.Count(warnings.String(), "\n") != 1 {
-			t.Errorf("whole: %t; segments: %v; warnings: %s", isWhole, kept, warnings)
+		w.Close(nil)
+		if kept, _ := d.Segments(id); !slices.Equal(kept, []uint64{2}) || string(d.Read(id, 2)) != "kept" || strings.Count(warnings.String(), "\n") != 1 {
+			t.Errorf("segments: %v; warnings: %s", kept, warnings)
 		}
 	})
 }

@@ -12,13 +12,12 @@ import (
 // A Writer writes the log of one run. It never fails: output that cannot be written is missing from the log, and the
 // Dir logs a warning. A nil Writer does nothing. It is not safe for concurrent use.
 type Writer struct {
-	dir     *Dir
-	log     *runLog
-	file    *os.File // The last segment, or nil if the next frame begins a new one.
-	first   uint64   // Of that segment.
-	size    int      // Of that segment.
-	retry   time.Time
-	isWhole bool
+	dir   *Dir
+	log   *runLog
+	file  *os.File  // The last segment, or nil if the next frame begins a new one.
+	first uint64    // Of that segment.
+	size  int       // Of that segment.
+	retry time.Time // Until then, no new file is tried.
 }
 
 // Create returns the Writer for a run that has begun. The caller closes it. A nil Dir returns nil.
@@ -30,7 +29,7 @@ func (d *Dir) Create(id identity.UUID) *Writer {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.logs[id], d.open = l, append(d.open, l)
-	return &Writer{dir: d, log: l, isWhole: true}
+	return &Writer{dir: d, log: l}
 }
 
 // Write appends the frame with the number seq. It does not buffer, so the log also holds the last words of a run whose
@@ -67,15 +66,15 @@ func (w *Writer) endFile(err error) {
 		err, w.file = errors.Join(err, w.file.Close()), nil
 	}
 	if err != nil {
-		w.retry, w.isWhole = time.Now().Add(retryPause), false
+		w.retry = time.Now().Add(retryPause)
 		w.dir.warn(err)
 	}
 }
 
-// Close writes how the run has ended. It reports whether all writes have succeeded.
-func (w *Writer) Close(end []byte) (isWhole bool) {
+// Close writes how the run has ended.
+func (w *Writer) Close(end []byte) {
 	if w == nil {
-		return false
+		return
 	}
 	w.endFile(nil)
 	w.endFile(w.write(0, end))
@@ -87,5 +86,4 @@ func (w *Writer) Close(end []byte) (isWhole bool) {
 			w.dir.closed = append(w.dir.closed, w.log)
 		}
 	})
-	return w.isWhole
 }

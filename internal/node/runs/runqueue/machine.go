@@ -143,8 +143,8 @@ func (m *Machine) Returned(id identity.UUID) (orders []Order) {
 	return m.advance(l, orders)
 }
 
-// Left is called when an attempt or a move has ended, and the run must not be tried again: another manager has it or may
-// have it, or it has failed. If canceled is true, the caller passes the cancel on to that manager.
+// Left is called when an attempt or a move has ended, and the run must not be tried again: another manager has it or
+// may have it, or it has failed. If canceled is true, the caller passes the cancel on to that manager.
 func (m *Machine) Left(id identity.UUID) (canceled bool, orders []Order) {
 	e := m.entries[id]
 	if e == nil || e.state == waiting {
