@@ -11,6 +11,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -29,11 +30,13 @@ const (
 // A historyJob is what one client has asked for, and all that it was told.
 type historyJob struct {
 	id    string
-	kind  string // stream, call or run
+	kind  string // stream, call, run or queued
 	stop  string // how the client stops it: cancel, leave or nothing
 	after time.Duration
 	mode  string // plain, stubborn (ignores signals), daemon (starts one) or fails
 	lines int
+
+	hasSharedKey bool // It is a run with an Idempotency-Key, which holds at all gateways.
 
 	mu        sync.Mutex // guards all below
 	events    []string   // in words, with their times
@@ -43,6 +46,7 @@ type historyJob struct {
 	states    []string    // of its run, in the order in which they were told
 	denials   []time.Time // when a gateway answered 404 for it while it had processes
 	anomalies []string
+	failures  []string // requests that got no answer, or not the one that a healthy cluster gives
 }
 
 // A historyAttempt is one request to start a job.
@@ -138,14 +142,16 @@ func (h *history) anyGateway() *historyMachine { return h.withRoles("g")[rand.In
 // runJob plans a job and does what its client would do.
 func (h *history) runJob(id string, random *rand.Rand) {
 	j := &historyJob{
-		id: id, kind: oneOf(random, "stream", "stream", "call", "run", "run"), stop: oneOf(random, "", "", "", "cancel", "cancel", "leave"),
+		id: id, kind: oneOf(random, "stream", "stream", "call", "run", "run", "queued"), stop: oneOf(random, "", "", "", "cancel", "cancel", "leave"),
 		after: time.Duration(random.Int64N(int64(1500 * time.Millisecond))),
 		mode:  oneOf(random, "plain", "plain", "stubborn", "daemon", "fails"), lines: oneOf(random, 2, 5, 10, 20, 40, 60),
 	}
-	gateway, isBalanced := oneOf(random, h.withRoles("g")...), random.IntN(3) == 0
+	gateway := oneOf(random, h.withRoles("g")...)
 	switch {
 	case j.kind == "call":
 		j.stop, j.mode = "", "plain"
+	case j.kind == "queued" && j.stop == "leave":
+		j.stop = ""
 	case j.stop == "leave":
 		j.lines = 6000 // If it is not canceled, it is still there at the end.
 	}
@@ -160,7 +166,7 @@ func (h *history) runJob(id string, random *rand.Rand) {
 	case j.kind == "stream" || j.stop == "leave":
 		h.stream(j, gateway)
 	default:
-		h.detach(j, gateway, isBalanced)
+		h.detach(j, gateway)
 	}
 	if j.outcome == "" {
 		<-time.After(retryPause)
@@ -169,6 +175,22 @@ func (h *history) runJob(id string, random *rand.Rand) {
 
 func (j *historyJob) body() string {
 	return fmt.Sprintf(`{"args": [%q, "%d", %q]}`, j.id, j.lines, j.mode)
+}
+
+func (j *historyJob) isRun() bool { return j.kind == "run" || j.kind == "queued" }
+
+// startsOnce reports whether the requests so far cannot have started the job twice.
+func (j *historyJob) startsOnce() bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.hasSharedKey || len(j.attempts) == 1
+}
+
+// noteFailure records a reply that is neither a success nor a problem with one of the expected codes. j.mu is held.
+func (j *historyJob) noteFailure(request string, reply historyReply, expected ...string) {
+	if reply.status/100 != 2 && !slices.Contains(expected, reply.code) {
+		j.failures = append(j.failures, fmt.Sprintf("a request to %s has failed: %v", request, reply))
+	}
 }
 
 // attempt sends one request to start a job, and records it.
@@ -180,6 +202,7 @@ func (h *history) attempt(j *historyJob, gateway *historyMachine, send func() hi
 		name += fmt.Sprint(" or ", after)
 	}
 	h.update(j, fmt.Sprintf("start at %s: %v", name, reply), func() {
+		j.noteFailure("start", reply)
 		if !errors.Is(reply.err, syscall.ECONNREFUSED) {
 			j.attempts = append(j.attempts, historyAttempt{name, reply})
 		}
@@ -236,10 +259,13 @@ func (h *history) stream(j *historyJob, gateway *historyMachine) {
 	})
 }
 
-// detach starts a run, and reads it through any gateways until it has ended.
-func (h *history) detach(j *historyJob, gateway *historyMachine, isBalanced bool) {
-	reply := h.startWithKey(j, gateway, isBalanced, jobPath, "Prefer", "respond-async")
-	var r historyRun
+// detach starts a run with a key, repeats that at another gateway as if the answer were lost, and reads the run through
+// any gateways until it has ended.
+func (h *history) detach(j *historyJob, gateway *historyMachine) {
+	j.hasSharedKey = true
+	headers := []string{"Prefer", "respond-async", "X-Tandem-Queue", fmt.Sprint(j.kind == "queued")}
+	reply := h.startWithKey(j, gateway, true, jobPath, headers...)
+	var r, again historyRun
 	if reply.status != http.StatusAccepted || json.Unmarshal(reply.body, &r) != nil {
 		return
 	}
@@ -253,11 +279,20 @@ func (h *history) detach(j *historyJob, gateway *historyMachine, isBalanced bool
 			}
 		})
 	}
+	if reply = h.startWithKey(j, h.anyGateway(), true, jobPath, headers...); reply.status == http.StatusAccepted {
+		if json.Unmarshal(reply.body, &again) != nil || again.ID != r.ID {
+			h.anomaly(j, "one key has two runs")
+		}
+	}
 	for failures := 0; failures < requestTries; <-time.After(retryPause) {
 		ctx, leave := context.WithTimeout(h.Context(), retryPause+rand.N(requestTimeout))
 		via, before := h.anyGateway(), j.received
 		frames, reply := h.send(ctx, via, http.MethodGet, fmt.Sprintf("/v1/runs/%s/events?after=%d", r.ID, before), "")
-		h.update(j, fmt.Sprintf("attach at %s: %v", via.name, reply), nil)
+		h.update(j, fmt.Sprintf("attach at %s: %v", via.name, reply), func() {
+			if ctx.Err() == nil { // Otherwise the client has left as planned.
+				j.noteFailure("attach", reply)
+			}
+		})
 		if frames != nil {
 			h.read(j, frames, func(string) {})
 		}
@@ -277,15 +312,17 @@ func (h *history) cancel(j *historyJob, path string) bool {
 	via := h.anyGateway()
 	reply := h.ask(requestTimeout, via, http.MethodDelete, path, "")
 	left := h.processes(j.id)
-	h.update(j, fmt.Sprintf("cancel at %s, with %d processes afterwards: %v", via.name, left, reply), nil)
+	h.update(j, fmt.Sprintf("cancel at %s, with %d processes afterwards: %v", via.name, left, reply), func() {
+		j.noteFailure("cancel", reply, "context-not-found") // The work may have ended just before.
+	})
 	h.noteDenial(j, reply)
 	if reply.status != http.StatusOK {
 		return false
 	}
-	if left > 0 && len(j.attempts) == 1 { // Otherwise, they may belong to another start.
+	if left > 0 && j.startsOnce() { // Otherwise, they may belong to another start.
 		h.anomaly(j, "an acknowledged cancel left a process")
 	}
-	if r := new(historyRun); j.kind == "run" && json.Unmarshal(reply.body, r) == nil {
+	if r := new(historyRun); j.isRun() && json.Unmarshal(reply.body, r) == nil {
 		h.update(j, "the run is "+r.State, func() { j.states = append(j.states, r.State) })
 	}
 	return true
@@ -325,7 +362,7 @@ func (h *history) ended(j *historyJob, f historyFrame) {
 	switch {
 	case f.Run != nil:
 		h.update(j, "the run is "+f.Run.State, func() { j.outcome, j.states = f.Run.State, append(j.states, f.Run.State) })
-	case j.kind == "run": // Only the connection has ended.
+	case j.isRun(): // Only the connection has ended.
 		return
 	default:
 		j.outcome = f.Outcome
@@ -336,7 +373,7 @@ func (h *history) ended(j *historyJob, f historyFrame) {
 	if j.received != j.lines && (f.Run == nil || f.Run.Kept) {
 		h.anomaly(j, fmt.Sprintf("the outcome is ok after %d of %d lines", j.received, j.lines))
 	}
-	if len(j.attempts) == 1 && h.processes(j.id) > 0 {
+	if j.startsOnce() && h.processes(j.id) > 0 {
 		h.anomaly(j, "a process outlived the outcome ok")
 	}
 }

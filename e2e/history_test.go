@@ -30,7 +30,7 @@ var (
 	historyDuration = flag.Duration("history.duration", 20*time.Second, "how long faults go on in each seed")
 	historyFaults   = flag.String("history.faults", "kill,drain,freeze,isolate,split,deaf,drop", "the kinds of faults")
 	historyRoles    = flag.String("history.roles", "r,g,w", "which hosts get faults: r for registrars, g for gateways, w for workers")
-	historyAtOnce   = flag.Int("history.at-once", 2, "how many faults there are at a time; with 1 and -history.roles r, no running job may die")
+	historyAtOnce   = flag.Int("history.at-once", 2, "how many faults there are at a time; with 1 and -history.roles r, no request may fail and no running job die")
 	historyDirect   = flag.Bool("history.direct", true, "let nodes connect directly")
 )
 

@@ -48,7 +48,7 @@ func (h *history) verify() {
 		e := ledger[j.id]
 		found := slices.Concat(j.anomalies, j.verifyStarts(e), j.verifyOutcome(e))
 		if *historyRoles == "r" && *historyAtOnce == 1 {
-			found = append(found, j.verifySurvival(e)...)
+			found = slices.Concat(found, j.verifySurvival(e), j.failures)
 		}
 		if len(found) > 0 {
 			for what, times := range e {
@@ -71,15 +71,18 @@ func (h *history) verify() {
 	h.Logf("%d jobs: %v; %s; clients began at %s; faults:\n%s", len(h.jobs), outcomes, loadavg(), h.began.Format("15:04:05.000"), strings.Join(h.faults, "\n"))
 }
 
-// verifyStarts checks that a job has run at most once for each gateway, and never if it was refused.
+// verifyStarts checks that a job has run at most once for each gateway, a run with a key at most once in all, and
+// neither if it was refused. Without a majority of the registrars, such a run must not start at all.
 func (j *historyJob) verifyStarts(e ledgerEntry) []string {
 	gateways := make(map[string]bool) // that may have started it
 	for _, a := range j.attempts {
-		if !slices.Contains([]string{"busy", "draining", "not-ready", "actor-not-found", "endpoint-not-found"}, a.code) {
+		if !slices.Contains([]string{"busy", "draining", "not-ready", "actor-not-found", "endpoint-not-found", "no-majority"}, a.code) {
 			gateways[a.gateway] = true
 		}
 	}
 	switch starts := len(e["start"]); {
+	case starts > 1 && j.hasSharedKey:
+		return []string{"a run with a key ran twice"}
 	case starts <= len(gateways):
 		return nil
 	case len(gateways) == 0:
@@ -126,5 +129,5 @@ func (j *historyJob) hasTimedOut() bool {
 
 // isFinalState reports whether a run in that state has ended for good. A lost run may come back.
 func isFinalState(state string) bool {
-	return !slices.Contains([]string{"", "running", "unknown", "lost"}, state)
+	return !slices.Contains([]string{"", "queued", "running", "unknown", "lost"}, state)
 }
