@@ -176,7 +176,7 @@ func runsOutliveTheCommand(u *user) {
 	u.equal(u.exits(7, `^err\n$`, "", "attach", fails), "typed\n")
 	var ids []string
 	for range 2 {
-		ids = append(ids, strings.TrimSpace(u.exits(0, `^$`, "", "exec", "sh", "-d", "--queue", "--label", label, "--", "sleep 1000")))
+		ids = append(ids, strings.TrimSpace(u.exits(0, `^$`, "", "exec", "sh", "--queue", "--label", label, "--", "sleep 1000")))
 	}
 	u.exits(4, `not ended within 10ms`, "", "wait", "--timeout", "10ms", ids[0])
 	if out := u.exits(0, `^$`, "", "cancel", "--reason", "enough", ids[0], ids[1]); strings.Count(out, ": enough\n") != 2 {

@@ -51,11 +51,11 @@ func (c *connection) addGateway(cmd *cobra.Command) {
 // before there was $TANDEM_GATEWAY. A token's flag then chooses the gateway, because only gateways check tokens.
 func (c *connection) usesGateway(cmd *cobra.Command) (bool, error) {
 	switch given := cmd.Flags().Changed; {
-	case given("gateway") && given("join"):
-		return false, cli.Errorf(cli.Usage, "leave out one of them", "both --gateway and --join")
-	case given("token-file") && (given("join") || !given("gateway") && c.gateway == ""):
-		return false, cli.Errorf(cli.Usage, "add --gateway URL, without --join", "--token-file: only gateways check tokens")
-	case given("gateway"), given("token-file"):
+	case given("gateway"):
+		return true, nil
+	case given("token-file") && (given("join") || c.gateway == ""):
+		return false, cli.Errorf(cli.Usage, "add --gateway URL", "--token-file: only gateways check tokens")
+	case given("token-file"):
 		return true, nil
 	default:
 		return !given("join") && os.Getenv(clusterVar) == "" && c.gateway != "", nil

@@ -69,8 +69,8 @@ with Ctrl-Z for longer than --link-timeout, the work is canceled.
 
 With --unattended, the work is a run: it goes on for that long if this command is killed
 or loses its terminal or its connection. With -d, the command prints the id of the run and
-returns as soon as the work has begun. See "node runs" and "node attach". With --queue, the
-run gets its id at once, and waits in the cluster for a worker.
+returns as soon as the work has begun. See "node runs" and "node attach". With --queue, it
+returns at once, and the run waits in the cluster for a worker.
 
 ` + filesHelp + eachHelp,
 		Example: `  node exec echo --json '"hello"'
@@ -96,7 +96,7 @@ run gets its id at once, and waits in the cluster for a worker.
 	cmd.Flags().BoolVar(&e.job.Kill, "kill", false, "at Ctrl-C or --timeout, kill the processes of the work at once, without time to clean up")
 	cmd.Flags().BoolVarP(&e.job.Detach, "detach", "d", false, "start a run, print its id and return")
 	cmd.Flags().StringVar(&e.unattended, "unattended", "", "let the work go on for this `TIME` while nobody is attached, like 30s or forever (default: 0; with -d, forever)")
-	cmd.Flags().BoolVar(&e.job.Queue, "queue", false, "start a run that waits in the cluster for a worker, and needs this command no longer")
+	cmd.Flags().BoolVar(&e.job.Queue, "queue", false, "as -d, but return at once: the run waits in the cluster for a worker")
 	cmd.Flags().StringVar(&e.job.Label, "label", "", "a `TEXT` by which node runs finds the run (default: none)")
 	cmd.Flags().Uint8Var(&e.errorCode, "error-code", 0, "exit with this `CODE` if this command fails itself, not the program (default: see help exit-codes)")
 	return cmd
@@ -161,7 +161,7 @@ func (e *execution) parse(cmd *cobra.Command, args []string) error {
 // parseRun checks the flags of runs, and sets e.job.Unattended.
 func (e *execution) parseRun() (err error) {
 	job := &e.job
-	if job.Detach || job.Queue {
+	if job.Detach = job.Detach || job.Queue; job.Detach {
 		job.Unattended = runs.Forever
 	}
 	if e.unattended != "" {
@@ -172,8 +172,6 @@ func (e *execution) parseRun() (err error) {
 	switch {
 	case job.Detach && job.Unattended == 0:
 		return cli.Errorf(cli.Usage, "leave out one of them", "with -d and --unattended 0, the work would end at once")
-	case job.Queue && job.Unattended == 0:
-		return cli.Errorf(cli.Usage, "leave out one of them", "with --queue the work is a run, and with --unattended 0 it is none")
 	case job.Label != "" && job.Unattended == 0:
 		return cli.Errorf(cli.Usage, "add -d, --queue or --unattended", "--label: only runs have one")
 	}

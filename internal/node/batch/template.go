@@ -109,8 +109,8 @@ func (in input) fillAll(texts []string, quote func(string) string) []string {
 	return filled
 }
 
-// fillJSON replaces the placeholders of a JSON text. Within a string, a replacement is text. Elsewhere it must be a JSON
-// value itself, so that a line can never change the structure around it.
+// fillJSON replaces the placeholders of a JSON text. Within a string, a replacement is text. Elsewhere it must be a
+// JSON value itself, so that a line can never change the structure around it.
 func (in input) fillJSON(text string) (value.JSON, error) {
 	var filled []byte
 	for inString := false; text != ""; {
