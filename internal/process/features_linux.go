@@ -31,8 +31,8 @@ var findFeatures = sync.OnceValues(func() (features, error) {
 	if err != nil {
 		return features{}, err
 	}
-	m := features{shim: path, restricts: path == self || contains(path, shim.Restricts), groups: ownGroup()}
-	m.lasts = path == self || contains(path, shim.Lasts)
+	m := features{shim: path, lasts: path == self || contains(path, shim.Lasts), groups: ownGroup()}
+	m.restricts = m.lasts || contains(path, shim.Restricts)
 	if !m.groupsWork() {
 		m.groups = ""
 	}

@@ -46,8 +46,10 @@ func (g *Group) startTree(ctx context.Context, t *Tree, c Command) error {
 	if err != nil {
 		return err
 	}
-	program := exec.Cmd{Path: path, Args: append([]string{c.Path}, c.Args...)}
-	program.Env = append([]string{}, c.Env...) // If it were nil, the program would inherit everything.
+	program := exec.Cmd{Path: path, Args: append([]string{c.Path}, c.Args...), Env: c.Env}
+	if c.Env == nil { // The program would inherit everything.
+		program.Env = []string{}
+	}
 	m, err := findFeatures()
 	if err != nil {
 		return err
