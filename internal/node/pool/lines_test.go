@@ -93,7 +93,7 @@ func TestPool_showsALineThatIsRedrawn(t *testing.T) {
 		t.Errorf("got %q, %v, want %q", got, err, want)
 	}
 	s.to = s.to.WithBuffer(cluster.Buffer{Overrun: cluster.OverrunBlocks})
-	got, _, err = lines(s, Run{Args: []string{`seq -f '%070g' 20000 | tr '\n' '\r'; echo; echo done`}}) // More than output.MaxLine.
+	got, _, err = lines(s, Run{Args: []string{`seq -f '%070g' 20000 | tr '\n' '\r'; echo; echo done`}}) // More than a line.
 	if text := strings.Join(got, ""); strings.Count(text, "\r") != 20_000 || got[len(got)-1] != "done" || err != nil {
 		t.Errorf("%d updates, %v, want 20000 and a last line", strings.Count(text, "\r"), err)
 	}

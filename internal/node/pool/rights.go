@@ -111,38 +111,10 @@ func (c Config) checkAccess(user *process.User) error {
 	return nil
 }
 
-// JobsCanRead reports whether the pool's jobs may read a file. Of sandboxes it knows only
-// bubblewrap, whose jobs see only the directories that it binds.
+// JobsCanRead reports whether the pool's jobs may read a file.
 func (c Config) JobsCanRead(file string) bool {
 	user, err := c.user()
-	if err != nil || user.Access(file, mayRead) != nil {
-		return false
-	}
-	if filepath.Base(c.Command[0]) != "bwrap" {
-		return true
-	}
-	for i, source := range c.Command[1:] {
-		// As in --ro-bind SOURCE TARGET.
-		if !strings.Contains(c.Command[i], "bind") && !strings.Contains(c.Command[i], "overlay") {
-			continue
-		}
-		if !filepath.IsAbs(source) {
-			source = filepath.Join(c.Dir, source)
-		}
-		if below, err := filepath.Rel(realPath(source), realPath(file)); err == nil && filepath.IsLocal(below) {
-			return true
-		}
-	}
-	return false
-}
-
-// realPath returns the absolute path of a file, without symbolic links if the file exists.
-func realPath(file string) string {
-	file, _ = filepath.Abs(file)
-	if resolved, err := filepath.EvalSymlinks(file); err == nil {
-		return resolved
-	}
-	return file
+	return err == nil && user.Access(file, mayRead) == nil && process.Sees(c.Command, c.Dir, file)
 }
 
 // A LimitError is the failure of a job that has exceeded one of the pool's [Limits].
