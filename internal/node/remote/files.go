@@ -239,7 +239,7 @@ func (e *execution) explainFiles(err error) error {
 		e.Refusal = Denied
 		return cli.Errorf(cli.Failed, "upgrade the node of the pool", "%s runs on a node of an earlier release, which does not know %s: %w", e.Actor, flags, err)
 	case errors.Is(err, cluster.ErrNoEndpoint), hasCode(err, "endpoint-not-found"):
-		return cli.Errorf(cli.NotFound, flags+` need a pool with "protocol: lines"`, "%w", err)
+		return cli.Errorf(cli.NotFound, flags+` need a pool with "protocol: lines", on a node of this release`, "%w", err)
 	}
 	return err
 }
