@@ -2,6 +2,9 @@ module github.com/tandem-actors/tandem
 
 go 1.26.0
 
+// Some packages of npm contain Go files.
+ignore node_modules
+
 require (
 	github.com/chromedp/cdproto v0.159.0
 	github.com/chromedp/chromedp v0.22.1

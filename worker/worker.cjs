@@ -282,6 +282,8 @@ class Run {
     this.inputEnded = false;
     this.canceled = false;
     this.over = false;
+    /** @type {number | undefined} When the caller stops waiting, by performance.now. */
+    this.deadline = call.deadline_ms && performance.now() + call.deadline_ms;
     this.waitUntil = 0; // How long a canceled job waits for what it has started, by performance.now.
     /** @type {AbortController | undefined} Made at its first use, because that is slow. */
     this.control = undefined;
@@ -404,6 +406,15 @@ class Run {
   }
 }
 
+/** Returns what the client of the package tandem-actors passes on from the job that calls it, if any does. */
+function currentJob() {
+  /** @type {Run | undefined} */
+  const run = /** @type {any} */ (executionAsyncResource())[owner];
+  if (!run || run.over) return undefined;
+  const { jobId, node, traceparent, baggage, signal } = run.job;
+  return { jobId, node, traceparent, baggage, signal, deadline: run.deadline };
+}
+
 /** @param {Endpoint} endpoint */
 const streams = (endpoint) => /Generator/.test(Object.prototype.toString.call(endpoint));
 
@@ -418,6 +429,7 @@ function serve(endpoints, { binary = false } = {}) {
     throw new Error("not started by a node: add the program to a pool, or test it with: node worker check COMMAND");
   }
   delete process.env.TANDEM_WORKER; // Programs that endpoints start must not inherit it.
+  Reflect.set(globalThis, Symbol.for("tandem.currentJob"), currentJob); // The client may not import this copy.
   /** @type {Map<number, Run>} */
   const runs = new Map();
   const tracker = new Tracker();

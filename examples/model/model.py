@@ -51,4 +51,13 @@ async def generate(job: worker.Job, arg: Any) -> AsyncIterator[dict[str, Any]]:
         yield {"token": text[-1], "gpu": GPU, "batch": len(batch.result())}
 
 
-worker.serve(generate, setup=setup)
+async def continue_file(job: worker.Job, arg: Any) -> AsyncIterator[dict[str, Any]]:
+    """Is like generate, but the prompt is the job's input: a text of any size, of which the model sees the end."""
+    context = b""
+    async for chunk in job:
+        context = (context + chunk)[-4096:]
+    async for step in generate(job, {**(arg or {}), "prompt": context.decode(errors="ignore")}):
+        yield step
+
+
+worker.serve(generate, continue_file, setup=setup, binary=True)

@@ -20,7 +20,7 @@ var (
 func TestDocs_pathsExist(t *testing.T) {
 	var pages, files []string
 	err := fs.WalkDir(os.DirFS("."), ".", func(name string, d fs.DirEntry, err error) error {
-		if err == nil && d.IsDir() && name != "." && strings.HasPrefix(d.Name(), ".") {
+		if err == nil && d.IsDir() && name != "." && (strings.HasPrefix(d.Name(), ".") || d.Name() == "node_modules") {
 			return fs.SkipDir
 		}
 		if files = append(files, "/"+name); path.Ext(name) == ".md" {

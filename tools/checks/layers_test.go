@@ -217,7 +217,7 @@ func eachFile(t *testing.T, f func(path, pkg string)) {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && path != "." && (strings.HasPrefix(d.Name(), ".") || d.Name() == "testdata"):
+		case d.IsDir() && path != "." && (strings.HasPrefix(d.Name(), ".") || d.Name() == "testdata" || d.Name() == "node_modules"):
 			return filepath.SkipDir
 		case d.IsDir() && path != "." && exists(filepath.Join(path, "go.mod")):
 			return filepath.SkipDir

@@ -1,0 +1,144 @@
+import { BadRequest, type Exit } from "./errors.js";
+import { type ClientOptions, Gateway } from "./gateway.js";
+import type { CancelOptions, Job, Output } from "./job.js";
+import { map, type MapOptions } from "./map.js";
+import { findParent, type Parent } from "./parent.js";
+import {
+  complete, type Completed, type ExecOptions, inputWith, type Pool, type ProgramOptions, programRequest,
+  type SpawnOptions,
+} from "./programs.js";
+import * as runs from "./runs.js";
+import type { Source } from "./streams.js";
+import { actorRequest, openWork, type Target, type WorkOptions } from "./work.js";
+
+export interface CallOptions extends WorkOptions {
+  /** A repeated call with this key gets the first answer, if it reaches the same gateway. */
+  key?: string;
+}
+
+export interface StreamOptions extends WorkOptions {
+  /** Values or bytes to send, after which the input ends. Without it, use `send` and `endInput` of the job. */
+  input?: Source;
+}
+
+type Inputs<T> = Iterable<T> | AsyncIterable<T>;
+type Mapper<Input, Result> = Target | ((input: Input, signal: AbortSignal) => Promise<Result>);
+type MapCallOptions = MapOptions & Pick<WorkOptions, "timeout">;
+
+/** Runs work in a cluster, through a gateway. One client serves any number of jobs at once, and needs no closing. */
+export class Client {
+  readonly #gateway: Gateway;
+  readonly #parent: () => Parent;
+
+  constructor(options: ClientOptions = {}) {
+    if (typeof options !== "object" || options instanceof URL) throw new TypeError("write new Client({ url })");
+    this.#gateway = new Gateway(options);
+    this.#parent = options.parent === false ? () => ({}) : findParent;
+  }
+
+  /** Calls an endpoint, and returns its result. */
+  async call<Result = unknown>(target: Target, arg?: unknown, options: CallOptions = {}): Promise<Result> {
+    const { key, signal, timeout } = options;
+    const request = actorRequest(target, arg);
+    request.headers = { ...request.headers, "Idempotency-Key": key };
+    const job = await openWork<unknown, Result>(this.#gateway, request, this.#parent(), { signal, timeout });
+    if (!job.isStream) return job.result();
+    await job.close("the client has called an endpoint that streams");
+    throw new BadRequest({ code: "streams", detail: `${String(target)} returns a stream; use stream or exec` });
+  }
+
+  /** Opens an endpoint that streams, and resolves when it has started. */
+  async stream<Value = unknown, Result = unknown>(
+    target: Target,
+    arg?: unknown,
+    options: StreamOptions = {},
+  ): Promise<Job<Value, Result>> {
+    return openWork(this.#gateway, actorRequest(target, arg), this.#parent(), options);
+  }
+
+  /** Runs the program of a pool to its end. */
+  async exec(pool: Pool, args: readonly string[] = [], options: ExecOptions = {}): Promise<Completed> {
+    const hasInput = options.input !== undefined;
+    return complete(() => this.#spawn(pool, args, options, hasInput), options);
+  }
+
+  /** Starts the program of a pool. Without `input`, its standard input stays open for `send` and `endInput`. */
+  async spawn(pool: Pool, args: readonly string[] = [], options: SpawnOptions = {}): Promise<Job<Output, Exit>> {
+    return this.#spawn(pool, args, { ...options, fetch: undefined }, true);
+  }
+
+  #spawn(pool: Pool, args: readonly string[], options: ExecOptions, hasInput: boolean): Promise<Job<Output, Exit>> {
+    const { signal, timeout, send } = options;
+    const request = programRequest(pool, args, options, hasInput);
+    const input = send ? inputWith(send, options.input) : options.input;
+    const keepsInput = hasInput && options.input === undefined;
+    return openWork(this.#gateway, request, this.#parent(), { signal, timeout, input, keepsInput, isProgram: true });
+  }
+
+  /**
+   * Calls an endpoint, or a function, for each input, and yields the results. It reads inputs only as it needs them.
+   * A failure, or leaving the loop, cancels the jobs that run. The timeout is for each call of an endpoint.
+   */
+  map<Input, Result = unknown>(
+    work: Mapper<Input, Result>,
+    inputs: Inputs<Input>,
+    options?: MapCallOptions & { returnErrors?: false },
+  ): AsyncGenerator<Result, void>;
+  map<Input, Result = unknown>(
+    work: Mapper<Input, Result>,
+    inputs: Inputs<Input>,
+    options: MapCallOptions,
+  ): AsyncGenerator<Result | Error, void>;
+  map<Input, Result>(
+    work: Mapper<Input, Result>,
+    inputs: Inputs<Input>,
+    options: MapCallOptions = {},
+  ): AsyncGenerator<Result | Error, void> {
+    if (typeof work === "function") return map(work, inputs, options);
+    const { timeout } = options;
+    return map((input, signal) => this.call<Result>(work, input, { signal, timeout }), inputs, options);
+  }
+
+  /** Starts an endpoint as a run, which goes on without this client. */
+  async start(target: Target, arg?: unknown, options: runs.StartOptions = {}): Promise<runs.Run> {
+    return runs.start(this.#gateway, actorRequest(target, arg), this.#parent(), options);
+  }
+
+  /** Starts the program of a pool as a run. */
+  async startExec(
+    pool: Pool,
+    args: readonly string[] = [],
+    options: runs.StartOptions & ProgramOptions = {},
+  ): Promise<runs.Run> {
+    const { merge, env, dir } = options;
+    return runs.start(this.#gateway, programRequest(pool, args, { merge, env, dir }, false), this.#parent(), options);
+  }
+
+  /** Lists runs, the newest first. */
+  async runs(filter: runs.RunFilter = {}): Promise<runs.RunList> {
+    return runs.list(this.#gateway, filter);
+  }
+
+  /** Returns a run as it is now. */
+  async getRun<Result = unknown>(run: runs.RunID, options: { signal?: AbortSignal } = {}): Promise<runs.Run<Result>> {
+    return this.#gateway.json({ method: "GET", path: ["runs", runs.idOf(run)], signal: options.signal });
+  }
+
+  /** Returns a run when it is over, however it has ended. */
+  async wait<Result = unknown>(run: runs.RunID, options: runs.WaitOptions = {}): Promise<runs.Run<Result>> {
+    return runs.wait(this.#gateway, runs.idOf(run), options);
+  }
+
+  /** Reads the output of a run. The job survives lost connections, and leaving it does not cancel the run. */
+  async attach<Value = unknown, Result = unknown>(
+    run: runs.RunID,
+    options: runs.AttachOptions = {},
+  ): Promise<Job<Value, Result>> {
+    return runs.attach(this.#gateway, runs.idOf(run), options);
+  }
+
+  /** Cancels the run, batch or job with that id, and waits for its end. */
+  async cancel(run: runs.RunID, options: CancelOptions & { signal?: AbortSignal } = {}): Promise<void> {
+    return runs.cancel(this.#gateway, runs.idOf(run), options, options.signal);
+  }
+}

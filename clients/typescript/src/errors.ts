@@ -1,0 +1,160 @@
+/** An error as the gateway sends it (RFC 9457). */
+export interface Problem {
+  status?: number;
+  code?: string;
+  detail?: string;
+  errors?: { location?: string; message?: string }[];
+  hint?: string;
+  begun?: boolean;
+  retry_after?: number;
+  canceller?: string;
+  reason?: string;
+  source?: string;
+  error_type?: string;
+  stack?: string;
+}
+
+/** The base of all errors that come from a cluster or from the connection to it. */
+export class TandemError extends Error {
+  override name = "TandemError";
+  /** What went wrong, as in the table of docs/gateway.md. */
+  readonly code: string;
+  /** The HTTP status, or 0 if no answer came. */
+  readonly status: number;
+  /** What to do now. */
+  readonly hint: string;
+  /** False only if it is certain that the work has not begun. */
+  readonly begun: boolean;
+
+  constructor(problem: Problem, options?: ErrorOptions) {
+    const causes = problem.errors?.map((e) => `; ${e.location}: ${e.message}`).join("") ?? "";
+    super((problem.detail ?? "") + causes, options);
+    this.code = problem.code ?? "";
+    this.status = problem.status ?? 0;
+    this.hint = problem.hint ?? "";
+    this.begun = problem.begun ?? true;
+  }
+}
+
+/** Somebody has canceled the work. */
+export class Canceled extends TandemError {
+  override name = "Canceled";
+  /** Who asked first, like `alice@node-1`. */
+  readonly canceller: string;
+  readonly reason: string;
+
+  constructor(problem: Problem) {
+    super(problem);
+    this.canceller = problem.canceller ?? "";
+    this.reason = problem.reason ?? "";
+  }
+}
+
+/** The time was up. */
+export class Timeout extends TandemError {
+  override name = "Timeout";
+}
+
+/** The work has failed. */
+export class RemoteError extends TandemError {
+  override name = "RemoteError";
+  /** The type of the error at its source, like `ValueError`. */
+  readonly type: string;
+  /** The actor that has failed, as `name@node`. */
+  readonly source: string;
+  readonly traceback: string;
+
+  constructor(problem: Problem) {
+    super(problem);
+    this.type = problem.error_type ?? "";
+    this.source = problem.source ?? "";
+    this.traceback = problem.stack ?? "";
+  }
+}
+
+/** The gateway or the worker has rejected the input. */
+export class BadRequest extends TandemError {
+  override name = "BadRequest";
+}
+
+/** There is no such actor, endpoint, run or file, or a run's result is no longer kept. */
+export class NotFound extends TandemError {
+  override name = "NotFound";
+}
+
+/** The token is missing, or does not allow this. */
+export class Denied extends TandemError {
+  override name = "Denied";
+}
+
+/** The work has not begun, and may succeed later. The client has already tried for its `retry` time. */
+export class Unavailable extends TandemError {
+  override name = "Unavailable";
+  /** After how many milliseconds the gateway suggests another try. */
+  readonly retryAfter: number;
+
+  constructor(problem: Problem, options?: ErrorOptions) {
+    super({ ...problem, begun: false }, options);
+    this.retryAfter = (problem.retry_after ?? 0) * 1000;
+  }
+}
+
+/** A connection was lost, to the gateway or behind it. The work may have run in part or in full. */
+export class ConnectionLost extends TandemError {
+  override name = "ConnectionLost";
+}
+
+/** How a program has ended. */
+export interface Exit {
+  /** As in shells: the exit status, or 128 plus the number of the signal. */
+  status: number;
+  /** The name of that signal. */
+  signal?: string;
+  /** How many processes were killed because they went on after the program. */
+  leftovers?: number;
+}
+
+/** A program has ended with a status other than 0. */
+export class ExitError extends TandemError {
+  override name = "ExitError";
+  /** The program's exit status. */
+  declare readonly status: number;
+  readonly signal: string | undefined;
+  /** The end of the program's standard error. */
+  readonly stderr: string;
+
+  constructor(exit: Exit, stderr: string) {
+    const how = exit.signal ? `was ended by a signal (${exit.signal})` : `exited with status ${exit.status}`;
+    super({ code: "exit", status: exit.status, detail: `the program ${how}${stderr && ": "}${stderr.trimEnd()}` });
+    this.signal = exit.signal;
+    this.stderr = stderr;
+  }
+}
+
+/** A part of a run's output is no longer kept. */
+export class OutputLost extends TandemError {
+  override name = "OutputLost";
+
+  /** @param after Attach with this number to read what follows the gap. */
+  constructor(readonly after: number) {
+    const hint = `attach with after: ${after} to read the rest`;
+    super({ code: "gap", detail: `the output of the run up to frame ${after} is no longer kept`, hint });
+  }
+}
+
+/** These codes mean that the work has not begun, also from older gateways, which do not say so. */
+const refusals = new Set(["busy", "starting", "draining", "not-ready"]);
+
+/** Returns the error of the class that fits a problem. */
+export function errorOf(problem: Problem): TandemError {
+  const { code = "", status = 0 } = problem;
+  const isRefusal = problem.begun === false || (problem.begun === undefined && refusals.has(code));
+  if (code === "canceled") return new Canceled(problem);
+  if (code === "deadline") return new Timeout(problem);
+  if (code === "failed") return new RemoteError(problem);
+  if (code === "key-running" || (isRefusal && [429, 502, 503].includes(status))) return new Unavailable(problem);
+  if (code === "key-in-doubt" || [502, 503, 504].includes(status)) return new ConnectionLost(problem);
+  if (status === 401 || status === 403) return new Denied(problem);
+  if (status === 404 || status === 410) return new NotFound(problem);
+  return status >= 400 && status < 500 && status !== 429 ? new BadRequest(problem) : new TandemError(problem);
+}

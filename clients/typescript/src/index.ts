@@ -1,0 +1,18 @@
+// Runs work in a Tandem cluster and stops it reliably. docs/typescript.md is the manual.
+
+export { type CallOptions, Client, type StreamOptions } from "./client.js";
+export {
+  BadRequest, Canceled, ConnectionLost, Denied, type Exit, ExitError, NotFound, OutputLost, RemoteError, TandemError,
+  Timeout, Unavailable,
+} from "./errors.js";
+export type { ClientOptions } from "./gateway.js";
+export { InputClosed } from "./input.js";
+export type { CancelOptions, Job, Output } from "./job.js";
+export type { MapOptions } from "./map.js";
+export type { Completed, ExecOptions, Files, Pool, ProgramOptions, SpawnOptions } from "./programs.js";
+export type {
+  ActorID, AttachOptions, Run, RunFilter, RunID, RunList, RunState, StartOptions, WaitOptions,
+} from "./runs.js";
+export type { Sink, Source } from "./streams.js";
+export type { Entry } from "./tar.js";
+export type { Target, WorkOptions } from "./work.js";

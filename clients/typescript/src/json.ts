@@ -1,0 +1,44 @@
+// JSON as the worker helper treats it: integers beyond 2^53 - 1 are BigInts, and bytes inside a value are base64 text.
+
+// On the way through JSON.parse and JSON.stringify, a BigInt is a string with this prefix.
+const bigPrefix = `bigint-${Math.random().toString(36).slice(2)}:`;
+
+/** Is like JSON.parse for an object or an array, but keeps large integers exact. */
+export function parse(text: string): unknown {
+  if (!/[:,[]\s*-?\d{16}/.test(text)) return JSON.parse(text);
+  let inString = false;
+  const marked = text.replace(/\\.|"|(?<![\d.eE+-])-?\d{16,}(?![\d.eE])/g, (token) => {
+    if (token === '"') inString = !inString;
+    return inString || token === '"' || Number.isSafeInteger(Number(token)) ? token : `"${bigPrefix}${token}"`;
+  });
+  return JSON.parse(marked, (_, value: unknown) =>
+    typeof value === "string" && value.startsWith(bigPrefix) ? BigInt(value.slice(bigPrefix.length)) : value,
+  );
+}
+
+/** Is like JSON.stringify, but writes BigInts as numbers, bytes as base64, and undefined as null. */
+export function stringify(value: unknown): string {
+  const text = JSON.stringify(value, function (this: Record<string, unknown>, key, converted: unknown) {
+    const original = this[key]; // A Buffer has already been through its toJSON.
+    if (original instanceof Blob) throw new TypeError("a Blob cannot be a part of a JSON value; pass it as input");
+    const bytes = bytesOf(original);
+    return bytes ? base64(bytes) : typeof converted === "bigint" ? bigPrefix + converted : converted;
+  }) as string | undefined;
+  return text?.replace(new RegExp(`"${bigPrefix}(-?\\d+)"`, "g"), "$1") ?? "null";
+}
+
+/** Returns a view of value if that is a Uint8Array or an ArrayBuffer. */
+export function bytesOf(value: unknown): Uint8Array | undefined {
+  return value instanceof Uint8Array ? value : value instanceof ArrayBuffer ? new Uint8Array(value) : undefined;
+}
+
+/** Returns a string that has one character for each byte. */
+export function latin1(bytes: Uint8Array): string {
+  let text = "";
+  for (let at = 0; at < bytes.length; at += 8192) text += String.fromCharCode(...bytes.subarray(at, at + 8192));
+  return text;
+}
+
+const base64 = (bytes: Uint8Array): string => btoa(latin1(bytes));
+
+export const fromBase64 = (text: string): Uint8Array => Uint8Array.from(atob(text), (c) => c.charCodeAt(0));

@@ -1,0 +1,33 @@
+import { variable } from "./platform.js";
+
+/** The job in which the client runs. */
+export interface Parent {
+  jobId?: string;
+  node?: string;
+  traceparent?: string;
+  baggage?: string;
+  /** When the job's time is up, by performance.now. */
+  deadline?: number;
+  /** Aborts when the job is canceled. */
+  signal?: AbortSignal;
+}
+
+/** The worker helper sets this global to a function that returns the job of its caller. */
+const currentJob = Symbol.for("tandem.currentJob");
+
+/** Returns the job of the calling handler or of this program, or an empty object. */
+export function findParent(): Parent {
+  const find = Reflect.get(globalThis, currentJob) as (() => Parent | undefined) | undefined;
+  const parent = find?.() ?? {
+    jobId: variable("TANDEM_JOB_ID"),
+    node: variable("TANDEM_JOB_NODE"),
+    traceparent: variable("TRACEPARENT"),
+  };
+  // What a job starts after its cancel is cleanup, which neither that cancel nor the deadline may end.
+  return parent.signal?.aborted ? { ...parent, signal: undefined, deadline: undefined } : parent;
+}
+
+/** Returns the header that ties a request to the job. */
+export function parentHeader({ jobId, node }: Parent): string | undefined {
+  return jobId && node && `${jobId}@${encodeURIComponent(node)}`;
+}

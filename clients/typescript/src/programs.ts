@@ -1,0 +1,204 @@
+// Programs of pools with `protocol: lines`, and the files that go with them.
+
+import { type Exit, ExitError, NotFound } from "./errors.js";
+import type { Request } from "./gateway.js";
+import { type Job, type Output, textOf } from "./job.js";
+import { concat, decode, itemsOf, type Sink, type Source, type Writer, writerOf } from "./streams.js";
+import { type Entry, pack, unpack } from "./tar.js";
+import { jsonRequest, type WorkOptions } from "./work.js";
+
+/** A pool, or a pool and one of its endpoints. */
+export type Pool = string | readonly [pool: string, endpoint: string];
+
+/** Files by their paths, or a list such as that of a file input, or what `fromDisk` returns. */
+export type Files =
+  | Record<string, Blob | Uint8Array | string>
+  | Iterable<File | Entry>
+  | AsyncIterable<File | Entry>;
+
+export interface ProgramOptions {
+  /** Sends standard error as standard output, in the order in which the program writes both. */
+  merge?: boolean;
+  /** More environment variables. The pool must accept them. */
+  env?: Record<string, string>;
+  /** The working directory. The pool must accept that. */
+  dir?: string;
+}
+
+export interface SpawnOptions extends ProgramOptions, WorkOptions {
+  /** The program's standard input, of any size. */
+  input?: Source;
+  /** Files for the job's directory. The pool must accept them. */
+  send?: Files;
+}
+
+export interface ExecOptions extends SpawnOptions {
+  /** Takes standard output, which is otherwise collected. A stream is closed at the end, and aborted on a failure. */
+  stdout?: Sink;
+  stderr?: Sink;
+  /** Paths or patterns in the job's directory, to fetch after the program has ended. The pool must accept that. */
+  fetch?: readonly string[];
+  /** Takes the fetched files, which are otherwise collected. `toDisk` returns such a function. */
+  into?: (entries: AsyncIterable<Entry>) => Promise<void>;
+  /** With false, neither an exit status other than 0 nor a missing file is an error. */
+  check?: boolean;
+}
+
+/** A program that has ended, with all that no option has taken. */
+export interface Completed extends Exit {
+  stdout: Uint8Array<ArrayBuffer>;
+  stderr: Uint8Array<ArrayBuffer>;
+  /** Standard output as text. */
+  readonly text: string;
+  /** The fetched files, by their paths. */
+  files: Map<string, Blob>;
+}
+
+/** Returns the request that runs a program. */
+export function programRequest(
+  pool: Pool,
+  args: readonly string[],
+  { merge, env, dir, send, fetch }: ExecOptions,
+  input: boolean,
+): Request {
+  if (!Array.isArray(args)) throw new TypeError("the arguments of a program must be an array of strings");
+  const [name, endpoint] = typeof pool === "string" ? [pool] : pool;
+  const body = { args, input, merge, env, dir, files: send && true, fetch };
+  return { ...jsonRequest(["exec", name], body), query: { endpoint } };
+}
+
+/** Returns the input of a job with files, which begins with their archive. */
+export function inputWith(files: Files, input: Source = []): Source {
+  if (typeof files === "string" || (Array.isArray(files) && typeof files[0] === "string")) {
+    throw new TypeError('send takes no paths; use fromDisk(path) of "tandem-actors/disk"');
+  }
+  const rest = itemsOf(input);
+  const first = rest.next(); // A stream of Node.js that fails before anybody reads it would end the process.
+  first.catch(() => {});
+  return (async function* () {
+    try {
+      yield* pack(entriesOf(files));
+      const { done, value } = await first;
+      if (!done) yield value;
+      yield* rest;
+    } finally {
+      rest.return().catch(() => {});
+    }
+  })();
+}
+
+async function* entriesOf(files: Files): AsyncGenerator<Entry, void> {
+  if (Symbol.iterator in files || Symbol.asyncIterator in files) {
+    for await (const each of files as AsyncIterable<File | Entry>) {
+      yield each instanceof Blob ? entryOf(each.webkitRelativePath || each.name, each) : each;
+    }
+  } else {
+    for (const [path, data] of Object.entries(files)) {
+      yield entryOf(path, data instanceof Blob ? data : new Blob([data as BlobPart]));
+    }
+  }
+}
+
+function entryOf(path: string, blob: Blob): Entry {
+  const modified = blob instanceof File ? blob.lastModified : Date.now();
+  const data = itemsOf(blob) as AsyncIterable<Uint8Array>;
+  return { path, kind: "file", mode: 0o644, modified, size: blob.size, data };
+}
+
+/** How many bytes of standard error an ExitError quotes. */
+const maxQuoted = 2048;
+
+/** Opens a program's job, and passes on or collects all of its output. */
+export async function complete(open: () => Promise<Job<Output, Exit>>, options: ExecOptions): Promise<Completed> {
+  const collected = { stdout: [] as Uint8Array[], stderr: [] as Uint8Array[] };
+  const stdout = writerOf(options.stdout ?? ((chunk) => collected.stdout.push(chunk)));
+  const isShared = options.stderr !== undefined && options.stderr === options.stdout;
+  const stderr = isShared ? stdout : writerOf(options.stderr ?? ((chunk) => collected.stderr.push(chunk)));
+  const writers = [...new Set<Writer>([stdout, stderr])];
+  const files = new Map<string, Blob>();
+  let missing = options.fetch ?? [];
+  let quoted = new Uint8Array();
+
+  /** Writes the program's output, and yields the archive that follows it. */
+  async function* split(job: AsyncIterator<{ stream: string; data: Uint8Array }>): AsyncGenerator<Uint8Array, void> {
+    for (let next = await job.next(); !next.done; next = await job.next()) {
+      const { stream, data } = next.value;
+      if (stream === "files") yield data;
+      else await (stream === "stdout" ? stdout : stderr).write(data);
+      if (stream === (options.merge ? "stdout" : "stderr")) {
+        quoted = concat([quoted, data.subarray(-maxQuoted)]).subarray(-maxQuoted);
+      }
+    }
+  }
+
+  async function* noted(entries: AsyncIterable<Entry>): AsyncGenerator<Entry, void> {
+    for await (const entry of entries) {
+      missing = missing.filter((pattern) => !matches(pattern, entry.path));
+      yield entry;
+    }
+  }
+
+  async function collect(entries: AsyncIterable<Entry>): Promise<void> {
+    for await (const { kind, path, data } of entries) {
+      const parts: BlobPart[] = [];
+      for await (const part of data) parts.push(part as BlobPart);
+      if (kind === "file") files.set(path, new Blob(parts));
+    }
+  }
+
+  let job: Job<Output, Exit> | undefined;
+  let exit: Exit;
+  try {
+    job = await open();
+    const archive = split(job[Symbol.asyncIterator]());
+    if (options.fetch?.length) await (options.into ?? collect)(noted(unpack(archive)));
+    while (!(await archive.next()).done);
+    exit = await job.result();
+    for (const writer of writers) await writer.close();
+  } catch (error) {
+    await job?.close(`the client cannot store the output: ${textOf(error)}`); // Unless the job itself has failed.
+    await Promise.allSettled(writers.map((writer) => writer.abort(error)));
+    throw error;
+  }
+  if (options.check !== false && exit.status !== 0) throw new ExitError(exit, decode(quoted));
+  if (options.check !== false && missing.length > 0) {
+    throw new NotFound({ code: "fetch", detail: `the job has left nothing to fetch for ${missing.join(", ")}` });
+  }
+  const output = concat(collected.stdout.splice(0));
+  return {
+    ...exit,
+    stdout: output,
+    stderr: concat(collected.stderr),
+    files,
+    get text() {
+      return decode(output);
+    },
+  };
+}
+
+/** Reports whether a pattern of the option fetch selects path, or a directory above it. */
+export function matches(pattern: string, path: string): boolean {
+  const walk = ([element, ...rest]: string[], names: string[]): boolean => {
+    if (element === undefined) return true;
+    if (element === "**") return walk(rest, names) || (names.length > 0 && walk([element, ...rest], names.slice(1)));
+    return names[0] !== undefined && matchesName(element, names[0]) && walk(rest, names.slice(1));
+  };
+  return walk(pattern.split("/").filter((element) => element !== "" && element !== "."), path.split("/"));
+}
+
+/** Is like Go's path.Match, but a pattern also matches itself. */
+function matchesName(pattern: string, name: string): boolean {
+  const literal = (character: string): string => `\\u{${character.codePointAt(0)?.toString(16)}}`;
+  let inClass = false;
+  const source = pattern.replace(/\\(.)|\[\^?|./gsu, (token, escaped?: string) => {
+    if (escaped) return literal(escaped);
+    if (inClass) return (inClass = token !== "]") && token !== "-" ? [...token].map(literal).join("") : token;
+    inClass = token.startsWith("[");
+    return inClass ? token : token === "*" ? ".*" : token === "?" ? "." : literal(token);
+  });
+  try {
+    return pattern === name || new RegExp(`^${source}$`, "su").test(name);
+  } catch {
+    return false; // The pattern is malformed.
+  }
+}

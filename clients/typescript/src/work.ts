@@ -1,0 +1,100 @@
+// Requests that own their work: calls, streams and programs.
+
+import { errorOf } from "./errors.js";
+import type { Frame } from "./frames.js";
+import { type Gateway, maxSilence, type Request } from "./gateway.js";
+import { type CancelOptions, Job, type JobSpec } from "./job.js";
+import { bytesOf, stringify } from "./json.js";
+import { type Parent, parentHeader } from "./parent.js";
+
+/** An endpoint: `"actor/endpoint"`, split at the last slash, or both names in an array. */
+export type Target = string | readonly [actor: string, endpoint: string];
+
+export interface WorkOptions {
+  /** Cancels the work when it aborts. Others see its reason, and the client throws that. */
+  signal?: AbortSignal;
+  /** After how many milliseconds the work is canceled. */
+  timeout?: number;
+}
+
+/** Returns the request that runs an endpoint. Bytes are sent as they are, and everything else as JSON. */
+export function actorRequest(target: Target, arg: unknown): Request {
+  const names = typeof target === "string" ? /^(.+)\/([^/]+)$/.exec(target)?.slice(1) : target;
+  if (!names?.[0] || !names[1]) throw new TypeError(`${stringify(target)} is not like "actor/endpoint"`);
+  const path = ["actors", names[0], names[1]];
+  const bytes = arg instanceof Blob ? arg : bytesOf(arg);
+  if (bytes) { // Nothing is heard while a large body is on its way.
+    const headers = { "Content-Type": "application/octet-stream" };
+    return { method: "POST", path, body: bytes, headers, silence: Infinity };
+  }
+  if (arg instanceof ReadableStream || (typeof arg === "object" && arg !== null && Symbol.asyncIterator in arg)) {
+    throw new TypeError("a stream cannot be an argument; pass it as the option input of stream or exec");
+  }
+  return jsonRequest(path, arg);
+}
+
+/** The slowest upload that gets its time, in bytes per millisecond. */
+const minRate = 4;
+
+export function jsonRequest(path: string[], value: unknown): Request {
+  const body = stringify(value);
+  const silence = maxSilence + Math.floor(body.length / minRate);
+  return { method: "POST", path, body, headers: { "Content-Type": "application/json" }, silence };
+}
+
+/** Returns the value of a header for a time in milliseconds. */
+export function duration(ms: number | undefined, name: string): string | undefined {
+  if (ms !== undefined && !(typeof ms === "number" && ms >= 0)) {
+    throw new RangeError(`${name} is ${ms}, but must be a number of milliseconds`);
+  }
+  return ms === undefined || ms === Infinity ? undefined : `${Math.max(1, Math.ceil(ms))}ms`;
+}
+
+/** Returns the query of a cancel. The gateway refuses a longer reason. */
+export function cancelQuery({ reason, kill }: CancelOptions): Request["query"] {
+  return { reason: reason?.slice(0, 1024), kill: kill || undefined };
+}
+
+/** Starts work that ends with its job. */
+export function openWork<Value, Result>(
+  gateway: Gateway,
+  request: Request,
+  parent: Parent,
+  options: WorkOptions & Pick<JobSpec, "input" | "keepsInput" | "isProgram">,
+): Promise<Job<Value, Result>> {
+  const { signal, timeout, input, keepsInput, isProgram } = options;
+  duration(timeout, "timeout");
+  const deadline = Math.min(performance.now() + (timeout ?? Infinity), parent.deadline ?? Infinity);
+  const { traceparent, baggage } = parent;
+  const headers = { ...request.headers, traceparent, baggage, "X-Tandem-Parent": parentHeader(parent) };
+
+  async function* frames(stopped: AbortSignal, hangUp: AbortSignal): AsyncGenerator<Frame, void> {
+    const free = await gateway.connections.take(input === undefined ? 1 : 2, stopped);
+    try {
+      const pause = gateway.retries(stopped, deadline);
+      for (let isStarted = false; ; ) {
+        stopped.throwIfAborted();
+        const left = { "X-Request-Timeout": duration(Math.max(0, deadline - performance.now()), "timeout") };
+        try {
+          for await (const frame of gateway.frames({ ...request, headers: { ...headers, ...left }, signal: hangUp })) {
+            isStarted ||= frame.type === "started";
+            if (frame.problem && !isStarted) throw errorOf(frame.problem);
+            yield frame;
+          }
+          return;
+        } catch (error) {
+          if (isStarted) throw error;
+          yield { type: "heartbeat", context: "" }; // The next attempt has another id.
+          await pause(error);
+        }
+      }
+    } finally {
+      free();
+    }
+  }
+
+  const silence = 2 * maxSilence; // The gateway answers a cancel when the work has ended, or after 30 seconds.
+  const cancel: JobSpec["cancel"] = (id, why, signal) =>
+    gateway.json({ method: "DELETE", path: ["contexts", id], query: cancelQuery(why), signal, silence });
+  return Job.open(gateway, { frames, cancel, signal, timeout, input, keepsInput, isProgram, parent: parent.signal });
+}

@@ -1,0 +1,36 @@
+// A worker through which the tests see what reaches a job.
+import { once } from "node:events";
+import { Client } from "tandem-actors";
+import { BadRequest, serve } from "tandem-actors/worker";
+
+const client = new Client();
+const reasons = new Map();
+const held = new Set();
+
+serve({
+  same: (arg) => arg,
+  pid: () => process.pid,
+  info: (_, { deadlineMs, caller }) => ({ deadlineMs, caller }),
+  reject() {
+    throw new BadRequest("not this");
+  },
+  async *mirror(_, job) {
+    yield* job;
+  },
+  // wait and hold end only when they are canceled, and keep the reason under a name.
+  wait,
+  async *hold(name, job) {
+    const waiting = wait(name, job);
+    yield "holding";
+    await waiting;
+  },
+  isHeld: (name) => held.has(name),
+  reason: (name) => reasons.get(name) ?? null,
+  relay: ([endpoint, arg]) => client.call(["probe", endpoint], arg),
+}, { binary: true });
+
+async function wait(name, { signal }) {
+  held.add(name);
+  if (!signal.aborted) await once(signal, "abort");
+  reasons.set(name, signal.reason.message);
+}
