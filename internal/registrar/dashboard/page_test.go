@@ -307,7 +307,7 @@ func TestPage_tellsWhatItTookToEndAProcess(t *testing.T) {
 
 func TestPage_showsThatANodeDrains(t *testing.T) {
 	w := newWorld(t, daemon.Config{})
-	n := w.node("one")
+	n := w.node("one", "render") // Without an actor, it would be a client.
 	p := open(t, w.HTTPURL)
 	defer p.keep()
 	p.shows("#nodes .node.up .state", "up")

@@ -33,7 +33,8 @@ type health struct {
 	Now       time.Time  `json:"now"` // The registrar's clock; the browser's may differ.
 	Nodes     []nodeInfo `json:"nodes"`
 	More      int        `json:"more,omitempty"` // Nodes that are left out.
-	Up        int        `json:"up"`
+	Up        int        `json:"up"`             // Without clients.
+	Clients   int        `json:"clients"`
 	Suspect   int        `json:"suspect"`
 	Actors    int        `json:"actors"` // Actors on nodes that are up.
 }
@@ -46,6 +47,7 @@ type nodeInfo struct {
 	Actors   int             `json:"actors"`
 	Seen     time.Time       `json:"seen,omitzero"`
 	Draining bool            `json:"draining,omitempty"`
+	Client   bool            `json:"client,omitempty"` // Whether it runs no actors and is outside the ring.
 }
 
 // groups are the actors on each node, by the node's uuid.
@@ -86,16 +88,25 @@ func encode(v any) json.RawMessage {
 // healthOf returns the uuids of the nodes that pages show, and the health of all.
 func healthOf(v View) (shown map[identity.UUID]bool, h health) {
 	h = health{Registrar: v.Registrar, Degraded: v.Degraded, Now: v.Taken, Nodes: []nodeInfo{}}
+	inRing := make(map[identity.UUID]bool)
+	if v.Ring != nil && slices.ContainsFunc(v.Nodes, func(n discovery.NodeRecord) bool { return n.Actors == 0 }) {
+		for _, m := range v.Ring() {
+			inRing[m.ID] = true
+		}
+	}
 	for _, n := range v.Nodes {
-		switch n.State {
-		case discovery.StateUp:
+		// A node that is silent or draining leaves the ring, too, so the page remembers what it was.
+		isClient := n.State == discovery.StateUp && !n.Draining && n.Actors == 0 && !inRing[n.Node.UUID]
+		switch {
+		case isClient:
+			h.Clients++
+		case n.State == discovery.StateUp:
 			h.Up++
 			h.Actors += n.Actors
-		case discovery.StateSuspect:
+		case n.State == discovery.StateSuspect:
 			h.Suspect++
-		case discovery.StateEvicted:
 		}
-		h.Nodes = append(h.Nodes, nodeInfo{n.Node.UUID, n.Node.Name, n.State, n.Reason, n.Actors, n.LastSeen, n.Draining})
+		h.Nodes = append(h.Nodes, nodeInfo{n.Node.UUID, n.Node.Name, n.State, n.Reason, n.Actors, n.LastSeen, n.Draining, isClient})
 	}
 	if h.More = len(h.Nodes) - maxNodes; h.More > 0 {
 		slices.SortStableFunc(h.Nodes, func(a, b nodeInfo) int { return cmp.Compare(urgency(b.State), urgency(a.State)) })

@@ -13,7 +13,7 @@ func (s *Server) dashboard() *dashboard.Dashboard {
 		Look: func() dashboard.View {
 			v := s.view()
 			now := s.snapshots.get(v.Events)
-			return dashboard.View{Registrar: v.Name, Degraded: v.degraded, Taken: now.at, Nodes: now.nodes, Actors: now.actors}
+			return dashboard.View{Registrar: v.Name, Degraded: v.degraded, Taken: now.at, Nodes: now.nodes, Actors: now.actors, Ring: s.cfg.Ring}
 		},
 		Journal: s.cfg.Journal.Ring(), Cancels: s.cfg.Journal.Cancels, Registry: s.feed.Ring,
 		Admit: s.admit, Stop: s.draining, Cancel: cancel,

@@ -40,6 +40,8 @@ type Config struct {
 	Runs RunIndex
 	// History has the cancels that Journal has dropped. If nil, there are none.
 	History History
+	// Ring returns the processes in the ring, by which the dashboard tells nodes from clients. It may be nil.
+	Ring func() []discovery.RingMember
 	// TraceURL is the URL of a trace, with {trace_id} in place of its id. If empty, answers
 	// have no links to traces.
 	TraceURL string

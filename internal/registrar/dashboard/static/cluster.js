@@ -12,13 +12,13 @@ export class Cluster {
     this.filter = filter;
     this.actors = {};
     this.opened = new Set(); // Nodes whose actors are all shown.
-    new ResizeObserver(() => this.drawLinks()).observe(byId('nodes'));
+    new ResizeObserver(() => this.drawLinks()).observe(byId('map'));
   }
 
   draw(now, health) {
     const nodes = health.nodes;
     byId('no-nodes').hidden = nodes.length > 0;
-    this.linked = nodes.length > 1 && nodes.length <= maxLinked;
+    this.linked = nodes.length + health.clients > 1 && nodes.length <= maxLinked;
     const more = health.more ? `${count(health.more, 'more node')} not shown.` : '';
     write(byId('cluster-note'), this.linked ? 'Dashed lines are open contexts between nodes.' : more);
     this.load = this.count();
@@ -109,11 +109,11 @@ export class Cluster {
     });
   }
 
-  // find returns the element that shows an actor: its own line, its group or its node.
+  // find returns the element that shows an actor: its own line, its group, its node or its client.
   find(actor) {
-    const card = byId('nodes').querySelector(`[data-node="${CSS.escape(actor.node.uuid)}"]`);
+    const card = byId('map').querySelector(`[data-node="${CSS.escape(actor.node.uuid)}"]`);
     const line = (key) => card.querySelector(`[data-actor="${CSS.escape(key)}"]`);
-    return card && (line(actor.uuid) ?? line(actor.node.uuid + stem(actor.name)) ?? card.querySelector('h3'));
+    return card && (line(actor.uuid) ?? line(actor.node.uuid + stem(actor.name)) ?? card.querySelector('h3') ?? card);
   }
 }
 

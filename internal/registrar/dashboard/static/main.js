@@ -1,6 +1,7 @@
 // The page. It receives one stream of changes and passes them to the parts that show them.
 
 import { Canceller } from './cancel.js';
+import { drawClients } from './clients.js';
 import { Cluster } from './cluster.js';
 import { byId, clean, number, write } from './dom.js';
 import { Explainer } from './explain.js';
@@ -20,7 +21,8 @@ const frame = 100; // Milliseconds between two redraws.
 const story = new Story();
 const log = new Log();
 let health = { nodes: [] };
-let nodes = new Map();
+let nodes = new Map(); // With the clients.
+let clients = [];
 let actions = false;
 let offset = 0; // Milliseconds by which the registrar's clock is ahead.
 let heard = performance.now();
@@ -35,7 +37,7 @@ const nodeOf = (actor) => nodes.get(actor.node.uuid);
 const explainer = new Explainer(nodeOf, (actor) => actions && nodeOf(actor)?.state === 'up', (actor, job) => canceller.open(actor, job));
 const explain = (id, actor) => explainer.show(id, actor);
 const registry = new Registry(explain);
-const runs = new Runs(() => actions, (actor, run) => canceller.open(actor, run));
+const runs = new Runs(() => actions, (actor, run) => canceller.open(actor, run), () => now());
 const timeline = new Timeline(story, explain);
 const cluster = new Cluster(story, explain, (text) => registry.filterBy(text));
 cluster.redraw = () => cluster.draw(now(), health);
@@ -56,7 +58,9 @@ const hear = {
     const arrival = arrivals.size ? performance.now() : -Infinity; // Nodes of the first message are shown at once.
     for (const n of news.nodes) if (!arrivals.has(n.uuid)) arrivals.set(n.uuid, arrival);
     news.nodes = news.nodes.filter((n) => n.actors > 0 || performance.now() - arrivals.get(n.uuid) > visit);
-    health = news;
+    for (const n of news.nodes) n.client ||= n.state !== 'up' && nodes.get(n.uuid)?.client;
+    clients = news.nodes.filter((n) => n.client && n.state !== 'evicted');
+    health = { ...news, nodes: news.nodes.filter((n) => !n.client) };
     offset = Date.parse(news.now) - Date.now();
     nodes = new Map(news.nodes.map((n) => [n.uuid, n]));
     story.bury(new Set(news.nodes.filter((n) => n.state === 'evicted').map((n) => n.uuid)), now());
@@ -121,7 +125,7 @@ function showConnection() {
 
 function showTotals() {
   write(byId('registrar'), clean(health.registrar));
-  const totals = { node: health.up, actor: health.actors, 'open context': story.open().length + unlisted, cancel: story.stops().length };
+  const totals = { node: health.up, client: health.clients, actor: health.actors, 'open context': story.open().length + unlisted, cancel: story.stops().length };
   for (const [what, n] of Object.entries(totals)) {
     const total = byId(`total-${what.split(' ').at(-1)}s`);
     write(total, number(n));
@@ -145,9 +149,10 @@ function draw() {
   showTotals();
   timeline.draw(now(), nodes);
   drawStops(story, now(), explain);
+  drawClients(clients, story);
   cluster.draw(now(), health);
   drawPools(pools, poolNames, explain);
-  runs.draw(now());
+  runs.draw();
   registry.draw(now(), nodes);
   log.draw(now());
 }

@@ -119,7 +119,7 @@ export class Timeline {
       if (nodes.has(h.from.node.uuid)) note(h.from.node, 1000);
       if (nodes.has(h.to.node.uuid)) note(h.to.node, 1000);
     }
-    for (const n of nodes.values()) if (n.state !== 'evicted' || busy.has(n.uuid)) note(n, 0.5);
+    for (const n of nodes.values()) if ((n.state !== 'evicted' && !n.client) || busy.has(n.uuid)) note(n, 0.5);
     const shown = [...busy.values()].sort((a, b) => b.weight - a.weight).slice(0, maxLanes).map((l) => l.node);
     const notes = [];
     if (busy.size > shown.length) notes.push(`${count(busy.size - shown.length, 'less busy node')} not shown`);

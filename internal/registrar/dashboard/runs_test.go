@@ -1,0 +1,95 @@
+package dashboard_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/daemon"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// keptRuns are the runs of a node. They have no output.
+type keptRuns []journal.Run
+
+func (k keptRuns) Runs() []journal.Run            { return slices.Clone(k) }
+func (keptRuns) Output(identity.UUID, int) []byte { return nil }
+
+// The morning after a batch, the page finds its one failure behind many newer runs. It shows the command that waits
+// for them as a client, and a gateway without actors as a node.
+func TestPage_listsAndFiltersRunsAndShowsClientsApart(t *testing.T) {
+	w := newWorld(t, daemon.Config{})
+	n := w.node("gpu-1", "ffmpeg")
+	w.node("alice")
+	gateway, err := cluster.Start(t.Context(), cluster.Config{Name: "gateway-1", Join: w.NATSURL, Ring: "127.0.0.1:0"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = gateway.Close() })
+	began := time.Now().Add(-time.Hour)
+	var runs keptRuns
+	add := func(state, label, summary, reason string) {
+		run := journal.Run{
+			ID: identity.New(), Actor: identity.ActorID{Name: "ffmpeg", UUID: identity.New(), Node: n.ID().Node}, Endpoint: "run:exec",
+			By: "alice", Node: n.ID().Node, Since: began, State: state, Label: label, Summary: summary, Reason: reason,
+		}
+		if state != journal.RunQueued {
+			run.Begun = began.Add(time.Minute)
+		}
+		if run.IsOver() {
+			run.Ended = run.Begun.Add(125 * time.Second)
+		}
+		runs = append(runs, run)
+	}
+	add(journal.RunFailed, "last night", "-i <b>café</b>.mov", "exit status 1")
+	add(journal.RunRunning, "", "-i long.mov", "")
+	for i := range 60 {
+		add(journal.RunOK, "trailers", fmt.Sprintf("-i clip-%d.mov", i), "")
+	}
+	add(journal.RunQueued, "trailers", "-i next.mov", "")
+	n.Journal().KeepRuns(runs)
+	for _, run := range runs {
+		n.Journal().Report(journal.RunRecord{Run: run})
+	}
+
+	p := open(t, w.HTTPURL)
+	p.shows("#run-list li:first-child", "alice started ffmpeg@gpu-1 -i long.mov") // It is older than the first page.
+	p.shows("#run-list li:nth-child(2)", "queued")
+	p.shows("#run-list li:nth-child(3)", "2 min 5 s")
+	p.shows("#client-list", "alice")
+	p.shows("#nodes", "gateway-1")
+	p.until(`["total-nodes", "total-clients"].map((id) => document.getElementById(id).textContent).join() === "2,1"`)
+	p.until(`document.querySelectorAll("#nodes .node").length === 2`)
+	p.keep("_all")
+	lists := func(n int) {
+		t.Helper()
+		p.until(fmt.Sprintf(`document.querySelectorAll("#run-list li").length === %d`, n))
+	}
+	filter := func(text string) {
+		t.Helper()
+		p.until(fmt.Sprintf(`Object.assign(document.getElementById("run-filter"), { value: %q }).dispatchEvent(new Event("input"))`, text))
+	}
+	p.click("#more-runs", "older")
+	lists(63)
+	filter("CAFÉ alice")
+	lists(1)
+	filter("nothing like it")
+	p.shows("#no-runs", "No run matches")
+	filter(`label:"last night"`)
+	lists(1)
+	filter("")
+	lists(51)
+	p.do(chromedp.EmulateViewport(400, 1100))
+	p.until(`document.documentElement.scrollWidth <= innerWidth`)
+	p.keep("_400")
+	p.click("#run-states label", "Failed")
+	lists(1)
+	p.click("#run-list button", "failed: exit status 1")
+	p.shows("#run-facts", "-i <b>café</b>.mov")
+	p.keep("_dialog")
+}
