@@ -12,7 +12,11 @@
 // publishes only some of them.
 //
 // Registrars also search all nodes on behalf of one node: for the work that has a given id or owner
-// ([Locator]), and for runs ([RunIndex]).
+// ([Locator]). A [RunIndex] finds runs in the same way, for programs that keep no history.
+//
+// A node reports the [RunRecord] of each run until a registrar has stored it ([Node.Report]). A collector passes
+// these reports, and the events of cancels, to its [History]. Nodes ask that history for runs ([Node.FindRuns]), and
+// claim keys at a majority of registrars ([Claim]).
 //
 // The node runs [Node.Publish] on a goroutine of its own. A collector has one goroutine that asks nodes
 // for their last event, and four that fetch missed events. [Collector.Close] waits for them.

@@ -60,8 +60,8 @@ func (p *pastRuns) find(q *RunQuery) (found []Run) {
 	return found
 }
 
-// A RunIndex finds the runs of all nodes. Each registrar has one. It asks the nodes for every query, so it
-// needs no state to survive a restart. From events it also knows the runs of nodes that are gone.
+// A RunIndex finds the runs of all nodes. It asks the nodes for every query, so it needs no [History] to
+// survive a restart. From events it also knows the runs of nodes that are gone.
 type RunIndex struct {
 	Collector *Collector
 	// Nodes returns the nodes that may be alive, and why some may be missing, or "".

@@ -58,6 +58,13 @@ func (r *registrar) group() history.Group {
 			g.Others = append(g.Others, history.Registrar{Name: m.Name, ID: m.ID})
 		}
 	}
+	if len(g.Others) > 0 {
+		r.hasMet.Store(true)
+	}
+	// The registrars that it should join may be a majority on the other side of a split.
+	if len(r.cfg.Join) > 0 && !r.hasMet.Load() {
+		g.Size = max(g.Size, 2)
+	}
 	return g
 }
 

@@ -13,6 +13,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tandem-actors/tandem/discovery"
@@ -232,8 +233,9 @@ type registrar struct {
 	data        *transport.NATS // For events and requests, so that the registry never waits for them.
 	journal     *journal.Collector
 	history     *history.History
-	stopService func()     // stops the NATS API on data
-	served      chan error // receives the result of the HTTP server, once
+	hasMet      atomic.Bool // whether another registrar has been alive since the start
+	stopService func()      // stops the NATS API on data
+	served      chan error  // receives the result of the HTTP server, once
 	wg          sync.WaitGroup
 }
 

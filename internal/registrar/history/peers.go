@@ -89,10 +89,11 @@ func (t *peerTable) set(s groupState) {
 
 // A peer is what the copying goroutine knows about another registrar.
 type peer struct {
-	failingSince time.Time // Zero if it has answered the last question.
-	hasHistory   bool      // It has answered at least once.
-	isUnserved   bool      // Nobody listened to the last question.
-	isCopied     bool      // All of its changes have been copied at least once.
+	cursor       store.Cursor // How far its changes have been copied. Zero until it has named its file.
+	failingSince time.Time    // Zero if it has answered the last question.
+	hasHistory   bool         // It has answered at least once.
+	isUnserved   bool         // Nobody listened to the last question.
+	isCopied     bool         // All of its changes have been copied at least once.
 }
 
 // isGivenUp reports whether p has not answered for a while.
@@ -154,8 +155,8 @@ func (h *History) copyRound(group Group, peers map[Registrar]*peer, state *group
 		}
 	}
 	state.others, state.voters, state.isBehind = others, voters, isBehind
-	state.isCopying = state.isCopying && more && !hasSource
 	state.isCurrent = state.isCurrent || isBehind || group.IsReady && (isSettled || hasSource)
+	state.isCopying = state.isCopying && !state.isCurrent
 	return more
 }
 
@@ -168,19 +169,23 @@ type turn struct {
 
 // copyFrom copies changes of r for one turn. It calls lacksMuch if r has much that this registrar has never had.
 func (h *History) copyFrom(r Registrar, p *peer, lacksMuch func()) turn {
-	cursor := h.store.CursorOf(r.Name)
 	for end := time.Now().Add(copyTurn); time.Now().Before(end); {
-		page, err := h.askPeer(h.done, r, peerQuestion{Changes: &cursor}, longWait)
+		page, err := h.askPeer(h.done, r, peerQuestion{Changes: &p.cursor}, longWait)
 		if p.isUnserved = errors.Is(err, fault.ErrUnreachable); err != nil {
 			p.failingSince = cmp.Or(p.failingSince, time.Now())
 			return turn{}
 		}
 		p.failingSince, p.hasHistory = time.Time{}, true
+		if file := page.Next.File; file != p.cursor.File { // Go on where the copying of that file ended before.
+			if p.cursor = h.store.CursorOf(r.Name, file); p.cursor.Change > 0 {
+				continue
+			}
+		}
 		ids := h.store.Lacks(page.Changes)
 		if page.More && !p.isCopied && len(ids) > len(page.Changes)/2 {
 			lacksMuch()
 		}
-		if err = h.copyEntries(r, ids); err == nil && (page.Next != cursor || !p.isCopied) {
+		if err = h.copyEntries(r, ids); err == nil && (page.Next != p.cursor || !p.isCopied) {
 			oldest := page.Oldest
 			if page.More {
 				oldest = time.Time{}
@@ -190,7 +195,7 @@ func (h *History) copyFrom(r Registrar, p *peer, lacksMuch func()) turn {
 		if err != nil {
 			return turn{isBehind: h.store.Status().Failure != nil}
 		}
-		if cursor = page.Next; !page.More {
+		if p.cursor = page.Next; !page.More {
 			p.isCopied = true
 			return turn{isSource: page.isGood()}
 		}

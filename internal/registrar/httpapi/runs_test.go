@@ -17,12 +17,12 @@ import (
 type oneRun struct{}
 
 func (oneRun) Find(journal.RunQuery) journal.RunList {
-	return journal.RunList{Runs: []journal.Run{{By: "alice/bob", State: journal.RunRunning, Kept: true}}}
+	return journal.RunList{Runs: []journal.Run{{By: "alice/bob", State: journal.RunRunning, Kept: true, Summary: "private"}}}
 }
 
 func (oneRun) Output(context.Context, journal.Run) ([]byte, error) { return []byte("private"), nil }
 
-func TestRuns_outputIsForItsOwnerAndAdmins(t *testing.T) {
+func TestRuns_outputAndArgumentsAreForTheOwnerAndAdmins(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "keys")
 	if err := keys.Create(dir); err != nil {
 		t.Fatal(err)
@@ -41,10 +41,12 @@ func TestRuns_outputIsForItsOwnerAndAdmins(t *testing.T) {
 	}
 	w := newWorld(t, Config{Runs: oneRun{}, Tokens: tokens})
 	for token, want := range mayRead {
-		r := httptest.NewRequest(http.MethodGet, "/v1/runs/"+identity.New().String()+"/output", http.NoBody)
-		r.Header.Set("Authorization", "Bearer "+token)
-		if got := answerTo(w.server, r).Body.String(); strings.Contains(got, "private") != want {
-			t.Errorf("%s gets %s", token, got)
+		for _, path := range []string{"/v1/runs/" + identity.New().String() + "/output", "/v1/runs"} {
+			r := httptest.NewRequest(http.MethodGet, path, http.NoBody)
+			r.Header.Set("Authorization", "Bearer "+token)
+			if got := answerTo(w.server, r).Body.String(); strings.Contains(got, "private") != want {
+				t.Errorf("%s gets %s", token, got)
+			}
 		}
 	}
 }

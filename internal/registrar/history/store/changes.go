@@ -65,11 +65,14 @@ func (s *Store) Lacks(changes []Change) (ids []identity.UUID) {
 // longRun is how long before the oldest entry a run may have begun, and still be copied from another registrar.
 const longRun = 7 * 24 * time.Hour
 
-// CursorOf returns how far the changes of another registrar have been copied.
-func (s *Store) CursorOf(registrar string) (c Cursor) {
+// cursorKey names a file of a registrar. Registrars on one host may share their name, and copies of a file their id.
+func cursorKey(registrar string, file identity.UUID) []byte { return append(file[:], registrar...) }
+
+// CursorOf returns how far the changes in a file of another registrar have been copied.
+func (s *Store) CursorOf(registrar string, file identity.UUID) (c Cursor) {
 	s.file.Load().view(func(t *txn) {
-		if t.Tx == nil || !unseal(t.Bucket(bucketCursors).Get([]byte(registrar)), &c) {
-			c = Cursor{}
+		if t.Tx == nil || !unseal(t.Bucket(bucketCursors).Get(cursorKey(registrar, file)), &c) {
+			c = Cursor{File: file}
 		}
 	})
 	return c
@@ -84,6 +87,6 @@ func (s *Store) Copied(ctx context.Context, registrar string, c Cursor, oldest t
 				return err
 			}
 		}
-		return t.Bucket(bucketCursors).Put([]byte(registrar), seal(c))
+		return t.Bucket(bucketCursors).Put(cursorKey(registrar, c.File), seal(c))
 	})
 }

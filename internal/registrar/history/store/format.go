@@ -26,7 +26,7 @@ var (
 	bucketChanges = []byte("changes") // From the number of an entry's last change to its id and version.
 	bucketLists   = []byte("lists")   // Rows of terms, without values.
 	bucketIDs     = []byte("ids")     // The same for scattered terms, whose pages need room to grow.
-	bucketCursors = []byte("cursors") // From the name of another registrar to a Cursor.
+	bucketCursors = []byte("cursors") // From a file of another registrar to a Cursor.
 
 	buckets = [][]byte{bucketMeta, bucketEntries, bucketBodies, bucketChanges, bucketLists, bucketIDs, bucketCursors}
 )

@@ -228,7 +228,7 @@ func (s *Store) settle(err error) {
 func (s *Store) expire(f *file, byAge bool) (more bool, err error) {
 	limit, isLarge := s.limit(f), false
 	// The margin is for the pages that a transaction needs before it frees others.
-	f.view(func(t *txn) { isLarge = t.Tx != nil && f.used(t) > limit-limit/8 })
+	f.view(func(t *txn) { isLarge = t.Tx != nil && f.used(t) > limit-max(limit/8, maxBytes) })
 	if !byAge && !isLarge {
 		return false, nil
 	}

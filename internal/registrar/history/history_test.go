@@ -1,0 +1,261 @@
+package history
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/transport"
+)
+
+var names = []string{"r0", "r1", "r2"}
+
+func TestHistory_outlivesItsNodeAndEveryRegistrar(t *testing.T) {
+	inWorld(t, func(w *world) {
+		work, asker, begun := w.node("work"), w.node("asker"), time.Now()
+		id := work.run(journal.RunOK)
+		job, wave := identity.New(), identity.New()
+		pool := identity.ActorID{Name: "pool", UUID: identity.New(), Node: work.id}
+		work.Add(&journal.Event{Kind: journal.ContextEnded, Actor: pool, Context: job, Wave: wave, Outcome: "canceled", Reason: "mistake"})
+		w.check(work.AwaitReports(w.Context()))
+		w.pass(time.Second)
+		work.kill()
+		for _, name := range names {
+			r := w.registrar(name, "")
+			if state := stateAt(r, id); state != journal.RunOK { // It has had no time to copy anything.
+				w.Errorf("the new %s says %q", name, state)
+			}
+			w.pass(time.Second)
+		}
+		for _, name := range names {
+			r := w.named(name)
+			if x, err := journal.Explain(r.Events(journal.Short(job)), journal.Short(job)); err != nil || x.Reason != "mistake" {
+				w.Errorf("%s explains %+v, %v", name, x, err)
+			}
+			if list := r.Page(journal.RunQuery{Limit: 5}); len(list.Runs) != 1 || list.Doubt != "" || list.Oldest.After(begun) {
+				w.Errorf("%s lists %+v", name, list)
+			}
+		}
+		if record, err := asker.FindRecord(w.Context(), id); err != nil || string(record.Result) != "42" || record.Run.Kept {
+			w.Errorf("its record is %+v, %v", record, err)
+		}
+		if _, err := asker.FindRecord(w.Context(), identity.New()); !errors.Is(err, fault.ErrNotFound) {
+			w.Errorf("for an unknown id: %v", err)
+		}
+	})
+}
+
+func TestReport_isRepeatedUntilARegistrarHasIt(t *testing.T) {
+	inWorld(t, func(w *world) {
+		work := w.node("work")
+		for _, name := range names {
+			w.named(name).stop()
+		}
+		id := work.run(journal.RunOK)
+		ctx, stop := context.WithTimeout(w.Context(), time.Minute)
+		defer stop()
+		if work.AwaitReports(ctx) == nil || work.IsReported(id) {
+			w.Error("the report counts as stored without a registrar")
+		}
+		r := w.registrar("r0", "")
+		w.check(work.AwaitReports(w.Context()))
+		work.kill()
+		if record, _ := r.Record(id); record == nil || string(record.Result) != "42" {
+			w.Errorf("its record is %+v", record)
+		}
+	})
+}
+
+func TestPage_hasSummariesOnlyOnRequest(t *testing.T) {
+	inWorld(t, func(w *world) {
+		work := w.node("work")
+		work.run(journal.RunRunning)
+		w.pass(time.Second)
+		for private, want := range map[bool]string{false: "", true: "secret"} {
+			if list, err := work.FindRuns(w.Context(), journal.RunQuery{Limit: 1, Private: private}); err != nil || list.Runs[0].Summary != want {
+				w.Errorf("with Private %v: %+v, %v", private, list, err)
+			}
+		}
+	})
+}
+
+func TestPage_callsRunsOfADeadNodeLost(t *testing.T) {
+	inWorld(t, func(w *world) {
+		work, r := w.node("work"), w.named("r0")
+		work.run(journal.RunOK)
+		work.run(journal.RunRunning)
+		work.run(journal.RunQueued)
+		w.pass(2 * time.Second)
+		w.setAlive(work, false) // It is only cut off.
+		lost := r.Page(journal.RunQuery{States: "error,lost", Limit: 5}).Runs
+		if len(lost) != 2 || !strings.HasPrefix(lost[0].Reason, "never begun") || strings.Contains(lost[1].Reason, "never") {
+			w.Errorf("lost are %+v", lost)
+		}
+		w.pass(2 * time.Second)
+		if active := r.Page(journal.RunQuery{Active: true, Limit: 5}).Runs; len(active) > 0 {
+			w.Errorf("active are %+v", active)
+		}
+		w.setAlive(work, true)
+		w.pass(2 * time.Second)
+		if active := r.Page(journal.RunQuery{States: "queued,running", Limit: 5}).Runs; len(active) != 2 || !active[0].Kept {
+			w.Errorf("with the node back, active are %+v", active)
+		}
+	})
+}
+
+func TestPage_followsARunThatHasMoved(t *testing.T) {
+	inWorld(t, func(w *world) {
+		from, to := w.node("from"), w.node("to")
+		id := from.run(journal.RunQueued)
+		w.pass(2 * time.Second)
+		to.keep(journal.Run{ID: id, State: journal.RunRunning, Moves: 1}) // Its report is still on its way.
+		from.kill()
+		if state := stateAt(w.named("r0"), id); state != journal.RunRunning {
+			w.Errorf("it is %q", state)
+		}
+	})
+}
+
+func TestPage_waitsForASilentNodeOnlyIfItIsAboutThatNode(t *testing.T) {
+	inWorld(t, func(w *world) {
+		frozen, fine, idle, r := w.node("frozen"), w.node("fine"), w.node("idle"), w.named("r0")
+		stuck, mine := frozen.run(journal.RunRunning), fine.run(journal.RunOK)
+		w.pass(2 * time.Second)
+		frozen.bus.Stall()
+		asked := idle.timesAsked()
+		var clients sync.WaitGroup
+		for range 100 {
+			clients.Go(func() {
+				if list, err := fine.FindRuns(w.Context(), journal.RunQuery{ID: stuck.String(), Limit: 1}); err != nil || list.Runs[0].IsOver() {
+					w.Errorf("its run is %+v, %v", list, err)
+				}
+			})
+		}
+		w.pass(time.Second)
+		for _, q := range []journal.RunQuery{{ID: journal.Short(mine), Limit: 2}, {States: journal.RunOK, Limit: 5}} {
+			d := took(func() {
+				if list, err := fine.FindRuns(w.Context(), q); err != nil || len(list.Runs) != 1 || !list.Runs[0].Kept {
+					w.Errorf("%+v: %+v, %v", q, list, err)
+				}
+			})
+			if d > 0 {
+				w.Errorf("%+v has waited for %v", q, d)
+			}
+		}
+		clients.Wait()
+		w.pass(3 * time.Second)
+		if idle.timesAsked() != asked {
+			w.Error("a node without runs was asked")
+		}
+		if state, other := stateAt(r, stuck), stateAt(r, identity.New()); state != journal.RunUnknown || other != "node frozen does not answer" {
+			w.Errorf("its run is %q, and of an unknown id it says %q", state, other)
+		}
+		frozen.bus.Release()
+		if state, other := stateAt(r, stuck), stateAt(r, identity.New()); state != journal.RunRunning || other != "" {
+			w.Errorf("with the node back, its run is %q, and of an unknown id it says %q", state, other)
+		}
+	})
+}
+
+func TestFindRuns_survivesAFrozenRegistrar(t *testing.T) {
+	inWorld(t, func(w *world) {
+		work := w.node("work")
+		id := work.run(journal.RunRunning)
+		w.pass(time.Second)
+		w.named("r1").bus.Stall()
+		defer w.named("r1").bus.Release()
+		for range 30 {
+			d := took(func() {
+				if list, err := work.FindRuns(w.Context(), journal.RunQuery{ID: id.String(), Limit: 1}); err != nil || len(list.Runs) != 1 {
+					w.Fatalf("got %+v, %v", list, err)
+				}
+			})
+			if d > time.Second/4 {
+				w.Fatalf("it took %v", d)
+			}
+		}
+	})
+}
+
+func TestPage_saysThatItIsCatchingUp(t *testing.T) {
+	inWorld(t, func(w *world) {
+		var entries []*store.Entry
+		for range 2 * maxChanges {
+			entries = append(entries, partial(journal.Run{ID: identity.New(), State: journal.RunOK}, store.FromList))
+		}
+		w.named("r1").stop()
+		source := w.named("r0")
+		w.named("r2").stop()
+		w.check(source.store.Write(w.Context(), entries))
+		source.bus.Stall()
+		r := w.registrar("r2", "")
+		if state := stateAt(r, entries[0].ID()); !strings.Contains(state, "catching up") {
+			w.Errorf("it says %q", state)
+		}
+		// Each answer now takes so long that the copy can be seen.
+		w.memory.SetFault(source.bus, r.bus, transport.Fault{Delay: 100 * time.Millisecond})
+		source.bus.Release()
+		for r.Ready() == nil {
+			if w.pass(10 * time.Millisecond); r.peers.state().isCurrent {
+				w.Fatal("it was ready all the time")
+			}
+		}
+		w.pass(10 * time.Second)
+		source.stop()
+		if list := r.Find(journal.RunQuery{Limit: 3 * maxChanges}); len(list.Runs) != len(entries) || list.Doubt != "" || r.Ready() != nil {
+			w.Errorf("it lists %d of %d runs, with the doubt %q; ready: %v", len(list.Runs), len(entries), list.Doubt, r.Ready())
+		}
+	})
+}
+
+// A restart must not make registrars go through each other's whole history again.
+func TestCopy_goesOnWhereItHasEnded(t *testing.T) {
+	dir := t.TempDir()
+	inWorld(t, func(w *world) {
+		w.named("r2").stop()
+		source, r := w.named("r0"), w.registrar("r1", dir)
+		var entries []*store.Entry
+		for range 3 * maxChanges {
+			entries = append(entries, partial(journal.Run{ID: identity.New(), State: journal.RunOK}, store.FromList))
+		}
+		w.check(source.store.Write(w.Context(), entries))
+		w.pass(2 * time.Second)
+		r.stop()
+		missed := partial(journal.Run{ID: identity.New(), State: journal.RunOK}, store.FromList)
+		w.check(source.store.Write(w.Context(), []*store.Entry{missed}))
+
+		var questions atomic.Int32
+		_, err := source.bus.Subscribe(source.subject(source.cfg.Self.ID), "", func(_, _ string, _ []byte) { questions.Add(1) })
+		w.check(err)
+		r = w.registrar("r1", dir)
+		w.pass(catchUpWait / 2)
+		// One question finds the file, one its new change, and one fetches that.
+		if n := questions.Load(); r.store.Get(missed.ID()) == nil || n > 3 {
+			w.Errorf("after %d questions it has %v", n, r.store.Get(missed.ID()))
+		}
+	})
+}
+
+// Commands of earlier releases ask on another subject, and would take a queued run for one that has ended.
+func TestPage_showsQueuedRunsAsRunningToEarlierReleases(t *testing.T) {
+	inWorld(t, func(w *world) {
+		work := w.node("work")
+		work.run(journal.RunQueued)
+		w.pass(time.Second)
+		answer, err := work.bus.Request(w.Context(), "tandem.default.api.runs", store.Marshal(journal.RunQuery{Limit: 1}))
+		w.check(err)
+		var list journal.RunList
+		w.check(store.Unmarshal(answer, &list))
+		if len(list.Runs) != 1 || list.Runs[0].State != journal.RunRunning || len(list.Keepers) != 1 {
+			w.Errorf("got %+v", list)
+		}
+	})
+}

@@ -1,0 +1,196 @@
+package history
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/transport"
+)
+
+// A world has registrars and nodes on a bus in memory, in virtual time. Its registry is always right.
+type world struct {
+	*testing.T
+	memory *transport.Memory
+
+	mu         sync.Mutex // Guards what follows.
+	registrars map[string]*registrar
+	size       int
+	nodes      map[identity.NodeID]bool
+}
+
+// inWorld runs test with three registrars, r0 to r2, that have caught up with each other.
+func inWorld(t *testing.T, test func(w *world)) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &world{T: t, memory: transport.NewMemory(), registrars: make(map[string]*registrar), size: 3, nodes: make(map[identity.NodeID]bool)}
+		for i := range w.size {
+			w.registrar(fmt.Sprint("r", i), "")
+		}
+		w.pass(2 * time.Second)
+		test(w)
+	})
+}
+
+// pass lets time pass.
+func (*world) pass(d time.Duration) {
+	<-time.After(d)
+	synctest.Wait()
+}
+
+func (w *world) check(err error) {
+	w.Helper()
+	if err != nil {
+		w.Fatal(err)
+	}
+}
+
+type registrar struct {
+	*History
+	bus  *transport.MemoryBus
+	stop func()
+}
+
+// registrar starts a registrar with that state directory, in place of any with its name.
+func (w *world) registrar(name, dir string) *registrar {
+	if old := w.named(name); old != nil {
+		old.stop()
+	}
+	r := &registrar{bus: w.memory.Attach()}
+	r.History = Open(Config{
+		Store: store.Config{Dir: dir}, Bus: r.bus, Self: Registrar{name, identity.New()},
+		Nodes: func() (map[identity.NodeID]bool, string) {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			return maps.Clone(w.nodes), ""
+		},
+		Group: func() Group {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			g := Group{Size: w.size, IsReady: true}
+			for _, other := range slices.Sorted(maps.Keys(w.registrars)) {
+				if other != name {
+					g.Others = append(g.Others, w.registrars[other].cfg.Self)
+				}
+			}
+			return g
+		},
+	})
+	c, err := journal.Collect(journal.CollectorConfig{Bus: r.bus, History: r.History})
+	w.check(err)
+	w.check(r.Serve(c))
+	r.stop = sync.OnceFunc(func() {
+		w.mu.Lock()
+		delete(w.registrars, name)
+		w.mu.Unlock()
+		r.bus.Kill()
+		c.Close()
+		r.Close()
+		r.bus.Close()
+	})
+	w.Cleanup(r.stop)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.registrars[name] = r
+	return r
+}
+
+func (w *world) named(name string) *registrar {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.registrars[name]
+}
+
+// A keeper is a node that keeps runs.
+type keeper struct {
+	*journal.Node
+	id   identity.NodeID
+	bus  *transport.MemoryBus
+	kill func()
+
+	mu    sync.Mutex // Guards what follows.
+	runs  map[identity.UUID]journal.Run
+	asked int
+}
+
+func (w *world) node(name string) *keeper {
+	k := &keeper{id: identity.NodeID{Name: name, UUID: identity.New()}, bus: w.memory.Attach(), runs: make(map[identity.UUID]journal.Run)}
+	k.Node = journal.NewNode(k.id)
+	w.check(k.Serve(k.bus, "", func(int) ([]journal.Event, int) { return nil, 0 }))
+	k.KeepRuns(k)
+	ctx, stop := context.WithCancel(context.Background())
+	var publishing sync.WaitGroup
+	publishing.Go(func() { k.Publish(ctx) })
+	k.kill = sync.OnceFunc(func() {
+		k.bus.Kill()
+		stop()
+		publishing.Wait()
+		k.bus.Close()
+		w.setAlive(k, false)
+	})
+	w.Cleanup(k.kill)
+	w.setAlive(k, true)
+	return k
+}
+
+func (w *world) setAlive(k *keeper, isAlive bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.nodes[k.id] = isAlive
+}
+
+func (k *keeper) Runs() []journal.Run {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.asked++
+	return slices.Collect(maps.Values(k.runs))
+}
+
+func (*keeper) Output(identity.UUID, int) []byte { return nil }
+
+// timesAsked returns how often registrars have asked for the runs.
+func (k *keeper) timesAsked() int {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.asked
+}
+
+// keep gives the node a run, without a report.
+func (k *keeper) keep(r journal.Run) journal.Run {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	r.Node, r.Kept, r.By = k.id, true, "alice"
+	k.runs[r.ID] = r
+	return r
+}
+
+// run gives the node a run in that state, and reports it.
+func (k *keeper) run(state string) identity.UUID {
+	r := k.keep(journal.Run{ID: identity.New(), State: state, Since: time.Now()})
+	r.Summary = "secret"
+	k.Report(journal.RunRecord{Run: r, Args: []byte(`"secret"`), Result: []byte("42")})
+	return r.ID
+}
+
+// stateAt returns the state of a run as a registrar finds it by the end of its id, or the doubt about it.
+func stateAt(r *registrar, id identity.UUID) string {
+	list := r.Page(journal.RunQuery{ID: journal.Short(id), Limit: 2})
+	if len(list.Runs) == 1 {
+		return list.Runs[0].State
+	}
+	return list.Doubt
+}
+
+// took returns how much virtual time f takes.
+func took(f func()) time.Duration {
+	start := time.Now()
+	f()
+	return time.Since(start)
+}

@@ -1,0 +1,81 @@
+package journal
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+func TestRunRecord_keepsTheEndOfItsOutput(t *testing.T) {
+	const stdout = 2
+	large := append(bytes.Repeat([]byte("x"), MaxRecordOutput), "end\n"...)
+	for name, c := range map[string]struct {
+		output []RunFrame
+		frames int
+		cut    bool
+	}{
+		"many frames":   {make([]RunFrame, 2*MaxRecordFrames), MaxRecordFrames, false},
+		"large bytes":   {[]RunFrame{{Kind: stdout, Data: large}, {Kind: stdout, Data: large}}, 1, true},
+		"a large value": {[]RunFrame{{Kind: FrameValue, Data: large}, {Kind: FrameValue, Data: []byte(`"end"`)}}, 1, false},
+	} {
+		r := RunRecord{Output: c.output}
+		r.trim()
+		text := string(r.Text())
+		if len(r.Output) != c.frames || r.Cut != c.cut || r.Frames != uint64(len(c.output)) || text != "" && !strings.HasSuffix(text, "end\n") {
+			t.Errorf("%s: %d of %d frames, cut: %v, with the text %.20q", name, len(r.Output), r.Frames, r.Cut, text)
+		}
+	}
+}
+
+func TestRunRecord_saysWhatItLeavesOut(t *testing.T) {
+	r := RunRecord{Args: make([]byte, MaxRecordArgs+1), Result: make([]byte, MaxRecordResult), Run: Run{Summary: "a\n\x1b[2J" + strings.Repeat("é", 300)}}
+	if r.trim(); !r.NoArgs || r.Args != nil || r.NoResult || !strings.HasPrefix(r.Run.Summary, "a  [2Jé") || !strings.HasSuffix(r.Run.Summary, "é…") {
+		t.Errorf("NoArgs: %v, NoResult: %v, summary %q", r.NoArgs, r.NoResult, r.Run.Summary)
+	}
+	if r.Fit(64 << 10); !r.NoResult || r.Result != nil {
+		t.Error("the result is still there, although no message can carry it")
+	}
+}
+
+func TestOutbox_dropsTheOldestBeyondItsLimit(t *testing.T) {
+	n := NewNode(identity.NodeID{})
+	result := make([]byte, MaxRecordResult)
+	first, last := identity.New(), identity.UUID{}
+	n.Report(RunRecord{Run: Run{ID: first}})
+	for range maxOutbox / MaxRecordResult {
+		last = identity.New()
+		n.Report(RunRecord{Run: Run{ID: last}, Result: result})
+	}
+	if n.outbox.size > maxOutbox || n.outbox.byID[first] != nil || n.IsReported(last) {
+		t.Errorf("%d records of %d bytes wait", len(n.outbox.byID), n.outbox.size)
+	}
+}
+
+func TestTally_needsMoreThanHalf(t *testing.T) {
+	other, started := &Claim{}, &Claim{Started: true}
+	vote := func(registrar byte, voters int, holder *Claim) Vote {
+		return Vote{Registrar: identity.UUID{registrar}, Voters: voters, Holder: holder}
+	}
+	for name, c := range map[string]struct {
+		votes     []Vote
+		won, lost bool
+	}{
+		"one of one":                 {[]Vote{vote(1, 1, nil)}, true, false},
+		"one of three, twice":        {[]Vote{vote(1, 3, nil), vote(1, 3, nil)}, false, false},
+		"two of three":               {[]Vote{vote(1, 3, nil), vote(2, 3, other), vote(3, 3, nil)}, true, false},
+		"two of four":                {[]Vote{vote(1, 4, nil), vote(2, 3, nil)}, false, false},
+		"two of three against":       {[]Vote{vote(1, 3, other), vote(2, 3, other)}, false, true},
+		"one knows of a started run": {[]Vote{vote(1, 3, started)}, false, true},
+	} {
+		var count tally
+		var won, lost bool
+		for _, v := range c.votes {
+			won, lost = count.add(v)
+		}
+		if won != c.won || lost != c.lost {
+			t.Errorf("%s: won %v, lost %v", name, won, lost)
+		}
+	}
+}
