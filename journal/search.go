@@ -26,6 +26,8 @@ const toAll = "_all"
 // request, unless it is sent to all. If search returns nil, there is no answer.
 func serveSearches(bus Bus, subject string, limit int, search func(request []byte) []byte) (stop func(), err error) {
 	var searches sync.WaitGroup
+	var mu sync.Mutex // Guards stopped. A handler may still be running when its subscription has ended.
+	stopped := false
 	slots := make(chan struct{}, limit)
 	handle := func(_, reply string, data []byte) {
 		if reply == "" {
@@ -35,6 +37,11 @@ func serveSearches(bus Bus, subject string, limit int, search func(request []byt
 		// While all slots are taken, further requests queue in the connection. A slot is free after locateAll
 		// at most.
 		slots <- struct{}{}
+		mu.Lock()
+		defer mu.Unlock()
+		if stopped {
+			return
+		}
 		searches.Go(func() {
 			defer func() { <-slots }()
 			if answer := search([]byte(request)); answer != nil {
@@ -51,7 +58,14 @@ func serveSearches(bus Bus, subject string, limit int, search func(request []byt
 		stopOne()
 		return nil, err
 	}
-	return func() { stopOne(); stopAll(); searches.Wait() }, nil
+	return func() {
+		stopOne()
+		stopAll()
+		mu.Lock()
+		stopped = true
+		mu.Unlock()
+		searches.Wait()
+	}, nil
 }
 
 // How long a node waits for the registrar that got its question, before it asks all of them.

@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -186,6 +187,7 @@ func TestFindRuns_survivesAFrozenRegistrar(t *testing.T) {
 }
 
 func TestPage_saysThatItIsCatchingUp(t *testing.T) {
+	testkit.SkipIfShort(t)
 	inWorld(t, func(w *world) {
 		var entries []*store.Entry
 		for range 2 * maxChanges {
@@ -218,6 +220,7 @@ func TestPage_saysThatItIsCatchingUp(t *testing.T) {
 
 // A restart must not make registrars go through each other's whole history again.
 func TestCopy_goesOnWhereItHasEnded(t *testing.T) {
+	testkit.SkipIfShort(t)
 	dir := t.TempDir()
 	inWorld(t, func(w *world) {
 		w.named("r2").stop()

@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -207,6 +208,7 @@ func TestStore_expiresByAge(t *testing.T) {
 }
 
 func TestStore_staysWithinItsSize(t *testing.T) {
+	testkit.SkipIfShort(t)
 	s := open(t, Config{Size: MinSize})
 	start := time.Now().Add(-time.Hour)
 	var first, last *Entry
