@@ -21,7 +21,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// exchange sends a request with an optional body, and decodes a successful answer into each of answers. A POST starts a run.
+// exchange sends a request with an optional body, and decodes a successful answer into each of answers. A POST starts a
+// run.
 func exchange(ctx context.Context, method, url, body string, answers ...any) error {
 	r, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
 	if err != nil {

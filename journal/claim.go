@@ -9,12 +9,14 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/sleep"
+	"github.com/tandem-actors/tandem/journal/internal/hedge"
 )
 
 // A Claim reserves a key for one run, so that a request that is repeated at another node starts no second run.
 //
 // The node sends its claim to all registrars. Each one votes for it, unless it knows a claim of that key for another
-// run. The claim holds if a majority has voted for it. Any two majorities share a registrar, so only one claim can hold.
+// run. The claim holds if a majority has voted for it. Any two majorities share a registrar, so only one claim can
+// hold.
 type Claim struct {
 	Key     Hash          `cbor:"1,keyasint"` // Of the key and its owner.
 	Request Hash          `cbor:"2,keyasint"` // Of the request, to notice that the key is used for another one.
@@ -143,7 +145,7 @@ func (n *Node) hasOnlyOldRegistrars(ctx context.Context) bool {
 	if _, err := n.bus.Request(ctx, n.subjects.runs(), nothing); err != nil {
 		return false
 	}
-	_, err := n.bus.Request(ctx, n.subjects.history()+toAll, must(encoder.Marshal(historyQuestion{})))
+	_, err := n.bus.Request(ctx, n.subjects.history()+hedge.ToAll, must(encoder.Marshal(historyQuestion{})))
 	return isUnserved(err)
 }
 
@@ -180,9 +182,9 @@ func (n *Node) receiveVote(_, _ string, data []byte) {
 	}
 }
 
-// ReleaseKey frees the key of a claim that [Node.ClaimKey] has returned. The caller must be certain that the run has not
-// begun, and never will. ReleaseKey does not wait: the node repeats it until a registrar has stored it.
+// ReleaseKey frees the key of a claim that [Node.ClaimKey] has returned. The caller must be certain that the run has
+// not begun, and never will. ReleaseKey does not wait: the node repeats it until a registrar has stored it.
 func (n *Node) ReleaseKey(c Claim) {
 	_ = n.send(&batch{Report: &Report{Released: []Claim{c}}}) // This one arrives before the node's next claim.
-	n.outbox.add(&letter{id: c.Attempt, release: &c, size: 256})
+	n.outbox.Add(&letter{ID: c.Attempt, Size: 256, Value: &c})
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/journal/internal/hedge"
 )
 
 // maxExplains is how many explanations a registrar works on at a time for nodes.
@@ -22,7 +23,7 @@ type explainAnswer struct {
 // ServeExplanations answers the questions of [Node.Explain] with explain until stop is called. An error of explain that
 // matches [fault.ErrMisuse] says that the id is ambiguous, and any other that it is unknown.
 func (c *Collector) ServeExplanations(explain func(id string) (*Explanation, error)) (stop func(), err error) {
-	return serveSearches(c.cfg.Bus, c.subjects.explain(), maxExplains, func(data []byte) []byte {
+	return hedge.Serve(c.cfg.Bus, c.subjects.explain(), maxExplains, func(data []byte) []byte {
 		var id string
 		if decoder.Unmarshal(data, &id) != nil || !IsID(id) {
 			return nil

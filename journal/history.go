@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/sleep"
+	"github.com/tandem-actors/tandem/journal/internal/hedge"
 )
 
 // A History keeps runs and cancels for a [Collector], beyond the life of their nodes. Its methods must not block.
@@ -123,7 +124,7 @@ func (c *Collector) ServeHistory(f Finder) (stop func(), err error) {
 			}
 		}
 	}
-	stopOld, err := serveSearches(bus, c.subjects.runs(), maxLookups, func(data []byte) []byte {
+	stopOld, err := hedge.Serve(bus, c.subjects.runs(), maxLookups, func(data []byte) []byte {
 		var q RunQuery
 		if decoder.Unmarshal(data, &q) != nil {
 			return nil
@@ -135,7 +136,7 @@ func (c *Collector) ServeHistory(f Finder) (stop func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	stopNew, err := serveSearches(bus, c.subjects.history(), maxLookups, func(data []byte) []byte {
+	stopNew, err := hedge.Serve(bus, c.subjects.history(), maxLookups, func(data []byte) []byte {
 		var q historyQuestion
 		var a historyAnswer
 		switch {
@@ -167,13 +168,13 @@ const (
 // isUnserved reports whether a request has failed because nobody subscribes to its subject.
 func isUnserved(err error) bool { return errors.Is(err, fault.ErrUnreachable) }
 
-// askPatiently is askRegistrars with a deadline. It also waits a moment for a node that is changing its broker.
+// askPatiently is hedge.Ask with a deadline. It also waits a moment for a node that is changing its broker.
 func (n *Node) askPatiently(ctx context.Context, subject string, question, answer any) error {
 	ctx, stop := context.WithTimeout(ctx, historyTimeout)
 	defer stop()
 	request := must(encoder.Marshal(question))
 	for giveUp := time.Now().Add(reconnectWait); ; {
-		data, err := askRegistrars(ctx, n.bus, subject, request, slowLookup)
+		data, err := hedge.Ask(ctx, n.bus, subject, request, slowLookup)
 		if err == nil {
 			return decoder.Unmarshal(data, answer)
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal/internal/hedge"
 )
 
 // A Target is running work that can be canceled. If only Actor is set, it is that actor. If Context is set,
@@ -63,7 +64,7 @@ type Located struct {
 
 // Serve answers nodes until stop is called.
 func (l *Locator) Serve() (stop func(), err error) {
-	stopIDs, err := serveSearches(l.Bus, newSubjects(l.Realm).locate(), locateSearches, func(id []byte) []byte {
+	stopIDs, err := hedge.Serve(l.Bus, newSubjects(l.Realm).locate(), locateSearches, func(id []byte) []byte {
 		if !IsID(string(id)) {
 			return nil
 		}
@@ -72,7 +73,7 @@ func (l *Locator) Serve() (stop func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	stopOwners, err := serveSearches(l.Bus, newSubjects(l.Realm).owned(), locateSearches, func(owner []byte) []byte {
+	stopOwners, err := hedge.Serve(l.Bus, newSubjects(l.Realm).owned(), locateSearches, func(owner []byte) []byte {
 		if identity.CheckName(string(owner)) != nil {
 			return nil
 		}
@@ -174,7 +175,7 @@ func matches(full identity.UUID, id string) bool {
 // Locate asks the registrars of a realm for the work whose id is id or ends with id. If several things match,
 // the error is an [*AmbiguousError]. If nothing matches, there are no targets and the error is nil.
 func Locate(ctx context.Context, bus Bus, realm, id string) (found Located, err error) {
-	answer, err := askRegistrars(ctx, bus, newSubjects(realm).locate(), []byte(id), slowSearch)
+	answer, err := hedge.Ask(ctx, bus, newSubjects(realm).locate(), []byte(id), slowSearch)
 	if err != nil {
 		return found, err
 	}

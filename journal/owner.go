@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal/internal/hedge"
 )
 
 // IsOwnedBy reports whether work that was started under name belongs to owner. A gateway starts work under
@@ -19,7 +20,7 @@ func IsOwnedBy(name, owner string) bool { return name == owner || strings.HasPre
 // has a name for which [IsOwnedBy] is true. The work of registered actors and of services is left out.
 // Registrars of earlier releases do not answer.
 func LocateOwned(ctx context.Context, bus Bus, realm, owner string) (found Located, err error) {
-	answer, err := askRegistrars(ctx, bus, newSubjects(realm).owned(), []byte(owner), slowSearch)
+	answer, err := hedge.Ask(ctx, bus, newSubjects(realm).owned(), []byte(owner), slowSearch)
 	if err != nil {
 		return found, err
 	}

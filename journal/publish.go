@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal/internal/outbox"
 )
 
 // Interval is the shortest time between two batches of a node.
@@ -42,7 +44,10 @@ type Node struct {
 	running   func(limit int) (oldest []Event, total int)
 	published uint64        // The number of the last published event. Only Publish uses it.
 	polled    chan struct{} // Signals that a collector has polled for that number.
-	outbox    outbox
+
+	outbox   *outbox.Box[any] // The letters that no registrar has confirmed yet.
+	greeting atomic.Bool      // Registrars have not been told yet that the node keeps runs.
+	unheard  atomic.Bool      // The last report was not confirmed in time.
 
 	mu    sync.Mutex // Guards what follows.
 	pools map[identity.UUID]func() Pool
@@ -53,7 +58,7 @@ type Node struct {
 
 // NewNode returns the empty journal of a node.
 func NewNode(id identity.NodeID) *Node {
-	return &Node{id: id, ring: NewRing[Event](nodeSize, nodeRoutine), polled: make(chan struct{}, 1), outbox: newOutbox()}
+	return &Node{id: id, ring: NewRing[Event](nodeSize, nodeRoutine), polled: make(chan struct{}, 1), outbox: outbox.New[any](maxOutbox)}
 }
 
 // Add records a copy of e. If e has no time, it happened now. Add does not wait, and allocates only

@@ -39,20 +39,6 @@ func TestRunRecord_saysWhatItLeavesOut(t *testing.T) {
 	}
 }
 
-func TestOutbox_dropsTheOldestBeyondItsLimit(t *testing.T) {
-	n := NewNode(identity.NodeID{})
-	result := make([]byte, MaxRecordResult)
-	first, last := identity.New(), identity.UUID{}
-	n.Report(RunRecord{Run: Run{ID: first}})
-	for range maxOutbox / MaxRecordResult {
-		last = identity.New()
-		n.Report(RunRecord{Run: Run{ID: last}, Result: result})
-	}
-	if n.outbox.size > maxOutbox || n.outbox.byID[first] != nil || n.IsReported(last) {
-		t.Errorf("%d records of %d bytes wait", len(n.outbox.byID), n.outbox.size)
-	}
-}
-
 func TestTally_needsMoreThanHalf(t *testing.T) {
 	other, started := &Claim{}, &Claim{Started: true}
 	vote := func(registrar byte, voters int, holder *Claim) Vote {

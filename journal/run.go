@@ -130,7 +130,8 @@ func (n *Node) KeepRuns(k RunKeeper) {
 	n.mu.Lock()
 	n.runs = k
 	n.mu.Unlock()
-	n.outbox.greet()
+	n.greeting.Store(true)
+	n.outbox.Wake()
 }
 
 // maxOutput is how many bytes of a run's output a registrar gets.

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal/internal/hedge"
 )
 
 const (
@@ -71,7 +72,7 @@ type RunIndex struct {
 // Serve answers nodes until stop is called.
 func (x *RunIndex) Serve() (stop func(), err error) {
 	bus := x.Collector.cfg.Bus
-	return serveSearches(bus, x.Collector.subjects.runs(), locateSearches, func(data []byte) []byte {
+	return hedge.Serve(bus, x.Collector.subjects.runs(), locateSearches, func(data []byte) []byte {
 		var q RunQuery
 		if decoder.Unmarshal(data, &q) != nil {
 			return nil

@@ -60,8 +60,8 @@ func (s *search) list() {
 	}
 }
 
-// lookUp finds the runs of a query with an id. If the store has none, or one that seems lost, a report may be on its way
-// or have gone to other registrars only. Then it asks these, and the nodes.
+// lookUp finds the runs of a query with an id. If the store has none, or one that seems lost, a report may be on its
+// way or have gone to other registrars only. Then it asks these, and the nodes.
 func (s *search) lookUp() {
 	s.read()
 	isChanged := s.refresh()

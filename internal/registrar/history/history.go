@@ -6,7 +6,8 @@
 // Questions are answered from the store's indexes (find.go). A node is asked only about its own runs in the answer, or
 // if an id is in no index (nodes.go). Whether a run is lost follows from the registry. keys.go votes on claims of keys.
 //
-// A History has three goroutines: for the nodes, for the other registrars, and for votes. [History.Close] waits for them.
+// A History has three goroutines: for the nodes, for the other registrars, and for votes. [History.Close] waits for
+// them.
 package history
 
 import (

@@ -172,8 +172,9 @@ func ending(id string) func(*txn) seeker {
 	}
 }
 
-// Runs returns the newest runs for which selects is true, at most q.Limit, and whether there are more. It reads only the
-// candidates for q, of which selects must apply all filters. A run that is open is a candidate for the state unknown.
+// Runs returns the newest runs for which selects is true, at most q.Limit, and whether there are more. It reads only
+// the candidates for q, of which selects must apply all filters. A run that is open is a candidate for the state
+// unknown.
 func (s *Store) Runs(q journal.RunQuery, selects func(*Entry) bool) (found []*Entry, more bool) {
 	within := search{
 		in: func(t *txn) seeker { return t.runs(&q) }, from: firstID(q.Since), to: cmp.Or(q.Before, newest), limit: q.Limit,

@@ -58,7 +58,8 @@ func list(s *Store, q journal.RunQuery) ([]identity.UUID, bool) {
 	return ids(found), more
 }
 
-// Registrars hear of a run by events, lists and reports, of two nodes and in any order. All must end with its last report.
+// Registrars hear of a run by events, lists and reports, of two nodes and in any order. All must end with its last
+// report.
 func TestMerge_endsWithTheLastReport(t *testing.T) {
 	id := identity.New()
 	on := func(node identity.NodeID, moves int, state string, source Source) *Entry {

@@ -10,8 +10,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A term is something by which entries are found. A row of an index is a term and the id of an entry, so the entries of a
-// term are in the order of their age. The first byte of a term says what follows, and so how long it is. Hashes are
+// A term is something by which entries are found. A row of an index is a term and the id of an entry, so the entries of
+// a term are in the order of their age. The first byte of a term says what follows, and so how long it is. Hashes are
 // short, so a reader checks each entry that it finds.
 type term string
 
