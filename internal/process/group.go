@@ -6,9 +6,12 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/tandem-actors/tandem/internal/process/shim"
 )
@@ -53,6 +56,29 @@ type Command struct {
 
 	lifeline *os.File // A pipe whose EOF ends the child. Closed when the tree is done; may be nil.
 }
+
+// A Stdio has our ends of the standard streams of a program.
+type Stdio struct{ In, Out, Errs *os.File }
+
+// NewStdio creates three pipes, and gives c its ends, which StartTree closes. With merge, standard error goes to Out,
+// and nothing comes on Errs.
+func NewStdio(c *Command, merge bool) (s Stdio, err error) {
+	var wrong [3]error
+	s.In, c.Input, wrong[0] = pipe(false)
+	s.Out, c.Output, wrong[1] = pipe(true)
+	s.Errs, c.Errors, wrong[2] = pipe(true)
+	if err = errors.Join(wrong[:]...); err != nil {
+		s.Close()
+		_, _, _ = c.Input.Close(), c.Output.Close(), c.Errors.Close() // Closing a nil file is harmless.
+	} else if merge {
+		_ = c.Errors.Close() // Nothing was written.
+		c.Errors = c.Output
+	}
+	return s, err
+}
+
+// Close closes our ends.
+func (s Stdio) Close() { _, _, _ = s.In.Close(), s.Out.Close(), s.Errs.Close() }
 
 // A Group is a set of trees that end when it is closed. Create it with [NewGroup]. It is safe for concurrent use.
 type Group struct {
@@ -147,4 +173,31 @@ func (g *Group) Close(ctx context.Context) error {
 		disown()
 	}
 	return errors.Join(errs...)
+}
+
+// pathTime is how long a program that was found in $PATH is not searched for again.
+const pathTime = 100 * time.Millisecond
+
+// A pathCache remembers the latest search in $PATH, which takes a system call for each directory. The zero pathCache
+// is ready for use.
+type pathCache struct {
+	mu         sync.Mutex // Guards what follows.
+	name, path string
+	found      time.Time
+}
+
+// find returns the file of a program, as [exec.Command] finds it.
+func (c *pathCache) find(name string) (path string, err error) {
+	if filepath.Base(name) != name {
+		return name, nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if name == c.name && time.Since(c.found) < pathTime {
+		return c.path, nil
+	}
+	if path, err = exec.LookPath(name); err == nil {
+		c.name, c.path, c.found = name, path, time.Now()
+	}
+	return path, err
 }
