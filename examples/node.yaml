@@ -40,6 +40,13 @@ pools:
     # user: 60800-61099 # each job gets its own id from this range
     # limits: {memory: 64MiB, processes: 16}
 
+  #   node exec gzip -i < file > file.gz
+  # The shell drops the caller's arguments, which could name any file of the node.
+  gzip:
+    command: [sh, -c, exec gzip]
+    protocol: lines
+    inherit: [PATH]
+
   #   printf 'b\na\n' | node exec sort -i
   # Callers choose the arguments, and sort would read or write any file that they name. So a script checks them.
   sort:

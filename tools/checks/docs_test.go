@@ -54,11 +54,11 @@ func TestDocs_pathsExist(t *testing.T) {
 	}
 }
 
-// TestDocs_firstProgramIsAnExample says that the program in README.md compiles and runs.
+// TestDocs_firstProgramIsAnExample says that the first program of the guide compiles and runs.
 func TestDocs_firstProgramIsAnExample(t *testing.T) {
 	_, program, _ := strings.Cut(text(t, "examples/hello/main.go"), "\npackage main\n")
-	if !strings.Contains(text(t, "README.md"), "```go\npackage main\n"+program+"```\n") {
-		t.Error("the first program in README.md is not that of examples/hello/main.go")
+	if !strings.Contains(text(t, "docs/guide.md"), "```go\npackage main\n"+program+"```\n") {
+		t.Error("the first program in docs/guide.md is not that of examples/hello/main.go")
 	}
 }
 
