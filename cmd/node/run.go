@@ -206,7 +206,6 @@ func (r *runner) serve(ctx context.Context, n *cluster.Node, f *httpServer, relo
 	defer r.holdSystemd(ctx, log)()
 	why := errStopping
 	if err = r.spawn(ctx, n, pools, f, log); err == nil {
-		f.use(n)
 		reloads.run(running, pools, f, log)
 		log.Info("stopping", slog.String("reason", context.Cause(running).Error()))
 		if r.allowsDrain(ctx) {
@@ -247,7 +246,7 @@ func (r *runner) serve(ctx context.Context, n *cluster.Node, f *httpServer, relo
 	}
 }
 
-// spawn starts the actors and pools, and reports to node local that the node is ready.
+// spawn starts the actors and pools, opens the gateway, and reports to node local that the node is ready.
 func (r *runner) spawn(ctx context.Context, n *cluster.Node, pools *poolset.Set, f *httpServer, log *slog.Logger) error {
 	limited, cancel := context.WithTimeout(ctx, startTimeout+r.pools.StartTimeout())
 	defer cancel()
@@ -259,11 +258,14 @@ func (r *runner) spawn(ctx context.Context, n *cluster.Node, pools *poolset.Set,
 		}
 	}
 	r.pools.WarnOfKeys(r.keys, r.credentials, log)
-	err := pools.Start(limited, r.pools)
-	if err == nil && r.child {
-		err = r.ready(childReady{Name: n.ID().Name, PID: os.Getpid(), URL: f.url})
+	if err := pools.Start(limited, r.pools); err != nil {
+		return err
 	}
-	return err
+	f.use(n) // Before the report, after which node local prints the gateway's address.
+	if !r.child {
+		return nil
+	}
+	return r.ready(childReady{Name: n.ID().Name, PID: os.Getpid(), URL: f.url})
 }
 
 // childReady is what a node reports to node local when it is ready.
