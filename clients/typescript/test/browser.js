@@ -24,7 +24,7 @@ export async function examples(options) {
 
 export async function largeFile(options) {
   let size = 0;
-  const input = new File([new Uint8Array(10_000_001)], "zeros");
+  const input = new File(["a".repeat(2_200_000)], "a.txt"); // It takes three requests.
   await new Client(options).exec("sh", ["cat"], { input, stdout: (chunk) => (size += chunk.length) });
   check(size, input.size);
 }
