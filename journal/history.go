@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -173,11 +174,13 @@ func (n *Node) askPatiently(ctx context.Context, subject string, question, answe
 	ctx, stop := context.WithTimeout(ctx, historyTimeout)
 	defer stop()
 	request := must(encoder.Marshal(question))
-	for giveUp := time.Now().Add(reconnectWait); ; {
+	for giveUp := (time.Time{}); ; {
 		data, err := hedge.Ask(ctx, n.bus, subject, request, slowLookup)
 		if err == nil {
 			return decoder.Unmarshal(data, answer)
 		}
+		// The wait begins with the first failure, because it takes seconds to notice that a broker is frozen.
+		giveUp = cmp.Or(giveUp, time.Now().Add(reconnectWait))
 		if isUnserved(err) || errors.Is(err, fault.ErrClosed) || time.Now().After(giveUp) || sleep.For(ctx, fetchPause) != nil {
 			return err
 		}

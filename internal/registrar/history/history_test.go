@@ -186,6 +186,30 @@ func TestFindRuns_survivesAFrozenRegistrar(t *testing.T) {
 	})
 }
 
+// A frozenBroker leaves requests unanswered until a time, and then fails them, as a connection does that is replaced.
+type frozenBroker struct {
+	journal.Bus
+	until time.Time
+}
+
+func (b frozenBroker) Request(ctx context.Context, subject string, data []byte) ([]byte, error) {
+	if wait := time.Until(b.until); wait > 0 {
+		<-time.After(wait)
+		return nil, transport.ErrDisconnected
+	}
+	return b.Bus.Request(ctx, subject, data)
+}
+
+func TestFindRuns_survivesTheFreezeOfItsOwnBroker(t *testing.T) {
+	inWorld(t, func(w *world) {
+		bus, asker := w.memory.Attach(), journal.NewNode(identity.NodeID{Name: "asker", UUID: identity.New()})
+		defer bus.Close()
+		w.check(asker.Serve(frozenBroker{bus, time.Now().Add(6 * time.Second)}, "", nil))
+		_, err := asker.FindRuns(w.Context(), journal.RunQuery{Limit: 1})
+		w.check(err)
+	})
+}
+
 func TestPage_saysThatItIsCatchingUp(t *testing.T) {
 	testkit.SkipIfShort(t)
 	inWorld(t, func(w *world) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -30,6 +31,9 @@ func TestClaimKey_hasOneWinner(t *testing.T) {
 		"with lost messages":      {fault: transport.Fault{Jitter: 20 * time.Millisecond, Drop: 0.2}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if c.fault.Drop > 0 {
+				testkit.SkipIfShort(t)
+			}
 			inWorld(t, func(w *world) {
 				var gateways []*keeper
 				for i := range 3 {

@@ -222,7 +222,8 @@ func TestStore_staysWithinItsSize(t *testing.T) {
 	}
 	kept, _ := list(s, journal.RunQuery{Limit: 300})
 	s.file.Load().view(func(tx *txn) {
-		if tx.Size() > MinSize || len(kept) < 80 || s.Get(first.ID()) != nil || s.Get(last.ID()) == nil {
+		// Gaps between large values make the file itself a little longer than what it uses.
+		if tx.Size() > MinSize*3/2 || s.file.Load().used(tx) > MinSize || len(kept) < 80 || s.Get(first.ID()) != nil || s.Get(last.ID()) == nil {
 			t.Errorf("%d runs are kept in %d bytes; want the newest that fit into %d", len(kept), tx.Size(), MinSize)
 		}
 	})
