@@ -156,20 +156,39 @@ func (l Client) Locate(ctx context.Context, id string) ([]journal.Target, error)
 // doubtDeadline returns the time until which a search that starts now waits for silent nodes.
 func (l Client) doubtDeadline() time.Time { return time.Now().Add(2 * l.Engine.Cfg.LinkTimeout) }
 
-// locate asks a registrar once for the work with the given ID. It waits for LinkTimeout at most. If no work has the ID,
-// there are no targets and no error.
+// errNoAnswer says that a search has got no answer in time.
+var errNoAnswer = fmt.Errorf("no registrar has answered: %w", fault.ErrUnreachable)
+
+// ask calls search, which asks a registrar. A node needs up to twice the LinkTimeout to give up a silent broker, so ask
+// waits for longer than that. If the connection is lost, it asks again for one LinkTimeout.
+func ask(ctx context.Context, linkTimeout time.Duration, search func(context.Context) (journal.Located, error)) (journal.Located, error) {
+	limited, stop := context.WithTimeout(ctx, 3*linkTimeout)
+	defer stop()
+	for giveUp := (time.Time{}); ; {
+		found, err := search(limited)
+		if err == nil || ctx.Err() != nil || limited.Err() == nil && !errors.Is(err, transport.ErrDisconnected) {
+			return found, err
+		}
+		if giveUp.IsZero() {
+			giveUp = time.Now().Add(linkTimeout)
+		}
+		if time.Now().After(giveUp) || sleep.For(limited, doubtPause) != nil {
+			return found, errNoAnswer
+		}
+	}
+}
+
+// locate asks a registrar for the work with the given ID. If no work has the ID, there are no targets and no error.
 func (l Client) locate(ctx context.Context, id string) (found journal.Located, err error) {
 	if !journal.IsID(id) {
 		return found, fmt.Errorf("%w: %.64q is not an id: give at least its last six digits", fault.ErrMisuse, id)
 	}
-	limited, stop := context.WithTimeout(ctx, l.Engine.Cfg.LinkTimeout)
-	defer stop()
-	found, err = journal.Locate(limited, l.Bus, l.Realm, id)
+	found, err = ask(ctx, l.Engine.Cfg.LinkTimeout, func(ctx context.Context) (journal.Located, error) {
+		return journal.Locate(ctx, l.Bus, l.Realm, id)
+	})
 	switch {
-	case errors.Is(err, fault.ErrUnreachable):
+	case errors.Is(err, fault.ErrUnreachable) && !errors.Is(err, errNoAnswer):
 		err = fmt.Errorf("find what has id %s: no registrar answers that can look for ids: %w", id, err)
-	case err != nil && ctx.Err() == nil && limited.Err() != nil: // The timeout is ours, not the caller's.
-		err = fmt.Errorf("find what has id %s: no registrar has answered within %v: %w", id, l.Engine.Cfg.LinkTimeout, fault.ErrUnreachable)
 	case err != nil:
 		err = fmt.Errorf("find what has id %s: %w", id, err)
 	}

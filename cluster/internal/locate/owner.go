@@ -14,17 +14,17 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// LocateOwner asks a registrar once for the work of owner. It waits for LinkTimeout at most. The answer may be
-// incomplete; its fields More, Silent and Doubt say so.
+// LocateOwner asks a registrar once for the work of owner. The answer may be incomplete; its fields More, Silent and
+// Doubt say so.
 func (l Client) LocateOwner(ctx context.Context, owner string) (journal.Located, error) {
 	if err := identity.CheckName(owner); err != nil {
 		return journal.Located{}, fmt.Errorf("%w: owner: %w", fault.ErrMisuse, err)
 	}
-	limited, stop := context.WithTimeout(ctx, l.Engine.Cfg.LinkTimeout)
-	defer stop()
-	found, err := journal.LocateOwned(limited, l.Bus, l.Realm, owner)
+	found, err := ask(ctx, l.Engine.Cfg.LinkTimeout, func(ctx context.Context) (journal.Located, error) {
+		return journal.LocateOwned(ctx, l.Bus, l.Realm, owner)
+	})
 	// Registrars of earlier releases do not serve this request, which looks the same as having no registrar.
-	if err != nil && ctx.Err() == nil && (limited.Err() != nil || errors.Is(err, fault.ErrUnreachable)) {
+	if ctx.Err() == nil && errors.Is(err, fault.ErrUnreachable) {
 		err = fmt.Errorf("no registrar answers that knows owners: %w", fault.ErrUnreachable)
 	}
 	if err != nil {

@@ -1,0 +1,40 @@
+package locate
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/internal/sleep"
+	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/transport"
+)
+
+// A broker is silent, then the node has no connection, and then it has another one.
+func TestAsk_outlastsChangeOfBroker(t *testing.T) {
+	for _, c := range []struct {
+		silent, reconnected time.Duration
+		want                error
+	}{
+		{6 * time.Second, 7 * time.Second, nil},
+		{0, time.Minute, fault.ErrUnreachable},
+		{time.Minute, time.Minute, fault.ErrUnreachable},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			const linkTimeout = 3 * time.Second
+			begun := time.Now()
+			_, err := ask(t.Context(), linkTimeout, func(ctx context.Context) (found journal.Located, err error) {
+				if err = sleep.For(ctx, c.silent-time.Since(begun)); err == nil && time.Since(begun) < c.reconnected {
+					err = transport.ErrDisconnected
+				}
+				return found, err
+			})
+			if !errors.Is(err, c.want) || time.Since(begun) > 3*linkTimeout {
+				t.Errorf("%+v: %v after %v", c, err, time.Since(begun))
+			}
+		})
+	}
+}
