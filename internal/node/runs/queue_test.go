@@ -352,6 +352,17 @@ func TestQueue_refusesAtOnce(t *testing.T) {
 	})
 }
 
+func TestQueue_passesOverDeadNode(t *testing.T) {
+	inFarm(t, Limits{}, func(f *farm) {
+		a, b := f.add("a"), f.add("b")
+		f.verdict(f.submit(jobSpec(0)))
+		f.cluster.Kill(a.node)
+		if run := f.submit(jobSpec(1)); run.Node != b.node.ID().Node || f.verdict(run) != "ok" {
+			f.Errorf("the run is %+v", run)
+		}
+	})
+}
+
 func TestCancelBatch_isOneCancelOfManyRuns(t *testing.T) {
 	testkit.SkipIfShort(t)
 	inFarm(t, Limits{}, func(f *farm) {

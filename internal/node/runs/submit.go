@@ -48,7 +48,7 @@ func (e *QueueDoubtError) Unwrap() error { return e.Err }
 // queue is Queue without the claim of a key.
 func (c Client) queue(ctx context.Context, name string, spec Spec) (run journal.Run, err error) {
 	me, _ := cluster.Self(ctx)
-	actors, err := c.Node.FindAll(ctx, name)
+	actors, err := c.Node.QueryAll(ctx, name)
 	if err != nil {
 		return journal.Run{}, err
 	}
@@ -57,8 +57,13 @@ func (c Client) queue(ctx context.Context, name string, spec Spec) (run journal.
 	// try reports whether the manager on node has taken the run, or has failed.
 	try := func(node identity.NodeID) bool {
 		manager := c.Node.Service(node, service)
-		// The call has an id of its own and takes a late answer, for the reasons in call.
-		run, err = queueRun.Call(c.Node.As(ctx, me.Name, identity.New()), manager.WithLateMessages(), s)
+		calling := c.Node.As(ctx, me.Name, identity.New()) // As in call, because me.UUID is the id of the run.
+		// Ask for a sign of life first, because a run that is sent to a dead node is in doubt.
+		if _, err := hasLog.Call(calling, manager, s.ID); errors.As(err, new(*cluster.LinkLost)) {
+			refusal = cmp.Or[error](refusal, &refusalError{err.Error(), cluster.ErrUnreachable})
+			return false
+		}
+		run, err = queueRun.Call(calling, manager.WithLateMessages(), s)
 		switch {
 		case manager.Refused(err, cluster.ErrNotFound), manager.Refused(err, cluster.ErrNoEndpoint): // It has no queue.
 		case manager.Refused(err, cluster.ErrBusy):
