@@ -22,7 +22,9 @@ var (
 )
 
 const (
-	keyWait  = time.Second      // How long a repeated request waits for the run of the first one to appear.
+	// keyWait is how long a repeated request waits for the run of the first one to appear. That takes several seconds if
+	// the run's node has to change its broker first.
+	keyWait  = 10 * time.Second
 	keyDoubt = 30 * time.Second // After this long without a run, the first request counts as failed.
 )
 
