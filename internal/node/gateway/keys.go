@@ -31,7 +31,9 @@ func (g *Gateway) once(w http.ResponseWriter, id keytable.Key, request [sha256.S
 		return failure(web.Problemf(http.StatusTooManyRequests, codeBusy, "%d requests with an Idempotency-Key are running, which is the limit", g.keys.Max).WithRetry(1))
 	case first != nil:
 		w.Header().Set(headerReplayed, "true")
-		return first
+		replay := *first
+		replay.isReplay = true
+		return &replay
 	}
 	// This answer is stored if run panics.
 	kept := failure(errors.New("the gateway has failed during the first request"))

@@ -2,6 +2,7 @@ package runs
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -14,6 +15,8 @@ import (
 
 // maxRounds ends the cancel of a batch to which a client keeps adding runs.
 const maxRounds = 8
+
+var errCutOff = errors.New("it has died or was cut off; its runs go on if it is alive")
 
 // CancelBatch cancels the runs of a batch as one cancel, whose wave is the id of the batch. It returns their number
 // when their work has ended. If owner is not empty, it leaves the runs of other owners alone. The error matches
@@ -44,6 +47,13 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 		}
 		if round > 0 && canceled == before {
 			break
+		}
+	}
+	// A node that was cut off keeps its runs and its queue, although they are listed as lost.
+	lost, err := c.List(ctx, journal.RunQuery{Batch: batch, By: owner, States: journal.RunLost, Limit: journal.MaxPage})
+	for _, run := range lost.Runs {
+		if run.Ended.IsZero() {
+			silent[run.Node] = errCutOff
 		}
 	}
 	for node, failure := range silent {
