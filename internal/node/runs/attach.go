@@ -147,7 +147,7 @@ func (m *Manager) next(r *run, c *cursor) (next update, changed <-chan struct{})
 		next.End.Result = r.output.result
 		next.End.NoResult = r.hadResult && r.output.result == nil
 		next.End.Run.Kept = !next.End.NoResult // A result is dropped last.
-		r.isSafe = r.isSafe || r.Run.IsOver() && (r.hadResult || c.at == r.output.last)
+		r.isRead = r.isRead || r.Run.IsOver() && (r.hadResult || c.at == r.output.last)
 	case r.changed == nil: // The first reader that waits creates the channel for all.
 		r.changed = make(chan struct{})
 		fallthrough

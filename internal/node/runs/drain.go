@@ -44,7 +44,7 @@ func (m *Manager) Drain(ctx context.Context) error {
 	queued, hasWaited := 0, false
 	m.await(ctx, func() bool {
 		queued = m.queue.machine.Len()
-		isDone := !m.queue.moving && !slices.ContainsFunc(m.ended, func(r *run) bool { return !r.isSafe && time.Since(r.Run.Ended) < keepUnread })
+		isDone := !m.queue.moving && !slices.ContainsFunc(m.ended, m.holdsUpDrain)
 		hasWaited = hasWaited || !isDone
 		return isDone
 	})
@@ -55,6 +55,15 @@ func (m *Manager) Drain(ctx context.Context) error {
 		return m.node.Drain(ctx) // The last reader may still be reading.
 	}
 	return nil
+}
+
+// holdsUpDrain reports whether r has just ended, and its result or output would be lost with the node. That is also so
+// while no registrar has stored its record, which those of earlier releases never do. m.mu is held.
+func (m *Manager) holdsUpDrain(r *run) bool {
+	if r.isRead || time.Since(r.Run.Ended) >= keepUnread {
+		return false
+	}
+	return !r.fitsRecord || !m.node.Journal().IsReported(r.id)
 }
 
 // await returns when isDone, which is called with m.mu held, returns true, or when ctx is done.

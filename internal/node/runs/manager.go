@@ -73,7 +73,8 @@ type run struct {
 	End                      // Its Run has no state until the work has begun. Its Result is in output.
 	output     *output
 	hadResult  bool          // The work returned a result, which the store may have dropped since.
-	isSafe     bool          // The history has all of its result and output, or a reader has got them.
+	fitsRecord bool          // Its last record has all of its result and output.
+	isRead     bool          // A reader has got its result and output, or it has neither.
 	changed    chan struct{} // Closed at the next frame, or at the end; nil if no reader waits.
 	timer      *time.Timer   // Cancels the run while it has no reader; forgets it after its end.
 }
@@ -377,7 +378,7 @@ func (m *Manager) Runs() []journal.Run {
 	all := make([]journal.Run, 0, len(m.all))
 	for _, r := range m.all {
 		if r.Run.State != "" {
-			all = append(all, r.Run)
+			all = append(all, r.listed())
 		}
 	}
 	for id, r := range m.queue.runs {
@@ -394,7 +395,7 @@ func (m *Manager) RunsWith(ids []identity.UUID) (found []journal.Run) {
 	defer m.mu.Unlock()
 	for _, id := range ids {
 		if r := m.all[id]; r != nil && r.Run.State != "" {
-			found = append(found, r.Run)
+			found = append(found, r.listed())
 		} else if r := m.queue.runs[id]; r != nil && r.waiting != nil {
 			found = append(found, r.Run)
 		}

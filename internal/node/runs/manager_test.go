@@ -337,6 +337,37 @@ func TestManager_drainWaitsForUnreadResult(t *testing.T) {
 	}
 }
 
+// No registrar of this cluster stores records, so even a small result exists only on the node.
+func TestManager_drainWaitsForResultThatNoRegistrarHas(t *testing.T) {
+	inWorld(t, Limits{}, func(w *world) {
+		run, begun := w.start("fill", 1, Forever), time.Now()
+		defer time.AfterFunc(20*time.Second, func() { w.is(run, "ok") }).Stop()
+		if err := w.manager.Drain(w.Context()); err != nil || time.Since(begun).Round(10*time.Second) != 20*time.Second {
+			w.Errorf("the drain has taken %v, and the result was read after 20s; %v", time.Since(begun), err)
+		}
+	})
+}
+
+// Registrars store what a node lists, so a list may say no more than a record.
+func TestManager_listsNoFailureTextOfPrivateRun(t *testing.T) {
+	inWorld(t, Limits{}, func(w *world) {
+		spec := Spec{Endpoint: "burst", Arg: []byte("1"), Unattended: Forever}
+		run, err := w.call(w.as("alice"), w.far.ID().Node, start{ID: identity.New(), Actor: w.actor.ID(), Spec: spec, Past: past{Private: true}})
+		if err != nil {
+			w.Fatal(err)
+		}
+		const text = "out of numbers"
+		if _, end := w.read(run, View{}, time.Minute); !strings.Contains(end.Run.Reason, text) {
+			w.Errorf("a reader learns %q", end.Run.Verdict())
+		}
+		for _, list := range [][]journal.Run{w.manager.Runs(), w.manager.RunsWith([]identity.UUID{run.ID})} {
+			if len(list) != 1 || list[0].State != journal.RunFailed || strings.Contains(list[0].Reason, text) {
+				w.Errorf("the node lists %+v", list)
+			}
+		}
+	})
+}
+
 func TestSend_waitsWhileTheRunIsQueued(t *testing.T) {
 	inWorld(t, Limits{Runs: 1}, func(w *world) {
 		w.start("sleep", 10, Forever)

@@ -123,13 +123,13 @@ func (m *Manager) report(r *run) {
 	}
 	d := detailsOf(&r.End)
 	record.Frames = r.output.last
+	r.isRead = isEmpty(r.Result) && record.Frames == 0
 	if r.private {
 		record.NoResult, d.Stack = !isEmpty(r.Result), ""
 		record.Run.Reason = r.publicReason()
-		r.isSafe = isEmpty(r.Result) && record.Frames == 0
 	} else {
 		record.Result, record.Output = r.Result, r.output.lastFrames()
-		r.isSafe = len(r.Result) <= journal.MaxRecordResult && record.Frames == uint64(len(record.Output)) && r.output.length <= journal.MaxRecordOutput
+		r.fitsRecord = len(r.Result) <= journal.MaxRecordResult && record.Frames == uint64(len(record.Output)) && r.output.length <= journal.MaxRecordOutput
 	}
 	if d != (details{}) {
 		record.Details, _ = json.Marshal(d) // All of its types can be encoded.
@@ -144,6 +144,13 @@ func (r *run) publicReason() string {
 		return "its pool keeps the details out of the history"
 	}
 	return r.Run.Reason
+}
+
+// listed returns the state of r for registrars, which store it if they have no record yet.
+func (r *run) listed() journal.Run {
+	listed := r.Run
+	listed.Reason = r.publicReason()
+	return listed
 }
 
 // lastFrames returns the newest frames of o, at least as many as a record can hold.
