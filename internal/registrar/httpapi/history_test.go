@@ -87,6 +87,7 @@ func TestHistory_saysWhatItDoesNotKnow(t *testing.T) {
 		{past{problem: errors.New("no space left")}, "/readyz", http.StatusOK, ""},
 		{past{}, "/v1/runs?state=failure", http.StatusBadRequest, "the states are queued, running"},
 		{past{}, "/v1/runs?since=yesterday", http.StatusBadRequest, "nor a duration like 2h"},
+		{past{}, "/v1/runs?since=2030-01-31T18:00:00+01:00", http.StatusOK, `"runs"`},
 	} {
 		if status, body := c.history.get(t, c.path); status != c.status || !strings.Contains(body, c.want) {
 			t.Errorf("%s: %d %s; want %d with %q", c.path, status, body, c.status, c.want)

@@ -75,7 +75,10 @@ func (in *runsInput) query() (q journal.RunQuery, err error) {
 	moment := func(text string, to *time.Time) error {
 		if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
 			*to = time.Now().Add(-ago)
-		} else if text != "" && to.UnmarshalText([]byte(text)) != nil {
+			return nil
+		}
+		// A + in a query that is not escaped arrives as a space.
+		if text != "" && to.UnmarshalText([]byte(strings.ReplaceAll(text, " ", "+"))) != nil {
 			return fmt.Errorf("%q is neither a time like 2030-01-31T18:00:00Z nor a duration like 2h", text)
 		}
 		return nil
