@@ -2,6 +2,7 @@ package web
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -50,6 +51,15 @@ func (p *Problem) WithRetry(seconds int) *Problem {
 	return p
 }
 
+// before returns p for a request that no handler has seen. If that is a POST, which may ask for work, p says that the
+// work has not begun.
+func (p *Problem) before(method string) *Problem {
+	if method == http.MethodPost {
+		p.Begun = new(false)
+	}
+	return p
+}
+
 // GetHeaders implements [huma.HeadersError].
 func (p *Problem) GetHeaders() http.Header {
 	if p.headers == nil {
@@ -76,6 +86,14 @@ func init() {
 			}
 		}
 		return p
+	}
+	huma.NewErrorWithContext = func(ctx huma.Context, status int, detail string, errs ...error) huma.StatusError {
+		err := huma.NewError(status, detail, errs...)
+		// huma blames a client only while it reads the request. An error of a handler gets status 500.
+		if p, ok := errors.AsType[*Problem](err); ok && ctx != nil && status < http.StatusInternalServerError {
+			return p.before(ctx.Method())
+		}
+		return err
 	}
 }
 
@@ -110,9 +128,9 @@ func NotFound(mux *http.ServeMux) http.HandlerFunc {
 		if len(allow) > 0 {
 			all := strings.Join(allow, ", ")
 			w.Header().Set("Allow", all)
-			Problemf(http.StatusMethodNotAllowed, "method", "%q takes %s", r.URL.Path, all).Write(w)
+			Problemf(http.StatusMethodNotAllowed, "method", "%q takes %s", r.URL.Path, all).before(r.Method).Write(w)
 			return
 		}
-		Problemf(http.StatusNotFound, "no-operation", "nothing is at %.200q; /openapi.json says what there is", r.URL.Path).Write(w)
+		Problemf(http.StatusNotFound, "no-operation", "nothing is at %.200q; /openapi.json says what there is", r.URL.Path).before(r.Method).Write(w)
 	}
 }

@@ -81,7 +81,7 @@ func (g *Guard) Protect(h http.Handler, log *slog.Logger) http.Handler {
 			if refusal.Code == "token" && damaged != nil {
 				refusal.Detail += "; the " + g.Where + " cannot read all of its file of tokens, and its log says why"
 			}
-			refusal.Write(w)
+			refusal.before(r.Method).Write(w)
 			return
 		}
 		named = named.WithContext(context.WithValue(named.Context(), writerKey{}, w))

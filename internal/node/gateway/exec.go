@@ -181,9 +181,7 @@ func runProgram(ctx context.Context, to *reply, p *cluster.Portal, in *runInput,
 		if spec.NoInput {
 			_ = s.CloseSend(ctx) // It fails only if the program has ended, and the reader learns how.
 		}
-		defer accept(ctx, to, s, func(m upload.Message) []byte {
-			return append(m.Bytes, runs.Frame{Kind: runs.Value, Data: m.Value}.Text()...)
-		})()
+		defer accept(ctx, to, s, upload.Message.Stdin)()
 		err := relay(reading, to, s, Frame{}, out.write)
 		return cmp.Or(err, out.finish())
 	})

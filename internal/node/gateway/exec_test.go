@@ -203,6 +203,11 @@ func TestRun_saysThatWorkHasNotBegun(t *testing.T) {
 		{"/v1/actors/math/double?arg=1", "", "", "invalid"},
 		{"/v1/actors/math/repeat?input=body&arg=one", "", "", "json"},
 		{"/v1/actors/math/double", `"one"`, "", "argument"},
+		{"/v1/actors/math/double?input=file", "1", "", "invalid"},
+		{"/v1/actors/math/double?unknown=1", "1", "", "invalid"},
+		{"/v1/actors/math/double", "1", "X-Tandem-Parent: me", "parent"},
+		{"/v1/actors/math/double", "1", "X-Forwarded-For: 192.0.2.1", "loopback-only"},
+		{"/v1/contexts/none/messages", "1", "", "context-not-found"},
 	} {
 		headers := strings.FieldsFunc(tt.header, func(r rune) bool { return r == '\n' })
 		if p := w.outcome(tt.path, tt.body, headers...).Problem; p == nil || p.Code != tt.code || p.Begun == nil || *p.Begun {

@@ -128,10 +128,20 @@ func TestSend_streamsThroughAnyGateway(t *testing.T) {
 		_ = c.Close()
 	}
 
-	run := home.frames(home.request("POST", "/v1/actors/sh/count", "", acceptFrames, "X-Tandem-Unattended: 1m"))
-	other.expect(200, "", "POST "+pathRuns+"/"+run.next().Context+"/messages?whole=true&end=true", "\xff\xfe", sendsBytes)
-	if _, end := run.rest(); string(end.Result) != "[2]" {
-		t.Errorf("bytes arrive at the endpoint of a run as %s", end.Result)
+	// An empty body of bytes is a message only with whole=true.
+	for _, way := range []struct {
+		w      *world
+		path   string
+		header string
+	}{{home, pathContexts, "X-Other: 1"}, {other, pathContexts, "X-Other: 1"}, {other, pathRuns, "X-Tandem-Unattended: 1m"}} {
+		s := home.frames(home.request("POST", "/v1/actors/sh/count", "", acceptFrames, way.header))
+		request := "POST " + way.path + "/" + s.next().Context + "/messages"
+		way.w.expect(200, `"sent":1`, request+"?whole=true", "\xff\xfe", sendsBytes)
+		way.w.expect(200, `"sent":1`, request+"?whole=true", "", sendsBytes)
+		way.w.expect(200, `"sent":0`, request+"?end=true", "", sendsBytes)
+		if _, end := s.rest(); string(end.Result) != "[2,0]" {
+			t.Errorf("%s, %s: bytes arrive at the endpoint as %s", way.path, way.header, end.Result)
+		}
 	}
 
 	s := home.frames(home.request("POST", "/v1/actors/sh/count", "", acceptFrames))

@@ -23,7 +23,7 @@ import (
 // Messages describes the values in the body of a request.
 type Messages struct {
 	End   bool `query:"end" doc:"These values are the last ones. The body may be empty."`
-	Whole bool `query:"whole" doc:"A body of bytes is one message. Otherwise it is cut into pieces."`
+	Whole bool `query:"whole" doc:"A body of bytes is one message, even if it is empty. Otherwise it is cut into pieces."`
 	Pause
 	Type string `header:"Content-Type" hidden:"true"`
 }
@@ -125,11 +125,9 @@ func (g *Gateway) sendResponse(in Messages, find func(context.Context) (upload.W
 			return err
 		}
 		from := web.NewBody(w, r, web.Pace{Pause: pause})
-		work, err := find(r.Context())
-		if err == nil {
-			err = g.send(w, r, in, from, work)
-		}
-		if err != nil {
+		if work, err := find(r.Context()); err != nil { // Nothing was sent, so the client may try again.
+			from.Refuse(refusal(err).problem)
+		} else if err := g.send(w, r, in, from, work); err != nil {
 			from.Refuse(explain(err, identity.ActorID{}))
 		}
 		return nil
@@ -153,7 +151,7 @@ func (g *Gateway) send(w http.ResponseWriter, r *http.Request, in Messages, from
 	all, total := body.messages(from, kind == web.Lines), ""
 	if !isPartial && (kind != web.Lines || isSmall(r)) {
 		from.Skip()
-		if all, total, err = body.readWhole(w, r, kind); err != nil {
+		if all, total, err = body.readWhole(w, r, kind, in.Whole); err != nil {
 			return err
 		}
 		wait = min(cmp.Or(wait, g.cfg.MaxWait), g.cfg.MaxWait) // The body takes memory meanwhile.
@@ -186,8 +184,8 @@ func (g *Gateway) send(w http.ResponseWriter, r *http.Request, in Messages, from
 }
 
 // readWhole reads a body of messages into b and checks all of them, so that nothing of an invalid body is sent. total
-// says how many there are, for an error message.
-func (b *body) readWhole(w http.ResponseWriter, r *http.Request, kind string) (all upload.Messages, total string, err error) {
+// says how many there are, for an error message. Without isWhole, a body of bytes is empty, and has no message.
+func (b *body) readWhole(w http.ResponseWriter, r *http.Request, kind string, isWhole bool) (all upload.Messages, total string, err error) {
 	cost := int64(costJSON)
 	if kind == web.Bytes {
 		cost = costBytes
@@ -198,7 +196,7 @@ func (b *body) readWhole(w http.ResponseWriter, r *http.Request, kind string) (a
 	if kind == web.Lines { // They are parsed twice, because a slice of short lines would take many times their size.
 		all = func(yield func(upload.Message, error) bool) { b.messages(bytes.NewReader(b.Data), true)(yield) }
 	} else {
-		all = upload.Whole(b.Data, kind == web.Bytes)
+		all = upload.Whole(b.Data, kind == web.Bytes && isWhole)
 	}
 	count := 0
 	for _, err := range all {

@@ -22,7 +22,7 @@ func withParent(h http.Handler) http.Handler {
 		if text := r.Header.Get(headerParent); text != "" {
 			job, err := parent.Parse(text)
 			if err != nil {
-				web.Problemf(http.StatusBadRequest, "parent", "%s: %.80q: %v", headerParent, text, err).Write(w)
+				notBegun(web.Problemf(http.StatusBadRequest, "parent", "%s: %.80q: %v", headerParent, text, err)).Write(w)
 				return
 			}
 			r = r.WithContext(context.WithValue(r.Context(), parentKey{}, job))

@@ -92,7 +92,7 @@ func stream(ctx context.Context, to *reply, p *cluster.Portal, in *runInput, arg
 	}
 	task := cluster.Task[value.Data, value.Undecoded, value.Data, value.Undecoded, value.Undecoded](in.Endpoint)
 	ret, err := invoke.Open(ctx, p, task, arg, func(ctx, reading context.Context, s *cluster.Parent[value.Data, value.Undecoded, value.Undecoded], first value.Undecoded) error {
-		defer accept(ctx, to, s, func(m upload.Message) value.Data { return value.Data{Bytes: m.Bytes, JSON: m.Value} })()
+		defer accept(ctx, to, s, upload.Message.Data)()
 		started, err := to.valueFrame(in, first)
 		if err != nil {
 			return err

@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/node/pool"
+	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -213,12 +214,23 @@ type End struct {
 	Stack     string     `cbor:",omitempty"` // The stack trace of a failure or of a cancel.
 }
 
-// An Input is a message to the work of a run. One of its fields is set.
+// An Input is a message to the work of a run. At most one of its fields is set. With none, it is zero bytes.
 type Input struct {
 	Value []byte `cbor:",omitempty"` // JSON. A program gets it as a line.
 	Bytes []byte `cbor:",omitempty"` // Managers of earlier releases pass them only to programs.
 	End   bool   `cbor:",omitempty"` // No more input follows.
 }
+
+// Data returns the message as an endpoint gets it.
+func (in Input) Data() value.Data {
+	if len(in.Value) == 0 && in.Bytes == nil { // The encoding between nodes drops empty bytes.
+		return value.Data{Bytes: []byte{}}
+	}
+	return value.Data{Bytes: in.Bytes, JSON: in.Value}
+}
+
+// Stdin returns the message as a program gets it.
+func (in Input) Stdin() []byte { return append(in.Bytes, Frame{Kind: Value, Data: in.Value}.Text()...) }
 
 // An input is an Input for one run. The result says whether the run still takes input.
 type input struct {

@@ -77,7 +77,7 @@ func (m *Manager) endpoint(ctx context.Context, r *run, p *cluster.Portal, spec 
 		if !isEmpty(first) { // A task that only reports its start produces no frame.
 			m.write(r, Value, first)
 		}
-		defer feed(scope, r, s, spec, func(in Input) value.Data { return value.Data{Bytes: in.Bytes, JSON: in.Value} })()
+		defer feed(scope, r, s, spec, Input.Data)()
 		return invoke.Copy(reading, s, func(v value.JSON) error {
 			m.write(r, Value, v.OrNull())
 			return nil
@@ -108,7 +108,7 @@ func isRefusal(p *cluster.Portal, err error) bool {
 func (m *Manager) program(ctx context.Context, r *run, p *cluster.Portal, spec *Spec) (*pool.Exit, error) {
 	exit, err := pool.Open(ctx, p, pool.ExecOf(spec.Endpoint), *spec.Program, func(scope, reading context.Context, s *cluster.Parent[[]byte, pool.Output, pool.Exit], _ cluster.None) error {
 		m.begin(r)
-		defer feed(scope, r, s, spec, func(in Input) []byte { return append(in.Bytes, Frame{Kind: Value, Data: in.Value}.Text()...) })()
+		defer feed(scope, r, s, spec, Input.Stdin)()
 		var stdout, stderr RuneBuffer
 		err := invoke.Copy(reading, s, func(o pool.Output) error {
 			m.write(r, Stdout, stdout.Next(o.Stdout))

@@ -137,12 +137,12 @@ func readLine(in *bufio.Reader, grow func(length int) error) ([]byte, error) {
 	}
 }
 
-// Whole returns data as one message: bytes, or else a JSON value. An empty body has none.
+// Whole returns data as one message: bytes, or else a JSON value. A blank body has no JSON value.
 func Whole(data []byte, isBytes bool) Messages {
 	var m Message
 	var err error
 	switch {
-	case isBytes && len(data) > 0:
+	case isBytes:
 		m.Bytes = data
 	case len(bytes.TrimSpace(data)) == 0:
 		return func(func(Message, error) bool) {}
