@@ -88,13 +88,11 @@ def test_a_key_runs_a_call_once(client):
 
 def test_each_message_is_passed_on_at_once(client):
     with client.stream("test/mirror") as job:
-        for message in "a", None, {"b": [1]}, b"\xff\n", b"x" * 3_000_000:
+        for message in "a", None, {"b": [1]}, b"\xff\n", b"", b"x" * 3_000_000:
             assert job.send(message)
             assert next(job) == message
-        with pytest.raises(ValueError, match="zero bytes"):
-            job.send(b"")
         job.end_input()
-        assert job.result() == 5
+        assert job.result() == 6
         assert not job.send("late")
 
 
@@ -113,7 +111,7 @@ def test_input_that_waits_for_output_is_not_held_back(logged_in):
 
 
 def test_input_keeps_its_order(client):
-    messages = [*range(500), b"bytes", b"more", *"text"]
+    messages = [*range(500), b"bytes", b"", b"more", *"text"]
     with client.stream("test/mirror", input=iter(messages)) as job:
         assert list(job) == messages
     with client.stream("test/mirror", input=[]) as job:

@@ -14,6 +14,7 @@ import pytest
 from support import SLEEPER, Relay, are_gone, eventually
 
 import tandem
+import tandem._wire
 
 FRAMES, PROBLEM = "application/vnd.tandem.frames", "application/problem+json"
 
@@ -104,6 +105,33 @@ def test_a_gap_is_reported_after_the_rest(connect, script):
         with pytest.raises(tandem.OutputLost, match="7 frames"):
             next(job)
     assert paths[-1] == "/prefix/v1/runs/x/events?after=8"
+
+
+def test_work_that_its_input_cannot_reach_is_canceled(connect, cluster, monkeypatch):
+    """Behind a load balancer, a gateway of an earlier release does not know the work of another one."""
+    path = tandem._wire.path
+
+    def astray(*segments, **query):
+        return path("contexts", "unknown", "messages", **query) if "messages" in segments else path(*segments, **query)
+
+    monkeypatch.setattr("tandem._wire.path", astray)
+    client = connect(cluster.url, cluster.token)
+    with pytest.raises(tandem.NotFound, match="unknown"):
+        client.exec("sh", ["cat"], input=b"lost")
+    with client.stream("test/mirror") as job:
+        assert not job.send("lost")
+        with pytest.raises(tandem.NotFound, match="unknown"):
+            job.result()
+
+
+def test_a_token_file_may_come_from_any_editor(connect, cluster, monkeypatch):
+    monkeypatch.setenv("TANDEM_TOKEN_FILE", "token")
+    for encoding in "utf-8", "utf-8-sig", "utf-16":
+        Path("token").write_bytes(f"# of alice\r\n{cluster.token}\r\n".encode(encoding))
+        assert connect(cluster.url).call("test/about")["caller"] == "alice"
+    Path("token").write_text("admin secret\n")
+    with pytest.raises(ValueError, match="token must hold one token"):
+        connect(cluster.url)
 
 
 def test_the_address_is_checked(connect):

@@ -71,6 +71,16 @@ def test_output_goes_anywhere(client):
     assert Path("both").read_text() == "a\na\n"
 
 
+def test_the_output_is_not_among_the_files_that_are_sent(client):
+    Path("source").write_text("text")
+    for _ in range(2):
+        client.exec("sh", ["ls"], send=".", stdout="log")
+        assert Path("log").read_text() == "source\n"
+    with pytest.raises(ValueError, match="both input and output"):
+        client.exec("sh", ["cat source"], send="source", stdout="source")
+    assert Path("source").read_text() == "text"
+
+
 def test_large_input_and_output_are_never_held_whole(client):
     block = os.urandom(1 << 20)
     tracemalloc.start()

@@ -24,12 +24,14 @@ Files = Union[Paths, Mapping[str, Union[LocalPath, bytes]]]
 Entry = tuple[tarfile.TarInfo, Union[Path, bytes]]
 
 
-def collect(files: Files, exclude: Paths) -> list[Entry]:
+def collect(files: Files, exclude: Paths, outputs: Iterable[LocalPath] = ()) -> list[Entry]:
     """Returns what the archive of files holds. It fails now if a file is missing, and not when the job has begun.
 
     A relative path keeps its name. A path that is absolute or has ".." is sent under its last element.
     A pattern in exclude that has no slash applies at any depth.
+    outputs are files that the job is about to overwrite. They are left out of directories, and may not be named.
     """
+    overwritten = [os.stat(output) for output in outputs if os.path.isfile(output)]
     unwanted = [p.as_posix().lstrip("/") if len(p.parts) > 1 else f"**/{p}" for p in _paths(exclude)]
     named: Iterable[tuple[str, LocalPath | bytes]]
     if isinstance(files, Mapping):
@@ -43,8 +45,10 @@ def collect(files: Files, exclude: Paths) -> list[Entry]:
             raise ValueError(f"cannot send {name!r}: the name leads out of the job's directory")
         if isinstance(content, bytes):
             found: Iterable[Entry] = [(_header(remote, tarfile.REGTYPE, 0o644, time.time(), len(content)), content)]
+        elif _is_among(status := os.stat(content), overwritten):  # A link that is named is followed.
+            raise ValueError(f"{content} cannot be both input and output")
         else:
-            found = _walk(remote, Path(content), os.stat(content), unwanted)  # A link that is named is followed.
+            found = _walk(remote, Path(content), status, unwanted, overwritten)
         for info, source in found:
             if entries.setdefault(info.name, (info, source))[1] != source and not info.isdir():
                 raise ValueError(f"cannot send two files as {info.name!r}; a dict gives each a name")
@@ -53,6 +57,10 @@ def collect(files: Files, exclude: Paths) -> list[Entry]:
 
 def _paths(given: Paths) -> list[Path]:
     return [Path(given)] if isinstance(given, (str, os.PathLike)) else [Path(p) for p in given]
+
+
+def _is_among(file: os.stat_result, files: Sequence[os.stat_result]) -> bool:
+    return any(os.path.samestat(file, other) for other in files)
 
 
 def _is_inside(path: PurePath) -> bool:
@@ -72,14 +80,18 @@ def _header(name: PurePosixPath, kind: bytes, mode: int, mtime: float, size: int
     return info
 
 
-def _walk(name: PurePosixPath, path: Path, status: os.stat_result, exclude: Sequence[str]) -> Iterator[Entry]:
+def _walk(
+    name: PurePosixPath, path: Path, status: os.stat_result, exclude: Sequence[str], skip: Sequence[os.stat_result]
+) -> Iterator[Entry]:
+    if _is_among(status, skip):
+        return
     mode = status.st_mode
     if stat.S_ISDIR(mode):
         if name.parts:
             yield _header(name, tarfile.DIRTYPE, mode, status.st_mtime), path
         for child in sorted(path.iterdir()):
             if not any(selects(pattern, name / child.name) for pattern in exclude):
-                yield from _walk(name / child.name, child, child.lstat(), exclude)
+                yield from _walk(name / child.name, child, child.lstat(), exclude, skip)
     elif stat.S_ISREG(mode):
         yield _header(name, tarfile.REGTYPE, mode, status.st_mtime, status.st_size), path
     elif stat.S_ISLNK(mode):

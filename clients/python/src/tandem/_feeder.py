@@ -13,8 +13,9 @@ from ._io import Work
 
 STOP_TIMEOUT = 0.5
 
-# These problems say that the work has ended or reads no more. Its own stream says why.
-_NO_READER = ("no-stream", "context-not-found", "canceled")
+# These problems say that the work has ended or reads no more. Its own stream says why. context-not-found is not among
+# them: a gateway of an earlier release also says that of work at another gateway, which would then wait for ever.
+_NO_READER = ("no-stream", "canceled")
 
 
 async def post(gateway: Gateway, route: Sequence[str], piece: Piece, end: bool) -> bool:
@@ -69,8 +70,8 @@ class Feeder:
     async def _read_all(self, sources: Sequence[Source]) -> None:
         for source in sources:
             while not self._is_stopped and (piece := await source.next()):
-                if piece.data:
-                    self._read += len(piece.data)
+                if piece.data or piece.is_whole:
+                    self._read += len(piece.data) or 1  # Empty messages must not pile up either.
                     self._pieces.append(piece)
                     self._more.set()
                 await self._gateway.io.sleep(0)  # An iterator that never waits must not starve the event loop.
@@ -100,7 +101,7 @@ class Feeder:
                 break
             parts.append(self._pieces.popleft().data)
             size += len(following.data)
-        self._taken += size
+        self._taken += size or 1
         self._room.set()
         return first._replace(data=b"".join(parts))
 

@@ -144,8 +144,13 @@ class Sink:
             self._decoder = codecs.getincrementaldecoder("utf-8")(errors="replace")
         elif not hasattr(self._file, "write"):
             raise TypeError(f"output goes to a path or a file object, not to {type(destination).__name__}")
+        self._is_plain = destination is None or self._opened is not None
 
     async def write(self, data: bytes) -> None:
+        if self._is_plain:  # Most output goes this way, and the checks below would take longer than the write.
+            self._file.write(data)
+            self._file.flush()
+            return
         await self._io.resolve(self._file.write(self._decoder.decode(data) if self._decoder else data))
         if isinstance(self._file, io.IOBase):
             self._file.flush()

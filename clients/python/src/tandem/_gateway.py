@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import codecs
 import functools
 import ipaddress
 import json
@@ -235,7 +236,7 @@ def _authorization(address: httpx.URL, token: str | None) -> dict[str, str]:
     if token is None:
         token = os.environ.get("TANDEM_TOKEN")
         if not token and (file := os.environ.get("TANDEM_TOKEN_FILE")):
-            token = Path(file).read_text(encoding="utf-8-sig")
+            token = _read_token(file)
     if token and token.strip():
         return {"Authorization": "Bearer " + token.strip()}
     if address.userinfo:  # A proxy checks the password, and adds the token.
@@ -243,6 +244,17 @@ def _authorization(address: httpx.URL, token: str | None) -> dict[str, str]:
             "Authorization": "Basic " + base64.b64encode(f"{address.username}:{address.password}".encode()).decode()
         }
     return {}
+
+
+def _read_token(file: str) -> str:
+    """Returns the token in a file, which may have comments. Windows PowerShell writes files in UTF-16."""
+    data = Path(file).read_bytes()
+    is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    lines = data.decode("utf-16" if is_wide else "utf-8-sig", errors="replace").splitlines()
+    words = [word for line in lines if not line.lstrip().startswith("#") for word in line.split()]
+    if len(words) != 1:
+        raise ValueError(f"$TANDEM_TOKEN_FILE: {file} must hold one token and nothing else")
+    return words[0]
 
 
 def _tls(address: httpx.URL, verify: Verify) -> ssl.SSLContext:

@@ -172,7 +172,7 @@ class AsyncJob(Generic[V]):
 
     async def _interrupt(self, why: BaseException) -> None:
         """Ends the work from another task. The reader then raises why."""
-        self._interruption = why
+        self._interruption = self._interruption or why
         self._must_leave = not await self._end_work(reason_of(why))
 
     # Frames
@@ -324,10 +324,7 @@ class AsyncJob(Generic[V]):
 
         The result is False if the work takes no more input. Reading the job then tells why.
         """
-        piece = piece_of(value, self._is_program)
-        if piece.is_whole and not piece.data:
-            raise ValueError("a gateway passes on no message of zero bytes; send None, or call end_input")
-        return await self._post(piece, end=False)
+        return await self._post(piece_of(value, self._is_program), end=False)
 
     async def end_input(self) -> None:
         """Tells the work that no more messages follow, or closes the standard input of a program."""
@@ -339,7 +336,13 @@ class AsyncJob(Generic[V]):
             raise RuntimeError("the job gets its input from input=")
         if self._feeder:  # The files of a program come first.
             await self._feeder.wait()
-        return not self._has_ended and await post(self._gateway, (self._kind, self.id), piece, end)
+        try:
+            return not self._has_ended and await post(self._gateway, (self._kind, self.id), piece, end)
+        except NotFound as error:
+            if error.code != "context-not-found":
+                raise
+            await self._interrupt(error)
+            return False
 
     async def cancel(self, reason: str = "", *, kill: bool = False) -> None:
         """Cancels the work, and waits for its end. kill leaves it no time to clean up.

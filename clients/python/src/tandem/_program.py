@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import os
 import tempfile
 from collections.abc import Iterable, Mapping
 from pathlib import Path
@@ -67,14 +68,16 @@ class ProgramJob(AsyncJob[Output]):
         )
         sources = []
         if p.send is not None:
-            entries = await self._io.blocking(_archive.collect, p.send, p.exclude)
+            outputs = [d for d in self._destinations.values() if isinstance(d, (str, os.PathLike))]
+            entries = await self._io.blocking(_archive.collect, p.send, p.exclude, outputs)
             sources.append(self._open(_archive.pack(entries)))
         if self._input is not None:
             sources.append(self._open(self._input))
         if self._wanted:
             self._fetched = keep(_scratch_file(Path(p.into)))
-        for stream, destination in self._destinations.items():
+        for destination in self._destinations.values():  # Before the first one is emptied.
             _check_distinct(self._input, destination)
+        for stream, destination in self._destinations.items():
             is_shared = destination is not None and stream == "stderr" and destination == self._destinations["stdout"]
             sink = self._sinks["stdout"] if is_shared else keep(contextlib.closing(Sink(self._io, destination)))
             self._sinks[stream] = sink

@@ -23,7 +23,7 @@ Argument = Union[str, bytes, int, float, "os.PathLike[str]"]
 Seconds = Union[float, timedelta]
 
 # A reader may pause, as in a debugger. If its machine is gone, the gateway notices that by other means.
-STREAM_HEADERS = {"Accept": f"{FRAMES}, {LINES};q=0.5", "X-Tandem-Max-Pause": "24h"}
+STREAM_HEADERS = {"Accept": f"{FRAMES}, {LINES};q=0.5", "X-Tandem-Max-Pause": "1h"}
 
 MAX_REASON = 1024  # The gateway refuses a cancel with more characters.
 
@@ -140,40 +140,46 @@ class FrameReader:
     """Cuts a stream of bytes into frames. A frame with a size gets the bytes that follow it as its value or result."""
 
     def __init__(self) -> None:
-        self._buffer = bytearray()
-        self._searched = 0  # The buffer has no newline before this position.
+        self._data, self._at = b"", 0  # What was fed last, and how much of it is read.
+        self._parts: list[bytes | memoryview] = []  # The beginning of a line, or of the bytes of _frame.
         self._frame: Frame | None = None  # It waits for its bytes.
+        self._missing = 0  # How many of them have not come yet.
 
     def feed(self, data: bytes) -> None:
-        self._buffer += data
+        self._data, self._at = self._data[self._at :] + data, 0
 
     def next(self) -> Frame | None:
         """Returns the next frame, or None if it is not complete yet. It raises ValueError for anything else."""
-        buffer = self._buffer
+        data, parts = self._data, self._parts
         while self._frame is None:
-            end = buffer.find(b"\n", self._searched)
+            start, end = self._at, data.find(b"\n", self._at)
             if end < 0:
-                self._searched = len(buffer)
+                parts.append(data[start:])
+                self._at = len(data)
                 return None
-            line, self._searched = buffer[:end], 0
-            del buffer[: end + 1]
+            line, self._at = b"".join((*parts, data[start:end])), end + 1
+            parts.clear()
             if line:
                 self._frame = _parse_frame(line)
+                self._missing = self._frame.get("size", 0)
         frame = self._frame
         if "size" in frame:
-            size = frame["size"]
-            if len(buffer) < size:
+            part = memoryview(data)[self._at : self._at + self._missing]  # Each byte is copied only once, by join.
+            parts.append(part)
+            self._at += len(part)
+            self._missing -= len(part)
+            if self._missing:
                 return None
-            frame["result" if frame["type"] == "end" else "value"] = bytes(memoryview(buffer)[:size])
-            del buffer[:size]
+            frame["result" if frame["type"] == "end" else "value"] = b"".join(parts)
+            parts.clear()
         elif frame["type"] in ("stdout", "stderr", "files"):  # Plain NDJSON has text, and bytes if that is not exact.
             frame["value"] = base64.b64decode(frame["bytes"]) if "bytes" in frame else frame.get("value", "").encode()
         self._frame = None
         return frame
 
 
-def _parse_frame(line: bytearray) -> Frame:
+def _parse_frame(line: bytes) -> Frame:
     frame = json.loads(line.decode(errors="replace"))
     if not isinstance(frame, dict) or "type" not in frame:
-        raise ValueError(f"{bytes(line[:80])!r} is no frame")
+        raise ValueError(f"{line[:80]!r} is no frame")
     return frame
