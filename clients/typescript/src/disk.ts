@@ -9,13 +9,17 @@ import type { Entry } from "./tar.js";
 
 /**
  * Yields files and whole directories, for the option `send`. A path below the working directory keeps its place in the
- * job's directory, so "." sends all of it. Any other path arrives under its last name.
+ * job's directory, so "." sends all of it. Any other path arrives under its last name. Links that lead out, and special
+ * files such as sockets, are skipped with a warning.
  */
 export async function* fromDisk(...paths: string[]): AsyncGenerator<Entry, void> {
   for (const path of paths) {
     const below = relative(".", path);
     const isBelow = !isAbsolute(below) && below.split(sep)[0] !== "..";
-    yield* walk(await fs.realpath(path), isBelow ? below.replaceAll(sep, "/") : basename(resolve(path)));
+    const real = await fs.realpath(path);
+    const stats = await fs.stat(real);
+    if (!stats.isFile() && !stats.isDirectory()) throw new Error(`cannot send ${path}: it is no file or directory`);
+    yield* walk(real, isBelow ? below.replaceAll(sep, "/") : basename(resolve(path)));
   }
 }
 
@@ -23,7 +27,9 @@ async function* walk(file: string, path: string): AsyncGenerator<Entry, void> {
   const stats = await fs.lstat(file);
   const entry = { path, mode: stats.mode & 0o777, modified: stats.mtimeMs, size: 0, data: [] };
   if (stats.isSymbolicLink()) {
-    yield { ...entry, kind: "link", target: await fs.readlink(file) };
+    const target = await fs.readlink(file);
+    if (staysInside(target, path.split("/").length - 1)) yield { ...entry, kind: "link", target };
+    else process.emitWarning(`${file} is not sent: its link leads out of the job's directory`);
   } else if (stats.isFile()) {
     const data = { [Symbol.asyncIterator]: () => createReadStream(file)[Symbol.asyncIterator]() };
     yield { ...entry, kind: "file", size: stats.size, data };
@@ -31,7 +37,7 @@ async function* walk(file: string, path: string): AsyncGenerator<Entry, void> {
     if (path) yield { ...entry, kind: "directory" };
     for (const name of (await fs.readdir(file)).sort()) yield* walk(join(file, name), path ? `${path}/${name}` : name);
   } else {
-    throw new Error(`cannot send ${file}: it is no file, directory or symbolic link`);
+    process.emitWarning(`${file} is not sent: it is no file, directory or symbolic link`);
   }
 }
 
@@ -44,7 +50,8 @@ export function toDisk(directory: string): (entries: AsyncIterable<Entry>) => Pr
     for await (const entry of entries) {
       const names = entry.path.split("/").filter((name) => name !== "" && name !== ".");
       const isOdd = (name: string): boolean => name === ".." || (sep === "\\" && /[\\:]/.test(name));
-      if (entry.path.startsWith("/") || names.some(isOdd) || !staysInside(entry.target, names.length - 1)) {
+      const isRoot = entry.path.startsWith("/") || (names.length === 0 && entry.kind !== "directory");
+      if (isRoot || names.some(isOdd) || !staysInside(entry.target, names.length - 1)) {
         throw new Error(`refused the fetched ${JSON.stringify(entry.path)}, which leads out of ${directory}`);
       }
       await makeDirectories(directory, entry.kind === "directory" ? names : names.slice(0, -1));

@@ -26,6 +26,8 @@ export interface Receiver {
   signal: AbortSignal;
   /** Is called if input may have been lost, so that the work must not go on. */
   fail(error: unknown): void;
+  /** Is called if a gateway does not know the work. That has ended, or else it would wait for its input for ever. */
+  miss(error: unknown): void;
 }
 
 /** The error of input for work that has ended, or reads no more. */
@@ -132,8 +134,9 @@ export class Input {
         });
       }
     } catch (error) {
-      const hasEnded = error instanceof TandemError && (error.status === 404 || error.status === 409);
-      if (!hasEnded && !this.#isClosed) this.#to.fail(inputLost(error));
+      const code = error instanceof TandemError ? error.code : "";
+      if (!this.#isClosed && code === "context-not-found") this.#to.miss(error);
+      else if (!this.#isClosed && code !== "no-stream" && code !== "canceled") this.#to.fail(inputLost(error));
       this.#isClosed = true;
     }
     this.#isSending = false;

@@ -90,11 +90,14 @@ export class Job<Value = unknown, Result = unknown> implements AsyncIterable<Val
   private constructor(gateway: Gateway, spec: JobSpec) {
     this.#spec = spec;
     this.seq = spec.after ?? 0;
-    const fail = (error: unknown): void => void this.#leave(error, `the client's input has failed: ${textOf(error)}`);
+    const why = (error: unknown): string => `the client's input has failed: ${textOf(error)}`;
+    const fail = (error: unknown): void => void this.#leave(error, why(error));
     this.#input = new Input(gateway, {
       isProgram: spec.isProgram ?? false,
       signal: this.#hangUp.signal,
       fail,
+      // The job reads on, because the end of work that has succeeded may still be on its way.
+      miss: (error) => void spec.cancel(this.id, { reason: why(error) }, this.#hangUp.signal).catch(() => {}),
       path: async () => {
         await this.#changes.until(() => this.#isStarted || this.#outcome);
         return [spec.isRun ? "runs" : "contexts", this.id, "messages"];

@@ -22,6 +22,7 @@ export function findParent(): Parent {
     jobId: variable("TANDEM_JOB_ID"),
     node: variable("TANDEM_JOB_NODE"),
     traceparent: variable("TRACEPARENT"),
+    baggage: variable("BAGGAGE"),
   };
   // What a job starts after its cancel is cleanup, which neither that cancel nor the deadline may end.
   return parent.signal?.aborted ? { ...parent, signal: undefined, deadline: undefined } : parent;

@@ -14,7 +14,8 @@ export function defaultToken(): string | undefined {
   const [token, path] = [variable("TANDEM_TOKEN"), variable("TANDEM_TOKEN_FILE")];
   if (token || !path || !node) return token;
   try {
-    const lines = node.getBuiltinModule("node:fs").readFileSync(path, "utf8").split("\n");
+    const data = node.getBuiltinModule("node:fs").readFileSync(path);
+    const lines = data.toString(data[0] === 0xff ? "utf16le" : "utf8").split("\n"); // PowerShell writes UTF-16.
     const words = lines.filter((line) => !/^\s*#/.test(line)).join(" ").trim();
     if (!/^\S+$/.test(words)) throw new Error(`${path} must hold one token and nothing else`);
     return words;

@@ -131,8 +131,12 @@ export async function complete(open: () => Promise<Job<Output, Exit>>, options: 
     }
   }
 
+  /** Notes which patterns have matched. The archive comes from another machine, so it may hold nothing else. */
   async function* noted(entries: AsyncIterable<Entry>): AsyncGenerator<Entry, void> {
     for await (const entry of entries) {
+      if (!options.fetch?.some((pattern) => matches(pattern, entry.path))) {
+        throw new Error(`refused the fetched ${JSON.stringify(entry.path)}, which was not asked for`);
+      }
       missing = missing.filter((pattern) => !matches(pattern, entry.path));
       yield entry;
     }

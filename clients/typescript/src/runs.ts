@@ -6,7 +6,7 @@ import type { Gateway, Request } from "./gateway.js";
 import { type CancelOptions, Job } from "./job.js";
 import type { Parent } from "./parent.js";
 import { sleep } from "./waiting.js";
-import { cancelQuery, duration } from "./work.js";
+import { duration, sendCancel } from "./work.js";
 
 export type RunState = "queued" | "running" | "ok" | "error" | "canceled" | "deadline" | "lost" | "unknown";
 
@@ -156,14 +156,14 @@ export async function wait<Result>(gateway: Gateway, id: string, options: WaitOp
   }
 }
 
-/** Cancels a run, a batch or a request. The answer comes when the work has ended, however long that takes. */
+/** Cancels a run, a batch or a request. It resolves when the work has ended, however long that takes. */
 export async function cancel(gateway: Gateway, id: string, why: CancelOptions, signal?: AbortSignal): Promise<void> {
-  const request = { method: "DELETE", query: cancelQuery(why), signal, silence: Infinity } as const;
+  const request = { signal, silence: Infinity };
   try {
-    await gateway.json({ ...request, path: ["runs", id] });
+    await sendCancel(gateway, { ...request, path: ["runs", id] }, why);
   } catch (error) {
     if (!(error instanceof NotFound)) throw error;
-    await gateway.json({ ...request, path: ["contexts", id] });
+    await sendCancel(gateway, { ...request, path: ["contexts", id] }, why);
   }
 }
 

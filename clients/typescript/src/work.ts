@@ -1,6 +1,6 @@
 // Requests that own their work: calls, streams and programs.
 
-import { errorOf } from "./errors.js";
+import { errorOf, NotFound } from "./errors.js";
 import type { Frame } from "./frames.js";
 import { type Gateway, maxSilence, type Request } from "./gateway.js";
 import { type CancelOptions, Job, type JobSpec } from "./job.js";
@@ -50,9 +50,22 @@ export function duration(ms: number | undefined, name: string): string | undefin
   return ms === undefined || ms === Infinity ? undefined : `${Math.max(1, Math.ceil(ms))}ms`;
 }
 
-/** Returns the query of a cancel. The gateway refuses a longer reason. */
-export function cancelQuery({ reason, kill }: CancelOptions): Request["query"] {
-  return { reason: reason?.slice(0, 1024), kill: kill || undefined };
+/** Sends a cancel, and resolves when the work has ended. A gateway may answer before that, and is then asked again. */
+export async function sendCancel(
+  gateway: Gateway,
+  request: Pick<Request, "path" | "signal" | "silence">,
+  { reason, kill }: CancelOptions,
+): Promise<{ canceller?: string }> {
+  const query = { reason: reason?.slice(0, 1024), kill: kill || undefined }; // The gateway refuses a longer reason.
+  const ask = (): Promise<{ canceller?: string; ending?: boolean }> =>
+    gateway.json({ ...request, method: "DELETE", query });
+  const first = await ask();
+  try {
+    for (let answer = first; answer.ending; ) answer = await ask();
+  } catch (error) {
+    if (!(error instanceof NotFound)) throw error; // The work has ended between two requests.
+  }
+  return first;
 }
 
 /** Starts work that ends with its job. */
@@ -95,6 +108,6 @@ export function openWork<Value, Result>(
 
   const silence = 2 * maxSilence; // The gateway answers a cancel when the work has ended, or after 30 seconds.
   const cancel: JobSpec["cancel"] = (id, why, signal) =>
-    gateway.json({ method: "DELETE", path: ["contexts", id], query: cancelQuery(why), signal, silence });
+    sendCancel(gateway, { path: ["contexts", id], signal, silence }, why);
   return Job.open(gateway, { frames, cancel, signal, timeout, input, keepsInput, isProgram, parent: parent.signal });
 }

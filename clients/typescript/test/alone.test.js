@@ -14,6 +14,7 @@ import { all, eventually } from "./helpers.js";
 
 const internal = (name) => import(new URL(name, import.meta.resolve("tandem-actors")));
 const { FrameParser } = await internal("frames.js");
+const { pack } = await internal("tar.js");
 const { matches } = await internal("programs.js");
 
 /** Returns a client of a server that gives these answers in turn, and the requests that the server gets. */
@@ -89,6 +90,44 @@ describe("retries", () => {
     }
     assert.match(failure.message, /silent for 30 s/);
   });
+});
+
+test("work that its input cannot reach is canceled", async (t) => {
+  let stream;
+  const started = (response) => (stream = response.writeHead(200, { "Content-Type": "application/x-ndjson" }))
+    .write('{"type":"started","context":"abcdef"}\n');
+  const canceled = (response) => {
+    response.end("{}");
+    stream.end(JSON.stringify({ type: "end", problem: { status: 409, code: "canceled" } }) + "\n");
+  };
+  const { client, requests } = await serving(t, [started, problem({ status: 404, code: "context-not-found" }), canceled]);
+  await assert.rejects(async () => all(await client.stream("a/b", null, { input: [1] })), { name: "Canceled" });
+  assert.match(requests[2].url, /abcdef\?reason=.*input/);
+});
+
+test("cancel waits for work that is still ending", async (t) => {
+  const ending = (response) => response.writeHead(202).end('{"ending":true}');
+  const { client, requests } = await serving(t, [ending, ending, problem({ status: 404 })]);
+  await client.cancel("abcdef");
+  assert.deepEqual(requests.map(({ url }) => url), Array(3).fill("/base/v1/runs/abcdef"));
+});
+
+test("a file that was not asked for is refused", async (t) => {
+  const archive = await all(pack([{ path: ".profile", kind: "file", mode: 0o644, modified: 0, size: 0, data: [] }]));
+  const files = { type: "files", bytes: Buffer.concat(archive).toString("base64") };
+  const { client } = await serving(t, [lines({ type: "started" }, files, { type: "end", exit: { status: 0 } })]);
+  await assert.rejects(client.exec("a", [], { fetch: ["*.gz"] }), /not asked for/);
+});
+
+test("a program passes on its baggage, and finds its token in a file of PowerShell", async (t) => {
+  const [root, env] = [fs.mkdtempSync(join(tmpdir(), "tandem-")), process.env];
+  t.after(() => fs.rmSync(root, { recursive: true }));
+  t.after(() => (process.env = env));
+  process.env = { BAGGAGE: "user=bob", TANDEM_TOKEN_FILE: join(root, "token") };
+  fs.writeFileSync(join(root, "token"), "\ufeff# mine\r\nsecret\r\n", "utf16le");
+  const { client, requests } = await serving(t, [success]);
+  await client.call("a/b");
+  assert.deepEqual([requests[0].headers.baggage, requests[0].headers.authorization], ["user=bob", "Bearer secret"]);
 });
 
 test("an older gateway answers bytes without frames", async (t) => {
@@ -191,6 +230,7 @@ test("toDisk writes nothing outside of its directory", async (t) => {
   fs.symlinkSync("../mine", join(root, "into/alias"));
   for (const entry of [
     file("../mine"), file(join(root, "mine")), file("out/mine"), link("l", ".."), link("l", root), link("l", "a/up/.."),
+    file("."),
   ]) {
     await assert.rejects(into([entry]), /refused/);
   }

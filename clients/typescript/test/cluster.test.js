@@ -43,7 +43,7 @@ describe("values", () => {
   });
 
   test("messages keep their order and bounds, also if nobody awaits send", async () => {
-    const messages = [1, new Uint8Array([10, 0]), new Uint8Array(200_000), "a\nb", null, 2n ** 64n];
+    const messages = [1, new Uint8Array([10, 0]), new Uint8Array(), new Uint8Array(200_000), "a\nb", null, 2n ** 64n];
     const job = await client.stream("probe/mirror");
     const [values] = await Promise.all([all(job), ...messages.map((each) => job.send(each)), job.endInput()]);
     assert.deepEqual(values, messages);
@@ -175,10 +175,12 @@ describe("files", () => {
     fs.writeFileSync(odd, "odd");
     fs.writeFileSync("tree/run", "#!/bin/sh\ncat", { mode: 0o755 });
     fs.symlinkSync("run", "tree/link");
+    fs.symlinkSync("/bin/sh", "tree/leads out");
     const files = { send: fromDisk("tree"), fetch: ["tree"], into: toDisk("back") };
     assert.equal((await sh("tree/link", { input: "in", ...files })).text, "in");
     assert.equal(fs.readFileSync(`back/${odd}`, "utf8"), "odd");
     assert.equal(fs.readlinkSync("back/tree/link"), "run");
+    assert.ok(!fs.existsSync("back/tree/leads out"));
     assert.ok(fs.statSync("back/tree/run").mode & 0o100);
     assert.ok(fs.statSync("back/tree/empty").isDirectory());
   });
