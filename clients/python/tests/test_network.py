@@ -126,11 +126,11 @@ def test_work_that_its_input_cannot_reach_is_canceled(connect, cluster, monkeypa
 
 def test_a_token_file_may_come_from_any_editor(connect, cluster, monkeypatch):
     monkeypatch.setenv("TANDEM_TOKEN_FILE", "token")
-    for encoding in "utf-8", "utf-8-sig", "utf-16":
-        Path("token").write_bytes(f"# of alice\r\n{cluster.token}\r\n".encode(encoding))
+    for encoding, line in ("utf-8", "{}"), ("utf-8-sig", "call {}"), ("utf-16", "observe,call {} expires=2099-01-31"):
+        Path("token").write_bytes(f"# of alice\r\n{line.format(cluster.token)}\r\n".encode(encoding))
         assert connect(cluster.url).call("test/about")["caller"] == "alice"
-    Path("token").write_text("admin secret\n")
-    with pytest.raises(ValueError, match="token must hold one token"):
+    Path("token").write_text("admin one\ncall two\n")
+    with pytest.raises(ValueError, match="token must hold exactly one token"):
         connect(cluster.url)
 
 

@@ -16,9 +16,11 @@ export function defaultToken(): string | undefined {
   try {
     const data = node.getBuiltinModule("node:fs").readFileSync(path);
     const lines = data.toString(data[0] === 0xff ? "utf16le" : "utf8").split("\n"); // PowerShell writes UTF-16.
-    const words = lines.filter((line) => !/^\s*#/.test(line)).join(" ").trim();
-    if (!/^\S+$/.test(words)) throw new Error(`${path} must hold one token and nothing else`);
-    return words;
+    const text = lines.filter((line) => !/^\s*#/.test(line)).join("\n").trim();
+    // The token stands alone, or between its scopes and its expiry, as in the file tokens.
+    const found = /^(?:[a-z, ]+?[ \t]+)?(\S+)(?:[ \t]+expires=\S+)?$/.exec(text);
+    if (!found) throw new Error(`${path} must hold exactly one token`);
+    return found[1];
   } catch (cause) {
     const detail = `read $TANDEM_TOKEN_FILE: ${(cause as Error).message}`;
     throw new Denied({ code: "token", detail, begun: false }, { cause });

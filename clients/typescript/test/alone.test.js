@@ -100,7 +100,8 @@ test("work that its input cannot reach is canceled", async (t) => {
     response.end("{}");
     stream.end(JSON.stringify({ type: "end", problem: { status: 409, code: "canceled" } }) + "\n");
   };
-  const { client, requests } = await serving(t, [started, problem({ status: 404, code: "context-not-found" }), canceled]);
+  const unknown = problem({ status: 404, code: "context-not-found" });
+  const { client, requests } = await serving(t, [started, unknown, canceled]);
   await assert.rejects(async () => all(await client.stream("a/b", null, { input: [1] })), { name: "Canceled" });
   assert.match(requests[2].url, /abcdef\?reason=.*input/);
 });
@@ -124,7 +125,7 @@ test("a program passes on its baggage, and finds its token in a file of PowerShe
   t.after(() => fs.rmSync(root, { recursive: true }));
   t.after(() => (process.env = env));
   process.env = { BAGGAGE: "user=bob", TANDEM_TOKEN_FILE: join(root, "token") };
-  fs.writeFileSync(join(root, "token"), "\ufeff# mine\r\nsecret\r\n", "utf16le");
+  fs.writeFileSync(join(root, "token"), "\ufeff# mine\r\nobserve,call secret expires=2099-01-31\r\n", "utf16le");
   const { client, requests } = await serving(t, [success]);
   await client.call("a/b");
   assert.deepEqual([requests[0].headers.baggage, requests[0].headers.authorization], ["user=bob", "Bearer secret"]);

@@ -11,6 +11,7 @@ import logging
 import math
 import os
 import random
+import re
 import socket
 import ssl
 import time
@@ -247,14 +248,14 @@ def _authorization(address: httpx.URL, token: str | None) -> dict[str, str]:
 
 
 def _read_token(file: str) -> str:
-    """Returns the token in a file, which may have comments. Windows PowerShell writes files in UTF-16."""
+    """Returns the token in a file, where it stands alone or as in a line of the file tokens."""
     data = Path(file).read_bytes()
-    is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))  # As PowerShell writes it.
     lines = data.decode("utf-16" if is_wide else "utf-8-sig", errors="replace").splitlines()
-    words = [word for line in lines if not line.lstrip().startswith("#") for word in line.split()]
-    if len(words) != 1:
-        raise ValueError(f"$TANDEM_TOKEN_FILE: {file} must hold one token and nothing else")
-    return words[0]
+    text = "\n".join(line for line in lines if not line.lstrip().startswith("#"))
+    if not (found := re.fullmatch(r"(?:[a-z, ]+?[ \t]+)?(\S+)(?:[ \t]+expires=\S+)?", text.strip())):
+        raise ValueError(f"$TANDEM_TOKEN_FILE: {file} must hold exactly one token")
+    return found[1]
 
 
 def _tls(address: httpx.URL, verify: Verify) -> ssl.SSLContext:
