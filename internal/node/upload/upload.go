@@ -56,7 +56,8 @@ func (c *Count) Send(ctx context.Context, sink Sink, all Messages, end bool) err
 		if err == nil {
 			err = sink(ctx, m)
 		}
-		if err != nil {
+		// The work may return as soon as its input has ended. Reading on would then fail, although all was sent.
+		if err != nil || m.End {
 			return err
 		}
 		c.Messages, c.Bytes = c.Messages+1, c.Bytes+int64(len(m.Bytes))
