@@ -31,6 +31,10 @@ const Endpoint = "pool:line"
 // metrics leave these contexts out, too.
 const WatchEndpoint = "pool:watch"
 
+// ProgramSuffix ends the names of the endpoints at which pools run programs. As with a pipe, it is normal that some of
+// their input or output stays unread, so logs leave that out.
+const ProgramSuffix = ":exec"
+
 // MaxLines limits the number of queues in which a caller waits with one job.
 const MaxLines = 16
 

@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/process"
+	"github.com/tandem-actors/tandem/internal/spread"
 	"github.com/tandem-actors/tandem/worker"
 )
 
@@ -26,7 +27,7 @@ type Exec = cluster.Task[ExecArgs, cluster.None, []byte, Output, Exit]
 
 // ExecOf returns the endpoint that runs the same program as the endpoint of that name, whose
 // argument is a [Run]. Pools of earlier releases do not have it.
-func ExecOf(endpoint string) Exec { return Exec(endpoint + ":exec") }
+func ExecOf(endpoint string) Exec { return Exec(endpoint + spread.ProgramSuffix) }
 
 // ExecArgs is the argument of an [Exec].
 type ExecArgs struct {
