@@ -182,6 +182,15 @@ func (s *Stream) Comment(text, id string) error {
 
 // Flush sends what was written.
 func (s *Stream) Flush() error {
+	if err := s.End(); err != nil {
+		return err
+	}
+	return s.control.Flush()
+}
+
+// End may replace the last Flush, if the handler is about to return. The server then sends the last events and the
+// end of the response in one write.
+func (s *Stream) End() error {
 	if b := s.burst; b != nil {
 		if err := b.Flush(); err != nil {
 			return err
@@ -190,5 +199,5 @@ func (s *Stream) Flush() error {
 		b.Reset(nil)
 		bursts.Put(b)
 	}
-	return s.control.Flush()
+	return nil
 }

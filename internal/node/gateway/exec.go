@@ -180,6 +180,7 @@ func runProgram(ctx context.Context, to *reply, p *cluster.Portal, in *runInput,
 	exit, err := invoke.Open(ctx, p, pool.ExecOf(spec.Endpoint), *spec.Program, func(ctx, reading context.Context, s *cluster.Parent[[]byte, pool.Output, pool.Exit], _ cluster.None) error {
 		if spec.NoInput {
 			_ = s.CloseSend(ctx) // It fails only if the program has ended, and the reader learns how.
+			to.mayBeShort = to.kind == web.Frames
 		}
 		defer accept(ctx, to, s, upload.Message.Stdin)()
 		err := relay(reading, to, s, Frame{}, out.write)

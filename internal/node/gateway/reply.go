@@ -29,6 +29,8 @@ type reply struct {
 	started    *Frame
 	startDelay time.Duration
 
+	mayBeShort bool // the first frame may stay in the buffer for shortProgram
+
 	isRaw  bool // the client gets the bytes of a stream without frames
 	hasRaw bool // some of them were written
 	isCut  bool // the work has failed after that, so the response must break off
@@ -65,6 +67,10 @@ func (r *reply) setPause(req *http.Request, carriesBytes bool) (err error) {
 
 // startDelay is how long the first frame of a stream may be held back; see [reply.begin].
 const startDelay = 250 * time.Millisecond
+
+// shortProgram is how long the first frame of a program without input waits for the next one. The whole answer of a
+// short program then takes one write.
+const shortProgram = 10 * time.Millisecond
 
 // firstHeartbeat is when a client of [web.Frames] gets the headers at the latest. It can then cancel its work by id.
 const firstHeartbeat = 100 * time.Millisecond
@@ -248,7 +254,10 @@ func (r *reply) end(a *answer) {
 		} else {
 			f.Result = a.body
 		}
-		_ = r.send(f) // The client is gone if it fails.
+		// The client is gone if these fail. The end of the handler flushes, but finish may wait for the input before.
+		if _ = errors.Join(f.send(r.open(), ""), r.stream.End()); r.input != nil {
+			_ = r.stream.Flush()
+		}
 	case a.problem != nil:
 		p := *a.problem // Requests with the same Idempotency-Key may write it at the same time.
 		p.Write(r.w)

@@ -179,11 +179,15 @@ func relay[Down, Up, Ret any](ctx context.Context, to *reply, s *cluster.Parent[
 		return to.flush()
 	}
 	err := to.begin(started)
-	if err == nil {
+	silence, breakSilence := to.silence(), to.heartbeat
+	if to.mayBeShort {
+		silence, breakSilence = shortProgram, to.flush
+	} else if err == nil {
 		err = flush()
 	}
-	for err == nil { // Each round lasts until the next heartbeat is due.
-		beat, stop := context.WithTimeoutCause(ctx, to.silence(), errHeartbeat)
+	// Each round lasts until the next heartbeat is due.
+	for ; err == nil; silence, breakSilence = to.silence(), to.heartbeat {
+		beat, stop := context.WithTimeoutCause(ctx, silence, errHeartbeat)
 		err = copyValues(beat, s, write, flush)
 		if err == nil {
 			// The endpoint may go on working after its stream has ended.
@@ -193,7 +197,7 @@ func relay[Down, Up, Ret any](ctx context.Context, to *reply, s *cluster.Parent[
 			}
 		}
 		if stop(); errors.Is(err, errHeartbeat) {
-			err = to.heartbeat()
+			err = breakSilence()
 		}
 	}
 	return err
