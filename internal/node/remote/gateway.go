@@ -333,13 +333,15 @@ func (c viaGateway) send(ctx context.Context, id string, isRun, isBytes bool, fr
 	return failure
 }
 
-// post sends m. While the gateway has no room for the request, it tries again, until ctx is done.
+// post sends m. While the gateway has no room for the request, it tries again, until ctx is done. If a part of m
+// has arrived, it fails instead, because the work would get that part twice.
 func (c viaGateway) post(ctx context.Context, id string, isRun bool, m client.Messages) error {
 	for {
-		switch err := c.gw.Send(ctx, id, isRun, m); {
+		err := c.gw.Send(ctx, id, isRun, m)
+		switch p, _ := errors.AsType[*web.Problem](err); {
 		case hasCode(err, "no-stream"), hasCode(err, "context-not-found"):
 			return runs.ErrNoInput
-		case !hasCode(err, "busy"):
+		case !hasCode(err, "busy"), p.Begun != nil && *p.Begun:
 			return explainRead(cmp.Or(context.Cause(ctx), err))
 		}
 		if err := sleep.For(ctx, time.Second); err != nil {
