@@ -36,7 +36,7 @@ func (r *runner) attempt(ctx context.Context, a *attempt) {
 	if job.Detach {
 		job.Queue, job.Batch, job.Stdout, job.Stderr = true, r.id, io.Discard, io.Discard
 		a.run(ctx, r.cluster, job)
-		if a.err == nil {
+		if a.result.ID != (identity.UUID{}) { // After an error, the next command asks whether the run exists.
 			a.broken = r.files.recordSubmission(a.key, submission{a.result.ID, r.id})
 		}
 		return
@@ -61,6 +61,8 @@ func (r *runner) attempt(ctx context.Context, a *attempt) {
 	stopWaiting()
 	if a.result.Refusal == remote.NotRefused && (!a.isCanceled || a.result.ID != identity.UUID{}) {
 		a.broken = a.record(r.files, r.cfg.describe(&job))
+	} else {
+		_ = a.stderr.close() // It has only warnings about the files to send, which the next attempt repeats.
 	}
 }
 

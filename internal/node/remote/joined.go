@@ -81,6 +81,9 @@ func (c *joined) execute(ctx context.Context, e *execution) (err error) {
 func (c *joined) queue(ctx context.Context, e *execution) error {
 	return e.try(ctx, func() (err error) {
 		e.run, err = c.Queue(ctx, e.Actor, e.spec)
+		if doubt, ok := errors.AsType[*runs.QueueDoubtError](err); ok {
+			e.ID = doubt.ID
+		}
 		return err
 	}, func(err error) bool { return errors.Is(err, cluster.ErrNoEndpoint) })
 }

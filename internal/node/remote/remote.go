@@ -85,7 +85,7 @@ type Job struct {
 
 // A Result says what is known of a job that has ended, even if it has failed.
 type Result struct {
-	ID      identity.UUID // Zero unless an actor has accepted the job.
+	ID      identity.UUID // Zero unless an actor has accepted the job, or its run may exist.
 	Exit    pool.Exit     // How the program has ended, if the job ran one.
 	Stack   string        // The stack trace of a failure or of a cancel, if the work has reported one.
 	Node    string        // The node that has run the job, if that is known.
