@@ -274,7 +274,11 @@ func eachQueuesABatch(u *user) {
 
 	args[len(args)-1] = "sleep 1000"
 	batch = strings.TrimSpace(u.exits(0, `20 queued`, "", args...))
+	testkit.Eventually(u.T, "busy workers", func() bool { return u.cluster.processes() >= 3 })
+	// The call of an endpoint does not wait for a worker either.
+	call := strings.TrimSpace(u.exits(0, `^$`, "", "exec", "sh", "--queue", "--json", `{"args": ["true"]}`))
 	u.equal(u.exits(0, `0 queued, 20 skipped \(still`, "", args...), batch+"\n")
 	u.equal(u.exits(0, `^$`, "", "cancel", batch), "canceled 20 runs of batch "+batch[len(batch)-8:]+"\n")
 	u.exits(1, `20 runs: 20 canceled\n$`, "", "wait", batch)
+	u.exits(0, `^$`, "", "wait", call)
 }

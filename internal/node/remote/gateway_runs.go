@@ -87,7 +87,8 @@ func endOf(f client.Frame) runs.End {
 }
 
 func (c viaGateway) feedRun(ctx context.Context, e *execution) error {
-	if e.spec.NoInput && e.spec.Program != nil {
+	// The request has ended the input, unless the gateway is of an earlier release, which has no programs and no queue.
+	if e.spec.NoInput && (e.spec.Program != nil || e.run.State == journal.RunQueued) {
 		return nil
 	}
 	return c.send(ctx, e.run.ID.String(), true, e.spec.Program != nil, e.source())

@@ -82,6 +82,9 @@ func (c *Client) work(actor string, spec runs.Spec) request {
 	if spec.Timeout > 0 && spec.Kill {
 		set("X-Tandem-Kill", "true")
 	}
+	if spec.NoInput && spec.Program == nil && spec.Unattended > 0 {
+		set("X-Tandem-No-Input", "true")
+	}
 	if spec.Batch != (identity.UUID{}) {
 		set("X-Tandem-Batch", spec.Batch.String())
 	}
