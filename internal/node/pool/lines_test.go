@@ -26,10 +26,10 @@ import (
 
 const shell = cluster.Task[any, any, cluster.None, string, any]("run")
 
-// lines opens the program and returns what it writes.
+// lines opens the program and returns what it writes, even if the job fails before that is read.
 func lines(s *fixture, arg any) (got []string, result any, err error) {
-	result, err = shell.Open(s.ctx(), s.to, arg, func(ctx context.Context, c *cluster.Parent[cluster.None, string, any], _ any) error {
-		for line, err := range c.All(ctx) {
+	result, err = Open(s.ctx(), s.to, shell, arg, func(_, reading context.Context, c *cluster.Parent[cluster.None, string, any], _ any) error {
+		for line, err := range c.All(reading) {
 			if err != nil {
 				return err
 			}
