@@ -31,9 +31,7 @@ func (g *Gateway) once(w http.ResponseWriter, id keytable.Key, request [sha256.S
 		return failure(web.Problemf(http.StatusTooManyRequests, codeBusy, "%d requests with an Idempotency-Key are running, which is the limit", g.keys.Max).WithRetry(1))
 	case first != nil:
 		w.Header().Set(headerReplayed, "true")
-		replay := *first
-		replay.isReplay = true
-		return &replay
+		return first
 	}
 	// This answer is stored if run panics.
 	kept := failure(errors.New("the gateway has failed during the first request"))

@@ -2,10 +2,8 @@ package gateway
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
-	"net/http/httptest"
 	"net/url"
 	"slices"
 	"strings"
@@ -112,25 +110,6 @@ func TestRuns_keyHoldsAtEveryGateway(t *testing.T) {
 	if list := w.list("", as("alice")); len(list.Runs) != 2 {
 		t.Errorf("alice has the runs %+v", list.Runs)
 	}
-}
-
-func TestRuns_outliveRepeatedRequestWhoseClientLeaves(t *testing.T) {
-	w := newRegistered(t, Config{Insecure: true})
-	path := w.detach("repeat", "0", queued, "Idempotency-Key: k")
-	g := New(Config{Insecure: true})
-	g.Use(w.near)
-	gone, leave := context.WithCancel(t.Context())
-	leave()
-	for i := range 10 { // All but the first get the answer that the gateway has stored.
-		r, answer := httptest.NewRequestWithContext(gone, "POST", "http://localhost/v1/actors/math/repeat", strings.NewReader("0")), httptest.NewRecorder()
-		r.Header.Set("Idempotency-Key", "k")
-		r.Header.Set("X-Tandem-Queue", "true")
-		g.web.Handler().ServeHTTP(noDeadlines{answer}, r)
-		if strings.Contains(answer.Body.String(), `"state":"canceled"`) {
-			t.Fatalf("request %d gets %s", i, answer.Body)
-		}
-	}
-	w.expect(200, `"reason":"enough"`, "DELETE "+path+"?reason=enough", "")
 }
 
 // A node that was cut off is listed like a dead one, and starts its queued runs when it is back.

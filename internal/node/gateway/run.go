@@ -71,16 +71,12 @@ func (g *Gateway) run(w http.ResponseWriter, r *http.Request, in *runInput) erro
 	if body.Data = nil; a.run != nil { // Drop the argument now, because writing the answer may take long.
 		body.Free()
 		g.jobs.end(j) // From here on, the job's id refers to the run.
-		cause := context.Cause(j.ctx)
 		if a.isReplay {
 			to.stopHeartbeats()
 			w.Header().Set(headerReplayed, "true")
-			if errors.Is(cause, errDisconnected) { // The run is that of the first request, whose client may rely on it.
-				cause = nil
-			}
 		}
 		// If the job was canceled while the run started, cancelNewRun passes that on to the run.
-		g.answerRun(to, r, n, g.cancelNewRun(j.ctx, n, *a.run, cause), in.mode.Async)
+		g.answerRun(to, r, n, g.cancelNewRun(j.ctx, n, *a.run, context.Cause(j.ctx)), in.mode.Async)
 		return nil
 	}
 	to.end(a)
