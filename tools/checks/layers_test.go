@@ -68,6 +68,7 @@ var layers = [][]string{
 	},
 	{
 		"cluster/internal/shutdown",
+		"internal/lease",
 		"cluster/internal/observe",
 		"cluster/internal/chunks",
 		"internal/registrar/dashboard",
@@ -149,7 +150,7 @@ var owners = map[string][]string{
 	"go.opentelemetry.io/otel/exporter": {"internal/otelsetup"},
 	"go.opentelemetry.io/otel":          {"internal/node/remote", "telemetry", "cluster", "cluster/internal/driver", "cluster/internal/observe", "internal/cli", "internal/node/gateway", "internal/node/mcpserver", "internal/otelsetup", "internal/node/pool", "internal/node/runs", "examples/search"},
 	"google.golang.org/protobuf":        {"internal/testkit/otlpsink"},
-	"github.com/fxamacker/cbor":         {"cluster/internal/driver", "discovery/internal/wire", "fault", "internal/value", "journal", "internal/registrar/history/store"},
+	"github.com/fxamacker/cbor":         {"cluster/internal/driver", "discovery/internal/wire", "fault", "internal/lease", "internal/value", "journal", "internal/registrar/history/store"},
 	"github.com/google/uuid":            {"identity", "discovery/internal/membership", "discovery/internal/server", "discovery/internal/wire", "transport/internal/link", "internal/keys", "internal/otelsetup"},
 	"github.com/spf13/pflag":            {"internal/cli", "internal/node/settings"},
 	"go.yaml.in/yaml":                   {"internal/cli", "internal/node/settings"},

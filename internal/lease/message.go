@@ -1,0 +1,76 @@
+package lease
+
+import (
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+const (
+	// Default is the length of a lease unless a node asks for another, and the longest that a voter grants by default.
+	Default = 10 * time.Second
+	// MaxMargin is the longest time that a voter keeps a name after its lease, for canceled work to end.
+	MaxMargin = 3 * time.Second
+
+	maxBatch = 512 // How many claims and drops a request has. With the longest names and reasons, that is 300 KB.
+	maxWhy   = 255 // How many bytes of a reason a voter keeps.
+)
+
+// A request goes from a node to one voter. Without a Voter, it asks all voters for their names.
+type request struct {
+	Node   identity.NodeID `cbor:"1,keyasint"`
+	Voter  string          `cbor:"2,keyasint,omitempty"`
+	Seq    uint64          `cbor:"3,keyasint,omitempty"` // Voters ignore a request that a later one has overtaken.
+	Epoch  uint64          `cbor:"4,keyasint,omitempty"` // The session. If the voter has another, it begins a new one.
+	Lease  time.Duration   `cbor:"5,keyasint,omitempty"`
+	Margin time.Duration   `cbor:"6,keyasint,omitempty"`
+	Drops  []drop          `cbor:"7,keyasint,omitempty"` // The voter applies them before the claims.
+	Claims []claim         `cbor:"8,keyasint,omitempty"`
+}
+
+// A claim asks for a name.
+type claim struct {
+	Name  string `cbor:"1,keyasint"`
+	Fence uint64 `cbor:"2,keyasint"`
+	Held  bool   `cbor:"3,keyasint,omitempty"` // A majority has granted it before.
+	Wait  bool   `cbor:"4,keyasint,omitempty"` // If another node has it, say when it becomes free.
+}
+
+// A drop gives a name back.
+type drop struct {
+	Name  string `cbor:"1,keyasint"`
+	Fence uint64 `cbor:"2,keyasint"`
+	Why   string `cbor:"3,keyasint,omitempty"` // Empty if the claim never had a majority.
+}
+
+// An answer goes from a voter to a node. Without a Seq, it introduces the voter, or says that a name is free.
+type answer struct {
+	Voter   string        `cbor:"1,keyasint"`
+	Voters  int           `cbor:"2,keyasint,omitempty"`
+	Problem string        `cbor:"3,keyasint,omitempty"` // Why this registrar does not vote.
+	Seq     uint64        `cbor:"4,keyasint,omitempty"`
+	Epoch   uint64        `cbor:"5,keyasint,omitempty"` // If it is not that of the request, the session is new and empty.
+	Lease   time.Duration `cbor:"6,keyasint,omitempty"` // It may be shorter than was asked.
+	High    uint64        `cbor:"7,keyasint,omitempty"` // A new claim needs a higher fencing number.
+	Refused map[int]vote  `cbor:"8,keyasint,omitempty"` // By the index of the claim. The others are granted.
+	Free    string        `cbor:"9,keyasint,omitempty"` // A name that the node waits for.
+}
+
+// A vote says why a voter refuses a claim.
+type vote struct {
+	Reason Reason          `cbor:"1,keyasint"`
+	Holder identity.NodeID `cbor:"2,keyasint,omitzero"`
+}
+
+// A Reason says why a claim has failed. If voters give several, the highest counts.
+type Reason uint8
+
+// The reasons. Their numbers are a part of the protocol.
+const (
+	NoVoter    Reason = iota // No registrar has answered that votes.
+	NoMajority               // Too few have answered.
+	Starting                 // A voter has just started.
+	Ahead                    // The fencing number is ahead of a voter's clock.
+	Stale                    // The fencing number is too low; the next claim has a higher one.
+	Held                     // Another node has the name, or tries to get it.
+)

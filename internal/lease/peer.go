@@ -1,0 +1,105 @@
+package lease
+
+import (
+	"slices"
+	"time"
+)
+
+// A peer is a holder's conversation with one voter. One request is under way at a time, so claims and drops arrive in
+// order, and those that wait meanwhile share the next request.
+type peer struct {
+	name    string
+	voters  int
+	high    uint64 // See answer.High.
+	session *grant // nil before the first answer.
+
+	heard       time.Duration
+	isSilent    bool // The last request has timed out. Until it answers, the voter gets no claims.
+	isForgotten bool // The holder no longer has this peer.
+
+	todo  []*term // Terms that the session lacks.
+	later []*term // Terms that the voter has refused although the node holds them.
+	drops []drop  // Drops that the voter has not confirmed.
+
+	seq     uint64        // Of the request that is under way, or zero.
+	sent    time.Duration // When the last request was sent.
+	retried time.Duration // When later was last moved to todo.
+	claims  []*term       // Of the request that is under way.
+	dropped int           // How many of drops it has.
+}
+
+// A grant is a voter's session, as the holder sees it. It outlives a restart of the voter, which keeps the session's
+// promises by waiting.
+type grant struct {
+	epoch uint64
+	until time.Duration
+}
+
+// next returns when the next request is due.
+func (p *peer) next(h *holder) time.Duration {
+	switch {
+	case len(h.terms) == 0 && len(p.drops) == 0:
+		return never
+	case p.seq == 0 && (p.session == nil || len(p.todo) > 0 || len(p.drops) > 0):
+		return 0
+	}
+	return p.sent + h.round()
+}
+
+// send returns the next request. It replaces one that is under way.
+func (p *peer) send(h *holder, now time.Duration) request {
+	if p.seq != 0 {
+		p.isSilent, p.todo = true, append(p.todo, p.claims...)
+	}
+	if now-p.retried >= h.round() {
+		p.retried, p.todo, p.later = now, append(p.todo, p.later...), nil
+	}
+	h.seq++
+	p.seq, p.sent, p.claims, p.dropped = h.seq, now, nil, min(len(p.drops), maxBatch)
+	r := request{Node: h.node, Voter: p.name, Seq: p.seq, Lease: h.lease, Margin: h.margin, Drops: slices.Clone(p.drops[:p.dropped])}
+	if p.session == nil {
+		return r
+	}
+	r.Epoch = p.session.epoch
+	// No claim overtakes a drop, which might be for the same name and number.
+	for !p.isSilent && len(p.todo) > 0 && len(p.drops)+len(p.claims) < maxBatch {
+		t := p.todo[0]
+		p.todo[0], p.todo = nil, p.todo[1:]
+		if t.state > holding {
+			continue
+		}
+		if t.fence == 0 {
+			for _, other := range h.peers {
+				t.fence = max(t.fence, other.high+1)
+			}
+		}
+		t.ballot(p).sent = p.session
+		p.claims, r.Claims = append(p.claims, t), append(r.Claims, claim{t.name, t.fence, t.state == holding, t.waits})
+	}
+	return r
+}
+
+// receive handles an answer of the voter. Only the answer to the latest request counts.
+func (p *peer) receive(h *holder, now time.Duration, a *answer) {
+	if a.Seq == 0 || a.Seq != p.seq {
+		return
+	}
+	claims := p.claims
+	p.seq, p.claims, p.heard, p.isSilent, p.high = 0, nil, now, false, a.High
+	until := p.sent + min(a.Lease, h.lease)
+	if p.session == nil || p.session.epoch != a.Epoch {
+		p.session, p.todo, p.later, p.drops = &grant{a.Epoch, until}, nil, nil, nil
+		for _, t := range h.terms {
+			p.todo = append(p.todo, t)
+		}
+		return
+	}
+	p.session.until, p.drops = max(p.session.until, until), p.drops[p.dropped:]
+	for i, t := range claims {
+		if against, refused := a.Refused[i]; refused {
+			h.count(now, t, p, &against)
+		} else {
+			h.count(now, t, p, nil)
+		}
+	}
+}

@@ -1,0 +1,141 @@
+package lease
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/fxamacker/cbor/v2"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/namespace"
+	"github.com/tandem-actors/tandem/transport"
+)
+
+// expireInterval is how often a voter looks for expired sessions, to wake the nodes that wait.
+const expireInterval = 250 * time.Millisecond
+
+// searchSubject is where nodes look for voters. Brokers of all releases let nodes publish there.
+func searchSubject(realm string) string { return namespace.Of(realm) + "api.lease" }
+
+// Subject returns where a node sends its requests. A broker with keys lets only that node publish there.
+func Subject(realm, node string) string { return namespace.Of(realm) + "reg.lease." + node }
+
+// inbox returns where a node gets its answers.
+func inbox(node identity.UUID) string { return transport.InboxPrefix + node.String() + ".lease" }
+
+// A ServerConfig says how a registrar votes.
+type ServerConfig struct {
+	Bus   transport.Bus
+	Realm string
+	// Name tells voters apart. A registrar must keep it when it restarts.
+	Name string
+	// Voters returns how many registrars vote. If it returns an error, this one does not vote, and nodes get the text.
+	// If nil, this is the only one.
+	Voters func() (int, error)
+	// MaxLease is the longest lease that it grants, at least [Default]. It waits for that long after its start.
+	MaxLease time.Duration
+	// Fresh says that no node can hold a name yet, so the voter need not wait.
+	Fresh bool
+}
+
+// A Server is the voter of one registrar.
+type Server struct {
+	cfg   ServerConfig
+	start time.Time
+	stop  []func()
+	wg    sync.WaitGroup
+
+	mu    sync.Mutex // Guards voter.
+	voter *voter
+}
+
+// Serve votes until Close.
+func Serve(cfg ServerConfig) (*Server, error) {
+	s := &Server{cfg: cfg, start: time.Now()}
+	s.voter = newVoter(cfg.Name, max(cfg.MaxLease, Default), s.start, rand.Uint64(), cfg.Fresh)
+	for _, subject := range []string{searchSubject(cfg.Realm), Subject(cfg.Realm, "*")} {
+		stop, err := cfg.Bus.Subscribe(subject, "", s.receive)
+		if err != nil {
+			s.Close()
+			return nil, fmt.Errorf("vote on names: %w", err)
+		}
+		s.stop = append(s.stop, stop)
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	s.stop = append(s.stop, stop)
+	s.wg.Go(func() {
+		for ticks := time.Tick(expireInterval); ; {
+			select {
+			case <-ticks:
+				s.do(s.voter.expire)
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
+	return s, nil
+}
+
+// Close ends the voting.
+func (s *Server) Close() {
+	for _, stop := range s.stop {
+		stop()
+	}
+	s.wg.Wait()
+}
+
+// Records returns what this voter knows of the names that match. Other voters may know more.
+func (s *Server) Records(match func(name string) bool) []Record {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.voter.records(match)
+}
+
+// Record returns what this voter knows of a name.
+func (s *Server) Record(name string) (r Record, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if e := s.voter.names[name]; e != nil {
+		return e.Record, true
+	}
+	return Record{}, false
+}
+
+func (s *Server) receive(subject, _ string, data []byte) {
+	var r request
+	if cbor.Unmarshal(data, &r) != nil || r.Voter != "" && (r.Voter != s.cfg.Name || !strings.HasSuffix(subject, "."+r.Node.UUID.String())) {
+		return
+	}
+	var voters int
+	if s.cfg.Voters != nil {
+		var err error
+		if voters, err = s.cfg.Voters(); err != nil {
+			s.send(letter{r.Node.UUID, answer{Voter: s.cfg.Name, Problem: err.Error()}})
+			return
+		}
+	}
+	s.do(func(now moment) { s.voter.handle(now, cmp.Or(voters, 1), &r) })
+}
+
+// do calls f under the lock, and then sends the voter's answers.
+func (s *Server) do(f func(moment)) {
+	s.mu.Lock()
+	now := time.Now()
+	f(moment{now.Sub(s.start), now})
+	letters := s.voter.letters()
+	s.mu.Unlock()
+	for _, l := range letters {
+		s.send(l)
+	}
+}
+
+func (s *Server) send(l letter) {
+	if data, err := cbor.Marshal(l.answer); err == nil {
+		_ = s.cfg.Bus.Publish(inbox(l.to), "", data) // Nodes repeat what is not answered.
+	}
+}

@@ -1,0 +1,336 @@
+package lease
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+var seeds = flag.Int("lease.seeds", 40, "how many seeds the simulation runs for each number of voters")
+
+// A simulation runs holders and voters in virtual time, with faults.
+type simulation struct {
+	*rand.Rand
+	now     time.Duration
+	events  []event // The latest first.
+	nodes   []*simNode
+	voters  []*simVoter
+	cut     map[[2]*machine]bool // By sender and receiver.
+	loss    float64
+	last    map[string]*simTerm // The latest term of each name.
+	terms   int
+	failure error
+	sabotage
+}
+
+// A sabotage removes one rule, to show that the simulation notices.
+type sabotage struct {
+	voter   func(*voter)
+	request func(*request)
+	holder  func(*holder)
+}
+
+type event struct {
+	at time.Duration
+	do func()
+}
+
+// A machine has a clock with its own speed, and can be frozen.
+type machine struct {
+	speed  float64
+	frozen time.Duration // Until then.
+}
+
+func (m *machine) clock(now time.Duration) time.Duration {
+	return time.Duration(float64(now) * m.speed)
+}
+
+type simNode struct {
+	machine
+	*holder
+	timer time.Duration
+	terms map[*term]*simTerm
+}
+
+type simVoter struct {
+	machine
+	*voter // nil while it is down.
+	name   string
+	start  time.Duration
+	skew   time.Duration
+}
+
+type simTerm struct {
+	node *simNode
+	*term
+	until      time.Duration // Once it is lost: when its lease ran out, by its node's clock.
+	isReplaced bool
+}
+
+const (
+	simTime   = 150 * time.Second
+	simMargin = MaxMargin
+)
+
+var simNames = []string{"a", "b"}
+
+func simulate(seed uint64, voters int, sab sabotage) (terms int, err error) {
+	s := &simulation{Rand: rand.New(rand.NewPCG(seed, 1)), cut: map[[2]*machine]bool{}, last: map[string]*simTerm{}, sabotage: sab}
+	s.loss = []float64{0, 0.05, 0.3}[s.IntN(3)]
+	newMachine := func() machine { return machine{speed: []float64{0.99, 1, 1.01}[s.IntN(3)]} }
+	for i := range voters {
+		s.voters = append(s.voters, &simVoter{machine: newMachine(), name: fmt.Sprint(i), skew: s.upTo(5 * time.Second)})
+		s.boot(s.voters[i])
+	}
+	for i := range 3 {
+		id := identity.NodeID{Name: fmt.Sprint(i), UUID: identity.UUID{byte(i + 1)}}
+		n := &simNode{machine: newMachine(), holder: newHolder(id, Default, simMargin), terms: map[*term]*simTerm{}}
+		s.nodes = append(s.nodes, n)
+		for _, name := range simNames {
+			s.want(n, name)
+		}
+	}
+	s.fault()
+	for s.failure == nil && s.now < simTime {
+		e := s.events[len(s.events)-1]
+		s.events, s.now = s.events[:len(s.events)-1], e.at
+		e.do()
+	}
+	return s.terms, s.failure
+}
+
+func (s *simulation) upTo(d time.Duration) time.Duration { return time.Duration(s.Int64N(int64(d))) }
+
+func (s *simulation) after(d time.Duration, do func()) {
+	i, _ := slices.BinarySearchFunc(s.events, s.now+d, func(e event, at time.Duration) int { return cmp.Compare(at, e.at) })
+	s.events = slices.Insert(s.events, i, event{s.now + d, do})
+}
+
+// on runs do on m after d, or when m has thawed.
+func (s *simulation) on(m *machine, d time.Duration, do func()) {
+	s.after(d, func() {
+		if s.now < m.frozen {
+			s.on(m, m.frozen-s.now+s.upTo(time.Millisecond), do)
+		} else {
+			do()
+		}
+	})
+}
+
+// send delivers a message never, once or twice, and sometimes very late.
+func (s *simulation) send(from, to *machine, deliver func()) {
+	for again := !s.cut[[2]*machine{from, to}] && s.Float64() >= s.loss; again; again = s.IntN(20) == 0 {
+		delay := s.upTo(20 * time.Millisecond)
+		if s.IntN(30) == 0 {
+			delay = s.upTo(20 * time.Second)
+		}
+		s.on(to, delay, deliver)
+	}
+}
+
+func (s *simulation) moment(v *simVoter) moment {
+	return moment{v.clock(s.now) - v.start, time.Unix(1e9, 0).Add(v.clock(s.now) + v.skew)}
+}
+
+func (s *simulation) boot(v *simVoter) {
+	v.start = v.clock(s.now)
+	v.voter = newVoter(v.name, Default, s.moment(v).wall, s.Uint64(), false)
+	if s.sabotage.voter != nil {
+		s.sabotage.voter(v.voter)
+	}
+}
+
+// fault breaks something, and schedules the next fault.
+func (s *simulation) fault() {
+	n, v, d := s.nodes[s.IntN(len(s.nodes))], s.voters[s.IntN(len(s.voters))], s.upTo(25*time.Second)
+	cut := func(from, to *machine) {
+		s.cut[[2]*machine{from, to}] = true
+		s.after(d, func() { delete(s.cut, [2]*machine{from, to}) })
+	}
+	switch s.IntN(8) {
+	case 0:
+		n.frozen = s.now + d
+	case 1:
+		v.frozen = s.now + d
+	case 2:
+		if v.voter != nil {
+			v.voter = nil
+			s.after(d/10, func() { s.boot(v) })
+		}
+	case 3:
+		cut(&v.machine, &n.machine)
+	case 4:
+		for _, v := range s.voters {
+			cut(&n.machine, &v.machine)
+		}
+	default:
+		cut(&n.machine, &v.machine)
+	}
+	s.after(s.upTo(8*time.Second), s.fault)
+}
+
+// want lets n try to get name after a pause.
+func (s *simulation) want(n *simNode, name string) {
+	s.on(&n.machine, s.upTo(2*time.Second), func() {
+		s.step(n, func(now time.Duration) { t := n.take(now, name, true); n.terms[t] = &simTerm{node: n, term: t} })
+	})
+}
+
+// step gives n an input, and carries out its decisions.
+func (s *simulation) step(n *simNode, input func(now time.Duration)) {
+	now := n.clock(s.now)
+	for _, t := range n.terms {
+		if t.state == holding {
+			t.until = n.until(t.term)
+		}
+	}
+	input(now)
+	if s.holder != nil {
+		s.holder(n.holder)
+	}
+	changes, requests := n.changes, n.requests
+	n.changes, n.requests = nil, nil
+	slices.SortStableFunc(changes, func(a, b *term) int { return cmp.Compare(a.name, b.name) }) // They come from a map.
+	for _, t := range changes {
+		s.changed(n.terms[t])
+	}
+	for _, t := range n.terms {
+		if t.isReplaced && n.isValid(now, t.term) {
+			s.fail("node %v holds %s again", n.node, t.name)
+		}
+	}
+	for _, r := range requests {
+		s.request(n, r)
+	}
+	if next := n.next(); next != never && (next < n.timer || n.timer <= now) {
+		n.timer = next
+		s.on(&n.machine, time.Duration(float64(max(next-now, 0))/n.speed)+time.Microsecond, func() {
+			if n.timer <= n.clock(s.now) {
+				s.step(n, n.tick)
+			}
+		})
+	}
+}
+
+func (s *simulation) request(n *simNode, r request) {
+	if s.sabotage.request != nil {
+		s.sabotage.request(&r)
+	}
+	for _, v := range s.voters {
+		if r.Voter != "" && r.Voter != v.name {
+			continue
+		}
+		s.send(&n.machine, &v.machine, func() {
+			if v.voter == nil {
+				return
+			}
+			if s.IntN(4) == 0 {
+				v.expire(s.moment(v))
+			}
+			v.handle(s.moment(v), len(s.voters), &r)
+			letters := v.letters()
+			slices.SortStableFunc(letters, func(a, b letter) int { return cmp.Compare(a.Free, b.Free) })
+			for _, l := range letters {
+				to := s.nodes[l.to[0]-1]
+				s.send(&v.machine, &to.machine, func() { s.step(to, func(now time.Duration) { to.receive(now, &l.answer) }) })
+			}
+		})
+	}
+}
+
+// changed plays the user of a term.
+func (s *simulation) changed(t *simTerm) {
+	n := t.node
+	end := func(d time.Duration) {
+		s.on(&n.machine, d, func() {
+			if t.state != released {
+				s.step(n, func(now time.Duration) { n.release(now, t.term, "done") })
+				delete(n.terms, t.term)
+				s.want(n, t.name)
+			}
+		})
+	}
+	switch t.state {
+	case holding:
+		s.begin(t)
+		end(s.upTo(60 * time.Second))
+	case lost:
+		end(simMargin)
+	default:
+		delete(n.terms, t.term)
+		s.want(n, t.name)
+	}
+}
+
+// begin checks the promise at the start of a term. The work of the term before may run until its release, but no
+// longer than the margin after its lease.
+func (s *simulation) begin(t *simTerm) {
+	if old := s.last[t.name]; old != nil {
+		if old.state == holding {
+			old.until = old.node.until(old.term)
+		}
+		if old.state != released && old.node.clock(s.now) < old.until+simMargin {
+			s.fail("node %v begins a term of %s while that of node %v may run", t.node.node, t.name, old.node.node)
+		}
+		if t.fence <= old.fence {
+			s.fail("the fencing number of %s goes from %d to %d", t.name, old.fence, t.fence)
+		}
+		old.isReplaced = true
+	}
+	s.last[t.name] = t
+	s.terms++
+}
+
+func (s *simulation) fail(format string, args ...any) {
+	s.failure = fmt.Errorf("at %v: %s", s.now, fmt.Sprintf(format, args...))
+}
+
+func TestSimulation_termsNeverOverlap(t *testing.T) {
+	for _, voters := range []int{1, 3} {
+		all := 0
+		for seed := range uint64(*seeds) {
+			terms, err := simulate(seed, voters, sabotage{})
+			if err != nil {
+				t.Fatalf("%d voters, seed %d: %v", voters, seed, err)
+			}
+			all += terms
+		}
+		t.Logf("%d voters: %d terms", voters, all)
+		if all < 3**seeds {
+			t.Errorf("%d voters: too few terms to prove anything", voters)
+		}
+	}
+}
+
+func TestSimulation_noticesAMissingRule(t *testing.T) {
+	for name, sab := range map[string]sabotage{
+		"no wait after a start":  {voter: func(v *voter) { v.ready = 0 }},
+		"no floor after a start": {voter: func(v *voter) { v.floor, v.high = 0, 0 }},
+		"no margin":              {request: func(r *request) { r.Margin = 0 }},
+		"any session renews a name": {holder: func(h *holder) {
+			for _, t := range h.terms {
+				for _, p := range h.peers {
+					if t.state == holding && p.session != nil {
+						t.ballot(p).granted = p.session
+					}
+				}
+			}
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for seed := range uint64(5000) {
+				if _, err := simulate(seed, 1+int(seed%2)*2, sab); err != nil {
+					t.Logf("seed %d: %v", seed, err)
+					return
+				}
+			}
+			t.Error("no seed fails")
+		})
+	}
+}

@@ -1,0 +1,258 @@
+package lease
+
+import (
+	"cmp"
+	"hash/fnv"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+const (
+	// maxEnded is how many ended terms a voter remembers.
+	maxEnded = 1 << 14
+	// fenceSlack is how far a fencing number may be ahead of a voter's clock, in microseconds.
+	fenceSlack = 1_000_000
+	// waiterTimeout is how long a voter assumes that a node still waits for a name. Such a node asks every second.
+	waiterTimeout = 3 * time.Second
+)
+
+// stretch returns how long a voter must wait until d has passed on every node's clock.
+func stretch(d time.Duration) time.Duration { return d + d/40 }
+
+// A Record is what one voter knows of a name.
+type Record struct {
+	Name   string
+	Holder identity.NodeID // Zero if the name is free.
+	Fence  uint64          // Of the holder's term.
+	Since  time.Time       // When this voter granted it.
+	Last   Ended           // Zero if the voter knows of no earlier term.
+}
+
+// An Ended describes a term that is over.
+type Ended struct {
+	Holder identity.NodeID
+	Fence  uint64
+	At     time.Time
+	Why    string
+}
+
+// A moment is a reading of a voter's two clocks.
+type moment struct {
+	since time.Duration // Since the voter's start. It never goes back.
+	wall  time.Time
+}
+
+// A voter is the state of one registrar.
+type voter struct {
+	name     string
+	maxLease time.Duration
+	ready    time.Duration // It grants no new name before that.
+	epoch    uint64        // Of the latest session.
+	floor    uint64        // No fencing number that it has forgotten was higher.
+	high     uint64        // No fencing number that it has seen was higher.
+	sessions map[identity.UUID]*session
+	names    map[string]*entry
+	ended    []*entry // Those with the flag listed, the oldest first.
+	out      []letter
+}
+
+// A letter is an answer with its addressee.
+type letter struct {
+	to identity.UUID
+	answer
+}
+
+// A session holds the names that a voter has granted to one node.
+type session struct {
+	node       identity.NodeID
+	epoch, seq uint64
+	until      time.Duration
+	names      map[*entry]struct{}
+}
+
+// An entry is the state of one name.
+type entry struct {
+	Record
+	owner   *session // nil if the name is free.
+	high    uint64   // The highest fencing number that was granted.
+	listed  bool     // It is in voter.ended.
+	waiters map[identity.UUID]time.Duration
+}
+
+// newVoter returns a voter that starts at wall. epoch must be random. If fresh is set, no earlier voter of this
+// cluster has promised anything.
+func newVoter(name string, maxLease time.Duration, wall time.Time, epoch uint64, fresh bool) *voter {
+	v := &voter{
+		name: name, maxLease: maxLease, epoch: epoch >> 1, floor: uint64(wall.UnixMicro()),
+		sessions: make(map[identity.UUID]*session), names: make(map[string]*entry),
+	}
+	if !fresh {
+		v.ready = stretch(maxLease + MaxMargin)
+		v.floor += fenceSlack
+	}
+	v.high = v.floor
+	return v
+}
+
+// handle answers r. voters is the size of the cluster's group of voters.
+func (v *voter) handle(now moment, voters int, r *request) {
+	a := answer{Voter: v.name, Voters: voters}
+	if r.Voter == "" {
+		v.out = append(v.out, letter{r.Node.UUID, a})
+		return
+	}
+	s := v.sessions[r.Node.UUID]
+	if s != nil && r.Seq <= s.seq {
+		return
+	}
+	if s != nil && s.epoch == r.Epoch && now.since < s.until {
+		a.Refused = v.apply(now, s, r)
+	} else {
+		if s != nil { // Either it has expired, or the node has never learned of it or has forgotten it.
+			v.close(now, s)
+		}
+		v.epoch++
+		s = &session{node: r.Node, epoch: v.epoch, names: make(map[*entry]struct{})}
+		v.sessions[r.Node.UUID] = s
+	}
+	a.Seq, a.Epoch, a.Lease = r.Seq, s.epoch, min(r.Lease, v.maxLease)
+	s.seq, s.until = r.Seq, max(s.until, now.since+stretch(a.Lease+min(r.Margin, MaxMargin)))
+	if now.since >= v.ready { // Before that, its floor may be ahead of the other voters' clocks.
+		a.High = v.high
+	}
+	v.out = append(v.out, letter{r.Node.UUID, a})
+}
+
+// apply carries out the drops and claims of r, and returns the votes against claims.
+func (v *voter) apply(now moment, s *session, r *request) (refused map[int]vote) {
+	for _, d := range r.Drops {
+		if e := v.names[d.Name]; e != nil && e.owner == s && e.Fence == d.Fence {
+			v.free(now, e, d.Why)
+		}
+	}
+	for i, c := range r.Claims {
+		if against, ok := v.claim(now, s, c); !ok {
+			if refused == nil {
+				refused = make(map[int]vote)
+			}
+			refused[i] = against
+		}
+	}
+	return refused
+}
+
+// claim grants c to s, or says why not.
+func (v *voter) claim(now moment, s *session, c claim) (against vote, ok bool) {
+	if e := v.names[c.Name]; e != nil && e.owner != nil && now.since >= e.owner.until {
+		v.close(now, e.owner)
+	}
+	e := v.names[c.Name]
+	if e == nil {
+		e = &entry{Record: Record{Name: c.Name}, high: v.floor}
+	}
+	switch {
+	case e.owner == s && e.Fence == c.Fence: // The answer was lost.
+		return vote{}, true
+	case e.owner != nil && e.owner != s:
+		if c.Wait {
+			e.await(now, s.node.UUID)
+		}
+		return vote{Held, e.Holder}, false
+	case c.Held:
+	case now.since < v.ready:
+		return vote{Reason: Starting}, false
+	case c.Fence <= e.high:
+		return vote{Reason: Stale}, false
+	case c.Fence > uint64(now.wall.UnixMicro())+fenceSlack:
+		return vote{Reason: Ahead}, false
+	}
+	e.owner, e.Holder, e.Fence, e.Since = s, s.node, c.Fence, now.wall
+	e.high, v.high = max(e.high, c.Fence), max(v.high, c.Fence)
+	v.names[c.Name], s.names[e] = e, struct{}{}
+	return vote{}, true
+}
+
+// await notes that node waits for the name, and forgets the nodes that no longer ask.
+func (e *entry) await(now moment, node identity.UUID) {
+	if e.waiters == nil {
+		e.waiters = make(map[identity.UUID]time.Duration)
+	}
+	maps.DeleteFunc(e.waiters, func(_ identity.UUID, asked time.Duration) bool { return now.since-asked > waiterTimeout })
+	e.waiters[node] = now.since
+}
+
+// free takes the name from its owner. why is empty if the owner has only tried to get it.
+func (v *voter) free(now moment, e *entry, why string) {
+	if why != "" {
+		e.Last = Ended{e.Holder, e.Fence, now.wall, strings.ToValidUTF8(why[:min(len(why), maxWhy)], "")}
+	}
+	delete(e.owner.names, e)
+	e.owner, e.Holder, e.Fence, e.Since = nil, identity.NodeID{}, 0, time.Time{}
+	v.wake(now, e)
+	if !e.listed {
+		e.listed, v.ended = true, append(v.ended, e)
+	}
+	if len(v.ended) > maxEnded {
+		old := v.ended[0]
+		v.ended[0], v.ended, old.listed = nil, v.ended[1:], false
+		if old.owner == nil {
+			v.floor = max(v.floor, old.high)
+			delete(v.names, old.Name)
+		}
+	}
+}
+
+// wake tells one waiting node that the name is free. All voters choose the same one, so that the votes do not split.
+func (v *voter) wake(now moment, e *entry) {
+	var chosen identity.UUID
+	var best uint64
+	for node, asked := range e.waiters {
+		h := fnv.New64a()
+		_, _ = h.Write(append([]byte(e.Name), node[:]...)) // A write to a hash never fails.
+		if now.since-asked <= waiterTimeout && h.Sum64() >= best {
+			chosen, best = node, h.Sum64()
+		}
+	}
+	if e.waiters = nil; chosen != (identity.UUID{}) {
+		v.out = append(v.out, letter{chosen, answer{Voter: v.name, Free: e.Name}})
+	}
+}
+
+// close ends s and frees its names.
+func (v *voter) close(now moment, s *session) {
+	for e := range s.names {
+		v.free(now, e, "its lease has expired")
+	}
+	delete(v.sessions, s.node.UUID)
+}
+
+// expire ends the sessions whose time is over.
+func (v *voter) expire(now moment) {
+	for _, s := range v.sessions {
+		if now.since >= s.until {
+			v.close(now, s)
+		}
+	}
+}
+
+// letters returns the answers that wait to be sent.
+func (v *voter) letters() []letter {
+	out := v.out
+	v.out = nil
+	return out
+}
+
+// records returns the records whose names match, in order of their names.
+func (v *voter) records(match func(name string) bool) (all []Record) {
+	for name, e := range v.names {
+		if (e.owner != nil || e.Last.Why != "") && match(name) {
+			all = append(all, e.Record)
+		}
+	}
+	slices.SortFunc(all, func(a, b Record) int { return cmp.Compare(a.Name, b.Name) })
+	return all
+}
