@@ -11,6 +11,8 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/lease"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -42,6 +44,7 @@ type Cluster struct {
 	fabric       *transport.Memory
 	registrar    *discovery.Registrar
 	registrarBus *transport.MemoryBus
+	voter        *lease.Server
 	dying        sync.WaitGroup // waits for killed nodes to close
 
 	mu          sync.Mutex // guards all below
@@ -92,6 +95,10 @@ func New(t testing.TB, o Options) *Cluster {
 		t.Fatalf("clustertest: %v", err)
 	}
 	c.registrar = r
+	c.voter, err = lease.Serve(lease.ServerConfig{Bus: c.registrarBus, Realm: identity.DefaultRealm, Name: "test", MaxLease: lease.Max, Fresh: true})
+	if err != nil {
+		t.Fatalf("clustertest: %v", err)
+	}
 	c.members = []*member{{bus: c.registrarBus}}
 	c.timer = time.AfterFunc(time.Hour, c.reconnect)
 	c.timer.Stop() // arm starts the timer when a member is disconnected.
@@ -178,6 +185,7 @@ func (c *Cluster) close() {
 		}
 	}
 	c.dying.Wait()
+	c.voter.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	if err := c.registrar.Close(ctx); err != nil {

@@ -133,6 +133,8 @@ func registrarCommand() *cobra.Command {
 				return err
 			}
 			cfg.Name, cfg.Gossip, cfg.StopGrace = "local", "127.0.0.1:0", registrarStop
+			// On a fixed port, nodes of an earlier cluster may come back with their leases.
+			cfg.Fresh = strings.HasSuffix(cfg.NATSListen, ":0")
 			cfg.Ready = answerWith[daemon.Ready](answer)
 			cfg.Logger = cli.NewLogger(cmd.ErrOrStderr(), 0)
 			cfg.Version, cfg.TraceURL = cli.ReadVersion().Version, os.Getenv("TANDEM_TRACE_URL")

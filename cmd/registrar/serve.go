@@ -15,6 +15,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/cli"
+	"github.com/tandem-actors/tandem/internal/lease"
 	"github.com/tandem-actors/tandem/internal/memlimit"
 	"github.com/tandem-actors/tandem/internal/otelsetup"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
@@ -65,6 +66,8 @@ at once.`,
 	flags.StringVar(&s.StateDir, "state-dir", "", "directory for this registrar alone, where it keeps the history and remembers the other registrars and dead nodes (default: none)")
 	s.addHistoryFlags(cmd)
 	flags.StringSliceVar(&s.Join, "join", nil, "host:port of the gossip of other registrars")
+	flags.IntVar(&s.Voters, "voters", 0, "how many registrars the cluster has; a majority of them grants the names of singletons and entities (default: 1 while this one is alone)")
+	flags.DurationVar(&s.MaxLease, "max-lease", lease.Default, "longest lease on such a name; after its start, the registrar grants no new name for this long plus 3s")
 	flags.BoolVar(&s.Actions, "dashboard-actions", false, "let users of the dashboard cancel actors; without keys, only from this host. The API may cancel without it: a token's scope decides")
 	flags.BoolVar(&s.insecure, "insecure", false, "allow addresses other than loopback without keys; anyone who can connect can do everything")
 	cli.AddKeys(cmd, &s.Keys)
@@ -140,6 +143,12 @@ func hint(err error, what string) error {
 func (s *server) check(cmd *cobra.Command) error {
 	if err := cli.CheckNames("--name", s.Name, s.Realm); err != nil {
 		return err
+	}
+	if s.Voters < 0 || s.Voters > lease.MaxVoters {
+		return cli.Errorf(cli.Usage, "give the number of registrars in the cluster, like --voters 3", "--voters is %d: want 1 to %d", s.Voters, lease.MaxVoters)
+	}
+	if s.MaxLease < lease.Default || s.MaxLease > lease.Max {
+		return cli.Errorf(cli.Usage, "nodes can ask for a shorter lease without this flag", "--max-lease is %v: want %v to %v", s.MaxLease, lease.Default, lease.Max)
 	}
 	binds := map[string]string{"http": s.HTTP, "gossip": s.Gossip, "nats-listen": s.NATSListen}
 	if s.NATS != "" {

@@ -38,15 +38,15 @@ func (r *Refusal) Error() string {
 	switch {
 	case r.Reason == Held:
 		why = fmt.Sprintf("node %v holds it", r.Holder)
+	case r.Reason == Stale:
+	case r.Problem != "":
+		why = r.Problem
 	case r.Reason == Starting:
 		why = "a registrar has just started, and waits until earlier leases have expired"
 	case r.Reason == Ahead:
 		why = "the clocks of the registrars differ too much; set them"
-	case r.Reason == Stale:
-	case r.Problem != "":
-		why = r.Problem
 	case r.Reason == NoMajority:
-		why = "no majority of the registrars answers"
+		why = "no majority of the registrars answers; those of earlier releases do not vote"
 	default:
 		why = "no registrar answers that grants names; those of earlier releases do not, so update them"
 	}
@@ -172,7 +172,7 @@ func (c *Client) try(ctx context.Context, name string, waits bool, lost func(err
 			return nil, context.Cause(ctx)
 		}
 		c.mu.Lock()
-		state, against, problem := h.term.state, h.term.refusal, c.holder.problem
+		state, against, problem := h.term.state, h.term.refusal, h.term.problem
 		c.mu.Unlock()
 		if state != released {
 			return h, nil
@@ -218,7 +218,7 @@ func (c *Client) start() (err error) {
 
 func (c *Client) send() {
 	for r := range c.unsent {
-		subject := Subject(c.cfg.Realm, c.cfg.Node.UUID.String())
+		subject := requestSubject(c.cfg.Realm, c.cfg.Node.UUID.String())
 		if r.Voter == "" {
 			subject = searchSubject(c.cfg.Realm)
 		}
@@ -230,7 +230,7 @@ func (c *Client) send() {
 
 func (c *Client) receive(_, _ string, data []byte) {
 	var a answer
-	if cbor.Unmarshal(data, &a) != nil {
+	if cbor.Unmarshal(data, &a) != nil || a.Voters > MaxVoters {
 		return
 	}
 	c.do(func(now time.Duration) {
@@ -281,8 +281,19 @@ func (h *Hold) update() []func() {
 		return nil
 	}
 	h.lost = nil
-	why := fmt.Errorf("its lease on %q has run out: no majority of the registrars has renewed it", h.term.name)
-	return []func(){func() { tell(why) }}
+	return []func(){func() { tell(Expired(h.term.name)) }}
+}
+
+// Expired returns the reason why a term ends whose lease has run out.
+func Expired(name string) error {
+	return fmt.Errorf("its lease on %q has run out: no majority of the registrars has renewed it", name)
+}
+
+// HasMetVoter reports whether a registrar that votes has ever answered this client.
+func (c *Client) HasMetVoter() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.holder.hasMetVoter
 }
 
 // Close waits until the voters have confirmed all releases, or ctx is done. Names that were not released expire. Their

@@ -21,11 +21,12 @@ type holder struct {
 	node          identity.NodeID
 	lease, margin time.Duration
 
-	peers   []*peer
-	terms   map[string]*term   // All that are not released.
-	taking  map[*term]struct{} // Those of them without a majority yet.
-	problem string             // Why a registrar does not vote, or empty.
-	seq     uint64             // Of the latest request.
+	peers  []*peer
+	terms  map[string]*term   // All that are not released.
+	taking map[*term]struct{} // Those of them without a majority yet.
+	seq    uint64             // Of the latest request.
+
+	hasMetVoter bool // A registrar that votes has answered at some time.
 
 	search   time.Duration // When to look for voters again.
 	deadline time.Duration // No claim times out before that.
@@ -53,7 +54,8 @@ type term struct {
 	waits           bool
 	begun, deadline time.Duration // Of the attempt.
 	ballots         []ballot
-	refusal         vote // Why the attempt has failed.
+	refusal         vote   // Why the attempt has failed.
+	problem         string // Why a registrar did not vote during the attempt, or empty.
 }
 
 // A ballot is the state of a term at one voter.
@@ -145,8 +147,12 @@ func (h *holder) isValid(now time.Duration, t *term) bool {
 func (h *holder) receive(now time.Duration, a *answer) {
 	h.expire(now) // First, because an answer must not revive a term.
 	if a.Problem != "" {
-		h.problem = a.Problem
-	} else if a.Voters > 0 {
+		for t := range h.taking {
+			t.problem = a.Problem
+		}
+	}
+	if a.Voters > 0 {
+		h.hasMetVoter = true
 		h.peerOf(now, a).receive(h, now, a)
 	}
 	h.tick(now)
@@ -160,7 +166,7 @@ func (h *holder) peerOf(now time.Duration, a *answer) *peer {
 	}
 	p := h.peers[i]
 	if p.voters != a.Voters {
-		p.voters, h.expiry, h.problem = a.Voters, now, "" // The size of a majority may have changed.
+		p.voters, h.expiry = a.Voters, now // The size of a majority may have changed.
 	}
 	return p
 }

@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -9,11 +10,18 @@ import (
 const (
 	// Default is the length of a lease unless a node asks for another, and the longest that a voter grants by default.
 	Default = 10 * time.Second
+	// Min is the shortest lease that a node may ask for. A node renews ten times within a lease.
+	Min = time.Second
+	// Max is the longest lease that a voter may be told to grant.
+	Max = time.Hour
+	// MaxVoters is how many registrars may vote.
+	MaxVoters = 64
 	// MaxMargin is the longest time that a voter keeps a name after its lease, for canceled work to end.
 	MaxMargin = 3 * time.Second
 
-	maxBatch = 512 // How many claims and drops a request has. With the longest names and reasons, that is 300 KB.
-	maxWhy   = 255 // How many bytes of a reason a voter keeps.
+	maxBatch = 512     // How many claims and drops a request has. With the longest names and reasons, that is 300 KB.
+	maxFence = 1 << 53 // Every reader of JSON keeps such numbers exact. Clocks reach it in the year 2255.
+	maxWhy   = 255     // How many bytes of a reason a voter keeps.
 )
 
 // A request goes from a node to one voter. Without a Voter, it asks all voters for their names.
@@ -26,6 +34,13 @@ type request struct {
 	Margin time.Duration   `cbor:"6,keyasint,omitempty"`
 	Drops  []drop          `cbor:"7,keyasint,omitempty"` // The voter applies them before the claims.
 	Claims []claim         `cbor:"8,keyasint,omitempty"`
+}
+
+// isValid reports whether a node can have sent r.
+func (r *request) isValid() bool {
+	isName := func(name string) bool { return identity.CheckName(name) == nil }
+	return isName(r.Node.Name) && r.Lease >= 0 && r.Margin >= 0 && len(r.Drops)+len(r.Claims) <= maxBatch &&
+		!slices.ContainsFunc(r.Claims, func(c claim) bool { return !isName(c.Name) || c.Fence > maxFence })
 }
 
 // A claim asks for a name.
@@ -47,7 +62,7 @@ type drop struct {
 type answer struct {
 	Voter   string        `cbor:"1,keyasint"`
 	Voters  int           `cbor:"2,keyasint,omitempty"`
-	Problem string        `cbor:"3,keyasint,omitempty"` // Why this registrar does not vote.
+	Problem string        `cbor:"3,keyasint,omitempty"` // Why this registrar grants no new names.
 	Seq     uint64        `cbor:"4,keyasint,omitempty"`
 	Epoch   uint64        `cbor:"5,keyasint,omitempty"` // If it is not that of the request, the session is new and empty.
 	Lease   time.Duration `cbor:"6,keyasint,omitempty"` // It may be shorter than was asked.

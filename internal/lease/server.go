@@ -1,11 +1,9 @@
 package lease
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"strings"
 	"sync"
 	"time"
 
@@ -22,8 +20,9 @@ const expireInterval = 250 * time.Millisecond
 // searchSubject is where nodes look for voters. Brokers of all releases let nodes publish there.
 func searchSubject(realm string) string { return namespace.Of(realm) + "api.lease" }
 
-// Subject returns where a node sends its requests. A broker with keys lets only that node publish there.
-func Subject(realm, node string) string { return namespace.Of(realm) + "reg.lease." + node }
+// requestSubject is where a node sends its requests. Brokers of all releases let it publish there, and with keys no
+// other node. The registry has the subjects with a registrar's UUID in place of "lease".
+func requestSubject(realm, node string) string { return namespace.Of(realm) + "reg.in.lease." + node }
 
 // inbox returns where a node gets its answers.
 func inbox(node identity.UUID) string { return transport.InboxPrefix + node.String() + ".lease" }
@@ -34,8 +33,8 @@ type ServerConfig struct {
 	Realm string
 	// Name tells voters apart. A registrar must keep it when it restarts.
 	Name string
-	// Voters returns how many registrars vote. If it returns an error, this one does not vote, and nodes get the text.
-	// If nil, this is the only one.
+	// Voters returns how many registrars vote. If it returns an error, this one grants no new names, and nodes get the
+	// text. If the number is zero as well, it renews no leases either. If nil, this is the only voter.
 	Voters func() (int, error)
 	// MaxLease is the longest lease that it grants, at least [Default]. It waits for that long after its start.
 	MaxLease time.Duration
@@ -58,7 +57,7 @@ type Server struct {
 func Serve(cfg ServerConfig) (*Server, error) {
 	s := &Server{cfg: cfg, start: time.Now()}
 	s.voter = newVoter(cfg.Name, max(cfg.MaxLease, Default), s.start, rand.Uint64(), cfg.Fresh)
-	for _, subject := range []string{searchSubject(cfg.Realm), Subject(cfg.Realm, "*")} {
+	for _, subject := range []string{searchSubject(cfg.Realm), requestSubject(cfg.Realm, "*")} {
 		stop, err := cfg.Bus.Subscribe(subject, "", s.receive)
 		if err != nil {
 			s.Close()
@@ -108,18 +107,20 @@ func (s *Server) Record(name string) (r Record, ok bool) {
 
 func (s *Server) receive(subject, _ string, data []byte) {
 	var r request
-	if cbor.Unmarshal(data, &r) != nil || r.Voter != "" && (r.Voter != s.cfg.Name || !strings.HasSuffix(subject, "."+r.Node.UUID.String())) {
+	if cbor.Unmarshal(data, &r) != nil || r.Voter != "" && (r.Voter != s.cfg.Name || subject != requestSubject(s.cfg.Realm, r.Node.UUID.String())) || !r.isValid() {
 		return
 	}
-	var voters int
+	voters, problem := 1, ""
 	if s.cfg.Voters != nil {
 		var err error
 		if voters, err = s.cfg.Voters(); err != nil {
-			s.send(letter{r.Node.UUID, answer{Voter: s.cfg.Name, Problem: err.Error()}})
-			return
+			problem = err.Error()
 		}
 	}
-	s.do(func(now moment) { s.voter.handle(now, cmp.Or(voters, 1), &r) })
+	s.do(func(now moment) {
+		s.voter.problem = problem
+		s.voter.handle(now, voters, &r)
+	})
 }
 
 // do calls f under the lock, and then sends the voter's answers.

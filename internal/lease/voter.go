@@ -51,6 +51,7 @@ type voter struct {
 	name     string
 	maxLease time.Duration
 	ready    time.Duration // It grants no new name before that.
+	problem  string        // If not empty, it grants no new name either.
 	epoch    uint64        // Of the latest session.
 	floor    uint64        // No fencing number that it has forgotten was higher.
 	high     uint64        // No fencing number that it has seen was higher.
@@ -98,10 +99,10 @@ func newVoter(name string, maxLease time.Duration, wall time.Time, epoch uint64,
 	return v
 }
 
-// handle answers r. voters is the size of the cluster's group of voters.
+// handle answers r. voters is how many registrars vote, or zero if this one must not.
 func (v *voter) handle(now moment, voters int, r *request) {
-	a := answer{Voter: v.name, Voters: voters}
-	if r.Voter == "" {
+	a := answer{Voter: v.name, Voters: voters, Problem: v.problem}
+	if r.Voter == "" || voters == 0 {
 		v.out = append(v.out, letter{r.Node.UUID, a})
 		return
 	}
@@ -163,7 +164,7 @@ func (v *voter) claim(now moment, s *session, c claim) (against vote, ok bool) {
 		}
 		return vote{Held, e.Holder}, false
 	case c.Held:
-	case now.since < v.ready:
+	case now.since < v.ready || v.problem != "":
 		return vote{Reason: Starting}, false
 	case c.Fence <= e.high:
 		return vote{Reason: Stale}, false

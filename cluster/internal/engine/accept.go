@@ -37,7 +37,7 @@ func (n *Node) handleOpening(from identity.UUID, msg *actorcontext.Message) {
 // accept starts the endpoint for an opening from another node, or returns a typed error that says why it is
 // refused. It does not block.
 func (n *Node) accept(l *Link, msg *actorcontext.Message) error {
-	s, e, err := n.prepare(l, msg, nil)
+	a, s, e, err := n.prepare(l, msg, nil)
 	if err != nil {
 		return err
 	}
@@ -45,12 +45,12 @@ func (n *Node) accept(l *Link, msg *actorcontext.Message) error {
 	if l.clock.isLate(s.Trail().Born, msg, n.lateAfter) {
 		e = n.withConfirmation(l, s, e)
 	}
-	return n.launch(l, s, e, msg.Payload)
+	return n.launch(l, a, s, e, msg.Payload)
 }
 
 // prepare finds the endpoint that msg opens and creates the child's side. localPeer is the opener's side if
 // that is on this node, and otherwise nil.
-func (n *Node) prepare(l *Link, msg *actorcontext.Message, localPeer *driver.Side) (*driver.Side, *driver.Endpoint, error) {
+func (n *Node) prepare(l *Link, msg *actorcontext.Message, localPeer *driver.Side) (*Actor, *driver.Side, *driver.Endpoint, error) {
 	a, e, err := n.target(msg)
 	// Local openers are exempt, because running work may go on during a drain. ErrDraining replaces any error of
 	// target, so that the opener tries another actor.
@@ -58,16 +58,16 @@ func (n *Node) prepare(l *Link, msg *actorcontext.Message, localPeer *driver.Sid
 		err = fault.ErrDraining
 	}
 	if err != nil {
-		return nil, e, err
+		return nil, nil, e, err
 	}
 	s, err := driver.NewChild(n.Host, l, a, a.series, e, msg, localPeer)
-	return s, e, err
+	return a, s, e, err
 }
 
 // launch enters the child's side s into the tables and starts the endpoint e with arg. It fails if the node is full or
-// closed, if l does not take s, or if the actor has been canceled. It then releases s, and the caller must tell the
-// opener or try again.
-func (n *Node) launch(l *Link, s *driver.Side, e *driver.Endpoint, arg []byte) error {
+// closed, if l does not take s, or if the actor a or its term has ended. It then releases s, and the caller must tell
+// the opener or try again.
+func (n *Node) launch(l *Link, a *Actor, s *driver.Side, e *driver.Endpoint, arg []byte) error {
 	var err error
 	// The slot is taken before the check, so that concurrent openings cannot all get the last one.
 	if tasks := s.AcquireSlot(); tasks > int64(n.Cfg.MaxTasks) && !n.hasReserve(s.Me(), tasks) {
@@ -78,6 +78,12 @@ func (n *Node) launch(l *Link, s *driver.Side, e *driver.Endpoint, arg []byte) e
 	if err == nil && !s.Begin() { // The actor was canceled after prepare found it.
 		l.remove(s)
 		err = actorNotFound(s.Me().UUID)
+	}
+	if err == nil && a.term != nil {
+		if err = a.term.admit(s.Peer()); err != nil {
+			l.remove(s)
+			a.Finish(s)
+		}
 	}
 	if err != nil {
 		s.Refuse(err)

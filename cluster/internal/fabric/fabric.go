@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/internal/address"
 	"github.com/tandem-actors/tandem/internal/keys"
+	"github.com/tandem-actors/tandem/internal/lease"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -35,6 +36,7 @@ type Fabric struct {
 	Memory       *transport.Memory    // Stands in for the NATS server.
 	Registrar    *discovery.Registrar // The only registrar of the cluster.
 	registrarBus transport.Bus        // The registrar's connection to Memory.
+	voter        *lease.Server        // Grants the names of singletons and entities.
 
 	mu    sync.Mutex // Guards nodes.
 	nodes int        // How many nodes use the fabric; 0 once it is closed.
@@ -64,6 +66,9 @@ func Open(ctx context.Context, c Config) (*Fabric, error) {
 		// The locator finds work by its id or owner, as in a real registrar. It stops when its bus closes, so its stop
 		// function is not needed.
 		_, err = (&journal.Locator{Bus: f.registrarBus, Realm: c.Realm, Match: f.Registrar.Match}).Serve()
+	}
+	if err == nil {
+		f.voter, err = lease.Serve(lease.ServerConfig{Bus: f.registrarBus, Realm: c.Realm, Name: "memory", MaxLease: lease.Max, Fresh: true})
 	}
 	if err != nil {
 		return nil, shutdown.Join(err, f.registrarBus.Close())
@@ -141,5 +146,6 @@ func (f *Fabric) Release(ctx context.Context) error {
 	if !last || f.Registrar == nil {
 		return nil
 	}
+	f.voter.Close()
 	return shutdown.Join(f.Registrar.Close(ctx), f.registrarBus.Close())
 }

@@ -125,7 +125,7 @@ func nodeAccess(realm string, node identity.UUID) *broker.Access {
 			all + "n.*.dat." + id,  // Data for other nodes.
 			all + "n.*.probe",      // Liveness probes of other nodes.
 			all + "reg.log." + id,  // The node's own registrations.
-			all + "reg.in.*." + id, // A copy of them for a registrar that asks.
+			all + "reg.in.*." + id, // A copy of them for a registrar that asks, and claims of names.
 			all + "reg.query", all + "reg.ring", all + "reg.evidence",
 			all + "events." + id, // The node's journal events.
 			all + "api.*",

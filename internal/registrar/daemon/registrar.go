@@ -20,6 +20,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/address"
 	"github.com/tandem-actors/tandem/internal/keys"
+	"github.com/tandem-actors/tandem/internal/lease"
 	"github.com/tandem-actors/tandem/internal/registrar/history"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 	"github.com/tandem-actors/tandem/internal/registrar/natsapi"
@@ -69,6 +70,13 @@ type Config struct {
 	Ring string
 	// Join are host:port of other registrars' gossip.
 	Join []string
+	// Voters is how many registrars the cluster has. A majority of them grants the names of singletons and entities. If
+	// zero, the registrar votes only while it is alone.
+	Voters int
+	// MaxLease is the longest lease on such a name. If zero, 10 seconds.
+	MaxLease time.Duration
+	// Fresh says that the cluster is new, so the registrar need not wait for earlier leases to expire.
+	Fresh bool
 	// StateDir is a directory for this registrar alone. There it remembers the addresses of
 	// other registrars, which nodes are dead, and the history. If empty, nothing outlasts the
 	// process. If it cannot be used, the error is a [*StateError].
@@ -227,6 +235,7 @@ type registrar struct {
 	ring        *discovery.Ring
 	ringID      identity.UUID
 	discovery   *discovery.Registrar
+	voter       *lease.Server
 	mesh        mesh
 	stopMesh    func() // stops mesh.run
 	http        *httpapi.Server
@@ -264,6 +273,9 @@ func (r *registrar) start(ctx context.Context) (err error) {
 		return err
 	}
 	if err := r.startDiscovery(ctx); err != nil {
+		return err
+	}
+	if err := r.startVoter(); err != nil {
 		return err
 	}
 	if err := r.startService(ctx, url); err != nil {

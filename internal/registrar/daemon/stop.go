@@ -31,6 +31,9 @@ func (r *registrar) parts() (parts []part) {
 	if r.stopMesh != nil {
 		parts = append(parts, part{"links to other nats servers", func(context.Context) error { r.stopMesh(); return nil }})
 	}
+	if r.voter != nil {
+		parts = append(parts, part{"voter", func(context.Context) error { r.voter.Close(); return nil }})
+	}
 	if r.discovery != nil {
 		parts = append(parts, part{"discovery", r.discovery.Close})
 	}

@@ -1,0 +1,133 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster/internal/driver"
+	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/lease"
+)
+
+// voterTimeout is how long registrars may answer lookups, but no claim, before a node concludes that they cannot vote.
+const voterTimeout = 5 * time.Second
+
+var (
+	errReturned = errors.New("its function has returned")
+	errPanicked = errors.New("its function has panicked")
+)
+
+// Singleton implements Node.Singleton of package cluster.
+func (n *Node) Singleton(ctx context.Context, name string, body func(context.Context) error) error {
+	if err := identity.CheckNewName(name); err != nil {
+		return fmt.Errorf("singleton: %w", err)
+	}
+	for {
+		t, err := n.awaitTerm(ctx, name)
+		if err != nil {
+			return err
+		}
+		if wasTaken, err := t.run(ctx, body); !wasTaken {
+			return err
+		}
+	}
+}
+
+// awaitTerm waits until the node has name. A node that drains does not compete, and waits until it closes.
+func (n *Node) awaitTerm(ctx context.Context, name string) (*Term, error) {
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	claiming, stop := context.WithCancel(ctx)
+	defer stop()
+	defer n.OnDrain(stop)()
+	defer context.AfterFunc(n.running, stop)()
+	w := wait{node: n}
+	t, err := n.beginTerm(ctx, name, func(lost func(error)) (*lease.Hold, error) {
+		return n.Leases.Take(claiming, name, lost, func(r *lease.Refusal) error { return w.refused(claiming, r) })
+	})
+	if err == nil {
+		return t, nil
+	}
+	if n.IsDraining() {
+		select {
+		case <-ctx.Done():
+		case <-n.running.Done():
+		}
+	}
+	switch {
+	case ctx.Err() != nil && w.obstacle != nil:
+		return nil, fmt.Errorf("%w; %s", context.Cause(ctx), w.obstacle.Error())
+	case ctx.Err() != nil:
+		return nil, context.Cause(ctx)
+	case n.closed.Load():
+		return nil, fault.ErrClosed
+	}
+	return nil, err
+}
+
+// A wait follows the refusals that a singleton gets.
+type wait struct {
+	node     *Node
+	obstacle *lease.Refusal // The last refusal, unless a rival was its reason.
+	since    time.Time      // Since when registrars answer and none votes; zero if that is not so.
+}
+
+// refused logs r if it is news. It returns r if waiting cannot help.
+func (w *wait) refused(ctx context.Context, r *lease.Refusal) error {
+	if r.Reason == lease.Held || r.Reason == lease.Stale {
+		w.obstacle = nil
+		return nil
+	}
+	if w.obstacle == nil || *w.obstacle != *r {
+		w.node.Cfg.Logger.Warn("singleton waits for registrars", slog.String("reason", r.Error()))
+	}
+	if w.obstacle = r; w.node.Leases.HasMetVoter() || !w.node.reachesRegistrar(ctx) {
+		w.since = time.Time{}
+		return nil
+	}
+	if w.since = cmp.Or(w.since, time.Now()); time.Since(w.since) < voterTimeout {
+		return nil
+	}
+	return r
+}
+
+// reachesRegistrar reports whether a registrar of any release answers. Only a registrar can say that a name has no
+// actor, and no cache has a new name.
+func (n *Node) reachesRegistrar(ctx context.Context) bool {
+	ctx, stop := context.WithTimeout(ctx, voterTimeout)
+	defer stop()
+	_, err := n.Registry.Query(ctx, identity.New().String())
+	return errors.Is(err, fault.ErrNotFound)
+}
+
+// run runs the body of a singleton and ends t. outer is the ctx of the singleton. wasTaken says that the node has ended
+// the term, so that err is not a result.
+func (t *Term) run(outer context.Context, body func(context.Context) error) (wasTaken bool, err error) {
+	why := errPanicked
+	defer func() { t.End(why) }()
+	ctx := context.WithValue(t.ctx, driver.SelfKey{}, &t.id)
+	err = shutdown.Because(ctx, body(ctx))
+	if why = errReturned; err != nil {
+		why = fmt.Errorf("its function has failed: %s", fault.Sane(err).Error())
+	}
+	// After a freeze, body may notice the loss before the timer does. And a body may fail because the term is shut.
+	if !t.hold.IsValid() {
+		why = lease.Expired(t.id.Name)
+	} else if !t.isShut.Load() || err == nil && ctx.Err() == nil {
+		return false, err
+	}
+	if outer.Err() != nil {
+		return false, err
+	}
+	if err != nil && !fault.IsCancellation(err, context.Cause(ctx)) {
+		t.node.Cfg.Logger.Warn("singleton failed as its term ended", slog.String("name", t.id.Name), slog.String("error", err.Error()))
+	}
+	return true, nil
+}

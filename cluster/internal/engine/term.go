@@ -1,0 +1,281 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/tandem-actors/tandem/cluster/internal/driver"
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/lease"
+)
+
+// A Term is the time for which this node holds a name, together with all that runs under the name: the code that has
+// the term's ctx, and the actors that this code starts on this node.
+//
+// A term has three stages before its name is free. When it is shut, its actors refuse callers from outside. When it is
+// canceled, its ctx is done and its actors are canceled. When its last user has left, the name is given back.
+type Term struct {
+	node   *Node
+	id     identity.ActorID // Has the name. The body of a singleton acts under it.
+	hold   *lease.Hold
+	outer  *Term // The term within which this one was begun, or nil.
+	ctx    context.Context
+	stop   context.CancelCauseFunc
+	isShut atomic.Bool
+
+	mu     sync.Mutex               // Guards what follows. It is locked before the mutex of an actor.
+	actors map[identity.UUID]*Actor // Those that have not ended.
+	users  int                      // The owner until End, and each goroutine that runs under the name.
+}
+
+// termKey is the ctx key for the innermost *Term.
+type termKey struct{}
+
+// TermOf returns the innermost term in which ctx runs, or nil.
+func TermOf(ctx context.Context) *Term {
+	t, _ := ctx.Value(termKey{}).(*Term)
+	return t
+}
+
+// WithTerm returns a ctx that runs in t, or in no term if t is nil. It does not change when ctx is done.
+func WithTerm(ctx context.Context, t *Term) context.Context {
+	if TermOf(ctx) == t {
+		return ctx
+	}
+	return context.WithValue(ctx, termKey{}, t)
+}
+
+// BeginTerm claims name once. ctx bounds only the claim. The caller must call [Term.End], also after the term was
+// canceled. The error is a [*lease.Refusal], [fault.ErrDraining], [fault.ErrClosed], or the cause of ctx.
+func (n *Node) BeginTerm(ctx context.Context, name string) (*Term, error) {
+	return n.beginTerm(context.Background(), name, func(lost func(error)) (*lease.Hold, error) { return n.Leases.Try(ctx, name, lost) })
+}
+
+// beginTerm returns a term whose ctx derives from parent, if claim gets the name.
+func (n *Node) beginTerm(parent context.Context, name string, claim func(lost func(error)) (*lease.Hold, error)) (t *Term, err error) {
+	if err := cmp.Or(identity.CheckName(name), n.takesNoNames()); err != nil {
+		return nil, err
+	}
+	t = &Term{node: n, id: identity.ActorID{Name: name, UUID: identity.New(), Node: n.ID.Node}, outer: TermOf(parent), users: 1}
+	t.ctx, t.stop = context.WithCancelCause(context.WithValue(parent, termKey{}, t))
+	if t.hold, err = claim(t.cancel); err != nil {
+		t.stop(err)
+		return nil, err
+	}
+	n.mu.Lock()
+	// Drain and End list the terms under the same lock, so they either see t, or it is refused.
+	if err = n.takesNoNames(); err == nil {
+		n.terms[t] = struct{}{}
+	}
+	n.mu.Unlock()
+	if err != nil {
+		t.End(err)
+		return nil, err
+	}
+	return t, nil
+}
+
+// takesNoNames returns why the node begins no more terms, or nil.
+func (n *Node) takesNoNames() error {
+	switch {
+	case n.closed.Load():
+		return fault.ErrClosed
+	case n.IsDraining():
+		return fault.ErrDraining
+	}
+	return nil
+}
+
+// Context returns the ctx of the term. Its cause is a [*fault.Canceled] that names this node.
+func (t *Term) Context() context.Context { return t.ctx }
+
+// Fence returns the fencing number of the term.
+func (t *Term) Fence() uint64 { return t.hold.Fence() }
+
+// IsValid reports whether the node holds the name now. A canceled term stays valid until its name is given back, unless
+// its lease runs out.
+func (t *Term) IsValid() bool { return t.hold.IsValid() && (t.outer == nil || t.outer.IsValid()) }
+
+// Check returns the refusal for work that would begin after the term, or nil. t may be nil.
+func (t *Term) Check() error {
+	if t == nil || t.IsValid() {
+		return nil
+	}
+	return t.refusal()
+}
+
+func (t *Term) refusal() error {
+	return fmt.Errorf("%w: it gives up the name %q", fault.ErrDraining, t.id.Name)
+}
+
+// End cancels the term because of cause, unless it is canceled already, and leaves it. End does not wait. The name is
+// given back when the last goroutine of the term has ended, so an abandoned one keeps it.
+func (t *Term) End(cause error) {
+	t.cancel(cause)
+	t.Leave()
+}
+
+// cancel ends the ctx and the actors of the term in the name of the node. It does not block.
+func (t *Term) cancel(cause error) {
+	t.isShut.Store(true)
+	t.stop(driver.NewCancel(t.node.ID, cause))
+	t.mu.Lock()
+	actors := slices.Collect(maps.Values(t.actors))
+	t.mu.Unlock()
+	for _, a := range actors {
+		t.node.CancelActor(a, t.canceled())
+	}
+}
+
+// canceled returns a copy of the cancel that has ended the term's ctx. If the ctx has ended with its parent, the node
+// passes that cause on.
+func (t *Term) canceled() *fault.Canceled {
+	cause := context.Cause(t.ctx)
+	if c, ok := cause.(*fault.Canceled); ok && c.Canceller.Equal(t.node.ID) { //nolint:errorlint // Not a wrapped cancel.
+		same := *c
+		return &same
+	}
+	return driver.NewCancel(t.node.ID, cause)
+}
+
+// Enter adds a goroutine to the users of the term, which must then call Leave. It returns false if the name has been
+// given back.
+func (t *Term) Enter() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.users == 0 {
+		return false
+	}
+	t.users++
+	return true
+}
+
+// Leave undoes Enter. The last user gives the name back.
+func (t *Term) Leave() {
+	t.mu.Lock()
+	t.users--
+	isLast := t.users == 0
+	t.mu.Unlock()
+	if !isLast {
+		return
+	}
+	t.hold.Release(t.canceled().Origin().Reason())
+	t.node.mu.Lock()
+	delete(t.node.terms, t)
+	t.node.mu.Unlock()
+}
+
+// ShutIfIdle shuts the term if its actors run no call and no task, and reports whether it did. The caller must then end
+// the term. A call that arrives meanwhile may be refused even if the result is false.
+func (t *Term) ShutIfIdle() bool {
+	if t.isShut.Swap(true) {
+		return false // The term is about to end for another reason.
+	}
+	t.node.ExpandAll()
+	if calls, tasks := t.running(); calls+tasks == 0 {
+		return true
+	}
+	t.isShut.Store(false)
+	if t.ctx.Err() != nil || t.node.IsDraining() { // One of them may have shut the term meanwhile.
+		t.isShut.Store(true)
+	}
+	return false
+}
+
+// running counts what the actors of the term run. The caller has expanded the local calls.
+func (t *Term) running() (calls, tasks int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, a := range t.actors {
+		a.mu.Lock()
+		for s := range a.tasks.All() {
+			if s.Trail().Task {
+				tasks++
+			} else {
+				calls++
+			}
+		}
+		a.mu.Unlock()
+	}
+	return calls, tasks
+}
+
+// SetTerm makes a an actor of t, if that is a term of the actor's node. t may be nil. The caller has not yet called
+// [Node.Enter].
+func (a *Actor) SetTerm(t *Term) {
+	if t != nil && t.id.Node == a.ID.Node {
+		a.term = t
+	}
+}
+
+// adopt adds a to the actors of t. It fails if t is canceled. t may be nil.
+func (t *Term) adopt(a *Actor) error {
+	if t == nil {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.ctx.Err() != nil {
+		return context.Cause(t.ctx)
+	}
+	if t.actors == nil {
+		t.actors = make(map[identity.UUID]*Actor)
+	}
+	t.actors[a.ID.UUID] = a
+	for i := range a.endpoints {
+		if e := &a.endpoints[i]; e.Task != nil {
+			e.Task = guard(t, e.Task)
+		} else {
+			e.Func = guard(t, e.Func)
+		}
+	}
+	return nil
+}
+
+// forget undoes adopt. t may be nil.
+func (t *Term) forget(a *Actor) {
+	if t != nil {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		delete(t.actors, a.ID.UUID)
+	}
+}
+
+// guard returns an endpoint that runs endpoint as a user of t, and only while t is valid.
+func guard[P any](t *Term, endpoint func(context.Context, P, []byte) ([]byte, error)) func(context.Context, P, []byte) ([]byte, error) {
+	return func(ctx context.Context, peer P, arg []byte) ([]byte, error) {
+		if !t.Enter() {
+			return nil, t.refusal()
+		}
+		defer t.Leave()
+		if err := t.Check(); err != nil {
+			return nil, err
+		}
+		return endpoint(context.WithValue(ctx, termKey{}, t), peer, arg)
+	}
+}
+
+// admit returns the refusal for an opening by caller, or nil. t may be nil. The opening is already among the tasks of
+// its actor, so whoever shuts the term either sees it there, or has it refused here.
+//
+// A term that is shut still admits its own code, because running calls may need its other actors.
+func (t *Term) admit(caller identity.ActorID) error {
+	if t == nil {
+		return nil
+	}
+	if t.isShut.Load() && caller.UUID != t.id.UUID {
+		t.mu.Lock()
+		isOwn := t.actors[caller.UUID] != nil
+		t.mu.Unlock()
+		if !isOwn {
+			return t.refusal()
+		}
+	}
+	return t.Check()
+}
