@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/cli/asking"
+	"github.com/tandem-actors/tandem/internal/lease"
 	"github.com/tandem-actors/tandem/internal/node/remote"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 	"github.com/tandem-actors/tandem/journal"
@@ -58,12 +59,16 @@ ID is the id of a context, a run, an actor, a cancel or a trace. Logs, traces an
 have them, as do answers of a gateway, in the header X-Tandem-Context. The last eight digits
 are enough.
 
+In place of ID, the name of a singleton or an entity shows which node holds that name, and
+why the last holder lost it. That needs a registrar, not --join or --gateway.
+
 Registrars keep runs and cancels in their history, and the latest few thousand other
 events. If nothing of that is about ID, the exit code is 3.
 
 If the registrar has $TANDEM_TRACE_URL, like http://jaeger:16686/trace/{trace_id}, the
 output has a link to the trace.`,
 		Example: `  node explain 3f2a91c4
+  node explain scheduler
   node explain 3f2a91c4 -o json | jq -r .canceller.name`,
 		Args: cli.Args("ID"),
 	}
@@ -73,14 +78,21 @@ or if it has none of these flags and $REGISTRAR_ADDR is set, or if nothing is se
 	a := &asker{bearer: c.bearer}
 	asking.AddAddress(cmd, &a.addrs, &a.timeout, askTimeout)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if !journal.IsID(args[0]) {
-			return cli.Errorf(cli.Usage, "give at least its last six digits", "%.64q is not an id", args[0])
+		var x httpapi.Explained
+		var err error = cli.Errorf(cli.Usage, "give at least its last six digits; for the name of a singleton, give a --registrar that knows it", "%.64q is not an id", args[0])
+		if journal.IsID(args[0]) {
+			if x, err = explain(cmd, c, a, args[0]); err == nil {
+				return out.Print(cmd.OutOrStdout(), explained(x))
+			}
 		}
-		x, err := explain(cmd, c, a, args[0])
-		if err != nil {
-			return err
+		// A name may look like an id, such as "decade". The flags for other ways into a cluster may name another cluster.
+		isName := !journal.IsID(args[0]) || cli.CodeOf(err) == cli.NotFound
+		if isName && !cmd.Flags().Changed("join") && !cmd.Flags().Changed("gateway") {
+			if l, ok := a.lease(cmd.Context(), args[0]); ok {
+				return out.Print(cmd.OutOrStdout(), l)
+			}
 		}
-		return out.Print(cmd.OutOrStdout(), explained(x))
+		return err
 	}
 	return cmd
 }
@@ -126,6 +138,39 @@ func (a *asker) explain(ctx context.Context, id string) (x httpapi.Explained, er
 	defer stop()
 	x, err = c.Explain(ctx, id)
 	return x, failure(err)
+}
+
+// lease asks a registrar who holds name. ok is false if no registrar answers or knows the name.
+func (a *asker) lease(ctx context.Context, name string) (l explainedLease, ok bool) {
+	c, err := a.client()
+	if err != nil || name == "" {
+		return l, false
+	}
+	defer c.Close()
+	ctx, stop := context.WithTimeout(ctx, a.timeout)
+	defer stop()
+	list, err := c.Leases(ctx, httpapi.LeaseQuery{Name: name})
+	if err != nil || len(list.Leases) == 0 {
+		return l, false
+	}
+	return explainedLease{list.Head, list.Leases[0]}, true
+}
+
+// An explainedLease is the explanation of a name.
+type explainedLease struct {
+	httpapi.Head
+	lease.Lease
+}
+
+// Table is the explanation in words.
+func (l explainedLease) Table() cli.Table { return cli.Table{Text: l.Lines()} }
+
+// Names returns the name of the holder, if there is one.
+func (l explainedLease) Names() iter.Seq[string] {
+	if l.Fence == 0 {
+		return func(func(string) bool) {}
+	}
+	return cli.One(l.Holder.Name)
 }
 
 // An explained is a registrar's explanation, with the methods that package cli needs to print it.

@@ -19,14 +19,18 @@ const defaultTimeout = 5 * time.Second
 
 func listCommand() *cobra.Command {
 	var q httpapi.Query
+	var leases bool
 	cmd := &cobra.Command{
 		Use:     "list [NAME]",
 		Aliases: []string{"ls"},
 		Short:   "List actors",
-		Long:    "List the actors that are up, or those in another state with --state. With NAME, list only actors of that name.",
+		Long: `List the actors that are up, or those in another state with --state. With NAME, list only actors of that name.
+
+With --leases, list the names of singletons and entities instead: which node holds each, and why the last holder lost it.`,
 		Example: `  registrar list
   registrar list echo --node node-1 -o json
-  registrar list --state all --sort registered --limit 20 -o wide`,
+  registrar list --state all --sort registered --limit 20 -o wide
+  registrar list --leases`,
 		Args: cli.OptionalArg("NAME"),
 	}
 	flags := cmd.Flags()
@@ -35,6 +39,7 @@ func listCommand() *cobra.Command {
 	flags.StringVar(&q.State, "state", "up", "only actors in this state: up, suspect, evicted or all")
 	flags.StringVar(&q.Sort, "sort", "name", "order: name, node, or registered for the newest first")
 	flags.IntVar(&q.Limit, "limit", 0, "maximum number of actors; 0 lists all")
+	flags.BoolVar(&leases, "leases", false, "list who holds the names of singletons and entities")
 	a := addAsker(cmd, defaultTimeout)
 	cmd.ValidArgsFunction = completeNames(a)
 	completeFlag(cmd, "state", cobra.FixedCompletions(states, cobra.ShellCompDirectiveNoFileComp))
@@ -47,6 +52,12 @@ func listCommand() *cobra.Command {
 		if err := checkQuery(q, len(args) > 0); err != nil {
 			return err
 		}
+		if leases {
+			if i := slices.IndexFunc(actorFlags, flags.Changed); i >= 0 {
+				return cli.Errorf(cli.Usage, "this flag is for lists of actors", "--leases excludes --%s", actorFlags[i])
+			}
+			return a.listLeases(cmd.Context(), httpapi.LeaseQuery{Name: q.Name, Limit: q.Limit})
+		}
 		list, err := askFresh(cmd.Context(), a, actorsOf(q))
 		if err != nil {
 			return err
@@ -57,10 +68,14 @@ func listCommand() *cobra.Command {
 		if more := list.Total - len(list.Actors); more > 0 {
 			a.remark("%d more; --limit %d shows all", more, list.Total)
 		}
+		a.remarkOnLeases(cmd.Context(), q.Name)
 		return nil
 	}
 	return cmd
 }
+
+// actorFlags are the flags of list that do not apply to leases.
+var actorFlags = []string{"node", "endpoint", "state", "sort"}
 
 // The values of --state and --sort.
 var (

@@ -83,7 +83,8 @@ func TestRelease_handsTheNameOverAtOnce(t *testing.T) {
 			w.t.Errorf("after %v, fences %d and %d", time.Since(released), first.Fence(), second.Fence())
 		}
 		pass(2 * time.Second)
-		if r, _ := servers[0].Record("x"); r.Holder.Name != "b" || r.Last.Holder.Name != "a" || r.Last.Why != "a test" {
+		list, _ := servers[0].Leases("x", 0)
+		if r := list[0]; r.Holder.Name != "b" || r.Last.Holder.Name != "a" || r.Last.Why != "a test" {
 			w.t.Errorf("the voter knows %+v", r)
 		}
 	})
@@ -163,4 +164,25 @@ func TestRenewal_costsTheSameForAnyNumberOfNames(t *testing.T) {
 	if few, many := traffic(100), traffic(5000); many > few+few/10 || few == 0 {
 		t.Errorf("100 names cost %d bytes, 5000 cost %d", few, many)
 	}
+}
+
+func TestVoter_withAProblemRenewsButGrantsNothing(t *testing.T) {
+	inWorld(t, 0, func(w *world, _ []*lease.Server) {
+		var problem atomic.Pointer[error]
+		problem.Store(new(error))
+		s, err := lease.Serve(lease.ServerConfig{Bus: w.bus(), Realm: "r", Name: "v", Fresh: true, Voters: func() (int, error) { return 1, *problem.Load() }})
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		defer s.Close()
+		c := w.client("a")
+		h := w.take(c, "x")
+		problem.Store(new(errors.New("set something")))
+		pass(time.Minute)
+		if _, err := c.Try(w.t.Context(), "y", nil); !h.IsValid() || !strings.Contains(fmt.Sprint(err), "set something") {
+			w.t.Errorf("the old name is valid: %v; a new name: %v", h.IsValid(), err)
+		}
+		problem.Store(new(error))
+		w.take(c, "y")
+	})
 }

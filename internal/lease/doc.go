@@ -28,5 +28,6 @@
 // # Inside
 //
 // voter.go and holder.go are the two sides, as pure state machines; peer.go is the holder's conversation with one
-// voter. server.go and client.go connect them to a bus and a clock. sim_test.go checks the promise under faults.
+// voter. server.go and client.go connect them to a bus and a clock. list.go shows operators what a voter knows.
+// sim_test.go checks the promise under faults.
 package lease

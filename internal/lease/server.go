@@ -88,23 +88,6 @@ func (s *Server) Close() {
 	s.wg.Wait()
 }
 
-// Records returns what this voter knows of the names that match. Other voters may know more.
-func (s *Server) Records(match func(name string) bool) []Record {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.voter.records(match)
-}
-
-// Record returns what this voter knows of a name.
-func (s *Server) Record(name string) (r Record, ok bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if e := s.voter.names[name]; e != nil {
-		return e.Record, true
-	}
-	return Record{}, false
-}
-
 func (s *Server) receive(subject, _ string, data []byte) {
 	var r request
 	if cbor.Unmarshal(data, &r) != nil || r.Voter != "" && (r.Voter != s.cfg.Name || subject != requestSubject(s.cfg.Realm, r.Node.UUID.String())) || !r.isValid() {

@@ -1,10 +1,8 @@
 package lease
 
 import (
-	"cmp"
 	"hash/fnv"
 	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -22,23 +20,6 @@ const (
 
 // stretch returns how long a voter must wait until d has passed on every node's clock.
 func stretch(d time.Duration) time.Duration { return d + d/40 }
-
-// A Record is what one voter knows of a name.
-type Record struct {
-	Name   string
-	Holder identity.NodeID // Zero if the name is free.
-	Fence  uint64          // Of the holder's term.
-	Since  time.Time       // When this voter granted it.
-	Last   Ended           // Zero if the voter knows of no earlier term.
-}
-
-// An Ended describes a term that is over.
-type Ended struct {
-	Holder identity.NodeID
-	Fence  uint64
-	At     time.Time
-	Why    string
-}
 
 // A moment is a reading of a voter's two clocks.
 type moment struct {
@@ -77,7 +58,7 @@ type session struct {
 
 // An entry is the state of one name.
 type entry struct {
-	Record
+	Lease
 	owner   *session // nil if the name is free.
 	high    uint64   // The highest fencing number that was granted.
 	listed  bool     // It is in voter.ended.
@@ -153,7 +134,7 @@ func (v *voter) claim(now moment, s *session, c claim) (against vote, ok bool) {
 	}
 	e := v.names[c.Name]
 	if e == nil {
-		e = &entry{Record: Record{Name: c.Name}, high: v.floor}
+		e = &entry{Lease: Lease{Name: c.Name}, high: v.floor}
 	}
 	switch {
 	case e.owner == s && e.Fence == c.Fence: // The answer was lost.
@@ -189,7 +170,7 @@ func (e *entry) await(now moment, node identity.UUID) {
 // free takes the name from its owner. why is empty if the owner has only tried to get it.
 func (v *voter) free(now moment, e *entry, why string) {
 	if why != "" {
-		e.Last = Ended{e.Holder, e.Fence, now.wall, strings.ToValidUTF8(why[:min(len(why), maxWhy)], "")}
+		e.Last = EndedTerm{e.Holder, e.Fence, now.wall, strings.ToValidUTF8(why[:min(len(why), maxWhy)], "")}
 	}
 	delete(e.owner.names, e)
 	e.owner, e.Holder, e.Fence, e.Since = nil, identity.NodeID{}, 0, time.Time{}
@@ -245,15 +226,4 @@ func (v *voter) letters() []letter {
 	out := v.out
 	v.out = nil
 	return out
-}
-
-// records returns the records whose names match, in order of their names.
-func (v *voter) records(match func(name string) bool) (all []Record) {
-	for name, e := range v.names {
-		if (e.owner != nil || e.Last.Why != "") && match(name) {
-			all = append(all, e.Record)
-		}
-	}
-	slices.SortFunc(all, func(a, b Record) int { return cmp.Compare(a.Name, b.Name) })
-	return all
 }

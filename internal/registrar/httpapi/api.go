@@ -87,6 +87,7 @@ func (s *Server) register(api huma.API) {
 	huma.Register(api, s.listOperation(api), s.listActors)
 	huma.Register(api, operation("get-actor", "/v1/actors/{uuid}", "Show an actor", http.StatusNotFound), s.getActor)
 	huma.Register(api, operation("list-nodes", "/v1/nodes", "List nodes"), s.listNodes)
+	huma.Register(api, operation("list-leases", "/v1/leases", "List who holds the names of singletons and entities"), s.listLeases)
 	huma.Register(api, operation("list-registrars", "/v1/registrars", "List registrars"), s.listRegistrars)
 	huma.Register(api, operation("get-status", "/v1/status", "Show the state of the registrar"), s.getStatus)
 	huma.Register(api, operation("get-reach", "/v1/reach", "Try the ports of the other registrars", http.StatusServiceUnavailable), s.getReach)

@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/keys"
+	"github.com/tandem-actors/tandem/internal/lease"
 	"github.com/tandem-actors/tandem/internal/node/drain"
 	"github.com/tandem-actors/tandem/internal/registrar/dashboard"
 	"github.com/tandem-actors/tandem/internal/web"
@@ -42,6 +43,8 @@ type Config struct {
 	History History
 	// Ring returns the processes in the ring, by which the dashboard tells nodes from clients. It may be nil.
 	Ring func() []discovery.RingMember
+	// Voter has the leases that /v1/leases shows. If nil, there are none.
+	Voter *lease.Server
 	// TraceURL is the URL of a trace, with {trace_id} in place of its id. If empty, answers
 	// have no links to traces.
 	TraceURL string

@@ -5,6 +5,7 @@ import { drawClients } from './clients.js';
 import { Cluster } from './cluster.js';
 import { byId, clean, number, write } from './dom.js';
 import { Explainer } from './explain.js';
+import { Leases } from './leases.js';
 import { drawPools } from './pools.js';
 import { Registry } from './registry.js';
 import { Runs } from './runs.js';
@@ -38,6 +39,7 @@ const explainer = new Explainer(nodeOf, (actor) => actions && nodeOf(actor)?.sta
 const explain = (id, actor) => explainer.show(id, actor);
 const registry = new Registry(explain);
 const runs = new Runs(() => actions, (actor, run) => canceller.open(actor, run), () => now());
+const leases = new Leases();
 const timeline = new Timeline(story, explain);
 const cluster = new Cluster(story, explain, (text) => registry.filterBy(text));
 cluster.redraw = () => cluster.draw(now(), health);
@@ -153,11 +155,12 @@ function draw() {
   cluster.draw(now(), health);
   drawPools(pools, poolNames, explain);
   runs.draw();
+  leases.draw(now());
   registry.draw(now(), nodes);
   log.draw(now());
 }
 
-// count requests the running contexts, since events do not include all of them, and the runs.
+// count requests the running contexts, since events do not include all of them, the runs and the leases.
 async function count() {
   if (!lost && !document.hidden) {
     const asked = now();
@@ -171,7 +174,7 @@ async function count() {
         unlisted = Math.max(0, running.total - running.contexts.length);
         changed = true;
       }
-      await runs.ask();
+      await Promise.all([runs.ask(), leases.ask()]);
       changed = true;
     } catch {
       // The stream fails, too, and handles it.

@@ -1,0 +1,37 @@
+package httpapi
+
+import (
+	"context"
+	"net/url"
+	"strconv"
+
+	"github.com/tandem-actors/tandem/internal/lease"
+)
+
+// Leases lists the names of singletons and entities, as this registrar has granted them.
+type Leases struct {
+	Head
+	Total  int           `json:"total" doc:"How many names there are, also beyond the limit."`
+	Leases []lease.Lease `json:"leases" doc:"Names without a slash come first, and among these the ones that are held."`
+}
+
+// A LeaseQuery selects leases. Its zero value selects all.
+type LeaseQuery struct {
+	Name  string `query:"name" maxLength:"255" doc:"Only the lease on this name."`
+	Limit int    `query:"limit" minimum:"0" maximum:"1000000" doc:"Maximum number of leases. 0 is no limit."`
+}
+
+func (s *Server) listLeases(_ context.Context, q *LeaseQuery) (*headed[Leases], error) {
+	v := s.view()
+	list := Leases{Head: v.head(0), Leases: []lease.Lease{}}
+	if s.cfg.Voter != nil {
+		list.Leases, list.Total = s.cfg.Voter.Leases(q.Name, q.Limit)
+	}
+	return answerWith(v, list.Head, list), nil
+}
+
+// Leases returns the leases that q selects. A registrar of an earlier release answers with a [*StatusError] of
+// status 404.
+func (c *Client) Leases(ctx context.Context, q LeaseQuery) (Leases, error) {
+	return get[Leases](ctx, c, "v1/leases", url.Values{"name": {q.Name}, "limit": {strconv.Itoa(q.Limit)}})
+}
