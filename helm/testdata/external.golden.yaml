@@ -513,6 +513,7 @@ spec:
             - --ring=:7947
             - --advertise=$(POD_IP)
             - --join=tandem-registrar-headless:7946 # All of them, as DNS knows them.
+            - --voters=3
             - "--nats=nats://nats.nats.svc:4222"
             - --state-dir=/var/lib/tandem
           ports:

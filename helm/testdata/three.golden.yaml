@@ -469,6 +469,7 @@ spec:
             - --ring=:7947
             - --advertise=$(POD_IP)
             - --join=tandem-registrar-headless:7946 # All of them, as DNS knows them.
+            - --voters=3
             - --nats-listen=:4222
             - --nats-cluster-port=6222
             - --state-dir=/var/lib/tandem

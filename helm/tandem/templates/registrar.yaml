@@ -44,6 +44,7 @@ spec:
             - --advertise=$(POD_IP)
             {{- if $several }}
             - --join={{ $name }}-headless:7946 # All of them, as DNS knows them.
+            - --voters={{ .Values.registrar.replicas }}
             {{- end }}
             {{- if not $embedded }}
             - {{ printf "--nats=%s" .Values.nats.url | quote }}
