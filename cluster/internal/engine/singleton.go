@@ -110,8 +110,13 @@ func (n *Node) reachesRegistrar(ctx context.Context) bool {
 // run runs the body of a singleton and ends t. outer is the ctx of the singleton. wasTaken says that the node has ended
 // the term, so that err is not a result.
 func (t *Term) run(outer context.Context, body func(context.Context) error) (wasTaken bool, err error) {
+	log := t.node.Cfg.Logger
+	log.Info("singleton began", slog.String("name", t.id.Name), slog.Uint64("fence", t.Fence()))
 	why := errPanicked
-	defer func() { t.End(why) }()
+	defer func() {
+		t.End(why)
+		log.Info("singleton ended", slog.String("name", t.id.Name), slog.String("reason", t.reason()))
+	}()
 	ctx := context.WithValue(t.ctx, driver.SelfKey{}, &t.id)
 	err = shutdown.Because(ctx, body(ctx))
 	if why = errReturned; err != nil {
@@ -127,7 +132,7 @@ func (t *Term) run(outer context.Context, body func(context.Context) error) (was
 		return false, err
 	}
 	if err != nil && !fault.IsCancellation(err, context.Cause(ctx)) {
-		t.node.Cfg.Logger.Warn("singleton failed as its term ended", slog.String("name", t.id.Name), slog.String("error", err.Error()))
+		log.Warn("singleton failed as its term ended", slog.String("name", t.id.Name), slog.String("error", err.Error()))
 	}
 	return true, nil
 }

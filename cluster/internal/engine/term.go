@@ -144,6 +144,15 @@ func (t *Term) canceled() *fault.Canceled {
 	return driver.NewCancel(t.node.ID, cause)
 }
 
+// reason returns why the term was canceled.
+func (t *Term) reason() string {
+	c := t.canceled().Origin()
+	if c.Canceller.Equal(t.node.ID) && c.Cause != nil {
+		return c.Reason()
+	}
+	return c.Error()
+}
+
 // Enter adds a goroutine to the users of the term, which must then call Leave. It returns false if the name has been
 // given back.
 func (t *Term) Enter() bool {
@@ -165,7 +174,7 @@ func (t *Term) Leave() {
 	if !isLast {
 		return
 	}
-	t.hold.Release(t.canceled().Origin().Reason())
+	t.hold.Release(t.reason())
 	t.node.mu.Lock()
 	delete(t.node.terms, t)
 	t.node.mu.Unlock()
