@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster/internal/engine"
+	"github.com/tandem-actors/tandem/cluster/internal/entity"
 	"github.com/tandem-actors/tandem/cluster/internal/nurseries"
 	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
 	"github.com/tandem-actors/tandem/identity"
@@ -59,10 +60,10 @@ type candidate struct {
 
 // elsewhere runs an actor on a node that fits place, until ctx is done or the actor ends. If there is no such
 // node, it waits up to timeout for one.
-func (nu *Nursery) elsewhere(ctx context.Context, name, kind string, place Place, timeout time.Duration, up func(identity.ActorID)) error {
+func (nu *Nursery) elsewhere(ctx context.Context, name string, kind Kind, place Place, timeout time.Duration, up func(identity.ActorID)) error {
 	n := nu.node
 	for since, pause := time.Now(), 50*time.Millisecond; ; {
-		fitting, err := n.candidates(ctx, kind, place)
+		fitting, err := n.candidates(ctx, kind.Name, place)
 		if err == nil {
 			if err = nu.onBest(ctx, fitting, name, kind, up); !errors.Is(err, ErrDraining) {
 				return err
@@ -82,7 +83,7 @@ func (nu *Nursery) elsewhere(ctx context.Context, name, kind string, place Place
 
 // onBest runs an actor on the candidate with the least load. If the actor ends because of that node,
 // the error is a [*nurseries.Departure].
-func (nu *Nursery) onBest(ctx context.Context, fitting []candidate, name, kind string, up func(identity.ActorID)) error {
+func (nu *Nursery) onBest(ctx context.Context, fitting []candidate, name string, kind Kind, up func(identity.ActorID)) error {
 	n := nu.node
 	host, arrived := n.orders.choose(fitting)
 	defer arrived()
@@ -158,7 +159,7 @@ func (o *orders) choose(fitting []candidate) (best candidate, done func()) {
 
 // candidates returns the hosts of kind that fit p. It is an error if there are none.
 func (n *Node) candidates(ctx context.Context, kind string, p Place) (fitting []candidate, err error) {
-	hosts, err := n.FindAll(ctx, hostOf(kind))
+	hosts, err := n.FindAll(ctx, entity.HostName(kind))
 	if err != nil {
 		return nil, err
 	}
@@ -187,8 +188,8 @@ func (n *Node) candidates(ctx context.Context, kind string, p Place) (fitting []
 // on asks host to run an actor, which lives until ctx is done or it ends by itself. more is the time that the
 // caller needs after the actor has ended. on returns how long the actor may take to end, as last reported by the
 // host.
-func (nu *Nursery) on(ctx context.Context, host *Portal, name, kind string, more time.Duration, up func(identity.ActorID)) (needs time.Duration, err error) {
-	_, err = ordering.Open(ctx, host, order{Kind: kind, Name: name}, func(ctx context.Context, c *Parent[None, time.Duration, None], a arrival) error {
+func (nu *Nursery) on(ctx context.Context, host *Portal, name string, kind Kind, more time.Duration, up func(identity.ActorID)) (needs time.Duration, err error) {
+	_, err = ordering.Open(ctx, host, order{Kind: kind.Name, Name: name, Arg: kind.arg}, func(ctx context.Context, c *Parent[None, time.Duration, None], a arrival) error {
 		grow := func(d time.Duration) {
 			needs = max(needs, shutdown.Clamp(d))
 			d = needs + nu.node.cfg.CancelGrace
@@ -210,6 +211,9 @@ func (nu *Nursery) on(ctx context.Context, host *Portal, name, kind string, more
 		}
 		return nil
 	})
+	if bad, ok := errors.AsType[*BadMessage](err); ok && kind.arg != nil && bad.Endpoint == string(ordering) {
+		err = fmt.Errorf("node %v is of an earlier release, whose kinds take no argument: %w", host.id.Node, err)
+	}
 	return needs, err
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/tandem-actors/tandem/cluster/internal/driver"
+	"github.com/tandem-actors/tandem/cluster/internal/entity"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/value"
 )
@@ -19,6 +20,41 @@ type wirePortal struct {
 	Name string   `json:"name"`
 	UUID string   `json:"uuid"`
 	Node wireNode `json:"node"`
+	wireRoute
+}
+
+// wireRoute is what a Portal that follows a name has instead of an actor.
+type wireRoute struct {
+	Named  string `json:"named,omitempty"`
+	Entity string `json:"entity,omitempty"` // The address.
+	Arg    []byte `json:"arg,omitempty"`
+}
+
+// marshalRoute encodes the route of p with marshal.
+func (p *Portal) marshalRoute(marshal func(any) ([]byte, error)) ([]byte, error) {
+	r := p.route
+	switch {
+	case r.Err != nil:
+		return nil, r.Err
+	case r.IsEntity:
+		return marshal(wireRoute{Entity: entity.Address(r.Kind, r.Key), Arg: r.Arg})
+	}
+	return marshal(wireRoute{Named: r.Name})
+}
+
+// setRoute makes p follow w, and reports whether w is a route.
+func (p *Portal) setRoute(w wireRoute) bool {
+	r := entity.Parse(w.Entity)
+	switch {
+	case r != nil:
+		r.Arg = w.Arg
+	case w.Named != "":
+		r = &entity.Route{Name: w.Named}
+	default:
+		return false
+	}
+	*p = Portal{id: identity.ActorID{Name: r.Name}, route: r}
+	return true
 }
 
 type wireNode struct {
@@ -33,10 +69,13 @@ func (p *Portal) MarshalCBOR() ([]byte, error) {
 	if p == nil {
 		return value.Marshal(nil)
 	}
+	if p.route != nil {
+		return p.marshalRoute(value.Marshal)
+	}
 	if p.id.IsZero() {
 		return nil, errNowhere
 	}
-	return value.Marshal(wirePortal{p.id.Name, p.id.UUID.String(), wireNode{p.id.Node.Name, p.id.Node.UUID.String()}})
+	return value.Marshal(wirePortal{p.id.Name, p.id.UUID.String(), wireNode{p.id.Node.Name, p.id.Node.UUID.String()}, wireRoute{}})
 }
 
 // UnmarshalCBOR is the reverse of [Portal.MarshalCBOR]. To use a Portal that did not arrive in a
@@ -46,18 +85,30 @@ func (p *Portal) UnmarshalCBOR(data []byte) error {
 	if err := value.Unmarshal(data, &w); err != nil {
 		return fmt.Errorf("a Portal: %w", err)
 	}
-	if w == (wirePortal{}) { // The sender's release cannot encode portals.
+	if p.setRoute(w.wireRoute) {
+		return nil
+	}
+	if w.Name == "" && w.UUID == "" && w.Node == (wireNode{}) { // The sender's release cannot encode portals.
 		return errNowhere
 	}
 	*p = Portal{id: identity.ActorID{Name: w.Name, Node: identity.NodeID{Name: w.Node.Name}}}
 	return p.checkParsed(errors.Join(p.id.UUID.UnmarshalText([]byte(w.UUID)), p.id.Node.UUID.UnmarshalText([]byte(w.Node.UUID))))
 }
 
-// MarshalJSON returns the identity of the actor, as in [identity.ActorID].
-func (p *Portal) MarshalJSON() ([]byte, error) { return json.Marshal(p.id) }
+// MarshalJSON returns the identity of the actor, as in [identity.ActorID], or the name that p follows.
+func (p *Portal) MarshalJSON() ([]byte, error) {
+	if p.route != nil {
+		return p.marshalRoute(json.Marshal)
+	}
+	return json.Marshal(p.id)
+}
 
 // UnmarshalJSON is the reverse of [Portal.MarshalJSON]. See [Portal.UnmarshalCBOR].
 func (p *Portal) UnmarshalJSON(data []byte) error {
+	var w wireRoute
+	if json.Unmarshal(data, &w) == nil && p.setRoute(w) {
+		return nil
+	}
 	*p = Portal{}
 	return p.checkParsed(json.Unmarshal(data, &p.id))
 }

@@ -81,7 +81,7 @@ func (nu *Nursery) inProcess(ctx context.Context, name string, kind Kind, place 
 	var talking sync.WaitGroup
 	talking.Go(func() {
 		defer close(over)
-		_, err = nu.on(talk, n.Portal(p.host), name, kind.Name, n.exitGrace()+killTimeout, func(a identity.ActorID) { id = a; up(a) })
+		_, err = nu.on(talk, n.Portal(p.host), name, kind, n.exitGrace()+killTimeout, func(a identity.ActorID) { id = a; up(a) })
 	})
 	select {
 	case <-ctx.Done():

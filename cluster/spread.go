@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster/internal/engine"
+	"github.com/tandem-actors/tandem/cluster/internal/entity"
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/sleep"
@@ -30,7 +31,18 @@ import (
 // [ErrNoEndpoint]) and nothing has run. The error is [ErrNotFound] if no actor has the name, and ErrBusy
 // if no pool lets more jobs wait. If a node is about to start an actor that might do the work, an error
 // about the name or the endpoint also matches [ErrStarting].
+//
+// If name is "entity:KIND:KEY" and a node has that kind, do gets the actor of that entity; see [Node.Entity].
 func (n *Node) Spread(ctx context.Context, name string, do func(p *Portal) error) error {
+	if route := entity.Parse(name); route != nil {
+		err := n.follower(route).follow(ctx, do)
+		if _, isUnknown := err.(entity.NoHost); !isUnknown { //nolint:errorlint // A wrapped one is a failure of do.
+			return err
+		}
+		if _, none := n.engine.Registry.Query(ctx, name); none != nil { // An ordinary actor may have such a name.
+			return err
+		}
+	}
 	isFound, err := n.spread(ctx, name, do)
 	if !isFound && (errors.Is(err, ErrNotFound) || errors.Is(err, ErrNoEndpoint)) && n.isStarting(ctx, name) {
 		return startingError{name, err}

@@ -77,7 +77,7 @@ var layers = [][]string{
 	},
 	{"cluster/internal/driver", "cluster/internal/fabric", "cluster/internal/nurseries", "internal/registrar/history"},
 	{"cluster/internal/engine"},
-	{"cluster/internal/locate", "cluster/internal/sharing"},
+	{"cluster/internal/entity", "cluster/internal/locate", "cluster/internal/sharing"},
 	{"cluster"},
 	{"internal/node/parent"},
 	{"internal/node/drain"},

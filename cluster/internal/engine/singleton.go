@@ -88,7 +88,7 @@ func (w *wait) refused(ctx context.Context, r *lease.Refusal) error {
 	if w.obstacle == nil || *w.obstacle != *r {
 		w.node.Cfg.Logger.Warn("singleton waits for registrars", slog.String("reason", r.Error()))
 	}
-	if w.obstacle = r; w.node.Leases.HasMetVoter() || !w.node.reachesRegistrar(ctx) {
+	if w.obstacle = r; !w.node.LacksVoters(ctx) {
 		w.since = time.Time{}
 		return nil
 	}
@@ -96,6 +96,11 @@ func (w *wait) refused(ctx context.Context, r *lease.Refusal) error {
 		return nil
 	}
 	return r
+}
+
+// LacksVoters reports whether registrars answer, although none has ever voted.
+func (n *Node) LacksVoters(ctx context.Context) bool {
+	return !n.Leases.HasMetVoter() && n.reachesRegistrar(ctx)
 }
 
 // reachesRegistrar reports whether a registrar of any release answers. Only a registrar can say that a name has no

@@ -21,6 +21,8 @@ import (
 // A term has three stages before its name is free. When it is shut, its actors refuse callers from outside. When it is
 // canceled, its ctx is done and its actors are canceled. When its last user has left, the name is given back.
 type Term struct {
+	Owner Owner // It may be nil. It is set before the term has an actor.
+
 	node   *Node
 	id     identity.ActorID // Has the name. The body of a singleton acts under it.
 	hold   *lease.Hold
@@ -32,6 +34,13 @@ type Term struct {
 	mu     sync.Mutex               // Guards what follows. It is locked before the mutex of an actor.
 	actors map[identity.UUID]*Actor // Those that have not ended.
 	users  int                      // The owner until End, and each goroutine that runs under the name.
+}
+
+// An Owner learns what happens to the actors of its term. Its methods must not block.
+type Owner interface {
+	Used()                                // An endpoint has ended.
+	Panicked(a *Actor)                    // An endpoint of a is panicking.
+	Canceled(a *Actor, c *fault.Canceled) // a has been canceled with c.
 }
 
 // termKey is the ctx key for the innermost *Term.
@@ -94,6 +103,9 @@ func (n *Node) takesNoNames() error {
 
 // Context returns the ctx of the term. Its cause is a [*fault.Canceled] that names this node.
 func (t *Term) Context() context.Context { return t.ctx }
+
+// Outer returns the term within which t was begun, or nil.
+func (t *Term) Outer() *Term { return t.outer }
 
 // Fence returns the fencing number of the term.
 func (t *Term) Fence() uint64 { return t.hold.Fence() }
@@ -239,9 +251,9 @@ func (t *Term) adopt(a *Actor) error {
 	t.actors[a.ID.UUID] = a
 	for i := range a.endpoints {
 		if e := &a.endpoints[i]; e.Task != nil {
-			e.Task = guard(t, e.Task)
+			e.Task = guard(a, e.Task)
 		} else {
-			e.Func = guard(t, e.Func)
+			e.Func = guard(a, e.Func)
 		}
 	}
 	return nil
@@ -256,9 +268,10 @@ func (t *Term) forget(a *Actor) {
 	}
 }
 
-// guard returns an endpoint that runs endpoint as a user of t, and only while t is valid.
-func guard[P any](t *Term, endpoint func(context.Context, P, []byte) ([]byte, error)) func(context.Context, P, []byte) ([]byte, error) {
+// guard returns an endpoint that runs endpoint as a user of the term of a, and only while that is valid.
+func guard[P any](a *Actor, endpoint func(context.Context, P, []byte) ([]byte, error)) func(context.Context, P, []byte) ([]byte, error) {
 	return func(ctx context.Context, peer P, arg []byte) ([]byte, error) {
+		t := a.term
 		if !t.Enter() {
 			return nil, t.refusal()
 		}
@@ -266,7 +279,17 @@ func guard[P any](t *Term, endpoint func(context.Context, P, []byte) ([]byte, er
 		if err := t.Check(); err != nil {
 			return nil, err
 		}
-		return endpoint(context.WithValue(ctx, termKey{}, t), peer, arg)
+		hasReturned := false
+		if t.Owner != nil {
+			defer func() {
+				if t.Owner.Used(); !hasReturned {
+					t.Owner.Panicked(a)
+				}
+			}()
+		}
+		result, err := endpoint(context.WithValue(ctx, termKey{}, t), peer, arg)
+		hasReturned = true
+		return result, err
 	}
 }
 

@@ -1,0 +1,75 @@
+// Package entity runs one actor for each kind and key, and finds the actor behind a portal that follows a name.
+//
+// A [Router] asks the host that a hash of the key selects. That [Host] claims the entity's name from the registrars
+// (package lease) and starts the actor, or says which node holds the name. The hash only keeps claims from meeting;
+// the lease is what prevents a second actor.
+//
+// Asking a host has no effect but the start, so the router repeats it after any failure. It repeats a call only if the
+// actor's node has refused it.
+//
+// An entity that runs has no goroutine, and callers do not subscribe to its name.
+package entity
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"net/url"
+	"strings"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+const prefix = "entity:"
+
+// HostName returns the name of the hosts of a kind. A host is an actor that starts actors for other nodes.
+func HostName(kind string) string { return "kind:" + kind }
+
+// A Route says which actor a portal follows. It is never modified.
+type Route struct {
+	Name     string // The actor's name.
+	IsEntity bool   // The actor is started if there is none. The fields below are set only then.
+	Kind     string
+	Key      string
+	Arg      []byte // The encoded argument for a start, or nil.
+	Err      error  // Why the argument could not be encoded.
+}
+
+// To returns the route to an entity.
+func To(kind, key string) *Route {
+	return &Route{Name: nameOf(kind, key), IsEntity: true, Kind: kind, Key: key}
+}
+
+// Address returns the text from which [Parse] gets the kind and the key. Unlike a name, it may have any length.
+func Address(kind, key string) string { return prefix + escape(kind) + ":" + escape(key) }
+
+// Parse returns the route to the entity with that address, or nil if it is none. Only "%", and ":" in the kind, must
+// be escaped.
+func Parse(address string) *Route {
+	rest, hasPrefix := strings.CutPrefix(address, prefix)
+	kind, key, hasKey := strings.Cut(rest, ":")
+	if !hasPrefix || !hasKey {
+		return nil
+	}
+	kind, badKind := url.PathUnescape(kind)
+	key, badKey := url.PathUnescape(key)
+	if badKind != nil || badKey != nil {
+		return nil
+	}
+	return To(kind, key)
+}
+
+// nameOf returns the name of an entity: its address or, if that is too long, its beginning and a hash. No address
+// contains "%%". Nodes of all releases must compute the same name, so this function and escape never change.
+func nameOf(kind, key string) string {
+	address := Address(kind, key)
+	if len(address) <= identity.MaxName {
+		return address
+	}
+	sum := sha256.Sum256([]byte(address))
+	tail := "%%" + base64.RawURLEncoding.EncodeToString(sum[:])
+	return address[:identity.MaxName-len(tail)] + tail
+}
+
+// escape writes each byte as in a URL, except for ASCII letters, digits and "-._~". It does not spare other letters,
+// because nodes that were built with different versions of Unicode must agree on the name.
+func escape(s string) string { return strings.ReplaceAll(url.QueryEscape(s), "+", "%20") }
