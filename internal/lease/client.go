@@ -90,7 +90,7 @@ type Client struct {
 type Hold struct {
 	client  *Client
 	term    *term
-	decided chan struct{} // Closed when the claim has succeeded or failed.
+	decided chan struct{} // Closed, and set to nil, when the claim has succeeded or failed.
 	lost    func(error)   // nil once it has been called.
 }
 
@@ -161,12 +161,13 @@ func (c *Client) wake(name string) {
 
 func (c *Client) try(ctx context.Context, name string, waits bool, lost func(error)) (*Hold, error) {
 	for tries := 1; ; tries++ {
-		h, err := c.begin(name, waits, lost)
+		decided := make(chan struct{})
+		h, err := c.begin(name, waits, decided, lost)
 		if err != nil {
 			return nil, err
 		}
 		select {
-		case <-h.decided:
+		case <-decided:
 		case <-ctx.Done():
 			h.Release("its node no longer wanted it")
 			return nil, context.Cause(ctx)
@@ -184,7 +185,7 @@ func (c *Client) try(ctx context.Context, name string, waits bool, lost func(err
 }
 
 // begin sends a claim.
-func (c *Client) begin(name string, waits bool, lost func(error)) (h *Hold, err error) {
+func (c *Client) begin(name string, waits bool, decided chan struct{}, lost func(error)) (h *Hold, err error) {
 	c.do(func(now time.Duration) {
 		if err = c.start(); err != nil {
 			return
@@ -194,7 +195,7 @@ func (c *Client) begin(name string, waits bool, lost func(error)) (h *Hold, err 
 			err = &Refusal{Name: name, Reason: Held, Holder: c.cfg.Node}
 			return
 		}
-		h = &Hold{client: c, term: t, decided: make(chan struct{}), lost: lost}
+		h = &Hold{client: c, term: t, decided: decided, lost: lost}
 		c.holds[t] = h
 	})
 	return h, err
@@ -268,10 +269,9 @@ func (c *Client) do(f func(now time.Duration)) {
 
 // update follows a change of the term. It returns what must be called without the lock.
 func (h *Hold) update() []func() {
-	select {
-	case <-h.decided:
-	default:
+	if h.decided != nil {
 		close(h.decided)
+		h.decided = nil
 	}
 	if h.term.state == released {
 		delete(h.client.holds, h.term)

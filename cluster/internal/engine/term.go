@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -21,8 +20,6 @@ import (
 // A term has three stages before its name is free. When it is shut, its actors refuse callers from outside. When it is
 // canceled, its ctx is done and its actors are canceled. When its last user has left, the name is given back.
 type Term struct {
-	Owner Owner // It may be nil. It is set before the term has an actor.
-
 	node   *Node
 	id     identity.ActorID // Has the name. The body of a singleton acts under it.
 	hold   *lease.Hold
@@ -31,13 +28,15 @@ type Term struct {
 	stop   context.CancelCauseFunc
 	isShut atomic.Bool
 
-	mu     sync.Mutex               // Guards what follows. It is locked before the mutex of an actor.
-	actors map[identity.UUID]*Actor // Those that have not ended.
-	users  int                      // The owner until End, and each goroutine that runs under the name.
+	mu     sync.Mutex // Guards what follows. It is locked before the mutex of an actor.
+	actors []*Actor   // Those that have not ended. Each knows its index. A map would be a tenth of an idle entity.
+	owner  Owner      // It may be nil. It does not change once the term has an actor, so actors read it without the lock.
+	users  int        // The owner until End, and each goroutine that runs under the name.
 }
 
 // An Owner learns what happens to the actors of its term. Its methods must not block.
 type Owner interface {
+	Ended(cause error)                    // The term has been canceled.
 	Used()                                // An endpoint has ended.
 	Panicked(a *Actor)                    // An endpoint of a is panicking.
 	Canceled(a *Actor, c *fault.Canceled) // a has been canceled with c.
@@ -104,6 +103,23 @@ func (n *Node) takesNoNames() error {
 // Context returns the ctx of the term. Its cause is a [*fault.Canceled] that names this node.
 func (t *Term) Context() context.Context { return t.ctx }
 
+// SetOwner sets the owner of a term that has no actor yet.
+func (t *Term) SetOwner(o Owner) {
+	t.mu.Lock()
+	t.owner = o
+	t.mu.Unlock()
+	if t.ctx.Err() != nil {
+		o.Ended(context.Cause(t.ctx))
+	}
+}
+
+// Owner returns the owner of the term, or nil.
+func (t *Term) Owner() Owner {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.owner
+}
+
 // Outer returns the term within which t was begun, or nil.
 func (t *Term) Outer() *Term { return t.outer }
 
@@ -138,8 +154,11 @@ func (t *Term) cancel(cause error) {
 	t.isShut.Store(true)
 	t.stop(driver.NewCancel(t.node.ID, cause))
 	t.mu.Lock()
-	actors := slices.Collect(maps.Values(t.actors))
+	actors, owner := slices.Clone(t.actors), t.owner
 	t.mu.Unlock()
+	if owner != nil {
+		owner.Ended(context.Cause(t.ctx))
+	}
 	for _, a := range actors {
 		t.node.CancelActor(a, t.canceled())
 	}
@@ -245,10 +264,7 @@ func (t *Term) adopt(a *Actor) error {
 	if t.ctx.Err() != nil {
 		return context.Cause(t.ctx)
 	}
-	if t.actors == nil {
-		t.actors = make(map[identity.UUID]*Actor)
-	}
-	t.actors[a.ID.UUID] = a
+	a.place, t.actors = int32(len(t.actors)), append(t.actors, a)
 	for i := range a.endpoints {
 		if e := &a.endpoints[i]; e.Task != nil {
 			e.Task = guard(a, e.Task)
@@ -261,10 +277,15 @@ func (t *Term) adopt(a *Actor) error {
 
 // forget undoes adopt. t may be nil.
 func (t *Term) forget(a *Actor) {
-	if t != nil {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		delete(t.actors, a.ID.UUID)
+	if t == nil {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if last := len(t.actors) - 1; int(a.place) <= last && t.actors[a.place] == a {
+		t.actors[last].place = a.place
+		t.actors[a.place] = t.actors[last]
+		t.actors[last], t.actors = nil, t.actors[:last]
 	}
 }
 
@@ -280,10 +301,10 @@ func guard[P any](a *Actor, endpoint func(context.Context, P, []byte) ([]byte, e
 			return nil, err
 		}
 		hasReturned := false
-		if t.Owner != nil {
+		if t.owner != nil {
 			defer func() {
-				if t.Owner.Used(); !hasReturned {
-					t.Owner.Panicked(a)
+				if t.owner.Used(); !hasReturned {
+					t.owner.Panicked(a)
 				}
 			}()
 		}
@@ -302,10 +323,7 @@ func (t *Term) admit(caller identity.ActorID) error {
 		return nil
 	}
 	if t.isShut.Load() && caller.UUID != t.id.UUID {
-		t.mu.Lock()
-		isOwn := t.actors[caller.UUID] != nil
-		t.mu.Unlock()
-		if !isOwn {
+		if a := t.node.Actor(caller.UUID); a == nil || a.term != t {
 			return t.refusal()
 		}
 	}

@@ -40,20 +40,23 @@ type entity struct {
 	own  *nurseries.Scope
 	born time.Time
 
-	mu    sync.Mutex  // Guards timer.
-	timer *time.Timer // Checks whether the entity is idle. It is nil if the entity never is, or has ended.
+	mu         sync.Mutex  // Guards what follows.
+	timer      *time.Timer // Checks whether the entity is idle. It is nil unless the entity is up and may become idle.
+	isUp       bool        // A cancel must end the entity. Before that, begin does.
+	isCanceled bool
 }
 
 // A start is what the callers of an entity wait for until it is up.
 type start struct {
-	done   chan struct{}
-	answer answer // Set before done is closed.
+	canceled chan struct{} // Closed if the nursery is canceled first.
+	done     chan struct{}
+	answer   answer // Set before done is closed.
 }
 
 // Key returns the key of the entity in which ctx runs.
 func Key(ctx context.Context) string {
 	for t := engine.TermOf(ctx); t != nil; t = t.Outer() {
-		if e, ok := t.Owner.(*entity); ok {
+		if e, ok := t.Owner().(*entity); ok {
 			return e.key
 		}
 	}
@@ -68,17 +71,19 @@ func (e *entity) begin(r *Route) answer {
 		defer e.host.remove(e)
 		return e.host.explain(err)
 	}
-	e.term.Owner, e.born = e, time.Now()
-	e.own = nurseries.New(context.WithValue(e.term.Context(), driver.SelfKey{}, &a.ID), nurseries.Host{
-		Terms: n.Terms(), Abandoned: &n.Abandoned, Log: n.Cfg.Logger, IsClosed: n.IsClosed, Me: a.ID, Actor: a.ID, Term: e.term,
-	}, nil)
+	terms := e.host.terms
+	terms.Me, terms.Actor, terms.Term = &a.ID, &a.ID, e.term
+	e.own, e.born = nurseries.New(context.WithValue(e.term.Context(), driver.SelfKey{}, &a.ID), terms, e.stopped), time.Now()
+	e.term.SetOwner(e)
 	a.SetTerm(e.term)
 	isEntered, obstacle := e.serve(r)
-	cause := context.Cause(e.own.Ctx)
-	if cause == nil {
-		e.watch()
+	if obstacle != nil {
+		e.own.Cancel(obstacle)
+	}
+	if isEntered && e.comeUp() {
 		return answer{Verdict: running, Actor: a.ID}
 	}
+	cause := context.Cause(e.own.Ctx)
 	// If the node has ended the term, or could not register the actor, a start may succeed elsewhere or later.
 	if e.term.Context().Err() != nil || obstacle != nil {
 		e.logFailure(e.end(isEntered))
@@ -90,8 +95,8 @@ func (e *entity) begin(r *Route) answer {
 	return answer{Verdict: failed, Actor: a.ID, Failure: n.Marshal(err, a.ID)}
 }
 
-// serve creates the endpoints, and makes the actor reachable. If that fails, it cancels the nursery. obstacle
-// is a failure that is not the entity's own.
+// serve creates the endpoints, and makes the actor reachable. obstacle is a failure that is not the entity's
+// own. Every other failure has canceled the nursery.
 func (e *entity) serve(r *Route) (isEntered bool, obstacle error) {
 	n, own := e.host.node, e.own
 	var endpoints []driver.Endpoint
@@ -107,7 +112,7 @@ func (e *entity) serve(r *Route) (isEntered bool, obstacle error) {
 	defer timeout.Stop()
 	select {
 	case <-served:
-	case <-own.Ctx.Done():
+	case <-e.start.Load().canceled:
 	case <-timeout.C:
 		own.Fail(errSlowStart)
 	}
@@ -120,21 +125,41 @@ func (e *entity) serve(r *Route) (isEntered bool, obstacle error) {
 		}
 		return false, nil
 	}
-	// Announce cancels the actor if it fails. It does not get the nursery's ctx, whose end would look like an obstacle.
-	return true, n.Announce(e.term.Context(), e.actor)
+	return true, n.Announce(n.Closing, e.actor)
 }
 
-// watch arranges the end of an entity that is up.
-func (e *entity) watch() {
-	if e.idle > 0 {
+// comeUp ends the start. It reports false if the nursery has been canceled.
+func (e *entity) comeUp() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.isUp = !e.isCanceled; e.isUp && e.idle > 0 {
 		e.Used()
-		e.mu.Lock()
 		// However short its idle time, the entity waits for the call that has started it.
 		e.timer = time.AfterFunc(max(e.idle, e.host.node.Cfg.LinkTimeout), e.endIfIdle)
-		e.mu.Unlock()
 	}
-	context.AfterFunc(e.own.Ctx, func() { e.logFailure(e.end(true)) })
+	return e.isUp
 }
+
+// stopped follows each cancel of the nursery. The first one begins the end of the entity.
+func (e *entity) stopped() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.timer != nil {
+		e.timer.Stop()
+		e.timer = nil
+	}
+	switch {
+	case e.isCanceled:
+	case e.isUp:
+		e.host.alive.Go(func() { e.logFailure(e.end(true)) })
+	default:
+		close(e.start.Load().canceled)
+	}
+	e.isCanceled = true
+}
+
+// Ended implements [engine.Owner].
+func (e *entity) Ended(cause error) { e.own.Cancel(cause) }
 
 // Used implements [engine.Owner].
 func (e *entity) Used() { e.used.Store(int64(time.Since(e.born))) }
@@ -172,12 +197,6 @@ func (e *entity) endIfIdle() {
 
 // end ends an entity whose nursery is canceled, gives its name back, and returns the failures of the nursery.
 func (e *entity) end(isEntered bool) error {
-	e.mu.Lock()
-	if e.timer != nil {
-		e.timer.Stop()
-		e.timer = nil
-	}
-	e.mu.Unlock()
 	cause := context.Cause(e.own.Ctx)
 	var slow error
 	if isEntered {

@@ -63,6 +63,7 @@ const (
 type Host struct {
 	node  *engine.Node
 	kinds map[string]Kind
+	terms nurseries.Host // What the nurseries of all entities have in common.
 	alive sync.WaitGroup // Counts the entities, and the goroutines that start them.
 
 	mu       sync.RWMutex       // Guards entities, and additions to alive.
@@ -71,7 +72,8 @@ type Host struct {
 
 // NewHost returns the host of a node.
 func NewHost(node *engine.Node, kinds map[string]Kind) *Host {
-	return &Host{node: node, kinds: kinds, entities: make(map[string]*entity)}
+	terms := nurseries.Host{Terms: node.Terms(), Abandoned: &node.Abandoned, Log: node.Cfg.Logger, IsClosed: node.IsClosed}
+	return &Host{node: node, kinds: kinds, terms: terms, entities: make(map[string]*entity)}
 }
 
 // Wait waits until all entities have ended. The node has been closed.
@@ -155,7 +157,7 @@ func (h *Host) add(r *Route) (*entity, error) {
 		return nil, fmt.Errorf("node %v has %d entities", h.node.ID, maxEntities)
 	}
 	e := &entity{host: h, key: r.Key, idle: cmp.Or(h.kinds[r.Kind].Idle, defaultIdle), actor: h.node.NewActor(r.Name, r.Kind)}
-	s := &start{done: make(chan struct{})}
+	s := &start{done: make(chan struct{}), canceled: make(chan struct{})}
 	e.start.Store(s)
 	h.entities[r.Name] = e
 	h.alive.Add(1)

@@ -58,6 +58,18 @@ func Parse(address string) *Route {
 	return To(kind, key)
 }
 
+// OtherName returns the name to look up after the lookup of address has failed with err. ok is set if address is that
+// of an entity whose name differs from it, because it is long or is escaped in another way.
+func OtherName(address string, err error) (name string, ok bool) {
+	if err == nil {
+		return "", false
+	}
+	if r := Parse(address); r != nil && r.Name != address {
+		return r.Name, true
+	}
+	return "", false
+}
+
 // nameOf returns the name of an entity: its address or, if that is too long, its beginning and a hash. No address
 // contains "%%". Nodes of all releases must compute the same name, so this function and escape never change.
 func nameOf(kind, key string) string {
