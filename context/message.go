@@ -82,6 +82,7 @@ type Message struct {
 	Timeout  time.Duration    // Open, Call: the time that remains; 0 is no limit.
 	Trace    [25]byte         // Open, Call: the caller's span, see package telemetry.
 	Baggage  string           // Open, Call: the caller's W3C Baggage, 8192 bytes at most.
+	Turns    string           // Open, Call: the turns of mailboxes that wait for it; see cluster/internal/mailbox.
 	Credit   uint64           // Open, Started: the first Grant; 0 is no limit.
 	Late     []byte           // Error: the result that a child returned although it was canceled.
 	Size     uint64           // Announce, Take, Refuse: a number of bytes.

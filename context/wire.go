@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -13,7 +14,7 @@ import (
 const (
 	fromChild  = 0x80 // The child sent it.
 	isAhead    = 0x40 // Message.Ahead is set. Version 2 of the wire does not know this.
-	hasBaggage = 0x20 // Message.Baggage is not empty. Version 2 does not know this either.
+	hasBaggage = 0x20 // Message.Baggage or Turns is not empty. Version 2 does not know this either.
 )
 
 // prefix is the length of the kind byte and the context id, with which every frame starts.
@@ -28,6 +29,10 @@ const (
 	maxText    = 1 << 10 // For the name of an actor, node or endpoint.
 	maxBaggage = 8 << 10
 )
+
+// beforeTurns separates Message.Turns from Message.Baggage, which share one text of a frame. To nodes that do not know
+// Turns, it begins an invalid member of the baggage, which they skip.
+const beforeTurns = ",\x00"
 
 // Which optional fields a kind has, in the order in which they are written.
 var (
@@ -49,7 +54,7 @@ func AppendMessage(b []byte, msg *Message) []byte {
 
 // AppendHead appends the frame of msg without its payload, which the caller appends. The layout is:
 //
-//	kind context seq [target caller] [endpoint timeout trace [baggage]] [credit] [late] [size] [for] payload
+//	kind context seq [target caller] [endpoint timeout trace [baggage turns]] [credit] [late] [size] [for] payload
 //
 // Numbers are uvarints, texts are preceded by their length, and the payload is the rest of the frame. The
 // version is in the batch that carries the frame.
@@ -61,7 +66,11 @@ func AppendHead(b []byte, msg *Message) []byte {
 	if msg.Ahead {
 		kind |= isAhead
 	}
-	if msg.Baggage != "" && hasCall[msg.Kind] {
+	baggage := msg.Baggage
+	if msg.Turns != "" && len(baggage)+len(beforeTurns)+len(msg.Turns) <= maxBaggage {
+		baggage += beforeTurns + msg.Turns
+	}
+	if baggage != "" && hasCall[msg.Kind] {
 		kind |= hasBaggage
 	}
 	b = append(b, kind)
@@ -78,8 +87,8 @@ func AppendHead(b []byte, msg *Message) []byte {
 		b = appendText(b, msg.Endpoint)
 		b = binary.AppendUvarint(b, uint64(max(0, msg.Timeout)))
 		b = append(b, msg.Trace[:]...)
-		if msg.Baggage != "" {
-			b = appendText(b, msg.Baggage)
+		if baggage != "" {
+			b = appendText(b, baggage)
 		}
 	}
 	if hasCredit[msg.Kind] {
@@ -184,6 +193,9 @@ func (r *reader) call(msg *Message, baggage bool) {
 	}
 	if msg.Baggage = r.text(maxBaggage, ""); msg.Baggage == "" && r.err == nil {
 		r.err = errors.New("parse frame: empty baggage")
+	}
+	if own, turns, _ := strings.Cut(msg.Baggage, beforeTurns); turns != "" {
+		msg.Baggage, msg.Turns = own, turns
 	}
 }
 

@@ -40,6 +40,8 @@ func messages() []Message {
 		{Kind: Call, Context: id, Target: childID.UUID, Caller: parentID, Endpoint: "sum", Ahead: true, Payload: []byte{}},
 		{Kind: Yield, From: Child, Context: id, Seq: 1, Ahead: true, Payload: []byte{}},
 		{Kind: Open, Context: id, Target: childID.UUID, Caller: parentID, Endpoint: "sum", Baggage: "user=ann", Credit: 64, Payload: []byte("arg")},
+		{Kind: Call, Context: id, Target: childID.UUID, Caller: parentID, Endpoint: "sum", Baggage: "user=ann", Turns: "7 a\n", Payload: []byte("arg")},
+		{Kind: Call, Context: id, Target: childID.UUID, Caller: parentID, Endpoint: "sum", Turns: "7 a\n", Payload: []byte("arg")},
 	}
 }
 

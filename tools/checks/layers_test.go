@@ -75,6 +75,7 @@ var layers = [][]string{
 		"internal/registrar/history/store",
 		"transport/internal/bustest",
 	},
+	{"cluster/internal/mailbox"},
 	{"cluster/internal/driver", "cluster/internal/fabric", "cluster/internal/nurseries", "internal/registrar/history"},
 	{"cluster/internal/engine"},
 	{"cluster/internal/entity", "cluster/internal/locate", "cluster/internal/sharing"},

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster/internal/mailbox"
 	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
 	"github.com/tandem-actors/tandem/cluster/internal/stacks"
 	actorcontext "github.com/tandem-actors/tandem/context"
@@ -26,6 +27,7 @@ type LocalCall struct {
 	owner    owner // The actor that runs the endpoint.
 	endpoint *Endpoint
 	caller   *identity.ActorID
+	turn     *mailbox.Turn // nil if the endpoint needs none.
 	deadline time.Time     // The caller's deadline, or zero.
 	mark     atomic.Uint64 // See Side.mark.
 
@@ -60,9 +62,10 @@ func (l *localCalls) remove(c *LocalCall) {
 
 // NewLocalCall begins a call of e, an endpoint of the actor o. It returns nil if the call might be refused, which
 // only the ordinary path can report. Otherwise the caller must have [LocalCall.Run] called. Only the deadline of ctx
-// is used here; Leave watches for its cancel.
-func NewLocalCall(ctx context.Context, h *Host, o owner, e *Endpoint, caller *identity.ActorID) *LocalCall {
-	c := &LocalCall{host: h, owner: o, endpoint: e, caller: caller}
+// is used here; Leave watches for its cancel. t is as for Run.
+func NewLocalCall(ctx context.Context, h *Host, o owner, e *Endpoint, t *mailbox.Turn, caller *identity.ActorID) *LocalCall {
+	c := &LocalCall{host: h, owner: o, endpoint: e, caller: caller, turn: t}
+	t.SetLazy(true) // Only a call that has expanded can be canceled.
 	if deadline, ok := ctx.Deadline(); ok {
 		c.deadline = deadline
 	}
@@ -85,7 +88,7 @@ func NewLocalCall(ctx context.Context, h *Host, o owner, e *Endpoint, caller *id
 }
 
 // Run is like [Side.Run].
-func (c *LocalCall) Run(m stacks.Mark, e *Endpoint, arg []byte) {
+func (c *LocalCall) Run(m stacks.Mark, e *Endpoint, t *mailbox.Turn, arg []byte) {
 	c.mark.Store(uint64(m))
 	// If the call has expanded already, makeSides may have found no mark to copy.
 	if s := c.child.Load(); s != nil {
@@ -93,7 +96,7 @@ func (c *LocalCall) Run(m stacks.Mark, e *Endpoint, arg []byte) {
 	}
 	var result []byte
 	shutdown.Guard(func() (err error) {
-		result, err = e.Func(c, c, arg)
+		result, err = e.run(c, t, c, nil, arg)
 		return err
 	}, func(err error) {
 		// Only sides can report an error.
@@ -111,7 +114,9 @@ func (c *LocalCall) finish(result []byte) bool {
 	if c.child.Load() != nil || h.CheckSize(result) != nil {
 		return false
 	}
-	result = Clone(result) // The endpoint may reuse its slice. The copy is made before locking.
+	if !c.endpoint.ownsResult() {
+		result = Clone(result) // The endpoint may reuse its slice. The copy is made before locking.
+	}
 	h.localCalls.mu.Lock()
 	if c.child.Load() != nil { // The call has expanded meanwhile.
 		h.localCalls.mu.Unlock()
@@ -209,6 +214,7 @@ func (c *LocalCall) makeSides() {
 	}
 	c.child.Store(child)
 	child.mark.CompareAndSwap(0, c.mark.Load()) // Run may have stored the mark since the line above.
+	c.turn.SetLazy(false)
 }
 
 // LeaveForCaller is like [Side.LeaveForCaller].

@@ -15,6 +15,10 @@ import (
 // ctx is done. If it fails, it withdraws a payload that was partly sent in chunks, so that the peer frees the memory.
 // The caller may reuse payload afterwards.
 func (s *Side) Send(ctx context.Context, kind actorcontext.Kind, payload []byte) error {
+	if kind == actorcontext.Started && s.turn != nil {
+		payload = Clone(payload) // Raw bytes may be the actor's own slice, which the next turn may change.
+		s.turn.Release()
+	}
 	if err := s.host.CheckSize(payload); err != nil {
 		return err
 	}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/tandem-actors/tandem/cluster/internal/driver"
+	"github.com/tandem-actors/tandem/cluster/internal/mailbox"
+	"github.com/tandem-actors/tandem/cluster/internal/observe"
 	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
 	actorcontext "github.com/tandem-actors/tandem/context"
 	"github.com/tandem-actors/tandem/fault"
@@ -45,7 +47,7 @@ func (n *Node) accept(l *Link, msg *actorcontext.Message) error {
 	if l.clock.isLate(s.Trail().Born, msg, n.lateAfter) {
 		e = n.withConfirmation(l, s, e)
 	}
-	return n.launch(l, a, s, e, msg.Payload)
+	return n.launch(l, a, s, e, mailbox.FromWire(msg.Turns), msg.Payload)
 }
 
 // prepare finds the endpoint that msg opens and creates the child's side. localPeer is the opener's side if
@@ -66,11 +68,11 @@ func (n *Node) prepare(l *Link, msg *actorcontext.Message, localPeer *driver.Sid
 
 // launch enters the child's side s into the tables and starts the endpoint e with arg. It fails if the node is full or
 // closed, if l does not take s, or if the actor a or its term has ended. It then releases s, and the caller must tell
-// the opener or try again.
-func (n *Node) launch(l *Link, a *Actor, s *driver.Side, e *driver.Endpoint, arg []byte) error {
+// the opener or try again. chain holds the turns that wait for the opener, and may be nil.
+func (n *Node) launch(l *Link, a *Actor, s *driver.Side, e *driver.Endpoint, chain *mailbox.Turn, arg []byte) error {
 	var err error
 	// The slot is taken before the check, so that concurrent openings cannot all get the last one.
-	if tasks := s.AcquireSlot(); tasks > int64(n.Cfg.MaxTasks) && !n.hasReserve(s.Me(), tasks) {
+	if tasks := n.acquireSlot(a, s); tasks > int64(n.Cfg.MaxTasks) && !n.hasReserve(s.Me(), tasks) {
 		err = fmt.Errorf("%w: node %v runs %d tasks", fault.ErrBusy, n.ID, tasks-1)
 	} else {
 		err = n.add(l, s, nil)
@@ -90,7 +92,7 @@ func (n *Node) launch(l *Link, a *Actor, s *driver.Side, e *driver.Endpoint, arg
 		return err
 	}
 	n.Observer.Meter.Running(s.Trail())
-	n.workers.run(job{e, s, arg})
+	n.workers.run(job{e, s, mailbox.New(e.Mailbox, chain, a, &s.Trail().About.Peer, e.Name), arg})
 	return nil
 }
 
@@ -116,6 +118,9 @@ func (n *Node) refuses(l *Link, msg *actorcontext.Message, a *Actor) bool {
 // target returns the actor and the endpoint that msg opens. Openers recognize its errors by their texts, which must not
 // change; see nodeRefusal. If only the endpoint is missing or of the wrong kind, a is nil, too.
 func (n *Node) target(msg *actorcontext.Message) (a *Actor, e *driver.Endpoint, err error) {
+	if msg.Endpoint == observe.WaitEndpoint && msg.Kind == actorcontext.Call {
+		return n.monitor, &n.monitor.endpoints[0], nil
+	}
 	if a = n.Actor(msg.Target); a == nil {
 		return nil, e, actorNotFound(msg.Target)
 	}

@@ -36,12 +36,14 @@ func actorNotFound(actor identity.UUID) error {
 	return fmt.Errorf("%w: %v is not, or not any more, on this node", fault.ErrNotFound, actor)
 }
 
-// nodeRefusal matches the texts with which a node says that an actor or an endpoint is not there. An
-// endpoint that has run may return the same error values in the name of the same actor. Released nodes
-// send nothing else that tells the two apart, so these texts are part of the protocol: never change them.
+// nodeRefusal matches the texts with which a node says that an actor or an endpoint is not there, or that a call
+// would wait for itself. An endpoint that has run may return the same error values in the name of the same actor.
+// Released nodes send nothing else that tells the two apart, so these texts are part of the protocol: never change
+// them.
 var nodeRefusal = regexp.MustCompile(`(?s)^(` +
 	`no such actor: [-0-9a-f]{36} is not, or not any more, on this node|` +
 	`no such endpoint: actor ".*" declares (none|".*"), not ".*"|` +
+	`misuse: deadlock: the call would wait for itself: .*|` +
 	`wrong kind of endpoint: ".*" is (called, not opened|opened, not called))$`)
 
 // refusals are the error values that can say that an actor has run nothing.
@@ -122,7 +124,8 @@ func outcome(ctx context.Context, err error, hasStarted bool) error {
 	if remote, ok := errors.AsType[*fault.RemoteError](err); ok {
 		actor = remote.Source
 	}
-	if errors.As(err, new(unsentError)) || slices.ContainsFunc(refusals, func(why error) bool { return IsRefusal(err, why, actor) }) {
+	isRefusal := func(why error) bool { return IsRefusal(err, why, actor) }
+	if errors.As(err, new(unsentError)) || slices.ContainsFunc(refusals, isRefusal) || isRefusal(fault.ErrMisuse) {
 		return ranError{err}
 	}
 	return err
@@ -134,6 +137,5 @@ func (n *Node) asNode(err error) error {
 	if !errors.Is(err, fault.ErrBusy) {
 		return err
 	}
-	boxed, _ := n.Unmarshal(n.Marshal(err, n.ID), n.ID) // A node reads what it has written.
-	return boxed
+	return n.AsNode(err)
 }

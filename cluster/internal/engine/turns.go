@@ -1,0 +1,113 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster/internal/driver"
+	"github.com/tandem-actors/tandem/cluster/internal/mailbox"
+	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// bindMailboxes makes a panic in a mailbox of a end a. The actor is its own canceller then.
+func (n *Node) bindMailboxes(a *Actor) {
+	for _, e := range a.endpoints {
+		if e.Mailbox != nil {
+			e.Mailbox.Bind(a.ctx, func(p *fault.Panic) {
+				if !a.IsCanceled() {
+					a.failure.Store(p)
+					n.CancelActor(a, driver.NewCancel(a.ID, p))
+				}
+			})
+		}
+	}
+}
+
+// Panic returns the panic in a turn that has ended a, or nil.
+func (a *Actor) Panic() error {
+	if p := a.failure.Load(); p != nil {
+		return p
+	}
+	return nil
+}
+
+// AsFailureOf returns err as other actors would get it from a.
+func (n *Node) AsFailureOf(a *Actor, err error) error {
+	return shutdown.Join(n.Unmarshal(n.Marshal(err, a.ID), a.ID))
+}
+
+// IsCanceled implements [mailbox.Actor].
+func (a *Actor) IsCanceled() bool { return a.isEnding.Load() }
+
+// Refusal implements [mailbox.Actor].
+func (a *Actor) Refusal() error { return actorNotFound(a.ID.UUID) }
+
+// turnsFor returns the chain of ctx for a call to the node id, if that is another node and accepts one. Like baggageFor,
+// it may block, and never makes a call fail.
+func (n *Node) turnsFor(ctx context.Context, id identity.NodeID) string {
+	chain := mailbox.Chain(ctx)
+	if chain == nil || id.UUID == n.ID.UUID {
+		return ""
+	}
+	if isV3, _ := n.SupportsV3(ctx, id); !isV3 {
+		return ""
+	}
+	if text := chain.Wire(); len(text) <= n.Port.MaxFrame()/4 {
+		return text
+	}
+	return ""
+}
+
+// Do runs f in a turn of b; see Mailbox.Do of package cluster. name stands for f in errors. hasRun is false if the turn
+// did not begin.
+func Do(ctx context.Context, b *mailbox.Box, name string, f func(context.Context) error) (hasRun bool, err error) {
+	if err := b.Check(); err != nil {
+		return false, err
+	}
+	me, _ := driver.Self(ctx)
+	turn := mailbox.New(b, mailbox.Chain(ctx), nil, &me, name)
+	turn.Join()
+	err = turn.Run(ctx, func(ctx context.Context) error {
+		// The term may have ended during the wait, or during a freeze that its timer has not noticed yet.
+		if err := TermOf(ctx).Check(); err != nil {
+			return err
+		}
+		hasRun = true
+		return f(ctx)
+	})
+	// An endpoint that has run must not seem to refuse its call when it returns this error.
+	if !hasRun && ctx.Err() == nil && (isRefused(err) || errors.Is(err, fault.ErrMisuse)) {
+		if s, ok := ctx.Value(driver.CurrentKey{}).(*driver.Side); ok {
+			err = s.AsNode(err)
+		}
+	}
+	return hasRun, err
+}
+
+// isRefused reports whether err, of a turn that did not begin, says that the mailbox is busy or the term is over.
+func isRefused(err error) bool {
+	return errors.Is(err, fault.ErrBusy) || errors.Is(err, fault.ErrDraining)
+}
+
+// Every implements Mailbox.Every of package cluster.
+func Every(ctx context.Context, b *mailbox.Box, period time.Duration, f func(context.Context) error) error {
+	if period <= 0 {
+		return fmt.Errorf("%w: a timer needs a positive period, not %v", fault.ErrMisuse, period)
+	}
+	ticker := time.NewTicker(period)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+		if hasRun, err := Do(ctx, b, "Mailbox.Every", f); err != nil && (hasRun || !isRefused(err)) {
+			return err
+		}
+	}
+}

@@ -1,0 +1,221 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster/internal/driver"
+	"github.com/tandem-actors/tandem/cluster/internal/observe"
+	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
+	actorcontext "github.com/tandem-actors/tandem/context"
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/sleep"
+)
+
+// A node waits for an actor of another node by calling [observe.WaitEndpoint] on it. That node gives the call to its
+// monitor instead of the actor, so it is no task of the actor. The result is the encoded reason. A node of an earlier
+// release refuses the call, which at least shows whether the actor is still there.
+
+// A node remembers at most maxEnds ends of actors, each for endMemory.
+const (
+	maxEnds   = 16384
+	endMemory = time.Minute
+)
+
+// An end says why an actor has ended.
+type end struct {
+	actor   identity.UUID
+	cancel  *fault.Canceled
+	cleanup <-chan struct{} // See [Actor.BeginCleanup].
+	at      time.Time
+}
+
+// ends holds the latest ends of a node's actors, and the state of those who wait for one.
+type ends struct {
+	waiting atomic.Int64  // The calls that the monitor runs.
+	closed  chan struct{} // Closed when the node has stopped waiting for its actors.
+
+	mu      sync.Mutex // Guards what follows.
+	byActor map[identity.UUID]*end
+	byAge   []*end // The oldest first.
+}
+
+// add records that c has ended a. The caller has not removed a from the node yet, so a waiter finds one of the two.
+func (e *ends) add(a *Actor, c *fault.Canceled) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.byActor == nil {
+		e.byActor = make(map[identity.UUID]*end)
+	}
+	if len(e.byAge) == maxEnds {
+		e.dropOldest()
+	}
+	latest := &end{a.ID.UUID, c, a.cleanup, time.Now()}
+	e.byActor[latest.actor], e.byAge = latest, append(e.byAge, latest)
+}
+
+// expire forgets the ends that are older than endMemory.
+func (e *ends) expire(now time.Time) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for len(e.byAge) > 0 && now.Sub(e.byAge[0].at) > endMemory {
+		e.dropOldest()
+	}
+	if len(e.byAge) == 0 {
+		e.byActor, e.byAge = nil, nil // A map never shrinks.
+	}
+}
+
+// dropOldest forgets one end. e.mu is held.
+func (e *ends) dropOldest() {
+	delete(e.byActor, e.byAge[0].actor)
+	e.byAge[0], e.byAge = nil, e.byAge[1:]
+}
+
+func (e *ends) find(actor identity.UUID) *end {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.byActor[actor]
+}
+
+// BeginCleanup says that a has work beside its tasks, such as a nursery, which ends in bounded time after a cancel.
+// [Node.Wait] waits until done is called. The caller has not yet called [Node.Enter].
+func (a *Actor) BeginCleanup() (done func()) {
+	a.cleanup = make(chan struct{})
+	return func() { close(a.cleanup) }
+}
+
+// openMonitor creates the monitor.
+func (n *Node) openMonitor() {
+	n.ends.closed = make(chan struct{})
+	n.monitor = n.NewActor(n.ID.Name, "")
+	n.monitor.isService = true
+	n.monitor.grace.Init(n.Terms(), nil)
+	n.monitor.endpoints = []driver.Endpoint{{Name: observe.WaitEndpoint, Func: n.serveWait, WasBrief: new(atomic.Bool)}}
+}
+
+// closeMonitor answers all who still wait, and returns when the answers are in the port. All actors are canceled.
+func (n *Node) closeMonitor() {
+	close(n.ends.closed)
+	n.stopTasks(n.monitor)
+	n.monitor.AwaitIdle()
+}
+
+// acquireSlot is [driver.Side.AcquireSlot] for a task of a. The calls of the monitor take no slot away from work; they
+// have a limit of their own.
+func (n *Node) acquireSlot(a *Actor, s *driver.Side) (tasks int64) {
+	if a == n.monitor {
+		return 0
+	}
+	return s.AcquireSlot()
+}
+
+// serveWait is the endpoint of the monitor. arg is the UUID of an actor.
+func (n *Node) serveWait(ctx context.Context, _ driver.Peer, arg []byte) ([]byte, error) {
+	defer n.ends.waiting.Add(-1)
+	if n.ends.waiting.Add(1) > int64(n.Cfg.MaxTasks) {
+		return nil, fmt.Errorf("%w: %d others wait for actors of node %v", fault.ErrBusy, n.Cfg.MaxTasks, n.ID)
+	}
+	if len(arg) != len(identity.UUID{}) {
+		return nil, fmt.Errorf("%w: %q is only for Portal.Wait", fault.ErrMisuse, observe.WaitEndpoint)
+	}
+	why := n.waitHere(ctx, identity.UUID(arg))
+	if c, ok := why.(*fault.Canceled); ok { //nolint:errorlint // waitHere does not wrap it.
+		return n.Marshal(c, c.Source), nil
+	}
+	return n.Marshal(why, n.ID), nil
+}
+
+// waitHere is Wait for an actor of this node.
+func (n *Node) waitHere(ctx context.Context, actor identity.UUID) error {
+	var known *end
+	if a := n.Actor(actor); a != nil {
+		if err := n.ends.await(ctx, a.Canceled()); err != nil {
+			return err
+		}
+		if err := n.ends.await(ctx, a.ended); err != nil { // Tasks that ignore the cancel are abandoned in time.
+			return err
+		}
+		if c, ok := a.CanceledBy(); ok {
+			known = &end{cancel: c, cleanup: a.cleanup}
+		}
+	} else {
+		known = n.ends.find(actor)
+	}
+	if known == nil {
+		return fmt.Errorf("%w: node %v does not remember the actor %v, or why it has ended", fault.ErrNotFound, n.ID, actor)
+	}
+	if known.cleanup != nil {
+		if err := n.ends.await(ctx, known.cleanup); err != nil {
+			return err
+		}
+	}
+	own := *known.cancel // Each waiter gets its own.
+	return &own
+}
+
+// await waits until done is closed or the node has closed. If ctx is done before, it returns its cause.
+func (e *ends) await(ctx context.Context, done <-chan struct{}) error {
+	select {
+	case <-done:
+	case <-e.closed:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	return nil
+}
+
+// Wait returns why the actor id has ended; see Portal.Wait of package cluster.
+func (n *Node) Wait(ctx context.Context, id identity.ActorID) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	if id.Node.UUID == n.ID.UUID {
+		return n.waitHere(ctx, id.UUID)
+	}
+	for {
+		box, err := n.callMonitor(ctx, id)
+		switch {
+		case err == nil:
+			return shutdown.Join(n.Unmarshal(box, id))
+		case IsRefusal(err, fault.ErrNotFound, id):
+			return fmt.Errorf("%w: %v has ended; its node is of an earlier release, which does not say why", fault.ErrNotFound, id)
+		// The node is of an earlier release and still has the actor, or it is about to leave.
+		case IsRefusal(err, fault.ErrNoEndpoint, id), IsRefusal(err, fault.ErrDraining, id), isRemoteClose(err):
+			if sleep.For(ctx, n.Cfg.Heartbeat) != nil {
+				return context.Cause(ctx)
+			}
+		default:
+			return err
+		}
+	}
+}
+
+// isRemoteClose reports whether err says that another node closes.
+func isRemoteClose(err error) bool {
+	remote, ok := err.(*fault.RemoteError) //nolint:errorlint // The cause of a ctx may wrap one.
+	return ok && errors.Is(remote, fault.ErrClosed)
+}
+
+// callMonitor calls the monitor of id's node. Unlike Call, it returns as soon as ctx is done, because the monitor does
+// no work whose end would matter.
+func (n *Node) callMonitor(ctx context.Context, id identity.ActorID) ([]byte, error) {
+	s, err := n.dial(ctx, actorcontext.Call, &Call{Actor: id, Endpoint: observe.WaitEndpoint, Arg: id.UUID[:]})
+	if err != nil {
+		return nil, err
+	}
+	if !s.AwaitEnd(ctx) {
+		s.Cancel(ctx, context.Cause(ctx))
+		s.Lose(context.Cause(ctx))
+	}
+	box, err := s.Leave(ctx, ctx, nil)
+	if err != nil && ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	return box, err
+}

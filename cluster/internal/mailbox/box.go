@@ -1,0 +1,190 @@
+// Package mailbox lets the work of an actor run one at a time, in the order of arrival.
+//
+// A [Box] is a queue of turns, of which the first runs. The goroutine that receives a call makes a [Turn] and calls
+// [Turn.Join], which never blocks. That fixes the order, although each call then waits in [Turn.Run] on a goroutine of
+// its own.
+//
+// A turn is also the ctx of its work, so calls that are made in that ctx know which turns wait for them. This chain
+// travels with each call; see chain.go. A call that finds the holder of a box in its chain would wait for itself.
+package mailbox
+
+import (
+	"cmp"
+	"container/list"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/fault"
+)
+
+// The limits of a Box that has none of its own.
+const (
+	defaultSize    = 10_000
+	defaultTimeout = 10 * time.Second
+)
+
+// A Box gives out turns. Its zero value is ready.
+type Box struct {
+	mu      sync.Mutex // Guards what follows. Nothing waits, and no other lock is taken, while holding it.
+	size    int
+	timeout time.Duration
+	holder  *Turn       // nil only if the queue is empty.
+	queue   list.List   // The *Turn of all that wait, the oldest first.
+	timer   *time.Timer // Refuses the oldest turns when they are overdue. It is nil if the queue is empty.
+	broken  error       // Why no turn begins since a panic, or nil.
+	users   []user
+}
+
+// A user is an actor whose endpoints take turns in a box.
+type user struct {
+	life context.Context // Done when the actor is canceled.
+	fail func(*fault.Panic)
+}
+
+// A waiter is the state of a turn that did not begin at once. The mutex of its box guards it.
+type waiter struct {
+	place    *list.Element // nil once the turn has left the queue.
+	deadline time.Time
+	refusal  error         // Why the turn will not begin.
+	wake     chan struct{} // Has room for one token.
+}
+
+// SetLimits sets how many turns may wait, and for how long. Zero stands for the default.
+func (b *Box) SetLimits(size int, timeout time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.size, b.timeout = size, timeout
+}
+
+// Check returns an error if a limit is negative. b may be nil.
+func (b *Box) Check() error {
+	if b == nil {
+		return nil
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.size < 0 || b.timeout < 0 {
+		return fmt.Errorf("%w: mailbox of Size %d and Timeout %v: neither may be negative", fault.ErrMisuse, b.size, b.timeout)
+	}
+	return nil
+}
+
+// Bind makes a panic in a turn call fail, until life is done. A broken box gives out turns again, because a restarted
+// actor may have the endpoints of its predecessor. A repeated call with the same life does nothing.
+func (b *Box) Bind(life context.Context, fail func(*fault.Panic)) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.broken = nil
+	b.users = slices.DeleteFunc(b.users, func(u user) bool { return u.life == life || u.life.Err() != nil })
+	b.users = append(b.users, user{life, fail})
+}
+
+// join gives t the turn, puts it into the queue, or refuses it.
+func (b *Box) join(t *Turn) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.holder == nil && b.broken == nil {
+		b.holder = t
+		return
+	}
+	t.waiter = &waiter{refusal: b.refusal(t)}
+	if t.waiter.refusal != nil {
+		return
+	}
+	timeout := cmp.Or(b.timeout, defaultTimeout)
+	*t.waiter = waiter{place: b.queue.PushBack(t), deadline: time.Now().Add(timeout), wake: make(chan struct{}, 1)}
+	if b.timer == nil {
+		b.timer = time.AfterFunc(timeout, b.expire)
+	}
+}
+
+// refusal returns why t may not wait, or nil. b.mu is held.
+func (b *Box) refusal(t *Turn) error {
+	if b.broken != nil {
+		return b.broken
+	}
+	if cycle := t.cycle(b.holder); cycle != "" { // Callers recognize this refusal by its text.
+		return fmt.Errorf("%w: deadlock: the call would wait for itself: %s", fault.ErrMisuse, cycle)
+	}
+	if size := cmp.Or(b.size, defaultSize); b.queue.Len() >= size {
+		return fmt.Errorf("%w: the mailbox is full, %d wait: %s", fault.ErrBusy, size, b.holder.asHolder())
+	}
+	return nil
+}
+
+// expire refuses the turns that have waited for too long.
+func (b *Box) expire() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for b.queue.Len() > 0 {
+		t := b.oldest()
+		if left := time.Until(t.waiter.deadline); left > 0 {
+			b.timer.Reset(left)
+			return
+		}
+		b.dequeue(t, fmt.Errorf("%w: no turn within %v: %s", fault.ErrBusy, cmp.Or(b.timeout, defaultTimeout), b.holder.asHolder()))
+	}
+}
+
+// oldest returns the first turn of the queue, which must not be empty. b.mu is held.
+func (b *Box) oldest() *Turn { return b.queue.Front().Value.(*Turn) }
+
+// dequeue takes t out of the queue and wakes it. refusal is nil if t begins. b.mu is held.
+func (b *Box) dequeue(t *Turn, refusal error) {
+	w := t.waiter
+	b.queue.Remove(w.place)
+	w.place, w.refusal = nil, refusal
+	w.signal()
+	if b.queue.Len() == 0 {
+		b.timer.Stop()
+		b.timer = nil
+	}
+}
+
+func (w *waiter) signal() {
+	select {
+	case w.wake <- struct{}{}:
+	default: // The token is there already.
+	}
+}
+
+// leave passes the turn on if t has it, and takes t out of the queue if it waits.
+func (b *Box) leave(t *Turn) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch {
+	case b.holder == t:
+		if b.holder = nil; b.queue.Len() > 0 {
+			b.holder = b.oldest()
+			b.dequeue(b.holder, nil)
+		}
+	case t.waiter != nil && t.waiter.place != nil:
+		b.dequeue(t, nil)
+	}
+}
+
+// A brokenError refuses a turn after the panic of another. It does not wrap that panic, which is not the turn's own.
+type brokenError struct{ value string }
+
+func (e brokenError) Error() string { return "the mailbox is closed after a panic: " + e.value }
+
+// Unwrap returns [fault.ErrClosed].
+func (brokenError) Unwrap() error { return fault.ErrClosed }
+
+// fail refuses all turns that wait or come later, and ends the actors of b.
+func (b *Box) fail(p *fault.Panic) {
+	b.mu.Lock()
+	b.broken = brokenError{p.Value}
+	for b.queue.Len() > 0 {
+		b.dequeue(b.oldest(), b.broken)
+	}
+	users := b.users
+	b.users = nil
+	b.mu.Unlock()
+	for _, u := range users {
+		u.fail(p)
+	}
+}
