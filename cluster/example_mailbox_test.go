@@ -236,7 +236,8 @@ func ExamplePortal_Wait() {
 	if err := lamp.Cancel(ctx, errors.New("bedtime")); err != nil {
 		log.Fatal(err)
 	}
-	if c, ok := errors.AsType[*cluster.Canceled](lamp.Wait(ctx)); ok {
+	var c *cluster.Canceled
+	if errors.As(lamp.Wait(ctx), &c) {
 		fmt.Println(c.Canceller, c.Reason())
 	}
 	// Output: home bedtime
