@@ -76,11 +76,10 @@ func first(list []Lease, limit int) []Lease {
 	return list[:min(len(list), cmp.Or(limit, len(list)))]
 }
 
-// compareLeases puts the few names of singletons before the many of entities, which have a slash, and held names
-// before free ones.
+// compareLeases puts the few names of singletons before the many of entities, and held names before free ones.
 func compareLeases(a, b Lease) int {
 	rank := func(l Lease) (rank int) {
-		if strings.Contains(l.Name, "/") {
+		if strings.HasPrefix(l.Name, "entity:") {
 			rank += 2
 		}
 		if l.Fence == 0 {

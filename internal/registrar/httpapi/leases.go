@@ -12,7 +12,7 @@ import (
 type Leases struct {
 	Head
 	Total  int           `json:"total" doc:"How many names there are, also beyond the limit."`
-	Leases []lease.Lease `json:"leases" doc:"Names without a slash come first, and among these the ones that are held."`
+	Leases []lease.Lease `json:"leases" doc:"Singletons come before entities, and held names before free ones."`
 }
 
 // A LeaseQuery selects leases. Its zero value selects all.
