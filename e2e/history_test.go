@@ -66,6 +66,9 @@ type history struct {
 	machines []*historyMachine
 	began    time.Time
 
+	// startNode, if not nil, starts a node that has no HTTP API, in place of "node run".
+	startNode func(m *historyMachine, name, join string) *program
+
 	mu     sync.Mutex // guards all below
 	jobs   []*historyJob
 	faults []string // in words, with their times
@@ -110,8 +113,16 @@ func newHistory(t *testing.T) *history {
 			t.Skipf("the history needs %s: %v", tool, err)
 		}
 	}
+	h := newHosts(t, "r1", "r2", "r3", "g1", "g2", "g3", "w1", "w2", "w3")
+	h.bootAll()
+	return h
+}
+
+// newHosts makes the machines of a history and their files, and starts nothing.
+func newHosts(t *testing.T, names ...string) *history {
+	t.Helper()
 	dir := t.TempDir() // Before the lab, so that it outlasts the lab's processes.
-	l := newLab(t, "clients", "r1", "r2", "r3", "g1", "g2", "g3", "w1", "w2", "w3")
+	l := newLab(t, append([]string{"clients"}, names...)...)
 	h := &history{T: t, dir: dir, mark: "job-" + l.id + "-"}
 	h.client = &http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true,
@@ -132,13 +143,18 @@ func newHistory(t *testing.T) *history {
 	for _, host := range l.hosts[1:] {
 		h.machines = append(h.machines, &historyMachine{host: host})
 	}
+	return h
+}
+
+// bootAll starts the registrars, and then the nodes.
+func (h *history) bootAll() {
+	h.Helper()
 	for _, roles := range []string{"r", "g,w"} {
 		for _, m := range h.withRoles(roles) {
 			h.boot(m)
 		}
 		h.awaitReady(roles)
 	}
-	return h
 }
 
 func (h *history) path(name string) string { return filepath.Join(h.dir, name) }
@@ -159,9 +175,13 @@ func (h *history) boot(m *historyMachine) {
 	args := []string{"--keys", h.path("keys"), "--http", m.ip + ":8400", "--ring", m.ip + ":7947"}
 	if m.name[0] == 'r' {
 		m.process = m.start("registrar", slices.Concat([]string{
-			"serve", "--name", m.name, "--nats-listen", m.ip + ":4222", "--nats-cluster-port", "6222",
+			"serve", "--name", m.name, "--nats-listen", m.ip + ":4222", "--nats-cluster-port", "6222", "--voters", "3",
 			"--gossip", m.ip + ":7946", "--join", strings.Join(gossip, ","), "--state-dir", h.path("state-" + m.name),
 		}, args)...)
+		return
+	}
+	if h.startNode != nil {
+		m.process = h.startNode(m, fmt.Sprint(m.name, "-", starts), strings.Join(brokers, ","))
 		return
 	}
 	if !*historyDirect {
@@ -176,6 +196,9 @@ func (h *history) boot(m *historyMachine) {
 }
 
 func (h *history) isReady(m *historyMachine) bool {
+	if h.startNode != nil && m.name[0] != 'r' {
+		return slices.Contains(m.process.printed(), "ready")
+	}
 	return h.ask(time.Second, m, http.MethodGet, "/readyz", "").status == http.StatusOK
 }
 

@@ -3,7 +3,7 @@
 //
 // With --find, it runs no actor, but repeatedly looks up a name and calls the actors that it finds. With --flood, it
 // runs no actor, and saturates the link to the sleeper. With --through, its actor starts a chain of tasks through
-// other actors.
+// other actors. With --counter, it competes for a singleton and calls it.
 package main
 
 import (
@@ -49,8 +49,21 @@ func main() {
 	through := flag.String("through", "", "actors with commas between them, each of which works for the one before")
 	flood := flag.Duration("flood", 0, "how long to call the sleeper with more than its link can carry, instead")
 	calls := flag.Int("calls", 0, "how often to find and call the sleeper, instead")
+	var c counter
+	var cfg cluster.Config
+	flag.StringVar(&c.store, "counter", "", "socket of a store, to run a counter as a singleton instead")
+	flag.DurationVar(&c.timeout, "timeout", time.Minute, "with --counter, how long a call or a drain may take")
+	flag.DurationVar(&cfg.Lease, "lease", 0, "with --counter, the length of the lease")
+	flag.StringVar(&cfg.Keys, "keys", "", "with --counter, the directory of the cluster's keys")
+	flag.StringVar(&cfg.Direct, "direct", "", "with --counter, the address for direct connections")
 	flag.Parse()
-	if err := run(*join, *name, *actor, *find, *through, *drain, *flood, *calls); err != nil {
+	var err error
+	if cfg.Name, cfg.Join = *name, *join; c.store != "" {
+		err = c.run(cfg)
+	} else {
+		err = run(*join, *name, *actor, *find, *through, *drain, *flood, *calls)
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "peer:", err)
 		os.Exit(1)
 	}

@@ -1,0 +1,51 @@
+//go:build linux
+
+package e2e_test
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"syscall"
+	"testing"
+	"time"
+)
+
+var counterHistory = flag.Bool("history.counter", false, "run TestCounterHistory, which takes a minute for each seed")
+
+// Three nodes run a counter as a singleton and call it, while they and three registrars fail as in TestHistory. All that
+// the callers have seen must be linearizable.
+func TestCounterHistory(t *testing.T) {
+	if !*counterHistory {
+		t.Skip("it runs with -history.counter")
+	}
+	t.Parallel()
+	for i := range *historySeeds {
+		seed := *historySeed + i
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			store := newFencedStore(t)
+			h := newHosts(t, "r1", "r2", "r3", "w1", "w2", "w3")
+			var nodes []*program
+			h.startNode = func(m *historyMachine, name, join string) *program {
+				direct := map[bool]string{true: m.ip + ":0", false: "off"}[*historyDirect]
+				// The lease is short, so that most faults move the name.
+				p := m.start("peer", "--name", name, "--join", join, "--keys", h.path("keys"), "--direct", direct, "--counter", store.path, "--lease", "2s", "--timeout", "2s")
+				nodes = append(nodes, p)
+				return p
+			}
+			h.bootAll()
+			store.awaitAdditions(t)
+			h.began = time.Now()
+			h.injectFaults(rand.New(rand.NewPCG(seed, 0)))
+			store.awaitAdditions(t)
+			for _, m := range h.withRoles("w") {
+				m.process.stop(syscall.SIGKILL)
+			}
+			for _, p := range nodes {
+				<-p.eof
+			}
+			t.Logf("faults: %q", h.faults)
+			store.verify(t, nodes)
+		})
+	}
+}
