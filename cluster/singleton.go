@@ -10,7 +10,7 @@ import (
 // majority of the registrars has granted name to this node, and then calls body. That begins a term; see [Fence].
 //
 // Actors that body starts on this node with its ctx belong to the term. They end with it, and refuse calls that would
-// begin after it. Others call such an actor by its name. body itself acts under name; see [Self].
+// begin after it. Others call such an actor through [Node.Named]. body itself acts under name; see [Self].
 //
 // If the node loses its lease, drains or closes, the ctx of body ends with a [*Canceled] that names the node and says
 // why. body must then return within CancelGrace, and its error is only logged. After a lost lease, Singleton competes

@@ -307,3 +307,44 @@ func TestSingleton_aWaitSaysWhatStoodInItsWay(t *testing.T) {
 		}
 	})
 }
+
+func TestSingleton_queuedCallsFinishAndLaterOnesFollowTheName(t *testing.T) {
+	inContest(t, cluster.Config{}, func(c *contest) {
+		body := func(ctx context.Context, n *cluster.Node) error {
+			var box cluster.Mailbox
+			p, err := n.Spawn(ctx, "one", box.Serve(Echo.Serve(func(context.Context, string) (string, error) {
+				pass(100 * time.Millisecond)
+				return n.ID().Name, nil
+			}))...)
+			if err != nil {
+				return err
+			}
+			return p.Wait(ctx)
+		}
+		a, _ := c.compete("a", body)
+		c.next(a)
+		b, result := c.compete("b", body)
+		var wg sync.WaitGroup
+		for _, n := range []*cluster.Node{a, a, b, b} {
+			wg.Go(func() {
+				for holder, err := "", error(nil); holder != "b"; {
+					if holder, err = Echo.Call(c.Context(), n.Named("one"), ""); err != nil {
+						c.Errorf("a call from %v: %v", n.ID(), err)
+						return
+					}
+				}
+			})
+		}
+		pass(time.Second)
+		if err := a.Drain(c.Context()); err != nil {
+			c.Error(err)
+		}
+		wg.Wait()
+		if err := a.Named("one").Cancel(c.Context(), errors.New("enough")); err != nil {
+			c.Error(err)
+		}
+		if e, ok := errors.AsType[*cluster.Canceled](<-result); !ok || e.Reason() != "enough" {
+			c.Errorf("after a cancel of its actor, Singleton() = %v", e)
+		}
+	})
+}
