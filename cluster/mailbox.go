@@ -52,7 +52,8 @@ func (m *Mailbox) Do(ctx context.Context, f func(ctx context.Context) error) err
 }
 
 // Every calls f in a turn after each period, until f fails or ctx is done. It returns the error of f, or the cause of
-// ctx. Ticks do not pile up behind a busy actor, and one that gets no turn is skipped. Run Every in the actor's nursery.
+// ctx. Ticks do not pile up behind a busy actor, and one that gets no turn is skipped. Run Every in the actor's
+// nursery.
 func (m *Mailbox) Every(ctx context.Context, period time.Duration, f func(ctx context.Context) error) error {
 	return engine.Every(ctx, m.open(), period, f)
 }
