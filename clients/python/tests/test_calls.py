@@ -19,6 +19,13 @@ def test_values_arrive_unchanged(client):
         assert client.call("test/echo", value) == value
 
 
+def test_any_key_addresses_an_entity(client):
+    assert tandem.entity("a:b", "c/d %é") == "entity:a%3Ab:c%2Fd%20%25%C3%A9"
+    for key in "", "..", "a/b ", b"\xff", "x" * 1000:
+        with pytest.raises(tandem.NotFound, match='entities of kind "room"'):
+            client.call((tandem.entity("room", key), "say"), "hi")
+
+
 def test_bytes_come_from_anywhere(client):
     data = bytes(range(256)) * 1000
     Path("file").write_bytes(data)

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from ._blocking import Client, Job, Results
     from ._client import AsyncClient
-    from ._data import Completed, Output, Run
+    from ._data import Completed, Output, Run, entity
     from ._errors import (
         BadRequest,
         Canceled,
@@ -57,6 +57,7 @@ __all__ = [
     "Completed",
     "Output",
     "Run",
+    "entity",
     "Error",
     "BadRequest",
     "Canceled",

@@ -1,4 +1,4 @@
-"""The values that the client returns."""
+"""The values that the client returns, and the names of entities."""
 
 from __future__ import annotations
 
@@ -7,6 +7,12 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
+from urllib.parse import quote
+
+
+def entity(kind: str, key: str | bytes) -> str:
+    """Returns the name under which the one actor of that kind and key is called. The first call starts the actor."""
+    return f"entity:{quote(kind, safe='')}:{quote(key, safe='')}"
 
 
 class Output(NamedTuple):
