@@ -55,7 +55,7 @@ func (e *ends) add(a *Actor, c *fault.Canceled) {
 	if len(e.byAge) == maxEnds {
 		e.dropOldest()
 	}
-	latest := &end{a.ID.UUID, c, a.cleanup, time.Now()}
+	latest := &end{a.ID.UUID, c, a.cleanedUp(), time.Now()}
 	e.byActor[latest.actor], e.byAge = latest, append(e.byAge, latest)
 }
 
@@ -84,10 +84,18 @@ func (e *ends) find(actor identity.UUID) *end {
 }
 
 // BeginCleanup says that a has work beside its tasks, such as a nursery, which ends in bounded time after a cancel.
-// [Node.Wait] waits until done is called. The caller has not yet called [Node.Enter].
-func (a *Actor) BeginCleanup() (done func()) {
-	a.cleanup = make(chan struct{})
-	return func() { close(a.cleanup) }
+// [Node.Wait] waits until [Actor.EndCleanup] is called. The caller has not yet called [Node.Enter].
+func (a *Actor) BeginCleanup() { a.cleansUp = true }
+
+// EndCleanup says that the work of [Actor.BeginCleanup] has ended.
+func (a *Actor) EndCleanup() { close(a.cleanup.get()) }
+
+// cleanedUp returns the channel that EndCleanup closes, or nil if a has no such work.
+func (a *Actor) cleanedUp() <-chan struct{} {
+	if !a.cleansUp {
+		return nil
+	}
+	return a.cleanup.get()
 }
 
 // openMonitor creates the monitor.
@@ -138,11 +146,11 @@ func (n *Node) waitHere(ctx context.Context, actor identity.UUID) error {
 		if err := n.ends.await(ctx, a.Canceled()); err != nil {
 			return err
 		}
-		if err := n.ends.await(ctx, a.ended); err != nil { // Tasks that ignore the cancel are abandoned in time.
+		if err := n.ends.await(ctx, a.ended.get()); err != nil { // Tasks that ignore the cancel are abandoned in time.
 			return err
 		}
 		if c, ok := a.CanceledBy(); ok {
-			known = &end{cancel: c, cleanup: a.cleanup}
+			known = &end{cancel: c, cleanup: a.cleanedUp()}
 		}
 	} else {
 		known = n.ends.find(actor)

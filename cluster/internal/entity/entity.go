@@ -32,7 +32,6 @@ type entity struct {
 	key   string
 	idle  time.Duration
 	actor *engine.Actor
-	done  func()                // Tells those who wait for the actor that it has cleaned up.
 	start atomic.Pointer[start] // nil once the actor is up.
 	used  atomic.Int64          // When it was last used, as the time since born.
 

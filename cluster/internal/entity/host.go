@@ -158,7 +158,7 @@ func (h *Host) add(r *Route) (*entity, error) {
 	}
 	e := &entity{host: h, key: r.Key, idle: cmp.Or(h.kinds[r.Kind].Idle, defaultIdle), actor: h.node.NewActor(r.Name, r.Kind)}
 	s := &start{done: make(chan struct{}), canceled: make(chan struct{})}
-	e.done = e.actor.BeginCleanup()
+	e.actor.BeginCleanup()
 	e.start.Store(s)
 	h.entities[r.Name] = e
 	h.alive.Add(1)
@@ -176,7 +176,7 @@ func (h *Host) remove(e *entity) {
 	h.mu.Lock()
 	delete(h.entities, e.actor.ID.Name)
 	h.mu.Unlock()
-	e.done()
+	e.actor.EndCleanup()
 	h.alive.Done()
 }
 
