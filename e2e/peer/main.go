@@ -3,7 +3,8 @@
 //
 // With --find, it runs no actor, but repeatedly looks up a name and calls the actors that it finds. With --flood, it
 // runs no actor, and saturates the link to the sleeper. With --through, its actor starts a chain of tasks through
-// other actors. With --counter, it competes for a singleton and calls it.
+// other actors. With --counter, it competes for a singleton and calls it. With --host or --rooms, it runs
+// or uses entities.
 package main
 
 import (
@@ -50,17 +51,23 @@ func main() {
 	flood := flag.Duration("flood", 0, "how long to call the sleeper with more than its link can carry, instead")
 	calls := flag.Int("calls", 0, "how often to find and call the sleeper, instead")
 	var c counter
+	var r rooms
 	var cfg cluster.Config
+	flag.BoolVar(&r.isHost, "host", false, "run entities of the kind room instead")
+	flag.IntVar(&r.count, "rooms", 0, "how many rooms to enter on SIGHUP, instead")
 	flag.StringVar(&c.store, "counter", "", "socket of a store, to run a counter as a singleton instead")
 	flag.DurationVar(&c.timeout, "timeout", time.Minute, "with --counter, how long a call or a drain may take")
 	flag.DurationVar(&cfg.Lease, "lease", 0, "with --counter, the length of the lease")
-	flag.StringVar(&cfg.Keys, "keys", "", "with --counter, the directory of the cluster's keys")
-	flag.StringVar(&cfg.Direct, "direct", "", "with --counter, the address for direct connections")
+	flag.StringVar(&cfg.Keys, "keys", "", "with --counter, --host or --rooms, the directory of the cluster's keys")
+	flag.StringVar(&cfg.Direct, "direct", "", "with --counter, --host or --rooms, the address for direct connections")
 	flag.Parse()
 	var err error
-	if cfg.Name, cfg.Join = *name, *join; c.store != "" {
+	switch cfg.Name, cfg.Join = *name, *join; {
+	case c.store != "":
 		err = c.run(cfg)
-	} else {
+	case r.isHost || r.count > 0:
+		err = r.run(cfg)
+	default:
 		err = run(*join, *name, *actor, *find, *through, *drain, *flood, *calls)
 	}
 	if err != nil {

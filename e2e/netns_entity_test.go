@@ -1,0 +1,187 @@
+//go:build linux
+
+package e2e_test
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/keys"
+	"github.com/tandem-actors/tandem/internal/testkit"
+)
+
+var idleEntities = flag.Int("entities", 0, "run TestFigures_idleEntities with that many keys")
+
+// startRooms starts a peer that has or uses the kind "room".
+func (h *history) startRooms(m *historyMachine, name, join string, args ...string) *program {
+	return m.start("peer", append([]string{"--name", name, "--join", join, "--keys", h.path("keys"), "--direct", m.ip + ":0"}, args...)...)
+}
+
+// awaitEntered waits, however long it takes, until p has entered its rooms, and returns the sum of the results.
+func awaitEntered(t *testing.T, p *program) int {
+	t.Helper()
+	for !slices.ContainsFunc(p.printed(), func(line string) bool { return strings.HasPrefix(line, "entered ") }) {
+		select {
+		case <-p.done:
+			t.Fatal("the node has ended")
+		case <-time.After(100 * time.Millisecond):
+		}
+	}
+	result := p.prints(1, `^entered (\d+) (.*)`)
+	if result[2] != "<nil>" {
+		t.Errorf("a call has failed: %s", result[2])
+	}
+	return number(t, result[1])
+}
+
+// The test mostly waits, because registrars grant no new name for 13 seconds after their start.
+func TestNetns_entities(t *testing.T) {
+	t.Parallel()
+	const count = 1000
+	h := newHosts(t, "r1", "r2", "r3", "w1", "w2", "w3")
+	var brokers string
+	h.startNode = func(m *historyMachine, name, join string) *program {
+		brokers = join
+		return h.startRooms(m, name, join, "--rooms", fmt.Sprint(count), "--host")
+	}
+	guest, err := keys.AddToken(h.path("keys"), "guest", keys.Call)
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.bootAll()
+	workers, front := h.withRoles("w"), h.withRoles("r")[0]
+	front.start("node", "run", "--name", "gateway", "--join", brokers, "--keys", h.path("keys"), "--http", front.ip+":8401")
+	ask := func(token, method, name, rest string) (int, string) {
+		req, err := http.NewRequestWithContext(soon(t), method, "http://"+front.ip+":8401/v1/actors/"+url.PathEscape(name)+rest, strings.NewReader("{}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		req.Header.Set("Authorization", "Bearer "+token)
+		resp, err := h.client.Do(req)
+		if err != nil {
+			return 0, err.Error()
+		}
+		defer resp.Body.Close()
+		body, _ := io.ReadAll(resp.Body) // The caller checks it.
+		return resp.StatusCode, strings.TrimSpace(string(body))
+	}
+	starts := count
+
+	testkit.Eventually(t, "an entity through the gateway", func() bool {
+		status, _ := ask(h.token, http.MethodPost, "entity:room:first", "/enter")
+		return status == http.StatusOK
+	})
+	starts++
+
+	// All three nodes use the same keys in the same order. Each room then returns 1, 2 and 3.
+	sum := 0
+	for _, m := range workers {
+		m.process.signal(syscall.SIGHUP)
+	}
+	for _, m := range workers {
+		sum += awaitEntered(t, m.process)
+	}
+	if sum != 6*count {
+		t.Errorf("the results add up to %d, want %d", sum, 6*count)
+	}
+
+	for _, key := range []string{"", "a/b: 100% é ", strings.Repeat("long ", 100)} {
+		name := "entity:room:" + url.PathEscape(key)
+		quoted, _ := json.Marshal(key) // Every string has a form in JSON.
+		for _, step := range []struct {
+			token, method, rest string
+			status              int
+			want                string
+		}{
+			{"unknown", http.MethodPost, "/enter", http.StatusUnauthorized, ""},
+			{guest, http.MethodPost, "/enter", http.StatusNotFound, "Kind.Allow"},
+			{h.token, http.MethodPost, "/enter", http.StatusOK, "1"},
+			{h.token, http.MethodPost, "/tell", http.StatusOK, string(quoted)},
+			{h.token, http.MethodPost, "/enter", http.StatusOK, "2"},
+			{h.token, http.MethodDelete, "", http.StatusOK, "client"},
+			{h.token, http.MethodPost, "/enter", http.StatusOK, "1"},
+		} {
+			if status, body := ask(step.token, step.method, name, step.rest); status != step.status || !strings.Contains(body, step.want) {
+				t.Errorf("%s %.30s%s: got %d %s, want %d with %q", step.method, name, step.rest, status, body, step.status, step.want)
+			}
+		}
+		starts += 2
+	}
+	if status, body := ask(h.token, http.MethodPost, "entity:rom:a", "/enter"); status != http.StatusNotFound || !strings.Contains(body, "Config.Kinds") {
+		t.Errorf("an unknown kind: got %d %s", status, body)
+	}
+	exec := front.start("node", "exec", "--join", brokers, "--keys", h.path("keys"), "entity:room:first/enter", "--json", "{}")
+	exec.prints(1, `^[2-9]$`)
+
+	for _, m := range workers {
+		if code := m.process.stop(syscall.SIGTERM); code != 0 {
+			t.Errorf("%s: exit code %d", m.name, code)
+		}
+		starts -= number(t, m.process.prints(1, `^starts (\d+)$`)[1])
+	}
+	if starts != 0 {
+		t.Errorf("the rooms had %d starts too many", -starts)
+	}
+}
+
+// One node holds 100 idle entities, and then very many. The traffic is all that its network interface carries.
+func TestFigures_idleEntities(t *testing.T) {
+	if *idleEntities == 0 {
+		t.Skip("it runs with -entities")
+	}
+	h := newHosts(t, "r1", "r2", "r3", "w1", "c1")
+	var brokers string
+	h.startNode = func(m *historyMachine, name, join string) *program {
+		brokers = join
+		return h.startRooms(m, name, join, "--host")
+	}
+	h.bootAll()
+	host := h.withRoles("w")[0].process
+	read := func(file, pattern string) (sum int) {
+		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", host.cmd.Process.Pid, file))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, field := range regexp.MustCompile(pattern).FindStringSubmatch(string(text))[1:] {
+			sum += number(t, field)
+		}
+		return sum
+	}
+	const window = 20 * time.Second
+	var traffic []int
+	for _, count := range []int{100, *idleEntities} {
+		caller := h.startRooms(h.withRoles("c")[0], "caller", brokers, "--rooms", fmt.Sprint(count))
+		caller.prints(1, "^ready$")
+		caller.signal(syscall.SIGHUP)
+		awaitEntered(t, caller)
+		caller.stop(syscall.SIGTERM)
+		<-time.After(10 * time.Second) // The links with the caller end.
+		const bytes, ticks = `eth0: *(\d+)(?: +\d+){7} +(\d+)`, `\) \S+(?: \S+){10} (\d+) (\d+)`
+		sent, busy := read("net/dev", bytes), read("stat", ticks)
+		<-time.After(window)
+		traffic = append(traffic, (read("net/dev", bytes)-sent)/int(window.Seconds()))
+		t.Logf("%d keys: %d bytes/s, %.3f cores, %d MB resident, %d MB at most", count, traffic[len(traffic)-1],
+			float64(read("stat", ticks)-busy)/100/window.Seconds(), read("status", `VmRSS:\s*(\d+)`)*1024/1e6, read("status", `VmHWM:\s*(\d+)`)*1024/1e6)
+	}
+	if resident := read("status", `VmRSS:\s*(\d+)`) * 1024; resident > 500e6 || traffic[1] > traffic[0]*11/10 {
+		t.Error("want less than 500 MB, and the same traffic")
+	}
+	began := time.Now()
+	host.signal(syscall.SIGTERM)
+	<-host.eof
+	t.Logf("the drain took %v; the node printed %.2000q", time.Since(began).Round(time.Millisecond), host.printed())
+	if starts := number(t, host.prints(1, `^starts (\d+)$`)[1]); starts != *idleEntities {
+		t.Errorf("%d keys had %d starts", *idleEntities, starts)
+	}
+}

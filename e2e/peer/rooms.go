@@ -1,0 +1,88 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/signal"
+	"strconv"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// The endpoints of a room. enter returns the number of visits so far, and tell streams the room's key.
+const (
+	enter = cluster.Func[cluster.None, int]("enter")
+	tell  = cluster.Task[cluster.None, cluster.None, cluster.None, string, cluster.None]("tell")
+)
+
+// rooms is a node that runs entities of the kind "room", or only uses them. On SIGHUP, it enters each room once.
+type rooms struct {
+	count  int  // How many keys it uses.
+	isHost bool // It has the kind.
+	starts atomic.Int64
+}
+
+func (r *rooms) serve(context.Context, *cluster.Nursery) ([]cluster.Endpoint, error) {
+	r.starts.Add(1)
+	visits := 0
+	return new(cluster.Mailbox).Serve(
+		enter.Serve(func(context.Context, cluster.None) (int, error) { visits++; return visits, nil }),
+		tell.Serve(func(ctx context.Context, c *cluster.Child[cluster.None, cluster.None, string], none cluster.None) (cluster.None, error) {
+			return none, errors.Join(c.Started(ctx, none), c.Send(ctx, cluster.Key(ctx)))
+		}),
+	), nil
+}
+
+// run runs the node until SIGTERM, and then drains it.
+func (r *rooms) run(cfg cluster.Config) (err error) {
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	begin := make(chan os.Signal, 1)
+	signal.Notify(begin, syscall.SIGHUP)
+	cfg.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	if r.isHost {
+		allow := func(caller identity.ActorID) bool { return caller.Name != "guest" }
+		cfg.Kinds = []cluster.Kind{{Name: "room", Idle: time.Hour, Allow: allow, Serve: r.serve}}
+	}
+	joining, cancel := context.WithTimeout(ctx, 2*time.Minute)
+	defer cancel()
+	n, err := cluster.Start(joining, cfg)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, n.Close()) }()
+	for fmt.Println("ready"); ; {
+		select {
+		case <-begin:
+			r.enterAll(ctx, n)
+		case <-ctx.Done():
+			fmt.Println("starts", r.starts.Load())
+			return n.Drain(context.Background())
+		}
+	}
+}
+
+// enterAll enters each room, and prints the sum of the results.
+func (r *rooms) enterAll(ctx context.Context, n *cluster.Node) {
+	var group errgroup.Group
+	group.SetLimit(250)
+	var sum atomic.Int64
+	for key := range r.count {
+		group.Go(func() error {
+			visits, err := enter.Call(ctx, n.Entity("room", strconv.Itoa(key)), cluster.None{})
+			sum.Add(int64(visits))
+			return err
+		})
+	}
+	err := group.Wait()
+	fmt.Println("entered", sum.Load(), err)
+}
