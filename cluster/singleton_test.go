@@ -117,7 +117,7 @@ func TestSingleton_saysThatRegistrarsAreTooOld(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer r.Close(t.Context())
-		n, err := cluster.Start(t.Context(), cluster.Config{Bus: fabric.Attach()})
+		n, err := cluster.Start(t.Context(), cluster.Config{Bus: fabric.Attach(), Kinds: []cluster.Kind{Account}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -125,6 +125,10 @@ func TestSingleton_saysThatRegistrarsAreTooOld(t *testing.T) {
 		err = n.Singleton(t.Context(), "one", func(context.Context) error { return nil })
 		if !errors.Is(err, cluster.ErrUnreachable) || !strings.Contains(err.Error(), "earlier releases") {
 			t.Errorf("Singleton() = %v", err)
+		}
+		_, err = Greet.Call(t.Context(), n.Entity(Account.Name, "ann"), "")
+		if !errors.Is(err, cluster.ErrUnreachable) || !strings.Contains(err.Error(), "earlier releases") {
+			t.Errorf("a call to an entity: %v", err)
 		}
 	})
 }

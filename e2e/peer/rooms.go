@@ -12,8 +12,6 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 )
@@ -73,16 +71,22 @@ func (r *rooms) run(cfg cluster.Config) (err error) {
 
 // enterAll enters each room, and prints the sum of the results.
 func (r *rooms) enterAll(ctx context.Context, n *cluster.Node) {
-	var group errgroup.Group
-	group.SetLimit(250)
+	const callers = 250
 	var sum atomic.Int64
-	for key := range r.count {
-		group.Go(func() error {
-			visits, err := enter.Call(ctx, n.Entity("room", strconv.Itoa(key)), cluster.None{})
-			sum.Add(int64(visits))
-			return err
-		})
-	}
-	err := group.Wait()
+	err := n.Nursery(ctx, func(_ context.Context, nursery *cluster.Nursery) error {
+		for first := range callers {
+			nursery.Go(func(ctx context.Context) error {
+				for key := first; key < r.count; key += callers {
+					visits, err := enter.Call(ctx, n.Entity("room", strconv.Itoa(key)), cluster.None{})
+					if err != nil {
+						return err
+					}
+					sum.Add(int64(visits))
+				}
+				return nil
+			})
+		}
+		return nil
+	})
 	fmt.Println("entered", sum.Load(), err)
 }
