@@ -66,7 +66,7 @@ at once.`,
 	flags.StringVar(&s.StateDir, "state-dir", "", "directory for this registrar alone, where it keeps the history and remembers the other registrars and dead nodes (default: none)")
 	s.addHistoryFlags(cmd)
 	flags.StringSliceVar(&s.Join, "join", nil, "host:port of the gossip of other registrars")
-	flags.IntVar(&s.Voters, "voters", 0, "how many registrars the cluster has; a majority of them grants the names of singletons and entities (default: 1 while this one is alone)")
+	flags.IntVar(&s.Voters, "voters", 0, "how many registrars the cluster has; a majority of them grants the names of singletons and entities; also $TANDEM_VOTERS (default: 1 while this one is alone)")
 	flags.DurationVar(&s.MaxLease, "max-lease", lease.Default, "longest lease on such a name; after its start, the registrar grants no new name for this long plus 3s")
 	flags.BoolVar(&s.Actions, "dashboard-actions", false, "let users of the dashboard cancel actors; without keys, only from this host. The API may cancel without it: a token's scope decides")
 	flags.BoolVar(&s.insecure, "insecure", false, "allow addresses other than loopback without keys; anyone who can connect can do everything")
@@ -143,6 +143,11 @@ func hint(err error, what string) error {
 func (s *server) check(cmd *cobra.Command) error {
 	if err := cli.CheckNames("--name", s.Name, s.Realm); err != nil {
 		return err
+	}
+	if text := os.Getenv("TANDEM_VOTERS"); text != "" && !cmd.Flags().Changed("voters") {
+		if cmd.Flags().Set("voters", text) != nil {
+			return cli.Errorf(cli.Usage, "give the number of registrars in the cluster, like 3", "$TANDEM_VOTERS is %q: not a number", text)
+		}
 	}
 	if s.Voters < 0 || s.Voters > lease.MaxVoters {
 		return cli.Errorf(cli.Usage, "give the number of registrars in the cluster, like --voters 3", "--voters is %d: want 1 to %d", s.Voters, lease.MaxVoters)

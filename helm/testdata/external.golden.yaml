@@ -513,7 +513,6 @@ spec:
             - --ring=:7947
             - --advertise=$(POD_IP)
             - --join=tandem-registrar-headless:7946 # All of them, as DNS knows them.
-            - --voters=3
             - "--nats=nats://nats.nats.svc:4222"
             - --state-dir=/var/lib/tandem
           ports:
@@ -530,6 +529,7 @@ spec:
             - {name: TANDEM_CLUSTER, value: "nats://nats.nats.svc:4222"}
             - {name: TANDEM_KEYS, value: /etc/tandem/keys}
             - {name: TANDEM_NATS_CREDS, value: /etc/tandem/nats/nats.creds}
+            - {name: TANDEM_VOTERS, value: "3"}
           startupProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 1

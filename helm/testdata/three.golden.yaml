@@ -469,7 +469,6 @@ spec:
             - --ring=:7947
             - --advertise=$(POD_IP)
             - --join=tandem-registrar-headless:7946 # All of them, as DNS knows them.
-            - --voters=3
             - --nats-listen=:4222
             - --nats-cluster-port=6222
             - --state-dir=/var/lib/tandem
@@ -490,6 +489,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             - {name: TANDEM_CLUSTER, value: "nats://tandem-registrar:4222"}
             - {name: TANDEM_KEYS, value: /etc/tandem/keys}
+            - {name: TANDEM_VOTERS, value: "3"}
           startupProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 1

@@ -78,6 +78,10 @@ env:
   {{- /* Not a flag, which images of earlier releases would refuse. */}}
   - {name: TANDEM_DIRECT, value: {{ eq (toString $values.direct) "false" | ternary "off" "[$(POD_IP)]:7949" | quote }}}
   {{- end }}
+  {{- with $values.voters }}
+  {{- /* Not a flag either. */}}
+  - {name: TANDEM_VOTERS, value: {{ quote . }}}
+  {{- end }}
   {{- with $values.env }}
   {{- toYaml . | nindent 2 }}
   {{- end }}

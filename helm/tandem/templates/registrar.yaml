@@ -44,7 +44,6 @@ spec:
             - --advertise=$(POD_IP)
             {{- if $several }}
             - --join={{ $name }}-headless:7946 # All of them, as DNS knows them.
-            - --voters={{ .Values.registrar.replicas }}
             {{- end }}
             {{- if not $embedded }}
             - {{ printf "--nats=%s" .Values.nats.url | quote }}
@@ -79,7 +78,7 @@ spec:
             - {name: nats-cluster, containerPort: 6222}
             {{- end }}
             {{- end }}
-          {{- include "tandem.container" (list . .Values.registrar) | nindent 10 }}
+          {{- include "tandem.container" (list . (merge (dict "voters" (ternary .Values.registrar.replicas 0 $several)) .Values.registrar)) | nindent 10 }}
           volumeMounts:
             - {name: state, mountPath: /var/lib/tandem}
             {{- include "tandem.mounts" $ | nindent 12 }}
