@@ -18,6 +18,12 @@ const client = (globalThis.client = new Client());
 const sh = (script, options) => client.exec("sh", [script], options);
 const isHeld = (name) => eventually(() => client.call("probe/isHeld", name));
 
+test("any key addresses an entity", async () => {
+  for (const key of ["", "..", "a/b 100% é ", "x".repeat(1000)]) {
+    await assert.rejects(client.call(`entity:room:${encodeURIComponent(key)}/say`, "hi"), /entities of kind "room"/);
+  }
+});
+
 describe("docs/typescript.md", () => {
   const examples = examplesOf(fs.readFileSync("node_modules/tandem-actors/docs/typescript.md", "utf8"));
   assert.ok(examples.length >= 10);
