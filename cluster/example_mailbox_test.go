@@ -236,8 +236,7 @@ func ExamplePortal_Wait() {
 	if err := lamp.Cancel(ctx, errors.New("bedtime")); err != nil {
 		log.Fatal(err)
 	}
-	var c *cluster.Canceled
-	if errors.As(lamp.Wait(ctx), &c) {
+	if c, ok := errors.AsType[*cluster.Canceled](lamp.Wait(ctx)); ok {
 		fmt.Println(c.Canceller, c.Reason())
 	}
 	// Output: home bedtime

@@ -51,13 +51,15 @@ func TestFiles(t *testing.T) {
 			}{
 				{
 					project + `$node exec go --send . --exclude .git --fetch cover.out -- test -vet=off -coverprofile cover.out ./...; echo status $?; cat cover.out`,
-					0, []string{"calc_test.go:3: got 2", "status 1", "example.com/calc/calc/calc.go:2"},
+					0,
+					[]string{"calc_test.go:3: got 2", "status 1", "example.com/calc/calc/calc.go:2"},
 				},
 				{
 					`mkdir in; seq 300000 >in/big; chmod 751 in/big; touch -t 200102030405 in/big; ln -s /etc in/away
 					echo input | GREETING=hi $node exec sh -i -e GREETING --send in --dir in --fetch 'in/*' --into back -- 'echo $GREETING $(cat) $(ls)'
 					cmp in/big back/in/big && date -r back/in/big +%F && ls -l back/in`,
-					0, []string{`"in/away" is not sent`, "hi input big\n", "2001-02-03", "-rwxr-x--x"},
+					0,
+					[]string{`"in/away" is not sent`, "hi input big\n", "2001-02-03", "-rwxr-x--x"},
 				},
 				{`$node exec sh --fetch a --fetch none -- 'echo 1 >a' || cat a none`, 1, []string{"nothing matches none", "\n1\n"}},
 				{`$node exec sh --fetch none -- 'exit 9'`, 9, []string{"warning: --fetch: nothing matches none"}},

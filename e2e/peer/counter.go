@@ -91,7 +91,7 @@ func (c *counter) ask(verb string, fence uint64, value int, id string) (stored i
 	if err != nil {
 		return 0, err
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	if _, err = fmt.Fprintln(conn, verb, fence, value, id); err == nil {
 		_, err = fmt.Fscanln(conn, &stored)
 	}

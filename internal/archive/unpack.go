@@ -80,10 +80,10 @@ func (u *unpacker) run(r io.Reader) error {
 	u.source.Reader, u.dirs, u.buffer = r, map[string]*directory{".": {}}, make([]byte, 32<<10)
 	for entries := tar.NewReader(&u.source); ; {
 		h, err := entries.Next()
-		switch {
-		case err == io.EOF:
+		switch err { //nolint:errorlint // Only a bare EOF is the end of the archive.
+		case io.EOF:
 			return u.finish()
-		case err == nil:
+		case nil:
 			err = u.entry(h, entries)
 		default:
 			err = &BadError{Why: "is not in the tar format: " + err.Error()}

@@ -23,9 +23,9 @@ const (
 	closePoll  = 5 * time.Millisecond
 )
 
-// A Refusal says why a node did not get a name. It matches [fault.ErrBusy] if the name may soon be free, and
+// A RefusalError says why a node did not get a name. It matches [fault.ErrBusy] if the name may soon be free, and
 // [fault.ErrUnreachable] if registrars are missing.
-type Refusal struct {
+type RefusalError struct {
 	Name    string
 	Reason  Reason
 	Holder  identity.NodeID // With the reason Held.
@@ -33,7 +33,7 @@ type Refusal struct {
 }
 
 // Error says what stands in the way.
-func (r *Refusal) Error() string {
+func (r *RefusalError) Error() string {
 	why := "another node was faster"
 	switch {
 	case r.Reason == Held:
@@ -54,7 +54,7 @@ func (r *Refusal) Error() string {
 }
 
 // Unwrap returns the kind of the refusal.
-func (r *Refusal) Unwrap() error {
+func (r *RefusalError) Unwrap() error {
 	if r.Reason <= NoMajority {
 		return fault.ErrUnreachable
 	}
@@ -104,19 +104,19 @@ func NewClient(cfg ClientConfig) *Client {
 }
 
 // Try claims name once. The caller must release the Hold. If the lease runs out before that, lost is called with the
-// reason; it must not block. If the name is not granted, the error is a [*Refusal].
+// reason; it must not block. If the name is not granted, the error is a [*RefusalError].
 func (c *Client) Try(ctx context.Context, name string, lost func(error)) (*Hold, error) {
 	return c.try(ctx, name, false, lost)
 }
 
 // Take is like [Client.Try], but waits until the name is granted or ctx is done. It passes each refusal to refused,
 // and gives up if that returns an error.
-func (c *Client) Take(ctx context.Context, name string, lost func(error), refused func(*Refusal) error) (*Hold, error) {
+func (c *Client) Take(ctx context.Context, name string, lost func(error), refused func(*RefusalError) error) (*Hold, error) {
 	free := make(chan struct{}, 1)
 	defer c.await(name, free)()
 	for pause := splitWait; ; pause = min(2*pause, c.holder.round()) {
 		h, err := c.try(ctx, name, true, lost)
-		r, ok := err.(*Refusal) //nolint:errorlint // The cause of ctx may wrap another refusal.
+		r, ok := err.(*RefusalError) //nolint:errorlint // The cause of ctx may wrap another refusal.
 		if !ok {
 			return h, err
 		}
@@ -179,7 +179,7 @@ func (c *Client) try(ctx context.Context, name string, waits bool, lost func(err
 			return h, nil
 		}
 		if against.Reason != Stale || tries == staleTries {
-			return nil, &Refusal{name, against.Reason, against.Holder, problem}
+			return nil, &RefusalError{name, against.Reason, against.Holder, problem}
 		}
 	}
 }
@@ -192,7 +192,7 @@ func (c *Client) begin(name string, waits bool, decided chan struct{}, lost func
 		}
 		t := c.holder.take(now, name, waits)
 		if t == nil {
-			err = &Refusal{Name: name, Reason: Held, Holder: c.cfg.Node}
+			err = &RefusalError{Name: name, Reason: Held, Holder: c.cfg.Node}
 			return
 		}
 		h = &Hold{client: c, term: t, decided: decided, lost: lost}

@@ -59,7 +59,7 @@ func (w *world) client(name string) *lease.Client {
 
 // take waits for a name that must not be lost.
 func (w *world) take(c *lease.Client, name string) *lease.Hold {
-	h, err := c.Take(w.t.Context(), name, func(why error) { w.t.Error(why) }, func(*lease.Refusal) error { return nil })
+	h, err := c.Take(w.t.Context(), name, func(why error) { w.t.Error(why) }, func(*lease.RefusalError) error { return nil })
 	if err != nil {
 		w.t.Error(err)
 	}
@@ -120,7 +120,7 @@ func TestHold_survivesRestartsOfVoters(t *testing.T) {
 				pass(2 * time.Second)
 			}
 			_, err := w.client("b").Try(w.t.Context(), "y", nil)
-			if r, ok := errors.AsType[*lease.Refusal](err); !ok || r.Reason != lease.Starting {
+			if r, ok := errors.AsType[*lease.RefusalError](err); !ok || r.Reason != lease.Starting {
 				w.t.Errorf("a new name: %v", err)
 			}
 			if pass(time.Minute); !h.IsValid() {

@@ -17,16 +17,16 @@ var seeds = flag.Int("lease.seeds", 40, "how many seeds the simulation runs for 
 // A simulation runs holders and voters in virtual time, with faults.
 type simulation struct {
 	*rand.Rand
-	now     time.Duration
-	events  []event // The latest first.
-	nodes   []*simNode
-	voters  []*simVoter
-	cut     map[[2]*machine]bool // By sender and receiver.
-	loss    float64
-	last    map[string]*simTerm // The latest term of each name.
-	terms   int
-	failure error
-	sabotage
+	now      time.Duration
+	events   []event // The latest first.
+	nodes    []*simNode
+	voters   []*simVoter
+	cut      map[[2]*machine]bool // By sender and receiver.
+	loss     float64
+	last     map[string]*simTerm // The latest term of each name.
+	terms    int
+	failure  error
+	sabotage sabotage
 }
 
 // A sabotage removes one rule, to show that the simulation notices.
@@ -191,8 +191,8 @@ func (s *simulation) step(n *simNode, input func(now time.Duration)) {
 		}
 	}
 	input(now)
-	if s.holder != nil {
-		s.holder(n.holder)
+	if s.sabotage.holder != nil {
+		s.sabotage.holder(n.holder)
 	}
 	changes, requests := n.changes, n.requests
 	n.changes, n.requests = nil, nil

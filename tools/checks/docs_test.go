@@ -12,6 +12,7 @@ import (
 
 var (
 	link    = regexp.MustCompile(`\]\(([^)#"\s]*)(?:#([^)\s]*))?\)`)
+	goBlock = regexp.MustCompile("(?s)```go\n.*?```") // In Go, f[T](x) is no link.
 	heading = regexp.MustCompile(`(?m)^#+ (.*)$`)
 	file    = regexp.MustCompile("`([\\w./-]+\\.(?:go|txt|yaml))`")
 )
@@ -32,7 +33,7 @@ func TestDocs_pathsExist(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, page := range pages {
-		for _, m := range link.FindAllStringSubmatch(text(t, page), -1) {
+		for _, m := range link.FindAllStringSubmatch(goBlock.ReplaceAllString(text(t, page), ""), -1) {
 			to := path.Join(path.Dir(page), m[1])
 			switch {
 			case strings.Contains(m[1], "://"):

@@ -50,7 +50,7 @@ func (n *Node) awaitTerm(ctx context.Context, name string) (*Term, error) {
 	defer context.AfterFunc(n.running, stop)()
 	w := wait{node: n}
 	t, err := n.beginTerm(ctx, name, func(lost func(error)) (*lease.Hold, error) {
-		return n.Leases.Take(claiming, name, lost, func(r *lease.Refusal) error { return w.refused(claiming, r) })
+		return n.Leases.Take(claiming, name, lost, func(r *lease.RefusalError) error { return w.refused(claiming, r) })
 	})
 	if err == nil {
 		return t, nil
@@ -75,12 +75,12 @@ func (n *Node) awaitTerm(ctx context.Context, name string) (*Term, error) {
 // A wait follows the refusals that a singleton gets.
 type wait struct {
 	node     *Node
-	obstacle *lease.Refusal // The last refusal, unless a rival was its reason.
+	obstacle *lease.RefusalError // The last refusal, unless a rival was its reason.
 	since    time.Time      // Since when registrars answer and none votes; zero if that is not so.
 }
 
 // refused logs r if it is news. It returns r if waiting cannot help.
-func (w *wait) refused(ctx context.Context, r *lease.Refusal) error {
+func (w *wait) refused(ctx context.Context, r *lease.RefusalError) error {
 	if r.Reason == lease.Held || r.Reason == lease.Stale {
 		w.obstacle = nil
 		return nil

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -60,14 +59,17 @@ func WithTerm(ctx context.Context, t *Term) context.Context {
 }
 
 // BeginTerm claims name once. ctx bounds only the claim. The caller must call [Term.End], also after the term was
-// canceled. The error is a [*lease.Refusal], [fault.ErrDraining], [fault.ErrClosed], or the cause of ctx.
+// canceled. The error is a [*lease.RefusalError], [fault.ErrDraining], [fault.ErrClosed], or the cause of ctx.
 func (n *Node) BeginTerm(ctx context.Context, name string) (*Term, error) {
 	return n.beginTerm(context.Background(), name, func(lost func(error)) (*lease.Hold, error) { return n.Leases.Try(ctx, name, lost) })
 }
 
 // beginTerm returns a term whose ctx derives from parent, if claim gets the name.
 func (n *Node) beginTerm(parent context.Context, name string, claim func(lost func(error)) (*lease.Hold, error)) (t *Term, err error) {
-	if err := cmp.Or(identity.CheckName(name), n.takesNoNames()); err != nil {
+	if err := identity.CheckName(name); err != nil {
+		return nil, err
+	}
+	if err := n.takesNoNames(); err != nil {
 		return nil, err
 	}
 	t = &Term{node: n, id: identity.ActorID{Name: name, UUID: identity.New(), Node: n.ID.Node}, outer: TermOf(parent), users: 1}

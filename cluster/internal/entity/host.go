@@ -182,7 +182,7 @@ func (h *Host) remove(e *entity) {
 
 // explain returns the answer for a claim that has failed with err.
 func (h *Host) explain(err error) answer {
-	switch r, ok := errors.AsType[*lease.Refusal](err); {
+	switch r, ok := errors.AsType[*lease.RefusalError](err); {
 	case !ok:
 		return answer{Verdict: unable, Why: err.Error()}
 	case r.Reason == lease.Held:

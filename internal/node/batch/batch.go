@@ -96,7 +96,7 @@ func (b *Batch) DryRun() error {
 		return fmt.Errorf("print: %w", err)
 	}
 	if skipped > 0 {
-		fmt.Fprintf(b.cfg.Stderr, "%s would be skipped; --again runs all\n", count(skipped, "job"))
+		fmt.Fprintf(b.cfg.Stderr, "%s would be skipped; --again runs all\n", jobs(skipped))
 	}
 	return nil
 }
@@ -166,10 +166,10 @@ func (p progress) settle(ctx context.Context, c remote.Cluster, files *results) 
 	return active, nil
 }
 
-// count returns n with noun, in the plural if needed.
-func count(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
+// jobs returns "1 job", or n with "jobs".
+func jobs(n int) string {
+	if n == 1 {
+		return "1 job"
 	}
-	return strconv.Itoa(n) + " " + noun
+	return strconv.Itoa(n) + " jobs"
 }

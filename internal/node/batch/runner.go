@@ -253,14 +253,14 @@ func (r *runner) print(a *attempt) {
 func (r *runner) summary(took time.Duration) string {
 	t := r.tally
 	notRun := t.total - t.succeeded - t.failed - t.canceled
-	text := fmt.Sprintf("%s in %v: %s\nlogs: %s", count(len(r.tasks), "job"), took.Round(10*time.Millisecond),
+	text := fmt.Sprintf("%s in %v: %s\nlogs: %s", jobs(len(r.tasks)), took.Round(10*time.Millisecond),
 		r.counts(fmt.Sprintf("%d succeeded", t.succeeded), notRun), r.files.dir)
 	if t.canceled > 0 && r.failure != nil && errors.Is(r.failure, context.Canceled) {
 		text += "\nsee what the cancel has stopped with: node explain " + journal.Short(r.canceled)
 	}
 	switch {
 	case t.succeeded < t.total:
-		text += "\nthe same command again runs the " + count(t.total-t.succeeded, "job") + " without a success"
+		text += "\nthe same command again runs the " + jobs(t.total-t.succeeded) + " without a success"
 	case r.skipped > 0:
 		text += "\n--again also runs the jobs that had succeeded"
 	}
@@ -305,7 +305,7 @@ func (r *runner) reportRuns(ctx context.Context, isCanceled bool) error {
 		id = r.earlier // It may still have runs to wait for.
 	}
 	if r.failure == nil || t.succeeded > 0 {
-		r.display.say(fmt.Sprintf("%s: %s\n", count(len(r.tasks), "job"), r.counts(fmt.Sprintf("%d queued", t.succeeded), t.total-t.succeeded-t.failed)))
+		r.display.say(fmt.Sprintf("%s: %s\n", jobs(len(r.tasks)), r.counts(fmt.Sprintf("%d queued", t.succeeded), t.total-t.succeeded-t.failed)))
 	}
 	if id == (identity.UUID{}) || r.failure != nil && t.succeeded == 0 {
 		return r.failure

@@ -48,7 +48,7 @@ func (s Systemd) notify(message string) error {
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	_ = conn.SetWriteDeadline(time.Now().Add(extendInterval)) // It fails only if conn is closed.
 	_, err = conn.Write([]byte(message))
 	return err

@@ -137,9 +137,10 @@ func (w *world) tryRoute(through *world, route string, v visitor, want bool) {
 	request := strings.NewReplacer("{name}/{endpoint}", "math/double", "exec/{name}", "exec/sh", "{name}", "spare", "{id}", id).Replace(route)
 	method, path, _ := strings.Cut(request, " ")
 	body := map[string]string{"POST": "21"}[method]
-	if path == pathMCP {
+	switch path {
+	case pathMCP:
 		body = `{"jsonrpc":"2.0","id":1,"method":"ping"}`
-	} else if path == "/v1/exec/sh" {
+	case "/v1/exec/sh":
 		body = `{"args": ["args"]}`
 	}
 	if method != "POST" {

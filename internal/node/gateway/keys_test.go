@@ -142,7 +142,7 @@ func TestKeys_areBounded(t *testing.T) {
 			expect("done", "1", "ran")
 			time.Sleep(keytable.TTL - 1)
 			expect("done", "1", "")
-			time.Sleep(1)
+			time.Sleep(time.Nanosecond)
 			expect("done", "1", "ran")
 			expect("runs", "", "key-running")
 		})

@@ -24,11 +24,11 @@ import (
 // pathRuns is the prefix of the routes for runs. Their handlers check the scopes of tokens themselves.
 const pathRuns = runapi.Path
 
-// The documents of these routes.
-type (
-	RunState = runapi.RunState
-	Runs     = runapi.Runs
-)
+// A RunState is the document that describes one run.
+type RunState = runapi.RunState
+
+// Runs is the document that lists runs.
+type Runs = runapi.Runs
 
 // A RunID names a run in a request.
 type RunID struct {

@@ -2,7 +2,6 @@ package mcpserver
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -194,7 +193,10 @@ func (r *result) richAnswer(data, image []byte) (*mcp.CallToolResult, error) {
 func parseContent(data []byte) (_ *mcp.CallToolResult, structured []byte, err error) {
 	var raw struct{ Content, StructuredContent json.RawMessage }
 	var theirs mcp.CallToolResult
-	if err := cmp.Or(json.Unmarshal(data, &raw), json.Unmarshal(data, &theirs)); err != nil {
+	if err := json.Unmarshal(data, &raw); err != nil {
+		return nil, nil, err
+	}
+	if err := json.Unmarshal(data, &theirs); err != nil {
 		return nil, nil, err
 	}
 	if raw.Content == nil && raw.StructuredContent == nil && string(data) != "{}" {

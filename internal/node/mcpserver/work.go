@@ -80,18 +80,17 @@ func (s *actorSet) has(p *cluster.Portal) bool {
 
 // callEndpoint returns the function that runs the endpoint of c on an actor, and collects its output and result in c.
 func (s *Server) callEndpoint(c *toolCall) func(context.Context, *cluster.Portal) error {
-	write := func(v value.JSON) error {
+	write := func(v value.JSON) {
 		if r := c.message(v); r != nil {
 			c.report(r)
 		}
-		return nil
 	}
 	return func(ctx context.Context, p *cluster.Portal) (err error) {
 		c.value, err = s.caller.Run(ctx, p, c.tool.Endpoint, c.arg, func(ctx, reading context.Context, stream *invoke.Stream, first value.JSON) error {
-			_ = write(first)
+			write(first)
 			// A call of a tool has no input besides its argument.
 			_ = stream.CloseSend(ctx) // It fails only if the endpoint has ended, and Copy reports how.
-			return invoke.Copy(reading, stream, write)
+			return invoke.Copy(reading, stream, func(v value.JSON) error { write(v); return nil })
 		})
 		return err
 	}

@@ -100,7 +100,7 @@ func refusalOf(err error) Refusal {
 }
 
 // A marked is an error that also matches mark, without a change of its text.
-type marked struct { //nolint:errname // It is no kind of error of its own.
+type marked struct {
 	error
 	mark error
 }

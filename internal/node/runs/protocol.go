@@ -101,8 +101,8 @@ func (s *Spec) size() int {
 	}
 	if s.Program != nil {
 		size += len(s.Program.Dir)
-		for name, value := range s.Program.Env {
-			size += len(name) + len(value)
+		for name, text := range s.Program.Env {
+			size += len(name) + len(text)
 		}
 	}
 	return size

@@ -81,7 +81,7 @@ func Bytes(r io.Reader) Messages {
 				return
 			}
 			if err != nil {
-				if err != io.EOF { //nolint:errorlint // Readers do not wrap it.
+				if err != io.EOF {
 					yield(Message{}, err)
 				}
 				return

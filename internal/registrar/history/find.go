@@ -191,7 +191,7 @@ func (s *search) result() journal.RunList {
 			r, r.Summary = *now, summary
 		case now != nil:
 			r.Kept, r.Attached = now.Kept, now.Attached
-		case isSaid && now == nil && !r.IsOver():
+		case isSaid && !r.IsOver():
 			r.State, r.Reason = journal.RunUnknown, fmt.Sprintf("its node %v no longer has it, and has not said how it ended", r.Node)
 		default:
 			r.Kept = r.State == journal.RunQueued || r.State == journal.RunRunning

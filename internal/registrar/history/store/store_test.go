@@ -166,8 +166,13 @@ func TestRuns_readOnlyWhatTheyReturn(t *testing.T) {
 	}
 	mustWrite(t, s, entries...)
 	for _, q := range []journal.RunQuery{
-		{ID: journal.Short(failed.ID)}, {States: "error,lost"}, {By: "alice", Label: "night", States: "error"},
-		{Active: true}, {By: "carol"}, {Before: entries[1].ID()}, {},
+		{ID: journal.Short(failed.ID)},
+		{States: "error,lost"},
+		{By: "alice", Label: "night", States: "error"},
+		{Active: true},
+		{By: "carol"},
+		{Before: entries[1].ID()},
+		{},
 	} {
 		q.Limit = 10
 		read := 0
