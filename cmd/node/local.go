@@ -334,7 +334,11 @@ func describe(e httpapi.Event) string {
 func (l *local) banner(ready daemon.Ready, registrar *process.Reexec, nodes []*process.Reexec, gateway string) {
 	actors := strings.Join(slices.Concat(l.builtIn(), slices.Sorted(maps.Keys(l.pools))), ", ")
 	var b strings.Builder
-	fmt.Fprintf(&b, "Tandem cluster on this machine, nodes: %d. Nothing is stored. Ctrl-C stops it.\n\n", len(nodes))
+	stored := "Nothing is stored"
+	if l.state != "" {
+		stored = "Its history is in " + cli.Quote(l.state)
+	}
+	fmt.Fprintf(&b, "Tandem cluster on this machine, nodes: %d. %s. Ctrl-C stops it.\n\n", len(nodes), stored)
 	fmt.Fprintf(&b, "  registrar  pid %-8d %s  %s\n", registrar.PID(), ready.HTTPURL, ready.NATSURL)
 	for i, n := range nodes {
 		fmt.Fprintf(&b, "  %-9s  pid %-8d actors %s\n", nodeName(i), n.PID(), actors)
