@@ -37,7 +37,8 @@ func (c *Collector) ServeExplanations(explain func(id string) (*Explanation, err
 			if answer := must(encoder.Marshal(explainAnswer{Explanation: text})); len(answer) <= c.cfg.Bus.MaxPayload() || len(x.Path)+len(x.Others) == 0 {
 				return answer
 			}
-			x.Path, x.Others = x.Path[:len(x.Path)/2], x.Others[:len(x.Others)/2] // The counts still say how many there are.
+			// The counts still say how many there are.
+			x.Path, x.Others = x.Path[:len(x.Path)/2], x.Others[:len(x.Others)/2]
 		}
 		return must(encoder.Marshal(explainAnswer{Failure: err.Error(), IsAmbiguous: errors.Is(err, fault.ErrMisuse)}))
 	})
@@ -52,7 +53,7 @@ func (n *Node) Explain(ctx context.Context, id string) (*Explanation, error) {
 	}
 	var a explainAnswer
 	x := new(Explanation)
-	switch err := n.askPatiently(ctx, n.subjects.explain(), id, &a); {
+	switch err := n.askAndRetry(ctx, n.subjects.explain(), id, &a); {
 	case err != nil && ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case err != nil:

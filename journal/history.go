@@ -169,8 +169,8 @@ const (
 // isUnserved reports whether a request has failed because nobody subscribes to its subject.
 func isUnserved(err error) bool { return errors.Is(err, fault.ErrUnreachable) }
 
-// askPatiently is hedge.Ask with a deadline. It also waits a moment for a node that is changing its broker.
-func (n *Node) askPatiently(ctx context.Context, subject string, question, answer any) error {
+// askAndRetry is hedge.Ask with a deadline. It also waits a moment for a node that is changing its broker.
+func (n *Node) askAndRetry(ctx context.Context, subject string, question, answer any) error {
 	ctx, stop := context.WithTimeout(ctx, historyTimeout)
 	defer stop()
 	request := must(encoder.Marshal(question))
@@ -189,7 +189,7 @@ func (n *Node) askPatiently(ctx context.Context, subject string, question, answe
 
 // askHistory asks a registrar that keeps a history. The error matches ErrNoHistory if there is none.
 func (n *Node) askHistory(ctx context.Context, q historyQuestion) (a historyAnswer, err error) {
-	if err = n.askPatiently(ctx, n.subjects.history(), q, &a); isUnserved(err) {
+	if err = n.askAndRetry(ctx, n.subjects.history(), q, &a); isUnserved(err) {
 		err = ErrNoHistory
 	}
 	return a, err
@@ -201,7 +201,7 @@ func (n *Node) FindRuns(ctx context.Context, q RunQuery) (RunList, error) {
 	list, err := q.List(func(q RunQuery) (RunList, error) {
 		a, err := n.askHistory(ctx, historyQuestion{Runs: &q})
 		if errors.Is(err, ErrNoHistory) {
-			isOld, err = true, n.askPatiently(ctx, n.subjects.runs(), q, &a.Runs)
+			isOld, err = true, n.askAndRetry(ctx, n.subjects.runs(), q, &a.Runs)
 		}
 		for i := 0; i < len(a.Runs.Runs) && err == nil; i++ {
 			err = a.Runs.Runs[i].check(a.Runs.Runs[i].Node)

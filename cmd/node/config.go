@@ -66,8 +66,8 @@ func (r *runner) read(path string) (*settings.File, error) {
 }
 
 // load completes the flags from the environment and the settings file, checks all settings, and returns them with their
-// origins. A child of node local takes only pools, tools, limits and allowed origins from these sources, because it gets
-// everything else as flags.
+// origins. A child of node local takes only pools, tools, limits and allowed origins from these sources, because it
+// gets everything else as flags.
 func (r *runner) load(cmd *cobra.Command) (settings.List, error) {
 	file, err := r.read(r.file)
 	if err != nil {

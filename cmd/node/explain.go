@@ -85,7 +85,8 @@ or if it has none of these flags and $REGISTRAR_ADDR is set, or if nothing is se
 				return out.Print(cmd.OutOrStdout(), explained(x))
 			}
 		}
-		// A name may look like an id, such as "decade". The flags for other ways into a cluster may name another cluster.
+		// A name may look like an id, such as "decade". The flags for other ways into a cluster may name another
+		// cluster.
 		isName := !journal.IsID(args[0]) || cli.CodeOf(err) == cli.NotFound
 		if isName && !cmd.Flags().Changed("join") && !cmd.Flags().Changed("gateway") {
 			if l, ok := a.lease(cmd.Context(), args[0]); ok {

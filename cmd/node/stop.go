@@ -32,8 +32,9 @@ func (r *runner) allowsDrain(ctx context.Context) bool {
 }
 
 // drainNode waits until running work has ended, its time is over, or a signal ends the drain. ctx is done after the
-// first signal, and abort is closed after the second. It returns the cause for the work that still runs, and the channel
-// that aborts the rest of the shutdown. That is nil if abort has ended the drain; the next signal then ends the process.
+// first signal, and abort is closed after the second. It returns the cause for the work that still runs, and the
+// channel that aborts the rest of the shutdown. That is nil if abort has ended the drain; the next signal then ends the
+// process.
 func (r *runner) drainNode(ctx context.Context, d *drain.Drainer, log *slog.Logger, abort <-chan struct{}) (next <-chan struct{}, why stopError) {
 	draining, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)

@@ -13,7 +13,8 @@ func (c *clock) now() time.Duration {
 	now := time.Now()
 	if !c.last.IsZero() {
 		passed := now.Sub(c.last)
-		if wall := now.Round(0).Sub(c.last.Round(0)); wall-passed > time.Millisecond { // Less is the noise of reading two clocks.
+		// A smaller difference is the noise of reading two clocks.
+		if wall := now.Round(0).Sub(c.last.Round(0)); wall-passed > time.Millisecond {
 			passed = wall
 		}
 		c.elapsed += passed

@@ -64,7 +64,7 @@ type answer struct {
 	Voters  int           `cbor:"2,keyasint,omitempty"`
 	Problem string        `cbor:"3,keyasint,omitempty"` // Why this registrar grants no new names.
 	Seq     uint64        `cbor:"4,keyasint,omitempty"`
-	Epoch   uint64        `cbor:"5,keyasint,omitempty"` // If it is not that of the request, the session is new and empty.
+	Epoch   uint64        `cbor:"5,keyasint,omitempty"` // If not the request's, the session is new and empty.
 	Lease   time.Duration `cbor:"6,keyasint,omitempty"` // It may be shorter than was asked.
 	High    uint64        `cbor:"7,keyasint,omitempty"` // A new claim needs a higher fencing number.
 	Refused map[int]vote  `cbor:"8,keyasint,omitempty"` // By the index of the claim. The others are granted.

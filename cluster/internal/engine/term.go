@@ -29,7 +29,7 @@ type Term struct {
 
 	mu     sync.Mutex // Guards what follows. It is locked before the mutex of an actor.
 	actors []*Actor   // Those that have not ended. Each knows its index. A map would be a tenth of an idle entity.
-	owner  Owner      // It may be nil. It does not change once the term has an actor, so actors read it without the lock.
+	owner  Owner      // May be nil. It is fixed once the term has an actor, so actors read it without the lock.
 	users  int        // The owner until End, and each goroutine that runs under the name.
 }
 

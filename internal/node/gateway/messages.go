@@ -179,7 +179,8 @@ func (g *Gateway) send(w http.ResponseWriter, r *http.Request, in Messages, from
 		return &p
 	}
 	w.Header().Set("Content-Type", web.JSON)
-	_ = huma.DefaultJSONFormat.Marshal(w, Sent{apiVersion, sent.Messages, sent.Bytes}) // The client is gone if it fails.
+	// The client is gone if it fails.
+	_ = huma.DefaultJSONFormat.Marshal(w, Sent{apiVersion, sent.Messages, sent.Bytes})
 	return nil
 }
 

@@ -95,7 +95,8 @@ func (c *toolCall) started(ctx context.Context) (*mcp.CallToolResult, error) {
 	if err := c.sendInput(ctx); err != nil && !errors.Is(err, runs.ErrNoInput) { // A program need not read all of it.
 		err = fmt.Errorf("run %v did not get its input: %w", c.run.ID, err)
 		if c.job.Context().Err() == nil { // Otherwise cancelRun cancels the run, in the name of the canceller.
-			_, _ = c.host.StopRun(ctx, c.node, c.run.ID.String(), "its input could not be sent", false) // err says enough.
+			// The caller gets err, whether the cancel succeeds or not.
+			_, _ = c.host.StopRun(ctx, c.node, c.run.ID.String(), "its input could not be sent", false)
 		}
 		return nil, err
 	}

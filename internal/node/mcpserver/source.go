@@ -96,7 +96,8 @@ func listTools(ctx context.Context, n *cluster.Node, name string) (listed []json
 		}
 		return json.Unmarshal(text, &listed)
 	}
-	if err = n.Try(ctx, name, call); errors.Is(err, cluster.ErrNotFound) { // Only Spread tells whether a pool is starting.
+	// Only Spread tells whether a pool is starting.
+	if err = n.Try(ctx, name, call); errors.Is(err, cluster.ErrNotFound) {
 		err = n.Spread(ctx, name, call)
 	}
 	return listed, err

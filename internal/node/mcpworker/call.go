@@ -37,8 +37,9 @@ func (s *Server) callTool(ctx context.Context, job *worker.Job, name string, arg
 		}
 	}
 	s.pinging.RLock()
-	s.pinging.RUnlock()                                                                        //nolint:staticcheck // The call only waits for the end of a ping.
-	result, err := s.rpc.call(ctx, "tools/call", params, func(p progress) { _ = job.Send(p) }) // It fails only after a cancel.
+	s.pinging.RUnlock() //nolint:staticcheck // The call only waits for the end of a ping.
+	// It fails only after a cancel.
+	result, err := s.rpc.call(ctx, "tools/call", params, func(p progress) { _ = job.Send(p) })
 	if refusal, ok := errors.AsType[*rpcError](err); ok && refusal.Code == codeInvalidParams {
 		err = worker.BadRequest(err)
 	}

@@ -28,8 +28,8 @@ type Cluster interface {
 	// CancelBatch cancels the runs of a batch as one cancel, and returns their number when they have ended.
 	CancelBatch(ctx context.Context, batch identity.UUID, reason string, kill bool) (int, error)
 	// WithParent returns the ctx for the work of this process. If the process is a part of a job, its work belongs to
-	// that job's trace. Unless it is a run, it also ends with that job's cancel as its cause. WithParent is called once,
-	// before any work. The caller must call release when the work has ended.
+	// that job's trace. Unless it is a run, it also ends with that job's cancel as its cause. WithParent is called
+	// once, before any work. The caller must call release when the work has ended.
 	WithParent(ctx context.Context, isRun bool) (_ context.Context, release func())
 	// Group returns a ctx for many jobs. When ctx is done, they end by one cancel, which has that id. The caller must
 	// call release when they have ended.
@@ -67,7 +67,7 @@ type Job struct {
 	Stdout, Stderr io.Writer
 
 	Timeout    time.Duration
-	InBatch    bool          // Many jobs for the same actor run at once. The wait for a worker does not count for the timeout.
+	InBatch    bool          // One of many jobs. Its wait for a worker does not count for the timeout.
 	Kill       bool          // A cancel or the timeout leaves no time to clean up.
 	Unattended time.Duration // If not zero, the job is a run.
 	Detach     bool          // Print the id of the run in place of its output.

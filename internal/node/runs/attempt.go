@@ -71,7 +71,8 @@ func (m *Manager) startAt(ctx context.Context, r *run, p *cluster.Portal, s star
 		return handover{node: node}, nil
 	case errors.As(err, new(*refusalError)), mayTryAgain(p, err):
 		return handover{}, err
-	case ctx.Err() == nil && (isRemote || errors.As(err, new(*cluster.TooLarge))): // The answer is that the start has failed.
+	case ctx.Err() == nil && (isRemote || errors.As(err, new(*cluster.TooLarge))):
+		// The answer is that the start has failed.
 		return handover{err: err}, nil
 	}
 	result := m.inquire(node, s.Ticket, sent, r)

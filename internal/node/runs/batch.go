@@ -73,7 +73,8 @@ func (c Client) cancelBatchOn(ctx context.Context, nodes []identity.NodeID, requ
 			mu.Lock()
 			defer mu.Unlock()
 			sum.Runs, sum.Elsewhere = sum.Runs+answer.Runs, append(sum.Elsewhere, answer.Elsewhere...)
-			if err != nil && !manager.Refused(err, cluster.ErrNoEndpoint) { // A manager of an earlier release has no batches.
+			// A manager of an earlier release has no batches.
+			if err != nil && !manager.Refused(err, cluster.ErrNoEndpoint) {
 				silent[node] = err
 			}
 		})

@@ -22,8 +22,8 @@ var (
 )
 
 const (
-	// keyWait is how long a repeated request waits for the run of the first one to appear. That takes several seconds if
-	// the run's node has to change its broker first.
+	// keyWait is how long a repeated request waits for the run of the first one to appear. That takes several seconds
+	// if the run's node has to change its broker first.
 	keyWait  = 10 * time.Second
 	keyDoubt = 30 * time.Second // After this long without a run, the first request counts as failed.
 )
@@ -65,7 +65,8 @@ func (c Client) once(ctx context.Context, spec *Spec, begin func() (run journal.
 		var err error
 		holder, err = c.Node.Journal().ClaimKey(ctx, journal.Claim{Key: spec.Key, Request: spec.Request, Run: me.UUID})
 		switch {
-		case errors.Is(err, journal.ErrNoHistory): // With registrars of earlier releases, each gateway has its own keys.
+		case errors.Is(err, journal.ErrNoHistory):
+			// With registrars of earlier releases, each gateway has its own keys.
 		case err != nil:
 			return journal.Run{}, err
 		case holder.Run != me.UUID:

@@ -97,8 +97,8 @@ const (
 	Failed   = 'f' // The program could not be started. The value is the errno.
 	Exited   = 'x' // The program has ended. The value is its wait status.
 	Exceeded = 'e' // The tree has exceeded a limit and is being killed. The value is the Resource.
-	// Gone is the last record of a tree: the whole tree has ended and is reaped. With Linger, the value is the number of
-	// processes that were killed after the program had ended.
+	// Gone is the last record of a tree: the whole tree has ended and is reaped. With Linger, the value is the number
+	// of processes that were killed after the program had ended.
 	Gone = 'g'
 )
 

@@ -95,7 +95,8 @@ func Open(path string, size int64, log *slog.Logger) (*Dir, error) {
 	}
 	d.closed = slices.SortedFunc(maps.Values(d.logs), func(a, b *runLog) int { return bytes.Compare(a.id[:], b.id[:]) })
 	for _, l := range d.closed {
-		slices.SortFunc(l.files, func(a, b file) int { return cmp.Compare(a.first-1, b.first-1) }) // The end comes last.
+		// The end comes last.
+		slices.SortFunc(l.files, func(a, b file) int { return cmp.Compare(a.first-1, b.first-1) })
 	}
 	d.update(func() {})
 	return d, nil
