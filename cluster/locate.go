@@ -22,8 +22,8 @@ import (
 // nothing that runs has that id, or if it was already canceled. It is a [*journal.AmbiguousError] if
 // several things may be meant.
 //
-// If a node that may have the id does not answer, CancelID tries again for twice the LinkTimeout. Then the
-// error matches [ErrUnreachable]: the work may still run. It also does if no registrar answers that can look for
+// If a node that may have the id does not answer, CancelID tries again for twice the LinkTimeout and a second. Then
+// the error matches [ErrUnreachable]: the work may still run. It also does if no registrar answers that can look for
 // ids; those of earlier releases cannot.
 func (n *Node) CancelID(ctx context.Context, id string, cause error) (canceled []journal.Target, err error) {
 	return n.locator().CancelID(ctx, id, cause)
@@ -56,7 +56,7 @@ func (n *Node) LocateOwner(ctx context.Context, owner string) (journal.Located, 
 // returns that work when it has ended. It is no error if there is none. Work that the owner starts meanwhile may
 // be canceled, too.
 //
-// The error matches [ErrUnreachable] if a node does not answer within twice the LinkTimeout, so that some work may
+// The error matches [ErrUnreachable] if a node does not answer for as long as CancelID waits, so that some work may
 // still run. If ctx is done while the work ends, the error is the cause of ctx. In both cases StopOwner also returns
 // what it has canceled.
 func (n *Node) StopOwner(ctx context.Context, owner string, cause error) (stopped []journal.Target, err error) {

@@ -392,7 +392,7 @@ func (s *search) fail() (*Portal, error) {
 	case s.failure == nil && s.unfit != nil:
 		return nil, s.unfit
 	case s.failure == nil: // They have ended.
-		return s.node.Find(s.ctx, s.name) // It also waits for actors that may come back.
+		return s.find()
 	case s.drains == drainTries || !errors.Is(s.failure, ErrDraining) || sleep.For(s.ctx, engine.DrainPoll) != nil:
 		return nil, s.failure
 	}
@@ -402,6 +402,18 @@ func (s *search) fail() (*Portal, error) {
 		return nil, s.failure
 	}
 	return nil, nil
+}
+
+// find waits for an actor that may come back. All nodes that have one may be leaving the same silent broker, which
+// takes them up to twice the LinkTimeout.
+func (s *search) find() (*Portal, error) {
+	for begun := time.Now(); ; {
+		p, err := s.node.Find(s.ctx, s.name)
+		isLate := time.Since(begun) >= 2*s.node.cfg.LinkTimeout
+		if !errors.Is(err, ErrUnreachable) || isLate || sleep.For(s.ctx, engine.DrainPoll) != nil {
+			return p, err
+		}
+	}
 }
 
 // end leaves all queues, and releases the search's load and watch.

@@ -153,8 +153,11 @@ func (l Client) Locate(ctx context.Context, id string) ([]journal.Target, error)
 	}
 }
 
-// doubtDeadline returns the time until which a search that starts now waits for silent nodes.
-func (l Client) doubtDeadline() time.Time { return time.Now().Add(2 * l.Engine.Cfg.LinkTimeout) }
+// doubtDeadline returns the time until which a search that starts now waits for silent nodes. That lets them
+// give up a silent broker, and connect to another.
+func (l Client) doubtDeadline() time.Time {
+	return time.Now().Add(2*l.Engine.Cfg.LinkTimeout + time.Second)
+}
 
 // errNoAnswer says that a search has got no answer in time.
 var errNoAnswer = fmt.Errorf("no registrar has answered: %w", fault.ErrUnreachable)
