@@ -76,7 +76,7 @@ func (n *Node) awaitTerm(ctx context.Context, name string) (*Term, error) {
 type wait struct {
 	node     *Node
 	obstacle *lease.RefusalError // The last refusal, unless a rival was its reason.
-	since    time.Time      // Since when registrars answer and none votes; zero if that is not so.
+	since    time.Time           // Since when registrars answer and none votes; zero if that is not so.
 }
 
 // refused logs r if it is news. It returns r if waiting cannot help.
