@@ -35,8 +35,9 @@ import (
 // If name is "entity:KIND:KEY" and a node has that kind, do gets the actor of that entity; see [Node.Entity].
 func (n *Node) Spread(ctx context.Context, name string, do func(p *Portal) error) error {
 	if route := entity.Parse(name); route != nil {
-		err := n.follower(route).follow(ctx, do)
-		if _, isUnknown := err.(entity.NoHost); !isUnknown { //nolint:errorlint // A wrapped one is a failure of do.
+		isFound := false // After that, a NoHost may be the failure of do, which must not run again.
+		err := n.follower(route).follow(ctx, func(p *Portal) error { isFound = true; return do(p) })
+		if isFound || !errors.As(err, new(entity.NoHost)) {
 			return err
 		}
 		if _, none := n.engine.Registry.Query(ctx, name); none != nil { // An ordinary actor may have such a name.

@@ -447,3 +447,17 @@ func TestNamed_followsSingleton(t *testing.T) {
 		}
 	})
 }
+
+func TestSpread_repeatsNoCallOfAnEntityWhenAnotherKindIsMissing(t *testing.T) {
+	inRooms(t, func(r *rooms) {
+		n := r.host("a")
+		err := n.Spread(r.Context(), "entity:room:k", func(p *cluster.Portal) error {
+			r.visit(p)
+			_, err := visit.Call(r.Context(), n.Entity("missing", "k"), 0)
+			return err
+		})
+		if !errors.Is(err, cluster.ErrNotFound) || r.runs.Load() != 1 {
+			r.Errorf("Spread() = %v, after %d calls", err, r.runs.Load())
+		}
+	})
+}
