@@ -348,3 +348,105 @@ func TestSingleton_queuedCallsFinishAndLaterOnesFollowTheName(t *testing.T) {
 		}
 	})
 }
+
+func TestSingleton_drainLetsATickFinish(t *testing.T) {
+	inContest(t, cluster.Config{}, func(c *contest) {
+		a, _ := c.compete("a", func(ctx context.Context, _ *cluster.Node) error {
+			// The next tick is always due, so the drain must also keep that from beginning.
+			return new(cluster.Mailbox).Every(ctx, time.Second, func(ctx context.Context) error {
+				if pass(10 * time.Second); ctx.Err() != nil {
+					c.Errorf("a tick was canceled: %v", context.Cause(ctx))
+				}
+				return nil
+			})
+		})
+		first := c.next(a)
+		b, _ := c.compete("b", nil)
+		pass(5 * time.Second)
+		ctx, stop := context.WithTimeout(c.Context(), 10*time.Second)
+		defer stop()
+		if err := a.Drain(ctx); err != nil {
+			c.Error(err)
+		}
+		c.next(b)
+		c.wantCanceled(first, "drained")
+	})
+}
+
+func TestSingleton_timersGoOnWhileADrainWaitsForACall(t *testing.T) {
+	inContest(t, cluster.Config{}, func(c *contest) {
+		a, _ := c.compete("a", func(ctx context.Context, n *cluster.Node) error {
+			flushed := make(chan struct{})
+			if _, err := n.Spawn(ctx, "one", Echo.Serve(func(ctx context.Context, s string) (string, error) {
+				select {
+				case <-flushed:
+				case <-ctx.Done():
+				}
+				return s, ctx.Err()
+			})); err != nil {
+				return err
+			}
+			flush := sync.OnceFunc(func() { close(flushed) })
+			return new(cluster.Mailbox).Every(ctx, 10*time.Second, func(context.Context) error { flush(); return nil })
+		})
+		c.next(a)
+		p := c.find(a)
+		var wg sync.WaitGroup
+		wg.Go(func() {
+			pass(time.Second)
+			if err := a.Drain(c.Context()); err != nil {
+				c.Error(err)
+			}
+		})
+		ctx, stop := context.WithTimeout(c.Context(), time.Minute)
+		defer stop()
+		if _, err := Echo.Call(ctx, p, "x"); err != nil {
+			c.Errorf("a call that waits for a tick: %v", err)
+		}
+		wg.Wait()
+	})
+}
+
+func TestSingleton_workOfAnInnerTermKeepsTheOuterName(t *testing.T) {
+	inContest(t, cluster.Config{}, func(c *contest) {
+		stuck := make(chan struct{})
+		a, result := c.compete("a", func(ctx context.Context, n *cluster.Node) error {
+			return n.Singleton(ctx, "inner", func(ctx context.Context) error {
+				return n.Nursery(ctx, func(_ context.Context, nursery *cluster.Nursery) error {
+					nursery.Go(func(context.Context) error { <-stuck; return nil })
+					nursery.Cancel(nil)
+					return nil
+				})
+			})
+		})
+		c.next(a)
+		b, _ := c.compete("b", nil)
+		if err := <-result; !errors.As(err, new(*cluster.TooSlow)) {
+			c.Errorf("Singleton() = %v", err)
+		}
+		if pass(time.Minute); len(c.terms) > 0 {
+			c.Error("the name has moved while work runs under it")
+		}
+		close(stuck)
+		c.next(b)
+	})
+}
+
+func TestMailbox_inlineCallWaitsOnlyUntilItsCancel(t *testing.T) {
+	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		var box cluster.Mailbox
+		p, err := c.Node("a").Spawn(t.Context(), "one", box.Serve(Echo.Serve(echo))[0].Inline())
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = box.Do(t.Context(), func(context.Context) error {
+			ctx, stop := context.WithCancel(t.Context()) // It is not that of the turn, or the call would be a cycle.
+			defer time.AfterFunc(time.Millisecond, stop).Stop()
+			begun := time.Now()
+			if _, err := Echo.Call(ctx, p, "x"); !errors.Is(err, context.Canceled) || time.Since(begun) > time.Second {
+				t.Errorf("after %v: %v", time.Since(begun), err)
+			}
+			return nil
+		})
+	})
+}

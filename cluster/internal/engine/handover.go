@@ -31,8 +31,8 @@ func (n *Node) beginHandover() {
 	}
 }
 
-// handOver shuts all terms, and cancels each one when its calls have finished. Tasks get only CancelGrace, because a
-// stream may never end, and nobody can use the name meanwhile.
+// handOver shuts all terms, and cancels each one when its calls and ticks have finished. Tasks get only CancelGrace,
+// because a stream may never end, and nobody can use the name meanwhile.
 func (n *Node) handOver() {
 	terms, deadline := n.allTerms(), time.Now().Add(n.Cfg.CancelGrace)
 	for _, t := range terms {
@@ -41,7 +41,7 @@ func (n *Node) handOver() {
 	pollUntil(n.running, func() bool {
 		n.ExpandAll()
 		terms = slices.DeleteFunc(terms, func(t *Term) bool {
-			if calls, tasks := t.running(); calls > 0 || tasks > 0 && time.Now().Before(deadline) {
+			if calls, tasks := t.running(); calls > 0 || t.ticks.Load() > 0 || tasks > 0 && time.Now().Before(deadline) {
 				return false
 			}
 			t.cancel(errDrained)
@@ -49,6 +49,23 @@ func (n *Node) handOver() {
 		})
 		return len(terms) == 0
 	})
+}
+
+// tick calls f, the function of a timer, and makes handOver wait for it. A term that is shut skips it, or a busy timer
+// would keep the name forever. While calls still run, f runs too, because they may wait for it. t may be nil.
+func (t *Term) tick(ctx context.Context, f func(context.Context) error) error {
+	if t == nil {
+		return f(ctx)
+	}
+	t.ticks.Add(1) // Before the check, so that handOver either sees the tick, or it is skipped.
+	defer t.ticks.Add(-1)
+	if t.isShut.Load() {
+		t.node.ExpandAll()
+		if calls, _ := t.running(); calls == 0 {
+			return nil
+		}
+	}
+	return f(ctx)
 }
 
 // releaseNames waits until the canceled terms have given their names back, or deadline has passed, and then until the

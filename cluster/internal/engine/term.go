@@ -22,10 +22,11 @@ type Term struct {
 	node   *Node
 	id     identity.ActorID // Has the name. The body of a singleton acts under it.
 	hold   *lease.Hold
-	outer  *Term // The term within which this one was begun, or nil.
+	outer  *Term // The term within which this one was begun, or nil. This one counts as its user.
 	ctx    context.Context
 	stop   context.CancelCauseFunc
 	isShut atomic.Bool
+	ticks  atomic.Int32 // How many turns of timers run; see tick.
 
 	mu     sync.Mutex // Guards what follows. It is locked before the mutex of an actor.
 	actors []*Actor   // Those that have not ended. Each knows its index. A map would be a tenth of an idle entity.
@@ -76,6 +77,12 @@ func (n *Node) beginTerm(parent context.Context, name string, claim func(lost fu
 	t.ctx, t.stop = context.WithCancelCause(context.WithValue(parent, termKey{}, t))
 	if t.hold, err = claim(t.cancel); err != nil {
 		t.stop(err)
+		return nil, err
+	}
+	if t.outer != nil && !t.outer.Enter() {
+		err = context.Cause(t.outer.ctx)
+		t.stop(err)
+		t.hold.Release("its node no longer wanted it")
 		return nil, err
 	}
 	n.mu.Lock()
@@ -211,6 +218,9 @@ func (t *Term) Leave() {
 	t.node.mu.Lock()
 	delete(t.node.terms, t)
 	t.node.mu.Unlock()
+	if t.outer != nil {
+		t.outer.Leave()
+	}
 }
 
 // ShutIfIdle shuts the term if its actors run no call and no task, and reports whether it did. The caller must then end

@@ -98,6 +98,7 @@ func Every(ctx context.Context, b *mailbox.Box, period time.Duration, f func(con
 	if period <= 0 {
 		return fmt.Errorf("%w: a timer needs a positive period, not %v", fault.ErrMisuse, period)
 	}
+	tick := func(ctx context.Context) error { return TermOf(ctx).tick(ctx, f) }
 	ticker := time.NewTicker(period)
 	defer ticker.Stop()
 	for {
@@ -106,7 +107,7 @@ func Every(ctx context.Context, b *mailbox.Box, period time.Duration, f func(con
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		if hasRun, err := Do(ctx, b, "Mailbox.Every", f); err != nil && (hasRun || !isRefused(err)) {
+		if hasRun, err := Do(ctx, b, "Mailbox.Every", tick); err != nil && (hasRun || !isRefused(err)) {
 			return err
 		}
 	}
