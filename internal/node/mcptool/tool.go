@@ -126,7 +126,7 @@ func (t Tool) check(name string) error {
 	case t.From != "":
 		return t.checkFrom()
 	case len(t.Only) > 0 || t.Prefix != "":
-		return errors.New("only, prefix: these choose and name the tools of an MCP server; name its pool in the setting from")
+		return errors.New("only, prefix: these choose and name the tools of an MCP server; name its pool with from: POOL")
 	case t.Description == "":
 		return errors.New("description: missing; say what the tool does, because models choose tools by that")
 	case t.Returns != "" && t.Returns != Image && t.Returns != Content:
