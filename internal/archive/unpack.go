@@ -80,8 +80,8 @@ func (u *unpacker) run(r io.Reader) error {
 	u.source.Reader, u.dirs, u.buffer = r, map[string]*directory{".": {}}, make([]byte, 32<<10)
 	for entries := tar.NewReader(&u.source); ; {
 		h, err := entries.Next()
-		switch err { //nolint:errorlint // Only a bare EOF is the end of the archive.
-		case io.EOF:
+		switch err {
+		case io.EOF: //nolint:errorlint // Only a bare EOF is the end of the archive.
 			return u.finish()
 		case nil:
 			err = u.entry(h, entries)
