@@ -65,6 +65,8 @@ func TestHostileText_staysText(t *testing.T) {
 		}
 		id, _, _ := run(t, join, "node", "exec", "-d", "--as="+actor, "talker", "--", text)
 		out, errOut, _ := run(t, join, "node", "cancel", strings.TrimSpace(id), "--as="+actor, "--reason="+text)
+		waited, verdict, _ := run(t, join, "node", "wait", strings.TrimSpace(id))
+		check("node wait", waited+verdict)
 		_, failure, _ := run(t, join, "node", "attach", strings.TrimSpace(id)) // Its output is the program's own.
 		if check("node cancel and attach of a run", out+errOut+failure); !strings.Contains(failure, "canceled by") {
 			t.Errorf("%s: node attach says %s", tt.What, failure)
@@ -136,7 +138,7 @@ func TestHostileText_staysText(t *testing.T) {
 
 // New routes are read by themselves, and a test of cmd/registrar tries each of its commands.
 func TestHostileText_commandsOfNodeAreKnown(t *testing.T) {
-	const known = "attach cancel completion config exec explain help local run runs top version worker"
+	const known = "attach cancel completion config exec explain help local run runs top version wait worker"
 	help, _, _ := run(t, nil, "node", "--help")
 	_, list, _ := strings.Cut(help, "Available Commands:\n")
 	list, _, _ = strings.Cut(list, "\n\n")

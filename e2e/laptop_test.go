@@ -44,6 +44,10 @@ func TestCommands_behaveTheSameJoinedAndThroughAGateway(t *testing.T) {
 	o := newRunCluster(t)
 	o.write("laptop.yaml", fmt.Sprintf(laptopPools, o.mark))
 	start(t, o.env, "node", "run", "--name", "far", "--actor", "echo", "--config", o.path("laptop.yaml")).prints(3, `"actor registered"`)
+	testkit.Eventually(t, "lists without a doubt, which a registrar has just after its start", func() bool {
+		_, doubt, code := run(t, o.env, "node", "runs", "-o", "name")
+		return doubt == "" && code == 0
+	})
 	for _, way := range []struct {
 		name, flag string
 		env        []string
