@@ -120,17 +120,23 @@ func (m *Manager) start(ctx context.Context, s start) (journal.Run, error) {
 		err = r.err
 	case <-ctx.Done():
 	}
-	if ctx.Err() != nil { // The caller will not learn of the run.
+	if err == nil && ctx.Err() == nil {
+		m.announce(ctx, r)
+	}
+	if ctx.Err() != nil { // The caller will not learn of the run. That includes the time that announce has taken.
 		if err = context.Cause(ctx); s.Ticket == (identity.UUID{}) { // With a ticket, it asks later.
 			r.stop(err)
+			select {
+			case <-r.done:
+			case <-time.After(abandonWait):
+			}
 		}
 	}
-	if err != nil {
-		return m.state(r), err
-	}
-	m.announce(ctx, r)
-	return m.state(r), nil
+	return m.state(r), err
 }
+
+// abandonWait is how long a start that has been given up waits for the end of its work.
+const abandonWait = time.Second
 
 // admit adds a run if there is room, and starts its goroutine. The work acts in the name of the caller of ctx, under
 // the id of the run, and does not end with ctx.

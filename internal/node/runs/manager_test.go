@@ -9,12 +9,14 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/transport"
 )
 
 // A world has a node that works and keeps runs, and another for clients. Its time is virtual.
@@ -379,6 +381,37 @@ func TestSend_waitsWhileTheRunIsQueued(t *testing.T) {
 		}
 		if _, end := w.read(run, View{}, time.Minute); err != nil || string(end.Result) != "21" {
 			w.Errorf("ends with %+v, %v", end, err)
+		}
+	})
+}
+
+// The work has begun when a start waits for a registrar. If the client's time is up meanwhile, the work must end.
+func TestStart_leavesNoWorkBehindItsDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		must := func(err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		bus := transport.NewMemory().Attach()
+		_, err := bus.Subscribe("tandem.default.events.*", "", func(string, string, []byte) {}) // It never answers.
+		must(err)
+		n, err := cluster.Start(t.Context(), cluster.Config{Bus: bus})
+		must(err)
+		defer n.Close()
+		m, err := NewManager(n, Limits{}, slog.New(slog.DiscardHandler))
+		must(err)
+		defer m.Wait()
+		defer m.Stop(errors.New("the test is over"))
+		must(n.Offer("math", endpoints...)) // Unlike an actor, it needs no registrar.
+		p := n.Service(n.ID().Node, "math")
+
+		ctx, stop := context.WithTimeout(n.As(t.Context(), "alice", identity.New()), 100*time.Millisecond)
+		defer stop()
+		_, err = m.start(ctx, start{ID: identity.New(), Actor: p.ID(), Spec: Spec{Endpoint: "count", Arg: []byte("1000"), Unattended: Forever}})
+		if synctest.Wait(); !errors.Is(err, context.DeadlineExceeded) || n.Stats().Tasks != 0 {
+			t.Errorf("the start returns %v, and %d tasks run", err, n.Stats().Tasks)
 		}
 	})
 }
