@@ -111,7 +111,18 @@ func (n *night) replaceAll(gateways, workers []*program, names []string) {
 		allowed += step
 		n.write("allowed", strconv.Itoa(allowed))
 		p.signal(syscall.SIGTERM)
-		if meanwhile(); p.wait() != 0 {
+		meanwhile()
+		// A drain also waits for a start that is under way on another node, and that may need a free worker there.
+		for isOver := false; !isOver && allowed < *nightRuns; {
+			select {
+			case <-p.done:
+				isOver = true
+			case <-time.After(2 * time.Second):
+				allowed += step
+				n.write("allowed", strconv.Itoa(allowed))
+			}
+		}
+		if p.wait() != 0 {
 			n.Errorf("a process has failed: %s", strings.Join(p.printed(), "\n"))
 		}
 	}
