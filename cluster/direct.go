@@ -33,5 +33,5 @@ func (n *Node) openDirect(ring *keys.Keyring, nodeKey *keys.NodeKey) error {
 			cfg.Listen = net.JoinHostPort(host, "0")
 		}
 	}
-	return n.engine.OpenDirect(cfg)
+	return n.engine.Port.OpenDirect(cfg)
 }

@@ -8,8 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 )
 
-// After much brief work in a row, goroutines wait in another way, see package quiet. An endpoint that then
-// stays must neither hold up others nor miss its cancel.
+// An endpoint that has often returned at once, and then stays, must neither hold up others nor miss its cancel.
 func TestDirect_briefEndpointMayStay(t *testing.T) {
 	const (
 		call = cluster.Func[int, int]("call")

@@ -25,7 +25,6 @@ var layers = [][]string{
 		"internal/escape",
 		"internal/memlimit",
 		"internal/process/shim",
-		"internal/quiet",
 		"internal/namespace",
 		"internal/sleep",
 		"internal/value",
@@ -157,7 +156,7 @@ var owners = map[string][]string{
 	"go.yaml.in/yaml":                   {"internal/cli", "internal/node/settings"},
 	"github.com/mattn/go-runewidth":     {"cmd/node"},
 	"golang.org/x/sync":                 {"discovery", "discovery/internal/membership", "journal", "internal/registrar/history", "tools/soak"},
-	"golang.org/x/sys":                  {"transport/internal/natsbus", "internal/process", "internal/quiet", "internal/web"},
+	"golang.org/x/sys":                  {"transport/internal/natsbus", "internal/process", "internal/web"},
 	"golang.org/x/tools":                {"tools/cross"},
 	"golang.org/x/term":                 {"internal/node/batch", "internal/cli", "cmd/node", "examples/search"},
 }

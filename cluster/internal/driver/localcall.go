@@ -223,9 +223,6 @@ func (c *LocalCall) LeaveForCaller() { c.expand().LeaveForCaller() }
 // IsLocal returns true, because the caller is on this node. See [Side.IsLocal].
 func (*LocalCall) IsLocal() bool { return true }
 
-// IsBrief returns false, because a local call uses no direct connection. See [Side.IsBrief].
-func (*LocalCall) IsBrief() bool { return false }
-
 // SupportsV3 implements [Peer].
 func (c *LocalCall) SupportsV3(context.Context) bool {
 	isV3, _ := c.host.SupportsV3(c.host.ID.UUID)

@@ -111,9 +111,6 @@ func (s *Side) offer(kind actorcontext.Kind, payload []byte) (again <-chan struc
 	// Started and Stop are not pushed at once, because they often share a batch with the next message.
 	case kind != actorcontext.Started && kind != actorcontext.Stop:
 		s.host.Port.Push()
-	case kind == actorcontext.Started && s.isBrief:
-		// The result will probably follow at once and take Started along, so no thread is woken for it.
-		s.host.Port.Soon()
 	default:
 		s.host.Port.Wake()
 	}
@@ -172,12 +169,6 @@ func (s *Side) Receive(msg *actorcontext.Message) {
 // receive is Receive with s.mu held, which it unlocks.
 func (s *Side) receive(msg *actorcontext.Message) {
 	do, broken := s.applyMessage(msg)
-	if msg.Kind == actorcontext.Started || msg.Kind == actorcontext.Return {
-		// The opener may wait on the seat for this message. Pass is cheaper than the Wake in broadcast, which does
-		// nothing once the ticket is cleared.
-		s.host.Seat.Pass(s.ticket)
-		s.ticket = 0
-	}
 	pending := s.applyLocked(do)
 	s.mu.Unlock()
 	s.runEffects(pending)

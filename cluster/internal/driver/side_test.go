@@ -13,7 +13,6 @@ import (
 type nowhere struct{}
 
 func (nowhere) IsLocal() bool                                 { return false }
-func (nowhere) IsDirect() bool                                { return false }
 func (nowhere) Enter(_, _ *Side)                              {}
 func (nowhere) Remove(*Side)                                  {}
 func (nowhere) SendControl(*actorcontext.Message)             {}

@@ -65,15 +65,10 @@ func (n *Node) beat(now time.Time) {
 		n.outage.lastBeat = n.beats.Load()
 	}
 	n.outage.lasts = !connected
-	isDirect := make(map[identity.UUID]bool)
-	for _, node := range n.Port.Direct() {
-		isDirect[node] = true
-	}
 	for _, l := range n.AllLinks() {
 		if l.local {
 			continue
 		}
-		l.direct.Store(isDirect[l.id.UUID])
 		l.acknowledged(n.Port.Acknowledged(l.id.UUID)) // A Pong may be delayed behind data.
 		why, idle := l.beat(now, connected, reconnected, n.limits)
 		if idle == 0 && errors.Is(connection, fault.ErrClosed) { // No reconnect will come, so do not wait.

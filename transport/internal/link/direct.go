@@ -95,7 +95,6 @@ func (p *Port) OpenDirect(cfg DirectConfig) error {
 	}
 	if err == nil {
 		p.direct, p.table.directTimeout = d, cmp.Or(cfg.Patience, 750*time.Millisecond)
-		p.seat.Open() // This lets Soon wake the writer cheaply; see sleep.
 	}
 	p.mu.Unlock()
 	if err != nil {

@@ -59,7 +59,7 @@ type directConn struct {
 }
 
 func newDirectConn(tcp *net.TCPConn) *directConn {
-	s := &socket{TCPConn: tcp, read: readQuietly(tcp), writeNow: writeNow(tcp), needsFlush: make(chan struct{}, 1)}
+	s := &socket{TCPConn: tcp, writeNow: writeNow(tcp), needsFlush: make(chan struct{}, 1)}
 	return &directConn{tcp: s, stream: s, closed: make(chan struct{})}
 }
 
@@ -155,7 +155,6 @@ func (c *directConn) close() {
 // backlog. A port has one writer for all peers, so a peer that does not read must not hold it up.
 type socket struct {
 	*net.TCPConn
-	read       func([]byte) (int, error)
 	writeNow   func([]byte) int // writes as much as the kernel takes without blocking
 	isBuffered bool             // false during the handshake, when Write blocks as usual
 	needsFlush chan struct{}    // signals writeLoop that there is a backlog
@@ -166,9 +165,6 @@ type socket struct {
 }
 
 var errBacklog = errors.New("the peer does not read")
-
-// Read implements [io.Reader].
-func (s *socket) Read(data []byte) (int, error) { return s.read(data) }
 
 // Write implements [io.Writer]. Errors of the connection are returned by flush instead.
 func (s *socket) Write(data []byte) (int, error) {

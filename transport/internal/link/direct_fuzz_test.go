@@ -48,9 +48,17 @@ func fuzzConn(t *testing.T, input io.Reader, prover Prover) (d *direct, r *direc
 	defer p.mu.Unlock()
 	p.direct, p.table.add(fuzzPeer).direct.ticket = d, fuzzTicket
 	written = new(bytes.Buffer)
-	s := &socket{read: input.Read, isBuffered: true, writeNow: func(b []byte) int { n, _ := written.Write(b); return n }}
-	return d, &directConn{tcp: s, stream: s}, written
+	s := &socket{isBuffered: true, writeNow: func(b []byte) int { n, _ := written.Write(b); return n }}
+	return d, &directConn{tcp: s, stream: fuzzStream{s, input}}, written
 }
+
+// A fuzzStream writes to a socket, and reads from input.
+type fuzzStream struct {
+	*socket
+	input io.Reader
+}
+
+func (s fuzzStream) Read(data []byte) (int, error) { return s.input.Read(data) }
 
 func directMessage(kind byte, data []byte) []byte {
 	return append(binary.BigEndian.AppendUint32([]byte{kind}, uint32(len(data))), data...)

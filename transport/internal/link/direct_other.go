@@ -9,6 +9,3 @@ func writeNow(*net.TCPConn) func([]byte) int { return func([]byte) int { return 
 
 // isRefused always returns false on this system, so dead peers are found by heartbeats instead.
 func isRefused(error) bool { return false }
-
-// readQuietly returns c.Read, because this system has no cheaper way to read.
-func readQuietly(c *net.TCPConn) func([]byte) (int, error) { return c.Read }

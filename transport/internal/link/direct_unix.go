@@ -4,11 +4,8 @@ package link
 
 import (
 	"errors"
-	"io"
 	"net"
 	"syscall"
-
-	"github.com/tandem-actors/tandem/internal/quiet"
 )
 
 // writeNow returns a function that writes as much to c as fits without waiting. It is for one
@@ -18,7 +15,7 @@ func writeNow(c *net.TCPConn) func([]byte) int {
 	var data []byte
 	var n int
 	write := func(fd uintptr) bool { // Made once, so that a write allocates nothing.
-		n, _ = quiet.Write(fd, data)
+		n, _ = syscall.Write(int(fd), data)
 		return true // Do not wait for the socket to become writable.
 	}
 	return func(b []byte) int {
@@ -27,37 +24,6 @@ func writeNow(c *net.TCPConn) func([]byte) int {
 		}
 		data = nil
 		return max(n, 0)
-	}
-}
-
-// readQuietly returns a function that does what c.Read does, with [quiet.Read]. It is for one goroutine
-// at a time.
-func readQuietly(c *net.TCPConn) func([]byte) (int, error) {
-	raw, err := c.SyscallConn()
-	if err != nil {
-		return c.Read
-	}
-	// All calls share read and its variables, so that a call allocates nothing.
-	var data []byte
-	var n int
-	var failure error
-	read := func(fd uintptr) bool {
-		n, failure = quiet.Read(fd, data)
-		return !errors.Is(failure, syscall.EAGAIN) // False makes raw.Read wait for data and try again.
-	}
-	return func(b []byte) (int, error) {
-		data = b
-		err := raw.Read(read)
-		data = nil
-		switch {
-		case err != nil:
-			return 0, err
-		case errors.Is(failure, syscall.EINTR): // A signal interrupted the call. c.Read retries by itself.
-			return c.Read(b)
-		case n == 0 && len(b) > 0:
-			return 0, io.EOF
-		}
-		return max(n, 0), failure
 	}
 }
 

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/quiet"
 	"github.com/tandem-actors/tandem/transport/internal/pubsub"
 )
 
@@ -93,7 +92,6 @@ type Port struct {
 	writer  sync.WaitGroup // waits for writeLoop
 	work    chan struct{}  // wakes the writer; has a buffer of one
 	timer   *time.Timer    // wakes the writer when something is due
-	seat    quiet.Seat     // where the writer sleeps after Soon was called
 	backups backups
 
 	framesIn, batchesIn, malformed, unreachable, restored atomic.Uint64
@@ -103,17 +101,15 @@ type Port struct {
 
 	mu                sync.Mutex // guards all below
 	table             *table
-	direct            *direct      // nil until OpenDirect is called
-	timerAt           time.Time    // when timer fires; zero if it is not set
-	isAsleep          bool         // the writer is waiting for work
-	wasSoon           bool         // Soon was called since the writer last fell asleep
-	ticket            quiet.Ticket // the sleeping writer's claim on seat, or zero
-	isPublishing      bool         // a goroutine is in publish; only one may be at a time
-	publishedAt       time.Time    // when the last publish ended
-	framesInAtPublish uint64       // framesIn when the last publish began
-	isBusClosed       bool         // the last publish failed with fault.ErrClosed
-	closed            bool         // Close has been called
-	deadline          time.Time    // set by Close; frames that are unpublished by then are dropped
+	direct            *direct   // nil until OpenDirect is called
+	timerAt           time.Time // when timer fires; zero if it is not set
+	isAsleep          bool      // the writer is waiting for work
+	isPublishing      bool      // a goroutine is in publish; only one may be at a time
+	publishedAt       time.Time // when the last publish ended
+	framesInAtPublish uint64    // framesIn when the last publish began
+	isBusClosed       bool      // the last publish failed with fault.ErrClosed
+	closed            bool      // Close has been called
+	deadline          time.Time // set by Close; frames that are unpublished by then are dropped
 }
 
 // Stats counts what a [Port] has done since Listen.
@@ -281,7 +277,6 @@ func (p *Port) Close() error {
 	}
 	p.mu.Unlock()
 	p.writer.Wait()
-	p.seat.Close()
 	p.stopReceiving()
 	p.direct.stop()
 	return nil

@@ -159,18 +159,10 @@ func (p *Port) Wake() {
 	p.mu.Unlock()
 }
 
-// Soon is like Wake, for a goroutine that is about to offer more frames or to block. It can avoid the cost of
-// waking a thread. If the goroutine keeps computing instead, the frames may wait for up to 20 milliseconds.
-func (p *Port) Soon() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.wasSoon = true; p.ticket == 0 { // The writer is not on the seat. wasSoon makes it sleep there next.
-		p.wakeWriter()
-		return
-	}
-	p.signal()
-	p.seat.Pass(p.ticket)
-}
+// Soon is the same as Wake.
+//
+// Deprecated: Use [Port.Wake].
+func (p *Port) Soon() { p.Wake() }
 
 // Forget gives up on node. Frames that wait for it or that it has not acknowledged are dropped. The
 // node is told, and its [Receiver.Lost] is called before it receives anything that is sent

@@ -1,7 +1,6 @@
 package link
 
 import (
-	"context"
 	"errors"
 	"runtime"
 	"time"
@@ -123,24 +122,17 @@ func (p *Port) sleep() {
 	p.armTimer()
 	p.isAsleep = true
 	p.updateIdle()
-	if p.wasSoon { // Senders use Soon, so wait where its next call can wake the writer cheaply.
-		p.ticket, p.wasSoon = p.seat.Take(), false
-	}
-	ticket := p.ticket
 	p.mu.Unlock()
-	isPassed := p.seat.Wait(context.Background(), ticket) // Without a ticket, it returns at once.
 	isTimer := false
 	select {
 	case <-p.work:
-		if !isPassed { // After a Pass, the other goroutines have already had their turn.
-			// Let other senders run first. With many callers, ten frames then share a batch instead of two.
-			runtime.Gosched()
-		}
+		// Let other senders run first. With many callers, ten frames then share a batch instead of two.
+		runtime.Gosched()
 	case <-p.timer.C:
 		isTimer = true
 	}
 	p.mu.Lock()
-	p.isAsleep, p.ticket = false, 0
+	p.isAsleep = false
 	p.updateIdle()
 	if isTimer {
 		p.timerAt = time.Time{} // The timer has fired, so armTimer must set it anew.
@@ -159,18 +151,12 @@ func (p *Port) wakeWriter() {
 	case p.closed, !p.isPublishing && p.table.hasWork(), len(p.table.losses) > 0:
 		p.isAsleep = false
 		p.updateIdle()
-		p.signal()
-		p.seat.Wake(p.ticket)
+		select {
+		case p.work <- struct{}{}:
+		default: // The writer has not taken the last signal yet.
+		}
 	default:
 		p.armTimer()
-	}
-}
-
-// signal ends the select in sleep. If the writer waits on p.seat, the caller must also wake it there.
-func (p *Port) signal() {
-	select {
-	case p.work <- struct{}{}:
-	default: // The writer has not taken the last signal yet.
 	}
 }
 
