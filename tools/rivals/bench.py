@@ -1,0 +1,147 @@
+"""Measures Tandem beside other systems, in interleaved rounds, and prints one table. See docs/performance.md."""
+
+import argparse
+import json
+import math
+import os
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections import defaultdict
+from pathlib import Path
+
+HERE = Path(__file__).resolve().parent
+CLIENT = HERE.parents[1] / "clients/python/src"
+
+SPEED = ["start", "noop", "program", "shell", "stream", "bytes"]
+STOP = ["cancel", "kill", "next"]  # These mostly wait, so they have one round.
+ROWS = SPEED + STOP
+WITHOUT_STREAM = [row for row in ROWS if row != "stream"]
+SYSTEMS = {
+    "tandem": ROWS,
+    "tandem-hop": SPEED,
+    "tandem-kill": ["cancel", "next"],
+    "floor": SPEED,
+    "ray": ROWS,
+    "ray-force": ["cancel", "next"],
+    "dask": ROWS,
+    "celery": WITHOUT_STREAM,
+    "celery-kill": ["cancel", "next"],
+    "temporal": WITHOUT_STREAM,
+    "parallel": ["program", "shell"],
+}
+
+Figures = dict[str, dict[str, list[float]]]  # By figure and system, the value of each round.
+
+
+def measure(name: str, rows: list[str]) -> tuple[dict[str, float], bool]:
+    """Starts a system once. Returns its figures, and whether all rows ran.
+
+    Some systems listen on all addresses or ask servers elsewhere, so each gets a network with nothing but loopback.
+    The namespace for processes lets it be measured as a whole, and ends all of it afterwards.
+    """
+    isolated = ["timeout", "-s", "KILL", "900", "unshare", "--net", "--uts", "--pid", "--mount-proc", "--kill-child"]
+    if os.getuid() != 0:
+        isolated.append("--map-root-user")
+    reaper = ["sh", "-c", '"$@"; :', "sh"]
+    with tempfile.TemporaryDirectory() as home, open(f"{home}/log", "w+", errors="replace") as log:
+        env = {
+            "PATH": f"{sys.prefix}/bin:/usr/bin:/bin",
+            "HOME": home,
+            "TMPDIR": home,
+            "LANG": "C.UTF-8",
+            "USER": "bench",
+            "BIN": os.path.abspath(os.environ["BIN"]),
+            "PYTHONPATH": f"{HERE}:{CLIENT}:{home}",
+        }
+        command = [*isolated, *reaper, sys.executable, str(HERE / "measure.py"), name, *rows]
+        subprocess.run(command, env=env, cwd=home, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        values, written = defaultdict(list), Path(home, "figures")
+        for line in written.read_text().splitlines() if written.exists() else []:
+            figure, value = json.loads(line)
+            values[figure].append(value)
+        is_done = bool(values.pop("done", False))
+        log.seek(0)
+        lines = log.readlines()
+        sys.stderr.writelines([line for line in lines if line.startswith("NOTE")] if is_done else lines[-40:])
+        return {figure: statistics.median(each) for figure, each in values.items()}, is_done
+
+
+def cost(figure: str, value: float) -> float:
+    """Returns the value in a form in which less is better."""
+    return 1 / value if figure.endswith("/s") else value
+
+
+def ratio(figure: str, ours: list[float], theirs: list[float]) -> float:
+    """Returns the median over the rounds of our cost divided by theirs."""
+    costs = [(cost(figure, a), cost(figure, b)) for a, b in zip(ours, theirs, strict=False)]
+    return statistics.median(1 if a == b else a / b if b else math.inf for a, b in costs)
+
+
+def show(value: float) -> str:
+    if value == math.inf:
+        return "fails"
+    return f"{value:.0f}" if value >= 100 else f"{value:.3g}" if value >= 1 else f"{value:.2g}"
+
+
+def compare(figure: str, of: dict[str, list[float]]) -> list[str]:
+    """Returns the best other system, and Tandem's cost relative to it and to the floor."""
+    others = [name for name in of if not name.startswith(("tandem", "floor"))]
+    cells = ["-", "-", "-"]
+    if "tandem" in of and others:
+        best = min(others, key=lambda name: cost(figure, statistics.median(of[name])))
+        cells[0] = "all fail" if statistics.median(of[best]) == math.inf else best
+        cells[1] = show(ratio(figure, of["tandem"], of[best]))
+    if "tandem" in of and "floor" in of:
+        cells[2] = show(ratio(figure, of["tandem"], of["floor"]))
+    return cells
+
+
+def print_table(figures: Figures, names: list[str]) -> None:
+    table = [["", *names, "best other", "tandem/best", "tandem/floor"]]
+    for figure in sorted(figures, key=lambda figure: ROWS.index(figure.split(":")[0])):
+        of = figures[figure]
+        medians = [show(statistics.median(of[name])) if name in of else "-" for name in names]
+        table.append([figure, *medians, *compare(figure, of)])
+    widths = [max(map(len, column)) for column in zip(*table, strict=True)]
+    for first, *cells in table:
+        print(first.ljust(widths[0]), *map(str.rjust, cells, widths[1:]), sep="  ")
+
+
+def main() -> int:
+    flags = argparse.ArgumentParser(description=__doc__)
+    flags.add_argument("-rows", default=",".join(ROWS), help="default: %(default)s")
+    flags.add_argument("-systems", default=",".join(SYSTEMS), help="default: %(default)s")
+    flags.add_argument("-rounds", type=int, default=5, help="default: %(default)s")
+    args = flags.parse_args()
+    rows, names = args.rows.split(","), args.systems.split(",")
+    if unknown := (set(rows) - set(ROWS)) | (set(names) - set(SYSTEMS)):
+        flags.error(f"no such row or system: {', '.join(sorted(unknown))}; -h lists them")
+    if not Path(os.environ.get("BIN", "/nonexistent"), "node").is_file():
+        flags.error("set $BIN to the directory that has node and registrar: go build -o bin/ ./cmd/...")
+
+    figures: Figures = defaultdict(lambda: defaultdict(list))
+    failed, begun = set(), time.monotonic()
+    for number, part in enumerate([STOP] + [SPEED] * args.rounds):
+        for name in names[::-1] if number % 2 else names:
+            if mine := [row for row in part if row in rows and row in SYSTEMS[name]]:
+                print(f"{time.monotonic() - begun:4.0f} s  round {number}  {name}", file=sys.stderr, flush=True)
+                values, is_done = measure(name, mine)
+                if not is_done:
+                    failed.add(name)
+                for figure, value in values.items():
+                    figures[figure][name].append(value)
+
+    print_table(figures, names)
+    print(
+        f"{time.monotonic() - begun:.0f} s, load {os.getloadavg()[1]:.1f}. A ratio above 1 means that Tandem is behind."
+    )
+    if failed:
+        print(f"These did not run to the end; their logs are above: {', '.join(sorted(failed))}")
+    return 1 if failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,252 @@
+"""Starts one system and measures it: measure.py SYSTEM ROW...
+
+It writes one line for each value to the file "figures". bench.py runs it in namespaces of its own, so /proc shows only
+this client and the system.
+"""
+
+import contextlib
+import fcntl
+import json
+import math
+import os
+import signal
+import socket
+import statistics
+import struct
+import subprocess
+import sys
+import tempfile
+import time
+import traceback
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from pathlib import Path
+from time import perf_counter as now
+from typing import Any
+
+import jobs
+import system
+from system import Base
+
+Submit = Callable[[str, Any], Any]
+
+
+def note(figure: str, value: float) -> None:
+    with open("figures", "a") as figures:
+        print(json.dumps([figure, value]), file=figures)
+
+
+def of_all(name: str) -> Iterator[tuple[int, str]]:
+    """Yields the id of each process, and the text of its file in /proc."""
+    for path in Path("/proc").glob(f"[0-9]*/{name}"):
+        with contextlib.suppress(OSError):  # It has ended.
+            if text := path.read_text():
+                yield int(path.parent.name), text
+
+
+# The ticks of processes whose parent ignores SIGCHLD, as Ray's does. When they end, /proc forgets them.
+unwaited: dict[int, int] = {}
+
+
+def cpu() -> float:
+    """Returns the seconds of all processes, with the client and those that have ended."""
+    stats = {pid: stat.rpartition(")")[2].split() for pid, stat in of_all("stat")}
+    ticks: dict[int, int] = {}
+    for pid, stat in stats.items():
+        parent = stats.get(int(stat[1]))
+        is_unwaited = parent and int(parent[30]) & 1 << (signal.SIGCHLD - 1)
+        (unwaited if is_unwaited else ticks)[pid] = sum(map(int, stat[11:15]))
+    return sum((unwaited | ticks).values()) / os.sysconf("SC_CLK_TCK")
+
+
+def repeat(work: Callable[[], object], seconds: float = 1) -> tuple[list[float], float]:
+    """Returns how long each call of work took, and the processor time for one."""
+    times, before, end = [], cpu(), now() + seconds
+    while (begun := now()) < end:
+        work()
+        times.append(now() - begun)
+    return times, (cpu() - before) / len(times)
+
+
+def flood(s: Base, function: str, seconds: float = 1) -> tuple[float, float]:
+    """Keeps up to 64 jobs in flight. Returns jobs per second, and the processor time for one."""
+    flying: list[Any] = []
+    done, before, begun = 0, cpu(), now()
+    while now() < begun + seconds:
+        flying += [s.submit(function, 0) for _ in range(64 - len(flying))]
+        assert s.results(flying[:16]) == [0] * 16
+        flying, done = flying[16:], done + 16
+    done += len(s.results(flying))
+    return done / (now() - begun), (cpu() - before) / done
+
+
+def row_start(s: Base) -> None:
+    time.sleep(1)
+    texts = [text for pid, text in of_all("smaps_rollup") if pid not in (1, os.getpid())]
+    note("start: idle memory, PSS MB", sum(int(text.split("Pss:")[1].split()[0]) for text in texts) / 1000)
+
+
+def row_noop(s: Base) -> None:
+    repeat(lambda: s.call("echo", 0), 0.2)
+    times, used = repeat(lambda: s.call("echo", 0))
+    note("noop: one at a time, p50 ms", statistics.median(times) * 1e3)
+    note("noop: one at a time, cpu ms", used * 1e3)
+    rate, used = flood(s, "echo")
+    note("noop: 64 in flight, jobs/s", rate)
+    note("noop: 64 in flight, cpu ms", used * 1e3)
+
+
+def row_program(s: Base) -> None:
+    if isinstance(s, system.Launcher):
+        times, used = repeat(lambda: s.programs(300))
+        rate, used = 300 / statistics.mean(times), used / 300
+    else:
+        rate, used = flood(s, "program")
+    note("program: jobs/s", rate)
+    note("program: cpu ms", used * 1e3)
+
+
+def row_shell(s: Base) -> None:
+    times, used = repeat(lambda: subprocess.run(s.command("program", 0), check=True), 0.7)
+    note("shell: one command, ms", statistics.median(times) * 1e3)
+    note("shell: one command, cpu ms", used * 1e3)
+
+
+def row_stream(s: Base) -> None:
+    count, firsts = 10_000, []
+
+    def read() -> None:
+        begun, items = now(), s.stream(count)
+        first = next(items)
+        firsts.append(now() - begun)
+        assert [first, *items] == list(range(count))
+
+    assert list(s.stream(3)) == [0, 1, 2]
+    times, used = repeat(read, 0.5)
+    note("stream: items/s", count / statistics.median(times))
+    note("stream: first item, ms", statistics.median(firsts) * 1e3)
+    note("stream: cpu us per item", used / count * 1e6)
+
+
+def row_bytes(s: Base) -> None:
+    def send(data: bytes, parts: int) -> None:
+        for _ in range(parts):
+            assert s.call("echo", data) == data
+
+    for figure, parts in ("bytes: 30 x 1 MB in and out", 30), ("bytes: 30 MB in and out", 1):
+        try:
+            times, used = repeat(partial(send, os.urandom(30_000_000 // parts), parts), 0.5)
+        except Exception as refusal:
+            print(f"NOTE {figure}: {refusal!r:.300}", flush=True)
+            times, used = [math.inf], math.inf
+        note(f"{figure}, ms", statistics.median(times) * 1e3)
+        note(f"{figure}, cpu ms", used * 1e3)
+
+
+def is_locked(path: Path) -> bool:
+    with open(path, "a") as file:
+        try:
+            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return True
+    return False
+
+
+def released(path: Path) -> float:
+    """Waits until nobody holds the lock of a file, and returns the time."""
+    with open(path) as file:
+        fcntl.flock(file, fcntl.LOCK_SH)
+    return time.time()
+
+
+def since(begun: float, ended: float, paths: list[Path]) -> float:
+    """Returns milliseconds. They are infinite if that is too late, or if the job had time to end by itself."""
+    latest = min(begun + jobs.PATIENCE, float(paths[0].read_text()) - 0.05)
+    return (ended - begun) * 1e3 if ended < latest else math.inf
+
+
+def begin(kind: str, submit: Submit) -> tuple[Any, list[Path]]:
+    """Starts jobs.hold. When all its parts run, returns the job and the files that they lock."""
+    directory = tempfile.mkdtemp()
+    job = submit("hold", [kind, directory])
+    paths = [Path(directory, part) for part in (["job", "child", "grandchild"] if kind == "tree" else ["job"])]
+    system.until(lambda: all(map(is_locked, paths)))
+    return job, paths
+
+
+def stop(kind: str, submit: Submit, cancel: Callable[[Any], object]) -> tuple[float, int]:
+    """Returns the milliseconds from the cancel until all parts are gone, and how many parts survive."""
+    job, paths = begin(kind, submit)
+    with ThreadPoolExecutor() as watchers:
+        ends = [watchers.submit(released, path) for path in paths]
+        time.sleep(0.3)
+        begun = time.time()
+        cancel(job)
+    times = [since(begun, end.result(), paths) for end in ends]
+    return max(times), times.count(math.inf)
+
+
+def row_cancel(s: Base) -> None:
+    for kind in "sleep", "busy", "stuck", "tree":
+        for _ in range(7):
+            ms, survivors = stop(kind, s.submit, s.cancel)
+            note(f"cancel: {kind}, ms until gone", ms)
+            if kind == "tree":
+                note("cancel: tree, survivors of 3", survivors)
+            if ms > 500:  # Then once is enough.
+                break
+
+
+def row_kill(s: Base) -> None:
+    ms, _ = stop("naps", lambda function, arg: subprocess.Popen(s.command(function, arg)), subprocess.Popen.kill)
+    note("kill: client, ms until gone", ms)
+
+
+def row_next(s: Base) -> None:
+    running = [begin("naps", s.submit) for _ in range(2)]
+    Path("slow").touch()
+    begun = time.time()
+    for job, _ in running:
+        s.cancel(job)
+    s.call("echo", 0)
+    note("next: job after a cancel, ms", since(begun, time.time(), running[0][1]))
+
+
+def isolate() -> None:
+    """Completes the namespaces: loopback is up, and no name server elsewhere is asked, as Ray would do."""
+    if os.getppid() != 1 or [name for _, name in socket.if_nameindex()] != ["lo"]:
+        sys.exit("measure.py runs only in the namespaces that bench.py makes")
+    siocsifflags, iff_up = 0x8914, 1
+    with socket.socket() as any_socket:
+        fcntl.ioctl(any_socket, siocsifflags, struct.pack("16sH22x", b"lo", iff_up))
+    socket.sethostname("localhost")
+    Path("resolv.conf").write_text("nameserver 127.0.0.1\n")
+    subprocess.run(["mount", "--bind", "resolv.conf", "/etc/resolv.conf"], check=True)
+
+
+def main(name: str, *rows: str) -> None:
+    isolate()
+    s = system.load(name)
+    try:
+        begun = now()
+        s.start()
+        s.connect()
+        s.call("echo", 0)
+        if "start" in rows:
+            note("start: to the first result, ms", (now() - begun) * 1e3)
+        if s.has_workers:  # Both shall be up.
+            system.until(lambda: len(set(s.results([s.submit("pid", 0) for _ in range(4)]))) > 1)
+        for row in rows:
+            globals()[f"row_{row}"](s)
+        note("done", 1)
+    except Exception:
+        traceback.print_exc()
+    for server in reversed(s.servers):
+        server.terminate()
+    time.sleep(0.2)
+    os._exit(0)  # The kernel ends whatever is left in the namespace.
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -1,0 +1,96 @@
+"""What the on_*.py files have in common.
+
+As a command, this is a client that runs one job: system.py SYSTEM FUNCTION JSON
+"""
+
+import contextlib
+import importlib
+import json
+import os
+import socket
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterator
+from typing import Any
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+
+
+class Base:
+    """A system with two workers. A function is the name of one in jobs.py, and a job is what submit returns."""
+
+    has_workers = True
+
+    def __init__(self, name: str, variant: str) -> None:
+        self.name, self.variant = name, variant
+        self.servers: list[subprocess.Popen[bytes]] = []
+
+    def start(self) -> None:
+        """Starts the servers and the workers."""
+
+    def connect(self) -> None:
+        """Prepares the client."""
+
+    def submit(self, function: str, arg: Any) -> Any:
+        raise NotImplementedError
+
+    def result(self, job: Any) -> Any:
+        raise NotImplementedError
+
+    def cancel(self, job: Any) -> None:
+        raise NotImplementedError
+
+    def stream(self, n: int) -> Iterator[int]:
+        """Yields the items of jobs.count as they arrive."""
+        raise NotImplementedError
+
+    def results(self, jobs: list[Any]) -> list[Any]:
+        return [self.result(job) for job in jobs]
+
+    def call(self, function: str, arg: Any) -> Any:
+        return self.result(self.submit(function, arg))
+
+    def command(self, function: str, arg: Any) -> list[str]:
+        """Returns the command that runs one job from a shell, and waits for it."""
+        return [sys.executable, f"{HERE}/system.py", self.name, function, json.dumps(arg)]
+
+    def spawn(self, command: str | list[str], port: int | None = None) -> None:
+        """Starts a server, and waits until it listens on the port."""
+        self.servers.append(subprocess.Popen(command.split() if isinstance(command, str) else command))
+        if port:
+            until(lambda: listens(port))
+
+
+class Launcher(Base):
+    """A system that runs many programs with one command."""
+
+    def programs(self, n: int) -> None:
+        raise NotImplementedError
+
+
+def load(name: str) -> Base:
+    module, _, variant = name.partition("-")
+    system: Base = importlib.import_module(f"on_{module}").System(name, variant)
+    return system
+
+
+def until(is_ready: Callable[[], bool], seconds: float = 180) -> None:
+    end = time.monotonic() + seconds
+    while time.monotonic() < end:
+        with contextlib.suppress(ConnectionError):
+            if is_ready():
+                return
+        time.sleep(0.005)
+    raise TimeoutError(f"not ready after {seconds} s")
+
+
+def listens(port: int) -> bool:
+    with socket.socket() as client:
+        return client.connect_ex(("127.0.0.1", port)) == 0
+
+
+if __name__ == "__main__":
+    chosen = load(sys.argv[1])
+    chosen.connect()
+    chosen.call(sys.argv[2], json.loads(sys.argv[3]))
