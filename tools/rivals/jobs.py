@@ -30,7 +30,8 @@ def pid(_: int) -> int:
 
 
 def count(n: int) -> Iterator[int]:
-    yield from range(n)
+    for item in range(n):  # noqa: UP028 - Ray calls send, which a range lacks.
+        yield item
 
 
 def hold(arg: list[str]) -> None:
