@@ -71,6 +71,8 @@
 // Before a job begins, the worker should write the member mark, as a line, to its standard
 // error. If the worker dies, the caller's error quotes only what follows that line, so it
 // never shows the output of other jobs. Without the line, it quotes nothing.
+// Before it ends a canceled job, the worker may write that line again. The node then knows
+// that it has read all of the job's standard error, and does not wait for more.
 //
 // The environment variable TANDEM_WORKER holds the node's version of the protocol. If
 // it is not set, no node has started the program. A worker must not pass the variable
@@ -84,6 +86,9 @@
 //
 // "ping": The node may ping the worker while it is idle, and replaces it if it does not
 // answer. So the answer should come from the part of the program that takes jobs.
+//
+// "signal": Just before a cancel frame, the node may send SIGURG to the worker's process
+// group. That helps a worker that is slow to read frames while a job computes.
 //
 // "concurrent": The worker runs as many jobs at once as the environment variable
 // TANDEM_WORKER_CONCURRENCY says. Each frame that ends a job then has the member others:

@@ -49,6 +49,7 @@ const (
 	FeatureFlow       Feature = "flow"
 	FeatureBinary     Feature = "binary"
 	FeaturePing       Feature = "ping"
+	FeatureSignal     Feature = "signal"
 )
 
 // A Frame is one message of the protocol. Its Kind decides which fields are set; see

@@ -25,6 +25,7 @@ type helper struct {
 	host
 	python     bool
 	concurrent bool
+	pid        int
 	out        *os.File // Our end of its descriptor 4.
 	lastID     uint64
 }
@@ -90,9 +91,14 @@ func startHelper(t *testing.T, python bool, concurrency int, args ...string) *he
 	})
 	_ = out.SetReadDeadline(time.Now().Add(time.Minute))
 	h := &helper{host: host{T: t, Conn: NewConn(out, in), input: in}, python: python, concurrent: concurrency > 1, out: out}
+	h.pid = cmd.Process.Pid
 	h.SetMaxBytes(maxBytes)
-	if f := h.want(KindHello); len(f.Features) != 5 {
-		t.Fatalf("hello = %+v, want all features", f)
+	features := []Feature{FeatureClean, FeatureConcurrent, FeatureFlow, FeatureBinary, FeaturePing}
+	if python && concurrency == 1 {
+		features = append(features, FeatureSignal)
+	}
+	if f := h.want(KindHello); !slices.Equal(f.Features, features) {
+		t.Fatalf("hello = %+v, want the features %v", f, features)
 	}
 	return h
 }

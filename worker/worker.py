@@ -24,8 +24,8 @@ cannot end a blocking call such as time.sleep, and arrives when the call returns
 """
 from __future__ import annotations
 
-import _thread, base64, binascii, collections, concurrent.futures, contextlib, contextvars, functools, inspect, json
-import os, queue, re, signal, stat, sys, threading, time, traceback, types
+import _thread, base64, binascii, collections, concurrent.futures, contextlib, contextvars, functools, inspect, io, json
+import math, os, queue, re, select, signal, stat, sys, threading, time, traceback, types
 from typing import TYPE_CHECKING, Any, AsyncGenerator, Callable, Generator, Iterator, NoReturn, Tuple, TypeVar, Union
 
 if TYPE_CHECKING:
@@ -41,6 +41,7 @@ slot = int(os.environ.get("TANDEM_WORKER_SLOT", 0))
 _MAX_FRAME = 16 << 20  # Bytes of JSON in a frame, unless the node allows more.
 _MAX_UNREAD = 16 << 20  # Bytes of messages that wait for a handler, if the node has no flow control.
 _MAX_UNSENT = 4 << 20  # Bytes of messages that wait for the caller, if an async handler does not await job.send.
+_SMALL = 16 << 10  # So many bytes are cheap to copy: they are read ahead, or joined for one write.
 _PIECE = 192 << 10  # Larger values are converted in pieces, because fresh memory is slow. A multiple of 3, for base64.
 
 
@@ -105,7 +106,7 @@ class Job:
         if on_loop:
             return _Sent(self)
         self._resume(exposed)
-        running_loop = getattr(sys.modules.get("asyncio"), "_get_running_loop", None)
+        running_loop = "asyncio" in sys.modules and getattr(sys.modules["asyncio"], "_get_running_loop", None)
         return _Sent(self) if running_loop and running_loop() else None  # The handler may run a loop of its own.
 
     def _queue(self, frame: _Frame, on_loop: bool) -> None:
@@ -275,6 +276,10 @@ class Job:
 
     def _encode(self, value: Any) -> tuple[str, _Raw]:
         """Returns the members and the raw bytes of a frame with that value."""
+        if (kind := type(value)) is int or kind is float and math.isfinite(value):  # The encoder is slow to start.
+            return f',"value":{value!r}', b""
+        if value is None:
+            return ',"value":null', b""
         if isinstance(value, (bytes, bytearray, memoryview)) and self._max_bytes:
             raw = bytes(value)
             return f',"bytes":{_checked(len(raw), self._max_bytes)}', raw
@@ -378,11 +383,37 @@ def _checked(length: int, limit: int) -> int:
     return length
 
 
-def _read_base64(pipe: Any, size: int) -> str:
-    text = ""
-    for start in range(0, size, _PIECE):  # Python extends the string in place.
-        text += binascii.b2a_base64(pipe.read(min(_PIECE, size - start)), newline=False).decode()
-    return text
+class _Input:
+    """Reads descriptor 3. It reads ahead only in fill, so nothing is left in it after the frames that fill has found."""
+
+    def __init__(self) -> None:
+        self.data, self.at = b"", 0
+
+    def fill(self) -> None:
+        """Waits for the next frames."""
+        self.data, self.at = os.read(3, _SMALL), 0
+        if not self.data:
+            raise EOFError
+
+    def read(self, size: int) -> bytes:
+        start = self.data[self.at:self.at + size]
+        self.at += size
+        if (done := len(start)) == size:
+            return start
+        whole = io.BytesIO(bytes(size))  # Unlike a bytearray, it becomes bytes without a copy.
+        with whole.getbuffer() as view:
+            view[:done] = start
+            while done < size:
+                if not (count := os.readv(3, [view[done:]])):
+                    raise EOFError
+                done += count
+        return whole.getvalue()
+
+    def read_base64(self, size: int) -> str:
+        text = ""
+        for start in range(0, size, _PIECE):  # Python extends the string in place.
+            text += binascii.b2a_base64(self.read(min(_PIECE, size - start)), newline=False).decode()
+        return text
 
 
 def _as_json_type(value: Any) -> Any:
@@ -418,6 +449,14 @@ def _write_all(data: bytes) -> None:
     done = os.write(4, data)
     while done < len(data):
         done += os.write(4, memoryview(data)[done:])
+
+
+def _write_mark(job: Job) -> None:
+    try:
+        if job.mark:
+            os.write(2, f"{job.mark}\n".encode())
+    except OSError:
+        pass  # The program has closed its standard error.
 
 
 def _failure(job: Job, error: BaseException) -> str:
@@ -594,6 +633,8 @@ def _is_fragile(frame: Any) -> bool:
         return name not in ("wait", "join", "_wait_for_tstate_lock")  # These block, and are made to be interrupted.
     if module == "subprocess" and name in ("__init__", "_execute_child", "_close_pipe_fds"):
         return True  # The handler could not kill a child whose Popen it has not got yet.
+    if module == __name__ and name in ("on_signal", "_is_fragile"):
+        return True  # A second signal has come. Only the first call of on_signal knows where the handler is.
     return name == "__del__"
 
 
@@ -606,7 +647,11 @@ def _kill_awaited_child(top: Any) -> None:
 
 
 class _Worker:
-    """The state of serve. One thread reads frames. The main thread runs the event loop, or else one plain handler."""
+    """The state of serve. One thread reads frames. The main thread runs the event loop, or else one plain handler.
+
+    Waking another thread costs more than a short job. So if the main thread has nothing else to do between two jobs, it
+    reads the frames itself. That needs epoll, with which it can tell the other thread to ignore the input meanwhile.
+    """
 
     def __init__(self) -> None:
         self.concurrency = max(1, int(os.environ.get("TANDEM_WORKER_CONCURRENCY", 1)))
@@ -626,12 +671,19 @@ class _Worker:
         self.threads = 0  # How many threads take jobs from for_threads.
         self.to_interrupt: queue.SimpleQueue[Job] = queue.SimpleQueue()
         self.main = threading.main_thread().ident or 0
+        self.input = _Input()
+        self.reading = threading.Lock()  # Guards the input.
+        self.epoll: Any = None  # What the thread for frames waits on, if the main thread may read, too.
+        self.main_reads = False  # Whether that epoll ignores the input.
         self.writing = threading.Lock()
         self.forked = False  # Whether this is a child process of the worker.
 
     def after_fork(self) -> None:
         """Lets a child process send messages. It gets no credit, and lacks the threads that may hold the locks."""
         self.forked, self.looping, self.writing = True, False, threading.Lock()
+        self.epoll = None  # A change would affect the parent.
+        if signal.getsignal(signal.SIGURG) == self.on_signal:  # The node sends it to the whole process group.
+            signal.signal(signal.SIGURG, signal.SIG_DFL)
         for job in self.jobs.values():
             job._window, job._lock, job._outbox = 0, threading.Lock(), collections.deque()
 
@@ -639,25 +691,48 @@ class _Worker:
         head, raw = frame
         with self.writing:
             try:
-                _write_all(head)
-                if isinstance(raw, str):
+                if not raw:
+                    _write_all(head)
+                elif isinstance(raw, str):
+                    _write_all(head)
                     for start in range(0, len(raw), _PIECE):
                         _write_all(raw[start:start + _PIECE].encode())
-                elif raw:
+                elif len(raw) <= _SMALL:
+                    _write_all(head + raw)
+                else:
+                    _write_all(head)
                     _write_all(raw)
             except BrokenPipeError:
                 pass  # The node is gone, which also ends the input.
 
     def read(self) -> None:
+        """Runs the thread for frames."""
         try:
-            pipe = open(3, "rb", closefd=False)
-            while len(length := pipe.read(4)) == 4:
-                self.receive(pipe.read(int.from_bytes(length, "big")), pipe)
+            while True:
+                if self.epoll:
+                    self.epoll.poll(-1, 1)
+                with self.reading:
+                    self.receive_next()
+        except EOFError:
+            pass
         finally:
             self.cancel_all("the node is gone")
             self.post(None)
 
-    def receive(self, body: bytes, pipe: Any) -> None:
+    def let_main_read(self, main_reads: bool) -> None:
+        """Decides which thread wakes up when a frame arrives."""
+        if self.epoll and self.main_reads != main_reads:
+            self.main_reads = main_reads
+            self.epoll.modify(3, 0 if main_reads else select.EPOLLIN)
+
+    def receive_next(self) -> None:
+        """Waits for frames, and handles those that have arrived. The lock reading is held."""
+        pipe = self.input
+        pipe.fill()
+        while pipe.at < len(pipe.data):
+            self.receive(pipe.read(int.from_bytes(pipe.read(4), "big")), pipe)
+
+    def receive(self, body: bytes, pipe: _Input) -> None:
         try:
             frame, _ = _from_json(body.decode())
         except (ValueError, RecursionError) as error:  # The value has too many digits or levels, for example.
@@ -675,7 +750,7 @@ class _Worker:
         size = frame.get("bytes", 0)
         if "bytes" in frame:
             member = "arg" if kind == "call" else "value"
-            frame[member] = pipe.read(size) if job and job._binary else _read_base64(pipe, size)
+            frame[member] = pipe.read(size) if job and job._binary else pipe.read_base64(size)
         if kind == "ping" and self.jobs and self.concurrency == 1:
             self.write(_frame('"pong"'))  # The job may have the main thread.
         elif kind == "ping":  # The answer proves that the main thread could start a job.
@@ -705,11 +780,7 @@ class _Worker:
             sys.stderr.flush()
         except Exception:
             pass  # The program has closed or replaced its standard error.
-        try:
-            if job.mark:  # If the worker dies, the caller reads only what standard error gets from here on.
-                os.write(2, f"{job.mark}\n".encode())
-        except OSError:
-            pass
+        _write_mark(job)  # If the worker dies, the caller reads only what standard error gets from here on.
         name, arg = call.get("endpoint"), call.pop("arg", None)
         if isinstance(arg, BadRequest):
             raise arg
@@ -745,6 +816,8 @@ class _Worker:
         if job._outbox:
             with job._lock:
                 job._wait(lambda: not job._outbox)
+        if not self.loop and call.get("endpoint") not in self.stream:  # The end of a stream may have to wait for room.
+            self.let_main_read(True)  # The next call can arrive before this thread is back from its write.
         self.end(job, clean, *end)
 
     async def run_async(self, job: Job, call: dict[str, Any], value: Any) -> None:
@@ -793,6 +866,7 @@ class _Worker:
         if job.canceled:
             if self.concurrency == 1:  # Otherwise the children could be those of other jobs.
                 self.reap_since = job._began
+                _write_mark(job)  # The node need not wait for more of the job's standard error.
             kind, members, raw = "canceled", members if kind == "error" else "", b""
         if others := [pid for pid, owner in self.children.copy().items() if owner != job.id]:
             members += _members(others=others)  # A result needs them too, because a cancel may be on its way.
@@ -835,8 +909,14 @@ class _Worker:
                     _kill_awaited_child(frame)
 
     def on_signal(self, _: int, frame: Any) -> None:
+        """Handles SIGURG, which the node sends before a cancel frame, and the thread for frames after it."""
         job = next(iter(self.jobs.copy().values()), None)
-        if job and job.canceled and job._exposed == self.main and not _is_fragile(frame):
+        if not job or job._exposed != self.main:
+            return
+        deadline = time.monotonic() + 0.005
+        while not job.canceled and time.monotonic() < deadline:
+            time.sleep(0.0001)  # A handler that computes would keep the GIL from the other thread for 5 ms.
+        if job.canceled and not _is_fragile(frame):
             job._exposed = None
             raise Canceled(job.canceled)
 
@@ -879,6 +959,16 @@ class _Worker:
 
     def run_main(self) -> None:
         while True:
+            if self.epoll and not self.loop and self.for_main.empty():
+                self.let_main_read(True)
+                with self.reading:
+                    try:
+                        if self.for_main.empty():  # The other thread may have read a call meanwhile.
+                            self.receive_next()
+                    except EOFError:
+                        return
+                continue
+            self.let_main_read(False)
             if self.loop and self.for_main.empty():
                 try:
                     self.looping = True
@@ -958,6 +1048,11 @@ def serve(*handlers: Callable[..., Any], setup: Callable[[], Any] | None = None,
     signal.signal(signal.SIGURG, _worker.on_signal)
     endpoints = [{"name": h.__name__, "streams": _streams(h)} for h in handlers]
     features = ["clean", "concurrent", "flow", "binary", "ping"]
+    if _worker.concurrency == 1 and _worker.handlers.keys() - _worker.are_async:  # The main thread runs plain handlers.
+        features.append("signal")
+        if hasattr(select, "epoll"):
+            _worker.epoll = select.epoll()
+            _worker.epoll.register(3, select.EPOLLIN)
     threading.Thread(target=_worker.keep_interrupting, name="cancels", daemon=True).start()
     _worker.write(_frame('"hello"' + _members(version=1, endpoints=endpoints, features=features)))
     threading.Thread(target=_worker.read, name="frames", daemon=True).start()

@@ -19,6 +19,9 @@ func signalGroup(id int, sig syscall.Signal) {
 	}
 }
 
+// Alert does nothing here: there is no SIGURG.
+func (t *Tree) Alert() {}
+
 func endedBy(*os.ProcessState) syscall.Signal { return syscall.SIGKILL }
 
 func groupLives(int) bool { return false }

@@ -1,7 +1,7 @@
 """The worker of helpers_test.go. program.cjs has the same endpoints, as far as they make sense there."""
 from __future__ import annotations
 
-import _thread, array, asyncio, concurrent.futures, multiprocessing, os, queue, subprocess, sys, threading, time
+import _thread, array, asyncio, concurrent.futures, ctypes, multiprocessing, os, queue, subprocess, sys, threading, time
 from typing import Any, AsyncIterator, Iterator
 
 import worker
@@ -168,8 +168,34 @@ def own_loop(job: Job, arg: None) -> None:
         await job.send(1)
     asyncio.run(send())
 
+def work(job: Job, arg: list[Any]) -> int:
+    """Computes, sleeps or sends for some seconds."""
+    kind, end = arg[0], time.monotonic() + arg[1]
+    while time.monotonic() < end:
+        if kind == "sleep":
+            time.sleep(arg[1])
+        elif kind in ("small", "large"):
+            job.send(b"x" * (100_000 if kind == "large" else 1))
+    return job.id
+
+@worker.stream
+def work_streaming(job: Job, arg: list[Any]) -> int:
+    return work(job, arg)
+
+def await_cancel(job: Job, path: str) -> None:
+    """Never lets another thread run by itself."""
+    sys.setswitchinterval(1000)
+    fd = os.open(path, os.O_WRONLY)
+    ctypes.PyDLL(None).close(fd)  # Unlike os.close, it keeps the GIL.
+    while True:
+        pass
+
 
 sys.stdout = OnlyWrites()
+if sys.argv[1:] == ["plain"]:  # Without an event loop, the main thread reads frames between jobs.
+    worker.serve(echo, reverse, nested, refuse, retire, vectors, count, relay, compute, spin, forks, run_child, slow_start, poll,
+                 own_loop, work, work_streaming, await_cancel)
+    sys.exit()
 fork = multiprocessing.get_context("fork")
 pool = fork.Pool(1)
 processes = concurrent.futures.ProcessPoolExecutor(1, fork)

@@ -14,8 +14,8 @@ import (
 const (
 	// leftoverWait is how long the processes of a canceled job may take to end after the worker has answered.
 	leftoverWait = 200 * time.Millisecond
-	// leftoverPoll is the pause before each look at them. The first pause also lets the job's last lines of
-	// standard error arrive, which travel through another pipe than the answer.
+	// leftoverPoll is the pause before each look at them. The first pause is for the job's last lines of standard
+	// error, which travel through another pipe than the answer. It ends early if the worker marks their end.
 	leftoverPoll = 2 * time.Millisecond
 )
 
@@ -47,10 +47,17 @@ func (p *Pool) abandon(j *job, event scheduler.Event) {
 func (p *Pool) giveUp(j *job) { p.abandon(j, scheduler.Canceled) }
 
 // sendCancel sends the cancel frame to w. It waits for the call frame first, so that the two arrive in order.
-func (j *job) sendCancel(w *proc) error {
+func (p *Pool) sendCancel(w *proc, j *job) error {
 	<-j.callSent // The wait is short: runJob writes the call frame first.
 	f := &worker.Frame{Kind: worker.KindCancel, ID: j.id, GraceMS: w.cfg.Ladder.Ask.Milliseconds()}
 	f.Canceller, f.Reason = j.canceller()
+	// The signal must interrupt no system call of the job's cleanup, so it comes first. The lock keeps it from the
+	// worker's next job.
+	p.mu.Lock()
+	if j.answer == nil && w.has(worker.FeatureSignal) {
+		w.tree.Alert()
+	}
+	p.mu.Unlock()
 	return w.conn.Write(f)
 }
 
@@ -98,8 +105,10 @@ func (p *Pool) awaitClean(w *proc, j *job) bool {
 	if !w.checksProcesses {
 		return true
 	}
-	for pause, deadline := leftoverPoll, time.Now().Add(leftoverWait); ; {
+	isComplete := w.stderr.Complete()
+	for pause, deadline := leftoverPoll, time.Now().Add(leftoverWait); ; isComplete = nil {
 		select {
+		case <-isComplete:
 		case <-time.After(pause):
 		case <-w.stopping:
 			return false
@@ -149,7 +158,7 @@ func (p *Pool) askToEnd(ctx context.Context, w *proc) {
 	deadline, _ := ctx.Deadline()
 	_ = w.in.SetWriteDeadline(deadline)
 	for _, j := range unasked {
-		if j.sendCancel(w) != nil {
+		if p.sendCancel(w, j) != nil {
 			return
 		}
 	}

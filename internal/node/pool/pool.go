@@ -138,7 +138,7 @@ func (p *Pool) execute(o scheduler.Order) {
 		// If the pool has canceled the job, a slow opener must not make it overdue.
 		j.endActive()
 		j.askedAt = time.Now()
-		p.wg.Go(func() { _ = j.sendCancel(w) }) // Ends when the worker has read the frame, or is stopped.
+		p.wg.Go(func() { _ = p.sendCancel(w, j) }) // Ends when the worker has read the frame, or is stopped.
 	case scheduler.Ping:
 		// The goroutine ends when the worker has read the frame, or is stopped.
 		p.wg.Go(func() { _ = w.conn.Write(&worker.Frame{Kind: worker.KindPing}) })

@@ -27,6 +27,9 @@ type Tail struct {
 	ended  bool   // That job has ended, or is not alone.
 	skips  bool   // The mark of that job has not come yet, so lines belong to an earlier one.
 	marked string // The label in the latest mark that has come.
+
+	isComplete bool          // The mark of that job has come a second time, so no more of its lines follow.
+	complete   chan struct{} // Closed then. It is nil until somebody waits for that.
 }
 
 // Begin forgets everything, and returns the mark of the job with that label.
@@ -34,7 +37,21 @@ func (t *Tail) Begin(job string) (mark string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.lines, t.job, t.ended, t.skips = nil, job, false, t.Secret != ""
+	t.isComplete, t.complete = false, nil
 	return t.Secret + job
+}
+
+// Complete returns a channel that is closed when the worker has marked the end of the latest job's lines. Only some
+// workers do that, and only after a cancel.
+func (t *Tail) Complete() <-chan struct{} {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.complete == nil {
+		if t.complete = make(chan struct{}); t.isComplete {
+			close(t.complete)
+		}
+	}
+	return t.complete
 }
 
 // End forgets everything, and keeps nothing until the next job begins.
@@ -60,6 +77,11 @@ func (t *Tail) take(line []byte) (rest []byte, job string, ok bool) {
 	if t.Secret != "" {
 		if before, mark, found := bytes.Cut(line, []byte(t.Secret)); found {
 			job, t.marked = t.marked, string(bytes.TrimSpace(mark))
+			if !t.skips && t.marked == t.job && !t.isComplete {
+				if t.isComplete = true; t.complete != nil {
+					close(t.complete)
+				}
+			}
 			t.skips = t.skips && t.marked != t.job
 			if t.job == "" { // The mark is older than the call of Share.
 				t.marked = ""

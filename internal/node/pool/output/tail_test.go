@@ -27,3 +27,28 @@ func TestTail_keepsWhatMayBeQuoted(t *testing.T) {
 	say("two")
 	want("two")
 }
+
+func TestTail_isCompleteAtTheSecondMarkOfItsJob(t *testing.T) {
+	tail := Tail{Secret: "secret"}
+	first := tail.Begin("1")
+	second := tail.Begin("2")
+	complete := tail.Complete()
+	for _, line := range []string{first, first, second, "last words", second} {
+		select {
+		case <-complete:
+			t.Fatalf("complete before the line %q", line)
+		default:
+		}
+		tail.take([]byte(line + "\n"))
+	}
+	<-complete
+	if got := tail.String(); got != "last words" {
+		t.Errorf("an error would quote %q, want the job's line", got)
+	}
+
+	third := tail.Begin("3")
+	for range 3 {
+		tail.take([]byte(third + "\n"))
+	}
+	<-tail.Complete() // The marks may come before anybody waits.
+}
