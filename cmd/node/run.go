@@ -163,6 +163,7 @@ func (r *runner) run(cmd *cobra.Command) error {
 	}
 	defer release()
 	memlimit.Apply()
+	memlimit.AllowHeadroom()
 	f, err := startHTTP(r.http, r.keys, gateway.Config{
 		MaxBody: int64(r.message), MaxMemory: int64(r.memory), MemoryLimit: memlimit.Get(), OwnerRequests: r.ownerRequests, OwnerMemory: int64(r.ownerMemory),
 		Insecure: r.insecure, Origins: r.origins, Tools: r.offeredTools(), Metrics: page, Logger: log,

@@ -32,3 +32,11 @@ func TestRead(t *testing.T) {
 		}
 	}
 }
+
+func TestPercentFor_onlySmallHeapsGetHeadroom(t *testing.T) {
+	for live, want := range map[uint64]int{0: 400, 4 << 20: 400, 5 << 20: 300, 8 << 20: 200, 9 << 20: 100, 1 << 40: 100} {
+		if got := percentFor(live); got != want {
+			t.Errorf("percentFor(%d) = %d, want %d", live, got, want)
+		}
+	}
+}
