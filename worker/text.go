@@ -16,6 +16,9 @@ var textStart = regexp.MustCompile(`[{,] ?"(arg|value)": ?"`)
 
 // decode parses the JSON of a frame. The result may share memory with body.
 func decode(body []byte) (header, error) {
+	if h := (header{Frame: new(Frame)}); len(body) <= large && decodePlain(body, &h) {
+		return h, nil
+	}
 	h := header{Frame: new(Frame)}
 	if len(body) <= large {
 		return h, json.Unmarshal(body, &h)

@@ -18,7 +18,11 @@ import (
 //
 // The document may also be a stream of lines, or YAML that has such strings in double quotes.
 func JSON(document []byte) []byte {
-	if utf8.Valid(document) && bytes.IndexFunc(document, isHidden) < 0 {
+	rest := document
+	for len(rest) > 0 && (' ' <= rest[0] && rest[0] < 0x7F || rest[0] == '\n') { // Most documents are ASCII.
+		rest = rest[1:]
+	}
+	if utf8.Valid(rest) && bytes.IndexFunc(rest, isHidden) < 0 {
 		return document
 	}
 	out := bytes.NewBuffer(make([]byte, 0, len(document)+len(document)/8))

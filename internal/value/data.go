@@ -12,21 +12,40 @@ import (
 type Data struct {
 	Bytes []byte // If not nil, these bytes are the value. They may be empty.
 	JSON  JSON
-	// WasBytes says that JSON is the result of [Base64]. Only [Undecoded.SentBytes] tells that from other text.
-	WasBytes bool
+	// AsBase64 says that Bytes stand for their [Base64], which a reader may also decode as a string. Only
+	// [Undecoded.SentBytes] tells that from other text.
+	AsBase64 bool
 }
 
-// Encode returns the payload of d. isOld is as in [Decode].
-func (d Data) Encode(isOld func() bool) ([]byte, error) {
-	if d.Bytes != nil {
+// Encode returns the payload of d. isOld is as in [Decode]. readsTagged reports whether the reader knows [taggedPrefix].
+func (d Data) Encode(isOld, readsTagged func() bool) ([]byte, error) {
+	switch {
+	case d.Bytes == nil:
+		return d.JSON.Encode(isOld())
+	case !d.AsBase64:
 		return EncodeRaw(d.Bytes), nil
+	case readsTagged():
+		return bytes.Join([][]byte{binary.BigEndian.AppendUint32([]byte(taggedPrefix), uint32(len(d.Bytes))), d.Bytes}, nil), nil
+	case isOld():
+		return Base64(d.Bytes).Encode(true)
 	}
-	old := isOld()
-	if d.WasBytes && !old {
-		b := append(make([]byte, 0, PayloadSize(len(d.JSON))), base64Prefix...)
-		return append(binary.BigEndian.AppendUint32(b, uint32(len(d.JSON))), d.JSON...), nil
+	size := Base64Size(len(d.Bytes))
+	b := append(make([]byte, 0, PayloadSize(size)), base64Prefix...)
+	return appendBase64(binary.BigEndian.AppendUint32(b, uint32(size)), d.Bytes), nil
+}
+
+// taggedPrefix begins the payload of bytes that stand for their base64 text, but travel as they are. Most readers want
+// the bytes, so the text is made only for a reader that needs it. The prefix has tag 22 of CBOR, "expected conversion
+// to base64", and four bytes of length follow. The tag is longer than necessary, so that no encoder writes it.
+const taggedPrefix = mark + "\xd9\x00\x16\x5a"
+
+// taggedIn returns the bytes in a payload with [taggedPrefix]. They are a slice of data.
+func taggedIn(data []byte) (raw []byte, ok bool) {
+	rest, ok := bytes.CutPrefix(data, []byte(taggedPrefix))
+	if !ok || len(rest) < 4 || uint64(binary.BigEndian.Uint32(rest)) != uint64(len(rest)-4) {
+		return nil, false
 	}
-	return d.JSON.Encode(old)
+	return rest[4:], true
 }
 
 // base64Prefix begins the payload of JSON that stands for bytes. Its length takes four bytes, and that of all other
@@ -52,8 +71,11 @@ func (u Undecoded) IsBytes() bool {
 	return !u.isOld
 }
 
-// SentBytes returns the value if it is certain that the sender has sent bytes, raw or as [Data.WasBytes].
+// SentBytes returns the value if it is certain that the sender has sent bytes, raw or as [Data.AsBase64].
 func (u Undecoded) SentBytes() (data []byte, ok bool) {
+	if data, ok := taggedIn(u.payload); ok {
+		return data, true
+	}
 	if !u.IsBytes() && !bytes.HasPrefix(u.payload, []byte(base64Prefix)) {
 		return nil, false
 	}
@@ -76,9 +98,10 @@ func (u Undecoded) JSON() (JSON, error) {
 }
 
 // Base64 returns data as a JSON string in base64.
-func Base64(data []byte) JSON {
-	text := append(make([]byte, 0, Base64Size(len(data))), '"')
-	return append(base64.StdEncoding.AppendEncode(text, data), '"')
+func Base64(data []byte) JSON { return appendBase64(make([]byte, 0, Base64Size(len(data))), data) }
+
+func appendBase64(b, data []byte) []byte {
+	return append(base64.StdEncoding.AppendEncode(append(b, '"'), data), '"')
 }
 
 // Base64Size returns the length of the result of [Base64] for n bytes.

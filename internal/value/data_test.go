@@ -2,6 +2,8 @@ package value
 
 import (
 	"bytes"
+	"encoding/base64"
+	"errors"
 	"encoding/json"
 	"strings"
 	"testing"
@@ -12,7 +14,7 @@ func isNew() bool { return false }
 
 func TestData_bytesArriveAsBytesOrAsBase64(t *testing.T) {
 	for _, data := range [][]byte{{}, {0}, []byte(`"text"`), []byte(mark), []byte(mark + tagEmbedded + "x")} {
-		payload, _ := Data{Bytes: data}.Encode(nil)
+		payload, _ := Data{Bytes: data}.Encode(nil, nil)
 		u := Defer(payload, isNew)
 		if got, err := u.Bytes(); !u.IsBytes() || got == nil || !bytes.Equal(got, data) {
 			t.Errorf("%q arrives as %q, %v; IsBytes = %v", data, got, err, u.IsBytes())
@@ -25,7 +27,7 @@ func TestData_bytesArriveAsBytesOrAsBase64(t *testing.T) {
 }
 
 func TestUndecoded_otherValuesAreNotBytes(t *testing.T) {
-	text, _ := Data{JSON: JSON(`"aGk="`)}.Encode(isNew)
+	text, _ := Data{JSON: JSON(`"aGk="`)}.Encode(isNew, nil)
 	number, _ := Encode(7)
 	old, _ := Marshal(7)
 	for want, u := range map[string][]Undecoded{
@@ -71,4 +73,35 @@ func FuzzPlainString(f *testing.F) {
 			t.Errorf("%q comes back as %q, %v", text, data, ok)
 		}
 	})
+}
+
+func TestData_bytesAsBase64AreTheSameForEveryReader(t *testing.T) {
+	for _, data := range [][]byte{{}, []byte("hi"), []byte(mark), []byte(taggedPrefix), bytes.Repeat([]byte{0xff}, 100_000)} {
+		for version := 2; version <= 4; version++ {
+			isOld := func() bool { return version == 2 }
+			payload, err := Data{Bytes: data, AsBase64: true}.Encode(isOld, func() bool { return version == 4 })
+			if err != nil || bytes.HasPrefix(payload, []byte(taggedPrefix)) != (version == 4) {
+				t.Fatalf("version %d: payload %.20q, %v", version, payload, err)
+			}
+			var text string
+			var anything any
+			err = errors.Join(Decode(payload, &text, false, isOld), Decode(payload, &anything, false, isOld))
+			if err != nil || text != base64.StdEncoding.EncodeToString(data) || anything != text {
+				t.Errorf("version %d: %.20q is read as %.20q and %.20q, %v", version, data, text, anything, err)
+			}
+			if got, err := DecodeJSON(payload, isOld); err != nil || !bytes.Equal(got, Base64(data)) {
+				t.Errorf("version %d: the JSON of %.20q is %.20q, %v", version, data, got, err)
+			}
+			if version == 2 { // Such a node gets text in CBOR, and converts it by its own rules.
+				continue
+			}
+			raw, err := DecodeRaw(payload)
+			if sent, ok := Defer(payload, isOld).SentBytes(); err != nil || !ok || !bytes.Equal(raw, data) || !bytes.Equal(sent, data) {
+				t.Errorf("version %d: the bytes of %.20q are %.20q and %.20q, %v", version, data, raw, sent, err)
+			}
+			if _, err := DecodeRaw(payload[:len(payload)-1]); err == nil {
+				t.Errorf("version %d: a payload that was cut short is read", version)
+			}
+		}
+	}
 }

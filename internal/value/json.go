@@ -8,6 +8,8 @@ import (
 	"reflect"
 	"strconv"
 	"unicode/utf8"
+
+	"github.com/tandem-actors/tandem/internal/jsonscan"
 )
 
 // JSON is a value as compact JSON text. It is sent unchanged. A Go endpoint decodes it as package encoding/json
@@ -30,6 +32,9 @@ func ParseJSON(data []byte) (JSON, error) {
 	if i := badByte(data); i >= 0 { // encoding/json would replace the byte silently.
 		return nil, fmt.Errorf("value is not JSON: byte %d is not UTF-8", i)
 	}
+	if jsonscan.IsCompact(data) {
+		return bytes.Clone(data), nil
+	}
 	var b bytes.Buffer
 	b.Grow(len(data))
 	if err := json.Compact(&b, data); err != nil {
@@ -43,7 +48,7 @@ func ParseJSON(data []byte) (JSON, error) {
 
 // TakeJSON is [ParseJSON] for a caller that does not use data any more. It does not copy a long text.
 func TakeJSON(data []byte) (JSON, error) {
-	if isPlainString(data) {
+	if isPlainString(data) || len(data) > maxSmall && jsonscan.IsCompact(data) && utf8.Valid(data) {
 		return data, nil
 	}
 	if len(data) <= maxSmall || !utf8.Valid(data) || !json.Valid(data) {

@@ -11,13 +11,14 @@ import (
 	"unicode/utf8"
 )
 
-// A payload is an encoded value that nodes exchange. It has one of three forms:
+// A payload is an encoded value that nodes exchange. It has one of four forms:
 //
 //	raw    a []byte, as it is
 //	CBOR   mark, then the value
 //	JSON   mark, tagEmbedded, its length, then the text
+//	tagged taggedPrefix, the length, then bytes that are read like the JSON of their base64
 //
-// The mark distinguishes the last two from the first. It is the self-described CBOR tag, which decoders
+// The mark distinguishes the others from the first. It is the self-described CBOR tag, which decoders
 // skip. Its encoding is longer than necessary, so that no ordinary file begins with it.
 // Nodes of earlier releases do not write it, so their payloads may be raw or CBOR, and they cannot read JSON.
 const mark = "\xda\x00\x00\xd9\xf7" // Tag 55799, in five bytes instead of three.
@@ -164,6 +165,9 @@ func decodeMarked(data []byte) (raw []byte, err error) {
 	if IsNothing(data) {
 		return nil, nil
 	}
+	if raw, ok := taggedIn(data); ok {
+		return raw, nil
+	}
 	if text, isJSON, err := jsonIn(data); isJSON && err == nil {
 		if raw, ok := text.FromBase64(); ok { // This is much faster than package json.
 			return raw, nil
@@ -189,8 +193,11 @@ func DecodeJSON(data []byte, isOld func() bool) (JSON, error) {
 	return toJSON(data)
 }
 
-// jsonIn returns the text of a JSON payload. The text is a slice of data, and is not validated.
+// jsonIn returns the text of a JSON payload. The text may be a slice of data, and is not validated.
 func jsonIn(data []byte) (text JSON, ok bool, err error) {
+	if raw, ok := taggedIn(data); ok {
+		return Base64(raw), true, nil
+	}
 	rest, ok := bytes.CutPrefix(data, []byte(mark+tagEmbedded))
 	if !ok {
 		return nil, false, nil

@@ -13,6 +13,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/tandem-actors/tandem/internal/jsonscan"
 )
 
 // StreamOf returns the type of stream that the value of Accept or Content-Type names: [SSE],
@@ -61,6 +63,16 @@ func Quality(accept, mediaType string) (quality float64) {
 // parseRange returns the media range in one element of Accept, and its weight. The name is in lower case, and
 // empty if the element is malformed.
 func parseRange(element string) (name string, weight float64) {
+	// Package mime is slow, and most clients name only these types.
+	switch name, q, hasWeight := strings.Cut(strings.TrimLeft(element, " "), ";q="); name {
+	case "*/*", JSON, Bytes, Lines, Frames, SSE:
+		if !hasWeight {
+			return name, 1
+		}
+		if weight, err := strconv.ParseFloat(q, 64); err == nil {
+			return name, weight
+		}
+	}
 	name, params, _ := mime.ParseMediaType(element)
 	weight, err := strconv.ParseFloat(params["q"], 64)
 	if err != nil {
@@ -75,10 +87,10 @@ type Stream struct {
 	w       http.ResponseWriter
 	control *http.ResponseController
 	lines   bool
-	burst   *bufio.Writer // Holds raw bytes, and all that follows them, until Flush. Otherwise it is nil.
+	burst   *bufio.Writer // Holds events from SendBytes or Append, and all that follows them, until Flush or End.
 }
 
-// bursts has the buffers for raw bytes. Without one, each frame would take several system calls and chunks of HTTP.
+// bursts has the buffers of streams. Without one, each event would take a deadline, and raw bytes several system calls.
 var bursts = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, writePart) }}
 
 // out returns where events are written.
@@ -87,6 +99,14 @@ func (s *Stream) out() io.Writer {
 		return s.burst
 	}
 	return s.w
+}
+
+// beginBurst makes s collect events in a buffer.
+func (s *Stream) beginBurst() {
+	if s.burst == nil {
+		s.burst = bursts.Get().(*bufio.Writer)
+		s.burst.Reset(s.w)
+	}
 }
 
 // NewStream starts a streaming response: JSON lines if lines is set, and server-sent events otherwise.
@@ -108,10 +128,7 @@ func NewFrames(w http.ResponseWriter) *Stream {
 
 // SendBytes writes an event of [Frames] that is followed by raw bytes. The event must state their number.
 func (s *Stream) SendBytes(event any, data []byte) error {
-	if s.burst == nil {
-		s.burst = bursts.Get().(*bufio.Writer)
-		s.burst.Reset(s.w)
-	}
+	s.beginBurst()
 	if err := s.Send("", "", event); err != nil {
 		return err
 	}
@@ -137,6 +154,18 @@ func (s *Stream) Send(kind, id string, event any) error {
 	return err
 }
 
+// Append is Send for an event that encode appends to a buffer, as one line of JSON. The event is lost unless Flush or
+// End follows.
+func (s *Stream) Append(kind, id string, encode func([]byte) []byte) error {
+	s.beginBurst()
+	text, tail := s.burst.AvailableBuffer(), "\n"
+	if !s.lines {
+		text, tail = append(text, eventHead(kind, id)...), "\n\n"
+	}
+	_, err := s.burst.Write(append(encode(text), tail...))
+	return err
+}
+
 // SendWith is Send for an object that gets one more member, whose value is JSON already. It makes no copy of
 // that value.
 func (s *Stream) SendWith(kind, id string, event any, name string, value []byte) error {
@@ -144,7 +173,7 @@ func (s *Stream) SendWith(kind, id string, event any, name string, value []byte)
 	if err != nil {
 		return fmt.Errorf("encode event: %w", err)
 	}
-	if !json.Valid(value) || bytes.ContainsAny(value, "\r\n") {
+	if !jsonscan.IsCompact(value) && (!json.Valid(value) || bytes.ContainsAny(value, "\r\n")) {
 		return fmt.Errorf("encode event: %s is not one line of JSON", name)
 	}
 	head, tail := fmt.Sprintf("%s,%q:", data[:len(data)-1], name), "}\n"

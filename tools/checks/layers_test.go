@@ -17,6 +17,7 @@ const module = "github.com/tandem-actors/tandem"
 // layers names every package of the module from the bottom up. A package may
 // import only packages of the layers below its own.
 var layers = [][]string{
+	{"internal/jsonscan"},
 	{
 		"identity",
 		"internal/address",
@@ -87,6 +88,7 @@ var layers = [][]string{
 		"clustertest",
 		"internal/cli",
 		"internal/node/budget",
+		"internal/node/frame",
 		"internal/node/pool",
 		"internal/otelsetup",
 		"internal/registrar/httpapi",

@@ -78,6 +78,7 @@ func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journa
 		p.Write(to.w)
 		return
 	case stops: // End the stream without a last frame, so that the client attaches again through another gateway.
+		_ = to.flush() // The client is gone if it fails.
 		return
 	case err != nil: // Reading has failed. The frame has no Run, because the run may go on.
 		f.Problem = explainRun(err)
@@ -89,7 +90,7 @@ func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journa
 		f.Run = &end.Run
 	}
 	out := to.open()
-	_ = errors.Join(f.send(out, id), out.Flush()) // The client is gone if it fails.
+	_ = errors.Join(f.Send(out, id), out.Flush()) // The client is gone if it fails.
 }
 
 // readerGrace is how long a gateway that drains still serves readers of runs on other nodes.
@@ -113,7 +114,7 @@ func (r *reply) runReader() runs.Reader {
 		if f.Seq > 0 { // A browser sends the last id back when it reconnects, and continues after it.
 			id = strconv.FormatUint(f.Seq, 10)
 		}
-		return r.j.write(func() error { return f.send(r.open(), id) })
+		return r.j.write(func() error { return f.Send(r.open(), id) })
 	}
 	flush := func() error { return r.j.write(r.open().Flush) }
 	return runs.Reader{

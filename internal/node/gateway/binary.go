@@ -77,9 +77,12 @@ func badResult(in *runInput, err error) error {
 // Otherwise it returns JSON, even if the client does not accept that, because the work is done.
 func bytesAnswer(in *runInput, ret value.Undecoded) (*answer, error) {
 	wantsBytes := in.wantsBytes()
+	if data, ok := ret.SentBytes(); ok && wantsBytes {
+		return &answer{body: data, kind: web.Bytes}, nil
+	}
 	// If the request was bytes, too, accept every result that a Go caller could decode into a []byte. An endpoint
 	// that returns nothing then gives an empty body.
-	if wantsBytes && (ret.IsBytes() || in.Type == web.Bytes) {
+	if wantsBytes && in.Type == web.Bytes {
 		if data, err := ret.Bytes(); err == nil {
 			return &answer{body: data, kind: web.Bytes}, nil
 		}

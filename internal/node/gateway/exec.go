@@ -34,13 +34,6 @@ type Program struct {
 	Fetch      []string          `json:"fetch,omitempty" doc:"Paths or patterns that come back as a tar archive, in the frames files."`
 }
 
-// An Exit says how a program has ended by itself.
-type Exit struct {
-	Status    uint8  `json:"status" doc:"As in shells: the exit status, or 128 plus the number of the signal."`
-	Signal    string `json:"signal,omitempty" doc:"The name of that signal."`
-	Leftovers int    `json:"leftovers,omitempty" doc:"How many processes were killed because they went on after the program."`
-}
-
 // An execInput says which program to run. Its query parameters are for requests without a [Program] as their body.
 type execInput struct {
 	Name     string   `path:"name" doc:"Name of a pool of programs."`

@@ -35,7 +35,7 @@ func (w *world) spawnPrograms() {
 	_, err := w.far.Spawn(w.Context(), "sh",
 		pool.ExecOf("run").Serve(w.program).WithBuffer(blocks),
 		cluster.Func[[]byte, value.Data]("same").Serve(func(_ context.Context, b []byte) (value.Data, error) {
-			return value.Data{JSON: value.Base64(b), WasBytes: true}, nil
+			return value.Data{Bytes: append([]byte{}, b...), AsBase64: true}, nil
 		}),
 		cluster.Task[value.JSON, cluster.None, []byte, cluster.None, []int]("count").Serve(
 			func(ctx context.Context, c *cluster.Child[cluster.None, []byte, cluster.None], _ value.JSON) (sizes []int, err error) {
@@ -52,7 +52,10 @@ func (w *world) spawnPrograms() {
 				_ = c.Started(ctx, cluster.None{})
 				for _, part := range parts {
 					text, isText := strings.CutPrefix(part, "text ")
-					v := value.Data{JSON: value.Base64([]byte(text)), WasBytes: !isText}
+					v := value.Data{Bytes: []byte(text), AsBase64: true}
+					if isText {
+						v = value.Data{JSON: value.Base64([]byte(text))}
+					}
 					if part == "fail" {
 						return nil, &pool.JobError{Message: "as you wish", Stack: "line 7"}
 					} else if err := c.Send(ctx, v); err != nil {
@@ -122,8 +125,8 @@ func (s *frameStream) next() (f Frame) {
 	s.w.Helper()
 	line, err := s.in.ReadBytes('\n')
 	if err = errors.Join(err, json.Unmarshal(line, &f)); err == nil && f.Size != nil {
-		f.raw = make([]byte, *f.Size)
-		_, err = io.ReadFull(s.in, f.raw)
+		f.Raw = make([]byte, *f.Size)
+		_, err = io.ReadFull(s.in, f.Raw)
 	}
 	if err != nil {
 		s.w.Fatalf("%.200q: %v", line, err)
@@ -140,7 +143,7 @@ func (s *frameStream) rest() (output string, end Frame) {
 	s.w.Helper()
 	var all []byte
 	for end = s.next(); end.Type != frameEnd; end = s.next() {
-		all = append(all, end.raw...)
+		all = append(all, end.Raw...)
 	}
 	return string(all), end
 }
@@ -225,15 +228,15 @@ func TestRun_saysThatWorkHasNotBegun(t *testing.T) {
 func TestFrames_carryRawBytes(t *testing.T) {
 	w := newWorld(t, Config{})
 	w.spawnPrograms()
-	if end := w.outcome("/v1/actors/sh/same", "\xff\x00", sendsBytes); string(end.raw) != "\xff\x00" || end.Result != nil {
+	if end := w.outcome("/v1/actors/sh/same", "\xff\x00", sendsBytes); string(end.Raw) != "\xff\x00" || end.Result != nil {
 		t.Errorf("a call ends with %+v", end)
 	}
 	if end := w.outcome("/v1/actors/math/double", "21"); string(end.Result) != "42" || end.Size != nil {
 		t.Errorf("a call with JSON ends with %+v", end)
 	}
 	s := w.frames(w.request("POST", "/v1/actors/sh/unpack", `["a\n", "text a", ""]`, acceptFrames))
-	if all := []Frame{s.next(), s.next(), s.next(), s.next(), s.next()}; all[0].Type != frameStarted || string(all[1].raw) != "a\n" ||
-		string(all[2].Value) != `"YQ=="` || all[3].Size == nil || string(all[4].raw) != "!" {
+	if all := []Frame{s.next(), s.next(), s.next(), s.next(), s.next()}; all[0].Type != frameStarted || string(all[1].Raw) != "a\n" ||
+		string(all[2].Value) != `"YQ=="` || all[3].Size == nil || string(all[4].Raw) != "!" {
 		t.Errorf("the stream is %+v", all)
 	}
 	if p := w.outcome("/v1/actors/sh/unpack", `["fail"]`).Problem; p == nil || p.Stack != "line 7" {

@@ -90,7 +90,7 @@ func TestSend_streamsThroughAnyGateway(t *testing.T) {
 		// Lines are passed on as they arrive. One that is cut off is not.
 		s, path = home.startCat("cat", way.headers...)
 		c := w.dial(path+"?end=true", "7\r\n\"a\"\r\n12\r\n", sendsLines, chunked)
-		if f := s.next(); string(f.raw) != "a\n" {
+		if f := s.next(); string(f.Raw) != "a\n" {
 			t.Errorf("%s: got %+v", way.name, f)
 		}
 		_ = c.CloseWrite()
@@ -100,7 +100,7 @@ func TestSend_streamsThroughAnyGateway(t *testing.T) {
 
 		// Bytes that break off cancel the work, and no end of the input can follow them.
 		c = w.dial(path+"?end=true", "b", sendsBytes, "Content-Length: 2")
-		if f := s.next(); string(f.raw) != "b" {
+		if f := s.next(); string(f.Raw) != "b" {
 			t.Errorf("%s: got %+v", way.name, f)
 		}
 		_ = c.CloseWrite()

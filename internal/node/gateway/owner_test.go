@@ -12,6 +12,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/tandem-actors/tandem/internal/node/frame"
 	"github.com/tandem-actors/tandem/internal/node/mcpserver"
 	"github.com/tandem-actors/tandem/internal/node/runapi"
 	"github.com/tandem-actors/tandem/internal/node/runs"
@@ -183,7 +184,7 @@ func TestBody_tooCostlyIsRefusedForGood(t *testing.T) {
 
 func TestStream_largeValuesArriveWhole(t *testing.T) {
 	w := newWorld(t, Config{})
-	text := strings.Repeat("ü\u200e<", largeValue)
+	text := strings.Repeat("ü\u200e<", frame.Large)
 	for _, accept := range []string{"application/x-ndjson", "text/event-stream"} {
 		r := w.open("/v1/actors/math/repeat", "0", "Accept: "+accept)
 		r.next()

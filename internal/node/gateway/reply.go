@@ -2,12 +2,11 @@ package gateway
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"io"
 	"net/http"
 	"strconv"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -35,9 +34,9 @@ type reply struct {
 	hasRaw bool // some of them were written
 	isCut  bool // the work has failed after that, so the response must break off
 
-	stream        *web.Stream  // nil until the first frame
-	endHeartbeats func()       // ends the goroutine of startHeartbeats; nil if there is none
-	place         chan Waiting // passes the place in the queue to that goroutine; nil if there is none
+	stream *web.Stream             // nil until the first frame
+	pulse  *web.Pulse              // sends heartbeats; nil if there are none
+	place  atomic.Pointer[Waiting] // the place in the queue for the next heartbeat, or nil
 }
 
 // maxStreamSilence is the longest silence for a client that has asked for a stream. HTTP libraries may give up
@@ -75,54 +74,43 @@ const shortProgram = 10 * time.Millisecond
 // firstHeartbeat is when a client of [web.Frames] gets the headers at the latest. It can then cancel its work by id.
 const firstHeartbeat = 100 * time.Millisecond
 
-// waits sends the place of the work in the queue, if heartbeats are being sent. It does not block.
+// shortWait is how long work waits for a worker before its client is told. Under load, most work waits for a moment,
+// and telling each client would slow all of them.
+const shortWait = 50 * time.Millisecond
+
+// waits sends the place of the work in the queue, if heartbeats are being sent and the wait is not short. It does not
+// block.
 func (r *reply) waits(w cluster.Waiting) {
-	select {
-	case r.place <- Waiting{w.Ahead, w.Busy, w.Workers}:
-	default: // There are no heartbeats, or the last place has not been sent yet.
-	}
+	r.place.Store(&Waiting{Ahead: w.Ahead, Busy: w.Busy, Workers: w.Workers})
+	r.pulse.Next(min(r.interval, shortWait))
 }
 
-// startHeartbeats sends heartbeats until stopHeartbeats is called, if the client accepts a stream.
+// startHeartbeats sends heartbeats until stopHeartbeats is called, if the client accepts a stream. They continue while
+// canceled work cleans up.
 func (r *reply) startHeartbeats() {
 	if r.kind == "" {
 		return
 	}
-	ctx, stop := context.WithCancel(context.Background()) // Heartbeats continue while canceled work cleans up.
-	r.place = make(chan Waiting, 1)
-	var wg sync.WaitGroup
-	r.endHeartbeats = func() { stop(); wg.Wait() }
-	wg.Go(func() {
-		tick := time.NewTicker(r.interval)
-		defer tick.Stop()
-		if r.kind == web.Frames {
-			tick.Reset(min(r.interval, firstHeartbeat))
+	first := r.interval
+	if r.kind == web.Frames {
+		first = min(first, firstHeartbeat)
+	}
+	r.pulse = web.NewPulse(first, r.interval, func() bool {
+		var err error
+		if w := r.place.Swap(nil); w != nil {
+			err = r.j.write(func() error { return r.send(Frame{Type: frameHeartbeat, Context: r.j.id.String(), Waiting: w}) })
+		} else {
+			err = r.heartbeat()
 		}
-		for {
-			var err error
-			select {
-			case <-tick.C:
-				tick.Reset(r.interval)
-				err = r.heartbeat()
-			case w := <-r.place:
-				err = r.j.write(func() error { return r.send(Frame{Type: frameHeartbeat, Context: r.j.id.String(), Waiting: &w}) })
-			case <-ctx.Done():
-				return
-			}
-			if err != nil {
-				r.j.stop(err) // The client is gone or does not read, so cancel its work.
-				return
-			}
+		if err != nil {
+			r.j.stop(err) // The client is gone or does not read, so cancel its work.
 		}
+		return err == nil
 	})
 }
 
-// stopHeartbeats ends the heartbeats and waits for their goroutine. It may be called more than once.
-func (r *reply) stopHeartbeats() {
-	if r.endHeartbeats != nil {
-		r.endHeartbeats()
-	}
-}
+// stopHeartbeats ends the heartbeats, and waits for one that is being written. It may be called more than once.
+func (r *reply) stopHeartbeats() { r.pulse.Stop() }
 
 // begin stops the heartbeats and writes the frame started, which has the first value of a stream. From then on, only
 // the caller writes.
@@ -131,7 +119,7 @@ func (r *reply) stopHeartbeats() {
 // holds an empty first value back for a moment. A handler that rejects its argument then causes status 422.
 func (r *reply) begin(started Frame) error {
 	if r.stopHeartbeats(); r.isRaw {
-		return r.writeRaw(started.raw)
+		return r.writeRaw(started.Raw)
 	}
 	started.Type, started.Context = frameStarted, r.j.id.String()
 	if r.kind == "" && string(started.Value) == string(value.Null) {
@@ -182,7 +170,7 @@ func (r *reply) write(f Frame) error {
 	if err := r.writeStarted(); err != nil {
 		return err
 	}
-	return r.j.write(func() error { return f.send(r.open(), "") })
+	return r.j.write(func() error { return f.Send(r.open(), "") })
 }
 
 // writeStarted writes the first frame, if begin has held it back.
@@ -232,7 +220,7 @@ func (r *reply) flush() error {
 // send writes f at once.
 func (r *reply) send(f Frame) error {
 	out := r.open()
-	return errors.Join(f.send(out, ""), out.Flush())
+	return errors.Join(f.Send(out, ""), out.Flush())
 }
 
 // end writes a, as the last frame if the response is a stream, and otherwise as the whole response.
@@ -250,12 +238,12 @@ func (r *reply) end(a *answer) {
 	case r.stream != nil, isResult && r.kind != "", a.kind == web.Bytes && r.kind == web.Frames:
 		f := Frame{Type: frameEnd, Context: r.j.id.String(), Outcome: outcomeOf(a.problem), Problem: a.problem, Exit: a.exit}
 		if a.kind == web.Bytes {
-			f = f.withBytes(a.body)
+			f = f.WithBytes(a.body)
 		} else {
 			f.Result = a.body
 		}
 		// The client is gone if these fail. The end of the handler flushes, but finish may wait for the input before.
-		if _ = errors.Join(f.send(r.open(), ""), r.stream.End()); r.input != nil {
+		if _ = errors.Join(f.Send(r.open(), ""), r.stream.End()); r.input != nil {
 			_ = r.stream.Flush()
 		}
 	case a.problem != nil:

@@ -9,11 +9,11 @@ import (
 	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/node/frame"
 	"github.com/tandem-actors/tandem/internal/node/invoke"
 	"github.com/tandem-actors/tandem/internal/node/upload"
 	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/internal/web"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // These are the values of [Frame.Type].
@@ -31,56 +31,14 @@ const (
 	frameGap = "gap" // Only runs have it.
 )
 
-// A Frame is one message of a stream.
-type Frame struct {
-	Type    string          `json:"type" enum:"started,value,heartbeat,end,stdout,stderr,gap,files" doc:"started: the endpoint runs, and value is its first one. value: one more. heartbeat: nothing happened for a while; SSE has a comment instead, unless the frame has the member waiting. end: the last frame. A stream without it was cut. stdout, stderr: value is text from a program. gap: frames of a run, up to seq, are no longer kept. files: bytes is a part of the tar archive with what a program was asked to fetch. Skip frames of other types."`
-	Seq     uint64          `json:"seq,omitempty" doc:"Number of the frame in the output of a run, from 1."`
-	Context string          `json:"context,omitempty" doc:"Id of the context, in the first and the last frame."`
-	Value   json.RawMessage `json:"value,omitempty" doc:"Any JSON."`
-	Outcome string          `json:"outcome,omitempty" enum:"ok,error,canceled,deadline,link_lost" doc:"How the work ended, in the last frame."`
-	Result  json.RawMessage `json:"result,omitempty" doc:"The result of the endpoint, if the outcome is ok. Any JSON."`
-	Problem *web.Problem    `json:"problem,omitempty" doc:"What went wrong, if the outcome is not ok."`
-	Bytes   []byte          `json:"bytes,omitempty" doc:"The exact output of a program, if it is not UTF-8."`
-	Dropped uint64          `json:"dropped,omitempty" doc:"How many frames a gap stands for."`
-	Run     *journal.Run    `json:"run,omitempty" doc:"The state of a run, in the first and the last frame."`
-	Waiting *Waiting        `json:"waiting,omitempty" doc:"In a heartbeat that comes at once if the work has to wait for a worker."`
-	Exit    *Exit           `json:"exit,omitempty" doc:"In the last frame of a program that has ended by itself."`
-	Size    *int            `json:"size,omitempty" doc:"Only in application/vnd.tandem.frames: so many raw bytes follow the newline of this frame. They are its value, or in the last frame its result."`
-
-	raw []byte // the bytes that Size counts
-}
-
-// withBytes returns f with data as its raw bytes.
-func (f Frame) withBytes(data []byte) Frame {
-	f.Size, f.raw = new(len(data)), data
-	return f
-}
-
-// largeValue is the size from which the value of a frame is written without being copied.
-const largeValue = 32 << 10
-
-// send writes f to out, as the event with that id. id may be empty. A large value or result is written separately,
-// because encoding it with the frame would copy it.
-func (f Frame) send(out *web.Stream, id string) error {
-	switch v, result := f.Value, f.Result; {
-	case f.Size != nil:
-		return out.SendBytes(f, f.raw)
-	case len(v) >= largeValue:
-		f.Value = nil
-		return out.SendWith(f.Type, id, f, "value", v)
-	case len(result) >= largeValue:
-		f.Result = nil
-		return out.SendWith(f.Type, id, f, "result", result)
-	}
-	return out.Send(f.Type, id, f)
-}
-
-// Waiting is the place of work in the queue for workers, when it began to wait.
-type Waiting struct {
-	Ahead   int `json:"ahead" doc:"How many jobs come first."`
-	Busy    int `json:"busy" doc:"How many workers are busy."`
-	Workers int `json:"workers" doc:"How many workers there are."`
-}
+type (
+	// A Frame is one message of a stream.
+	Frame = frame.Frame
+	// Waiting is the place of work in the queue for workers.
+	Waiting = frame.Waiting
+	// An Exit says how a program has ended by itself.
+	Exit = frame.Exit
+)
 
 // errHeartbeat interrupts a read from a stream when a heartbeat is due.
 var errHeartbeat = errors.New("heartbeat")
@@ -107,7 +65,7 @@ func stream(ctx context.Context, to *reply, p *cluster.Portal, in *runInput, arg
 			case f.Size == nil || !in.wantsBytes():
 				return streamsError(in, http.StatusNotAcceptable).WithHint("the endpoint has sent a value that Accept rules out, and was canceled; accept " + web.Lines)
 			}
-			return to.writeRaw(f.raw)
+			return to.writeRaw(f.Raw)
 		})
 	})
 	if err != nil {
@@ -143,7 +101,7 @@ func (r *reply) valueFrame(in *runInput, v value.Undecoded) (Frame, error) {
 	f := Frame{Type: frameValue}
 	if r.kind == web.Frames || r.isRaw {
 		if data, ok := v.SentBytes(); ok {
-			return f.withBytes(data), nil
+			return f.WithBytes(data), nil
 		}
 	}
 	text, err := v.JSON()
@@ -158,7 +116,7 @@ func (r *reply) valueFrame(in *runInput, v value.Undecoded) (Frame, error) {
 func (r *reply) outputFrame(kind string, data []byte) Frame {
 	f := Frame{Type: kind}
 	if r.kind == web.Frames {
-		return f.withBytes(data)
+		return f.WithBytes(data)
 	}
 	if kind != frameFiles {
 		f.Value = json.RawMessage(value.Text(strings.ToValidUTF8(string(data), "\uFFFD")))
@@ -172,8 +130,13 @@ func (r *reply) outputFrame(kind string, data []byte) Frame {
 // relay passes the stream s on to the client until the endpoint has ended: the first value in started, then each
 // message through write, and heartbeats between them.
 func relay[Down, Up, Ret any](ctx context.Context, to *reply, s *cluster.Parent[Down, Up, Ret], started Frame, write func(Up) error) error {
+	var unread uint64       // so many messages are known to wait
 	flush := func() error { // A burst of messages takes few writes.
-		if s.State().Unread > 0 {
+		if unread > 1 {
+			unread--
+			return nil
+		}
+		if unread = uint64(s.State().Unread); unread > 0 {
 			return nil
 		}
 		return to.flush()

@@ -96,15 +96,13 @@ func (w *proc) messageFrame(job uint64, sent value.Undecoded) (*worker.Frame, er
 // error means that w has violated the protocol.
 //
 // The pool does not know which type a caller expects. Only a []byte or JSON can be decoded from raw bytes, while
-// base64 text also fits a string or an interface. So bytes that a JSON frame could have carried become base64, and
-// their callers need not care which features the worker has. Larger ones stay raw.
+// base64 text also fits a string or an interface. So bytes that a JSON frame could have carried stand for their
+// base64, and their callers need not care which features the worker has. Larger ones are only bytes.
 func (w *proc) valueOf(j *job, f *worker.Frame) (payload, error) {
 	fits := func(size int) bool { return value.PayloadSize(size) <= w.cfg.MaxMessage }
 	if f.Bytes != nil {
-		if size := value.Base64Size(len(f.Bytes)); size <= worker.MaxFrame && fits(size) {
-			return payload{JSON: value.Base64(f.Bytes), WasBytes: true}, nil
-		}
-		return payload{Bytes: f.Bytes}, nil
+		size := value.Base64Size(len(f.Bytes))
+		return payload{Bytes: f.Bytes, AsBase64: size <= worker.MaxFrame && fits(size)}, nil
 	}
 	if len(f.Value) == 0 && f.Kind == worker.KindResult {
 		return null, nil

@@ -21,8 +21,8 @@ type Versions struct{ Oldest, Newest uint8 }
 
 // currentVersions are the versions of this release. Version 3 has the same batches as version 2. Its nodes
 // also read values in JSON, large values that are sent in parts, baggage, and the signaling messages for
-// direct connections.
-var currentVersions = Versions{2, 3}
+// direct connections. Nodes of version 4 also read bytes that are tagged as base64 text; see package value.
+var currentVersions = Versions{2, 4}
 
 func (v Versions) has(version uint8) bool { return v.Oldest <= version && version <= v.Newest }
 

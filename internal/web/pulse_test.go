@@ -1,0 +1,32 @@
+package web
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestPulse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		var beats []time.Duration
+		p := NewPulse(1, 10, func() bool { beats = append(beats, time.Since(began)); return true })
+		time.Sleep(12)
+		p.Next(2)
+		time.Sleep(13)
+		p.Stop()
+		p.Next(1)
+		time.Sleep(100)
+		if want := []time.Duration{1, 11, 14, 24}; !slices.Equal(beats, want) {
+			t.Errorf("beats after %v, want %v", beats, want)
+		}
+
+		calls := 0
+		p = NewPulse(1, 1, func() bool { calls++; return false })
+		time.Sleep(100)
+		if p.Stop(); calls != 1 {
+			t.Errorf("a function that returns false was called %d times", calls)
+		}
+	})
+}
