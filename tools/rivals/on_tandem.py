@@ -9,7 +9,6 @@ import os
 import subprocess
 import sys
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -47,27 +46,22 @@ class System(system.Base):
         return True
 
     def connect(self) -> None:
-        self.client, self.threads = tandem.Client("127.0.0.1:8080"), ThreadPoolExecutor(64)
+        self.client = tandem.Client("127.0.0.1:8080")
 
     def call(self, function: str, arg: Any) -> Any:
         return self.client.call(target(function, arg), arg)
 
     def submit(self, function: str, arg: Any) -> Any:
         if function == "program":
-            return None, self.threads.submit(lambda: self.client.exec("program").status)
-        job = self.client.stream(target(function, arg), arg)
-
-        def run() -> Any:
-            with job:
-                return job.result()
-
-        return job, self.threads.submit(run)
+            return self.client.submit_exec("program")
+        return self.client.submit(target(function, arg), arg)
 
     def result(self, job: Any) -> Any:
-        return job[1].result()
+        result = job.result()
+        return result.status if isinstance(result, tandem.Completed) else result
 
     def cancel(self, job: Any) -> None:
-        job[0].cancel("benchmark", kill=self.variant == "kill")
+        job.cancel("benchmark", kill=self.variant == "kill")
 
     def stream(self, n: int) -> Iterator[int]:
         return iter(self.client.stream("py/count", n))

@@ -112,7 +112,7 @@ def environment(monkeypatch, tmp_path):
 @pytest.fixture(autouse=True)
 def deadline(monkeypatch):
     """Ends a test that hangs. The client waits just as long, because a busy machine must not change a result."""
-    for name in "_io.HEADERS_TIMEOUT", "_job.END_TIMEOUT", "_job.LATE":
+    for name in "_gateway.HEADERS_TIMEOUT", "_job.END_TIMEOUT", "_job.LATE":
         monkeypatch.setattr("tandem." + name, 120)
     signal.signal(signal.SIGALRM, lambda *_: pytest.fail("the test hangs"))
     signal.alarm(int(os.environ.get("TANDEM_TEST_TIMEOUT", 120)))
@@ -146,7 +146,11 @@ class Awaiting:
     def _wait(self, value):
         if inspect.iscoroutine(value):
             value = asyncio.run_coroutine_threadsafe(value, self._loop).result()
-        return Awaiting(value, self._loop) if isinstance(value, (tandem.AsyncJob, tandem.AsyncResults)) else value
+        return (
+            Awaiting(value, self._loop)
+            if isinstance(value, (tandem.AsyncCall, tandem.AsyncJob, tandem.AsyncResults))
+            else value
+        )
 
     def __getattr__(self, name):
         member = getattr(self._inner, name)

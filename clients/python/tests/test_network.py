@@ -191,4 +191,4 @@ def test_proxies_come_from_the_environment(connect, cluster, authority, monkeypa
             assert len(proxy.requests) == 1
             assert proxy.requests[0].startswith(request + "gateway.test")
     monkeypatch.setenv("no_proxy", "other.test, .test")
-    assert tandem.Client("http://gateway.test")._inner._gateway._options["proxy"] is None
+    assert tandem.Client("http://gateway.test")._inner._gateway.route.proxy is None

@@ -12,7 +12,7 @@ from importlib import import_module as _import
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from ._blocking import Client, Job, Results
+    from ._blocking import Call, Client, Job, Results
     from ._client import AsyncClient
     from ._data import Completed, Output, Run, entity
     from ._errors import (
@@ -30,14 +30,15 @@ if TYPE_CHECKING:
     )
     from ._job import AsyncJob
     from ._map import AsyncResults
+    from ._submit import AsyncCall
 else:
 
     def __getattr__(name):
-        """Imports a name when it is first used, so that a worker starts without httpx and asyncio."""
+        """Imports a name when it is first used, so that a worker starts without the client."""
         if name == "worker":
             return _import(".worker", __name__)
         if name in __all__:
-            for module in "._errors", "._data", "._job", "._map", "._client", "._blocking":
+            for module in "._errors", "._data", "._job", "._map", "._submit", "._client", "._blocking":
                 if value := getattr(_import(module, __name__), name, None):
                     globals()[name] = value
                     return value
@@ -49,9 +50,11 @@ else:
 
 __all__ = [
     "Client",
+    "Call",
     "Job",
     "Results",
     "AsyncClient",
+    "AsyncCall",
     "AsyncJob",
     "AsyncResults",
     "Completed",

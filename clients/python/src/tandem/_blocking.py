@@ -8,11 +8,13 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 
 from ._client import AsyncClient
 from ._data import Output
-from ._gateway import Verify
-from ._io import BlockingIO, Work, complete
+from ._io import IO, Work
+from ._io_blocking import BlockingIO, complete
 from ._job import AsyncJob
 from ._map import AsyncResults
-from ._wire import Seconds, Target
+from ._route import Verify
+from ._submit import AsyncCall
+from ._wire import Seconds
 
 if TYPE_CHECKING:
     from typing_extensions import Concatenate, ParamSpec, Self  # Type checkers bring it along.
@@ -28,10 +30,11 @@ def _converting(
     method: Callable[Concatenate[Any, P], T], convert: Callable[[T], R]
 ) -> Callable[Concatenate[Any, P], R]:
     """Returns a method that calls method on self._inner, and converts the result."""
+    name = method.__name__
 
     @functools.wraps(method)
     def converted(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> R:
-        return convert(getattr(self._inner, method.__name__)(*args, **kwargs))
+        return convert(getattr(self._inner, name)(*args, **kwargs))
 
     return converted
 
@@ -81,6 +84,12 @@ class Job(_Block[V]):
     def __repr__(self) -> str:
         return repr(self._inner)
 
+    def __next__(self) -> V:
+        if values := self._inner._values:  # A coroutine for each value would take longer than parsing it.
+            value: V = values.popleft()
+            return value
+        return super().__next__()
+
     @property
     def id(self) -> str:
         """The id that `node cancel` and `node explain` take."""
@@ -110,11 +119,36 @@ class Results(_Block[Any]):
         self._inner = inner
 
 
-class _BlockingClient(AsyncClient):
-    _new_io = BlockingIO
+class Call(Generic[R]):
+    """Work that `submit` or `submit_exec` has started. Any thread may wait for it or cancel it."""
 
-    def _caller(self, target: Target, timeout: Seconds | None) -> Callable[[Any], Any]:
-        return lambda arg: complete(self.call(target, arg, timeout=timeout))
+    def __init__(self, inner: AsyncCall[R]) -> None:
+        self._inner = inner
+
+    def __repr__(self) -> str:
+        return repr(self._inner)
+
+    @property
+    def id(self) -> str:
+        """The id that `node cancel` and `node explain` take. It is empty until the gateway has answered."""
+        return self._inner.id
+
+    def result(self, timeout: Seconds | None = None) -> R:
+        return complete(self._inner.result(timeout))
+
+    result.__doc__ = AsyncCall.result.__doc__
+    done = _blocking(AsyncCall[Any].done)
+    cancel = _blocking(AsyncCall[Any].cancel)
+
+
+def _submitted(work: Work[AsyncCall[R]]) -> Call[R]:
+    return Call(complete(work))
+
+
+class _BlockingClient(AsyncClient):
+    @staticmethod
+    def _new_io() -> IO:
+        return BlockingIO()
 
 
 class Client:
@@ -130,9 +164,17 @@ class Client:
         retry: Seconds = 30,
         parent: bool = True,
         headers: Mapping[str, str] | None = None,
+        max_submitted: int = 64,
     ) -> None:
         self._inner = _BlockingClient(
-            url, token, on_behalf_of=on_behalf_of, verify=verify, retry=retry, parent=parent, headers=headers
+            url,
+            token,
+            on_behalf_of=on_behalf_of,
+            verify=verify,
+            retry=retry,
+            parent=parent,
+            headers=headers,
+            max_submitted=max_submitted,
         )
 
     def __repr__(self) -> str:
@@ -141,13 +183,15 @@ class Client:
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, *_: object) -> None:
-        self.close()
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        complete(self._inner.__aexit__(kind, error, traceback))
 
     close = _blocking(AsyncClient.close)
     call = _blocking(AsyncClient.call)
+    submit = _converting(AsyncClient.submit, _submitted)
     stream = _converting(AsyncClient.stream, Job[Any])
     exec = _blocking(AsyncClient.exec)
+    submit_exec = _converting(AsyncClient.submit_exec, _submitted)
     spawn = _converting(AsyncClient.spawn, Job[Output])
     map = _converting(AsyncClient.map, Results)
     start = _blocking(AsyncClient.start)

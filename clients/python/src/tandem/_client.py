@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import functools
+import math
 import time
 import uuid
 from collections.abc import AsyncIterable, Callable, Iterable, Mapping
@@ -13,13 +13,15 @@ from . import _job, _parent, _wire
 from ._archive import Files, LocalPath, Paths
 from ._attach import Attachment
 from ._data import Completed, Output, Run, parse_run
-from ._errors import BadRequest, NotFound, Timeout
+from ._errors import NotFound, Timeout
 from ._files import Destination, Input, read_argument
-from ._gateway import Gateway, Verify
-from ._io import IO, AsyncIO
-from ._job import AsyncJob
+from ._gateway import Gateway
+from ._io import IO
+from ._job import AsyncJob, reason_of
 from ._map import AsyncResults
 from ._program import Program, ProgramJob
+from ._route import Verify
+from ._submit import AsyncCall, Submitter
 from ._wire import Argument, Request, Seconds, Target
 
 PAGE = 1000  # Runs in one answer.
@@ -35,9 +37,14 @@ class AsyncClient:
     retry is for how many seconds a request is tried again while its work has certainly not begun.
     With parent=False, work that a job starts does not inherit that job's cancel, deadline and trace.
     headers are added to each request.
+    max_submitted is how many calls that a thread has submitted may be unfinished. Each needs a connection.
     """
 
-    _new_io: Callable[[], IO] = AsyncIO
+    @staticmethod
+    def _new_io() -> IO:
+        from ._io_asyncio import AsyncIO  # Client does without asyncio, which takes long to load.
+
+        return AsyncIO()
 
     def __init__(
         self,
@@ -49,10 +56,12 @@ class AsyncClient:
         retry: Seconds = 30,
         parent: bool = True,
         headers: Mapping[str, str] | None = None,
+        max_submitted: int = 64,
     ) -> None:
         headers = {**({"X-Tandem-For": on_behalf_of} if on_behalf_of else {}), **(headers or {})}
         self._gateway = Gateway(self._new_io(), url, token, verify, _wire.seconds(retry), headers)
         self._has_parent = parent
+        self._submitter = Submitter(self._gateway.io, max_submitted)
 
     def __repr__(self) -> str:
         return f"<tandem client of {self._gateway.url}>"
@@ -60,12 +69,18 @@ class AsyncClient:
     async def __aenter__(self) -> AsyncClient:
         return self
 
-    async def __aexit__(self, *_: object) -> None:
-        await self.close()
+    async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        await self._close(reason_of(error))
 
     async def close(self) -> None:
-        """Closes the idle connections. Jobs end with their own blocks."""
-        await self._gateway.close()
+        """Cancels the submitted calls that still run, and closes the connections. Jobs end with their own blocks."""
+        await self._close("the client was closed")
+
+    async def _close(self, reason: str) -> None:
+        try:
+            await self._submitter.close(reason)
+        finally:
+            await self._gateway.close()
 
     # Work that ends with its scope
 
@@ -79,9 +94,14 @@ class AsyncClient:
         """
         job: AsyncJob[Any] = AsyncJob(self._gateway, target, arg, timeout=timeout, key=key, has_parent=self._has_parent)
         async with job:
-            if job._has_started:
-                raise BadRequest(f"{target} returns a stream", code="streams", hint="use stream or exec", id=job.id)
-            return job._result
+            return await job._outcome()
+
+    async def submit(
+        self, target: Target, arg: Any = None, *, timeout: Seconds | None = None, key: str | None = None
+    ) -> AsyncCall[Any]:
+        """Is like call, but does not wait for the result. It waits only while max_submitted calls are unfinished."""
+        job: AsyncJob[Any] = AsyncJob(self._gateway, target, arg, timeout=timeout, key=key, has_parent=self._has_parent)
+        return await self._submitter.submit(job)
 
     def stream(
         self, target: Target, arg: Any = None, *, input: Input | None = None, timeout: Seconds | None = None
@@ -122,7 +142,25 @@ class AsyncClient:
         With check, a status other than 0 raises ExitError, and a path to fetch that matches nothing raises NotFound.
         """
         program = Program(pool, args, merge, env, dir, send, exclude, fetch, into, check)
-        return await ProgramJob(self._gateway, program, input, timeout, self._has_parent).run(stdout, stderr)
+        job = ProgramJob(self._gateway, program, input, timeout, self._has_parent).write_to(stdout, stderr)
+        async with job:
+            return await job._outcome()
+
+    async def submit_exec(
+        self,
+        pool: Target,
+        args: Iterable[Argument] = (),
+        *,
+        merge: bool = False,
+        env: Mapping[str, str] | None = None,
+        dir: str | None = None,
+        check: bool = True,
+        timeout: Seconds | None = None,
+    ) -> AsyncCall[Completed]:
+        """Is like submit, for the program of a pool. Its standard input is empty, and its output is captured."""
+        program = Program(pool, args, merge, env, dir, None, (), (), ".", check)
+        job = ProgramJob(self._gateway, program, None, timeout, self._has_parent).write_to(None, None)
+        return await self._submitter.submit(job)
 
     def spawn(
         self,
@@ -163,16 +201,23 @@ class AsyncClient:
         The first failure cancels the rest and is raised. With return_exceptions, each one is a result instead.
         timeout is for each call of an endpoint.
         """
+        io = self._gateway.io
         if callable(work):
             if timeout is not None:
                 raise TypeError("timeout is for an endpoint; a function passes it to its own calls")
-            function = work
-        else:
-            function = self._caller(_wire.split(work), timeout)
-        return AsyncResults(self._gateway.io, function, inputs, concurrency, ordered, return_exceptions)
 
-    def _caller(self, target: Target, timeout: Seconds | None) -> Callable[[Any], Any]:
-        return functools.partial(self.call, target, timeout=timeout)
+            async def apply(arg: Any) -> Any:
+                return await io.resolve(work(arg))
+
+            return AsyncResults(io, lambda: io, apply, inputs, concurrency, ordered, return_exceptions)
+        target = _wire.split(work)
+
+        async def call(arg: Any) -> Any:
+            job: AsyncJob[Any] = AsyncJob(self._gateway, target, arg, timeout=timeout, has_parent=self._has_parent)
+            request, _ = await job._begin()
+            return await job._run_as_task(request)
+
+        return AsyncResults(io, io.light_tasks, call, inputs, concurrency, ordered, return_exceptions)
 
     # Runs: work that goes on without its client
 
@@ -230,7 +275,7 @@ class AsyncClient:
         request.headers.update(_wire.run_headers(queue, label, batch, key, unattended, timeout))
         if self._has_parent:
             request.headers.update(_parent.find().headers(is_run=True))
-        return parse_run(await self._gateway.ask(request, silence=None))
+        return parse_run(await self._gateway.ask(request, silence=math.inf))
 
     async def runs(
         self,

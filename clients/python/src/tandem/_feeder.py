@@ -1,8 +1,9 @@
-"""Sends input to running work. httpx cannot read an answer while it sends, so input travels in requests of its own."""
+"""Sends input to running work. It travels in requests of its own, because proxies may hold back a long one."""
 
 from __future__ import annotations
 
 import collections
+import math
 from collections.abc import Callable, Sequence
 
 from . import _wire
@@ -27,7 +28,7 @@ async def post(gateway: Gateway, route: Sequence[str], piece: Piece, end: bool) 
         path = _wire.path(*route, "messages", whole=piece.is_whole, end=end and start == starts[-1])
         body = data[start : start + PIECE] if is_cut else data
         try:
-            await gateway.ask(_wire.Request("POST", path, {"Content-Type": piece.type}, body), silence=None)
+            await gateway.ask(_wire.Request("POST", path, {"Content-Type": piece.type}, body), silence=math.inf)
         except Error as error:
             if error.code in _NO_READER:
                 return False

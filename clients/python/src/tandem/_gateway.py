@@ -1,40 +1,47 @@
-"""Sends requests to a gateway: its address, token, proxy and certificates, the connections, and retries."""
+"""Sends requests to a gateway: its token, the connections, and retries."""
 
 from __future__ import annotations
 
-import base64
 import codecs
-import functools
-import ipaddress
+import collections
+import contextlib
 import json
 import logging
 import math
 import os
 import random
 import re
-import socket
-import ssl
 import time
-import urllib.request
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any, Union
-
-import httpx
+from typing import Any
 
 from . import _errors, _wire
 from ._errors import ConnectionLost, Error, Unavailable
-from ._io import IO, Connection
+from ._http import Response
+from ._io import IO, Stream
+from ._route import Address, Route, Verify, find_address
 
-Verify = Union[bool, str, "os.PathLike[str]", ssl.SSLContext]
-
-CONNECT_TIMEOUT = 10.0
 SILENCE = 60.0  # A gateway that says nothing for so long is gone. Streams have a heartbeat every 3 seconds.
 FIRST_CONTACT = 1.0  # How long to retry if the gateway has never answered, because the address is then probably wrong.
+HEADERS_TIMEOUT = 1.0  # How long a cancel waits for the id of its work. A gateway sends it within 100 ms.
 MAX_IDLE = 256  # Connections that are kept for later requests.
+IDLE_TIMEOUT = 5.0  # After that time, a proxy might close a connection just when a request is sent.
+SHORT_BODY = 1 << 16  # A body up to this size is copied, to go out in one write with the headers.
 
 _log = logging.getLogger("tandem")
-_parse_url = functools.lru_cache(maxsize=256)(httpx.URL)
+
+
+class _Connection:
+    """A stream that is closed when nothing refers to it any more, because most programs never close their client."""
+
+    idle_since = 0.0
+
+    def __init__(self, stream: Stream, owner: object) -> None:
+        self.stream, self.owner = stream, owner
+
+    def __del__(self) -> None:
+        self.stream.close()
 
 
 class Gateway:
@@ -42,111 +49,125 @@ class Gateway:
         self, io: IO, url: str | None, token: str | None, verify: Verify, retry: float, headers: Mapping[str, str]
     ) -> None:
         self.io, self.retry = io, retry
-        address = _find_address(url)
-        self.url = str(address.copy_with(userinfo=b"")).rstrip("/")
-        self._headers = {"User-Agent": "tandem-python", **_authorization(address, token), **headers}
-        self._options: dict[str, Any] = {
-            "verify": _tls(address, verify),
-            "proxy": _find_proxy(address),
-            "limits": httpx.Limits(max_connections=None, keepalive_expiry=5),
-            "socket_options": [(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)],
-        }
-        # The pool of httpx looks at all of its connections for each request. So each connection has a pool of its own.
-        self._idle: list[Connection] = []
-        self._owner: object = None
+        address = find_address(url)
+        self.url = address.url
+        self.route = Route(
+            address, verify, {"User-Agent": "tandem-python", **_authorization(address, token), **headers}
+        )
+        self._idle: collections.deque[_Connection] = collections.deque(maxlen=MAX_IDLE)  # Threads need no lock for it.
         self._is_closed = self.has_answered = False
 
-    def exchange(self) -> Exchange:
-        """Returns a connection for one request. The caller must close the result."""
-        if (owner := self.io.owner()) != self._owner:
-            self._owner, self._idle = owner, []
-        try:
-            connection = self._idle.pop()
-        except IndexError:
-            connection = self.io.connection(self._options)
-        return Exchange(self, connection)
+    def take_idle(self) -> _Connection | None:
+        """Returns the connection that was used last, if it can still carry a request."""
+        while self._idle:
+            try:
+                connection = self._idle.pop()
+            except IndexError:  # Another thread was faster.
+                break
+            is_recent = time.monotonic() - connection.idle_since < IDLE_TIMEOUT
+            if is_recent and connection.owner == self.io.owner() and connection.stream.is_quiet():
+                return connection
+            connection.stream.close()
+        return None
 
-    def prepare(self, request: _wire.Request, silence: float | None) -> httpx.Request:
-        headers = [(name.encode(), _header(name, v)) for name, v in {**self._headers, **request.headers}.items()]
-        timeouts = {"connect": CONNECT_TIMEOUT, "read": silence, "write": None, "pool": None}
-        url = _parse_url(self.url + request.path)
-        return httpx.Request(
-            request.method, url, headers=headers, content=request.body or None, extensions={"timeout": timeouts}
-        )
-
-    async def put_back(self, connection: Connection) -> None:
-        is_kept = False
+    async def connect(self) -> _Connection:
         try:
-            await connection.release()  # A cancel may interrupt this.
-            is_kept = not self._is_closed and len(self._idle) < MAX_IDLE
-        finally:
-            if is_kept:
-                self._idle.append(connection)
-            else:
-                await connection.close()
+            return _Connection(await self.route.connect(self.io), self.io.owner())
+        except OSError as error:
+            raise _unreachable(self.url, error) from None
+
+    def put_back(self, connection: _Connection) -> None:
+        if self._is_closed:
+            connection.stream.close()
+        else:
+            connection.idle_since = time.monotonic()
+            self._idle.append(connection)
 
     async def ask(
-        self, request: _wire.Request, *, silence: float | None = SILENCE, retry: Retry | None = None
+        self, request: _wire.Request, *, silence: float = SILENCE, retry: Retry | None = None
     ) -> dict[str, Any]:
         """Returns the JSON that answers a request. A GET or DELETE may run twice, so it is retried in more cases."""
         retry = retry or Retry(self)
         while True:
-            exchange = self.exchange()
+            exchange = Exchange(self)
             try:
                 await exchange.send(request, silence)
                 return await exchange.json()
             except Error as error:
                 delay = retry.delay(error, is_repeatable=request.method != "POST")
             finally:
-                await exchange.close()
+                exchange.close()
             await self.io.sleep(delay)
 
     async def close(self) -> None:
         self._is_closed = True
         await self.io.close()
-        while self._idle and self._owner == self.io.owner():
-            await self._idle.pop().close()
+        while connection := self.take_idle():
+            connection.stream.close()
+        await self.io.sleep(0)  # asyncio closes sockets in its next round.
 
 
 class Exchange:
-    """One request and its answer. Its methods raise the errors of this package, and none of httpx."""
+    """One request and its answer. Its methods raise the errors of this package. The caller must close it."""
 
-    def __init__(self, gateway: Gateway, connection: Connection) -> None:
-        self._gateway, self._connection = gateway, connection
-        self._is_closed = False
-        self._status = 0
-        self.type = ""  # The media type of the answer.
-        self.id = ""  # The id of the work, if the answer has one.
+    _connection: _Connection | None = None
+    _silence = SILENCE
+    _first = b""  # The part of the body that has come with the headers.
+    _is_sent = _is_reading = False
 
-    async def send(self, request: _wire.Request, silence: float | None, hold: bool = False) -> None:
+    def __init__(self, gateway: Gateway) -> None:
+        self._gateway, self.response = gateway, Response()
+
+    async def send(self, request: _wire.Request, silence: float) -> None:
         """Returns when the headers of a successful answer have arrived."""
-        gateway = self._gateway
+        gateway, response, body = self._gateway, self.response, request.body
+        head = gateway.route.head(request.method, request.path, tuple(request.headers.items()))
+        head += b"Content-Length: %d\r\n\r\n" % len(body) if request.method == "POST" else b"\r\n"
+        self._connection = gateway.take_idle() or await gateway.connect()
+        self._silence, stream = silence, self._connection.stream
         try:
-            response = await self._connection.send(gateway.prepare(request, silence), hold)
-        except (httpx.ConnectError, httpx.ConnectTimeout, httpx.ProxyError) as error:
-            raise _unreachable(gateway.url, error) from None
-        except httpx.TransportError as error:
+            try:
+                if len(body) > SHORT_BODY:
+                    await stream.send(head)
+                    await stream.send(body)
+                else:
+                    await stream.send(head + body)
+                self._is_sent = True
+            except OSError:
+                pass  # The answer may say why the server has not taken the whole request.
+            while not response.status:
+                self._first = response.feed(await stream.receive(silence))
+        except OSError as error:
             raise self.lost(error) from None
-        gateway.has_answered, self._status = True, response.status_code
-        self.type = response.headers.get("Content-Type", "").partition(";")[0].strip()
-        self.id = response.headers.get("X-Tandem-Context", "")
-        if self.type == "application/problem+json":
-            raise _errors.from_problem(await self.json(), self.id)
-        if not response.is_success:
+        gateway.has_answered = True
+        if response.type == "application/problem+json":
+            raise _errors.from_problem(await self.json(), response.id)
+        if response.status >= 300:
             raise await self.stranger()
 
     async def interrupted(self) -> str:
-        """Returns the id of the work after send was interrupted, or "" if it is not known."""
-        response = await self._connection.interrupted()
-        return str(response.headers.get("X-Tandem-Context", "")) if response else ""
+        """Returns the id of the work after send was interrupted, or "" if it does not come soon."""
+        response, deadline = self.response, time.monotonic() + HEADERS_TIMEOUT
+        with contextlib.suppress(OSError):
+            while self._connection and self._is_sent and not response.status:
+                response.feed(await self._connection.stream.receive(deadline - time.monotonic()))
+        return response.id
 
-    async def read(self, hold: bool = False) -> bytes:
-        if self._is_closed:  # Another thread has left the job's block, and the connection may serve another request.
-            raise self.lost("the request was closed")
-        try:
-            return await self._connection.read(hold)
-        except httpx.TransportError as error:
-            raise self.lost(error) from None
+    async def read(self) -> bytes:
+        """Returns the next bytes of the body, or none at its end."""
+        data, self._first = self._first, b""
+        while not data and not self.response.is_complete:
+            if not self._connection:  # Another thread has left the job's block.
+                raise self.lost("the request was closed")
+            if self._is_reading and not self._gateway.io.resumes_reads:
+                raise self.lost("an earlier read was interrupted")
+            self._is_reading = True
+            try:
+                data = self.response.feed(await self._connection.stream.receive(self._silence))
+            except OSError as error:
+                raise self.lost(error) from None
+            self._is_reading = False
+        return data
 
     async def body(self) -> bytes:
         chunks = []
@@ -155,28 +176,35 @@ class Exchange:
         return b"".join(chunks)
 
     async def json(self) -> dict[str, Any]:
-        if not self.type.endswith("json"):
+        if not self.response.type.endswith("json"):
             raise await self.stranger()
         body = await self.body()
         try:
             return dict(json.loads(body))
         except (TypeError, ValueError):
-            raise _errors.from_stranger(self._gateway.url, self._status, body[:1000].decode(errors="replace")) from None
+            raise self._strange(body) from None
 
     async def stranger(self) -> Error:
         """Returns the error for an answer that no gateway would give."""
-        return _errors.from_stranger(self._gateway.url, self._status, (await self.read()).decode(errors="replace"))
+        return self._strange(await self.read())
+
+    def _strange(self, body: bytes) -> Error:
+        return _errors.from_stranger(self._gateway.url, self.response.status, body[:1000].decode(errors="replace"))
 
     def lost(self, why: object) -> ConnectionLost:
-        is_silent = isinstance(why, httpx.TimeoutException)
+        is_silent = isinstance(why, TimeoutError)
         why = "it does not answer" if is_silent else str(why) or type(why).__name__
         code = "silent" if is_silent else "disconnected"
-        return ConnectionLost(f"lost the connection to {self._gateway.url}: {why}", code=code, id=self.id)
+        return ConnectionLost(f"lost the connection to {self._gateway.url}: {why}", code=code, id=self.response.id)
 
-    async def close(self) -> None:
-        if not self._is_closed:
-            self._is_closed = True
-            await self._gateway.put_back(self._connection)
+    def close(self) -> None:
+        """Ends the request. If its answer was read to the end, the connection stays open for the next one."""
+        # One step takes the connection, because two threads must not both put it back.
+        if connection := self.__dict__.pop("_connection", None):
+            if self._is_sent and self.response.is_complete and self.response.keeps_alive:
+                self._gateway.put_back(connection)
+            else:
+                connection.stream.close()
 
 
 class Retry:
@@ -207,44 +235,21 @@ class Retry:
         return delay
 
 
-def _unreachable(url: str, error: httpx.TransportError) -> Unavailable:
+def _unreachable(url: str, error: OSError) -> Unavailable:
     message = f"cannot connect to {url}: {str(error) or 'it does not answer'}"
     if "CERTIFICATE_VERIFY_FAILED" in message:
         return Unavailable(message, code="certificate", hint="pass the file of your authority as verify=")
     return Unavailable(message, code="connect")
 
 
-def _header(name: str, value: str) -> bytes:
-    if not value.isprintable():  # The message leaves out the value, which may be a token.
-        raise ValueError(f"the header {name} cannot have control characters")
-    return value.strip().encode()
-
-
-def _find_address(url: str | None) -> httpx.URL:
-    url = (url or os.environ.get("TANDEM_GATEWAY") or os.environ.get("GATEWAY") or "").strip()
-    if not url:
-        raise ValueError("no gateway is known: pass its URL, or set TANDEM_GATEWAY")
-    try:
-        address = httpx.URL(url if "://" in url else "http://" + url)
-    except httpx.InvalidURL as error:
-        raise ValueError(f"the URL of the gateway is invalid: {error}") from None
-    if address.scheme not in ("http", "https") or not address.host or address.query or address.fragment:
-        raise ValueError(f"want the URL of a gateway, like http://127.0.0.1:8080, not {address!r}")
-    return address
-
-
-def _authorization(address: httpx.URL, token: str | None) -> dict[str, str]:
+def _authorization(address: Address, token: str | None) -> dict[str, str]:
     if token is None:
         token = os.environ.get("TANDEM_TOKEN")
         if not token and (file := os.environ.get("TANDEM_TOKEN_FILE")):
             token = _read_token(file)
     if token and token.strip():
         return {"Authorization": "Bearer " + token.strip()}
-    if address.userinfo:  # A proxy checks the password, and adds the token.
-        return {
-            "Authorization": "Basic " + base64.b64encode(f"{address.username}:{address.password}".encode()).decode()
-        }
-    return {}
+    return address.credentials("Authorization")  # A proxy checks the password, and adds the token.
 
 
 def _read_token(file: str) -> str:
@@ -256,28 +261,3 @@ def _read_token(file: str) -> str:
     if not (found := re.fullmatch(r"(?:[a-z, ]+?[ \t]+)?(\S+)(?:[ \t]+expires=\S+)?", text.strip())):
         raise ValueError(f"$TANDEM_TOKEN_FILE: {file} must hold exactly one token")
     return found[1]
-
-
-def _tls(address: httpx.URL, verify: Verify) -> ssl.SSLContext:
-    if isinstance(verify, ssl.SSLContext):
-        return verify
-    if address.scheme == "http":  # Loading authorities takes longer than many calls.
-        return ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    if not isinstance(verify, bool):
-        return ssl.create_default_context(cafile=os.fspath(verify))
-    context = httpx.create_ssl_context(verify=verify)
-    context.load_default_certs()  # Those of the system, beside those of httpx.
-    return context
-
-
-def _find_proxy(address: httpx.URL) -> httpx.Proxy | None:
-    """Returns the proxy that the environment names. As for the commands, this host is never reached through one."""
-    try:
-        is_local = ipaddress.ip_address(address.host).is_loopback
-    except ValueError:
-        is_local = address.host == "localhost"
-    proxies = {} if is_local else urllib.request.getproxies()
-    proxy = proxies.get(address.scheme) or proxies.get("all")
-    if not proxy or urllib.request.proxy_bypass(address.netloc.decode()):
-        return None
-    return httpx.Proxy(proxy if "://" in proxy else "http://" + proxy)

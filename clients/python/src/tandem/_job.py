@@ -2,28 +2,33 @@
 
 from __future__ import annotations
 
-import asyncio
+import collections
 import contextlib
 import json
 import logging
 import math
+import sys
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from typing import Any, Generic, TypeVar, cast
 
 from . import _errors, _parent, _wire
 from ._data import Completed, Output
-from ._errors import Canceled, ConnectionLost, Error, NotFound, Timeout
+from ._errors import BadRequest, Canceled, ConnectionLost, Error, NotFound, Timeout, Unavailable
 from ._feeder import Feeder, post
 from ._files import Destination, Input, Piece, Sink, Source, piece_of, read_argument
 from ._gateway import SILENCE, Exchange, Gateway, Retry
+from ._io import Interrupted
 from ._wire import Frame, Request
 
 V = TypeVar("V")
 
 END_TIMEOUT = 10.0  # How long leaving a block waits for the end of the work.
 LATE = 10.0  # How long after a deadline the client still waits for the gateway to report it.
+ID_INTERVAL = 0.002  # How often a cancel looks whether the id has arrived.
 LAST_WORDS = 4096  # Bytes of standard error in the text of an ExitError.
+
+_PLAIN = frozenset((type(None), bool, int, float, str, bytes, list, tuple, dict))  # Such arguments are no files.
 
 _log = logging.getLogger("tandem")
 
@@ -46,6 +51,24 @@ class AsyncJob(Generic[V]):
     _is_program = False
     _checks_exit = True
 
+    # The state of a new job. Setting all of it for each call would take time.
+    _parent = _parent.NONE
+    _deadline = math.inf
+    _exchange: Exchange | None = None
+    _feeder: Feeder | None = None
+    _resources: contextlib.ExitStack | None = None
+    _values: collections.deque[Any] | None = None  # They have arrived, and come before the next frame.
+    _is_entered = _has_started = _has_ended = False
+    _owns_work = False  # Whether work may be running that this job must end.
+    _is_answered = False  # Whether the exchange has delivered its last frame.
+    _result: Any = None
+    _error: BaseException | None = None
+    _last_words = b""
+    _interruption: BaseException | None = None  # Why another task has canceled the work.
+    _must_leave = False  # That cancel may have failed, so the reader must not wait for its effect.
+    _withdrawal: tuple[str, bool] | None = None  # The reason and the kill of the latest call of cancel.
+    _canceller = ""  # The name in which this job has canceled its work.
+
     def __init__(
         self,
         gateway: Gateway,
@@ -60,18 +83,6 @@ class AsyncJob(Generic[V]):
         self._gateway, self._io = gateway, gateway.io
         self._target, self._arg, self._input, self._key = target, arg, input, key
         self._timeout, self._has_parent = _wire.seconds(timeout), has_parent
-        self._parent, self._deadline = _parent.Parent(), math.inf
-        self._resources = contextlib.ExitStack()
-        self._exchange: Exchange | None = None
-        self._feeder: Feeder | None = None
-        self._is_entered = self._has_started = self._has_ended = False
-        self._owns_work = False  # Whether work may be running that this job must end.
-        self._is_answered = False  # Whether the exchange has delivered its last frame.
-        self._result: Any = None
-        self._error: BaseException | None = None
-        self._last_words = b""
-        self._interruption: BaseException | None = None  # Why another task has canceled the work.
-        self._must_leave = False  # That cancel may have failed, so the reader must not wait for its effect.
 
     def __repr__(self) -> str:
         return f"<tandem job {self.id or 'not started'}>"
@@ -81,12 +92,10 @@ class AsyncJob(Generic[V]):
     async def __aenter__(self) -> AsyncJob[V]:
         if self._is_entered:
             raise RuntimeError("a job runs only once")
-        self._is_entered = True
         try:
-            self._resources.callback(self._io.watch(lambda reason: self._interrupt(asyncio.CancelledError(reason))))
-            self._parent = _parent.find() if self._has_parent else self._parent
-            self._deadline = min(time.monotonic() + self._timeout, self._parent.deadline)
-            request, sources = await self._prepare()
+            if unwatch := self._io.watch(self._cancel_thread):
+                self._at_end(unwatch)
+            request, sources = await self._begin()
             await self._start(request)
             if sources and not self._has_ended:
                 end = None if self._keeps_input_open() else self._empty_piece()
@@ -99,13 +108,55 @@ class AsyncJob(Generic[V]):
     async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         await self._leave(error)
 
+    async def _begin(self) -> tuple[Request, list[Source]]:
+        """Does all that depends on the calling code, and returns what _prepare does."""
+        self._is_entered = True
+        if self._has_parent:
+            self._parent = _parent.find()
+        self._deadline = min(time.monotonic() + self._timeout, self._parent.deadline)
+        return await self._prepare()
+
     async def _prepare(self) -> tuple[Request, list[Source]]:
         """Returns the request and the sources of its input. What can fail here fails before the work begins."""
-        request = _wire.endpoint_request(self._target, await read_argument(self._io, self._arg))
-        return request, [] if self._input is None else [self._open(self._input)]
+        arg = self._arg if type(self._arg) in _PLAIN else await read_argument(self._io, self._arg)
+        self._arg = None
+        return _wire.endpoint_request(self._target, arg), [] if self._input is None else [self._open(self._input)]
+
+    async def _outcome(self) -> Any:
+        """Returns the result of work that has started or ended, for a caller that reads no values."""
+        if self._has_started:
+            raise BadRequest(f"{self._target} returns a stream", code="streams", hint="use stream or exec", id=self.id)
+        return self._result
+
+    async def _run_as_task(self, request: Request) -> Any:
+        """Is like a with block around _outcome, for one of IO.light_tasks. The request is from _begin."""
+        try:
+            await self._start(request)
+            result = await self._outcome()
+        except (Exception, self._io.canceled) as error:
+            await self._leave(error)
+            raise
+        except BaseException:  # Ctrl-C must reach the caller now, and a task that is destroyed can no longer wait.
+            if self._exchange:
+                self._exchange.close()
+            raise
+        await self._leave(None)
+        return result
+
+    def _canceled(self, error: BaseException | None) -> Canceled:
+        """Returns the error for a cancel that no frame reports. Unless cancel was called, error is its cause."""
+        reason = self._withdrawal[0] if self._withdrawal else reason_of(error)
+        message = "canceled" + (self._canceller and f" by {self._canceller}") + (reason and f": {reason}")
+        return Canceled(message, code="canceled", id=self.id, reason=reason, canceller=self._canceller)
+
+    def _at_end(self, release: Callable[[], object]) -> None:
+        self._resources = self._resources or contextlib.ExitStack()
+        self._resources.callback(release)
 
     def _open(self, input: Input) -> Source:
-        return self._resources.enter_context(contextlib.closing(Source(self._io, input, self._is_program)))
+        source = Source(self._io, input, self._is_program)
+        self._at_end(source.close)
+        return source
 
     def _keeps_input_open(self) -> bool:
         return self._input is None
@@ -115,12 +166,15 @@ class AsyncJob(Generic[V]):
 
     async def _start(self, request: Request) -> None:
         """Returns when the work has started or ended. It tries again while the work has certainly not begun."""
-        request.headers.update(self._parent.headers(is_run=False))
+        if self._parent is not _parent.NONE:
+            request.headers.update(self._parent.headers(is_run=False))
         if self._key is not None:
             request.headers["Idempotency-Key"] = self._key
-        retry = Retry(self._gateway, self._deadline)
+        retry = None
         while True:
             try:
+                if self._withdrawal:
+                    raise self._canceled(None)
                 self._owns_work = True
                 await self._connect(request)
                 while not (self._has_started or self._has_ended):
@@ -130,45 +184,54 @@ class AsyncJob(Generic[V]):
                 return
             except Error as error:
                 self._owns_work = False
-                delay = retry.delay(error)
+                retry = retry or Retry(self._gateway, self._deadline)
+                delay = 0 if self._withdrawal and isinstance(error, Unavailable) else retry.delay(error)
             self.id, self._has_ended, self._error = "", False, None
             await self._disconnect()
             await self._io.sleep(delay)
 
     async def _leave(self, error: BaseException | None) -> None:
+        if self._values:
+            self._values.clear()
         if not self._has_ended:
             self._has_ended, self._error = True, Canceled("the block of the job was left", id=self.id)
         if self._owns_work or self._feeder:
             await self._io.finish(self._clean_up(reason_of(error)))
-        else:  # Most calls end this way, and a task would only slow them down.
+        elif self._resources:
             await self._clean_up("")
+        else:  # Most calls end this way.
+            await self._disconnect()
 
     async def _clean_up(self, reason: str) -> None:
-        with self._resources:
+        with self._resources or contextlib.nullcontext():
             try:
                 # If the parent is canceled, the gateway passes that on. Waiting would use up the parent's grace period.
                 if self._owns_work and self._exchange and not self._parent.is_canceled:
                     self.id = self.id or await self._exchange.interrupted()
-                    await self._end_work(reason)
+                    await self._end_work(*(self._withdrawal or (reason, False)))
             finally:
                 self._owns_work = False
                 await self._disconnect()  # This ends the work in any case.
                 if self._feeder:
                     await self._feeder.stop()
 
-    async def _end_work(self, reason: str) -> bool:
+    async def _end_work(self, reason: str, kill: bool = False) -> bool:
         """Cancels the work that this job owns, and reports whether that has ended."""
         if not self.id or not self._owns_work:
             return False
         try:
-            request = Request("DELETE", _wire.path(self._kind, self.id, reason=reason))
+            request = Request("DELETE", _wire.path(self._kind, self.id, reason=reason or None, kill=kill))
             answer = await self._gateway.ask(request, silence=END_TIMEOUT, retry=Retry(self._gateway, deadline=0))
         except NotFound:
             return True
         except Error as error:
             _log.info("job %s ends by a disconnect, as its cancel has failed: %s", self.id, error)
             return False
+        self._canceller = answer.get("canceller", "")
         return not answer.get("ending")
+
+    async def _cancel_thread(self, reason: str) -> None:
+        await self._interrupt(Interrupted(reason))
 
     async def _interrupt(self, why: BaseException) -> None:
         """Ends the work from another task. The reader then raises why."""
@@ -183,22 +246,23 @@ class AsyncJob(Generic[V]):
         if left < math.inf:
             request.headers["X-Request-Timeout"] = _wire.duration(left)
         self._frames = _wire.FrameReader()
-        exchange = self._exchange = self._gateway.exchange()
+        exchange = self._exchange = Exchange(self._gateway)
         try:
-            await exchange.send(request, min(SILENCE, max(left, 0) + LATE), hold=self._owns_work)
+            await exchange.send(request, SILENCE if left > SILENCE else min(SILENCE, max(left, 0) + LATE))
         except ConnectionLost as error:
             raise self._lost(error) from None
-        self.id = self.id or exchange.id
+        self.id = self.id or exchange.response.id
 
     async def _disconnect(self) -> None:
         is_answered, self._is_answered = self._is_answered, False
-        if self._exchange:
+        if exchange := self._exchange:
             try:
-                if is_answered:  # Only an answer that was read to its very end leaves the connection open.
+                # Only an answer that was read to its very end leaves the connection open.
+                if is_answered and not exchange.response.is_complete:
                     with contextlib.suppress(ConnectionLost):
-                        await self._exchange.read()
+                        await exchange.read()
             finally:
-                await self._exchange.close()
+                exchange.close()
 
     def _lost(self, error: ConnectionLost) -> BaseException:
         self._owns_work = False
@@ -211,10 +275,10 @@ class AsyncJob(Generic[V]):
         if self._must_leave and self._interruption:
             raise self._interruption
         try:
-            if exchange.type not in (_wire.FRAMES, _wire.LINES):
+            if exchange.response.type not in (_wire.FRAMES, _wire.LINES):
                 return await self._read_plain_answer(exchange)
             while (frame := self._frames.next()) is None:
-                if not (data := await exchange.read(hold=True)):
+                if not (data := await exchange.read()):
                     raise exchange.lost("the stream was cut off")
                 self._frames.feed(data)
             if frame["type"] == "end":
@@ -227,11 +291,11 @@ class AsyncJob(Generic[V]):
 
     async def _read_plain_answer(self, exchange: Exchange) -> Frame:
         """Returns a result without frames as the frame end. Earlier gateways answer an argument of bytes so."""
-        if exchange.type not in (_wire.JSON, _wire.BYTES) or not exchange.id:
+        if exchange.response.type not in (_wire.JSON, _wire.BYTES) or not exchange.response.id:
             raise await exchange.stranger()
         body = await exchange.body()
         self._owns_work = False
-        return {"type": "end", "result": json.loads(body) if exchange.type == _wire.JSON else body}
+        return {"type": "end", "result": json.loads(body) if exchange.response.type == _wire.JSON else body}
 
     async def _handle(self, frame: Frame) -> tuple[Any] | None:
         """Takes note of a frame, and returns its value if it has one for the reader."""
@@ -277,6 +341,9 @@ class AsyncJob(Generic[V]):
     async def _read_to_end(self, outputs: dict[str, Sink]) -> None:
         """Reads the remaining frames. Values go to the sink for stdout, if there is one."""
         self._check_entered()
+        if self._values and "stdout" in outputs:
+            raise TypeError(f"only bytes can be saved, but the job has sent {type(self._values[0]).__name__}")
+        self._values = None
         while not self._has_ended:
             if found := await self._handle(await self._read_frame()):
                 stream, data = found[0] if isinstance(found[0], Output) else ("stdout", found[0])
@@ -296,9 +363,13 @@ class AsyncJob(Generic[V]):
                 yield value
 
     async def __anext__(self) -> V:
+        if self._values:
+            value: V = self._values.popleft()
+            return value
         self._check_entered()
         while not self._has_ended:
             if found := await self._handle(await self._read_frame()):
+                self._values = self._frames.values()
                 return cast(V, found[0])
         if self._error:
             raise self._error
@@ -350,18 +421,28 @@ class AsyncJob(Generic[V]):
         The job still yields what was sent until then, and then raises Canceled.
         """
         self._check_entered()
+        self._withdraw(reason, kill)
+        while not (id := self.id) and not self._has_ended:  # Another task is entering the block.
+            await self._io.sleep(ID_INTERVAL)
         if not self._has_ended:
-            with contextlib.suppress(NotFound):
-                await cancel(self._gateway, self._kind, self.id, reason, kill)
+            await self._cancel_by_id(id, reason, kill)
+
+    def _withdraw(self, reason: str, kill: bool) -> None:
+        """Prevents further attempts. A cancel does that before it looks at the id, which each attempt changes."""
+        self._withdrawal = reason[: _wire.MAX_REASON], kill
+
+    async def _cancel_by_id(self, id: str, reason: str, kill: bool) -> None:
+        with contextlib.suppress(NotFound):
+            await cancel(self._gateway, self._kind, id, reason, kill)
 
 
 async def cancel(gateway: Gateway, kind: str, id: str, reason: str, kill: bool) -> None:
     """Cancels a context or a run, and waits for its end."""
     request = Request("DELETE", _wire.path(kind, id, reason=reason[: _wire.MAX_REASON] or None, kill=kill))
-    answer = await gateway.ask(request, silence=None)
+    answer = await gateway.ask(request, silence=math.inf)
     with contextlib.suppress(NotFound):  # It has ended between two requests.
         while answer.get("ending"):
-            answer = await gateway.ask(request, silence=None)
+            answer = await gateway.ask(request, silence=math.inf)
 
 
 def reason_of(error: BaseException | None) -> str:
@@ -375,7 +456,8 @@ def reason_of(error: BaseException | None) -> str:
     if isinstance(error, SystemExit):
         return "the client exited"
     text = " ".join(str(error.args[0] if isinstance(error, Error) else error).split())[:300]
-    if not isinstance(error, asyncio.CancelledError):
+    asyncio = sys.modules.get("asyncio")  # Client does without it.
+    if not isinstance(error, (Interrupted, getattr(asyncio, "CancelledError", Interrupted))):
         return f"the client failed with {type(error).__name__}" + (text and f": {text}")
     # anyio gives the address of its cancel scope as the message.
     return text if text and "cancel scope" not in text else "the client's task was canceled"

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
 import collections
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Iterator
 from typing import Any
 
-from ._io import IO, Task
+from ._errors import Canceled
+from ._io import IO, Task, Tasks, Work
 from ._job import reason_of
 
 AHEAD = 8  # So many times the concurrency may be begun while the results wait for an earlier one.
@@ -21,7 +21,8 @@ class AsyncResults:
     def __init__(
         self,
         io: IO,
-        function: Callable[[Any], Any],
+        tasks: Callable[[], Tasks],
+        function: Callable[[Any], Work[Any]],
         inputs: Iterable[Any] | AsyncIterable[Any],
         concurrency: int,
         ordered: bool,
@@ -30,6 +31,7 @@ class AsyncResults:
         if concurrency < 1:
             raise ValueError(f"concurrency must be at least 1, not {concurrency}")
         self._io, self._function, self._concurrency = io, function, concurrency
+        self._find_tasks = tasks
         self._is_ordered, self._returns_exceptions = ordered, return_exceptions
         self._inputs: Iterator[Any] | AsyncIterator[Any] | None
         self._inputs = inputs.__aiter__() if isinstance(inputs, AsyncIterable) else iter(inputs)
@@ -41,7 +43,8 @@ class AsyncResults:
         self._is_entered = False
 
     async def __aenter__(self) -> AsyncResults:
-        self._is_entered, self._changed = True, self._io.event()
+        self._tasks = self._find_tasks()
+        self._is_entered, self._changed = True, self._tasks.event()
         return self
 
     async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
@@ -93,15 +96,19 @@ class AsyncResults:
             if item is _END:
                 self._inputs = None
             else:
-                self._running[self._begun] = self._io.spawn(self._run(self._begun, item))
+                self._running[self._begun] = self._tasks.spawn(self._run(self._begun, item))
                 self._begun += 1
 
     async def _run(self, position: int, item: Any) -> None:
         try:
-            self._finished.append((position, await self._io.resolve(self._function(item)), None))
-        except (Exception, asyncio.CancelledError, SystemExit) as error:
+            self._finished.append((position, await self._function(item), None))
+        except (Exception, self._io.canceled, SystemExit) as error:
             self._finished.append((position, None, error))
-        self._changed.set()
+        except BaseException as error:  # Such as Ctrl-C, which also goes its own way to the reader.
+            self._finished.append((position, None, Canceled(reason_of(error), code="canceled")))
+            raise
+        finally:
+            self._changed.set()
 
     async def _stop(self, reason: str) -> None:
         tasks, self._running, self._inputs = list(self._running.values()), {}, None

@@ -6,13 +6,11 @@ import contextvars
 import math
 import os
 import threading
-from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import quote
 
 
-@dataclass(frozen=True)
-class Parent:
+class Parent(NamedTuple):
     """The job that sends a request. The default stands for none."""
 
     id: str | None = None
@@ -34,13 +32,17 @@ class Parent:
         return {name: value for name, value in headers.items() if value}
 
 
+NONE = Parent()
+
+
 def find() -> Parent:
     job = _handler_job()
     if job is None:  # A program gets these variables from its pool.
         get = os.environ.get
-        return Parent(get("TANDEM_JOB_ID"), get("TANDEM_JOB_NODE"), get("TRACEPARENT"), get("BAGGAGE"))
+        id, trace, baggage = get("TANDEM_JOB_ID"), get("TRACEPARENT"), get("BAGGAGE")
+        return Parent(id, get("TANDEM_JOB_NODE"), trace, baggage) if id or trace or baggage else NONE
     if job._over:  # The calling task or thread has outlived the job that started it.
-        return Parent()
+        return NONE
     # After a cancel, the job cleans up. The deadline may be what has canceled it.
     deadline = job._began + job.deadline_ms / 1000 if job.deadline_ms and not job.canceled else math.inf
     return Parent(job.job_id, job.node, job.traceparent, job.baggage, deadline, job)

@@ -46,22 +46,24 @@ class ProgramJob(AsyncJob[Output]):
         self._program, self._checks_exit = program, program.check
         self._wanted = _archive.patterns(program.fetch)
         self._fetched: IO[bytes] | None = None  # Holds the archive, so that a job that is cut off changes no file.
-        self._destinations: dict[str, Destination | None] = {}  # By stream; empty unless the job is run by `run`.
+        self._destinations: dict[str, Destination | None] = {}  # By stream; empty without write_to.
         self._sinks: dict[str, Sink] = {}
 
-    async def run(self, stdout: Destination | None, stderr: Destination | None) -> Completed:
-        """Runs the program to its end."""
+    def write_to(self, stdout: Destination | None, stderr: Destination | None) -> ProgramJob:
+        """Makes this a job whose output is not read, but written or captured. It returns the job."""
         self._destinations = {"stdout": stdout, "stderr": stderr}
-        async with self:
-            await self._read_to_end(self._sinks)
-            completed: Completed = await self.result()
-            return completed
+        return self
+
+    async def _outcome(self) -> Completed:
+        await self._read_to_end(self._sinks)
+        completed: Completed = await self.result()
+        return completed
 
     def _keeps_input_open(self) -> bool:
         return self._input is None and not self._destinations
 
     async def _prepare(self) -> tuple[Request, list[Source]]:
-        p, keep = self._program, self._resources.enter_context
+        p = self._program
         has_files, has_input = p.send is not None, self._input is not None or self._keeps_input_open()
         request = _wire.program_request(
             p.pool, p.args, p.env, dir=p.dir, merge=p.merge, input=has_input, files=has_files, fetch=self._wanted
@@ -74,13 +76,14 @@ class ProgramJob(AsyncJob[Output]):
         if self._input is not None:
             sources.append(self._open(self._input))
         if self._wanted:
-            self._fetched = keep(_scratch_file(Path(p.into)))
+            self._fetched = _scratch_file(Path(p.into))
+            self._at_end(self._fetched.close)
         for destination in self._destinations.values():  # Before the first one is emptied.
             _check_distinct(self._input, destination)
         for stream, destination in self._destinations.items():
             is_shared = destination is not None and stream == "stderr" and destination == self._destinations["stdout"]
-            sink = self._sinks["stdout"] if is_shared else keep(contextlib.closing(Sink(self._io, destination)))
-            self._sinks[stream] = sink
+            sink = self._sinks[stream] = self._sinks["stdout"] if is_shared else Sink(self._io, destination)
+            self._at_end(sink.close)
         return request, sources
 
     async def _handle(self, frame: Frame) -> tuple[Any] | None:

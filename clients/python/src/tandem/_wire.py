@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import base64
+import collections
+import contextlib
+import functools
 import json
 import math
 import os
+import re
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
 from typing import Any, Union
 from urllib.parse import quote, urlencode
@@ -28,12 +31,9 @@ STREAM_HEADERS = {"Accept": f"{FRAMES}, {LINES};q=0.5", "X-Tandem-Max-Pause": "1
 MAX_REASON = 1024  # The gateway refuses a cancel with more characters.
 
 
-@dataclass
 class Request:
-    method: str
-    path: str
-    headers: dict[str, str] = field(default_factory=dict)
-    body: bytes = b""
+    def __init__(self, method: str, path: str, headers: dict[str, str] | None = None, body: bytes = b"") -> None:
+        self.method, self.path, self.headers, self.body = method, path, headers or {}, body
 
 
 def path(*segments: str, **query: object) -> str:
@@ -55,9 +55,14 @@ def split(target: Target) -> tuple[str, str]:
     return actor, endpoint
 
 
+@functools.lru_cache(maxsize=256)
+def _endpoint_path(target: Target) -> str:
+    return path("actors", *split(target))
+
+
 def endpoint_request(target: Target, arg: Any) -> Request:
     """Returns the request that runs an endpoint. Bytes travel as they are, and everything else as JSON."""
-    url = path("actors", *split(target))
+    url = _endpoint_path(target if isinstance(target, str) else split(target))
     if isinstance(arg, (bytes, bytearray, memoryview)):
         return Request("POST", url, {"Content-Type": BYTES}, bytes(arg))
     return Request("POST", url, {"Content-Type": JSON}, to_json(arg))
@@ -136,14 +141,20 @@ def moment(time: datetime | timedelta | None) -> str | None:
     return time.astimezone(timezone.utc).isoformat() if time else None
 
 
+# Frames that have nothing but a value, written as a gateway does.
+_VALUE_LINES = re.compile(rb'(?:\{"type":"value","value":.*\n)+')
+
+
 class FrameReader:
     """Cuts a stream of bytes into frames. A frame with a size gets the bytes that follow it as its value or result."""
 
+    _data, _at = b"", 0  # What was fed last, and how much of it is read.
+    _frame: Frame | None = None  # It waits for its bytes.
+    _missing = 0  # How many of them have not come yet.
+    _reads_many = True
+
     def __init__(self) -> None:
-        self._data, self._at = b"", 0  # What was fed last, and how much of it is read.
         self._parts: list[bytes | memoryview] = []  # The beginning of a line, or of the bytes of _frame.
-        self._frame: Frame | None = None  # It waits for its bytes.
-        self._missing = 0  # How many of them have not come yet.
 
     def feed(self, data: bytes) -> None:
         self._data, self._at = self._data[self._at :] + data, 0
@@ -154,11 +165,14 @@ class FrameReader:
         while self._frame is None:
             start, end = self._at, data.find(b"\n", self._at)
             if end < 0:
-                parts.append(data[start:])
+                if start < len(data):
+                    parts.append(data[start:])
                 self._at = len(data)
                 return None
-            line, self._at = b"".join((*parts, data[start:end])), end + 1
-            parts.clear()
+            line, self._at = data[start:end], end + 1
+            if parts:
+                line = b"".join((*parts, line))
+                parts.clear()
             if line:
                 self._frame = _parse_frame(line)
                 self._missing = self._frame.get("size", 0)
@@ -176,6 +190,23 @@ class FrameReader:
             frame["value"] = base64.b64decode(frame["bytes"]) if "bytes" in frame else frame.get("value", "").encode()
         self._frame = None
         return frame
+
+    def values(self) -> collections.deque[Any] | None:
+        """Takes the frames with nothing but a value that directly follow a frame from next, and returns the values.
+
+        Parsing them together is several times faster. Whatever it leaves, next returns or rejects.
+        """
+        if not self._reads_many or not (found := _VALUE_LINES.match(self._data, self._at)):
+            return None
+        lines = found[0].decode(errors="replace")
+        with contextlib.suppress(ValueError, TypeError, KeyError):
+            frames = json.loads("[" + lines[:-1].replace("\n", ",\n") + "]")
+            if len(frames) == lines.count("\n") and sum(map(len, frames)) == 2 * len(frames):
+                values = collections.deque([frame["value"] for frame in frames])
+                self._at = found.end()
+                return values
+        self._reads_many = False
+        return None
 
 
 def _parse_frame(line: bytes) -> Frame:

@@ -1,0 +1,153 @@
+"""As much of HTTP/1.1 (RFC 9112) as a client of a gateway needs, without I/O."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+
+MAX_HEAD = 100_000  # Bytes in the headers of an answer, and in a line between its chunks.
+
+_NAME = re.compile(r"[-!#$%&'*+.^_`|~0-9A-Za-z]+")
+_STATUS = re.compile(r"http/1\.(\d) (\d\d\d)\s", re.ASCII)
+_EMPTY_LINE = re.compile(rb"\n\r?\n")
+_HEADER = re.compile(r"\n(content-length|content-type|connection|transfer-encoding|x-tandem-context):[ \t]*([^\r\n]*)")
+_CHUNK_SIZE = re.compile(rb"([0-9A-Fa-f]{1,16})[ \t]*(?:;.*)?")
+
+# What an answer waits for.
+_HEAD, _LENGTH, _CLOSE, _SIZE, _CHUNK, _CHUNK_END, _TRAILER, _NOTHING = range(8)
+
+
+class ProtocolError(OSError):
+    """The other side has broken the rules, or has broken off."""
+
+
+def header_lines(headers: Iterable[tuple[str, str]]) -> bytes:
+    """Returns a line for each header. It raises ValueError for one that would change the rest of the request."""
+    lines = []
+    for name, value in headers:
+        if not _NAME.fullmatch(name):
+            raise ValueError(f"{name!r} is not the name of a header")
+        if name.lower() in ("content-length", "transfer-encoding"):
+            raise ValueError(f"the header {name} is set by the client")
+        if not isinstance(value, str):
+            raise TypeError(f"the header {name} must be text, not {type(value).__name__}")
+        if not value.isprintable():  # The message leaves out the value, which may be a token.
+            raise ValueError(f"the header {name} cannot have control characters")
+        lines.append(f"{name}: {value.strip()}\r\n")
+    return "".join(lines).encode()
+
+
+class Response:
+    """Parses the answer to one request."""
+
+    status = 0  # It is 0 until all headers have arrived.
+    type = ""  # The media type.
+    id = ""  # The id of the work, if the answer has one.
+    is_complete = False
+    keeps_alive = False  # Whether the connection can carry another request, once the answer is complete.
+
+    _state = _HEAD
+    _rest = b""  # The beginning of the headers, or of a line.
+    _missing = 0  # Bytes of the body or the chunk that have not come yet.
+
+    def feed(self, data: bytes) -> bytes:
+        """Takes the next bytes of the connection, or none at its end. It returns those that belong to the body."""
+        if not data:
+            if self._state != _CLOSE:
+                raise ProtocolError("the answer was cut off" if self.status else "it was closed without an answer")
+            self._end(has_more=False)
+            return data
+        if self._rest:
+            data, self._rest = self._rest + data, b""
+        if self._state == _HEAD:
+            data = self._read_head(data)
+        if self._state == _LENGTH:
+            body = data[: self._missing]
+            self._missing -= len(body)
+            if not self._missing:
+                self._end(has_more=len(data) > len(body))
+            return body
+        return data if self._state in (_HEAD, _CLOSE) else self._read_chunks(data)
+
+    def _end(self, has_more: bool) -> None:
+        self._state, self.is_complete = _NOTHING, True
+        if has_more:  # The next request must not take those bytes for its answer.
+            self.keeps_alive = False
+
+    def _keep(self, rest: bytes) -> None:
+        if len(rest) > MAX_HEAD:
+            raise ProtocolError("the headers of the answer are too long")
+        self._rest = rest
+
+    def _read_head(self, data: bytes) -> bytes:
+        """Returns what follows the headers."""
+        while end := _EMPTY_LINE.search(data):
+            head = data[: end.end()].lower().decode("latin-1")
+            if not (first := _STATUS.match(head)) or first[2] == "101":
+                raise _not_http(data)
+            data, status = data[end.end() :], int(first[2])
+            if status >= 200:  # The answer itself follows an informational one.
+                self._take_headers(status, first[1] != "0", _HEADER.findall(head))
+                return data
+        if not b"HTTP/".startswith(data[:5]):
+            raise _not_http(data)
+        self._keep(data)
+        return b""
+
+    def _take_headers(self, status: int, is_persistent: bool, found: list[tuple[str, str]]) -> None:
+        headers = dict(found)
+        if len(headers) < len(found):  # A repeated header is a list.
+            headers = {name: ",".join(dict.fromkeys(v.strip() for n, v in found if n == name)) for name in headers}
+        self.type = headers.get("content-type", "").partition(";")[0].strip()
+        self.id = headers.get("x-tandem-context", "").strip()
+        self.keeps_alive = is_persistent and "close" not in headers.get("connection", "")
+        if status in (204, 304):
+            self._state = _LENGTH
+        elif "transfer-encoding" in headers:
+            if headers["transfer-encoding"].strip() != "chunked":
+                raise ProtocolError(f"the answer has the transfer encoding {headers['transfer-encoding'][:80]!r}")
+            self._state = _SIZE
+        elif "content-length" in headers:
+            length = headers["content-length"].strip()
+            if not length.isdecimal() or len(length) > 18:
+                raise ProtocolError(f"the answer has the length {length[:80]!r}")
+            self._state, self._missing = _LENGTH, int(length)
+        else:
+            self._state, self.keeps_alive = _CLOSE, False
+        self.status = status
+
+    def _read_chunks(self, data: bytes) -> bytes:
+        if self._state == _CHUNK and len(data) < self._missing:  # Most of a large chunk passes without a copy.
+            self._missing -= len(data)
+            return data
+        parts, view, at = [], memoryview(data), 0
+        while at < len(data) and not self.is_complete:
+            if self._state == _CHUNK:
+                parts.append(part := view[at : at + self._missing])
+                at += len(part)
+                self._missing -= len(part)
+                if not self._missing:
+                    self._state = _CHUNK_END
+            elif (end := data.find(b"\n", at)) < 0:
+                self._keep(data[at:])
+                break
+            else:
+                line, at = data[at:end].rstrip(b"\r"), end + 1
+                self._take_line(line, has_more=at < len(data))
+        return b"".join(parts)
+
+    def _take_line(self, line: bytes, has_more: bool) -> None:
+        if self._state == _TRAILER:
+            if not line:
+                self._end(has_more)
+        elif self._state == _CHUNK_END and not line:
+            self._state = _SIZE
+        elif self._state == _SIZE and (size := _CHUNK_SIZE.fullmatch(line)):
+            self._missing = int(size[1], 16)
+            self._state = _CHUNK if self._missing else _TRAILER
+        else:
+            raise ProtocolError(f"the answer has {line[:80]!r} between its chunks")
+
+
+def _not_http(data: bytes) -> ProtocolError:
+    return ProtocolError(f"the answer is not HTTP/1: {data[:80]!r}")

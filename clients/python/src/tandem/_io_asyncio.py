@@ -1,0 +1,220 @@
+"""The IO of AsyncClient."""
+
+from __future__ import annotations
+
+import asyncio
+import collections
+import contextlib
+import inspect
+import math
+import socket
+from collections.abc import Callable
+from typing import Any, cast
+
+from . import _poll
+from ._io import BLOCK, Event, OnCancel, Stream, T, Task, Tasks, Work
+
+
+class _Event:
+    def __init__(self) -> None:
+        self._event = asyncio.Event()
+
+    def set(self) -> None:
+        self._event.set()
+
+    async def wait(self) -> None:
+        await self._event.wait()
+        self._event.clear()
+
+
+class _Task:
+    def __init__(self, work: Work[None]) -> None:
+        self._task = asyncio.create_task(work)
+
+    def cancel(self, reason: str) -> None:
+        # A task that is canceled before its first step would skip the finally clauses of its work.
+        self._task.get_loop().call_soon(self._task.cancel, reason)
+
+    async def join(self, timeout: float | None = None) -> None:
+        if not self._task.done():
+            await asyncio.wait([self._task], timeout=timeout)
+
+
+class _Stream(asyncio.Protocol):
+    """Keeps what arrives until it is asked for, so a canceled read loses nothing."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._loop = loop
+        self._received: collections.deque[bytes] = collections.deque()
+        self._size = 0  # Of _received.
+        self._is_reading = self._has_room = True
+        self._has_ended = False
+        self._error: Exception | None = None
+        self._waiter: asyncio.Future[None] | None = None
+        self._deadline = math.inf  # Of the waiter.
+        self._timer: asyncio.TimerHandle | None = None
+
+    # What the transport calls
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._transport = cast(asyncio.Transport, transport)
+        connected = transport.get_extra_info("socket")
+        self._descriptor = connected.fileno()
+        with contextlib.suppress(OSError):  # The connection may be lost already.
+            connected.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+
+    def data_received(self, data: bytes) -> None:
+        self._received.append(data)
+        self._size += len(data)
+        if self._size > BLOCK and self._is_reading:
+            self._is_reading = False
+            self._transport.pause_reading()
+        self._wake()
+
+    def eof_received(self) -> None:
+        self._has_ended = True
+        self._wake()
+
+    def connection_lost(self, error: Exception | None) -> None:
+        self._has_ended, self._error = True, error
+        if self._timer:
+            self._timer.cancel()
+        self._wake()
+
+    def pause_writing(self) -> None:
+        self._has_room = False
+
+    def resume_writing(self) -> None:
+        self._has_room = True
+        self._wake()
+
+    # Waiting
+
+    def _wake(self) -> None:
+        if self._waiter and not self._waiter.done():
+            self._waiter.set_result(None)
+
+    def _change(self, deadline: float) -> asyncio.Future[None]:
+        """Returns a future for the next call from the transport. One timer serves many waits, which is cheaper."""
+        if self._waiter and not self._waiter.done():
+            raise RuntimeError("another task is reading the job")
+        self._waiter, self._deadline = self._loop.create_future(), deadline
+        if deadline < (self._timer.when() if self._timer else math.inf):
+            self._set_timer()
+        return self._waiter
+
+    def _set_timer(self) -> None:
+        if self._timer:
+            self._timer.cancel()
+        self._timer = self._loop.call_at(self._deadline, self._ring, self._deadline)
+
+    def _ring(self, when: float) -> None:
+        self._timer = None
+        if self._waiter and not self._waiter.done():
+            if self._deadline <= when:
+                self._waiter.set_exception(TimeoutError())
+            elif self._deadline < math.inf:
+                self._set_timer()
+
+    # Stream
+
+    async def send(self, data: bytes) -> None:
+        for start in range(0, len(data), BLOCK):  # The transport may copy what it cannot send at once.
+            if self._transport.is_closing():
+                raise self._error or BrokenPipeError("the connection is closed")
+            self._transport.write(data if len(data) <= BLOCK else memoryview(data)[start : start + BLOCK])
+            while not (self._has_room or self._has_ended):
+                await self._change(math.inf)
+
+    async def receive(self, timeout: float) -> bytes:
+        while not self._received:
+            if self._error:
+                raise self._error
+            if self._has_ended:
+                return b""
+            await self._change(self._loop.time() + timeout)
+        data = self._received.popleft()
+        self._size -= len(data)
+        if not self._is_reading and not self._received:
+            self._is_reading = True
+            self._transport.resume_reading()
+        return data
+
+    def is_quiet(self) -> bool:
+        if self._received or self._transport.is_closing() or self._transport.get_write_buffer_size():
+            return False
+        return not _poll.is_ready(self._descriptor, _poll.READ)  # The loop may not have looked for a while.
+
+    def close(self) -> None:
+        if asyncio._get_running_loop() is self._loop:
+            self._abort()
+        else:
+            with contextlib.suppress(RuntimeError):  # The loop is closed.
+                self._loop.call_soon_threadsafe(self._abort)
+
+    def _abort(self) -> None:
+        if not self._transport.is_closing() or self._transport.get_write_buffer_size():
+            self._transport.abort()
+
+
+def _discard(connecting: asyncio.Future[tuple[asyncio.Transport, _Stream]]) -> None:
+    if not connecting.cancelled() and not connecting.exception():
+        connecting.result()[1].close()
+
+
+class AsyncIO:
+    canceled: type[BaseException] = asyncio.CancelledError
+    resumes_reads = True
+
+    def __init__(self) -> None:
+        self._cleanups: set[asyncio.Future[None]] = set()
+
+    def owner(self) -> object:
+        return asyncio.get_running_loop()
+
+    def spawn(self, work: Work[None]) -> Task:
+        return _Task(work)
+
+    def event(self) -> Event:
+        return _Event()
+
+    def light_tasks(self) -> Tasks:
+        return self
+
+    async def connect(self, host: str, port: int, timeout: float) -> Stream:
+        loop = asyncio.get_running_loop()
+        connecting = loop.create_task(
+            loop.create_connection(lambda: _Stream(loop), host, port, happy_eyeballs_delay=0.25)
+        )
+        try:
+            await asyncio.wait([connecting], timeout=timeout)  # Before Python 3.12, wait_for may swallow a cancel.
+            if not connecting.done():
+                raise TimeoutError
+        except BaseException:
+            connecting.cancel()
+            connecting.add_done_callback(_discard)
+            raise
+        return connecting.result()[1]
+
+    async def sleep(self, seconds: float) -> None:
+        await asyncio.sleep(seconds)
+
+    async def blocking(self, function: Callable[..., T], *args: Any) -> T:
+        return await asyncio.to_thread(function, *args)
+
+    async def resolve(self, value: Any) -> Any:
+        return await value if inspect.isawaitable(value) else value
+
+    async def finish(self, cleanup: Work[None]) -> None:
+        # In a canceled scope of anyio, and so in Starlette, every further await is canceled, too.
+        task = asyncio.ensure_future(cleanup)
+        self._cleanups.add(task)
+        task.add_done_callback(self._cleanups.discard)
+        await asyncio.shield(task)
+
+    async def close(self) -> None:
+        if self._cleanups:
+            await asyncio.wait(self._cleanups)
+
+    def watch(self, on_cancel: OnCancel) -> None:
+        return None  # asyncio interrupts the task itself.

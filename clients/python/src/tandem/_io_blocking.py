@@ -1,0 +1,217 @@
+"""The IO of Client.
+
+Its coroutines wait by yielding what they wait for. `complete` runs one of them, and a Loop runs many in one thread.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import contextvars
+import math
+import os
+import socket
+import threading
+import time
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+from . import _poll
+from ._io import BLOCK, Event, Interrupted, OnCancel, Stream, T, Task, Tasks, Work
+from ._loop import Loop, wait_for
+from ._poll import NO_SOCKET, READ, WRITE
+
+_NOT_BLOCKING = "Client cannot wait for asynchronous code; use AsyncClient"
+_SMALL_BLOCK = 1 << 15
+
+
+def complete(work: Work[T]) -> T:
+    """Runs a coroutine that waits only through BlockingIO."""
+    interruption = None
+    while True:
+        try:
+            wait = work.throw(interruption) if interruption else work.send(None)
+            while type(wait) is tuple:
+                wait = work.send(_block(*wait))
+            break
+        except StopIteration as end:
+            result: T = end.value
+            return result
+        except BaseException as error:
+            if not getattr(work, "cr_frame", None):  # The work has raised it.
+                raise
+            interruption = error  # Such as Ctrl-C. The work must clean up.
+    work.close()
+    raise TypeError(_NOT_BLOCKING)
+
+
+def _block(descriptor: int, event: int, deadline: float) -> bool:
+    if descriptor == NO_SOCKET:
+        thread, seconds = threading.current_thread(), max(deadline - time.monotonic(), 0)
+        if isinstance(thread, _Thread):
+            thread.canceled.wait(seconds)
+            thread.check()
+        elif seconds:
+            time.sleep(seconds)
+        return False
+    while not _poll.ready(((descriptor, event),), deadline):
+        if time.monotonic() >= deadline:
+            return False
+    return True
+
+
+class _Socket:
+    def __init__(self, family: int) -> None:
+        self._socket = socket.socket(family, socket.SOCK_STREAM)
+        self._descriptor, self._process = self._socket.fileno(), os.getpid()
+        self._block = _SMALL_BLOCK
+
+    async def connect(self, address: Any, timeout: float) -> None:
+        self._socket.setblocking(False)
+        self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        with contextlib.suppress(BlockingIOError, InterruptedError):
+            self._socket.connect(address)
+        deadline = time.monotonic() + timeout
+        if not _poll.is_ready(self._descriptor, WRITE) and not await wait_for(self._descriptor, WRITE, deadline):
+            raise TimeoutError
+        if code := self._socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
+            raise OSError(code, os.strerror(code))
+
+    async def send(self, data: bytes) -> None:
+        rest: bytes | memoryview = data
+        while True:
+            try:
+                if (sent := self._socket.send(rest)) == len(rest):
+                    return
+                rest = memoryview(rest)[sent:]
+            except BlockingIOError:
+                pass
+            await wait_for(self._descriptor, WRITE, math.inf)
+
+    async def receive(self, timeout: float) -> bytes:
+        deadline = time.monotonic() + timeout
+        while await wait_for(self._descriptor, READ, deadline):
+            try:
+                data = self._socket.recv(self._block)
+            except BlockingIOError:
+                continue
+            # recv allocates the whole block, and for a large one that takes longer than a short answer.
+            self._block = BLOCK if len(data) >= _SMALL_BLOCK else _SMALL_BLOCK
+            return data
+        raise TimeoutError
+
+    def is_quiet(self) -> bool:
+        return not _poll.is_ready(self._descriptor, READ)
+
+    def close(self) -> None:
+        # This ends the connection even if a thread waits for it or a forked child has a copy. A child leaves it alone.
+        if self._process == os.getpid():
+            with contextlib.suppress(OSError):
+                self._socket.shutdown(socket.SHUT_RDWR)
+        self._socket.close()
+
+
+class _Event:
+    def __init__(self) -> None:
+        self._event = threading.Event()
+
+    def set(self) -> None:
+        self._event.set()
+
+    async def wait(self) -> None:
+        while not self._event.wait(_poll.LONGEST_WAIT):
+            pass
+        self._event.clear()
+
+
+class _Thread(threading.Thread):
+    """A Task. Nothing can interrupt a thread, so cancel ends the jobs that it waits for, and it can begin no others."""
+
+    def __init__(self, work: Work[None]) -> None:
+        super().__init__(name="tandem", daemon=True)
+        self._work, self._variables = work, contextvars.copy_context()
+        self.reason = ""
+        self.canceled = threading.Event()
+        self.watchers: set[OnCancel] = set()
+
+    def run(self) -> None:
+        with contextlib.suppress(Interrupted):
+            self._variables.run(complete, self._work)
+
+    def check(self) -> None:
+        if self.canceled.is_set():
+            raise Interrupted(self.reason)
+
+
+class _ThreadTask:
+    def __init__(self, work: Work[None]) -> None:
+        self._thread = _Thread(work)
+        self._cancels: list[_ThreadTask] = []
+        self._thread.start()
+
+    def cancel(self, reason: str) -> None:
+        self._thread.reason = reason
+        self._thread.canceled.set()
+        self._cancels += [_ThreadTask(on_cancel(reason)) for on_cancel in self._thread.watchers.copy()]
+
+    async def join(self, timeout: float | None = None) -> None:
+        self._thread.join(timeout)
+        for cancel in self._cancels:
+            await cancel.join(timeout)
+
+
+class BlockingIO:
+    canceled: type[BaseException] = Interrupted
+    resumes_reads = False  # A signal may arrive between reading bytes and keeping them.
+
+    def owner(self) -> object:
+        return os.getpid()  # After a fork, two processes must not share a connection.
+
+    def spawn(self, work: Work[None]) -> Task:
+        return _ThreadTask(work)
+
+    def event(self) -> Event:
+        return _Event()
+
+    def light_tasks(self) -> Tasks:
+        return Loop.of_this_thread()
+
+    async def connect(self, host: str, port: int, timeout: float) -> Stream:
+        failure = OSError(f"{host} has no address")
+        for family, *_, address in socket.getaddrinfo(host, port, type=socket.SOCK_STREAM):
+            try:
+                with contextlib.ExitStack() as unless_connected:
+                    stream = unless_connected.enter_context(contextlib.closing(_Socket(family)))
+                    await stream.connect(address, timeout)
+                    unless_connected.pop_all()
+                    return stream
+            except OSError as error:
+                failure = error
+        raise failure
+
+    async def sleep(self, seconds: float) -> None:
+        await wait_for(NO_SOCKET, 0, time.monotonic() + seconds)
+
+    async def blocking(self, function: Callable[..., T], *args: Any) -> T:
+        return function(*args)
+
+    async def resolve(self, value: Any) -> Any:
+        if isinstance(value, Awaitable):
+            if close := getattr(value, "close", None):  # Otherwise Python warns that it was never awaited.
+                close()
+            raise TypeError(_NOT_BLOCKING)
+        return value
+
+    async def finish(self, cleanup: Work[None]) -> None:
+        await cleanup
+
+    async def close(self) -> None:
+        pass
+
+    def watch(self, on_cancel: OnCancel) -> Callable[[], object] | None:
+        thread = threading.current_thread()
+        if not isinstance(thread, _Thread):
+            return None
+        thread.watchers.add(on_cancel)  # Before the check, so that no cancel falls in between.
+        thread.check()
+        return lambda: thread.watchers.discard(on_cancel)

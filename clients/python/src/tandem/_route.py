@@ -1,0 +1,187 @@
+"""The way to a gateway: its address, the proxy in between, and the certificates to trust."""
+
+from __future__ import annotations
+
+import base64
+import functools
+import ipaddress
+import os
+import re
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, NamedTuple, Union
+from urllib.parse import quote, unquote, urlsplit
+
+from ._http import ProtocolError, Response, header_lines
+from ._io import IO, Stream
+
+if TYPE_CHECKING:
+    import ssl
+
+Verify = Union[bool, str, "os.PathLike[str]", "ssl.SSLContext"]
+
+CONNECT_TIMEOUT = 10.0
+
+_PORTS = {"http": 80, "https": 443, "socks5": 1080, "socks5h": 1080}
+
+
+class Address(NamedTuple):
+    scheme: str
+    host: str
+    port: int
+    path: str
+    user: str
+    password: str
+
+    @property
+    def host_and_port(self) -> str:
+        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
+
+    @property
+    def authority(self) -> str:
+        return self.host_and_port.removesuffix(f":{_PORTS[self.scheme]}")
+
+    @property
+    def url(self) -> str:
+        return f"{self.scheme}://{self.authority}{self.path}"
+
+    def credentials(self, header: str) -> dict[str, str]:
+        """Returns that header with the user and the password of the URL, if it has any."""
+        if not self.user and not self.password:
+            return {}
+        return {header: "Basic " + base64.b64encode(f"{self.user}:{self.password}".encode()).decode()}
+
+
+def find_address(url: str | None) -> Address:
+    url = (url or os.environ.get("TANDEM_GATEWAY") or os.environ.get("GATEWAY") or "").strip()
+    if not url:
+        raise ValueError("no gateway is known: pass its URL, or set TANDEM_GATEWAY")
+    address = _parse(url, "gateway")
+    if address.scheme not in ("http", "https") or not address.host or "?" in url or "#" in url:
+        shown = re.sub(r"[^/]*@", "", url)  # Without the password.
+        raise ValueError(f"want the URL of a gateway, like http://127.0.0.1:8080, not {shown!r}")
+    return address
+
+
+def _parse(url: str, what: str) -> Address:
+    try:
+        parts = urlsplit(url if "://" in url else "http://" + url)
+        host, port = parts.hostname or "", parts.port or _PORTS.get(parts.scheme, 0)
+        host = host.encode("idna").decode()
+        if not url.isprintable() or not re.fullmatch(r"[-\w.:%~]*", host):
+            raise ValueError("it has characters that no URL has")
+    except ValueError as error:
+        raise ValueError(f"the URL of the {what} is invalid: {error}") from None
+    path = quote(parts.path, safe="/%!$&'()*+,;=:@").rstrip("/")
+    return Address(parts.scheme, host, port, path, unquote(parts.username or ""), unquote(parts.password or ""))
+
+
+def _find_proxy(address: Address) -> Address | None:
+    """Returns the proxy that the environment names. As for the commands, this host is never reached through one."""
+    try:
+        is_local = ipaddress.ip_address(address.host).is_loopback
+    except ValueError:
+        is_local = address.host == "localhost"
+    if is_local:
+        return None
+    import urllib.request  # It takes long to load.
+
+    proxies = urllib.request.getproxies()
+    url = proxies.get(address.scheme) or proxies.get("all")
+    if not url or urllib.request.proxy_bypass(address.authority):
+        return None
+    proxy = _parse(url.strip(), "proxy")
+    if proxy.scheme not in _PORTS or not proxy.host:
+        raise ValueError(f"want the URL of a proxy with http, https or socks5, not {proxy.scheme}://{proxy.host}")
+    return proxy
+
+
+class Route:
+    """Makes connections to a gateway, and the heads of the requests that they carry."""
+
+    def __init__(self, address: Address, verify: Verify, headers: Mapping[str, str]) -> None:
+        self._address = address
+        self.proxy = proxy = _find_proxy(address)
+        self._tls = self._proxy_tls = None
+        if address.scheme == "https" or (proxy and proxy.scheme == "https"):
+            from ._tls import Context  # Loading ssl and the authorities takes longer than many calls.
+
+            self._tls = Context(verify) if address.scheme == "https" else None
+            self._proxy_tls = Context(True) if proxy and proxy.scheme == "https" else None
+        prefix, common = address.path, {"Host": address.authority, **headers}
+        if proxy and proxy.scheme.startswith("http") and not self._tls:  # The proxy reads each request.
+            prefix, common = address.url, {**proxy.credentials("Proxy-Authorization"), **common}
+        header_lines(common.items())  # A wrong header fails now.
+        # Most requests of a program differ only in their bodies.
+        self.head = functools.lru_cache(maxsize=256)(functools.partial(_head, prefix, tuple(common.items())))
+
+    async def connect(self, io: IO) -> Stream:
+        """Returns a connection that is ready for a request. It raises OSError."""
+        address, proxy = self._address, self.proxy
+        first = proxy or address
+        stream = await io.connect(first.host, first.port, CONNECT_TIMEOUT)
+        try:
+            if self._proxy_tls:
+                stream = await self._proxy_tls.wrap(stream, first.host, CONNECT_TIMEOUT)
+            if proxy and proxy.scheme.startswith("socks"):
+                await _pass_socks(stream, proxy, address)
+            elif proxy and self._tls:
+                await _open_tunnel(stream, proxy, address)
+            return await self._tls.wrap(stream, address.host, CONNECT_TIMEOUT) if self._tls else stream
+        except BaseException:
+            stream.close()
+            raise
+
+
+Headers = tuple[tuple[str, str], ...]
+
+
+def _head(prefix: str, common: Headers, method: str, path: str, headers: Headers) -> bytes:
+    """Returns a request up to its Content-Length. Of two headers with the same name, the later one counts."""
+    distinct = {name.lower(): (name, value) for name, value in (*common, *headers)}
+    return f"{method} {prefix}{path} HTTP/1.1\r\n".encode() + header_lines(distinct.values())
+
+
+async def _open_tunnel(stream: Stream, proxy: Address, to: Address) -> None:
+    headers = {"Host": to.host_and_port, **proxy.credentials("Proxy-Authorization")}
+    await stream.send(_head("", (), "CONNECT", to.host_and_port, tuple(headers.items())) + b"\r\n")
+    response = Response()
+    while not response.status:  # In TLS the client speaks first, so nothing follows the headers.
+        response.feed(await stream.receive(CONNECT_TIMEOUT))
+    if response.status >= 300:
+        raise ProtocolError(f"the proxy {proxy.host_and_port} answers with status {response.status}")
+
+
+async def _pass_socks(stream: Stream, proxy: Address, to: Address) -> None:
+    """Asks a SOCKS5 proxy for a connection (RFC 1928 and 1929). The proxy resolves the name."""
+    received = bytearray()
+
+    async def take(size: int) -> bytes:
+        while len(received) < size:
+            if not (data := await stream.receive(CONNECT_TIMEOUT)):
+                raise ProtocolError(f"the proxy {proxy.host_and_port} has closed the connection")
+            received.extend(data)
+        taken, received[:size] = bytes(received[:size]), b""
+        return taken
+
+    async def ask(question: bytes, want: int, what: str) -> None:
+        await stream.send(question)
+        if (code := (await take(2))[1]) != want:
+            raise ProtocolError(f"the proxy {proxy.host_and_port} refuses {what}, with the SOCKS code {code}")
+
+    def counted(text: str) -> bytes:
+        if len(data := text.encode()) > 255:
+            raise ProtocolError("SOCKS takes names and passwords of up to 255 bytes")
+        return bytes([len(data)]) + data
+
+    method = 2 if proxy.user else 0
+    await ask(bytes([5, 1, method]), method, "a login with a password" if method else "clients without a password")
+    if method:
+        await ask(b"\1" + counted(proxy.user) + counted(proxy.password), 0, "the password")
+    try:
+        ip = ipaddress.ip_address(to.host)
+        host = (b"\1" if ip.version == 4 else b"\4") + ip.packed
+    except ValueError:
+        host = b"\3" + counted(to.host)
+    await ask(b"\5\1\0" + host + to.port.to_bytes(2, "big"), 0, "the connection")
+    _, kind, first = await take(3)  # The rest is the proxy's own address and port.
+    await take({1: 3, 4: 15}.get(kind, first) + 2)

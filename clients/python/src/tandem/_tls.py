@@ -1,0 +1,88 @@
+"""TLS on top of any Stream. So it is the same for both clients, and also works inside the TLS of a proxy."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import ssl
+
+from ._http import ProtocolError
+from ._io import BLOCK, Stream
+from ._route import Verify
+
+
+class Context:
+    def __init__(self, verify: Verify) -> None:
+        if isinstance(verify, ssl.SSLContext):
+            self._context = verify
+        elif not isinstance(verify, bool):
+            self._context = ssl.create_default_context(cafile=os.fspath(verify))
+        elif not verify:
+            self._context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            self._context.check_hostname, self._context.verify_mode = False, ssl.CERT_NONE
+        else:
+            self._context = ssl.create_default_context()  # It has the system's authorities, or those of the variables.
+            if file := os.environ.get("SSL_CERT_FILE"):
+                self._context.load_verify_locations(file)  # A wrong file is an error only here.
+            elif not os.environ.get("SSL_CERT_DIR"):
+                import certifi  # On macOS, Python may find no others.
+
+                self._context.load_verify_locations(certifi.where())
+
+    async def wrap(self, below: Stream, host: str, timeout: float) -> Stream:
+        stream = _Encrypted(below, self._context, host)
+        await stream.shake_hands(timeout)
+        return stream
+
+
+class _Encrypted:
+    def __init__(self, below: Stream, context: ssl.SSLContext, host: str) -> None:
+        self._below = below
+        self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self._tls = context.wrap_bio(self._incoming, self._outgoing, server_hostname=host.rstrip("."))
+        self._has_ended = False
+
+    async def shake_hands(self, timeout: float) -> None:
+        while True:
+            with contextlib.suppress(ssl.SSLWantReadError):
+                return self._tls.do_handshake()  # Its last message goes out with the first request.
+            await self._flush()
+            if not (data := await self._below.receive(timeout)):
+                raise ProtocolError("it was closed during the TLS handshake")
+            self._incoming.write(data)
+
+    async def _flush(self) -> None:
+        if self._outgoing.pending:
+            await self._below.send(self._outgoing.read())
+
+    async def send(self, data: bytes) -> None:
+        rest = memoryview(data)
+        while rest:
+            rest = rest[self._tls.write(rest[:BLOCK]) :]
+            await self._flush()
+
+    async def receive(self, timeout: float) -> bytes:
+        while not (plain := self._decrypt()) and not self._has_ended:
+            await self._flush()  # The server may have asked for new keys.
+            if not (data := await self._below.receive(timeout)):
+                break  # Many servers end without a word. HTTP and the frames show whether anything is missing.
+            self._incoming.write(data)
+        return plain
+
+    def _decrypt(self) -> bytes:
+        parts = []
+        try:
+            while not self._has_ended and (self._incoming.pending or self._tls.pending()):
+                parts.append(part := self._tls.read(1 << 14))
+                self._has_ended = not part
+        except ssl.SSLWantReadError:
+            pass
+        except ssl.SSLZeroReturnError:
+            self._has_ended = True
+        return b"".join(parts)
+
+    def is_quiet(self) -> bool:
+        return not self._has_ended and self._below.is_quiet()
+
+    def close(self) -> None:
+        self._below.close()
