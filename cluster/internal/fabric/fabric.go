@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/address"
 	"github.com/tandem-actors/tandem/internal/keys"
 	"github.com/tandem-actors/tandem/internal/lease"
@@ -109,9 +110,9 @@ func (f *Fabric) Keyring() (*keys.Keyring, error) {
 
 // Attach opens a node's connections for data and for the registry. Over NATS they are separate, so that heartbeats and
 // probes never wait behind data. The second one has the node's UUID in its name, so that registrars know which node to
-// probe when the broker reports its end. The first one is called name. If the cluster has keys, the node logs in with
-// ring, and proves its UUID with nodeKey; otherwise ring is nil. Without NATS, data and control are the same bus.
-func (f *Fabric) Attach(ctx context.Context, name string, log *slog.Logger, ring *keys.Keyring, nodeKey *keys.NodeKey) (data, control transport.Bus, err error) {
+// probe when the broker reports its end. The first one has the node's name. If the cluster has keys, the node logs in
+// with ring, and proves its UUID with nodeKey; otherwise both are nil. Without NATS, data and control are the same bus.
+func (f *Fabric) Attach(ctx context.Context, node identity.NodeID, log *slog.Logger, ring *keys.Keyring, nodeKey *keys.NodeKey) (data, control transport.Bus, err error) {
 	switch {
 	case f.Bus != nil:
 		return f.Bus, f.Bus, nil
@@ -119,7 +120,7 @@ func (f *Fabric) Attach(ctx context.Context, name string, log *slog.Logger, ring
 		b := f.Memory.Attach()
 		return b, b, nil
 	}
-	dial := transport.DialConfig{URL: f.Join, Name: name, Credentials: f.Credentials, Logger: log}
+	dial := transport.DialConfig{URL: f.Join, Name: node.Name, Credentials: f.Credentials, Logger: log}
 	if ring != nil {
 		dial.Login = ring.Login(keys.Node, f.Realm, nodeKey)
 	}
@@ -128,7 +129,7 @@ func (f *Fabric) Attach(ctx context.Context, name string, log *slog.Logger, ring
 	if err != nil {
 		return nil, nil, err
 	}
-	dial.Name = discovery.ConnectionPrefix + nodeKey.UUID().String()
+	dial.Name = discovery.ConnectionPrefix + node.UUID.String()
 	c, err := transport.Dial(ctx, dial)
 	if err != nil {
 		return nil, nil, shutdown.Join(err, d.Close())

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/tandem-actors/tandem/internal/node/pool"
 	"github.com/tandem-actors/tandem/internal/value"
@@ -26,7 +27,11 @@ type Group []Word
 type Args []Group
 
 // placeholder matches {{name}} and {name}. Other braces, as in the programs of awk and jq, are text.
-var placeholder = regexp.MustCompile(`\{(\{[\pL_][\pL\pN_.-]*\}|[\pL_][\pL\pN_.-]*)\}`)
+//
+// It is compiled at its first use, because its classes of Unicode would slow the start of every command.
+var placeholder = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`\{(\{[\pL_][\pL\pN_.-]*\}|[\pL_][\pL\pN_.-]*)\}`)
+})
 
 // UnmarshalYAML decodes a word as it is written. It also takes {name} without quotes, which YAML reads as a mapping.
 func (w *Word) UnmarshalYAML(decode func(any) error) error {
@@ -69,7 +74,7 @@ var errArgs = errors.New(`give a list of words and of lists of words, like [-n, 
 // names returns the names of the arguments in g, sorted and each once.
 func (g Group) names() (names []string) {
 	for _, w := range g {
-		for _, match := range placeholder.FindAllStringSubmatch(string(w), -1) {
+		for _, match := range placeholder().FindAllStringSubmatch(string(w), -1) {
 			if name := match[1]; name[0] != '{' {
 				names = append(names, name)
 			}
@@ -127,7 +132,7 @@ func (w Word) only() string {
 
 // fill returns w with values in place of the names.
 func (w Word) fill(values object) string {
-	return placeholder.ReplaceAllStringFunc(string(w), func(match string) string {
+	return placeholder().ReplaceAllStringFunc(string(w), func(match string) string {
 		name := match[1 : len(match)-1]
 		if name[0] == '{' {
 			return name
