@@ -41,6 +41,7 @@ slot = int(os.environ.get("TANDEM_WORKER_SLOT", 0))
 _MAX_FRAME = 16 << 20  # Bytes of JSON in a frame, unless the node allows more.
 _MAX_UNREAD = 16 << 20  # Bytes of messages that wait for a handler, if the node has no flow control.
 _MAX_UNSENT = 4 << 20  # Bytes of messages that wait for the caller, if an async handler does not await job.send.
+_OWN_THREADS = 2  # How many threads serve starts.
 _SMALL = 16 << 10  # So many bytes are cheap to copy: they are read ahead, or joined for one write.
 _PIECE = 192 << 10  # Larger values are converted in pieces, because fresh memory is slow. A multiple of 3, for base64.
 
@@ -309,6 +310,8 @@ class Job:
 
     def _is_clean(self) -> bool:
         """Reports whether everything that the job has started has ended."""
+        if _thread._count() == _OWN_THREADS and not self._work and not _worker.loop:
+            return True
         if self._work:
             self._forget_finished()
             if self._work:
@@ -485,7 +488,7 @@ def _owner() -> Job | None:
 
 def _raw_threads() -> set[int]:
     """Returns the ids of the threads that module _thread has started without module threading."""
-    if _thread._count() == 2:  # Only the two threads of serve are running.
+    if _thread._count() == _OWN_THREADS:
         return set()
     known = [t.ident for t in threading.enumerate() if t.ident and type(t).__name__ != "_DummyThread"]
     if _thread._count() < len(known):  # The count leaves out the main thread.
@@ -862,13 +865,14 @@ class _Worker:
             job._credit = 0  # Threads that outlive the job send nothing.
             if job._outbox:
                 job._flush()
-            job._notify()
+            if job._waiters:
+                job._notify()
         if job.canceled:
             if self.concurrency == 1:  # Otherwise the children could be those of other jobs.
                 self.reap_since = job._began
                 _write_mark(job)  # The node need not wait for more of the job's standard error.
             kind, members, raw = "canceled", members if kind == "error" else "", b""
-        if others := [pid for pid, owner in self.children.copy().items() if owner != job.id]:
+        if others := self.children and [pid for pid, owner in self.children.copy().items() if owner != job.id]:
             members += _members(others=others)  # A result needs them too, because a cancel may be on its way.
         del self.jobs[job.id]
         self.write(_frame(f'"{kind}","id":{job.id},"clean":{"true" if clean else "false"}{members}', raw))
