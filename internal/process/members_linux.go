@@ -35,17 +35,11 @@ var lastPIDFile = sync.OnceValue(func() int {
 
 // Mark returns the present moment, for [Tree.StartedSince]. It takes a few microseconds.
 func (t *Tree) Mark() Mark {
+	// If the tick ends before the ID is read, all processes of that tick are rightly taken for older ones.
 	m := Mark{tick: currentTick()}
-	for range 3 { // The ID must be read within the tick. If that keeps failing, it stays unknown.
-		var b [16]byte
-		n, _ := unix.Pread(lastPIDFile(), b[:], 0)
-		tick := currentTick()
-		if tick == m.tick {
-			m.lastPID, _ = strconv.Atoi(string(bytes.TrimSpace(b[:max(0, n)])))
-			break
-		}
-		m.tick = tick
-	}
+	var b [16]byte
+	n, _ := unix.Pread(lastPIDFile(), b[:], 0)
+	m.lastPID, _ = strconv.Atoi(string(bytes.TrimSpace(b[:max(0, n)])))
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.firstMark == (Mark{}) {
