@@ -47,8 +47,8 @@ func (c *Client) report(node, actor identity.UUID, why string) {
 
 // Query returns the newest live actor with exactly that name, according to this node's cache. It does not contact
 // the actor's node. Registrars keep the cache up to date, so Query asks one only if the name was not looked up
-// recently or has changed since. Otherwise it takes less than a microsecond. If no registrar answers, Query
-// returns the cached actor.
+// recently, or if changes may have been lost. Otherwise it takes less than a microsecond. If no registrar answers,
+// Query returns the cached actor.
 //
 // The errors are those of [Client.Find].
 func (c *Client) Query(ctx context.Context, name string) (identity.ActorID, error) {
@@ -221,7 +221,7 @@ func (c *Client) findSlow(ctx context.Context, name string) (id identity.ActorID
 
 // FindAll returns all live actors with exactly that name, the newest first, without duplicates. It always asks a
 // registrar, and verifies the actors as [Client.Find] does. Of the actors on other nodes, it returns the newest
-// that fit into 256 KiB, which is about 2000. It never returns an empty list without an error.
+// 65,536. It never returns an empty list without an error.
 func (c *Client) FindAll(ctx context.Context, name string) ([]identity.ActorID, error) {
 	actors, err := c.findAll(ctx, name)
 	if err != nil {

@@ -84,7 +84,7 @@ func (c *Client) lookup(ctx context.Context, name string) (found []Entry, asked 
 	l.mu.Lock()
 	k := l.view.names[name]
 	if k != nil {
-		k.used, found = now, k.actors
+		k.used, found = now, k.list()
 	}
 	_, useCache := l.view.best(now, name)
 	if _, hasFallback := l.view.cached(now, name); hasFallback {
@@ -143,8 +143,11 @@ func (c *Client) runFlight(ctx context.Context, name string, f *flight, p queryT
 	l := &c.lookups
 	// Subscribe before asking, so that a change after the answer is not missed.
 	k, version := c.subscribe(name)
+	l.mu.Lock()
+	known := k.list()
+	l.mu.Unlock()
 	state := uint8(0)
-	f.found, state, f.err = c.query(ctx, name, p)
+	f.found, state, f.err = c.query(ctx, name, known, p)
 	f.abandoned = f.err != nil && ctx.Err() != nil
 	now := time.Now()
 	l.mu.Lock()
@@ -156,7 +159,7 @@ func (c *Client) runFlight(ctx context.Context, name string, f *flight, p queryT
 	case isPeerFailure(ctx, f.err):
 		l.backoffUntil = now.Add(queryBackoff)
 	}
-	f.found = k.actors // The merged answer or, after an error, what was cached before.
+	f.found = k.list() // The merged answer or, after an error, what was cached before.
 	delete(l.flights, name)
 	// A name without actors is not cached (see view), so its subscription can end too.
 	var idle *cachedName
@@ -185,15 +188,7 @@ func (c *Client) subscribe(name string) (k *cachedName, version uint64) {
 	if !isNew {
 		return k, version
 	}
-	unsubscribe, err := c.cfg.Bus.Subscribe(c.subjects.Name(name), "", func(_, _ string, data []byte) {
-		// Another name may have the same hash.
-		if m, err := wire.Decode(data); err == nil && m.Kind == wire.KindName && m.Name == name {
-			l.mu.Lock()
-			defer l.mu.Unlock()
-			l.view.invalidate(name)
-			l.backoffUntil = time.Time{} // The message shows that a registrar is up.
-		}
-	})
+	unsubscribe, err := c.cfg.Bus.Subscribe(c.subjects.Name(name), "", func(_, _ string, data []byte) { c.handleName(name, data) })
 	if err != nil {
 		return k, version
 	}
@@ -242,36 +237,6 @@ type doubtError struct{ why string }
 func (e *doubtError) Error() string      { return e.why + ", so the actor may be alive: try again" }
 func (*doubtError) Is(target error) bool { return target == fault.ErrUnreachable }
 
-// query asks a registrar for the actors with that name on other nodes. state is the State of the answer; if it is
-// not zero, there may be more actors.
-func (c *Client) query(ctx context.Context, name string, p queryTimeout) (others []Entry, state uint8, err error) {
-	// Close cancels the query too, with ErrClosed as the cause.
-	ctx, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
-	defer context.AfterFunc(c.done, func() { stop(context.Cause(c.done)) })()
-	answer, err := c.askRegistrar(ctx, name, p)
-	switch {
-	case isPeerFailure(ctx, err):
-		return nil, 0, fmt.Errorf("no registrar answered %s: %w", c.inRealm(), err)
-	case err != nil && c.cfg.Bus.Err() != nil:
-		return nil, 0, &offlineError{err}
-	case err != nil:
-		return nil, 0, fmt.Errorf("no registrar could be asked: %w", err)
-	}
-	for _, f := range answer.Found {
-		// Skip local actors, which this node knows better, and accept only the exact name, never a uuid.
-		if f.Actor.Node.UUID != c.cfg.Node.UUID && f.Actor.Name == name {
-			others = append(others, f.Entry())
-		}
-	}
-	// A doubtful answer with actors is no error: the caller can probe their nodes. Without any, it must not be taken
-	// for "not found".
-	if answer.State == wire.AnswerDoubtful && len(others) == 0 {
-		return nil, 0, &doubtError{"registrars may not know all actors at the moment"}
-	}
-	return distinct(others), answer.State, nil
-}
-
 // inRealm returns the part of a "no registrar answered" error that names the realm, because a misspelled realm
 // has the same symptom.
 func (c *Client) inRealm() string {
@@ -280,27 +245,6 @@ func (c *Client) inRealm() string {
 		return fmt.Sprintf("in realm %q", c.subjects.Realm())
 	}
 	return fmt.Sprintf("in realm %q (NATS is connected: do the registrars run, and with this realm?)", c.subjects.Realm())
-}
-
-// askRegistrar sends the request of query. If this node has just reconnected, the broker's registrar may have
-// restarted with the broker and not be subscribed yet. askRegistrar then repeats a refused request for up to
-// wire.ReconnectWait. It needs that limit because a bus keeps reporting the error of a denied subscription.
-func (c *Client) askRegistrar(ctx context.Context, name string, p queryTimeout) (*wire.Message, error) {
-	// refused is when the first request returned. Has tells the registrar that this node reads doubtful answers.
-	for refused := (time.Time{}); ; {
-		answer, err := c.requester.Request(ctx, c.subjects.Query(), &wire.Message{Kind: wire.KindQuery, Name: name, Has: true}, p.wait, p.tries)
-		if refused.IsZero() {
-			refused = time.Now()
-		}
-		if !wire.IsRefused(err) || !c.wasOffline() || time.Since(refused) >= wire.ReconnectWait {
-			return answer, err
-		}
-		select {
-		case <-time.After(wire.ReconnectPoll):
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		}
-	}
 }
 
 // wasOffline reports whether this node has no connection, or had none within the last wire.ReconnectWait.

@@ -48,7 +48,7 @@ type view struct {
 // A cachedName is what registrars have reported about one name.
 type cachedName struct {
 	name        string
-	actors      []Entry                // on other nodes, the newest first
+	actors      []Entry                // on other nodes, the newest first; read it with list
 	answered    bool                   // a registrar has answered at least once
 	stale       bool                   // actors may be out of date, so the next lookup must ask
 	version     uint64                 // counts invalidations, to detect one during a query
@@ -56,6 +56,7 @@ type cachedName struct {
 	refreshAt   time.Time              // when to query again even without a notification
 	watchers    map[chan struct{}]bool // the value is changesOnly; see Client.watch
 	unsubscribe func()                 // nil until the name is subscribed to
+	changes
 }
 
 // An avoidance is a period in which lookups pass over a node's actors, because the node may be dead.
@@ -132,9 +133,10 @@ func (v *view) best(now time.Time, name string) (id identity.ActorID, ok bool) {
 func (v *view) cached(now time.Time, name string) (id identity.ActorID, ok bool) {
 	best := v.newestOwn(name)
 	if k := v.names[name]; k != nil {
-		for i := range k.actors {
-			e := &k.actors[i]
-			// k.actors is sorted, so from here on all are older than the local actor.
+		actors := k.list()
+		for i := range actors {
+			e := &actors[i]
+			// The list is sorted, so from here on all are older than the local actor.
 			if best != nil && CompareAge(*e, *best) > 0 {
 				break
 			}
@@ -153,8 +155,8 @@ func (v *view) cached(now time.Time, name string) (id identity.ActorID, ok bool)
 // doubt returns a doubtError if the name has a cached actor on another node. Callers use it after they found no
 // usable actor, so that node must be avoided.
 func (v *view) doubt(name string) error {
-	if k := v.names[name]; k != nil && len(k.actors) > 0 {
-		return unanswered(k.actors[0])
+	if k := v.names[name]; k != nil && len(k.list()) > 0 {
+		return unanswered(k.list()[0])
 	}
 	return nil
 }
@@ -201,7 +203,7 @@ func distinct(entries []Entry) []Entry {
 func (v *view) live(now time.Time, name string) []Entry {
 	var others []Entry
 	if k := v.names[name]; k != nil {
-		others = k.actors
+		others = k.list()
 	}
 	return slices.DeleteFunc(v.all(name, others), func(e Entry) bool { return v.isAvoided(now, e.Actor.Node.UUID) })
 }
@@ -239,7 +241,7 @@ func (v *view) isCached(k *cachedName) bool { return v.names[k.name] == k }
 
 // isIdle reports whether k is not worth keeping, because the name has neither actors nor watchers.
 func (v *view) isIdle(k *cachedName) bool {
-	return len(k.actors) == 0 && len(k.watchers) == 0 && v.own[k.name] == nil
+	return len(k.list()) == 0 && len(k.watchers) == 0 && v.own[k.name] == nil
 }
 
 // storeAnswer stores a registrar's answer in k. asked and version are the time and k.version when the query was sent.
@@ -248,9 +250,9 @@ func (v *view) isIdle(k *cachedName) bool {
 // and zero if it is complete.
 func (v *view) storeAnswer(asked, now time.Time, k *cachedName, version uint64, found []Entry, state uint8) {
 	if state == wire.AnswerPartial {
-		found = distinct(slices.Concat(found, k.actors))
+		found = distinct(slices.Concat(found, k.list()))
 	}
-	isNew := !slices.EqualFunc(found, k.actors, func(a, b Entry) bool { return a.Actor.Equal(b.Actor) })
+	isNew := !slices.EqualFunc(found, k.list(), func(a, b Entry) bool { return a.Actor.Equal(b.Actor) })
 	k.actors = found
 	k.stale = k.version != version || state != 0
 	k.refreshAt = now.Add(refreshEvery - refreshJitter(k.name, now))
@@ -311,7 +313,7 @@ func (v *view) removeMissing(actor identity.ActorID) {
 	}
 	// Lookups read the old slice without the lock, so it is copied. The name becomes stale because another actor may
 	// have taken it.
-	k.actors = slices.DeleteFunc(slices.Clone(k.actors), func(e Entry) bool { return e.Actor.Equal(actor) })
+	k.actors = slices.DeleteFunc(slices.Clone(k.list()), func(e Entry) bool { return e.Actor.Equal(actor) })
 	k.markStale()
 	k.signal(false)
 }
@@ -336,7 +338,7 @@ func (v *view) applyNodeState(now time.Time, node identity.UUID, state uint8) {
 	}
 	for _, k := range v.names {
 		isOnNode := func(e Entry) bool { return e.Actor.Node.UUID == node }
-		if !slices.ContainsFunc(k.actors, isOnNode) {
+		if !slices.ContainsFunc(k.list(), isOnNode) {
 			continue
 		}
 		// The actors of a suspect node stay cached: a lookup that finds no other must not report "not found". The
@@ -394,6 +396,7 @@ func (v *view) expire(now time.Time) (due []string, dropped []*cachedName) {
 			dropped = append(dropped, k)
 		case !now.Before(k.refreshAt):
 			refresh = append(refresh, k)
+			k.age()
 		}
 	}
 	slices.SortFunc(refresh, func(a, b *cachedName) int {

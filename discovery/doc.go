@@ -78,6 +78,10 @@
 //     or more than 30 % of all, had a heartbeat delayed by over 500 ms within the last minute, the
 //     instance is evicted only after 20 s of silence. Its actors are still hidden at once. An instance
 //     that was restarted gets no such grace period.
+//  17. Changes. Registrars send each actor that comes or goes to the nodes that use its name. Every 10
+//     seconds, and whenever it may have missed a change, a node sends hashes of the actors that it knows.
+//     The registrar answers with the groups of actors whose hashes differ, in several answers if necessary.
+//     Registrars of earlier releases only say that a name has changed, and send its newest actors.
 //
 // # Two gossip groups
 //

@@ -72,7 +72,7 @@ type tickInfo struct {
 	alive       []wire.Member // the other registrars that gossip reports as alive
 	alone       bool          // other registrars are configured, but none is alive
 	health      int           // memberlist's health score; 0 is healthy
-	answerLimit int           // bytes of actors that fit into an answer; 0 means maxAnswer
+	answerLimit int           // bytes of actors that fit into an answer; 0 means wire.MaxAnswer
 }
 
 // An action is a kind of output.
@@ -160,7 +160,7 @@ func (c *core) broadcast(prefix string, node identity.NodeID, m *wire.Message) {
 // tick records the state of the registrar's connections and does all periodic work.
 func (c *core) tick(now time.Time, s *tickInfo) {
 	c.lastTick, c.health, c.busError, c.isAlone = now, s.health, s.busError, s.alone
-	c.answerLimit = cmp.Or(s.answerLimit, maxAnswer)
+	c.answerLimit = cmp.Or(s.answerLimit, wire.MaxAnswer)
 	c.registrars.self.Addr = s.addr
 	c.registrars.update(now, s.alive)
 	// No node can be heard now. Each tick extends the pause and the warm-up, so both count from the end of the
@@ -209,8 +209,8 @@ func (c *core) flushEvents(now time.Time) {
 	}
 }
 
-// notifyNodes tells nodes that their cached lookups may be stale. It publishes on the name's subject if e
-// concerns one actor, and publishes a single message if e concerns a whole instance.
+// notifyNodes tells nodes what has changed, for their caches. It publishes on the name's subject if e concerns one
+// actor, and publishes a single message if e concerns a whole instance.
 func (c *core) notifyNodes(e Event) {
 	state := uint8(0)
 	switch e.Type {
@@ -223,7 +223,10 @@ func (c *core) notifyNodes(e Event) {
 	case EventActorRegistered, EventActorDeregistered, EventActorCanceled, EventActorEvicted:
 		// The actors of a whole instance are covered by the one message about that instance.
 		if !e.bulk {
-			c.publish(c.subjects.Name(e.Actor.Name), "", &wire.Message{Kind: wire.KindName, Name: e.Actor.Name})
+			c.publish(c.subjects.Name(e.Actor.Name), "", &wire.Message{
+				Kind: wire.KindName, Name: e.Actor.Name, Has: e.Type == EventActorRegistered,
+				Found: []wire.FoundActor{{Actor: *e.Actor, Registered: e.registered}},
+			})
 		}
 	case EventNodeUp, EventReset: // Separate events report the actors or the instance.
 	}

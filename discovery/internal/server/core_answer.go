@@ -85,15 +85,19 @@ func (c *core) handleQuery(now time.Time, in input) { c.tryAnswer(now, postponed
 // answer is wire.AnswerDoubtful: at once if the registry is settled, and else after postponeTimeout. Older nodes
 // cannot read that state. Their queries wait for the timeout and then get no answer.
 func (c *core) tryAnswer(now time.Time, q postponed) {
-	m := &wire.Message{Kind: wire.KindAnswer, Found: c.find(q.Name)}
+	m := &wire.Message{Kind: wire.KindAnswer}
 	// A newer actor may be on a node that has not been heard yet, so the client must not cache the answer as fresh.
 	if now.Before(c.warmAt) {
 		m.State = wire.AnswerPartial
 	}
-	// No live actor has the name. Decide whether it is safe to say so.
-	if len(m.Found) == 0 {
+	switch live := c.slotsOn(StateUp, q.Name); {
+	case len(live) > 0 && q.Diff != nil:
+		m.Found, m.Diff = c.diff(live, q.Node, q.Diff)
+	case len(live) > 0:
+		m.Found = c.newest(live)
+	default: // No live actor has the name. Decide whether it is safe to say so.
 		isUnsettled := c.isUnsettled(now, q.Name)
-		if m.Found = c.findOn(StateSuspect, q.Name); isUnsettled || len(m.Found) > 0 {
+		if m.Found = c.newest(c.slotsOn(StateSuspect, q.Name)); isUnsettled || len(m.Found) > 0 {
 			readsDoubtful := q.Has // See wire.KindQuery.
 			switch timedOut := now.Sub(q.since) >= postponeTimeout; {
 			case !timedOut && (isUnsettled || !readsDoubtful):

@@ -22,7 +22,7 @@ func TestCore_isPure(t *testing.T) {
 		"github.com/fxamacker/cbor/v2", "github.com/google/uuid", module + "internal/namespace",
 	})
 	pureInWire := make(map[string]bool)
-	for _, name := range []string{"limits.go", "log.go", "members.go", "message.go", "subjects.go"} {
+	for _, name := range []string{"diff.go", "limits.go", "log.go", "members.go", "message.go", "subjects.go"} {
 		for _, decl := range checkPure(t, filepath.Join("..", "wire", name), wireImports, nil).Decls {
 			for _, declared := range declaredNames(decl) {
 				pureInWire[declared.Name] = true

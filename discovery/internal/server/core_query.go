@@ -61,28 +61,23 @@ func (r *registry) state(inst *instance) State {
 	}
 }
 
-// maxAnswer limits the bytes of actors in one answer, unless the bus has a lower limit. The newest actors are
-// kept.
-const maxAnswer = 256 << 10
-
-// find returns the live actors of exactly that name in the order of rule 8, as many as fit into an
-// answer.
-func (r *registry) find(name string) []wire.FoundActor { return r.findOn(StateUp, name) }
-
-// findOn is like find, but returns the actors of instances in the given state.
-func (r *registry) findOn(state State, name string) []wire.FoundActor {
-	var slots []*slot
+// slotsOn returns the actors of exactly that name whose instances are in the given state, unsorted.
+func (r *registry) slotsOn(state State, name string) (slots []*slot) {
 	for s := r.index.names[name]; s != nil; s = s.next {
 		if r.state(s.instance) == state {
 			slots = append(slots, s)
 		}
 	}
+	return slots
+}
+
+// newest sorts slots in the order of rule 8, and returns as many as fit into an answer.
+func (r *registry) newest(slots []*slot) []wire.FoundActor {
 	slices.SortFunc(slots, compareSlots)
-	answer := make([]wire.FoundActor, 0, len(slots))
+	var answer []wire.FoundActor
 	room := r.answerLimit
 	for _, s := range slots {
-		// 96 is a generous estimate of the fixed part of an encoded entry.
-		if room -= 96 + len(s.name) + len(s.instance.head.Node.Name); room < 0 {
+		if room -= s.answerSize(); room < 0 {
 			break
 		}
 		answer = append(answer, wire.FoundActor{Actor: s.id(), Registered: s.registered})

@@ -93,3 +93,6 @@ func TestRegistry_nodeKeepsDraining(t *testing.T) {
 		t.Errorf("nodes = %+v, want one that drains", got)
 	}
 }
+
+// find returns what a query without a Diff gets.
+func (r *registry) find(name string) []wire.FoundActor { return r.newest(r.slotsOn(StateUp, name)) }

@@ -88,7 +88,7 @@ type partial struct {
 func newRegistry(beat time.Duration) *registry {
 	return &registry{
 		beat:        beat,
-		answerLimit: maxAnswer,
+		answerLimit: wire.MaxAnswer,
 		instances:   make(map[identity.UUID]*instance),
 		byName:      make(map[string][]*instance),
 		tombstones:  make(map[identity.UUID]wire.Tombstone),
@@ -117,7 +117,7 @@ func (r *registry) emit(now time.Time, e Event) {
 // emitActor emits an event about one actor. why is zero for a registration.
 func (r *registry) emitActor(now time.Time, t EventType, s *slot, why wire.Why) {
 	id := s.id()
-	r.emit(now, Event{Type: t, Node: id.Node, Actor: &id, Reason: why.Reason, Canceller: why.Canceller})
+	r.emit(now, Event{Type: t, Node: id.Node, Actor: &id, Reason: why.Reason, Canceller: why.Canceller, registered: s.registered})
 }
 
 // maxBulkEvents is the most actors that get an event each when they change at once. With more, watchers would

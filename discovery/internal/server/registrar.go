@@ -185,12 +185,17 @@ func (r *Registrar) start(ctx context.Context, peers []string) (err error) {
 		}
 		r.unsubscribe = append(r.unsubscribe, unsubscribe)
 	}
-	// Each query goes to one registrar. Drain ends this subscription before the others.
+	// Each query goes to one registrar. Drain ends these subscriptions before the others.
 	unsubscribe, err := r.cfg.Bus.Subscribe(r.subjects.Query(), wire.QueryQueue, r.receive)
 	if err != nil {
 		return err
 	}
-	r.leaveQueries = sync.OnceFunc(unsubscribe)
+	leaveDiffs, err := r.cfg.Bus.Subscribe(r.subjects.Diff(), wire.QueryQueue, r.receive)
+	if err != nil {
+		unsubscribe()
+		return err
+	}
+	r.leaveQueries = sync.OnceFunc(func() { unsubscribe(); leaveDiffs() })
 	r.unsubscribe = append(r.unsubscribe, r.leaveQueries)
 	r.watchDisconnects()
 	if err := r.serveRing(); err != nil {
@@ -268,7 +273,7 @@ func (r *Registrar) loop() {
 
 // tickInfo collects the state of the bus and the gossip for a tick of the core.
 func (r *Registrar) tickInfo() *tickInfo {
-	s := &tickInfo{answerLimit: wire.PayloadLimit(maxAnswer, r.cfg.Bus)}
+	s := &tickInfo{answerLimit: wire.PayloadLimit(wire.MaxAnswer, r.cfg.Bus)}
 	if err := r.cfg.Bus.Err(); err != nil {
 		s.busError = err.Error()
 	}

@@ -38,8 +38,9 @@ type Event struct {
 	Reason    string            `json:"reason,omitempty"`
 	Canceller string            `json:"canceller,omitempty"`
 
-	bulk    bool   // this actor changed together with all others of its node
-	evicted uint64 // number of evicted actors that an EventReset stands for
+	registered int64  // when the actor registered, in Unix nanoseconds; not set with bulk
+	bulk       bool   // this actor changed together with all others of its node
+	evicted    uint64 // number of evicted actors that an EventReset stands for
 }
 
 // watcherBuffer is how many unread events a watcher may have before it gets a reset.

@@ -5,6 +5,7 @@
 //
 //	message.go    the kinds of messages; how they are encoded and validated
 //	log.go        the log of one instance: operations, heads and snapshots
+//	diff.go       how a node and a registrar compare the actors of a name
 //	subjects.go   the subjects of a realm
 //	limits.go     limits and timeouts
 //	members.go    how registrars and ring members are described

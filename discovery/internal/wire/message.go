@@ -48,9 +48,9 @@ const (
 	KindTombstone                   // registrar to registrar or node: these instances are dead
 	KindState                       // registrar to registrar: periodic exchange of heads and tombstones
 	KindEvidence                    // node to registrars: Node does not answer, or does not have Actor
-	KindQuery                       // node to one registrar: look up Name; Has means that it reads AnswerDoubtful
+	KindQuery                       // Node to one registrar: look up Name; Has means that it reads AnswerDoubtful
 	KindAnswer                      // answer to KindQuery: the actors, newest first
-	KindName                        // registrar to nodes: an actor with this name was added or removed
+	KindName                        // registrar to nodes: an actor with Name, in Found, came (Has) or went
 	KindNode                        // registrar to nodes: an instance has changed to State
 	KindVoteRequest                 // registrar to registrar: probe Node and vote; Has means that its lease expired
 	KindVote                        // answer to KindVoteRequest; State is the vote
@@ -96,6 +96,7 @@ type Message struct {
 	State      uint8         `cbor:"12,keyasint,omitempty"` // a number whose meaning depends on Kind
 	Round      uint64        `cbor:"13,keyasint,omitempty"` // the poll that a vote belongs to
 	Reads      [2]int        `cbor:"14,keyasint,omitzero"`  // the oldest and the newest version
+	Diff       *Diff         `cbor:"15,keyasint,omitempty"` // in a query and its answer
 }
 
 // A Tombstone declares an instance dead, up to and including the incarnation Inc (rules 4 and 5).
@@ -224,7 +225,7 @@ func (m *Message) check() error {
 			return m.Update.check()
 		}
 	case KindQuery, KindName:
-		return identity.CheckName(m.Name)
+		return errors.Join(identity.CheckName(m.Name), m.CheckLists())
 	case KindTombstone, KindState, KindAnswer:
 		return m.CheckLists()
 	default: // A kind from a later release is valid. Handlers ignore it.
@@ -232,9 +233,9 @@ func (m *Message) check() error {
 	return nil
 }
 
-// CheckLists validates the tombstones, heads and actors in m.
+// CheckLists validates the tombstones, heads, actors and buckets in m.
 func (m *Message) CheckLists() error {
-	var errs []error
+	errs := []error{m.Diff.check()}
 	for _, o := range m.Tombstones {
 		if len(o.Reason) > MaxWhy || len(o.By) > identity.MaxName {
 			errs = append(errs, errors.New("the reason or the author of a tombstone is too long"))

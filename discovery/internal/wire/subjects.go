@@ -67,6 +67,10 @@ func IsNodeSubject(subject, prefix string, node identity.UUID) bool {
 // Query is where nodes ask one of the registrars for the actors with a name.
 func (s Subjects) Query() string { return s.prefix + "reg.query" }
 
+// Diff is like Query, but only registrars that understand a [Diff] listen. It is part of the API, where the brokers of
+// earlier releases let nodes publish too.
+func (s Subjects) Diff() string { return s.prefix + "api.diff" }
+
 // Evidence is where nodes report to all registrars that a node or an actor seems to be gone.
 func (s Subjects) Evidence() string { return s.prefix + "reg.evidence" }
 
