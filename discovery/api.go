@@ -151,6 +151,10 @@ type RingConfig = membership.RingConfig
 // background, as long as the ring lives.
 func JoinRing(cfg RingConfig) (*Ring, error) { return membership.JoinRing(cfg) }
 
+// A RingPort is a node's address in the ring of all processes; see [Client.OpenRingPort]. Its methods are Addr and
+// Close; see [membership.Port].
+type RingPort = membership.Port
+
 // A RingMember is a live process in the ring. Its fields are ID, Name, Role and Addr; see [membership.RingMember].
 type RingMember = membership.RingMember
 

@@ -91,6 +91,7 @@ type Client struct {
 	abandoned      int          // number of waiters that have given up
 	ackRequestedAt time.Time    // when requestAck last sent the head
 	incompatible   error        // set while a registrar reports that it cannot read our version
+	guestAddr      string       // the node's address in the ring, if that was full; see OpenRingPort
 
 	lookups lookups
 }

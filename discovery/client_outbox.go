@@ -139,11 +139,12 @@ func (c *Client) sendLog(p outMsg) {
 		if len(c.unsent.ops) > 0 {
 			h, batch = c.unsent.take(c.head)
 		}
+		guestAddr := c.guestAddr
 		c.mu.Unlock()
 		// All operations are sent. Only the first pass sends a head without any, which is a heartbeat.
 		if len(batch) == 0 && !first {
 			return
 		}
-		c.send(p, &wire.Message{Kind: wire.KindUpdate, Update: &wire.Update{Head: h, Ops: batch}})
+		c.send(p, &wire.Message{Kind: wire.KindUpdate, Update: &wire.Update{Head: h, Ops: batch}, GuestAddr: guestAddr})
 	}
 }

@@ -2,12 +2,47 @@ package discovery
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
+	"slices"
 
+	"github.com/tandem-actors/tandem/discovery/internal/membership"
 	"github.com/tandem-actors/tandem/discovery/internal/wire"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/address"
 )
+
+// OpenRingPort opens the node's port in the ring of all processes, which the caller must close. The node joins the
+// ring in the background. If the ring is full, the node tells registrars the address instead, and they ping it there
+// (rule 18). The Seeds of cfg are not used until the node is a member.
+func (c *Client) OpenRingPort(cfg GossipConfig) (*RingPort, error) {
+	return membership.OpenPort(RingConfig{
+		GossipConfig: cfg, Realm: c.cfg.Realm, ID: c.cfg.Node.UUID, Name: c.cfg.Node.Name, Role: RoleNode, Logger: c.cfg.Logger,
+		Find: func(ctx context.Context) []string {
+			answer, _ := askRing(ctx, c.cfg.Bus, c.subjects, identity.UUID{}) // It is asked again.
+			return inReach(cfg.Bind, answer.Addrs)
+		},
+	}, func(ctx context.Context, addr string) (members []string, isFull bool) {
+		answer, _ := askRing(ctx, c.cfg.Bus, c.subjects, c.cfg.Node.UUID) // It is asked again.
+		if members = inReach(cfg.Bind, answer.Addrs); len(members) == 0 || !answer.IsFull {
+			return members, false
+		}
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.guestAddr = addr
+		c.enqueueHead("")
+		return nil, true
+	})
+}
+
+// inReach returns those of addrs that can also reach a process that listens at bind. If that is a
+// loopback address, only addresses of this host can.
+func inReach(bind string, addrs []string) []string {
+	if !address.IsLoopback(bind) {
+		return addrs
+	}
+	return slices.DeleteFunc(addrs, func(addr string) bool { return !address.IsLoopback(addr) })
+}
 
 // FindRing asks a registrar for addresses of members of the ring of all processes. It returns an error if no
 // registrar is a member.
@@ -16,24 +51,34 @@ func FindRing(ctx context.Context, bus Bus, realm string) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("find membership: %w", err)
 	}
-	ctx, stop := context.WithTimeout(ctx, queryWait)
-	defer stop()
-	data, err := bus.Request(ctx, s.Ring(), wire.Marshal(wire.SeedsMessage{Version: wire.Version}))
+	answer, err := askRing(ctx, bus, s, identity.UUID{})
 	if err != nil {
 		return nil, fmt.Errorf("find membership: %w", err)
 	}
+	return answer.Addrs, nil
+}
+
+// askRing asks a registrar for addresses of members. It also asks it to admit the applicant, unless that is zero. After
+// an error, the answer is empty.
+func askRing(ctx context.Context, bus Bus, s wire.Subjects, applicant identity.UUID) (none wire.SeedsMessage, err error) {
+	ctx, stop := context.WithTimeout(ctx, queryWait)
+	defer stop()
+	data, err := bus.Request(ctx, s.Ring(), wire.Marshal(wire.SeedsMessage{Version: wire.Version, Applicant: applicant}))
+	if err != nil {
+		return none, err
+	}
 	var answer wire.SeedsMessage
 	if err := wire.Unmarshal(data, &answer); err != nil {
-		return nil, fmt.Errorf("find membership: %w", err)
+		return none, err
 	}
 	if !wire.CanRead(answer.Version) || len(answer.Addrs) > wire.MaxSeeds {
-		return nil, fmt.Errorf("find membership: an answer of version %d with %d addresses", answer.Version, len(answer.Addrs))
+		return none, fmt.Errorf("an answer of version %d with %d addresses", answer.Version, len(answer.Addrs))
 	}
 	// The caller will dial these addresses, so each must be a host and a port.
-	var errs []error
 	for _, addr := range answer.Addrs {
-		_, _, err := net.SplitHostPort(addr)
-		errs = append(errs, err)
+		if _, _, err := net.SplitHostPort(addr); err != nil {
+			return none, err
+		}
 	}
-	return answer.Addrs, errors.Join(errs...)
+	return answer, nil
 }

@@ -82,14 +82,18 @@
 //     seconds, and whenever it may have missed a change, a node sends hashes of the actors that it knows.
 //     The registrar answers with the groups of actors whose hashes differ, in several answers if necessary.
 //     Registrars of earlier releases only say that a name has changed, and send its newest actors.
+//  18. Guests. Every member of the ring handles every join, so registrars admit nodes only while the ring has
+//     fewer than 32 members. A further node is a guest: it does not gossip, and its heartbeats carry the
+//     address at which it answers pings. In a probe, a guest's answer counts like that of a member.
 //
 // # Two gossip groups
 //
 // Registrars gossip heads and tombstones in a small group of their own. A second
-// group, the [Ring], has all processes of the cluster as members, nodes included. It carries only
-// membership, and is a third way to see that a process is alive, besides its messages over NATS and
-// the broker's reports. Nodes ask a registrar for its addresses ([FindRing]). Both groups keep looking
-// for lost members, because memberlist gives up after 30 seconds.
+// group, the [Ring], has the processes of the cluster as members, nodes included, until it is full
+// (rule 18). It carries only membership, and is a third way to see that a process is alive, besides its
+// messages over NATS and the broker's reports. Nodes ask a registrar for its addresses
+// ([Client.OpenRingPort]). Both groups keep looking for lost members, because memberlist gives up after
+// 30 seconds.
 //
 // # Goroutines
 //

@@ -10,11 +10,13 @@
 //	group_rejoin.go  the search for seeds and lost members
 //	group_sync.go    how members notice that their lists differ
 //	ring.go          the ring of all processes
+//	port.go          a node before, or instead of, its membership in the ring
+//	admission.go     which nodes a registrar lets join the ring
 //	gossip.go        the group of registrars: broadcasts, direct messages and state exchanges
 //	config.go        addresses and memberlist's timeouts
 //	dialer.go        sockets
 //	keys.go          key rotation, and memberlist's log
 //
-// [Ring], [RingConfig], [RingMember], [Role] and [GossipConfig] are public through aliases in package discovery.
-// An exported method or field that you add to one of them is public too.
+// [Ring], [RingConfig], [RingMember], [Role], [Port] and [GossipConfig] are public through aliases in package
+// discovery. An exported method or field that you add to one of them is public too.
 package membership

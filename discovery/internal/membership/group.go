@@ -35,7 +35,7 @@ type group struct {
 	seeds func(ctx context.Context) []string
 	// lookup resolves a host name. Tests replace it.
 	lookup        func(ctx context.Context, host string) ([]string, error)
-	savedAddrs    []string                  // addresses of members from before a restart; read-only
+	savedAddrs    []string                  // addresses of members that are known at the start; read-only
 	keys          func() [][]byte           // current encryption keys; nil if nothing is encrypted
 	keyMismatchAt atomic.Pointer[time.Time] // when a join last failed because of different keys, or nil
 	joinFailed    atomic.Bool               // an address did not resolve or answer since this was reset
@@ -69,9 +69,38 @@ func (p peer) node() *memberlist.Node {
 	return &memberlist.Node{Name: p.name, Addr: p.ip, Port: p.port}
 }
 
-// open creates the memberlist and starts the search for other members, which ends with ctx.
-func (r *group) open(ctx context.Context, c *memberlist.Config) (err error) {
-	r.self = c.Name
+// open opens the ports of c and starts the group.
+func (r *group) open(ctx context.Context, c *memberlist.Config) error {
+	if err := r.listen(c); err != nil {
+		return err
+	}
+	return r.start(ctx, c)
+}
+
+// listen opens the ports of c. The caller must go on with start or abandon.
+func (r *group) listen(c *memberlist.Config) error {
+	// Dials do not end with the ctx of start, because leave still needs connections after that is done.
+	var connecting context.Context
+	connecting, r.cancelDials = context.WithCancel(context.Background())
+	r.self, r.keyring = c.Name, c.Keyring
+	if err := listen(connecting, c); err != nil {
+		return r.abandon(c, err)
+	}
+	return nil
+}
+
+// abandon closes the ports that listen has opened. A transport that a test supplied stays open. It returns the error of
+// a group that could not start because of cause.
+func (r *group) abandon(c *memberlist.Config, cause error) error {
+	r.cancelDials()
+	if d, ok := c.Transport.(*dialer); ok {
+		d.discard()
+	}
+	return fmt.Errorf("gossip on %s, port %d: %w", c.BindAddr, c.BindPort, cause)
+}
+
+// start creates the memberlist and starts the search for other members, which ends with ctx.
+func (r *group) start(ctx context.Context, c *memberlist.Config) (err error) {
 	if r.lookup == nil {
 		r.lookup = net.DefaultResolver.LookupHost
 	}
@@ -79,20 +108,9 @@ func (r *group) open(ctx context.Context, c *memberlist.Config) (err error) {
 	for _, addr := range r.savedAddrs {
 		r.remembered[addr] = 0
 	}
-	c.Events, c.Ping, r.keyring = r, r, c.Keyring
-	// Dials do not end with ctx, because leave still needs connections after ctx is done.
-	var connecting context.Context
-	connecting, r.cancelDials = context.WithCancel(context.Background())
-	if err = listen(connecting, c); err == nil {
-		r.list, err = memberlist.Create(c)
-	}
-	if err != nil {
-		r.cancelDials()
-		// Close the ports that listen opened. A transport that a test supplied stays open.
-		if d, ok := c.Transport.(*dialer); ok {
-			d.discard()
-		}
-		return fmt.Errorf("gossip on %s, port %d: %w", c.BindAddr, c.BindPort, err)
+	c.Events, c.Ping = r, r
+	if r.list, err = memberlist.Create(c); err != nil {
+		return r.abandon(c, err)
 	}
 	r.wg.Go(func() { r.rejoin(ctx) })
 	return nil

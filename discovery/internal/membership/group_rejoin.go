@@ -27,20 +27,27 @@ const (
 )
 
 // rejoin looks for seeds and lost members until ctx is done, because memberlist gives up on them.
-// It also applies changed keys, and repairs member lists that differ. Its pauses vary by a fifth, so that members
-// do not act in step.
+// It also applies changed keys, and repairs member lists that differ.
 func (r *group) rejoin(ctx context.Context) {
 	for {
-		if r.keys != nil {
-			_ = syncKeys(r.keyring, r.keys()) // The keys were checked when they were read.
-		}
+		r.applyKeys()
 		r.search(ctx)
 		r.syncMembers(ctx)
 		select {
-		case <-time.After(rejoinEvery*4/5 + rand.N(rejoinEvery*2/5)):
+		case <-time.After(rejoinPause()):
 		case <-ctx.Done():
 			return
 		}
+	}
+}
+
+// rejoinPause returns the time until the next search. It varies by a fifth, so that members do not act in step.
+func rejoinPause() time.Duration { return rejoinEvery*4/5 + rand.N(rejoinEvery*2/5) }
+
+// applyKeys makes memberlist use the current keys.
+func (r *group) applyKeys() {
+	if r.keys != nil {
+		_ = syncKeys(r.keyring, r.keys()) // The keys were checked when they were read.
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"sync"
 
 	"github.com/google/uuid"
+	"github.com/hashicorp/memberlist"
 
 	"github.com/tandem-actors/tandem/discovery/internal/wire"
 	"github.com/tandem-actors/tandem/fault"
@@ -78,36 +79,10 @@ const findEvery = 12
 // JoinRing joins the ring. It returns as soon as others can reach this process. It looks for others
 // in the background, as long as the ring lives.
 func JoinRing(cfg RingConfig) (*Ring, error) {
-	cfg.Realm = cmp.Or(cfg.Realm, identity.DefaultRealm)
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
-	if err := errors.Join(identity.CheckRealm(cfg.Realm), wire.CheckID(cfg.Name, cfg.ID)); err != nil {
-		return nil, fmt.Errorf("join membership: %w", err)
-	}
-	// The suffix makes the label differ from that of the realm's registrars, so the two groups stay apart.
-	c, err := cfg.memberlist("tandem-"+cfg.Realm+"-m", cfg.ID, cfg.Logger)
+	r, c, err := newRing(cfg)
 	if err != nil {
-		return nil, fmt.Errorf("join membership: %w", err)
+		return nil, err
 	}
-	// Shortening the name may split a character, whose remaining bytes are dropped.
-	meta, err := json.Marshal(ringMeta{strings.ToValidUTF8(cfg.Name[:min(len(cfg.Name), maxMetaName)], ""), cfg.Role})
-	if err != nil {
-		return nil, fmt.Errorf("join membership: %w", err)
-	}
-	r := &Ring{}
-	r.group.lookup, r.group.keys = cfg.lookup, cfg.Keys
-	// The group calls seeds once per search, always from the same goroutine.
-	rounds := 0
-	r.group.seeds = func(ctx context.Context) []string {
-		rounds++
-		if cfg.Find == nil || len(r.group.members()) > 1 && rounds%findEvery != 0 {
-			return cfg.Seeds
-		}
-		return slices.Concat(cfg.Seeds, cfg.Find(ctx))
-	}
-	c.Delegate = metaDelegate(meta)
-	c.PushPullInterval = 0 // The member list is the only state, and group_sync.go keeps it in sync.
 	done, stop := context.WithCancelCause(context.Background())
 	r.stop = stop
 	if err := r.group.open(done, c); err != nil {
@@ -115,6 +90,42 @@ func JoinRing(cfg RingConfig) (*Ring, error) {
 		return nil, fmt.Errorf("join membership: %w", err)
 	}
 	return r, nil
+}
+
+// newRing returns a ring whose group is not open yet, and the configuration of its memberlist.
+func newRing(cfg RingConfig) (*Ring, *memberlist.Config, error) {
+	cfg.Realm = cmp.Or(cfg.Realm, identity.DefaultRealm)
+	if cfg.Logger == nil {
+		cfg.Logger = slog.New(slog.DiscardHandler)
+	}
+	if err := errors.Join(identity.CheckRealm(cfg.Realm), wire.CheckID(cfg.Name, cfg.ID)); err != nil {
+		return nil, nil, fmt.Errorf("join membership: %w", err)
+	}
+	// The suffix makes the label differ from that of the realm's registrars, so the two groups stay apart.
+	c, err := cfg.memberlist("tandem-"+cfg.Realm+"-m", cfg.ID, cfg.Logger)
+	if err != nil {
+		return nil, nil, fmt.Errorf("join membership: %w", err)
+	}
+	// Shortening the name may split a character, whose remaining bytes are dropped.
+	meta, err := json.Marshal(ringMeta{strings.ToValidUTF8(cfg.Name[:min(len(cfg.Name), maxMetaName)], ""), cfg.Role})
+	if err != nil {
+		return nil, nil, fmt.Errorf("join membership: %w", err)
+	}
+	r := &Ring{}
+	r.group.lookup, r.group.keys = cfg.lookup, cfg.Keys
+	// The group calls seeds once per search, always from the same goroutine.
+	rounds := 0
+	r.group.seeds = func(ctx context.Context) []string {
+		rounds++
+		// A ring that starts with the addresses of members needs no others for its first search.
+		if cfg.Find == nil || rounds == 1 && len(r.group.savedAddrs) > 0 || len(r.group.members()) > 1 && rounds%findEvery != 0 {
+			return cfg.Seeds
+		}
+		return slices.Concat(cfg.Seeds, cfg.Find(ctx))
+	}
+	c.Delegate = metaDelegate(meta)
+	c.PushPullInterval = 0 // The member list is the only state, and group_sync.go keeps it in sync.
+	return r, c, nil
 }
 
 // Addr returns the host and port where others reach this member.

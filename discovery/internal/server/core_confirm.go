@@ -59,11 +59,11 @@ func (c *core) handleVoteRequest(now time.Time, in input) {
 	c.probes++
 	// A probe needs only the uuid, so this registrar can vote on an instance that it does not know. It makes a single
 	// try, because the asker waits only for pollTimeout.
-	node := identity.NodeID{UUID: in.Node}
+	p := probe{node: identity.NodeID{UUID: in.Node}, tries: 1, asker: in.via, round: in.Round, leaseExpired: in.Has}
 	if inst := c.instances[in.Node]; inst != nil {
-		node = inst.head.Node
+		p.node, p.guestAddr = inst.head.Node, inst.guestAddr
 	}
-	c.addOutput(output{action: actProbe, probe: probe{node: node, tries: 1, asker: in.via, round: in.Round, leaseExpired: in.Has}})
+	c.addOutput(output{action: actProbe, probe: p})
 }
 
 // sendVote turns the result of a probe into a vote for the registrar that asked. If the instance answered, sendVote

@@ -91,6 +91,8 @@ func (c *core) handleUpdate(now time.Time, in input) {
 	}
 	if !heard {
 		inst.source = in.via // That registrar has this head, so it can supply a snapshot.
+	} else if in.GuestAddr != "" {
+		inst.guestAddr = in.GuestAddr
 	}
 	if inst.isBehind() {
 		c.pull(now, inst)

@@ -195,7 +195,8 @@ func (c *core) probeDue(now time.Time) {
 func (c *core) probe(now time.Time, inst *instance) {
 	c.probes++
 	inst.probing, inst.probedAt = true, now
-	c.addOutput(output{action: actProbe, probe: probe{node: inst.head.Node, tries: min(wire.ProbeTries+inst.failed, wire.MaxProbeTries)}})
+	tries := min(wire.ProbeTries+inst.failed, wire.MaxProbeTries)
+	c.addOutput(output{action: actProbe, probe: probe{node: inst.head.Node, guestAddr: inst.guestAddr, tries: tries}})
 }
 
 // isSuspicious reports whether there is a reason to probe inst.
@@ -214,6 +215,7 @@ func (c *core) isSuspicious(now time.Time, inst *instance) bool {
 // A probe is a request to check whether an instance is alive.
 type probe struct {
 	node         identity.NodeID
+	guestAddr    string // see instance
 	tries        int
 	asker        string // registrar that asked for a vote; empty if the probe is this registrar's own
 	round        uint64 // round of the asker's poll

@@ -46,6 +46,8 @@ type NodeRecord struct {
 	// Draining is set if the node has said that it takes no more work. That does not change its
 	// State. Nodes and registrars of older releases never set it.
 	Draining bool `json:"draining,omitempty"`
+	// GuestAddr is where the node answers pings of the ring, if that had no room for it. Otherwise it is empty.
+	GuestAddr string `json:"-"`
 }
 
 // state returns the state of inst and its actors. A forgotten instance counts as evicted, because its actors stay in
@@ -163,6 +165,7 @@ func (r *registry) nodes() []NodeRecord {
 	for _, inst := range r.list {
 		records = append(records, NodeRecord{
 			inst.head.Node, r.state(inst), len(inst.log.slots), inst.lastHeard, inst.head.Epoch, r.reason(inst), inst.isBehind(), inst.head.Draining,
+			inst.guestAddr,
 		})
 	}
 	return records

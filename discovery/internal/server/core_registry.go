@@ -60,6 +60,7 @@ type instance struct {
 
 	partial partial // the snapshot that is arriving
 	liveness
+	guestAddr     string    // where the instance answers pings, if it is a guest of the ring (rule 18)
 	source        string    // registrar to pull from if the instance is not heard here
 	pulledAt      time.Time // when a snapshot was last requested, or a part of one arrived
 	isDropped     bool      // forget has removed the instance

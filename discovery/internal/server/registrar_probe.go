@@ -50,7 +50,7 @@ func (r *Registrar) runProbe(ctx context.Context, p probe) probeResult {
 	var seenBy string
 	var known bool
 	var wg sync.WaitGroup
-	wg.Go(func() { seenBy, known = r.seenBy(ctx, p.node.UUID) })
+	wg.Go(func() { seenBy, known = r.seenBy(ctx, p) })
 	answer, err := r.requester.Probe(ctx, p.node.UUID, identity.UUID{}, p.tries)
 	if err == nil {
 		stop() // The answer makes the other sources irrelevant.
@@ -75,16 +75,16 @@ const sourceBrokers = "a broker"
 // seenBy returns the source that sees an instance, the ring or the brokers, or "" if neither does. known is false
 // if the brokers did not report their subscriptions, which external brokers may not do. seenBy takes no longer
 // than one try of a probe, because a registrar that asked for a vote does not wait much longer.
-func (r *Registrar) seenBy(ctx context.Context, node identity.UUID) (source string, known bool) {
+func (r *Registrar) seenBy(ctx context.Context, p probe) (source string, known bool) {
 	ctx, stop := context.WithTimeout(ctx, r.requester.Timeout(wire.ProbeWait, 1))
 	defer stop()
 	var isMember, holds bool
 	known = true // Without an oracle, no broker is asked, so no answer is missing.
 	var wg sync.WaitGroup
 	if r.cfg.Oracle != nil {
-		wg.Go(func() { holds, known = r.cfg.Oracle.Holds(ctx, r.subjects.Probe(node)) })
+		wg.Go(func() { holds, known = r.cfg.Oracle.Holds(ctx, r.subjects.Probe(p.node.UUID)) })
 	}
-	if isMember = r.isMember(node); isMember {
+	if isMember = r.answersPing(p); isMember {
 		stop() // The brokers' answer is no longer needed.
 	}
 	wg.Wait()

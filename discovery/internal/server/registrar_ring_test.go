@@ -24,7 +24,7 @@ func TestRegistrar_asksRingAndBrokersConcurrently(t *testing.T) {
 		wait(2 * time.Second)
 		net.Cut(ring.Addr(), n.Addr())
 		began := time.Now()
-		if there, known := r.seenBy(t.Context(), id); there != "" || known {
+		if there, known := r.seenBy(t.Context(), probe{node: identity.NodeID{UUID: id}}); there != "" || known {
 			t.Errorf("%s sees a member that is cut off", there)
 		}
 		if took := time.Since(began); took > wire.ProbeWait {

@@ -18,4 +18,7 @@ const MaxSeeds = 16
 type SeedsMessage struct {
 	Version uint8    `cbor:"0,keyasint"`
 	Addrs   []string `cbor:"1,keyasint"`
+	// Applicant is the node that asks, if it would stay out of a full ring. IsFull answers that it must (rule 18).
+	Applicant identity.UUID `cbor:"2,keyasint,omitzero"`
+	IsFull    bool          `cbor:"3,keyasint,omitempty"`
 }

@@ -30,6 +30,7 @@ const (
 	maxElements  = 16 << 10 // elements of one array
 	maxEndpoints = 1024     // endpoints of one actor
 	MaxWhy       = 512      // bytes of a reason or a canceller, so that a tombstone fits into a broadcast
+	maxAddr      = 128      // bytes of an IP address and a port
 	maxParts     = 4096     // parts of one snapshot
 )
 
@@ -97,6 +98,7 @@ type Message struct {
 	Round      uint64        `cbor:"13,keyasint,omitempty"` // the poll that a vote belongs to
 	Reads      [2]int        `cbor:"14,keyasint,omitzero"`  // the oldest and the newest version
 	Diff       *Diff         `cbor:"15,keyasint,omitempty"` // in a query and its answer
+	GuestAddr  string        `cbor:"16,keyasint,omitempty"` // in a node's own updates: where it answers pings (rule 18)
 }
 
 // A Tombstone declares an instance dead, up to and including the incarnation Inc (rules 4 and 5).
@@ -209,6 +211,9 @@ func (m *Message) check() error {
 	}
 	if len(m.Why.Reason) > MaxWhy || len(m.Why.Canceller) > MaxWhy {
 		return errors.New("reason is too long")
+	}
+	if len(m.GuestAddr) > maxAddr {
+		return errors.New("address is too long")
 	}
 	switch m.Kind {
 	case KindUpdate, KindLeave, KindAck, KindAlive:

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -156,16 +157,20 @@ func (r *registrar) probePorts(ctx context.Context, f *findings, m discovery.Mem
 // probeNodes looks for nodes that are silent on NATS although their processes run.
 func (r *registrar) probeNodes(ctx context.Context, f *findings) {
 	heard := make(map[identity.UUID]bool)
+	members := r.ring.Members()
 	for _, n := range r.discovery.Nodes() {
 		heard[n.Node.UUID] = n.State == discovery.StateUp || time.Since(n.LastSeen) < silentAfter
+		if _, err := netip.ParseAddrPort(n.GuestAddr); err == nil {
+			members = append(members, discovery.RingMember{ID: n.Node.UUID, Name: n.Node.Name, Role: discovery.RoleNode, Addr: n.GuestAddr})
+		}
 	}
-	members := slices.DeleteFunc(r.ring.Members(), func(m discovery.RingMember) bool { return m.Role != discovery.RoleNode || heard[m.ID] })
+	members = slices.DeleteFunc(members, func(m discovery.RingMember) bool { return m.Role != discovery.RoleNode || heard[m.ID] })
 	for _, m := range members[:min(len(members), maxSilent)] {
 		f.Go(func() {
 			// A node that is closing has left the registry, but still listens to its peers.
 			listens, known := r.data.Holds(ctx, namespace.Of(r.cfg.Realm)+"n."+m.ID.String()+".ctl.*")
-			if known && !listens && r.ring.Ping(m.ID) {
-				host, _, _ := net.SplitHostPort(m.Addr) // The ring has checked it.
+			if known && !listens && r.ring.PingAt(m.ID, m.Addr) {
+				host, _, _ := net.SplitHostPort(m.Addr) // It is an IP address and a port.
 				f.addf("node %s on %s runs, but does not reach NATS: open that port (usually 4222), or see the node's log", m.Name, host)
 			}
 		})

@@ -96,7 +96,7 @@ func healthOf(v View) (shown map[identity.UUID]bool, h health) {
 	}
 	for _, n := range v.Nodes {
 		// A node that is silent or draining leaves the ring, too, so the page remembers what it was.
-		isClient := n.State == discovery.StateUp && !n.Draining && n.Actors == 0 && !inRing[n.Node.UUID]
+		isClient := n.State == discovery.StateUp && !n.Draining && n.Actors == 0 && !inRing[n.Node.UUID] && n.GuestAddr == ""
 		switch {
 		case isClient:
 			h.Clients++

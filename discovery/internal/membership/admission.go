@@ -1,0 +1,46 @@
+package membership
+
+import (
+	"maps"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+const (
+	// MaxMembers is the size of the ring from which registrars admit no more nodes. Every member passes each join,
+	// leave and suspicion on to 8 or more others. In a large ring, that load delays probes, which causes more suspicions.
+	MaxMembers = 32
+	// joinTime is how long an admitted node has a place in the ring before it has joined.
+	joinTime = 10 * time.Second
+)
+
+// Admissions decides for one registrar which nodes join the ring. It is not safe for concurrent use.
+type Admissions struct {
+	Ring    *Ring
+	joining map[identity.UUID]time.Time // when each node was admitted that is no member yet
+}
+
+// Admit reports whether the ring has room for the node, and if so, reserves it.
+func (a *Admissions) Admit(now time.Time, node identity.UUID) bool {
+	if int(a.Ring.group.alive.Load()) >= MaxMembers { // This spares a large cluster the list of members.
+		return false
+	}
+	maps.DeleteFunc(a.joining, func(id identity.UUID, since time.Time) bool { return id == node || now.Sub(since) >= joinTime })
+	members, registrars := a.Ring.Members(), 0
+	for _, m := range members {
+		delete(a.joining, m.ID)
+		if m.Role == RoleRegistrar {
+			registrars++
+		}
+	}
+	// When many nodes start at once, each registrar admits its share of them.
+	if len(members)+max(registrars, 1)*len(a.joining) >= MaxMembers {
+		return false
+	}
+	if a.joining == nil {
+		a.joining = make(map[identity.UUID]time.Time)
+	}
+	a.joining[node] = now
+	return true
+}

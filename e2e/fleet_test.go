@@ -1,0 +1,144 @@
+//go:build linux
+
+package e2e_test
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/internal/testkit"
+)
+
+var (
+	fleetNodes   = flag.Int("fleet.nodes", 0, "start so many nodes at once, each in a process of its own")
+	fleetIdle    = flag.Duration("fleet.idle", 30*time.Second, "how long the nodes of -fleet.nodes are watched")
+	fleetEarlier = flag.String("fleet.earlier", "", "directory with the commands of an earlier release, for one registrar and every tenth node")
+)
+
+// Many nodes with the ring join, and none is evicted while it lives. The test logs what they cost.
+func TestFleet(t *testing.T) {
+	if *fleetNodes == 0 {
+		t.Skip("takes the whole machine; give -fleet.nodes")
+	}
+	first := serve(t, "--name", "r0")
+	registrars := []*registrar{first, serve(t, "--name", "r1", "--join", first.Gossip)}
+	fromRelease(*fleetEarlier, func() { registrars = append(registrars, serve(t, "--name", "r2", "--join", first.Gossip)) })
+	var servers []*program
+	var urls []string
+	for _, r := range registrars {
+		testkit.Eventually(t, "three registrars", func() bool { return len(r.members()) == 3 })
+		servers, urls = append(servers, r.program), append(urls, r.NATS)
+	}
+	begun := time.Now()
+	nodes := make([]*program, *fleetNodes)
+	for i := range nodes {
+		release := ""
+		if i%10 == 5 {
+			release = *fleetEarlier
+		}
+		fromRelease(release, func() {
+			nodes[i] = start(t, nil, "node", "run", "--name", fmt.Sprint("n", i), "--join", strings.Join(urls, ","), "--actor", "echo")
+		})
+	}
+	for _, r := range registrars {
+		for r.count(discovery.StateUp) < len(nodes) {
+			if time.Since(begun) > 4*testTimeout {
+				t.Fatalf("%d of %d nodes have joined", r.count(discovery.StateUp), len(nodes))
+			}
+			time.Sleep(time.Second)
+		}
+	}
+	t.Logf("%d nodes have joined after %v", len(nodes), time.Since(begun).Round(time.Second))
+
+	time.Sleep(*fleetIdle / 3) // The gossip about the joins ends.
+	span, n := (*fleetIdle * 2 / 3).Seconds(), float64(len(nodes))
+	ofNodes, ofRegistrars, packets := processorTime(nodes), processorTime(servers), udpPackets(t)
+	time.Sleep(*fleetIdle * 2 / 3)
+	t.Logf("idle, each second: %.2f ms of processor time for a node, %.1f ms for a registrar, %.0f UDP packets on this machine",
+		(processorTime(nodes)-ofNodes)/span/n, (processorTime(servers)-ofRegistrars)/span/3, float64(udpPackets(t)-packets)/span)
+	t.Logf("a registrar has %d MB", first.status("VmRSS")>>10)
+	for i, r := range registrars {
+		lines := r.printed()
+		t.Logf("registrar %d has suspected nodes %d times", i, strings.Count(strings.Join(lines, "\n"), string(discovery.EventNodeSuspect)))
+		if at := slices.IndexFunc(lines, func(l string) bool { return strings.Contains(l, string(discovery.EventNodeEvicted)) }); at >= 0 {
+			t.Errorf("a live node was evicted: %s", lines[at])
+		}
+		if up := r.count(discovery.StateUp); up != len(nodes) {
+			t.Errorf("registrar %d has %d of %d nodes", i, up, len(nodes))
+		}
+	}
+
+	begun = time.Now()
+	nodes[len(nodes)-1].signal(syscall.SIGKILL)
+	first.prints(1, string(discovery.EventNodeEvicted))
+	t.Logf("a killed node was evicted after %v", time.Since(begun).Round(10*time.Millisecond))
+}
+
+// fromRelease makes f start the commands in dir, unless that is empty.
+func fromRelease(dir string, f func()) {
+	if dir != "" {
+		defer func(ours string) { bin = ours }(bin)
+		bin = dir
+	}
+	f()
+}
+
+// count returns how many nodes with an actor are in a state. It starts no command, which a busy machine would delay.
+func (r *registrar) count(state discovery.State) (n int) {
+	r.t.Helper()
+	req, err := http.NewRequestWithContext(soon(r.t), http.MethodGet, r.HTTP+"/v1/nodes", nil)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	var list struct{ Nodes []discovery.NodeRecord }
+	if err := json.NewDecoder(resp.Body).Decode(&list); err != nil {
+		r.t.Fatal(err)
+	}
+	for _, node := range list.Nodes {
+		if node.State == state && node.Actors > 0 {
+			n++
+		}
+	}
+	return n
+}
+
+// processorTime returns the milliseconds for which the threads of programs have run.
+func processorTime(programs []*program) (ms float64) {
+	for _, p := range programs {
+		files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", p.cmd.Process.Pid))
+		for _, file := range files {
+			var ns float64
+			text, _ := os.ReadFile(file) // The thread may have ended.
+			_, _ = fmt.Sscan(string(text), &ns)
+			ms += ns / 1e6
+		}
+	}
+	return ms
+}
+
+// udpPackets returns how many UDP packets the machine has sent.
+func udpPackets(t *testing.T) int {
+	t.Helper()
+	text, err := os.ReadFile("/proc/net/snmp")
+	m := regexp.MustCompile(`Udp: \d+ \d+ \d+ (\d+)`).FindSubmatch(text)
+	if m == nil {
+		t.Fatalf("no count of UDP packets in %q: %v", text, err)
+	}
+	return number(t, string(m[1]))
+}
