@@ -21,14 +21,22 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/apidoc"
 	"github.com/tandem-actors/tandem/internal/web"
+	"github.com/tandem-actors/tandem/worker"
 )
 
 // TestMain fails if the tests leave goroutines behind. It covers the parallel tests, which cannot check that
 // themselves.
 func TestMain(m *testing.M) {
+	if os.Getenv(worker.Env) != "" {
+		if err := serveWorker(); err != nil {
+			panic(err)
+		}
+		return
+	}
 	before := runtime.NumGoroutine()
 	code := m.Run()
-	if isFuzzing := flag.Lookup("test.fuzz").Value.String() != ""; code == 0 && !isFuzzing {
+	// Fuzzing and pools wait for signals, with a goroutine that never ends.
+	if code == 0 && flag.Lookup("test.fuzz").Value.String()+flag.Lookup("test.bench").Value.String() == "" {
 		for deadline := time.Now().Add(testkit.Timeout); checkLeaks(before) != nil && time.Now().Before(deadline); {
 			<-time.After(10 * time.Millisecond)
 		}
