@@ -17,7 +17,8 @@ const large = 64 << 10
 
 // A Conn reads and writes frames. One goroutine may read while many write.
 type Conn struct {
-	r *bufio.Reader
+	r    *bufio.Reader
+	head [4]byte // the length of the frame that is being read
 
 	maxRead, maxWrite atomic.Int64 // limits of raw bytes in a frame; 0 means no binary frames
 
@@ -64,25 +65,34 @@ func (c *Conn) Read() (*Frame, error) {
 // ReadSized is like Read, and also returns the size of the frame: the length of its JSON
 // plus its raw bytes. That is what a message costs in flow control.
 func (c *Conn) ReadSized() (f *Frame, size int, err error) {
-	var head [4]byte
-	if _, err := io.ReadFull(c.r, head[:]); err != nil {
+	f = new(Frame)
+	if size, err = c.ReadInto(f); err != nil {
+		return nil, 0, err
+	}
+	return f, size, nil
+}
+
+// ReadInto is like ReadSized, but overwrites f, which saves an allocation. The values of
+// an earlier frame stay valid.
+func (c *Conn) ReadInto(f *Frame) (size int, err error) {
+	if _, err := io.ReadFull(c.r, c.head[:]); err != nil {
 		if errors.Is(err, io.ErrUnexpectedEOF) {
 			err = &BadFrame{"it ends within its length"}
 		}
-		return nil, 0, err
+		return 0, err
 	}
-	length, maxBytes := binary.BigEndian.Uint32(head[:]), c.maxRead.Load()
+	length, maxBytes := binary.BigEndian.Uint32(c.head[:]), c.maxRead.Load()
 	if limit := maxJSON(maxBytes); int64(length) > limit {
-		return nil, 0, &BadFrame{fmt.Sprintf("its length is %d bytes, more than %d; "+
-			"does something else write to this descriptor? It begins with %q", length, limit, head)}
+		return 0, &BadFrame{fmt.Sprintf("its length is %d bytes, more than %d; "+
+			"does something else write to this descriptor? It begins with %q", length, limit, c.head)}
 	}
 	body, err := c.readJSON(int(length))
 	if err != nil {
-		return nil, 0, err
+		return 0, err
 	}
-	h, err := decode(body)
+	h, err := decode(body, f)
 	if err != nil {
-		return nil, 0, &BadFrame{fmt.Sprintf("%v: %.80q", err, body)}
+		return 0, &BadFrame{fmt.Sprintf("%v: %.80q", err, body)}
 	}
 	switch {
 	case maxBytes == 0: // Without the feature, bytes and text are unknown members.
@@ -96,9 +106,9 @@ func (c *Conn) ReadSized() (f *Frame, size int, err error) {
 		}
 	}
 	if err != nil {
-		return nil, 0, err
+		return 0, err
 	}
-	return h.Frame, len(body) + size, nil
+	return len(body) + size, nil
 }
 
 // readRaw reads the size raw bytes of a frame. The result has margin unused bytes on both sides.
@@ -184,13 +194,10 @@ func (c *Conn) encode(f *Frame) (parts [3][]byte, size int, err error) {
 	h.Frame, name, text = withoutText(f)
 	c.buf.Reset()
 	c.buf.Write(make([]byte, 4))
-	e := json.NewEncoder(&c.buf)
-	e.SetEscapeHTML(false)
-	if err := e.Encode(h); err != nil {
+	if err := c.writeJSON(h); err != nil {
 		return parts, 0, err
 	}
-	c.buf.Truncate(c.buf.Len() - 1) // Encode has added a newline.
-	if text != nil {                // It becomes the last member.
+	if text != nil { // It becomes the last member.
 		c.buf.Truncate(c.buf.Len() - 1)
 		c.buf.WriteString(`,"` + name + `":`)
 		parts[1], parts[2] = text, []byte("}")
@@ -207,4 +214,19 @@ func (c *Conn) encode(f *Frame) (parts [3][]byte, size int, err error) {
 	}
 	parts[0] = c.buf.Bytes()
 	return parts, length + len(f.Bytes), nil
+}
+
+// writeJSON writes h to c.buf.
+func (c *Conn) writeJSON(h header) error {
+	if text, ok := appendPlain(c.buf.AvailableBuffer(), h); ok {
+		c.buf.Write(text)
+		return nil
+	}
+	e := json.NewEncoder(&c.buf)
+	e.SetEscapeHTML(false)
+	if err := e.Encode(h); err != nil {
+		return err
+	}
+	c.buf.Truncate(c.buf.Len() - 1) // Encode has added a newline.
+	return nil
 }

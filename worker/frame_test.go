@@ -127,7 +127,7 @@ func TestDecode_agreesWithPackageJSON(t *testing.T) {
 		data := []byte(strings.ReplaceAll(body, "@", long))
 		var want Frame
 		wantErr := json.Unmarshal(data, &want)
-		got, err := decode(data)
+		got, err := decode(data, new(Frame))
 		if (err != nil) != (wantErr != nil) || err == nil && !reflect.DeepEqual(*got.Frame, want) {
 			t.Errorf("decode(%s) differs: %v, want %v", body, err, wantErr)
 		}

@@ -2,13 +2,16 @@ package worker
 
 import (
 	"bytes"
+	"math"
 	"strconv"
 
 	"github.com/tandem-actors/tandem/internal/jsonscan"
 )
 
-// decodePlain is a shortcut around package json for the frames that come with every job: messages, results and
-// credit, in compact JSON. It reports false for all other input, and h may then be filled in part.
+// This file has shortcuts around package json for the frames that come with every job.
+
+// decodePlain decodes messages, results and credit in compact JSON. It reports false for all other input, and h may
+// then be filled in part.
 func decodePlain(body []byte, h *header) bool {
 	rest, ok := bytes.CutPrefix(body, []byte(`{"`))
 	for ok {
@@ -54,4 +57,88 @@ func (h *header) setPlain(name, text []byte) (ok bool) {
 		return false
 	}
 	return err == nil
+}
+
+// appendPlain appends the JSON of a call, a message, a result or credit to b. It reports false if package json must
+// encode h.
+func appendPlain(b []byte, h header) (_ []byte, ok bool) {
+	f := h.Frame
+	if len(f.Arg)+len(f.Value) > large { // Growing b would make one more copy.
+		return b, false
+	}
+	switch f.Kind {
+	case KindCall, KindMessage, KindResult, KindCredit:
+	default:
+		return b, false
+	}
+	if f.Version != 0 || f.GraceMS != 0 || len(f.Endpoints)+len(f.Features)+len(f.Others) > 0 ||
+		f.Type+f.Message+f.Trace+f.Code+f.Canceller+f.Reason != "" || f.ID > math.MaxInt64 {
+		return b, false
+	}
+	o := object{text: append(append(append(b, `{"frame":"`...), f.Kind...), '"'), isPlain: true}
+	o.addInt("id", int64(f.ID))
+	o.addString("endpoint", f.Endpoint)
+	o.addJSON("arg", f.Arg)
+	o.addString("traceparent", f.Traceparent)
+	o.addString("baggage", f.Baggage)
+	o.addInt("deadline_ms", f.DeadlineMS)
+	o.addString("mark", f.Mark)
+	o.addString("job_id", f.JobID)
+	o.addString("node", f.Node)
+	o.addString("caller", f.Caller)
+	o.addString("caller_id", f.CallerID)
+	o.addInt("window", int64(f.Window))
+	o.addInt("max_bytes", int64(f.MaxBytes))
+	o.addJSON("value", f.Value)
+	o.addBool("end", f.End)
+	o.addInt("credit", int64(f.Credit))
+	o.addBool("clean", f.Clean)
+	if h.Size != nil {
+		o.text = strconv.AppendInt(o.begin("bytes"), int64(*h.Size), 10)
+	}
+	return append(o.text, '}'), o.isPlain
+}
+
+// An object is a JSON object that has a member already, and is not closed yet. Its methods omit zero values.
+type object struct {
+	text    []byte
+	isPlain bool // no value needs escaping or compacting
+}
+
+// begin returns the text with the name of another member.
+func (o *object) begin(name string) []byte {
+	return append(append(append(o.text, `,"`...), name...), `":`...)
+}
+
+func (o *object) addInt(name string, n int64) {
+	if n != 0 {
+		o.text = strconv.AppendInt(o.begin(name), n, 10)
+	}
+}
+
+func (o *object) addBool(name string, b bool) {
+	if b {
+		o.text = append(o.begin(name), "true"...)
+	}
+}
+
+func (o *object) addString(name, s string) {
+	if s == "" {
+		return
+	}
+	for _, c := range []byte(s) {
+		if c < ' ' || c > '~' || c == '"' || c == '\\' {
+			o.isPlain = false
+			return
+		}
+	}
+	o.text = append(append(append(o.begin(name), '"'), s...), '"')
+}
+
+func (o *object) addJSON(name string, text []byte) {
+	if jsonscan.IsCompact(text) {
+		o.text = append(o.begin(name), text...)
+	} else if len(text) > 0 {
+		o.isPlain = false
+	}
 }

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"bytes"
 	"encoding/json"
 	"reflect"
 	"testing"
@@ -25,8 +26,47 @@ func FuzzDecodePlain_agreesWithPackageJSON(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		want := header{Frame: new(Frame)}
 		wantErr := json.Unmarshal(body, &want)
-		if got, err := decode(body); (err != nil) != (wantErr != nil) || err == nil && !reflect.DeepEqual(got, want) {
+		if got, err := decode(body, new(Frame)); (err != nil) != (wantErr != nil) || err == nil && !reflect.DeepEqual(got, want) {
 			t.Errorf("decode(%q) = %+v, %v; want %+v, %v", body, got.Frame, err, want.Frame, wantErr)
 		}
 	})
+}
+
+func TestAppendPlain_agreesWithPackageJSON(t *testing.T) {
+	all := append(frames(), Frame{Kind: KindCall, Caller: "é"}, Frame{Kind: KindCall, Node: `"`}, Frame{Kind: KindCall, Mark: "\n"},
+		Frame{Kind: KindCall, ID: 1 << 63}, Frame{Kind: KindCall, Arg: []byte("[1, 2]")}, Frame{Kind: KindResult, Value: []byte("[")})
+	// The shortcut must not lose a field that is added later.
+	for field := range reflect.TypeFor[Frame]().Fields() {
+		f := Frame{Kind: KindCall}
+		switch v := reflect.ValueOf(&f).Elem().FieldByIndex(field.Index); {
+		case v.Kind() == reflect.String:
+			v.SetString("<x>")
+		case v.Kind() == reflect.Bool:
+			v.SetBool(true)
+		case v.Kind() != reflect.Slice:
+			v.Set(reflect.ValueOf(1).Convert(v.Type()))
+		case v.Type().Elem().Kind() == reflect.Uint8:
+			v.SetBytes([]byte("1"))
+		default:
+			v.Set(reflect.MakeSlice(v.Type(), 1, 1))
+		}
+		all = append(all, f)
+	}
+	shortcuts := 0
+	for _, f := range all {
+		for _, h := range []header{{Frame: &f}, {Frame: &f, Size: new(0)}} {
+			var want bytes.Buffer
+			e := json.NewEncoder(&want)
+			e.SetEscapeHTML(false)
+			err := e.Encode(h)
+			if got, ok := appendPlain(nil, h); ok {
+				if shortcuts++; err != nil || string(got)+"\n" != want.String() {
+					t.Errorf("got %s; want %s, %v", got, &want, err)
+				}
+			}
+		}
+	}
+	if shortcuts < len(all)/2 {
+		t.Errorf("only %d of %d frames take the shortcut", shortcuts, 2*len(all))
+	}
 }

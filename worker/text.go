@@ -14,12 +14,14 @@ import (
 // textStart matches a frame up to the quote that begins an argument or value.
 var textStart = regexp.MustCompile(`[{,] ?"(arg|value)": ?"`)
 
-// decode parses the JSON of a frame. The result may share memory with body.
-func decode(body []byte) (header, error) {
-	if h := (header{Frame: new(Frame)}); len(body) <= large && decodePlain(body, &h) {
+// decode parses the JSON of a frame into f. The result may share memory with body.
+func decode(body []byte, f *Frame) (header, error) {
+	*f = Frame{}
+	if h := (header{Frame: f}); len(body) <= large && decodePlain(body, &h) {
 		return h, nil
 	}
-	h := header{Frame: new(Frame)}
+	*f = Frame{}
+	h := header{Frame: f}
 	if len(body) <= large {
 		return h, json.Unmarshal(body, &h)
 	}

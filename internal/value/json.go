@@ -46,9 +46,9 @@ func ParseJSON(data []byte) (JSON, error) {
 	return b.Bytes(), nil
 }
 
-// TakeJSON is [ParseJSON] for a caller that does not use data any more. It does not copy a long text.
+// TakeJSON is [ParseJSON] for a caller that does not use data any more. It does not copy a long or compact text.
 func TakeJSON(data []byte) (JSON, error) {
-	if isPlainString(data) || len(data) > maxSmall && jsonscan.IsCompact(data) && utf8.Valid(data) {
+	if isPlainString(data) || jsonscan.IsCompact(data) && utf8.Valid(data) {
 		return data, nil
 	}
 	if len(data) <= maxSmall || !utf8.Valid(data) || !json.Valid(data) {

@@ -185,6 +185,8 @@ func DecodeJSON(data []byte, isOld func() bool) (JSON, error) {
 	switch {
 	case err != nil:
 		return nil, err
+	case isJSON && len(text) <= maxSmall: // A copy does not keep the batch alive in which the text has arrived.
+		return TakeJSON(bytes.Clone(text))
 	case isJSON:
 		return TakeJSON(text)
 	case !bytes.HasPrefix(data, []byte(mark)) && !isOld():

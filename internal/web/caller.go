@@ -20,11 +20,34 @@ const (
 
 // These types are the keys of the values in a request's context.
 type (
-	ownerKey    struct{} // the token's owner, or ""
-	callerKey   struct{} // See Caller.
-	rightsKey   struct{} // See Require.
-	ownScopeKey struct{} // See WithOwnScope.
+	admissionKey struct{} // See admission.
+	callerKey    struct{} // See Caller.
+	ownScopeKey  struct{} // See WithOwnScope.
 )
+
+// An admission is the context of a request that has passed a [Guard]. One context has all of its values, because each
+// further one would cost a copy of the request and slow every lookup.
+type admission struct {
+	context.Context
+	guard   *Guard
+	request *http.Request
+	owner   string      // of the token, or ""
+	writer  *safeWriter // of the response
+}
+
+// Value implements [context.Context].
+func (a *admission) Value(key any) any {
+	if _, ok := key.(admissionKey); ok {
+		return a
+	}
+	return a.Context.Value(key)
+}
+
+// admissionOf returns the admission of the request of ctx, or nil.
+func admissionOf(ctx context.Context) *admission {
+	a, _ := ctx.Value(admissionKey{}).(*admission)
+	return a
+}
 
 // Caller returns who sent the request of ctx: the owner of its token. If the client acts on behalf of a user, that
 // name follows after a slash. The part before the slash is authenticated, and the rest is only a claim. Without
@@ -36,13 +59,16 @@ func Caller(ctx context.Context) string {
 
 // Owner returns the name that the token of the request of ctx proves, or "" if there are no tokens.
 func Owner(ctx context.Context) string {
-	name, _ := ctx.Value(ownerKey{}).(string)
-	return name
+	if a := admissionOf(ctx); a != nil {
+		return a.owner
+	}
+	return ""
 }
 
 // Require returns an error unless the request of ctx has the scope need. The request must have passed a [Guard].
 func Require(ctx context.Context, need keys.Scope) *Problem {
-	return ctx.Value(rightsKey{}).(func(keys.Scope) *Problem)(need)
+	a := admissionOf(ctx)
+	return a.guard.require(a.request, need)
 }
 
 // RequireOwner is like [Require] for work that the caller named by has started. If the request's token belongs to
@@ -72,11 +98,10 @@ func For(ctx context.Context, whom string) context.Context {
 	return context.WithValue(ctx, callerKey{}, whom)
 }
 
-// withCaller returns r with its owner and caller in the context, or an error if [HeaderFor] is not a valid name.
+// withCaller returns r with its admission and caller in the context, or an error if [HeaderFor] is not a valid name.
 // owner is empty on a server without tokens.
-func withCaller(r *http.Request, owner string) (*http.Request, *Problem) {
-	ctx := context.WithValue(r.Context(), ownerKey{}, owner)
-	ctx = context.WithValue(ctx, callerKey{}, cmp.Or(owner, anonymous))
+func (g *Guard) withCaller(r *http.Request, owner string) (*http.Request, *Problem) {
+	ctx := context.WithValue(&admission{Context: r.Context(), guard: g, request: r, owner: owner}, callerKey{}, cmp.Or(owner, anonymous))
 	if whom := r.Header.Get(HeaderFor); whom != "" {
 		ctx = For(ctx, whom)
 		if err := identity.CheckNewName(Caller(ctx)); err != nil {

@@ -1,7 +1,6 @@
 package web
 
 import (
-	"context"
 	"net"
 	"net/http"
 	"net/netip"
@@ -49,8 +48,7 @@ func (g *Guard) check(r *http.Request) (*http.Request, *Problem) {
 	if refusal != nil {
 		return nil, refusal
 	}
-	may := func(need keys.Scope) *Problem { return g.require(r, need) }
-	return withCaller(r.WithContext(context.WithValue(r.Context(), rightsKey{}, may)), owner)
+	return g.withCaller(r, owner)
 }
 
 // require returns an error unless r, which admit has accepted, may do what needs the given scope.
@@ -199,6 +197,9 @@ var proxyHeaders = []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", 
 // versions, or pass on the Origin of a page that knows this server by another name. A proxy that shows no sign at
 // all looks like any process on this host.
 func (g *Guard) isProxied(r *http.Request) bool {
+	if r.Header.Get("Origin") == "" {
+		return ShowsProxy(r)
+	}
 	origin, err := url.Parse(r.Header.Get("Origin"))
 	isRenamed := err == nil && origin.Host != "" && !strings.EqualFold(origin.Host, r.Host) && !g.allowsOrigin(r)
 	return isRenamed || ShowsProxy(r)

@@ -84,7 +84,7 @@ func (g *Guard) Protect(h http.Handler, log *slog.Logger) http.Handler {
 			refusal.before(r.Method).Write(w)
 			return
 		}
-		named = named.WithContext(context.WithValue(named.Context(), writerKey{}, w))
+		admissionOf(named.Context()).writer = w
 		defer func() { r.Pattern = named.Pattern }() // The request metrics read the pattern from r.
 		h.ServeHTTP(w, named)
 		w.finish()

@@ -29,10 +29,13 @@ func RequestTimeout(h http.Header) (least time.Duration, preferred bool, err err
 	if d, ok := preferredWait(h.Values(HeaderPrefer)); ok {
 		preferred = take(d)
 	}
-	for name, parse := range map[string]func(string) (time.Duration, error){HeaderTimeout: ParseTimeout, HeaderGRPCTimeout: parseGRPC} {
-		text := h.Get(name)
+	for _, name := range [...]string{HeaderTimeout, HeaderGRPCTimeout} {
+		text, parse := h.Get(name), ParseTimeout
 		if text == "" {
 			continue
+		}
+		if name == HeaderGRPCTimeout {
+			parse = parseGRPC
 		}
 		d, err := parse(text)
 		if err != nil {
@@ -66,6 +69,9 @@ func Preference(values []string, name string) (value string, ok bool) {
 // ParseTimeout reads a duration like 2.5s, or a number of seconds.
 func ParseTimeout(text string) (time.Duration, error) {
 	d, err := time.ParseDuration(text)
+	if err == nil && d > 0 {
+		return d, nil
+	}
 	if seconds, e := strconv.ParseFloat(text, 64); e == nil && seconds < math.MaxInt64/float64(time.Second) {
 		d, err = time.Duration(seconds*float64(time.Second)), nil
 	}

@@ -20,12 +20,9 @@ type safeWriter struct {
 	partial []byte        // the first bytes of a character that the last write split
 }
 
-// writerKey is the key of the safeWriter in the context of its request.
-type writerKey struct{}
-
 // SetWriteTimeout replaces [WriteTimeout] for the response to r, which has passed a [Guard].
 func SetWriteTimeout(r *http.Request, d time.Duration) {
-	r.Context().Value(writerKey{}).(*safeWriter).setTimeout(r, d)
+	admissionOf(r.Context()).writer.setTimeout(r, d)
 }
 
 // setTimeout sets how long the client of r may read nothing.

@@ -189,8 +189,11 @@ func (g *Gateway) closeWhenStopping(h http.Handler) http.Handler {
 // traced returns h, but continues the trace of the client and takes its baggage.
 func traced(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ctx := telemetry.ExtractBaggage(r.Context(), strings.Join(r.Header.Values("Baggage"), ","))
-		h.ServeHTTP(w, r.WithContext(propagation.TraceContext{}.Extract(ctx, propagation.HeaderCarrier(r.Header))))
+		if baggage := r.Header["Baggage"]; baggage != nil || r.Header["Traceparent"] != nil {
+			ctx := telemetry.ExtractBaggage(r.Context(), strings.Join(baggage, ","))
+			r = r.WithContext(propagation.TraceContext{}.Extract(ctx, propagation.HeaderCarrier(r.Header)))
+		}
+		h.ServeHTTP(w, r)
 	})
 }
 

@@ -34,8 +34,8 @@ func (a *answer) outcome() scheduler.Outcome {
 // read passes the frames of w to its jobs and to the machine, until w closes its pipe or violates the protocol.
 // It goes on while w is being stopped, so that openers get the last messages of their jobs.
 func (p *Pool) read(w *proc) {
-	for {
-		f, size, err := w.conn.ReadSized()
+	for f := new(worker.Frame); ; {
+		size, err := w.conn.ReadInto(f)
 		if err == nil {
 			w.widenFor(size)
 			err = p.route(w, f, size)

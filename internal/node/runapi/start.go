@@ -1,6 +1,7 @@
 package runapi
 
 import (
+	"cmp"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -33,7 +34,7 @@ type Mode struct {
 
 // Mode reads h, and the header Prefer in all. isJSON says whether the body is JSON, as the argument of a run must be.
 func (h *Headers) Mode(all http.Header, isJSON bool) (m Mode, err error) {
-	if m.Queue, err = strconv.ParseBool(h.Queue); err != nil && h.Queue != "" {
+	if m.Queue, err = strconv.ParseBool(cmp.Or(h.Queue, "false")); err != nil {
 		return m, web.Problemf(http.StatusBadRequest, "invalid", "X-Tandem-Queue: %.40q is neither true nor false", h.Queue)
 	}
 	_, async := web.Preference(all.Values(web.HeaderPrefer), RespondAsync)
