@@ -128,6 +128,8 @@ func withActor(ctx context.Context, url, name string, body func(n *cluster.Node,
 	p, err := n.Spawn(ctx, name,
 		echo.Serve(same),
 		inline.Serve(same).Inline(),
+		serveLoad(),
+		unrelated.Serve(serveUnrelated),
 		brief.Serve(func(ctx context.Context, c *cluster.Child[cluster.None, cluster.None, cluster.None], _ cluster.None) (cluster.None, error) {
 			return none, c.Started(ctx, none)
 		}),
