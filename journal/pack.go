@@ -7,34 +7,12 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal/internal/blocks"
 )
-
-// blockSize is how many values of a ring are compressed together.
-const blockSize = 256
-
-// A block holds consecutive values of a ring.
-type block[T any] struct {
-	values []T
-	unpack func() []T // Not nil while the values are compressed.
-	used   bool       // Whether the block was read or written since the last call of pack.
-}
-
-// open decompresses the block if necessary, marks it as used, and returns its values. The caller may change
-// them.
-func (b *block[T]) open() []T {
-	if b.unpack != nil {
-		b.values, b.unpack = b.unpack(), nil
-	}
-	b.used = true
-	return b.values
-}
-
-// A packer compresses values, and returns a function that restores them.
-type packer[T any] func(values []T) (unpack func() []T)
 
 // pack compresses the full blocks that have not been used since the last call. It holds the lock for one
 // block at a time, so that readers and writers are not blocked for long.
-func (r *Ring[T]) pack(with packer[T]) {
+func (r *Ring[T]) pack(with blocks.Packer[T]) {
 	for k := range r.parts {
 		for i := 0; r.packBlock(&r.parts[k], i, with); {
 			i++
@@ -43,17 +21,13 @@ func (r *Ring[T]) pack(with packer[T]) {
 }
 
 // packBlock compresses block i of p if it is full and unused. It returns false if there is no block i.
-func (r *Ring[T]) packBlock(p *part[T], i int, with packer[T]) bool {
+func (r *Ring[T]) packBlock(p *blocks.Buffer[T], i int, with blocks.Packer[T]) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if i >= len(p.blocks) {
+	if i >= len(p.Blocks) {
 		return false
 	}
-	b := &p.blocks[i]
-	if !b.used && len(b.values) == blockSize {
-		b.values, b.unpack = nil, with(b.values)
-	}
-	b.used = false
+	p.Blocks[i].Pack(with)
 	return true
 }
 
@@ -68,7 +42,7 @@ type packedEvent struct {
 // exactEncoder keeps nanoseconds, whereas encoder rounds times to microseconds.
 var exactEncoder = must(cbor.EncOptions{Time: cbor.TimeRFC3339Nano}.EncMode())
 
-// packEvents is a [packer] for events that have passed [batch.check].
+// packEvents is a [blocks.Packer] for events that have passed [batch.check].
 func packEvents(events []Event) func() []Event {
 	var buf bytes.Buffer
 	w := must(flate.NewWriter(&buf, flate.DefaultCompression))
