@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/sleep"
+	"github.com/tandem-actors/tandem/journal/internal/hints"
 )
 
 // A CollectorConfig configures a [Collector]. Bus is required.
@@ -70,6 +71,7 @@ type Collector struct {
 	ring        *Ring[Event]
 	cancels     cancelHistory
 	runs        pastRuns
+	hints       hints.Index
 	unsubscribe func()
 	gaps        chan gap
 	missed      atomic.Uint64
@@ -229,6 +231,7 @@ func (c *Collector) add(b *batch, last uint64) {
 			c.ring.Add(e, e.isRoutine())
 			c.cancels.add(e)
 			c.remember(e)
+			c.noteHints(e)
 			added++
 		}
 	}

@@ -11,7 +11,7 @@
 // them separately, so that they cannot evict a cancel or a lost link. A node with very many routine events
 // publishes only some of them.
 //
-// Registrars also search all nodes on behalf of one node: for the work that has a given id or owner
+// Registrars also search the nodes on behalf of one node: for the work that has a given id or owner
 // ([Locator]). A [RunIndex] finds runs in the same way, for programs that keep no history.
 //
 // A node reports the [RunRecord] of each run until a registrar has stored it ([Node.Report]). A collector passes

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/journal/internal/hedge"
+	"github.com/tandem-actors/tandem/journal/internal/hints"
 )
 
 // A Target is running work that can be canceled. If only Actor is set, it is that actor. If Context is set,
@@ -48,6 +49,8 @@ type Locator struct {
 	Match func(is func(identity.ActorID) bool) ([]identity.NodeID, []identity.ActorID)
 	// Doubt returns why there may be nodes that the registrar does not know, or "". It may be nil.
 	Doubt func() string
+	// Collector knows where work was seen, which spares most nodes the question for a whole id. It may be nil.
+	Collector *Collector
 }
 
 // Located is the result of [Locate] or [LocateOwned].
@@ -114,13 +117,20 @@ func (l *Locator) encode(found Located) []byte {
 
 // find returns everything whose id ends with id.
 func (l *Locator) find(id string) (found Located) {
-	nodes, actors, doubt := l.match(func(a identity.ActorID) bool { return matches(a.UUID, id) })
-	found.Doubt = doubt
+	whole := wholeID(id)
+	nodes, actors, doubt := l.match(func(a identity.ActorID) bool {
+		return a.UUID == whole || whole == identity.UUID{} && matches(a.UUID, id)
+	})
 	for _, a := range actors[:min(len(actors), maxBatch)] {
 		found.Targets = append(found.Targets, Target{Actor: a})
 	}
-	var answers []*batch
-	answers, found.Silent = askAll(l.Bus, newSubjects(l.Realm), nodes, question{Running: true, ID: id})
+	if len(actors) > 0 && whole != (identity.UUID{}) { // An actor takes precedence over the contexts that it opened.
+		return found
+	}
+	answers, silent, isComplete := l.askFor(id, nodes)
+	if !isComplete {
+		found.Silent, found.Doubt = silent, doubt
+	}
 	for _, b := range answers {
 		targets := b.targets(id)
 		found.Targets = append(found.Targets, targets...)
@@ -225,4 +235,51 @@ func choose(targets []Target, id string) ([]Target, error) {
 		return slices.Compact(meant), nil
 	}
 	return nil, nil
+}
+
+// wholeID returns the UUID of which id has all digits, or zero.
+func wholeID(id string) (whole identity.UUID) {
+	if whole.UnmarshalText([]byte(digits(id))) != nil {
+		return identity.UUID{}
+	}
+	return whole
+}
+
+// NodesOf returns the nodes on which running work with that whole id was seen, and those that started it. It returns
+// none if the collector has no event about that work.
+func (c *Collector) NodesOf(id string) []identity.UUID { return c.hints.Nodes(wholeID(id)) }
+
+// noteHints records where the context of e runs, under its own id and under that of its opener.
+func (c *Collector) noteHints(e *Event) {
+	for _, id := range [...]identity.UUID{e.Context, e.Peer.UUID} {
+		switch {
+		case e.Opener:
+		case e.Kind == ContextOpened:
+			c.hints.Add(id, e.Node.UUID, e.Peer.Node.UUID)
+		case e.Kind == ContextEnded:
+			c.hints.Remove(id)
+		}
+	}
+}
+
+// askFor returns the answers of nodes about id, and the nodes that gave none. It asks all nodes unless it is complete,
+// which means that the others cannot matter. For a part of an id it must ask all, because several things may match.
+func (l *Locator) askFor(id string, nodes []identity.NodeID) (answers []*batch, silent []identity.NodeID, isComplete bool) {
+	var known *hints.Index
+	if l.Collector != nil && wholeID(id) != (identity.UUID{}) {
+		known = &l.Collector.hints
+	}
+	isComplete = known.Search(wholeID(id), nodes, func(some []identity.NodeID) (said []hints.Answer) {
+		batches, none := askAll(l.Bus, newSubjects(l.Realm), some, question{Running: true, ID: id}, len(nodes))
+		answers, silent = append(answers, batches...), append(silent, none...)
+		for _, b := range batches {
+			a := hints.Answer{Node: b.Node.UUID, IsOpener: b.IsOpener, Callees: b.Callees}
+			for _, t := range b.targets(id) {
+				a.HasContext, a.Openers = a.HasContext || matches(t.Context, id), append(a.Openers, t.Opener.Node.UUID)
+			}
+			said = append(said, a)
+		}
+		return said
+	})
+	return answers, silent, isComplete
 }

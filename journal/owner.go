@@ -37,7 +37,7 @@ func (l *Locator) findOwned(owner string) (found Located) {
 	for _, a := range actors {
 		isActor[a.UUID] = true
 	}
-	answers, silent := askAll(l.Bus, newSubjects(l.Realm), nodes, question{Running: true, Owner: owner})
+	answers, silent := askAll(l.Bus, newSubjects(l.Realm), nodes, question{Running: true, Owner: owner}, len(nodes))
 	found.Doubt, found.Silent = doubt, silent[:min(len(silent), maxBatch)]
 	var work []Event
 	hasContext := make(map[identity.UUID]bool) // By opener.

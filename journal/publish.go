@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -34,6 +35,9 @@ type Node struct {
 	// and it has no Context. If the request has a context open, Opener is set, and Peer and Endpoint are those
 	// of that context. Otherwise Peer is the request, too. Requests is set like Direct.
 	Requests func() []Event
+	// Callees returns the nodes with which this one has opened a context that has the id, or whose opener has it. It is
+	// set like Direct.
+	Callees func(id identity.UUID) []identity.UUID
 	// IsService reports whether an id is that of a service of the node. It is set like Direct.
 	IsService func(identity.ActorID) bool
 
@@ -204,6 +208,12 @@ func (n *Node) answerRunning(q *question, b *batch) {
 		}
 		b.Events = append(b.Events, canceling...)
 		b.Running = len(b.Events)
+		if id := wholeID(q.ID); n.Callees != nil && id != (identity.UUID{}) {
+			if callees := n.Callees(id); len(callees) <= maxBatch {
+				b.Callees = callees
+				b.IsOpener = len(callees) > 0 || slices.ContainsFunc(b.Events, func(e Event) bool { return e.Actor.UUID == id })
+			}
+		}
 		b.Events = b.Events[:min(len(b.Events), maxBatch)]
 	}
 	// These events are not from the ring. Number them, because batch.check requires rising numbers.

@@ -115,7 +115,7 @@ func (x *RunIndex) page(q RunQuery) RunList {
 	if len(past) == 1 && digits(q.ID) == digits(past[0].ID.String()) {
 		nodes = slices.DeleteFunc(nodes, func(n identity.NodeID) bool { return n.UUID != past[0].Node.UUID })
 	}
-	answers, silent := askAll(c.cfg.Bus, c.subjects, nodes, question{Runs: &q})
+	answers, silent := askAll(c.cfg.Bus, c.subjects, nodes, question{Runs: &q}, len(nodes))
 	for _, b := range answers {
 		if b.Runs != nil {
 			for _, r := range b.Runs.Runs {

@@ -13,7 +13,7 @@ import (
 // Limits of a search, in which a registrar asks all nodes on behalf of one node.
 const (
 	locateSearches = 64                     // How many searches run concurrently.
-	locateAsks     = 16                     // How many nodes one search asks concurrently.
+	locateAsks     = 128                    // How many nodes one search asks concurrently.
 	locateWait     = 500 * time.Millisecond // How long one node may take to answer.
 	locateAll      = 2 * time.Second        // How long a whole search may take.
 )
@@ -24,13 +24,14 @@ const (
 	slowSearch = locateWait + slowLookup
 )
 
-// askAll returns the answers of nodes to q, and the nodes that gave none in time.
-func askAll(bus Bus, subjects subjects, nodes []identity.NodeID, q question) (answers []*batch, silent []identity.NodeID) {
+// askAll returns the answers of nodes to q, and the nodes that gave none in time. total is how many nodes the whole
+// search may ask.
+func askAll(bus Bus, subjects subjects, nodes []identity.NodeID, q question, total int) (answers []*batch, silent []identity.NodeID) {
 	ctx, stop := context.WithTimeout(context.Background(), locateAll)
 	defer stop()
 	request := must(encoder.Marshal(q))
 	wait := locateWait
-	if len(nodes) == 1 { // A single node delays no others, so it gets the whole time.
+	if total == 1 { // A single node delays no others, so it gets the whole time.
 		wait = locateAll
 	}
 	var mu sync.Mutex // Guards the results.

@@ -83,6 +83,10 @@ type batch struct {
 	Reports bool `cbor:"10,keyasint,omitempty"`
 	// A batch with a Report has nothing else. Registrars of earlier releases take it for an empty one.
 	Report *Report `cbor:"11,keyasint,omitempty"`
+	// IsOpener answers a question for a whole ID: the node has started that work, and all of its contexts are on Callees.
+	// Nodes of earlier releases set neither.
+	IsOpener bool            `cbor:"12,keyasint,omitempty"`
+	Callees  []identity.UUID `cbor:"13,keyasint,omitempty"`
 }
 
 // A question is a registrar's request to a node. By default it asks for the events with numbers above After

@@ -34,7 +34,7 @@ var layers = [][]string{
 		"transport/internal/pubsub",
 		"worker",
 	},
-	{"internal/keys", "internal/node/keytable", "internal/node/runs/runlog", "internal/node/runs/runqueue", "internal/spread", "journal/internal/blocks", "journal/internal/hedge", "journal/internal/outbox"},
+	{"internal/keys", "internal/node/keytable", "internal/node/runs/runlog", "internal/node/runs/runqueue", "internal/spread", "journal/internal/blocks", "journal/internal/hedge", "journal/internal/hints", "journal/internal/outbox"},
 	{
 		"cluster/internal/stacks",
 		"cluster/internal/supervision",

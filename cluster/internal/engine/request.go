@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/tandem-actors/tandem/cluster/internal/driver"
 	actorcontext "github.com/tandem-actors/tandem/context"
@@ -73,4 +75,15 @@ func (n *Node) runningRequests() []journal.Event {
 		all = append(all, e)
 	}
 	return all
+}
+
+// callees implements [journal.Node].Callees.
+func (n *Node) callees(id identity.UUID) []identity.UUID {
+	nodes := make(map[identity.UUID]bool)
+	for _, s := range n.allSides() {
+		if s.Which() == actorcontext.Parent && (s.ID() == id || s.Me().UUID == id) {
+			nodes[s.Peer().Node.UUID] = true
+		}
+	}
+	return slices.Collect(maps.Keys(nodes))
 }

@@ -1,6 +1,6 @@
 // Package locate finds running work anywhere in the cluster, by its id or its owner, and cancels it.
 //
-// A registrar asks all nodes for matching work. Its answer can be incomplete, for example because a node is silent.
+// A registrar asks the nodes for matching work. Its answer can be incomplete, for example because a node is silent.
 // The reason for that is called a doubt, and the search is repeated while there is one, up to a deadline.
 package locate
 

@@ -339,7 +339,8 @@ func (r *registrar) startService(ctx context.Context, url string) (err error) {
 		return err
 	}
 	// The locator serves until its bus closes.
-	if _, err = (&journal.Locator{Bus: r.data, Realm: r.cfg.Realm, Match: r.discovery.Match, Doubt: r.doubt}).Serve(); err != nil {
+	locator := &journal.Locator{Bus: r.data, Realm: r.cfg.Realm, Match: r.discovery.Match, Doubt: r.doubt, Collector: r.journal}
+	if _, err = locator.Serve(); err != nil {
 		return err
 	}
 	if err := r.servePorts(); err != nil {

@@ -53,7 +53,7 @@ func placeOf(r *journal.Run) place { return place{r.ID, r.Node.UUID} }
 
 // list finds the runs of a query without an id.
 func (s *search) list() {
-	s.askAll(node.mustBeAsked)
+	s.askAll(s.census.where(node.mustBeAsked))
 	s.read()
 	if s.refresh() {
 		s.read()
@@ -69,7 +69,12 @@ func (s *search) lookUp() {
 		var asking sync.WaitGroup
 		asking.Go(func() { s.fetchFromPeers(s.q.ID) })
 		s.askedNodes = true
-		s.askAll(node.mayKeep)
+		nodes := s.census.where(node.mayKeep)
+		// The id is that of a running job. If the job is a run, the node that has started it keeps it.
+		if seen := s.collector.NodesOf(s.q.ID); len(seen) > 0 && len(s.Entries) == 0 {
+			nodes = slices.DeleteFunc(nodes, func(id identity.NodeID) bool { return !slices.Contains(seen, id.UUID) })
+		}
+		s.askAll(nodes)
 		asking.Wait()
 		isChanged = true
 	}
@@ -106,10 +111,10 @@ func (s *search) isMissing(e *store.Entry) bool {
 	return e.IsOpen() && (!isAlive || isSaid && r == nil)
 }
 
-// askAll asks the nodes for which is returns true for the runs of the query, unless they are known to be silent.
-func (s *search) askAll(is func(node) bool) {
+// askAll asks nodes for the runs of the query, unless they are known to be silent.
+func (s *search) askAll(nodes []identity.NodeID) {
 	q := journal.RunQuery{ID: s.q.ID, By: s.q.By, Active: s.q.Active, Before: s.q.Before, Limit: s.q.Limit}
-	each(s.census.where(func(n node) bool { return is(n) && !n.isSilent }), func(id identity.NodeID) {
+	each(slices.DeleteFunc(nodes, func(id identity.NodeID) bool { return s.census.nodes[id].isSilent }), func(id identity.NodeID) {
 		page, _ := s.ask(id, q, nil, shortWait)
 		s.note(id, page)
 	})
