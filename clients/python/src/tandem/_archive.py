@@ -15,12 +15,9 @@ from pathlib import Path, PurePath, PurePosixPath
 from typing import IO, Union
 
 from ._errors import Error
-from ._files import PIECE
+from ._files import PIECE, Files, LocalPath, Paths
 from ._patterns import selects
 
-LocalPath = Union[str, "os.PathLike[str]"]
-Paths = Union[LocalPath, Iterable[LocalPath]]
-Files = Union[Paths, Mapping[str, Union[LocalPath, bytes]]]
 Entry = tuple[tarfile.TarInfo, Union[Path, bytes]]
 
 

@@ -10,11 +10,10 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from . import _job, _parent, _wire
-from ._archive import Files, LocalPath, Paths
 from ._attach import Attachment
 from ._data import Completed, Output, Run, parse_run
 from ._errors import NotFound, Timeout
-from ._files import Destination, Input, read_argument
+from ._files import Destination, Files, Input, LocalPath, Paths, read_argument
 from ._gateway import Gateway
 from ._io import IO
 from ._job import AsyncJob, reason_of
@@ -60,7 +59,7 @@ class AsyncClient:
     ) -> None:
         headers = {**({"X-Tandem-For": on_behalf_of} if on_behalf_of else {}), **(headers or {})}
         self._gateway = Gateway(self._new_io(), url, token, verify, _wire.seconds(retry), headers)
-        self._has_parent = parent
+        self._program_job = _parent.of_program() if parent else None
         self._submitter = Submitter(self._gateway.io, max_submitted)
 
     def __repr__(self) -> str:
@@ -92,7 +91,9 @@ class AsyncClient:
         arg is a JSON value, or bytes. A Path, a file object or an iterator stands for its bytes.
         After timeout seconds, the work is canceled. A repeated call with the same key gets the first one's answer.
         """
-        job: AsyncJob[Any] = AsyncJob(self._gateway, target, arg, timeout=timeout, key=key, has_parent=self._has_parent)
+        job: AsyncJob[Any] = AsyncJob(
+            self._gateway, target, arg, timeout=timeout, key=key, program_job=self._program_job
+        )
         async with job:
             return await job._outcome()
 
@@ -100,7 +101,9 @@ class AsyncClient:
         self, target: Target, arg: Any = None, *, timeout: Seconds | None = None, key: str | None = None
     ) -> AsyncCall[Any]:
         """Is like call, but does not wait for the result. It waits only while max_submitted calls are unfinished."""
-        job: AsyncJob[Any] = AsyncJob(self._gateway, target, arg, timeout=timeout, key=key, has_parent=self._has_parent)
+        job: AsyncJob[Any] = AsyncJob(
+            self._gateway, target, arg, timeout=timeout, key=key, program_job=self._program_job
+        )
         return await self._submitter.submit(job)
 
     def stream(
@@ -111,7 +114,7 @@ class AsyncClient:
         input is sent in the background, and then ended: each item of an iterable as one message, or bytes, a Path or a
         file object in pieces. Without it, the job's methods send and end_input do that.
         """
-        return AsyncJob(self._gateway, target, arg, input=input, timeout=timeout, has_parent=self._has_parent)
+        return AsyncJob(self._gateway, target, arg, input=input, timeout=timeout, program_job=self._program_job)
 
     async def exec(
         self,
@@ -142,7 +145,7 @@ class AsyncClient:
         With check, a status other than 0 raises ExitError, and a path to fetch that matches nothing raises NotFound.
         """
         program = Program(pool, args, merge, env, dir, send, exclude, fetch, into, check)
-        job = ProgramJob(self._gateway, program, input, timeout, self._has_parent).write_to(stdout, stderr)
+        job = ProgramJob(self._gateway, program, input, timeout, self._program_job).write_to(stdout, stderr)
         async with job:
             return await job._outcome()
 
@@ -159,7 +162,7 @@ class AsyncClient:
     ) -> AsyncCall[Completed]:
         """Is like submit, for the program of a pool. Its standard input is empty, and its output is captured."""
         program = Program(pool, args, merge, env, dir, None, (), (), ".", check)
-        job = ProgramJob(self._gateway, program, None, timeout, self._has_parent).write_to(None, None)
+        job = ProgramJob(self._gateway, program, None, timeout, self._program_job).write_to(None, None)
         return await self._submitter.submit(job)
 
     def spawn(
@@ -183,7 +186,7 @@ class AsyncClient:
         Without input, the program's standard input stays open for the job's methods send and end_input.
         """
         program = Program(pool, args, merge, env, dir, send, exclude, fetch, into, check)
-        return ProgramJob(self._gateway, program, input, timeout, self._has_parent)
+        return ProgramJob(self._gateway, program, input, timeout, self._program_job)
 
     def map(
         self,
@@ -213,7 +216,7 @@ class AsyncClient:
         target = _wire.split(work)
 
         async def call(arg: Any) -> Any:
-            job: AsyncJob[Any] = AsyncJob(self._gateway, target, arg, timeout=timeout, has_parent=self._has_parent)
+            job: AsyncJob[Any] = AsyncJob(self._gateway, target, arg, timeout=timeout, program_job=self._program_job)
             request, _ = await job._begin()
             return await job._run_as_task(request)
 
@@ -273,8 +276,7 @@ class AsyncClient:
         timeout: Seconds | None,
     ) -> Run:
         request.headers.update(_wire.run_headers(queue, label, batch, key, unattended, timeout))
-        if self._has_parent:
-            request.headers.update(_parent.find().headers(is_run=True))
+        request.headers.update(_parent.find_parent(self._program_job).headers(is_run=True))
         return parse_run(await self._gateway.ask(request, silence=math.inf))
 
     async def runs(

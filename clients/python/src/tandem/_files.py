@@ -25,6 +25,9 @@ class Writable(Protocol):
 
 Input = Union[bytes, str, "os.PathLike[str]", Readable, Iterable[Any], AsyncIterable[Any]]
 Destination = Union[str, "os.PathLike[str]", Writable]
+LocalPath = Union[str, "os.PathLike[str]"]
+Paths = Union[LocalPath, Iterable[LocalPath]]
+Files = Union[Paths, Mapping[str, Union[LocalPath, bytes]]]
 
 PIECE = 1 << 20  # Bytes in one request with input. By default, nginx takes no more.
 MAX_ARGUMENT = 1 << 30  # No cluster takes a larger argument, so reading it would only fill the memory.

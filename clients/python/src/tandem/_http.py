@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import re
 from collections.abc import Iterable
 
@@ -11,6 +12,7 @@ _NAME = re.compile(r"[-!#$%&'*+.^_`|~0-9A-Za-z]+")
 _STATUS = re.compile(r"http/1\.(\d) (\d\d\d)\s", re.ASCII)
 _EMPTY_LINE = re.compile(rb"\n\r?\n")
 _HEADER = re.compile(r"\n(content-length|content-type|connection|transfer-encoding|x-tandem-context):[ \t]*([^\r\n]*)")
+_ID = b"\r\nX-Tandem-Context: "
 _CHUNK_SIZE = re.compile(rb"([0-9A-Fa-f]{1,16})[ \t]*(?:;.*)?")
 
 # What an answer waits for.
@@ -82,39 +84,20 @@ class Response:
     def _read_head(self, data: bytes) -> bytes:
         """Returns what follows the headers."""
         while end := _EMPTY_LINE.search(data):
-            head = data[: end.end()].lower().decode("latin-1")
-            if not (first := _STATUS.match(head)) or first[2] == "101":
-                raise _not_http(data)
-            data, status = data[end.end() :], int(first[2])
+            head, data = data[: end.end()], data[end.end() :]
+            # Apart from their ids, most answers of a second have the same headers. Those are parsed once.
+            before, name, rest = head.partition(_ID)
+            id, _, after = rest.partition(b"\n")
+            status, self.type, other_id, self.keeps_alive, state, self._missing = _parse_head(
+                b"%b\n%b" % (before, after) if name else head
+            )
             if status >= 200:  # The answer itself follows an informational one.
-                self._take_headers(status, first[1] != "0", _HEADER.findall(head))
+                self.id, self._state, self.status = id.decode("latin-1").strip() or other_id, state, status
                 return data
         if not b"HTTP/".startswith(data[:5]):
             raise _not_http(data)
         self._keep(data)
         return b""
-
-    def _take_headers(self, status: int, is_persistent: bool, found: list[tuple[str, str]]) -> None:
-        headers = dict(found)
-        if len(headers) < len(found):  # A repeated header is a list.
-            headers = {name: ",".join(dict.fromkeys(v.strip() for n, v in found if n == name)) for name in headers}
-        self.type = headers.get("content-type", "").partition(";")[0].strip()
-        self.id = headers.get("x-tandem-context", "").strip()
-        self.keeps_alive = is_persistent and "close" not in headers.get("connection", "")
-        if status in (204, 304):
-            self._state = _LENGTH
-        elif "transfer-encoding" in headers:
-            if headers["transfer-encoding"].strip() != "chunked":
-                raise ProtocolError(f"the answer has the transfer encoding {headers['transfer-encoding'][:80]!r}")
-            self._state = _SIZE
-        elif "content-length" in headers:
-            length = headers["content-length"].strip()
-            if not length.isdecimal() or len(length) > 18:
-                raise ProtocolError(f"the answer has the length {length[:80]!r}")
-            self._state, self._missing = _LENGTH, int(length)
-        else:
-            self._state, self.keeps_alive = _CLOSE, False
-        self.status = status
 
     def _read_chunks(self, data: bytes) -> bytes:
         if self._state == _CHUNK and len(data) < self._missing:  # Most of a large chunk passes without a copy.
@@ -147,6 +130,31 @@ class Response:
             self._state = _CHUNK if self._missing else _TRAILER
         else:
             raise ProtocolError(f"the answer has {line[:80]!r} between its chunks")
+
+
+@functools.lru_cache(maxsize=32)
+def _parse_head(head: bytes) -> tuple[int, str, str, bool, int, int]:
+    """Returns the status, the media type, the id, keeps_alive, the state in which the body begins, and its length."""
+    text = head.lower().decode("latin-1")
+    if not (first := _STATUS.match(text)) or first[2] == "101":
+        raise _not_http(head)
+    status, found = int(first[2]), _HEADER.findall(text)
+    headers = {name: value.strip() for name, value in found}
+    if len(headers) < len(found):  # A repeated header is a list.
+        headers = {name: ",".join(dict.fromkeys(v.strip() for n, v in found if n == name)) for name in headers}
+    if status < 200 or status in (204, 304):
+        state, length = _LENGTH, "0"
+    elif "transfer-encoding" in headers:
+        state, length = _SIZE, "0"
+        if headers["transfer-encoding"] != "chunked":
+            raise ProtocolError(f"the answer has the transfer encoding {headers['transfer-encoding'][:80]!r}")
+    else:
+        state, length = _LENGTH if "content-length" in headers else _CLOSE, headers.get("content-length", "0")
+        if not length.isdecimal() or len(length) > 18:
+            raise ProtocolError(f"the answer has the length {length[:80]!r}")
+    keeps_alive = first[1] != "0" and state != _CLOSE and "close" not in headers.get("connection", "")
+    kind = headers.get("content-type", "").partition(";")[0].strip()
+    return status, kind, headers.get("x-tandem-context", ""), keeps_alive, state, int(length)
 
 
 def _not_http(data: bytes) -> ProtocolError:

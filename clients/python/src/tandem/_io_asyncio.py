@@ -11,8 +11,8 @@ import socket
 from collections.abc import Callable
 from typing import Any, cast
 
-from . import _poll
 from ._io import BLOCK, Event, OnCancel, Stream, T, Task, Tasks, Work
+from ._poll import READ, Watch
 
 
 class _Event:
@@ -59,7 +59,7 @@ class _Stream(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
         connected = transport.get_extra_info("socket")
-        self._descriptor = connected.fileno()
+        self._readable = Watch(connected.fileno(), READ)
         with contextlib.suppress(OSError):  # The connection may be lost already.
             connected.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
 
@@ -143,7 +143,7 @@ class _Stream(asyncio.Protocol):
     def is_quiet(self) -> bool:
         if self._received or self._transport.is_closing() or self._transport.get_write_buffer_size():
             return False
-        return not _poll.is_ready(self._descriptor, _poll.READ)  # The loop may not have looked for a while.
+        return not self._readable.is_ready(0)  # The loop may not have looked for a while.
 
     def close(self) -> None:
         if asyncio._get_running_loop() is self._loop:

@@ -15,10 +15,9 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from . import _poll
 from ._io import BLOCK, Event, Interrupted, OnCancel, Stream, T, Task, Tasks, Work
 from ._loop import Loop, wait_for
-from ._poll import NO_SOCKET, READ, WRITE
+from ._poll import LONGEST_WAIT, READ, WRITE, Watch
 
 _NOT_BLOCKING = "Client cannot wait for asynchronous code; use AsyncClient"
 _SMALL_BLOCK = 1 << 15
@@ -44,8 +43,8 @@ def complete(work: Work[T]) -> T:
     raise TypeError(_NOT_BLOCKING)
 
 
-def _block(descriptor: int, event: int, deadline: float) -> bool:
-    if descriptor == NO_SOCKET:
+def _block(watch: Watch | None, deadline: float) -> bool:
+    if not watch:
         thread, seconds = threading.current_thread(), max(deadline - time.monotonic(), 0)
         if isinstance(thread, _Thread):
             thread.canceled.wait(seconds)
@@ -53,17 +52,17 @@ def _block(descriptor: int, event: int, deadline: float) -> bool:
         elif seconds:
             time.sleep(seconds)
         return False
-    while not _poll.ready(((descriptor, event),), deadline):
-        if time.monotonic() >= deadline:
-            return False
-    return True
+    while (left := deadline - time.monotonic()) > LONGEST_WAIT:
+        if watch.is_ready(LONGEST_WAIT * 1000):
+            return True
+    return bool(watch.is_ready(max(left, 0) * 1000))
 
 
 class _Socket:
     def __init__(self, family: int) -> None:
         self._socket = socket.socket(family, socket.SOCK_STREAM)
-        self._descriptor, self._process = self._socket.fileno(), os.getpid()
-        self._block = _SMALL_BLOCK
+        self._readable, self._writable = Watch(self._socket.fileno(), READ), Watch(self._socket.fileno(), WRITE)
+        self._process, self._block = os.getpid(), _SMALL_BLOCK
 
     async def connect(self, address: Any, timeout: float) -> None:
         self._socket.setblocking(False)
@@ -71,8 +70,7 @@ class _Socket:
         self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         with contextlib.suppress(BlockingIOError, InterruptedError):
             self._socket.connect(address)
-        deadline = time.monotonic() + timeout
-        if not _poll.is_ready(self._descriptor, WRITE) and not await wait_for(self._descriptor, WRITE, deadline):
+        if not self._writable.is_ready(0) and not await wait_for(self._writable, time.monotonic() + timeout):
             raise TimeoutError
         if code := self._socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
             raise OSError(code, os.strerror(code))
@@ -86,11 +84,11 @@ class _Socket:
                 rest = memoryview(rest)[sent:]
             except BlockingIOError:
                 pass
-            await wait_for(self._descriptor, WRITE, math.inf)
+            await wait_for(self._writable, math.inf)
 
     async def receive(self, timeout: float) -> bytes:
         deadline = time.monotonic() + timeout
-        while await wait_for(self._descriptor, READ, deadline):
+        while await wait_for(self._readable, deadline):
             try:
                 data = self._socket.recv(self._block)
             except BlockingIOError:
@@ -101,7 +99,7 @@ class _Socket:
         raise TimeoutError
 
     def is_quiet(self) -> bool:
-        return not _poll.is_ready(self._descriptor, READ)
+        return not self._readable.is_ready(0)
 
     def close(self) -> None:
         # This ends the connection even if a thread waits for it or a forked child has a copy. A child leaves it alone.
@@ -119,7 +117,7 @@ class _Event:
         self._event.set()
 
     async def wait(self) -> None:
-        while not self._event.wait(_poll.LONGEST_WAIT):
+        while not self._event.wait(LONGEST_WAIT):
             pass
         self._event.clear()
 
@@ -190,7 +188,7 @@ class BlockingIO:
         raise failure
 
     async def sleep(self, seconds: float) -> None:
-        await wait_for(NO_SOCKET, 0, time.monotonic() + seconds)
+        await wait_for(None, time.monotonic() + seconds)
 
     async def blocking(self, function: Callable[..., T], *args: Any) -> T:
         return function(*args)

@@ -12,13 +12,14 @@ import time
 from collections.abc import AsyncIterator, Callable
 from typing import Any, Generic, TypeVar, cast
 
-from . import _errors, _parent, _wire
+from . import _errors, _wire
 from ._data import Completed, Output
 from ._errors import BadRequest, Canceled, ConnectionLost, Error, NotFound, Timeout, Unavailable
 from ._feeder import Feeder, post
 from ._files import Destination, Input, Piece, Sink, Source, piece_of, read_argument
 from ._gateway import SILENCE, Exchange, Gateway, Retry
 from ._io import Interrupted
+from ._parent import NO_PARENT, Parent, find_parent
 from ._wire import Frame, Request
 
 V = TypeVar("V")
@@ -52,7 +53,7 @@ class AsyncJob(Generic[V]):
     _checks_exit = True
 
     # The state of a new job. Setting all of it for each call would take time.
-    _parent = _parent.NONE
+    _parent = NO_PARENT
     _deadline = math.inf
     _exchange: Exchange | None = None
     _feeder: Feeder | None = None
@@ -78,11 +79,11 @@ class AsyncJob(Generic[V]):
         input: Input | None = None,
         timeout: _wire.Seconds | None = None,
         key: str | None = None,
-        has_parent: bool = False,
+        program_job: Parent | None = None,
     ) -> None:
         self._gateway, self._io = gateway, gateway.io
         self._target, self._arg, self._input, self._key = target, arg, input, key
-        self._timeout, self._has_parent = _wire.seconds(timeout), has_parent
+        self._timeout, self._program_job = _wire.seconds(timeout), program_job
 
     def __repr__(self) -> str:
         return f"<tandem job {self.id or 'not started'}>"
@@ -111,8 +112,7 @@ class AsyncJob(Generic[V]):
     async def _begin(self) -> tuple[Request, list[Source]]:
         """Does all that depends on the calling code, and returns what _prepare does."""
         self._is_entered = True
-        if self._has_parent:
-            self._parent = _parent.find()
+        self._parent = find_parent(self._program_job)
         self._deadline = min(time.monotonic() + self._timeout, self._parent.deadline)
         return await self._prepare()
 
@@ -166,7 +166,7 @@ class AsyncJob(Generic[V]):
 
     async def _start(self, request: Request) -> None:
         """Returns when the work has started or ended. It tries again while the work has certainly not begun."""
-        if self._parent is not _parent.NONE:
+        if self._parent is not NO_PARENT:
             request.headers.update(self._parent.headers(is_run=False))
         if self._key is not None:
             request.headers["Idempotency-Key"] = self._key
@@ -242,7 +242,7 @@ class AsyncJob(Generic[V]):
 
     async def _connect(self, request: Request) -> None:
         left = self._deadline - time.monotonic()
-        request.headers.update(_wire.STREAM_HEADERS)
+        request.headers |= _wire.STREAM_HEADERS
         if left < math.inf:
             request.headers["X-Request-Timeout"] = _wire.duration(left)
         self._frames = _wire.FrameReader()
@@ -271,7 +271,8 @@ class AsyncJob(Generic[V]):
         return self._interruption or error
 
     async def _read_frame(self) -> Frame:
-        exchange = cast(Exchange, self._exchange)
+        exchange = self._exchange
+        assert exchange
         if self._must_leave and self._interruption:
             raise self._interruption
         try:

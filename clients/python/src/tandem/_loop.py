@@ -14,27 +14,28 @@ import socket
 import threading
 import time
 import types
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Callable, Generator
+from typing import Optional
 
 from . import _poll
 from ._io import Event, Interrupted, Task, Work
-from ._poll import NO_SOCKET, READ
+from ._poll import READ, Watch
 
 NEGLECT = 0.01  # For how many seconds a task that is ready may have to wait.
 
-Wait = tuple[int, int, float]
+Wait = tuple[Optional[Watch], float]
 
 _local = threading.local()
 
 
 @types.coroutine
-def wait_for(descriptor: int, event: int, deadline: float) -> Generator[Wait, bool, bool]:
-    """Reports whether a socket has become ready before the deadline. For NO_SOCKET, it sleeps."""
-    return (yield descriptor, event, deadline)
+def wait_for(watch: Watch | None, deadline: float) -> Generator[Wait, bool, bool]:
+    """Reports whether a socket has become ready before the deadline. Without one, it sleeps."""
+    return (yield watch, deadline)
 
 
 class _Task:
-    wait: Wait = NO_SOCKET, 0, math.inf
+    wait: Wait = None, math.inf
     is_done = is_canceled = False
     interruption: Interrupted | None = None  # What the next step raises in the work.
 
@@ -86,6 +87,7 @@ class Loop:
         self._bell, self._button = socket.socketpair()
         for end in self._bell, self._button:
             end.setblocking(False)
+        self._ringing = Watch(self._bell.fileno(), READ)
 
     def __del__(self) -> None:
         if hasattr(self, "_bell"):
@@ -126,13 +128,10 @@ class Loop:
             self.wake()
             with self._turn:
                 while not is_done():
-                    others_due = self._last_round + NEGLECT
-                    if favorite and time.monotonic() < others_due:  # Waiting for one socket is cheaper.
-                        self._run((favorite,), min(deadline, others_due))
-                    else:
+                    if not (favorite and self._run_alone(favorite, deadline)):
                         self._round(deadline)
-                    if time.monotonic() >= deadline:
-                        break
+                        if time.monotonic() >= deadline:
+                            break
         finally:
             self._is_wanted = False
 
@@ -145,39 +144,46 @@ class Loop:
             finally:
                 self._guests -= 1
 
+    def _run_alone(self, task: _Task, deadline: float) -> bool:
+        """Runs task if it can go on before the others are due. Waiting for one socket is cheaper than a round."""
+        watch, now = task.wait[0], time.monotonic()
+        left = min(deadline, self._last_round + NEGLECT) - now
+        if left <= 0 or not watch or not watch.is_ready(left * 1000):
+            return False
+        self._step(task, True)
+        return True
+
     def _round(self, deadline: float, in_background: bool = False) -> None:
         """Waits until any task can go on, and runs all that can."""
-        self._is_polling = True  # From here on, every change rings the bell.
         try:
-            if not (in_background and self._is_wanted):
-                self._run(list(self._tasks), deadline)
-                self._last_round = time.monotonic()
+            self._is_polling = True  # From here on, every change rings the bell.
+            if in_background and self._is_wanted:
+                return
+            tasks, watches = list(self._tasks), [self._ringing]
+            for task in tasks:
+                watch, due = task.wait
+                if task.interruption:
+                    deadline = 0
+                elif due < deadline:
+                    deadline = due
+                if watch:
+                    watches.append(watch)
+            ready = _poll.ready(watches, deadline - time.monotonic())
         finally:
             self._is_polling = False
-
-    def _run(self, tasks: Sequence[_Task], deadline: float) -> None:
-        bell = self._bell.fileno()
-        sockets = [(bell, READ)]
-        for task in tasks:
-            descriptor, event, due = task.wait
-            if task.interruption:
-                deadline = 0
-            elif due < deadline:
-                deadline = due
-            if descriptor != NO_SOCKET:
-                sockets.append((descriptor, event))
-        ready = _poll.ready(sockets, deadline)
-        self._is_polling = False
-        if bell in ready:
+        if self._ringing.descriptor in ready:
             with contextlib.suppress(BlockingIOError):
                 self._bell.recv(4096)
-        now = time.monotonic()
+        now = self._last_round = time.monotonic()
         for task in tasks:
-            descriptor, _, due = task.wait
-            if (descriptor in ready or due <= now or task.interruption) and not task.is_done:
-                self._step(task, descriptor in ready)
+            watch, due = task.wait
+            is_ready = watch is not None and watch.descriptor in ready
+            if is_ready or due <= now or task.interruption:
+                self._step(task, is_ready)
 
     def _step(self, task: _Task, is_ready: bool | None) -> None:
+        if task.is_done:  # A handler of a signal has waited for it meanwhile.
+            return
         try:
             if interruption := task.interruption:
                 task.interruption = None

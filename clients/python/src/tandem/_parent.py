@@ -32,17 +32,23 @@ class Parent(NamedTuple):
         return {name: value for name, value in headers.items() if value}
 
 
-NONE = Parent()
+NO_PARENT = Parent()
 
 
-def find() -> Parent:
-    job = _handler_job()
-    if job is None:  # A program gets these variables from its pool.
-        get = os.environ.get
-        id, trace, baggage = get("TANDEM_JOB_ID"), get("TRACEPARENT"), get("BAGGAGE")
-        return Parent(id, get("TANDEM_JOB_NODE"), trace, baggage) if id or trace or baggage else NONE
+def of_program() -> Parent:
+    """Returns the job that runs this program. Its pool has set the variables."""
+    found = [os.environ.get(name) for name in ("TANDEM_JOB_ID", "TANDEM_JOB_NODE", "TRACEPARENT", "BAGGAGE")]
+    return Parent(found[0], found[1], found[2], found[3]) if any(found) else NO_PARENT
+
+
+def find_parent(program: Parent | None) -> Parent:
+    """Returns the job of the calling handler, or else program. For None, the client wants no parent."""
+    if program is None:
+        return NO_PARENT
+    if (job := _handler_job()) is None:
+        return program
     if job._over:  # The calling task or thread has outlived the job that started it.
-        return NONE
+        return NO_PARENT
     # After a cancel, the job cleans up. The deadline may be what has canceled it.
     deadline = job._began + job.deadline_ms / 1000 if job.deadline_ms and not job.canceled else math.inf
     return Parent(job.job_id, job.node, job.traceparent, job.baggage, deadline, job)

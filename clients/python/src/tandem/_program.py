@@ -1,22 +1,21 @@
-"""Jobs that run the program of a pool."""
+"""Jobs that run the program of a pool. Only those with files import _archive, which takes long to load."""
 
 from __future__ import annotations
 
 import contextlib
 import dataclasses
 import os
-import tempfile
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import IO, Any
 
-from . import _archive, _wire
-from ._archive import Files, LocalPath, Paths
+from . import _wire
 from ._data import Completed, Output
 from ._errors import NotFound
-from ._files import Destination, Input, Sink, Source
+from ._files import Destination, Files, Input, LocalPath, Paths, Sink, Source
 from ._gateway import Gateway
 from ._job import AsyncJob
+from ._parent import Parent
 from ._wire import Frame, Request
 
 
@@ -40,11 +39,20 @@ class ProgramJob(AsyncJob[Output]):
     _is_program = True
 
     def __init__(
-        self, gateway: Gateway, program: Program, input: Input | None, timeout: _wire.Seconds | None, has_parent: bool
+        self,
+        gateway: Gateway,
+        program: Program,
+        input: Input | None,
+        timeout: _wire.Seconds | None,
+        program_job: Parent | None,
     ) -> None:
-        super().__init__(gateway, program.pool, input=input, timeout=timeout, has_parent=has_parent)
+        super().__init__(gateway, program.pool, input=input, timeout=timeout, program_job=program_job)
         self._program, self._checks_exit = program, program.check
-        self._wanted = _archive.patterns(program.fetch)
+        self._wanted: list[str] = []
+        if program.fetch != ():
+            from . import _archive
+
+            self._wanted = _archive.patterns(program.fetch)
         self._fetched: IO[bytes] | None = None  # Holds the archive, so that a job that is cut off changes no file.
         self._destinations: dict[str, Destination | None] = {}  # By stream; empty without write_to.
         self._sinks: dict[str, Sink] = {}
@@ -70,6 +78,8 @@ class ProgramJob(AsyncJob[Output]):
         )
         sources = []
         if p.send is not None:
+            from . import _archive
+
             outputs = [d for d in self._destinations.values() if isinstance(d, (str, os.PathLike))]
             entries = await self._io.blocking(_archive.collect, p.send, p.exclude, outputs)
             sources.append(self._open(_archive.pack(entries)))
@@ -95,6 +105,8 @@ class ProgramJob(AsyncJob[Output]):
         completed = await super()._complete(exit)
         files: list[Path] = []
         if self._fetched:
+            from . import _archive
+
             into = Path(self._program.into)
             files, missing = await self._io.blocking(_archive.unpack, self._fetched, into, self._wanted)
             if missing and not completed.status and self._checks_exit:
@@ -108,6 +120,8 @@ class ProgramJob(AsyncJob[Output]):
 
 def _scratch_file(directory: Path) -> IO[bytes]:
     """Returns a file without a name. It is where the fetched files go, because /tmp may be small."""
+    import tempfile
+
     directory.mkdir(parents=True, exist_ok=True)
     return tempfile.TemporaryFile(dir=directory)
 

@@ -6,6 +6,7 @@ import base64
 import collections
 import contextlib
 import functools
+import io
 import json
 import math
 import os
@@ -141,6 +142,10 @@ def moment(time: datetime | timedelta | None) -> str | None:
     return time.astimezone(timezone.utc).isoformat() if time else None
 
 
+_RESERVED = 1 << 26  # Memory that the size in a frame may reserve before its bytes have come.
+
+_decode = json.JSONDecoder().raw_decode
+
 # Frames that have nothing but a value, written as a gateway does.
 _VALUE_LINES = re.compile(rb'(?:\{"type":"value","value":.*\n)+')
 
@@ -150,46 +155,53 @@ class FrameReader:
 
     _data, _at = b"", 0  # What was fed last, and how much of it is read.
     _frame: Frame | None = None  # It waits for its bytes.
-    _missing = 0  # How many of them have not come yet.
+    _bytes: io.BytesIO  # Those that have come.
+    _line: bytes | bytearray = b""  # The beginning of a line.
     _reads_many = True
-
-    def __init__(self) -> None:
-        self._parts: list[bytes | memoryview] = []  # The beginning of a line, or of the bytes of _frame.
 
     def feed(self, data: bytes) -> None:
         self._data, self._at = self._data[self._at :] + data, 0
 
     def next(self) -> Frame | None:
         """Returns the next frame, or None if it is not complete yet. It raises ValueError for anything else."""
-        data, parts = self._data, self._parts
-        while self._frame is None:
+        data, frame = self._data, self._frame
+        while frame is None:
             start, end = self._at, data.find(b"\n", self._at)
             if end < 0:
                 if start < len(data):
-                    parts.append(data[start:])
-                self._at = len(data)
+                    self._line = self._line or bytearray()
+                    self._line += data[start:]
+                    self._at = len(data)
                 return None
             line, self._at = data[start:end], end + 1
-            if parts:
-                line = b"".join((*parts, line))
-                parts.clear()
+            if self._line:
+                line, self._line = b"".join((self._line, line)), b""
             if line:
-                self._frame = _parse_frame(line)
-                self._missing = self._frame.get("size", 0)
-        frame = self._frame
+                frame = _parse_frame(line)
         if "size" in frame:
-            part = memoryview(data)[self._at : self._at + self._missing]  # Each byte is copied only once, by join.
-            parts.append(part)
-            self._at += len(part)
-            self._missing -= len(part)
-            if self._missing:
+            if (value := self._take_bytes(frame)) is None:
                 return None
-            frame["result" if frame["type"] == "end" else "value"] = b"".join(parts)
-            parts.clear()
+            frame["result" if frame["type"] == "end" else "value"] = value
         elif frame["type"] in ("stdout", "stderr", "files"):  # Plain NDJSON has text, and bytes if that is not exact.
             frame["value"] = base64.b64decode(frame["bytes"]) if "bytes" in frame else frame.get("value", "").encode()
-        self._frame = None
         return frame
+
+    def _take_bytes(self, frame: Frame) -> bytes | None:
+        """Returns the bytes of frame if all have come. Each is copied once, so large ones need no memory twice."""
+        size, start = frame["size"], self._at
+        if self._frame is None:
+            if type(size) is not int or size < 0:
+                raise ValueError(f"a frame has the size {size!r:.80}")
+            if start + size <= len(self._data):
+                self._at += size
+                return self._data[start : self._at]
+            self._frame, self._bytes = frame, io.BytesIO(bytes(min(size, _RESERVED)))
+        self._at += self._bytes.write(memoryview(self._data)[start : start + size - self._bytes.tell()])
+        if self._bytes.tell() < size:
+            return None
+        self._frame = None
+        with self._bytes:
+            return self._bytes.getvalue()  # It returns its buffer, and no copy.
 
     def values(self) -> collections.deque[Any] | None:
         """Takes the frames with nothing but a value that directly follow a frame from next, and returns the values.
@@ -210,7 +222,8 @@ class FrameReader:
 
 
 def _parse_frame(line: bytes) -> Frame:
-    frame = json.loads(line.decode(errors="replace"))
-    if not isinstance(frame, dict) or "type" not in frame:
+    text = line.decode("utf-8", "replace").strip()
+    frame, end = _decode(text)
+    if end < len(text) or not isinstance(frame, dict) or "type" not in frame:
         raise ValueError(f"{line[:80]!r} is no frame")
     return frame
