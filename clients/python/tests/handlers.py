@@ -45,6 +45,10 @@ async def wait(job, path):
         ended.write_text(f"{job.canceled}\n")  # noqa: ASYNC240
 
 
+async def note(job, arg):
+    Path(arg["path"]).write_text(f"{len(arg['text'])}\n")  # noqa: ASYNC240
+
+
 async def hold(job, path):
     yield "holding"
     await wait(job, path)
@@ -67,4 +71,4 @@ async def digest(job, arg: bytes):
     return digest.hexdigest()
 
 
-worker.serve(echo, reverse, fail, about, meet, wait, hold, mirror, digest)
+worker.serve(echo, reverse, fail, about, meet, wait, note, hold, mirror, digest)

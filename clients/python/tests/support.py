@@ -38,7 +38,7 @@ def are_gone(pids):
 
 
 class Relay:
-    """Passes connections on to the URL target. With tls it is a proxy that ends TLS, with is_proxy an HTTP proxy."""
+    """Passes connections on to the URL target. With tls it ends TLS. With is_proxy it is an HTTP or SOCKS proxy."""
 
     def __init__(self, target=None, tls=None, is_proxy=False):
         self.target, self._tls, self._is_proxy = target, tls, is_proxy
@@ -67,8 +67,13 @@ class Relay:
             self._sockets += client, server
             if self._is_proxy:  # Whatever host the request names, it goes to target.
                 head = client.recv(65536)
-                self.requests.append(head.split(b"\r\n")[0].decode())
-                if head.startswith(b"CONNECT"):
+                self.requests.append(head.decode("latin-1"))
+                if head == b"\5\1\2":  # SOCKS5 with a password
+                    for answer in b"\5\2", b"\1\0":
+                        client.sendall(answer)
+                        self.requests[-1] += client.recv(65536).decode("latin-1")
+                    client.sendall(b"\5\0\0\3\5proxy\0\0")
+                elif head.startswith(b"CONNECT"):
                     client.sendall(b"HTTP/1.1 200 OK\r\n\r\n")
                 else:
                     server.sendall(head)

@@ -33,7 +33,13 @@ def test_the_worker_needs_no_other_package():
     code = "import sys; from tandem import worker; print(*sys.modules)"
     loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()
     assert "tandem.worker" in loaded
-    assert not {"httpx", "asyncio", "tandem._client"} & set(loaded)
+    assert not {"certifi", "asyncio", "tandem._client"} & set(loaded)
+
+
+def test_the_blocking_client_loads_little():
+    code = "import sys, tandem; tandem.Client('127.0.0.1:1'); print(*sys.modules)"
+    loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()
+    assert not {"asyncio", "ssl", "tarfile", "urllib.request"} & set(loaded)
 
 
 def test_both_clients_have_the_same_methods():
@@ -41,5 +47,6 @@ def test_both_clients_have_the_same_methods():
         return {name for name in dir(cls) if not name.startswith("_")}
 
     assert public(tandem.Client) == public(tandem.AsyncClient)
+    assert public(tandem.Call) == public(tandem.AsyncCall)
     assert public(tandem.Job) == public(tandem.AsyncJob)
     assert all(getattr(tandem, name).__name__ == name for name in tandem.__all__)

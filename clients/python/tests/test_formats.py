@@ -21,6 +21,22 @@ def test_frames_may_be_cut_anywhere():
         assert got == [b"\n{\xff", "é".encode(), b""]
 
 
+@pytest.mark.parametrize(
+    ("line", "values"),
+    [
+        (b'{"type":"value","value":{"a":"\\n"}}', [0, {"a": "\n"}, 2]),
+        (b'{"type":"value","value":1,"seq":7}', None),
+        (b'{"type":"value","value":1},{"type":"value","value":1}', None),
+        (b'{"type":"value","value":', None),
+    ],
+)
+def test_only_plain_values_are_parsed_together(line, values):
+    reader = _wire.FrameReader()
+    reader.feed(b'{"type":"value","value":0}\n%b\n{"type":"value","value":2}\n{"type":"value","value":3' % line)
+    assert list(reader.values() or ()) == (values or [])
+    assert reader.next() == (None if values else {"type": "value", "value": 0})
+
+
 def unpack(wanted, *entries):
     archive = io.BytesIO()
     with tarfile.open(fileobj=archive, mode="w") as tar:

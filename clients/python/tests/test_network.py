@@ -3,6 +3,7 @@
 import contextlib
 import http.server
 import json
+import os
 import shutil
 import ssl
 import subprocess
@@ -49,7 +50,7 @@ def script():
                         self.end_headers()
                         self.wfile.write(answer[2].encode())
 
-                do_POST = do_GET
+                do_POST = do_CONNECT = do_GET
 
                 def log_message(self, *args):
                     pass
@@ -74,6 +75,7 @@ def test_work_that_has_not_begun_is_tried_again(connect, script):
         (None, tandem.ConnectionLost),
         (frames({"type": "heartbeat"}), tandem.ConnectionLost),
         ((200, FRAMES, '{"type":"end","size":9}\nhalf'), tandem.ConnectionLost),
+        ((200, FRAMES, '{"type":"end","size":-1}\n'), tandem.ConnectionLost),
         ((200, FRAMES, "[]\n"), tandem.ConnectionLost),
         (refusal(503, "stopping", retry_after=1), tandem.ConnectionLost),
         (refusal(502, "link-lost"), tandem.ConnectionLost),
@@ -86,6 +88,22 @@ def test_work_that_may_have_begun_is_not(connect, script, answer, kind):
     with pytest.raises(kind) as caught:
         connect(url).call("a/b")
     assert (type(caught.value), caught.value.begun, len(paths)) == (kind, True, 1)
+
+
+def test_a_submitted_call_is_tried_again_while_nobody_waits(connect, script):
+    url, paths = script(refusal(**BUSY), OK)
+    call = connect(url).submit("a/b")
+    eventually(lambda: len(paths) == 2)
+    assert call.result() == "done"
+
+
+def test_a_cancel_ends_the_retries(connect, script):
+    url, paths = script(refusal(**BUSY, retry_after=600))
+    call = connect(url, retry=6000).submit("a/b")
+    eventually(lambda: paths)
+    call.cancel("no more")
+    with pytest.raises(tandem.Canceled, match="no more"):
+        call.result()
 
 
 def test_retries_end(connect, script):
@@ -178,6 +196,10 @@ def test_tls_with_a_private_authority(connect, cluster, authority):
             connect(front.url, cluster.token).call("test/echo")
         with connect(front.url, cluster.token, verify=authority[0]).stream("test/mirror", input=[1]) as job:
             assert list(job) == [1]
+        client, data = connect(front.url, cluster.token, verify=False), os.urandom(1_000_000)
+        assert [client.submit("test/reverse", data).result() for _ in range(2)] == [data[::-1]] * 2
+        with pytest.raises(tandem.Unavailable, match="mismatch"):
+            connect(f"https://localhost:{front.port}", cluster.token, verify=authority[0]).call("test/echo")
 
 
 def test_proxies_come_from_the_environment(connect, cluster, authority, monkeypatch):
@@ -192,3 +214,33 @@ def test_proxies_come_from_the_environment(connect, cluster, authority, monkeypa
             assert proxy.requests[0].startswith(request + "gateway.test")
     monkeypatch.setenv("no_proxy", "other.test, .test")
     assert tandem.Client("http://gateway.test")._inner._gateway.route.proxy is None
+
+
+@pytest.mark.parametrize(
+    ("kind", "scheme", "text"),
+    [
+        ("http", "http", "\r\nProxy-Authorization: Basic bWU6YUBi\r\n"),
+        ("https", "https", "CONNECT gateway.test:443 HTTP/1.1\r\nHost: gateway.test:443\r\nProxy-Authorization: Basic"),
+        ("socks5", "https", "\1\2me\3a@b\5\1\0\3\x0cgateway.test\1\xbb"),
+    ],
+    ids=["http", "https", "socks5"],
+)
+def test_proxies_with_a_password(connect, cluster, authority, monkeypatch, kind, scheme, text):
+    with contextlib.ExitStack() as stack:
+        front = stack.enter_context(contextlib.closing(Relay(cluster.url, tls=authority[1])))
+        proxy = Relay(front.url if scheme == "https" else cluster.url, kind == "https" and authority[1], is_proxy=True)
+        stack.callback(proxy.close)
+        monkeypatch.setenv("ALL_PROXY", f"{kind}://me:a%40b@127.0.0.1:{proxy.port}")
+        monkeypatch.setenv("SSL_CERT_FILE", str(authority[0]))
+        assert connect(f"{scheme}://gateway.test", cluster.token).call("test/echo", 1) == 1
+        assert text in proxy.requests[0]
+
+
+def test_a_proxy_that_refuses(connect, script, monkeypatch):
+    url, _ = script((407, "text/plain", "who are you?"))
+    monkeypatch.setenv("HTTPS_PROXY", url)
+    with pytest.raises(tandem.Unavailable, match=r"the proxy .* 407"):
+        connect("https://gateway.test", verify=False, retry=0).call("a/b")
+    monkeypatch.setenv("HTTPS_PROXY", "ftp://me:secret@127.0.0.1")
+    with pytest.raises(ValueError, match=r"not ftp://127\.0\.0\.1$"):
+        connect("https://gateway.test")

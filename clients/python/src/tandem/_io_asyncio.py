@@ -52,7 +52,8 @@ class _Stream(asyncio.Protocol):
         self._error: Exception | None = None
         self._waiter: asyncio.Future[None] | None = None
         self._deadline = math.inf  # Of the waiter.
-        self._timer: asyncio.TimerHandle | None = None
+        self._timer: asyncio.Handle | None = None
+        self._due = math.inf  # Of the timer.
 
     # What the transport calls
 
@@ -99,17 +100,17 @@ class _Stream(asyncio.Protocol):
         if self._waiter and not self._waiter.done():
             raise RuntimeError("another task is reading the job")
         self._waiter, self._deadline = self._loop.create_future(), deadline
-        if deadline < (self._timer.when() if self._timer else math.inf):
+        if deadline < self._due:
             self._set_timer()
         return self._waiter
 
     def _set_timer(self) -> None:
         if self._timer:
             self._timer.cancel()
-        self._timer = self._loop.call_at(self._deadline, self._ring, self._deadline)
+        self._timer, self._due = self._loop.call_at(self._deadline, self._ring), self._deadline
 
-    def _ring(self, when: float) -> None:
-        self._timer = None
+    def _ring(self) -> None:
+        when, self._timer, self._due = self._due, None, math.inf
         if self._waiter and not self._waiter.done():
             if self._deadline <= when:
                 self._waiter.set_exception(TimeoutError())
@@ -183,9 +184,9 @@ class AsyncIO:
 
     async def connect(self, host: str, port: int, timeout: float) -> Stream:
         loop = asyncio.get_running_loop()
-        connecting = loop.create_task(
-            loop.create_connection(lambda: _Stream(loop), host, port, happy_eyeballs_delay=0.25)
-        )
+        # Trying the addresses of a host in parallel helps where IPv6 is broken. uvloop cannot do that.
+        options: dict[str, Any] = {"happy_eyeballs_delay": 0.25} if isinstance(loop, asyncio.BaseEventLoop) else {}
+        connecting = loop.create_task(loop.create_connection(lambda: _Stream(loop), host, port, **options))
         try:
             await asyncio.wait([connecting], timeout=timeout)  # Before Python 3.12, wait_for may swallow a cancel.
             if not connecting.done():

@@ -141,6 +141,7 @@ class AsyncJob(Generic[V]):
                 self._exchange.close()
             raise
         await self._leave(None)
+        del self._frames  # The caller may keep many results, and should not keep their frames, too.
         return result
 
     def _canceled(self, error: BaseException | None) -> Canceled:
@@ -251,7 +252,8 @@ class AsyncJob(Generic[V]):
             await exchange.send(request, SILENCE if left > SILENCE else min(SILENCE, max(left, 0) + LATE))
         except ConnectionLost as error:
             raise self._lost(error) from None
-        self.id = self.id or exchange.response.id
+        finally:
+            self.id = self.id or exchange.response.id
 
     async def _disconnect(self) -> None:
         is_answered, self._is_answered = self._is_answered, False

@@ -14,6 +14,7 @@ import socket
 import threading
 import time
 import types
+import weakref
 from collections.abc import Callable, Generator
 from typing import Optional
 
@@ -83,16 +84,13 @@ class Loop:
         self._last_round = 0.0  # When all tasks last had their chance.
         self._changed = threading.Condition()  # Other threads wait for it.
         self._guests = 0  # How many do.
-        self._has_background = False  # Changes under _changed.
+        self._has_background = False  # Whether the thread in the background runs. It changes under _changed.
+        self._background: int | None = None  # The id of that thread.
         self._bell, self._button = socket.socketpair()
         for end in self._bell, self._button:
             end.setblocking(False)
+            weakref.finalize(self, end.close)
         self._ringing = Watch(self._bell.fileno(), READ)
-
-    def __del__(self) -> None:
-        if hasattr(self, "_bell"):
-            self._bell.close()
-            self._button.close()
 
     def event(self) -> Event:
         return _Event(self)
@@ -113,27 +111,37 @@ class Loop:
     def wake(self) -> None:
         """Makes a round that waits for sockets look at the tasks again."""
         if self._is_polling:
-            with contextlib.suppress(BlockingIOError):
-                self._button.send(b"!")
+            self._ring()
+
+    def _ring(self) -> None:
+        with contextlib.suppress(OSError):  # The bell rings already, or the program exits.
+            self._button.send(b"!")
 
     def run_until(self, is_done: Callable[[], bool], timeout: float, favorite: _Task | None) -> None:
         """Returns when a task has made is_done true, or after timeout. favorite is that task, if it is known."""
         if self._process != os.getpid():
             raise RuntimeError("the job belongs to the process from which this one was forked")
         deadline = time.monotonic() + timeout
-        if self._thread != threading.get_ident():
+        thread = threading.get_ident()
+        if thread != self._thread and thread != self._background:
             return self._wait_as_guest(is_done, deadline)
+        # A handler of a signal or a finalizer may wait while its thread is in the middle of another wait.
+        is_nested = self._is_wanted or thread != self._thread
         try:
-            self._is_wanted = True
-            self.wake()
+            if not is_nested:
+                self._is_wanted = True
+                self.wake()
             with self._turn:
                 while not is_done():
-                    if not (favorite and self._run_alone(favorite, deadline)):
+                    if is_nested or not (favorite and self._run_alone(favorite, deadline)):
                         self._round(deadline)
                         if time.monotonic() >= deadline:
                             break
         finally:
-            self._is_wanted = False
+            if is_nested:
+                self._ring()
+            else:
+                self._is_wanted = False
 
     def _wait_as_guest(self, is_done: Callable[[], bool], deadline: float) -> None:
         with self._changed:
@@ -148,7 +156,7 @@ class Loop:
         """Runs task if it can go on before the others are due. Waiting for one socket is cheaper than a round."""
         watch, now = task.wait[0], time.monotonic()
         left = min(deadline, self._last_round + NEGLECT) - now
-        if left <= 0 or not watch or not watch.is_ready(left * 1000):
+        if left <= 0 or task.interruption or not watch or not watch.is_ready(left * 1000):
             return False
         self._step(task, True)
         return True
@@ -172,7 +180,7 @@ class Loop:
         finally:
             self._is_polling = False
         if self._ringing.descriptor in ready:
-            with contextlib.suppress(BlockingIOError):
+            with contextlib.suppress(OSError):
                 self._bell.recv(4096)
         now = self._last_round = time.monotonic()
         for task in tasks:
@@ -213,6 +221,7 @@ class Loop:
     def _stand_in(self) -> None:
         """Runs the tasks whenever the loop's own thread does not, until none is left."""
         while True:
+            self._background = threading.get_ident()
             time.sleep(NEGLECT)
             if self._is_neglected():
                 with self._turn:
@@ -220,6 +229,7 @@ class Loop:
                         while self._tasks and not self._is_wanted:
                             self._round(math.inf, in_background=True)
             with self._changed:
+                self._background = None
                 self._has_background = False  # First, because spawn adds its task before it looks.
                 if not self._tasks:
                     return

@@ -123,7 +123,7 @@ class Submitter:
         if limit < 1:
             raise ValueError(f"max_submitted must be at least 1, not {limit}")
         self._io, self._limit = io, limit
-        self._local, self._lock = threading.local(), threading.Lock()
+        self._local, self._lock = threading.local(), threading.RLock()
         self._groups: weakref.WeakSet[_Group] = weakref.WeakSet()
 
     async def submit(self, job: AsyncJob[Any]) -> AsyncCall[Any]:

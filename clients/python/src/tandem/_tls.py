@@ -62,17 +62,19 @@ class _Encrypted:
             await self._flush()
 
     async def receive(self, timeout: float) -> bytes:
-        while not (plain := self._decrypt()) and not self._has_ended:
+        while not self._has_ended:
             await self._flush()  # The server may have asked for new keys.
             if not (data := await self._below.receive(timeout)):
                 break  # Many servers end without a word. HTTP and the frames show whether anything is missing.
             self._incoming.write(data)
-        return plain
+            if plain := self._decrypt():
+                return plain
+        return b""
 
     def _decrypt(self) -> bytes:
         parts = []
         try:
-            while not self._has_ended and (self._incoming.pending or self._tls.pending()):
+            while not self._has_ended:
                 parts.append(part := self._tls.read(1 << 14))
                 self._has_ended = not part
         except ssl.SSLWantReadError:
