@@ -43,6 +43,7 @@ type Options struct {
 	Timeout string `header:"X-Request-Timeout" doc:"How long the work may take, like 2.5s."`
 	GRPC    string `header:"Grpc-Timeout" doc:"How long the work may take, in the format of gRPC: 500m is 500 ms."`
 	Kill    bool   `header:"X-Tandem-Kill" doc:"When the time is up, kill the processes of the work at once, without time to clean up."`
+	EarlyID bool   `header:"X-Tandem-Early-Id" doc:"With frames, send the id after 5 ms instead of 100 ms, so that the client can cancel the work sooner."`
 	NoInput bool   `header:"X-Tandem-No-Input" doc:"The work of a run finds its input ended. A request that ends the input of a queued run would have to wait for its begin."`
 	From    string `header:"X-Tandem-Timeout-From" enum:"request,worker" doc:"With worker, the time for the work begins when a pool takes it, so the wait for a worker does not count."`
 	Parent  string `header:"Traceparent" doc:"The trace that the work belongs to (W3C Trace Context)."`

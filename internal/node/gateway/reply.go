@@ -22,6 +22,7 @@ type reply struct {
 	kind     string        // the type of stream that the client accepts, or ""; see [web.FormatOf]
 	interval time.Duration // time between heartbeats
 	pause    time.Duration // how long the client may pause in a stream; see setPause
+	idDelay  time.Duration // replaces firstHeartbeat, unless it is zero
 	input    *bodyInput    // nil unless the body of the request is the input of the work
 
 	// started is the first frame while it is held back; see begin. startDelay is how long that may last.
@@ -72,7 +73,8 @@ const startDelay = 250 * time.Millisecond
 const shortProgram = 10 * time.Millisecond
 
 // firstHeartbeat is when a client of [web.Frames] gets the headers at the latest. It can then cancel its work by id.
-const firstHeartbeat = 100 * time.Millisecond
+// earlyHeartbeat replaces it for [Options.EarlyID], at the price of a second write for more jobs.
+const firstHeartbeat, earlyHeartbeat = 100 * time.Millisecond, 5 * time.Millisecond
 
 // shortWait is how long work waits for a worker before its client is told. Under load, most work waits for a moment,
 // and telling each client would slow all of them.
@@ -93,7 +95,7 @@ func (r *reply) startHeartbeats() {
 	}
 	first := r.interval
 	if r.kind == web.Frames {
-		first = min(first, firstHeartbeat)
+		first = min(first, cmp.Or(r.idDelay, firstHeartbeat))
 	}
 	r.pulse = web.NewPulse(first, r.interval, func() bool {
 		var err error

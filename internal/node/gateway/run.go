@@ -60,7 +60,9 @@ func (g *Gateway) run(w http.ResponseWriter, r *http.Request, in *runInput) erro
 		return refusal(err).problem
 	}
 	to := g.newReply(w, in.Accept)
-	to.j = j
+	if to.j = j; in.EarlyID {
+		to.idDelay = earlyHeartbeat
+	}
 	defer to.finish(w, r)
 	defer g.jobs.end(j)
 	defer context.AfterFunc(r.Context(), j.disconnected)()

@@ -16,6 +16,8 @@ from ._wire import Request
 
 R = TypeVar("R")
 
+FEW_CALLS = 8  # Up to so many calls ask for their ids early. With more, short calls would often need two writes.
+
 
 class AsyncCall(Generic[R]):
     """Work that `submit` or `submit_exec` has started. Closing its client cancels it."""
@@ -138,6 +140,8 @@ class Submitter:
         group.calls[call] = None  # Other tasks may submit while the argument is read.
         try:
             request, _ = await job._begin()
+            if len(group.calls) <= FEW_CALLS:
+                request.headers["X-Tandem-Early-Id"] = "true"
             call._task = group.tasks.spawn(call._run(request))
         except BaseException:
             group.remove(call)
