@@ -387,7 +387,7 @@ def _checked(length: int, limit: int) -> int:
 
 
 class _Input:
-    """Reads descriptor 3. It reads ahead only in fill, so nothing is left in it after the frames that fill has found."""
+    """Reads descriptor 3. Only fill reads ahead, so no frame stays in the buffer, where epoll would not see it."""
 
     def __init__(self) -> None:
         self.data, self.at = b"", 0

@@ -193,8 +193,8 @@ def await_cancel(job: Job, path: str) -> None:
 
 sys.stdout = OnlyWrites()
 if sys.argv[1:] == ["plain"]:  # Without an event loop, the main thread reads frames between jobs.
-    worker.serve(echo, reverse, nested, refuse, retire, vectors, count, relay, compute, spin, forks, run_child, slow_start, poll,
-                 own_loop, work, work_streaming, await_cancel)
+    worker.serve(echo, reverse, nested, refuse, retire, vectors, count, relay, compute, spin, forks, run_child,
+                 slow_start, poll, own_loop, work, work_streaming, await_cancel)
     sys.exit()
 fork = multiprocessing.get_context("fork")
 pool = fork.Pool(1)
