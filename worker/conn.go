@@ -15,6 +15,9 @@ import (
 // large is the size above which a Conn avoids copying a value, and keeps no buffer for the next frame.
 const large = 64 << 10
 
+// spare is the unused capacity of raw bytes that were read. A pool puts a header before them, and then needs no copy.
+const spare = 16
+
 // A Conn reads and writes frames. One goroutine may read while many write.
 type Conn struct {
 	r    *bufio.Reader
@@ -116,7 +119,7 @@ func (c *Conn) readRaw(size int, limit int64, margin int) ([]byte, error) {
 	if size < 0 || int64(size) > limit {
 		return nil, &BadFrame{fmt.Sprintf("it announces %d raw bytes, and the limit is %d", size, limit)}
 	}
-	data := make([]byte, size+2*margin)
+	data := make([]byte, size+2*margin, size+2*margin+spare)
 	return data, c.fill(data[margin:margin+size], size)
 }
 

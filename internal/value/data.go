@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/binary"
+	"slices"
 	"unicode/utf8"
 )
 
@@ -13,7 +14,7 @@ type Data struct {
 	Bytes []byte // If not nil, these bytes are the value. They may be empty.
 	JSON  JSON
 	// AsBase64 says that Bytes stand for their [Base64], which a reader may also decode as a string. Only
-	// [Undecoded.SentBytes] tells that from other text.
+	// [Undecoded.SentBytes] tells that from other text. If Bytes have spare capacity, Encode may move them within it.
 	AsBase64 bool
 }
 
@@ -25,7 +26,7 @@ func (d Data) Encode(isOld, readsTagged func() bool) ([]byte, error) {
 	case !d.AsBase64:
 		return EncodeRaw(d.Bytes), nil
 	case readsTagged():
-		return bytes.Join([][]byte{binary.BigEndian.AppendUint32([]byte(taggedPrefix), uint32(len(d.Bytes))), d.Bytes}, nil), nil
+		return slices.Insert(d.Bytes, 0, binary.BigEndian.AppendUint32([]byte(taggedPrefix), uint32(len(d.Bytes)))...), nil
 	case isOld():
 		return Base64(d.Bytes).Encode(true)
 	}

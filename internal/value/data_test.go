@@ -79,7 +79,7 @@ func TestData_bytesAsBase64AreTheSameForEveryReader(t *testing.T) {
 	for _, data := range [][]byte{{}, []byte("hi"), []byte(mark), []byte(taggedPrefix), bytes.Repeat([]byte{0xff}, 100_000)} {
 		for version := 2; version <= 4; version++ {
 			isOld := func() bool { return version == 2 }
-			payload, err := Data{Bytes: data, AsBase64: true}.Encode(isOld, func() bool { return version == 4 })
+			payload, err := Data{Bytes: append(make([]byte, 0, 64), data...), AsBase64: true}.Encode(isOld, func() bool { return version == 4 })
 			if err != nil || bytes.HasPrefix(payload, []byte(taggedPrefix)) != (version == 4) {
 				t.Fatalf("version %d: payload %.20q, %v", version, payload, err)
 			}

@@ -136,6 +136,20 @@ func (s *Stream) SendBytes(event any, data []byte) error {
 	return err
 }
 
+// SendOnly is SendBytes for the only event of a response. The response then has a length, so large bytes need no
+// chunks and no copy, and the client can read them into one buffer.
+func (s *Stream) SendOnly(event any, data []byte) error {
+	line, err := json.Marshal(event)
+	if err != nil {
+		return fmt.Errorf("encode event: %w", err)
+	}
+	s.w.Header().Set("Content-Length", strconv.Itoa(len(line)+1+len(data)))
+	if _, err = s.w.Write(append(line, '\n')); err == nil {
+		_, err = s.w.Write(data)
+	}
+	return err
+}
+
 // Lines reports whether a document per line is written.
 func (s *Stream) Lines() bool { return s.lines }
 

@@ -146,6 +146,8 @@ func (s *Side) deliverLocal(msg *actorcontext.Message, payload []byte) (again <-
 	case len(payload) > large:
 		// cloneLarge has copied it already.
 		msg.Payload = payload
+	case msg.Kind == actorcontext.Return && s.ownsResult:
+		msg.Payload = payload
 	case isYield:
 		msg.Payload = t.box.copy(payload)
 	default:

@@ -244,6 +244,10 @@ func (r *reply) end(a *answer) {
 		} else {
 			f.Result = a.body
 		}
+		if f.Size != nil && r.stream == nil && r.input == nil {
+			_ = r.open().SendOnly(f, f.Raw) // The client is gone if it fails.
+			return
+		}
 		// The client is gone if these fail. The end of the handler flushes, but finish may wait for the input before.
 		if _ = errors.Join(f.Send(r.open(), ""), r.stream.End()); r.input != nil {
 			_ = r.stream.Flush()
