@@ -9,14 +9,15 @@ from collections.abc import AsyncIterable, Callable, Iterable, Mapping
 from datetime import datetime, timedelta
 from typing import Any
 
-from . import _job, _parent, _wire
+from . import _parent, _wire
 from ._attach import Attachment
+from ._cancel import cancel, reason_of
 from ._data import Completed, Output, Run, parse_run
 from ._errors import NotFound, Timeout
 from ._files import Destination, Files, Input, LocalPath, Paths, read_argument
 from ._gateway import Gateway
 from ._io import IO
-from ._job import AsyncJob, reason_of
+from ._job import AsyncJob
 from ._map import AsyncResults
 from ._program import Program, ProgramJob
 from ._route import Verify
@@ -331,9 +332,9 @@ class AsyncClient:
     async def cancel(self, work: Run | str | uuid.UUID, reason: str = "", *, kill: bool = False) -> None:
         """Cancels a run, a batch or a job by its id, and waits for its end. kill leaves it no time to clean up."""
         try:
-            await _job.cancel(self._gateway, "runs", _id_of(work), reason, kill)
+            await cancel(self._gateway, "runs", _id_of(work), reason, kill)
         except NotFound:
-            await _job.cancel(self._gateway, "contexts", _id_of(work), reason, kill)
+            await cancel(self._gateway, "contexts", _id_of(work), reason, kill)
 
 
 def _id_of(work: Run | str | uuid.UUID) -> str:

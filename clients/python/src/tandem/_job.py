@@ -7,12 +7,12 @@ import contextlib
 import json
 import logging
 import math
-import sys
 import time
 from collections.abc import AsyncIterator, Callable
 from typing import Any, Generic, TypeVar, cast
 
 from . import _errors, _wire
+from ._cancel import cancel, reason_of
 from ._data import Completed, Output
 from ._errors import BadRequest, Canceled, ConnectionLost, Error, NotFound, Timeout, Unavailable
 from ._feeder import Feeder, post
@@ -437,30 +437,3 @@ class AsyncJob(Generic[V]):
     async def _cancel_by_id(self, id: str, reason: str, kill: bool) -> None:
         with contextlib.suppress(NotFound):
             await cancel(self._gateway, self._kind, id, reason, kill)
-
-
-async def cancel(gateway: Gateway, kind: str, id: str, reason: str, kill: bool) -> None:
-    """Cancels a context or a run, and waits for its end."""
-    request = Request("DELETE", _wire.path(kind, id, reason=reason[: _wire.MAX_REASON] or None, kill=kill))
-    answer = await gateway.ask(request, silence=math.inf)
-    with contextlib.suppress(NotFound):  # It has ended between two requests.
-        while answer.get("ending"):
-            answer = await gateway.ask(request, silence=math.inf)
-
-
-def reason_of(error: BaseException | None) -> str:
-    """Returns the reason of the cancel for a block that error has left."""
-    if error is None:
-        return "the client left the block"
-    if isinstance(error, GeneratorExit):
-        return "the client stopped reading"
-    if isinstance(error, KeyboardInterrupt):
-        return "the client was interrupted (Ctrl-C)"
-    if isinstance(error, SystemExit):
-        return "the client exited"
-    text = " ".join(str(error.args[0] if isinstance(error, Error) else error).split())[:300]
-    asyncio = sys.modules.get("asyncio")  # Client does without it.
-    if not isinstance(error, (Interrupted, getattr(asyncio, "CancelledError", Interrupted))):
-        return f"the client failed with {type(error).__name__}" + (text and f": {text}")
-    # anyio gives the address of its cancel scope as the message.
-    return text if text and "cancel scope" not in text else "the client's task was canceled"

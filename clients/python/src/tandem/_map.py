@@ -6,9 +6,9 @@ import collections
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Iterator
 from typing import Any
 
+from ._cancel import reason_of
 from ._errors import Canceled
 from ._io import IO, Task, Tasks, Work
-from ._job import reason_of
 
 AHEAD = 8  # So many times the concurrency may be begun while the results wait for an earlier one.
 

@@ -9,9 +9,10 @@ from collections.abc import Iterable
 from typing import Any, Generic, TypeVar
 
 from . import _wire
+from ._cancel import reason_of
 from ._errors import Timeout
 from ._io import IO, Task
-from ._job import AsyncJob, reason_of
+from ._job import AsyncJob
 from ._wire import Request
 
 R = TypeVar("R")
