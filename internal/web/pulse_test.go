@@ -13,10 +13,11 @@ func TestPulse(t *testing.T) {
 		var beats []time.Duration
 		p := NewPulse(1, 10, func() bool { beats = append(beats, time.Since(began)); return true })
 		time.Sleep(12)
-		p.Next(2)
+		p.Within(2)
+		p.Within(5)
 		time.Sleep(13)
 		p.Stop()
-		p.Next(1)
+		p.Within(1)
 		time.Sleep(100)
 		if want := []time.Duration{1, 11, 14, 24}; !slices.Equal(beats, want) {
 			t.Errorf("beats after %v, want %v", beats, want)

@@ -84,7 +84,7 @@ const shortWait = 50 * time.Millisecond
 // block.
 func (r *reply) waits(w cluster.Waiting) {
 	r.place.Store(&Waiting{Ahead: w.Ahead, Busy: w.Busy, Workers: w.Workers})
-	r.pulse.Next(min(r.interval, shortWait))
+	r.pulse.Within(shortWait)
 }
 
 // startHeartbeats sends heartbeats until stopHeartbeats is called, if the client accepts a stream. They continue while
