@@ -120,4 +120,7 @@ def test_the_cost_of_a_call(cluster, logged_in):
         begun = time.process_time()
         assert len(list(client.map("test/echo", range(calls)))) == calls
         report("Client.map, 8 at once", begun)
+        begun = time.process_time()
+        assert [call.result() for call in [client.submit("test/echo", n) for n in range(calls)]] == list(range(calls))
+        report("Client.submit, 64 at once", begun)
     asyncio.run(with_asyncio())

@@ -23,6 +23,8 @@ from ._io import Event, Interrupted, Task, Work
 from ._poll import READ, Watch
 
 NEGLECT = 0.01  # For how many seconds a task that is ready may have to wait.
+MANY = 16  # From so many tasks on, a round takes much longer than waiting for one socket.
+GUESS = 0.001  # For how many seconds the oldest of them is then expected to be the next.
 
 Wait = tuple[Optional[Watch], float]
 
@@ -133,7 +135,7 @@ class Loop:
                 self.wake()
             with self._turn:
                 while not is_done():
-                    if is_nested or not (favorite and self._run_alone(favorite, deadline)):
+                    if is_nested or not self._run_alone(favorite, deadline):
                         self._round(deadline)
                         if time.monotonic() >= deadline:
                             break
@@ -152,9 +154,14 @@ class Loop:
             finally:
                 self._guests -= 1
 
-    def _run_alone(self, task: _Task, deadline: float) -> bool:
+    def _run_alone(self, task: _Task | None, deadline: float) -> bool:
         """Runs task if it can go on before the others are due. Waiting for one socket is cheaper than a round."""
-        watch, now = task.wait[0], time.monotonic()
+        now = time.monotonic()
+        if not task:
+            if len(self._tasks) < MANY:
+                return False
+            task, deadline = next(iter(self._tasks.copy())), min(deadline, now + GUESS)
+        watch = task.wait[0]
         left = min(deadline, self._last_round + NEGLECT) - now
         if left <= 0 or task.interruption or not watch or not watch.is_ready(left * 1000):
             return False
