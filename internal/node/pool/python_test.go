@@ -87,6 +87,16 @@ def deaf(job, arg):
         except BaseException:
             pass  # On a busy machine, the next signal may come meanwhile.
 
+@worker.stream
+def alerted(job, arg):
+    child = subprocess.Popen(["sh", "-c", "trap exit URG; echo; while :; do sleep 0.01; done"], stdout=subprocess.PIPE)
+    try:
+        child.stdout.readline()
+        job.send(os.getpid())
+        time.sleep(1000)
+    finally:
+        child.wait()
+
 def types(job, arg):
     return [type(x).__name__ for x in arg] + arg
 
@@ -128,7 +138,7 @@ async def leave_later(job, status):
     await asyncio.sleep(0)
     sys.exit(status)
 
-worker.serve(resize, info, echo, fail, helper, long, mutter, exit, leave, double, clean, deaf, types, squares, impatient, later, leave_later)
+worker.serve(resize, info, echo, fail, helper, long, mutter, exit, leave, double, clean, deaf, alerted, types, squares, impatient, later, leave_later)
 `
 
 // python returns a pool's Config of the script above.
@@ -290,6 +300,16 @@ func TestPool_J08_pythonCleansUp(t *testing.T) {
 	}
 	if st := s.pool.Stats(); st.Started != 1 || st.Idle != 1 {
 		t.Errorf("stats = %+v, want that the worker stays", st)
+	}
+}
+
+// The job ends only when its child has got SIGURG, and the helper itself signals no other process.
+func TestPool_signalsPythonBeforeACancel(t *testing.T) {
+	cfg := python(t)
+	cfg.Ladder.Ask = patience
+	s := open(t, cfg)
+	if pid := cancelAfterFirst[int](s, "alerted"); dead(pid) {
+		t.Errorf("worker %d has not stayed", pid)
 	}
 }
 
