@@ -1,7 +1,7 @@
-//go:build ignore
-
 // Command temporal-worker is a worker of Temporal for one activity at a time. It is in Go because
 // conda-forge has no Python SDK. Only hold runs Python: as a process, which a cancel kills.
+//
+// It is a module of its own, so that Tandem does not depend on Temporal.
 package main
 
 import (
