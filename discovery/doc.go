@@ -85,6 +85,7 @@
 //  18. Guests. Every member of the ring handles every join, so registrars admit nodes only while the ring has
 //     fewer than 32 members. A further node is a guest: it does not gossip, and its heartbeats carry the
 //     address at which it answers pings. In a probe, a guest's answer counts like that of a member.
+//     While a registrar of an earlier release is in the ring, all nodes are admitted.
 //
 // # Two gossip groups
 //

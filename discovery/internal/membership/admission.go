@@ -21,18 +21,20 @@ type Admissions struct {
 	joining map[identity.UUID]time.Time // when each node was admitted that is no member yet
 }
 
-// Admit reports whether the ring has room for the node, and if so, reserves it.
+// Admit reports whether the node should join the ring, and if so, reserves its place. While a registrar of an earlier
+// release is a member, it admits every node, because that registrar could evict a guest that still answers pings.
 func (a *Admissions) Admit(now time.Time, node identity.UUID) bool {
-	if int(a.Ring.group.alive.Load()) >= MaxMembers { // This spares a large cluster the list of members.
-		return false
-	}
 	maps.DeleteFunc(a.joining, func(id identity.UUID, since time.Time) bool { return id == node || now.Sub(since) >= joinTime })
-	members, registrars := a.Ring.Members(), 0
-	for _, m := range members {
-		delete(a.joining, m.ID)
-		if m.Role == RoleRegistrar {
-			registrars++
+	members, registrars := a.Ring.group.members(), 0
+	for _, p := range members {
+		m, knowsGuests, _ := p.member()
+		if delete(a.joining, m.ID); m.Role != RoleRegistrar {
+			continue
 		}
+		if !knowsGuests {
+			return true
+		}
+		registrars++
 	}
 	// When many nodes start at once, each registrar admits its share of them.
 	if len(members)+max(registrars, 1)*len(a.joining) >= MaxMembers {

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/memberlist"
+
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
@@ -28,6 +30,12 @@ func TestAdmissions_eachRegistrarReservesItsShareForAWhile(t *testing.T) {
 		}
 		if !a.Admit(time.Now().Add(joinTime), identity.New()) {
 			t.Error("nodes that never join keep their places")
+		}
+		a.Ring.group.NotifyJoin(&memberlist.Node{Name: identity.New().String(), Meta: []byte(`{"n":"earlier","r":"registrar"}`)})
+		for range MaxMembers {
+			if !a.Admit(time.Now(), identity.New()) {
+				t.Fatal("a node is a guest, although a registrar of an earlier release would not ping it")
+			}
 		}
 	})
 }

@@ -67,6 +67,8 @@ type RingMember struct {
 type ringMeta struct {
 	Name string `json:"n"`
 	Role Role   `json:"r"`
+	// KnowsGuests is not set by earlier releases, whose registrars ping only members.
+	KnowsGuests bool `json:"g,omitempty"`
 }
 
 // maxMetaName limits the bytes of the name in ringMeta. JSON escaping may turn each byte into six.
@@ -107,7 +109,7 @@ func newRing(cfg RingConfig) (*Ring, *memberlist.Config, error) {
 		return nil, nil, fmt.Errorf("join membership: %w", err)
 	}
 	// Shortening the name may split a character, whose remaining bytes are dropped.
-	meta, err := json.Marshal(ringMeta{strings.ToValidUTF8(cfg.Name[:min(len(cfg.Name), maxMetaName)], ""), cfg.Role})
+	meta, err := json.Marshal(ringMeta{strings.ToValidUTF8(cfg.Name[:min(len(cfg.Name), maxMetaName)], ""), cfg.Role, true})
 	if err != nil {
 		return nil, nil, fmt.Errorf("join membership: %w", err)
 	}
@@ -135,7 +137,7 @@ func (r *Ring) Addr() string { return r.group.addr() }
 func (r *Ring) Members() []RingMember {
 	members := []RingMember{}
 	for _, p := range r.group.members() {
-		if m, ok := p.member(); ok {
+		if m, _, ok := p.member(); ok {
 			members = append(members, m)
 		}
 	}
@@ -146,13 +148,13 @@ func (r *Ring) Members() []RingMember {
 }
 
 // member decodes p's metadata. ok is false if p is not a Tandem process.
-func (p peer) member() (m RingMember, ok bool) {
+func (p peer) member() (m RingMember, knowsGuests, ok bool) {
 	id, err := uuid.Parse(p.name)
 	var meta ringMeta
 	if err != nil || json.Unmarshal([]byte(p.meta), &meta) != nil {
-		return m, false
+		return m, false, false
 	}
-	return RingMember{id, meta.Name, meta.Role, p.addr}, true
+	return RingMember{id, meta.Name, meta.Role, p.addr}, meta.KnowsGuests, true
 }
 
 // Ping reports whether the process with that uuid answers over the ring. It waits for 200
