@@ -106,6 +106,13 @@ func (c *Client) handleName(name string, data []byte) {
 	l := &c.lookups
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.backoffUntil = time.Time{} // The message shows that a registrar is up.
+	if m.State != 0 {
+		if m.Node != c.cfg.Node.UUID {
+			l.view.applyNodeState(time.Now(), m.Node, m.State)
+		}
+		return
+	}
 	for _, e := range c.others(name, m.Found) {
 		l.view.applyChange(change{e, m.Has})
 	}
@@ -113,5 +120,4 @@ func (c *Client) handleName(name string, data []byte) {
 	if len(m.Found) == 0 || l.flights[name] != nil {
 		l.view.invalidate(name)
 	}
-	l.backoffUntil = time.Time{} // The message shows that a registrar is up.
 }

@@ -12,16 +12,19 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 var (
 	fleetNodes   = flag.Int("fleet.nodes", 0, "start so many nodes at once, each in a process of its own")
+	fleetLight   = flag.Int("fleet.light", 0, "add so many nodes to those of -fleet.nodes, all in the process of the test")
 	fleetIdle    = flag.Duration("fleet.idle", 30*time.Second, "how long the nodes of -fleet.nodes are watched")
 	fleetEarlier = flag.String("fleet.earlier", "", "directory with the commands of an earlier release, for one registrar and every tenth node")
 )
@@ -51,15 +54,17 @@ func TestFleet(t *testing.T) {
 			nodes[i] = start(t, nil, "node", "run", "--name", fmt.Sprint("n", i), "--join", strings.Join(urls, ","), "--actor", "echo")
 		})
 	}
+	startLight(t, *fleetLight, strings.Join(urls, ","), servers)
+	size := len(nodes) + *fleetLight
 	for _, r := range registrars {
-		for r.count(discovery.StateUp) < len(nodes) {
+		for r.count(discovery.StateUp) < size {
 			if time.Since(begun) > 4*testTimeout {
-				t.Fatalf("%d of %d nodes have joined", r.count(discovery.StateUp), len(nodes))
+				t.Fatalf("%d of %d nodes have joined", r.count(discovery.StateUp), size)
 			}
 			time.Sleep(time.Second)
 		}
 	}
-	t.Logf("%d nodes have joined after %v", len(nodes), time.Since(begun).Round(time.Second))
+	t.Logf("%d nodes have joined after %v", size, time.Since(begun).Round(time.Second))
 
 	time.Sleep(*fleetIdle / 3) // The gossip about the joins ends.
 	span, n := (*fleetIdle * 2 / 3).Seconds(), float64(len(nodes))
@@ -74,8 +79,8 @@ func TestFleet(t *testing.T) {
 		if at := slices.IndexFunc(lines, func(l string) bool { return strings.Contains(l, string(discovery.EventNodeEvicted)) }); at >= 0 {
 			t.Errorf("a live node was evicted: %s", lines[at])
 		}
-		if up := r.count(discovery.StateUp); up != len(nodes) {
-			t.Errorf("registrar %d has %d of %d nodes", i, up, len(nodes))
+		if up := r.count(discovery.StateUp); up != size {
+			t.Errorf("registrar %d has %d of %d nodes", i, up, size)
 		}
 	}
 
@@ -83,6 +88,33 @@ func TestFleet(t *testing.T) {
 	nodes[len(nodes)-1].signal(syscall.SIGKILL)
 	first.prints(1, string(discovery.EventNodeEvicted))
 	t.Logf("a killed node was evicted after %v", time.Since(begun).Round(10*time.Millisecond))
+}
+
+// startLight starts n nodes with an actor in this process. When the test ends, it kills the registrars first, which
+// would otherwise tell every node about the end of every other.
+func startLight(t *testing.T, n int, join string, registrars []*program) {
+	t.Helper()
+	var nodes []*cluster.Node
+	t.Cleanup(func() {
+		for _, r := range registrars {
+			r.stop(syscall.SIGKILL)
+		}
+		var closing sync.WaitGroup
+		for _, node := range nodes {
+			closing.Go(func() { _ = node.Close() }) // It cannot tell a registrar.
+		}
+		closing.Wait()
+	})
+	for i := range n {
+		node, err := cluster.Start(t.Context(), cluster.Config{Name: fmt.Sprint("light", i), Join: join, Ring: anyPort})
+		if err == nil {
+			nodes = append(nodes, node)
+			_, err = node.Spawn(t.Context(), "light")
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
 }
 
 // fromRelease makes f start the commands in dir, unless that is empty.

@@ -209,32 +209,6 @@ func (c *core) flushEvents(now time.Time) {
 	}
 }
 
-// notifyNodes tells nodes what has changed, for their caches. It publishes on the name's subject if e concerns one
-// actor, and publishes a single message if e concerns a whole instance.
-func (c *core) notifyNodes(e Event) {
-	state := uint8(0)
-	switch e.Type {
-	case EventNodeRestored:
-		state = wire.NodeBack
-	case EventNodeSuspect:
-		state = wire.NodeSuspect
-	case EventNodeEvicted, EventNodeLeft:
-		state = wire.NodeGone
-	case EventActorRegistered, EventActorDeregistered, EventActorCanceled, EventActorEvicted:
-		// The actors of a whole instance are covered by the one message about that instance.
-		if !e.bulk {
-			c.publish(c.subjects.Name(e.Actor.Name), "", &wire.Message{
-				Kind: wire.KindName, Name: e.Actor.Name, Has: e.Type == EventActorRegistered,
-				Found: []wire.FoundActor{{Actor: *e.Actor, Registered: e.registered}},
-			})
-		}
-	case EventNodeUp, EventReset: // Separate events report the actors or the instance.
-	}
-	if state != 0 {
-		c.publish(c.subjects.Node(), "", &wire.Message{Kind: wire.KindNode, Node: e.Node.UUID, State: state})
-	}
-}
-
 // degraded returns why answers may be stale or evictions are suspended, or "" if the registrar is healthy.
 func (c *core) degraded(now time.Time) string {
 	why := c.evictionBlocked(now)

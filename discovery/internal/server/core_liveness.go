@@ -87,7 +87,7 @@ func (r *registry) recordAlive(now time.Time, inst *instance) {
 	inst.lastHeard, inst.replaced = now, false
 	inst.clearSuspicion()
 	if restored {
-		r.emit(now, Event{Type: EventNodeRestored, Node: inst.head.Node, Reason: "it answers again"})
+		r.emit(now, Event{Type: EventNodeRestored, Node: inst.head.Node, Reason: "it answers again", isMinor: true})
 	}
 }
 
@@ -268,7 +268,7 @@ func (c *core) probeFailed(now time.Time, inst *instance, res probeResult) {
 	inst.needsProbe, inst.reason = false, res.reason
 	if !inst.isSuspect() {
 		inst.suspectSince, inst.noResponders = now, res.noResponders
-		c.emit(now, Event{Type: EventNodeSuspect, Node: res.node, Reason: res.reason})
+		c.emit(now, Event{Type: EventNodeSuspect, Node: res.node, Reason: res.reason, isMinor: true})
 	}
 	// The cases at the end of this function may move the next probe.
 	inst.retryAt = now.Add(probeBackoff[min(inst.failed, len(probeBackoff)-1)])

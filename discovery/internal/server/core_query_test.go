@@ -14,6 +14,7 @@ func crowd(instances, actors int) *registry {
 	r := newRegistry(time.Second)
 	for n := range instances {
 		h := wire.Head{Node: identity.NodeID{Name: fmt.Sprint("n", n), UUID: identity.New()}, Epoch: 1}
+		r.merge(epoch, wire.Update{Head: h}, true)
 		for i := range actors {
 			h.Seq++
 			step := wire.Op{Seq: h.Seq, Actor: identity.New(), Name: fmt.Sprint("a", i), Endpoints: []string{"greet"}, Registered: 1}

@@ -378,7 +378,7 @@ func (r *registry) addTombstone(now time.Time, ts wire.Tombstone) bool {
 			gone, left = EventActorDeregistered, EventNodeLeft
 		}
 		r.emitAll(now, gone, inst, ts.Reason)
-		r.emit(now, Event{Type: left, Node: ts.Node, Reason: ts.Reason})
+		r.emit(now, Event{Type: left, Node: ts.Node, Reason: ts.Reason, isMinor: ts.IsFinal() && inst.head.Seq == 0})
 		inst.since = now // replicaTTL and massFailureWindow count from here.
 	}
 	// An instance that has left cannot return, so its replica is of no use.

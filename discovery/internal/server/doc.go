@@ -15,6 +15,8 @@
 //	core_registrars.go   whether this registrar sees a majority
 //	core_answer.go       when a lookup may get a negative answer
 //	core_query.go        lists of actors and nodes
+//	core_diff.go         which actors of a name a node lacks
+//	core_notify.go       which nodes are told about a change
 //	core_commands.go     an operator's commands: evict and drain
 //	registrar_probe.go   the probe itself, and the broker's reports of closed connections
 //	registrar_state.go   what is saved over a restart

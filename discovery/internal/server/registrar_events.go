@@ -39,6 +39,7 @@ type Event struct {
 	Canceller string            `json:"canceller,omitempty"`
 
 	registered int64  // when the actor registered, in Unix nanoseconds; not set with bulk
+	isMinor    bool   // only the callers of this instance need to know (rule 19)
 	bulk       bool   // this actor changed together with all others of its node
 	evicted    uint64 // number of evicted actors that an EventReset stands for
 }

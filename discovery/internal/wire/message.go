@@ -51,7 +51,7 @@ const (
 	KindEvidence                    // node to registrars: Node does not answer, or does not have Actor
 	KindQuery                       // Node to one registrar: look up Name; Has means that it reads AnswerDoubtful
 	KindAnswer                      // answer to KindQuery: the actors, newest first
-	KindName                        // registrar to nodes: an actor with Name, in Found, came (Has) or went
+	KindName                        // registrar to nodes: the actor in Found came (Has) or went; or its Node has State
 	KindNode                        // registrar to nodes: an instance has changed to State
 	KindVoteRequest                 // registrar to registrar: probe Node and vote; Has means that its lease expired
 	KindVote                        // answer to KindVoteRequest; State is the vote

@@ -79,8 +79,8 @@ func (f *fleet) attach() countingBus {
 	return countingBus{bus, &f.counts}
 }
 
-// startRegistrar starts the parts of a registrar, as package daemon does.
-func (f *fleet) startRegistrar() {
+// startRegistrar starts the parts of a registrar, as package daemon does, and returns their bus.
+func (f *fleet) startRegistrar() countingBus {
 	bus := f.attach()
 	r, err := discovery.NewRegistrar(f.Context(), discovery.RegistrarConfig{Bus: bus, Fresh: true})
 	f.must(err)
@@ -104,6 +104,7 @@ func (f *fleet) startRegistrar() {
 	stop, err := (&journal.Locator{Bus: bus, Match: r.Match, Collector: c}).Serve()
 	f.must(err)
 	f.Cleanup(stop)
+	return bus
 }
 
 const (
@@ -113,17 +114,16 @@ const (
 
 type sleepParent = cluster.Parent[cluster.None, cluster.None, cluster.None]
 
-func (f *fleet) start(name string) (*cluster.Node, countingBus) {
-	bus := f.attach()
-	n, err := cluster.Start(f.Context(), cluster.Config{Name: name, Bus: bus})
+func (f *fleet) start(name string) *cluster.Node {
+	n, err := cluster.Start(f.Context(), cluster.Config{Name: name, Bus: f.attach()})
 	f.must(err)
 	f.Cleanup(func() { _ = n.Close() })
-	return n, bus
+	return n
 }
 
 // startWorker starts a node with the actor job, whose endpoints wait for their cancel.
 func (f *fleet) startWorker(name string) *cluster.Node {
-	n, _ := f.start(name)
+	n := f.start(name)
 	_, err := runs.NewManager(n, runs.Limits{}, slog.New(slog.DiscardHandler))
 	f.must(err)
 	_, err = n.Spawn(f.Context(), "job",
@@ -172,12 +172,12 @@ func TestScale(t *testing.T) {
 }
 
 func (f *fleet) measure(size int) {
-	f.startRegistrar()
+	defer f.startRegistrar().Kill() // Otherwise it would tell every node about the end of every other.
 	for i := range size {
 		f.startWorker(fmt.Sprint("n", i))
 	}
-	gateway, _ := f.start("gateway")
-	operator, _ := f.start("operator")
+	gateway := f.start("gateway")
+	operator := f.start("operator")
 	time.Sleep(2 * time.Second)
 	var workers []*cluster.Portal
 	f.count("for a caller to learn all actors of the name", 0, few, func() {
@@ -196,7 +196,8 @@ func (f *fleet) measure(size int) {
 		f.Errorf("after a join, the caller knows %d of %d actors: %v", len(all), size+1, err)
 	}
 	f.measureCancels(size, gateway, operator, workers)
-	f.count("for a leave", time.Second, size+few, func() { f.must(late.Close()) })
+	f.count("for a command to join and leave", time.Second, min(size, 128)+few, func() { f.must(f.start("command").Close()) })
+	f.count("for a node with actors to leave", time.Second, size+few, func() { f.must(late.Close()) })
 }
 
 func (f *fleet) measureCancels(size int, gateway, operator *cluster.Node, workers []*cluster.Portal) {
