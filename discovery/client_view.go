@@ -43,6 +43,9 @@ type view struct {
 	ownByID map[identity.UUID]*list.Element // the elements of own, by actor
 	names   map[string]*cachedName
 	avoided map[identity.UUID]avoidance // by node
+
+	avoidances uint64 // counts the changes of avoided
+	editions   uint64 // the number of the latest edition
 }
 
 // A cachedName is what registrars have reported about one name.
@@ -56,6 +59,7 @@ type cachedName struct {
 	refreshAt   time.Time              // when to query again even without a notification
 	watchers    map[chan struct{}]bool // the value is changesOnly; see Client.watch
 	unsubscribe func()                 // nil until the name is subscribed to
+	edition     edition
 	changes
 }
 
@@ -266,7 +270,7 @@ func (v *view) storeAnswer(asked, now time.Time, k *cachedName, version uint64, 
 			continue
 		}
 		if a, ok := v.avoided[id]; ok && a.reported && asked.Sub(a.since) >= overruleAfter {
-			delete(v.avoided, id) // The notification that the node is back was lost.
+			v.markAlive(id) // The notification that the node is back was lost.
 			isNew = true
 		}
 	}
@@ -323,7 +327,7 @@ func (v *view) removeMissing(actor identity.ActorID) {
 func (v *view) applyNodeState(now time.Time, node identity.UUID, state uint8) {
 	switch state {
 	case wire.NodeBack: // The answers cached while the node was hidden lack its actors.
-		delete(v.avoided, node)
+		v.markAlive(node)
 		v.invalidateAll()
 		return
 	case wire.NodeSuspect, wire.NodeGone:
@@ -357,13 +361,19 @@ func (v *view) avoid(now time.Time, node identity.UUID, d time.Duration, reporte
 	old, ok := v.avoided[node]
 	isNew = !v.isAvoided(now, node)
 	if ok || len(v.avoided) < maxAvoided {
+		v.avoidances++
 		v.avoided[node] = avoidance{since: now, until: wire.Later(old.until, now.Add(d)), reported: reported || old.reported, gone: old.gone}
 	}
 	return isNew
 }
 
-// markAlive stops avoiding a node, because it has answered this client.
-func (v *view) markAlive(node identity.UUID) { delete(v.avoided, node) }
+// markAlive stops avoiding a node, because it has answered.
+func (v *view) markAlive(node identity.UUID) {
+	if _, ok := v.avoided[node]; ok {
+		v.avoidances++
+		delete(v.avoided, node)
+	}
+}
 
 // isAvoided reports whether lookups pass over the node's actors now. Usually no node is avoided, and the first check
 // then spares Query the map lookup.
@@ -415,6 +425,7 @@ func (k *cachedName) signal(isChange bool) {
 	if k == nil {
 		return
 	}
+	k.edition = edition{}
 	for ch, changesOnly := range k.watchers {
 		if changesOnly && !isChange {
 			continue
