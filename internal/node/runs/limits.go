@@ -17,7 +17,7 @@ type Limits struct {
 
 // Defaults are the limits unless others are set. In a process with a memory limit, Memory is at
 // most an eighth of that, so that output does not get the node killed.
-var Defaults = Limits{Runs: 1024, Queued: 50_000, Output: 4 << 20, Memory: 256 << 20}
+var Defaults = Limits{Runs: 1024, Queued: 200_000, Output: 4 << 20, Memory: 256 << 20}
 
 // withDefaults fills in the zero fields of l. memoryLimit is that of the process, or zero.
 func (l Limits) withDefaults(memoryLimit int64) Limits {
