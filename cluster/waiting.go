@@ -2,16 +2,17 @@ package cluster
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"strings"
+
+	"github.com/tandem-actors/tandem/internal/spread"
 )
 
 // Waiting says how jobs of one name wait, see [Node.Waiting].
 type Waiting struct {
 	Name    string // Of the actors that they wait for.
 	Jobs    int    // How many wait on this node.
-	Ahead   int    // How many jobs came before the oldest of them, in the shortest line.
+	Ahead   int    // How many jobs came before the oldest of them.
 	Busy    int    // How many workers were busy when the oldest began to wait.
 	Workers int    // How many workers there were then.
 }
@@ -19,36 +20,21 @@ type Waiting struct {
 // Waiting returns how the jobs of this node wait for a free worker, sorted by name. It counts calls
 // of [Node.Spread] that wait. Jobs of other nodes are counted there.
 func (n *Node) Waiting() []Waiting {
-	g := &n.spreading
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	first := make(map[string]*search)
-	jobs := make(map[string]int)
-	for s := range g.waiting {
-		if jobs[s.name]++; first[s.name] == nil || s.since.Before(first[s.name].since) {
-			first[s.name] = s
+	all := []Waiting{}
+	for _, d := range n.spreading.all() {
+		d.mu.Lock()
+		if jobs, oldest := d.machine.Waiting(); jobs > 0 {
+			all = append(all, d.waiting(jobs, oldest))
 		}
-	}
-	all := make([]Waiting, 0, len(first))
-	for s := range maps.Values(first) {
-		all = append(all, s.waiting(jobs[s.name]))
+		d.mu.Unlock()
 	}
 	slices.SortFunc(all, func(a, b Waiting) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }
 
-// waiting summarizes the queue positions of s, which is the oldest of the given number of jobs.
-func (s *search) waiting(jobs int) Waiting {
-	w := Waiting{Name: s.name, Jobs: jobs, Ahead: -1}
-	for _, p := range s.places {
-		w.Busy += p.Busy
-		w.Workers += p.Of
-		if w.Ahead < 0 || p.Ahead < w.Ahead {
-			w.Ahead = p.Ahead
-		}
-	}
-	w.Ahead = max(0, w.Ahead)
-	return w
+// waiting describes a number of jobs, of which the oldest has that position.
+func (d *dispatch) waiting(jobs int, p spread.Position) Waiting {
+	return Waiting{Name: d.name, Jobs: jobs, Ahead: p.Ahead, Busy: p.Busy, Workers: p.Of}
 }
 
 type waitingKey struct{}
@@ -60,9 +46,9 @@ func OnWaiting(ctx context.Context, f func(Waiting)) context.Context {
 }
 
 // notifyWaiting calls the function of [OnWaiting], at most once for each search.
-func (s *search) notifyWaiting() {
+func (s *search) notifyWaiting(p spread.Position) {
 	if f, ok := s.ctx.Value(waitingKey{}).(func(Waiting)); ok && !s.notified {
 		s.notified = true
-		f(s.waiting(1))
+		f(s.dispatch.waiting(1, p))
 	}
 }

@@ -1,76 +1,43 @@
 // Package spread decides which of several actors of one name gets a job. It is pure: it has no goroutine,
 // clock, lock or I/O.
 //
-// A job waits at its caller, not at a pool. The caller first asks the actor to which it has given the fewest
-// jobs ([Load]). If that actor has no free worker, the caller joins the queues of all of them ([Seeker]). A
-// pool with a free worker calls the caller that has waited longest ([Queue]), which means that it invites the
-// caller to send its job. That caller sends it and leaves the other queues. So callers need not guess where a
-// worker will be free next. In the protocol, a queue is named "line".
+// A job waits at its caller's node, not at a pool. There, a [Dispatcher] keeps the waiting jobs of one owner in a
+// backlog, the oldest first. The jobs of a backlog share one place in the [Queue] of each pool, which is a [Line]. A
+// pool with a free worker calls the place that has waited longest, which means that it invites the node to send a job.
+// The node sends its oldest one. So callers need not guess where a worker will be free next, and a waiting job costs a
+// few messages, however many jobs and pools there are.
 //
-// For a stream of very short jobs, asking would be a large part of the work. So a pool with short jobs and a short
-// queue gives a pass with its call ([Place].Pass). For a moment, the caller's node then sends jobs without asking,
-// but no more than the pool would have called ahead of time.
+// # Where a backlog has lines
 //
-// A [Policy] lets the owners of jobs take turns instead, and limits each of them. Every pool applies it by
-// itself, because all waiting callers are in its queue.
+// The first job asks the actor to which its node has given the fewest jobs. If that has no free worker, the backlog
+// opens [MaxLines] lines, and one more for each further job. If jobs still wait after 200 ms, it sweeps: it opens lines
+// to all other pools. Two rules keep the cost of that from growing with the cluster. A sweep stops at pools where many
+// other callers wait, because those will use the next free worker. And a backlog has at most 256 lines, or one for each
+// job; if there are more pools, it moves some of its lines every 200 ms.
+//
+// # Limits of queues
+//
+// Each waiting job counts at exactly one pool ([Demand].Jobs), so all pools together hold as many jobs as the sum of
+// their limits. If a pool refuses to count a job, the backlog offers it to the others. If they all refuse, the newest job
+// fails.
+//
+// # Order
+//
+// When one pool gets the oldest job of a backlog, the other pools are not told, and overestimate its age. So a call
+// says how long the next caller has waited ([Status].Rival). If the backlog has no older job, it declines and corrects
+// its age. After four declines in a row, a pool takes whatever job the next caller has.
+//
+// A [Policy] lets the owners of jobs take turns instead, and limits each of them. Every pool applies it by itself.
+//
+// # Short jobs
+//
+// For a stream of very short jobs, calls would be a large part of the work. So a pool with short jobs and few other
+// callers gives a pass ([Status].Pass). For a moment, the backlog then sends jobs without a call, but no more than the
+// pool would have called ahead of time. A job that was sent early in either way may end up behind a long one. If it has not
+// ended after 250 ms, the backlog recalls it: the pool refuses it unless it has begun, and it waits in the backlog again.
+//
+// # Earlier releases
+//
+// Nodes of the release before have a line for each job, at [Endpoint]. Today's pools serve them in the same queue, and a
+// backlog opens such lines to their pools. Actors that have neither endpoint are plain: they take any job at once.
 package spread
-
-import (
-	"slices"
-	"strings"
-	"time"
-)
-
-// Endpoint is the endpoint at which callers join the queue of a pool. A caller is in the queue while its
-// context is open: it sends an [Ask], and gets a [Place] at once and another one when it is called. It then
-// confirms with a message, unless Ask.Single is set, and sends its job by an ordinary call. Events, spans and
-// metrics leave these contexts out.
-const Endpoint = "pool:line"
-
-// WatchEndpoint is the endpoint at which a gateway watches a job that has sent it a request. Events, spans and
-// metrics leave these contexts out, too.
-const WatchEndpoint = "pool:watch"
-
-// ProgramSuffix ends the names of the endpoints at which pools run programs. As with a pipe, it is normal that some of
-// their input or output stays unread, so logs leave that out.
-const ProgramSuffix = ":exec"
-
-// MaxLines limits the number of queues in which a caller waits with one job.
-const MaxLines = 16
-
-// A WantedKey is the context key for the name of the endpoint that a job needs. If the ctx of a search has that
-// value, the job does not wait for pools that lack the endpoint.
-type WantedKey struct{}
-
-// An Ask describes the job with which a caller joins a queue.
-type Ask struct {
-	Lines  int           `cbor:"lines"`  // How many queues the caller will join, including this one.
-	Waited time.Duration `cbor:"waited"` // How long the job has waited.
-	Single bool          `cbor:"single"` // The caller has no other job, so it need not confirm.
-}
-
-// A Place tells a caller its position in the queue of a pool.
-type Place struct {
-	Called bool `cbor:"called"` // The caller shall send its job.
-	Ahead  int  `cbor:"ahead"`  // How many jobs and callers are before it.
-	Busy   int  `cbor:"busy"`   // How many workers are busy.
-	Of     int  `cbor:"of"`     // How many workers the pool has.
-
-	// Pass is up to how many jobs the caller's node may have at the pool without asking, see [Load.HasPass]. Pools of
-	// earlier releases leave it 0.
-	Pass int `cbor:"pass,omitempty"`
-
-	// Endpoints has the names of the pool's endpoints, one in each line, if the caller has to wait. Pools of
-	// earlier releases leave it empty.
-	Endpoints string `cbor:"endpoints,omitempty"`
-}
-
-// Lacks reports whether the pool is known to have none of these endpoints. It is false for an empty list.
-func (p Place) Lacks(endpoints []string) bool {
-	for has := range strings.SplitSeq(p.Endpoints, "\n") {
-		if slices.Contains(endpoints, has) {
-			return false
-		}
-	}
-	return p.Endpoints != "" && len(endpoints) > 0
-}

@@ -1,9 +1,6 @@
 package spread
 
-import (
-	"cmp"
-	"maps"
-)
+import "cmp"
 
 // A Policy says how the owners of jobs share one pool. With the zero Policy, owners make no difference.
 type Policy struct {
@@ -16,35 +13,156 @@ type Policy struct {
 	Queue int
 }
 
-// owners is what a Queue knows of the owners that have jobs. It stays empty unless the Policy needs it.
+// manyOwners is the number of owners beyond which a position in a fair queue is only estimated.
+const manyOwners = 64
+
+// owners is what a Queue knows of the owners that have jobs.
 type owners struct {
-	byName map[string]owner
-	ofJob  map[uint64]string // The owners of the jobs that run.
+	byName map[string]*owner
+	idle   *owner            // The latest owner that had no job left. It often comes back at once, so it is kept.
+	ofJob  map[uint64]*owner // The owners of the jobs that run, if the Policy orders by owner.
 	clock  uint64            // A counter that numbers the turns.
+
+	// A fair queue has in turns the owners that can use a worker, and in largest those whose jobs have weight.
+	turns   heap[owner, nextTurn]
+	largest heap[owner, mostJobs]
+	// A queue that only limits the workers of owners has them in oldest and newest instead.
+	oldest heap[owner, oldestJob]
+	newest heap[owner, newestJob]
 }
 
-// An owner is the state of one owner of jobs.
+// An owner is the state of one owner of jobs. It may change only between unrank and rank.
 type owner struct {
+	lane // Used if the Policy orders by owner.
+
+	name    string
+	total   totals
 	running int // How many of its jobs have a worker.
 	// turn is the value of the clock when the owner arrived, or when one of its jobs last began or ended. Among
 	// owners with equally many workers, the lowest turn is next.
 	turn uint64
+
+	inTurns, inLargest, inOldest, inNewest int // Its positions in the heaps.
 }
 
-// running returns how many jobs of an owner run.
-func (o *owners) running(name string) int { return o.byName[name].running }
+// workers counts the workers that run jobs of o or are held for it.
+func (o *owner) workers() int { return o.running + o.total.held }
+
+type nextTurn struct{}
+
+func (nextTurn) position(o *owner) *int { return &o.inTurns }
+func (nextTurn) before(a, b *owner) bool {
+	return cmp.Or(cmp.Compare(a.workers(), b.workers()), cmp.Compare(a.turn, b.turn)) < 0
+}
+
+type mostJobs struct{}
+
+func (mostJobs) position(o *owner) *int { return &o.inLargest }
+func (mostJobs) before(a, b *owner) bool {
+	more := a.total.weight - b.total.weight + int64(a.workers()-b.workers())*fullWeight
+	return more > 0 || more == 0 && newestJob{}.before(a, b)
+}
+
+type oldestJob struct{}
+
+func (oldestJob) position(o *owner) *int  { return &o.inOldest }
+func (oldestJob) before(a, b *owner) bool { return oldestPlace{}.before(a.first(), b.first()) }
+
+type newestJob struct{}
+
+func (newestJob) position(o *owner) *int { return &o.inNewest }
+func (newestJob) before(a, b *owner) bool {
+	return newestPlace{}.before(a.counted.first(), b.counted.first())
+}
+
+// get returns the owner of that name. A new owner comes last, so leaving and coming back gains nothing.
+func (all *owners) get(name string) *owner {
+	o := all.byName[name]
+	if o == nil {
+		if all.byName == nil {
+			all.byName, all.ofJob = make(map[string]*owner), make(map[uint64]*owner)
+		}
+		all.clock++
+		o = &owner{name: name, turn: all.clock}
+		all.byName[name] = o
+	}
+	return o
+}
+
+// release forgets an owner that has no jobs, once another one has none either.
+func (all *owners) release(o *owner) {
+	isIdle := func(o *owner) bool { return o != nil && o.running == 0 && o.total.places == 0 }
+	if o == all.idle || !isIdle(o) {
+		return
+	}
+	if isIdle(all.idle) {
+		delete(all.byName, all.idle.name)
+	}
+	all.idle = o
+}
+
+// first returns the owner that is served next, or nil if none can be or the policy does not order by owner.
+func (all *owners) first(policy Policy) *owner {
+	if policy.Fair {
+		return all.turns.first()
+	}
+	return all.oldest.first()
+}
+
+// last is like first, but returns the owner that loses a job if too many wait.
+func (all *owners) last(policy Policy) *owner {
+	if policy.Fair {
+		return all.largest.first()
+	}
+	return all.newest.first()
+}
+
+// unrank takes o out of the heaps.
+func (all *owners) unrank(o *owner) {
+	all.turns.remove(o)
+	all.largest.remove(o)
+	all.oldest.remove(o)
+	all.newest.remove(o)
+}
+
+// rank puts o into the heaps in which it belongs.
+func (q *Queue) rank(o *owner) {
+	if o.first() != nil && q.hasRoom(o.workers()) {
+		if q.Policy.Fair {
+			q.owners.turns.add(o)
+		} else {
+			q.owners.oldest.add(o)
+		}
+	}
+	if o.counted.len() > 0 {
+		if q.Policy.Fair {
+			q.owners.largest.add(o)
+		} else {
+			q.owners.newest.add(o)
+		}
+	}
+}
 
 // requeue moves an owner behind all others, and adds more to its number of running jobs.
-func (o *owners) requeue(name string, more int) {
-	o.clock++
-	o.byName[name] = owner{o.running(name) + more, o.clock}
+func (q *Queue) requeue(o *owner, more int) {
+	q.owners.unrank(o)
+	q.owners.clock++
+	o.running, o.turn = o.running+more, q.owners.clock
+	q.rank(o)
 }
 
 // SetPolicy changes the Policy. Jobs that began under a Policy that ignored owners do not count for their owners.
 func (q *Queue) SetPolicy(policy Policy) {
-	q.Policy = policy
+	var moved []*place
 	for _, p := range q.places {
-		q.arrive(p.caller.Owner)
+		if !p.isPending() { // The others are in no lane.
+			q.unlink(p)
+			moved = append(moved, p)
+		}
+	}
+	q.Policy = policy
+	for _, p := range moved {
+		q.link(p)
 	}
 }
 
@@ -54,129 +172,48 @@ func (q *Queue) ordersByOwner() bool { return q.Policy.Fair || q.Policy.Workers 
 // hasRoom reports whether an owner that has this number of workers may get another one.
 func (q *Queue) hasRoom(workers int) bool { return q.Policy.Workers == 0 || workers < q.Policy.Workers }
 
-// arrive records that an owner has a place in the queue. If the owner is new, arrive also forgets the owners
-// without jobs. A new owner comes last, so leaving and coming back gains nothing.
-func (q *Queue) arrive(name string) {
-	o := &q.owners
-	if _, isKnown := o.byName[name]; isKnown || !q.ordersByOwner() {
-		return
-	}
-	if o.byName == nil {
-		o.byName, o.ofJob = make(map[string]owner), make(map[uint64]string)
-	}
-	waits := make(map[string]bool)
-	for _, p := range q.places {
-		waits[p.caller.Owner] = true
-	}
-	maps.DeleteFunc(o.byName, func(name string, old owner) bool { return old.running == 0 && !waits[name] })
-	o.requeue(name, 0)
-}
-
 // start removes the place of a job that gets a worker, and returns its id.
-func (q *Queue) start(i int) (id uint64) {
-	if p := q.places[i]; q.ordersByOwner() {
-		q.owners.ofJob[p.id] = p.caller.Owner
-		q.owners.requeue(p.caller.Owner, 1)
+func (q *Queue) start(p *place) (id uint64) {
+	if q.ordersByOwner() {
+		q.owners.ofJob[p.id] = p.owner
+		q.requeue(p.owner, 1)
 	}
-	return q.take(i)
+	q.remove(p)
+	q.declines = 0
+	return p.id
 }
 
 // Ended records that a job has ended. It does nothing unless Next has given the job a worker.
 func (q *Queue) Ended(id uint64) {
-	if name, ok := q.owners.ofJob[id]; ok {
+	if o := q.owners.ofJob[id]; o != nil {
 		delete(q.owners.ofJob, id)
-		q.owners.requeue(name, -1)
+		q.requeue(o, -1)
+		q.owners.release(o)
 	}
 }
 
-// ranking returns two functions. workers counts the workers that run jobs of an owner or are held for it.
-// compare is negative if owner a is served before owner b.
-func (q *Queue) ranking() (workers func(name string) int, compare func(a, b string) int) {
-	held := make(map[string]int)
-	for _, p := range q.places {
-		if p.isHeld() {
-			held[p.caller.Owner]++
-		}
+// aheadInTurns implements Ahead for owners that alternate.
+func (q *Queue) aheadInTurns(p *place) int64 {
+	own := p.owner
+	ahead, rounds := own.total.size-int64(p.size()), max(0, own.total.size-1)
+	if others := int64(len(q.owners.byName) - 1); others > manyOwners {
+		return ahead + min(q.total.size-own.total.size, (rounds+1)*others)
 	}
-	workers = func(name string) int { return q.owners.running(name) + held[name] }
-	return workers, func(a, b string) int {
-		return cmp.Or(cmp.Compare(workers(a), workers(b)), cmp.Compare(q.owners.byName[a].turn, q.owners.byName[b].turn))
-	}
-}
-
-// first returns the index of the place that the Policy serves next among those that isReady accepts, or -1.
-func (q *Queue) first(isReady func(*place) bool) int {
-	if !q.ordersByOwner() {
-		for i := range q.places {
-			if isReady(&q.places[i]) {
-				return i
-			}
-		}
-		return -1
-	}
-	workers, compare := q.ranking()
-	best := -1
-	for i := range q.places {
-		p := &q.places[i]
-		if isReady(p) && q.hasRoom(workers(p.caller.Owner)) && (best < 0 || q.Policy.Fair && compare(p.caller.Owner, q.places[best].caller.Owner) < 0) {
-			best = i
-		}
-	}
-	return best
-}
-
-// aheadInTurns returns how many places come before the one at index i, if owners alternate.
-func (q *Queue) aheadInTurns(i int) (ahead int) {
-	name := q.places[i].caller.Owner
-	others := make(map[string]int)
-	for k, p := range q.places {
-		if p.caller.Owner != name {
-			others[p.caller.Owner]++
-		} else if k < i {
-			ahead++
-		}
-	}
-	workers, _ := q.ranking()
-	// Each other owner gets one turn for each earlier place of this owner, and one more if it is served first.
-	rounds := ahead
-	for other, places := range others {
-		if workers(other) == 0 && q.owners.byName[other].turn < q.owners.byName[name].turn {
-			ahead += min(places, rounds+1)
-		} else {
-			ahead += min(places, rounds)
+	// Each other owner gets one turn for each earlier job of this owner, and one more if it is served first.
+	for _, other := range q.owners.byName {
+		switch {
+		case other == own:
+		case other.workers() == 0 && other.turn < own.turn:
+			ahead += min(other.total.size, rounds+1)
+		default:
+			ahead += min(other.total.size, rounds)
 		}
 	}
 	return ahead
 }
 
-// weightByOwner returns the total weight of the waiting places of each owner.
-func (q *Queue) weightByOwner() map[string]int64 {
-	weight := make(map[string]int64)
-	for _, p := range q.places {
-		weight[p.caller.Owner] += p.weight()
-	}
-	return weight
-}
-
-// lastOfLargest returns the index of the last waiting place of the owner with the most jobs, running or
-// waiting. Some place must wait.
-func (q *Queue) lastOfLargest() (last int) {
-	workers, _ := q.ranking()
-	weight, most := q.weightByOwner(), int64(0)
-	for i, p := range q.places {
-		if n := weight[p.caller.Owner] + int64(workers(p.caller.Owner))*fullWeight; p.waits() && n >= most {
-			last, most = i, n
-		}
-	}
-	return last
-}
-
-// RefuseOwner removes a job or caller that was just added if its owner now has more waiting jobs than the
-// Policy allows. It reports whether it removed one. Callers in several queues count as they do for Refuse.
+// RefuseOwner is like [Queue.Refuse], with the limit of the Policy for the waiting jobs of one owner.
 func (q *Queue) RefuseOwner(id uint64) bool {
-	if q.Policy.Queue == 0 {
-		return false
-	}
-	i := q.index(id)
-	return i >= 0 && q.places[i].waits() && q.weightByOwner()[q.places[i].caller.Owner] > int64(max(0, q.Policy.Queue))*fullWeight && q.Remove(id)
+	p := q.places[id]
+	return p != nil && q.Policy.Queue != 0 && q.refuseNew(p, p.owner.total.weight-int64(max(0, q.Policy.Queue))*fullWeight)
 }

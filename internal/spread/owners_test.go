@@ -106,7 +106,7 @@ func TestPolicy_fullQueueRefusesTheFlood(t *testing.T) {
 
 func TestPolicy_callsNobodyEarlyForShortJobs(t *testing.T) {
 	q := Queue{Policy: Policy{Fair: true}}
-	q.Took(time.Millisecond)
+	q.Took(time.Time{}, time.Millisecond)
 	q.Join(time.Time{}, 1, Caller{Owner: "a"}, Ask{})
 	if id, _, ok := q.Next(time.Time{}, 0, 4); ok {
 		t.Errorf("%d was called while no worker is free", id)

@@ -1,6 +1,7 @@
 package spread
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -15,135 +16,135 @@ const (
 	// shortJob is the average job duration below which holding a worker costs too much. Callers are then called
 	// before a worker is free.
 	shortJob = 50 * time.Millisecond
+	// briefJob is the average duration below which a call costs more than a wait at the wrong pool.
+	briefJob = 2 * time.Millisecond
+	// mixedFor is how long a pool counts as used by several nodes.
+	mixedFor = time.Second
 	// averageWindow is roughly the number of jobs that the moving average of durations covers.
 	averageWindow = 16
 )
 
-// fullWeight is the weight of a job that waits in this queue only. A caller in n queues weighs fullWeight/n in
-// each. The value is divisible by all numbers from 1 to MaxLines, so sums are exact.
-const fullWeight = 720720
+// spareEarly is how many more jobs may wait for the confirmation of a call than there are such calls. Nobody can tell
+// which of an owner's jobs the calls of its backlogs are for.
+const spareEarly = 64
 
-// A Queue holds what waits for the workers of one pool: jobs that have arrived, and callers that keep their job
-// until they are called. The longest wait is served first, unless the Policy says otherwise. The zero Queue is
-// ready for use.
+// A Queue holds what waits for the workers of one pool: jobs that have arrived, and callers that keep their jobs
+// until they are called. The longest wait is served first, unless the Policy says otherwise. Each step takes time
+// logarithmic in the number of waiting places and owners. The zero Queue is ready for use.
 type Queue struct {
 	Policy Policy // Once the queue is in use, only SetPolicy may change it.
 
-	owners owners
-	places []place       // Sorted by since.
-	took   time.Duration // How long jobs take, on average; 0: not known.
+	places  map[uint64]*place // By id.
+	lane    lane              // Used unless the Policy orders by owner.
+	pending []*place          // Places on their way to a worker. They are about as many as there are workers.
+	total   totals
+	owners  owners
+	serial  uint64 // That of the latest place.
+
+	took     time.Duration // How long jobs take, on average; 0: not known.
+	tookAt   time.Time     // When the latest job ended.
+	sender   identity.UUID // The node that has sent the latest job.
+	mixedAt  time.Time     // When that last changed.
+	declines int           // How many calls were declined since a job last began.
 }
 
-// A Caller identifies the sender of a job.
-type Caller struct {
-	ID    identity.UUID
-	Owner string // Several callers may have the same owner, see [Policy].
-}
-
-// A place is an entry of a Queue: a job that has arrived or, if lines is not 0, a waiting caller.
-type place struct {
-	id        uint64
-	since     time.Time // When it began to wait, perhaps elsewhere.
-	caller    Caller
-	lines     int       // In how many queues the caller waits.
-	called    time.Time // When the caller was called; zero: not yet.
-	late      bool      // The call is older than holdTimeout, so no worker is held any more.
-	confirmed bool      // The caller has confirmed the call, so its next job takes this place.
-	early     bool      // The job may belong to a call that its caller has not confirmed yet.
-	due       bool      // The job has taken the place of its called caller, so it runs next.
-}
-
-// Add adds a job that has arrived. If its caller was called, the job takes the caller's place, and line is the
-// id that the place had; otherwise line is 0.
+// Add adds a job that has arrived. If its caller was called, the job takes the caller's place. If that caller has then
+// left the queue, line is its id; otherwise line is 0.
 //
 // A caller may have several jobs, in one queue or in different ones, and a job does not name its place. So the
 // caller confirms at the place that it sends a job (see Confirm), and any of its jobs may take that place. The
 // confirmation may arrive after the job, which then waits for it.
 func (q *Queue) Add(now time.Time, id uint64, caller Caller) (line uint64) {
-	for i := range q.places {
-		if p := &q.places[i]; p.confirmed && !p.called.IsZero() && p.caller == caller {
-			line = p.id
-			*p = place{id: id, since: p.since, caller: p.caller, due: true}
-			return line
-		}
+	job := &place{id: id, since: now, caller: caller, serial: q.serial + 1}
+	call := q.findPending(func(p *place) bool { return p.confirmed && p.caller == caller })
+	if call != nil {
+		job.since, job.due = call.since, true
+		q.insert(job)
+		return q.endCall(call)
 	}
-	early := 0
-	for _, p := range q.places {
-		if p.early && p.caller == caller {
-			early++
-		}
-	}
-	q.insert(place{id: id, since: now, caller: caller, early: q.called(caller) > early})
+	job.early = q.isEarly(job)
+	q.insert(job)
 	return 0
+}
+
+// isEarly reports whether a new job shall wait for the confirmation of a call.
+func (q *Queue) isEarly(job *place) bool {
+	own, shared, early := 0, 0, 0 // Calls of its caller without a job, calls of its owner's backlogs, and early jobs.
+	for _, p := range q.pending {
+		switch {
+		case p.mayBeFor(job) && p.kind == sharedCall:
+			shared++
+		case p.mayBeFor(job):
+			own++
+		case p.early:
+			if early++; p.caller == job.caller {
+				own--
+			}
+		}
+	}
+	return own > 0 || shared > 0 && early < q.total.held+spareEarly
+}
+
+// mayBeFor reports whether a worker is held for p, which has not been confirmed yet, and job may be the answer.
+func (p *place) mayBeFor(job *place) bool {
+	return p.isHeld() && !p.confirmed && p.serial < job.serial &&
+		(p.caller == job.caller || p.kind == sharedCall && p.caller.Owner == job.caller.Owner)
 }
 
 // Confirm records that the caller at place id is sending its job. taken reports whether the job had arrived
 // already and has now taken the place.
 func (q *Queue) Confirm(id uint64) (taken bool) {
-	i := q.index(id)
-	if i < 0 {
-		return false
-	}
-	p := &q.places[i]
-	p.confirmed = true
-	for k, job := range q.places {
-		if job.early && job.caller == p.caller {
-			*p = place{id: job.id, since: p.since, caller: p.caller, due: true}
-			q.places = slices.Delete(q.places, k, k+1)
-			return true
-		}
-	}
-	return false
+	p := q.places[id]
+	return p != nil && p.kind == oneCaller && q.confirm(p, p.caller.ID) != 0
 }
 
-// called returns how many workers are held for calls that caller has not confirmed yet.
-func (q *Queue) called(caller Caller) (n int) {
-	for _, p := range q.places {
-		if p.caller == caller && !p.called.IsZero() && !p.confirmed && !p.late {
-			n++
-		}
+// confirm records that a job of sender takes the place call. It returns what endCall does if that job is here, or 0.
+func (q *Queue) confirm(call *place, sender identity.UUID) (line uint64) {
+	call.caller.ID, call.confirmed = sender, true
+	job := q.findPending(func(p *place) bool { return p.early && p.caller == call.caller })
+	if job == nil {
+		return 0
 	}
-	return n
+	q.change(job, func() { job.since, job.early, job.due = call.since, false, true })
+	return q.endCall(call)
 }
 
-// Join adds a waiting caller. The time that it has waited elsewhere counts for its position.
+// endCall removes a place that was called. If its caller has thereby left the queue, it returns the caller's id.
+func (q *Queue) endCall(call *place) (line uint64) {
+	q.remove(call)
+	if call.kind == oneCaller {
+		return call.id
+	}
+	call.share.held--
+	return q.leaveIfDone(call.share.place)
+}
+
+// Join adds a waiting caller with one job. The time that it has waited elsewhere counts for its position.
 func (q *Queue) Join(now time.Time, id uint64, caller Caller, a Ask) {
-	q.insert(place{
-		id: id, since: now.Add(-max(0, a.Waited)), caller: caller, lines: min(max(1, a.Lines), MaxLines), confirmed: a.Single,
+	q.insert(&place{
+		id: id, kind: oneCaller, since: now.Add(-max(0, a.Waited)), caller: caller, lines: min(max(1, a.Lines), MaxLines), confirmed: a.Single,
 	})
-}
-
-// insert adds p behind all that have waited for as long, or longer.
-func (q *Queue) insert(p place) {
-	i, _ := slices.BinarySearchFunc(q.places, p.since, func(p place, since time.Time) int {
-		if p.since.After(since) {
-			return 1
-		}
-		return -1
-	})
-	q.places = slices.Insert(q.places, i, p)
-	q.arrive(p.caller.Owner)
 }
 
 // Remove removes a job or caller, and reports whether it was there.
 func (q *Queue) Remove(id uint64) bool {
-	i := q.index(id)
-	if i >= 0 {
-		q.places = slices.Delete(q.places, i, i+1)
+	p := q.places[id]
+	if p == nil {
+		return false
 	}
-	return i >= 0
-}
-
-func (q *Queue) index(id uint64) int {
-	return slices.IndexFunc(q.places, func(p place) bool { return p.id == id })
+	if p.kind == sharedPlace {
+		q.dropCalls(p.share, true)
+	}
+	q.remove(p)
+	return true
 }
 
 // Clear removes all jobs and callers, and returns their ids.
 func (q *Queue) Clear() (ids []uint64) {
-	for _, p := range q.places {
-		ids = append(ids, p.id)
+	ids = slices.Sorted(maps.Keys(q.places))
+	for _, id := range ids {
+		q.Remove(id)
 	}
-	q.places = nil
 	return ids
 }
 
@@ -151,78 +152,82 @@ func (q *Queue) Clear() (ids []uint64) {
 // worker and leaves the queue; otherwise the pool calls the caller id. ahead is how many callers may be called
 // before a worker is free, if jobs are short. ok is false if there is nothing to do.
 func (q *Queue) Next(now time.Time, free, ahead int) (id uint64, call, ok bool) {
-	if i := slices.IndexFunc(q.places, func(p place) bool { return p.due && q.hasRoom(q.owners.running(p.caller.Owner)) }); i >= 0 && free > 0 {
-		return q.start(i), false, true
+	if p := q.review(now); p != nil && free > 0 {
+		return q.start(p), false, true
 	}
-	held, here := 0, 0 // Callers for which a worker is held, and jobs that have arrived.
-	for i := range q.places {
-		p := &q.places[i]
-		p.late = !p.called.IsZero() && now.Sub(p.called) >= holdTimeout
-		switch {
-		case p.lines == 0:
-			here++
-		case p.isHeld():
-			held++
-		}
-	}
-	calls := free - held // How many more callers may be called.
-	if q.isShort() {
-		calls += ahead - here
+	calls := free - q.total.held // How many more callers may be called.
+	if q.isShort(now) {
+		calls += ahead - q.total.arrived
 	} else {
 		free = calls // The other workers are held.
 	}
-	// A job needs a free worker, and an early one also waits for the confirmation. A caller is called only
-	// once.
-	i := q.first(func(p *place) bool {
-		return p.lines == 0 && free > 0 && (!p.early || q.called(p.caller) == 0) || p.lines > 0 && p.called.IsZero() && calls > 0
-	})
-	switch {
-	case i < 0:
-		return 0, false, false
-	case q.places[i].lines == 0:
-		return q.start(i), false, true
+	l := &q.lane
+	if o := q.owners.first(q.Policy); o != nil {
+		l = &o.lane
 	}
-	q.places[i].called = now
-	return q.places[i].id, true, true
+	var p *place
+	if free > 0 {
+		p = l.jobs.first()
+	}
+	if calls > 0 {
+		p = earlier[place, oldestPlace](p, l.callers.first())
+	}
+	switch {
+	case p == nil:
+		return 0, false, false
+	case p.kind == arrivedJob:
+		return q.start(p), false, true
+	case p.kind == sharedPlace:
+		q.call(now, p)
+	default:
+		q.change(p, func() { p.called = now })
+	}
+	return p.id, true, true
 }
 
-// isHeld reports whether a worker is held for p.
-func (p *place) isHeld() bool { return !p.called.IsZero() && !p.late }
-
-// Held returns for how many callers a worker is held.
-func (q *Queue) Held() (n int) {
-	for _, p := range q.places {
-		if p.isHeld() {
-			n++
+// review ends the holds that have timed out, and the waits of early jobs for which no confirmation can come any more. It
+// returns the oldest job that is due and may begin, or nil.
+func (q *Queue) review(now time.Time) (due *place) {
+	for i := len(q.pending) - 1; i >= 0; i-- { // Backward, because change moves a place to the end.
+		if p := q.pending[i]; p.isHeld() && now.Sub(p.called) >= holdTimeout {
+			q.change(p, func() { p.late = true })
+			if s := p.share; s != nil && !p.confirmed {
+				q.change(s.place, func() { s.late++ })
+			}
 		}
 	}
-	return n
-}
-
-// take removes a place, and returns its id.
-func (q *Queue) take(i int) (id uint64) {
-	id = q.places[i].id
-	q.places = slices.Delete(q.places, i, i+1)
-	return id
-}
-
-// isShort reports whether jobs are so short that callers are called before a worker is free. That is never done
-// if owners matter: such a caller would get ahead of an owner that arrives later, and could take its own owner
-// over the limit.
-func (q *Queue) isShort() bool {
-	return q.took > 0 && q.took < shortJob && !q.ordersByOwner()
-}
-
-// Pass returns [Place].Pass for a pool that runs capacity jobs at once, and calls that many more ahead of time.
-func (q *Queue) Pass(capacity, ahead int) int {
-	if !q.isShort() || ahead == 0 || q.Waiting() > 2*ahead {
-		return 0
+	for i := len(q.pending) - 1; i >= 0; i-- {
+		switch p := q.pending[i]; {
+		case p.early && q.findPending(func(call *place) bool { return call.mayBeFor(p) }) == nil:
+			q.change(p, func() { p.early = false })
+		case p.due && q.hasRoom(p.owner.running):
+			due = earlier[place, oldestPlace](due, p)
+		}
 	}
-	return capacity + ahead
+	return due
 }
 
-// Took adds the duration of a job to the moving average.
-func (q *Queue) Took(d time.Duration) {
+// Held returns for how many callers a worker is held.
+func (q *Queue) Held() int { return q.total.held }
+
+// isShort reports whether jobs are so short that callers are called before a worker is free. One must just have ended,
+// because those that run may be long. It is never done if owners matter: such a caller would get ahead of an owner that
+// arrives later, and could take its own owner over the limit.
+func (q *Queue) isShort(now time.Time) bool {
+	return q.took > 0 && q.took < shortJob && now.Sub(q.tookAt) < shortJob && !q.ordersByOwner()
+}
+
+// SentBy records the node that has sent a job.
+func (q *Queue) SentBy(now time.Time, node identity.UUID) {
+	if node != q.sender && q.sender != (identity.UUID{}) {
+		q.mixedAt = now
+	}
+	q.sender = node
+}
+
+// Took adds the duration of a job that has just ended to the moving average.
+func (q *Queue) Took(now time.Time, d time.Duration) {
+	q.tookAt = now
 	if q.took == 0 {
 		q.took = d
 	}
@@ -231,87 +236,101 @@ func (q *Queue) Took(d time.Duration) {
 
 // Wake returns when the next hold of a worker times out, or the zero time if no worker is held.
 func (q *Queue) Wake() (at time.Time) {
-	for _, p := range q.places {
-		if end := p.called.Add(holdTimeout); !p.called.IsZero() && !p.late && (at.IsZero() || end.Before(at)) {
+	for _, p := range q.pending {
+		if end := p.called.Add(holdTimeout); p.isHeld() && (at.IsZero() || end.Before(at)) {
 			at = end
 		}
 	}
 	return at
 }
 
-// Refuse removes a job or caller that was just added if more than limit jobs now wait, and reports whether it
-// removed one. A caller in several queues counts as a fraction of a job in each, so all pools together hold as
-// many jobs as the sum of their limits. A fair queue leaves the choice to Trim.
+// Refuse refuses what has just been added at the place id if more than limit jobs now wait, and reports whether it has.
+// A job or a caller with one job is then removed, while a backlog stays with fewer jobs. A fair queue leaves the choice
+// to Trim.
 func (q *Queue) Refuse(id uint64, limit int) bool {
-	i := q.index(id)
-	return !q.Policy.Fair && i >= 0 && q.places[i].waits() && q.weight() > int64(limit)*fullWeight && q.Remove(id)
+	p, last := q.places[id], q.lane.counted.first()
+	if p == nil || q.Policy.Fair || p.kind == arrivedJob && last != nil && last.isMuted() { // See newestPlace.
+		return false
+	}
+	return q.refuseNew(p, q.total.weight-int64(limit)*fullWeight)
 }
 
-// Trim removes the last waiting job or caller if more than limit jobs wait; otherwise ok is false. A fair queue
-// removes the last one of the owner that has the most jobs.
+// refuseNew refuses up to the weight excess of what has just been added at p, and reports whether that is anything.
+func (q *Queue) refuseNew(p *place, excess int64) bool {
+	if p.kind == sharedPlace {
+		excess = min(excess, int64(p.share.added)*fullWeight)
+	}
+	isRefused := excess > 0 && p.weight() > 0
+	if isRefused {
+		q.cut(p, excess)
+	}
+	return isRefused
+}
+
+// cut removes p or, if it is a backlog, stops counting as many of its jobs as make up the weight excess.
+func (q *Queue) cut(p *place, excess int64) {
+	s := p.share
+	if s == nil {
+		q.remove(p)
+		return
+	}
+	n := jobsOf(min(excess, p.weight()))
+	q.change(p, func() { s.jobs, s.added, s.full = s.jobs-n, max(0, s.added-n), true })
+}
+
+// Trim refuses the newest waiting jobs of one place, as Refuse does, if more than limit jobs wait; otherwise ok is false.
+// A fair queue chooses among those of the owner that has the most jobs.
 func (q *Queue) Trim(limit int) (id uint64, ok bool) {
-	if q.weight() <= int64(limit)*fullWeight {
+	most := int64(limit) * fullWeight
+	if q.total.weight <= most {
 		return 0, false
 	}
-	if q.Policy.Fair {
-		return q.take(q.lastOfLargest()), true
-	}
-	for i := len(q.places) - 1; ; i-- { // The loop ends: the weight is not 0, so some place waits.
-		if q.places[i].waits() {
-			return q.take(i), true
+	p, excess := q.lane.counted.first(), q.total.weight-most
+	if o := q.owners.last(q.Policy); o != nil {
+		if p = o.counted.first(); q.Policy.Fair {
+			excess = max(1, p.weight()-most) // After that, another owner may have the most.
 		}
 	}
+	q.cut(p, excess)
+	return p.id, true
 }
 
-// waits reports whether no worker is held for p.
-func (p *place) waits() bool { return p.called.IsZero() && !p.early && !p.due }
+// jobsOf returns how many jobs have that weight, rounded up.
+func jobsOf(weight int64) int { return int(min((weight+fullWeight-1)/fullWeight, maxJobs)) }
 
-// Waiting returns how many jobs wait, rounded up. A caller in n queues counts as 1/n of a job.
-func (q *Queue) Waiting() int { return int((q.weight() + fullWeight - 1) / fullWeight) }
+// Waiting returns how many jobs wait and count here, rounded up. A caller in n queues counts as 1/n of a job.
+func (q *Queue) Waiting() int { return jobsOf(q.total.weight) }
+
+// Share is Waiting without rounding, so that the sum over all pools of a name counts each job once.
+func (q *Queue) Share() float64 { return float64(q.total.weight) / fullWeight }
 
 // Len returns how many jobs and callers the queue has, including those for which a worker is held.
 func (q *Queue) Len() int { return len(q.places) }
 
-// Demand is like Waiting, but also counts the jobs and callers for which a worker is held.
+// Has reports whether the job or caller id is in the queue.
+func (q *Queue) Has(id uint64) bool { return q.places[id] != nil }
+
+// Demand returns for how many jobs the pool should have workers. Unlike Waiting, it also counts the jobs for which a
+// worker is held, and it is not 0 if a backlog waits whose jobs all count at other pools.
 func (q *Queue) Demand() int {
-	var weight int64
-	for _, p := range q.places {
-		if p.waits() {
-			weight += p.weight()
-		} else {
-			weight += fullWeight
+	jobs := q.Waiting()
+	for _, p := range q.pending {
+		if !p.early { // Its call is counted.
+			jobs++
 		}
 	}
-	return int((weight + fullWeight - 1) / fullWeight)
+	return max(jobs, min(1, q.total.waking))
 }
 
-// Share is Waiting without rounding, so that the sum over all pools of a name counts each job once.
-func (q *Queue) Share() float64 { return float64(q.weight()) / fullWeight }
-
-// weight returns the total weight of the waiting places.
-func (q *Queue) weight() (weight int64) {
-	for _, p := range q.places {
-		weight += p.weight()
-	}
-	return weight
-}
-
-// weight returns how much p counts toward the limits of the queue; see fullWeight.
-func (p *place) weight() int64 {
-	if !p.waits() {
-		return 0
-	}
-	return int64(fullWeight / max(1, p.lines))
-}
-
-// Ahead returns how many places are served before id. For an unknown id, it returns the number of places.
+// Ahead returns how many jobs of others are served before the newest job of the place id. It takes that job for the
+// newest of the queue. For an unknown id, it returns the number of places.
 func (q *Queue) Ahead(id uint64) int {
-	switch i := q.index(id); {
-	case i < 0:
+	switch p := q.places[id]; {
+	case p == nil:
 		return len(q.places)
 	case q.Policy.Fair:
-		return q.aheadInTurns(i)
+		return int(min(q.aheadInTurns(p), maxJobs))
 	default:
-		return i
+		return int(min(q.total.size-int64(p.size()), maxJobs))
 	}
 }

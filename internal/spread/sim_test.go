@@ -1,312 +1,40 @@
-package spread
+package spread_test
 
 import (
-	"container/heap"
-	"encoding/binary"
+	"errors"
+	"flag"
 	"fmt"
-	"maps"
 	"math"
 	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
 
-	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/node/pool/scheduler"
+	"github.com/tandem-actors/tandem/internal/spread"
 )
 
-// A world has pools with a Queue each, and nodes whose jobs look for them, in virtual time. Only the
-// decisions are real.
-type world struct {
-	*testing.T
-	now     time.Time
-	events  events
-	r       *rand.Rand
-	pools   []*simPool
-	callers []*simCaller
-	jobs    []*simJob
-	oldest  int // Of the jobs that wait.
-	lastID  uint64
-	sent    int // Messages.
-	wasted  int // How often a worker was idle when one looked, though a job waited.
-	looks   int
+var large = flag.Bool("spread.large", false, "simulate 1,000 and 5,000 pools, 100,000 waiting jobs, and more seeds")
+
+func even(r *rand.Rand) float64 { return r.ExpFloat64() }
+
+// uneven follows a Pareto distribution from 0.26 to 264, with a mean of 1.
+func uneven(r *rand.Rand) float64 {
+	return 0.26 * math.Pow(1-r.Float64()*(1-math.Pow(1e-3, 1.3)), -1/1.3)
 }
 
-type simPool struct {
-	id    identity.UUID
-	queue Queue
-	free  int
-	up    bool
-	life  int
-	lines map[uint64]*simLine
-	jobs  map[uint64]*simJob
-}
-
-type simCaller struct {
-	id   identity.UUID
-	load Load
-}
-
-type simJob struct {
-	from   *simCaller
-	caller identity.UUID // That of from, or an id for this job alone.
-	at     time.Time
-	length time.Duration
-	seeker Seeker
-	lines  map[identity.UUID]*simLine
-	first  identity.UUID // For which the load counts it before it is used.
-	used   *simPool
-	waited time.Duration
-	runs   int
-	lost   bool
-}
-
-// A simLine is a place in the line of one pool.
-type simLine struct {
-	id   uint64
-	job  *simJob
-	pool *simPool
-	last time.Time // When the last message of the context arrives, or has arrived.
-}
-
-type event struct {
-	at time.Time
-	n  uint64
-	do func()
-}
-
-type events []event
-
-func (h events) Len() int { return len(h) }
-func (h events) Less(i, j int) bool {
-	return h[i].at.Before(h[j].at) || h[i].at.Equal(h[j].at) && h[i].n < h[j].n
-}
-func (h events) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
-func (h *events) Push(x any)   { *h = append(*h, x.(event)) }
-func (h *events) Pop() any     { o := *h; e := o[len(o)-1]; *h = o[:len(o)-1]; return e }
-
-func (w *world) after(d time.Duration, do func()) {
-	w.lastID++
-	heap.Push(&w.events, event{w.now.Add(d), w.lastID, do})
-}
-
-// send delivers a message to another node.
-func (w *world) send(do func()) {
-	w.sent++
-	w.after(w.delay(), do)
-}
-
-// sendOn is send for the messages of a context, which keep their order.
-func (w *world) sendOn(l *simLine, do func()) {
-	w.sent++
-	l.last = l.last.Add(1)
-	if at := w.now.Add(w.delay()); at.After(l.last) {
-		l.last = at
+// stream lets n jobs arrive at random nodes, with that mean gap, in bursts.
+func (w *world) stream(n, burst int, gap time.Duration, length func() time.Duration) {
+	for range burst {
+		w.submit(w.nodes[w.r.IntN(len(w.nodes))], "", length())
 	}
-	w.after(l.last.Sub(w.now), do)
-}
-
-func (w *world) newID() (id identity.UUID) {
-	binary.BigEndian.PutUint64(id[:], w.r.Uint64())
-	return id
-}
-
-func (w *world) delay() time.Duration { return time.Duration(150+w.r.IntN(200)) * time.Microsecond }
-
-// known returns the pools that are up, in random order.
-func (w *world) known() (ids []identity.UUID) {
-	for _, i := range w.r.Perm(len(w.pools)) {
-		if w.pools[i].up {
-			ids = append(ids, w.pools[i].id)
-		}
+	next := gap * time.Duration(burst)
+	if burst == 1 {
+		next = time.Duration(float64(gap) * w.r.ExpFloat64())
 	}
-	return ids
-}
-
-func (w *world) pool(id identity.UUID) *simPool {
-	return w.pools[slices.IndexFunc(w.pools, func(p *simPool) bool { return p.id == id })]
-}
-
-// arrive lets a job look for a pool.
-func (w *world) arrive(j *simJob) {
-	w.jobs = append(w.jobs, j)
-	if j.caller = j.from.id; len(w.jobs)%2 == 0 {
-		j.caller = w.newID()
+	if n > burst {
+		w.after(next, func() { w.stream(n-burst, burst, gap, length) })
 	}
-	ids := w.known()
-	actors := make([]identity.ActorID, len(ids))
-	for i, id := range ids {
-		actors[i].UUID = id
-	}
-	i := j.from.load.Pick(w.now, actors, func(identity.ActorID) bool { return false })
-	ids[0], ids[i] = ids[i], ids[0]
-	j.first = ids[0]
-	j.from.load.Begin(w.now, j.first)
-	w.obey(j, j.seeker.SetActors(ids))
-}
-
-func (w *world) obey(j *simJob, orders []Order) {
-	for _, o := range slices.Clone(orders) {
-		switch o.Act {
-		case Join:
-			w.lastID++
-			l := &simLine{id: w.lastID, job: j, pool: w.pool(o.Actor)}
-			j.lines[o.Actor] = l
-			a := Ask{Lines: j.seeker.Lines(), Waited: w.now.Sub(j.at), Single: j.caller != j.from.id}
-			w.sendOn(l, func() { w.stand(l, a) })
-		case Leave:
-			w.leave(j.lines[o.Actor])
-		case Use:
-			for _, p := range w.pools {
-				if l := j.lines[p.id]; l != nil && p.id != o.Actor {
-					w.leave(l)
-				}
-			}
-			if j.first != o.Actor {
-				j.from.load.End(w.now, j.first, minJobTime)
-				j.from.load.Begin(w.now, o.Actor)
-				j.first = o.Actor
-			}
-			p := w.pool(o.Actor)
-			j.used = p
-			life := p.life
-			if l := j.lines[o.Actor]; l != nil && j.caller == j.from.id {
-				w.sendOn(l, func() {
-					if p.queue.Confirm(l.id) {
-						w.dispatch(p)
-					}
-				})
-			}
-			w.send(func() { w.submit(p, j, life) })
-		case Fail:
-			j.lost = true
-		}
-	}
-}
-
-func (w *world) leave(l *simLine) {
-	delete(l.job.lines, l.pool.id)
-	w.sendOn(l, func() {
-		l.pool.queue.Remove(l.id)
-		delete(l.pool.lines, l.id)
-		w.dispatch(l.pool)
-	})
-}
-
-// tell tells a job what a pool says, unless it has left the line.
-func (w *world) tell(l *simLine, a Answer) {
-	w.send(func() {
-		if l.job.lines[l.pool.id] == l && l.job.used == nil {
-			if a == Full || a == Gone {
-				delete(l.job.lines, l.pool.id)
-			}
-			w.obey(l.job, l.job.seeker.Receive(l.pool.id, a))
-		}
-	})
-}
-
-func (w *world) stand(l *simLine, a Ask) {
-	if !l.pool.up {
-		w.tell(l, Gone)
-		return
-	}
-	l.pool.lines[l.id] = l
-	l.pool.queue.Join(w.now, l.id, Caller{ID: l.job.caller}, a)
-	calls := w.dispatch(l.pool)
-	switch {
-	case l.pool.queue.Refuse(l.id, 64):
-		delete(l.pool.lines, l.id)
-		w.tell(l, Full)
-	case !slices.Contains(calls, l.id):
-		w.tell(l, Waits)
-	}
-}
-
-func (w *world) submit(p *simPool, j *simJob, life int) {
-	if !p.up || p.life != life {
-		w.send(func() { // Nobody listens, nothing has run.
-			j.used = nil
-			delete(j.lines, p.id)
-			w.obey(j, j.seeker.Receive(p.id, Gone))
-		})
-		return
-	}
-	w.lastID++
-	id := w.lastID
-	p.jobs[id] = j
-	p.queue.Add(w.now, id, Caller{ID: j.caller})
-	w.dispatch(p)
-}
-
-// dispatch does what the queue says.
-func (w *world) dispatch(p *simPool) (called []uint64) {
-	for {
-		id, call, ok := p.queue.Next(w.now, p.free, 4)
-		if !ok {
-			return called
-		}
-		if call {
-			called = append(called, id)
-			w.tell(p.lines[id], Called)
-			continue
-		}
-		j, life := p.jobs[id], p.life
-		p.free--
-		j.runs++
-		j.waited = w.now.Sub(j.at)
-		w.after(j.length, func() {
-			if p.life != life {
-				return
-			}
-			p.free++
-			p.queue.Took(j.length)
-			w.dispatch(p)
-			w.send(func() { j.from.load.End(w.now, p.id, j.length) })
-		})
-	}
-}
-
-// look counts the moments in which a worker is idle while a job has waited for a while.
-func (w *world) look() {
-	for w.oldest < len(w.jobs) && (w.jobs[w.oldest].runs > 0 || w.jobs[w.oldest].lost) {
-		w.oldest++
-	}
-	w.looks++
-	for _, j := range w.jobs[w.oldest:] {
-		if j.runs == 0 && !j.lost && w.now.Sub(j.at) > 5*time.Millisecond {
-			if slices.ContainsFunc(w.pools, func(p *simPool) bool { return p.up && p.free > 0 && p.queue.held() < p.free }) {
-				w.wasted++
-			}
-			return
-		}
-	}
-}
-
-// held counts the callers that were called and have not answered.
-func (q *Queue) held() (n int) {
-	for _, p := range q.places {
-		if !p.called.IsZero() {
-			n++
-		}
-	}
-	return n
-}
-
-// die ends a pool, and starts another one on the same node some time later.
-func (w *world) die(p *simPool) {
-	p.up, p.life = false, p.life+1
-	for _, id := range slices.Sorted(maps.Keys(p.lines)) {
-		l := p.lines[id]
-		w.after(500*time.Millisecond, func() { w.tell(l, Gone) })
-	}
-	p.lines, p.jobs = make(map[uint64]*simLine), make(map[uint64]*simJob)
-	w.after(10*time.Second, func() {
-		p.up, p.free, p.queue, p.id = true, 4, Queue{}, w.newID()
-		for _, j := range w.jobs[w.oldest:] { // All that wait are told.
-			if j.runs == 0 && !j.lost && j.used == nil {
-				w.obey(j, j.seeker.SetActors(w.known()))
-			}
-		}
-	})
 }
 
 // central returns how long each job waits if there is one queue for all workers.
@@ -319,12 +47,12 @@ func central(jobs []*simJob, workers int) (waits []time.Duration) {
 				i = k
 			}
 		}
-		start := j.at
+		start := j.Since
 		if free[i].After(start) {
 			start = free[i]
 		}
 		free[i] = start.Add(j.length)
-		waits = append(waits, start.Sub(j.at))
+		waits = append(waits, start.Sub(j.Since))
 	}
 	return waits
 }
@@ -338,14 +66,23 @@ func summary(waits []time.Duration) (mean, p99 time.Duration) {
 	return sum / time.Duration(len(waits)), waits[len(waits)*99/100]
 }
 
+// waits returns how long the jobs have waited, all of which must have run.
+func (w *world) waits() (all []time.Duration) {
+	w.Helper()
+	for _, j := range w.jobs {
+		if j.runs != 1 {
+			w.Fatalf("a job has not run: %v", j.err)
+		}
+		all = append(all, j.began.Sub(j.Since))
+	}
+	return all
+}
+
+func (w *world) messagesForAJob() float64 { return float64(w.sent) / float64(len(w.jobs)) }
+
 // Jobs of every kind wait hardly longer than they would in one queue for all workers, and no worker
 // is idle while one waits.
 func TestSpread_isLikeOneQueue(t *testing.T) {
-	even := func(r *rand.Rand) float64 { return r.ExpFloat64() }
-	uneven := func(r *rand.Rand) float64 { // Pareto, from 0.26 to 264, with a mean of 1.
-		u := r.Float64() * (1 - math.Pow(1e-3, 1.3))
-		return 0.26 * math.Pow(1-u, -1/1.3)
-	}
 	for _, s := range []struct {
 		name           string
 		pools, callers int
@@ -354,64 +91,337 @@ func TestSpread_isLikeOneQueue(t *testing.T) {
 		unit           time.Duration
 		burst          int
 		dies           bool
+		of             release
 		more           time.Duration // How much longer than in one queue the longest waits may be, besides half as long.
 	}{
-		{"even", 3, 3, .8, even, time.Second, 1, false, 2 * time.Millisecond},
-		{"uneven", 5, 5, .8, uneven, time.Second, 1, false, 2 * time.Millisecond},
-		{"uneven, pools die", 5, 5, .8, uneven, time.Second, 1, true, time.Second},
-		{"many pools", 24, 8, .9, even, time.Second, 1, false, 50 * time.Millisecond},
-		{"one caller", 10, 1, .9, even, time.Second, 1, false, 2 * time.Millisecond},
-		{"twelve at once", 3, 3, .3, func(*rand.Rand) float64 { return 1 }, time.Second, 12, false, 2 * time.Millisecond},
-		{"short", 10, 5, .9, even, 5 * time.Millisecond, 1, false, 10 * time.Millisecond},
+		{"even", 3, 3, .8, even, time.Second, 1, false, today, 2 * time.Millisecond},
+		{"uneven", 5, 5, .8, uneven, time.Second, 1, false, today, 2 * time.Millisecond},
+		{"uneven, pools die", 5, 5, .8, uneven, time.Second, 1, true, today, time.Second},
+		{"many pools", 24, 8, .9, even, time.Second, 1, false, today, 50 * time.Millisecond},
+		{"one caller", 10, 1, .9, even, time.Second, 1, false, today, 2 * time.Millisecond},
+		{"twelve at once", 3, 3, .3, func(*rand.Rand) float64 { return 1 }, time.Second, 12, false, today, 2 * time.Millisecond},
+		{"short", 10, 5, .9, even, 5 * time.Millisecond, 1, false, today, 10 * time.Millisecond},
+		{"pools of the release before", 3, 3, .8, even, time.Second, 1, false, lineForEachJob, 2 * time.Millisecond},
 	} {
 		t.Run(s.name, func(t *testing.T) {
-			w := &world{T: t, now: time.Unix(1e9, 0), r: rand.New(rand.NewPCG(7, 11))}
-			for range s.pools {
-				w.pools = append(w.pools, &simPool{id: w.newID(), free: 4, up: true, lines: make(map[uint64]*simLine), jobs: make(map[uint64]*simJob)})
+			w, rules, jobs := newWorld(t, 7), scheduler.Rules{Workers: 4, Queue: 64}, 6000
+			if testing.Short() {
+				jobs = 1200
 			}
-			for range s.callers {
-				w.callers = append(w.callers, &simCaller{id: w.newID()})
+			w.addPools(s.pools, s.of, rules)
+			w.addNodes(s.callers)
+			gap := time.Duration(float64(s.unit) / (s.load * float64(4*s.pools)))
+			w.stream(jobs, s.burst, gap, func() time.Duration { return time.Duration(s.length(w.r) * float64(s.unit)) })
+			for i := 0; s.dies && i < jobs; i += 1000 {
+				w.after(time.Duration(i)*gap, func() { w.kill(w.up[w.r.IntN(len(w.up))]) })
+				w.after(time.Duration(i)*gap+10*time.Second, func() { w.addPools(1, s.of, rules) })
 			}
-			gap := float64(s.unit) * float64(s.burst) / (s.load * float64(4*s.pools))
-			left := 6000
-			var arrive func()
-			arrive = func() {
-				for range s.burst {
-					w.arrive(&simJob{from: w.callers[w.r.IntN(s.callers)], at: w.now, length: time.Duration(s.length(w.r) * float64(s.unit)), lines: make(map[identity.UUID]*simLine)})
-				}
-				w.look()
-				if s.dies && left%1000 == 0 {
-					w.die(w.pools[w.r.IntN(s.pools)])
-				}
-				if left -= s.burst; left > 0 {
-					d := gap
-					if s.burst == 1 {
-						d *= w.r.ExpFloat64()
-					}
-					w.after(time.Duration(d), arrive)
-				}
-			}
-			arrive()
-			for len(w.events) > 0 {
-				e := heap.Pop(&w.events).(event)
-				w.now = e.at
-				e.do()
-			}
-			var waits []time.Duration
-			for _, j := range w.jobs {
-				if j.runs != 1 {
-					t.Fatalf("a job has run %d times; it was refused: %v", j.runs, j.lost)
-				}
-				waits = append(waits, j.waited)
-			}
-			mean, p99 := summary(waits)
+			w.finish()
+			mean, p99 := summary(w.waits())
 			bestMean, best := summary(central(w.jobs, 4*s.pools))
-			told := fmt.Sprintf("waits: mean %v, p99 %v; in one queue %v, %v; %.1f messages a job; idle in %d of %d looks",
-				mean, p99, bestMean, best, float64(w.sent)/float64(len(w.jobs)), w.wasted, w.looks)
+			told := fmt.Sprintf("waits: mean %v, p99 %v; in one queue %v, %v; %.1f messages a job; idle for %v", mean, p99, bestMean, best, w.messagesForAJob(), w.idle)
 			t.Log(told)
-			if p99 > best*3/2+s.more || w.wasted > w.looks/200 && s.pools <= MaxLines && s.unit > shortJob {
+			if p99 > best*3/2+s.more || w.idle > 5*time.Millisecond && s.pools <= spread.MaxLines && s.unit == time.Second && !s.dies {
 				t.Error(told)
 			}
 		})
+	}
+}
+
+// With 200 pools, a worker that becomes free gets a waiting job within a second, whoever had it before. So does a new one.
+func TestSpread_leavesNoWorkerIdle(t *testing.T) {
+	for _, s := range []struct {
+		callers, waiting int
+		of               release
+	}{{1, 6, today}, {1, 2000, today}, {3, 6, today}, {20, 20, today}, {20, 400, today}, {300, 300, today}, {1, 6, lineForEachJob}, {3, 60, lineForEachJob}} {
+		t.Run(fmt.Sprintf("%+v", s), func(t *testing.T) {
+			if testing.Short() && s.waiting > 6 || s.callers > 20 && !*large {
+				t.Skip("it takes long; -spread.large runs it")
+			}
+			const pools = 200
+			w, rules := newWorld(t, 1), scheduler.Rules{Workers: 1, Queue: 64}
+			w.addPools(pools, s.of, rules)
+			w.addNodes(1 + s.callers)
+			length := func() time.Duration { return 20*time.Second + time.Duration(w.r.Int64N(int64(time.Minute))) }
+			for range pools { // One after the other, as from a caller that does not know the jobs of others.
+				w.submit(w.nodes[w.r.IntN(2)], "", length())
+				w.run(10 * time.Millisecond)
+			}
+			for i := range s.waiting {
+				w.submit(w.nodes[1+i%s.callers], "", length()/20)
+			}
+			w.run(3 * time.Second)
+			w.addPools(3, s.of, rules)
+			w.run(100 * time.Millisecond)
+			for _, p := range w.up {
+				if p.free > 0 {
+					t.Fatal("a pool has no work")
+				}
+			}
+			for _, j := range w.jobs[pools:] { // From now on, each job needs a worker that another caller frees.
+				j.length += 30 * time.Second
+			}
+			w.finish()
+			w.waits()
+			t.Logf("idle for %v; %.1f messages a job; %d lines at most", w.idle, w.messagesForAJob(), w.mostLines)
+			if most := max(30*pools, 25*s.callers); w.idle >= time.Second || w.mostLines > most {
+				t.Errorf("a worker was idle for %v; %d lines were open, want %d at most", w.idle, w.mostLines, most)
+			}
+		})
+	}
+}
+
+// Pools take jobs ahead of time while theirs are short. Such a job does not stay behind one that turns out to be long.
+func TestSpread_recallsJobsThatWaitBehindLongOnes(t *testing.T) {
+	for _, callers := range []int{1, 3} {
+		w := newWorld(t, 1)
+		w.addPools(20, today, scheduler.Rules{Workers: 1, Queue: 64})
+		w.addNodes(callers)
+		w.stream(3000, 1, 200*time.Microsecond, func() time.Duration {
+			if w.r.IntN(300) == 0 {
+				return time.Minute
+			}
+			return time.Millisecond
+		})
+		w.finish()
+		if longest := slices.Max(w.waits()); longest >= time.Second {
+			t.Errorf("%d callers: a job has waited for %v", callers, longest)
+		}
+	}
+}
+
+// Runs in a queue look for a worker one at a time. They still use many workers that become free at once.
+func TestSpread_findsWorkersForOneJobAfterTheOther(t *testing.T) {
+	w := newWorld(t, 1)
+	w.addPools(200, today, scheduler.Rules{Workers: 1, Queue: 64})
+	w.addNodes(2)
+	for i := range 200 {
+		w.submit(w.nodes[0], "", 10*time.Second+time.Duration(min(1, i%10))*time.Hour)
+	}
+	w.run(time.Second)
+	for range 20 {
+		for j := w.submit(w.nodes[1], "", time.Hour); j.runs == 0; {
+			w.run(time.Millisecond)
+		}
+	}
+	if took := w.now.Sub(w.jobs[0].Since) - 10*time.Second; took > 100*time.Millisecond {
+		t.Errorf("20 free workers had jobs after %v", took)
+	}
+}
+
+// cost runs a scenario in two sizes, and checks that the larger needs no more messages and comparisons for a job.
+func cost(t *testing.T, small, big int, scenario func(w *world, size int)) {
+	t.Helper()
+	var messages, looked [2]float64
+	for i, size := range []int{small, big} {
+		w := newWorld(t, 1)
+		scenario(w, size)
+		w.finish()
+		mean, _ := summary(w.waits())
+		for _, n := range w.nodes {
+			looked[i] += float64(n.machine.Looked()) / float64(len(w.jobs))
+		}
+		messages[i] = w.messagesForAJob()
+		t.Logf("%6d: %.1f messages and %.0f actors looked at for a job; mean wait %v; idle for %v", size, messages[i], looked[i], mean, w.idle)
+	}
+	if messages[1] > 1.1*messages[0] || looked[1] > 1.5*looked[0]+16 {
+		t.Errorf("the cost of a job grows: messages %.1f, actors looked at %.0f", messages, looked)
+	}
+}
+
+func TestSpread_costOfAJobDoesNotGrowWithThePools(t *testing.T) {
+	small, big := 300, 900
+	if *large {
+		small, big = 1000, 5000
+	}
+	for _, s := range []struct {
+		name    string
+		callers int
+		load    float64 // Above 1, jobs pile up.
+		unit    time.Duration
+	}{
+		{"half idle", 5, .5, time.Second},
+		{"busy", 5, .9, time.Second},
+		{"overloaded, one caller", 1, 1.5, time.Second},
+		{"overloaded", 5, 1.5, time.Second},
+		{"overloaded, long jobs", 5, 1.5, 20 * time.Second},
+	} {
+		t.Run(s.name, func(t *testing.T) {
+			if testing.Short() && s.callers > 1 || s.unit > time.Second && !*large {
+				t.Skip("it takes long; -spread.large runs it")
+			}
+			cost(t, small, big, func(w *world, pools int) {
+				w.addPools(pools, today, scheduler.Rules{Workers: 1, Queue: 64})
+				w.addNodes(s.callers)
+				gap := time.Duration(float64(s.unit) / (s.load * float64(pools)))
+				w.stream(5*pools, 1, gap, func() time.Duration { return time.Duration(even(w.r) * float64(s.unit)) })
+			})
+		})
+	}
+	t.Run("a lone job that waits for a second", func(t *testing.T) {
+		var sent []int
+		for _, pools := range []int{big, 2 * big} {
+			w := newWorld(t, 1)
+			w.addPools(pools, today, scheduler.Rules{Workers: 1, Queue: 64})
+			w.addNodes(2)
+			for range pools {
+				w.submit(w.nodes[0], "", time.Hour)
+			}
+			w.run(2 * time.Second)
+			w.sent = 0
+			w.submit(w.nodes[1], "", time.Second)
+			w.run(time.Second)
+			sent = append(sent, w.sent)
+		}
+		if t.Logf("%d and %d pools: %v messages", big, 2*big, sent); sent[1] > sent[0] {
+			t.Error("the cost grows")
+		}
+	})
+}
+
+func TestSpread_costOfAJobDoesNotGrowWithTheBacklog(t *testing.T) {
+	small := 500
+	if *large {
+		small = 10_000
+	}
+	for _, policy := range []spread.Policy{{}, {Fair: true}} {
+		t.Run(fmt.Sprintf("%+v", policy), func(t *testing.T) {
+			cost(t, small, 10*small, func(w *world, jobs int) {
+				w.addPools(4, today, scheduler.Rules{Workers: 2, Queue: jobs, Policy: policy})
+				w.addNodes(2)
+				for i := range jobs {
+					w.after(time.Duration(i)*time.Millisecond, func() { w.submit(w.nodes[i%2], fmt.Sprint(i%3), 100*time.Millisecond) })
+				}
+			})
+		})
+	}
+}
+
+// Short jobs cost their call and their result, and hardly more, whether they wait or not.
+func TestSpread_streamsOfShortJobsDoNotAsk(t *testing.T) {
+	for _, s := range []struct{ pools, clients int }{{1, 1}, {1, 4}, {1, 8}, {1, 64}, {3, 1}, {3, 64}} {
+		w, left := newWorld(t, 1), 3000
+		w.addPools(s.pools, today, scheduler.Rules{Workers: 2, Queue: 64})
+		w.addNodes(1)
+		clients := make([]*simJob, s.clients)
+		for ; left > 0; w.run(50 * time.Microsecond) {
+			for i, j := range clients {
+				if j == nil || j.isOver {
+					clients[i], left = w.submit(w.nodes[0], "", 100*time.Microsecond), left-1
+				}
+			}
+		}
+		w.finish()
+		if w.waits(); w.messagesForAJob() > 2.3 {
+			t.Errorf("%+v: %.2f messages for a job", s, w.messagesForAJob())
+		}
+	}
+}
+
+// Workers on all nodes take the jobs of all callers in the order of their arrival.
+func TestSpread_servesTheLongestWaitFirst(t *testing.T) {
+	for _, of := range []release{today, lineForEachJob} {
+		w := newWorld(t, 1)
+		w.addPools(8, of, scheduler.Rules{Workers: 1, Queue: 64})
+		w.addNodes(3)
+		for i := range 200 {
+			length := 8 * time.Second
+			if i < 8 { // Workers become free a second apart.
+				length = time.Duration(10+i) * time.Second
+			}
+			w.submit(w.nodes[w.r.IntN(3)], "", length)
+			w.run(10 * time.Millisecond)
+		}
+		w.finish()
+		if !slices.IsSortedFunc(w.jobs, func(a, b *simJob) int { return a.began.Compare(b.began) }) {
+			t.Errorf("release %d: a job has overtaken another: %v", of, w.waits())
+		}
+	}
+}
+
+// All pools together let as many jobs wait as the sum of their limits. The newest are refused.
+func TestSpread_boundsTheWaitingJobs(t *testing.T) {
+	for _, s := range []struct {
+		pools, callers, queue int
+		policy                spread.Policy
+		gap                   time.Duration
+	}{
+		{1, 1, 5, spread.Policy{}, 0},
+		{3, 1, 0, spread.Policy{}, 0},
+		{3, 1, 5, spread.Policy{}, 0},
+		{3, 3, 5, spread.Policy{}, 10 * time.Millisecond},
+		{40, 1, 5, spread.Policy{}, 0},
+		{40, 2, 2, spread.Policy{}, 100 * time.Millisecond},
+		{3, 2, 5, spread.Policy{Fair: true}, 10 * time.Millisecond},
+		{3, 2, 64, spread.Policy{Queue: 2}, 10 * time.Millisecond},
+	} {
+		w := newWorld(t, 1)
+		w.addPools(s.pools, today, scheduler.Rules{Workers: 2, Queue: s.queue, Policy: s.policy})
+		w.addNodes(s.callers)
+		room := s.pools * (2 + s.queue)
+		if s.policy.Queue > 0 {
+			room = s.pools * (2 + s.policy.Queue)
+		}
+		for i := range room + 10 {
+			if w.submit(w.nodes[i%s.callers], "", 30*time.Second); s.gap > 0 {
+				w.run(s.gap)
+			}
+		}
+		w.run(time.Second)
+		if s.queue > 0 && s.pools > 1 { // Jobs that were accepted go on waiting if their pool dies.
+			w.kill(w.up[0])
+		}
+		w.finish()
+		for i, j := range w.jobs {
+			if errors.Is(j.err, errFull) != (i >= room) || (j.runs == 1) != (i < room) {
+				t.Fatalf("%+v: job %d of %d that fit has run %d times: %v", s, i, room, j.runs, j.err)
+			}
+		}
+	}
+}
+
+// Pools of all releases come and go, and jobs of several owners are canceled. Each job ends once, and nothing stays.
+func TestSpread_survivesRandomEvents(t *testing.T) {
+	seeds := uint64(30)
+	if *large {
+		seeds = 3000
+	}
+	for seed := range seeds {
+		w := newWorld(t, seed)
+		addPool := func() {
+			rules := scheduler.Rules{Workers: 1 + w.r.IntN(3), Queue: w.r.IntN(6)}
+			if w.r.IntN(3) == 0 {
+				rules.Policy = spread.Policy{Fair: w.r.IntN(2) == 0, Workers: w.r.IntN(3), Queue: w.r.IntN(4) - 1}
+			}
+			w.addPools(1, release(max(0, w.r.IntN(8)-5)), rules)
+		}
+		for range 1 + w.r.IntN(24) {
+			addPool()
+		}
+		w.addNodes(1 + w.r.IntN(3))
+		unit := []time.Duration{time.Millisecond, 20 * time.Millisecond, time.Second}[seed%3]
+		for range 400 {
+			switch n := w.r.IntN(100); {
+			case n == 0:
+				addPool()
+			case n == 1 && len(w.up) > 0:
+				w.kill(w.up[w.r.IntN(len(w.up))])
+			case n < 12 && len(w.jobs) > 0:
+				if j := w.jobs[max(0, len(w.jobs)-1-w.r.IntN(10))]; j.Waits() {
+					j.isOver = true
+					w.obey(j.from, j.from.machine.Remove(w.now, &j.Job))
+				}
+			case n < 40:
+				w.run(1 + time.Duration(even(w.r)*float64(unit)/8))
+			default:
+				w.submit(w.nodes[w.r.IntN(len(w.nodes))], fmt.Sprint(w.r.IntN(2)), time.Duration(even(w.r)*float64(unit)))
+			}
+			for _, n := range w.nodes {
+				if err := n.machine.Check(); err != nil {
+					t.Fatalf("seed %d: %v", seed, err)
+				}
+			}
+		}
+		w.finish()
 	}
 }

@@ -20,7 +20,7 @@ type Entrance struct {
 	serves  []worker.Declared
 	isLines bool
 	isMCP   bool
-	names   string        // The names of all endpoints, as in [spread.Place].
+	names   string        // The names of all endpoints, as in [spread.Status].
 	grace   time.Duration // How long a job may take to end after a cancel.
 	empty   chan struct{} // Closed when it is draining and has no job or caller.
 
@@ -56,7 +56,7 @@ func (p *Pool) currentEntrance() *Entrance {
 	return p.entrance
 }
 
-// Endpoints returns the endpoints of the pool, and one at which callers wait, for [cluster.Node.Spawn]. After
+// Endpoints returns the endpoints of the pool, and those at which callers wait, for [cluster.Node.Spawn]. After
 // Close they fail with [cluster.ErrClosed].
 func (p *Pool) Endpoints() []cluster.Endpoint {
 	e := p.currentEntrance()
@@ -73,7 +73,7 @@ func (p *Pool) Endpoints() []cluster.Endpoint {
 	if e.isMCP {
 		all = append(all, Tools.Serve(p.listTools))
 	}
-	return append(all, queueTask.Serve(e.serveQueue))
+	return append(all, backlogTask.Serve(e.serveBacklog), queueTask.Serve(e.serveQueue))
 }
 
 // endpoint returns the endpoint of the actor for the worker's endpoint d.
@@ -124,10 +124,20 @@ func (e *Entrance) enter(count *int) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.draining && (count == &e.callers || e.callers == 0) {
-		return fmt.Errorf("%w: the pool of %s was reloaded or removed, and this actor takes no more jobs", cluster.ErrBusy, e.pool.config().name())
+		return e.errDraining()
 	}
 	*count++
 	return nil
+}
+
+func (e *Entrance) isDraining() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.draining
+}
+
+func (e *Entrance) errDraining() error {
+	return fmt.Errorf("%w: the pool of %s was reloaded or removed, and this actor takes no more jobs", cluster.ErrBusy, e.pool.config().name())
 }
 
 // leave undoes enter.

@@ -111,6 +111,15 @@ func (p *Pool) logFailure(j *job, err error) {
 	}
 }
 
+// errFull returns the error for a job of that owner which may not wait. why is Refused or OverShare.
+func (p *Pool) errFull(owner string, why scheduler.Reason) error {
+	cfg := p.config()
+	if why == scheduler.OverShare {
+		return fmt.Errorf("%w: %q has %d jobs waiting in the pool of %s, as many as per_owner.queue allows", cluster.ErrBusy, owner, max(0, cfg.PerOwner.Queue), cfg.name())
+	}
+	return fmt.Errorf("%w: %d jobs running, %d waiting in the pool of %s", cluster.ErrBusy, cfg.Workers*cfg.Concurrency, cfg.Queue, cfg.name())
+}
+
 // outcome returns the error that the caller of j gets, now that j has ended.
 func (p *Pool) outcome(j *job) error {
 	if j.reason == scheduler.Done {
@@ -123,10 +132,10 @@ func (p *Pool) outcome(j *job) error {
 	switch j.reason {
 	case scheduler.JobCanceled: // The pool has canceled it, because of j.err.
 		return j.err
-	case scheduler.Refused:
-		return fmt.Errorf("%w: %d jobs running, %d waiting in the pool of %s", cluster.ErrBusy, cfg.Workers*cfg.Concurrency, cfg.Queue, cfg.name())
-	case scheduler.OverShare:
-		return fmt.Errorf("%w: %q has %d jobs waiting in the pool of %s, as many as per_owner.queue allows", cluster.ErrBusy, j.owner, max(0, cfg.PerOwner.Queue), cfg.name())
+	case scheduler.Refused, scheduler.OverShare:
+		return p.errFull(j.owner, j.reason)
+	case scheduler.Returned:
+		return fmt.Errorf("%w: no worker of the pool of %s has become free, so the job waits at its caller again", cluster.ErrBusy, cfg.name())
 	case scheduler.NoWorker:
 		p.mu.Lock()
 		defer p.mu.Unlock()

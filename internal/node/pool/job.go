@@ -43,7 +43,7 @@ type job struct {
 	output    context.Context
 	endOutput context.CancelFunc
 
-	called   chan struct{} // For a waiting caller: closed when it should send its job. Otherwise nil.
+	called   chan struct{} // For a waiting caller: see signal. Otherwise nil.
 	assigned chan struct{} // Closed when a worker with the protocol gets the job.
 	callSent chan struct{} // Closed after the call frame was written to the worker, or that failed.
 	answered chan struct{} // Closed when answer is set.
@@ -141,7 +141,7 @@ func (p *Pool) submit(j *job) error {
 	j.id = p.lastJob
 	p.jobs[j.id] = j
 	p.count.Jobs++
-	p.advance(scheduler.Input{Event: scheduler.Submitted, Job: j.id, Caller: spread.Caller{ID: state.Peer.UUID, Owner: j.owner}})
+	p.advance(scheduler.Input{Event: scheduler.Submitted, Job: j.id, Caller: spread.Caller{ID: state.Peer.UUID, Owner: j.owner}, Node: state.Peer.Node.UUID})
 	p.mu.Unlock()
 	defer context.AfterFunc(ctx, func() { p.cancel(j) })()
 

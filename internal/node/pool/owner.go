@@ -5,18 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/spread"
 )
 
-// ownerOf returns the owner of a caller's jobs: the caller's name up to the first slash. A gateway
-// calls under the name of the request's token, and puts the client's own claim after a slash.
-func ownerOf(caller identity.ActorID) string {
-	owner, _, _ := strings.Cut(caller.Name, "/")
-	return owner
-}
+// ownerOf returns the owner of a caller's jobs.
+func ownerOf(caller identity.ActorID) string { return spread.OwnerOf(caller.Name) }
 
 // typeNotAllowed is the label by which other nodes recognize a notAllowedError.
 const typeNotAllowed = "pool_not_allowed"

@@ -50,6 +50,12 @@ func TestAllow_refusesOtherOwnersAtEveryEndpoint(t *testing.T) {
 			})
 			return err
 		}},
+		"backlog": {programs, func(ctx context.Context, p *cluster.Portal) error {
+			_, err := backlogTask.Open(ctx, p, spread.Demand{}, func(context.Context, *cluster.Parent[spread.Demand, spread.Status, cluster.None], spread.Status) error {
+				return nil
+			})
+			return err
+		}},
 		"call": {workers, func(ctx context.Context, p *cluster.Portal) error {
 			_, err := double.Call(ctx, p, 1)
 			return err

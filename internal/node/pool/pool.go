@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -147,7 +148,10 @@ func (p *Pool) execute(o scheduler.Order) {
 	case scheduler.Kill:
 		w.kill()
 	case scheduler.Call:
-		close(j.called)
+		j.signal()
+	case scheduler.Tell:
+		j.reason = cmp.Or(o.Reason, j.reason)
+		j.signal()
 	case scheduler.End:
 		p.endJob(j, o.Reason)
 	case scheduler.Commit, scheduler.Rollback:

@@ -19,14 +19,14 @@ import (
 
 // A crowd is a cluster of several nodes with a pool each, all of one name, and another node.
 type crowd struct {
-	*testing.T
+	testing.TB
 	dir    string // Jobs create files here.
 	client *cluster.Node
 	pools  []*Pool
 	nodes  []*cluster.Node // Of the pools.
 }
 
-func newCrowd(t *testing.T, cfg Config, pools int) *crowd {
+func newCrowd(t testing.TB, cfg Config, pools int) *crowd {
 	t.Helper()
 	client, err := cluster.Start(t.Context(), cluster.Config{Name: "client", CancelGrace: patience})
 	if err != nil {
@@ -37,7 +37,7 @@ func newCrowd(t *testing.T, cfg Config, pools int) *crowd {
 			t.Error(err)
 		}
 	})
-	c := &crowd{T: t, dir: t.TempDir(), client: client}
+	c := &crowd{TB: t, dir: t.TempDir(), client: client}
 	for range pools {
 		c.add(cfg)
 	}
@@ -150,7 +150,7 @@ func TestLine_waitingJobs(t *testing.T) {
 	waiting := func(want int) func() bool {
 		return func() bool {
 			for _, p := range c.pools {
-				if p.Stats().Queued != want {
+				if p.queued() != want {
 					return false
 				}
 			}
@@ -201,7 +201,7 @@ func TestLine_poolsEnd(t *testing.T) {
 	waits := make(chan error, 1)
 	wg.Go(func() { waits <- c.run(t.Context(), "touch never") })
 	queued := func(pool, want int) func() bool {
-		return func() bool { return c.pools[pool].Stats().Queued == want }
+		return func() bool { return c.pools[pool].queued() == want }
 	}
 	for i := range 3 {
 		c.await("it waits in all lines", queued(i, 1))
@@ -251,7 +251,8 @@ func TestLine_isFull(t *testing.T) {
 		wg.Go(func() { _ = c.run(ctx, fmt.Sprintf("touch %d; sleep 100", i)) })
 		c.await("it runs, or waits in both lines", func() bool {
 			waiting := max(0, i-1)
-			return c.files() == min(i+1, 2) && c.pools[0].queued() == waiting && c.pools[1].queued() == waiting
+			return c.files() == min(i+1, 2) && c.pools[0].Stats().Queued+c.pools[1].Stats().Queued == waiting &&
+				c.pools[0].queued() == min(waiting, 1) && c.pools[1].queued() == min(waiting, 1)
 		})
 	}
 	if err := c.run(ctx, "touch never"); !errors.Is(err, cluster.ErrBusy) {

@@ -1,6 +1,11 @@
 package scheduler
 
-import "cmp"
+import (
+	"cmp"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/spread"
+)
 
 // submit adds a job or a waiting caller to the queue, or ends it if the pool is closed or down.
 func (m *Machine) submit(in Input) {
@@ -9,12 +14,26 @@ func (m *Machine) submit(in Input) {
 		m.end(in.Job, PoolClosed)
 	case m.current.down:
 		m.end(in.Job, NoWorker)
+	case in.Demand != nil:
+		m.queue.JoinBacklog(m.now, in.Job, in.Caller.Owner)
+		m.update(in)
 	case in.Event == Joined:
 		m.queue.Join(m.now, in.Job, in.Caller, in.Ask)
 	default:
+		m.queue.SentBy(m.now, in.Node)
 		if place := m.queue.Add(m.now, in.Job, in.Caller); place != 0 {
 			m.end(place, Done)
 		}
+	}
+}
+
+// update applies the demand of a backlog.
+func (m *Machine) update(in Input) {
+	switch hasLeft, isAsked := m.queue.Update(m.now, in.Job, in.Demand); {
+	case hasLeft:
+		m.end(in.Job, Done)
+	case isAsked:
+		m.order(Order{Action: Tell, Job: in.Job})
 	}
 }
 
@@ -27,9 +46,12 @@ func (m *Machine) ahead() int {
 	return 0
 }
 
-// Pass returns up to how many jobs a caller may send without asking, see package spread.
-func (m *Machine) Pass() int {
-	return m.queue.Pass(m.current.Workers*m.current.Concurrency, m.ahead())
+// Status returns the status of the backlog id. ok is false if that has ended.
+func (m *Machine) Status(now time.Time, id uint64) (s spread.Status, ok bool) {
+	capacity := m.current.Workers * m.current.Concurrency
+	s, ok = m.queue.Status(now, id, capacity, m.ahead())
+	s.Busy, s.Of, s.Soon = min(capacity, m.Stats().Running+m.queue.Held()), capacity, m.expected(false) > 0
+	return s, ok
 }
 
 // dispatch gives queued jobs to workers that have room. The queue also holds callers that have not sent their job
@@ -154,17 +176,26 @@ func (m *Machine) limitQueue(in Input) {
 	}
 	// Workers that are held for callers count, because the callers may not need them.
 	limit := m.current.Queue + min(m.free(), m.queue.Held()) + m.expected(true)
-	if in.Event == Submitted || in.Event == Joined {
+	if in.Event == Submitted || in.Event == Joined || in.Event == Updated {
 		if m.queue.RefuseOwner(in.Job) {
-			m.end(in.Job, OverShare)
+			m.turnAway(in.Job, OverShare)
 		} else if m.queue.Refuse(in.Job, limit) {
-			m.end(in.Job, Refused)
+			m.turnAway(in.Job, Refused)
 		}
 	}
 	for id, ok := m.queue.Trim(limit + m.surplus); ok; id, ok = m.queue.Trim(limit + m.surplus) {
-		m.end(id, Refused)
+		m.turnAway(id, Refused)
 	}
 	m.surplus = min(m.surplus, max(0, m.queue.Waiting()-m.current.Queue))
+}
+
+// turnAway ends a job or caller that the queue has refused. A backlog stays, and learns how many of its jobs still count.
+func (m *Machine) turnAway(id uint64, why Reason) {
+	if m.queue.Has(id) {
+		m.order(Order{Action: Tell, Job: id, Reason: why})
+	} else {
+		m.end(id, why)
+	}
 }
 
 // flush ends all waiting jobs.

@@ -102,6 +102,12 @@ func (m *Machine) handle(in Input) {
 		if m.queue.Confirm(in.Job) {
 			m.end(in.Job, Done)
 		}
+	case Recalled:
+		if m.queue.Remove(in.Job) {
+			m.end(in.Job, Returned)
+		}
+	case Updated:
+		m.update(in)
 	case Canceled, Killed:
 		m.cancel(in.Job, in.Event == Killed)
 	case Configured:
@@ -156,7 +162,7 @@ func (m *Machine) answer(w *worker, in Input) {
 	case j.canceled:
 		m.end(j.id, JobCanceled)
 	default:
-		m.queue.Took(m.now.Sub(j.began))
+		m.queue.Took(m.now, m.now.Sub(j.began))
 		m.end(j.id, Done)
 		m.judge(w, in.Outcome, j.probe)
 	}
@@ -236,7 +242,7 @@ func (m *Machine) exit(w *worker, in Input) {
 	case w.state >= stopping:
 	case w.gen.PerJob: // A program without a protocol completes its job by exiting.
 		w.reason = Done
-		m.queue.Took(m.now.Sub(w.jobs[0].began))
+		m.queue.Took(m.now, m.now.Sub(w.jobs[0].began))
 		w.gen.worked(w.slot)
 		if w.gen.Variables != nil { // Other slots are all alike, so none can be at fault.
 			m.judge(w, in.Outcome, w.jobs[0].probe)

@@ -41,7 +41,7 @@ func dirty(worker, job uint64) Input {
 
 // short writes orders like "start 1 s0, run 1 j7, end j7 done".
 func short(orders []Order) string {
-	actions := [...]string{"start", "run", "ask", "stop", "kill", "ping", "end", "call", "commit", "rollback", "probation"}
+	actions := [...]string{"start", "run", "ask", "stop", "kill", "ping", "end", "call", "commit", "rollback", "probation", "tell"}
 	reasons := [...]string{"died", "done", "canceled", "refused", "overShare", "noWorker", "closed", "collateral"}
 	causes := [...]string{"", "cancel", "fault", "unresponsive", "failing", "recycled", "idle", "outdated", "closing"}
 	var all []string

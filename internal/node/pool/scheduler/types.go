@@ -3,6 +3,7 @@ package scheduler
 import (
 	"time"
 
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/spread"
 )
 
@@ -37,6 +38,8 @@ const (
 	Submitted               // There is a new job.
 	Joined                  // A caller joins the queue. The machine treats it as a job.
 	Confirmed               // A caller that was called confirms that it sends its job.
+	Updated                 // A backlog in the queue has sent a demand.
+	Recalled                // The caller wants the job back, unless it has a worker.
 	Canceled                // The job was canceled, or the caller has left the queue.
 	Killed                  // Like Canceled, but the job's processes get no time to end. It may follow Canceled.
 	Ready                   // The worker can take jobs.
@@ -66,9 +69,11 @@ type Input struct {
 	Event       Event
 	Worker, Job uint64
 
-	Caller spread.Caller // For Submitted and Joined.
-	Ask    spread.Ask    // For Joined.
-	Rules  *Rules        // For Configured.
+	Caller spread.Caller  // For Submitted and Joined.
+	Node   identity.UUID  // For Submitted: that of the caller.
+	Ask    spread.Ask     // For Joined, if the caller has one job.
+	Demand *spread.Demand // For Updated, and for Joined if the caller is a backlog.
+	Rules  *Rules         // For Configured.
 
 	Keepable bool // For Ready: the worker may stay after a cancel.
 	Pingable bool // For Ready: the worker answers pings.
@@ -98,6 +103,7 @@ const (
 	Commit                  // The new rules now apply.
 	Rollback                // The new rules are dropped.
 	Probation               // The slot keeps failing, and gets only trial jobs from now on.
+	Tell                    // Send the backlog its status. If there is a Reason, the queue has refused some of its jobs.
 )
 
 // A Reason is how a job ended.
@@ -113,6 +119,7 @@ const (
 	NoWorker                  // No worker can start.
 	PoolClosed                // The pool is closed.
 	Collateral                // Its worker was stopped to end another job.
+	Returned                  // Its caller has recalled it.
 )
 
 // A Cause is why a worker is stopped.
@@ -137,7 +144,7 @@ type Order struct {
 	Worker, Job uint64
 	Slot        int    // For Start and Probation.
 	Trial       bool   // For Start: the worker gets the new rules, which are not committed yet.
-	Reason      Reason // For End.
+	Reason      Reason // For End and Tell.
 	Cause       Cause  // For Stop.
 }
 

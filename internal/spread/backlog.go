@@ -1,0 +1,331 @@
+package spread
+
+import "time"
+
+// Timing of a backlog.
+const (
+	hurryAfter = 50 * time.Millisecond  // How long the first actor may take to answer before others are asked, too.
+	sweepEvery = 200 * time.Millisecond // How long jobs wait before the first sweep, and the time between sweeps.
+	barredFor  = 500 * time.Millisecond // How long an actor that has refused a line or a job is left alone.
+	// recallAfter is how long a job that was sent before a worker was free may stay without one. The job before it has
+	// turned out to be long, and another pool may have a worker.
+	recallAfter = 250 * time.Millisecond
+	// lingerFor is how long an empty backlog keeps the lines of a sweep, because opening them again costs a lot. It is
+	// also how long the backlog itself is kept.
+	lingerFor = time.Second
+)
+
+// Sizes of a sweep.
+const (
+	wideLines  = 256 // The most lines of a backlog that has fewer jobs than that.
+	movedLines = 64  // How many lines one sweep moves to other pools, if there are more pools than lines.
+	sweepFan   = 4   // How many more pools a sweep asks for each one where few callers wait.
+	// crowd is the number of other callers at a pool from which a sweep needs no line there. Where most pools have so
+	// many, hardly any has none.
+	crowd = 12
+)
+
+// A backlog holds waiting jobs that pools treat alike, and their lines.
+type backlog struct {
+	d     *Dispatcher
+	key   backlogKey
+	wants []string
+	inAll link[backlog]
+
+	jobs   heap[Job, oldestWaiting]
+	newest heap[Job, newestWaiting] // Those that have no ticket.
+	untold heap[Job, oldestUntold]  // Those that have not got the order Wait.
+
+	ahead list[Job] // Jobs that were sent early and may be recalled, the oldest first.
+
+	seats    map[*actor]*seat
+	allSeats list[seat]
+	barred   list[seat]
+	stream   *seat // The latest seat that has got a job while it had a pass.
+
+	lines  list[Line] // Those of seats, the oldest first.
+	called list[Line] // Those with a call that has no reply.
+	asking int        // Lines that have no Status yet.
+	sum    Position   // Of the latest Status of each seat.
+	soon   int        // Seats whose pool has said that a worker is being started.
+	waits  bool       // A pool has said that it has no free worker.
+
+	counts
+
+	isWide  bool      // It has swept.
+	movable int       // How many more lines this sweep may move.
+	sweepAt time.Time // When the next sweep is due, or zero.
+	usedAt  time.Time // When it last had a job.
+	due     time.Time // When it needs a tick.
+
+	failure error // The latest refusal of a line.
+	unfit   error // The latest error about a missing endpoint.
+}
+
+type oldestWaiting struct{}
+
+func (oldestWaiting) position(j *Job) *int { return &j.oldest }
+func (oldestWaiting) before(a, b *Job) bool {
+	return a.Since.Before(b.Since) || a.Since.Equal(b.Since) && a.serial < b.serial
+}
+
+type newestWaiting struct{}
+
+func (newestWaiting) position(j *Job) *int  { return &j.newest }
+func (newestWaiting) before(a, b *Job) bool { return oldestWaiting{}.before(b, a) }
+
+type oldestUntold struct{ oldestWaiting }
+
+func (oldestUntold) position(j *Job) *int { return &j.untold }
+
+func (d *Dispatcher) newBacklog(key backlogKey, wants []string) *backlog {
+	if d.backlogs == nil {
+		d.backlogs = make(map[backlogKey]*backlog)
+	}
+	b := &backlog{d: d, key: key, wants: wants, seats: make(map[*actor]*seat)}
+	d.backlogs[key] = b
+	d.all.pushBack(&b.inAll, b)
+	return b
+}
+
+// add adds a job. a is the actor that it asks first, or nil.
+func (b *backlog) add(j *Job, a *actor) {
+	b.d.serial++
+	j.backlog, j.serial = b, b.d.serial
+	b.jobs.add(j)
+	b.newest.add(j)
+	b.untold.add(j)
+	for id, isFinal := range j.refusedBy {
+		if refuser := b.d.actors.byID[id]; refuser != nil && refuser.kind != plain {
+			b.seat(refuser).bar(isFinal)
+		}
+	}
+	switch s := b.seats[a]; {
+	case s.isStreaming():
+		s.feed()
+	case s != nil && s.line != nil:
+		if s.feed(); !b.isStreaming() {
+			b.widen(1)
+		}
+	case a != nil && b.lines.len < b.maxLines():
+		b.join(a)
+	}
+}
+
+// remove takes j out. from is the line whose call it takes, or nil.
+func (b *backlog) remove(j *Job, from *Line) {
+	if t := j.ticket; t != nil && t != from {
+		t.leave()
+	}
+	if b.lines.len <= MaxLines { // With more, that costs too much. Such a line is then replaced when it is called.
+		for l := range b.lines.all() {
+			if l.IsOld && l.job == j && l != from { // The next job needs a line in its own name.
+				l.leave()
+			}
+		}
+	}
+	b.uncount(from, b.jobs.len()-1)
+	b.jobs.remove(j)
+	b.newest.remove(j)
+	b.untold.remove(j)
+	j.backlog, b.usedAt = nil, b.d.now
+}
+
+// isStreaming reports whether jobs flow to a pool by a pass. Pools then learn the number of jobs only at each tick.
+func (b *backlog) isStreaming() bool { return b.stream.isStreaming() && b.stream.running > 0 }
+
+// maxLines returns how many lines b may have.
+func (b *backlog) maxLines() int { return max(wideLines, b.jobs.len()) }
+
+// settle does what follows from an event.
+func (b *backlog) settle() {
+	b.answerCalls(false)
+	switch {
+	case b.jobs.len() == 0:
+	case b.isStreaming():
+		b.announce(b.jobs.len(), b.d.now)
+	default:
+		if b.waits {
+			b.widen(MaxLines - b.lines.len)
+		}
+		if b.count(); b.waits && b.asking == 0 {
+			b.announce(b.counted-b.unheard, b.d.now)
+		}
+	}
+	if b.jobs.len() == 0 {
+		b.rest()
+	}
+	b.schedule()
+}
+
+// announce orders Wait for the first n jobs, as far as they had begun to wait by the time until.
+func (b *backlog) announce(n int, until time.Time) {
+	for j := b.untold.first(); j != nil && !j.Since.After(until); j = b.untold.first() {
+		ahead := b.jobs.len() - b.untold.len()
+		if ahead >= n {
+			return
+		}
+		b.untold.remove(j)
+		j.position = Position{ahead + b.sum.Ahead, b.sum.Busy, b.sum.Of}
+		b.d.order(Order{Act: Wait, Job: j, Position: j.position})
+	}
+}
+
+// rest lets the next job of an empty backlog begin afresh. Lines stay for a while only if they will soon be needed again.
+func (b *backlog) rest() {
+	for l := range b.called.all() {
+		b.d.actors.prefer(l.seat.actor)
+		l.leave()
+	}
+	for s := range b.barred.all() {
+		s.inBarred.remove()
+	}
+	b.failure, b.unfit, b.excused, b.hasRetried = nil, nil, 0, false
+	if !b.lingers() && !b.stream.hasPass() {
+		b.leaveAll()
+	}
+}
+
+// lingers reports whether the empty backlog b keeps the lines of its sweeps.
+func (b *backlog) lingers() bool {
+	return b.isWide && b.d.actors.order.len > MaxLines && b.d.now.Sub(b.usedAt) < lingerFor
+}
+
+func (b *backlog) leaveAll() {
+	for l := range b.lines.all() {
+		l.leave()
+	}
+	b.waits, b.isWide = false, false
+}
+
+// offer opens a line to an actor that is likely to have room, if jobs wait. Another line gives way if need be.
+func (b *backlog) offer(a *actor) {
+	if b.jobs.len() > 0 && b.mayJoin(a) {
+		b.join(a)
+	}
+}
+
+// mayJoin reports whether b could open a line to a.
+func (b *backlog) mayJoin(a *actor) bool {
+	s := b.seats[a]
+	return a.kind != plain && !a.isGone && (s == nil || s.line == nil && !s.isBarred())
+}
+
+// widen opens up to n more lines, and returns how many.
+func (b *backlog) widen(n int) (opened int) {
+	for ; opened < n && b.jobs.len() > 0 && b.lines.len+b.barred.len < b.d.actors.order.len; opened++ {
+		if b.lines.len >= b.maxLines() {
+			if b.movable == 0 {
+				break
+			}
+			b.movable--
+		}
+		among := choices
+		if b.isWide { // A sweep must reach every pool in turn.
+			among = 1
+		}
+		a := b.d.pick(among, b.mayJoin)
+		if a == nil {
+			break
+		}
+		b.join(a)
+	}
+	return opened
+}
+
+// tick handles the passing of time.
+func (b *backlog) tick() {
+	now := b.d.now
+	b.due = time.Time{}
+	b.answerCalls(true)
+	for j := b.ahead.first(); j != nil && now.Sub(j.began) >= recallAfter; j = b.ahead.first() {
+		j.inAhead.remove()
+		b.d.order(Order{Act: Recall, Job: j, Actor: j.actor.id})
+	}
+	for s := range b.allSeats.all() {
+		s.tick()
+	}
+	if b.jobs.len() > 0 {
+		b.hurry()
+	}
+	if !b.sweepAt.IsZero() && !now.Before(b.sweepAt) {
+		b.sweep()
+	}
+	if b.jobs.len() == 0 && !b.lingers() {
+		if b.leaveAll(); now.Sub(b.usedAt) >= lingerFor {
+			delete(b.d.backlogs, b.key)
+			b.inAll.remove()
+			return
+		}
+	}
+	b.settle()
+}
+
+// hurry stops waiting for pools that are slow to answer.
+func (b *backlog) hurry() {
+	late := b.d.now.Add(-hurryAfter)
+	if b.count(); b.waits {
+		b.announce(b.jobs.len(), late)
+		return
+	}
+	for j := b.untold.first(); j != nil && !j.Since.After(late); j = b.untold.first() {
+		if !b.usePlain(j) {
+			b.widen(MaxLines - b.lines.len)
+			return
+		}
+	}
+}
+
+// sweep begins to look for a free worker at the pools where b has no line. The answers lead to more; see Receive.
+func (b *backlog) sweep() {
+	if b.sweepAt = (time.Time{}); b.jobs.len() > 0 && b.waits {
+		b.isWide, b.movable, b.sweepAt = true, movedLines, b.d.now.Add(sweepEvery)
+		b.widen(1)
+	}
+}
+
+// usePlain gives j to a plain actor, and reports false if there is none.
+func (b *backlog) usePlain(j *Job) bool {
+	var a *actor
+	if b.d.actors.plain > 0 {
+		a = b.d.pick(choices, func(a *actor) bool { return a.kind == plain && j.mayUse(a) })
+	}
+	if a != nil {
+		b.remove(j, nil)
+		b.d.use(UsePlain, j, a, nil, false)
+	}
+	return a != nil
+}
+
+// schedule asks for the next tick.
+func (b *backlog) schedule() {
+	now, after := b.d.now, lingerFor
+	switch {
+	case b.stream.hasPass() && b.jobs.len()+b.lines.len > 0:
+		after = passTime / 2
+	case b.untold.len()+b.called.len > 0:
+		after = hurryAfter
+	case b.jobs.len()+b.lines.len > 0:
+		after = sweepEvery
+	}
+	if b.jobs.len() > 0 && b.waits && b.sweepAt.IsZero() {
+		b.sweepAt = now.Add(sweepEvery)
+	}
+	b.wakeAt(now.Add(after))
+	if j := b.ahead.first(); j != nil {
+		b.wakeAt(j.began.Add(recallAfter))
+	}
+	if !b.sweepAt.IsZero() {
+		b.wakeAt(b.sweepAt)
+	}
+}
+
+// wakeAt asks for a tick at the time t, or earlier.
+func (b *backlog) wakeAt(t time.Time) {
+	if b.due.IsZero() || t.Before(b.due) {
+		b.due = t
+	}
+	if d := b.d; d.wake.IsZero() || b.due.Before(d.wake) {
+		d.wake = b.due
+	}
+}

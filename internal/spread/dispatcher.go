@@ -1,0 +1,281 @@
+package spread
+
+import (
+	"strings"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// A Dispatcher finds actors for the jobs that one node has for one name. Its methods take events and return orders,
+// which are valid until the next event. The zero Dispatcher knows no actor.
+type Dispatcher struct {
+	Node     identity.UUID               // The node of the callers.
+	IsSilent func(identity.ActorID) bool // Reports whether an actor's node may be frozen. It may be nil.
+
+	actors   actors
+	backlogs map[backlogKey]*backlog
+	all      list[backlog]
+	serial   uint64    // That of the latest job.
+	waitedAt time.Time // When a pool last said that it had no free worker.
+	wake     time.Time // See Wake.
+	looked   int       // How many actors pick has looked at, for tests.
+
+	now    time.Time // The time of this event.
+	orders []Order
+}
+
+// A backlogKey is what the jobs of a backlog have in common: pools treat them all alike.
+type backlogKey struct {
+	owner, wants string
+	refusers     identity.UUID // The exclusive or of the actors that have refused them.
+}
+
+// A Job is one piece of work. Its driver sets the exported fields.
+type Job struct {
+	Caller Caller
+	Wants  []string  // The endpoints of which it needs one, as far as they are known.
+	Since  time.Time // When it began to look for an actor.
+	Data   any
+
+	refusedBy map[identity.UUID]bool // The value is true if the actor will never take it.
+	refusers  identity.UUID          // See backlogKey.
+
+	// These fields are set while it waits.
+	backlog                *backlog
+	serial                 uint64
+	ticket                 *Line // The line of its own by which it counts at an old pool, or nil.
+	position               Position
+	oldest, newest, untold int // Its positions in the heaps of backlog.
+
+	// These fields are set while an actor has it.
+	actor   *actor
+	began   time.Time
+	seat    *seat // nil for a plain actor.
+	line    *Line // The line whose call it has taken, or nil.
+	call    int
+	inAhead link[Job]
+}
+
+// Refused records that an actor has refused j, or has ended. Unless that is final, the job tries the actor again if it
+// has to wait for others. j must not be in a Dispatcher.
+func (j *Job) Refused(actor identity.UUID, isFinal bool) {
+	if j.refusedBy == nil {
+		j.refusedBy = make(map[identity.UUID]bool)
+	}
+	if _, has := j.refusedBy[actor]; !has {
+		for i := range actor {
+			j.refusers[i] ^= actor[i]
+		}
+	}
+	j.refusedBy[actor] = isFinal
+}
+
+// Forgive undoes all calls of Refused.
+func (j *Job) Forgive() { j.refusedBy, j.refusers = nil, identity.UUID{} }
+
+// mayUse reports whether a has not refused j.
+func (j *Job) mayUse(a *actor) bool {
+	_, hasRefused := j.refusedBy[a.id.UUID]
+	return !hasRefused
+}
+
+// A Position says how a job waits.
+type Position struct {
+	Ahead int // How many jobs came before it.
+	Busy  int // How many workers are busy, of the pools that have answered.
+	Of    int // How many workers those pools have.
+}
+
+// An Act is the kind of an [Order].
+type Act int
+
+// The acts of orders.
+const (
+	Open     Act = iota // Open the line with the Demand from [Dispatcher.Flush], and report its answers and its end.
+	Send                // Send on the line what Flush returns, until that is nothing.
+	Close               // End the context of the line.
+	Use                 // Give the job to the actor, which has called for it. [Dispatcher.Done] must follow.
+	UsePass             // Like Use, but the actor has given a pass. It may have ended since.
+	UsePlain            // Like Use, but the actor was not asked. It may have ended since.
+	Recall              // Ask the actor to refuse the job if that has no worker yet; see [Demand].Recall.
+	Wait                // Tell the job's caller that the job has to wait.
+	Fail                // Give up: no actor is left for the job.
+)
+
+// An Order is an act, with what it is about.
+type Order struct {
+	Act      Act
+	Line     *Line
+	Job      *Job             // For Open: the job of an old line, or else any job of the backlog.
+	Actor    identity.ActorID // For Open, Recall, and the three that use an actor.
+	IsEarly  bool             // For those three: the job may have to wait at the actor, so Recall may follow.
+	Position Position         // For Wait.
+	Err      error            // For Fail: a refusal, or nil if the actors have ended or lack the endpoint.
+	Unfit    error            // For Fail: the error of an actor that lacks the endpoint, or nil.
+}
+
+func (d *Dispatcher) begin(now time.Time) {
+	clear(d.orders)
+	d.now, d.orders = now, d.orders[:0]
+}
+
+func (d *Dispatcher) order(o Order) { d.orders = append(d.orders, o) }
+
+// SetActors updates the actors that have the name. Of the new ones, the last is asked first.
+func (d *Dispatcher) SetActors(now time.Time, ids []identity.ActorID) []Order {
+	d.begin(now)
+	known := d.actors.byID
+	d.actors.byID = make(map[identity.UUID]*actor, len(ids))
+	var came, went []*actor
+	for _, id := range ids {
+		a := known[id.UUID]
+		if a == nil {
+			a = &actor{id: id}
+			d.actors.prefer(a)
+			came = append(came, a)
+		}
+		d.actors.byID[id.UUID] = a
+	}
+	for a := range d.actors.order.all() {
+		if d.actors.byID[a.id.UUID] == nil {
+			a.isGone, went = true, append(went, a)
+			if a.inOrder.remove(); a.kind == plain {
+				d.actors.plain--
+			}
+		}
+	}
+	for b := range d.all.all() {
+		for _, a := range went {
+			b.forget(b.seats[a])
+		}
+		for _, a := range came[:min(len(came), b.maxLines())] {
+			b.offer(a)
+		}
+		b.settle()
+	}
+	return d.orders
+}
+
+// Add adds a job. It stays until the order [Fail], one that uses an actor, or a call of Remove.
+func (d *Dispatcher) Add(now time.Time, j *Job) []Order {
+	d.begin(now)
+	key := backlogKey{j.Caller.Owner, strings.Join(j.Wants, "\n"), j.refusers}
+	b := d.backlogs[key]
+	a := d.pick(choices, func(a *actor) bool { return j.mayUse(a) && (b == nil || !b.seats[a].isBarred()) })
+	if a != nil && a.kind == plain {
+		d.use(UsePlain, j, a, nil, false)
+		return d.orders
+	}
+	if b == nil {
+		b = d.newBacklog(key, j.Wants)
+	}
+	b.usedAt = now
+	if s := b.seats[a]; b.jobs.len() == 0 && s.hasRoom() {
+		d.use(UsePass, j, a, s, true)
+		return d.orders
+	}
+	b.add(j, a)
+	b.settle()
+	return d.orders
+}
+
+// Remove removes a job that no longer wants an actor. If one has just got it, Remove stands for Done.
+func (d *Dispatcher) Remove(now time.Time, j *Job) []Order {
+	if j.actor != nil {
+		return d.Done(now, j, false)
+	}
+	d.begin(now)
+	if b := j.backlog; b != nil {
+		b.remove(j, nil)
+		b.settle()
+	}
+	return d.orders
+}
+
+// use gives j, which does not wait, to a.
+func (d *Dispatcher) use(how Act, j *Job, a *actor, s *seat, isEarly bool) {
+	j.actor, j.seat, j.began = a, s, d.now
+	d.actors.begin(a)
+	if s != nil {
+		if s.running++; s.isStreaming() {
+			s.backlog.stream = s
+		}
+	}
+	if isEarly {
+		s.backlog.ahead.pushBack(&j.inAhead, j)
+		s.backlog.wakeAt(d.now.Add(recallAfter))
+	}
+	d.order(Order{Act: how, Job: j, Actor: a.id, IsEarly: isEarly})
+}
+
+// Done records that the actor of j has ended or refused it. After a failure, the actor may be gone.
+func (d *Dispatcher) Done(now time.Time, j *Job, hasFailed bool) []Order {
+	d.begin(now)
+	a, s, l := j.actor, j.seat, j.line
+	j.actor, j.seat, j.line = nil, nil, nil
+	j.inAhead.remove()
+	d.actors.end(now, a, now.Sub(j.began))
+	if s == nil {
+		return d.orders
+	}
+	if s.running--; hasFailed {
+		s.pass = 0
+	} else if s.workedAt = now; now.Sub(d.waitedAt) < scarceFor {
+		d.actors.prefer(a)
+	}
+	if l != nil {
+		l.release(j.call)
+	}
+	if b := s.backlog; b.jobs.len() > 0 {
+		if s.feed(); !s.isStreaming() {
+			b.offer(a) // It has a free worker now, unless somebody else waits there.
+		}
+		b.settle()
+	}
+	return d.orders
+}
+
+// scarceFor is how long after a wait a job first asks the pools that have just ended a job.
+const scarceFor = 10 * time.Second
+
+// Wake returns when the Dispatcher needs a [Dispatcher.Tick], or the zero time. An earlier tick does no harm.
+func (d *Dispatcher) Wake() time.Time { return d.wake }
+
+// Tick handles the passing of time.
+func (d *Dispatcher) Tick(now time.Time) []Order {
+	d.begin(now)
+	d.wake = time.Time{}
+	for b := range d.all.all() {
+		if now.Before(b.due) {
+			b.wakeAt(b.due)
+		} else {
+			b.tick()
+		}
+	}
+	return d.orders
+}
+
+// HasJobs reports whether any job has no actor yet.
+func (d *Dispatcher) HasJobs() bool {
+	for b := range d.all.all() {
+		if b.jobs.len() > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// Waiting returns how many jobs have got the order [Wait] and still wait, and the position that the oldest got then.
+func (d *Dispatcher) Waiting() (jobs int, oldest Position) {
+	var first *Job
+	for b := range d.all.all() {
+		if n := b.jobs.len() - b.untold.len(); n > 0 {
+			jobs, first = jobs+n, earlier[Job, oldestWaiting](first, b.jobs.first())
+		}
+	}
+	if first != nil {
+		oldest = first.position
+	}
+	return jobs, oldest
+}

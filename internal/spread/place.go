@@ -1,0 +1,230 @@
+package spread
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// fullWeight is the weight of a job that counts in this queue only. A caller in n queues weighs fullWeight/n in
+// each. The value is divisible by all numbers from 1 to MaxLines, so sums are exact.
+const fullWeight = 720720
+
+// A Caller identifies the sender of a job.
+type Caller struct {
+	ID    identity.UUID
+	Owner string // Several callers may have the same owner, see [Policy].
+}
+
+// A placeKind is what a place stands for.
+type placeKind int
+
+const (
+	arrivedJob  placeKind = iota // A job that has arrived.
+	oneCaller                    // A caller with one job, see Endpoint.
+	sharedPlace                  // A backlog, see BacklogEndpoint.
+	sharedCall                   // One call of a backlog. It has no id of its own.
+)
+
+// A place is an entry of a Queue. The queue keeps indexes and sums of its places, so a place may change only between
+// unlink and link.
+type place struct {
+	id     uint64
+	kind   placeKind
+	caller Caller // A call of a backlog has no ID until it is confirmed.
+	owner  *owner
+	since  time.Time // When it began to wait, perhaps elsewhere.
+	grew   time.Time // When its newest job began to wait.
+	serial uint64    // Orders places with equal times.
+
+	lines  int    // For oneCaller: in how many queues it waits.
+	share  *share // For sharedPlace and sharedCall.
+	number int    // For sharedCall: see Reply.Call.
+
+	called    time.Time // When the caller was called; zero: not yet.
+	late      bool      // The call is older than holdTimeout, so no worker is held any more.
+	confirmed bool      // The caller has confirmed the call, so its next job takes this place.
+	early     bool      // The job may belong to a call that its caller has not confirmed yet.
+	due       bool      // The job has taken the place of its called caller, so it runs next.
+
+	oldest, newest int // Its positions in the heaps of its lane.
+}
+
+// isPending reports whether p is on its way to a worker.
+func (p *place) isPending() bool { return !p.called.IsZero() || p.early || p.due }
+
+// isHeld reports whether a worker is held for p.
+func (p *place) isHeld() bool { return !p.called.IsZero() && !p.late }
+
+// isCallable reports whether p is a caller that wants a call.
+func (p *place) isCallable() bool {
+	if s := p.share; p.kind == sharedPlace {
+		return !s.muted && !s.last && s.late == 0 && s.open < max(1, s.jobs)
+	}
+	return p.kind == oneCaller && p.called.IsZero()
+}
+
+// isMuted reports whether p is a backlog that uses a pass.
+func (p *place) isMuted() bool { return p.kind == sharedPlace && p.share.muted }
+
+// size returns for how many jobs p stands.
+func (p *place) size() int {
+	switch p.kind {
+	case sharedPlace:
+		return max(0, p.share.jobs-p.share.open)
+	case sharedCall:
+		return 0
+	default:
+		return 1
+	}
+}
+
+// weight returns how much p counts toward the limits of the queue; see fullWeight.
+func (p *place) weight() int64 {
+	if p.isPending() {
+		return 0
+	}
+	return int64(p.size()) * fullWeight / int64(max(1, p.lines))
+}
+
+// A lane holds places that are served in the order of their age.
+type lane struct {
+	jobs    heap[place, oldestPlace] // Jobs that need only a free worker.
+	callers heap[place, oldestPlace] // Callers that want a call.
+	counted heap[place, newestPlace] // Places that have weight.
+}
+
+// first returns the oldest of the jobs and callers, or nil.
+func (l *lane) first() *place { return earlier[place, oldestPlace](l.jobs.first(), l.callers.first()) }
+
+type oldestPlace struct{}
+
+func (oldestPlace) position(p *place) *int { return &p.oldest }
+func (oldestPlace) before(a, b *place) bool {
+	return a.since.Before(b.since) || a.since.Equal(b.since) && a.serial < b.serial
+}
+
+// newestPlace is the order in which places are refused. A backlog that uses a pass comes first, because the jobs that it
+// sends are older than those that it keeps.
+type newestPlace struct{}
+
+func (newestPlace) position(p *place) *int { return &p.newest }
+func (newestPlace) before(a, b *place) bool {
+	if a.isMuted() != b.isMuted() {
+		return a.isMuted()
+	}
+	return a.grew.After(b.grew) || a.grew.Equal(b.grew) && a.serial > b.serial
+}
+
+// totals are sums over places.
+type totals struct {
+	places  int
+	size    int64
+	weight  int64
+	held    int // Places for which a worker is held.
+	arrived int // Jobs.
+	callers int // Places that want a call.
+	waking  int // Backlogs among them for which a sleeping worker should start.
+}
+
+// add adds p to t if sign is 1, and subtracts it if sign is -1.
+func (t *totals) add(p *place, sign int) {
+	t.places += sign
+	t.size += int64(sign) * int64(p.size())
+	t.weight += int64(sign) * p.weight()
+	switch {
+	case p.isHeld():
+		t.held += sign
+	case p.kind == arrivedJob:
+		t.arrived += sign
+	case p.isCallable():
+		if t.callers += sign; p.kind == sharedPlace && !p.share.modest {
+			t.waking += sign
+		}
+	}
+}
+
+// laneOf returns the lane of the places of o.
+func (q *Queue) laneOf(o *owner) *lane {
+	if q.ordersByOwner() {
+		return &o.lane
+	}
+	return &q.lane
+}
+
+// link enters p into the indexes and sums.
+func (q *Queue) link(p *place) {
+	l := q.laneOf(p.owner)
+	q.owners.unrank(p.owner)
+	switch {
+	case p.isPending():
+		q.pending = append(q.pending, p)
+	case p.kind == arrivedJob:
+		l.jobs.add(p)
+	case p.isCallable():
+		l.callers.add(p)
+	}
+	if p.weight() > 0 {
+		l.counted.add(p)
+	}
+	q.total.add(p, 1)
+	p.owner.total.add(p, 1)
+	q.rank(p.owner)
+}
+
+// unlink undoes link.
+func (q *Queue) unlink(p *place) {
+	l := q.laneOf(p.owner)
+	q.owners.unrank(p.owner)
+	switch {
+	case p.isPending():
+		i := slices.Index(q.pending, p)
+		q.pending = slices.Delete(q.pending, i, i+1)
+	case p.kind == arrivedJob:
+		l.jobs.remove(p)
+	default:
+		l.callers.remove(p)
+	}
+	l.counted.remove(p)
+	q.total.add(p, -1)
+	p.owner.total.add(p, -1)
+	q.rank(p.owner)
+}
+
+// change lets edit change p.
+func (q *Queue) change(p *place, edit func()) {
+	q.unlink(p)
+	edit()
+	q.link(p)
+}
+
+// insert adds a new place.
+func (q *Queue) insert(p *place) {
+	q.serial++
+	p.serial, p.grew, p.owner = q.serial, p.since, q.owners.get(p.caller.Owner)
+	if p.kind != sharedCall {
+		if q.places == nil {
+			q.places = make(map[uint64]*place)
+		}
+		q.places[p.id] = p
+	}
+	q.link(p)
+}
+
+// remove undoes insert.
+func (q *Queue) remove(p *place) {
+	q.unlink(p)
+	if p.kind != sharedCall {
+		delete(q.places, p.id)
+	}
+	q.owners.release(p.owner)
+}
+
+// findPending returns the first pending place that matches, or nil.
+func (q *Queue) findPending(matches func(*place) bool) *place {
+	if i := slices.IndexFunc(q.pending, matches); i >= 0 {
+		return q.pending[i]
+	}
+	return nil
+}

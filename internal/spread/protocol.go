@@ -1,0 +1,125 @@
+package spread
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// BacklogEndpoint is the endpoint at which a backlog joins the queue of a pool. It has a place there while its context
+// is open. The argument and each message of the opener is a [Demand], and each value of the pool a [Status]. Jobs are
+// sent by ordinary calls. Events, spans and metrics leave these contexts out.
+const BacklogEndpoint = "pool:backlog"
+
+// Endpoint is like [BacklogEndpoint], but for one job, and the only one that the release before knows. The caller sends
+// an [Ask], and gets a [Place] at once and another one when it is called. It then confirms with a message, unless
+// Ask.Single is set, and sends its job.
+const Endpoint = "pool:line"
+
+// IsQueue reports whether an endpoint is one of the two at which jobs wait for a worker.
+func IsQueue(endpoint string) bool { return endpoint == BacklogEndpoint || endpoint == Endpoint }
+
+// WatchEndpoint is the endpoint at which a gateway watches a job that has sent it a request. Events, spans and
+// metrics leave these contexts out, too.
+const WatchEndpoint = "pool:watch"
+
+// ProgramSuffix ends the names of the endpoints at which pools run programs. As with a pipe, it is normal that some of
+// their input or output stays unread, so logs leave that out.
+const ProgramSuffix = ":exec"
+
+// MaxLines is the number of lines that a backlog opens as soon as a job has to wait, and the limit of [Ask].Lines.
+const MaxLines = 16
+
+// A WantedKey is the context key for the name of the endpoint that a job needs. If the ctx of a search has that
+// value, the job does not wait for pools that lack the endpoint.
+type WantedKey struct{}
+
+// OwnerOf returns the owner of a caller's jobs: the caller's name up to the first slash. A gateway calls under the name
+// of the request's token, and puts the client's own claim after a slash.
+func OwnerOf(caller string) string {
+	owner, _, _ := strings.Cut(caller, "/")
+	return owner
+}
+
+// A Demand tells a pool the present state of a backlog.
+type Demand struct {
+	Jobs    int           `cbor:"jobs,omitempty"`    // How many of its jobs count toward the limits of this pool.
+	Waited  time.Duration `cbor:"waited,omitempty"`  // How long its oldest job has waited.
+	Replies []Reply       `cbor:"replies,omitempty"` // To calls.
+	Muted   bool          `cbor:"muted,omitempty"`   // It uses a pass and wants no calls, but a new Status.
+	Modest  bool          `cbor:"modest,omitempty"`  // The pool shall start no sleeping worker for it while Jobs is 0.
+	Last    bool          `cbor:"last,omitempty"`    // It leaves when the jobs that it has announced have arrived.
+
+	// Only may be set in the first Demand. If the first Status then has a call, this caller sends a job without a
+	// Reply, and the Demand counts as the last.
+	Only *identity.UUID `cbor:"only,omitempty"`
+
+	// Recall may be set in the first Demand, whose opener then does not join the queue. It is the id of a job's context or
+	// of its caller. If that job has no worker yet, the pool refuses it.
+	Recall *identity.UUID `cbor:"recall,omitempty"`
+}
+
+// A Reply answers a call.
+type Reply struct {
+	Call int `cbor:"call"` // Calls are numbered from 1.
+	// Caller is who sends a job. If it is nil, no job comes, or none any more, and the pool frees the worker.
+	Caller *identity.UUID `cbor:"caller,omitempty"`
+}
+
+// A Status tells a backlog the present state of its place. A pool sends one at once, with each call, and when it has
+// counted or refused more jobs.
+type Status struct {
+	Calls int           `cbor:"calls,omitempty"` // How often the pool has called so far. Each call is for one job.
+	Rival time.Duration `cbor:"rival,omitempty"` // The backlog shall decline unless a job has waited for that long.
+	Pass  int           `cbor:"pass,omitempty"`  // Up to how many jobs it may have at the pool without a call.
+	Early bool          `cbor:"early,omitempty"` // The calls may have come before a worker is free.
+
+	Jobs    int    `cbor:"jobs,omitempty"`    // How many of its jobs the pool counts, including those for open calls.
+	Full    bool   `cbor:"full,omitempty"`    // The pool counts no more than Jobs.
+	Refusal []byte `cbor:"refusal,omitempty"` // The encoded error that says why, if Full is set.
+
+	Ahead   int  `cbor:"ahead,omitempty"`   // How many jobs of others come before its newest one.
+	Callers int  `cbor:"callers,omitempty"` // How many other callers would take a free worker.
+	Busy    int  `cbor:"busy,omitempty"`    // How many workers are busy.
+	Of      int  `cbor:"of,omitempty"`      // How many workers the pool has.
+	Soon    bool `cbor:"soon,omitempty"`    // A worker is being started.
+
+	// Endpoints has the names of the pool's endpoints, one in each line. Only a first Status without a call has them.
+	Endpoints string `cbor:"endpoints,omitempty"`
+}
+
+// Lacks reports whether the pool is known to have none of these endpoints. It is false for an empty list.
+func (s *Status) Lacks(endpoints []string) bool {
+	for has := range strings.SplitSeq(s.Endpoints, "\n") {
+		if slices.Contains(endpoints, has) {
+			return false
+		}
+	}
+	return s.Endpoints != "" && len(endpoints) > 0
+}
+
+// An Ask describes the job with which a caller joins a queue at [Endpoint].
+type Ask struct {
+	Lines  int           `cbor:"lines"`  // How many queues the caller will join, including this one.
+	Waited time.Duration `cbor:"waited"` // How long the job has waited.
+	Single bool          `cbor:"single"` // The caller has no other job, so it need not confirm.
+}
+
+// A Place tells such a caller its position in the queue.
+type Place struct {
+	Called bool `cbor:"called"` // The caller shall send its job.
+	Ahead  int  `cbor:"ahead"`  // How many jobs and callers are before it.
+	Busy   int  `cbor:"busy"`   // How many workers are busy.
+	Of     int  `cbor:"of"`     // How many workers the pool has.
+}
+
+// Status returns the Status that says the same as p.
+func (p Place) Status() Status {
+	s := Status{Jobs: 1, Ahead: p.Ahead, Busy: p.Busy, Of: p.Of}
+	if p.Called {
+		s.Calls = 1
+	}
+	return s
+}
