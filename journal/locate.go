@@ -253,7 +253,7 @@ func (c *Collector) NodesOf(id string) []identity.UUID { return c.hints.Nodes(wh
 func (c *Collector) noteHints(e *Event) {
 	for _, id := range [...]identity.UUID{e.Context, e.Peer.UUID} {
 		switch {
-		case e.Opener:
+		case e.Opener, id == identity.UUID{}:
 		case e.Kind == ContextOpened:
 			c.hints.Add(id, e.Node.UUID, e.Peer.Node.UUID)
 		case e.Kind == ContextEnded:

@@ -83,8 +83,8 @@ type batch struct {
 	Reports bool `cbor:"10,keyasint,omitempty"`
 	// A batch with a Report has nothing else. Registrars of earlier releases take it for an empty one.
 	Report *Report `cbor:"11,keyasint,omitempty"`
-	// IsOpener answers a question for a whole ID: the node has started that work, and all of its contexts are on Callees.
-	// Nodes of earlier releases set neither.
+	// IsOpener answers a question for a whole ID: the node has started that work, and all of its contexts are on
+	// Callees. Nodes of earlier releases set neither.
 	IsOpener bool            `cbor:"12,keyasint,omitempty"`
 	Callees  []identity.UUID `cbor:"13,keyasint,omitempty"`
 }
