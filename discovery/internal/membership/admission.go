@@ -9,7 +9,8 @@ import (
 
 const (
 	// MaxMembers is the size of the ring from which registrars admit no more nodes. Every member passes each join,
-	// leave and suspicion on to 8 or more others. In a large ring, that load delays probes, which causes more suspicions.
+	// leave and suspicion on to 8 or more others. In a large ring, that load delays probes, which causes more
+	// suspicions.
 	MaxMembers = 32
 	// joinTime is how long an admitted node has a place in the ring before it has joined.
 	joinTime = 10 * time.Second

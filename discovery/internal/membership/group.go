@@ -77,7 +77,7 @@ func (r *group) open(ctx context.Context, c *memberlist.Config) error {
 	return r.start(ctx, c)
 }
 
-// listen opens the ports of c. The caller must go on with start or abandon.
+// listen opens the ports of c. The caller must go on with start or closePorts.
 func (r *group) listen(c *memberlist.Config) error {
 	// Dials do not end with the ctx of start, because leave still needs connections after that is done.
 	var connecting context.Context
@@ -89,13 +89,17 @@ func (r *group) listen(c *memberlist.Config) error {
 	return nil
 }
 
-// abandon closes the ports that listen has opened. A transport that a test supplied stays open. It returns the error of
-// a group that could not start because of cause.
-func (r *group) abandon(c *memberlist.Config, cause error) error {
+// closePorts undoes listen, for a group that has not started. A transport that a test supplied stays open.
+func (r *group) closePorts(c *memberlist.Config) {
 	r.cancelDials()
 	if d, ok := c.Transport.(*dialer); ok {
 		d.discard()
 	}
+}
+
+// abandon closes the ports of a group that could not start because of cause, and returns its error.
+func (r *group) abandon(c *memberlist.Config, cause error) error {
+	r.closePorts(c)
 	return fmt.Errorf("gossip on %s, port %d: %w", c.BindAddr, c.BindPort, cause)
 }
 

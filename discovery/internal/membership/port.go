@@ -101,7 +101,7 @@ func (p *Port) Close(ctx context.Context) error {
 			p.closeErr = p.ring.Close(ctx)
 			return
 		}
-		_ = p.ring.group.abandon(p.config, nil)
+		p.ring.group.closePorts(p.config)
 	})
 	return p.closeErr
 }

@@ -44,6 +44,14 @@ func TestHealth_showsWhoIsNotWellFirst(t *testing.T) {
 	}
 }
 
+func TestHealth_aGuestWithoutActorsIsNoClient(t *testing.T) {
+	all := nodes(2)
+	all[0].Actors, all[1].Actors, all[1].GuestAddr = 0, 0, "127.0.0.1:7947"
+	if _, h := healthOf(View{Nodes: all}); h.Clients != 1 || h.Up != 1 {
+		t.Errorf("%d clients and %d nodes, want one of each", h.Clients, h.Up)
+	}
+}
+
 func TestCast_fewActorsAreShownEach(t *testing.T) {
 	n := nodes(1)[0].Node
 	groups := groupActors(actors(n, "feed-1", "feed-2"), nil)[n.UUID.String()]
