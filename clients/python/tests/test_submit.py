@@ -1,5 +1,7 @@
 """Calls that go on while their caller does something else."""
 
+import asyncio
+import math
 import os
 import subprocess
 import sys
@@ -10,6 +12,10 @@ import pytest
 from support import SLEEPER, are_gone, eventually, written
 
 import tandem
+from tandem import _io_asyncio
+from tandem._io import Interrupted
+from tandem._io_blocking import complete
+from tandem._loop import Loop, wait_for
 
 
 def test_results_and_errors(client):
@@ -113,6 +119,80 @@ def test_closing_the_client_cancels_the_calls_of_all_threads(client, tmp_path):
         assert (tmp_path / f"{name}.ended").read_text().endswith("the client was closed\n")
         with pytest.raises(tandem.Canceled, match="the client was closed"):
             call.result()
+
+
+def test_closing_the_client_ends_a_submit_that_waits(logged_in, tmp_path):
+    async def main():
+        async with tandem.AsyncClient(max_submitted=1) as client:
+            await client.submit("test/wait", str(tmp_path / "job"))
+            waiting = [asyncio.create_task(client.submit("test/echo")) for _ in range(3)]
+            await asyncio.sleep(0)
+        for task in waiting:
+            with pytest.raises(tandem.Canceled, match="left the block"):
+                await task
+        async with client:
+            assert await (await client.submit("test/echo", 1)).result() == 1
+
+    asyncio.run(main())
+
+
+def test_many_tasks_may_wait_to_submit(logged_in, monkeypatch):
+    async def meet(client):
+        await (await client.submit("test/meet", 4)).result()  # It returns only if all places are used.
+
+    async def main():
+        async with tandem.AsyncClient(max_submitted=4) as client:
+            await asyncio.gather(*[meet(client) for _ in range(100)])
+
+    waits, wait = [], _io_asyncio._Event.wait
+    monkeypatch.setattr(_io_asyncio._Event, "wait", lambda event: waits.append(None) or wait(event))
+    asyncio.run(main())
+    assert len(waits) <= 200
+
+
+def test_a_map_in_a_function_of_a_map_is_canceled(logged_in, tmp_path):
+    def function(path):
+        if path:
+            return list(client.map("test/wait", [path]))
+        written(tmp_path / "job.begun")
+        raise KeyError
+
+    with tandem.Client() as client, pytest.raises(KeyError):
+        list(client.map(function, [str(tmp_path / "job"), None]))
+    assert (tmp_path / "job.ended").read_text().endswith("input 1 of the map has failed with KeyError\n")
+
+
+def test_the_handler_of_a_signal_may_close_the_client_in_the_middle_of_a_call():
+    async def work():
+        await wait_for(None, 0)
+        task.cancel("closed")  # The handler runs here.
+        complete(task.join())
+        with pytest.raises(Interrupted, match="closed"):
+            await wait_for(None, math.inf)
+        steps.append("canceled")
+
+    steps, loop = [], Loop()
+    loop._has_background = True
+    task = loop.spawn(work())
+    complete(task.join())
+    assert steps == ["canceled"]
+
+
+def test_ctrl_c_may_come_just_when_a_call_has_ended():
+    async def work():
+        await wait_for(None, 0)
+
+    def interrupt(task):
+        del loop._end
+        raise KeyboardInterrupt
+
+    loop = Loop()
+    loop._has_background, loop._end = True, interrupt
+    task = loop.spawn(work())
+    with pytest.raises(KeyboardInterrupt):
+        complete(task.join())
+    complete(task.join())
+    assert task.is_done
 
 
 # Ctrl-C comes while the main thread waits for a socket, and mostly before the job's id has arrived.

@@ -24,7 +24,7 @@ class Event(Protocol):
     def set(self) -> None: ...
 
     async def wait(self) -> None:
-        """Waits until set has been called since wait last returned."""
+        """Waits until set has been called since wait last returned. Each set wakes one waiter."""
 
 
 class Task(Protocol):

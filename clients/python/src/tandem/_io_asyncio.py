@@ -18,13 +18,15 @@ from ._poll import READ, Watch
 class _Event:
     def __init__(self) -> None:
         self._event = asyncio.Event()
+        self._queue = asyncio.Lock()  # Waking thousands of waiters for each set would take quadratic time.
 
     def set(self) -> None:
         self._event.set()
 
     async def wait(self) -> None:
-        await self._event.wait()
-        self._event.clear()
+        async with self._queue:
+            await self._event.wait()
+            self._event.clear()
 
 
 class _Task:

@@ -19,6 +19,7 @@ from collections.abc import Callable, Generator
 from typing import Optional
 
 from . import _poll
+from ._cancel import reason_of
 from ._io import Event, Interrupted, Task, Work
 from ._poll import READ, Watch
 
@@ -40,6 +41,7 @@ def wait_for(watch: Watch | None, deadline: float) -> Generator[Wait, bool, bool
 class _Task:
     wait: Wait = None, math.inf
     is_done = is_canceled = False
+    is_running = False  # A signal's handler that has interrupted a step can neither run nor await that task.
     interruption: Interrupted | None = None  # What the next step raises in the work.
 
     def __init__(self, loop: Loop, work: Work[None]) -> None:
@@ -107,7 +109,11 @@ class Loop:
             self._tasks[task] = None
             self.wake()
             if not self._has_background:
-                self._start_background()
+                try:
+                    self._start_background()
+                except BaseException as error:  # The caller gets no task that it could cancel.
+                    task.cancel(reason_of(error))
+                    raise
         return task
 
     def wake(self) -> None:
@@ -134,7 +140,7 @@ class Loop:
                 self._is_wanted = True
                 self.wake()
             with self._turn:
-                while not is_done():
+                while not is_done() and not (favorite and favorite.is_running):
                     if is_nested or not self._run_alone(favorite, deadline):
                         self._round(deadline)
                         if time.monotonic() >= deadline:
@@ -176,6 +182,8 @@ class Loop:
                 return
             tasks, watches = list(self._tasks), [self._ringing]
             for task in tasks:
+                if task.is_running:
+                    continue
                 watch, due = task.wait
                 if task.interruption:
                     deadline = 0
@@ -197,20 +205,26 @@ class Loop:
                 self._step(task, is_ready)
 
     def _step(self, task: _Task, is_ready: bool | None) -> None:
-        if task.is_done:  # A handler of a signal has waited for it meanwhile.
+        if task.is_running:
             return
         try:
-            if interruption := task.interruption:
-                task.interruption = None
-                task.wait = task.work.throw(interruption)
-            else:
-                task.wait = task.work.send(is_ready)
-        except (StopIteration, Interrupted):
-            self._end(task)
-        except BaseException:  # A signal has hit the thread, in the work or right after it.
+            task.is_running = True
+            try:
+                if task.is_done:  # A handler of a signal has waited for it meanwhile.
+                    return
+                if interruption := task.interruption:
+                    task.interruption = None
+                    task.wait = task.work.throw(interruption)
+                else:
+                    task.wait = task.work.send(is_ready)
+            except (StopIteration, Interrupted):
+                self._end(task)
+        except BaseException:  # A signal has hit the thread, in the work or after it.
             task.work.close()
             self._end(task)
             raise
+        finally:
+            task.is_running = False
 
     def _end(self, task: _Task) -> None:
         task.is_done = True

@@ -68,7 +68,16 @@ class AsyncResults:
                 return self._ready.pop(position)
             if not self._running:
                 raise StopAsyncIteration
-            await self._changed.wait()
+            unwatch = self._io.watch(self._cancel)  # This map may run in a function of another one.
+            try:
+                await self._changed.wait()
+            finally:
+                if unwatch:
+                    unwatch()
+
+    async def _cancel(self, reason: str) -> None:
+        for task in list(self._running.values()):
+            task.cancel(reason)
 
     async def _collect(self) -> None:
         """Moves finished work to _ready. The first failure ends the rest."""

@@ -10,7 +10,7 @@ from typing import Any, Generic, TypeVar
 
 from . import _wire
 from ._cancel import reason_of
-from ._errors import Timeout
+from ._errors import Canceled, Timeout
 from ._io import IO, Task
 from ._job import AsyncJob
 from ._wire import Request
@@ -128,8 +128,10 @@ class Submitter:
         self._io, self._limit = io, limit
         self._local, self._lock = threading.local(), threading.RLock()
         self._groups: weakref.WeakSet[_Group] = weakref.WeakSet()
+        self._closings, self._last_reason = 0, ""  # A client can be used again after close.
 
     async def submit(self, job: AsyncJob[Any]) -> AsyncCall[Any]:
+        closings = self._closings
         group: _Group | None = getattr(self._local, "group", None)
         if not group or group.owner != self._io.owner():
             group = self._local.group = _Group(self._io)
@@ -138,12 +140,18 @@ class Submitter:
         call: AsyncCall[Any] = AsyncCall(job, group)
         while len(group.calls) >= self._limit:
             await group.shrunk.wait()
+            if len(group.calls) < self._limit - 1:  # Several calls have ended, but only one waiter was woken.
+                group.shrunk.set()
         group.calls[call] = None  # Other tasks may submit while the argument is read.
         try:
             request, _ = await job._begin()
+            if closings != self._closings:
+                raise Canceled(f"canceled: {self._last_reason}", code="canceled", reason=self._last_reason, begun=False)
             if len(group.calls) <= FEW_CALLS:
                 request.headers["X-Tandem-Early-Id"] = "true"
             call._task = group.tasks.spawn(call._run(request))
+            if closings != self._closings:  # Another thread or a signal's handler has closed the client meanwhile.
+                call._task.cancel(self._last_reason)
         except BaseException:
             group.remove(call)
             raise
@@ -151,6 +159,7 @@ class Submitter:
 
     async def close(self, reason: str) -> None:
         with self._lock:
+            self._closings, self._last_reason = self._closings + 1, reason
             groups = [group for group in self._groups if group.owner == self._io.owner()]
         if calls := [call for group in groups for call in list(group.calls)]:
             await self._io.finish(_end_all(calls, reason))
