@@ -190,10 +190,48 @@ def test_the_limit_of_an_earlier_read_does_not_end_a_later_one(serve):
     asyncio.run(main())
 
 
-def test_a_refusal_arrives_although_the_body_was_not_read(serve):
+def test_an_upload_that_nobody_reads_has_a_limit(connect, serve, monkeypatch):
+    monkeypatch.setattr("tandem._job.SILENCE", 0.02)
+    has_failed = threading.Event()
+    url, _ = serve(lambda peer: has_failed.wait())
+    with pytest.raises(tandem.ConnectionLost, match="does not answer"):
+        connect(url).call("a/b", bytes(20_000_000))
+    has_failed.set()
+
+
+def test_connections_that_are_made_together_share_a_lookup(serve, monkeypatch):
+    url, _ = serve(*[lambda peer: peer.answer(HEAD + b"\r\n" + END)] * 3)
+    names, look_up = [], socket.getaddrinfo
+    monkeypatch.setattr("socket.getaddrinfo", lambda *args, **more: names.append(args) or look_up(*args, **more))
+    monkeypatch.setattr("tandem._io_blocking._ADDRESS_LIFE", 600, raising=False)
+    assert list(tandem.Client(url).map("a/b", range(3))) == ["done"] * 3
+    assert len(names) == 1
+
+
+def test_a_refusal_arrives_although_the_body_was_not_read(connect, serve):
     url, _ = serve(lambda peer: peer.head() and peer.socket.sendall(b"HTTP/1.1 413 No\r\nContent-Length: 2\r\n\r\nno"))
-    with tandem.Client(url) as client, pytest.raises(tandem.BadRequest, match="413"):
-        client.call("a/b", bytes(20_000_000))
+    with pytest.raises(tandem.BadRequest, match="413"):
+        connect(url).call("a/b", bytes(20_000_000))
+
+
+def test_a_refusal_arrives_although_a_write_has_failed(serve):
+    async def main():
+        stream = await AsyncIO().connect("127.0.0.1", int(url.partition(":")[2]), 60)
+        may_answer.set()
+        results.get()  # This blocks the loop, so that it writes before it reads.
+        with pytest.raises(ConnectionError):
+            await stream.send(bytes(20_000_000), 120)
+        assert await stream.receive(120) == b"no"
+        stream.close()
+
+    may_answer = threading.Event()
+    url, results = serve(lambda peer: may_answer.wait() and peer.socket.sendall(b"no"))
+    asyncio.run(main())
+
+
+def test_names_of_hosts():
+    for name, want in {"Bücher": "xn--bcher-kva", "straße": "xn--strae-oqa", "a_b": "a_b"}.items():
+        assert repr(tandem.Client(f"{name}.test:80/")) == f"<tandem client of http://{want}.test>"
 
 
 def test_a_forked_child_leaves_the_connections_of_its_parent_alone(logged_in):

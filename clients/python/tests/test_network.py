@@ -5,6 +5,7 @@ import http.server
 import json
 import os
 import shutil
+import socket
 import ssl
 import subprocess
 import sys
@@ -212,8 +213,30 @@ def test_proxies_come_from_the_environment(connect, cluster, authority, monkeypa
             assert connect(cluster.url, cluster.token).call("test/echo", 1) == 1  # It is on this host.
             assert len(proxy.requests) == 1
             assert proxy.requests[0].startswith(request + "gateway.test")
-    monkeypatch.setenv("no_proxy", "other.test, .test")
-    assert tandem.Client("http://gateway.test")._inner._gateway.route.proxy is None
+
+
+@pytest.mark.parametrize(
+    ("host", "covering", "others"),
+    [
+        ("a.b.test", "* a.b.test B.test .test *.test b.test:80", "test.b est a.b b.test:81 10.0.0.0/8 :80"),
+        ("192.0.2.1:81", "* 192.0.2.1 192.0.2.1:81 192.0.2.7/24", "192.0.2.10 192.0.2.1:80 192.0.3.0/24 ::/0"),
+        ("[2001:db8::80]", "2001:db8::80 [2001:db8::80] [2001:db8:0::80]:80 2001:db8::/32", "[2001:db8::80]:1 ::1"),
+    ],
+)
+def test_no_proxy_has_the_forms_of_the_commands(monkeypatch, host, covering, others):
+    monkeypatch.setenv("http_proxy", "127.0.0.1:1")
+    for entry in covering.split() + others.split():
+        monkeypatch.setenv("no_proxy", f"other.test, {entry},")
+        assert (tandem.Client(host)._inner._gateway.route.proxy is None) == (entry in covering.split()), entry
+
+
+def test_a_wrong_file_of_authorities_is_named(monkeypatch):
+    with pytest.raises(FileNotFoundError, match=r"missing\.pem"):
+        tandem.Client("https://127.0.0.1:1", verify="missing.pem")
+    Path("empty.pem").touch()
+    monkeypatch.setenv("SSL_CERT_FILE", "empty.pem")
+    with pytest.raises(ssl.SSLError, match=r"SSL_CERT_FILE, empty\.pem"):
+        tandem.Client("https://127.0.0.1:1")
 
 
 @pytest.mark.parametrize(
@@ -241,6 +264,12 @@ def test_a_proxy_that_refuses(connect, script, monkeypatch):
     monkeypatch.setenv("HTTPS_PROXY", url)
     with pytest.raises(tandem.Unavailable, match=r"the proxy .* 407"):
         connect("https://gateway.test", verify=False, retry=0).call("a/b")
+    with socket.socket() as deaf:
+        deaf.bind(("127.0.0.1", 0))
+        monkeypatch.setenv("HTTPS_PROXY", proxy := f"127.0.0.1:{deaf.getsockname()[1]}")
+        monkeypatch.setattr("tandem._route.CONNECT_TIMEOUT", 0.1)  # macOS does not refuse the connection.
+        with pytest.raises(tandem.Unavailable, match=f"through the proxy {proxy}"):
+            connect("https://gateway.test", verify=False, retry=0).call("a/b")
     monkeypatch.setenv("HTTPS_PROXY", "ftp://me:secret@127.0.0.1")
     with pytest.raises(ValueError, match=r"not ftp://127\.0\.0\.1$"):
         connect("https://gateway.test")

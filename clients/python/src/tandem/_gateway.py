@@ -25,6 +25,7 @@ from ._route import Address, Route, Verify, find_address
 SILENCE = 60.0  # A gateway that says nothing for so long is gone. Streams have a heartbeat every 3 seconds.
 FIRST_CONTACT = 1.0  # How long to retry if the gateway has never answered, because the address is then probably wrong.
 HEADERS_TIMEOUT = 1.0  # How long a cancel waits for the id of its work. A gateway sends it within 100 ms.
+LAST_ANSWER = 1.0  # How long a request that could not be sent in full waits for an answer.
 MAX_IDLE = 256  # Connections that are kept for later requests.
 IDLE_TIMEOUT = 5.0  # After that time, a proxy might close a connection just when a request is sent.
 SHORT_BODY = 1 << 16  # A body up to this size is copied, to go out in one write with the headers.
@@ -74,7 +75,7 @@ class Gateway:
         try:
             return _Connection(await self.route.connect(self.io), self.io.owner())
         except OSError as error:
-            raise _unreachable(self.url, error) from None
+            raise _unreachable(self.url, self.route.proxy, error) from None
 
     def put_back(self, connection: _Connection) -> None:
         if self._is_closed:
@@ -128,13 +129,13 @@ class Exchange:
         try:
             try:
                 if len(body) > SHORT_BODY:
-                    await stream.send(head)
-                    await stream.send(body)
+                    await stream.send(head, silence)
+                    await stream.send(body, silence)
                 else:
-                    await stream.send(head + body)
+                    await stream.send(head + body, silence)
                 self._is_sent = True
-            except OSError:
-                pass  # The answer may say why the server has not taken the whole request.
+            except OSError:  # An answer that has come may say why the server has not taken the whole request.
+                silence = min(silence, LAST_ANSWER)
             while not response.status:
                 self._first = response.feed(await stream.receive(silence))
         except OSError as error:
@@ -235,10 +236,14 @@ class Retry:
         return delay
 
 
-def _unreachable(url: str, error: OSError) -> Unavailable:
-    message = f"cannot connect to {url}: {str(error) or 'it does not answer'}"
+def _unreachable(url: str, proxy: Address | None, error: OSError) -> Unavailable:
+    way = f" through the proxy {proxy.host_and_port}" if proxy else ""
+    message = f"cannot connect to {url}{way}: {str(error) or 'it does not answer'}"
     if "CERTIFICATE_VERIFY_FAILED" in message:
-        return Unavailable(message, code="certificate", hint="pass the file of your authority as verify=")
+        hint = "pass the file of your authority as verify="
+        if proxy and proxy.scheme == "https":
+            hint += ", and that of the proxy's as $SSL_CERT_FILE"
+        return Unavailable(message, code="certificate", hint=hint)
     return Unavailable(message, code="connect")
 
 

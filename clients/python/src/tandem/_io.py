@@ -49,7 +49,8 @@ class Stream(Protocol):
     give its reason first.
     """
 
-    async def send(self, data: bytes) -> None: ...
+    async def send(self, data: bytes, timeout: float) -> None:
+        """It raises TimeoutError if the other side takes nothing for that many seconds."""
 
     async def receive(self, timeout: float) -> bytes:
         """Returns the next bytes, or none at the end. It raises TimeoutError after that many seconds of silence."""

@@ -61,10 +61,10 @@ class _Stream(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
-        connected = transport.get_extra_info("socket")
-        self._readable = Watch(connected.fileno(), READ)
+        self._socket = transport.get_extra_info("socket")
+        self._readable = Watch(self._socket.fileno(), READ)
         with contextlib.suppress(OSError):  # The connection may be lost already.
-            connected.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+            self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
 
     def data_received(self, data: bytes) -> None:
         self._received.append(data)
@@ -80,6 +80,10 @@ class _Stream(asyncio.Protocol):
 
     def connection_lost(self, error: Exception | None) -> None:
         self._has_ended, self._error = True, error
+        if error:  # After a failed write the transport reads no more, but the answer may have come and say why.
+            with contextlib.suppress(OSError), self._socket.dup() as copy:
+                if data := copy.recv(BLOCK):
+                    self._received.append(data)
         if self._timer:
             self._timer.cancel()
         self._wake()
@@ -121,13 +125,13 @@ class _Stream(asyncio.Protocol):
 
     # Stream
 
-    async def send(self, data: bytes) -> None:
+    async def send(self, data: bytes, timeout: float) -> None:
         for start in range(0, len(data), BLOCK):  # The transport may copy what it cannot send at once.
             if self._transport.is_closing():
                 raise self._error or BrokenPipeError("the connection is closed")
             self._transport.write(data if len(data) <= BLOCK else memoryview(data)[start : start + BLOCK])
             while not (self._has_room or self._has_ended):
-                await self._change(math.inf)
+                await self._change(self._loop.time() + timeout)
 
     async def receive(self, timeout: float) -> bytes:
         while not self._received:

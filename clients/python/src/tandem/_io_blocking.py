@@ -7,12 +7,11 @@ from __future__ import annotations
 
 import contextlib
 import contextvars
-import math
 import os
 import socket
 import threading
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
 
 from ._io import BLOCK, Event, Interrupted, OnCancel, Stream, T, Task, Tasks, Work
@@ -21,6 +20,7 @@ from ._poll import LONGEST_WAIT, READ, WRITE, Watch
 
 _NOT_BLOCKING = "Client cannot wait for asynchronous code; use AsyncClient"
 _SMALL_BLOCK = 1 << 15
+_ADDRESS_LIFE = 1.0  # Seconds. A lookup blocks all tasks of a Loop, so connections that are made together share one.
 
 
 def complete(work: Work[T]) -> T:
@@ -62,6 +62,7 @@ class _Socket:
     def __init__(self, family: int) -> None:
         self._socket = socket.socket(family, socket.SOCK_STREAM)
         self._readable, self._writable = Watch(self._socket.fileno(), READ), Watch(self._socket.fileno(), WRITE)
+        self._stirring = Watch(self._socket.fileno(), READ)  # A signal's handler may ask while _readable waits.
         self._process, self._block = os.getpid(), _SMALL_BLOCK
 
     async def connect(self, address: Any, timeout: float) -> None:
@@ -75,7 +76,7 @@ class _Socket:
         if code := self._socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
             raise OSError(code, os.strerror(code))
 
-    async def send(self, data: bytes) -> None:
+    async def send(self, data: bytes, timeout: float) -> None:
         rest: bytes | memoryview = data
         while True:
             try:
@@ -84,7 +85,8 @@ class _Socket:
                 rest = memoryview(rest)[sent:]
             except BlockingIOError:
                 pass
-            await wait_for(self._writable, math.inf)
+            if not await wait_for(self._writable, time.monotonic() + timeout):
+                raise TimeoutError
 
     async def receive(self, timeout: float) -> bytes:
         deadline = time.monotonic() + timeout
@@ -99,7 +101,7 @@ class _Socket:
         raise TimeoutError
 
     def is_quiet(self) -> bool:
-        return not self._readable.is_ready(0)
+        return not self._stirring.is_ready(0)
 
     def close(self) -> None:
         # This ends the connection even if a thread waits for it or a forked child has a copy. A child leaves it alone.
@@ -162,6 +164,9 @@ class BlockingIO:
     canceled: type[BaseException] = Interrupted
     resumes_reads = False  # A signal may arrive between reading bytes and keeping them.
 
+    def __init__(self) -> None:
+        self._addresses: dict[tuple[str, int], tuple[float, Sequence[Any]]] = {}  # With the time when they expire.
+
     def owner(self) -> object:
         return os.getpid()  # After a fork, two processes must not share a connection.
 
@@ -176,7 +181,7 @@ class BlockingIO:
 
     async def connect(self, host: str, port: int, timeout: float) -> Stream:
         failure = OSError(f"{host} has no address")
-        for family, *_, address in socket.getaddrinfo(host, port, type=socket.SOCK_STREAM):
+        for family, *_, address in self._look_up(host, port):
             try:
                 with contextlib.ExitStack() as unless_connected:
                     stream = unless_connected.enter_context(contextlib.closing(_Socket(family)))
@@ -186,6 +191,13 @@ class BlockingIO:
             except OSError as error:
                 failure = error
         raise failure
+
+    def _look_up(self, host: str, port: int) -> Sequence[Any]:
+        expiry, addresses = self._addresses.get((host, port), (0.0, ()))
+        if time.monotonic() >= expiry:
+            addresses = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+            self._addresses[host, port] = time.monotonic() + _ADDRESS_LIFE, addresses
+        return addresses
 
     async def sleep(self, seconds: float) -> None:
         await wait_for(None, time.monotonic() + seconds)

@@ -7,6 +7,7 @@ import functools
 import ipaddress
 import os
 import re
+import unicodedata
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, NamedTuple, Union
 from urllib.parse import quote, unquote, urlsplit
@@ -66,13 +67,22 @@ def _parse(url: str, what: str) -> Address:
     try:
         parts = urlsplit(url if "://" in url else "http://" + url)
         host, port = parts.hostname or "", parts.port or _PORTS.get(parts.scheme, 0)
-        host = host.encode("idna").decode()
+        host = _ascii_name(host)
         if not url.isprintable() or not re.fullmatch(r"[-\w.:%~]*", host):
             raise ValueError("it has characters that no URL has")
     except ValueError as error:
         raise ValueError(f"the URL of the {what} is invalid: {error}") from None
     path = quote(parts.path, safe="/%!$&'()*+,;=:@").rstrip("/")
     return Address(parts.scheme, host, port, path, unquote(parts.username or ""), unquote(parts.password or ""))
+
+
+def _ascii_name(host: str) -> str:
+    """Returns a name as DNS has it. The codec idna follows the rules of 2003, by which straße is another host."""
+    labels = unicodedata.normalize("NFKC", host).replace("\u3002", ".").split(".")
+    for i, label in enumerate(labels):
+        if re.search("[ßς\u200c\u200d]", label):
+            labels[i] = "xn--" + label.encode("punycode").decode()
+    return ".".join(labels).encode("idna").decode()
 
 
 def _find_proxy(address: Address) -> Address | None:
@@ -87,12 +97,25 @@ def _find_proxy(address: Address) -> Address | None:
 
     proxies = urllib.request.getproxies()
     url = proxies.get(address.scheme) or proxies.get("all")
-    if not url or urllib.request.proxy_bypass(address.authority):
+    exceptions = proxies.get("no", "").lower().replace(",", " ").split()
+    if not url or any(_covers(entry, address) for entry in exceptions):
+        return None
+    if urllib.request.proxy_bypass(address.authority):  # macOS and Windows have exceptions in their settings, too.
         return None
     proxy = _parse(url.strip(), "proxy")
     if proxy.scheme not in _PORTS or not proxy.host:
         raise ValueError(f"want the URL of a proxy with http, https or socks5, not {proxy.scheme}://{proxy.host}")
     return proxy
+
+
+def _covers(entry: str, address: Address) -> bool:
+    """Reports whether an entry of $NO_PROXY covers address. urllib knows fewer forms than the commands do."""
+    has_port = entry.count(":") == 1 or "]:" in entry
+    name = (entry.removesuffix(f":{address.port}") if has_port else entry).removeprefix("[").removesuffix("]")
+    try:
+        return ipaddress.ip_address(address.host) in ipaddress.ip_network(name, strict=False)
+    except ValueError:
+        return name == "*" or f".{address.host}".endswith("." + name.lstrip("*."))
 
 
 class Route:
@@ -143,12 +166,13 @@ def _head(prefix: str, common: Headers, method: str, path: str, headers: Headers
 
 async def _open_tunnel(stream: Stream, proxy: Address, to: Address) -> None:
     headers = {"Host": to.host_and_port, **proxy.credentials("Proxy-Authorization")}
-    await stream.send(_head("", (), "CONNECT", to.host_and_port, tuple(headers.items())) + b"\r\n")
+    head = _head("", (), "CONNECT", to.host_and_port, tuple(headers.items()))
+    await stream.send(head + b"\r\n", CONNECT_TIMEOUT)
     response = Response()
     while not response.status:  # In TLS the client speaks first, so nothing follows the headers.
         response.feed(await stream.receive(CONNECT_TIMEOUT))
     if response.status >= 300:
-        raise ProtocolError(f"the proxy {proxy.host_and_port} answers with status {response.status}")
+        raise ProtocolError(f"the proxy answers with status {response.status}")
 
 
 async def _pass_socks(stream: Stream, proxy: Address, to: Address) -> None:
@@ -158,15 +182,15 @@ async def _pass_socks(stream: Stream, proxy: Address, to: Address) -> None:
     async def take(size: int) -> bytes:
         while len(received) < size:
             if not (data := await stream.receive(CONNECT_TIMEOUT)):
-                raise ProtocolError(f"the proxy {proxy.host_and_port} has closed the connection")
+                raise ProtocolError("the proxy has closed the connection")
             received.extend(data)
         taken, received[:size] = bytes(received[:size]), b""
         return taken
 
     async def ask(question: bytes, want: int, what: str) -> None:
-        await stream.send(question)
+        await stream.send(question, CONNECT_TIMEOUT)
         if (code := (await take(2))[1]) != want:
-            raise ProtocolError(f"the proxy {proxy.host_and_port} refuses {what}, with the SOCKS code {code}")
+            raise ProtocolError(f"the proxy refuses {what}, with the SOCKS code {code}")
 
     def counted(text: str) -> bytes:
         if len(data := text.encode()) > 255:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import ssl
+from collections.abc import Iterator
 
 from ._http import ProtocolError
 from ._io import BLOCK, Stream
@@ -16,14 +17,16 @@ class Context:
         if isinstance(verify, ssl.SSLContext):
             self._context = verify
         elif not isinstance(verify, bool):
-            self._context = ssl.create_default_context(cafile=os.fspath(verify))
+            with _naming(os.fspath(verify)):
+                self._context = ssl.create_default_context(cafile=os.fspath(verify))
         elif not verify:
             self._context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
             self._context.check_hostname, self._context.verify_mode = False, ssl.CERT_NONE
         else:
             self._context = ssl.create_default_context()  # It has the system's authorities, or those of the variables.
             if file := os.environ.get("SSL_CERT_FILE"):
-                self._context.load_verify_locations(file)  # A wrong file is an error only here.
+                with _naming(f"$SSL_CERT_FILE, {file}"):
+                    self._context.load_verify_locations(file)  # A wrong file is an error only here.
             elif not os.environ.get("SSL_CERT_DIR"):
                 import certifi  # On macOS, Python may find no others.
 
@@ -33,6 +36,15 @@ class Context:
         stream = _Encrypted(below, self._context, host)
         await stream.shake_hands(timeout)
         return stream
+
+
+@contextlib.contextmanager
+def _naming(file: str) -> Iterator[None]:
+    """Adds the name of a file of authorities to the errors of ssl, which leave it out."""
+    try:
+        yield
+    except OSError as error:
+        raise type(error)(error.errno, f"cannot load the authorities in {file}: {error.strerror}") from None
 
 
 class _Encrypted:
@@ -46,24 +58,24 @@ class _Encrypted:
         while True:
             with contextlib.suppress(ssl.SSLWantReadError):
                 return self._tls.do_handshake()  # Its last message goes out with the first request.
-            await self._flush()
+            await self._flush(timeout)
             if not (data := await self._below.receive(timeout)):
                 raise ProtocolError("it was closed during the TLS handshake")
             self._incoming.write(data)
 
-    async def _flush(self) -> None:
+    async def _flush(self, timeout: float) -> None:
         if self._outgoing.pending:
-            await self._below.send(self._outgoing.read())
+            await self._below.send(self._outgoing.read(), timeout)
 
-    async def send(self, data: bytes) -> None:
+    async def send(self, data: bytes, timeout: float) -> None:
         rest = memoryview(data)
         while rest:
             rest = rest[self._tls.write(rest[:BLOCK]) :]
-            await self._flush()
+            await self._flush(timeout)
 
     async def receive(self, timeout: float) -> bytes:
         while not self._has_ended:
-            await self._flush()  # The server may have asked for new keys.
+            await self._flush(timeout)  # The server may have asked for new keys.
             if not (data := await self._below.receive(timeout)):
                 break  # Many servers end without a word. HTTP and the frames show whether anything is missing.
             self._incoming.write(data)
