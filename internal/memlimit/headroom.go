@@ -14,11 +14,15 @@ const maxPercent = 400
 // headroom is how many bytes of garbage a small heap may gather.
 const headroom = 16 << 20
 
+// minLimit is the lowest memory limit under which a heap gets headroom. The target follows a heap that grows with a
+// short delay, and a tighter limit leaves no room for that.
+const minLimit = 512 << 20
+
 // AllowHeadroom lets a small heap grow by about 16 MiB between two collections. By default it only doubles, so a busy
 // process with few live objects collects a hundred times a second. Larger heaps keep the default, the limit of [Apply]
 // still holds, and GOGC takes precedence. Only commands call AllowHeadroom.
 func AllowHeadroom() {
-	if os.Getenv("GOGC") == "" {
+	if limit := Get(); os.Getenv("GOGC") == "" && (limit == 0 || limit >= minLimit) {
 		retarget(100)
 	}
 }
