@@ -3,10 +3,14 @@ package cluster_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"reflect"
+	"strings"
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/fault"
+	encoded "github.com/tandem-actors/tandem/internal/value"
 )
 
 // Nodes of one release and the next work together, whoever asks; two releases that have
@@ -44,6 +48,27 @@ func TestVersions_sideBySide(t *testing.T) {
 						w.Errorf("%s is told %v", from, foreign)
 					}
 				}
+			}
+		}
+	})
+}
+
+// Nodes before version 4 cannot read tagged bytes, so they must get the longer base64 text.
+func TestVersions_bytesThatStandForTextAreRawOnlyForNodesThatKnowIt(t *testing.T) {
+	const size = 3000
+	get := cluster.Func[int, encoded.Data]("get").Serve(func(context.Context, int) (encoded.Data, error) {
+		return encoded.Data{Bytes: make([]byte, size), AsBase64: true}, nil
+	})
+	eachFabric(t, func(w *world) {
+		w.spawn(w.with(cluster.Config{Name: "pool"}), "actor", get)
+		for version := uint8(2); version <= 4; version++ {
+			p := w.find(w.with(cluster.Config{Name: fmt.Sprint("v", version)}.Speaking(2, version)), "actor")
+			if text, err := cluster.Func[int, string]("get").Call(w.ctx(), p, 0); err != nil || text != strings.Repeat("A", size/3*4) {
+				w.Errorf("version %d reads %.20q, %v", version, text, err)
+			}
+			sent, err := cluster.Func[int, encoded.Undecoded]("get").Call(w.ctx(), p, 0)
+			if n := reflect.ValueOf(sent).FieldByName("payload").Len(); err != nil || n < size/3*4 != (version == 4) {
+				w.Errorf("version %d gets %d bytes, %v", version, n, err)
 			}
 		}
 	})

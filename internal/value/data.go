@@ -18,7 +18,8 @@ type Data struct {
 	AsBase64 bool
 }
 
-// Encode returns the payload of d. isOld is as in [Decode]. readsTagged reports whether the reader knows [taggedPrefix].
+// Encode returns the payload of d. isOld is as in [Decode]. readsTagged reports whether the reader knows
+// [taggedPrefix].
 func (d Data) Encode(isOld, readsTagged func() bool) ([]byte, error) {
 	switch {
 	case d.Bytes == nil:
