@@ -58,6 +58,13 @@ func TestFleet(t *testing.T) {
 	size := len(nodes) + *fleetLight
 	for _, r := range registrars {
 		for r.count(discovery.StateUp) < size {
+			for _, node := range nodes {
+				select {
+				case <-node.eof:
+					t.Fatalf("a node has exited: %s", strings.Join(node.printed(), "\n"))
+				default:
+				}
+			}
 			if time.Since(begun) > 4*testTimeout {
 				t.Fatalf("%d of %d nodes have joined", r.count(discovery.StateUp), size)
 			}
