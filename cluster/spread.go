@@ -94,6 +94,9 @@ type search struct {
 	unfit    error // The first refusal for a missing endpoint. It is used if failure is nil.
 	notified bool  // The function of [OnWaiting] has been called.
 	drains   int   // How often all actors were draining.
+
+	retries   int       // How often all actors seemed to have ended since the job last waited.
+	retriedAt time.Time // When the search last restarted for that reason.
 }
 
 // next waits for the order that gives the job to an actor, or gives up.
@@ -115,6 +118,7 @@ func (s *search) next() (spread.Order, error) {
 		if o.Act != spread.Wait {
 			return o, nil
 		}
+		s.retries = 0
 		s.notifyWaiting(o.Position)
 	}
 }
@@ -154,7 +158,7 @@ func (s *search) fail(o spread.Order) (*Portal, error) {
 	case s.failure == nil && s.unfit != nil:
 		return nil, s.unfit
 	case s.failure == nil: // They have ended.
-		return s.find()
+		return s.retry()
 	case s.drains == drainTries || !errors.Is(s.failure, ErrDraining) || sleep.For(s.ctx, engine.DrainPoll) != nil:
 		return nil, s.failure
 	}
@@ -162,6 +166,20 @@ func (s *search) fail(o spread.Order) (*Portal, error) {
 	if s.job.Forgive(); s.dispatch.look(s.ctx) != nil {
 		return nil, s.failure
 	}
+	return nil, nil
+}
+
+// retry handles a job whose actors seem to have ended. If one lives after all, as after a lost connection, the search
+// restarts, and retry returns nil, nil. Otherwise all waiting jobs would go to that one. If the search then fails at once,
+// retry returns the actor, so that its answer to the job says why.
+func (s *search) retry() (*Portal, error) {
+	isHopeless := time.Since(s.retriedAt) < time.Second || s.retries == drainTries
+	p, err := s.find()
+	if err != nil || isHopeless || s.dispatch.look(s.ctx) != nil {
+		return p, err
+	}
+	s.retries, s.retriedAt = s.retries+1, time.Now()
+	s.job.Forgive()
 	return nil, nil
 }
 
