@@ -104,10 +104,11 @@ func TestSpread_isLikeOneQueue(t *testing.T) {
 		{"pools of the release before", 3, 3, .8, even, time.Second, 1, false, lineForEachJob, 2 * time.Millisecond},
 	} {
 		t.Run(s.name, func(t *testing.T) {
-			w, rules, jobs := newWorld(t, 7), scheduler.Rules{Workers: 4, Queue: 64}, 6000
-			if testing.Short() {
-				jobs = 1200
+			if testing.Short() && s.pools > 3 {
+				t.Skip("it takes long")
 			}
+			const jobs = 6000
+			w, rules := newWorld(t, 7), scheduler.Rules{Workers: 4, Queue: 64}
 			w.addPools(s.pools, s.of, rules)
 			w.addNodes(s.callers)
 			gap := time.Duration(float64(s.unit) / (s.load * float64(4*s.pools)))
@@ -247,7 +248,7 @@ func TestSpread_costOfAJobDoesNotGrowWithThePools(t *testing.T) {
 		{"overloaded, long jobs", 5, 1.5, 20 * time.Second},
 	} {
 		t.Run(s.name, func(t *testing.T) {
-			if testing.Short() && s.callers > 1 || s.unit > time.Second && !*large {
+			if testing.Short() || s.unit > time.Second && !*large {
 				t.Skip("it takes long; -spread.large runs it")
 			}
 			cost(t, small, big, func(w *world, pools int) {
