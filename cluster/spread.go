@@ -136,7 +136,8 @@ func (s *search) use(o spread.Order, do func(p *Portal) error) (refused bool, er
 	return s.try(d.node.Portal(o.Actor), a, do)
 }
 
-// try calls do with p. If p refuses the job, the search goes on without p, unless the job was recalled or has used a pass.
+// try calls do with p. If p refuses the job, the search goes on without p, unless the job was recalled or has used a
+// pass.
 func (s *search) try(p *Portal, a *attempt, do func(p *Portal) error) (refused bool, err error) {
 	if refused, err = a.run(p, do); !refused || a.follows || a.isRecalled.Load() {
 		return refused, err
@@ -170,8 +171,8 @@ func (s *search) fail(o spread.Order) (*Portal, error) {
 }
 
 // retry handles a job whose actors seem to have ended. If one lives after all, as after a lost connection, the search
-// restarts, and retry returns nil, nil. Otherwise all waiting jobs would go to that one. If the search then fails at once,
-// retry returns the actor, so that its answer to the job says why.
+// restarts, and retry returns nil, nil. Otherwise all waiting jobs would go to that one. If the search then fails at
+// once, retry returns the actor, so that its answer to the job says why.
 func (s *search) retry() (*Portal, error) {
 	isHopeless := time.Since(s.retriedAt) < time.Second || s.retries == drainTries
 	p, err := s.find()

@@ -36,7 +36,8 @@ func (d *dispatch) open(o spread.Order) bool {
 	l := &line{dispatch: d, state: o.Line, pool: d.node.Portal(o.Actor)}
 	l.left, l.leave = context.WithCancel(context.Background())
 	o.Line.Data = l
-	// An old pool knows a job by its caller. A shared line outlasts its first job, and has only the owner in common with it.
+	// An old pool knows a job by its caller. A shared line outlasts its first job, and has only the owner in common
+	// with it.
 	caller := o.Job.Caller
 	if !o.Line.IsOld {
 		caller.ID = identity.New()
@@ -82,8 +83,8 @@ func (l *line) flush() (demand spread.Demand, ok bool) {
 	return demand, ok
 }
 
-// run stays in the pool's queue until the line is closed, or the pool ends it. Leaving is not a cancel, and no job waits
-// for it, because the pool may be frozen.
+// run stays in the pool's queue until the line is closed, or the pool ends it. Leaving is not a cancel, and no job
+// waits for it, because the pool may be frozen.
 func (l *line) run(ctx context.Context) {
 	defer l.leave()
 	first, ok := l.flush()

@@ -7,6 +7,8 @@ const (
 	hurryAfter = 50 * time.Millisecond  // How long the first actor may take to answer before others are asked, too.
 	sweepEvery = 200 * time.Millisecond // How long jobs wait before the first sweep, and the time between sweeps.
 	barredFor  = 500 * time.Millisecond // How long an actor that has refused a line or a job is left alone.
+	// minSweepWait is how long a job must have waited to cause a sweep. Where jobs come quickly, one is always asking.
+	minSweepWait = 10 * time.Millisecond
 	// recallAfter is how long a job that was sent before a worker was free may stay without one. The job before it has
 	// turned out to be long, and another pool may have a worker.
 	recallAfter = 250 * time.Millisecond
@@ -52,7 +54,7 @@ type backlog struct {
 
 	counts
 
-	isWide  bool      // It has swept.
+	sweptAt time.Time // When it last swept, or zero.
 	movable int       // How many more lines this sweep may move.
 	sweepAt time.Time // When the next sweep is due, or zero.
 	usedAt  time.Time // When it last had a job.
@@ -171,7 +173,8 @@ func (b *backlog) announce(n int, until time.Time) {
 	}
 }
 
-// rest lets the next job of an empty backlog begin afresh. Lines stay for a while only if they will soon be needed again.
+// rest lets the next job of an empty backlog begin afresh. Lines stay for a while only if they will soon be needed
+// again.
 func (b *backlog) rest() {
 	for l := range b.called.all() {
 		b.d.actors.prefer(l.seat.actor)
@@ -188,14 +191,14 @@ func (b *backlog) rest() {
 
 // lingers reports whether the empty backlog b keeps the lines of its sweeps.
 func (b *backlog) lingers() bool {
-	return b.isWide && b.d.actors.order.len > MaxLines && b.d.now.Sub(b.usedAt) < lingerFor
+	return b.isWide() && b.d.actors.order.len > MaxLines
 }
 
 func (b *backlog) leaveAll() {
 	for l := range b.lines.all() {
 		l.leave()
 	}
-	b.waits, b.isWide = false, false
+	b.waits, b.sweptAt = false, time.Time{}
 }
 
 // offer opens a line to an actor that is likely to have room, if jobs wait. Another line gives way if need be.
@@ -221,7 +224,7 @@ func (b *backlog) widen(n int) (opened int) {
 			b.movable--
 		}
 		among := choices
-		if b.isWide { // A sweep must reach every pool in turn.
+		if b.isWide() { // A sweep must reach every pool in turn.
 			among = 1
 		}
 		a := b.d.pick(among, b.mayJoin)
@@ -278,11 +281,15 @@ func (b *backlog) hurry() {
 
 // sweep begins to look for a free worker at the pools where b has no line. The answers lead to more; see Receive.
 func (b *backlog) sweep() {
-	if b.sweepAt = (time.Time{}); b.jobs.len() > 0 && b.waits {
-		b.isWide, b.movable, b.sweepAt = true, movedLines, b.d.now.Add(sweepEvery)
+	now, j := b.d.now, b.jobs.first()
+	if b.sweepAt = (time.Time{}); j != nil && b.waits && now.Sub(j.Since) >= minSweepWait {
+		b.sweptAt, b.movable, b.sweepAt = now, movedLines, now.Add(sweepEvery)
 		b.widen(1)
 	}
 }
+
+// isWide reports whether b has swept lately.
+func (b *backlog) isWide() bool { return b.d.now.Sub(b.sweptAt) < lingerFor }
 
 // usePlain gives j to a plain actor, and reports false if there is none.
 func (b *backlog) usePlain(j *Job) bool {

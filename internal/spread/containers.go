@@ -79,7 +79,8 @@ func (h *heap[T, O]) sift(i int, v *T) {
 	put(v)
 }
 
-// A list is a linked list whose values contain their links, so that moving one allocates nothing. The zero list is empty.
+// A list is a linked list whose values contain their links, so that moving one allocates nothing. The zero list is
+// empty.
 type list[T any] struct {
 	head *link[T] // The links form a circle.
 	len  int

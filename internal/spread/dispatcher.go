@@ -228,7 +228,7 @@ func (d *Dispatcher) Done(now time.Time, j *Job, hasFailed bool) []Order {
 		l.release(j.call)
 	}
 	if b := s.backlog; b.jobs.len() > 0 {
-		if s.feed(); !s.isStreaming() {
+		if s.feed(); b.waits && !s.isStreaming() {
 			b.offer(a) // It has a free worker now, unless somebody else waits there.
 		}
 		b.settle()

@@ -18,8 +18,8 @@
 // # Limits of queues
 //
 // Each waiting job counts at exactly one pool ([Demand].Jobs), so all pools together hold as many jobs as the sum of
-// their limits. If a pool refuses to count a job, the backlog offers it to the others. If they all refuse, the newest job
-// fails.
+// their limits. If a pool refuses to count a job, the backlog offers it to the others. If they all refuse, the newest
+// job fails.
 //
 // # Order
 //
@@ -33,11 +33,12 @@
 //
 // For a stream of very short jobs, calls would be a large part of the work. So a pool with short jobs and few other
 // callers gives a pass ([Status].Pass). For a moment, the backlog then sends jobs without a call, but no more than the
-// pool would have called ahead of time. A job that was sent early in either way may end up behind a long one. If it has not
-// ended after 250 ms, the backlog recalls it: the pool refuses it unless it has begun, and it waits in the backlog again.
+// pool would have called ahead of time. A job that was sent early in either way may end up behind a long one. If it has
+// not ended after 250 ms, the backlog recalls it: the pool refuses it unless it has begun, and it waits in the backlog
+// again.
 //
 // # Earlier releases
 //
-// Nodes of the release before have a line for each job, at [Endpoint]. Today's pools serve them in the same queue, and a
-// backlog opens such lines to their pools. Actors that have neither endpoint are plain: they take any job at once.
+// Nodes of the release before have a line for each job, at [Endpoint]. Today's pools serve them in the same queue, and
+// a backlog opens such lines to their pools. Actors that have neither endpoint are plain: they take any job at once.
 package spread

@@ -162,7 +162,7 @@ func (d *Dispatcher) Receive(now time.Time, l *Line, status *Status, refusal err
 		l.setCount(l.count, status.Jobs)
 	}
 	if status.Calls > l.replied {
-		l.calls, l.rival, l.isEarly = status.Calls, status.Rival, status.Early
+		l.calls, l.rival, l.isEarly = min(status.Calls, l.replied+maxOpenCalls), status.Rival, status.Early
 		b.called.pushBack(&l.inCalled, l)
 	} else if b.jobs.len() > 0 {
 		b.waits, d.waitedAt = true, now
@@ -171,7 +171,7 @@ func (d *Dispatcher) Receive(now time.Time, l *Line, status *Status, refusal err
 	s.feed()
 	switch {
 	case !isFirst:
-	case status.Callers < crowd && b.isWide:
+	case status.Callers < crowd && b.isWide():
 		b.widen(sweepFan)
 	case status.Callers >= crowd && b.lines.len > MaxLines && l.count == 0 && l.calls == 0 && !status.Full:
 		l.leave()
@@ -180,8 +180,8 @@ func (d *Dispatcher) Receive(now time.Time, l *Line, status *Status, refusal err
 	return d.orders
 }
 
-// answerCalls replies to calls while jobs wait. Jobs that have been offered to pools which have not answered yet are kept
-// for those, so that the nearest pool does not get them all, unless isUrgent is set.
+// answerCalls replies to calls while jobs wait. Jobs that have been offered to pools which have not answered yet are
+// kept for those, so that the nearest pool does not get them all, unless isUrgent is set.
 func (b *backlog) answerCalls(isUrgent bool) {
 	for l := b.called.first(); l != nil && b.jobs.len() > 0; l = b.called.first() {
 		if l.count == 0 && b.jobs.len() <= b.unheard && l.job == nil && !isUrgent {
@@ -247,8 +247,8 @@ func (l *Line) take(j *Job) {
 	s.backlog.d.use(Use, j, s.actor, s, l.isEarly)
 }
 
-// release records the end of a job that had taken a call of l. The job may never have reached the pool, which then still
-// holds a worker.
+// release records the end of a job that had taken a call of l. The job may never have reached the pool, which then
+// still holds a worker.
 func (l *Line) release(call int) {
 	if l.users--; l.state == leaving && l.users == 0 {
 		l.close()

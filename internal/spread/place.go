@@ -60,7 +60,7 @@ func (p *place) isHeld() bool { return !p.called.IsZero() && !p.late }
 // isCallable reports whether p is a caller that wants a call.
 func (p *place) isCallable() bool {
 	if s := p.share; p.kind == sharedPlace {
-		return !s.muted && !s.last && s.late == 0 && s.open < max(1, s.jobs)
+		return !s.muted && !s.last && s.late == 0 && s.open < min(max(1, s.jobs), maxOpenCalls)
 	}
 	return p.kind == oneCaller && p.called.IsZero()
 }
@@ -105,8 +105,8 @@ func (oldestPlace) before(a, b *place) bool {
 	return a.since.Before(b.since) || a.since.Equal(b.since) && a.serial < b.serial
 }
 
-// newestPlace is the order in which places are refused. A backlog that uses a pass comes first, because the jobs that it
-// sends are older than those that it keeps.
+// newestPlace is the order in which places are refused. A backlog that uses a pass comes first, because the jobs that
+// it sends are older than those that it keeps.
 type newestPlace struct{}
 
 func (newestPlace) position(p *place) *int { return &p.newest }

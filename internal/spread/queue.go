@@ -185,8 +185,8 @@ func (q *Queue) Next(now time.Time, free, ahead int) (id uint64, call, ok bool) 
 	return p.id, true, true
 }
 
-// review ends the holds that have timed out, and the waits of early jobs for which no confirmation can come any more. It
-// returns the oldest job that is due and may begin, or nil.
+// review ends the holds that have timed out, and the waits of early jobs for which no confirmation can come any more.
+// It returns the oldest job that is due and may begin, or nil.
 func (q *Queue) review(now time.Time) (due *place) {
 	for i := len(q.pending) - 1; i >= 0; i-- { // Backward, because change moves a place to the end.
 		if p := q.pending[i]; p.isHeld() && now.Sub(p.called) >= holdTimeout {
@@ -278,8 +278,8 @@ func (q *Queue) cut(p *place, excess int64) {
 	q.change(p, func() { s.jobs, s.added, s.full = s.jobs-n, max(0, s.added-n), true })
 }
 
-// Trim refuses the newest waiting jobs of one place, as Refuse does, if more than limit jobs wait; otherwise ok is false.
-// A fair queue chooses among those of the owner that has the most jobs.
+// Trim refuses the newest waiting jobs of one place, as Refuse does, if more than limit jobs wait; otherwise ok is
+// false. A fair queue chooses among those of the owner that has the most jobs.
 func (q *Queue) Trim(limit int) (id uint64, ok bool) {
 	most := int64(limit) * fullWeight
 	if q.total.weight <= most {

@@ -5,6 +5,8 @@ import "time"
 const (
 	// maxJobs stands in for larger numbers of jobs, which would overflow.
 	maxJobs = 1 << 30
+	// maxOpenCalls is how many calls of one backlog may be without a reply.
+	maxOpenCalls = 1 << 16
 	// maxDeclines is how many calls in a row may be declined before the pool stops naming a rival. It limits the
 	// messages for a job where many backlogs wait.
 	maxDeclines = 4

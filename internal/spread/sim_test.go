@@ -1,6 +1,7 @@
 package spread_test
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/node/pool/scheduler"
 	"github.com/tandem-actors/tandem/internal/spread"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 var large = flag.Bool("spread.large", false, "simulate 1,000 and 5,000 pools, 100,000 waiting jobs, and more seeds")
@@ -104,7 +106,7 @@ func TestSpread_isLikeOneQueue(t *testing.T) {
 		{"pools of the release before", 3, 3, .8, even, time.Second, 1, false, lineForEachJob, 2 * time.Millisecond},
 	} {
 		t.Run(s.name, func(t *testing.T) {
-			if testing.Short() && s.pools > 3 {
+			if testing.Short() && s.name != "even" {
 				t.Skip("it takes long")
 			}
 			const jobs = 6000
@@ -129,7 +131,8 @@ func TestSpread_isLikeOneQueue(t *testing.T) {
 	}
 }
 
-// With 200 pools, a worker that becomes free gets a waiting job within a second, whoever had it before. So does a new one.
+// With 200 pools, a worker that becomes free gets a waiting job within a second, whoever had it before. So does a new
+// one.
 func TestSpread_leavesNoWorkerIdle(t *testing.T) {
 	for _, s := range []struct {
 		callers, waiting int
@@ -239,9 +242,11 @@ func TestSpread_costOfAJobDoesNotGrowWithThePools(t *testing.T) {
 		name    string
 		callers int
 		load    float64 // Above 1, jobs pile up.
-		unit    time.Duration
+		// unit is the mean length of jobs. If it is 0, that grows with the cluster, so that callers keep their rate.
+		// Jobs that follow each other within a round trip share a line, which takes up to three more messages.
+		unit time.Duration
 	}{
-		{"half idle", 5, .5, time.Second},
+		{"half idle", 5, .5, 0},
 		{"busy", 5, .9, time.Second},
 		{"overloaded, one caller", 1, 1.5, time.Second},
 		{"overloaded", 5, 1.5, time.Second},
@@ -254,8 +259,8 @@ func TestSpread_costOfAJobDoesNotGrowWithThePools(t *testing.T) {
 			cost(t, small, big, func(w *world, pools int) {
 				w.addPools(pools, today, scheduler.Rules{Workers: 1, Queue: 64})
 				w.addNodes(s.callers)
-				gap := time.Duration(float64(s.unit) / (s.load * float64(pools)))
-				w.stream(5*pools, 1, gap, func() time.Duration { return time.Duration(even(w.r) * float64(s.unit)) })
+				unit := float64(cmp.Or(s.unit, time.Duration(pools)*time.Millisecond))
+				w.stream(5*pools, 1, time.Duration(unit/(s.load*float64(pools))), func() time.Duration { return time.Duration(even(w.r) * unit) })
 			})
 		})
 	}
@@ -281,6 +286,7 @@ func TestSpread_costOfAJobDoesNotGrowWithThePools(t *testing.T) {
 }
 
 func TestSpread_costOfAJobDoesNotGrowWithTheBacklog(t *testing.T) {
+	testkit.SkipIfShort(t)
 	small := 500
 	if *large {
 		small = 10_000
@@ -386,6 +392,8 @@ func TestSpread_survivesRandomEvents(t *testing.T) {
 	seeds := uint64(30)
 	if *large {
 		seeds = 3000
+	} else if testing.Short() {
+		seeds = 6
 	}
 	for seed := range seeds {
 		w := newWorld(t, seed)

@@ -189,7 +189,8 @@ func (m *Machine) limitQueue(in Input) {
 	m.surplus = min(m.surplus, max(0, m.queue.Waiting()-m.current.Queue))
 }
 
-// turnAway ends a job or caller that the queue has refused. A backlog stays, and learns how many of its jobs still count.
+// turnAway ends a job or caller that the queue has refused. A backlog stays, and learns how many of its jobs still
+// count.
 func (m *Machine) turnAway(id uint64, why Reason) {
 	if m.queue.Has(id) {
 		m.order(Order{Action: Tell, Job: id, Reason: why})
