@@ -118,8 +118,8 @@ func (p *Port) offer(node identity.UUID, class Class, head, body []byte, purpose
 	return nil, nil
 }
 
-// Push sends offered frames, on this goroutine if that is faster. It may block as long as a Publish
-// of the bus.
+// Push sends offered frames, on this goroutine if that is faster. It may block while a Publish of the
+// bus does.
 func (p *Port) Push() {
 	if !p.isIdle.Load() {
 		return // The writer is awake or another goroutine is publishing. Either will find the frames.
@@ -129,14 +129,19 @@ func (p *Port) Push() {
 	p.mu.Unlock()
 }
 
-// push publishes one message if no more frames are likely to join it, and leaves the rest to the writer. p.mu
-// must be held, and is released while publishing.
+// push publishes a message if no more frames are likely to join it. It does so twice at most, and leaves the rest
+// to the writer. p.mu must be held, and is released while publishing.
 func (p *Port) push() {
 	if p.isPublishing || !p.table.hasWork() {
 		return // There is nothing to send, or the goroutine that is publishing will find it.
 	}
 	if now := time.Now(); p.isAsleep && p.expectsNoMoreFrames(now) {
 		p.publish(now)
+		// The write wakes the peer, which may answer before this thread runs again. The sender of the next frame
+		// has then found the port busy. Publishing that frame here is faster than waking the writer for it.
+		if p.isAsleep && p.table.hasWork() && p.expectsNoMoreFrames(p.publishedAt) {
+			p.publish(p.publishedAt)
+		}
 	}
 	p.wakeWriter()
 }
