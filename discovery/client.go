@@ -178,8 +178,14 @@ func (c *Client) sendHead(reply string) {
 	c.enqueueHead(reply)
 }
 
-// handleRollCall sends a heartbeat at once, for a registrar that is warming up.
-func (c *Client) handleRollCall(_, _ string, _ []byte) { c.sendHead(c.subjects.Ack(c.cfg.Node.UUID)) }
+// handleRollCall sends a heartbeat at once, for a registrar that is warming up. It also brings the refreshes of names
+// forward, because that registrar cannot report the actors that ended while it was away.
+func (c *Client) handleRollCall(_, _ string, _ []byte) {
+	c.sendHead(c.subjects.Ack(c.cfg.Node.UUID))
+	c.lookups.mu.Lock()
+	defer c.lookups.mu.Unlock()
+	c.lookups.view.refreshBy(time.Now().Add(refreshAfterRollCall))
+}
 
 // serve handles the messages on the node's probe subject. It answers probes and pulls, and refutes tombstones. It
 // ignores a request whose reply subject this node may not publish on, because the broker would deny the answer.

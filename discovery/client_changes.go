@@ -97,6 +97,15 @@ func (k *cachedName) list() []Entry {
 	return k.actors
 }
 
+// refreshBy makes all names due for a refresh at that time, or earlier.
+func (v *view) refreshBy(latest time.Time) {
+	for _, k := range v.names {
+		if k.refreshAt.After(latest) {
+			k.refreshAt = latest
+		}
+	}
+}
+
 // handleName handles a registrar's notification about a name that this client has subscribed to.
 func (c *Client) handleName(name string, data []byte) {
 	m, err := wire.Decode(data)

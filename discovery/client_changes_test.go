@@ -232,3 +232,25 @@ func TestView_appliesTheChangesOfSeveralRegistrars(t *testing.T) {
 		}
 	}
 }
+
+// A registrar that starts cannot report the end of an actor that it has never known.
+func TestQueryAll_dropsActorsThatEndedWhileNoRegistrarRan(t *testing.T) {
+	inBubble(t, func(w *world) {
+		old, host, caller := w.fresh(), w.node("host"), w.node("caller")
+		ended, stays := host.register("pool"), host.register("pool")
+		if all, err := caller.QueryAll(w.Context(), "pool"); err != nil || len(all) != 2 {
+			w.Fatalf("the caller knows %v, want two actors: %v", all, err)
+		}
+		wait(2 * refreshFirst)
+		if err := old.Close(w.Context()); err != nil {
+			w.Fatal(err)
+		}
+		host.Deregister(ended.UUID, Why{})
+		wait(0)
+		w.registrar(nil)
+		wait(refreshAfterRollCall + 2*refreshTick)
+		if all, err := caller.QueryAll(w.Context(), "pool"); err != nil || len(all) != 1 || all[0].Actor != stays {
+			w.Errorf("the caller knows %v, want only %v: %v", all, stays, err)
+		}
+	})
+}

@@ -22,6 +22,8 @@ const (
 	// refreshFirst is the delay of the first refresh. It is short because brokers may not have known the new
 	// subscription yet.
 	refreshFirst = time.Second
+	// refreshAfterRollCall is the longest delay of a refresh once a registrar warms up. It has heard all nodes by then.
+	refreshAfterRollCall = 2 * time.Second
 	// avoidSuspectFor is how long a client avoids a node that it could not reach.
 	avoidSuspectFor = 5 * time.Second
 	// avoidReportedFor is how long a client avoids a node that a registrar reported as suspect or gone.
