@@ -16,13 +16,17 @@ import (
 // ring in the background. If the ring is full, the node tells registrars the address instead, and they ping it there
 // (rule 18). The Seeds of cfg are not used until the node is a member.
 func (c *Client) OpenRingPort(cfg GossipConfig) (*RingPort, error) {
+	find := func(ctx context.Context) []string {
+		answer, _ := askRing(ctx, c.cfg.Bus, c.subjects, identity.UUID{}) // It is asked again.
+		return inReach(cfg.Bind, answer.Addrs)
+	}
 	return membership.OpenPort(RingConfig{
-		GossipConfig: cfg, Realm: c.cfg.Realm, ID: c.cfg.Node.UUID, Name: c.cfg.Node.Name, Role: RoleNode, Logger: c.cfg.Logger,
-		Find: func(ctx context.Context) []string {
-			answer, _ := askRing(ctx, c.cfg.Bus, c.subjects, identity.UUID{}) // It is asked again.
-			return inReach(cfg.Bind, answer.Addrs)
-		},
+		GossipConfig: cfg, Realm: c.cfg.Realm, ID: c.cfg.Node.UUID, Name: c.cfg.Node.Name, Role: RoleNode, Logger: c.cfg.Logger, Find: find,
 	}, func(ctx context.Context, addr string) (members []string, isFull bool) {
+		// An application reserves a place, which a node that no member can reach would never take.
+		if address.IsLoopback(cfg.Bind) && len(find(ctx)) == 0 {
+			return nil, false
+		}
 		answer, _ := askRing(ctx, c.cfg.Bus, c.subjects, c.cfg.Node.UUID) // It is asked again.
 		if members = inReach(cfg.Bind, answer.Addrs); len(members) == 0 || !answer.IsFull {
 			return members, false

@@ -1,9 +1,11 @@
 package discovery
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -131,4 +133,57 @@ func TestRingPort_closesItsSockets(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+}
+
+// By default, a node's port is on the loopback interface, where a ring on other hosts cannot reach it.
+func TestRingPort_nodesOutOfReachTakeNoPlaces(t *testing.T) {
+	inBubble(t, func(w *world) {
+		var net sim.Gossip
+		ring := member(w.T, &net, RingConfig{Name: "r", Role: RoleRegistrar})
+		w.registrarOf(RegistrarConfig{Ring: ring, Fresh: true})
+		for i := range membership.MaxMembers {
+			port, err := w.node(fmt.Sprint("n", i)).OpenRingPort(*membership.WithTransport(GossipConfig{Bind: "127.0.0.1:0"}, net.Join()))
+			if err != nil {
+				w.Fatal(err)
+			}
+			w.Cleanup(func() { _ = port.Close(fake.Crash()) })
+		}
+		wait(time.Second)
+		n := w.ringNode(&net, "in reach")
+		if wait(time.Second); !isIn(ring, n.id.UUID) || len(ring.Members()) != 2 {
+			w.Errorf("the ring has %v, want the registrar and %v", ring.Members(), n.id)
+		}
+	})
+}
+
+// A guest answers only those who have one of its current keys.
+func TestRingPort_aGuestNeedsKeys(t *testing.T) {
+	inBubble(t, func(w *world) {
+		var net sim.Gossip
+		first, second := bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)
+		var current atomic.Pointer[[]byte]
+		current.Store(&first)
+		n, keys := w.node("n"), func() [][]byte { return [][]byte{*current.Load()} }
+		port, err := n.OpenRingPort(*membership.WithTransport(GossipConfig{Keys: keys}, net.Join()))
+		if err != nil {
+			w.Fatal(err)
+		}
+		defer port.Close(fake.Crash())
+		answers := func(keys func() [][]byte) bool {
+			r, err := JoinRing(RingConfig{GossipConfig: *membership.WithTransport(GossipConfig{Keys: keys}, net.Join()), Name: "r", ID: identity.New()})
+			if err != nil {
+				w.Fatal(err)
+			}
+			defer r.Close(fake.Crash())
+			return r.PingAt(n.id.UUID, port.Addr())
+		}
+		if !answers(keys) || answers(nil) {
+			w.Errorf("it answers with the key: %t; without a key: %t", answers(keys), answers(nil))
+		}
+		current.Store(&second)
+		wait(10 * time.Second)
+		if old := func() [][]byte { return [][]byte{first} }; !answers(keys) || answers(old) {
+			w.Errorf("it answers with the new key: %t; with the old one: %t", answers(keys), answers(old))
+		}
+	})
 }
