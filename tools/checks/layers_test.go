@@ -80,7 +80,7 @@ var layers = [][]string{
 	{"cluster/internal/engine"},
 	{"cluster/internal/entity", "cluster/internal/locate", "cluster/internal/sharing"},
 	{"cluster"},
-	{"internal/node/parent"},
+	{"internal/node/parent", "internal/node/pool/stats"},
 	{"internal/node/drain"},
 	{
 		"builtin/echo",
@@ -150,7 +150,7 @@ var owners = map[string][]string{
 	"github.com/chromedp":               {"internal/testkit/browser"},
 	"go.opentelemetry.io/otel/propagat": {"internal/node/mcpserver", "internal/node/remote", "internal/node/gateway", "internal/otelsetup"},
 	"go.opentelemetry.io/otel/exporter": {"internal/otelsetup"},
-	"go.opentelemetry.io/otel":          {"internal/node/remote", "telemetry", "cluster", "cluster/internal/driver", "cluster/internal/observe", "internal/cli", "internal/node/gateway", "internal/node/mcpserver", "internal/otelsetup", "internal/node/pool", "internal/node/runs", "examples/search"},
+	"go.opentelemetry.io/otel":          {"internal/node/remote", "telemetry", "cluster", "cluster/internal/driver", "cluster/internal/observe", "internal/cli", "internal/node/gateway", "internal/node/mcpserver", "internal/otelsetup", "internal/node/pool", "internal/node/pool/stats", "internal/node/runs", "examples/search"},
 	"google.golang.org/protobuf":        {"internal/testkit/otlpsink"},
 	"github.com/fxamacker/cbor":         {"cluster/internal/driver", "discovery/internal/wire", "fault", "internal/lease", "internal/value", "journal", "internal/registrar/history/store"},
 	"github.com/google/uuid":            {"identity", "discovery/internal/membership", "discovery/internal/server", "discovery/internal/wire", "transport/internal/link", "internal/keys", "internal/otelsetup"},

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/node/pool/scheduler"
+	"github.com/tandem-actors/tandem/internal/node/pool/stats"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/worker"
 )
@@ -20,7 +21,7 @@ type Pool struct {
 	cfg     atomic.Pointer[settings] // See config.
 	log     *slog.Logger
 	group   *process.Group
-	meter   *meter
+	meter   *stats.Meter
 	abort   context.CancelFunc // Kills all processes at once.
 	killCtx context.Context    // Done after abort. It belongs to the pool, not to a call.
 	closing chan struct{}      // Closed when Close is called.
@@ -54,7 +55,7 @@ func Start(ctx context.Context, cfg Config, log *slog.Logger) (*Pool, error) {
 		machine: scheduler.New(), workers: map[uint64]*proc{}, jobs: map[uint64]*job{},
 	}
 	p.cfg.Store(s)
-	if p.meter, err = newMeter(p); err != nil {
+	if p.meter, err = stats.NewMeter(p.config().MeterProvider, p.config().Name, p.Stats); err != nil {
 		return nil, errors.Join(fmt.Errorf("pool: %w", err), p.group.Close(ctx))
 	}
 	p.killCtx, p.abort = context.WithCancel(context.Background())
@@ -93,7 +94,7 @@ func (p *Pool) Close(ctx context.Context) error {
 		forget()
 	}
 	p.timer.Stop()
-	p.meter.close()
+	p.meter.Close()
 	err := p.group.Close(ctx)
 	p.abort()
 	return err
@@ -179,28 +180,7 @@ func (p *Pool) endJob(j *job, why scheduler.Reason) {
 }
 
 // Stats are numbers about a pool.
-type Stats struct {
-	Starting, Idle, Busy, Dying int     // Workers, now.
-	Queued                      int     // Jobs that wait, now.
-	Share                       float64 // Like Queued, but a job that waits for n pools counts as 1/n.
-
-	Workers           int  // The number of slots.
-	Running, Capacity int  // Jobs that run, and how many may run at once.
-	Suspect           int  // Slots that get only trial jobs, because they keep failing.
-	Asleep            int  // Slots whose worker was stopped after Config.IdleTimeout.
-	Down              bool // No worker is ready, and none could be started.
-
-	Started uint64 // Workers that were started.
-	Failed  uint64 // Workers that ended by themselves, or were ended because they were broken.
-	Jobs    uint64 // All jobs, those that were refused too.
-	Refused uint64 // Jobs that were refused because too many waited.
-	Late    uint64 // Frames about jobs that had ended.
-
-	// Workers that the pool ended, by the step that ended them: a request in the protocol, SIGINT, SIGTERM or
-	// SIGKILL.
-	Asked, Interrupted, Terminated, Killed uint64
-	Survivors                              uint64 // Processes that were still there some time after SIGKILL.
-}
+type Stats = stats.Stats
 
 // Stats returns the current numbers.
 func (p *Pool) Stats() Stats {

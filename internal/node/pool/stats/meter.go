@@ -1,4 +1,4 @@
-package pool
+package stats
 
 import (
 	"context"
@@ -14,27 +14,28 @@ import (
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
-// A meter reports the Stats of a pool when metrics are collected, also after it has been
+// A Meter reports the Stats of a pool when metrics are collected, also after it has been
 // closed. It also measures how long it takes to end workers.
-type meter struct {
+type Meter struct {
 	name  attribute.KeyValue                        // The attribute that every measurement has.
 	kill  metric.Float64Histogram                   // How long it took to end workers.
 	rungs [process.Killed + 1][]metric.RecordOption // The attribute for each step of the ladder.
 
-	mu   sync.Mutex // Guards what follows. Held before the pool's mu.
-	pool *Pool      // nil after close.
-	last Stats      // The latest Stats, which are reported after close.
+	mu   sync.Mutex   // Guards what follows. Held before the pool's mu.
+	read func() Stats // nil after Close.
+	last Stats        // The latest Stats, which are reported after Close.
 }
 
 // seconds are the bucket limits of explicit histograms.
 var seconds = []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10}
 
-func newMeter(p *Pool) (*meter, error) {
-	provider := p.config().MeterProvider
+// NewMeter returns the Meter of the pool with that name, whose numbers read returns. If provider is nil, the global one
+// of OpenTelemetry gets the metrics.
+func NewMeter(provider metric.MeterProvider, name string, read func() Stats) (*Meter, error) {
 	if provider == nil {
 		provider = otel.GetMeterProvider()
 	}
-	m := &meter{pool: p, name: telemetry.KeyPool.String(p.config().Name)}
+	m := &Meter{read: read, name: telemetry.KeyPool.String(name)}
 	api := provider.Meter(telemetry.Instrumentation)
 	var err error
 	m.kill, err = api.Float64Histogram(telemetry.MetricWorkersKilled, metric.WithUnit("s"),
@@ -55,12 +56,12 @@ func newMeter(p *Pool) (*meter, error) {
 }
 
 // with returns the option that adds the name of the pool and one more attribute to a measurement.
-func (m *meter) with(key attribute.Key, value string) metric.MeasurementOption {
+func (m *Meter) with(key attribute.Key, value string) metric.MeasurementOption {
 	return metric.WithAttributeSet(attribute.NewSet(m.name, key.String(value)))
 }
 
 // observe registers the instruments that are read from Stats at each collection.
-func (m *meter) observe(api metric.Meter) error {
+func (m *Meter) observe(api metric.Meter) error {
 	workers, err1 := api.Int64ObservableUpDownCounter(telemetry.MetricWorkers, metric.WithUnit("{worker}"), metric.WithDescription("Workers of pools."))
 	waiting, err2 := api.Int64ObservableUpDownCounter(telemetry.MetricWorkerJobsQueue, metric.WithUnit("{job}"), metric.WithDescription("Jobs that wait for a worker."))
 	jobs, err3 := api.Int64ObservableCounter(telemetry.MetricWorkerJobs, metric.WithUnit("{job}"), metric.WithDescription("Jobs that were asked for."))
@@ -95,25 +96,25 @@ func (m *meter) observe(api metric.Meter) error {
 	return err
 }
 
-func (m *meter) stats() Stats {
+func (m *Meter) stats() Stats {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.pool != nil {
-		m.last = m.pool.Stats()
+	if m.read != nil {
+		m.last = m.read()
 	}
 	return m.last
 }
 
-// close keeps the last Stats and forgets the pool.
-func (m *meter) close() {
+// Close keeps the last Stats and forgets the pool.
+func (m *Meter) Close() {
 	m.stats()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.pool, m.last.Down = nil, false // A closed pool must not keep an alert firing.
+	m.read, m.last.Down = nil, false // A closed pool must not keep an alert firing.
 }
 
-// ended records how long it took to end a worker, unless it ended by itself.
-func (m *meter) ended(exit process.Exit) {
+// Ended records how long it took to end a worker, unless it ended by itself.
+func (m *Meter) Ended(exit process.Exit) {
 	if exit.Rung == process.Running {
 		return
 	}

@@ -1,0 +1,26 @@
+// Package stats defines the numbers about a pool, and reports them as metrics.
+package stats
+
+// Stats are numbers about a pool.
+type Stats struct {
+	Starting, Idle, Busy, Dying int     // Workers, now.
+	Queued                      int     // Jobs that wait, now.
+	Share                       float64 // Like Queued, but a job that waits for n pools counts as 1/n.
+
+	Workers           int  // The number of slots.
+	Running, Capacity int  // Jobs that run, and how many may run at once.
+	Suspect           int  // Slots that get only trial jobs, because they keep failing.
+	Asleep            int  // Slots whose worker was stopped because it was idle.
+	Down              bool // No worker is ready, and none could be started.
+
+	Started uint64 // Workers that were started.
+	Failed  uint64 // Workers that ended by themselves, or were ended because they were broken.
+	Jobs    uint64 // All jobs, those that were refused too.
+	Refused uint64 // Jobs that were refused because too many waited.
+	Late    uint64 // Frames about jobs that had ended.
+
+	// Workers that the pool ended, by the step that ended them: a request in the protocol, SIGINT, SIGTERM or
+	// SIGKILL.
+	Asked, Interrupted, Terminated, Killed uint64
+	Survivors                              uint64 // Processes that were still there some time after SIGKILL.
+}
