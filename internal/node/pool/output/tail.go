@@ -78,6 +78,7 @@ func (t *Tail) take(line []byte) (rest []byte, job string, ok bool) {
 		if before, mark, found := bytes.Cut(line, []byte(t.Secret)); found {
 			job, t.marked = t.marked, string(bytes.TrimSpace(mark))
 			if !t.skips && t.marked == t.job && !t.isComplete {
+				t.keep(before) // The job's last line may be unfinished, like a progress display.
 				if t.isComplete = true; t.complete != nil {
 					close(t.complete)
 				}
@@ -89,13 +90,18 @@ func (t *Tail) take(line []byte) (rest []byte, job string, ok bool) {
 			return before, job, len(before) > 0
 		}
 	}
+	t.keep(line)
+	return line, job, true
+}
+
+// keep adds text to what an error may quote, if it belongs to the latest job. mu is held.
+func (t *Tail) keep(text []byte) {
 	if !t.skips && !t.ended {
-		t.lines = append(t.lines, line...)
+		t.lines = append(t.lines, text...)
 		if extra := len(t.lines) - MaxTail; extra > 0 {
 			t.lines = append(t.lines[:0], t.lines[extra:]...)
 		}
 	}
-	return line, job, true
 }
 
 // latest returns the label of the latest job that the process was given, or "".

@@ -33,7 +33,7 @@ func TestTail_isCompleteAtTheSecondMarkOfItsJob(t *testing.T) {
 	first := tail.Begin("1")
 	second := tail.Begin("2")
 	complete := tail.Complete()
-	for _, line := range []string{first, first, second, "last words", second} {
+	for _, line := range []string{first, first, second, "last words", "at 50%" + second} {
 		select {
 		case <-complete:
 			t.Fatalf("complete before the line %q", line)
@@ -42,8 +42,8 @@ func TestTail_isCompleteAtTheSecondMarkOfItsJob(t *testing.T) {
 		tail.take([]byte(line + "\n"))
 	}
 	<-complete
-	if got := tail.String(); got != "last words" {
-		t.Errorf("an error would quote %q, want the job's line", got)
+	if got := tail.String(); got != "last words\nat 50%" {
+		t.Errorf("an error would quote %q, want the job's lines", got)
 	}
 
 	third := tail.Begin("3")
