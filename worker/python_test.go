@@ -103,6 +103,39 @@ func (h *helper) testSignal() {
 	h.cancel(id, time.Minute)
 }
 
+// The signal interrupts calls in C. The handler must not go on from there while the cancel frame is on its way.
+func TestPython_waitsForTheCancelAfterItsSignal(t *testing.T) {
+	t.Parallel()
+	h := startHelper(t, true, 1)
+	h.call("sleep_in_c_async", "null")
+	h.want(KindMessage)
+	for range 50 {
+		_ = syscall.Kill(h.pid, syscall.SIGURG)
+		<-time.After(time.Millisecond)
+	}
+	if f := h.want(KindMessage); string(f.Value) != "0" {
+		t.Error("the signal has interrupted an async handler, which gets its cancel only where it awaits")
+	}
+	h.want(KindResult)
+
+	id := h.call("sleep_in_c", "null")
+	h.want(KindMessage)
+	for range 3 {
+		_ = syscall.Kill(h.pid, syscall.SIGURG)
+		_ = h.out.SetReadDeadline(time.Now().Add(20 * time.Millisecond))
+		if f, err := h.Read(); !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Fatalf("Read() = %+v, %v, want that the handler does not go on", f, err)
+		}
+	}
+	_ = h.out.SetReadDeadline(time.Now().Add(time.Minute))
+	h.cancel(id, time.Minute)
+}
+
+func TestPython_survivesSignalsWithoutACancel(t *testing.T) {
+	t.Parallel()
+	startHelper(t, true, 1, "plain").wantResult("ignore_signals", "null", "null")
+}
+
 // A cancel may come at any moment, with the node's signal or without. It must not get lost, cut a frame, or reach the
 // next job.
 func TestPython_cancelsAtRandomMoments(t *testing.T) {

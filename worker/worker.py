@@ -456,6 +456,10 @@ def _write_all(data: bytes) -> None:
 
 def _write_mark(job: Job) -> None:
     try:
+        sys.stderr.flush()
+    except Exception:
+        pass  # The program has closed or replaced its standard error.
+    try:
         if job.mark:
             os.write(2, f"{job.mark}\n".encode())
     except OSError:
@@ -636,8 +640,6 @@ def _is_fragile(frame: Any) -> bool:
         return name not in ("wait", "join", "_wait_for_tstate_lock")  # These block, and are made to be interrupted.
     if module == "subprocess" and name in ("__init__", "_execute_child", "_close_pipe_fds"):
         return True  # The handler could not kill a child whose Popen it has not got yet.
-    if module == __name__ and name in ("on_signal", "_is_fragile"):
-        return True  # A second signal has come. Only the first call of on_signal knows where the handler is.
     return name == "__del__"
 
 
@@ -678,6 +680,8 @@ class _Worker:
         self.reading = threading.Lock()  # Guards the input.
         self.epoll: Any = None  # What the thread for frames waits on, if the main thread may read, too.
         self.main_reads = False  # Whether that epoll ignores the input.
+        self.handles_signal = False  # See handle_signal.
+        self.signal_wait = 0.5  # How many seconds on_signal waits for the cancel frame.
         self.writing = threading.Lock()
         self.forked = False  # Whether this is a child process of the worker.
 
@@ -779,10 +783,6 @@ class _Worker:
 
     def call(self, job: Job, call: dict[str, Any]) -> Any:
         """Calls the handler of a job."""
-        try:
-            sys.stderr.flush()
-        except Exception:
-            pass  # The program has closed or replaced its standard error.
         _write_mark(job)  # If the worker dies, the caller reads only what standard error gets from here on.
         name, arg = call.get("endpoint"), call.pop("arg", None)
         if isinstance(arg, BadRequest):
@@ -799,6 +799,7 @@ class _Worker:
     def run(self, job: Job, call: dict[str, Any]) -> None:
         """Runs a plain handler, and ends its job."""
         _current.set(job)
+        self.handle_signal(True)
         try:
             try:
                 job._resume(True)
@@ -917,12 +918,23 @@ class _Worker:
         job = next(iter(self.jobs.copy().values()), None)
         if not job or job._exposed != self.main:
             return
-        deadline = time.monotonic() + 0.005
+        if frame.f_globals is globals() and frame.f_code.co_name in ("on_signal", "_is_fragile"):
+            return  # A second signal has come. Only the first call of on_signal knows where the handler is.
+        # The signal may have cut a call in C short, so the handler must not go on before the frame has arrived.
+        deadline = time.monotonic() + self.signal_wait
         while not job.canceled and time.monotonic() < deadline:
             time.sleep(0.0001)  # A handler that computes would keep the GIL from the other thread for 5 ms.
-        if job.canceled and not _is_fragile(frame):
+        if not job.canceled:  # Others send this signal, too, such as libraries in Go. They must not slow the jobs down.
+            self.signal_wait /= 10
+        elif not _is_fragile(frame):
             job._exposed = None
             raise Canceled(job.canceled)
+
+    def handle_signal(self, handles: bool) -> None:
+        """Decides whether SIGURG interrupts the main thread. It would only disturb the code on the event loop."""
+        if self.handles_signal != handles:
+            self.handles_signal = handles
+            signal.signal(signal.SIGURG, self.on_signal if handles else signal.SIG_DFL)
 
     def get_loop(self) -> asyncio.AbstractEventLoop:
         if not self.loop:
@@ -974,6 +986,8 @@ class _Worker:
                 continue
             self.let_main_read(False)
             if self.loop and self.for_main.empty():
+                if self.concurrency == 1:  # Otherwise the node sends no signal, and run is not on the main thread.
+                    self.handle_signal(False)
                 try:
                     self.looping = True
                     self.loop.run_forever()
@@ -1049,7 +1063,7 @@ def serve(*handlers: Callable[..., Any], setup: Callable[[], Any] | None = None,
         _worker.get_loop()
     if setup and inspect.isawaitable(pending := setup()):
         _worker.get_loop().run_until_complete(pending)
-    signal.signal(signal.SIGURG, _worker.on_signal)
+    _worker.handle_signal(True)
     endpoints = [{"name": h.__name__, "streams": _streams(h)} for h in handlers]
     features = ["clean", "concurrent", "flow", "binary", "ping"]
     if _worker.concurrency == 1 and _worker.handlers.keys() - _worker.are_async:  # The main thread runs plain handlers.

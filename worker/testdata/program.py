@@ -1,7 +1,8 @@
 """The worker of helpers_test.go. program.cjs has the same endpoints, as far as they make sense there."""
 from __future__ import annotations
 
-import _thread, array, asyncio, concurrent.futures, ctypes, multiprocessing, os, queue, subprocess, sys, threading, time
+import _thread, array, asyncio, concurrent.futures, ctypes, multiprocessing, os, queue, signal, subprocess, sys
+import threading, time
 from typing import Any, AsyncIterator, Iterator
 
 import worker
@@ -190,15 +191,42 @@ def await_cancel(job: Job, path: str) -> None:
     while True:
         pass
 
+def sleep_in_c(job: Job, arg: None) -> Iterator[int]:
+    """Unlike Python, C does not sleep on after a signal."""
+    worker._worker.signal_wait = 1000  # The test may be slow.
+    sleep = ctypes.CDLL(None).sleep
+    yield 0
+    yield sleep(1000)
+
+async def sleep_in_c_async(job: Job, arg: None) -> AsyncIterator[int]:
+    usleep = ctypes.CDLL(None).usleep
+    yield 0
+    yield usleep(100_000)
+
+def ignore_signals(job: Job, arg: None) -> None:
+    """Gets many signals without a cancel, as a library in Go sends them. Their handlers must not pile up."""
+    def send() -> None:
+        for _ in range(200):
+            signal.pthread_kill(worker._worker.main, signal.SIGURG)
+            time.sleep(0.0002)
+    limit, thread = sys.getrecursionlimit(), threading.Thread(target=send)
+    sys.setrecursionlimit(50)
+    try:
+        thread.start()
+        thread.join()
+    finally:
+        sys.setrecursionlimit(limit)
+
 
 sys.stdout = OnlyWrites()
 if sys.argv[1:] == ["plain"]:  # Without an event loop, the main thread reads frames between jobs.
     worker.serve(echo, reverse, nested, refuse, retire, vectors, count, relay, compute, spin, forks, run_child,
-                 slow_start, poll, own_loop, work, work_streaming, await_cancel)
+                 slow_start, poll, own_loop, work, work_streaming, await_cancel, sleep_in_c, ignore_signals)
     sys.exit()
 fork = multiprocessing.get_context("fork")
 pool = fork.Pool(1)
 processes = concurrent.futures.ProcessPoolExecutor(1, fork)
 threads = concurrent.futures.ThreadPoolExecutor(8)
 worker.serve(echo, reverse, nested, refuse, retire, vectors, count, count_async, count_unawaited, relay, relay_async, hoard,
-             compute, spin, ask, freeze, leave, join, forks, run_child, slow_start, poll, own_loop, setup=setup)
+             compute, spin, ask, freeze, leave, join, forks, run_child, slow_start, poll, own_loop, sleep_in_c,
+             sleep_in_c_async, setup=setup)
