@@ -22,7 +22,7 @@ type Frame struct {
 	Bytes   []byte          `json:"bytes,omitempty" doc:"The exact output of a program, if it is not UTF-8."`
 	Dropped uint64          `json:"dropped,omitempty" doc:"How many frames a gap stands for."`
 	Run     *journal.Run    `json:"run,omitempty" doc:"The state of a run, in the first and the last frame."`
-	Waiting *Waiting        `json:"waiting,omitempty" doc:"In a heartbeat that comes within 50 ms if the work has to wait for a worker."`
+	Waiting *Waiting        `json:"waiting,omitempty" doc:"In a heartbeat that comes when the work has waited 50 ms for a worker, or earlier."`
 	Exit    *Exit           `json:"exit,omitempty" doc:"In the last frame of a program that has ended by itself."`
 	Size    *int            `json:"size,omitempty" doc:"Only in application/vnd.tandem.frames: so many raw bytes follow the newline of this frame. They are its value, or in the last frame its result."`
 
