@@ -27,6 +27,7 @@ const (
 	pingTries   = 10                      // of 200 ms each
 	silentAfter = 10 * time.Second        // a node that is silent this long is not just switching NATS servers
 	maxSilent   = 16                      // maximum number of silent nodes to probe
+	maxPinged   = 1024                    // maximum number of silent nodes among which to look for those
 )
 
 // ports lists the addresses of a registrar that other registrars probe, besides its gossip address.
@@ -165,7 +166,7 @@ func (r *registrar) probeNodes(ctx context.Context, f *findings) {
 		}
 	}
 	members = slices.DeleteFunc(members, func(m discovery.RingMember) bool { return m.Role != discovery.RoleNode || heard[m.ID] })
-	for _, m := range members[:min(len(members), maxSilent)] {
+	for _, m := range toProbe(members, r.ring.PingAt) {
 		f.Go(func() {
 			// A node that is closing has left the registry, but still listens to its peers.
 			listens, known := r.data.Holds(ctx, namespace.Of(r.cfg.Realm)+"n."+m.ID.String()+".ctl.*")
@@ -175,4 +176,24 @@ func (r *registrar) probeNodes(ctx context.Context, f *findings) {
 			}
 		})
 	}
+}
+
+// toProbe returns up to maxSilent of the silent nodes. If there are more, it picks those that answer a ping, because
+// dead guests stay in the registry for minutes and would take all places.
+func toProbe(silent []discovery.RingMember, ping func(id identity.UUID, addr string) bool) (picked []discovery.RingMember) {
+	if len(silent) <= maxSilent {
+		return silent
+	}
+	answers := make([]bool, min(len(silent), maxPinged))
+	var pinging sync.WaitGroup
+	for i := range answers {
+		pinging.Go(func() { answers[i] = ping(silent[i].ID, silent[i].Addr) })
+	}
+	pinging.Wait()
+	for i, hasAnswered := range answers {
+		if hasAnswered && len(picked) < maxSilent {
+			picked = append(picked, silent[i])
+		}
+	}
+	return picked
 }

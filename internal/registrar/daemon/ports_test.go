@@ -50,3 +50,17 @@ func TestReach_namesANodeWithoutNATS(t *testing.T) {
 		return err == nil && len(r.Problems) == 0
 	})
 }
+
+func TestToProbe_deadGuestsDoNotHideOneThatRuns(t *testing.T) {
+	silent := make([]discovery.RingMember, 3*maxSilent)
+	for i := range silent {
+		silent[i].ID = identity.New()
+	}
+	last := silent[len(silent)-1]
+	if got := toProbe(silent, func(id identity.UUID, _ string) bool { return id == last.ID }); len(got) != 1 || got[0] != last {
+		t.Errorf("got %v, want only the node that answers", got)
+	}
+	if got := toProbe(silent, func(identity.UUID, string) bool { return true }); len(got) != maxSilent {
+		t.Errorf("got %d nodes, want %d", len(got), maxSilent)
+	}
+}
