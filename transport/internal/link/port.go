@@ -103,7 +103,6 @@ type Port struct {
 	table             *table
 	direct            *direct   // nil until OpenDirect is called
 	timerAt           time.Time // when timer fires; zero if it is not set
-	offered           uint64    // how many frames offer has accepted
 	isAsleep          bool      // the writer is waiting for work
 	isPublishing      bool      // a goroutine is in publish; only one may be at a time
 	publishedAt       time.Time // when the last publish ended

@@ -103,7 +103,6 @@ func (p *Port) offer(node identity.UUID, class Class, head, body []byte, purpose
 		return nil, to.versionErr
 	case !l.isFull(weight):
 		b := p.table.put(l, head, body, min(batchSize, maxPayload))
-		p.offered++
 		b.needsAck = b.needsAck || purpose != purposeHeartbeat
 	case class == Control:
 		return l.roomChan(), fmt.Errorf("send to %v: %w", node, fault.ErrBusy)
