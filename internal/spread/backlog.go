@@ -12,6 +12,8 @@ const (
 	// recallAfter is how long a job that was sent before a worker was free may stay without one. The job before it has
 	// turned out to be long, and another pool may have a worker.
 	recallAfter = 250 * time.Millisecond
+	// recallFor is for how long a recall is repeated, because the job may not have reached the pool yet.
+	recallFor = 2 * time.Second
 	// lingerFor is how long an empty backlog keeps the lines of a sweep, because opening them again costs a lot. It is
 	// also how long the backlog itself is kept.
 	lingerFor = time.Second
@@ -241,8 +243,10 @@ func (b *backlog) tick() {
 	now := b.d.now
 	b.due = time.Time{}
 	b.answerCalls(true)
-	for j := b.ahead.first(); j != nil && now.Sub(j.began) >= recallAfter; j = b.ahead.first() {
-		j.inAhead.remove()
+	for j := b.ahead.first(); j != nil && !now.Before(j.recallAt); j = b.ahead.first() {
+		if j.inAhead.remove(); now.Sub(j.began) < recallFor {
+			b.recallLater(j)
+		}
 		b.d.order(Order{Act: Recall, Job: j, Actor: j.actor.id})
 	}
 	for s := range b.allSeats.all() {
@@ -255,13 +259,20 @@ func (b *backlog) tick() {
 		b.sweep()
 	}
 	if b.jobs.len() == 0 && !b.lingers() {
-		if b.leaveAll(); now.Sub(b.usedAt) >= lingerFor {
+		if b.leaveAll(); now.Sub(b.usedAt) >= lingerFor && b.ahead.len == 0 {
 			delete(b.d.backlogs, b.key)
 			b.inAll.remove()
 			return
 		}
 	}
 	b.settle()
+}
+
+// recallLater has j recalled unless it ends soon.
+func (b *backlog) recallLater(j *Job) {
+	j.recallAt = b.d.now.Add(recallAfter)
+	b.ahead.pushBack(&j.inAhead, j)
+	b.wakeAt(j.recallAt)
 }
 
 // hurry stops waiting for pools that are slow to answer.
@@ -320,7 +331,7 @@ func (b *backlog) schedule() {
 	}
 	b.wakeAt(now.Add(after))
 	if j := b.ahead.first(); j != nil {
-		b.wakeAt(j.began.Add(recallAfter))
+		b.wakeAt(j.recallAt)
 	}
 	if !b.sweepAt.IsZero() {
 		b.wakeAt(b.sweepAt)

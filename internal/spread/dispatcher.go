@@ -49,12 +49,14 @@ type Job struct {
 	oldest, newest, untold int // Its positions in the heaps of backlog.
 
 	// These fields are set while an actor has it.
-	actor   *actor
-	began   time.Time
-	seat    *seat // nil for a plain actor.
-	line    *Line // The line whose call it has taken, or nil.
-	call    int
-	inAhead link[Job]
+	actor *actor
+	began time.Time
+	seat  *seat // nil for a plain actor.
+	line  *Line // The line whose call it has taken, or nil.
+	call  int
+
+	recallAt time.Time // When it is recalled, if it is in the list ahead of its backlog.
+	inAhead  link[Job]
 }
 
 // Refused records that an actor has refused j, or has ended. Unless that is final, the job tries the actor again if it
@@ -203,8 +205,7 @@ func (d *Dispatcher) use(how Act, j *Job, a *actor, s *seat, isEarly bool) {
 		}
 	}
 	if isEarly {
-		s.backlog.ahead.pushBack(&j.inAhead, j)
-		s.backlog.wakeAt(d.now.Add(recallAfter))
+		s.backlog.recallLater(j)
 	}
 	d.order(Order{Act: how, Job: j, Actor: a.id, IsEarly: isEarly})
 }

@@ -56,7 +56,7 @@ func TestBacklog_waitsForEveryPool(t *testing.T) {
 	}
 }
 
-// The waiting jobs of a node share a place, which a caller of the release before can be ahead of.
+// The waiting jobs of a node share a place. A caller of the release before waits in the same queue.
 func TestBacklog_sharesAPlace(t *testing.T) {
 	const waiting = 20
 	c := newCrowd(t, Config{Command: []string{"sh", "-c"}, Protocol: Lines, Workers: 1}, 1)
@@ -74,7 +74,7 @@ func TestBacklog_sharesAPlace(t *testing.T) {
 	run(hold("first"))
 	c.await("the worker is busy", func() bool { return c.files() == 1 && p.queued() == 0 })
 	for range waiting {
-		run("test -e old")
+		run("true")
 	}
 	c.await("all jobs wait in one place", func() bool { return p.Stats().Queued == waiting && p.queued() == 1 })
 	to, err := c.client.Find(t.Context(), "crowd")
@@ -83,14 +83,16 @@ func TestBacklog_sharesAPlace(t *testing.T) {
 	}
 	old := c.client.As(t.Context(), "old", identity.New())
 	type line = cluster.Parent[cluster.None, spread.Place, cluster.None]
-	if _, err := queueTask.Open(old, to, spread.Ask{Lines: 1, Waited: time.Hour}, func(ctx context.Context, l *line, _ spread.Place) error {
-		c.stop()
+	if _, err := queueTask.Open(old, to, spread.Ask{Lines: 1, Waited: time.Hour}, func(ctx context.Context, l *line, first spread.Place) error {
+		if c.stop(); first.Called || first.Busy != 1 {
+			return fmt.Errorf("its place is %+v", first)
+		}
 		for _, err := range l.All(ctx) {
 			if err == nil {
 				err = l.Send(ctx, cluster.None{})
 			}
 			if err == nil {
-				_, err = shell.Open(old, to, Run{Args: []string{"touch " + c.dir + "/old"}}, func(context.Context, *cluster.Parent[cluster.None, string, any], any) error { return nil })
+				_, err = shell.Open(old, to, Run{Args: []string{"true"}}, func(context.Context, *cluster.Parent[cluster.None, string, any], any) error { return nil })
 			}
 			return err
 		}
@@ -179,6 +181,24 @@ func (c *crowd) double(ctx context.Context) error {
 		_, err := double.Call(ctx, p, 1)
 		return err
 	})
+}
+
+// BenchmarkSpread runs one job after the other on a free worker, with and without Spread.
+func BenchmarkSpread(b *testing.B) {
+	c := newCrowd(b, Config{Workers: 1}.as("worker"), 1)
+	for i, n := range []*cluster.Node{c.nodes[0], c.client} {
+		where := []string{"same node", "other node"}[i]
+		call := func(p *cluster.Portal) error {
+			_, err := double.Call(b.Context(), p, 1)
+			return err
+		}
+		to, err := n.Find(b.Context(), "crowd")
+		if err != nil {
+			b.Fatal(err)
+		}
+		b.Run(where+"/call", func(b *testing.B) { median(b, func() error { return call(to) }) })
+		b.Run(where+"/spread", func(b *testing.B) { median(b, func() error { return n.Spread(b.Context(), "crowd", call) }) })
+	}
 }
 
 // BenchmarkBacklog lets many jobs wait at once, and reports this process's processor time for each.
