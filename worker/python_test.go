@@ -152,7 +152,7 @@ func TestPython_cancelsAtRandomMoments(t *testing.T) {
 		id := h.lastID
 		arg := fmt.Appendf(nil, "[%q,%v]", kind, seconds)
 		h.say(Frame{Kind: KindCall, ID: id, Endpoint: endpoint, Arg: arg, Window: []int{100, 1 << 20}[rand.N(2)], MaxBytes: maxBytes})
-		for start, delay := time.Now(), rand.N(time.Microsecond<<rand.N(11)); time.Since(start) < delay; { //nolint:revive // A sleep is too coarse.
+		for start, delay := time.Now(), rand.N(time.Microsecond<<rand.N(11)); time.Since(start) < delay; { // A sleep is too coarse.
 		}
 		if rand.N(4) > 0 {
 			_ = syscall.Kill(h.pid, syscall.SIGURG)

@@ -188,7 +188,7 @@ func (q *Queue) Next(now time.Time, free, ahead int) (id uint64, call, ok bool) 
 // review ends the holds that have timed out, and the waits of early jobs for which no confirmation can come any more.
 // It returns the oldest job that is due and may begin, or nil.
 func (q *Queue) review(now time.Time) (due *place) {
-	for i := len(q.pending) - 1; i >= 0; i-- { // Backward, because change moves a place to the end.
+	for i := range slices.Backward(q.pending) { // Backward, because change moves a place to the end.
 		if p := q.pending[i]; p.isHeld() && now.Sub(p.called) >= holdTimeout {
 			q.change(p, func() { p.late = true })
 			if s := p.share; s != nil && !p.confirmed {
@@ -196,7 +196,7 @@ func (q *Queue) review(now time.Time) (due *place) {
 			}
 		}
 	}
-	for i := len(q.pending) - 1; i >= 0; i-- {
+	for i := range slices.Backward(q.pending) {
 		switch p := q.pending[i]; {
 		case p.early && q.findPending(func(call *place) bool { return call.mayBeFor(p) }) == nil:
 			q.change(p, func() { p.early = false })

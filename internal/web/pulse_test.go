@@ -12,20 +12,20 @@ func TestPulse(t *testing.T) {
 		began := time.Now()
 		var beats []time.Duration
 		p := NewPulse(1, 10, func() bool { beats = append(beats, time.Since(began)); return true })
-		time.Sleep(12)
+		time.Sleep(12 * time.Nanosecond)
 		p.Within(2)
 		p.Within(5)
-		time.Sleep(13)
+		time.Sleep(13 * time.Nanosecond)
 		p.Stop()
 		p.Within(1)
-		time.Sleep(100)
+		time.Sleep(100 * time.Nanosecond)
 		if want := []time.Duration{1, 11, 14, 24}; !slices.Equal(beats, want) {
 			t.Errorf("beats after %v, want %v", beats, want)
 		}
 
 		calls := 0
 		p = NewPulse(1, 1, func() bool { calls++; return false })
-		time.Sleep(100)
+		time.Sleep(100 * time.Nanosecond)
 		if p.Stop(); calls != 1 {
 			t.Errorf("a function that returns false was called %d times", calls)
 		}
