@@ -17,6 +17,10 @@ const (
 	// lingerFor is how long an empty backlog keeps the lines of a sweep, because opening them again costs a lot. It is
 	// also how long the backlog itself is kept.
 	lingerFor = time.Second
+	// wakeEvery is how often a backlog wakes another sleeping pool although enough workers seem to be starting.
+	wakeEvery = time.Second
+	// failureFor is how long the error with which one line has ended also explains the end of the others.
+	failureFor = 5 * time.Second
 )
 
 // Sizes of a sweep.
@@ -59,11 +63,13 @@ type backlog struct {
 	sweptAt time.Time // When it last swept, or zero.
 	movable int       // How many more lines this sweep may move.
 	sweepAt time.Time // When the next sweep is due, or zero.
+	wokeAt  time.Time // When a pool last began to start a worker for it.
 	usedAt  time.Time // When it last had a job.
 	due     time.Time // When it needs a tick.
 
-	failure error // The latest refusal of a line.
-	unfit   error // The latest error about a missing endpoint.
+	failure  error     // The latest refusal of a line.
+	failedAt time.Time // When that came.
+	unfit    error     // The latest error about a missing endpoint.
 }
 
 type oldestWaiting struct{}
@@ -94,6 +100,7 @@ func (d *Dispatcher) newBacklog(key backlogKey, wants []string) *backlog {
 
 // add adds a job. a is the actor that it asks first, or nil.
 func (b *backlog) add(j *Job, a *actor) {
+	b.excused = min(b.excused, b.jobs.len()-(b.counted-b.unheard)) // A new job must not inherit an excuse.
 	b.d.serial++
 	j.backlog, j.serial = b, b.d.serial
 	b.jobs.add(j)
@@ -185,7 +192,7 @@ func (b *backlog) rest() {
 	for s := range b.barred.all() {
 		s.inBarred.remove()
 	}
-	b.failure, b.unfit, b.excused, b.hasRetried = nil, nil, 0, false
+	b.failure, b.unfit, b.hasRetried = nil, nil, false
 	if !b.lingers() && !b.stream.hasPass() {
 		b.leaveAll()
 	}
@@ -285,8 +292,12 @@ func (b *backlog) hurry() {
 	for j := b.untold.first(); j != nil && !j.Since.After(late); j = b.untold.first() {
 		if !b.usePlain(j) {
 			b.widen(MaxLines - b.lines.len)
-			return
+			break
 		}
+	}
+	// A pool that has counted jobs and called for only some of them sends no further Status.
+	if j := b.jobs.first(); j != nil && !j.Since.After(late) && b.counted > b.unheard {
+		b.waits, b.d.waitedAt = true, b.d.now
 	}
 }
 
@@ -295,7 +306,24 @@ func (b *backlog) sweep() {
 	now, j := b.d.now, b.jobs.first()
 	if b.sweepAt = (time.Time{}); j != nil && b.waits && now.Sub(j.Since) >= minSweepWait {
 		b.sweptAt, b.movable, b.sweepAt = now, movedLines, now.Add(sweepEvery)
+		b.wakeAnother()
 		b.widen(1)
+	}
+}
+
+// wakeAnother lets one pool that has a modest line start a sleeping worker, if too few are being started. It also does
+// so from time to time, because pools do not tell when such a worker has gone to another caller.
+func (b *backlog) wakeAnother() {
+	if b.soon >= b.jobs.len() && b.d.now.Sub(b.wokeAt) < wakeEvery {
+		return
+	}
+	for l := range b.lines.all() {
+		if s := l.seat; l.modest && !l.IsOld && !s.soon && s.told.Busy < s.told.Of {
+			l.modest = false
+			s.setSoon(true)
+			l.send()
+			return
+		}
 	}
 }
 

@@ -41,18 +41,20 @@ func (b *backlog) count() {
 
 // refuse gives up on the newest of the n jobs that count nowhere, unless a plain actor takes them.
 func (b *backlog) refuse(n int) {
-	err := b.failure
+	var err error
+	if b.d.now.Sub(b.failedAt) < failureFor {
+		err = b.failure
+	}
 	if b.lines.len > 0 {
 		n, err = n-b.excused, cmp.Or(b.refusal, err)
 	}
-	excused := b.excused
 	for range n {
 		if j := b.newest.first(); !b.usePlain(j) {
 			b.remove(j, nil)
 			b.d.order(Order{Act: Fail, Job: j, Err: err, Unfit: b.unfit})
 		}
 	}
-	b.excused, b.hasRetried = excused, false
+	b.hasRetried = false
 }
 
 // count lets n more jobs count at the pool of s.
@@ -69,7 +71,6 @@ func (s *seat) count(n int) {
 
 // uncount stops counting a job that leaves, if need be, so that at most left jobs count. from is as for remove.
 func (b *backlog) uncount(from *Line, left int) {
-	b.excused = max(0, b.excused-1)
 	if from == nil || from.count == 0 {
 		if b.counted <= left {
 			return

@@ -19,7 +19,7 @@
 //
 // Each waiting job counts at exactly one pool ([Demand].Jobs), so all pools together hold as many jobs as the sum of
 // their limits. If a pool refuses to count a job, the backlog offers it to the others. If they all refuse, the newest
-// job fails.
+// job fails. Jobs that counted at a pool that is gone go on waiting, even if no other pool has room for them.
 //
 // # Order
 //

@@ -319,7 +319,7 @@ func (d *Dispatcher) Ended(now time.Time, l *Line, end End, err error) []Order {
 		s.bar(true)
 	default:
 		if err != nil {
-			b.failure = err
+			b.failure, b.failedAt = err, now
 		}
 		s.bar(false)
 		b.widen(1)

@@ -82,13 +82,19 @@ func (s *seat) tell(status *Status) {
 	b.sum.Ahead += status.Ahead - s.told.Ahead
 	b.sum.Busy += status.Busy - s.told.Busy
 	b.sum.Of += status.Of - s.told.Of
-	if s.soon {
+	s.told = Position{status.Ahead, status.Busy, status.Of}
+	s.setSoon(status.Soon)
+}
+
+// setSoon records whether the pool is starting a worker.
+func (s *seat) setSoon(soon bool) {
+	switch b := s.backlog; {
+	case soon && !s.soon:
+		b.soon, b.wokeAt = b.soon+1, b.d.now
+	case !soon && s.soon:
 		b.soon--
 	}
-	if status.Soon {
-		b.soon++
-	}
-	s.told, s.soon = Position{status.Ahead, status.Busy, status.Of}, status.Soon
+	s.soon = soon
 }
 
 // hasPass reports whether the pool's pass is valid, and is for a stream of short jobs.
