@@ -69,7 +69,6 @@ type backlog struct {
 
 	failure  error     // The latest refusal of a line.
 	failedAt time.Time // When that came.
-	unfit    error     // The latest error about a missing endpoint.
 }
 
 type oldestWaiting struct{}
@@ -192,7 +191,7 @@ func (b *backlog) rest() {
 	for s := range b.barred.all() {
 		s.inBarred.remove()
 	}
-	b.failure, b.unfit, b.hasRetried = nil, nil, false
+	b.failure, b.hasRetried = nil, false
 	if !b.lingers() && !b.stream.hasPass() {
 		b.leaveAll()
 	}

@@ -60,6 +60,7 @@ type script struct {
 	now    time.Time
 	answer func(spread.Demand) spread.Status // Returns the first Status of a new line.
 	lines  []*spread.Line                    // In the order in which they were opened.
+	actors []identity.ActorID                // Those of lines.
 	latest map[*spread.Line]spread.Demand
 	failed []spread.Order
 }
@@ -85,7 +86,7 @@ func (s *script) obey(orders []spread.Order) {
 				s.latest[o.Line] = d
 			}
 			if ok && o.Act == spread.Open {
-				s.lines = append(s.lines, o.Line)
+				s.lines, s.actors = append(s.lines, o.Line), append(s.actors, o.Actor)
 				todo = append(todo, s.Receive(s.now, o.Line, new(s.answer(d)), nil)...)
 			}
 		default:
@@ -146,5 +147,41 @@ func TestBacklog_wakesSleepingPoolsInTheEnd(t *testing.T) {
 	}
 	if s.run(10 * time.Second); asleep() > 0 {
 		t.Errorf("%d pools sleep while a job waits", asleep())
+	}
+}
+
+// A job whose last pool dies does not fail for the missing endpoint of a pool that has been replaced.
+func TestBacklog_forgetsUnfitPoolsThatAreGone(t *testing.T) {
+	errUnfit := errors.New("no such endpoint")
+	for isGone, want := range map[bool]error{false: errUnfit, true: nil} {
+		s := newScript(2, func(d spread.Demand) spread.Status { return spread.Status{Jobs: d.Jobs, Busy: 1, Of: 1} })
+		s.obey(s.Add(s.now, &spread.Job{Since: s.now}))
+		if s.obey(s.Ended(s.now, s.lines[0], spread.Unfit, errUnfit)); isGone {
+			s.obey(s.SetActors(s.now, s.actors[1:]))
+		}
+		s.obey(s.Ended(s.now, s.lines[1], spread.Gone, nil))
+		if len(s.failed) != 1 || !errors.Is(s.failed[0].Unfit, want) {
+			t.Errorf("gone %v: %+v, want the error %v", isGone, s.failed, want)
+		}
+	}
+}
+
+// With more pools than lines, a sweep also moves the line at which a job counts. Full queues do not refuse it then.
+func TestBacklog_keepsAJobWhoseLineMoves(t *testing.T) {
+	const pools = 300
+	w := newWorld(t, 1)
+	w.addPools(pools, today, scheduler.Rules{Workers: 1, Queue: 1})
+	w.addNodes(2)
+	fill := func() {
+		for range pools {
+			w.submit(w.nodes[0], "", time.Hour)
+		}
+		w.run(3 * time.Second)
+	}
+	fill()
+	j := w.submit(w.nodes[1], "", time.Hour)
+	w.run(10 * time.Millisecond)
+	if fill(); !j.Waits() {
+		t.Errorf("the job waits no more: %v", j.err)
 	}
 }

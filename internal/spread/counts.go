@@ -11,7 +11,7 @@ type counts struct {
 	open, full list[seat] // The seats with a line, by whether the pool has refused to count more. They take turns.
 	hasRetried bool       // Full pools have been asked again for the jobs that count nowhere.
 	refusal    error      // The latest error of a full pool.
-	// excused is how many jobs may wait although they count nowhere, because the pool that had accepted them is gone.
+	// excused is how many jobs may wait although they count nowhere, because the line that counted them is gone.
 	excused int
 }
 
@@ -41,7 +41,10 @@ func (b *backlog) count() {
 
 // refuse gives up on the newest of the n jobs that count nowhere, unless a plain actor takes them.
 func (b *backlog) refuse(n int) {
-	var err error
+	var err, unfit error
+	for s := range b.barred.all() {
+		unfit = cmp.Or(s.unfit, unfit)
+	}
 	if b.d.now.Sub(b.failedAt) < failureFor {
 		err = b.failure
 	}
@@ -51,7 +54,7 @@ func (b *backlog) refuse(n int) {
 	for range n {
 		if j := b.newest.first(); !b.usePlain(j) {
 			b.remove(j, nil)
-			b.d.order(Order{Act: Fail, Job: j, Err: err, Unfit: b.unfit})
+			b.d.order(Order{Act: Fail, Job: j, Err: err, Unfit: unfit})
 		}
 	}
 	b.hasRetried = false

@@ -55,7 +55,9 @@ const (
 // join opens the line to a. The oldest line gives way if b has too many.
 func (b *backlog) join(a *actor) {
 	if b.lines.len >= b.maxLines() {
-		b.lines.first().leave()
+		oldest := b.lines.first()
+		b.excused += oldest.heard
+		oldest.leave()
 	}
 	s, first := b.seat(a), b.jobs.first()
 	l := first.ticket
@@ -315,7 +317,7 @@ func (d *Dispatcher) Ended(now time.Time, l *Line, end End, err error) []Order {
 		s.adopt(s.tickets.first())
 		s.setFull(err)
 	case end == Unfit:
-		b.unfit = err
+		s.unfit = err
 		s.bar(true)
 	default:
 		if err != nil {

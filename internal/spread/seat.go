@@ -26,6 +26,7 @@ type seat struct {
 	passAt   time.Time // When the pass came.
 
 	barredAt time.Time // When the pool refused, if it is in the list of barred seats. Zero: it always will.
+	unfit    error     // Says that the pool lacks the endpoint of the jobs, or is nil.
 
 	inAll, inBarred, inTurn link[seat]
 }
