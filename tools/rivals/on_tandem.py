@@ -35,13 +35,13 @@ class System(system.Base):
         for flags in [workers, gateway] if self.variant == "hop" else [workers + gateway]:
             self.spawn([NODE, "run", *flags])
         system.until(lambda: system.listens(8080))
-        self.connect()
+        self.client = tandem.Client("127.0.0.1:8080", retry=0)  # It would wait for seconds, as the gateway advises.
         system.until(self.has_pools)
 
     def has_pools(self) -> bool:
         try:
             self.call("echo", 0)
-        except tandem.NotFound:
+        except (tandem.NotFound, tandem.Unavailable):
             return False
         return True
 
