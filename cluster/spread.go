@@ -86,7 +86,7 @@ type search struct {
 	ctx      context.Context // The ctx of Spread.
 	dispatch *dispatch
 	job      spread.Job
-	orders   chan spread.Order       // Gets Wait at most once, and then the order that takes the job out of the dispatcher.
+	orders   chan spread.Order       // Gets Wait at most once, and then the job's last order.
 	attempt  atomic.Pointer[attempt] // The latest one with an actor of the dispatcher.
 
 	isWanted bool  // The ctx names the endpoint that the job needs.

@@ -91,7 +91,7 @@ type dispatch struct {
 	users  int       // The calls of Spread that run.
 	leftAt time.Time // When the last one ended.
 
-	edition atomic.Uint64 // Of the actors that the machine knows; see [discovery.Client.QueryChanged]. mu guards changes.
+	edition atomic.Uint64 // Of the known actors; see [discovery.Client.QueryChanged]. mu guards changes.
 
 	mu      sync.Mutex // Guards what follows, and the lines.
 	machine spread.Dispatcher

@@ -75,7 +75,7 @@ type crowd struct {
 	bus    *meteredBus // Of the caller.
 }
 
-// newCrowd starts so many registrars of this release and of an earlier one.
+// newCrowd starts the given numbers of registrars of this release and of an earlier one.
 func newCrowd(w *world, current, earlier int) *crowd {
 	size, maxPayload := 5000, 1<<20
 	if testing.Short() || earlier > 0 {

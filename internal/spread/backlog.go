@@ -46,16 +46,16 @@ type backlog struct {
 
 	ahead list[Job] // Jobs that were sent early and may be recalled, the oldest first.
 
-	seats    map[*actor]*seat
-	allSeats list[seat]
-	barred   list[seat]
-	stream   *seat // The latest seat that has got a job while it had a pass.
+	targets    map[*actor]*target
+	allTargets list[target]
+	barred     list[target]
+	stream     *target // The latest target that has got a job while it had a pass.
 
-	lines  list[Line] // Those of seats, the oldest first.
+	lines  list[Line] // Those of targets, the oldest first.
 	called list[Line] // Those with a call that has no reply.
 	asking int        // Lines that have no Status yet.
-	sum    Position   // Of the latest Status of each seat.
-	soon   int        // Seats whose pool has said that a worker is being started.
+	sum    Position   // Of the latest Status of each target.
+	soon   int        // Targets whose pool has said that a worker is being started.
 	waits  bool       // A pool has said that it has no free worker.
 
 	counts
@@ -91,7 +91,7 @@ func (d *Dispatcher) newBacklog(key backlogKey, wants []string) *backlog {
 	if d.backlogs == nil {
 		d.backlogs = make(map[backlogKey]*backlog)
 	}
-	b := &backlog{d: d, key: key, wants: wants, seats: make(map[*actor]*seat)}
+	b := &backlog{d: d, key: key, wants: wants, targets: make(map[*actor]*target)}
 	d.backlogs[key] = b
 	d.all.pushBack(&b.inAll, b)
 	return b
@@ -107,10 +107,10 @@ func (b *backlog) add(j *Job, a *actor) {
 	b.untold.add(j)
 	for id, isFinal := range j.refusedBy {
 		if refuser := b.d.actors.byID[id]; refuser != nil && refuser.kind != plain {
-			b.seat(refuser).bar(isFinal)
+			b.target(refuser).bar(isFinal)
 		}
 	}
-	switch s := b.seats[a]; {
+	switch s := b.targets[a]; {
 	case s.isStreaming():
 		s.feed()
 	case s != nil && s.line != nil:
@@ -185,7 +185,7 @@ func (b *backlog) announce(n int, until time.Time) {
 // again.
 func (b *backlog) rest() {
 	for l := range b.called.all() {
-		b.d.actors.prefer(l.seat.actor)
+		b.d.actors.prefer(l.target.actor)
 		l.leave()
 	}
 	for s := range b.barred.all() {
@@ -218,7 +218,7 @@ func (b *backlog) offer(a *actor) {
 
 // mayJoin reports whether b could open a line to a.
 func (b *backlog) mayJoin(a *actor) bool {
-	s := b.seats[a]
+	s := b.targets[a]
 	return a.kind != plain && !a.isGone && (s == nil || s.line == nil && !s.isBarred())
 }
 
@@ -255,7 +255,7 @@ func (b *backlog) tick() {
 		}
 		b.d.order(Order{Act: Recall, Job: j, Actor: j.actor.id})
 	}
-	for s := range b.allSeats.all() {
+	for s := range b.allTargets.all() {
 		s.tick()
 	}
 	if b.jobs.len() > 0 {
@@ -317,7 +317,7 @@ func (b *backlog) wakeAnother() {
 		return
 	}
 	for l := range b.lines.all() {
-		if s := l.seat; l.modest && !l.IsOld && !s.soon && s.told.Busy < s.told.Of {
+		if s := l.target; l.modest && !l.IsOld && !s.soon && s.told.Busy < s.told.Of {
 			l.modest = false
 			s.setSoon(true)
 			l.send()

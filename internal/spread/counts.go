@@ -8,9 +8,9 @@ type counts struct {
 	unheard int        // How many of those their pools have not confirmed yet.
 	loaded  list[Line] // The shared lines whose count is not 0.
 
-	open, full list[seat] // The seats with a line, by whether the pool has refused to count more. They take turns.
-	hasRetried bool       // Full pools have been asked again for the jobs that count nowhere.
-	refusal    error      // The latest error of a full pool.
+	open, full list[target] // The targets with a line, by whether the pool has refused to count more. They take turns.
+	hasRetried bool         // Full pools have been asked again for the jobs that count nowhere.
+	refusal    error        // The latest error of a full pool.
 	// excused is how many jobs may wait although they count nowhere, because the line that counted them is gone.
 	excused int
 }
@@ -61,7 +61,7 @@ func (b *backlog) refuse(n int) {
 }
 
 // count lets n more jobs count at the pool of s.
-func (s *seat) count(n int) {
+func (s *target) count(n int) {
 	if l := s.line; !l.IsOld {
 		l.setCount(l.count+n, l.heard)
 		l.send()
@@ -81,7 +81,7 @@ func (b *backlog) uncount(from *Line, left int) {
 		from = b.loaded.first()
 	}
 	from.setCount(from.count-1, from.heard-1)
-	if s := from.seat; s.inTurn.list == &b.full {
+	if s := from.target; s.inTurn.list == &b.full {
 		b.open.pushFront(&s.inTurn, s)
 	}
 	from.send()
@@ -89,11 +89,11 @@ func (b *backlog) uncount(from *Line, left int) {
 
 // setCount sets how many jobs count at l, and how many of those the pool has confirmed.
 func (l *Line) setCount(count, heard int) {
-	b := l.seat.backlog
+	b := l.target.backlog
 	heard = min(max(0, heard), count)
 	b.counted += count - l.count
 	b.unheard += count - heard - (l.count - l.heard)
-	l.seat.actor.counted += count - l.count
+	l.target.actor.counted += count - l.count
 	l.count, l.heard = count, heard
 	switch {
 	case count > 0 && !l.IsOld:
@@ -110,7 +110,7 @@ func (l *Line) setCount(count, heard int) {
 }
 
 // setFull records that the pool of s counts no more jobs, because of err.
-func (s *seat) setFull(err error) {
+func (s *target) setFull(err error) {
 	if b := s.backlog; s.line != nil {
 		b.full.pushBack(&s.inTurn, s)
 		b.refusal = err

@@ -49,11 +49,11 @@ type Job struct {
 	oldest, newest, untold int // Its positions in the heaps of backlog.
 
 	// These fields are set while an actor has it.
-	actor *actor
-	began time.Time
-	seat  *seat // nil for a plain actor.
-	line  *Line // The line whose call it has taken, or nil.
-	call  int
+	actor  *actor
+	began  time.Time
+	target *target // nil for a plain actor.
+	line   *Line   // The line whose call it has taken, or nil.
+	call   int
 
 	recallAt time.Time // When it is recalled, if it is in the list ahead of its backlog.
 	inAhead  link[Job]
@@ -149,7 +149,7 @@ func (d *Dispatcher) SetActors(now time.Time, ids []identity.ActorID) []Order {
 	}
 	for b := range d.all.all() {
 		for _, a := range went {
-			b.forget(b.seats[a])
+			b.forget(b.targets[a])
 		}
 		for _, a := range came[:min(len(came), b.maxLines())] {
 			b.offer(a)
@@ -164,7 +164,7 @@ func (d *Dispatcher) Add(now time.Time, j *Job) []Order {
 	d.begin(now)
 	key := backlogKey{j.Caller.Owner, strings.Join(j.Wants, "\n"), j.refusers}
 	b := d.backlogs[key]
-	a := d.pick(choices, func(a *actor) bool { return j.mayUse(a) && (b == nil || !b.seats[a].isBarred()) })
+	a := d.pick(choices, func(a *actor) bool { return j.mayUse(a) && (b == nil || !b.targets[a].isBarred()) })
 	if a != nil && a.kind == plain {
 		d.use(UsePlain, j, a, nil, false)
 		return d.orders
@@ -173,7 +173,7 @@ func (d *Dispatcher) Add(now time.Time, j *Job) []Order {
 		b = d.newBacklog(key, j.Wants)
 	}
 	b.usedAt = now
-	if s := b.seats[a]; b.jobs.len() == 0 && s.hasRoom() {
+	if s := b.targets[a]; b.jobs.len() == 0 && s.hasRoom() {
 		d.use(UsePass, j, a, s, true)
 		return d.orders
 	}
@@ -196,8 +196,8 @@ func (d *Dispatcher) Remove(now time.Time, j *Job) []Order {
 }
 
 // use gives j, which does not wait, to a.
-func (d *Dispatcher) use(how Act, j *Job, a *actor, s *seat, isEarly bool) {
-	j.actor, j.seat, j.began = a, s, d.now
+func (d *Dispatcher) use(how Act, j *Job, a *actor, s *target, isEarly bool) {
+	j.actor, j.target, j.began = a, s, d.now
 	d.actors.begin(a)
 	if s != nil {
 		if s.running++; s.isStreaming() {
@@ -213,8 +213,8 @@ func (d *Dispatcher) use(how Act, j *Job, a *actor, s *seat, isEarly bool) {
 // Done records that the actor of j has ended or refused it. After a failure, the actor may be gone.
 func (d *Dispatcher) Done(now time.Time, j *Job, hasFailed bool) []Order {
 	d.begin(now)
-	a, s, l := j.actor, j.seat, j.line
-	j.actor, j.seat, j.line = nil, nil, nil
+	a, s, l := j.actor, j.target, j.line
+	j.actor, j.target, j.line = nil, nil, nil
 	j.inAhead.remove()
 	d.actors.end(now, a, now.Sub(j.began))
 	if s == nil {

@@ -18,7 +18,7 @@ func (d *Dispatcher) Check() error {
 				asking++
 			}
 		}
-		for s := range b.allSeats.all() {
+		for s := range b.allTargets.all() {
 			for l := range s.tickets.all() {
 				add(l)
 			}

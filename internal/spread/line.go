@@ -13,7 +13,7 @@ type Line struct {
 	IsOld bool
 	Data  any
 
-	seat   *seat
+	target *target
 	job    *Job // The only job that may take its call, or nil.
 	state  lineState
 	modest bool // See Demand.
@@ -22,7 +22,7 @@ type Line struct {
 
 	calls, replied int           // The number of the latest call, and of the latest one that has a reply.
 	rival          time.Duration // See Status.
-	isEarly        bool          // Likewise.
+	isEarly        bool          // Status.Early of that call.
 	users          int           // Jobs that have taken a call and have not ended.
 
 	replies []Reply // Those that are not sent yet.
@@ -59,26 +59,26 @@ func (b *backlog) join(a *actor) {
 		b.excused += oldest.heard
 		oldest.leave()
 	}
-	s, first := b.seat(a), b.jobs.first()
+	s, first := b.target(a), b.jobs.first()
 	l := first.ticket
-	if l == nil || l.seat != s {
+	if l == nil || l.target != s {
 		l = s.open(first, a.kind == old && l == nil && b.counted < b.jobs.len())
 	}
 	s.adopt(l)
 }
 
 // adopt makes l the line by which the backlog waits at the pool of s.
-func (s *seat) adopt(l *Line) {
+func (s *target) adopt(l *Line) {
 	s.line = l
 	s.backlog.lines.pushBack(&l.inLines, l)
 	s.backlog.open.pushFront(&s.inTurn, s)
 }
 
 // open opens a line to the pool of s. If the pool is old, the line is for j, and isTicket says whether j counts there.
-func (s *seat) open(j *Job, isTicket bool) *Line {
+func (s *target) open(j *Job, isTicket bool) *Line {
 	b := s.backlog
 	// A sweep must not wake every sleeping pool for one job.
-	l := &Line{IsOld: s.actor.kind == old, seat: s, isDirty: true, modest: b.lines.len >= MaxLines && b.soon >= b.jobs.len()}
+	l := &Line{IsOld: s.actor.kind == old, target: s, isDirty: true, modest: b.lines.len >= MaxLines && b.soon >= b.jobs.len()}
 	if l.IsOld {
 		l.job = j
 	}
@@ -92,7 +92,7 @@ func (s *seat) open(j *Job, isTicket bool) *Line {
 }
 
 // Wants returns the endpoints of which the jobs of l need one, as far as they are known.
-func (l *Line) Wants() []string { return l.seat.backlog.wants }
+func (l *Line) Wants() []string { return l.target.backlog.wants }
 
 // Flush returns the Demand that l must send, if ok is true. The first call returns the argument of its context.
 func (d *Dispatcher) Flush(now time.Time, l *Line) (demand Demand, ok bool) {
@@ -100,8 +100,8 @@ func (d *Dispatcher) Flush(now time.Time, l *Line) (demand Demand, ok bool) {
 		return demand, false
 	}
 	d.now = now
-	b := l.seat.backlog
-	l.isMuted = l.state != leaving && l.seat.isStreaming()
+	b := l.target.backlog
+	l.isMuted = l.state != leaving && l.target.isStreaming()
 	demand = Demand{Jobs: l.count, Replies: l.replies, Muted: l.isMuted, Modest: l.modest || b.jobs.len() == 0, Last: l.state == leaving}
 	l.isDirty, l.replies = false, nil
 	first := b.jobs.first()
@@ -131,7 +131,7 @@ func (l *Line) send() {
 		return
 	}
 	if l.isDirty = true; l.state != opening {
-		l.seat.backlog.d.order(Order{Act: Send, Line: l})
+		l.target.backlog.d.order(Order{Act: Send, Line: l})
 	}
 }
 
@@ -141,7 +141,7 @@ func (d *Dispatcher) Receive(now time.Time, l *Line, status *Status, refusal err
 	if l.state >= leaving {
 		return d.orders
 	}
-	s, b, isFirst := l.seat, l.seat.backlog, l.state == opening
+	s, b, isFirst := l.target, l.target.backlog, l.state == opening
 	if isFirst {
 		l.state = standing
 		b.asking--
@@ -218,7 +218,7 @@ func (b *backlog) calledWithCount() *Line {
 
 // answerFor answers the call of a line that is only for j. Another line takes over if jobs are left.
 func (l *Line) answerFor(j *Job) {
-	s, b := l.seat, l.seat.backlog
+	s, b := l.target, l.target.backlog
 	l.isDirty = true // A pool that has called for Demand.Only wants no more messages, so send must order none.
 	if j.backlog == b {
 		if l.IsOld {
@@ -242,7 +242,7 @@ func (l *Line) reply(call int, caller *identity.UUID) {
 
 // take gives j to the pool for its latest call that has a reply.
 func (l *Line) take(j *Job) {
-	s := l.seat
+	s := l.target
 	l.users++
 	s.backlog.remove(j, l)
 	j.line, j.call = l, l.replied
@@ -264,7 +264,7 @@ func (l *Line) leave() {
 	if l.state >= leaving {
 		return
 	}
-	s, b := l.seat, l.seat.backlog
+	s, b := l.target, l.target.backlog
 	if l.state == opening {
 		b.asking--
 	}
@@ -287,13 +287,13 @@ func (l *Line) leave() {
 
 func (l *Line) close() {
 	l.state = closed
-	l.seat.backlog.d.order(Order{Act: Close, Line: l})
+	l.target.backlog.d.order(Order{Act: Close, Line: l})
 }
 
 // Ended handles the end of the context of l. err, which may be nil, is what jobs get if no other actor takes them.
 func (d *Dispatcher) Ended(now time.Time, l *Line, end End, err error) []Order {
 	d.begin(now)
-	s, b, a := l.seat, l.seat.backlog, l.seat.actor
+	s, b, a := l.target, l.target.backlog, l.target.actor
 	if end == NoEndpoint {
 		d.actors.demote(a, l.IsOld)
 	}

@@ -33,7 +33,7 @@ func TestPass_isOnlyForAStreamOfShortJobs(t *testing.T) {
 			d.actors.begin(a)
 			d.actors.end(now, a, c.took)
 		}
-		s := d.newBacklog(backlogKey{}, nil).seat(a)
+		s := d.newBacklog(backlogKey{}, nil).target(a)
 		s.running, s.pass, s.passAt, s.workedAt = c.running, c.pass, now.Add(-c.age), now.Add(-c.silent)
 		if s.hasRoom() != c.want {
 			t.Errorf("%s: hasRoom = %v", name, !c.want)

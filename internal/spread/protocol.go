@@ -56,8 +56,8 @@ type Demand struct {
 	// Reply, and the Demand counts as the last.
 	Only *identity.UUID `cbor:"only,omitempty"`
 
-	// Recall may be set in the first Demand, whose opener then does not join the queue. It is the id of a job's context or
-	// of its caller. If that job has no worker yet, the pool refuses it.
+	// Recall may be set in the first Demand, whose opener then does not join the queue. It is the id of a job's
+	// context or of its caller. If that job has no worker yet, the pool refuses it.
 	Recall *identity.UUID `cbor:"recall,omitempty"`
 }
 

@@ -130,7 +130,7 @@ func (r *reply) outputFrame(kind string, data []byte) Frame {
 // relay passes the stream s on to the client until the endpoint has ended: the first value in started, then each
 // message through write, and heartbeats between them.
 func relay[Down, Up, Ret any](ctx context.Context, to *reply, s *cluster.Parent[Down, Up, Ret], started Frame, write func(Up) error) error {
-	var unread uint64       // so many messages are known to wait
+	var unread uint64       // how many messages are known to wait
 	flush := func() error { // A burst of messages takes few writes.
 		if unread > 1 {
 			unread--

@@ -10,7 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// An index keeps at least so many of the newest entries, and at most twice as many.
+// An index keeps at least this many of the newest entries, and at most twice as many.
 const (
 	maxPlaces  = 32 << 10 // Ids; a context has up to two.
 	maxOpeners = 64

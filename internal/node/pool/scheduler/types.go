@@ -103,7 +103,7 @@ const (
 	Commit                  // The new rules now apply.
 	Rollback                // The new rules are dropped.
 	Probation               // The slot keeps failing, and gets only trial jobs from now on.
-	Tell                    // Send the backlog its status. If there is a Reason, the queue has refused some of its jobs.
+	Tell                    // Send the backlog its status. A Reason says why some of its jobs were refused.
 )
 
 // A Reason is how a job ended.

@@ -11,49 +11,49 @@ const (
 	proofTime = 5 * time.Millisecond
 )
 
-// A seat is what a backlog knows of one pool. The methods that report something accept a nil seat.
-type seat struct {
+// A target is what a backlog knows of one pool. The methods that report something accept a nil target.
+type target struct {
 	backlog *backlog
 	actor   *actor
 	line    *Line      // By which the backlog waits there, or nil.
 	tickets list[Line] // Further lines to an old pool, one for each job that counts there.
 	told    Position   // From the latest Status.
-	soon    bool       // Likewise.
+	soon    bool       // Status.Soon of the same.
 
 	running  int       // Jobs of the backlog that the pool has.
 	workedAt time.Time // When one of them last succeeded.
 	pass     int       // See Status.Pass.
 	passAt   time.Time // When the pass came.
 
-	barredAt time.Time // When the pool refused, if it is in the list of barred seats. Zero: it always will.
+	barredAt time.Time // When the pool refused, if it is in the list of barred targets. Zero: it always will.
 	unfit    error     // Says that the pool lacks the endpoint of the jobs, or is nil.
 
-	inAll, inBarred, inTurn link[seat]
+	inAll, inBarred, inTurn link[target]
 }
 
-// seat returns the seat for a, which may be new.
-func (b *backlog) seat(a *actor) *seat {
-	s := b.seats[a]
+// target returns the target for a, which may be new.
+func (b *backlog) target(a *actor) *target {
+	s := b.targets[a]
 	if s == nil {
-		s = &seat{backlog: b, actor: a}
-		b.seats[a] = s
-		b.allSeats.pushBack(&s.inAll, s)
+		s = &target{backlog: b, actor: a}
+		b.targets[a] = s
+		b.allTargets.pushBack(&s.inAll, s)
 	}
 	return s
 }
 
-// forget leaves a pool and drops its seat, which may be nil.
-func (b *backlog) forget(s *seat) {
+// forget leaves a pool and drops its target, which may be nil.
+func (b *backlog) forget(s *target) {
 	if s != nil {
 		s.leave()
 		s.inAll.remove()
 		s.inBarred.remove()
-		delete(b.seats, s.actor)
+		delete(b.targets, s.actor)
 	}
 }
 
 // leave ends all lines to the pool, and gives up its pass. The jobs that it had accepted go on waiting for the others.
-func (s *seat) leave() {
+func (s *target) leave() {
 	s.pass = 0
 	for l := range s.tickets.all() {
 		s.backlog.excused += l.heard
@@ -67,7 +67,7 @@ func (s *seat) leave() {
 }
 
 // bar leaves the pool alone for a while, or until the backlog is empty if isFinal is set.
-func (s *seat) bar(isFinal bool) {
+func (s *target) bar(isFinal bool) {
 	s.leave()
 	if s.barredAt = s.backlog.d.now; isFinal {
 		s.barredAt = time.Time{}
@@ -75,10 +75,10 @@ func (s *seat) bar(isFinal bool) {
 	s.backlog.barred.pushBack(&s.inBarred, s)
 }
 
-func (s *seat) isBarred() bool { return s != nil && s.inBarred.list != nil }
+func (s *target) isBarred() bool { return s != nil && s.inBarred.list != nil }
 
 // tell keeps the figures of a Status.
-func (s *seat) tell(status *Status) {
+func (s *target) tell(status *Status) {
 	b := s.backlog
 	b.sum.Ahead += status.Ahead - s.told.Ahead
 	b.sum.Busy += status.Busy - s.told.Busy
@@ -88,7 +88,7 @@ func (s *seat) tell(status *Status) {
 }
 
 // setSoon records whether the pool is starting a worker.
-func (s *seat) setSoon(soon bool) {
+func (s *target) setSoon(soon bool) {
 	switch b := s.backlog; {
 	case soon && !s.soon:
 		b.soon, b.wokeAt = b.soon+1, b.d.now
@@ -99,7 +99,7 @@ func (s *seat) setSoon(soon bool) {
 }
 
 // hasPass reports whether the pool's pass is valid, and is for a stream of short jobs.
-func (s *seat) hasPass() bool {
+func (s *target) hasPass() bool {
 	if s == nil || s.pass == 0 {
 		return false
 	}
@@ -109,7 +109,7 @@ func (s *seat) hasPass() bool {
 
 // isStreaming reports whether jobs go to the pool by its pass. A call also proves that the pool lives. So without one,
 // the pool must be on this node, or have just ended a job, or run one whose failure would take the pass away.
-func (s *seat) isStreaming() bool {
+func (s *target) isStreaming() bool {
 	if !s.hasPass() {
 		return false
 	}
@@ -118,10 +118,10 @@ func (s *seat) isStreaming() bool {
 }
 
 // hasRoom reports whether the pass allows another job.
-func (s *seat) hasRoom() bool { return s.isStreaming() && s.running < s.pass }
+func (s *target) hasRoom() bool { return s.isStreaming() && s.running < s.pass }
 
 // feed sends the pool as many jobs as its pass allows, and lets it call only if there is no pass.
-func (s *seat) feed() {
+func (s *target) feed() {
 	b := s.backlog
 	for j := b.jobs.first(); j != nil && s.hasRoom(); j = b.jobs.first() {
 		b.remove(j, nil)
@@ -133,7 +133,7 @@ func (s *seat) feed() {
 }
 
 // tick renews the pass, lifts an old bar, and drops s if it holds nothing of use.
-func (s *seat) tick() {
+func (s *target) tick() {
 	b := s.backlog
 	switch {
 	case s.line != nil:
