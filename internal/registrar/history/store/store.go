@@ -142,6 +142,9 @@ type Status struct {
 	Oldest  time.Time     // How far back the entries reach.
 	Bytes   int64         // How much of the file is in use.
 	Dropped uint64        // How many entries were never written.
+	Lost    uint64        // How many were dropped, damaged or set aside, and have not been copied back.
+	Short   bool          // The limit on the size has removed records that are younger than Config.Age.
+	Evicted uint64        // How many entries it has removed.
 	Failure error         // Why nothing can be written now, or nil.
 	Problem error         // That, or anything else that an operator should mend.
 }
@@ -149,7 +152,7 @@ type Status struct {
 // Status returns the state of s.
 func (s *Store) Status() Status {
 	s.mu.Lock()
-	status := Status{Oldest: s.opened.UTC(), Dropped: s.dropped, Failure: s.failure, Problem: cmp.Or(s.failure, s.refusal)}
+	status := Status{Oldest: s.opened.UTC(), Dropped: s.dropped, Lost: s.dropped, Failure: s.failure, Problem: cmp.Or(s.failure, s.refusal)}
 	s.mu.Unlock()
 	f := s.file.Load()
 	f.view(func(t *txn) {
