@@ -2,10 +2,8 @@ package natsbus
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"net"
-	"sync/atomic"
 
 	"github.com/nats-io/nats.go"
 
@@ -40,7 +38,7 @@ func (f failover) IsMoving(bus pubsub.Bus) bool {
 // Publish never blocks. It logs nothing itself, because losing a backup is no outage of the node.
 func (f failover) DialBackup(ctx context.Context, addr string) (pubsub.Bus, string, error) {
 	n := f.bus
-	b := &NATS{cfg: n.cfg, log: slog.New(slog.DiscardHandler), brokers: n.brokers, isBackup: true}
+	b := &NATS{cfg: n.cfg, log: slog.New(slog.DiscardHandler), brokers: n.brokers, redialer: new(redialer), isBackup: true}
 	b.cfg.Queue = backupQueue
 	d := &cancelingDialer{ctx: ctx, stop: func() bool { return false }}
 	conn, err := nats.Connect(addr, append(b.options(d), nats.NoReconnect(), nats.IgnoreDiscoveredServers())...)
@@ -73,22 +71,4 @@ func (d *cancelingDialer) Dial(network, addr string) (net.Conn, error) {
 		d.stop = context.AfterFunc(d.ctx, func() { _ = conn.Close() })
 	}
 	return conn, err
-}
-
-// A skippingDialer refuses to dial one address, that of the broker that was just lost. nats.go already tries
-// that broker last. But it may know the broker twice, by name and by address, and a silent broker takes
-// seconds to fail.
-type skippingDialer struct {
-	next nats.CustomDialer
-	skip *atomic.Pointer[string] // holds nil if no address is skipped
-}
-
-var errSkipped = errors.New("other brokers are tried first")
-
-// Dial implements [nats.CustomDialer].
-func (d skippingDialer) Dial(network, addr string) (net.Conn, error) {
-	if skip := d.skip.Load(); skip != nil && *skip == addr {
-		return nil, errSkipped
-	}
-	return d.next.Dial(network, addr)
 }

@@ -54,12 +54,9 @@ type NATS struct {
 	// asynchronously, so down may still be nil.
 	failing atomic.Bool
 
-	// skip is the address of the current broker. If the connection is lost, the dialer skips this address
-	// until all others have been tried.
-	skip atomic.Pointer[string]
-
 	isBackup bool // the bus was opened by DialBackup, and never reconnects
 	brokers  *brokers
+	redialer *redialer // a backup does not dial with it
 	denials  denials
 	restore  pubsub.Callbacks
 
@@ -118,7 +115,7 @@ func (n *NATS) syncServerInfo(nc *nats.Conn) error {
 		n.log.Error("broker allows only small messages", slog.Any("error", tooSmall(size)))
 	}
 	n.recordBrokers(nc)
-	n.skip.Store(new(nc.ConnectedAddr()))
+	n.redialer.connected(nc.ConnectedAddr())
 	return nil
 }
 

@@ -117,8 +117,8 @@ func Dial(ctx context.Context, cfg DialConfig) (*NATS, error) {
 	for wasRefused := false; ; {
 		// Each attempt gets a new bus, so that no state of a failed connection remains.
 		n := &NATS{cfg: cfg, log: cfg.Logger, brokers: newBrokers(cfg.servers())}
-		n.failoverHook = pubsub.NewFailoverHook(failover{n})
-		conn, err := nats.Connect(cfg.servers(), n.options(dialer())...)
+		n.failoverHook, n.redialer = pubsub.NewFailoverHook(failover{n}), newRedialer(cfg, n.brokers)
+		conn, err := nats.Connect(cfg.servers(), n.options(n.redialer)...)
 		if err == nil {
 			if err = n.start(conn); err == nil {
 				return n, nil
@@ -220,7 +220,7 @@ func (n *NATS) options(d nats.CustomDialer) []nats.Option {
 		nats.PingInterval(pingInterval),
 		nats.MaxPingsOutstanding(pingsMissed),
 		nats.Timeout(loginTimeout),
-		nats.SetCustomDialer(skippingDialer{d, &n.skip}),
+		nats.SetCustomDialer(d),
 		nats.FlusherTimeout(writeTimeout),
 		nats.SyncQueueLen(surveyAnswers), // Only a survey subscribes synchronously.
 		nats.CustomReconnectDelay(n.nextReconnectDelay),

@@ -102,9 +102,8 @@ const refusedWait = 2 * time.Second
 // the clients that used it, but accepts their next key. If the broker still rejects this process, that is
 // logged once and attempts slow down. They never stop, since new keys may be on their way.
 func (n *NATS) nextReconnectDelay(attempt int) time.Duration {
-	n.skip.Store(nil) // All other brokers have been tried, so the lost one may be dialed again.
 	lost := n.lost.Load()
-	if lost != nil {
+	if isBack := n.redialer.endRound(); lost != nil && !isBack {
 		n.refreshServerPool(lost, attempt)
 	}
 	if lost != nil && (attempt > 2 || n.isFlapping.Load()) {

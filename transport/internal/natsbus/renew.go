@@ -70,7 +70,7 @@ func (n *NATS) closed(old *nats.Conn) {
 	n.setDown(fmt.Errorf("%w: %w", pubsub.ErrDisconnected, err))
 	n.log.Error("broker ended the connection; a new one replaces it", slog.Any("error", err))
 	// The gate stays shut until all subscriptions are attached to the new connection.
-	gated := &gatedDialer{Dialer: dialer()}
+	gated := &gatedDialer{next: n.redialer}
 	conn, err := nats.Connect(n.cfg.servers(), append(n.options(gated), nats.RetryOnFailedConnect(true), nats.ConnectHandler(n.reconnected))...)
 	if err != nil {
 		// Connect can fail here only for invalid options, and Dial has checked them.
@@ -95,7 +95,7 @@ func (n *NATS) closed(old *nats.Conn) {
 // A gatedDialer fails every dial until isOpen is set. That makes nats.Connect return at once, so that
 // subscriptions can be attached before the connection is established.
 type gatedDialer struct {
-	*net.Dialer
+	next   nats.CustomDialer
 	isOpen atomic.Bool
 }
 
@@ -106,5 +106,5 @@ func (d *gatedDialer) Dial(network, addr string) (net.Conn, error) {
 	if !d.isOpen.Load() {
 		return nil, errNotYet
 	}
-	return d.Dialer.Dial(network, addr)
+	return d.next.Dial(network, addr)
 }
