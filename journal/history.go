@@ -56,8 +56,11 @@ func (c *Collector) remember(e *Event) {
 // receiveReport passes a report of node to the history, and sends the answer when there is one. The node repeats a
 // report whose answer is lost.
 func (c *Collector) receiveReport(node identity.NodeID, r *Report, reply string) {
+	giver, givesReceipts := c.cfg.History.(ReceiptGiver)
 	switch h := c.cfg.History; {
 	case h == nil:
+	case r.Receipt && givesReceipts && reply != "":
+		giver.GiveReceipt(node, r, func(receipt Receipt) { _ = c.cfg.Bus.Publish(reply, "", must(encoder.Marshal(receipt))) })
 	case r.Claim != nil:
 		h.Vote(*r.Claim, func(v Vote) { _ = c.cfg.Bus.Publish(c.subjects.votes(node.UUID), "", must(encoder.Marshal(v))) })
 	default:

@@ -52,6 +52,8 @@ type Node struct {
 	outbox   *outbox.Box[any] // The letters that no registrar has confirmed yet.
 	greeting atomic.Bool      // Registrars have not been told yet that the node keeps runs.
 	unheard  atomic.Bool      // The last report was not confirmed in time.
+	receipts receiptTable
+	listing  listing
 
 	mu    sync.Mutex // Guards what follows.
 	pools map[identity.UUID]func() Pool
@@ -165,6 +167,8 @@ func (n *Node) answer(_, reply string, data []byte) {
 	}
 	b := &batch{After: q.After}
 	switch {
+	case q.Cancels != nil:
+		b.TookCancels = n.takeCancels(q.Cancels)
 	case q.Running:
 		n.answerRunning(&q, b)
 	case q.Runs != nil || q.Output != identity.UUID{}:

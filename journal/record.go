@@ -148,6 +148,10 @@ type Report struct {
 	Claim *Claim `cbor:"3,keyasint,omitempty"`
 	// Quick asks for the answer as soon as lists show the records. Otherwise it comes when they are on disk.
 	Quick bool `cbor:"4,keyasint,omitempty"`
+	// Receipt asks each registrar for a [Receipt]. Those of earlier releases answer as they do without it.
+	Receipt bool `cbor:"5,keyasint,omitempty"`
+	// Cancels are for other nodes. Only a report with Receipt has some.
+	Cancels []KeptCancel `cbor:"6,keyasint,omitempty"`
 }
 
 // check validates a report of node, which may be nil, and applies the limits to it.
@@ -168,6 +172,9 @@ func (r *Report) check(node identity.NodeID) error {
 	}
 	for i := range r.Released {
 		r.Released[i].Node.Name = clip(r.Released[i].Node.Name)
+	}
+	for i := range r.Cancels {
+		r.Cancels[i].trim()
 	}
 	if r.Claim != nil {
 		r.Claim.Node, r.Claim.Started = node, false

@@ -49,14 +49,14 @@ func (n *Node) Announce(ctx context.Context, r RunRecord) {
 	}
 	limited, stop := context.WithTimeout(ctx, announceWait)
 	defer stop()
-	data, _ := n.encodeReport([]*letter{l}, true)
+	data, _ := n.encodeReport([]*letter{l}, Report{Quick: true})
 	if _, err := n.bus.Request(limited, n.subjects.batches(n.id.UUID.String()), data); err != nil && ctx.Err() == nil {
 		n.unheard.Store(true)
 	}
 }
 
 // IsReported reports whether no record of the run waits for a registrar.
-func (n *Node) IsReported(id identity.UUID) bool { return !n.outbox.Has(id) }
+func (n *Node) IsReported(id identity.UUID) bool { return n.outbox.Get(id) == nil }
 
 // AwaitReports waits until a registrar has stored all records. A node calls it before it exits. Registrars of earlier
 // releases store none, so ctx needs a deadline.
@@ -72,7 +72,7 @@ func (n *Node) deliver(ctx context.Context) {
 	subject := n.subjects.batches(n.id.UUID.String())
 	for {
 		greeting := n.greeting.Swap(false)
-		data, letters := n.encodeReport(n.outbox.Next(maxBatch, min(maxReport, n.bus.MaxPayload())), false)
+		data, letters := n.encodeReport(n.outbox.Next(maxBatch, min(maxReport, n.bus.MaxPayload())), Report{})
 		if len(letters) > 0 && ctx.Err() != nil || len(letters) == 0 && greeting {
 			_ = n.bus.Publish(subject, "", data) // A registrar that misses a greeting asks the node.
 		}
@@ -99,10 +99,11 @@ func (n *Node) deliver(ctx context.Context) {
 	}
 }
 
-// encodeReport encodes as many of the first letters as fit into a message, and returns these, too.
-func (n *Node) encodeReport(letters []*letter, quick bool) ([]byte, []*letter) {
+// encodeReport encodes as many of the first letters as fit into a message, and returns these, too. flags has the
+// other fields of the report.
+func (n *Node) encodeReport(letters []*letter, flags Report) ([]byte, []*letter) {
 	for ; ; letters = letters[:len(letters)/2] {
-		report := &Report{Quick: quick}
+		report := new(flags)
 		for _, l := range letters {
 			switch v := l.Value.(type) {
 			case *Claim:

@@ -2,7 +2,6 @@ package journal
 
 import (
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -16,7 +15,7 @@ type Run struct {
 	By        string           `json:"by" cbor:"4,keyasint" doc:"Who started it, and after a slash for whom."`
 	Node      identity.NodeID  `json:"node" cbor:"5,keyasint" doc:"The node that keeps the run and its output."`
 	Since     time.Time        `json:"since" cbor:"6,keyasint"`
-	State     string           `json:"state" cbor:"7,keyasint" enum:"queued,running,ok,error,canceled,deadline,lost,unknown" doc:"queued: it waits for a worker. lost: its node is gone. unknown: its node does not answer just now."`
+	State     string           `json:"state" cbor:"7,keyasint" enum:"queued,running,ok,error,canceled,deadline,lost,unknown" doc:"queued: it waits for a worker. unknown: its node does not answer, so the run may go on. lost: it is over, because its node has died."`
 	Ended     time.Time        `json:"ended,omitzero" cbor:"8,keyasint,omitzero"`
 	Canceller identity.ActorID `json:"canceller,omitzero" cbor:"9,keyasint,omitzero" doc:"Who asked first for its cancel."`
 	Reason    string           `json:"reason,omitempty" cbor:"10,keyasint,omitempty" doc:"Why it was canceled, or what went wrong."`
@@ -29,9 +28,11 @@ type Run struct {
 	Exit  *int          `json:"exit_status,omitempty" cbor:"16,keyasint,omitempty" doc:"The exit status of a program that has ended by itself."`
 	// Summary is private. Only a [RunRecord] has it, and the answer to a [RunQuery] with Private.
 	Summary string `json:"summary,omitempty" cbor:"17,keyasint,omitempty" doc:"The start of its arguments, on one line. Only for its owner and admins."`
-	// Moves counts how often the run has gone to another node while it was queued. Of two nodes that report
-	// it, the one with more Moves has it.
+	// Moves rises whenever the queued run is offered to a node, taken by it, or taken back. Of two reports, the one with
+	// more Moves is the later one.
 	Moves int `json:"-" cbor:"18,keyasint,omitempty"`
+	// To is the node to which Node has offered the queued run. It may have begun there.
+	To identity.NodeID `json:"-" cbor:"19,keyasint,omitzero"`
 }
 
 // The states of a [Run].
@@ -42,8 +43,8 @@ const (
 	RunFailed   = "error"
 	RunCanceled = "canceled"
 	RunDeadline = "deadline"
-	RunLost     = "lost"    // The node that keeps the run, or the node of its actor, is gone.
-	RunUnknown  = "unknown" // Its node does not answer, but may be alive.
+	RunLost     = "lost"    // It is over, because its node has died or has lost the node of its actor.
+	RunUnknown  = "unknown" // Its node does not answer, so it may go on.
 )
 
 // IsOver reports whether r is known to have ended.
@@ -110,62 +111,9 @@ func (r *Run) check(node identity.NodeID) error {
 	}
 	for _, text := range []*string{
 		&r.Actor.Name, &r.Actor.Node.Name, &r.Endpoint, &r.By, &r.State, &r.Canceller.Name, &r.Canceller.Node.Name,
-		&r.Reason, &r.Label, &r.Summary,
+		&r.Reason, &r.Label, &r.Summary, &r.To.Name,
 	} {
 		*text = clip(*text)
 	}
 	return nil
-}
-
-// A RunKeeper holds the runs of a node. Its methods must not block.
-type RunKeeper interface {
-	// Runs returns a copy of all runs.
-	Runs() []Run
-	// Output returns the last size bytes of the output of a run, for people.
-	Output(id identity.UUID, size int) []byte
-}
-
-// KeepRuns makes the node report the runs of k to registrars.
-func (n *Node) KeepRuns(k RunKeeper) {
-	n.mu.Lock()
-	n.runs = k
-	n.mu.Unlock()
-	n.greeting.Store(true)
-	n.outbox.Wake()
-}
-
-// maxOutput is how many bytes of a run's output a registrar gets.
-const maxOutput = 32 << 10
-
-// runsFor returns the runs of k that may answer q. A keeper with many runs can look them up by id.
-func runsFor(k RunKeeper, q *question) []Run {
-	ids := q.IDs
-	if whole := new(identity.UUID); len(ids) == 0 && whole.UnmarshalText([]byte(q.Runs.ID)) == nil {
-		ids = []identity.UUID{*whole}
-	}
-	if index, ok := k.(interface{ RunsWith([]identity.UUID) []Run }); ok && len(ids) > 0 {
-		return index.RunsWith(ids)
-	}
-	return slices.DeleteFunc(k.Runs(), func(r Run) bool { return len(ids) > 0 && !slices.Contains(ids, r.ID) })
-}
-
-// answerRuns fills b with the runs, or the output of one run, that q asks for.
-func (n *Node) answerRuns(q *question, b *batch) {
-	n.mu.Lock()
-	k := n.runs
-	n.mu.Unlock()
-	b.Reports = true
-	switch {
-	case k == nil:
-	case q.Runs == nil:
-		b.Output = k.Output(q.Output, min(maxOutput, n.bus.MaxPayload()/2))
-	default:
-		b.Runs = new(q.Runs.Page(runsFor(k, q)))
-		for i := range b.Runs.Runs {
-			b.Runs.Runs[i].Reason = clip(b.Runs.Runs[i].Reason)
-		}
-		if !q.Queued {
-			b.Runs.hideQueued()
-		}
-	}
 }

@@ -36,6 +36,7 @@ type Bus interface {
 //	tandem.<realm>.api.history           asks a registrar for runs, a record or a key
 //	tandem.<realm>.api.<name>_all        asks all registrars, after the one that got the question was slow
 //	tandem.<realm>.n.<node>.votes        answers of registrars to the node's claims of keys
+//	tandem.<realm>.n.<node>.receipts.<id> their receipts for one report of the node
 type subjects struct{ prefix string }
 
 func newSubjects(realm string) subjects {
@@ -50,6 +51,10 @@ func (s subjects) history() string                 { return s.prefix + "api.hist
 func (s subjects) explain() string                 { return s.prefix + "api.explain" }
 func (s subjects) votes(node identity.UUID) string { return s.prefix + "n." + node.String() + ".votes" }
 func (s subjects) batches(node string) string      { return s.prefix + "events." + node }
+func (s subjects) receipts(node identity.UUID, id string) string {
+	return s.prefix + "n." + node.String() + ".receipts." + id
+}
+
 func (s subjects) fetch(node identity.UUID) string {
 	return s.prefix + "n." + node.String() + ".events"
 }
@@ -87,6 +92,8 @@ type batch struct {
 	// Callees. Nodes of earlier releases set neither.
 	IsOpener bool            `cbor:"12,keyasint,omitempty"`
 	Callees  []identity.UUID `cbor:"13,keyasint,omitempty"`
+	// TookCancels answers question.Cancels.
+	TookCancels bool `cbor:"14,keyasint,omitempty"`
 }
 
 // A question is a registrar's request to a node. By default it asks for the events with numbers above After
@@ -99,6 +106,8 @@ type batch struct {
 // If Runs is set, it asks for the runs that the query selects. If Output is set, it asks for the output of
 // that run. IDs limits the answer to these runs, which older nodes ignore. Queued says that the registrar knows that
 // state.
+//
+// If Cancels is set, it gives the node cancels that were kept for it.
 type question struct {
 	After   uint64 `cbor:"1,keyasint,omitempty"`
 	To      uint64 `cbor:"2,keyasint,omitempty"`
@@ -110,6 +119,8 @@ type question struct {
 	Output identity.UUID   `cbor:"6,keyasint,omitzero"`
 	IDs    []identity.UUID `cbor:"8,keyasint,omitempty"`
 	Queued bool            `cbor:"9,keyasint,omitempty"`
+
+	Cancels []KeptCancel `cbor:"10,keyasint,omitempty"`
 }
 
 // maxBatch is the most events, runs or targets in one message.

@@ -33,16 +33,19 @@ type peerQuestion struct {
 	Runs    *journal.RunQuery `cbor:"3,keyasint,omitempty"` // These runs, without the bodies of their records.
 	Whole   string            `cbor:"4,keyasint,omitempty"` // The runs whose ids end like this, whole.
 	Events  string            `cbor:"5,keyasint,omitempty"` // The events that explain this id.
+	// Has asks for later versions of these runs, without the bodies of their records. It may come with Runs.
+	Has []store.Change `cbor:"16,keyasint,omitempty"`
 }
 
 // A found is what one store has for a question.
 type found struct {
 	Entries []*store.Entry `cbor:"1,keyasint,omitempty"`
 	Changes []store.Change `cbor:"2,keyasint,omitempty"`
-	Next    store.Cursor   `cbor:"3,keyasint,omitzero"`  // The place after Changes.
-	More    bool           `cbor:"4,keyasint,omitempty"` // Further entries or changes were left out.
-	Oldest  time.Time      `cbor:"5,keyasint,omitzero"`  // How far back the store reaches.
-	Doubt   string         `cbor:"6,keyasint,omitempty"` // Why it may lack something.
+	Next    store.Cursor   `cbor:"3,keyasint,omitzero"`   // The place after Changes.
+	More    bool           `cbor:"4,keyasint,omitempty"`  // Further entries or changes were left out.
+	Oldest  time.Time      `cbor:"5,keyasint,omitzero"`   // How far back the store reaches.
+	Doubt   string         `cbor:"6,keyasint,omitempty"`  // Why it may lack something.
+	Later   []*store.Entry `cbor:"16,keyasint,omitempty"` // The answer to Has.
 }
 
 func (f found) isGood() bool { return f.Doubt == "" }
@@ -306,6 +309,7 @@ func (h *History) answerPeer(_, reply string, data []byte) {
 			q.Get = append(q.Get, e.ID())
 		}
 	}
+	f.Later = h.laterThan(q.Has)
 	size := 0
 	for _, id := range q.Get {
 		if f.More = size > maxAnswer; f.More {

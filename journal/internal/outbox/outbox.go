@@ -98,11 +98,14 @@ func (b *Box[T]) Confirm(letters []*Letter[T]) {
 	}
 }
 
-// Has reports whether a letter with that id waits.
-func (b *Box[T]) Has(id identity.UUID) bool {
+// Get returns the letter with that id, or nil.
+func (b *Box[T]) Get(id identity.UUID) *Letter[T] {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.byID[id] != nil
+	if e := b.byID[id]; e != nil {
+		return e.Value.(*Letter[T])
+	}
+	return nil
 }
 
 // Await waits until the box is empty and returns zero, or until ctx is done and returns how many letters are left.

@@ -12,7 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// An Entry is a run, an event or a claim: exactly one of these fields is set. An entry does not change once the store
+// An Entry is a run, an event, a claim or a cancel: exactly one of these fields is set. An entry does not change once the store
 // has it, and callers must not change those that they get.
 type Entry struct {
 	Record  *journal.RunRecord `cbor:"1,keyasint,omitempty"`
@@ -23,7 +23,9 @@ type Entry struct {
 	Node  identity.NodeID `cbor:"5,keyasint,omitzero"` // Of Event, whose encoding leaves it out.
 
 	Claim    *journal.Claim `cbor:"6,keyasint,omitempty"`
-	Released bool           `cbor:"7,keyasint,omitempty"` // Claim no longer holds its key.
+	Released bool           `cbor:"7,keyasint,omitempty"` // Claim no longer holds its key, or Cancel is no longer needed.
+
+	Cancel *journal.KeptCancel `cbor:"16,keyasint,omitempty"`
 }
 
 // A Source says from where a registrar knows the state of a run. Later sources tell more.
@@ -34,10 +36,11 @@ const (
 	FromEvent  Source = iota // It has the owner, the actor and the outcome.
 	FromList                 // The node has listed it, without anything private.
 	FromReport               // The node has reported its record.
+	Declared                 // A registrar has declared it lost. That is final, so nothing replaces such an entry.
 )
 
 // A Verdict is what one registrar thinks of a run that is not over. It is not a fact, since a node that was cut off may
-// return. So registrars do not copy it from each other.
+// return. So registrars do not copy it from each other. Only files of earlier releases have verdicts.
 type Verdict uint8
 
 // The verdicts. Zero leaves the earlier one in place.
@@ -49,7 +52,7 @@ const (
 // IsValid reports whether e is exactly one thing.
 func (e *Entry) IsValid() bool {
 	kinds := 0
-	for _, is := range [...]bool{e.Record != nil, e.Event != nil, e.Claim != nil} {
+	for _, is := range [...]bool{e.Record != nil, e.Event != nil, e.Claim != nil, e.Cancel != nil} {
 		if is {
 			kinds++
 		}
@@ -64,6 +67,8 @@ func (e *Entry) ID() (id identity.UUID) {
 		return e.Record.Run.ID
 	case e.Claim != nil:
 		return e.Claim.Attempt
+	case e.Cancel != nil:
+		return e.Cancel.ID
 	}
 	sum := sha256.Sum256(binary.BigEndian.AppendUint64(e.Node.UUID[:], e.Event.Seq))
 	id = firstID(e.Event.Time)
@@ -88,6 +93,9 @@ func (e *Entry) Version() uint32 {
 		}
 		return 1
 	}
+	if e.Source == Declared {
+		return math.MaxUint32
+	}
 	r := &e.Record.Run
 	stage := uint32(2)
 	if r.State == journal.RunQueued {
@@ -95,12 +103,20 @@ func (e *Entry) Version() uint32 {
 	} else if r.IsOver() {
 		stage = 3
 	}
-	// Moves come first: a node that has handed a run over without an answer calls it lost, and the other may run it.
+	// Moves come first: a node of an earlier release calls a run lost that it has handed over without an answer.
 	return uint32(min(max(r.Moves, 0), 1<<24-1))<<8 | stage<<4 | uint32(e.Source)
 }
 
 // IsOpen reports whether e is a run that may still be going on.
 func (e *Entry) IsOpen() bool { return e.Record != nil && !e.Record.Run.IsOver() && e.Verdict != Lost }
+
+// isPending reports whether e is a cancel that its node has not got yet.
+func (e *Entry) isPending() bool { return e.Cancel != nil && !e.Released }
+
+// isOffered reports whether e is an open run that may have gone to another node.
+func (e *Entry) isOffered() bool {
+	return e.IsOpen() && e.Record.Run.To != identity.NodeID{} && e.Record.Run.To != e.Record.Run.Node
+}
 
 // state returns the state under which the run of e is indexed.
 func (e *Entry) state() string {
@@ -110,11 +126,11 @@ func (e *Entry) state() string {
 	return journal.RunLost
 }
 
-// touched returns the Unix milliseconds from which the age of e counts. An open run has no age.
+// touched returns the Unix milliseconds from which the age of e counts. Open runs and pending cancels have no age.
 func (e *Entry) touched() int64 {
 	born := identity.Born(e.ID()).UnixMilli()
 	switch {
-	case e.IsOpen():
+	case e.IsOpen(), e.isPending():
 		return math.MaxInt64
 	case e.Record != nil:
 		return max(born, e.Record.Run.Ended.UnixMilli())
@@ -129,9 +145,14 @@ func (e *Entry) Size() int {
 		return 512 + e.Record.Size()
 	case e.Event != nil:
 		return 768 + len(e.Event.Reason) + len(e.Event.Cause) + len(e.Event.OriginReason)
+	case e.Cancel != nil:
+		return 512 + len(e.Cancel.Reason)
 	}
 	return 512
 }
+
+// Merge returns what is known from two entries with the same id. If they say as much, it returns old.
+func Merge(old, next *Entry) *Entry { return merge(old, next) }
 
 // merge returns what is known from old and next, which have the same id. Either may be nil. The result is old itself if
 // next adds nothing.
@@ -139,14 +160,14 @@ func merge(old, next *Entry) *Entry {
 	switch {
 	case old == nil || next == nil:
 		return cmp.Or(old, next)
-	case old.Claim != nil && next.Claim != nil && next.Version() > old.Version():
+	case (old.Claim != nil && next.Claim != nil || old.Cancel != nil && next.Cancel != nil) && next.Version() > old.Version():
 		return next
 	case old.Record == nil || next.Record == nil:
 		return old
 	}
 	was, now := &old.Record.Run, &next.Record.Run
 	switch sameNode := was.Node.UUID == now.Node.UUID; {
-	case !sameNode && now.Moves <= was.Moves: // Only the node to which a run has moved may speak for it.
+	case !sameNode && now.Moves <= was.Moves && next.Source != Declared: // Only the node to which a run has moved may speak for it.
 		return old
 	case next.Version() > old.Version():
 		return complete(next, old)

@@ -129,25 +129,39 @@ func (s *Store) find(q search) (found []*Entry, more bool) {
 		}
 	})
 	for i, e := range found {
-		if e.Record != nil && waiting[e.ID()] != nil {
-			head, r := *e, *e.Record
-			r.Args, r.Result, r.Details, r.Output = nil, nil, nil, nil
-			head.Record, found[i] = &r, &head
+		if waiting[e.ID()] != nil {
+			found[i] = e.withoutBody()
 		}
 	}
 	return found, more
 }
 
 // Get returns the entry with that id, with all of its record, or nil.
-func (s *Store) Get(id identity.UUID) (e *Entry) {
+func (s *Store) Get(id identity.UUID) *Entry { return s.get(id, true) }
+
+// Head is [Store.Get] without the body of a record.
+func (s *Store) Head(id identity.UUID) *Entry { return s.get(id, false).withoutBody() }
+
+func (s *Store) get(id identity.UUID, whole bool) (e *Entry) {
 	var waiting *Entry
 	s.mu.Lock()
 	if w := s.waiting[id]; w != nil {
 		waiting = w.merged
 	}
 	s.mu.Unlock()
-	s.file.Load().view(func(t *txn) { e = merge(t.get(id, true), waiting) })
+	s.file.Load().view(func(t *txn) { e = merge(t.get(id, whole), waiting) })
 	return e
+}
+
+// withoutBody returns e without the large part of its record. e may be nil.
+func (e *Entry) withoutBody() *Entry {
+	if e == nil || e.Record == nil {
+		return e
+	}
+	head, r := *e, *e.Record
+	r.Args, r.Result, r.Details, r.Output = nil, nil, nil, nil
+	head.Record = &r
+	return &head
 }
 
 // maxMatches limits the entries that are read for the end of an id.
@@ -237,37 +251,4 @@ func (s *Store) WithKey(key journal.Hash) []*Entry {
 		},
 	})
 	return found
-}
-
-// OpenOn returns the newest open runs of a node, at most limit.
-func (s *Store) OpenOn(node identity.UUID, limit int) []*Entry {
-	found, _ := s.find(search{
-		in: func(t *txn) seeker { return t.seeker(nodeTerm(node)) }, limit: limit,
-		is: func(e *Entry) bool { return e.IsOpen() && e.Record.Run.Node.UUID == node },
-	})
-	return found
-}
-
-// BusyNodes returns the nodes that have open runs.
-func (s *Store) BusyNodes() map[identity.UUID]bool {
-	nodes := make(map[identity.UUID]bool)
-	s.mu.Lock()
-	for _, w := range s.waiting {
-		if w.merged.IsOpen() {
-			nodes[w.merged.Record.Run.Node.UUID] = true
-		}
-	}
-	s.mu.Unlock()
-	s.file.Load().view(func(t *txn) {
-		if t.Tx == nil {
-			return
-		}
-		c := t.Bucket(bucketLists).Cursor()
-		for k, _ := c.Seek([]byte(byNode)); bytes.HasPrefix(k, []byte(byNode)); {
-			node := identity.UUID(k[len(byNode):])
-			nodes[node] = true
-			k, _ = c.Seek(append(row(nodeTerm(node), newest), 0))
-		}
-	})
-	return nodes
 }

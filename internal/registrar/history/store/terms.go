@@ -17,13 +17,15 @@ type term string
 
 // The first bytes of terms.
 const (
-	byState = "s" // The hash of the state of a run.
-	byOwner = "o" // The hash of its owner.
-	byLabel = "l" // The hash of its label.
-	byBatch = "b" // The hash of its batch.
-	byNode  = "n" // The uuid of the node of an open run.
-	byKey   = "k" // The hash of the key of a run or a claim.
-	byEnd   = "e" // The last four bytes of an id, the last one first.
+	byState  = "s" // The hash of the state of a run.
+	byOwner  = "o" // The hash of its owner.
+	byLabel  = "l" // The hash of its label.
+	byBatch  = "b" // The hash of its batch.
+	byNode   = "n" // The uuid of the node of an open run.
+	byKey    = "k" // The hash of the key of a run or a claim.
+	byEnd    = "e" // The last four bytes of an id, the last one first.
+	byCancel = "c" // The uuid of the node of a pending cancel.
+	byOffer  = "m" // Nothing. Its entries are the runs that may have gone to another node.
 )
 
 func hashed(kind, text string) term {
@@ -41,6 +43,8 @@ func ownerTerms(name string) (all []term) {
 }
 
 func nodeTerm(node identity.UUID) term { return term(byNode + string(node[:])) }
+
+func cancelTerm(node identity.UUID) term { return term(byCancel + string(node[:])) }
 
 func endTerm(id [16]byte) term { return term(append([]byte(byEnd), id[15], id[14], id[13], id[12])) }
 
@@ -78,6 +82,9 @@ func (e *Entry) terms() (all []term) {
 		if e.IsOpen() {
 			all = append(all, nodeTerm(r.Node.UUID))
 		}
+		if e.isOffered() {
+			all = append(all, byOffer)
+		}
 		if key := e.Record.Key; key != (journal.Hash{}) {
 			all = append(all, hashed(byKey, string(key[:])))
 		}
@@ -85,6 +92,8 @@ func (e *Entry) terms() (all []term) {
 		for _, id := range subjects(e.Event) {
 			all = append(all, endTerm(id))
 		}
+	case e.isPending():
+		all = []term{cancelTerm(e.Cancel.Node.UUID)}
 	case !e.Released:
 		all = []term{hashed(byKey, string(e.Claim.Key[:]))}
 	}

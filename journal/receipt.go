@@ -1,0 +1,254 @@
+package journal
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// A KeptCancel is a cancel of runs whose node could not be reached. Registrars keep it until that node has it. It
+// applies to the runs that the node has at that moment.
+type KeptCancel struct {
+	ID   identity.UUID   `cbor:"1,keyasint"`
+	Node identity.NodeID `cbor:"2,keyasint"`
+	// Run, Batch and Owner select the runs. At least one of them is set.
+	Run   identity.UUID `cbor:"3,keyasint,omitzero"`
+	Batch identity.UUID `cbor:"4,keyasint,omitzero"`
+	Owner string        `cbor:"5,keyasint,omitempty"`
+
+	By     identity.ActorID `cbor:"6,keyasint,omitzero"` // If zero, the node cancels in its own name.
+	Reason string           `cbor:"7,keyasint,omitempty"`
+	Kill   bool             `cbor:"8,keyasint,omitempty"`
+	Wave   identity.UUID    `cbor:"9,keyasint,omitzero"`
+}
+
+// MaxCancels is the most kept cancels in one message.
+const MaxCancels = 64
+
+// Selects reports whether c applies to r.
+func (c *KeptCancel) Selects(r *Run) bool {
+	var none identity.UUID
+	return (c.Run != none || c.Batch != none || c.Owner != "") &&
+		(c.Run == none || c.Run == r.ID) && (c.Batch == none || c.Batch == r.Batch) && (c.Owner == "" || IsOwnedBy(r.By, c.Owner))
+}
+
+// trim shortens the texts of c.
+func (c *KeptCancel) trim() {
+	for _, text := range []*string{&c.Node.Name, &c.Owner, &c.By.Name, &c.By.Node.Name, &c.Reason} {
+		*text = clip(*text)
+	}
+}
+
+// A CancelTaker is a [RunKeeper] that takes kept cancels.
+type CancelTaker interface {
+	// TakeCancels cancels runs, and does not wait for their end. It may get the same cancel several times.
+	TakeCancels([]KeptCancel)
+}
+
+// A Receipt says that a registrar has a [Report].
+type Receipt struct {
+	Registrar identity.UUID `cbor:"1,keyasint"`
+	Voters    int           `cbor:"2,keyasint"`           // How many registrars the cluster has.
+	Cancels   []KeptCancel  `cbor:"3,keyasint,omitempty"` // All that the registrar keeps for the reporting node.
+}
+
+// A ReceiptGiver is a [History] that keeps cancels, and gives receipts.
+type ReceiptGiver interface {
+	// GiveReceipt gets a report that asks for a receipt. It calls send, unless the history cannot give one now.
+	GiveReceipt(node identity.NodeID, r *Report, send func(Receipt))
+}
+
+// ErrCancelsNotKept is the error of [Node.KeepCancels] if the registrars are of an earlier release.
+var ErrCancelsNotKept = errors.New("registrars of earlier releases keep no cancels")
+
+// Confirm returns nil when at least half of the registrars list these records. By then, the keeper of the node has got
+// all cancels that were kept for it before the call. The keeper calls it before it lets a queued run begin or move.
+//
+// Registrars of earlier releases keep no cancels, so the answer of one suffices. The error matches [ErrNoMajority],
+// unless ctx is done or the node is closed.
+func (n *Node) Confirm(ctx context.Context, records ...RunRecord) error {
+	var letters []*letter
+	for _, r := range records {
+		r.trim()
+		letters = append(letters, &letter{Value: &r})
+	}
+	for {
+		data, sent := n.encodeReport(letters, Report{Quick: true, Receipt: true})
+		if err := n.collectReceipts(ctx, data, &receiptCount{}); err != nil && !errors.Is(err, ErrCancelsNotKept) {
+			return fmt.Errorf("report runs: %w", err)
+		}
+		if letters = letters[len(sent):]; len(letters) == 0 {
+			return nil
+		}
+	}
+}
+
+// KeepCancels returns nil when more than half of the registrars have these cancels on disk. Any half of the registrars
+// then includes one of those, so no later [Node.Confirm] misses the cancels. After an error, they may still arrive.
+func (n *Node) KeepCancels(ctx context.Context, cancels []KeptCancel) error {
+	for i := range cancels {
+		cancels[i].trim()
+	}
+	for len(cancels) > 0 {
+		some := cancels[:min(len(cancels), MaxCancels)]
+		data := n.encode(&batch{Report: &Report{Cancels: some, Receipt: true}})
+		if err := n.collectReceipts(ctx, data, &receiptCount{needsMajority: true}); err != nil {
+			return err
+		}
+		cancels = cancels[len(some):]
+	}
+	return nil
+}
+
+// A receiptCount counts the receipts for one report.
+type receiptCount struct {
+	needsMajority bool // Otherwise half of the registrars suffice.
+	from          map[identity.UUID]bool
+	voters        int // The largest number that a registrar has named.
+}
+
+// add counts r, and reports whether there are enough receipts.
+func (c *receiptCount) add(r *Receipt) bool {
+	if c.from == nil {
+		c.from = make(map[identity.UUID]bool)
+	}
+	c.from[r.Registrar] = true
+	c.voters = max(c.voters, r.Voters, len(c.from))
+	if c.needsMajority {
+		return 2*len(c.from) > c.voters
+	}
+	return 2*len(c.from) >= c.voters
+}
+
+// oldFor is how long a node relies on having found only registrars that answer no reports.
+const oldFor = 5 * time.Second
+
+// collectReceipts sends a report to all registrars until count has enough receipts. The error is ErrCancelsNotKept if
+// it would have to wait for registrars of earlier releases.
+func (n *Node) collectReceipts(ctx context.Context, report []byte, count *receiptCount) error {
+	ctx, stop := context.WithTimeoutCause(ctx, claimTimeout, ErrNoMajority)
+	defer stop()
+	id := identity.New().String()
+	answers, err := n.receipts.open(n, id)
+	if err != nil {
+		return err
+	}
+	defer n.receipts.close(id)
+	repeat := time.NewTicker(claimRepeat)
+	defer repeat.Stop()
+	send := func() error {
+		return n.bus.Publish(n.subjects.batches(n.id.UUID.String()), n.subjects.receipts(n.id.UUID, id), report)
+	}
+	err, hasOld := send(), false
+	for !errors.Is(err, fault.ErrClosed) { // After other errors, the report is sent again.
+		if n.receipts.hasOnlyOld() {
+			return ErrCancelsNotKept
+		}
+		select {
+		case r := <-answers:
+			if r == nil {
+				if hasOld = true; !count.needsMajority {
+					return ErrCancelsNotKept
+				}
+				continue
+			}
+			if n.takeCancels(r.Cancels); count.add(r) {
+				return nil
+			}
+		case <-repeat.C:
+			switch {
+			case len(count.from) > 0:
+			case hasOld:
+				return ErrCancelsNotKept
+			case n.hasOnlyOldRegistrars(ctx):
+				n.receipts.foundOnlyOld()
+			}
+			err = send()
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return err
+}
+
+// takeCancels gives cancels to the keeper of the node, and reports whether there is one that takes them.
+func (n *Node) takeCancels(cancels []KeptCancel) bool {
+	n.mu.Lock()
+	taker, ok := n.runs.(CancelTaker)
+	n.mu.Unlock()
+	if ok && len(cancels) > 0 {
+		taker.TakeCancels(cancels)
+	}
+	return ok
+}
+
+// DeliverCancels gives a node at most [MaxCancels] cancels. isTaken is false if the node is of an earlier release.
+func (c *Collector) DeliverCancels(ctx context.Context, node identity.UUID, cancels []KeptCancel) (isTaken bool, err error) {
+	b, err := c.ask(ctx, node, must(encoder.Marshal(question{Cancels: cancels})))
+	if err != nil {
+		return false, fmt.Errorf("give node %v its cancels: %w", node, err)
+	}
+	return b.TookCancels, nil
+}
+
+// A receiptTable passes receipts to the calls that wait for them. The zero value is ready for use.
+type receiptTable struct {
+	mu sync.Mutex // Guards what follows.
+	// waiting has a channel for each report, by the end of its reply subject. The channel gets nil for the answer of a
+	// registrar of an earlier release. The map is nil until the first report.
+	waiting  map[string]chan *Receipt
+	oldUntil time.Time
+}
+
+// open returns the channel on which the receipts for a report of n arrive.
+func (t *receiptTable) open(n *Node, id string) (<-chan *Receipt, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.waiting == nil { // The subscription lasts until the bus closes.
+		if _, err := n.bus.Subscribe(n.subjects.receipts(n.id.UUID, "*"), "", t.receive); err != nil {
+			return nil, err
+		}
+		t.waiting = make(map[string]chan *Receipt)
+	}
+	t.waiting[id] = make(chan *Receipt, maxVotes)
+	return t.waiting[id], nil
+}
+
+func (t *receiptTable) close(id string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.waiting, id)
+}
+
+func (t *receiptTable) receive(subject, _ string, data []byte) {
+	var r *Receipt
+	if isOld := len(data) == 1 && data[0] == wireVersion; !isOld && (decoder.Unmarshal(data, &r) != nil || r == nil) {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.oldUntil = time.Time{}
+	select {
+	case t.waiting[subject[strings.LastIndexByte(subject, '.')+1:]] <- r:
+	default: // The report has enough receipts, or will be sent again.
+	}
+}
+
+// foundOnlyOld records that no registrar answers reports, so that the next ones need not wait to find that out.
+func (t *receiptTable) foundOnlyOld() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.oldUntil = time.Now().Add(oldFor)
+}
+
+func (t *receiptTable) hasOnlyOld() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return time.Now().Before(t.oldUntil)
+}
