@@ -1,5 +1,5 @@
 // Package budget limits what the requests to a gateway may take, in total and for each owner: their number, and the
-// memory of their bodies. What does not fit gets a problem with status 429, or 413 if it never can.
+// memory of their bodies and large answers. What does not fit gets a problem with status 429, or 413 if it never can.
 package budget
 
 import (
@@ -14,9 +14,10 @@ type Quota struct {
 	Max      int64
 	PerOwner int64 // zero means no limit
 
-	mu      sync.Mutex // guards the fields below
-	used    int64
-	byOwner map[string]int64
+	mu       sync.Mutex // guards the fields below
+	used     int64
+	byOwner  map[string]int64
+	released chan struct{} // closed by the next Release; nil if nobody waits
 }
 
 // CodeBusy is the code of the problem if a limit is reached.
@@ -60,6 +61,20 @@ func (q *Quota) Release(owner string, n int64) {
 	if q.byOwner[owner] -= n; q.byOwner[owner] == 0 {
 		delete(q.byOwner, owner)
 	}
+	if q.released != nil {
+		close(q.released)
+		q.released = nil
+	}
+}
+
+// nextRelease returns a channel that is closed when something is given back.
+func (q *Quota) nextRelease() <-chan struct{} {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.released == nil {
+		q.released = make(chan struct{})
+	}
+	return q.released
 }
 
 // TakeRequest takes one unit of a quota of requests, or returns a problem with status 429. doing describes the requests

@@ -68,7 +68,7 @@ func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journa
 		defer context.AfterFunc(r.Context(), j.disconnected)()
 		defer g.dismissOnDrain(n, j, run)()
 		to.j = j
-		end, err = runs.Client{Node: n}.Attach(j.ctx, run, view, to.runReader())
+		end, err = runs.Client{Node: n, Room: streamRoom{g.newOutput(r.Context()), to}}.Attach(j.ctx, run, view, to.runReader())
 	}
 	f, id := Frame{Type: frameEnd, Context: run.ID.String()}, ""
 	switch _, stops := errors.AsType[stoppingError](err); {

@@ -1,9 +1,7 @@
 package gateway
 
 import (
-	"cmp"
 	"context"
-	"math"
 	"strings"
 
 	"github.com/tandem-actors/tandem/internal/node/budget"
@@ -39,16 +37,4 @@ type body struct {
 // newBody returns an empty body, whose memory will count against the owner of the request of ctx.
 func (g *Gateway) newBody(ctx context.Context) *body {
 	return &body{budget.Body{Memory: &g.memory, Owner: ownerOf(web.Caller(ctx))}, g}
-}
-
-// reserveAnswer reserves memory for a JSON answer of that size, until the request of ctx has ended. It may fail with
-// status 429, so it is only for answers that a client can request again. It never fails with 413.
-func (g *Gateway) reserveAnswer(ctx context.Context, size int) error {
-	if size <= smallBytes {
-		return nil
-	}
-	b := g.newBody(ctx)
-	err := b.Reserve(min(costJSON*int64(size), g.memory.MaxCost, cmp.Or(g.memory.PerOwner, math.MaxInt64)))
-	context.AfterFunc(ctx, b.Free)
-	return err
 }

@@ -45,6 +45,7 @@ type Config struct {
 	MaxBody int64
 	// MaxMemory is how many bytes the bodies of all unanswered requests may take together, including their copies.
 	// Clients that would exceed it get status 429. If zero, 128 MiB, or a quarter of MemoryLimit if that is less.
+	// Large results and frames of runs may take half as much on their way to clients.
 	MaxMemory int64
 	// MemoryLimit is how many bytes the whole process may take. Zero means that it has no limit.
 	MemoryLimit int64
@@ -125,6 +126,7 @@ type Gateway struct {
 	readers jobs // requests that read or await runs
 	keys    keytable.Table[answer]
 	memory  budget.Memory // bytes for bodies
+	outputs budget.Quota  // bytes for large results and frames of runs
 	sends   budget.Quota  // requests that send messages
 	listens budget.Quota  // requests that wait for a change of the tools
 
@@ -144,6 +146,7 @@ func New(cfg Config) *Gateway {
 	g.draining, g.startDraining = context.WithCancel(context.Background())
 	g.keys.Max, g.keys.MaxBytes = g.cfg.MaxKeys, int(g.cfg.memoryShare(8, maxKeyBytes))
 	g.memory.Max, g.memory.PerOwner, g.memory.MaxCost = g.cfg.MaxMemory, g.cfg.OwnerMemory, g.cfg.maxCost()
+	g.outputs.Max, g.outputs.PerOwner = g.cfg.MaxMemory/2, g.cfg.OwnerMemory
 	mux := http.NewServeMux()
 	g.register(web.NewAPI(mux, "Tandem gateway", g.cfg.Version,
 		"Runs endpoints of actors in a Tandem cluster, for programs in any language. When a client disconnects, its work is canceled."))

@@ -124,6 +124,10 @@ func (mcpHost) StartRun(ctx context.Context, n *cluster.Node, p *cluster.Portal,
 	return *a.run, nil
 }
 
+func (h mcpHost) Room(request context.Context) runs.Room {
+	return answerRoom{h.g.newOutput(request), costMCP}
+}
+
 func (mcpHost) FindRun(ctx context.Context, n *cluster.Node, id string) (journal.Run, error) {
 	return findRun(ctx, n, id, tokens.Admin)
 }

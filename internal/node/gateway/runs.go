@@ -113,7 +113,7 @@ func (g *Gateway) getRun(ctx context.Context, in *getRunInput) (*output[RunState
 	if err != nil {
 		return nil, err
 	}
-	end := runs.End{Run: run}
+	end, room := runs.End{Run: run}, answerRoom{g.newOutput(ctx), costJSON}
 	// The list has only the state. For the result, and to wait, ask the node of the run or the history.
 	if run.State == journal.RunOK && runapi.MayRead(ctx, run) || !run.IsOver() && wait > 0 {
 		j, err := g.readers.begin(ctx, n, &job{})
@@ -123,13 +123,16 @@ func (g *Gateway) getRun(ctx context.Context, in *getRunInput) (*output[RunState
 		defer g.readers.end(j)
 		defer context.AfterFunc(ctx, j.disconnected)()
 		defer g.dismissOnDrain(n, j, run)()
-		if end, err = (runs.Client{Node: n}).Await(j.ctx, run, min(wait, g.cfg.MaxWait)); err != nil {
+		if end, err = (runs.Client{Node: n, Room: room}).Await(j.ctx, run, min(wait, g.cfg.MaxWait)); err != nil {
 			return nil, explainRun(err)
 		}
 	}
 	state := runapi.Describe(ctx, n, end)
-	if err := g.reserveAnswer(ctx, len(state.Result)); err != nil {
-		return nil, err
+	// This counts the arguments, too, and a result that a node of an earlier release has sent without asking.
+	if size := len(state.Result) + len(state.Arguments); size > runs.Large {
+		if err := room.Reserve(ctx, size); err != nil {
+			return nil, err
+		}
 	}
 	return &output[RunState]{state}, nil
 }

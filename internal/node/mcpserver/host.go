@@ -24,6 +24,8 @@ type Host interface {
 	StartRun(ctx context.Context, n *cluster.Node, p *cluster.Portal, spec runs.Spec) (journal.Run, error)
 	// FindRun returns the run with that id, if the client may read its output.
 	FindRun(ctx context.Context, n *cluster.Node, id string) (journal.Run, error)
+	// Room returns the memory for reading a run. It is held until request is done.
+	Room(request context.Context) runs.Room
 	// StopRun cancels the run with that id, if the client may, and waits for its end.
 	StopRun(ctx context.Context, n *cluster.Node, id, reason string, kill bool) (journal.Run, error)
 	// CancelNewRun cancels run if cause is a cancel, which has then reached the call just as it started the run.

@@ -126,7 +126,7 @@ func (s *Server) runStatus(ctx context.Context, c *toolCall) (*mcp.CallToolResul
 	if err != nil {
 		return nil, err
 	}
-	client := runs.Client{Node: c.node}
+	client := runs.Client{Node: c.node, Room: c.host.Room(c.request)}
 	end, err := client.Await(ctx, run, time.Duration(in.Wait*float64(time.Second)))
 	if err != nil {
 		return nil, err
@@ -192,6 +192,9 @@ func (r *result) replay(ctx context.Context, client runs.Client, end runs.End) (
 				r.print(pool.Output{Stderr: f.Data})
 			default:
 				r.message(f.Data)
+			}
+			if len(r.whole) > runs.Large {
+				return client.Room.Reserve(ctx, len(r.whole))
 			}
 			return nil
 		},

@@ -30,6 +30,7 @@ type toolCall struct {
 	id      identity.UUID
 	by      string // the name of the client
 	job     Job
+	request context.Context // done when the client has its answer, which is after the call has returned
 	arg     value.JSON
 	program *pool.Run     // arg for a program, or nil if no program would take it
 	report  func(*report) // passes progress on to the client
@@ -45,7 +46,7 @@ func (s *Server) handleCall(ctx context.Context, req *mcp.CallToolRequest) (*mcp
 		return nil, err
 	}
 	caller := withTrace(x.caller(req.ClientInfo()), req.Params.Meta)
-	c := &toolCall{result: result{tool: t.Offer}, host: s.cfg.Host, node: x.node, id: cmp.Or(x.id, identity.New()), by: web.Caller(caller)}
+	c := &toolCall{result: result{tool: t.Offer}, host: s.cfg.Host, node: x.node, request: x.request.Context(), id: cmp.Or(x.id, identity.New()), by: web.Caller(caller)}
 	if c.arg, c.program, err = t.Argument(req.Params.Arguments); err != nil {
 		return c.failure(web.Problemf(http.StatusUnprocessableEntity, "argument", "the arguments do not fit the tool: %.1000v", err)), nil
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
@@ -33,59 +32,70 @@ func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, clus
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer left()
+	s := sender{m: m, r: r, to: c, at: at, isPaced: a.Paced, answers: make(chan struct{}, 1)}
 	wg.Go(func() {
-		// The reader sends no messages, so this loop ends when it leaves.
-		for range c.All(reading) {
+		defer left()
+		for _, err := range c.All(reading) { // This loop ends when the reader leaves.
+			if err == nil && len(s.answers) == 0 {
+				s.answers <- struct{}{}
+			}
 		}
-		left()
 	})
 	for reading.Err() == nil {
-		next, changed := m.next(r, &at)
-		if changed == nil { // There is a message to send.
-			m.complete(a.ID, &next, &at)
-			at.cutFirst(&next.Frames)
-			if next.End != nil && len(next.End.Result) > largeResult && m.takeTurn(reading) {
-				wg.Go(func() { m.endTurn(reading) })
-			}
-			if err := c.Send(reading, next); err != nil && reading.Err() == nil {
-				return none, err
-			}
-			if next.End == nil {
-				continue
-			}
+		wait, err := s.step(reading)
+		if err != nil && reading.Err() == nil {
+			return none, err
 		}
-		// After the End, changed is nil, so this waits until the reader has left.
-		select {
-		case <-changed:
-		case <-reading.Done():
+		if wait != nil {
+			select {
+			case <-wait:
+			case <-reading.Done():
+			}
 		}
 	}
 	return none, context.Cause(ctx)
 }
 
-// Readers of a large result take turns, because the result is copied several times on its way to each of them.
-const (
-	largeResult = 256 << 10
-	turnTimeout = 2 * time.Second // How long a slow reader may hold up the others.
-)
-
-// takeTurn waits until a large result may be sent. It reports false if ctx is done before.
-func (m *Manager) takeTurn(ctx context.Context) bool {
-	select {
-	case m.turn <- struct{}{}:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+// A sender sends the output of a run to one reader.
+type sender struct {
+	m       *Manager
+	r       *run
+	to      *cluster.Child[journal.Run, cluster.None, update]
+	at      cursor
+	isPaced bool // The reader answers offers.
+	pace    pace
+	answers chan struct{} // Has a token when the reader has answered an offer.
 }
 
-// endTurn lets the next reader have its turn when ctx is done, or after turnTimeout.
-func (m *Manager) endTurn(ctx context.Context) {
-	select {
-	case <-time.After(turnTimeout):
-	case <-ctx.Done():
+// step sends the next message or its offer, if there is one. Unless wait is nil, the next step is due when wait is
+// ready. The sender holds no output meanwhile, so that the store can free it.
+func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
+	before := s.at.at
+	next, changed := s.m.next(s.r, &s.at)
+	if changed != nil {
+		return changed, nil
 	}
-	<-m.turn
+	logged := s.m.findLogged(s.r.id, &next, &s.at)
+	size := next.size() + logged.size
+	if s.isPaced && !s.pace.allows(size) {
+		s.at.at = before
+		s.pace.grant(size)
+		return s.answers, s.to.Send(ctx, update{Offer: size})
+	}
+	release, err := s.m.reserveCopy(ctx, size, s.isPaced)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	s.m.complete(s.r.id, &next, logged)
+	s.at.cutFirst(&next.Frames)
+	if err := s.to.Send(ctx, next); err != nil || next.End == nil {
+		return nil, err
+	}
+	s.m.mu.Lock()
+	defer s.m.mu.Unlock()
+	s.r.isRead = s.r.isRead || !next.Moved && next.End.Run.IsOver() && (s.r.hadResult || s.at.at == s.r.output.last)
+	return ctx.Done(), nil
 }
 
 // countReader adds n to the number of readers of r, and wakes Stop when the node's last reader has left. n is +1 or -1.
@@ -120,6 +130,8 @@ func (m *Manager) newCursor(r *run, v View) cursor {
 				return
 			}
 		}
+		m.loading.Lock()
+		defer m.loading.Unlock()
 		segments, _ := m.logs.Segments(id)
 		for _, first := range slices.Backward(segments) {
 			if (len(blocks) == 0 || first < blocks[0].First) && !yield(block{first, m.logs.Read(id, first)}) {
@@ -147,7 +159,6 @@ func (m *Manager) next(r *run, c *cursor) (next update, changed <-chan struct{})
 		next.End.Result = r.output.result
 		next.End.NoResult = r.hadResult && r.output.result == nil
 		next.End.Run.Kept = !next.End.NoResult // A result is dropped last.
-		r.isRead = r.isRead || r.Run.IsOver() && (r.hadResult || c.at == r.output.last)
 	case r.changed == nil: // The first reader that waits creates the channel for all.
 		r.changed = make(chan struct{})
 		fallthrough

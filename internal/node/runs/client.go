@@ -38,6 +38,7 @@ var (
 type Client struct {
 	Node *cluster.Node
 	Kill bool // Its cancels leave no time to clean up, even after another cancel.
+	Room Room // If not nil, its readers take large results and frames only when they have room.
 }
 
 // Start starts a run on the actor of p, and returns when the actor has taken the work. ctx comes

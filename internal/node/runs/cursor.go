@@ -9,10 +9,10 @@ import (
 
 // A cursor is the position of a reader in the output of a run.
 type cursor struct {
-	at, to  uint64 // The reader has the frames up to at, and wants those up to to.
-	partial uint64 // The number of the frame in which the reader's first line begins, if it begins within one.
-	skip    int    // The bytes of that frame before that line.
-	segment block  // The unread frames of the segment of the log that was loaded last.
+	at, to  uint64  // The reader has the frames up to at, and wants those up to to.
+	partial uint64  // The number of the frame in which the reader's first line begins, if it begins within one.
+	skip    int     // The bytes of that frame before that line.
+	pieces  []piece // The unread parts of the segment of the log that was loaded last.
 }
 
 // cursor returns the position at which v begins. last is the number of the newest frame. newestFirst yields the blocks

@@ -19,7 +19,8 @@
 //
 // manager.go starts and ends runs, work.go calls the actor, and attach.go serves readers. Each running run has one
 // goroutine, for which [Manager.Wait] waits. output.go decides which output stays in memory, and cursor.go what a
-// reader gets; neither does I/O. log.go writes output to package runlog, and record.go reports to the registrars.
+// reader gets; neither does I/O. pace.go bounds what is on its way to a slow reader.
+// log.go writes output to package runlog, and record.go reports to the registrars.
 //
 // Package runqueue decides what happens to queued runs, and queue.go carries that out. attempt.go starts such a run,
 // and drain.go moves them. ticket.go finds out who has a run if an answer is lost.

@@ -29,3 +29,6 @@ func (l Limits) withDefaults(memoryLimit int64) Limits {
 	l.Queued = cmp.Or(l.Queued, Defaults.Queued)
 	return l
 }
+
+// copies returns the bytes for copies of large messages on their way to readers. A larger message goes alone.
+func (l Limits) copies() int64 { return int64(l.Memory+1) / 2 }

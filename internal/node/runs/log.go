@@ -53,6 +53,8 @@ func (m *Manager) hasLog(_ context.Context, id identity.UUID) (bool, error) {
 
 // readEnd returns the end of a run from its log. ok is false if the log has none, or only a part of it.
 func (m *Manager) readEnd(id identity.UUID) (end loggedEnd, ok bool) {
+	m.loading.Lock()
+	defer m.loading.Unlock()
 	if _, ok := m.logs.Segments(id); !ok || json.Unmarshal(m.logs.Read(id, 0), &end) != nil || !end.Run.IsOver() {
 		return loggedEnd{}, false
 	}
@@ -70,8 +72,12 @@ func (m *Manager) fromLog(id identity.UUID) *run {
 	r := &run{id: id, output: new(output), End: End{Run: journal.Run{ID: id, State: journal.RunLost}}}
 	if end, ok := m.readEnd(id); ok {
 		r.End = end.end(end.Run)
-		r.output.last, r.output.result = end.Frames, end.Result
+		if r.output.last, r.hadResult = end.Frames, len(end.Result) > 0; len(end.Result) <= blockSize {
+			r.output.result = end.Result // A larger one is read again when the reader is ready for it.
+		}
 	} else if len(segments) > 0 {
+		m.loading.Lock()
+		defer m.loading.Unlock()
 		first := segments[len(segments)-1]
 		r.output.last = first - 1
 		for f := range (block{first, m.logs.Read(id, first)}).frames() {
@@ -81,40 +87,75 @@ func (m *Manager) fromLog(id identity.UUID) *run {
 	return r
 }
 
-// complete takes from the log of a run what the store could not put into next, and moves the cursor back accordingly.
-func (m *Manager) complete(id identity.UUID, next *update, c *cursor) {
+// A piece is a part of a file of a log that makes one message.
+type piece struct {
+	file         uint64 // The number of the segment, or zero for the end.
+	offset, size int
+	first, last  uint64 // The numbers of its frames.
+}
+
+// findLogged returns the piece of the log that has what the store could not put into next, or the zero piece. Frames of
+// the log take the place of those in next, and the cursor moves back accordingly.
+func (m *Manager) findLogged(id identity.UUID, next *update, c *cursor) piece {
 	if next.End != nil && next.End.NoResult {
+		return piece{size: m.logs.Size(id, 0)}
+	}
+	if next.Dropped == 0 {
+		return piece{}
+	}
+	after := next.Frames.First - next.Dropped - 1
+	for len(c.pieces) > 0 && c.pieces[0].last <= after {
+		c.pieces = c.pieces[1:]
+	}
+	if len(c.pieces) == 0 || c.pieces[0].first != after+1 {
+		c.pieces = m.splitSegment(id, after)
+	}
+	if len(c.pieces) == 0 || c.pieces[0].first >= next.Frames.First {
+		return piece{}
+	}
+	p := c.pieces[0]
+	next.Frames, next.Dropped, c.at = block{First: p.first}, p.first-after-1, p.last
+	return p
+}
+
+// complete reads p, the result of findLogged, into next. If its file is gone by now, the reader is told what it misses.
+func (m *Manager) complete(id identity.UUID, next *update, p piece) {
+	switch {
+	case p.size == 0:
+	case next.End != nil:
 		if end, ok := m.readEnd(id); ok {
 			next.End.Result, next.End.NoResult, next.End.Run.Kept = end.Result, false, true
 		}
-	}
-	if next.Dropped == 0 {
-		return
-	}
-	after := next.Frames.First - next.Dropped - 1
-	if c.segment = c.segment.after(after); len(c.segment.Data) == 0 {
-		c.segment = m.loadSegment(id, after)
-	}
-	if len(c.segment.Data) == 0 || c.segment.First >= next.Frames.First {
-		return
-	}
-	// Send about one block's worth, so that a reader has as little on its way as with frames from the store.
-	piece := c.segment
-	for ok := true; ok && len(piece.Data)-len(c.segment.Data) < blockSize; {
-		_, c.segment, ok = c.segment.cut()
-	}
-	piece.Data = piece.Data[:len(piece.Data)-len(c.segment.Data)]
-	next.Frames, next.Dropped, c.at = piece, piece.First-after-1, c.segment.First-1
-}
-
-// loadSegment returns the first frames in the log of a run that follow number after, up to the end of their segment.
-func (m *Manager) loadSegment(id identity.UUID, after uint64) block {
-	segments, _ := m.logs.Segments(id)
-	i, _ := slices.BinarySearch(segments, after+2) // The segment before i is the one that may have frame after+1.
-	for _, first := range segments[max(0, i-1):] {
-		if b := (block{first, m.logs.Read(id, first)}).after(after); len(b.Data) > 0 {
-			return b
+	default:
+		if next.Frames.Data = m.logs.ReadPart(id, p.file, p.offset, p.size); next.Frames.Data == nil {
+			next.Frames.First, next.Dropped = p.last+1, next.Dropped+p.last+1-p.first
 		}
 	}
-	return block{}
+}
+
+// splitSegment returns the first frames in the log of a run that follow number after, up to the end of their segment.
+// Each piece is like a block of the store, so that a reader has as little on its way as with frames from there.
+func (m *Manager) splitSegment(id identity.UUID, after uint64) (pieces []piece) {
+	segments, _ := m.logs.Segments(id)
+	i, _ := slices.BinarySearch(segments, after+2) // The segment before i is the one that may have frame after+1.
+	for _, file := range segments[max(0, i-1):] {
+		m.loading.Lock()
+		data := m.logs.Read(id, file)
+		for b := (block{file, data}).after(after); ; {
+			f, rest, ok := b.cut()
+			if !ok {
+				break
+			}
+			size := len(b.Data) - len(rest.Data)
+			if len(pieces) == 0 || pieces[len(pieces)-1].size+size > blockSize {
+				pieces = append(pieces, piece{file: file, offset: len(data) - len(b.Data), first: f.Seq})
+			}
+			p := &pieces[len(pieces)-1]
+			p.size, p.last, b = p.size+size, f.Seq, rest
+		}
+		if m.loading.Unlock(); len(pieces) > 0 {
+			break
+		}
+	}
+	return pieces
 }

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/memlimit"
@@ -32,8 +34,9 @@ type Manager struct {
 	declared declared
 	stopped  context.Context // Done after Stop.
 	stop     context.CancelFunc
-	working  sync.WaitGroup // For the goroutine of each run, of each attempt to start one, and of a drain.
-	turn     chan struct{}  // Holds an element while a large result is sent.
+	working  sync.WaitGroup      // For the goroutine of each run, of each attempt to start one, and of a drain.
+	copies   *semaphore.Weighted // Bytes of large messages on their way to readers.
+	loading  sync.Mutex          // Held while a whole file of a log is in memory for a reader.
 
 	mu        sync.Mutex // Guards what follows, and what changes in each run.
 	all       map[identity.UUID]*run
@@ -93,7 +96,7 @@ func WithPools(find func(actor identity.UUID) *pool.Pool) Option {
 // NewManager offers the service for runs on n. The caller calls Stop before it closes n, and Wait afterwards.
 func NewManager(n *cluster.Node, limits Limits, log *slog.Logger, options ...Option) (*Manager, error) {
 	limits = limits.withDefaults(memlimit.Get())
-	m := &Manager{node: n, limits: limits, log: log, turn: make(chan struct{}, 1), all: make(map[identity.UUID]*run), store: store{each: limits.Output, total: limits.Memory}}
+	m := &Manager{node: n, limits: limits, log: log, copies: semaphore.NewWeighted(limits.copies()), all: make(map[identity.UUID]*run), store: store{each: limits.Output, total: limits.Memory}}
 	m.pool = func(identity.UUID) *pool.Pool { return nil }
 	m.stopped, m.stop = context.WithCancel(context.Background())
 	for _, change := range options {

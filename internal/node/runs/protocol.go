@@ -193,14 +193,25 @@ type View struct {
 type attachment struct {
 	ID   identity.UUID
 	View View
+	// The reader answers each offer with a message; see [Large]. Managers of earlier releases refuse that.
+	Paced bool `cbor:",omitempty"`
 }
 
-// An update is a message to a reader. It has either frames, or the End as the last message.
+// An update is a message to a reader. It has frames, an offer, or the End as the last message.
 type update struct {
 	Frames  block  `cbor:",omitzero"`
 	Dropped uint64 `cbor:",omitempty"` // How many frames before these are no longer kept.
 	End     *End   `cbor:",omitempty"`
 	Moved   bool   `cbor:",omitempty"` // The queued run has started or moved. End.Run says where to attach next.
+	Offer   int    `cbor:",omitempty"` // The size of the next message, which waits for the reader's answer.
+}
+
+// size returns how many bytes of output and result u has.
+func (u *update) size() int {
+	if u.End != nil {
+		return len(u.End.Result)
+	}
+	return len(u.Frames.Data)
 }
 
 // An End is the last message to a reader. With [View.NoFollow], the run may still be running.

@@ -35,12 +35,16 @@ func (c Client) Attach(ctx context.Context, run journal.Run, v View, r Reader) (
 		return failure
 	}
 	for !isGone(run) {
-		last, err := c.attachAt(ctx, run.Node, attachment{run.ID, v}, r)
+		last, err := c.attachAt(ctx, run.Node, run.ID, v, r)
 		switch {
 		case err == nil && last.Moved:
 			run = last.End.Run
 		case err == nil && last.End.NoResult: // The history may have it.
-			if record, _ := c.Record(ctx, last.End.Run); record.Result != nil {
+			record, _ := c.Record(ctx, last.End.Run)
+			if err := c.makeRoom(ctx, &record); err != nil {
+				return End{}, err
+			}
+			if record.Result != nil {
 				last.End.Result, last.End.NoResult, last.End.Run.Kept = record.Result, false, true
 			}
 			return *last.End, nil
@@ -57,7 +61,16 @@ func (c Client) Attach(ctx context.Context, run journal.Run, v View, r Reader) (
 func isGone(run journal.Run) bool { return run.IsOver() && !run.Kept }
 
 // attachAt attaches r at the manager on node, and returns the last message.
-func (c Client) attachAt(ctx context.Context, node identity.NodeID, a attachment, r Reader) (end update, err error) {
+func (c Client) attachAt(ctx context.Context, node identity.NodeID, id identity.UUID, v View, r Reader) (update, error) {
+	end, err := c.open(ctx, node, attachment{ID: id, View: v, Paced: true}, r)
+	if IsBadArgument(err) { // The manager is of an earlier release.
+		return c.open(ctx, node, attachment{ID: id, View: v}, r)
+	}
+	return end, err
+}
+
+// open is one attempt of attachAt.
+func (c Client) open(ctx context.Context, node identity.NodeID, a attachment, r Reader) (end update, err error) {
 	// ctx cancels the context only until the manager has answered. After that, the reader leaves by ending the stream,
 	// so that leaving is not recorded as a cancel.
 	opening, abort := context.WithCancelCause(context.WithoutCancel(ctx))
@@ -72,8 +85,11 @@ func (c Client) attachAt(ctx context.Context, node identity.NodeID, a attachment
 		if r.Attached != nil {
 			err = r.Attached(now)
 		}
-		if err == nil {
-			end, err = r.read(ctx, s)
+		for err == nil {
+			if end, err = r.read(ctx, s, c.Room); err != nil || end.Offer == 0 {
+				break
+			}
+			err = c.accept(ctx, s, end.Offer)
 		}
 		return nil
 	})
@@ -89,14 +105,15 @@ type attached = cluster.Parent[cluster.None, update, cluster.None]
 // errIdle says that it is time to call [Reader.Idle].
 var errIdle = errors.New("idle")
 
-// read reads s to its last message. If r has an Idle function, read interrupts itself after each Pause to call it.
-func (r *Reader) read(ctx context.Context, s *attached) (update, error) {
+// read reads s to its last message or to an offer. If r has an Idle function, read interrupts itself after each Pause
+// to call it.
+func (r *Reader) read(ctx context.Context, s *attached, room Room) (update, error) {
 	if r.Idle == nil {
-		return r.pass(ctx, s)
+		return r.pass(ctx, s, room)
 	}
 	for {
 		limited, stop := context.WithTimeoutCause(ctx, r.Pause, errIdle)
-		end, err := r.pass(limited, s)
+		end, err := r.pass(limited, s, room)
 		stop()
 		if !errors.Is(err, errIdle) {
 			return end, err
@@ -107,9 +124,9 @@ func (r *Reader) read(ctx context.Context, s *attached) (update, error) {
 	}
 }
 
-// pass gives the messages of s to the functions of r, and returns the last one. It fails if ctx is done or
+// pass gives the messages of s to the functions of r, up to the last one or an offer. It fails if ctx is done or
 // a function fails. It flushes only when no more messages wait, so that a burst takes few writes.
-func (r *Reader) pass(ctx context.Context, s *attached) (update, error) {
+func (r *Reader) pass(ctx context.Context, s *attached, room Room) (update, error) {
 	for next, err := range s.All(ctx) {
 		if err == nil && next.End != nil {
 			return next, nil
@@ -122,6 +139,12 @@ func (r *Reader) pass(ctx context.Context, s *attached) (update, error) {
 		}
 		if err != nil {
 			return update{}, err
+		}
+		if next.Offer > 0 {
+			return next, nil
+		}
+		if room != nil {
+			room.Passed()
 		}
 	}
 	return update{}, fmt.Errorf("%v has ended the output without an outcome", s.Peer())
@@ -165,7 +188,7 @@ var errBegun = errors.New("the run has begun")
 // attached.
 func (c Client) Begun(ctx context.Context, run journal.Run) (journal.Run, error) {
 	for run.State == journal.RunQueued || run.State == journal.RunUnknown {
-		last, err := c.attachAt(ctx, run.Node, attachment{run.ID, View{OnlyEnd: true}}, Reader{Attached: func(now journal.Run) error {
+		last, err := c.attachAt(ctx, run.Node, run.ID, View{OnlyEnd: true}, Reader{Attached: func(now journal.Run) error {
 			if run = now; now.State != journal.RunQueued {
 				return errBegun
 			}

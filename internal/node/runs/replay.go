@@ -36,6 +36,9 @@ func (c Client) Record(ctx context.Context, run journal.Run) (journal.RunRecord,
 // of the run, or all of its output, is gone.
 func (c Client) replay(ctx context.Context, run journal.Run, v View, r Reader) (End, error) {
 	record, err := c.Record(ctx, run)
+	if err == nil {
+		err = c.makeRoom(ctx, &record)
+	}
 	if err != nil {
 		return End{}, err
 	}
@@ -122,7 +125,7 @@ func (c Client) readLog(ctx context.Context, node identity.NodeID, run journal.R
 	run.Kept = true
 	attached := r.Attached
 	r.Attached = func(journal.Run) error { return attached(run) }
-	last, err := c.attachAt(ctx, node, attachment{run.ID, v}, r)
+	last, err := c.attachAt(ctx, node, run.ID, v, r)
 	if err != nil {
 		return End{}, fmt.Errorf("read the log on node %v: %w", node, err)
 	}

@@ -219,3 +219,32 @@ func (d *Dir) Read(id identity.UUID, first uint64) []byte {
 	}
 	return rest
 }
+
+// Size returns about how many bytes Read returns, and never less. It is zero if the file is missing. A nil Dir has none.
+func (d *Dir) Size(id identity.UUID, first uint64) int {
+	if d == nil {
+		return 0
+	}
+	info, err := os.Stat(d.name(id, first))
+	if err != nil {
+		return 0
+	}
+	return int(info.Size())
+}
+
+// ReadPart returns size bytes of what Read has returned, from offset on. It returns nil if the file is missing.
+func (d *Dir) ReadPart(id identity.UUID, first uint64, offset, size int) []byte {
+	data := make([]byte, size)
+	f, err := os.Open(d.name(id, first))
+	if err == nil {
+		defer f.Close()
+		_, err = f.ReadAt(data, int64(len(header)+offset))
+	}
+	if err == nil {
+		return data
+	}
+	if !errors.Is(err, os.ErrNotExist) {
+		d.warn(err)
+	}
+	return nil
+}

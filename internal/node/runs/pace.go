@@ -1,0 +1,103 @@
+package runs
+
+import (
+	"context"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// Large is how many bytes of output a reader gets without asking for them. A manager offers a message that would
+// exceed this, and sends it when the reader has answered. So a slow reader holds little memory on both nodes, or one
+// larger message for which it has made room.
+const Large = 128 << 10
+
+// A pace decides which messages are offered to a reader before they are sent.
+type pace struct {
+	ahead   int // Bytes that were sent since the reader has last answered.
+	granted int // The size of the offer that it has just answered, or zero.
+}
+
+// allows reports whether a message of that size may be sent without an offer. If so, it counts as sent.
+func (p *pace) allows(size int) bool {
+	switch {
+	case size <= blockSize: // The window bounds these.
+	case p.ahead+size <= Large:
+		p.ahead += size
+	case size > p.granted:
+		return false
+	}
+	p.granted = 0
+	return true
+}
+
+// grant records that the reader has handled all messages, and asks for one of that size.
+func (p *pace) grant(size int) { *p = pace{granted: size} }
+
+// unpacedTimeout is how long a message to a reader of an earlier release holds up others. Such a reader gets no offers,
+// so it may leave a message waiting for any time.
+const unpacedTimeout = 10 * time.Second
+
+// reserveCopy waits until the manager has room for its copy of a message of that size. The caller calls release when the
+// message is sent.
+func (m *Manager) reserveCopy(ctx context.Context, size int, isPaced bool) (release func(), err error) {
+	if size <= Large {
+		return func() {}, nil
+	}
+	weight := min(int64(size), m.limits.copies())
+	if err := m.copies.Acquire(ctx, weight); err != nil {
+		return nil, err
+	}
+	if isPaced {
+		return func() { m.copies.Release(weight) }, nil
+	}
+	timer := time.AfterFunc(unpacedTimeout, func() { m.copies.Release(weight) })
+	return func() {
+		if timer.Stop() {
+			m.copies.Release(weight)
+		}
+	}, nil
+}
+
+// A Room is the memory of a reader for messages of more than [Large] bytes.
+type Room interface {
+	// Reserve returns when the reader may hold a message of that size. If it fails, the reader leaves.
+	Reserve(ctx context.Context, size int) error
+	// Passed says that the reader has passed on its frames. It is not called for a result, which the caller of
+	// [Client.Attach] holds.
+	Passed()
+}
+
+// reserve makes room for a message of that size, if it needs any.
+func (c Client) reserve(ctx context.Context, size int) error {
+	if c.Room == nil || size <= Large {
+		return nil
+	}
+	return c.Room.Reserve(ctx, size)
+}
+
+// accept answers the offer of a message of that size, when there is room for it.
+func (c Client) accept(ctx context.Context, s *attached, size int) error {
+	if err := c.reserve(ctx, size); err != nil {
+		return err
+	}
+	return s.Send(ctx, cluster.None{})
+}
+
+// makeRoom makes room for the output and the result in a record. It drops a large record while it waits, and then asks
+// for it again.
+func (c Client) makeRoom(ctx context.Context, record *journal.RunRecord) (err error) {
+	run, size := record.Run, len(record.Result)
+	for _, f := range record.Output {
+		size += len(f.Data)
+	}
+	if c.Room == nil || size <= Large {
+		return nil
+	}
+	*record = journal.RunRecord{}
+	if err = c.Room.Reserve(ctx, size); err == nil {
+		*record, err = c.Record(ctx, run)
+	}
+	return err
+}
