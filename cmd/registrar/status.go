@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -12,6 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/cli/asking"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
@@ -39,13 +42,15 @@ func checkCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "check",
 		Short: "Check whether registrars are well",
-		Long: `Check that every registrar that --registrar names answers, is ready and has no
-problem. Exits with code 0 if all are well, and with code 1 if not.
+		Long: `Check that every registrar of the cluster answers, is ready and has no problem.
+Exits with code 0 if all are well, and with code 1 if not. Registrars that
+--registrar does not name are asked through those that it names.
 
 Each registrar tries the ports of the others. It also reports dead registrars,
 nodes that run but do not reach NATS, files of tokens, state or history that it
-cannot use, and a certificate that is about to expire. Name all registrars,
-because each reports only what it sees.
+cannot use, a history that has lost records or is shorter than asked, clocks
+that differ, registrars that do not vote, and a certificate that is about to
+expire.
 
 With --nagios, print one line and exit with the code of a monitoring plugin: 0
 OK, 1 WARNING (some are not well), 2 CRITICAL (none answers), 3 UNKNOWN (the
@@ -67,6 +72,9 @@ check could not run).`,
 			fmt.Fprintln(cmd.OutOrStdout(), strings.Map(cli.Printable, c.line()))
 			return cli.Silent(c.severity())
 		}
+		for _, name := range c.Unchecked {
+			a.remark("registrar %s was not checked, because it cannot be asked through the others: add its address to --registrar", name)
+		}
 		for _, s := range c.Registrars {
 			if s.Healthy && !s.CertificateExpires.IsZero() && time.Until(s.CertificateExpires) < httpapi.ExpiryNotice {
 				a.remark("registrar %s: its certificate expires at %s", s.Name, s.CertificateExpires.Format(time.RFC3339))
@@ -86,11 +94,13 @@ type checkResult struct {
 	API        string            `json:"api"`
 	Healthy    bool              `json:"healthy"`
 	Registrars []registrarHealth `json:"registrars"`
+	Unchecked  []string          `json:"unchecked,omitempty"` // Names of registrars that the others cannot ask, as those of earlier releases.
 }
 
 // A registrarHealth is the result of checking one registrar.
 type registrarHealth struct {
-	Addr    string `json:"addr"`
+	Addr    string `json:"addr"`          // With Via, that of the registrar that has asked this one.
+	Via     string `json:"via,omitempty"` // The name of that registrar.
 	Name    string `json:"name,omitempty"`
 	Healthy bool   `json:"healthy"`
 	Reason  string `json:"reason,omitempty"` // Why it is not healthy.
@@ -99,6 +109,16 @@ type registrarHealth struct {
 	Actors  int    `json:"actors"`
 
 	CertificateExpires time.Time `json:"certificate_expires,omitzero"`
+
+	id          identity.UUID // Zero if nothing answers at Addr.
+	isUnchecked bool          // Via cannot ask it.
+}
+
+// describe fills in what a registrar has said about itself and about what it cannot reach.
+func (s *registrarHealth) describe(status httpapi.Status, reach []string) {
+	s.id, s.Name, s.Nodes, s.Actors, s.CertificateExpires = status.ID, status.Name, status.Nodes, status.Actors, status.CertificateExpires
+	s.Reason = strings.Join(append(reach, problems(status)...), "; ")
+	s.Healthy = s.Reason == ""
 }
 
 // checkAll checks all registrars at the same time, within the timeout.
@@ -108,23 +128,46 @@ func (a *asker) checkAll(ctx context.Context) (checkResult, error) {
 		return c, err // The flags are wrong.
 	}
 	c.Registrars = make([]registrarHealth, len(a.addrs))
-	errs := make([]error, len(a.addrs))
+	others, errs := make([][]registrarHealth, len(a.addrs)), make([]error, len(a.addrs))
 	var wg sync.WaitGroup
 	for i, addr := range a.addrs {
-		wg.Go(func() { c.Registrars[i], errs[i] = a.checkOne(ctx, addr) })
+		wg.Go(func() { c.Registrars[i], others[i], errs[i] = a.checkOne(ctx, addr) })
 	}
 	wg.Wait()
+	c.addOthers(others)
 	c.Healthy = c.numHealthy() == len(c.Registrars)
 	return c, cmp.Or(errs...)
 }
 
-// checkOne checks one registrar. It returns an error only if the check itself could not run: ctx is done, or the
-// registrar requires a token.
-func (a *asker) checkOne(ctx context.Context, addr string) (s registrarHealth, err error) {
+// addOthers adds the registrars that were not named to those that were. others has what each named one has found.
+func (c *checkResult) addOthers(others [][]registrarHealth) {
+	hasAll := !slices.ContainsFunc(others, func(found []registrarHealth) bool { return len(found) >= len(others) })
+	if hasAll && slices.ContainsFunc(c.Registrars, func(s registrarHealth) bool { return s.Name == "" }) {
+		return // A registrar that is named and does not answer would be listed twice.
+	}
+	for _, other := range slices.Concat(others...) {
+		if !other.isUnchecked && !c.has(other.id) {
+			c.Registrars = append(c.Registrars, other)
+		}
+	}
+	for _, other := range slices.Concat(others...) {
+		if !c.has(other.id) && !slices.Contains(c.Unchecked, other.Name) {
+			c.Unchecked = append(c.Unchecked, other.Name)
+		}
+	}
+}
+
+func (c *checkResult) has(id identity.UUID) bool {
+	return slices.ContainsFunc(c.Registrars, func(s registrarHealth) bool { return s.id == id })
+}
+
+// checkOne checks one registrar, and the others through it. It returns an error only if the check itself could not
+// run: ctx is done, or the registrar requires a token.
+func (a *asker) checkOne(ctx context.Context, addr string) (s registrarHealth, others []registrarHealth, err error) {
 	s.Addr = strings.TrimSpace(addr)
 	c, err := a.client(addr)
 	if err != nil {
-		return s, err
+		return s, nil, err
 	}
 	defer c.Close()
 	began := time.Now()
@@ -133,26 +176,47 @@ func (a *asker) checkOne(ctx context.Context, addr string) (s registrarHealth, e
 	status, err := c.Status(timed)
 	s.TookMS = time.Since(began).Milliseconds()
 	if ctx.Err() != nil {
-		return s, fmt.Errorf("check: %w", context.Cause(ctx))
+		return s, nil, fmt.Errorf("check: %w", context.Cause(ctx))
 	}
 	if e, ok := errors.AsType[*cli.Error](asking.Explain(err)); ok && e.Code == cli.Permission {
-		return s, fmt.Errorf("check %s: %w", s.Addr, e)
+		return s, nil, fmt.Errorf("check %s: %w", s.Addr, e)
 	}
 	if err != nil {
 		s.Reason = err.Error() + "; is it running, and is that port open?"
 		if e := cli.AboutKeys(err); e != nil {
 			s.Reason = err.Error() + "; " + e.Hint
 		}
-		return s, nil
+		return s, nil, nil
 	}
-	s.Name, s.Nodes, s.Actors, s.CertificateExpires = status.Name, status.Nodes, status.Actors, status.CertificateExpires
+	members := slices.DeleteFunc(slices.Clone(status.Members), func(m discovery.Member) bool { return m.ID == status.ID })
+	others = make([]registrarHealth, len(members))
+	var wg sync.WaitGroup
+	for i, m := range members {
+		others[i] = registrarHealth{Addr: s.Addr, Via: status.Name, Name: m.Name, id: m.ID}
+		wg.Go(func() { others[i].askThrough(timed, c) })
+	}
 	reach, err := c.Reach(timed)
 	if err != nil {
 		reach.Problems = []string{"it did not finish trying the ports of the others, which takes 4 seconds if one is closed: " + err.Error()}
 	}
-	s.Reason = strings.Join(append(reach.Problems, problems(status)...), "; ")
-	s.Healthy = s.Reason == ""
-	return s, context.Cause(ctx)
+	wg.Wait()
+	s.describe(status, reach.Problems)
+	return s, others, context.Cause(ctx)
+}
+
+// askThrough checks the registrar of s through that of c.
+func (s *registrarHealth) askThrough(ctx context.Context, c *httpapi.Client) {
+	began := time.Now()
+	checkup, err := c.Checkup(ctx, s.id)
+	s.TookMS = time.Since(began).Milliseconds()
+	if err == nil {
+		s.describe(checkup.Status, checkup.Problems)
+		return
+	}
+	refusal, isRefusal := errors.AsType[*httpapi.StatusError](err)
+	if s.Reason = err.Error(); isRefusal {
+		s.Reason, s.isUnchecked = refusal.Detail, refusal.Status == http.StatusNotFound
+	}
 }
 
 // problems returns the problems that a registrar reports in its status.
@@ -161,7 +225,7 @@ func problems(s httpapi.Status) []string {
 	if alive := max(len(s.Members), 1); state == "" && alive < s.Known {
 		state = fmt.Sprintf("it sees only %d of %d registrars", alive, s.Known)
 	}
-	return slices.DeleteFunc([]string{state, s.StateError, s.History.Error, s.TokensError, s.CertificateError}, func(p string) bool { return p == "" })
+	return slices.DeleteFunc([]string{state, s.StateError, s.History.Error, s.Clock.Problem, s.TokensError, s.CertificateError}, func(p string) bool { return p == "" })
 }
 
 // numHealthy returns the number of healthy registrars.
@@ -202,6 +266,9 @@ func (c checkResult) line() string {
 	}
 	if what == "" {
 		what = fmt.Sprintf(", %d nodes and %d actors are up", nodes, actors)
+	}
+	if len(c.Unchecked) > 0 {
+		what += ", not checked: " + strings.ReplaceAll(strings.Join(c.Unchecked, " "), "|", "/")
 	}
 	return fmt.Sprintf("TANDEM %s - %d of %d registrars are well%s | well=%d;;;0;%d nodes=%d actors=%d",
 		[]string{"OK", "WARNING", "CRITICAL"}[c.severity()], c.numHealthy(), len(c.Registrars), what, c.numHealthy(), len(c.Registrars), nodes, actors)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -142,7 +143,13 @@ func (s status) Table() cli.Table {
 		if !h.Lasts {
 			text += ", until this process ends"
 		}
-		t.Rows = append(t.Rows, []string{"history", cmp.Or(h.Error, text)})
+		t.Rows = append(t.Rows, []string{"history", text})
+	}
+	if s.History.Error != "" {
+		t.Rows = append(t.Rows, []string{"history", s.History.Error})
+	}
+	if c := s.Clock; c.Compared > 0 {
+		t.Rows = append(t.Rows, []string{"clocks", cmp.Or(c.Problem, fmt.Sprintf("those of %d registrars agree", c.Compared+1))})
 	}
 	if s.TokensError != "" {
 		t.Rows = append(t.Rows, []string{"tokens", s.TokensError})
@@ -163,6 +170,9 @@ func (s status) Names() iter.Seq[string] { return cli.One(s.Name) }
 func (c checkResult) Table() cli.Table {
 	t := cli.Table{Header: []string{"REGISTRAR", "NAME", "HEALTHY", "TOOK", "NODES", "ACTORS", "WHY"}}
 	for _, s := range c.Registrars {
+		if s.Via != "" {
+			s.Addr = "through " + s.Via
+		}
 		t.Rows = append(t.Rows, []string{
 			s.Addr, s.Name, yes(s.Healthy), fmt.Sprintf("%d ms", s.TookMS), strconv.Itoa(s.Nodes), strconv.Itoa(s.Actors), s.Reason,
 		})
@@ -170,9 +180,10 @@ func (c checkResult) Table() cli.Table {
 	return t
 }
 
-// Names returns the addresses of the registrars that were checked.
+// Names returns the addresses of the registrars that were named.
 func (c checkResult) Names() iter.Seq[string] {
-	return each(c.Registrars, func(s registrarHealth) string { return s.Addr })
+	named := slices.DeleteFunc(slices.Clone(c.Registrars), func(s registrarHealth) bool { return s.Via != "" })
+	return each(named, func(s registrarHealth) string { return s.Addr })
 }
 
 // Items returns the registrars that were checked.

@@ -24,7 +24,28 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Registrar {{ $labels.instance }} does not save its history. "registrar check" says why.
+          summary: Registrar {{ $labels.instance }} cannot save its history, or the file is damaged. "registrar check" says why.
+
+      - alert: TandemHistoryLostRecords
+        expr: tandem_history_lost > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The history of registrar {{ $labels.instance }} has lost records. "registrar check" says why.
+
+      - alert: TandemHistoryShort
+        expr: tandem_history_short == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The history of registrar {{ $labels.instance }} reaches back less far than --history-age. Raise --history-size.
+
+      - alert: TandemClocksDiffer
+        expr: abs(tandem_registrar_clock_offset_seconds) > 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The clock of registrar {{ $labels.instance }} differs from those of the others by {{ $value | humanizeDuration }}.
 
       - alert: TandemNodeDisconnected
         expr: tandem_nats_disconnected > 0

@@ -71,6 +71,7 @@ var layers = [][]string{
 		"internal/lease",
 		"cluster/internal/observe",
 		"cluster/internal/chunks",
+		"internal/registrar/clocks",
 		"internal/registrar/dashboard",
 		"internal/registrar/history/store",
 		"transport/internal/bustest",

@@ -21,6 +21,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/address"
 	"github.com/tandem-actors/tandem/internal/keys"
 	"github.com/tandem-actors/tandem/internal/lease"
+	"github.com/tandem-actors/tandem/internal/registrar/clocks"
 	"github.com/tandem-actors/tandem/internal/registrar/history"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 	"github.com/tandem-actors/tandem/internal/registrar/natsapi"
@@ -242,6 +243,7 @@ type registrar struct {
 	data        *transport.NATS // For events and requests, so that the registry never waits for them.
 	journal     *journal.Collector
 	history     *history.History
+	clocks      *clocks.Monitor
 	hasMet      atomic.Bool // whether another registrar has been alive since the start
 	stopService func()      // stops the NATS API on data
 	served      chan error  // receives the result of the HTTP server, once
@@ -286,7 +288,11 @@ func (r *registrar) start(ctx context.Context) (err error) {
 		Registrar: r.discovery, Journal: r.journal, Runs: r.history, History: r.history, Voter: r.voter, TraceURL: r.cfg.TraceURL, Cancel: r.canceller(url), DrainNode: r.drainer(url), ReadOnly: !r.cfg.Actions,
 		Tokens: r.keys.clients(), Sessions: r.keys.browsers(), Public: !address.IsLoopback(r.listener.Addr().String()),
 		Ring: r.ring.Members, Ready: r.isServing, Probe: r.probe, Certificate: r.certificate, Version: r.cfg.Version, Logger: r.cfg.Logger,
+		Clocks: r.clocks.Report, AskCheckup: r.askCheckup,
 	})
+	if err := r.serveCheckups(ctx); err != nil {
+		return err
+	}
 	if _, err := r.journal.ServeExplanations(r.http.Explain); err != nil { // It serves until its bus closes.
 		return err
 	}
@@ -343,7 +349,7 @@ func (r *registrar) startService(ctx context.Context, url string) (err error) {
 	if _, err = locator.Serve(); err != nil {
 		return err
 	}
-	if err := r.servePorts(); err != nil {
+	if err := errors.Join(r.servePorts(), r.startClocks()); err != nil {
 		return err
 	}
 	if r.stopService, err = natsapi.Serve(r.data, r.discovery, r.cfg.Version); err != nil {

@@ -57,6 +57,9 @@ func (r *registrar) closeService() error {
 	if r.stopService != nil {
 		r.stopService()
 	}
+	if r.clocks != nil {
+		r.clocks.Close()
+	}
 	if r.journal != nil {
 		r.journal.Close()
 	}

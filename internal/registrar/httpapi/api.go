@@ -77,6 +77,14 @@ type Status struct {
 	CertificateError   string    `json:"certificate_error,omitempty" doc:"What is wrong with the files for TLS, or that it is time to renew them."`
 
 	History HistoryStatus `json:"history,omitzero" doc:"Absent at registrars of earlier releases."`
+	Clock   ClockStatus   `json:"clock,omitzero" doc:"Absent until the registrar has read the clock of another. Those of earlier releases do not take part."`
+}
+
+// A ClockStatus says how the clock of a registrar compares with those of the others.
+type ClockStatus struct {
+	Compared int     `json:"compared" doc:"How many other clocks it has read."`
+	Offset   float64 `json:"offset_seconds" doc:"How much its clock is at least ahead of that of the majority, or behind if negative. Without a majority, the largest difference to another."`
+	Problem  string  `json:"error,omitempty" doc:"Which clocks differ by more than a second."`
 }
 
 // An answer is a response with status 200 and a body of type T.
@@ -91,6 +99,7 @@ func (s *Server) register(api huma.API) {
 	huma.Register(api, operation("list-registrars", "/v1/registrars", "List registrars"), s.listRegistrars)
 	huma.Register(api, operation("get-status", "/v1/status", "Show the state of the registrar"), s.getStatus)
 	huma.Register(api, operation("get-reach", "/v1/reach", "Try the ports of the other registrars", http.StatusServiceUnavailable), s.getReach)
+	huma.Register(api, checkupOperation(), s.getCheckup)
 	huma.Register(api, s.watchOperation(api), s.watch)
 	huma.Register(api, operation("list-contexts", "/v1/contexts", "List running contexts"), s.listContexts)
 	huma.Register(api, cancelOperation(), s.cancel)
@@ -257,6 +266,10 @@ func (s *Server) listRegistrars(context.Context, *struct{}) (*headed[Registrars]
 
 func (s *Server) getStatus(context.Context, *struct{}) (*headed[Status], error) {
 	v := s.view()
+	return answerWith(v, v.head(0), s.status(v)), nil
+}
+
+func (s *Server) status(v view) Status {
 	status := Status{
 		API: apiVersion, Index: v.index.String(), Status: v.Status,
 		Watchers: len(s.watchers), Waiters: len(s.waiters), Ready: true, History: s.historyStatus(),
@@ -271,5 +284,8 @@ func (s *Server) getStatus(context.Context, *struct{}) (*headed[Status], error) 
 	if status.CertificateExpires, err = s.certificate(); err != nil {
 		status.CertificateError = err.Error()
 	}
-	return answerWith(v, v.head(0), status), nil
+	if s.cfg.Clocks != nil {
+		status.Clock = ClockStatus(s.cfg.Clocks())
+	}
+	return status
 }

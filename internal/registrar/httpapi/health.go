@@ -63,6 +63,9 @@ func (s *Server) checks() []check {
 	if s.cfg.History != nil {
 		checks = append(checks, check{"history", s.cfg.History.Status().Problem})
 	}
+	if s.cfg.Clocks != nil {
+		checks = append(checks, check{"clocks", because(s.cfg.Clocks().Problem)})
+	}
 	if s.cfg.Tokens != nil {
 		checks = append(checks, check{"tokens", s.cfg.Tokens.Err()})
 	}

@@ -138,7 +138,7 @@ func TestServer_headWorksEverywhere(t *testing.T) {
 	paths := []string{"/metrics", "/openapi.json", "/openapi.yaml"}
 	for path, item := range w.description(t) {
 		if _, ok := item.(map[string]any)["get"]; ok {
-			ids := strings.NewReplacer("{uuid}", list.Actors[0].Actor.UUID.String(), "{id}", d.context.String())
+			ids := strings.NewReplacer("registrars/{uuid}", "registrars/"+w.server.cfg.Registrar.Status().ID.String(), "{uuid}", list.Actors[0].Actor.UUID.String(), "{id}", d.context.String())
 			paths = append(paths, ids.Replace(path))
 		}
 	}

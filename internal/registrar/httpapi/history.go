@@ -21,7 +21,9 @@ type HistoryStatus struct {
 	Oldest time.Time `json:"oldest" doc:"How far back it reaches."`
 	Bytes  int64     `json:"bytes" doc:"How much of its file is in use."`
 	Lasts  bool      `json:"lasts" doc:"Whether the file outlives the process."`
-	Error  string    `json:"error,omitempty" doc:"What is wrong with the file."`
+	Lost   uint64    `json:"lost,omitempty" doc:"How many records it has lost, and not copied back from other registrars."`
+	Short  bool      `json:"short,omitempty" doc:"Whether its limit on the size has removed records that are younger than its limit on the age."`
+	Error  string    `json:"error,omitempty" doc:"What is wrong with the file, or what it has lost."`
 }
 
 func (s *Server) historyStatus() (h HistoryStatus) {
@@ -29,7 +31,7 @@ func (s *Server) historyStatus() (h HistoryStatus) {
 		return h
 	}
 	status := s.cfg.History.Status()
-	h = HistoryStatus{Oldest: status.Oldest, Bytes: status.Bytes, Lasts: status.Lasts}
+	h = HistoryStatus{Oldest: status.Oldest, Bytes: status.Bytes, Lasts: status.Lasts, Lost: status.Lost, Short: status.Short}
 	if status.Problem != nil {
 		h.Error = status.Problem.Error()
 	}

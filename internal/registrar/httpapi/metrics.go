@@ -76,6 +76,11 @@ var (
 	metricHistoryOldest  = gauge("tandem_history_oldest_seconds", "How far back the history reaches, in Unix time.")
 	metricHistoryFailing = gauge("tandem_history_failing", "1 if the history cannot be saved, or its file is damaged or of a later release.")
 	metricHistoryDropped = counter("tandem_history_dropped_total", "Records and events that this registrar could not save when they arrived.")
+	metricHistoryLost    = gauge("tandem_history_lost", "Records and events that were dropped or damaged, and have not been copied back.")
+	metricHistoryShort   = gauge("tandem_history_short", "1 if the limit on the size has removed records that are younger than the limit on the age.")
+	metricHistoryEvicted = counter("tandem_history_evicted_total", "Records and events that the limit on the size has removed.")
+
+	metricClockOffset = gauge("tandem_registrar_clock_offset_seconds", "How much the clock is ahead of that of the majority of registrars; without a majority, the largest difference.")
 )
 
 // Describe sends nothing, which makes this an unchecked collector for Prometheus.
@@ -115,8 +120,15 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 		history := m.of.cfg.History.Status()
 		send(metricHistoryBytes, float64(history.Bytes))
 		send(metricHistoryOldest, float64(history.Oldest.Unix()))
-		send(metricHistoryFailing, number(history.Problem != nil))
+		isOnlyShort := history.Short && history.Failure == nil && history.Lost == 0
+		send(metricHistoryFailing, number(history.Problem != nil && !isOnlyShort))
 		send(metricHistoryDropped, float64(history.Dropped))
+		send(metricHistoryLost, float64(history.Lost))
+		send(metricHistoryShort, number(history.Short))
+		send(metricHistoryEvicted, float64(history.Evicted))
+	}
+	if m.of.cfg.Clocks != nil {
+		send(metricClockOffset, m.of.cfg.Clocks().Offset)
 	}
 	send(metricWatchers, float64(len(m.of.watchers)))
 	send(metricWaiters, float64(len(m.of.waiters)))

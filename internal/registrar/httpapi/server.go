@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/keys"
 	"github.com/tandem-actors/tandem/internal/lease"
 	"github.com/tandem-actors/tandem/internal/node/drain"
+	"github.com/tandem-actors/tandem/internal/registrar/clocks"
 	"github.com/tandem-actors/tandem/internal/registrar/dashboard"
 	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/journal"
@@ -59,6 +60,11 @@ type Config struct {
 	Ready func() error
 	// Probe returns what the registrar cannot reach, within seconds. If nil, it reaches everything.
 	Probe func(ctx context.Context) []string
+	// AskCheckup returns what [Server.Checkup] returns at another registrar, within seconds. The error is
+	// fault.ErrUnreachable if that one does not offer it. If nil, no other is asked.
+	AskCheckup func(ctx context.Context, registrar identity.UUID) (Checkup, error)
+	// Clocks says how the clocks of the registrars compare. If nil, they are not compared.
+	Clocks func() clocks.Report
 	// Certificate returns the certificate that expires first, or nil, and what is wrong with the files
 	// for TLS. If nil, there is no TLS.
 	Certificate func() (*x509.Certificate, error)

@@ -1,0 +1,77 @@
+package daemon
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/namespace"
+	"github.com/tandem-actors/tandem/internal/registrar/clocks"
+	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
+)
+
+// checkupTimeout is how long another registrar may take for its checkup. It is enough for a closed port, and less than
+// the default timeout of "registrar check".
+const checkupTimeout = askTimeout + portTimeout + time.Second
+
+// startClocks begins to compare the clock with those of the other registrars.
+func (r *registrar) startClocks() (err error) {
+	self := clocks.Registrar{Name: r.cfg.Name, ID: r.discovery.Status().ID}
+	r.clocks, err = clocks.Start(clocks.Config{Bus: r.data, Realm: r.cfg.Realm, Self: self, Others: func() (others []clocks.Registrar) {
+		for _, m := range r.discovery.Status().Members {
+			if m.ID != self.ID {
+				others = append(others, clocks.Registrar{Name: m.Name, ID: m.ID})
+			}
+		}
+		return others
+	}})
+	return err
+}
+
+// A checkupAnswer is what a registrar says about itself to another.
+type checkupAnswer struct {
+	httpapi.Checkup
+	Error string `json:"error,omitempty"`
+}
+
+func (r *registrar) checkupSubject(id identity.UUID) string {
+	return namespace.Of(r.cfg.Realm) + "reg.checkup." + id.String()
+}
+
+// serveCheckups answers askCheckup of other registrars until the bus closes. Checkups end when ctx is done.
+func (r *registrar) serveCheckups(ctx context.Context) error {
+	_, err := r.data.Subscribe(r.checkupSubject(r.discovery.Status().ID), "", func(_, reply string, _ []byte) {
+		r.wg.Go(func() { // Checkup refuses at once if too many are under way.
+			checkup, err := r.http.Checkup(ctx)
+			answer := checkupAnswer{Checkup: checkup}
+			if err != nil {
+				answer.Error = err.Error()
+			}
+			if data, err := json.Marshal(answer); err == nil && reply != "" {
+				_ = r.data.Publish(reply, "", data) // If it is lost, the check says that there was no answer.
+			}
+		})
+	})
+	return err
+}
+
+// askCheckup implements AskCheckup of [httpapi.Config].
+func (r *registrar) askCheckup(ctx context.Context, id identity.UUID) (httpapi.Checkup, error) {
+	ctx, stop := context.WithTimeoutCause(ctx, checkupTimeout, fmt.Errorf("it is silent for %v", checkupTimeout))
+	defer stop()
+	var answer checkupAnswer
+	data, err := r.data.Request(ctx, r.checkupSubject(id), nil)
+	switch {
+	case err != nil && ctx.Err() != nil:
+		err = context.Cause(ctx) // Without the subject, which tells an operator nothing.
+	case err == nil:
+		err = json.Unmarshal(data, &answer)
+	}
+	if answer.Error != "" {
+		err = errors.New(answer.Error)
+	}
+	return answer.Checkup, err
+}
