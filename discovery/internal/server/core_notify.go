@@ -31,7 +31,14 @@ func (c *core) notifyNodes(e Event) {
 				Found: []wire.FoundActor{{Actor: *e.Actor, Registered: e.registered}},
 			})
 		}
-	case EventNodeUp, EventReset: // Separate events report the actors or the instance.
+	case EventReset:
+		if e.isSnapshot { // Nodes of all releases look their names up again when an instance is back.
+			c.notifyState(e, wire.NodeBack)
+			if inst := c.instances[e.Node.UUID]; inst != nil && inst.isSuspect() {
+				c.notifyState(e, wire.NodeSuspect)
+			}
+		}
+	case EventNodeUp: // Separate events report the actors.
 	}
 }
 

@@ -289,7 +289,8 @@ func (r *registry) assemble(now time.Time, inst *instance, u wire.Update) {
 }
 
 // replace makes the replica equal to a snapshot, and emits events for the differences. h is the snapshot's head, and
-// steps are its registrations. An actor whose sequence number is unchanged causes no event.
+// steps are its registrations. An actor whose sequence number is unchanged causes no event. If very many actors change, as
+// after a restart, one EventReset stands for all of them.
 func (r *registry) replace(now time.Time, inst *instance, h wire.Head, steps []wire.Op) {
 	stays := make(map[identity.UUID]bool, len(steps))
 	for _, step := range steps {
@@ -302,11 +303,25 @@ func (r *registry) replace(now time.Time, inst *instance, h wire.Head, steps []w
 		}
 	}
 	slices.SortFunc(gone, func(a, b *slot) int { return cmp.Compare(a.seq, b.seq) }) // Map order must not show.
-	for _, s := range gone {
-		r.drop(now, inst, s.actor, wire.Why{Reason: "not in its node's log any more"})
-	}
-	for _, step := range steps {
-		if s := inst.log.slots[step.Actor]; s == nil || s.seq != step.Seq {
+	steps = slices.DeleteFunc(steps, func(step wire.Op) bool {
+		s := inst.log.slots[step.Actor]
+		return s != nil && s.seq == step.Seq
+	})
+	if n := len(gone) + len(steps); n > maxBulkEvents {
+		for _, s := range gone {
+			r.remove(inst, s)
+		}
+		for _, step := range steps {
+			r.insert(inst, step)
+		}
+		if !r.hasTombstone(h.Node.UUID) {
+			r.emit(now, Event{Type: EventReset, Node: h.Node, Reason: fmt.Sprintf("changed: %d actors at once", n), isSnapshot: true})
+		}
+	} else {
+		for _, s := range gone {
+			r.drop(now, inst, s.actor, wire.Why{Reason: "not in its node's log any more"})
+		}
+		for _, step := range steps {
 			r.put(now, inst, step)
 		}
 	}
@@ -314,23 +329,28 @@ func (r *registry) replace(now time.Time, inst *instance, h wire.Head, steps []w
 	inst.diverged = inst.log.Hash != h.Hash
 }
 
-// put applies a registration to the replica and the index, replacing an earlier one of the same actor.
+// put applies a registration. The actors of an evicted instance stay hidden. If it returns, liftTombstone announces them.
 func (r *registry) put(now time.Time, inst *instance, step wire.Op) {
+	if s := r.insert(inst, step); s != nil && !r.hasTombstone(inst.head.Node.UUID) {
+		r.emitActor(now, EventActorRegistered, s, wire.Why{})
+	}
+}
+
+// insert adds an actor to the replica and the index, without an event. It replaces an earlier registration of the same
+// actor. It returns nil if the replica is full.
+func (r *registry) insert(inst *instance, step wire.Op) *slot {
 	if old := inst.log.slots[step.Actor]; old != nil {
 		r.remove(inst, old)
 	}
 	// A correct node never exceeds this limit, because its client refuses such a registration.
 	if len(inst.log.slots) >= wire.MaxEntries {
-		return
+		return nil
 	}
 	s := &slot{instance: inst, actor: step.Actor, name: step.Name, seq: step.Seq, registered: step.Registered}
 	r.index.add(s, step.Endpoints)
 	inst.log.slots[step.Actor] = s
 	inst.log.Hash ^= wire.EntryHash(s.actor, s.seq)
-	// The actors of an evicted instance stay hidden. If it returns, liftTombstone announces them.
-	if !r.hasTombstone(inst.head.Node.UUID) {
-		r.emitActor(now, EventActorRegistered, s, wire.Why{})
-	}
+	return s
 }
 
 // remove takes s out of the replica and the index, without an event.

@@ -123,3 +123,36 @@ func FuzzMerge(f *testing.F) {
 		}
 	})
 }
+
+// A restarted registrar gets all actors at once. An event and a message for each would take more memory than the actors.
+func TestCore_aLargeSnapshotCausesFewOutputs(t *testing.T) {
+	t.Parallel()
+	b, a := newBench(t, 0), newAuthor(1)
+	pull := func(want int) {
+		t.Helper()
+		for _, u := range a.log.Snapshot(a.head, wire.PartSize) {
+			b.step(input{Message: &wire.Message{Kind: wire.KindUpdate, Update: &u}, subject: b.subjects.Log(a.head.Node.UUID.String())})
+		}
+		out := b.take()
+		watchersKnow := slices.ContainsFunc(out, func(o output) bool { return o.event.Type == EventReset })
+		nodesKnow := slices.ContainsFunc(out, func(o output) bool { return o.to == b.subjects.Node() && o.messages[0].State == wire.NodeBack })
+		if len(out) > 20 || !watchersKnow || !nodesKnow {
+			t.Errorf("%d outputs; watchers are told: %v, and nodes: %v", len(out), watchersKnow, nodesKnow)
+		}
+		if inst := b.instances[a.head.Node.UUID]; len(inst.log.slots) != want || inst.isBehind() || len(b.find("bob")) == 0 {
+			t.Errorf("the replica has %d actors, want %d", len(inst.log.slots), want)
+		}
+	}
+	for range maxBulkEvents + 2 {
+		a.log.Seq++
+		a.log.Put(wire.Op{Seq: a.log.Seq, Actor: identity.New(), Name: "bob"}.Entry(a.head.Node))
+	}
+	pull(maxBulkEvents + 2)
+	for actor := range a.log.Entries {
+		if len(a.log.Entries) > 1 {
+			a.log.Seq++
+			a.log.Drop(actor)
+		}
+	}
+	pull(1)
+}

@@ -42,6 +42,7 @@ type Event struct {
 	isMinor    bool   // only the callers of this instance need to know (rule 19)
 	bulk       bool   // this actor changed together with all others of its node
 	evicted    uint64 // number of evicted actors that an EventReset stands for
+	isSnapshot bool   // an EventReset stands for the changes of a snapshot, which no other event reports
 }
 
 // watcherBuffer is how many unread events a watcher may have before it gets a reset.
