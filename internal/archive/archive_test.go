@@ -170,6 +170,16 @@ func TestUnpack_writesNothingOutside(t *testing.T) {
 	}
 }
 
+// The link in the middle comes later, so only the form of the target shows where it will lead.
+func TestUnpack_refusesALinkThatRisesAfterAName(t *testing.T) {
+	t.Parallel()
+	outside := made(t, "mkdir in")
+	err := Unpack(rootOf(t, outside+"/in"), forged("d/l -> top/..", "d/top -> .."), 0)
+	if bad, ok := errors.AsType[*BadError](err); !ok || bad.Name != "d/l" {
+		t.Errorf("got %v, and there is %s", err, names(t, outside))
+	}
+}
+
 func TestUnpack_replacesLinksInsteadOfWritingThroughThem(t *testing.T) {
 	outside := made(t, "printf old >secret; mkdir in; ln -s ../secret in/soft; ln secret in/hard")
 	if err := Unpack(rootOf(t, outside+"/in"), forged("./", "./soft", "hard", "twin => hard"), 0); err != nil {
