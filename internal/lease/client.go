@@ -231,7 +231,7 @@ func (c *Client) send() {
 
 func (c *Client) receive(_, _ string, data []byte) {
 	var a answer
-	if cbor.Unmarshal(data, &a) != nil || a.Voters > MaxVoters {
+	if cbor.Unmarshal(data, &a) != nil || !a.isValid() {
 		return
 	}
 	c.do(func(now time.Duration) {

@@ -43,7 +43,7 @@ func (w *world) bus() transport.Bus {
 }
 
 func (w *world) voter(i int, fresh bool) *lease.Server {
-	s, err := lease.Serve(lease.ServerConfig{Bus: w.bus(), Realm: "r", Name: fmt.Sprint(i), Fresh: fresh, Voters: func() (int, error) { return w.voters, nil }})
+	s, err := lease.Serve(lease.ServerConfig{Bus: w.bus(), Realm: "r", Name: fmt.Sprint(i), Fresh: fresh, Voters: w.voters})
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -144,7 +144,7 @@ func TestTry_saysWhatIsMissing(t *testing.T) {
 	})
 }
 
-func TestRenewal_costsTheSameForAnyNumberOfNames(t *testing.T) {
+func TestRule2_renewalCostsTheSameForAnyNumberOfNames(t *testing.T) {
 	traffic := func(names int) (bytes int64) {
 		inWorld(t, 3, func(w *world, _ []*lease.Server) {
 			c := w.client("a")
@@ -166,23 +166,76 @@ func TestRenewal_costsTheSameForAnyNumberOfNames(t *testing.T) {
 	}
 }
 
+// gossip is what a test shows a voter.
+type gossip struct{ atomic.Pointer[lease.Others] }
+
+func (g *gossip) show(alive ...string) { g.Store(&lease.Others{Alive: alive}) }
+
+func (w *world) member(name string, voters int, alive ...string) (*lease.Server, *gossip) {
+	g := new(gossip)
+	g.show(alive...)
+	s, err := lease.Serve(lease.ServerConfig{Bus: w.bus(), Realm: "r", Name: name, Voters: voters, Others: func() lease.Others { return *g.Load() }})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	w.t.Cleanup(s.Close)
+	return s, g
+}
+
 func TestVoter_withAProblemRenewsButGrantsNothing(t *testing.T) {
+	t.Parallel()
+	for other, problem := range map[string]string{"a": "--name", "b": "--voters"} {
+		inWorld(t, 0, func(w *world, _ []*lease.Server) {
+			_, g := w.member("a", map[string]int{"a": 1}[other])
+			c := w.client("a")
+			h := w.take(c, "x")
+			if g.show(other); other != "a" {
+				w.member(other, 0, "a")
+			}
+			pass(time.Minute)
+			if _, err := c.Try(w.t.Context(), "y", nil); !h.IsValid() || !strings.Contains(fmt.Sprint(err), problem) {
+				w.t.Errorf("beside %s, the old name is valid: %v; a new name: %v", other, h.IsValid(), err)
+			}
+			if g.show(); other == "a" {
+				w.take(c, "y")
+			}
+		})
+	}
+}
+
+func TestCheck_saysWhoDoesNotVote(t *testing.T) {
+	t.Parallel()
 	inWorld(t, 0, func(w *world, _ []*lease.Server) {
-		var problem atomic.Pointer[error]
-		problem.Store(new(error))
-		s, err := lease.Serve(lease.ServerConfig{Bus: w.bus(), Realm: "r", Name: "v", Fresh: true, Voters: func() (int, error) { return 1, *problem.Load() }})
-		if err != nil {
-			w.t.Fatal(err)
+		a, g := w.member("a", 3)
+		expect := func(after time.Duration, want string) {
+			w.t.Helper()
+			pass(after)
+			if err := a.Check(); (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
+				w.t.Errorf("Check() = %v, want %q", err, want)
+			}
 		}
-		defer s.Close()
-		c := w.client("a")
-		h := w.take(c, "x")
-		problem.Store(new(errors.New("set something")))
-		pass(time.Minute)
-		if _, err := c.Try(w.t.Context(), "y", nil); !h.IsValid() || !strings.Contains(fmt.Sprint(err), "set something") {
-			w.t.Errorf("the old name is valid: %v; a new name: %v", h.IsValid(), err)
+		expect(5*time.Second, "")
+		expect(10*time.Second, "has met only 1")
+		g.show("b", "c")
+		_, ofB := w.member("b", 3, "a", "c")
+		expect(5*time.Second, "") // b waits after its start.
+		expect(10*time.Second, "registrar c does not vote")
+		for voters, want := range map[int]string{0: "registrar c does not know how many", 5: "c counts 5 voters, and a counts 3"} {
+			c, _ := w.member("c", voters, "a", "b")
+			expect(5*time.Second, want)
+			c.Close()
 		}
-		problem.Store(new(error))
-		w.take(c, "y")
+		w.member("c", 3, "a", "b")
+		expect(5*time.Second, "")
+		g.show("b")
+		expect(time.Second, "2 of 3 voters are alive, and names need 2; start c again")
+		g.show("b", "c", "d")
+		ofB.show("a", "c", "d")
+		w.member("d", 3, "a", "b")
+		expect(time.Second, "4 registrars run (a, b, c, d), but a has --voters 3")
+		g.show("b", "d")
+		ofB.show("a", "d")
+		expect(time.Second, "c still counts as a voter")
+		expect(time.Minute, "")
 	})
 }

@@ -12,13 +12,16 @@ type clock struct {
 func (c *clock) now() time.Duration {
 	now := time.Now()
 	if !c.last.IsZero() {
-		passed := now.Sub(c.last)
-		// A smaller difference is the noise of reading two clocks.
-		if wall := now.Round(0).Sub(c.last.Round(0)); wall-passed > time.Millisecond {
-			passed = wall
-		}
-		c.elapsed += passed
+		c.advance(now.Sub(c.last), now.Round(0).Sub(c.last.Round(0)))
 	}
 	c.last = now
 	return c.elapsed
+}
+
+// advance adds the time between two readings, given by the monotonic clock and by the wall clock.
+func (c *clock) advance(monotonic, wall time.Duration) {
+	if wall-monotonic > time.Millisecond { // A smaller difference is the noise of reading two clocks.
+		monotonic = wall
+	}
+	c.elapsed += monotonic
 }

@@ -7,27 +7,53 @@
 //
 // # Rules
 //
+// The name of a test has the number of its rule, as in TestRule4_….
+//
 //  1. A node has a session with each voter. A voter grants a name to one session at a time.
 //  2. Every request renews its session, with all of its names. So 100,000 names cost no more traffic than one.
-//  3. A node trusts a session for the lease, counted from when it sent the last request that was answered. The voter
-//     keeps the session longer: for a margin in which canceled work ends, and for clocks that run at different speeds.
-//  4. A node holds a name while a majority of its sessions have that name. It tracks this for each name, because the
-//     voters that renew a node need not be those that have granted the name.
+//  3. A node trusts a session for the lease, counted from when it sent the last request that was answered. The time
+//     for which its machine was suspended counts, too. The voter keeps the session longer: for a margin in which
+//     canceled work ends, and for clocks that run at different speeds.
+//  4. A node holds a name while more than half of the voters have that name in its sessions. It tracks this for each
+//     name, because the voters that renew a node need not be those that have granted the name.
 //  5. A term that has run out stays over, whatever arrives later.
 //  6. A voter that starts may have forgotten its promises. It takes the word of nodes for the names that they hold, but
-//     grants no new name until all such promises have expired.
-//  7. Each term has a fencing number. A voter grants only numbers above all that it may have granted for that name, and
-//     none that is ahead of its clock, in microseconds. So its clock gives it a safe lower bound after a restart.
+//     grants no new name until all such promises have expired. The wait begins again if it meets a new registrar
+//     meanwhile, and whenever another registrar has its name.
+//
+// Fencing numbers:
+//
+//  7. Each term has a fencing number. A voter grants only numbers above those of the name's earlier terms. It grants
+//     none that is ahead of its clock, in microseconds, unless the number closely follows that of a term.
+//  8. So a voter's clock gives it a lower bound, its floor, after a restart. In a group, the floor goes back when the
+//     clock does. A voter forgets numbers that have had no majority. So a wrong time does not outlast its correction.
+//  9. A node chooses no number that a majority would refuse as ahead. So a minority's clock blocks nothing.
+//  10. A voter may have restarted with a clock that is behind. So a grant counts only if the number is above what the
+//     granting voter's clock showed when the youngest voter of the majority started.
+//
+// Changes of the group:
+//
+//  11. A voter's group has every registrar that it has met, and is at least as large as the configured number. The
+//     voters of a majority must be more than half of the largest of their groups, and be in that group.
+//  12. A voter removes an absent registrar only from a group that is larger than the configured number, and only when
+//     the promises from before the group's last change have expired.
+//  13. It removes one that may still run only after it has seen the same majority of the group for 30 seconds.
+//  14. A change of the group does not shorten a lease. Meanwhile the node asks the new voter for the names it holds.
 //
 // Two terms of a name never overlap, and the later one has the higher number, if these conditions hold:
 //
 //   - Work ends within the margin after its term, and its process is not frozen meanwhile.
-//   - The speeds of any two clocks differ by at most 2 %, and no voter's clock is set back across its restart.
-//   - No more voters run than they say, each has its own name, and a replacement has the name of the one it replaces.
+//   - The speeds of any two clocks differ by at most 2 %.
+//   - More than half of the voters have clocks that are never set back, and that differ by at most 2 seconds. If no
+//     voter's clock is ever set back, they may differ by any amount. Only the order of the numbers depends on this.
+//   - While more registrars run than the configured number, each one that starts reaches a majority of the earlier ones.
+//
+// Nodes of earlier releases follow neither rules 9 and 10, nor the members of a group.
 //
 // # Inside
 //
 // voter.go and holder.go are the two sides, as pure state machines; peer.go is the holder's conversation with one
-// voter. server.go and client.go connect them to a bus and a clock. list.go shows operators what a voter knows.
-// sim_test.go checks the promise under faults.
+// voter. fence.go has rules 7 to 10 for both sides. group.go and majority.go have rules 11 to 14 for the voter and the
+// holder. server.go and client.go connect the machines to a bus and a clock. list.go shows operators what a voter knows,
+// and roll.go which registrars do not vote. sim_test.go checks the promise under faults.
 package lease

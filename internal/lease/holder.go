@@ -26,6 +26,8 @@ type holder struct {
 	taking map[*term]struct{} // Those of them without a majority yet.
 	seq    uint64             // Of the latest request.
 
+	unnumbered []*term // Terms that wait for a majority to answer, before they get their fencing number.
+
 	hasMetVoter bool // A registrar that votes has answered at some time.
 
 	search   time.Duration // When to look for voters again.
@@ -49,7 +51,9 @@ const (
 // A term is one attempt to get a name, and the time for which the name is then held.
 type term struct {
 	name            string
-	fence           uint64 // Zero until the first claim is sent.
+	fence           uint64        // Zero while it is in holder.unnumbered.
+	horizon         time.Duration // The number is above those of terms that began before that, by the voters' clocks.
+	until           time.Duration // Its lease lasts at least until then; see holder.extend.
 	state           state
 	waits           bool
 	begun, deadline time.Duration // Of the attempt.
@@ -76,14 +80,6 @@ func newHolder(node identity.NodeID, lease, margin time.Duration) *holder {
 // round returns how often sessions are renewed, and how long an answer may take.
 func (h *holder) round() time.Duration { return min(h.lease, Default) / 10 }
 
-// voters returns the size of the group of voters, or zero if none has answered.
-func (h *holder) voters() (n int) {
-	for _, p := range h.peers {
-		n = max(n, p.voters)
-	}
-	return n
-}
-
 // take begins an attempt to get name. It returns nil if this node already has a term of that name.
 func (h *holder) take(now time.Duration, name string, waits bool) *term {
 	if h.terms[name] != nil {
@@ -92,9 +88,7 @@ func (h *holder) take(now time.Duration, name string, waits bool) *term {
 	// Three rounds allow for finding the voters, opening sessions, and the claim.
 	t := &term{name: name, waits: waits, begun: now, deadline: now + 3*h.round()}
 	h.terms[name], h.taking[t], h.deadline = t, struct{}{}, min(h.deadline, t.deadline)
-	for _, p := range h.peers {
-		p.todo = append(p.todo, t)
-	}
+	h.unnumbered = append(h.unnumbered, t)
 	h.tick(now)
 	return t
 }
@@ -122,25 +116,9 @@ func (h *holder) remove(t *term, why string) {
 	}
 }
 
-// until returns when the lease of t runs out, unless it is renewed. That is in the past if t has no majority.
-func (h *holder) until(t *term) time.Duration {
-	times := make([]time.Duration, 0, 8)
-	for _, b := range t.ballots {
-		if b.granted != nil {
-			times = append(times, b.granted.until)
-		}
-	}
-	majority := h.voters()/2 + 1
-	if len(times) < majority {
-		return -1
-	}
-	slices.Sort(times)
-	return times[len(times)-majority]
-}
-
 // isValid reports whether the node holds the name of t at that time.
 func (h *holder) isValid(now time.Duration, t *term) bool {
-	return t.state == holding && now < h.until(t)
+	return t.state == holding && (now < t.until || now < h.extend(t))
 }
 
 // receive handles an answer of a voter.
@@ -151,8 +129,8 @@ func (h *holder) receive(now time.Duration, a *answer) {
 			t.problem = a.Problem
 		}
 	}
-	if a.Voters > 0 {
-		h.hasMetVoter = true
+	if a.Voters > 0 || a.Size > 0 {
+		h.hasMetVoter = h.hasMetVoter || a.Voters > 0
 		h.peerOf(now, a).receive(h, now, a)
 	}
 	h.tick(now)
@@ -164,11 +142,8 @@ func (h *holder) peerOf(now time.Duration, a *answer) *peer {
 	if i < 0 {
 		i, h.peers = len(h.peers), append(h.peers, &peer{name: a.Voter, heard: now})
 	}
-	p := h.peers[i]
-	if p.voters != a.Voters {
-		p.voters, h.expiry = a.Voters, now // The size of a majority may have changed.
-	}
-	return p
+	h.regroup(h.peers[i], a)
+	return h.peers[i]
 }
 
 // count records the vote of p on t. against is nil if p has granted the name.
@@ -182,7 +157,7 @@ func (h *holder) count(now time.Duration, t *term, p *peer, against *vote) {
 	if t.state != taking {
 		return
 	}
-	if until := h.until(t); now < until {
+	if until := h.extend(t); now < until {
 		t.state, h.expiry, h.changes = holding, min(h.expiry, until), append(h.changes, t)
 		delete(h.taking, t)
 		for _, b := range t.ballots {
@@ -234,6 +209,7 @@ func (h *holder) tick(now time.Duration) {
 		p.isForgotten = now-p.heard > 2*(h.lease+h.margin)
 		return p.isForgotten
 	})
+	h.number(now)
 	if h.lacksVoters() && now >= h.search {
 		h.search, h.requests = now+h.round(), append(h.requests, request{Node: h.node})
 	}
@@ -246,13 +222,13 @@ func (h *holder) tick(now time.Duration) {
 
 // lacksVoters reports whether the node needs voters, and does not hear all of them.
 func (h *holder) lacksVoters() bool {
-	heard := 0
+	heard, size := 0, 1
 	for _, p := range h.peers {
 		if !p.isSilent {
-			heard++
+			heard, size = heard+1, max(size, p.size)
 		}
 	}
-	return len(h.terms) > 0 && heard < max(h.voters(), 1)
+	return len(h.terms) > 0 && heard < size
 }
 
 // expire ends the terms whose lease has run out.
@@ -265,7 +241,7 @@ func (h *holder) expire(now time.Duration) {
 		if t.state != holding {
 			continue
 		}
-		if until := h.until(t); now < until {
+		if until := h.extend(t); now < until {
 			h.expiry = min(h.expiry, until)
 		} else {
 			t.state, h.changes = lost, append(h.changes, t)
@@ -284,12 +260,13 @@ func (h *holder) giveUp(now time.Duration) {
 			h.deadline = min(h.deadline, t.deadline)
 			continue
 		}
-		if len(h.peers) > 0 {
+		if h.hasMetVoter && len(h.peers) > 0 {
 			t.refusal.Reason = max(t.refusal.Reason, NoMajority)
 		}
 		h.remove(t, "")
 		h.changes = append(h.changes, t)
 	}
+	h.unnumbered = slices.DeleteFunc(h.unnumbered, func(t *term) bool { return t.state == released })
 }
 
 // next returns when tick has something to do, which may be never.

@@ -19,6 +19,8 @@ const (
 	// MaxMargin is the longest time that a voter keeps a name after its lease, for canceled work to end.
 	MaxMargin = 3 * time.Second
 
+	maxMembers = 2 * MaxVoters // How many registrars a voter counts, with those that replace others.
+
 	maxBatch = 512     // How many claims and drops a request has. With the longest names and reasons, that is 300 KB.
 	maxFence = 1 << 53 // Every reader of JSON keeps such numbers exact. Clocks reach it in the year 2255.
 	maxWhy   = 255     // How many bytes of a reason a voter keeps.
@@ -61,7 +63,7 @@ type drop struct {
 // An answer goes from a voter to a node. Without a Seq, it introduces the voter, or says that a name is free.
 type answer struct {
 	Voter   string        `cbor:"1,keyasint"`
-	Voters  int           `cbor:"2,keyasint,omitempty"`
+	Voters  int           `cbor:"2,keyasint,omitempty"` // How many are configured or alive; zero if it was not told. Earlier releases send no Size.
 	Problem string        `cbor:"3,keyasint,omitempty"` // Why this registrar grants no new names.
 	Seq     uint64        `cbor:"4,keyasint,omitempty"`
 	Epoch   uint64        `cbor:"5,keyasint,omitempty"` // If not the request's, the session is new and empty.
@@ -69,6 +71,17 @@ type answer struct {
 	High    uint64        `cbor:"7,keyasint,omitempty"` // A new claim needs a higher fencing number.
 	Refused map[int]vote  `cbor:"8,keyasint,omitempty"` // By the index of the claim. The others are granted.
 	Free    string        `cbor:"9,keyasint,omitempty"` // A name that the node waits for.
+
+	Size    int           `cbor:"10,keyasint,omitempty"` // How many voters its group has, alive or not.
+	Members []string      `cbor:"11,keyasint,omitempty"` // Their names, unless it has not met all of them.
+	Limit   uint64        `cbor:"12,keyasint,omitempty"` // The highest fencing number that it would grant.
+	Clock   uint64        `cbor:"13,keyasint,omitempty"` // In microseconds; zero if it votes alone.
+	Age     time.Duration `cbor:"14,keyasint,omitempty"` // How far back it knows its grants; zero if it knows all, or votes alone.
+}
+
+// isValid reports whether a voter can have sent a.
+func (a *answer) isValid() bool {
+	return a.Voters >= 0 && a.Voters <= MaxVoters && a.Size >= 0 && a.Size <= maxMembers && len(a.Members) <= maxMembers
 }
 
 // A vote says why a voter refuses a claim.

@@ -9,8 +9,10 @@ import (
 // order, and those that wait meanwhile share the next request.
 type peer struct {
 	name    string
-	voters  int
-	high    uint64 // See answer.High.
+	voters  int      // See answer.
+	size    int      // See answer.
+	members []string // See answer.
+	reading
 	session *grant // nil before the first answer.
 
 	heard       time.Duration
@@ -34,6 +36,9 @@ type grant struct {
 	epoch uint64
 	until time.Duration
 }
+
+// isAnswering reports whether the voter has a session, and has answered the last request in time.
+func (p *peer) isAnswering() bool { return p.session != nil && !p.isSilent }
 
 // next returns when the next request is due.
 func (p *peer) next(h *holder) time.Duration {
@@ -68,11 +73,6 @@ func (p *peer) send(h *holder, now time.Duration) request {
 		if t.state > holding {
 			continue
 		}
-		if t.fence == 0 {
-			for _, other := range h.peers {
-				t.fence = max(t.fence, other.high+1)
-			}
-		}
 		t.ballot(p).sent = p.session
 		p.claims, r.Claims = append(p.claims, t), append(r.Claims, claim{t.name, t.fence, t.state == holding, t.waits})
 	}
@@ -85,21 +85,30 @@ func (p *peer) receive(h *holder, now time.Duration, a *answer) {
 		return
 	}
 	claims := p.claims
-	p.seq, p.claims, p.heard, p.isSilent, p.high = 0, nil, now, false, a.High
+	p.seq, p.claims, p.heard, p.isSilent, p.reading = 0, nil, now, false, read(p.sent, now, a)
 	until := p.sent + min(a.Lease, h.lease)
 	if p.session == nil || p.session.epoch != a.Epoch {
 		p.session, p.todo, p.later, p.drops = &grant{a.Epoch, until}, nil, nil, nil
 		for _, t := range h.terms {
-			p.todo = append(p.todo, t)
+			if t.fence != 0 {
+				p.todo = append(p.todo, t)
+			}
 		}
 		return
 	}
 	p.session.until, p.drops = max(p.session.until, until), p.drops[p.dropped:]
 	for i, t := range claims {
-		if against, refused := a.Refused[i]; refused {
-			h.count(now, t, p, &against)
-		} else {
+		against, refused := a.Refused[i]
+		if !refused && (t.state != taking || p.vouchesFor(t)) {
 			h.count(now, t, p, nil)
+			continue
 		}
+		if !refused {
+			against.Reason = Stale
+		}
+		if reach, ok := h.reach(now); ok && against.Reason == Stale && max(p.high, p.before(t.horizon)) >= reach {
+			against.Reason = Ahead // It is no rival that has raised the number, so the other votes are worth the wait.
+		}
+		h.count(now, t, p, &against)
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/tandem-actors/tandem/transport"
 )
 
-// expireInterval is how often a voter looks for expired sessions, to wake the nodes that wait.
-const expireInterval = 250 * time.Millisecond
+// tickInterval is how often a voter looks at the other registrars, and for expired sessions.
+const tickInterval = 250 * time.Millisecond
 
 // searchSubject is where nodes look for voters. Brokers of all releases let nodes publish there.
 func searchSubject(realm string) string { return namespace.Of(realm) + "api.lease" }
@@ -33,9 +33,12 @@ type ServerConfig struct {
 	Realm string
 	// Name tells voters apart. A registrar must keep it when it restarts.
 	Name string
-	// Voters returns how many registrars vote. If it returns an error, this one grants no new names, and nodes get the
-	// text. If the number is zero as well, it renews no leases either. If nil, this is the only voter.
-	Voters func() (int, error)
+	// Voters is how many registrars vote. If zero, this one grants new names only while it is alone.
+	Voters int
+	// Joins says that the registrar has been told of others, so it is not alone even if none answers.
+	Joins bool
+	// Others returns what gossip shows. If nil, there are no other registrars.
+	Others func() Others
 	// MaxLease is the longest lease that it grants, at least [Default]. It waits for that long after its start.
 	MaxLease time.Duration
 	// Fresh says that no node can hold a name yet, so the voter need not wait.
@@ -49,16 +52,21 @@ type Server struct {
 	stop  []func()
 	wg    sync.WaitGroup
 
-	mu    sync.Mutex // Guards voter.
+	mu    sync.Mutex // Guards the fields below.
 	voter *voter
+	roll  roll
 }
 
 // Serve votes until Close.
 func Serve(cfg ServerConfig) (*Server, error) {
 	s := &Server{cfg: cfg, start: time.Now()}
-	s.voter = newVoter(cfg.Name, max(cfg.MaxLease, Default), s.start, rand.Uint64(), cfg.Fresh)
-	for _, subject := range []string{searchSubject(cfg.Realm), requestSubject(cfg.Realm, "*")} {
-		stop, err := cfg.Bus.Subscribe(subject, "", s.receive)
+	s.voter = newVoter(newGroup(cfg.Name, cfg.Voters, cfg.Joins), max(cfg.MaxLease, Default), s.start, rand.Uint64(), cfg.Fresh)
+	s.roll = roll{id: identity.New(), answers: make(map[string]heard)}
+	s.tick()
+	for subject, receive := range map[string]func(_, _ string, _ []byte){
+		searchSubject(cfg.Realm): s.receive, requestSubject(cfg.Realm, "*"): s.receive, inbox(s.roll.id): s.receiveRoll,
+	} {
+		stop, err := cfg.Bus.Subscribe(subject, "", receive)
 		if err != nil {
 			s.Close()
 			return nil, fmt.Errorf("vote on names: %w", err)
@@ -68,10 +76,11 @@ func Serve(cfg ServerConfig) (*Server, error) {
 	ctx, stop := context.WithCancel(context.Background())
 	s.stop = append(s.stop, stop)
 	s.wg.Go(func() {
-		for ticks := time.Tick(expireInterval); ; {
+		for ticks := time.Tick(tickInterval); ; {
 			select {
 			case <-ticks:
-				s.do(s.voter.expire)
+				s.tick()
+				s.callRoll()
 			case <-ctx.Done():
 				return
 			}
@@ -93,16 +102,17 @@ func (s *Server) receive(subject, _ string, data []byte) {
 	if cbor.Unmarshal(data, &r) != nil || r.Voter != "" && (r.Voter != s.cfg.Name || subject != requestSubject(s.cfg.Realm, r.Node.UUID.String())) || !r.isValid() {
 		return
 	}
-	voters, problem := 1, ""
-	if s.cfg.Voters != nil {
-		var err error
-		if voters, err = s.cfg.Voters(); err != nil {
-			problem = err.Error()
-		}
+	s.do(func(now moment) { s.voter.handle(now, &r) })
+}
+
+func (s *Server) tick() {
+	var others Others
+	if s.cfg.Others != nil {
+		others = s.cfg.Others()
 	}
 	s.do(func(now moment) {
-		s.voter.problem = problem
-		s.voter.handle(now, voters, &r)
+		s.voter.look(now, others)
+		s.voter.expire(now)
 	})
 }
 

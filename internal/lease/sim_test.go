@@ -27,12 +27,27 @@ type simulation struct {
 	terms    int
 	failure  error
 	sabotage sabotage
+	setting
+}
+
+// A setting says which cluster is simulated.
+type setting struct {
+	count       int  // How many voters it has at first.
+	wrongClocks bool // The clocks of a minority are set at random.
+	regroups    bool // Gossip splits, and registrars are added and replaced; see regroup.
+}
+
+var settings = []setting{
+	{count: 1}, {count: 3}, {count: 4},
+	{count: 3, wrongClocks: true}, {count: 5, wrongClocks: true},
+	{count: 1, regroups: true}, {count: 3, regroups: true},
 }
 
 // A sabotage removes one rule, to show that the simulation notices.
 type sabotage struct {
 	voter   func(*voter)
 	request func(*request)
+	answer  func(*answer)
 	holder  func(*holder)
 }
 
@@ -45,6 +60,7 @@ type event struct {
 type machine struct {
 	speed  float64
 	frozen time.Duration // Until then.
+	side   int           // Of a split.
 }
 
 func (m *machine) clock(now time.Duration) time.Duration {
@@ -64,12 +80,16 @@ type simVoter struct {
 	name   string
 	start  time.Duration
 	skew   time.Duration
+	wrong  time.Duration // How far its clock has been set ahead.
+
+	told    int  // The configured number of voters.
+	hasLeft bool // It has announced its shutdown.
 }
 
 type simTerm struct {
 	node *simNode
 	*term
-	until      time.Duration // Once it is lost: when its lease ran out, by its node's clock.
+	ends       time.Duration // Once it is lost: when its lease ran out, by its node's clock.
 	isReplaced bool
 }
 
@@ -80,29 +100,44 @@ const (
 
 var simNames = []string{"a", "b"}
 
-func simulate(seed uint64, voters int, sab sabotage) (terms int, err error) {
-	s := &simulation{Rand: rand.New(rand.NewPCG(seed, 1)), cut: map[[2]*machine]bool{}, last: map[string]*simTerm{}, sabotage: sab}
+func simulate(seed uint64, set setting, sab sabotage) (terms int, err error) {
+	s := &simulation{Rand: rand.New(rand.NewPCG(seed, 1)), cut: map[[2]*machine]bool{}, last: map[string]*simTerm{}, sabotage: sab, setting: set}
 	s.loss = []float64{0, 0.05, 0.3}[s.IntN(3)]
-	newMachine := func() machine { return machine{speed: []float64{0.99, 1, 1.01}[s.IntN(3)]} }
-	for i := range voters {
-		s.voters = append(s.voters, &simVoter{machine: newMachine(), name: fmt.Sprint(i), skew: s.upTo(5 * time.Second)})
-		s.boot(s.voters[i])
+	for range set.count {
+		s.addVoter(set.count)
 	}
 	for i := range 3 {
 		id := identity.NodeID{Name: fmt.Sprint(i), UUID: identity.UUID{byte(i + 1)}}
-		n := &simNode{machine: newMachine(), holder: newHolder(id, Default, simMargin), terms: map[*term]*simTerm{}}
+		n := &simNode{machine: s.newMachine(), holder: newHolder(id, Default, simMargin), terms: map[*term]*simTerm{}}
 		s.nodes = append(s.nodes, n)
 		for _, name := range simNames {
 			s.want(n, name)
 		}
 	}
 	s.fault()
-	for s.failure == nil && s.now < simTime {
+	end := simTime
+	if set.regroups {
+		end *= 2
+		s.after(20*time.Second, s.regroup)
+	}
+	for s.failure == nil && s.now < end {
 		e := s.events[len(s.events)-1]
 		s.events, s.now = s.events[:len(s.events)-1], e.at
 		e.do()
 	}
 	return s.terms, s.failure
+}
+
+func (s *simulation) newMachine() machine { return machine{speed: []float64{0.99, 1, 1.01}[s.IntN(3)]} }
+
+func (s *simulation) addVoter(told int) {
+	v := &simVoter{machine: s.newMachine(), name: fmt.Sprint(len(s.voters)), skew: s.upTo(5 * time.Second), told: told}
+	s.voters = append(s.voters, v)
+	s.setClock(v)
+	s.boot(v)
+	if s.regroups {
+		s.gossip(v)
+	}
 }
 
 func (s *simulation) upTo(d time.Duration) time.Duration { return time.Duration(s.Int64N(int64(d))) }
@@ -125,7 +160,7 @@ func (s *simulation) on(m *machine, d time.Duration, do func()) {
 
 // send delivers a message never, once or twice, and sometimes very late.
 func (s *simulation) send(from, to *machine, deliver func()) {
-	for again := !s.cut[[2]*machine{from, to}] && s.Float64() >= s.loss; again; again = s.IntN(20) == 0 {
+	for again := from.side == to.side && !s.cut[[2]*machine{from, to}] && s.Float64() >= s.loss; again; again = s.IntN(20) == 0 {
 		delay := s.upTo(20 * time.Millisecond)
 		if s.IntN(30) == 0 {
 			delay = s.upTo(20 * time.Second)
@@ -135,12 +170,16 @@ func (s *simulation) send(from, to *machine, deliver func()) {
 }
 
 func (s *simulation) moment(v *simVoter) moment {
-	return moment{v.clock(s.now) - v.start, time.Unix(1e9, 0).Add(v.clock(s.now) + v.skew)}
+	wall := v.clock(s.now) + v.skew
+	if s.wrongClocks { // The others are kept within 2 seconds.
+		wall = s.now + v.skew*2/5 + v.wrong
+	}
+	return moment{v.clock(s.now) - v.start, time.Unix(1e9, 0).Add(wall)}
 }
 
 func (s *simulation) boot(v *simVoter) {
 	v.start = v.clock(s.now)
-	v.voter = newVoter(v.name, Default, s.moment(v).wall, s.Uint64(), false)
+	v.voter = newVoter(newGroup(v.name, v.told, false), Default, s.moment(v).wall, s.Uint64(), false)
 	if s.sabotage.voter != nil {
 		s.sabotage.voter(v.voter)
 	}
@@ -153,13 +192,15 @@ func (s *simulation) fault() {
 		s.cut[[2]*machine{from, to}] = true
 		s.after(d, func() { delete(s.cut, [2]*machine{from, to}) })
 	}
+	s.setClock(s.voters[0])
+	s.setClock(v)
 	switch s.IntN(8) {
 	case 0:
 		n.frozen = s.now + d
 	case 1:
 		v.frozen = s.now + d
 	case 2:
-		if v.voter != nil {
+		if v.voter != nil && !s.regroups {
 			v.voter = nil
 			s.after(d/10, func() { s.boot(v) })
 		}
@@ -187,7 +228,7 @@ func (s *simulation) step(n *simNode, input func(now time.Duration)) {
 	now := n.clock(s.now)
 	for _, t := range n.terms {
 		if t.state == holding {
-			t.until = n.until(t.term)
+			t.ends = n.extend(t.term)
 		}
 	}
 	input(now)
@@ -233,10 +274,13 @@ func (s *simulation) request(n *simNode, r request) {
 			if s.IntN(4) == 0 {
 				v.expire(s.moment(v))
 			}
-			v.handle(s.moment(v), len(s.voters), &r)
+			v.handle(s.moment(v), &r)
 			letters := v.letters()
 			slices.SortStableFunc(letters, func(a, b letter) int { return cmp.Compare(a.Free, b.Free) })
 			for _, l := range letters {
+				if s.sabotage.answer != nil {
+					s.sabotage.answer(&l.answer)
+				}
 				to := s.nodes[l.to[0]-1]
 				s.send(&v.machine, &to.machine, func() { s.step(to, func(now time.Duration) { to.receive(now, &l.answer) }) })
 			}
@@ -273,9 +317,9 @@ func (s *simulation) changed(t *simTerm) {
 func (s *simulation) begin(t *simTerm) {
 	if old := s.last[t.name]; old != nil {
 		if old.state == holding {
-			old.until = old.node.until(old.term)
+			old.ends = old.node.extend(old.term)
 		}
-		if old.state != released && old.node.clock(s.now) < old.until+simMargin {
+		if old.state != released && old.node.clock(s.now) < old.ends+simMargin {
 			s.fail("node %v begins a term of %s while that of node %v may run", t.node.node, t.name, old.node.node)
 		}
 		if t.fence <= old.fence {
@@ -292,28 +336,35 @@ func (s *simulation) fail(format string, args ...any) {
 }
 
 func TestSimulation_termsNeverOverlap(t *testing.T) {
-	for _, voters := range []int{1, 3} {
+	t.Parallel()
+	for _, set := range settings {
 		all := 0
 		for seed := range uint64(*seeds) {
-			terms, err := simulate(seed, voters, sabotage{})
+			terms, err := simulate(seed, set, sabotage{})
 			if err != nil {
-				t.Fatalf("%d voters, seed %d: %v", voters, seed, err)
+				t.Fatalf("%+v, seed %d: %v", set, seed, err)
 			}
 			all += terms
 		}
-		t.Logf("%d voters: %d terms", voters, all)
+		t.Logf("%+v: %d terms", set, all)
 		if all < 3**seeds {
-			t.Errorf("%d voters: too few terms to prove anything", voters)
+			t.Errorf("%+v: too few terms to prove anything", set)
 		}
 	}
 }
 
 func TestSimulation_noticesAMissingRule(t *testing.T) {
-	for name, sab := range map[string]sabotage{
-		"no wait after a start":  {voter: func(v *voter) { v.ready = 0 }},
-		"no floor after a start": {voter: func(v *voter) { v.floor, v.high = 0, 0 }},
-		"no margin":              {request: func(r *request) { r.Margin = 0 }},
-		"any session renews a name": {holder: func(h *holder) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		setting
+		sabotage
+	}{
+		"no wait after a start":  {setting{count: 1}, sabotage{voter: func(v *voter) { v.ready = 0 }}},
+		"no floor after a start": {setting{count: 1}, sabotage{voter: func(v *voter) { v.initial = 0 }}},
+		"no margin":              {setting{count: 1}, sabotage{request: func(r *request) { r.Margin = 0 }}},
+		"no clocks of others":    {setting{count: 3, wrongClocks: true}, sabotage{answer: func(a *answer) { a.Clock = 0 }}},
+		"a fixed majority":       {setting{count: 3, regroups: true}, sabotage{answer: func(a *answer) { a.Voters, a.Size, a.Members = 3, 3, nil }}},
+		"any session renews a name": {setting{count: 3}, sabotage{holder: func(h *holder) {
 			for _, t := range h.terms {
 				for _, p := range h.peers {
 					if t.state == holding && p.session != nil {
@@ -321,11 +372,15 @@ func TestSimulation_noticesAMissingRule(t *testing.T) {
 					}
 				}
 			}
-		}},
+		}}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			if testing.Short() && c.wrongClocks {
+				t.Skip("it takes hundreds of seeds")
+			}
 			for seed := range uint64(5000) {
-				if _, err := simulate(seed, 1+int(seed%2)*2, sab); err != nil {
+				if _, err := simulate(seed, c.setting, c.sabotage); err != nil {
 					t.Logf("seed %d: %v", seed, err)
 					return
 				}

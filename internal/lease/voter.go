@@ -12,8 +12,6 @@ import (
 const (
 	// maxEnded is how many ended terms a voter remembers.
 	maxEnded = 1 << 14
-	// fenceSlack is how far a fencing number may be ahead of a voter's clock, in microseconds.
-	fenceSlack = 1_000_000
 	// waiterTimeout is how long a voter assumes that a node still waits for a name. Such a node asks every second.
 	waiterTimeout = 3 * time.Second
 )
@@ -29,13 +27,17 @@ type moment struct {
 
 // A voter is the state of one registrar.
 type voter struct {
-	name     string
+	group    group
 	maxLease time.Duration
 	ready    time.Duration // It grants no new name before that.
-	problem  string        // If not empty, it grants no new name either.
+	born     time.Duration // It knows all grants of its own name since then. It is always if there were none before.
 	epoch    uint64        // Of the latest session.
-	floor    uint64        // No fencing number that it has forgotten was higher.
-	high     uint64        // No fencing number that it has seen was higher.
+
+	initial   uint64 // The floor, by the clock at its start.
+	forgotten uint64 // No fencing number of a name that it has forgotten was higher.
+	high      uint64 // No fencing number in an entry's high was higher.
+	latest    uint64 // The fencing number that it has granted last.
+
 	sessions map[identity.UUID]*session
 	names    map[string]*entry
 	ended    []*entry // Those with the flag listed, the oldest first.
@@ -60,30 +62,45 @@ type session struct {
 type entry struct {
 	Lease
 	owner   *session // nil if the name is free.
-	high    uint64   // The highest fencing number that was granted.
+	high    uint64   // The highest fencing number that may have had a majority, except for the owner's.
 	listed  bool     // It is in voter.ended.
 	waiters map[identity.UUID]time.Duration
 }
 
 // newVoter returns a voter that starts at wall. epoch must be random. If fresh is set, no earlier voter of this
 // cluster has promised anything.
-func newVoter(name string, maxLease time.Duration, wall time.Time, epoch uint64, fresh bool) *voter {
+func newVoter(g group, maxLease time.Duration, wall time.Time, epoch uint64, fresh bool) *voter {
 	v := &voter{
-		name: name, maxLease: maxLease, epoch: epoch >> 1, floor: uint64(wall.UnixMicro()),
+		group: g, maxLease: maxLease, born: always, epoch: epoch >> 1, initial: moment{wall: wall}.micros(),
 		sessions: make(map[identity.UUID]*session), names: make(map[string]*entry),
 	}
 	if !fresh {
-		v.ready = stretch(maxLease + MaxMargin)
-		v.floor += fenceSlack
+		v.ready, v.born = v.wait(), 0
+		v.initial += fenceSlack
 	}
-	v.high = v.floor
 	return v
 }
 
-// handle answers r. voters is how many registrars vote, or zero if this one must not.
-func (v *voter) handle(now moment, voters int, r *request) {
-	a := answer{Voter: v.name, Voters: voters, Problem: v.problem}
-	if r.Voter == "" || voters == 0 {
+// wait returns how long the longest promise lasts.
+func (v *voter) wait() time.Duration { return stretch(v.maxLease + MaxMargin) }
+
+// look tells the voter what gossip shows.
+func (v *voter) look(now moment, o Others) {
+	hasAdded, hasRemoved := v.group.look(now.since, v.wait(), o)
+	switch {
+	case v.group.hasTwin: // It does not know what the other one promises in its name.
+		v.ready, v.born = now.since+v.wait(), now.since
+	case hasAdded && now.since < v.ready: // Until now, that registrar may have granted names without this one.
+		v.ready = now.since + v.wait()
+	case hasRemoved: // Older terms may have had a majority that shares no voter with one of today.
+		v.born = max(v.born, now.since-v.wait())
+	}
+}
+
+// handle answers r.
+func (v *voter) handle(now moment, r *request) {
+	a := v.group.introduce()
+	if r.Voter == "" {
 		v.out = append(v.out, letter{r.Node.UUID, a})
 		return
 	}
@@ -103,8 +120,14 @@ func (v *voter) handle(now moment, voters int, r *request) {
 	}
 	a.Seq, a.Epoch, a.Lease = r.Seq, s.epoch, min(r.Lease, v.maxLease)
 	s.seq, s.until = r.Seq, max(s.until, now.since+stretch(a.Lease+min(r.Margin, MaxMargin)))
-	if now.since >= v.ready { // Before that, its floor may be ahead of the other voters' clocks.
-		a.High = v.high
+	if a.High, a.Limit = v.bounds(now); now.since < v.ready { // Its floor may still be ahead of the other voters' clocks.
+		a.High = 0
+	}
+	if a.Size > 1 {
+		a.Clock = now.micros()
+		if v.born != always {
+			a.Age = max(now.since-v.born, 1)
+		}
 	}
 	v.out = append(v.out, letter{r.Node.UUID, a})
 }
@@ -134,8 +157,9 @@ func (v *voter) claim(now moment, s *session, c claim) (against vote, ok bool) {
 	}
 	e := v.names[c.Name]
 	if e == nil {
-		e = &entry{Lease: Lease{Name: c.Name}, high: v.floor}
+		e = &entry{Lease: Lease{Name: c.Name}, high: v.forgotten}
 	}
+	_, limit := v.bounds(now)
 	switch {
 	case e.owner == s && e.Fence == c.Fence: // The answer was lost.
 		return vote{}, true
@@ -145,18 +169,25 @@ func (v *voter) claim(now moment, s *session, c claim) (against vote, ok bool) {
 		}
 		return vote{Held, e.Holder}, false
 	case c.Held:
-	case now.since < v.ready || v.problem != "":
+	case now.since < v.ready || v.group.isUncounted():
 		return vote{Reason: Starting}, false
-	case c.Fence <= e.high:
+	case c.Fence <= max(e.high, e.Fence, v.floor(now)):
 		return vote{Reason: Stale}, false
-	case c.Fence > uint64(now.wall.UnixMicro())+fenceSlack:
+	case c.Fence > limit:
 		return vote{Reason: Ahead}, false
 	}
-	e.owner, e.Holder, e.Fence, e.Since = s, s.node, c.Fence, now.wall
-	e.high, v.high = max(e.high, c.Fence), max(v.high, c.Fence)
+	v.remember(e)
+	e.owner, e.Holder, e.Fence, e.Since, v.latest = s, s.node, c.Fence, now.wall, c.Fence
+	if c.Held {
+		v.remember(e)
+	}
 	v.names[c.Name], s.names[e] = e, struct{}{}
 	return vote{}, true
 }
+
+// remember keeps later terms above the owner's. A number that has never had a majority is not remembered, because it
+// may come from a wrong clock.
+func (v *voter) remember(e *entry) { e.high, v.high = max(e.high, e.Fence), max(v.high, e.Fence) }
 
 // await notes that node waits for the name, and forgets the nodes that no longer ask.
 func (e *entry) await(now moment, node identity.UUID) {
@@ -170,6 +201,7 @@ func (e *entry) await(now moment, node identity.UUID) {
 // free takes the name from its owner. why is empty if the owner has only tried to get it.
 func (v *voter) free(now moment, e *entry, why string) {
 	if why != "" {
+		v.remember(e)
 		e.Last = EndedTerm{e.Holder, e.Fence, now.wall, strings.ToValidUTF8(why[:min(len(why), maxWhy)], "")}
 	}
 	delete(e.owner.names, e)
@@ -182,7 +214,7 @@ func (v *voter) free(now moment, e *entry, why string) {
 		old := v.ended[0]
 		v.ended[0], v.ended, old.listed = nil, v.ended[1:], false
 		if old.owner == nil {
-			v.floor = max(v.floor, old.high)
+			v.forgotten = max(v.forgotten, old.high)
 			delete(v.names, old.Name)
 		}
 	}
@@ -200,7 +232,7 @@ func (v *voter) wake(now moment, e *entry) {
 		}
 	}
 	if e.waiters = nil; chosen != (identity.UUID{}) {
-		v.out = append(v.out, letter{chosen, answer{Voter: v.name, Free: e.Name}})
+		v.out = append(v.out, letter{chosen, answer{Voter: v.group.self, Free: e.Name}})
 	}
 }
 

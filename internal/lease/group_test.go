@@ -1,0 +1,107 @@
+package lease
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+// split lets the voters of each side see only each other.
+func (b *bench) split(one, other []string) {
+	for _, sides := range [][2][]string{{one, other}, {other, one}} {
+		for i, name := range sides[0] {
+			b.voters[name].sees = &Others{Alive: slices.Delete(slices.Clone(sides[0]), i, i+1), Lost: sides[1]}
+		}
+	}
+}
+
+func TestRule11_aFourthVoterRaisesTheMajority(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, "a", "b", "c")
+	x := b.hold(b.node(), "x")
+	b.start("d", 3, 0)
+	b.pass(time.Minute)
+	if b.once("y"); x.state != holding {
+		t.Error("the fourth voter has ended the term")
+	}
+	b.split([]string{"a", "b"}, []string{"c", "d"})
+	b.pass(time.Second)
+	b.refused("z", NoMajority, "a", "b")
+	b.refused("z", NoMajority, "c", "d")
+}
+
+func TestRule11_aVoterThatWasReplacedDoesNotCount(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, "a", "b", "c")
+	b.start("d", 3, 0)
+	b.split([]string{"a"}, []string{"b", "c", "d"})
+	b.pass(time.Minute)
+	b.hold(b.node("c", "d"), "x")
+	b.refused("x", NoMajority, "a", "b")
+}
+
+func TestRule12_aGroupShrinksOnlyWhenOldPromisesAreOver(t *testing.T) {
+	t.Parallel()
+	const wait = 13 * time.Second
+	g := newGroup("a", 3, true)
+	g.look(0, wait, Others{Alive: []string{"b", "c", "d", "e"}})
+	for now := time.Second; now < time.Minute; now += time.Second {
+		g.look(now, wait, Others{Alive: []string{"e"}})
+		if want := max(5-int(now/wait), 3); len(g.names) != want {
+			t.Fatalf("at %v the group is %v, want %d members", now, g.names, want)
+		}
+	}
+}
+
+func TestRule13_onlyASteadyMajorityRemovesALostVoter(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		halved time.Duration // When the voter loses a second member.
+		pause  time.Duration // Between its looks.
+		want   int
+	}{
+		"one is lost":                  {never, time.Second, 3},
+		"two are lost at once":         {0, time.Second, 4},
+		"gossip notices one much late": {25 * time.Second, time.Second, 4},
+		"the voter is frozen":          {never, 40 * time.Second, 4},
+	} {
+		g := newGroup("a", 3, true)
+		g.look(0, Default, Others{Alive: []string{"b", "c", "d"}})
+		for now := time.Second; now < 5*time.Minute; now += c.pause {
+			o := Others{Alive: []string{"b", "c"}, Lost: []string{"d"}}
+			if now >= c.halved {
+				o = Others{Alive: []string{"b"}, Lost: []string{"c", "d"}}
+			}
+			g.look(now, Default, o)
+		}
+		if g.size() != c.want {
+			t.Errorf("%s: the group is %v, want %d members", name, g.names, c.want)
+		}
+	}
+}
+
+func TestRule14_aTermOutlastsEveryChange(t *testing.T) {
+	t.Parallel()
+	for _, voters := range []int{0, 1} {
+		b := newBench(t)
+		b.start("a", voters, 0)
+		b.pass(startWait)
+		x := b.hold(b.node(), "x")
+		for i, change := range []func(){
+			func() { b.start("b", 3, 0) },
+			func() { b.start("c", 3, 0) },
+			func() { b.start("a", 3, 0) },
+			func() { b.start("d", 3, 0) },
+			func() { delete(b.voters, "a") },
+			func() { delete(b.voters, "b") },
+			func() { b.start("e", 3, 0) },
+			func() { delete(b.voters, "c") },
+		} {
+			change()
+			if b.pass(20 * time.Second); x.state != holding {
+				t.Fatalf("--voters %d: change %d has ended the term", voters, i)
+			}
+		}
+		b.once("y")
+	}
+}

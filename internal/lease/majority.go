@@ -1,0 +1,63 @@
+package lease
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// voters returns the highest number of voters that an answering voter names. No majority is smaller than theirs.
+func (h *holder) voters() (n int) {
+	for _, p := range h.peers {
+		if !p.isSilent {
+			n = max(n, cmp.Or(p.voters, p.size))
+		}
+	}
+	return n
+}
+
+// extend returns when the lease of t runs out, unless it is renewed. That is in the past if t has no majority. The
+// lease never gets shorter, so a node has time to ask a new voter when the majority grows (rule 14).
+func (h *holder) extend(t *term) time.Duration {
+	voters, times := h.voters(), make([]time.Duration, 0, 8)
+	for _, first := range t.ballots {
+		if first.granted == nil {
+			continue
+		}
+		times = times[:0]
+		for _, b := range t.ballots {
+			if b.granted != nil && first.peer.votesWith(b.peer) {
+				times = append(times, b.granted.until)
+			}
+		}
+		if majority := max(voters, first.peer.size)/2 + 1; len(times) >= majority {
+			slices.Sort(times)
+			t.until = max(t.until, times[len(times)-majority])
+		}
+		if len(times) == len(t.ballots) { // All agree on the group.
+			break
+		}
+	}
+	return t.until
+}
+
+// votesWith reports whether a grant of q counts for a majority of the group of p (rule 11).
+func (p *peer) votesWith(q *peer) bool { return q.size <= p.size && p.accepts(q) && q.accepts(p) }
+
+func (p *peer) accepts(q *peer) bool {
+	return len(p.members) == 0 || slices.Contains(p.members, q.name)
+}
+
+// regroup notes what the answer a says about the group of p.
+func (h *holder) regroup(p *peer, a *answer) {
+	size := cmp.Or(a.Size, a.Voters)
+	if p.voters == a.Voters && p.size == size && slices.Equal(p.members, a.Members) {
+		return
+	}
+	for _, t := range h.terms {
+		if t.state == holding {
+			h.extend(t)
+		}
+	}
+	p.voters, p.size, p.members = a.Voters, size, a.Members
+}

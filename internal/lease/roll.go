@@ -1,0 +1,120 @@
+package lease
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"time"
+
+	"github.com/fxamacker/cbor/v2"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+const (
+	// rollInterval is how often a voter asks the others whether they vote.
+	rollInterval = 2 * time.Second
+	// rollTimeout is how long a live registrar may give no answer before it is reported.
+	rollTimeout = 10 * time.Second
+)
+
+// A roll has the answers of the other voters to the question that nodes ask first. It only serves [Server.Check].
+type roll struct {
+	id      identity.UUID // Of its inbox.
+	asked   time.Duration
+	answers map[string]heard // For each live member of the group.
+}
+
+// A heard is the last answer of a voter. Before the first one, it has only the time at which the voter appeared.
+type heard struct {
+	at      time.Duration
+	voters  int
+	problem string
+}
+
+// callRoll asks the other voters, if that is due.
+func (s *Server) callRoll() {
+	isDue := false
+	s.do(func(now moment) { isDue = s.roll.update(now.since, &s.voter.group) })
+	if !isDue {
+		return
+	}
+	if data, err := cbor.Marshal(request{Node: identity.NodeID{Name: "registrar", UUID: s.roll.id}}); err == nil {
+		_ = s.cfg.Bus.Publish(searchSubject(s.cfg.Realm), "", data) // It is repeated.
+	}
+}
+
+// update follows the live members of g, and reports whether it is time to ask them.
+func (r *roll) update(now time.Duration, g *group) bool {
+	isWanted := func(name string) bool { return name != g.self && g.members[name] != nil && g.members[name].isAlive }
+	maps.DeleteFunc(r.answers, func(name string, _ heard) bool { return !isWanted(name) })
+	for _, name := range g.names {
+		if _, ok := r.answers[name]; !ok && isWanted(name) {
+			r.answers[name] = heard{at: now}
+		}
+	}
+	if len(r.answers) == 0 || now-r.asked < rollInterval {
+		return false
+	}
+	r.asked = now
+	return true
+}
+
+func (s *Server) receiveRoll(_, _ string, data []byte) {
+	var a answer
+	if cbor.Unmarshal(data, &a) != nil || !a.isValid() {
+		return
+	}
+	s.do(func(now moment) {
+		if _, ok := s.roll.answers[a.Voter]; ok {
+			s.roll.answers[a.Voter] = heard{now.since, a.Voters, strings.ToValidUTF8(a.Problem[:min(len(a.Problem), 2*maxWhy)], "")}
+		}
+	})
+}
+
+// Check returns which registrars do not vote and what to do about it, or nil. The wait after a start is no problem.
+func (s *Server) Check() (err error) {
+	s.do(func(now moment) {
+		if problems := s.roll.problems(now.since, &s.voter.group); len(problems) > 0 {
+			err = errors.New(strings.Join(problems, ". "))
+		}
+	})
+	return err
+}
+
+func (r *roll) problems(now time.Duration, g *group) (problems []string) {
+	add := func(format string, args ...any) { problems = append(problems, fmt.Sprintf(format, args...)) }
+	if problem := g.problem(); problem != "" {
+		add("%s", problem)
+	}
+	var absent []string
+	for _, name := range g.names {
+		switch a, ok := r.answers[name]; {
+		case !g.members[name].isAlive:
+			absent = append(absent, name)
+		case !ok:
+		case r.asked-a.at >= rollTimeout:
+			add("registrar %s does not vote: its NATS is not linked, or its release is too old; link or update it", name)
+		case a.problem != "":
+			add("%s", a.problem)
+		case g.voters > 0 && a.voters > 0 && a.voters != max(g.voters, g.alive) && a.at-g.steady >= rollTimeout:
+			add("registrar %s counts %d voters, and %s counts %d; give all the same --voters", name, a.voters, g.self, max(g.voters, g.alive))
+		}
+	}
+	switch size := g.size(); {
+	case g.isUncounted():
+	case len(absent) > 0 && g.alive >= g.voters && 2*g.alive > size:
+		add("%s still counts as a voter, so names need %d of %d; stop no other registrar until that ends, within a minute",
+			strings.Join(absent, ", "), size/2+1, size)
+	case len(absent) > 0:
+		add("%d of %d voters are alive, and names need %d; start %s again, or a replacement with the same --name",
+			g.alive, size, size/2+1, strings.Join(absent, ", "))
+	case g.alive < size && now >= rollTimeout:
+		add("registrar %s has --voters %d, but has met only %d; start the others, and check --join", g.self, g.voters, g.alive)
+	case g.alive > max(g.voters, 1):
+		add("%d registrars run (%s), but %s has --voters %d, so names need %d of them; stop the one that was replaced, or raise --voters",
+			g.alive, strings.Join(g.names, ", "), g.self, g.voters, size/2+1)
+	}
+	return problems
+}

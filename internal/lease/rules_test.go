@@ -1,0 +1,133 @@
+package lease
+
+import (
+	"testing"
+	"time"
+)
+
+func TestRule1_aVoterGrantsANameToOneSession(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, "a")
+	b.hold(b.node(), "x")
+	b.refused("x", Held)
+}
+
+func TestRule3_aLeaseCountsFromTheRequest(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, "a")
+	n, v := b.node(), b.voters["a"]
+	x := b.hold(n, "x")
+	sent := b.now + n.round()
+	n.tick(sent)
+	v.handle(b.moment(v), &n.requests[0])
+	n.receive(sent+n.round()/2, &v.letters()[0].answer)
+	if got, want := n.extend(x), sent+Default; got != want {
+		t.Errorf("the lease lasts until %v, want %v", got, want)
+	}
+}
+
+func TestRule3_aVoterWaitsForTheMarginAndSlowClocks(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, "a")
+	n, rival := b.node(), b.node()
+	b.hold(rival, "other")
+	x := b.hold(n, "x")
+	n.reaches = []string{}
+	for b.try(rival, "x").state != holding {
+		b.pass(benchStep)
+	}
+	if got, want := b.now-(n.extend(x)-Default), (Default+MaxMargin)*102/100; got < want {
+		t.Errorf("the name moves %v after the last renewal, want at least %v", got, want)
+	}
+}
+
+func TestRule3_aSuspendCountsAsTime(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ monotonic, wall, want time.Duration }{
+		{time.Second, time.Hour, time.Hour},
+		{time.Second, -time.Hour, time.Second},
+		{time.Second, time.Second + time.Microsecond, time.Second},
+	} {
+		var clock clock
+		if clock.advance(c.monotonic, c.wall); clock.elapsed != c.want {
+			t.Errorf("%+v: got %v", c, clock.elapsed)
+		}
+	}
+}
+
+func TestRule4_halfOfAnEvenNumberIsNoMajority(t *testing.T) {
+	t.Parallel()
+	for _, voters := range [][]string{{"a", "b"}, {"a", "b", "c", "d"}} {
+		b, half := newBench(t, voters...), len(voters)/2
+		b.refused("x", NoMajority, voters[:half]...)
+		n := b.node(voters[:half+1]...)
+		x := b.hold(n, "y")
+		n.reaches = voters[:half]
+		if b.pass(Default); x.state != lost {
+			t.Errorf("%d of %d voters have renewed the name", half, len(voters))
+		}
+	}
+}
+
+func TestRule4_aSessionWithoutTheNameDoesNotCount(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, "a", "b", "c")
+	b.hold(b.node("b", "c"), "x")
+	b.nodes[0].reaches = []string{"c"} // It keeps the name there, because it has not released it.
+	b.pass(startWait)
+	n := b.node()
+	x := b.hold(n, "x")
+	n.reaches = []string{"b", "c"}
+	if b.pass(Default); x.state != lost {
+		t.Error("a voter that has refused the name has renewed it")
+	}
+}
+
+func TestRule5_aLateAnswerRevivesNoTerm(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, "a")
+	n, v := b.node(), b.voters["a"]
+	x := b.hold(n, "x")
+	end := n.extend(x)
+	n.tick(end - time.Millisecond)
+	v.handle(b.moment(v), &n.requests[0])
+	if n.receive(end, &v.letters()[0].answer); x.state != lost || n.isValid(end, x) {
+		t.Error("the term goes on")
+	}
+}
+
+func TestRule6_aNewVoterRenewsButGrantsNothing(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, "a")
+	x := b.hold(b.node(), "x")
+	b.start("a", 1, 0)
+	b.pass(Default + MaxMargin - time.Second)
+	b.refused("y", Starting)
+	if x.state != holding {
+		t.Error("the restart has ended the term")
+	}
+	b.pass(2 * time.Second)
+	b.once("y")
+}
+
+func TestRule6_theWaitBeginsAgainAtANewRegistrar(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, "a")
+	b.hold(b.node("a"), "x")
+	all := []*benchVoter{b.voters["a"], b.start("b", 3, 0), b.start("c", 3, 0)}
+	all[0].sees, all[1].sees, all[2].sees = &Others{}, &Others{Alive: []string{"c"}}, &Others{Alive: []string{"b"}}
+	b.pass(Default)
+	all[0].sees, all[1].sees, all[2].sees = nil, nil, nil
+	b.pass(Default)
+	b.refused("x", Starting, "b", "c")
+}
+
+func TestRule6_theWaitBeginsWhenATwinIsGone(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, "a")
+	b.voters["a"].sees = &Others{Alive: []string{"a"}}
+	b.pass(time.Minute)
+	b.voters["a"].sees = nil
+	b.pass(Default)
+	b.refused("x", Starting)
+}
