@@ -46,10 +46,25 @@ func (e *Event) isPlainClose() bool {
 	return e.Origin.IsZero() && e.Context != (identity.UUID{}) && why == "requested" && e.Canceller.Equal(opener)
 }
 
+// reasonIdle is the reason with which a node ends an entity that is not used.
+const reasonIdle = "it was idle"
+
+// IsRoutineEnd reports whether e is about an end that nobody has asked for: that of an idle entity, or of an actor
+// without work that has ended itself, or whose node has ended it without a reason. There may be millions of these, so
+// they must not displace cancels.
+func (e *Event) IsRoutineEnd() bool {
+	who, why := e.Asked()
+	isNode := !who.IsZero() && who.UUID == who.Node.UUID
+	if isNode && why == reasonIdle {
+		return true
+	}
+	return e.Kind == ActorCanceled && e.Count == 0 && (who.Equal(e.Actor) || isNode && who.Node == e.Actor.Node && why == "requested")
+}
+
 // add records e if it belongs to a cancel that has fewer than maxCancelEvents events. A new cancel evicts the
 // oldest one from a full history.
 func (c *cancelHistory) add(e *Event) {
-	if e.Wave == (identity.UUID{}) || e.isPlainClose() {
+	if e.Wave == (identity.UUID{}) || e.isPlainClose() || e.IsRoutineEnd() {
 		return
 	}
 	c.mu.Lock()

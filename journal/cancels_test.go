@@ -44,3 +44,29 @@ func TestCancels_areNotPushedOut(t *testing.T) {
 		t.Errorf("%d cancels, %v", len(c.all), reasons)
 	}
 }
+
+func TestCancels_leaveOutRoutineEnds(t *testing.T) {
+	t.Parallel()
+	id := identity.NodeID{Name: "a", UUID: identity.New()}
+	node, job := identity.ActorID{Name: id.Name, UUID: id.UUID, Node: id}, identity.ActorID{Name: "job", UUID: identity.New(), Node: id}
+	ann := identity.ActorID{Name: "ann", UUID: identity.New(), Node: id}
+	for name, c := range map[string]struct {
+		event     Event
+		isRoutine bool
+	}{
+		"an idle entity":          {Event{Canceller: node, Reason: reasonIdle}, true},
+		"what that entity owned":  {Event{Canceller: ann, Origin: node, OriginReason: reasonIdle, Count: 1}, true},
+		"an actor that is done":   {Event{Canceller: job, Reason: "done"}, true},
+		"one that its node ends":  {Event{Canceller: node, Reason: "requested"}, true},
+		"the same with work":      {Event{Canceller: node, Reason: "requested", Count: 1}, false},
+		"the same with a reason":  {Event{Canceller: node, Reason: "it is stuck"}, false},
+		"a person":                {Event{Canceller: ann, Reason: "requested"}, false},
+		"a person with that text": {Event{Canceller: ann, Reason: reasonIdle}, false},
+	} {
+		var history cancelHistory
+		c.event.Kind, c.event.Actor, c.event.Wave = ActorCanceled, job, identity.New()
+		if history.add(&c.event); (len(history.all) == 0) != c.isRoutine {
+			t.Errorf("%s: %d cancels are kept", name, len(history.all))
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,12 +16,13 @@ import (
 // A Claim reserves a key for one run, so that a request that is repeated at another node starts no second run.
 //
 // The node sends its claim to all registrars. Each one votes for it, unless it knows a claim of that key for another
-// run. The claim holds if a majority has voted for it. Any two majorities share a registrar, so only one claim can
-// hold.
+// run, or cannot keep the claim on its disk. The claim holds if a majority has voted for it. Any two majorities
+// share a registrar, so only one claim can hold. The package of the registrars' history lists the rules K1 to K9.
 type Claim struct {
 	Key     Hash          `cbor:"1,keyasint"` // Of the key and its owner.
 	Request Hash          `cbor:"2,keyasint"` // Of the request, to notice that the key is used for another one.
 	Run     identity.UUID `cbor:"3,keyasint"`
+	Owner   string        `cbor:"7,keyasint,omitempty"` // Run.By of the run. Each owner has a share of the room for keys.
 
 	// [Node.ClaimKey] sets the other fields.
 	Attempt identity.UUID   `cbor:"4,keyasint,omitzero"`  // The id of the claim.
@@ -34,11 +36,17 @@ type Vote struct {
 	Registrar identity.UUID `cbor:"2,keyasint"`
 	Voters    int           `cbor:"3,keyasint"`           // How many registrars the cluster has.
 	Holder    *Claim        `cbor:"4,keyasint,omitempty"` // The other claim, if the vote is against this one.
+
+	// Refuses is the attempt that the registrar cannot store, and Why is the reason. Attempt is then zero, so nodes of
+	// earlier releases ignore the vote. They would take it for one in favor.
+	Refuses identity.UUID `cbor:"5,keyasint,omitzero"`
+	Why     string        `cbor:"6,keyasint,omitempty"`
 }
 
 // Errors of [Node.ClaimKey] and [Node.FindRecord].
 var (
 	ErrNoMajority = errors.New("no majority of the registrars answers")
+	ErrKeyRefused = errors.New("no majority of the registrars can store the key")
 	ErrNoHistory  = errors.New("no registrar answers that keeps a history; those of earlier releases do not")
 )
 
@@ -55,6 +63,7 @@ type tally struct {
 	votes  map[identity.UUID]bool // By registrar; true is in favor.
 	voters int                    // The largest number that a registrar has named.
 	holder *Claim                 // Another claim of the key, preferably one whose run has started.
+	why    string                 // Why a registrar has refused the claim.
 }
 
 // add counts v. It reports whether the claim now holds, and whether it no longer can.
@@ -62,7 +71,8 @@ func (t *tally) add(v Vote) (won, lost bool) {
 	if t.votes == nil {
 		t.votes = make(map[identity.UUID]bool)
 	}
-	t.votes[v.Registrar] = v.Holder == nil
+	t.votes[v.Registrar] = v.Holder == nil && v.Refuses == identity.UUID{}
+	t.why = cmp.Or(clip(v.Why), t.why)
 	t.voters = max(t.voters, v.Voters, len(t.votes))
 	if v.Holder != nil && (t.holder == nil || v.Holder.Started) {
 		t.holder = v.Holder
@@ -82,7 +92,8 @@ func (t *tally) add(v Vote) (won, lost bool) {
 // run, or else calls [Node.ReleaseKey]. Otherwise the caller must not start it. The other run may not exist yet, and
 // never will if its claim is released.
 //
-// After an error the key is not claimed. The error matches [ErrNoMajority] or [ErrNoHistory], unless ctx is done.
+// After an error the key is not claimed. The error matches [ErrNoMajority], [ErrKeyRefused] or
+// [ErrNoHistory], unless ctx is done.
 func (n *Node) ClaimKey(ctx context.Context, c Claim) (holder Claim, err error) {
 	ctx, stop := context.WithTimeoutCause(ctx, claimTimeout, ErrNoMajority)
 	defer stop()
@@ -120,6 +131,8 @@ func (n *Node) vote(ctx context.Context, c Claim) (other *Claim, err error) {
 		case v := <-votes:
 			if won, lost := t.add(v); won {
 				return nil, nil
+			} else if lost && t.holder == nil {
+				return nil, fmt.Errorf("%w: %s", ErrKeyRefused, t.why)
 			} else if lost {
 				return t.holder, nil
 			}
@@ -132,6 +145,9 @@ func (n *Node) vote(ctx context.Context, c Claim) (other *Claim, err error) {
 			}
 			send()
 		case <-ctx.Done():
+			if t.why != "" {
+				return nil, fmt.Errorf("%w; %s", context.Cause(ctx), t.why)
+			}
 			return nil, context.Cause(ctx)
 		}
 	}
@@ -177,7 +193,7 @@ func (n *Node) receiveVote(_, _ string, data []byte) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	select {
-	case n.ballots[v.Attempt] <- v:
+	case n.ballots[cmp.Or(v.Attempt, v.Refuses)] <- v:
 	default: // The claim is decided, or will be sent again.
 	}
 }

@@ -171,13 +171,13 @@ func (r *Report) check(node identity.NodeID) error {
 		record.trim()
 	}
 	for i := range r.Released {
-		r.Released[i].Node.Name = clip(r.Released[i].Node.Name)
+		r.Released[i].Node.Name, r.Released[i].Owner = clip(r.Released[i].Node.Name), clip(r.Released[i].Owner)
 	}
 	for i := range r.Cancels {
 		r.Cancels[i].trim()
 	}
 	if r.Claim != nil {
-		r.Claim.Node, r.Claim.Started = node, false
+		r.Claim.Node, r.Claim.Started, r.Claim.Owner = node, false, clip(r.Claim.Owner)
 	}
 	return nil
 }

@@ -53,6 +53,9 @@ func ExplainStart(err error) error {
 	case errors.Is(err, journal.ErrNoMajority):
 		return web.Problemf(http.StatusServiceUnavailable, "no-majority", "%v", err).WithRetry(2).
 			WithHint("an Idempotency-Key needs more than half of the registrars; try again later")
+	case errors.Is(err, journal.ErrKeyRefused):
+		return web.Problemf(http.StatusServiceUnavailable, "key-not-stored", "%v", err).WithRetry(30).
+			WithHint("nothing has begun; try again later, or ask an operator to run registrar check")
 	case errors.Is(err, runs.ErrNoQueue):
 		return web.Problemf(http.StatusNotImplemented, "no-queue", "%v", err).WithHint("update a node, or leave out X-Tandem-Queue")
 	}
@@ -65,7 +68,7 @@ func ProblemOf(end runs.End) (p *web.Problem) {
 	case journal.RunOK:
 		if end.NoResult {
 			p = web.Problemf(http.StatusGone, "result-gone", "the run has succeeded, but its result is no longer kept").
-				WithHint("the history keeps results up to 512 KiB, unless the pool has history: false; a node with --run-log-dir keeps all")
+				WithHint("the history keeps results up to 512 KiB, unless it is full or the pool has history: false; a node with --run-log-dir keeps all")
 		}
 	case journal.RunCanceled:
 		p = web.Problemf(http.StatusConflict, "canceled", "%s", run.Verdict())

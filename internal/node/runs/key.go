@@ -13,8 +13,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// Errors about the key of a [Spec]. Besides these, a start with a key may fail with [journal.ErrNoMajority]. After any
-// of them, the request has started nothing.
+// Errors about the key of a [Spec]. Besides these, a start with a key may fail with [journal.ErrNoMajority] or
+// [journal.ErrKeyRefused]. After any of them, the request has started nothing.
 var (
 	ErrKeyReused  = errors.New("the key was used for another request")
 	ErrKeyBusy    = errors.New("the first request with this key is just starting its run")
@@ -63,7 +63,7 @@ func (c Client) once(ctx context.Context, spec *Spec, begin func() (run journal.
 	if spec.Key != (journal.Hash{}) {
 		me, _ := cluster.Self(ctx)
 		var err error
-		holder, err = c.Node.Journal().ClaimKey(ctx, journal.Claim{Key: spec.Key, Request: spec.Request, Run: me.UUID})
+		holder, err = c.Node.Journal().ClaimKey(ctx, journal.Claim{Key: spec.Key, Request: spec.Request, Run: me.UUID, Owner: me.Name})
 		switch {
 		case errors.Is(err, journal.ErrNoHistory):
 			// With registrars of earlier releases, each gateway has its own keys.

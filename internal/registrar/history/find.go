@@ -99,7 +99,7 @@ func (h *History) stored(q journal.RunQuery, c census) found {
 	if strings.Contains(q.States, journal.RunLost) {
 		h.markLost(c)
 	}
-	f := h.describe()
+	f := h.describeFor(q)
 	f.Entries, f.More = h.store.Runs(q, func(e *store.Entry) bool { return q.Selects(new(c.judge(e))) })
 	return f
 }
@@ -228,7 +228,7 @@ func (h *History) Record(id identity.UUID) (_ *journal.RunRecord, doubt string) 
 		e = h.store.Get(id)
 	}
 	if e == nil || e.Record == nil {
-		return nil, h.describe().Doubt
+		return nil, h.describeFor(journal.RunQuery{ID: id.String()}).Doubt
 	}
 	record := *e.Record
 	record.Run = h.census().judge(e)

@@ -8,6 +8,23 @@
 //
 // A History has three goroutines: for the nodes, for the other registrars, and for votes. [History.Close] waits for
 // them.
+//
+// # Rules of keys
+//
+// The node that claims a key counts the votes, so package journal has the test of K1, too.
+//
+//	K1  A claim holds only with the votes of more than half of all registrars.
+//	K2  A registrar never votes for two runs with one key.
+//	K3  A vote in favor is sent only when the claim is on disk.
+//	K4  A registrar does not vote in favor before it has caught up with the
+//	    others, after a start and after its file was damaged.
+//	K5  A registrar that cannot keep a key for its time refuses the claim. No node
+//	    of any release takes that for a vote in favor.
+//	K6  A key is held for store.KeyAge after its claim, while its run is open, and
+//	    for store.KeyAge after that. A copy keeps its age.
+//	K7  A released claim holds no key.
+//	K8  A registrar that has restarted does not vote for the same attempt again.
+//	K9  A report is confirmed only when it is on disk.
 package history
 
 import (

@@ -2,17 +2,14 @@ package history
 
 import (
 	"errors"
-	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
 
-const (
-	keyAge     = 24 * time.Hour // How long a key lasts after its claim, and after the end of its run.
-	maxBallots = 4096           // How many claims wait for a vote. Their nodes repeat further ones.
-)
+// maxBallots is how many claims wait for a vote. Their nodes repeat further ones.
+const maxBallots = 4096
 
 // A ballot is a claim that waits for the vote of this registrar.
 type ballot struct {
@@ -40,20 +37,38 @@ func (h *History) countBallots() {
 	}
 }
 
-// vote answers b. A vote in favor is sent when it is on disk, so a crash cannot undo it.
+// vote answers b, or leaves it to the node to repeat it.
 func (h *History) vote(b ballot) {
 	group := h.peers.state()
-	if !group.isCurrent { // It may have lost its earlier votes, and has not copied them back yet.
+	if group.voters == 0 { // The first round of copying is not over.
 		return
 	}
+	status := h.store.Status()
+	isCaughtUp := group.isCaughtUp && group.file == status.ID && !status.IsSalvaging
 	v := journal.Vote{Attempt: b.claim.Attempt, Registrar: h.cfg.Self.ID, Voters: group.voters}
 	if v.Holder = h.holder(b.claim.Key, b.claim.Run); v.Holder != nil {
 		b.send(v)
 		return
 	}
+	refuse := func(why error) {
+		v.Attempt, v.Refuses, v.Why = identity.UUID{}, v.Attempt, "registrar "+h.cfg.Self.Name+": "+why.Error()
+		b.send(v)
+	}
+	if err := h.store.Admits(&b.claim); err != nil {
+		refuse(err)
+		return
+	}
+	if !isCaughtUp { // It may have lost its earlier votes, and has not copied them back yet.
+		return
+	}
+	if group.voters > 1 && h.store.Predates(b.claim.Attempt) { // It has had another id then, and would count twice.
+		return
+	}
 	h.store.Put([]*store.Entry{{Claim: &b.claim}}, func(err error) {
-		if !errors.Is(err, store.ErrBusy) { // With a full disk the claim is in memory, and runs must go on starting.
+		if err == nil {
 			b.send(v)
+		} else if !errors.Is(err, store.ErrBusy) {
+			refuse(store.ErrNotSaved) // The error itself names a file, which is not for clients.
 		}
 	})
 }
@@ -63,15 +78,13 @@ func (h *History) Holder(key journal.Hash) *journal.Claim { return h.holder(key,
 
 // holder returns a claim of key for another run than except, or nil. It prefers one whose run has started.
 func (h *History) holder(key journal.Hash, except identity.UUID) (holder *journal.Claim) {
-	since := time.Now().Add(-keyAge)
 	for _, e := range h.store.WithKey(key) {
-		isRecent := identity.Born(e.ID()).After(since)
 		switch r := e.Record; {
-		case r != nil && r.Run.ID != except && (isRecent || e.IsOpen() || r.Run.Ended.After(since)):
+		case r != nil && r.Run.ID != except:
 			return &journal.Claim{Key: key, Request: r.Request, Run: r.Run.ID, Node: r.Run.Node, Started: true}
-		case r == nil && e.Claim.Run != except && isRecent:
+		case r == nil && e.Claim.Run != except:
 			holder = new(*e.Claim)
-			if holder.Started = h.store.Get(holder.Run) != nil; holder.Started {
+			if holder.Started = h.store.Head(holder.Run) != nil; holder.Started {
 				return holder
 			}
 		}

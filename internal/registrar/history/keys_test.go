@@ -21,7 +21,7 @@ func (w *world) claim(k *keeper, key byte) (holder journal.Claim, won bool, err 
 	return holder, err == nil && holder.Run == run, err
 }
 
-func TestClaimKey_hasOneWinner(t *testing.T) {
+func TestClaimKey_K2_hasOneWinner(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault  transport.Fault
 		frozen bool
@@ -68,7 +68,7 @@ func TestClaimKey_hasOneWinner(t *testing.T) {
 	}
 }
 
-func TestClaimKey_holdsUntilItIsReleased(t *testing.T) {
+func TestClaimKey_K7_holdsUntilItIsReleased(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b := w.node("a"), w.node("b")
 		w.named("r2").stop()
@@ -99,7 +99,7 @@ func TestClaimKey_holdsUntilItIsReleased(t *testing.T) {
 	})
 }
 
-func TestClaimKey_needsAMajority(t *testing.T) {
+func TestClaimKey_K1_needsAMajority(t *testing.T) {
 	inWorld(t, func(w *world) {
 		gateway := w.node("gateway")
 		w.named("r1").stop()

@@ -22,6 +22,7 @@ const (
 	catchUpWait = 100 * time.Millisecond // The same, until this one has caught up.
 	copyTurn    = time.Second            // How long one registrar is copied from before it is the next one's turn.
 	giveUpAfter = 3 * time.Second        // How long a registrar that does not answer keeps this one from being current.
+	mendEvery   = 5 * time.Second        // How often the others are asked for entries that are damaged here.
 	maxChanges  = 1024                   // In one answer.
 	maxAnswer   = 1 << 20                // Bytes of one answer, unless its first entry has more.
 )
@@ -45,6 +46,7 @@ type found struct {
 	More    bool           `cbor:"4,keyasint,omitempty"`  // Further entries or changes were left out.
 	Oldest  time.Time      `cbor:"5,keyasint,omitzero"`   // How far back the store reaches.
 	Doubt   string         `cbor:"6,keyasint,omitempty"`  // Why it may lack something.
+	Reach   time.Duration  `cbor:"7,keyasint,omitempty"`  // How long ago Oldest was. Only releases whose entries have an Age set it.
 	Later   []*store.Entry `cbor:"16,keyasint,omitempty"` // The answer to Has.
 }
 
@@ -53,23 +55,36 @@ func (f found) isGood() bool { return f.Doubt == "" }
 // describe returns what holds for every answer from the store.
 func (h *History) describe() found {
 	status := h.store.Status()
-	f := found{Oldest: status.Oldest}
+	f := found{Oldest: status.Oldest, Reach: max(status.Reach, 1)}
 	switch group := h.peers.state(); {
 	case status.Failure != nil && (status.Dropped > 0 || group.isBehind):
 		f.Doubt = "registrar " + h.cfg.Self.Name + " cannot save its history, and lacks a part of it"
-	case !group.isCurrent:
+	case status.IsSalvaging:
+		f.Doubt = "registrar " + h.cfg.Self.Name + " is still reading its damaged history"
+	case !group.isCurrent || group.file != status.ID:
 		f.Doubt = "registrar " + h.cfg.Self.Name + " is still catching up with the history of the others"
+	}
+	return f
+}
+
+// describeFor returns what holds for the answer to q.
+func (h *History) describeFor(q journal.RunQuery) found {
+	f, isDamaged := h.describe(), false
+	if f.Oldest, isDamaged = h.store.Covers(q); isDamaged {
+		f.Doubt = cmp.Or(f.Doubt, "registrar "+h.cfg.Self.Name+" has a damaged record that belongs in this answer")
 	}
 	return f
 }
 
 // A groupState is what the last round of copying has shown. The zero value is that before the first round.
 type groupState struct {
-	others    []Registrar // Those that keep a history.
-	voters    int         // How many registrars vote on keys, if they are alive.
-	isCurrent bool        // The store has what the others had when it opened, or cannot get it.
-	isCopying bool        // It has found that it lacks much.
-	isBehind  bool        // It lacks something that it cannot write.
+	file       identity.UUID // Of the store to which the rest applies.
+	isCaughtUp bool          // It has what the others had when it opened, except for those that do not answer.
+	others     []Registrar   // Those that keep a history.
+	voters     int           // How many registrars vote on keys, if they are alive.
+	isCurrent  bool          // It has caught up, or cannot write what it lacks.
+	isCopying  bool          // It has found that it lacks much.
+	isBehind   bool          // It lacks something that it cannot write.
 }
 
 // A peerTable holds the state of the group for readers.
@@ -96,6 +111,8 @@ type peer struct {
 	failingSince time.Time    // Zero if it has answered the last question.
 	hasHistory   bool         // It has answered at least once.
 	isUnserved   bool         // Nobody listened to the last question.
+	ran          time.Time    // For an earlier release: a time at which it has surely run, by this clock and its own.
+	mended       time.Time    // When it was last asked for the entries that are missing here.
 	isCopied     bool         // All of its changes have been copied at least once.
 }
 
@@ -115,11 +132,10 @@ func (h *History) subject(registrar identity.UUID) string {
 // copyFromPeers copies what the other registrars have and this one lacks, until the history closes.
 func (h *History) copyFromPeers() {
 	var peers map[Registrar]*peer
-	var file identity.UUID
 	var state groupState
 	for pause := time.Duration(0); sleep.For(h.done, pause) == nil; {
-		if id := h.store.Status().ID; id != file { // The store has begun anew.
-			file, peers, state = id, nil, groupState{}
+		if id := h.store.Status().ID; id != state.file { // The store has begun anew.
+			peers, state = nil, groupState{file: id}
 		}
 		group := h.cfg.Group()
 		known := peers
@@ -146,7 +162,7 @@ func (h *History) copyRound(group Group, peers map[Registrar]*peer, state *group
 	for _, r := range group.Others {
 		p := peers[r]
 		t := h.copyFrom(r, p, func() {
-			state.isCurrent, state.isCopying = false, true
+			state.isCurrent, state.isCaughtUp, state.isCopying = false, false, true
 			h.peers.set(*state)
 		})
 		more, hasSource, isBehind = more || t.more, hasSource || t.isSource, isBehind || t.isBehind
@@ -158,7 +174,8 @@ func (h *History) copyRound(group Group, peers map[Registrar]*peer, state *group
 		}
 	}
 	state.others, state.voters, state.isBehind = others, voters, isBehind
-	state.isCurrent = state.isCurrent || isBehind || group.IsReady && (isSettled || hasSource)
+	state.isCaughtUp = state.isCaughtUp || group.IsReady && (isSettled || hasSource)
+	state.isCurrent = state.isCurrent || isBehind || state.isCaughtUp
 	state.isCopying = state.isCopying && !state.isCurrent
 	return more
 }
@@ -184,35 +201,82 @@ func (h *History) copyFrom(r Registrar, p *peer, lacksMuch func()) turn {
 				continue
 			}
 		}
+		if page.Reach == 0 && h.dateOld(r, p, &page) != nil {
+			return turn{}
+		}
 		ids := h.store.Lacks(page.Changes)
 		if page.More && !p.isCopied && len(ids) > len(page.Changes)/2 {
 			lacksMuch()
 		}
-		if err = h.copyEntries(r, ids); err == nil && (page.Next != p.cursor || !p.isCopied) {
-			oldest := page.Oldest
+		if err = h.copyEntries(r, p, ids); err == nil && (page.Next != p.cursor || !p.isCopied) {
+			reach := page.Reach
 			if page.More {
-				oldest = time.Time{}
+				reach = 0
 			}
-			err = h.store.Copied(h.done, r.Name, page.Next, oldest)
+			err = h.store.Copied(h.done, r.Name, page.Next, reach)
 		}
 		if err != nil {
 			return turn{isBehind: h.store.Status().Failure != nil}
 		}
 		if p.cursor = page.Next; !page.More {
 			p.isCopied = true
+			h.mend(r, p, page.isGood())
 			return turn{isSource: page.isGood()}
 		}
 	}
 	return turn{more: true}
 }
 
+// dateOld sets the Reach of a page from a registrar of an earlier release, which knows only times of wall clocks. They
+// are compared with the time of its start or of its newest run, unless that is in the future. So a wrong clock here does
+// not make its entries older than they are.
+func (h *History) dateOld(r Registrar, p *peer, page *found) error {
+	if !p.isCopied {
+		newest, err := h.askPeer(h.done, r, peerQuestion{Runs: &journal.RunQuery{Limit: 1}}, longWait)
+		if err != nil {
+			return err
+		}
+		p.ran = identity.Born(r.ID)
+		if len(newest.Entries) > 0 && isOlder(r.ID, newest.Entries[0].ID()) {
+			p.ran = identity.Born(newest.Entries[0].ID())
+		}
+		if now := time.Now(); p.ran.After(now) {
+			p.ran = now
+		}
+	}
+	if !page.Oldest.IsZero() {
+		page.Reach = p.ran.Sub(page.Oldest)
+	}
+	return nil
+}
+
+// mend asks r for the entries that were damaged or dropped here. All of its changes have been copied, and isWhole says
+// that it has no doubt about them. After a failure, a later round tries again.
+func (h *History) mend(r Registrar, p *peer, isWhole bool) {
+	if time.Since(p.mended) < mendEvery {
+		return
+	}
+	before := h.store.Status().Lost
+	if h.copyEntries(r, p, h.store.Missing(maxChanges)) != nil || h.store.Status().Lost >= before {
+		p.mended = time.Now()
+	}
+	if isWhole {
+		_ = h.store.Recopied(h.done)
+	}
+}
+
 // copyEntries fetches entries from r, and writes them.
-func (h *History) copyEntries(r Registrar, ids []identity.UUID) error {
+func (h *History) copyEntries(r Registrar, p *peer, ids []identity.UUID) error {
 	for len(ids) > 0 {
 		if err := h.store.Status().Failure; err != nil { // Old entries must not displace new ones in memory.
 			return err
 		}
 		page, err := h.askPeer(h.done, r, peerQuestion{Get: ids}, longWait)
+		for _, e := range page.Entries {
+			if page.Reach == 0 {
+				e.SetAge(p.ran)
+			}
+		}
 		if err == nil {
 			err = h.store.Write(h.done, facts(page.Entries))
 		}

@@ -24,6 +24,7 @@ type world struct {
 	mu         sync.Mutex // Guards what follows.
 	registrars map[string]*registrar
 	size       int
+	stores     map[string]store.Config // Of the registrars that start, except for the directory.
 	nodes      map[identity.NodeID]bool
 }
 
@@ -63,9 +64,10 @@ func (w *world) registrar(name, dir string) *registrar {
 	if old := w.named(name); old != nil {
 		old.stop()
 	}
-	r := &registrar{bus: w.memory.Attach()}
+	r, cfg := &registrar{bus: w.memory.Attach()}, w.stores[name]
+	cfg.Dir = dir
 	r.History = Open(Config{
-		Store: store.Config{Dir: dir}, Bus: r.bus, Self: Registrar{name, identity.New()},
+		Store: cfg, Bus: r.bus, Self: Registrar{name, identity.New()},
 		Nodes: func() (map[identity.NodeID]bool, string) {
 			w.mu.Lock()
 			defer w.mu.Unlock()

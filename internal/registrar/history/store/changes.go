@@ -3,6 +3,8 @@ package store
 import (
 	"context"
 	"encoding/binary"
+	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -21,6 +23,27 @@ type Change struct {
 	Version uint32
 }
 
+// A gap is a range of numbers that no change has, without both ends. After each start, the numbers go on far ahead, at
+// a random place. So a file that was restored from a copy does not use the numbers again that it had after the copy
+// was made, and can tell that a cursor is from that time (S19).
+type gap struct {
+	_        struct{} `cbor:",toarray"`
+	From, To uint64
+}
+
+const maxGaps = 64
+
+// withBreak returns gaps with a new one after the number last.
+func withBreak(gaps []gap, last uint64) []gap {
+	gaps = slices.DeleteFunc(slices.Clone(gaps), func(g gap) bool { return g.To > last })
+	return append(gaps[max(0, len(gaps)-maxGaps):], gap{From: last, To: last + 1<<32 + rand.Uint64N(1<<40)})
+}
+
+// hasHad reports whether n is zero, or may be the number of a change of this file.
+func (t *txn) hasHad(n uint64) bool {
+	return n <= t.Bucket(bucketChanges).bolt.Sequence() && !slices.ContainsFunc(t.state.Breaks, func(g gap) bool { return g.From < n && n < g.To })
+}
+
 // Changes returns the first changes after from, at most limit, and the place after them. An entry appears only with its
 // last change. If from is a place in another file, the changes begin with the first.
 func (s *Store) Changes(from Cursor, limit int) (changes []Change, next Cursor, more bool) {
@@ -29,7 +52,7 @@ func (s *Store) Changes(from Cursor, limit int) (changes []Change, next Cursor, 
 		if changes, next, more = nil, from, false; t.Tx == nil {
 			return
 		}
-		if from.File != f.id {
+		if from.File != f.id || !t.hasHad(from.Change) {
 			next = Cursor{File: f.id}
 		}
 		c := t.Bucket(bucketChanges).Cursor()
@@ -45,25 +68,20 @@ func (s *Store) Changes(from Cursor, limit int) (changes []Change, next Cursor, 
 	return changes, next, more
 }
 
-// Lacks returns the ids of the changes that the file does not have, without those that have expired here.
+// Lacks returns the ids of the changes that the file does not have.
 func (s *Store) Lacks(changes []Change) (ids []identity.UUID) {
 	s.file.Load().view(func(t *txn) {
 		if ids = nil; t.Tx == nil {
 			return
 		}
-		// A run may have ended long after it began, so only its entry tells whether it has expired.
-		floor := time.UnixMilli(t.meta(metaFloor)).Add(-longRun)
 		for _, c := range changes {
-			if has := t.header(c.ID).version; has < c.Version && (has > 0 || identity.Born(c.ID).After(floor)) {
+			if t.header(c.ID).version < c.Version {
 				ids = append(ids, c.ID)
 			}
 		}
 	})
 	return ids
 }
-
-// longRun is how long before the oldest entry a run may have begun, and still be copied from another registrar.
-const longRun = 7 * 24 * time.Hour
 
 // cursorKey names a file of a registrar. Registrars on one host may share their name, and copies of a file their id.
 func cursorKey(registrar string, file identity.UUID) []byte { return append(file[:], registrar...) }
@@ -78,14 +96,12 @@ func (s *Store) CursorOf(registrar string, file identity.UUID) (c Cursor) {
 	return c
 }
 
-// Copied records that the changes of a registrar have been copied up to c. Unless it is zero, oldest is how far back
-// the history now reaches.
-func (s *Store) Copied(ctx context.Context, registrar string, c Cursor, oldest time.Time) error {
+// Copied records that the changes of a registrar have been copied up to c. Unless it is zero, reach is how far back the
+// history now goes.
+func (s *Store) Copied(ctx context.Context, registrar string, c Cursor, reach time.Duration) error {
 	return s.await(ctx, nil, func(t *txn) error {
-		if !oldest.IsZero() && oldest.UnixMilli() < t.meta(metaSince) {
-			if err := t.setMeta(metaSince, oldest.UnixMilli()); err != nil {
-				return err
-			}
+		if reach > 0 {
+			t.state.Since = min(t.state.Since, t.state.Clock.Now.minus(reach))
 		}
 		return t.Bucket(bucketCursors).Put(cursorKey(registrar, c.File), seal(c))
 	})

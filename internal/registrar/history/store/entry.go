@@ -26,6 +26,10 @@ type Entry struct {
 	Released bool           `cbor:"7,keyasint,omitempty"` // Claim no longer holds its key, or Cancel is no longer needed.
 
 	Cancel *journal.KeptCancel `cbor:"16,keyasint,omitempty"`
+
+	// Age is how long ago the entry last changed, by the time of the store from which it was read. It is zero for a new
+	// entry, and for one that does not age. A store that gets a copy goes on from there.
+	Age time.Duration `cbor:"8,keyasint,omitempty"`
 }
 
 // A Source says from where a registrar knows the state of a run. Later sources tell more.
@@ -71,7 +75,7 @@ func (e *Entry) ID() (id identity.UUID) {
 		return e.Cancel.ID
 	}
 	sum := sha256.Sum256(binary.BigEndian.AppendUint64(e.Node.UUID[:], e.Event.Seq))
-	id = firstID(e.Event.Time)
+	id = firstID(e.Event.Time.Round(time.Microsecond)) // The encoding has no more, so copies get the same id.
 	copy(id[6:], sum[:])
 	return id
 }
@@ -126,16 +130,24 @@ func (e *Entry) state() string {
 	return journal.RunLost
 }
 
-// touched returns the Unix milliseconds from which the age of e counts. Open runs and pending cancels have no age.
+// touched returns the Unix milliseconds, by the clock of a node, from which earlier releases count the age of e.
+// Open runs and pending cancels have no age.
 func (e *Entry) touched() int64 {
 	born := identity.Born(e.ID()).UnixMilli()
 	switch {
-	case e.IsOpen(), e.isPending():
+	case e.isPinned():
 		return math.MaxInt64
 	case e.Record != nil:
 		return max(born, e.Record.Run.Ended.UnixMilli())
 	}
 	return born
+}
+
+// SetAge sets the Age of an entry from an earlier release, by the time in the entry itself.
+func (e *Entry) SetAge(now time.Time) {
+	if !e.isPinned() {
+		e.Age = max(now.Sub(time.UnixMilli(e.touched())), time.Millisecond)
+	}
 }
 
 // Size returns roughly how many bytes of memory e takes.

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -31,9 +32,40 @@ type file struct {
 	temporary bool
 	id        identity.UUID
 
+	cfg       *Config
+	missing   *missingSet // Gets the entries that are unreadable.
+	fullSince moment      // When the disk became full, or zero. It belongs to the writer.
+
 	reads   atomic.Int64                // Of entries, since the pages were last released.
-	damaged atomic.Bool                 // An entry was unreadable.
-	broken  atomic.Pointer[brokenError] // Set once bbolt has panicked. It may then hold its locks forever.
+	ceiling atomic.Int64                // The limit that a full disk sets, or zero.
+	broken  atomic.Pointer[brokenError] // Set once damage was met.
+	isStuck atomic.Bool                 // bbolt has panicked, and may hold its locks forever.
+
+	mu     sync.Mutex // Guards what follows.
+	state  state
+	ticked time.Time // When the clock of state was right.
+}
+
+// snapshot returns the state of f as of now.
+func (f *file) snapshot() state {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	now := time.Now()
+	elapsed := now.Sub(f.ticked).Truncate(time.Millisecond)
+	f.ticked = f.ticked.Add(elapsed)
+	f.state.Clock = f.state.Clock.advance(moment(max(elapsed.Milliseconds(), 0)), f.cfg.Wall(), max(f.cfg.Age/30, minTrusted))
+	return f.state
+}
+
+// minTrusted is the largest jump of the wall clock that counts with any Config.Age (S18).
+const minTrusted = 5 * time.Minute
+
+// setState replaces the state of f, except for its clock, which has gone on.
+func (f *file) setState(s state) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	s.Clock = f.state.Clock
+	f.state = s
 }
 
 // A brokenError says that the structure of a file is damaged.
@@ -48,7 +80,8 @@ func (e newerError) Error() string {
 	return fmt.Sprintf("it has format %d of a later release, and this one reads format %d", int64(e), Format)
 }
 
-// guard calls do. If the file is damaged, bbolt panics or reads beyond the mapping; guard returns that as an error.
+// guard calls do. If the file is damaged, a check or bbolt panics, or a read of the mapping faults; guard returns that
+// as an error.
 func (f *file) guard(do func() error) (err error) {
 	if broken := f.broken.Load(); broken != nil {
 		return broken
@@ -56,7 +89,11 @@ func (f *file) guard(do func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if why := recover(); why != nil {
-			broken := &brokenError{why}
+			broken, ok := why.(*brokenError)
+			if !ok {
+				broken = &brokenError{why}
+				f.isStuck.Store(true)
+			}
 			f.broken.Store(broken)
 			err = broken
 		}
@@ -65,8 +102,8 @@ func (f *file) guard(do func() error) (err error) {
 }
 
 // openFile opens or creates the file in dir. If dir is empty, the file is temporary.
-func openFile(dir string) (_ *file, err error) {
-	f := &file{path: filepath.Join(dir, FileName), temporary: dir == ""}
+func (s *Store) openFile(dir string) (_ *file, err error) {
+	f := &file{path: filepath.Join(dir, FileName), temporary: dir == "", cfg: &s.cfg, missing: &s.missing, ticked: time.Now()}
 	if f.temporary {
 		f.handle, err = os.CreateTemp("", "tandem-history-*")
 	} else {
@@ -81,7 +118,7 @@ func openFile(dir string) (_ *file, err error) {
 	}
 	info, err := f.handle.Stat()
 	if err == nil {
-		err = f.guard(func() error { return f.open(info) })
+		err = f.guard(func() error { return f.open(info, s.isAnew) })
 	}
 	if err == nil {
 		return f, nil
@@ -93,8 +130,13 @@ func openFile(dir string) (_ *file, err error) {
 	return nil, err
 }
 
-// open opens the database, and checks it or sets it up. info describes the file as it was before.
-func (f *file) open(info fs.FileInfo) (err error) {
+// open opens the database, and checks it or sets it up. info describes the file as it was before. isAnew says that
+// a new file takes the place of a damaged one.
+func (f *file) open(info fs.FileInfo, isAnew bool) (err error) {
+	if info.Size() > 0 {
+		p, meta := readPages(f.handle, info.Size())
+		p.checkStart(meta)
+	}
 	f.db, err = bolt.Open(f.handle.Name(), 0o600, &bolt.Options{
 		Timeout: time.Second, FreelistType: bolt.FreelistMapType, NoSync: f.temporary, NoGrowSync: f.temporary,
 		OpenFile: func(string, int, os.FileMode) (*os.File, error) { return f.handle, nil },
@@ -109,50 +151,54 @@ func (f *file) open(info fs.FileInfo) (err error) {
 	}
 	isNew := false
 	err = f.db.View(func(tx *bolt.Tx) error {
-		if info.Size() > 0 && tx.Size() > info.Size() {
-			return &brokenError{"its end is missing"}
-		}
-		first, _ := tx.Cursor().First()
-		if isNew = first == nil; isNew {
+		t := &txn{Tx: tx, pages: mappedPages(tx)}
+		root := bucket{tx.Cursor().Bucket(), t.pages}
+		if first, _ := root.Cursor().First(); first == nil {
+			isNew = true
 			return nil
 		}
-		return f.check(&txn{Tx: tx})
+		return f.check(t)
 	})
-	if err != nil || !isNew {
-		return err
+	if err == nil && isNew {
+		err = f.create(isAnew)
 	}
-	return f.db.Update(func(tx *bolt.Tx) error { return f.create(&txn{Tx: tx}) })
+	return err
 }
 
 // isSystemError reports whether err comes from a system call.
 func isSystemError(err error) bool { return errors.As(err, new(syscall.Errno)) }
 
-// check reads the format and the id of the file.
+// check reads the format, the id and the state of the file.
 func (f *file) check(t *txn) error {
-	if t.Bucket(bucketMeta) == nil {
+	if t.Bucket(bucketMeta).bolt == nil {
 		return &brokenError{"it is no history"}
 	}
 	if format := t.meta(metaFormat); format > Format {
 		return newerError(format)
 	}
 	for _, name := range buckets {
-		if t.Bucket(name) == nil {
+		if t.Bucket(name).bolt == nil {
 			return &brokenError{fmt.Sprintf("it has no bucket %s", name)}
 		}
 	}
 	copy(f.id[:], t.Bucket(bucketMeta).Get(metaID))
+	f.state = t.loadState(f.cfg.Wall())
 	return nil
 }
 
 // create sets up an empty file.
-func (f *file) create(t *txn) error {
-	for _, name := range buckets {
-		if _, err := t.CreateBucket(name); err != nil {
-			return err
-		}
-	}
+func (f *file) create(isAnew bool) error {
+	now := f.cfg.Wall().UnixMilli()
 	f.id = identity.New()
-	return errors.Join(t.setMeta(metaFormat, Format), t.setMeta(metaSince, time.Now().UnixMilli()), t.Bucket(bucketMeta).Put(metaID, f.id[:]))
+	f.state = state{Clock: clock{Now: firstMoment, Offset: now - int64(firstMoment)}, Since: firstMoment, Breaks: withBreak(nil, 0), IsSalvaging: isAnew}
+	return f.update(func(t *txn) error {
+		for _, name := range buckets {
+			if _, err := t.CreateBucket(name); err != nil {
+				return err
+			}
+		}
+		return errors.Join(t.setMeta(metaFormat, Format), t.setMeta(metaSince, now), t.Bucket(bucketMeta).Put(metaID, f.id[:]))
+	})
 }
 
 // view reads the file. If f is nil or fails, read gets a txn without entries; it must be prepared for a second call.
@@ -167,8 +213,39 @@ var errUnchanged = errors.New("unchanged")
 
 // update changes the file in one transaction, which is on disk when it returns nil.
 func (f *file) update(write func(*txn) error) error {
-	if err := f.run(f.db.Update, write); !errors.Is(err, errUnchanged) {
+	var next state
+	err := f.run(f.db.Update, func(t *txn) error {
+		if err := t.prepare(); err != nil {
+			return err
+		}
+		if err := write(t); err != nil {
+			return err
+		}
+		t.state.Tx = t.ID()
+		next = t.state
+		return t.Bucket(bucketMeta).Put(metaState, seal(next))
+	})
+	if err == nil {
+		f.setState(next)
+	} else if !errors.Is(err, errUnchanged) {
 		return err
+	}
+	return nil
+}
+
+// prepare checks the list of free pages, which a commit reads, and adds the buckets that the file lacks.
+func (t *txn) prepare() error {
+	for at := int64(0); at <= t.pages.size; at += t.pages.size {
+		if meta := t.pages.read(at, metaLength); native.Uint64(meta[metaTx:]) == uint64(t.ID()-1) {
+			t.pages.freelist(meta)
+		}
+	}
+	for _, name := range laterBuckets {
+		if t.Bucket(name).bolt == nil {
+			if _, err := t.CreateBucket(name); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }
@@ -177,10 +254,13 @@ func (f *file) update(write func(*txn) error) error {
 func (f *file) run(begin func(func(*bolt.Tx) error) error, do func(*txn) error) error {
 	t := new(txn)
 	err := f.guard(func() error {
-		return begin(func(tx *bolt.Tx) error { t.Tx = tx; return do(t) })
+		return begin(func(tx *bolt.Tx) error {
+			t.Tx, t.pages, t.state = tx, mappedPages(tx), f.snapshot()
+			return f.guard(func() error { return do(t) }) // After a panic, bbolt would read the file again to roll back.
+		})
 	})
-	if t.damaged > 0 {
-		f.damaged.Store(true)
+	for _, c := range t.damaged {
+		f.missing.add(c.ID, c.Version, true)
 	}
 	if f.reads.Add(int64(t.reads)) >= releaseAfter {
 		f.release()
@@ -198,12 +278,15 @@ func (f *file) release() {
 	})
 }
 
-// used returns how many bytes of the file are in use.
-func (f *file) used(t *txn) int64 { return t.Size() - int64(f.db.Stats().FreeAlloc) }
+// used returns how many bytes of the file are in use. FreeAlloc of bbolt would not do: it is zero until the first write.
+func (f *file) used(t *txn) int64 {
+	stats := f.db.Stats()
+	return t.Size() - int64(stats.FreePageN+stats.PendingPageN)*t.pages.size - t.reserve()
+}
 
 // close closes the file, also if opening it has failed.
 func (f *file) close() (err error) {
-	if f.db == nil || f.broken.Load() != nil {
+	if f.db == nil || f.isStuck.Load() {
 		_ = f.handle.Close() // bbolt may have closed it.
 	} else {
 		err = f.db.Close()

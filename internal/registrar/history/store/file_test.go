@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -21,6 +20,8 @@ import (
 )
 
 var writeSample = flag.Bool("write-sample", false, "write testdata/format1.db.gz; a new format gets a new file instead")
+
+var damageSeeds = flag.Int("damage.seeds", 8, "how many files get each kind of random damage")
 
 const forever = 200 * 365 * 24 * time.Hour
 
@@ -68,6 +69,16 @@ func openWith(t *testing.T, data []byte) (*Store, string, *testkit.Log) {
 	return open(t, Config{Dir: dir, Age: forever, Logger: log.Logger()}), filepath.Join(dir, FileName), log
 }
 
+func unpack(t *testing.T, path string) []byte {
+	packed, err := os.ReadFile(path)
+	check(t, err)
+	r, err := gzip.NewReader(bytes.NewReader(packed))
+	check(t, err)
+	data, err := io.ReadAll(r)
+	check(t, err)
+	return data
+}
+
 func TestOpen_readsFormat1(t *testing.T) {
 	const path = "testdata/format1.db.gz"
 	if *writeSample {
@@ -76,18 +87,12 @@ func TestOpen_readsFormat1(t *testing.T) {
 		w.Write(fileWith(t, sample()...))
 		check(t, errors.Join(w.Close(), os.WriteFile(path, packed.Bytes(), 0o644)))
 	}
-	packed, err := os.ReadFile(path)
-	check(t, err)
-	r, err := gzip.NewReader(bytes.NewReader(packed))
-	check(t, err)
-	data, err := io.ReadAll(r)
-	check(t, err)
-	s, _, log := openWith(t, data)
+	s, _, log := openWith(t, unpack(t, path))
 	want := sample()
 	for _, e := range want {
 		var decoded Entry // It has its times in the local zone, as the store's have.
 		check(t, Unmarshal(Marshal(e), &decoded))
-		if got := s.Get(e.ID()); !reflect.DeepEqual(got, &decoded) {
+		if got := s.Get(e.ID()); got == nil || !reflect.DeepEqual(aged(got, 0), &decoded) {
 			t.Errorf("got %+v, want %+v\n%s", got, e, log)
 		}
 	}
@@ -98,56 +103,6 @@ func TestOpen_readsFormat1(t *testing.T) {
 	counts := []int{len(byAll), len(byEnd), len(s.Events(want[1].Event.Wave.String(), 10)), len(s.WithKey(journal.Hash{5})), len(changes)}
 	if !slices.Equal(counts, []int{1, 1, 1, 2, 3}) {
 		t.Errorf("the indexes find %v", counts)
-	}
-}
-
-func TestOpen_setsADamagedFileAside(t *testing.T) {
-	var entries []*Entry
-	for range 200 {
-		entries = append(entries, reported(journal.Run{ID: identity.New(), State: journal.RunOK}))
-	}
-	good, page := fileWith(t, entries...), os.Getpagesize()
-	for name, data := range map[string][]byte{
-		"text":      []byte("not a database\n"),
-		"zeros":     make([]byte, 16*page),
-		"cut off":   good[:4*page],
-		"overlaid":  slices.Concat(good[:2*page], bytes.Repeat([]byte{0xAA}, len(good)-2*page)),
-		"one index": overwritePagesWith(good, hashed(byState, journal.RunOK)), // This shows only when a list reads it.
-	} {
-		t.Run(name, func(t *testing.T) {
-			s, path, log := openWith(t, data)
-			list(s, journal.RunQuery{Limit: 200})
-			next := reported(journal.Run{ID: identity.New(), State: journal.RunOK})
-			testkit.Retry(t, func() error { return s.Write(t.Context(), []*Entry{next}) })
-			if got, _ := list(s, journal.RunQuery{Limit: 2}); !slices.Equal(got, []identity.UUID{next.ID()}) || !s.Status().Lasts {
-				t.Errorf("it lists %v, and has the status %+v", got, s.Status())
-			}
-			if aside, _ := os.ReadFile(path + ".damaged"); len(aside) != len(data) || !strings.Contains(log.String(), "history is damaged") {
-				t.Errorf("%d of %d bytes were set aside, and the log has\n%s", len(aside), len(data), log)
-			}
-		})
-	}
-}
-
-// overwritePagesWith returns a copy of a file in which the pages that contain a term are destroyed.
-func overwritePagesWith(data []byte, t term) []byte {
-	data = bytes.Clone(data)
-	for page := range slices.Chunk(data, os.Getpagesize()) {
-		if bytes.Contains(page, []byte(t)) {
-			clear(page)
-		}
-	}
-	return data
-}
-
-func TestGet_takesADamagedRecordForMissing(t *testing.T) {
-	bad, good := reported(journal.Run{ID: identity.New(), State: journal.RunOK, Label: "label"}), sample()[0]
-	s, _, _ := openWith(t, bytes.ReplaceAll(fileWith(t, bad, good), []byte("label"), []byte("lapel")))
-	if s.Get(bad.ID()) != nil || s.Get(good.ID()) == nil || s.Status().Problem == nil {
-		t.Errorf("got %+v and %+v, with the problem %v", s.Get(bad.ID()), s.Get(good.ID()), s.Status().Problem)
-	}
-	if mustWrite(t, s, bad); s.Get(bad.ID()) == nil {
-		t.Error("the copy of another registrar has not mended it")
 	}
 }
 
@@ -166,43 +121,6 @@ func TestOpen_leavesANewerFileAlone(t *testing.T) {
 	if now, _ := os.ReadFile(path); !bytes.Equal(now, newer) {
 		t.Error("the file has changed")
 	}
-}
-
-func TestStore_keepsTheLatestInMemoryWhileTheDiskIsFull(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		log := new(testkit.Log)
-		s := open(t, Config{Logger: log.Logger()})
-		limitFile := func(size int) {
-			synctest.Wait()
-			s.mu.Lock() // The writer takes this lock before it uses the file again.
-			defer s.mu.Unlock()
-			s.file.Load().db.MaxSize = size
-		}
-		limitFile(1)
-		var entries []*Entry
-		result := make([]byte, journal.MaxRecordResult)
-		for range 2 * maxWaiting / len(result) {
-			e := reported(journal.Run{ID: idAt(time.Now()), State: journal.RunOK})
-			e.Record.Result, entries = result, append(entries, e)
-			if s.Write(t.Context(), []*Entry{e}) == nil {
-				t.Fatal("a write was confirmed")
-			}
-		}
-		first, last := entries[0].ID(), entries[len(entries)-1].ID()
-		if status := s.Status(); status.Failure == nil || status.Dropped == 0 || s.Get(first) != nil || s.Get(last) == nil {
-			t.Errorf("want the latest entries only; the status is %+v", status)
-		}
-		limitFile(0)
-		<-time.After(2 * retryPause)
-		s.file.Load().view(func(tx *txn) {
-			if tx.get(last, false) == nil {
-				t.Error("what was in memory has not been written")
-			}
-		})
-		if text := log.String(); strings.Count(text, "history is not saved") != 1 || !strings.Contains(text, "saved again") {
-			t.Errorf("the log has\n%s", text)
-		}
-	})
 }
 
 // Entries also come from other registrars.

@@ -242,12 +242,12 @@ func (s *Store) Events(id string, limit int) []*Entry {
 	return found
 }
 
-// WithKey returns the runs that have a key, and its claims that were not released; the newest first.
+// WithKey returns the runs and the claims that hold a key, the newest first.
 func (s *Store) WithKey(key journal.Hash) []*Entry {
 	found, _ := s.find(search{
 		in: func(t *txn) seeker { return t.seeker(hashed(byKey, string(key[:]))) }, limit: maxMatches,
 		is: func(e *Entry) bool {
-			return e.Record != nil && e.Record.Key == key || e.Claim != nil && e.Claim.Key == key && !e.Released
+			return e.Age < KeyAge && (e.Record != nil && e.Record.Key == key || e.Claim != nil && e.Claim.Key == key && !e.Released)
 		},
 	})
 	return found

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"hash/crc32"
-	"slices"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
@@ -21,7 +20,7 @@ const Format = 1
 // The buckets of the file. Numbers are big-endian.
 var (
 	bucketMeta    = []byte("meta")    // The keys below.
-	bucketEntries = []byte("entries") // From an id to a header, and the sealed Entry without its body.
+	bucketEntries = []byte("entries") // From an id to a header, and the sealed stored entry.
 	bucketBodies  = []byte("bodies")  // From the id of a run to its sealed body, which lists do not read.
 	bucketChanges = []byte("changes") // From the number of an entry's last change to its id and version.
 	bucketLists   = []byte("lists")   // Rows of terms, without values.
@@ -29,21 +28,31 @@ var (
 	bucketCursors = []byte("cursors") // From a file of another registrar to a Cursor.
 
 	buckets = [][]byte{bucketMeta, bucketEntries, bucketBodies, bucketChanges, bucketLists, bucketIDs, bucketCursors}
+
+	// A file of an earlier release gets these with its first write. Such a release ignores them.
+	bucketSlots   = []byte("slots")   // From a slot to its size.
+	bucketUsage   = []byte("usage")   // From an owner to its usage.
+	bucketReserve = []byte("reserve") // Zeros, which make room when the disk is full.
+
+	laterBuckets = [][]byte{bucketSlots, bucketUsage, bucketReserve}
 )
 
 // The keys of the bucket meta.
 var (
 	metaFormat = []byte("format")
 	metaID     = []byte("id")    // The uuid of this file.
-	metaSince  = []byte("since") // Unix milliseconds at which this file began, or one that it has copied.
-	metaFloor  = []byte("floor") // Unix milliseconds before which entries have expired.
+	metaState  = []byte("state") // Its sealed state.
+
+	// Earlier releases have these in place of the state.
+	metaSince = []byte("since") // Unix milliseconds at which this file began, or one that it has copied.
+	metaFloor = []byte("floor") // Unix milliseconds before which entries have expired.
 )
 
-// A header precedes each entry, so that copying and expiry need not decode it.
+// A header precedes each entry, so that copying need not decode it.
 type header struct {
 	change  uint64 // Its key in the bucket changes.
 	version uint32
-	touched int64
+	touched int64 // Only earlier releases read it.
 }
 
 const headerSize = 20
@@ -102,8 +111,11 @@ func unseal(data []byte, v any) bool {
 // A txn reads or writes the file. Without a file, Tx is nil and it reads nothing.
 type txn struct {
 	*bolt.Tx
-	reads   int // How many entries it has looked for.
-	damaged int // How many of them were unreadable.
+	pages     *pages
+	state     state    // A transaction that writes saves its changes.
+	reads     int      // How many entries it has looked for.
+	bytesRead int      // The size of the bodies among them.
+	damaged   []Change // Those that were unreadable.
 }
 
 func (t *txn) meta(key []byte) int64 {
@@ -125,8 +137,67 @@ func (t *txn) header(id identity.UUID) header {
 	return headerOf(t.Bucket(bucketEntries).Get(id[:]))
 }
 
+// A stored is an entry as the bucket entries has it, without its body.
+type stored struct {
+	Entry
+	Stamp   moment `cbor:"9,keyasint,omitempty"` // When it last changed. Earlier releases write none.
+	HasBody bool   `cbor:"10,keyasint,omitempty"`
+}
+
+// decode returns the entry in a value of the bucket entries, or nil if that is damaged. Unless key is nil, it must be the
+// id of the entry.
+func decode(key, value []byte) *stored {
+	e := new(stored)
+	if len(value) < headerSize || !unseal(value[headerSize:], e) || !e.IsValid() {
+		return nil
+	}
+	if e.Event != nil && len(key) == len(newest) && [6]byte(key) != [6]byte(new(e.ID())[:]) {
+		// Earlier releases took the id from a time that the encoding has then rounded up.
+		e.Event.Time = e.Event.Time.Add(-time.Microsecond)
+	}
+	if id := e.ID(); key != nil && !bytes.Equal(key, id[:]) {
+		return nil
+	}
+	return e
+}
+
+// addBody gives the record of e its body, which may be nil. It reports false if that is damaged or missing.
+func (e *stored) addBody(sealed []byte) bool {
+	var b body
+	if (sealed != nil || e.HasBody) && !unseal(sealed, &b) {
+		return false
+	}
+	e.Record.Args, e.Record.Result, e.Record.Details, e.Record.Output = b.Args, b.Result, b.Details, b.Output
+	return true
+}
+
+// cut returns the run e as one whose body is unreadable.
+func (e *Entry) cut() *Entry {
+	cut := e.stripped()
+	cut.Record.NoArgs, cut.Record.NoResult = true, cut.Record.NoResult || e.Record.Run.State == journal.RunOK
+	return cut
+}
+
+// An item is an entry of the file.
+type item struct {
+	*Entry
+	stamp moment
+	isCut bool // Its body is damaged, and left out.
+}
+
+// entry returns the entry of e, which may be nil.
+func (e *item) entry() *Entry {
+	if e == nil {
+		return nil
+	}
+	return e.Entry
+}
+
 // get returns the entry with that id, or nil. The record of a run has its body only if whole is set.
-func (t *txn) get(id identity.UUID, whole bool) *Entry {
+func (t *txn) get(id identity.UUID, whole bool) *Entry { return t.load(id, whole).entry() }
+
+// load is [txn.get] for an item.
+func (t *txn) load(id identity.UUID, whole bool) *item {
 	if t.Tx == nil {
 		return nil
 	}
@@ -135,31 +206,34 @@ func (t *txn) get(id identity.UUID, whole bool) *Entry {
 	if value == nil {
 		return nil
 	}
-	e := new(Entry)
-	if len(value) < headerSize || !unseal(value[headerSize:], e) || !e.IsValid() {
-		t.damaged++
+	e := decode(id[:], value)
+	if e == nil {
+		t.damaged = append(t.damaged, Change{ID: id, Version: headerOf(value).version})
 		return nil
 	}
-	if r := e.Record; r != nil && whole {
-		var b body
-		if sealed := t.Bucket(bucketBodies).Get(id[:]); sealed != nil && !unseal(sealed, &b) {
-			t.damaged++
-			return nil
+	found := &item{Entry: &e.Entry, stamp: t.state.stampOf(e)}
+	e.Age = t.state.ageOf(found.stamp)
+	if e.Record != nil && whole {
+		sealed := t.Bucket(bucketBodies).Get(id[:])
+		if t.bytesRead += len(sealed); !e.addBody(sealed) {
+			t.damaged = append(t.damaged, Change{ID: id, Version: e.Version()})
+			found.Entry, found.isCut = e.cut(), true
 		}
-		r.Args, r.Result, r.Details, r.Output = b.Args, b.Result, b.Details, b.Output
 	}
-	return e
+	return found
 }
 
 // packed returns a bucket whose new keys mostly follow its old ones, so its pages may be nearly full.
-func (t *txn) packed(name []byte) *bolt.Bucket {
+func (t *txn) packed(name []byte) bucket {
 	b := t.Bucket(name)
-	b.FillPercent = 0.9
+	if b.bolt != nil {
+		b.bolt.FillPercent = 0.9
+	}
 	return b
 }
 
 // index returns the bucket with the rows of a term.
-func (t *txn) index(of term) *bolt.Bucket {
+func (t *txn) index(of term) bucket {
 	if of.isScattered() {
 		return t.Bucket(bucketIDs)
 	}
@@ -167,86 +241,3 @@ func (t *txn) index(of term) *bolt.Bucket {
 }
 
 func row(of term, id identity.UUID) []byte { return append([]byte(of), id[:]...) }
-
-// put merges next into the file, and reports whether that has changed anything. It refuses a new entry that would have
-// expired, as do those of a registrar that keeps more.
-func (t *txn) put(next *Entry, floor int64) (changed bool, err error) {
-	id := next.ID()
-	old := t.get(id, true)
-	e := merge(old, next)
-	if e == old || old == nil && e.touched() < floor {
-		return false, nil
-	}
-	h := t.header(id)
-	if h.version != e.Version() {
-		if h.change, err = t.logChange(h.change, id, e.Version()); err != nil {
-			return false, err
-		}
-	}
-	h.version, h.touched = e.Version(), e.touched()
-	head := *e
-	if e.Record != nil {
-		r := *e.Record
-		head.Record = &r
-		if b := (body{r.Args, r.Result, r.Details, r.Output}); len(b.Args)+len(b.Result)+len(b.Details)+len(b.Output) > 0 {
-			err = t.packed(bucketBodies).Put(id[:], seal(b))
-		} else {
-			err = t.packed(bucketBodies).Delete(id[:])
-		}
-		r.Args, r.Result, r.Details, r.Output = nil, nil, nil, nil
-	}
-	if err == nil {
-		err = t.packed(bucketEntries).Put(id[:], append(h.bytes(), seal(head)...))
-	}
-	if err == nil {
-		err = t.reindex(id, old.terms(), e.terms())
-	}
-	return true, err
-}
-
-// logChange replaces the change old of an entry, and returns the number of the new one. Numbers follow the clock, so
-// they keep rising for other registrars even after the file has been restored from a backup.
-func (t *txn) logChange(old uint64, id identity.UUID, version uint32) (uint64, error) {
-	b := t.packed(bucketChanges)
-	n := max(b.Sequence()+1, uint64(time.Now().UnixMicro()))
-	if err := b.SetSequence(n); err != nil {
-		return 0, err
-	}
-	if err := b.Delete(number(old)); err != nil {
-		return 0, err
-	}
-	return n, b.Put(number(n), binary.BigEndian.AppendUint32(bytes.Clone(id[:]), version))
-}
-
-// reindex replaces the rows of the entry with that id.
-func (t *txn) reindex(id identity.UUID, old, next []term) error {
-	for _, gone := range old {
-		if !slices.Contains(next, gone) {
-			if err := t.index(gone).Delete(row(gone, id)); err != nil {
-				return err
-			}
-		}
-	}
-	for _, added := range next {
-		if !slices.Contains(old, added) {
-			if err := t.index(added).Put(row(added, id), []byte{}); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// remove deletes the entry with that id.
-func (t *txn) remove(id identity.UUID) error {
-	if err := t.reindex(id, t.get(id, false).terms(), nil); err != nil {
-		return err
-	}
-	if err := t.Bucket(bucketChanges).Delete(number(t.header(id).change)); err != nil {
-		return err
-	}
-	if err := t.Bucket(bucketBodies).Delete(id[:]); err != nil {
-		return err
-	}
-	return t.Bucket(bucketEntries).Delete(id[:])
-}

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
 	"testing"
@@ -12,7 +11,6 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -31,6 +29,13 @@ func reported(r journal.Run) *Entry {
 		r.Node = nodeA
 	}
 	return &Entry{Record: &journal.RunRecord{Run: r, Args: []byte(`"argument"`)}, Source: FromReport}
+}
+
+// aged returns e as another registrar sends it, at that age.
+func aged(e *Entry, age time.Duration) *Entry {
+	old := *e
+	old.Age = age
+	return &old
 }
 
 func open(t *testing.T, cfg Config) *Store {
@@ -183,7 +188,7 @@ func TestRuns_readOnlyWhatTheyReturn(t *testing.T) {
 	}
 }
 
-func TestStore_expiresByAge(t *testing.T) {
+func TestStore_S2_expiresByAge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := open(t, Config{Age: time.Hour})
 		ended := reported(journal.Run{ID: idAt(time.Now()), State: journal.RunOK, Ended: time.Now()})
@@ -191,7 +196,7 @@ func TestStore_expiresByAge(t *testing.T) {
 		cancel := &Entry{Event: &journal.Event{Kind: journal.CancelReached, Time: time.Now(), Wave: identity.New()}, Node: nodeA}
 		mustWrite(t, s, ended, long, cancel)
 		<-time.After(3 * time.Hour)
-		mustWrite(t, s, ended) // As if from a registrar that keeps more.
+		mustWrite(t, s, aged(ended, 3*time.Hour)) // As if from a registrar that keeps more.
 		if s.Get(ended.ID()) != nil || len(s.Events(cancel.Event.Wave.String(), 1)) > 0 || s.Get(long.ID()) == nil {
 			t.Error("only the run that goes on must be left")
 		}
@@ -204,33 +209,12 @@ func TestStore_expiresByAge(t *testing.T) {
 		}
 		<-time.After(time.Hour)
 		s.file.Load().view(func(tx *txn) {
-			for _, name := range [][]byte{bucketEntries, bucketBodies, bucketChanges, bucketLists, bucketIDs} {
-				if n := tx.Bucket(name).Stats().KeyN; n > 0 {
+			for _, name := range [][]byte{bucketEntries, bucketBodies, bucketChanges, bucketLists, bucketIDs, bucketSlots, bucketUsage} {
+				if n := tx.Bucket(name).bolt.Stats().KeyN; n > 0 {
 					t.Errorf("%d keys are left in %s", n, name)
 				}
 			}
 		})
-	})
-}
-
-func TestStore_staysWithinItsSize(t *testing.T) {
-	testkit.SkipIfShort(t)
-	s := open(t, Config{Size: MinSize})
-	start := time.Now().Add(-time.Hour)
-	var first, last *Entry
-	for i := range 300 {
-		last = reported(journal.Run{ID: idAt(start.Add(time.Duration(i) * time.Second)), State: journal.RunOK})
-		last.Record.Result = bytes.Repeat([]byte("1"), 128<<10)
-		if mustWrite(t, s, last); i == 0 {
-			first = last
-		}
-	}
-	kept, _ := list(s, journal.RunQuery{Limit: 300})
-	s.file.Load().view(func(tx *txn) {
-		// Gaps between large values make the file itself a little longer than what it uses.
-		if tx.Size() > MinSize*3/2 || s.file.Load().used(tx) > MinSize || len(kept) < 80 || s.Get(first.ID()) != nil || s.Get(last.ID()) == nil {
-			t.Errorf("%d runs are kept in %d bytes; want the newest that fit into %d", len(kept), tx.Size(), MinSize)
-		}
 	})
 }
 
@@ -261,5 +245,25 @@ func TestChanges_nameEachEntryOnceWithItsLastVersion(t *testing.T) {
 	mustWrite(t, other, s.Get(want[0].ID), reported(journal.Run{ID: want[1].ID, State: journal.RunRunning}))
 	if lacks := other.Lacks(got[:3]); !slices.Equal(lacks, []identity.UUID{want[1].ID, want[2].ID}) {
 		t.Errorf("of %v, the other store lacks %v", got[:3], lacks)
+	}
+}
+
+func TestChanges_S19_beginAnewForACursorThatTheFileHasLost(t *testing.T) {
+	t.Parallel()
+	backup := fileWith(t, ended("alice", 0))
+	s, _, _ := openWith(t, backup)
+	mustWrite(t, s, ended("alice", 0))
+	_, lost, _ := s.Changes(Cursor{}, 10)
+	for range 20 { // The numbers after a start are random, and may be below or above the cursor.
+		restored, _, _ := openWith(t, backup)
+		next := ended("alice", 0)
+		mustWrite(t, restored, next)
+		changes, at, _ := restored.Changes(lost, 10)
+		if !slices.ContainsFunc(changes, func(c Change) bool { return c.ID == next.ID() }) {
+			t.Fatalf("the changes after the restore are %v, without %v", changes, next.ID())
+		}
+		if again, _, _ := restored.Changes(at, 10); len(again) > 0 {
+			t.Fatalf("its own cursor gives %v", again)
+		}
 	}
 }

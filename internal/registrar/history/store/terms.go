@@ -25,6 +25,7 @@ const (
 	byKey    = "k" // The hash of the key of a run or a claim.
 	byEnd    = "e" // The last four bytes of an id, the last one first.
 	byCancel = "c" // The uuid of the node of a pending cancel.
+	byRun    = "r" // The id of the run of a claim.
 	byOffer  = "m" // Nothing. Its entries are the runs that may have gone to another node.
 )
 
@@ -46,6 +47,8 @@ func nodeTerm(node identity.UUID) term { return term(byNode + string(node[:])) }
 
 func cancelTerm(node identity.UUID) term { return term(byCancel + string(node[:])) }
 
+func claimTerm(run identity.UUID) term { return term(byRun + string(run[:])) }
+
 func endTerm(id [16]byte) term { return term(append([]byte(byEnd), id[15], id[14], id[13], id[12])) }
 
 // digits returns the hex digits of an id, or of the end of one.
@@ -64,7 +67,7 @@ func endPrefix(id string) (term, bool) {
 }
 
 // isScattered reports whether new rows of t fall all over the index, rather than at the end of a few terms.
-func (t term) isScattered() bool { return t[:1] == byEnd || t[:1] == byKey }
+func (t term) isScattered() bool { return t[:1] == byEnd || t[:1] == byKey || t[:1] == byRun }
 
 // terms returns the terms of e, which may be nil.
 func (e *Entry) terms() (all []term) {
@@ -95,7 +98,7 @@ func (e *Entry) terms() (all []term) {
 	case e.isPending():
 		all = []term{cancelTerm(e.Cancel.Node.UUID)}
 	case !e.Released:
-		all = []term{hashed(byKey, string(e.Claim.Key[:]))}
+		all = []term{hashed(byKey, string(e.Claim.Key[:])), claimTerm(e.Claim.Run)}
 	}
 	return all
 }

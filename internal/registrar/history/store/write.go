@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/sleep"
 )
 
@@ -21,8 +20,11 @@ const (
 	expireEvery = time.Minute
 )
 
-// ErrBusy says that too many entries wait for the disk.
-var ErrBusy = errors.New("the disk does not keep up with the history")
+// Errors of writing.
+var (
+	ErrBusy     = errors.New("the disk does not keep up with the history") // Too many entries wait for it.
+	ErrNotSaved = errors.New("the history cannot be written")
+)
 
 // A write is an element of the queue. Each of its fields may be nil.
 type write struct {
@@ -43,8 +45,10 @@ func (s *Store) enqueue(entries []*Entry, last write) {
 	s.mu.Lock()
 	err := s.failure
 	if err == nil && s.size >= maxWaiting {
-		err, s.dropped = ErrBusy, s.dropped+uint64(len(entries))
-		entries = nil
+		for _, e := range entries {
+			s.drop(e)
+		}
+		err, entries = ErrBusy, nil
 	}
 	for _, e := range entries {
 		s.hold(e)
@@ -71,15 +75,22 @@ func (s *Store) hold(e *Entry) {
 		s.waiting[id] = w
 	}
 	merged := merge(w.merged, e)
-	if merged == w.merged && (e.Verdict == 0 || e.Verdict == merged.Verdict) {
+	if merged == w.merged {
 		return
 	}
 	w.merged, w.writes = merged, w.writes+1
-	s.queue, s.size = append(s.queue, write{entry: e}), s.size+e.Size()
+	// The last write of an id has all that waits, because an earlier one may be displaced.
+	s.queue, s.size = append(s.queue, write{entry: merged}), s.size+merged.Size()
 	for s.failure != nil && s.size > maxWaiting {
+		s.drop(s.queue[0].entry) // After a failure, the queue has only entries.
 		s.pop()
-		s.dropped++
 	}
+}
+
+// drop notes that e will not be written. s.mu is held.
+func (s *Store) drop(e *Entry) {
+	s.dropped++
+	s.missing.add(e.ID(), e.Version(), false)
 }
 
 // pop removes the first write of the queue. s.mu is held.
@@ -110,34 +121,28 @@ func (s *Store) await(ctx context.Context, entries []*Entry, apply func(*txn) er
 	}
 }
 
-// run writes the queue and removes old entries, until ctx is done and the queue is empty or cannot be written.
+// run writes the queue and does the chores, until ctx is done and the queue is empty or cannot be written.
 func (s *Store) run(ctx context.Context) {
-	expiry := time.NewTicker(expireEvery)
-	defer expiry.Stop()
-	for isDue := true; ; {
+	c := newChores()
+	defer c.stop()
+	for {
 		f, err := s.usableFile()
-		more := false
+		more, isBusy := false, false
 		if err == nil {
 			more, err = s.commit(f)
 		}
-		if err == nil && ctx.Err() == nil {
-			isDue, err = s.expire(f, isDue)
+		if f != nil && ctx.Err() == nil {
+			isBusy, err = s.tidy(ctx, f, c, err)
 		}
 		s.settle(err)
 		switch {
 		case ctx.Err() != nil && (err != nil || !more):
 			return
+		case isBusy:
 		case err != nil:
 			_ = sleep.For(ctx, retryPause) // The next round is the last if ctx is done.
-		case more || isDue:
-		default:
-			select {
-			case <-s.wake:
-			case <-expiry.C:
-				isDue = true
-				f.release()
-			case <-ctx.Done():
-			}
+		case !more:
+			c.await(ctx, s.wake)
 		}
 	}
 }
@@ -146,7 +151,8 @@ func (s *Store) run(ctx context.Context) {
 func (s *Store) commit(f *file) (wrote bool, err error) {
 	s.mu.Lock()
 	n := 0
-	for size := 0; n < min(len(s.queue), maxWrites) && size < maxBytes; n++ {
+	// A transaction must fit into the part of the limit that entries leave free.
+	for size, most := 0, int(min(s.limit(f)/32, maxBytes)); n < min(len(s.queue), maxWrites) && size < most; n++ {
 		if e := s.queue[n].entry; e != nil {
 			size += e.Size()
 		}
@@ -168,6 +174,9 @@ func (s *Store) commit(f *file) (wrote bool, err error) {
 	}
 	s.mu.Unlock()
 	for _, w := range writes {
+		if w.entry != nil {
+			s.missing.written(w.entry)
+		}
 		if w.done != nil {
 			w.done(nil)
 		}
@@ -177,11 +186,11 @@ func (s *Store) commit(f *file) (wrote bool, err error) {
 
 // apply carries out writes.
 func (t *txn) apply(writes []write) error {
-	floor, result := t.meta(metaFloor), errUnchanged
+	result := errUnchanged
 	for _, w := range writes {
 		changed, err := w.apply != nil, error(nil)
 		if w.entry != nil {
-			changed, err = t.put(w.entry, floor)
+			changed, err = t.put(w.entry)
 		} else if w.apply != nil {
 			err = w.apply(t)
 		}
@@ -199,7 +208,7 @@ func (t *txn) apply(writes []write) error {
 // who wait for them get the error.
 func (s *Store) settle(err error) {
 	if err != nil {
-		err = fmt.Errorf("the history cannot be written: %w", err)
+		err = fmt.Errorf("%w: %w", ErrNotSaved, err)
 	}
 	var failed []func(error)
 	s.mu.Lock()
@@ -221,64 +230,4 @@ func (s *Store) settle(err error) {
 	} else if err == nil && was != nil {
 		s.cfg.Logger.Info("history is saved again")
 	}
-}
-
-// expire removes some of the oldest entries if the file is too large or, with byAge, if they are too old. It reports
-// whether it should be called again.
-func (s *Store) expire(f *file, byAge bool) (more bool, err error) {
-	limit, isLarge := s.limit(f), false
-	// The margin is for the pages that a transaction needs before it frees others.
-	f.view(func(t *txn) { isLarge = t.Tx != nil && f.used(t) > limit-max(limit/8, maxBytes) })
-	if !byAge && !isLarge {
-		return false, nil
-	}
-	now := time.Now()
-	err = f.update(func(t *txn) error {
-		was := t.meta(metaFloor)
-		floor := max(was, now.Add(-s.cfg.Age).UnixMilli())
-		old := t.olderThan(floor)
-		if len(old) == 0 && isLarge {
-			floor = min(t.nextFloor(floor, limit/32), now.UnixMilli())
-			old = t.olderThan(floor)
-		}
-		if len(old) == 0 && (floor == was || !isLarge && floor <= t.meta(metaSince)) {
-			return errUnchanged
-		}
-		more = len(old) > 0
-		for _, id := range old {
-			if err := t.remove(id); err != nil {
-				return err
-			}
-		}
-		return t.setMeta(metaFloor, floor)
-	})
-	return more, err
-}
-
-// olderThan returns the first ids of entries that were last touched before floor.
-func (t *txn) olderThan(floor int64) (ids []identity.UUID) {
-	end := firstID(time.UnixMilli(floor))
-	c := t.Bucket(bucketEntries).Cursor()
-	for k, v := c.First(); k != nil && len(ids) < 2*maxWrites && isOlder(identity.UUID(k), end); k, v = c.Next() {
-		if headerOf(v).touched < floor {
-			ids = append(ids, identity.UUID(k))
-		}
-	}
-	return ids
-}
-
-// nextFloor returns a floor above the present one that makes about size bytes expire, or as many entries as a
-// transaction takes.
-func (t *txn) nextFloor(floor, size int64) int64 {
-	start := firstID(time.UnixMilli(floor))
-	c := t.Bucket(bucketEntries).Cursor()
-	n := 0
-	for k, v := c.Seek(start[:]); k != nil && n < 2*maxWrites && size > 0; k, v = c.Next() {
-		floor = identity.Born(identity.UUID(k)).UnixMilli() + 1
-		n, size = n+1, size-int64(len(v)+len(t.Bucket(bucketBodies).Get(k)))
-	}
-	if n == 0 { // Only runs are left that began before the floor and ended after it.
-		return floor + time.Minute.Milliseconds()
-	}
-	return floor
 }

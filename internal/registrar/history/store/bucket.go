@@ -1,0 +1,102 @@
+package store
+
+import (
+	"bytes"
+	"unsafe"
+
+	bolt "go.etcd.io/bbolt"
+)
+
+// mappedPages returns the pages that tx sees. They are valid until tx commits or ends.
+func mappedPages(tx *bolt.Tx) *pages {
+	info := tx.DB().Info()
+	data := unsafe.Slice(*(**byte)(unsafe.Pointer(&info.Data)), tx.Size())
+	return &pages{
+		read: func(at, n int64) []byte { return data[at : at+n] }, size: int64(info.PageSize),
+		count: uint64(tx.Size()) / uint64(info.PageSize), checked: make(map[uint64]page),
+	}
+}
+
+// A bucket is a bucket of bbolt that checks each page before bbolt reads it (S14).
+type bucket struct {
+	bolt  *bolt.Bucket // Nil if the file has no such bucket yet. Then it reads as empty.
+	pages *pages
+}
+
+// Bucket returns the bucket with that name.
+func (t *txn) Bucket(name []byte) bucket {
+	bucket{t.Cursor().Bucket(), t.pages}.check(name, t.Writable())
+	return bucket{t.Tx.Bucket(name), t.pages}
+}
+
+// root returns the first page of b. It is 0 for a small bucket, which was checked with the page that holds it.
+func (b bucket) root() uint64 { return uint64(b.bolt.Root()) }
+
+// check checks the path to key, and returns its leaf, or nil.
+func (b bucket) check(key []byte, around bool) page {
+	if b.root() == 0 {
+		return nil
+	}
+	return b.pages.descend(b.root(), key, around)
+}
+
+func (b bucket) Get(key []byte) []byte {
+	if b.bolt == nil {
+		return nil
+	}
+	b.check(key, false)
+	return b.bolt.Get(key)
+}
+
+func (b bucket) Put(key, value []byte) error {
+	b.check(key, false)
+	return b.bolt.Put(key, value)
+}
+
+func (b bucket) Delete(key []byte) error {
+	b.check(key, true)
+	return b.bolt.Delete(key)
+}
+
+func (b bucket) Cursor() *cursor {
+	if b.bolt == nil {
+		return new(cursor)
+	}
+	return &cursor{in: b, bolt: b.bolt.Cursor()}
+}
+
+// A cursor moves through a [bucket]. The leaves beside its place have always been checked.
+type cursor struct {
+	in   bucket
+	bolt *bolt.Cursor
+	leaf page // The one whose neighbors were checked last.
+}
+
+// at checks the leaves around key, unless key is in the same leaf as before.
+func (c *cursor) at(key, value []byte) (_, _ []byte) {
+	isKnown := c.leaf != nil && c.leaf.len() > 0 && bytes.Compare(key, c.leaf.key(0)) >= 0 && bytes.Compare(key, c.leaf.key(c.leaf.len()-1)) <= 0
+	if key != nil && !isKnown {
+		c.leaf = c.in.check(key, true)
+	}
+	return key, value
+}
+
+// Seek moves to key, or to the next key above it.
+func (c *cursor) Seek(key []byte) (_, _ []byte) {
+	if c.bolt == nil {
+		return nil, nil
+	}
+	c.at(key, nil)
+	return c.at(c.bolt.Seek(key))
+}
+
+func (c *cursor) First() (_, _ []byte) { return c.Seek([]byte{}) }
+func (c *cursor) Next() (_, _ []byte)  { return c.at(c.bolt.Next()) }
+func (c *cursor) Prev() (_, _ []byte)  { return c.at(c.bolt.Prev()) }
+
+func (c *cursor) Last() (_, _ []byte) {
+	if c.in.root() != 0 {
+		c.in.pages.edge(c.in.root(), true)
+	}
+	return c.at(c.bolt.Last())
+}

@@ -1,0 +1,91 @@
+package store
+
+import (
+	"slices"
+	"time"
+)
+
+// A moment is a time of one file, in milliseconds. It passes only while the file is open, with the monotonic clock.
+type moment int64
+
+const (
+	firstMoment moment = 1 << 42 // That of a new file. It leaves room for entries that are older.
+	never       moment = 1 << 62 // The moment of an entry that does not age.
+
+	maxJumps = 128
+)
+
+func (m moment) minus(d time.Duration) moment { return m - moment(d.Milliseconds()) }
+
+// since returns how long after earlier m is, between zero and a century.
+func (m moment) since(earlier moment) time.Duration {
+	return time.Duration(min(max(m-earlier, 0), 100*365*24*3600e3)) * time.Millisecond
+}
+
+// A clock relates the time of a file to the wall clock, which may be wrong. It is a value, and does no I/O.
+//
+// The wall clock jumps when it is set, and when the file was closed or the machine asleep. Nothing tells these apart.
+// So only a small jump counts as time that has passed, and a jump back undoes it.
+type clock struct {
+	Now    moment `cbor:"1,keyasint"`
+	Offset int64  `cbor:"2,keyasint"`           // The wall clock in Unix milliseconds, minus Now.
+	Jumps  []jump `cbor:"3,keyasint,omitempty"` // The oldest first. Forgetting one only makes entries seem younger.
+}
+
+// A jump is a change of [clock.Offset].
+type jump struct {
+	_      struct{} `cbor:",toarray"`
+	At     moment
+	By     int64
+	Counts bool // Toward the age of entries.
+}
+
+// advance returns c after elapsed, when the wall clock says wall. A jump of at most trusted counts.
+func (c clock) advance(elapsed moment, wall time.Time, trusted time.Duration) clock {
+	c.Now += elapsed
+	by := wall.UnixMilli() - int64(c.Now) - c.Offset
+	if -1000 < by && by < 1000 {
+		return c
+	}
+	c.Offset, c.Jumps = c.Offset+by, slices.Clone(c.Jumps)
+	isTrusted := by <= trusted.Milliseconds()
+	for i := len(c.Jumps) - 1; i >= 0; i-- {
+		// A jump forward is the correction of one backward only if it has about that size.
+		if j := &c.Jumps[i]; by < 0 && j.By > 0 || by > 0 && j.By < 0 && by >= -j.By/2 {
+			undone := min(max(by, -by), max(j.By, -j.By))
+			if by < 0 {
+				undone = -undone
+			}
+			j.By, by = j.By+undone, by-undone
+		}
+	}
+	c.Jumps = slices.DeleteFunc(append(c.Jumps, jump{At: c.Now, By: by, Counts: isTrusted}), func(j jump) bool { return j.By == 0 })
+	c.Jumps = c.Jumps[max(0, len(c.Jumps)-maxJumps):]
+	return c
+}
+
+// ago returns the moment that was d ago, with the jumps that count.
+func (c clock) ago(d time.Duration) moment {
+	m := c.Now.minus(d)
+	for _, j := range slices.Backward(c.Jumps) {
+		if j.Counts && j.By > 0 && j.At > m {
+			m = min(m+moment(j.By), j.At)
+		}
+	}
+	return m
+}
+
+// wall returns the earliest and the latest time of the wall clock that m may stand for. They differ by the jumps that do
+// not count.
+func (c clock) wall(m moment) (earliest, latest time.Time) {
+	first := int64(min(m, c.Now)) + c.Offset
+	last := first
+	for _, j := range c.Jumps {
+		if j.By > 0 && j.At > m {
+			if first -= j.By; j.Counts {
+				last -= j.By
+			}
+		}
+	}
+	return time.UnixMilli(first).UTC(), time.UnixMilli(last).UTC()
+}

@@ -1,0 +1,105 @@
+package store
+
+import (
+	"errors"
+	"os"
+	"syscall"
+	"time"
+
+	bolterrors "go.etcd.io/bbolt/errors"
+)
+
+// bbolt needs free pages to remove something, because it never changes a page in place. So a file keeps a reserve, which
+// it gives up when the disk is full. If the disk stays full, the size that the file has becomes its limit (S13).
+
+const (
+	fullGrace  = 10 * time.Second // How long the disk must be full before entries are removed for that reason.
+	minCeiling = 4 << 20          // A smaller file is not the reason why a disk is full.
+	minReserve = 256 << 10
+	maxReserve = 3 << 20 // Enough to write the largest leaf again.
+)
+
+// isFull reports whether err says that the disk has no room.
+func isFull(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || errors.Is(err, syscall.EFBIG) || errors.Is(err, bolterrors.ErrMaxSizeReached)
+}
+
+// probe tries whether the file can grow. Only the writer calls it, so bbolt does not use these pages meanwhile.
+func (f *file) probe() error {
+	var end int64
+	f.view(func(t *txn) {
+		if t.Tx != nil {
+			end = t.Size()
+		}
+	})
+	if end == 0 {
+		return os.ErrClosed
+	}
+	if limit := int64(f.db.MaxSize); limit > 0 && end+2*maxBytes > limit {
+		return bolterrors.ErrMaxSizeReached
+	}
+	zeros := make([]byte, 256<<10)
+	for at := end; at < end+2*maxBytes; at += int64(len(zeros)) {
+		if _, err := f.handle.WriteAt(zeros, at); err != nil {
+			return err
+		}
+	}
+	return f.handle.Sync()
+}
+
+// reserve returns how many bytes the reserve has.
+func (t *txn) reserve() int64 { return int64(len(t.Bucket(bucketReserve).Get(bucketReserve))) }
+
+// keepReserve lets the reserve grow with the file.
+func (f *file) keepReserve() error {
+	var has, wants int64
+	f.view(func(t *txn) {
+		if t.Tx != nil {
+			has, wants = t.reserve(), min(f.used(t)/4, maxReserve)
+		}
+	})
+	if wants < minReserve || wants <= has || wants < 2*has && wants < maxReserve {
+		return nil
+	}
+	return f.update(func(t *txn) error { return t.Bucket(bucketReserve).Put(bucketReserve, make([]byte, wants)) })
+}
+
+// spendReserve frees the pages of the reserve.
+func (f *file) spendReserve() error {
+	return f.update(func(t *txn) error {
+		if t.reserve() == 0 {
+			return errUnchanged
+		}
+		return t.Bucket(bucketReserve).Delete(bucketReserve)
+	})
+}
+
+// shrink runs a transaction that removes entries, and reports whether it has used up its budget. On a full disk, it
+// tries smaller ones.
+func (f *file) shrink(remove func(*txn, *budget) error) (more bool, err error) {
+	for n := maxWrites; n > 0; n = max(n/4, min(n-1, 5)) {
+		b := budget{n, 4 * maxBytes}
+		if err = f.update(func(t *txn) error { return remove(t, &b) }); !isFull(err) {
+			return b.isSpent(), err
+		}
+		_ = f.spendReserve() // If even this fails, a smaller transaction may still fit.
+	}
+	return false, err
+}
+
+// noteFailure records how a write went. Once the disk has been full for fullGrace, each failure lowers the limit.
+func (f *file) noteFailure(err error) {
+	switch now := f.snapshot().Clock.Now; {
+	case err == nil:
+		f.fullSince = 0
+	case f.broken.Load() != nil || !isFull(err) && !isFull(f.probe()): // bbolt passes on some errors as text only.
+	case f.fullSince == 0:
+		f.fullSince = now
+	case now.since(f.fullSince) >= fullGrace || f.ceiling.Load() > 0:
+		f.view(func(t *txn) {
+			if t.Tx != nil {
+				f.ceiling.Store(max(f.used(t), minCeiling))
+			}
+		})
+	}
+}

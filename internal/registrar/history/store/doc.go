@@ -1,0 +1,42 @@
+// Package store keeps the history of one registrar in a bbolt file: runs, events of cancels, claims of keys, and
+// cancels that wait for their node.
+//
+// A new entry waits in memory until the store's one writer has written it, together with the others that wait. Readers
+// see it from the start. Entries with the same id merge by their versions (entry.go), in any order. The file numbers its
+// changes, so another registrar can ask for those after the last one that it has seen (changes.go).
+//
+// format.go describes the file, terms.go its indexes, and usage.go what each owner uses. find.go reads, write.go and
+// put.go write, and expire.go removes. clock.go has the time by which entries age. pages.go and sweep.go find damage,
+// and salvage.go rescues the rest of a damaged file. disk.go handles a full disk.
+//
+// # Rules
+//
+//	S1  A write is confirmed only when it is on disk.
+//	S2  An entry expires when it has not changed for Config.Age.
+//	S3  No limit removes an open run, or a cancel that waits for its node.
+//	S4  No limit removes a claim, or the record of its run, until KeyAge after
+//	    the claim and after the end of the run.
+//	S5  Keys have a share of the size. Its last part is for owners with few keys.
+//	S6  At the size limit, routine ends go first.
+//	S7  Then the owner who uses most loses first.
+//	S8  An owner loses arguments, results and output before records, and the
+//	    record says what it has lost.
+//	S9  Open runs and keys never cost the other entries all of their room.
+//	S10 What a limit has removed is not copied back.
+//	S11 The store never claims to reach back further than it does.
+//	S12 Only pages in use count toward the size, also right after a start.
+//	S13 A full disk does not stop expiry. If it stays full, the size of the file
+//	    is the limit until there is room.
+//	S14 bbolt reads no page that has not been checked, so damage causes neither a
+//	    crash nor a loop.
+//	S15 A file with a damaged structure is set aside, and its readable entries
+//	    move to the new one.
+//	S16 A damaged or dropped entry counts as lost until it is written again.
+//	S17 Entries age by the store's own time. No clock of a node changes that time,
+//	    and no large jump of the wall clock does.
+//	S18 A short time in which the store was closed counts toward Config.Age, but
+//	    never toward KeyAge.
+//	S19 A cursor from the lost future of a restored file skips no change.
+//	S20 A file that an earlier release has written opens whole, whatever its clock
+//	    said.
+package store

@@ -1,0 +1,187 @@
+package store
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// KeyAge is how long a key lasts after its claim, and after the end of its run.
+const KeyAge = 24 * time.Hour
+
+// capacity returns how many bytes of a limit entries may use. The rest is for the pages that a transaction needs before
+// it frees others.
+func capacity(limit int64) int64 { return limit - max(limit/8, min(limit/4, maxBytes)) }
+
+// keyShare returns how many bytes of a limit keys may use (S5).
+func keyShare(limit int64) int64 { return capacity(limit) / 3 * 2 }
+
+// hasRoomForKey reports whether an owner may have a further key, if its keys have own bytes and all keys have all. The
+// last eighth of the share is for owners with few keys.
+func hasRoomForKey(limit, all, own int64) bool {
+	share := keyShare(limit)
+	return all < share-share/8 || all < share && own < share/64
+}
+
+// excess returns how many bytes must go from a file that uses used. A quarter of the capacity always remains for the
+// entries that may be removed, so the file exceeds its limit rather than lose all of them to those that may not (S9).
+func excess(limit, used int64, bytes [classes]int64) int64 {
+	over := used - capacity(limit)
+	if over <= 0 {
+		return 0
+	}
+	// A little more than necessary, so that not every write is followed by a removal.
+	return min(over+limit/128, max(sum(bytes, keyed)-capacity(limit)/4, bytes[routine]))
+}
+
+// A budget limits the work of a transaction.
+type budget struct{ entries, bytes int }
+
+func (b *budget) isSpent() bool { return b.entries <= 0 || b.bytes <= 0 }
+
+// spend takes an entry from b that has freed so many bytes.
+func (b *budget) spend(bytes int64) { b.entries, b.bytes = b.entries-1, b.bytes-int(bytes) }
+
+// occupant returns the entry that has the slot s. If the slot is out of date, because the entry is damaged or an earlier
+// release has changed it, occupant removes the slot and returns nil.
+func (t *txn) occupant(s slot) (*item, error) {
+	e := t.load(s.id, false)
+	if t.isOccupied(s, e) {
+		return e, nil
+	}
+	if err := t.setSlot(s, 0); err != nil || e == nil {
+		return nil, err
+	}
+	return nil, t.count(e)
+}
+
+// isOccupied reports whether s is a slot of e, which may be nil.
+func (t *txn) isOccupied(s slot, e *item) bool {
+	isBody := s.class == openArgs || s.class == output
+	return e != nil && e.stamp == s.stamp && e.owner() == s.owner && slices.Contains(e.classes(&t.state), s.class) &&
+		(!isBody || t.Bucket(bucketBodies).Get(s.id[:]) != nil)
+}
+
+// vacate removes what has the slot s. It reports whether that was a whole entry.
+func (t *txn) vacate(s slot, b *budget) (isWhole bool, err error) {
+	before := sum(t.state.Bytes, classes)
+	defer func() { b.spend(before - sum(t.state.Bytes, classes)) }()
+	e, err := t.occupant(s)
+	switch {
+	case e == nil:
+		return false, err
+	case s.class == openArgs || s.class == output:
+		return false, t.strip(s.id)
+	case s.class == keyed && e.Claim == nil: // It becomes a plain entry.
+		return false, t.count(e)
+	}
+	return true, t.remove(s.id, e)
+}
+
+// expire removes entries that are older than age, and ends the protection of old keys (S2, S4).
+func (t *txn) expire(age time.Duration, b *budget) error {
+	t.state.Expired = max(t.state.Expired, t.state.Clock.ago(age))
+	for _, u := range t.usages() {
+		for _, c := range [...]class{keyed, plain, routine, output} {
+			end := t.state.Expired
+			if c == keyed {
+				end = t.state.Clock.Now.minus(KeyAge) + 1
+			}
+			for s, ok := t.first(u.owner, c); ok && s.stamp < end && !b.isSpent(); s, ok = t.first(u.owner, c) {
+				if _, err := t.vacate(s, b); err != nil {
+					return err
+				}
+			}
+		}
+		if u.isEmpty(t.state.Expired) {
+			if err := t.setUsage(u); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// byWeight puts the owner last who must lose first (S6, S7).
+func byWeight(a, b usage) int {
+	return cmp.Or(cmp.Compare(a.bytes[routine], b.bytes[routine]), cmp.Compare(sum(a.bytes, classes), sum(b.bytes, classes)))
+}
+
+// evict removes about size bytes.
+func (t *txn) evict(size int64, b *budget) error {
+	hasNothing := func(u usage) bool { return sum(u.bytes, keyed) == 0 }
+	owners := slices.DeleteFunc(t.usages(), hasNothing)
+	if len(owners) == 0 { // The sums of the state were wrong.
+		clear(t.state.Bytes[:keyed])
+	}
+	slices.SortFunc(owners, byWeight)
+	for goal := sum(t.state.Bytes, classes) - size; len(owners) > 0 && sum(t.state.Bytes, classes) > goal && !b.isSpent(); {
+		u, err := t.evictOne(owners[len(owners)-1], b)
+		if err != nil {
+			return err
+		}
+		if owners = owners[:len(owners)-1]; !hasNothing(u) {
+			i, _ := slices.BinarySearchFunc(owners, u, byWeight)
+			owners = slices.Insert(owners, i, u)
+		}
+	}
+	return nil
+}
+
+// evictOne removes the oldest thing in the lowest class that an owner has (S8), and returns the owner's new usage.
+func (t *txn) evictOne(u usage, b *budget) (usage, error) {
+	c := class(slices.IndexFunc(u.bytes[:], func(n int64) bool { return n > 0 }))
+	s, ok := t.first(u.owner, c)
+	if !ok { // The usage is damaged.
+		t.state.Bytes[c], u.bytes[c] = max(t.state.Bytes[c]-u.bytes[c], 0), 0
+		return u, t.setUsage(u)
+	}
+	isWhole, err := t.vacate(s, b)
+	stamp := min(s.stamp, t.state.Clock.Now)
+	switch u = t.usage(u.owner); {
+	case c == output:
+		u.stripped = max(u.stripped, stamp)
+	case isWhole && c == routine:
+		u.evicted = max(u.evicted, stamp)
+	case isWhole:
+		t.noteEviction(&u, stamp)
+	}
+	return u, cmp.Or(err, t.setUsage(u))
+}
+
+// relieve makes room in a file of an earlier release whose disk is too full to count its entries. It removes the first
+// entries if they have expired, or else, with mayEvict, their large bodies or themselves.
+func (t *txn) relieve(mayEvict bool, b *budget) (err error) {
+	var ids []identity.UUID
+	c := t.Bucket(bucketEntries).Cursor()
+	for k, v := c.First(); k != nil && len(ids) < b.entries; k, v = c.Next() {
+		if e := decode(k, v); e != nil && t.state.classOf(&e.Entry, t.state.stampOf(e)) < keyed {
+			ids = append(ids, e.ID())
+		}
+	}
+	for i := 0; i < len(ids) && err == nil && !b.isSpent(); i++ {
+		e, size := t.load(ids[i], false), int64(len(t.Bucket(bucketBodies).Get(ids[i][:])))
+		switch {
+		case e.stamp < t.state.Expired:
+			err = t.remove(ids[i], e)
+		case !mayEvict:
+			return nil
+		case size > t.pages.size:
+			err = t.strip(ids[i])
+		default:
+			u := t.usage(e.owner())
+			t.noteEviction(&u, e.stamp)
+			err = cmp.Or(t.setUsage(u), t.remove(ids[i], e))
+		}
+		b.spend(size)
+	}
+	return err
+}
+
+// noteEviction records that the size limit has removed a plain entry of u.
+func (t *txn) noteEviction(u *usage, stamp moment) {
+	u.evicted = max(u.evicted, stamp)
+	t.state.Evicted, t.state.Evictions = max(t.state.Evicted, stamp), t.state.Evictions+1
+}

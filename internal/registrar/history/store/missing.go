@@ -1,0 +1,115 @@
+package store
+
+import (
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// maxMissing is how many lost entries are known by their ids. Further ones are only counted.
+const maxMissing = 1 << 16
+
+// A missingSet has the entries that were damaged or dropped, until they are written again (S16).
+type missingSet struct {
+	mu      sync.Mutex // Guards what follows.
+	all     map[identity.UUID]absence
+	further uint64    // How many did not fit into all.
+	last    time.Time // When the last of these was added.
+}
+
+type absence struct {
+	version   uint32
+	since     time.Time
+	isDamaged bool
+}
+
+func (m *missingSet) add(id identity.UUID, version uint32, isDamaged bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	a, isKnown := m.all[id]
+	switch {
+	case isKnown:
+	case len(m.all) == maxMissing:
+		m.further, m.last = m.further+1, time.Now()
+		return
+	case m.all == nil:
+		m.all = make(map[identity.UUID]absence)
+		fallthrough
+	default:
+		a.since = time.Now()
+	}
+	m.all[id] = absence{max(a.version, version), a.since, a.isDamaged || isDamaged}
+}
+
+// written notes that e is on disk. A copy ends the absence in any case, because other registrars have nothing better.
+func (m *missingSet) written(e *Entry) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.all) > 0 && (e.Age > 0 || e.Version() >= m.all[e.ID()].version) {
+		delete(m.all, e.ID())
+	}
+}
+
+// some returns at most limit of the ids for which is returns true, chosen at random.
+func (m *missingSet) some(limit int, is func(absence) bool) (ids []identity.UUID) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for id, a := range m.all {
+		if len(ids) == limit {
+			break
+		}
+		if is(a) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+func (m *missingSet) count() uint64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return uint64(len(m.all)) + m.further
+}
+
+// giveUp forgets what has been missing since before end, and returns the ids of the damaged entries among that.
+func (m *missingSet) giveUp(end time.Time) (damaged []identity.UUID) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.last.Before(end) {
+		m.further = 0
+	}
+	maps.DeleteFunc(m.all, func(id identity.UUID, a absence) bool {
+		if a.isDamaged && a.since.Before(end) {
+			damaged = append(damaged, id)
+		}
+		return a.since.Before(end)
+	})
+	return damaged
+}
+
+// Missing returns the ids of some entries that are damaged or were dropped, at most limit. Writing their copies mends
+// them.
+func (s *Store) Missing(limit int) []identity.UUID {
+	return s.missing.some(limit, func(absence) bool { return true })
+}
+
+// giveUp removes the damaged entries that no copy has replaced for KeyAge. By then their keys have mostly ended.
+func (s *Store) giveUp(f *file) error {
+	ids := s.missing.giveUp(time.Now().Add(-KeyAge))
+	if len(ids) == 0 {
+		return nil
+	}
+	return f.update(func(t *txn) (err error) {
+		for i := 0; i < len(ids) && err == nil; i++ {
+			if e := t.load(ids[i], true); e == nil {
+				err = t.remove(ids[i], nil)
+			} else if e.isCut {
+				err = t.strip(ids[i])
+			}
+		}
+		t.damaged = nil
+		return err
+	})
+}

@@ -1,0 +1,169 @@
+package store
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"slices"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// put merges next into the file, and reports whether that has changed anything.
+func (t *txn) put(next *Entry) (changed bool, err error) {
+	old := t.load(next.ID(), true)
+	e := &item{Entry: merge(old.entry(), next), stamp: max(1, t.state.Clock.Now.minus(max(next.Age, 0)))}
+	if old != nil && old.isCut && e.Entry == old.Entry && next.Source == FromReport && next.Version() == old.Version() {
+		e.Entry = next
+	}
+	switch {
+	case e.Entry == old.entry():
+		return false, nil
+	case e.isPinned():
+		e.stamp = never
+	case old != nil && old.stamp != never:
+		e.stamp = max(e.stamp, old.stamp)
+	}
+	if e.Record != nil && !e.hasKey() {
+		e.Entry = t.withKey(e.Entry, old.entry())
+	}
+	if next.Age > 0 && !e.isPinned() { // It is a copy, which a limit may have removed here before (S10).
+		u := t.usage(e.owner())
+		isGone := e.stamp < t.state.Expired || e.stamp <= u.evicted
+		holds := e.hasKey() && t.state.holdsKey(e.stamp)
+		if old == nil && !holds && (isGone || e.Claim != nil && !e.Released) {
+			return false, nil
+		}
+		if isGone || e.stamp <= u.stripped {
+			e.Entry = e.stripped()
+		}
+	}
+	return true, cmp.Or(t.replace(old, e), t.passKey(e))
+}
+
+// passKey gives the key of e, if that is a claim, to a record of its run that has come first and has none.
+func (t *txn) passKey(e *item) error {
+	if e.Claim == nil || e.Released {
+		return nil
+	}
+	if run := t.load(e.Claim.Run, false); run == nil || run.Record == nil || run.hasKey() {
+		return nil
+	}
+	run := t.load(e.Claim.Run, true)
+	return t.replace(run, &item{Entry: t.withKey(run.Entry, nil), stamp: run.stamp})
+}
+
+// withKey returns the run e with the key that its earlier entry or a claim has for it. Lists and events of nodes have no
+// keys, and the record must hold the key for longer than the claim does (S4).
+func (t *txn) withKey(e, earlier *Entry) *Entry {
+	with := func(key, request journal.Hash) *Entry {
+		keyed, r := *e, *e.Record
+		keyed.Record, r.Key, r.Request = &r, key, request
+		return &keyed
+	}
+	if earlier != nil && earlier.Record != nil && earlier.hasKey() {
+		return with(earlier.Record.Key, earlier.Record.Request)
+	}
+	prefix := []byte(claimTerm(e.ID()))
+	c := t.Bucket(bucketIDs).Cursor()
+	for k, _ := c.Seek(prefix); bytes.HasPrefix(k, prefix); k, _ = c.Next() {
+		if claim := t.get(identity.UUID(k[len(prefix):]), false); claim != nil && claim.Claim != nil && claim.Claim.Run == e.ID() {
+			return with(claim.Claim.Key, claim.Claim.Request)
+		}
+	}
+	return e
+}
+
+// stripped returns e without its body, and with a record that says what is gone (S8).
+func (e *Entry) stripped() *Entry {
+	if e.Record == nil {
+		return e
+	}
+	lean, r := *e, *e.Record
+	r.NoArgs, r.NoResult = r.NoArgs || r.Args != nil, r.NoResult || isResult(r.Result)
+	r.Args, r.Result, r.Details, r.Output, r.Cut = nil, nil, nil, nil, false
+	lean.Record = &r
+	return &lean
+}
+
+// isResult reports whether result says more than that there is none.
+func isResult(result []byte) bool {
+	return !slices.Contains([]string{"", "null", "{}"}, string(result))
+}
+
+// replace writes e in place of old, which may be nil.
+func (t *txn) replace(old, e *item) (err error) {
+	id := e.ID()
+	h := t.header(id)
+	if h.version != e.Version() || old == nil {
+		if h.change, err = t.logChange(h.change, id, e.Version()); err != nil {
+			return err
+		}
+	}
+	h.version, h.touched = e.Version(), e.touched()
+	if old != nil {
+		err = t.uncount(old)
+	}
+	head := stored{Entry: *e.withoutBody(), Stamp: e.stamp}
+	head.Age = 0
+	if r := e.Record; r != nil && len(r.Args)+len(r.Result)+len(r.Details)+len(r.Output) > 0 {
+		head.HasBody = true
+		err = cmp.Or(err, t.packed(bucketBodies).Put(id[:], seal(body{r.Args, r.Result, r.Details, r.Output})))
+	} else if r != nil {
+		err = cmp.Or(err, t.packed(bucketBodies).Delete(id[:]))
+	}
+	return cmp.Or(err, t.packed(bucketEntries).Put(id[:], append(h.bytes(), seal(head)...)), t.reindex(id, old.entry().terms(), e.terms()), t.count(e))
+}
+
+// logChange replaces the change old of an entry, and returns the number of the new one.
+func (t *txn) logChange(old uint64, id identity.UUID, version uint32) (uint64, error) {
+	b := t.packed(bucketChanges)
+	n := max(b.bolt.Sequence()+1, t.state.Breaks[len(t.state.Breaks)-1].To)
+	return n, cmp.Or(b.bolt.SetSequence(n), t.dropChange(old, id), b.Put(number(n), changeValue(id, version)))
+}
+
+func changeValue(id identity.UUID, version uint32) []byte {
+	return binary.BigEndian.AppendUint32(id[:], version)
+}
+
+// dropChange deletes a change, unless a damaged header has named that of another entry.
+func (t *txn) dropChange(n uint64, id identity.UUID) error {
+	if b := t.packed(bucketChanges); bytes.HasPrefix(b.Get(number(n)), id[:]) {
+		return b.Delete(number(n))
+	}
+	return nil
+}
+
+// reindex replaces the rows of the entry with that id.
+func (t *txn) reindex(id identity.UUID, old, next []term) (err error) {
+	for _, gone := range old {
+		if !slices.Contains(next, gone) {
+			err = cmp.Or(err, t.index(gone).Delete(row(gone, id)))
+		}
+	}
+	for _, added := range next {
+		if !slices.Contains(old, added) {
+			err = cmp.Or(err, t.index(added).Put(row(added, id), []byte{}))
+		}
+	}
+	return err
+}
+
+// remove deletes the entry with that id. e is that entry, or nil if it is damaged.
+func (t *txn) remove(id identity.UUID, e *item) (err error) {
+	if e != nil {
+		err = errors.Join(t.uncount(e), t.reindex(id, e.terms(), nil))
+	}
+	return cmp.Or(err, t.dropChange(t.header(id).change, id), t.Bucket(bucketBodies).Delete(id[:]), t.Bucket(bucketEntries).Delete(id[:]))
+}
+
+// strip deletes the body of the run with that id.
+func (t *txn) strip(id identity.UUID) error {
+	e := t.load(id, true)
+	if e == nil {
+		return nil
+	}
+	return t.replace(e, &item{Entry: e.stripped(), stamp: e.stamp})
+}

@@ -1,0 +1,200 @@
+package store
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/sleep"
+)
+
+// damagedName is the name of a file that was set aside.
+const damagedName = FileName + ".damaged"
+
+// A wreck is a file with a damaged structure. It is read without bbolt.
+type wreck struct {
+	*pages
+	buckets map[string][]byte // The value of each bucket.
+	lost    uint64            // How many pages and entries were unreadable.
+}
+
+// openWreck reads the buckets of a file, and calls [damage] if it finds none.
+func openWreck(handle *os.File) *wreck {
+	length, _ := handle.Seek(0, 2) // After a failure, the file reads as no database.
+	p, meta := readPages(handle, length)
+	w := &wreck{pages: p, buckets: make(map[string][]byte)}
+	w.walk(p.page(native.Uint64(meta[metaRoot:])), 0, make(map[uint64]bool), func(name, value []byte) bool {
+		if isValidBucket(value) {
+			w.buckets[string(name)] = value
+		}
+		return true
+	})
+	return w
+}
+
+// root returns the first page of a bucket.
+func (w *wreck) root(name []byte) page {
+	value := w.buckets[string(name)]
+	switch {
+	case value == nil:
+		damage("it has no bucket %s", name)
+	case native.Uint64(value) != 0:
+		return w.page(native.Uint64(value))
+	}
+	return value[bucketHeader:]
+}
+
+// each calls yield for the readable keys of a bucket, until it returns false.
+func (w *wreck) each(name []byte, yield func(k, v []byte) bool) {
+	var root page
+	if survives(func() { root = w.root(name) }) {
+		w.walk(root, 0, make(map[uint64]bool), yield)
+	} else {
+		w.lost++
+	}
+}
+
+// walk is [wreck.each] for the keys below g. seen has the branches that it has entered.
+func (w *wreck) walk(g page, depth int, seen map[uint64]bool, yield func(k, v []byte) bool) bool {
+	for i := range g.len() {
+		var c page
+		switch {
+		case g.isLeaf():
+			if !yield(g.key(i), g.value(i)) {
+				return false
+			}
+		case depth == maxDepth || seen[g.child(i)] || !survives(func() { c = w.below(g, i) }):
+			w.lost++
+		default:
+			if !c.isLeaf() {
+				seen[g.child(i)] = true
+			}
+			if !w.walk(c, depth+1, seen, yield) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// get returns the value of a key, or nil. ok is false if damage hides it.
+func (w *wreck) get(name, key []byte) (value []byte, ok bool) {
+	ok = survives(func() {
+		g := w.root(name)
+		if !g.isLeaf() {
+			g = w.descend(native.Uint64(w.buckets[string(name)]), key, false)
+		}
+		if i := g.search(key); g.len() > 0 && bytes.Equal(g.key(i), key) {
+			value = g.value(i)
+		}
+	})
+	return value, ok
+}
+
+// salvage copies what is readable in the file that was set aside into the new one (S15). If ctx ends first, the next
+// start does it again.
+func (s *Store) salvage(ctx context.Context) {
+	w := &wreck{lost: 1}
+	var old state
+	if handle, err := os.Open(filepath.Join(s.cfg.Dir, damagedName)); err == nil {
+		defer handle.Close() //nolint:errcheck // It was only read.
+		if survives(func() { w = openWreck(handle) }) {
+			old = s.salvageEntries(ctx, w)
+			s.salvageKeys(ctx, w)
+		}
+	}
+	s.insist(ctx, nil, func(t *txn) error {
+		t.state.IsSalvaging, t.state.SetAside, t.state.SetAsideAt = false, w.lost, t.state.Clock.Now
+		if w.lost == 0 && old.Since != 0 {
+			t.state.Since = t.state.Clock.Now.minus(old.Clock.Now.since(max(old.Since, old.Expired, old.Evicted)))
+		}
+		return nil
+	})
+	if ctx.Err() == nil {
+		s.cfg.Logger.Info("damaged history is read", slog.Uint64("unreadable", w.lost))
+	}
+}
+
+// insist writes entries and calls apply, and repeats that until it succeeds or ctx is done.
+func (s *Store) insist(ctx context.Context, entries []*Entry, apply func(*txn) error) {
+	for ctx.Err() == nil && s.await(ctx, entries, apply) != nil {
+		_ = sleep.For(ctx, retryPause)
+	}
+}
+
+// salvageEntries copies the entries of w, and returns its state.
+func (s *Store) salvageEntries(ctx context.Context, w *wreck) (old state) {
+	if sealed, _ := w.get(bucketMeta, metaState); !unseal(sealed, &old) {
+		old = state{} // All entries then count as new.
+	}
+	var entries []*Entry
+	size := 0
+	w.each(bucketEntries, func(k, v []byte) bool {
+		e := decode(nil, v)
+		if e == nil {
+			w.lost++
+			return true
+		}
+		e.Age = old.ageOf(old.stampOf(e))
+		if id := e.ID(); e.Record != nil {
+			if sealed, ok := w.get(bucketBodies, id[:]); !ok || !e.addBody(sealed) {
+				e.Entry = *e.cut()
+			}
+		}
+		if entries, size = append(entries, &e.Entry), size+e.Size(); len(entries) == maxWrites || size > maxBytes {
+			s.insist(ctx, entries, nil)
+			entries, size = nil, 0
+		}
+		return ctx.Err() == nil
+	})
+	s.insist(ctx, entries, nil)
+	return old
+}
+
+// salvageKeys leaves a damaged entry in the place of each lost one that had a key. So that key is not given away.
+func (s *Store) salvageKeys(ctx context.Context, w *wreck) {
+	lost := w.lost
+	if lost == 0 {
+		return
+	}
+	w.each(bucketIDs, func(k, _ []byte) bool {
+		if len(k) != len(row(hashed(byKey, ""), newest)) || string(k[:1]) != byKey {
+			return true
+		}
+		id := k[len(k)-len(newest):]
+		if value, ok := w.get(bucketEntries, id); !ok || value != nil && decode(nil, value) == nil {
+			s.insist(ctx, nil, func(t *txn) error {
+				if t.Bucket(bucketEntries).Get(id) != nil {
+					return nil
+				}
+				t.damaged = append(t.damaged, Change{ID: identity.UUID(id)})
+				return cmp.Or(t.Bucket(bucketEntries).Put(id, header{}.bytes()), t.Bucket(bucketIDs).Put(k, []byte{}))
+			})
+		}
+		return ctx.Err() == nil
+	})
+	w.lost = lost // The new file has indexes of its own.
+}
+
+// Recopied records that the store has all that another registrar has. So the loss of a damaged file is over.
+func (s *Store) Recopied(ctx context.Context) error {
+	if f := s.file.Load(); f == nil || f.snapshot().SetAside == 0 {
+		return nil
+	}
+	return s.await(ctx, nil, func(t *txn) error { t.state.SetAside = 0; return nil })
+}
+
+// isSetAside reports whether the loss of a damaged file still matters: the history would have its entries, and the
+// operator has not removed it.
+func (s *Store) isSetAside(st *state) bool {
+	if st.SetAside == 0 || st.Clock.Now.since(st.SetAsideAt) > max(s.cfg.Age, time.Hour) {
+		return false
+	}
+	_, err := os.Stat(filepath.Join(s.cfg.Dir, damagedName))
+	return err == nil
+}

@@ -1,0 +1,112 @@
+package store
+
+import (
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// A state is what a file says about itself. Each transaction that writes saves it. Its slices never change.
+type state struct {
+	Tx    int   `cbor:"1,keyasint"` // The transaction that has saved it. If that is not the last, an earlier release has written.
+	Clock clock `cbor:"2,keyasint"`
+
+	Since   moment `cbor:"3,keyasint"`           // When the file began, or one that it has copied.
+	Expired moment `cbor:"4,keyasint,omitempty"` // Entries from before it have expired.
+	Evicted moment `cbor:"5,keyasint,omitempty"` // The newest record that the size limit has removed.
+
+	Evictions uint64         `cbor:"6,keyasint,omitempty"` // How many records that limit has removed.
+	Bytes     [classes]int64 `cbor:"7,keyasint"`           // The usage of all owners.
+	Breaks    []gap          `cbor:"8,keyasint,omitempty"` // Among the numbers of changes.
+
+	// An entry of an earlier release has no moment. It gets its time minus Shift, but at most Adopted.
+	Shift       int64  `cbor:"9,keyasint,omitempty"`
+	Adopted     moment `cbor:"10,keyasint,omitempty"`
+	IsUncounted bool   `cbor:"11,keyasint,omitempty"` // The usage lacks some of these entries.
+
+	IsSalvaging bool   `cbor:"12,keyasint,omitempty"` // The file that was set aside has not been read to its end.
+	SetAside    uint64 `cbor:"13,keyasint,omitempty"` // At least so many entries of it are lost.
+	SetAsideAt  moment `cbor:"14,keyasint,omitempty"`
+}
+
+// loadState returns the state of a file that has just been opened.
+func (t *txn) loadState(wall time.Time) (s state) {
+	isKnown := unseal(t.Bucket(bucketMeta).Get(metaState), &s)
+	if !isKnown || s.Tx != t.ID() {
+		s = t.adopt(s, isKnown, wall)
+	}
+	s.Breaks = withBreak(s.Breaks, t.Bucket(bucketChanges).bolt.Sequence())
+	return s
+}
+
+// adopt returns the state of a file to which an earlier release has written. isKnown says whether s is from the file.
+//
+// Such a release has only times of wall clocks. The newest entry shows when it last ran, unless that lies in the future.
+// So neither a registrar's nor a node's clock alone can make entries older than they are (S20).
+func (t *txn) adopt(s state, isKnown bool, wall time.Time) state {
+	last, stamp := t.newest()
+	if last == 0 || last > wall.UnixMilli() {
+		last = wall.UnixMilli()
+	}
+	if !isKnown {
+		now := max(firstMoment, stamp)
+		s = state{Clock: clock{Now: now, Offset: last - int64(now)}}
+		since := max(t.meta(metaSince), t.meta(metaFloor))
+		if first := t.firstBorn().UnixMilli(); since > last && t.meta(metaFloor) <= last && first > 0 {
+			since = first // The file was made while the clock was ahead.
+		}
+		s.Since = min(moment(since-s.Clock.Offset), now)
+	}
+	s.Shift, s.Adopted, s.IsUncounted, s.Bytes = last-int64(s.Clock.Now), s.Clock.Now, true, [classes]int64{}
+	for _, u := range t.usages() {
+		for c, n := range u.bytes {
+			s.Bytes[c] += n
+		}
+	}
+	return s
+}
+
+// newest returns the latest Unix milliseconds and the latest moment among the last entries. Either may be zero.
+func (t *txn) newest() (last int64, stamp moment) {
+	c := t.Bucket(bucketEntries).Cursor()
+	k, v := c.Last()
+	for n := 0; k != nil && n < maxWrites; n++ {
+		if e := decode(k, v); e != nil {
+			if last = max(last, identity.Born(e.ID()).UnixMilli()); !e.isPinned() {
+				last, stamp = max(last, e.touched()), max(stamp, e.Stamp)
+			}
+		}
+		k, v = c.Prev()
+	}
+	return last, stamp
+}
+
+// firstBorn returns the time in the lowest id, or zero.
+func (t *txn) firstBorn() time.Time {
+	if k, _ := t.Bucket(bucketEntries).Cursor().First(); len(k) == len(identity.UUID{}) {
+		return identity.Born(identity.UUID(k))
+	}
+	return time.Time{}
+}
+
+// stampOf returns the moment from which the age of e counts.
+func (s *state) stampOf(e *stored) moment {
+	switch {
+	case e.isPinned():
+		return never
+	case e.Stamp != 0 && e.Stamp != never:
+		return e.Stamp
+	}
+	return max(1, min(moment(e.touched()-s.Shift), s.Adopted))
+}
+
+// ageOf returns the Age of an entry with that moment.
+func (s *state) ageOf(stamp moment) time.Duration {
+	if stamp == never {
+		return 0
+	}
+	return max(s.Clock.Now.since(stamp), time.Millisecond)
+}
+
+// holdsKey reports whether an entry with that moment is young enough to hold a key.
+func (s *state) holdsKey(stamp moment) bool { return stamp > s.Clock.Now.minus(KeyAge) }

@@ -1,0 +1,163 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A Status describes a store.
+type Status struct {
+	ID      identity.UUID // Of the file. It changes when the store begins anew.
+	Lasts   bool          // The file outlives the process.
+	Oldest  time.Time     // How far back the entries of all owners reach.
+	Reach   time.Duration // How long ago that was at least, even if the wall clock is wrong.
+	Bytes   int64         // How much of the file is in use.
+	Dropped uint64        // How many entries were never written.
+	Lost    uint64        // How many were dropped, damaged or set aside, and have not been copied back.
+	Short   bool          // The limit on the size has removed records that are younger than Config.Age.
+	Evicted uint64        // How many records it has removed.
+	// IsSalvaging says that the store is still reading the entries of a damaged file.
+	IsSalvaging bool
+	Failure     error // Why nothing can be written now, or nil.
+	Problem     error // That, and anything else that an operator should mend.
+}
+
+// Status returns the state of s.
+func (s *Store) Status() Status {
+	s.mu.Lock()
+	status := Status{Oldest: s.opened.UTC(), Dropped: s.dropped, Lost: s.missing.count(), Failure: s.failure}
+	problems := []error{s.failure, s.refusal}
+	s.mu.Unlock()
+	if status.Lost > 0 {
+		problems = append(problems, fmt.Errorf("%d records of the history are damaged or could not be written, and no copy has replaced them yet; "+
+			"check the disk; without a copy, they are given up after a day", status.Lost))
+	}
+	f := s.file.Load()
+	f.view(func(t *txn) {
+		if t.Tx == nil {
+			return
+		}
+		st := &t.state
+		status.ID, status.Lasts, status.Bytes, status.IsSalvaging = f.id, !f.temporary, f.used(t), st.IsSalvaging
+		status.Oldest, status.Reach = t.reach(st.Evicted)
+		status.Short, status.Evicted = st.Evicted > 0 && st.Evicted >= st.Clock.ago(s.cfg.Age), st.Evictions
+		if s.isSetAside(st) {
+			status.Lost += st.SetAside
+			problems = append(problems, fmt.Errorf("the history was damaged and has lost records; check the disk, and then restore a backup, "+
+				"or remove %s to accept the loss", filepath.Join(s.cfg.Dir, damagedName)))
+		}
+		problems = append(problems, s.lackOfRoom(f, st, &status))
+	})
+	var texts []string
+	for _, p := range problems {
+		if p != nil {
+			texts = append(texts, p.Error())
+		}
+	}
+	if len(texts) > 0 {
+		status.Problem = errors.New(strings.Join(texts, "; also, "))
+	}
+	return status
+}
+
+// lackOfRoom returns what the limit on the size costs now, or nil.
+func (s *Store) lackOfRoom(f *file, st *state, status *Status) error {
+	limit, advice := s.limit(f), "raise --history-size"
+	if f.ceiling.Load() > 0 {
+		advice = "make room on its disk"
+	}
+	switch {
+	case !hasRoomForKey(limit, st.Bytes[keyed], st.Bytes[keyed]):
+		return fmt.Errorf("the history has no room for more keys, so starts with a new Idempotency-Key are refused; %s", advice)
+	case status.Short:
+		return fmt.Errorf("the history is full, and reaches back only to %s; %s, or lower --history-age", status.Oldest.Format(time.RFC3339), advice)
+	case f.ceiling.Load() > 0:
+		return fmt.Errorf("the disk of the history is full, so old results and records make room for new ones; %s, or lower --history-size", advice)
+	case status.Bytes > limit && sum(st.Bytes, classes)-sum(st.Bytes, keyed) > capacity(limit)/2:
+		return fmt.Errorf("open runs and keys make the history larger than its limit; %s", advice)
+	}
+	return nil
+}
+
+// reach returns how far back the file has all entries, if the size limit has removed those up to evicted (S11).
+func (t *txn) reach(evicted moment) (oldest time.Time, ago time.Duration) {
+	st := &t.state
+	oldest, latest := st.Clock.wall(max(st.Since, st.Expired, evicted+1))
+	// The two differ by long times in which the file was closed, or by a wrong clock. Only an entry proves the first.
+	if first := t.firstBorn(); first.IsZero() || first.After(latest) {
+		oldest = latest
+	} else if first.After(oldest) {
+		oldest = first.UTC().Truncate(time.Millisecond)
+	}
+	now, _ := st.Clock.wall(st.Clock.Now)
+	return oldest, now.Sub(latest)
+}
+
+// maxDoubts is how many damaged entries are compared with a query. With more, any query may lack one.
+const maxDoubts = 256
+
+// Covers returns how far back the store has all runs that q selects, and whether one of them may be damaged.
+func (s *Store) Covers(q journal.RunQuery) (oldest time.Time, isDamaged bool) {
+	ids := s.missing.some(maxDoubts, func(a absence) bool { return a.isDamaged })
+	oldest = s.opened.UTC()
+	s.file.Load().view(func(t *txn) {
+		if t.Tx == nil {
+			return
+		}
+		evicted := t.state.Evicted
+		if q.By != "" {
+			evicted = t.usage(ownerOf(q.By)).evicted
+		}
+		oldest, _ = t.reach(evicted)
+		isDamaged = len(ids) == maxDoubts
+		for _, id := range ids {
+			seek := t.runs(&q)
+			if q.ID != "" {
+				seek = ending(q.ID)(t)
+			}
+			found, _ := seek(successor(id))
+			isDamaged = isDamaged || found == id && t.get(id, false) == nil
+		}
+	})
+	return oldest, isDamaged
+}
+
+// Admits returns why the store cannot take c and keep it for its time, or nil. The text is for clients.
+func (s *Store) Admits(c *journal.Claim) (err error) {
+	s.mu.Lock()
+	failure := s.failure
+	s.mu.Unlock()
+	f := s.file.Load()
+	f.view(func(t *txn) {
+		switch {
+		case failure != nil || t.Tx == nil:
+			err = ErrNotSaved
+		case !hasRoomForKey(s.limit(f), t.state.Bytes[keyed], t.usage(ownerOf(c.Owner)).bytes[keyed]):
+			err = errors.New("its history has no room for more keys")
+		default:
+			seek := t.seeker(hashed(byKey, string(c.Key[:])))
+			for id, ok := seek(newest); ok; id, ok = seek(id) {
+				t.get(id, false)
+			}
+			if len(t.damaged) > 0 {
+				err = errors.New("its record of this key is damaged")
+			}
+		}
+	})
+	return err
+}
+
+// Predates reports whether the file had the entry with that id when it was opened, as it is now.
+func (s *Store) Predates(id identity.UUID) (is bool) {
+	s.file.Load().view(func(t *txn) {
+		h := t.header(id)
+		is = h.version > 0 && h.change < t.state.Breaks[len(t.state.Breaks)-1].To
+	})
+	return is
+}

@@ -1,0 +1,136 @@
+package store
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// Intervals of sweeps.
+const (
+	sweepEvery = 24 * time.Hour
+	sweepPause = 20 * time.Millisecond // After each step, so that a large file does not take a whole processor.
+)
+
+// A sweep goes through a file in small steps, after each start and once a day. It finds damage that no reader has met,
+// adds rows that the indexes lack, and counts the entries of earlier releases. The zero value is at the start.
+type sweep struct {
+	stage int    // In stages.
+	next  []byte // The key at which it goes on.
+}
+
+// The stages of a sweep. Each checks the keys of a bucket that have a prefix.
+var stages = []struct {
+	bucket  []byte
+	prefix  string
+	isRight func(*txn, []byte) bool
+	repair  func(*txn, []byte) error
+}{
+	{bucketEntries, "", (*txn).isIndexed, (*txn).addRows},
+	{bucketSlots, "", (*txn).isSlotUsed, (*txn).dropSlot},
+	// Readers take the nodes from these rows without a look at the entries.
+	{bucketLists, byNode, (*txn).isRowUsed, (*txn).dropRow},
+	{bucketLists, byCancel, (*txn).isRowUsed, (*txn).dropRow},
+}
+
+// step does a part of the sweep, and reports whether it is over.
+func (w *sweep) step(f *file) (isOver bool, err error) {
+	var keys [][]byte // Of what needs repair.
+	var next []byte
+	stage := stages[w.stage]
+	err = f.run(f.db.View, func(t *txn) error {
+		c := t.Bucket(stage.bucket).Cursor()
+		k, _ := c.Seek([]byte(cmp.Or(string(w.next), stage.prefix)))
+		for n := 0; k != nil && bytes.HasPrefix(k, []byte(stage.prefix)); k, _ = c.Next() {
+			if n++; n > maxWrites || t.bytesRead > maxBytes {
+				next = bytes.Clone(k)
+				break
+			}
+			if !stage.isRight(t, k) {
+				keys = append(keys, bytes.Clone(k))
+			}
+		}
+		return nil
+	})
+	isOver = w.stage == len(stages)-1 && next == nil
+	if err == nil && (len(keys) > 0 || isOver && f.snapshot().IsUncounted) {
+		err = f.update(func(t *txn) (err error) {
+			for _, k := range keys {
+				err = cmp.Or(err, stage.repair(t, k))
+			}
+			t.state.IsUncounted = t.state.IsUncounted && !isOver
+			return err
+		})
+	}
+	if err != nil {
+		return false, err
+	}
+	if w.next = next; next == nil {
+		w.stage = (w.stage + 1) % len(stages)
+	}
+	return isOver, nil
+}
+
+// isIndexed reads the entry with that key, and reports whether it has all of its rows.
+func (t *txn) isIndexed(key []byte) bool {
+	if len(key) != len(identity.UUID{}) {
+		damage("an entry has the key %x", key)
+	}
+	id := identity.UUID(key)
+	e := t.load(id, true)
+	if e == nil { // It now counts as missing.
+		if moved := decode(nil, t.Bucket(bucketEntries).Get(key)); moved != nil {
+			damage("entry %v has the key %x", moved.ID(), key)
+		}
+		return true
+	}
+	has := func(c class) bool { return t.Bucket(bucketSlots).Get(slot{e.owner(), c, e.stamp, id}.key()) != nil }
+	own := t.state.classOf(e.Entry, e.stamp)
+	return (has(own) || has(keyed)) && (has(bodyClass(e.stamp)) || t.Bucket(bucketBodies).Get(key) == nil) && t.isLogged(e) &&
+		!slices.ContainsFunc(e.terms(), func(of term) bool { return t.index(of).Get(row(of, id)) == nil })
+}
+
+// isLogged reports whether the header and the changes have the version of e.
+func (t *txn) isLogged(e *item) bool {
+	id := e.ID()
+	h := t.header(id)
+	return h.version == e.Version() && bytes.Equal(t.Bucket(bucketChanges).Get(number(h.change)), changeValue(id, h.version))
+}
+
+// addRows gives the entry with that key the rows that it lacks.
+func (t *txn) addRows(key []byte) error {
+	e := t.load(identity.UUID(key), false)
+	if e == nil {
+		return nil
+	}
+	if !t.isLogged(e) && !t.load(e.ID(), true).isCut {
+		return t.replace(nil, t.load(e.ID(), true))
+	}
+	lacking := slices.DeleteFunc(e.terms(), func(of term) bool { return t.index(of).Get(row(of, e.ID())) != nil })
+	return cmp.Or(t.reindex(e.ID(), nil, lacking), t.count(e), t.passKey(e))
+}
+
+func (t *txn) isSlotUsed(key []byte) bool {
+	s := slotOf(key)
+	return t.isOccupied(s, t.load(s.id, false))
+}
+
+func (t *txn) dropSlot(key []byte) error {
+	_, err := t.occupant(slotOf(key))
+	return err
+}
+
+// isRowUsed reports whether an entry has that row of an index, or may have it and is damaged.
+func (t *txn) isRowUsed(key []byte) bool {
+	at := len(key) - len(identity.UUID{})
+	if at < 1 {
+		return false
+	}
+	e := t.get(identity.UUID(key[at:]), false)
+	return slices.Contains(e.terms(), term(key[:at])) || e == nil && t.Bucket(bucketEntries).Get(key[at:]) != nil
+}
+
+func (t *txn) dropRow(key []byte) error { return t.index(term(key)).Delete(key) }

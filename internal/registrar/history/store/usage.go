@@ -1,0 +1,238 @@
+package store
+
+import (
+	"bytes"
+	"encoding/binary"
+	"strings"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// The file counts what each owner uses. An entry has a slot in the bucket slots, and its body has another. The slots of
+// one owner and class are in the order of their age, and the bucket usage has their sum.
+
+// A class says when a part of an entry may be removed. At the size limit, lower classes go first.
+type class byte
+
+const (
+	routine  class = iota // An event of a routine end.
+	openArgs              // The body of an open run. Its node reports it again with the next state.
+	output                // The body of a run that is over.
+	plain                 // Any other entry.
+	keyed                 // An entry that holds a key. The size limit removes neither this class nor the next.
+	pinned                // An open run without a key, or a cancel that waits for its node.
+	classes
+)
+
+// An owner is the hash of a name, up to its first slash.
+type owner [6]byte
+
+func ownerOf(name string) owner {
+	name, _, _ = strings.Cut(name, "/")
+	return owner([]byte(hashed("", name)))
+}
+
+// owner returns whom e counts against. Routine ends have an owner of their own, which is zero.
+func (e *Entry) owner() owner {
+	switch {
+	case e.Record != nil:
+		return ownerOf(e.Record.Run.By)
+	case e.Claim != nil:
+		return ownerOf(e.Claim.Owner)
+	case e.Event == nil:
+		return ownerOf("")
+	case e.Event.IsRoutineEnd():
+		return owner{}
+	}
+	who, _ := e.Event.Asked()
+	return ownerOf(who.Name)
+}
+
+// isPinned reports whether e has no age, and stays for as long as it is in this state.
+func (e *Entry) isPinned() bool { return e.IsOpen() || e.isPending() }
+
+// hasKey reports whether e keeps work from running twice, and so must last for KeyAge.
+func (e *Entry) hasKey() bool {
+	return e.Record != nil && e.Record.Key != journal.Hash{} || e.Claim != nil && !e.Released || e.Cancel != nil && e.Released
+}
+
+// classOf returns the class of e without its body.
+func (s *state) classOf(e *Entry, stamp moment) class {
+	switch {
+	case e.hasKey() && s.holdsKey(stamp):
+		return keyed
+	case stamp == never:
+		return pinned
+	case e.owner() == owner{}:
+		return routine
+	}
+	return plain
+}
+
+// bodyClass returns the class of the body of an entry with that moment.
+func bodyClass(stamp moment) class {
+	if stamp == never {
+		return openArgs
+	}
+	return output
+}
+
+// A slot is the place of an entry, or of its body, in the order of removal.
+type slot struct {
+	owner owner
+	class class
+	stamp moment
+	id    identity.UUID
+}
+
+const slotSize = len(owner{}) + 1 + 8 + len(identity.UUID{})
+
+func (s slot) key() []byte {
+	key := append(append(make([]byte, 0, slotSize), s.owner[:]...), byte(s.class))
+	return append(binary.BigEndian.AppendUint64(key, uint64(s.stamp)), s.id[:]...)
+}
+
+// slotOf is the reverse of [slot.key].
+func slotOf(key []byte) slot {
+	if len(key) != slotSize || class(key[6]) >= classes {
+		damage("a slot has the key %x", key)
+	}
+	return slot{owner(key), class(key[6]), moment(binary.BigEndian.Uint64(key[7:])), identity.UUID(key[15:])}
+}
+
+// A usage is what one owner has in the file.
+type usage struct {
+	owner owner
+	bytes [classes]int64
+	// The newest entry and the newest body that the size limit has removed.
+	evicted, stripped moment
+}
+
+func usageOf(of owner, value []byte) usage {
+	u := usage{owner: of}
+	next := func() int64 {
+		n, size := binary.Varint(value)
+		value = value[max(size, 0):]
+		return max(n, 0)
+	}
+	for c := range u.bytes {
+		u.bytes[c] = next()
+	}
+	u.evicted, u.stripped = moment(next()), moment(next())
+	return u
+}
+
+func (t *txn) usage(of owner) usage { return usageOf(of, t.Bucket(bucketUsage).Get(of[:])) }
+
+// usages returns the usage of each owner.
+func (t *txn) usages() (all []usage) {
+	c := t.Bucket(bucketUsage).Cursor()
+	for k, v := c.First(); k != nil; k, v = c.Next() {
+		if len(k) != len(owner{}) {
+			damage("a usage has the key %x", k)
+		}
+		all = append(all, usageOf(owner(k), v))
+	}
+	return all
+}
+
+// isEmpty reports whether u says nothing that matters after expired.
+func (u *usage) isEmpty(expired moment) bool {
+	return u.bytes == [classes]int64{} && max(u.evicted, u.stripped) <= expired
+}
+
+func (t *txn) setUsage(u usage) error {
+	if u.isEmpty(t.state.Expired) {
+		return t.Bucket(bucketUsage).Delete(u.owner[:])
+	}
+	var value []byte
+	for _, n := range append(u.bytes[:], int64(u.evicted), int64(u.stripped)) {
+		value = binary.AppendVarint(value, n)
+	}
+	return t.Bucket(bucketUsage).Put(u.owner[:], value)
+}
+
+// sum returns the bytes of the classes below end.
+func sum(bytes [classes]int64, end class) (n int64) {
+	for _, b := range bytes[:end] {
+		n += b
+	}
+	return n
+}
+
+// setSlot gives s that size. A size of zero removes it.
+func (t *txn) setSlot(s slot, size int) (err error) {
+	b, key := t.packed(bucketSlots), s.key()
+	old := b.Get(key)
+	by := int64(size)
+	// The size is there twice, so that damage cannot spoil the sums.
+	if len(old) == 8 && binary.BigEndian.Uint32(old) == ^binary.BigEndian.Uint32(old[4:]) {
+		by -= int64(binary.BigEndian.Uint32(old))
+	}
+	switch {
+	case size == 0 && old == nil, size > 0 && by == 0:
+		return nil
+	case size == 0:
+		err = b.Delete(key)
+	default:
+		err = b.Put(key, number(uint64(size)<<32|uint64(^uint32(size))))
+	}
+	if err != nil {
+		return err
+	}
+	u := t.usage(s.owner)
+	u.bytes[s.class] = max(u.bytes[s.class]+by, 0)
+	t.state.Bytes[s.class] = max(t.state.Bytes[s.class]+by, 0)
+	return t.setUsage(u)
+}
+
+// overhead is roughly how many bytes an entry takes in the indexes and in pages that are not full.
+const overhead = 512
+
+// count gives an entry and its body their slots.
+func (t *txn) count(e *item) error {
+	s := slot{e.owner(), t.state.classOf(e.Entry, e.stamp), e.stamp, e.ID()}
+	if s.class == plain && e.hasKey() { // It has held its key until recently.
+		if err := t.setSlot(slot{s.owner, keyed, s.stamp, s.id}, 0); err != nil {
+			return err
+		}
+	}
+	if err := t.setSlot(s, overhead+len(t.Bucket(bucketEntries).Get(s.id[:]))); err != nil || e.Record == nil {
+		return err
+	}
+	s.class = bodyClass(e.stamp)
+	return t.setSlot(s, len(t.Bucket(bucketBodies).Get(s.id[:])))
+}
+
+// uncount removes the slots of an entry.
+func (t *txn) uncount(e *item) error {
+	s := slot{owner: e.owner(), stamp: e.stamp, id: e.ID()}
+	for _, s.class = range e.classes(&t.state) {
+		if err := t.setSlot(s, 0); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// classes returns those in which e may have a slot.
+func (e *item) classes(s *state) []class {
+	all := []class{s.classOf(e.Entry, e.stamp)}
+	if all[0] == plain && e.hasKey() {
+		all = append(all, keyed)
+	}
+	if e.Record != nil {
+		all = append(all, bodyClass(e.stamp))
+	}
+	return all
+}
+
+// first returns the oldest slot of an owner in a class.
+func (t *txn) first(of owner, c class) (slot, bool) {
+	prefix := append(of[:], byte(c))
+	if k, _ := t.Bucket(bucketSlots).Cursor().Seek(prefix); bytes.HasPrefix(k, prefix) {
+		return slotOf(k), true
+	}
+	return slot{}, false
+}
