@@ -48,7 +48,7 @@ func deploy(t *testing.T, nodeArgs ...string) *deployment {
 	unit := d.quote("deploy/systemd/tandem-registrar.service", `(?s)ExecStart=\S+ (.*?)\$OPTIONS`)
 	for _, h := range d.hosts[:3] {
 		args := strings.NewReplacer(`\`, "", "%H", h.name, "${ADDRESS}", h.ip, "/etc/tandem", d.dir, "/var/lib/tandem", t.TempDir()).Replace(unit)
-		d.registrars = append(d.registrars, h.start("registrar", append(strings.Fields(args), "--join=10.77.0.1:7946,10.77.0.2:7946,10.77.0.3:7946")...))
+		d.registrars = append(d.registrars, h.start("registrar", append(strings.Fields(args), "--join=10.77.0.1:7946,10.77.0.2:7946,10.77.0.3:7946", "--voters=3")...))
 	}
 	d.isWell()
 	d.hosts[3].start("node", append([]string{

@@ -40,6 +40,13 @@ groups:
         annotations:
           summary: The history of registrar {{ $labels.instance }} reaches back less far than --history-age. Raise --history-size.
 
+      - alert: TandemVotersFailing
+        expr: tandem_voters_failing == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Registrar {{ $labels.instance }} sees a problem with the votes on singletons and entities. "registrar check" says what to do.
+
       - alert: TandemClocksDiffer
         expr: abs(tandem_registrar_clock_offset_seconds) > 1
         for: 1m

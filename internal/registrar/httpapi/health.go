@@ -63,6 +63,9 @@ func (s *Server) checks() []check {
 	if s.cfg.History != nil {
 		checks = append(checks, check{"history", s.cfg.History.Status().Problem})
 	}
+	if s.cfg.Voter != nil {
+		checks = append(checks, check{"voters", s.cfg.Voter.Check()})
+	}
 	if s.cfg.Clocks != nil {
 		checks = append(checks, check{"clocks", because(s.cfg.Clocks().Problem)})
 	}

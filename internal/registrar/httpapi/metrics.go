@@ -80,6 +80,7 @@ var (
 	metricHistoryShort   = gauge("tandem_history_short", "1 if the limit on the size has removed records that are younger than the limit on the age.")
 	metricHistoryEvicted = counter("tandem_history_evicted_total", "Records and events that the limit on the size has removed.")
 
+	metricVoters      = gauge("tandem_voters_failing", "1 if a registrar does not vote on names, or more registrars run than should vote.")
 	metricClockOffset = gauge("tandem_registrar_clock_offset_seconds", "How much the clock is ahead of that of the majority of registrars; without a majority, the largest difference.")
 )
 
@@ -126,6 +127,9 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 		send(metricHistoryLost, float64(history.Lost))
 		send(metricHistoryShort, number(history.Short))
 		send(metricHistoryEvicted, float64(history.Evicted))
+	}
+	if m.of.cfg.Voter != nil {
+		send(metricVoters, number(m.of.cfg.Voter.Check() != nil))
 	}
 	if m.of.cfg.Clocks != nil {
 		send(metricClockOffset, m.of.cfg.Clocks().Offset)

@@ -44,7 +44,7 @@ type Config struct {
 	History History
 	// Ring returns the processes in the ring, by which the dashboard tells nodes from clients. It may be nil.
 	Ring func() []discovery.RingMember
-	// Voter has the leases that /v1/leases shows. If nil, there are none.
+	// Voter has the leases that /v1/leases shows, and says which registrars do not vote. If nil, there are none.
 	Voter *lease.Server
 	// TraceURL is the URL of a trace, with {trace_id} in place of its id. If empty, answers
 	// have no links to traces.
