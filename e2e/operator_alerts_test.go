@@ -62,6 +62,16 @@ func TestOperator_isAlerted(t *testing.T) {
 	fires("TandemRegistrarDown", "10.77.0.3:8400")
 }
 
+func TestOperator_alertRulesPassTheirTests(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("promtool"); err != nil {
+		t.Skip(err)
+	}
+	if out, err := exec.Command("promtool", "test", "rules", "testdata/alerts_test.yaml").CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
 func (d *deployment) startPrometheus() {
 	d.Helper()
 	put(d.T, filepath.Join(d.dir, "alerts.yaml"), d.quote("deploy/monitoring/alerts.yaml", "(?s)(.*)"))

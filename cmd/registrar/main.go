@@ -43,7 +43,7 @@ goes to standard error. "registrar help exit-codes" lists the exit codes.`,
 	cmd.AddCommand(
 		serveCommand(), listCommand(), findCommand(), getCommand(), watchCommand(), waitCommand(),
 		nodesCommand(), membersCommand(), statusCommand(), checkCommand(), evictCommand(), drainCommand(),
-		keysCommand(), cli.VersionCommand(),
+		backupCommand(), restoreCommand(), keysCommand(), cli.VersionCommand(),
 	)
 	return cmd
 }

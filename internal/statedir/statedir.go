@@ -38,6 +38,23 @@ func Open(path string) (*Dir, error) {
 // File returns the file of that name. It need not exist.
 func (d *Dir) File(name string) *File { return &File{filepath.Join(d.path, name)} }
 
+// Install moves the file at from into d, under name. Unless keep is empty, the file that has that name moves to the path
+// keep first. After it returns nil, both changes are on disk.
+func (d *Dir) Install(from, name, keep string) error {
+	target := filepath.Join(d.path, name)
+	err := giveToOwner(d.path, from)
+	if err == nil && keep != "" {
+		err = os.Rename(target, keep)
+	}
+	if err != nil {
+		return err
+	}
+	if err = os.Rename(from, target); err != nil && keep != "" {
+		err = errors.Join(err, os.Rename(keep, target))
+	}
+	return errors.Join(err, syncDir(d.path))
+}
+
 // A File holds state that is replaced atomically: after a crash it has either the old or the new content.
 type File struct{ path string }
 
@@ -56,6 +73,7 @@ func (f *File) Lock() (io.Closer, error) {
 		_ = lock.Close() // Nothing was written.
 		return nil, fmt.Errorf("state directory %s: %w", filepath.Dir(f.path), ErrInUse)
 	}
+	_ = giveToOwner(filepath.Dir(f.path), lock.Name()) // If that fails, the owner's next Lock says so.
 	return lock, nil
 }
 
@@ -105,7 +123,12 @@ func (f *File) Save(data []byte) error {
 }
 
 // Replace atomically replaces the file at path with data. After it returns nil, the new content is on disk.
-func Replace(path string, data []byte, mode fs.FileMode) (err error) {
+func Replace(path string, data []byte, mode fs.FileMode) error {
+	return ReplaceWith(path, mode, func(f *os.File) error { _, err := f.Write(data); return err })
+}
+
+// ReplaceWith is [Replace] with what write puts into a new file. If write fails, the file at path stays as it is.
+func ReplaceWith(path string, mode fs.FileMode, write func(*os.File) error) (err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("write %s: %w", path, err)
@@ -115,8 +138,7 @@ func Replace(path string, data []byte, mode fs.FileMode) (err error) {
 	if err != nil {
 		return err
 	}
-	_, err = w.Write(data)
-	if err = errors.Join(err, w.Chmod(mode), w.Sync(), w.Close()); err == nil {
+	if err = errors.Join(write(w), w.Chmod(mode), w.Sync(), w.Close()); err == nil {
 		err = os.Rename(w.Name(), path)
 	}
 	if err != nil {

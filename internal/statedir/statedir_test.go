@@ -89,3 +89,27 @@ func TestOpen_refusesWhatCannotBeWritten(t *testing.T) {
 		t.Error("loaded a directory")
 	}
 }
+
+func TestDir_installKeepsTheEarlierFile(t *testing.T) {
+	t.Parallel()
+	path := t.TempDir()
+	at := func(name string) string { return filepath.Join(path, name) }
+	dir, err := Open(path)
+	if err == nil {
+		err = errors.Join(Replace(at("file"), []byte("old"), 0o600), Replace(at("next"), []byte("new"), 0o600))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if dir.Install(at("missing"), "file", at("kept")) == nil || ReplaceWith(at("file"), 0o600, func(*os.File) error { return os.ErrClosed }) == nil {
+		t.Error("a failure is not reported")
+	}
+	if err := dir.Install(at("next"), "file", at("kept")); err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]string{"file": "new", "kept": "old"} {
+		if got, err := os.ReadFile(at(name)); string(got) != want {
+			t.Errorf("%s has %q, %v; want %q", name, got, err, want)
+		}
+	}
+}

@@ -161,7 +161,7 @@ var owners = map[string][]string{
 	"golang.org/x/sync":                 {"discovery", "discovery/internal/membership", "journal", "internal/node/runs", "internal/registrar/history", "tools/soak"},
 	"golang.org/x/sys":                  {"transport/internal/natsbus", "internal/process", "internal/web"},
 	"golang.org/x/tools":                {"tools/cross"},
-	"golang.org/x/term":                 {"internal/node/batch", "internal/cli", "cmd/node", "examples/search"},
+	"golang.org/x/term":                 {"internal/node/batch", "internal/cli", "cmd/node", "cmd/registrar", "examples/search"},
 }
 
 // pure lists the state machines, and impure what they may not import: they have

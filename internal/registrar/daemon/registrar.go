@@ -288,7 +288,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 		Registrar: r.discovery, Journal: r.journal, Runs: r.history, History: r.history, Voter: r.voter, TraceURL: r.cfg.TraceURL, Cancel: r.canceller(url), DrainNode: r.drainer(url), ReadOnly: !r.cfg.Actions,
 		Tokens: r.keys.clients(), Sessions: r.keys.browsers(), Public: !address.IsLoopback(r.listener.Addr().String()),
 		Ring: r.ring.Members, Ready: r.isServing, Probe: r.probe, Certificate: r.certificate, Version: r.cfg.Version, Logger: r.cfg.Logger,
-		Clocks: r.clocks.Report, AskCheckup: r.askCheckup,
+		Clocks: r.clocks.Report, AskCheckup: r.askCheckup, Backups: r.history,
 	})
 	if err := r.serveCheckups(ctx); err != nil {
 		return err
@@ -397,6 +397,9 @@ func (r *registrar) startMesh() {
 	r.wg.Go(func() { r.mesh.run(meshing, r.discovery.Status) })
 }
 
+// StateFile is the file in the state directory whose lock shows that a registrar runs there.
+const StateFile = "registrar"
+
 // openState checks that the state directory can be used, before anything starts.
 func (r *registrar) openState() error {
 	if r.cfg.StateDir == "" {
@@ -406,7 +409,7 @@ func (r *registrar) openState() error {
 	if err != nil {
 		return &StateError{err}
 	}
-	file := dir.File("registrar")
+	file := dir.File(StateFile)
 	if r.stateLock, err = file.Lock(); err != nil {
 		return &StateError{err}
 	}

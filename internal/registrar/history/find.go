@@ -175,6 +175,8 @@ func (c census) judge(e *store.Entry) journal.Run {
 	case r.IsOver() || isAlive && !n.isSilent:
 	case isAlive || c.doubt != "" && e.Verdict != store.Lost:
 		r.State, r.Reason = journal.RunUnknown, fmt.Sprintf("its node %v does not answer", r.Node)
+	case e.Restored:
+		r.State, r.Reason = journal.RunLost, fmt.Sprintf("its node %v has died or was cut off%s", r.Node, afterBackup)
 	case r.State == journal.RunQueued:
 		r.State, r.Reason = journal.RunLost, fmt.Sprintf("never begun: its node %v has died or was cut off", r.Node)
 	default:

@@ -105,6 +105,7 @@ func (s *Server) register(api huma.API) {
 	huma.Register(api, cancelOperation(), s.cancel)
 	huma.Register(api, cancelOwnerOperation(), s.cancelOwner)
 	s.registerRuns(api)
+	huma.Register(api, backupOperation(), s.getBackup)
 	huma.Register(api, s.eventsOperation(api), s.events)
 	huma.Register(api, s.explainOperation(), s.explain)
 	huma.Register(api, change("evict-node", "/v1/nodes/{uuid}/evict", "Evict a node",

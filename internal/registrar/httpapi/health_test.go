@@ -128,7 +128,7 @@ func TestMetrics_clientThatGoesIsNoFailure(t *testing.T) {
 // the same as to a GET, but for the body.
 func TestServer_headWorksEverywhere(t *testing.T) {
 	d := newDiary()
-	w := newWorld(t, Config{Journal: d, Runs: oneRun{}})
+	w := newWorld(t, Config{Journal: d, Runs: oneRun{}, Backups: new(backups)})
 	w.join("n1", "echo")
 	list, err := w.client.Actors(t.Context(), Query{})
 	if err != nil {

@@ -42,6 +42,8 @@ type Config struct {
 	Runs RunIndex
 	// History has the cancels that Journal has dropped. If nil, there are none.
 	History History
+	// Backups serves /v1/backup. If nil, there are none.
+	Backups Backups
 	// Ring returns the processes in the ring, by which the dashboard tells nodes from clients. It may be nil.
 	Ring func() []discovery.RingMember
 	// Voter has the leases that /v1/leases shows, and says which registrars do not vote. If nil, there are none.
@@ -125,6 +127,7 @@ type Server struct {
 	watchers  chan struct{} // semaphore for streams; a request is refused if it is full
 	waiters   chan struct{} // semaphore for blocking queries
 	probes    chan struct{} // semaphore for requests that probe ports
+	backups   chan struct{} // semaphore for backups
 	stop      sync.Once
 	draining  chan struct{} // Closed when the server stops.
 	wg        sync.WaitGroup
@@ -140,6 +143,7 @@ func NewServer(cfg Config) *Server {
 	s.watchers = make(chan struct{}, s.cfg.MaxWatchers)
 	s.waiters = make(chan struct{}, s.cfg.MaxWaiters)
 	s.probes = make(chan struct{}, maxProbes)
+	s.backups = make(chan struct{}, maxBackups)
 	s.wg.Go(func() { s.feed.follow(s.draining) })
 	s.web = web.NewServer(s.handler(), s.cfg.Logger)
 	return s

@@ -90,7 +90,7 @@ func (d *Document) check(described *response, resp *http.Response, body []byte) 
 	switch {
 	case !ok && len(body) > 0:
 		return fmt.Errorf("the type %q is missing", kind)
-	case len(content.Schema) == 0 || len(body) == 0 || kind == "text/plain":
+	case len(content.Schema) == 0 || len(body) == 0 || kind == "text/plain" || kind == "application/octet-stream":
 		return nil
 	case strings.HasSuffix(kind, "/json") || strings.HasSuffix(kind, "+json"):
 		return d.validate(content.Schema, body)

@@ -101,7 +101,7 @@ func (s *Store) CursorOf(registrar string, file identity.UUID) (c Cursor) {
 func (s *Store) Copied(ctx context.Context, registrar string, c Cursor, reach time.Duration) error {
 	return s.await(ctx, nil, func(t *txn) error {
 		if reach > 0 {
-			t.state.Since = min(t.state.Since, t.state.Clock.Now.minus(reach))
+			t.state.Since = min(t.state.Since, t.state.Clock.ago(reach)) // reach includes the times in which the file was closed.
 		}
 		return t.Bucket(bucketCursors).Put(cursorKey(registrar, c.File), seal(c))
 	})

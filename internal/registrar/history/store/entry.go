@@ -18,6 +18,8 @@ type Entry struct {
 	Record  *journal.RunRecord `cbor:"1,keyasint,omitempty"`
 	Source  Source             `cbor:"2,keyasint,omitempty"` // Of Record.
 	Verdict Verdict            `cbor:"3,keyasint,omitempty"` // About Record.
+	// Restored says that Record is from a backup, and was not over then. The run may have begun or ended since.
+	Restored bool `cbor:"23,keyasint,omitempty"`
 
 	Event *journal.Event  `cbor:"4,keyasint,omitempty"`
 	Node  identity.NodeID `cbor:"5,keyasint,omitzero"` // Of Event, whose encoding leaves it out.

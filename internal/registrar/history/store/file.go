@@ -182,7 +182,10 @@ func (f *file) check(t *txn) error {
 		}
 	}
 	copy(f.id[:], t.Bucket(bucketMeta).Get(metaID))
-	f.state = t.loadState(f.cfg.Wall())
+	if f.state = t.loadState(f.cfg.Wall()); f.state.IsRestored { // It lacks all between its backup and now.
+		now := f.snapshot().Clock.Now
+		f.state.Since, f.state.Clock.Jumps, f.state.IsRestored = now, nil, false
+	}
 	return nil
 }
 

@@ -27,6 +27,8 @@ type state struct {
 	IsSalvaging bool   `cbor:"12,keyasint,omitempty"` // The file that was set aside has not been read to its end.
 	SetAside    uint64 `cbor:"13,keyasint,omitempty"` // At least so many entries of it are lost.
 	SetAsideAt  moment `cbor:"14,keyasint,omitempty"`
+
+	IsRestored bool `cbor:"23,keyasint,omitempty"` // Restore has made the file, and it has not been opened since.
 }
 
 // loadState returns the state of a file that has just been opened.

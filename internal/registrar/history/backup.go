@@ -1,0 +1,19 @@
+package history
+
+import (
+	"context"
+	"io"
+
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+)
+
+// afterBackup ends the reason of a lost run that is known only from a backup.
+const afterBackup = "; it is known only from a backup, and may have begun or ended since"
+
+// BackupDoubt returns why a backup may lack what other registrars have, or "".
+func (h *History) BackupDoubt() string { return h.describe().Doubt }
+
+// Backup writes a backup of the history, as [store.Store.Backup] does. doubt says why it may lack something, or is "".
+func (h *History) Backup(ctx context.Context, w io.Writer, doubt string) error {
+	return h.store.Backup(ctx, w, store.Backup{Registrar: h.cfg.Self.Name, Realm: h.cfg.Realm, Doubt: doubt})
+}

@@ -1,0 +1,72 @@
+package history
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// restored returns a state directory with what r has now.
+func (w *world) restored(r *registrar) string {
+	var backup bytes.Buffer
+	w.check(r.Backup(w.Context(), &backup, ""))
+	dir := w.TempDir()
+	_, err := store.Restore(w.Context(), &backup, dir)
+	w.check(err)
+	return dir
+}
+
+func TestRestore_registrarsCopyInBothDirections(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		began, k := w.named("r1").Status().Oldest, w.node("n")
+		// Only the backup has this run. The others have copied all of the file of r0 before.
+		saved := partial(journal.Run{ID: identity.New(), State: journal.RunOK, Ended: time.Now()}, store.FromReport)
+		k.run(journal.RunOK)
+		w.pass(3 * time.Second)
+		w.check(w.named("r0").store.Write(w.Context(), []*store.Entry{saved}))
+		dir := w.restored(w.named("r0"))
+		w.named("r0").stop()
+		later := k.run(journal.RunOK)
+		w.pass(time.Minute)
+		k.kill()
+		r0 := w.registrar("r0", dir)
+		w.pass(5 * time.Second)
+		if r0.store.Get(later) == nil || w.named("r1").store.Get(saved.ID()) == nil {
+			w.Errorf("r0 has %v of the others, and r1 has %v of the backup", r0.store.Get(later), w.named("r1").store.Get(saved.ID()))
+		}
+		if got := r0.Status().Oldest; got.Sub(began).Abs() > time.Second {
+			w.Errorf("with the gap filled, r0 reaches back to %v, want %v", got, began)
+		}
+	})
+}
+
+func TestRestore_noRegistrarSaysThatAQueuedRunHasNeverBegun(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		k := w.node("n")
+		id := k.run(journal.RunQueued)
+		w.pass(3 * time.Second)
+		dir := w.restored(w.named("r0"))
+		for _, name := range []string{"r0", "r1", "r2"} {
+			w.named(name).stop()
+		}
+		k.kill()
+		w.pass(time.Hour)
+		started := time.Now()
+		all := []*registrar{w.registrar("r0", dir), w.registrar("r1", ""), w.registrar("r2", "")}
+		w.pass(2 * time.Minute)
+		for _, r := range all {
+			list := r.Page(journal.RunQuery{ID: id.String(), Limit: 1})
+			if len(list.Runs) != 1 || list.Runs[0].State != journal.RunLost || !strings.Contains(list.Runs[0].Reason, "may have begun") ||
+				strings.Contains(list.Runs[0].Reason, "never begun") || list.Oldest.Before(started.Add(-time.Second)) {
+				w.Errorf("%s lists %+v", r.cfg.Self.Name, list)
+			}
+		}
+	})
+}

@@ -1,0 +1,242 @@
+package store
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// A backup is a stream of entries, not a copy of the file. A copy would need one transaction for as long as the client
+// reads, and bbolt can neither grow its file nor use pages again during that.
+//
+// The stream is the line backupMagic, and then frames: four bytes with a length, and a sealed frame. The last frame
+// describes the backup, and has the SHA-256 of all bytes before it.
+const (
+	backupPrefix = "tandem history backup "
+	backupMagic  = backupPrefix + "1\n"
+
+	maxFrame   = 32 << 20 // Bytes. No entry comes near that.
+	backupPage = 512      // How many ids one transaction reads.
+)
+
+// A Backup describes a backup.
+type Backup struct {
+	Registrar string    `cbor:"1,keyasint,omitempty"`
+	Realm     string    `cbor:"2,keyasint,omitempty"`
+	Began     time.Time `cbor:"3,keyasint,omitzero"` // It has what the store had then. Zero for a copy of the file.
+	Entries   int       `cbor:"4,keyasint,omitempty"`
+	Doubt     string    `cbor:"5,keyasint,omitempty"` // Why the store itself may have lacked something, or "".
+}
+
+// A frame has an entry, or the two other fields.
+type frame struct {
+	Entry *Entry  `cbor:"1,keyasint,omitempty"`
+	End   *Backup `cbor:"2,keyasint,omitempty"`
+	Sum   []byte  `cbor:"3,keyasint,omitempty"`
+}
+
+// A BadBackupError says why a file is not a usable backup.
+type BadBackupError struct{ Why string }
+
+// Error returns the reason.
+func (e *BadBackupError) Error() string { return e.Why }
+
+func badBackup(format string, args ...any) error {
+	return &BadBackupError{fmt.Sprintf(format, args...)}
+}
+
+// IsBackup reports whether r begins like a backup of any release.
+func IsBackup(r *bufio.Reader) bool {
+	start, _ := r.Peek(len(backupPrefix)) // After a failure it is too short.
+	return string(start) == backupPrefix
+}
+
+// Backup writes every entry that s has when it is called, also those that still wait for the disk. An entry that changes
+// meanwhile may be written in its later version, and one that expires may be left out. b gives the names and a doubt.
+//
+// No lock or transaction is held while w blocks.
+func (s *Store) Backup(ctx context.Context, w io.Writer, b Backup) error {
+	b.Began, b.Entries = time.Now().UTC(), 0
+	buffer, sum := bufio.NewWriterSize(w, 64<<10), sha256.New()
+	out := io.MultiWriter(buffer, sum)
+	write := func(f frame) error {
+		sealed := seal(f)
+		_, err := out.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(sealed))), sealed...))
+		return err
+	}
+	_, _ = io.WriteString(out, backupMagic) // It fits into the buffer.
+	if err := s.each(ctx, func(e *Entry) error { b.Entries++; return write(frame{Entry: e}) }); err != nil {
+		return err
+	}
+	if problem := s.Status().Problem; problem != nil { // Only now, because reading finds damage.
+		b.Doubt = strings.TrimPrefix(b.Doubt+"; "+problem.Error(), "; ")
+	}
+	if err := write(frame{End: &b, Sum: sum.Sum(nil)}); err != nil {
+		return err
+	}
+	return buffer.Flush()
+}
+
+// errFileFailed is the error of a backup whose file cannot be read to its end.
+var errFileFailed = errors.New("the file of the history cannot be read")
+
+// each calls yield once for each entry, until it fails.
+func (s *Store) each(ctx context.Context, yield func(*Entry) error) error {
+	f, waiting := s.file.Load(), make(map[identity.UUID]bool)
+	s.mu.Lock()
+	for id := range s.waiting { // First, because entries move from there to the file.
+		waiting[id] = true
+	}
+	s.mu.Unlock()
+	size := 0
+	visit := func(id identity.UUID) error {
+		e := s.Get(id)
+		if e == nil || ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		if size += e.Size(); size > maxBytes && f != nil { // Large entries would otherwise pile up in the resident memory.
+			size = 0
+			f.release()
+		}
+		return yield(e)
+	}
+	for id := range waiting {
+		if err := visit(id); err != nil {
+			return err
+		}
+	}
+	// The last page is empty. So it also shows that the file has worked for all entries before it.
+	for place := new(scan); ; {
+		ids, ok := place.next(f)
+		if !ok || s.file.Load() != f {
+			return errFileFailed
+		}
+		if len(ids) == 0 {
+			return nil
+		}
+		for _, id := range ids {
+			if waiting[id] {
+				continue
+			}
+			if err := visit(id); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// A scan goes through the ids of a file in order. It ends with the id that was the last when it began.
+type scan struct{ from, last []byte }
+
+// next returns the next ids. ok is false if the file cannot be read.
+func (p *scan) next(f *file) (ids []identity.UUID, ok bool) {
+	f.view(func(t *txn) {
+		if ids, ok = nil, t.Tx != nil; !ok {
+			return
+		}
+		c := t.Bucket(bucketEntries).Cursor()
+		if p.from == nil {
+			last, _ := c.Last()
+			p.from, p.last = []byte{}, bytes.Clone(last)
+		}
+		for k, _ := c.Seek(p.from); k != nil && bytes.Compare(k, p.last) <= 0 && len(ids) < backupPage; k, _ = c.Next() {
+			var id identity.UUID
+			copy(id[:], k)
+			ids, p.from = append(ids, id), append(bytes.Clone(k), 0)
+		}
+	})
+	return ids, ok
+}
+
+// CheckBackup reads a backup to its end. If it is not whole, the error is a [*BadBackupError]; other errors are from r.
+func CheckBackup(r io.Reader) (Backup, error) {
+	return readBackup(bufio.NewReader(r), func(*Entry) error { return nil })
+}
+
+// readBackup calls yield for each entry. Only a nil error says that these were all, and are right.
+func readBackup(r *bufio.Reader, yield func(*Entry) error) (Backup, error) {
+	in := &frameReader{from: r, sum: sha256.New()}
+	start, err := r.Peek(len(backupMagic))
+	switch {
+	case err != nil && !errors.Is(err, io.EOF):
+		return Backup{}, err
+	case len(start) == 0:
+		return Backup{}, badBackup("it is empty")
+	case !IsBackup(r):
+		return Backup{}, badBackup("it is not a backup of a history")
+	case err == nil && string(start) != backupMagic:
+		return Backup{}, badBackup("it is damaged, or of a later release: it begins with %q", start)
+	}
+	if _, err := in.read(len(backupMagic)); err != nil {
+		return Backup{}, err
+	}
+	for {
+		sum := in.sum.Sum(nil)
+		f, err := in.frame()
+		switch {
+		case err != nil:
+		case f.End != nil && !bytes.Equal(f.Sum, sum):
+			err = badBackup("it is damaged: its checksum is wrong")
+		case f.End != nil:
+			return *f.End, in.end()
+		case f.Entry == nil || !f.Entry.IsValid():
+			err = badBackup("it has a kind of record of a later release")
+		default:
+			err = yield(f.Entry)
+		}
+		if err != nil {
+			return Backup{}, err
+		}
+	}
+}
+
+// A frameReader reads the frames of a backup.
+type frameReader struct {
+	from io.Reader
+	sum  hash.Hash // Of what it has read.
+	at   int       // How many bytes that is.
+}
+
+func (r *frameReader) read(n int) ([]byte, error) {
+	data, err := io.ReadAll(io.LimitReader(r.from, int64(n)))
+	r.sum.Write(data)
+	if r.at += len(data); err == nil && len(data) < n {
+		err = badBackup("its end is missing: it stops after %d bytes", r.at)
+	}
+	return data, err
+}
+
+func (r *frameReader) frame() (f frame, err error) {
+	at := r.at
+	data, err := r.read(4)
+	if err != nil {
+		return f, err
+	}
+	if n := binary.BigEndian.Uint32(data); n <= maxFrame {
+		if data, err = r.read(int(n)); err != nil || unseal(data, &f) {
+			return f, err
+		}
+	}
+	return f, badBackup("it is damaged after byte %d", at)
+}
+
+// end returns nil if nothing is left to read.
+func (r *frameReader) end() error {
+	switch n, err := io.ReadFull(r.from, make([]byte, 1)); {
+	case n > 0:
+		return badBackup("other data follows its end, after byte %d", r.at)
+	case !errors.Is(err, io.EOF):
+		return err
+	}
+	return nil
+}

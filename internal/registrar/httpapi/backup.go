@@ -1,0 +1,141 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
+
+	"github.com/tandem-actors/tandem/internal/keys"
+	"github.com/tandem-actors/tandem/internal/web"
+)
+
+const (
+	backupType    = "application/octet-stream"
+	maxBackups    = 2           // At the same time. Further requests get status 503.
+	backupTimeout = time.Minute // How long a client may read nothing.
+)
+
+// A Backups writes backups of a history.
+type Backups interface {
+	// BackupDoubt returns why a backup may lack what other registrars have, or "".
+	BackupDoubt() string
+	// Backup writes one, and notes doubt in it.
+	Backup(ctx context.Context, w io.Writer, doubt string) error
+}
+
+func backupOperation() huma.Operation {
+	op := operation("get-backup", "/v1/backup", "Back up the history",
+		http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusServiceUnavailable)
+	op.Description = "This needs a token with the scope admin. Without tokens, only processes on the host of the registrar can do it."
+	op.Responses = map[string]*huma.Response{"200": {
+		Description: "A file for registrar restore. If the backup fails later, the connection breaks.",
+		Content:     map[string]*huma.MediaType{backupType: {Schema: &huma.Schema{Type: huma.TypeString, Format: "binary"}}},
+	}}
+	return op
+}
+
+type backupInput struct {
+	Stale bool `query:"allow_stale" doc:"Also if the registrar is not ready, or may lack what the others have."`
+}
+
+func (s *Server) getBackup(ctx context.Context, in *backupInput) (*huma.StreamResponse, error) {
+	if refusal := web.Require(ctx, keys.Admin); refusal != nil {
+		return nil, refusal
+	}
+	if s.cfg.Backups == nil {
+		return nil, web.Problemf(http.StatusNotFound, "not-found", "this registrar has no history")
+	}
+	doubt := s.cfg.Backups.BackupDoubt()
+	if err := s.notReady(); err != nil {
+		doubt = err.Error()
+	}
+	if doubt != "" && !in.Stale {
+		return nil, web.Problemf(http.StatusServiceUnavailable, "stale", "a backup might lack records: %s", doubt).WithRetry(4)
+	}
+	select {
+	case s.backups <- struct{}{}:
+	default:
+		return nil, web.Problemf(http.StatusServiceUnavailable, "busy", "%d backups are running already", maxBackups).WithRetry(4)
+	}
+	return &huma.StreamResponse{Body: func(hctx huma.Context) {
+		defer func() { <-s.backups }()
+		r, w := humago.Unwrap(hctx)
+		if w.Header().Set("Content-Type", backupType); r.Method == http.MethodHead {
+			return
+		}
+		web.SetWriteTimeout(r, backupTimeout)
+		if err := s.sendBackup(ctx, w, doubt); err != nil {
+			s.cfg.Logger.Warn("backup is not complete", slog.String("by", web.Caller(ctx)), slog.Any("error", err))
+			panic(http.ErrAbortHandler) // Without a flush, which would wait for a slow client.
+		}
+		s.cfg.Logger.Info("backup is sent", slog.String("by", web.Caller(ctx)))
+	}}, nil
+}
+
+// sendBackup writes a backup to w. It ends when the server stops, so that a slow client cannot use up the grace.
+func (s *Server) sendBackup(ctx context.Context, w http.ResponseWriter, doubt string) error {
+	ctx, stop := context.WithCancelCause(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	sent := make(chan struct{})
+	defer close(sent)
+	defer stop(nil)
+	watching.Go(func() {
+		for {
+			select {
+			case <-sent:
+				return
+			case <-s.draining:
+			}
+			stop(errors.New("the registrar is stopping"))
+			// Each part of a write sets a new deadline, so this one must be repeated.
+			_ = http.NewResponseController(w).SetWriteDeadline(time.Now())
+			time.Sleep(10 * time.Millisecond)
+		}
+	})
+	return s.cfg.Backups.Backup(ctx, w, doubt)
+}
+
+// Backup returns a backup of the history. The caller must check and close it. The registrar may be silent for timeout
+// at a time. With allowStale, it also answers if it may lack something.
+func (c *Client) Backup(ctx context.Context, allowStale bool, timeout time.Duration) (io.ReadCloser, error) {
+	r := request{method: http.MethodGet, path: "v1/backup", accept: backupType, timeout: timeout}
+	if allowStale {
+		r.query = values("allow_stale", "true")
+	}
+	ctx, stop := context.WithCancelCause(ctx)
+	body, base, err := c.open(ctx, r)
+	if err != nil {
+		stop(nil)
+		return nil, err
+	}
+	return &backupBody{answerBody{body, stop}, ctx, base, timeout}, nil
+}
+
+// A backupBody gives each read a deadline, and names the registrar in its errors.
+type backupBody struct {
+	answerBody
+	ctx     context.Context // Of the request. Read cannot take one.
+	from    string
+	timeout time.Duration
+}
+
+// Read implements [io.Reader].
+func (b *backupBody) Read(p []byte) (int, error) {
+	late := time.AfterFunc(b.timeout, func() { b.stop(context.DeadlineExceeded) })
+	defer late.Stop()
+	n, err := b.answerBody.Read(p)
+	if err != nil && err != io.EOF {
+		err = fmt.Errorf("the registrar at %s has not sent all of it: %w", b.from, cmp.Or(context.Cause(b.ctx), err))
+	}
+	return n, err
+}
