@@ -225,7 +225,7 @@ func problems(s httpapi.Status) []string {
 	if alive := max(len(s.Members), 1); state == "" && alive < s.Known {
 		state = fmt.Sprintf("it sees only %d of %d registrars", alive, s.Known)
 	}
-	return slices.DeleteFunc([]string{state, s.StateError, s.History.Error, s.Clock.Problem, s.TokensError, s.CertificateError}, func(p string) bool { return p == "" })
+	return slices.DeleteFunc([]string{state, s.StateError, s.History.Error, s.Clock.Problem, s.VotersError, s.TokensError, s.CertificateError}, func(p string) bool { return p == "" })
 }
 
 // numHealthy returns the number of healthy registrars.

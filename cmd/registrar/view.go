@@ -151,6 +151,9 @@ func (s status) Table() cli.Table {
 	if c := s.Clock; c.Compared > 0 {
 		t.Rows = append(t.Rows, []string{"clocks", cmp.Or(c.Problem, fmt.Sprintf("those of %d registrars agree", c.Compared+1))})
 	}
+	if s.VotersError != "" {
+		t.Rows = append(t.Rows, []string{"voters", s.VotersError})
+	}
 	if s.TokensError != "" {
 		t.Rows = append(t.Rows, []string{"tokens", s.TokensError})
 	}

@@ -10,6 +10,8 @@ tests:
       - {series: 'tandem_history_short{instance="b"}', values: 0x15}
       - {series: 'tandem_registrar_clock_offset_seconds{instance="a"}', values: -7200+0x10 0x5}
       - {series: 'tandem_registrar_clock_offset_seconds{instance="b"}', values: 0.9+0x15}
+      - {series: 'tandem_voters_failing{instance="a"}', values: 1x10 0x5}
+      - {series: 'tandem_voters_failing{instance="b"}', values: 0x15}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 10m
@@ -17,6 +19,7 @@ tests:
           - {labels: '{alertname="TandemHistoryLostRecords", instance="a"}', value: 1}
           - {labels: '{alertname="TandemHistoryShort", instance="a"}', value: 1}
           - {labels: '{alertname="TandemClocksDiffer", instance="a"}', value: 1}
+          - {labels: '{alertname="TandemVotersFailing", instance="a"}', value: 1}
       - expr: ALERTS
         eval_time: 12m
         exp_samples: []

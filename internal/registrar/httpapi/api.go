@@ -76,6 +76,8 @@ type Status struct {
 	CertificateExpires time.Time `json:"certificate_expires,omitzero" doc:"When its certificate, or that of an authority above it, expires."`
 	CertificateError   string    `json:"certificate_error,omitempty" doc:"What is wrong with the files for TLS, or that it is time to renew them."`
 
+	VotersError string `json:"voters_error,omitempty" doc:"Which registrars do not vote on the names of singletons and entities, and why."`
+
 	History HistoryStatus `json:"history,omitzero" doc:"Absent at registrars of earlier releases."`
 	Clock   ClockStatus   `json:"clock,omitzero" doc:"Absent until the registrar has read the clock of another. Those of earlier releases do not take part."`
 }
@@ -284,6 +286,11 @@ func (s *Server) status(v view) Status {
 	var err error
 	if status.CertificateExpires, err = s.certificate(); err != nil {
 		status.CertificateError = err.Error()
+	}
+	if s.cfg.Voter != nil {
+		if err := s.cfg.Voter.Check(); err != nil {
+			status.VotersError = err.Error()
+		}
 	}
 	if s.cfg.Clocks != nil {
 		status.Clock = ClockStatus(s.cfg.Clocks())

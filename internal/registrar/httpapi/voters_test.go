@@ -25,6 +25,9 @@ func TestVoters_aProblemShowsInHealthAndMetrics(t *testing.T) {
 		if health, err := s.healthz(t.Context(), &healthInput{verbose: true}); err != nil || !strings.Contains(string(health.Body), want[0]) {
 			t.Errorf("/healthz lacks %q: %s, %v", want[0], health.Body, err)
 		}
+		if got := s.status(view{}).VotersError; (got != "") != joins {
+			t.Errorf("the status has %q", got)
+		}
 		metrics := httptest.NewRecorder()
 		if newMetrics(s).handler.ServeHTTP(metrics, httptest.NewRequest("GET", "/metrics", nil)); !strings.Contains(metrics.Body.String(), want[1]) {
 			t.Errorf("/metrics lacks %q", want[1])
