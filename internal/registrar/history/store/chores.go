@@ -86,6 +86,9 @@ func (s *Store) tidy(ctx context.Context, f *file, c *chores, failure error) (is
 
 // stepSweep does a step of the sweep, and reports whether the next one is due at once.
 func (c *chores) stepSweep(f *file) (isBusy bool, err error) {
+	if err := f.roomToCount(); err != nil {
+		return false, err
+	}
 	isOver, err := c.sweep.step(f)
 	switch {
 	case err != nil:
@@ -107,6 +110,7 @@ func (s *Store) maintain(f *file) error {
 		f.ceiling.Store(0)
 	}
 	_ = f.keepReserve() // If there is no room for it, entries may still fit.
+	s.missing.forgetPresent(f)
 	f.release()
 	return s.giveUp(f)
 }

@@ -64,6 +64,19 @@ func (f *file) keepReserve() error {
 	return f.update(func(t *txn) error { return t.Bucket(bucketReserve).Put(bucketReserve, make([]byte, wants)) })
 }
 
+// roomToCount returns an error if counting the entries of an earlier release could take the last free pages. Such a file
+// has no reserve yet, so nothing could be removed after that.
+func (f *file) roomToCount() error {
+	isTight := false
+	f.view(func(t *txn) {
+		isTight = t.Tx != nil && t.state.IsUncounted && f.used(t) > minCeiling && t.Size()-f.used(t) < 4*minReserve
+	})
+	if !isTight {
+		return nil
+	}
+	return f.keepReserve()
+}
+
 // spendReserve frees the pages of the reserve.
 func (f *file) spendReserve() error {
 	return f.update(func(t *txn) error {

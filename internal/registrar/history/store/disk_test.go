@@ -36,8 +36,11 @@ func TestStore_S16_keepsTheLatestInMemoryWhileTheDiskIsFull(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		log := new(testkit.Log)
 		s := open(t, Config{Logger: log.Logger()})
+		repeated := ended("alice", 10)
+		mustWrite(t, s, repeated)
 		limitDisk(s, 1)
-		var entries []*Entry
+		entries := []*Entry{ended("alice", small)}
+		s.Put([]*Entry{entries[0], repeated}, nil)
 		for range maxWaiting/journal.MaxRecordResult + 4 {
 			entries = append(entries, ended("alice", journal.MaxRecordResult))
 			if s.Write(t.Context(), entries[len(entries)-1:]) == nil {
@@ -58,6 +61,7 @@ func TestStore_S16_keepsTheLatestInMemoryWhileTheDiskIsFull(t *testing.T) {
 		}
 		wantProblem(t, s, "could not be written")
 		mustWrite(t, s, entries[:status.Dropped]...) // Their node repeats them.
+		pass(expireEvery)
 		wantProblem(t, s, "")
 	})
 }

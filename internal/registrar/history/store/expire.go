@@ -85,6 +85,9 @@ func (t *txn) expire(age time.Duration, b *budget) error {
 	t.state.Expired = max(t.state.Expired, t.state.Clock.ago(age))
 	for _, u := range t.usages() {
 		for _, c := range [...]class{keyed, plain, routine, output} {
+			if u.bytes[c] == 0 && (c != plain || u.bytes[keyed] == 0) { // Keyed entries may just have become plain.
+				continue
+			}
 			end := t.state.Expired
 			if c == keyed {
 				end = t.state.Clock.Now.minus(KeyAge) + 1
@@ -157,7 +160,12 @@ func (t *txn) relieve(mayEvict bool, b *budget) (err error) {
 	var ids []identity.UUID
 	c := t.Bucket(bucketEntries).Cursor()
 	for k, v := c.First(); k != nil && len(ids) < b.entries; k, v = c.Next() {
-		if e := decode(k, v); e != nil && t.state.classOf(&e.Entry, t.state.stampOf(e)) < keyed {
+		e := decode(k, v)
+		if e == nil {
+			continue
+		}
+		// An entry with a moment and no body has been here before.
+		if stamp := t.state.stampOf(e); t.state.classOf(&e.Entry, stamp) < keyed && (e.Stamp == 0 || e.HasBody || stamp < t.state.Expired) {
 			ids = append(ids, e.ID())
 		}
 	}

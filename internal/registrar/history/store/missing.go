@@ -95,6 +95,24 @@ func (s *Store) Missing(limit int) []identity.UUID {
 	return s.missing.some(limit, func(absence) bool { return true })
 }
 
+// forgetPresent ends the absence of dropped entries that the file has anyway, because they were repetitions.
+func (m *missingSet) forgetPresent(f *file) {
+	ids := m.some(maxMissing, func(a absence) bool { return !a.isDamaged })
+	versions := make([]uint32, len(ids))
+	f.view(func(t *txn) {
+		for i, id := range ids {
+			versions[i] = t.header(id).version
+		}
+	})
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for i, id := range ids {
+		if a := m.all[id]; !a.isDamaged && versions[i] >= a.version {
+			delete(m.all, id)
+		}
+	}
+}
+
 // giveUp removes the damaged entries that no copy has replaced for KeyAge. By then their keys have mostly ended.
 func (s *Store) giveUp(f *file) error {
 	ids := s.missing.giveUp(time.Now().Add(-KeyAge))
