@@ -70,7 +70,8 @@ func (h *History) describe() found {
 // describeFor returns what holds for the answer to q.
 func (h *History) describeFor(q journal.RunQuery) found {
 	f, isDamaged := h.describe(), false
-	if f.Oldest, isDamaged = h.store.Covers(q); isDamaged {
+	f.Oldest, f.Reach, isDamaged = h.store.Covers(q)
+	if f.Reach = max(f.Reach, 1); isDamaged {
 		f.Doubt = cmp.Or(f.Doubt, "registrar "+h.cfg.Self.Name+" has a damaged record that belongs in this answer")
 	}
 	return f
@@ -307,6 +308,9 @@ func (h *History) askPeer(ctx context.Context, r Registrar, q peerQuestion, wait
 	answer, err := h.cfg.Bus.Request(ctx, h.subject(r.ID), store.Marshal(q))
 	if err == nil {
 		err = store.Unmarshal(answer, &f)
+	}
+	if f.Reach > 0 { // The clock of r may be wrong.
+		f.Oldest = time.Now().Add(-f.Reach).Truncate(time.Millisecond).Add(time.Millisecond)
 	}
 	// A later release may have further kinds of entries.
 	f.Entries = slices.DeleteFunc(f.Entries, func(e *store.Entry) bool { return e == nil || !e.IsValid() || q.Runs != nil && e.Record == nil })

@@ -64,6 +64,9 @@ func TestCopy_spreadsNoWrongClock(t *testing.T) {
 				ids = append(ids, work.run(journal.RunOK), only.ID())
 				w.registrar("r2", "") // It copies everything anew.
 				w.pass(3 * time.Second)
+				if theirs, err := w.named("r1").askPeer(w.Context(), r.cfg.Self, peerQuestion{Runs: &journal.RunQuery{Limit: 1}}, time.Second); err != nil || theirs.Oldest.Before(begun) {
+					w.Errorf("by its answer, lists would claim to reach back to %v; %v", theirs.Oldest, err)
+				}
 			}
 			for _, name := range names {
 				r := w.named(name)

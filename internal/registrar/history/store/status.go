@@ -102,8 +102,9 @@ func (t *txn) reach(evicted moment) (oldest time.Time, ago time.Duration) {
 // maxDoubts is how many damaged entries are compared with a query. With more, any query may lack one.
 const maxDoubts = 256
 
-// Covers returns how far back the store has all runs that q selects, and whether one of them may be damaged.
-func (s *Store) Covers(q journal.RunQuery) (oldest time.Time, isDamaged bool) {
+// Covers returns how far back the store has all runs that q selects, as in [Status], and whether one of them may be
+// damaged.
+func (s *Store) Covers(q journal.RunQuery) (oldest time.Time, reach time.Duration, isDamaged bool) {
 	ids := s.missing.some(maxDoubts, func(a absence) bool { return a.isDamaged })
 	oldest = s.opened.UTC()
 	s.file.Load().view(func(t *txn) {
@@ -114,7 +115,7 @@ func (s *Store) Covers(q journal.RunQuery) (oldest time.Time, isDamaged bool) {
 		if q.By != "" {
 			evicted = t.usage(ownerOf(q.By)).evicted
 		}
-		oldest, _ = t.reach(evicted)
+		oldest, reach = t.reach(evicted)
 		isDamaged = len(ids) == maxDoubts
 		for _, id := range ids {
 			seek := t.runs(&q)
@@ -125,7 +126,7 @@ func (s *Store) Covers(q journal.RunQuery) (oldest time.Time, isDamaged bool) {
 			isDamaged = isDamaged || found == id && t.get(id, false) == nil
 		}
 	})
-	return oldest, isDamaged
+	return oldest, reach, isDamaged
 }
 
 // Admits returns why the store cannot take c and keep it for its time, or nil. The text is for clients.
