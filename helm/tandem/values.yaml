@@ -56,7 +56,7 @@ nats:
 
 registrar:
   # Number of registrars: 1, or 3 to 9 for high availability. Two are not allowed, because neither could tell whether
-  # the other one died or itself was cut off.
+  # the other one died or itself was cut off. Change it with `helm upgrade`, [in steps](#updates).
   replicas: 1
   # How long a stopping registrar still accepts requests, until all of Kubernetes has noticed. Then it has 10 seconds
   # to stop. The sum is its terminationGracePeriodSeconds.

@@ -748,6 +748,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             - {name: TANDEM_CLUSTER, value: "nats://tandem-registrar:4222"}
             - {name: TANDEM_KEYS, value: /etc/tandem/keys}
+            - {name: TANDEM_VOTERS, value: "1"}
           startupProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 1

@@ -166,6 +166,7 @@ spec:
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             - {name: TANDEM_CLUSTER, value: "nats://tandem-registrar:4222"}
+            - {name: TANDEM_VOTERS, value: "1"}
           startupProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 1

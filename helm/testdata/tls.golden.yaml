@@ -493,6 +493,7 @@ spec:
             - {name: TANDEM_CLUSTER, value: "nats://tandem-registrar:4222"}
             - {name: TANDEM_KEYS, value: /etc/tandem/keys}
             - {name: REGISTRAR_ADDR, value: "https://localhost:8400,https://tandem-registrar:8400"}
+            - {name: TANDEM_VOTERS, value: "1"}
           startupProbe:
             httpGet: {path: /livez, port: http, scheme: HTTPS}
             periodSeconds: 1

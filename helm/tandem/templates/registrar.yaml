@@ -11,6 +11,10 @@
 {{- $kubectl := printf "kubectl -n %s" $.Release.Namespace }}
 {{- fail (printf "registrar.persistence.enabled has changed, and Kubernetes cannot change the volumes of a StatefulSet. 1. Run `%s delete statefulset %s --cascade=orphan`, which leaves its pods running. 2. Repeat this upgrade, without --wait. 3. Run `%s delete pod %s-0`, wait until the new pod is ready, and go on with the next number." $kubectl $name $kubectl $name) }}
 {{- end }}
+{{- $most := add1 (mul 2 .spec.replicas) }}
+{{- if and (gt (int .spec.replicas) 0) (gt (int $.Values.registrar.replicas) (int $most)) }}
+{{- fail (printf "registrar.replicas=%v: the %v that run and the first new one would be no majority, so singletons could end; go to %v first" $.Values.registrar.replicas .spec.replicas $most) }}
+{{- end }}
 {{- end -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -78,7 +82,7 @@ spec:
             - {name: nats-cluster, containerPort: 6222}
             {{- end }}
             {{- end }}
-          {{- include "tandem.container" (list . (merge (dict "voters" (ternary .Values.registrar.replicas 0 $several)) .Values.registrar)) | nindent 10 }}
+          {{- include "tandem.container" (list . (merge (dict "voters" .Values.registrar.replicas) .Values.registrar)) | nindent 10 }}
           volumeMounts:
             - {name: state, mountPath: /var/lib/tandem}
             {{- include "tandem.mounts" $ | nindent 12 }}
