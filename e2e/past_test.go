@@ -188,9 +188,7 @@ func TestPast_outlastsAKillOfEverything(t *testing.T) {
 			t.Fatalf("run %s is listed as %+v, with the argument %s and the result %s", id, runs[id], got.Arguments, got.Result)
 		}
 	}
-	if runs[lost].State != journal.RunLost {
-		t.Errorf("the run that was going on is %+v", runs[lost])
-	}
+	testkit.Eventually(t, "the loss of the run that was going on", func() bool { return c.agreedRuns()[lost].State == journal.RunLost })
 	for i, r := range c.registrars {
 		var x journal.Explanation
 		c.check(exchange(soon(t), "GET", r.HTTP+"/v1/explain/"+canceled[len(canceled)-8:], "", &x))

@@ -82,8 +82,8 @@ func TestRuns_outliveGatewayAndRegistrar(t *testing.T) {
 	if out, _ := o.node("runs"); !strings.Contains(out, lost) || !strings.Contains(out, "canceled by alice@other: enough") {
 		t.Errorf("node runs prints\n%s", out)
 	}
-	if out, code := o.node("cancel", w.id); code != 5 || !strings.Contains(out, "was not canceled") {
-		t.Errorf("node cancel, which cannot know that the node is dead, exits with %d: %s", code, out)
+	if out, code := o.node("cancel", w.id); code != 0 || !strings.Contains(out, "had ended already: "+lost) {
+		t.Errorf("node cancel exits with %d: %s", code, out)
 	}
 	if out, _ := o.node("explain", w.id); !strings.Contains(out, lost) {
 		t.Errorf("node explain prints\n%s", out)

@@ -37,7 +37,8 @@ An ID is that of a single job, as "node top", "node explain", logs and errors sh
 last eight digits are enough. Only that job ends, on whatever node it runs. An actor's id
 works, too, and so do that of a run and the whole id of a batch. Several ids are canceled at
 once. The command waits until a job or run has ended, with all of its processes, for up to a
-minute. If a node that may have the id does not answer, the exit code is 5.
+minute. If a node that may have the id does not answer, the exit code is 5. The cancel of a run
+or a batch is then kept, and takes effect when that node is back.
 
 A canceled job gets time to clean up. --kill kills its processes at once, also if the job
 is cleaning up after an earlier cancel.
@@ -166,10 +167,11 @@ func (c *cancellation) cancelID(ctx context.Context, cmd console, n *cluster.Nod
 		}
 		return printRun(cmd, run)
 	}
-	if isBatch, err := c.cancelBatch(ctx, cmd, remote.Joined(n), id); isBatch {
-		return err
+	isBatch, doubt := c.cancelBatch(ctx, cmd, remote.Joined(n), id)
+	if isBatch {
+		return doubt
 	}
-	stopped, err := n.StopID(ctx, id, why.Cause())
+	stopped, err := client.StopID(ctx, id, why.Reason)
 	for _, target := range stopped {
 		if _, failure := fmt.Fprintf(cmd.OutOrStdout(), "canceled %s\n", strings.Map(cli.Printable, target.String())); failure != nil {
 			return errors.Join(err, failure)
@@ -178,6 +180,10 @@ func (c *cancellation) cancelID(ctx context.Context, cmd console, n *cluster.Nod
 	switch _, several := errors.AsType[*journal.AmbiguousError](err); {
 	case several:
 		return cli.Errorf(cli.Usage, remote.HintDigits, "%w", err)
+	case errors.As(err, new(*runs.SilentError)):
+		return remote.ExplainRun(err)
+	case errors.Is(err, cluster.ErrNotFound) && doubt != nil:
+		return remote.ExplainRun(doubt)
 	case errors.Is(err, cluster.ErrNotFound):
 		return cli.Errorf(cli.NotFound, "see how it ended with: node explain "+id+"; or what runs with: node top", "%w", err)
 	case errors.Is(err, cluster.ErrUnreachable):

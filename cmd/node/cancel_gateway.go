@@ -53,7 +53,10 @@ func (c *cancellation) cancelThrough(ctx context.Context, cmd console, gw *clien
 		case remote.GatewayCode(err) == cli.Permission && remote.GatewayCode(failure) != cli.NotFound:
 			return remote.ExplainGateway(failure)
 		}
-		answer, err = gw.CancelID(ctx, target, c.why)
+		// If a run or a batch may go on, it is no news that no node which answers has the id.
+		if answer, err = gw.CancelID(ctx, target, c.why); err != nil && remote.GatewayCode(failure) == cli.Unreachable {
+			err = failure
+		}
 	}
 	if err != nil {
 		return remote.ExplainGateway(err)

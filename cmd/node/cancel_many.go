@@ -58,11 +58,12 @@ func cancelEach(cmd *cobra.Command, targets []string, cancel func(to console, ta
 	return errors.Join(failures...)
 }
 
-// cancelBatch cancels the runs of a batch. isBatch is false if id is not the whole id of a batch of runs.
+// cancelBatch cancels the runs of a batch. isBatch is false if id is not the whole id of a batch of runs. The
+// error then says why it may be one nevertheless.
 func (c *cancellation) cancelBatch(ctx context.Context, out console, to remote.Cluster, id string) (isBatch bool, err error) {
-	batch, isBatch := remote.FindBatch(ctx, to, id)
+	batch, isBatch, err := remote.FindBatch(ctx, to, id)
 	if !isBatch {
-		return false, nil
+		return false, err
 	}
 	canceled, err := to.CancelBatch(ctx, batch, c.why.Reason, c.why.Kill)
 	if err != nil {

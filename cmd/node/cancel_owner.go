@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/node/gateway/client"
 	"github.com/tandem-actors/tandem/internal/node/remote"
+	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/web"
 )
 
@@ -17,13 +18,15 @@ import (
 func (c *cancellation) cancelOwner(ctx context.Context, cmd console, n *cluster.Node) error {
 	ctx, stop := context.WithTimeoutCause(ctx, cancelTimeout, c.ownerStillEnding())
 	defer stop()
-	stopped, err := n.StopOwner(ctx, c.by, c.why.Cause())
+	stopped, err := runs.Client{Node: n, Kill: c.why.Kill}.StopOwner(ctx, c.by, c.why.Reason)
 	for _, target := range stopped {
 		if _, failure := fmt.Fprintf(cmd.OutOrStdout(), "canceled %s\n", strings.Map(cli.Printable, target.String())); failure != nil {
 			return errors.Join(err, failure)
 		}
 	}
 	switch {
+	case errors.As(err, new(*runs.SilentError)):
+		return remote.ExplainRun(err)
 	case errors.Is(err, cluster.ErrUnreachable):
 		return cli.Errorf(cli.Unreachable, "try again in a moment; see which nodes are up with: registrar nodes; registrars of earlier releases do not know owners", "%w", err)
 	case err == nil && len(stopped) == 0:

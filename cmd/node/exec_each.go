@@ -30,7 +30,7 @@ type each struct {
 }
 
 // eachFlags are the flags that need --each.
-var eachFlags = []string{"jobs", "keep-order", "null", "halt", "results", "joblog", "again", "dry-run"}
+var eachFlags = []string{"jobs", "keep-order", "null", "halt", "results", "joblog", "again", "rerun-unknown", "dry-run"}
 
 func (b *each) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
@@ -42,6 +42,7 @@ func (b *each) addFlags(cmd *cobra.Command) {
 	f.StringVar(&b.Dir, "results", "", "with --each, the `DIR` for the logs and the list of successes (default: one for this command in ~/.local/state/tandem/batches)")
 	f.StringVar(&b.Joblog, "joblog", "", "with --each, append a row for each job to `FILE`, as GNU parallel does (default: joblog in --results)")
 	f.BoolVar(&b.Again, "again", false, "with --each, also run the jobs that have succeeded before")
+	f.BoolVar(&b.RerunUnknown, "rerun-unknown", false, "with --each, also run the jobs whose earlier runs may go on or have succeeded, as on a silent node; they may then run twice")
 	f.BoolVar(&b.dryRun, "dry-run", false, "with --each, print the jobs that would run, and run none")
 }
 

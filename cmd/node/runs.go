@@ -27,7 +27,8 @@ func runsCommand() *cobra.Command {
 		Short: "List runs: who started them, where, and how they ended",
 		Long: `List the runs of the cluster, the newest first. A run is work that may go on while its
 client is away; "node exec -d" starts one. The list also has runs that have ended, and
-runs whose node has died. Through a gateway, only their owner and admins see the arguments.
+runs whose node has died (lost) or does not answer (unknown).
+Through a gateway, only their owner and admins see the arguments.
 
 "node attach", "node wait", "node cancel" and "node explain" take the ids.`,
 		Example: `  node runs --active

@@ -26,7 +26,8 @@ The exit code is 0 if all runs have succeeded. Otherwise the command lists those
 not, and exits with the code that "node exec" would have had for the first of them.
 
 Ctrl-C and --timeout only end the wait. Waiting does not count as being attached. If the
-cluster cannot be reached meanwhile, the command tries again for five minutes.`,
+cluster cannot be reached meanwhile, the command tries again for five minutes. A run whose
+node does not answer has not ended: the command says so, and goes on waiting.`,
 		Example: `  node wait 3f2a91c4 77b0d2e1
   node wait $(node exec gzip --each files.txt -d)`,
 		Args: someArgs("ID"),

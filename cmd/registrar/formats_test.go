@@ -41,6 +41,11 @@ type world struct {
 	clients   []*discovery.Client
 }
 
+// declareDead finds every node silent.
+func declareDead(name, _, _ string) (identity.NodeID, int, error) {
+	return identity.NodeID{Name: name, UUID: identity.New()}, 1, nil
+}
+
 // newWorld starts a registrar, which the commands in this test use by default.
 func newWorld(t *testing.T) *world {
 	t.Helper()
@@ -59,7 +64,7 @@ func newWorldAt(t *testing.T, addr string) *world {
 	}
 	w.registrar = registrar
 	t.Cleanup(func() { _ = registrar.Close(context.Background()) })
-	server := httpapi.NewServer(httpapi.Config{Registrar: registrar})
+	server := httpapi.NewServer(httpapi.Config{DeclareDead: declareDead, Registrar: registrar})
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
 		t.Fatal(err)
@@ -193,6 +198,7 @@ func TestCommands_allHonorEveryFormat(t *testing.T) {
 		{command: "status", name: "r1"},
 		{command: "check", name: w.url, list: "registrars"},
 		{command: "evict", args: []string{"--force", "--reason", hostile}, name: hostile},
+		{command: "declare-dead", args: []string{"--node", hostile, "--reason", hostile}, name: hostile},
 		{command: "drain", name: "r1"},
 		{command: "version"},
 		{command: "keys new", name: keyDir},

@@ -35,6 +35,10 @@ func (r *runner) attempt(ctx context.Context, a *attempt) {
 	job := r.job(a.task)
 	if job.Detach {
 		job.Queue, job.Batch, job.Stdout, job.Stderr = true, r.id, io.Discard, io.Discard
+		// This command may die, or lose its connection, before it learns the id of the run.
+		if a.broken = r.files.recordSubmission(a.key, submission{batch: r.id}); a.broken != nil {
+			return
+		}
 		a.run(ctx, r.cluster, job)
 		if a.result.ID != (identity.UUID{}) { // After an error, the next command asks whether the run exists.
 			a.broken = r.files.recordSubmission(a.key, submission{a.result.ID, r.id})

@@ -11,14 +11,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strconv"
 	"unicode/utf8"
 
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/node/remote"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // A Config describes a batch. If its template has Detach, the jobs are queued as runs, and nothing waits for them.
@@ -31,6 +28,8 @@ type Config struct {
 	Dir       string // The directory of results.
 	Joblog    string // The path of the job log. If empty, it is in Dir.
 	Again     bool   // Also run the jobs that have succeeded.
+	// RerunUnknown also runs the jobs whose earlier runs may go on, or may have succeeded.
+	RerunUnknown bool
 
 	Stdout, Stderr io.Writer
 }
@@ -114,56 +113,36 @@ func (b *Batch) Run(ctx context.Context, c remote.Cluster) (code cli.Code, err e
 		return cli.OK, err
 	}
 	r := newRunner(b, c, files)
-	active, err := done.settle(ctx, c, files)
+	earlier, err := done.settle(ctx, c, files)
 	if err != nil {
 		return cli.OK, err
 	}
+	var unknown []earlierRun
 	for _, t := range b.tasks {
-		s, isSubmitted := done.submitted[t.key]
-		if isSubmitted && bytes.Compare(s.batch[:], r.earlier[:]) > 0 { // Ids begin with the time.
+		s, e := done.submitted[t.key], earlier[t.key]
+		if e.isListed && bytes.Compare(s.batch[:], r.earlier[:]) > 0 { // Ids begin with the time.
 			r.earlier = s.batch
 		}
 		switch {
 		case done.succeeded[t.key]:
 			r.skipped++
-		case isSubmitted && active[s.run]:
+		case e.fate == goesOn:
 			r.pending++
+		case e.fate == inDoubt && !b.cfg.RerunUnknown:
+			r.unknown, unknown = r.unknown+1, append(unknown, e)
+		case e.fate == inDoubt:
+			r.todo, unknown = append(r.todo, t), append(unknown, e)
 		default:
 			r.todo = append(r.todo, t)
 		}
 	}
-	return r.run(ctx)
-}
-
-// settle asks how the runs that earlier commands have queued are doing. It records those that have succeeded, and
-// returns those that have not ended.
-func (p progress) settle(ctx context.Context, c remote.Cluster, files *results) (active map[identity.UUID]bool, err error) {
-	keys := make(map[identity.UUID]key, len(p.submitted))
-	var batches []identity.UUID
-	for k, s := range p.submitted {
-		if keys[s.run] = k; !slices.Contains(batches, s.batch) {
-			batches = append(batches, s.batch)
-		}
+	if b.cfg.RerunUnknown {
+		cancelEarlier(ctx, c, unknown)
 	}
-	active = make(map[identity.UUID]bool)
-	for _, batch := range batches {
-		all, err := remote.BatchRuns(ctx, c, batch)
-		if err != nil {
-			return nil, cli.WithHint(fmt.Errorf("ask which runs of batch %v have succeeded: %w", batch, err), "--again runs all jobs without asking")
-		}
-		for _, run := range all {
-			switch k, ok := keys[run.ID]; {
-			case ok && run.State == journal.RunOK:
-				p.succeeded[k] = true
-				if err := files.recordSuccess(k); err != nil {
-					return nil, err
-				}
-			case !run.IsOver():
-				active[run.ID] = true
-			}
-		}
+	if code, err = r.run(ctx); err == nil && r.unknown > 0 {
+		err = cli.Errorf(cli.Unreachable, hintUnknown, "%s not run again, because an earlier run may go on or have succeeded: %s", jobs(r.unknown), unknown[0].doubt)
 	}
-	return active, nil
+	return code, err
 }
 
 // jobs returns "1 job", or n with "jobs".

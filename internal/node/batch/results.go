@@ -18,8 +18,9 @@ import (
 )
 
 // progressFile says which jobs need not run again. Each line has the key of a job and then "ok", or "run" with the ids
-// of a run and its batch. Lines are only appended, each by one write, so kill -9 loses nothing. A line that a crash of
-// the machine has cut off is ignored. Another format would get another name.
+// of a run and its batch. The id of the run is zero in a line that is written just before the job is queued. Lines are
+// only appended, each by one write, so kill -9 loses nothing. A line that a crash of the machine has cut off is ignored.
+// Another format would get another name.
 const progressFile = "progress-v1"
 
 // joblogHeader names the columns of the job log of GNU parallel.
@@ -62,11 +63,12 @@ type submission struct{ run, batch identity.UUID }
 type progress struct {
 	succeeded map[key]bool
 	submitted map[key]submission
+	runs      map[identity.UUID]bool // All that were recorded, also those of jobs that were queued again.
 }
 
 // loadProgress reads the progress in dir, which need not exist.
 func loadProgress(dir string) (progress, error) {
-	p := progress{make(map[key]bool), make(map[key]submission)}
+	p := progress{make(map[key]bool), make(map[key]submission), make(map[identity.UUID]bool)}
 	f, err := os.Open(filepath.Join(dir, progressFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return p, nil
@@ -102,7 +104,7 @@ func (p progress) add(fields []string) {
 		p.succeeded[k] = true
 		delete(p.submitted, k)
 	case len(fields) == 4 && fields[1] == "run" && s.run.UnmarshalText([]byte(fields[2])) == nil && s.batch.UnmarshalText([]byte(fields[3])) == nil:
-		p.submitted[k] = s
+		p.submitted[k], p.runs[s.run] = s, true
 	}
 }
 

@@ -38,6 +38,7 @@ type runner struct {
 	retries []int         // The indexes of jobs that were refused, in order.
 	skipped int           // The jobs that had succeeded before.
 	pending int           // The jobs whose runs an earlier command has queued, and that have not ended.
+	unknown int           // The jobs that are skipped because their runs are in doubt.
 	earlier identity.UUID // The latest batch that such a command has queued, or zero.
 
 	tally        tally
@@ -279,6 +280,7 @@ func (r *runner) counts(first string, notRun int) string {
 		{notRun, "not started"},
 		{r.skipped, "skipped (succeeded before)"},
 		{r.pending, "skipped (still queued or running)"},
+		{r.unknown, "skipped (state unknown)"},
 	} {
 		if part.n > 0 {
 			parts = append(parts, fmt.Sprintf("%d %s", part.n, part.what))

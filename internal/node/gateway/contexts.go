@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	tokens "github.com/tandem-actors/tandem/internal/keys"
+	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -135,18 +136,34 @@ func (g *Gateway) cancelContext(ctx context.Context, in *cancelContextInput) (*c
 	ctx, stop := context.WithTimeout(context.WithoutCancel(asClient(ctx, n)), endTimeout)
 	defer stop()
 	if err := g.mayCancel(ctx, n, in.ID); err != nil {
-		return nil, err
+		return nil, cancelSilent(ctx, n, in, err)
 	}
 	by, _ := cluster.Self(ctx)
 	id, hasEnded, err := g.stopID(ctx, n, in.ID, in.Why)
 	if err != nil {
-		return nil, err
+		return nil, cancelSilent(ctx, n, in, err)
 	}
 	out := &cancelOutput{http.StatusOK, Canceled{API: apiVersion, Canceled: id, Canceller: by.String()}}
 	if !hasEnded {
 		out.Status, out.Body.Ending = http.StatusAccepted, true
 	}
 	return out, nil
+}
+
+// cancelSilent is called when a cancel by id has failed with err. If the id is that of a run on a silent node, it leaves
+// the cancel with the registrars. It returns the problem for the client.
+func cancelSilent(ctx context.Context, n *cluster.Node, in *cancelContextInput, err error) error {
+	if p, ok := errors.AsType[*web.Problem](err); !ok || p.Status != http.StatusNotFound && p.Code != CodeInDoubt || !journal.IsID(in.ID) {
+		return err
+	}
+	owner := ""
+	if web.Require(ctx, tokens.Cancel) != nil { // mayCancel has refused clients without an owner.
+		owner = web.Owner(ctx)
+	}
+	if silent := (runs.Client{Node: n, Kill: in.Kill}).CancelSilent(ctx, in.ID, owner, in.Reason); silent != nil {
+		return explainID(silent)
+	}
+	return err
 }
 
 // mayCancel returns nil if the client may cancel any work, or has itself started the work with that id.

@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	tokens "github.com/tandem-actors/tandem/internal/keys"
+	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -140,7 +141,7 @@ func (g *Gateway) cancelOwner(ctx context.Context, in *cancelOwnerInput) (*cance
 	ctx, stop := context.WithTimeout(context.WithoutCancel(asClient(ctx, n)), endTimeout)
 	defer stop()
 	by, _ := cluster.Self(ctx)
-	stopped, err := n.StopOwner(ctx, in.By, in.Cause())
+	stopped, err := runs.Client{Node: n, Kill: in.Kill}.StopOwner(ctx, in.By, in.Reason)
 	out := &cancelOwnerOutput{http.StatusOK, CanceledWork{API: apiVersion, By: in.By, Canceled: []string{}, Canceller: by.String()}}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded): // The work is canceled, but still cleans up.

@@ -46,11 +46,12 @@ func (g *Gateway) registerRuns(api huma.API) {
 	huma.Register(api, operation("get-run", http.MethodGet, pathRuns+"/{id}", "Show a run, or wait for its end", 400, 403, 404, 409, 429, 502, 503), g.getRun)
 	huma.Register(api, describe(operation("cancel-run", http.MethodDelete, pathRuns+"/{id}", "Cancel a run or a batch", 403, 404, 409, 502, 503),
 		"The answer comes when the work has ended, with all of its processes. A run that is over stays as it is, so the request can be repeated. "+
+			"If the node of a run does not answer, the status is 502, and the registrars keep the cancel for that node. "+
 			"The whole id of a batch cancels its runs as one cancel."), g.cancelRun)
 
 	attach := describe(operation("attach", http.MethodGet, pathRuns+"/{id}/events", "Read the output of a run", 400, 403, 404, 409, 429, 502, 503),
 		"The answer is a stream of frames: first the output that is kept, then new output. A disconnect does not cancel the run. "+
-			"The run is over if the last frame has the member run, with a state other than queued and running. Otherwise attach again, after the last seq.")
+			"The run is over if the last frame has the member run, with a state other than queued, running and unknown. Otherwise attach again, after the last seq.")
 	attach.Responses = map[string]*huma.Response{
 		"200": {Description: "The stream.", Content: streamsOf(api), Headers: map[string]*huma.Param{
 			headerRun: {Description: "The whole id of the run.", Schema: &huma.Schema{Type: huma.TypeString}},
@@ -151,12 +152,16 @@ func (g *Gateway) cancelRun(ctx context.Context, in *cancelRunInput) (*output[Ru
 	// Like stopRun, this goes on if the client disconnects.
 	ctx, stop := context.WithTimeout(context.WithoutCancel(asClient(ctx, n)), g.cfg.MaxWait)
 	defer stop()
-	if state, ok, err := runapi.CancelBatch(ctx, runs.Client{Node: n, Kill: in.Kill}, in.ID, in.Reason); err != nil {
-		return nil, explainRun(err)
-	} else if ok {
+	state, isBatch, doubt := runapi.CancelBatch(ctx, runs.Client{Node: n, Kill: in.Kill}, in.ID, in.Reason)
+	if isBatch && doubt != nil {
+		return nil, explainRun(doubt)
+	} else if isBatch {
 		return &output[RunState]{state}, nil
 	}
 	run, err := g.stopRun(ctx, n, in.ID, in.Why)
+	if p, ok := errors.AsType[*web.Problem](err); ok && p.Status == http.StatusNotFound && doubt != nil {
+		return nil, explainRun(doubt)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -275,8 +280,10 @@ func queueRun(n *cluster.Node, j *job, in *runInput, spec runs.Spec) (a *answer,
 		refuser = remote.Source
 	}
 	p := explain(runapi.ExplainStart(err), refuser)
-	if mayExist = errors.As(err, new(*runs.QueueDoubtError)); !mayExist {
+	if mayExist = errors.As(err, new(*runs.DoubtError)); !mayExist {
 		p = notBegun(p)
+	} else {
+		p.Instance = id.String() // That of j would be wrong.
 	}
 	return &answer{problem: p}, mayExist
 }

@@ -142,6 +142,9 @@ func (s *Server) runStatus(ctx context.Context, c *toolCall) (*mcp.CallToolResul
 			state = fmt.Sprintf("Run %v: error: exit status 0 means failure for this tool", run.ID)
 		}
 	}
+	if run.State == journal.RunUnknown { // Only its node has the output.
+		return &mcp.CallToolResult{Content: texts(state + "\nThe run has not ended, and may go on. Do not start the work again; ask later.")}, nil
+	}
 	if in.From == "" && run.IsOver() && r.tool.NeedsWhole() {
 		if a, err := r.replay(ctx, client, end); a != nil || err != nil {
 			return withTexts(a, state), err

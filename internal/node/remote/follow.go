@@ -72,6 +72,9 @@ func (f *follower) follow(ctx context.Context) (runs.End, error) {
 		if !isCutOff(err) {
 			return end, err
 		}
+		if f.view.NoFollow && f.run.State == journal.RunUnknown {
+			return end, cli.Errorf(cli.Unreachable, HintSilent, "run %s: %s", journal.Short(f.run.ID), f.run.Verdict())
+		}
 		if err := f.findAgain(ctx, err); err != nil {
 			return end, ExplainRun(err)
 		}

@@ -58,6 +58,9 @@ func (c *joined) execute(ctx context.Context, e *execution) (err error) {
 	if remote, ok := errors.AsType[*cluster.RemoteError](err); ok && remote.Stack != "" {
 		e.Stack = remote.Stack
 	}
+	if doubt, ok := errors.AsType[*runs.DoubtError](err); ok {
+		e.ID = doubt.ID
+	}
 	_, isLost := errors.AsType[*cluster.LinkLost](err)
 	if isLost && pauses.longest() >= MinLinkTimeout {
 		return cli.Errorf(cli.Failed, "for work that should survive Ctrl-Z or a sleeping laptop, add --unattended 1h",
@@ -81,9 +84,6 @@ func (c *joined) execute(ctx context.Context, e *execution) (err error) {
 func (c *joined) queue(ctx context.Context, e *execution) error {
 	return e.try(ctx, func() (err error) {
 		e.run, err = c.Queue(ctx, e.Actor, e.spec)
-		if doubt, ok := errors.AsType[*runs.QueueDoubtError](err); ok {
-			e.ID = doubt.ID
-		}
 		return err
 	}, func(err error) bool { return errors.Is(err, cluster.ErrNoEndpoint) })
 }

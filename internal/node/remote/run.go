@@ -78,6 +78,14 @@ func isCutOff(err error) bool {
 // HintDigits is the hint for an id that several things have.
 const HintDigits = "give more digits; the last ones differ most, since ids begin with the time"
 
+// HintSilent is the hint for a run whose node does not answer.
+const HintSilent = "if that node is gone for good, an operator ends its runs with: registrar declare-dead --node NAME --reason WHY"
+
+// Cancel cancels a run, and waits for its end. If its node is silent, the cancel is kept, and the error says so.
+func Cancel(ctx context.Context, c Cluster, run journal.Run, reason string) error {
+	return c.cancelRun(ctx, run, reason, false)
+}
+
 // ExplainRun gives an error of a [runs.Client] an exit code and a hint.
 func ExplainRun(err error) error {
 	switch {
@@ -88,7 +96,9 @@ func ExplainRun(err error) error {
 		return cli.Errorf(cli.Usage, HintDigits, "%w", err)
 	case errors.Is(err, runs.ErrNoManager):
 		return cli.Errorf(cli.Failed, "start a node of this release with: node run", "%w", err)
-	case isCutOff(err):
+	case errors.As(err, new(*runs.SilentError)):
+		return cli.Errorf(cli.Unreachable, HintSilent, "%w", err)
+	case isCutOff(err), errors.As(err, new(*runs.DoubtError)):
 		return cli.Errorf(cli.Unreachable, "see what runs with: node runs; and which nodes are up with: registrar nodes", "%w", err)
 	}
 	return err

@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,9 +9,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/cli"
+	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/sleep"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -21,48 +22,32 @@ const (
 	maxPoll = time.Second
 )
 
-// FindBatch reports whether id is the whole id of a batch of runs. A failure counts as no: the caller then takes id for
-// that of a run, and learns of the failure that way.
-func FindBatch(ctx context.Context, c Cluster, id string) (batch identity.UUID, ok bool) {
+// FindBatch reports whether id is the whole id of a batch of runs. If ok is false and it may be one nevertheless, the
+// error says why.
+func FindBatch(ctx context.Context, c Cluster, id string) (batch identity.UUID, ok bool, err error) {
 	if batch.UnmarshalText([]byte(id)) != nil || batch == (identity.UUID{}) {
-		return batch, false
+		return batch, false, nil
 	}
-	list, _ := c.List(ctx, journal.RunQuery{Batch: batch, Limit: 1})
-	return batch, len(list.Runs) > 0
+	if _, ok, err = runs.FindBatch(ctx, c.List, batch, ""); !isCutOff(err) { // Gateways of earlier releases refuse the question.
+		err = nil
+	}
+	return batch, ok, err
 }
 
 // BatchRuns returns all runs of a batch, the oldest first. It fails if some may be missing.
 func BatchRuns(ctx context.Context, c Cluster, batch identity.UUID) ([]journal.Run, error) {
-	list, err := listAll(ctx, c, journal.RunQuery{Batch: batch, Limit: math.MaxInt32, Private: true})
-	slices.Reverse(list)
-	return list, err
-}
-
-// doubtTime is how long listAll asks again while runs may be missing, as they may just after a registrar has started.
-const doubtTime = 5 * time.Second
-
-// listAll returns the runs that q selects, or an error that satisfies isCutOff if some may be missing.
-func listAll(ctx context.Context, c Cluster, q journal.RunQuery) ([]journal.Run, error) {
-	list, err := c.List(ctx, q)
-	for begun := time.Now(); err == nil && list.Doubt != "" && time.Since(begun) < doubtTime && sleep.For(ctx, 4*minPoll) == nil; {
-		list, err = c.List(ctx, q)
-	}
-	if err == nil && list.Doubt != "" {
-		err = marked{errors.New("runs may be missing: " + list.Doubt), cluster.ErrUnreachable}
-	}
+	list, err := runs.ListAll(ctx, c.List, journal.RunQuery{Batch: batch, Limit: math.MaxInt32, Private: true})
+	slices.Reverse(list.Runs)
 	return list.Runs, ExplainRun(err)
 }
 
 // Wait returns the run with that id, or all runs of the batch with that id, when they have ended. Waiting does not
 // count as being attached. It polls, so it needs no connection that lasts, and outlives restarts of the whole cluster.
-// note gets a line for the user when the cluster stops answering.
+// note gets a line for the user when the cluster, or the node of a run, stops answering.
 func Wait(ctx context.Context, c Cluster, id string, note func(line string)) ([]journal.Run, error) {
-	check := func() ([]journal.Run, error) { return endOfRun(ctx, c, id) }
-	if batch, ok := FindBatch(ctx, c, id); ok {
-		check = func() ([]journal.Run, error) { return endOfBatch(ctx, c, batch) }
-	}
-	ended, err := check()
-	if err != nil {
+	w := &waiter{cluster: c, id: id, note: note}
+	ended, err := w.check(ctx)
+	if err != nil && (!isCutOff(err) || !w.isFound) {
 		return nil, ExplainRun(err)
 	}
 	var lost time.Time
@@ -70,7 +55,7 @@ func Wait(ctx context.Context, c Cluster, id string, note func(line string)) ([]
 		if err := sleep.For(ctx, pause); err != nil {
 			return nil, context.Cause(ctx)
 		}
-		switch ended, err = check(); {
+		switch ended, err = w.check(ctx); {
 		case err == nil:
 			lost = time.Time{}
 		case ctx.Err() != nil:
@@ -85,14 +70,54 @@ func Wait(ctx context.Context, c Cluster, id string, note func(line string)) ([]
 	return ended, nil
 }
 
-// endOfRun returns the run with that id if it has ended, and otherwise nil.
-func endOfRun(ctx context.Context, c Cluster, id string) ([]journal.Run, error) {
-	run, err := c.Find(ctx, id)
+// A waiter waits for a run or a batch.
+type waiter struct {
+	cluster Cluster
+	id      string
+	note    func(line string)
+
+	isFound bool
+	batch   identity.UUID   // Zero for a run.
+	silent  identity.NodeID // The node of the last note.
+}
+
+// check returns the runs if all have ended, and otherwise nil.
+func (w *waiter) check(ctx context.Context) ([]journal.Run, error) {
+	var doubt error
+	if !w.isFound {
+		var batch identity.UUID
+		if batch, w.isFound, doubt = FindBatch(ctx, w.cluster, w.id); w.isFound {
+			w.batch = batch
+		}
+	}
+	if w.batch != (identity.UUID{}) {
+		return w.endOfBatch(ctx)
+	}
+	ended, err := w.endOfRun(ctx)
+	if errors.As(err, new(*runs.UnknownError)) {
+		return nil, cmp.Or(doubt, err)
+	}
+	w.isFound = w.isFound || err == nil
+	return ended, err
+}
+
+// goesOn tells the user if the node of a run that has not ended is silent.
+func (w *waiter) goesOn(run *journal.Run) {
+	if node := cmp.Or(run.To, run.Node); run.State == journal.RunUnknown && w.silent != node {
+		w.silent = node
+		w.note(cli.Text(fmt.Sprintf("run %s: %s; still waiting\n%s", journal.Short(run.ID), run.Reason, HintSilent)))
+	}
+}
+
+// endOfRun returns the run if it has ended, and otherwise nil.
+func (w *waiter) endOfRun(ctx context.Context) ([]journal.Run, error) {
+	run, err := w.cluster.Find(ctx, w.id)
 	if err != nil || !run.IsOver() {
+		w.goesOn(&run)
 		return nil, err
 	}
 	if run.State != journal.RunOK && run.Summary == "" { // A joined command gets the arguments only in lists.
-		list, _ := c.List(ctx, journal.RunQuery{ID: run.ID.String(), Limit: 1, Private: true})
+		list, _ := w.cluster.List(ctx, journal.RunQuery{ID: run.ID.String(), Limit: 1, Private: true})
 		if len(list.Runs) == 1 && list.Runs[0].ID == run.ID {
 			run.Summary = list.Runs[0].Summary
 		}
@@ -100,18 +125,22 @@ func endOfRun(ctx context.Context, c Cluster, id string) ([]journal.Run, error) 
 	return []journal.Run{run}, nil
 }
 
-// endOfBatch returns the runs of a batch if all have ended, and otherwise nil.
-func endOfBatch(ctx context.Context, c Cluster, batch identity.UUID) ([]journal.Run, error) {
-	// A doubt does not matter while any run is known to go on.
-	if active, err := c.List(ctx, journal.RunQuery{Batch: batch, Active: true, Limit: 1}); err != nil || len(active.Runs) > 0 {
+// endOfBatch returns the runs of the batch if all have ended, and otherwise nil.
+func (w *waiter) endOfBatch(ctx context.Context) ([]journal.Run, error) {
+	active, err := w.cluster.List(ctx, journal.RunQuery{Batch: w.batch, Active: true, Limit: 1})
+	if err != nil {
 		return nil, err
 	}
-	all, err := BatchRuns(ctx, c, batch)
+	if len(active.Runs) > 0 { // A doubt does not matter while any run is known to go on.
+		w.goesOn(&active.Runs[0])
+		return nil, nil
+	}
+	all, err := BatchRuns(ctx, w.cluster, w.batch)
 	switch {
 	case err != nil:
 		return nil, err
 	case len(all) == 0:
-		return nil, cli.Errorf(cli.NotFound, "list the runs with: node runs -o wide", "the runs of batch %v are no longer known", batch)
+		return nil, cli.Errorf(cli.NotFound, "list the runs with: node runs -o wide", "the runs of batch %v are no longer known", w.batch)
 	case slices.ContainsFunc(all, func(r journal.Run) bool { return !r.IsOver() }):
 		return nil, nil
 	}

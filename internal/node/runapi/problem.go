@@ -30,6 +30,8 @@ func Explain(err error) *web.Problem {
 		return web.Problemf(http.StatusNotFound, "run-not-found", "%v", err).WithHint("GET " + Path + " lists the runs")
 	case errors.Is(err, cluster.ErrBusy): // The node of the run is out of tasks.
 		return web.Problemf(http.StatusTooManyRequests, "busy", "%v", err).WithRetry(1)
+	case errors.As(err, new(*runs.SilentError)):
+		return web.Problemf(http.StatusBadGateway, "unreachable", "%v", err).WithHint("GET " + Path + " shows such runs in the state unknown until their end is known")
 	case errors.As(err, new(*cluster.LinkLost)):
 		return web.Problemf(http.StatusBadGateway, codeLinkLost, "%v", err).WithRetry(1).
 			WithHint("the run goes on if its node is alive; try again, or ask GET " + Path + "/ID")
@@ -41,7 +43,7 @@ func Explain(err error) *web.Problem {
 // may exist.
 func ExplainStart(err error) error {
 	switch {
-	case errors.As(err, new(*cluster.LinkLost)), errors.As(err, new(*runs.QueueDoubtError)):
+	case errors.As(err, new(*cluster.LinkLost)), errors.As(err, new(*runs.DoubtError)):
 		return web.Problemf(http.StatusBadGateway, codeLinkLost, "%v", err).WithHint("ask GET " + Path + "/ID before you start it again")
 	case errors.Is(err, runs.ErrKeyReused):
 		return web.Problemf(http.StatusUnprocessableEntity, CodeKeyReused, "the Idempotency-Key was used for another request").

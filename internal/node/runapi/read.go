@@ -147,18 +147,21 @@ func Find(ctx context.Context, n *cluster.Node, id string, others keys.Scope) (j
 }
 
 // CancelBatch cancels the batch with that whole id, in the name that c and ctx carry. A client without the scope cancel
-// cancels only its owner's runs. ok is false if the client has no such batch.
+// cancels only its owner's runs. ok is false if no such batch was found. The error then says why there may be one.
 func CancelBatch(ctx context.Context, c runs.Client, id, reason string) (state RunState, ok bool, err error) {
-	q := journal.RunQuery{Limit: 1}
+	var q journal.RunQuery
 	if q.Batch, err = parseID("id", id); err != nil {
 		return state, false, nil
 	}
 	if web.Require(ctx, keys.Cancel) != nil {
 		q.By = web.Owner(ctx)
 	}
-	list, _ := c.List(ctx, q)
-	if len(list.Runs) == 0 || web.RequireOwner(ctx, q.By, keys.Cancel) != nil {
+	if web.RequireOwner(ctx, q.By, keys.Cancel) != nil {
 		return state, false, nil
+	}
+	newest, ok, err := runs.FindBatch(ctx, c.List, q.Batch, q.By)
+	if !ok {
+		return state, false, err
 	}
 	// Clients choose the ids of batches, so a batch must not hide a run.
 	if same, _ := c.List(ctx, journal.RunQuery{ID: id, Limit: 1}); len(same.Runs) > 0 {
@@ -168,7 +171,7 @@ func CancelBatch(ctx context.Context, c runs.Client, id, reason string) (state R
 	if err != nil {
 		return state, true, err
 	}
-	state = StateOf(list.Runs[0])
+	state = StateOf(newest)
 	if ended, err := c.Cancel(ctx, state.Run, reason); err == nil { // The run is over, so this only returns how.
 		state.Run = ended
 	}

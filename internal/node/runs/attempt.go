@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -15,7 +16,7 @@ import (
 
 // A handover is the result of a try to give queued runs to a manager. If both fields are zero, no manager has them.
 type handover struct {
-	node identity.NodeID // Its manager has the runs.
+	node identity.NodeID // Its manager has the runs, or may have them.
 	err  error           // The runs end with this error.
 }
 
@@ -25,9 +26,8 @@ var errNotNow = errors.New("the run does not start now")
 // attempt searches for a worker for the queued run r, and starts r on that worker's node. ctx is done when the machine
 // interrupts the attempt.
 func (m *Manager) attempt(ctx context.Context, r *run, w *waiting) {
-	state := m.state(r)
 	var result handover
-	err := m.node.Spread(context.WithValue(ctx, spread.WantedKey{}, w.spec.wanted()), state.Actor.Name, func(p *cluster.Portal) error {
+	assigned := func(p *cluster.Portal) error {
 		m.mu.Lock()
 		m.noticeCancel(r)
 		ok, orders := m.queue.machine.Assign(r.id)
@@ -36,15 +36,23 @@ func (m *Manager) attempt(ctx context.Context, r *run, w *waiting) {
 		if !ok {
 			return errNotNow
 		}
-		var refusal error
-		s := start{ID: r.id, Actor: p.ID(), Spec: w.spec, Past: past{state.Since, state.Moves + 1, r.private}}
-		if result, refusal = m.startAt(ctx, r, p, s); refusal != nil {
+		refusal := errNotNow
+		if m.offer(ctx, p.ID().Node, r) == nil {
+			state := m.state(r)
+			result, refusal = m.startAt(ctx, r, p, start{ID: r.id, Actor: p.ID(), Spec: w.spec, Past: past{state.Since, state.Moves + 1, r.private}})
+		}
+		if refusal != nil {
 			m.mu.Lock()
+			m.takeBack(r)
 			m.carryOut(m.queue.machine.Refused(r.id))
 			m.mu.Unlock()
 		}
 		return refusal
-	})
+	}
+	err := m.awaitRegistrars(ctx)
+	if err == nil {
+		err = m.node.Spread(context.WithValue(ctx, spread.WantedKey{}, w.spec.wanted()), m.state(r).Actor.Name, assigned)
+	}
 	// Every other reason passes: actors come back, queues get shorter, and registrars answer again.
 	if ctx.Err() == nil && errors.Is(err, cluster.ErrNoEndpoint) && !errors.Is(err, cluster.ErrStarting) {
 		result.err = err
@@ -100,6 +108,7 @@ func (m *Manager) endHandover(result handover, runs ...*run) {
 	for _, r := range runs {
 		m.noticeCancel(r)
 		if result == (handover{}) {
+			m.takeBack(r)
 			m.carryOut(m.queue.machine.Returned(r.id))
 			continue
 		}
@@ -116,15 +125,19 @@ func (m *Manager) endHandover(result handover, runs ...*run) {
 		m.carryOut(orders)
 	}
 	m.mu.Unlock()
+	var passing sync.WaitGroup // If the node is silent, each cancel takes seconds.
+	defer passing.Wait()
 	for i, w := range left {
 		// The run stays a request of this node until its cancel has arrived, because cancellers wait for the request's
 		// end. A cancel may also come just before the release.
 		r := runs[i]
-		hasPassed := m.passCancel(r, result.node)
-		if w.release(); !hasPassed {
-			m.passCancel(r, result.node)
-		}
-		close(r.done)
+		passing.Go(func() {
+			hasPassed := m.passCancel(r, result.node)
+			if w.release(); !hasPassed {
+				m.passCancel(r, result.node)
+			}
+			close(r.done)
+		})
 	}
 }
 

@@ -46,10 +46,12 @@ type Client struct {
 // the run gets the worker that a pool holds for it. Refusals of the manager count as those of p.
 //
 // If the run has started, Start returns it even if ctx is done by then. If another run has the [Spec.Key], Start
-// returns that one.
+// returns that one. After a [*DoubtError], the run may exist.
 func (c Client) Start(ctx context.Context, p *cluster.Portal, spec Spec) (journal.Run, error) {
 	return c.once(ctx, &spec, func() (run journal.Run, mayHaveBegun bool, err error) {
-		run, err = c.start(ctx, p, spec)
+		if run, err = c.start(ctx, p, spec); err == nil && run.State == journal.RunUnknown {
+			return journal.Run{}, true, &DoubtError{run.ID, journal.ErrNoMajority}
+		}
 		isUnsent := errors.Is(err, ErrNoManager) || errors.As(err, new(*refusalError))
 		return run, !isUnsent && fateOf(p, err) != refused, err
 	})
@@ -205,7 +207,7 @@ func (c Client) relocate(ctx context.Context, run *journal.Run, err error) bool 
 	// Registrars learn a moment later where a queued run has gone, or that it is lost.
 	for deadline := time.Now().Add(findTimeout); ; {
 		now, err := c.Find(ctx, run.ID.String())
-		if err == nil && (now.IsOver() || now.Node != run.Node) {
+		if err == nil && (now.IsOver() || now.Node != run.Node && now.Moves >= run.Moves) {
 			*run = now
 			return true
 		}
@@ -215,25 +217,42 @@ func (c Client) relocate(ctx context.Context, run *journal.Run, err error) bool 
 	}
 }
 
-// Cancel cancels run, and returns it when its work has ended. A run that is over stays as it is.
+// Cancel cancels run, and returns it when its work has ended. A run that is over stays as it is. If its node does
+// not answer, the error is a [*SilentError].
 func (c Client) Cancel(ctx context.Context, run journal.Run, reason string) (journal.Run, error) {
 	return c.cancel(ctx, run, cancellation{ID: run.ID, Reason: reason, Kill: c.Kill})
 }
 
 // cancel sends request to the manager of run, and follows the run if that has moved.
 func (c Client) cancel(ctx context.Context, run journal.Run, request cancellation) (journal.Run, error) {
+	keep := func() error { return c.keep(ctx, "run "+journal.Short(run.ID), request.kept(), nodesOf(&run)...) }
 	for !run.IsOver() {
 		now, err := c.cancelAt(ctx, run, request)
-		if err == nil {
+		switch isLost := errors.As(err, new(*cluster.LinkLost)); {
+		case err == nil:
 			run = now
-		} else if !c.relocate(ctx, &run, err) {
-			return now, err
+		case isLost && run.State == journal.RunUnknown:
+			return run, keep()
+		case c.relocate(ctx, &run, err):
+		case isLost, run.State == journal.RunUnknown:
+			return run, keep()
+		case ctx.Err() != nil: // The cancel may not have arrived.
+			_ = keep() // The caller has stopped waiting.
+			return run, err
+		default:
+			return run, err
 		}
 	}
-	if run.State == journal.RunLost && run.Ended.IsZero() { // Its node is unreachable, so it may still run.
-		return run, &refusalError{fmt.Sprintf("run %s was not canceled: %s; the run goes on if the node is alive", journal.Short(run.ID), run.Reason), cluster.ErrUnreachable}
+	if IsInDoubt(&run) {
+		return run, keep()
 	}
 	return run, nil
+}
+
+// IsInDoubt reports whether run may go on although its node does not answer. Registrars of earlier releases call such a
+// run lost, without a time of its end.
+func IsInDoubt(run *journal.Run) bool {
+	return run.State == journal.RunUnknown || run.State == journal.RunLost && run.Ended.IsZero()
 }
 
 // cancelAt sends request to the manager of run.
@@ -254,14 +273,7 @@ func (c Client) cancelAt(ctx context.Context, run journal.Run, request cancellat
 
 // cancelWork is Cancel for a run whose node is too busy for calls. A cancel by id needs no task on any node.
 func (c Client) cancelWork(ctx context.Context, run journal.Run, reason string) (journal.Run, error) {
-	var cause error
-	if reason != "" {
-		cause = errors.New(reason)
-	}
-	if c.Kill {
-		cause = cluster.Kill(cause)
-	}
-	if _, err := c.Node.StopID(ctx, run.ID.String(), cause); err != nil && !errors.Is(err, cluster.ErrNotFound) {
+	if _, err := c.Node.StopID(ctx, run.ID.String(), c.cause(reason)); err != nil && !errors.Is(err, cluster.ErrNotFound) {
 		return run, err
 	}
 	for { // The manager learns of the end a moment after the work's node.

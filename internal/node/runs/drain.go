@@ -150,11 +150,16 @@ func (m *Manager) moveTo(node identity.NodeID, line runqueue.Line) error {
 		return err
 	}
 	for hasMoved := false; ; hasMoved = true {
-		runs, t := m.beginTransfer(line)
+		runs := m.beginTransfer(line)
 		if len(runs) == 0 {
 			_ = send(transfer{Flush: hasMoved}) // The runs have moved, whatever the answer is.
 			return nil
 		}
+		if err := m.offer(m.stopped, node, runs...); err != nil {
+			m.endHandover(handover{}, runs...)
+			return err
+		}
+		t := m.transferOf(runs)
 		sent, result := time.Now(), handover{node: node}
 		err := send(t)
 		if errors.As(err, new(*cluster.RemoteError)) && !errors.As(err, new(*cluster.Canceled)) || errors.As(err, new(*cluster.TooLarge)) {
@@ -162,14 +167,14 @@ func (m *Manager) moveTo(node identity.NodeID, line runqueue.Line) error {
 		} else if err != nil {
 			result = m.inquire(node, t.Ticket, sent, nil)
 		}
-		if m.endHandover(result, runs...); result.node != node {
+		if m.endHandover(result, runs...); err != nil {
 			return err
 		}
 	}
 }
 
 // beginTransfer takes the first runs of a line for a move. The caller passes them to endHandover.
-func (m *Manager) beginTransfer(line runqueue.Line) (runs []*run, t transfer) {
+func (m *Manager) beginTransfer(line runqueue.Line) (runs []*run) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	size := 0
@@ -179,11 +184,20 @@ func (m *Manager) beginTransfer(line runqueue.Line) (runs []*run, t transfer) {
 			return false
 		}
 		runs = append(runs, r)
-		t.Runs = append(t.Runs, movingRun{id, r.Run.By, line.Actor, r.waiting.spec, past{r.Run.Since, r.Run.Moves + 1, r.private}, traceOf(r.ctx)})
 		return true
 	})
-	t.Ticket = identity.New()
-	return runs, t
+	return runs
+}
+
+// transferOf returns the transfer of runs that have been offered.
+func (m *Manager) transferOf(runs []*run) transfer {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	t := transfer{Ticket: identity.New()}
+	for _, r := range runs {
+		t.Runs = append(t.Runs, movingRun{r.id, r.Run.By, r.Run.Actor.Name, r.waiting.spec, past{r.Run.Since, r.Run.Moves + 1, r.private}, traceOf(r.ctx)})
+	}
+	return t
 }
 
 // adopt takes over queued runs from a node that drains. The limits for one owner do not apply, because these runs have

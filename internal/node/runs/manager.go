@@ -45,6 +45,8 @@ type Manager struct {
 	store     store
 	queue     queue
 	tickets   tickets
+	applied   tickets       // Has the ids of the kept cancels that were applied lately.
+	isCutOff  bool          // The registrars have not confirmed the last offer.
 	readers   int           // The number of readers of all runs.
 	noReaders chan struct{} // nil until Stop; then it gets a token when the last reader leaves.
 }
@@ -61,9 +63,10 @@ type run struct {
 	inputClosed chan struct{}           // Closed when the work takes no more input.
 
 	// A queued run that starts becomes a new run with the same id, usually in another manager.
-	waiting *waiting      // nil unless the run is in the queue.
-	hasLeft bool          // The run was queued here, and Run says where it is now.
-	ticket  identity.UUID // Of the start, if the run has come from a queue.
+	waiting *waiting        // nil unless the run is in the queue.
+	hasLeft bool            // The run was queued here, and Run says where it is now.
+	to      identity.NodeID // The node to which the queued run is offered, as the registrars may know.
+	ticket  identity.UUID   // Of the start, if the run has come from a queue.
 
 	private bool               // Arguments, result and output stay out of the history.
 	record  *journal.RunRecord // What all of its records have in common; nil after the last one.
@@ -123,8 +126,9 @@ func (m *Manager) start(ctx context.Context, s start) (journal.Run, error) {
 		err = r.err
 	case <-ctx.Done():
 	}
+	isListed := true
 	if err == nil && ctx.Err() == nil {
-		m.announce(ctx, r)
+		_, isListed = m.announce(ctx, r)
 	}
 	if ctx.Err() != nil { // The caller will not learn of the run. That includes the time that announce has taken.
 		if err = context.Cause(ctx); s.Ticket == (identity.UUID{}) { // With a ticket, it asks later.
@@ -135,7 +139,11 @@ func (m *Manager) start(ctx context.Context, s start) (journal.Run, error) {
 			}
 		}
 	}
-	return m.state(r), err
+	run := m.state(r)
+	if !isListed {
+		run.State = journal.RunUnknown
+	}
+	return run, err
 }
 
 // abandonWait is how long a start that has been given up waits for the end of its work.
@@ -392,13 +400,14 @@ func (m *Manager) Runs() []journal.Run {
 	}
 	for id, r := range m.queue.runs {
 		if started := m.all[id]; r.waiting != nil && (started == nil || started.Run.State == "") {
-			all = append(all, r.Run)
+			all = append(all, r.listed())
 		}
 	}
 	return all
 }
 
-// RunsWith returns those of Runs that have one of the ids, without copying the others.
+// RunsWith returns those of Runs that have one of the ids, without copying the others. It adds the runs that a queue
+// has just handed over, so that registrars do not declare them lost.
 func (m *Manager) RunsWith(ids []identity.UUID) (found []journal.Run) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -406,7 +415,11 @@ func (m *Manager) RunsWith(ids []identity.UUID) (found []journal.Run) {
 		if r := m.all[id]; r != nil && r.Run.State != "" {
 			found = append(found, r.listed())
 		} else if r := m.queue.runs[id]; r != nil && r.waiting != nil {
-			found = append(found, r.Run)
+			found = append(found, r.listed())
+		} else if r := m.all[id]; r != nil && r.ticket != (identity.UUID{}) {
+			pending := r.Run
+			pending.State, pending.Moves = journal.RunQueued, 0 // The sender's report stays in force.
+			found = append(found, pending)
 		}
 	}
 	return found
@@ -420,7 +433,7 @@ func (m *Manager) Stop(why error) {
 	m.mu.Lock()
 	m.stop()
 	m.noReaders = noReaders
-	m.cancelQueued(func(*run) bool { return true }, func(r *run) { r.stop(why) })
+	m.cancelQueued(m.queue.runs, func(*run) bool { return true }, func(r *run) { r.stop(why) })
 	for _, r := range m.all {
 		r.stop(why)
 		m.conclude(r, End{}, why) // Now, since the node may be gone before the work has ended.

@@ -371,7 +371,13 @@ func TestManager_listsNoFailureTextOfPrivateRun(t *testing.T) {
 }
 
 func TestSend_waitsWhileTheRunIsQueued(t *testing.T) {
-	inWorld(t, Limits{Runs: 1}, func(w *world) {
+	inFarm(t, Limits{Runs: 1}, func(f *farm) {
+		w := &world{T: f.T, Client: f.Client, far: f.add("far").node}
+		p, err := w.far.Spawn(w.Context(), "math", endpoints...)
+		if err != nil {
+			w.Fatal(err)
+		}
+		w.actor = w.Node.Portal(p.ID())
 		w.start("sleep", 10, Forever)
 		run, err := w.Queue(w.as("alice"), "math", Spec{Endpoint: "sum", Arg: []byte("1"), Unattended: Forever})
 		for _, in := range []Input{{Value: []byte("20")}, {End: true}} {

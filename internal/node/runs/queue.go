@@ -76,7 +76,11 @@ func (m *Manager) submit(ctx context.Context, s submission) (journal.Run, error)
 	if err != nil {
 		return journal.Run{}, err
 	}
-	return m.announce(ctx, r), nil
+	run, isListed := m.announce(ctx, r)
+	if !isListed {
+		run.State = journal.RunUnknown
+	}
+	return run, nil
 }
 
 // admitQueued adds a new run to the queue if there is room. ctx has its trace.
@@ -205,6 +209,7 @@ func (m *Manager) dequeue(r *run) *waiting {
 // endQueued ends a run that the machine no longer has, and that has gone nowhere. m.mu is held.
 func (m *Manager) endQueued(r *run, why error) {
 	m.dequeue(r).release()
+	m.withdraw(r)
 	delete(m.queue.runs, r.id)
 	m.all[r.id] = r
 	m.conclude(r, End{}, why)
@@ -236,10 +241,10 @@ func (m *Manager) forgetLeft(now time.Time) {
 	}
 }
 
-// cancelQueued takes the runs that selects accepts out of the queue. stop cancels the ctx of one. m.mu is held.
-func (m *Manager) cancelQueued(selects func(*run) bool, stop func(*run)) {
+// cancelQueued takes the runs of among that selects accepts out of the queue. stop cancels the ctx of one. m.mu is held.
+func (m *Manager) cancelQueued(among map[identity.UUID]*run, selects func(*run) bool, stop func(*run)) {
 	var canceled []*run
-	for _, r := range m.queue.runs {
+	for _, r := range among {
 		if r.waiting != nil && selects(r) {
 			canceled = append(canceled, r)
 		}

@@ -10,30 +10,36 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/spread"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/transport"
 )
 
 // A farm has nodes with one worker each, whose jobs take a second, and a node for clients. Its time is virtual.
 type farm struct {
 	*testing.T
 	Client
-	cluster  *clustertest.Cluster
+	cluster  *network
 	limits   Limits
 	managers []*Manager
 
-	mu    sync.Mutex
-	begun []int // The arguments of the jobs, in the order of their starts.
+	mu      sync.Mutex
+	begun   []int  // The arguments of the jobs, in the order of their starts.
+	onBegin func() // If not nil, the next job calls it first.
 }
 
+// longJob is the argument of a job that takes an hour.
+const longJob = -1
+
 func inFarm(t *testing.T, limits Limits, test func(f *farm)) {
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newNetwork(t)
 		f := &farm{T: t, Client: Client{Node: c.Node("client")}, cluster: c, limits: limits}
 		defer func() {
 			c.Heal()
@@ -92,10 +98,17 @@ func (f *farm) add(name string) *Manager {
 		}
 		defer func() { <-worker }()
 		f.mu.Lock()
-		f.begun = append(f.begun, n)
+		onBegin := f.onBegin
+		f.begun, f.onBegin = append(f.begun, n), nil
 		f.mu.Unlock()
+		if onBegin != nil {
+			onBegin()
+		}
 		_ = c.Started(ctx, cluster.None{})
 		_ = c.Send(ctx, n)
+		if n == longJob {
+			return n, pause(ctx, time.Hour)
+		}
 		return n, pause(ctx, time.Second)
 	})
 	if _, err := n.Spawn(f.Context(), "farm", line, job); err != nil {
@@ -233,14 +246,14 @@ func TestQueue_saysWhyRunsEndThatFoundNoOtherNode(t *testing.T) {
 }
 
 // Messages take 20 ms here, so cancels at steps of 10 ms meet every stage of a handover.
-func TestQueue_cancelWinsOverMoveAndStart(t *testing.T) {
+func TestQueue_R2_cancelWinsOverMoveAndStart(t *testing.T) {
 	for step := range 24 {
 		inFarm(t, Limits{}, func(f *farm) {
 			a := f.add("a")
 			run := f.submitAll(2)[1]
 			b := f.add("b")
-			f.cluster.Fault(a.node, b.node, clustertest.Fault{Delay: 20 * time.Millisecond})
-			f.cluster.Fault(b.node, a.node, clustertest.Fault{Delay: 20 * time.Millisecond})
+			f.cluster.Fault(a.node, b.node, transport.Fault{Delay: 20 * time.Millisecond})
+			f.cluster.Fault(b.node, a.node, transport.Fault{Delay: 20 * time.Millisecond})
 			var wg sync.WaitGroup
 			if step%2 == 1 {
 				wg.Go(func() { _ = a.Drain(f.Context()) })
@@ -258,14 +271,14 @@ func TestQueue_cancelWinsOverMoveAndStart(t *testing.T) {
 }
 
 // The answers of b are lost for longer than a link lasts, at each stage of a move or a start.
-func TestQueue_runsEachOnceIfAnswersAreLost(t *testing.T) {
+func TestQueue_R1_runsEachOnceIfAnswersAreLost(t *testing.T) {
 	testkit.SkipIfShort(t)
 	for step := range 16 {
 		inFarm(t, Limits{}, func(f *farm) {
 			a := f.add("a")
 			f.submitAll(8)
 			b := f.add("b")
-			f.cluster.Fault(a.node, b.node, clustertest.Fault{Delay: 20 * time.Millisecond})
+			f.cluster.Fault(a.node, b.node, transport.Fault{Delay: 20 * time.Millisecond})
 			var wg sync.WaitGroup
 			if step%2 == 1 {
 				wg.Go(func() { _ = a.Drain(f.Context()) })
@@ -286,7 +299,7 @@ func TestQueue_runsEachOnceIfAnswersAreLost(t *testing.T) {
 	}
 }
 
-func TestManager_refusesTicketThatItHasDenied(t *testing.T) {
+func TestManager_R1_refusesTicketThatItHasDenied(t *testing.T) {
 	inFarm(t, Limits{}, func(f *farm) {
 		manager := f.Node.Service(f.add("a").node.ID().Node, service)
 		late := transfer{Ticket: identity.New(), Runs: []movingRun{{ID: identity.New(), By: "alice", Actor: "farm", Spec: jobSpec(0)}}}
@@ -296,6 +309,14 @@ func TestManager_refusesTicketThatItHasDenied(t *testing.T) {
 		if _, err := adoptRuns.Call(f.Context(), manager, late); !errors.Is(err, cluster.ErrBusy) {
 			f.Errorf("the late transfer: %v", err)
 		}
+		p, err := f.Node.Find(f.Context(), "farm")
+		if err != nil {
+			f.Fatal(err)
+		}
+		if _, err := startRun.Call(f.Context(), manager, start{ID: identity.New(), Actor: p.ID(), Spec: jobSpec(0), Ticket: late.Ticket}); !errors.Is(err, cluster.ErrBusy) {
+			f.Errorf("the late start: %v", err)
+		}
+		f.hasRun(0, true)
 	})
 }
 

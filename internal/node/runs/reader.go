@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/sleep"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -168,15 +169,31 @@ func (r *Reader) take(next update) error {
 	return nil
 }
 
+// silentPause is how often Await asks about a run whose node is silent.
+const silentPause = 500 * time.Millisecond
+
 // Await returns the end of run, or its current state if it has not ended within timeout. With a timeout of zero, it
-// does not wait. Waiting does not count as being attached.
+// does not wait. Waiting does not count as being attached. While the node of the run is silent, it asks the registrars.
 func (c Client) Await(ctx context.Context, run journal.Run, timeout time.Duration) (End, error) {
 	if timeout > 0 {
 		limited, stop := context.WithTimeout(ctx, timeout)
 		defer stop()
-		if end, err := c.Attach(limited, run, View{OnlyEnd: true}, Reader{}); err == nil || limited.Err() == nil {
-			return end, err
+		for limited.Err() == nil {
+			if run.State != journal.RunUnknown {
+				end, err := c.Attach(limited, run, View{OnlyEnd: true}, Reader{})
+				if err == nil || limited.Err() == nil && !errors.As(err, new(*cluster.LinkLost)) {
+					return end, err
+				}
+			}
+			if sleep.For(limited, silentPause) == nil {
+				if now, err := c.Find(limited, run.ID.String()); err == nil {
+					run = now
+				}
+			}
 		}
+	}
+	if run.State == journal.RunUnknown && ctx.Err() == nil {
+		return End{Run: run}, nil
 	}
 	return c.Attach(ctx, run, View{OnlyEnd: true, NoFollow: true}, Reader{})
 }

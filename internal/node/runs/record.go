@@ -109,11 +109,17 @@ func (s *Spec) summary() string {
 	return strings.Join(words, " ")
 }
 
-// report tells the registrars the present state of r. At its end, r.Result is still set. m.mu is held.
-func (m *Manager) report(r *run) {
+// currentRecord returns the record of r, without what only its end has. The manager's lock is held.
+func (r *run) currentRecord() journal.RunRecord {
 	record := *r.record
 	record.Run = r.Run
-	record.Run.Summary = r.record.Run.Summary
+	record.Run.Summary, record.Run.To = r.record.Run.Summary, r.to
+	return record
+}
+
+// report tells the registrars the present state of r. At its end, r.Result is still set. m.mu is held.
+func (m *Manager) report(r *run) {
+	record := r.currentRecord()
 	if !r.Run.IsOver() {
 		if r.first != nil {
 			*r.first = record
@@ -149,7 +155,7 @@ func (r *run) publicReason() string {
 // listed returns the state of r for registrars, which store it if they have no record yet.
 func (r *run) listed() journal.Run {
 	listed := r.Run
-	listed.Reason = r.publicReason()
+	listed.Reason, listed.To = r.publicReason(), r.to
 	return listed
 }
 
@@ -169,14 +175,21 @@ func (o *output) lastFrames() (frames []journal.RunFrame) {
 
 // announce waits briefly until registrars list the new run r, so that its client finds it. It returns the first
 // state of r.
-func (m *Manager) announce(ctx context.Context, r *run) journal.Run {
+//
+// A list decides whether a batch has ended, and where its cancel goes. So for a new run of a batch, announce waits for
+// half of the registrars. isListed is false if they have not answered.
+func (m *Manager) announce(ctx context.Context, r *run) (first journal.Run, isListed bool) {
 	m.mu.Lock()
 	record := *r.first
 	r.first = nil
 	m.mu.Unlock()
-	m.node.Journal().Announce(ctx, record)
+	if isListed = true; record.Run.Batch != (identity.UUID{}) && r.ticket == (identity.UUID{}) {
+		isListed = m.node.Journal().Confirm(ctx, record) == nil
+	} else {
+		m.node.Journal().Announce(ctx, record)
+	}
 	record.Run.Summary = ""
-	return record.Run
+	return record.Run, isListed
 }
 
 // flush waits briefly until registrars have stored the records of this node.

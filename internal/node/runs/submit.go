@@ -21,29 +21,30 @@ var ErrNoQueue = fmt.Errorf("%w that waits: that needs a node of this release", 
 // [cluster.Node.As], whose uuid becomes the id of the run. The queued runs of one owner start in the order of their
 // ids.
 //
-// After a [*QueueDoubtError], the run may exist. After any other error it does not. The error matches
+// After a [*DoubtError], the run may exist. After any other error it does not. The error matches
 // [cluster.ErrNotFound] or [cluster.ErrNoEndpoint] if no actor can do the work. If another run has the
 // [Spec.Key], Queue returns that one.
 func (c Client) Queue(ctx context.Context, name string, spec Spec) (journal.Run, error) {
 	return c.once(ctx, &spec, func() (run journal.Run, mayExist bool, err error) {
 		run, err = c.queue(ctx, name, spec)
-		return run, err == nil || errors.As(err, new(*QueueDoubtError)), err
+		return run, err == nil || errors.As(err, new(*DoubtError)), err
 	})
 }
 
-// A QueueDoubtError says that a run was sent to a manager whose answer has not arrived. The run may exist.
-type QueueDoubtError struct {
+// A DoubtError says that a run was sent to a manager whose answer has not arrived, or that too few registrars list
+// it. The run may exist.
+type DoubtError struct {
 	ID  identity.UUID
 	Err error
 }
 
 // Error names the run.
-func (e *QueueDoubtError) Error() string {
-	return fmt.Sprintf("run %v may have been queued: %v", e.ID, e.Err)
+func (e *DoubtError) Error() string {
+	return fmt.Sprintf("run %v may exist: %v", e.ID, e.Err)
 }
 
 // Unwrap returns the reason, such as a [*cluster.LinkLost].
-func (e *QueueDoubtError) Unwrap() error { return e.Err }
+func (e *DoubtError) Unwrap() error { return e.Err }
 
 // queue is Queue without the claim of a key.
 func (c Client) queue(ctx context.Context, name string, spec Spec) (run journal.Run, err error) {
@@ -73,7 +74,10 @@ func (c Client) queue(ctx context.Context, name string, spec Spec) (run journal.
 		case pool.IsNotAllowed(err), errors.Is(err, cluster.ErrNoEndpoint): // Another actor of the name may differ.
 			refusal = cmp.Or(refusal, err)
 		case errors.As(err, new(*cluster.LinkLost)), err != nil && ctx.Err() != nil:
-			err = &QueueDoubtError{s.ID, err}
+			err = &DoubtError{s.ID, err}
+			return true
+		case err == nil && run.State == journal.RunUnknown: // No list may show it, although it is in the queue.
+			err = &DoubtError{s.ID, journal.ErrNoMajority}
 			return true
 		default:
 			return true

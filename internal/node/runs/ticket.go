@@ -116,7 +116,7 @@ func (m *Manager) inquire(node identity.NodeID, ticket identity.UUID, sent time.
 			return handover{err: fmt.Errorf("its start on node %v has failed, and %w there", node, errInDoubt)}
 		}
 		if sleep.For(ctx, retryPause) != nil {
-			return handover{err: fmt.Errorf("node %v has not answered since the run was handed to it, and %w there", node, errInDoubt)}
+			return handover{node: node} // It may have the runs. The registrars know of the offer, and will find out.
 		}
 	}
 }

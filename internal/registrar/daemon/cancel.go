@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/node/drain"
+	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/registrar/dashboard"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
@@ -73,15 +74,16 @@ func cancel(ctx context.Context, n *cluster.Node, c dashboard.Cancel) (err error
 	if c.Kill {
 		cause = cluster.Kill(cause)
 	}
+	client := runs.Client{Node: n, Kill: c.Kill}
 	switch {
 	case c.ID != "":
 		var stopped []journal.Target
-		if stopped, err = n.StopID(ctx, c.ID, cause); err != nil && len(stopped) > 0 {
+		if stopped, err = client.StopID(ctx, c.ID, c.Reason); err != nil && len(stopped) > 0 && !errors.As(err, new(*runs.SilentError)) {
 			err = dashboard.ErrEnding
 		}
 	case c.Owner != "":
 		var stopped []journal.Target
-		if stopped, err = n.StopOwner(ctx, c.Owner, cause); errors.Is(err, context.DeadlineExceeded) && len(stopped) > 0 {
+		if stopped, err = client.StopOwner(ctx, c.Owner, c.Reason); errors.Is(err, context.DeadlineExceeded) && len(stopped) > 0 {
 			err = dashboard.ErrEnding
 		}
 	case c.All:

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -38,7 +37,9 @@ type search struct {
 	*History
 	q      journal.RunQuery
 	census census
-	found  // From the store, or from another registrar.
+	found                // From the store and the other registrars.
+	others *consultation // Nil until they have been asked.
+	stale  string        // Why too few of them have answered, or "".
 
 	mu sync.Mutex // Guards said and census.nodes while several nodes are asked.
 	// said has what nodes have just said about runs. It has nil for a run that its node does not have.
@@ -60,7 +61,7 @@ func (s *search) list() {
 	}
 }
 
-// lookUp finds the runs of a query with an id. If the store has none, or one that seems lost, a report may be on its
+// lookUp finds the runs of a query with an id. If the store has none, or one whose node lacks it, a report may be on its
 // way or have gone to other registrars only. Then it asks these, and the nodes.
 func (s *search) lookUp() {
 	s.read()
@@ -83,25 +84,36 @@ func (s *search) lookUp() {
 	}
 }
 
-// read reads the runs from the store. A registrar that is behind prefers the store of another.
+// read reads the runs from the store, and adds what the other registrars have. Only the first call asks them.
 func (s *search) read() {
-	if !s.peers.state().isCurrent {
-		if theirs, ok := s.askPeers(peerQuestion{Runs: &s.q}, found.isGood); ok && (len(theirs.Entries) > 0 || s.q.ID == "") {
-			s.found = theirs
-			return
+	own := s.stored(s.q, s.census)
+	if s.others == nil {
+		suffices := (*consultation).hasMajority
+		// The end of a run is final, so no other registrar can know better.
+		if len(own.Entries) == 1 && own.Entries[0].Record.Run.IsOver() && own.Entries[0].ID().String() == s.q.ID {
+			suffices = func(*consultation) bool { return true }
+		}
+		s.others = new(s.consult(peerQuestion{Runs: &s.q, Has: versionsOf(own.Entries...)}, own.isGood(), suffices))
+		if !suffices(s.others) {
+			s.stale = cmp.Or(own.Doubt, s.others.doubt())
 		}
 	}
-	s.found = s.stored(s.q, s.census)
+	s.found = combine(own, s.others.answers, s.q.Limit, s.store.Head, s.census.selector(&s.q))
+	if s.Doubt = s.stale; s.More && len(s.Entries) == 0 { // The next page would have no place to begin.
+		s.Doubt = cmp.Or(s.Doubt, "the registrars are still copying from each other")
+	}
 }
 
 // stored returns the runs in the store that q selects.
 func (h *History) stored(q journal.RunQuery, c census) found {
-	if strings.Contains(q.States, journal.RunLost) {
-		h.markLost(c)
-	}
 	f := h.describeFor(q)
-	f.Entries, f.More = h.store.Runs(q, func(e *store.Entry) bool { return q.Selects(new(c.judge(e))) })
+	f.Entries, f.More = h.store.Runs(q, c.selector(&q))
 	return f
+}
+
+// selector returns the function that reports whether q selects the run of an entry.
+func (c census) selector(q *journal.RunQuery) func(*store.Entry) bool {
+	return func(e *store.Entry) bool { return q.Selects(new(c.judge(e))) }
 }
 
 // isMissing reports whether e is an open run that its node does not have, because it has moved or the node is gone.
@@ -173,8 +185,9 @@ func (c census) judge(e *store.Entry) journal.Run {
 	r := e.Record.Run
 	switch n, isAlive := c.nodes[r.Node]; {
 	case r.IsOver() || isAlive && !n.isSilent:
-	case isAlive || c.doubt != "" && e.Verdict != store.Lost:
+	case isAlive || e.Verdict != store.Lost:
 		r.State, r.Reason = journal.RunUnknown, fmt.Sprintf("its node %v does not answer", r.Node)
+	// An earlier release has judged the other runs. They have no time of their end.
 	case e.Restored:
 		r.State, r.Reason = journal.RunLost, fmt.Sprintf("its node %v has died or was cut off%s", r.Node, afterBackup)
 	case r.State == journal.RunQueued:
@@ -198,6 +211,8 @@ func (s *search) result() journal.RunList {
 			r, r.Summary = *now, summary
 		case now != nil:
 			r.Kept, r.Attached = now.Kept, now.Attached
+		case isSaid && !r.IsOver() && r.To != identity.NodeID{}:
+			r.State, r.Reason = journal.RunUnknown, fmt.Sprintf("node %v has not answered since the run was handed to it", r.To)
 		case isSaid && !r.IsOver():
 			r.State, r.Reason = journal.RunUnknown, fmt.Sprintf("its node %v no longer has it, and has not said how it ended", r.Node)
 		default:
@@ -214,6 +229,9 @@ func (s *search) result() journal.RunList {
 
 // silence names a silent node that matters for the answer, or returns "".
 func (s *search) silence(runs []journal.Run) string {
+	if s.q.Batch != (identity.UUID{}) { // A node accepts a run of a batch only when half of the registrars list it.
+		return ""
+	}
 	for _, id := range s.census.where(func(n node) bool { return n.isSilent && n.mayKeep() }) {
 		if s.q.ID == "" || s.askedNodes || slices.ContainsFunc(runs, func(r journal.Run) bool { return r.Node == id }) {
 			return fmt.Sprintf("node %v does not answer", id)
@@ -225,7 +243,7 @@ func (s *search) silence(runs []journal.Run) string {
 // Record implements [journal.Finder].
 func (h *History) Record(id identity.UUID) (_ *journal.RunRecord, doubt string) {
 	e := h.store.Get(id)
-	if e == nil || e.Source != store.FromReport || e.IsOpen() && !h.peers.state().isCurrent {
+	if e == nil || e.Source != store.FromReport || e.IsOpen() && h.isStale(e) {
 		h.fetchFromPeers(id.String())
 		e = h.store.Get(id)
 	}
@@ -235,6 +253,12 @@ func (h *History) Record(id identity.UUID) (_ *journal.RunRecord, doubt string) 
 	record := *e.Record
 	record.Run = h.census().judge(e)
 	return &record, ""
+}
+
+// isStale reports whether another registrar has a later version of the open run e.
+func (h *History) isStale(e *store.Entry) bool {
+	c := h.consult(peerQuestion{Has: versionsOf(e)}, h.describe().isGood(), (*consultation).hasMajority)
+	return slices.ContainsFunc(c.answers, func(f found) bool { return len(f.Later) > 0 })
 }
 
 // Output returns the end of the output of r: from its node if that has it, and otherwise from its record.

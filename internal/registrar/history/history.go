@@ -1,43 +1,19 @@
-// Package history is what a registrar knows about runs and cancels, also after their nodes are gone.
-//
-// Nodes send their reports and events to all registrars, and each one puts them into its store (package store). What a
-// registrar has missed, it copies from the others (peers.go). Entries merge in any order, so no registrar leads.
-//
-// Questions are answered from the store's indexes (find.go). A node is asked only about its own runs in the answer, or
-// if an id is in no index (nodes.go). Whether a run is lost follows from the registry. keys.go votes on claims of keys.
-//
-// A History has three goroutines: for the nodes, for the other registrars, and for votes. [History.Close] waits for
-// them.
-//
-// # Rules of keys
-//
-// The node that claims a key counts the votes, so package journal has the test of K1, too.
-//
-//	K1  A claim holds only with the votes of more than half of all registrars.
-//	K2  A registrar never votes for two runs with one key.
-//	K3  A vote in favor is sent only when the claim is on disk.
-//	K4  A registrar does not vote in favor before it has caught up with the
-//	    others, after a start and after its file was damaged.
-//	K5  A registrar that cannot keep a key for its time refuses the claim. No node
-//	    of any release takes that for a vote in favor.
-//	K6  A key is held for store.KeyAge after its claim, while its run is open, and
-//	    for store.KeyAge after that. A copy keeps its age.
-//	K7  A released claim holds no key.
-//	K8  A registrar that has restarted does not vote for the same attempt again.
-//	K9  A report is confirmed only when it is on disk.
 package history
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"sync"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A Config configures a [History]. Only Store and Realm may be zero.
+// A Config configures a [History]. Only Store, Realm and Witness may be zero.
 type Config struct {
 	Store store.Config
 	Bus   journal.Bus
@@ -48,6 +24,8 @@ type Config struct {
 	Nodes func() (isAlive map[identity.NodeID]bool, doubt string)
 	// Group returns the present state of the registrars.
 	Group func() Group
+	// Witness tells dead nodes from silent ones. If nil, no node is found dead.
+	Witness Witness
 }
 
 // A Registrar has a name that outlasts restarts, and an id that does not.
@@ -70,7 +48,10 @@ type History struct {
 	collector *journal.Collector
 	nodes     nodeTable
 	peers     peerTable
+	deaths    deathTable
 	ballots   chan ballot
+	receipts  chan receiptRequest
+	log       *slog.Logger
 
 	done    context.Context
 	stop    context.CancelFunc
@@ -81,6 +62,8 @@ type History struct {
 // Open opens the history, which then takes events and reports. The caller must close it.
 func Open(cfg Config) *History {
 	h := &History{cfg: cfg, store: store.Open(cfg.Store), ballots: make(chan ballot, maxBallots)}
+	h.receipts, h.log = make(chan receiptRequest, maxReceipts), cmp.Or(cfg.Store.Logger, slog.New(slog.DiscardHandler))
+	h.deaths.silentSince, h.deaths.dead = make(map[identity.UUID]time.Time), make(map[identity.UUID]death)
 	h.nodes.all = make(map[identity.NodeID]*node)
 	h.done, h.stop = context.WithCancel(context.Background())
 	return h
@@ -99,6 +82,8 @@ func (h *History) Serve(c *journal.Collector) error {
 	}
 	h.serving = append(h.serving, stop)
 	h.running.Go(h.watchNodes)
+	h.running.Go(h.watchDeaths)
+	h.running.Go(h.giveReceipts)
 	h.running.Go(h.copyFromPeers)
 	h.running.Go(h.countBallots)
 	return nil
@@ -142,10 +127,8 @@ func partial(r journal.Run, source store.Source) *store.Entry {
 	return &store.Entry{Record: &journal.RunRecord{Run: r, Partial: true, NoArgs: true}, Source: source}
 }
 
-// AddReport implements [journal.History].
-func (h *History) AddReport(from identity.NodeID, r *journal.Report, confirm func()) {
-	h.nodes.reported(from)
-	var entries []*store.Entry
+// entriesOf returns the entries of a report.
+func entriesOf(r *journal.Report) (entries []*store.Entry) {
 	for _, record := range r.Records {
 		record.Run.Kept, record.Run.Attached = false, 0 // Only a current answer of the node can show these two.
 		entries = append(entries, &store.Entry{Record: &record, Source: store.FromReport})
@@ -153,6 +136,16 @@ func (h *History) AddReport(from identity.NodeID, r *journal.Report, confirm fun
 	for _, c := range r.Released {
 		entries = append(entries, &store.Entry{Claim: &c, Released: true})
 	}
+	for _, c := range r.Cancels {
+		entries = append(entries, &store.Entry{Cancel: &c})
+	}
+	return entries
+}
+
+// AddReport implements [journal.History].
+func (h *History) AddReport(from identity.NodeID, r *journal.Report, confirm func()) {
+	h.nodes.reported(from)
+	entries := entriesOf(r)
 	if r.Quick {
 		h.store.Put(entries, nil)
 		confirm()

@@ -88,30 +88,6 @@ func TestPage_hasSummariesOnlyOnRequest(t *testing.T) {
 	})
 }
 
-func TestPage_callsRunsOfADeadNodeLost(t *testing.T) {
-	inWorld(t, func(w *world) {
-		work, r := w.node("work"), w.named("r0")
-		work.run(journal.RunOK)
-		work.run(journal.RunRunning)
-		work.run(journal.RunQueued)
-		w.pass(2 * time.Second)
-		w.setAlive(work, false) // It is only cut off.
-		lost := r.Page(journal.RunQuery{States: "error,lost", Limit: 5}).Runs
-		if len(lost) != 2 || !strings.HasPrefix(lost[0].Reason, "never begun") || strings.Contains(lost[1].Reason, "never") {
-			w.Errorf("lost are %+v", lost)
-		}
-		w.pass(2 * time.Second)
-		if active := r.Page(journal.RunQuery{Active: true, Limit: 5}).Runs; len(active) > 0 {
-			w.Errorf("active are %+v", active)
-		}
-		w.setAlive(work, true)
-		w.pass(2 * time.Second)
-		if active := r.Page(journal.RunQuery{States: "queued,running", Limit: 5}).Runs; len(active) != 2 || !active[0].Kept {
-			w.Errorf("with the node back, active are %+v", active)
-		}
-	})
-}
-
 func TestPage_followsARunThatHasMoved(t *testing.T) {
 	inWorld(t, func(w *world) {
 		from, to := w.node("from"), w.node("to")

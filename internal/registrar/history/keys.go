@@ -43,8 +43,7 @@ func (h *History) vote(b ballot) {
 	if group.voters == 0 { // The first round of copying is not over.
 		return
 	}
-	status := h.store.Status()
-	isCaughtUp := group.isCaughtUp && group.file == status.ID && !status.IsSalvaging
+	isCaughtUp := h.isCaughtUp(group)
 	v := journal.Vote{Attempt: b.claim.Attempt, Registrar: h.cfg.Self.ID, Voters: group.voters}
 	if v.Holder = h.holder(b.claim.Key, b.claim.Run); v.Holder != nil {
 		b.send(v)

@@ -24,8 +24,7 @@ const (
 	maxAsks      = 64                     // How many nodes one question asks at a time.
 	maxWaiting   = 64                     // How many questions wait for a node that has stalled. Others do without it.
 	stalledAfter = 250 * time.Millisecond
-	maxKeepers   = 8    // How many nodes that keep runs an answer names.
-	maxLost      = 4096 // How many runs of a dead node are marked at a time.
+	maxKeepers   = 8 // How many nodes that keep runs an answer names.
 )
 
 // A node is what a history knows about a node that is alive.
@@ -146,14 +145,12 @@ func each(nodes []identity.NodeID, f func(identity.NodeID)) {
 	_ = asking.Wait() // Nothing fails.
 }
 
-// watchNodes marks the runs of dead nodes as lost, and fetches those of new nodes, until the history closes. It also
-// notices when a silent node answers again.
+// watchNodes fetches the runs of new nodes and delivers kept cancels, until the history closes. It also notices when a
+// silent node answers again.
 func (h *History) watchNodes() {
 	for sleep.For(h.done, watchEvery) == nil {
-		c := h.census()
-		for h.markLost(c) && h.store.Write(h.done, nil) == nil {
-			c = h.census()
-		}
+		c, hasCancels := h.census(), h.store.NodesWithCancels()
+		each(slices.DeleteFunc(slices.Collect(maps.Keys(c.nodes)), func(id identity.NodeID) bool { return !hasCancels[id.UUID] }), h.deliverCancels)
 		each(c.where(func(n node) bool {
 			return !n.isCopied || n.isSilent || !n.keeps && !n.reports && time.Since(n.since) < youngFor
 		}), h.copyRuns)
@@ -167,6 +164,11 @@ func (h *History) copyRuns(id identity.NodeID) {
 		if !ok {
 			return
 		}
+		for _, r := range page.Runs {
+			if !r.IsOver() {
+				h.cancelIfLost(id, h.store.Head(r.ID))
+			}
+		}
 		if !page.More || len(page.Runs) == 0 {
 			h.nodes.change(id, func(n *node) { n.isCopied = true })
 			return
@@ -178,31 +180,4 @@ func (h *History) copyRuns(id identity.NodeID) {
 		q.Before = last
 		_ = h.store.Write(h.done, nil) // This only keeps pace with the disk.
 	}
-}
-
-// markLost marks open runs of dead nodes as lost, so that the index has them under that state. It reports whether there
-// may be more.
-func (h *History) markLost(c census) (more bool) {
-	if c.doubt != "" {
-		return false
-	}
-	dead := h.store.BusyNodes()
-	for id := range c.nodes {
-		delete(dead, id.UUID)
-	}
-	if len(dead) == 0 {
-		return false
-	}
-	for id := range h.census().nodes { // A node may have started since c was taken.
-		delete(dead, id.UUID)
-	}
-	for id := range dead {
-		open := h.store.OpenOn(id, maxLost)
-		for i, e := range open {
-			open[i] = &store.Entry{Record: e.Record, Source: e.Source, Verdict: store.Lost}
-		}
-		h.store.Put(open, nil)
-		more = more || len(open) == maxLost
-	}
-	return more
 }

@@ -88,6 +88,12 @@ type groupState struct {
 	isBehind   bool          // It lacks something that it cannot write.
 }
 
+// isCaughtUp reports whether the store has what the others had when its present file was opened.
+func (h *History) isCaughtUp(group groupState) bool {
+	status := h.store.Status()
+	return group.isCaughtUp && group.file == status.ID && !status.IsSalvaging
+}
+
 // A peerTable holds the state of the group for readers.
 type peerTable struct {
 	mu   sync.Mutex // Guards last.

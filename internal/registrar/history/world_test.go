@@ -26,6 +26,7 @@ type world struct {
 	size       int
 	stores     map[string]store.Config // Of the registrars that start, except for the directory.
 	nodes      map[identity.NodeID]bool
+	ended      []identity.UUID // The nodes that were killed.
 }
 
 // inWorld runs test with three registrars, r0 to r2, that have caught up with each other.
@@ -67,7 +68,7 @@ func (w *world) registrar(name, dir string) *registrar {
 	r, cfg := &registrar{bus: w.memory.Attach()}, w.stores[name]
 	cfg.Dir = dir
 	r.History = Open(Config{
-		Store: cfg, Bus: r.bus, Self: Registrar{name, identity.New()},
+		Store: cfg, Bus: r.bus, Self: Registrar{name, identity.New()}, Witness: w,
 		Nodes: func() (map[identity.NodeID]bool, string) {
 			w.mu.Lock()
 			defer w.mu.Unlock()
@@ -104,6 +105,14 @@ func (w *world) registrar(name, dir string) *registrar {
 	return r
 }
 
+func (*world) Watch([]identity.UUID) {}
+
+func (w *world) HasEnded(_ context.Context, node identity.UUID) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Contains(w.ended, node)
+}
+
 func (w *world) named(name string) *registrar {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -117,9 +126,10 @@ type keeper struct {
 	bus  *transport.MemoryBus
 	kill func()
 
-	mu    sync.Mutex // Guards what follows.
-	runs  map[identity.UUID]journal.Run
-	asked int
+	mu      sync.Mutex // Guards what follows.
+	runs    map[identity.UUID]journal.Run
+	asked   int
+	cancels []journal.KeptCancel
 }
 
 func (w *world) node(name string) *keeper {
@@ -136,6 +146,9 @@ func (w *world) node(name string) *keeper {
 		publishing.Wait()
 		k.bus.Close()
 		w.setAlive(k, false)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.ended = append(w.ended, k.id.UUID)
 	})
 	w.Cleanup(k.kill)
 	w.setAlive(k, true)
@@ -156,6 +169,20 @@ func (k *keeper) Runs() []journal.Run {
 }
 
 func (*keeper) Output(identity.UUID, int) []byte { return nil }
+
+func (k *keeper) TakeCancels(cancels []journal.KeptCancel) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.cancels = append(k.cancels, cancels...)
+}
+
+// taken returns the cancels that the node has got since the last call.
+func (k *keeper) taken() (cancels []journal.KeptCancel) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	cancels, k.cancels = k.cancels, nil
+	return cancels
+}
 
 // timesAsked returns how often registrars have asked for the runs.
 func (k *keeper) timesAsked() int {

@@ -34,7 +34,7 @@ var routeScopes = map[string]keys.Scope{
 
 	"GET /v1/runs/{id}/output":    keys.Admin, // Or two scopes of its owner, see TestRuns_outputIsForItsOwnerAndAdmins.
 	"POST /v1/nodes/{uuid}/evict": keys.Admin, "POST /v1/nodes/{uuid}/drain": keys.Admin, "POST /v1/drain": keys.Admin,
-	"GET /v1/backup": keys.Admin,
+	"GET /v1/backup": keys.Admin, "POST /v1/dead-nodes": keys.Admin,
 }
 
 func TestAccess_everyRouteWithEveryScope(t *testing.T) {

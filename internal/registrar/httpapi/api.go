@@ -114,6 +114,7 @@ func (s *Server) register(api huma.API) {
 		"Remove a node that does not answer, and its actors, at all registrars. If the node answers, nothing changes.",
 		http.StatusNotFound, http.StatusConflict), s.evict)
 	huma.Register(api, drainNodeOperation(), s.drainNode)
+	huma.Register(api, declareDeadOperation(), s.declareDead)
 	huma.Register(api, change("drain", "/v1/drain", "Prepare to stop the registrar",
 		"The registrar is no longer ready, and leaves queries and evictions to the other registrars, but still answers lists."), s.drainRegistrar)
 	huma.Register(api, operation("livez", "/livez", "Whether the process works, whatever the state of the cluster"), s.livez)

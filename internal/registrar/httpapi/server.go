@@ -44,6 +44,8 @@ type Config struct {
 	History History
 	// Backups serves /v1/backup. If nil, there are none.
 	Backups Backups
+	// DeclareDead is that of the history. If nil, there are no runs to lose.
+	DeclareDead func(name, by, reason string) (node identity.NodeID, lost int, err error)
 	// Ring returns the processes in the ring, by which the dashboard tells nodes from clients. It may be nil.
 	Ring func() []discovery.RingMember
 	// Voter has the leases that /v1/leases shows, and says which registrars do not vote. If nil, there are none.

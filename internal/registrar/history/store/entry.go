@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
+	"fmt"
+	"hash/crc32"
 	"math"
 	"time"
 
@@ -99,10 +101,10 @@ func (e *Entry) Version() uint32 {
 		}
 		return 1
 	}
-	if e.Source == Declared {
-		return math.MaxUint32
-	}
 	r := &e.Record.Run
+	if e.Source == Declared { // Two registrars may declare a run lost at once. The checksum picks one of their entries.
+		return 1<<31 | crc32.ChecksumIEEE(fmt.Append(nil, r.Ended.Round(time.Millisecond).UnixMilli(), r.Reason))
+	}
 	stage := uint32(2)
 	if r.State == journal.RunQueued {
 		stage = 1
@@ -110,7 +112,7 @@ func (e *Entry) Version() uint32 {
 		stage = 3
 	}
 	// Moves come first: a node of an earlier release calls a run lost that it has handed over without an answer.
-	return uint32(min(max(r.Moves, 0), 1<<24-1))<<8 | stage<<4 | uint32(e.Source)
+	return uint32(min(max(r.Moves, 0), 1<<23-1))<<8 | stage<<4 | uint32(e.Source)
 }
 
 // IsOpen reports whether e is a run that may still be going on.

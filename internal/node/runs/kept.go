@@ -1,0 +1,200 @@
+package runs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A cancel that cannot reach the node of a run is left with the registrars. They give it to that node when it is back.
+
+// A SilentError says that a cancel has not reached some runs, because their node does not answer. It matches
+// [cluster.ErrUnreachable].
+type SilentError struct {
+	What string          // The runs, such as "run 3f2a91c4".
+	Node identity.NodeID // One of the silent nodes.
+	Err  error           // Why the registrars do not keep the cancel, or nil if they do.
+}
+
+// Error says whether the cancel has to be repeated.
+func (e *SilentError) Error() string {
+	text := fmt.Sprintf("%s may go on: node %v does not answer", e.What, e.Node)
+	if e.Err != nil {
+		return fmt.Sprintf("%s, and the cancel is not kept for it (%v); cancel again later", text, e.Err)
+	}
+	return text + "; the cancel is kept, and takes effect when that node is back"
+}
+
+// Unwrap returns [cluster.ErrUnreachable].
+func (e *SilentError) Unwrap() error { return cluster.ErrUnreachable }
+
+// keep leaves a cancel for each of nodes with the registrars, even if ctx is done. It returns a [*SilentError].
+func (c Client) keep(ctx context.Context, what string, cancel journal.KeptCancel, nodes ...identity.NodeID) error {
+	if cancel.By.IsZero() {
+		if cancel.By, _ = cluster.Self(ctx); cancel.By.IsZero() {
+			cancel.By = c.Node.ID()
+		}
+	}
+	cancel.Wave = cmp.Or(cancel.Wave, identity.New())
+	var cancels []journal.KeptCancel
+	for _, cancel.Node = range oldestFirst(slices.Clone(nodes)) {
+		cancel.ID = identity.New()
+		cancels = append(cancels, cancel)
+	}
+	return &SilentError{what, nodes[0], c.Node.Journal().KeepCancels(context.WithoutCancel(ctx), cancels)}
+}
+
+// nodesOf returns the nodes that may have run.
+func nodesOf(run *journal.Run) []identity.NodeID {
+	if run.To == (identity.NodeID{}) {
+		return []identity.NodeID{run.Node}
+	}
+	return []identity.NodeID{run.To, run.Node}
+}
+
+// StopOwner is [cluster.Node.StopOwner], followed by [Client.CancelSilent].
+func (c Client) StopOwner(ctx context.Context, owner, reason string) ([]journal.Target, error) {
+	stopped, err := c.Node.StopOwner(ctx, owner, c.cause(reason))
+	if errors.Is(err, cluster.ErrMisuse) {
+		return stopped, err
+	}
+	silent := c.CancelSilent(ctx, "", owner, reason)
+	if errors.As(silent, new(*SilentError)) {
+		return stopped, silent
+	}
+	return stopped, cmp.Or(err, silent)
+}
+
+// StopID is [cluster.Node.StopID], followed by [Client.CancelSilent] if that finds nothing.
+func (c Client) StopID(ctx context.Context, id, reason string) ([]journal.Target, error) {
+	stopped, err := c.Node.StopID(ctx, id, c.cause(reason))
+	if errors.Is(err, cluster.ErrNotFound) || errors.Is(err, cluster.ErrUnreachable) {
+		err = cmp.Or(c.CancelSilent(ctx, id, "", reason), err)
+	}
+	return stopped, err
+}
+
+// cause returns the cause for a cancel of the library.
+func (c Client) cause(reason string) (cause error) {
+	if reason != "" {
+		cause = errors.New(reason)
+	}
+	if c.Kill {
+		cause = cluster.Kill(cause)
+	}
+	return cause
+}
+
+// CancelSilent completes a cancel by id or by owner, which finds work only on nodes that answer. It leaves the cancel with
+// the registrars for the runs with that id or owner, or both, whose state is unknown. It returns nil if there are none.
+// Otherwise the error matches [cluster.ErrUnreachable].
+func (c Client) CancelSilent(ctx context.Context, id, owner, reason string) error {
+	q, what := journal.RunQuery{ID: id, By: owner, Active: true, Limit: math.MaxInt32}, "runs of "+owner
+	if id != "" {
+		q.Active, q.Limit = false, 2 // Two show that id is ambiguous.
+	}
+	ctx = context.WithoutCancel(ctx) // The search for the work may have used up the time. Each list has a deadline.
+	list, err := c.Node.Journal().FindRuns(ctx, q)
+	switch {
+	case errors.Is(err, cluster.ErrUnreachable): // No registrar is there that knows runs.
+		return nil
+	case id != "" && (err != nil || len(list.Runs) > 1): // The search for the work has failed in the same way.
+		return nil
+	}
+	isSilent := func(r journal.Run) bool { return r.State == journal.RunUnknown }
+	if id == "" && (err != nil || list.Doubt != "") && !slices.ContainsFunc(list.Runs, isSilent) {
+		list, err = ListAll(ctx, c.List, q)
+	}
+	cancel := journal.KeptCancel{Owner: owner, Reason: reason, Kill: c.Kill}
+	var nodes []identity.NodeID
+	for _, run := range list.Runs {
+		if isSilent(run) {
+			nodes = append(nodes, nodesOf(&run)...)
+		}
+		if id != "" {
+			cancel.Run, what = run.ID, "run "+journal.Short(run.ID)
+		}
+	}
+	if len(nodes) > 0 {
+		return c.keep(ctx, what, cancel, nodes...)
+	}
+	return err
+}
+
+// TakeCancels implements [journal.CancelTaker].
+func (m *Manager) TakeCancels(cancels []journal.KeptCancel) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, c := range cancels {
+		// Each registrar sends it, and a repeat must not reach runs that were added since.
+		if m.applied.get(c.ID) == unseen && m.stopped.Err() == nil {
+			m.apply(&c)
+		}
+		m.applied.set(c.ID, taken, time.Now())
+	}
+}
+
+// apply cancels the runs that c selects. m.mu is held.
+func (m *Manager) apply(c *journal.KeptCancel) {
+	request := cancellation{Reason: c.Reason, Kill: c.Kill, By: cmp.Or(c.By, m.node.ID()), Wave: cmp.Or(c.Wave, c.ID)}
+	why := request.cause(m.stopped)
+	running, queued := m.all, m.queue.runs
+	if c.Run != (identity.UUID{}) { // Many such cancels may come at once, so they must not each go through all runs.
+		running, queued = only(running, c.Run), only(queued, c.Run)
+	}
+	isMeant := func(r *run) bool { return c.Selects(&r.Run) }
+	m.cancelQueued(queued, isMeant, func(r *run) { r.stop(why) })
+	for _, r := range running {
+		if !isMeant(r) || r.Run.State != "" && r.Run.IsOver() {
+			continue
+		}
+		if r.ctx.Err() != nil && why.Kill {
+			m.working.Go(func() { m.kill(m.stopped, r, why) })
+		}
+		r.stop(why)
+	}
+	var left []journal.Run // These have moved while the cancel was on its way.
+	for _, r := range queued {
+		if r.hasLeft && isMeant(r) {
+			left = append(left, r.Run)
+		}
+	}
+	if len(left) > 0 {
+		m.working.Go(func() { m.follow(left, request) })
+	}
+}
+
+// only returns the part of runs with that id.
+func only(runs map[identity.UUID]*run, id identity.UUID) map[identity.UUID]*run {
+	if r := runs[id]; r != nil {
+		return map[identity.UUID]*run{id: r}
+	}
+	return nil
+}
+
+// follow leaves request with the registrars for the nodes to which runs have moved.
+func (m *Manager) follow(runs []journal.Run, request cancellation) {
+	cancels := make([]journal.KeptCancel, len(runs))
+	for i, run := range runs {
+		request.ID = run.ID
+		cancels[i] = request.kept()
+		cancels[i].ID, cancels[i].Node = identity.New(), run.Node
+	}
+	if err := m.node.Journal().KeepCancels(m.stopped, cancels); err != nil {
+		m.log.Warn("run not canceled", slog.String("run", runs[0].ID.String()), slog.String("error", fmt.Sprintf("it has just moved to node %v: %v", runs[0].Node, err)))
+	}
+}
+
+// kept returns c in the form that registrars keep, without its id and its node.
+func (c *cancellation) kept() journal.KeptCancel {
+	return journal.KeptCancel{Run: c.ID, By: c.By, Reason: c.Reason, Kill: c.Kill, Wave: c.Wave}
+}

@@ -1,0 +1,129 @@
+package runs
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/history"
+	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/transport"
+)
+
+// A network has a registrar with a history, and nodes, on a bus in memory. A nil node stands for the registrar.
+type network struct {
+	t       *testing.T
+	memory  *transport.Memory
+	history *history.History
+	dying   sync.WaitGroup
+
+	mu    sync.Mutex // Guards what follows.
+	buses map[*cluster.Node]*transport.MemoryBus
+	dead  []identity.UUID
+}
+
+func newNetwork(t *testing.T) *network {
+	n := &network{t: t, memory: transport.NewMemory()}
+	bus := n.memory.Attach()
+	n.buses = map[*cluster.Node]*transport.MemoryBus{nil: bus}
+	t.Cleanup(func() { n.dying.Wait(); _ = bus.Close() })
+	r, err := discovery.NewRegistrar(t.Context(), discovery.RegistrarConfig{Bus: bus, Fresh: true})
+	n.check(err)
+	t.Cleanup(func() { _ = r.Close(context.Background()) })
+	n.history = history.Open(history.Config{
+		Bus: bus, Self: history.Registrar{Name: "r", ID: identity.New()}, Witness: n,
+		Group: func() history.Group { return history.Group{Size: 1, IsReady: true} },
+		Nodes: func() (map[identity.NodeID]bool, string) {
+			isAlive := make(map[identity.NodeID]bool)
+			for _, n := range r.Nodes() {
+				isAlive[n.Node] = n.State != discovery.StateEvicted
+			}
+			return isAlive, ""
+		},
+	})
+	t.Cleanup(func() { _ = n.history.Close() })
+	c, err := journal.Collect(journal.CollectorConfig{Bus: bus, History: n.history})
+	n.check(err)
+	t.Cleanup(c.Close)
+	n.check(n.history.Serve(c))
+	stop, err := (&journal.Locator{Bus: bus, Match: r.Match, Collector: c}).Serve()
+	n.check(err)
+	t.Cleanup(stop)
+	return n
+}
+
+func (n *network) check(err error) {
+	n.t.Helper()
+	if err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+func (n *network) Node(name string) *cluster.Node {
+	bus := n.memory.Attach()
+	node, err := cluster.Start(n.t.Context(), cluster.Config{Name: name, Bus: bus})
+	n.check(err)
+	n.t.Cleanup(func() {
+		if err := node.Close(); err != nil && !n.HasEnded(context.Background(), node.ID().Node.UUID) {
+			n.t.Errorf("close %s: %v", name, err)
+		}
+	})
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.buses[node] = bus
+	return node
+}
+
+func (n *network) bus(node *cluster.Node) *transport.MemoryBus {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.buses[node]
+}
+
+func (n *network) Fault(from, to *cluster.Node, f transport.Fault) {
+	n.memory.SetFault(n.bus(from), n.bus(to), f)
+}
+
+func (n *network) Cut(from, to *cluster.Node) { n.memory.Cut(n.bus(from), n.bus(to)) }
+
+// Isolate cuts node off from all others.
+func (n *network) Isolate(node *cluster.Node) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for other, bus := range n.buses {
+		if other != node {
+			n.memory.Cut(bus, n.buses[node])
+			n.memory.Cut(n.buses[node], bus)
+		}
+	}
+}
+
+func (n *network) Heal() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, from := range n.buses {
+		for _, to := range n.buses {
+			n.memory.Heal(from, to)
+		}
+	}
+}
+
+func (n *network) Kill(node *cluster.Node) {
+	n.bus(node).Kill()
+	n.dying.Go(func() { _ = node.Close() })
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.dead = append(n.dead, node.ID().Node.UUID)
+}
+
+func (*network) Watch([]identity.UUID) {}
+
+func (n *network) HasEnded(_ context.Context, node identity.UUID) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.Contains(n.dead, node)
+}

@@ -1,0 +1,282 @@
+package runs
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/transport"
+)
+
+// listed returns run as the registrar lists it.
+func (f *farm) listed(run journal.Run) journal.Run {
+	f.Helper()
+	now, err := f.Find(f.Context(), run.ID.String())
+	if err != nil {
+		f.Fatal(err)
+	}
+	return now
+}
+
+// submitBatch queues the jobs from 0 to n-1 as a batch.
+func (f *farm) submitBatch(n int) (all []journal.Run) {
+	batch := identity.New()
+	for i := range n {
+		spec := jobSpec(i)
+		spec.Batch = batch
+		all = append(all, f.submit(spec))
+	}
+	return all
+}
+
+// submitLong queues a job that takes an hour, and waits until it has begun.
+func (f *farm) submitLong() journal.Run {
+	run := f.submit(jobSpec(longJob))
+	time.Sleep(time.Second / 2)
+	return f.listed(run)
+}
+
+func isKept(err error) bool {
+	silent, ok := errors.AsType[*SilentError](err)
+	return ok && silent.Err == nil && errors.Is(err, cluster.ErrUnreachable)
+}
+
+func TestQueue_R3_beginsNothingWithoutTheRegistrars(t *testing.T) {
+	t.Parallel()
+	inFarm(t, Limits{}, func(f *farm) {
+		a := f.add("a")
+		f.submitAll(3)
+		time.Sleep(time.Second / 2)
+		f.cluster.Cut(nil, a.node)
+		time.Sleep(time.Minute)
+		f.hasRun(1, true)
+		f.cluster.Heal()
+		time.Sleep(time.Minute)
+		f.hasRun(3, true)
+	})
+}
+
+func TestCancel_R4_isKeptForASilentNode(t *testing.T) {
+	t.Parallel()
+	for name, cancel := range map[string]func(f *farm, run journal.Run) error{
+		"run": func(f *farm, run journal.Run) error {
+			_, err := f.Cancel(f.as("bob"), f.listed(run), "enough")
+			return err
+		},
+		"batch": func(f *farm, run journal.Run) error {
+			_, err := f.CancelBatch(f.as("bob"), run.Batch, "", "enough")
+			return err
+		},
+		"id": func(f *farm, run journal.Run) error {
+			_, err := f.StopID(f.as("bob"), journal.Short(run.ID), "enough")
+			return err
+		},
+		"owner": func(f *farm, _ journal.Run) error {
+			_, err := f.StopOwner(f.as("bob"), "alice", "enough")
+			return err
+		},
+	} {
+		// The node is first only silent, and then evicted.
+		for _, silence := range []time.Duration{0, time.Minute} {
+			t.Run(name+" after "+silence.String(), func(t *testing.T) {
+				t.Parallel()
+				inFarm(t, Limits{}, func(f *farm) {
+					a := f.add("a")
+					run := f.submitBatch(2)[1]
+					time.Sleep(time.Second / 2)
+					f.cluster.Isolate(a.node)
+					time.Sleep(silence)
+					if err := cancel(f, run); !isKept(err) {
+						f.Errorf("the cancel ends with %v", err)
+					}
+					f.cluster.Heal()
+					time.Sleep(time.Minute)
+					if got := f.listed(run); got.Verdict() != "canceled by bob@client: enough" {
+						f.Errorf("the run is %q", got.Verdict())
+					}
+					f.hasRun(1, true)
+				})
+			})
+		}
+	}
+}
+
+// A node that needs no receipt gets its cancels all the same.
+func TestCancel_R4_reachesWorkThatRuns(t *testing.T) {
+	t.Parallel()
+	inFarm(t, Limits{}, func(f *farm) {
+		a := f.add("a")
+		run := f.submitLong()
+		f.cluster.Isolate(a.node)
+		if _, err := f.Cancel(f.as("bob"), run, "enough"); !isKept(err) {
+			f.Errorf("the cancel ends with %v", err)
+		}
+		f.cluster.Heal()
+		time.Sleep(10 * time.Second)
+		if got := f.listed(run); got.Verdict() != "canceled by bob@client: enough" {
+			f.Errorf("the run is %q", got.Verdict())
+		}
+	})
+}
+
+func TestCancel_saysIfItIsNotKept(t *testing.T) {
+	t.Parallel()
+	inFarm(t, Limits{}, func(f *farm) {
+		f.add("a")
+		run := f.submitLong()
+		f.cluster.Isolate(f.Node)
+		if _, err := f.Cancel(f.as("bob"), run, ""); !errors.Is(err, cluster.ErrUnreachable) || !strings.Contains(err.Error(), "not kept") {
+			f.Errorf("the cancel ends with %v", err)
+		}
+	})
+}
+
+func TestTakeCancels_R5_appliesEachOnce(t *testing.T) {
+	t.Parallel()
+	inFarm(t, Limits{}, func(f *farm) {
+		a := f.add("a")
+		first, cancels := f.submitLong(), []journal.KeptCancel{{ID: identity.New(), Owner: "alice"}}
+		a.TakeCancels(cancels)
+		later := f.submit(jobSpec(0))
+		a.TakeCancels(cancels)
+		if first, later := f.verdict(first), f.verdict(later); first != "canceled by a: requested" || later != "ok" {
+			f.Errorf("the first run is %q, and the later one %q", first, later)
+		}
+	})
+}
+
+func TestTakeCancels_followsARunThatHasMoved(t *testing.T) {
+	t.Parallel()
+	inFarm(t, Limits{}, func(f *farm) {
+		a := f.add("a")
+		f.submitLong()
+		f.add("b")
+		moved := f.submitLong()
+		a.TakeCancels([]journal.KeptCancel{{ID: identity.New(), Run: moved.ID, Reason: "late"}})
+		if got := f.verdict(moved); moved.Node.Name != "b" || got != "canceled by a: late" {
+			f.Errorf("the run on %v is %q", moved.Node, got)
+		}
+	})
+}
+
+// handOver queues a long job at a, whose worker is busy, and lets it begin on b, from which nobody hears any more.
+func (f *farm) handOver() (a, b *Manager, run journal.Run) {
+	a = f.add("a")
+	f.submitLong()
+	b = f.add("b")
+	f.onBegin = func() { f.cluster.Isolate(b.node) }
+	run = f.submit(jobSpec(longJob))
+	time.Sleep(5 * time.Second)
+	if len(f.started()) != 2 {
+		f.Fatalf("these have begun: %v", f.started())
+	}
+	return a, b, run
+}
+
+func TestQueue_R6_aRunOnASilentNodeIsNotOver(t *testing.T) {
+	t.Parallel()
+	for name, isKilled := range map[string]bool{"the sender gives up": false, "the sender dies": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inFarm(t, Limits{}, func(f *farm) {
+				a, _, run := f.handOver()
+				if isKilled {
+					f.cluster.Kill(a.node)
+				}
+				time.Sleep(2 * time.Minute)
+				end, err := f.Await(f.Context(), f.listed(run), time.Minute)
+				if err != nil || end.Run.State != journal.RunUnknown || !end.Run.Ended.IsZero() {
+					f.Errorf("the run is %+v, %v", end.Run, err)
+				}
+				if _, err := f.Cancel(f.as("bob"), end.Run, "enough"); !isKept(err) {
+					f.Errorf("the cancel ends with %v", err)
+				}
+				f.cluster.Heal()
+				if got := f.verdict(end.Run); got != "canceled by bob@client: enough" {
+					f.Errorf("with its node back, the run is %q", got)
+				}
+			})
+		})
+	}
+}
+
+func TestQueue_R6_aRunIsLostWithTheNodeThatItWasHandedTo(t *testing.T) {
+	t.Parallel()
+	inFarm(t, Limits{}, func(f *farm) {
+		_, b, run := f.handOver()
+		f.cluster.Kill(b.node)
+		if got := f.verdict(run); got != "lost: it was handed to node b, which has died; the run may have begun" {
+			f.Errorf("the run is %q", got)
+		}
+	})
+}
+
+func TestQueue_saysOnlyOfRunsThatWereNotOfferedThatTheyHaveNeverBegun(t *testing.T) {
+	t.Parallel()
+	inFarm(t, Limits{}, func(f *farm) {
+		a := f.add("a")
+		all := f.submitAll(3)
+		time.Sleep(time.Second / 2)
+		f.mu.Lock()
+		f.onBegin = func() { f.cluster.Kill(a.node) }
+		f.mu.Unlock()
+		time.Sleep(time.Minute)
+		for i, want := range []string{"lost: its node a has died; the run may have begun", "lost: never begun: its node a has died"} {
+			if got := f.listed(all[i+1]); got.Verdict() != want || got.Ended.IsZero() {
+				f.Errorf("run %d is %+v, want %q", i+1, got, want)
+			}
+		}
+	})
+}
+
+func TestQueue_R7_acceptsARunOfABatchOnlyIfItIsListed(t *testing.T) {
+	t.Parallel()
+	inFarm(t, Limits{}, func(f *farm) {
+		a := f.add("a")
+		f.submitBatch(1)
+		p, err := f.Node.Find(f.Context(), "farm")
+		if err != nil {
+			f.Fatal(err)
+		}
+		f.cluster.Fault(a.node, nil, transport.Fault{Delay: time.Minute})
+		spec := jobSpec(1)
+		spec.Batch = identity.New()
+		var errs [2]error
+		var wg sync.WaitGroup
+		wg.Go(func() { _, errs[0] = f.Queue(f.as("alice"), "farm", spec) })
+		wg.Go(func() { _, errs[1] = f.Start(f.as("alice"), p, spec) })
+		wg.Wait()
+		if slices.ContainsFunc(errs[:], func(err error) bool { return !errors.As(err, new(*DoubtError)) }) {
+			f.Errorf("the starts end with %v", errs)
+		}
+	})
+}
+
+func TestQueue_stopsRunsThatWereDeclaredLost(t *testing.T) {
+	t.Parallel()
+	inFarm(t, Limits{}, func(f *farm) {
+		a := f.add("a")
+		all := []journal.Run{f.submitLong(), f.submit(jobSpec(0))}
+		time.Sleep(time.Second)
+		f.cluster.Isolate(a.node)
+		if _, lost, err := f.cluster.history.DeclareDead("a", "bob", "a mistake"); lost != 2 || err != nil {
+			f.Fatalf("%d runs are lost, %v", lost, err)
+		}
+		f.cluster.Heal()
+		time.Sleep(time.Minute)
+		for _, run := range all {
+			if got := f.listed(run); got.State != journal.RunLost {
+				f.Errorf("a run is %q", got.Verdict())
+			}
+		}
+		if slices.ContainsFunc(a.Runs(), func(r journal.Run) bool { return !r.IsOver() }) || len(f.started()) != 1 {
+			f.Errorf("the node has %+v, and has begun %v", a.Runs(), f.started())
+		}
+	})
+}

@@ -1,0 +1,112 @@
+package history
+
+import (
+	"context"
+	"crypto/sha256"
+	"log/slog"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A cancel that cannot reach its node is kept in the store. The node gets it with its next receipt, which it needs
+// before a queued run may begin, or as soon as it answers again.
+
+// maxReceipts is how many reports wait for their receipts. Their nodes repeat further ones.
+const maxReceipts = 256
+
+// A receiptRequest is a report that waits for its receipt.
+type receiptRequest struct {
+	from   identity.NodeID
+	report *journal.Report
+	send   func(journal.Receipt)
+}
+
+// GiveReceipt implements [journal.ReceiptGiver].
+func (h *History) GiveReceipt(from identity.NodeID, r *journal.Report, send func(journal.Receipt)) {
+	select {
+	case h.receipts <- receiptRequest{from, r, send}:
+	default:
+	}
+}
+
+// giveReceipts stores the reports that want a receipt, until the history closes.
+func (h *History) giveReceipts() {
+	for {
+		select {
+		case r := <-h.receipts:
+			h.giveReceipt(r)
+		case <-h.done.Done():
+			return
+		}
+	}
+}
+
+func (h *History) giveReceipt(r receiptRequest) {
+	group := h.peers.state()
+	isCaughtUp := h.isCaughtUp(group) // Otherwise it may have lost cancels, and not copied them back yet.
+	// The id outlasts a restart, so that one file is not counted twice.
+	sum := sha256.Sum256(append(group.file[:], h.cfg.Self.Name...))
+	receipt := journal.Receipt{Registrar: identity.UUID(sum[:16]), Voters: group.voters}
+	entries := entriesOf(r.report)
+	if !r.report.Quick {
+		h.store.Put(entries, func(err error) {
+			if err == nil && isCaughtUp {
+				r.send(receipt)
+			}
+		})
+		return
+	}
+	h.store.Put(entries, nil)
+	for _, e := range entries {
+		stored := h.store.Head(e.ID())
+		if stored == nil || stored.Version() < e.Version() { // The store had no room.
+			return
+		}
+		h.cancelIfLost(r.from, stored)
+	}
+	var more bool
+	if receipt.Cancels, more = h.store.CancelsFor(r.from.UUID, journal.MaxCancels); isCaughtUp && !more {
+		r.send(receipt)
+	}
+}
+
+// cancelIfLost is called for a run that is not over at its node. If the history has declared it lost, which is final,
+// the node gets a cancel. e may be nil.
+func (h *History) cancelIfLost(node identity.NodeID, e *store.Entry) {
+	if e != nil && e.Source == store.Declared {
+		c := &journal.KeptCancel{ID: identity.New(), Node: node, Run: e.ID(), Reason: "the registrars have declared it lost"}
+		h.store.Put([]*store.Entry{{Cancel: c}}, nil)
+	}
+}
+
+// deliverCancels gives a node the cancels that were kept for it.
+func (h *History) deliverCancels(node identity.NodeID) {
+	h.releaseCancels(node.UUID, func(cancels []journal.KeptCancel) bool {
+		ctx, stop := context.WithTimeout(h.done, watchEvery)
+		defer stop()
+		isTaken, err := h.collector.DeliverCancels(ctx, node.UUID, cancels)
+		if err == nil && !isTaken {
+			h.log.Warn("kept cancels not delivered", slog.String("node", node.String()), slog.Int("cancels", len(cancels)))
+		}
+		return err == nil
+	})
+}
+
+// releaseCancels passes the cancels for a node to isDone, some at a time, and stops keeping them while that is true.
+func (h *History) releaseCancels(node identity.UUID, isDone func([]journal.KeptCancel) bool) {
+	for more := true; more; {
+		var cancels []journal.KeptCancel
+		if cancels, more = h.store.CancelsFor(node, journal.MaxCancels); len(cancels) == 0 || !isDone(cancels) {
+			return
+		}
+		var entries []*store.Entry
+		for _, c := range cancels {
+			entries = append(entries, &store.Entry{Cancel: &c, Released: true})
+		}
+		if h.store.Write(h.done, entries) != nil {
+			return
+		}
+	}
+}

@@ -1,0 +1,230 @@
+package history
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/sleep"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// Limits and intervals of declaring runs lost.
+const (
+	// maxSilence is how long the runs of a silent node stay unknown. No queued run waits longer than that.
+	maxSilence = 7 * 24 * time.Hour
+	// evictedAfter is when a silent node counts as evicted. The registry evicts none while very many are silent.
+	evictedAfter = 15 * time.Second
+	// awaitAll is how long after a death all registrars must be consulted. From then on, a majority suffices.
+	awaitAll  = time.Minute
+	maxOffers = 4096 // How many runs that may have moved are looked into.
+)
+
+// A Witness finds out whether the processes of nodes have ended.
+type Witness interface {
+	// Watch is called once a second with all nodes that may be asked about later.
+	Watch(nodes []identity.UUID)
+	// HasEnded reports whether there is proof that the process of a silent node has ended.
+	HasEnded(ctx context.Context, node identity.UUID) bool
+}
+
+// A death says why a node counts as dead.
+type death struct {
+	how      string    // It follows the name of the node in a sentence.
+	awaitAll time.Time // Until then, all registrars must be consulted.
+}
+
+// A deathTable has the nodes that do not answer, while they have open runs or kept cancels.
+type deathTable struct {
+	mu          sync.Mutex // Guards what follows. It is held for a whole round.
+	silentSince map[identity.UUID]time.Time
+	dead        map[identity.UUID]death
+	offers      map[identity.UUID]uint32 // The versions of the runs that the last round has found in an offer.
+}
+
+// watchDeaths declares the runs of dead nodes lost, until the history closes.
+func (h *History) watchDeaths() {
+	for sleep.For(h.done, watchEvery) == nil {
+		h.deaths.mu.Lock()
+		c, offered := h.census(), h.store.Offered(maxOffers)
+		h.findDeaths(c, offered)
+		for node, d := range h.deaths.dead {
+			_, _ = h.loseRunsOf(node, d) // After an error, the next round tries again.
+		}
+		h.settleOffers(c, offered)
+		h.deaths.mu.Unlock()
+	}
+}
+
+// findDeaths brings h.deaths up to date. Its lock is held.
+func (h *History) findDeaths(c census, offered []*store.Entry) {
+	t, busy := &h.deaths, h.store.BusyNodes()
+	maps.Copy(busy, h.store.NodesWithCancels())
+	for _, e := range offered {
+		busy[e.Record.Run.To.UUID] = true
+	}
+	watched, listed := maps.Clone(busy), make(map[identity.UUID]bool)
+	for id, n := range c.nodes {
+		if listed[id.UUID] = true; !n.isSilent {
+			delete(busy, id.UUID)
+		}
+		if n.keeps {
+			watched[id.UUID] = true
+		}
+	}
+	if h.cfg.Witness != nil {
+		h.cfg.Witness.Watch(slices.Collect(maps.Keys(watched)))
+	}
+	maps.DeleteFunc(t.dead, func(id identity.UUID, _ death) bool { return !busy[id] })
+	// A registrar that has just started, or is cut off itself, does not know who is silent.
+	if group := h.peers.state(); c.doubt != "" || 2*(len(group.others)+1) <= group.voters {
+		clear(busy)
+	}
+	maps.DeleteFunc(t.silentSince, func(id identity.UUID, _ time.Time) bool { return !busy[id] })
+	var suspects []identity.NodeID
+	for id := range busy {
+		if t.silentSince[id].IsZero() {
+			t.silentSince[id] = time.Now()
+		}
+		switch silence := time.Since(t.silentSince[id]); {
+		case t.dead[id] != death{}:
+		case silence >= maxSilence:
+			t.dead[id] = death{how: "has been silent for 7 days"}
+		case h.cfg.Witness != nil && (!listed[id] || silence >= evictedAfter):
+			suspects = append(suspects, identity.NodeID{UUID: id})
+		}
+	}
+	var mu sync.Mutex // Guards t.dead meanwhile.
+	each(suspects, func(id identity.NodeID) {
+		if h.cfg.Witness.HasEnded(h.done, id.UUID) {
+			mu.Lock()
+			defer mu.Unlock()
+			t.dead[id.UUID] = death{"has died", time.Now().Add(awaitAll)}
+		}
+	})
+}
+
+// loseRunsOf declares the open runs of a dead node lost, and returns their number.
+func (h *History) loseRunsOf(node identity.UUID, d death) (lost int, err error) {
+	for {
+		n, err := h.declareLost(h.store.OpenOn(node, journal.MaxPage), d.awaitAll, func(r *journal.Run) string {
+			text := fmt.Sprintf("its node %v %s", r.Node, d.how)
+			switch {
+			case r.State != journal.RunQueued:
+				return text
+			case r.To == identity.NodeID{}:
+				return "never begun: " + text
+			}
+			return text + "; the run may have begun"
+		})
+		if lost += n; err != nil {
+			return lost, err
+		}
+		if n == 0 {
+			h.releaseCancels(node, func([]journal.KeptCancel) bool { return true })
+			return lost, nil
+		}
+	}
+}
+
+// settleOffers declares runs lost that were offered to another node, if neither of the two has them. The lock of
+// h.deaths is held.
+func (h *History) settleOffers(c census, offered []*store.Entry) {
+	last := h.deaths.offers
+	h.deaths.offers = make(map[identity.UUID]uint32)
+	var stuck []*store.Entry // Nearly all offers are settled within a moment.
+	for _, e := range offered {
+		if h.deaths.offers[e.ID()] = e.Version(); last[e.ID()] == e.Version() {
+			stuck = append(stuck, e)
+		}
+	}
+	// The sender comes first. Once it lacks a run, it no longer sends it.
+	stuck = h.missingAt(c, stuck, func(r *journal.Run) identity.NodeID { return r.Node })
+	stuck = h.missingAt(c, stuck, func(r *journal.Run) identity.NodeID { return r.To })
+	var until time.Time
+	for _, e := range stuck {
+		if d := h.deaths.dead[e.Record.Run.To.UUID]; d.awaitAll.After(until) {
+			until = d.awaitAll
+		}
+	}
+	for some := range slices.Chunk(stuck, journal.MaxPage) {
+		// After an error, the next round tries again.
+		_, _ = h.declareLost(some, until, func(r *journal.Run) string {
+			if d, isDead := h.deaths.dead[r.To.UUID]; isDead {
+				return fmt.Sprintf("it was handed to node %v, which %s; the run may have begun", r.To, d.how)
+			}
+			return fmt.Sprintf("it was handed to node %v, which does not have it", r.To)
+		})
+	}
+}
+
+// missingAt returns the runs that the node which nodeOf names does not have: it is dead, or says so. The lock of h.deaths
+// is held.
+func (h *History) missingAt(c census, runs []*store.Entry, nodeOf func(*journal.Run) identity.NodeID) (missing []*store.Entry) {
+	byNode := make(map[identity.NodeID][]*store.Entry)
+	for _, e := range runs {
+		node := nodeOf(&e.Record.Run)
+		if _, isDead := h.deaths.dead[node.UUID]; isDead {
+			missing = append(missing, e)
+		} else if n, isAlive := c.nodes[node]; isAlive && !n.isSilent && len(byNode[node]) < journal.MaxPage {
+			byNode[node] = append(byNode[node], e)
+		}
+	}
+	var mu sync.Mutex // Guards missing.
+	each(slices.Collect(maps.Keys(byNode)), func(node identity.NodeID) {
+		var ids []identity.UUID
+		for _, e := range byNode[node] {
+			ids = append(ids, e.ID())
+		}
+		page, ok := h.ask(node, journal.RunQuery{Limit: journal.MaxPage}, ids, watchEvery)
+		mu.Lock()
+		defer mu.Unlock()
+		for _, e := range byNode[node] {
+			if ok && !page.More && !slices.ContainsFunc(page.Runs, func(r journal.Run) bool { return r.ID == e.ID() }) {
+				missing = append(missing, e)
+			}
+		}
+	})
+	return missing
+}
+
+// declareLost declares runs lost, except those of which a registrar has a later report, and returns their number. Before
+// awaitAll it needs the answers of all registrars, and then those of a majority.
+func (h *History) declareLost(runs []*store.Entry, awaitAll time.Time, reason func(*journal.Run) string) (int, error) {
+	if len(runs) == 0 {
+		return 0, nil
+	}
+	c := h.consult(peerQuestion{Has: versionsOf(runs...)}, h.describe().isGood(), (*consultation).hasAll)
+	if !c.hasMajority() || !c.hasAll() && time.Now().Before(awaitAll) {
+		return 0, fmt.Errorf("%w: %d of %d do", journal.ErrNoMajority, c.sound, c.voters)
+	}
+	hasLater := make(map[identity.UUID]bool) // The next round of copying fetches these.
+	for _, answer := range c.answers {
+		for _, e := range answer.Later {
+			hasLater[e.ID()] = true
+		}
+	}
+	var lost []*store.Entry
+	for _, e := range runs {
+		if now := h.store.Head(e.ID()); !hasLater[e.ID()] && now != nil && now.Version() == e.Version() {
+			r := e.Record.Run
+			r.State, r.Reason, r.Ended, r.To = journal.RunLost, reason(&r), time.Now().UTC().Truncate(time.Millisecond), identity.NodeID{}
+			if e.Restored { // Without a time of its end, commands do not run its job again by themselves.
+				r.Reason, r.Ended = fmt.Sprintf("its node %v no longer has it%s", r.Node, afterBackup), time.Time{}
+			}
+			lost = append(lost, partial(r, store.Declared))
+		}
+	}
+	if err := h.store.Write(h.done, lost); err != nil && h.store.Status().Failure == nil { // With a full disk, they stay in memory.
+		return 0, err
+	}
+	for _, e := range lost { // If its node answers again, copyRuns cancels the run.
+		h.nodes.change(e.Record.Run.Node, func(n *node) { n.isCopied = false })
+	}
+	return len(lost), nil
+}

@@ -1,0 +1,340 @@
+package history
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// cut drops all messages between r and the registrars with those names, until heal is called.
+func (w *world) cut(r *registrar, others ...string) (heal func()) {
+	for _, name := range others {
+		w.memory.Cut(r.bus, w.named(name).bus)
+		w.memory.Cut(w.named(name).bus, r.bus)
+	}
+	return func() {
+		for _, name := range others {
+			w.memory.Heal(r.bus, w.named(name).bus)
+			w.memory.Heal(w.named(name).bus, r.bus)
+		}
+	}
+}
+
+// put writes a record to the stores of some registrars, as if only they had got its report.
+func (w *world) put(run journal.Run, names ...string) {
+	for _, name := range names {
+		w.check(w.named(name).store.Write(w.Context(), []*store.Entry{{Record: &journal.RunRecord{Run: run, Result: []byte("42")}, Source: store.FromReport}}))
+	}
+}
+
+// runAt returns a run as a registrar lists it.
+func (w *world) runAt(name string, id identity.UUID) journal.Run {
+	w.Helper()
+	list := w.named(name).Page(journal.RunQuery{ID: id.String(), Limit: 1})
+	if len(list.Runs) != 1 {
+		w.Fatalf("%s lists %+v", name, list)
+	}
+	return list.Runs[0]
+}
+
+func TestPage_H1_hasWhatAMajorityHas(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		gone, batch := identity.NodeID{Name: "gone", UUID: identity.New()}, identity.New()
+		ended := journal.Run{ID: identity.New(), Node: gone, Batch: batch, State: journal.RunQueued}
+		w.put(ended, names...)
+		w.pass(copyEvery + copyEvery/2) // r2 does not copy for the next half second.
+		ended.State = journal.RunOK
+		w.put(ended, "r0", "r1")
+		var want []identity.UUID
+		for range journal.MaxPage + 10 {
+			want = append(want, identity.New())
+			w.put(journal.Run{ID: want[len(want)-1], Node: gone, Batch: batch, State: journal.RunQueued}, "r0", "r1")
+		}
+		r := w.named("r2")
+		list := r.Find(journal.RunQuery{Batch: batch, Active: true, Limit: 1000})
+		var got []identity.UUID
+		for _, run := range slices.Backward(list.Runs) {
+			got = append(got, run.ID)
+		}
+		if r.store.Head(want[0]) != nil {
+			w.Fatal("its store is not stale")
+		}
+		if !slices.Equal(got, want) || list.Doubt != "" {
+			w.Errorf("it lists %d active runs, want %d; doubt: %q", len(got), len(want), list.Doubt)
+		}
+		if record, _ := r.Record(ended.ID); record == nil || record.Run.State != journal.RunOK {
+			w.Errorf("the record is %+v", record)
+		}
+	})
+}
+
+func TestPage_H1_hasADoubtWithoutAMajority(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		r, q := w.named("r2"), journal.RunQuery{Batch: identity.New(), Limit: 1}
+		w.cut(r, "r0")
+		if doubt := r.Page(q).Doubt; doubt != "" {
+			w.Errorf("with two of three: %q", doubt)
+		}
+		w.cut(r, "r1")
+		if doubt := r.Page(q).Doubt; !strings.Contains(doubt, "only 1 of 3 registrars") {
+			w.Errorf("with one of three: %q", doubt)
+		}
+	})
+}
+
+func TestPage_H2_callsRunsOfASilentNodeUnknown(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		work, r := w.node("work"), w.named("r0")
+		work.run(journal.RunRunning)
+		work.run(journal.RunQueued)
+		w.pass(2 * time.Second)
+		work.bus.Stall()
+		w.setAlive(work, false) // It is evicted, but its process lives.
+		w.pass(2 * awaitAll)
+		active := r.Page(journal.RunQuery{Active: true, States: journal.RunUnknown, Limit: 5}).Runs
+		if len(active) != 2 || !active[0].Ended.IsZero() || len(r.Page(journal.RunQuery{States: journal.RunLost, Limit: 5}).Runs) > 0 {
+			w.Errorf("active are %+v", active)
+		}
+		work.bus.Release()
+		w.setAlive(work, true)
+		w.pass(2 * time.Second)
+		if active := r.Page(journal.RunQuery{States: "queued,running", Limit: 5}).Runs; len(active) != 2 || !active[0].Kept {
+			w.Errorf("with the node back, active are %+v", active)
+		}
+	})
+}
+
+func TestPage_H2_callsRunsOfADeadNodeLost(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		work := w.node("work")
+		work.run(journal.RunOK)
+		running := work.run(journal.RunRunning)
+		work.run(journal.RunQueued)
+		w.pass(2 * time.Second)
+		work.kill()
+		w.pass(3 * time.Second)
+		lost := w.named("r0").Page(journal.RunQuery{States: "error,lost", Limit: 5}).Runs
+		if len(lost) != 2 || lost[0].Reason != "never begun: its node work has died" || lost[1].Reason != "its node work has died" || lost[1].Ended.IsZero() {
+			w.Errorf("lost are %+v", lost)
+		}
+		if record, _ := w.named("r1").Record(running); record == nil || string(record.Args) != `"secret"` {
+			w.Errorf("the record is %+v", record)
+		}
+	})
+}
+
+func TestWatchDeaths_givesUpOnANodeAfterSevenDays(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		run, r := journal.Run{ID: identity.New(), Node: identity.NodeID{Name: "off", UUID: identity.New()}, State: journal.RunRunning}, w.named("r0")
+		w.put(run, names...)
+		w.pass(2 * time.Second)
+		r.deaths.mu.Lock()
+		r.deaths.silentSince[run.Node.UUID] = time.Now().Add(time.Minute - maxSilence)
+		r.deaths.mu.Unlock()
+		for _, want := range []string{"unknown: its node off does not answer", "lost: its node off has been silent for 7 days"} {
+			w.pass(45 * time.Second)
+			if got := w.runAt("r1", run.ID); got.Verdict() != want {
+				w.Errorf("the run is %q, want %q", got.Verdict(), want)
+			}
+		}
+	})
+}
+
+func TestDeclareLost_H3_waitsForTheRegistrarThatMayHaveTheEnd(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		work := w.node("work")
+		ended, other := w.runAt("r0", work.run(journal.RunRunning)), work.run(journal.RunRunning)
+		w.pass(2 * time.Second)
+		heal := w.cut(w.named("r2"), "r0", "r1")
+		ended.State = journal.RunOK
+		w.put(ended, "r2")
+		work.kill()
+		w.pass(awaitAll / 2)
+		if got := w.runAt("r0", ended.ID).State; got != journal.RunUnknown {
+			w.Errorf("without r2, the run is %q", got)
+		}
+		heal()
+		w.pass(10 * time.Second)
+		if ended, other := w.runAt("r0", ended.ID).State, w.runAt("r0", other).State; ended != journal.RunOK || other != journal.RunLost {
+			w.Errorf("with r2, the runs are %q and %q", ended, other)
+		}
+	})
+}
+
+func TestDeclareLost_H3_skipsARunOfWhichAnotherRegistrarKnowsMore(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		run, r := journal.Run{ID: identity.New(), Node: identity.NodeID{Name: "off", UUID: identity.New()}, State: journal.RunRunning}, w.named("r0")
+		w.put(run, names...)
+		w.pass(copyEvery / 2)
+		run.State = journal.RunOK
+		w.put(run, "r2")
+		if _, lost, err := r.DeclareDead("off", "bob", "gone"); lost != 0 || err != nil {
+			w.Errorf("%d runs are lost, %v", lost, err)
+		}
+	})
+}
+
+func TestDeclareLost_H3_needsAMajority(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		work := w.node("work")
+		id := work.run(journal.RunRunning)
+		w.pass(2 * time.Second)
+		w.cut(w.named("r2"), "r0", "r1")
+		work.kill()
+		w.pass(2 * awaitAll)
+		if majority, minority := w.runAt("r0", id).State, w.runAt("r2", id).State; majority != journal.RunLost || minority != journal.RunUnknown {
+			w.Errorf("two registrars say %q, and the third %q", majority, minority)
+		}
+	})
+}
+
+func TestDeclareDead_H4_isFinal(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		work, r := w.node("work"), w.named("r0")
+		run := w.runAt("r0", work.run(journal.RunRunning))
+		if _, _, err := r.DeclareDead("work", "bob", "gone"); !errors.Is(err, ErrAlive) {
+			w.Errorf("for a node that answers: %v", err)
+		}
+		if _, _, err := r.DeclareDead("wrok", "bob", "gone"); !errors.Is(err, ErrNotSilent) {
+			w.Errorf("for a wrong name: %v", err)
+		}
+		work.bus.Stall()
+		w.setAlive(work, false)
+		if _, lost, err := r.DeclareDead("work", "bob", "gone"); lost != 1 || err != nil {
+			w.Fatalf("%d runs are lost, %v", lost, err)
+		}
+		w.pass(2 * time.Second)
+		work.bus.Release()
+		w.setAlive(work, true)
+		w.pass(3 * time.Second)
+		if got := work.taken(); len(got) == 0 || !got[0].Selects(&run) {
+			w.Errorf("the node has got the cancels %+v", got)
+		}
+		run.State, run.Moves = journal.RunOK, 2
+		work.Report(journal.RunRecord{Run: work.keep(run)})
+		w.pass(2 * time.Second)
+		for _, name := range names {
+			if got := w.runAt(name, run.ID); got.Verdict() != "lost: its node work was declared dead by bob: gone" {
+				w.Errorf("%s says %q", name, got.Verdict())
+			}
+		}
+	})
+}
+
+func TestSettleOffers_H5_asksTheNodeToWhichARunWasOffered(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		from, to := w.node("from"), w.node("to")
+		offer := func() journal.Run {
+			run := from.keep(journal.Run{ID: identity.New(), State: journal.RunQueued, Moves: 1, To: to.id})
+			w.check(from.Confirm(w.Context(), journal.RunRecord{Run: run}))
+			return run
+		}
+		taken, dropped := offer(), offer()
+		w.pass(5 * time.Second)
+		to.keep(journal.Run{ID: taken.ID, State: journal.RunRunning, Moves: 2})
+		to.bus.Stall()
+		from.kill()
+		w.pass(2 * awaitAll)
+		if got := w.runAt("r0", taken.ID).State; got != journal.RunUnknown {
+			w.Errorf("while the node is silent, its run is %q", got)
+		}
+		to.bus.Release()
+		w.pass(5 * time.Second)
+		if taken, dropped := w.runAt("r0", taken.ID).State, w.runAt("r0", dropped.ID).State; taken != journal.RunRunning || dropped != journal.RunLost {
+			w.Errorf("the run that it has is %q, and the other %q", taken, dropped)
+		}
+	})
+}
+
+func TestKeepCancels_H6_reachTheNodeWithItsNextReceipt(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		work, client := w.node("work"), w.node("client")
+		w.pass(2 * time.Second)
+		w.setAlive(work, false)
+		w.named("r2").stop()
+		cancel := journal.KeptCancel{ID: identity.New(), Node: work.id, Owner: "alice"}
+		w.check(client.KeepCancels(w.Context(), []journal.KeptCancel{cancel}))
+		// None of the registrars that answer has got the cancel from the client.
+		for _, name := range []string{"r2", "r1"} {
+			w.registrar(name, "")
+			w.pass(time.Second)
+		}
+		w.named("r0").stop()
+		w.check(work.Confirm(w.Context()))
+		if got := work.taken(); !slices.Contains(got, cancel) {
+			w.Errorf("the node has got %+v", got)
+		}
+		w.setAlive(work, true)
+		w.pass(3 * time.Second)
+		work.taken()
+		if w.check(work.Confirm(w.Context())); len(work.taken()) > 0 {
+			w.Error("the cancel is still kept after its delivery")
+		}
+	})
+}
+
+func TestKeepCancels_H6_holdBackReceiptsUntilAllAreDelivered(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		work, client := w.node("work"), w.node("client")
+		w.pass(2*time.Second + watchEvery/2)
+		var cancels []journal.KeptCancel
+		for range 2*journal.MaxCancels + 1 {
+			cancels = append(cancels, journal.KeptCancel{ID: identity.New(), Node: work.id, Run: identity.New()})
+		}
+		w.check(client.KeepCancels(w.Context(), cancels))
+		w.check(work.Confirm(w.Context()))
+		got := work.taken()
+		if slices.ContainsFunc(cancels, func(c journal.KeptCancel) bool { return !slices.Contains(got, c) }) {
+			w.Errorf("the node has got only %d cancels", len(got))
+		}
+	})
+}
+
+func TestGiveReceipt_H7_needsARegistrarThatHasCaughtUp(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		r, receipts := w.named("r0"), 0
+		w.pass(copyEvery / 2)
+		r.peers.set(groupState{voters: 3})
+		for _, isQuick := range []bool{true, false} {
+			r.GiveReceipt(identity.NodeID{}, &journal.Report{Quick: isQuick}, func(journal.Receipt) { receipts++ })
+			w.pass(time.Millisecond)
+		}
+		if receipts > 0 {
+			w.Errorf("it has given %d receipts", receipts)
+		}
+	})
+}
+
+func TestKeepCancels_needAMajority(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		client := w.node("client")
+		w.named("r1").stop()
+		w.named("r2").stop()
+		if err := client.KeepCancels(w.Context(), []journal.KeptCancel{{ID: identity.New(), Owner: "alice"}}); !errors.Is(err, journal.ErrNoMajority) {
+			w.Errorf("a cancel ends with %v", err)
+		}
+		if err := client.Confirm(w.Context()); !errors.Is(err, journal.ErrNoMajority) {
+			w.Errorf("a report ends with %v", err)
+		}
+	})
+}
