@@ -103,7 +103,7 @@ func backupTarget(name string, stdout io.Writer) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defer f.Close() //nolint:errcheck // It is only read.
+	defer f.Close()
 	if info.Size() > 0 && !store.IsBackup(bufio.NewReader(f)) {
 		return "", cli.Errorf(cli.Usage, "choose another name, or remove that file", "%s exists, and is not a backup", name)
 	}

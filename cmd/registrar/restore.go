@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -108,7 +107,7 @@ func restore(ctx context.Context, in io.Reader, path string, replace bool) (b st
 		return b, "", err
 	}
 	work := filepath.Join(path, ".restore") // A restore that was killed may have left it.
-	if err := cmp.Or(os.RemoveAll(work), os.Mkdir(work, 0o700)); err != nil {
+	if err := errors.Join(os.RemoveAll(work), os.Mkdir(work, 0o700)); err != nil {
 		return b, "", err
 	}
 	defer os.RemoveAll(work) //nolint:errcheck // The next restore removes it.

@@ -30,10 +30,10 @@ func (uuidParam) Schema(huma.Registry) *huma.Schema {
 }
 
 // parse returns the uuid, or an error that names the place of the parameter.
-func (p uuidParam) parse(path string) (id identity.UUID, err error) {
+func (p uuidParam) parse() (id identity.UUID, err error) {
 	if err := id.UnmarshalText([]byte(p)); err != nil {
 		return id, huma.Error422UnprocessableEntity("validation failed", &huma.ErrorDetail{
-			Message: "expected a uuid", Location: path, Value: string(p),
+			Message: "expected a uuid", Location: "path.uuid", Value: string(p),
 		})
 	}
 	return id, nil
@@ -77,7 +77,7 @@ type evictInput struct {
 }
 
 func (s *Server) evict(ctx context.Context, in *evictInput) (*answer[Evicted], error) {
-	node, err := in.UUID.parse("path.uuid")
+	node, err := in.UUID.parse()
 	if err != nil {
 		return nil, err
 	}

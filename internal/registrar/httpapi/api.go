@@ -223,7 +223,7 @@ type actorInput struct {
 }
 
 func (s *Server) getActor(_ context.Context, in *actorInput) (*headed[Actor], error) {
-	id, err := in.UUID.parse("path.uuid")
+	id, err := in.UUID.parse()
 	if err != nil {
 		return nil, err
 	}

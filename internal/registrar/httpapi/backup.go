@@ -134,7 +134,7 @@ func (b *backupBody) Read(p []byte) (int, error) {
 	late := time.AfterFunc(b.timeout, func() { b.stop(context.DeadlineExceeded) })
 	defer late.Stop()
 	n, err := b.answerBody.Read(p)
-	if err != nil && err != io.EOF {
+	if err != nil && !errors.Is(err, io.EOF) {
 		err = fmt.Errorf("the registrar at %s has not sent all of it: %w", b.from, cmp.Or(context.Cause(b.ctx), err))
 	}
 	return n, err

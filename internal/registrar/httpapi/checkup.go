@@ -38,7 +38,7 @@ func (s *Server) Checkup(ctx context.Context) (Checkup, error) {
 }
 
 func (s *Server) getCheckup(ctx context.Context, in *actorInput) (*answer[Checkup], error) {
-	id, err := in.UUID.parse("path.uuid")
+	id, err := in.UUID.parse()
 	if err != nil {
 		return nil, err
 	}

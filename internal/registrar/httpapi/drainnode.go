@@ -45,7 +45,7 @@ type drainNodeInput struct {
 }
 
 func (s *Server) drainNode(ctx context.Context, in *drainNodeInput) (*answer[DrainingNode], error) {
-	id, err := in.UUID.parse("path.uuid")
+	id, err := in.UUID.parse()
 	if err != nil {
 		return nil, err
 	}

@@ -95,7 +95,11 @@ func TestRestore_doesNotClaimTheTimeAfterTheBackup(t *testing.T) {
 		mustWrite(t, s, runsWith(1, 1)...)
 		backup := backupOf(t, s)
 		time.Sleep(time.Hour)
-		dir, _ := restoredDir(t, backup)
+		dir := t.TempDir()
+		slow := io.TeeReader(bytes.NewReader(backup), writerFunc(func(p []byte) (int, error) { time.Sleep(time.Minute); return len(p), nil }))
+		if _, err := Restore(t.Context(), slow, dir); err != nil {
+			t.Fatal(err)
+		}
 		time.Sleep(time.Hour) // The earlier registrar may still have been at work.
 		started := time.Now()
 		for range 2 {
