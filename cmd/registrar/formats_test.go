@@ -23,6 +23,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/keys"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/transport"
@@ -46,6 +47,16 @@ func declareDead(name, _, _ string) (identity.NodeID, int, error) {
 	return identity.NodeID{Name: name, UUID: identity.New()}, 1, nil
 }
 
+// An emptyHistory makes backups without entries.
+type emptyHistory struct{}
+
+func (emptyHistory) BackupDoubt() string { return "" }
+
+func (emptyHistory) Backup(ctx context.Context, w io.Writer, _ string) error {
+	s := store.Open(store.Config{})
+	return errors.Join(s.Backup(ctx, w, store.Backup{Registrar: hostile}), s.Close())
+}
+
 // newWorld starts a registrar, which the commands in this test use by default.
 func newWorld(t *testing.T) *world {
 	t.Helper()
@@ -64,7 +75,7 @@ func newWorldAt(t *testing.T, addr string) *world {
 	}
 	w.registrar = registrar
 	t.Cleanup(func() { _ = registrar.Close(context.Background()) })
-	server := httpapi.NewServer(httpapi.Config{DeclareDead: declareDead, Registrar: registrar})
+	server := httpapi.NewServer(httpapi.Config{DeclareDead: declareDead, Backups: emptyHistory{}, Registrar: registrar})
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
 		t.Fatal(err)
@@ -177,7 +188,7 @@ func TestCommands_allHonorEveryFormat(t *testing.T) {
 	_, actors := w.join("n1", "echo", hostile)
 	w.warm()
 	covered := make(map[string]bool)
-	keyDir := filepath.Join(t.TempDir(), "keys")
+	keyDir, backup := filepath.Join(t.TempDir(), "keys"), filepath.Join(t.TempDir(), "backup")
 	for _, tt := range []struct {
 		command string
 		args    []string
@@ -199,6 +210,8 @@ func TestCommands_allHonorEveryFormat(t *testing.T) {
 		{command: "check", name: w.url, list: "registrars"},
 		{command: "evict", args: []string{"--force", "--reason", hostile}, name: hostile},
 		{command: "declare-dead", args: []string{"--node", hostile, "--reason", hostile}, name: hostile},
+		{command: "backup", args: []string{backup}, name: backup},
+		{command: "restore", args: []string{backup, "--state-dir", t.TempDir(), "--replace"}, name: backup},
 		{command: "drain", name: "r1"},
 		{command: "version"},
 		{command: "keys new", name: keyDir},
