@@ -30,7 +30,7 @@ const (
 // A historyJob is what one client has asked for, and all that it was told.
 type historyJob struct {
 	id    string
-	kind  string // stream, call, run or queued
+	kind  string // stream, call, run, queued or batch
 	stop  string // how the client stops it: cancel, leave or nothing
 	after time.Duration
 	mode  string // plain, stubborn (ignores signals), daemon (starts one) or fails
@@ -38,15 +38,17 @@ type historyJob struct {
 
 	hasSharedKey bool // It is a run with an Idempotency-Key, which holds at all gateways.
 
-	mu        sync.Mutex // guards all below
-	events    []string   // in words, with their times
-	attempts  []historyAttempt
-	received  int         // lines
-	outcome   string      // as the client learned it last, or ""
-	states    []string    // of its run, in the order in which they were told
-	denials   []time.Time // when a gateway answered 404 for it while it had processes
-	anomalies []string
-	failures  []string // requests that got no answer, or not the one that a healthy cluster gives
+	mu         sync.Mutex // guards all below
+	events     []string   // in words, with their times
+	attempts   []historyAttempt
+	received   int      // lines
+	outcome    string   // as the client learned it last, or ""
+	runIDs     []string // in the answers with status 202
+	cancels    []cancelAnswer
+	wasOmitted bool        // see runEvidence
+	denials    []time.Time // when a gateway answered 404 for it while it had processes
+	anomalies  []string
+	failures   []string // requests that got no answer, or not the one that a healthy cluster gives
 }
 
 // A historyAttempt is one request to start a job.
@@ -60,6 +62,7 @@ type historyReply struct {
 	status int    // 0: there was none
 	code   string // of the problem
 	body   []byte
+	date   time.Time // by the clock of the server
 	err    error
 }
 
@@ -72,8 +75,9 @@ func (r historyReply) String() string {
 
 // A historyRun is the part of a run that the checks need.
 type historyRun struct {
-	ID, State string
-	Kept      bool
+	ID, State, Label, Reason string
+	Ended                    time.Time
+	Kept                     bool
 }
 
 // A historyFrame is a line of a stream.
@@ -98,6 +102,7 @@ func (h *history) send(ctx context.Context, to *historyMachine, method, path, bo
 		return nil, historyReply{err: err}
 	}
 	reply := historyReply{status: resp.StatusCode}
+	reply.date, _ = http.ParseTime(resp.Header.Get("Date")) // Without the header, it stays zero.
 	if reply.status/100 == 2 {
 		return resp.Body, reply
 	}
@@ -155,9 +160,7 @@ func (h *history) runJob(id string, random *rand.Rand) {
 	case j.stop == "leave":
 		j.lines = 6000 // If it is not canceled, it is still there at the end.
 	}
-	h.mu.Lock()
-	h.jobs = append(h.jobs, j)
-	h.mu.Unlock()
+	h.add(j)
 	switch {
 	case j.kind == "call":
 		if h.startWithKey(j, gateway, false, funcPath).status == http.StatusOK {
@@ -173,11 +176,17 @@ func (h *history) runJob(id string, random *rand.Rand) {
 	}
 }
 
+func (h *history) add(j *historyJob) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.jobs = append(h.jobs, j)
+}
+
 func (j *historyJob) body() string {
 	return fmt.Sprintf(`{"args": [%q, "%d", %q]}`, j.id, j.lines, j.mode)
 }
 
-func (j *historyJob) isRun() bool { return j.kind == "run" || j.kind == "queued" }
+func (j *historyJob) isRun() bool { return j.kind == "run" || j.kind == "queued" || j.kind == "batch" }
 
 // startsOnce reports whether the requests so far cannot have started the job twice.
 func (j *historyJob) startsOnce() bool {
@@ -205,6 +214,9 @@ func (h *history) attempt(j *historyJob, gateway *historyMachine, send func() hi
 		j.noteFailure("start", reply)
 		if !errors.Is(reply.err, syscall.ECONNREFUSED) {
 			j.attempts = append(j.attempts, historyAttempt{name, reply})
+		}
+		if r := new(historyRun); reply.status == http.StatusAccepted && json.Unmarshal(reply.body, r) == nil {
+			j.runIDs = append(j.runIDs, r.ID)
 		}
 	})
 	return reply
@@ -236,7 +248,7 @@ func (h *history) stream(j *historyJob, gateway *historyMachine) {
 	defer leave()
 	var headers []string
 	if j.kind == "run" {
-		headers = []string{"X-Tandem-Unattended", "1s"}
+		headers = []string{"X-Tandem-Unattended", "1s", "X-Tandem-Label", j.id}
 	}
 	var frames io.ReadCloser
 	h.attempt(j, gateway, func() (reply historyReply) {
@@ -263,9 +275,9 @@ func (h *history) stream(j *historyJob, gateway *historyMachine) {
 // any gateways until it has ended.
 func (h *history) detach(j *historyJob, gateway *historyMachine) {
 	j.hasSharedKey = true
-	headers := []string{"Prefer", "respond-async", "X-Tandem-Queue", fmt.Sprint(j.kind == "queued")}
+	headers := []string{"Prefer", "respond-async", "X-Tandem-Queue", fmt.Sprint(j.kind == "queued"), "X-Tandem-Label", j.id}
 	reply := h.startWithKey(j, gateway, true, jobPath, headers...)
-	var r, again historyRun
+	var r historyRun
 	if reply.status != http.StatusAccepted || json.Unmarshal(reply.body, &r) != nil {
 		return
 	}
@@ -279,11 +291,7 @@ func (h *history) detach(j *historyJob, gateway *historyMachine) {
 			}
 		})
 	}
-	if reply = h.startWithKey(j, h.anyGateway(), true, jobPath, headers...); reply.status == http.StatusAccepted {
-		if json.Unmarshal(reply.body, &again) != nil || again.ID != r.ID {
-			h.anomaly(j, "one key has two runs")
-		}
-	}
+	h.startWithKey(j, h.anyGateway(), true, jobPath, headers...)
 	for failures := 0; failures < requestTries; <-time.After(retryPause) {
 		ctx, leave := context.WithTimeout(h.Context(), retryPause+rand.N(requestTimeout))
 		via, before := h.anyGateway(), j.received
@@ -309,11 +317,14 @@ func (h *history) detach(j *historyJob, gateway *historyMachine) {
 
 // cancel cancels a context or a run through any gateway, and reports whether that was acknowledged.
 func (h *history) cancel(j *historyJob, path string) bool {
-	via := h.anyGateway()
+	via, asked := h.anyGateway(), time.Now()
 	reply := h.ask(requestTimeout, via, http.MethodDelete, path, "")
-	left := h.processes(j.id)
+	answered, left := time.Now(), h.processes(j.id)
 	h.update(j, fmt.Sprintf("cancel at %s, with %d processes afterwards: %v", via.name, left, reply), func() {
 		j.noteFailure("cancel", reply, "context-not-found") // The work may have ended just before.
+		if j.hasSharedKey {
+			j.cancels = append(j.cancels, cancelAnswer{answered, reply.status})
+		}
 	})
 	h.noteDenial(j, reply)
 	if reply.status != http.StatusOK {
@@ -322,8 +333,8 @@ func (h *history) cancel(j *historyJob, path string) bool {
 	if left > 0 && j.startsOnce() { // Otherwise, they may belong to another start.
 		h.anomaly(j, "an acknowledged cancel left a process")
 	}
-	if r := new(historyRun); j.isRun() && json.Unmarshal(reply.body, r) == nil {
-		h.update(j, "the run is "+r.State, func() { j.states = append(j.states, r.State) })
+	if j.hasSharedKey {
+		h.seeCancel(via, asked, reply)
 	}
 	return true
 }
@@ -361,7 +372,8 @@ func (h *history) read(j *historyJob, frames io.ReadCloser, started func(id stri
 func (h *history) ended(j *historyJob, f historyFrame) {
 	switch {
 	case f.Run != nil:
-		h.update(j, "the run is "+f.Run.State, func() { j.outcome, j.states = f.Run.State, append(j.states, f.Run.State) })
+		h.update(j, "the run is "+f.Run.State, func() { j.outcome = f.Run.State })
+		h.see(sourceStream, time.Time{}, false, *f.Run) // It may have been on its way for any time.
 	case j.isRun(): // Only the connection has ended.
 		return
 	default:

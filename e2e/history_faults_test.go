@@ -16,12 +16,13 @@ import (
 // not say that nodes have learned of it.
 const settleTime = 4 * time.Second
 
-// A historyFault is a fault of one machine.
+// A historyFault is a fault of one machine or, for all-full, of all registrars.
 type historyFault struct {
 	kind    string
 	machine *historyMachine
 	others  []*historyMachine // for a split: those that it cannot reach
 	lasts   time.Duration
+	ahead   time.Duration // for a wrong clock
 
 	healAt  time.Time // zero: it is healed
 	readyAt time.Time // since when the machine is ready again, or zero
@@ -35,12 +36,13 @@ func (h *history) injectFaults(random *rand.Rand) {
 		return time.Now().Add(time.Second + time.Duration(random.Int64N(int64(2*time.Second))))
 	}
 	var active []*historyFault
+	plan := h.faultPlanner(random)
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
-	for next, at := h.planFault(random), pause(); ; <-tick.C {
+	for next, at := plan(), pause(); ; <-tick.C {
 		isOver := time.Now().After(end)
 		active = slices.DeleteFunc(active, func(f *historyFault) bool { return h.advance(f, isOver) })
-		isBusy := slices.ContainsFunc(active, func(f *historyFault) bool { return f.machine == next.machine })
+		isBusy := slices.ContainsFunc(active, next.excludes)
 		switch {
 		case isOver && len(active) == 0:
 			return
@@ -49,21 +51,62 @@ func (h *history) injectFaults(random *rand.Rand) {
 		case !isOver && !isBusy && len(active) < *historyAtOnce && time.Now().After(at):
 			h.inject(next)
 			active = append(active, next)
-			next, at = h.planFault(random), pause()
+			next, at = plan(), pause()
 		}
 	}
 }
 
-func (h *history) planFault(random *rand.Rand) *historyFault {
+func (f *historyFault) isClock() bool { return strings.HasPrefix(f.kind, "clock") }
+
+// excludes reports whether f must wait for the end of other. A machine has one fault at a time, and most clocks are
+// right.
+func (f *historyFault) excludes(other *historyFault) bool {
+	areRegistrars := f.machine.name[0] == 'r' && other.machine.name[0] == 'r'
+	return f.machine == other.machine || f.isClock() && other.isClock() || areRegistrars && (f.kind == "all-full" || other.kind == "all-full")
+}
+
+// registrarFaults are the kinds of faults that only registrars get.
+var registrarFaults = []string{"stall", "clock", "clock-at-start", "full", "all-full"}
+
+// faultPlanner returns a function that plans the next fault. Each kind comes once before any comes again.
+func (h *history) faultPlanner(random *rand.Rand) func() *historyFault {
 	h.Helper()
+	kinds := slices.DeleteFunc(strings.Split(*historyFaults, ","), func(kind string) bool {
+		if strings.HasPrefix(kind, "clock") && !canSetClocks {
+			h.Logf("the fault %s is left out: it needs amd64", kind)
+			return true
+		}
+		return slices.Contains(registrarFaults, kind) && !strings.Contains(*historyRoles, "r") || kind == "all-full" && *historyAtOnce == 1
+	})
+	if len(kinds) == 0 || len(h.withRoles(*historyRoles)) == 0 {
+		h.Fatalf("-history.roles %s: want some of r, g and w, which can have one of the faults %s", *historyRoles, *historyFaults)
+	}
+	var left []int
+	return func() *historyFault {
+		if len(left) == 0 {
+			left = random.Perm(len(kinds))
+		}
+		kind := kinds[left[0]]
+		left = left[1:]
+		return h.planFault(random, kind)
+	}
+}
+
+func (h *history) planFault(random *rand.Rand, kind string) *historyFault {
+	const day = 24 * time.Hour
 	machines := h.withRoles(*historyRoles)
-	if len(machines) == 0 {
-		h.Fatalf("-history.roles %s: want some of r, g and w", *historyRoles)
+	if slices.Contains(registrarFaults, kind) {
+		machines = h.withRoles("r")
+	} else if strings.Contains(*historyRoles, "w") { // Workers hold the runs, so they get most of the other faults.
+		machines = slices.Concat(machines, h.withRoles("w"), h.withRoles("w"))
 	}
 	f := &historyFault{
-		kind:    oneOf(random, strings.Split(*historyFaults, ",")...),
-		machine: oneOf(random, machines...),
-		lasts:   oneOf[time.Duration](random, 1, 2, 4, 6, 9, 14) * time.Second,
+		kind: kind, machine: oneOf(random, machines...),
+		lasts: oneOf[time.Duration](random, 1, 2, 4, 6, 9, 14) * time.Second,
+		ahead: oneOf(random, -400*day, -time.Hour, time.Hour, 3*day, 400*day),
+	}
+	if f.machine.name[0] == 'w' && kind != "kill" && random.IntN(6) == 0 {
+		f.lasts = 35 * time.Second // Longer than a node waits to learn who has a run.
 	}
 	for _, m := range h.machines {
 		if m != f.machine && (f.kind != "split" || random.IntN(2) == 0) {
@@ -86,6 +129,9 @@ func (h *history) inject(f *historyFault) {
 			what += " -" + other.name
 		}
 	}
+	if f.isClock() {
+		what += fmt.Sprint(" by ", f.ahead)
+	}
 	h.noteFault(what)
 	switch f.kind {
 	case "kill":
@@ -93,8 +139,21 @@ func (h *history) inject(f *historyFault) {
 	case "drain":
 		m.process.signal(syscall.SIGTERM)
 		f.lasts = 0
-	case "freeze":
+	case "freeze", "stall":
 		m.process.signal(syscall.SIGSTOP)
+	case "clock":
+		h.awaitExec(m)
+		h.stepClock(m, f.ahead)
+	case "clock-at-start":
+		binary := h.registrarWithClock(f.ahead)
+		m.process.stop(syscall.SIGKILL)
+		h.bootWith(m, binary)
+	case "full":
+		h.fillDisk(m)
+	case "all-full":
+		for _, r := range h.withRoles("r") {
+			h.fillDisk(r)
+		}
 	case "isolate", "split":
 		m.drop(from, to)
 	case "deaf":
@@ -157,8 +216,22 @@ func (h *history) heal(f *historyFault) bool {
 		default:
 			return false
 		}
-	case "freeze":
+	case "freeze", "stall":
 		m.process.signal(syscall.SIGCONT)
+	case "clock", "clock-at-start":
+		h.awaitExec(m)
+		h.checkClock(m, f.ahead)
+		h.stepClock(m, 0)
+	case "full":
+		h.freeDisk(m)
+	case "all-full": // What the registrars had only in memory is gone.
+		for _, r := range h.withRoles("r") {
+			r.process.stop(syscall.SIGKILL)
+		}
+		for _, r := range h.withRoles("r") {
+			h.freeDisk(r)
+			h.boot(r)
+		}
 	default:
 		m.heal()
 	}

@@ -25,20 +25,21 @@ import (
 )
 
 var (
-	historySeed     = flag.Uint64("history.seed", 1, "the first seed of TestHistory")
+	historySeed     = flag.Uint64("history.seed", 7, "the first seed of TestHistory; the default has many kinds of faults in its first seconds")
 	historySeeds    = flag.Uint64("history.seeds", 1, "how many seeds TestHistory runs, one after the other")
 	historyDuration = flag.Duration("history.duration", 20*time.Second, "how long faults go on in each seed")
-	historyFaults   = flag.String("history.faults", "kill,drain,freeze,isolate,split,deaf,drop", "the kinds of faults")
+	historyFaults   = flag.String("history.faults", "kill,drain,freeze,isolate,split,deaf,drop,stall,clock,clock-at-start,full,all-full", "the kinds of faults")
 	historyRoles    = flag.String("history.roles", "r,g,w", "which hosts get faults: r for registrars, g for gateways, w for workers")
 	historyAtOnce   = flag.Int("history.at-once", 2, "how many faults there are at a time; with 1 and -history.roles r, no request may fail and no running job die")
 	historyDirect   = flag.Bool("history.direct", true, "let nodes connect directly")
 )
 
-const historyClients = 8
+// How many clients start single jobs, and how many start batches.
+const historyClients, batchClients = 6, 4
 
-// Clients start, read and cancel jobs while three registrars, three gateways and three workers fail at
-// random. Jobs record in a ledger when they start, get a signal and end. Afterwards, all that clients were
-// told must agree with the ledger.
+// Clients start, read and cancel jobs, runs and batches while three registrars, three gateways and three workers
+// fail at random. Jobs record in a ledger when they start, get a signal and end. Afterwards, all that clients were
+// told must agree with the ledger, and so must the lists of runs that each gateway and registrar gave meanwhile.
 //
 // The seed fixes the order of the faults and what each client tries. It does not fix the timing.
 func TestHistory(t *testing.T) {
@@ -48,10 +49,9 @@ func TestHistory(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			h := newHistory(t)
 			h.awaitService()
-			h.record(seed)
-			h.awaitService()
+			lists := h.record(seed)
 			testkit.Eventually(t, "the end of all processes of jobs", func() bool { return h.processes(h.mark) == 0 })
-			h.verify()
+			h.verify(lists)
 		})
 	}
 }
@@ -69,9 +69,10 @@ type history struct {
 	// startNode, if not nil, starts a node that has no HTTP API, in place of "node run".
 	startNode func(m *historyMachine, name, join string) *program
 
-	mu     sync.Mutex // guards all below
-	jobs   []*historyJob
-	faults []string // in words, with their times
+	mu        sync.Mutex // guards all below
+	jobs      []*historyJob
+	faults    []string              // in words, with their times
+	sightings map[string][]sighting // by the id of their run
 }
 
 // A historyMachine is a host that runs one registrar or node.
@@ -79,6 +80,7 @@ type historyMachine struct {
 	*host
 	process *program     // Only the goroutine of the test uses it.
 	starts  atomic.Int32 // A gateway forgets its idempotency keys with each start.
+	disk    string       // The state directory of a registrar.
 }
 
 // historyScript is a job. Its arguments are its id, how many lines it prints, ten a second, and its mode.
@@ -103,6 +105,8 @@ worker.serve(call)
 const historyPools = `pools:
   job: {command: [bash, job.sh], dir: ., protocol: lines, workers: 3}
   func: {command: [python3, -S, -B, caller.py], dir: ., workers: 2, env: {QUIET: y}}
+  queued-job: {command: [bash, job.sh], dir: ., protocol: lines, workers: 1}
+  queued-func: {command: [python3, -S, -B, caller.py], dir: ., workers: 1, env: {QUIET: y}}
 `
 
 // newHistory starts the cluster. Its clients have a host of their own, which reaches all others at all times.
@@ -123,7 +127,7 @@ func newHosts(t *testing.T, names ...string) *history {
 	t.Helper()
 	dir := t.TempDir() // Before the lab, so that it outlasts the lab's processes.
 	l := newLab(t, append([]string{"clients"}, names...)...)
-	h := &history{T: t, dir: dir, mark: "job-" + l.id + "-"}
+	h := &history{T: t, dir: dir, mark: "job-" + l.id + "-", sightings: make(map[string][]sighting)}
 	h.client = &http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true,
 		DialContext:       func(_ context.Context, _, addr string) (net.Conn, error) { return l.hosts[0].dial(addr) },
@@ -142,6 +146,9 @@ func newHosts(t *testing.T, names ...string) *history {
 	}
 	for _, host := range l.hosts[1:] {
 		h.machines = append(h.machines, &historyMachine{host: host})
+	}
+	for _, m := range h.withRoles("r") {
+		h.mountDisk(m)
 	}
 	return h
 }
@@ -167,6 +174,12 @@ func (h *history) withRoles(roles string) []*historyMachine {
 // boot starts the process of a machine.
 func (h *history) boot(m *historyMachine) {
 	h.Helper()
+	h.bootWith(m, "registrar")
+}
+
+// bootWith is boot with the name of the binary for a registrar.
+func (h *history) bootWith(m *historyMachine, registrar string) {
+	h.Helper()
 	var gossip, brokers []string
 	for _, r := range h.withRoles("r") {
 		gossip, brokers = append(gossip, r.ip+":7946"), append(brokers, "nats://"+r.ip+":4222")
@@ -174,9 +187,9 @@ func (h *history) boot(m *historyMachine) {
 	starts := m.starts.Add(1)
 	args := []string{"--keys", h.path("keys"), "--http", m.ip + ":8400", "--ring", m.ip + ":7947"}
 	if m.name[0] == 'r' {
-		m.process = m.start("registrar", slices.Concat([]string{
+		m.process = m.start(registrar, slices.Concat([]string{
 			"serve", "--name", m.name, "--nats-listen", m.ip + ":4222", "--nats-cluster-port", "6222", "--voters", "3",
-			"--gossip", m.ip + ":7946", "--join", strings.Join(gossip, ","), "--state-dir", h.path("state-" + m.name),
+			"--gossip", m.ip + ":7946", "--join", strings.Join(gossip, ","), "--state-dir", m.disk,
 		}, args)...)
 		return
 	}
@@ -190,8 +203,12 @@ func (h *history) boot(m *historyMachine) {
 	if m.name[0] == 'w' {
 		args = append(args, "--config", h.path("pools.yaml"))
 	}
+	name := fmt.Sprint(m.name, "-", starts)
+	if m.name[1] == '1' { // Some nodes come back under their name, as in a StatefulSet.
+		name = m.name
+	}
 	m.process = m.start("node", slices.Concat([]string{
-		"run", "--name", fmt.Sprint(m.name, "-", starts), "--join", strings.Join(brokers, ","), "--join-timeout", "2m", "--drain-grace", "4s",
+		"run", "--name", name, "--join", strings.Join(brokers, ","), "--join-timeout", "2m", "--drain-grace", "4s",
 	}, args)...)
 }
 
@@ -209,12 +226,12 @@ func (h *history) awaitReady(roles string) {
 	}
 }
 
-// awaitService waits until all machines are ready, and every gateway runs jobs in both pools.
+// awaitService waits until all machines are ready, and every gateway runs jobs in all pools.
 func (h *history) awaitService() {
 	h.Helper()
 	h.awaitReady("r,g,w")
 	for _, g := range h.withRoles("g") {
-		for _, path := range []string{jobPath, funcPath} {
+		for _, path := range []string{jobPath, funcPath, queuedJobPath, queuedFuncPath} {
 			testkit.Eventually(h.T, "a job through "+g.name, func() bool {
 				return h.ask(testTimeout, g, http.MethodPost, path, `{"args": ["check", "0", "plain"]}`).status == http.StatusOK
 			})
@@ -222,23 +239,37 @@ func (h *history) awaitService() {
 	}
 }
 
-// record runs the clients and the faults. When it returns, all faults are healed and all clients are done.
-func (h *history) record(seed uint64) {
+// record runs the clients and the faults, and watches the runs until the healed cluster is calm. It returns the last lists.
+func (h *history) record(seed uint64) map[string]historyList {
 	h.Helper()
 	h.began = time.Now()
-	ctx, stop := context.WithCancel(h.Context())
-	var clients sync.WaitGroup
+	var clients, watchers sync.WaitGroup
+	defer watchers.Wait()
 	defer clients.Wait()
+	watching, stopWatching := context.WithCancel(h.Context())
+	defer stopWatching()
+	for _, m := range h.withRoles("r,g") {
+		watchers.Go(func() { h.watch(watching, m) })
+	}
+	ctx, stop := context.WithCancel(watching)
 	defer stop()
-	for i := range uint64(historyClients) {
+	for i := range uint64(historyClients + batchClients) {
 		random := rand.New(rand.NewPCG(seed, i+1))
 		clients.Go(func() {
 			for n := 0; ctx.Err() == nil; n++ {
-				h.runJob(fmt.Sprintf("%s%d-%d.", h.mark, i, n), random)
+				if id := fmt.Sprintf("%s%d-%d.", h.mark, i, n); i < historyClients {
+					h.runJob(id, random)
+				} else {
+					h.runBatch(ctx, id, random)
+				}
 			}
 		})
 	}
 	h.injectFaults(rand.New(rand.NewPCG(seed, 0)))
+	stop()
+	clients.Wait()
+	h.awaitService()
+	return h.awaitCalm()
 }
 
 // clock returns a time as seconds since the clients began.

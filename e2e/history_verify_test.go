@@ -3,7 +3,9 @@
 package e2e_test
 
 import (
+	"cmp"
 	"fmt"
+	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -14,8 +16,16 @@ import (
 // 404 is true: the work is being ended.
 const signalDelay = 2 * time.Second
 
+// maxExamples is how many jobs are shown for each kind of violation.
+const maxExamples = 5
+
 // A ledgerEntry has the times of what a job has recorded: start, signal and end.
 type ledgerEntry map[string][]time.Time
+
+// hasAfter reports whether the job has recorded one of these events after that time.
+func (e ledgerEntry) hasAfter(at time.Time, events ...string) bool {
+	return slices.ContainsFunc(events, func(what string) bool { return slices.ContainsFunc(e[what], at.Before) })
+}
 
 // ledger returns the entries by the id of their job.
 func (h *history) ledger() map[string]ledgerEntry {
@@ -39,40 +49,102 @@ func (h *history) ledger() map[string]ledgerEntry {
 	return entries
 }
 
-// verify reports every job whose client was told something that is not true.
-func (h *history) verify() {
+// verify reports every job about which something was said that is not true. lists are the last lists of runs.
+func (h *history) verify(lists map[string]historyList) {
 	h.Helper()
-	ledger := h.ledger()
-	outcomes := make(map[string]int)
+	ledger, evidence := h.ledger(), h.evidence(lists)
+	outcomes, violations, cancels := make(map[string]int), make(map[string]int), make(map[int]int)
 	for _, j := range h.jobs {
-		e := ledger[j.id]
+		e, runs := ledger[j.id], evidence[j.id]
 		found := slices.Concat(j.anomalies, j.verifyStarts(e), j.verifyOutcome(e))
+		if runs.ledger = e; j.isRun() {
+			found = append(found, runs.verify()...)
+		}
 		if *historyRoles == "r" && *historyAtOnce == 1 {
 			found = slices.Concat(found, j.verifySurvival(e), j.failures)
 		}
-		if len(found) > 0 {
-			for what, times := range e {
-				for _, at := range times {
-					j.events = append(j.events, h.clock(at)+" ledger: "+what)
-				}
-			}
-			slices.Sort(j.events)
-			h.Errorf("%s (%s, %s, %d lines, stop: %q): %s\n%s", j.id, j.kind, j.mode, j.lines, j.stop, strings.Join(found, "; "), strings.Join(j.events, "\n"))
+		if slices.ContainsFunc(found, func(what string) bool { return violations[what] < maxExamples }) {
+			h.Errorf("%s (%s, %s, %d lines, stop: %q): %s\n%s", j.id, j.kind, j.mode, j.lines, j.stop, strings.Join(found, "; "), h.timeline(j, runs))
 		}
-		switch {
-		case len(e["start"]) == 0:
-			outcomes["not started"]++
-		case j.outcome == "":
-			outcomes["untold"]++
-		default:
-			outcomes[j.outcome]++
+		for _, what := range found {
+			violations[what]++
 		}
+		for _, c := range j.cancels {
+			cancels[c.status]++
+		}
+		outcome := j.outcome
+		for _, states := range runs.last {
+			outcome = states["g1"]
+		}
+		if len(e["start"]) == 0 {
+			outcome = strings.TrimSpace(outcome + " unstarted")
+		}
+		outcomes[cmp.Or(outcome, "untold")]++
 	}
-	h.Logf("%d jobs: %v; %s; clients began at %s; faults:\n%s", len(h.jobs), outcomes, loadavg(), h.began.Format("15:04:05.000"), strings.Join(h.faults, "\n"))
+	if outcomes["ok"] == 0 || cancels[http.StatusOK] == 0 {
+		h.Error("no job or no cancel has succeeded, so the history proves nothing")
+	}
+	h.Logf("%d jobs: %v; cancels of runs by status: %v; violations: %v; %s; clients began at %s; faults:\n%s",
+		len(h.jobs), outcomes, cancels, violations, loadavg(), h.began.Format("15:04:05.000"), strings.Join(h.faults, "\n"))
 }
 
-// verifyStarts checks that a job has run at most once for each gateway, a run with a key at most once in all, and
-// neither if it was refused. Without a majority of the registrars, such a run must not start at all.
+// evidence returns what is known about the runs of each job, by its id and without its ledger.
+func (h *history) evidence(lists map[string]historyList) map[string]*runEvidence {
+	h.Helper()
+	all, last := make(map[string]*runEvidence), statesByRun(lists)
+	for _, j := range h.jobs {
+		all[j.id] = &runEvidence{
+			fails: j.mode == "fails", accepted: j.runIDs, cancels: j.cancels, wasOmitted: j.wasOmitted,
+			last: make(map[string]map[string]string), lists: len(lists),
+		}
+	}
+	for id, seen := range h.sightings {
+		i := slices.IndexFunc(seen, func(s sighting) bool { return all[s.Label] != nil })
+		if i < 0 {
+			h.Errorf("no client has started this run: %+v", seen)
+			continue
+		}
+		e := all[seen[i].Label]
+		if e.sightings = append(e.sightings, seen...); last[id] != nil {
+			e.last[id] = last[id]
+		}
+	}
+	return all
+}
+
+// timeline returns all that has happened to a job, in order.
+func (h *history) timeline(j *historyJob, e *runEvidence) string {
+	events := slices.Clone(j.events)
+	for what, times := range e.ledger {
+		for _, at := range times {
+			events = append(events, h.clock(at)+" ledger: "+what)
+		}
+	}
+	reports := make(map[string]map[string]sighting) // by what was said, and by whom
+	for _, s := range e.sightings {
+		what := fmt.Sprintf("run %s is %s %q, doubt: %v", s.ID, s.State, s.Reason, s.hasDoubt)
+		if reports[what] == nil {
+			reports[what] = make(map[string]sighting)
+		}
+		if first, ok := reports[what][s.source]; ok {
+			s.firstAnswered = first.firstAnswered
+		}
+		reports[what][s.source] = s
+	}
+	for what, bySource := range reports {
+		var spans []string
+		for _, s := range bySource {
+			spans = append(spans, fmt.Sprintf("%s to %s %s", h.clock(s.firstAnswered), h.clock(cmp.Or(s.lastAsked, s.firstAnswered)), s.source))
+		}
+		slices.Sort(spans)
+		events = append(events, strings.Join(spans, ",")+": "+what)
+	}
+	slices.Sort(events)
+	return fmt.Sprintf("%s\nin the end: %v", strings.Join(events, "\n"), e.last)
+}
+
+// verifyStarts checks that a job has run at most once for each gateway, and not at all if it was refused. Without a
+// majority of the registrars, a run with a key must not start.
 func (j *historyJob) verifyStarts(e ledgerEntry) []string {
 	gateways := make(map[string]bool) // that may have started it
 	for _, a := range j.attempts {
@@ -81,9 +153,7 @@ func (j *historyJob) verifyStarts(e ledgerEntry) []string {
 		}
 	}
 	switch starts := len(e["start"]); {
-	case starts > 1 && j.hasSharedKey:
-		return []string{"a run with a key ran twice"}
-	case starts <= len(gateways):
+	case starts <= len(gateways), j.hasSharedKey && len(gateways) > 0: // runEvidence counts the starts of a run.
 		return nil
 	case len(gateways) == 0:
 		return []string{"it ran although it was refused"}
@@ -97,9 +167,6 @@ func (j *historyJob) verifyStarts(e ledgerEntry) []string {
 func (j *historyJob) verifyOutcome(e ledgerEntry) (found []string) {
 	if j.outcome == "ok" && (len(e["end"]) == 0 || j.mode == "fails") {
 		found = append(found, "the outcome is ok, but the job has not succeeded")
-	}
-	if final := slices.Compact(slices.DeleteFunc(slices.Clone(j.states), func(s string) bool { return !isFinalState(s) })); len(final) > 1 {
-		found = append(found, fmt.Sprint("the run has several outcomes: ", final))
 	}
 	stops := slices.Concat(e["signal"], e["end"])
 	if len(j.denials) > 0 && len(e["start"]) == 1 && len(stops) > 0 {
@@ -125,9 +192,4 @@ func (j *historyJob) verifySurvival(e ledgerEntry) []string {
 // hasTimedOut reports whether the client has given up a request, which cancels its work.
 func (j *historyJob) hasTimedOut() bool {
 	return slices.ContainsFunc(j.attempts, func(a historyAttempt) bool { return os.IsTimeout(a.err) })
-}
-
-// isFinalState reports whether a run in that state has ended for good. A lost run may come back.
-func isFinalState(state string) bool {
-	return !slices.Contains([]string{"", "queued", "running", "unknown", "lost"}, state)
 }

@@ -3,7 +3,6 @@
 package e2e_test
 
 import (
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"syscall"
@@ -11,14 +10,9 @@ import (
 	"time"
 )
 
-var counterHistory = flag.Bool("history.counter", false, "run TestCounterHistory, which takes a minute for each seed")
-
 // Three nodes run a counter as a singleton and call it, while they and three registrars fail as in TestHistory. All that
 // the callers have seen must be linearizable.
 func TestCounterHistory(t *testing.T) {
-	if !*counterHistory {
-		t.Skip("it runs with -history.counter")
-	}
 	t.Parallel()
 	for i := range *historySeeds {
 		seed := *historySeed + i
