@@ -2,25 +2,29 @@ package gateway
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/node/budget"
+	"github.com/tandem-actors/tandem/internal/node/mcptool"
+	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // While slow clients hold the memory for large outputs, a stream waits and a request for one answer is refused.
 func TestRuns_largeOutputsWaitForMemory(t *testing.T) {
 	slow(t)
-	w := newRegistered(t, Config{MaxMemory: 16 << 20})
+	w := newRegistered(t, Config{MaxMemory: 16 << 20, Tools: testTools})
 	others := budget.NewOutput(&w.gateway.outputs, "")
-	for _, o := range []*budget.Output{others, budget.NewOutput(&w.gateway.outputs, "")} {
-		if err := o.Reserve(t.Context(), 4<<20); err != nil {
-			t.Fatal(err)
-		}
+	const held = 512 << 10 // This much stays in use.
+	if err := errors.Join(others.Reserve(t.Context(), 7<<20), budget.NewOutput(&w.gateway.outputs, "").Reserve(t.Context(), held)); err != nil {
+		t.Fatal(err)
 	}
 	w.offerFill()
+	w.spawnTalk()
 	r := w.open("/v1/actors/text/fill", "1000000", "X-Tandem-Unattended: 1h", "Accept: application/x-ndjson")
 	for r.next().Type != frameStarted {
 	}
@@ -32,6 +36,12 @@ func TestRuns_largeOutputsWaitForMemory(t *testing.T) {
 	if p := w.problem(resp, body); p.Code != budget.CodeBusy || resp.Header.Get("Retry-After") == "" {
 		t.Errorf("without memory, the answer is %s, %.200s", resp.Status, body)
 	}
+	status := func() string {
+		return w.use(w.agent("2026-07-28", nil), mcptool.RunStatus, map[string]any{"id": r.resp.Header.Get(headerRun)})
+	}
+	if got := status(); !strings.Contains(got, "no memory is left") {
+		t.Errorf("without memory, an MCP client gets %.200q", got)
+	}
 	w.expect(200, `"result":42`, "GET "+w.detach("double", "21")+"?wait=1m", "")
 
 	others.Close()
@@ -42,9 +52,31 @@ func TestRuns_largeOutputsWaitForMemory(t *testing.T) {
 	if len(f.Result) != 1000002 {
 		t.Errorf("the stream ends with a result of %d bytes, %v", len(f.Result), f.Problem)
 	}
-	testkit.Eventually(w, "the stream has freed its memory", func() bool { return w.gateway.outputs.Used() == 4<<20 })
+	testkit.Eventually(w, "the stream has freed its memory", func() bool { return w.gateway.outputs.Used() == held })
 	w.expect(200, `"result":"xxx`, "GET "+path, "")
-	testkit.Eventually(w, "the answer has freed its memory", func() bool { return w.gateway.outputs.Used() == 4<<20 })
+	if got := status(); !strings.HasSuffix(got, ": ok") {
+		t.Errorf("an MCP client gets %.200q", got)
+	}
+	testkit.Eventually(w, "the answers have freed their memory", func() bool { return w.gateway.outputs.Used() == held })
+}
+
+func TestRuns_resultFromTheHistoryNeedsMemory(t *testing.T) {
+	slow(t)
+	w := newRegistered(t, Config{})
+	w.offerFill()
+	output := w.gateway.newOutput(t.Context())
+	c := runs.Client{Node: w.near, Room: answerRoom{output, 1}}
+	resp, _ := w.do("POST", "/v1/actors/text/fill", "300000", "Prefer: respond-async")
+	var run journal.Run
+	testkit.Eventually(w, "the record of the result", func() bool {
+		run, _ = c.Find(t.Context(), resp.Header.Get(headerRun))
+		record, _ := c.Record(t.Context(), run)
+		return run.IsOver() && record.Result != nil
+	})
+	run.Kept = false
+	if end, err := c.Await(t.Context(), run, 0); len(end.Result) != 300002 || w.gateway.outputs.Used() != 300002 {
+		t.Errorf("a result of %d bytes has taken %d; %v", len(end.Result), w.gateway.outputs.Used(), err)
+	}
 }
 
 // offerFill starts the actor text, whose function fill returns so many bytes.
