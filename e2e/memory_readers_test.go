@@ -89,7 +89,7 @@ func stallReaders(t *testing.T, url string, n int) (served int) {
 				got, err = resp.Body.Read(buf)
 				answers[i], texts[i] = resp, texts[i]+string(buf[:got])
 			}
-			if err != nil && (err != io.EOF || resp.StatusCode != http.StatusTooManyRequests) { //nolint:errorlint // Readers do not wrap it.
+			if err != nil && (err != io.EOF || resp.StatusCode != http.StatusTooManyRequests) {
 				t.Errorf("GET %s: %v, after %q", url, err, texts[i])
 			}
 		})

@@ -19,10 +19,15 @@ func TestPace_offersWhatExceedsLarge(t *testing.T) {
 		grant, size int
 		want        bool
 	}{
-		{0, Large / 2, true}, {0, Large / 2, true}, {0, blockSize, true}, {0, blockSize + 1, false},
-		{blockSize + 1, blockSize + 1, true}, {0, Large, false},
+		{0, Large / 2, true},
+		{0, Large / 2, true},
+		{0, blockSize, true},
+		{0, blockSize + 1, false},
+		{blockSize + 1, blockSize + 1, true},
+		{0, Large, false},
 		{2 * Large, 3 * Large, false}, // The offered frame was dropped meanwhile.
-		{3 * Large, 3 * Large, true}, {0, 3 * Large, false},
+		{3 * Large, 3 * Large, true},
+		{0, 3 * Large, false},
 	} {
 		if step.grant > 0 {
 			p.grant(step.grant)
