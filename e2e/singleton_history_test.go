@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // Three nodes run a counter as a singleton and call it, while they and three registrars fail as in TestHistory. All that
@@ -29,6 +31,7 @@ func TestCounterHistory(t *testing.T) {
 			}
 			h.bootAll()
 			store.awaitAdditions(t)
+			h.freezeHolder(store)
 			h.began = time.Now()
 			h.injectFaults(rand.New(rand.NewPCG(seed, 0)))
 			store.awaitAdditions(t)
@@ -42,4 +45,26 @@ func TestCounterHistory(t *testing.T) {
 			store.verify(t, nodes)
 		})
 	}
+}
+
+// freezeHolder freezes the node that has the name until another has added to the counter. So even a short history
+// has a node that wakes up with an old value.
+func (h *history) freezeHolder(store *fencedStore) {
+	h.Helper()
+	var holder *program
+	var newest uint64
+	testkit.Eventually(h.T, "a holder of the name", func() bool {
+		for _, m := range h.withRoles("w") {
+			for _, line := range m.process.printed() {
+				var fence uint64
+				if _, err := fmt.Sscanf(line, "term %d", &fence); err == nil && fence > newest {
+					holder, newest = m.process, fence
+				}
+			}
+		}
+		return holder != nil
+	})
+	holder.signal(syscall.SIGSTOP)
+	store.awaitAdditions(h.T)
+	holder.signal(syscall.SIGCONT)
 }
