@@ -131,11 +131,11 @@ func TestRule10_aRestartWithAClockBehindLowersNoNumber(t *testing.T) {
 	// The node chooses its number before the voter's wait is over, or afterwards.
 	for after := 13 * time.Second; after <= startWait; after += benchStep {
 		b := newBench(t, "a", "b", "c")
+		n := b.node("b", "c")
+		b.hold(n, "other")
 		b.start("a", 3, 0)
 		b.pass(startWait)
 		last := b.once("x", "a", "b")
-		n := b.node("b", "c")
-		b.hold(n, "other")
 		b.start("b", 3, -time.Hour).wrong = 0
 		b.pass(after)
 		if x := b.try(n, "x"); x.state == holding && x.fence <= last || x.state != holding && after == startWait {
