@@ -26,6 +26,7 @@ type benchVoter struct {
 	*voter
 	start time.Duration
 	wrong time.Duration // How far its clock is ahead.
+	isOld bool          // It answers like an earlier release.
 	sees  *Others       // If nil, gossip shows the voters that run.
 }
 
@@ -92,6 +93,9 @@ func (b *bench) exchange(n *benchNode) {
 			}
 			v.handle(b.moment(v), &r)
 			for _, l := range v.letters() {
+				if v.isOld {
+					l.Size, l.Members, l.Limit, l.Clock, l.Age = 0, nil, 0, 0, 0
+				}
 				n.receive(b.now, &l.answer)
 			}
 		}

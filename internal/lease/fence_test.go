@@ -103,6 +103,20 @@ func TestRule9_oneWrongClockBlocksAndEndsNothing(t *testing.T) {
 	}
 }
 
+func TestRule9_aVoterOfAnEarlierReleaseHelpsToOutvoteAWrongClock(t *testing.T) {
+	t.Parallel()
+	for _, wrong := range []time.Duration{time.Hour, -time.Hour, -time.Minute} {
+		b := newBench(t, "a", "b", "c")
+		b.voters["a"].isOld = true
+		b.pass(time.Minute)
+		b.start("b", 3, 0)
+		b.start("c", 3, wrong)
+		b.pass(startWait)
+		b.once("x")
+		b.once("x", "a", "b")
+	}
+}
+
 func TestRule9_aSlowMajorityOutvotesAFastWrongClock(t *testing.T) {
 	t.Parallel()
 	b := newBench(t, "a", "b", "c")

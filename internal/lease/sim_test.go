@@ -38,9 +38,13 @@ type setting struct {
 }
 
 var settings = []setting{
-	{count: 1}, {count: 3}, {count: 4},
-	{count: 3, wrongClocks: true}, {count: 5, wrongClocks: true},
-	{count: 1, regroups: true}, {count: 3, regroups: true},
+	{count: 1},
+	{count: 3},
+	{count: 4},
+	{count: 3, wrongClocks: true},
+	{count: 5, wrongClocks: true},
+	{count: 1, regroups: true},
+	{count: 3, regroups: true},
 }
 
 // A sabotage removes one rule, to show that the simulation notices.
