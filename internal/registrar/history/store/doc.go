@@ -17,7 +17,7 @@
 //	S4  No limit removes a claim, or the record of its run, until KeyAge after
 //	    the claim and after the end of the run.
 //	S5  Keys have a share of the size. Its last part is for owners with few keys.
-//	S6  At the size limit, routine ends go first.
+//	S6  At the size limit, and when the disk is slow, routine ends go first.
 //	S7  Then the owner who uses most loses first.
 //	S8  An owner loses arguments, results and output before records, and the
 //	    record says what it has lost.

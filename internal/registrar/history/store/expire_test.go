@@ -167,6 +167,27 @@ func TestStore_S6_removesRoutineEndsFirst(t *testing.T) {
 	})
 }
 
+func TestPut_S6_leavesOutRoutineEndsWhileTheDiskIsSlow(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s, release := open(t, Config{}), make(chan struct{})
+		s.Put(nil, func(error) { <-release })
+		synctest.Wait()
+		node := identity.ActorID{Name: nodeA.Name, UUID: nodeA.UUID, Node: nodeA}
+		for size := 0; size <= maxWaiting; {
+			e := canceledBy(node, "it was idle")
+			s.Put([]*Entry{e}, nil)
+			size += e.Size()
+		}
+		cancel := canceledBy(identity.ActorID{Name: "alice", UUID: identity.New()}, "we need the machine")
+		s.Put([]*Entry{cancel}, nil)
+		close(release)
+		if synctest.Wait(); !isOnDisk(s, cancel) {
+			t.Error("routine ends have displaced a cancel")
+		}
+		wantProblem(t, s, "")
+	})
+}
+
 func TestStore_S7_takesFromTheOwnerWhoUsesMost(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := open(t, Config{Size: small})

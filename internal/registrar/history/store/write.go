@@ -14,6 +14,7 @@ import (
 // Limits and intervals of writing.
 const (
 	maxWaiting  = 24 << 20    // Bytes of entries that wait in memory.
+	maxRoutine  = 2 << 20     // Beyond that many, routine ends are left out.
 	maxWrites   = 512         // Entries of one transaction.
 	maxBytes    = 4 << 20     // Their bytes.
 	retryPause  = time.Second // After a write has failed.
@@ -43,6 +44,9 @@ func (s *Store) Put(entries []*Entry, done func(error)) { s.enqueue(entries, wri
 // enqueue adds entries to the queue, and last after them.
 func (s *Store) enqueue(entries []*Entry, last write) {
 	s.mu.Lock()
+	if last.done == nil && s.size >= maxRoutine { // Routine ends must not hold up or displace the rest (S6).
+		entries = slices.DeleteFunc(slices.Clone(entries), func(e *Entry) bool { return e.Event != nil && e.Event.IsRoutineEnd() })
+	}
 	err := s.failure
 	if err == nil && s.size >= maxWaiting {
 		for _, e := range entries {
