@@ -72,8 +72,11 @@ func (s *Store) tidy(ctx context.Context, f *file, c *chores, failure error) (is
 		})
 		isBusy, c.isExpiring = isBusy || c.isExpiring, c.isExpiring || err != nil
 	}
-	if failure = cmp.Or(failure, err); isTick && !c.isExpiring && failure == nil {
-		failure = s.maintain(f)
+	if isTick && !isFailing && !c.isExpiring {
+		err = s.maintain(f)
+	}
+	if !isFailing {
+		failure = err
 	}
 	f.noteFailure(failure)
 	if !isBusy || failure != nil { // What is old goes before what is not.

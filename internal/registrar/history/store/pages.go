@@ -172,8 +172,8 @@ func (p *pages) below(g page, i int) page {
 	return c
 }
 
-// edge returns the first or the last leaf below root.
-func (p *pages) edge(root uint64, last bool) page {
+// edge checks the path to the first or the last leaf below root.
+func (p *pages) edge(root uint64, last bool) {
 	g := p.page(root)
 	for depth := 0; !g.isLeaf(); depth++ {
 		if depth == maxDepth {
@@ -185,7 +185,6 @@ func (p *pages) edge(root uint64, last bool) page {
 			g = p.below(g, 0)
 		}
 	}
-	return g
 }
 
 // A page is a branch or a leaf. Only isValid may be called for one that has not been checked.

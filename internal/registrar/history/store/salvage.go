@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -25,7 +26,7 @@ type wreck struct {
 
 // openWreck reads the buckets of a file, and calls [damage] if it finds none.
 func openWreck(handle *os.File) *wreck {
-	length, _ := handle.Seek(0, 2) // After a failure, the file reads as no database.
+	length, _ := handle.Seek(0, io.SeekEnd) // After a failure, the file reads as no database.
 	p, meta := readPages(handle, length)
 	w := &wreck{pages: p, buckets: make(map[string][]byte)}
 	w.walk(p.page(native.Uint64(meta[metaRoot:])), 0, make(map[uint64]bool), func(name, value []byte) bool {
@@ -102,7 +103,7 @@ func (s *Store) salvage(ctx context.Context) {
 	w := &wreck{lost: 1}
 	var old state
 	if handle, err := os.Open(filepath.Join(s.cfg.Dir, damagedName)); err == nil {
-		defer handle.Close() //nolint:errcheck // It was only read.
+		defer handle.Close()
 		if survives(func() { w = openWreck(handle) }) {
 			old = s.salvageEntries(ctx, w)
 			s.salvageKeys(ctx, w)
@@ -134,7 +135,7 @@ func (s *Store) salvageEntries(ctx context.Context, w *wreck) (old state) {
 	}
 	var entries []*Entry
 	size := 0
-	w.each(bucketEntries, func(k, v []byte) bool {
+	w.each(bucketEntries, func(_, v []byte) bool {
 		e := decode(nil, v)
 		if e == nil {
 			w.lost++

@@ -154,8 +154,8 @@ func (t *txn) setUsage(u usage) error {
 }
 
 // sum returns the bytes of the classes below end.
-func sum(bytes [classes]int64, end class) (n int64) {
-	for _, b := range bytes[:end] {
+func sum(all [classes]int64, end class) (n int64) {
+	for _, b := range all[:end] {
 		n += b
 	}
 	return n
