@@ -82,6 +82,7 @@ func TestStore_S18_countsAShortPauseForRecordsOnly(t *testing.T) {
 		s, run := open(t, cfg), ended("alice", 10)
 		claim := claimOf(ended("alice", 0))
 		mustWrite(t, s, run, claim)
+		pass(time.Second)
 		for range 31 {
 			if s.Get(run.ID()) == nil {
 				t.Fatal("the run has expired early")
