@@ -16,7 +16,8 @@
 //
 // A node reports the [RunRecord] of each run until a registrar has stored it ([Node.Report]). A collector passes
 // these reports, and the events of cancels, to its [History]. Nodes ask that history for runs ([Node.FindRuns]), and
-// claim keys at a majority of registrars ([Claim]).
+// claim keys at a majority of registrars ([Claim]). They also leave cancels there for nodes that do not answer
+// ([KeptCancel]), and get their own with each [Receipt].
 //
 // The node runs [Node.Publish] on a goroutine of its own. A collector has one goroutine that asks nodes
 // for their last event, and four that fetch missed events. [Collector.Close] waits for them.

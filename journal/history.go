@@ -75,8 +75,9 @@ func (c *Collector) receiveReport(node identity.NodeID, r *Report, reply string)
 // NodeRuns is what a node says about its runs.
 type NodeRuns struct {
 	RunList
-	Keeps   bool // The node can keep runs.
-	Reports bool // It sends their records by itself, unlike nodes of earlier releases.
+	Keeps    bool   // The node can keep runs.
+	Reports  bool   // It sends their records by itself, unlike nodes of earlier releases.
+	RingAddr string // See [Report].
 }
 
 // RunsOf asks a node for the first runs that q selects. With ids, the answer may leave out all others.
@@ -88,7 +89,7 @@ func (c *Collector) RunsOf(ctx context.Context, node identity.UUID, q RunQuery, 
 	case b.Runs == nil:
 		return NodeRuns{Reports: b.Reports}, nil
 	}
-	return NodeRuns{*b.Runs, true, b.Reports}, nil
+	return NodeRuns{*b.Runs, true, b.Reports, b.RingAddr}, nil
 }
 
 // IsRunning asks a node whether the context with that id runs there.

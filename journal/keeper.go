@@ -32,6 +32,9 @@ func (n *Node) KeepRuns(k RunKeeper) {
 	n.outbox.Wake()
 }
 
+// SetRingAddr makes the node tell registrars its address in the ring, by which they notice the end of its process.
+func (n *Node) SetRingAddr(addr string) { n.ringAddr.Store(addr) }
+
 // maxOutput is how many bytes of a run's output a registrar gets.
 const maxOutput = 32 << 10
 
@@ -41,6 +44,7 @@ func (n *Node) answerRuns(q *question, b *batch) {
 	k := n.runs
 	n.mu.Unlock()
 	b.Reports = true
+	b.RingAddr, _ = n.ringAddr.Load().(string)
 	switch {
 	case k == nil:
 	case q.Runs == nil:

@@ -52,6 +52,7 @@ type Node struct {
 	outbox   *outbox.Box[any] // The letters that no registrar has confirmed yet.
 	greeting atomic.Bool      // Registrars have not been told yet that the node keeps runs.
 	unheard  atomic.Bool      // The last report was not confirmed in time.
+	ringAddr atomic.Value     // A string.
 	receipts receiptTable
 	listing  listing
 

@@ -152,6 +152,8 @@ type Report struct {
 	Receipt bool `cbor:"5,keyasint,omitempty"`
 	// Cancels are for other nodes. Only a report with Receipt has some.
 	Cancels []KeptCancel `cbor:"6,keyasint,omitempty"`
+	// RingAddr is the address of the node in the ring, if it has one. A registrar may not be able to reach it.
+	RingAddr string `cbor:"7,keyasint,omitempty"`
 }
 
 // check validates a report of node, which may be nil, and applies the limits to it.

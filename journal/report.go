@@ -104,6 +104,7 @@ func (n *Node) deliver(ctx context.Context) {
 func (n *Node) encodeReport(letters []*letter, flags Report) ([]byte, []*letter) {
 	for ; ; letters = letters[:len(letters)/2] {
 		report := new(flags)
+		report.RingAddr, _ = n.ringAddr.Load().(string)
 		for _, l := range letters {
 			switch v := l.Value.(type) {
 			case *Claim:

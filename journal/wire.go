@@ -94,6 +94,8 @@ type batch struct {
 	Callees  []identity.UUID `cbor:"13,keyasint,omitempty"`
 	// TookCancels answers question.Cancels.
 	TookCancels bool `cbor:"14,keyasint,omitempty"`
+	// RingAddr is that of a [Report], in answers about runs.
+	RingAddr string `cbor:"15,keyasint,omitempty"`
 }
 
 // A question is a registrar's request to a node. By default it asks for the events with numbers above After

@@ -2,7 +2,9 @@ package main
 
 import (
 	"context"
+	"errors"
 	"iter"
+	"net/http"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -40,7 +42,9 @@ it works only on the host of the registrar.`,
 		result, err := ask(cmd.Context(), a, func(ctx context.Context, c *httpapi.Client) (httpapi.DeclaredDead, error) {
 			return c.DeclareDead(ctx, d)
 		})
-		if err != nil {
+		if refusal, ok := errors.AsType[*httpapi.StatusError](err); ok && refusal.Status == http.StatusNotFound {
+			return cli.Errorf(cli.NotFound, "list the runs of silent nodes with: node runs --state unknown; registrars of earlier releases cannot declare nodes dead", "%v", refusal)
+		} else if err != nil {
 			return err
 		}
 		return a.out.Print(cmd.OutOrStdout(), declaredDead(result))

@@ -15,6 +15,23 @@
 // A queued run waits in a manager until a worker is free anywhere. Then that manager starts it like any client, on the
 // worker's node. A node that drains moves its queued runs to another manager.
 //
+// # Rules
+//
+// The name of each rule's test has its number.
+//
+//	R1  A queued run begins once at most. A manager refuses a handover whose
+//	    ticket it has denied.
+//	R2  A cancel follows a run that is just starting or moving. After the cancel
+//	    has returned, the run does not begin.
+//	R3  A queued run begins or moves only after the registrars have confirmed its
+//	    offer.
+//	R4  A cancel that cannot reach a node fails, and the registrars keep it. The
+//	    node applies it before it begins another queued run.
+//	R5  A kept cancel applies once, to the runs that the node has at that moment.
+//	R6  A manager does not end a run that a silent node may have.
+//	R7  A run of a batch is accepted only when the registrars list it.
+//	R8  The cancel of a batch fails if a list may lack some of its runs.
+//
 // # Inside
 //
 // manager.go starts and ends runs, work.go calls the actor, and attach.go serves readers. Each running run has one
@@ -23,7 +40,8 @@
 // log.go writes output to package runlog, and record.go reports to the registrars.
 //
 // Package runqueue decides what happens to queued runs, and queue.go carries that out. attempt.go starts such a run,
-// and drain.go moves them. ticket.go finds out who has a run if an answer is lost.
+// and drain.go moves them, each after offer.go has told the registrars. ticket.go finds out who has a run if an answer
+// is lost. kept.go has both ends of a cancel for a silent node.
 //
 // [Client] is in client.go, submit.go, reader.go, replay.go, key.go and batch.go.
 package runs

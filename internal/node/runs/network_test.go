@@ -21,9 +21,10 @@ type network struct {
 	history *history.History
 	dying   sync.WaitGroup
 
-	mu    sync.Mutex // Guards what follows.
-	buses map[*cluster.Node]*transport.MemoryBus
-	dead  []identity.UUID
+	mu     sync.Mutex // Guards what follows.
+	buses  map[*cluster.Node]*transport.MemoryBus
+	dead   []identity.UUID
+	unsure string // Why the registrar may not know all nodes.
 }
 
 func newNetwork(t *testing.T) *network {
@@ -42,7 +43,7 @@ func newNetwork(t *testing.T) *network {
 			for _, n := range r.Nodes() {
 				isAlive[n.Node] = n.State != discovery.StateEvicted
 			}
-			return isAlive, ""
+			return isAlive, n.doubt()
 		},
 	})
 	t.Cleanup(func() { _ = n.history.Close() })
@@ -120,7 +121,13 @@ func (n *network) Kill(node *cluster.Node) {
 	n.dead = append(n.dead, node.ID().Node.UUID)
 }
 
-func (*network) Watch([]identity.UUID) {}
+func (n *network) doubt() string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.unsure
+}
+
+func (*network) Watch(map[identity.UUID]string) {}
 
 func (n *network) HasEnded(_ context.Context, node identity.UUID) bool {
 	n.mu.Lock()

@@ -280,3 +280,20 @@ func TestQueue_stopsRunsThatWereDeclaredLost(t *testing.T) {
 		}
 	})
 }
+
+func TestCancelBatch_R8_failsIfTheListHasADoubt(t *testing.T) {
+	t.Parallel()
+	inFarm(t, Limits{}, func(f *farm) {
+		f.add("a")
+		batch := f.submitBatch(3)[0].Batch
+		f.cluster.mu.Lock()
+		f.cluster.unsure = "it has just started"
+		f.cluster.mu.Unlock()
+		if canceled, err := f.CancelBatch(f.as("bob"), batch, "", ""); canceled != 3 || !errors.Is(err, cluster.ErrUnreachable) {
+			f.Errorf("%d runs were canceled, %v", canceled, err)
+		}
+		if _, ok, err := FindBatch(f.Context(), f.List, identity.New(), ""); ok || !errors.Is(err, cluster.ErrUnreachable) {
+			f.Errorf("another batch is found: %t, %v", ok, err)
+		}
+	})
+}

@@ -3,12 +3,10 @@ package daemon
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"log/slog"
 	"maps"
-	"net"
+	"net/netip"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/tandem-actors/tandem/discovery"
@@ -19,7 +17,8 @@ import (
 const (
 	witnessFile    = "node-ports" // In the state directory.
 	witnessTimeout = time.Second  // For a port to accept or refuse a connection.
-	maxGuestPings  = 64           // How many guests are pinged in one round.
+	maxPings       = 256          // How many nodes are pinged in one round.
+	maxPingTries   = 30           // How often one node is pinged.
 )
 
 // A witness implements [history.Witness] by the ports of nodes in the ring. A frozen process still has its port, and a
@@ -31,6 +30,7 @@ type witness struct {
 	ping    func(id identity.UUID, addr string) bool
 	file    *statedir.File // Nil without a state directory. A node may die while the registrar is away.
 	log     *slog.Logger
+	tries   map[identity.UUID]int // The pings of nodes that have not answered. Only Watch uses it.
 
 	mu      sync.Mutex // Guards what follows.
 	ports   map[identity.UUID]string
@@ -44,8 +44,10 @@ func (r *registrar) newWitness() *witness {
 	return w
 }
 
-// load reads the ports that an earlier start has saved in dir. Without them, runs stay unknown, so errors are only logged.
+// load sets w up with the ports that an earlier start has saved in dir. Without them, runs only stay unknown, so errors
+// are logged.
 func (w *witness) load(dir string) {
+	w.ports, w.tries = make(map[identity.UUID]string), make(map[identity.UUID]int)
 	if dir == "" {
 		return
 	}
@@ -68,26 +70,30 @@ func (w *witness) report(err error) {
 }
 
 // Watch implements [history.Witness].
-func (w *witness) Watch(nodes []identity.UUID) {
-	reached, holders := make(map[identity.UUID]string), make(map[string]identity.UUID)
-	for _, m := range w.members() {
-		reached[m.ID] = m.Addr
-	}
+func (w *witness) Watch(nodes map[identity.UUID]string) {
 	w.mu.Lock()
 	before := w.ports
 	w.mu.Unlock()
-	ports := make(map[identity.UUID]string, len(nodes))
-	for _, id := range nodes {
-		ports[id] = before[id]
-	}
-	maps.Copy(reached, w.guests(ports))
-	for id, addr := range reached {
-		if _, isWatched := ports[id]; isWatched {
-			ports[id] = addr
+	named, holders := maps.Clone(nodes), make(map[string]identity.UUID)
+	for _, n := range w.nodes() { // Nodes of earlier releases name their addresses only as guests.
+		if _, isWatched := nodes[n.Node.UUID]; isWatched && n.GuestAddr != "" && n.State == discovery.StateUp {
+			named[n.Node.UUID] = n.GuestAddr
 		}
-		holders[addr] = id
 	}
-	maps.DeleteFunc(ports, func(_ identity.UUID, addr string) bool { return addr == "" })
+	ports := maps.Clone(before)
+	maps.DeleteFunc(ports, func(id identity.UUID, _ string) bool { _, isWatched := nodes[id]; return !isWatched })
+	for _, m := range w.members() {
+		if _, isWatched := nodes[m.ID]; isWatched {
+			ports[m.ID] = m.Addr
+		}
+		holders[m.Addr] = m.ID
+	}
+	maps.Copy(ports, w.answering(named, ports))
+	for id, addr := range named {
+		if addr != "" && ports[id] == addr {
+			holders[addr] = id
+		}
+	}
 	w.mu.Lock()
 	w.ports, w.holders = ports, holders
 	w.mu.Unlock()
@@ -97,26 +103,19 @@ func (w *witness) Watch(nodes []identity.UUID) {
 	}
 }
 
-// guests returns the addresses of the watched guests that are up, and have answered there. ports has the watched nodes,
-// with the addresses that are known.
-func (w *witness) guests(ports map[identity.UUID]string) map[identity.UUID]string {
-	reached, unknown := make(map[identity.UUID]string), make(map[identity.UUID]string)
-	for _, n := range w.nodes() {
-		switch addr, isWatched := ports[n.Node.UUID]; {
-		case !isWatched || n.GuestAddr == "" || n.State != discovery.StateUp:
-		case addr == n.GuestAddr:
-			reached[n.Node.UUID] = addr
-		default:
-			unknown[n.Node.UUID] = n.GuestAddr
-		}
-	}
+// answering pings the nodes without a known port at the addresses that they have named, and returns those that answer.
+// An address may belong to another machine here, as a loopback address does.
+func (w *witness) answering(named, known map[identity.UUID]string) map[identity.UUID]string {
+	maps.DeleteFunc(w.tries, func(id identity.UUID, _ int) bool { return named[id] == "" || known[id] != "" })
 	var mu sync.Mutex // Guards reached.
+	reached := make(map[identity.UUID]string)
 	var pinging sync.WaitGroup
 	pings := 0
-	for id, addr := range unknown { // The order is random, so guests that never answer cannot take all turns.
-		if pings++; pings > maxGuestPings {
-			break
+	for id, addr := range named {
+		if _, err := netip.ParseAddrPort(addr); err != nil || known[id] != "" || w.tries[id] >= maxPingTries || pings == maxPings {
+			continue
 		}
+		pings, w.tries[id] = pings+1, w.tries[id]+1
 		pinging.Go(func() {
 			if w.ping(id, addr) {
 				mu.Lock()
@@ -138,18 +137,5 @@ func (w *witness) HasEnded(ctx context.Context, node identity.UUID) bool {
 	if addr == "" {
 		return false
 	}
-	if isHeld && holder != node && w.ping(holder, addr) {
-		return true
-	}
-	c, err := (&net.Dialer{Timeout: witnessTimeout}).DialContext(ctx, "tcp", addr)
-	if err == nil {
-		_ = c.Close() // Nothing was sent.
-	}
-	return isRefused(err)
-}
-
-// isRefused reports whether a host has said that no process listens on a port.
-func isRefused(err error) bool {
-	const onWindows = syscall.Errno(10061) // WSAECONNREFUSED
-	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, onWindows)
+	return isHeld && holder != node && w.ping(holder, addr) || refuses(ctx, addr)
 }

@@ -64,6 +64,7 @@ func Open(cfg Config) *History {
 	h := &History{cfg: cfg, store: store.Open(cfg.Store), ballots: make(chan ballot, maxBallots)}
 	h.receipts, h.log = make(chan receiptRequest, maxReceipts), cmp.Or(cfg.Store.Logger, slog.New(slog.DiscardHandler))
 	h.deaths.silentSince, h.deaths.dead = make(map[identity.UUID]time.Time), make(map[identity.UUID]death)
+	h.deaths.wake = make(chan struct{}, 1)
 	h.nodes.all = make(map[identity.NodeID]*node)
 	h.done, h.stop = context.WithCancel(context.Background())
 	return h
@@ -144,7 +145,7 @@ func entriesOf(r *journal.Report) (entries []*store.Entry) {
 
 // AddReport implements [journal.History].
 func (h *History) AddReport(from identity.NodeID, r *journal.Report, confirm func()) {
-	h.nodes.reported(from)
+	h.reported(from, r)
 	entries := entriesOf(r)
 	if r.Quick {
 		h.store.Put(entries, nil)

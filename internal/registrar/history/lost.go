@@ -21,14 +21,17 @@ const (
 	// evictedAfter is when a silent node counts as evicted. The registry evicts none while very many are silent.
 	evictedAfter = 15 * time.Second
 	// awaitAll is how long after a death all registrars must be consulted. From then on, a majority suffices.
-	awaitAll  = time.Minute
-	maxOffers = 4096 // How many runs that may have moved are looked into.
+	awaitAll = time.Minute
+	// watchPause is the shortest time between two looks at new nodes, of which thousands may start at once.
+	watchPause = 100 * time.Millisecond
+	maxOffers  = 4096 // How many runs that may have moved are looked into.
 )
 
 // A Witness finds out whether the processes of nodes have ended.
 type Witness interface {
-	// Watch is called once a second with all nodes that may be asked about later.
-	Watch(nodes []identity.UUID)
+	// Watch is called often with all nodes that may be asked about later, and the addresses in the ring that
+	// they have named, or "".
+	Watch(nodes map[identity.UUID]string)
 	// HasEnded reports whether there is proof that the process of a silent node has ended.
 	HasEnded(ctx context.Context, node identity.UUID) bool
 }
@@ -41,6 +44,8 @@ type death struct {
 
 // A deathTable has the nodes that do not answer, while they have open runs or kept cancels.
 type deathTable struct {
+	wake chan struct{} // Signals that a node has named its address.
+
 	mu          sync.Mutex // Guards what follows. It is held for a whole round.
 	silentSince map[identity.UUID]time.Time
 	dead        map[identity.UUID]death
@@ -49,36 +54,62 @@ type deathTable struct {
 
 // watchDeaths declares the runs of dead nodes lost, until the history closes.
 func (h *History) watchDeaths() {
-	for sleep.For(h.done, watchEvery) == nil {
-		h.deaths.mu.Lock()
-		c, offered := h.census(), h.store.Offered(maxOffers)
-		h.findDeaths(c, offered)
-		for node, d := range h.deaths.dead {
-			_, _ = h.loseRunsOf(node, d) // After an error, the next round tries again.
+	ticker := time.NewTicker(watchEvery)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-h.deaths.wake:
+			h.watch(h.census(), h.store.Offered(maxOffers))
+			_ = sleep.For(h.done, watchPause) // The next round ends if the history closes.
+		case <-ticker.C:
+			h.checkDeaths()
+		case <-h.done.Done():
+			return
 		}
-		h.settleOffers(c, offered)
-		h.deaths.mu.Unlock()
 	}
 }
 
-// findDeaths brings h.deaths up to date. Its lock is held.
-func (h *History) findDeaths(c census, offered []*store.Entry) {
-	t, busy := &h.deaths, h.store.BusyNodes()
+// checkDeaths is one round of watchDeaths.
+func (h *History) checkDeaths() {
+	h.deaths.mu.Lock()
+	defer h.deaths.mu.Unlock()
+	c, offered := h.census(), h.store.Offered(maxOffers)
+	h.findDeaths(c, h.watch(c, offered))
+	for node, d := range h.deaths.dead {
+		_, _ = h.loseRunsOf(node, d) // After an error, the next round tries again.
+	}
+	h.settleOffers(c, offered)
+}
+
+// watch tells the witness which nodes matter. It returns those that may have open runs, or have kept cancels.
+func (h *History) watch(c census, offered []*store.Entry) (busy map[identity.UUID]bool) {
+	busy = h.store.BusyNodes()
 	maps.Copy(busy, h.store.NodesWithCancels())
 	for _, e := range offered {
 		busy[e.Record.Run.To.UUID] = true
 	}
-	watched, listed := maps.Clone(busy), make(map[identity.UUID]bool)
+	watched := make(map[identity.UUID]string)
+	for id := range busy {
+		watched[id] = ""
+	}
+	for id, n := range c.nodes {
+		if n.keeps {
+			watched[id.UUID] = n.ringAddr
+		}
+	}
+	if h.cfg.Witness != nil {
+		h.cfg.Witness.Watch(watched)
+	}
+	return busy
+}
+
+// findDeaths brings h.deaths up to date, and leaves only the silent nodes in busy. The lock of h.deaths is held.
+func (h *History) findDeaths(c census, busy map[identity.UUID]bool) {
+	t, listed := &h.deaths, make(map[identity.UUID]bool)
 	for id, n := range c.nodes {
 		if listed[id.UUID] = true; !n.isSilent {
 			delete(busy, id.UUID)
 		}
-		if n.keeps {
-			watched[id.UUID] = true
-		}
-	}
-	if h.cfg.Witness != nil {
-		h.cfg.Witness.Watch(slices.Collect(maps.Keys(watched)))
 	}
 	maps.DeleteFunc(t.dead, func(id identity.UUID, _ death) bool { return !busy[id] })
 	// A registrar that has just started, or is cut off itself, does not know who is silent.

@@ -34,6 +34,7 @@ type node struct {
 	answered bool      // keeps and reports are known.
 	keeps    bool
 	reports  bool
+	ringAddr string    // As the node has said, or "".
 	isSilent bool      // It has left the last question unanswered.
 	isCopied bool      // All of its runs have been fetched.
 	waiting  int       // How many questions wait for it.
@@ -62,10 +63,24 @@ func (t *nodeTable) change(id identity.NodeID, f func(*node)) {
 	f(t.all[id])
 }
 
-func (t *nodeTable) reported(id identity.NodeID) {
-	t.change(id, func(n *node) {
+// reported records a report of a node.
+func (h *History) reported(id identity.NodeID, r *journal.Report) {
+	h.nodes.change(id, func(n *node) {
+		h.noteRingAddr(n, r.RingAddr)
 		n.reported, n.answered, n.keeps, n.reports, n.isSilent = time.Now(), true, true, true, false
 	})
+}
+
+// noteRingAddr records the address of n. The witness must try a new one at once, because the node may die soon.
+func (h *History) noteRingAddr(n *node, addr string) {
+	if addr == "" || n.ringAddr != "" {
+		return
+	}
+	n.ringAddr = addr
+	select {
+	case h.deaths.wake <- struct{}{}:
+	default:
+	}
 }
 
 // A census has the nodes that are alive at one moment.
@@ -122,6 +137,7 @@ func (h *History) ask(id identity.NodeID, q journal.RunQuery, ids []identity.UUI
 	h.nodes.change(id, func(n *node) {
 		if n.waiting, n.isSilent = max(n.waiting-1, 0), err != nil; err == nil {
 			n.awaited, n.answered, n.keeps, n.reports = time.Now(), true, n.keeps || answer.Keeps, answer.Reports
+			h.noteRingAddr(n, answer.RingAddr)
 		}
 	})
 	entries := make([]*store.Entry, len(answer.Runs))

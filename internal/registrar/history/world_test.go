@@ -105,7 +105,7 @@ func (w *world) registrar(name, dir string) *registrar {
 	return r
 }
 
-func (*world) Watch([]identity.UUID) {}
+func (*world) Watch(map[identity.UUID]string) {}
 
 func (w *world) HasEnded(_ context.Context, node identity.UUID) bool {
 	w.mu.Lock()

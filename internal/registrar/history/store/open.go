@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/journal"
@@ -24,13 +25,14 @@ func (s *Store) Offered(limit int) []*Entry {
 	return found
 }
 
-// CancelsFor returns the newest pending cancels for a node, at most limit, and whether there are more.
+// CancelsFor returns the newest pending cancels for a node, at most limit, and whether there are more. They are in
+// the order in which they were made, so that the first canceller of a run is the one who is named.
 func (s *Store) CancelsFor(node identity.UUID, limit int) (cancels []journal.KeptCancel, more bool) {
 	found, more := s.find(search{
 		in: func(t *txn) seeker { return t.seeker(cancelTerm(node)) }, limit: limit,
 		is: func(e *Entry) bool { return e.isPending() && e.Cancel.Node.UUID == node },
 	})
-	for _, e := range found {
+	for _, e := range slices.Backward(found) {
 		cancels = append(cancels, *e.Cancel)
 	}
 	return cancels, more
