@@ -135,7 +135,7 @@ func NewRegistrar(ctx context.Context, cfg RegistrarConfig) (*Registrar, error) 
 		id:        identity.New(),
 		subjects:  s,
 		requester: wire.Requester{Bus: cfg.Bus, Subjects: s},
-		started:   time.Now().UTC(),
+		started:   time.Now(),
 		inputs:    make(chan input, maxInputs),
 		submitted: make(chan input),
 		calls:     make(chan func()),

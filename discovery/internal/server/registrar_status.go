@@ -43,7 +43,7 @@ type Status struct {
 // Status returns the state of the registrar.
 func (r *Registrar) Status() Status {
 	s := Status{
-		Name: r.cfg.Name, ID: r.id, Realm: r.subjects.Realm(), Started: r.started, Members: []wire.Member{},
+		Name: r.cfg.Name, ID: r.id, Realm: r.subjects.Realm(), Started: r.started.UTC(), Members: []wire.Member{},
 		Dropped: r.dropped.Load(), Malformed: r.malformed.Load(), Advisories: r.advisories,
 	}
 	if r.gossip != nil {

@@ -19,7 +19,7 @@ func (r *registrar) doubt() string {
 	if err := r.isReady(); err != nil {
 		return err.Error()
 	}
-	if time.Since(r.discovery.Status().Started) < reconnectTime {
+	if time.Since(r.started) < reconnectTime {
 		return "the registrar has just started"
 	}
 	return ""

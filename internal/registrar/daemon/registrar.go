@@ -236,6 +236,7 @@ type registrar struct {
 	ring        *discovery.Ring
 	ringID      identity.UUID
 	discovery   *discovery.Registrar
+	started     time.Time // of discovery; unlike the time in its status, this one is monotonic
 	voter       *lease.Server
 	mesh        mesh
 	stopMesh    func() // stops mesh.run
@@ -375,6 +376,7 @@ func (r *registrar) startDiscovery(ctx context.Context) (err error) {
 	if err := r.startRing(advertise); err != nil {
 		return err
 	}
+	r.started = time.Now()
 	r.discovery, err = discovery.NewRegistrar(ctx, discovery.RegistrarConfig{
 		Name: r.cfg.Name, Realm: r.cfg.Realm, Bus: r.bus, Ring: r.ring, State: r.state, Logger: r.cfg.Logger,
 		Gossip: &discovery.GossipConfig{
@@ -480,7 +482,7 @@ func (r *registrar) isReady() error {
 		return errors.New(split.text)
 	}
 	s := r.discovery.Status()
-	if time.Since(s.Started) >= joinTimeout {
+	if time.Since(r.started) >= joinTimeout {
 		return nil
 	}
 	if len(r.cfg.Join) > 0 && len(s.Members) < 2 {
