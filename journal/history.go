@@ -78,6 +78,8 @@ type NodeRuns struct {
 	Keeps    bool   // The node can keep runs.
 	Reports  bool   // It sends their records by itself, unlike nodes of earlier releases.
 	RingAddr string // See [Report].
+	// Confirms says that it takes kept cancels, and calls [Node.Confirm] for each run that moves or is part of a batch.
+	Confirms bool
 }
 
 // RunsOf asks a node for the first runs that q selects. With ids, the answer may leave out all others.
@@ -89,7 +91,7 @@ func (c *Collector) RunsOf(ctx context.Context, node identity.UUID, q RunQuery, 
 	case b.Runs == nil:
 		return NodeRuns{Reports: b.Reports}, nil
 	}
-	return NodeRuns{*b.Runs, true, b.Reports, b.RingAddr}, nil
+	return NodeRuns{*b.Runs, true, b.Reports, b.RingAddr, b.TakesCancels}, nil
 }
 
 // IsRunning asks a node whether the context with that id runs there.

@@ -44,6 +44,7 @@ func (n *Node) answerRuns(q *question, b *batch) {
 	k := n.runs
 	n.mu.Unlock()
 	b.Reports = true
+	_, b.TakesCancels = k.(CancelTaker)
 	b.RingAddr, _ = n.ringAddr.Load().(string)
 	switch {
 	case k == nil:

@@ -169,7 +169,7 @@ func (n *Node) answer(_, reply string, data []byte) {
 	b := &batch{After: q.After}
 	switch {
 	case q.Cancels != nil:
-		b.TookCancels = n.takeCancels(q.Cancels)
+		b.TakesCancels = n.takeCancels(q.Cancels)
 	case q.Running:
 		n.answerRunning(&q, b)
 	case q.Runs != nil || q.Output != identity.UUID{}:

@@ -70,8 +70,8 @@ var ErrCancelsNotKept = errors.New("registrars of earlier releases keep no cance
 // Confirm returns nil when at least half of the registrars list these records. By then, the keeper of the node has got
 // all cancels that were kept for it before the call. The keeper calls it before it lets a queued run begin or move.
 //
-// Registrars of earlier releases keep no cancels, so the answer of one suffices. The error matches [ErrNoMajority],
-// unless ctx is done or the node is closed.
+// If most registrars are of earlier releases, no cancels are kept, and one answer suffices. The error matches
+// [ErrNoMajority], unless ctx is done or the node is closed.
 func (n *Node) Confirm(ctx context.Context, records ...RunRecord) error {
 	var letters []*letter
 	for _, r := range records {
@@ -110,23 +110,39 @@ func (n *Node) KeepCancels(ctx context.Context, cancels []KeptCancel) error {
 type receiptCount struct {
 	needsMajority bool // Otherwise half of the registrars suffice.
 	from          map[identity.UUID]bool
-	voters        int // The largest number that a registrar has named.
+	voters        int  // The largest number that a registrar has named.
+	hasOld        bool // A registrar of an earlier release has answered.
 }
 
-// add counts r, and reports whether there are enough receipts.
+// add counts r, which is nil for the answer of an earlier release. It reports whether there are enough receipts.
 func (c *receiptCount) add(r *Receipt) bool {
 	if c.from == nil {
 		c.from = make(map[identity.UUID]bool)
 	}
-	c.from[r.Registrar] = true
-	c.voters = max(c.voters, r.Voters, len(c.from))
-	if c.needsMajority {
-		return 2*len(c.from) > c.voters
+	if c.hasOld = c.hasOld || r == nil; r != nil {
+		c.from[r.Registrar] = true
+		c.voters = max(c.voters, r.Voters, len(c.from))
 	}
-	return 2*len(c.from) >= c.voters
+	n := len(c.from)
+	if c.needsMajority {
+		return 2*n > c.voters
+	}
+	if c.hasOld && n > 0 { // Such answers do not say from whom they are, so all of them count as one.
+		n++
+	}
+	return n > 0 && 2*n >= c.voters
 }
 
-// oldFor is how long a node relies on having found only registrars that answer no reports.
+// A release says what a node has found out about its registrars.
+type release int
+
+const (
+	current      release = iota // At least one may give receipts.
+	oldAnswering                // They only confirm reports.
+	oldSilent                   // They ignore reports.
+)
+
+// oldFor is how long a node relies on having found only registrars of earlier releases.
 const oldFor = 5 * time.Second
 
 // collectReceipts sends a report to all registrars until count has enough receipts. The error is ErrCancelsNotKept if
@@ -145,29 +161,28 @@ func (n *Node) collectReceipts(ctx context.Context, report []byte, count *receip
 	send := func() error {
 		return n.bus.Publish(n.subjects.batches(n.id.UUID.String()), n.subjects.receipts(n.id.UUID, id), report)
 	}
-	err, hasOld := send(), false
-	for !errors.Is(err, fault.ErrClosed) { // After other errors, the report is sent again.
-		if n.receipts.hasOnlyOld() {
+	for err = send(); !errors.Is(err, fault.ErrClosed); { // After other errors, the report is sent again.
+		known := n.receipts.known()
+		if known == oldSilent || known == oldAnswering && count.hasOld {
 			return ErrCancelsNotKept
 		}
 		select {
 		case r := <-answers:
-			if r == nil {
-				if hasOld = true; !count.needsMajority {
-					return ErrCancelsNotKept
-				}
-				continue
+			if r != nil {
+				n.takeCancels(r.Cancels)
 			}
-			if n.takeCancels(r.Cancels); count.add(r) {
+			if count.add(r) {
 				return nil
 			}
 		case <-repeat.C:
 			switch {
-			case len(count.from) > 0:
-			case hasOld:
+			case len(count.from) > 0 && count.hasOld && !count.needsMajority: // Most registrars are old.
 				return ErrCancelsNotKept
+			case len(count.from) > 0:
+			case count.hasOld:
+				n.receipts.found(oldAnswering)
 			case n.hasOnlyOldRegistrars(ctx):
-				n.receipts.foundOnlyOld()
+				n.receipts.found(oldSilent)
 			}
 			err = send()
 		case <-ctx.Done():
@@ -194,7 +209,7 @@ func (c *Collector) DeliverCancels(ctx context.Context, node identity.UUID, canc
 	if err != nil {
 		return false, fmt.Errorf("give node %v its cancels: %w", node, err)
 	}
-	return b.TookCancels, nil
+	return b.TakesCancels, nil
 }
 
 // A receiptTable passes receipts to the calls that wait for them. The zero value is ready for use.
@@ -203,6 +218,7 @@ type receiptTable struct {
 	// waiting has a channel for each report, by the end of its reply subject. The channel gets nil for the answer of a
 	// registrar of an earlier release. The map is nil until the first report.
 	waiting  map[string]chan *Receipt
+	old      release
 	oldUntil time.Time
 }
 
@@ -233,22 +249,27 @@ func (t *receiptTable) receive(subject, _ string, data []byte) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.oldUntil = time.Time{}
+	if r != nil || t.old == oldSilent {
+		t.oldUntil = time.Time{}
+	}
 	select {
 	case t.waiting[subject[strings.LastIndexByte(subject, '.')+1:]] <- r:
 	default: // The report has enough receipts, or will be sent again.
 	}
 }
 
-// foundOnlyOld records that no registrar answers reports, so that the next ones need not wait to find that out.
-func (t *receiptTable) foundOnlyOld() {
+// found records that no registrar gives receipts, so that the next reports need not wait to find that out.
+func (t *receiptTable) found(r release) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.oldUntil = time.Now().Add(oldFor)
+	t.old, t.oldUntil = r, time.Now().Add(oldFor)
 }
 
-func (t *receiptTable) hasOnlyOld() bool {
+func (t *receiptTable) known() release {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return time.Now().Before(t.oldUntil)
+	if time.Now().Before(t.oldUntil) {
+		return t.old
+	}
+	return current
 }

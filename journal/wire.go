@@ -92,8 +92,8 @@ type batch struct {
 	// Callees. Nodes of earlier releases set neither.
 	IsOpener bool            `cbor:"12,keyasint,omitempty"`
 	Callees  []identity.UUID `cbor:"13,keyasint,omitempty"`
-	// TookCancels answers question.Cancels.
-	TookCancels bool `cbor:"14,keyasint,omitempty"`
+	// TakesCancels is set in answers to question.Cancels and question.Runs, unless the node is of an earlier release.
+	TakesCancels bool `cbor:"14,keyasint,omitempty"`
 	// RingAddr is that of a [Report], in answers about runs.
 	RingAddr string `cbor:"15,keyasint,omitempty"`
 }

@@ -40,8 +40,11 @@ func (r *runner) attempt(ctx context.Context, a *attempt) {
 			return
 		}
 		a.run(ctx, r.cluster, job)
-		if a.result.ID != (identity.UUID{}) { // After an error, the next command asks whether the run exists.
+		switch {
+		case a.result.ID != identity.UUID{}: // After an error, the next command asks whether the run exists.
 			a.broken = r.files.recordSubmission(a.key, submission{a.result.ID, r.id})
+		case a.result.Refusal != remote.NotRefused, !a.isCanceled && a.status() != cli.Unreachable && a.status() != cli.Timeout:
+			a.broken = r.files.recordRefusal(a.key)
 		}
 		return
 	}

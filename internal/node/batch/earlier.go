@@ -3,7 +3,6 @@ package batch
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -37,7 +36,7 @@ type earlierRun struct {
 
 // settle asks how the earlier runs are doing, and records those that have succeeded.
 func (p progress) settle(ctx context.Context, c remote.Cluster, files *results) (map[key]earlierRun, error) {
-	lists := make(map[identity.UUID]batchList)
+	lists := make(map[identity.UUID]map[identity.UUID]journal.Run)
 	earlier := make(map[key]earlierRun, len(p.submitted))
 	for k, s := range p.submitted {
 		list, isAsked := lists[s.batch]
@@ -46,10 +45,13 @@ func (p progress) settle(ctx context.Context, c remote.Cluster, files *results) 
 			if err != nil {
 				return nil, cli.WithHint(fmt.Errorf("ask which runs of batch %v have succeeded: %w", s.batch, err), "--again runs all jobs without asking")
 			}
-			list = newBatchList(all, p.runs)
+			list = make(map[identity.UUID]journal.Run, len(all))
+			for _, run := range all {
+				list[run.ID] = run
+			}
 			lists[s.batch] = list
 		}
-		if earlier[k] = list.judge(s.run); earlier[k].fate == succeeded {
+		if earlier[k] = judge(s.run, list); earlier[k].fate == succeeded {
 			p.succeeded[k] = true
 			if err := files.recordSuccess(k); err != nil {
 				return nil, err
@@ -59,29 +61,13 @@ func (p progress) settle(ctx context.Context, c remote.Cluster, files *results) 
 	return earlier, nil
 }
 
-// A batchList has the runs of one batch.
-type batchList struct {
-	byID map[identity.UUID]journal.Run
-	// hasStrays says that the batch has runs whose ids no command has recorded, and that may go on or have succeeded.
-	hasStrays bool
-}
-
-func newBatchList(all []journal.Run, isRecorded map[identity.UUID]bool) batchList {
-	list := batchList{byID: make(map[identity.UUID]journal.Run, len(all))}
-	for _, run := range all {
-		list.byID[run.ID] = run
-	}
-	list.hasStrays = slices.ContainsFunc(all, func(r journal.Run) bool { return !isRecorded[r.ID] && list.judge(r.ID).fate != mustRun })
-	return list
-}
-
-// judge returns what the run with that id means for its job. id is zero if the command has not learned it.
-func (l batchList) judge(id identity.UUID) (e earlierRun) {
-	run, isFound := l.byID[id]
-	switch e.run, e.isListed = run, len(l.byID) > 0; {
-	case id == identity.UUID{} && l.hasStrays:
-		e.fate, e.doubt = inDoubt, "an earlier command has ended before it learned the ids of some runs"
+// judge returns what the run with that id means for its job. id is zero if the command has not learned it. batch has
+// the runs of its batch.
+func judge(id identity.UUID, batch map[identity.UUID]journal.Run) (e earlierRun) {
+	run, isFound := batch[id]
+	switch e.run, e.isListed = run, len(batch) > 0; {
 	case id == identity.UUID{}:
+		e.fate, e.doubt = inDoubt, "an earlier command has not learned whether its run was queued"
 	case !isFound:
 		e.fate, e.doubt = inDoubt, fmt.Sprintf("the history does not have run %s", journal.Short(id))
 	case run.State == journal.RunOK:

@@ -1,6 +1,7 @@
 package batch
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -11,25 +12,36 @@ import (
 func TestJudge_runsAJobAgainOnlyIfItsRunIsOver(t *testing.T) {
 	t.Parallel()
 	id, now := identity.New(), time.Now()
-	for _, tt := range []struct {
-		run       journal.Run
-		want      fate
-		wantStray fate // For a job without an id, if nobody has recorded the run.
-	}{
-		{journal.Run{State: journal.RunQueued}, goesOn, inDoubt},
-		{journal.Run{State: journal.RunRunning}, goesOn, inDoubt},
-		{journal.Run{State: journal.RunUnknown}, inDoubt, inDoubt},
-		{journal.Run{State: journal.RunLost}, inDoubt, inDoubt}, // As a registrar of an earlier release lists it.
-		{journal.Run{State: journal.RunLost, Ended: now}, mustRun, mustRun},
-		{journal.Run{State: journal.RunCanceled, Ended: now}, mustRun, mustRun},
-		{journal.Run{State: journal.RunFailed, Ended: now}, mustRun, mustRun},
-		{journal.Run{State: journal.RunOK, Ended: now}, succeeded, inDoubt},
+	for run, want := range map[journal.Run]fate{
+		{State: journal.RunQueued}:               goesOn,
+		{State: journal.RunRunning}:              goesOn,
+		{State: journal.RunUnknown}:              inDoubt,
+		{State: journal.RunLost}:                 inDoubt, // As a registrar of an earlier release lists it.
+		{State: journal.RunLost, Ended: now}:     mustRun,
+		{State: journal.RunCanceled, Ended: now}: mustRun,
+		{State: journal.RunFailed, Ended: now}:   mustRun,
+		{State: journal.RunOK, Ended: now}:       succeeded,
 	} {
-		tt.run.ID = id
-		recorded, stray := newBatchList([]journal.Run{tt.run}, map[identity.UUID]bool{id: true}), newBatchList([]journal.Run{tt.run}, nil)
-		got := [...]fate{recorded.judge(id).fate, stray.judge(identity.UUID{}).fate, recorded.judge(identity.UUID{}).fate, recorded.judge(identity.New()).fate}
-		if want := [...]fate{tt.want, tt.wantStray, mustRun, inDoubt}; got != want {
-			t.Errorf("%+v: got %v, want %v", tt.run, got, want)
+		batch := map[identity.UUID]journal.Run{id: run}
+		got := [...]fate{judge(id, batch).fate, judge(identity.UUID{}, batch).fate, judge(identity.New(), batch).fate}
+		if want := [...]fate{want, inDoubt, inDoubt}; got != want {
+			t.Errorf("beside %+v, that run, one without an id and a missing one get %v, want %v", run, got, want)
 		}
+	}
+}
+
+func TestProgress_keepsAJobInDoubtUntilItsRefusal(t *testing.T) {
+	t.Parallel()
+	dir, refused, unsure := t.TempDir(), key{1}, key{2}
+	files, err := openResults(dir, "", false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := submission{batch: identity.New()}
+	if err := errors.Join(files.recordSubmission(refused, s), files.recordSubmission(unsure, s), files.recordRefusal(refused), files.close()); err != nil {
+		t.Fatal(err)
+	}
+	if p, err := loadProgress(dir); err != nil || len(p.submitted) != 1 || p.submitted[unsure] != s {
+		t.Errorf("got %+v, %v", p, err)
 	}
 }

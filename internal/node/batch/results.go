@@ -18,9 +18,9 @@ import (
 )
 
 // progressFile says which jobs need not run again. Each line has the key of a job and then "ok", or "run" with the ids
-// of a run and its batch. The id of the run is zero in a line that is written just before the job is queued. Lines are
-// only appended, each by one write, so kill -9 loses nothing. A line that a crash of the machine has cut off is ignored.
-// Another format would get another name.
+// of a run and its batch. The id of the run is zero in a line that is written just before the job is queued, and
+// "none" follows if it certainly was not. Lines are only appended, each by one write, so kill -9 loses nothing. A line
+// that a crash of the machine has cut off is ignored, as is one of an unknown kind. Another format would get another name.
 const progressFile = "progress-v1"
 
 // joblogHeader names the columns of the job log of GNU parallel.
@@ -63,12 +63,11 @@ type submission struct{ run, batch identity.UUID }
 type progress struct {
 	succeeded map[key]bool
 	submitted map[key]submission
-	runs      map[identity.UUID]bool // All that were recorded, also those of jobs that were queued again.
 }
 
 // loadProgress reads the progress in dir, which need not exist.
 func loadProgress(dir string) (progress, error) {
-	p := progress{make(map[key]bool), make(map[key]submission), make(map[identity.UUID]bool)}
+	p := progress{make(map[key]bool), make(map[key]submission)}
 	f, err := os.Open(filepath.Join(dir, progressFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return p, nil
@@ -103,8 +102,10 @@ func (p progress) add(fields []string) {
 	case len(fields) == 2 && fields[1] == "ok":
 		p.succeeded[k] = true
 		delete(p.submitted, k)
+	case len(fields) == 2 && fields[1] == "none":
+		delete(p.submitted, k)
 	case len(fields) == 4 && fields[1] == "run" && s.run.UnmarshalText([]byte(fields[2])) == nil && s.batch.UnmarshalText([]byte(fields[3])) == nil:
-		p.submitted[k], p.runs[s.run] = s, true
+		p.submitted[k] = s
 	}
 }
 
@@ -176,6 +177,11 @@ func (r *results) recordSuccess(k key) error {
 
 func (r *results) recordSubmission(k key, s submission) error {
 	_, err := fmt.Fprintf(r.progress, "%x run %v %v\n", k[:], s.run, s.batch)
+	return err
+}
+
+func (r *results) recordRefusal(k key) error {
+	_, err := fmt.Fprintf(r.progress, "%x none\n", k[:])
 	return err
 }
 

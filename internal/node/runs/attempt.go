@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/sleep"
 	"github.com/tandem-actors/tandem/internal/spread"
 )
 
@@ -132,30 +133,44 @@ func (m *Manager) endHandover(result handover, runs ...*run) {
 		// end. A cancel may also come just before the release.
 		r := runs[i]
 		passing.Go(func() {
-			hasPassed := m.passCancel(r, result.node)
-			if w.release(); !hasPassed {
-				m.passCancel(r, result.node)
+			defer close(r.done)
+			switch isCanceled, err := m.passCancel(r, result.node); {
+			case !isCanceled:
+				w.release()
+				_, _ = m.passCancel(r, result.node) // It has logged the error.
+			case err != nil:
+				m.working.Go(func() { m.awaitEnd(r); w.release() })
+			default:
+				w.release()
 			}
-			close(r.done)
 		})
 	}
 }
 
-// passCancel sends the cancel of r to the manager on node, and waits for the run's end. It reports false if r has not
-// been canceled.
-func (m *Manager) passCancel(r *run, node identity.NodeID) bool {
+// passCancel sends the cancel of r to the manager on node, and waits for the run's end. It does nothing if r has
+// not been canceled.
+func (m *Manager) passCancel(r *run, node identity.NodeID) (isCanceled bool, err error) {
 	c := r.cancellation()
 	if c == nil {
-		return false
+		return false, nil
 	}
 	ctx, stop := context.WithTimeout(context.Background(), settleTimeout)
 	defer stop()
 	state := m.state(r)
 	state.Node = node
-	if _, err := (Client{Node: m.node}).cancel(ctx, state, *c); err != nil {
+	if _, err = (Client{Node: m.node}).cancel(ctx, state, *c); err != nil {
 		m.log.Warn("run not canceled", slog.String("run", r.id.String()), slog.String("error", fmt.Sprintf("it has just moved to node %v: %v", node, err)))
 	}
-	return true
+	return true, err
+}
+
+// awaitEnd returns when the registrars list r as over, or this node leaves.
+func (m *Manager) awaitEnd(r *run) {
+	for !m.isLeaving() && sleep.For(m.stopped, 2*silentPause) == nil {
+		if now, err := (Client{Node: m.node}).Find(m.stopped, r.id.String()); err == nil && now.IsOver() {
+			return
+		}
+	}
 }
 
 // cancellation returns the request that passes on the cancel of the queued run r, or nil if nobody has canceled r.

@@ -91,6 +91,7 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 		what := fmt.Sprintf("%d runs of batch %s were canceled, but others", canceled, journal.Short(batch))
 		cancel := journal.KeptCancel{Batch: batch, Owner: owner, Reason: reason, Kill: c.Kill, Wave: batch}
 		if kept := c.keep(ctx, what, cancel, slices.Collect(maps.Keys(silent))...); ctx.Err() == nil {
+			kept.Doubt = err
 			return canceled, kept
 		}
 	}

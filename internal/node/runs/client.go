@@ -234,7 +234,7 @@ func (c Client) cancel(ctx context.Context, run journal.Run, request cancellatio
 		case isLost && run.State == journal.RunUnknown:
 			return run, keep()
 		case c.relocate(ctx, &run, err):
-		case isLost, run.State == journal.RunUnknown:
+		case isLost, run.State == journal.RunUnknown && run.To != identity.NodeID{}:
 			return run, keep()
 		case ctx.Err() != nil: // The cancel may not have arrived.
 			_ = keep() // The caller has stopped waiting.
@@ -244,13 +244,13 @@ func (c Client) cancel(ctx context.Context, run journal.Run, request cancellatio
 		}
 	}
 	if IsInDoubt(&run) {
-		return run, keep()
+		return run, &refusalError{fmt.Sprintf("run %s was not canceled, and may go on: %s", journal.Short(run.ID), run.Reason), cluster.ErrUnreachable}
 	}
 	return run, nil
 }
 
-// IsInDoubt reports whether run may go on although its node does not answer. Registrars of earlier releases call such a
-// run lost, without a time of its end.
+// IsInDoubt reports whether nobody knows if run goes on, or how it has ended. That includes a run that is lost without a
+// time of its end, as registrars of earlier releases list those of silent nodes.
 func IsInDoubt(run *journal.Run) bool {
 	return run.State == journal.RunUnknown || run.State == journal.RunLost && run.Ended.IsZero()
 }

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -20,9 +21,10 @@ import (
 // A SilentError says that a cancel has not reached some runs, because their node does not answer. It matches
 // [cluster.ErrUnreachable].
 type SilentError struct {
-	What string          // The runs, such as "run 3f2a91c4".
-	Node identity.NodeID // One of the silent nodes.
-	Err  error           // Why the registrars do not keep the cancel, or nil if they do.
+	What  string          // The runs, such as "run 3f2a91c4".
+	Node  identity.NodeID // One of the silent nodes.
+	Err   error           // Why the registrars do not keep the cancel, or nil if they do.
+	Doubt error           // Why the cancel may have missed further runs, or nil.
 }
 
 // Error says whether the cancel has to be repeated.
@@ -31,14 +33,17 @@ func (e *SilentError) Error() string {
 	if e.Err != nil {
 		return fmt.Sprintf("%s, and the cancel is not kept for it (%v); cancel again later", text, e.Err)
 	}
+	if e.Doubt != nil {
+		return fmt.Sprintf("%s, and %v; cancel again later", text, e.Doubt)
+	}
 	return text + "; the cancel is kept, and takes effect when that node is back"
 }
 
 // Unwrap returns [cluster.ErrUnreachable].
 func (e *SilentError) Unwrap() error { return cluster.ErrUnreachable }
 
-// keep leaves a cancel for each of nodes with the registrars, even if ctx is done. It returns a [*SilentError].
-func (c Client) keep(ctx context.Context, what string, cancel journal.KeptCancel, nodes ...identity.NodeID) error {
+// keep leaves a cancel for each of nodes with the registrars, even if ctx is done.
+func (c Client) keep(ctx context.Context, what string, cancel journal.KeptCancel, nodes ...identity.NodeID) *SilentError {
 	if cancel.By.IsZero() {
 		if cancel.By, _ = cluster.Self(ctx); cancel.By.IsZero() {
 			cancel.By = c.Node.ID()
@@ -50,7 +55,7 @@ func (c Client) keep(ctx context.Context, what string, cancel journal.KeptCancel
 		cancel.ID = identity.New()
 		cancels = append(cancels, cancel)
 	}
-	return &SilentError{what, nodes[0], c.Node.Journal().KeepCancels(context.WithoutCancel(ctx), cancels)}
+	return &SilentError{What: what, Node: nodes[0], Err: c.Node.Journal().KeepCancels(context.WithoutCancel(ctx), cancels)}
 }
 
 // nodesOf returns the nodes that may have run.
@@ -105,10 +110,15 @@ func (c Client) CancelSilent(ctx context.Context, id, owner, reason string) erro
 	ctx = context.WithoutCancel(ctx) // The search for the work may have used up the time. Each list has a deadline.
 	list, err := c.Node.Journal().FindRuns(ctx, q)
 	switch {
-	case errors.Is(err, cluster.ErrUnreachable): // No registrar is there that knows runs.
-		return nil
 	case id != "" && (err != nil || len(list.Runs) > 1): // The search for the work has failed in the same way.
 		return nil
+	case errors.Is(err, cluster.ErrUnreachable): // The registrars are away, or know no runs.
+		if _, err := c.Node.LocateOwner(ctx, owner); err != nil {
+			return err
+		}
+		if list, err = c.Node.Journal().FindRuns(ctx, q); errors.Is(err, cluster.ErrUnreachable) {
+			return nil
+		}
 	}
 	isSilent := func(r journal.Run) bool { return r.State == journal.RunUnknown }
 	if id == "" && (err != nil || list.Doubt != "") && !slices.ContainsFunc(list.Runs, isSilent) {
@@ -124,10 +134,15 @@ func (c Client) CancelSilent(ctx context.Context, id, owner, reason string) erro
 			cancel.Run, what = run.ID, "run "+journal.Short(run.ID)
 		}
 	}
-	if len(nodes) > 0 {
-		return c.keep(ctx, what, cancel, nodes...)
+	if len(nodes) == 0 {
+		return err
 	}
-	return err
+	silent := c.keep(ctx, what, cancel, nodes...)
+	// A list also has a doubt for a silent node, which has just got the cancel.
+	if id == "" && list.Doubt != "" && !slices.ContainsFunc(nodes, func(n identity.NodeID) bool { return strings.Contains(list.Doubt, "node "+n.String()+" ") }) {
+		silent.Doubt = errors.New("runs may be missing: " + list.Doubt)
+	}
+	return silent
 }
 
 // TakeCancels implements [journal.CancelTaker].

@@ -25,9 +25,13 @@ func (m *Manager) offer(ctx context.Context, node identity.NodeID, runs ...*run)
 		records[i] = r.currentRecord()
 	}
 	m.mu.Unlock()
+	sent := time.Now()
 	limited, stop := context.WithTimeoutCause(ctx, offerTimeout, journal.ErrNoMajority)
 	defer stop()
 	err := m.node.Journal().Confirm(limited, records...)
+	if err == nil && time.Since(sent) > offerTimeout { // The node has stalled, and the receipts may be from before.
+		err = errNotNow
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.isCutOff = err != nil && ctx.Err() == nil

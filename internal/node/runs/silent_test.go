@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -294,6 +295,46 @@ func TestCancelBatch_R8_failsIfTheListHasADoubt(t *testing.T) {
 		}
 		if _, ok, err := FindBatch(f.Context(), f.List, identity.New(), ""); ok || !errors.Is(err, cluster.ErrUnreachable) {
 			f.Errorf("another batch is found: %t, %v", ok, err)
+		}
+	})
+}
+
+func TestStopID_R6_doesNotReturnWhileASilentNodeMayHaveTheRun(t *testing.T) {
+	t.Parallel()
+	inFarm(t, Limits{}, func(f *farm) {
+		_, _, run := f.handOver()
+		ctx, stop := context.WithTimeout(f.as("bob"), 2*time.Minute)
+		defer stop()
+		if _, err := f.StopID(ctx, run.ID.String(), "enough"); err == nil {
+			f.Error("the cancel has succeeded")
+		}
+		f.cluster.Heal()
+		if got := f.verdict(run); got != "canceled by bob@client: enough" {
+			f.Errorf("with its node back, the run is %q", got)
+		}
+	})
+}
+
+// The cancel reaches only the sender, while that waits for the answer of the receiver.
+func TestTakeCancels_R2_followsARunThatIsMoving(t *testing.T) {
+	t.Parallel()
+	inFarm(t, Limits{}, func(f *farm) {
+		a := f.add("a")
+		f.submitLong()
+		run := f.submit(jobSpec(longJob))
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		wg.Go(func() { _ = f.replace(a, time.Minute) })
+		time.Sleep(time.Second)
+		b := f.add("b")
+		f.cluster.Fault(b.node, a.node, transport.Fault{Delay: 200 * time.Millisecond})
+		for len(b.Runs()) == 0 {
+			time.Sleep(10 * time.Millisecond)
+		}
+		a.TakeCancels([]journal.KeptCancel{{ID: identity.New(), Run: run.ID, Reason: "enough"}})
+		time.Sleep(10 * time.Second)
+		if got := f.listed(run); got.Verdict() != "canceled by a: enough" {
+			f.Errorf("the run is %q", got.Verdict())
 		}
 	})
 }

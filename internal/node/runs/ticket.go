@@ -106,9 +106,9 @@ func (m *Manager) inquire(node identity.NodeID, ticket identity.UUID, sent time.
 		stop()
 		switch {
 		case err != nil:
-		case f == taken:
+		case f == taken, f == refused && time.Since(sent) >= keepTickets: // By then, it may have forgotten a ticket that it took.
 			return handover{node: node}
-		case f == refused && time.Since(sent) < keepTickets: // After that, the receiver may only have forgotten it.
+		case f == refused:
 			return handover{}
 		case f == failed && q.Cancel != nil:
 			return handover{err: context.Cause(r.ctx)}

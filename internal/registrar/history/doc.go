@@ -9,11 +9,11 @@
 //
 //	H1  A list has all that a majority of the registrars has, or else a doubt.
 //	H2  A run whose node is silent is unknown, which is no end. It is lost only
-//	    when the process of its node has ended, somebody has said so, or the node
-//	    has been silent for seven days.
+//	    when the process of its node has ended, somebody has said so, the node has
+//	    been silent for seven days, or the node itself no longer has the run.
 //	H3  A registrar declares a run lost only if no other has a later report of it.
-//	    For a minute after the death it needs the answers of all registrars, and
-//	    then those of a majority.
+//	    For a minute after it has found a node dead, it needs the answers of all
+//	    registrars. Otherwise it needs those of a majority.
 //	H4  Lost is final. If the node comes back nevertheless, the run is canceled.
 //	H5  A queued run that was offered to another node is lost only if neither of
 //	    the two has it.

@@ -215,6 +215,7 @@ func (s *search) result() journal.RunList {
 			r.State, r.Reason = journal.RunUnknown, fmt.Sprintf("node %v has not answered since the run was handed to it", r.To)
 		case isSaid && !r.IsOver():
 			r.State, r.Reason = journal.RunUnknown, fmt.Sprintf("its node %v no longer has it, and has not said how it ended", r.Node)
+			s.noteForgotten(r.ID)
 		default:
 			r.Kept = r.State == journal.RunQueued || r.State == journal.RunRunning
 		}
@@ -229,10 +230,8 @@ func (s *search) result() journal.RunList {
 
 // silence names a silent node that matters for the answer, or returns "".
 func (s *search) silence(runs []journal.Run) string {
-	if s.q.Batch != (identity.UUID{}) { // A node accepts a run of a batch only when half of the registrars list it.
-		return ""
-	}
-	for _, id := range s.census.where(func(n node) bool { return n.isSilent && n.mayKeep() }) {
+	isBatch := s.q.Batch != identity.UUID{} // A node that confirms has no such run that the registrars lack.
+	for _, id := range s.census.where(func(n node) bool { return n.isSilent && n.mayKeep() && (!isBatch || !n.confirms) }) {
 		if s.q.ID == "" || s.askedNodes || slices.ContainsFunc(runs, func(r journal.Run) bool { return r.Node == id }) {
 			return fmt.Sprintf("node %v does not answer", id)
 		}

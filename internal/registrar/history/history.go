@@ -64,7 +64,8 @@ func Open(cfg Config) *History {
 	h := &History{cfg: cfg, store: store.Open(cfg.Store), ballots: make(chan ballot, maxBallots)}
 	h.receipts, h.log = make(chan receiptRequest, maxReceipts), cmp.Or(cfg.Store.Logger, slog.New(slog.DiscardHandler))
 	h.deaths.silentSince, h.deaths.dead = make(map[identity.UUID]time.Time), make(map[identity.UUID]death)
-	h.deaths.wake = make(chan struct{}, 1)
+	h.deaths.wake, h.deaths.noted = make(chan struct{}, 1), make(chan identity.UUID, journal.MaxPage)
+	h.deaths.forgotten = make(map[identity.UUID]time.Time)
 	h.nodes.all = make(map[identity.NodeID]*node)
 	h.done, h.stop = context.WithCancel(context.Background())
 	return h
@@ -147,6 +148,11 @@ func entriesOf(r *journal.Report) (entries []*store.Entry) {
 func (h *History) AddReport(from identity.NodeID, r *journal.Report, confirm func()) {
 	h.reported(from, r)
 	entries := entriesOf(r)
+	for _, record := range r.Records {
+		if !record.Run.IsOver() {
+			h.cancelIfLost(from, h.store.Head(record.Run.ID))
+		}
+	}
 	if r.Quick {
 		h.store.Put(entries, nil)
 		confirm()

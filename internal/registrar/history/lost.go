@@ -44,12 +44,14 @@ type death struct {
 
 // A deathTable has the nodes that do not answer, while they have open runs or kept cancels.
 type deathTable struct {
-	wake chan struct{} // Signals that a node has named its address.
+	wake  chan struct{}      // Signals that a node has named its address.
+	noted chan identity.UUID // Runs whose nodes no longer have them. If it is full, the next list notes them again.
 
 	mu          sync.Mutex // Guards what follows. It is held for a whole round.
 	silentSince map[identity.UUID]time.Time
 	dead        map[identity.UUID]death
-	offers      map[identity.UUID]uint32 // The versions of the runs that the last round has found in an offer.
+	offers      map[identity.UUID]uint32    // The versions of the runs that the last round has found in an offer.
+	forgotten   map[identity.UUID]time.Time // When the runs from noted were first noted.
 }
 
 // watchDeaths declares the runs of dead nodes lost, until the history closes.
@@ -79,6 +81,7 @@ func (h *History) checkDeaths() {
 		_, _ = h.loseRunsOf(node, d) // After an error, the next round tries again.
 	}
 	h.settleOffers(c, offered)
+	h.settleForgotten(c)
 }
 
 // watch tells the witness which nodes matter. It returns those that may have open runs, or have kept cancels.
@@ -143,15 +146,14 @@ func (h *History) findDeaths(c census, busy map[identity.UUID]bool) {
 // loseRunsOf declares the open runs of a dead node lost, and returns their number.
 func (h *History) loseRunsOf(node identity.UUID, d death) (lost int, err error) {
 	for {
-		n, err := h.declareLost(h.store.OpenOn(node, journal.MaxPage), d.awaitAll, func(r *journal.Run) string {
-			text := fmt.Sprintf("its node %v %s", r.Node, d.how)
-			switch {
+		n, err := h.declareLost(h.store.OpenOn(node, journal.MaxPage), d.awaitAll, func(r *journal.Run) {
+			switch r.Reason = fmt.Sprintf("its node %v %s", r.Node, d.how); {
 			case r.State != journal.RunQueued:
-				return text
 			case r.To == identity.NodeID{}:
-				return "never begun: " + text
+				r.Reason = "never begun: " + r.Reason
+			default:
+				r.Reason += "; the run may have begun"
 			}
-			return text + "; the run may have begun"
 		})
 		if lost += n; err != nil {
 			return lost, err
@@ -185,13 +187,47 @@ func (h *History) settleOffers(c census, offered []*store.Entry) {
 	}
 	for some := range slices.Chunk(stuck, journal.MaxPage) {
 		// After an error, the next round tries again.
-		_, _ = h.declareLost(some, until, func(r *journal.Run) string {
+		_, _ = h.declareLost(some, until, func(r *journal.Run) {
+			r.Reason = fmt.Sprintf("it was handed to node %v, which does not have it", r.To)
 			if d, isDead := h.deaths.dead[r.To.UUID]; isDead {
-				return fmt.Sprintf("it was handed to node %v, which %s; the run may have begun", r.To, d.how)
+				r.Reason = fmt.Sprintf("it was handed to node %v, which %s; the run may have begun", r.To, d.how)
 			}
-			return fmt.Sprintf("it was handed to node %v, which does not have it", r.To)
 		})
 	}
+}
+
+// noteForgotten is called for an open run that its node no longer has.
+func (h *History) noteForgotten(run identity.UUID) {
+	select {
+	case h.deaths.noted <- run:
+	default:
+	}
+}
+
+// settleForgotten declares runs lost whose nodes have lacked them for a minute. The reports of their ends were dropped,
+// or are missing from a backup. The lock of h.deaths is held.
+func (h *History) settleForgotten(c census) {
+	t := &h.deaths
+	for len(t.noted) > 0 {
+		if id := <-t.noted; t.forgotten[id].IsZero() && len(t.forgotten) < maxOffers {
+			t.forgotten[id] = time.Now()
+		}
+	}
+	var due []*store.Entry
+	for id, since := range t.forgotten {
+		if time.Since(since) < awaitAll || len(due) == journal.MaxPage {
+			continue
+		}
+		delete(t.forgotten, id)
+		// A node of an earlier release may have handed the run to another one without saying so.
+		if e := h.store.Head(id); e != nil && e.IsOpen() && e.Record.Run.To == (identity.NodeID{}) && c.nodes[e.Record.Run.Node].confirms {
+			due = append(due, e)
+		}
+	}
+	due = h.missingAt(c, due, func(r *journal.Run) identity.NodeID { return r.Node })
+	_, _ = h.declareLost(due, time.Time{}, func(r *journal.Run) { // After an error, the next list notes them again.
+		r.Reason, r.Ended = fmt.Sprintf("its node %v no longer has it, and has not said how it ended", r.Node), time.Time{}
+	})
 }
 
 // missingAt returns the runs that the node which nodeOf names does not have: it is dead, or says so. The lock of h.deaths
@@ -226,9 +262,15 @@ func (h *History) missingAt(c census, runs []*store.Entry, nodeOf func(*journal.
 
 // declareLost declares runs lost, except those of which a registrar has a later report, and returns their number. Before
 // awaitAll it needs the answers of all registrars, and then those of a majority.
-func (h *History) declareLost(runs []*store.Entry, awaitAll time.Time, reason func(*journal.Run) string) (int, error) {
+//
+// explain gives each run its reason. It removes the time of the end if the run may well have succeeded: commands then do
+// not run its job again by themselves.
+func (h *History) declareLost(runs []*store.Entry, awaitAll time.Time, explain func(*journal.Run)) (int, error) {
 	if len(runs) == 0 {
 		return 0, nil
+	}
+	if err := h.store.Status().Failure; err != nil { // What is only in memory is not final.
+		return 0, err
 	}
 	c := h.consult(peerQuestion{Has: versionsOf(runs...)}, h.describe().isGood(), (*consultation).hasAll)
 	if !c.hasMajority() || !c.hasAll() && time.Now().Before(awaitAll) {
@@ -244,14 +286,16 @@ func (h *History) declareLost(runs []*store.Entry, awaitAll time.Time, reason fu
 	for _, e := range runs {
 		if now := h.store.Head(e.ID()); !hasLater[e.ID()] && now != nil && now.Version() == e.Version() {
 			r := e.Record.Run
-			r.State, r.Reason, r.Ended, r.To = journal.RunLost, reason(&r), time.Now().UTC().Truncate(time.Millisecond), identity.NodeID{}
-			if e.Restored { // Without a time of its end, commands do not run its job again by themselves.
+			r.Ended = time.Now().UTC().Truncate(time.Millisecond)
+			explain(&r)
+			r.State, r.To = journal.RunLost, identity.NodeID{}
+			if e.Restored {
 				r.Reason, r.Ended = fmt.Sprintf("its node %v no longer has it%s", r.Node, afterBackup), time.Time{}
 			}
 			lost = append(lost, partial(r, store.Declared))
 		}
 	}
-	if err := h.store.Write(h.done, lost); err != nil && h.store.Status().Failure == nil { // With a full disk, they stay in memory.
+	if err := h.store.Write(h.done, lost); err != nil {
 		return 0, err
 	}
 	for _, e := range lost { // If its node answers again, copyRuns cancels the run.

@@ -34,6 +34,7 @@ type node struct {
 	answered bool      // keeps and reports are known.
 	keeps    bool
 	reports  bool
+	confirms bool      // See [journal.NodeRuns].
 	ringAddr string    // As the node has said, or "".
 	isSilent bool      // It has left the last question unanswered.
 	isCopied bool      // All of its runs have been fetched.
@@ -137,6 +138,7 @@ func (h *History) ask(id identity.NodeID, q journal.RunQuery, ids []identity.UUI
 	h.nodes.change(id, func(n *node) {
 		if n.waiting, n.isSilent = max(n.waiting-1, 0), err != nil; err == nil {
 			n.awaited, n.answered, n.keeps, n.reports = time.Now(), true, n.keeps || answer.Keeps, answer.Reports
+			n.confirms = answer.Confirms
 			h.noteRingAddr(n, answer.RingAddr)
 		}
 	})
@@ -166,7 +168,9 @@ func each(nodes []identity.NodeID, f func(identity.NodeID)) {
 func (h *History) watchNodes() {
 	for sleep.For(h.done, watchEvery) == nil {
 		c, hasCancels := h.census(), h.store.NodesWithCancels()
-		each(slices.DeleteFunc(slices.Collect(maps.Keys(c.nodes)), func(id identity.NodeID) bool { return !hasCancels[id.UUID] }), h.deliverCancels)
+		if h.isCaughtUp(h.peers.state()) { // Otherwise the others may have delivered these long ago.
+			each(slices.DeleteFunc(slices.Collect(maps.Keys(c.nodes)), func(id identity.NodeID) bool { return !hasCancels[id.UUID] }), h.deliverCancels)
+		}
 		each(c.where(func(n node) bool {
 			return !n.isCopied || n.isSilent || !n.keeps && !n.reports && time.Since(n.since) < youngFor
 		}), h.copyRuns)

@@ -338,3 +338,33 @@ func TestKeepCancels_needAMajority(t *testing.T) {
 		}
 	})
 }
+
+func TestPage_H2_callsARunLostThatItsNodeHasForgotten(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		run := journal.Run{ID: identity.New(), Node: w.node("work").id, State: journal.RunRunning}
+		w.put(run, names...)
+		for _, want := range []string{journal.RunUnknown, journal.RunUnknown, journal.RunLost} {
+			if got := w.runAt("r0", run.ID); got.State != want || !got.Ended.IsZero() {
+				w.Errorf("the run is %+v, want %s", got, want)
+			}
+			w.pass(awaitAll * 2 / 3)
+		}
+	})
+}
+
+func TestAddReport_H4_cancelsALostRunThatBeginsElsewhere(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		from, to := w.node("from"), w.node("to")
+		run := w.runAt("r0", from.run(journal.RunQueued))
+		from.kill()
+		w.pass(5 * time.Second)
+		run.State, run.Moves = journal.RunRunning, 2
+		to.Report(journal.RunRecord{Run: to.keep(run)})
+		w.pass(2 * time.Second)
+		if got := to.taken(); len(got) == 0 || !got[0].Selects(&run) {
+			w.Errorf("the node has got the cancels %+v", got)
+		}
+	})
+}
