@@ -99,6 +99,7 @@ func (s *search) read() {
 		}
 	}
 	s.found = combine(own, s.others.answers, s.q.Limit, s.store.Head, s.census.selector(&s.q))
+	s.keepEnds(own.Entries, s.Entries)
 	if s.Doubt = s.stale; s.More && len(s.Entries) == 0 { // The next page would have no place to begin.
 		s.Doubt = cmp.Or(s.Doubt, "the registrars are still copying from each other")
 	}

@@ -133,5 +133,26 @@ func combine(own found, others []found, limit int, head func(identity.UUID) *sto
 	return own
 }
 
+// keepEnds stores the ends in an answer that only other registrars have told. Otherwise a later answer without them
+// could call such a run open again. own has the runs that came from this registrar's store.
+func (h *History) keepEnds(own, answer []*store.Entry) {
+	var ends []*store.Entry
+	for _, e := range answer {
+		if !e.Record.Run.IsOver() || slices.Contains(own, e) {
+			continue
+		}
+		if stored := h.store.Head(e.ID()); stored != nil && stored.IsOpen() {
+			source := e.Source
+			if source == store.FromReport { // The answer lacks the body, which the next round of copying must still fetch.
+				source = store.FromList
+			}
+			ends = append(ends, partial(e.Record.Run, source))
+		}
+	}
+	if len(ends) > 0 {
+		h.store.Put(ends, nil)
+	}
+}
+
 // isOlder reports whether a was made before b. Ids begin with the time.
 func isOlder(a, b identity.UUID) bool { return bytes.Compare(a[:], b[:]) < 0 }

@@ -368,3 +368,24 @@ func TestAddReport_H4_cancelsALostRunThatBeginsElsewhere(t *testing.T) {
 		}
 	})
 }
+
+func TestPage_H1_keepsAnEndThatItHasListed(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		run, r := journal.Run{ID: identity.New(), Node: identity.NodeID{Name: "gone", UUID: identity.New()}, State: journal.RunQueued}, w.named("r2")
+		w.put(run, names...)
+		w.pass(copyEvery + copyEvery/2) // r2 does not copy for the next half second.
+		run.State = journal.RunOK
+		w.put(run, "r0", "r1")
+		first := r.Page(journal.RunQuery{Limit: 1}).Runs[0].State
+		heal := w.cut(r, "r0", "r1")
+		if second := r.Page(journal.RunQuery{Limit: 1}).Runs[0].State; first != journal.RunOK || second != first {
+			w.Errorf("the run is %q, and without the others %q", first, second)
+		}
+		heal()
+		w.pass(10 * time.Second)
+		if e := r.store.Get(run.ID); string(e.Record.Result) != "42" {
+			w.Errorf("its record is %+v", e.Record)
+		}
+	})
+}
