@@ -389,7 +389,7 @@ func (h *History) answerPeer(_, reply string, data []byte) {
 		if f.More = size > maxAnswer; f.More {
 			break
 		}
-		if e := h.store.Get(id); e != nil {
+		if e := h.store.Get(id); e != nil && !e.IsCut() {
 			f.Entries, size = append(f.Entries, e), size+e.Size()
 		}
 	}

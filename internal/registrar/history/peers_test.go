@@ -113,3 +113,36 @@ func TestCopy_datesTheEntriesOfAnEarlierRelease(t *testing.T) {
 		}
 	})
 }
+
+// withDamagedResult starts r0 alone, with a run whose result is damaged.
+func (w *world) withDamagedResult() (*registrar, *store.Entry) {
+	for _, name := range names {
+		w.named(name).stop()
+	}
+	dir, run := w.TempDir(), journal.Run{ID: identity.New(), State: journal.RunOK}
+	r, e := w.registrar("r0", dir), &store.Entry{Record: &journal.RunRecord{Run: run, Result: []byte(`"needle"`)}, Source: store.FromReport}
+	w.check(r.store.Write(w.Context(), []*store.Entry{e}))
+	r.stop()
+	file, err := os.ReadFile(filepath.Join(dir, store.FileName))
+	w.check(err)
+	w.check(os.WriteFile(filepath.Join(dir, store.FileName), bytes.ReplaceAll(file, []byte("needle"), []byte("noodle")), 0o600))
+	r = w.registrar("r0", dir)
+	w.pass(2 * time.Second)
+	return r, e
+}
+
+func TestCopy_spreadsNoDamage(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		r0, e := w.withDamagedResult()
+		r1 := w.registrar("r1", "")
+		if w.pass(3 * time.Second); r1.store.Get(e.ID()) != nil {
+			w.Fatalf("it has copied %+v", r1.store.Get(e.ID()).Record)
+		}
+		w.check(r0.store.Write(w.Context(), []*store.Entry{e}))
+		w.pass(3 * time.Second)
+		if got := r1.store.Get(e.ID()); got == nil || got.Record.Result == nil {
+			w.Errorf("after the run was mended, it has %+v", got)
+		}
+	})
+}

@@ -34,7 +34,12 @@ type Entry struct {
 	// Age is how long ago the entry last changed, by the time of the store from which it was read. It is zero for a new
 	// entry, and for one that does not age. A store that gets a copy goes on from there.
 	Age time.Duration `cbor:"8,keyasint,omitempty"`
+
+	isCut bool // The body of Record is damaged, and left out.
 }
+
+// IsCut reports whether e is a run whose body is damaged. Its encoding does not say so.
+func (e *Entry) IsCut() bool { return e.isCut }
 
 // A Source says from where a registrar knows the state of a run. Later sources tell more.
 type Source uint8
@@ -187,6 +192,8 @@ func merge(old, next *Entry) *Entry {
 		return old
 	case next.Version() > old.Version():
 		return complete(next, old)
+	case old.isCut && !next.isCut && next.Version() == old.Version() && (next.Source == FromReport || next.Age > 0):
+		return next
 	case sameNode && old.IsOpen() && next.Verdict == Lost, sameNode && old.Verdict == Lost && next.Verdict == Alive:
 		judged := *old
 		judged.Verdict = next.Verdict

@@ -175,6 +175,7 @@ func (e *stored) addBody(sealed []byte) bool {
 func (e *Entry) cut() *Entry {
 	cut := e.stripped()
 	cut.Record.NoArgs, cut.Record.NoResult = true, cut.Record.NoResult || e.Record.Run.State == journal.RunOK
+	cut.isCut = true
 	return cut
 }
 
@@ -182,7 +183,6 @@ func (e *Entry) cut() *Entry {
 type item struct {
 	*Entry
 	stamp moment
-	isCut bool // Its body is damaged, and left out.
 }
 
 // entry returns the entry of e, which may be nil.
@@ -217,7 +217,7 @@ func (t *txn) load(id identity.UUID, whole bool) *item {
 		sealed := t.Bucket(bucketBodies).Get(id[:])
 		if t.bytesRead += len(sealed); !e.addBody(sealed) {
 			t.damaged = append(t.damaged, Change{ID: id, Version: e.Version()})
-			found.Entry, found.isCut = e.cut(), true
+			found.Entry = e.cut()
 		}
 	}
 	return found

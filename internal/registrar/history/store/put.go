@@ -15,9 +15,6 @@ import (
 func (t *txn) put(next *Entry) (changed bool, err error) {
 	old := t.load(next.ID(), true)
 	e := &item{Entry: merge(old.entry(), next), stamp: max(1, t.state.Clock.Now.minus(max(next.Age, 0)))}
-	if old != nil && old.isCut && e.Entry == old.Entry && next.Source == FromReport && next.Version() == old.Version() {
-		e.Entry = next
-	}
 	switch {
 	case e.Entry == old.entry():
 		return false, nil
@@ -84,7 +81,7 @@ func (e *Entry) stripped() *Entry {
 	lean, r := *e, *e.Record
 	r.NoArgs, r.NoResult = r.NoArgs || r.Args != nil, r.NoResult || isResult(r.Result)
 	r.Args, r.Result, r.Details, r.Output, r.Cut = nil, nil, nil, nil, false
-	lean.Record = &r
+	lean.Record, lean.isCut = &r, false
 	return &lean
 }
 
@@ -97,7 +94,7 @@ func isResult(result []byte) bool {
 func (t *txn) replace(old, e *item) (err error) {
 	id := e.ID()
 	h := t.header(id)
-	if h.version != e.Version() || old == nil {
+	if h.version != e.Version() || old == nil || old.isCut && !e.isCut { // Other registrars could not copy it while it was cut.
 		if h.change, err = t.logChange(h.change, id, e.Version()); err != nil {
 			return err
 		}
@@ -112,6 +109,9 @@ func (t *txn) replace(old, e *item) (err error) {
 		head.HasBody = true
 		err = cmp.Or(err, t.packed(bucketBodies).Put(id[:], seal(body{r.Args, r.Result, r.Details, r.Output})))
 	} else if r != nil {
+		if head.HasBody = e.isCut; e.isCut { // So it loads as cut, until a copy replaces it (S16).
+			t.damaged = append(t.damaged, Change{ID: id, Version: e.Version()})
+		}
 		err = cmp.Or(err, t.packed(bucketBodies).Delete(id[:]))
 	}
 	return cmp.Or(err, t.packed(bucketEntries).Put(id[:], append(h.bytes(), seal(head)...)), t.reindex(id, old.entry().terms(), e.terms()), t.count(e))
