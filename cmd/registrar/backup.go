@@ -27,6 +27,11 @@ import (
 // standardStream is the name of the file that stands for standard input or output.
 const standardStream = "-"
 
+const staleHint = "try again soon, or ask another one with --registrar; --allow-stale saves what this one has"
+
+// errLostRecords refuses a backup during which the registrar has found damage.
+var errLostRecords = errors.New("the backup lacks records")
+
 func backupCommand() *cobra.Command {
 	var allowStale bool
 	cmd := &cobra.Command{
@@ -64,12 +69,21 @@ it works only on the host of the registrar.`,
 		}
 		defer body.Close() //nolint:errcheck // It is only read.
 		var b store.Backup
+		accept := func(read store.Backup, err error) error {
+			if b = read; err == nil && b.Lost > 0 && !allowStale {
+				return errLostRecords
+			}
+			return err
+		}
 		report := cmd.OutOrStdout()
 		if path == standardStream {
-			b, err = store.CheckBackup(io.TeeReader(body, report))
+			err = accept(store.CheckBackup(io.TeeReader(body, report)))
 			report = cmd.ErrOrStderr()
 		} else {
-			err = statedir.ReplaceWith(path, 0o600, func(f *os.File) (err error) { b, err = save(f, body); return err })
+			err = statedir.ReplaceWith(path, 0o600, func(f *os.File) error { return accept(save(f, body)) })
+		}
+		if errors.Is(err, errLostRecords) {
+			return cli.Errorf(cli.Degraded, staleHint, "%w: %s", errLostRecords, b.Doubt)
 		}
 		if err != nil {
 			return cli.WithHint(fmt.Errorf("back up: %w", err), "no backup was made; the log of the registrar may say more")
@@ -126,7 +140,7 @@ func explainBackup(err error) error {
 		return cli.Errorf(cli.Failed, "update the registrar; or stop it, and copy "+store.FileName+" from its --state-dir",
 			"the registrar makes no backups: it is of an earlier release, or --registrar has a wrong path")
 	case ok && refusal.Type == "urn:tandem:stale":
-		return cli.Errorf(cli.Degraded, "try again soon, or ask another one with --registrar; --allow-stale saves what this one has", "%w", err)
+		return cli.Errorf(cli.Degraded, staleHint, "%w", err)
 	}
 	return asking.Explain(err)
 }

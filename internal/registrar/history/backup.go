@@ -11,7 +11,13 @@ import (
 const afterBackup = "; it is known only from a backup, and may have begun or ended since"
 
 // BackupDoubt returns why a backup may lack what other registrars have, or "".
-func (h *History) BackupDoubt() string { return h.describe().Doubt }
+func (h *History) BackupDoubt() string {
+	doubt := h.describe().Doubt
+	if doubt == "" && h.store.Status().Lost > 0 {
+		return "registrar " + h.cfg.Self.Name + " has lost records, and no copy has replaced them"
+	}
+	return doubt
+}
 
 // Backup writes a backup of the history, as [store.Store.Backup] does. doubt says why it may lack something, or is "".
 func (h *History) Backup(ctx context.Context, w io.Writer, doubt string) error {

@@ -70,3 +70,21 @@ func TestRestore_noRegistrarSaysThatAQueuedRunHasNeverBegun(t *testing.T) {
 		}
 	})
 }
+
+func TestBackup_saysThatRecordsAreLost(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		r, e := w.withDamagedResult()
+		if doubt := r.BackupDoubt(); !strings.Contains(doubt, "has lost") {
+			w.Errorf("its doubt is %q", doubt)
+		}
+		var backup bytes.Buffer
+		w.check(r.Backup(w.Context(), &backup, ""))
+		if b, err := store.CheckBackup(&backup); err != nil || b.Lost != 1 {
+			w.Errorf("the backup is %+v; %v", b, err)
+		}
+		if w.check(r.store.Write(w.Context(), []*store.Entry{e})); r.BackupDoubt() != "" {
+			w.Errorf("after the run was mended, its doubt is %q", r.BackupDoubt())
+		}
+	})
+}

@@ -36,6 +36,7 @@ type Backup struct {
 	Began     time.Time `cbor:"3,keyasint,omitzero"` // It has what the store had then. Zero for a copy of the file.
 	Entries   int       `cbor:"4,keyasint,omitempty"`
 	Doubt     string    `cbor:"5,keyasint,omitempty"` // Why the store itself may have lacked something, or "".
+	Lost      uint64    `cbor:"6,keyasint,omitempty"` // As in [Status], after all entries were read.
 }
 
 // A frame has an entry, or the two other fields.
@@ -78,8 +79,8 @@ func (s *Store) Backup(ctx context.Context, w io.Writer, b Backup) error {
 	if err := s.each(ctx, func(e *Entry) error { b.Entries++; return write(frame{Entry: e}) }); err != nil {
 		return err
 	}
-	if problem := s.Status().Problem; problem != nil { // Only now, because reading finds damage.
-		b.Doubt = strings.TrimPrefix(b.Doubt+"; "+problem.Error(), "; ")
+	if status := s.Status(); status.Problem != nil { // Only now, because reading finds damage.
+		b.Doubt, b.Lost = strings.TrimPrefix(b.Doubt+"; "+status.Problem.Error(), "; "), status.Lost
 	}
 	if err := write(frame{End: &b, Sum: sum.Sum(nil)}); err != nil {
 		return err
