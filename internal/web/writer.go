@@ -3,6 +3,7 @@ package web
 import (
 	"net/http"
 	"slices"
+	"sync"
 	"time"
 	"unicode/utf8"
 
@@ -15,9 +16,12 @@ import (
 type safeWriter struct {
 	http.ResponseWriter
 	control *http.ResponseController
-	monitor *monitor      // may be nil
+	monitor *monitor // may be nil
+	partial []byte   // the first bytes of a character that the last write split
+
+	mu      sync.Mutex    // guards the fields below, and the write deadline
 	timeout time.Duration // how long the client may read nothing
-	partial []byte        // the first bytes of a character that the last write split
+	asked   time.Duration // what timeout is without [LimitWriteTimeout]
 }
 
 // SetWriteTimeout replaces [WriteTimeout] for the response to r, which has passed a [Guard].
@@ -25,15 +29,41 @@ func SetWriteTimeout(r *http.Request, d time.Duration) {
 	admissionOf(r.Context()).writer.setTimeout(r, d)
 }
 
+// LimitWriteTimeout lowers the timeout of [SetWriteTimeout] to [WriteTimeout], or restores it. That also applies to a
+// write that is blocked. Any goroutine may call it until the handler of r returns.
+func LimitWriteTimeout(r *http.Request, isLimited bool) {
+	w := admissionOf(r.Context()).writer
+	w.mu.Lock()
+	d := w.asked
+	if isLimited {
+		d = min(d, WriteTimeout)
+	}
+	w.apply(r, d)
+	w.mu.Unlock()
+	_ = w.renew() // If it fails, so does the write.
+}
+
 // setTimeout sets how long the client of r may read nothing.
 func (w *safeWriter) setTimeout(r *http.Request, d time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.asked = d
+	w.apply(r, d)
+}
+
+// apply makes d the timeout of the next writes. w.mu is held.
+func (w *safeWriter) apply(r *http.Request, d time.Duration) {
 	if w.timeout = d; w.monitor != nil && r.ProtoMajor == 1 { // In HTTP/2, requests share the connection.
 		w.monitor.writeTimeout.Store(int64(d))
 	}
 }
 
 // renew gives the next write its full time.
-func (w *safeWriter) renew() error { return w.control.SetWriteDeadline(time.Now().Add(w.timeout)) }
+func (w *safeWriter) renew() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.control.SetWriteDeadline(time.Now().Add(w.timeout))
+}
 
 // writePart is how many bytes are written under one deadline. Their escaped copy may be six times as long.
 const writePart = 64 << 10

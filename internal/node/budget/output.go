@@ -3,8 +3,10 @@ package budget
 import (
 	"cmp"
 	"context"
+	"maps"
 	"math"
 	"net/http"
+	"slices"
 	"sync"
 
 	"github.com/tandem-actors/tandem/internal/web"
@@ -19,10 +21,52 @@ type Output struct {
 	mu       sync.Mutex // guards the fields below; held before that of the quota
 	held     int64
 	isClosed bool
+	isWanted bool                // another output has had to wait for what is held
+	watch    func(isWanted bool) // may be nil
 }
 
 // NewOutput returns an Output that holds nothing yet. The caller must close it.
 func NewOutput(quota *Quota, owner string) *Output { return &Output{quota: quota, owner: owner} }
+
+// Watch makes o call f with true when another output has to wait for the share of o, and with false when that share is
+// freed. f must not block or use o. It is not called after Close.
+func (o *Output) Watch(f func(isWanted bool)) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.isClosed {
+		return
+	}
+	o.watch = f
+	q := o.quota
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.watchers == nil {
+		q.watchers = make(map[*Output]struct{})
+	}
+	q.watchers[o] = struct{}{}
+}
+
+// tellHolders tells the outputs whose shares count for the limit that o has reached.
+func (o *Output) tellHolders(over excess) {
+	o.quota.mu.Lock()
+	others := slices.Collect(maps.Keys(o.quota.watchers))
+	o.quota.mu.Unlock()
+	for _, other := range others {
+		if other != o && (over == overTotal || other.owner == o.owner) {
+			other.mu.Lock()
+			other.setWanted(other.held > 0)
+			other.mu.Unlock()
+		}
+	}
+}
+
+// setWanted reports a change to the function of Watch. o.mu is held.
+func (o *Output) setWanted(isWanted bool) {
+	if isWanted != o.isWanted && !o.isClosed {
+		o.isWanted = isWanted
+		o.watch(isWanted)
+	}
+}
 
 // Reserve raises the share of o to cost bytes, and waits until so many are free. If ctx is done before, it returns a
 // problem with status 429.
@@ -38,6 +82,7 @@ func (o *Output) Reserve(ctx context.Context, cost int64) error {
 		if over == noExcess {
 			return nil
 		}
+		o.tellHolders(over)
 		select {
 		case <-released:
 			continue
@@ -72,6 +117,7 @@ func (o *Output) Free() {
 	defer o.mu.Unlock()
 	o.quota.Release(o.owner, o.held)
 	o.held = 0
+	o.setWanted(false)
 }
 
 // Close is Free for good: later calls of Reserve take nothing.
@@ -80,4 +126,7 @@ func (o *Output) Close() {
 	o.isClosed = true
 	o.mu.Unlock()
 	o.Free()
+	o.quota.mu.Lock()
+	defer o.quota.mu.Unlock()
+	delete(o.quota.watchers, o)
 }

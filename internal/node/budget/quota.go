@@ -17,7 +17,8 @@ type Quota struct {
 	mu       sync.Mutex // guards the fields below
 	used     int64
 	byOwner  map[string]int64
-	released chan struct{} // closed by the next Release; nil if nobody waits
+	released chan struct{}        // closed by the next Release; nil if nobody waits
+	watchers map[*Output]struct{} // see [Output.Watch]
 }
 
 // CodeBusy is the code of the problem if a limit is reached.

@@ -68,7 +68,11 @@ func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journa
 		defer context.AfterFunc(r.Context(), j.disconnected)()
 		defer g.dismissOnDrain(n, j, run)()
 		to.j = j
-		end, err = runs.Client{Node: n, Room: streamRoom{g.newOutput(r.Context()), to}}.Attach(j.ctx, run, view, to.runReader())
+		output := g.newOutput(r.Context())
+		defer output.Close() // Watch must end before the handler does.
+		// A client that pauses must not keep others waiting. It can attach again.
+		output.Watch(func(isWanted bool) { web.LimitWriteTimeout(r, isWanted) })
+		end, err = runs.Client{Node: n, Room: streamRoom{output, to}}.Attach(j.ctx, run, view, to.runReader())
 	}
 	f, id := Frame{Type: frameEnd, Context: run.ID.String()}, ""
 	switch _, stops := errors.AsType[stoppingError](err); {

@@ -146,7 +146,7 @@ func New(cfg Config) *Gateway {
 	g.draining, g.startDraining = context.WithCancel(context.Background())
 	g.keys.Max, g.keys.MaxBytes = g.cfg.MaxKeys, int(g.cfg.memoryShare(8, maxKeyBytes))
 	g.memory.Max, g.memory.PerOwner, g.memory.MaxCost = g.cfg.MaxMemory, g.cfg.OwnerMemory, g.cfg.maxCost()
-	g.outputs.Max, g.outputs.PerOwner = g.cfg.MaxMemory/2, g.cfg.OwnerMemory
+	g.outputs.Max, g.outputs.PerOwner = g.cfg.MaxMemory/2, (g.cfg.OwnerMemory+1)/2 // Zero would mean no limit.
 	mux := http.NewServeMux()
 	g.register(web.NewAPI(mux, "Tandem gateway", g.cfg.Version,
 		"Runs endpoints of actors in a Tandem cluster, for programs in any language. When a client disconnects, its work is canceled."))

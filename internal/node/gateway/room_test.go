@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/node/budget"
@@ -76,6 +77,40 @@ func TestRuns_resultFromTheHistoryNeedsMemory(t *testing.T) {
 	run.Kept = false
 	if end, err := c.Await(t.Context(), run, 0); len(end.Result) != 300002 || w.gateway.outputs.Used() != 300002 {
 		t.Errorf("a result of %d bytes has taken %d; %v", len(end.Result), w.gateway.outputs.Used(), err)
+	}
+}
+
+func TestRuns_aPausedReaderLosesMemoryThatOthersNeed(t *testing.T) {
+	slow(t)
+	const size = 15 << 20 // More than the buffers of a connection.
+	w := newRegistered(t, Config{MaxMemory: 40 << 20})
+	w.offerFill()
+	// Unlike the client, its transport has no timeout.
+	resp, err := w.client.Transport.RoundTrip(w.request("POST", "/v1/actors/text/fill", "15728640",
+		"X-Tandem-Unattended: 1h", "Accept: application/x-ndjson", headerPause+": 1h"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	testkit.Eventually(w, "the reader holds the result", func() bool { return w.gateway.outputs.Used() >= size })
+	ctx, stop := context.WithTimeout(t.Context(), 45*time.Second)
+	defer stop()
+	other := budget.NewOutput(&w.gateway.outputs, "bob")
+	if err := other.Reserve(ctx, size); err != nil {
+		t.Fatal(err)
+	}
+	other.Close()
+	if _, body := w.do("GET", pathRuns+"/"+resp.Header.Get(headerRun), ""); len(body) < size {
+		t.Errorf("afterwards, the run is %.200s", body)
+	}
+}
+
+func TestNew_anOwnerHasHalfItsMemoryForOutput(t *testing.T) {
+	for memory, want := range map[int64]int64{0: 0, 1: 1, 32 << 20: 16 << 20} {
+		g := New(Config{OwnerMemory: memory})
+		if err := g.Close(t.Context()); err != nil || g.outputs.PerOwner != want {
+			t.Errorf("of %d bytes, output may take %d, want %d; %v", memory, g.outputs.PerOwner, want, err)
+		}
 	}
 }
 
