@@ -23,6 +23,9 @@ const (
 	// rivalPause is the pause between two tries of one of the other addresses. A load balancer may lead to the broker
 	// that has stopped for a moment longer.
 	rivalPause = 100 * time.Millisecond
+
+	// spareTime is how long the connection of a winner waits for nats.go. Brokers allow 2 seconds for the login.
+	spareTime = time.Second
 )
 
 var errSkipped = errors.New("other brokers are tried first")
@@ -36,7 +39,8 @@ var errSkipped = errors.New("other brokers are tried first")
 //  1. The lost address is skipped. nats.go may know it twice, by name and by address, and a silent broker takes seconds
 //     to fail.
 //  2. If an address has not answered after headStart, all known ones are tried beside it, the lost one included.
-//  3. If one of them answers first, every other address is skipped until nats.go dials that one.
+//  3. If one of them answers first, every other address is skipped until nats.go dials that one. It then gets the
+//     connection that has answered, because a load balancer may lead a new one to the broker that has stopped.
 //
 // There is one winner for each loss, so a near broker that rejects the login cannot keep the bus from a distant one.
 type redialer struct {
@@ -48,6 +52,25 @@ type redialer struct {
 	lost     string     // the address of the latest connection; "" after the first round
 	isRacing bool       // rule 2 applies
 	winner   string     // the address of rule 3, or ""
+	spare    *spare     // the connection of rule 3, or nil
+}
+
+// A spare is a connection that is closed unless it is taken within spareTime.
+type spare struct {
+	conn   net.Conn
+	expiry *time.Timer
+}
+
+func newSpare(conn net.Conn) *spare {
+	return &spare{conn, time.AfterFunc(spareTime, func() { _ = conn.Close() })} // Nothing was sent.
+}
+
+// take returns the connection if it leads to addr and is still open. s may be nil.
+func (s *spare) take(addr string) (conn net.Conn, ok bool) {
+	if s == nil || s.conn.RemoteAddr().String() != addr || !s.expiry.Stop() {
+		return nil, false
+	}
+	return s.conn, true
 }
 
 func newRedialer(cfg DialConfig, b *brokers) *redialer {
@@ -78,6 +101,10 @@ func (d *redialer) Dial(network, addr string) (net.Conn, error) {
 	isSkipped, isRacing := addr == d.lost || d.winner != "" && addr != d.winner, d.isRacing
 	if !isSkipped {
 		d.winner = ""
+		if conn, ok := d.spare.take(addr); ok {
+			d.mu.Unlock()
+			return conn, nil
+		}
 	}
 	d.mu.Unlock()
 	switch {
@@ -92,16 +119,17 @@ func (d *redialer) Dial(network, addr string) (net.Conn, error) {
 // race connects to addr, unless another address answers first.
 func (d *redialer) race(network, addr string) (net.Conn, error) {
 	ctx, stop := context.WithTimeout(context.Background(), loginTimeout)
-	winners := make(chan string, 1) // Only the first one counts.
+	winners := make(chan net.Conn, 1) // Only the first one counts.
 	var rivals sync.WaitGroup
 	for _, one := range d.brokers.all() {
 		if u, err := url.Parse(one); err == nil && u.Host != addr {
 			rivals.Go(func() {
-				if at, ok := d.await(ctx, network, u.Host); ok {
+				if conn, ok := d.await(ctx, network, u.Host); ok {
 					select {
-					case winners <- at:
+					case winners <- conn:
 						stop()
 					default:
+						_ = conn.Close() // Nothing was sent.
 					}
 				}
 			})
@@ -110,33 +138,36 @@ func (d *redialer) race(network, addr string) (net.Conn, error) {
 	conn, err := d.answer(ctx, network, addr)
 	stop()
 	rivals.Wait()
-	if err == nil || len(winners) == 0 {
+	if len(winners) == 0 {
 		return conn, err
 	}
-	winner := <-winners
-	if winner == addr { // It has won under its name.
-		return d.dial(context.Background(), network, addr)
+	won := <-winners
+	winner := won.RemoteAddr().String() // The IP address and port, as nats.go dials them.
+	switch {
+	case err == nil:
+		_ = won.Close() // Nothing was sent.
+		return conn, nil
+	case winner == addr: // It has won under its name.
+		return won, nil
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.isRacing, d.winner = false, winner
+	d.isRacing, d.winner, d.spare = false, winner, newSpare(won)
 	return nil, errSkipped
 }
 
-// await tries host until it answers or ctx is done. It returns the IP address and port, as nats.go would dial them.
-func (d *redialer) await(ctx context.Context, network, host string) (addr string, ok bool) {
+// await tries host until it answers or ctx is done.
+func (d *redialer) await(ctx context.Context, network, host string) (conn net.Conn, ok bool) {
 	pause := acceptHeadStart
 	if d.greets {
 		pause = headStart
 	}
 	for ; sleep.For(ctx, pause) == nil; pause = rivalPause {
 		if conn, err := d.answer(ctx, network, host); err == nil {
-			addr = conn.RemoteAddr().String()
-			_ = conn.Close() // Nothing was sent.
-			return addr, true
+			return conn, true
 		}
 	}
-	return "", false
+	return nil, false
 }
 
 // answer returns a connection to addr once the broker there has answered.

@@ -137,3 +137,39 @@ func TestRedialer_passesOverADistantBrokerOnlyOnce(t *testing.T) {
 		}
 	})
 }
+
+// A balancer may lead every further connection to the broker that has stopped.
+func TestRedialer_usesTheConnectionThatHasWon(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := afterLoss([3]host{dropping, dropping, {}})
+		dial, hasAnswered := d.dial, false
+		d.dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			if addr == pool[2] {
+				if hasAnswered {
+					return nil, syscall.ECONNREFUSED
+				}
+				hasAnswered = true
+			}
+			return dial(ctx, network, addr)
+		}
+		if got := round(d); got != pool[2] {
+			t.Errorf("connected to %q, want %s", got, pool[2])
+		}
+	})
+}
+
+func TestRedialer_closesAWinnerThatIsNotDialedInTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := afterLoss([3]host{dropping, {}, rejecting})
+		if _, err := d.Dial("tcp", pool[0]); !errors.Is(err, errSkipped) {
+			t.Fatal(err)
+		}
+		time.Sleep(2 * spareTime)
+		if _, err := io.ReadAll(d.spare.conn); !errors.Is(err, io.ErrClosedPipe) {
+			t.Errorf("reading the winner's connection: %v", err)
+		}
+		if got := round(d); got != pool[1] {
+			t.Errorf("connected to %q, want %s", got, pool[1])
+		}
+	})
+}
