@@ -2,6 +2,7 @@ package lease
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -103,5 +104,18 @@ func TestRule14_aTermOutlastsEveryChange(t *testing.T) {
 			}
 		}
 		b.once("y")
+	}
+}
+
+func TestRoll_advisesARestartOnlyIfThatShrinksTheGroup(t *testing.T) {
+	t.Parallel()
+	for voters, want := range map[int]bool{1: true, 2: false, 3: false} {
+		g := newGroup("a", voters, false)
+		g.look(0, Default, Others{Alive: []string{"b"}})
+		g.look(time.Minute, Default, Others{Lost: []string{"b"}})
+		got := strings.Join(new(roll).problems(time.Minute, &g), ". ")
+		if !strings.Contains(got, "start b again") || strings.Contains(got, "restart a") != want {
+			t.Errorf("--voters %d: %s", voters, got)
+		}
 	}
 }

@@ -108,8 +108,12 @@ func (r *roll) problems(now time.Duration, g *group) (problems []string) {
 		add("%s still counts as a voter, so names need %d of %d; stop no other registrar until that ends, within a minute",
 			strings.Join(absent, ", "), size/2+1, size)
 	case len(absent) > 0:
-		add("%d of %d voters are alive, and names need %d; start %s again, or a replacement with the same --name",
-			g.alive, size, size/2+1, strings.Join(absent, ", "))
+		names, orElse := strings.Join(absent, ", "), ""
+		if size > g.voters { // A restart forgets the members beyond that number.
+			orElse = fmt.Sprintf("; if you are sure that %s will not run again, restart %s instead", names, g.self)
+		}
+		add("%d of %d voters are alive, and names need %d; start %s again, or a replacement with the same --name%s",
+			g.alive, size, size/2+1, names, orElse)
 	case g.alive < size && now >= rollTimeout:
 		add("registrar %s has --voters %d, but has met only %d; start the others, and check --join", g.self, g.voters, g.alive)
 	case g.alive > max(g.voters, 1):
