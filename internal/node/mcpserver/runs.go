@@ -126,7 +126,8 @@ func (s *Server) runStatus(ctx context.Context, c *toolCall) (*mcp.CallToolResul
 	if err != nil {
 		return nil, err
 	}
-	client := runs.Client{Node: c.node, Room: c.host.Room(c.request)}
+	room := &statusRoom{Room: c.host.Room(c.request)}
+	client := runs.Client{Node: c.node, Room: room}
 	end, err := client.Await(ctx, run, time.Duration(in.Wait*float64(time.Second)))
 	if err != nil {
 		return nil, err
@@ -146,6 +147,9 @@ func (s *Server) runStatus(ctx context.Context, c *toolCall) (*mcp.CallToolResul
 		return &mcp.CallToolResult{Content: texts(state + "\nThe run has not ended, and may go on. Do not start the work again; ask later.")}, nil
 	}
 	if in.From == "" && run.IsOver() && r.tool.NeedsWhole() {
+		if end.Exit != nil { // The size of a program's output is known only at its end.
+			room.least = maxWhole
+		}
 		if a, err := r.replay(ctx, client, end); a != nil || err != nil {
 			return withTexts(a, state), err
 		}
@@ -170,6 +174,26 @@ func (s *Server) runStatus(ctx context.Context, c *toolCall) (*mcp.CallToolResul
 	}
 	a.Content = append(texts(page.text), a.Content...)
 	return withTexts(a, state), nil
+}
+
+// A statusRoom is the memory of one call of run_status. Calls that raised their shares frame by frame could wait for
+// each other, although each would fit alone. So it takes least bytes at the first excess.
+type statusRoom struct {
+	runs.Room
+	held, least int
+}
+
+// Reserve implements [runs.Room].
+func (r *statusRoom) Reserve(ctx context.Context, size int) error {
+	if size <= r.held {
+		return nil
+	}
+	size = max(size, r.least)
+	err := r.Room.Reserve(ctx, size)
+	if err == nil {
+		r.held = size
+	}
+	return err
 }
 
 // withTexts returns a with more texts at its end. a may be nil.

@@ -1,8 +1,10 @@
 package mcpserver
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/node/mcptool"
+	"github.com/tandem-actors/tandem/internal/node/runs"
 )
 
 func TestResult_longOutputKeepsBothEnds(t *testing.T) {
@@ -42,5 +45,31 @@ func TestRecent_isBounded(t *testing.T) {
 	}
 	if r.add(last, 4, now); has(last, recentTime) {
 		t.Error("an old value still counts")
+	}
+}
+
+// A countingRoom always has room.
+type countingRoom struct {
+	runs.Room
+	sizes []int
+}
+
+func (r *countingRoom) Reserve(_ context.Context, size int) error {
+	r.sizes = append(r.sizes, size)
+	return nil
+}
+
+func TestStatusRoom_reservesOnceForGrowingOutput(t *testing.T) {
+	for record, want := range map[int][]int{0: {maxWhole}, 8 << 20: {8 << 20}} {
+		counted := new(countingRoom)
+		room := &statusRoom{Room: counted}
+		err := room.Reserve(t.Context(), record) // The history has all of the output, or none.
+		room.least = maxWhole
+		for size := 1 << 20; size <= 8<<20 && err == nil; size += 1 << 20 {
+			err = room.Reserve(t.Context(), size)
+		}
+		if err != nil || !slices.Equal(counted.sizes, want) {
+			t.Errorf("after a record of %d bytes, it has reserved %v, want %v; %v", record, counted.sizes, want, err)
+		}
 	}
 }
