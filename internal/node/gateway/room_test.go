@@ -78,6 +78,16 @@ func TestRuns_resultFromTheHistoryNeedsMemory(t *testing.T) {
 	if end, err := c.Await(t.Context(), run, 0); len(end.Result) != 300002 || w.gateway.outputs.Used() != 300002 {
 		t.Errorf("a result of %d bytes has taken %d; %v", len(end.Result), w.gateway.outputs.Used(), err)
 	}
+
+	// A reader that has to wait is attached before, so that its stream can have heartbeats.
+	if err := output.Reserve(t.Context(), w.gateway.outputs.Max); err != nil {
+		t.Fatal(err)
+	}
+	c.Room = answerRoom{w.gateway.newOutput(t.Context()), 1 << 10}
+	end, err := c.Attach(t.Context(), run, runs.View{}, runs.Reader{Attached: func(journal.Run) error { output.Free(); return nil }})
+	if len(end.Result) != 300002 {
+		t.Errorf("after a wait, the result has %d bytes; %v", len(end.Result), err)
+	}
 }
 
 func TestRuns_aPausedReaderLosesMemoryThatOthersNeed(t *testing.T) {

@@ -62,7 +62,8 @@ func (m *Manager) reserveCopy(ctx context.Context, size int, isPaced bool) (rele
 
 // A Room is the memory of a reader for messages of more than [Large] bytes.
 type Room interface {
-	// Reserve returns when the reader may hold a message of that size. If it fails, the reader leaves.
+	// Reserve returns when the reader may hold a message of that size. If it fails, the reader leaves. If ctx is
+	// done, it still succeeds if it need not wait.
 	Reserve(ctx context.Context, size int) error
 	// Passed says that the reader has passed on its frames. It is not called for a result, which the caller of
 	// [Client.Attach] holds.
@@ -85,17 +86,21 @@ func (c Client) accept(ctx context.Context, s *attached, size int) error {
 	return s.Send(ctx, cluster.None{})
 }
 
-// makeRoom makes room for the output and the result in a record. It drops a large record while it waits, and then asks
-// for it again.
-func (c Client) makeRoom(ctx context.Context, record *journal.RunRecord) (err error) {
+// makeRoom makes room for the output and the result in a record. If it has to wait, it drops the record, calls
+// beforeWait, and asks for the record again afterwards.
+func (c Client) makeRoom(ctx context.Context, record *journal.RunRecord, beforeWait func() error) (err error) {
 	run, size := record.Run, len(record.Result)
 	for _, f := range record.Output {
 		size += len(f.Data)
 	}
-	if c.Room == nil || size <= Large {
+	done, stop := context.WithCancel(ctx)
+	if stop(); c.reserve(done, size) == nil {
 		return nil
 	}
 	*record = journal.RunRecord{}
+	if err = beforeWait(); err != nil {
+		return err
+	}
 	if err = c.Room.Reserve(ctx, size); err == nil {
 		*record, err = c.Record(ctx, run)
 	}

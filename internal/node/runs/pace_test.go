@@ -48,6 +48,20 @@ func (r *slowRoom) Reserve(ctx context.Context, size int) error {
 
 func (*slowRoom) Passed() {}
 
+// A freeRoom has room at once.
+type freeRoom struct{ Room }
+
+func (freeRoom) Reserve(context.Context, int) error { return nil }
+
+func TestMakeRoom_keepsARecordThatFits(t *testing.T) {
+	t.Parallel()
+	record := journal.RunRecord{Result: make([]byte, 2*Large)}
+	err := Client{Room: freeRoom{}}.makeRoom(t.Context(), &record, func() error { return errors.New("it waits") })
+	if err != nil || len(record.Result) != 2*Large {
+		t.Errorf("the result has %d bytes; %v", len(record.Result), err)
+	}
+}
+
 // spawnLarge makes the actor of w one whose task "large" sends n values of 1 MiB, one a second, and returns one more.
 func (w *world) spawnLarge() {
 	value := strings.Repeat("x", 1<<20)

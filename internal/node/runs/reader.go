@@ -42,7 +42,7 @@ func (c Client) Attach(ctx context.Context, run journal.Run, v View, r Reader) (
 			run = last.End.Run
 		case err == nil && last.End.NoResult: // The history may have it.
 			record, _ := c.Record(ctx, last.End.Run)
-			if err := c.makeRoom(ctx, &record); err != nil {
+			if err := c.makeRoom(ctx, &record, func() error { return r.Attached(last.End.Run) }); err != nil {
 				return End{}, err
 			}
 			if record.Result != nil {

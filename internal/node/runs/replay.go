@@ -37,16 +37,13 @@ func (c Client) Record(ctx context.Context, run journal.Run) (journal.RunRecord,
 func (c Client) replay(ctx context.Context, run journal.Run, v View, r Reader) (End, error) {
 	record, err := c.Record(ctx, run)
 	if err == nil {
-		err = c.makeRoom(ctx, &record)
+		now, _ := recordedRun(run, record)
+		err = c.makeRoom(ctx, &record, func() error { return r.Attached(now) }) // A stream can then send heartbeats.
 	}
 	if err != nil {
 		return End{}, err
 	}
-	hasEnd := !record.Partial && record.Run.IsOver() && !record.Run.Ended.IsZero()
-	if hasEnd {
-		run = record.Run
-	}
-	run.Summary, run.Attached, run.Kept = "", 0, hasEnd && !record.NoResult && (len(record.Output) > 0 || record.Frames == 0 || record.Result != nil)
+	run, hasEnd := recordedRun(run, record)
 	frames := block{First: record.Frames - uint64(len(record.Output)) + 1}
 	for _, f := range record.Output {
 		frames.Data = appendFrame(frames.Data, Kind(f.Kind), f.Data)
@@ -70,6 +67,15 @@ func (c Client) replay(ctx context.Context, run journal.Run, v View, r Reader) (
 	end := d.end(run)
 	end.Result, end.NoResult = record.Result, record.NoResult
 	return end, nil
+}
+
+// recordedRun returns run as a reader of its record sees it, and whether the record has its end.
+func recordedRun(run journal.Run, record journal.RunRecord) (_ journal.Run, hasEnd bool) {
+	if hasEnd = !record.Partial && record.Run.IsOver() && !record.Run.Ended.IsZero(); hasEnd {
+		run = record.Run
+	}
+	run.Summary, run.Attached, run.Kept = "", 0, hasEnd && !record.NoResult && (len(record.Output) > 0 || record.Frames == 0 || record.Result != nil)
+	return run, hasEnd
 }
 
 // takeRecorded passes on the frames of a record that follow the cursor. If isCut is set, the first one is incomplete.
