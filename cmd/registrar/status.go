@@ -111,7 +111,7 @@ type registrarHealth struct {
 	CertificateExpires time.Time `json:"certificate_expires,omitzero"`
 
 	id          identity.UUID // Zero if nothing answers at Addr.
-	isUnchecked bool          // Via cannot ask it.
+	isUnchecked bool          // Via cannot ask it, or need not.
 }
 
 // describe fills in what a registrar has said about itself and about what it cannot reach.
@@ -129,9 +129,13 @@ func (a *asker) checkAll(ctx context.Context) (checkResult, error) {
 	}
 	c.Registrars = make([]registrarHealth, len(a.addrs))
 	others, errs := make([][]registrarHealth, len(a.addrs)), make([]error, len(a.addrs))
+	// A named registrar that is silent must leave time to check the others.
+	naming, stop := context.WithTimeout(ctx, a.timeout/10)
+	defer stop()
+	list := &checklist{unanswered: len(a.addrs), named: naming.Done(), allNamed: stop, items: make(map[identity.UUID]*checkItem)}
 	var wg sync.WaitGroup
 	for i, addr := range a.addrs {
-		wg.Go(func() { c.Registrars[i], others[i], errs[i] = a.checkOne(ctx, addr) })
+		wg.Go(func() { c.Registrars[i], others[i], errs[i] = a.checkOne(ctx, addr, list) })
 	}
 	wg.Wait()
 	c.addOthers(others)
@@ -161,9 +165,9 @@ func (c *checkResult) has(id identity.UUID) bool {
 	return slices.ContainsFunc(c.Registrars, func(s registrarHealth) bool { return s.id == id })
 }
 
-// checkOne checks one registrar, and the others through it. It returns an error only if the check itself could not
-// run: ctx is done, or the registrar requires a token.
-func (a *asker) checkOne(ctx context.Context, addr string) (s registrarHealth, others []registrarHealth, err error) {
+// checkOne checks one registrar, and through it those that list still lacks. It returns an error only if the check
+// itself could not run: ctx is done, or the registrar requires a token.
+func (a *asker) checkOne(ctx context.Context, addr string, list *checklist) (s registrarHealth, others []registrarHealth, err error) {
 	s.Addr = strings.TrimSpace(addr)
 	c, err := a.client(addr)
 	if err != nil {
@@ -175,6 +179,7 @@ func (a *asker) checkOne(ctx context.Context, addr string) (s registrarHealth, o
 	defer stop()
 	status, err := c.Status(timed)
 	s.TookMS = time.Since(began).Milliseconds()
+	list.addNamed(status.ID)
 	if ctx.Err() != nil {
 		return s, nil, fmt.Errorf("check: %w", context.Cause(ctx))
 	}
@@ -192,8 +197,8 @@ func (a *asker) checkOne(ctx context.Context, addr string) (s registrarHealth, o
 	others = make([]registrarHealth, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
-		others[i] = registrarHealth{Addr: s.Addr, Via: status.Name, Name: m.Name, id: m.ID}
-		wg.Go(func() { others[i].askThrough(timed, c) })
+		others[i] = registrarHealth{Addr: s.Addr, Via: status.Name, Name: m.Name, id: m.ID, isUnchecked: true}
+		wg.Go(func() { list.once(m.ID, func() bool { return others[i].askThrough(timed, c) }) })
 	}
 	reach, err := c.Reach(timed)
 	if err != nil {
@@ -204,19 +209,20 @@ func (a *asker) checkOne(ctx context.Context, addr string) (s registrarHealth, o
 	return s, others, context.Cause(ctx)
 }
 
-// askThrough checks the registrar of s through that of c.
-func (s *registrarHealth) askThrough(ctx context.Context, c *httpapi.Client) {
+// askThrough checks the registrar of s through that of c. It reports whether that one can ask it.
+func (s *registrarHealth) askThrough(ctx context.Context, c *httpapi.Client) bool {
 	began := time.Now()
 	checkup, err := c.Checkup(ctx, s.id)
 	s.TookMS = time.Since(began).Milliseconds()
-	if err == nil {
+	if s.isUnchecked = false; err == nil {
 		s.describe(checkup.Status, checkup.Problems)
-		return
+		return true
 	}
 	refusal, isRefusal := errors.AsType[*httpapi.StatusError](err)
 	if s.Reason = err.Error(); isRefusal {
 		s.Reason, s.isUnchecked = refusal.Detail, refusal.Status == http.StatusNotFound
 	}
+	return !s.isUnchecked
 }
 
 // problems returns the problems that a registrar reports in its status.

@@ -1,12 +1,19 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/spf13/cobra"
+
+	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 )
@@ -40,5 +47,38 @@ func TestCheck_namesOnlyThoseUncheckedThatNobodyCouldAsk(t *testing.T) {
 	})
 	if len(c.Registrars) != 3 || c.Registrars[2].Name != "c" || !slices.Equal(c.Unchecked, []string{"d"}) {
 		t.Errorf("got %+v, want a, b and c checked, and d not", c)
+	}
+}
+
+func TestCheck_asksOnlyAboutUnnamedRegistrarsAndOnce(t *testing.T) {
+	t.Parallel()
+	members := []discovery.Member{{Name: "a", ID: identity.New()}, {Name: "b", ID: identity.New()}, {Name: "c", ID: identity.New()}, {Name: "d", ID: identity.New()}}
+	statusOf := func(m discovery.Member) (s httpapi.Status) {
+		s.ID, s.Name, s.Members = m.ID, m.Name, members
+		return s
+	}
+	var checkups atomic.Int64
+	a := addAsker(new(cobra.Command), time.Minute)
+	a.addrs = nil
+	for _, m := range members[:3] {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			var answer any = statusOf(m)
+			if strings.HasSuffix(r.URL.Path, "/checkup") {
+				if m.Name == "a" { // It is of an earlier release.
+					http.NotFound(w, r)
+					return
+				}
+				checkups.Add(1)
+				answer = httpapi.Checkup{Status: statusOf(members[3])}
+			}
+			w.Header().Set("Content-Type", "application/json")
+			_ = json.NewEncoder(w).Encode(answer)
+		}))
+		defer server.Close()
+		a.addrs = append(a.addrs, server.URL)
+	}
+	c, err := a.checkAll(t.Context())
+	if err != nil || !c.Healthy || len(c.Registrars) != 4 || len(c.Unchecked) > 0 || checkups.Load() != 1 {
+		t.Errorf("after %d checkups, the result is %+v, %v; want all four well after one", checkups.Load(), c, err)
 	}
 }
