@@ -12,16 +12,18 @@ type chores struct {
 	isExpiring bool
 	isSweeping bool // The next step of sweep is due.
 	sweep      sweep
+	endSalvage func() // Stops the salvage into file, if there is one, and waits for its end.
 
 	expiry    *time.Ticker
 	sweepNext *time.Timer
 }
 
 func newChores() *chores {
-	return &chores{expiry: time.NewTicker(expireEvery), sweepNext: time.NewTimer(sweepEvery)}
+	return &chores{endSalvage: func() {}, expiry: time.NewTicker(expireEvery), sweepNext: time.NewTimer(sweepEvery)}
 }
 
 func (c *chores) stop() {
+	c.endSalvage()
 	c.expiry.Stop()
 	c.sweepNext.Stop()
 }
@@ -54,8 +56,8 @@ func (c *chores) poll() {
 func (s *Store) tidy(ctx context.Context, f *file, c *chores, failure error) (isBusy bool, err error) {
 	if c.poll(); c.file != f {
 		c.file, c.isExpiring, c.isSweeping, c.sweep = f, true, true, sweep{}
-		if f.snapshot().IsSalvaging {
-			s.writing.Go(func() { s.salvage(ctx) })
+		if c.endSalvage(); f.snapshot().IsSalvaging {
+			c.endSalvage = s.startSalvage(ctx, f)
 		}
 	}
 	if c.isSweeping && failure == nil {

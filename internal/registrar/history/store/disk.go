@@ -24,6 +24,12 @@ func isFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || errors.Is(err, syscall.EFBIG) || errors.Is(err, bolterrors.ErrMaxSizeReached)
 }
 
+// lacksRoom reports whether a write has failed with err because the disk is full. bbolt passes on some errors as text
+// only, so it may have to probe.
+func (f *file) lacksRoom(err error) bool {
+	return err != nil && f.broken.Load() == nil && (isFull(err) || isFull(f.probe()))
+}
+
 // probe tries whether the file can grow. Only the writer calls it, so bbolt does not use these pages meanwhile.
 func (f *file) probe() error {
 	var end int64
@@ -92,7 +98,7 @@ func (f *file) spendReserve() error {
 func (f *file) shrink(remove func(*txn, *budget) error) (more bool, err error) {
 	for n := maxWrites; n > 0; n = max(n/4, min(n-1, 5)) {
 		b := budget{n, 4 * maxBytes}
-		if err = f.update(func(t *txn) error { return remove(t, &b) }); !isFull(err) {
+		if err = f.update(func(t *txn) error { return remove(t, &b) }); !f.lacksRoom(err) {
 			return b.isSpent(), err
 		}
 		_ = f.spendReserve() // If even this fails, a smaller transaction may still fit.
@@ -105,7 +111,7 @@ func (f *file) noteFailure(err error) {
 	switch now := f.snapshot().Clock.Now; {
 	case err == nil:
 		f.fullSince = 0
-	case f.broken.Load() != nil || !isFull(err) && !isFull(f.probe()): // bbolt passes on some errors as text only.
+	case !f.lacksRoom(err):
 	case f.fullSince == 0:
 		f.fullSince = now
 	case now.since(f.fullSince) >= fullGrace || f.ceiling.Load() > 0:

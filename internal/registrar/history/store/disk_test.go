@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -49,7 +50,7 @@ func TestStore_S16_keepsTheLatestInMemoryWhileTheDiskIsFull(t *testing.T) {
 		}
 		first, last := entries[0], entries[len(entries)-1]
 		status := s.Status()
-		if status.Failure == nil || status.Dropped == 0 || status.Lost != status.Dropped || s.Get(first.ID()) != nil || s.Get(last.ID()) == nil {
+		if status.Failure == nil || !status.IsFailing || status.Dropped == 0 || status.Lost != status.Dropped || s.Get(first.ID()) != nil || s.Get(last.ID()) == nil {
 			t.Errorf("want the latest entries only; the status is %+v", status)
 		}
 		limitDisk(s, 0)
@@ -110,4 +111,21 @@ func TestStore_S13_fitsIntoADiskThatStaysFull(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestShrink_S13_knowsAFullDiskFromTextOnly(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s := open(t, Config{})
+		limitDisk(s, 1<<20)
+		tries := 0
+		_, err := s.file.Load().shrink(func(*txn, *budget) error {
+			if tries++; tries == 1 {
+				return errors.New("file resize error: no space left on device")
+			}
+			return nil
+		})
+		if err != nil {
+			t.Errorf("it has tried no smaller transaction: %v", err)
+		}
+	})
 }

@@ -37,6 +37,7 @@
 //	S18 A short time in which the store was closed counts toward Config.Age, but
 //	    never toward KeyAge.
 //	S19 A cursor from the lost future of a restored file skips no change.
-//	S20 A file that an earlier release has written opens whole, whatever its clock
+//	S20 A file that an earlier release has written opens whole, whatever the
+//	    registrar's clock says. Its entries are as old as the clocks of their nodes
 //	    said.
 package store

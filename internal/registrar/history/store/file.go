@@ -33,8 +33,9 @@ type file struct {
 	id        identity.UUID
 
 	cfg       *Config
-	missing   *missingSet // Gets the entries that are unreadable.
-	fullSince moment      // When the disk became full, or zero. It belongs to the writer.
+	missing   *missingSet     // Gets the entries that are unreadable.
+	wake      chan<- struct{} // Signals the writer.
+	fullSince moment          // When the disk became full, or zero. It belongs to the writer.
 
 	reads   atomic.Int64                // Of entries, since the pages were last released.
 	ceiling atomic.Int64                // The limit that a full disk sets, or zero.
@@ -95,6 +96,7 @@ func (f *file) guard(do func() error) (err error) {
 				f.isStuck.Store(true)
 			}
 			f.broken.Store(broken)
+			signal(f.wake) // The writer replaces the file.
 			err = broken
 		}
 	}()
@@ -103,7 +105,7 @@ func (f *file) guard(do func() error) (err error) {
 
 // openFile opens or creates the file in dir. If dir is empty, the file is temporary.
 func (s *Store) openFile(dir string) (_ *file, err error) {
-	f := &file{path: filepath.Join(dir, FileName), temporary: dir == "", cfg: &s.cfg, missing: &s.missing, ticked: time.Now()}
+	f := &file{path: filepath.Join(dir, FileName), temporary: dir == "", cfg: &s.cfg, missing: &s.missing, wake: s.wake, ticked: time.Now()}
 	if f.temporary {
 		f.handle, err = os.CreateTemp("", "tandem-history-*")
 	} else {
@@ -118,7 +120,7 @@ func (s *Store) openFile(dir string) (_ *file, err error) {
 	}
 	info, err := f.handle.Stat()
 	if err == nil {
-		err = f.guard(func() error { return f.open(info, s.isAnew) })
+		err = f.guard(func() error { return f.open(info, !f.temporary && mayHaveData(filepath.Join(dir, damagedName))) })
 	}
 	if err == nil {
 		return f, nil
@@ -131,7 +133,7 @@ func (s *Store) openFile(dir string) (_ *file, err error) {
 }
 
 // open opens the database, and checks it or sets it up. info describes the file as it was before. isAnew says that
-// a new file takes the place of a damaged one.
+// a new file takes the place of a damaged one, which an earlier process may have set aside.
 func (f *file) open(info fs.FileInfo, isAnew bool) (err error) {
 	if info.Size() > 0 {
 		p, meta := readPages(f.handle, info.Size())

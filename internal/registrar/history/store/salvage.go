@@ -8,19 +8,24 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/sleep"
 )
 
-// damagedName is the name of a file that was set aside.
-const damagedName = FileName + ".damaged"
+// Names of files that were set aside.
+const (
+	damagedName = FileName + ".damaged"
+	secondName  = damagedName + ".2" // It was damaged before the first was read to its end.
+)
 
 // A wreck is a file with a damaged structure. It is read without bbolt.
 type wreck struct {
 	*pages
 	buckets map[string][]byte // The value of each bucket.
+	tx      int               // The last transaction.
 	lost    uint64            // How many pages and entries were unreadable.
 }
 
@@ -28,7 +33,7 @@ type wreck struct {
 func openWreck(handle *os.File) *wreck {
 	length, _ := handle.Seek(0, io.SeekEnd) // After a failure, the file reads as no database.
 	p, meta := readPages(handle, length)
-	w := &wreck{pages: p, buckets: make(map[string][]byte)}
+	w := &wreck{pages: p, buckets: make(map[string][]byte), tx: int(native.Uint64(meta[metaTx:]))}
 	w.walk(p.page(native.Uint64(meta[metaRoot:])), 0, make(map[uint64]bool), func(name, value []byte) bool {
 		if isValidBucket(value) {
 			w.buckets[string(name)] = value
@@ -97,27 +102,83 @@ func (w *wreck) get(name, key []byte) (value []byte, ok bool) {
 	return value, ok
 }
 
-// salvage copies what is readable in the file that was set aside into the new one (S15). If ctx ends first, the next
-// start does it again.
-func (s *Store) salvage(ctx context.Context) {
-	w := &wreck{lost: 1}
+// state returns the state that w has saved, and whether that is readable.
+func (w *wreck) state() (s state, ok bool) {
+	if sealed, _ := w.get(bucketMeta, metaState); !unseal(sealed, &s) {
+		return state{}, false
+	}
+	return s, true
+}
+
+// readWreck calls read with the file at path, and reports whether it could.
+func readWreck(path string, read func(*wreck)) bool {
+	handle, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer handle.Close()
+	var w *wreck
+	if !survives(func() { w = openWreck(handle) }) {
+		return false
+	}
+	read(w)
+	return true
+}
+
+// wasSalvaging reports whether the damaged file at path says that a salvage into it was not over.
+func wasSalvaging(path string) bool {
+	var s state
+	readWreck(path, func(w *wreck) { s, _ = w.state() })
+	return s.IsSalvaging
+}
+
+// placeAside returns where a damaged file goes. The file of a salvage that is not over stays.
+func (s *Store) placeAside(isSalvaging bool) string {
+	first, second := filepath.Join(s.cfg.Dir, damagedName), filepath.Join(s.cfg.Dir, secondName)
+	if isSalvaging && mayHaveData(first) {
+		return second
+	}
+	_ = os.Remove(second) // It belongs to an earlier damage, if it exists.
+	return first
+}
+
+// startSalvage begins a salvage into f. end stops it, and waits for that.
+func (s *Store) startSalvage(ctx context.Context, f *file) (end func()) {
+	ctx, stop := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { s.salvage(ctx, f) })
+	return func() { stop(); running.Wait() }
+}
+
+// salvage copies what is readable in the files that were set aside into f (S15). If ctx ends first, the next file or
+// the next start does it again.
+func (s *Store) salvage(ctx context.Context, f *file) {
 	var old state
-	if handle, err := os.Open(filepath.Join(s.cfg.Dir, damagedName)); err == nil {
-		defer handle.Close()
-		if survives(func() { w = openWreck(handle) }) {
-			old = s.salvageEntries(ctx, w)
-			s.salvageKeys(ctx, w)
-		}
+	var lost uint64
+	read := func(w *wreck) {
+		old = s.salvageEntries(ctx, w)
+		s.salvageKeys(ctx, w)
+		lost += w.lost
+	}
+	if !readWreck(filepath.Join(s.cfg.Dir, damagedName), read) {
+		lost++
+	}
+	if second := filepath.Join(s.cfg.Dir, secondName); mayHaveData(second) {
+		readWreck(second, read)
+		lost++ // It may have replaced another one.
 	}
 	s.insist(ctx, nil, func(t *txn) error {
-		t.state.IsSalvaging, t.state.SetAside, t.state.SetAsideAt = false, w.lost, t.state.Clock.Now
-		if w.lost == 0 && old.Since != 0 {
+		if s.file.Load() != f { // The next file has a salvage of its own.
+			return nil
+		}
+		t.state.IsSalvaging, t.state.SetAside, t.state.SetAsideAt = false, lost, t.state.Clock.Now
+		if lost == 0 && old.Since != 0 {
 			t.state.Since = t.state.Clock.Now.minus(old.Clock.Now.since(max(old.Since, old.Expired, old.Evicted)))
 		}
 		return nil
 	})
 	if ctx.Err() == nil {
-		s.cfg.Logger.Info("damaged history is read", slog.Uint64("unreadable", w.lost))
+		s.cfg.Logger.Info("damaged history is read", slog.Uint64("unreadable", lost))
 	}
 }
 
@@ -130,8 +191,13 @@ func (s *Store) insist(ctx context.Context, entries []*Entry, apply func(*txn) e
 
 // salvageEntries copies the entries of w, and returns its state.
 func (s *Store) salvageEntries(ctx context.Context, w *wreck) (old state) {
-	if sealed, _ := w.get(bucketMeta, metaState); !unseal(sealed, &old) {
-		old = state{} // All entries then count as new.
+	old, isKnown := w.state()
+	if !isKnown || old.Tx != w.tx { // An earlier release has written, or the state is damaged.
+		var n latest
+		lost := w.lost
+		w.each(bucketEntries, func(_, v []byte) bool { n.add(decode(nil, v)); return ctx.Err() == nil })
+		w.lost = lost // The next pass counts them.
+		old.date(n, isKnown, s.cfg.Wall())
 	}
 	var entries []*Entry
 	size := 0
@@ -164,23 +230,35 @@ func (s *Store) salvageKeys(ctx context.Context, w *wreck) {
 	if lost == 0 {
 		return
 	}
+	var rows [][]byte
 	w.each(bucketIDs, func(k, _ []byte) bool {
 		if len(k) != len(row(hashed(byKey, ""), newest)) || string(k[:1]) != byKey {
 			return true
 		}
-		id := k[len(k)-len(newest):]
-		if value, ok := w.get(bucketEntries, id); !ok || value != nil && decode(nil, value) == nil {
-			s.insist(ctx, nil, func(t *txn) error {
-				if t.Bucket(bucketEntries).Get(id) != nil {
-					return nil
-				}
-				t.damaged = append(t.damaged, Change{ID: identity.UUID(id)})
-				return cmp.Or(t.Bucket(bucketEntries).Put(id, header{}.bytes()), t.Bucket(bucketIDs).Put(k, []byte{}))
-			})
+		if value, ok := w.get(bucketEntries, k[len(k)-len(newest):]); !ok || value != nil && decode(nil, value) == nil {
+			rows = append(rows, bytes.Clone(k))
+		}
+		if len(rows) == maxWrites {
+			s.insist(ctx, nil, blockKeys(rows))
+			rows = nil
 		}
 		return ctx.Err() == nil
 	})
+	s.insist(ctx, nil, blockKeys(rows))
 	w.lost = lost // The new file has indexes of its own.
+}
+
+// blockKeys returns a write that adds these rows of keys, each with a damaged entry, unless the file has that entry.
+func blockKeys(rows [][]byte) func(*txn) error {
+	return func(t *txn) (err error) {
+		for _, k := range rows {
+			if id := k[len(k)-len(newest):]; t.Bucket(bucketEntries).Get(id) == nil {
+				t.damaged = append(t.damaged, Change{ID: identity.UUID(id)})
+				err = cmp.Or(err, t.Bucket(bucketEntries).Put(id, header{}.bytes()), t.Bucket(bucketIDs).Put(k, []byte{}))
+			}
+		}
+		return err
+	}
 }
 
 // Recopied records that the store has all that another registrar has. So the loss of a damaged file is over.

@@ -41,25 +41,34 @@ func (t *txn) loadState(wall time.Time) (s state) {
 	return s
 }
 
-// adopt returns the state of a file to which an earlier release has written. isKnown says whether s is from the file.
+// date sets the moments that entries of an earlier release get, and returns the Unix milliseconds that stand for now.
+// Unless isKnown, s is not from the file, and begins anew.
 //
 // Such a release has only times of wall clocks. The newest entry shows when it last ran, unless that lies in the future.
-// So neither a registrar's nor a node's clock alone can make entries older than they are (S20).
-func (t *txn) adopt(s state, isKnown bool, wall time.Time) state {
-	last, stamp := t.newest()
-	if last == 0 || last > wall.UnixMilli() {
+// So the registrar's clock alone cannot make entries older than they are. But each entry has the time of its node: if
+// that clock was behind, the entry counts as older by as much (S20).
+func (s *state) date(n latest, isKnown bool, wall time.Time) (last int64) {
+	if last = n.time; last == 0 || last > wall.UnixMilli() {
 		last = wall.UnixMilli()
 	}
 	if !isKnown {
-		now := max(firstMoment, stamp)
-		s = state{Clock: clock{Now: now, Offset: last - int64(now)}}
+		now := max(firstMoment, n.stamp)
+		*s = state{Clock: clock{Now: now, Offset: last - int64(now)}}
+	}
+	s.Shift, s.Adopted = last-int64(s.Clock.Now), s.Clock.Now
+	return last
+}
+
+// adopt returns the state of a file to which an earlier release has written. isKnown says whether s is from the file.
+func (t *txn) adopt(s state, isKnown bool, wall time.Time) state {
+	if last := s.date(t.newest(), isKnown, wall); !isKnown {
 		since := max(t.meta(metaSince), t.meta(metaFloor))
 		if first := t.firstBorn().UnixMilli(); since > last && t.meta(metaFloor) <= last && first > 0 {
 			since = first // The file was made while the clock was ahead.
 		}
-		s.Since = min(moment(since-s.Clock.Offset), now)
+		s.Since = min(moment(since-s.Clock.Offset), s.Clock.Now)
 	}
-	s.Shift, s.Adopted, s.IsUncounted, s.Bytes = last-int64(s.Clock.Now), s.Clock.Now, true, [classes]int64{}
+	s.IsUncounted, s.Bytes = true, [classes]int64{}
 	for _, u := range t.usages() {
 		for c, n := range u.bytes {
 			s.Bytes[c] += n
@@ -68,19 +77,31 @@ func (t *txn) adopt(s state, isKnown bool, wall time.Time) state {
 	return s
 }
 
-// newest returns the latest Unix milliseconds and the latest moment among the last entries. Either may be zero.
-func (t *txn) newest() (last int64, stamp moment) {
+// A latest has the latest Unix milliseconds and the latest moment among some entries. Either may be zero.
+type latest struct {
+	time  int64
+	stamp moment
+}
+
+// add takes e into account, unless it is nil.
+func (n *latest) add(e *stored) {
+	if e == nil {
+		return
+	}
+	if n.time = max(n.time, identity.Born(e.ID()).UnixMilli()); !e.isPinned() {
+		n.time, n.stamp = max(n.time, e.touched()), max(n.stamp, e.Stamp)
+	}
+}
+
+// newest returns the latest times among the last entries.
+func (t *txn) newest() (n latest) {
 	c := t.Bucket(bucketEntries).Cursor()
 	k, v := c.Last()
-	for n := 0; k != nil && n < maxWrites; n++ {
-		if e := decode(k, v); e != nil {
-			if last = max(last, identity.Born(e.ID()).UnixMilli()); !e.isPinned() {
-				last, stamp = max(last, e.touched()), max(stamp, e.Stamp)
-			}
-		}
+	for i := 0; k != nil && i < maxWrites; i++ {
+		n.add(decode(k, v))
 		k, v = c.Prev()
 	}
-	return last, stamp
+	return n
 }
 
 // firstBorn returns the time in the lowest id, or zero.

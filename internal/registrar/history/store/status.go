@@ -24,8 +24,13 @@ type Status struct {
 	Evicted uint64        // How many records it has removed.
 	// IsSalvaging says that the store is still reading the entries of a damaged file.
 	IsSalvaging bool
-	Failure     error // Why nothing can be written now, or nil.
-	Problem     error // That, and anything else that an operator should mend.
+	// IsUnreadable says that there is a file, but the store cannot read it now. ID is zero then, and without a file.
+	IsUnreadable bool
+	// IsFailing says that nothing can be written, the file is of a later release, or entries are lost. What the
+	// limit on the size costs does not count.
+	IsFailing bool
+	Failure   error // Why nothing can be written now, or nil.
+	Problem   error // That, and anything else that an operator should mend.
 }
 
 // Status returns the state of s.
@@ -33,6 +38,7 @@ func (s *Store) Status() Status {
 	s.mu.Lock()
 	status := Status{Oldest: s.opened.UTC(), Dropped: s.dropped, Lost: s.missing.count(), Failure: s.failure}
 	problems := []error{s.failure, s.refusal}
+	status.IsFailing = s.failure != nil || s.refusal != nil
 	s.mu.Unlock()
 	if status.Lost > 0 {
 		problems = append(problems, fmt.Errorf("%d records of the history are damaged or could not be written, and no copy has replaced them yet; "+
@@ -54,6 +60,8 @@ func (s *Store) Status() Status {
 		}
 		problems = append(problems, s.lackOfRoom(f, st, &status))
 	})
+	status.IsUnreadable = status.ID == identity.UUID{} && s.hasFile()
+	status.IsFailing = status.IsFailing || status.Lost > 0
 	var texts []string
 	for _, p := range problems {
 		if p != nil {

@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -44,9 +46,9 @@ type Store struct {
 	opened  time.Time
 	wake    chan struct{} // Signals the writer.
 	stop    context.CancelFunc
-	writing sync.WaitGroup // The writer, and the goroutine that reads a damaged file.
+	writing sync.WaitGroup // The writer.
 	missing missingSet
-	isAnew  bool // The file was set aside, and there is no new one yet. It belongs to the writer.
+	hadFile atomic.Bool // It has had a file since it was opened.
 
 	mu      sync.Mutex // Guards what follows.
 	queue   []write    // What the writer has yet to do, the oldest first.
@@ -96,7 +98,7 @@ func (s *Store) Close() error {
 // usableFile returns the file. It opens one if there is none, or if the last one has turned out to be broken. Only
 // Open and the writer call it.
 func (s *Store) usableFile() (f *file, err error) {
-	path, aside := filepath.Join(s.cfg.Dir, FileName), filepath.Join(s.cfg.Dir, damagedName)
+	path, isSalvaging := filepath.Join(s.cfg.Dir, FileName), false
 	switch f = s.file.Load(); {
 	case f == nil:
 		f, err = s.openFile(s.cfg.Dir)
@@ -107,12 +109,12 @@ func (s *Store) usableFile() (f *file, err error) {
 		f, err = s.openFile("")
 	default:
 		_ = s.file.Swap(nil).close()
-		f, err = nil, f.broken.Load()
+		f, isSalvaging, err = nil, f.snapshot().IsSalvaging, f.broken.Load()
 	}
 	if errors.As(err, new(*brokenError)) && s.cfg.Dir != "" {
+		aside := s.placeAside(isSalvaging || wasSalvaging(path))
 		s.cfg.Logger.Error("history is damaged, and begins anew", slog.String("file", path), slog.String("moved_to", aside), slog.Any("error", err))
 		if err = os.Rename(path, aside); err == nil {
-			s.isAnew = true
 			f, err = s.openFile(s.cfg.Dir)
 		}
 	}
@@ -123,9 +125,25 @@ func (s *Store) usableFile() (f *file, err error) {
 		s.mu.Unlock()
 		f, err = s.openFile("")
 	}
-	s.isAnew = s.isAnew && f == nil
+	if f != nil {
+		s.hadFile.Store(true)
+	}
 	s.file.Store(f)
 	return f, err
+}
+
+// hasFile reports whether there is a file that may have entries, or has been one.
+func (s *Store) hasFile() bool {
+	return s.hadFile.Load() || s.cfg.Dir != "" && (mayHaveData(filepath.Join(s.cfg.Dir, FileName)) || mayHaveData(filepath.Join(s.cfg.Dir, damagedName)))
+}
+
+// mayHaveData reports false if the file at path is surely absent or empty.
+func mayHaveData(path string) bool {
+	info, err := os.Stat(path)
+	if err != nil {
+		return !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR)
+	}
+	return info.Size() > 0
 }
 
 // limit returns how many bytes f may use.

@@ -61,12 +61,17 @@ func (s *Store) enqueue(entries []*Entry, last write) {
 		s.queue = append(s.queue, last)
 	}
 	s.mu.Unlock()
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	signal(s.wake)
 	if err != nil && last.done != nil {
 		last.done(err)
+	}
+}
+
+// signal wakes the receiver of c without waiting.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
 	}
 }
 
