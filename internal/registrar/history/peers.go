@@ -48,6 +48,8 @@ type found struct {
 	Doubt   string         `cbor:"6,keyasint,omitempty"`  // Why it may lack something.
 	Reach   time.Duration  `cbor:"7,keyasint,omitempty"`  // How long ago Oldest was. Only releases whose entries have an Age set it.
 	Later   []*store.Entry `cbor:"16,keyasint,omitempty"` // The answer to Has.
+
+	from Registrar // Who has answered, if it is another registrar.
 }
 
 func (f found) isGood() bool { return f.Doubt == "" }
@@ -59,6 +61,8 @@ func (h *History) describe() found {
 	switch group := h.peers.state(); {
 	case status.Failure != nil && (status.Dropped > 0 || group.isBehind):
 		f.Doubt = "registrar " + h.cfg.Self.Name + " cannot save its history, and lacks a part of it"
+	case status.ID == identity.UUID{}:
+		f.Doubt = "registrar " + h.cfg.Self.Name + " has no history file that it can read"
 	case status.IsSalvaging:
 		f.Doubt = "registrar " + h.cfg.Self.Name + " is still reading its damaged history"
 	case !group.isCurrent || group.file != status.ID:
@@ -88,10 +92,11 @@ type groupState struct {
 	isBehind   bool          // It lacks something that it cannot write.
 }
 
-// isCaughtUp reports whether the store has what the others had when its present file was opened.
+// isCaughtUp reports whether the store has what the others had when its present file was opened. A store that
+// could never make a file has lost nothing, so it may be caught up.
 func (h *History) isCaughtUp(group groupState) bool {
 	status := h.store.Status()
-	return group.isCaughtUp && group.file == status.ID && !status.IsSalvaging
+	return group.isCaughtUp && group.file == status.ID && !status.IsSalvaging && !status.IsUnreadable
 }
 
 // A peerTable holds the state of the group for readers.
@@ -215,7 +220,8 @@ func (h *History) copyFrom(r Registrar, p *peer, lacksMuch func()) turn {
 		if page.More && !p.isCopied && len(ids) > len(page.Changes)/2 {
 			lacksMuch()
 		}
-		if err = h.copyEntries(r, p, ids); err == nil && (page.Next != p.cursor || !p.isCopied) {
+		hasFile := page.Next.File != identity.UUID{}
+		if err = h.copyEntries(r, p, ids); err == nil && hasFile && (page.Next != p.cursor || !p.isCopied) {
 			reach := page.Reach
 			if page.More {
 				reach = 0
@@ -239,22 +245,29 @@ func (h *History) copyFrom(r Registrar, p *peer, lacksMuch func()) turn {
 // not make its entries older than they are.
 func (h *History) dateOld(r Registrar, p *peer, page *found) error {
 	if !p.isCopied {
-		newest, err := h.askPeer(h.done, r, peerQuestion{Runs: &journal.RunQuery{Limit: 1}}, longWait)
+		ran, err := h.lastRan(r, longWait)
 		if err != nil {
 			return err
 		}
-		p.ran = identity.Born(r.ID)
-		if len(newest.Entries) > 0 && isOlder(r.ID, newest.Entries[0].ID()) {
-			p.ran = identity.Born(newest.Entries[0].ID())
-		}
-		if now := time.Now(); p.ran.After(now) {
-			p.ran = now
-		}
+		p.ran = ran
 	}
 	if !page.Oldest.IsZero() {
 		page.Reach = p.ran.Sub(page.Oldest)
 	}
 	return nil
+}
+
+// lastRan returns the time for [peer.ran]. With an error, that is the start of r.
+func (h *History) lastRan(r Registrar, wait time.Duration) (time.Time, error) {
+	newest, err := h.askPeer(h.done, r, peerQuestion{Runs: &journal.RunQuery{Limit: 1}}, wait)
+	ran := identity.Born(r.ID)
+	if len(newest.Entries) > 0 && isOlder(r.ID, newest.Entries[0].ID()) {
+		ran = identity.Born(newest.Entries[0].ID())
+	}
+	if now := time.Now(); ran.After(now) {
+		ran = now
+	}
+	return ran, err
 }
 
 // mend asks r for the entries that were damaged or dropped here. All of its changes have been copied, and isWhole says
@@ -315,7 +328,7 @@ func (h *History) askPeer(ctx context.Context, r Registrar, q peerQuestion, wait
 	if err == nil {
 		err = store.Unmarshal(answer, &f)
 	}
-	if f.Reach > 0 { // The clock of r may be wrong.
+	if f.from = r; f.Reach > 0 { // The clock of r may be wrong.
 		f.Oldest = time.Now().Add(-f.Reach).Truncate(time.Millisecond).Add(time.Millisecond)
 	}
 	// A later release may have further kinds of entries.
@@ -355,9 +368,16 @@ func (h *History) fetchFromPeers(id string) {
 			return own == nil || own.Version() < e.Version()
 		})
 	})
-	if len(f.Entries) > 0 {
-		h.store.Put(facts(f.Entries), nil)
+	if len(f.Entries) == 0 {
+		return
 	}
+	if f.Reach == 0 { // It is of an earlier release.
+		ran, _ := h.lastRan(f.from, shortWait) // After a failure, the entries only seem younger.
+		for _, e := range f.Entries {
+			e.SetAge(ran)
+		}
+	}
+	h.store.Put(facts(f.Entries), nil)
 }
 
 // answerPeer answers another registrar from the store alone.

@@ -111,6 +111,14 @@ func TestCopy_datesTheEntriesOfAnEarlierRelease(t *testing.T) {
 		if reach := r.Status().Reach; reach.Round(time.Hour) != 100*time.Hour {
 			w.Errorf("it claims to reach back %v", reach)
 		}
+		// A lookup fetches a run that is not among the changes yet.
+		fetched := partial(journal.Run{ID: idAt(then.Add(-3 * store.KeyAge)), State: journal.RunOK}, store.FromReport)
+		w.pass(copyEvery / 2)
+		fetched.Record.Key, entries = journal.Hash{3}, append(entries, fetched)
+		r.fetchFromPeers(fetched.ID().String())
+		if w.pass(time.Millisecond); r.store.Get(fetched.ID()) == nil || r.Holder(journal.Hash{3}) != nil {
+			w.Errorf("it has fetched %+v", r.store.Get(fetched.ID()))
+		}
 	})
 }
 
@@ -145,4 +153,38 @@ func TestCopy_spreadsNoDamage(t *testing.T) {
 			w.Errorf("after the run was mended, it has %+v", got)
 		}
 	})
+}
+
+func TestHistory_withoutAFile(t *testing.T) {
+	for name, c := range map[string]struct {
+		block    func(dir string) error
+		size     int
+		receipts int
+	}{
+		"none could be made":      {os.Remove, 1, 1},
+		"nor by the others":       {os.Remove, 3, 1},
+		"its file cannot be read": {func(dir string) error { return os.Symlink(store.FileName, filepath.Join(dir, store.FileName)) }, 1, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inWorld(t, func(w *world) {
+				for _, name := range names {
+					w.named(name).stop()
+				}
+				w.size = c.size
+				for _, name := range names[:c.size] {
+					dir := w.TempDir()
+					w.check(c.block(dir))
+					w.registrar(name, dir)
+				}
+				w.pass(2 * giveUpAfter)
+				r, receipts := w.named(names[c.size-1]), 0
+				r.GiveReceipt(identity.NodeID{}, &journal.Report{Quick: true}, func(journal.Receipt) { receipts++ })
+				w.pass(time.Millisecond)
+				if doubt := r.Page(journal.RunQuery{Limit: 1}).Doubt; doubt == "" || receipts != c.receipts {
+					w.Errorf("it has given %d receipts, and its list has the doubt %q", receipts, doubt)
+				}
+			})
+		})
+	}
 }
