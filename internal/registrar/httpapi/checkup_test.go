@@ -38,6 +38,14 @@ func TestServer_reportsTroubleEverywhereAndStaysReady(t *testing.T) {
 			Config{History: troubled{status: store.Status{Short: true, Evicted: 9, Problem: errors.New(text)}}},
 			[]string{"tandem_history_short 1", "tandem_history_evicted_total 9", "tandem_history_failing 0"},
 		},
+		"a short history in place of a later release's": {
+			Config{History: troubled{status: store.Status{Short: true, IsFailing: true, Problem: errors.New(text)}}},
+			[]string{"tandem_history_short 1", "tandem_history_failing 1"},
+		},
+		"no room for keys": {
+			Config{History: troubled{status: store.Status{Problem: errors.New(text)}}},
+			[]string{"tandem_history_failing 0"},
+		},
 		"a wrong clock": {
 			Config{Clocks: func() clocks.Report { return clocks.Report{Compared: 2, Offset: -60, Problem: text} }},
 			[]string{"tandem_registrar_clock_offset_seconds -60"},

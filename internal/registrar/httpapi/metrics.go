@@ -121,8 +121,7 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 		history := m.of.cfg.History.Status()
 		send(metricHistoryBytes, float64(history.Bytes))
 		send(metricHistoryOldest, float64(history.Oldest.Unix()))
-		isOnlyShort := history.Short && history.Failure == nil && history.Lost == 0
-		send(metricHistoryFailing, number(history.Problem != nil && !isOnlyShort))
+		send(metricHistoryFailing, number(history.IsFailing))
 		send(metricHistoryDropped, float64(history.Dropped))
 		send(metricHistoryLost, float64(history.Lost))
 		send(metricHistoryShort, number(history.Short))
