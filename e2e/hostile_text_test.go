@@ -213,7 +213,7 @@ func (l *local) checkNames(check func(where, output string)) {
 }
 
 // routes returns the paths that a server lets one read, so that new ones are tested, too. It leaves
-// out those with parameters, and the watch, which never ends.
+// out those with parameters, the watch, which never ends, and the backup, which is no text.
 func routes(t *testing.T, server string) (paths []string) {
 	t.Helper()
 	var api struct {
@@ -223,7 +223,7 @@ func routes(t *testing.T, server string) (paths []string) {
 		t.Fatal(err)
 	}
 	for path, can := range api.Paths {
-		if can.Get != nil && !strings.Contains(path, "{") && path != "/v1/watch" {
+		if can.Get != nil && !strings.Contains(path, "{") && path != "/v1/watch" && path != "/v1/backup" {
 			paths = append(paths, path)
 		}
 	}
