@@ -34,7 +34,7 @@ func newStalled(t *testing.T, jobs string) *stalled {
 	s.work = s.gatedWorker("work")
 	out, _, _ := run(t, s.env, "node", s.each()...)
 	s.batch = strings.TrimSpace(out)
-	testkit.Eventually(t, "the first job", func() bool { return s.begun() != "" })
+	testkit.Eventually(t, "the first job", func() bool { return s.begun() != "" && len(s.ids("running")) == 1 })
 	s.work.signal(syscall.SIGSTOP)
 	t.Cleanup(func() { _ = s.work.cmd.Process.Signal(syscall.SIGCONT) })
 	testkit.Eventually(t, "the eviction", func() bool {
