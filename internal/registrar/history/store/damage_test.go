@@ -210,3 +210,13 @@ func TestStore_givesUpDamagedRecordsAfterADay(t *testing.T) {
 		}
 	})
 }
+
+func TestSweep_S14_findsACycleWithoutAReader(t *testing.T) {
+	m := newImage(t)
+	inBubble(t, func(t *testing.T) {
+		_, path, _ := openWith(t, m.withCycle(bucketEntries, 0.5))
+		pass(2 * retryPause)
+		_, err := os.Stat(path + ".damaged")
+		check(t, err)
+	})
+}

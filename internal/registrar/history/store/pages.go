@@ -153,9 +153,11 @@ func (p *pages) descend(root uint64, key []byte, around bool) page {
 		}
 		i := g.search(key)
 		if around && i > 0 {
+			p.below(g, i-1)
 			p.edge(g.child(i-1), true)
 		}
 		if around && i+1 < g.len() {
+			p.below(g, i+1) // Otherwise a cursor could go back to earlier keys, without an end.
 			p.edge(g.child(i+1), false)
 		}
 		g = p.below(g, i)
