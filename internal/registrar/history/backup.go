@@ -12,11 +12,15 @@ const afterBackup = "; it is known only from a backup, and may have begun or end
 
 // BackupDoubt returns why a backup may lack what other registrars have, or "".
 func (h *History) BackupDoubt() string {
-	doubt := h.describe().Doubt
-	if doubt == "" && h.store.Status().Lost > 0 {
+	switch doubt, status := h.describe().Doubt, h.store.Status(); {
+	case doubt != "":
+		return doubt
+	case status.Lost > 0:
 		return "registrar " + h.cfg.Self.Name + " has lost records, and no copy has replaced them"
+	case h.cfg.Store.Dir != "" && !status.Lasts:
+		return "registrar " + h.cfg.Self.Name + " cannot use the history in its state directory"
 	}
-	return doubt
+	return ""
 }
 
 // Backup writes a backup of the history, as [store.Store.Backup] does. doubt says why it may lack something, or is "".

@@ -211,9 +211,12 @@ func TestPage_saysThatItIsCatchingUp(t *testing.T) {
 			}
 		}
 		w.pass(10 * time.Second)
+		if doubt := r.Page(journal.RunQuery{Limit: 1}).Doubt; doubt != "" || r.Ready() != nil {
+			w.Errorf("it has the doubt %q; ready: %v", doubt, r.Ready())
+		}
 		source.stop()
-		if list := r.Find(journal.RunQuery{Limit: 3 * maxChanges}); len(list.Runs) != len(entries) || list.Doubt != "" || r.Ready() != nil {
-			w.Errorf("it lists %d of %d runs, with the doubt %q; ready: %v", len(list.Runs), len(entries), list.Doubt, r.Ready())
+		if list := r.Find(journal.RunQuery{Limit: 3 * maxChanges}); len(list.Runs) != len(entries) {
+			w.Errorf("alone, it lists %d of %d runs", len(list.Runs), len(entries))
 		}
 	})
 }
