@@ -100,15 +100,16 @@ func (e *runEvidence) verifySighting(s sighting) []string {
 	})
 }
 
-// verifyFinality checks that nobody contradicts a final state. A list with doubt may be behind others, but it may not
-// have another end, and a registrar may not take back what it has listed since its start.
+// verifyFinality checks that nobody contradicts a final state. A list may be behind others if it has a doubt, or
+// calls the run unknown: the node may have told its end to others and be cut off from these registrars. But a list may
+// not have another end, and a registrar may not take back what it has listed since its start.
 func (e *runEvidence) verifyFinality(end sighting) (found []string) {
 	for _, s := range e.sightings {
 		switch {
 		case !isFinalState(end.State) || s.ID != end.ID || s.State == end.State:
 		case isFinalState(s.State):
 			found = append(found, "it has two final states")
-		case s.lastAsked.After(end.firstAnswered) && (!s.hasDoubt || s.source == end.source && strings.HasPrefix(s.source, sourceList+"r")):
+		case s.lastAsked.After(end.firstAnswered) && (!s.hasDoubt && s.State != "unknown" || s.source == end.source && strings.HasPrefix(s.source, sourceList+"r")):
 			found = append(found, "it left a final state")
 		}
 	}
@@ -163,6 +164,7 @@ func TestRunEvidence_showsEachViolation(t *testing.T) {
 		{"", canceled(6, http.StatusOK)},
 		{"", canceled(0, http.StatusBadGateway)},
 		{"", seen(7, "running", doubted)},
+		{"", seen(7, "unknown")},
 		{"", seen(7, "running", func(s *sighting) { s.lastAsked = at(4) })}, // The answer was slow.
 		{"it ran twice", func(e *runEvidence) { e.ledger["start"] = append(e.ledger["start"], at(2)) }},
 		{"one key has two runs", func(e *runEvidence) { e.accepted = append(e.accepted, "b") }},
@@ -184,8 +186,8 @@ func TestRunEvidence_showsEachViolation(t *testing.T) {
 		{"it has two final states", seen(7, "lost", doubted)},
 		{"it left a final state", seen(7, "running")},
 		{"it left a final state", func(e *runEvidence) { // A repeated sighting counts with its last time.
-			seen(3, "unknown", func(s *sighting) { s.source = sourceList + "r1" })(e)
-			seen(7, "unknown", func(s *sighting) { s.source = sourceList + "r1" })(e)
+			seen(3, "running", func(s *sighting) { s.source = sourceList + "r1" })(e)
+			seen(7, "running", func(s *sighting) { s.source = sourceList + "r1" })(e)
 		}},
 		{"it left a final state", func(e *runEvidence) {
 			seen(6, "ok", func(s *sighting) { s.source = sourceList + "r1" })(e)

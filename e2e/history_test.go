@@ -222,7 +222,22 @@ func (h *history) isReady(m *historyMachine) bool {
 func (h *history) awaitReady(roles string) {
 	h.Helper()
 	for _, m := range h.withRoles(roles) {
-		testkit.Eventually(h.T, "readiness of "+m.name, func() bool { return h.isReady(m) })
+		testkit.Eventually(h.T, "readiness of "+m.name, func() bool {
+			if hasFailedToRegister(m.process) { // A supervisor would start it again, too.
+				h.boot(m)
+			}
+			return h.isReady(m)
+		})
+	}
+}
+
+// hasFailedToRegister reports whether a node has exited because a fault hit its registrar during its start.
+func hasFailedToRegister(p *program) bool {
+	select {
+	case <-p.eof:
+		return slices.ContainsFunc(p.printed(), func(line string) bool { return strings.Contains(line, "no registrar answered within") })
+	default:
+		return false
 	}
 }
 
