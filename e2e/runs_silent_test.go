@@ -142,7 +142,7 @@ func TestRuns_onASilentNodeRunAgainOnRequest(t *testing.T) {
 			t.Errorf("registrar declare-dead --node %s exits with %d: %s%s", node, code, out, errOut)
 		}
 	}
-	declare("wrok", cli.NotFound, "--state unknown")
+	declare("nobody", cli.NotFound, "--state unknown")
 	declare("other", cli.Failed, "it is not dead")
 	declare("work", cli.OK, "work")
 	s.exits(cli.Failed, "3 runs: 3 lost", "wait", s.batch)

@@ -31,7 +31,7 @@ func refuses(ctx context.Context, addr string) bool {
 	if socket < 0 {
 		return false
 	}
-	defer syscall.Close(socket)
+	defer func() { _ = syscall.Close(socket) }() // Nothing was sent.
 	_, _, _, _, queued := syscall.Recvmsg(socket, make([]byte, 1), nil, syscall.MSG_ERRQUEUE|syscall.MSG_DONTWAIT)
 	return errors.Is(err, syscall.ECONNREFUSED) && queued != nil
 }

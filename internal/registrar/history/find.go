@@ -284,7 +284,7 @@ const (
 func (h *History) Events(id string) []journal.Event {
 	entries := h.storedEvents(id)
 	if len(entries) == 0 || !h.peers.state().isCurrent {
-		theirs, _ := h.askPeers(peerQuestion{Events: id}, func(f found) bool { return len(f.Entries) > 0 })
+		theirs := h.askPeers(peerQuestion{Events: id}, func(f found) bool { return len(f.Entries) > 0 })
 		entries = append(entries, theirs.Entries...)
 	}
 	var events []journal.Event

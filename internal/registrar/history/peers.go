@@ -336,8 +336,9 @@ func (h *History) askPeer(ctx context.Context, r Registrar, q peerQuestion, wait
 	return f, err
 }
 
-// askPeers asks all other registrars at once, and returns the first answer for which suffices is true.
-func (h *History) askPeers(q peerQuestion, suffices func(found) bool) (found, bool) {
+// askPeers asks all other registrars at once, and returns the first answer for which suffices is true, or an
+// empty one.
+func (h *History) askPeers(q peerQuestion, suffices func(found) bool) found {
 	others := h.peers.state().others
 	if others == nil { // The first round of copying may not be over yet.
 		others = h.cfg.Group().Others
@@ -356,13 +357,12 @@ func (h *History) askPeers(q peerQuestion, suffices func(found) bool) (found, bo
 	}
 	asking.Wait()
 	close(answers)
-	f, ok := <-answers
-	return f, ok
+	return <-answers
 }
 
 // fetchFromPeers copies the runs whose ids end with id, if another registrar knows more about them.
 func (h *History) fetchFromPeers(id string) {
-	f, _ := h.askPeers(peerQuestion{Whole: id}, func(f found) bool {
+	f := h.askPeers(peerQuestion{Whole: id}, func(f found) bool {
 		return slices.ContainsFunc(f.Entries, func(e *store.Entry) bool {
 			own := h.store.Get(e.ID())
 			return own == nil || own.Version() < e.Version()

@@ -210,7 +210,7 @@ func TestDeclareDead_H4_isFinal(t *testing.T) {
 		if _, _, err := r.DeclareDead("work", "bob", "gone"); !errors.Is(err, ErrAlive) {
 			w.Errorf("for a node that answers: %v", err)
 		}
-		if _, _, err := r.DeclareDead("wrok", "bob", "gone"); !errors.Is(err, ErrNotSilent) {
+		if _, _, err := r.DeclareDead("nobody", "bob", "gone"); !errors.Is(err, ErrNotSilent) {
 			w.Errorf("for a wrong name: %v", err)
 		}
 		work.bus.Stall()
