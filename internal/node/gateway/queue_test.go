@@ -112,7 +112,7 @@ func TestRuns_keyHoldsAtEveryGateway(t *testing.T) {
 	}
 }
 
-// A node that was cut off is listed like a dead one, and starts its queued runs when it is back.
+// A node that was cut off still has its queued runs when it is back.
 func TestRuns_cancelOfBatchAdmitsRunsThatItCannotReach(t *testing.T) {
 	testkit.SkipIfShort(t)
 	w := newRegistered(t, Config{Insecure: true})
@@ -123,6 +123,6 @@ func TestRuns_cancelOfBatchAdmitsRunsThatItCannotReach(t *testing.T) {
 	if err := errors.Join(gone.Journal().AwaitReports(t.Context()), gone.Close()); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Eventually(w, "a lost run", func() bool { return len(w.list("state=lost").Runs) == 1 })
-	w.expect(502, "1 runs of batch "+journal.Short(batch)+" were canceled, but others may go on at node gone", "DELETE /v1/runs/"+batch.String(), "")
+	testkit.Eventually(w, "a run on a silent node", func() bool { return len(w.list("state=unknown").Runs) == 1 })
+	w.expect(502, "1 runs of batch "+journal.Short(batch)+" were canceled, but others may go on: node gone does not answer; the cancel is kept", "DELETE /v1/runs/"+batch.String(), "")
 }
