@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
+	"github.com/tandem-actors/tandem/internal/web"
 )
 
 func TestCheckAndStatus_showEveryProblem(t *testing.T) {
@@ -65,7 +66,7 @@ func TestCheck_asksOnlyAboutUnnamedRegistrarsAndOnce(t *testing.T) {
 			var answer any = statusOf(m)
 			if strings.HasSuffix(r.URL.Path, "/checkup") {
 				if m.Name == "a" { // It is of an earlier release.
-					http.NotFound(w, r)
+					web.Problemf(http.StatusNotFound, "no-operation", "no such operation").Write(w)
 					return
 				}
 				checkups.Add(1)

@@ -202,7 +202,7 @@ func TestStore_givesUpDamagedRecordsAfterADay(t *testing.T) {
 		bad := reported(journal.Run{ID: identity.New(), State: journal.RunRunning, Label: "needle"})
 		s, _, _ := openWith(t, bytes.ReplaceAll(fileWith(t, bad), []byte("needle"), []byte("noodle")))
 		limitDisk(s, 0)
-		s.file.Load().db.NoSync = true
+		check(t, s.await(t.Context(), nil, func(tx *txn) error { tx.DB().NoSync = true; return nil }))
 		pass(KeyAge + sweepEvery + 2*expireEvery)
 		s.Get(bad.ID())
 		if wantProblem(t, s, ""); len(s.BusyNodes()) > 0 {
