@@ -41,9 +41,9 @@ func parseScenarios(text string) ([]scenario, error) {
 	return all, nil
 }
 
-// idInName matches a scenario ID in a test name. It excludes R, because test names also carry the rules R1 to R13 of
-// package context.
-var idInName = regexp.MustCompile(`^[A-QS-Z]\d\d$`)
+// idInName matches a scenario ID in a test name. It excludes R and S, because test names also carry numbered rules:
+// R1 to R13 of package context, and S1 to S20 of the history's store.
+var idInName = regexp.MustCompile(`^[A-QT-Z]\d\d$`)
 
 // idsIn returns the scenario IDs in the name of a test and its parents. An ID is a letter and two digits, after an
 // underscore and before another underscore or the end. label is the name up to the last subtest with an ID, so that

@@ -2,6 +2,9 @@ package main
 
 import (
 	"fmt"
+	"io/fs"
+	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -30,6 +33,29 @@ func TestScenarios_areComplete(t *testing.T) {
 	}
 	if !strings.Contains(scenarioText, "| n/a: ") {
 		t.Error("no scenario is n/a: the form of the reasons is not tested")
+	}
+}
+
+// The whole report takes many minutes. This finds a test with a wrong ID at once.
+func TestScenarios_haveEachIDThatATestNames(t *testing.T) {
+	all, err := parseScenarios(scenarioText)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var results []*result
+	tree, declaration := os.DirFS("../.."), regexp.MustCompile(`(?m)^func (Test\w+)`)
+	err = fs.WalkDir(tree, ".", func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(path, "_test.go") || strings.Contains(path, "testdata/") {
+			return err
+		}
+		source, err := fs.ReadFile(tree, path)
+		for _, m := range declaration.FindAllSubmatch(source, -1) {
+			results = append(results, &result{key: key{path, string(m[1])}})
+		}
+		return err
+	})
+	if _, unknown := buildRows(all, results); err != nil || len(results) == 0 || len(unknown) > 0 {
+		t.Errorf("%d tests, error %v:\n%s", len(results), err, strings.Join(unknown, "\n"))
 	}
 }
 
@@ -64,6 +90,7 @@ func TestIDsIn(t *testing.T) {
 		{"TestX_B02/row_B03/nats", "TestX_B02/row_B03", "B-02 B-03"},
 		{"TestX/row_B03#01", "TestX/row_B03", "B-03"},
 		{"TestX_Z99", "TestX_Z99", "Z-99"},
+		{"TestX_R12_S14", "", ""},
 		{"TestX", "", ""},
 		{"", "", ""},
 		{"B01_x", "", ""},
