@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -27,6 +28,7 @@ type each struct {
 	list        string
 	nul, dryRun bool
 	halt        string
+	columns     columnFlags
 }
 
 // eachFlags are the flags that need --each.
@@ -44,13 +46,14 @@ func (b *each) addFlags(cmd *cobra.Command) {
 	f.BoolVar(&b.Again, "again", false, "with --each, also run the jobs that have succeeded before")
 	f.BoolVar(&b.RerunUnknown, "rerun-unknown", false, "with --each, also run the jobs whose earlier runs may go on or have succeeded, as on a silent node; they may then run twice")
 	f.BoolVar(&b.dryRun, "dry-run", false, "with --each, print the jobs that would run, and run none")
+	b.columns.addFlags(cmd)
 }
 
 // parseEach checks the flags of a batch.
 func (e *execution) parseEach(cmd *cobra.Command) (err error) {
 	b, given := &e.each, cmd.Flags().Changed
 	if !given("each") {
-		for _, name := range eachFlags {
+		for _, name := range slices.Concat(eachFlags, columnFlagNames) {
 			if given(name) {
 				return cli.Errorf(cli.Usage, "add --each FILE; flags for the program go after --", "--%s is only for --each", name)
 			}
@@ -77,14 +80,14 @@ func (e *execution) parseEach(cmd *cobra.Command) (err error) {
 	}
 	b.Joblog = strings.TrimPrefix(b.Joblog, "+") // GNU parallel appends only with this mark.
 	b.Template = batch.Template{Job: e.job, JSON: e.json}
-	return b.Check()
+	return b.parseColumns(cmd)
 }
 
 // runEach runs the batch. code is the exit code for its jobs, and err a failure of this command itself.
 func (e *execution) runEach(cmd *cobra.Command) (code cli.Code, err error) {
 	cfg := e.each.Config
 	cfg.Stdout, cfg.Stderr = cmd.OutOrStdout(), cmd.ErrOrStderr()
-	if cfg.Items, err = e.each.read(cmd); err != nil {
+	if cfg.Items, err = e.each.read(cmd, &cfg.Template); err != nil {
 		return cli.OK, err
 	}
 	if cfg.Dir == "" {
@@ -109,8 +112,8 @@ func (e *execution) runEach(cmd *cobra.Command) (code cli.Code, err error) {
 	return code, err
 }
 
-// read reads the whole list, so that a bad line is reported before any job runs.
-func (b *each) read(cmd *cobra.Command) ([]batch.Item, error) {
+// read reads the whole list, so that a bad line is reported before any job runs. t learns the list's columns.
+func (b *each) read(cmd *cobra.Command, t *batch.Template) ([]batch.Item, error) {
 	in, name := cmd.InOrStdin(), "standard input"
 	if b.list != "-" {
 		f, err := os.Open(b.list)
@@ -124,9 +127,5 @@ func (b *each) read(cmd *cobra.Command) ([]batch.Item, error) {
 	if err != nil {
 		return nil, cli.Errorf(cli.Usage, "give a file with a line for each job; for the files of a directory: find DIR -type f | node exec --each - ...", "--each: %s: %w", name, err)
 	}
-	items, err := batch.ParseList(data, b.nul)
-	if err != nil {
-		return nil, cli.Errorf(cli.Usage, "save the list as UTF-8 text; if its lines end with a zero byte, add -0", "--each: %s: %w", name, err)
-	}
-	return items, nil
+	return b.parseList(cmd, t, name, data)
 }

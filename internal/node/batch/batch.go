@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"io"
 	"strconv"
-	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/node/remote"
@@ -51,13 +50,9 @@ func New(cfg Config) (*Batch, error) {
 	b := &Batch{cfg: cfg, tasks: make([]task, len(cfg.Items))}
 	seen := make(map[key]int32, len(cfg.Items))
 	for i, item := range cfg.Items {
-		job, err := cfg.fill(input{item.Text, i + 1})
+		job, err := cfg.jobFor(item, i)
 		if err != nil {
-			hint := "save the list as UTF-8"
-			if utf8.ValidString(item.Text) {
-				hint = hintJSON
-			}
-			return nil, cli.Errorf(cli.Usage, hint, "line %d, %.100q: %w", item.Line, item.Text, err)
+			return nil, err
 		}
 		k := keyOf(&job)
 		if seen[k]++; seen[k] > 1 { // Each copy of a line is a job of its own.
@@ -70,7 +65,7 @@ func New(cfg Config) (*Batch, error) {
 
 // job returns the job of t.
 func (b *Batch) job(t task) remote.Job {
-	job, _ := b.cfg.fill(input{b.cfg.Items[t.index].Text, t.index + 1}) // New has seen it succeed.
+	job, _ := b.cfg.jobFor(b.cfg.Items[t.index], t.index) // New has seen it succeed.
 	return job
 }
 

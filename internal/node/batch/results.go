@@ -39,8 +39,7 @@ func DefaultDir(t *Template, scope ...string) (string, error) {
 		}
 		base = filepath.Join(home, ".local", "state")
 	}
-	job := keyOf(&t.Job)
-	return filepath.Join(base, "tandem", "batches", fileName(t.Job.Actor, hash(scope, []string{string(job[:]), t.JSON}))), nil
+	return filepath.Join(base, "tandem", "batches", fileName(t.Job.Actor, hash(scope, t.identity()))), nil
 }
 
 // fileName returns a name that shows people the end of text, and that k makes unique. It is valid on all systems.

@@ -238,11 +238,12 @@ func (r *runner) printInOrder() {
 
 // print prints the output of a job, and what went wrong with it.
 func (r *runner) print(a *attempt) {
-	if err := errors.Join(a.stdout.copyTo(r.display.stdout), a.stderr.copyTo(r.display.stderr)); err != nil {
+	item := r.cfg.Items[a.index]
+	stdout, stderr := r.cfg.tagged(r.display.stdout, item), r.cfg.tagged(r.display.stderr, item)
+	if err := errors.Join(a.stdout.copyTo(stdout), a.stderr.copyTo(stderr)); err != nil {
 		r.stop(fmt.Errorf("print: %w", err))
 	}
 	if problem := a.problem(); problem != "" && !a.isCanceled {
-		item := r.cfg.Items[a.index]
 		if a.result.ID != (identity.UUID{}) {
 			problem += " (job " + journal.Short(a.result.ID) + ")"
 		}

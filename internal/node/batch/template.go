@@ -143,6 +143,26 @@ func (in input) fillJSON(text string) (value.JSON, error) {
 type Template struct {
 	Job  remote.Job // Its arguments, variables and paths may have placeholders.
 	JSON string     // If not empty, the argument of an endpoint, with placeholders.
+	Tag  bool       // Each printed line of a job's output begins with the job's line.
+}
+
+// identity returns the texts that decide which jobs t makes of a list.
+func (t *Template) identity() []string {
+	job := keyOf(&t.Job)
+	return []string{string(job[:]), t.JSON}
+}
+
+// jobFor returns the job for item, which has that index in its list, or a usage error that names the line.
+func (t *Template) jobFor(item Item, index int) (remote.Job, error) {
+	job, err := t.fill(input{item.Text, index + 1})
+	if err != nil {
+		hint := "save the list as UTF-8"
+		if utf8.ValidString(item.Text) {
+			hint = hintJSON
+		}
+		return job, cli.Errorf(cli.Usage, hint, "line %d, %.100q: %w", item.Line, item.Text, err)
+	}
+	return job, nil
 }
 
 // hintJSON explains placeholders in JSON.
