@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 import tandem
-from tandem import _archive, _wire
+from tandem import _archive, _fetch, _wire
 
 
 def test_frames_may_be_cut_anywhere():
@@ -44,7 +44,7 @@ def unpack(wanted, *entries):
             info = tarfile.TarInfo(name)
             info.type, info.linkname, info.mode = kind, link, 0o4777
             tar.addfile(info)
-    return _archive.unpack(archive, Path("into"), wanted)
+    return _archive.unpack(archive, _fetch.Folder(Path("into"), _fetch.Ledger()), wanted)
 
 
 def file(name):
@@ -98,7 +98,7 @@ def test_a_file_replaces_a_link_and_gets_no_special_rights(outside):
 
 def test_only_what_was_asked_for_is_unpacked(outside):
     wanted = ["out", "*/[^a].txt", r"a\*", "[b]", "**/*.png", "none"]
-    assert unpack(wanted, file("out/a/b"), file("x/b.txt"), file("a*"), file("[b]"), file("y/z/c.png"))[1] == ["none"]
+    assert unpack(wanted, file("out/a/b"), file("x/b.txt"), file("a*"), file("[b]"), file("y/z/c.png")) == ["none"]
     for name in ".bashrc", "output", "x", "x/a.txt", "ab":
         with pytest.raises(tandem.Error, match="not asked for"):
             unpack(wanted, file(name))
@@ -115,8 +115,25 @@ def test_names_of_sent_files(outside):
     assert names({".": "src", "b/c": b""}) == ["a", "b/c"]
     assert names("src", "a") == names("src", "s*/a") == names("src", "/src/a") == ["src"]
     assert names("src", "/a") == ["src", "src/a"]
+    Path("src/.tandem-part-1").touch()
+    assert names(["src", "src/.tandem-part-1"]) == ["src", "src/a"]
     with pytest.warns(UserWarning, match="leads out"):
         assert names("into") == ["into"]
     for files, text in ({"../a": b""}, "leads out"), ({"a": b"", ".": "src"}, "two files"):
         with pytest.raises(ValueError, match=text):
             names(files)
+
+
+def test_a_pattern_that_ends_in_a_slash_excludes_only_directories():
+    Path("a/build").mkdir(parents=True)
+    Path("a/build/x").touch()
+    Path("a/y").touch()
+    Path("b").mkdir()
+    Path("b/build").symlink_to("../a")
+    Path("build").touch()
+
+    def names(exclude):
+        return [info.name for info, _ in _archive.collect(".", exclude)]
+
+    assert names("build/") == names(["*/build/"]) == names("/a/build/") == ["a", "a/y", "b", "b/build", "build"]
+    assert names("build") == ["a", "a/y", "b"]

@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-import contextlib
+import functools
+import hashlib
 import os
-import shutil
 import stat
 import tarfile
 import time
-import uuid
 import warnings
 from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path, PurePath, PurePosixPath
 from typing import IO, Union
 
-from ._errors import Error
+from ._decide import DIRECTORY
+from ._fetch import PART, Folder, Ledger, Sent, refusal
 from ._files import PIECE, Files, LocalPath, Paths
 from ._patterns import selects
 
@@ -25,11 +25,11 @@ def collect(files: Files, exclude: Paths, outputs: Iterable[LocalPath] = ()) -> 
     """Returns what the archive of files holds. It fails now if a file is missing, and not when the job has begun.
 
     A relative path keeps its name. A path that is absolute or has ".." is sent under its last element.
-    A pattern in exclude that has no slash applies at any depth.
+    A pattern in exclude that has no slash applies at any depth. One that ends in a slash is for directories.
     outputs are files that the job is about to overwrite. They are left out of directories, and may not be named.
     """
     overwritten = [os.stat(output) for output in outputs if os.path.isfile(output)]
-    unwanted = [p.as_posix().lstrip("/") if len(p.parts) > 1 else f"**/{p}" for p in _paths(exclude)]
+    unwanted = [_exclusion(p) for p in ([exclude] if isinstance(exclude, (str, os.PathLike)) else exclude)]
     named: Iterable[tuple[str, LocalPath | bytes]]
     if isinstance(files, Mapping):
         named = files.items()
@@ -42,6 +42,8 @@ def collect(files: Files, exclude: Paths, outputs: Iterable[LocalPath] = ()) -> 
             raise ValueError(f"cannot send {name!r}: the name leads out of the job's directory")
         if isinstance(content, bytes):
             found: Iterable[Entry] = [(_header(remote, tarfile.REGTYPE, 0o644, time.time(), len(content)), content)]
+        elif Path(content).name.startswith(PART):
+            continue
         elif _is_among(status := os.stat(content), overwritten):  # A link that is named is followed.
             raise ValueError(f"{content} cannot be both input and output")
         else:
@@ -54,6 +56,19 @@ def collect(files: Files, exclude: Paths, outputs: Iterable[LocalPath] = ()) -> 
 
 def _paths(given: Paths) -> list[Path]:
     return [Path(given)] if isinstance(given, (str, os.PathLike)) else [Path(p) for p in given]
+
+
+def _exclusion(pattern: LocalPath) -> str:
+    path, slash = Path(pattern), "/" if os.fspath(pattern).endswith(("/", os.sep)) else ""
+    return (path.as_posix().lstrip("/") if len(path.parts) > 1 else f"**/{path}") + slash
+
+
+def _is_excluded(name: PurePosixPath, path: Path, exclude: Sequence[str]) -> bool:
+    return name.name.startswith(PART) or any(
+        selects(pattern, name)
+        and (not pattern.endswith("/") or selects(pattern, name.parent) or stat.S_ISDIR(path.lstat().st_mode))
+        for pattern in exclude
+    )
 
 
 def _is_among(file: os.stat_result, files: Sequence[os.stat_result]) -> bool:
@@ -87,7 +102,7 @@ def _walk(
         if name.parts:
             yield _header(name, tarfile.DIRTYPE, mode, status.st_mtime), path
         for child in sorted(path.iterdir()):
-            if not any(selects(pattern, name / child.name) for pattern in exclude):
+            if not _is_excluded(name / child.name, child, exclude):
                 yield from _walk(name / child.name, child, child.lstat(), exclude, skip)
     elif stat.S_ISREG(mode):
         yield _header(name, tarfile.REGTYPE, mode, status.st_mtime, status.st_size), path
@@ -102,22 +117,41 @@ def _walk(
         warnings.warn(f"{path} is not sent: it is neither a file, a directory nor a link", stacklevel=1)
 
 
-def pack(entries: Iterable[Entry]) -> Generator[bytes, None, None]:
-    """Yields the archive. Unlike tarfile, it adds no padding after the end, because standard input follows there."""
+def pack(entries: Iterable[Entry], wanted: Sequence[str], ledger: Ledger) -> Generator[bytes, None, None]:
+    """Yields the archive, and notes in ledger what the patterns in wanted can bring back.
+
+    Unlike tarfile, it adds no padding after the end, because standard input follows there.
+    """
+    real = functools.lru_cache(maxsize=64)(os.path.realpath)
     for info, source in entries:
+        name = PurePosixPath(info.name)
+        digest = hashlib.sha256() if any(selects(pattern, name) for pattern in wanted) else None
         yield info.tobuf(tarfile.PAX_FORMAT, "utf-8", "surrogateescape")
-        if isinstance(source, bytes):
-            yield source
-        elif info.isreg():
-            with source.open("rb") as file:
-                left = info.size
-                while left:
-                    if not (data := file.read(min(left, PIECE))):
-                        raise OSError(f"{source} has become shorter while it was sent")
-                    left -= len(data)
-                    yield data
+        for data in _pieces(info, source):
+            if digest:
+                digest.update(data)
+            yield data
+        if wanted:
+            ledger.names.add(name)
+        if digest:
+            content = f"file {digest.hexdigest()}" if info.isreg() else f"link {info.linkname}"
+            place = None if isinstance(source, bytes) else Path(real(source.parent), source.name)
+            ledger.sent[name] = Sent(DIRECTORY if info.isdir() else content, info, place)
         yield bytes(-info.size % tarfile.BLOCKSIZE)
     yield bytes(2 * tarfile.BLOCKSIZE)
+
+
+def _pieces(info: tarfile.TarInfo, source: Path | bytes) -> Iterator[bytes]:
+    if isinstance(source, bytes):
+        yield source
+    elif info.isreg():
+        with source.open("rb") as file:
+            left = info.size
+            while left:
+                if not (data := file.read(min(left, PIECE))):
+                    raise OSError(f"{source} has become shorter while it was sent")
+                left -= len(data)
+                yield data
 
 
 def patterns(given: Paths) -> list[str]:
@@ -129,60 +163,28 @@ def patterns(given: Paths) -> list[str]:
     return [path.as_posix() for path in paths]
 
 
-def unpack(archive: IO[bytes], into: Path, wanted: Sequence[str]) -> tuple[list[Path], list[str]]:
-    """Writes the files of an archive below into. It returns them, and the patterns in wanted that nothing matches.
+def unpack(archive: IO[bytes], folder: Folder, wanted: Sequence[str]) -> list[str]:
+    """Gives the entries of an archive to folder. It returns the patterns in wanted that nothing matches.
 
     The archive comes from another machine, so it may hold only what was asked for.
     """
-    files, missing = [], [pattern for pattern in wanted if pattern != "."]
+    missing = [pattern for pattern in wanted if pattern != "."]
     if not archive.tell():
-        return [], missing
+        return missing
     archive.seek(0)
     with tarfile.open(fileobj=archive, mode="r:", encoding="utf-8") as tar:
         for info in tar:
             name = PurePosixPath(info.name)
             # The rules of this system count, too: on Windows, a backslash or a drive could lead out.
             if not _is_inside(name) or PurePath(info.name).parts != name.parts or not name.parts:
-                raise _refusal(info, "the path leads out of the directory")
+                raise refusal(info, "the path leads out of the directory")
             if not (matched := [pattern for pattern in wanted if selects(pattern, name)]):
-                raise _refusal(info, "it was not asked for")
+                raise refusal(info, "it was not asked for")
+            if not (info.isreg() or info.isdir() or info.issym()):
+                raise refusal(info, "it is neither a file, a directory nor a symbolic link")
+            if info.issym() and not _stays_inside(name, info.linkname):
+                raise refusal(info, f"its link to {info.linkname} leads out of the directory")
             missing = [pattern for pattern in missing if pattern not in matched]
-            _make_directory(into, name if info.isdir() else name.parent, info)
-            if not info.isdir():
-                _write(tar, info, into, name)
-                files.append(into / name)
-    return files, missing
-
-
-def _make_directory(into: Path, name: PurePosixPath, info: tarfile.TarInfo) -> None:
-    for part in name.parts:
-        into /= part
-        if into.is_symlink():
-            raise _refusal(info, f"{into} is a link")
-        into.mkdir(exist_ok=True)
-
-
-def _write(tar: tarfile.TarFile, info: tarfile.TarInfo, into: Path, name: PurePosixPath) -> None:
-    """Replaces a file. Writing to it would follow a link, and could leave half a file."""
-    path = into / name
-    new = path.with_name(f".tandem-{uuid.uuid4().hex}")
-    try:
-        if info.issym():
-            target = Path(os.path.realpath(path.parent / info.linkname))  # It may pass a link that was there before.
-            if not _stays_inside(name, info.linkname) or not target.is_relative_to(into.resolve()):
-                raise _refusal(info, f"its link to {info.linkname} leads out of the directory")
-            new.symlink_to(info.linkname)
-        elif info.isreg() and (content := tar.extractfile(info)):
-            with open(new, "xb", opener=lambda name, flags: os.open(name, flags, info.mode & 0o777 | 0o600)) as file:
-                shutil.copyfileobj(content, file, PIECE)
-            os.utime(new, (info.mtime, info.mtime))
-        else:
-            raise _refusal(info, "it is neither a file, a directory nor a symbolic link")
-        new.replace(path)
-    finally:
-        with contextlib.suppress(FileNotFoundError):
-            new.unlink()
-
-
-def _refusal(info: tarfile.TarInfo, why: str) -> Error:
-    return Error(f"will not unpack {info.name!r}: {why}", code="fetch")
+            folder.add(name, info, tar.extractfile(info) if info.isreg() else None)
+    folder.finish()
+    return missing

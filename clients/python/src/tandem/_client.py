@@ -141,8 +141,10 @@ class AsyncClient:
         stdout and stderr are paths or file objects. Output without one is captured. merge sends both to stdout.
         env and dir are its variables and its directory.
         send names files and directories for its scratch directory. A dict maps names there to paths or bytes.
-        exclude has patterns for what to leave out of the directories.
+        exclude has patterns for what to leave out of the directories. One that ends in a slash is for directories.
         fetch names files, directories or patterns there, which are then written below the directory into.
+        A result replaces no file that has changed meanwhile. It goes beside that, and FetchConflict is raised, also
+        without check. docs/files.md#fetching has the rules.
         With check, a status other than 0 raises ExitError, and a path to fetch that matches nothing raises NotFound.
         """
         program = Program(pool, args, merge, env, dir, send, exclude, fetch, into, check)

@@ -34,7 +34,7 @@ class Completed:
     """What `exec` has captured. It is empty if the output went elsewhere."""
     stderr: bytes = b""
     files: list[Path] = field(default_factory=list)
-    """The files that were fetched."""
+    """The local paths of the files that were fetched, with those that the job has left as they were sent."""
     leftovers: int = 0
     """How many processes were killed because they went on after the program."""
 

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ._data import Completed
+
+if TYPE_CHECKING:
+    from pathlib import Path
 
 
 class Error(Exception):
@@ -83,6 +86,15 @@ class ExitError(RemoteError):
         return self.completed.stderr
 
 
+class FetchConflict(Error):
+    """Results could not replace local files without a loss, and were written beside them. All others are in place."""
+
+    conflicts: dict[Path, Path]
+    """For each local file that has stayed, the path of the result."""
+    completed: Completed
+    """The program's status, its output and the files that were fetched."""
+
+
 class BadRequest(Error):
     """The request is at fault: the gateway or the worker has rejected its argument, its size or an option."""
 
@@ -159,6 +171,16 @@ def from_stranger(url: str, status: int, text: str) -> Error:
         return ConnectionLost(message, http_status=status)
     kind = Unavailable if status == 429 else _BY_STATUS.get(status, BadRequest if status >= 400 else Error)
     return kind(message, http_status=status, begun=status < 300)
+
+
+def from_conflicts(conflicts: dict[Path, Path], completed: Completed, id: str) -> FetchConflict:
+    """Returns the exception for results that were written beside local files."""
+    message = "; ".join(f"kept the local {local}, and wrote the result to {new}" for local, new in conflicts.items())
+    hint = (
+        "the local file has changed during the call, or the result is a link to a file that was not fetched, or one "
+        "of them is a directory; compare the two, and rename or remove the result"
+    )
+    return FetchConflict(message, code="fetch-conflict", hint=hint, id=id, conflicts=conflicts, completed=completed)
 
 
 def from_exit(completed: Completed, last_words: bytes, id: str) -> ExitError:

@@ -7,9 +7,9 @@ import dataclasses
 import os
 from collections.abc import Iterable, Mapping
 from pathlib import Path
-from typing import IO, Any
+from typing import IO, TYPE_CHECKING, Any
 
-from . import _wire
+from . import _errors, _wire
 from ._data import Completed, Output
 from ._errors import NotFound
 from ._files import Destination, Files, Input, LocalPath, Paths, Sink, Source
@@ -17,6 +17,9 @@ from ._gateway import Gateway
 from ._job import AsyncJob
 from ._parent import Parent
 from ._wire import Frame, Request
+
+if TYPE_CHECKING:
+    from ._fetch import Ledger
 
 
 @dataclasses.dataclass
@@ -37,6 +40,7 @@ class Program:
 
 class ProgramJob(AsyncJob[Output]):
     _is_program = True
+    _ledger: Ledger  # Only a job with files has one.
 
     def __init__(
         self,
@@ -77,12 +81,16 @@ class ProgramJob(AsyncJob[Output]):
             p.pool, p.args, p.env, dir=p.dir, merge=p.merge, input=has_input, files=has_files, fetch=self._wanted
         )
         sources = []
+        if has_files or self._wanted:
+            from ._fetch import Ledger
+
+            self._ledger = Ledger()
         if p.send is not None:
             from . import _archive
 
             outputs = [d for d in self._destinations.values() if isinstance(d, (str, os.PathLike))]
             entries = await self._io.blocking(_archive.collect, p.send, p.exclude, outputs)
-            sources.append(self._open(_archive.pack(entries)))
+            sources.append(self._open(_archive.pack(entries, self._wanted, self._ledger)))
         if self._input is not None:
             sources.append(self._open(self._input))
         if self._wanted:
@@ -102,28 +110,44 @@ class ProgramJob(AsyncJob[Output]):
         return await super()._handle(frame)
 
     async def _complete(self, exit: dict[str, Any]) -> Completed:
-        completed = await super()._complete(exit)
-        files: list[Path] = []
-        if self._fetched:
-            from . import _archive
-
-            into = Path(self._program.into)
-            files, missing = await self._io.blocking(_archive.unpack, self._fetched, into, self._wanted)
-            if missing and not completed.status and self._checks_exit:
-                message = f"the program has left no {', '.join(map(repr, missing))} to fetch"
-                raise NotFound(message, code="fetch", id=self.id)
         output = {stream: sink.collected() for stream, sink in self._sinks.items()}
-        return dataclasses.replace(
-            completed, files=files, stdout=output.get("stdout", b""), stderr=output.get("stderr", b"")
+        completed = dataclasses.replace(
+            await super()._complete(exit), stdout=output.get("stdout", b""), stderr=output.get("stderr", b"")
         )
+        return await self._io.blocking(self._unpack, self._fetched, completed) if self._fetched else completed
+
+    def _unpack(self, archive: IO[bytes], completed: Completed) -> Completed:
+        from . import _archive, _fetch
+
+        folder = _fetch.Folder(Path(self._program.into), self._ledger)
+        failure: _errors.Error | None = None
+        try:
+            missing = _archive.unpack(archive, folder, self._wanted)
+        except Exception as error:
+            if folder.conflicts:  # The caller must still learn where those results are.
+                raise error from _errors.from_conflicts(folder.conflicts, completed, self.id)
+            raise
+        completed = dataclasses.replace(completed, files=folder.files)
+        if self._checks_exit and completed.status:
+            failure = _errors.from_exit(completed, self._last_words, self.id)
+        elif self._checks_exit and missing:
+            message = f"the program has left no {', '.join(map(repr, missing))} to fetch"
+            failure = NotFound(message, code="fetch", id=self.id)
+        if folder.conflicts:
+            raise _errors.from_conflicts(folder.conflicts, completed, self.id) from failure
+        if failure:
+            raise failure
+        return completed
 
 
 def _scratch_file(directory: Path) -> IO[bytes]:
     """Returns a file without a name. It is where the fetched files go, because /tmp may be small."""
     import tempfile
 
+    from ._fetch import PART
+
     directory.mkdir(parents=True, exist_ok=True)
-    return tempfile.TemporaryFile(dir=directory)
+    return tempfile.TemporaryFile(prefix=PART, dir=directory)
 
 
 def _check_distinct(input: Any, destination: Any) -> None:

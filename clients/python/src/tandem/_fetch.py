@@ -1,0 +1,284 @@
+"""Puts the entries that a job has returned into a local directory, and destroys nothing there."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import hashlib
+import os
+import shutil
+import stat
+import tarfile
+import threading
+import time
+import uuid
+import warnings
+from collections.abc import Iterator
+from pathlib import Path, PurePosixPath
+from typing import IO, NamedTuple
+
+from ._decide import DIRECTORY, OTHER, Facts, decide
+from ._errors import Error
+from ._files import PIECE
+
+PART = ".tandem-part-"  # The names of temporary files begin so.
+MAX_NAME = 255  # Bytes.
+MAX_LINKS = 40  # How many links a path may pass, as in Linux.
+MAX_SKEW = 3 * 10**9  # Nanoseconds. Some file systems round times to two seconds.
+
+_lock = threading.Lock()  # Held from the look at a local file to its replacement.
+
+if hasattr(os, "register_at_fork"):  # The thread that holds the lock does not exist in a child.
+    os.register_at_fork(after_in_child=lambda: globals().update(_lock=threading.Lock()))
+
+
+class Sent(NamedTuple):
+    """What was sent under a name."""
+
+    content: str
+    info: tarfile.TarInfo
+    place: Path | None
+    """Where it came from, with no link in the directories above it."""
+
+
+@dataclasses.dataclass
+class Ledger:
+    """What a call must remember until it fetches."""
+
+    began: int = dataclasses.field(default_factory=time.time_ns)
+    names: set[PurePosixPath] = dataclasses.field(default_factory=set)
+    """All that was sent."""
+    sent: dict[PurePosixPath, Sent] = dataclasses.field(default_factory=dict)
+    """The part that can come back."""
+
+
+class _Part(NamedTuple):
+    """A temporary file or link."""
+
+    path: Path
+    mode: int
+    began: int
+    """The start of the call, by the clock of its file system."""
+
+
+class Folder:
+    """The directory into which one call fetches. It takes only names that stay inside."""
+
+    def __init__(self, root: Path, ledger: Ledger) -> None:
+        self.files: list[Path] = []
+        self.conflicts: dict[Path, Path] = {}  # From what has stayed to the result beside it.
+        self._root, self._real_root, self._ledger = root, root.resolve(), ledger
+        self._is_copy = not root.samefile(".")
+        self._links: dict[PurePosixPath, tarfile.TarInfo] = {}  # They wait for finish.
+        self._known = {PurePosixPath()}  # What a link may lead to.
+        for name in ledger.names:
+            self._know(name)
+
+    def add(self, name: PurePosixPath, info: tarfile.TarInfo, data: IO[bytes] | None) -> None:
+        """Places a file, which has data, or a directory. It keeps a link for finish."""
+        if self._links and (links := self._links.keys() & name.parents):
+            raise refusal(info, f"{self._root / links.pop()} is a link")
+        if info.issym():
+            self._links[name] = info
+        elif data:
+            self._place(name, info, self._facts(name, info, content_of(data)), data)
+        else:
+            if decide(self._facts(name, info, DIRECTORY)) != "skip":
+                self._make_directory(name, info)
+            self._know(name)
+
+    def finish(self) -> None:
+        """Places the links, each after those through which it leads."""
+        waiting = 0
+        while waiting != len(self._links):
+            waiting = len(self._links)
+            for name, info in list(self._links.items()):
+                if self._resolves(name, info.linkname):
+                    self._place_link(name, self._links.pop(name), is_broken=False)
+        dangling = [name for name, info in self._links.items() if self._place_link(name, info, is_broken=True)]
+        for name in dangling:
+            target = self._links[name].linkname
+            warnings.warn(f"{self._root / name} is a link to {target}, which was not fetched", stacklevel=1)
+
+    def _know(self, name: PurePosixPath) -> None:
+        while name not in self._known:
+            self._known.add(name)
+            name = name.parent
+
+    def _facts(self, name: PurePosixPath, info: tarfile.TarInfo, content: str) -> Facts:
+        """Returns the facts as they are if the destination has that content already."""
+        if not (sent := self._ledger.sent.get(name)):
+            return Facts(content, local=content)
+        path = self._root / name
+        is_from_here = sent.place is not None and (sent.place == self._real_root / name or sent.place == place_of(path))
+        is_touched = info.isreg() and (info.mode & 0o777, info.mtime) != (sent.info.mode, sent.info.mtime)
+        return Facts(content, sent.content, content, is_from_here, self._is_copy, is_touched=is_touched)
+
+    def _place_link(self, name: PurePosixPath, info: tarfile.TarInfo, is_broken: bool) -> bool:
+        facts = self._facts(name, info, f"link {info.linkname}")._replace(is_broken=is_broken)
+        if decide(facts) != "skip":  # The link may pass one that was there before.
+            target = Path(os.path.realpath(self._root / name.parent / info.linkname))
+            if not target.is_relative_to(self._real_root):
+                raise refusal(info, f"its link to {info.linkname} leads out of the directory")
+        return self._place(name, info, facts, None)
+
+    def _place(self, name: PurePosixPath, info: tarfile.TarInfo, facts: Facts, data: IO[bytes] | None) -> bool:
+        """Places a file or a link, and reports whether nothing had its name."""
+        path, is_new = self._root / name, False
+        if (action := decide(facts)) != "skip":
+            with self._part(name, info, data) as part, _lock:
+                facts = self._look(name, info, facts, part.began)
+                if (action := decide(facts)) == "touch":
+                    _touch(path, info, self._ledger.sent[name].info, part.mode)
+                elif action != "skip":
+                    path, is_new = self._make_directory(name.parent, info) / name.name, facts.local is None
+                    if action == "keep both":
+                        path = self.conflicts[self._root / name] = _beside(path)
+                    part.path.replace(path)
+        if action == "keep both":
+            self._known.discard(name)
+        else:
+            self._know(name)
+        if action != "skip" or ((facts.is_from_here or facts.is_copy) and os.path.lexists(path)):
+            self.files.append(path)
+        return is_new
+
+    @contextlib.contextmanager
+    def _part(self, name: PurePosixPath, info: tarfile.TarInfo, data: IO[bytes] | None) -> Iterator[_Part]:
+        """Writes an entry under a temporary name. Writing in place would follow a link, or leave half a file."""
+        path = self._nearest_directory(name) / f"{PART}{uuid.uuid4().hex}"
+        try:
+            before = time.time_ns()
+            if data:
+                with open(path, "xb", opener=lambda p, flags: os.open(p, flags, info.mode & 0o777 | 0o600)) as file:
+                    status, after = os.fstat(file.fileno()), time.time_ns()
+                    data.seek(0)
+                    shutil.copyfileobj(data, file, PIECE)
+                os.utime(path, (info.mtime, info.mtime))
+            else:
+                path.symlink_to(info.linkname)
+                status, after = path.lstat(), time.time_ns()
+            yield _Part(path, status.st_mode, self._ledger.began + skew(before, _changed(status), after))
+        finally:
+            path.unlink(missing_ok=True)
+
+    def _look(self, name: PurePosixPath, info: tarfile.TarInfo, facts: Facts, began: int) -> Facts:
+        """Adds the facts about the destination."""
+        path = self._root / name
+        if self._nearest_directory(name) != path.parent or not (status := _status(path)):
+            return facts._replace(local=None)
+        is_newer, sent = _changed(status) >= began, self._ledger.sent.get(name)
+        local = OTHER
+        if stat.S_ISDIR(status.st_mode):
+            local = DIRECTORY
+        elif stat.S_ISLNK(status.st_mode):
+            local = "link " + os.readlink(path).replace(os.sep, "/")
+            if sent and sent.info.isreg() and facts.is_from_here and not is_newer and local != facts.fetched:
+                local = _read(path, {sent.info.size})  # send has named this link, and followed it.
+        elif facts.is_from_here or is_newer:  # Otherwise its content changes nothing.
+            local = _read(path, {info.size, sent.info.size if sent else info.size})
+        return facts._replace(local=local, is_newer=is_newer)
+
+    def _nearest_directory(self, name: PurePosixPath) -> Path:
+        """Returns the deepest directory above name that exists and is not reached through a link."""
+        path = self._root
+        for element in name.parts[:-1]:
+            if not (status := _status(path / element)) or not stat.S_ISDIR(status.st_mode):
+                break
+            path /= element
+        return path
+
+    def _make_directory(self, name: PurePosixPath, info: tarfile.TarInfo) -> Path:
+        """Returns the directory for name. If a local file is in its way, the directory is beside that."""
+        path = self._root
+        for element in name.parts:
+            path /= element
+            if not (status := _status(path)):
+                path.mkdir(exist_ok=True)
+            elif stat.S_ISLNK(status.st_mode):
+                raise refusal(info, f"{path} is a link")
+            elif not stat.S_ISDIR(status.st_mode):
+                path = self.conflicts.setdefault(path, _beside(path))
+                path.mkdir(exist_ok=True)
+        return path
+
+    def _resolves(self, link: PurePosixPath, target: str) -> bool:
+        """Reports whether a link would lead to something that was sent or fetched, and not through its own place."""
+        own, at, hops = _status(self._root / link), link.parent, 0
+        rest = list(PurePosixPath(target).parts)
+        while rest:
+            if (element := rest.pop(0)) == ".." and at.parts:
+                at = at.parent
+                continue
+            at /= element
+            status = _status(self._root / at) if at in self._known and at not in self._links else None
+            if not status or (own and os.path.samestat(own, status)) or hops > MAX_LINKS:
+                return False
+            if stat.S_ISLNK(status.st_mode):
+                rest[:0] = Path(os.readlink(self._root / at)).parts
+                at, hops = at.parent, hops + 1
+        return True
+
+
+def content_of(file: IO[bytes]) -> str:
+    digest = hashlib.sha256()
+    while data := file.read(PIECE):
+        digest.update(data)
+    return f"file {digest.hexdigest()}"
+
+
+def place_of(path: Path) -> Path:
+    """Returns the one spelling of a path that does not follow its last element."""
+    return Path(os.path.realpath(path.parent), path.name)
+
+
+def skew(before: int, stamp: int, after: int) -> int:
+    """Returns how far the clock of a file system is ahead, from the time that it gave a file between two of ours."""
+    return 0 if before - MAX_SKEW <= stamp <= after + MAX_SKEW else stamp - before
+
+
+def refusal(info: tarfile.TarInfo, why: str) -> Error:
+    return Error(f"will not unpack {info.name!r}: {why}", code="fetch")
+
+
+def _status(path: Path) -> os.stat_result | None:
+    try:
+        return path.lstat()
+    except (FileNotFoundError, NotADirectoryError):
+        return None
+
+
+def _changed(status: os.stat_result) -> int:
+    return status.st_mtime_ns if os.name == "nt" else status.st_ctime_ns  # On Windows, ctime is the creation.
+
+
+def _read(path: Path, sizes: set[int]) -> str:
+    """Returns the content of a local file, if it has one of these sizes and stays the same while it is read."""
+    with contextlib.suppress(OSError):
+        before = path.stat()
+        if stat.S_ISREG(before.st_mode) and before.st_size in sizes:
+            with path.open("rb") as file:
+                content = content_of(file)
+            if os.path.samestat(before, after := path.stat()) and _changed(before) == _changed(after):
+                return content
+    return OTHER
+
+
+def _touch(path: Path, fetched: tarfile.TarInfo, sent: tarfile.TarInfo, allowed: int) -> None:
+    """Applies what the job has changed of the mode and the time. A new permission must be among those allowed."""
+    if path.is_symlink():
+        return
+    if changed := (fetched.mode ^ sent.mode) & 0o777:
+        path.chmod(stat.S_IMODE(path.stat().st_mode) & ~changed | fetched.mode & changed & allowed)
+    if fetched.mtime != sent.mtime:
+        os.utime(path, (fetched.mtime, fetched.mtime))
+
+
+def _beside(path: Path) -> Path:
+    """Returns a free name for the result that may not replace path."""
+    while True:
+        name, suffix = path.name, f".tandem-{uuid.uuid4().hex[:8]}"
+        while len(os.fsencode(name + suffix)) > MAX_NAME:
+            name = name[:-1]
+        if not os.path.lexists(free := path.with_name(name + suffix)):
+            return free
