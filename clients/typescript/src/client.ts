@@ -1,6 +1,7 @@
 import { BadRequest, type Exit } from "./errors.js";
 import { type ClientOptions, Gateway } from "./gateway.js";
 import type { CancelOptions, Job, Output } from "./job.js";
+import { Ledger } from "./ledger.js";
 import { map, type MapOptions } from "./map.js";
 import { findParent, type Parent } from "./parent.js";
 import {
@@ -59,7 +60,8 @@ export class Client {
   /** Runs the program of a pool to its end. */
   async exec(pool: Pool, args: readonly string[] = [], options: ExecOptions = {}): Promise<Completed> {
     const hasInput = options.input !== undefined;
-    return complete(() => this.#spawn(pool, args, options, hasInput), options);
+    const ledger = options.into && new Ledger();
+    return complete(() => this.#spawn(pool, args, options, hasInput, ledger), options, ledger);
   }
 
   /** Starts the program of a pool. Without `input`, its standard input stays open for `send` and `endInput`. */
@@ -67,10 +69,16 @@ export class Client {
     return this.#spawn(pool, args, { ...options, fetch: undefined }, true);
   }
 
-  #spawn(pool: Pool, args: readonly string[], options: ExecOptions, hasInput: boolean): Promise<Job<Output, Exit>> {
+  #spawn(
+    pool: Pool,
+    args: readonly string[],
+    options: ExecOptions,
+    hasInput: boolean,
+    ledger?: Ledger,
+  ): Promise<Job<Output, Exit>> {
     const { signal, timeout, send } = options;
     const request = programRequest(pool, args, options, hasInput);
-    const input = send ? inputWith(send, options.input) : options.input;
+    const input = send ? inputWith(send, options, ledger) : options.input;
     const keepsInput = hasInput && options.input === undefined;
     return openWork(this.#gateway, request, this.#parent(), { signal, timeout, input, keepsInput, isProgram: true });
   }

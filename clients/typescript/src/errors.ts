@@ -1,3 +1,5 @@
+import type { Completed } from "./programs.js";
+
 /** An error as the gateway sends it (RFC 9457). */
 export interface Problem {
   status?: number;
@@ -128,6 +130,22 @@ export class ExitError extends TandemError {
     super({ code: "exit", status: exit.status, detail: `the program ${how}${stderr && ": "}${stderr.trimEnd()}` });
     this.signal = exit.signal;
     this.stderr = stderr;
+  }
+}
+
+/** Results could not replace local files without a loss, and were written beside them. All others are in place. */
+export class FetchConflict extends TandemError {
+  override name = "FetchConflict";
+  /** The program's status and output. `exec` sets it. */
+  completed: Completed | undefined;
+
+  /** @param conflicts For each local file that has stayed, the path of the result. */
+  constructor(readonly conflicts: ReadonlyMap<string, string>) {
+    const kept = [...conflicts].map(([local, result]) => `kept the local ${local}, and wrote the result to ${result}`);
+    const hint = "compare the two, and rename or remove the result";
+    const why = "the local file has changed during the call, or the result is a link to a file that was not fetched, " +
+      "or one of them is a directory";
+    super({ code: "fetch-conflict", detail: `${kept.join("; ")} (${why}; ${hint})`, hint });
   }
 }
 

@@ -2,8 +2,8 @@
 
 export { type CallOptions, Client, type StreamOptions } from "./client.js";
 export {
-  BadRequest, Canceled, ConnectionLost, Denied, type Exit, ExitError, NotFound, OutputLost, RemoteError, TandemError,
-  Timeout, Unavailable,
+  BadRequest, Canceled, ConnectionLost, Denied, type Exit, ExitError, FetchConflict, NotFound, OutputLost, RemoteError,
+  TandemError, Timeout, Unavailable,
 } from "./errors.js";
 export type { ClientOptions } from "./gateway.js";
 export { InputClosed } from "./input.js";

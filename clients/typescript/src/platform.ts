@@ -9,6 +9,14 @@ export const isBrowser = node === undefined && "location" in globalThis;
 /** Returns an environment variable. One that is empty counts as missing. */
 export const variable = (name: string): string | undefined => node?.env[name] || undefined;
 
+/** Returns a new SHA-256 hash, or nothing outside of Node.js. */
+export const newHash = (): Hash | undefined => node?.getBuiltinModule?.("node:crypto").createHash("sha256");
+
+interface Hash {
+  update(chunk: Uint8Array): unknown;
+  digest(encoding: "hex"): string;
+}
+
 /** Returns the token that the environment names. A file is read each time, so that it can be replaced. */
 export function defaultToken(): string | undefined {
   const [token, path] = [variable("TANDEM_TOKEN"), variable("TANDEM_TOKEN_FILE")];

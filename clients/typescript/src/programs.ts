@@ -1,8 +1,9 @@
 // Programs of pools with `protocol: lines`, and the files that go with them.
 
-import { type Exit, ExitError, NotFound } from "./errors.js";
+import { type Exit, ExitError, FetchConflict, NotFound } from "./errors.js";
 import type { Request } from "./gateway.js";
 import { type Job, type Output, textOf } from "./job.js";
+import { type Ledger, ledgerKey, type Marked } from "./ledger.js";
 import { concat, decode, itemsOf, type Sink, type Source, type Writer, writerOf } from "./streams.js";
 import { type Entry, pack, unpack } from "./tar.js";
 import { jsonRequest, type WorkOptions } from "./work.js";
@@ -40,7 +41,7 @@ export interface ExecOptions extends SpawnOptions {
   fetch?: readonly string[];
   /** Takes the fetched files, which are otherwise collected. `toDisk` returns such a function. */
   into?: (entries: AsyncIterable<Entry>) => Promise<void>;
-  /** With false, neither an exit status other than 0 nor a missing file is an error. */
+  /** With false, neither an exit status other than 0 nor a missing file is an error. A FetchConflict still is. */
   check?: boolean;
 }
 
@@ -67,8 +68,8 @@ export function programRequest(
   return { ...jsonRequest(["exec", name], body), query: { endpoint } };
 }
 
-/** Returns the input of a job with files, which begins with their archive. */
-export function inputWith(files: Files, input: Source = []): Source {
+/** Returns the input of a job with files, which begins with their archive. The ledger learns what is sent. */
+export function inputWith(files: Files, { input = [], fetch = [] }: ExecOptions, ledger?: Ledger): Source {
   if (typeof files === "string" || (Array.isArray(files) && typeof files[0] === "string")) {
     throw new TypeError('send takes no paths; use fromDisk(path) of "tandem-actors/disk"');
   }
@@ -77,7 +78,8 @@ export function inputWith(files: Files, input: Source = []): Source {
   first.catch(() => {});
   return (async function* () {
     try {
-      yield* pack(entriesOf(files));
+      const isWanted = (name: string): boolean => fetch.some((pattern) => matches(pattern, name));
+      yield* pack(ledger ? ledger.record(entriesOf(files), isWanted) : entriesOf(files));
       const { done, value } = await first;
       if (!done) yield value;
       yield* rest;
@@ -109,7 +111,11 @@ function entryOf(path: string, blob: Blob): Entry {
 const maxQuoted = 2048;
 
 /** Opens a program's job, and passes on or collects all of its output. */
-export async function complete(open: () => Promise<Job<Output, Exit>>, options: ExecOptions): Promise<Completed> {
+export async function complete(
+  open: () => Promise<Job<Output, Exit>>,
+  options: ExecOptions,
+  ledger?: Ledger,
+): Promise<Completed> {
   const collected = { stdout: [] as Uint8Array[], stderr: [] as Uint8Array[] };
   const stdout = writerOf(options.stdout ?? ((chunk) => collected.stdout.push(chunk)));
   const isShared = options.stderr !== undefined && options.stderr === options.stdout;
@@ -132,44 +138,39 @@ export async function complete(open: () => Promise<Job<Output, Exit>>, options: 
   }
 
   /** Notes which patterns have matched. The archive comes from another machine, so it may hold nothing else. */
-  async function* noted(entries: AsyncIterable<Entry>): AsyncGenerator<Entry, void> {
+  async function* noted(entries: AsyncIterable<Entry>): AsyncGenerator<Marked, void> {
     for await (const entry of entries) {
       if (!options.fetch?.some((pattern) => matches(pattern, entry.path))) {
         throw new Error(`refused the fetched ${JSON.stringify(entry.path)}, which was not asked for`);
       }
       missing = missing.filter((pattern) => !matches(pattern, entry.path));
-      yield entry;
-    }
-  }
-
-  async function collect(entries: AsyncIterable<Entry>): Promise<void> {
-    for await (const { kind, path, data } of entries) {
-      const parts: BlobPart[] = [];
-      for await (const part of data) parts.push(part as BlobPart);
-      if (kind === "file") files.set(path, new Blob(parts));
+      yield { ...entry, [ledgerKey]: ledger };
     }
   }
 
   let job: Job<Output, Exit> | undefined;
   let exit: Exit;
+  let conflict: FetchConflict | undefined;
   try {
     job = await open();
     const archive = split(job[Symbol.asyncIterator]());
-    if (options.fetch?.length) await (options.into ?? collect)(noted(unpack(archive)));
+    try {
+      if (options.fetch?.length) await (options.into ?? collector(files))(noted(unpack(archive)));
+    } catch (error) {
+      if (!(error instanceof FetchConflict)) throw error;
+      conflict = error; // The output is whole, so its streams are closed and not aborted.
+    }
     while (!(await archive.next()).done);
     exit = await job.result();
     for (const writer of writers) await writer.close();
   } catch (error) {
     await job?.close(`the client cannot store the output: ${textOf(error)}`); // Unless the job itself has failed.
     await Promise.allSettled(writers.map((writer) => writer.abort(error)));
+    if (conflict) globalThis.process?.emitWarning(conflict);
     throw error;
   }
-  if (options.check !== false && exit.status !== 0) throw new ExitError(exit, decode(quoted));
-  if (options.check !== false && missing.length > 0) {
-    throw new NotFound({ code: "fetch", detail: `the job has left nothing to fetch for ${missing.join(", ")}` });
-  }
   const output = concat(collected.stdout.splice(0));
-  return {
+  const completed = {
     ...exit,
     stdout: output,
     stderr: concat(collected.stderr),
@@ -177,6 +178,28 @@ export async function complete(open: () => Promise<Job<Output, Exit>>, options: 
     get text() {
       return decode(output);
     },
+  };
+  const failure = options.check === false ? undefined : failureOf(exit, quoted, missing);
+  if (conflict) throw Object.assign(conflict, { completed }, failure && { cause: failure });
+  if (failure) throw failure;
+  return completed;
+}
+
+/** Returns the error that the option check asks for, if there is one. */
+function failureOf(exit: Exit, stderr: Uint8Array, missing: readonly string[]): Error | undefined {
+  if (exit.status !== 0) return new ExitError(exit, decode(stderr));
+  if (missing.length === 0) return undefined;
+  return new NotFound({ code: "fetch", detail: `the job has left nothing to fetch for ${missing.join(", ")}` });
+}
+
+/** Returns a function for the option into that puts the files into a map. */
+function collector(files: Map<string, Blob>): (entries: AsyncIterable<Entry>) => Promise<void> {
+  return async (entries) => {
+    for await (const { kind, path, data } of entries) {
+      const parts: BlobPart[] = [];
+      for await (const part of data) parts.push(part as BlobPart);
+      if (kind === "file") files.set(path, new Blob(parts));
+    }
   };
 }
 

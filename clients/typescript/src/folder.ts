@@ -1,0 +1,264 @@
+// Puts the entries that a job has returned into a local directory, and destroys nothing there. It needs Node.js.
+
+import { createHash, randomUUID } from "node:crypto";
+import { createReadStream, type Stats } from "node:fs";
+import * as fs from "node:fs/promises";
+import { basename, dirname, isAbsolute, join, resolve, sep } from "node:path";
+
+import { type Content, decide, type Facts } from "./decide.js";
+import { hashing, type Ledger, namesOf, type Sent } from "./ledger.js";
+import type { Entry } from "./tar.js";
+
+/** The names of temporary files begin so. */
+export const partPrefix = ".tandem-part-";
+
+/** The most bytes in a name. */
+const maxName = 255;
+
+/** How many links a path may pass, as in Linux. */
+const maxLinks = 40;
+
+/** In milliseconds. Some file systems round times to two seconds. */
+const maxSkew = 3000;
+
+/** What is known of a temporary file or link. */
+interface Part {
+  content: Content;
+  stats: Stats;
+  /** The start of the call, by the clock of its file system. */
+  began: number;
+}
+
+/** The directory into which one call fetches. It takes only names that stay inside. */
+export class Folder {
+  /** From what has stayed to the result beside it. */
+  readonly conflicts = new Map<string, string>();
+
+  readonly #root: string;
+  readonly #realRoot: string;
+  readonly #isCopy: boolean;
+  readonly #ledger: Ledger;
+  readonly #links = new Map<string, Entry>(); // They wait for finish.
+  readonly #known = new Set<string>(); // What a link may lead to.
+
+  static async open(root: string, ledger: Ledger): Promise<Folder> {
+    await fs.mkdir(root, { recursive: true });
+    const realRoot = await fs.realpath(root);
+    return new Folder(root, realRoot, realRoot !== (await fs.realpath(".")), ledger);
+  }
+
+  private constructor(root: string, realRoot: string, isCopy: boolean, ledger: Ledger) {
+    this.#root = root;
+    this.#realRoot = realRoot;
+    this.#isCopy = isCopy;
+    this.#ledger = ledger;
+    for (const name of ledger.names) this.#know(name);
+  }
+
+  /** Places a file or a directory. It keeps a link for finish. */
+  async add(name: string, entry: Entry): Promise<void> {
+    const link = above(name).find((each) => this.#links.has(each));
+    if (link !== undefined) throw throughLink(join(this.#root, link));
+    if (entry.kind === "directory") {
+      if (decide(this.#facts(name, entry, "directory")) !== "skip") await this.#makeDirectory(namesOf(name));
+      this.#know(name);
+    } else if (entry.target === undefined) {
+      await this.#place(name, entry);
+    } else {
+      this.#links.set(name, entry);
+    }
+  }
+
+  /** Places the links, each after those through which it leads. */
+  async finish(): Promise<void> {
+    for (let waiting = 0; waiting !== this.#links.size; ) {
+      waiting = this.#links.size;
+      for (const [name, entry] of this.#links) {
+        if (!(await this.#resolves(name, entry.target ?? ""))) continue;
+        await this.#place(name, entry);
+        this.#links.delete(name);
+      }
+    }
+    for (const [name, entry] of this.#links) {
+      if (!(await this.#place(name, entry, true))) continue;
+      process.emitWarning(`${join(this.#root, name)} is a link to ${entry.target}, which was not fetched`);
+    }
+  }
+
+  #know(name: string): void {
+    for (const each of [name, ...above(name)]) this.#known.add(each);
+  }
+
+  /** Returns all facts but those about the destination. */
+  #facts(name: string, { kind, mode, modified }: Entry, fetched: Content): Facts {
+    const sent = this.#ledger.sent.get(name);
+    if (!sent) return { fetched };
+    const isFromHere = [resolve(this.#root, name), join(this.#realRoot, name)].some((p) => sent.places.includes(p));
+    const isTouched = kind === "file" && (mode !== sent.mode || differ(modified, sent.modified));
+    return { fetched, sent: sent.content, isFromHere, isCopy: this.#isCopy, isTouched };
+  }
+
+  /** Places a file or a link, and reports whether nothing had its name. */
+  async #place(name: string, entry: Entry, isBroken = false): Promise<boolean> {
+    const [path, parents] = [join(this.#root, name), namesOf(name).slice(0, -1)];
+    const sent = this.#ledger.sent.get(name);
+    const temporary = join(await this.#nearestDirectory(parents), partPrefix + randomUUID());
+    try {
+      const part = await writePart(temporary, entry, this.#ledger.began);
+      const facts = { ...this.#facts(name, entry, part.content), isBroken };
+      this.#know(name);
+      if (decide({ ...facts, local: part.content }) === "skip") return false; // No local content changes that.
+      return await exclusively(async () => {
+        const isReached = (await this.#nearestDirectory(parents)) === dirname(path);
+        const found = isReached ? await look(path, part, facts, sent) : {};
+        const action = decide({ ...facts, ...found });
+        if (action === "touch" && sent) await touch(path, entry, sent, part.stats.mode);
+        if (action === "touch" || action === "skip") return false;
+        const place = isReached ? path : join(await this.#makeDirectory(parents), basename(path));
+        if (action === "keep both") this.#known.delete(name);
+        await fs.rename(temporary, action === "keep both" ? await this.#beside(place) : place);
+        return found.local === undefined;
+      });
+    } finally {
+      await fs.rm(temporary, { force: true });
+    }
+  }
+
+  /** Returns the deepest directory along names that exists and is not reached through a link. */
+  async #nearestDirectory(names: string[]): Promise<string> {
+    let path = join(this.#root, ".");
+    for (const name of names) {
+      if (!(await statsOf(join(path, name)))?.isDirectory()) break;
+      path = join(path, name);
+    }
+    return path;
+  }
+
+  /** Returns the directory for names. If a local file is in its way, the directory is beside that. */
+  async #makeDirectory(names: string[]): Promise<string> {
+    let path = this.#root;
+    for (const name of names) {
+      const stats = await statsOf((path = join(path, name)));
+      if (stats?.isSymbolicLink()) throw throughLink(path);
+      if (stats?.isDirectory()) continue;
+      if (stats) path = this.conflicts.get(path) ?? (await this.#beside(path));
+      await fs.mkdir(path, { recursive: true });
+    }
+    return path;
+  }
+
+  /** Notes a conflict, and returns a free name for the result that may not replace path. */
+  async #beside(path: string): Promise<string> {
+    for (;;) {
+      const [characters, suffix] = [[...basename(path)], `.tandem-${randomUUID().slice(0, 8)}`];
+      while (Buffer.byteLength(characters.join("") + suffix) > maxName) characters.pop();
+      const free = join(dirname(path), characters.join("") + suffix);
+      if (await statsOf(free)) continue;
+      this.conflicts.set(path, free);
+      return free;
+    }
+  }
+
+  /** Reports whether a link would lead to something that was sent or fetched, and not through its own place. */
+  async #resolves(link: string, target: string): Promise<boolean> {
+    const own = await statsOf(join(this.#root, link));
+    const [at, rest] = [namesOf(link).slice(0, -1), namesOf(target)];
+    for (let hops = 0, element; (element = rest.shift()) !== undefined; ) {
+      if (element === ".." && at.pop() !== undefined) continue;
+      const name = [...at, element].join("/");
+      const stats = this.#known.has(name) && !this.#links.has(name) && (await statsOf(join(this.#root, name)));
+      if (!stats || (own && isSame(own, stats))) return false;
+      if (stats.isSymbolicLink()) {
+        const next = await targetOf(join(this.#root, name));
+        if (isAbsolute(next) || ++hops > maxLinks) return false;
+        rest.unshift(...namesOf(next));
+      } else {
+        at.push(element);
+      }
+    }
+    return true;
+  }
+}
+
+let turn: Promise<unknown> = Promise.resolve();
+
+/** Runs step after all earlier ones, so that no call of this process writes between another's look and its rename. */
+function exclusively<T>(step: () => Promise<T>): Promise<T> {
+  const done = turn.then(step);
+  turn = done.catch(() => {}); // The caller gets the error.
+  return done;
+}
+
+/** Writes an entry under a temporary name. Writing in place would follow a link, or leave half a file. */
+async function writePart(path: string, { target, data, mode, modified }: Entry, began: number): Promise<Part> {
+  const hash = createHash("sha256");
+  if (target === undefined) await fs.writeFile(path, hashing(data, hash), { mode, flag: "wx" });
+  else await fs.symlink(target, path);
+  const before = Date.now();
+  await fs.lutimes(path, new Date(), new Date(modified));
+  const stats = await fs.lstat(path);
+  const content: Content = target === undefined ? `file ${hash.digest("hex")}` : `link ${target}`;
+  return { content, stats, began: began + skew(before, stats.ctimeMs, Date.now()) };
+}
+
+/** Returns how far the clock of a file system is ahead, from the time that it gave a file between two of ours. */
+export function skew(before: number, stamp: number, after: number): number {
+  return before - maxSkew <= stamp && stamp <= after + maxSkew ? 0 : stamp - before;
+}
+
+/** Returns the facts about a destination. */
+async function look(path: string, part: Part, facts: Facts, sent?: Sent): Promise<Pick<Facts, "local" | "isNewer">> {
+  const stats = await statsOf(path);
+  if (!stats) return {};
+  const isNewer = stats.ctimeMs >= part.began;
+  let local: Content = "other";
+  if (stats.isDirectory()) {
+    local = "directory";
+  } else if (stats.isSymbolicLink()) {
+    local = `link ${await targetOf(path)}`;
+    const wasFollowed = sent?.kind === "file" && facts.isFromHere && !isNewer; // fromDisk has named this link.
+    if (wasFollowed && local !== facts.fetched) local = await read(path, [sent.size]);
+  } else if (facts.isFromHere || isNewer) { // Otherwise its content changes nothing.
+    local = await read(path, [part.stats.size, sent?.size]);
+  }
+  return { local, isNewer };
+}
+
+/** Returns the content of a local file, if it has one of these sizes and stays the same while it is read. */
+async function read(path: string, sizes: (number | undefined)[]): Promise<Content> {
+  try {
+    const [before, hash] = [await fs.stat(path), createHash("sha256")];
+    if (!before.isFile() || !sizes.includes(before.size)) return "other";
+    for await (const chunk of createReadStream(path)) hash.update(chunk as Uint8Array);
+    const after = await fs.stat(path);
+    return isSame(before, after) && before.ctimeMs === after.ctimeMs ? `file ${hash.digest("hex")}` : "other";
+  } catch {
+    return "other"; // The file then stays.
+  }
+}
+
+/** Applies what the job has changed of the mode and the time. A new permission must be among those allowed. */
+async function touch(path: string, { mode, modified }: Entry, sent: Sent, allowed: number): Promise<void> {
+  const [stats, changed] = [await fs.lstat(path), (mode ^ sent.mode) & 0o777];
+  if (stats.isSymbolicLink()) return;
+  if (changed) await fs.chmod(path, (stats.mode & 0o7777 & ~changed) | (mode & changed & allowed));
+  if (differ(modified, sent.modified)) await fs.utimes(path, new Date(), new Date(modified));
+}
+
+async function statsOf(path: string): Promise<Stats | undefined> {
+  return fs.lstat(path).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== "ENOENT" && error.code !== "ENOTDIR") throw error;
+    return undefined;
+  });
+}
+
+const targetOf = async (path: string): Promise<string> => (await fs.readlink(path)).replaceAll(sep, "/");
+const isSame = (a: Stats, b: Stats): boolean => a.dev === b.dev && a.ino === b.ino;
+
+/** Compares two times. An archive of this client has whole milliseconds. */
+const differ = (a: number, b: number): boolean => Math.abs(a - b) >= 1;
+
+/** Returns the names of the directories above a name. */
+const above = (name: string): string[] => [...name.matchAll(/\//g)].map(({ index }) => name.slice(0, index));
+
+const throughLink = (path: string): Error => new Error(`refused to write fetched files through the link ${path}`);
