@@ -33,6 +33,8 @@ type Run struct {
 	Moves int `json:"-" cbor:"18,keyasint,omitempty"`
 	// To is the node to which Node has offered the queued run. It may have begun there.
 	To identity.NodeID `json:"-" cbor:"19,keyasint,omitzero"`
+	// Repeats is what the client has said. It counts only if that run has the same batch and the same owner.
+	Repeats identity.UUID `json:"repeats,omitzero" cbor:"20,keyasint,omitzero" doc:"The earlier run of its batch whose job it does again. Nodes and registrars of earlier releases drop that."`
 }
 
 // The states of a [Run].

@@ -75,6 +75,24 @@ func TestRuns_areQueuedFoundAndCanceledTogether(t *testing.T) {
 	}
 }
 
+func TestRuns_joinACanceledBatchAndSayWhichRunTheyRepeat(t *testing.T) {
+	w := newRegistered(t, Config{Insecure: true})
+	batch := identity.New().String()
+	inBatch := "X-Tandem-Batch: " + batch
+	earlier := strings.TrimPrefix(w.detach("repeat", "0", queued, inBatch), pathRuns+"/")
+	w.expect(200, `"canceled":1`, "DELETE /v1/runs/"+batch, "")
+	for _, mode := range []string{queued, "Prefer: respond-async"} {
+		again := w.detach("double", "4", mode, inBatch, "X-Tandem-Repeats: "+earlier)
+		w.expect(200, `"state":"ok"`, "GET "+again+"?wait=1m", "")
+	}
+	testkit.Eventually(w, "two runs that repeat the first", func() bool {
+		all := w.list("state=ok&batch=" + batch).Runs
+		return len(all) == 2 && all[0].Repeats.String() == earlier && all[1].Repeats.String() == earlier
+	})
+	w.expect(400, "not a UUID", "POST /v1/actors/math/double", "1", queued, inBatch, "X-Tandem-Repeats: 3f2a91c4")
+	w.expect(400, "only a run of a batch", "POST /v1/actors/math/double", "1", queued, "X-Tandem-Repeats: "+earlier)
+}
+
 func TestRuns_keyHoldsAtEveryGateway(t *testing.T) {
 	cfg := Config{Tokens: people(t)}
 	w := newRegistered(t, cfg)

@@ -100,7 +100,8 @@ func (in *runInput) wanted() string {
 // spec describes the work of in. arg is its argument, and timeout may be zero.
 func (in *runInput) spec(arg []byte, timeout time.Duration) runs.Spec {
 	spec := runs.Spec{Endpoint: in.Endpoint, Arg: arg, Unattended: in.mode.Unattended, Timeout: timeout, Kill: in.Kill, NoInput: in.NoInput}
-	spec.Label, spec.Batch, spec.Key, spec.Request = in.mode.Label, in.mode.Batch, in.key.Key, in.key.Request
+	spec.Label, spec.Batch, spec.Repeats = in.mode.Label, in.mode.Batch, in.mode.Repeats
+	spec.Key, spec.Request = in.key.Key, in.key.Request
 	if p := in.program; p != nil {
 		spec.Endpoint, spec.Arg, spec.Program, spec.NoInput = cmp.Or(in.Endpoint, defaultEndpoint), nil, p.execArgs(), !p.takesInput()
 	}

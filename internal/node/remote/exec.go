@@ -111,7 +111,7 @@ func (e *execution) try(ctx context.Context, ask func() error, isMissing func(er
 		names = []string{"run", e.Actor}
 	}
 	for _, name := range names {
-		e.spec = runs.Spec{Endpoint: name, Unattended: e.Unattended, Timeout: e.Timeout, Kill: e.Kill, Label: e.Label, Batch: e.Batch}
+		e.spec = runs.Spec{Endpoint: name, Unattended: e.Unattended, Timeout: e.Timeout, Kill: e.Kill, Label: e.Label, Batch: e.Batch, Repeats: e.Repeats}
 		if e.Program || e.JSON == nil && e.Stdin == nil {
 			e.spec.Program, e.spec.NoInput = e.programArgs(), e.Stdin == nil && len(e.Send) == 0
 			if err = ask(); !isMissing(err) {

@@ -74,6 +74,7 @@ type Job struct {
 	Queue      bool          // The run gets its id at once, and waits for a worker in the cluster.
 	Label      string
 	Batch      identity.UUID
+	Repeats    identity.UUID // The earlier run of Batch whose job this run does again. [Wait] then ignores its failure.
 
 	// Note gets a line for the user if the job waits long for a worker. It must not block, and may be nil.
 	Note func(line string)

@@ -44,6 +44,8 @@ func BatchRuns(ctx context.Context, c Cluster, batch identity.UUID) ([]journal.R
 // Wait returns the run with that id, or all runs of the batch with that id, when they have ended. Waiting does not
 // count as being attached. It polls, so it needs no connection that lasts, and outlives restarts of the whole cluster.
 // note gets a line for the user when the cluster, or the node of a run, stops answering.
+//
+// Of a batch, it leaves out the failed runs that others repeat, and says so to note.
 func Wait(ctx context.Context, c Cluster, id string, note func(line string)) ([]journal.Run, error) {
 	w := &waiter{cluster: c, id: id, note: note}
 	ended, err := w.check(ctx)
@@ -144,7 +146,11 @@ func (w *waiter) endOfBatch(ctx context.Context) ([]journal.Run, error) {
 	case slices.ContainsFunc(all, func(r journal.Run) bool { return !r.IsOver() }):
 		return nil, nil
 	}
-	return all, nil
+	last := runs.WithoutRepeated(all)
+	if n := len(all) - len(last); n > 0 {
+		w.note(fmt.Sprintf("failed runs that were repeated, and do not count: %d\n", n))
+	}
+	return last, nil
 }
 
 // StatusOf returns the exit code that node exec would have had for a run that has ended.

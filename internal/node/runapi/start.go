@@ -21,6 +21,7 @@ type Headers struct {
 	Queue      string `header:"X-Tandem-Queue" doc:"true makes the work a run that waits for a worker in the state queued. The answer is 202, at once. The timeout counts from the begin of the work."`
 	Label      string `header:"X-Tandem-Label" doc:"A text by which to find the run: up to 255 bytes of UTF-8, percent-encoded."`
 	Batch      string `header:"X-Tandem-Batch" doc:"A UUID that the client chooses. Runs that share it can be listed and canceled together."`
+	Repeats    string `header:"X-Tandem-Repeats" doc:"The whole id of an earlier run of the same batch and owner, whose job this run does again. node wait then ignores a failure of that run."`
 }
 
 // A Mode is what a request says about its run.
@@ -30,6 +31,7 @@ type Mode struct {
 	Queue      bool
 	Label      string
 	Batch      identity.UUID
+	Repeats    identity.UUID
 }
 
 // Mode reads h, and the header Prefer in all. isJSON says whether the body is JSON, as the argument of a run must be.
@@ -53,6 +55,8 @@ func (h *Headers) Mode(all http.Header, isJSON bool) (m Mode, err error) {
 		return m, web.Problemf(http.StatusBadRequest, "unattended", "with X-Tandem-Unattended: 0, a queued run would end at once").WithHint("leave out one of the two headers")
 	case m.Unattended == 0 && h.Label+h.Batch != "":
 		return m, web.Problemf(http.StatusBadRequest, "invalid", "only a run can have a label or a batch").WithHint("add X-Tandem-Queue: true, Prefer: respond-async or X-Tandem-Unattended")
+	case h.Repeats != "" && h.Batch == "":
+		return m, web.Problemf(http.StatusBadRequest, "invalid", "only a run of a batch can repeat another").WithHint("add X-Tandem-Batch with the batch of the earlier run")
 	}
 	if m.Async = (async || m.Queue) && m.Unattended > 0; m.Async {
 		all.Del(web.HeaderPrefer) // With respond-async, wait limits the time to the answer (RFC 7240), not the run.
@@ -63,7 +67,9 @@ func (h *Headers) Mode(all http.Header, isJSON bool) (m Mode, err error) {
 	if err != nil {
 		return m, web.Problemf(http.StatusBadRequest, "invalid", "X-Tandem-Label: %v", err).WithHint("percent-encode it as UTF-8: %25 for %")
 	}
-	m.Batch, err = parseID("X-Tandem-Batch", h.Batch)
+	if m.Batch, err = parseID("X-Tandem-Batch", h.Batch); err == nil {
+		m.Repeats, err = parseID("X-Tandem-Repeats", h.Repeats)
+	}
 	return m, err
 }
 

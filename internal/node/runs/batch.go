@@ -52,6 +52,29 @@ func FindBatch(ctx context.Context, list Lister, batch identity.UUID, owner stri
 	return newest, false, err
 }
 
+// WithoutRepeated returns the runs that decide whether a batch has succeeded. It leaves out each run that has ended
+// without a success, if another run of the same batch and owner repeats it. It does not modify all.
+func WithoutRepeated(all []journal.Run) []journal.Run {
+	byID := make(map[identity.UUID]*journal.Run, len(all))
+	for i := range all {
+		byID[all[i].ID] = &all[i]
+	}
+	earlier, isRepeated := make(map[identity.UUID]*journal.Run), make(map[identity.UUID]bool)
+	for _, r := range all {
+		if e := byID[r.Repeats]; e != nil && e.Batch == r.Batch && ownerOf(e.By) == ownerOf(r.By) {
+			earlier[r.ID], isRepeated[e.ID] = e, true
+		}
+	}
+	// Each walk begins at the last run of a job, so runs that only repeat each other cannot hide their failures.
+	isReplaced := make(map[identity.UUID]bool)
+	for _, r := range all {
+		for e := earlier[r.ID]; !isRepeated[r.ID] && e != nil && !isReplaced[e.ID]; e = earlier[e.ID] {
+			isReplaced[e.ID] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(r journal.Run) bool { return isReplaced[r.ID] && r.IsOver() && r.State != journal.RunOK })
+}
+
 // CancelBatch cancels the runs of a batch as one cancel, whose wave is the id of the batch. It returns their number
 // when their work has ended. If owner is not empty, it leaves the runs of other owners alone. The error matches
 // [cluster.ErrUnreachable] if some runs may go on. It is a [*SilentError] if a node is the reason.

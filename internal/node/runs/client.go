@@ -94,6 +94,10 @@ func (e *refusalError) Unwrap() error { return e.why }
 func (c Client) startOn(ctx context.Context, node identity.NodeID, p *cluster.Portal, spec Spec) (journal.Run, error) {
 	me, _ := cluster.Self(ctx)
 	run, err := c.call(ctx, node, start{ID: me.UUID, Actor: p.ID(), Spec: spec})
+	if isTooNew(err) && spec.Repeats != (identity.UUID{}) {
+		spec.Repeats = identity.UUID{}
+		run, err = c.call(ctx, node, start{ID: me.UUID, Actor: p.ID(), Spec: spec})
+	}
 	if isTooNew(err) && spec.Key != (journal.Hash{}) { // The claim holds without the key in the run's record.
 		spec.Key, spec.Request = journal.Hash{}, journal.Hash{}
 		run, err = c.call(ctx, node, start{ID: me.UUID, Actor: p.ID(), Spec: spec})

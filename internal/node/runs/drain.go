@@ -162,6 +162,9 @@ func (m *Manager) moveTo(node identity.NodeID, line runqueue.Line) error {
 		t := m.transferOf(runs)
 		sent, result := time.Now(), handover{node: node}
 		err := send(t)
+		if IsBadArgument(err) && t.dropRepeats() { // The manager is of an earlier release.
+			err = send(t)
+		}
 		if errors.As(err, new(*cluster.RemoteError)) && !errors.As(err, new(*cluster.Canceled)) || errors.As(err, new(*cluster.TooLarge)) {
 			result = handover{}
 		} else if err != nil {
@@ -198,6 +201,15 @@ func (m *Manager) transferOf(runs []*run) transfer {
 		t.Runs = append(t.Runs, movingRun{r.id, r.Run.By, r.Run.Actor.Name, r.waiting.spec, past{r.Run.Since, r.Run.Moves + 1, r.private}, traceOf(r.ctx)})
 	}
 	return t
+}
+
+// dropRepeats clears [Spec.Repeats] in the runs of t, and reports whether any had it.
+func (t *transfer) dropRepeats() (hadSome bool) {
+	for i := range t.Runs {
+		spec := &t.Runs[i].Spec
+		hadSome, spec.Repeats = hadSome || spec.Repeats != identity.UUID{}, identity.UUID{}
+	}
+	return hadSome
 }
 
 // adopt takes over queued runs from a node that drains. The limits for one owner do not apply, because these runs have

@@ -74,6 +74,9 @@ type Spec struct {
 	// Key and Request are set by [Spec.SetKey].
 	Key     journal.Hash `cbor:",omitzero"`
 	Request journal.Hash `cbor:",omitzero"`
+	// Repeats is the earlier run of the batch whose job this one does again; see [WithoutRepeated]. A manager that does
+	// not know the field gets the run without it.
+	Repeats identity.UUID `cbor:",omitzero"`
 }
 
 // maxLabel is how many bytes a label may have.

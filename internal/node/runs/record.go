@@ -58,7 +58,7 @@ func (m *Manager) describe(r *run, id identity.UUID, actor identity.ActorID, by 
 	r.id = id
 	r.Run = journal.Run{
 		ID: id, Actor: actor, Endpoint: spec.Endpoint, By: by, Node: m.node.ID().Node, Kept: true,
-		Label: spec.Label, Batch: spec.Batch, Since: p.Since.UTC(), Moves: p.Moves,
+		Label: spec.Label, Batch: spec.Batch, Repeats: spec.Repeats, Since: p.Since.UTC(), Moves: p.Moves,
 	}
 	r.record = &journal.RunRecord{Key: spec.Key, Request: spec.Request, NoArgs: true}
 	if r.private {

@@ -65,6 +65,10 @@ func (c Client) queue(ctx context.Context, name string, spec Spec) (run journal.
 			return false
 		}
 		run, err = queueRun.Call(calling, manager.WithLateMessages(), s)
+		if plain := s; IsBadArgument(err) && s.Spec.Repeats != (identity.UUID{}) { // The manager is of an earlier release.
+			plain.Spec.Repeats = identity.UUID{}
+			run, err = queueRun.Call(c.Node.As(ctx, me.Name, identity.New()), manager.WithLateMessages(), plain)
+		}
 		switch {
 		case manager.Refused(err, cluster.ErrNotFound), manager.Refused(err, cluster.ErrNoEndpoint): // It has no queue.
 		case manager.Refused(err, cluster.ErrBusy):

@@ -88,6 +88,9 @@ func (c *Client) work(actor string, spec runs.Spec) request {
 	if spec.Batch != (identity.UUID{}) {
 		set("X-Tandem-Batch", spec.Batch.String())
 	}
+	if spec.Repeats != (identity.UUID{}) { // Gateways of earlier releases ignore it.
+		set("X-Tandem-Repeats", spec.Repeats.String())
+	}
 	return r
 }
 

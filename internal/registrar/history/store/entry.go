@@ -211,6 +211,7 @@ func complete(e, earlier *Entry) *Entry {
 	whole.Record = &r
 	r.Args, r.NoArgs, r.Key, r.Request = from.Args, from.NoArgs, from.Key, from.Request
 	r.Run.Summary, r.Run.Label, r.Run.Batch = from.Run.Summary, cmp.Or(r.Run.Label, from.Run.Label), cmp.Or(r.Run.Batch, from.Run.Batch)
+	r.Run.Repeats = cmp.Or(r.Run.Repeats, from.Run.Repeats)
 	r.Run.Begun, r.Run.Moves = cmp.Or(r.Run.Begun, from.Run.Begun), max(r.Run.Moves, from.Run.Moves)
 	return &whole
 }

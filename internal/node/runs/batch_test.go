@@ -1,0 +1,148 @@
+package runs
+
+import (
+	"context"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+func TestWithoutRepeated_dropsOnlyFailuresThatTheirOwnerHasRepeated(t *testing.T) {
+	t.Parallel()
+	const ok, failed = journal.RunOK, journal.RunFailed
+	type row struct {
+		state   string
+		repeats byte // The rows count from 1.
+		by      string
+		batch   byte
+	}
+	for name, c := range map[string]struct {
+		rows []row
+		want string
+	}{
+		"no repeat":          {[]row{{state: failed}, {state: ok}}, "12"},
+		"a success":          {[]row{{state: failed}, {state: ok, repeats: 1}}, "2"},
+		"another failure":    {[]row{{state: failed}, {state: failed, repeats: 1}}, "2"},
+		"a chain":            {[]row{{state: journal.RunCanceled}, {state: journal.RunLost, repeats: 1}, {state: ok, repeats: 2}}, "3"},
+		"in any order":       {[]row{{state: ok, repeats: 2}, {state: journal.RunDeadline}}, "1"},
+		"two repeats":        {[]row{{state: failed}, {state: failed, repeats: 1}, {state: ok, repeats: 1}}, "23"},
+		"a success stays":    {[]row{{state: failed}, {state: ok, repeats: 1}, {state: failed, repeats: 2}}, "23"},
+		"not over":           {[]row{{state: journal.RunUnknown}, {state: ok, repeats: 1}}, "12"},
+		"an unknown run":     {[]row{{state: failed, repeats: 9}}, "1"},
+		"another owner":      {[]row{{state: failed, by: "alice"}, {state: ok, repeats: 1, by: "bob"}}, "12"},
+		"for someone else":   {[]row{{state: failed, by: "alice/a"}, {state: ok, repeats: 1, by: "alice/b"}}, "2"},
+		"another batch":      {[]row{{state: failed}, {state: ok, repeats: 1, batch: 1}}, "12"},
+		"itself":             {[]row{{state: failed, repeats: 1}}, "1"},
+		"each other":         {[]row{{state: failed, repeats: 2}, {state: failed, repeats: 1}}, "12"},
+		"a circle is redone": {[]row{{state: failed, repeats: 2}, {state: failed, repeats: 1}, {state: ok, repeats: 2}}, "3"},
+	} {
+		var all []journal.Run
+		for i, r := range c.rows {
+			all = append(all, journal.Run{ID: identity.UUID{byte(i + 1)}, State: r.state, Repeats: identity.UUID{r.repeats}, By: r.by, Batch: identity.UUID{r.batch, 1}})
+		}
+		got := ""
+		for _, r := range WithoutRepeated(all) {
+			got += strconv.Itoa(int(r.ID[0]))
+		}
+		if got != c.want {
+			t.Errorf("%s: the runs %s count, want %s", name, got, c.want)
+		}
+	}
+}
+
+// repeatOf returns a job that repeats run.
+func repeatOf(run journal.Run) Spec {
+	spec := jobSpec(0)
+	spec.Batch, spec.Repeats = run.Batch, run.ID
+	return spec
+}
+
+func TestQueue_keepsWhatARunRepeatsWhenItMoves(t *testing.T) {
+	t.Parallel()
+	inFarm(t, Limits{}, func(f *farm) {
+		a := f.add("a")
+		earlier := f.submitBatch(3)[0]
+		run := f.submit(repeatOf(earlier))
+		f.add("b")
+		if err := f.replace(a, time.Minute); err != nil {
+			f.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		if got := f.listed(run); got.State != journal.RunOK || got.Node.Name != "b" || got.Repeats != earlier.ID {
+			f.Errorf("the run is %+v, want a success on b that repeats %v", got, earlier.ID)
+		}
+	})
+}
+
+// addEarlier starts a node whose manager does not know [Spec.Repeats]. The channel gets the batch of each run that it
+// takes.
+func (f *farm) addEarlier() (*cluster.Portal, <-chan identity.UUID) {
+	type spec struct {
+		Endpoint   string
+		Arg        []byte
+		Unattended time.Duration
+		Batch      identity.UUID
+	}
+	type request struct {
+		ID, By, Actor, Past any
+		Spec                spec
+	}
+	type requests struct {
+		Ticket, Flush any
+		Runs          []request
+	}
+	n, taken := f.cluster.Node("earlier"), make(chan identity.UUID, 8)
+	take := func(_ context.Context, r request) (journal.Run, error) {
+		taken <- r.Spec.Batch
+		return journal.Run{State: journal.RunQueued}, nil
+	}
+	f.cluster.check(n.Offer(service,
+		cluster.Func[request, journal.Run](queueRun).Serve(take), cluster.Func[request, journal.Run](startRun).Serve(take),
+		cluster.Func[requests, cluster.None](adoptRuns).Serve(func(_ context.Context, t requests) (none cluster.None, _ error) {
+			for _, r := range t.Runs {
+				taken <- r.Spec.Batch
+			}
+			return none, nil
+		})))
+	p, err := n.Spawn(f.Context(), "farm", endpoints...)
+	f.cluster.check(err)
+	return f.Node.Portal(p.ID()), taken
+}
+
+func TestRepeats_isLeftOutForAManagerOfAnEarlierRelease(t *testing.T) {
+	t.Parallel()
+	spec := repeatOf(journal.Run{ID: identity.New(), Batch: identity.New()})
+	for name, give := range map[string]func(f *farm) (<-chan identity.UUID, error){
+		"queue": func(f *farm) (<-chan identity.UUID, error) {
+			_, taken := f.addEarlier()
+			_, err := f.Queue(f.as("alice"), "farm", spec)
+			return taken, err
+		},
+		"start": func(f *farm) (<-chan identity.UUID, error) {
+			p, taken := f.addEarlier()
+			_, err := f.Start(f.as("alice"), p, spec)
+			return taken, err
+		},
+		"drain": func(f *farm) (<-chan identity.UUID, error) {
+			a := f.add("a")
+			f.submitBatch(1)
+			f.submit(spec)
+			time.Sleep(time.Second / 4)
+			_, taken := f.addEarlier()
+			return taken, f.replace(a, time.Minute)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inFarm(t, Limits{}, func(f *farm) {
+				if taken, err := give(f); err != nil || len(taken) != 1 || <-taken != spec.Batch {
+					f.Errorf("the manager has not got the run with its batch: %v", err)
+				}
+			})
+		})
+	}
+}
