@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/cli"
+	"github.com/tandem-actors/tandem/internal/duration"
 	"github.com/tandem-actors/tandem/internal/node/pool"
 	"github.com/tandem-actors/tandem/internal/node/remote"
 	"github.com/tandem-actors/tandem/internal/otelsetup"
@@ -134,7 +135,7 @@ func (m *member) addAs(cmd *cobra.Command) {
 func (m *member) withNode(cmd *cobra.Command, service string, f func(ctx context.Context, n *cluster.Node) error) (err error) {
 	ctx := cmd.Context()
 	if text := os.Getenv(linkTimeoutVar); text != "" && !cmd.Flags().Changed("link-timeout") {
-		if m.linkTimeout, err = time.ParseDuration(text); err != nil {
+		if m.linkTimeout, err = duration.Parse(text); err != nil {
 			return cli.Errorf(cli.Usage, "give a duration, like 10s", "$%s: %w", linkTimeoutVar, err)
 		}
 	}

@@ -4,12 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/bytesize"
+	"github.com/tandem-actors/tandem/internal/duration"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
@@ -20,19 +20,12 @@ func (s *server) addHistoryFlags(cmd *cobra.Command) {
 	cmd.Flags().Var((*historySize)(&s.HistorySize), "history-size", "size of the history, beyond which its oldest part goes (default: 2GiB with --state-dir, otherwise 128MiB)")
 }
 
-const day = 24 * time.Hour
-
 // A historyAge is the value of --history-age.
 type historyAge time.Duration
 
-// Set reads a duration or a number of days.
+// Set reads a duration of a minute or more.
 func (a *historyAge) Set(text string) error {
-	d, err := time.ParseDuration(text)
-	if digits, ok := strings.CutSuffix(text, "d"); ok {
-		var days uint64
-		days, err = strconv.ParseUint(digits, 10, 16)
-		d = time.Duration(days) * day
-	}
+	d, err := duration.Parse(text)
 	if err != nil || d < time.Minute {
 		return errors.New("want a minute or more, like 12h or 90d")
 	}
@@ -41,10 +34,10 @@ func (a *historyAge) Set(text string) error {
 }
 
 func (a *historyAge) String() string {
-	if d := time.Duration(*a); d%day != 0 {
+	if d := time.Duration(*a); d%duration.Day != 0 {
 		return d.String()
 	}
-	return fmt.Sprintf("%dd", time.Duration(*a)/day)
+	return fmt.Sprintf("%dd", time.Duration(*a)/duration.Day)
 }
 
 // Type names the value in the help.

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/cli"
+	"github.com/tandem-actors/tandem/internal/duration"
 	"github.com/tandem-actors/tandem/internal/keys"
 )
 
@@ -70,9 +71,9 @@ token, delete them; either is enough. "node cancel --by NAME" ends its work.`,
 // parseExpiry returns the time that text names, which must be after now.
 func parseExpiry(text string, now time.Time) (at time.Time, err error) {
 	number, isDays := strings.CutSuffix(text, "d")
-	if days, err := strconv.ParseUint(number, 10, 24); isDays && err == nil {
+	if days, err := strconv.ParseUint(number, 10, 24); isDays && err == nil { // These may be too many for a Duration.
 		at = now.AddDate(0, 0, int(days))
-	} else if d, err := time.ParseDuration(text); err == nil {
+	} else if d, err := duration.Parse(text); err == nil {
 		at = now.Add(d)
 	} else if at, err = keys.ParseExpiry(text); err != nil {
 		return at, errors.New("neither a duration nor a date")

@@ -6,9 +6,11 @@ import (
 	"net/url"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/address"
+	"github.com/tandem-actors/tandem/internal/duration"
 )
 
 // CheckBind checks the listen address addr, the value of flag. An address other than loopback is a usage error unless
@@ -67,4 +69,27 @@ func CheckNames(flag, name, realm string) error {
 		return Errorf(Usage, "give 1 to 63 of a-z, 0-9 and -, like --realm "+identity.DefaultRealm, "--realm: %w", err)
 	}
 	return nil
+}
+
+// allowDays makes f accept all that [duration.Parse] does, if its value is a duration.
+func allowDays(f *pflag.Flag) {
+	if f.Value.Type() != "duration" {
+		return
+	}
+	f.Value = withDays{f.Value}
+	if f.DefValue == "0s" { // The help omits a default of zero, but pflag knows "0s" only for its own type.
+		f.DefValue = "0"
+	}
+}
+
+// A withDays is the value of a duration flag.
+type withDays struct{ pflag.Value }
+
+// Set reads a duration.
+func (v withDays) Set(text string) error {
+	d, err := duration.Parse(text)
+	if err != nil {
+		return err
+	}
+	return v.Value.Set(d.String())
 }

@@ -84,7 +84,7 @@ func errorFormat(args []string) (asJSON, asPlugin bool) {
 	return p.forPrograms, *plugin
 }
 
-// prepare applies the shared conventions for errors, help and arguments to every command under root, so that no
+// prepare applies the shared conventions for errors, help, arguments and durations to every command under root, so that no
 // command can forget them.
 func prepare(root *cobra.Command) {
 	root.SilenceErrors, root.SilenceUsage = true, true
@@ -105,6 +105,7 @@ func prepare(root *cobra.Command) {
 		if cmd.Runnable() && cmd.Args == nil {
 			cmd.Args = Args()
 		}
+		cmd.Flags().VisitAll(allowDays)
 	})
 }
 

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/duration"
 )
 
 // With these headers, a client limits how long its work may take.
@@ -68,7 +70,7 @@ func Preference(values []string, name string) (value string, ok bool) {
 
 // ParseTimeout reads a duration like 2.5s, or a number of seconds.
 func ParseTimeout(text string) (time.Duration, error) {
-	d, err := time.ParseDuration(text)
+	d, err := duration.Parse(text)
 	if err == nil && d > 0 {
 		return d, nil
 	}

@@ -23,6 +23,7 @@ var layers = [][]string{
 		"internal/address",
 		"internal/bytesize",
 		"internal/archive",
+		"internal/duration",
 		"internal/escape",
 		"internal/memlimit",
 		"internal/process/shim",

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/duration"
 	"github.com/tandem-actors/tandem/internal/keys"
 	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/web"
@@ -95,7 +96,7 @@ func (f *Filter) query() (journal.RunQuery, error) {
 
 // parseTime returns the time in the parameter of that name, or zero if text is empty.
 func parseTime(name, text string) (t time.Time, err error) {
-	if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
+	if ago, err := duration.Parse(text); err == nil && ago >= 0 {
 		return time.Now().Add(-ago), nil
 	}
 	// A + in a query that is not escaped arrives as a space.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/cli"
+	"github.com/tandem-actors/tandem/internal/duration"
 )
 
 // A formatError says what is wrong with a value, and how to write it.
@@ -46,7 +47,7 @@ func normalize(text, kind string) (string, error) {
 		return "", &formatError{fmt.Sprintf("%q is not a whole number", text), "write it like 1000"}
 	case "duration":
 		short := strings.ToLower(strings.Join(strings.Fields(text), ""))
-		if d, err := time.ParseDuration(short); err == nil {
+		if d, err := duration.Parse(short); err == nil {
 			return d.String(), nil
 		}
 		if _, err := strconv.ParseFloat(short, 64); err == nil {

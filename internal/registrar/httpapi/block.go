@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/duration"
 	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -31,7 +32,7 @@ func (b Blocking) timeout() (time.Duration, error) {
 	if b.Wait == "" {
 		return defaultWait, nil
 	}
-	d, err := time.ParseDuration(b.Wait)
+	d, err := duration.Parse(b.Wait)
 	if err != nil || d < 0 {
 		return 0, huma.Error422UnprocessableEntity("validation failed", &huma.ErrorDetail{
 			Message: "expected a duration like 500ms, 30s or 5m", Location: "query.wait", Value: b.Wait,

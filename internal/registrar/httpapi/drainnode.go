@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/duration"
 	"github.com/tandem-actors/tandem/internal/node/drain"
 	"github.com/tandem-actors/tandem/internal/web"
 )
@@ -51,7 +52,7 @@ func (s *Server) drainNode(ctx context.Context, in *drainNodeInput) (*answer[Dra
 	}
 	request := drain.Request{By: web.Caller(web.For(ctx, in.Body.By)), Reason: in.Body.Reason}
 	if in.Body.Grace != "" {
-		grace, err := time.ParseDuration(in.Body.Grace)
+		grace, err := duration.Parse(in.Body.Grace)
 		if err != nil || grace < 0 {
 			return nil, web.Problemf(http.StatusUnprocessableEntity, "invalid", "grace %q: want a duration like 30s or 8h", in.Body.Grace)
 		}

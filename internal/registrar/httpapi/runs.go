@@ -11,6 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/duration"
 	"github.com/tandem-actors/tandem/internal/keys"
 	"github.com/tandem-actors/tandem/internal/web"
 	"github.com/tandem-actors/tandem/journal"
@@ -73,7 +74,7 @@ func (in *runsInput) query() (q journal.RunQuery, err error) {
 		return to.UnmarshalText([]byte(text))
 	}
 	moment := func(text string, to *time.Time) error {
-		if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
+		if ago, err := duration.Parse(text); err == nil && ago >= 0 {
 			*to = time.Now().Add(-ago)
 			return nil
 		}
