@@ -32,6 +32,10 @@ type Program struct {
 	Dir        string            `json:"dir,omitempty" doc:"The working directory, relative to the usual one."`
 	Files      bool              `json:"files,omitempty" doc:"The input begins with a tar archive, which is unpacked before the program starts. It implies input."`
 	Fetch      []string          `json:"fetch,omitempty" doc:"Paths or patterns that come back as a tar archive, in the frames files."`
+
+	EnvBase64   map[string][]byte `json:"env_base64,omitempty" doc:"In place of env, for values that are not UTF-8."`
+	DirBase64   []byte            `json:"dir_base64,omitempty" doc:"In place of dir, for a name that is not UTF-8."`
+	FetchBase64 [][]byte          `json:"fetch_base64,omitempty" doc:"In place of fetch, for paths that are not UTF-8."`
 }
 
 // An execInput says which program to run. Its query parameters are for requests without a [Program] as their body.
@@ -92,12 +96,19 @@ func (b *body) readProgram(in *runInput, query url.Values) error {
 	}
 	d := json.NewDecoder(bytes.NewReader(b.Data))
 	d.DisallowUnknownFields()
+	const both = "the request has both %s and %[1]s_base64"
 	switch err := d.Decode(p); {
 	case err != nil:
 		return programError("the body does not describe a program: %.200v", err)
 	case len(p.Args) > 0 && len(p.ArgsBase64) > 0:
-		return programError("the body has both args and args_base64")
-	case in.mode.Unattended > 0 && len(p.Fetch) > 0:
+		return programError(both, "args")
+	case len(p.Env) > 0 && len(p.EnvBase64) > 0:
+		return programError(both, "env")
+	case p.Dir != "" && len(p.DirBase64) > 0:
+		return programError(both, "dir")
+	case len(p.Fetch) > 0 && len(p.FetchBase64) > 0:
+		return programError(both, "fetch")
+	case in.mode.Unattended > 0 && len(p.Fetch)+len(p.FetchBase64) > 0:
 		return programError("a run cannot fetch files, because nobody may be there to take them")
 	}
 	return nil
@@ -114,10 +125,20 @@ func programError(format string, args ...any) error {
 // execArgs returns the argument for the pool.
 func (p *Program) execArgs() *pool.ExecArgs {
 	args := p.ArgsBase64
-	for _, a := range p.Args {
-		args = append(args, []byte(a))
+	for _, arg := range p.Args {
+		args = append(args, []byte(arg))
 	}
-	return &pool.ExecArgs{Args: args, Merge: p.Merge, Env: p.Env, Dir: p.Dir, Files: p.Files, Fetch: p.Fetch}
+	a := &pool.ExecArgs{Args: args, Merge: p.Merge, Env: p.Env, Dir: p.Dir + string(p.DirBase64), Files: p.Files, Fetch: p.Fetch}
+	for _, path := range p.FetchBase64 {
+		a.Fetch = append(a.Fetch, string(path))
+	}
+	if len(p.EnvBase64) > 0 {
+		a.Env = make(map[string]string)
+	}
+	for name, text := range p.EnvBase64 {
+		a.Env[name] = string(text)
+	}
+	return a
 }
 
 // takesInput reports whether the client will send input.

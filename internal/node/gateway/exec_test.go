@@ -77,6 +77,8 @@ func (w *world) program(ctx context.Context, c *cluster.Child[cluster.None, []by
 	switch name := string(arg.Args[0]); name {
 	case "args":
 		err = c.Send(ctx, pool.Output{Stdout: fmt.Appendf(nil, "%q %v %q %t", arg.Args[1:], arg.Env, arg.Dir, arg.Merge)})
+	case "fetch":
+		err = c.Send(ctx, pool.Output{Stdout: fmt.Appendf(nil, "%q", arg.Fetch)})
 	case "fail":
 		return pool.Exit{Status: 3}, errors.Join(c.Send(ctx, pool.Output{Stdout: bytes.Join(arg.Args[1:], nil)}), c.Send(ctx, pool.Output{Stderr: []byte("no such file\n")}))
 	case "split":
@@ -165,6 +167,8 @@ func TestExec_runsPrograms(t *testing.T) {
 	for _, tt := range []struct{ query, body, want string }{
 		{"", `{"args": ["args", "é", ""], "env": {"A": "1"}, "dir": "src", "merge": true}`, `["é" ""] map[A:1] "src" true`},
 		{"?endpoint=run", `{"args_base64": ["YXJncw==", "/w=="]}`, `["\xff"] map[] "" false`},
+		{"", `{"args": ["args"], "env_base64": {"A": "6Q=="}, "dir_base64": "6Q=="}`, "[] map[A:\xe9] \"\\xe9\" false"},
+		{"", `{"args": ["fetch"], "fetch_base64": ["YQ==", "6Q=="]}`, `["a" "\xe9"]`},
 		{"?arg=args&arg=&arg=a,b%3B&env=A=1=2&dir=src&merge=true", "", `["" "a,b;"] map[A:1=2] "src" true`},
 		{"", `{"args": ["cat"]}`, ""}, // It finds its input ended.
 		{"?arg=cat&input=body", "\xff\n{", "\xff\n{"},
@@ -196,6 +200,10 @@ func TestRun_saysThatWorkHasNotBegun(t *testing.T) {
 		{"/v1/exec/sh", "hello", "", "json"},
 		{"/v1/exec/sh", `{"stdin": "a"}`, "", "argument"},
 		{"/v1/exec/sh", `{"args": ["a"], "args_base64": ["YQ=="]}`, "", "argument"},
+		{"/v1/exec/sh", `{"fetch": ["a"], "fetch_base64": ["YQ=="]}`, "", "argument"},
+		{"/v1/exec/sh", `{"env": {"A": "a"}, "env_base64": {"B": "YQ=="}}`, "", "argument"},
+		{"/v1/exec/sh?dir=a", `{"dir_base64": "YQ=="}`, "", "argument"},
+		{"/v1/exec/sh", `{"fetch_base64": ["YQ=="]}`, "Prefer: respond-async", "argument"},
 		{"/v1/exec/sh?arg=a", `{"args": ["a"]}`, "", "argument"},
 		{"/v1/exec/sh?env=A", "", "", "argument"},
 		{"/v1/exec/sh?arg=a;b", "", "", "invalid"},

@@ -2,14 +2,11 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/node/gateway"
@@ -34,7 +31,8 @@ func (c *Client) Open(ctx context.Context, actor string, spec runs.Spec, fromWor
 	if fromWorker {
 		r.header.Set("X-Tandem-Timeout-From", "worker")
 	}
-	return c.stream(ctx, r)
+	s, err := c.stream(ctx, r)
+	return s, explainBase64(err)
 }
 
 // Hold opens a context that does nothing until it is canceled, as by a cancel of all work of its owner.
@@ -48,7 +46,7 @@ func (c *Client) Queue(ctx context.Context, actor string, spec runs.Spec) (run j
 	r.header.Set("X-Tandem-Queue", "true")
 	r.header.Set(web.HeaderPrefer, "respond-async") // Gateways of earlier releases then answer in the same form.
 	err = c.call(ctx, r, &run)
-	return run, err
+	return run, explainBase64(err)
 }
 
 // work returns the request for spec.
@@ -102,21 +100,6 @@ func segment(name string) string {
 		return strings.ReplaceAll(name, ".", "%2E")
 	}
 	return url.PathEscape(name)
-}
-
-// program returns the body of the request for the program of spec.
-func program(spec runs.Spec) []byte {
-	p := spec.Program
-	body := gateway.Program{Input: !spec.NoInput, Merge: p.Merge, Env: p.Env, Dir: p.Dir, Files: p.Files, Fetch: p.Fetch}
-	if slices.ContainsFunc(p.Args, func(arg []byte) bool { return !utf8.Valid(arg) }) {
-		body.ArgsBase64 = p.Args
-	} else {
-		for _, arg := range p.Args {
-			body.Args = append(body.Args, string(arg))
-		}
-	}
-	data, _ := json.Marshal(body) // These types cannot fail.
-	return data
 }
 
 // Messages are a part of the input of work.
