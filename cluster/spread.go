@@ -58,6 +58,12 @@ func (n *Node) spread(ctx context.Context, name string, do func(p *Portal) error
 	if err := s.dispatch.look(ctx); err != nil {
 		return false, err
 	}
+	if avoid, _ := ctx.Value(spread.AvoidKey{}).([]string); len(avoid) > 0 {
+		for _, actor := range s.dispatch.among(avoid) {
+			s.job.Avoid(actor)
+			s.unfit = spread.ErrAvoided
+		}
+	}
 	for {
 		o, err := s.next()
 		if err != nil {
@@ -91,7 +97,7 @@ type search struct {
 
 	isWanted bool  // The ctx names the endpoint that the job needs.
 	failure  error // The refusal of the first actor.
-	unfit    error // The first refusal for a missing endpoint. It is used if failure is nil.
+	unfit    error // The first refusal for a missing endpoint, or ErrAvoided. It is used if failure is nil.
 	notified bool  // The function of [OnWaiting] has been called.
 	drains   int   // How often all actors were draining.
 

@@ -212,6 +212,18 @@ func (d *dispatch) update(ctx context.Context) error {
 	return nil
 }
 
+// among returns the known actors whose name@node is one of names.
+func (d *dispatch) among(names []string) (actors []identity.UUID) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for id, e := range d.entries {
+		if slices.Contains(names, e.Actor.String()) {
+			actors = append(actors, id)
+		}
+	}
+	return actors
+}
+
 // verify reports whether an actor is alive.
 func (d *dispatch) verify(ctx context.Context, actor identity.ActorID) bool {
 	d.mu.Lock()

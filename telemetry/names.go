@@ -51,6 +51,7 @@ const (
 	MetricWorkerJobsQueue   = "tandem.worker.jobs.waiting"  // {job}
 	MetricWorkerJobsRunning = "tandem.worker.jobs.running"  // {job}
 	MetricPoolsDown         = "tandem.pools.down"           // {pool}
+	MetricPoolsNoStorage    = "tandem.pools.no_storage"     // {pool}
 )
 
 // Keys of attributes of metrics.

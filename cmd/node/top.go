@@ -256,9 +256,12 @@ func (s *snapshot) lines(now time.Time) []string {
 // describePool says what the workers of a pool are doing.
 func describePool(p journal.Pool) string {
 	workers := fmt.Sprintf("%d of %d workers busy", p.Busy, p.Workers)
-	if p.Down {
+	switch {
+	case p.Reason != "":
+		workers = "FAILING: " + p.Reason
+	case p.Down:
 		workers = "NO WORKING WORKER"
-	} else if p.Concurrency > 1 {
+	case p.Concurrency > 1:
 		workers += fmt.Sprintf(", jobs running: %d of %d", p.Running, p.Workers*p.Concurrency)
 	}
 	return fmt.Sprintf("%s, jobs waiting: %d, failed workers: %d", workers, p.Waiting, p.Failed)

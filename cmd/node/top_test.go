@@ -52,6 +52,7 @@ b�[2J did not report what it runs`
 
 func TestTop_showsTheHealthOfPools(t *testing.T) {
 	for want, p := range map[string]journal.Pool{
+		"FAILING: no room, jobs waiting: 0, failed workers: 0":                           {Workers: 2, Down: true, Reason: "no room"},
 		"NO WORKING WORKER, jobs waiting: 0, failed workers: 7":                          {Workers: 2, Starting: 1, Failed: 7, Down: true},
 		"0 of 2 workers busy, jobs waiting: 0, failed workers: 0":                        {Workers: 2},
 		"1 of 2 workers busy, jobs running: 5 of 16, jobs waiting: 0, failed workers: 0": {Workers: 2, Busy: 1, Concurrency: 8, Running: 5},

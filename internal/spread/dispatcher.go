@@ -29,6 +29,7 @@ type Dispatcher struct {
 type backlogKey struct {
 	owner, wants string
 	refusers     identity.UUID // The exclusive or of the actors that have refused them.
+	avoided      identity.UUID // The same for those that they avoid.
 }
 
 // A Job is one piece of work. Its driver sets the exported fields.
@@ -40,6 +41,7 @@ type Job struct {
 
 	refusedBy map[identity.UUID]bool // The value is true if the actor will never take it.
 	refusers  identity.UUID          // See backlogKey.
+	avoided   []identity.UUID
 
 	// These fields are set while it waits.
 	backlog                *backlog
@@ -66,15 +68,34 @@ func (j *Job) Refused(actor identity.UUID, isFinal bool) {
 		j.refusedBy = make(map[identity.UUID]bool)
 	}
 	if _, has := j.refusedBy[actor]; !has {
-		for i := range actor {
-			j.refusers[i] ^= actor[i]
-		}
+		j.refusers = xor(j.refusers, actor)
 	}
 	j.refusedBy[actor] = isFinal
 }
 
+// Avoid keeps j from an actor for good. j must not be in a Dispatcher.
+func (j *Job) Avoid(actor identity.UUID) {
+	j.avoided = append(j.avoided, actor)
+	j.Refused(actor, true)
+}
+
 // Forgive undoes all calls of Refused.
-func (j *Job) Forgive() { j.refusedBy, j.refusers = nil, identity.UUID{} }
+func (j *Job) Forgive() {
+	j.refusedBy, j.refusers = nil, identity.UUID{}
+	for _, actor := range j.avoided {
+		j.Refused(actor, true)
+	}
+}
+
+// xor returns the exclusive or of ids.
+func xor(ids ...identity.UUID) (sum identity.UUID) {
+	for _, id := range ids {
+		for i := range id {
+			sum[i] ^= id[i]
+		}
+	}
+	return sum
+}
 
 // mayUse reports whether a has not refused j.
 func (j *Job) mayUse(a *actor) bool {
@@ -162,7 +183,7 @@ func (d *Dispatcher) SetActors(now time.Time, ids []identity.ActorID) []Order {
 // Add adds a job. It stays until the order [Fail], one that uses an actor, or a call of Remove.
 func (d *Dispatcher) Add(now time.Time, j *Job) []Order {
 	d.begin(now)
-	key := backlogKey{j.Caller.Owner, strings.Join(j.Wants, "\n"), j.refusers}
+	key := backlogKey{j.Caller.Owner, strings.Join(j.Wants, "\n"), j.refusers, xor(j.avoided...)}
 	b := d.backlogs[key]
 	a := d.pick(choices, func(a *actor) bool { return j.mayUse(a) && (b == nil || !b.targets[a].isBarred()) })
 	if a != nil && a.kind == plain {

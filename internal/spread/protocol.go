@@ -1,6 +1,7 @@
 package spread
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -35,6 +36,12 @@ const MaxLines = 16
 // A WantedKey is the context key for the name of the endpoint that a job needs. If the ctx of a search has that
 // value, the job does not wait for pools that lack the endpoint.
 type WantedKey struct{}
+
+// An AvoidKey is the context key for the actors that must not get a job, as a []string of name@node.
+type AvoidKey struct{}
+
+// ErrAvoided is the error of a job for which only actors of its [AvoidKey] are left.
+var ErrAvoided = errors.New("no other node has an actor of that name")
 
 // OwnerOf returns the owner of a caller's jobs: the caller's name up to the first slash. A gateway calls under the name
 // of the request's token, and puts the client's own claim after a slash.

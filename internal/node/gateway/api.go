@@ -46,6 +46,7 @@ type Options struct {
 	EarlyID bool   `header:"X-Tandem-Early-Id" doc:"With frames, send the id after 5 ms instead of 100 ms, so that the client can cancel the work sooner."`
 	NoInput bool   `header:"X-Tandem-No-Input" doc:"The work of a run finds its input ended. A request that ends the input of a queued run would have to wait for its begin."`
 	From    string `header:"X-Tandem-Timeout-From" enum:"request,worker" doc:"With worker, the time for the work begins when a pool takes it, so the wait for a worker does not count."`
+	Avoid   string `header:"X-Tandem-Avoid" maxLength:"16384" doc:"Actors that must not get the work, as in the source of the problem no-storage: percent-encoded, with commas between them. Not for queued runs."`
 	Parent  string `header:"Traceparent" doc:"The trace that the work belongs to (W3C Trace Context)."`
 	Job     string `header:"X-Tandem-Parent" doc:"The job that sends the request, as JOB_ID@NODE. If that job is canceled, so is this work, with the same cause."`
 	runapi.Headers

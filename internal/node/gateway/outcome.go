@@ -56,6 +56,9 @@ func explain(err error, target identity.ActorID) *web.Problem {
 	if p, ok := errors.AsType[*web.Problem](err); ok {
 		return p
 	}
+	if p := explainStorage(err); p != nil {
+		return p
+	}
 	_, stops := errors.AsType[stoppingError](err)
 	switch {
 	case errors.Is(err, errDisconnected):

@@ -251,7 +251,7 @@ func (g *Gateway) dispatch(to *reply, n *cluster.Node, j *job, in *runInput, arg
 		to.startHeartbeats()
 	}
 	spec := in.spec(arg, wait)
-	problem, mayHaveRun := g.spread(ctx, n, j, to.waits, func(p *cluster.Portal) (err error) {
+	problem, mayHaveRun := g.spread(avoiding(ctx, in.Avoid), n, j, to.waits, func(p *cluster.Portal) (err error) {
 		to.place.Store(nil) // The wait is over.
 		streaming, stopStream := in.withTimeout(streaming, fromWorker)
 		defer stopStream()

@@ -49,6 +49,9 @@ func (g *Gateway) spread(ctx context.Context, n *cluster.Node, j *job, waits fun
 			return context.Cause(ctx)
 		}
 		err := do(pool.WaitForCleanup(p).OnEnd(func(s cluster.State) { stack = pool.StackOf(s) }))
+		if problem := storageProblem(p, j.endpoint, err); problem != nil {
+			return notStoredError{err, problem}
+		}
 		if err == nil || j.startedStream() != nil || !isRefusal(p, j.endpoint, err) { // A stream proves that the work ran.
 			target = p.ID()
 		}

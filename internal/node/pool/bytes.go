@@ -51,6 +51,7 @@ type ExecArgs struct {
 }
 
 // An Output is what a program has written, to one of two streams, or a part of the archive with its results.
+// An empty one says that the files of [ExecArgs] are stored. Pools of earlier releases do not send it.
 type Output struct {
 	Stdout []byte `cbor:",omitempty"`
 	Stderr []byte `cbor:",omitempty"`

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/internal/archive"
+	"github.com/tandem-actors/tandem/internal/node/pool/scheduler"
 	"github.com/tandem-actors/tandem/internal/process"
 )
 
@@ -20,17 +21,31 @@ const maxNotes = 100
 // runInScratch runs the program of j in a scratch directory, between the transfers that its caller has asked for. It
 // returns an error if the job has not begun.
 func (p *Pool) runInScratch(ctx context.Context, w *proc, j *job, c *byteClient) (err error) {
-	if j.program.scratch, err = p.group.NewScratch(ctx, w.cfg.rights); err != nil {
+	use := p.storage.use()
+	defer use.end()
+	if j.program.scratch, err = p.group.NewScratch(ctx, w.cfg.rights); lacksDirectory(err) || isDiskError(err) {
+		return use.failure(err, true)
+	} else if err != nil {
 		return err
 	}
 	scratch, maxSize := j.program.scratch, int64(w.cfg.Accept.maxSize())
 	defer func() { w.exit.TmpError = scratch.Close() }()
+	if err := scratch.Use(checkRoom); err != nil {
+		return use.failure(err, true)
+	}
 	if c.arg.Files {
 		c.started(j.active)
-		if err := scratch.Use(func(root *os.Root) error { return archive.Unpack(root, c.input(j.active), maxSize) }); err != nil {
+		err := scratch.Use(func(root *os.Root) error {
+			return p.storage.unpack(j.active, root, use.count(c.input(j.active)), maxSize)
+		})
+		if isDiskError(err) && j.active.Err() == nil {
+			return use.failure(err, false)
+		} else if err != nil {
 			j.fail(w.transferError("the files were not received", err))
 			return nil
 		}
+		p.step(scheduler.Input{Event: scheduler.Stored})
+		_ = c.opener.Send(j.active, Output{}) // It fails only if the job is canceled.
 	}
 	if err := p.execProgram(ctx, w, j); err != nil && c.hasStarted { // No other pool can have the input.
 		j.fail(err)

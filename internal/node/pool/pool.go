@@ -26,6 +26,7 @@ type Pool struct {
 	killCtx context.Context    // Done after abort. It belongs to the pool, not to a call.
 	closing chan struct{}      // Closed when Close is called.
 	wg      sync.WaitGroup     // For the goroutines of all workers.
+	storage storage
 
 	mu       sync.Mutex // Guards what follows.
 	machine  *scheduler.Machine
@@ -53,6 +54,7 @@ func Start(ctx context.Context, cfg Config, log *slog.Logger) (*Pool, error) {
 	p := &Pool{
 		log: log, group: process.NewGroup(), closing: make(chan struct{}),
 		machine: scheduler.New(), workers: map[uint64]*proc{}, jobs: map[uint64]*job{},
+		storage: storage{unpack: unpack, probe: probeDisk},
 	}
 	p.cfg.Store(s)
 	if p.meter, err = stats.NewMeter(p.config().MeterProvider, p.config().Name, p.Stats); err != nil {
@@ -190,5 +192,8 @@ func (p *Pool) Stats() Stats {
 	s.Starting, s.Idle, s.Busy, s.Dying, s.Queued, s.Share = now.Starting, now.Idle, now.Busy, now.Stopping, now.Queued, now.Share
 	s.Workers, s.Running, s.Capacity = p.config().Workers, now.Running, now.Capacity
 	s.Suspect, s.Asleep, s.Down = now.Suspect, now.Asleep, now.Down
+	if now.NoStorage {
+		s.Down, s.NoStorage = true, p.storage.problem()
+	}
 	return s
 }

@@ -171,7 +171,7 @@ func (p *Pool) end(w *proc) process.Exit {
 	return exit
 }
 
-// remove counts and logs how w has ended, and passes in, which is Exited or Unstarted, to the machine.
+// remove counts and logs how w has ended, and passes in, which is Exited, Unstarted or Unstored, to the machine.
 func (p *Pool) remove(w *proc, in scheduler.Input) {
 	// A process that the kernel cannot end yet may still hold the device of its slot. A pool without such slots
 	// goes on, because the process may never end.

@@ -49,7 +49,14 @@ func (p *Pool) runProgram(ctx context.Context, w *proc, j *job) {
 	case isExec && (c.arg.Files || len(c.arg.Fetch) > 0):
 		err = p.runInScratch(ctx, w, j, c)
 	default:
-		err = p.execProgram(ctx, w, j)
+		use := p.storage.use()
+		if err = p.execProgram(ctx, w, j); lacksDirectory(err) && w.cfg.hasTmp() {
+			err = use.failure(err, true)
+		}
+	}
+	if e, ok := errors.AsType[*storageError](err); ok {
+		p.notStored(w, j, e)
+		return
 	}
 	switch {
 	case err == nil && (w.tree == nil || w.exit.Exceeded != 0): // That says nothing about the slot.

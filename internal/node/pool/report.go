@@ -24,7 +24,7 @@ func (p *Pool) ReportAs(actor identity.ActorID, n *cluster.Node) {
 		return journal.Pool{
 			Actor: actor, Workers: s.Workers, Busy: s.Busy, Idle: s.Idle, Starting: s.Starting, Ending: s.Dying,
 			Waiting: s.Queued, Share: s.Share, Running: s.Running, Concurrency: p.config().Concurrency,
-			Failed: s.Failed, Down: s.Down,
+			Failed: s.Failed, Down: s.Down, Reason: s.NoStorage,
 		}
 	})
 	p.mu.Lock()

@@ -21,11 +21,13 @@ import (
 type execution struct {
 	Job
 	Result
-	cluster Cluster
-	files   transfer
-	out     *bufio.Writer // buffers Stdout
-	spec    runs.Spec     // what the actor was last asked to do
-	run     journal.Run   // the run that has started, if the job is one
+	cluster   Cluster
+	files     transfer
+	placement placement
+	input     jobInput
+	out       *bufio.Writer // buffers Stdout
+	spec      runs.Spec     // what the actor was last asked to do
+	run       journal.Run   // the run that has started, if the job is one
 
 	deadline    time.Time // when the timeout ends, once it counts
 	hasBegun    bool      // a worker has the job
@@ -38,7 +40,7 @@ func Exec(ctx context.Context, c Cluster, job Job) (Result, error) {
 	e := &execution{Job: job, cluster: c, out: bufio.NewWriter(job.Stdout)}
 	err := e.prepareFiles(ctx)
 	if err == nil {
-		err = e.finishFiles(e.work(ctx))
+		err = e.finishFiles(e.place(ctx))
 	}
 	return e.Result, err
 }
@@ -81,7 +83,9 @@ func (e *execution) withTimeout(ctx context.Context) (context.Context, context.C
 	if e.Timeout == 0 {
 		return ctx, func() {}
 	}
-	e.deadline = time.Now().Add(e.Timeout)
+	if e.deadline.IsZero() || e.InBatch || e.Unattended > 0 { // Otherwise an earlier attempt has started the timeout.
+		e.deadline = time.Now().Add(e.Timeout)
+	}
 	return context.WithDeadlineCause(ctx, e.deadline, e.because(context.DeadlineExceeded))
 }
 

@@ -96,6 +96,9 @@ func (c viaGateway) execute(ctx context.Context, e *execution) error {
 	if !ok {
 		return ExplainGateway(err)
 	}
+	if failure := e.storageError(p); failure != nil {
+		return failure
+	}
 	// The hints of a gateway are about HTTP, so these are the ones that a joined command gives.
 	switch p.Code {
 	case "endpoint-not-found":
@@ -150,6 +153,10 @@ func (c viaGateway) ask(ctx context.Context, e *execution) error {
 	work, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	spec := e.spec
+	spec.Avoid = e.placement.avoid()
+	if e.isRepeated() && !e.InBatch && e.Unattended == 0 && e.Timeout > 0 { // The earlier attempts count.
+		spec.Timeout = max(time.Millisecond, time.Until(e.deadline))
+	}
 	if e.InBatch && spec.Program != nil { // read starts the timer.
 		spec.Timeout = 0
 	} else if e.InBatch && e.Timeout > 0 {

@@ -86,12 +86,12 @@ func endOf(f client.Frame) runs.End {
 	return end
 }
 
-func (c viaGateway) feedRun(ctx context.Context, e *execution) error {
+func (c viaGateway) feedRun(ctx context.Context, run journal.Run, spec runs.Spec, from source) error {
 	// The request has ended the input, unless the gateway is of an earlier release, which has no programs and no queue.
-	if e.spec.NoInput && (e.spec.Program != nil || e.run.State == journal.RunQueued) {
+	if spec.NoInput && (spec.Program != nil || run.State == journal.RunQueued) {
 		return nil
 	}
-	return c.send(ctx, e.run.ID.String(), true, e.spec.Program != nil, e.source())
+	return c.send(ctx, run.ID.String(), true, spec.Program != nil, from)
 }
 
 func (c viaGateway) cancelRun(ctx context.Context, run journal.Run, reason string, kill bool) error {

@@ -30,22 +30,26 @@ func (e *execution) source() source {
 	if e.spec.NoInput {
 		return func(func(runs.Input) error) error { return nil }
 	}
-	if e.spec.Program != nil {
-		return e.sendBytes
+	if e.spec.Program == nil {
+		return e.sendLines
 	}
-	return e.sendLines
-}
-
-// sendBytes sends the files of the job, and then standard input as it comes.
-func (e *execution) sendBytes(send func(runs.Input) error) error {
-	if len(e.Send) > 0 {
-		if err := e.sendFiles(send); err != nil || e.Stdin == nil {
+	if len(e.Send) == 0 {
+		return func(send func(runs.Input) error) error { return sendBytes(e.Stdin, send) }
+	}
+	in := e.input.open(e.Stdin)
+	return func(send func(runs.Input) error) error {
+		if err := in.alone(func() error { return e.sendFiles(send) }); err != nil || e.Stdin == nil {
 			return err
 		}
+		return sendBytes(in, send)
 	}
+}
+
+// sendBytes sends standard input as it comes.
+func sendBytes(stdin io.Reader, send func(runs.Input) error) error {
 	for {
 		data := make([]byte, maxInput) // send retains the slice, so it cannot be reused.
-		n, err := e.Stdin.Read(data)
+		n, err := stdin.Read(data)
 		if n > 0 {
 			if err := send(runs.Input{Bytes: data[:n]}); err != nil {
 				return err

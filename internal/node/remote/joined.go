@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/node/invoke"
 	"github.com/tandem-actors/tandem/internal/node/pool"
 	"github.com/tandem-actors/tandem/internal/node/runs"
+	"github.com/tandem-actors/tandem/internal/spread"
 	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -99,12 +100,19 @@ func (c *joined) run(ctx context.Context, e *execution) error {
 	if e.OnWait != nil {
 		ctx = cluster.OnWaiting(ctx, e.OnWait)
 	}
+	if avoid := e.placement.avoid(); len(avoid) > 0 {
+		ctx = context.WithValue(ctx, spread.AvoidKey{}, avoid)
+	}
 	return c.spread(ctx, e.Actor, func(ctx context.Context, p *cluster.Portal) error {
 		note.Stop()
 		e.begin()
 		e.Node = p.ID().Node.Name
 		watched := pool.WaitForCleanup(p).OnEnd(func(s cluster.State) { e.recordEnd(p, s) })
-		return e.try(ctx, func() error { return c.ask(ctx, e, watched) }, func(err error) bool { return watched.Refused(err, cluster.ErrNoEndpoint) })
+		err := e.try(ctx, func() error { return c.ask(ctx, e, watched) }, func(err error) bool { return watched.Refused(err, cluster.ErrNoEndpoint) })
+		if label := pool.NotStored(p, err); label != "" && e.spec.Program != nil {
+			return &notStoredError{err, p.ID().String(), label}
+		}
+		return err
 	})
 }
 
@@ -241,14 +249,14 @@ func feedStream[Down, Up, Ret any](ctx context.Context, e *execution, s *cluster
 	})
 }
 
-func (c *joined) feedRun(ctx context.Context, e *execution) error {
-	if e.spec.NoInput {
+func (c *joined) feedRun(ctx context.Context, run journal.Run, spec runs.Spec, from source) error {
+	if spec.NoInput {
 		return nil
 	}
-	if err := e.source()(func(in runs.Input) error { return c.Send(ctx, e.run, in) }); err != nil {
+	if err := from(func(in runs.Input) error { return c.Send(ctx, run, in) }); err != nil {
 		return err
 	}
-	return c.Send(ctx, e.run, runs.Input{End: true})
+	return c.Send(ctx, run, runs.Input{End: true})
 }
 
 func (c *joined) CancelBatch(ctx context.Context, batch identity.UUID, reason string, kill bool) (int, error) {

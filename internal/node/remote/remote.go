@@ -37,8 +37,8 @@ type Cluster interface {
 
 	// execute gives the job of e to an actor, and waits for its end. If the job is a run, execute only starts it.
 	execute(ctx context.Context, e *execution) error
-	// feedRun sends all input of e to its run, and then ends that input.
-	feedRun(ctx context.Context, e *execution) error
+	// feedRun sends all input of from to a run that was started with spec, and then ends that input.
+	feedRun(ctx context.Context, run journal.Run, spec runs.Spec, from source) error
 	// cancelRun cancels a run, and waits for its end.
 	cancelRun(ctx context.Context, run journal.Run, reason string, kill bool) error
 }

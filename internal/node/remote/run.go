@@ -17,17 +17,26 @@ import (
 func (e *execution) superviseRun(ctx context.Context) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
+	run, spec, from := e.run, e.spec, e.source() // The goroutine may outlast this attempt.
+	isShort := false                             // The run has not taken all of its input. It is valid once fed is closed.
 	fed := feed(func() {
-		switch err := e.cluster.feedRun(ctx, e); {
+		switch err := e.cluster.feedRun(ctx, run, spec, from); {
 		case isCutOff(err): // A part of the input may be lost, so the work must not go on.
 			stop(fmt.Errorf("standard input was cut off: %w", err))
-		case err != nil && !errors.Is(err, runs.ErrNoInput): // Work may end before it has read everything.
+		case errors.Is(err, runs.ErrNoInput): // Work may end before it has read everything.
+			isShort = true
+		case err != nil:
 			stop(err)
 		}
 	})
 	if e.Detach {
 		select {
 		case <-fed:
+			if isShort && len(e.Send) > 0 {
+				if err := e.checkStored(ctx); err != nil {
+					return err
+				}
+			}
 		case <-ctx.Done():
 		}
 		if ctx.Err() == nil {
@@ -46,6 +55,8 @@ func (e *execution) superviseRun(ctx context.Context) error {
 		return e.cancelRun(ctx, &f)
 	case err != nil:
 		return err
+	case e.runStorageError(end) != nil:
+		return e.runStorageError(end)
 	case f.dropped > 0 && end.Run.State == journal.RunOK:
 		return cli.Errorf(cli.Failed, "a run does not wait for its readers: leave out --unattended, or raise limits.run_output of its node", "the run ended well, but %d frames of its output are missing", f.dropped)
 	case end.Exit != nil:

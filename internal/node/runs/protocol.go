@@ -78,6 +78,8 @@ type Spec struct {
 	// Repeats is the earlier run of the batch whose job this one does again; see [WithoutRepeated]. A manager that does
 	// not know the field gets the run without it.
 	Repeats identity.UUID `cbor:",omitzero"`
+	// Avoid has the actors, as name@node, to which a gateway must not give the work. Managers do not get it.
+	Avoid []string `cbor:"-"`
 }
 
 // maxLabel is how many bytes a label may have.

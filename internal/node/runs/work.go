@@ -77,7 +77,7 @@ func (m *Manager) endpoint(ctx context.Context, r *run, p *cluster.Portal, spec 
 		if !isEmpty(first) { // A task that only reports its start produces no frame.
 			m.write(r, Value, first)
 		}
-		defer feed(scope, r, s, spec, Input.Data)()
+		defer feed(scope, r, s, spec, Input.Data, nil)()
 		return invoke.Copy(reading, s, func(v value.JSON) error {
 			m.write(r, Value, v.OrNull())
 			return nil
@@ -108,9 +108,18 @@ func isRefusal(p *cluster.Portal, err error) bool {
 func (m *Manager) program(ctx context.Context, r *run, p *cluster.Portal, spec *Spec) (*pool.Exit, error) {
 	exit, err := pool.Open(ctx, p, pool.ExecOf(spec.Endpoint), *spec.Program, func(scope, reading context.Context, s *cluster.Parent[[]byte, pool.Output, pool.Exit], _ cluster.None) error {
 		m.begin(r)
-		defer feed(scope, r, s, spec, Input.Stdin)()
+		// The sender of files learns by the end of its input whether they are stored. Only pools of this node are known
+		// to say so.
+		var stored chan struct{}
+		hasOutput := func() {}
+		if spec.Program.Files && m.pool(p.ID().UUID) != nil {
+			stored = make(chan struct{})
+			hasOutput = sync.OnceFunc(func() { close(stored) })
+		}
+		defer feed(scope, r, s, spec, Input.Stdin, stored)()
 		var stdout, stderr RuneBuffer
 		err := invoke.Copy(reading, s, func(o pool.Output) error {
+			hasOutput()
 			m.write(r, Stdout, stdout.Next(o.Stdout))
 			m.write(r, Stderr, stderr.Next(o.Stderr))
 			return nil
@@ -166,7 +175,8 @@ type delivery struct {
 
 // feed starts a goroutine that converts the input of r with message and sends it to s. It runs until the input or the
 // work ends, or until stop is called. With spec.NoInput, it ends the input at once. stop waits for the goroutine.
-func feed[Down, Up, Ret any](ctx context.Context, r *run, s *cluster.Parent[Down, Up, Ret], spec *Spec, message func(Input) Down) (stop func()) {
+// Unless ready is nil, the end of the input counts as taken only when ready is closed.
+func feed[Down, Up, Ret any](ctx context.Context, r *run, s *cluster.Parent[Down, Up, Ret], spec *Spec, message func(Input) Down, ready <-chan struct{}) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -174,7 +184,13 @@ func feed[Down, Up, Ret any](ctx context.Context, r *run, s *cluster.Parent[Down
 		for ended := spec.NoInput; !ended; {
 			select {
 			case d := <-r.inbox:
-				if ended = d.End; ended {
+				if ended = d.End; ended && ready != nil {
+					_ = s.CloseSend(ctx) // As below.
+					if isClosedFirst(ctx, ready) {
+						d.sent <- nil
+					}
+					return
+				} else if ended {
 					d.sent <- nil
 				} else if err := s.Send(ctx, message(d.Input)); err == nil || ctx.Err() == nil && !errors.Is(err, cluster.ErrClosed) {
 					d.sent <- err // An error here concerns only this message, so later ones may still be sent.
@@ -188,6 +204,20 @@ func feed[Down, Up, Ret any](ctx context.Context, r *run, s *cluster.Parent[Down
 		_ = s.CloseSend(ctx) // It fails only if the work has ended.
 	})
 	return func() { cancel(); wg.Wait() }
+}
+
+// isClosedFirst waits until c is closed or ctx is done, and reports whether c is closed.
+func isClosedFirst(ctx context.Context, c <-chan struct{}) bool {
+	select {
+	case <-c:
+	case <-ctx.Done():
+	}
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
 }
 
 // send gives input to the work of a run. It reports false if the work takes none.

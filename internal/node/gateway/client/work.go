@@ -83,6 +83,11 @@ func (c *Client) work(actor string, spec runs.Spec) request {
 	if spec.NoInput && spec.Program == nil && spec.Unattended > 0 {
 		set("X-Tandem-No-Input", "true")
 	}
+	avoid := make([]string, len(spec.Avoid))
+	for i, actor := range spec.Avoid {
+		avoid[i] = url.PathEscape(actor)
+	}
+	set("X-Tandem-Avoid", strings.Join(avoid, ","))
 	if spec.Batch != (identity.UUID{}) {
 		set("X-Tandem-Batch", spec.Batch.String())
 	}

@@ -12,6 +12,6 @@
 //     a new worker then starts beside the old one of its slot.
 //
 // The files divide the subject: machine.go handles events, dispatch.go assigns jobs, cancel.go decides whether a
-// worker survives a cancel, slots.go starts workers, health.go finds those that keep failing, and reload.go
-// changes the rules.
+// worker survives a cancel, slots.go starts workers, health.go finds those that keep failing, storage.go handles a
+// full disk, and reload.go changes the rules.
 package scheduler

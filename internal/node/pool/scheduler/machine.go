@@ -112,6 +112,8 @@ func (m *Machine) handle(in Input) {
 		m.cancel(in.Job, in.Event == Killed)
 	case Configured:
 		m.configure(*in.Rules)
+	case Stored:
+		m.current.stored()
 	case Aborted:
 		m.rollback()
 	case Closed:
@@ -127,6 +129,8 @@ func (m *Machine) handleWorker(w *worker, in Input) {
 		m.exit(w, in)
 	case in.Event == Unstarted:
 		m.refuse(w)
+	case in.Event == Unstored:
+		m.unstore(w, in.IsFull)
 	case w.state >= stopping: // Only its exit counts.
 	case in.Event == Ready && w.state == starting:
 		m.accept(w, in)
@@ -330,6 +334,7 @@ func (m *Machine) Stats() Stats {
 		}
 	}
 	s.Down = !m.closed && (g.down || m.isStuck())
+	s.NoStorage = !m.closed && g.unstored >= maxFailures
 	return s
 }
 

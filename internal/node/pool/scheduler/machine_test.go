@@ -103,7 +103,7 @@ func (w *process) inputs(id uint64, canceled map[uint64]bool) []Input {
 	}
 	switch {
 	case w.rules.PerJob:
-		return append(in, Input{Event: Unstarted, Worker: id}, Input{Event: Exited, Worker: id, Outcome: Success})
+		return append(in, Input{Event: Unstarted, Worker: id}, Input{Event: Unstored, Worker: id, IsFull: true}, Input{Event: Exited, Worker: id, Outcome: Success})
 	case !w.ready:
 		return append(in, Input{Event: Ready, Worker: id, Keepable: w.rules.CancelTimeout > 0, Pingable: true})
 	case !w.retired:
@@ -145,7 +145,7 @@ func (s *simulation) happen(in Input) error {
 				w.cleaned = append(w.cleaned, in.Job)
 			}
 		}
-	case Exited, Unstarted:
+	case Exited, Unstarted, Unstored:
 		if w.lingers = true; !in.Survivors {
 			delete(s.workers, in.Worker)
 		}

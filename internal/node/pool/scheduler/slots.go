@@ -24,6 +24,7 @@ type generation struct {
 	backoff  backoff   // It counts the failures that have left no slot able to start, and delays all slots.
 	failedAt time.Time // When backoff last counted a failure.
 	down     bool      // No worker can start, so jobs fail at once.
+	unstored int       // How many jobs in a row could not store their files.
 
 	successes uint64 // How many jobs have succeeded.
 	suspects  int    // How many slots are suspect.

@@ -52,6 +52,8 @@ const (
 	Configured              // There are new rules. A Commit or a Rollback follows, now or later.
 	Aborted                 // The new rules are no longer wanted.
 	Closed                  // The pool closes.
+	Unstored                // The files of the worker's job could not be stored, and the worker is gone.
+	Stored                  // Files were stored, so the disk has room.
 )
 
 // An Outcome is what the end of a job says about the health of its worker.
@@ -81,6 +83,8 @@ type Input struct {
 	Outcome Outcome // For Answered, and for Exited with Rules.PerJob.
 	Memory  int64   // For Answered: how many bytes the worker uses.
 	Dirty   bool    // For Answered: the canceled job may have left threads or processes running.
+
+	IsFull bool // For Unstored: no files would have fit.
 
 	// Survivors, for Exited, means that the kernel has not ended all killed processes yet. The worker's jobs end,
 	// but its slot stays occupied until another Exited.
@@ -152,11 +156,12 @@ type Order struct {
 type Stats struct {
 	Starting, Idle, Busy, Stopping int // Workers.
 
-	Running  int  // Jobs that have a worker which is not stopping.
-	Capacity int  // How many jobs the rules allow to run at once.
-	Suspect  int  // Slots that get only trial jobs.
-	Asleep   int  // Slots whose worker was stopped because it was idle.
-	Down     bool // No worker is ready, and in every slot the latest start has failed or survivors remain.
+	Running   int  // Jobs that have a worker which is not stopping.
+	Capacity  int  // How many jobs the rules allow to run at once.
+	Suspect   int  // Slots that get only trial jobs.
+	Asleep    int  // Slots whose worker was stopped because it was idle.
+	Down      bool // No worker is ready, and in every slot the latest start has failed or survivors remain.
+	NoStorage bool // The files of jobs keep failing to be stored.
 
 	Queued int     // See [spread.Queue.Waiting].
 	Share  float64 // See [spread.Queue.Share].

@@ -68,7 +68,8 @@ func (m *Meter) observe(api metric.Meter) error {
 	failed, err4 := api.Int64ObservableCounter(telemetry.MetricWorkersFailed, metric.WithUnit("{worker}"), metric.WithDescription("Workers that ended, or had to, though nobody had asked for it."))
 	running, err5 := api.Int64ObservableUpDownCounter(telemetry.MetricWorkerJobsRunning, metric.WithUnit("{job}"), metric.WithDescription("Jobs that workers are running."))
 	down, err6 := api.Int64ObservableUpDownCounter(telemetry.MetricPoolsDown, metric.WithUnit("{pool}"), metric.WithDescription("Pools without a working worker."))
-	if err := errors.Join(err1, err2, err3, err4, err5, err6); err != nil {
+	noStorage, err7 := api.Int64ObservableUpDownCounter(telemetry.MetricPoolsNoStorage, metric.WithUnit("{pool}"), metric.WithDescription("Pools that are down because they cannot store the files of jobs."))
+	if err := errors.Join(err1, err2, err3, err4, err5, err6, err7); err != nil {
 		return err
 	}
 	pool, with := metric.WithAttributeSet(attribute.NewSet(m.name)), m.with
@@ -86,14 +87,18 @@ func (m *Meter) observe(api metric.Meter) error {
 		o.ObserveInt64(jobs, int64(s.Jobs-s.Refused), accepted)
 		o.ObserveInt64(jobs, int64(s.Refused), refused)
 		o.ObserveInt64(failed, int64(s.Failed), pool)
-		var isDown int64
-		if s.Down {
-			isDown = 1
-		}
-		o.ObserveInt64(down, isDown, pool)
+		o.ObserveInt64(down, oneIf(s.Down), pool)
+		o.ObserveInt64(noStorage, oneIf(s.NoStorage != ""), pool)
 		return nil
-	}, workers, waiting, running, jobs, failed, down)
+	}, workers, waiting, running, jobs, failed, down, noStorage)
 	return err
+}
+
+func oneIf(b bool) int64 {
+	if b {
+		return 1
+	}
+	return 0
 }
 
 func (m *Meter) stats() Stats {
@@ -110,7 +115,7 @@ func (m *Meter) Close() {
 	m.stats()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.read, m.last.Down = nil, false // A closed pool must not keep an alert firing.
+	m.read, m.last.Down, m.last.NoStorage = nil, false, "" // A closed pool must not keep an alert firing.
 }
 
 // Ended records how long it took to end a worker, unless it ended by itself.

@@ -7,11 +7,12 @@ type Stats struct {
 	Queued                      int     // Jobs that wait, now.
 	Share                       float64 // Like Queued, but a job that waits for n pools counts as 1/n.
 
-	Workers           int  // The number of slots.
-	Running, Capacity int  // Jobs that run, and how many may run at once.
-	Suspect           int  // Slots that get only trial jobs, because they keep failing.
-	Asleep            int  // Slots whose worker was stopped because it was idle.
-	Down              bool // No worker is ready, and none could be started.
+	Workers           int    // The number of slots.
+	Running, Capacity int    // Jobs that run, and how many may run at once.
+	Suspect           int    // Slots that get only trial jobs, because they keep failing.
+	Asleep            int    // Slots whose worker was stopped because it was idle.
+	Down              bool   // No worker is ready, and none could be started; or NoStorage is set.
+	NoStorage         string // Why the files of jobs keep failing to be stored, or "".
 
 	Started uint64 // Workers that were started.
 	Failed  uint64 // Workers that ended by themselves, or were ended because they were broken.

@@ -23,7 +23,7 @@ export function drawPools(pools, names, explain) {
     const squares = states.flatMap((state) => Array(Math.min(p[state] ?? 0, maxSquares)).fill(state));
     while (squares.length < Math.min(p.workers, maxSquares)) squares.push('none'); // Not started yet, or stopped.
     sync(workers, [...squares.slice(0, maxSquares).entries()], ([i]) => i, () => el('i'), (square, [, state]) => set(square, { class: state }));
-    const parts = [p.down ? 'no working worker' : `${number(p.busy ?? 0)} of ${count(p.workers, 'worker')} busy`];
+    const parts = [p.down ? (p.reason ?? 'no working worker') : `${number(p.busy ?? 0)} of ${count(p.workers, 'worker')} busy`];
     if (p.concurrency > 1 && !p.down) parts.push(`${number(p.running ?? 0)} of ${count(p.workers * p.concurrency, 'job')} running`);
     if (p.waiting) parts.push(`${count(p.waiting, 'job')} waiting`);
     if (p.failed) parts.push(`${count(p.failed, 'worker')} failed`);

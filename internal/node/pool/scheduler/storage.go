@@ -1,0 +1,30 @@
+package scheduler
+
+import "time"
+
+// A job whose files cannot be stored may be too large, or the disk may be full. So one such job changes nothing, and
+// the pool fails only after maxFailures in a row. It then pauses after each further one. It refuses no job for that,
+// because smaller files may fit: the waiting jobs go to other pools, or are tried here after the pause.
+
+// unstore removes w, which could not store the files of its job. isFull says that no other files would have fit.
+func (m *Machine) unstore(w *worker, isFull bool) {
+	g := w.gen
+	if g.unstored++; isFull {
+		g.unstored = max(g.unstored, maxFailures)
+	}
+	if g.unstored >= maxFailures && !g.down {
+		g.backoff.until = m.now.Add(min(retryPause, pause(g.unstored-maxFailures)))
+	}
+	if w.state < stopping {
+		w.state, w.reason = stopping, Done
+	}
+	m.exit(w, Input{})
+}
+
+// stored forgets the files that could not be stored, and ends the pause that they have caused.
+func (g *generation) stored() {
+	if g.unstored >= maxFailures && !g.down {
+		g.backoff.until = time.Time{}
+	}
+	g.unstored = 0
+}

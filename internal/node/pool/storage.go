@@ -1,0 +1,151 @@
+package pool
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/archive"
+	"github.com/tandem-actors/tandem/internal/node/pool/scheduler"
+)
+
+const (
+	// probeSize is how many bytes a failing pool writes, every probeInterval, to learn whether its disk has room again.
+	probeSize     = 1 << 20
+	probeInterval = 2 * time.Second
+	// forgetFailure is how long a pool that has room for the probe counts as failing after the latest job that did not
+	// fit. It is below the minute after which the alert fires, so that a few oversized jobs wake nobody.
+	forgetFailure = 45 * time.Second
+	// inUseShare says when other jobs may be why files do not fit: if they have one part in that many of the bytes.
+	inUseShare = 16
+)
+
+// storage is what a pool knows about the disk for the files of its jobs.
+type storage struct {
+	unpack func(ctx context.Context, root *os.Root, r io.Reader, maxSize int64) error // Tests replace it, and probe.
+	probe  func() error
+
+	// These count bytes of archives: all that have arrived, and those of them whose files are removed.
+	arrived, removed atomic.Int64
+
+	// The pool's mu guards what follows.
+	failure   *storageError // The latest one.
+	failedAt  time.Time
+	isWatched bool // watchStorage runs.
+}
+
+func unpack(_ context.Context, root *os.Root, r io.Reader, maxSize int64) error {
+	return archive.Unpack(root, r, maxSize)
+}
+
+// A usage counts the bytes that one job stores. It belongs to the goroutine of that job.
+type usage struct {
+	storage *storage
+	own     int64
+	gone    int64 // storage.removed when the job began.
+}
+
+// use begins to count. The caller calls end when it has removed the files.
+func (s *storage) use() *usage { return &usage{storage: s, gone: s.removed.Load()} }
+
+func (u *usage) add(n int) {
+	u.own += int64(n)
+	u.storage.arrived.Add(int64(n))
+}
+
+func (u *usage) end() { u.storage.removed.Add(u.own) }
+
+// count returns a reader that adds what is read from r.
+func (u *usage) count(r io.Reader) io.Reader {
+	return readerFunc(func(p []byte) (int, error) {
+		n, err := r.Read(p)
+		u.add(n)
+		return n, err
+	})
+}
+
+// failure returns the error of the job, whose files could not be stored because of cause.
+func (u *usage) failure(cause error, isEarly bool) *storageError {
+	others := u.storage.arrived.Load() - u.gone - u.own // At most so many were on the disk at any time since.
+	return &storageError{cause: cause, dir: os.TempDir(), isEarly: isEarly, isInUse: others > u.own/inUseShare}
+}
+
+// checkRoom returns an error if root has no room for even one byte.
+func checkRoom(root *os.Root) error {
+	const name = "probe"
+	err := root.WriteFile(name, []byte{1}, 0o600)
+	if failure := root.Remove(name); err == nil {
+		return failure
+	}
+	return err
+}
+
+// probeDisk writes probeSize bytes to the temporary directory. They are random, because a file system may compress.
+func probeDisk() error {
+	f, err := os.CreateTemp("", "tandem-probe-")
+	if err != nil {
+		return err
+	}
+	if os.Remove(f.Name()) != nil { // Where an open file can be removed, a crash leaves nothing.
+		defer os.Remove(f.Name()) //nolint:errcheck // Nothing else could be done.
+	}
+	_, err = io.CopyN(f, rand.Reader, probeSize)
+	return errors.Join(err, f.Close())
+}
+
+// notStored ends j, whose files w could not store.
+func (p *Pool) notStored(w *proc, j *job, e *storageError) {
+	p.log.Warn("files not stored", slog.String("program", w.cfg.name()), slog.String("context", j.info.ID),
+		slog.String("dir", e.dir), slog.String("error", e.cause.Error()))
+	j.fail(e)
+	s := &p.storage
+	p.mu.Lock()
+	s.failure, s.failedAt = e, time.Now()
+	p.mu.Unlock()
+	p.remove(w, scheduler.Input{Event: scheduler.Unstored, IsFull: e.isEarly && !e.isInUse})
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !s.isWatched && p.machine.Stats().NoStorage {
+		s.isWatched = true
+		p.wg.Go(func() { p.watchStorage(e) }) // Ends when the pool recovers or closes.
+	}
+}
+
+// watchStorage lets a pool that has failed because of e recover even if no job comes.
+func (p *Pool) watchStorage(e *storageError) {
+	s, program := &p.storage, slog.String("program", p.config().name())
+	p.log.Warn("pool cannot store files", program, slog.String("dir", e.dir), slog.String("error", e.why()))
+	for wasFull := false; ; {
+		u := s.use()
+		u.add(probeSize)
+		isFull := s.probe() != nil
+		u.end()
+		p.mu.Lock()
+		if !isFull && (wasFull || time.Since(s.failedAt) >= forgetFailure) {
+			p.advance(scheduler.Input{Event: scheduler.Stored})
+		}
+		isFailing := p.machine.Stats().NoStorage
+		s.isWatched, wasFull = isFailing, isFull
+		p.mu.Unlock()
+		if !isFailing {
+			p.log.Info("pool can store files again", program)
+			return
+		}
+		select {
+		case <-time.After(probeInterval):
+		case <-p.closing:
+			return
+		}
+	}
+}
+
+// problem says why the pool is failing. The pool's mu is held.
+func (s *storage) problem() string {
+	return fmt.Sprintf("cannot store files in %s: %s", s.failure.dir, s.failure.why())
+}
