@@ -8,6 +8,7 @@ import {
   complete, type Completed, type ExecOptions, inputWith, type Pool, type ProgramOptions, programRequest,
   type SpawnOptions,
 } from "./programs.js";
+import { type Attempts, renewalOf, repeating } from "./repeat.js";
 import * as runs from "./runs.js";
 import type { Source } from "./streams.js";
 import { actorRequest, openWork, type Target, type WorkOptions } from "./work.js";
@@ -61,7 +62,17 @@ export class Client {
   async exec(pool: Pool, args: readonly string[] = [], options: ExecOptions = {}): Promise<Completed> {
     const hasInput = options.input !== undefined;
     const ledger = options.into && new Ledger();
-    return complete(() => this.#spawn(pool, args, options, hasInput, ledger), options, ledger);
+    const open = async (): Promise<Attempts> => {
+      const [renew, deadline] = [renewalOf(options), performance.now() + (options.timeout ?? Infinity)];
+      const job = await this.#spawn(pool, args, options, hasInput, ledger);
+      if (!renew) return job;
+      const again = (avoid: string[]): Promise<Job<Output, Exit>> => {
+        const timeout = Math.max(0, deadline - performance.now());
+        return this.#spawn(pool, args, { ...options, send: renew(), timeout }, hasInput, ledger, avoid);
+      };
+      return repeating(job, again, this.#gateway.retries(options.signal, deadline));
+    };
+    return complete(open, options, ledger);
   }
 
   /** Starts the program of a pool. Without `input`, its standard input stays open for `send` and `endInput`. */
@@ -75,9 +86,11 @@ export class Client {
     options: ExecOptions,
     hasInput: boolean,
     ledger?: Ledger,
+    avoid: string[] = [],
   ): Promise<Job<Output, Exit>> {
     const { signal, timeout, send } = options;
     const request = programRequest(pool, args, options, hasInput);
+    request.headers = { ...request.headers, "X-Tandem-Avoid": avoid.map(encodeURIComponent).join() || undefined };
     const input = send ? inputWith(send, options, ledger) : options.input;
     const keepsInput = hasInput && options.input === undefined;
     return openWork(this.#gateway, request, this.#parent(), { signal, timeout, input, keepsInput, isProgram: true });

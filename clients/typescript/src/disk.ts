@@ -7,6 +7,7 @@ import { basename, isAbsolute, join, relative, resolve, sep } from "node:path";
 import { FetchConflict } from "./errors.js";
 import { Folder, partPrefix } from "./folder.js";
 import { Ledger, ledgerKey, type Marked, namesOf, placesKey } from "./ledger.js";
+import { renewals } from "./repeat.js";
 import type { Entry } from "./tar.js";
 
 /**
@@ -14,7 +15,17 @@ import type { Entry } from "./tar.js";
  * job's directory, so "." sends all of it. Any other path arrives under its last name. Links that lead out, and special
  * files such as sockets, are skipped with a warning. The temporary files of a fetch are never sent.
  */
-export async function* fromDisk(...paths: string[]): AsyncGenerator<Entry, void> {
+export function fromDisk(...paths: string[]): AsyncGenerator<Entry, void> {
+  async function* once(): AsyncGenerator<Entry, void> {
+    renewals.delete(entries);
+    yield* walkAll(paths);
+  }
+  const entries = once();
+  renewals.set(entries, () => walkAll(paths));
+  return entries;
+}
+
+async function* walkAll(paths: string[]): AsyncGenerator<Entry, void> {
   for (const path of paths) {
     if (basename(path).startsWith(partPrefix)) continue;
     const below = relative(".", path);

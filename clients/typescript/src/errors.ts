@@ -94,10 +94,16 @@ export class Unavailable extends TandemError {
   override name = "Unavailable";
   /** After how many milliseconds the gateway suggests another try. */
   readonly retryAfter: number;
+  /** With the code `no-storage`: the pool that had no room for the files, as `name@node`. */
+  readonly source: string;
+  /** With that code: `storage_in_use` if the files of other jobs took the room. */
+  readonly type: string;
 
   constructor(problem: Problem, options?: ErrorOptions) {
     super({ ...problem, begun: false }, options);
     this.retryAfter = (problem.retry_after ?? 0) * 1000;
+    this.source = problem.source ?? "";
+    this.type = problem.error_type ?? "";
   }
 }
 
@@ -170,6 +176,9 @@ export function errorOf(problem: Problem): TandemError {
   if (code === "canceled") return new Canceled(problem);
   if (code === "deadline") return new Timeout(problem);
   if (code === "failed") return new RemoteError(problem);
+  if (code === "no-storage" && isRefusal) { // Its hint is about headers.
+    return new Unavailable({ ...problem, hint: "send less, or add a node with more room" });
+  }
   if (code === "key-running" || (isRefusal && [429, 502, 503].includes(status))) return new Unavailable(problem);
   if (code === "key-in-doubt" || [502, 503, 504].includes(status)) return new ConnectionLost(problem);
   if (status === 401 || status === 403) return new Denied(problem);

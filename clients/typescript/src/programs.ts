@@ -2,8 +2,9 @@
 
 import { type Exit, ExitError, FetchConflict, NotFound } from "./errors.js";
 import type { Request } from "./gateway.js";
-import { type Job, type Output, textOf } from "./job.js";
+import { textOf } from "./job.js";
 import { type Ledger, ledgerKey, type Marked } from "./ledger.js";
+import type { Attempts } from "./repeat.js";
 import { concat, decode, itemsOf, type Sink, type Source, type Writer, writerOf } from "./streams.js";
 import { type Entry, pack, unpack } from "./tar.js";
 import { jsonRequest, type WorkOptions } from "./work.js";
@@ -112,7 +113,7 @@ const maxQuoted = 2048;
 
 /** Opens a program's job, and passes on or collects all of its output. */
 export async function complete(
-  open: () => Promise<Job<Output, Exit>>,
+  open: () => Promise<Attempts>,
   options: ExecOptions,
   ledger?: Ledger,
 ): Promise<Completed> {
@@ -148,7 +149,7 @@ export async function complete(
     }
   }
 
-  let job: Job<Output, Exit> | undefined;
+  let job: Attempts | undefined;
   let exit: Exit;
   let conflict: FetchConflict | undefined;
   try {

@@ -111,6 +111,10 @@ class Unavailable(Error):
     """The work has not begun, because the cluster is busy or cannot be reached. It is safe to try again."""
 
     begun = False
+    source = ""
+    """With the code "no-storage": the pool that had no room for the files, as name@node."""
+    type = ""
+    """With that code: "storage_in_use" if the files of other jobs took the room."""
 
 
 class ConnectionLost(Error):
@@ -146,6 +150,9 @@ def from_problem(problem: dict[str, Any], id: str = "") -> Error:
         kind, more = Timeout, {"hint": ""}
     elif code == "token":  # So is this one.
         kind, more = Denied, {"hint": "pass token=, or set TANDEM_TOKEN or TANDEM_TOKEN_FILE"}
+    elif code == "no-storage" and not begun:  # And this one.
+        kind, more = Unavailable, {"hint": "send less, or add a node with more room"}
+        more.update(source=get("source", ""), type=get("error_type", ""))
     elif code == "no-operation":
         kind, more = NotFound, {"hint": "the URL is not that of a gateway, or the gateway is of an earlier release"}
     elif code in _BY_CODE:

@@ -98,9 +98,7 @@ class AsyncJob(Generic[V]):
                 self._at_end(unwatch)
             request, sources = await self._begin()
             await self._start(request)
-            if sources and not self._has_ended:
-                end = None if self._keeps_input_open() else self._empty_piece()
-                self._feeder = Feeder(self._gateway, (self._kind, self.id), sources, end, self._interrupt)
+            self._feed(sources)
         except BaseException as error:
             await self._leave(error)
             raise
@@ -190,6 +188,11 @@ class AsyncJob(Generic[V]):
             self.id, self._has_ended, self._error = "", False, None
             await self._disconnect()
             await self._io.sleep(delay)
+
+    def _feed(self, sources: list[Source]) -> None:
+        if sources and not self._has_ended:
+            end = None if self._keeps_input_open() else self._empty_piece()
+            self._feeder = Feeder(self._gateway, (self._kind, self.id), sources, end, self._interrupt)
 
     async def _leave(self, error: BaseException | None) -> None:
         if self._values:

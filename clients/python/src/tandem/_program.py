@@ -8,17 +8,19 @@ import os
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any
+from urllib.parse import quote
 
 from . import _errors, _wire
 from ._data import Completed, Output
-from ._errors import NotFound
+from ._errors import BadRequest, Error, NotFound, Unavailable
 from ._files import Destination, Files, Input, LocalPath, Paths, Sink, Source
-from ._gateway import Gateway
+from ._gateway import Gateway, Retry
 from ._job import AsyncJob
 from ._parent import Parent
 from ._wire import Frame, Request
 
 if TYPE_CHECKING:
+    from ._archive import Entry
     from ._fetch import Ledger
 
 
@@ -40,6 +42,8 @@ class Program:
 
 class ProgramJob(AsyncJob[Output]):
     _is_program = True
+    _request: Request
+    _entries: list[Entry] | None = None  # The files to send.
     _ledger: Ledger  # Only a job with files has one.
 
     def __init__(
@@ -68,8 +72,52 @@ class ProgramJob(AsyncJob[Output]):
 
     async def _outcome(self) -> Completed:
         await self._read_to_end(self._sinks)
+        if _lacks_storage(self._error) and self._entries is not None and _can_be_read_again(self._input):
+            await self._repeat()
         completed: Completed = await self.result()
         return completed
+
+    async def _repeat(self) -> None:
+        """Runs the job again while nodes have no room for its files. The gateway cannot, as it keeps no files."""
+        retry = Retry(self._gateway, self._deadline)
+        avoided: dict[str, Unavailable] = {}  # By pool.
+        while isinstance(error := self._error, Unavailable) and _lacks_storage(error):
+            avoided[error.source] = error
+            while not await self._start_again(retry.delay(error), avoided):
+                # No other pool is left. Those where other jobs took the room get another try.
+                full = {pool: e for pool, e in avoided.items() if e.type != "storage_in_use"}
+                if full == avoided:
+                    raise error
+                avoided = full
+            self._feed(self._sources())
+            await self._read_to_end(self._sinks)
+
+    async def _start_again(self, delay: float, avoid: Iterable[str]) -> bool:
+        """Is like _start after an attempt that has ended. It returns False if there are only the pools to avoid."""
+        await self._disconnect()
+        if self._feeder:
+            await self._feeder.stop()
+        if isinstance(self._interruption, Error):  # Input could not be sent, because the attempt had ended.
+            self._interruption, self._must_leave = None, False
+        self.id, self._feeder, self._error = "", None, None
+        self._has_started = self._has_ended = False
+        await self._io.sleep(delay)
+        self._request.headers["X-Tandem-Avoid"] = ",".join(quote(pool, safe="@") for pool in avoid)
+        try:
+            await self._start(self._request)
+        except BadRequest as error:
+            if error.code != "avoided":
+                raise
+            return False
+        return True
+
+    def _sources(self) -> list[Source]:
+        sources = []
+        if self._entries is not None:
+            from . import _archive
+
+            sources.append(self._open(_archive.pack(self._entries, self._wanted, self._ledger)))
+        return sources if self._input is None else [*sources, self._open(self._input)]
 
     def _keeps_input_open(self) -> bool:
         return self._input is None and not self._destinations
@@ -77,10 +125,9 @@ class ProgramJob(AsyncJob[Output]):
     async def _prepare(self) -> tuple[Request, list[Source]]:
         p = self._program
         has_files, has_input = p.send is not None, self._input is not None or self._keeps_input_open()
-        request = _wire.program_request(
+        self._request = _wire.program_request(
             p.pool, p.args, p.env, dir=p.dir, merge=p.merge, input=has_input, files=has_files, fetch=self._wanted
         )
-        sources = []
         if has_files or self._wanted:
             from ._fetch import Ledger
 
@@ -89,10 +136,8 @@ class ProgramJob(AsyncJob[Output]):
             from . import _archive
 
             outputs = [d for d in self._destinations.values() if isinstance(d, (str, os.PathLike))]
-            entries = await self._io.blocking(_archive.collect, p.send, p.exclude, outputs)
-            sources.append(self._open(_archive.pack(entries, self._wanted, self._ledger)))
-        if self._input is not None:
-            sources.append(self._open(self._input))
+            self._entries = await self._io.blocking(_archive.collect, p.send, p.exclude, outputs)
+        sources = self._sources()
         if self._wanted:
             self._fetched = _scratch_file(Path(p.into))
             self._at_end(self._fetched.close)
@@ -102,7 +147,7 @@ class ProgramJob(AsyncJob[Output]):
             is_shared = destination is not None and stream == "stderr" and destination == self._destinations["stdout"]
             sink = self._sinks[stream] = self._sinks["stdout"] if is_shared else Sink(self._io, destination)
             self._at_end(sink.close)
-        return request, sources
+        return self._request, sources
 
     async def _handle(self, frame: Frame) -> tuple[Any] | None:
         if frame["type"] == "files" and self._fetched:
@@ -120,7 +165,7 @@ class ProgramJob(AsyncJob[Output]):
         from . import _archive, _fetch
 
         folder = _fetch.Folder(Path(self._program.into), self._ledger)
-        failure: _errors.Error | None = None
+        failure: Error | None = None
         try:
             missing = _archive.unpack(archive, folder, self._wanted)
         except Exception as error:
@@ -138,6 +183,16 @@ class ProgramJob(AsyncJob[Output]):
         if failure:
             raise failure
         return completed
+
+
+def _lacks_storage(error: BaseException | None) -> bool:
+    return isinstance(error, Unavailable) and error.code == "no-storage"
+
+
+def _can_be_read_again(input: Input | None) -> bool:
+    if isinstance(input, os.PathLike):
+        return os.path.isfile(input)  # A named pipe cannot.
+    return input is None or isinstance(input, (str, bytes, bytearray, memoryview, list, tuple))
 
 
 def _scratch_file(directory: Path) -> IO[bytes]:
