@@ -195,7 +195,7 @@ def test_links_are_placed_after_their_targets(client):
 
 
 def test_a_link_that_leads_to_no_file_of_the_job_replaces_nothing(client):
-    write({"a": "mine", "b": "mine", "c": "mine", "loop": "mine", "unrelated": "mine"})
+    write({"a": "mine", "b": "mine", "c": "mine", "loop": "mine", "unrelated": "mine", "elsewhere": "mine"})
     Path("back").symlink_to("c")
     Path("d").symlink_to("a")
     links = {"a": "unrelated", "b": "elsewhere", "c": "back", "d": "none", "loop": "loop"}

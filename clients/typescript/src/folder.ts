@@ -39,7 +39,7 @@ export class Folder {
   readonly #isCopy: boolean;
   readonly #ledger: Ledger;
   readonly #links = new Map<string, Entry>(); // They wait for finish.
-  readonly #known = new Set<string>(); // What a link may lead to.
+  readonly #fetched = new Set<string>(); // The names that are in place, and the directories above them.
 
   static async open(root: string, ledger: Ledger): Promise<Folder> {
     await fs.mkdir(root, { recursive: true });
@@ -52,7 +52,6 @@ export class Folder {
     this.#realRoot = realRoot;
     this.#isCopy = isCopy;
     this.#ledger = ledger;
-    for (const name of ledger.names) this.#know(name);
   }
 
   /** Places a file or a directory. It keeps a link for finish. */
@@ -60,8 +59,9 @@ export class Folder {
     const link = above(name).find((each) => this.#links.has(each));
     if (link !== undefined) throw throughLink(join(this.#root, link));
     if (entry.kind === "directory") {
-      if (decide(this.#facts(name, entry, "directory")) !== "skip") await this.#makeDirectory(namesOf(name));
-      this.#know(name);
+      if (decide(this.#facts(name, entry, "directory")) === "skip") return;
+      await this.#makeDirectory(namesOf(name));
+      this.#note(name);
     } else if (entry.target === undefined) {
       await this.#place(name, entry);
     } else {
@@ -85,17 +85,26 @@ export class Folder {
     }
   }
 
-  #know(name: string): void {
-    for (const each of [name, ...above(name)]) this.#known.add(each);
+  #note(name: string): void {
+    for (const each of [name, ...above(name)]) this.#fetched.add(each);
+  }
+
+  #isFromHere(name: string): boolean {
+    const places = this.#ledger.places.get(name) ?? [];
+    return places.includes(join(this.#realRoot, name)) || places.includes(resolve(this.#root, name));
+  }
+
+  /** Reports whether what has that name here was fetched, or sent from here. */
+  #isOfJob(name: string): boolean {
+    return !this.conflicts.has(join(this.#root, name)) && (this.#fetched.has(name) || this.#isFromHere(name));
   }
 
   /** Returns all facts but those about the destination. */
   #facts(name: string, { kind, mode, modified }: Entry, fetched: Content): Facts {
     const sent = this.#ledger.sent.get(name);
     if (!sent) return { fetched };
-    const isFromHere = [resolve(this.#root, name), join(this.#realRoot, name)].some((p) => sent.places.includes(p));
     const isTouched = kind === "file" && (mode !== sent.mode || differ(modified, sent.modified));
-    return { fetched, sent: sent.content, isFromHere, isCopy: this.#isCopy, isTouched };
+    return { fetched, sent: sent.content, isFromHere: this.#isFromHere(name), isCopy: this.#isCopy, isTouched };
   }
 
   /** Places a file or a link, and reports whether nothing had its name. */
@@ -106,7 +115,6 @@ export class Folder {
     try {
       const part = await writePart(temporary, entry, this.#ledger.began);
       const facts = { ...this.#facts(name, entry, part.content), isBroken };
-      this.#know(name);
       if (decide({ ...facts, local: part.content }) === "skip") return false; // No local content changes that.
       return await exclusively(async () => {
         const isReached = (await this.#nearestDirectory(parents)) === dirname(path);
@@ -115,7 +123,7 @@ export class Folder {
         if (action === "touch" && sent) await touch(path, entry, sent, part.stats.mode);
         if (action === "touch" || action === "skip") return false;
         const place = isReached ? path : join(await this.#makeDirectory(parents), basename(path));
-        if (action === "keep both") this.#known.delete(name);
+        if (action === "write") this.#note(name);
         await fs.rename(temporary, action === "keep both" ? await this.#beside(place) : place);
         return found.local === undefined;
       });
@@ -159,15 +167,19 @@ export class Folder {
     }
   }
 
-  /** Reports whether a link would lead to something that was sent or fetched, and not through its own place. */
+  /** Reports whether a link would lead to something of the job, and not through its own place. */
   async #resolves(link: string, target: string): Promise<boolean> {
     const own = await statsOf(join(this.#root, link));
     const [at, rest] = [namesOf(link).slice(0, -1), namesOf(target)];
     for (let hops = 0, element; (element = rest.shift()) !== undefined; ) {
-      if (element === ".." && at.pop() !== undefined) continue;
+      if (element === "..") {
+        if (at.pop() === undefined) return false;
+        continue;
+      }
       const name = [...at, element].join("/");
-      const stats = this.#known.has(name) && !this.#links.has(name) && (await statsOf(join(this.#root, name)));
+      const stats = !this.#links.has(name) && (await statsOf(join(this.#root, name)));
       if (!stats || (own && isSame(own, stats))) return false;
+      if ((stats.isSymbolicLink() || rest.length === 0) && !this.#isOfJob(name)) return false;
       if (stats.isSymbolicLink()) {
         const next = await targetOf(join(this.#root, name));
         if (isAbsolute(next) || ++hops > maxLinks) return false;

@@ -17,7 +17,6 @@ export type Marked = Entry & { [placesKey]?: string[]; [ledgerKey]?: Ledger };
 /** What was sent under a name. */
 export interface Sent extends Pick<Entry, "kind" | "mode" | "modified" | "size"> {
   content: Content;
-  places: string[];
 }
 
 /** Returns the elements of a path with slashes. */
@@ -26,8 +25,8 @@ export const namesOf = (path: string): string[] => path.split("/").filter((name)
 export class Ledger {
   /** Date.now rounds down, and a file that was written just before the call must not count as newer. */
   readonly began = Date.now() + 1;
-  /** The names of all that was sent. */
-  readonly names = new Set<string>();
+  /** For all that was sent, where it came from. */
+  readonly places = new Map<string, string[]>();
   /** The part that can come back. */
   readonly sent = new Map<string, Sent>();
 
@@ -37,11 +36,11 @@ export class Ledger {
       const { path, kind, mode, modified, size, target, data, [placesKey]: places = [] } = entry;
       const name = namesOf(path).join("/");
       const hash = isWanted(name) ? newHash() : undefined;
-      this.names.add(name);
+      this.places.set(name, places);
       yield hash ? { path, kind, mode, modified, size, target, data: hashing(data, hash) } : entry;
       if (!hash) continue;
       const content: Content = kind === "directory" ? kind : `${kind} ${target ?? hash.digest("hex")}`;
-      this.sent.set(name, { kind, mode: mode & 0o777, modified: Math.max(0, modified), size, content, places });
+      this.sent.set(name, { kind, mode: mode & 0o777, modified: Math.max(0, modified), size, content });
     }
   }
 }

@@ -209,13 +209,14 @@ test("links are placed after their targets", async () => {
 
 test("a link that leads to no file of the job replaces nothing", async (t) => {
   const warn = t.mock.method(process, "emitWarning", () => {});
-  write({ a: "mine", b: "mine", c: "mine", loop: "mine", unrelated: "mine" });
+  write({ a: "mine", b: "mine", c: "mine", loop: "mine", unrelated: "mine", elsewhere: "mine" });
   fs.symlinkSync("c", "back");
   fs.symlinkSync("a", "d");
   const links = Object.entries({ a: "unrelated", b: "elsewhere", c: "back", d: "none", loop: "loop" });
   const script = links.map(([name, target]) => `ln -s ${target} ${name}; `).join("") + "ln -s none new";
   const [before, fetch] = [tree(), [...links.map(([name]) => name), "new"]];
-  await assert.rejects(sh(script, { send: { elsewhere: "", back: "" }, fetch }), FetchConflict);
+  const send = [new File([], "elsewhere"), ...(await all(fromDisk("back")))];
+  await assert.rejects(sh(script, { send, fetch }), FetchConflict);
   const results = Object.fromEntries(links.map(([name, target]) => [`${name}?`, `-> ${target}`]));
   assert.deepEqual(tree(), { ...before, ...results, new: "-> none" });
   assert.match(warn.mock.calls.map((call) => call.arguments).join(), /^new is a link to none[^,]*,[^,]*$/);

@@ -132,11 +132,10 @@ def pack(entries: Iterable[Entry], wanted: Sequence[str], ledger: Ledger) -> Gen
                 digest.update(data)
             yield data
         if wanted:
-            ledger.names.add(name)
+            ledger.places[name] = None if isinstance(source, bytes) else Path(real(source.parent), source.name)
         if digest:
             content = f"file {digest.hexdigest()}" if info.isreg() else f"link {info.linkname}"
-            place = None if isinstance(source, bytes) else Path(real(source.parent), source.name)
-            ledger.sent[name] = Sent(DIRECTORY if info.isdir() else content, info, place)
+            ledger.sent[name] = Sent(DIRECTORY if info.isdir() else content, info)
         yield bytes(-info.size % tarfile.BLOCKSIZE)
     yield bytes(2 * tarfile.BLOCKSIZE)
 

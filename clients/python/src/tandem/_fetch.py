@@ -37,8 +37,6 @@ class Sent(NamedTuple):
 
     content: str
     info: tarfile.TarInfo
-    place: Path | None
-    """Where it came from, with no link in the directories above it."""
 
 
 @dataclasses.dataclass
@@ -46,8 +44,8 @@ class Ledger:
     """What a call must remember until it fetches."""
 
     began: int = dataclasses.field(default_factory=time.time_ns)
-    names: set[PurePosixPath] = dataclasses.field(default_factory=set)
-    """All that was sent."""
+    places: dict[PurePosixPath, Path | None] = dataclasses.field(default_factory=dict)
+    """For all that was sent, where it came from. The directories in these paths are no links."""
     sent: dict[PurePosixPath, Sent] = dataclasses.field(default_factory=dict)
     """The part that can come back."""
 
@@ -70,9 +68,7 @@ class Folder:
         self._root, self._real_root, self._ledger = root, root.resolve(), ledger
         self._is_copy = not root.samefile(".")
         self._links: dict[PurePosixPath, tarfile.TarInfo] = {}  # They wait for finish.
-        self._known = {PurePosixPath()}  # What a link may lead to.
-        for name in ledger.names:
-            self._know(name)
+        self._fetched = {PurePosixPath()}  # The names that are in place, and the directories above them.
 
     def add(self, name: PurePosixPath, info: tarfile.TarInfo, data: IO[bytes] | None) -> None:
         """Places a file, which has data, or a directory. It keeps a link for finish."""
@@ -82,10 +78,9 @@ class Folder:
             self._links[name] = info
         elif data:
             self._place(name, info, self._facts(name, info, content_of(data)), data)
-        else:
-            if decide(self._facts(name, info, DIRECTORY)) != "skip":
-                self._make_directory(name, info)
-            self._know(name)
+        elif decide(self._facts(name, info, DIRECTORY)) != "skip":
+            self._make_directory(name, info)
+            self._note(name)
 
     def finish(self) -> None:
         """Places the links, each after those through which it leads."""
@@ -100,19 +95,25 @@ class Folder:
             target = self._links[name].linkname
             warnings.warn(f"{self._root / name} is a link to {target}, which was not fetched", stacklevel=1)
 
-    def _know(self, name: PurePosixPath) -> None:
-        while name not in self._known:
-            self._known.add(name)
+    def _note(self, name: PurePosixPath) -> None:
+        while name not in self._fetched:
+            self._fetched.add(name)
             name = name.parent
+
+    def _is_from_here(self, name: PurePosixPath) -> bool:
+        place = self._ledger.places.get(name)
+        return place is not None and (place == self._real_root / name or place == place_of(self._root / name))
+
+    def _is_of_job(self, name: PurePosixPath) -> bool:
+        """Reports whether what has that name here was fetched, or sent from here."""
+        return self._root / name not in self.conflicts and (name in self._fetched or self._is_from_here(name))
 
     def _facts(self, name: PurePosixPath, info: tarfile.TarInfo, content: str) -> Facts:
         """Returns the facts as they are if the destination has that content already."""
         if not (sent := self._ledger.sent.get(name)):
             return Facts(content, local=content)
-        path = self._root / name
-        is_from_here = sent.place is not None and (sent.place == self._real_root / name or sent.place == place_of(path))
         is_touched = info.isreg() and (info.mode & 0o777, info.mtime) != (sent.info.mode, sent.info.mtime)
-        return Facts(content, sent.content, content, is_from_here, self._is_copy, is_touched=is_touched)
+        return Facts(content, sent.content, content, self._is_from_here(name), self._is_copy, is_touched=is_touched)
 
     def _place_link(self, name: PurePosixPath, info: tarfile.TarInfo, is_broken: bool) -> bool:
         facts = self._facts(name, info, f"link {info.linkname}")._replace(is_broken=is_broken)
@@ -135,10 +136,8 @@ class Folder:
                     if action == "keep both":
                         path = self.conflicts[self._root / name] = _beside(path)
                     part.path.replace(path)
-        if action == "keep both":
-            self._known.discard(name)
-        else:
-            self._know(name)
+        if action == "write":
+            self._note(name)
         if action != "skip" or ((facts.is_from_here or facts.is_copy) and os.path.lexists(path)):
             self.files.append(path)
         return is_new
@@ -203,18 +202,23 @@ class Folder:
         return path
 
     def _resolves(self, link: PurePosixPath, target: str) -> bool:
-        """Reports whether a link would lead to something that was sent or fetched, and not through its own place."""
+        """Reports whether a link would lead to something of the job, and not through its own place."""
         own, at, hops = _status(self._root / link), link.parent, 0
         rest = list(PurePosixPath(target).parts)
         while rest:
-            if (element := rest.pop(0)) == ".." and at.parts:
+            if (element := rest.pop(0)) == "..":
+                if not at.parts:
+                    return False
                 at = at.parent
                 continue
             at /= element
-            status = _status(self._root / at) if at in self._known and at not in self._links else None
+            status = None if at.anchor or at in self._links else _status(self._root / at)
             if not status or (own and os.path.samestat(own, status)) or hops > MAX_LINKS:
                 return False
-            if stat.S_ISLNK(status.st_mode):
+            is_link = stat.S_ISLNK(status.st_mode)
+            if (is_link or not rest) and not self._is_of_job(at):
+                return False
+            if is_link:
                 rest[:0] = Path(os.readlink(self._root / at)).parts
                 at, hops = at.parent, hops + 1
         return True
