@@ -72,7 +72,7 @@ or loses its terminal or its connection. With -d, the command prints the id of t
 returns as soon as the work has begun. See "node runs" and "node attach". With --queue, it
 returns at once, and the run waits in the cluster for a worker.
 
-` + filesHelp + eachHelp,
+` + filesHelp + eachHelp + columnsHelp,
 		Example: `  node exec echo --json '"hello"'
   node exec thumbnails -- --width 100 /data/cat.jpg
   node exec images/resize --json '{"width": 100}' --timeout 10s
@@ -81,6 +81,7 @@ returns at once, and the run waits in the cluster for a worker.
   node exec go --send . --fetch cover.out -- test -coverprofile cover.out ./...
   node exec -d countdown -- 3600
   find . -name '*.log' | node exec gzip --each - -- -9 {}
+  node exec convert --each photos.csv --csv --header -- {file} -resize {width} {file.}.png
   node exec images/resize --each photos.txt --json '{"file": "{}", "width": 100}'`,
 		Args: func(cmd *cobra.Command, args []string) error { return e.withErrorCode(e.parse(cmd, args)) },
 		RunE: e.run,
@@ -104,7 +105,10 @@ returns at once, and the run waits in the cluster for a worker.
 
 // parse checks the arguments and flags, and fills in e.
 func (e *execution) parse(cmd *cobra.Command, args []string) error {
-	before := cmd.ArgsLenAtDash()
+	args, before, err := e.each.columns.takeHeaderValue(args, cmd.ArgsLenAtDash())
+	if err != nil {
+		return err
+	}
 	// The first -- only marks an actor's name that looks like a flag.
 	if before == 0 && len(args) > 0 && strings.HasPrefix(args[0], "-") {
 		before = -1
@@ -148,7 +152,7 @@ func (e *execution) parse(cmd *cobra.Command, args []string) error {
 		e.job.Program = true
 	}
 	e.job.Args = args[before:]
-	err := e.parseEach(cmd)
+	err = e.parseEach(cmd)
 	if err != nil || e.json == "" || e.each.list != "" {
 		return err
 	}

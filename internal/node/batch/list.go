@@ -13,7 +13,7 @@ import (
 // MaxList is how many bytes a list may have.
 const MaxList = 1 << 30
 
-// An Item is one line of a list, which becomes one job.
+// An Item is one line of a list, which becomes one job. A row of CSV may have several lines.
 type Item struct {
 	Text string
 	Line int // The number of the line, from 1. Blank lines count.
@@ -44,7 +44,7 @@ func ParseList(data []byte, nul bool) ([]Item, error) {
 				continue
 			}
 			if strings.Contains(line, "\x00") {
-				return nil, fmt.Errorf("line %d has a zero byte, which no argument can have", number)
+				return nil, errZeroByte(number)
 			}
 		}
 		if line != "" {
@@ -52,6 +52,51 @@ func ParseList(data []byte, nul bool) ([]Item, error) {
 		}
 	}
 	return items, nil
+}
+
+// parseRows is [ParseList] for a list with columns. There, a carriage return always ends a line. If hasQuotes is set,
+// a line break between quotes does not end the row. A stray quote makes a long row, which fails when it is split.
+func parseRows(data []byte, nul, hasQuotes bool) ([]Item, error) {
+	if nul {
+		return ParseList(data, nul)
+	}
+	text, err := decode(data, nul)
+	if err != nil {
+		return nil, err
+	}
+	rows := make([]Item, 0, strings.Count(text, "\n")+1)
+	start, startLine, line, inQuotes := 0, 1, 1, false
+	endRow := func(end int) {
+		if row := strings.TrimPrefix(text[start:end], byteOrderMark); strings.TrimSpace(row) != "" {
+			rows = append(rows, Item{row, startLine})
+		}
+	}
+	for i := 0; i < len(text); i++ {
+		switch text[i] {
+		case 0:
+			return nil, errZeroByte(line)
+		case '"':
+			inQuotes = hasQuotes && !inQuotes
+		case '\r', '\n':
+			end := i
+			for i+1 < len(text) && text[i] == '\r' && (text[i+1] == '\r' || text[i+1] == '\n') {
+				i++
+			}
+			if line++; text[i] == '\r' {
+				line += i - end
+			}
+			if !inQuotes {
+				endRow(end)
+				start, startLine = i+1, line
+			}
+		}
+	}
+	endRow(len(text))
+	return rows, nil
+}
+
+func errZeroByte(line int) error {
+	return fmt.Errorf("line %d has a zero byte, which no argument can have", line)
 }
 
 // decode returns the text of data, without a byte order mark.

@@ -8,201 +8,163 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/node/remote"
-	"github.com/tandem-actors/tandem/internal/value"
 )
-
-// placeholders are those of GNU parallel. None is the beginning of another.
-var placeholders = []string{"{}", "{.}", "{/}", "{//}", "{/.}", "{#}"}
-
-// placeholderAt returns the placeholder with which text begins, or "".
-func placeholderAt(text string) string {
-	if strings.HasPrefix(text, "{") {
-		for _, p := range placeholders {
-			if strings.HasPrefix(text, p) {
-				return p
-			}
-		}
-	}
-	return ""
-}
-
-func hasPlaceholder(text string) bool {
-	return slices.ContainsFunc(placeholders, func(p string) bool { return strings.Contains(text, p) })
-}
-
-// An input is what placeholders stand for in one job.
-type input struct {
-	line string
-	seq  int // The number of the job in the list, from 1.
-}
-
-// get returns the text for a placeholder.
-func (in input) get(placeholder string) string {
-	switch placeholder {
-	case "{.}":
-		return withoutExtension(in.line)
-	case "{/}":
-		return baseName(in.line)
-	case "{//}":
-		return dirName(in.line)
-	case "{/.}":
-		return withoutExtension(baseName(in.line))
-	case "{#}":
-		return strconv.Itoa(in.seq)
-	}
-	return in.line
-}
-
-func baseName(path string) string { return path[strings.LastIndexByte(path, '/')+1:] }
-
-func withoutExtension(path string) string {
-	if i := strings.LastIndexAny(path, "./"); i >= 0 && path[i] == '.' {
-		return path[:i]
-	}
-	return path
-}
-
-// dirName is dirname(1). Unlike [path.Dir], it keeps "./" and "..".
-func dirName(path string) string {
-	trimmed := strings.TrimRight(path, "/")
-	switch dir := strings.TrimRight(strings.TrimSuffix(trimmed, baseName(trimmed)), "/"); {
-	case dir != "":
-		return dir
-	case strings.HasPrefix(path, "/"):
-		return "/"
-	}
-	return "."
-}
-
-// fill replaces the placeholders of text. If quote is not nil, each replacement passes through it.
-func (in input) fill(text string, quote func(string) string) string {
-	if !strings.Contains(text, "{") {
-		return text
-	}
-	var b strings.Builder
-	for text != "" {
-		p := placeholderAt(text)
-		switch {
-		case p == "":
-			b.WriteByte(text[0])
-		case quote == nil:
-			b.WriteString(in.get(p))
-		default:
-			b.WriteString(quote(in.get(p)))
-		}
-		text = text[max(1, len(p)):]
-	}
-	return b.String()
-}
-
-func (in input) fillAll(texts []string, quote func(string) string) []string {
-	filled := slices.Clone(texts)
-	for i, text := range filled {
-		filled[i] = in.fill(text, quote)
-	}
-	return filled
-}
-
-// fillJSON replaces the placeholders of a JSON text. Within a string, a replacement is text. Elsewhere it must be a
-// JSON value itself, so that a line can never change the structure around it.
-func (in input) fillJSON(text string) (value.JSON, error) {
-	var filled []byte
-	for inString := false; text != ""; {
-		p := placeholderAt(text)
-		switch {
-		case p == "" && text[0] == '\\' && len(text) > 1:
-			filled, text = append(filled, text[:2]...), text[2:]
-			continue
-		case p == "":
-			inString = inString != (text[0] == '"')
-			filled = append(filled, text[0])
-		case !utf8.ValidString(in.get(p)):
-			return nil, errors.New("not valid UTF-8, which JSON needs")
-		case inString:
-			quoted := value.Text(in.get(p))
-			filled = append(filled, quoted[1:len(quoted)-1]...)
-		default:
-			v, err := value.ParseJSON([]byte(in.get(p)))
-			if err != nil {
-				return nil, fmt.Errorf("%s is outside of quotes, so it must be JSON: %w", p, err)
-			}
-			filled = append(filled, v...)
-		}
-		text = text[max(1, len(p)):]
-	}
-	return value.ParseJSON(filled)
-}
 
 // A Template makes a job of each line.
 type Template struct {
-	Job  remote.Job // Its arguments, variables and paths may have placeholders.
-	JSON string     // If not empty, the argument of an endpoint, with placeholders.
-	Tag  bool       // Each printed line of a job's output begins with the job's line.
+	Job    remote.Job // Its arguments, variables and paths may have placeholders.
+	JSON   string     // If not empty, the argument of an endpoint, with placeholders.
+	Format Format     // If it has columns, the items must come from [Template.ReadList].
+	Escape string     // If not empty, a brace after this mark begins no placeholder, and the mark is dropped.
+	Tag    bool       // Each printed line of a job's output begins with the job's columns.
+
+	splitter *splitter // Nil without columns.
+	names    []string  // The cells of the header.
+}
+
+// hintJSON explains placeholders in the JSON of t.
+func (t *Template) hintJSON() string {
+	if t.Format.hasColumns() {
+		return `in --json, "{1}" is a column as text, {1} is a column as JSON, and { } is an empty object`
+	}
+	return `in --json, "{}" is the line as text, {} is the line as JSON, and { } is an empty object`
+}
+
+// Check returns a usage error if t cannot make a job of any line. [Template.ReadList] checks what depends on columns.
+func (t *Template) Check() error {
+	switch {
+	case strings.ContainsAny(t.Escape, "{}"):
+		return cli.Errorf(cli.Usage, hintEscape("{}"), "--escape %.40q has a brace", t.Escape)
+	case t.Format.hasColumns():
+		_, err := t.Format.splitter()
+		return err
+	case t.Format.Trim != "":
+		return cli.Errorf(cli.Usage, "add --colsep, --csv or --header", "--trim is only for columns")
+	}
+	err := t.checkJSON(1)
+	if warnings, _ := t.checkBraces(nil); err != nil && len(warnings) > 0 {
+		return cli.WithHint(err, "{1} and {name} need --colsep, --csv or --header")
+	}
+	return err
+}
+
+// checkJSON returns a usage error if t.JSON cannot make a job of any row with that many cells.
+func (t *Template) checkJSON(width int) error {
+	if t.JSON == "" {
+		return nil
+	}
+	if _, err := (input{t, slices.Repeat([]string{"1"}, width), 1}).json(t.JSON); err != nil {
+		return cli.Errorf(cli.Usage, t.hintJSON(), "--json %.100q: %w", t.JSON, err)
+	}
+	if !t.hasPlaceholder(t.JSON) {
+		return cli.Errorf(cli.Usage, t.hintJSON(), "--json %.100q has no placeholder, so all jobs would be the same", t.JSON)
+	}
+	return nil
 }
 
 // identity returns the texts that decide which jobs t makes of a list.
 func (t *Template) identity() []string {
 	job := keyOf(&t.Job)
-	return []string{string(job[:]), t.JSON}
+	texts := []string{string(job[:]), t.JSON}
+	if t.Format.hasColumns() || t.Escape != "" { // Other commands keep the directory that earlier releases gave them.
+		texts = append(append(texts, t.Escape), t.Format.identity()...)
+	}
+	return texts
+}
+
+// cells returns the columns of item, or its line if the list has none.
+func (t *Template) cells(item Item) []string {
+	if t.splitter == nil {
+		return []string{item.Text}
+	}
+	cells, _ := t.splitter.split(item.Text) // ReadList has seen it succeed.
+	return cells
 }
 
 // jobFor returns the job for item, which has that index in its list, or a usage error that names the line.
 func (t *Template) jobFor(item Item, index int) (remote.Job, error) {
-	job, err := t.fill(input{item.Text, index + 1})
-	if err != nil {
-		hint := "save the list as UTF-8"
-		if utf8.ValidString(item.Text) {
-			hint = hintJSON
-		}
-		return job, cli.Errorf(cli.Usage, hint, "line %d, %.100q: %w", item.Line, item.Text, err)
+	job, err := input{t, t.cells(item), index + 1}.job()
+	if err == nil {
+		return job, nil
 	}
-	return job, nil
+	hint := t.hintJSON()
+	switch {
+	case errors.Is(err, errEmptyCell):
+		hint = "fill in the cell, or remove the line"
+	case !utf8.ValidString(item.Text):
+		hint = "save the list as UTF-8"
+	}
+	return job, cli.Errorf(cli.Usage, hint, "line %d, %.100q: %w", item.Line, item.Text, err)
 }
 
-// hintJSON explains placeholders in JSON.
-const hintJSON = `in --json, "{}" is the line as text, {} is the line as JSON, and { } is an empty object`
-
-// Check returns a usage error if t cannot make a job of any line.
-func (t *Template) Check() error {
-	if t.JSON == "" {
-		return nil
-	}
-	if _, err := (input{"1", 1}).fillJSON(t.JSON); err != nil {
-		return cli.Errorf(cli.Usage, hintJSON, "--json %.100q: %w", t.JSON, err)
-	}
-	if !hasPlaceholder(t.JSON) {
-		return cli.Errorf(cli.Usage, hintJSON, "--json %.100q has no placeholder, so all jobs would be the same", t.JSON)
-	}
-	return nil
-}
-
-// fill returns the job for in.
-func (t *Template) fill(in input) (job remote.Job, err error) {
-	job = t.Job
-	if t.JSON != "" {
-		job.JSON, err = in.fillJSON(t.JSON)
+// job returns the job for in.
+func (in input) job() (job remote.Job, err error) {
+	job = in.Job
+	if in.JSON != "" {
+		job.JSON, err = in.json(in.JSON)
 		return job, err
 	}
-	job.Program, job.Args, job.Dir, job.Into = true, in.fillAll(job.Args, nil), in.fill(job.Dir, nil), in.fill(job.Into, nil)
-	job.Send, job.Exclude, job.Fetch = in.fillAll(job.Send, nil), in.fillAll(job.Exclude, literal), in.fillAll(job.Fetch, literal)
-	hasLine := hasPlaceholder(t.Job.Dir) || slices.ContainsFunc(t.Job.Args, hasPlaceholder)
+	job.Program, job.Args, job.Dir, job.Into = true, in.words(job.Args, nil), in.text(job.Dir), in.text(job.Into)
+	job.Send, job.Exclude, job.Fetch = in.words(job.Send, nil), in.words(job.Exclude, literal), in.words(job.Fetch, literal)
 	job.Env = maps.Clone(job.Env)
-	for name, text := range t.Job.Env {
-		hasLine = hasLine || hasPlaceholder(text)
-		if job.Env[name] = in.fill(text, nil); !utf8.ValidString(job.Env[name]) {
+	for name, text := range in.Job.Env {
+		if job.Env[name] = in.text(text); !utf8.ValidString(job.Env[name]) {
 			return job, errors.New("not valid UTF-8, which --env needs")
 		}
 	}
-	if !hasLine {
-		job.Args = append(job.Args, in.line)
+	if in.appends() {
+		job.Args = append(job.Args, in.cells...)
 	}
-	return job, nil
+	return job, in.checkPaths()
+}
+
+// appends reports whether the columns become the last arguments, because the program would not get them otherwise.
+func (t *Template) appends() bool {
+	for _, text := range t.Job.Env {
+		if t.hasPlaceholder(text) {
+			return false
+		}
+	}
+	return t.JSON == "" && !t.hasPlaceholder(t.Job.Dir) && !slices.ContainsFunc(t.Job.Args, t.hasPlaceholder)
+}
+
+var errEmptyCell = errors.New("an empty cell")
+
+// checkPaths returns an error if an empty cell leaves no path, or turns {1}/out into /out.
+func (in input) checkPaths() error {
+	if !slices.Contains(in.cells, "") {
+		return nil
+	}
+	withText := input{in.Template, slices.Clone(in.cells), in.seq}
+	for i, cell := range in.cells {
+		if cell == "" {
+			withText.cells[i] = "x"
+		}
+	}
+	for _, flag := range []struct {
+		name       string
+		paths      []string
+		mayBeEmpty bool
+	}{
+		{"--send", in.Job.Send, false},
+		{"--exclude", in.Job.Exclude, false},
+		{"--fetch", in.Job.Fetch, false},
+		{"--dir", []string{in.Job.Dir}, true},
+		{"--into", []string{in.Job.Into}, true},
+	} {
+		meant := withText.words(flag.paths, nil)
+		for i, path := range in.words(flag.paths, nil) {
+			if path == "" && meant[i] != "" && !flag.mayBeEmpty || strings.HasPrefix(path, "/") && !strings.HasPrefix(meant[i], "/") {
+				return fmt.Errorf("%w gives %s the path %.100q", errEmptyCell, flag.name, path)
+			}
+		}
+	}
+	return nil
 }
 
 // wildcards escapes the characters that have a meaning in a pattern.

@@ -21,7 +21,7 @@ func TestFill_followsGNUParallel(t *testing.T) {
 		"a/b/":             "a/b/||a|",
 		"{#}.{}":           "{#}|{#}.{}|.|{#}",
 	} {
-		if got := (input{line, 7}).fill("{#}|{x}{}|{.}|{/}|{//}|{/.}", nil); got != "7|{x}"+line+"|"+want {
+		if got := (input{new(Template), []string{line}, 7}).text("{#}|{x}{}|{.}|{/}|{//}|{/.}"); got != "7|{x}"+line+"|"+want {
 			t.Errorf("%q: %q, want %q", line, got, want)
 		}
 	}
@@ -35,7 +35,7 @@ func TestFill_appendsTheLineUnlessItHasAPlace(t *testing.T) {
 		"-o {}.z {}": {"-o", "a b.z", "a b"},
 	} {
 		template := Template{Job: remote.Job{Args: strings.Fields(args)}}
-		if job, err := template.fill(input{"a b", 1}); err != nil || !slices.Equal(job.Args, want) {
+		if job, err := template.jobFor(Item{"a b", 1}, 0); err != nil || !slices.Equal(job.Args, want) {
 			t.Errorf("%s: %q, %v", args, job.Args, err)
 		}
 	}
@@ -45,7 +45,7 @@ func TestFill_reachesPathsAndVariables(t *testing.T) {
 	template := Template{Job: remote.Job{
 		Actor: "a", Env: map[string]string{"N": "{#}", "SECRET": "x"}, Send: []string{"{}"}, Fetch: []string{"{.}.*"}, Into: "{//}",
 	}}
-	job, err := template.fill(input{"d/[1]*.c", 2})
+	job, err := template.jobFor(Item{"d/[1]*.c", 2}, 1)
 	want := `a --env N=2 --env SECRET --send 'd/[1]*.c' --fetch 'd/[[]1][*].*' --into d --`
 	if got := template.describe(&job); err != nil || got != want {
 		t.Errorf("%s, %v", got, err)
@@ -58,9 +58,10 @@ func TestFillJSON_neverChangesTheStructure(t *testing.T) {
 		{`["\"{/.}\\", {#}]`, "d/é.x", `["\"é\\",3]`},
 		{`{}`, `{"n": 1}`, `{"n":1}`},
 		{`{"n": {}}`, `1, "admin": true`, "must be JSON"},
+		{`["\{}"]`, `", "x`, "not JSON"},
 		{`"{}"`, "caf\xe9", "not valid UTF-8"},
 	} {
-		got, err := input{tt.line, 3}.fillJSON(tt.template)
+		got, err := input{new(Template), []string{tt.line}, 3}.json(tt.template)
 		if string(got) != tt.want && !strings.Contains(fmt.Sprint(err), tt.want) {
 			t.Errorf("%s with %s: %s, %v; want %s", tt.template, tt.line, got, err, tt.want)
 		}
