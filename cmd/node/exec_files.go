@@ -15,8 +15,10 @@ import (
 const filesHelp = `If its pool allows that, a program can get variables and files. With --send or --fetch, it runs
 in a scratch directory, which is removed when the job ends. A path below the current directory
 arrives under the same path, any other one under its last name, and DIR/. sends what is in DIR.
-When the program has ended, also by a failure, --fetch copies paths or patterns like 'out/*.png'
-and '**/*.xml' back, and replaces local files of the same names. A run cannot fetch.
+Arguments that name a sent path lead to the copy. When the program has ended, also by a failure,
+--fetch copies back what it has made or changed, by paths or patterns like 'out/*.png' and
+'**/*.xml'. If a local file has changed meanwhile, both are kept, and the command fails. A run
+cannot fetch.
 
 `
 

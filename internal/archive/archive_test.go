@@ -5,6 +5,7 @@ package archive
 import (
 	"archive/tar"
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -71,6 +72,12 @@ func names(t *testing.T, dir string) string {
 	return strings.Join(lines, " ")
 }
 
+func unpack(t *testing.T, dir string, r io.Reader, maxSize int64) error {
+	t.Helper()
+	_, err := Unpack(t.Context(), rootOf(t, dir), r, maxSize)
+	return err
+}
+
 func patterns(t *testing.T, texts ...string) []Pattern {
 	t.Helper()
 	all, err := ParsePatterns(texts)
@@ -111,7 +118,7 @@ func TestArchive_keepsModesTimesAndLinks(t *testing.T) {
 	}
 	b.WriteString("input")
 	to := made(t, "")
-	if err := Unpack(rootOf(t, to), &b, counter.Size()); err != nil {
+	if err := unpack(t, to, &b, counter.Size()); err != nil {
 		t.Fatal(err)
 	}
 	if got, want := describe(t, to), describe(t, from); !slices.Equal(got, want) {
@@ -129,7 +136,7 @@ func TestWriter_leavesOutWhatLeadsOut(t *testing.T) {
 	w := NewWriter(&b)
 	w.Exclude, w.Skipped = patterns(t, ".git", "**/*.o"), func(name, _ string) { skipped = append(skipped, name) }
 	to := t.TempDir()
-	if err := errors.Join(w.Add(t.Context(), from, "."), w.Close(), Unpack(rootOf(t, to), &b, 0)); err != nil {
+	if err := errors.Join(w.Add(t.Context(), from, "."), w.Close(), unpack(t, to, &b, 0)); err != nil {
 		t.Fatal(err)
 	}
 	if got := names(t, to); got != "d d/file d/top" || strings.Join(skipped, " ") != "abs chain pipe up" {
@@ -163,7 +170,7 @@ func TestUnpack_writesNothingOutside(t *testing.T) {
 		for i := range entries {
 			entries[i] = strings.ReplaceAll(entries[i], "OUTSIDE", outside)
 		}
-		err := Unpack(rootOf(t, outside+"/in"), forged(entries...), 0)
+		err := unpack(t, outside+"/in", forged(entries...), 0)
 		if all := names(t, outside); !errors.As(err, new(*BadError)) || strings.Contains(all, "evil") || strings.Contains(all+" ", "/l ") {
 			t.Errorf("%q: %v, and there is %s", entries, err, all)
 		}
@@ -174,7 +181,7 @@ func TestUnpack_writesNothingOutside(t *testing.T) {
 func TestUnpack_refusesALinkThatRisesAfterAName(t *testing.T) {
 	t.Parallel()
 	outside := made(t, "mkdir in")
-	err := Unpack(rootOf(t, outside+"/in"), forged("d/l -> top/..", "d/top -> .."), 0)
+	err := unpack(t, outside+"/in", forged("d/l -> top/..", "d/top -> .."), 0)
 	if bad, ok := errors.AsType[*BadError](err); !ok || bad.Name != "d/l" {
 		t.Errorf("got %v, and there is %s", err, names(t, outside))
 	}
@@ -182,7 +189,7 @@ func TestUnpack_refusesALinkThatRisesAfterAName(t *testing.T) {
 
 func TestUnpack_replacesLinksInsteadOfWritingThroughThem(t *testing.T) {
 	outside := made(t, "printf old >secret; mkdir in; ln -s ../secret in/soft; ln secret in/hard")
-	if err := Unpack(rootOf(t, outside+"/in"), forged("./", "./soft", "hard", "twin => hard"), 0); err != nil {
+	if err := unpack(t, outside+"/in", forged("./", "./soft", "hard", "twin => hard"), 0); err != nil {
 		t.Fatal(err)
 	}
 	for name, want := range map[string]string{"secret": "old", "in/soft": "new", "in/hard": "new", "in/twin": "new"} {
@@ -197,7 +204,7 @@ func TestUnpack_aBrokenStreamLeavesWholeFiles(t *testing.T) {
 	whole := forged("a", "b").Bytes()
 	for _, size := range []int{0, 100, 512, 514, 1024, 1536, 1537, 2048, 2560, len(whole) - 1} {
 		to := made(t, "printf old >a; printf old >b")
-		err := Unpack(rootOf(t, to), bytes.NewReader(whole[:size]), 0)
+		err := unpack(t, to, bytes.NewReader(whole[:size]), 0)
 		if err == nil || !strings.Contains(err.Error(), "incomplete") || names(t, to) != "a b" {
 			t.Errorf("%d bytes: %v, and there is %s", size, err, names(t, to))
 		}
@@ -212,37 +219,134 @@ func TestUnpack_aBrokenStreamLeavesWholeFiles(t *testing.T) {
 func TestMaxSize_holdsAtBothEnds(t *testing.T) {
 	w := NewWriter(io.Discard)
 	w.MaxSize = 5
-	for _, err := range []error{Unpack(rootOf(t, t.TempDir()), forged("a", "b"), 5), w.Add(t.Context(), made(t, "echo 12 >a; echo 34 >b"), ".")} {
+	for _, err := range []error{unpack(t, t.TempDir(), forged("a", "b"), 5), w.Add(t.Context(), made(t, "echo 12 >a; echo 34 >b"), ".")} {
 		if !errors.Is(err, ErrTooLarge) {
 			t.Errorf("6 bytes with a limit of 5: %v", err)
 		}
 	}
 }
 
-func TestMatches_areAllThatIsFetched(t *testing.T) {
-	from := rootOf(t, made(t, `mkdir -p out/sub src/x; touch out/sub/a src/x/r.xml src/b r.xml 'f[1]' other; ln -s /etc away`))
+// fetched returns what is in a directory to which the matches of from were unpacked: names, links and contents.
+func fetched(t *testing.T, from *os.Root, sent Unpacked, texts ...string) string {
+	t.Helper()
+	var b bytes.Buffer
+	w, to := NewWriter(&b), t.TempDir()
+	if err := errors.Join(w.AddMatches(t.Context(), from, patterns(t, texts...), sent), w.Close(), unpack(t, to, &b, 0)); err != nil {
+		t.Fatal(err)
+	}
+	lines := describe(t, to)
+	for i, line := range lines {
+		if f := strings.Fields(line); f[1] == "->" {
+			lines[i] = strings.Join(f, "")
+		} else {
+			lines[i] = strings.TrimSuffix(f[0]+"="+strings.Trim(f[3], `"`), "=")
+		}
+	}
+	return strings.Join(lines, " ")
+}
+
+func TestAddMatches_addsOnlyWhatMatches(t *testing.T) {
+	t.Parallel()
+	from := rootOf(t, made(t, `mkdir -p out/sub src/x; touch out/sub/a out/.tandem-part-x src/x/r.xml src/b r.xml 'f[1]' other; ln -s /etc away`))
 	for want, texts := range map[string][]string{
 		"out out/sub out/sub/a":       {"./out/", "out/sub/a"},
 		"r.xml src src/x src/x/r.xml": {"**/*.xml"},
 		"f[1] src src/b":              {"f[1]", "s*/b"},
-		"other;none away/passwd":      {"none", "other", "away/passwd"},
+		"other":                       {"none", "other", "away/passwd", "away"},
 	} {
-		var b bytes.Buffer
-		w, to := NewWriter(&b), t.TempDir()
-		if err := errors.Join(w.AddMatches(t.Context(), from, patterns(t, texts...)), w.Close()); err != nil {
-			t.Fatal(err)
-		}
-		missing, err := UnpackMatches(rootOf(t, to), &b, patterns(t, texts...))
-		if got := strings.TrimSuffix(names(t, to)+";"+strings.Join(missing, " "), ";"); got != want || err != nil {
-			t.Errorf("%q: got %s, %v; want %s", texts, got, err, want)
+		if got := fetched(t, from, nil, texts...); got != want {
+			t.Errorf("%q: got %s, want %s", texts, got, want)
 		}
 	}
-	for _, entries := range [][]string{{"mine"}, {"outer"}, {"out/l -> ..", "out/l/mine"}, {"out/l => mine"}} {
-		to := made(t, "printf old >mine")
-		_, err := UnpackMatches(rootOf(t, to), forged(entries...), patterns(t, "out"))
-		if mine, _ := os.ReadFile(to + "/mine"); !errors.As(err, new(*BadError)) || string(mine) != "old" {
-			t.Errorf("%q for out: %v, and mine has %q", entries, err, mine)
+}
+
+func TestAddMatches_sendsContentInPlaceOfALinkWhoseTargetStaysBehind(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct{ job, fetch, want string }{
+		{"printf A >a; ln -s a l", "l", "l=A"},
+		{"printf A >a; ln -s a l", "l a", "a=A l->a"},
+		{"printf A >a; ln -s a m; ln -s m l", "l a", "a=A l->a"},
+		{`printf A >a; ln -s "$PWD/a" l`, "l", "l=A"},
+		{`mkdir d; printf A >d/a; ln -s "$PWD/d/a" d/l`, "d", "d d/a=A d/l->a"},
+		{"mkdir d; printf A >d/a; ln -s a d/m; printf B >b; ln -s ../b d/n; ln -s d l", "l", "l l/a=A l/m->a l/n=B"},
+		{"mkdir a b; ln -s ../b a/l; ln -s ../a b/l; ln -s a l", "l", "l l/l l/l/l->.."},
+		{"mkdir d; ln -s .. d/top", "d", "d d/top->.."},
+		{"ln -s none l; ln -s loop loop", "l loop", "l->none loop->loop"},
+		{"ln -s sent/file l; ln -s sent m", "l m", "l->sent/file m->sent"},
+		{"printf A >sent/file; ln -s sent/file l", "l", "l=A"},
+		{"printf A >sent/new; ln -s sent l", "l", "l l/file=new l/new=A"},
+		{"printf A >sent/new; mkdir out; ln -s ../sent out/l", "out", "out out/l->../sent"},
+		{"printf A >links/l", "links/l", "links links/l=A"},
+		{"printf A >links/l", "links", "links links/l->../sent/file"},
+	} {
+		dir := t.TempDir()
+		sent, err := Unpack(t.Context(), rootOf(t, dir), forged("sent/", "sent/file", "links/l -> ../sent/file"), 0)
+		job := exec.Command("sh", "-ec", tt.job)
+		if job.Dir = dir; errors.Join(err, job.Run()) != nil {
+			t.Fatal(tt.job, err)
 		}
+		if got := fetched(t, rootOf(t, dir), sent, strings.Fields(tt.fetch)...); got != tt.want {
+			t.Errorf("%s, and fetch %s: got %s, want %s", tt.job, tt.fetch, got, tt.want)
+		}
+	}
+}
+
+func TestWriter_excludesOnlyDirectoriesByAFinalSlash(t *testing.T) {
+	t.Parallel()
+	var got []string
+	w := NewWriter(nil)
+	w.Exclude, w.Added = patterns(t, "**/build/"), func(name string, _ fs.FileInfo, _ Sum) { got = append(got, name) }
+	err := w.Add(t.Context(), made(t, "mkdir -p a/build b; touch build a/build/x b/build"), ".")
+	if want := "a b b/build build"; err != nil || strings.Join(got, " ") != want {
+		t.Errorf("got %q, %v; want %s", got, err, want)
+	}
+}
+
+// onRead calls f before each read.
+type onRead struct {
+	io.Reader
+	f func()
+}
+
+func (r onRead) Read(p []byte) (int, error) {
+	r.f()
+	return r.Reader.Read(p)
+}
+
+func TestUnpack_stopsAtACancel(t *testing.T) {
+	t.Parallel()
+	archives := map[string][]byte{"many files": forged(strings.Fields("a b c d e/ f/ g/")...).Bytes()}
+	tar := exec.Command("sh", "-ec", "truncate -s 64M hole; tar -S -b 1 --format gnu -cf - hole")
+	tar.Dir = t.TempDir()
+	if sparse, err := tar.Output(); err == nil {
+		archives["a sparse file, which needs no byte of the stream"] = sparse
+	} else {
+		t.Logf("no sparse archive without GNU tar: %v", err)
+	}
+	for name, data := range archives {
+		ctx, cancel := context.WithCancel(t.Context())
+		to := t.TempDir()
+		_, err := Unpack(ctx, rootOf(t, to), onRead{bytes.NewReader(data), cancel}, 0)
+		if cancel(); !errors.Is(err, context.Canceled) {
+			t.Errorf("%s: %v", name, err)
+		}
+		if all := describe(t, to); len(all) > 1 || len(strings.Join(all, "")) > 100 {
+			t.Errorf("%s: after the cancel, it has written %.100q", name, all)
+		}
+	}
+}
+
+// Each path that package os resolves costs allocations for each of its elements, as it costs system calls.
+func TestUnpack_takesWorkInProportionToTheDepth(t *testing.T) {
+	cost := func(depth int) float64 {
+		return testing.AllocsPerRun(1, func() {
+			if err := unpack(t, t.TempDir(), forged(strings.Repeat("d/", depth)+"f"), 0); err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
+	if shallow, deep := cost(50), cost(400); deep > 12*shallow {
+		t.Errorf("%v allocations at a depth of 50, and %v at 400", shallow, deep)
 	}
 }
 
@@ -254,7 +358,7 @@ func TestAddMatches_skipsHardLinksToFilesOfOthers(t *testing.T) {
 	var skipped []string
 	w := NewWriter(io.Discard)
 	w.Skipped = func(name, _ string) { skipped = append(skipped, name) }
-	if err := w.AddMatches(t.Context(), rootOf(t, from+"/job"), patterns(t, ".")); err != nil || !slices.Equal(skipped, []string{"stolen"}) {
+	if err := w.AddMatches(t.Context(), rootOf(t, from+"/job"), patterns(t, "."), nil); err != nil || !slices.Equal(skipped, []string{"stolen"}) {
 		t.Errorf("skipped %q, %v", skipped, err)
 	}
 }
@@ -268,11 +372,11 @@ func FuzzUnpack(f *testing.F) {
 		if err := os.Mkdir(outside+"/in", 0o700); err != nil {
 			t.Fatal(err)
 		}
-		u := unpacker{root: rootOf(t, outside+"/in")}
-		_ = Unpack(u.root, strings.NewReader(entries), 1<<20)
-		_ = Unpack(u.root, forged(strings.Split(entries, "\n")...), 0)
+		root := rootOf(t, outside+"/in")
+		_ = unpack(t, root.Name(), strings.NewReader(entries), 1<<20)
+		_ = unpack(t, root.Name(), forged(strings.Split(entries, "\n")...), 0)
 		_ = filepath.WalkDir(outside, func(path string, _ fs.DirEntry, _ error) error {
-			if name, isInside := strings.CutPrefix(path, outside+"/in/"); isInside && u.leadsOut(name) || !isInside && len(path) > len(outside) && path != outside+"/in" {
+			if name, isInside := strings.CutPrefix(path, outside+"/in/"); isInside && leadsOut(root, name) || !isInside && len(path) > len(outside) && path != outside+"/in" {
 				t.Errorf("%s is outside, or leads there", path)
 			}
 			return nil

@@ -14,7 +14,7 @@
 //   - The target of a link is relative, has ".." only at its start, and has no more of them than the link has
 //     directories above it. So no chain of links leads out either.
 //
-// A [Writer] leaves out what breaks these rules, and says so. [Unpack] fails on it.
+// A [Writer] leaves out what breaks these rules, and says so. [Read] and a [Tree] fail on it.
 package archive
 
 import (

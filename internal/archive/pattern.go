@@ -73,3 +73,22 @@ func matchAny(patterns []Pattern, name string) (selects, leads bool) {
 	}
 	return false, leads
 }
+
+// String returns the text of p.
+func (p Pattern) String() string { return p.text }
+
+// Selects reports whether p selects the clean name.
+func (p Pattern) Selects(name string) bool {
+	selects, _ := p.match(name)
+	return selects
+}
+
+// excludes is [Pattern.Selects] for several patterns, of which those that end with a slash are for directories only.
+func excludes(patterns []Pattern, name string, isDir bool) bool {
+	return slices.ContainsFunc(patterns, func(p Pattern) bool {
+		if isDir || !strings.HasSuffix(p.text, "/") {
+			return p.Selects(name)
+		}
+		return strings.Contains(name, "/") && p.Selects(path.Dir(name))
+	})
+}

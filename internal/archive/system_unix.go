@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// noWait is the flag with which a named pipe opens at once.
+// noWait is the flag with which a named pipe opens at once. For a regular file, it saves package os four system calls.
 const noWait = syscall.O_NONBLOCK
 
 // isForeign reports whether a file has several names, and another owner than the directory top.

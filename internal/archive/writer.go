@@ -11,19 +11,25 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 )
 
 // A Writer writes an archive. It reads each file in pieces, and follows no link below the paths that it is given.
 type Writer struct {
 	// MaxSize limits the bytes of all files together, unless it is 0. See [ErrTooLarge].
 	MaxSize int64
-	// Exclude selects what is left out silently.
+	// Exclude selects what is left out silently. A pattern that ends with a slash selects only directories.
 	Exclude []Pattern
 	// Skipped is told of each entry that an archive cannot have. It may be nil.
 	Skipped func(name, why string)
+	// Added is told of each entry when it is complete. It may be nil. A link has a sum, and so has a file if WantsSum is
+	// not nil and reports true. WantsSum is called when the file is open, but has not been read.
+	Added    func(name string, info fs.FileInfo, sum Sum)
+	WantsSum func(name string) bool
 
 	tar    *tar.Writer // nil if the Writer only counts.
 	buffer []byte
+	summer Summer
 	budget
 }
 
@@ -32,7 +38,7 @@ func NewWriter(w io.Writer) *Writer {
 	if w == nil {
 		return new(Writer)
 	}
-	return &Writer{tar: tar.NewWriter(w), buffer: make([]byte, 32<<10)}
+	return &Writer{tar: tar.NewWriter(w)}
 }
 
 // Size returns the bytes of all files that were added. The last one may be only partly written.
@@ -57,7 +63,11 @@ func (w *Writer) Add(ctx context.Context, source, as string) error {
 	case err != nil:
 		return err
 	case info.Mode().IsRegular():
-		return w.addFile(func() (*os.File, error) { return os.Open(source) }, as, nil)
+		f, err := os.Open(source)
+		if err != nil {
+			return Named(as, err)
+		}
+		return walk{Writer: w, ctx: ctx}.addFile(f, as)
 	case !info.IsDir():
 		return fmt.Errorf("%s is neither a regular file nor a directory", source)
 	}
@@ -67,7 +77,7 @@ func (w *Writer) Add(ctx context.Context, source, as string) error {
 	}
 	defer root.Close() //nolint:errcheck // It was only read.
 	if as != "." {
-		if err := w.header(tar.TypeDir, as+"/", info, ""); err != nil {
+		if err := w.addEmpty(as, info, ""); err != nil {
 			return err
 		}
 	}
@@ -75,33 +85,34 @@ func (w *Writer) Add(ctx context.Context, source, as string) error {
 }
 
 // AddMatches adds what the patterns select in root. It leaves out hard links to files of other users than the owner
-// of root: they may have come from anywhere.
-func (w *Writer) AddMatches(ctx context.Context, root *os.Root, patterns []Pattern) error {
+// of root: they may have come from anywhere. In place of a link, it adds the target's content, unless the reader gets
+// that under its own name or has sent it. sent is what the reader has sent, and may be nil.
+func (w *Writer) AddMatches(ctx context.Context, root *os.Root, patterns []Pattern, sent Unpacked) error {
 	top, err := root.Stat(".")
 	if err != nil {
 		return err
 	}
-	return walk{Writer: w, ctx: ctx, patterns: patterns, top: top}.directory(root, ".")
+	return walk{Writer: w, ctx: ctx, selection: &selection{root, top, patterns, sent}}.directory(root, ".")
 }
 
 // A walk adds the entries below one directory.
 type walk struct {
 	*Writer
-	ctx      context.Context
-	patterns []Pattern
-	selected bool        // All entries are wanted, whatever patterns say.
-	top      fs.FileInfo // For isForeign; may be nil.
+	*selection // nil except for AddMatches.
+	ctx        context.Context
+	selected   bool     // All entries are wanted, whatever the patterns say.
+	copies     []copied // The links that have led here, the outermost first.
 }
 
 // directory adds the entries of dir, whose name in the archive is as.
 func (w walk) directory(dir *os.Root, as string) error {
 	f, err := dir.Open(".")
 	if err != nil {
-		return named(as, err)
+		return Named(as, err)
 	}
 	bases, err := f.Readdirnames(-1)
 	if _ = f.Close(); err != nil {
-		return named(as, err)
+		return Named(as, err)
 	}
 	slices.Sort(bases)
 	for _, base := range bases {
@@ -117,11 +128,11 @@ func (w walk) directory(dir *os.Root, as string) error {
 
 // entry adds the entry base of dir as name, as far as it is wanted.
 func (w walk) entry(dir *os.Root, base, name string) error {
-	leads := w.selected
+	leads, isNamed := w.selected, !w.selected
 	if !w.selected {
 		w.selected, leads = matchAny(w.patterns, name)
 	}
-	if excluded, _ := matchAny(w.Exclude, name); excluded || !leads {
+	if !leads || strings.HasPrefix(base, PartPrefix) || excludes(w.Exclude, name, false) {
 		return nil
 	}
 	info, err := dir.Lstat(base)
@@ -129,74 +140,127 @@ func (w walk) entry(dir *os.Root, base, name string) error {
 	case errors.Is(err, fs.ErrNotExist): // It was removed meanwhile.
 		return nil
 	case err != nil:
-		return named(name, err)
+		return Named(name, err)
 	case len(name) > maxName:
 		return &BadError{name, fmt.Sprintf("is longer than %d bytes", maxName)}
-	case info.IsDir():
-		below, err := dir.OpenRoot(base)
-		if err != nil {
-			return named(name, err)
-		}
-		defer below.Close() //nolint:errcheck // It was only read.
-		if w.selected {
-			if err := w.header(tar.TypeDir, name+"/", info, ""); err != nil {
-				return err
-			}
-		}
-		return w.directory(below, name)
-	case !w.selected:
+	case info.IsDir() && excludes(w.Exclude, name, true), !info.IsDir() && !w.selected:
 		return nil
-	case info.Mode().IsRegular(): // If it has become a named pipe, opening it must not wait.
-		return w.addFile(func() (*os.File, error) { return dir.OpenFile(base, os.O_RDONLY|noWait, 0) }, name, w.top)
 	case info.Mode()&fs.ModeSymlink == 0:
-		return w.skip(name, "it is a device, a socket or a named pipe")
+		return w.add(dir, base, name, info)
 	}
 	target, err := dir.Readlink(base)
 	if err != nil {
-		return named(name, err)
+		return Named(name, err)
 	}
-	if target = filepath.ToSlash(target); !staysInside(name, target) {
+	var content string
+	if target = filepath.ToSlash(target); w.selection != nil {
+		target, content = w.follow(name, target, isNamed)
+	}
+	switch {
+	case content != "":
+		return w.addCopy(content, name)
+	case !staysInside(name, target):
 		return w.skip(name, fmt.Sprintf("it is a link to %q, which may lead out of the directory", target))
 	}
-	return w.header(tar.TypeSymlink, name, info, target)
+	return w.addEmpty(name, info, target)
 }
 
-// addFile adds the file that open returns, as it is now: its name may have changed hands since it was listed.
-func (w *Writer) addFile(open func() (*os.File, error), name string, top fs.FileInfo) error {
-	f, err := open()
-	if err != nil {
-		return named(name, err)
+// add adds source of dir, which is not a link, as name.
+func (w walk) add(dir *os.Root, source, name string, info fs.FileInfo) error {
+	switch {
+	case info.Mode().IsRegular():
+		f, err := dir.OpenFile(source, os.O_RDONLY|noWait, 0) // If it has become a named pipe, this must not wait.
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		} else if err != nil {
+			return Named(name, err)
+		}
+		return w.addFile(f, name)
+	case !info.IsDir():
+		return w.skip(name, "it is a device, a socket or a named pipe")
 	}
+	below, err := dir.OpenRoot(source)
+	if err != nil {
+		return Named(name, err)
+	}
+	defer below.Close() //nolint:errcheck // It was only read.
+	if w.selected {
+		if err := w.addEmpty(name, info, ""); err != nil {
+			return err
+		}
+	}
+	return w.directory(below, name)
+}
+
+// addFile adds f as it is now, and closes it. Its name may have changed hands since it was listed.
+func (w walk) addFile(f *os.File, name string) error {
 	defer f.Close()
 	info, err := f.Stat()
 	switch {
 	case err != nil:
-		return named(name, err)
+		return Named(name, err)
 	case !info.Mode().IsRegular():
 		return w.skip(name, "it was replaced meanwhile")
-	case top != nil && isForeign(info, top):
+	case w.selection != nil && isForeign(info, w.top):
 		return w.skip(name, "it is a hard link to a file of another user")
 	}
-	if err := w.header(tar.TypeReg, name, info, ""); err != nil || w.tar == nil {
+	wantsSum := w.WantsSum != nil && w.WantsSum(name)
+	if err := w.header(&tar.Header{Typeflag: tar.TypeReg, Name: name, Size: info.Size()}, info); err != nil {
 		return err
 	}
-	n, err := io.CopyBuffer(w.tar, io.LimitReader(f, info.Size()), w.buffer)
-	if err == nil && n < info.Size() {
-		return fmt.Errorf("%q has shrunk while it was read", name)
+	var sum Sum
+	if w.tar != nil || wantsSum {
+		if sum, err = w.copy(f, name, info.Size(), wantsSum); err != nil {
+			return err
+		}
+	}
+	if w.Added != nil {
+		w.Added(name, info, sum)
+	}
+	return nil
+}
+
+// copy reads size bytes of the file name into the archive, if there is one.
+func (w walk) copy(f *os.File, name string, size int64, wantsSum bool) (sum Sum, _ error) {
+	if w.buffer == nil {
+		w.buffer, w.summer = make([]byte, 32<<10), NewSummer()
+	}
+	from, to := io.LimitReader(&stoppable{w.ctx, f}, size), io.Writer(w.tar)
+	if w.tar == nil {
+		to = w.summer
+	} else if wantsSum {
+		from = io.TeeReader(from, w.summer)
+	}
+	n, err := io.CopyBuffer(to, from, w.buffer)
+	if wantsSum {
+		sum = w.summer.Take()
+	}
+	if err == nil && n < size {
+		err = fmt.Errorf("%q has shrunk while it was read", name)
+	}
+	return sum, err
+}
+
+// addEmpty adds a directory, or a link with that target.
+func (w *Writer) addEmpty(name string, info fs.FileInfo, target string) error {
+	h, sum := &tar.Header{Typeflag: tar.TypeDir, Name: name + "/"}, Sum{}
+	if !info.IsDir() {
+		h.Typeflag, h.Name, h.Linkname, sum = tar.TypeSymlink, name, target, SumOfLink(target)
+	}
+	err := w.header(h, info)
+	if err == nil && w.Added != nil {
+		w.Added(name, info, sum)
 	}
 	return err
 }
 
 // header begins an entry.
-func (w *Writer) header(kind byte, name string, info fs.FileInfo, target string) error {
-	// Only the format PAX has fractions of a second, which make needs.
-	h := &tar.Header{Typeflag: kind, Name: name, Linkname: target, Mode: int64(info.Mode().Perm()), ModTime: info.ModTime(), Format: tar.FormatPAX}
-	if kind == tar.TypeReg {
-		h.Size = info.Size()
-	}
+func (w *Writer) header(h *tar.Header, info fs.FileInfo) error {
 	if err := w.spend(h.Size, w.MaxSize); err != nil || w.tar == nil {
 		return err
 	}
+	// Only the format PAX has fractions of a second, which make needs.
+	h.Mode, h.ModTime, h.Format = int64(info.Mode().Perm()), info.ModTime(), tar.FormatPAX
 	return w.tar.WriteHeader(h)
 }
 
@@ -207,8 +271,8 @@ func (w *Writer) skip(name, why string) error {
 	return nil
 }
 
-// named returns the error of a file operation with the name that users know, instead of a part or a temporary one.
-func named(name string, err error) error {
+// Named returns the error of a file operation with the name that users know, instead of a part or a temporary one.
+func Named(name string, err error) error {
 	if err == nil {
 		return nil
 	}

@@ -110,7 +110,7 @@ var layers = [][]string{
 		"internal/node/settings",
 		"internal/registrar/daemon",
 	},
-	{"internal/node/gateway/client"},
+	{"internal/node/gateway/client", "internal/node/transfer"},
 	{"internal/node/remote"},
 	{"internal/node/batch"},
 	{
@@ -159,7 +159,7 @@ var owners = map[string][]string{
 	"github.com/spf13/pflag":            {"internal/cli", "internal/node/settings"},
 	"go.yaml.in/yaml":                   {"internal/cli", "internal/node/settings"},
 	"github.com/mattn/go-runewidth":     {"cmd/node"},
-	"golang.org/x/sync":                 {"discovery", "discovery/internal/membership", "journal", "internal/node/runs", "internal/registrar/history", "tools/soak"},
+	"golang.org/x/sync":                 {"discovery", "discovery/internal/membership", "journal", "internal/node/batch", "internal/node/runs", "internal/registrar/history", "tools/soak"},
 	"golang.org/x/sys":                  {"transport/internal/natsbus", "internal/process", "internal/web"},
 	"golang.org/x/tools":                {"tools/cross"},
 	"golang.org/x/term":                 {"internal/node/batch", "internal/cli", "cmd/node", "cmd/registrar", "examples/search"},

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/archive"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/spread"
 	"github.com/tandem-actors/tandem/worker"
@@ -125,6 +126,7 @@ type byteClient struct {
 	arg        *ExecArgs
 	hasStarted bool
 	unread     []byte // The rest of the message with which an archive has ended.
+	received   archive.Unpacked
 	exit       Exit
 	failure    error // Set if the exit status is not 0. It is reported, but not returned.
 }

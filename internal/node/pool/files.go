@@ -35,8 +35,9 @@ func (p *Pool) runInScratch(ctx context.Context, w *proc, j *job, c *byteClient)
 	}
 	if c.arg.Files {
 		c.started(j.active)
-		err := scratch.Use(func(root *os.Root) error {
-			return p.storage.unpack(j.active, root, use.count(c.input(j.active)), maxSize)
+		err := scratch.Use(func(root *os.Root) (err error) {
+			c.received, err = p.storage.unpack(j.active, root, use.count(c.input(j.active)), maxSize)
+			return err
 		})
 		if isDiskError(err) && j.active.Err() == nil {
 			return use.failure(err, false)
@@ -85,7 +86,7 @@ func (c *byteClient) sendResults(ctx context.Context, root *os.Root, maxSize int
 			_ = c.opener.Send(ctx, Output{Stderr: fmt.Appendf(nil, "warning: %q is not fetched: %s\n", name, why)})
 		}
 	}
-	if err = files.AddMatches(ctx, root, patterns); err == nil {
+	if err = files.AddMatches(ctx, root, patterns, c.received); err == nil {
 		err = files.Close()
 	}
 	return errors.Join(err, out.Flush()) // After an error, the files before it still arrive whole.

@@ -28,7 +28,7 @@ const (
 
 // storage is what a pool knows about the disk for the files of its jobs.
 type storage struct {
-	unpack func(ctx context.Context, root *os.Root, r io.Reader, maxSize int64) error // Tests replace it, and probe.
+	unpack func(ctx context.Context, root *os.Root, r io.Reader, maxSize int64) (archive.Unpacked, error) // Tests replace it, and probe.
 	probe  func() error
 
 	// These count bytes of archives: all that have arrived, and those of them whose files are removed.
@@ -38,10 +38,6 @@ type storage struct {
 	failure   *storageError // The latest one.
 	failedAt  time.Time
 	isWatched bool // watchStorage runs.
-}
-
-func unpack(_ context.Context, root *os.Root, r io.Reader, maxSize int64) error {
-	return archive.Unpack(root, r, maxSize)
 }
 
 // A usage counts the bytes that one job stores. It belongs to the goroutine of that job.

@@ -14,6 +14,8 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
+
+	"github.com/tandem-actors/tandem/internal/archive"
 )
 
 // failWith lets the disk of the pool fail with the result of errno after each archive, unless that is 0.
@@ -27,8 +29,9 @@ func (s *fixture) failWith(errno func() syscall.Errno) {
 	s.pool.mu.Lock()
 	defer s.pool.mu.Unlock()
 	s.pool.storage.probe = fault
-	s.pool.storage.unpack = func(ctx context.Context, root *os.Root, r io.Reader, maxSize int64) error {
-		return errors.Join(unpack(ctx, root, r, maxSize), fault())
+	s.pool.storage.unpack = func(ctx context.Context, root *os.Root, r io.Reader, maxSize int64) (archive.Unpacked, error) {
+		all, err := archive.Unpack(ctx, root, r, maxSize)
+		return all, errors.Join(err, fault())
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path/filepath"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -22,7 +21,7 @@ type execution struct {
 	Job
 	Result
 	cluster   Cluster
-	files     transfer
+	files     fileStreams
 	placement placement
 	input     jobInput
 	out       *bufio.Writer // buffers Stdout
@@ -141,7 +140,7 @@ func (e *execution) programArgs() *pool.ExecArgs {
 	for i, a := range e.Args {
 		args[i] = []byte(a)
 	}
-	return &pool.ExecArgs{Args: args, Merge: e.Merge, Env: e.Env, Dir: filepath.ToSlash(e.Dir), Files: len(e.Send) > 0, Fetch: slashed(e.Fetch)}
+	return &pool.ExecArgs{Args: args, Merge: e.Merge, Env: e.Env, Dir: e.Dir, Files: len(e.Send) > 0, Fetch: e.Fetch}
 }
 
 // write prints output of a program, or stores its results.

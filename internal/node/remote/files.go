@@ -6,144 +6,74 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/archive"
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/node/pool"
 	"github.com/tandem-actors/tandem/internal/node/runs"
+	"github.com/tandem-actors/tandem/internal/node/transfer"
 )
 
-// maxWarnings is how many files that cannot be sent a job names.
-const maxWarnings = 20
+// fileStreams connects the files of a job with its streams.
+type fileStreams struct {
+	*transfer.Files // nil if the job has none.
+	progress        progress
 
-// A transfer has the files of a job, in both directions.
-type transfer struct {
-	uploads  []upload
-	exclude  []archive.Pattern
-	size     int64 // Of the files to send.
-	patterns []archive.Pattern
-	into     *os.Root // Where fetched files go; nil if there are none.
-	progress progress
-
-	results   *io.PipeWriter // To the goroutine that unpacks; nil before the first byte.
+	unpack    func(io.Reader) // Stores the results; nil if none are wanted.
+	results   *io.PipeWriter  // To the goroutine that unpacks; nil before the first byte.
 	unpacking sync.WaitGroup
-	missing   []string // Valid after unpacking, like failure.
+	fetched   transfer.Fetched // Valid after unpacking, like failure.
 	failure   error
 }
-
-// An upload is a local path, and its name in the job's directory.
-type upload struct{ path, name string }
 
 // NeedsPool reports whether the job has something that only a pool of programs takes, and must allow.
 func (j *Job) NeedsPool() bool { return len(j.Env)+len(j.Dir)+len(j.Send)+len(j.Fetch) > 0 }
 
-// uploadOf returns the upload of a path. A path below the working directory keeps its name. Any other one keeps its
-// last element, and if that is a dot, the directory's content is sent.
-func uploadOf(path string) upload {
-	name := filepath.Clean(path)
-	if !filepath.IsLocal(name) {
-		name = filepath.Base(name)
-	}
-	if filepath.Base(path) == "." || name == ".." || name == string(filepath.Separator) {
-		name = "."
-	}
-	return upload{path, filepath.ToSlash(name)}
+// Plan checks the paths of the job.
+func (j *Job) Plan() (*transfer.Plan, error) {
+	return transfer.NewPlan(transfer.Paths{Send: j.Send, Exclude: j.Exclude, Fetch: j.Fetch, Into: j.Into, Dir: j.Dir})
 }
 
-// prepareFiles checks the paths of the job, so that a mistake costs no worker's time. Unless it fails, the caller
-// calls finishFiles.
-func (e *execution) prepareFiles(ctx context.Context) (err error) {
+// prepareFiles checks the files of the job, and gives the job the paths that its program finds. Unless it fails, the
+// caller calls finishFiles.
+func (e *execution) prepareFiles(ctx context.Context) error {
+	if len(e.Dir)+len(e.Send)+len(e.Fetch) == 0 {
+		return nil
+	}
 	t := &e.files
-	t.progress.to = e.Progress
-	if t.patterns, err = archive.ParsePatterns(slashed(e.Fetch)); err != nil {
-		return cli.Errorf(cli.Usage, "give a path in the job's directory; --into chooses the local one", "--fetch %w", err)
-	}
-	if _, err = archive.Clean(filepath.ToSlash(cmp.Or(e.Dir, "."))); err != nil {
-		return cli.Errorf(cli.Usage, "give a directory among the files that you send, or below that of the pool", "--dir %w", err)
-	}
-	exclude := slashed(e.Exclude)
-	for i, text := range exclude { // As in .gitignore, only a slash ties a pattern to the top.
-		if exclude[i] = strings.TrimPrefix(text, "/"); text != "" && !strings.Contains(strings.TrimSuffix(text, "/"), "/") {
-			exclude[i] = "**/" + text
-		}
-	}
-	if t.exclude, err = archive.ParsePatterns(exclude); err != nil {
-		return cli.Errorf(cli.Usage, "give a name like .git, or a pattern like '*.o'", "--exclude %w", err)
-	}
-	if err = e.measure(ctx); err != nil || len(e.Fetch) == 0 {
-		return err
-	}
-	into := cmp.Or(e.Into, ".")
-	if err = os.MkdirAll(into, 0o777); err == nil {
-		t.into, err = os.OpenRoot(into)
+	plan, err := e.Plan()
+	if err == nil {
+		t.Files, err = transfer.Open(ctx, plan, e.Ledger, e.Key, e.Stderr)
 	}
 	if err != nil {
-		return cli.Errorf(cli.Usage, "give a directory for the fetched files", "--into: %w", err)
+		return err
+	}
+	e.Dir, e.Fetch, e.Args, e.Env = plan.Dir, plan.Fetch, slices.Clone(e.Args), maps.Clone(e.Env)
+	for i, arg := range e.Args {
+		e.Args[i] = plan.Rewrite(arg)
+	}
+	for name, text := range e.Env {
+		e.Env[name] = plan.Rewrite(text)
+	}
+	if t.progress.to = e.Progress; len(e.Fetch) > 0 {
+		t.unpack = func(r io.Reader) { t.fetched, t.failure = t.Fetch(ctx, r) }
 	}
 	return nil
 }
 
-func slashed(paths []string) []string {
-	paths = slices.Clone(paths)
-	for i, p := range paths {
-		paths[i] = filepath.ToSlash(p)
-	}
-	return paths
-}
-
-// measure finds the files to send, adds up their sizes, and warns of those that cannot be sent.
-func (e *execution) measure(ctx context.Context) error {
-	t, skipped, paths := &e.files, 0, map[string]string{}
-	counter := archive.NewWriter(nil)
-	counter.Exclude, counter.Skipped = t.exclude, func(name, why string) {
-		if skipped++; skipped <= maxWarnings {
-			fmt.Fprintf(e.Stderr, "warning: %q is not sent: %s\n", name, why)
-		}
-	}
-	for _, path := range e.Send {
-		u := uploadOf(path)
-		if path == "" {
-			return cli.Errorf(cli.Usage, "give a file or a directory; . is the current one", "--send: empty")
-		} else if other, ok := paths[u.name]; ok && u.name != "." && filepath.Clean(other) != filepath.Clean(path) {
-			return cli.Errorf(cli.Usage, "send them from a directory above both", "--send: %q and %q would both arrive as %q", other, path, u.name)
-		}
-		if err := counter.Add(ctx, u.path, u.name); ctx.Err() != nil {
-			return context.Cause(ctx)
-		} else if err != nil {
-			return cli.Errorf(cli.Usage, "give files and directories that you can read; --exclude leaves some out", "--send %s: %w", cli.Quote(path), err)
-		}
-		t.uploads, paths[u.name] = append(t.uploads, u), path
-	}
-	if skipped > maxWarnings {
-		fmt.Fprintf(e.Stderr, "warning: %d more are not sent\n", skipped-maxWarnings)
-	}
-	t.size = counter.Size()
-	return nil
-}
-
-// sendFiles sends the archive with which the input of the program begins. If it fails, the archive has no end, so the
-// program does not start.
+// sendFiles sends the archive with which the input of the program begins.
 func (e *execution) sendFiles(send func(runs.Input) error) error {
 	t := &e.files
 	defer t.progress.hide()
-	t.progress.begin("sending", t.size)
+	t.progress.begin("sending", t.Size)
 	out := &chunker{send: send, progress: &t.progress}
-	w := archive.NewWriter(out)
-	w.Exclude = t.exclude
-	for _, u := range t.uploads {
-		if err := w.Add(context.Background(), u.path, u.name); out.err != nil { // send fails when the job ends.
-			return out.err
-		} else if err != nil {
-			return fmt.Errorf("--send %s: %w", cli.Quote(u.path), err)
-		}
+	if err := t.Send(context.Background(), out); err != nil { // send fails when the job ends.
+		return cmp.Or(out.err, err)
 	}
-	_ = w.Close() // Its error is that of out.
 	return out.flush()
 }
 
@@ -177,8 +107,8 @@ func (c *chunker) flush() error {
 var errAfterArchive = errors.New("the pool has sent more than was asked for")
 
 // receive unpacks a part of the archive with the results.
-func (t *transfer) receive(data []byte) error {
-	if t.into == nil {
+func (t *fileStreams) receive(data []byte) error {
+	if t.unpack == nil {
 		return errAfterArchive
 	}
 	if t.results == nil {
@@ -186,7 +116,7 @@ func (t *transfer) receive(data []byte) error {
 		t.results = w
 		t.progress.begin("fetching", 0)
 		t.unpacking.Go(func() { // Ends with the archive, or when finishFiles closes the pipe.
-			t.missing, t.failure = archive.UnpackMatches(t.into, r, t.patterns)
+			t.unpack(r)
 			_ = r.CloseWithError(cmp.Or(t.failure, errAfterArchive))
 		})
 	}
@@ -201,30 +131,47 @@ func (t *transfer) receive(data []byte) error {
 func (e *execution) finishFiles(err error) error {
 	t := &e.files
 	t.progress.end()
-	if t.into != nil {
-		defer t.into.Close() //nolint:errcheck // Each file has been closed.
-		if t.results == nil {
-			t.failure = errors.New("the pool has sent no files")
-		} else {
-			_ = t.results.Close() // It cannot fail.
-			t.unpacking.Wait()
+	if t.results != nil {
+		_ = t.results.Close() // It cannot fail.
+		t.unpacking.Wait()
+	} else if t.unpack != nil {
+		t.failure = errors.New("the pool has sent no files")
+	}
+	if t.Files != nil {
+		e.Inputs = t.Inputs()
+		for _, line := range t.fetched.Warnings {
+			fmt.Fprint(e.Stderr, cli.Text("warning: "+line))
 		}
+		t.Close()
 	}
 	switch {
 	case err != nil && e.NeedsPool():
-		return e.explainFiles(err)
-	case err != nil:
-		return err
-	case t.failure != nil:
-		return fmt.Errorf("--fetch: %w", t.failure)
-	case len(t.missing) == 0:
-		return nil
-	case e.Exit.Status != 0: // The program's failure is the likely cause, and says more.
-		fmt.Fprint(e.Stderr, cli.Text("warning: --fetch: nothing matches "+cli.Quote(t.missing...)))
-		return nil
+		err = e.explainFiles(err)
+	case err == nil && t.failure != nil:
+		err = fmt.Errorf("--fetch: %w", t.failure)
+	}
+	problems := []error{t.fetched.Conflict}
+	if err == nil && len(t.fetched.Missing) > 0 {
+		problems = append(problems, e.errMissing())
+	}
+	for _, problem := range problems {
+		if problem != nil && err == nil && e.Exit.Status == 0 {
+			err = problem
+		} else if problem != nil { // The first failure says more.
+			fmt.Fprint(e.Stderr, cli.Text("warning: "+problem.Error()))
+		}
+	}
+	return err
+}
+
+// errMissing returns the error for patterns that have selected nothing.
+func (e *execution) errMissing() error {
+	patterns := cli.Quote(e.files.fetched.Missing...)
+	if e.Exit.Status != 0 {
+		return errors.New("--fetch: nothing matches " + patterns)
 	}
 	return cli.Errorf(cli.Failed, "paths begin at the job's scratch directory, also with --dir, and do not lead through links",
-		"--fetch: the program has succeeded, but nothing matches %s", cli.Quote(t.missing...))
+		"--fetch: the program has succeeded, but nothing matches %s", patterns)
 }
 
 // explainFiles corrects the hint of an error of a job with variables, a directory or files.

@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/node/pool"
 	"github.com/tandem-actors/tandem/internal/node/runs"
+	"github.com/tandem-actors/tandem/internal/node/transfer"
 	"github.com/tandem-actors/tandem/internal/value"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -61,6 +62,9 @@ type Job struct {
 	Fetch    []string
 	Into     string    // The local directory for Fetch; if empty, the current one.
 	Progress io.Writer // A terminal that shows how far a long transfer is; may be nil.
+	// Ledger knows what the other jobs of a batch have fetched, and this job by Key. It may be nil.
+	Ledger *transfer.Ledger
+	Key    transfer.JobID
 
 	Stdin          io.Reader // If nil, the work finds its input ended.
 	StdinIsJSON    bool      // Each line for an endpoint is a JSON value, not text.
@@ -91,6 +95,7 @@ type Result struct {
 	Stack   string        // The stack trace of a failure or of a cancel, if the work has reported one.
 	Node    string        // The node that has run the job, if that is known.
 	Refusal Refusal
+	Inputs  transfer.Inputs // What a job with a Ledger has sent.
 }
 
 // A Refusal says why a job has certainly not begun.

@@ -1,22 +1,11 @@
 package remote
 
 import (
-	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 )
-
-func TestUploadOf(t *testing.T) {
-	for path, want := range map[string]string{
-		"a/b": "a/b", "./a/": "a", ".": ".", "a/.": ".", "..": ".", "../a": "a", "../a/.": ".", "a/../../b/c": "c", "/data/cat.jpg": "cat.jpg",
-	} {
-		if got := uploadOf(filepath.FromSlash(path)).name; got != want {
-			t.Errorf("%s arrives as %s, want %s", path, got, want)
-		}
-	}
-}
 
 func TestProgress_showsOnlyLongTransfers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

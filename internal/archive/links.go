@@ -1,0 +1,113 @@
+package archive
+
+import (
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// This file decides what [Writer.AddMatches] writes for a symbolic link. A link is of no use without its target, so it
+// stays a link only if the reader has that target. Otherwise the target's content takes its name.
+
+// A selection is what the walks of one call of AddMatches share.
+type selection struct {
+	root     *os.Root
+	top      fs.FileInfo // Of root, for isForeign.
+	patterns []Pattern
+	unpacked Unpacked // What the reader has sent.
+}
+
+// A copied is a directory that is written under the name of a link to it.
+type copied struct{ real, name string }
+
+// maxLinks is how many links Linux follows in one path.
+const maxLinks = 40
+
+// resolve follows the link with that name. It returns where the link ends, and the other links on the way. ok is false
+// if the link leads nowhere, or out of the root.
+func (s *selection) resolve(link string) (end string, hops []string, ok bool) {
+	end, rest := path.Dir(link), []string{path.Base(link)}
+	for len(rest) > 0 {
+		next := path.Join(end, rest[0])
+		rest = rest[1:]
+		info, err := s.root.Lstat(next)
+		if err != nil || len(hops) > maxLinks {
+			return "", nil, false
+		}
+		if info.Mode()&fs.ModeSymlink == 0 {
+			end = next
+			continue
+		}
+		target, err := s.root.Readlink(next)
+		if filepath.IsAbs(target) {
+			end = "."
+			target, err = s.relative(target)
+		}
+		if err != nil {
+			return "", nil, false
+		}
+		hops, rest = append(hops, next), append(strings.Split(filepath.ToSlash(target), "/"), rest...)
+	}
+	return end, hops[min(1, len(hops)):], true
+}
+
+// relative returns the path from the root to an absolute path, as after ln -s "$PWD/x".
+func (s *selection) relative(target string) (string, error) {
+	if name, err := filepath.Rel(s.root.Name(), target); err == nil && filepath.IsLocal(name) {
+		return name, nil
+	}
+	top, err := filepath.EvalSymlinks(s.root.Name())
+	if err != nil {
+		return "", err
+	}
+	return filepath.Rel(top, target)
+}
+
+// follow returns the target to write for the link name. If the reader would lack that, it returns the name in the root
+// whose content to write instead. isNamed says that a pattern selects the link itself, not a directory above it.
+func (w walk) follow(name, target string, isNamed bool) (_, content string) {
+	link := name
+	if n := len(w.copies); n > 0 {
+		link = w.copies[n-1].real + strings.TrimPrefix(name, w.copies[n-1].name)
+	}
+	if link == name && !isNamed && w.unpacked.has(w.root, link) { // Nobody has made it, or asked for its content.
+		return target, ""
+	}
+	end, hops, ok := w.resolve(link)
+	if !ok {
+		return target, ""
+	}
+	lacks := func(name string) bool {
+		selects, _ := matchAny(w.patterns, name)
+		return !selects && !w.unpacked.has(w.root, name)
+	}
+	selects, _ := matchAny(w.patterns, end)
+	switch i := slices.IndexFunc(w.copies, func(c copied) bool { return isBelow(end, c.real) }); {
+	case i >= 0:
+		end = w.copies[i].name + strings.TrimPrefix(end, w.copies[i].real)
+	case isBelow(link, end), selects: // A copy of a directory above the link would contain itself.
+	case lacks(end), isNamed && !w.unpacked.hasAll(w.root, end):
+		return "", end
+	}
+	if link == name && staysInside(name, target) && !slices.ContainsFunc(hops, lacks) {
+		return target, ""
+	}
+	direct, _ := filepath.Rel(path.Dir(name), end) // It cannot fail, because both are relative and clean.
+	return filepath.ToSlash(direct), ""
+}
+
+// isBelow reports whether the clean name is dir, or below it.
+func isBelow(name, dir string) bool { return dir == "." || strings.HasPrefix(name+"/", dir+"/") }
+
+// addCopy adds the file or the directory content of the root as name.
+func (w walk) addCopy(content, name string) error {
+	info, err := w.root.Lstat(content)
+	if err != nil {
+		return Named(name, err)
+	}
+	w.copies = append(slices.Clip(w.copies), copied{content, name})
+	return w.add(w.root, content, name, info)
+}

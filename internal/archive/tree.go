@@ -1,0 +1,187 @@
+package archive
+
+import (
+	"crypto/rand"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// PartPrefix begins the name of a file that is not complete yet. A [Writer] leaves such files out.
+const PartPrefix = ".tandem-part-"
+
+// A Tree writes entries below a directory. It keeps the directories above the last entry open, so an entry costs the
+// same at any depth. It is not safe for concurrent use.
+type Tree struct {
+	root   *os.Root
+	open   []openDir // Each is in the one before it, and the first is in root.
+	buffer []byte
+
+	made    map[string]*directory // The directories that were missing.
+	inOrder []*directory          // The same, parents first.
+	implied budget                // Counts those that have no entry of their own.
+}
+
+type openDir struct {
+	base string
+	root *os.Root
+}
+
+// A directory has the permissions and the time that a directory gets when all its entries are written.
+type directory struct {
+	name    string
+	mode    fs.FileMode
+	modTime time.Time // Zero if the archive has no entry for it.
+}
+
+// NewTree returns a Tree that writes below root. The caller must close it.
+func NewTree(root *os.Root) *Tree {
+	return &Tree{root: root, buffer: make([]byte, 32<<10), made: make(map[string]*directory)}
+}
+
+// Close closes the open directories, but not the root.
+func (t *Tree) Close() { t.closeBelow(0) }
+
+func (t *Tree) closeBelow(depth int) {
+	for _, d := range t.open[depth:] {
+		_ = d.root.Close() // It has no data of its own.
+	}
+	t.open = t.open[:depth]
+}
+
+// Parent returns the directory of the clean name, and creates it if need be. It is valid until the next call of a
+// method with another name.
+func (t *Tree) Parent(name string) (*os.Root, error) {
+	dir := t.root
+	for depth, start := 0, 0; ; depth++ {
+		length := strings.IndexByte(name[start:], '/')
+		if length < 0 {
+			return dir, nil
+		}
+		base, prefix := name[start:start+length], name[:start+length]
+		if start += length + 1; depth == len(t.open) || t.open[depth].base != base {
+			t.closeBelow(depth)
+			below, err := t.enter(dir, prefix)
+			if err != nil {
+				return nil, err
+			}
+			t.open = append(t.open, openDir{base, below})
+		}
+		dir = t.open[depth].root
+	}
+}
+
+// enter opens the directory name, which is in dir. One that it has to create counts like an entry.
+func (t *Tree) enter(dir *os.Root, name string) (*os.Root, error) {
+	if t.made[name] == nil {
+		if err := t.mkdir(dir, name, fs.ModePerm); err != nil {
+			return nil, err
+		}
+		if t.made[name] != nil {
+			if err := t.implied.spend(0, 0); err != nil {
+				return nil, err
+			}
+		}
+	}
+	below, err := dir.OpenRoot(path.Base(name))
+	return below, Named(name, err)
+}
+
+// mkdir makes sure that name, which is in dir, is a directory and not a link. It creates it with about that mode.
+func (t *Tree) mkdir(dir *os.Root, name string, mode fs.FileMode) error {
+	if err := dir.Mkdir(path.Base(name), mode.Perm()|0o700); err == nil {
+		t.made[name] = &directory{name: name}
+		t.inOrder = append(t.inOrder, t.made[name])
+	} else if info, failure := dir.Lstat(path.Base(name)); failure != nil {
+		return Named(name, err)
+	} else if !info.IsDir() {
+		return &BadError{name, "must be a directory, but is a file or a link here"}
+	}
+	return nil
+}
+
+// Mkdir creates the directory e. One that exists keeps its permissions and its time.
+func (t *Tree) Mkdir(e *Entry) error {
+	dir, err := t.Parent(e.Name)
+	if err == nil {
+		err = t.mkdir(dir, e.Name, e.Mode)
+	}
+	if d := t.made[e.Name]; d != nil {
+		d.mode, d.modTime = e.Mode.Perm(), e.ModTime
+	}
+	return err
+}
+
+// Finish gives the new directories their permissions and times.
+func (t *Tree) Finish() error {
+	for _, d := range slices.Backward(t.inOrder) {
+		if d.modTime.IsZero() {
+			continue
+		}
+		dir, err := t.Parent(d.name)
+		if err != nil {
+			return err
+		}
+		if err := dir.Chtimes(path.Base(d.name), time.Time{}, d.modTime); err != nil {
+			return Named(d.name, err)
+		}
+		_ = dir.Chmod(path.Base(d.name), d.mode) // Some file systems have no permissions.
+	}
+	return nil
+}
+
+// Stage creates the file or the link e under a temporary name in its directory. The caller renames or removes it.
+func (t *Tree) Stage(e *Entry) (dir *os.Root, temporary string, err error) {
+	if dir, err = t.Parent(e.Name); err != nil {
+		return nil, "", err
+	}
+	temporary = PartPrefix + rand.Text()[:12]
+	if err = t.create(dir, temporary, e); err != nil {
+		_ = dir.Remove(temporary) // It may not exist.
+	}
+	return dir, temporary, err
+}
+
+// create creates the file or the link e in dir under the name base, which must not exist.
+func (t *Tree) create(dir *os.Root, base string, e *Entry) error {
+	switch {
+	case e.IsLink():
+		if leadsOut(t.root, path.Join(path.Dir(e.Name), e.Target)) {
+			return e.errLeadsOut()
+		}
+		return Named(e.Name, dir.Symlink(e.Target, base))
+	case e.SameAs != "": // A second name for a symbolic link would change where that leads.
+		if info, err := t.root.Lstat(e.SameAs); err != nil || !info.Mode().IsRegular() {
+			return errNoEarlierFile(e.Name, e.SameAs)
+		}
+		return Named(e.Name, t.root.Link(e.SameAs, path.Join(path.Dir(e.Name), base)))
+	}
+	f, err := dir.OpenFile(base, os.O_WRONLY|os.O_CREATE|os.O_EXCL|noWait, 0o600)
+	if err != nil {
+		return Named(e.Name, err)
+	}
+	_, err = io.CopyBuffer(struct{ io.Writer }{f}, e.Content, t.buffer) // The file itself would allocate a buffer.
+	_ = f.Chmod(e.Mode)                                                 // Some file systems have no permissions.
+	if err = errors.Join(err, f.Close()); err == nil {
+		err = dir.Chtimes(base, time.Time{}, e.ModTime)
+	}
+	return Named(e.Name, err)
+}
+
+// leadsOut reports whether name passes a link that was there before, and that leaves the root.
+func leadsOut(root *os.Root, name string) bool {
+	_, err := root.Stat(name)
+	_, isOfSystem := errors.AsType[syscall.Errno](err) // Package os does not export its error for that.
+	return err != nil && !isOfSystem
+}
+
+// errIsDirectory returns the error for a file or a link whose name a directory has.
+func errIsDirectory(name string) error {
+	return &BadError{name, "is a file or a link, but a directory here"}
+}

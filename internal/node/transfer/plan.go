@@ -1,0 +1,148 @@
+package transfer
+
+import (
+	"cmp"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/tandem-actors/tandem/internal/archive"
+	"github.com/tandem-actors/tandem/internal/cli"
+)
+
+// Paths are the flags that say which files a job has, as the user gave them.
+type Paths struct {
+	Send    []string // Local files and directories.
+	Exclude []string // Patterns for what Send leaves out.
+	Fetch   []string
+	Into    string // The local directory for Fetch; if empty, the current one.
+	Dir     string // Where the program starts.
+}
+
+// A Plan says where the files of a job are at both ends.
+type Plan struct {
+	Fetch []string // The patterns for the pool.
+	Dir   string   // The program's directory for the pool.
+
+	uploads           []upload
+	exclude, patterns []archive.Pattern
+	into              string
+	wantsCopy         bool // The user has named into.
+	renames           []rename
+}
+
+// An upload is a local path, and its name in the job's directory.
+type upload struct{ path, name string }
+
+// uploadOf returns the upload of a path. A path below the working directory keeps its name. Any other one keeps its
+// last element, and if that is a dot, the directory's content is sent.
+func uploadOf(path string) upload {
+	name := filepath.Clean(path)
+	if !filepath.IsLocal(name) {
+		name = filepath.Base(name)
+	}
+	if filepath.Base(path) == "." || name == ".." || name == string(filepath.Separator) {
+		name = "."
+	}
+	return upload{path, filepath.ToSlash(name)}
+}
+
+// NewPlan checks the paths without looking at any file. Its errors are for the user.
+func NewPlan(given Paths) (_ *Plan, err error) {
+	p := &Plan{into: given.Into, wantsCopy: given.Into != ""}
+	if err := p.parseSend(given.Send); err != nil {
+		return nil, err
+	}
+	if p.Dir = filepath.ToSlash(given.Dir); p.Dir != "" && !filepath.IsLocal(p.Dir) {
+		p.Dir = rewrite(p.Dir, p.renames, "")
+	}
+	if _, err = archive.Clean(cmp.Or(p.Dir, ".")); err != nil {
+		return nil, cli.Errorf(cli.Usage, "give a directory among the files that you send, or below that of the pool", "--dir %w", err)
+	}
+	if err := p.parseFetch(given.Fetch); err != nil {
+		return nil, err
+	}
+	exclude := make([]string, len(given.Exclude))
+	for i, text := range given.Exclude { // As in .gitignore, only a slash before the end ties a pattern to the top.
+		text = filepath.ToSlash(text)
+		if exclude[i] = strings.TrimPrefix(text, "/"); text != "" && !strings.Contains(strings.TrimSuffix(text, "/"), "/") {
+			exclude[i] = "**/" + text
+		}
+	}
+	if p.exclude, err = archive.ParsePatterns(exclude); err != nil {
+		return nil, cli.Errorf(cli.Usage, "give a name like .git, or a pattern like '*.o'", "--exclude %w", err)
+	}
+	return p, nil
+}
+
+func (p *Plan) parseSend(paths []string) error {
+	taken := make(map[string]string, len(paths))
+	for _, path := range paths {
+		u := uploadOf(path)
+		if path == "" {
+			return cli.Errorf(cli.Usage, "give a file or a directory; . is the current one", "--send: empty")
+		} else if other, ok := taken[u.name]; ok && u.name != "." && filepath.Clean(other) != filepath.Clean(path) {
+			return cli.Errorf(cli.Usage, "send them from a directory above both", "--send: %q and %q would both arrive as %q", other, path, u.name)
+		}
+		p.uploads, taken[u.name] = append(p.uploads, u), path
+		for _, from := range u.spellings() {
+			p.renames = append(p.renames, rename{from: from, to: u.name, mayGoBelow: true})
+		}
+	}
+	return nil
+}
+
+// parseFetch also takes a local path beside one that is sent from outside. Its result goes there, unless into is set.
+func (p *Plan) parseFetch(patterns []string) (err error) {
+	for i, pattern := range patterns {
+		pattern, place := filepath.ToSlash(pattern), ""
+		if !filepath.IsLocal(pattern) {
+			pattern, place = p.beside(pattern)
+		}
+		switch {
+		case p.wantsCopy:
+		case i == 0:
+			p.into = place
+		case place != p.into:
+			return cli.Errorf(cli.Usage, "choose one directory for all results with --into", "--fetch: %q and %q would arrive below different directories", patterns[0], patterns[i])
+		}
+		p.Fetch = append(p.Fetch, pattern)
+	}
+	p.into = cmp.Or(p.into, ".")
+	if p.patterns, err = archive.ParsePatterns(p.Fetch); err != nil {
+		return cli.Errorf(cli.Usage, "give a path in the job's directory, or beside a path that you send; --into chooses the local directory", "--fetch %w", err)
+	}
+	return nil
+}
+
+// CheckSend returns an error for the user unless each path to send is a file or a directory.
+func (p *Plan) CheckSend() error {
+	for _, u := range p.uploads {
+		info, err := os.Stat(u.path)
+		if err == nil && !info.IsDir() && !info.Mode().IsRegular() {
+			err = errNoFile
+		}
+		if err != nil {
+			return u.explain(err)
+		}
+	}
+	return nil
+}
+
+var errNoFile = errors.New("neither a regular file nor a directory")
+
+// explain returns the error for the user when u cannot be read.
+func (u upload) explain(err error) error {
+	return cli.Errorf(cli.Usage, "give files and directories that you can read; --exclude leaves some out", "--send %s: %w", cli.Quote(u.path), err)
+}
+
+// selects reports whether the job fetches name.
+func (p *Plan) selects(name string) bool {
+	for _, pattern := range p.patterns {
+		if pattern.Selects(name) {
+			return true
+		}
+	}
+	return false
+}
