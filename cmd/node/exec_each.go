@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,7 +19,8 @@ const eachHelp = `With --each, one job runs for each line of FILE, as with GNU p
 {.} for it without its extension, {/} for its last part, {//} for its directory, {/.} for its
 last part without the extension, and {#} for the number of the job. Without any of these, the
 line is the last argument. No shell reads it. The output of a job is printed when the job has
-ended, and is kept in --results. The same command again skips the jobs that have succeeded.
+ended, and is kept in --results. The same command again skips the jobs that have succeeded,
+unless the files that they send have changed, or their fetched results are gone.
 The exit code is the number of failed jobs, or 101 for more than 100. With -d, the jobs
 become queued runs, and the command prints the id of their batch for "node wait".`
 
@@ -32,7 +34,7 @@ type each struct {
 }
 
 // eachFlags are the flags that need --each.
-var eachFlags = []string{"jobs", "keep-order", "null", "halt", "results", "joblog", "again", "rerun-unknown", "dry-run"}
+var eachFlags = []string{"jobs", "keep-order", "null", "halt", "results", "joblog", "again", "rerun-unknown", "print-skipped", "dry-run"}
 
 func (b *each) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
@@ -45,6 +47,7 @@ func (b *each) addFlags(cmd *cobra.Command) {
 	f.StringVar(&b.Joblog, "joblog", "", "with --each, append a row for each job to `FILE`, as GNU parallel does (default: joblog in --results)")
 	f.BoolVar(&b.Again, "again", false, "with --each, also run the jobs that have succeeded before")
 	f.BoolVar(&b.RerunUnknown, "rerun-unknown", false, "with --each, also run the jobs whose earlier runs may go on or have succeeded, as on a silent node; they may then run twice")
+	f.BoolVar(&b.PrintSkipped, "print-skipped", false, "with --each, also print the outputs of the jobs that have succeeded before, from their logs")
 	f.BoolVar(&b.dryRun, "dry-run", false, "with --each, print the jobs that would run, and run none")
 	b.columns.addFlags(cmd)
 }
@@ -60,7 +63,7 @@ func (e *execution) parseEach(cmd *cobra.Command) (err error) {
 		}
 		return nil
 	}
-	for _, name := range []string{"jobs", "keep-order", "halt", "joblog"} {
+	for _, name := range []string{"jobs", "keep-order", "halt", "joblog", "print-skipped"} {
 		if given(name) && e.job.Detach {
 			return cli.Errorf(cli.Usage, "leave out one of them: with -d, the cluster starts the jobs and keeps their logs", "both -d and --%s", name)
 		}
@@ -101,7 +104,10 @@ func (e *execution) runEach(cmd *cobra.Command) (code cli.Code, err error) {
 		return cli.OK, err
 	}
 	if e.each.dryRun {
-		return cli.OK, b.DryRun()
+		if err = b.DryRun(cmd.Context(), nil); errors.Is(err, batch.ErrNeedsCluster) {
+			err = e.withCluster(cmd, "node-exec", b.DryRun)
+		}
+		return cli.OK, err
 	}
 	err = e.withCluster(cmd, "node-exec", func(ctx context.Context, to remote.Cluster) (err error) {
 		ctx, release := to.WithParent(ctx, e.job.Detach)

@@ -5,10 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -17,39 +15,46 @@ import (
 	"github.com/tandem-actors/tandem/internal/node/remote"
 )
 
-// An attempt offers one job to the cluster. Only a job that has certainly not begun gets a second one.
+// An attempt takes the step of one job. Only a job that has certainly not begun gets a second one.
 type attempt struct {
 	task
-	position int // In runner.todo.
+	position int // In plan.todo.
 
 	stdout, stderr output
 	begun          time.Time
 	result         remote.Result
 	err            error
 	isCanceled     bool  // The job has ended because the batch was stopped.
+	isDue          bool  // The progress says that its output has not been printed.
+	lost           error // Why the output of a job that has succeeded is not whole.
 	broken         error // The logs could not be written.
 }
 
-// attempt runs the job of a, and records how it has ended. Several goroutines call it at once.
+// attempt takes the step of a, and records how it has ended. Several goroutines call it at once.
 func (r *runner) attempt(ctx context.Context, a *attempt) {
-	job := r.job(a.task)
-	if job.Detach {
-		job.Queue, job.Batch, job.Stdout, job.Stderr = true, r.id, io.Discard, io.Discard
-		// This command may die, or lose its connection, before it learns the id of the run.
-		if a.broken = r.files.recordSubmission(a.key, submission{batch: r.id}); a.broken != nil {
-			return
-		}
-		a.run(ctx, r.cluster, job)
-		switch {
-		case a.result.ID != identity.UUID{}: // After an error, the next command asks whether the run exists.
-			a.broken = r.files.recordSubmission(a.key, submission{a.result.ID, r.id})
-		case a.result.Refusal != remote.NotRefused, !a.isCanceled && a.status() != cli.Unreachable && a.status() != cli.Timeout:
-			a.broken = r.files.recordRefusal(a.key)
-		}
+	if r.cfg.Job.Detach {
+		r.queue(ctx, a)
 		return
 	}
-	path := filepath.Join(r.files.dir, fileName(r.cfg.Items[a.index].Text, a.key))
+	path := r.logPath(a.task)
 	a.stdout.path, a.stderr.path = path+".out", path+".err"
+	switch a.step {
+	case toRun:
+		r.execute(ctx, a)
+	case toAwait:
+		r.await(ctx, a)
+	case toCopy:
+		r.copyOutput(ctx, a)
+	case toPrint:
+		_ = a.stderr.load() // Most jobs have none.
+		a.lost, a.isDue = a.stdout.load(), r.before.unprinted[a.key] != printed
+	}
+}
+
+// execute runs the job of a.
+func (r *runner) execute(ctx context.Context, a *attempt) {
+	job := r.job(a.task)
+	job.Ledger, job.Key = r.before.ledger, a.key
 	job.Stdout, job.Stderr, job.InBatch = &a.stdout, &a.stderr, true
 	isWaiting := false
 	stopWaiting := func() {
@@ -67,7 +72,7 @@ func (r *runner) attempt(ctx context.Context, a *attempt) {
 	a.run(ctx, r.cluster, job)
 	stopWaiting()
 	if a.result.Refusal == remote.NotRefused && (!a.isCanceled || a.result.ID != identity.UUID{}) {
-		a.broken = a.record(r.files, r.cfg.describe(&job))
+		a.broken = a.record(r.files, r.cfg.describe(&job), len(job.Send)+len(job.Fetch) > 0)
 	} else {
 		_ = a.stderr.close() // It has only warnings about the files to send, which the next attempt repeats.
 	}
@@ -80,7 +85,7 @@ func (a *attempt) run(ctx context.Context, c remote.Cluster, job remote.Job) {
 }
 
 // record completes the logs of a job that has ended. Its success comes last, so a job that is skipped has its logs.
-func (a *attempt) record(files *results, command string) error {
+func (a *attempt) record(files *results, command string, hasFiles bool) error {
 	if a.result.Stack != "" {
 		fmt.Fprint(&a.stderr, cli.Text(a.result.Stack))
 	}
@@ -89,13 +94,7 @@ func (a *attempt) record(files *results, command string) error {
 		fmt.Fprint(&a.stderr, cli.Text("tandem: "+problem))
 		a.stderr.size, a.stderr.held = size, held
 	}
-	if a.stderr.file == nil && !files.isNew { // An earlier command may have left one.
-		if err := os.Remove(a.stderr.path); !errors.Is(err, fs.ErrNotExist) {
-			a.stderr.err = cmp.Or(a.stderr.err, err)
-		}
-	}
-	a.stdout.create()
-	if err := errors.Join(a.stdout.close(), a.stderr.close()); err != nil {
+	if err := a.closeLogs(files); err != nil {
 		return err
 	}
 	// As in GNU parallel, a signal has a column of its own, and -1 stands for a job without an exit status.
@@ -111,7 +110,27 @@ func (a *attempt) record(files *results, command string) error {
 	if err != nil || a.status() != cli.OK {
 		return err
 	}
-	return files.recordSuccess(a.key)
+	s := success{output: printed}
+	if a.isDue = a.stdout.size+a.stderr.size > 0 || a.lost != nil; a.lost != nil {
+		s.output = atRun
+	} else if a.isDue {
+		s.output = inLogs
+	}
+	if hasFiles {
+		s.inputs = &a.result.Inputs
+	}
+	return files.recordSuccess(a.key, s)
+}
+
+// closeLogs closes the files with the output of a.
+func (a *attempt) closeLogs(files *results) error {
+	if a.stderr.file == nil && !files.isNew { // An earlier command may have left one.
+		if err := os.Remove(a.stderr.path); !errors.Is(err, fs.ErrNotExist) {
+			a.stderr.err = cmp.Or(a.stderr.err, err)
+		}
+	}
+	a.stdout.create()
+	return errors.Join(a.stdout.close(), a.stderr.close())
 }
 
 // status returns the exit code that node exec would have had for the job.

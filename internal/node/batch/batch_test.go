@@ -2,6 +2,8 @@ package batch
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/cli"
 	"github.com/tandem-actors/tandem/internal/node/remote"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 func TestHalt_stopsAsGNUParallelDoes(t *testing.T) {
@@ -85,6 +88,16 @@ func TestWindow_fillsTheWorkersAndLittleMore(t *testing.T) {
 	}
 }
 
+// A listing is a cluster that can only list its runs.
+type listing struct {
+	remote.Cluster
+	runs []journal.Run
+}
+
+func (l listing) List(context.Context, journal.RunQuery) (journal.RunList, error) {
+	return journal.RunList{Runs: l.runs}, nil
+}
+
 // The file is as the first release with batches writes it. A crash has cut off its last line.
 func TestProgress_ofVersion1SkipsWhatHasSucceeded(t *testing.T) {
 	dir := t.TempDir()
@@ -98,19 +111,26 @@ func TestProgress_ofVersion1SkipsWhatHasSucceeded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := openResults(dir, "", false)
+	r, err := openResults(dir, "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer r.close()
-	if _, err := openResults(dir, "", true); err == nil && os.PathSeparator == '/' {
+	if _, err := openResults(dir, ""); err == nil && os.PathSeparator == '/' {
 		t.Error("two commands use the directory at once")
 	}
-	if err := r.recordSuccess(b.tasks[0].key); err != nil {
+	if err := r.recordSuccess(b.tasks[0].key, success{}); err != nil {
 		t.Fatal(err)
 	}
 	want := "node exec gzip -- c\nnode exec gzip -- b\nnode exec gzip -- a\n2 jobs would be skipped; --again runs all\n"
-	if err := b.DryRun(); err != nil || out.String() != want {
+	if err := b.DryRun(t.Context(), nil); !errors.Is(err, ErrNeedsCluster) {
+		t.Errorf("with a queued run, and without the cluster: %v", err)
+	}
+	failed := listing{runs: []journal.Run{{State: journal.RunFailed}}}
+	if err := failed.runs[0].ID.UnmarshalText([]byte("01a2b15d-47ca-7c07-b1b0-1c829e939003")); err != nil {
+		t.Fatal(err)
+	}
+	if err := b.DryRun(t.Context(), failed); err != nil || out.String() != want {
 		t.Errorf("%v, printed:\n%s", err, &out)
 	}
 	if p, _ := loadProgress(dir); !strings.HasSuffix(p.submitted[b.tasks[3].key].run.String(), "9e939003") {

@@ -1,9 +1,11 @@
 package batch
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"sync"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/cli"
@@ -34,31 +36,29 @@ type earlierRun struct {
 	isListed bool        // The history has runs of its batch.
 }
 
-// settle asks how the earlier runs are doing, and records those that have succeeded.
-func (p progress) settle(ctx context.Context, c remote.Cluster, files *results) (map[key]earlierRun, error) {
-	lists := make(map[identity.UUID]map[identity.UUID]journal.Run)
-	earlier := make(map[key]earlierRun, len(p.submitted))
-	for k, s := range p.submitted {
-		list, isAsked := lists[s.batch]
-		if !isAsked {
-			all, err := remote.BatchRuns(ctx, c, s.batch)
-			if err != nil {
-				return nil, cli.WithHint(fmt.Errorf("ask which runs of batch %v have succeeded: %w", s.batch, err), "--again runs all jobs without asking")
-			}
-			list = make(map[identity.UUID]journal.Run, len(all))
-			for _, run := range all {
-				list[run.ID] = run
-			}
-			lists[s.batch] = list
+// listedRuns has the runs of batches, by the ids of the batch and of the run.
+type listedRuns map[identity.UUID]map[identity.UUID]journal.Run
+
+// settle asks how the earlier runs are doing.
+func (p *progress) settle(ctx context.Context, c remote.Cluster) (listedRuns, error) {
+	lists := make(listedRuns)
+	for _, s := range p.submitted {
+		if lists[s.batch] != nil {
+			continue
 		}
-		if earlier[k] = judge(s.run, list); earlier[k].fate == succeeded {
-			p.succeeded[k] = true
-			if err := files.recordSuccess(k); err != nil {
-				return nil, err
-			}
+		if c == nil {
+			return nil, ErrNeedsCluster
+		}
+		all, err := remote.BatchRuns(ctx, c, s.batch)
+		if err != nil {
+			return nil, cli.WithHint(fmt.Errorf("ask which runs of batch %v have succeeded: %w", s.batch, err), "--again runs all jobs without asking")
+		}
+		lists[s.batch] = make(map[identity.UUID]journal.Run, len(all))
+		for _, run := range all {
+			lists[s.batch][run.ID] = run
 		}
 	}
-	return earlier, nil
+	return lists, nil
 }
 
 // judge returns what the run with that id means for its job. id is zero if the command has not learned it. batch has
@@ -80,23 +80,17 @@ func judge(id identity.UUID, batch map[identity.UUID]journal.Run) (e earlierRun)
 	return e
 }
 
-// maxCancels is how many earlier runs are being canceled at once.
+// maxCancels is how many runs are being canceled at once.
 const maxCancels = 64
 
-// cancelEarlier cancels runs that are in doubt, so that they do not begin when their node is back.
-func cancelEarlier(ctx context.Context, c remote.Cluster, all []earlierRun) {
-	slots := make(chan struct{}, maxCancels)
-	var wg sync.WaitGroup
-	for _, e := range all {
-		if e.run.ID == (identity.UUID{}) || ctx.Err() != nil {
-			continue
+// cancelRuns cancels runs one by one, and waits for their end. It skips those without an id, and returns the first error.
+func cancelRuns(ctx context.Context, c remote.Cluster, all []journal.Run, reason string, kill bool) error {
+	var g errgroup.Group
+	g.SetLimit(maxCancels)
+	for _, run := range all {
+		if run.ID != (identity.UUID{}) && ctx.Err() == nil {
+			g.Go(func() error { return remote.Cancel(ctx, c, run, reason, kill) })
 		}
-		slots <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-slots }()
-			// It fails while the node is silent. The user has accepted that the job may run twice.
-			_ = remote.Cancel(ctx, c, e.run, "its job runs again")
-		})
 	}
-	wg.Wait()
+	return cmp.Or(g.Wait(), context.Cause(ctx))
 }

@@ -33,7 +33,7 @@ func TestJudge_runsAJobAgainOnlyIfItsRunIsOver(t *testing.T) {
 func TestProgress_keepsAJobInDoubtUntilItsRefusal(t *testing.T) {
 	t.Parallel()
 	dir, refused, unsure := t.TempDir(), key{1}, key{2}
-	files, err := openResults(dir, "", false)
+	files, err := openResults(dir, "")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -93,8 +93,8 @@ const HintDigits = "give more digits; the last ones differ most, since ids begin
 const HintSilent = "if that node is gone for good, an operator ends its runs with: registrar declare-dead --node NAME --reason WHY"
 
 // Cancel cancels a run, and waits for its end. If its node is silent, the cancel is kept, and the error says so.
-func Cancel(ctx context.Context, c Cluster, run journal.Run, reason string) error {
-	return c.cancelRun(ctx, run, reason, false)
+func Cancel(ctx context.Context, c Cluster, run journal.Run, reason string, kill bool) error {
+	return c.cancelRun(ctx, run, reason, kill)
 }
 
 // ExplainRun gives an error of a [runs.Client] an exit code and a hint.
