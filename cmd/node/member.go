@@ -20,6 +20,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/duration"
 	"github.com/tandem-actors/tandem/internal/node/pool"
 	"github.com/tandem-actors/tandem/internal/node/remote"
+	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/otelsetup"
 	"github.com/tandem-actors/tandem/internal/statedir"
 	"github.com/tandem-actors/tandem/transport"
@@ -31,8 +32,8 @@ const defaultNATS = "nats://127.0.0.1:4222"
 const joinTimeout = 5 * time.Second
 
 // openTimeout is how long an endpoint may take to start, unless its caller has a shorter
-// deadline. A job may wait that long for a free worker of a pool.
-const openTimeout = time.Hour
+// deadline. A pool may take a job early, which then waits there behind others, at most as long as a queued run may.
+const openTimeout = runs.MaxWait
 
 // linkTimeoutVar is the environment variable of the setting limits.link_timeout. Other commands read it, too.
 const linkTimeoutVar = "TANDEM_LIMITS_LINK_TIMEOUT"

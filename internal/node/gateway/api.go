@@ -37,18 +37,19 @@ const inputBody = "body"
 
 // Options are the parameters that all requests which start work share.
 type Options struct {
-	Input   string `query:"input" enum:"body" doc:"The body is the input stream of the work, and may have any size: lines of JSON for an endpoint if its type is application/x-ndjson, and otherwise bytes."`
-	Key     string `header:"Idempotency-Key" maxLength:"255" doc:"Each owner has keys of their own. A call that is repeated with the same key within an hour runs nothing and gets the first answer again, unless it is certain that the work had not begun. Not for endpoints that stream, unless they start a run. The key of a run holds at every gateway, for 24 hours."`
-	Prefer  string `header:"Prefer" doc:"wait=10 gives the work 10 seconds. Of this and the next two headers, the shortest time counts. respond-async starts a run, and answers with 202 as soon as the work has begun; wait is then ignored."`
-	Timeout string `header:"X-Request-Timeout" doc:"How long the work may take, like 2.5s."`
-	GRPC    string `header:"Grpc-Timeout" doc:"How long the work may take, in the format of gRPC: 500m is 500 ms."`
-	Kill    bool   `header:"X-Tandem-Kill" doc:"When the time is up, kill the processes of the work at once, without time to clean up."`
-	EarlyID bool   `header:"X-Tandem-Early-Id" doc:"With frames, send the id after 5 ms instead of 100 ms, so that the client can cancel the work sooner."`
-	NoInput bool   `header:"X-Tandem-No-Input" doc:"The work of a run finds its input ended. A request that ends the input of a queued run would have to wait for its begin."`
-	From    string `header:"X-Tandem-Timeout-From" enum:"request,worker" doc:"With worker, the time for the work begins when a pool takes it, so the wait for a worker does not count."`
-	Avoid   string `header:"X-Tandem-Avoid" maxLength:"16384" doc:"Actors that must not get the work, as in the source of the problem no-storage: percent-encoded, with commas between them. Not for queued runs."`
-	Parent  string `header:"Traceparent" doc:"The trace that the work belongs to (W3C Trace Context)."`
-	Job     string `header:"X-Tandem-Parent" doc:"The job that sends the request, as JOB_ID@NODE. If that job is canceled, so is this work, with the same cause."`
+	Input     string `query:"input" enum:"body" doc:"The body is the input stream of the work, and may have any size: lines of JSON for an endpoint if its type is application/x-ndjson, and otherwise bytes."`
+	Key       string `header:"Idempotency-Key" maxLength:"255" doc:"Each owner has keys of their own. A call that is repeated with the same key within an hour runs nothing and gets the first answer again, unless it is certain that the work had not begun. Not for endpoints that stream, unless they start a run. The key of a run holds at every gateway, for 24 hours."`
+	Prefer    string `header:"Prefer" doc:"wait=10 gives the work 10 seconds. Of this and the next two headers, the shortest time counts. respond-async starts a run, and answers with 202 as soon as the work has begun; wait is then ignored."`
+	Timeout   string `header:"X-Request-Timeout" doc:"How long the work may take, like 2.5s."`
+	GRPC      string `header:"Grpc-Timeout" doc:"How long the work may take, in the format of gRPC: 500m is 500 ms."`
+	NoTimeout bool   `header:"X-Tandem-No-Timeout" doc:"A request without a timeout may take any time. Otherwise its call, or its wait for a worker, ends after an hour."`
+	Kill      bool   `header:"X-Tandem-Kill" doc:"When the time is up, kill the processes of the work at once, without time to clean up."`
+	EarlyID   bool   `header:"X-Tandem-Early-Id" doc:"With frames, send the id after 5 ms instead of 100 ms, so that the client can cancel the work sooner."`
+	NoInput   bool   `header:"X-Tandem-No-Input" doc:"The work of a run finds its input ended. A request that ends the input of a queued run would have to wait for its begin."`
+	From      string `header:"X-Tandem-Timeout-From" enum:"request,worker" doc:"With worker, the time for the work begins when a pool takes it, so the wait for a worker does not count."`
+	Avoid     string `header:"X-Tandem-Avoid" maxLength:"16384" doc:"Actors that must not get the work, as in the source of the problem no-storage: percent-encoded, with commas between them. Not for queued runs."`
+	Parent    string `header:"Traceparent" doc:"The trace that the work belongs to (W3C Trace Context)."`
+	Job       string `header:"X-Tandem-Parent" doc:"The job that sends the request, as JOB_ID@NODE. If that job is canceled, so is this work, with the same cause."`
 	runapi.Headers
 	Claim
 	Pause

@@ -43,7 +43,7 @@
 //	body of bytes or CBOR                also what the node's MaxMessage allows
 //	all bodies with their copies         128 MiB (Config.MaxMemory), then 429; see package budget
 //	requests and bodies of one owner     none (Config.OwnerRequests, Config.OwnerMemory)
-//	a call                               an hour (Config.MaxWait), or less if its headers say so; then 504
+//	a call, or a wait for a worker       an hour (Config.MaxWait), unless its headers say otherwise; then 504
 //	a client that reads nothing          10 s, or a minute for bytes; then its work is canceled
 //	answers kept for an Idempotency-Key  1024 (Config.MaxKeys), 64 MiB, an hour; see keys.go
 package gateway

@@ -52,8 +52,8 @@ type Config struct {
 	// OwnerRequests and OwnerMemory are MaxContexts and MaxMemory for each owner. Zero means no limit.
 	OwnerRequests int
 	OwnerMemory   int64
-	// MaxWait is how long a call may take. Its request may ask for less. If zero, an hour.
-	// A stream may last as long as its client reads.
+	// MaxWait is how long a call, or the wait for a worker, may take unless its request says otherwise. If zero, an
+	// hour. A stream may last as long as its client reads.
 	MaxWait time.Duration
 	// Heartbeat is how long a stream may be silent before it sends a heartbeat. If zero,
 	// 15 seconds. For clients that ask for a stream, it is at most 3 seconds.

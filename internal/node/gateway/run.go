@@ -137,7 +137,7 @@ func (g *Gateway) work(to *reply, r *http.Request, n *cluster.Node, j *job, in *
 	if err != nil {
 		return refusal(err)
 	}
-	if preferred && wait <= g.cfg.MaxWait { // Confirm Prefer: wait only if MaxWait does not shorten it.
+	if preferred {
 		to.w.Header().Set(headerApplied, fmt.Sprintf("wait=%d", int(wait.Seconds())))
 	}
 	dispatch := func() (*answer, bool) { return g.dispatch(to, n, j, in, body.Data, wait) }
@@ -235,13 +235,8 @@ func (g *Gateway) dispatch(to *reply, n *cluster.Node, j *job, in *runInput, arg
 	if in.mode.Queue {
 		return queueRun(n, j, in, in.spec(arg, wait))
 	}
-	fromRequest, fromWorker := wait, time.Duration(0)
-	if in.From == "worker" {
-		fromRequest, fromWorker = 0, wait
-	}
-	streaming, stop := in.withTimeout(j.ctx, fromRequest) // MaxWait does not limit a stream.
-	defer stop()
-	ctx, stop := withTimeout(streaming, g.cfg.MaxWait)
+	fromRequest, fromWorker := g.limitsOf(in, wait)
+	ctx, streaming, stop := fromRequest.apply(j.ctx, j.ctx)
 	defer stop()
 	// The other answers are not streams, and a heartbeat would begin one.
 	if !in.mode.Async && (!isBinary(in.Type) || in.Input != "" || in.Type == web.Bytes && to.kind == web.Frames) {
@@ -253,9 +248,7 @@ func (g *Gateway) dispatch(to *reply, n *cluster.Node, j *job, in *runInput, arg
 	spec := in.spec(arg, wait)
 	problem, mayHaveRun := g.spread(avoiding(ctx, in.Avoid), n, j, to.waits, func(p *cluster.Portal) (err error) {
 		to.place.Store(nil) // The wait is over.
-		streaming, stopStream := in.withTimeout(streaming, fromWorker)
-		defer stopStream()
-		ctx, stop := in.withTimeout(ctx, fromWorker)
+		ctx, streaming, stop := fromWorker.apply(ctx, streaming)
 		defer stop()
 		switch {
 		case in.program != nil:
@@ -291,7 +284,7 @@ func (g *Gateway) dispatch(to *reply, n *cluster.Node, j *job, in *runInput, arg
 	return a, mayHaveRun
 }
 
-// runJSON runs the endpoint of p with a JSON argument. A function is called with ctx, which MaxWait limits. A task
+// runJSON runs the endpoint of p with a JSON argument. A function is called with ctx, which MaxWait may limit. A task
 // is opened with the context streaming, which MaxWait does not limit, and its values go to the client as they arrive.
 func (g *Gateway) runJSON(ctx, streaming context.Context, to *reply, p *cluster.Portal, in *runInput, arg value.JSON) (*answer, error) {
 	var streamed *answer
@@ -300,23 +293,4 @@ func (g *Gateway) runJSON(ctx, streaming context.Context, to *reply, p *cluster.
 		return nil, err
 	})
 	return cmp.Or(streamed, &answer{body: ret}), err
-}
-
-// withTimeout returns the ctx for work that the client has given d, which may be zero.
-func (o *Options) withTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
-	switch {
-	case d == 0:
-		return ctx, func() {}
-	case o.Kill:
-		return context.WithTimeoutCause(ctx, d, cluster.Kill(context.DeadlineExceeded))
-	}
-	return context.WithTimeout(ctx, d)
-}
-
-// withTimeout is [context.WithTimeout], but sets no timeout if d is zero.
-func withTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
-	if d == 0 {
-		return context.WithCancel(ctx)
-	}
-	return context.WithTimeout(ctx, d)
 }

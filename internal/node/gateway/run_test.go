@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -128,4 +129,10 @@ func TestRun_saysWhatIsWrong(t *testing.T) {
 		}
 	}
 	testkit.Eventually(w, "idle", w.isIdle)
+}
+
+func TestRun_namesTheDefaultLimit(t *testing.T) {
+	w := newWorld(t, Config{MaxWait: 20 * time.Millisecond})
+	w.expect(504, "allows 20ms for a request without X-Request-Timeout", "POST /v1/actors/math/wait", `""`)
+	w.expect(504, "allows 20ms", "POST /v1/actors/math/wait", `""`, "X-Tandem-Timeout-From: worker")
 }

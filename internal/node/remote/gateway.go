@@ -78,7 +78,7 @@ func (c viaGateway) hold(ctx context.Context) error {
 }
 
 func (c viaGateway) execute(ctx context.Context, e *execution) error {
-	ask := c.ask
+	ask := c.askUntilBegun
 	if e.Queue {
 		ask = c.queue
 	}

@@ -25,9 +25,12 @@ type Parent struct {
 func (c *Client) WorkFor(p Parent) { c.parent = p }
 
 // Open has an actor of that name do what spec says. The work is a run if spec.Unattended is not zero. With fromWorker,
-// the wait for a worker does not count for spec.Timeout.
+// the wait for a worker does not count for spec.Timeout. Without a timeout, only gateways of earlier releases set one.
 func (c *Client) Open(ctx context.Context, actor string, spec runs.Spec, fromWorker bool) (*Stream, error) {
 	r := c.work(actor, spec)
+	if spec.Timeout == 0 {
+		r.header.Set("X-Tandem-No-Timeout", "true")
+	}
 	if fromWorker {
 		r.header.Set("X-Tandem-Timeout-From", "worker")
 	}
