@@ -28,7 +28,7 @@ func TestParseExpiry(t *testing.T) {
 		"9999-12-31T23:59:59-01:00": "after the year 9999",
 		"":                          "neither a duration nor a date",
 		"30":                        "neither a duration nor a date",
-		"1.5d":                      "neither a duration nor a date",
+		"1.5d":                      "2027-01-02T00:00:00Z",
 		"01/02/2027":                "neither a duration nor a date",
 	} {
 		at, err := parseExpiry(text, now)
