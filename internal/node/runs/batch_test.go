@@ -146,3 +146,32 @@ func TestRepeats_isLeftOutForAManagerOfAnEarlierRelease(t *testing.T) {
 		})
 	}
 }
+
+func TestQueue_takesMoreRunsForABatchAtAnyTime(t *testing.T) {
+	t.Parallel()
+	for name, end := range map[string]func(f *farm, a *Manager, batch identity.UUID){
+		"ended": func(*farm, *Manager, identity.UUID) { time.Sleep(2 * keepEnded) },
+		"canceled": func(f *farm, _ *Manager, batch identity.UUID) {
+			if n, err := f.CancelBatch(f.as("alice"), batch, "", ""); n != 2 || err != nil {
+				f.Errorf("the cancel ends %d runs, %v", n, err)
+			}
+		},
+		"the cancel is kept": func(f *farm, a *Manager, batch identity.UUID) {
+			time.Sleep(2 * offerTimeout)
+			f.cluster.check(f.Node.Journal().KeepCancels(f.Context(), []journal.KeptCancel{{ID: identity.New(), Node: a.node.ID().Node, Batch: batch}}))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inFarm(t, Limits{}, func(f *farm) {
+				a := f.add("a")
+				time.Sleep(time.Second / 4) // Registrars deliver cancels at whole seconds.
+				first := f.submitBatch(2)[0]
+				end(f, a, first.Batch)
+				if got := f.verdict(f.submit(repeatOf(first))); got != "ok" {
+					f.Errorf("the new run is %q", got)
+				}
+			})
+		})
+	}
+}

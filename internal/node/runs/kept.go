@@ -153,9 +153,34 @@ func (m *Manager) TakeCancels(cancels []journal.KeptCancel) {
 		// Each registrar sends it, and a repeat must not reach runs that were added since.
 		if m.applied.get(c.ID) == unseen && m.stopped.Err() == nil {
 			m.apply(&c)
+			m.cancels++
 		}
 		m.applied.set(c.ID, taken, time.Now())
 	}
+}
+
+// catchUp takes the cancels that were kept for this node, before it accepts a new run of a batch. Otherwise an earlier
+// cancel of that batch would end the run. It asks at most once in offerTimeout: no cancel is kept for a node that has
+// just answered.
+func (m *Manager) catchUp(ctx context.Context) error {
+	m.mu.Lock()
+	asked, before, isRecent := time.Now(), m.cancels, time.Since(m.caughtUp) < offerTimeout
+	m.mu.Unlock()
+	if isRecent {
+		return nil
+	}
+	limited, stop := context.WithTimeout(ctx, offerTimeout)
+	defer stop()
+	err := m.node.Journal().Confirm(limited)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	switch {
+	case m.cancels != before && time.Since(asked) >= offerTimeout: // The node has stalled, so the cancel may be the later one.
+		return fmt.Errorf("%w: this node is taking cancels that it has missed", cluster.ErrBusy)
+	case err == nil: // After an error, announce tells the client if the registrars are away.
+		m.caughtUp = asked
+	}
+	return context.Cause(ctx)
 }
 
 // apply cancels the runs that c selects. m.mu is held.

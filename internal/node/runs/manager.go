@@ -46,6 +46,8 @@ type Manager struct {
 	queue     queue
 	tickets   tickets
 	applied   tickets       // Has the ids of the kept cancels that were applied lately.
+	cancels   int           // How many kept cancels were applied.
+	caughtUp  time.Time     // When catchUp last asked for them, and got an answer.
 	isCutOff  bool          // The registrars have not confirmed the last offer.
 	readers   int           // The number of readers of all runs.
 	noReaders chan struct{} // nil until Stop; then it gets a token when the last reader leaves.

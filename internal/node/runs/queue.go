@@ -71,6 +71,11 @@ func (m *Manager) submit(ctx context.Context, s submission) (journal.Run, error)
 	if err := m.declared.check(ctx, m.node.Portal(s.Actor), s.Spec.wanted()); err != nil {
 		return journal.Run{}, err
 	}
+	if s.Spec.Batch != (identity.UUID{}) {
+		if err := m.catchUp(ctx); err != nil {
+			return journal.Run{}, err
+		}
+	}
 	next := movingRun{ID: s.ID, By: caller(ctx).Name, Actor: s.Actor.Name, Spec: s.Spec, Past: past{Since: time.Now().UTC(), Private: m.isPrivate(s.Actor)}}
 	r, err := m.admitQueued(detached(ctx), &next)
 	if err != nil {
