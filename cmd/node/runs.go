@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -30,6 +31,7 @@ func runsCommand() *cobra.Command {
 client is away; "node exec -d" starts one. The list also has runs that have ended, and
 runs whose node has died (lost) or does not answer (unknown).
 Through a gateway, only their owner and admins see the arguments.
+If runs are left out or may be missing, standard error says so, with every format.
 
 "node attach", "node wait", "node cancel" and "node explain" take the ids.`,
 		Example: `  node runs --active
@@ -45,25 +47,23 @@ Through a gateway, only their owner and admins see the arguments.
 	cmd.Flags().StringVar(&batch, "batch", "", "only runs of the batch with this whole `ID` (default: all)")
 	cmd.Flags().StringVar(&since, "since", "", "only runs that were started at this `TIME` or later: 2h or 3d ago, 2030-01-31, or '2030-01-31 18:00' (default: all)")
 	cmd.Flags().StringVar(&until, "until", "", "only runs that were started before this `TIME` (default: all)")
-	cmd.Flags().IntVar(&q.Limit, "limit", 100, "how many runs to list at most")
+	cmd.Flags().IntVar(&q.Limit, "limit", 100, "how many runs to list at most; --batch alone lists all")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := parseFilters(&q, states, batch, since, until); err != nil {
 			return err
+		}
+		if batch != "" && !cmd.Flags().Changed("limit") {
+			q.Limit = math.MaxInt32
 		}
 		return c.withCluster(cmd, "node-runs", func(ctx context.Context, to remote.Cluster) error {
 			list, err := to.List(ctx, q)
 			if err != nil {
 				return err
 			}
-			if err := out.Print(cmd.OutOrStdout(), runList{API: "v1", RunList: list}); err != nil || out.ForPrograms() {
+			if err := out.Print(cmd.OutOrStdout(), runList{API: "v1", RunList: list}); err != nil {
 				return err
 			}
-			if list.More {
-				fmt.Fprintln(cmd.ErrOrStderr(), "there are older runs; --limit lists more")
-			}
-			if list.Doubt != "" {
-				fmt.Fprint(cmd.ErrOrStderr(), cli.Text("runs may be missing: "+list.Doubt))
-			}
+			fmt.Fprint(cmd.ErrOrStderr(), remote.Omissions(&list, q.Batch))
 			return nil
 		})
 	}

@@ -115,7 +115,7 @@ func (a *asker) reportStale(registrar, why string) error {
 	case a.fresh:
 		return cli.Errorf(cli.Degraded, degradedHint, "registrar %s: %s", registrar, why)
 	default:
-		a.remark("registrar %s: %s", registrar, why)
+		a.warn("registrar %s: %s", registrar, why)
 		return nil
 	}
 }
@@ -123,6 +123,12 @@ func (a *asker) reportStale(registrar, why string) error {
 // remark prints a note on standard error, unless the output format is meant for programs.
 func (a *asker) remark(format string, args ...any) {
 	if !a.out.ForPrograms() {
-		fmt.Fprintln(a.cmd.ErrOrStderr(), "note:", strings.Map(cli.Printable, fmt.Sprintf(format, args...)))
+		a.warn(format, args...)
 	}
+}
+
+// warn prints a note that the answer is not complete, or may not be. It does so with every format, because jsonl has no
+// place for that, and a script may not look for it in the others.
+func (a *asker) warn(format string, args ...any) {
+	fmt.Fprintln(a.cmd.ErrOrStderr(), "note:", strings.Map(cli.Printable, fmt.Sprintf(format, args...)))
 }

@@ -148,7 +148,7 @@ func explainBackup(err error) error {
 // showBackup prints what a backup has, and a note if its registrar had a problem.
 func (a *asker) showBackup(w io.Writer, file string, b store.Backup) error {
 	if b.Doubt != "" {
-		a.remark("the backup may lack records: %s", b.Doubt)
+		a.warn("the backup may lack records: %s", b.Doubt)
 	}
 	return a.out.Print(w, backupResult{cli.API, file, b.Registrar, b.Realm, b.Began.UTC(), b.Entries, b.Doubt})
 }

@@ -31,7 +31,7 @@ func (a *asker) listLeases(ctx context.Context, q httpapi.LeaseQuery) error {
 		return err
 	}
 	if more := list.Total - len(list.Leases); more > 0 {
-		a.remark("%d more; --limit %d shows all", more, list.Total)
+		a.warn("%d more; --limit %d shows all", more, list.Total)
 	}
 	return nil
 }

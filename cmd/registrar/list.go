@@ -66,7 +66,7 @@ With --leases, list the names of singletons and entities instead: which node hol
 			return err
 		}
 		if more := list.Total - len(list.Actors); more > 0 {
-			a.remark("%d more; --limit %d shows all", more, list.Total)
+			a.warn("%d more; --limit %d shows all", more, list.Total)
 		}
 		a.remarkOnLeases(cmd.Context(), q.Name)
 		return nil

@@ -56,7 +56,7 @@ func membersCommand() *cobra.Command {
 			return err
 		}
 		if gone := list.Known - len(list.Registrars); gone > 0 {
-			a.remark("%d more registrars do not answer", gone)
+			a.warn("%d more registrars do not answer", gone)
 		}
 		return nil
 	}

@@ -73,7 +73,10 @@ check could not run).`,
 			return cli.Silent(c.severity())
 		}
 		for _, name := range c.Unchecked {
-			a.remark("registrar %s was not checked, because it cannot be asked through the others: add its address to --registrar", name)
+			if !c.Healthy && a.out.ForPrograms() { // Standard error then has only the error, as JSON.
+				break
+			}
+			a.warn("registrar %s was not checked, because it cannot be asked through the others: add its address to --registrar", name)
 		}
 		for _, s := range c.Registrars {
 			if s.Healthy && !s.CertificateExpires.IsZero() && time.Until(s.CertificateExpires) < httpapi.ExpiryNotice {

@@ -129,7 +129,8 @@ func (o *Output) String() string { return o.format }
 // Type returns the name of the flag's type in help texts.
 func (o *Output) Type() string { return "FORMAT" }
 
-// ForPrograms reports whether the format is machine-readable. Commands then omit notes for people.
+// ForPrograms reports whether the format is machine-readable. Commands then omit notes for people, except those that
+// say that the answer is not complete.
 func (o *Output) ForPrograms() bool { return o.forPrograms }
 
 // Print prints v, which is complete.

@@ -36,9 +36,30 @@ func FindBatch(ctx context.Context, c Cluster, id string) (batch identity.UUID, 
 
 // BatchRuns returns all runs of a batch, the oldest first. It fails if some may be missing.
 func BatchRuns(ctx context.Context, c Cluster, batch identity.UUID) ([]journal.Run, error) {
+	list, err := listBatch(ctx, c, batch)
+	return list.Runs, err
+}
+
+// listBatch is BatchRuns with the rest of the answer.
+func listBatch(ctx context.Context, c Cluster, batch identity.UUID) (journal.RunList, error) {
 	list, err := runs.ListAll(ctx, c.List, journal.RunQuery{Batch: batch, Limit: math.MaxInt32, Private: true})
 	slices.Reverse(list.Runs)
-	return list.Runs, ExplainRun(err)
+	return list, ExplainRun(err)
+}
+
+// Omissions returns lines for the user that say which runs list lacks, or may lack. batch is that of its query, or zero.
+func Omissions(list *journal.RunList, batch identity.UUID) (lines string) {
+	if list.More {
+		lines += fmt.Sprintf("there are older runs than these %d; --limit lists more\n", len(list.Runs))
+	}
+	if list.Doubt != "" {
+		lines += cli.Text("runs may be missing: " + list.Doubt)
+	}
+	// Clients choose the ids of batches, and only version 7 has a time.
+	if hasTime := batch[6]>>4 == 7; hasTime && identity.Born(batch).Before(list.Oldest) {
+		lines += fmt.Sprintf("runs may be missing: the batch is older than the history, which reaches back to %s\n", list.Oldest.Format(time.RFC3339))
+	}
+	return lines
 }
 
 // Wait returns the run with that id, or all runs of the batch with that id, when they have ended. Waiting does not
@@ -137,7 +158,8 @@ func (w *waiter) endOfBatch(ctx context.Context) ([]journal.Run, error) {
 		w.goesOn(&active.Runs[0])
 		return nil, nil
 	}
-	all, err := BatchRuns(ctx, w.cluster, w.batch)
+	list, err := listBatch(ctx, w.cluster, w.batch)
+	all := list.Runs
 	switch {
 	case err != nil:
 		return nil, err
@@ -145,6 +167,9 @@ func (w *waiter) endOfBatch(ctx context.Context) ([]journal.Run, error) {
 		return nil, cli.Errorf(cli.NotFound, "list the runs with: node runs -o wide", "the runs of batch %v are no longer known", w.batch)
 	case slices.ContainsFunc(all, func(r journal.Run) bool { return !r.IsOver() }):
 		return nil, nil
+	}
+	if lines := Omissions(&list, w.batch); lines != "" {
+		w.note(lines)
 	}
 	last := runs.WithoutRepeated(all)
 	if n := len(all) - len(last); n > 0 {

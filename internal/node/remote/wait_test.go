@@ -1,0 +1,57 @@
+package remote
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+func TestOmissions_namesAllThatAListLacks(t *testing.T) {
+	t.Parallel()
+	batch, later := identity.New(), time.Now().Add(time.Hour)
+	for _, c := range []struct {
+		list  journal.RunList
+		batch identity.UUID
+		want  string
+	}{
+		{journal.RunList{More: true, Runs: make([]journal.Run, 2)}, batch, "there are older runs than these 2"},
+		{journal.RunList{Doubt: "node a does not answer"}, batch, "runs may be missing: node a"},
+		{journal.RunList{Oldest: later}, batch, "the batch is older than the history"},
+		{journal.RunList{Oldest: time.Now().Add(-time.Hour)}, batch, ""},
+		{journal.RunList{Oldest: later}, identity.UUID{6: 0x40}, ""},
+		{journal.RunList{Oldest: later}, identity.UUID{}, ""},
+	} {
+		if got := Omissions(&c.list, c.batch); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("Omissions(%+v, %v) = %q, want %q", c.list, c.batch, got, c.want)
+		}
+	}
+}
+
+// A history is a cluster that only lists runs.
+type history struct {
+	Cluster
+	runs []journal.Run
+}
+
+func (h *history) List(_ context.Context, q journal.RunQuery) (journal.RunList, error) {
+	return q.Page(append([]journal.Run(nil), h.runs...)), nil
+}
+
+func TestWait_countsOnlyTheLastRunOfAJob(t *testing.T) {
+	t.Parallel()
+	first := journal.Run{ID: identity.New(), Batch: identity.New(), State: journal.RunFailed}
+	again := journal.Run{ID: identity.New(), Batch: first.Batch, State: journal.RunOK, Repeats: first.ID}
+	h := new(history)
+	for _, last := range []journal.Run{first, again} {
+		h.runs = append(h.runs, last)
+		notes := ""
+		got, err := Wait(t.Context(), h, first.Batch.String(), func(line string) { notes += line })
+		if err != nil || len(got) != 1 || got[0] != last || strings.Contains(notes, "do not count: 1") != (last == again) {
+			t.Errorf("Wait = %+v, %v, with the notes %q; want only %+v", got, err, notes, last)
+		}
+	}
+}
