@@ -10,6 +10,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	gatewayclient "github.com/tandem-actors/tandem/internal/node/gateway/client"
+	"github.com/tandem-actors/tandem/internal/node/pool"
+	"github.com/tandem-actors/tandem/internal/node/runs"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -77,6 +80,7 @@ func TestStorage_jobsLeaveAFullNode(t *testing.T) {
 			t.Errorf("a job that fits nowhere exits with %d:\n%s", code, stderr)
 		}
 	}
+	wantStorageProblem(t, strings.TrimPrefix(gateway, "TANDEM_GATEWAY="), dir)
 	registrar := l.prints(1, `^  registrar +pid \d+ +(http://\S+)`)[1]
 	if top, _, _ := run(t, nil, "node", "top", "--registrar", registrar); !strings.Contains(top, "FAILING: cannot store files in "+small) {
 		t.Errorf("node top shows:\n%s", top)
@@ -85,4 +89,32 @@ func TestStorage_jobsLeaveAFullNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	full.prints(1, "pool can store files again")
+}
+
+// wantStorageProblem checks what an HTTP client learns when the file in dir does not fit on the node of the pool "only".
+func wantStorageProblem(t *testing.T, gateway, dir string) {
+	t.Helper()
+	gw, err := gatewayclient.New(gateway, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer gw.Close()
+	archive, err := exec.Command("tar", "-cf", "-", "-C", dir, "file").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, err := gw.Open(soon(t), "only", runs.Spec{Endpoint: "run", Program: &pool.ExecArgs{Files: true}}, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	var f gatewayclient.Frame
+	for err == nil && f.Type != "end" {
+		if f, err = s.Next(); f.Type == "started" {
+			_ = gw.Send(soon(t), s.ID, false, gatewayclient.Messages{Data: archive, IsBytes: true}) // The job may end meanwhile.
+		}
+	}
+	if p := f.Problem; p == nil || p.Status != 503 || p.Code != "no-storage" || p.Source != "only@full" || p.Begun == nil || *p.Begun {
+		t.Errorf("the stream ends with %#v, %v; want no-storage of only@full, which has not begun", p, err)
+	}
 }

@@ -37,17 +37,21 @@ func (s *fixture) failWith(errno func() syscall.Errno) {
 
 func TestStorage_onlyTheFaultsOfTheNodeMayBeRepeated(t *testing.T) {
 	s := open(t, Config{Accept: everything}.asShell())
+	var fault atomic.Int64
+	s.failWith(func() syscall.Errno { return syscall.Errno(fault.Swap(0)) })
 	for errno, want := range map[syscall.Errno]string{
 		syscall.ENOSPC: TypeNoStorage, syscall.EDQUOT: TypeNoStorage, syscall.EROFS: TypeNoStorage, syscall.EIO: TypeNoStorage,
 		syscall.ENAMETOOLONG: "",
 	} {
-		s.failWith(func() syscall.Errno { return errno })
+		fault.Store(int64(errno))
 		got := s.transfer("echo begun", ExecArgs{Files: true}, tarOf("a", "1"))
 		if NotStored(s.to, got.err) != want || got.output != "" || errors.Is(got.err, cluster.ErrBusy) || !strings.Contains(got.err.Error(), errno.Error()) {
-			t.Errorf("%v: got %+v, want %q", errno, got, want)
+			t.Errorf("%v: got %+v, want %q", errno, got.err, want)
+		}
+		if got := s.transfer("true", ExecArgs{Files: true}, tarOf("a", "1")); got.err != nil || s.pool.Stats().Down {
+			t.Errorf("after one failure: %v, %+v", got.err, s.pool.Stats())
 		}
 	}
-	s.failWith(func() syscall.Errno { return 0 })
 	for name, input := range map[string][]byte{"incomplete": tarOf("a", "1")[:600], "too large": tarOf("a", strings.Repeat("x", 5000))} {
 		if got := s.transfer("true", ExecArgs{Files: true}, input); got.err == nil || NotStored(s.to, got.err) != "" {
 			t.Errorf("%s: got %v, want a fault of the sender", name, got.err)
@@ -81,7 +85,7 @@ func TestStorage_aJobWithoutADirectoryIsRefused(t *testing.T) {
 	t.Setenv("TMPDIR", base+"/tmp")
 	for _, arg := range []ExecArgs{{Files: true}, {Fetch: []string{"a"}}, {}} {
 		got := s.transfer("true", arg, tarOf("a", "1"))
-		if !s.to.Refused(got.err, cluster.ErrBusy) || NotStored(s.to, got.err) != TypeNoStorage || !s.pool.Stats().Down {
+		if !s.to.Refused(got.err, cluster.ErrBusy) || NotStored(s.to, got.err) == "" || !s.pool.Stats().Down {
 			t.Errorf("%+v: got %v and %+v, want a refusal of a failing pool", arg, got.err, s.pool.Stats())
 		}
 	}

@@ -108,4 +108,14 @@ func TestPage_showsAPoolWithoutAWorkingWorker(t *testing.T) {
 	p.shows("#pool-list", "1 of 2 workers busy, 3 of 16 jobs running")
 	p.shows("#pool-names .down", "on 3 nodes, 0 jobs wait, no working worker on 1 node")
 	p.until(`document.querySelectorAll("#pool-list .down").length === 1`)
+
+	n := w.node("full")
+	actor, err := n.Spawn(ctx, "sh", cluster.Func[int, int]("run").Serve(func(_ context.Context, n int) (int, error) { return n, nil }))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Journal().AddPool(actor.ID().UUID, func() journal.Pool {
+		return journal.Pool{Actor: actor.ID(), Workers: 1, Down: true, Reason: "cannot store files"}
+	})()
+	p.shows("#pool-list", "cannot store files")
 }
