@@ -64,6 +64,7 @@ func TestCommands_behaveTheSameJoinedAndThroughAGateway(t *testing.T) {
 			{"runs", runsOutliveTheCommand},
 			{"parent", leafNamesFirstCanceller},
 			{"each", eachRunsEveryLine},
+			{"each with columns", eachSplitsColumns},
 			{"each Ctrl-C", eachStopsAsOne},
 			{"each -d", eachQueuesABatch},
 			{"each again", eachSkipsSuccesses}, // It comes last, because a killed node leaves searches in doubt for a while.

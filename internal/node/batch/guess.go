@@ -14,21 +14,33 @@ import (
 // sampleRows is how many rows a guess about the separator or the header reads.
 const sampleRows = 100
 
-// otherSeparator returns a usual separator that splits the first rows evenly, and that t does not use, or "".
-func (t *table) otherSeparator() string {
+// sample returns the first rows.
+func (t *table) sample() []Item { return t.rows[:min(len(t.rows), sampleRows)] }
+
+// otherSeparator returns a usual separator that t does not use, and that splits the first rows evenly, or "".
+func (t *table) otherSeparator() string { return t.separatorOf(len(t.sample())) }
+
+// likelySeparator is otherSeparator, but allows for a title or a bad row if the first row has not been split.
+func (t *table) likelySeparator() string {
+	if len(t.first) > 1 {
+		return t.otherSeparator()
+	}
+	return t.separatorOf(len(t.sample())/2 + 1)
+}
+
+// separatorOf returns a usual separator that t does not use, and that gives n of the first rows one width, or "".
+func (t *table) separatorOf(n int) string {
 	for _, sep := range []string{"\t", ";", ",", "|"} {
-		other, width := splitter{sep: sep, isCSV: true, left: true}, 0
-		for i, row := range t.rows[:min(len(t.rows), sampleRows)] {
-			cells, _ := other.split(row.Text)
-			if i > 0 && len(cells) != width {
-				width = 0
-				break
-			}
-			width = len(cells)
+		// If the rows have columns already, only a comma is in doubt, because it is often in a cell, as in 1,5.
+		if t.splitter.isSeparator(sep) || len(t.first) > 1 && (t.splitter.sep != "," || sep == "|") {
+			continue
 		}
-		// A comma is often in a cell, as in 1,5. The others seldom are.
-		if width > 1 && !t.splitter.isSeparator(sep) && (len(t.first) <= 1 || t.splitter.sep == "," && sep != "|") {
-			return sep
+		other, widths := splitter{sep: sep, isCSV: true, left: true}, make(map[int]int)
+		for _, row := range t.sample() {
+			cells, _ := other.split(row.Text)
+			if widths[len(cells)]++; len(cells) > 1 && widths[len(cells)] >= n {
+				return sep
+			}
 		}
 	}
 	return ""
@@ -57,12 +69,11 @@ func (t *table) flagsForCSV() string {
 
 // checkSeparator refuses a list that seems to have another separator than the default one.
 func (t *table) checkSeparator() error {
-	switch sep := t.otherSeparator(); {
-	case sep == "":
-	case !t.isChosen:
+	if sep := t.otherSeparator(); sep != "" && !t.isChosen {
 		return cli.Errorf(cli.Usage, t.hintSeparator(sep)+"; otherwise give "+colsepFlag(t.splitter.sep),
 			"line %d, %.100q: the columns seem to be separated by %q, not by %q", t.rows[0].Line, t.rows[0].Text, sep, t.splitter.sep)
-	case len(t.first) == 1:
+	}
+	if sep := t.likelySeparator(); sep != "" && len(t.first) == 1 {
 		t.warn("line %d has only 1 column; %s", t.rows[0].Line, t.hintSeparator(sep))
 	}
 	return nil
@@ -72,7 +83,7 @@ func (t *table) checkSeparator() error {
 // before it. Otherwise it returns 0.
 func (t *table) tableStart() (line int) {
 	width, count := 0, 0
-	for _, row := range t.rows[:min(len(t.rows), sampleRows)] {
+	for _, row := range t.sample() {
 		switch cells := t.cells(row); {
 		case isEmpty(cells):
 		case len(cells) > width:

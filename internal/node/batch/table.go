@@ -146,14 +146,14 @@ func (t *table) checkHeader() error {
 		return err
 	}
 	// The names may be those of a later row.
-	for _, row := range t.rows[1:min(len(t.rows), sampleRows)] {
+	for _, row := range t.sample()[1:] {
 		later := *t.Template
 		later.names = trimmed(t.cells(row))
 		if _, err := later.checkBraces(nil); err == nil && later.usesNames() && !t.usesNames() {
 			return cli.Errorf(cli.Usage, hintTitle(row.Line), "line %d, %.100q: this is not the header; line %d has the names of the placeholders", t.rows[0].Line, t.rows[0].Text, row.Line)
 		}
 	}
-	if sep := t.otherSeparator(); sep != "" {
+	if sep := t.likelySeparator(); sep != "" {
 		err = cli.WithHint(err, t.hintSeparator(sep))
 	} else if !t.Format.CSV && strings.Contains(t.rows[0].Text, `"`) {
 		err = cli.WithHint(err, "if cells are in quotes, add "+t.flagsForCSV())
@@ -227,7 +227,7 @@ func (t *table) readRows() ([]Item, error) {
 // missing returns the error for a row that lacks the column of a placeholder.
 func (t *table) missing(row Item, cells []string, placeholder string) error {
 	hint := "add the cell, or check the separator; " + hintEscape(placeholder)
-	if sep := t.otherSeparator(); sep != "" {
+	if sep := t.likelySeparator(); sep != "" {
 		hint = t.hintSeparator(sep)
 	} else if line := t.tableStart(); line > row.Line {
 		hint = hintTitle(line)
@@ -238,7 +238,7 @@ func (t *table) missing(row Item, cells []string, placeholder string) error {
 // uneven returns the error for a row that has more or fewer cells than the first one.
 func (t *table) uneven(row Item, cells []string) *cli.Error {
 	hint := "give each row the same number of separators, or remove the line"
-	switch sep, line := t.otherSeparator(), t.tableStart(); {
+	switch sep, line := t.likelySeparator(), t.tableStart(); {
 	case sep != "":
 		hint = t.hintSeparator(sep)
 	case !t.Format.CSV && strings.Contains(row.Text+t.rows[0].Text, `"`):

@@ -92,6 +92,8 @@ func TestReadList_namesLineCauseAndFix(t *testing.T) {
 		{Format{CSV: true, Colsep: `\t`}, "", "a\t\t\"b\"\n", "-- a '' b"},
 		{tsv, "", "a,b\n1,2\n", `error: line 1, …separated by ","…give --csv;…`},
 		{atCommas, "", "a;b\n", "warning: line 1 has only 1 column; …';'\n-- 'a;b'"},
+		{asCSV, "", "Report\na;b\nc;d\n", "warning: line 1 has only 1 column; …';'\n-- Report\n…"},
+		{withHeader, "{a}", "Report\na;b\nc;d\n", "error: line 1: {a}: …';'"},
 		{atCommas, "{2}", "a;b\n", "error: line 1, …1 column, so there is no {2}…';'"},
 		{atCommas, "", "sep=;\na;b\n", "error: line 1, …another separator…"},
 		{Format{Colsep: ";"}, "", "sep=;\na;b\n", "-- a b"},
@@ -236,8 +238,13 @@ func TestDefaultDir_changesOnlyWithTheJobs(t *testing.T) {
 	}
 	seen := map[string]bool{released: true}
 	for _, template := range []Template{
-		{Format: asCSV}, {Format: withHeader}, {Format: atCommas}, {Format: Format{Colsep: ";"}}, {Format: Format{Header: true}},
-		{Format: Format{CSV: true, Trim: "l"}}, {Escape: "@"},
+		{Format: asCSV},
+		{Format: withHeader},
+		{Format: atCommas},
+		{Format: Format{Colsep: ";"}},
+		{Format: Format{Header: true}},
+		{Format: Format{CSV: true, Trim: "l"}},
+		{Escape: "@"},
 	} {
 		if seen[name(template)] {
 			t.Errorf("%+v shares a directory", template)
