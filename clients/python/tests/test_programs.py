@@ -132,3 +132,16 @@ def test_fetch_says_what_is_missing(client):
         client.exec("sh", ["touch report; exit 1"], fetch=["report", "b.png"])
     assert caught.value.completed.files == [Path("report")]
     assert sorted(os.listdir()) == ["a.txt", "report"]
+
+
+def test_names_need_not_be_utf_8(client):
+    name = os.fsdecode(b"caf\xe9")
+    try:
+        Path(name).mkdir()
+    except OSError as error:
+        pytest.skip(f"the file system takes only UTF-8: {error}")
+    done = client.exec(
+        "sh", ['printf new > "$0"; touch ../plain', name], dir=name, send=name, fetch=[Path(name, name), "plain"]
+    )
+    assert done.files == [Path(name, name), Path("plain")]
+    assert done.files[0].read_text() == "new"

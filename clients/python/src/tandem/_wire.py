@@ -74,10 +74,16 @@ def program_request(pool: Target, args: Iterable[Argument], env: Mapping[str, st
     if isinstance(args, (str, bytes)):
         raise TypeError(f"args must be a list of arguments, as no shell splits {args!r}")
     raw = [str(a).encode() if isinstance(a, (int, float)) else _encode_argument(a) for a in args]
+    for name, values in ("args", raw), ("fetch", [_encode_argument(p) for p in members.pop("fetch", ())]):
+        try:
+            members[name] = [value.decode() for value in values]
+        except UnicodeDecodeError:
+            members[f"{name}_base64"] = values
+    directory = _encode_argument(members.pop("dir", None) or "")
     try:
-        members["args"] = [a.decode() for a in raw]
+        members["dir"] = directory.decode()
     except UnicodeDecodeError:
-        members["args_base64"] = raw
+        members["dir_base64"] = directory
     members["env"] = env and dict(env)
     url = path("exec", pool) if isinstance(pool, str) else path("exec", pool[0], endpoint=pool[1])
     return Request("POST", url, {"Content-Type": JSON}, to_json({name: v for name, v in members.items() if v}))
