@@ -198,9 +198,11 @@ def test_a_link_that_leads_to_no_file_of_the_job_replaces_nothing(client):
     write({"a": "mine", "b": "mine", "c": "mine", "loop": "mine", "unrelated": "mine", "elsewhere": "mine"})
     Path("back").symlink_to("c")
     Path("d").symlink_to("a")
-    links = {"a": "unrelated", "b": "elsewhere", "c": "back", "d": "none", "loop": "loop"}
+    write({"e": "mine"})
+    os.link("e", "twin")  # Two names of one file, as "e" and "E" are on some file systems.
+    links = {"a": "unrelated", "b": "elsewhere", "c": "back", "d": "none", "e": "twin", "loop": "loop"}
     script = "".join(f"ln -s {target} {name}; " for name, target in links.items()) + "ln -s none new"
     before = tree()
     with pytest.warns(UserWarning, match="new is a link to none"), pytest.raises(tandem.FetchConflict):
-        client.exec("sh", [script], send={"elsewhere": b"", "back": "back"}, fetch=[*links, "new"])
+        client.exec("sh", [script], send={"elsewhere": b"", "back": "back", "twin": "twin"}, fetch=[*links, "new"])
     assert tree() == {**before, "new": "-> none", **{f"{name}?": f"-> {target}" for name, target in links.items()}}

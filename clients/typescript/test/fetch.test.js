@@ -212,10 +212,12 @@ test("a link that leads to no file of the job replaces nothing", async (t) => {
   write({ a: "mine", b: "mine", c: "mine", loop: "mine", unrelated: "mine", elsewhere: "mine" });
   fs.symlinkSync("c", "back");
   fs.symlinkSync("a", "d");
-  const links = Object.entries({ a: "unrelated", b: "elsewhere", c: "back", d: "none", loop: "loop" });
+  write({ e: "mine" });
+  fs.linkSync("e", "twin"); // Two names of one file, as "e" and "E" are on some file systems.
+  const links = Object.entries({ a: "unrelated", b: "elsewhere", c: "back", d: "none", e: "twin", loop: "loop" });
   const script = links.map(([name, target]) => `ln -s ${target} ${name}; `).join("") + "ln -s none new";
   const [before, fetch] = [tree(), [...links.map(([name]) => name), "new"]];
-  const send = [new File([], "elsewhere"), ...(await all(fromDisk("back")))];
+  const send = [new File([], "elsewhere"), ...(await all(fromDisk("back", "twin")))];
   await assert.rejects(sh(script, { send, fetch }), FetchConflict);
   const results = Object.fromEntries(links.map(([name, target]) => [`${name}?`, `-> ${target}`]));
   assert.deepEqual(tree(), { ...before, ...results, new: "-> none" });
