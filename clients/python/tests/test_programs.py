@@ -145,3 +145,4 @@ def test_names_need_not_be_utf_8(client):
     )
     assert done.files == [Path(name, name), Path("plain")]
     assert done.files[0].read_text() == "new"
+    assert client.exec("sh", ['printf %s "$GREETING"'], env={"GREETING": name}).stdout == b"caf\xe9"

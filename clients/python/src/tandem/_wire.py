@@ -84,7 +84,10 @@ def program_request(pool: Target, args: Iterable[Argument], env: Mapping[str, st
         members["dir"] = directory.decode()
     except UnicodeDecodeError:
         members["dir_base64"] = directory
-    members["env"] = env and dict(env)
+    if env and any(isinstance(value, str) and re.search("[\udc80-\udcff]", value) for value in env.values()):
+        members["env_base64"] = {name: _encode_argument(value) for name, value in env.items()}
+    else:
+        members["env"] = env and dict(env)
     url = path("exec", pool) if isinstance(pool, str) else path("exec", pool[0], endpoint=pool[1])
     return Request("POST", url, {"Content-Type": JSON}, to_json({name: v for name, v in members.items() if v}))
 
