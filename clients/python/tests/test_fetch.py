@@ -178,13 +178,10 @@ def test_the_clock_of_the_file_system_may_be_wrong(monkeypatch, hours):
     assert place(_fetch.Ledger(began=time.time_ns() - 60 * 10**9), "2") == 1
 
 
-def test_a_link_to_a_file_that_is_not_fetched_loses_nothing(client):
+def test_a_link_to_a_file_that_is_not_fetched_brings_the_content(client):
     write({"latest": "yesterday"})
-    with contextlib.suppress(tandem.FetchConflict):  # Pools of earlier releases send the link, and not the content.
-        client.exec("sh", ["printf today > epoch; ln -s epoch latest"], fetch="latest")
-        assert tree() == {"latest": "today"}
-        return
-    assert tree() == {"latest": "yesterday", "latest?": "-> epoch"}
+    client.exec("sh", ["printf today > epoch; ln -s epoch latest"], fetch="latest")
+    assert tree() == {"latest": "today"}
 
 
 def test_links_are_placed_after_their_targets(client):

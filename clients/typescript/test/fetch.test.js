@@ -193,11 +193,10 @@ for (const hours of [-1, 1]) {
   });
 }
 
-test("a link to a file that is not fetched loses nothing", async () => {
+test("a link to a file that is not fetched brings the content", async () => {
   write({ latest: "yesterday" });
-  const error = await sh("printf today > epoch; ln -s epoch latest", { fetch: ["latest"] }).catch((caught) => caught);
-  const isEarlier = error instanceof FetchConflict; // Pools of earlier releases send the link, and not the content.
-  assert.deepEqual(tree(), isEarlier ? { "latest": "yesterday", "latest?": "-> epoch" } : { latest: "today" });
+  await sh("printf today > epoch; ln -s epoch latest", { fetch: ["latest"] });
+  assert.deepEqual(tree(), { latest: "today" });
 });
 
 test("links are placed after their targets", async () => {
