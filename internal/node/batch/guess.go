@@ -170,6 +170,8 @@ func (d *doubts) add(row Item, cells []string) {
 		case !d.usesAll && !d.columns[i].isUsed:
 		case !d.Format.CSV && len(bare) > 1 && bare[0] == '"' && bare[len(bare)-1] == '"':
 			d.once("quotes", "line %d, column %d: the quotes of %.40s reach the job; %s removes them", row.Line, i+1, bare, d.flagsForCSV())
+		case strings.Contains(cell, "\u00a0"):
+			d.once("no-break", "line %d, column %d: %.40q has a no-break space, which reaches the job; if a plain space is meant, replace it", row.Line, i+1, cell)
 		case bare != cell && d.Format.Trim == "" && !d.said["spaces"] && !d.isQuoted(row, cell):
 			d.once("spaces", "line %d, column %d: the spaces around %.40q reach the job; --trim lr removes them, and --trim n keeps them", row.Line, i+1, cell)
 		}

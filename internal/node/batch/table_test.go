@@ -127,6 +127,8 @@ func TestReadList_namesLineCauseAndFix(t *testing.T) {
 		{Format{CSV: true, Trim: "n"}, "", "a, b\n", "-- a ' b'"},
 		{atCommas, "", "a,\"b\"\n", "warning: line 1, column 2: the quotes…--csv removes them\n-- a '\"b\"'"},
 		{tsv, "{a}", "\"a\"\t\"b\"\n", `error: line 1: {a}: …--csv --colsep '\t'`},
+		{asCSV, "", "a,b\u00a0c\n", "warning: line 1, column 2: …no-break space…"},
+		{asCSV, "{1}", "a,b\u00a0c\n", "-- a"},
 		{asCSV, "", "a,caf\xe9\n", "warning: line 1 is not valid UTF-8…"},
 		{asCSV, "", "a,b\nPK\x03\x04\x00", "error: line 2 has a zero byte…as CSV…"},
 	} {
