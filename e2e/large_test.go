@@ -128,15 +128,20 @@ func (s *times) String() string {
 }
 
 // peak returns the most memory that the process has had, in bytes.
-func (p *program) peak() (size int) {
+func (p *program) peak() int {
 	p.t.Helper()
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
+	return peakOf(p.t, p.cmd.Process.Pid)
+}
+
+func peakOf(t *testing.T, pid int) (size int) {
+	t.Helper()
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
-		p.t.Fatal(err)
+		t.Fatal(err)
 	}
 	_, hwm, _ := bytes.Cut(status, []byte("VmHWM:"))
 	if _, err := fmt.Fscan(bytes.NewReader(hwm), &size); err != nil {
-		p.t.Fatal(err)
+		t.Fatal(err)
 	}
 	return size << 10
 }

@@ -17,7 +17,7 @@ type farCluster struct {
 	home   string
 	shared string              // Jobs and commands both see it.
 	ways   map[string][]string // The variables for each way to the cluster.
-	pids   map[string]int      // Of the gateway's node and of the pool's.
+	pids   map[string]int      // Of the processes of the cluster.
 }
 
 func newFarCluster(t *testing.T) *farCluster {
@@ -42,7 +42,10 @@ func newFarCluster(t *testing.T) *farCluster {
 	}
 	far := launch(t, c.ways["joined"], exec.Command(node[0], node[1:]...))
 	l.prints(1, `actor registered +sh$`)
-	c.pids = map[string]int{"gateway": number(t, l.prints(1, `^  node-1 +pid (\d+) `)[1]), "pool": far.cmd.Process.Pid}
+	c.pids = map[string]int{"pool": far.cmd.Process.Pid}
+	for name, process := range map[string]string{"gateway": "node-1", "registrar": "registrar"} {
+		c.pids[name] = number(t, l.prints(1, `^  `+process+` +pid (\d+) `)[1])
+	}
 	testkit.Eventually(t, "lists without a doubt, which a registrar has just after its start", func() bool {
 		_, doubt, code := run(t, c.ways["joined"], "node", "runs", "-o", "name")
 		return doubt == "" && code == 0

@@ -47,6 +47,14 @@ pools:
     protocol: lines
     inherit: [PATH]
 
+  #   ls *.log | node exec compress --each - --send {} --fetch {}.gz
+  # It compresses the files that the caller sends, and drops the arguments, too.
+  compress:
+    command: [sh, -c, exec gzip -r .]
+    protocol: lines
+    inherit: [PATH]
+    accept: {send: true, fetch: true, max_size: 1GiB}
+
   #   printf 'b\na\n' | node exec sort -i
   # Callers choose the arguments, and sort would read or write any file that they name. So a script checks them.
   sort:

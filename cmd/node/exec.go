@@ -80,7 +80,7 @@ returns at once, and the run waits in the cluster for a worker.
   tail -f app.log | node exec logs/filter -i
   node exec go --send . --fetch cover.out -- test -coverprofile cover.out ./...
   node exec -d countdown -- 3600
-  find . -name '*.log' | node exec gzip --each - -- -9 {}
+  find /data -name '*.log' | node exec gzip --each - --send {} --fetch {}.gz -- -9 {}
   node exec convert --each photos.csv --csv --header -- {file} -resize {width} {file.}.png
   node exec images/resize --each photos.txt --json '{"file": "{}", "width": 100}'`,
 		Args: func(cmd *cobra.Command, args []string) error { return e.withErrorCode(e.parse(cmd, args)) },

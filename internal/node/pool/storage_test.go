@@ -14,7 +14,6 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
-
 	"github.com/tandem-actors/tandem/internal/archive"
 )
 
