@@ -129,6 +129,7 @@ func TestFetch_losesNoLocalContent(t *testing.T) {
 		"F1 a deletion stays":            {"send=. fetch=.", "echo job >a", "rm -r d", "", "a=job"},
 		"F1 an edit stays after sed -i":  {"send=. fetch=.", "sed -i s/x/y/ a d/b", "echo me >a", "", "a=me d/b=old"},
 		"F1 from elsewhere":              {"send=d/. fetch=b", "", "", "", "a=old d/b=old"},
+		"F1 into the current directory":  {"send=d/. fetch=b into=.", "", "", "", "a=old d/b=old"},
 		"F1 into its own place":          {"send=d/. fetch=b into=d", "", "rm d/b", "", "a=old"},
 		"a copy was asked for":           {"send=d fetch=d into=c", "", "", "", "a=old c/d/b=old d/b=old"},
 		"a copy replaces no edit":        {"send=a fetch=a into=c", "", "echo me >c/a", "", "a=old c/a=me d/b=old"},

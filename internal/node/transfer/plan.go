@@ -28,7 +28,7 @@ type Plan struct {
 	uploads           []upload
 	exclude, patterns []archive.Pattern
 	into              string
-	wantsCopy         bool // The user has named into.
+	wantsCopy         bool // The user has named another directory than the current one.
 	renames           []rename
 }
 
@@ -50,7 +50,7 @@ func uploadOf(path string) upload {
 
 // NewPlan checks the paths without looking at any file. Its errors are for the user.
 func NewPlan(given Paths) (_ *Plan, err error) {
-	p := &Plan{into: given.Into, wantsCopy: given.Into != ""}
+	p := &Plan{into: given.Into, wantsCopy: filepath.Clean(given.Into) != "."}
 	if err := p.parseSend(given.Send); err != nil {
 		return nil, err
 	}
@@ -95,13 +95,14 @@ func (p *Plan) parseSend(paths []string) error {
 
 // parseFetch also takes a local path beside one that is sent from outside. Its result goes there, unless into is set.
 func (p *Plan) parseFetch(patterns []string) (err error) {
+	hasInto := p.into != ""
 	for i, pattern := range patterns {
 		pattern, place := filepath.ToSlash(pattern), ""
 		if !filepath.IsLocal(pattern) {
 			pattern, place = p.beside(pattern)
 		}
 		switch {
-		case p.wantsCopy:
+		case hasInto:
 		case i == 0:
 			p.into = place
 		case place != p.into:

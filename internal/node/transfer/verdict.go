@@ -26,7 +26,7 @@ type facts struct {
 
 	isRetouched bool // The job has changed the time or the permissions.
 	isBroken    bool // It is a link that leads to nothing of the job.
-	wantsCopy   bool // The user has named the local directory.
+	wantsCopy   bool // The user has named another directory than the current one.
 	isHome      bool // It was sent from the place to which it is fetched.
 	isNamed     bool // The user has sent it by its own name, not in a directory.
 
