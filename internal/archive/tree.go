@@ -3,7 +3,6 @@ package archive
 import (
 	"crypto/rand"
 	"errors"
-	"io"
 	"io/fs"
 	"os"
 	"path"
@@ -22,6 +21,8 @@ type Tree struct {
 	root   *os.Root
 	open   []openDir // Each is in the one before it, and the first is in root.
 	buffer []byte
+	last   *os.Root // The directory of the last file.
+	folder *folder  // The same, or nil.
 
 	made    map[string]*directory // The directories that were missing.
 	inOrder []*directory          // The same, parents first.
@@ -46,7 +47,27 @@ func NewTree(root *os.Root) *Tree {
 }
 
 // Close closes the open directories, but not the root.
-func (t *Tree) Close() { t.closeBelow(0) }
+func (t *Tree) Close() {
+	t.closeBelow(0)
+	t.leaveFolder()
+}
+
+func (t *Tree) leaveFolder() {
+	if t.folder != nil {
+		t.folder.close()
+	}
+	t.last, t.folder = nil, nil
+}
+
+// folderOf returns dir as a folder. It is valid until the next call.
+func (t *Tree) folderOf(dir *os.Root) (_ *folder, err error) {
+	if dir != t.last || t.folder == nil {
+		t.leaveFolder()
+		t.last = dir
+		t.folder, err = openFolder(dir)
+	}
+	return t.folder, err
+}
 
 func (t *Tree) closeBelow(depth int) {
 	for _, d := range t.open[depth:] {
@@ -148,6 +169,13 @@ func (t *Tree) Stage(e *Entry) (dir *os.Root, temporary string, err error) {
 	return dir, temporary, err
 }
 
+// Claim gives what [Tree.Stage] has made the name base, if nothing has that. It reports whether it has. Not all systems
+// can do that in one step, so false does not mean that the name exists.
+func (t *Tree) Claim(dir *os.Root, temporary, base string) bool {
+	f, err := t.folderOf(dir)
+	return err == nil && f.renameIfFree(temporary, base)
+}
+
 // create creates the file or the link e in dir under the name base, which must not exist.
 func (t *Tree) create(dir *os.Root, base string, e *Entry) error {
 	switch {
@@ -162,14 +190,9 @@ func (t *Tree) create(dir *os.Root, base string, e *Entry) error {
 		}
 		return Named(e.Name, t.root.Link(e.SameAs, path.Join(path.Dir(e.Name), base)))
 	}
-	f, err := dir.OpenFile(base, os.O_WRONLY|os.O_CREATE|os.O_EXCL|noWait, 0o600)
-	if err != nil {
-		return Named(e.Name, err)
-	}
-	_, err = io.CopyBuffer(struct{ io.Writer }{f}, e.Content, t.buffer) // The file itself would allocate a buffer.
-	_ = f.Chmod(e.Mode)                                                 // Some file systems have no permissions.
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = dir.Chtimes(base, time.Time{}, e.ModTime)
+	f, err := t.folderOf(dir)
+	if err == nil {
+		err = f.create(base, e.Content, t.buffer, e.Mode, e.ModTime)
 	}
 	return Named(e.Name, err)
 }

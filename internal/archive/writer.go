@@ -168,6 +168,11 @@ func (w walk) entry(dir *os.Root, base, name string) error {
 // add adds source of dir, which is not a link, as name.
 func (w walk) add(dir *os.Root, source, name string, info fs.FileInfo) error {
 	switch {
+	case info.Mode().IsRegular() && w.tar == nil && w.WantsSum == nil && w.selection == nil && isReadable(info):
+		if w.Added != nil {
+			w.Added(name, info, Sum{})
+		}
+		return w.spend(info.Size(), w.MaxSize)
 	case info.Mode().IsRegular():
 		f, err := dir.OpenFile(source, os.O_RDONLY|noWait, 0) // If it has become a named pipe, this must not wait.
 		if errors.Is(err, fs.ErrNotExist) {

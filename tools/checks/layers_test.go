@@ -160,7 +160,7 @@ var owners = map[string][]string{
 	"go.yaml.in/yaml":                   {"internal/cli", "internal/node/settings"},
 	"github.com/mattn/go-runewidth":     {"cmd/node"},
 	"golang.org/x/sync":                 {"discovery", "discovery/internal/membership", "journal", "internal/node/batch", "internal/node/runs", "internal/registrar/history", "tools/soak"},
-	"golang.org/x/sys":                  {"transport/internal/natsbus", "internal/process", "internal/web"},
+	"golang.org/x/sys":                  {"transport/internal/natsbus", "internal/archive", "internal/process", "internal/web"},
 	"golang.org/x/tools":                {"tools/cross"},
 	"golang.org/x/term":                 {"internal/node/batch", "internal/cli", "cmd/node", "cmd/registrar", "examples/search"},
 }

@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -116,7 +117,10 @@ func (t *fileStreams) receive(data []byte) error {
 		t.results = w
 		t.progress.begin("fetching", 0)
 		t.unpacking.Go(func() { // Ends with the archive, or when finishFiles closes the pipe.
-			t.unpack(r)
+			in := bufio.NewReaderSize(r, maxInput) // Otherwise each header would wake the writer.
+			if t.unpack(in); t.failure == nil && in.Buffered() > 0 {
+				t.failure = errAfterArchive
+			}
 			_ = r.CloseWithError(cmp.Or(t.failure, errAfterArchive))
 		})
 	}

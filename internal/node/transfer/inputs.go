@@ -67,7 +67,7 @@ func (s *survey) opened(name string) { s.last = s.ledger.latest(s.path(name)) }
 // sideName matches the names under which a fetch keeps a second version of a file.
 var sideName = regexp.MustCompile(`\.tandem-[0-9a-f]{8}$`)
 
-// add adds an entry. For a file, opened has been called.
+// add adds an entry. If it is a file with a sum, opened has been called.
 func (s *survey) add(name string, info fs.FileInfo, sum archive.Sum) {
 	l := s.ledger
 	if info.IsDir() || l.ownDir != "" && strings.HasPrefix(s.path(name), l.ownDir) || sideName.MatchString(name) ||
@@ -114,7 +114,9 @@ func (c *Checker) look(ctx context.Context, p *Plan, u upload, reads bool) (surv
 		return known, nil
 	}
 	s, w := c.ledger.survey(p, u), archive.NewWriter(nil)
-	w.Exclude, w.Added, w.WantsSum = p.exclude, s.add, func(name string) bool { s.opened(name); return reads }
+	if w.Exclude, w.Added = p.exclude, s.add; reads {
+		w.WantsSum = func(name string) bool { s.opened(name); return true }
+	}
 	if err := w.Add(ctx, u.path, u.name); err != nil {
 		return surveyed{}, u.explain(err)
 	}

@@ -27,6 +27,9 @@ func (t *fetch) place(dir *os.Root, temporary string, e *archive.Entry, f *facts
 		}
 	}()
 	base, l := path.Base(e.Name), t.ledger
+	if l.Record == nil && !f.isHome && !f.isNoResult() && t.tree.Claim(dir, temporary, base) { // The usual case.
+		return nil
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	local, err := t.look(dir, base, temporary, f)
