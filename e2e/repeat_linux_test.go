@@ -92,8 +92,9 @@ func TestBatches_loseNothing(t *testing.T) {
 		"a path outside leads to the copy, and its result arrives beside it": {
 			`mkdir ../data; echo a >../data/a.txt; printf '%s\n' "${PWD%/*}/data/a.txt" >list
 			each --send {} --fetch {.}.up -e IN={} -- 'cmp "$IN" "$0" && tr a A <"$0" >"$1"' {} {.}.up; cat ../data/a.up
+			each --send {} -- 'cat {}' 2>/dev/null
 			$node exec sh --send ../data --dir ../data -- 'cat "$0"' ../data/a.txt`,
-			`status 0\nA\na\n$`,
+			`status 0\nA\na\nstatus 0\na\n$`,
 		},
 		"B1 changed inputs and missing results run again": {
 			`seq 4 >list; for i in 1 2 3 4; do echo a$i >$i; done; up() { each -k --send {} --fetch {}.up "$@" -- 'tr a A <$0 | tee $0.up' {}; }
@@ -105,6 +106,32 @@ func TestBatches_loseNothing(t *testing.T) {
 			`seq 3 >list; mkdir out; echo old >out/1
 			for i in 1 2; do each --results logs --send . --fetch out -- 'echo new >out/$0' >>said 2>&1; done; cat said`,
 			`3 succeeded.*0 succeeded, 3 skipped`,
+		},
+		"B1 so do the list and the logs": {
+			`echo 1 >list; for i in 2 3; do each --results . --send . -- :; echo $i >>list; done`, `1 succeeded\n.*1 succeeded, 1 skipped`,
+		},
+		"B1 a path that is gone hides no change": {
+			`echo a >list; touch a lib; up() { each --send {} --send lib -- :; }; up; rm lib; up; echo x >a; up`,
+			`status 0.*1 skipped.*status 0\nerror: line 1, "a": --send lib`,
+		},
+		"B1 another job has replaced the result": {
+			`for line in a b a; do echo $line >list; each --fetch r -- 'echo $0 >r'; done; cat r`, `the result "r" is gone.*status 0\na\n$`,
+		},
+		"B1 a job sends the result of another": {
+			`printf 'a\na.o\n' >list; for text in 1 2; do echo $text >a; each -j 1 --send {} --fetch {}.o -- 'cp $0 $0.o' {}; done; cat a.o.o`, `status 0\n2\n$`,
+		},
+		"B1 successes of an earlier release": {
+			`seq 4 >list; touch 1 2 3 4; up() { each --results r -k --send {} --fetch '{}.o*' -- 'echo new >$0.out; echo ran $0' {}; }
+			up >/dev/null 2>&1; grep ' ok$' r/progress-v1 >old; mv old r/progress-v1; sleep 0.02
+			echo x >1; echo edit >1.out; rm 2.out; up; echo x >3; touch -t 200102030405 3; up; cat 1.out.*`,
+			`^running 2 jobs.*ran 1\n.*ran 2\n.*2 skipped.*running 1 job.*ran 3\n.*3 skipped.*\nedit\n$`,
+		},
+		"B2 a job whose output is lost runs again": {
+			`echo 1 >list; $node exec sh --each list --results r -- 'echo out$0' >/dev/full; rm r/*.out; each --results r -- 'echo out$0'`,
+			`its log is gone\nout1\n.*status 0\n$`,
+		},
+		"B3 the id of a batch that is done": {
+			`echo 1 >list; for i in 1 2 3; do $node wait $($node exec sh --each list -d -- : 2>/dev/null) && echo ok; done`, `^ok\nok\nok\n$`,
 		},
 		"B2 an output that was held back is printed by the next command": {
 			`seq 3 >list; job="[ \$0 != 1 ] || [ -e $S/go ] || exec sleep 100; echo \$0"

@@ -187,7 +187,10 @@ func (u *editor) command(event int, flags ...string) int {
 		u.check(os.WriteFile(u.broken, nil, 0o600))
 		defer os.Remove(u.broken)
 	}
-	progress := func() int { text, _ := os.ReadFile(u.top + "/logs/progress-v1"); return bytes.Count(text, []byte("\n")) }
+	progress := func() int {
+		text, _ := os.ReadFile(u.top + "/logs/progress-v1")
+		return bytes.Count(text, []byte("\n"))
+	}
 	steps, last, jitter := u.IntN(3*len(u.lines)), progress(), time.Duration(u.IntN(3000))*time.Microsecond
 	u.check(cmd.Start())
 	done := make(chan struct{})

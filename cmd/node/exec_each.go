@@ -93,6 +93,11 @@ func (e *execution) runEach(cmd *cobra.Command) (code cli.Code, err error) {
 	if cfg.Items, err = e.each.read(cmd, &cfg.Template); err != nil {
 		return cli.OK, err
 	}
+	if info, err := os.Stat(e.each.list); err == nil {
+		cfg.List = info
+	} else if in, ok := cmd.InOrStdin().(*os.File); ok {
+		cfg.List, _ = in.Stat() // Without it, a list among the files to send counts like the others.
+	}
 	if cfg.Dir == "" {
 		here, _ := os.Getwd() // Relative paths mean other files in another directory.
 		if cfg.Dir, err = batch.DefaultDir(&cfg.Template, e.address(cmd), here, filepath.Clean(e.each.list)); err != nil {

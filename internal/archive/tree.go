@@ -18,6 +18,9 @@ const PartPrefix = ".tandem-part-"
 // A Tree writes entries below a directory. It keeps the directories above the last entry open, so an entry costs the
 // same at any depth. It is not safe for concurrent use.
 type Tree struct {
+	// Found is told of a directory that exists already, before anything is written to it. It may be nil.
+	Found func(name string, info fs.FileInfo)
+
 	root   *os.Root
 	open   []openDir // Each is in the one before it, and the first is in root.
 	buffer []byte
@@ -123,6 +126,8 @@ func (t *Tree) mkdir(dir *os.Root, name string, mode fs.FileMode) error {
 		return Named(name, err)
 	} else if !info.IsDir() {
 		return &BadError{name, "must be a directory, but is a file or a link here"}
+	} else if t.Found != nil {
+		t.Found(name, info)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -55,6 +56,7 @@ func (r *runner) attempt(ctx context.Context, a *attempt) {
 func (r *runner) execute(ctx context.Context, a *attempt) {
 	job := r.job(a.task)
 	job.Ledger, job.Key = r.before.ledger, a.key
+	job.Filled = slices.DeleteFunc(slices.Clone(job.Send), func(path string) bool { return slices.Contains(r.cfg.Job.Send, path) })
 	job.Stdout, job.Stderr, job.InBatch = &a.stdout, &a.stderr, true
 	isWaiting := false
 	stopWaiting := func() {
@@ -72,7 +74,7 @@ func (r *runner) execute(ctx context.Context, a *attempt) {
 	a.run(ctx, r.cluster, job)
 	stopWaiting()
 	if a.result.Refusal == remote.NotRefused && (!a.isCanceled || a.result.ID != identity.UUID{}) {
-		a.broken = a.record(r.files, r.cfg.describe(&job), len(job.Send)+len(job.Fetch) > 0)
+		a.broken = a.record(r.files, r.cfg.describe(&job), r.hasFiles())
 	} else {
 		_ = a.stderr.close() // It has only warnings about the files to send, which the next attempt repeats.
 	}

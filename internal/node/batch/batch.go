@@ -16,6 +16,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"path/filepath"
 	"strconv"
 
@@ -28,8 +29,9 @@ import (
 type Config struct {
 	Template
 	Items     []Item
-	Jobs      int  // The most jobs at once. If zero, as many as keep all workers busy.
-	KeepOrder bool // Print the outputs in the order of the list.
+	List      fs.FileInfo // The file that Items are from, or nil.
+	Jobs      int         // The most jobs at once. If zero, as many as keep all workers busy.
+	KeepOrder bool        // Print the outputs in the order of the list.
 	Halt      Halt
 	Dir       string // The directory of results.
 	Joblog    string // The path of the job log. If empty, it is in Dir.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -39,7 +38,8 @@ type plan struct {
 
 	todo     []task // In the order of the list.
 	skipped  int    // The jobs that have succeeded before.
-	outdated int    // The jobs that had succeeded, and run again because of their files.
+	outdated int    // The jobs that had succeeded, and must run again.
+	why      string // Why the first of them does.
 	edited   int    // The results of skipped jobs that have changed here.
 	pending  int    // The jobs whose runs an earlier command has queued, and that have not ended.
 	unknown  int    // The jobs that are skipped because their runs are in doubt.
@@ -49,7 +49,8 @@ type plan struct {
 	lastBatch   identity.UUID   // The latest batch that an earlier command has queued, or zero.
 
 	settled  []key                   // The jobs whose runs were found to have succeeded.
-	restamps map[key]transfer.Inputs // Inputs whose contents are the same, but whose times have changed.
+	adopted  []key                   // The jobs with files whose successes are from an earlier release.
+	restamps map[key]transfer.Inputs // Inputs that are not recorded as they are now, but count as the same.
 
 	checker   *transfer.Checker
 	lastWrite time.Time // Of the progress file.
@@ -61,7 +62,7 @@ func (b *Batch) newPlan(ctx context.Context, c remote.Cluster, files *results) (
 	if p.before, err = loadProgress(b.cfg.Dir); err != nil {
 		return nil, err
 	}
-	p.before.ledger.Disregard(b.cfg.Dir, b.ownFiles()...)
+	p.before.ledger.Disregard(transfer.Own{Files: b.ownFiles(), Dir: b.cfg.Dir, Names: ownNames})
 	if p.checker = transfer.NewChecker(p.before.ledger); files != nil {
 		p.before.ledger.Record = files.recordResult
 	}
@@ -81,8 +82,11 @@ func (b *Batch) newPlan(ctx context.Context, c remote.Cluster, files *results) (
 		}
 	}
 	slices.SortFunc(p.openBatches, func(a, b identity.UUID) int { return bytes.Compare(b[:], a[:]) }) // Ids begin with the time.
+	for k, end := range p.before.ended {
+		p.before.ledger.EndedAt(k, end)
+	}
 	p.checker = nil
-	return p, p.checkSend()
+	return p, p.checkFiles()
 }
 
 // modTime returns when a file has changed, or the zero time.
@@ -94,8 +98,11 @@ func modTime(path string) time.Time {
 	return info.ModTime()
 }
 
-// ownFiles returns the files outside of Dir to which the command writes.
+// ownFiles returns the files of the command that are outside of Dir.
 func (b *Batch) ownFiles() (all []fs.FileInfo) {
+	if b.cfg.List != nil {
+		all = append(all, b.cfg.List)
+	}
 	if info, err := os.Stat(b.cfg.Joblog); err == nil {
 		all = append(all, info)
 	}
@@ -112,25 +119,32 @@ func (b *Batch) ownFiles() (all []fs.FileInfo) {
 // add adds what is to be done for t.
 func (p *plan) add(ctx context.Context, t task) {
 	s, isSubmitted := p.before.submitted[t.key]
+	_, hasInputs := p.before.inputs[t.key]
+	if p.before.succeeded[t.key] && p.hasFiles() && !hasInputs && p.before.ended[t.key].IsZero() {
+		p.adopted, p.before.ended[t.key] = append(p.adopted, t.key), p.lastWrite
+	}
 	switch {
 	case p.cfg.Again:
-	case p.before.succeeded[t.key] && p.isOutdated(ctx, t):
-		p.outdated++
 	case p.before.succeeded[t.key]:
-		p.skip(t, p.before.unprinted[t.key])
-		return
+		why := p.whyAgain(ctx, t)
+		if why == "" {
+			p.skip(t, p.before.unprinted[t.key])
+			return
+		}
+		p.outdated, p.why = p.outdated+1, cmp.Or(p.why, fmt.Sprintf("for line %d, %s", p.cfg.Items[t.index].Line, why))
 	case isSubmitted:
 		p.addSubmitted(t, s)
 		return
 	}
+	p.checker.Renew(p.before.results[t.key])
 	p.todo = append(p.todo, t)
 }
 
 // addSubmitted adds what is to be done for a job that an earlier command has queued.
 func (p *plan) addSubmitted(t task, s submission) {
 	e := judge(s.run, p.lists[s.batch])
-	if e.isListed && bytes.Compare(s.batch[:], p.lastBatch[:]) > 0 {
-		p.lastBatch = s.batch
+	if e.isListed {
+		p.noteBatch(s.batch)
 	}
 	if e.fate == inDoubt {
 		p.doubted = append(p.doubted, e)
@@ -155,9 +169,16 @@ func (p *plan) addSubmitted(t task, s submission) {
 	}
 }
 
+func (p *plan) noteBatch(id identity.UUID) {
+	if bytes.Compare(id[:], p.lastBatch[:]) > 0 {
+		p.lastBatch = id
+	}
+}
+
 // skip adds a job that has succeeded, and whose output is at w.
 func (p *plan) skip(t task, w whereabouts) {
 	p.skipped++
+	p.noteBatch(p.before.lastRun[t.key].batch)
 	for _, r := range p.before.results[t.key] {
 		p.before.ledger.Hold(t.key, r)
 	}
@@ -175,75 +196,88 @@ func (p *plan) runOf(k key) identity.UUID {
 	if s, ok := p.before.submitted[k]; ok {
 		return s.run
 	}
-	return p.before.lastRun[k]
+	return p.before.lastRun[k].run
 }
 
-// isOutdated reports whether a job that has succeeded must run again because of its files, see B1. A file to send that
-// is gone does not count: no new result can come of it.
-func (p *plan) isOutdated(ctx context.Context, t task) bool {
-	if len(p.cfg.Job.Send)+len(p.cfg.Job.Fetch) == 0 {
-		return false
-	}
+func (p *plan) hasFiles() bool { return len(p.cfg.Job.Send)+len(p.cfg.Job.Fetch) > 0 }
+
+// paths returns where the files of t are.
+func (p *plan) paths(t task) *transfer.Plan {
 	paths, _ := new(p.job(t)).Plan() // New has seen it succeed.
-	edited := 0
+	return paths
+}
+
+// whyAgain says why a job that has succeeded must run again, or returns "". See B1 and B2.
+func (p *plan) whyAgain(ctx context.Context, t task) string {
+	if p.before.unprinted[t.key] == inLogs && p.runOf(t.key) == (identity.UUID{}) && modTime(p.logPath(t)+".out").IsZero() {
+		return "the output was never printed, and its log is gone"
+	}
+	if !p.hasFiles() {
+		return ""
+	}
+	const gone, changed = "the result %q is gone", "the files to send have changed, most recently %q"
+	paths, edited := p.paths(t), 0
 	for _, r := range p.before.results[t.key] {
-		isGone, isEdited := p.before.ledger.Inspect(r)
-		if isGone {
-			return true
+		if isGone, isEdited := p.checker.Inspect(paths, r); isGone {
+			return fmt.Sprintf(gone, r.Path)
 		} else if isEdited {
 			edited++
 		}
 	}
-	var hasChanged bool
-	var err error
-	if before, ok := p.before.inputs[t.key]; !ok { // The success is from an earlier release.
-		if paths.LacksResult() {
-			return true
+	before, hasInputs := p.before.inputs[t.key]
+	if end := p.before.ended[t.key]; !end.IsZero() {
+		if pattern := p.checker.Lacking(paths); pattern != "" {
+			return fmt.Sprintf(gone, pattern)
 		}
-		hasChanged, err = p.checker.IsNewer(ctx, paths, cmp.Or(modTime(p.logPath(t)+".out"), p.lastWrite), p.lastWrite)
-	} else {
-		var now transfer.Inputs
-		now, err = p.checker.Inputs(ctx, paths, before)
-		if hasChanged = now.Content != before.Content; err == nil && !hasChanged && now != before {
-			p.restamps[t.key] = now
+		if path := p.checker.Newer(ctx, paths, cmp.Or(modTime(p.logPath(t)+".out"), end), end); path != "" && !hasInputs {
+			return fmt.Sprintf(changed, path)
 		}
 	}
-	if err != nil {
-		hasChanged = !errors.Is(err, fs.ErrNotExist)
+	path, now := p.checker.Changed(ctx, paths, before)
+	if path != "" {
+		return fmt.Sprintf(changed, path)
 	}
-	if !hasChanged {
-		p.edited += edited
+	if p.edited += edited; now != before {
+		p.restamps[t.key] = now
 	}
-	return hasChanged
+	return ""
 }
 
-// checkSend returns an error if a job that is to run lacks a file to send, see B5.
-func (p *plan) checkSend() (first error) {
-	if len(p.cfg.Job.Send) == 0 {
-		return nil
-	}
-	count, mayArrive := 0, false
-	for _, t := range p.todo {
-		if t.step != toRun {
+// checkFiles returns an error if the local files of a job that is to run cannot work, see B5.
+func (p *plan) checkFiles() (first error) {
+	count := 0
+	for i, t := range p.todo {
+		if t.step != toRun || !p.hasFiles() {
 			continue
 		}
-		paths, _ := new(p.job(t)).Plan() // New has seen it succeed.
-		if err := paths.CheckSend(); err != nil && !mayArrive {
+		// With one job at a time, a job may send what an earlier one fetches.
+		err := p.paths(t).Check(func(path string) bool {
+			for j := i - 1; j >= 0 && p.cfg.Jobs == 1 && first == nil; j-- {
+				if p.todo[j].step == toRun && p.paths(p.todo[j]).Fetches(path) {
+					return true
+				}
+			}
+			return false
+		})
+		if err != nil {
 			if count++; first == nil {
 				first = atLine(p.cfg.Items[t.index], err)
 			}
 		}
-		// With one job at a time, a job may send what an earlier one fetches.
-		mayArrive = p.cfg.Jobs == 1 && len(paths.Fetch) > 0
 	}
 	if count > 1 {
-		return fmt.Errorf("%w; %s in all cannot send their files", first, jobs(count))
+		return fmt.Errorf("%w; %s in all cannot begin", first, jobs(count))
 	}
 	return first
 }
 
 // store records what making the plan has found out, and forgets the successes of the jobs that run again.
 func (p *plan) store(files *results) error {
+	for _, k := range p.adopted {
+		if err := files.recordEnd(k, p.lastWrite); err != nil {
+			return err
+		}
+	}
 	again := make(map[key]bool)
 	for _, t := range p.todo {
 		_, isSubmitted := p.before.submitted[t.key]

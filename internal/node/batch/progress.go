@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/archive"
@@ -26,7 +27,8 @@ import (
 //	unprinted              Its output is in its logs, and has not been printed.
 //	kept                   Its output is that of its run, and has not been printed.
 //	printed                Its output has been printed.
-//	sent CONTENT STAMPS    What it has sent, see [transfer.Inputs].
+//	sent STAMPS CONTENT    What it has sent, see [transfer.Inputs].
+//	ended TIME             An earlier release had recorded its success by then, without "sent" and "file".
 //	file SUM BASE WAS SIZE TIME "PATH"   What it has fetched, see [transfer.Result].
 //	had SUM BASE WAS SIZE TIME "PATH"    What it had fetched before it had to run again.
 //
@@ -49,9 +51,10 @@ const (
 // progress is what earlier commands have done.
 type progress struct {
 	succeeded map[key]bool
-	submitted map[key]submission    // Of jobs without a success.
-	lastRun   map[key]identity.UUID // Of jobs with one.
+	submitted map[key]submission // Of jobs without a success.
+	lastRun   map[key]submission // Of jobs with one.
 	unprinted map[key]whereabouts
+	ended     map[key]time.Time
 	inputs    map[key]transfer.Inputs
 	results   map[key][]transfer.Result
 	ledger    *transfer.Ledger
@@ -61,7 +64,7 @@ type progress struct {
 // loadProgress reads the progress in dir, which need not exist.
 func loadProgress(dir string) (*progress, error) {
 	p := &progress{
-		make(map[key]bool), make(map[key]submission), make(map[key]identity.UUID), make(map[key]whereabouts),
+		make(map[key]bool), make(map[key]submission), make(map[key]submission), make(map[key]whereabouts), make(map[key]time.Time),
 		make(map[key]transfer.Inputs), make(map[key][]transfer.Result), transfer.NewLedger(), make(map[string]int),
 	}
 	return p, readLines(dir, p.add)
@@ -127,8 +130,13 @@ func (p *progress) add(l progressLine) {
 	case "printed":
 		delete(p.unprinted, k)
 	case "sent":
-		if in := new(transfer.Inputs); parseHex(first, in.Content[:]) && parseHex(second, in.Stamps[:]) {
-			p.inputs[k] = *in
+		content, err := hex.DecodeString(second)
+		if in := (transfer.Inputs{Content: string(content)}); err == nil && parseHex(first, in.Stamps[:]) {
+			p.inputs[k] = in
+		}
+	case "ended":
+		if nanoseconds, err := strconv.ParseInt(first, 10, 64); err == nil {
+			p.ended[k] = time.Unix(0, nanoseconds)
 		}
 	case "file", "had":
 		if r, ok := parseResult(l.rest); ok {
@@ -142,9 +150,10 @@ func (p *progress) add(l progressLine) {
 
 func (p *progress) succeed(k key) {
 	if s, ok := p.submitted[k]; ok {
-		p.lastRun[k] = s.run
+		p.lastRun[k] = s
 	}
 	p.succeeded[k] = true
+	delete(p.ended, k)
 	delete(p.submitted, k)
 }
 
@@ -180,7 +189,7 @@ func (r *results) forget(p *progress, jobs map[key]bool, runsToo bool) error {
 			if l.kind == "file" && jobs[l.key] {
 				l.kind = "had"
 			}
-			keeps := !jobs[l.key] || !runsToo && (l.kind == "run" || l.kind == "none")
+			keeps := !jobs[l.key] || !runsToo && (l.kind == "run" || l.kind == "none") || l.kind == "ended" && !p.ended[l.key].IsZero()
 			if l.kind == "had" {
 				result, ok := parseResult(l.rest)
 				keeps = ok && p.latest[result.Path] == l.number
@@ -216,11 +225,16 @@ func (r *results) recordSuccess(k key, s success) error {
 }
 
 func appendInputs(lines []byte, k key, in transfer.Inputs) []byte {
-	return fmt.Appendf(lines, "%x sent %x %x\n", k[:], in.Content[:], in.Stamps[:])
+	return fmt.Appendf(lines, "%x sent %x %x\n", k[:], in.Stamps[:], in.Content)
 }
 
 func (r *results) recordInputs(k key, in transfer.Inputs) error {
 	_, err := r.progress.Write(appendInputs(nil, k, in))
+	return err
+}
+
+func (r *results) recordEnd(k key, end time.Time) error {
+	_, err := fmt.Fprintf(r.progress, "%x ended %d\n", k[:], end.UnixNano())
 	return err
 }
 

@@ -18,7 +18,7 @@ import (
 // announce says why the command does more than run the jobs without a success.
 func (r *runner) announce() {
 	if r.outdated > 0 {
-		r.display.say(fmt.Sprintf("running %s again: sent files have changed, or fetched ones are gone\n", jobs(r.outdated)))
+		r.display.say(cli.Text(fmt.Sprintf("running %s again that had succeeded: %s", jobs(r.outdated), r.why)))
 	}
 	if r.pending > 0 && !r.cfg.Job.Detach {
 		r.display.say(fmt.Sprintf("waiting for %s that an earlier command has queued; Ctrl-C does not cancel these runs\n", jobs(r.pending)))

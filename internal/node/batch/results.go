@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"unicode"
 
@@ -16,6 +17,9 @@ import (
 
 // joblogHeader names the columns of the job log of GNU parallel.
 const joblogHeader = "Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand\n"
+
+// ownNames matches the names of the files in a directory of results.
+var ownNames = regexp.MustCompile(`^(` + progressFile + `.*|joblog|.*_[0-9a-f]{12}\.(out|err))$`)
 
 const hintResults = "give --results a directory that you can write to"
 

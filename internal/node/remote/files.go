@@ -36,7 +36,7 @@ func (j *Job) NeedsPool() bool { return len(j.Env)+len(j.Dir)+len(j.Send)+len(j.
 
 // Plan checks the paths of the job.
 func (j *Job) Plan() (*transfer.Plan, error) {
-	return transfer.NewPlan(transfer.Paths{Send: j.Send, Exclude: j.Exclude, Fetch: j.Fetch, Into: j.Into, Dir: j.Dir})
+	return transfer.NewPlan(transfer.Paths{Send: j.Send, Exclude: j.Exclude, Fetch: j.Fetch, Into: j.Into, Dir: j.Dir, Filled: j.Filled})
 }
 
 // prepareFiles checks the files of the job, and gives the job the paths that its program finds. Unless it fails, the

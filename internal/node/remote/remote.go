@@ -65,6 +65,7 @@ type Job struct {
 	// Ledger knows what the other jobs of a batch have fetched, and this job by Key. It may be nil.
 	Ledger *transfer.Ledger
 	Key    transfer.JobID
+	Filled []string // See [transfer.Paths].
 
 	Stdin          io.Reader // If nil, the work finds its input ended.
 	StdinIsJSON    bool      // Each line for an endpoint is a JSON value, not text.

@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path"
 	"strings"
+	"time"
 
 	"github.com/tandem-actors/tandem/internal/archive"
 )
@@ -45,6 +47,7 @@ func (f *Files) Fetch(ctx context.Context, r io.Reader) (Fetched, error) {
 		matched: make([]bool, len(f.plan.patterns)), arrived: make(map[nameKey]bool),
 	}
 	defer t.tree.Close()
+	t.tree.Found = t.noteMove
 	err := archive.Read(ctx, r, 0, t.entry)
 	if err == nil {
 		err = t.storeLinks()
@@ -80,7 +83,7 @@ func (t *fetch) entry(e *archive.Entry) error {
 		return nil
 	case !e.Mode.IsDir():
 		return t.storeFile(e)
-	case sent.mode.IsDir() && (sent.isHome || !t.plan.wantsCopy): // F1
+	case sent.mode.IsDir() && (sent.isHome || !t.plan.wantsCopyOf(e.Name)): // F1
 		return nil
 	}
 	return t.tree.Mkdir(e)
@@ -89,9 +92,10 @@ func (t *fetch) entry(e *archive.Entry) error {
 // factsOf returns the facts about e that need neither its content nor the local file.
 func (t *fetch) factsOf(e *archive.Entry) *facts {
 	sent := t.entries[keyOf(e.Name)]
+	earlier := time.Unix(0, sent.modTime).Sub(e.ModTime) // The node's file system may round down.
 	return &facts{
-		sent: sent.sum, isHome: sent.isHome, isNamed: sent.isNamed, wantsCopy: t.plan.wantsCopy,
-		isRetouched: !e.IsLink() && (sent.modTime != e.ModTime.UnixNano() || sent.mode.Perm() != e.Mode),
+		sent: sent.sum, isHome: sent.isHome, isNamed: sent.isNamed, wantsCopy: t.plan.wantsCopyOf(e.Name),
+		isRetouched: !e.IsLink() && (earlier < 0 || earlier > maxLag || sent.mode.Perm() != e.Mode),
 	}
 }
 
@@ -141,8 +145,14 @@ func (t *fetch) storeLinks() error {
 		}
 	}
 	for _, e := range free {
-		if _, err := t.into.Stat(e.Name); err != nil || !t.isOfJob(e) {
-			t.warn("%q is a link to %q, which was not fetched", e.Name, e.Target)
+		if _, err := t.into.Stat(e.Name); err == nil && t.isOfJob(e) {
+			continue
+		}
+		line := fmt.Sprintf("%q is a link to %q, which was not fetched", t.shown(e.Name, path.Base(e.Name)), e.Target)
+		if t.plan.selects(path.Dir(e.Name)) { // The user has asked for a directory, which may have any links.
+			t.warn("%s", line)
+		} else {
+			t.conflicts.addLine(leadsNowhere, line)
 		}
 	}
 	return nil

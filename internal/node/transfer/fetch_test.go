@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -110,7 +111,7 @@ func (j *job) fetch(want string) {
 	if got.Conflict != nil {
 		said = "fails: " + got.Conflict.Error()
 	}
-	if err != nil || len(got.Missing) > 0 || !strings.Contains(said, want) || want == "" && said != "" {
+	if err != nil || len(got.Missing) > 0 || !strings.Contains(said, want) || got.Conflict != nil && strings.HasPrefix(want, "which") || want == "" && said != "" {
 		j.t.Errorf("%v, missing %q, says %q; want %q", err, got.Missing, said, want)
 	}
 }
@@ -125,31 +126,35 @@ func leaves(t *testing.T, want string) {
 func TestFetch_losesNoLocalContent(t *testing.T) {
 	const changed = `fails: --fetch: "a" has changed here meanwhile`
 	for name, tt := range map[string]struct{ flags, job, meanwhile, says, want string }{
-		"F1 an edit stays":               {"send=. fetch=.", "echo job >a", "echo me >d/b", "", "a=job d/b=me"},
-		"F1 a deletion stays":            {"send=. fetch=.", "echo job >a", "rm -r d", "", "a=job"},
-		"F1 an edit stays after sed -i":  {"send=. fetch=.", "sed -i s/x/y/ a d/b", "echo me >a", "", "a=me d/b=old"},
-		"F1 from elsewhere":              {"send=d/. fetch=b", "", "", "", "a=old d/b=old"},
-		"F1 into the current directory":  {"send=d/. fetch=b into=.", "", "", "", "a=old d/b=old"},
-		"F1 into its own place":          {"send=d/. fetch=b into=d", "", "rm d/b", "", "a=old"},
-		"a copy was asked for":           {"send=d fetch=d into=c", "", "", "", "a=old c/d/b=old d/b=old"},
-		"a copy replaces no edit":        {"send=a fetch=a into=c", "", "echo me >c/a", "", "a=old c/a=me d/b=old"},
-		"the time hides no change":       {"send=a fetch=a", "cp -p a t; echo job >a; touch -r t a", "", "", "a=job d/b=old"},
-		"an old file is replaced":        {"fetch=a", "echo job >a", "", "", "a=job d/b=old"},
-		"touch is no edit":               {"send=a fetch=a", "echo job >a", "touch a", "", "a=job d/b=old"},
-		"both have made the same":        {"fetch=a", "echo new >a", "echo new >a", "", "a=new d/b=old"},
-		"F2 sent":                        {"send=. fetch=.", "echo job | tee a >d/b", "echo me >a", changed, "a=me a~=job d/b=job"},
-		"F2 with the same time":          {"send=a fetch=a", "echo job >a", "cp -p a t; echo mey >a; touch -r t a; rm t", changed, "a=mey a~=job d/b=old"},
-		"F2 not sent":                    {"fetch=a", "echo job >a", "echo me >a", changed, "a=me a~=job d/b=old"},
-		"F2 moved into place":            {"fetch=a", "echo job >a", "mv d/b a", changed, "a=old a~=job"},
-		"F2 new":                         {"fetch=n", "echo job >n", "echo me >n", "fails", "a=old d/b=old n=me n~=job"},
-		"F2 a directory":                 {"fetch=d fetch=e", "echo job | tee d >e", "", "is not a file here", "a=old d/b=old d~=job e=job"},
-		"content in place of a link":     {"fetch=a", "echo job >t; ln -s t a", "", "", "a=job d/b=old"},
-		"a link to a fetched file":       {"fetch=.", "echo job >t; ln -s m a; ln -s t m", "", "", "a->m d/b=old m->t t=job"},
-		"a link to a sent file":          {"send=d fetch=a", "ln -s d/b a", "", "", "a->d/b d/b=old"},
-		"F4 nowhere":                     {"fetch=a", "ln -s none a", "", "would become a link", "a=old a~->none d/b=old"},
-		"F4 to a file that is only here": {"fetch=a", "ln -s d/b a", "", "would become a link", "a=old a~->d/b d/b=old"},
-		"F4 to itself":                   {"fetch=.", "ln -s m a; ln -s a m", "", "would become a link", "a=old a~->m d/b=old m->a"},
-		"a new link that dangles":        {"fetch=n", "ln -s none n", "", "which was not fetched", "a=old d/b=old n->none"},
+		"F1 an edit stays":                {"send=. fetch=.", "echo job >a", "echo me >d/b", "", "a=job d/b=me"},
+		"F1 a deletion stays":             {"send=. fetch=.", "echo job >a", "rm -r d", "", "a=job"},
+		"F1 an edit stays after sed -i":   {"send=. fetch=.", "sed -i s/x/y/ a d/b", "echo me >a", "", "a=me d/b=old"},
+		"F1 from elsewhere":               {"send=d/. fetch=*", "", "", "", "a=old d/b=old"},
+		"F1 into the current directory":   {"send=d/. fetch=* into=.", "", "", "", "a=old d/b=old"},
+		"F1 into its own place":           {"send=d/. fetch=b into=d", "", "rm d/b", "", "a=old"},
+		"a copy was asked for":            {"send=d fetch=d into=c", "", "", "", "a=old c/d/b=old d/b=old"},
+		"a copy replaces no edit":         {"send=a fetch=a into=c", "", "echo me >c/a", "", "a=old c/a=me d/b=old"},
+		"the time hides no change":        {"send=a fetch=a", "cp -p a t; echo job >a; touch -r t a", "", "", "a=job d/b=old"},
+		"an old file is replaced":         {"fetch=a", "echo job >a", "", "", "a=job d/b=old"},
+		"touch is no edit":                {"send=a fetch=a", "echo job >a", "touch a", "", "a=job d/b=old"},
+		"both have made the same":         {"fetch=a", "echo new >a", "echo new >a", "", "a=new d/b=old"},
+		"F2 sent":                         {"send=. fetch=.", "echo job | tee a >d/b", "echo me >a", changed, "a=me a~=job d/b=job"},
+		"F2 with the same time":           {"send=a fetch=a", "echo job >a", "cp -p a t; echo mey >a; touch -r t a; rm t", changed, "a=mey a~=job d/b=old"},
+		"F2 not sent":                     {"fetch=a", "echo job >a", "echo me >a", changed, "a=me a~=job d/b=old"},
+		"F2 moved into place":             {"fetch=a", "echo job >a", "mv d/b a", changed, "a=old a~=job"},
+		"F2 with its directory":           {"fetch=o", "mkdir o; echo job >o/b", "mv d o", "fails", "a=old o/b=old o/b~=job"},
+		"F2 new":                          {"fetch=n", "echo job >n", "echo me >n", "fails", "a=old d/b=old n=me n~=job"},
+		"F2 a directory":                  {"fetch=d fetch=e", "echo job | tee d >e", "", "is not a file here", "a=old d/b=old d~=job e=job"},
+		"content in place of a link":      {"fetch=a", "echo job >t; ln -s t a", "", "", "a=job d/b=old"},
+		"a link to a fetched file":        {"fetch=.", "echo job >t; ln -s m a; ln -s t m", "", "", "a->m d/b=old m->t t=job"},
+		"a link to a sent file":           {"send=d fetch=a", "ln -s d/b a", "", "", "a->d/b d/b=old"},
+		"F4 nowhere":                      {"fetch=a", "ln -s none a", "", "would become a link", "a=old a~->none d/b=old"},
+		"F4 to a file that is only here":  {"fetch=a", "ln -s d/b a", "", "would become a link", "a=old a~->d/b d/b=old"},
+		"F4 to itself":                    {"fetch=.", "ln -s m a; ln -s a m", "", "would become a link", "a=old a~->m d/b=old m->a"},
+		"a new link that dangles":         {"fetch=n", "ln -s none n", "", `fails: --fetch: "n" is a link`, "a=old d/b=old n->none"},
+		"one to a file that stays behind": {"send=a fetch=n into=c", "ln -s a n", "", "fails", "a=old c/n->a d/b=old"},
+		"one in a directory":              {"fetch=c", "mkdir c; ln -s none c/n", "", "which was not fetched", "a=old c/n->none d/b=old"},
+		"a copy by name":                  {"send=d/. fetch=b", "", "", "", "a=old b=old d/b=old"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Chdir(t.TempDir())
@@ -241,7 +246,8 @@ func TestFetch_F3_keepsTheResultOfEachJob(t *testing.T) {
 		"one path, in turn":   {"send=. fetch=r", "echo 1 >r", "send=. fetch=r", "echo 2 >r", true, collides, "a=old d/a=other r=1 r~=2"},
 		"the same content":    {"fetch=r", "echo 1 >r", "fetch=r", "echo 1 >r", false, "", "a=old d/a=other r=1"},
 		"a file for each":     {"send=. fetch=.", "echo 1 >a", "send=. fetch=.", "echo 2 >d/a", false, "", "a=1 d/a=2"},
-		"sed -i on all":       {"send=. fetch=.", "sed -i s/old/1/ a d/a", "send=. fetch=.", "sed -i s/other/2/ a d/a", false, "", "a=1 d/a=2"},
+		"a leftover":          {"send=. fetch=a", "echo old >a", "send=. fetch=a", "echo 2 >a", true, collides, "a=old a~=2 d/a=other"},
+		"a leftover, second":  {"send=. fetch=a", "echo 1 >a", "send=. fetch=a", "echo old >a", false, collides, "a=1 a~=old d/a=other"},
 		"copies for each":     {"send=. fetch=. into=c", "echo 1 >a", "send=. fetch=. into=c", "echo 2 >d/a", false, "", "a=old c/a=1 c/d/a=2 d/a=other"},
 		"copies of two files": {"send=a fetch=a into=c", "", "send=d/. fetch=a into=c", "", false, collides, "a=old c/a=old c/a~=other d/a=other"},
 		"updates in turn":     {"send=a fetch=a", "echo 1 >>a", "send=a fetch=a", "echo 2 >>a", true, "", "a=old+1+2 d/a=other"},
@@ -306,6 +312,7 @@ func TestInputs_F7_F8_changeOnlyWithWhatTheUserChanges(t *testing.T) {
 		"rm out/2":         false,
 		"echo new >in/c":   true,
 		"rm in/b":          true,
+		"echo new >logs/y": true,
 		"mv in/b in/c":     true,
 		"echo edit >>a":    true,
 		"echo edit >out/2": true,
@@ -314,17 +321,18 @@ func TestInputs_F7_F8_changeOnlyWithWhatTheUserChanges(t *testing.T) {
 		t.Chdir(t.TempDir())
 		sh(t, ".", "mkdir in out logs; echo old | tee a in/b said >out/1")
 		said, _ := os.Stat("said")
+		own := Own{Files: []fs.FileInfo{said}, Dir: "logs", Names: regexp.MustCompile(`^x$`)}
 		var b batch
 		l := b.command()
-		l.Disregard("logs", said)
+		l.Disregard(own)
 		first := run(t, l, 1, "send=. fetch=.", "echo formatted >a")
 		first.fetch("")
 		run(t, l, 2, "send=. fetch=.", "echo new | tee out/1 >out/2").fetch("")
 		sh(t, ".", change)
 		l = b.command(1, 2)
-		l.Disregard("logs", said)
-		if now, err := NewChecker(l).Inputs(t.Context(), first.plan, first.Inputs()); err != nil || (now.Content != first.Inputs().Content) != want {
-			t.Errorf("after %q, a change is not %t: %v", change, want, err)
+		l.Disregard(own)
+		if path, _ := NewChecker(l).Changed(t.Context(), first.plan, first.Inputs()); (path != "") != want {
+			t.Errorf("after %q, the change is %q", change, path)
 		}
 	}
 }
@@ -334,9 +342,10 @@ func TestInspect_tellsAMissingResultFromAnEditedOne(t *testing.T) {
 		t.Chdir(t.TempDir())
 		sh(t, ".", "echo old >r")
 		var b batch
-		run(t, b.command(), 1, "fetch=r", "echo new >r; touch -t 200102030405 r").fetch("")
+		j := run(t, b.command(), 1, "fetch=r", "echo new >r; touch -t 200102030405 r")
+		j.fetch("")
 		sh(t, ".", change)
-		if isGone, isEdited := b.command().Inspect(b.results[0]); [2]bool{isGone, isEdited} != want {
+		if isGone, isEdited := NewChecker(b.command()).Inspect(j.plan, b.results[0]); [2]bool{isGone, isEdited} != want {
 			t.Errorf("after %s: gone %t, edited %t", change, isGone, isEdited)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -26,6 +27,9 @@ type Result struct {
 	Size, ModTime int64
 }
 
+// isCopy reports whether the job has not touched the file.
+func (r *Result) isCopy() bool { return r.Sum == r.Base }
+
 // A Ledger knows what the jobs of a batch have fetched. It is safe for concurrent use.
 type Ledger struct {
 	// Record stores a result for later commands. It is called just before the file gets its name. If it is nil, the
@@ -35,11 +39,13 @@ type Ledger struct {
 	since time.Time // When the command began.
 	here  string    // The real working directory, with a separator at its end.
 
-	ownFiles []fs.FileInfo // The command writes to these, so they are no inputs.
-	ownDir   string
+	own    Own
+	ownDir string              // As in a Path.
+	ends   map[JobID]time.Time // See [Ledger.EndedAt].
 
 	mu      sync.Mutex // Also held while a file gets its name.
 	results map[string]*holding
+	moved   map[string]time.Time // When directories have got their paths, if that is after since.
 }
 
 // A holding is the latest result at a path.
@@ -51,7 +57,9 @@ type holding struct {
 
 // NewLedger returns an empty Ledger for a command that begins now.
 func NewLedger() *Ledger {
-	return &Ledger{since: time.Now(), here: realPath(".") + string(filepath.Separator), results: make(map[string]*holding)}
+	return &Ledger{
+		since: time.Now(), here: realPath(".") + string(filepath.Separator), results: make(map[string]*holding), ends: make(map[JobID]time.Time), moved: make(map[string]time.Time),
+	}
 }
 
 // realPath returns the absolute path of a directory, as far as possible without links.
@@ -74,10 +82,22 @@ func (l *Ledger) path(dir, name string) string {
 	return strings.TrimPrefix(filepath.Join(dir, filepath.FromSlash(name)), l.here)
 }
 
-// Disregard says that the command itself writes to dir and to these files. It is called before any job runs.
-func (l *Ledger) Disregard(dir string, files ...fs.FileInfo) {
-	l.ownDir, l.ownFiles = l.path(realPath(dir), ".")+string(filepath.Separator), files
+// Own describes the files of the command itself, such as its list and its logs. They change for other reasons than
+// the inputs of jobs, so they do not count in a directory that is sent.
+type Own struct {
+	Files []fs.FileInfo
+	Dir   string
+	Names *regexp.Regexp // Of files in Dir.
 }
+
+// Disregard sets the command's own files. It is called before any job runs.
+func (l *Ledger) Disregard(own Own) {
+	l.own, l.ownDir = own, filepath.Dir(l.path(realPath(own.Dir), "file"))
+}
+
+// EndedAt says that a job had succeeded by that time with an earlier release, so its results are not known. What has
+// changed later is an edit. It is called before any job runs.
+func (l *Ledger) EndedAt(job JobID, end time.Time) { l.ends[job] = end }
 
 // Add adds a result that an earlier command has recorded. Call it in their order.
 func (l *Ledger) Add(job JobID, r Result) {
@@ -109,25 +129,6 @@ func (l *Ledger) latest(path string) *holding {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.results[path]
-}
-
-// Inspect reports whether the file at the path of r is gone or is what it was before, or else whether it differs from
-// what the batch has fetched.
-func (l *Ledger) Inspect(r Result) (isGone, isEdited bool) {
-	if h := l.latest(r.Path); h != nil {
-		r = h.Result
-	}
-	info, err := os.Lstat(r.Path)
-	if err != nil || info.Size() == r.Size && info.ModTime().UnixNano() == r.ModTime {
-		return err != nil, false
-	}
-	dir, err := os.OpenRoot(filepath.Dir(r.Path))
-	if err != nil {
-		return false, true
-	}
-	defer dir.Close() //nolint:errcheck // It was only read.
-	sum := sumOf(dir, filepath.Base(r.Path), info)
-	return sum != r.Sum && sum == r.Was, sum != r.Sum && sum != r.Was
 }
 
 // unread is the Sum of a file that exists, and whose content is not known.

@@ -32,7 +32,7 @@ func (t *fetch) place(dir *os.Root, temporary string, e *archive.Entry, f *facts
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	local, err := t.look(dir, base, temporary, f)
+	local, err := t.look(dir, e.Name, temporary, f)
 	if err != nil {
 		return err
 	}
@@ -95,9 +95,10 @@ func (t *fetch) renew(at string) error {
 	return nil
 }
 
-// look adds the facts about the local entry base of dir to f, and returns that entry or nil. The ledger's mu is held,
+// look adds the facts about the local entry name, which is in dir, to f, and returns that entry or nil. The ledger's mu is held,
 // but not while a file is read.
-func (t *fetch) look(dir *os.Root, base, temporary string, f *facts) (info fs.FileInfo, err error) {
+func (t *fetch) look(dir *os.Root, name, temporary string, f *facts) (info fs.FileInfo, err error) {
+	base := path.Base(name)
 	for range maxLooks {
 		if info, err = dir.Lstat(base); errors.Is(err, fs.ErrNotExist) {
 			f.local = none
@@ -107,7 +108,9 @@ func (t *fetch) look(dir *os.Root, base, temporary string, f *facts) (info fs.Fi
 		}
 		f.localIsLink = info.Mode()&fs.ModeSymlink != 0
 		f.localIsSpecial = !f.localIsLink && !info.Mode().IsRegular()
-		f.local, f.isRecent = unread, changeTime(info).After(t.ledger.since.Add(clockOffset(dir, temporary)))
+		f.local, f.isRecent = unread, t.arrival(name, info).After(t.ledger.since.Add(clockOffset(dir, temporary)))
+		end, ok := t.ledger.ends[t.job]
+		f.isAfterEnd = ok && changeTime(info).After(end)
 		if !f.isRecent && !f.isHome && !f.localIsLink && t.ledger.Record == nil { // Its content does not matter.
 			return info, nil
 		}
@@ -119,6 +122,27 @@ func (t *fetch) look(dir *os.Root, base, temporary string, f *facts) (info fs.Fi
 	}
 	f.local, f.isRecent = unread, true
 	return info, nil
+}
+
+// noteMove notes a local directory that may have been moved here during the command. That changes no time of its files.
+// It changes the directory's own change time, and unlike a new entry, not its ModTime.
+func (t *fetch) noteMove(name string, info fs.FileInfo) {
+	if l, changed := t.ledger, changeTime(info); changed.After(l.since) && changed.After(info.ModTime()) {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.moved[l.path(t.dir, name)] = changed
+	}
+}
+
+// arrival returns when a local file has last changed, or got its path. The ledger's mu is held.
+func (t *fetch) arrival(name string, info fs.FileInfo) time.Time {
+	latest := changeTime(info)
+	for dir := path.Dir(name); dir != "." && len(t.ledger.moved) > 0; dir = path.Dir(dir) {
+		if moved := t.ledger.moved[t.ledger.path(t.dir, dir)]; moved.After(latest) {
+			latest = moved
+		}
+	}
+	return latest
 }
 
 // isStill reports whether the entry base of dir is as it was before.
@@ -189,11 +213,15 @@ var excuses = map[verdict]struct{ what, hint string }{
 }
 
 func (c *conflicts) add(v verdict, name, side string) {
+	c.addLine(v, fmt.Sprintf("%q %s, so this job's version is in %q", name, excuses[v].what, side))
+}
+
+func (c *conflicts) addLine(v verdict, line string) {
 	if c.count++; c.count == 1 {
 		c.first = v
 	}
 	if c.count <= maxWarnings {
-		c.lines = append(c.lines, fmt.Sprintf("%q %s, so this job's version is in %q", name, excuses[v].what, side))
+		c.lines = append(c.lines, line)
 	}
 }
 

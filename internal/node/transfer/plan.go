@@ -3,8 +3,11 @@ package transfer
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"os"
+	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/tandem-actors/tandem/internal/archive"
@@ -18,6 +21,8 @@ type Paths struct {
 	Fetch   []string
 	Into    string // The local directory for Fetch; if empty, the current one.
 	Dir     string // Where the program starts.
+	// Filled has those of Send that come from a line of a batch. A script may have them, too, by the same placeholder.
+	Filled []string
 }
 
 // A Plan says where the files of a job are at both ends.
@@ -27,6 +32,7 @@ type Plan struct {
 
 	uploads           []upload
 	exclude, patterns []archive.Pattern
+	named             []string // The paths of patterns without wildcards.
 	into              string
 	wantsCopy         bool // The user has named another directory than the current one.
 	renames           []rename
@@ -37,21 +43,21 @@ type upload struct{ path, name string }
 
 // uploadOf returns the upload of a path. A path below the working directory keeps its name. Any other one keeps its
 // last element, and if that is a dot, the directory's content is sent.
-func uploadOf(path string) upload {
-	name := filepath.Clean(path)
+func uploadOf(local string) upload {
+	name := filepath.Clean(local)
 	if !filepath.IsLocal(name) {
 		name = filepath.Base(name)
 	}
-	if filepath.Base(path) == "." || name == ".." || name == string(filepath.Separator) {
+	if filepath.Base(local) == "." || name == ".." || name == string(filepath.Separator) {
 		name = "."
 	}
-	return upload{path, filepath.ToSlash(name)}
+	return upload{local, filepath.ToSlash(name)}
 }
 
 // NewPlan checks the paths without looking at any file. Its errors are for the user.
 func NewPlan(given Paths) (_ *Plan, err error) {
 	p := &Plan{into: given.Into, wantsCopy: filepath.Clean(given.Into) != "."}
-	if err := p.parseSend(given.Send); err != nil {
+	if err := p.parseSend(given.Send, given.Filled); err != nil {
 		return nil, err
 	}
 	if p.Dir = filepath.ToSlash(given.Dir); p.Dir != "" && !filepath.IsLocal(p.Dir) {
@@ -76,18 +82,18 @@ func NewPlan(given Paths) (_ *Plan, err error) {
 	return p, nil
 }
 
-func (p *Plan) parseSend(paths []string) error {
+func (p *Plan) parseSend(paths, filled []string) error {
 	taken := make(map[string]string, len(paths))
-	for _, path := range paths {
-		u := uploadOf(path)
-		if path == "" {
+	for _, local := range paths {
+		u := uploadOf(local)
+		if local == "" {
 			return cli.Errorf(cli.Usage, "give a file or a directory; . is the current one", "--send: empty")
-		} else if other, ok := taken[u.name]; ok && u.name != "." && filepath.Clean(other) != filepath.Clean(path) {
-			return cli.Errorf(cli.Usage, "send them from a directory above both", "--send: %q and %q would both arrive as %q", other, path, u.name)
+		} else if other, ok := taken[u.name]; ok && u.name != "." && filepath.Clean(other) != filepath.Clean(local) {
+			return cli.Errorf(cli.Usage, "send them from a directory above both", "--send: %q and %q would both arrive as %q", other, local, u.name)
 		}
-		p.uploads, taken[u.name] = append(p.uploads, u), path
+		p.uploads, taken[u.name] = append(p.uploads, u), local
 		for _, from := range u.spellings() {
-			p.renames = append(p.renames, rename{from: from, to: u.name, mayGoBelow: true})
+			p.renames = append(p.renames, rename{from: from, to: u.name, mayGoBelow: true, inText: slices.Contains(filled, local)})
 		}
 	}
 	return nil
@@ -108,6 +114,9 @@ func (p *Plan) parseFetch(patterns []string) (err error) {
 		case place != p.into:
 			return cli.Errorf(cli.Usage, "choose one directory for all results with --into", "--fetch: %q and %q would arrive below different directories", patterns[0], patterns[i])
 		}
+		if name, isWhole := stemOf(pattern); isWhole && path.Clean(name) != "." {
+			p.named = append(p.named, path.Clean(name))
+		}
 		p.Fetch = append(p.Fetch, pattern)
 	}
 	p.into = cmp.Or(p.into, ".")
@@ -117,10 +126,17 @@ func (p *Plan) parseFetch(patterns []string) (err error) {
 	return nil
 }
 
-// CheckSend returns an error for the user unless each path to send is a file or a directory.
-func (p *Plan) CheckSend() error {
+// Check returns an error for the user if the local files cannot work. mayArrive reports whether a path to send that is
+// missing may be there when the job begins.
+func (p *Plan) Check(mayArrive func(path string) bool) error {
+	if info, err := os.Stat(p.into); err == nil && !info.IsDir() {
+		return errInto(fmt.Errorf("%s is not a directory", cli.Quote(p.into)))
+	}
 	for _, u := range p.uploads {
 		info, err := os.Stat(u.path)
+		if err != nil && mayArrive(u.path) {
+			continue
+		}
 		if err == nil && !info.IsDir() && !info.Mode().IsRegular() {
 			err = errNoFile
 		}
@@ -129,6 +145,10 @@ func (p *Plan) CheckSend() error {
 		}
 	}
 	return nil
+}
+
+func errInto(err error) error {
+	return cli.Errorf(cli.Usage, "give a directory for the fetched files", "--into: %w", err)
 }
 
 var errNoFile = errors.New("neither a regular file nor a directory")
@@ -146,4 +166,15 @@ func (p *Plan) selects(name string) bool {
 		}
 	}
 	return false
+}
+
+// Fetches reports whether the job may fetch something to that local path.
+func (p *Plan) Fetches(local string) bool {
+	name, err := filepath.Rel(p.into, local)
+	return err == nil && filepath.IsLocal(name) && p.selects(filepath.ToSlash(name))
+}
+
+// wantsCopyOf reports whether the user wants name even if the job has not touched it.
+func (p *Plan) wantsCopyOf(name string) bool {
+	return p.wantsCopy || slices.ContainsFunc(p.named, func(named string) bool { return strings.HasPrefix(name+"/", named+"/") })
 }

@@ -21,8 +21,10 @@ func TestUploadOf(t *testing.T) {
 
 func TestPlan_givesTheProgramThePathsThatItFinds(t *testing.T) {
 	t.Parallel()
-	for _, tt := range []struct{ send, fetch, into, dir, args, want string }{
-		{send: "/data/a", args: "/data/a|--in=/data/a|-i/data/a|cat /data/a; wc '/data/a'|@/data/a", want: "a|--in=a|-ia|cat a; wc 'a'|@a"},
+	for _, tt := range []struct{ send, filled, fetch, into, dir, args, want string }{
+		{send: "/data/a", args: "/data/a|--in=/data/a|if=/data/a|-i/data/a|@/data/a|cat a > /data/a", want: "a|--in=a|if=a|-ia|@a|cat a > /data/a"},
+		{send: "/data/a", filled: "/data/a", fetch: "/data/a.gz", args: "gzip <'/data/a' >/data/a.gz; x:/data/a", want: "gzip <'a' >a.gz; x:/data/a; [a.gz] to /data/"},
+		{send: "/d/a", fetch: "/d/*.conf", args: "/d/models/big", want: "/d/models/big; [*.conf] to /d/"},
 		{send: "/data/a", args: "/data/ab|/data/a.out|/x/data/a|host:/data/a|/data", want: "/data/ab|/data/a.out|/x/data/a|host:/data/a|/data"},
 		{send: "../x//a", args: "../x//a|../x/a", want: "a|a"},
 		{send: "/data/-r", args: "/data/-r", want: "./-r"},
@@ -40,7 +42,7 @@ func TestPlan_givesTheProgramThePathsThatItFinds(t *testing.T) {
 		{send: "/data/a", dir: "/data", want: "must be a relative path"},
 		{send: "/x/a /y/a", want: "would both arrive as"},
 	} {
-		p, err := NewPlan(Paths{Send: strings.Fields(tt.send), Fetch: strings.Fields(tt.fetch), Into: tt.into, Dir: tt.dir})
+		p, err := NewPlan(Paths{Send: strings.Fields(tt.send), Fetch: strings.Fields(tt.fetch), Into: tt.into, Dir: tt.dir, Filled: strings.Fields(tt.filled)})
 		if err != nil {
 			if tt.args != "" || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("%+v: %v", tt, err)

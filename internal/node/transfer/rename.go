@@ -3,6 +3,7 @@ package transfer
 import (
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -15,6 +16,7 @@ type rename struct {
 	from, to   string
 	mayGoBelow bool // It also applies to the paths below from.
 	isStem     bool // It applies to all paths that begin with from.
+	inText     bool // It also applies within a longer text, such as a script.
 }
 
 // spellings returns the ways in which an argument may name u. There are none if u keeps its name.
@@ -30,7 +32,7 @@ func (u upload) spellings() []string {
 // beside returns a pattern for local paths as one for the job's directory, and the local directory that stands for the
 // job's. If nothing is sent from there, it returns the pattern as it is.
 func (p *Plan) beside(pattern string) (_, place string) {
-	stem, isWhole := Stem(pattern)
+	stem, isWhole := stemOf(pattern)
 	for _, u := range p.uploads {
 		for _, from := range u.spellings() {
 			dir := filepath.ToSlash(from) + "/"
@@ -45,16 +47,17 @@ func (p *Plan) beside(pattern string) (_, place string) {
 	if place == "" {
 		return pattern, ""
 	}
+	inText := slices.ContainsFunc(p.renames, func(r rename) bool { return r.inText })
 	p.renames = append(p.renames, rename{from: path.Clean(place), to: "."})
-	if stem != "/" {
-		p.renames = append(p.renames, rename{from: stem, to: stem[len(place):], mayGoBelow: true, isStem: !isWhole})
+	if stem != place {
+		p.renames = append(p.renames, rename{from: stem, to: stem[len(place):], mayGoBelow: true, isStem: !isWhole, inText: inText})
 	}
 	slashes := strings.Count(place, "/")
 	return strings.SplitN(pattern, "/", slashes+1)[slashes], place
 }
 
-// Stem returns the text with which each path begins that a pattern matches, and whether that is the whole path.
-func Stem(pattern string) (stem string, isWhole bool) {
+// stemOf returns the text with which each path begins that a pattern matches, and whether that is the whole path.
+func stemOf(pattern string) (stem string, isWhole bool) {
 	var text []byte
 	for i := 0; i < len(pattern); i++ {
 		switch rest := pattern[i:]; {
@@ -81,13 +84,16 @@ func (p *Plan) Rewrite(text string) string {
 	return rewrite(text, p.renames, up)
 }
 
-// A path within a longer text stands between these, as in --in=PATH, in a list, or in a script.
+// option matches what may stand before a path that is all the rest of an argument, as in --in=PATH or -IPATH.
+var option = regexp.MustCompile(`^(-\w|[\w.-]+=|@)?$`)
+
+// A path within a longer text stands between these.
 const (
 	beforePath = " \t\n\"'=,;(<>@"
 	afterPath  = " \t\n\"',;)<>|&:"
 )
 
-// rewrite applies the longest rename at each place of text where a path may begin. up leads to the job's directory.
+// rewrite applies the longest rename at each place of text. up leads to the job's directory.
 func rewrite(text string, renames []rename, up string) string {
 	if len(renames) == 0 {
 		return text
@@ -95,11 +101,9 @@ func rewrite(text string, renames []rename, up string) string {
 	var b strings.Builder
 	for i := 0; i < len(text); {
 		var best rename
-		if i == 0 || i == 2 && text[0] == '-' || strings.Contains(beforePath, text[i-1:i]) { // Also as in -I/usr/include.
-			for _, r := range renames {
-				if len(r.from) > len(best.from) && r.begins(text[i:]) {
-					best = r
-				}
+		for _, r := range renames {
+			if len(r.from) > len(best.from) && r.appliesAt(text, i) {
+				best = r
 			}
 		}
 		if best.from == "" {
@@ -108,7 +112,7 @@ func rewrite(text string, renames []rename, up string) string {
 			continue
 		}
 		to := up + best.to
-		if to == "" || to[0] == '-' { // It must not look like a flag.
+		if to[0] == '-' { // It must not look like a flag.
 			to = "./" + to
 		}
 		b.WriteString(to)
@@ -117,14 +121,14 @@ func rewrite(text string, renames []rename, up string) string {
 	return b.String()
 }
 
-// begins reports whether text begins with a path to which r applies.
-func (r rename) begins(text string) bool {
-	rest, ok := strings.CutPrefix(text, r.from)
-	if !ok || r.isStem || rest == "" {
-		return ok
+// appliesAt reports whether a path to which r applies begins at the index i of text.
+func (r rename) appliesAt(text string, i int) bool {
+	rest, ok := strings.CutPrefix(text[i:], r.from)
+	if !ok || !option.MatchString(text[:i]) && (!r.inText || !strings.Contains(beforePath, text[i-1:i])) {
+		return false
 	}
-	if below, ok := strings.CutPrefix(rest, "/"); ok {
+	if below, ok := strings.CutPrefix(rest, "/"); ok && !r.isStem {
 		return r.mayGoBelow && !strings.HasPrefix(below, "../") || below == ""
 	}
-	return strings.Contains(afterPath, rest[:1])
+	return rest == "" || r.isStem || r.inText && strings.Contains(afterPath, rest[:1])
 }

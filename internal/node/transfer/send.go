@@ -63,7 +63,7 @@ func Open(ctx context.Context, p *Plan, batch *Ledger, job JobID, w io.Writer) (
 		f.into, err = os.OpenRoot(p.into)
 	}
 	if err != nil {
-		return nil, cli.Errorf(cli.Usage, "give a directory for the fetched files", "--into: %w", err)
+		return nil, errInto(err)
 	}
 	return f, nil
 }

@@ -26,13 +26,14 @@ type facts struct {
 
 	isRetouched bool // The job has changed the time or the permissions.
 	isBroken    bool // It is a link that leads to nothing of the job.
-	wantsCopy   bool // The user has named another directory than the current one.
+	wantsCopy   bool // The user has named this path, or another directory than the current one.
 	isHome      bool // It was sent from the place to which it is fetched.
 	isNamed     bool // The user has sent it by its own name, not in a directory.
 
 	localIsLink    bool
 	localIsSpecial bool // A directory, a named pipe or the like has the name.
 	isRecent       bool // The local file has changed since the command began.
+	isAfterEnd     bool // It has changed since the job succeeded with an earlier release, which recorded no results.
 
 	last   *Result // What the batch has fetched to the name before, or nil.
 	isHeld bool    // That is the result of another job, which stands.
@@ -49,7 +50,12 @@ func (f *facts) isLast() bool { return f.last != nil && f.local == f.last.Sum }
 // isEdited reports whether the local file has an edit that the batch knows of, see F5. A file that jobs change in place
 // is meant to be edited, and the job has had the edit.
 func (f *facts) isEdited() bool {
-	if f.last == nil || f.isLast() || f.local == f.last.Was || f.localIsLink {
+	switch {
+	case f.localIsLink:
+		return false
+	case f.last == nil:
+		return f.isAfterEnd && !f.isNamed
+	case f.isLast() || f.local == f.last.Was:
 		return false
 	}
 	return !f.isHome || f.last.Was == none || f.last.Sum == none
@@ -67,15 +73,17 @@ func (f *facts) verdict() verdict {
 		return leave
 	case f.local == none, f.local == f.fetched:
 		return write
-	case isUntouched && f.isHeld && f.last.Base == f.sent: // The other job has changed this very file.
+	case isUntouched && f.isHeld && !f.isRetouched && f.last.Base == f.sent: // The other job has changed this very file.
 		return leave
+	case isUntouched && f.isHeld && f.isLast():
+		return collides
 	case isUntouched && (f.isHome || hasChanged):
 		return leave
 	case f.localIsSpecial:
 		return isOccupied
 	case f.isBroken:
 		return leadsNowhere
-	case f.isHeld && f.local == f.sent && (f.isNamed || f.last.Base == f.last.Sum): // The job has built on it.
+	case f.isHeld && f.local == f.sent && (f.isNamed || f.last.isCopy()): // The job has built on it.
 		return write
 	case f.isHeld:
 		return collides
@@ -89,15 +97,19 @@ func (f *facts) verdict() verdict {
 
 // result returns what the batch knows of the name after the verdict write, setAside or changedHere.
 func (f *facts) result(v verdict) Result {
+	base := f.sent
+	if f.fetched == f.sent && f.isRetouched { // The job has written it, so it is no copy.
+		base = none
+	}
 	switch {
 	case v == changedHere && f.last == nil:
 		return Result{Was: f.sent}
 	case v == changedHere:
 		return Result{Was: f.last.Was}
-	case f.isLast() && f.local == f.fetched:
+	case f.isLast() && f.local == f.fetched && !f.last.isCopy():
 		return Result{Sum: f.fetched, Base: f.last.Base, Was: f.last.Was}
-	case f.isLast(), v == setAside && f.last.Was == none:
-		return Result{Sum: f.fetched, Base: f.sent, Was: f.last.Was}
+	case f.isLast(), v == setAside && f.last != nil && f.last.Was == none:
+		return Result{Sum: f.fetched, Base: base, Was: f.last.Was}
 	}
-	return Result{Sum: f.fetched, Base: f.sent, Was: f.local}
+	return Result{Sum: f.fetched, Base: base, Was: f.local}
 }
