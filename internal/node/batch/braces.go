@@ -34,8 +34,10 @@ func hintEscape(braces string) string {
 }
 
 var (
-	// likeName matches what people name a column. Other text in braces is taken for code, like {print $1} or {2,3}.
+	// likeName matches what people name a column. It leaves out names with signs, like {Price (USD)}.
 	likeName = regexp.MustCompile(`^[\pL\pN_][\pL\pM\pN_ ./#-]*$`)
+	// likeCode matches text in braces that is hardly a name, like {print $1}, {2,3} or {"a":1}.
+	likeCode = regexp.MustCompile(`^[\s.']|["=;\\]|\$[\w(]|,\S|:.|^\PL*$`)
 	// shellRange matches the inside of {1..9} or {a..z}.
 	shellRange = regexp.MustCompile(`^\w+\.\.-?\w`)
 	// beforeOwnNumber matches the text before a number in braces that is meant for the program: ${1}, [0-9]{4}, \d{4}.
@@ -59,7 +61,10 @@ func (t *Template) checkBraces(first []string) (warnings []string, err error) {
 		case p.kind == otherBraces:
 			mistake, isCertain = t.checkOther(p, first)
 		}
-		switch {
+		switch sign := programSign(p); {
+		case mistake == nil && sign != "" && !seen[p.text]:
+			seen[p.text] = true
+			warnings = append(warnings, fmt.Sprintf("%s after %q is replaced with a cell; if it is meant for the program: %s", p.text, sign, hintEscape(p.text)))
 		case mistake == nil:
 		case isCertain && t.Format.hasColumns():
 			return nil, mistake
@@ -69,6 +74,17 @@ func (t *Template) checkBraces(first []string) (warnings []string, err error) {
 		}
 	}
 	return warnings, nil
+}
+
+// programSign returns the text before a column's placeholder by which it seems meant for the program, or "".
+func programSign(p piece) string {
+	if p.kind != oneColumn {
+		return ""
+	}
+	if sign := beforeOwnNumber.FindString(p.before); sign == "$" || !p.isName {
+		return sign
+	}
+	return ""
 }
 
 // checkName returns an error if the name in p can mean two columns.
@@ -92,6 +108,7 @@ func (t *Template) checkOther(p piece, first []string) (mistake *cli.Error, isCe
 	inner, escape := p.inner(), hintEscape(p.text)
 	name, part := cutPart(inner)
 	_, isNumber := columnNumber(name)
+	isVariable := strings.HasSuffix(p.before, "$") // Think of ${PATH}.
 	switch {
 	case inner == "%":
 		return cli.Errorf(cli.Usage, "the program finds the number of its worker in $TANDEM_WORKER_SLOT; "+escape, "{%%} is no placeholder here"), true
@@ -100,20 +117,21 @@ func (t *Template) checkOther(p piece, first []string) (mistake *cli.Error, isCe
 	case isNumber:
 		return cli.Errorf(cli.Usage, "add --colsep or --csv, or write {} for the whole line; "+hintEscape("{1}"), "%s is no placeholder in a list without columns", p.text), true
 	case !t.Format.Header && slices.Contains(first, name):
-		return cli.Errorf(cli.Usage, "if the first line names the columns, add --header, and --csv for CSV; "+hintEscape("{name}"), "%s is no placeholder without --header", p.text), true
+		return cli.Errorf(cli.Usage, "if the first line names the columns, add --header, and --csv for CSV; "+hintEscape("{name}"), "%s is no placeholder without --header", p.text), !isVariable
 	case !t.Format.hasColumns():
 		return nil, false
 	}
 	if i := nearest(t.names, name); i >= 0 {
-		return cli.Errorf(cli.Usage, fmt.Sprintf("did you mean {%s%s}? %s", t.names[i], part, escape), "%s: the header has no such column", p.text), true
+		return cli.Errorf(cli.Usage, fmt.Sprintf("did you mean {%s%s}? %s", t.names[i], part, escape), "%s: the header has no such column", p.text), !isVariable
 	}
+	isPlain := likeName.MatchString(inner)
 	switch {
-	case !likeName.MatchString(inner) || shellRange.MatchString(inner):
+	case shellRange.MatchString(inner), !isPlain && (!t.Format.Header || isVariable || likeCode.MatchString(inner)):
 		return nil, false
 	case !t.Format.Header:
 		return cli.Errorf(cli.Usage, "columns have names only with --header; "+escape, "%s is no placeholder", p.text), false
 	}
-	isCertain = !strings.HasSuffix(p.before, "$") && !strings.Contains(inner, " ") // Think of ${HOME} and {print NF}.
+	isCertain = isPlain && !isVariable && !strings.Contains(inner, " ") // Think of {print NF}.
 	return cli.Errorf(cli.Usage, fmt.Sprintf("it has %.300s; %s", fmt.Sprintf("%q", t.names), escape), "%s: the header has no such column", p.text), isCertain
 }
 

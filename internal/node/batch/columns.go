@@ -49,7 +49,7 @@ func (f Format) splitter() (splitter, error) {
 	case f.CSV && utf8.RuneCountInString(f.Colsep) <= 1:
 		s.sep = cmp.Or(f.Colsep, ",")
 	case f.Colsep != "":
-		hint := "--colsep is a regular expression; for this very text, give --colsep " + cli.Quote(regexp.QuoteMeta(f.Colsep))
+		hint := "--colsep is a regular expression in the syntax of Go, not of Perl; for this very text, give --colsep " + cli.Quote(regexp.QuoteMeta(f.Colsep))
 		pattern, err := regexp.Compile(f.Colsep)
 		switch {
 		case err != nil:

@@ -98,6 +98,36 @@ func (t *table) tableStart() (line int) {
 	return line
 }
 
+// secondRow returns the first row below the top one that is not empty. Its Line is 0 if there is none.
+func (t *table) secondRow() Item {
+	for _, row := range t.sample()[1:] {
+		if !isEmpty(t.cells(row)) {
+			return row
+		}
+	}
+	return Item{}
+}
+
+// checkTitle warns of a header that looks like a title. One that has the name of a placeholder is not in doubt.
+func (t *table) checkTitle() {
+	if !t.Format.Header || t.usesNames() {
+		return
+	}
+	top, second := t.rows[0], t.secondRow()
+	isApart := second.Line > top.Line+1+max(strings.Count(top.Text, "\n"), strings.Count(top.Text, "\r"))
+	if isApart || second.Line > 0 && strings.HasPrefix(strings.TrimPrefix(top.Text, `"`), "# ") {
+		t.warn("line %d, %.100q, is taken for the header, but may be a title; %s", top.Line, top.Text, hintTitle(second.Line))
+	}
+}
+
+// hintRowNames returns hint, after another one if the header is one cell shorter than the row below it.
+func (t *table) hintRowNames(hint string) string {
+	if second := t.secondRow(); t.Format.Header && second.Line > 0 && len(t.cells(second)) == len(t.first)+1 {
+		return "the header may lack a name for the first column, as R writes it: add one; otherwise " + hint
+	}
+	return hint
+}
+
 // doubts collects what is unusual about the rows of a table, in memory that does not grow with their number.
 type doubts struct {
 	*table
@@ -154,6 +184,11 @@ func (d *doubts) add(row Item, cells []string) {
 	}
 	if d.Format.CSV && !utf8.ValidString(row.Text) {
 		d.once("encoding", "line %d is not valid UTF-8, and reaches the job byte for byte; if it is text, save the list as UTF-8", row.Line)
+	}
+	for i, cell := range cells { // Such a cell also moves the columns after it, so it need not be used.
+		if bare := strings.Trim(cell, whiteSpace); !d.Format.CSV && strings.HasPrefix(bare, `"`) && !strings.HasSuffix(bare[1:], `"`) {
+			d.once("open quote", "line %d, column %d: %.40s begins with a quote, and does not end with one; if separators in quotes are text, add %s", row.Line, i+1, bare, d.flagsForCSV())
+		}
 	}
 	for i, cell := range cells[:min(len(cells), len(d.columns))] {
 		bare := strings.Trim(cell, whiteSpace)

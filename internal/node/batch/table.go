@@ -61,6 +61,7 @@ func (t *Template) readTable(data []byte, nul bool) ([]Item, []string, error) {
 	if err := tab.checkHeader(); err != nil {
 		return nil, nil, err
 	}
+	tab.checkTitle()
 	items, err := tab.readRows()
 	return items, tab.warnings, err
 }
@@ -229,8 +230,10 @@ func (t *table) missing(row Item, cells []string, placeholder string) error {
 	hint := "add the cell, or check the separator; " + hintEscape(placeholder)
 	if sep := t.likelySeparator(); sep != "" {
 		hint = t.hintSeparator(sep)
-	} else if line := t.tableStart(); line > row.Line {
-		hint = hintTitle(line)
+	} else if line := t.tableStart(); line > row.Line && !t.usesNames() {
+		hint = t.hintRowNames(hintTitle(line))
+	} else {
+		hint = t.hintRowNames(hint)
 	}
 	return cli.Errorf(cli.Usage, hint, "line %d, %.100q: %s, so there is no %s", row.Line, row.Text, columns(len(cells)), placeholder)
 }
@@ -238,15 +241,19 @@ func (t *table) missing(row Item, cells []string, placeholder string) error {
 // uneven returns the error for a row that has more or fewer cells than the first one.
 func (t *table) uneven(row Item, cells []string) *cli.Error {
 	hint := "give each row the same number of separators, or remove the line"
-	switch sep, line := t.likelySeparator(), t.tableStart(); {
+	sep, line := t.likelySeparator(), t.tableStart()
+	switch {
 	case sep != "":
 		hint = t.hintSeparator(sep)
 	case !t.Format.CSV && strings.Contains(row.Text+t.rows[0].Text, `"`):
 		hint = "if cells are in quotes, add " + t.flagsForCSV()
-	case line >= row.Line:
+	case line >= row.Line && !t.usesNames(): // With the names in it, the first row is the header.
 		hint = hintTitle(line) + "; otherwise " + hint
 	case len(cells) > len(t.first) && t.Format.CSV:
 		hint = "put a cell that has the separator in quotes"
+	}
+	if sep == "" {
+		hint = t.hintRowNames(hint)
 	}
 	return cli.Errorf(cli.Usage, hint, "line %d, %.100q: %s, but line %d has %d", row.Line, row.Text, columns(len(cells)), t.rows[0].Line, len(t.first))
 }

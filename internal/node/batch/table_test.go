@@ -102,6 +102,16 @@ func TestReadList_namesLineCauseAndFix(t *testing.T) {
 		{withHeader, "{a}", "Report,\n,\na,b\n1,2\n", "error: line 1, …not the header…tail -n +3…"},
 		{withHeader, "{1}", "Report\n\na,b\n1,2\n", "error: line 3, …2 columns, but line 1 has 1…tail -n +3…"},
 		{withHeader, "{1}", "Report,\na,b\n1,2\n", "error: line 1, …no name for column 2…tail -n +2…"},
+		{withHeader, "{1}", "# made by tool, v1\nname,kind\nfoo,a\n", "warning: line 1, …may be a title…tail -n +2…\n-- name\n-- foo"},
+		{withHeader, "{1}", "Report\n\nname\nfoo\n", "warning: line 1, …may be a title…tail -n +3…\n-- name\n-- foo"},
+		{withHeader, "{1}", "Report,May\n,\nname,kind\nfoo,a\n", "warning: line 1, …may be a title…tail -n +3…"},
+		{withHeader, "{1}", "#,\"x\ny\"\nfoo,a\n", "-- foo"},
+		{withHeader, "{kind}", "# name,kind\n\nfoo,a\n", "-- a"},
+		{withHeader, "{a}", "a,b\nr,1,2\ns,3,4\n", "error: line 2, …3 columns, but line 1 has 2; the header may lack a name for the first column, as R writes it: add one; otherwise put a cell that has the separator in quotes"},
+		{withHeader, "{2}", "a,b\nr,1,2\ns,3,4\n", "error: line 2, …may lack a name for the first column…tail -n +2…"},
+		{withHeader, "{3}", "a,b\nr,1,2\ns,3,4\n", "error: line 1, …may lack a name for the first column…tail -n +2…"},
+		{withHeader, "{a} {3}", "a,b\nr,1,2\ns,3,4\n", "error: line 1, …add one; otherwise add the cell…"},
+		{Format{Colsep: "(?<=a),"}, "", "a,b\n", "error: …in the syntax of Go…"},
 		{atCommas, "{2}", "Report\na,b\n1,2\n", "error: line 1, …no {2}…tail -n +2…"},
 		{asCSV, "{1}", "f,n\na,1\nb,2\n", "warning: line 1 runs as a job…add --header…\n-- f\n-- a\n-- b"},
 		{asCSV, "{1}", "Report,\nf,n\na,1\nb,2\n", "warning: line 2 runs as a job…"},
@@ -127,6 +137,11 @@ func TestReadList_namesLineCauseAndFix(t *testing.T) {
 		{Format{CSV: true, Trim: "n"}, "", "a, b\n", "-- a ' b'"},
 		{atCommas, "", "a,\"b\"\n", "warning: line 1, column 2: the quotes…--csv removes them\n-- a '\"b\"'"},
 		{tsv, "{a}", "\"a\"\t\"b\"\n", `error: line 1: {a}: …--csv --colsep '\t'`},
+		{atCommas, "{3}", "\"Smith, John\",5\n", `warning: line 1, column 1: "Smith begins with a quote…add --csv` + "\n-- 5"},
+		{Format{Colsep: " "}, "{1}", "\"my file.txt\" 5\n", "warning: line 1, column 1: …begins with a quote…"},
+		{atCommas, "{1}", "a\nb,\", c\"\n", "warning: line 2, …\nwarning: line 2, column 2: …begins with a quote…"},
+		{atCommas, "{1}", "5\" disk,\"b\"\n", `-- '5" disk'`},
+		{asCSV, "", "\"\"\"a\",b\n", `-- '"a' b`},
 		{asCSV, "", "a,b\u00a0c\n", "warning: line 1, column 2: …no-break space…"},
 		{asCSV, "{1}", "a,b\u00a0c\n", "-- a"},
 		{asCSV, "", "a,caf\xe9\n", "warning: line 1 is not valid UTF-8…"},
@@ -146,7 +161,16 @@ func TestReadList_letsNoMistakenPlaceholderPassInSilence(t *testing.T) {
 		arg, want string
 	}{
 		{withHeader, "{File.}", "error: …did you mean {file.}?…"},
-		{withHeader, "${fille}", "error: …did you mean {file}?…"},
+		{withHeader, "${FILE}{2}", "warning: {FILE}: …did you mean {file}?…\n-- '${FILE}2'"},
+		{asCSV, "${file}", "warning: {file} …add --header…"},
+		{withHeader, "${2}", "warning: {2} after \"$\" is replaced…@{2}\n-- '$2'"},
+		{withHeader, "[0-9]{2}", "warning: {2} after \"]\" is replaced…@{2}\n-- '[0-9]2'"},
+		{withHeader, "${file}", "warning: {file} after \"$\" is replaced…"},
+		{withHeader, "[a]{file}x{2}{2,3}{a,b}${x%.*}", "-- '[a]a.bx2{2,3}{a,b}${x%.*}'"},
+		{withHeader, "{Price (USD)}", "warning: {Price (USD)}: the header has no such column…"},
+		{withHeader, "{width[px]}", "warning: {width[px]}: the header has no such column…"},
+		{withHeader, "{Total cost, in $}", "warning: {Total cost, in $}: the header has no such column…"},
+		{withHeader, "{% done}", "warning: {% done}: the header has no such column…"},
 		{withHeader, "{ file }", "error: …did you mean {file}?…"},
 		{withHeader, "{max_width}", "error: …did you mean {Max Width}?…"},
 		{withHeader, "{prise ($)}", "error: …did you mean {Price ($)}?…"},
@@ -258,7 +282,11 @@ func TestDefaultDir_changesOnlyWithTheJobs(t *testing.T) {
 func TestTagged_beginsEachLineHoweverItIsWritten(t *testing.T) {
 	t.Parallel()
 	template := Template{Format: asCSV, Tag: true}
-	items, _, _ := template.ReadList([]byte(`a,"b,c"`), false)
+	items, _, _ := template.ReadList([]byte("a,\"b,c\"\n\"d\ne\",\"f\rg\""), false)
+	var broken bytes.Buffer
+	if _, err := template.tagged(&broken, items[1]).Write([]byte("1\n")); err != nil || broken.String() != "d e f g\t1\n" {
+		t.Errorf("cells with line breaks: %q, %v", &broken, err)
+	}
 	const output, want = "1\n\n2\r\n3\r4", "a b,c\t1\na b,c\t\na b,c\t2\r\na b,c\t3\ra b,c\t4"
 	for cut := range len(output) + 1 {
 		var got bytes.Buffer

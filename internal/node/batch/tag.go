@@ -12,8 +12,10 @@ func (t *Template) tagged(w io.Writer, item Item) io.Writer {
 	if !t.Tag {
 		return w
 	}
-	return &tagWriter{w: w, tag: strings.Join(t.cells(item), " ") + "\t", last: '\n'}
+	return &tagWriter{w: w, tag: lineBreaks.Replace(strings.Join(t.cells(item), " ")) + "\t", last: '\n'}
 }
+
+var lineBreaks = strings.NewReplacer("\r", " ", "\n", " ")
 
 // tagChunk is how many bytes a tagWriter collects for one write, apart from one line and its tag.
 const tagChunk = 32 << 10
