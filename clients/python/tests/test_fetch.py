@@ -25,9 +25,11 @@ from tandem._decide import DIRECTORY, Facts, decide
         ("a", "a", None, "from_here copy", "skip"),
         ("a", "a", "a", "from_here touched", "touch"),
         ("a", "a", "edit", "from_here touched", "skip"),
-        ("a", "a", None, "from_here touched", "skip"),
+        ("a", "a", None, "from_here touched", "write"),
         ("a", "a", None, "", "skip"),
-        ("a", "a", "old", "touched", "skip"),
+        ("a", "a", "old", "touched", "write"),
+        ("a", "a", None, "touched", "write"),
+        ("a", "a", "edit", "touched newer", "skip"),
         ("a", "a", None, "copy", "write"),
         ("a", "a", "old", "copy", "write"),
         ("a", "a", "edit", "copy newer", "skip"),
@@ -99,10 +101,53 @@ def test_a_new_mode_or_time_is_applied(client):
 
 def test_an_untouched_file_is_copied_only_to_a_named_directory(client):
     write({"src/a": "a", "src/b": "b", "out/a": "old", "out/b": "old"})
-    assert client.exec("sh", [":"], send={".": "src", "c": b"c"}, fetch=["a", "c"]).files == []
-    with meanwhile(client, ":", send={".": "src", "c": b"c"}, fetch=".", into="out"):
+    assert client.exec("sh", [":"], send={".": "src"}, fetch=[".", "[a]"]).files == []
+    with meanwhile(client, ":", send={".": "src", "c": b"c"}, fetch=".", into="out") as job:
         write({"out/b": "edit"})
     assert tree() == {"src/a": "a", "src/b": "b", "out/a": "a", "out/b": "edit", "out/c": "c"}
+    assert job.result().files == [Path("out/a"), Path("out/c")]
+
+
+def test_an_untouched_file_is_copied_if_a_pattern_names_it(client):
+    write({"src/a": "a", "src/b": "b", "src/d/c": "c", "src/e*": "e"})
+    done = client.exec("sh", [":"], send={".": "src"}, fetch=["a", "b*", "d", r"e\*"])
+    assert done.files == [Path("a"), Path("d/c"), Path("e*")]
+
+
+def test_a_file_that_the_job_has_written_with_the_same_bytes_is_a_result(client):
+    write({"src/z": "z\n", "gone": "g\n", "v1": "v\n"})
+    Path("latest").symlink_to("v1")
+    send = {"z": "src/z", "gone": "gone", "latest": "latest", "bytes": b"b"}
+    with meanwhile(client, "sort -o z z; touch gone latest", send=send, fetch="*"):
+        Path("gone").unlink()
+    assert tree() == {"src/z": "z\n", "z": "z\n", "gone": "g\n", "v1": "v\n", "latest": "v\n", "bytes": "b"}
+
+
+def test_a_time_that_was_rounded_down_is_unchanged(client):
+    write({"src/rounded": "", "src/older": ""})
+    for name in os.listdir("src"):
+        os.utime(f"src/{name}", (10**9, 10**9))
+    script = "export TZ=UTC; touch -t 200109090146.38 rounded; touch -t 200109090146.36 older"
+    assert client.exec("sh", [script], send={".": "src"}, fetch=".").files == [Path("older")]
+
+
+@pytest.mark.parametrize(("into", "below"), [(".", "o/"), ("o", "")])
+def test_a_directory_that_is_moved_into_place_keeps_its_files(client, into, below):
+    write({"n/b": "mine", "n/d/c": "mine", "n/same": "new"})
+    script = f"mkdir -p {below}A {below}d; for f in a b d/c same; do printf new > {below}$f; done"
+    with pytest.raises(tandem.FetchConflict), meanwhile(client, script, fetch=".", into=into):
+        Path("n").rename("o")
+    results = dict.fromkeys(["o/a", "o/b?", "o/d/c?", "o/same"], "new")
+    assert tree() == {"o/b": "mine", "o/d/c": "mine", **results}
+
+
+def test_a_directory_that_was_moved_earlier_or_has_new_files_is_no_conflict(client):
+    write({"n/a": "old", "p/a": "old"})
+    time.sleep(0.02)
+    Path("n").rename("o")
+    with meanwhile(client, "mkdir o p q; for f in o/a p/a q/a q/b; do printf new > $f; done", fetch="."):
+        client.exec("sh", ["mkdir p q; printf new > p/b; printf new > q/a"], fetch=".")
+    assert tree() == dict.fromkeys(["o/a", "p/a", "p/b", "q/a", "q/b"], "new")
 
 
 def test_the_place_of_a_sent_file_may_have_another_name(client):
@@ -200,6 +245,15 @@ def test_a_link_that_leads_to_no_file_of_the_job_replaces_nothing(client):
     links = {"a": "unrelated", "b": "elsewhere", "c": "back", "d": "none", "e": "twin", "loop": "loop"}
     script = "".join(f"ln -s {target} {name}; " for name, target in links.items()) + "ln -s none new"
     before = tree()
-    with pytest.warns(UserWarning, match="new is a link to none"), pytest.raises(tandem.FetchConflict):
+    with pytest.raises(tandem.FetchConflict, match="new is a link to none"):
         client.exec("sh", [script], send={"elsewhere": b"", "back": "back", "twin": "twin"}, fetch=[*links, "new"])
     assert tree() == {**before, "new": "-> none", **{f"{name}?": f"-> {target}" for name, target in links.items()}}
+
+
+@pytest.mark.parametrize(("pattern", "link"), [("l", "l"), ("*", "l"), ("d/*", "d/l")])
+def test_a_new_link_to_nothing_fails_if_it_is_asked_for_itself(client, pattern, link):
+    script = f"mkdir d; ln -s none {link}"
+    with pytest.raises(tandem.FetchConflict, match=f"{link} is a link to none"):
+        client.exec("sh", [script], fetch=pattern, check=False)
+    with pytest.warns(UserWarning, match=f"{link} is a link to none"):
+        client.exec("sh", [script], fetch=[pattern, Path(link).parent], into="whole")

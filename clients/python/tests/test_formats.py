@@ -116,7 +116,10 @@ def test_names_of_sent_files(outside):
     assert names("src", "a") == names("src", "s*/a") == names("src", "/src/a") == ["src"]
     assert names("src", "/a") == ["src", "src/a"]
     Path("src/.tandem-part-1").touch()
-    assert names(["src", "src/.tandem-part-1"]) == ["src", "src/a"]
+    assert names("src") == ["src", "src/a"]
+    assert names("src/.tandem-part-1") == ["src/.tandem-part-1"]
+    with pytest.raises(FileNotFoundError):
+        names(".tandem-part-2")
     with pytest.warns(UserWarning, match="leads out"):
         assert names("into") == ["into"]
     for files, text in ({"../a": b""}, "leads out"), ({"a": b"", ".": "src"}, "two files"):

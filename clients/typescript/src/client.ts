@@ -61,7 +61,7 @@ export class Client {
   /** Runs the program of a pool to its end. */
   async exec(pool: Pool, args: readonly string[] = [], options: ExecOptions = {}): Promise<Completed> {
     const hasInput = options.input !== undefined;
-    const ledger = options.into && new Ledger();
+    const ledger = options.into && new Ledger(options.fetch);
     const open = async (): Promise<Attempts> => {
       const [renew, deadline] = [renewalOf(options), performance.now() + (options.timeout ?? Infinity)];
       const job = await this.#spawn(pool, args, options, hasInput, ledger);

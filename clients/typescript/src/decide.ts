@@ -13,7 +13,7 @@ export interface Facts {
   local?: Content;
   /** The destination is the place from which the name was sent. */
   isFromHere?: boolean;
-  /** The caller has named a directory other than the current one. */
+  /** The caller has named this path, or a directory other than the current one. */
   isCopy?: boolean;
   /** The destination has changed since the call began. */
   isNewer?: boolean;
@@ -25,11 +25,11 @@ export interface Facts {
 
 /** Returns what to do. "touch" applies only the mode and the time. */
 export function decide(f: Facts): "skip" | "touch" | "write" | "keep both" {
-  if (f.fetched === f.sent) {
-    if (f.isFromHere) return f.isTouched && f.local === f.sent ? "touch" : "skip";
-    if (!f.isCopy || f.isNewer) return "skip";
-  }
+  const isSame = f.fetched === f.sent;
+  if (isSame && !f.isTouched && (f.isFromHere || !f.isCopy)) return "skip";
+  if (isSame && f.isFromHere && f.local === f.sent) return "touch";
   if (f.local === undefined || f.local === f.fetched) return "write";
   const hasChanged = f.isFromHere ? f.local !== f.sent : f.isNewer;
+  if (isSame && hasChanged) return "skip";
   return hasChanged || f.isBroken || f.local === "directory" ? "keep both" : "write";
 }

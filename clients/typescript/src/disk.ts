@@ -13,7 +13,7 @@ import type { Entry } from "./tar.js";
 /**
  * Yields files and whole directories, for the option `send`. A path below the working directory keeps its place in the
  * job's directory, so "." sends all of it. Any other path arrives under its last name. Links that lead out, and special
- * files such as sockets, are skipped with a warning. The temporary files of a fetch are never sent.
+ * files such as sockets, are skipped with a warning. The temporary files of a fetch are left out of directories.
  */
 export function fromDisk(...paths: string[]): AsyncGenerator<Entry, void> {
   async function* once(): AsyncGenerator<Entry, void> {
@@ -27,7 +27,6 @@ export function fromDisk(...paths: string[]): AsyncGenerator<Entry, void> {
 
 async function* walkAll(paths: string[]): AsyncGenerator<Entry, void> {
   for (const path of paths) {
-    if (basename(path).startsWith(partPrefix)) continue;
     const below = relative(".", path);
     const isBelow = !isAbsolute(below) && below.split(sep)[0] !== "..";
     const real = await fs.realpath(path);
@@ -80,7 +79,7 @@ export function toDisk(directory: string): (entries: AsyncIterable<Entry>) => Pr
       if (folder?.conflicts.size) process.emitWarning(new FetchConflict(folder.conflicts));
       throw error;
     }
-    if (folder?.conflicts.size) throw new FetchConflict(folder.conflicts);
+    if (folder?.conflicts.size || folder?.dangling.length) throw new FetchConflict(folder.conflicts, folder.dangling);
   };
 }
 

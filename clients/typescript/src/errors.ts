@@ -139,19 +139,25 @@ export class ExitError extends TandemError {
   }
 }
 
-/** Results could not replace local files without a loss, and were written beside them. All others are in place. */
+/** Results are beside local files that they may not replace, or are links to nothing. The rest is in place. */
 export class FetchConflict extends TandemError {
   override name = "FetchConflict";
   /** The program's status and output. `exec` sets it. */
   completed: Completed | undefined;
 
-  /** @param conflicts For each local file that has stayed, the path of the result. */
-  constructor(readonly conflicts: ReadonlyMap<string, string>) {
+  /**
+   * @param conflicts For each local file that has stayed, the path of the result.
+   * @param dangling A sentence for each new link that was asked for, and leads to nothing.
+   */
+  constructor(readonly conflicts: ReadonlyMap<string, string>, dangling: readonly string[] = []) {
     const kept = [...conflicts].map(([local, result]) => `kept the local ${local}, and wrote the result to ${result}`);
-    const hint = "compare the two, and rename or remove the result";
+    const hint = conflicts.size > 0
+      ? "compare the two, and rename or remove the result"
+      : "let the program write what the link leads to, and fetch that, too";
     const why = "the local file has changed during the call, or the result is a link to a file that was not fetched, " +
       "or one of them is a directory";
-    super({ code: "fetch-conflict", detail: `${kept.join("; ")} (${why}; ${hint})`, hint });
+    const detail = `${[...dangling, ...kept].join("; ")} (${conflicts.size > 0 ? `${why}; ` : ""}${hint})`;
+    super({ code: "fetch-conflict", detail, hint });
   }
 }
 

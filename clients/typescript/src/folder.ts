@@ -7,6 +7,7 @@ import { basename, dirname, isAbsolute, join, resolve, sep } from "node:path";
 
 import { type Content, decide, type Facts } from "./decide.js";
 import { hashing, type Ledger, namesOf, type Sent } from "./ledger.js";
+import { matches } from "./programs.js";
 import type { Entry } from "./tar.js";
 
 /** The names of temporary files begin so. */
@@ -33,6 +34,8 @@ interface Part {
 export class Folder {
   /** From what has stayed to the result beside it. */
   readonly conflicts = new Map<string, string>();
+  /** A sentence for each new link that was asked for, and leads to nothing. */
+  readonly dangling: string[] = [];
 
   readonly #root: string;
   readonly #realRoot: string;
@@ -40,11 +43,14 @@ export class Folder {
   readonly #ledger: Ledger;
   readonly #links = new Map<string, Entry>(); // They wait for finish.
   readonly #fetched = new Set<string>(); // The names that are in place, and the directories above them.
+  readonly #moved = new Map<string, number>(); // For each directory that was met, when it may have got its path, or 0.
 
   static async open(root: string, ledger: Ledger): Promise<Folder> {
     await fs.mkdir(root, { recursive: true });
     const realRoot = await fs.realpath(root);
-    return new Folder(root, realRoot, realRoot !== (await fs.realpath(".")), ledger);
+    const folder = new Folder(root, realRoot, realRoot !== (await fs.realpath(".")), ledger);
+    if (folder.#isCopy) folder.#meet(join(root, "."), await fs.stat(root));
+    return folder;
   }
 
   private constructor(root: string, realRoot: string, isCopy: boolean, ledger: Ledger) {
@@ -81,8 +87,22 @@ export class Folder {
     }
     for (const [name, entry] of this.#links) {
       if (!(await this.#place(name, entry, true))) continue;
-      process.emitWarning(`${join(this.#root, name)} is a link to ${entry.target}, which was not fetched`);
+      const sentence = `${join(this.#root, name)} is a link to ${entry.target}, which was not fetched`;
+      const [{ patterns }, parent] = [this.#ledger, above(name).at(-1) ?? ""];
+      const isInDirectory = patterns.length === 0 || patterns.some((pattern) => matches(pattern, parent));
+      if (isInDirectory) process.emitWarning(sentence); // A directory may have any links.
+      else this.dangling.push(sentence);
     }
+  }
+
+  /** Notes whether a directory may have been moved, which changes no time of its files. A write hides that. */
+  #meet(directory: string, { ctimeMs, mtimeMs }: Stats): void {
+    if (!this.#moved.has(directory)) this.#moved.set(directory, ctimeMs > mtimeMs ? ctimeMs : 0);
+  }
+
+  /** Returns the last time at which a directory above name may have been moved. */
+  #lastMove(name: string): number {
+    return Math.max(...[".", ...above(name)].map((each) => this.#moved.get(join(this.#root, each)) ?? 0));
   }
 
   #note(name: string): void {
@@ -103,8 +123,9 @@ export class Folder {
   #facts(name: string, { kind, mode, modified }: Entry, fetched: Content): Facts {
     const sent = this.#ledger.sent.get(name);
     if (!sent) return { fetched };
-    const isTouched = kind === "file" && (mode !== sent.mode || differ(modified, sent.modified));
-    return { fetched, sent: sent.content, isFromHere: this.#isFromHere(name), isCopy: this.#isCopy, isTouched };
+    const isTouched = kind === "file" && (mode !== sent.mode || isNewTime(modified, sent));
+    const isCopy = this.#isCopy || this.#ledger.patterns.some((pattern) => isName(pattern) && matches(pattern, name));
+    return { fetched, sent: sent.content, isFromHere: this.#isFromHere(name), isCopy, isTouched };
   }
 
   /** Places a file or a link, and reports whether nothing had its name. */
@@ -118,8 +139,9 @@ export class Folder {
       if (decide({ ...facts, local: part.content }) === "skip") return false; // No local content changes that.
       return await exclusively(async () => {
         const isReached = (await this.#nearestDirectory(parents)) === dirname(path);
-        const found = isReached ? await look(path, part, facts, sent) : {};
-        const action = decide({ ...facts, ...found });
+        const found = isReached ? await look(path, this.#lastMove(name), part, facts, sent) : {};
+        let action = decide({ ...facts, ...found });
+        if (action === "touch" && (await fs.lstat(path)).isSymbolicLink()) action = "write"; // Never through a link.
         if (action === "touch" && sent) await touch(path, entry, sent, part.stats.mode);
         if (action === "touch" || action === "skip") return false;
         const place = isReached ? path : join(await this.#makeDirectory(parents), basename(path));
@@ -136,8 +158,9 @@ export class Folder {
   async #nearestDirectory(names: string[]): Promise<string> {
     let path = join(this.#root, ".");
     for (const name of names) {
-      if (!(await statsOf(join(path, name)))?.isDirectory()) break;
-      path = join(path, name);
+      const stats = await statsOf(join(path, name));
+      if (!stats?.isDirectory()) break;
+      this.#meet((path = join(path, name)), stats);
     }
     return path;
   }
@@ -148,7 +171,10 @@ export class Folder {
     for (const name of names) {
       const stats = await statsOf((path = join(path, name)));
       if (stats?.isSymbolicLink()) throw throughLink(path);
-      if (stats?.isDirectory()) continue;
+      if (stats?.isDirectory()) {
+        this.#meet(path, stats);
+        continue;
+      }
       if (stats) path = this.conflicts.get(path) ?? (await this.#beside(path));
       await fs.mkdir(path, { recursive: true });
     }
@@ -218,11 +244,17 @@ export function skew(before: number, stamp: number, after: number): number {
   return before - maxSkew <= stamp && stamp <= after + maxSkew ? 0 : stamp - before;
 }
 
-/** Returns the facts about a destination. */
-async function look(path: string, part: Part, facts: Facts, sent?: Sent): Promise<Pick<Facts, "local" | "isNewer">> {
+/** Returns the facts about a destination, which may have come to its path at the time moved. */
+async function look(
+  path: string,
+  moved: number,
+  part: Part,
+  facts: Facts,
+  sent?: Sent,
+): Promise<Pick<Facts, "local" | "isNewer">> {
   const stats = await statsOf(path);
   if (!stats) return {};
-  const isNewer = stats.ctimeMs >= part.began;
+  const isNewer = Math.max(stats.ctimeMs, moved) >= part.began;
   let local: Content = "other";
   if (stats.isDirectory()) {
     local = "directory";
@@ -252,9 +284,8 @@ async function read(path: string, sizes: (number | undefined)[]): Promise<Conten
 /** Applies what the job has changed of the mode and the time. A new permission must be among those allowed. */
 async function touch(path: string, { mode, modified }: Entry, sent: Sent, allowed: number): Promise<void> {
   const [stats, changed] = [await fs.lstat(path), (mode ^ sent.mode) & 0o777];
-  if (stats.isSymbolicLink()) return;
   if (changed) await fs.chmod(path, (stats.mode & 0o7777 & ~changed) | (mode & changed & allowed));
-  if (differ(modified, sent.modified)) await fs.utimes(path, new Date(), new Date(modified));
+  if (isNewTime(modified, sent)) await fs.utimes(path, new Date(), new Date(modified));
 }
 
 async function statsOf(path: string): Promise<Stats | undefined> {
@@ -267,8 +298,11 @@ async function statsOf(path: string): Promise<Stats | undefined> {
 const targetOf = async (path: string): Promise<string> => (await fs.readlink(path)).replaceAll(sep, "/");
 const isSame = (a: Stats, b: Stats): boolean => a.dev === b.dev && a.ino === b.ino;
 
-/** Compares two times. An archive of this client has whole milliseconds. */
-const differ = (a: number, b: number): boolean => Math.abs(a - b) >= 1;
+/** An archive of this client has whole milliseconds, and the node's file system may round down. */
+const isNewTime = (time: number, sent: Sent): boolean => time - sent.modified >= 1 || sent.modified - time > maxSkew;
+
+/** Reports whether a pattern has no wildcards, and is not the whole directory. */
+const isName = (pattern: string): boolean => namesOf(pattern).length > 0 && !/[*?[]/.test(pattern.replace(/\\./gs, ""));
 
 /** Returns the names of the directories above a name. */
 const above = (name: string): string[] => [...name.matchAll(/\//g)].map(({ index }) => name.slice(0, index));

@@ -27,15 +27,18 @@ export class Ledger {
   readonly began = Date.now() + 1;
   /** For all that was sent, where it came from. */
   readonly places = new Map<string, string[]>();
-  /** The part that can come back. */
+  /** The part that can come back. What is not from disk is left out, so it is always a result. */
   readonly sent = new Map<string, Sent>();
+
+  /** @param patterns What the call fetches. */
+  constructor(readonly patterns: readonly string[] = []) {}
 
   /** Passes on entries that are being sent, and hashes those that can come back. */
   async *record(entries: AsyncIterable<Marked>, isWanted: (name: string) => boolean): AsyncGenerator<Entry, void> {
     for await (const entry of entries) {
       const { path, kind, mode, modified, size, target, data, [placesKey]: places = [] } = entry;
       const name = namesOf(path).join("/");
-      const hash = isWanted(name) ? newHash() : undefined;
+      const hash = places.length > 0 && isWanted(name) ? newHash() : undefined;
       this.places.set(name, places);
       yield hash ? { path, kind, mode, modified, size, target, data: hashing(data, hash) } : entry;
       if (!hash) continue;

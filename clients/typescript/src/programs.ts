@@ -211,7 +211,7 @@ export function matches(pattern: string, path: string): boolean {
     if (element === "**") return walk(rest, names) || (names.length > 0 && walk([element, ...rest], names.slice(1)));
     return names[0] !== undefined && matchesName(element, names[0]) && walk(rest, names.slice(1));
   };
-  return walk(pattern.split("/").filter((element) => element !== "" && element !== "."), path.split("/"));
+  return walk(pattern.split("/").filter((element) => element !== "" && element !== "."), path === "" ? [] : path.split("/"));
 }
 
 /** Is like Go's path.Match, but a pattern also matches itself. */

@@ -61,9 +61,11 @@ test("decide", () => {
     ["a", "a", none, "FromHere Copy", "skip"],
     ["a", "a", "a", "FromHere Touched", "touch"],
     ["a", "a", "edit", "FromHere Touched", "skip"],
-    ["a", "a", none, "FromHere Touched", "skip"],
+    ["a", "a", none, "FromHere Touched", "write"],
     ["a", "a", none, "", "skip"],
-    ["a", "a", "old", "Touched", "skip"],
+    ["a", "a", "old", "Touched", "write"],
+    ["a", "a", none, "Touched", "write"],
+    ["a", "a", "edit", "Touched Newer", "skip"],
     ["a", "a", none, "Copy", "write"],
     ["a", "a", "old", "Copy", "write"],
     ["a", "a", "edit", "Copy Newer", "skip"],
@@ -125,12 +127,60 @@ test("a new mode or time is applied", async () => {
   assert.deepEqual(fs.readdirSync(".").filter((name) => fs.statSync(name).mtimeMs < 1e12), ["stamp"]);
 });
 
-test("an untouched file is copied only to another directory", async () => {
+/** Writes files into src, and returns their entries as if src were the job's directory. */
+async function fromElsewhere(files) {
+  for (const [name, text] of Object.entries(files)) write({ [`src/${name}`]: text });
+  for (const name of Object.keys(files)) fs.utimesSync(`src/${name}`, 1e9, 1e9);
+  return (await all(fromDisk("src"))).slice(1).map((entry) => ({ ...entry, path: entry.path.slice("src/".length) }));
+}
+
+/** Is like tree, without src. */
+const outsideSrc = () => Object.fromEntries(Object.entries(tree()).filter(([name]) => !name.startsWith("src/")));
+
+test("an untouched file is copied to another directory", async () => {
   write({ "out/a": "old", "out/b": "old" });
-  const options = { send: { a: "a", b: "b", c: "c" }, fetch: ["a", "b", "c"] };
+  const options = { send: await fromElsewhere({ a: "a", b: "b", c: "c" }), fetch: [".", "[a]"] };
   await sh(":", options);
   await meanwhile(() => write({ "out/b": "edit" }), ":", { ...options, into: toDisk("out") });
-  assert.deepEqual(tree(), { "out/a": "a", "out/b": "edit", "out/c": "c" });
+  assert.deepEqual(outsideSrc(), { "out/a": "a", "out/b": "edit", "out/c": "c" });
+});
+
+test("an untouched file is copied if a pattern names it", async () => {
+  const send = await fromElsewhere({ "a": "a", "b": "b", "d/c": "c", "e*": "e" });
+  await sh(":", { send, fetch: ["./a", "b*", "d/", "e\\*"] });
+  assert.deepEqual(outsideSrc(), { "a": "a", "d/c": "c", "e*": "e" });
+});
+
+test("a file that the job has written with the same bytes is a result", async () => {
+  write({ gone: "g", v1: "v" });
+  fs.symlinkSync("v1", "latest");
+  const send = [...(await fromElsewhere({ z: "z\n" })), ...(await all(fromDisk("gone", "latest"))), new File(["b"], "blob")];
+  await meanwhile(() => fs.rmSync("gone"), "sort -o z z; touch gone latest", { send, fetch: ["*"] });
+  assert.deepEqual(outsideSrc(), { z: "z\n", gone: "g", v1: "v", latest: "v", blob: "b" });
+});
+
+test("a time that was rounded down is unchanged", async () => {
+  const script = "export TZ=UTC; touch -t 200109090146.38 rounded; touch -t 200109090146.36 older";
+  await sh(script, { send: await fromElsewhere({ rounded: "", older: "" }), fetch: ["."] });
+  assert.deepEqual(outsideSrc(), { older: "" });
+});
+
+for (const [into, below] of [[".", "o/"], ["o", ""]]) {
+  test(`a directory that is moved into place keeps its files, with toDisk("${into}")`, async () => {
+    write({ "n/b": "mine", "n/d/c": "mine", "n/same": "new" });
+    const script = `mkdir -p ${below}A ${below}d; for f in a b d/c same; do printf new > ${below}$f; done`;
+    await assert.rejects(meanwhile(() => fs.renameSync("n", "o"), script, { fetch: ["."], into: toDisk(into) }), FetchConflict);
+    assert.deepEqual(tree(), { "o/b": "mine", "o/d/c": "mine", "o/a": "new", "o/b?": "new", "o/d/c?": "new", "o/same": "new" });
+  });
+}
+
+test("a directory that was moved earlier, or has new files, is no conflict", async () => {
+  write({ "n/a": "old", "p/a": "old" });
+  await sleep(20);
+  fs.renameSync("n", "o");
+  const other = () => sh("mkdir p q; printf new > p/b; printf new > q/a", { fetch: ["."] });
+  await meanwhile(other, "mkdir o p q; for f in o/a p/a q/a q/b; do printf new > $f; done", { fetch: ["."] });
+  assert.deepEqual(tree(), { "o/a": "new", "p/a": "new", "p/b": "new", "q/a": "new", "q/b": "new" });
 });
 
 test("a link that was sent as a file is no conflict", async () => {
@@ -206,8 +256,7 @@ test("links are placed after their targets", async () => {
   assert.deepEqual(tree(), { "a": "-> b", "b": "-> y/f", "c": "-> sent", "y": "-> z", "z/f": "new", "sent": "sent" });
 });
 
-test("a link that leads to no file of the job replaces nothing", async (t) => {
-  const warn = t.mock.method(process, "emitWarning", () => {});
+test("a link that leads to no file of the job replaces nothing", async () => {
   write({ a: "mine", b: "mine", c: "mine", loop: "mine", unrelated: "mine", elsewhere: "mine" });
   fs.symlinkSync("c", "back");
   fs.symlinkSync("a", "d");
@@ -217,13 +266,24 @@ test("a link that leads to no file of the job replaces nothing", async (t) => {
   const script = links.map(([name, target]) => `ln -s ${target} ${name}; `).join("") + "ln -s none new";
   const [before, fetch] = [tree(), [...links.map(([name]) => name), "new"]];
   const send = [new File([], "elsewhere"), ...(await all(fromDisk("back", "twin")))];
-  await assert.rejects(sh(script, { send, fetch }), FetchConflict);
-  const results = Object.fromEntries(links.map(([name, target]) => [`${name}?`, `-> ${target}`]));
-  assert.deepEqual(tree(), { ...before, ...results, new: "-> none" });
-  assert.match(warn.mock.calls.map((call) => call.arguments).join(), /^new is a link to none[^,]*,[^,]*$/);
+  await assert.rejects(sh(script, { send, fetch }), { name: "FetchConflict", message: /new is a link to none/ });
+  const beside = Object.fromEntries(links.map(([name, target]) => [`${name}?`, `-> ${target}`]));
+  assert.deepEqual(tree(), { ...before, ...beside, new: "-> none" });
 });
 
-test("temporary files are never sent", async () => {
+for (const [pattern, link] of [["l", "l"], ["*", "l"], ["d/*", "d/l"]]) {
+  test(`a new link to nothing fails if ${pattern} asks for itself`, async (t) => {
+    const warn = t.mock.method(process, "emitWarning", () => {});
+    const [script, message] = [`mkdir d; ln -s none ${link}`, `${link} is a link to none, which was not fetched`];
+    await assert.rejects(sh(script, { fetch: [pattern], check: false }), { name: "FetchConflict", message: RegExp(message) });
+    await sh(script, { fetch: [pattern, dirname(link)], into: toDisk("whole") });
+    assert.deepEqual(warn.mock.calls.map((call) => call.arguments), [[`whole/${message}`]]);
+  });
+}
+
+test("temporary files are sent only if they are named", async () => {
   write({ "a/b": "", "a/.tandem-part-1": "" });
-  assert.deepEqual((await all(fromDisk("a", "a/.tandem-part-1"))).map(({ path }) => path), ["a", "a/b"]);
+  const names = async (path) => (await all(fromDisk(path))).map((entry) => entry.path);
+  assert.deepEqual([await names("a"), await names("a/.tandem-part-1")], [["a", "a/b"], ["a/.tandem-part-1"]]);
+  await assert.rejects(names(".tandem-part-2"), { code: "ENOENT" });
 });

@@ -42,8 +42,6 @@ def collect(files: Files, exclude: Paths, outputs: Iterable[LocalPath] = ()) -> 
             raise ValueError(f"cannot send {name!r}: the name leads out of the job's directory")
         if isinstance(content, bytes):
             found: Iterable[Entry] = [(_header(remote, tarfile.REGTYPE, 0o644, time.time(), len(content)), content)]
-        elif Path(content).name.startswith(PART):
-            continue
         elif _is_among(status := os.stat(content), overwritten):  # A link that is named is followed.
             raise ValueError(f"{content} cannot be both input and output")
         else:
@@ -125,7 +123,8 @@ def pack(entries: Iterable[Entry], wanted: Sequence[str], ledger: Ledger) -> Gen
     real = functools.lru_cache(maxsize=64)(os.path.realpath)
     for info, source in entries:
         name = PurePosixPath(info.name)
-        digest = hashlib.sha256() if any(selects(pattern, name) for pattern in wanted) else None
+        is_noted = isinstance(source, Path) and any(selects(pattern, name) for pattern in wanted)
+        digest = hashlib.sha256() if is_noted else None
         yield info.tobuf(tarfile.PAX_FORMAT, "utf-8", "surrogateescape")
         for data in _pieces(info, source):
             if digest:

@@ -23,7 +23,7 @@ class Facts(NamedTuple):
     is_from_here: bool = False
     """The destination is the place from which the name was sent."""
     is_copy: bool = False
-    """The caller has named a directory other than the current one."""
+    """The caller has named this path, or a directory other than the current one."""
     is_newer: bool = False
     """The destination has changed since the call began."""
     is_touched: bool = False
@@ -34,12 +34,14 @@ class Facts(NamedTuple):
 
 def decide(f: Facts) -> Action:
     """Returns what to do. "touch" applies only the mode and the time."""
-    if f.fetched == f.sent:
-        if f.is_from_here:
-            return "touch" if f.is_touched and f.local == f.sent else "skip"
-        if not f.is_copy or f.is_newer:
-            return "skip"
+    is_same = f.fetched == f.sent
+    if is_same and not f.is_touched and (f.is_from_here or not f.is_copy):
+        return "skip"
+    if is_same and f.is_from_here and f.local == f.sent:
+        return "touch"
     if f.local in (None, f.fetched):
         return "write"
     has_changed = f.local != f.sent if f.is_from_here else f.is_newer
+    if is_same and has_changed:
+        return "skip"
     return "keep both" if has_changed or f.is_broken or f.local == DIRECTORY else "write"

@@ -87,7 +87,7 @@ class ExitError(RemoteError):
 
 
 class FetchConflict(Error):
-    """Results could not replace local files without a loss, and were written beside them. All others are in place."""
+    """Results are beside local files that they may not replace, or are links to nothing. The rest is in place."""
 
     conflicts: dict[Path, Path]
     """For each local file that has stayed, the path of the result."""
@@ -180,12 +180,15 @@ def from_stranger(url: str, status: int, text: str) -> Error:
     return kind(message, http_status=status, begun=status < 300)
 
 
-def from_conflicts(conflicts: dict[Path, Path], completed: Completed, id: str) -> FetchConflict:
-    """Returns the exception for results that were written beside local files."""
-    message = "; ".join(f"kept the local {local}, and wrote the result to {new}" for local, new in conflicts.items())
+def from_conflicts(conflicts: dict[Path, Path], dangling: list[str], completed: Completed, id: str) -> FetchConflict:
+    """Returns the exception for results that were written beside local files, and for links that lead to nothing."""
+    kept = [f"kept the local {local}, and wrote the result to {new}" for local, new in conflicts.items()]
+    message = "; ".join(kept + dangling)
     hint = (
         "the local file has changed during the call, or the result is a link to a file that was not fetched, or one "
         "of them is a directory; compare the two, and rename or remove the result"
+        if conflicts
+        else "let the program write what the link leads to, and fetch that, too"
     )
     return FetchConflict(message, code="fetch-conflict", hint=hint, id=id, conflicts=conflicts, completed=completed)
 

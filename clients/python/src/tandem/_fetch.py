@@ -13,13 +13,14 @@ import threading
 import time
 import uuid
 import warnings
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path, PurePosixPath
 from typing import IO, NamedTuple
 
 from ._decide import DIRECTORY, OTHER, Facts, decide
 from ._errors import Error
 from ._files import PIECE
+from ._patterns import is_name, selects
 
 PART = ".tandem-part-"  # The names of temporary files begin so.
 MAX_NAME = 255  # Bytes.
@@ -47,7 +48,7 @@ class Ledger:
     places: dict[PurePosixPath, Path | None] = dataclasses.field(default_factory=dict)
     """For all that was sent, where it came from. The directories in these paths are no links."""
     sent: dict[PurePosixPath, Sent] = dataclasses.field(default_factory=dict)
-    """The part that can come back."""
+    """The part that can come back. Bytes are left out: no file has them, so they are always a result."""
 
 
 class _Part(NamedTuple):
@@ -62,13 +63,18 @@ class _Part(NamedTuple):
 class Folder:
     """The directory into which one call fetches. It takes only names that stay inside."""
 
-    def __init__(self, root: Path, ledger: Ledger) -> None:
+    def __init__(self, root: Path, ledger: Ledger, wanted: Sequence[str] = ()) -> None:
         self.files: list[Path] = []
         self.conflicts: dict[Path, Path] = {}  # From what has stayed to the result beside it.
+        self.dangling: list[str] = []  # A sentence for each new link that was asked for, and leads to nothing.
+        self._wanted, self._named = wanted, [pattern for pattern in wanted if is_name(pattern)]
         self._root, self._real_root, self._ledger = root, root.resolve(), ledger
         self._is_copy = not root.samefile(".")
         self._links: dict[PurePosixPath, tarfile.TarInfo] = {}  # They wait for finish.
         self._fetched = {PurePosixPath()}  # The names that are in place, and the directories above them.
+        self._moved: dict[Path, int] = {}  # For each directory that was met, when it may have got its path, or 0.
+        if self._is_copy:
+            self._meet(root, root.stat())
 
     def add(self, name: PurePosixPath, info: tarfile.TarInfo, data: IO[bytes] | None) -> None:
         """Places a file, which has data, or a directory. It keeps a link for finish."""
@@ -92,8 +98,15 @@ class Folder:
                     self._place_link(name, self._links.pop(name), is_broken=False)
         dangling = [name for name, info in self._links.items() if self._place_link(name, info, is_broken=True)]
         for name in dangling:
-            target = self._links[name].linkname
-            warnings.warn(f"{self._root / name} is a link to {target}, which was not fetched", stacklevel=1)
+            sentence = f"{self._root / name} is a link to {self._links[name].linkname}, which was not fetched"
+            if any(selects(pattern, name.parent) for pattern in self._wanted):  # A directory may have any links.
+                warnings.warn(sentence, stacklevel=1)
+            else:
+                self.dangling.append(sentence)
+
+    def _meet(self, directory: Path, status: os.stat_result) -> None:
+        """Notes whether a directory may have been moved, which changes no time of its files. A write hides that."""
+        self._moved.setdefault(directory, _changed(status) if _changed(status) > status.st_mtime_ns else 0)
 
     def _note(self, name: PurePosixPath) -> None:
         while name not in self._fetched:
@@ -112,8 +125,9 @@ class Folder:
         """Returns the facts as they are if the destination has that content already."""
         if not (sent := self._ledger.sent.get(name)):
             return Facts(content, local=content)
-        is_touched = info.isreg() and (info.mode & 0o777, info.mtime) != (sent.info.mode, sent.info.mtime)
-        return Facts(content, sent.content, content, self._is_from_here(name), self._is_copy, is_touched=is_touched)
+        is_touched = info.isreg() and (info.mode & 0o777 != sent.info.mode or _has_new_time(info, sent.info))
+        is_copy = self._is_copy or any(selects(pattern, name) for pattern in self._named)
+        return Facts(content, sent.content, content, self._is_from_here(name), is_copy, is_touched=is_touched)
 
     def _place_link(self, name: PurePosixPath, info: tarfile.TarInfo, is_broken: bool) -> bool:
         facts = self._facts(name, info, f"link {info.linkname}")._replace(is_broken=is_broken)
@@ -129,7 +143,9 @@ class Folder:
         if (action := decide(facts)) != "skip":
             with self._part(name, info, data) as part, _lock:
                 facts = self._look(name, info, facts, part.began)
-                if (action := decide(facts)) == "touch":
+                if (action := decide(facts)) == "touch" and path.is_symlink():  # Nothing is written through a link.
+                    action = "write"
+                if action == "touch":
                     _touch(path, info, self._ledger.sent[name].info, part.mode)
                 elif action != "skip":
                     path, is_new = self._make_directory(name.parent, info) / name.name, facts.local is None
@@ -138,7 +154,7 @@ class Folder:
                     part.path.replace(path)
         if action == "write":
             self._note(name)
-        if action != "skip" or ((facts.is_from_here or facts.is_copy) and os.path.lexists(path)):
+        if action != "skip" or (facts.is_from_here and os.path.lexists(path)):
             self.files.append(path)
         return is_new
 
@@ -166,7 +182,8 @@ class Folder:
         path = self._root / name
         if self._nearest_directory(name) != path.parent or not (status := _status(path)):
             return facts._replace(local=None)
-        is_newer, sent = _changed(status) >= began, self._ledger.sent.get(name)
+        arrival = max(_changed(status), *(self._moved.get(self._root / above, 0) for above in name.parents))
+        is_newer, sent = arrival >= began, self._ledger.sent.get(name)
         local = OTHER
         if stat.S_ISDIR(status.st_mode):
             local = DIRECTORY
@@ -185,6 +202,7 @@ class Folder:
             if not (status := _status(path / element)) or not stat.S_ISDIR(status.st_mode):
                 break
             path /= element
+            self._meet(path, status)
         return path
 
     def _make_directory(self, name: PurePosixPath, info: tarfile.TarInfo) -> Path:
@@ -199,6 +217,8 @@ class Folder:
             elif not stat.S_ISDIR(status.st_mode):
                 path = self.conflicts.setdefault(path, _beside(path))
                 path.mkdir(exist_ok=True)
+            else:
+                self._meet(path, status)
         return path
 
     def _resolves(self, link: PurePosixPath, target: str) -> bool:
@@ -268,13 +288,15 @@ def _read(path: Path, sizes: set[int]) -> str:
     return OTHER
 
 
+def _has_new_time(fetched: tarfile.TarInfo, sent: tarfile.TarInfo) -> bool:
+    return not 0 <= (sent.mtime - fetched.mtime) * 10**9 <= MAX_SKEW  # The node's file system may round down.
+
+
 def _touch(path: Path, fetched: tarfile.TarInfo, sent: tarfile.TarInfo, allowed: int) -> None:
     """Applies what the job has changed of the mode and the time. A new permission must be among those allowed."""
-    if path.is_symlink():
-        return
     if changed := (fetched.mode ^ sent.mode) & 0o777:
         path.chmod(stat.S_IMODE(path.stat().st_mode) & ~changed | fetched.mode & changed & allowed)
-    if fetched.mtime != sent.mtime:
+    if _has_new_time(fetched, sent):
         os.utime(path, (fetched.mtime, fetched.mtime))
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import fnmatch
+import re
 from collections.abc import Sequence
 from pathlib import PurePosixPath
 
@@ -10,6 +11,11 @@ from pathlib import PurePosixPath
 def selects(pattern: str, name: PurePosixPath) -> bool:
     """Reports whether pattern matches name, or a directory above it."""
     return _selects(PurePosixPath(pattern).parts, name.parts)
+
+
+def is_name(pattern: str) -> bool:
+    """Reports whether pattern has no wildcards, and is not the whole directory."""
+    return pattern != "." and not re.search(r"[*?[]", re.sub(r"\\.", "", pattern))
 
 
 def _selects(pattern: Sequence[str], name: Sequence[str]) -> bool:

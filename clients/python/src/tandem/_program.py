@@ -164,13 +164,13 @@ class ProgramJob(AsyncJob[Output]):
     def _unpack(self, archive: IO[bytes], completed: Completed) -> Completed:
         from . import _archive, _fetch
 
-        folder = _fetch.Folder(Path(self._program.into), self._ledger)
+        folder = _fetch.Folder(Path(self._program.into), self._ledger, self._wanted)
         failure: Error | None = None
         try:
             missing = _archive.unpack(archive, folder, self._wanted)
         except Exception as error:
             if folder.conflicts:  # The caller must still learn where those results are.
-                raise error from _errors.from_conflicts(folder.conflicts, completed, self.id)
+                raise error from _errors.from_conflicts(folder.conflicts, folder.dangling, completed, self.id)
             raise
         completed = dataclasses.replace(completed, files=folder.files)
         if self._checks_exit and completed.status:
@@ -178,8 +178,8 @@ class ProgramJob(AsyncJob[Output]):
         elif self._checks_exit and missing:
             message = f"the program has left no {', '.join(map(repr, missing))} to fetch"
             failure = NotFound(message, code="fetch", id=self.id)
-        if folder.conflicts:
-            raise _errors.from_conflicts(folder.conflicts, completed, self.id) from failure
+        if folder.conflicts or folder.dangling:
+            raise _errors.from_conflicts(folder.conflicts, folder.dangling, completed, self.id) from failure
         if failure:
             raise failure
         return completed
