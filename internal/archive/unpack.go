@@ -13,9 +13,17 @@ import (
 // Unpack reads one archive from r into root, as [Read] does. It is for a directory that is discarded after an error,
 // because the last file may then be incomplete.
 func Unpack(ctx context.Context, root *os.Root, r io.Reader, maxSize int64) (Unpacked, error) {
+	return UnpackThrough(ctx, root, r, maxSize, func(e *Entry, write func(*Entry) error) error { return write(e) })
+}
+
+// A Gate gets each entry of an archive. It calls write to unpack it. An error ends the unpacking.
+type Gate func(e *Entry, write func(*Entry) error) error
+
+// UnpackThrough is like [Unpack], but passes each entry through gate.
+func UnpackThrough(ctx context.Context, root *os.Root, r io.Reader, maxSize int64, gate Gate) (Unpacked, error) {
 	t, all := NewTree(root), make(Unpacked)
 	defer t.Close()
-	err := Read(ctx, r, maxSize, func(e *Entry) error {
+	write := func(e *Entry) error {
 		if all[e.mark()] = struct{}{}; e.Mode.IsDir() {
 			return t.Mkdir(e)
 		}
@@ -27,8 +35,8 @@ func Unpack(ctx context.Context, root *os.Root, r io.Reader, maxSize int64) (Unp
 			return t.replace(e)
 		}
 		return err
-	})
-	if err != nil {
+	}
+	if err := Read(ctx, r, maxSize, func(e *Entry) error { return gate(e, write) }); err != nil {
 		return nil, err
 	}
 	return all, t.Finish()

@@ -36,11 +36,11 @@ func (p *Pool) runInScratch(ctx context.Context, w *proc, j *job, c *byteClient)
 	if c.arg.Files {
 		c.started(j.active)
 		err := scratch.Use(func(root *os.Root) (err error) {
-			c.received, err = p.storage.unpack(j.active, root, use.count(c.input(j.active)), maxSize)
+			c.received, err = use.unpack(j.active, root, c.input(j.active), maxSize)
 			return err
 		})
-		if isDiskError(err) && j.active.Err() == nil {
-			return use.failure(err, false)
+		if errors.As(err, new(*storageError)) {
+			return err
 		} else if err != nil {
 			j.fail(w.transferError("the files were not received", err))
 			return nil

@@ -55,7 +55,7 @@ func Start(ctx context.Context, cfg Config, log *slog.Logger) (*Pool, error) {
 	p := &Pool{
 		log: log, group: process.NewGroup(), closing: make(chan struct{}),
 		machine: scheduler.New(), workers: map[uint64]*proc{}, jobs: map[uint64]*job{},
-		storage: storage{unpack: archive.Unpack, probe: probeDisk},
+		storage: storage{unpack: archive.UnpackThrough, probe: probeDisk},
 	}
 	p.cfg.Store(s)
 	if p.meter, err = stats.NewMeter(p.config().MeterProvider, p.config().Name, p.Stats); err != nil {

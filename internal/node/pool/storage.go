@@ -22,54 +22,24 @@ const (
 	// forgetFailure is how long a pool that has room for the probe counts as failing after the latest job that did not
 	// fit. It is below the minute after which the alert fires, so that a few oversized jobs wake nobody.
 	forgetFailure = 45 * time.Second
-	// inUseShare says when other jobs may be why files do not fit: if they have one part in that many of the bytes.
-	inUseShare = 16
 )
 
 // storage is what a pool knows about the disk for the files of its jobs.
 type storage struct {
-	unpack func(ctx context.Context, root *os.Root, r io.Reader, maxSize int64) (archive.Unpacked, error) // Tests replace it, and probe.
+	unpack func(ctx context.Context, root *os.Root, r io.Reader, maxSize int64, gate archive.Gate) (archive.Unpacked, error) // Tests replace it, and probe.
 	probe  func() error
 
 	// These count bytes of archives: all that have arrived, and those of them whose files are removed.
 	arrived, removed atomic.Int64
+	// While jobs that have met a full disk remove their files, room is how many bytes all jobs had then, and leaving is
+	// how many of them are theirs.
+	room, leaving atomic.Int64
 
 	// The pool's mu guards what follows.
 	failure   *storageError // The latest one.
 	failedAt  time.Time
 	isWatched bool // watchStorage runs.
-}
-
-// A usage counts the bytes that one job stores. It belongs to the goroutine of that job.
-type usage struct {
-	storage *storage
-	own     int64
-	gone    int64 // storage.removed when the job began.
-}
-
-// use begins to count. The caller calls end when it has removed the files.
-func (s *storage) use() *usage { return &usage{storage: s, gone: s.removed.Load()} }
-
-func (u *usage) add(n int) {
-	u.own += int64(n)
-	u.storage.arrived.Add(int64(n))
-}
-
-func (u *usage) end() { u.storage.removed.Add(u.own) }
-
-// count returns a reader that adds what is read from r.
-func (u *usage) count(r io.Reader) io.Reader {
-	return readerFunc(func(p []byte) (int, error) {
-		n, err := r.Read(p)
-		u.add(n)
-		return n, err
-	})
-}
-
-// failure returns the error of the job, whose files could not be stored because of cause.
-func (u *usage) failure(cause error, isEarly bool) *storageError {
-	others := u.storage.arrived.Load() - u.gone - u.own // At most so many were on the disk at any time since.
-	return &storageError{cause: cause, dir: os.TempDir(), isEarly: isEarly, isInUse: others > u.own/inUseShare}
+	isFull    bool // Its latest probe has failed, and not because of the files of jobs.
 }
 
 // checkRoom returns an error if root has no room for even one byte.
@@ -103,8 +73,9 @@ func (p *Pool) notStored(w *proc, j *job, e *storageError) {
 	s := &p.storage
 	p.mu.Lock()
 	s.failure, s.failedAt = e, time.Now()
+	isFull := s.isFull || e.isEarly && !e.isInUse
 	p.mu.Unlock()
-	p.remove(w, scheduler.Input{Event: scheduler.Unstored, IsFull: e.isEarly && !e.isInUse})
+	p.remove(w, scheduler.Input{Event: scheduler.Unstored, IsFull: isFull})
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !s.isWatched && p.machine.Stats().NoStorage {
@@ -117,17 +88,18 @@ func (p *Pool) notStored(w *proc, j *job, e *storageError) {
 func (p *Pool) watchStorage(e *storageError) {
 	s, program := &p.storage, slog.String("program", p.config().name())
 	p.log.Warn("pool cannot store files", program, slog.String("dir", e.dir), slog.String("error", e.why()))
-	for wasFull := false; ; {
+	for {
 		u := s.use()
 		u.add(probeSize)
-		isFull := s.probe() != nil
+		err := s.probe()
+		isFull := err != nil && !u.isShared()
 		u.end()
 		p.mu.Lock()
-		if !isFull && (wasFull || time.Since(s.failedAt) >= forgetFailure) {
+		if err == nil && (s.isFull || time.Since(s.failedAt) >= forgetFailure) {
 			p.advance(scheduler.Input{Event: scheduler.Stored})
 		}
 		isFailing := p.machine.Stats().NoStorage
-		s.isWatched, wasFull = isFailing, isFull
+		s.isWatched, s.isFull = isFailing, isFailing && isFull
 		p.mu.Unlock()
 		if !isFailing {
 			p.log.Info("pool can store files again", program)

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"regexp"
 	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -32,9 +33,16 @@ func (e *storageError) Error() string {
 	fix := "make room there, or set the node's $TMPDIR to another disk"
 	if e.isInUse {
 		fix = "other jobs had files there, too; run fewer at once, or " + fix
+	} else if e.isEarly {
+		fix = nothingFits + fix
 	}
 	return fmt.Sprintf("the program has not begun, because its node cannot store the job's files in %s (%s): %s", e.dir, e.why(), fix)
 }
+
+const nothingFits = "not even one byte fits; "
+
+// StoresNothing reports whether message, which has a [StorageType], says that smaller files would fail, too.
+func StoresNothing(message string) bool { return strings.Contains(message, "): "+nothingFits) }
 
 // why returns the cause without the name of a file, which other owners must not see.
 func (e *storageError) why() string {

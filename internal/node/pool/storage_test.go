@@ -3,6 +3,7 @@
 package pool
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -12,6 +13,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/archive"
@@ -28,8 +30,8 @@ func (s *fixture) failWith(errno func() syscall.Errno) {
 	s.pool.mu.Lock()
 	defer s.pool.mu.Unlock()
 	s.pool.storage.probe = fault
-	s.pool.storage.unpack = func(ctx context.Context, root *os.Root, r io.Reader, maxSize int64) (archive.Unpacked, error) {
-		all, err := archive.Unpack(ctx, root, r, maxSize)
+	s.pool.storage.unpack = func(ctx context.Context, root *os.Root, r io.Reader, maxSize int64, gate archive.Gate) (archive.Unpacked, error) {
+		all, err := archive.UnpackThrough(ctx, root, r, maxSize, gate)
 		return all, errors.Join(err, fault())
 	}
 }
@@ -44,7 +46,7 @@ func TestStorage_onlyTheFaultsOfTheNodeMayBeRepeated(t *testing.T) {
 	} {
 		fault.Store(int64(errno))
 		got := s.transfer("echo begun", ExecArgs{Files: true}, tarOf("a", "1"))
-		if NotStored(s.to, got.err) != want || got.output != "" || errors.Is(got.err, cluster.ErrBusy) || !strings.Contains(got.err.Error(), errno.Error()) {
+		if NotStored(s.to, got.err) != want || got.output != "" || StoresNothing(got.err.Error()) || errors.Is(got.err, cluster.ErrBusy) || !strings.Contains(got.err.Error(), errno.Error()) {
 			t.Errorf("%v: got %+v, want %q", errno, got.err, want)
 		}
 		if got := s.transfer("true", ExecArgs{Files: true}, tarOf("a", "1")); got.err != nil || s.pool.Stats().Down {
@@ -78,13 +80,53 @@ func TestStorage_aPoolFailsUntilItHasRoom(t *testing.T) {
 	s.await("the recovery without a job", func() bool { return !s.pool.Stats().Down })
 }
 
+func TestStorage_oversizedJobsAreForgotten(t *testing.T) {
+	s := open(t, Config{Accept: everything}.asShell())
+	s.failWith(func() syscall.Errno { return syscall.ENOSPC })
+	s.pool.storage.probe = func() error { return nil }
+	for range 3 {
+		s.transfer("true", ExecArgs{Files: true}, tarOf("a", "1"))
+	}
+	s.await("the failure", func() bool { return s.pool.Stats().Down })
+	s.pool.mu.Lock()
+	s.pool.storage.failedAt = time.Now().Add(-forgetFailure)
+	s.pool.mu.Unlock()
+	s.await("the recovery without a job", func() bool { return !s.pool.Stats().Down })
+}
+
+func TestUsage_blamesOtherJobsOnlyIfTheFilesWouldFitAlone(t *testing.T) {
+	t.Parallel()
+	const half = 100_000 // Of the disk.
+	for _, c := range []struct {
+		first, second int
+		want          string
+	}{{half, half / 2, TypeStorageInUse}, {3 * half, 0, TypeNoStorage}, {half, 2 * half, TypeNoStorage}} {
+		root, err := os.OpenRoot(t.TempDir())
+		if err != nil {
+			t.Fatal(err)
+		}
+		s := storage{unpack: func(ctx context.Context, root *os.Root, r io.Reader, maxSize int64, gate archive.Gate) (archive.Unpacked, error) {
+			return archive.UnpackThrough(ctx, root, r, maxSize, func(e *archive.Entry, _ func(*archive.Entry) error) error {
+				return gate(e, func(*archive.Entry) error { return syscall.ENOSPC })
+			})
+		}}
+		s.use().add(2 * half)
+		files := tarOf("a", strings.Repeat("x", c.first), "b", strings.Repeat("x", c.second))
+		_, err = s.use().unpack(t.Context(), root, bytes.NewReader(files), 1<<20)
+		if e, ok := errors.AsType[*storageError](err); !ok || e.ErrorType() != c.want {
+			t.Errorf("files of %d and %d bytes: got %v, want %s", c.first, c.second, err, c.want)
+		}
+		root.Close()
+	}
+}
+
 func TestStorage_aJobWithoutADirectoryIsRefused(t *testing.T) {
 	base := t.TempDir()
 	s := open(t, Config{Accept: everything}.asShell())
 	t.Setenv("TMPDIR", base+"/tmp")
 	for _, arg := range []ExecArgs{{Files: true}, {Fetch: []string{"a"}}, {}} {
 		got := s.transfer("true", arg, tarOf("a", "1"))
-		if !s.to.Refused(got.err, cluster.ErrBusy) || NotStored(s.to, got.err) == "" || !s.pool.Stats().Down {
+		if !s.to.Refused(got.err, cluster.ErrBusy) || NotStored(s.to, got.err) == "" || !StoresNothing(got.err.Error()) || !s.pool.Stats().Down {
 			t.Errorf("%+v: got %v and %+v, want a refusal of a failing pool", arg, got.err, s.pool.Stats())
 		}
 	}

@@ -3,16 +3,16 @@ package scheduler
 import "time"
 
 // A job whose files cannot be stored may be too large, or the disk may be full. So one such job changes nothing, and
-// the pool fails only after maxFailures in a row. It then pauses after each further one. It refuses no job for that,
-// because smaller files may fit: the waiting jobs go to other pools, or are tried here after the pause.
+// the pool fails only after maxFailures in a row. A pause delays every job, so the pool pauses only while the disk is
+// full. It refuses no job for that: the waiting jobs go to other pools, or are tried here after the pause.
 
-// unstore removes w, which could not store the files of its job. isFull says that no other files would have fit.
+// unstore removes w, which could not store the files of its job. isFull says that the disk is full or broken.
 func (m *Machine) unstore(w *worker, isFull bool) {
 	g := w.gen
 	if g.unstored++; isFull {
 		g.unstored = max(g.unstored, maxFailures)
 	}
-	if g.unstored >= maxFailures && !g.down {
+	if isFull && !g.down {
 		g.backoff.until = m.now.Add(min(retryPause, pause(g.unstored-maxFailures)))
 	}
 	if w.state < stopping {

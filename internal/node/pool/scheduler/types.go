@@ -84,7 +84,7 @@ type Input struct {
 	Memory  int64   // For Answered: how many bytes the worker uses.
 	Dirty   bool    // For Answered: the canceled job may have left threads or processes running.
 
-	IsFull bool // For Unstored: no files would have fit.
+	IsFull bool // For Unstored: the disk is full or broken.
 
 	// Survivors, for Exited, means that the kernel has not ended all killed processes yet. The worker's jobs end,
 	// but its slot stays occupied until another Exited.

@@ -67,7 +67,7 @@ func (m *Meter) observe(api metric.Meter) error {
 	jobs, err3 := api.Int64ObservableCounter(telemetry.MetricWorkerJobs, metric.WithUnit("{job}"), metric.WithDescription("Jobs that were asked for."))
 	failed, err4 := api.Int64ObservableCounter(telemetry.MetricWorkersFailed, metric.WithUnit("{worker}"), metric.WithDescription("Workers that ended, or had to, though nobody had asked for it."))
 	running, err5 := api.Int64ObservableUpDownCounter(telemetry.MetricWorkerJobsRunning, metric.WithUnit("{job}"), metric.WithDescription("Jobs that workers are running."))
-	down, err6 := api.Int64ObservableUpDownCounter(telemetry.MetricPoolsDown, metric.WithUnit("{pool}"), metric.WithDescription("Pools without a working worker."))
+	down, err6 := api.Int64ObservableUpDownCounter(telemetry.MetricPoolsDown, metric.WithUnit("{pool}"), metric.WithDescription("Pools without a working worker, or that cannot store files."))
 	noStorage, err7 := api.Int64ObservableUpDownCounter(telemetry.MetricPoolsNoStorage, metric.WithUnit("{pool}"), metric.WithDescription("Pools that are down because they cannot store the files of jobs."))
 	if err := errors.Join(err1, err2, err3, err4, err5, err6, err7); err != nil {
 		return err
