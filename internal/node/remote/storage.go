@@ -56,7 +56,7 @@ func (e *execution) place(ctx context.Context) error {
 			return e.giveUp(err)
 		}
 		if isFailure && !e.InBatch {
-			e.note(cli.Text(failure.source + " cannot store the files of the job, which has not begun; trying again"))
+			e.note(cli.Text(failure.source + " cannot store the files of the job, which has not begun; looking for another node"))
 		}
 		// Jobs that have taken each other's room must not come back at the same time.
 		if _ = sleep.For(ctx, pause/2+rand.N(pause+1)); ctx.Err() != nil {
@@ -71,8 +71,12 @@ func (e *execution) isRepeated() bool { return len(e.placement.failures) > 0 }
 // giveUp returns the error of a job whose files no node has stored. last is that of its last attempt.
 func (e *execution) giveUp(last error) error {
 	var others []string
+	fix := "make room on a node, or add one"
 	for _, f := range e.placement.failures {
 		last, others = f.error, append(others, f.source)
+		if !pool.StoresNothing(f.Error()) {
+			fix = "send less, or add a node with more room"
+		}
 	}
 	if len(others) == 0 {
 		return last
@@ -82,7 +86,7 @@ func (e *execution) giveUp(last error) error {
 	if others = slices.DeleteFunc(slices.Compact(others), func(s string) bool { return s == final }); len(others) > 0 {
 		last = fmt.Errorf("%w; they did not fit at %s either", last, strings.Join(others, ", "))
 	}
-	return cli.Errorf(cli.Failed, "no other node took the job; send less, or add a node with more room", "%w", last)
+	return cli.Errorf(cli.Failed, "no other node took the job; "+fix, "%w", last)
 }
 
 // storageError returns a notStoredError if the problem says that the program's files were not stored, or else nil. A
@@ -112,7 +116,7 @@ func (e *execution) notStored(err error, source, label string) error {
 }
 
 // checkStored is called when a detached run has not taken all of its input. So it has ended, or is about to. It returns
-// an error if the run has failed without an exit status, as it does when its files do not arrive.
+// an error unless the program has begun, which proves that its files were stored.
 func (e *execution) checkStored(ctx context.Context) error {
 	limited, stop := context.WithTimeout(ctx, answerTimeout)
 	defer stop()
@@ -122,8 +126,12 @@ func (e *execution) checkStored(ctx context.Context) error {
 		return nil
 	case err != nil:
 		return cli.Errorf(cli.Unreachable, "see how it has ended with: node wait "+journal.Short(e.run.ID), "run %v has not taken all of its input: %w", e.run.ID, err)
-	case end.Run.State == journal.RunFailed && end.Exit == nil:
+	case end.Exit != nil || end.Run.State == journal.RunOK:
+		return nil
+	case end.Run.State == journal.RunFailed:
 		return cmp.Or(e.runStorageError(end), outcome(end))
+	default:
+		return cli.Errorf(StatusOf(&end.Run), "run the command again; --timeout includes the time to send the files",
+			"run %s has ended before it had all of its files and input: %s", journal.Short(end.Run.ID), end.Run.Verdict())
 	}
-	return nil
 }
