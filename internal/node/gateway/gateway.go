@@ -59,7 +59,7 @@ type Config struct {
 	// 15 seconds. For clients that ask for a stream, it is at most 3 seconds.
 	Heartbeat time.Duration
 	// MaxKeys is how many answers are kept for requests that are repeated with the same
-	// Idempotency-Key. If zero, 1024. They are kept for an hour, and take 64 MiB at most.
+	// Idempotency-Key. If zero, 1024. They are kept for an hour after their call, and take 64 MiB at most.
 	MaxKeys int
 	// Tools are offered to MCP clients until SetTools. They must have passed [mcptool.Set.Check].
 	Tools mcptool.Set

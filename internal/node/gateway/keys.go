@@ -36,7 +36,7 @@ func (g *Gateway) once(w http.ResponseWriter, id keytable.Key, request [sha256.S
 	// This answer is stored if run panics.
 	kept := failure(errors.New("the gateway has failed during the first request"))
 	bytes := 0
-	defer func() { g.keys.End(id, kept, bytes) }()
+	defer func() { g.keys.End(id, kept, bytes, time.Now()) }()
 	a, mayHaveRun := run()
 	switch {
 	case !mayHaveRun: // The key is free for another try.

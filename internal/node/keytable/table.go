@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// TTL is how long an answer is kept.
+// TTL is how long an answer is kept after the end of its request.
 const TTL = time.Hour
 
 // Errors of [Table.Begin].
@@ -27,7 +27,7 @@ type Table[A any] struct {
 
 	mu    sync.Mutex // guards the fields below
 	all   map[Key]*list.Element
-	order list.List        // of *attempt, the oldest first
+	order list.List        // of *attempt, by their time at
 	bytes int              // total size of the answers
 	kept  map[string]usage // by owner
 }
@@ -42,8 +42,8 @@ type usage struct{ count, bytes int }
 type attempt[A any] struct {
 	key     Key
 	request [sha256.Size]byte // hash of the request
-	at      time.Time
-	answer  *A // nil while the request runs
+	at      time.Time         // when the request ended, or else when it began
+	answer  *A                // nil while the request runs
 	size    int
 }
 
@@ -75,7 +75,7 @@ func (k *Table[A]) Begin(id Key, request [sha256.Size]byte, now time.Time) (*A, 
 
 // End stores the answer to a request for which Begin returned nil. Its size is at most MaxBytes. If answer is nil, the
 // key can be used again.
-func (k *Table[A]) End(id Key, answer *A, size int) {
+func (k *Table[A]) End(id Key, answer *A, size int, now time.Time) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	e := k.all[id]
@@ -84,7 +84,8 @@ func (k *Table[A]) End(id Key, answer *A, size int) {
 		return
 	}
 	a := e.Value.(*attempt[A])
-	a.answer, a.size = answer, size
+	a.answer, a.size, a.at = answer, size, now
+	k.order.MoveToBack(e)
 	k.add(id.Owner, 1, size)
 	for k.bytes > k.MaxBytes {
 		k.evict(func(u usage) int { return u.bytes })
