@@ -23,7 +23,7 @@ type Pool struct {
 	Share    float64          `json:"share,omitempty" cbor:"9,keyasint,omitempty" doc:"As waiting, but a job that waits for several pools counts as a part of one at each. Older nodes do not say it."`
 
 	// Nodes of earlier releases leave the following fields empty.
-	Down        bool   `json:"down,omitempty" cbor:"10,keyasint,omitempty" doc:"The pool has no working worker. Workers that stopped because they were idle do not make it so."`
+	Down        bool   `json:"down,omitempty" cbor:"10,keyasint,omitempty" doc:"The pool has no working worker, or cannot store the files of jobs. Workers that stopped because they were idle do not make it so."`
 	Concurrency int    `json:"concurrency,omitempty" cbor:"11,keyasint,omitempty" doc:"How many jobs each worker can run at the same time. Absent means 1."`
 	Running     int    `json:"running,omitempty" cbor:"12,keyasint,omitempty" doc:"Jobs that workers are running."`
 	Reason      string `json:"reason,omitempty" cbor:"13,keyasint,omitempty" doc:"Why the pool is down, if it cannot store the files of jobs."`

@@ -206,8 +206,11 @@ func (s *snapshot) lines(now time.Time) []string {
 		running[c.Actor.UUID] = append(running[c.Actor.UUID], c)
 	}
 	pools := make(map[identity.UUID]journal.Pool)
+	noStorage := make(map[string]int)
 	for _, p := range s.contexts.Pools {
-		pools[p.Actor.UUID] = p
+		if pools[p.Actor.UUID] = p; p.Reason != "" {
+			noStorage[p.Actor.Name]++
+		}
 	}
 	for i, p := range s.contexts.Names {
 		if i == 0 {
@@ -218,8 +221,11 @@ func (s *snapshot) lines(now time.Time) []string {
 			wait = "job waits"
 		}
 		line := fmt.Sprintf("%s  %d of %d workers busy on %d nodes, %d %s", squeeze(p.Name), p.Busy, p.Workers, p.Nodes, p.Waiting, wait)
-		if p.Down > 0 {
-			line += fmt.Sprintf(", NO WORKING WORKER on %d of them", p.Down)
+		if n := p.Down - noStorage[p.Name]; n > 0 {
+			line += fmt.Sprintf(", NO WORKING WORKER on %d of them", n)
+		}
+		if n := noStorage[p.Name]; n > 0 {
+			line += fmt.Sprintf(", CANNOT STORE FILES on %d of them", n)
 		}
 		lines = append(lines, line)
 	}

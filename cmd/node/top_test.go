@@ -65,6 +65,11 @@ func TestTop_showsTheHealthOfPools(t *testing.T) {
 	if got, want := s.lines(time.Time{})[2], "llm  0 of 3 workers busy on 3 nodes, 0 jobs wait, NO WORKING WORKER on 1 of them"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
+	s.contexts.Pools = []journal.Pool{{Down: true, Reason: "no room"}}
+	s.contexts.Pools[0].Actor.Name = "llm"
+	if got, want := s.lines(time.Time{})[2], "llm  0 of 3 workers busy on 3 nodes, 0 jobs wait, CANNOT STORE FILES on 1 of them"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }
 
 func TestTop_showsDrainingNodes(t *testing.T) {

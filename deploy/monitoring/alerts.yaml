@@ -80,4 +80,4 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Pool {{ $labels.tandem_pool }} on {{ $labels.instance }} has no working worker. Look for "worker failed" and "pool cannot store files" in the node's log.
+          summary: Pool {{ $labels.tandem_pool }} on {{ $labels.instance }} has no working worker, or cannot store files. Look for "worker failed" and "pool cannot store files" in the node's log.

@@ -110,7 +110,7 @@ func TestPage_showsAPoolWithoutAWorkingWorker(t *testing.T) {
 	p.until(`document.querySelectorAll("#pool-list .down").length === 1`)
 
 	n := w.node("full")
-	actor, err := n.Spawn(ctx, "sh", cluster.Func[int, int]("run").Serve(func(_ context.Context, n int) (int, error) { return n, nil }))
+	actor, err := n.Spawn(ctx, "llm", cluster.Func[int, int]("run").Serve(func(_ context.Context, n int) (int, error) { return n, nil }))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,4 +118,5 @@ func TestPage_showsAPoolWithoutAWorkingWorker(t *testing.T) {
 		return journal.Pool{Actor: actor.ID(), Workers: 1, Down: true, Reason: "cannot store files"}
 	})()
 	p.shows("#pool-list", "cannot store files")
+	p.shows("#pool-names .down", "no working worker on 1 node, cannot store files on 1 node")
 }

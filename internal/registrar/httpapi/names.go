@@ -18,7 +18,7 @@ type PoolName struct {
 	Busy    int    `json:"busy" doc:"Workers that have a job."`
 	Idle    int    `json:"idle" doc:"Workers that wait for one."`
 	Waiting int    `json:"waiting" doc:"Jobs that wait for a worker. Each counts once."`
-	Down    int    `json:"down,omitempty" doc:"How many of the pools have no working worker."`
+	Down    int    `json:"down,omitempty" doc:"How many of the pools have no working worker, or cannot store the files of jobs."`
 }
 
 // sumUp returns the totals for each pool name that several nodes have, sorted by name.

@@ -10,7 +10,9 @@ export function drawPools(pools, names, explain) {
   byId('pool-names').hidden = names.length === 0;
   sync(byId('pool-names'), names, (n) => n.name, (n) => el('li', {}, name(n.name), ' ', el('span', { className: 'note' })), (item, n) => {
     const wait = `${count(n.waiting, 'job')} ${n.waiting === 1 ? 'waits' : 'wait'}`;
-    const down = n.down ? `, no working worker on ${count(n.down, 'node')}` : '';
+    const full = pools.filter((p) => p.actor.name === n.name && p.reason).length;
+    let down = n.down > full ? `, no working worker on ${count(n.down - full, 'node')}` : '';
+    if (full) down += `, cannot store files on ${count(full, 'node')}`;
     write(item.lastChild, `${number(n.busy)} of ${count(n.workers, 'worker')} busy on ${count(n.nodes, 'node')}, ${wait}${down}`);
     item.classList.toggle('down', Boolean(n.down));
   });
