@@ -82,6 +82,9 @@ func (q *RunQuery) List(next func(RunQuery) (RunList, error)) (RunList, error) {
 		rest.Before, rest.Limit = page.Runs[len(page.Runs)-1].ID, q.Limit-len(all.Runs)
 		page, err = next(rest)
 		all.Runs, all.More, all.Doubt = append(all.Runs, page.Runs...), page.More, cmp.Or(all.Doubt, page.Doubt)
+		if page.Trimmed && page.Oldest.After(all.Oldest) { // The history has dropped more meanwhile.
+			all.Oldest, all.Trimmed = page.Oldest, true
+		}
 	}
 	if all.Runs == nil {
 		all.Runs = []Run{} // JSON must show [] instead of null.
@@ -97,6 +100,8 @@ type RunList struct {
 	Keepers []identity.NodeID `json:"-" cbor:"4,keyasint,omitempty"` // Some of the nodes that can keep runs.
 	// Oldest is zero if the registrar is of an earlier release.
 	Oldest time.Time `json:"oldest,omitzero" cbor:"5,keyasint,omitzero" doc:"How far back the history reaches. Older runs may have existed."`
+	// Trimmed is false if the registrar is of an earlier release.
+	Trimmed bool `json:"trimmed,omitempty" cbor:"6,keyasint,omitempty" doc:"Whether a limit on the history's age or size has set oldest. Otherwise the history began then."`
 }
 
 // hideQueued shows queued runs as running, for processes of earlier releases. They take a state that they do not know

@@ -24,7 +24,8 @@ enough, or the whole id of a batch, as "node exec --each FILE -d" prints it.
 
 The exit code is 0 if all runs have succeeded. Otherwise the command lists those that have
 not, and exits with the code that "node exec" would have had for the first of them. A
-failed run of a batch does not count if a later run of that batch repeats its job.
+failed run of a batch does not count if a later run of that batch repeats its job. If the
+history may have dropped runs of a batch, and the others have succeeded, the code is 5.
 
 Ctrl-C and --timeout only end the wait. Waiting does not count as being attached. If the
 cluster cannot be reached meanwhile, the command tries again for five minutes. A run whose

@@ -55,18 +55,47 @@ func Omissions(list *journal.RunList, batch identity.UUID) (lines string) {
 	if list.Doubt != "" {
 		lines += cli.Text("runs may be missing: " + list.Doubt)
 	}
-	// Clients choose the ids of batches, and only version 7 has a time.
-	if hasTime := batch[6]>>4 == 7; hasTime && identity.Born(batch).Before(list.Oldest) {
-		lines += fmt.Sprintf("runs may be missing: the batch is older than the history, which reaches back to %s\n", list.Oldest.Format(time.RFC3339))
+	if hasTime(batch) && identity.Born(batch).Before(list.Oldest) {
+		lines += olderThanHistory(list) + "\n"
 	}
 	return lines
+}
+
+// hasTime reports whether the id of a batch tells when it was made. Clients choose it, and only version 7 does.
+func hasTime(batch identity.UUID) bool { return batch[6]>>4 == 7 }
+
+func olderThanHistory(list *journal.RunList) string {
+	return "runs may be missing: the batch is older than the history, which reaches back to " + list.Oldest.Format(time.RFC3339)
+}
+
+const (
+	// clockError is how much the times of a run and of the history may differ in a healthy cluster.
+	clockError = 2 * time.Second
+	// submitPause is how long a client is taken to pause at most between two runs of a batch.
+	submitPause = time.Minute
+)
+
+// mayLackRuns reports whether the history may have dropped runs of a batch, of which list has all others. The id alone
+// cannot show that, since its client chooses it, by a clock of its own. So the times of the runs must agree.
+func mayLackRuns(list *journal.RunList, batch identity.UUID) bool {
+	if list.Oldest.IsZero() || hasTime(batch) && !identity.Born(batch).Before(list.Oldest) {
+		return false
+	}
+	margin := -clockError
+	if list.Trimmed && hasTime(batch) {
+		margin = submitPause
+	} else if list.Trimmed {
+		margin = 0
+	}
+	return slices.ContainsFunc(list.Runs, func(r journal.Run) bool { return r.Since.Before(list.Oldest.Add(margin)) })
 }
 
 // Wait returns the run with that id, or all runs of the batch with that id, when they have ended. Waiting does not
 // count as being attached. It polls, so it needs no connection that lasts, and outlives restarts of the whole cluster.
 // note gets a line for the user when the cluster, or the node of a run, stops answering.
 //
-// Of a batch, it leaves out the failed runs that others repeat, and says so to note.
+// Of a batch, it leaves out the failed runs that others repeat, and says so to note. It fails if the history may
+// have dropped runs of the batch, and all others have succeeded.
 func Wait(ctx context.Context, c Cluster, id string, note func(line string)) ([]journal.Run, error) {
 	w := &waiter{cluster: c, id: id, note: note}
 	ended, err := w.check(ctx)
@@ -168,10 +197,14 @@ func (w *waiter) endOfBatch(ctx context.Context) ([]journal.Run, error) {
 	case slices.ContainsFunc(all, func(r journal.Run) bool { return !r.IsOver() }):
 		return nil, nil
 	}
-	if lines := Omissions(&list, w.batch); lines != "" {
-		w.note(lines)
-	}
 	last := runs.WithoutRepeated(all)
+	if mayLackRuns(&list, w.batch) {
+		if !slices.ContainsFunc(last, func(r journal.Run) bool { return r.State != journal.RunOK }) {
+			return nil, cli.Errorf(cli.Unreachable, "check the results of the others; the registrars keep more with a higher --history-age or --history-size",
+				"%s; the runs that are left have succeeded", olderThanHistory(&list))
+		}
+		w.note(olderThanHistory(&list) + "\n")
+	}
 	if n := len(all) - len(last); n > 0 {
 		w.note(fmt.Sprintf("failed runs that were repeated, and do not count: %d\n", n))
 	}

@@ -34,11 +34,15 @@ func TestOmissions_namesAllThatAListLacks(t *testing.T) {
 // A history is a cluster that only lists runs.
 type history struct {
 	Cluster
-	runs []journal.Run
+	runs    []journal.Run
+	oldest  time.Time
+	trimmed bool
 }
 
 func (h *history) List(_ context.Context, q journal.RunQuery) (journal.RunList, error) {
-	return q.Page(append([]journal.Run(nil), h.runs...)), nil
+	list := q.Page(append([]journal.Run(nil), h.runs...))
+	list.Oldest, list.Trimmed = h.oldest, h.trimmed
+	return list, nil
 }
 
 func TestWait_countsOnlyTheLastRunOfAJob(t *testing.T) {
@@ -52,6 +56,36 @@ func TestWait_countsOnlyTheLastRunOfAJob(t *testing.T) {
 		got, err := Wait(t.Context(), h, first.Batch.String(), func(line string) { notes += line })
 		if err != nil || len(got) != 1 || got[0] != last || strings.Contains(notes, "do not count: 1") != (last == again) {
 			t.Errorf("Wait = %+v, %v, with the notes %q; want only %+v", got, err, notes, last)
+		}
+	}
+}
+
+func TestWait_failsOnlyIfRunsMayBeMissing(t *testing.T) {
+	t.Parallel()
+	fresh, ancient, random := identity.New(), identity.UUID{6: 0x70}, identity.UUID{6: 0x40}
+	for name, c := range map[string]struct {
+		batch         identity.UUID
+		oldest, since time.Duration // Of the history and the run, from now.
+		trimmed, want bool
+	}{
+		"a fresh batch":                    {fresh, -time.Second, 0, true, false},
+		"a young cluster and a slow clock": {fresh, time.Hour, time.Hour, false, false},
+		"an old id in a young cluster":     {ancient, 0, -time.Second, false, false},
+		"an old id in an old cluster":      {ancient, -time.Hour, 0, true, false},
+		"a random id in a short history":   {random, -time.Second, 0, true, false},
+		"cut while its runs waited":        {fresh, time.Hour, 0, true, true},
+		"cut while it was submitted":       {fresh, time.Hour, time.Hour + time.Second, true, true},
+		"cut, with a random id":            {random, time.Second, 0, true, true},
+		"the history was lost":             {fresh, time.Hour, 0, false, true},
+	} {
+		for _, state := range []string{journal.RunOK, journal.RunFailed} {
+			now, notes := time.Now(), ""
+			run := journal.Run{ID: identity.New(), Batch: c.batch, State: state, Since: now.Add(c.since)}
+			h := &history{runs: []journal.Run{run}, oldest: now.Add(c.oldest), trimmed: c.trimmed}
+			_, err := Wait(t.Context(), h, c.batch.String(), func(line string) { notes += line })
+			if (err != nil) != (c.want && state == journal.RunOK) || (notes != "") != (c.want && state != journal.RunOK) {
+				t.Errorf("%s, %s: got %v, and the notes %q", name, state, err, notes)
+			}
 		}
 	}
 }

@@ -202,7 +202,7 @@ func (c census) judge(e *store.Entry) journal.Run {
 // result returns the answer.
 func (s *search) result() journal.RunList {
 	keepers := s.census.where(func(n node) bool { return n.keeps && !n.isSilent })
-	list := journal.RunList{More: s.More, Oldest: s.Oldest.UTC(), Keepers: keepers[:min(len(keepers), maxKeepers)]}
+	list := journal.RunList{More: s.More, Oldest: s.Oldest.UTC(), Trimmed: s.Trimmed, Keepers: keepers[:min(len(keepers), maxKeepers)]}
 	for _, e := range s.Entries {
 		r := s.census.judge(e)
 		r.Since, r.Begun, r.Ended = r.Since.UTC(), r.Begun.UTC(), r.Ended.UTC()

@@ -47,6 +47,7 @@ type found struct {
 	Oldest  time.Time      `cbor:"5,keyasint,omitzero"`   // How far back the store reaches.
 	Doubt   string         `cbor:"6,keyasint,omitempty"`  // Why it may lack something.
 	Reach   time.Duration  `cbor:"7,keyasint,omitempty"`  // How long ago Oldest was. Only releases whose entries have an Age set it.
+	Trimmed bool           `cbor:"8,keyasint,omitempty"`  // A limit has set Oldest.
 	Later   []*store.Entry `cbor:"16,keyasint,omitempty"` // The answer to Has.
 
 	from Registrar // Who has answered, if it is another registrar.
@@ -57,7 +58,7 @@ func (f found) isGood() bool { return f.Doubt == "" }
 // describe returns what holds for every answer from the store.
 func (h *History) describe() found {
 	status := h.store.Status()
-	f := found{Oldest: status.Oldest, Reach: max(status.Reach, 1)}
+	f := found{Oldest: status.Oldest, Reach: max(status.Reach, 1), Trimmed: status.IsTrimmed}
 	switch group := h.peers.state(); {
 	case status.Failure != nil && (status.Dropped > 0 || group.isBehind):
 		f.Doubt = "registrar " + h.cfg.Self.Name + " cannot save its history, and lacks a part of it"

@@ -114,7 +114,7 @@ func combine(own found, others []found, limit int, head func(identity.UUID) *sto
 			continue
 		}
 		if page.isGood() && !page.Oldest.IsZero() && page.Oldest.Before(own.Oldest) {
-			own.Oldest = page.Oldest
+			own.Oldest, own.Trimmed = page.Oldest, page.Trimmed
 		}
 		for _, e := range slices.Concat(page.Entries, page.Later) {
 			known := all[e.ID()]

@@ -22,6 +22,8 @@ type Status struct {
 	Lost    uint64        // How many were dropped, damaged or set aside, and have not been copied back.
 	Short   bool          // The limit on the size has removed records that are younger than Config.Age.
 	Evicted uint64        // How many records it has removed.
+	// IsTrimmed says that a limit has set Oldest. Otherwise the history began then.
+	IsTrimmed bool
 	// IsSalvaging says that the store is still reading the entries of a damaged file.
 	IsSalvaging bool
 	// IsUnreadable says that there is a file, but the store cannot read it now. ID is zero then, and without a file.
@@ -52,6 +54,7 @@ func (s *Store) Status() Status {
 		st := &t.state
 		status.ID, status.Lasts, status.Bytes, status.IsSalvaging = f.id, !f.temporary, f.used(t), st.IsSalvaging
 		status.Oldest, status.Reach = t.reach(st.Evicted)
+		status.IsTrimmed = st.Expired > st.Since || st.Evicted > 0
 		status.Short, status.Evicted = st.Evicted > 0 && st.Evicted >= st.Clock.ago(s.cfg.Age), st.Evictions
 		if s.isSetAside(st) {
 			status.Lost += st.SetAside

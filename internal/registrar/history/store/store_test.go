@@ -195,7 +195,11 @@ func TestStore_S2_expiresByAge(t *testing.T) {
 		long := reported(journal.Run{ID: idAt(time.Now()), State: journal.RunRunning})
 		cancel := &Entry{Event: &journal.Event{Kind: journal.CancelReached, Time: time.Now(), Wave: identity.New()}, Node: nodeA}
 		mustWrite(t, s, ended, long, cancel)
-		<-time.After(3 * time.Hour)
+		<-time.After(time.Hour / 2)
+		wasTrimmed := s.Status().IsTrimmed
+		if <-time.After(5 * time.Hour / 2); wasTrimmed || !s.Status().IsTrimmed {
+			t.Errorf("it is trimmed before its age: %t, and after it: %t", wasTrimmed, s.Status().IsTrimmed)
+		}
 		mustWrite(t, s, aged(ended, 3*time.Hour)) // As if from a registrar that keeps more.
 		if s.Get(ended.ID()) != nil || len(s.Events(cancel.Event.Wave.String(), 1)) > 0 || s.Get(long.ID()) == nil {
 			t.Error("only the run that goes on must be left")
