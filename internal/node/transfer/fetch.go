@@ -48,7 +48,7 @@ func (f *Files) Fetch(ctx context.Context, r io.Reader) (Fetched, error) {
 	}
 	defer t.tree.Close()
 	t.tree.Found = t.noteMove
-	err := archive.Read(ctx, r, 0, t.entry)
+	err := readAhead(ctx, r, t.entry)
 	if err == nil {
 		err = t.storeLinks()
 	}
