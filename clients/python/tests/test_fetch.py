@@ -253,7 +253,8 @@ def test_a_link_that_leads_to_no_file_of_the_job_replaces_nothing(client):
 @pytest.mark.parametrize(("pattern", "link"), [("l", "l"), ("*", "l"), ("d/*", "d/l")])
 def test_a_new_link_to_nothing_fails_if_it_is_asked_for_itself(client, pattern, link):
     script = f"mkdir d; ln -s none {link}"
-    with pytest.raises(tandem.FetchConflict, match=f"{link} is a link to none"):
-        client.exec("sh", [script], fetch=pattern, check=False)
+    for _ in range(2):  # The second call finds the link here.
+        with pytest.raises(tandem.FetchConflict, match=f"{link} is a link to none"):
+            client.exec("sh", [script], fetch=pattern, check=False)
     with pytest.warns(UserWarning, match=f"{link} is a link to none"):
         client.exec("sh", [script], fetch=[pattern, Path(link).parent], into="whole")

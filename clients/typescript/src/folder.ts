@@ -128,7 +128,7 @@ export class Folder {
     return { fetched, sent: sent.content, isFromHere: this.#isFromHere(name), isCopy, isTouched };
   }
 
-  /** Places a file or a link, and reports whether nothing had its name. */
+  /** Places a file or a link, and reports whether it has got its name without replacing other content. */
   async #place(name: string, entry: Entry, isBroken = false): Promise<boolean> {
     const [path, parents] = [join(this.#root, name), namesOf(name).slice(0, -1)];
     const sent = this.#ledger.sent.get(name);
@@ -147,7 +147,7 @@ export class Folder {
         const place = isReached ? path : join(await this.#makeDirectory(parents), basename(path));
         if (action === "write") this.#note(name);
         await fs.rename(temporary, action === "keep both" ? await this.#beside(place) : place);
-        return found.local === undefined;
+        return found.local === undefined || found.local === part.content;
       });
     } finally {
       await fs.rm(temporary, { force: true });

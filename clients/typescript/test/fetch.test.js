@@ -276,6 +276,7 @@ for (const [pattern, link] of [["l", "l"], ["*", "l"], ["d/*", "d/l"]]) {
     const warn = t.mock.method(process, "emitWarning", () => {});
     const [script, message] = [`mkdir d; ln -s none ${link}`, `${link} is a link to none, which was not fetched`];
     await assert.rejects(sh(script, { fetch: [pattern], check: false }), { name: "FetchConflict", message: RegExp(message) });
+    await assert.rejects(sh(script, { fetch: [pattern] }), FetchConflict, "also when the link is there already");
     await sh(script, { fetch: [pattern, dirname(link)], into: toDisk("whole") });
     assert.deepEqual(warn.mock.calls.map((call) => call.arguments), [[`whole/${message}`]]);
   });

@@ -9,6 +9,8 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -48,6 +50,9 @@ func (f *Files) Fetch(ctx context.Context, r io.Reader) (Fetched, error) {
 	}
 	defer t.tree.Close()
 	t.tree.Found = t.noteMove
+	if info, err := f.into.Stat("."); err == nil && filepath.Clean(f.plan.into) != "." {
+		t.noteMove(".", info)
+	}
 	err := readAhead(ctx, r, t.entry)
 	if err == nil {
 		err = t.storeLinks()
@@ -133,7 +138,8 @@ func (t *fetch) storeLinks() error {
 			taken = append(taken, e)
 		}
 	}
-	for _, e := range append(free, taken...) {
+	all := slices.Concat(free, taken)
+	for _, e := range all {
 		f := t.linkFacts(e)
 		f.isBroken = t.isBroken(e)
 		dir, temporary, err := t.tree.Stage(e)
@@ -144,12 +150,15 @@ func (t *fetch) storeLinks() error {
 			return err
 		}
 	}
-	for _, e := range free {
+	for _, e := range all {
+		if target, _ := t.into.Readlink(e.Name); filepath.ToSlash(target) != e.Target { // It has got another name.
+			continue
+		}
 		if _, err := t.into.Stat(e.Name); err == nil && t.isOfJob(e) {
 			continue
 		}
 		line := fmt.Sprintf("%q is a link to %q, which was not fetched", t.shown(e.Name, path.Base(e.Name)), e.Target)
-		if t.plan.selects(path.Dir(e.Name)) { // The user has asked for a directory, which may have any links.
+		if t.plan.selectsDirOf(e.Name) { // The user has asked for a directory, which may have any links.
 			t.warn("%s", line)
 		} else {
 			t.conflicts.addLine(leadsNowhere, line)

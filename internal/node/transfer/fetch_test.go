@@ -153,6 +153,7 @@ func TestFetch_losesNoLocalContent(t *testing.T) {
 		"F4 to itself":                    {"fetch=.", "ln -s m a; ln -s a m", "", "would become a link", "a=old a~->m d/b=old m->a"},
 		"a new link that dangles":         {"fetch=n", "ln -s none n", "", `fails: --fetch: "n" is a link`, "a=old d/b=old n->none"},
 		"one to a file that stays behind": {"send=a fetch=n into=c", "ln -s a n", "", "fails", "a=old c/n->a d/b=old"},
+		"one that is here already":        {"fetch=*", "ln -s none n", "ln -s none n", "fails", "a=old d/b=old n->none"},
 		"one in a directory":              {"fetch=c", "mkdir c; ln -s none c/n", "", "which was not fetched", "a=old c/n->none d/b=old"},
 		"a copy by name":                  {"send=d/. fetch=b", "", "", "", "a=old b=old d/b=old"},
 	} {
@@ -349,4 +350,13 @@ func TestInspect_tellsAMissingResultFromAnEditedOne(t *testing.T) {
 			t.Errorf("after %s: gone %t, edited %t", change, isGone, isEdited)
 		}
 	}
+}
+
+func TestFetch_F2_seesThatItsDirectoryWasMovedHereDuringTheBatch(t *testing.T) {
+	t.Chdir(t.TempDir())
+	sh(t, ".", "mkdir d; echo old >d/b")
+	l := new(batch).command()
+	sh(t, ".", "sleep 0.02; mv d o")
+	run(t, l, 1, "fetch=b into=o", "echo job >b").fetch("fails")
+	leaves(t, "o/b=old o/b~=job")
 }

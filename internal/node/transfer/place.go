@@ -137,7 +137,8 @@ func (t *fetch) noteMove(name string, info fs.FileInfo) {
 // arrival returns when a local file has last changed, or got its path. The ledger's mu is held.
 func (t *fetch) arrival(name string, info fs.FileInfo) time.Time {
 	latest := changeTime(info)
-	for dir := path.Dir(name); dir != "." && len(t.ledger.moved) > 0; dir = path.Dir(dir) {
+	for dir := name; dir != "." && len(t.ledger.moved) > 0; {
+		dir = path.Dir(dir)
 		if moved := t.ledger.moved[t.ledger.path(t.dir, dir)]; moved.After(latest) {
 			latest = moved
 		}

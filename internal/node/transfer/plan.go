@@ -178,3 +178,11 @@ func (p *Plan) Fetches(local string) bool {
 func (p *Plan) wantsCopyOf(name string) bool {
 	return p.wantsCopy || slices.ContainsFunc(p.named, func(named string) bool { return strings.HasPrefix(name+"/", named+"/") })
 }
+
+// selectsDirOf reports whether the job fetches the whole directory that has name.
+func (p *Plan) selectsDirOf(name string) bool {
+	if strings.Contains(name, "/") {
+		return p.selects(path.Dir(name))
+	}
+	return slices.ContainsFunc(p.Fetch, func(pattern string) bool { return path.Clean(pattern) == "." })
+}

@@ -138,7 +138,7 @@ class Folder:
         return self._place(name, info, facts, None)
 
     def _place(self, name: PurePosixPath, info: tarfile.TarInfo, facts: Facts, data: IO[bytes] | None) -> bool:
-        """Places a file or a link, and reports whether nothing had its name."""
+        """Places a file or a link, and reports whether it has got its name without replacing other content."""
         path, is_new = self._root / name, False
         if (action := decide(facts)) != "skip":
             with self._part(name, info, data) as part, _lock:
@@ -148,7 +148,8 @@ class Folder:
                 if action == "touch":
                     _touch(path, info, self._ledger.sent[name].info, part.mode)
                 elif action != "skip":
-                    path, is_new = self._make_directory(name.parent, info) / name.name, facts.local is None
+                    path = self._make_directory(name.parent, info) / name.name
+                    is_new = facts.local in (None, facts.fetched)
                     if action == "keep both":
                         path = self.conflicts[self._root / name] = _beside(path)
                     part.path.replace(path)
