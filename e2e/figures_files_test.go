@@ -34,6 +34,9 @@ func TestFigures_smallFiles(t *testing.T) {
 	took := func(env []string, script string) (_ time.Duration, megabytes int) {
 		cmd := exec.CommandContext(t.Context(), "sh", "-ec", script)
 		cmd.Dir, cmd.Env = c.home, append(append(os.Environ(), env...), "node="+filepath.Join(bin, "node"), "to="+newDir(t, c.home))
+		for left := []string{""}; len(left) > 0; time.Sleep(100 * time.Millisecond) { // The node removes the last job's files.
+			left, _ = filepath.Glob(c.shared + "/tandem-job-*")
+		}
 		syscall.Sync()
 		begun := time.Now()
 		if out, err := cmd.CombinedOutput(); err != nil {

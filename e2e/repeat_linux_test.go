@@ -40,7 +40,7 @@ func newFarCluster(t *testing.T) *farCluster {
 	} else {
 		t.Logf("the node sees the files of the commands, because hiding them needs root: %v", err)
 	}
-	far := launch(t, c.ways["joined"], exec.Command(node[0], node[1:]...))
+	far := launch(t, append([]string{"TMPDIR=" + c.shared}, c.ways["joined"]...), exec.Command(node[0], node[1:]...))
 	l.prints(1, `actor registered +sh$`)
 	c.pids = map[string]int{"pool": far.cmd.Process.Pid}
 	for name, process := range map[string]string{"gateway": "node-1", "registrar": "registrar"} {

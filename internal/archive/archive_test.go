@@ -316,9 +316,9 @@ func (r onRead) Read(p []byte) (int, error) {
 func TestUnpack_stopsAtACancel(t *testing.T) {
 	t.Parallel()
 	archives := map[string][]byte{"many files": forged(strings.Fields("a b c d e/ f/ g/")...).Bytes()}
-	tar := exec.Command("sh", "-ec", "truncate -s 64M hole; tar -S -b 1 --format gnu -cf - hole")
-	tar.Dir = t.TempDir()
-	if sparse, err := tar.Output(); err == nil {
+	pack := exec.Command("sh", "-ec", "truncate -s 64M hole; tar -S -b 1 --format gnu -cf - hole")
+	pack.Dir = t.TempDir()
+	if sparse, err := pack.Output(); err == nil {
 		archives["a sparse file, which needs no byte of the stream"] = sparse
 	} else {
 		t.Logf("no sparse archive without GNU tar: %v", err)

@@ -3,12 +3,8 @@ package process
 import (
 	"context"
 	"errors"
-	"io/fs"
 	"os"
-	"path"
 	"path/filepath"
-	"slices"
-	"sync"
 )
 
 // A Scratch is a directory for one tree that exists before the program starts, and after it has ended. It is removed
@@ -60,49 +56,6 @@ func (s *Scratch) Use(f func(*os.Root) error) error {
 
 // Close removes the directory.
 func (s *Scratch) Close() error {
-	s.removeBranches()
 	_ = s.root.Close() // Nothing was written to it.
 	return s.group.release(s.reservation)
-}
-
-const (
-	// removers is how many directories are being removed at once.
-	removers = 4
-	// maxTrunk is how deep removeBranches looks for a directory with several others in it.
-	maxTrunk = 8
-	// maxBranches is how many entries of a directory it looks at.
-	maxBranches = 4096
-)
-
-// removeBranches removes the largest part of a tree with many files on several processors, because the job's caller
-// waits for that. It ignores errors: what is left is removed with the temporary directory.
-func (s *Scratch) removeBranches() {
-	dir, branches := ".", []fs.DirEntry(nil)
-	_ = s.Use(func(root *os.Root) error {
-		for range maxTrunk {
-			f, err := root.Open(dir)
-			if err != nil {
-				break
-			}
-			branches, _ = f.ReadDir(maxBranches)
-			_ = f.Close()
-			if branches = slices.DeleteFunc(branches, func(e fs.DirEntry) bool { return !e.IsDir() }); len(branches) != 1 {
-				break
-			}
-			dir, branches = path.Join(dir, branches[0].Name()), nil
-		}
-		return nil
-	})
-	var wg sync.WaitGroup
-	for first := range min(removers, len(branches)) {
-		wg.Go(func() {
-			_ = s.Use(func(root *os.Root) error {
-				for i := first; i < len(branches); i += removers {
-					_ = root.RemoveAll(path.Join(dir, branches[i].Name()))
-				}
-				return nil
-			})
-		})
-	}
-	wg.Wait()
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -22,14 +23,22 @@ const maxNotes = 100
 // returns an error if the job has not begun.
 func (p *Pool) runInScratch(ctx context.Context, w *proc, j *job, c *byteClient) (err error) {
 	use := p.storage.use()
-	defer use.end()
-	if j.program.scratch, err = p.group.NewScratch(ctx, w.cfg.rights); lacksDirectory(err) || isDiskError(err) {
-		return use.failure(err, true)
-	} else if err != nil {
+	if j.program.scratch, err = p.group.NewScratch(ctx, w.cfg.rights); err != nil {
+		defer use.end()
+		if lacksDirectory(err) || isDiskError(err) {
+			return use.failure(err, true)
+		}
 		return err
 	}
 	scratch, maxSize := j.program.scratch, int64(w.cfg.Accept.maxSize())
-	defer func() { w.exit.TmpError = scratch.Close() }()
+	defer func() {
+		remove := func() error { defer use.end(); return scratch.Close() }
+		// With a user, the next job must not find these files. After a cancel, the caller relies on their absence.
+		mayLinger := len(c.received) > manyFiles && w.cfg.rights.User == nil && err == nil && j.err == nil && j.active.Err() == nil
+		if !mayLinger || !p.removeLater(w, remove) {
+			w.exit.TmpError = remove()
+		}
+	}()
 	if err := scratch.Use(checkRoom); err != nil {
 		return use.failure(err, true)
 	}
@@ -59,6 +68,30 @@ func (p *Pool) runInScratch(ctx context.Context, w *proc, j *job, c *byteClient)
 		}
 	}
 	return nil
+}
+
+const (
+	// manyFiles is the number of sent files above which a caller does not wait for their removal. A disk may take longer
+	// for that than for both transfers.
+	manyFiles = 10_000
+	// maxRemovals is how many such directories of a pool are being removed. Further jobs wait for their own.
+	maxRemovals = 2
+)
+
+// removeLater calls remove in another goroutine, unless too many do so. It reports whether it has.
+func (p *Pool) removeLater(w *proc, remove func() error) bool {
+	if p.storage.removals.Add(1) > maxRemovals {
+		p.storage.removals.Add(-1)
+		return false
+	}
+	program, id := slog.String("program", w.cfg.name()), slog.Uint64("worker", w.id)
+	p.wg.Go(func() {
+		defer p.storage.removals.Add(-1)
+		if err := remove(); err != nil {
+			p.log.Warn("temporary directory not removed", program, id, slog.String("error", err.Error()))
+		}
+	})
+	return true
 }
 
 // transferError returns the error of a job whose files did not arrive because of err. what describes the result.

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/archive"
 )
 
 // tarOf returns an archive with pairs of a name and its content.
@@ -175,5 +176,29 @@ func TestFiles_belongToTheUserOfTheJob(t *testing.T) {
 	got := s.transfer(`[ -O sub -a -O sub/a ] && printf 2 >>sub/a`, ExecArgs{Files: true, Fetch: []string{"sub/a"}}, tarOf("sub/a", "1"))
 	if got != (transfer{fetched: "sub/a=12"}) {
 		t.Errorf("got %+v", got)
+	}
+}
+
+func TestFiles_manyAreRemovedBeforeThePoolCloses(t *testing.T) {
+	base := t.TempDir()
+	t.Setenv("TMPDIR", base)
+	s := open(t, Config{Accept: everything}.asShell())
+	s.pool.mu.Lock()
+	s.pool.storage.unpack = func(ctx context.Context, root *os.Root, r io.Reader, maxSize int64, gate archive.Gate) (archive.Unpacked, error) {
+		all, err := archive.UnpackThrough(ctx, root, r, maxSize, gate)
+		for i := uint64(0); err == nil && i < manyFiles; i++ {
+			all[i] = struct{}{}
+		}
+		return all, err
+	}
+	s.pool.mu.Unlock()
+	for range 2 * maxRemovals {
+		if got := s.transfer("mkdir $(seq 300); cat a", ExecArgs{Files: true}, tarOf("a", "1")); got.err != nil || got.output != "1" {
+			t.Fatalf("got %+v", got)
+		}
+	}
+	err := s.pool.Close(t.Context())
+	if left, _ := os.ReadDir(base); err != nil || len(left) > 0 || s.pool.storage.removals.Load() != 0 {
+		t.Errorf("%v, and there is %v", err, left)
 	}
 }

@@ -34,6 +34,7 @@ type storage struct {
 	// While jobs that have met a full disk remove their files, room is how many bytes all jobs had then, and leaving is
 	// how many of them are theirs.
 	room, leaving atomic.Int64
+	removals      atomic.Int32 // See [Pool.removeLater].
 
 	// The pool's mu guards what follows.
 	failure   *storageError // The latest one.
