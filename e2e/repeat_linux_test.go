@@ -56,7 +56,7 @@ func newFarCluster(t *testing.T) *farCluster {
 // newDir returns a new directory below parent.
 func newDir(t *testing.T, parent string) string {
 	t.Helper()
-	dir, err := os.MkdirTemp(parent, "")
+	dir, err := os.MkdirTemp(parent, "") //nolint:usetesting // It must be below parent, which is temporary.
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -38,8 +38,8 @@ func (f *folder) create(name string, content io.Reader, buffer []byte, mode fs.F
 	}
 	_, err = io.CopyBuffer(descriptor(fd), content, buffer)
 	_ = unix.Fchmod(fd, uint32(mode)) // Some file systems have no permissions.
-	if err = cmp.Or(err, unix.Close(fd)); err != nil {
-		return err
+	if failure := unix.Close(fd); err != nil || failure != nil {
+		return cmp.Or(err, failure)
 	}
 	modified, err := unix.TimeToTimespec(modTime)
 	if err == nil {

@@ -128,7 +128,7 @@ func (p *Plan) parseFetch(patterns []string) (err error) {
 
 // Check returns an error for the user if the local files cannot work. mayArrive reports whether a path to send that is
 // missing may be there when the job begins.
-func (p *Plan) Check(mayArrive func(path string) bool) error {
+func (p *Plan) Check(mayArrive func(local string) bool) error {
 	if info, err := os.Stat(p.into); err == nil && !info.IsDir() {
 		return errInto(fmt.Errorf("%s is not a directory", cli.Quote(p.into)))
 	}
