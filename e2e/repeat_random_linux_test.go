@@ -2,6 +2,7 @@ package e2e_test
 
 import (
 	"bytes"
+	"errors"
 	"flag"
 	"fmt"
 	"io/fs"
@@ -33,7 +34,7 @@ var workloads = []workload{
 	{flags: "--send {} --fetch {}.up", script: `tr a-z A-Z <"$0" | tee "$0.up"`, result: "%s.up", isOutside: true},
 	{flags: "--send . --fetch out", script: `mkdir -p "out/${0%/*}"; cat shared "$0" | tee "out/$0"`, result: "out/%s"},
 	{flags: "--send . --fetch **/*.txt", script: `text=$(tr a-z A-Z <"$0"); echo "$text" | tee "$0"`},
-	{flags: "--send {} --fetch {}.last", script: `t=$(mktemp "$0.tandem-XXXXXXXX"); tac "$0" | tee "$t"; ln -sf "${t##*/}" "$0.last"`, result: "%s.last"},
+	{flags: "--send {} --fetch {}.last", script: `t=$(mktemp "$0.tandem-XXXXXXXX"); tac "$0" | tee "$t"; ln -sf -- "${t##*/}" "$0.last"`, result: "%s.last"},
 }
 
 // A user runs a batch again and again, edits files before and during each command, and interrupts it. When the command
@@ -101,11 +102,13 @@ func (u *editor) add(name, text string, dirs ...string) {
 	for _, dir := range dirs {
 		path := filepath.Join(u.top, dir, name)
 		u.check(os.MkdirAll(filepath.Dir(path), 0o700))
-		f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
-		u.check(err)
-		_, err = f.WriteString(text)
-		u.check(err)
-		u.check(f.Close())
+		// No program that replaces a file can save what is written to the old one afterwards.
+		for state := new(syscall.Stat_t); state.Nlink == 0; {
+			f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+			u.check(err)
+			_, err = f.WriteString(text)
+			u.check(errors.Join(err, syscall.Fstat(int(f.Fd()), state), f.Close()))
+		}
 	}
 }
 

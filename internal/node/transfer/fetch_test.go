@@ -286,6 +286,7 @@ func TestFetch_F3_keepsTheResultOfEachJob(t *testing.T) {
 func TestFetch_F5_setsAnEditAside(t *testing.T) {
 	for _, flags := range []string{"fetch=r", "send=. fetch=r"} {
 		t.Chdir(t.TempDir())
+		sh(t, ".", "echo old >r")
 		var b batch
 		j := run(t, b.command(), 1, flags, "echo 1 >r")
 		sh(t, ".", "echo early >r")
@@ -300,7 +301,7 @@ func TestFetch_F5_setsAnEditAside(t *testing.T) {
 	var b batch
 	for _, edit := range []string{"echo x >a", "echo y >>a"} { // A formatter gets the edit.
 		sh(t, ".", edit)
-		run(t, b.command(), 1, "send=. fetch=a", "sed -i y/xy/XY/ a").fetch("")
+		run(t, b.command(), 1, "send=a fetch=a", "sed -i y/xy/XY/ a").fetch("")
 	}
 	leaves(t, "a=X+Y")
 }
@@ -359,4 +360,13 @@ func TestFetch_F2_seesThatItsDirectoryWasMovedHereDuringTheBatch(t *testing.T) {
 	sh(t, ".", "sleep 0.02; mv d o")
 	run(t, l, 1, "fetch=b into=o", "echo job >b").fetch("fails")
 	leaves(t, "o/b=old o/b~=job")
+}
+
+func TestFetch_F2_keepsAnEditAtTheLastMoment(t *testing.T) {
+	t.Chdir(t.TempDir())
+	sh(t, ".", "echo old >a")
+	l := NewLedger()
+	l.Record = func(JobID, Result) error { sh(t, ".", "echo edit >a"); return nil }
+	run(t, l, 1, "send=a fetch=a", "echo job >a").fetch("fails")
+	leaves(t, "a=edit a~=job")
 }

@@ -60,8 +60,8 @@ func (t *fetch) place(dir *os.Root, temporary string, e *archive.Entry, f *facts
 		if err := record(v); err != nil {
 			return err
 		}
-		if l.Record == nil || local == nil || isStill(dir, base, local) { // Recording has taken a moment.
-			return dir.Rename(temporary, base)
+		if isDone, err := replace(dir, temporary, base, local); isDone || err != nil {
+			return err
 		}
 		v = changedHere
 	default:
@@ -74,6 +74,27 @@ func (t *fetch) place(dir *os.Root, temporary string, e *archive.Entry, f *facts
 		return record(v)
 	}
 	return nil
+}
+
+// replace renames temporary to base, unless that has changed since it was before, which may be nil. It reports whether
+// it has. A rename over a file can take milliseconds, so the old file keeps a second name until it is seen unchanged.
+func replace(dir *os.Root, temporary, base string, before fs.FileInfo) (bool, error) {
+	if before != nil && !isStill(dir, base, before) {
+		return false, nil
+	}
+	old := temporary + "-old"
+	if before == nil || !before.Mode().IsRegular() || dir.Link(base, old) != nil { // Not all file systems have links.
+		return true, dir.Rename(temporary, base)
+	}
+	err := dir.Rename(temporary, base)
+	now, failure := dir.Lstat(old)
+	if err != nil || failure != nil || os.SameFile(before, now) && before.Size() == now.Size() && before.ModTime().Equal(now.ModTime()) {
+		return true, errors.Join(err, dir.Remove(old))
+	}
+	if err := dir.Rename(base, temporary); err != nil {
+		return false, err
+	}
+	return false, dir.Rename(old, base)
 }
 
 // keep handles an entry that is no result.

@@ -47,8 +47,8 @@ func (f *facts) isNoResult() bool {
 // isLast reports whether the local file is what the batch has fetched.
 func (f *facts) isLast() bool { return f.last != nil && f.local == f.last.Sum }
 
-// isEdited reports whether the local file has an edit that the batch knows of, see F5. A file that jobs change in place
-// is meant to be edited, and the job has had the edit.
+// isEdited reports whether the local file has an edit that the batch knows of, see F5. A file that the job is sent
+// by name and changes in place is meant to be edited, and the job has had the edit.
 func (f *facts) isEdited() bool {
 	switch {
 	case f.localIsLink:
@@ -58,7 +58,7 @@ func (f *facts) isEdited() bool {
 	case f.isLast() || f.local == f.last.Was:
 		return false
 	}
-	return !f.isHome || f.last.Was == none || f.last.Sum == none
+	return !f.isHome || !f.isNamed || f.last.Sum == none
 }
 
 // verdict applies the rules F1 to F5.
