@@ -110,6 +110,10 @@ func TestBatches_loseNothing(t *testing.T) {
 		"B1 so do the list and the logs": {
 			`echo 1 >list; for i in 2 3; do each --results . --send . -- :; echo $i >>list; done`, `1 succeeded\n.*1 succeeded, 1 skipped`,
 		},
+		"B1 a job looks up its own line": {
+			`for rate in 1 9; do printf "a,$rate\nb,2\n" >list; each --csv --send . --fetch {1} -- 'grep $0 list >$0' {1}; done; cat a`,
+			`1 succeeded, 1 skipped.*\na,9\n$`,
+		},
 		"B1 a path that is gone hides no change": {
 			`echo a >list; touch a lib; up() { each --send {} --send lib -- :; }; up; rm lib; up; echo x >a; up`,
 			`status 0.*1 skipped.*status 0\nerror: line 1, "a": --send lib`,
@@ -118,7 +122,7 @@ func TestBatches_loseNothing(t *testing.T) {
 			`for line in a b a; do echo $line >list; each --fetch r -- 'echo $0 >r'; done; cat r`, `the result "r" is gone.*status 0\na\n$`,
 		},
 		"B1 a job sends the result of another": {
-			`printf 'a\na.o\n' >list; for text in 1 2; do echo $text >a; each -j 1 --send {} --fetch {}.o -- 'cp $0 $0.o' {}; done; cat a.o.o`, `status 0\n2\n$`,
+			`printf 'a\na.o\n' >list; for j in 1 2; do echo $j >a; each -j $j --send {} --fetch {}.o -- 'cp $0 $0.o' {}; done; cat a.o.o`, `status 0\n2\n$`,
 		},
 		"B1 successes of an earlier release": {
 			`seq 4 >list; touch 1 2 3 4; up() { each --results r -k --send {} --fetch '{}.o*' -- 'echo new >$0.out; echo ran $0' {}; }

@@ -74,7 +74,11 @@ func (r *runner) execute(ctx context.Context, a *attempt) {
 	a.run(ctx, r.cluster, job)
 	stopWaiting()
 	if a.result.Refusal == remote.NotRefused && (!a.isCanceled || a.result.ID != identity.UUID{}) {
-		a.broken = a.record(r.files, r.cfg.describe(&job), r.hasFiles())
+		s := success{row: r.rowOf(a.task)}
+		if r.hasFiles() {
+			s.inputs = &a.result.Inputs
+		}
+		a.broken = a.record(r.files, r.cfg.describe(&job), s)
 	} else {
 		_ = a.stderr.close() // It has only warnings about the files to send, which the next attempt repeats.
 	}
@@ -87,7 +91,7 @@ func (a *attempt) run(ctx context.Context, c remote.Cluster, job remote.Job) {
 }
 
 // record completes the logs of a job that has ended. Its success comes last, so a job that is skipped has its logs.
-func (a *attempt) record(files *results, command string, hasFiles bool) error {
+func (a *attempt) record(files *results, command string, s success) error {
 	if a.result.Stack != "" {
 		fmt.Fprint(&a.stderr, cli.Text(a.result.Stack))
 	}
@@ -112,14 +116,10 @@ func (a *attempt) record(files *results, command string, hasFiles bool) error {
 	if err != nil || a.status() != cli.OK {
 		return err
 	}
-	s := success{output: printed}
 	if a.isDue = a.stdout.size+a.stderr.size > 0 || a.lost != nil; a.lost != nil {
 		s.output = atRun
 	} else if a.isDue {
 		s.output = inLogs
-	}
-	if hasFiles {
-		s.inputs = &a.result.Inputs
 	}
 	return files.recordSuccess(a.key, s)
 }

@@ -36,14 +36,15 @@ type plan struct {
 	before *progress
 	lists  listedRuns
 
-	todo     []task // In the order of the list.
-	skipped  int    // The jobs that have succeeded before.
-	outdated int    // The jobs that had succeeded, and must run again.
-	why      string // Why the first of them does.
-	edited   int    // The results of skipped jobs that have changed here.
-	pending  int    // The jobs whose runs an earlier command has queued, and that have not ended.
-	unknown  int    // The jobs that are skipped because their runs are in doubt.
-	doubted  []earlierRun
+	todo      []task // In the order of the list.
+	skipped   int    // The jobs that have succeeded before.
+	outdated  int    // The jobs that had succeeded, and must run again.
+	why       string // Why the first of them does.
+	edited    int    // The results of skipped jobs that have changed here.
+	pending   int    // The jobs whose runs an earlier command has queued, and that have not ended.
+	unknown   int    // The jobs that are skipped because their runs are in doubt.
+	doubted   []earlierRun
+	isChained bool // Jobs need the results of earlier ones, so they run one at a time.
 
 	openBatches []identity.UUID // The batches in which runs of the list's jobs have not ended, the latest first.
 	lastBatch   identity.UUID   // The latest batch that an earlier command has queued, or zero.
@@ -85,7 +86,7 @@ func (b *Batch) newPlan(ctx context.Context, c remote.Cluster, files *results) (
 	for k, end := range p.before.ended {
 		p.before.ledger.EndedAt(k, end)
 	}
-	p.checker = nil
+	p.isChained, p.checker = p.checker.IsChained, nil
 	return p, p.checkFiles()
 }
 
@@ -201,6 +202,15 @@ func (p *plan) runOf(k key) identity.UUID {
 
 func (p *plan) hasFiles() bool { return len(p.cfg.Job.Send)+len(p.cfg.Job.Fetch) > 0 }
 
+// rowOf returns a hash of the line of t, or zero if its job sends nothing. A list among the files to send does not
+// count as a whole, but the job may look up its own line there.
+func (p *plan) rowOf(t task) key {
+	if len(p.cfg.Job.Send) == 0 {
+		return key{}
+	}
+	return hash([]string{p.cfg.Items[t.index].Text})
+}
+
 // paths returns where the files of t are.
 func (p *plan) paths(t task) *transfer.Plan {
 	paths, _ := new(p.job(t)).Plan() // New has seen it succeed.
@@ -223,6 +233,9 @@ func (p *plan) whyAgain(ctx context.Context, t task) string {
 		} else if isEdited {
 			edited++
 		}
+	}
+	if row, ok := p.before.rows[t.key]; ok && row != p.rowOf(t) {
+		return "the line has changed"
 	}
 	before, hasInputs := p.before.inputs[t.key]
 	if end := p.before.ended[t.key]; !end.IsZero() {

@@ -28,6 +28,7 @@ import (
 //	kept                   Its output is that of its run, and has not been printed.
 //	printed                Its output has been printed.
 //	sent STAMPS CONTENT    What it has sent, see [transfer.Inputs].
+//	row HASH               The line with which it has sent that.
 //	ended TIME             An earlier release had recorded its success by then, without "sent" and "file".
 //	file SUM BASE WAS SIZE TIME "PATH"   What it has fetched, see [transfer.Result].
 //	had SUM BASE WAS SIZE TIME "PATH"    What it had fetched before it had to run again.
@@ -55,6 +56,7 @@ type progress struct {
 	lastRun   map[key]submission // Of jobs with one.
 	unprinted map[key]whereabouts
 	ended     map[key]time.Time
+	rows      map[key]key
 	inputs    map[key]transfer.Inputs
 	results   map[key][]transfer.Result
 	ledger    *transfer.Ledger
@@ -64,7 +66,7 @@ type progress struct {
 // loadProgress reads the progress in dir, which need not exist.
 func loadProgress(dir string) (*progress, error) {
 	p := &progress{
-		make(map[key]bool), make(map[key]submission), make(map[key]submission), make(map[key]whereabouts), make(map[key]time.Time),
+		make(map[key]bool), make(map[key]submission), make(map[key]submission), make(map[key]whereabouts), make(map[key]time.Time), make(map[key]key),
 		make(map[key]transfer.Inputs), make(map[key][]transfer.Result), transfer.NewLedger(), make(map[string]int),
 	}
 	return p, readLines(dir, p.add)
@@ -133,6 +135,10 @@ func (p *progress) add(l progressLine) {
 		content, err := hex.DecodeString(second)
 		if in := (transfer.Inputs{Content: string(content)}); err == nil && parseHex(first, in.Stamps[:]) {
 			p.inputs[k] = in
+		}
+	case "row":
+		if row := new(key); parseHex(first, row[:]) {
+			p.rows[k] = *row
 		}
 	case "ended":
 		if nanoseconds, err := strconv.ParseInt(first, 10, 64); err == nil {
@@ -210,12 +216,16 @@ func (r *results) forget(p *progress, jobs map[key]bool, runsToo bool) error {
 type success struct {
 	output whereabouts
 	inputs *transfer.Inputs // nil if the job has no files.
+	row    key              // Zero if it sends none.
 }
 
 func (r *results) recordSuccess(k key, s success) error {
 	var lines []byte
 	if s.inputs != nil {
 		lines = appendInputs(lines, k, *s.inputs)
+	}
+	if s.row != (key{}) {
+		lines = fmt.Appendf(lines, "%x row %x\n", k[:], s.row[:])
 	}
 	if s.output != printed {
 		lines = fmt.Appendf(lines, "%x %s\n", k[:], s.output)

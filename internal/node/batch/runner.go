@@ -61,6 +61,9 @@ func newRunner(p *plan, c remote.Cluster, files *results) *runner {
 		plan: p, cluster: c, files: files, id: identity.New(), notes: make(chan string, 1),
 		display: newDisplay(p.cfg.Stdout, p.cfg.Stderr), unprinted: make(map[int]*attempt), window: newWindow(p.cfg.Jobs),
 	}
+	if p.isChained {
+		r.window = newWindow(1)
+	}
 	if p.cfg.Job.Detach {
 		r.window = newWindow(submitters)
 		if len(p.openBatches) > 0 { // B3

@@ -60,7 +60,7 @@ func (r *runner) await(ctx context.Context, a *attempt) {
 	if err == nil {
 		a.takeEnd(&ended[0])
 	}
-	a.broken = a.record(r.files, r.cfg.describe(new(r.job(a.task))), false)
+	a.broken = a.record(r.files, r.cfg.describe(new(r.job(a.task))), success{})
 }
 
 // takeEnd makes the end of run that of a.

@@ -15,3 +15,11 @@ func changeTime(info fs.FileInfo) time.Time {
 	}
 	return info.ModTime()
 }
+
+// idOf identifies a file, and reports whether it has several names.
+func idOf(info fs.FileInfo) (_ fileID, isShared bool) {
+	if s, ok := info.Sys().(*syscall.Stat_t); ok {
+		return fileID{uint64(s.Dev), s.Ino}, s.Nlink > 1
+	}
+	return fileID{}, false
+}

@@ -18,6 +18,9 @@ import (
 // A Checker finds out whether the jobs that a batch has done still stand. It looks at each path once, however many jobs
 // send it. It is not safe for concurrent use.
 type Checker struct {
+	// IsChained says that a job must run again because it sends the result of an earlier one that does.
+	IsChained bool
+
 	ledger  *Ledger
 	seen    map[string]surveyed
 	listed  map[string][]string // The sorted names in directories.
@@ -32,7 +35,7 @@ type surveyed struct {
 
 // NewChecker returns a Checker for the files as they are now.
 func NewChecker(l *Ledger) *Checker {
-	return &Checker{l, make(map[string]surveyed), make(map[string][]string), make(map[string]bool)}
+	return &Checker{ledger: l, seen: make(map[string]surveyed), listed: make(map[string][]string), renewed: make(map[string]bool)}
 }
 
 // Renew says that the job with these results runs again. So do the later jobs that send one of them by name.
@@ -91,6 +94,7 @@ func (c *Checker) look(ctx context.Context, p *Plan, u upload, reads bool) (surv
 func (c *Checker) Changed(ctx context.Context, p *Plan, before Inputs) (path string, now Inputs) {
 	for _, u := range p.uploads {
 		if len(c.renewed) > 0 && !p.selects(u.name) && c.renewed[c.pathOf(p, u)] {
+			c.IsChained = true
 			return u.path, now
 		}
 	}

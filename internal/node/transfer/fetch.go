@@ -49,10 +49,7 @@ func (f *Files) Fetch(ctx context.Context, r io.Reader) (Fetched, error) {
 		matched: make([]bool, len(f.plan.patterns)), arrived: make(map[nameKey]bool),
 	}
 	defer t.tree.Close()
-	t.tree.Found = t.noteMove
-	if info, err := f.into.Stat("."); err == nil && filepath.Clean(f.plan.into) != "." {
-		t.noteMove(".", info)
-	}
+	t.tree.Found = func(name string, info fs.FileInfo) { t.ledger.meet(t.ledger.path(t.dir, name), info) }
 	err := readAhead(ctx, r, t.entry)
 	if err == nil {
 		err = t.storeLinks()
@@ -158,7 +155,8 @@ func (t *fetch) storeLinks() error {
 			continue
 		}
 		line := fmt.Sprintf("%q is a link to %q, which was not fetched", t.shown(e.Name, path.Base(e.Name)), e.Target)
-		if t.plan.selectsDirOf(e.Name) { // The user has asked for a directory, which may have any links.
+		// A directory may have any links, and the user's own link is no result.
+		if f := t.linkFacts(e); t.plan.selectsDirOf(e.Name) || f.fetched == f.sent {
 			t.warn("%s", line)
 		} else {
 			t.conflicts.addLine(leadsNowhere, line)

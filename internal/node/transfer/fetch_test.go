@@ -143,6 +143,8 @@ func TestFetch_losesNoLocalContent(t *testing.T) {
 		"F2 not sent":                     {"fetch=a", "echo job >a", "echo me >a", changed, "a=me a~=job d/b=old"},
 		"F2 moved into place":             {"fetch=a", "echo job >a", "mv d/b a", changed, "a=old a~=job"},
 		"F2 with its directory":           {"fetch=o", "mkdir o; echo job >o/b", "mv d o", "fails", "a=old o/b=old o/b~=job"},
+		"F2 with its directory, and more": {"fetch=o", "mkdir o; echo job >o/b", "mv d o; touch o/z", "fails", "a=old o/b=old o/b~=job o/z="},
+		"chmod of a directory is no edit": {"fetch=d", "mkdir d; echo job >d/b", "chmod 750 d", "", "a=old d/b=job"},
 		"F2 new":                          {"fetch=n", "echo job >n", "echo me >n", "fails", "a=old d/b=old n=me n~=job"},
 		"F2 a directory":                  {"fetch=d fetch=e", "echo job | tee d >e", "", "is not a file here", "a=old d/b=old d~=job e=job"},
 		"content in place of a link":      {"fetch=a", "echo job >t; ln -s t a", "", "", "a=job d/b=old"},
@@ -369,4 +371,12 @@ func TestFetch_F2_keepsAnEditAtTheLastMoment(t *testing.T) {
 	l.Record = func(JobID, Result) error { sh(t, ".", "echo edit >a"); return nil }
 	run(t, l, 1, "send=a fetch=a", "echo job >a").fetch("fails")
 	leaves(t, "a=edit a~=job")
+}
+
+func TestFetch_takesLocalLinksForNoConflict(t *testing.T) {
+	t.Chdir(t.TempDir())
+	sh(t, ".", "echo old >a; ln a b; ln -s a l")
+	run(t, nil, 0, "fetch=a fetch=b", "echo 1 >a; echo 2 >b").fetch("")
+	run(t, nil, 0, "send=. fetch=l into=c", "").fetch("which was not fetched")
+	leaves(t, "a=1 b=2 c/l->a l->a")
 }

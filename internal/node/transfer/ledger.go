@@ -45,7 +45,8 @@ type Ledger struct {
 
 	mu      sync.Mutex // Also held while a file gets its name.
 	results map[string]*holding
-	moved   map[string]time.Time // When directories have got their paths, if that is after since.
+	dirs    map[string]sighting
+	shared  map[fileID]fs.FileInfo // Files with several names, before they lost one.
 }
 
 // A holding is the latest result at a path.
@@ -58,7 +59,8 @@ type holding struct {
 // NewLedger returns an empty Ledger for a command that begins now.
 func NewLedger() *Ledger {
 	return &Ledger{
-		since: time.Now(), here: realPath(".") + string(filepath.Separator), results: make(map[string]*holding), ends: make(map[JobID]time.Time), moved: make(map[string]time.Time),
+		since: time.Now(), here: realPath(".") + string(filepath.Separator), results: make(map[string]*holding), ends: make(map[JobID]time.Time),
+		dirs: make(map[string]sighting), shared: make(map[fileID]fs.FileInfo),
 	}
 }
 

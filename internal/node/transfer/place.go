@@ -60,6 +60,7 @@ func (t *fetch) place(dir *os.Root, temporary string, e *archive.Entry, f *facts
 		if err := record(v); err != nil {
 			return err
 		}
+		l.noteUnlink(local)
 		if isDone, err := replace(dir, temporary, base, local); isDone || err != nil {
 			return err
 		}
@@ -129,9 +130,10 @@ func (t *fetch) look(dir *os.Root, name, temporary string, f *facts) (info fs.Fi
 		}
 		f.localIsLink = info.Mode()&fs.ModeSymlink != 0
 		f.localIsSpecial = !f.localIsLink && !info.Mode().IsRegular()
-		f.local, f.isRecent = unread, t.arrival(name, info).After(t.ledger.since.Add(clockOffset(dir, temporary)))
+		changed := t.ledger.arrival(t.dir, name, info)
+		f.local, f.isRecent = unread, changed.After(t.ledger.since.Add(clockOffset(dir, temporary)))
 		end, ok := t.ledger.ends[t.job]
-		f.isAfterEnd = ok && changeTime(info).After(end)
+		f.isAfterEnd = ok && changed.After(end)
 		if !f.isRecent && !f.isHome && !f.localIsLink && t.ledger.Record == nil { // Its content does not matter.
 			return info, nil
 		}
@@ -143,28 +145,6 @@ func (t *fetch) look(dir *os.Root, name, temporary string, f *facts) (info fs.Fi
 	}
 	f.local, f.isRecent = unread, true
 	return info, nil
-}
-
-// noteMove notes a local directory that may have been moved here during the command. That changes no time of its files.
-// It changes the directory's own change time, and unlike a new entry, not its ModTime.
-func (t *fetch) noteMove(name string, info fs.FileInfo) {
-	if l, changed := t.ledger, changeTime(info); changed.After(l.since) && changed.After(info.ModTime()) {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		l.moved[l.path(t.dir, name)] = changed
-	}
-}
-
-// arrival returns when a local file has last changed, or got its path. The ledger's mu is held.
-func (t *fetch) arrival(name string, info fs.FileInfo) time.Time {
-	latest := changeTime(info)
-	for dir := name; dir != "." && len(t.ledger.moved) > 0; {
-		dir = path.Dir(dir)
-		if moved := t.ledger.moved[t.ledger.path(t.dir, dir)]; moved.After(latest) {
-			latest = moved
-		}
-	}
-	return latest
 }
 
 // isStill reports whether the entry base of dir is as it was before.

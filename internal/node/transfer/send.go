@@ -65,6 +65,7 @@ func Open(ctx context.Context, p *Plan, batch *Ledger, job JobID, w io.Writer) (
 	if err != nil {
 		return nil, errInto(err)
 	}
+	f.ledger.watch(p)
 	return f, nil
 }
 
