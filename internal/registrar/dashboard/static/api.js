@@ -24,7 +24,14 @@ export class Refusal extends Error {
   }
 }
 
-// get returns the JSON at path. It throws a Refusal, or another error if the registrar does not answer.
+// A Silence says that the registrar has not answered.
+export class Silence extends Error {
+  constructor(cause) {
+    super('The registrar does not answer.', { cause });
+  }
+}
+
+// get returns the JSON at path. It throws a Refusal or a Silence.
 export function get(path, query, signal) {
   const deadline = AbortSignal.timeout(readTimeout);
   return request(address(path, query), { signal: signal ? AbortSignal.any([signal, deadline]) : deadline });
@@ -37,10 +44,14 @@ export function post(path, body = {}) {
 }
 
 async function request(url, options) {
-  const answer = await fetch(url, options);
+  let answer, body;
+  try {
+    answer = await fetch(url, options);
+    body = answer.status === 202 || answer.status === 204 ? JSON.parse((await answer.text()) || '{}') : await answer.json();
+  } catch (error) {
+    throw new Silence(error); // Also for the error page of a proxy.
+  }
   if (answer.status === 401) location.replace(address('login', { next: location.href.slice(root.href.length) }));
-  const text = await answer.text();
-  const body = text ? JSON.parse(text) : {}; // The error page of a proxy counts as no answer.
   if (!answer.ok) throw new Refusal(answer.status, body);
   return options.method ? { ...body, status: answer.status } : body;
 }

@@ -1,92 +1,84 @@
 // The nodes and their actors, with a line between actors that have a context open.
 
-import { byId, clean, count, el, lasting, name, number, set, stem, svg, sync, write } from './dom.js';
+import { byId, el, name, patch, set, svg, sync } from './dom.js';
+import { explain } from './explain.js';
+import { since } from './live.js';
+import { button, card, note } from './parts.js';
+import { clean, count, lasting, number, stem } from './text.js';
 
 const maxLinked = 24; // Maximum number of nodes with lines between them.
+const maxGroups = 8; // How many lines a node has, until the user asks for all.
 const silent = 5000; // Milliseconds of silence after which a node that is up is marked as quiet.
 
 export class Cluster {
-  constructor(story, explain, filter) {
-    this.story = story;
-    this.explain = explain;
-    this.filter = filter;
-    this.actors = {};
-    this.opened = new Set(); // Nodes whose actors are all shown.
-    new ResizeObserver(() => this.drawLinks()).observe(byId('map'));
+  opened = new Set(); // Nodes whose actors are all shown.
+
+  // filter shows the actors that match a text.
+  constructor(watch, filter) {
+    Object.assign(this, { watch, filter, story: watch.story, cards: el('div') });
+    const map = el('div', { id: 'map' }, svg('svg', { id: 'links', 'aria-hidden': true }), this.cards);
+    this.element = card('cluster', 'Nodes and their actors', el('p', { id: 'cluster-note', className: 'note' }), map);
+    new ResizeObserver(() => this.drawLinks()).observe(map);
   }
 
-  draw(now, health) {
-    const nodes = health.nodes;
-    byId('no-nodes').hidden = nodes.length > 0;
-    this.linked = nodes.length + health.clients > 1 && nodes.length <= maxLinked;
-    const more = health.more ? `${count(health.more, 'more node')} not shown.` : '';
-    write(byId('cluster-note'), this.linked ? 'Dashed lines are open contexts between nodes.' : more);
+  draw() {
+    const { nodes, clients, more } = this.watch.health;
+    this.linked = nodes.length + clients > 1 && nodes.length <= maxLinked;
+    patch(byId('cluster-note'), this.linked ? 'Dashed lines are open contexts between nodes.' : more && `${count(more, 'more node')} not shown.`);
     this.load = this.count();
-    sync(byId('nodes'), nodes, (n) => n.uuid, (n) => this.make(n), (card, n) => this.update(card, n, now));
+    patch(this.cards,
+      nodes.length > 0 ? el('ul', { id: 'nodes' }, nodes.map((node) => this.node(node))) : noNodes(),
+      this.watch.clients.length > 0 && el('div', { id: 'clients' },
+        el('h3', {}, 'Clients ', el('span', { className: 'note' }, 'Commands and programs that run no actors.')),
+        el('ul', { id: 'client-list' }, this.watch.clients.map((client) => this.client(client)))));
     this.drawLinks();
   }
 
-  // count returns the number of open contexts by the uuid of the actor, and by its group.
+  // count returns the number of open contexts by the uuid of the actor, by its group, and by the node that opened them.
   count() {
     const load = new Map();
-    for (const task of this.story.open()) {
-      for (const key of [task.actor.uuid, task.actor.node.uuid + stem(task.actor.name)]) load.set(key, (load.get(key) ?? 0) + 1);
+    for (const { actor, opener } of this.story.open()) {
+      for (const key of [actor.uuid, actor.node.uuid + stem(actor.name), `by ${opener?.node.uuid}`]) load.set(key, (load.get(key) ?? 0) + 1);
     }
     return load;
   }
 
-  make(node) {
-    const card = el('li', { className: 'node', data: { node: node.uuid } });
-    card.append(
-      el('h3', {}, el('span', { className: 'dot' }), name(node.name), el('span', { className: 'state' })),
-      el('p', { className: 'reason' }),
-      el('ul'),
-    );
-    return card;
-  }
-
-  update(card, node, now) {
-    const age = node.seen ? now - Date.parse(node.seen) : 0;
-    const quiet = node.state === 'up' && age > silent;
+  node(node) {
+    const age = node.seen ? since(node.seen) : 0;
     const shown = node.state === 'up' && node.draining ? 'draining' : node.state;
-    const silence = quiet ? `quiet for ${lasting(age)}` : '';
-    const state = { up: silence || 'up', draining: quiet ? `draining, ${silence}` : 'draining', suspect: 'suspect', evicted: 'dead' }[shown];
-    set(card, { class: `node ${shown}` });
-    write(card.querySelector('.state'), state);
-    write(card.querySelector('.reason'), clean(node.reason));
-    sync(card.lastChild, this.groups(node), (g) => g.uuid ?? g.name ?? '', (g) => this.entry(node, g), (entry, g) => {
-      const busy = this.load.get(g.uuid ?? node.uuid + g.name);
-      write(entry.lastChild, busy ? `${number(busy)} open` : '');
-    });
+    const silence = node.state === 'up' && age > silent ? `quiet for ${lasting(age)}` : '';
+    const state = { up: silence || 'up', draining: silence ? `draining, ${silence}` : 'draining', suspect: 'suspect', evicted: 'dead' }[shown];
+    return el('li', { className: `node ${shown}`, data: { node: node.uuid, key: node.uuid } },
+      el('h3', {}, el('span', { className: 'dot' }), name(node.name), el('span', { className: 'state' }, state)),
+      node.reason && el('p', { className: 'reason' }, clean(node.reason)),
+      el('ul', { data: { key: 'actors' } }, this.groups(node).map((group) => this.entry(node, group))));
   }
 
-  // groups returns the groups that a card lists: only some, unless the user has asked for all.
+  client(client) {
+    const open = this.load.get(`by ${client.uuid}`);
+    return el('li', { className: client.state, data: { node: client.uuid, key: client.uuid } }, el('span', { className: 'dot' }), name(client.name),
+      el('span', { className: 'note' }, client.state === 'suspect' ? 'suspect' : open ? `${number(open)} open` : 'idle'));
+  }
+
+  // groups returns the groups that a node lists: only some, unless the user has asked for all.
   groups(node) {
-    const groups = this.actors[node.uuid] ?? [];
-    if (groups.length <= 8 || this.opened.has(node.uuid)) return groups;
-    const rest = groups.slice(7);
-    return [...groups.slice(0, 7), { name: '', all: true, count: rest.reduce((sum, g) => sum + g.count, 0) }];
+    const groups = this.watch.actors[node.uuid] ?? [];
+    if (groups.length <= maxGroups || this.opened.has(node.uuid)) return groups;
+    const rest = groups.slice(maxGroups - 1);
+    return [...groups.slice(0, maxGroups - 1), { name: '', all: true, count: rest.reduce((sum, g) => sum + g.count, 0) }];
   }
 
   entry(node, g) {
-    const button = el('button', { type: 'button' });
-    if (g.all || g.more) {
-      button.textContent = `${number(g.count)} more`;
-    } else {
-      button.append(name(g.name));
-      if (g.count > 1) button.append(el('span', { className: 'times', textContent: ` × ${number(g.count)}` }));
-    }
-    button.addEventListener('click', () => {
-      if (g.uuid) {
-        this.explain(g.uuid, { name: g.name, uuid: g.uuid, node });
-      } else if (g.all) {
-        this.opened.add(node.uuid);
-        this.redraw();
-      } else {
-        this.filter(g.more ? node.name : `${g.name} ${node.name}`);
-      }
-    });
-    return el('li', { data: { actor: g.uuid ?? node.uuid + g.name } }, button, el('span', { className: 'open' }));
+    const key = g.uuid ?? node.uuid + g.name;
+    const text = g.all || g.more ? `${number(g.count)} more` : [name(g.name), g.count > 1 && el('span', { className: 'note' }, ` × ${number(g.count)}`)];
+    const choose = () => {
+      if (g.uuid) return explain(g.uuid, { name: g.name, uuid: g.uuid, node }, node);
+      if (!g.all) return this.filter(g.more ? node.name : `${g.name} ${node.name}`);
+      this.opened.add(node.uuid);
+      return this.draw();
+    };
+    const open = this.load.get(key);
+    return el('li', { data: { actor: key, key } }, button(text, choose, ''), el('span', { className: 'open' }, open && `${number(open)} open`));
   }
 
   // drawLinks draws the contexts that are open between nodes. Cards hide the lines
@@ -126,4 +118,9 @@ function curve(a, b, map) {
   const [y1, y2] = [a, b].map((box) => Math.round(box.top + box.height / 2 - map.top));
   const bend = beside ? (x2 - x1) / 2 : 24;
   return `M${x1} ${y1}C${x1 + bend} ${y1} ${beside ? x2 - bend : x2 + bend} ${y2} ${x2} ${y2}`;
+}
+
+function noNodes() {
+  return el('div', { id: 'no-nodes', className: 'empty' }, el('strong', {}, 'No node has joined yet.'),
+    note('Start one with the address that the registrar has printed: ', el('code', {}, 'tandem run --join nats://… --actor echo')));
 }

@@ -1,23 +1,23 @@
-// Helpers for all parts of the page: they make elements, and format times and numbers. Text is
-// never read as markup.
+// Functions that make elements, and bring them up to date. Text is never read as markup.
+
+import { clean } from './text.js';
 
 export const byId = (id) => document.getElementById(id);
 
-// Characters that are invisible, or change the direction of the text around them.
-const tricks = /[\p{Cc}\u061c\u200b\u200e\u200f\u2028-\u202e\u2060\u2066-\u2069\ufeff]/gu;
-
-// clean replaces characters that readers cannot see.
-export const clean = (text) => String(text ?? '').replace(tricks, '\ufffd');
+// present returns the children that are elements or text. It flattens arrays, so that conditions and lists can be children.
+const present = (children) => children.flat(Infinity).filter((child) => child);
 
 // el returns an element with those properties and children. Strings become text.
 export function el(tag, props = {}, ...children) {
   const e = document.createElement(tag);
   for (const [name, value] of Object.entries(props)) {
+    if (value === undefined) continue;
     if (name === 'data') Object.assign(e.dataset, value);
+    else if (name === 'style') for (const [property, v] of Object.entries(value)) e.style.setProperty(property, v);
     else if (name in e) e[name] = value;
     else e.setAttribute(name, value);
   }
-  e.append(...children.filter((c) => c !== null && c !== undefined && c !== false));
+  for (const child of present(children)) e.append(child);
   return e;
 }
 
@@ -25,10 +25,11 @@ export function el(tag, props = {}, ...children) {
 // text around it, whatever its direction.
 export const name = (text, props = {}) => el('bdi', { ...props, textContent: clean(text), title: clean(text) });
 
-// svg returns an SVG element with those attributes.
-export function svg(tag, attributes = {}) {
+// svg returns an SVG element with those attributes and children.
+export function svg(tag, attributes = {}, ...children) {
   const e = document.createElementNS('http://www.w3.org/2000/svg', tag);
   set(e, attributes);
+  e.append(...present(children));
   return e;
 }
 
@@ -45,10 +46,55 @@ export function write(e, text) {
   if (e.textContent !== text) e.textContent = text;
 }
 
+const keyOf = (node) => node.dataset?.key;
+
+// patch makes the children of parent look like the given ones. It changes only what differs, so that the focus, selected
+// text and scroll positions stay. An element with data-key is matched by that, and any other by its place.
+export function patch(parent, ...children) {
+  const wanted = present(children).map((child) => (typeof child === 'string' ? new Text(child) : child));
+  const keys = new Set(wanted.map(keyOf));
+  const keyed = new Map();
+  for (const old of [...parent.children].filter(keyOf)) {
+    if (keys.has(keyOf(old))) keyed.set(keyOf(old), old);
+    else old.remove();
+  }
+  let next = parent.firstChild;
+  const drop = () => {
+    const old = next;
+    next = next.nextSibling;
+    old.remove();
+  };
+  for (const child of wanted) {
+    let old = keyed.get(keyOf(child));
+    keyed.delete(keyOf(child));
+    while (old && next !== old && !keyOf(next)) drop(); // Moving old in front of these would take the focus from it.
+    if (!keyOf(child) && next && !keyOf(next) && next.nodeName === child.nodeName) old = next;
+    if (old) update(old, child);
+    if (old && old === next) next = next.nextSibling;
+    else parent.insertBefore(old ?? child, next);
+  }
+  while (next) drop();
+}
+
+// update makes the node old look like wanted.
+function update(old, wanted) {
+  if (old.nodeType === Node.TEXT_NODE) return write(old, wanted.textContent);
+  for (const name of new Set([...old.getAttributeNames(), ...wanted.getAttributeNames()])) {
+    const value = wanted.getAttribute(name);
+    if (name === 'open' || value === old.getAttribute(name)) continue; // The user opens and closes details.
+    if (name === 'style') old.style.cssText = wanted.style.cssText; // The policy of the page forbids the attribute.
+    else if (value === null) old.removeAttribute(name);
+    else old.setAttribute(name, value);
+  }
+  old.onclick = wanted.onclick;
+  if (old.type === 'checkbox') old.checked = wanted.checked;
+  patch(old, [...wanted.childNodes]);
+}
+
 const kept = new WeakMap(); // The children of an element, by key.
 
-// sync gives parent one child for each item, in order. It keeps children that exist already, so
-// that focus and clicks are not lost.
+// sync gives parent one child for each item, in order. Unlike patch, it makes only the children that are new, which
+// suits pictures that change ten times a second.
 export function sync(parent, items, key, make, update = () => {}) {
   const old = kept.get(parent) ?? new Map();
   const all = new Map();
@@ -72,33 +118,3 @@ export function sync(parent, items, key, make, update = () => {}) {
   }
   kept.set(parent, old);
 }
-
-// who returns name@node.
-export function who(actor) {
-  if (!actor) return 'nobody';
-  return actor.uuid === actor.node.uuid || !actor.node.name ? clean(actor.name) : `${clean(actor.name)}@${clean(actor.node.name)}`;
-}
-
-const numbers = new Intl.NumberFormat('en');
-export const number = (n) => numbers.format(n);
-export const count = (n, what) => `${number(n)} ${what}${n === 1 ? '' : what.endsWith('s') ? 'es' : 's'}`;
-
-// lasting returns a duration in milliseconds in one unit.
-export function lasting(ms) {
-  const s = Math.max(0, ms) / 1000;
-  if (s < 60) return `${Math.floor(s)} s`;
-  if (s < 3600) return `${Math.floor(s / 60)} min`;
-  if (s < 86400) return `${Math.floor(s / 3600)} h`;
-  return `${Math.floor(s / 86400)} d`;
-}
-
-// precise returns a short duration with three digits.
-export function precise(ms) {
-  if (ms >= 10000) return lasting(ms);
-  return `${ms >= 100 ? ms.toFixed(0) : ms >= 10 ? ms.toFixed(1) : ms.toFixed(2)} ms`;
-}
-
-export const words = (text) => clean(text).replaceAll('_', ' ');
-
-// stem replaces the numbers in a name, so that similar names are equal. The registrar does the same.
-export const stem = (text) => text.replace(/[0-9]+/g, '#');

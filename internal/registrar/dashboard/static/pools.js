@@ -1,35 +1,47 @@
-// The worker pools: a square for each worker, and the number of waiting jobs.
+// Pools and their queues, as lists show them.
 
-import { byId, count, el, name, number, set, sync, who, write } from './dom.js';
+import { el, name } from './dom.js';
+import { link, table, warning } from './parts.js';
+import { clean, count, duration, number } from './text.js';
 
-const states = ['busy', 'idle', 'starting', 'ending'];
-const maxSquares = 64;
+// troubles returns what keeps a pool from working.
+export function troubles({ nodes = [], queue = {} }) {
+  const down = nodes.filter((p) => p.down);
+  const full = down.filter((p) => p.reason).length;
+  return [
+    nodes.length === 0 && !queue.actors && 'no pool',
+    down.length > full && `no working worker on ${count(down.length - full, 'node')}`,
+    full > 0 && `cannot store files on ${count(full, 'node')}`,
+    queue.held && `${number(queue.held)} on hold`,
+    queue.failing && `failing on ${clean(queue.failing.join(', '))}`,
+  ].filter(Boolean).join(', ');
+}
 
-export function drawPools(pools, names, explain) {
-  byId('pools').hidden = pools.length === 0;
-  byId('pool-names').hidden = names.length === 0;
-  sync(byId('pool-names'), names, (n) => n.name, (n) => el('li', {}, name(n.name), ' ', el('span', { className: 'note' })), (item, n) => {
-    const wait = `${count(n.waiting, 'job')} ${n.waiting === 1 ? 'waits' : 'wait'}`;
-    const full = pools.filter((p) => p.actor.name === n.name && p.reason).length;
-    let down = n.down > full ? `, no working worker on ${count(n.down - full, 'node')}` : '';
-    if (full) down += `, cannot store files on ${count(full, 'node')}`;
-    write(item.lastChild, `${number(n.busy)} of ${count(n.workers, 'worker')} busy on ${count(n.nodes, 'node')}, ${wait}${down}`);
-    item.classList.toggle('down', Boolean(n.down));
-  });
-  sync(byId('pool-list'), pools, (p) => p.actor.uuid, (p) => {
-    const button = el('button', { type: 'button' }, name(who(p.actor)));
-    button.addEventListener('click', () => explain(p.actor.uuid, p.actor));
-    return el('li', {}, button, el('span', { className: 'workers', ariaHidden: 'true' }), el('span', { className: 'note' }));
-  }, (item, p) => {
-    const [, workers, note] = item.children;
-    const squares = states.flatMap((state) => Array(Math.min(p[state] ?? 0, maxSquares)).fill(state));
-    while (squares.length < Math.min(p.workers, maxSquares)) squares.push('none'); // Not started yet, or stopped.
-    sync(workers, [...squares.slice(0, maxSquares).entries()], ([i]) => i, () => el('i'), (square, [, state]) => set(square, { class: state }));
-    const parts = [p.down ? (p.reason ?? 'no working worker') : `${number(p.busy ?? 0)} of ${count(p.workers, 'worker')} busy`];
-    if (p.concurrency > 1 && !p.down) parts.push(`${number(p.running ?? 0)} of ${count(p.workers * p.concurrency, 'job')} running`);
-    if (p.waiting) parts.push(`${count(p.waiting, 'job')} waiting`);
-    if (p.failed) parts.push(`${count(p.failed, 'worker')} failed`);
-    write(note, parts.join(', '));
-    item.classList.toggle('down', Boolean(p.down));
-  });
+// warnings returns what is wrong with the queue or with the figures of all pools.
+export function warnings(answer) {
+  const percent = answer.queue_max_bytes ? Math.floor((100 * (answer.queue_bytes ?? 0)) / answer.queue_max_bytes) : 0;
+  return [
+    warning(answer.queue_error, 'The number of queued runs is unknown. '),
+    warning(percent >= 90 && `The queue is ${percent} % full`),
+    warning(!answer.queue_lasts && answer.pools.some((p) => p.queue?.waiting) && 'Queued runs end with the last registrar, because the queue is only in memory'),
+    warning(answer.silent?.length > 0 && `The figures lack ${count(answer.silent.length, 'silent node')}, such as ${answer.silent[0].name}`),
+  ];
+}
+
+// longestWait says for how long the oldest job of a pool has waited.
+export const longestWait = (pool) => (pool.waiting ? duration(1000 * (pool.wait_seconds ?? 0)) : '');
+
+// poolTable lists pools. plot returns the content of a further column, if it is given.
+export function poolTable(pools, plot) {
+  const columns = { command: 'Pool', bar: 'Busy workers', running: 'Running', waiting: 'Waiting', took: 'Longest wait', ...(plot && { spark: 'Waiting, last hour' }) };
+  const figure = (n, what) => [number(n), el('span', { className: 'narrow' }, ` ${what}`)];
+  return table(columns, pools, (pool) => [
+    pool.name,
+    [link('pools', { name: pool.name }, name(pool.name)), ' ', name(troubles(pool), { className: 'error' })],
+    pool.workers > 0 && [
+      el('span', { className: 'progress' }, el('i', { data: { state: 'running' }, style: { width: `${(100 * (pool.busy ?? 0)) / pool.workers}%` } })),
+      el('span', { className: 'note' }, `${number(pool.busy)} of ${number(pool.workers)}`),
+    ],
+    figure(pool.running, 'running'), figure(pool.waiting, 'waiting'), longestWait(pool), plot?.(pool),
+  ]);
 }

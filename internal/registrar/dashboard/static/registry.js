@@ -1,93 +1,65 @@
 // The table of actors. The registrar filters and sorts it.
 
-import { byId, clean, count, el, lasting, name, number, set, sync, write } from './dom.js';
+import { el, name } from './dom.js';
+import { explain } from './explain.js';
+import { Live, since } from './live.js';
+import { button, card, note, table } from './parts.js';
+import { clean, count, lasting, number } from './text.js';
 
-const pause = 1000; // Milliseconds between requests when much changes.
-const typing = 150; // Likewise while the user types.
 const stale = 15_000; // Milliseconds of silence that fill the bar.
 
 export class Registry {
-  constructor(explain) {
-    this.explain = explain;
-    this.sort = 'name';
-    this.rows = [];
-    byId('filter').addEventListener('input', () => this.ask(typing));
-    for (const button of document.querySelectorAll('th button')) {
-      button.addEventListener('click', () => this.order(button));
-    }
+  // query has the filter and the order, which also stand in the address of the page.
+  constructor(watch, { filter = '', sort = 'name' }) {
+    this.watch = watch;
+    this.filter = el('input', {
+      id: 'filter', type: 'search', value: filter, placeholder: 'Filter', ariaLabel: 'Filter by name, node, endpoint, state or id', spellcheck: false, maxLength: 200,
+      oninput: () => this.ask({ filter: this.filter.value }),
+    });
+    const rows = el('div');
+    this.element = card('registry', 'Actors', el('div', { className: 'tools' }, this.filter), rows);
+    this.live = new Live(rows, 'dashboard/actors', { filter, sort }, (answer) => this.view(answer));
   }
 
   // filterBy sets the filter.
   filterBy(text) {
-    byId('filter').value = text;
-    byId('filter').focus();
-    this.ask(0);
+    this.filter.value = text;
+    this.filter.focus();
+    this.ask({ filter: text });
   }
 
-  order(button) {
-    const by = button.dataset.sort;
-    this.sort = this.sort === by ? `-${by}` : by;
-    for (const th of document.querySelectorAll('th[aria-sort]')) th.removeAttribute('aria-sort');
-    button.closest('th').setAttribute('aria-sort', this.sort === by ? 'ascending' : 'descending');
-    this.ask(0);
+  ask(change) {
+    Object.assign(this.live.query, change);
+    history.replaceState(null, '', `?${new URLSearchParams(this.live.query)}`);
+    this.live.refresh();
   }
 
-  // ask requests the table after a delay in milliseconds. Calls before that share the request.
-  ask(after = pause) {
-    if (this.timer && after >= this.due - performance.now()) return;
-    clearTimeout(this.timer);
-    this.due = performance.now() + after;
-    this.timer = setTimeout(() => this.fetch(), after);
+  view({ total, selected, rows }) {
+    if (rows.length === 0) return note(total ? 'No actor matches the filter.' : 'No actor is registered.');
+    const { sort } = this.live.query;
+    const by = (order, title) => button(title + (sort === order ? ' ↑' : sort === `-${order}` ? ' ↓' : ''), () => this.ask({ sort: sort === order ? `-${order}` : order }), '');
+    const columns = { name: by('name', 'Actor'), by: by('node', 'Node'), command: 'Endpoints', took: by('state', 'State'), age: by('registered', 'Age'), heard: by('heard', 'Heard') };
+    const some = total === selected ? '' : `${number(selected)} of `;
+    return [
+      el('p', { id: 'registry-note', className: 'note' }, `${some}${count(total, 'actor')}`, rows.length < selected && `, the first ${rows.length} shown`),
+      el('div', { id: 'rows', className: 'scroll' }, table(columns, rows, (r) => this.row(r))),
+    ];
   }
 
-  async fetch() {
-    this.timer = undefined; // Later changes may not be in the answer.
-    const question = (this.last = new URLSearchParams({ filter: byId('filter').value, sort: this.sort }));
-    try {
-      const answer = await fetch(`/dashboard/actors?${question}`, { signal: AbortSignal.timeout(10_000) });
-      const table = answer.ok && (await answer.json());
-      if (table && question === this.last) this.show(table);
-    } catch {
-      // The stream fails, too. When it is back, it requests the table.
-    }
-  }
-
-  show(table) {
-    this.rows = table.rows;
-    const all = table.total === table.selected;
-    const shown = table.rows.length < table.selected ? `, the first ${table.rows.length} shown` : '';
-    write(byId('registry-note'), all ? `${count(table.total, 'actor')}${shown}` : `${number(table.selected)} of ${count(table.total, 'actor')}${shown}`);
-    byId('no-rows').hidden = table.rows.length > 0;
-    write(byId('no-rows'), table.total ? 'No actor matches the filter.' : 'No actor is registered.');
-    this.draw(this.now ?? Date.now(), this.nodes ?? new Map());
-  }
-
-  draw(now, nodes) {
-    [this.now, this.nodes] = [now, nodes];
-    sync(byId('rows'), this.rows, (r) => r.actor.uuid, (r) => this.make(r), (row, r) => {
-      const node = nodes.get(r.actor.node.uuid);
-      const state = node?.state ?? r.state;
-      const seen = node?.seen ?? r.node_last_seen;
-      const silence = seen ? Math.max(0, now - Date.parse(seen)) : 0;
-      set(row, { class: state });
-      const [, , , stateCell, age, heard] = row.children;
-      write(stateCell, { up: 'up', suspect: 'suspect', evicted: 'evicted' }[state]);
-      write(age, lasting(now - Date.parse(r.registered)));
-      write(heard.firstChild, seen ? lasting(silence) : 'by gossip');
-      heard.lastChild.value = Math.min(silence, stale);
-    });
-  }
-
-  make(r) {
-    const button = el('button', { type: 'button' }, name(r.actor.name));
-    button.addEventListener('click', () => this.explain(r.actor.uuid, r.actor));
-    const endpoints = (r.endpoints ?? []).map(clean).join(', ');
-    return el('tr', { data: { actor: r.actor.uuid } },
-      el('th', { scope: 'row' }, button),
-      el('td', {}, name(r.actor.node.name)),
-      el('td', { className: 'endpoints', textContent: endpoints, title: endpoints }),
-      el('td', { className: 'state' }),
-      el('td', { className: 'number' }),
-      el('td', { className: 'number' }, el('span'), el('meter', { max: stale, low: stale / 3, high: (stale * 2) / 3, optimum: 0, 'aria-label': 'Silence of its node' })));
+  row(r) {
+    const node = this.watch.nodes.get(r.actor.node.uuid);
+    const seen = node?.seen ?? r.node_last_seen;
+    const silence = seen ? Math.max(0, since(seen)) : 0;
+    const state = node?.state ?? r.state;
+    const meter = el('meter', { max: stale, low: stale / 3, high: (stale * 2) / 3, optimum: 0, value: Math.min(silence, stale), ariaLabel: 'Silence of its node' });
+    return [
+      r.actor.uuid,
+      button(name(r.actor.name), () => explain(r.actor.uuid, r.actor, this.watch.nodes.get(r.actor.node.uuid)), 'link'),
+      name(r.actor.node.name),
+      name((r.endpoints ?? []).map(clean).join(', '), { className: 'note' }),
+      el('span', { className: state }, state),
+      lasting(since(r.registered)),
+      [seen ? lasting(silence) : 'by gossip', meter],
+    ];
   }
 }

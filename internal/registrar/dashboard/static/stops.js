@@ -1,92 +1,50 @@
-// The list of cancels, and the log of nodes and processes that ended.
+// The section that shows who stopped what: the timeline, and the list of cancels.
 
-import { byId, clean, count, el, lasting, name, sync, who, write } from './dom.js';
+import { byId, el, name, patch, svg } from './dom.js';
+import { explain } from './explain.js';
+import { now } from './live.js';
+import { button, card, note } from './parts.js';
+import { clean, count, lasting, who } from './text.js';
+import { Timeline } from './timeline.js';
 
 const maxStops = 50;
+const frame = 100; // Milliseconds between two moves of the timeline.
 
-// drawStops lists the cancels, the newest first.
-export function drawStops(story, now, explain) {
-  const stops = story.stops().slice(0, maxStops);
-  byId('no-stops').hidden = stops.length > 0;
-  byId('stops').hidden = stops.length === 0;
-  sync(byId('stops'), stops, (w) => w.id, (w) => {
-    const button = el('button', { type: 'button', data: { wave: w.id } },
-      el('span', { className: 'what' }), el('span', { className: 'why' }), el('span', { className: 'meta' }));
-    button.addEventListener('click', () => explain(w.id));
-    return el('li', {}, button);
-  }, (item, w) => {
-    const [what, why, meta] = item.firstChild.children;
-    const [target] = w.targets.values();
-    const verb = w.stopped ? 'stopped' : 'ended';
-    const others = w.targets.size > 1 ? ` and ${count(w.targets.size - 1, 'other')}` : '';
-    const key = [who(w.canceller), verb, who(target), others].join(' ');
-    if (what.dataset.key !== key) {
-      what.dataset.key = key;
-      what.replaceChildren(name(who(w.canceller)), ` ${verb} `, name(who(target)), others);
-      item.className = verb;
-    }
-    write(why, clean(w.reason) || 'no reason given');
-    write(meta, `${lasting(now - w.begin)} ago · reached ${count(w.told.size, 'actor')}`);
-  });
+const spans = { 60: '1 min', 300: '5 min', 1800: '30 min' };
+const keys = { running: 'running', ok: 'succeeded', canceled: 'canceled', failed: 'failed', unknown: 'end unknown', arrow: 'cancel, from sender to receiver' };
+
+export class Stops {
+  // The constructor adds the section to parent.
+  constructor(parent, watch) {
+    const choices = el('fieldset', { id: 'span', className: 'choices tools' }, el('legend', {}, 'Time shown'),
+      Object.entries(spans).map(([value, text], i) => el('label', {}, el('input', { type: 'radio', name: 'span', value, checked: i === 0 }), text)));
+    const legend = el('p', { className: 'legend' }, Object.entries(keys).map(([key, text]) => el('span', { className: `key ${key}` }, text)), el('span', { id: 'quiet' }));
+    const picture = el('div', { id: 'timeline' }, svg('svg', { id: 'lanes', 'aria-hidden': true }), legend);
+    parent.append(card('stopped', 'Who stopped what', choices, el('div', { className: 'columns' }, picture, el('div', { id: 'stop-list' }))));
+    this.watch = watch;
+    this.timeline = new Timeline(watch.story, (id) => explain(id));
+    setInterval(() => {
+      if (document.hidden || !watch.health) return;
+      if (this.timeline.again) this.draw();
+      else this.timeline.move(now());
+    }, frame);
+  }
+
+  draw() {
+    if (!this.timeline.width) this.timeline.resize();
+    Object.assign(this.timeline, { again: false, partial: this.watch.partial });
+    this.timeline.draw(now(), this.watch.nodes);
+    const stops = this.watch.story.stops().slice(0, maxStops);
+    patch(byId('stop-list'), stops.length > 0 ? el('ol', { id: 'stops', ariaLabel: 'Cancels, newest first' }, stops.map(item)) : note('No cancel is on record.'));
+  }
 }
 
-// Texts for the changes of nodes.
-const changes = {
-  node_suspect: 'does not answer',
-  node_restored: 'is back',
-  node_evicted: 'was evicted',
-};
-
-// Texts for the steps that ended a process.
-const steps = {
-  running: 'ended by itself',
-  asked: 'ended when it was asked to',
-  interrupted: 'was interrupted',
-  terminated: 'was terminated',
-  killed: 'had to be killed',
-};
-
-const maxLosses = 100;
-
-// A Log lists what happened to nodes and processes, the newest first.
-export class Log {
-  constructor() {
-    this.clear();
-  }
-
-  clear() {
-    this.entries = [];
-  }
-
-  change(e) {
-    if (!changes[e.type]) return;
-    this.#add({ key: `r${e.index}`, at: Date.parse(e.time), kind: e.type, who: e.node.name, what: changes[e.type], why: e.reason });
-  }
-
-  event(e) {
-    const key = `${e.node.uuid}${e.seq}`;
-    if (e.kind === 'link_lost') {
-      this.#add({ key, at: e.at, kind: e.kind, who: e.node.name, what: `lost ${who(e.peer)}, with ${count(e.count ?? 0, 'context')}`, why: e.reason });
-    } else if (e.kind === 'process_step' && e.reason) { // The last step.
-      if (e.context && e.outcome === 'asked') return; // Every canceled job of a pool ends like this.
-      const left = e.count ? `; ${count(e.count, 'process')} could not be killed` : '';
-      const what = e.context ? `${e.outcome} a worker` : (steps[e.outcome] ?? 'ended');
-      this.#add({ key, at: e.at, kind: e.kind, who: who(e.peer), what, why: e.reason + left });
-    }
-  }
-
-  #add(entry) {
-    this.entries.push(entry);
-    this.entries.sort((a, b) => b.at - a.at);
-    this.entries.length = Math.min(this.entries.length, maxLosses);
-  }
-
-  draw(now) {
-    byId('no-losses').hidden = this.entries.length > 0;
-    byId('losses').hidden = this.entries.length === 0;
-    sync(byId('losses'), this.entries, (e) => e.key, (e) => el('li', { className: e.kind },
-      el('span', { className: 'time' }),
-      el('span', {}, name(e.who), ` ${e.what}`, el('span', { className: 'why', textContent: clean(e.why) }))),
-    (item, e) => write(item.firstChild, lasting(now - e.at)));
-  }
+function item(stop) {
+  const [target] = stop.targets.values();
+  const verb = stop.stopped ? 'stopped' : 'ended';
+  return el('li', { className: verb, data: { key: stop.id } }, button([
+    el('span', { className: 'what' }, name(who(stop.canceller)), ` ${verb} `, name(who(target)), stop.targets.size > 1 && ` and ${count(stop.targets.size - 1, 'other')}`),
+    el('span', { className: 'why' }, clean(stop.reason) || 'no reason given'),
+    el('span', { className: 'note' }, `${lasting(now() - stop.begin)} ago · reached ${count(stop.told.size, 'actor')}`),
+  ], () => explain(stop.id), ''));
 }

@@ -1,0 +1,109 @@
+// What users can do to work. Each function returns a button, or nothing if the user may not do that. It calls done when
+// something may have changed.
+
+import { get, post, Refusal } from './api.js';
+import { checkbox, confirm, describe } from './dialog.js';
+import { el } from './dom.js';
+import { me } from './live.js';
+import { announce, button } from './parts.js';
+import { clean, count, number, short, who } from './text.js';
+
+// allows reports whether a right of me covers work that by has started. by is undefined for work of several owners.
+const allows = (right, by) => right === 'all' || (right === 'own' && (by === undefined || by.split('/')[0] === me.owner));
+
+export const mayStop = (by) => allows(me.may_stop, by);
+
+// askToCancel asks for a reason, and sends the cancel to path. outcome returns the text for the answer.
+function askToCancel({ title, text, submit, path, body, more, outcome, done }) {
+  const field = (label, props) => el('label', {}, label, el('input', { ...props, type: 'text' }));
+  confirm({
+    id: 'cancel', title, text: `${text} Everyone who works with it learns who canceled it and why.`, submit, isDangerous: true,
+    fields: [
+      field('Reason', { id: 'cancel-reason', required: true, maxLength: 200, autocomplete: 'off' }),
+      field(me.owner ? `For whom, if not ${clean(me.owner)}` : 'Your name', { id: 'cancel-by', maxLength: 60, autocomplete: me.owner ? 'off' : 'username' }),
+      more,
+      checkbox('cancel-kill', 'Kill its processes at once, without time to clean up'),
+    ],
+    async send(form) {
+      const why = { reason: form['cancel-reason'].value, by: form['cancel-by'].value, kill: form['cancel-kill'].checked, all: form['cancel-all']?.checked };
+      return outcome(await post(path, { ...body, ...why }).finally(done));
+    },
+  });
+}
+
+const ended = (answer) => (answer.status === 202 ? 'It is canceled, but has not ended yet.' : 'It is canceled, and has ended.');
+
+// cancelJob cancels one run or job. what is the word for it.
+export function cancelJob(what, id, by, done) {
+  const ask = () => askToCancel({
+    title: `Cancel ${what} ${short(id)}?`, text: `Only this ${what} ends.`, submit: `Cancel the ${what}`, path: `dashboard/cancel/${id}`, outcome: ended, done,
+  });
+  return mayStop(by) && button(`Cancel this ${what}…`, ask, 'button danger');
+}
+
+// cancelActor cancels an actor. If others have its name, it offers to cancel them, too.
+export function cancelActor(actor, done) {
+  async function ask() {
+    const { total } = await get('v1/actors', { name: actor.name, limit: 1 }).catch(() => ({})); // The cancel then fails, too, and says so.
+    askToCancel({
+      title: `Cancel ${who(actor)}?`, text: 'All of its tasks end.', submit: 'Cancel the actor', path: `dashboard/cancel/${actor.uuid}`, outcome: ended, done,
+      more: total > 1 && checkbox('cancel-all', `Cancel all ${number(total)} actors of that name`),
+    });
+  }
+  return me.may_stop === 'all' && button('Cancel this actor…', ask, 'button danger');
+}
+
+// cancelRuns cancels a selection of runs.
+export function cancelRuns(ids, done) {
+  const runs = count(ids.length, 'run');
+  function outcome({ canceled, ending, ended, failed }) {
+    const parts = [`Canceled ${count(canceled, 'run')}`, ending && `${number(ending)} still ending`, ended && `${number(ended)} had ended before`];
+    const text = parts.filter(Boolean).join(', ');
+    if (!failed?.length) return `${text}.`;
+    throw new Refusal(502, { detail: `${text}. ${count(failed.length, 'run')} may go on, such as ${short(failed[0].id)}: ${failed[0].why}` });
+  }
+  const ask = () => askToCancel({
+    title: `Cancel ${runs}?`, text: 'Only the selected work ends.', submit: `Cancel ${runs}`, path: 'dashboard/runs/cancel', body: { ids }, outcome, done,
+  });
+  return ids.length > 0 && button(`Cancel ${runs}…`, ask, 'button danger');
+}
+
+// cancelBatch cancels the runs of a batch that have not ended.
+export function cancelBatch(batch, done) {
+  const ask = () => askToCancel({
+    title: `Cancel the rest of batch ${short(batch.id)}?`, text: `${count(batch.total - batch.done, 'run')} of it will end.`, submit: 'Cancel the rest',
+    path: `dashboard/batches/${batch.id}/cancel`, done,
+    outcome: (answer) => (answer.ending ? 'The batch is canceled, but some runs have not ended yet.' : `Canceled ${count(answer.canceled, 'run')}.`),
+  });
+  return !batch.over && mayStop(batch.by) && button('Cancel the rest…', ask, 'button danger');
+}
+
+// pauseBatch pauses or resumes a batch.
+export function pauseBatch(batch, done) {
+  const [verb, outcome] = batch.paused ? ['resume', 'The batch goes on.'] : ['pause', 'The batch is paused. Runs that have begun go on.'];
+  const send = () => post(`dashboard/batches/${batch.id}/${verb}`).then(() => outcome, describe).then(announce).finally(done);
+  return (batch.paused || batch.counts.queued > 0) && mayStop(batch.by) && button(batch.paused ? 'Resume' : 'Pause', send);
+}
+
+// repeatFailures queues the failed runs of a batch again.
+export function repeatFailures(batch, done) {
+  const { error, deadline, canceled, lost } = batch.counts;
+  const ask = () => confirm({
+    id: 'repeat', title: `Run the failures of batch ${short(batch.id)} again?`, submit: 'Run them again',
+    text: `${count(error + deadline, 'run')} failed or timed out. Each is queued again with the same arguments.`,
+    fields: [canceled > 0 && checkbox('repeat-canceled', `Also ${count(canceled, 'canceled run')}`), lost > 0 && checkbox('repeat-lost', `Also ${count(lost, 'lost run')}, which may have begun`)],
+    async send(form) {
+      const also = ['canceled', 'lost'].filter((kind) => form[`repeat-${kind}`]?.checked);
+      const { queued, skipped, reasons } = await post(`dashboard/batches/${batch.id}/retry`, { also }).finally(done);
+      const text = `Queued ${count(queued, 'run')} again.`;
+      if (!skipped) return text;
+      throw new Refusal(409, { detail: `${text} ${count(skipped, 'run')} cannot be repeated here, such as ${short(reasons[0].run)}: ${reasons[0].why}` });
+    },
+  });
+  return error + deadline + canceled + lost > 0 && allows(me.may_repeat, batch.by) && button('Run failures again…', ask);
+}
+
+// withoutActions says how to stop work in a terminal, if the operator does not allow it here.
+export function withoutActions(id) {
+  return !me.actions && el('p', { className: 'note' }, 'To stop it, run ', el('code', {}, `tandem cancel ${short(id)}`), '. Buttons for that need ', el('code', {}, '--dashboard-actions'), '.');
+}

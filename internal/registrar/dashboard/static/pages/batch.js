@@ -1,0 +1,64 @@
+// One batch: its progress, its failures grouped by their error, and the runs that work now.
+
+import { cancelBatch, pauseBatch, repeatFailures, withoutActions } from '../actions.js';
+import { address } from '../api.js';
+import { batchBadge, counts, progress } from '../batches.js';
+import { el, name } from '../dom.js';
+import { Live, since } from '../live.js';
+import { card, copyLink, facts, heading, link, note, time, warning } from '../parts.js';
+import { badge, runTable, stateName } from '../runs.js';
+import { clean, count, duration, lasting, number, short } from '../text.js';
+
+const maxRunning = 20;
+
+export function show(main, query, id) {
+  const [top, below] = [el('div', { id: 'batch' }, heading('Batch')), el('div')];
+  main.append(top, below);
+  let running;
+  const live = new Live(top, `dashboard/batches/${id}`, {}, (batch) => {
+    if (id !== batch.id) history.replaceState(null, '', address(`batches/${batch.id}`)); // Its last digits may fit others later.
+    running ??= new Live(below, 'dashboard/runs', { batch: batch.id, state: 'running,unknown', limit: maxRunning },
+      ({ runs }) => runs.length > 0 && card('running', 'Running now', undefined, runTable(runs)));
+    const actions = [pauseBatch, repeatFailures, cancelBatch].map((action) => action(batch, live.refresh));
+    return [
+      heading(batch.label ?? `Batch ${short(batch.id)}`, batchBadge(batch), actions, copyLink()),
+      warning(batch.doubt, 'The figures may be wrong. '),
+      summary(batch),
+      failures(batch),
+    ];
+  }, (batch) => (batch.over ? 5000 : 1000));
+}
+
+const runsOf = (batch, state, ...text) => link('runs', { q: `batch:${batch.id}`, state }, text);
+
+function summary(batch) {
+  return card('progress', 'Progress', el('div', { className: 'tools' }, runsOf(batch, '', 'Show all runs')),
+    el('p', { className: 'verdict' }, `${number(batch.done)} of ${count(batch.total, 'run')} ended`, el('span', { id: 'left', className: 'note' }, timeLeft(batch))),
+    progress(batch),
+    el('ul', { className: 'counts' }, counts(batch).map(([state, n]) => el('li', { data: { state, key: state } }, runsOf(batch, state, `${number(n)} ${stateName(state)}`)))),
+    facts({
+      Command: batch.actor && name(batch.actor),
+      Owner: batch.by && name(batch.by),
+      Started: time(batch.since),
+      Duration: duration(batch.ended ? Date.parse(batch.ended) - Date.parse(batch.since) : since(batch.since)),
+      Limit: batch.at_once && `${count(batch.at_once, 'run')} at once`,
+      'On hold': batch.held && count(batch.held, 'run'),
+      Repeated: batch.repeated && `${count(batch.repeated, 'earlier failure')}, not counted above`,
+      Id: el('code', {}, batch.id),
+    }),
+    !batch.over && withoutActions(batch.id));
+}
+
+function timeLeft(batch) {
+  if (batch.over || batch.paused) return '';
+  return batch.left_seconds === undefined ? 'the time left is not known yet' : `about ${lasting(Math.max(1000, 1000 * batch.left_seconds))} left`;
+}
+
+function failures(batch) {
+  const group = ({ state, error, count: n, runs }, i) => el('details', { open: i === 0 || n === 1, data: { key: `${state} ${error}` } },
+    el('summary', {}, el('strong', {}, count(n, 'run')), badge(state), el('bdi', {}, clean(error))),
+    runTable(runs),
+    n > runs.length && note(`These are the newest ${runs.length}. `, runsOf(batch, state, `Show all that ${state === 'canceled' || state === 'lost' ? 'were ' : ''}${stateName(state)}`)));
+  return batch.failures?.length > 0 && card('failures', 'Failures by error', undefined, batch.failures.map(group),
+    batch.more_failures > 0 && note(`${count(batch.more_failures, 'more run')} had other errors. `, runsOf(batch, 'error,deadline,lost', 'Show all failures')));
+}

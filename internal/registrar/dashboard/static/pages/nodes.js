@@ -1,0 +1,33 @@
+// The nodes with their actors, who holds the names of singletons and entities, and what was lost.
+
+import { Cluster } from '../cluster.js';
+import { el, name, patch } from '../dom.js';
+import { Live, since } from '../live.js';
+import { card, heading, note, table } from '../parts.js';
+import { Registry } from '../registry.js';
+import { count, lasting } from '../text.js';
+import { Watch } from '../watch.js';
+
+const maxLeases = 20;
+
+export function show(main, query) {
+  const [losses, names] = [el('div'), el('div')];
+  const watch = new Watch(() => {
+    cluster.draw();
+    patch(losses, watch.losses.view());
+  });
+  const registry = new Registry(watch, query);
+  const cluster = new Cluster(watch, (text) => registry.filterBy(text));
+  main.append(heading('Nodes'), cluster.element, el('div', { className: 'columns' }, registry.element, card('lost', 'Lost, evicted, killed', undefined, losses)), names);
+  new Live(names, 'v1/leases', { limit: maxLeases }, leases, () => 3000);
+}
+
+function leases({ total, leases }) {
+  const columns = { name: 'Name', by: 'Holder', age: 'For', last: 'Last holder' };
+  const row = ({ name: text, holder, since: from, last }) => [
+    text, name(text), name(holder?.name ?? 'nobody'), from && lasting(since(from)),
+    last && [name(last.holder.name), ' ', name(`lost it ${lasting(since(last.at))} ago: ${last.why}`, { className: 'note' })],
+  ];
+  return total > 0 && card('leases', 'Singletons and entities', note(total > leases.length && `${leases.length} of `, count(total, 'name')),
+    table(columns, leases, row), total > leases.length && note(el('code', {}, 'tandem registrar list --leases'), ' lists all.'));
+}

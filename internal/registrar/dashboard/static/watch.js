@@ -1,0 +1,89 @@
+// What the registrar reports about nodes, actors and contexts.
+
+import { get, Refusal } from './api.js';
+import { follow } from './feed.js';
+import { now, poll, report } from './live.js';
+import { Losses } from './losses.js';
+import { Story } from './story.js';
+
+const census = 3000; // Milliseconds between two requests for the running contexts.
+const visit = 3000; // Milliseconds after which a node without actors is shown.
+
+// A Watch follows the cluster. It calls draw after each change, and at least once a second.
+export class Watch {
+  story = new Story();
+  losses = new Losses();
+  health; // Without the clients. It is undefined at first.
+  nodes = new Map(); // With the clients.
+  clients = [];
+  actors = {}; // The groups of actors on each node.
+  unlisted = 0; // Running contexts that story lacks.
+  partial = 0; // When the registrar last left out events.
+  #arrivals = new Map(); // When each node was first seen. Commands join as nodes for a moment, to call or to cancel.
+  #isDue = false;
+
+  constructor(draw) {
+    this.draw = draw;
+    const heard = (take) => (news) => {
+      report(this, true);
+      take.call(this, news);
+      this.#changed();
+    };
+    follow({
+      hello: heard(this.#hello), health: heard(this.#health), actors: heard((news) => (this.actors = news)), happened: heard(this.#happened),
+      lost: () => report(this, false),
+    }, new AbortController().signal);
+    poll((signal) => this.#count(signal));
+    setInterval(() => this.#changed(), 1000);
+  }
+
+  // changed draws once for all messages that arrive together.
+  #changed() {
+    if (this.#isDue) return;
+    this.#isDue = true;
+    requestAnimationFrame(() => {
+      this.#isDue = false;
+      if (this.health) this.draw();
+    });
+  }
+
+  #hello() {
+    this.#arrivals.clear();
+    this.story.clear();
+    this.losses.clear();
+  }
+
+  #health(news) {
+    const arrival = this.#arrivals.size ? performance.now() : -Infinity; // Nodes of the first message are shown at once.
+    this.#arrivals = new Map(news.nodes.map((n) => [n.uuid, this.#arrivals.get(n.uuid) ?? arrival]));
+    const nodes = news.nodes.filter((n) => n.actors > 0 || performance.now() - this.#arrivals.get(n.uuid) > visit);
+    for (const n of nodes) n.client ||= n.state !== 'up' && this.nodes.get(n.uuid)?.client;
+    this.clients = nodes.filter((n) => n.client && n.state !== 'evicted');
+    this.health = { ...news, nodes: nodes.filter((n) => !n.client) };
+    this.nodes = new Map(nodes.map((n) => [n.uuid, n]));
+    this.story.bury(new Set(nodes.filter((n) => n.state === 'evicted').map((n) => n.uuid)), now());
+  }
+
+  #happened(news) {
+    for (const e of news.events ?? []) {
+      this.story.add(e);
+      this.losses.event(e);
+    }
+    for (const e of news.changes ?? []) this.losses.change(e);
+    if (news.left) this.partial = now();
+  }
+
+  // count requests the running contexts, since events do not include all of them.
+  async #count(signal) {
+    const asked = now();
+    try {
+      const running = await get('v1/contexts', { limit: 300 }, signal);
+      this.story.count(running, asked);
+      this.unlisted = Math.max(0, running.total - running.contexts.length);
+      this.#changed();
+    } catch (error) {
+      if (!(error instanceof Refusal)) throw error; // After a refusal, the events alone count.
+    }
+    return census;
+  }
+}
