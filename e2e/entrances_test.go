@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/otlpsink"
+	"github.com/tandem-actors/tandem/internal/testkit/browser"
 )
 
 // An entrance is one way to stop work.
@@ -131,12 +132,14 @@ func TestEntrances_nameTheCanceller(t *testing.T) {
 	p := o.dashboard(t) // Last, because it skips the rest if there is no browser.
 	work = o.worker("third")
 	walk(entrance{"dashboard", "bob@dashboard", "seen enough", o.by(func(id string) {
-		p.shows("#run-list li", id[len(id)-8:], "alice started countdown@third", "running")
-		p.do(`document.querySelector('[data-run="%s"]').click()`, id)
-		p.shows("#run-output", "1\n2\n3\n")
-		p.do(`const $ = (id) => document.getElementById(id); $('run-cancel').click(); $('cancel-reason').value = 'seen enough'; $('cancel-submit').click()`)
+		p.Shows("#runs tr", id[len(id)-8:], "countdown", "alice", "running")
+		p.Click("#runs a", id[len(id)-8:])
+		p.Shows("#run-output", "1\n2\n3\n")
+		p.Click("button", "Cancel this run")
+		p.Type("seen enough\r", "#cancel-reason")
 	}, asRun)})
+	p.Go(o.registrar.HTTP)
 	for _, e := range walked {
-		p.shows("#stops li", e.who+" stopped", e.why)
+		p.Shows("#stops li", e.who+" stopped", e.why)
 	}
 }

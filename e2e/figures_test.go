@@ -59,11 +59,11 @@ func TestFigures_dashboard(t *testing.T) {
 	stop()
 	looking.Wait()
 
-	p := &page{t, browser.Open(t, r.HTTP)}
+	p := &browser.Page{TB: t, Tab: browser.Open(t, r.HTTP)}
 	testkit.Eventually(t, "the page", func() bool {
-		return evaluate[bool](p, `document.querySelector('#connection').dataset.state === 'live'`)
+		return browser.Eval[bool](p, `document.querySelector('#connection').dataset.state === 'live'`)
 	})
-	evaluate[*struct{}](p, `void (window.seen = {}, new MutationObserver(() => {
+	browser.Eval[*struct{}](p, `void (window.seen = {}, new MutationObserver(() => {
 		for (const e of document.querySelectorAll('.hops [data-explain]')) seen[e.dataset.explain] ??= performance.timeOrigin + performance.now();
 	}).observe(document.querySelector('.hops'), { childList: true }))`)
 	for i := range cancels {
@@ -75,9 +75,9 @@ func TestFigures_dashboard(t *testing.T) {
 			t.Fatal(err)
 		}
 		<-time.After(spread)
-		testkit.Eventually(t, "an arrow", func() bool { return evaluate[int](p, `Object.keys(seen).length`) > i })
+		testkit.Eventually(t, "an arrow", func() bool { return browser.Eval[int](p, `Object.keys(seen).length`) > i })
 	}
-	seen := evaluate[map[string]float64](p, `seen`)
+	seen := browser.Eval[map[string]float64](p, `seen`)
 	var late []time.Duration
 	for _, e := range nodes[1].Journal().Events() {
 		if at, ok := seen[e.Wave.String()]; ok && e.Kind == journal.CancelRequested {

@@ -121,17 +121,17 @@ func TestLongHostileText_staysText(t *testing.T) {
 	if err != nil {
 		t.Errorf("not every reason arrived in a trace: %v", err)
 	}
-	p := &page{t, browser.Open(t, l.http)}
+	p := &browser.Page{TB: t, Tab: browser.Open(t, l.http+"/nodes")}
 	for _, name := range names {
 		quoted, err := json.Marshal(name.Text)
 		if err != nil {
 			t.Fatal(err)
 		}
 		testkit.Eventually(t, name.Text+" on the page", func() bool {
-			return evaluate[bool](p, `document.body.textContent.includes(`+string(quoted)+`)`)
+			return browser.Eval[bool](p, `document.body.textContent.includes(`+string(quoted)+`)`)
 		})
 	}
-	if n := evaluate[int](p, `document.querySelectorAll('img[src=x], script:not([src])').length`); n > 0 {
+	if n := browser.Eval[int](p, `document.querySelectorAll('img[src=x], script:not([src])').length`); n > 0 {
 		t.Errorf("the dashboard has %d elements that stood in a text", n)
 	}
 	for _, name := range names {

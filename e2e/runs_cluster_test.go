@@ -201,10 +201,10 @@ func (o *runCluster) agent(name, version string) (cancel func()) {
 }
 
 // dashboard has bob log in.
-func (o *runCluster) dashboard(t *testing.T) *page {
+func (o *runCluster) dashboard(t *testing.T) *browser.Page {
 	t.Helper()
-	p := &page{t, browser.Open(t, o.registrar.HTTP+"/login")}
-	p.do(`document.forms[0].token.value = %q; setTimeout(() => document.forms[0].submit())`, o.tokens["bob"])
-	p.shows("#connection", "Live")
+	p := &browser.Page{TB: t, Tab: browser.Open(t, o.registrar.HTTP+"/login")}
+	p.Run(`document.forms[0].token.value = %q; setTimeout(() => document.forms[0].submit())`, o.tokens["bob"])
+	p.Shows("#connection", "Live")
 	return p
 }

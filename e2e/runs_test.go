@@ -158,19 +158,19 @@ func TestLongRuns_pageSurvivesReloadsAndStops(t *testing.T) {
 	launch(t, nil, exec.Command(nginx, "-p", o.dir, "-e", "stderr", "-c", "nginx.conf"))
 	testkit.Eventually(t, "a proxy", func() bool { return isReady("http://" + addr + "/?") })
 
-	p := &page{t, browser.Open(t, "http://"+addr)}
+	p := &browser.Page{TB: t, Tab: browser.Open(t, "http://"+addr)}
 	const lines = `document.getElementById('output').textContent.split('\n')`
-	p.do(`document.getElementById('start').click()`)
+	p.Run(`document.getElementById('start').click()`)
 	for range 20 {
-		p.waitFor(lines+`.length > %d`, len(evaluate[[]string](p, lines)))
+		p.Until(fmt.Sprint(lines, `.length > `, len(browser.Eval[[]string](p, lines))))
 		o.check(chromedp.Do(p.ctx, chromedp.Reload()))
 	}
-	p.shows("#state", "running")
-	o.empties("Stop", func() { p.do(`document.getElementById('stop').click()`) })
-	p.shows("#state", "canceled by alice@gate: Stop was pressed")
+	p.Shows("#state", "running")
+	o.empties("Stop", func() { p.Run(`document.getElementById('stop').click()`) })
+	p.Shows("#state", "canceled by alice@gate: Stop was pressed")
 	id, _, _ := run(t, o.env, "node", "runs", "-o", "name")
 	all, _ := o.node("attach", strings.TrimSpace(id))
-	if shown, written := countsUp(t, evaluate[[]string](p, lines)), countsUp(t, strings.Split(all, "\n")); shown != written || shown < 20 {
+	if shown, written := countsUp(t, browser.Eval[[]string](p, lines)), countsUp(t, strings.Split(all, "\n")); shown != written || shown < 20 {
 		t.Errorf("the page shows %d of %d lines", shown, written)
 	}
 
@@ -178,8 +178,8 @@ func TestLongRuns_pageSurvivesReloadsAndStops(t *testing.T) {
 	defer closeTab()
 	o.check(chromedp.Do(tab, chromedp.Navigate("http://"+addr+"/?unattended=5s")))
 	p = &page{t, tab}
-	p.do(`document.getElementById('start').click()`)
-	p.shows("#output", "1\n")
+	p.Run(`document.getElementById('start').click()`)
+	p.Shows("#output", "1\n")
 	o.empties("a closed tab, with a grace of 5s", closeTab)
 	work.prints(1, `"run ended".*nobody was attached for 5s`)
 }

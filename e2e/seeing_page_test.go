@@ -3,10 +3,8 @@
 package e2e_test
 
 import (
-	"context"
 	"fmt"
 	"strings"
-	"testing"
 
 	"github.com/chromedp/chromedp"
 
@@ -15,39 +13,26 @@ import (
 )
 
 // A page is the dashboard in a real browser.
-type page struct {
-	*testing.T
-	ctx context.Context
-}
+type page struct{ *browser.Page }
 
 // open shows the cluster, and waits until three contexts run for so long that one can
 // click on them.
-func (s *scene) open() *page {
+func (s *scene) open() page {
 	s.t.Helper()
-	p := &page{s.t, browser.Open(s.t, s.HTTP)}
+	p := &browser.Page{TB: s.t, Tab: browser.Open(s.t, s.HTTP)}
 	testkit.Eventually(s.t, "bars of the work", func() bool {
-		return evaluate[bool](p, `(() => {
+		return browser.Eval[bool](p, `(() => {
 			const now = document.querySelector('#lanes').getBoundingClientRect().right - 56;
 			const bars = [...document.querySelectorAll('.bars .running')];
 			return bars.length >= 3 && bars.every((b) => b.getBoundingClientRect().left < now - 30);
 		})()`)
 	})
-	return p
-}
-
-// evaluate returns what an expression is on the page.
-func evaluate[V any](p *page, expression string) V {
-	p.Helper()
-	v, err := chromedp.Run(p.ctx, chromedp.Evaluate[V](expression))
-	if err != nil {
-		p.Fatalf("%s: %v", expression, err)
-	}
-	return v
+	return page{p}
 }
 
 // click clicks where the timeline shows id, an arrow or a bar, until its explanation is
 // there: the picture moves.
-func (p *page) click(id string) {
+func (p page) click(id string) {
 	p.Helper()
 	where := fmt.Sprintf(`(() => {
 		const e = document.querySelector('#lanes [data-explain="%s"]');
@@ -57,13 +42,11 @@ func (p *page) click(id string) {
 		const bar = e.getBoundingClientRect();
 		return at ? [at.x, at.y] : [bar.left + 5, bar.top + bar.height / 2];
 	})()`, id)
-	testkit.Eventually(p.T, "an explanation of "+id+" after a click", func() bool {
-		if at := evaluate[[]float64](p, where); len(at) == 2 {
-			if err := chromedp.Do(p.ctx, chromedp.MouseClickXY(at[0], at[1])); err != nil {
-				p.Fatal(err)
-			}
+	testkit.Eventually(p.TB, "an explanation of "+id+" after a click", func() bool {
+		if at := browser.Eval[[]float64](p.Page, where); len(at) == 2 {
+			p.Do(chromedp.MouseClickXY(at[0], at[1]))
 		}
-		return evaluate[bool](p, `!!document.querySelector('#explanation[open] .verdict')`)
+		return browser.Eval[bool](p.Page, `!!document.querySelector('#explanation[open] .verdict')`)
 	})
 }
 
@@ -89,11 +72,12 @@ const read = `(() => {
 })()`
 
 // answer clicks on id and returns the answer of the page.
-func (p *page) answer(id string) answer {
+func (p page) answer(id string) answer {
 	p.Helper()
 	p.click(id)
-	s := evaluate[shown](p, read)
-	evaluate[*struct{}](p, `void document.querySelector('#explanation').close()`)
+	s := browser.Eval[shown](p.Page, read)
+	p.Run(`document.querySelector('#explanation').close()`)
+	p.Counts("#explanation", 0)
 	if len(s.Verdict) < 2 || len(s.IDs) != 2 {
 		p.Fatalf("the page explains %s so: %+v", id, s)
 	}
@@ -112,26 +96,4 @@ func (p *page) answer(id string) answer {
 	}
 	a.Hops = hops(a.Hops)
 	return a
-}
-
-// do runs statements on the page.
-func (p *page) do(format string, args ...any) {
-	p.Helper()
-	evaluate[bool](p, "{"+fmt.Sprintf(format, args...)+"}; true")
-}
-
-// waitFor waits until an expression is true. The page may be loading meanwhile.
-func (p *page) waitFor(format string, args ...any) {
-	p.Helper()
-	expression := fmt.Sprintf(format, args...)
-	testkit.Eventually(p.T, expression, func() bool {
-		ok, err := chromedp.Run(p.ctx, chromedp.Evaluate[bool](expression))
-		return ok && err == nil
-	})
-}
-
-// shows waits until one of the elements that selector selects has all of texts.
-func (p *page) shows(selector string, texts ...string) {
-	p.Helper()
-	p.waitFor(`[...document.querySelectorAll(%q)].some((e) => %q.split('|').every((text) => e.textContent.includes(text)))`, selector, strings.Join(texts, "|"))
 }

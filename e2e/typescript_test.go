@@ -136,14 +136,14 @@ func testModelPage(t *testing.T, app, site string) {
 	upload := filepath.Join(app, "upload.txt")
 	succeed(t, os.WriteFile(upload, []byte(strings.Repeat("<b>café</b> ", 300_000)), 0o600))
 
-	p := &page{t, browser.Open(t, site+"/model/?gateway="+gateway)}
+	p := &browser.Page{TB: t, Tab: browser.Open(t, site+"/model/?gateway="+gateway)}
 	shows := func(id, text string) {
 		t.Helper()
 		testkit.Eventually(t, text+" on the page", func() bool {
-			return strings.Contains(evaluate[string](p, fmt.Sprintf("document.getElementById(%q).textContent", id)), text)
+			return strings.Contains(browser.Eval[string](p, fmt.Sprintf("document.getElementById(%q).textContent", id)), text)
 		})
 	}
-	evaluate[string](p, `document.getElementById("tokens").value = "100000"`)
+	browser.Eval[string](p, `document.getElementById("tokens").value = "100000"`)
 	succeed(t, chromedp.Do(p.ctx, chromedp.SetUploadFiles("#file", []string{upload}), chromedp.Click("#generate")))
 	shows("answer", "<b>café</b> <b>café</b>")
 	succeed(t, chromedp.Do(p.ctx, chromedp.Click("#stop")))

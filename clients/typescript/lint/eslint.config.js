@@ -7,7 +7,7 @@ export default defineConfig(
   { ignores: ["**/dist/", "examples/batching/client/"] },
   js.configs.recommended,
   { files: ["clients/**/*.{js,mjs}"], languageOptions: { globals: globals.node } },
-  { files: ["examples/**/*.js"], languageOptions: { globals: globals.browser } },
+  { files: ["examples/**/*.js", "internal/**/*.js"], languageOptions: { globals: globals.browser } },
   {
     files: ["**/*.ts"],
     extends: [typescript.configs.recommendedTypeChecked],

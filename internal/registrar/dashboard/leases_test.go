@@ -14,9 +14,9 @@ func TestPage_showsWhoHoldsANameAndWhyTheLastHolderLostIt(t *testing.T) {
 	w := newWorld(t, daemon.Config{Fresh: true})
 	const name = "<b>scheduler"
 	_ = w.node("one").Singleton(t.Context(), name, func(context.Context) error { return errors.New("<i>broken") })
-	p := open(t, w.HTTPURL)
-	defer p.keep()
-	p.shows("#lease-rows td", "nobody")
+	p := open(t, w.HTTPURL+"/nodes")
+	defer p.Keep()
+	p.Shows("#leases td", "nobody")
 	ctx, stop := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -24,6 +24,6 @@ func TestPage_showsWhoHoldsANameAndWhyTheLastHolderLostIt(t *testing.T) {
 	two := w.node("two")
 	wg.Go(func() { _ = two.Singleton(ctx, name, func(ctx context.Context) error { <-ctx.Done(); return nil }) })
 	for _, text := range []string{name, "two", "one", "its function has failed: <i>broken"} {
-		p.shows("#lease-rows td", text)
+		p.Shows("#leases td", text)
 	}
 }

@@ -31,8 +31,8 @@ func TestLogin_fromAnotherMachineWithoutTLS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &page{t, browser.Open(t, "http://registrar.test:"+u.Port(), chromedp.Flag("host-resolver-rules", "MAP registrar.test 127.0.0.1"))}
-	ctx, stop := context.WithTimeout(p.ctx, testTimeout)
+	p := &browser.Page{TB: t, Tab: browser.Open(t, "http://registrar.test:"+u.Port(), chromedp.Flag("host-resolver-rules", "MAP registrar.test 127.0.0.1"))}
+	ctx, stop := context.WithTimeout(p.Tab, testTimeout)
 	defer stop()
 	answer, err := chromedp.RunResponse(ctx, chromedp.SendKeys("input", token), chromedp.Click("button"))
 	if err != nil {
@@ -41,7 +41,7 @@ func TestLogin_fromAnotherMachineWithoutTLS(t *testing.T) {
 	if answer.Status != http.StatusOK || !strings.HasSuffix(answer.URL, u.Port()+"/") {
 		t.Errorf("login: %d at %s", answer.Status, answer.URL)
 	}
-	if got := eval[string](p, "fetch('/dashboard/cancel/x', { method: 'POST' }).then((r) => r.text())", chromedp.EvalAwaitPromise); !strings.Contains(got, "read-only") {
+	if got := browser.Eval[string](p, "fetch('/dashboard/cancel/x', { method: 'POST' }).then((r) => r.text())"); !strings.Contains(got, "read-only") {
 		t.Errorf("cancel: %s", got)
 	}
 }

@@ -7,21 +7,18 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
-	"github.com/tandem-actors/tandem/internal/registrar/dashboard"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/testkit/browser"
 )
 
 // Who opens the page finds the actor, cancels it with a reason, and sees who did
@@ -29,49 +26,46 @@ import (
 func TestPage_cancelIsAskedForSeenAndExplained(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, daemon.Config{Actions: true})
-	p := open(t, w.HTTPURL)
-	defer p.keep()
-	p.shows("#no-nodes", "No node has joined yet.")
-	p.keep("_empty")
+	p := open(t, w.HTTPURL+"/nodes")
+	defer p.Keep()
+	p.Shows("#no-nodes", "No node has joined yet.")
+	p.Keep("_empty")
 
 	one := w.node("one")
 	w.node("two", "relay")
 	w.node("three", "render")
-	p.shows("#nodes [data-node]", "render")
+	p.Shows("#nodes [data-node]", "render")
 	w.begin(one, "customer", job{Then: []string{"relay", "render"}})
-	p.shows("[data-actor] .open", "1 open")
-	p.until(`document.querySelectorAll("#links path").length === 2`)
-	p.until(`document.querySelectorAll(".bars .running").length === 2`)
+	p.Shows("[data-actor] .open", "1 open")
+	p.Counts("#links path", 2)
 
-	p.until(`[...document.querySelectorAll("#nodes button")].some((b) => b.textContent === "render" && (b.focus(), true))`)
-	p.do(chromedp.KeyEvent(kb.Enter))
-	p.shows("#ask-cancel", "Cancel this actor")
-	p.until(`document.querySelector("#ask-cancel").focus() || true`)
-	p.do(chromedp.KeyEvent(kb.Enter))
-	p.shows("#cancel-title", "Cancel render@three?")
-	p.keep("_asked")
-	p.do(chromedp.KeyEvent(kb.Enter)) // Without a reason, nothing happens.
-	if !eval[bool](p, `document.querySelector("#cancel").open`) {
+	p.Type(kb.Enter, "#nodes button", "render")
+	p.Type(kb.Enter, "#ask button", "Cancel this actor")
+	p.Shows("#cancel-title", "Cancel render@three?")
+	p.Keep("_asked")
+	p.Do(chromedp.KeyEvent(kb.Enter)) // Without a reason, nothing happens.
+	if !browser.Eval[bool](p, `document.querySelector("#cancel").open`) {
 		t.Error("it is canceled without a reason")
 	}
-	p.do(chromedp.KeyEvent("too expensive" + kb.Tab + "alice" + kb.Enter))
+	p.Do(chromedp.KeyEvent("too expensive" + kb.Tab + "alice" + kb.Enter))
+	p.Shows("#outcome", "It is canceled")
 
-	p.until(`document.querySelectorAll(".hops .told").length >= 3`)
-	p.shows(".reasons text", "alice@dashboard: too expensive")
-	p.shows("#stops button", "alice@dashboard stopped render@three")
-	p.until(`document.querySelector("#stops button").focus() || true`)
-	p.do(chromedp.KeyEvent(kb.Enter))
-	p.shows("#explanation .verdict", "alice@dashboard canceled render@three.")
-	p.shows("#explanation blockquote", "too expensive")
+	p.Type(kb.Enter, "#menu a", "Overview")
+	p.Until(`document.querySelectorAll(".hops .told").length >= 3`)
+	p.Shows(".reasons text", "alice@dashboard: too expensive")
+	p.Type(kb.Enter, "#stops button", "alice@dashboard stopped render@three")
+	p.Shows("#explanation .verdict", "alice@dashboard canceled render@three.")
+	p.Shows("#explanation blockquote", "too expensive")
 	for _, reached := range []string{"render@three", "relay@two", "customer@one"} {
-		p.shows("#explanation .path", reached)
+		p.Shows("#explanation .path", reached)
 	}
-	p.do(chromedp.KeyEvent(kb.Escape))
-	p.until(`!document.querySelector("#explanation").open`)
-	p.click(".hops .told path", "")
-	p.shows("#explanation .verdict", "alice@dashboard canceled render@three.")
-	p.do(chromedp.KeyEvent(kb.Escape))
-	p.until(`document.querySelectorAll(".bars .running").length === 0`)
+	p.Do(chromedp.KeyEvent(kb.Escape))
+	p.Counts("#explanation", 0)
+	p.Click(".hops .told path", "")
+	p.Shows("#explanation .verdict", "alice@dashboard canceled render@three.")
+	p.Counts(".bars .running", 0)
+	p.Type(kb.Enter, "#ask a", "Open its page")
+	p.Shows("#explained .verdict", "alice@dashboard canceled render@three.")
 }
 
 // A single job ends, and its actor goes on.
@@ -81,19 +75,17 @@ func TestPage_cancelsOneJob(t *testing.T) {
 	one := w.node("one")
 	w.node("two", "render")
 	p := open(t, w.HTTPURL)
-	defer p.keep()
-	p.shows("#nodes [data-node]", "render")
+	defer p.Keep()
+	p.Shows(".lane", "two")
 	w.begin(one, "customer", job{Then: []string{"render"}})
 	w.begin(one, "other", job{Then: []string{"render"}})
-	p.until(`document.querySelectorAll(".bars .running").length === 2`)
-	p.click(".bars .running", "customer")
-	p.click("#ask-cancel", "Cancel this job")
-	p.shows("#cancel-title", "Cancel work of render@two?")
-	p.until(`document.querySelector("#cancel-reason").focus() || true`)
-	p.do(chromedp.KeyEvent("too expensive" + kb.Tab + "ann" + kb.Enter))
-	p.shows("#stops .stopped", "ann@dashboard stopped render@two")
-	p.shows("#stops .stopped", "too expensive")
-	p.until(`document.querySelectorAll(".bars .running").length === 1 && document.querySelectorAll(".bars .canceled").length === 1`)
+	p.Counts(".bars .running", 2)
+	p.Click(".bars .running", "customer")
+	p.Click("#ask button", "Cancel this job")
+	p.Type("too expensive"+kb.Tab+"ann"+kb.Enter, "#cancel-reason")
+	p.Shows("#stops .stopped", "ann@dashboard stopped render@two")
+	p.Shows("#stops .stopped", "too expensive")
+	p.Until(`document.querySelectorAll(".bars .running").length === 1 && document.querySelectorAll(".bars .canceled").length === 1`)
 	if _, err := one.Find(w.Context(), "render"); err != nil {
 		t.Error(err)
 	}
@@ -105,16 +97,14 @@ func TestPage_offersToCancelAllOfAName(t *testing.T) {
 	w := newWorld(t, daemon.Config{Actions: true})
 	one := w.node("one", "render")
 	w.node("two", "render")
-	p := open(t, w.HTTPURL)
-	defer p.keep()
-	p.click("#nodes button", "render")
-	p.click("#ask-cancel", "Cancel this actor")
-	p.shows("#cancel-others", "Cancel all 2 actors of that name")
-	p.keep("_asked")
-	p.until(`document.querySelector("#cancel-all").click() || true`)
-	p.until(`document.querySelector("#cancel-reason").focus() || true`)
-	p.do(chromedp.KeyEvent("too expensive" + kb.Enter))
-	p.shows("#stops", "reached 2 actors")
+	p := open(t, w.HTTPURL+"/nodes")
+	defer p.Keep()
+	p.Click("#nodes button", "render")
+	p.Click("#ask button", "Cancel this actor")
+	p.Click("#cancel label", "Cancel all 2 actors of that name")
+	p.Keep("_asked")
+	p.Type("too expensive"+kb.Enter, "#cancel-reason")
+	p.Shows("#outcome", "It is canceled")
 	if all, err := one.FindAll(w.Context(), "render"); !errors.Is(err, cluster.ErrNotFound) {
 		t.Errorf("%v go on, %v", all, err)
 	}
@@ -125,22 +115,22 @@ func TestPage_nodeThatIsKilledIsDead(t *testing.T) {
 	w := newWorld(t, daemon.Config{})
 	one := w.node("one")
 	kill := w.process("two", "render")
-	p := open(t, w.HTTPURL)
-	defer p.keep()
-	p.shows("#nodes .up", "render")
+	p := open(t, w.HTTPURL+"/nodes")
+	defer p.Keep()
+	overview := p.NewTab(w.HTTPURL)
+	p.Click("#nodes .up button", "render")
+	p.Shows("#explanation .verdict", "It is up.")
+	p.Counts("#ask button", 0) // This dashboard only shows.
+	p.Click("#explanation .close")
 	w.begin(one, "customer", job{Then: []string{"render"}})
-	p.until(`document.querySelectorAll(".bars .running").length === 1`)
+	overview.Counts(".bars .running", 1)
 	kill()
-	p.shows("#nodes .evicted .state", "dead")
-	p.shows("#losses", "two was evicted")
-	p.shows("tr.evicted", "render")
-	p.until(`document.querySelectorAll(".bars .failed").length === 1`)
-	p.click("#nodes button", "render")
-	p.shows("#explanation", "render@two")
-	p.shows("#explanation .verdict", "It ended with its node.")
-	if eval[bool](p, `document.querySelector("#ask").checkVisibility()`) {
-		t.Error("a dashboard that only shows offers to cancel")
-	}
+	p.Shows("#nodes .evicted .state", "dead")
+	p.Shows("#losses", "two was evicted")
+	p.Shows("#rows tr", "render", "evicted")
+	overview.Counts(".bars .failed", 1)
+	p.Click("#nodes button", "render")
+	p.Shows("#explanation", "render@two", "It ended with its node.")
 }
 
 // The page goes on by itself when the registrar is back, and says so meanwhile.
@@ -148,22 +138,22 @@ func TestPage_comesBackWithTheRegistrar(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, daemon.Config{})
 	w.node("one", "echo")
-	p := open(t, w.HTTPURL)
-	defer p.keep()
-	p.shows("#connection", "Live")
-	p.shows("#rows", "echo")
-	eval[*struct{}](p, `void (window.same = true)`)
+	p := open(t, w.HTTPURL+"/nodes")
+	defer p.Keep()
+	p.Shows("#connection", "Live")
+	p.Shows("#rows", "echo")
+	p.Run(`window.same = true`)
 	w.stop()
-	p.shows("#connection", "Reconnecting")
-	p.shows("#notice", "The registrar does not answer.")
-	p.keep("_lost")
+	p.Shows("#connection", "Reconnecting")
+	p.Shows("#notice", "The registrar does not answer.")
+	p.Keep("_lost")
 	w.again()
-	p.shows("#connection", "Live")
-	p.until(`document.querySelector("#notice").textContent === ""`)
-	p.shows("#nodes .up", "echo")
+	p.Shows("#connection", "Live")
+	p.Until(`document.querySelector("#notice").textContent === ""`)
+	p.Shows("#nodes .up", "echo")
 	w.node("two", "later")
-	p.shows("#rows", "later")
-	if !eval[bool](p, `window.same`) {
+	p.Shows("#rows", "later")
+	if !browser.Eval[bool](p, `window.same`) {
 		t.Error("the page was loaded again")
 	}
 }
@@ -179,21 +169,20 @@ func TestLongPage_manyActorsAreGroups(t *testing.T) {
 		}
 		w.node(fmt.Sprintf("node-%d", i), names...)
 	}
-	p := open(t, w.HTTPURL)
-	defer p.keep()
-	p.shows("#total-actors", "10,000")
-	p.shows("#nodes button", "feed-# × 834")
-	p.shows("#registry-note", "10,000 actors, the first 100 shown")
-	p.click("#nodes button", "session-#")
-	p.shows("#registry-note", "833 of 10,000 actors")
-	if n := eval[int](p, `document.querySelectorAll("*").length`); n > 2500 {
+	p := open(t, w.HTTPURL+"/nodes")
+	defer p.Keep()
+	p.Shows("#nodes button", "feed-# × 834")
+	p.Shows("#registry-note", "10,000 actors, the first 100 shown")
+	p.Click("#nodes button", "session-#")
+	p.Shows("#registry-note", "833 of 10,000 actors")
+	if n := browser.Eval[int](p, `document.querySelectorAll("*").length`); n > 2500 {
 		t.Errorf("the page has %d elements", n)
 	}
-	longest := eval[float64](p, `new Promise((done) => {
+	longest := browser.Eval[float64](p, `new Promise((done) => {
 		let last = performance.now(), longest = 0, n = 0;
 		const step = (now) => { longest = Math.max(longest, now - last); last = now; ++n < 60 ? requestAnimationFrame(step) : done(longest); };
 		requestAnimationFrame(step);
-	})`, chromedp.EvalAwaitPromise)
+	})`)
 	t.Logf("longest time between two of 60 frames: %.0f ms", longest)
 }
 
@@ -202,7 +191,7 @@ func TestLongPage_manyActorsAreGroups(t *testing.T) {
 func TestPage_forgetsWhatIsLongOver(t *testing.T) {
 	t.Parallel()
 	p := open(t, newWorld(t, daemon.Config{}).HTTPURL)
-	if n := eval[int](p, `import("/dashboard/story.js").then(({ Story }) => {
+	if n := browser.Eval[int](p, `import("/dashboard/story.js").then(({ Story }) => {
 		const story = new Story();
 		const node = { name: "one", uuid: "1" };
 		for (let at = 0; at < 100; at++) {
@@ -210,7 +199,7 @@ func TestPage_forgetsWhatIsLongOver(t *testing.T) {
 			story.count({ total: 300, contexts }, at * 10_000);
 		}
 		return story.tasks.size;
-	})`, chromedp.EvalAwaitPromise); n < 300 || n > 2000 {
+	})`); n < 300 || n > 2000 {
 		t.Errorf("it remembers %d contexts", n)
 	}
 }
@@ -221,25 +210,28 @@ func TestPage_hostileNamesAreText(t *testing.T) {
 	w := newWorld(t, daemon.Config{Actions: true})
 	const markup, arabic = `<img/src=x/onerror=document.title="owned">`, "ممثل"
 	one := w.node(`"><script>alert(1)</script>`, markup, arabic, strings.Repeat("long", 60))
-	p := open(t, w.HTTPURL)
-	defer p.keep()
-	p.shows("#nodes button", markup)
-	p.shows("#rows button", arabic)
+	p := open(t, w.HTTPURL+"/nodes")
+	defer p.Keep()
+	p.Shows("#nodes button", markup)
+	p.Shows("#rows button", arabic)
+	p.Counts("main :is(img, script)", 0)
+	p.Until(`document.documentElement.scrollWidth <= innerWidth`)
+	p.Go(w.HTTPURL)
 	w.begin(one, "<b>customer</b>", job{Then: []string{markup}})
-	p.until(`document.querySelectorAll(".bars .running").length === 1`)
+	p.Counts(".bars .running", 1)
 	const reason = "<svg onload=document.title='owned'>\x00\x1b[31m\u202eevil\u2066\nline"
 	w.cancel(one, "<i>mallory</i>", markup, reason)
-	p.shows("#stops", "<i>mallory</i>")
-	p.shows("#stops", "<svg onload=document.title='owned'>")
-	p.click("#stops button", "")
-	p.shows("#explanation .path", markup)
+	p.Shows("#stops", "<i>mallory</i>")
+	p.Shows("#stops", "<svg onload=document.title='owned'>")
+	p.Click("#stops button", "")
+	p.Shows("#explanation .path", markup)
 	for what, expression := range map[string]string{
-		"a script ran":                  `document.title !== "Tandem"`,
+		"a script ran":                  `document.title !== "Overview · Tandem"`,
 		"markup became elements":        `document.querySelector("main img, main b, main i, main script, dialog img, dialog i, dialog svg")`,
 		"the text has what nobody sees": `/[\u0000-\u0009\u001b\u202a-\u202e\u2066-\u2069]/.test(document.querySelector("#stops").textContent + document.querySelector("#explanation").textContent)`,
 		"the page is wider than it was": `document.documentElement.scrollWidth > innerWidth`,
 	} {
-		if eval[bool](p, "!!("+expression+")") {
+		if browser.Eval[bool](p, "!!("+expression+")") {
 			t.Error(what)
 		}
 	}
@@ -291,42 +283,42 @@ func TestPage_tellsWhatItTookToEndAProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	events := journal.NewRing[journal.Event](100, 100)
+	var events []journal.Event
 	for d := json.NewDecoder(file); d.More(); {
-		var e journal.Event
-		if err := d.Decode(&e); err != nil {
+		events = append(events, journal.Event{})
+		if err := d.Decode(&events[len(events)-1]); err != nil {
 			t.Fatal(err)
 		}
-		events.Add(&e, false)
 	}
-	stop := make(chan struct{})
-	mux := http.NewServeMux()
-	dashboard.New(dashboard.Config{
-		Look:    func() dashboard.View { return dashboard.View{Taken: time.Now()} },
-		Journal: events, Registry: journal.NewRing[discovery.Event](1, 0),
-		Admit: func() (func(), bool) { return func() {}, true },
-		Stop:  stop,
-	}).Mount(mux)
-	s := httptest.NewServer(mux)
-	defer s.Close()
-	defer close(stop)
-	p := open(t, s.URL)
-	defer p.keep()
-	p.shows("#losses", "frozen@frozen had to be killed")
-	p.shows("#stops", "owner stopped frozen@frozen")
+	site := withAnswer(t, "/dashboard/stream", func(r *http.Request) any {
+		type message struct {
+			Type string `json:"type"`
+			Data any    `json:"data"`
+		}
+		messages := []message{{"health", map[string]any{"nodes": []any{}}}}
+		if r.FormValue("after") != "end" {
+			messages = append(messages, message{"happened", map[string]any{"events": events}})
+		}
+		return map[string]any{"cursor": "end", "messages": messages}
+	})
+	p := open(t, site)
+	defer p.Keep()
+	p.Shows("#stops", "owner stopped frozen@frozen")
+	p.Go(site + "/nodes")
+	p.Shows("#losses", "frozen@frozen had to be killed")
 }
 
 func TestPage_showsThatANodeDrains(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, daemon.Config{})
 	n := w.node("one", "render") // Without an actor, it would be a client.
-	p := open(t, w.HTTPURL)
-	defer p.keep()
-	p.shows("#nodes .node.up .state", "up")
+	p := open(t, w.HTTPURL+"/nodes")
+	defer p.Keep()
+	p.Shows("#nodes .node.up .state", "up")
 	ctx, stop := context.WithTimeout(t.Context(), testTimeout)
 	defer stop()
 	if err := n.Drain(ctx); err != nil {
 		t.Fatal(err)
 	}
-	p.shows("#nodes .node.draining .state", "draining")
+	p.Shows("#nodes .node.draining .state", "draining")
 }

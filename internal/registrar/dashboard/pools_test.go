@@ -36,19 +36,21 @@ func TestPage_showsPoolsAndTheEndOfWorkers(t *testing.T) {
 		t.Fatal(err)
 	}
 	workers.ReportAs(actor.ID(), n)
-	p := open(t, w.HTTPURL)
-	defer p.keep()
-	p.shows("#pools", "stubborn@one")
-	p.shows("#pools .note", "0 of 2 workers busy")
+	p := open(t, w.HTTPURL+"/pools")
+	defer p.Keep()
+	p.Click("#pools a", "stubborn")
+	p.Shows("#pool-list li", "one", "0 of 2 workers busy")
 
 	_, err = cluster.Task[pool.Run, any, any, string, any]("run").Open(ctx, actor, pool.Run{}, func(ctx context.Context, c *cluster.Parent[any, string, any], _ any) error {
 		for _, err := range c.All(ctx) {
 			if err != nil {
 				return err
 			}
-			p.shows("#pools .note", "1 of 2 workers busy")
-			p.until(`document.querySelectorAll("#pools .busy").length === 1`)
-			p.keep("_busy")
+			p.Shows("#pool-list .note", "1 of 2 workers busy")
+			p.Counts("#pool-list .busy", 1)
+			p.Shows("#jobs .memory", "iB")
+			p.Shows("#jobs .cpu", "ms")
+			p.Keep("_busy")
 			c.Cancel(ctx, errors.New("seen enough"))
 			return nil
 		}
@@ -57,9 +59,11 @@ func TestPage_showsPoolsAndTheEndOfWorkers(t *testing.T) {
 	if err != nil {
 		t.Error(err)
 	}
-	p.shows("#losses", "stubborn@one killed a worker")
-	p.click("#stops button", "seen enough")
-	p.shows("#explanation .path", "process killed")
+	p.Go(w.HTTPURL + "/nodes")
+	p.Shows("#losses", "stubborn@one killed a worker")
+	p.Go(w.HTTPURL)
+	p.Click("#stops button", "seen enough")
+	p.Shows("#explanation .path", "process killed")
 }
 
 // Pools of one name share their jobs, so one line says what they do together.
@@ -82,8 +86,10 @@ func TestPage_sumsUpPoolsOfOneName(t *testing.T) {
 		workers.ReportAs(actor.ID(), n)
 	}
 	p := open(t, w.HTTPURL)
-	defer p.keep()
-	p.shows("#pool-names li", "<b>crowd 0 of 4 workers busy on 2 nodes, 0 jobs wait")
+	defer p.Keep()
+	p.Shows("#pools tr", "<b>crowd", "0 of 4")
+	p.Click("#pools td a")
+	p.Counts("#pool-list li", 2)
 }
 
 func TestPage_showsAPoolWithoutAWorkingWorker(t *testing.T) {
@@ -104,13 +110,13 @@ func TestPage_showsAPoolWithoutAWorkingWorker(t *testing.T) {
 		state.Actor = actor.ID()
 		defer n.Journal().AddPool(actor.ID().UUID, func() journal.Pool { return state })()
 	}
-	p := open(t, w.HTTPURL)
-	defer p.keep()
-	p.shows("#pool-list .down", "llm@broken")
-	p.shows("#pool-list .down .note", "no working worker, 5 workers failed")
-	p.shows("#pool-list", "1 of 2 workers busy, 3 of 16 jobs running")
-	p.shows("#pool-names .down", "on 3 nodes, 0 jobs wait, no working worker on 1 node")
-	p.until(`document.querySelectorAll("#pool-list .down").length === 1`)
+	p := open(t, w.HTTPURL+"/pools?name=llm")
+	defer p.Keep()
+	p.Shows("#pool-list .down", "broken")
+	p.Shows("#pool-list .down .note", "no working worker, 5 workers failed")
+	p.Shows("#pool-list", "1 of 2 workers busy, 3 of 16 jobs running")
+	p.Shows(".warning", "No working worker on 1 node")
+	p.Counts("#pool-list .down", 1)
 
 	n := w.node("full")
 	actor, err := n.Spawn(ctx, "llm", cluster.Func[int, int]("run").Serve(func(_ context.Context, n int) (int, error) { return n, nil }))
@@ -120,6 +126,6 @@ func TestPage_showsAPoolWithoutAWorkingWorker(t *testing.T) {
 	defer n.Journal().AddPool(actor.ID().UUID, func() journal.Pool {
 		return journal.Pool{Actor: actor.ID(), Workers: 1, Down: true, Reason: "cannot store files"}
 	})()
-	p.shows("#pool-list", "cannot store files")
-	p.shows("#pool-names .down", "no working worker on 1 node, cannot store files on 1 node")
+	p.Shows("#pool-list", "cannot store files")
+	p.Shows(".warning", "No working worker on 1 node, cannot store files on 1 node")
 }

@@ -1,54 +1,47 @@
 package dashboard_test
 
 import (
-	"encoding/json"
 	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/chromedp/chromedp"
-
 	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/internal/registrar/daemon"
+	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 )
 
-// A proxy answers for the queue, so that the page gets all of its troubles at once.
+// A proxy answers for the pools, so that the page gets all troubles of the queue at once, and an hour with a gap.
 func TestPage_showsQueuedRunsOrThatTheyAreUnknown(t *testing.T) {
 	t.Parallel()
-	registrar, err := url.Parse(newWorld(t, daemon.Config{}).HTTPURL)
-	if err != nil {
-		t.Fatal(err)
+	model := httpapi.NamedPool{
+		Name: "<b>model", Waiting: 1992, Running: 8, WaitSeconds: new(9000.0),
+		Queue: &queue.Queue{Waiting: 1992, Ready: 1980, Held: 2, Actors: 3, Failing: []string{"<i>gpu-2"}},
+	}
+	for i := range 360 {
+		if i < 100 || i > 130 {
+			at := time.Now().Add(time.Duration(i-360) * 10 * time.Second)
+			model.History = append(model.History, httpapi.PoolSample{Time: at, Waiting: i * i / 65, WaitSeconds: new(25 * float64(i))})
+		}
 	}
 	var isGone atomic.Bool
-	mux := http.NewServeMux()
-	mux.Handle("/", httputil.NewSingleHostReverseProxy(registrar))
-	mux.HandleFunc("/v1/queues", func(w http.ResponseWriter, _ *http.Request) {
+	p := open(t, withAnswer(t, "/v1/pools", func(*http.Request) any {
 		if isGone.Load() {
-			w.WriteHeader(http.StatusServiceUnavailable)
-			return
+			return httpapi.Pools{Pools: []httpapi.NamedPool{}, QueueError: "no registrar serves the queue"}
 		}
-		_ = json.NewEncoder(w).Encode(queue.Status{Bytes: 95, MaxBytes: 100, Queues: []queue.Queue{
-			{Actor: "idle"},
-			{Actor: "transcode", Waiting: 1, Ready: 1, Oldest: time.Now()},
-			{Actor: "<b>model", Waiting: 1992, Ready: 1980, Held: 2, Running: 8, Actors: 3, Oldest: time.Now().Add(-150 * time.Minute), Failing: []string{"<i>gpu-2"}},
-		}})
-	})
-	proxy := httptest.NewServer(mux)
-	t.Cleanup(proxy.Close)
-	t.Cleanup(proxy.CloseClientConnections)
-	p := open(t, proxy.URL)
-	p.shows("#queue-list li", "<b>model 1,992 runs wait, the oldest for 2 h, 10 for their group or batch, 8 running 2 on hold, failing on <i>gpu-2")
-	p.shows("#queue-list li:last-child .trouble", "no pool")
-	p.shows("#queues-warning", "95 % full. These runs end with the last registrar")
-	p.keep()
-	p.do(chromedp.EmulateViewport(400, 1100))
-	p.until(`document.documentElement.scrollWidth <= innerWidth`)
-	p.keep("_400")
+		return httpapi.Pools{QueueBytes: 95, QueueMaxBytes: 100, Pools: []httpapi.NamedPool{model, {Name: "transcode", Waiting: 1, Queue: &queue.Queue{Waiting: 1}}}}
+	})+"/pools")
+	p.Shows("#pools tr", "<b>model", "2 on hold, failing on <i>gpu-2", "8 running", "1,992 waiting", "2 h 30 min")
+	p.Shows("#pools tr", "transcode no pool")
+	p.Shows(".warning", "95 % full")
+	p.Shows(".warning", "Queued runs end with the last registrar")
+	p.Keep("_list")
+	p.Click("#pools td a")
+	p.Shows("#blocked", "10 queued runs wait for their group or batch.")
+	p.Shows("#depth .values", "2,000")
+	p.Shows("#wait .values", "6 h")
+	p.Until(`document.querySelector("#depth .line").getAttribute("d").split("M").length === 3`)
+	p.Keep()
 	isGone.Store(true)
-	p.shows("#queues-warning", "their number is unknown")
-	p.until(`!document.querySelector("#queue-list li")`)
+	p.Shows(".warning", "The number of queued runs is unknown.")
+	p.Counts("#depth", 0)
 }

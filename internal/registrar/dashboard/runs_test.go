@@ -6,8 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chromedp/chromedp"
-
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
@@ -49,7 +47,7 @@ func TestPage_listsAndFiltersRunsAndShowsClientsApart(t *testing.T) {
 	}
 	add(journal.RunFailed, "last night", "-i <b>café</b>.mov", "exit status 1")
 	add(journal.RunRunning, "", "-i long.mov", "")
-	for i := range 60 {
+	for i := range 120 {
 		add(journal.RunOK, "trailers", fmt.Sprintf("-i clip-%d.mov", i), "")
 	}
 	add(journal.RunQueued, "trailers", "-i next.mov", "")
@@ -59,38 +57,36 @@ func TestPage_listsAndFiltersRunsAndShowsClientsApart(t *testing.T) {
 	}
 
 	p := open(t, w.HTTPURL)
-	p.shows("#run-list li:first-child", "alice started ffmpeg@gpu-1 -i long.mov") // It is older than the first page.
-	p.shows("#run-list li:nth-child(2)", "queued")
-	p.shows("#run-list li:nth-child(3)", "2 min 5 s")
-	p.shows("#client-list", "alice")
-	p.shows("#nodes", "gateway-1")
-	p.until(`["total-nodes", "total-clients"].map((id) => document.getElementById(id).textContent).join() === "2,1"`)
-	p.until(`document.querySelectorAll("#nodes .node").length === 2`)
-	p.keep("_all")
-	lists := func(n int) {
-		t.Helper()
-		p.until(fmt.Sprintf(`document.querySelectorAll("#run-list li").length === %d`, n))
-	}
+	p.Until(`["total-nodes", "total-clients"].map((id) => document.getElementById(id)?.textContent).join() === "2,1"`)
+	p.Shows("#failures tr", "last night", "ffmpeg -i <b>café</b>.mov", "alice", "failed exit status 1")
+	p.Click("#menu a", "Nodes")
+	p.Shows("#client-list", "alice")
+	p.Shows("#nodes", "gateway-1")
+	p.Counts("#nodes .node", 2)
+
+	p.Click("#menu a", "Runs")
+	const rows = "#run-list tbody tr"
+	p.Shows(rows+":nth-child(1)", "queued")
+	p.Shows(rows+":nth-child(2)", "2 min 5 s")
+	p.Counts(rows, 100)
+	p.Click("#run-list a", "Older runs")
+	p.Counts(rows, 23)
 	filter := func(text string) {
 		t.Helper()
-		p.until(fmt.Sprintf(`Object.assign(document.getElementById("run-filter"), { value: %q }).dispatchEvent(new Event("input"))`, text))
+		p.Run(`Object.assign(document.getElementById("run-filter"), { value: %q }).dispatchEvent(new Event("input"))`, text)
 	}
-	p.click("#more-runs", "older")
-	lists(63)
 	filter("CAFÉ alice")
-	lists(1)
+	p.Counts(rows, 1)
 	filter("nothing like it")
-	p.shows("#no-runs", "No run matches")
+	p.Shows("#run-list", "No run matches")
 	filter(`label:"last night"`)
-	lists(1)
+	p.Counts(rows, 1)
+	filter("batch:wrong")
+	p.Shows("#run-list .problem")
 	filter("")
-	lists(51)
-	p.do(chromedp.EmulateViewport(400, 1100))
-	p.until(`document.documentElement.scrollWidth <= innerWidth`)
-	p.keep("_400")
-	p.click("#run-states label", "Failed")
-	lists(1)
-	p.click("#run-list button", "failed: exit status 1")
-	p.shows("#run-facts", "-i <b>café</b>.mov")
-	p.keep("_dialog")
+	p.Counts(rows, 100)
+	p.Click("#run-states a", "Failed")
+	p.Counts(rows, 1)
+	p.Click(rows + " a")
+	p.Shows("#failure", "exit status 1")
 }

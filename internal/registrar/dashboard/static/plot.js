@@ -9,8 +9,8 @@ const step = 10; // Seconds between two samples.
 // shape returns the picture of one member of samples, from zero to top. It has a gap where samples are missing.
 export function shape(samples, member, top = Math.max(1, ...samples.map((s) => s[member] ?? 0))) {
   const parts = [];
-  for (const sample of samples) {
-    const point = [Math.round(hour - since(sample.time) / 1000), (100 - (100 * (sample[member] ?? 0)) / top).toFixed(1)];
+  for (const sample of samples.filter((s) => s[member] !== undefined)) {
+    const point = [Math.round(hour - since(sample.time) / 1000), (100 - (100 * sample[member]) / top).toFixed(1)];
     if (!(point[0] - parts.at(-1)?.at(-1)[0] < 3 * step)) parts.push([[point[0] - step, point[1]]]);
     parts.at(-1).push(point);
   }

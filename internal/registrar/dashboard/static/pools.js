@@ -29,7 +29,10 @@ export function warnings(answer) {
 }
 
 // longestWait says for how long the oldest job of a pool has waited.
-export const longestWait = (pool) => (pool.waiting ? duration(1000 * (pool.wait_seconds ?? 0)) : '');
+export const longestWait = (pool) => (pool.wait_seconds ? duration(1000 * pool.wait_seconds) : '');
+
+// poolName returns the name of a pool as its settings have it. A pool with per_key is a kind of entities.
+export const poolName = (text) => text.replace(/^kind:/, '');
 
 // poolTable lists pools. plot returns the content of a further column, if it is given.
 export function poolTable(pools, plot) {
@@ -37,7 +40,7 @@ export function poolTable(pools, plot) {
   const figure = (n, what) => [number(n), el('span', { className: 'narrow' }, ` ${what}`)];
   return table(columns, pools, (pool) => [
     pool.name,
-    [link('pools', { name: pool.name }, name(pool.name)), ' ', name(troubles(pool), { className: 'error' })],
+    [link('pools', { name: pool.name }, name(poolName(pool.name))), ' ', name(troubles(pool), { className: 'error' })],
     pool.workers > 0 && [
       el('span', { className: 'progress' }, el('i', { data: { state: 'running' }, style: { width: `${(100 * (pool.busy ?? 0)) / pool.workers}%` } })),
       el('span', { className: 'note' }, `${number(pool.busy)} of ${number(pool.workers)}`),

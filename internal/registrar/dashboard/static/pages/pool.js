@@ -5,7 +5,7 @@ import { explain } from '../explain.js';
 import { Live, since } from '../live.js';
 import { button, card, copyLink, figures, heading, link, note, table, warning } from '../parts.js';
 import { plot } from '../plot.js';
-import { longestWait, troubles, warnings } from '../pools.js';
+import { longestWait, poolName, troubles, warnings } from '../pools.js';
 import { bytes, count, duration, number, short } from '../text.js';
 
 const maxSquares = 64;
@@ -16,9 +16,9 @@ const depths = [0, 1, 2, 3, 4, 5, 6].flatMap((power) => [2, 4, 10].map((n) => n 
 const waits = [2, 10, 30, 60, 120, 600, 1800, 3600, 7200, 21_600, 86_400, 172_800, 691_200];
 
 export function show(main, query) {
-  const runs = link('runs', { q: `actor:"${query.name}"` }, 'Show its runs');
+  const runs = link('runs', { q: query.name.startsWith('kind:') ? `"entity:${poolName(query.name)}:"` : `actor:"${query.name}"` }, 'Show its runs');
   const content = el('div', { id: 'pool' });
-  main.append(heading(query.name, undefined, runs, copyLink()), content);
+  main.append(heading(poolName(query.name), undefined, runs, copyLink()), content);
   new Live(content, 'v1/pools', { name: query.name, history: true }, (answer) => {
     const [pool] = answer.pools;
     if (!pool) return [warnings(answer), card('none', 'No pool', undefined, note('No pool has this name now, and no run waits for one.'))];
@@ -27,7 +27,7 @@ export function show(main, query) {
       warnings(answer),
       warning(troubles(pool)),
       figures(['busy', `${number(pool.busy)} of ${number(pool.workers)}`, 'workers busy'], ['running', number(pool.running), 'running'],
-        ['waiting', number(pool.waiting), 'waiting'], pool.waiting > 0 && ['longest', longestWait(pool), 'longest wait']),
+        ['waiting', number(pool.waiting), 'waiting'], pool.wait_seconds > 0 && ['longest', longestWait(pool), 'longest wait']),
       blocked(pool.queue),
       el('div', { className: 'halves', data: { key: 'plots' } },
         card('depth', 'Jobs that wait', undefined, plot(history, 'waiting', depths, number)),
@@ -50,7 +50,7 @@ function jobs(all) {
   const row = (job) => [
     job.context,
     link(`${job.run ? 'runs' : 'explain'}/${job.job}`, {}, el('code', {}, short(job.job))),
-    name(job.node.name ?? job.node), name(job.by), duration(since(job.since)),
+    name(job.node), name(job.by), duration(since(job.since)),
     figure(job, job.cpu_seconds === undefined ? undefined : duration(1000 * job.cpu_seconds), 'processor'),
     figure(job, job.memory_bytes === undefined ? undefined : bytes(job.memory_bytes), 'memory'),
   ];

@@ -50,7 +50,7 @@ function details(run) {
   const filter = (key, text) => link('runs', { q: `${key}:"${text}"` }, name(text));
   const page = (section, id) => id && link(`${section}/${id}`, {}, el('code', {}, short(id)));
   return card('run-facts', 'Details', undefined, facts({
-    Command: me.cluster ? link('pools', { name: run.actor.name }, name(target(run))) : name(target(run)),
+    Command: me.cluster ? link('pools', { name: run.actor.name.replace(/^entity:([^:]*):.*/, 'kind:$1') }, name(target(run))) : name(target(run)),
     Node: run.actor.node?.name && name(run.actor.node.name),
     Owner: filter('by', run.by),
     Label: run.label && (run.label.includes('"') ? name(run.label) : filter('label', run.label)),

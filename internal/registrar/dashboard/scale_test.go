@@ -1,0 +1,74 @@
+package dashboard_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/daemon"
+	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/internal/testkit/browser"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// Each page is complete and small with 100,000 runs and 200 nodes, also while ten tabs are open. The log says how long
+// each takes, from the start of its navigation.
+func TestLongPage_largeCluster(t *testing.T) {
+	testkit.Long(t)
+	const nodes, runsOfEach, batchSize = 200, 500, 20_000
+	w := newWorld(t, daemon.Config{})
+	var batch, failed identity.UUID
+	for i := range nodes {
+		n := w.node(fmt.Sprintf("gpu-%d", i), "model", "render")
+		actor := identity.ActorID{Name: "model", UUID: identity.New(), Node: n.ID().Node}
+		t.Cleanup(n.Journal().AddPool(actor.UUID, func() journal.Pool { return journal.Pool{Actor: actor, Workers: 8, Idle: 8} }))
+		if i*runsOfEach%batchSize == 0 {
+			batch = identity.New()
+		}
+		for k := range runsOfEach {
+			now := time.Now()
+			run := journal.Run{
+				ID: identity.New(), Actor: actor, Endpoint: "embed", By: "alice", Node: actor.Node, Batch: batch, Label: "night",
+				State: journal.RunOK, Since: now, Begun: now, Ended: now, Summary: fmt.Sprintf("page-%d-%d", i, k),
+			}
+			if k%50 == 0 {
+				run.State, run.Reason, failed = journal.RunFailed, fmt.Sprintf("page %d is empty", k), run.ID
+			}
+			n.Journal().Report(journal.RunRecord{Run: run})
+		}
+	}
+	p := open(t, w.HTTPURL+"/batches")
+	p.Until(`document.querySelector("#batches")?.textContent.split("20,000 of 20,000").length === 6`)
+	visit := func(tabs int) {
+		for _, page := range [][3]string{
+			{"/", "main:not(:has([aria-busy])) #total-nodes", "200"},
+			{"/runs", "#run-list", "100 runs"},
+			{"/runs?state=canceled", "#run-list", "No run matches"},
+			{"/runs?q=page-190-77", "#run-list", "1 run"},
+			{"/runs/" + failed.String(), "#failure", "page 450 is empty"},
+			{"/batches", "#batches", "400 failed"},
+			{"/batches/" + batch.String(), "#failures", "400 runs"},
+			{"/pools", "#pools", "0 of 1,600"},
+			{"/pools?name=model", "#pool-list", "gpu-199"},
+			{"/nodes", "main:has(#rows) #nodes", "gpu-199"},
+		} {
+			p.Go(w.HTTPURL + page[0])
+			p.Shows(page[1], page[2])
+			t.Logf("%d tabs: %4.0f ms for %s", tabs, browser.Eval[float64](p, "performance.now()"), page[0])
+			if n := browser.Eval[int](p, `document.querySelectorAll("*").length`); n > 5000 {
+				t.Errorf("%s has %d elements", page[0], n)
+			}
+		}
+	}
+	visit(1)
+	var others []*browser.Page
+	for range 9 {
+		others = append(others, p.NewTab(w.HTTPURL))
+	}
+	visit(10)
+	w.node("one more", "render")
+	for _, other := range others {
+		other.Shows("#total-nodes", "201")
+	}
+}
