@@ -13,7 +13,7 @@ TIMES = 1
 # The trials of e2e have real timeouts, so they run after the simulations, which keep the processors busy.
 TURNS = '$(filter-out ./e2e/,$(LONG))' ./e2e
 
-.PHONY: all lint api docs test test-race test-long conformance mcp-conformance tools backends bench soak fuzz image version dist e2e-dist e2e-k8s e2e-ops
+.PHONY: all lint api docs test test-race test-long pictures conformance mcp-conformance tools backends bench soak fuzz image version dist e2e-dist e2e-k8s e2e-ops
 
 all: lint test
 
@@ -38,6 +38,10 @@ test-long: ## The long trials. TIMES multiplies their seeds and sizes; PKG picks
 	status=0; for packages in $(if $(PKG),'$(PKG)',$(TURNS)); do \
 		TANDEM_TEST_LONG=$(TIMES) go test -run '^TestLong' -count 1 -vet=off -timeout $$((15 * $(TIMES)))m $$packages $(ARGS) || status=1; \
 	done; exit $$status
+
+pictures: ## Pictures of all pages of the dashboard in bin/pictures, and the README's.
+	mkdir -p bin/pictures
+	TANDEM_TEST_LONG=1 go test ./e2e -run 'Dashboard_(everyPage|screenshot)' -pictures $(CURDIR)/bin/pictures -screenshot $(CURDIR)/docs/dashboard.png
 
 conformance: ## What the tests and the long trials prove, scenario by scenario.
 	TANDEM_TEST_LONG=1 GOFLAGS="$$GOFLAGS -timeout=30m" go run ./tools/conformance $(ARGS)
