@@ -2,99 +2,96 @@ package dashboard
 
 import (
 	"slices"
+	"time"
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// Limits of what a page gets.
-const (
-	maxBegin       = 400  // Past events, at the beginning.
-	maxOpen        = 2000 // Running contexts that are remembered, so that the page also gets their end.
-	maxNewContexts = 40   // New contexts in one message.
-	maxNotable     = 200  // Other events in one message.
-	maxChanges     = 100  // Changes of the registry in one message.
+// maxChanges limits the changes of the registry in one message.
+const maxChanges = 100
+
+// A quota says how many events one message may have. Each class has its own limit, so that the others cannot crowd
+// it out.
+type quota struct {
+	contexts int // Contexts that begin, and have not failed. Their ends are included.
+	ends     int // Good ends of contexts that began before the message.
+	failures int
+	cancels  int // Events that belong to a cancel.
+	others   int
+}
+
+// The quotas of a page's first message, and of each later one.
+var (
+	firstQuota = quota{contexts: 200, ends: 200, failures: 500, cancels: 400, others: 200}
+	nextQuota  = quota{contexts: 100, ends: 200, failures: 200, cancels: 200, others: 200}
 )
 
-// A selection chooses the events that one page gets. A busy cluster opens more contexts than
-// anyone can follow, so the page gets only some of them, but both events of each.
-type selection struct {
-	// sent and before hold the contexts whose opening was sent and whose end was not. When sent is full, it
-	// replaces before. That forgets the oldest contexts, whose end may never become known.
-	sent, before map[identity.UUID]bool
+// A happened is the message with new events of nodes and of the registry.
+type happened struct {
+	Events  []journal.Event   `json:"events,omitempty"`
+	Changes []discovery.Event `json:"changes,omitempty"`
+	Left    int               `json:"left,omitempty"`   // How many events were left out.
+	Failed  int               `json:"failed,omitempty"` // How many of those are known to be failures.
+	Until   time.Time         `json:"until,omitzero"`   // The time of the newest of those failures.
 }
 
-// opened records that the opening of a context is sent.
-func (s *selection) opened(id identity.UUID) {
-	if len(s.sent) >= maxOpen {
-		s.sent, s.before = nil, s.sent
-	}
-	if s.sent == nil {
-		s.sent = make(map[identity.UUID]bool)
-	}
-	s.sent[id] = true
-}
-
-// ended forgets a context, and reports whether its opening was sent.
-func (s *selection) ended(id identity.UUID) bool {
-	known := s.sent[id] || s.before[id]
-	delete(s.sent, id)
-	delete(s.before, id)
-	return known
-}
-
-// begin resets the selection and returns the latest events, which a page shows first.
-func (s *selection) begin(all []journal.Entry[journal.Event]) []journal.Event {
-	s.sent, s.before = nil, nil
-	var events []journal.Event
-	for i := len(all) - 1; i >= 0 && len(events) < maxBegin; i-- {
-		if e := all[i].Value; e.Kind != journal.ActorRegistered { // The registry shows it.
-			events = append(events, e)
-		}
-	}
-	slices.Reverse(events)
-	for _, e := range events {
-		switch e.Kind {
-		case journal.ContextOpened:
-			s.opened(e.Context)
-		case journal.ContextEnded:
-			s.ended(e.Context)
-		default:
-		}
-	}
-	return events
-}
-
-// next returns the new events that the page gets, and how many the limits left out.
-func (s *selection) next(entries []journal.Entry[journal.Event]) (events []journal.Event, left int) {
-	opened, notable, cancels := 0, 0, 0
+// choose returns the newest entries that fit into q, and counts the rest. A busy cluster opens more contexts than
+// anyone can follow. If entries has both events of a context, the page never gets the opening without the end.
+func choose(entries []journal.Entry[journal.Event], q quota) (msg happened) {
+	began := make(map[identity.UUID]bool)
 	for i := range entries {
-		e := &entries[i].Value
-		switch {
-		case e.Kind == journal.ContextOpened:
-			if opened == maxNewContexts {
-				left++
-				continue
-			}
-			opened++
-			s.opened(e.Context)
-		// Its opening was sent, so its end is always sent.
-		case e.Kind == journal.ContextEnded && s.ended(e.Context):
-		case e.Kind == journal.ActorRegistered, e.Kind == journal.ContextEnded && e.Outcome == journal.OutcomeOK:
-			continue // The registry shows it, or its opening was not sent.
-		// Cancels have their own limit, so that other events cannot crowd them out.
-		case e.Wave != (identity.UUID{}) && cancels < maxNotable:
-			cancels++
-		case notable == maxNotable:
-			left++
-			continue
-		default:
-			notable++
+		if e := &entries[i].Value; e.Kind == journal.ContextOpened {
+			began[e.Context] = true
 		}
-		events = append(events, *e)
 	}
-	return events, left
+	hasEnd := make(map[identity.UUID]bool) // For each context that has ended, whether the page gets the end.
+	for i := len(entries) - 1; i >= 0; i-- {
+		e := &entries[i].Value
+		if e.Kind == journal.ActorRegistered { // The registry shows it.
+			continue
+		}
+		room := q.of(e, began[e.Context])
+		isChosen, isDecided := hasEnd[e.Context]
+		if e.Kind != journal.ContextOpened || !isDecided {
+			isChosen = *room > 0
+			*room--
+		}
+		if e.Kind == journal.ContextEnded && !e.Opener {
+			hasEnd[e.Context] = isChosen
+		}
+		if isChosen {
+			msg.Events = append(msg.Events, *e)
+			continue
+		}
+		msg.Left++
+		if room == &q.failures {
+			msg.Failed++
+			if e.Time.After(msg.Until) {
+				msg.Until = e.Time
+			}
+		}
+	}
+	slices.Reverse(msg.Events)
+	return msg
+}
+
+// of returns the limit that applies to e. began says whether its context began within the message.
+func (q *quota) of(e *journal.Event, began bool) *int {
+	isEnd := e.Kind == journal.ContextEnded
+	switch {
+	case e.Kind == journal.ContextOpened, isEnd && e.Outcome == journal.OutcomeOK && began:
+		return &q.contexts
+	case isEnd && e.Outcome == journal.OutcomeOK:
+		return &q.ends
+	case e.Wave != identity.UUID{}:
+		return &q.cancels
+	case isEnd:
+		return &q.failures
+	default:
+		return &q.others
+	}
 }
 
 // changes returns the newest of the events that are about nodes.

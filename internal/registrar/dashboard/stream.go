@@ -1,13 +1,11 @@
 package dashboard
 
 import (
-	"bytes"
 	"encoding/json"
-	"errors"
+	"fmt"
 	"net/http"
 	"time"
 
-	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -39,59 +37,96 @@ type greeting struct {
 	Actions bool `json:"actions"`
 }
 
-// A happened is the message with new events of nodes and of the registry.
-type happened struct {
-	Events  []journal.Event   `json:"events,omitempty"`
-	Changes []discovery.Event `json:"changes,omitempty"`
-	Left    int               `json:"left,omitempty"` // How many events were left out.
+// A message is one piece of news for a page.
+type message struct {
+	Type string `json:"type"`
+	Data any    `json:"data"`
 }
 
-// A pageStream keeps one page up to date.
-type pageStream struct {
-	*Dashboard
-	out                     *web.Stream
-	selection               selection
-	journalSeq, registrySeq uint64 // Sequence numbers of the last handled events.
-	health                  json.RawMessage
-	actors                  json.RawMessage
+// A cursor says what a page has got. The page holds it, so the server keeps nothing between requests. The zero value
+// stands for a page that has got nothing.
+type cursor struct {
+	source            uint64 // Identifies the dashboard. The other fields mean nothing to any other.
+	journal, registry uint64 // The numbers of the last events.
+	health, actors    uint64 // The hashes of the last messages of these types.
 }
 
-// stream sends a page the current state, then changes, until the page or the registrar is gone.
+const cursorFormat = "%x-%x-%x-%x-%x"
+
+func (c cursor) String() string {
+	return fmt.Sprintf(cursorFormat, c.source, c.journal, c.registry, c.health, c.actors)
+}
+
+// parseCursor returns the zero cursor if text is not a cursor.
+func parseCursor(text string) (c cursor) {
+	if _, err := fmt.Sscanf(text, cursorFormat, &c.source, &c.journal, &c.registry, &c.health, &c.actors); err != nil {
+		return cursor{}
+	}
+	return c
+}
+
+// poll answers at once with the messages that follow a cursor, and the cursor for the next request.
+func (d *Dashboard) poll(w http.ResponseWriter, at cursor) {
+	messages := d.advance(&at)
+	w.Header().Set("Content-Type", web.JSON)
+	w.Header().Set("Cache-Control", "no-store")
+	_ = json.NewEncoder(w).Encode(struct { // The page is gone if it fails.
+		Cursor   string    `json:"cursor"`
+		Messages []message `json:"messages"`
+	}{at.String(), messages})
+}
+
+// stream sends the current state, then changes, until the client or the registrar is gone. A request with the
+// parameter after is a poll instead.
 func (d *Dashboard) stream(w http.ResponseWriter, r *http.Request) {
+	if q := r.URL.Query(); q.Has("after") {
+		d.poll(w, parseCursor(q.Get("after")))
+		return
+	}
 	release, ok := d.cfg.Admit()
 	if !ok {
 		web.Problemf(http.StatusServiceUnavailable, "busy", "too many streams are open").WithRetry(5).Write(w)
 		return
 	}
 	defer release()
-	s := &pageStream{Dashboard: d, out: web.NewStream(w, false)}
-	if r.Method == http.MethodHead || s.begin() != nil {
+	out := web.NewStream(w, false)
+	if r.Method == http.MethodHead {
 		return
 	}
+	var at cursor
 	beat := time.NewTicker(maxPause)
 	defer beat.Stop()
 	for {
 		began := time.Now()
-		if s.update() != nil { // The page is gone.
+		if send(out, d.advance(&at)...) != nil { // The client is gone.
 			return
 		}
 		select {
 		case <-time.After(min(max(minPause, pauseFactor*time.Since(began)), maxPause)):
 		case <-d.cfg.Stop:
-			_ = errors.Join(s.out.Send(eventBye, "", struct{}{}), s.out.Flush()) // The page may be gone.
+			_ = send(out, message{eventBye, struct{}{}}) // The client may be gone.
 			return
 		case <-r.Context().Done():
 			return
 		}
 		select {
-		case <-awaitEvent(d.cfg.Journal, s.journalSeq):
-		case <-awaitEvent(d.cfg.Registry, s.registrySeq):
+		case <-awaitEvent(d.cfg.Journal, at.journal):
+		case <-awaitEvent(d.cfg.Registry, at.registry):
 		case <-beat.C:
 		case <-d.cfg.Stop: // The next round is the last.
 		case <-r.Context().Done():
 			return
 		}
 	}
+}
+
+func send(out *web.Stream, messages ...message) error {
+	for _, m := range messages {
+		if err := out.Send(m.Type, "", m.Data); err != nil {
+			return err
+		}
+	}
+	return out.Flush()
 }
 
 // awaitEvent returns a channel that is closed once ring has an event after number at.
@@ -109,57 +144,59 @@ func awaitEvent[T any](ring *journal.Ring[T], at uint64) <-chan struct{} {
 // closedChan is a channel that is always closed.
 var closedChan = func() <-chan struct{} { c := make(chan struct{}); close(c); return c }()
 
-// begin sends the greeting and past events.
-func (s *pageStream) begin() error {
-	past, changed := s.cfg.Journal.All(), s.cfg.Registry.All()
-	s.journalSeq, s.registrySeq = last(past, s.cfg.Journal), last(changed, s.cfg.Registry)
-	var cancels []journal.Event
-	if s.cfg.Cancels != nil {
-		cancels = s.cfg.Cancels()
-	}
-	return errors.Join(
-		s.out.Send(eventHello, "", greeting{s.cfg.Cancel != nil}),
-		s.out.Send(eventHappened, "", happened{Events: cancels}), // The page ignores duplicates.
-		s.out.Send(eventHappened, "", happened{Events: s.selection.begin(past), Changes: changes(changed)}),
-	)
-}
-
-// last returns the sequence number of the last entry in all, or that of ring if all is empty.
-func last[T any](all []journal.Entry[T], ring *journal.Ring[T]) uint64 {
-	if len(all) == 0 {
-		return ring.Last()
-	}
-	return all[len(all)-1].N
-}
-
-// update sends what has changed. If the stream has missed events, it starts over with begin.
-func (s *pageStream) update() error {
-	if s.cfg.Journal.Since(s.journalSeq, 1).Missed || s.cfg.Registry.Since(s.registrySeq, 1).Missed {
-		if err := s.begin(); err != nil {
-			return err
-		}
-	}
-	events, changed := s.cfg.Journal.Since(s.journalSeq, maxBatch), s.cfg.Registry.Since(s.registrySeq, maxBatch)
+// advance returns the messages that follow at, and moves it behind them. It starts over with a greeting if at is
+// from another dashboard, or if events after it are no longer kept.
+func (d *Dashboard) advance(at *cursor) []message {
+	messages := []message{}
+	events, changed := d.cfg.Journal.Since(at.journal, maxBatch), d.cfg.Registry.Since(at.registry, maxBatch)
+	now := d.encoder.encode(d.cfg.Look())
 	var msg happened
-	if n := len(events.Entries); n > 0 {
-		s.journalSeq = events.Entries[n-1].N
-		msg.Events, msg.Left = s.selection.next(events.Entries)
-	}
-	if n := len(changed.Entries); n > 0 {
-		s.registrySeq = changed.Entries[n-1].N
+	if at.source != now.source || events.Missed || changed.Missed {
+		*at = cursor{source: now.source}
+		messages = d.begin(at)
+	} else {
+		msg = choose(events.Entries, nextQuota)
 		msg.Changes = changes(changed.Entries)
+		newest := last(events.Entries, at.journal)
+		msg.Left += int(newest-at.journal) - len(events.Entries) //nolint:gosec // The ring has dropped so many routine events.
+		at.journal, at.registry = newest, last(changed.Entries, at.registry)
 	}
-	now := s.encoder.encode(s.cfg.Look())
-	var errs []error
-	if !bytes.Equal(now.health, s.health) {
-		errs = append(errs, s.out.Send(eventHealth, "", now.health))
+	if at.health != now.healthHash {
+		messages = append(messages, message{eventHealth, now.health})
 	}
-	if !bytes.Equal(now.actors, s.actors) {
-		errs = append(errs, s.out.Send(eventActors, "", now.actors))
+	if at.actors != now.actorsHash {
+		messages = append(messages, message{eventActors, now.actors})
 	}
-	s.health, s.actors = now.health, now.actors
+	at.health, at.actors = now.healthHash, now.actorsHash
 	if len(msg.Events)+len(msg.Changes)+msg.Left > 0 {
-		errs = append(errs, s.out.Send(eventHappened, "", msg))
+		messages = append(messages, message{eventHappened, msg})
 	}
-	return errors.Join(append(errs, s.out.Flush())...)
+	return messages
+}
+
+// begin returns the greeting and past events, and moves at behind them.
+func (d *Dashboard) begin(at *cursor) []message {
+	// If a ring is empty, its number must be from before it was read, or an event in between would be skipped.
+	at.journal, at.registry = d.cfg.Journal.Last(), d.cfg.Registry.Last()
+	past, changed := d.cfg.Journal.All(), d.cfg.Registry.All()
+	at.journal, at.registry = last(past, at.journal), last(changed, at.registry)
+	var cancels []journal.Event
+	if d.cfg.Cancels != nil {
+		cancels = d.cfg.Cancels()
+	}
+	msg := choose(past, firstQuota)
+	msg.Changes = changes(changed)
+	return []message{
+		{eventHello, greeting{d.cfg.Cancel != nil}},
+		{eventHappened, happened{Events: cancels}}, // The page ignores duplicates.
+		{eventHappened, msg},
+	}
+}
+
+// last returns the number of the last entry, or otherwise if there is none.
+func last[T any](entries []journal.Entry[T], otherwise uint64) uint64 {
+	if len(entries) == 0 {
+		return otherwise
+	}
+	return entries[len(entries)-1].N
 }

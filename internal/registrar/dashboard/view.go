@@ -3,6 +3,7 @@ package dashboard
 import (
 	"cmp"
 	"encoding/json"
+	"hash/maphash"
 	"slices"
 	"strings"
 	"sync"
@@ -24,6 +25,9 @@ type encodedView struct {
 	taken  time.Time
 	health json.RawMessage // an encoded health
 	actors json.RawMessage // an encoded groups
+
+	source                 uint64 // Identifies the encoder. It is not zero.
+	healthHash, actorsHash uint64
 }
 
 // A health lists the nodes and their states.
@@ -63,16 +67,22 @@ type group struct {
 
 // An encoder encodes each View once, for all pages.
 type encoder struct {
-	mu   sync.Mutex // Guards last.
+	mu   sync.Mutex   // Guards what follows.
+	seed maphash.Seed // Random, so that a registrar's hashes differ after a restart.
 	last *encodedView
 }
 
 func (e *encoder) encode(v View) *encodedView {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if e.last == nil {
+		e.seed = maphash.MakeSeed()
+	}
 	if e.last == nil || !e.last.taken.Equal(v.Taken) {
 		nodes, h := healthOf(v)
-		e.last = &encodedView{v.Taken, encode(h), encode(groupActors(v.Actors, nodes))}
+		states, actors := encode(h), encode(groupActors(v.Actors, nodes))
+		source := maphash.String(e.seed, "source") | 1
+		e.last = &encodedView{v.Taken, states, actors, source, maphash.Bytes(e.seed, states), maphash.Bytes(e.seed, actors)}
 	}
 	return e.last
 }

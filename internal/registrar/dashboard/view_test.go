@@ -8,8 +8,6 @@ import (
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/testkit"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 func nodes(n int) (all []discovery.NodeRecord) {
@@ -109,76 +107,5 @@ func TestTable_filtersAndSorts(t *testing.T) {
 		if !slices.Equal(names, tt.want) || got.Selected != len(tt.want) || got.Total != 4 {
 			t.Errorf("%+v: got %v of %d", tt, names, got.Total)
 		}
-	}
-}
-
-// Whoever is told that a context begins is told its end, however much happens.
-func TestStory_tellsWholeContexts(t *testing.T) {
-	t.Parallel()
-	testkit.SkipIfShort(t)
-	var s selection
-	open := make(map[identity.UUID]bool)
-	note := func(events []journal.Event) {
-		for _, e := range events {
-			switch e.Kind {
-			case journal.ContextOpened:
-				open[e.Context] = true
-			case journal.ContextEnded:
-				if !open[e.Context] {
-					t.Fatal("the end of a context of which it did not hear")
-				}
-				delete(open, e.Context)
-			default:
-			}
-		}
-	}
-	note(s.begin(nil))
-	n, left := uint64(0), 0
-	for range 200 {
-		var news []journal.Entry[journal.Event]
-		add := func(kind journal.Kind, id identity.UUID, outcome string) {
-			n++
-			news = append(news, journal.Entry[journal.Event]{N: n, Value: journal.Event{Kind: kind, Context: id, Outcome: outcome}})
-		}
-		for range 300 {
-			id := identity.New()
-			add(journal.ContextOpened, id, "")
-			add(journal.ContextEnded, id, journal.OutcomeOK)
-		}
-		events, more := s.next(news)
-		if len(events) > 2*maxNewContexts {
-			t.Fatalf("%d events at once", len(events))
-		}
-		left += more
-		note(events)
-	}
-	if len(open) > 0 || left != 200*(300-maxNewContexts) {
-		t.Errorf("%d are open for ever, %d were left out", len(open), left)
-	}
-}
-
-// Of many routine events nodes tell only a part, so some contexts never end for the page.
-// It is told of new ones all the same, and of their ends.
-func TestStory_goesOnAfterEndsThatNobodyTells(t *testing.T) {
-	t.Parallel()
-	var s selection
-	s.begin(nil)
-	n := uint64(0)
-	next := func(kind journal.Kind, id identity.UUID) int {
-		n++
-		events, _ := s.next([]journal.Entry[journal.Event]{{N: n, Value: journal.Event{Kind: kind, Context: id, Outcome: journal.OutcomeOK}}})
-		return len(events)
-	}
-	for i := range 5 * maxOpen {
-		id := identity.New()
-		if next(journal.ContextOpened, id) != 1 {
-			t.Fatalf("after %d contexts, it is told of no more", i)
-		}
-		if i%2 == 0 && next(journal.ContextEnded, id) != 1 {
-			t.Fatal("the end of a context is not told")
-		}
-	}
-	if len(s.sent)+len(s.before) > 2*maxOpen {
-		t.Errorf("it remembers %d contexts", len(s.sent)+len(s.before))
 	}
 }
