@@ -61,6 +61,9 @@ func (m *Mailbox) Every(ctx context.Context, period time.Duration, f func(ctx co
 // Waiting returns how many turns wait now.
 func (m *Mailbox) Waiting() int { return m.box.Waiting() }
 
+// WaitingSince returns when the oldest of the waiting turns arrived, or the zero time if none waits.
+func (m *Mailbox) WaitingSince() time.Time { return m.box.WaitingSince() }
+
 func (m *Mailbox) open() *mailbox.Box {
 	m.once.Do(func() { m.box.SetLimits(m.Size, m.Timeout) })
 	return &m.box

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/internal/base/work"
 )
 
 // A Pool describes the worker processes of an actor.
@@ -35,12 +36,19 @@ const maxPools = 64
 // AddPool includes a pool of that actor in the node's reports of what runs, until remove is called. look
 // returns the pool's current state and must not block.
 func (n *Node) AddPool(actor identity.UUID, look func() Pool) (remove func()) {
+	return n.AddPoolWork(actor, look, nil)
+}
+
+// AddPoolWork is [Node.AddPool] for a pool that can also describe its work. describe must not block.
+//
+// AddPoolWork exists for Tandem's own pools. The result of describe is internal.
+func (n *Node) AddPoolWork(actor identity.UUID, look func() Pool, describe func(withJobs bool) work.Pool) (remove func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.pools == nil {
-		n.pools = make(map[identity.UUID]func() Pool)
+		n.pools = make(map[identity.UUID]poolSource)
 	}
-	n.pools[actor] = look
+	n.pools[actor] = poolSource{look, describe}
 	return func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
@@ -48,15 +56,28 @@ func (n *Node) AddPool(actor identity.UUID, look func() Pool) (remove func()) {
 	}
 }
 
-// poolStates returns the state of the node's oldest pools, at most maxPools.
-func (n *Node) poolStates() []Pool {
+// A poolSource has the functions of [Node.AddPoolWork].
+type poolSource struct {
+	look func() Pool
+	work func(withJobs bool) work.Pool // It may be nil.
+}
+
+// oldestPools returns the node's oldest pools, at most maxPools.
+func (n *Node) oldestPools() []poolSource {
 	n.mu.Lock()
-	stateFuncs := maps.Clone(n.pools)
-	n.mu.Unlock()
-	ids := slices.SortedFunc(maps.Keys(stateFuncs), func(a, b identity.UUID) int { return bytes.Compare(a[:], b[:]) })
-	pools := make([]Pool, min(len(ids), maxPools))
-	for i := range pools {
-		pools[i] = stateFuncs[ids[i]]()
+	defer n.mu.Unlock()
+	ids := slices.SortedFunc(maps.Keys(n.pools), func(a, b identity.UUID) int { return bytes.Compare(a[:], b[:]) })
+	sources := make([]poolSource, min(len(ids), maxPools))
+	for i := range sources {
+		sources[i] = n.pools[ids[i]]
+	}
+	return sources
+}
+
+// poolStates returns the state of the node's oldest pools.
+func (n *Node) poolStates() (pools []Pool) {
+	for _, source := range n.oldestPools() {
+		pools = append(pools, source.look())
 	}
 	return pools
 }

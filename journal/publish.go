@@ -62,7 +62,7 @@ type Node struct {
 	listing  listing
 
 	mu    sync.Mutex // Guards what follows.
-	pools map[identity.UUID]func() Pool
+	pools map[identity.UUID]poolSource
 	runs  RunKeeper // Nil if the node keeps no runs.
 	queue any       // See [work.Queue].
 	// ballots has a channel for each claim that waits for votes, by its Attempt. It is nil until the first claim.
@@ -191,6 +191,8 @@ func (n *Node) answer(_, reply string, data []byte) {
 // the owner or the id in q.
 func (n *Node) answerRunning(q *question, b *batch) {
 	switch {
+	case q.Pools:
+		n.answerPools(q.JobsOf, b)
 	case q.Work:
 		n.answerWork(q.Owner, b)
 	case q.Owner != "":
@@ -247,7 +249,7 @@ func (n *Node) encode(b *batch) []byte {
 	b.Version, b.Node = wireVersion, n.id
 	for {
 		data := must(encoder.Marshal(b))
-		if len(data) > n.bus.MaxPayload() && b.Runs.halve() {
+		if len(data) > n.bus.MaxPayload() && (b.Runs.halve() || b.halvePoolWork()) {
 			continue
 		}
 		if len(data) <= n.bus.MaxPayload() || len(b.Events) == 0 {

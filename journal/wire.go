@@ -105,6 +105,9 @@ type batch struct {
 	Waiting *work.List `cbor:"16,keyasint,omitempty"`
 	// Takes is that of a [Report], in answers about runs.
 	Takes bool `cbor:"17,keyasint,omitempty"`
+	// PoolWork answers question.Pools, unless the node is of an earlier release. It has an element for each of Pools,
+	// which may be nil.
+	PoolWork []*work.Pool `cbor:"18,keyasint,omitempty"`
 }
 
 // A question is a registrar's request to a node. By default it asks for the events with numbers above After
@@ -135,6 +138,10 @@ type question struct {
 
 	// Work, with Running, asks for the contexts and the waiting jobs of Owner, or of everyone.
 	Work bool `cbor:"11,keyasint,omitempty"`
+	// Pools, with Running, asks only for the pools and their work, and for the jobs of those with the name JobsOf.
+	// Older nodes ignore both.
+	Pools  bool   `cbor:"12,keyasint,omitempty"`
+	JobsOf string `cbor:"13,keyasint,omitempty"`
 }
 
 // maxBatch is the most events, runs or targets in one message.
@@ -184,6 +191,11 @@ func (b *batch) check(node string) error {
 	}
 	if err := b.Report.check(b.Node); err != nil {
 		return err
+	}
+	for _, w := range b.PoolWork {
+		if err := checkPoolWork(w); err != nil {
+			return err
+		}
 	}
 	last := b.After
 	for i := range b.Events {

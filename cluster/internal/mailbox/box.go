@@ -60,6 +60,7 @@ type User interface {
 // A waiter is the state of a turn that did not begin at once. The mutex of its box guards it.
 type waiter struct {
 	place    *list.Element // nil once the turn has left the queue.
+	since    time.Time
 	deadline time.Time
 	refusal  error         // Why the turn will not begin.
 	wake     chan struct{} // Has room for one token.
@@ -77,6 +78,16 @@ func (b *Box) Waiting() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.queue.len()
+}
+
+// WaitingSince returns since when the oldest turn waits, or the zero time.
+func (b *Box) WaitingSince() time.Time {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for t := range b.waiting {
+		return t.waiter.since
+	}
+	return time.Time{}
 }
 
 // Check returns an error if a limit is negative. b may be nil.
@@ -115,11 +126,11 @@ func (b *Box) join(t *Turn) {
 		return
 	}
 	timeout := cmp.Or(b.timeout, defaultTimeout)
-	deadline := time.Now().Add(timeout)
+	now := time.Now()
 	if b.queue == nil {
 		b.queue = &queue{timer: time.AfterFunc(timeout, b.expire)}
 	}
-	*t.waiter = waiter{place: b.queue.turns.PushBack(t), deadline: deadline, wake: make(chan struct{}, 1)}
+	*t.waiter = waiter{place: b.queue.turns.PushBack(t), since: now, deadline: now.Add(timeout), wake: make(chan struct{}, 1)}
 }
 
 // refusal returns why t may not wait, or nil. b.mu is held.

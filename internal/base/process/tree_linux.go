@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -34,6 +35,8 @@ type sysTree struct {
 	tag     uint64       // Identifies the processes of the tree, see hasTag.
 	leaf    shim.Leaf    // The control group of the tree, or empty.
 	dir     string       // The working directory of the program, or empty.
+
+	earlierCPU atomic.Int64 // See noteEarlierCPU.
 
 	hasDeadline bool // Whether the shim has a deadline to end the tree. Guarded by mu.
 	isDetached  bool // Whether the shim takes no more orders, because it may have another tree. Guarded by mu.
@@ -133,6 +136,7 @@ func (t *Tree) watch() {
 		}
 		switch kind {
 		case shim.Started:
+			t.noteEarlierCPU()
 			t.setRunning(int(value))
 			t.clearDeadline()
 			t.started <- nil

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"syscall"
+	"time"
 )
 
 // A sysTree is empty on these systems, where a tree is only the program's process group.
@@ -115,6 +116,11 @@ func (t *Tree) StartedSince(Mark, []int) ([]int, error) {
 // Memory is not supported on these systems.
 func (t *Tree) Memory(int64) (int64, error) {
 	return 0, fmt.Errorf("memory of process %d: %w", t.PID(), errors.ErrUnsupported)
+}
+
+// CPU is not supported on these systems.
+func (t *Tree) CPU() (time.Duration, error) {
+	return 0, fmt.Errorf("processor time of process %d: %w", t.PID(), errors.ErrUnsupported)
 }
 
 // adopt does nothing: only Linux lets a process adopt orphans.

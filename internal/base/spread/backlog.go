@@ -60,6 +60,8 @@ type backlog struct {
 
 	counts
 
+	number uint64 // See Demand.Backlog.
+
 	sweptAt time.Time // When it last swept, or zero.
 	movable int       // How many more lines this sweep may move.
 	sweepAt time.Time // When the next sweep is due, or zero.
@@ -91,7 +93,8 @@ func (d *Dispatcher) newBacklog(key backlogKey, wants []string) *backlog {
 	if d.backlogs == nil {
 		d.backlogs = make(map[backlogKey]*backlog)
 	}
-	b := &backlog{d: d, key: key, wants: wants, targets: make(map[*actor]*target)}
+	d.serial++
+	b := &backlog{d: d, number: d.serial, key: key, wants: wants, targets: make(map[*actor]*target)}
 	d.backlogs[key] = b
 	d.all.pushBack(&b.inAll, b)
 	return b

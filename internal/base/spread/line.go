@@ -111,6 +111,9 @@ func (d *Dispatcher) Flush(now time.Time, l *Line) (demand Demand, ok bool) {
 	if first != nil {
 		demand.Waited = now.Sub(first.Since)
 	}
+	if l.state == opening {
+		demand.Backlog = b.number
+	}
 	if l.state == opening && b.jobs.len() == 1 && !l.IsOld && !l.isMuted {
 		l.job, demand.Only = first, new(first.Caller.ID)
 	}

@@ -66,6 +66,9 @@ type Demand struct {
 	Modest  bool          `cbor:"modest,omitempty"`  // The pool shall start no sleeping worker for it while Jobs is 0.
 	Last    bool          `cbor:"last,omitempty"`    // It leaves when the jobs that it has announced have arrived.
 
+	// Backlog is set in the first Demand. It tells the backlog from the others of its node for the same name.
+	Backlog uint64 `cbor:"backlog,omitempty"`
+
 	// Only may be set in the first Demand. If the first Status then has a call, this caller sends a job without a
 	// Reply, and the Demand counts as the last.
 	Only *identity.UUID `cbor:"only,omitempty"`

@@ -308,6 +308,22 @@ func (q *Queue) Waiting() int { return jobsOf(q.total.weight) }
 // Share is Waiting without rounding, so that the sum over all pools of a name counts each job once.
 func (q *Queue) Share() float64 { return float64(q.total.weight) / fullWeight }
 
+// A Waiter is a job, a caller or a backlog in a [Queue].
+type Waiter struct {
+	ID    uint64
+	Since time.Time // When its oldest job began to wait. For a backlog, another pool may have taken that job since.
+	Jobs  float64   // Its part of [Queue.Share].
+}
+
+// Waiters yields what waits, in no order.
+func (q *Queue) Waiters(yield func(Waiter) bool) {
+	for id, p := range q.places {
+		if !yield(Waiter{id, p.since, float64(p.weight()) / fullWeight}) {
+			return
+		}
+	}
+}
+
 // Len returns how many jobs and callers the queue has, including those for which a worker is held.
 func (q *Queue) Len() int { return len(q.places) }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -13,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/pool/scheduler"
 	"github.com/tandem-actors/tandem/telemetry"
@@ -23,7 +25,7 @@ import (
 type child = cluster.Child[payload, value.Undecoded, payload]
 
 // A job is one call of an endpoint. A caller that waits in the queue (see package spread) is a job too, with
-// only id, ctx, owner, active, called and ended set.
+// only id, ctx, owner, active, called, ended, backlog and isReservation set.
 type job struct {
 	id       uint64
 	ctx      context.Context // The context of the endpoint call.
@@ -35,6 +37,10 @@ type job struct {
 	opener   *child   // nil if the endpoint does not stream.
 	stream   *duplex  // Its messages from and to a worker; nil if it has none.
 	program  *program // What the job runs, if the program has no protocol.
+
+	backlog       work.Backlog             // Set if the caller is a backlog.
+	isReservation bool                     // The caller waits for a [Reservation].
+	cpu           atomic.Pointer[cpuStart] // nil until its processor time counts.
 
 	// active is the ctx for messages from the opener. It is done when the job is canceled.
 	active    context.Context
@@ -53,6 +59,8 @@ type job struct {
 
 	// The pool's mu guards these fields until the job has ended.
 	worker   *proc
+	began    time.Time // When it got the worker.
+	isShared bool      // The worker has had another job at the same time.
 	answer   *answer   // The worker's report of the job's end, or nil.
 	askedAt  time.Time // When the pool decided to send the worker a cancel, or zero.
 	complete bool      // The answer came before the pool asked the worker to end the job.
@@ -196,6 +204,7 @@ func (p *Pool) callWorker(w *proc, j *job) {
 	}
 	call.Token = w.cfg.issueToken(j)
 	w.begin(j)
+	defer j.countCPU(w.tree).Stop()
 	w.widenFor(len(call.Arg) + len(call.Bytes))
 	err = w.conn.Write(call)
 	close(j.callSent)
@@ -268,10 +277,15 @@ func traceparent(ctx context.Context) string {
 func (w *proc) assign(j *job) {
 	if len(w.jobs) > 0 {
 		w.stderr.Share()
+		j.isShared = true
+		for _, other := range w.jobs { // If there are several, they are all marked already.
+			other.isShared = true
+			break
+		}
 	} else {
 		j.stderrMark = w.stderr.Begin(j.label())
 	}
-	w.jobs[j.id], w.used, j.worker = j, true, w
+	w.jobs[j.id], w.used, j.worker, j.began = j, true, w, time.Now()
 	close(j.assigned)
 }
 

@@ -113,8 +113,10 @@ func (p *Pool) startProgram(ctx context.Context, w *proc, j *job) (process.Stdio
 	}
 	if w.tree, err = p.group.StartTree(ctx, c); err != nil {
 		s.Close()
+		return s, err
 	}
-	return s, err
+	j.cpu.Store(&cpuStart{tree: w.tree})
+	return s, nil
 }
 
 // superviseProgram connects the streams of the program of j with its client. It returns the error of the job

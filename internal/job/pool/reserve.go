@@ -23,7 +23,7 @@ type Reservation struct {
 // Reserve waits in the queue in the name of owner until a worker is free, or is about to be. The caller must release the
 // reservation. The error matches [cluster.ErrBusy] unless ctx is done.
 func (p *Pool) Reserve(ctx context.Context, owner string) (*Reservation, error) {
-	j := &job{ctx: ctx, owner: owner, called: make(chan struct{}, 1), ended: make(chan struct{}), active: ctx, endActive: func() {}}
+	j := &job{ctx: ctx, owner: owner, isReservation: true, called: make(chan struct{}, 1), ended: make(chan struct{}), active: ctx, endActive: func() {}}
 	p.mu.Lock()
 	p.join(j, scheduler.Input{Caller: spread.Caller{ID: identity.New()}, Ask: spread.Ask{Lines: 1}})
 	p.mu.Unlock()

@@ -240,7 +240,17 @@ func (c *Client) Fit(r *journal.RunRecord) {
 
 // Status describes the queue.
 func (c *Client) Status(ctx context.Context) (Status, error) {
-	a, err := c.Ask(ctx, Request{Status: true})
+	return c.status(ctx, Request{Status: true})
+}
+
+// Glance is [Client.Status] for regular samples. The dispatcher answers from its memory, and does not use its store. So
+// it may just have been replaced. The queues lack Actors.
+func (c *Client) Glance(ctx context.Context) (Status, error) {
+	return c.status(ctx, Request{Status: true, IsGlance: true})
+}
+
+func (c *Client) status(ctx context.Context, r Request) (Status, error) {
+	a, err := c.Ask(ctx, r)
 	if err != nil {
 		return Status{}, err
 	}

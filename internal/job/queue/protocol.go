@@ -46,6 +46,8 @@ type Request struct {
 	// IsOld asks the registrars that are not the dispatcher whether another one is of an earlier release. They answer
 	// only if that is so.
 	IsOld bool `cbor:"12,keyasint,omitempty"`
+	// IsGlance, with Status, asks only for the counts of runs, and for no proof that the term of the dispatcher lasts.
+	IsGlance bool `cbor:"13,keyasint,omitempty"`
 }
 
 // IsPing reports whether r only asks whether there is a dispatcher.

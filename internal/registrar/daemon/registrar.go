@@ -259,6 +259,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 		Ring: r.ring.Members, Ready: r.isServing, Probe: r.probe, Certificate: r.certificate, Version: r.cfg.Version, Logger: r.cfg.Logger,
 		Clocks: r.clocks.Report, AskCheckup: r.askCheckup, Backups: r.history, Locate: r.locate, Enrolling: r.cfg.Enrolling,
 		Queue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Look,
+		Pools: r.journal.Pools, GlanceAtQueue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Glance,
 	})
 	if err := errors.Join(r.serveCheckups(ctx), r.serveBatches()); err != nil {
 		return err

@@ -177,7 +177,7 @@ func (s *session) checkRoom(a *queue.Add, pool *queue.Pool) (refused queue.Answe
 }
 
 // status describes the queue.
-func (s *session) status() *queue.Status {
+func (s *session) status(isGlance bool) *queue.Status {
 	status := &queue.Status{Bytes: s.usage.total, Dispatcher: s.cfg.Name}
 	status.MaxBytes, status.Lasts = s.cfg.Room()
 	counts, names := s.order.Counts(), s.knownNames()
@@ -190,9 +190,13 @@ func (s *session) status() *queue.Status {
 		if c.Waiting > 0 {
 			oldest = identity.Born(c.Oldest)
 		}
+		actors := 0
+		if !isGlance { // It takes a search of the registry.
+			actors = len(s.actorsOf(name))
+		}
 		status.Queues = append(status.Queues, queue.Queue{
 			Actor: name, Waiting: c.Waiting, Ready: c.Ready, Held: c.Held, Running: c.Working, Oldest: oldest,
-			Actors: len(s.actorsOf(name)), Failing: s.health.Failing(name),
+			Actors: actors, Failing: s.health.Failing(name),
 		})
 	}
 	return status

@@ -152,9 +152,12 @@ func (s *session) step(ctx context.Context, calls []*call, changed []identity.UU
 		notices: make(map[identity.UUID]*queue.Notice),
 	}
 	named := slices.Clone(changed)
+	needsProof := false
 	for _, c := range calls {
 		named = c.appendIDs(named)
-		s.chores.heard = c.Sent
+		if !c.IsGlance { // This registrar sends glances, too, so their time may not be that of another clock.
+			s.chores.heard, needsProof = c.Sent, true
+		}
 	}
 	if err := s.read(ctx, named); err != nil {
 		return err
@@ -175,7 +178,7 @@ func (s *session) step(ctx context.Context, calls []*call, changed []identity.UU
 	}
 	s.assign(taken)
 	s.sweep(calls)
-	if err := s.commit(ctx, len(calls) > 0); err != nil {
+	if err := s.commit(ctx, needsProof); err != nil {
 		return err
 	}
 	s.tell(calls, isDue)
@@ -223,7 +226,7 @@ func (s *session) handle(c *call) {
 	case c.Batch != nil:
 		c.answer = s.changeBatch(c.Batch)
 	case c.Status:
-		c.answer.Status = s.status()
+		c.answer.Status = s.status(c.IsGlance)
 	}
 	for _, p := range c.Declare {
 		s.declare(p)

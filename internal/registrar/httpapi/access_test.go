@@ -28,7 +28,7 @@ var routeScopes = map[string]keys.Scope{
 	"GET /v1/actors": keys.Observe, "GET /v1/actors/{uuid}": keys.Observe, "GET /v1/nodes": keys.Observe, "GET /v1/registrars": keys.Observe,
 	"GET /v1/watch": keys.Observe, "GET /v1/events": keys.Observe, "GET /v1/explain/{id}": keys.Observe,
 	"GET /v1/contexts": keys.Observe, "GET /v1/runs": keys.Observe, "GET /v1/leases": keys.Observe,
-	"GET /v1/registrars/{uuid}/checkup": keys.Observe, "GET /v1/queues": keys.Observe,
+	"GET /v1/registrars/{uuid}/checkup": keys.Observe, "GET /v1/queues": keys.Observe, "GET /v1/pools": keys.Observe,
 
 	"DELETE /v1/contexts": keys.Cancel, "DELETE /v1/contexts/{id}": keys.Cancel, "POST /dashboard/cancel/{uuid}": keys.Cancel,
 

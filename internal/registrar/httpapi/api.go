@@ -108,6 +108,7 @@ func (s *Server) register(api huma.API) {
 	huma.Register(api, cancelOwnerOperation(), s.cancelOwner)
 	s.registerRuns(api)
 	huma.Register(api, queuesOperation(), s.listQueues)
+	huma.Register(api, poolsOperation(), s.listPools)
 	huma.Register(api, backupOperation(), s.getBackup)
 	huma.Register(api, s.eventsOperation(api), s.events)
 	huma.Register(api, s.explainOperation(), s.explain)

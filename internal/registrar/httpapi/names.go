@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"maps"
-	"math"
 	"slices"
 	"strings"
 
@@ -41,8 +40,7 @@ func sumUp(pools []journal.Pool) (names []PoolName) {
 				waiting += float64(p.Waiting)
 			}
 		}
-		const imprecision = 1e-6 // Three thirds may be a bit more than one.
-		sum.Nodes, sum.Waiting = len(nodes), int(math.Ceil(waiting-imprecision))
+		sum.Nodes, sum.Waiting = len(nodes), wholeJobs(waiting)
 		if sum.Nodes > 1 {
 			names = append(names, sum)
 		}

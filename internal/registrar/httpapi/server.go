@@ -47,6 +47,10 @@ type Config struct {
 	Locate func(ctx context.Context, id string) (journal.Located, error)
 	// Queue returns the state of the queue, as [queue.Client.Look] does. If nil, the registrar keeps no queue.
 	Queue func(ctx context.Context) (queue.Status, error)
+	// GlanceAtQueue is Queue for the history of pools, as [queue.Client.Glance] is. If nil, that has no queued runs.
+	GlanceAtQueue func(ctx context.Context) (queue.Status, error)
+	// Pools asks a node for its pools, as [journal.Collector.Pools] does. If nil, there are none.
+	Pools func(ctx context.Context, node identity.UUID, jobsOf string) ([]journal.PoolLoad, error)
 	// Backups serves /v1/backup. If nil, there are none.
 	Backups Backups
 	// DeclareDead is that of the history. If nil, there are no runs to lose.
@@ -109,6 +113,12 @@ func (c Config) withDefaults() Config {
 	if c.Journal == nil {
 		c.Journal = emptyJournal{journal.NewRing[journal.Event](0, 0)}
 	}
+	if c.GlanceAtQueue == nil {
+		c.GlanceAtQueue = func(context.Context) (queue.Status, error) { return queue.Status{}, queue.ErrOld }
+	}
+	if c.Pools == nil {
+		c.Pools = func(context.Context, identity.UUID, string) ([]journal.PoolLoad, error) { return nil, nil }
+	}
 	if c.Ready == nil {
 		c.Ready = func() error { return nil }
 	}
@@ -133,6 +143,7 @@ type Server struct {
 	run       string // the RUN part of the indexes of journal events
 	census    census
 	queue     *queueAsker
+	pools     *poolWatch
 	metrics   *metrics
 	watchers  chan struct{} // semaphore for streams; a request is refused if it is full
 	waiters   chan struct{} // semaphore for blocking queries
@@ -150,6 +161,8 @@ func NewServer(cfg Config) *Server {
 	s.snapshots = newSnapshotter(s.cfg.Registrar)
 	s.feed = newFeed(s.cfg.Registrar)
 	s.queue = newQueueAsker(s.cfg.Queue)
+	s.pools = newPoolWatch(&s.cfg, s.snapshots)
+	s.wg.Go(s.pools.sample)
 	s.metrics = newMetrics(s)
 	s.watchers = make(chan struct{}, s.cfg.MaxWatchers)
 	s.waiters = make(chan struct{}, s.cfg.MaxWaiters)
@@ -167,6 +180,7 @@ func (s *Server) Serve(l net.Listener) error { return s.web.Serve(l) }
 // done, it cuts off the rest. It may be called twice.
 func (s *Server) Close(ctx context.Context) error {
 	s.stop.Do(func() { close(s.draining) })
+	s.pools.stop()
 	s.wg.Wait()
 	s.queue.close()
 	return s.web.Close(ctx)

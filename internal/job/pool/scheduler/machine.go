@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"iter"
 	"slices"
 	"time"
 
@@ -356,6 +357,9 @@ func (m *Machine) Stats() Stats {
 	s.NoStorage = !m.closed && g.unstored >= maxFailures
 	return s
 }
+
+// Waiters yields the jobs and callers that wait.
+func (m *Machine) Waiters() iter.Seq[spread.Waiter] { return m.queue.Waiters }
 
 // IsClosed reports whether the machine has closed, and so begins no more jobs.
 func (m *Machine) IsClosed() bool { return m.closed }

@@ -1,0 +1,101 @@
+package pool
+
+import (
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/internal/base/work"
+)
+
+// cpuDelay is how long a job has run when the pool reads the processor time of its worker, from which that of the job
+// counts. The reading takes longer than a short job.
+const cpuDelay = 50 * time.Millisecond
+
+// A cpuStart says from where the processor time of a job counts.
+type cpuStart struct {
+	tree *process.Tree
+	used time.Duration // What tree had used before.
+}
+
+// countCPU sets the cpuStart of j after cpuDelay, unless the timer is stopped. tree is that of its worker.
+func (j *job) countCPU(tree *process.Tree) *time.Timer {
+	return time.AfterFunc(cpuDelay, func() {
+		if used, err := tree.CPU(); err == nil {
+			j.cpu.Store(&cpuStart{tree, used})
+		}
+	})
+}
+
+// describeWork returns what waits in the pool, and if withJobs is set, what runs.
+func (p *Pool) describeWork(withJobs bool) (w work.Pool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := time.Now()
+	var longest time.Duration // Of the jobs without a backlog.
+	for waiter := range p.machine.Waiters() {
+		j, age := p.jobs[waiter.ID], now.Sub(waiter.Since)
+		if j == nil || j.isReservation { // The queue of the registrars counts its runs.
+			continue
+		}
+		w.Waiting += waiter.Jobs
+		if j.backlog != (work.Backlog{}) {
+			w.Waits = append(w.Waits, work.Wait{Backlog: j.backlog, Age: age, HasJobs: waiter.Jobs > 0})
+		} else if waiter.Jobs > 0 {
+			longest = max(longest, age)
+		}
+	}
+	if longest > 0 {
+		w.Waits = append(w.Waits, work.Wait{Age: longest})
+	}
+	if withJobs {
+		for _, worker := range p.workers {
+			for _, j := range worker.jobs {
+				w.Jobs = append(w.Jobs, j.describe())
+			}
+		}
+	}
+	return w
+}
+
+// describe returns the description of j, which has a worker. The pool's mu is held.
+func (j *job) describe() work.Job {
+	state, _ := cluster.Current(j.ctx)
+	start := j.cpu.Load()
+	var tree *process.Tree
+	if start != nil {
+		tree = start.tree
+	} else if j.program == nil { // The tree of a program is set without the lock.
+		tree = j.worker.tree
+	}
+	d := work.Job{Context: state.Context, Opener: state.Peer, Endpoint: j.endpoint, Since: j.began, IsShared: j.isShared}
+	if tree == nil {
+		return d
+	}
+	d.Measure = func(d *work.Job) {
+		d.Memory, _ = tree.Memory(0) // Zero stands for unknown.
+		if start == nil {
+			return
+		}
+		if used, err := tree.CPU(); err == nil {
+			d.CPU = new(max(0, used-start.used))
+		}
+	}
+	return d
+}
+
+// describeWork is [Pool.describeWork] for all keys together.
+func (k *Keyed) describeWork(withJobs bool) (sum work.Pool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for key := range k.keys {
+		w := key.pool.describeWork(withJobs)
+		sum.Waiting += w.Waiting + float64(key.mailbox.Waiting())
+		sum.Waits, sum.Jobs = append(sum.Waits, w.Waits...), append(sum.Jobs, w.Jobs...)
+		if since := key.mailbox.WaitingSince(); !since.IsZero() {
+			sum.Waits = append(sum.Waits, work.Wait{Age: time.Since(since)})
+		}
+	}
+	sum.Waits = []work.Wait{{Age: work.LongestWait(sum.Waits)}}
+	return sum
+}

@@ -1,0 +1,224 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/work"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// Pools lists the pools and the queues of the cluster by name.
+type Pools struct {
+	Head
+	Pools      []NamedPool       `json:"pools" doc:"Sorted by name."`
+	QueueError string            `json:"queue_error,omitempty" doc:"Why queued runs are not counted."`
+	QueueLasts *bool             `json:"queue_lasts,omitempty" doc:"Whether the queue is on a disk or in a database. Absent if there is a queue_error."`
+	Silent     []identity.NodeID `json:"silent,omitempty" doc:"Nodes that may have pools, and did not answer in time."`
+}
+
+// A NamedPool sums up the pools and the queued runs of one name.
+type NamedPool struct {
+	Name        string         `json:"name" doc:"A pool with per_key has kind: before its name."`
+	Workers     int            `json:"workers" doc:"How many workers the pools can have."`
+	Busy        int            `json:"busy" doc:"Workers that have a job."`
+	Idle        int            `json:"idle" doc:"Workers that wait for one."`
+	Waiting     int            `json:"waiting" doc:"Jobs that wait at their callers or at the pools, and queued runs. Each counts once."`
+	Running     int            `json:"running" doc:"Jobs and runs that have a worker. Without a pool, the runs from the queue that nodes have."`
+	WaitSeconds *float64       `json:"wait_seconds,omitempty" doc:"How long the oldest of them has waited, or 0 if none waits. Absent if only nodes of earlier releases know it."`
+	Down        int            `json:"down,omitempty" doc:"How many of the pools have no working worker, or cannot store the files of jobs."`
+	Partial     bool           `json:"partial,omitempty" doc:"A node with such a pool is silent, so the numbers may be too low."`
+	Queue       *queue.Queue   `json:"queue,omitempty" doc:"The queued runs, if runs are accepted for the name."`
+	Nodes       []journal.Pool `json:"nodes" doc:"The pools. Their waiting and share leave out queued runs."`
+	History     []PoolSample   `json:"history,omitempty" doc:"With history=true: a sample for every 10 seconds of the last hour, the oldest first. Times of which this registrar knows nothing have none."`
+	Jobs        []PoolJob      `json:"jobs,omitempty" doc:"With name: the oldest running jobs, at most 256 of a node and 1000 in all."`
+}
+
+// A PoolJob is a job or a run that has a worker.
+type PoolJob struct {
+	Job         identity.UUID `json:"job" doc:"The id of the job or the run, as its client knows it."`
+	Run         bool          `json:"run,omitempty" doc:"It is a run."`
+	Context     identity.UUID `json:"context" doc:"The id of this attempt."`
+	By          string        `json:"by" doc:"Who started it, and after a slash for whom."`
+	Node        string        `json:"node" doc:"The name of the worker's node."`
+	Endpoint    string        `json:"endpoint"`
+	Since       time.Time     `json:"since" doc:"When it got its worker. On nodes of earlier releases, when it was sent there."`
+	CPUSeconds  *float64      `json:"cpu_seconds,omitempty" doc:"Processor time in user and system mode of the worker and all its descendants, including those that have ended, in steps of 0.01. It counts from the start of a program (protocol lines), and otherwise from 50 ms after the start of the job. Absent if it is unknown, as on other systems than Linux and on nodes of earlier releases."`
+	MemoryBytes int64         `json:"memory_bytes,omitempty" doc:"Resident memory of the worker and all its descendants now, including what the worker had before the job. Pages that they share count once. Absent if it is unknown."`
+	Shared      bool          `json:"shared,omitempty" doc:"The worker has had other jobs at the same time, which both figures include."`
+}
+
+// maxPoolJobs is how many jobs an answer lists.
+const maxPoolJobs = 1000
+
+func poolsOperation() huma.Operation {
+	op := operation("list-pools", "/v1/pools", "List pools with their queues")
+	op.Description = "The numbers may be up to a second old. Each registrar keeps its own history, which begins at its start."
+	return op
+}
+
+type poolsInput struct {
+	Name    string `query:"name" maxLength:"255" doc:"Only the pool of this name, with its running jobs. The list is empty if there is none."`
+	History bool   `query:"history" doc:"Add the samples of the last hour."`
+}
+
+func (s *Server) listPools(_ context.Context, in *poolsInput) (*headed[Pools], error) {
+	v := s.view()
+	list := s.pools.shared(in.Name, func() Pools { return s.describePools(in.Name) })
+	list.Head = v.head(0)
+	if in.History {
+		list.Pools = s.pools.withHistory(list.Pools, in.Name)
+	}
+	return answerWith(v, list.Head, list), nil
+}
+
+// describePools asks for the pools and the queue of that name, or for all if it is empty.
+func (s *Server) describePools(name string) Pools {
+	found := s.pools.survey(name, func(ctx context.Context) (queue.Status, error) { return s.queue.look(ctx, poolTimeout) })
+	list := Pools{Pools: found.byName(time.Now()), Silent: found.silent}
+	if found.queueErr != nil {
+		list.QueueError = found.queueErr.Error()
+	} else {
+		list.QueueLasts = new(found.queue.Lasts)
+	}
+	if name != "" {
+		list.Pools = slices.DeleteFunc(list.Pools, func(p NamedPool) bool { return p.Name != name })
+		for i := range list.Pools {
+			list.Pools[i].Jobs = s.poolJobs(found.pools)
+		}
+	}
+	return list
+}
+
+// A survey is what the nodes and the dispatcher have said at one moment.
+type survey struct {
+	pools    []journal.PoolLoad
+	silent   []identity.NodeID
+	missing  []string // The names of the pools that the silent nodes have had.
+	queue    queue.Status
+	queueErr error
+}
+
+// byName returns the sums for each name, sorted by name.
+func (s *survey) byName(now time.Time) []NamedPool {
+	pools, queues := make(map[string][]journal.PoolLoad), make(map[string]*queue.Queue)
+	for _, p := range s.pools {
+		pools[p.Actor.Name] = append(pools[p.Actor.Name], p)
+	}
+	for _, q := range s.queue.Queues {
+		queues[q.Actor] = &q
+	}
+	missing := slices.Sorted(slices.Values(s.missing))
+	names := slices.Concat(missing, slices.Collect(maps.Keys(pools)), slices.Collect(maps.Keys(queues)))
+	slices.Sort(names)
+	list := []NamedPool{}
+	for _, name := range slices.Compact(names) {
+		sum := sumPools(pools[name], queues[name], now)
+		sum.Name = name
+		_, sum.Partial = slices.BinarySearch(missing, name)
+		list = append(list, sum)
+	}
+	return list
+}
+
+// sumPools sums up the pools and the queue of one name. q may be nil.
+func sumPools(pools []journal.PoolLoad, q *queue.Queue, now time.Time) NamedPool {
+	sum := NamedPool{Queue: q, Nodes: []journal.Pool{}}
+	var waiting float64
+	var waits []work.Wait
+	hasOldWaits := false
+	for _, p := range pools {
+		p.Running = max(p.Running, p.Busy) // Nodes of earlier releases do not report Running.
+		p.Waiting, p.Share = wholeJobs(p.Work.Waiting), p.Work.Waiting
+		sum.Workers += p.Workers
+		sum.Busy += p.Busy
+		sum.Idle += p.Idle
+		sum.Running += p.Running
+		if p.Down {
+			sum.Down++
+		}
+		sum.Nodes = append(sum.Nodes, p.Pool)
+		waiting += p.Share
+		waits = append(waits, p.Work.Waits...)
+		hasOldWaits = hasOldWaits || p.IsOld && p.Waiting > 0
+	}
+	slices.SortStableFunc(sum.Nodes, func(a, b journal.Pool) int { return cmp.Compare(a.Actor.Node.Name, b.Actor.Node.Name) })
+	sum.Waiting = wholeJobs(waiting)
+	longest := work.LongestWait(waits)
+	if q != nil {
+		sum.Waiting += q.Waiting
+		longest = max(longest, q.Age(now))
+		if len(pools) == 0 {
+			sum.Running = q.Running
+		}
+	}
+	if longest > 0 || !hasOldWaits {
+		sum.WaitSeconds = new(toSeconds(longest))
+	}
+	return sum
+}
+
+// toSeconds returns d in seconds, with three decimals.
+func toSeconds(d time.Duration) float64 { return float64(d.Milliseconds()) / 1000 }
+
+// wholeJobs rounds up a sum of shares of jobs.
+func wholeJobs(shares float64) int {
+	const imprecision = 1e-6 // Three thirds may be a bit more than one.
+	return int(math.Ceil(shares - imprecision))
+}
+
+// samples returns the numbers of each name of which s knows something.
+func (s *survey) samples(now time.Time) []NamedPool {
+	if s.queueErr != nil && !errors.Is(s.queueErr, queue.ErrOld) { // Any number of runs may wait.
+		return nil
+	}
+	return slices.DeleteFunc(s.byName(now), func(p NamedPool) bool { return p.Partial && len(p.Nodes) == 0 && p.Waiting == 0 })
+}
+
+// poolJobs returns the oldest jobs of pools.
+func (s *Server) poolJobs(pools []journal.PoolLoad) []PoolJob {
+	var jobs []PoolJob
+	var contexts []Running
+	var isRun map[identity.UUID]bool // Only for nodes that do not say it.
+	for _, p := range pools {
+		if p.IsOld && len(p.Work.Jobs) > 0 && isRun == nil {
+			isRun = s.runningRuns()
+		}
+		for _, j := range p.Work.Jobs {
+			job := PoolJob{
+				Run: j.IsRun || isRun[j.Opener.UUID], Context: j.Context, By: j.Opener.Name, Node: p.Actor.Node.Name,
+				Endpoint: j.Endpoint, Since: j.Since, MemoryBytes: j.Memory, Shared: j.IsShared,
+			}
+			if j.CPU != nil {
+				job.CPUSeconds = new(toSeconds(*j.CPU))
+			}
+			jobs, contexts = append(jobs, job), append(contexts, Running{Context: j.Context, Opener: j.Opener})
+		}
+	}
+	s.nameJobs(contexts)
+	for i := range jobs {
+		jobs[i].Job = contexts[i].Job
+	}
+	slices.SortStableFunc(jobs, func(a, b PoolJob) int { return a.Since.Compare(b.Since) })
+	return jobs[:min(len(jobs), maxPoolJobs)]
+}
+
+// runningRuns returns the ids of the newest runs that run now.
+func (s *Server) runningRuns() map[identity.UUID]bool {
+	ids := make(map[identity.UUID]bool)
+	if s.cfg.Runs != nil {
+		for _, r := range s.cfg.Runs.Find(journal.RunQuery{Active: true, States: journal.RunRunning, Limit: journal.MaxPage}).Runs {
+			ids[r.ID] = true
+		}
+	}
+	return ids
+}

@@ -1,0 +1,123 @@
+package httpapi
+
+import (
+	"math"
+	"slices"
+	"time"
+)
+
+// Limits of the history of pools.
+const (
+	sampleEvery = 10 * time.Second
+	sampleAge   = time.Hour
+	maxSamples  = int(sampleAge / sampleEvery) // Of one name.
+	maxSeries   = 512                          // How many names have samples.
+)
+
+// A PoolSample has the numbers of a name at one moment.
+type PoolSample struct {
+	Time        time.Time `json:"time"`
+	Waiting     int       `json:"waiting"`
+	Running     int       `json:"running"`
+	WaitSeconds *float64  `json:"wait_seconds,omitempty" doc:"Absent if only nodes of earlier releases knew it."`
+	Partial     bool      `json:"partial,omitempty" doc:"A node with such a pool was silent, so the numbers may be too low."`
+}
+
+// A poolSeries keeps the samples of the last hour for each name. It has no clock and no lock. The zero value is ready.
+type poolSeries struct {
+	names map[string]*nameSeries
+}
+
+// A nameSeries has the samples of one name.
+type nameSeries struct {
+	points []point // The oldest first. There is at least one.
+	usedAt int64   // The time of the last point with any job, or 0.
+}
+
+// A point is a PoolSample in 24 bytes.
+type point struct {
+	at               int64 // Unix time in seconds.
+	waiting, running int32
+	waitMS           int32 // Negative if it is unknown.
+	isPartial        bool
+}
+
+// add adds a sample of each of pools, and drops what is older than sampleAge. If there are too many names, one that has
+// jobs replaces the one that has been without them for the longest time.
+func (s *poolSeries) add(now time.Time, pools []NamedPool) {
+	if s.names == nil {
+		s.names = make(map[string]*nameSeries)
+	}
+	for name, n := range s.names {
+		// Points from the future are left after the clock was set back.
+		n.points = slices.DeleteFunc(n.points, func(p point) bool { return p.isExpired(now) || p.at >= now.Unix() })
+		if n.usedAt = min(n.usedAt, now.Unix()-1); len(n.points) == 0 {
+			delete(s.names, name)
+		}
+	}
+	var newcomers []*NamedPool
+	for i := range pools {
+		if n := s.names[pools[i].Name]; n != nil {
+			n.add(now, &pools[i])
+		} else {
+			newcomers = append(newcomers, &pools[i])
+		}
+	}
+	for _, p := range newcomers {
+		if len(s.names) < maxSeries || p.hasJobs() && s.dropUnused(now) {
+			s.names[p.Name] = new(nameSeries)
+			s.names[p.Name].add(now, p)
+		}
+	}
+}
+
+// dropUnused removes the name that has had no jobs for the longest time. It reports false if all have jobs now.
+func (s *poolSeries) dropUnused(now time.Time) bool {
+	unused, since := "", now.Unix()
+	for name, n := range s.names {
+		if n.usedAt < since {
+			unused, since = name, n.usedAt
+		}
+	}
+	if since == now.Unix() {
+		return false
+	}
+	delete(s.names, unused)
+	return true
+}
+
+// of returns the samples of name that are younger than sampleAge, the oldest first.
+func (s *poolSeries) of(name string, now time.Time) (samples []PoolSample) {
+	n := s.names[name]
+	if n == nil {
+		return nil
+	}
+	for _, p := range n.points {
+		if p.isExpired(now) {
+			continue
+		}
+		sample := PoolSample{Time: time.Unix(p.at, 0).UTC(), Waiting: int(p.waiting), Running: int(p.running), Partial: p.isPartial}
+		if p.waitMS >= 0 {
+			sample.WaitSeconds = new(float64(p.waitMS) / 1000)
+		}
+		samples = append(samples, sample)
+	}
+	return samples
+}
+
+func (n *nameSeries) add(now time.Time, pool *NamedPool) {
+	p := point{at: now.Unix(), waiting: toInt32(float64(pool.Waiting)), running: toInt32(float64(pool.Running)), waitMS: -1, isPartial: pool.Partial}
+	if pool.WaitSeconds != nil {
+		p.waitMS = toInt32(*pool.WaitSeconds * 1000) // That holds 24 days, and nothing waits for more than 7.
+	}
+	if pool.hasJobs() {
+		n.usedAt = p.at
+	}
+	n.points = append(slices.Delete(n.points, 0, max(0, len(n.points)-maxSamples+1)), p)
+}
+
+func (p point) isExpired(now time.Time) bool { return p.at <= now.Add(-sampleAge).Unix() }
+
+func (p *NamedPool) hasJobs() bool { return p.Waiting > 0 || p.Running > 0 }
+
+func toInt32(n float64) int32 { return int32(min(math.Round(n), math.MaxInt32)) }

@@ -1,0 +1,209 @@
+package httpapi
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+const (
+	poolTimeout = 700 * time.Millisecond // How long a node or the dispatcher may take to answer.
+	poolWorkers = 64                     // How many nodes are asked at the same time.
+	// settleTime is how long after the registration of its actor a node may first report a pool.
+	settleTime = 5 * time.Second
+)
+
+// A poolWatch asks nodes for their pools, and keeps the samples of the last hour.
+//
+// The registry does not say which actors are pools. So the watch asks each node that has a new actor, and after that only
+// those that have pools.
+type poolWatch struct {
+	cfg       *Config
+	snapshots *snapshotter
+	ctx       context.Context // Of all questions, because requests share them.
+	stop      func()
+
+	mu      sync.Mutex // Guards what follows.
+	events  uint64     // How many events the registrar had had when hosts was last compared with its actors.
+	hosts   map[identity.UUID]*poolHost
+	answers map[string]*sharedPools // By the name that was asked for.
+	series  poolSeries
+}
+
+// A poolHost is a node that has actors.
+type poolHost struct {
+	seq       uint64    // That of its newest actor.
+	changed   time.Time // When seq was first seen.
+	isSettled bool      // It has answered a question that was sent settleTime after that.
+	names     []string  // Of the pools in its last answer.
+}
+
+// mayHave reports whether h may have a pool of that name, or any pool if name is empty.
+func (h *poolHost) mayHave(name string) bool {
+	return !h.isSettled || name == "" && len(h.names) > 0 || slices.Contains(h.names, name)
+}
+
+// A sharedPools is the answer for all requests that come while it is made, or within censusAge after that.
+type sharedPools struct {
+	get  func() Pools
+	made time.Time // Zero until then.
+}
+
+func newPoolWatch(cfg *Config, snapshots *snapshotter) *poolWatch {
+	w := &poolWatch{cfg: cfg, snapshots: snapshots, hosts: make(map[identity.UUID]*poolHost), answers: make(map[string]*sharedPools)}
+	w.ctx, w.stop = context.WithCancel(context.Background())
+	return w
+}
+
+// sample adds to the series until stop is called.
+func (w *poolWatch) sample() {
+	tick := time.NewTicker(sampleEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-w.ctx.Done():
+			return
+		}
+		now := time.Now()
+		found := w.survey("", w.cfg.GlanceAtQueue)
+		samples := found.samples(time.Now())
+		w.mu.Lock()
+		w.series.add(now, samples)
+		w.mu.Unlock()
+	}
+}
+
+// shared returns the result of describe, or that of a recent call with the same name. The caller must not modify it.
+func (w *poolWatch) shared(name string, describe func() Pools) Pools {
+	w.mu.Lock()
+	w.dropOldAnswers()
+	a := w.answers[name]
+	if a == nil {
+		a = new(sharedPools)
+		a.get = sync.OnceValue(func() Pools {
+			defer func() {
+				w.mu.Lock()
+				defer w.mu.Unlock()
+				a.made = time.Now()
+			}()
+			return describe()
+		})
+		w.answers[name] = a
+	}
+	w.mu.Unlock()
+	return a.get()
+}
+
+// dropOldAnswers removes the answers that no request may get any more. mu is held.
+func (w *poolWatch) dropOldAnswers() {
+	maps.DeleteFunc(w.answers, func(_ string, a *sharedPools) bool { return !a.made.IsZero() && time.Since(a.made) >= censusAge })
+}
+
+// withHistory returns a copy of pools with their samples. It adds name if only samples of that are left.
+func (w *poolWatch) withHistory(pools []NamedPool, name string) []NamedPool {
+	now := time.Now()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if pools = slices.Clone(pools); len(pools) == 0 && len(w.series.of(name, now)) > 0 {
+		pools = append(pools, sumPools(nil, nil, now))
+		pools[0].Name = name
+	}
+	for i := range pools {
+		pools[i].History = w.series.of(pools[i].Name, now)
+	}
+	return pools
+}
+
+// survey calls look, and asks the nodes that may have a pool of that name for their pools and for its jobs. If name is
+// empty, it asks all nodes that may have pools.
+func (w *poolWatch) survey(name string, look func(context.Context) (queue.Status, error)) *survey {
+	ctx, stop := context.WithTimeout(w.ctx, censusTimeout)
+	defer stop()
+	s := new(survey)
+	var asking sync.WaitGroup
+	asking.Go(func() { s.queue, s.queueErr = look(ctx) })
+	begun, nodes := time.Now(), w.nodesFor(name)
+	pools, hasAnswered := make([][]journal.PoolLoad, len(nodes)), make([]bool, len(nodes))
+	turns := make(chan struct{}, poolWorkers)
+	for i := range nodes {
+		if nodes[i].State != discovery.StateUp {
+			continue
+		}
+		turns <- struct{}{}
+		asking.Go(func() {
+			defer func() { <-turns }()
+			limited, stop := context.WithTimeout(ctx, poolTimeout)
+			defer stop()
+			loads, err := w.cfg.Pools(limited, nodes[i].Node.UUID, name)
+			pools[i], hasAnswered[i] = loads, err == nil
+		})
+	}
+	asking.Wait()
+
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for i := range nodes {
+		h := w.hosts[nodes[i].Node.UUID]
+		switch {
+		case h == nil: // It has left meanwhile.
+		case hasAnswered[i]:
+			h.isSettled, h.names = h.isSettled || begun.Sub(h.changed) >= settleTime, nil
+			for j := range pools[i] {
+				h.names = append(h.names, pools[i][j].Actor.Name)
+			}
+			s.pools = append(s.pools, pools[i]...)
+		default:
+			s.silent, s.missing = append(s.silent, nodes[i].Node), append(s.missing, h.names...)
+		}
+	}
+	return s
+}
+
+// nodesFor returns the nodes that may have a pool of that name, or any pool if name is empty.
+func (w *poolWatch) nodesFor(name string) []discovery.NodeRecord {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.dropOldAnswers()
+	if events := w.cfg.Registrar.Status().Events; events != w.events {
+		shot := w.snapshots.get(events)
+		w.events = shot.events
+		w.noteActors(shot.actors)
+	}
+	nodes := slices.DeleteFunc(w.cfg.Registrar.Nodes(), func(n discovery.NodeRecord) bool { return n.State == discovery.StateEvicted })
+	isListed := make(map[identity.UUID]bool, len(nodes))
+	nodes = slices.DeleteFunc(nodes, func(n discovery.NodeRecord) bool {
+		isListed[n.Node.UUID] = true
+		h := w.hosts[n.Node.UUID]
+		return h == nil || !h.mayHave(name)
+	})
+	maps.DeleteFunc(w.hosts, func(id identity.UUID, _ *poolHost) bool { return !isListed[id] })
+	return nodes
+}
+
+// noteActors unsettles the nodes that have new actors. mu is held.
+func (w *poolWatch) noteActors(actors []discovery.Record) {
+	now := time.Now()
+	for i := range actors {
+		a := &actors[i]
+		if strings.HasPrefix(a.Actor.Name, "entity:") { // They come and go all the time, and none is reported as a pool.
+			continue
+		}
+		h := w.hosts[a.Actor.Node.UUID]
+		if h == nil {
+			h = &poolHost{changed: now}
+			w.hosts[a.Actor.Node.UUID] = h
+		}
+		if a.Seq > h.seq {
+			h.seq, h.changed, h.isSettled = a.Seq, now, false
+		}
+	}
+}

@@ -1,0 +1,122 @@
+package journal
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/base/work"
+)
+
+const (
+	// maxWaits is how many waits of one pool a node reports.
+	maxWaits = 128
+	// measureTime is how long a node measures jobs for one answer. The others get no figures.
+	measureTime = 250 * time.Millisecond
+)
+
+// A PoolLoad is a pool with the work that waits and runs there.
+//
+// PoolLoad exists for Tandem's own registrars. The type of Work is internal.
+type PoolLoad struct {
+	Pool
+	Work work.Pool
+	// IsOld says that the node has not described the work, as those of earlier releases do. Work then has no waits, and
+	// its jobs have neither figures nor IsRun.
+	IsOld bool
+}
+
+// Pools asks a node for its pools. Those with the name jobsOf also list and measure their running jobs.
+func (c *Collector) Pools(ctx context.Context, node identity.UUID, jobsOf string) ([]PoolLoad, error) {
+	b, err := c.ask(ctx, node, must(encoder.Marshal(question{Running: true, Pools: true, JobsOf: jobsOf})))
+	if err != nil {
+		return nil, fmt.Errorf("ask node %v for its pools: %w", node, err)
+	}
+	return b.poolLoads(jobsOf), nil
+}
+
+// poolLoads returns the pools of b, which answers [Collector.Pools].
+func (b *batch) poolLoads(jobsOf string) []PoolLoad {
+	loads := make([]PoolLoad, len(b.Pools))
+	for i, p := range b.Pools {
+		l := &loads[i]
+		if l.Pool = p; i < len(b.PoolWork) && b.PoolWork[i] != nil {
+			l.Work = *b.PoolWork[i]
+			continue
+		}
+		l.IsOld, l.Work.Waiting = true, cmp.Or(p.Share, float64(p.Waiting))
+		for j := 0; j < len(b.Events) && p.Actor.Name == jobsOf; j++ {
+			// The oldest contexts have the workers, and the others wait.
+			if e := &b.Events[j]; e.Actor.UUID == p.Actor.UUID && !spread.IsQueue(e.Endpoint) && len(l.Work.Jobs) < max(p.Running, p.Busy) {
+				l.Work.Jobs = append(l.Work.Jobs, work.Job{Context: e.Context, Opener: e.Peer, Endpoint: e.Endpoint, Since: e.Time})
+			}
+		}
+	}
+	return loads
+}
+
+// answerPools fills b with the pools of this node and their work, and with the jobs of those that have the name jobsOf.
+func (n *Node) answerPools(jobsOf string, b *batch) {
+	room, end := maxBatch, time.Now().Add(measureTime)
+	for _, source := range n.oldestPools() {
+		pool := source.look()
+		var w *work.Pool
+		if source.work != nil {
+			w = new(source.work(pool.Actor.Name == jobsOf))
+			slices.SortFunc(w.Waits, func(a, b work.Wait) int { return cmp.Compare(b.Age, a.Age) })
+			slices.SortFunc(w.Jobs, func(a, b work.Job) int { return a.Since.Compare(b.Since) })
+			w.Waits, w.Jobs = w.Waits[:min(len(w.Waits), maxWaits)], w.Jobs[:min(len(w.Jobs), room)]
+			room -= len(w.Jobs)
+			n.describeJobs(w.Jobs, end)
+		}
+		b.Pools, b.PoolWork = append(b.Pools, pool), append(b.PoolWork, w)
+	}
+}
+
+// describeJobs marks the runs among jobs, and measures jobs until end.
+func (n *Node) describeJobs(jobs []work.Job, end time.Time) {
+	n.mu.Lock()
+	keeper, keepsRuns := n.runs.(indexedKeeper)
+	n.mu.Unlock()
+	for i := range jobs {
+		j := &jobs[i]
+		j.IsRun = keepsRuns && len(keeper.RunsWith([]identity.UUID{j.Opener.UUID})) > 0
+		if j.Measure != nil && time.Now().Before(end) {
+			j.Measure(j)
+		}
+	}
+}
+
+// halvePoolWork drops half of the jobs and waits of each pool, and reports whether there were any.
+func (b *batch) halvePoolWork() (hasShrunk bool) {
+	for _, w := range b.PoolWork {
+		if w != nil && len(w.Jobs)+len(w.Waits) > 0 {
+			w.Jobs, w.Waits, hasShrunk = w.Jobs[:len(w.Jobs)/2], w.Waits[:len(w.Waits)/2], true
+		}
+	}
+	return hasShrunk
+}
+
+// checkPoolWork returns an error if w, which may be nil, has a value that no pool reports. It also converts times to UTC
+// and shortens long texts.
+func checkPoolWork(w *work.Pool) error {
+	if w == nil {
+		return nil
+	}
+	if math.IsNaN(w.Waiting) || w.Waiting < 0 || w.Waiting > math.MaxInt32 {
+		return fmt.Errorf("a pool at which %v jobs wait", w.Waiting)
+	}
+	for i := range w.Jobs {
+		j := &w.Jobs[i]
+		if !isJSONTime(j.Since) || j.Memory < 0 || j.CPU != nil && *j.CPU < 0 {
+			return fmt.Errorf("job %v has an impossible time or size", j.Context)
+		}
+		j.Since, j.Endpoint, j.Opener.Name = j.Since.UTC(), clip(j.Endpoint), clip(j.Opener.Name)
+	}
+	return nil
+}
