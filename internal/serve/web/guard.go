@@ -27,6 +27,9 @@ type Guard struct {
 	// Defers reports whether the handler of a request checks its rights, with [Require]. Such a request
 	// needs only a token that is known. If nil, no handler does.
 	Defers func(r *http.Request) bool
+	// Exempts reports whether a request reads something that has no data, and so needs no token. If nil, only probes and
+	// the OpenAPI document need none.
+	Exempts func(r *http.Request) bool
 	// Delegates, unless it is nil, takes the place of Tokens. It returns the context for a request with token, and the
 	// name under which that request acts, or the reason to refuse it. Such a request has the scope call and no other.
 	Delegates func(ctx context.Context, token string) (_ context.Context, caller string, refusal *Problem)
@@ -126,6 +129,8 @@ func (g *Guard) admit(r *http.Request) (owner string, refusal *Problem) {
 		}
 	}
 	switch {
+	case g.Tokens != nil && reads && g.Exempts != nil && g.Exempts(r):
+		return "", nil
 	case g.Tokens != nil && reads:
 		return g.checkToken(r, keys.Observe)
 	case g.Tokens != nil:
@@ -141,15 +146,13 @@ func (g *Guard) admit(r *http.Request) (owner string, refusal *Problem) {
 // passHost is the hint for a cross-site error, which a proxy can cause for the server's own pages.
 const passHost = "if the page is from this server, a proxy has changed the header Host and must pass it on; in nginx: proxy_set_header Host $http_host"
 
-// isOpen reports whether path can be read without a token. That holds for probes, the OpenAPI document and the
-// dashboard's static files.
+// isOpen reports whether path can be read without a token. That holds for probes and the OpenAPI document.
 func isOpen(path string) bool {
 	switch path {
 	case "/livez", "/readyz", "/openapi.json", "/openapi.yaml":
 		return true
 	}
-	asset, ok := strings.CutPrefix(path, "/dashboard/")
-	return ok && strings.Contains(asset, ".") && !strings.Contains(asset, "/")
+	return false
 }
 
 // checkToken returns the owner of r's token, or an error if the token is unknown or lacks the scope need.

@@ -3,6 +3,7 @@ package web
 import (
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
@@ -17,80 +18,98 @@ const (
 	// tokenCookie held the token itself in earlier releases. It is deleted.
 	tokenCookie = "tandem_token"
 
-	loginPath = "/login"
-	maxLogin  = 4 << 10 // maximum size of the login form in bytes
+	loginPath  = "/login"
+	logoutPath = "/logout"
+	maxLogin   = 4 << 10 // maximum size of the login form in bytes
 )
 
 // loginPolicy lets the page use our style sheet and icon and send its form here, and nothing else.
 const loginPolicy = "default-src 'none'; style-src 'self'; img-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'"
 
+// loginPage has only relative URLs, because a proxy may serve it below a path. The form goes to the URL of the page, with
+// its query.
 const loginPage = `<!doctype html>
 <html lang="en">
 <head>
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <meta name="color-scheme" content="light dark">
-<title>Tandem: token</title>
-<link rel="icon" href="/dashboard/icon.svg">
-<link rel="stylesheet" href="/dashboard/style.css">
+<title>Log in · Tandem</title>
+<link rel="icon" href="dashboard/icon.svg">
+<link rel="stylesheet" href="dashboard/style.css">
 </head>
-<body>
+<body class="login">
 <main>
-<section>
-<h1>Tandem</h1>
-<form method="post" action="/login">
-<p><label>Token <input name="token" type="password" required autofocus autocomplete="current-password" size="40"></label>
-<button>Open</button></p>
+<h1><img class="logo" src="dashboard/icon.svg" alt="" width="32" height="32"> Tandem</h1>
+<form method="post">
+<label for="token">Token</label>
+<input id="token" name="token" type="password" required autofocus autocomplete="current-password">
+<button>Log in</button>
 <p role="alert">MESSAGE</p>
-<p class="note">Tokens are in the file <code>tokens</code> of the cluster's keys directory. The dashboard needs one with the scope observe, and to cancel actors also cancel.</p>
 </form>
-</section>
+<p class="note">A token with the scope <code>call</code> shows your own work, and one with <code>observe</code> shows the whole cluster. An operator makes one with <code>tandem registrar keys token</code>.</p>
 </main>
 </body>
 </html>
 `
 
-// login serves the page on which users enter a token, and redirects browsers without a
-// session to it. It reports whether it has answered r.
+// login serves the page on which users enter a token, and their logout. It reports whether it has answered r.
 func (g *Guard) login(w http.ResponseWriter, r *http.Request) bool {
-	switch isPage := r.Method == http.MethodGet || r.Method == http.MethodHead; {
-	case g.Tokens == nil || g.Sessions == nil:
+	switch path := r.URL.Path; {
+	case g.Tokens == nil || g.Sessions == nil, path != loginPath && path != logoutPath:
 		return false
-	case isPage && r.URL.Path == loginPath:
+	case path == loginPath && (r.Method == http.MethodGet || r.Method == http.MethodHead):
 		showLogin(w, r, http.StatusOK, "")
-	case isPage && r.URL.Path == "/" && strings.Contains(r.Header.Get("Accept"), "text/html") && !g.mayObserve(r):
-		http.Redirect(w, r, loginPath, http.StatusSeeOther)
-	case r.Method == http.MethodPost && r.URL.Path == loginPath:
-		g.takeToken(w, r)
-	default:
+	case r.Method != http.MethodPost:
 		return false
+	default:
+		if err := g.crossOrigin.Check(r); err != nil {
+			Problemf(http.StatusForbidden, "cross-site", "web pages of other sites cannot log in or out: %v", err).WithHint(passHost).Write(w)
+		} else if path == loginPath {
+			g.takeToken(w, r)
+		} else {
+			g.logout(w, r)
+		}
 	}
 	return true
 }
 
-// mayObserve reports whether r has a token or session with the scope observe.
-func (g *Guard) mayObserve(r *http.Request) bool {
-	_, allowed := g.rights(r, keys.Observe)
-	return allowed
-}
+// ownPage matches the pages to which a login may lead: plain segments without dots, and perhaps a query or a fragment.
+var ownPage = regexp.MustCompile(`^(\w[\w-]*/?)*([?#][!-~]*)?$`)
 
-// takeToken handles the login form. For a valid token, it sets the session cookie and redirects to the dashboard.
+// takeToken handles the login form. For a valid token, it sets the session cookie and redirects to the page next.
 func (g *Guard) takeToken(w http.ResponseWriter, r *http.Request) {
-	if err := g.crossOrigin.Check(r); err != nil {
-		Problemf(http.StatusForbidden, "cross-site", "web pages of other sites cannot log in: %v", err).WithHint(passHost).Write(w)
-		return
-	}
 	r.Body = http.MaxBytesReader(w, r.Body, maxLogin)
 	token := formToken(r)
-	if _, allowed := g.Tokens.Check(token, keys.Observe); !allowed {
-		showLogin(w, r, http.StatusUnauthorized, "This token is unknown, or does not have the scope observe.")
+	_, observes := g.Tokens.Check(token, keys.Observe)
+	if _, calls := g.Tokens.Check(token, keys.Call); !observes && !calls {
+		showLogin(w, r, http.StatusUnauthorized, "This token is unknown, or has neither the scope observe nor call.")
 		return
 	}
+	setSession(w, r, g.Sessions.Open(token), int(keys.SessionTime.Seconds()))
+	next := r.URL.Query().Get("next")
+	if !ownPage.MatchString(next) {
+		next = ""
+	}
+	w.Header().Set("Location", "./"+next) // http.Redirect would make it absolute.
+	w.WriteHeader(http.StatusSeeOther)
+}
+
+// logout ends the session of r, and deletes its cookie.
+func (g *Guard) logout(w http.ResponseWriter, r *http.Request) {
+	if c, err := r.Cookie(cookieName); err == nil {
+		g.Sessions.Close(c.Value)
+	}
+	setSession(w, r, "", -1)
+	w.WriteHeader(http.StatusNoContent)
+}
+
+// setSession sets the cookie. Without a path, the browser takes the directory of the URL that it has asked for, which is
+// right below a path of a proxy, too.
+func setSession(w http.ResponseWriter, r *http.Request, session string, seconds int) {
 	http.SetCookie(w, &http.Cookie{
-		Name: cookieName, Value: g.Sessions.Open(token), Path: "/", MaxAge: int(keys.SessionTime.Seconds()),
-		HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: r.TLS != nil,
+		Name: cookieName, Value: session, MaxAge: seconds, HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: r.TLS != nil,
 	})
-	http.Redirect(w, r, "/", http.StatusSeeOther)
 }
 
 // formToken returns the token in the login form, or "" if the form cannot be read.

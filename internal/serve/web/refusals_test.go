@@ -24,7 +24,7 @@ func logged(t *testing.T) func(method, path, token, form string) string {
 	if err := keys.Create(dir); err != nil {
 		t.Fatal(err)
 	}
-	text := "observe ann~secret-secret-secret\ncall bob~secret-secret-secret\nadmin old~secret-secret-secret expires=1999-01-01T00:00:00Z\n"
+	text := "observe ann~secret-secret-secret\ncancel bob~secret-secret-secret\nadmin old~secret-secret-secret expires=1999-01-01T00:00:00Z\n"
 	if err := os.WriteFile(filepath.Join(dir, keys.Tokens), []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}

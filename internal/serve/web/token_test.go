@@ -18,6 +18,8 @@ import (
 const (
 	looks   = "looks-looks-looks-looks"
 	cancels = "cancels-cancels-cancels"
+	calls   = "calls-calls-calls-calls"
+	uses    = "uses-uses-uses-uses-uses"
 	odd     = `odd;"\odd,%6fdd+ödd=`
 )
 
@@ -28,7 +30,7 @@ func guarded(t *testing.T) *httptest.Server {
 	if err := keys.Create(dir); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(dir, keys.Tokens), []byte("observe "+looks+"\nobserve,cancel "+cancels+"\nobserve "+odd+"\n"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, keys.Tokens), []byte("observe "+looks+"\nobserve,cancel "+cancels+"\nobserve "+odd+"\ncall "+calls+"\ntools "+uses+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	tokens, err := keys.OpenTokens(dir)
@@ -40,6 +42,7 @@ func guarded(t *testing.T) *httptest.Server {
 		t.Fatal(err)
 	}
 	g := &Guard{Where: "registrar", Tokens: tokens, Sessions: keys.NewSessions(ring, tokens), Insecure: true, Needs: func(*http.Request) keys.Scope { return keys.Cancel }}
+	g.Exempts = func(r *http.Request) bool { return r.URL.Path == "/dashboard/style.css" }
 	s := httptest.NewServer(g.Protect(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, "done")
 	}), slog.New(slog.DiscardHandler)))
@@ -68,7 +71,7 @@ func TestGuard_wantsATokenForThat(t *testing.T) {
 		{"GET", "/livez", "", 200},
 		{"GET", "/readyz", "", 200},
 		{"GET", "/dashboard/style.css", "", 200},
-		{"GET", "/", "", 401},
+		{"POST", "/dashboard/style.css", "", 401},
 	} {
 		r, err := http.NewRequestWithContext(t.Context(), tt.method, s.URL+tt.path, nil)
 		if err != nil {
@@ -120,8 +123,8 @@ func TestGuard_browsersLogIn(t *testing.T) {
 		r.Header.Set("Sec-Fetch-Site", site)
 		return do(t, browser, r)
 	}
-	if answer, page := visit("/"); answer.Request.URL.Path != loginPath || !strings.Contains(page, `type="password"`) || strings.Contains(page, "<script") {
-		t.Errorf("without a token, / leads to %s: %s", answer.Request.URL, page)
+	if answer, page := visit(loginPath); !strings.Contains(page, `type="password"`) || strings.Contains(page, "<script") {
+		t.Errorf("the page at %s: %s", answer.Request.URL, page)
 	}
 	if answer, page := say("wrong-wrong-wrong", "same-origin"); answer.StatusCode != 401 || !strings.Contains(page, "is unknown") || strings.Contains(page, "wrong") {
 		t.Errorf("a wrong token: %s, %s", answer.Status, page)
@@ -144,7 +147,7 @@ func TestGuard_browsersLogIn(t *testing.T) {
 // The cookie of earlier releases held the token: it lets nobody in, and is deleted.
 func TestGuard_forgetsTheTokenInAnOldCookie(t *testing.T) {
 	s := guarded(t)
-	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, s.URL+"/", nil)
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, s.URL+loginPath, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
