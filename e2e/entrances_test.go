@@ -13,8 +13,8 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
-	"github.com/tandem-actors/tandem/internal/testkit/otlpsink"
 	"github.com/tandem-actors/tandem/internal/testkit/browser"
+	"github.com/tandem-actors/tandem/internal/testkit/otlpsink"
 )
 
 // An entrance is one way to stop work.

@@ -21,6 +21,9 @@ type Source struct {
 	Scan runs.Lister
 	// Batches returns up to two batches whose ids end with these digits, and why there may be others. It may be nil.
 	Batches func(digits string) (ids []identity.UUID, doubt string)
+	// Watch is called when a count begins, which may happen twice for one answer. Its result gets each run that is counted
+	// one by one, the newest first. Watch may be nil.
+	Watch func() (counted func(*journal.Run))
 }
 
 // scanPage is how many runs are read at once.
@@ -115,6 +118,9 @@ func (s *Source) count(ctx context.Context, c census) (*Batch, error) {
 
 func (s *Source) countOnce(ctx context.Context, c census) (*Batch, error) {
 	t := tally{Batch: Batch{Selection: c.Selection}, newest: make(map[string]identity.UUID), repeats: make(map[repeat]bool)}
+	if s.Watch != nil {
+		t.counted = s.Watch()
+	}
 	q := c.Selection.Query()
 	if c.Queued > 0 {
 		t.Counts.Queued = c.Queued
@@ -161,6 +167,7 @@ type tally struct {
 	isDescribed bool                     // Label, By and Actor are set.
 	newest      map[string]identity.UUID // By state.
 	repeats     map[repeat]bool          // The runs that are repeated, and have not come yet.
+	counted     func(*journal.Run)       // It may be nil.
 }
 
 // A repeat is a run that a run of this owner says it repeats.
@@ -184,6 +191,9 @@ func (t *tally) add(r *journal.Run) bool {
 	if isRepeated {
 		t.Repeated++
 		return true
+	}
+	if t.counted != nil {
+		t.counted(r)
 	}
 	*t.Counts.Of(r.State)++
 	t.newest[r.State] = cmp.Or(t.newest[r.State], r.ID)

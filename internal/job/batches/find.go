@@ -36,10 +36,15 @@ type Finder struct {
 	// List is used if no registrar answers questions about batches, or if Queue is nil.
 	List  runs.Lister
 	Queue *queue.Client
+	// Local, unless it is nil, answers in place of the registrars.
+	Local *Source
 }
 
 // ask asks a registrar. Those of earlier releases only list runs, so then ask reads their lists.
 func (f Finder) ask(ctx context.Context, q question) (a answer, err error) {
+	if f.Local != nil {
+		return f.Local.answer(ctx, q)
+	}
 	if f.Queue != nil {
 		limited, stop := context.WithTimeout(ctx, answerTimeout)
 		defer stop()

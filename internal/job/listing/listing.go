@@ -63,6 +63,8 @@ type List struct {
 type Query struct {
 	By    string // Only those of this owner, unless it is empty.
 	Limit int
+	// NoRuns leaves out the runs.
+	NoRuns bool
 }
 
 // Jobs lists what q selects. The caller must remove the Summary of runs that its client may not read.
@@ -83,6 +85,14 @@ func Jobs(ctx context.Context, n *cluster.Node, q Query) (List, error) {
 	}
 	if err := identifyRuns(ctx, list, q, &active, &found); err != nil {
 		return List{}, err
+	}
+	if q.NoRuns {
+		isRun := make(map[identity.UUID]bool)
+		for i := range active.Runs {
+			isRun[active.Runs[i].ID] = true
+		}
+		found.Items = slices.DeleteFunc(found.Items, func(i work.Item) bool { return isRun[ofItem(&i).ID] })
+		active = journal.RunList{Doubt: active.Doubt}
 	}
 	return Merge(&active, found, q.Limit), nil
 }

@@ -206,6 +206,7 @@ type registrar struct {
 	voter       *lease.Server
 	mesh        mesh
 	stopMesh    func() // stops mesh.run
+	node        *sharedNode
 	http        *httpapi.Server
 	data        *transport.NATS // For events and requests, so that the registry never waits for them.
 	journal     *journal.Collector
@@ -253,13 +254,15 @@ func (r *registrar) start(ctx context.Context) (err error) {
 		return err
 	}
 	r.startMesh()
+	r.node = &sharedNode{start: r.nodeStarter(url), log: r.cfg.Logger}
 	r.http = httpapi.NewServer(httpapi.Config{
-		Registrar: r.discovery, Journal: r.journal, Runs: r.history, History: r.history, DeclareDead: r.history.DeclareDead, Voter: r.voter, TraceURL: r.cfg.TraceURL, Cancel: r.canceller(url), DrainNode: r.drainer(url), ReadOnly: !r.cfg.Actions,
+		Registrar: r.discovery, Journal: r.journal, Runs: r.history, History: r.history, DeclareDead: r.history.DeclareDead, Voter: r.voter, TraceURL: r.cfg.TraceURL, Cancel: r.canceller(), DrainNode: r.drainer(), ReadOnly: !r.cfg.Actions,
 		Tokens: r.keys.clients(), Sessions: r.keys.browsers(), Public: !address.IsLoopback(r.listener.Addr().String()),
 		Ring: r.ring.Members, Ready: r.isServing, Probe: r.probe, Certificate: r.certificate, Version: r.cfg.Version, Logger: r.cfg.Logger,
 		Clocks: r.clocks.Report, AskCheckup: r.askCheckup, Backups: r.history, Locate: r.locate, Enrolling: r.cfg.Enrolling,
 		Queue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Look,
 		Pools: r.journal.Pools, GlanceAtQueue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Glance,
+		Work: r.work(),
 	})
 	if err := errors.Join(r.serveCheckups(ctx), r.serveBatches()); err != nil {
 		return err

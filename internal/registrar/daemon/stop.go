@@ -25,6 +25,9 @@ func (r *registrar) parts() (parts []part) {
 	} else if r.listener != nil {
 		parts = append(parts, part{"http", func(context.Context) error { return r.listener.Close() }})
 	}
+	if r.node != nil {
+		parts = append(parts, part{"node of the dashboard", func(context.Context) error { r.node.close(); return nil }})
+	}
 	if r.data != nil {
 		parts = append(parts, part{"nats service", func(context.Context) error { return r.closeService() }})
 	}

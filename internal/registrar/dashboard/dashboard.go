@@ -1,34 +1,25 @@
-// Package dashboard is the web page of a registrar. It shows the nodes and actors of the cluster,
-// and who canceled what. The page is part of the binary and loads nothing from other sites.
+// Package dashboard is the web pages of a registrar. They show runs, batches, pools, nodes and actors, and who canceled
+// what. They are part of the binary and load nothing from other sites.
 //
-// The page gets all changes over one stream, at most ten times a second. The server limits how
-// much it sends, so that browsers can show a cluster of any size.
+// routes.go lists the routes and who may use them, and user.go says whose work a user may see and change. Pages ask
+// again each second, so memo.go lets them share answers. Each answer has a bound, so that browsers can show a cluster of
+// any size.
 package dashboard
 
 import (
 	"context"
-	"embed"
-	"io/fs"
-	"net/http"
-	"strings"
+	"errors"
+	"log/slog"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/discovery"
-	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// prefix is the path of everything except the page itself.
-const prefix = "/dashboard/"
-
-// policy lets the page load files from this server only, and run no inline scripts, so that markup in an actor's
-// name is harmless.
-const policy = "default-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
-
-//go:embed static
-var static embed.FS
-
-// A Config says what a dashboard shows. Only Cancel and Cancels may be left out.
+// A Config says what a dashboard shows. Cancel, Cancels and the fields of Work may be left out.
 type Config struct {
 	// Look returns the current state of the cluster. The caller must not modify it.
 	Look func() View
@@ -45,7 +36,37 @@ type Config struct {
 	Stop <-chan struct{}
 	// Cancel cancels an actor in the name of a user of the page. If nil, the page is read-only.
 	Cancel func(ctx context.Context, c Cancel) error
+	// Explain explains an id to somebody who may see everything.
+	Explain func(ctx context.Context, id string) (*journal.Explanation, error)
+	// Logger gets the changes that users make.
+	Logger *slog.Logger
+	Work
 }
+
+// Work is how a dashboard reaches runs, batches and jobs.
+type Work struct {
+	// History has the runs. If nil, there are none.
+	History History
+	// Queue reaches the queue of the registrars. If nil, no batch is paused.
+	Queue *queue.Client
+	// WithNode calls f with a node. If nil, everything fails that needs one.
+	WithNode func(ctx context.Context, f func(*cluster.Node) error) error
+}
+
+// A History has the records of runs. That of a registrar implements it.
+type History interface {
+	Page(q journal.RunQuery) journal.RunList
+	Scan(q journal.RunQuery) journal.RunList
+	Record(id identity.UUID) (_ *journal.RunRecord, doubt string)
+	Batches(digits string) (ids []identity.UUID, doubt string)
+}
+
+type noHistory struct{}
+
+func (noHistory) Page(journal.RunQuery) journal.RunList             { return journal.RunList{} }
+func (noHistory) Scan(journal.RunQuery) journal.RunList             { return journal.RunList{} }
+func (noHistory) Record(identity.UUID) (*journal.RunRecord, string) { return nil, "" }
+func (noHistory) Batches(string) ([]identity.UUID, string)          { return nil, "" }
 
 // A View is what a registrar knows at one moment.
 type View struct {
@@ -58,48 +79,43 @@ type View struct {
 	Ring func() []discovery.RingMember
 }
 
-// A Dashboard answers the requests of the page.
+// A Dashboard answers the requests of the pages.
 type Dashboard struct {
-	cfg     Config
-	encoder encoder
+	cfg       Config
+	encoder   encoder
+	life      context.Context // Of the work that goes on when its browser leaves. Close ends it.
+	end       context.CancelFunc
+	lists     *memo         // For lists and batches.
+	logs      *memo         // For the contents of runs and parts of their logs, which are larger.
+	downloads chan struct{} // Semaphore for files that are being saved. Further ones are refused.
 }
 
-// New returns a dashboard. It has no goroutine of its own.
-func New(cfg Config) *Dashboard { return &Dashboard{cfg: cfg} }
+// Limits of the memory that the pages can take.
+const (
+	maxLists     = 128
+	maxLogs      = 32
+	maxDownloads = 8
+)
 
-// Mount adds the page to mux at /, for browsers only, and everything that it needs below
-// [prefix]. That is not a public API: it changes with the page.
-func (d *Dashboard) Mount(mux *http.ServeMux) {
-	nothing := web.NotFound(http.NewServeMux())
-	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Vary", "Accept")
-		if strings.Contains(r.Header.Get("Accept"), "text/html") {
-			serveFile(w, r, "page.html")
-			return
+// New returns a dashboard. The caller must close it.
+func New(cfg Config) *Dashboard {
+	if cfg.History == nil {
+		cfg.History = noHistory{}
+	}
+	if cfg.WithNode == nil {
+		cfg.WithNode = func(context.Context, func(*cluster.Node) error) error {
+			return errors.New("this registrar cannot join the cluster")
 		}
-		nothing(w, r)
-	})
-	mux.HandleFunc("GET "+prefix+"{file}", func(w http.ResponseWriter, r *http.Request) {
-		if name := r.PathValue("file"); isFile(name) {
-			serveFile(w, r, name)
-			return
-		}
-		nothing(w, r)
-	})
-	mux.HandleFunc("GET "+prefix+"stream", d.stream)
-	mux.HandleFunc("GET "+prefix+"actors", d.actors)
-	mux.HandleFunc("POST "+prefix+"cancel/{uuid}", d.cancel)
+	}
+	d := &Dashboard{cfg: cfg, downloads: make(chan struct{}, maxDownloads)}
+	d.life, d.end = context.WithCancel(context.Background())
+	d.lists, d.logs = newMemo(d.life, maxLists), newMemo(d.life, maxLogs)
+	return d
 }
 
-func isFile(name string) bool {
-	info, err := fs.Stat(static, "static/"+name)
-	return err == nil && !info.IsDir()
-}
-
-// serveFile answers with a file of the page.
-func serveFile(w http.ResponseWriter, r *http.Request, name string) {
-	w.Header().Set("Content-Security-Policy", policy)
-	w.Header().Set("Referrer-Policy", "no-referrer")
-	w.Header().Set("Cache-Control", "no-cache") // The registrar may be upgraded at the same address.
-	http.ServeFileFS(w, r, static, "static/"+name)
+// Close interrupts the actions that still run, and waits for the goroutines of d. It may be called twice.
+func (d *Dashboard) Close() {
+	d.end()
+	d.lists.wait()
+	d.logs.wait()
 }

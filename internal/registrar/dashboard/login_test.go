@@ -31,7 +31,7 @@ func TestLogin_fromAnotherMachineWithoutTLS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &browser.Page{TB: t, Tab: browser.Open(t, "http://registrar.test:"+u.Port(), chromedp.Flag("host-resolver-rules", "MAP registrar.test 127.0.0.1"))}
+	p := &browser.Page{TB: t, Tab: browser.Open(t, "http://registrar.test:"+u.Port()+"/login", chromedp.Flag("host-resolver-rules", "MAP registrar.test 127.0.0.1"))}
 	ctx, stop := context.WithTimeout(p.Tab, testTimeout)
 	defer stop()
 	answer, err := chromedp.RunResponse(ctx, chromedp.SendKeys("input", token), chromedp.Click("button"))

@@ -17,8 +17,8 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/testkit"
-	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/internal/testkit/browser"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // Who opens the page finds the actor, cancels it with a reason, and sees who did

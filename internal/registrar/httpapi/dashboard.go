@@ -17,5 +17,6 @@ func (s *Server) dashboard() *dashboard.Dashboard {
 		},
 		Journal: s.cfg.Journal.Ring(), Cancels: s.cfg.Journal.Cancels, Registry: s.feed.Ring,
 		Admit: s.admit, Stop: s.draining, Cancel: cancel,
+		Explain: s.findExplanation, Logger: s.cfg.Logger, Work: s.cfg.Work,
 	})
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/duration"
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/registrar/dashboard"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -38,11 +39,28 @@ type RunOutput struct {
 	Head
 	Run    journal.Run `json:"run"`
 	Output string      `json:"output" doc:"The last 32 KiB, as text. Gateways have all that is kept."`
+	RunFailure
+}
+
+// A RunFailure says why a run has not succeeded.
+type RunFailure struct {
+	Error      *dashboard.RunError `json:"error,omitempty" doc:"The error of a run that has failed. Only for its owner and admins."`
+	Incomplete string              `json:"incomplete,omitempty" doc:"Why the error may lack a part."`
+}
+
+// A RunDetails is a run with its error.
+type RunDetails struct {
+	Head
+	Run journal.Run `json:"run"`
+	RunFailure
 }
 
 func (s *Server) registerRuns(api huma.API) {
 	huma.Register(api, operation("list-runs", "/v1/runs", "List runs", http.StatusBadRequest), s.listRuns)
-	op := operation("get-run-output", "/v1/runs/{id}/output", "Show the latest output of a run", http.StatusForbidden, http.StatusNotFound, http.StatusBadGateway)
+	op := operation("get-run", "/v1/runs/{id}", "Show a run, with the type and stack trace of its error", http.StatusNotFound, http.StatusBadGateway)
+	op.Description = "Those who may read the output of the run also get its summary and its error. Gateways have its arguments and its result."
+	huma.Register(api, op, s.getRun)
+	op = operation("get-run-output", "/v1/runs/{id}/output", "Show the latest output of a run", http.StatusForbidden, http.StatusNotFound, http.StatusBadGateway)
 	op.Description = "This needs a token with the scope admin, or one of the run's owner with observe and call. Without tokens, only processes on the host of the registrar can do it."
 	huma.Register(api, op, s.runOutput)
 }
@@ -116,17 +134,40 @@ type runInput struct {
 	ID string `path:"id" format:"uuid" doc:"The whole id."`
 }
 
+// findRun returns the run with a whole id.
+func (s *Server) findRun(id string) (none journal.Run, err error) {
+	switch found := s.findRuns(journal.RunQuery{ID: id, Limit: 1, Private: true}); {
+	case len(found.Runs) > 0:
+		return found.Runs[0], nil
+	case found.Doubt != "":
+		return none, web.Problemf(http.StatusBadGateway, "unreachable", "run %s was not found, but may exist: %s", id, found.Doubt)
+	default:
+		return none, web.Problemf(http.StatusNotFound, "not-found", "no run with the id %s is known%s", id, reach(found))
+	}
+}
+
+func (s *Server) getRun(ctx context.Context, in *runInput) (*headed[RunDetails], error) {
+	v := s.view()
+	run, err := s.findRun(in.ID)
+	if err != nil {
+		return nil, err
+	}
+	answer := RunDetails{Head: v.head(0), Run: run}
+	if web.RequireOwner(ctx, run.By, keys.Admin) == nil {
+		answer.Error, answer.Incomplete = s.pages.ErrorOf(run)
+	} else {
+		answer.Run.Summary = ""
+	}
+	return answerWith(v, answer.Head, answer), nil
+}
+
 func (s *Server) runOutput(ctx context.Context, in *runInput) (*headed[RunOutput], error) {
 	v := s.view()
-	found := s.findRuns(journal.RunQuery{ID: in.ID, Limit: 1, Private: true})
-	switch {
-	case len(found.Runs) > 0:
-	case found.Doubt != "":
-		return nil, web.Problemf(http.StatusBadGateway, "unreachable", "run %s was not found, but may exist: %s", in.ID, found.Doubt)
-	default:
-		return nil, web.Problemf(http.StatusNotFound, "not-found", "no run with the id %s is known%s", in.ID, reach(found))
+	run, err := s.findRun(in.ID)
+	if err != nil {
+		return nil, err
 	}
-	answer := RunOutput{Head: v.head(0), Run: found.Runs[0]}
+	answer := RunOutput{Head: v.head(0), Run: run}
 	if refusal := web.RequireOwner(ctx, answer.Run.By, keys.Admin); refusal != nil {
 		return nil, refusal
 	}
@@ -135,6 +176,7 @@ func (s *Server) runOutput(ctx context.Context, in *runInput) (*headed[RunOutput
 		return nil, web.Problemf(http.StatusBadGateway, "unreachable", "%v", err)
 	}
 	answer.Output = strings.ToValidUTF8(string(text), "\uFFFD")
+	answer.Error, answer.Incomplete = s.pages.ErrorOf(run)
 	return answerWith(v, answer.Head, answer), nil
 }
 

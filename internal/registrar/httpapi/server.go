@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"strings"
 	"sync"
 	"time"
 
@@ -64,6 +63,8 @@ type Config struct {
 	TraceURL string
 	// Cancel cancels an actor or a context for a client. If nil, clients cannot cancel.
 	Cancel func(ctx context.Context, c dashboard.Cancel) error
+	// Work is how the dashboard reaches runs, batches and jobs.
+	Work dashboard.Work
 	// DrainNode asks a node to drain, as [drain.Ask] does. If nil, clients cannot drain nodes.
 	DrainNode func(ctx context.Context, node identity.NodeID, r drain.Request) (time.Duration, error)
 	// ReadOnly says that users of the dashboard may not cancel anything there.
@@ -138,6 +139,7 @@ func (c Config) withDefaults() Config {
 type Server struct {
 	cfg       Config
 	web       *web.Server
+	pages     *dashboard.Dashboard
 	snapshots *snapshotter
 	feed      *feed
 	run       string // the RUN part of the indexes of journal events
@@ -169,6 +171,7 @@ func NewServer(cfg Config) *Server {
 	s.probes = make(chan struct{}, maxProbes)
 	s.backups = make(chan struct{}, maxBackups)
 	s.wg.Go(func() { s.feed.follow(s.draining) })
+	s.pages = s.dashboard()
 	s.web = web.NewServer(s.handler(), s.cfg.Logger)
 	return s
 }
@@ -183,12 +186,13 @@ func (s *Server) Close(ctx context.Context) error {
 	s.pools.stop()
 	s.wg.Wait()
 	s.queue.close()
+	defer s.pages.Close()
 	return s.web.Close(ctx)
 }
 
 // scopeOf returns the scope that a token needs for a request that changes something.
 func scopeOf(r *http.Request) keys.Scope {
-	if strings.HasPrefix(r.URL.Path, "/dashboard/cancel/") || r.Method == http.MethodDelete {
+	if r.Method == http.MethodDelete {
 		return keys.Cancel
 	}
 	return keys.Admin
@@ -201,7 +205,10 @@ func (s *Server) handler() http.Handler {
 		"The actors, nodes and registrars of a Tandem cluster. /metrics has metrics for Prometheus."))
 	mux.Handle("GET /metrics", s.metrics.handler)
 	mux.HandleFunc("/", web.NotFound(mux))
-	s.dashboard().Mount(mux)
-	guard := &web.Guard{Where: "registrar", Tokens: s.cfg.Tokens, Needs: scopeOf, Sessions: s.cfg.Sessions, Public: s.cfg.Public, Count: s.metrics.count, Open: s.cfg.Enrolling}
+	s.pages.Mount(mux)
+	guard := &web.Guard{
+		Where: "registrar", Tokens: s.cfg.Tokens, Needs: scopeOf, Sessions: s.cfg.Sessions, Public: s.cfg.Public, Count: s.metrics.count, Open: s.cfg.Enrolling,
+	}
+	guard.Exempts, guard.Defers = dashboard.Rules(mux)
 	return guard.Protect(mux, s.cfg.Logger)
 }

@@ -1,0 +1,137 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/dashboard"
+	"github.com/tandem-actors/tandem/transport"
+)
+
+const (
+	// dashboardName is the name of the node that acts for users of the dashboard and the API.
+	dashboardName = "dashboard"
+	// pageLinger is how long that node stays after a page has used it.
+	pageLinger = 15 * time.Second
+	// joinNodeTimeout bounds its start.
+	joinNodeTimeout = 8 * time.Second
+)
+
+// work returns what the dashboard needs for runs, batches and jobs.
+func (r *registrar) work() dashboard.Work {
+	return dashboard.Work{
+		History: r.history, Queue: &queue.Client{Bus: r.data, Realm: r.cfg.Realm},
+		WithNode: func(ctx context.Context, f func(*cluster.Node) error) error { return r.node.use(ctx, pageLinger, f) },
+	}
+}
+
+// nodeStarter returns the function that starts a node at the NATS with that URL.
+func (r *registrar) nodeStarter(url string) func(context.Context) (*cluster.Node, error) {
+	return func(ctx context.Context) (*cluster.Node, error) {
+		ctx, stop := context.WithTimeout(ctx, joinNodeTimeout)
+		defer stop()
+		bus, err := transport.Dial(ctx, r.dialConfig(url, dashboardName, 0))
+		if err != nil {
+			return nil, err
+		}
+		n, err := cluster.Start(ctx, cluster.Config{Name: dashboardName, Bus: bus, Realm: r.cfg.Realm, Logger: r.cfg.Logger})
+		if err != nil {
+			return nil, errors.Join(err, bus.Close())
+		}
+		return n, nil
+	}
+}
+
+// A sharedNode is a node that runs only while it is needed, because only nodes can cancel and call. One that stayed
+// would be in every list of the cluster's clients.
+type sharedNode struct {
+	start func(context.Context) (*cluster.Node, error)
+	log   *slog.Logger
+
+	mu       sync.Mutex    // Guards the fields below. It is held while the node starts or closes.
+	node     *cluster.Node // Nil while there is none.
+	users    int
+	until    time.Time   // The node stays until then, even without users.
+	timer    *time.Timer // Fires at until. It may be nil.
+	isClosed bool
+}
+
+// use calls f with the node, which then stays for at least linger.
+func (s *sharedNode) use(ctx context.Context, linger time.Duration, f func(*cluster.Node) error) error {
+	n, err := s.acquire(ctx)
+	if err != nil {
+		return fmt.Errorf("join the cluster: %w", err)
+	}
+	defer func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if until := time.Now().Add(linger); until.After(s.until) {
+			s.until = until
+		}
+		s.users--
+		s.closeIfIdle()
+	}()
+	return f(n)
+}
+
+func (s *sharedNode) acquire(ctx context.Context) (_ *cluster.Node, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.isClosed {
+		return nil, errors.New("the registrar is stopping")
+	}
+	if s.node != nil && s.node.Err() != nil && (s.users == 0 || errors.Is(s.node.Err(), cluster.ErrClosed)) {
+		s.closeNode()
+	}
+	if s.node == nil {
+		if s.node, err = s.start(ctx); err != nil {
+			return nil, err
+		}
+	}
+	s.users++
+	return s.node, nil
+}
+
+// closeIfIdle closes the node if it has no users, now or when its time is over. s.mu is held.
+func (s *sharedNode) closeIfIdle() {
+	if s.timer != nil {
+		s.timer.Stop()
+	}
+	switch left := time.Until(s.until); {
+	case s.users > 0, s.node == nil:
+	case left <= 0:
+		s.closeNode()
+	default:
+		s.timer = time.AfterFunc(left, func() {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.closeIfIdle()
+		})
+	}
+}
+
+// closeNode closes the node, if there is one. s.mu is held.
+func (s *sharedNode) closeNode() {
+	if s.node == nil {
+		return
+	}
+	if err := s.node.Close(); err != nil { // Only log the error: it changes the result of no user.
+		s.log.Warn("node of the dashboard did not close", slog.Any("error", err))
+	}
+	s.node = nil
+}
+
+// close closes the node, even if it has users, and refuses further ones.
+func (s *sharedNode) close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.isClosed = true
+	s.closeNode()
+	s.closeIfIdle() // This stops the timer.
+}

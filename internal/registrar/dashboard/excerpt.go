@@ -1,0 +1,151 @@
+package dashboard
+
+import (
+	"bytes"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/tandem-actors/tandem/internal/job/runs"
+)
+
+// Limits of an excerpt.
+const (
+	maxExcerpt = 512 << 10 // Bytes of all pieces. The last one may exceed that, and has at most as many itself.
+	pieceCost  = 40        // What each piece adds to its text.
+	tailLines  = 2000      // How many lines the end of a log has.
+)
+
+// errFull says that an excerpt takes no more frames.
+var errFull = errors.New("the excerpt is full")
+
+// An excerpt is a part of a log, as text. It does no I/O.
+type excerpt struct {
+	Pieces  []piece  `json:"pieces"`
+	After   position `json:"after"`
+	More    bool     `json:"more"`
+	Over    bool     `json:"over"`
+	Gone    bool     `json:"gone,omitempty"`
+	Skipped bool     `json:"skipped,omitempty"`
+	Doubt   string   `json:"doubt,omitempty"` // Why the log cannot be read now.
+
+	isTail      bool // When it is full, it drops its first pieces, and does not refuse further ones.
+	size, lines int
+}
+
+// A piece is a frame as text, or a gap.
+type piece struct {
+	Seq  uint64 `json:"seq"`
+	Kind string `json:"kind"`
+	Text string `json:"text"`
+}
+
+const kindGap = "gap"
+
+var kindNames = map[runs.Kind]string{runs.Value: "value", runs.Stdout: "stdout", runs.Stderr: "stderr"}
+
+// add adds the next frame, or returns errFull.
+func (e *excerpt) add(f runs.Frame) error {
+	if e.size >= maxExcerpt && !e.isTail {
+		return errFull
+	}
+	text := f.Text()
+	if e.isTail {
+		e.lines += bytes.Count(text, []byte("\n"))
+		e.Skipped = e.Skipped || e.After.seq == 0 && f.Seq > 1 || e.lines >= tailLines
+	}
+	if f.Kind == runs.Stdout || f.Kind == runs.Stderr {
+		begun := &e.After.begun[f.Kind-runs.Stdout]
+		text = slices.Concat([]byte(*begun), text)
+		whole := wholeCharacters(text)
+		text, *begun = text[:whole], string(text[whole:])
+	}
+	if len(text) > maxExcerpt {
+		whole := wholeCharacters(text[:maxExcerpt])
+		text = fmt.Appendf(text[:whole:whole], " … [the saved log has %d more bytes here]\n", len(text)-whole)
+	}
+	if e.After.seq = f.Seq; len(text) > 0 {
+		e.put(piece{f.Seq, kindNames[f.Kind], strings.ToValidUTF8(string(text), "\uFFFD")})
+	}
+	return nil
+}
+
+// addGap notes that the frames up to the number to are no longer kept, or returns errFull. A gap adds nothing to the
+// size, because a frame with the same number may follow, and must be in the same excerpt.
+func (e *excerpt) addGap(_, to uint64) error {
+	if e.size >= maxExcerpt && !e.isTail {
+		return errFull
+	}
+	e.After, e.Gone = position{seq: to}, true
+	e.Pieces = append(e.Pieces, piece{Seq: to, Kind: kindGap})
+	return nil
+}
+
+func (e *excerpt) put(p piece) {
+	e.Pieces, e.size = append(e.Pieces, p), e.size+pieceCost+len(p.Text)
+	for e.isTail && e.size > maxExcerpt && len(e.Pieces) > 1 {
+		if e.Pieces[0].Kind != kindGap {
+			e.size -= pieceCost + len(e.Pieces[0].Text)
+		}
+		e.Pieces[0] = piece{} // Let the garbage collector free the text.
+		e.Pieces, e.Skipped = e.Pieces[1:], true
+	}
+}
+
+// finish notes that no frame follows. lacksEnd says that some may be lost.
+func (e *excerpt) finish(lacksEnd bool) {
+	for i, begun := range e.After.begun {
+		if begun != "" {
+			e.put(piece{e.After.seq, kindNames[runs.Stdout+runs.Kind(i)], "\uFFFD"})
+		}
+	}
+	e.After, e.Over = position{seq: e.After.seq}, true
+	if lacksEnd {
+		e.Pieces, e.Gone = append(e.Pieces, piece{Seq: e.After.seq, Kind: kindGap}), true
+	}
+}
+
+// wholeCharacters returns the length of text without a character that only begins at its end.
+func wholeCharacters(text []byte) int {
+	for i := len(text) - 1; i >= 0 && i > len(text)-utf8.UTFMax; i-- {
+		if utf8.RuneStart(text[i]) && !utf8.FullRune(text[i:]) {
+			return i
+		}
+	}
+	return len(text)
+}
+
+// A position is where an excerpt ends, and the next one begins.
+type position struct {
+	seq   uint64    // The number of the last frame.
+	begun [2]string // The first bytes of a character of standard output and error, which a later frame completes.
+}
+
+// MarshalJSON returns the number of the frame. Within a character, it returns a string like "17.e282.".
+func (p position) MarshalJSON() ([]byte, error) {
+	if p.begun == [2]string{} {
+		return strconv.AppendUint(nil, p.seq, 10), nil
+	}
+	return fmt.Appendf(nil, `"%d.%x.%x"`, p.seq, p.begun[0], p.begun[1]), nil
+}
+
+// parsePosition is the reverse of [position.MarshalJSON], without quotes. The empty text is the start.
+func parsePosition(text string) (p position, err error) {
+	if text == "" {
+		return p, nil
+	}
+	parts := strings.SplitN(text, ".", 1+len(p.begun))
+	p.seq, err = strconv.ParseUint(parts[0], 10, 64)
+	for i, part := range parts[1:] {
+		begun, failure := hex.DecodeString(part)
+		p.begun[i], err = string(begun), errors.Join(err, failure)
+	}
+	if err != nil || max(len(p.begun[0]), len(p.begun[1])) >= utf8.UTFMax {
+		return p, fmt.Errorf("want 0 or the value of the last answer, not %.40q", text)
+	}
+	return p, nil
+}

@@ -1,0 +1,157 @@
+package dashboard
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// Limits of the failures of a batch.
+const (
+	maxListed   = 50   // Groups in an answer.
+	maxTracked  = 1000 // Groups that are counted. The runs of further ones count as in no group.
+	maxExamples = 20   // Runs of a group.
+	maxMessage  = 300  // Bytes of a message that decide its group.
+)
+
+// A failureGroup is the runs that have ended with the same error.
+type failureGroup struct {
+	State string        `json:"state"`
+	Error string        `json:"error"`
+	Count int           `json:"count"`
+	Runs  []journal.Run `json:"runs"`
+}
+
+// A failureKey is what the runs of a group have in common.
+type failureKey struct{ state, kind, pattern string }
+
+// failures groups failed runs. It does no I/O. The zero value is empty.
+type failures struct {
+	groups []*failureGroup
+	byKey  map[failureKey]*failureGroup
+	total  int
+}
+
+// add counts a run that has not succeeded. typeOf gets its generalized message, and returns the type of its error, or "".
+func (f *failures) add(run *journal.Run, typeOf func(pattern string) string) {
+	f.total++
+	message := messageOf(run)
+	key := failureKey{state: run.State, pattern: generalize(message)}
+	switch run.State {
+	case journal.RunCanceled:
+		key.kind = "canceled by " + run.Canceller.Name
+	case journal.RunFailed:
+		key.kind = typeOf(key.pattern)
+	}
+	g := f.byKey[key]
+	switch {
+	case g == nil && len(f.groups) == maxTracked:
+		return
+	case g == nil:
+		if f.byKey == nil {
+			f.byKey = make(map[failureKey]*failureGroup)
+		}
+		g = &failureGroup{State: run.State, Error: title(key.kind, message)}
+		f.byKey[key], f.groups = g, append(f.groups, g)
+	case message != messageOf(&g.Runs[0]): // Otherwise the group shows its numbers.
+		g.Error = title(key.kind, key.pattern)
+	}
+	if g.Count++; len(g.Runs) < maxExamples {
+		g.Runs = append(g.Runs, *run)
+	}
+}
+
+// largest returns the largest groups, and the number of the other runs.
+func (f *failures) largest() (listed []*failureGroup, others int) {
+	listed = append([]*failureGroup{}, f.groups...)
+	slices.SortStableFunc(listed, func(a, b *failureGroup) int { return cmp.Compare(b.Count, a.Count) })
+	listed, others = slices.Clone(listed[:min(len(listed), maxListed)]), f.total
+	for _, g := range listed {
+		others -= g.Count
+	}
+	return listed, others
+}
+
+// title joins the type of an error and its message.
+func title(kind, message string) string {
+	if kind == "" || message == "" || strings.HasPrefix(message, kind+":") {
+		return cmp.Or(message, kind)
+	}
+	return kind + ": " + message
+}
+
+// messageOf returns the start of the reason of run, without the name of the actor that has failed. That names its node, too.
+func messageOf(run *journal.Run) string {
+	message := run.Reason
+	if source, rest, ok := strings.Cut(message, ": "); ok && run.State == journal.RunFailed && strings.HasPrefix(source, run.Actor.Name+"@") {
+		message = rest
+	}
+	if len(message) > maxMessage {
+		message = strings.ToValidUTF8(message[:maxMessage], "") + "…"
+	}
+	return strings.TrimSpace(message)
+}
+
+// codeWords are the words after which a number tells errors apart.
+var codeWords = []string{"status", "code", "signal", "errno", "error", "http"}
+
+// generalize replaces the numbers, ids, paths and names of nodes in message.
+func generalize(message string) string {
+	var b strings.Builder
+	previous := ""
+	for message != "" {
+		end := strings.IndexFunc(message, isSeparator)
+		if end < 0 {
+			end = len(message)
+		}
+		if word := strings.TrimRight(message[:end], ".:"); word != "" {
+			isCode := len(word) <= 3 && slices.ContainsFunc(codeWords, func(w string) bool { return strings.EqualFold(w, previous) })
+			if isCode {
+				b.WriteString(word)
+			} else {
+				b.WriteString(generalizeWord(word))
+			}
+			previous, message = word, message[len(word):]
+			continue
+		}
+		b.WriteByte(message[0]) // Separators are ASCII.
+		message = message[1:]
+	}
+	return b.String()
+}
+
+func isSeparator(c rune) bool { return c <= ' ' || strings.ContainsRune(`"'()[]{}<>,;=`+"`", c) }
+
+func generalizeWord(word string) string {
+	hasDigit := strings.ContainsFunc(word, unicode.IsDigit)
+	switch slashes := strings.Count(word, "/"); {
+	case strings.Contains(word, "://"):
+		return "<url>"
+	case slashes > 1, slashes == 1 && (word[0] == '/' || strings.Contains(word, ".")), strings.Contains(word, `:\`):
+		return "<path>"
+	case strings.Contains(word, "@"):
+		name, _, _ := strings.Cut(word, "@")
+		return generalizeWord(name) + "@…"
+	case !hasDigit:
+		return word
+	case strings.Trim(word, "0123456789.-+:") == "":
+		return "<n>"
+	case len(word) >= 8 && strings.Trim(strings.TrimPrefix(strings.ToLower(word), "0x"), "0123456789abcdef-.") == "": // An id may have only digits, too.
+		return "<n>"
+	}
+	var b strings.Builder
+	isInNumber := false
+	for i, c := range word {
+		isDigit := unicode.IsDigit(c) || isInNumber && c == '.' && i+1 < len(word) && unicode.IsDigit(rune(word[i+1]))
+		if !isDigit {
+			b.WriteRune(c)
+		} else if !isInNumber {
+			b.WriteString("<n>")
+		}
+		isInNumber = isDigit
+	}
+	return b.String()
+}

@@ -1,0 +1,108 @@
+package dashboard
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+func (d *Dashboard) showLog(r *http.Request, u user) (excerpt, error) {
+	q := questionOf(r, u, r.URL.Query().Get("after"))
+	at, err := parsePosition(q.detail)
+	if err != nil {
+		return excerpt{}, badFilter("after: %v", err)
+	}
+	return recall(r.Context(), d.logs, q, func(ctx context.Context) (excerpt, error) {
+		run, err := d.findRun(q.id, u)
+		if err != nil {
+			return excerpt{}, err
+		}
+		return d.readLog(ctx, run, excerpt{Pieces: []piece{}, After: at, isTail: q.detail == ""})
+	})
+}
+
+// readLog fills e with the output that run has now.
+func (d *Dashboard) readLog(ctx context.Context, run journal.Run, e excerpt) (excerpt, error) {
+	if run.State == journal.RunUnknown {
+		e.Doubt = run.Reason
+	}
+	if run.State == journal.RunUnknown || run.State == journal.RunQueued {
+		return e, nil
+	}
+	v := runs.View{After: e.After.seq, NoFollow: true}
+	if e.isTail {
+		v.Tail = new(uint64(tailLines))
+	}
+	end, err := d.attach(ctx, run, v, runs.Reader{Frame: e.add, Gap: e.addGap})
+	switch {
+	case errors.Is(err, errFull):
+		e.More = true
+	case err != nil:
+		return e, fmt.Errorf("read the log of run %s: %w", journal.Short(run.ID), err)
+	case end.Run.IsOver():
+		e.finish(lacksEnd(&end))
+	}
+	return e, nil
+}
+
+// lacksEnd reports whether a run that is over may have had output after the last frame that is known.
+func lacksEnd(end *runs.End) bool {
+	return end.Run.State == journal.RunLost && !runs.HasNeverBegun(&end.Run)
+}
+
+// The lines that stand for what a saved log lacks.
+const (
+	lineGone = "[a part of the output is no longer kept]\n"
+	lineLost = "[the run is lost, and so is any output that follows]\n"
+)
+
+// saveLog answers with all output that is kept, as a file.
+func (d *Dashboard) saveLog(w http.ResponseWriter, r *http.Request, u user) error {
+	run, release, err := d.beginDownload(r, u)
+	if err != nil {
+		return err
+	}
+	defer release()
+	hasBegun, isInLine := false, false
+	write := func(text []byte) error {
+		if !hasBegun {
+			hasBegun = true
+			setAttachment(w, &run, "text/plain; charset=utf-8", "log.txt")
+		}
+		if len(text) > 0 {
+			isInLine = !bytes.HasSuffix(text, []byte("\n"))
+		}
+		_, err := w.Write(text)
+		return err
+	}
+	note := func(line string) error {
+		if isInLine {
+			_, _ = io.WriteString(w, "\n") // If it fails, so does the next write.
+		}
+		return write([]byte(line))
+	}
+	// A browser that leaves fails the next write. The end of its request would count as a cancel.
+	ctx, stop := context.WithTimeout(d.life, longAction)
+	defer stop()
+	end, err := d.attach(ctx, run, runs.View{NoFollow: true}, runs.Reader{
+		Frame: func(f runs.Frame) error { return write(f.Text()) },
+		Gap:   func(_, _ uint64) error { return note(lineGone) },
+	})
+	switch {
+	case err != nil && !hasBegun:
+		return fmt.Errorf("read the log of run %s: %w", journal.Short(run.ID), err)
+	case err != nil:
+		_ = note(fmt.Sprintf("[the rest could not be read: %v]\n", err)) // The browser is gone if these fail.
+	case lacksEnd(&end):
+		_ = note(lineLost)
+	default:
+		_ = write(nil)
+	}
+	return nil
+}

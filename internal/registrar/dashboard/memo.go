@@ -1,0 +1,144 @@
+package dashboard
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/serve/web"
+)
+
+const (
+	readTimeout = 10 * time.Second       // For finding one answer.
+	minFresh    = 500 * time.Millisecond // How long an answer is reused at least.
+	restFactor  = 4                      // It is reused for this many times as long as it took to find.
+	patience    = 300 * time.Millisecond // How long a request waits for a new answer if there is an old one.
+	maxStale    = 10 * time.Second       // How long an answer may still be given when it is no longer fresh.
+)
+
+// A memo lets requests share their answers, so that many pages cost no more than one.
+type memo struct {
+	life    context.Context // Searches do not end with the request that has begun them.
+	size    int
+	running sync.WaitGroup
+
+	mu      sync.Mutex     // Guards the fields below, and those of all entries.
+	entries map[any]*entry // At most size. If they are all being searched, further requests are refused.
+}
+
+// An entry has the latest answer to a question, and the search for the next. Either may be nil.
+type entry struct{ last, next *search }
+
+// A search finds one answer. Its other fields are set when done is closed.
+type search struct {
+	done  chan struct{}
+	value any
+	err   error
+	fresh time.Time // Until when it needs no successor.
+}
+
+func newMemo(life context.Context, size int) *memo {
+	return &memo{life: life, size: size, entries: make(map[any]*entry)}
+}
+
+// recall returns the result of find, or that of another call with an equal key. The key must have everything on which the
+// result depends, including the user. The caller must not modify the result.
+func recall[T any](ctx context.Context, m *memo, key any, find func(context.Context) (T, error)) (none T, err error) {
+	last, next, err := m.begin(key, func(ctx context.Context) (any, error) { return find(ctx) })
+	if err != nil {
+		return none, err
+	}
+	if next != nil {
+		var tired <-chan time.Time
+		if last != nil {
+			tired = time.After(patience)
+		}
+		select {
+		case <-next.done:
+			last = next
+		case <-tired:
+		case <-ctx.Done():
+			return none, context.Cause(ctx)
+		}
+	}
+	value, _ := last.value.(T)
+	return value, last.err
+}
+
+// begin returns the last answer for key if that may still be given, and a search unless it is fresh.
+func (m *memo) begin(key any, find func(context.Context) (any, error)) (last, next *search, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	e := m.entries[key]
+	if e == nil {
+		if m.life.Err() != nil || !m.makeRoom() {
+			return nil, nil, web.Problemf(http.StatusServiceUnavailable, "busy", "the registrar cannot take more requests of pages now").WithRetry(1)
+		}
+		e = new(entry)
+		m.entries[key] = e
+	}
+	if e.last != nil && time.Now().Before(e.last.fresh) {
+		return e.last, nil, nil
+	}
+	if e.last != nil && time.Since(e.last.fresh) > maxStale {
+		e.last = nil
+	}
+	if e.next == nil {
+		if err := m.life.Err(); err != nil {
+			return nil, nil, err
+		}
+		s := &search{done: make(chan struct{})}
+		e.next = s
+		m.running.Go(func() { m.run(e, s, find) })
+	}
+	return e.last, e.next, nil
+}
+
+func (m *memo) run(e *entry, s *search, find func(context.Context) (any, error)) {
+	ctx, stop := context.WithTimeout(m.life, readTimeout)
+	defer stop()
+	begun := time.Now()
+	s.value, s.err = find(ctx)
+	// Waiting for a silent node takes long, too, so the rest has a bound.
+	s.fresh = time.Now().Add(min(max(minFresh, restFactor*time.Since(begun)), maxStale/2))
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if e.last, e.next = s, nil; s.err != nil {
+		e.last = nil
+	}
+	close(s.done)
+}
+
+// makeRoom removes answers that are too old, and the oldest if m is still full. It reports whether there is room. m.mu is
+// held.
+func (m *memo) makeRoom() bool {
+	maps.DeleteFunc(m.entries, func(_ any, e *entry) bool {
+		return e.next == nil && (e.last == nil || time.Since(e.last.fresh) > maxStale)
+	})
+	if len(m.entries) < m.size {
+		return true
+	}
+	var oldest any
+	for key, e := range m.entries {
+		if e.next == nil && (oldest == nil || e.last.fresh.Before(m.entries[oldest].last.fresh)) {
+			oldest = key
+		}
+	}
+	delete(m.entries, oldest)
+	return oldest != nil
+}
+
+// forget makes later requests search anew, so that they see the result of an action.
+func (m *memo) forget() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	clear(m.entries)
+}
+
+// wait waits for all searches. m.life must be done.
+func (m *memo) wait() {
+	m.forget() // This waits for a call of begin that has seen m alive.
+	m.running.Wait()
+}

@@ -1,0 +1,193 @@
+package dashboard
+
+import (
+	"encoding/json"
+	"errors"
+	"net/http"
+	"strconv"
+
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// An access says who may use a route.
+type access struct {
+	all     keys.Scope // The scope for everyone's work. If empty, the route has no data and needs no token.
+	own     bool       // The scope call is enough for the work of the token's owner.
+	changes bool       // The operator must have allowed actions.
+}
+
+var (
+	anyone    = access{}
+	observers = access{all: keys.Observe}
+	viewers   = access{all: keys.Observe, own: true}
+	readers   = access{all: keys.Admin, own: true}
+	stoppers  = access{all: keys.Cancel, own: true, changes: true}
+	repeaters = access{all: keys.Admin, own: true, changes: true}
+)
+
+// A handler answers a request of u, or returns an error without having written anything.
+type handler func(d *Dashboard, w http.ResponseWriter, r *http.Request, u user) error
+
+// A route is a handler, and who may use it.
+type route struct {
+	access
+	serve handler
+}
+
+// routes has all routes by their patterns. They are not a public API: they change with the pages.
+var routes = map[string]route{
+	"GET /{$}":          {anyone, plain((*Dashboard).page)},
+	"GET /runs":         {anyone, plain((*Dashboard).page)},
+	"GET /runs/{id}":    {anyone, plain((*Dashboard).page)},
+	"GET /batches":      {anyone, plain((*Dashboard).page)},
+	"GET /batches/{id}": {anyone, plain((*Dashboard).page)},
+	"GET /pools":        {anyone, plain((*Dashboard).page)},
+	"GET /nodes":        {anyone, plain((*Dashboard).page)},
+	"GET /explain/{id}": {anyone, plain((*Dashboard).page)},
+
+	"GET /dashboard/{file}":       {anyone, plain((*Dashboard).file)},
+	"GET /dashboard/pages/{file}": {anyone, plain((*Dashboard).file)},
+
+	"GET /dashboard/stream": {observers, plain((*Dashboard).stream)},
+	"GET /dashboard/actors": {observers, plain((*Dashboard).actors)},
+
+	"GET /dashboard/me":           {viewers, asJSON((*Dashboard).me)},
+	"GET /dashboard/runs":         {viewers, asJSON((*Dashboard).listRuns)},
+	"GET /dashboard/runs/{id}":    {viewers, asJSON((*Dashboard).showRun)},
+	"GET /dashboard/batches":      {viewers, asJSON((*Dashboard).listBatches)},
+	"GET /dashboard/batches/{id}": {viewers, asJSON((*Dashboard).showBatch)},
+	"GET /dashboard/work":         {viewers, asJSON((*Dashboard).listJobs)},
+	"GET /dashboard/explain/{id}": {viewers, asJSON((*Dashboard).explain)},
+
+	"GET /dashboard/runs/{id}/log":            {readers, asJSON((*Dashboard).showLog)},
+	"GET /dashboard/runs/{id}/log.txt":        {readers, (*Dashboard).saveLog},
+	"GET /dashboard/runs/{id}/arguments.json": {readers, (*Dashboard).saveArguments},
+	"GET /dashboard/runs/{id}/result.json":    {readers, (*Dashboard).saveResult},
+
+	"POST /dashboard/cancel/{id}":         {stoppers, (*Dashboard).cancel},
+	"POST /dashboard/runs/cancel":         {stoppers, asJSON((*Dashboard).cancelRuns)},
+	"POST /dashboard/batches/{id}/cancel": {stoppers, asJSON((*Dashboard).cancelBatch)},
+	"POST /dashboard/batches/{id}/pause":  {stoppers, asJSON((*Dashboard).pauseBatch)},
+	"POST /dashboard/batches/{id}/resume": {stoppers, asJSON((*Dashboard).resumeBatch)},
+	"POST /dashboard/batches/{id}/retry":  {repeaters, asJSON((*Dashboard).retryBatch)},
+}
+
+// Patterns returns the patterns of all routes, for tests.
+func Patterns() (all []string) {
+	for pattern := range routes {
+		all = append(all, pattern)
+	}
+	return all
+}
+
+// Mount adds all routes to mux, which must be behind a [web.Guard] with the [Rules].
+func (d *Dashboard) Mount(mux *http.ServeMux) {
+	for pattern, to := range routes {
+		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+			u, err := d.admit(r, to.access)
+			if err == nil {
+				err = to.serve(d, w, r, u)
+			}
+			if err != nil {
+				problemOf(err).Write(w)
+			}
+		})
+	}
+}
+
+// Rules returns the functions for the fields Exempts and Defers of the [web.Guard] of mux.
+func Rules(mux *http.ServeMux) (exempts, defers func(*http.Request) bool) {
+	find := func(r *http.Request) (route, bool) {
+		_, pattern := mux.Handler(r)
+		to, ok := routes[pattern]
+		return to, ok
+	}
+	exempts = func(r *http.Request) bool {
+		to, ok := find(r)
+		return ok && to.access == anyone
+	}
+	defers = func(r *http.Request) bool {
+		to, ok := find(r)
+		return ok && to.access != anyone
+	}
+	return exempts, defers
+}
+
+// plain returns the handler for f, whose answer is the same for all users.
+func plain(f func(*Dashboard, http.ResponseWriter, *http.Request)) handler {
+	return func(d *Dashboard, w http.ResponseWriter, r *http.Request, _ user) error {
+		f(d, w, r)
+		return nil
+	}
+}
+
+// asJSON returns the handler that sends the result of f.
+func asJSON[T any](f func(*Dashboard, *http.Request, user) (T, error)) handler {
+	return func(d *Dashboard, w http.ResponseWriter, r *http.Request, u user) error {
+		answer, err := f(d, r, u)
+		if err != nil {
+			return err
+		}
+		w.Header().Set("Content-Type", web.JSON)
+		e := json.NewEncoder(w)
+		e.SetEscapeHTML(false)
+		_ = e.Encode(answer) // The page is gone if it fails.
+		return nil
+	}
+}
+
+// problemOf returns err as pages get it.
+func problemOf(err error) *web.Problem {
+	if p, ok := errors.AsType[*web.Problem](err); ok {
+		return new(*p) // Several requests may share err, and writing changes a problem.
+	}
+	switch {
+	case errors.As(err, new(*journal.AmbiguousError)), errors.Is(err, batches.ErrAmbiguous):
+		return web.Problemf(http.StatusConflict, "ambiguous", "%v", err)
+	case errors.Is(err, fault.ErrUnreachable):
+		return web.Problemf(http.StatusServiceUnavailable, "in-doubt", "%v", err).WithRetry(1)
+	case errors.As(err, new(*journal.UnknownError)), errors.Is(err, batches.ErrUnknown):
+		return notFound("%v", err)
+	case errors.Is(err, batches.ErrNotQueued):
+		return web.Problemf(http.StatusConflict, "not-queued", "%v", err)
+	case errors.Is(err, batches.ErrTooOld):
+		return web.Problemf(http.StatusNotImplemented, "old-registrars", "%v", err)
+	case errors.Is(err, batches.ErrInvalid):
+		return invalid("%v", err)
+	}
+	return web.Problemf(http.StatusBadGateway, "unreachable", "%v", err)
+}
+
+func notFound(format string, args ...any) *web.Problem {
+	return web.Problemf(http.StatusNotFound, "not-found", format, args...)
+}
+
+func invalid(format string, args ...any) *web.Problem {
+	return web.Problemf(http.StatusUnprocessableEntity, "invalid", format, args...)
+}
+
+func badFilter(format string, args ...any) *web.Problem {
+	return web.Problemf(http.StatusBadRequest, "bad-filter", format, args...)
+}
+
+// ambiguous returns the error for an id that fits several things. It does not name them.
+func ambiguous(id string) *web.Problem {
+	return web.Problemf(http.StatusConflict, "ambiguous", "%q fits several ids", id).WithHint("give more digits, best the whole id")
+}
+
+// limitOf returns the parameter limit of r, or usual if there is none.
+func limitOf(r *http.Request, usual, most int) (int, error) {
+	text := r.URL.Query().Get("limit")
+	if text == "" {
+		return usual, nil
+	}
+	n, err := strconv.Atoi(text)
+	if err != nil || n < 1 || n > most {
+		return 0, badFilter("limit: want a number from 1 to %d, not %.40q", most, text)
+	}
+	return n, nil
+}

@@ -1,0 +1,207 @@
+package dashboard
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+const (
+	maxValue = 1 << 20  // How many bytes of its arguments or its result the page of a run gets.
+	cutValue = 64 << 10 // How many it gets of a larger one.
+)
+
+// A RunError says why a run has not succeeded.
+type RunError struct {
+	Type    string `json:"type,omitempty" doc:"The type of the error at its source, like KeyError."`
+	Message string `json:"message" doc:"The reason of the run. It is whole, as long as the node of the run has it."`
+	Source  string `json:"source,omitempty" doc:"Whose failure it is: name@node of an actor."`
+	Stack   string `json:"stack,omitempty" doc:"The stack trace. For a canceled run, it shows where the work was."`
+}
+
+// runDetails is all that the page of a run shows, but its log.
+type runDetails struct {
+	Run           journal.Run          `json:"run"`
+	Unreadable    string               `json:"unreadable,omitempty"`
+	Arguments     string               `json:"arguments,omitempty"`
+	ArgumentsGone bool                 `json:"arguments_gone,omitempty"`
+	ArgumentsCut  bool                 `json:"arguments_cut,omitempty"`
+	Result        string               `json:"result,omitempty"`
+	ResultGone    bool                 `json:"result_gone,omitempty"`
+	ResultCut     bool                 `json:"result_cut,omitempty"`
+	Error         *RunError            `json:"error,omitempty"`
+	Doubt         string               `json:"doubt,omitempty"`
+	Explanation   *journal.Explanation `json:"explanation,omitempty"`
+}
+
+// A question is the key of an answer in a [memo].
+type question struct {
+	user
+	pattern, id, detail string
+}
+
+// questionOf returns the question of r, which depends on detail, too.
+func questionOf(r *http.Request, u user, detail string) question {
+	return question{u, r.Pattern, r.PathValue("id"), detail}
+}
+
+func (d *Dashboard) showRun(r *http.Request, u user) (runDetails, error) {
+	q := questionOf(r, u, "")
+	details, err := recall(r.Context(), d.logs, q, func(ctx context.Context) (runDetails, error) { return d.describeRun(ctx, q.id, u) })
+	if err == nil && !u.reads(&details.Run) {
+		details.Unreadable = "only its owner and admins may read its arguments, its result and its log"
+		if refusal := web.Require(r.Context(), keys.Admin); refusal != nil && web.Owner(r.Context()) == "" {
+			details.Unreadable = refusal.Detail
+		}
+	}
+	return details, err
+}
+
+func (d *Dashboard) describeRun(ctx context.Context, id string, u user) (runDetails, error) {
+	run, err := d.findRun(id, u)
+	if err != nil {
+		return runDetails{}, err
+	}
+	details := runDetails{Run: u.view(run)}
+	if run.State == journal.RunCanceled {
+		details.Explanation = d.explainRun(ctx, &run, u)
+	}
+	if !u.reads(&run) {
+		return details, nil
+	}
+	c := d.contentsOf(ctx, run, true)
+	details.Arguments, details.ArgumentsCut = startOf(c.args)
+	details.Result, details.ResultCut = startOf(c.end.Result)
+	details.ArgumentsGone, details.ResultGone = c.noArgs, c.end.NoResult && c.doubt == ""
+	details.Error, details.Doubt = errorOf(&c.end), c.doubt
+	return details, nil
+}
+
+// startOf returns value, or its start if it is too large for a page.
+func startOf(value []byte) (_ string, isCut bool) {
+	if len(value) <= maxValue {
+		return string(value), false
+	}
+	return strings.ToValidUTF8(string(value[:cutValue]), ""), true
+}
+
+// ErrorOf returns the error of run, or nil if it has none. doubt says why that may be incomplete. The caller decides who
+// may read it.
+func (d *Dashboard) ErrorOf(run journal.Run) (_ *RunError, doubt string) {
+	if !run.IsOver() || run.State == journal.RunOK {
+		return nil, ""
+	}
+	ctx, stop := context.WithTimeout(d.life, readTimeout)
+	defer stop()
+	c := d.contentsOf(ctx, run, false)
+	return errorOf(&c.end), c.doubt
+}
+
+func errorOf(end *runs.End) *RunError {
+	if r := &end.Run; !r.IsOver() || r.State == journal.RunOK || r.State == journal.RunCanceled && end.Stack == "" {
+		return nil
+	}
+	return &RunError{Type: end.ErrorType, Message: end.Run.Reason, Source: end.Source, Stack: end.Stack}
+}
+
+// contents is what only the owner of a run and admins may read, except for the log.
+type contents struct {
+	args   []byte
+	noArgs bool
+	end    runs.End
+	doubt  string // Why something may be missing that is still kept.
+}
+
+// contentsOf reads the record of run, and asks its node for what the record lacks.
+func (d *Dashboard) contentsOf(ctx context.Context, run journal.Run, wantsResult bool) contents {
+	record, doubt := d.cfg.History.Record(run.ID)
+	if record == nil {
+		record = &journal.RunRecord{Partial: true}
+	}
+	c := contents{args: record.Args, noArgs: record.Args == nil && (record.NoArgs || record.Partial) && doubt == "", end: runs.RecordedEnd(record), doubt: doubt}
+	c.end.Run = run
+	hasEnd := !record.Partial && record.Run.IsOver() && !record.Run.Ended.IsZero()
+	c.end.NoResult = c.end.NoResult || !hasEnd && run.State == journal.RunOK
+	// A record has a long reason only in part. If it lacks the arguments, its pool may keep the error out of it, too.
+	lacksError := run.State != journal.RunOK && run.Kept && (!hasEnd || record.NoArgs || strings.HasSuffix(run.Reason, "…"))
+	if !run.IsOver() || !lacksError && (!wantsResult || !c.end.NoResult) {
+		return c
+	}
+	end, err := d.attach(ctx, run, runs.View{OnlyEnd: true, NoFollow: true}, runs.Reader{})
+	switch {
+	case err != nil:
+		c.doubt = cmp.Or(c.doubt, fmt.Sprintf("read the end of the run from node %v: %v", run.Node, err))
+	case hasEnd || end.Run.Kept:
+		c.end = end
+	}
+	return c
+}
+
+// attach is [runs.Client.Attach] on the node of the dashboard.
+func (d *Dashboard) attach(ctx context.Context, run journal.Run, v runs.View, r runs.Reader) (end runs.End, err error) {
+	err = d.cfg.WithNode(ctx, func(n *cluster.Node) error {
+		end, err = runs.Client{Node: n}.Attach(ctx, run, v, r)
+		return err
+	})
+	return end, err
+}
+
+func (d *Dashboard) saveArguments(w http.ResponseWriter, r *http.Request, u user) error {
+	return d.saveValue(w, r, u, "arguments")
+}
+
+func (d *Dashboard) saveResult(w http.ResponseWriter, r *http.Request, u user) error {
+	return d.saveValue(w, r, u, "result")
+}
+
+// saveValue answers with the arguments or the result of a run, as a file.
+func (d *Dashboard) saveValue(w http.ResponseWriter, r *http.Request, u user, what string) error {
+	run, release, err := d.beginDownload(r, u)
+	if err != nil {
+		return err
+	}
+	defer release()
+	ctx, stop := context.WithTimeout(d.life, readTimeout)
+	defer stop()
+	c := d.contentsOf(ctx, run, what == "result")
+	value := c.args
+	if what == "result" {
+		value = c.end.Result
+	}
+	switch {
+	case len(value) > 0:
+		setAttachment(w, &run, web.JSON, what+".json")
+		_, _ = w.Write(value) // The browser is gone if it fails.
+		return nil
+	case c.doubt != "":
+		return web.Problemf(http.StatusBadGateway, "unreachable", "%s", c.doubt)
+	}
+	return notFound("nothing is kept as the %s of run %s", what, journal.Short(run.ID))
+}
+
+// beginDownload returns the run that r names, and reserves a slot until release is called.
+func (d *Dashboard) beginDownload(r *http.Request, u user) (run journal.Run, release func(), err error) {
+	if run, err = d.findRun(r.PathValue("id"), u); err != nil {
+		return run, nil, err
+	}
+	select {
+	case d.downloads <- struct{}{}:
+		return run, func() { <-d.downloads }, nil
+	default:
+		return run, nil, web.Problemf(http.StatusServiceUnavailable, "busy", "%d files are being saved already", maxDownloads).WithRetry(1)
+	}
+}
+
+// setAttachment makes browsers save the response.
+func setAttachment(w http.ResponseWriter, run *journal.Run, contentType, name string) {
+	w.Header().Set("Content-Type", contentType)
+	w.Header().Set("Content-Disposition", fmt.Sprintf(`attachment; filename="run-%s-%s"`, journal.Short(run.ID), name))
+}

@@ -1,0 +1,93 @@
+package dashboard
+
+import (
+	"net/http"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A user is who has sent a request, with the rights for its route. The zero value has all rights but reading.
+type user struct {
+	only     string // If not empty, the route applies only to the work of this owner.
+	sees     string // If not empty, the user must learn nothing of the work of any other owner.
+	own      string // The owner whose runs the user may read, or "".
+	readsAll bool   // The user may read the arguments, results and logs of all runs.
+}
+
+// admit returns the user of r, or the reason why a does not allow r.
+func (d *Dashboard) admit(r *http.Request, a access) (u user, err error) {
+	if a == anyone {
+		return u, nil
+	}
+	ctx := r.Context()
+	if web.Require(ctx, keys.Call) == nil {
+		u.own = web.Owner(ctx)
+	}
+	if refusal := web.Require(ctx, a.all); refusal != nil {
+		if u.only = u.own; u.only == "" || !a.own {
+			return u, refusal
+		}
+		if a.all == keys.Observe || web.Require(ctx, keys.Observe) != nil {
+			u.sees = u.only
+		}
+	}
+	if a.changes && d.cfg.Cancel == nil {
+		return u, web.Problemf(http.StatusForbidden, "read-only", "this dashboard is read-only").WithHint("start the registrar with --dashboard-actions")
+	}
+	u.readsAll = web.Require(ctx, keys.Admin) == nil
+	return u, nil
+}
+
+// may reports whether the route applies to work that was started under name.
+func (u user) may(name string) bool { return u.only == "" || journal.IsOwnedBy(name, u.only) }
+
+// reads reports whether u may read the arguments, the result and the log of run.
+func (u user) reads(run *journal.Run) bool {
+	return u.readsAll || u.own != "" && journal.IsOwnedBy(run.By, u.own)
+}
+
+// view returns run as u may see it.
+func (u user) view(run journal.Run) journal.Run {
+	if !u.reads(&run) {
+		run.Summary = ""
+	}
+	return run
+}
+
+// notYours returns the refusal for work that u sees, and to which the route does not apply.
+func (u user) notYours() *web.Problem {
+	return web.Problemf(http.StatusForbidden, "scope", "this token may do that only with the work of %s", u.only)
+}
+
+// A profile says what the pages can offer to a user.
+type profile struct {
+	Registrar string    `json:"registrar"`
+	Now       time.Time `json:"now"`
+	Degraded  string    `json:"degraded,omitempty"`
+	Owner     string    `json:"owner"`
+	Login     bool      `json:"login"`
+	Cluster   bool      `json:"cluster"`
+	Actions   bool      `json:"actions"`
+	MayStop   string    `json:"may_stop"`
+	MayRepeat string    `json:"may_repeat"`
+}
+
+func (d *Dashboard) me(r *http.Request, u user) (profile, error) {
+	whose := func(a access) string {
+		switch u, err := d.admit(r, a); {
+		case err != nil:
+			return ""
+		case u.only != "":
+			return "own"
+		}
+		return "all"
+	}
+	v, owner := d.cfg.Look(), web.Owner(r.Context())
+	return profile{
+		Registrar: v.Registrar, Now: time.Now().UTC(), Degraded: v.Degraded, Owner: owner, Login: owner != "", Cluster: u.only == "",
+		Actions: d.cfg.Cancel != nil, MayStop: whose(stoppers), MayRepeat: whose(repeaters),
+	}, nil
+}
