@@ -17,8 +17,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit/hostile"
 )
 
-// A view is a page of the dashboard, with an element that shows that it is complete.
-type view struct{ name, path, selector string }
+// A dashboardPage is a page of the dashboard, with an element that shows that it is complete.
+type dashboardPage struct{ name, path, selector string }
 
 // fits waits until nothing on the page is wider than the window.
 func fits(p *browser.Page) {
@@ -60,7 +60,7 @@ func TestLongDashboard_everyPageIsAccessible(t *testing.T) {
 			p.Keep(fmt.Sprintf("_%s_%d", name, look.width))
 		}
 	}
-	for _, v := range []view{
+	for _, v := range []dashboardPage{
 		{"overview", "", "#pools table"},
 		{"runs", "runs?q=label:tonight", "#run-list table"},
 		{"failed", "runs/" + failed, "#log-notes p"},
@@ -110,7 +110,7 @@ func TestDashboard_hostileTextsStayText(t *testing.T) {
 	if status, answer := s.answer("alice", http.MethodDelete, s.url+"/v1/runs/"+stopped+"?reason="+reason, "", headers[2]); status != http.StatusOK {
 		t.Fatal(answer)
 	}
-	for _, v := range []view{
+	for _, v := range []dashboardPage{
 		{"succeeded", "runs/" + good, "#result pre"},
 		{"log", "runs/" + good, "#run-output"},
 		{"failed", "runs/" + failed, "#failure pre"},

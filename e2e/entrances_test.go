@@ -13,7 +13,6 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
-	"github.com/tandem-actors/tandem/internal/testkit/browser"
 	"github.com/tandem-actors/tandem/internal/testkit/otlpsink"
 )
 

@@ -163,7 +163,7 @@ func TestLongRuns_pageSurvivesReloadsAndStops(t *testing.T) {
 	p.Run(`document.getElementById('start').click()`)
 	for range 20 {
 		p.Until(fmt.Sprint(lines, `.length > `, len(browser.Eval[[]string](p, lines))))
-		o.check(chromedp.Do(p.ctx, chromedp.Reload()))
+		o.check(chromedp.Do(p.Tab, chromedp.Reload()))
 	}
 	p.Shows("#state", "running")
 	o.empties("Stop", func() { p.Run(`document.getElementById('stop').click()`) })
@@ -174,10 +174,10 @@ func TestLongRuns_pageSurvivesReloadsAndStops(t *testing.T) {
 		t.Errorf("the page shows %d of %d lines", shown, written)
 	}
 
-	tab, closeTab := chromedp.NewContext(p.ctx)
+	tab, closeTab := chromedp.NewContext(p.Tab)
 	defer closeTab()
 	o.check(chromedp.Do(tab, chromedp.Navigate("http://"+addr+"/?unattended=5s")))
-	p = &page{t, tab}
+	p = &browser.Page{TB: t, Tab: tab}
 	p.Run(`document.getElementById('start').click()`)
 	p.Shows("#output", "1\n")
 	o.empties("a closed tab, with a grace of 5s", closeTab)

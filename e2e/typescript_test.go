@@ -144,9 +144,9 @@ func testModelPage(t *testing.T, app, site string) {
 		})
 	}
 	browser.Eval[string](p, `document.getElementById("tokens").value = "100000"`)
-	succeed(t, chromedp.Do(p.ctx, chromedp.SetUploadFiles("#file", []string{upload}), chromedp.Click("#generate")))
+	succeed(t, chromedp.Do(p.Tab, chromedp.SetUploadFiles("#file", []string{upload}), chromedp.Click("#generate")))
 	shows("answer", "<b>café</b> <b>café</b>")
-	succeed(t, chromedp.Do(p.ctx, chromedp.Click("#stop")))
+	succeed(t, chromedp.Do(p.Tab, chromedp.Click("#stop")))
 	shows("state", "Stopped by you")
 	cluster.prints(1, `context canceled  model/continue_file .*: (the user pressed Stop|client disconnected)$`)
 }

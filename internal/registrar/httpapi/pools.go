@@ -24,6 +24,9 @@ type Pools struct {
 	QueueError string            `json:"queue_error,omitempty" doc:"Why queued runs are not counted."`
 	QueueLasts *bool             `json:"queue_lasts,omitempty" doc:"Whether the queue is on a disk or in a database. Absent if there is a queue_error."`
 	Silent     []identity.NodeID `json:"silent,omitempty" doc:"Nodes that may have pools, and did not answer in time."`
+
+	QueueBytes    int64 `json:"queue_bytes,omitempty" doc:"How much room all queued runs take."`
+	QueueMaxBytes int64 `json:"queue_max_bytes,omitempty" doc:"At this size, further runs are refused."`
 }
 
 // A NamedPool sums up the pools and the queued runs of one name.
@@ -88,7 +91,7 @@ func (s *Server) describePools(name string) Pools {
 	if found.queueErr != nil {
 		list.QueueError = found.queueErr.Error()
 	} else {
-		list.QueueLasts = new(found.queue.Lasts)
+		list.QueueLasts, list.QueueBytes, list.QueueMaxBytes = new(found.queue.Lasts), found.queue.Bytes, found.queue.MaxBytes
 	}
 	if name != "" {
 		list.Pools = slices.DeleteFunc(list.Pools, func(p NamedPool) bool { return p.Name != name })

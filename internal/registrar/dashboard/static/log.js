@@ -121,7 +121,8 @@ export class Log {
     return el('div', { className: 'match' }, el('span', { className: 'note' }, number(n)), el('span', {}, parts.map((part, i) => (i % 2 ? el('mark', {}, part) : part)), rest));
   }
 
-  describe({ more, over }) {
+  describe({ more, over, doubt }) {
+    if (doubt) return warning(doubt, 'The log cannot be read now. ');
     const gone = warning(this.gone && (this.box.hidden && !this.pattern ? 'The log is no longer kept' : 'A part of the log is no longer kept'));
     if (this.pattern) {
       const matches = this.matches + this.last.childElementCount;

@@ -8,7 +8,7 @@ import { clean, count, lasting, who } from './text.js';
 import { Timeline } from './timeline.js';
 
 const maxStops = 50;
-const frame = 100; // Milliseconds between two moves of the timeline.
+const frame = 250; // Milliseconds between two moves of the timeline.
 
 const spans = { 60: '1 min', 300: '5 min', 1800: '30 min' };
 const keys = { running: 'running', ok: 'succeeded', canceled: 'canceled', failed: 'failed', unknown: 'end unknown', arrow: 'cancel, from sender to receiver' };

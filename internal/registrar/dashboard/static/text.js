@@ -1,7 +1,7 @@
 // Formats of names, numbers and times.
 
 // Characters that are invisible, or change the direction of the text around them.
-const tricks = /[\p{Cc}\u061c\u200b\u200e\u200f\u2028-\u202e\u2060\u2066-\u2069\ufeff]/gu;
+const tricks = /[\p{Cc}\u061c\u200b\u200e\u200f\u2028-\u202e\u2060-\u2069\ufeff\u{e0000}-\u{e007f}]/gu;
 
 // clean returns text on one line. It replaces the characters that readers cannot see.
 export const clean = (text) => String(text ?? '').replace(tricks, (c) => (c === '\n' || c === '\t' ? ' ' : '\ufffd'));

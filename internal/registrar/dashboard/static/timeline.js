@@ -1,8 +1,9 @@
 // The timeline: a lane for each node, a bar for each task, an arrow for each hop of
 // a cancel.
 
-import { byId, clean, count, precise, set, svg, sync, who, words, write } from './dom.js';
+import { byId, set, svg, sync, write } from './dom.js';
 import { isStop, manner, Story } from './story.js';
+import { clean, count, precise, who, words } from './text.js';
 
 const strip = 16; // Height above the bars of a lane, for reasons.
 const barHeight = 6;
