@@ -73,6 +73,9 @@ func (w *poolWatch) sample() {
 		case <-w.ctx.Done():
 			return
 		}
+		if w.cfg.Ready() != nil { // The registrar may not know all nodes.
+			continue
+		}
 		now := time.Now()
 		found := w.survey("", w.cfg.GlanceAtQueue)
 		samples := found.samples(time.Now())
