@@ -1,0 +1,49 @@
+//go:build unix
+
+package pool
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/work"
+)
+
+func TestDescribeWork_marksSharedWorkersAndLeavesOutReservations(t *testing.T) {
+	t.Parallel()
+	s := open(t, Config{Workers: 1, Concurrency: 2}.as("worker"))
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, stop := context.WithCancel(s.ctx())
+	defer stop()
+	call := func(p *cluster.Portal) error {
+		_, err := cluster.Func[any, any]("linger").Call(ctx, p, nil)
+		return err
+	}
+	for n := 1; n <= 2; n++ {
+		wg.Go(func() { _ = call(s.to) })
+		s.await("a running job", func() bool { return s.pool.Stats().Running == n })
+		jobs := s.pool.describeWork(true).Jobs
+		if len(jobs) != n || jobs[0].IsShared != (n == 2) || jobs[n-1].IsShared != (n == 2) {
+			t.Errorf("%d jobs are described as %+v", n, jobs)
+		}
+	}
+	wg.Go(func() { _, _ = s.pool.Reserve(ctx, "alice") })
+	s.await("a reservation", func() bool { return s.pool.Stats().Queued == 1 })
+	if w := s.pool.describeWork(false); w.Waiting != 0 || w.Waits != nil || w.Jobs != nil {
+		t.Errorf("with a reservation: %+v, want nothing", w)
+	}
+	begun := time.Now()
+	wg.Go(func() { _ = s.far.Spread(ctx, "pool", call) })
+	s.await("a waiting job", func() bool { return s.pool.Stats().Queued == 2 })
+	w := s.pool.describeWork(false)
+	if w.Waiting != 1 || len(w.Waits) != 1 || w.Waits[0].Backlog.Number == 0 || w.Waits[0].Backlog.Node != s.far.ID().Node.UUID {
+		t.Errorf("with a waiting job: %+v, want it with its backlog", w)
+	}
+	if got := work.LongestWait(w.Waits); got > time.Since(begun) {
+		t.Errorf("it has waited for %v, which is longer than it exists", got)
+	}
+}
