@@ -204,7 +204,6 @@ func (p *Pool) callWorker(w *proc, j *job) {
 	}
 	call.Token = w.cfg.issueToken(j)
 	w.begin(j)
-	defer j.countCPU(w.tree).Stop()
 	w.widenFor(len(call.Arg) + len(call.Bytes))
 	err = w.conn.Write(call)
 	close(j.callSent)

@@ -155,6 +155,7 @@ func (p *Pool) execute(o scheduler.Order) {
 		p.start(o, j)
 	case scheduler.Run:
 		w.assign(j)
+		p.countCPUAfter(w, cpuDelay)
 	case scheduler.Ask:
 		// If the pool has canceled the job, a slow opener must not make it overdue.
 		j.endActive()

@@ -63,6 +63,8 @@ type proc struct {
 	// culprit says what that job has done, and who canceled it.
 	culprit *ReplacedError
 	left    string // What that job has left running, or "". Other callers must not see it.
+
+	isCPUDue bool // See countCPUAfter.
 }
 
 // has reports whether w has announced a feature.

@@ -18,13 +18,43 @@ type cpuStart struct {
 	used time.Duration // What tree had used before.
 }
 
-// countCPU sets the cpuStart of j after cpuDelay, unless the timer is stopped. tree is that of its worker.
-func (j *job) countCPU(tree *process.Tree) *time.Timer {
-	return time.AfterFunc(cpuDelay, func() {
-		if used, err := tree.CPU(); err == nil {
-			j.cpu.Store(&cpuStart{tree, used})
+// countCPUAfter calls countCPU after d, unless such a call is due already. A timer for each job would slow short jobs.
+// mu is held.
+func (p *Pool) countCPUAfter(w *proc, d time.Duration) {
+	if !w.isCPUDue {
+		w.isCPUDue = true
+		time.AfterFunc(d, func() { p.countCPU(w) })
+	}
+}
+
+// countCPU sets the cpuStart of the jobs of w that have run for cpuDelay, and returns later for the others.
+func (p *Pool) countCPU(w *proc) {
+	var due []*job
+	var next time.Duration
+	p.mu.Lock()
+	for _, j := range w.jobs {
+		switch left := cpuDelay - time.Since(j.began); {
+		case j.cpu.Load() != nil:
+		case left <= 0:
+			due = append(due, j)
+		case next == 0 || left < next:
+			next = left
 		}
-	})
+	}
+	if w.isCPUDue = false; next > 0 {
+		p.countCPUAfter(w, next)
+	}
+	p.mu.Unlock()
+	if len(due) == 0 {
+		return
+	}
+	used, err := w.tree.CPU()
+	if err != nil { // Their processor time stays unknown.
+		return
+	}
+	for _, j := range due {
+		j.cpu.CompareAndSwap(nil, &cpuStart{w.tree, used})
+	}
 }
 
 // describeWork returns what waits in the pool, and if withJobs is set, what runs.
