@@ -34,6 +34,9 @@ type Explanation struct {
 	Actors   int             `json:"actors,omitempty" doc:"How many actors it reached."`
 	Others   []identity.UUID `json:"others,omitempty" doc:"Other cancels that concern it, too."`
 
+	Cancels     []Cancel `json:"cancels,omitempty" doc:"The cancels that have stopped runs of the batch, or that share this id, the oldest first. Absent if the other members describe the only one."`
+	MoreCancels bool     `json:"more_cancels,omitempty" doc:"Whether there may be more of these."`
+
 	process identity.UUID // The node of an actor that has a process of its own.
 }
 
@@ -117,23 +120,26 @@ func explain(events []Event, of subject) (x *Explanation, hasEnded bool) {
 		x.Job = key.Actor.UUID
 	}
 	if x.Wave != (identity.UUID{}) {
-		x.findPath(events)
+		x.findPath(key, events)
 	} else {
 		x.findCause(events)
+	}
+	if x.Of == "cancel" {
+		x.findCancels(events)
 	}
 	return x, true
 }
 
 // explainRun is Explain for the run with that full ID. It returns nil if there is none.
 func explainRun(events []Event, id string) *Explanation {
-	for _, e := range slices.Backward(events) {
+	for i, e := range slices.Backward(events) {
 		if !e.isOfRun() || e.Actor.UUID.String() != id {
 			continue
 		}
 		r := e.run()
 		x := r.Explain()
 		if x.Wave = e.Wave; x.Wave != (identity.UUID{}) {
-			x.findPath(events)
+			x.findPath(&events[i], events)
 		}
 		return x
 	}
@@ -361,8 +367,12 @@ func resolve(events []Event, id string) (subject, error) {
 				match(u.of, u.id.String())
 			}
 		}
-		if e.Trace != (TraceID{}) {
-			match("trace", e.Trace.String())
+	}
+	// Clients choose the ids of traces, so a trace must not hide something else with the same digits.
+	for i := range events {
+		if trace := events[i].Trace; !seen[identity.UUID(trace)] {
+			seen[identity.UUID(trace)] = true
+			match("trace", trace.String())
 		}
 	}
 	matches := make([]string, 0, len(found))

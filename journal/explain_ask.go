@@ -44,20 +44,41 @@ func (c *Collector) ServeExplanations(explain func(id string) (*Explanation, err
 		if decoder.Unmarshal(data, &id) != nil || !IsID(id) {
 			return nil
 		}
-		x, err := explain(id)
-		for err == nil {
-			var text []byte
-			if text, err = json.Marshal(x); err != nil {
-				break
-			}
-			if answer := must(encoder.Marshal(explainAnswer{Explanation: text})); len(answer) <= c.cfg.Bus.MaxPayload() || len(x.Path)+len(x.Others) == 0 {
-				return answer
-			}
-			// The counts still say how many there are.
-			x.Path, x.Others = x.Path[:len(x.Path)/2], x.Others[:len(x.Others)/2]
-		}
-		return must(encoder.Marshal(failureOf(err)))
+		return c.encodeExplanation(explain(id))
 	})
+}
+
+// An ownerQuestion asks about an id within the work of an owner.
+type ownerQuestion struct {
+	ID    string `cbor:"1,keyasint"`
+	Owner string `cbor:"2,keyasint"`
+}
+
+// ServeExplanationsFor is [Collector.ServeExplanations] for the questions of [Node.ExplainFor].
+func (c *Collector) ServeExplanationsFor(explain func(id, owner string) (*Explanation, error)) (stop func(), err error) {
+	return hedge.Serve(c.cfg.Bus, c.subjects.explainFor(), maxExplains, func(data []byte) []byte {
+		var q ownerQuestion
+		if decoder.Unmarshal(data, &q) != nil || !IsID(q.ID) || q.Owner == "" {
+			return nil
+		}
+		return c.encodeExplanation(explain(q.ID, q.Owner))
+	})
+}
+
+// encodeExplanation returns the answer with err, or with as much of x as fits into a message.
+func (c *Collector) encodeExplanation(x *Explanation, err error) []byte {
+	for err == nil {
+		var text []byte
+		if text, err = json.Marshal(x); err != nil {
+			break
+		}
+		if answer := must(encoder.Marshal(explainAnswer{Explanation: text})); len(answer) <= c.cfg.Bus.MaxPayload() || len(x.Path)+len(x.Others) == 0 {
+			return answer
+		}
+		// The counts still say how many there are.
+		x.Path, x.Others = x.Path[:len(x.Path)/2], x.Others[:len(x.Others)/2]
+	}
+	return must(encoder.Marshal(failureOf(err)))
 }
 
 // Explain asks a registrar who has stopped what has that id; see the function [Explain]. The error matches
@@ -66,12 +87,23 @@ func (c *Collector) ServeExplanations(explain func(id string) (*Explanation, err
 // matches [errors.ErrUnsupported]. If the registrar knows nothing of id but may lack it, the error matches both
 // ErrNotFound and ErrUnreachable. If the registrar says what has the id, the error wraps an [*AmbiguousError].
 func (n *Node) Explain(ctx context.Context, id string) (*Explanation, error) {
+	return n.explain(ctx, id, n.subjects.explain(), id)
+}
+
+// ExplainFor is [Node.Explain] for an owner who may see only their own work. The ids of other work are unknown. The
+// error matches [errors.ErrUnsupported] if all registrars are of earlier releases.
+func (n *Node) ExplainFor(ctx context.Context, id, owner string) (*Explanation, error) {
+	return n.explain(ctx, id, n.subjects.explainFor(), ownerQuestion{id, owner})
+}
+
+// explain sends a question about id to subject.
+func (n *Node) explain(ctx context.Context, id, subject string, question any) (*Explanation, error) {
 	if !IsID(id) {
 		return nil, &answerError{fmt.Sprintf("%.64q is not an id", id), fault.ErrMisuse}
 	}
 	var a explainAnswer
 	x := new(Explanation)
-	switch err := n.askAndRetry(ctx, n.subjects.explain(), id, &a); {
+	switch err := n.askAndRetry(ctx, subject, question, &a); {
 	case err != nil && ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case isUnserved(err):

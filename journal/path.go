@@ -19,8 +19,8 @@ type edgeInfo struct {
 	asked time.Time // When the request left or, if that is not known, when it arrived.
 }
 
-// findPath fills in the origin and the path of the cancel x.Wave, and counts what it reached.
-func (x *Explanation) findPath(events []Event) {
+// findPath fills in the origin and the path of the cancel of key, and counts what it reached. key is one of events.
+func (x *Explanation) findPath(key *Event, events []Event) {
 	g := &cancelGraph{
 		edges:    make(map[edge]*edgeInfo),
 		actors:   make(map[identity.UUID]bool),
@@ -30,11 +30,7 @@ func (x *Explanation) findPath(events []Event) {
 		byNode:   make(map[identity.NodeID]*edgeInfo),
 	}
 	var first *Event
-	for i := range events {
-		e := &events[i]
-		if e.Wave != x.Wave {
-			continue
-		}
+	for _, e := range sameCancelAs(key, events) {
 		g.add(e)
 		if first == nil || isEarlier(e, first) {
 			first = e

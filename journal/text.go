@@ -18,7 +18,7 @@ const maxSteps, maxOthers = 100, 10
 func (x *Explanation) Lines() []string {
 	lines := []string{x.title()}
 	if x.Outcome == OutcomeRunning {
-		return append(lines, "nothing is known to have ended it")
+		return slices.Concat(lines, []string{"nothing is known to have ended it"}, x.cancelLines())
 	}
 	lines = append(lines, x.summary())
 	switch {
@@ -30,8 +30,9 @@ func (x *Explanation) Lines() []string {
 	default:
 		lines = append(lines, "begun by "+x.Origin.String()+": "+x.Cause)
 	}
+	lines = append(lines, x.cancelLines()...)
 	if !x.Time.IsZero() {
-		lines = append(lines, "", "time    "+x.Time.UTC().Format("2006-01-02 15:04:05.000 MST"))
+		lines = append(lines, "", "time    "+x.Time.UTC().Format(timeLayout))
 	}
 	if x.Job != (identity.UUID{}) && x.Of == "context" {
 		lines = append(lines, "context "+x.ID)
@@ -52,6 +53,26 @@ func (x *Explanation) Lines() []string {
 	}
 	if more := len(x.Others) - len(others); more > 0 {
 		lines = append(lines, fmt.Sprintf("… and %d more", more))
+	}
+	return lines
+}
+
+const timeLayout = "2006-01-02 15:04:05.000 MST"
+
+// cancelLines returns a line for each of x.Cancels, after an empty one.
+func (x *Explanation) cancelLines() (lines []string) {
+	for _, c := range x.Cancels {
+		line := c.Time.UTC().Format(timeLayout) + "  "
+		if c.Runs > 0 {
+			line += count(c.Runs, "run") + " "
+		}
+		lines = append(lines, strings.TrimSuffix(line+"canceled by "+c.Canceller.String()+": "+c.Reason, ": "))
+	}
+	if x.MoreCancels {
+		lines = append(lines, "… and perhaps more cancels")
+	}
+	if len(lines) > 0 {
+		lines = slices.Insert(lines, 0, "")
 	}
 	return lines
 }

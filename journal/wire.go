@@ -32,6 +32,7 @@ type Bus interface {
 //	tandem.<realm>.events.<node>         batches of node
 //	tandem.<realm>.n.<node>.events       asks node for more
 //	tandem.<realm>.api.locate            asks a registrar what has an id
+//	tandem.<realm>.api.explain-for       asks a registrar to explain an id within the work of an owner
 //	tandem.<realm>.api.owned             asks a registrar for the work of an owner
 //	tandem.<realm>.api.work              asks a registrar for all work that runs or waits
 //	tandem.<realm>.api.runs              asks a registrar of any release for runs
@@ -54,6 +55,7 @@ func (s subjects) work() string                    { return s.prefix + "api.work
 func (s subjects) runs() string                    { return s.prefix + "api.runs" }
 func (s subjects) history() string                 { return s.prefix + "api.history" }
 func (s subjects) explain() string                 { return s.prefix + "api.explain" }
+func (s subjects) explainFor() string              { return s.prefix + "api.explain-for" }
 func (s subjects) votes(node identity.UUID) string { return s.prefix + "n." + node.String() + ".votes" }
 func (s subjects) batches(node string) string      { return s.prefix + "events." + node }
 func (s subjects) receipts(node identity.UUID, id string) string {

@@ -169,7 +169,7 @@ func (g *Gateway) stop(ctx context.Context, n *cluster.Node, id string, why Why)
 		return nil
 	}
 	if web.Require(ctx, tokens.Cancel) != nil {
-		order.Owner = web.Owner(ctx)
+		order.Owner, order.SeesAll = web.Owner(ctx), web.Require(ctx, tokens.Observe) == nil
 	}
 	// Refuse a client that may not even cancel its own work before the search, which would reveal whether the id exists.
 	if err := order.May(order.Owner); err != nil {

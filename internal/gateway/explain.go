@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
 	tokens "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -43,28 +46,25 @@ func (g *Gateway) explainID(ctx context.Context, in *explainInput) (*output[Expl
 	if err != nil {
 		return nil, err
 	}
-	x, err := n.Journal().Explain(ctx, in.ID)
-	if err != nil {
-		return nil, unexplained(in.ID, err, web.Require(ctx, tokens.Observe) == nil)
+	client := api.ClientFor(ctx, n)
+	x, err := client.Explain(ctx, in.ID)
+	switch {
+	case err == nil:
+		return &output[Explained]{Explained{apiVersion, *x}}, nil
+	case client.Owner != "" && errors.Is(err, cluster.ErrNotFound) && isOtherWork(ctx, n, in.ID, client.Owner):
+		return nil, web.Require(ctx, tokens.Observe)
 	}
-	owner := x.Opener
-	switch x.Of {
-	case "actor": // A request that was canceled by its id counts as one.
-		owner = x.Actor
-	case "cancel":
-		owner = x.Origin
-	case "batch": // Its id is also that of its cancel.
-		if web.RequireOwner(ctx, x.Origin.Name, tokens.Observe) == nil {
-			owner = x.Origin
-		}
+	return nil, unexplained(in.ID, err, client.Owner == "")
+}
+
+// isOtherWork reports whether id is the whole id of a run, a job or an actor that owner may not see. The cluster makes
+// these ids, so nobody can guess them.
+func isOtherWork(ctx context.Context, n *cluster.Node, id, owner string) bool {
+	if new(identity.UUID).UnmarshalText([]byte(id)) != nil {
+		return false
 	}
-	if refusal := web.RequireOwner(ctx, owner.Name, tokens.Observe); refusal != nil {
-		return nil, refusal
-	}
-	if web.RequireOwner(ctx, x.Origin.Name, tokens.Observe) != nil {
-		x.Path, x.Others = nil, nil
-	}
-	return &output[Explained]{Explained{apiVersion, *x}}, nil
+	x, err := n.Journal().Explain(ctx, id)
+	return err == nil && slices.Contains([]string{runs.KindRun, runs.KindContext, runs.KindActor}, x.Of) && runs.ExplanationFor(owner, x) == nil
 }
 
 // unexplained returns the problem for an id whose explanation has failed with err. seesAll says whether the client may

@@ -133,13 +133,22 @@ func List(ctx context.Context, n *cluster.Node, f Filter) (Runs, error) {
 	return answer, err
 }
 
+// ClientFor returns the client by which the request of ctx looks for ids: among the work of its owner, unless it may
+// observe the cluster.
+func ClientFor(ctx context.Context, n *cluster.Node) runs.Client {
+	if web.Require(ctx, keys.Observe) == nil {
+		return runs.Client{Node: n}
+	}
+	return runs.Client{Node: n, Owner: web.Owner(ctx)}
+}
+
 // Find returns the run with that id, if the client owns it or has the scope others.
 func Find(ctx context.Context, n *cluster.Node, id string, others keys.Scope) (journal.Run, error) {
 	// Refuse a client that may not even use its own runs before the lookup, which would reveal whether the run exists.
 	if refusal := web.Require(ctx, others); refusal != nil && web.RequireOwner(ctx, web.Owner(ctx), others) != nil {
 		return journal.Run{}, refusal
 	}
-	run, err := runs.Client{Node: n}.Find(ctx, id)
+	run, err := ClientFor(ctx, n).Find(ctx, id)
 	if err != nil {
 		return run, err
 	}

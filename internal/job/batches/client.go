@@ -101,7 +101,7 @@ const maxAtOnce = 32
 
 // Cancel cancels the runs of s in the name that ctx carries, and returns their number when their work has ended.
 func (c Client) Cancel(ctx context.Context, s Selection, reason string, kill bool) (int, error) {
-	client := runs.Client{Node: c.node, Kill: kill}
+	client := runs.Client{Node: c.node, Kill: kill, Wave: identity.New()}
 	if !s.IsBatch() {
 		return cancelEach(ctx, client, s, reason)
 	}
@@ -142,7 +142,6 @@ func cancelEach(ctx context.Context, client runs.Client, s Selection, reason str
 	q.Active, q.Limit = true, math.MaxInt32
 	list, failure := runs.ListAll(ctx, client.List, q)
 	open := slices.DeleteFunc(list.Runs, func(r journal.Run) bool { return !s.Has(&r) })
-	wave := identity.New()
 	var canceled atomic.Int64
 	// Queued runs come first. Otherwise they would take the workers that the others free.
 	for _, isQueued := range []bool{true, false} {
@@ -153,7 +152,7 @@ func cancelEach(ctx context.Context, client runs.Client, s Selection, reason str
 				continue
 			}
 			g.Go(func() error {
-				stopped, err := client.Stop(ctx, runs.Order{ID: run.ID.String(), Reason: reason, Wave: wave})
+				stopped, err := client.Stop(ctx, runs.Order{ID: run.ID.String(), Reason: reason, Wave: client.Wave})
 				if err == nil && !stopped.HadEnded {
 					canceled.Add(1)
 				}

@@ -110,10 +110,12 @@ func (f Finder) findID(ctx context.Context, ref Ref) (Selection, error) {
 		if err == nil && len(a.IDs) == 0 && a.Doubt != "" {
 			a, err = f.askSure(ctx, question{Digits: ref.Text}, ref.Text)
 		}
+		if ids = a.IDs; err == nil && len(ids) > 1 && ref.By != "" {
+			ids, err = runs.OwnBatches(ctx, f.List, ref.By, ref.Text)
+		}
 		if err != nil {
 			return Selection{}, err
 		}
-		ids = a.IDs
 	}
 	if len(ids) > 1 { // They may be those of other owners, so the text does not name them.
 		return Selection{}, errorf(ErrAmbiguous, "%q fits the ids of several batches", ref.Text)

@@ -77,11 +77,11 @@ func WithoutRepeated(all []journal.Run) []journal.Run {
 	return slices.DeleteFunc(slices.Clone(all), func(r journal.Run) bool { return isReplaced[r.ID] && r.IsOver() && r.State != journal.RunOK })
 }
 
-// CancelBatch cancels the runs of a batch as one cancel, whose wave is the id of the batch. It returns their number
-// when their work has ended. If owner is not empty, it leaves the runs of other owners alone. The error matches
+// CancelBatch cancels the runs of a batch as one cancel, and returns their number when their work has ended.
+// If owner is not empty, it leaves the runs of other owners alone. The error matches
 // [cluster.ErrUnreachable] if some runs may go on. It is a [*SilentError] if a node is the reason.
 func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, reason string) (canceled int, err error) {
-	request := batchCancellation{Batch: batch, Owner: owner, Reason: reason, Kill: c.Kill}
+	request := batchCancellation{Batch: batch, Owner: owner, Reason: reason, Kill: c.Kill, Wave: cmp.Or(c.Wave, identity.New())}
 	awaitQueue := c.beginCancelStored(ctx, request.kept(identity.ActorID{}))
 	var nodes []identity.NodeID
 	var queueErr error
@@ -151,9 +151,17 @@ func (c Client) cancelBatchOn(ctx context.Context, nodes []identity.NodeID, requ
 	for _, node := range nodes {
 		wg.Go(func() {
 			manager := c.Node.Service(node, service)
-			answer, err := cancelKept.Call(ctx, manager, request)
-			if manager.Refused(err, cluster.ErrNoEndpoint) {
-				answer, err = cancelBatch.Call(ctx, manager, request)
+			send := func(request batchCancellation) (batchCanceled, error) {
+				answer, err := cancelKept.Call(ctx, manager, request)
+				if manager.Refused(err, cluster.ErrNoEndpoint) {
+					return cancelBatch.Call(ctx, manager, request)
+				}
+				return answer, err
+			}
+			answer, err := send(request)
+			if plain := request; job.IsBadArgument(err) { // The manager is of an earlier release.
+				plain.Wave = identity.UUID{}
+				answer, err = send(plain)
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -173,7 +181,7 @@ func (m *Manager) cancelBatch(ctx context.Context, b batchCancellation) (answer 
 	if b.Batch == (identity.UUID{}) {
 		return answer, fmt.Errorf("%w: a batch needs an id", cluster.ErrMisuse)
 	}
-	c := cancellation{Reason: b.Reason, Kill: b.Kill, Wave: b.Batch}
+	c := cancellation{Reason: b.Reason, Kill: b.Kill, Wave: cmp.Or(b.Wave, identity.New())}
 	isMeant := func(r *run) bool {
 		return r.Run.Batch == b.Batch && (b.Owner == "" || journal.IsOwnedBy(r.Run.By, b.Owner))
 	}

@@ -176,3 +176,18 @@ func TestQueue_takesMoreRunsForABatchAtAnyTime(t *testing.T) {
 		})
 	}
 }
+
+func TestCancelBatch_reachesAManagerThatKnowsNoWave(t *testing.T) {
+	t.Parallel()
+	inFarm(t, Limits{}, func(f *farm) {
+		type earlier struct{ Batch identity.UUID }
+		serve := func(context.Context, earlier) (batchCanceled, error) { return batchCanceled{Runs: 3}, nil }
+		if err := f.Node.Offer(service, cluster.Func[earlier, batchCanceled](cancelBatch).Serve(serve)); err != nil {
+			f.Fatal(err)
+		}
+		request, silent := batchCancellation{Batch: identity.New(), Wave: identity.New()}, make(map[identity.NodeID]bool)
+		if answer := f.cancelBatchOn(f.as("alice"), []identity.NodeID{f.Node.ID().Node}, request, silent); answer.Runs != 3 || len(silent) > 0 {
+			f.Errorf("got %+v, and %v are silent", answer, silent)
+		}
+	})
+}

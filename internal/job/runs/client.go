@@ -40,6 +40,10 @@ type Client struct {
 	Node *cluster.Node
 	Kill bool // Its cancels leave no time to clean up, even after another cancel.
 	Room Room // If not nil, its readers take large results and frames only when they have room.
+	// If Owner is not empty, the last digits of an id stand only for the work of this owner, and only that is explained.
+	Owner string
+	// Wave is the id of its cancels of batches. If it is zero, each gets a new one.
+	Wave identity.UUID
 }
 
 // Start starts a run on the actor of p, and returns when the actor has taken the work. ctx comes
@@ -176,7 +180,7 @@ func (c Client) Find(ctx context.Context, id string) (none journal.Run, err erro
 		return none, &UnknownError{ID: id}
 	}
 	for begun := time.Now(); ; {
-		list, err := c.List(ctx, journal.RunQuery{ID: id, Limit: 2}) // Two show that id is ambiguous.
+		list, err := c.List(ctx, c.queryFor(id))
 		if err != nil {
 			return none, err
 		}

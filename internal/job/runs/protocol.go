@@ -241,11 +241,13 @@ type batchCancellation struct {
 	Reason     string `cbor:",omitempty"`
 	Kill       bool   `cbor:",omitempty"`
 	OnlyQueued bool   `cbor:",omitempty"`
+	// Wave is the id of the cancel. Managers of earlier releases refuse it, and use the id of the batch.
+	Wave identity.UUID `cbor:",omitzero"`
 }
 
 // kept returns b as a cancel of by, in the form that registrars take.
 func (b *batchCancellation) kept(by identity.ActorID) journal.KeptCancel {
-	return journal.KeptCancel{Batch: b.Batch, Owner: b.Owner, By: by, Reason: b.Reason, Kill: b.Kill, Wave: b.Batch}
+	return journal.KeptCancel{Batch: b.Batch, Owner: b.Owner, By: by, Reason: b.Reason, Kill: b.Kill, Wave: b.Wave}
 }
 
 // A batchCanceled is the answer to a batchCancellation. It comes when the canceled runs have ended.

@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -418,8 +419,12 @@ func cancelBatchOf(t *testing.T, n int) {
 			f.Errorf("%d runs were canceled, %v", answer.Runs, err)
 		}
 		time.Sleep(5 * time.Second)
+		var wave identity.UUID
 		for _, e := range a.node.Journal().Events() {
-			if e.Kind == journal.RunEnded && e.Actor.Name != "bob" && (e.Wave != batch || e.Reason != "typo" || e.Canceller.Name != "alice") {
+			if e.Kind != journal.RunEnded || e.Actor.Name == "bob" {
+				continue
+			}
+			if wave = cmp.Or(wave, e.Wave); e.Wave != wave || wave == batch || e.Reason != "typo" || e.Canceller.Name != "alice" {
 				f.Fatalf("a run has ended with %+v", e)
 			}
 		}

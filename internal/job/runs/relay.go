@@ -76,6 +76,7 @@ func (m *Manager) relayCancel(ctx context.Context, run journal.Run, c cancellati
 func (m *Manager) relayBatchCancel(ctx context.Context, b batchCancellation) (batchCanceled, error) {
 	var stored queue.Answer
 	var failure error
+	b.Wave = cmp.Or(b.Wave, identity.New())
 	if b.OnlyQueued && b.Batch != (identity.UUID{}) {
 		stored, failure = Client{Node: m.node}.cancelStored(ctx, b.kept(caller(ctx)))
 	}

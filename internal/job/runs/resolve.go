@@ -52,7 +52,7 @@ func (c Client) resolve(ctx context.Context, o *Order) (meaning, error) {
 	var err error
 	if m.batch != nil {
 		m.targets, _ = c.locateBriefly(ctx, o.ID) // The batch is canceled even if the search for its command fails.
-	} else if m.targets, err = c.Node.Locate(ctx, o.ID); err != nil {
+	} else if m.targets, err = c.locate(ctx, o.ID); err != nil {
 		return c.resolveAgain(ctx, o, err, doubt)
 	}
 	switch m.doubt = doubt; {
@@ -113,7 +113,7 @@ func isUnlisted(err error) bool { return errors.As(err, new(unlistedError)) }
 
 // lookUpRun asks once for the run whose id ends with id. If it returns nil and there may be one, the error says why.
 func (c Client) lookUpRun(ctx context.Context, id string) (*journal.Run, error) {
-	list, err := c.List(ctx, journal.RunQuery{ID: id, Limit: 2}) // Two show that id is ambiguous.
+	list, err := c.List(ctx, c.queryFor(id))
 	if err != nil {
 		return nil, unlistedError{err}
 	}
@@ -162,7 +162,7 @@ func (c Client) checkUnique(ctx context.Context, id string, run *journal.Run) er
 func (c Client) locateBriefly(ctx context.Context, id string) ([]journal.Target, error) {
 	ctx, stop := context.WithTimeout(ctx, briefSearch)
 	defer stop()
-	return c.Node.Locate(ctx, id)
+	return c.locate(ctx, id)
 }
 
 // lookUpBatch returns the newest run of a batch. If it returns nil and there may be one, the error says why.
@@ -182,7 +182,7 @@ func (c Client) searchBatch(ctx context.Context, o *Order, hadDoubt bool) (*jour
 		return nil, nil //nolint:nilnil // The registrars have denied the batch.
 	}
 	if !isWhole {
-		x, err := c.Node.Journal().Explain(ctx, o.ID)
+		x, err := c.Explain(ctx, o.ID)
 		if err != nil {
 			return nil, batchDoubtOf(o.ID, err)
 		}

@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,13 +18,15 @@ import (
 type Order struct {
 	ID     string        // The whole id, or at least its last six digits.
 	Reason string        // It may be empty.
-	Wave   identity.UUID // The id of the cancel. If zero, it gets a new one. That of a batch has the id of the batch.
+	Wave   identity.UUID // The id of the cancel. If zero, it gets a new one.
 
 	// May returns an error unless the canceller may cancel work that was started under name. For an actor and the work
 	// that it has opened, name is empty. If May is nil, everything may be canceled.
 	May func(name string) error
 	// Owner is set if May allows only the work of this owner. The other runs of a batch are then left alone.
 	Owner string
+	// SeesAll says that Owner may list the work of others. Otherwise the last digits of its ids are unknown.
+	SeesAll bool
 	// Local returns the job of this process that has the id, or nil. Its cancel needs no registrar. Local may be nil.
 	Local func(id identity.UUID) *LocalJob
 }
@@ -54,6 +57,9 @@ func (o *Order) may(name string) error {
 // a [*SilentError] if the cancel was left with the registrars. With an error, the result has only its Kind, if that is
 // known.
 func (c Client) Stop(ctx context.Context, o Order) (Stopped, error) {
+	if !o.SeesAll {
+		c.Owner = o.Owner
+	}
 	// A kill after a cancel or a timeout cannot be carried by the job's ctx. It must go to the node of the worker.
 	if j := o.localJob(); j != nil && (!c.Kill || !j.IsCanceled) {
 		return c.stopLocal(ctx, &o, j)
@@ -229,6 +235,8 @@ func (c Client) stopBatch(ctx context.Context, o *Order, m meaning) (Stopped, er
 		return failed, err
 	}
 	id := m.batch.Batch
+	o.Wave = cmp.Or(o.Wave, identity.New())
+	c.Wave = o.Wave
 	canceled, err := c.CancelBatch(ctx, id, o.Owner, o.Reason)
 	// A request with the id of the batch is the command that still adds runs to it.
 	isAdding := len(m.targets) > 0 && c.mayStop(ctx, o, m.targets) == nil

@@ -267,6 +267,9 @@ func (r *registrar) start(ctx context.Context) (err error) {
 	if err := errors.Join(r.serveCheckups(ctx), r.serveBatches()); err != nil {
 		return err
 	}
+	if _, err := r.journal.ServeExplanationsFor(r.http.ExplainFor); err != nil { // It serves until its bus closes.
+		return err
+	}
 	if _, err := r.journal.ServeExplanations(r.http.Explain); err != nil { // It serves until its bus closes.
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -75,7 +76,20 @@ func (s *Server) findExplanation(ctx context.Context, id string) (*journal.Expla
 
 // explainID explains id from the journal's latest events and from the history.
 func (s *Server) explainID(id string) (*journal.Explanation, error) {
-	var events []journal.Event
+	events, doubt := s.eventsFor(id)
+	x, err := s.explainWith(events, id)
+	if isUnknown(err) && doubt != "" {
+		return nil, doubtError{fmt.Errorf("%w; %s", err, doubt)}
+	}
+	if err == nil && s.explainsFor != "" && runs.ExplanationFor(s.explainsFor, x) == nil { // A batch may have the id, too.
+		x, err = nil, &journal.UnknownError{ID: id, Oldest: s.oldestEvent()}
+	}
+	return s.withBatch(id, x, err)
+}
+
+// eventsFor returns the journal's latest events, and those of the history that concern id. doubt says why some may be
+// missing.
+func (s *Server) eventsFor(id string) (events []journal.Event, doubt string) {
 	type number struct {
 		node identity.UUID
 		seq  uint64
@@ -92,17 +106,15 @@ func (s *Server) explainID(id string) (*journal.Explanation, error) {
 		has[number{e.Value.Node.UUID, e.Value.Seq}], events = true, append(events, e.Value)
 	}
 	add(s.cfg.Journal.Cancels()...)
-	var doubt string
 	if s.cfg.History != nil && journal.IsID(id) {
 		var stored []journal.Event
 		stored, doubt = s.cfg.History.Events(id)
 		add(stored...)
 	}
-	x, err := s.explainWith(events, id)
-	if isUnknown(err) && doubt != "" {
-		return nil, doubtError{fmt.Errorf("%w; %s", err, doubt)}
+	if s.explainsFor != "" {
+		events = ownEvents(events, s.explainsFor)
 	}
-	return s.withBatch(id, x, err)
+	return events, doubt
 }
 
 func isUnknown(err error) bool   { return errors.As(err, new(*journal.UnknownError)) }
@@ -117,9 +129,9 @@ func (s *Server) doubtRunning(ctx context.Context, x *journal.Explanation) strin
 	}
 	switch {
 	case x.Of == "context" && !x.Actor.IsZero():
-		if runs, err := s.cfg.History.IsRunning(ctx, x.Actor.Node, id); err != nil {
+		if isRunning, err := s.cfg.History.IsRunning(ctx, x.Actor.Node, id); err != nil {
 			return fmt.Sprintf("its node %v does not answer, and no event says how it ended", x.Actor.Node)
-		} else if !runs {
+		} else if !isRunning {
 			return ended
 		}
 	// Actors without a name in the registry cannot be checked, so events count while they are complete.
@@ -143,7 +155,7 @@ func (s *Server) explainWith(events []journal.Event, id string) (*journal.Explan
 	isOpen := err == nil && (x.Outcome == journal.OutcomeRunning || x.Outcome == journal.RunQueued)
 	// A run whose own events are gone may still be named by others, and then looks like an actor or a request.
 	if hasNoEvent && journal.IsID(id) || isOpen && (x.Of == "run" || isJob || x.Of == "actor" && x.Actor.IsZero()) {
-		switch found := s.findRuns(journal.RunQuery{ID: id, Limit: 2}); {
+		switch found := s.findRuns(journal.RunQuery{ID: id, By: s.explainsFor, Limit: 2}); {
 		case len(found.Runs) == 1:
 			return found.Runs[0].Explain(), nil
 		case hasNoEvent && len(found.Runs) > 1:

@@ -23,12 +23,12 @@ const maxBatchRuns = 1000
 
 // readBatch returns the runs that decide the outcome of a batch. doubt says why there may be others.
 func (s *Server) readBatch(id identity.UUID) (all []journal.Run, doubt string) {
-	list := s.findRuns(journal.RunQuery{Batch: id, Limit: maxBatchRuns})
+	list := s.findRuns(journal.RunQuery{Batch: id, By: s.explainsFor, Limit: maxBatchRuns})
 	if !list.More || len(list.Runs) == 0 {
 		return list.Runs, list.Doubt
 	}
 	all, doubt = list.Runs, list.Doubt
-	query := journal.RunQuery{Batch: id, Before: all[len(all)-1].ID, Limit: 1}
+	query := journal.RunQuery{Batch: id, By: s.explainsFor, Before: all[len(all)-1].ID, Limit: 1}
 	for _, query.States = range []string{journal.RunRunning, journal.RunQueued, journal.RunUnknown} {
 		older := s.findRuns(query)
 		all = append(all, older.Runs...)
@@ -43,35 +43,51 @@ func (s *Server) readBatch(id identity.UUID) (all []journal.Run, doubt string) {
 	return all, cmp.Or(doubt, failed.Doubt)
 }
 
-// explainBatch explains the batch of the runs all. known is the cancel or the request that has the same id, or nil. The
-// cancel of a batch has the id of that batch, and so has the request of the command that adds its runs.
-func explainBatch(all []journal.Run, doubt string, known *journal.Explanation) *journal.Explanation {
+// hidesBatch reports whether known has had its id before the batch of the runs all, and has nothing to do with that batch.
+// known is a cancel, a request or a trace. Clients choose all these ids, so the later use must not hide the earlier one.
+func hidesBatch(known *journal.Explanation, all []journal.Run) bool {
+	who := known.Origin
+	if isRequest(known) { // The command that adds runs has the id of their batch.
+		who = known.Actor
+	}
+	return !slices.ContainsFunc(all, func(r journal.Run) bool {
+		return r.Since.Before(known.Time) || job.Owner(r.By) == job.Owner(who.Name) || r.State == journal.RunCanceled && r.Canceller.Equal(who)
+	})
+}
+
+// explainBatch explains the batch of the runs all, with the path of the cancel that decides its outcome.
+func (s *Server) explainBatch(all []journal.Run, doubt string) *journal.Explanation {
 	x := describeBatch(all, doubt)
-	x.ID = all[0].Batch.String()
-	x.Of = runs.KindBatch
-	if known == nil {
-		return x
+	if x.Outcome == journal.RunCanceled {
+		events, _ := s.eventsFor(x.ID) // Without events, the run still says who canceled it.
+		if run, err := journal.Explain(events, x.ID); err == nil && run.Of == runs.KindRun && run.Canceller.Equal(x.Canceller) {
+			run.Opener = x.Opener
+			x = run
+		}
 	}
-	isOwner := func(a identity.ActorID) bool {
-		return !x.Opener.IsZero() && job.Owner(a.Name) == job.Owner(x.Opener.Name)
+	x.ID, x.Of = all[0].Batch.String(), runs.KindBatch
+	s.listCancels(x, all)
+	return x
+}
+
+// maxCanceledRuns is how many canceled runs of a batch are read to find their cancels.
+const maxCanceledRuns = 20 * maxBatchRuns
+
+// listCancels lists in x the cancels that have stopped runs of its batch. all is the result of readBatch.
+func (s *Server) listCancels(x *journal.Explanation, all []journal.Run) {
+	if len(all) >= maxBatchRuns {
+		list := s.findRuns(journal.RunQuery{Batch: all[0].Batch, By: s.explainsFor, States: journal.RunCanceled, Limit: maxCanceledRuns})
+		all, x.MoreCancels = list.Runs, list.More
 	}
-	isOwn := isOwner(known.Actor)
-	if !isRequest(known) {
-		isOwn = slices.ContainsFunc(all, func(r journal.Run) bool { return r.State == journal.RunCanceled && r.Canceller.Equal(known.Origin) })
+	slices.SortFunc(all, func(a, b journal.Run) int { return b.Ended.Compare(a.Ended) })
+	for _, r := range all {
+		if r.State == journal.RunCanceled {
+			x.AddCancel(journal.Cancel{Canceller: r.Canceller, Reason: r.Reason, Time: r.Ended, Runs: 1, Run: r.ID})
+		}
 	}
-	switch {
-	// Clients choose the ids of batches, so a batch must neither reveal nor hide what belongs to somebody else.
-	case !isOwn && (isRequest(known) || !isOwner(known.Origin)):
-		return known
-	case !isOwn, known.Outcome == journal.OutcomeRunning, x.Outcome != journal.RunCanceled:
-		return x
+	if len(x.Cancels) == 1 && x.Outcome == journal.RunCanceled && !x.MoreCancels {
+		x.Cancels = nil
 	}
-	cancel := *known
-	cancel.Of = x.Of
-	cancel.Actor, cancel.Endpoint, cancel.Opener = x.Actor, x.Endpoint, x.Opener
-	cancel.Outcome = x.Outcome
-	cancel.Job = identity.UUID{}
-	return &cancel
 }
 
 // batchOutcomes are the states of runs, in the order in which they decide the outcome of a batch.
@@ -113,19 +129,19 @@ func (s *Server) withBatch(id string, x *journal.Explanation, err error) (*journ
 	var doubt string
 	switch {
 	// Clients choose the ids of batches, so a batch must not hide a run, a context or an actor.
-	case err == nil && x.Of != "cancel" && !isRequest(x), err != nil && !isUnknown(err) && !isAmbiguous(err):
+	case err == nil && x.Of != "cancel" && x.Of != "trace" && !isRequest(x), err != nil && !isUnknown(err) && !isAmbiguous(err):
 	case err == nil && whole.UnmarshalText([]byte(x.ID)) == nil, whole.UnmarshalText([]byte(id)) == nil:
 		batches = append(batches, whole)
 	case s.cfg.History != nil && journal.IsID(id):
-		batches, doubt = s.cfg.History.Batches(id)
+		batches, doubt = s.findBatches(id)
 	}
 	if len(batches) > 1 || len(batches) == 1 && isAmbiguous(err) {
 		return nil, ambiguousBatches(id, batches, err)
 	}
 	if len(batches) == 1 && batches[0] != (identity.UUID{}) {
 		var all []journal.Run
-		if all, doubt = s.readBatch(batches[0]); len(all) > 0 {
-			return explainBatch(all, doubt, x), nil
+		if all, doubt = s.readBatch(batches[0]); len(all) > 0 && (x == nil || !hidesBatch(x, all)) {
+			return s.explainBatch(all, doubt), nil
 		}
 	}
 	if isUnknown(err) && doubt != "" {
@@ -165,7 +181,7 @@ func (s *Server) explainRunning(ctx context.Context, id string, unknown error) (
 	}
 	ctx, stop := context.WithTimeout(ctx, locateTimeout)
 	defer stop()
-	found, err := s.cfg.Locate(ctx, id)
+	found, err := s.locate(ctx, id)
 	switch {
 	case isAmbiguous(err):
 		return nil, err

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/fault"
@@ -72,26 +73,43 @@ func TestListRuns_takesTheStateFailed(t *testing.T) {
 	}
 }
 
-func TestExplainBatch_takesOnlyItsOwnCancel(t *testing.T) {
+func TestHidesBatch_onlyIfItHadTheIDFirst(t *testing.T) {
 	t.Parallel()
 	as := func(name string) identity.ActorID { return identity.ActorID{Name: name, UUID: identity.New()} }
-	id, carol := identity.New(), as("carol")
-	all := []journal.Run{{ID: identity.New(), Batch: id, By: "alice", State: journal.RunCanceled, Canceller: carol, Reason: "of the run"}}
+	id, carol, since := identity.New(), as("carol"), time.Now()
+	all := []journal.Run{{ID: identity.New(), Batch: id, By: "alice", Since: since, State: journal.RunCanceled, Canceller: carol}}
 	for name, tt := range map[string]struct {
-		known      journal.Explanation
-		of, reason string
+		known journal.Explanation
+		want  bool
 	}{
-		"the cancel of its runs":      {journal.Explanation{Of: "cancel", Origin: carol}, "batch", "known"},
-		"another cancel of carol":     {journal.Explanation{Of: "cancel", Origin: as("carol")}, "cancel", "known"},
-		"another cancel of its owner": {journal.Explanation{Of: "cancel", Origin: as("alice/x")}, "batch", "of the run"},
-		"a request of its owner":      {journal.Explanation{Of: "actor", Job: id, Actor: as("alice/x")}, "batch", "known"},
-		"a request of bob":            {journal.Explanation{Of: "actor", Job: id, Actor: as("bob"), Origin: carol}, "actor", "known"},
+		"the cancel of its runs":      {journal.Explanation{Of: "cancel", Origin: carol}, false},
+		"an earlier cancel of carol":  {journal.Explanation{Of: "cancel", Origin: as("carol")}, true},
+		"a later cancel of carol":     {journal.Explanation{Of: "cancel", Origin: as("carol"), Time: since.Add(time.Second)}, false},
+		"a later trace":               {journal.Explanation{Of: "trace", Time: since.Add(time.Second)}, false},
+		"another cancel of its owner": {journal.Explanation{Of: "cancel", Origin: as("alice/x")}, false},
+		"a request of its owner":      {journal.Explanation{Of: "actor", Job: id, Actor: as("alice/x")}, false},
+		"a request of bob":            {journal.Explanation{Of: "actor", Job: id, Actor: as("bob"), Origin: carol}, true},
 	} {
-		tt.known.Outcome, tt.known.Reason = journal.RunCanceled, "known"
-		x := explainBatch(all, "", &tt.known)
-		if x.Of != tt.of || x.Reason != tt.reason || (x.Opener.Name == "alice") != (tt.of == "batch") {
-			t.Errorf("with %s: a %s of %v with the reason %q", name, x.Of, x.Opener, x.Reason)
+		if got := hidesBatch(&tt.known, all); got != tt.want {
+			t.Errorf("%s hides the batch: %t, want %t", name, got, tt.want)
 		}
+	}
+}
+
+func TestListCancels_findsThoseOfOlderRuns(t *testing.T) {
+	t.Parallel()
+	batch, history := identity.New(), new(shelf)
+	for i, who := range []string{"ann", "ops"} {
+		for range maxBatchRuns {
+			history.runs = append(history.runs, journal.Run{
+				ID: identity.New(), Batch: batch, State: journal.RunCanceled, Canceller: identity.ActorID{Name: who}, Ended: time.Unix(int64(i), 0),
+			})
+		}
+	}
+	s, x := &Server{cfg: Config{Runs: history}}, new(journal.Explanation)
+	all, _ := s.readBatch(batch)
+	if s.listCancels(x, all); len(x.Cancels) != 2 || x.Cancels[0].Canceller.Name != "ann" || x.Cancels[1].Runs != maxBatchRuns {
+		t.Errorf("got %+v", x.Cancels)
 	}
 }
 

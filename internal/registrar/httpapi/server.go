@@ -137,6 +137,8 @@ func (c Config) withDefaults() Config {
 
 // A Server answers HTTP requests about one registrar.
 type Server struct {
+	explainsFor string // Only the Server within ExplainFor has this owner. It explains, and does nothing else.
+
 	cfg       Config
 	web       *web.Server
 	pages     *dashboard.Dashboard

@@ -1,0 +1,143 @@
+package gateway
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// explained waits until who gets an explanation of id that has a cancel, and returns it, also as JSON.
+func (w *world) explained(id, who string) (x Explained, body string) {
+	w.Helper()
+	testkit.Eventually(w, "a cancel in the explanation of "+id, func() bool {
+		_, body = w.do("GET", pathExplain+strings.TrimPrefix(id, pathRuns+"/"), "", as(who))
+		x = Explained{}
+		return json.Unmarshal([]byte(body), &x) == nil && x.Wave != identity.UUID{}
+	})
+	return x, body
+}
+
+// awaitDenial waits until the registrar, which has just started, is sure that an id is unknown.
+func (w *world) awaitDenial() {
+	w.Helper()
+	testkit.Eventually(w, "status 404 for an unknown id", func() bool {
+		resp, _ := w.do("GET", pathExplain+identity.New().String(), "", as("bob"))
+		return resp.StatusCode == 404
+	})
+}
+
+// lacks fails the test if body has one of texts.
+func (w *world) lacks(body string, texts ...string) {
+	w.Helper()
+	for _, text := range texts {
+		if strings.Contains(body, text) {
+			w.Errorf("%q is in %s", text, body)
+		}
+	}
+}
+
+func TestExplain_namesEachCancelOfABatch(t *testing.T) {
+	t.Parallel()
+	w := newRegistered(t, Config{Tokens: people(t)})
+	batch := identity.New().String()
+	first := w.detach("repeat", "0", as("alice"), "X-Tandem-Batch: "+batch)
+	w.expect(200, "", "DELETE /v1/runs/"+batch+"?reason=typo", "", as("alice"))
+	second := w.detach("repeat", "0", as("alice"), "X-Tandem-Batch: "+batch)
+	w.expect(200, "", "DELETE /v1/batches/"+batch+"?reason=disk", "", as("admin"))
+	for _, who := range []string{"alice", "observe"} {
+		a, earlier := w.explained(first, who)
+		b, later := w.explained(second, who)
+		w.lacks(earlier, "disk", "admin")
+		w.lacks(later, "typo")
+		if a.Wave == b.Wave || a.Wave.String() == batch || a.Reason != "typo" || b.Reason != "disk" || b.Origin.Name != "admin" {
+			t.Errorf("%s gets\n%s\n%s", who, earlier, later)
+		}
+		x, _ := w.explained(batch, who)
+		text := strings.Join(x.Lines(), "\n")
+		if x.Wave != b.Wave || !strings.Contains(text, "1 run canceled by alice@near: typo\n") || !strings.Contains(text, "1 run canceled by admin@near: disk\n") {
+			t.Errorf("%s gets\n%s", who, text)
+		}
+	}
+}
+
+func TestExplain_aChosenIDRevealsNothingOfOthers(t *testing.T) {
+	t.Parallel()
+	w := newRegistered(t, Config{Tokens: people(t)})
+	id := identity.New().String() // Both use it for a batch, a trace and a cancel.
+	trace := "traceparent: 00-" + strings.ReplaceAll(id, "-", "") + "-00f067aa0ba902b7-01"
+	hers := w.detach("repeat", "0", as("alice"), "X-Tandem-Batch: "+id, trace)
+	w.expect(200, "", "DELETE "+hers+"?reason=private&wave="+id, "", as("alice"), trace)
+	w.explained(hers, "alice")
+	w.awaitDenial()
+	secrets := []string{"alice", "private", hers[len(hers)-8:]}
+	w.lacks(w.expect(404, "", "GET "+pathExplain+id, "", as("bob")), secrets...)
+
+	his := w.detach("repeat", "0", as("bob"), "X-Tandem-Batch: "+id, trace)
+	w.lacks(w.expect(200, `"canceled":1`, "DELETE /v1/runs/"+id+"?reason=mine&wave="+id, "", as("bob"), trace), secrets...)
+	for _, subject := range []string{his, id, id[28:], strings.ReplaceAll(id, "-", "")} {
+		x, body := w.explained(subject, "bob")
+		if w.lacks(body, secrets...); x.Cause != "mine" {
+			t.Errorf("%s is explained as %s", subject, body)
+		}
+	}
+	for _, who := range []string{"alice", "observe"} {
+		_, body := w.explained(hers, who)
+		w.lacks(body, "bob", "mine")
+	}
+}
+
+func TestIDs_lastDigitsStandOnlyForOwnWork(t *testing.T) {
+	t.Parallel()
+	w := newRegistered(t, Config{Tokens: people(t)})
+	endingIn := func(last byte) identity.UUID {
+		id := identity.New()
+		copy(id[12:], []byte{0xab, 0xcd, 0xef, last})
+		return id
+	}
+	const run, batch, request = "abcdef01", "abcdef02", "abcdef03"
+	start := func(owner string) {
+		p, err := w.near.Find(testkit.Soon(t), "math")
+		if err == nil {
+			spec := job.Spec{Endpoint: "repeat", Arg: []byte("0"), Unattended: runs.Forever}
+			_, err = runs.Client{Node: w.near}.Start(w.near.As(testkit.Soon(t), owner, endingIn(1)), p, spec)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.detach("repeat", "0", as(owner), "X-Tandem-Batch: "+endingIn(2).String())
+		ctx, end, err := w.near.BeginRequest(t.Context(), owner, endingIn(3))
+		if err != nil {
+			t.Fatal(err)
+		}
+		context.AfterFunc(ctx, end)
+	}
+	routes := []string{
+		"GET /v1/runs/" + run, "GET /v1/batches/" + batch, "GET " + pathExplain + run, "GET " + pathExplain + batch, "GET " + pathExplain + request,
+		"DELETE /v1/runs/" + run, "DELETE /v1/runs/" + batch, "DELETE /v1/contexts/" + request,
+	}
+	w.awaitDenial()
+	for range 2 { // One match of another owner, and then two.
+		start("alice")
+		for _, route := range routes {
+			w.lacks(w.expect(404, "", route, "", as("bob")), "alice")
+		}
+	}
+	start("bob")
+	for _, route := range routes {
+		w.lacks(w.expect(200, "bob", route, "", as("bob")), "alice")
+	}
+	list, err := runs.Client{Node: w.near}.List(testkit.Soon(t), journal.RunQuery{ID: run, By: "bob", Limit: 1})
+	if err != nil || len(list.Runs) != 1 {
+		t.Fatal(list, err)
+	}
+	for _, route := range routes {
+		w.lacks(w.expect(409, "ambiguous", route, "", as("alice")), list.Runs[0].ID.String())
+	}
+}
