@@ -250,6 +250,7 @@ func (n *Node) FindRecord(ctx context.Context, id identity.UUID) (RunRecord, err
 	case err != nil:
 	case a.Record != nil:
 		if err = a.Record.Run.check(a.Record.Run.Node); err == nil {
+			a.Record.HideStdin()
 			return *a.Record, nil
 		}
 	case a.Runs.Doubt != "":

@@ -73,6 +73,7 @@ func (r *RunRecord) Size() int {
 
 // trim applies the limits to r. It does not modify the slices that r has.
 func (r *RunRecord) trim() {
+	r.HideStdin()
 	r.Run.Reason, r.Run.Summary = clip(r.Run.Reason), oneLine(r.Run.Summary)
 	if len(r.Args) > MaxRecordArgs {
 		r.Args, r.NoArgs = nil, true

@@ -110,12 +110,13 @@ func (e *Event) run() Run {
 }
 
 // check validates a run that node reported, and returns an error if JSON cannot represent it. It also sets
-// r.Node, converts times to UTC and shortens long texts.
+// r.Node, converts times to UTC, shortens long texts and hides standard input.
 func (r *Run) check(node identity.NodeID) error {
 	r.Node, r.Since, r.Begun, r.Ended = node, r.Since.UTC(), r.Begun.UTC(), r.Ended.UTC()
 	if !isJSONTime(r.Since) || !isJSONTime(r.Begun) || !isJSONTime(r.Ended) {
 		return errors.New("a run with a time that JSON cannot represent")
 	}
+	r.HideStdin()
 	for _, text := range []*string{
 		&r.Actor.Name, &r.Actor.Node.Name, &r.Endpoint, &r.By, &r.State, &r.Canceller.Name, &r.Canceller.Node.Name,
 		&r.Reason, &r.Label, &r.Summary, &r.To.Name, &r.Group,

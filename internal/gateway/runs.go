@@ -123,6 +123,9 @@ func (g *Gateway) getRun(ctx context.Context, in *getRunInput) (*output[RunState
 			return nil, api.Explain(err)
 		}
 	}
+	if run.State == journal.RunFailed && run.Kept && api.MayRead(ctx, run) {
+		end = endOfFailure(ctx, n, run)
+	}
 	state := api.Describe(ctx, n, end)
 	// This counts the arguments, too, and a result that a node of an earlier release has sent without asking.
 	if size := len(state.Result) + len(state.Arguments); size > runs.Large {
@@ -131,6 +134,20 @@ func (g *Gateway) getRun(ctx context.Context, in *getRunInput) (*output[RunState
 		}
 	}
 	return &output[RunState]{state}, nil
+}
+
+// failureTimeout is how long the node of a failed run may take to say why it has failed.
+const failureTimeout = 3 * time.Second
+
+// endOfFailure asks the node of a failed run for its end. The history may not have that yet, or may not keep it. If the
+// node does not answer, the end has only run.
+func endOfFailure(ctx context.Context, n *cluster.Node, run journal.Run) runs.End {
+	ctx, stop := context.WithTimeout(asClient(ctx, n), failureTimeout)
+	defer stop()
+	if end, err := (runs.Client{Node: n}).Await(ctx, run, 0); err == nil {
+		return end
+	}
+	return runs.End{Run: run}
 }
 
 type cancelRunInput struct {

@@ -22,6 +22,17 @@ def test_a_run_has_its_result(client):
         client.get_run("no such id")
 
 
+def test_a_failed_run_has_its_traceback(client):
+    run = client.start("test/fail", "the key")
+    assert run.error is None
+    for error in client.wait(run).error, client.get_run(run).error:
+        assert isinstance(error, tandem.RunError)
+        assert "KeyError" in error.type
+        assert "the key" in error.message
+        assert "raise KeyError(arg)" in error.stack
+        assert error.source.startswith("test@")
+
+
 def test_leaving_a_run_cancels_nothing(client):
     run = client.start_exec("sh", [SLEEPER])
     with client.attach(run) as job:

@@ -12,7 +12,7 @@ export type { MapOptions } from "./map.js";
 export type { Completed, ExecOptions, Files, Pool, ProgramOptions, SpawnOptions } from "./programs.js";
 export type { ClientOptions } from "./route.js";
 export type {
-  ActorID, AttachOptions, Run, RunFilter, RunID, RunList, RunState, StartOptions, WaitOptions,
+  ActorID, AttachOptions, Run, RunError, RunFilter, RunID, RunList, RunState, StartOptions, WaitOptions,
 } from "./runs.js";
 export type { Sink, Source } from "./streams.js";
 export type { Entry } from "./tar.js";

@@ -48,6 +48,19 @@ export interface Run<Result = unknown> {
   result?: Result;
   /** Whether the run had a result that is no longer kept. */
   result_gone?: boolean;
+  /** Of a run in the state `error`. Lists do not have it. */
+  error?: RunError;
+}
+
+/** Why a run has failed. */
+export interface RunError {
+  /** The type of the error in the language of the worker, such as KeyError. */
+  type?: string;
+  message: string;
+  /** The actor in which it arose, as name@node. */
+  source?: string;
+  /** The stack trace. A very long one lacks its middle. */
+  stack?: string;
 }
 
 /** One page of runs, the newest first. */

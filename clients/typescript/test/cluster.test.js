@@ -68,6 +68,14 @@ describe("values", () => {
     assert.match((await new Client({ onBehalfOf: "Zoë 李" }).call("probe/info")).caller, /\/Zoë 李$/);
   });
 
+  test("a failed run has its error", async () => {
+    const { id, error } = await client.wait(await client.start("probe/reject", null, { queue: true }));
+    assert.equal(error.type, "bad_request");
+    assert.match(error.message, /not this/);
+    assert.match(error.source, /^probe@/);
+    assert.deepEqual((await client.getRun(id)).error, error);
+  });
+
   test("errors have their classes", async () => {
     await assert.rejects(client.call("nobody/there"), { name: "NotFound", code: "actor-not-found", begun: false });
     await assert.rejects(client.call("probe/reject"), { name: "BadRequest", message: "not this" });

@@ -32,6 +32,7 @@ The exit code is 0 if all runs have succeeded. Otherwise the command lists those
 not, and exits with the code that "node exec" would have had for the first of them. A
 failed run of a batch does not count if a later run of that batch repeats its job. If the
 history may have dropped runs of a batch, and the others have succeeded, the code is 5.
+For a single run that has failed, the command also prints the stack trace.
 
 Ctrl-C and --timeout only end the wait. Waiting does not count as being attached. If the
 cluster cannot be reached meanwhile, the command tries again for five minutes. A run whose
@@ -88,6 +89,11 @@ func wait(ctx context.Context, to remote.Cluster, refs []batches.Ref, w io.Write
 			}
 			if code == cli.OK {
 				code = remote.StatusOf(&run)
+			}
+			if len(refs) == 1 && len(ended.Runs)+ended.OK == 1 {
+				if trace := remote.TraceOf(ctx, to, run); trace != "" {
+					fmt.Fprint(w, cli.Text(trace))
+				}
 			}
 			what := strings.TrimSpace(run.Actor.Name + " " + run.Summary)
 			fmt.Fprint(w, cli.Text(fmt.Sprintf("run %s (%s): %.200s", journal.Short(run.ID), squeeze(what), squeeze(run.Verdict()))))

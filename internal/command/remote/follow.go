@@ -66,6 +66,8 @@ type follower struct {
 	errOut  io.Writer
 	lost    time.Time // when the connection to the run was lost; zero while attached
 	dropped uint64    // number of frames that were no longer kept
+
+	isOfExec bool // The command has started the run, and reports a failure as it does for other work.
 }
 
 // follow prints the output and the result, and returns how the run has ended.
@@ -78,8 +80,12 @@ func (f *follower) follow(ctx context.Context) (runs.End, error) {
 		if failure := f.out.Flush(); failure != nil {
 			return end, fmt.Errorf("print: %w", failure)
 		}
-		if end.Stack != "" {
-			fmt.Fprint(f.errOut, cli.Text(end.Stack))
+		trace := end.Stack
+		if !f.isOfExec {
+			trace = end.Trace()
+		}
+		if trace != "" {
+			fmt.Fprint(f.errOut, cli.Text(trace))
 		}
 		if !isCutOff(err) {
 			return end, err

@@ -76,3 +76,20 @@ func isOtherWork(ctx context.Context, c Cluster, id string) bool {
 
 // MaxJobs is the highest limit for [Cluster.Jobs].
 const MaxJobs = 10_000
+
+// TraceOf returns the stack trace, the type and the source of a failed run. It returns "" if the run has none, or if
+// they cannot be read.
+func TraceOf(ctx context.Context, c Cluster, run journal.Run) string {
+	if run.State != journal.RunFailed || run.Exit != nil {
+		return ""
+	}
+	ctx, stop := context.WithTimeout(ctx, answerTimeout)
+	defer stop()
+	end, _ := c.Attach(ctx, run, runs.View{Tail: new(uint64(0)), NoFollow: true}, runs.Reader{
+		Attached: func(journal.Run) error { return nil },
+		Frame:    func(runs.Frame) error { return nil },
+		Gap:      func(_, _ uint64) error { return nil },
+		Flush:    func() error { return nil },
+	})
+	return end.Trace()
+}

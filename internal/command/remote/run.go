@@ -59,7 +59,7 @@ func (e *execution) followRun(ctx context.Context) error {
 	if !e.InBatch {
 		fmt.Fprintf(e.Stderr, "run %s\n", journal.Short(e.run.ID))
 	}
-	f := follower{cluster: e.cluster, run: e.run, out: e.out, errOut: e.Stderr}
+	f := follower{cluster: e.cluster, run: e.run, out: e.out, errOut: e.Stderr, isOfExec: true}
 	stopNote := e.noteQueued(ctx)
 	end, err := f.follow(ctx)
 	stopNote()

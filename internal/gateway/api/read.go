@@ -33,6 +33,7 @@ type RunState struct {
 	Arguments  json.RawMessage `json:"arguments,omitempty" doc:"The argument of the endpoint, or {\"args\": [...]} for a program, if the history has it. Only for its owner and admins. Any JSON."`
 	Result     json.RawMessage `json:"result,omitempty" doc:"The result of the endpoint, while it is kept, for clients that may read the output. Any JSON."`
 	ResultGone bool            `json:"result_gone,omitempty" doc:"The run had a result, and neither its node nor the history has it."`
+	Error      *runs.Failure   `json:"error,omitempty" doc:"Why a run in the state error has failed. Only for its owner and admins."`
 	Canceled   *int            `json:"canceled,omitempty" doc:"Only after the cancel of a batch: how many of its runs were canceled. The other members then describe its newest run."`
 	Stopped    *runs.Work      `json:"stopped,omitempty" doc:"Only after the cancel of something that is neither a run nor a batch: what that was. The other members then describe it as a canceled run."`
 }
@@ -50,6 +51,10 @@ func Describe(ctx context.Context, n *cluster.Node, end runs.End) RunState {
 	defer stop()
 	record, _ := runs.Client{Node: n}.Record(ctx, end.Run) // Without a registrar, the answer lacks the arguments.
 	state.Summary, state.Result, state.ResultGone = record.Run.Summary, end.Result, end.NoResult
+	if end.Source == "" && end.Stack == "" { // Its node may not have answered.
+		end = runs.RecordedEnd(end.Run, &record)
+	}
+	state.Error = end.Failure()
 	if json.Valid(record.Args) {
 		state.Arguments = record.Args
 	}

@@ -170,7 +170,10 @@ func (s *Server) runStatus(ctx context.Context, c *toolCall) (*mcp.CallToolResul
 	case image != nil && len(image) <= maxWhole:
 		a.Content = []mcp.Content{&mcp.ImageContent{Data: image, MIMEType: imageType(image)}}
 	default:
-		page.text += shorten(append(textOf(end.Result), end.Stack...))
+		page.text += shorten(textOf(end.Result))
+	}
+	if in.From == "" || !page.hasMore { // The first page shows the end of the output, too.
+		page.text += end.Trace()
 	}
 	if run.IsOver() && !run.Kept && page.text == "" && run.Node != (identity.NodeID{}) {
 		page.text = "[the output is no longer kept]"

@@ -112,7 +112,7 @@ const maxTrace = 16 << 10
 func (p *Pool) logFailure(j *job, err error) {
 	if e, ok := errors.AsType[*JobError](err); ok && e.Stack != "" {
 		p.log.Warn("job failed", slog.String("endpoint", j.endpoint), slog.String("context", j.info.ID), slog.String("caller_id", j.info.CallerID),
-			slog.String("error", fmt.Sprintf("%s: %.*s\n%.*s", e.Type, output.MaxTail, e.Message, maxTrace, e.Stack)))
+			slog.String("error", fmt.Sprintf("%s: %.*s\n%s", e.Type, output.MaxTail, e.Message, jobs.CutMiddle(e.Stack, maxTrace))))
 	}
 }
 
@@ -192,7 +192,7 @@ func (j *job) withStack(cause error) error {
 	case j.worker != nil && (j.program == nil || !j.program.sendsStderr):
 		stderr = j.worker.stderr.String()
 	}
-	stack = strings.TrimSpace(fmt.Sprintf("%.*s\n%s", maxTrace, strings.TrimSpace(stack), stderr))
+	stack = strings.TrimSpace(jobs.CutMiddle(strings.TrimSpace(stack), maxTrace) + "\n" + stderr)
 	if stack == "" {
 		return cause
 	}

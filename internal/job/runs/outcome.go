@@ -1,17 +1,48 @@
 package runs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// maxText is how many characters of an error, and of its stack, are kept.
-const maxText = 8 << 10
+// How many bytes are kept of the text of an error, and of its stack trace.
+const (
+	maxText  = 8 << 10
+	maxStack = 32 << 10
+)
+
+// A Failure says why a run has failed.
+type Failure struct {
+	Type    string `json:"type,omitempty" doc:"The type of the error in the language of the worker, such as KeyError."`
+	Message string `json:"message" doc:"The text of the error. Lists have only its start, as reason."`
+	Source  string `json:"source,omitempty" doc:"The actor in which it arose, as name@node."`
+	Stack   string `json:"stack,omitempty" doc:"The stack trace. A very long one lacks its middle."`
+}
+
+// Failure returns why the run has failed, or nil unless its state is [journal.RunFailed]. Only those who may read the
+// run may see that.
+func (e *End) Failure() *Failure {
+	if e.Run.State != journal.RunFailed {
+		return nil
+	}
+	return &Failure{Type: e.ErrorType, Message: e.Run.Reason, Source: e.Source, Stack: e.Stack}
+}
+
+// Trace returns the stack trace of the run for people, or "". For a failure, a last line has its type and its source.
+func (e *End) Trace() string {
+	if e.Source == "" {
+		return e.Stack
+	}
+	return strings.TrimLeft(fmt.Sprintf("%s\n%s from %s\n", strings.TrimRight(e.Stack, "\n"), cmp.Or(e.ErrorType, "error"), e.Source), "\n")
+}
 
 // setOutcome fills in the outcome of work that has ended with err. It returns the id of its cancel, if any.
 func (e *End) setOutcome(err error) (wave identity.UUID) {
@@ -39,12 +70,12 @@ func (e *End) setOutcome(err error) (wave identity.UUID) {
 		r.State, r.Canceller, r.Reason, wave = journal.RunCanceled, first.Canceller, first.Reason(), c.Wave
 	case isRemote:
 		r.State, r.Reason = journal.RunFailed, err.Error()
-		e.Source, e.ErrorType, e.Stack = remote.Source.String(), remote.Type, fmt.Sprintf("%.*s", maxText, remote.Stack)
+		e.Source, e.ErrorType, e.Stack = remote.Source.String(), remote.Type, job.CutMiddle(remote.Stack, maxStack)
 	case isLost:
 		r.State, r.Reason = journal.RunLost, err.Error()
 	default:
 		r.State, r.Reason = journal.RunFailed, err.Error()
 	}
-	r.Reason = fmt.Sprintf("%.*s", maxText, r.Reason)
+	r.Reason = job.CutMiddle(r.Reason, maxText)
 	return wave
 }

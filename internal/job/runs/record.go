@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
@@ -20,6 +21,8 @@ const (
 	flushTimeout = 2 * time.Second       // How long a node waits for registrars to store its records.
 	briefRun     = 20 * time.Millisecond // The begin of a shorter run from the queue is not reported.
 	maxSummary   = 1 << 10               // Bytes of the arguments from which the journal cuts a summary.
+	maxReason    = 1 << 10               // Bytes of a reason that the journal keeps.
+	maxDetails   = 96 << 10              // Bytes of details that it keeps.
 )
 
 // details has what an [End] says beyond the run and its result, as records and logs store it.
@@ -28,6 +31,7 @@ type details struct {
 	Source    string      `json:"source,omitempty"`
 	ErrorType string      `json:"error_type,omitempty"`
 	Stack     string      `json:"stack,omitempty"`
+	Message   string      `json:"message,omitempty"` // The reason of a failure, if the run in a record lacks its end.
 }
 
 // A storedExit is a [job.Exit] in details.
@@ -39,14 +43,34 @@ type storedExit struct {
 
 func detailsOf(end *End) details {
 	d := details{Source: end.Source, ErrorType: end.ErrorType, Stack: end.Stack}
+	if end.Run.State == journal.RunFailed && len(end.Run.Reason) > maxReason {
+		d.Message = end.Run.Reason
+	}
 	if e := end.Exit; e != nil {
 		d.Exit = &storedExit{e.Status, e.Signal, e.Leftovers}
 	}
 	return d
 }
 
+// encode returns d as JSON that fits into a record. One byte of a text may take six there.
+func (d *details) encode() []byte {
+	for fit := *d; ; fit.Stack, fit.Message = job.CutMiddle(fit.Stack, len(fit.Stack)/2), job.CutMiddle(fit.Message, len(fit.Message)/2) {
+		if data, _ := json.Marshal(fit); len(data) <= maxDetails || fit.Stack+fit.Message == "" { // All of its types can be encoded.
+			return data
+		}
+	}
+}
+
+// RecordedEnd returns the end of run as its record has it, without the result.
+func RecordedEnd(run journal.Run, record *journal.RunRecord) End {
+	var d details
+	_ = json.Unmarshal(record.Details, &d) // Most runs have none.
+	return d.end(run)
+}
+
 // end is the reverse of detailsOf.
 func (d *details) end(run journal.Run) End {
+	run.Reason = cmp.Or(d.Message, run.Reason)
 	end := End{Run: run, Source: d.Source, ErrorType: d.ErrorType, Stack: d.Stack}
 	if e := d.Exit; e != nil {
 		end.Exit = &job.Exit{Status: e.Status, Signal: e.Signal, Leftovers: e.Leftovers}
@@ -77,6 +101,7 @@ func recordOf(id identity.UUID, actor identity.ActorID, by string, spec *job.Spe
 		record.Args, record.NoArgs = argumentsOf(spec), false
 		record.Options = optionsOf(spec)
 	}
+	record.HideStdin()
 	return record
 }
 
@@ -141,14 +166,14 @@ func (m *Manager) report(r *run) {
 	record.Frames = r.output.last
 	r.isRead = job.IsEmpty(r.Result) && record.Frames == 0
 	if r.private {
-		record.NoResult, d.Stack = !job.IsEmpty(r.Result), ""
+		record.NoResult, d.Stack, d.Message = !job.IsEmpty(r.Result), "", ""
 		record.Run.Reason = r.publicReason()
 	} else {
 		record.Result, record.Output = r.Result, r.output.lastFrames()
 		r.fitsRecord = len(r.Result) <= journal.MaxRecordResult && record.Frames == uint64(len(record.Output)) && r.output.length <= journal.MaxRecordOutput
 	}
 	if d != (details{}) {
-		record.Details, _ = json.Marshal(d) // All of its types can be encoded.
+		record.Details = d.encode()
 	}
 	r.record = nil
 	if r.taken != nil {

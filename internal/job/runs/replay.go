@@ -2,7 +2,6 @@ package runs
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -62,9 +61,7 @@ func (c Client) replay(ctx context.Context, run journal.Run, v View, r Reader) (
 	if err := r.takeRecorded(frames, at, isCut); err != nil {
 		return End{}, err
 	}
-	var d details
-	_ = json.Unmarshal(record.Details, &d) // Most runs have none.
-	end := d.end(run)
+	end := RecordedEnd(run, &record)
 	end.Result, end.NoResult = record.Result, record.NoResult
 	return end, nil
 }

@@ -24,6 +24,7 @@ type options struct {
 	Kill       bool          `json:"kill,omitempty"`
 	AtOnce     int           `json:"at_once,omitempty"`
 	// NoInput says that the input has ended before it had any data. HadInput says that it had some.
+	// [journal.RunRecord.HideStdin] changes both.
 	NoInput  bool `json:"no_input,omitempty"`
 	HadInput bool `json:"had_input,omitempty"`
 

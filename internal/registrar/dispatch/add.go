@@ -88,6 +88,7 @@ func (s *session) add(a *queue.Add) queue.Answer {
 		s.declare(queue.Pool{Name: r.Actor.Name})
 	}
 	r.State, r.Stored, r.Kept, r.Node, r.To = journal.RunQueued, true, false, identity.NodeID{}, identity.NodeID{}
+	a.Record.HideStdin() // Clients of earlier releases leave it in.
 	e := &store.Entry{Record: &a.Record, Source: store.FromReport, Waiting: &a.Waiting}
 	if a.Waiting.Private = a.Waiting.Private || pool != nil && pool.Private; a.Waiting.Private {
 		a.Record.Args, a.Record.NoArgs, r.Summary = nil, true, ""

@@ -258,6 +258,7 @@ func (s *search) result() journal.RunList {
 		if !s.q.Private {
 			r.Summary = ""
 		}
+		r.HideStdin()
 		list.Runs = append(list.Runs, r)
 	}
 	list.Doubt = cmp.Or(s.census.doubt, s.Doubt, s.silence(list.Runs))
@@ -290,6 +291,7 @@ func (h *History) Record(id identity.UUID) (_ *journal.RunRecord, doubt string) 
 	}
 	record := *e.Record
 	record.Run = h.census().judge(e)
+	record.HideStdin()
 	return &record, ""
 }
 

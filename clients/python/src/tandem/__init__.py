@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from ._asgi import Middleware as Middleware
     from ._blocking import Call, Client, Job, Results
     from ._client import AsyncClient
-    from ._data import Batch, Completed, Output, Retried, Run, entity
+    from ._data import Batch, Completed, Output, Retried, Run, RunError, entity
     from ._entity import Entity as Entity
     from ._entity import EntityInfo as EntityInfo
     from ._entity import current_entity as current_entity
@@ -100,6 +100,7 @@ __all__ = [
     "Completed",
     "Output",
     "Run",
+    "RunError",
     "Batch",
     "Retried",
     "entity",

@@ -40,6 +40,19 @@ class Completed:
 
 
 @dataclass(frozen=True)
+class RunError:
+    """Why a run has failed."""
+
+    type: str
+    """The type of the error in the language of the worker, such as KeyError. It may be empty, as may source and stack."""
+    message: str
+    source: str
+    """The actor in which it arose, as name@node."""
+    stack: str
+    """The traceback. A very long one lacks its middle."""
+
+
+@dataclass(frozen=True)
 class Run:
     """What was known about a run when the client asked."""
 
@@ -77,6 +90,8 @@ class Run:
     """The id of the earlier run of its batch whose job it does again."""
     instance: str = ""
     """Of a run of an entity: the id of the actor that has got it."""
+    error: RunError | None = None
+    """Of a run in the state error. Only `get_run` and `wait` return it, and only to its owner and admins."""
 
     @property
     def is_over(self) -> bool:
@@ -85,7 +100,7 @@ class Run:
 
 def parse_run(run: dict[str, Any]) -> Run:
     get = run.get
-    actor, canceller = get("actor", {}), get("canceller")
+    actor, canceller, error = get("actor", {}), get("canceller"), get("error")
     return Run(
         id=run["id"],
         state=run["state"],
@@ -109,6 +124,7 @@ def parse_run(run: dict[str, Any]) -> Run:
         group=get("group", ""),
         repeats=get("repeats", ""),
         instance=actor.get("uuid", "") if actor.get("name", "").startswith("entity:") else "",
+        error=RunError(*(error.get(name, "") for name in ("type", "message", "source", "stack"))) if error else None,
     )
 
 

@@ -1,0 +1,39 @@
+package journal
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestWithoutStdin_keepsTheRest(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{
+		`{"args":["a"],"stdin":"secret"}`:             `{"args":["a"]}`,
+		` { "stdin" : "secret" , "args": [1e400] } `:  `{"args": [1e400]}`,
+		`{"STDIN":"secret","\u0073tdin":["secret"]}`:  `{}`,
+		`{"args":["a"],"stdin":"a secret that is cu…`: `{"args":["a"]}`,
+		`{"stdin":"secret","args":["that is cu…`:      `{"args":["that is cu…`,
+		`{"stdin":"secret","ar`:                       `{"ar`,
+		// These stay as they are.
+		`{"args":["stdin"], "stdin": ""}`: "", `{"a":{"stdin":1}}`: "", `"stdin"`: "", `{not JSON`: "", ``: "",
+	} {
+		got, had := withoutStdin([]byte(text))
+		if had != (want != "") || had && string(got) != want || !had && string(got) != text {
+			t.Errorf("withoutStdin(%s) = %s, %t; want %s", text, got, had, want)
+		}
+	}
+}
+
+// Nodes of earlier releases report such records.
+func TestReport_losesStandardInputAtTheRegistrar(t *testing.T) {
+	t.Parallel()
+	const arg = `{"args":["shop"],"stdin":"secret"}`
+	report := Report{Records: []RunRecord{{Run: Run{State: RunOK, Summary: arg}, Args: []byte(arg), Options: []byte(`{"no_input":true,"kill":true}`)}}}
+	if err := report.check(Run{}.Node); err != nil {
+		t.Fatal(err)
+	}
+	r := report.Records[0]
+	if strings.Contains(r.Run.Summary+string(r.Args), "secret") || string(r.Options) != `{"had_input":true,"kill":true}` {
+		t.Errorf("the record has %s, %s and %s", r.Run.Summary, r.Args, r.Options)
+	}
+}
