@@ -49,5 +49,5 @@
 // and drain.go moves them, each after offer.go has told the registrars. ticket.go finds out who has a run if an answer
 // is lost. kept.go has both ends of a cancel for a silent node.
 //
-// [Client] is in client.go, submit.go, stored.go, reader.go, replay.go, key.go and batch.go.
+// [Client] is in client.go, submit.go, stored.go, reader.go, peek.go, replay.go, key.go and batch.go.
 package runs

@@ -119,7 +119,7 @@ func NewManager(n *cluster.Node, limits Limits, log *slog.Logger, options ...Opt
 	}
 	err := n.Offer(service, startRun.Serve(m.start), attachRun.Serve(m.attach), sendToRun.Serve(m.send), cancelRun.Serve(m.cancel),
 		queueRun.Serve(m.submit), adoptRuns.Serve(m.adopt), settleRuns.Serve(m.settle), hasLog.Serve(m.hasLog),
-		cancelBatch.Serve(m.relayBatchCancel), cancelKept.Serve(m.cancelBatch))
+		cancelBatch.Serve(m.relayBatchCancel), cancelKept.Serve(m.cancelBatch), peekRun.Serve(m.peek))
 	if err != nil {
 		return nil, err
 	}

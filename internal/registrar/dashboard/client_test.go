@@ -28,6 +28,7 @@ type script struct {
 	Times  int    `json:"times,omitempty"`
 	Fail   string `json:"fail,omitempty"`
 	Wait   bool   `json:"wait,omitempty"`
+	Slow   bool   `json:"slow,omitempty"`   // After a cancel, it ends only with the test.
 	Result int    `json:"result,omitempty"` // The length of the result.
 }
 
@@ -39,7 +40,7 @@ type keyError struct{ error }
 func (keyError) ErrorType() string { return "KeyError" }
 func (keyError) Trace() string     { return "in look_up_size" }
 
-func playScript(ctx context.Context, c *cluster.Child[cluster.None, cluster.None, string], s script) (string, error) {
+func (o *office) play(ctx context.Context, c *cluster.Child[cluster.None, cluster.None, string], s script) (string, error) {
 	if err := c.Started(ctx, cluster.None{}); err != nil {
 		return "", err
 	}
@@ -52,7 +53,9 @@ func playScript(ctx context.Context, c *cluster.Child[cluster.None, cluster.None
 	case s.Fail != "":
 		return "", keyError{errors.New(s.Fail)}
 	case s.Wait:
-		<-ctx.Done()
+		if <-ctx.Done(); s.Slow {
+			<-o.Context().Done()
+		}
 		return "", context.Cause(ctx)
 	}
 	return strings.Repeat("r", s.Result), nil
@@ -81,7 +84,7 @@ func newOffice(t *testing.T, scopes map[string][]keys.Scope) (*office, map[strin
 		users[name] = visitor{o, token}
 	}
 	o.world = newWorld(t, daemon.Config{Keys: o.keys, Actions: true})
-	n, err := cluster.Start(t.Context(), cluster.Config{Name: "one", Join: o.NATSURL, Keys: o.keys})
+	n, err := cluster.Start(t.Context(), cluster.Config{Name: "one", Join: o.NATSURL, Keys: o.keys, CancelGrace: testTimeout})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +97,7 @@ func newOffice(t *testing.T, scopes map[string][]keys.Scope) (*office, map[strin
 		_ = n.Close()
 		m.Wait()
 	})
-	if _, err := n.Spawn(t.Context(), "player", play.Serve(playScript)); err != nil {
+	if _, err := n.Spawn(t.Context(), "player", play.Serve(o.play)); err != nil {
 		t.Fatal(err)
 	}
 	o.node = n

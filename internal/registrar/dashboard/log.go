@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -35,11 +36,15 @@ func (d *Dashboard) readLog(ctx context.Context, run journal.Run, e excerpt) (ex
 	if run.State == journal.RunUnknown || run.State == journal.RunQueued {
 		return e, nil
 	}
-	v := runs.View{After: e.After.seq, NoFollow: true}
+	v := runs.View{After: e.After.seq}
 	if e.isTail {
 		v.Tail = new(uint64(tailLines))
 	}
-	end, err := d.attach(ctx, run, v, runs.Reader{Frame: e.add, Gap: e.addGap})
+	var end runs.End
+	err := d.cfg.WithNode(ctx, func(n *cluster.Node) (err error) {
+		end, err = runs.Client{Node: n}.Peek(ctx, run, v, runs.Reader{Frame: e.add, Gap: e.addGap})
+		return err
+	})
 	switch {
 	case errors.Is(err, errFull):
 		e.More = true
