@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net/http"
 	"path"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
@@ -140,11 +142,12 @@ func (d *Dashboard) cancelBatch(r *http.Request, u user) (result canceledBatch, 
 	}
 	d.cfg.Logger.Info("dashboard cancels", slog.String("id", selected.ID.String()), slog.String("by", c.By), slog.String("reason", c.Reason))
 	err = d.cfg.WithNode(ctx, func(n *cluster.Node) (err error) {
+		begun := time.Now()
 		limited, stop := context.WithTimeout(n.As(ctx, c.By, identity.New()), maxAction)
 		defer stop()
 		result.Canceled, err = batches.ClientOf(n).Cancel(limited, selected, c.Reason, c.Kill)
 		if errors.Is(err, context.DeadlineExceeded) {
-			return d.confirmCancel(ctx, n, &c, selected, &result)
+			result, err = d.confirmCancel(ctx, n, &c, selected, begun)
 		}
 		return err
 	})
@@ -156,19 +159,27 @@ func (d *Dashboard) cancelBatch(r *http.Request, u user) (result canceledBatch, 
 
 // confirmCancel finds out whether the runs of a batch that have not ended are canceled. Nodes answer the cancel of a batch
 // only when its runs have ended, so their silence does not show that.
-func (d *Dashboard) confirmCancel(ctx context.Context, n *cluster.Node, c *Cancel, s batches.Selection, result *canceledBatch) error {
+func (d *Dashboard) confirmCancel(ctx context.Context, n *cluster.Node, c *Cancel, s batches.Selection, begun time.Time) (result canceledBatch, err error) {
 	q := s.Query()
 	q.Active, q.Limit = true, maxAtOnce
 	open := d.cfg.History.Page(q)
 	if open.More || open.Doubt != "" {
-		return fmt.Errorf("not all runs of %s are known to have ended", s.Name())
+		return result, fmt.Errorf("not all runs of %s are known to have ended", s.Name())
 	}
 	rest := stopRuns(ctx, n, c, open.Runs)
 	if len(rest.Failed) > 0 {
-		return fmt.Errorf("%d runs of %s may go on: %s", len(rest.Failed), s.Name(), rest.Failed[0].Why)
+		return result, fmt.Errorf("%d runs of %s may go on: %s", len(rest.Failed), s.Name(), rest.Failed[0].Why)
 	}
-	result.Canceled, result.Ending = result.Canceled+rest.Canceled+rest.Ending, rest.Ending > 0
-	return nil
+	// The answers that are missing had the numbers of the runs that have ended, too.
+	result = canceledBatch{rest.Ending, rest.Ending > 0}
+	q = s.Query()
+	q.States, q.Limit = journal.RunCanceled, math.MaxInt32
+	for _, run := range d.cfg.History.Scan(q).Runs {
+		if run.Canceller.Name == c.By && !run.Ended.Before(begun) {
+			result.Canceled++
+		}
+	}
+	return result, nil
 }
 
 func (d *Dashboard) pauseBatch(r *http.Request, u user) (batches.Batch, error) {

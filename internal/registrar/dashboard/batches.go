@@ -1,7 +1,6 @@
 package dashboard
 
 import (
-	"cmp"
 	"context"
 	"math"
 	"net/http"
@@ -19,12 +18,8 @@ import (
 
 const (
 	usualBatches = 20
-	// maxTyped is how many records are read for the types of the errors of a batch. An older run is taken to have the type
-	// of the last one with the same message.
-	maxTyped = 1000
-	// The time that is left follows from this many of the latest ends, and needs at least minEnds.
-	recentEnds = 200
-	minEnds    = 3
+	// quickRuns is how many runs are scanned for a first answer. Reading 100,000 takes more than a second.
+	quickRuns = 16_000
 )
 
 // finder returns a finder that reads the history of this registrar.
@@ -41,14 +36,54 @@ func (d *Dashboard) finder() batches.Finder {
 	return batches.Finder{List: list, Queue: d.cfg.Queue, Local: &batches.Source{List: list, Scan: scan, Batches: h.Batches}}
 }
 
-func (d *Dashboard) listBatches(r *http.Request, u user) (batches.BatchList, error) {
+// recallCount is [recall] for an answer that may need to read many runs. Until that is known, the answer is made of the
+// newest runs, and isCounting is set. Each count that lacks runs then has a doubt.
+func recallCount[T any](ctx context.Context, d *Dashboard, q question, find func(context.Context, batches.Finder) (T, error)) (_ T, isCounting bool, err error) {
+	whole := func(ctx context.Context) (T, error) { return find(ctx, d.finder()) }
+	if d.lists.knows(q) {
+		answer, err := recall(ctx, d.lists, q, whole)
+		return answer, false, err
+	}
+	type quick struct {
+		answer T
+		isCut  bool
+	}
+	first, err := recall(ctx, d.lists, struct{ question }{q}, func(ctx context.Context) (a quick, err error) {
+		f, left := d.finder(), quickRuns
+		scan := f.Local.Scan
+		f.Local.Scan = func(ctx context.Context, q journal.RunQuery) (journal.RunList, error) {
+			if left <= 0 {
+				a.isCut = true
+				return journal.RunList{Doubt: "older runs are still being counted"}, nil
+			}
+			page, err := scan(ctx, q)
+			left -= len(page.Runs)
+			return page, err
+		}
+		a.answer, err = find(ctx, f)
+		return a, err
+	})
+	if err == nil && first.isCut {
+		_, _, err = d.lists.begin(q, func(ctx context.Context) (any, error) { return whole(ctx) })
+	}
+	return first.answer, first.isCut, err
+}
+
+type batchList struct {
+	batches.BatchList
+	Counting bool `json:"counting,omitempty"` // A later answer has more.
+}
+
+func (d *Dashboard) listBatches(r *http.Request, u user) (list batchList, err error) {
 	limit, err := limitOf(r, usualBatches, batches.MaxList)
 	if err != nil {
-		return batches.BatchList{}, err
+		return list, err
 	}
-	return recall(r.Context(), d.lists, questionOf(r, user{only: u.only}, strconv.Itoa(limit)), func(ctx context.Context) (batches.BatchList, error) {
-		return d.finder().Recent(ctx, "", u.only, limit)
+	q := questionOf(r, user{only: u.only}, strconv.Itoa(limit))
+	list.BatchList, list.Counting, err = recallCount(r.Context(), d, q, func(ctx context.Context, f batches.Finder) (batches.BatchList, error) {
+		return f.Recent(ctx, "", u.only, limit)
 	})
+	return list, err
 }
 
 // findBatch returns the runs of the batch whose id ends with id to which the route applies. Batches that u may not see do
@@ -117,17 +152,17 @@ type batchDetails struct {
 	LeftSeconds  float64         `json:"left_seconds,omitempty"`
 	Failures     []*failureGroup `json:"failures"`
 	MoreFailures int             `json:"more_failures,omitempty"`
+	Counting     bool            `json:"counting,omitempty"` // A later answer has more.
 }
 
 func (d *Dashboard) showBatch(r *http.Request, u user) (batchDetails, error) {
 	q := questionOf(r, u, "")
-	return recall(r.Context(), d.lists, q, func(ctx context.Context) (details batchDetails, err error) {
+	details, isCounting, err := recallCount(r.Context(), d, q, func(ctx context.Context, f batches.Finder) (details batchDetails, err error) {
 		selected, err := d.findBatch(ctx, q.id, u)
 		if err != nil {
 			return details, err
 		}
 		var s *survey
-		f := d.finder()
 		f.Local.Watch = func() func(*journal.Run) {
 			s = &survey{history: d.cfg.History, user: u, types: make(map[string]string)}
 			return s.add
@@ -141,65 +176,8 @@ func (d *Dashboard) showBatch(r *http.Request, u user) (batchDetails, error) {
 		}
 		return details, nil
 	})
-}
-
-// A survey collects the failures and the times of the runs of a batch.
-type survey struct {
-	history  History
-	user     user
-	failures failures
-	spans    []span
-	types    map[string]string // The last type of error for each generalized message.
-	typed    int               // How many records have been read.
-}
-
-func (s *survey) add(run *journal.Run) {
-	if !run.IsOver() {
-		return
+	if details.Counting = isCounting; isCounting {
+		details.LeftSeconds = 0
 	}
-	if run.State != journal.RunCanceled && !run.Begun.IsZero() && !run.Ended.IsZero() { // A cancel says nothing about the rate.
-		s.spans = append(s.spans, span{run.Begun.UnixMilli(), run.Ended.UnixMilli()})
-	}
-	if run.State != journal.RunOK {
-		s.failures.add(new(s.user.view(*run)), func(pattern string) string { return s.typeOf(run, pattern) })
-	}
-}
-
-// typeOf returns the type of the error of run, if the user may read that. Only its record has it.
-func (s *survey) typeOf(run *journal.Run, pattern string) string {
-	if run.Exit != nil || !s.user.reads(run) {
-		return ""
-	}
-	kind, isKnown := s.types[pattern]
-	if s.typed >= maxTyped && (isKnown || len(s.types) >= maxTracked) {
-		return kind
-	}
-	s.typed++
-	if record, _ := s.history.Record(run.ID); record != nil {
-		kind = runs.RecordedEnd(record).ErrorType
-	}
-	s.types[pattern] = kind
-	return kind
-}
-
-// A span is when a run has begun and ended, in milliseconds.
-type span struct{ begun, ended int64 }
-
-// timeLeft estimates how long open runs will take, from the rate at which the latest of done have ended. It returns zero if
-// that is unknown. It reorders done.
-func timeLeft(done []span, open int, now time.Time) time.Duration {
-	if len(done) < minEnds || open <= 0 {
-		return 0
-	}
-	slices.SortFunc(done, func(a, b span) int { return cmp.Compare(b.ended, a.ended) })
-	// The window begins with the end before the recent ones, or else with the work.
-	from := slices.MinFunc(done, func(a, b span) int { return cmp.Compare(a.begun, b.begun) }).begun
-	if len(done) > recentEnds {
-		done, from = done[:recentEnds], done[recentEnds].ended
-	}
-	// It ends with the last run, unless the batch has been still for longer than the rest of the window.
-	to := done[0].ended
-	to = max(to, now.UnixMilli()-(to-from))
-	seconds := float64(to-from) / 1000 / float64(len(done)) * float64(open)
-	return time.Duration(min(max(seconds, 1), 1e9) * float64(time.Second))
+	return details, err
 }

@@ -109,7 +109,7 @@ func New(cfg Config) *Dashboard {
 	}
 	d := &Dashboard{cfg: cfg, downloads: make(chan struct{}, maxDownloads)}
 	d.life, d.end = context.WithCancel(context.Background())
-	d.lists, d.logs = newMemo(d.life, maxLists), newMemo(d.life, maxLogs)
+	d.lists, d.logs = newMemo(d.life, maxLists, listTimeout), newMemo(d.life, maxLogs, readTimeout)
 	return d
 }
 

@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	readTimeout = 10 * time.Second       // For finding one answer.
+	readTimeout = 10 * time.Second       // For reading from a node.
+	listTimeout = time.Minute            // For counting runs.
 	minFresh    = 500 * time.Millisecond // How long an answer is reused at least.
 	restFactor  = 4                      // It is reused for this many times as long as it took to find.
 	patience    = 300 * time.Millisecond // How long a request waits for a new answer if there is an old one.
@@ -22,6 +23,7 @@ const (
 type memo struct {
 	life    context.Context // Searches do not end with the request that has begun them.
 	size    int
+	timeout time.Duration // For one search.
 	running sync.WaitGroup
 
 	mu      sync.Mutex     // Guards the fields below, and those of all entries.
@@ -39,8 +41,8 @@ type search struct {
 	fresh time.Time // Until when it needs no successor.
 }
 
-func newMemo(life context.Context, size int) *memo {
-	return &memo{life: life, size: size, entries: make(map[any]*entry)}
+func newMemo(life context.Context, size int, timeout time.Duration) *memo {
+	return &memo{life: life, size: size, timeout: timeout, entries: make(map[any]*entry)}
 }
 
 // recall returns the result of find, or that of another call with an equal key. The key must have everything on which the
@@ -65,6 +67,14 @@ func recall[T any](ctx context.Context, m *memo, key any, find func(context.Cont
 	}
 	value, _ := last.value.(T)
 	return value, last.err
+}
+
+// knows reports whether m has an answer for key that may still be given.
+func (m *memo) knows(key any) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	e := m.entries[key]
+	return e != nil && e.last != nil && time.Since(e.last.fresh) <= maxStale
 }
 
 // begin returns the last answer for key if that may still be given, and a search unless it is fresh.
@@ -97,12 +107,12 @@ func (m *memo) begin(key any, find func(context.Context) (any, error)) (last, ne
 }
 
 func (m *memo) run(e *entry, s *search, find func(context.Context) (any, error)) {
-	ctx, stop := context.WithTimeout(m.life, readTimeout)
+	ctx, stop := context.WithTimeout(m.life, m.timeout)
 	defer stop()
 	begun := time.Now()
 	s.value, s.err = find(ctx)
 	// Waiting for a silent node takes long, too, so the rest has a bound.
-	s.fresh = time.Now().Add(min(max(minFresh, restFactor*time.Since(begun)), maxStale/2))
+	s.fresh = time.Now().Add(min(max(minFresh, restFactor*time.Since(begun)), maxStale))
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if e.last, e.next = s, nil; s.err != nil {

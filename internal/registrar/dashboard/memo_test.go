@@ -13,7 +13,7 @@ func TestMemo_sharesAnswersAndDoesNotWaitLong(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		life, end := context.WithCancel(t.Context())
-		m := newMemo(life, 1)
+		m := newMemo(life, 1, time.Minute)
 		defer m.wait()
 		defer end()
 		var searches atomic.Int64

@@ -126,12 +126,12 @@ func (d *Dashboard) contentsOf(ctx context.Context, run journal.Run, wantsResult
 	if record == nil {
 		record = &journal.RunRecord{Partial: true}
 	}
-	c := contents{args: record.Args, noArgs: record.Args == nil && (record.NoArgs || record.Partial) && doubt == "", end: runs.RecordedEnd(record), doubt: doubt}
-	c.end.Run = run
+	c := contents{args: record.Args, noArgs: record.Args == nil && (record.NoArgs || record.Partial) && doubt == "", end: runs.RecordedEnd(run, record), doubt: doubt}
+	c.end.Result = record.Result
 	hasEnd := !record.Partial && record.Run.IsOver() && !record.Run.Ended.IsZero()
-	c.end.NoResult = c.end.NoResult || !hasEnd && run.State == journal.RunOK
+	c.end.NoResult = record.NoResult || !hasEnd && run.State == journal.RunOK
 	// A record has a long reason only in part. If it lacks the arguments, its pool may keep the error out of it, too.
-	lacksError := run.State != journal.RunOK && run.Kept && (!hasEnd || record.NoArgs || strings.HasSuffix(run.Reason, "…"))
+	lacksError := run.State != journal.RunOK && run.Kept && (!hasEnd || record.NoArgs || strings.HasSuffix(c.end.Run.Reason, "…"))
 	if !run.IsOver() || !lacksError && (!wantsResult || !c.end.NoResult) {
 		return c
 	}

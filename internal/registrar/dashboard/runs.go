@@ -19,7 +19,7 @@ const (
 	usualRuns   = 100
 	maxRuns     = 1000
 	scanPage    = 2048   // How many runs are read at once.
-	maxSearched = 20_000 // How many are read for one answer, if a filter has no index.
+	maxSearched = 16_000 // How many are read for one answer, if a filter has no index.
 	maxFilter   = 1 << 10
 )
 

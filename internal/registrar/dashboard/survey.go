@@ -1,0 +1,80 @@
+package dashboard
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+const (
+	// maxTyped is how many records are read for the types of the errors of a batch. An older run is taken to have the type
+	// of the last one with the same message.
+	maxTyped = 1000
+	// The time that is left follows from this many of the latest ends, and needs at least minEnds.
+	recentEnds = 200
+	minEnds    = 3
+)
+
+// A survey collects the failures and the times of the runs of a batch.
+type survey struct {
+	history  History
+	user     user
+	failures failures
+	spans    []span
+	types    map[string]string // The last type of error for each generalized message.
+	typed    int               // How many records have been read.
+}
+
+func (s *survey) add(run *journal.Run) {
+	if !run.IsOver() {
+		return
+	}
+	if run.State != journal.RunCanceled && !run.Begun.IsZero() && !run.Ended.IsZero() { // A cancel says nothing about the rate.
+		s.spans = append(s.spans, span{run.Begun.UnixMilli(), run.Ended.UnixMilli()})
+	}
+	if run.State != journal.RunOK {
+		s.failures.add(new(s.user.view(*run)), func(pattern string) string { return s.typeOf(run, pattern) })
+	}
+}
+
+// typeOf returns the type of the error of run, if the user may read that. Only its record has it.
+func (s *survey) typeOf(run *journal.Run, pattern string) string {
+	if run.Exit != nil || !s.user.reads(run) {
+		return ""
+	}
+	kind, isKnown := s.types[pattern]
+	if s.typed >= maxTyped && (isKnown || len(s.types) >= maxTracked) {
+		return kind
+	}
+	s.typed++
+	if record, _ := s.history.Record(run.ID); record != nil {
+		kind = runs.RecordedEnd(*run, record).ErrorType
+	}
+	s.types[pattern] = kind
+	return kind
+}
+
+// A span is when a run has begun and ended, in milliseconds.
+type span struct{ begun, ended int64 }
+
+// timeLeft estimates how long open runs will take, from the rate at which the latest of done have ended. It returns zero if
+// that is unknown. It reorders done.
+func timeLeft(done []span, open int, now time.Time) time.Duration {
+	if len(done) < minEnds || open <= 0 {
+		return 0
+	}
+	slices.SortFunc(done, func(a, b span) int { return cmp.Compare(b.ended, a.ended) })
+	// The window begins with the end before the recent ones, or else with the work.
+	from := slices.MinFunc(done, func(a, b span) int { return cmp.Compare(a.begun, b.begun) }).begun
+	if len(done) > recentEnds {
+		done, from = done[:recentEnds], done[recentEnds].ended
+	}
+	// It ends with the last run, unless the batch has been still for longer than the rest of the window.
+	to := done[0].ended
+	to = max(to, now.UnixMilli()-(to-from))
+	seconds := float64(to-from) / 1000 / float64(len(done)) * float64(open)
+	return time.Duration(min(max(seconds, 1), 1e9) * float64(time.Second))
+}
