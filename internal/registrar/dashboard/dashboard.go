@@ -36,8 +36,8 @@ type Config struct {
 	Stop <-chan struct{}
 	// Cancel cancels an actor in the name of a user of the page. If nil, the page is read-only.
 	Cancel func(ctx context.Context, c Cancel) error
-	// Explain explains an id to somebody who may see everything.
-	Explain func(ctx context.Context, id string) (*journal.Explanation, error)
+	// Explain explains an id within the work of owner, or within all work if that is empty.
+	Explain func(ctx context.Context, id, owner string) (*journal.Explanation, error)
 	// Logger gets the changes that users make.
 	Logger *slog.Logger
 	Work

@@ -19,14 +19,6 @@ const (
 	cutValue = 64 << 10 // How many it gets of a larger one.
 )
 
-// A RunError says why a run has not succeeded.
-type RunError struct {
-	Type    string `json:"type,omitempty" doc:"The type of the error at its source, like KeyError."`
-	Message string `json:"message" doc:"The reason of the run. It is whole, as long as the node of the run has it."`
-	Source  string `json:"source,omitempty" doc:"Whose failure it is: name@node of an actor."`
-	Stack   string `json:"stack,omitempty" doc:"The stack trace. For a canceled run, it shows where the work was."`
-}
-
 // runDetails is all that the page of a run shows, but its log.
 type runDetails struct {
 	Run           journal.Run          `json:"run"`
@@ -37,7 +29,7 @@ type runDetails struct {
 	Result        string               `json:"result,omitempty"`
 	ResultGone    bool                 `json:"result_gone,omitempty"`
 	ResultCut     bool                 `json:"result_cut,omitempty"`
-	Error         *RunError            `json:"error,omitempty"`
+	Error         *runs.Failure        `json:"error,omitempty"`
 	Doubt         string               `json:"doubt,omitempty"`
 	Explanation   *journal.Explanation `json:"explanation,omitempty"`
 }
@@ -95,7 +87,7 @@ func startOf(value []byte) (_ string, isCut bool) {
 
 // ErrorOf returns the error of run, or nil if it has none. doubt says why that may be incomplete. The caller decides who
 // may read it.
-func (d *Dashboard) ErrorOf(run journal.Run) (_ *RunError, doubt string) {
+func (d *Dashboard) ErrorOf(run journal.Run) (_ *runs.Failure, doubt string) {
 	if !run.IsOver() || run.State == journal.RunOK {
 		return nil, ""
 	}
@@ -105,11 +97,11 @@ func (d *Dashboard) ErrorOf(run journal.Run) (_ *RunError, doubt string) {
 	return errorOf(&c.end), c.doubt
 }
 
-func errorOf(end *runs.End) *RunError {
+func errorOf(end *runs.End) *runs.Failure {
 	if r := &end.Run; !r.IsOver() || r.State == journal.RunOK || r.State == journal.RunCanceled && end.Stack == "" {
 		return nil
 	}
-	return &RunError{Type: end.ErrorType, Message: end.Run.Reason, Source: end.Source, Stack: end.Stack}
+	return &runs.Failure{Type: end.ErrorType, Message: end.Run.Reason, Source: end.Source, Stack: end.Stack}
 }
 
 // contents is what only the owner of a run and admins may read, except for the log.

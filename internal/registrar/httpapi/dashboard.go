@@ -1,6 +1,11 @@
 package httpapi
 
-import "github.com/tandem-actors/tandem/internal/registrar/dashboard"
+import (
+	"context"
+
+	"github.com/tandem-actors/tandem/internal/registrar/dashboard"
+	"github.com/tandem-actors/tandem/journal"
+)
 
 // dashboard returns the page for browsers. Its streams count as watchers and share their
 // snapshots.
@@ -17,6 +22,12 @@ func (s *Server) dashboard() *dashboard.Dashboard {
 		},
 		Journal: s.cfg.Journal.Ring(), Cancels: s.cfg.Journal.Cancels, Registry: s.feed.Ring,
 		Admit: s.admit, Stop: s.draining, Cancel: cancel,
-		Explain: s.findExplanation, Logger: s.cfg.Logger, Work: s.cfg.Work,
+		Explain: func(ctx context.Context, id, owner string) (*journal.Explanation, error) {
+			if owner != "" {
+				return s.ExplainFor(id, owner)
+			}
+			return s.findExplanation(ctx, id)
+		},
+		Logger: s.cfg.Logger, Work: s.cfg.Work,
 	})
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/duration"
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/job/runs"
-	"github.com/tandem-actors/tandem/internal/registrar/dashboard"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -44,8 +43,8 @@ type RunOutput struct {
 
 // A RunFailure says why a run has not succeeded.
 type RunFailure struct {
-	Error      *dashboard.RunError `json:"error,omitempty" doc:"The error of a run that has failed. Only for its owner and admins."`
-	Incomplete string              `json:"incomplete,omitempty" doc:"Why the error may lack a part."`
+	Error      *runs.Failure `json:"error,omitempty" doc:"The error of a run that has failed. Only for its owner and admins."`
+	Incomplete string        `json:"incomplete,omitempty" doc:"Why the error may lack a part."`
 }
 
 // A RunDetails is a run with its error.

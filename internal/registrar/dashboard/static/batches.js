@@ -29,7 +29,7 @@ export function batchTable(batches) {
       link(`batches/${batch.id}`, {}, el('code', {}, short(batch.id))),
       [batch.label && name(batch.label, { className: 'label' }), name(batch.actor ?? 'several actors', { className: 'actor' })],
       name(batch.by ?? 'several'),
-      [progress(batch), el('span', { className: 'note' }, `${number(batch.done)} of ${number(batch.total)}`)],
+      [progress(batch), el('span', { className: 'note', title: batch.doubt }, `${number(batch.done)} of ${number(batch.total)}${batch.doubt ? '+' : ''}`)],
       [batchBadge(batch), ' ', failed > 0 && el('span', { className: 'error' }, `${number(failed)} failed`)],
       ago(batch.since),
     ];

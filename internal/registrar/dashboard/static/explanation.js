@@ -12,7 +12,7 @@ export function explanation(x, what) {
   return [
     el('p', { className: 'verdict' }, verdict(x, what ?? (x.actor ? who(x.actor) : 'It'))),
     reason && el('blockquote', { dir: 'auto', className: x.canceller ? 'canceled' : '' }, clean(reason)),
-    x.path?.length > 0 && [el('h3', {}, `Reached ${count(x.actors ?? 0, 'actor')} and ${count(x.contexts ?? 0, 'context')}`), path(x.path)],
+    x.path?.length > 0 && [el('h3', {}, x.actors ? `Reached ${count(x.actors, 'actor')} and ${count(x.contexts ?? 0, 'context')}` : 'Path of the cancel'), path(x.path)],
     details(x, !what),
   ];
 }
@@ -38,6 +38,7 @@ function details(x, aboutWork) {
     ...(aboutWork && { Job: code(x.job), Endpoint: x.endpoint && name(x.endpoint), 'Opened by': x.opener && name(who(x.opener)) }),
     Cancel: code(x.wave),
     Trace: isLinked ? el('a', { href: x.trace_url, target: '_blank', rel: 'noreferrer' }, code(x.trace)) : code(x.trace),
+    'All cancels': x.cancels?.map((c) => el('p', {}, name(who(c.canceller)), c.reason && [': ', name(c.reason)])),
     'Other cancels': x.others?.slice(0, maxSteps).map((id) => [link(`explain/${id}`, {}, short(id)), ' ']),
   });
 }

@@ -11,7 +11,7 @@ export function shape(samples, member, top = Math.max(1, ...samples.map((s) => s
   const parts = [];
   for (const sample of samples.filter((s) => s[member] !== undefined)) {
     const point = [Math.round(hour - since(sample.time) / 1000), (100 - (100 * sample[member]) / top).toFixed(1)];
-    if (!(point[0] - parts.at(-1)?.at(-1)[0] < 3 * step)) parts.push([[point[0] - step, point[1]]]);
+    if (!(point[0] - parts.at(-1)?.at(-1)[0] < 2 * step)) parts.push([[point[0] - step, point[1]]]);
     parts.at(-1).push(point);
   }
   return svg('svg', { class: 'shape', viewBox: `0 0 ${hour} 100`, preserveAspectRatio: 'none', 'aria-hidden': true },

@@ -32,7 +32,7 @@ export class Stops {
 
   draw() {
     if (!this.timeline.width) this.timeline.resize();
-    Object.assign(this.timeline, { again: false, partial: this.watch.partial });
+    this.timeline.again = false;
     this.timeline.draw(now(), this.watch.nodes);
     const stops = this.watch.story.stops().slice(0, maxStops);
     patch(byId('stop-list'), stops.length > 0 ? el('ol', { id: 'stops', ariaLabel: 'Cancels, newest first' }, stops.map(item)) : note('No cancel is on record.'));

@@ -18,7 +18,6 @@ export class Watch {
   clients = [];
   actors = {}; // The groups of actors on each node.
   unlisted = 0; // Running contexts that story lacks.
-  partial = 0; // When the registrar last left out events.
   #arrivals = new Map(); // When each node was first seen. Commands join as nodes for a moment, to call or to cancel.
   #isDue = false;
 
@@ -32,7 +31,7 @@ export class Watch {
     follow({
       hello: heard(this.#hello), health: heard(this.#health), actors: heard((news) => (this.actors = news)), happened: heard(this.#happened),
       lost: () => report(this, false),
-    }, new AbortController().signal);
+    });
     poll((signal) => this.#count(signal));
     setInterval(() => this.#changed(), 1000);
   }
@@ -70,7 +69,7 @@ export class Watch {
       this.losses.event(e);
     }
     for (const e of news.changes ?? []) this.losses.change(e);
-    if (news.left) this.partial = now();
+    this.story.omit(news, now());
   }
 
   // count requests the running contexts, since events do not include all of them.

@@ -22,11 +22,11 @@ export function show(main, query, id) {
     const actions = [pauseBatch, repeatFailures, cancelBatch].map((action) => action(batch, live.refresh));
     return [
       heading(batch.label ?? `Batch ${short(batch.id)}`, batchBadge(batch), actions, copyLink()),
-      warning(batch.doubt, 'The figures may be wrong. '),
+      batch.counting ? warning('Older runs are still being counted') : warning(batch.doubt, 'The figures may be wrong. '),
       summary(batch),
       failures(batch),
     ];
-  }, (batch) => (batch.over ? 5000 : 1000));
+  }, (batch) => (batch.over && !batch.counting ? 5000 : 1000));
 }
 
 const runsOf = (batch, state, ...text) => link('runs', { q: `batch:${batch.id}`, state }, text);

@@ -38,7 +38,8 @@ function outcome({ run, error = {}, explanation: x }) {
   }
   if (run.state === 'unknown') return warning('Its node does not answer. The run may go on');
   if (run.state === 'ok' || isActive(run)) return warning(run.reason);
-  const [first, ...more] = (error.message ?? run.reason ?? '').split('\n');
+  const message = error.message ?? run.reason ?? '';
+  const [first, ...more] = message.slice(message.startsWith(`${error.source}: `) ? error.source.length + 2 : 0).split('\n');
   const isLong = first.length > 300;
   return card('failure', { deadline: 'Why it timed out', lost: 'Why it was lost' }[run.state] ?? 'Why it failed', undefined,
     el('p', { className: 'verdict' }, error.type && [name(error.type, { className: 'error' }), ': '], el('bdi', {}, clean(isLong ? `${first.slice(0, 300)}…` : first))),

@@ -71,11 +71,20 @@ export function show(main, query) {
       answer.runs.length > 0 && runTable(answer.runs, ids.length > 0 && ((run) => box(ids, run))),
       footer(answer, query),
     ];
-  });
+  }, searchOn);
+
+  // searchOn lets a search without a match go on at once with older runs.
+  function searchOn({ runs, next }) {
+    if (runs.length > 0 || !next) return 2000;
+    live.query = { ...live.query, after: next };
+    return 0;
+  }
+
   drawTop();
 }
 
 function footer({ runs, next, searched, oldest }, query) {
+  if (runs.length === 0 && next) return note('Searching older runs…');
   const found = runs.length > 0 ? count(runs.length, 'run') : query.q || query.state ? 'No run matches' : 'There is no run';
   return el('div', { className: 'foot', data: { key: 'foot' } },
     note(found, searched && runs.length < pageSize && ` among ${count(searched, 'run')} searched`, '.', !next && oldest && ` The history reaches back to ${date(oldest)}.`),
