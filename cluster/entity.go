@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster/internal/entity"
 	"github.com/tandem-actors/tandem/cluster/internal/nurseries"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/attempts"
 )
 
 // Named returns a portal that follows a name, such as that of an actor in a [Node.Singleton]. Each call or context
@@ -64,11 +65,16 @@ func (n *Node) follower(r *entity.Route) *Portal {
 }
 
 // follow calls do with a portal to the current actor of p, and again with its successor if the actor has run nothing.
-func (p *Portal) follow(ctx context.Context, do func(p *Portal) error) error {
+func (p *Portal) follow(ctx context.Context, do func(p *Portal) error) (err error) {
+	if p.node.engine.Observer.Follows(ctx) { // Otherwise the series would only slow the call down.
+		var end func(error)
+		ctx, end = attempts.Begin(ctx)
+		defer func() { end(err) }()
+	}
 	return p.node.router.Follow(ctx, p.route, func(id identity.ActorID, sent func()) (hasMoved bool, err error) {
 		fixed := *p
 		fixed.id, fixed.route = id, nil
-		refused, err := (&attempt{follows: true, sent: sent}).run(&fixed, do)
+		refused, err := (&attempt{follows: true, sent: sent}).run(ctx, &fixed, do)
 		return refused && (fixed.Refused(err, ErrNotFound) || fixed.Refused(err, ErrDraining)), err
 	})
 }

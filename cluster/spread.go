@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster/internal/engine"
 	"github.com/tandem-actors/tandem/cluster/internal/entity"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/attempts"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 )
@@ -31,7 +32,9 @@ import (
 // actor yet.
 //
 // If name is "entity:KIND:KEY" and a node has that kind, do gets the actor of that entity; see [Node.Entity].
-func (n *Node) Spread(ctx context.Context, name string, do func(p *Portal) error) error {
+func (n *Node) Spread(ctx context.Context, name string, do func(p *Portal) error) (err error) {
+	ctx, end := attempts.Begin(ctx)
+	defer func() { end(err) }()
 	if route := entity.Parse(name); route != nil {
 		isFound := false // After that, a NoHost may be the failure of do, which must not run again.
 		err := n.follower(route).follow(ctx, func(p *Portal) error {
@@ -193,7 +196,7 @@ func (s *search) keepRecalling(a *attempt, pool identity.ActorID) (stop func()) 
 
 // try calls do with p. If p refuses the job, the search goes on without p, unless that refusal is excused.
 func (s *search) try(p *Portal, a *attempt, do func(p *Portal) error) (refused bool, err error) {
-	if refused, err = a.run(p, do); !refused || s.isExcused(p, a, err) {
+	if refused, err = a.run(s.ctx, p, do); !refused || s.isExcused(p, a, err) {
 		return refused, err
 	}
 	isUnfit := p.Refused(err, ErrNoEndpoint)

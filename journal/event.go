@@ -25,7 +25,7 @@ const (
 	// ContextOpened means that Actor runs a Task for Peer. Calls of a Func have no such event.
 	ContextOpened Kind = "context_opened"
 	// ContextEnded means that a context ended with Outcome. A call of a Func has this event only if it
-	// failed.
+	// failed, or if a list of running contexts has shown it.
 	ContextEnded Kind = "context_ended"
 	// ContextAbandoned means that, after a cancel, the opener stopped waiting for Peer, or the endpoint of
 	// Actor ignores the cancel.

@@ -121,6 +121,8 @@ const (
 	OutcomeOverrun  = "overrun"
 	OutcomeDeadline = "deadline"
 	OutcomeLost     = "lost"
+	// OutcomeRefused is no error: the endpoint has done nothing, and its caller may ask elsewhere.
+	OutcomeRefused = "refused"
 )
 
 // Values of [KeyLinkRole].

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/attempts"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/journal"
@@ -28,8 +29,10 @@ func (j *Job) Run(ctx context.Context, w *Work) End {
 	if sender, ok := parent.Of(j.ctx); ok {
 		j.parent.Store(j.table.parents.Tie(j.ctx, j.node, sender, j.cancel))
 	}
-	r := &runner{ctx: ctx, work: w, job: j, known: &j.table.known}
+	trying, tried := attempts.Begin(ctx)
+	r := &runner{ctx: trying, work: w, job: j, known: &j.table.known}
 	j.failure = r.waitForWorker()
+	tried(j.failure)
 	end := r.conclude(j.failure)
 	if end.Err != nil && !end.MayHaveBegun && ctx.Err() != nil {
 		j.recordCancel(context.Cause(ctx))

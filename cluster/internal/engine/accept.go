@@ -62,6 +62,7 @@ func (n *Node) prepare(l *Link, msg *actorcontext.Message, localPeer *driver.Sid
 		return nil, nil, e, err
 	}
 	s, err := driver.NewChild(n.Host, l, a, a.series, e, msg, localPeer)
+	s.Trail().IsService = a.isService
 	return a, s, e, err
 }
 

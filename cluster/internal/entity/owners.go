@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster/internal/engine"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/attempts"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 )
 
@@ -76,6 +77,8 @@ func (r *Router) setRule(kind string, rule keyRule) {
 
 // learnRule records the rule of the first host that answers.
 func (r *Router) learnRule(ctx context.Context, kind string, hosts []identity.ActorID) {
+	ctx, end := attempts.Probing(ctx)
+	defer end()
 	for _, host := range hosts {
 		ctx, stop := context.WithTimeout(ctx, ruleTimeout)
 		_, _, err := r.Host.node.Call(ctx, engine.Call{Actor: host, Endpoint: perOwnerEndpoint})

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/attempts"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
 )
@@ -29,6 +30,8 @@ var errNotNow = errors.New("the run does not start now")
 // interrupts the attempt.
 func (m *Manager) attempt(ctx context.Context, r *run, w *waiting) {
 	var result handover
+	ctx, tried := attempts.Begin(ctx)
+	defer func() { tried(result.err) }() // After any other error, the run goes on waiting.
 	assigned := func(p *cluster.Portal) error {
 		m.mu.Lock()
 		m.noticeCancel(r)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/attempts"
 )
 
 // probe is an endpoint that no actor has. Lookups do not say which endpoints an actor has, but the refusal of a missing
@@ -30,7 +31,9 @@ func (d *declared) check(ctx context.Context, p *cluster.Portal, endpoint string
 	names, ok := d.byActor[p.ID().UUID]
 	d.mu.Unlock()
 	if !ok {
-		_, err := probe.Call(ctx, p, cluster.None{})
+		probing, end := attempts.Probing(ctx)
+		_, err := probe.Call(probing, p, cluster.None{})
+		end()
 		if !p.Refused(err, cluster.ErrNoEndpoint) {
 			return nil
 		}

@@ -81,20 +81,31 @@ func (c Client) attachAt(ctx context.Context, node identity.NodeID, id identity.
 	return end, err
 }
 
+// answerGrace is how long a reader that leaves still waits for the first answer of the manager.
+const answerGrace = 2 * time.Second
+
 // open is one attempt of attachAt.
 func (c Client) open(ctx context.Context, node identity.NodeID, a attachment, r Reader) (end update, err error) {
-	// ctx cancels the context only until the manager has answered. After that, the reader leaves by ending the stream,
+	if ctx.Err() != nil {
+		return end, context.Cause(ctx)
+	}
+	// ctx cancels the context only if the manager does not answer. Otherwise the reader leaves by ending the stream,
 	// so that leaving is not recorded as a cancel.
 	opening, abort := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer abort(nil)
-	opened := context.AfterFunc(ctx, func() { abort(context.Cause(ctx)) })
+	unanswered, opened := context.WithCancel(opening)
 	defer opened()
+	defer context.AfterFunc(ctx, func() {
+		if sleep.For(unanswered, answerGrace) == nil {
+			abort(context.Cause(ctx))
+		}
+	})()
 	manager := c.Node.Service(node, service).WithBuffer(cluster.Buffer{Size: window, Overrun: cluster.OverrunBlocks})
 	began := false
 	_, failure := attachRun.Open(opening, manager, a, func(_ context.Context, s *attached, now journal.Run) error {
 		opened() // From now on, a done ctx ends the stream instead of canceling the context.
 		began = true
-		if r.Attached != nil {
+		if err = context.Cause(ctx); err == nil && r.Attached != nil {
 			err = r.Attached(now)
 		}
 		for err == nil {

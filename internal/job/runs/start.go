@@ -7,6 +7,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/attempts"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -26,6 +27,7 @@ func (c Client) StartJob(ctx context.Context, j *job.Job, w job.Work) (run journ
 
 // QueueJob is [Client.Queue] for the first endpoint of w that an actor has.
 func (c Client) QueueJob(ctx context.Context, w job.Work) (run journal.Run, end job.End) {
+	ctx, tried := attempts.Begin(ctx)
 	var last job.Spec
 	queue := func(spec job.Spec) (err error) {
 		last = spec
@@ -33,6 +35,7 @@ func (c Client) QueueJob(ctx context.Context, w job.Work) (run journal.Run, end 
 		return err
 	}
 	err := w.Try(ctx, queue, func(err error) bool { return !mayExist(err) && errors.Is(err, cluster.ErrNoEndpoint) })
+	tried(err)
 	return run, job.Ended(last, err, mayExist(err))
 }
 

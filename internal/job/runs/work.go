@@ -12,6 +12,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/attempts"
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool"
@@ -61,7 +62,14 @@ type keeper struct {
 // nothing has run.
 func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *job.Spec) (end End, isRefused bool, err error) {
 	k := keeper{m, r, m.pool(p.ID().UUID)}
-	ended := job.RunOn(ctx, p, &job.Work{Spec: *spec, Expect: job.OpenFirst, Window: window, Prepare: k.prepare, Serve: k.serve})
+	trying, tried := attempts.Begin(ctx)
+	ended := job.RunOn(trying, p, &job.Work{Spec: *spec, Expect: job.OpenFirst, Window: window, Prepare: k.prepare, Serve: k.serve})
+	// A refused run goes back to its client, which may ask elsewhere, or to the queue, unless its endpoint is missing.
+	if ended.MayHaveBegun || r.taken != nil && ended.Code == job.CodeEndpointNotFound {
+		tried(ended.Err)
+	} else {
+		tried(nil)
+	}
 	if ended.MayHaveBegun && r.isFunction {
 		m.begin(r)
 	}
