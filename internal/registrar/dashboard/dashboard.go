@@ -28,6 +28,8 @@ type Config struct {
 	// Cancels returns the events of recent cancels, even if many other events have followed. If nil, the page
 	// starts with only the cancels among the latest events.
 	Cancels func() []journal.Event
+	// Missed returns how many events of nodes have never got into Journal. It may be nil.
+	Missed func() uint64
 	// Registry has the changes of the registry.
 	Registry *journal.Ring[discovery.Event]
 	// Admit reserves a stream slot until release is called. ok is false if all slots are taken.

@@ -7,6 +7,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/telemetry"
 )
 
 // maxChanges limits the changes of the registry in one message.
@@ -16,7 +17,7 @@ const maxChanges = 100
 // it out.
 type quota struct {
 	contexts int // Contexts that begin, and have not failed. Their ends are included.
-	ends     int // Good ends of contexts that began before the message.
+	ends     int // Good ends of contexts that began before the message, and refusals.
 	failures int
 	cancels  int // Events that belong to a cancel.
 	others   int
@@ -83,7 +84,7 @@ func (q *quota) of(e *journal.Event, began bool) *int {
 	switch {
 	case e.Kind == journal.ContextOpened, isEnd && e.Outcome == journal.OutcomeOK && began:
 		return &q.contexts
-	case isEnd && e.Outcome == journal.OutcomeOK:
+	case isEnd && (e.Outcome == journal.OutcomeOK || e.Outcome == telemetry.OutcomeRefused):
 		return &q.ends
 	case e.Wave != identity.UUID{}:
 		return &q.cancels

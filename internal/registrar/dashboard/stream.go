@@ -48,18 +48,19 @@ type message struct {
 type cursor struct {
 	source            uint64 // Identifies the dashboard. The other fields mean nothing to any other.
 	journal, registry uint64 // The numbers of the last events.
+	missed            uint64 // The last result of Config.Missed.
 	health, actors    uint64 // The hashes of the last messages of these types.
 }
 
-const cursorFormat = "%x-%x-%x-%x-%x"
+const cursorFormat = "%x-%x-%x-%x-%x-%x"
 
 func (c cursor) String() string {
-	return fmt.Sprintf(cursorFormat, c.source, c.journal, c.registry, c.health, c.actors)
+	return fmt.Sprintf(cursorFormat, c.source, c.journal, c.registry, c.missed, c.health, c.actors)
 }
 
 // parseCursor returns the zero cursor if text is not a cursor.
 func parseCursor(text string) (c cursor) {
-	if _, err := fmt.Sscanf(text, cursorFormat, &c.source, &c.journal, &c.registry, &c.health, &c.actors); err != nil {
+	if _, err := fmt.Sscanf(text, cursorFormat, &c.source, &c.journal, &c.registry, &c.missed, &c.health, &c.actors); err != nil {
 		return cursor{}
 	}
 	return c
@@ -150,6 +151,10 @@ func (d *Dashboard) advance(at *cursor) []message {
 	messages := []message{}
 	events, changed := d.cfg.Journal.Since(at.journal, maxBatch), d.cfg.Registry.Since(at.registry, maxBatch)
 	now := d.encoder.encode(d.cfg.Look())
+	var missed uint64
+	if d.cfg.Missed != nil {
+		missed = d.cfg.Missed()
+	}
 	var msg happened
 	if at.source != now.source || events.Missed || changed.Missed {
 		*at = cursor{source: now.source}
@@ -158,7 +163,8 @@ func (d *Dashboard) advance(at *cursor) []message {
 		msg = choose(events.Entries, nextQuota)
 		msg.Changes = changes(changed.Entries)
 		newest := last(events.Entries, at.journal)
-		msg.Left += int(newest-at.journal) - len(events.Entries) //nolint:gosec // The ring has dropped so many routine events.
+		// Busy nodes do not send all events, and the ring drops routine ones.
+		msg.Left += int(missed-min(missed, at.missed)+newest-at.journal) - len(events.Entries) //nolint:gosec // They are counts of events.
 		at.journal, at.registry = newest, last(changed.Entries, at.registry)
 	}
 	if at.health != now.healthHash {
@@ -167,7 +173,7 @@ func (d *Dashboard) advance(at *cursor) []message {
 	if at.actors != now.actorsHash {
 		messages = append(messages, message{eventActors, now.actors})
 	}
-	at.health, at.actors = now.healthHash, now.actorsHash
+	at.missed, at.health, at.actors = missed, now.healthHash, now.actorsHash
 	if len(msg.Events)+len(msg.Changes)+msg.Left > 0 {
 		messages = append(messages, message{eventHappened, msg})
 	}

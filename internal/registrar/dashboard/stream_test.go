@@ -41,7 +41,8 @@ func TestStream_headIsNoStream(t *testing.T) {
 // A polled is a dashboard that has no stream slots, so that it can answer only polls.
 type polled struct {
 	*Dashboard
-	view View
+	view   View
+	missed uint64
 }
 
 func newPolled() *polled {
@@ -49,7 +50,7 @@ func newPolled() *polled {
 	p.Dashboard = New(Config{
 		Look:    func() View { return p.view },
 		Journal: journal.NewRing[journal.Event](4, 4), Registry: journal.NewRing[discovery.Event](4, 0),
-		Admit: func() (func(), bool) { return nil, false },
+		Admit: func() (func(), bool) { return nil, false }, Missed: func() uint64 { return p.missed },
 	})
 	return p
 }
@@ -105,9 +106,14 @@ func TestPoll_sendsOnlyWhatHasChanged(t *testing.T) {
 	p.view.Taken, p.view.Actors = p.view.Taken.Add(time.Second), actors(p.view.Nodes[0].Node, "a")
 	at, _ = p.expect(t, at, "health actors")
 	p.add(10, journal.ContextOpened)
-	if _, news = p.expect(t, at, "happened"); len(news.Events) != 4 || news.Left != 6 {
+	if at, news = p.expect(t, at, "happened"); len(news.Events) != 4 || news.Left != 6 {
 		t.Errorf("got %d events and %d left out, want the 4 that are kept, and 6", len(news.Events), news.Left)
 	}
+	p.missed += 3
+	if at, news = p.expect(t, at, "happened"); news.Left != 3 {
+		t.Errorf("got %d events left out, want the 3 that nodes have not sent", news.Left)
+	}
+	p.expect(t, at, "")
 }
 
 func TestPoll_startsOverIfItCannotContinue(t *testing.T) {
@@ -117,7 +123,7 @@ func TestPoll_startsOverIfItCannotContinue(t *testing.T) {
 	newPolled().expect(t, at, fromTheStart) // Another registrar, or this one after a restart.
 	beyond := parseCursor(at)
 	beyond.journal = 99
-	for _, bad := range []string{"0-0-0-0-0", at[:17], "-1", strings.Repeat("f", 99), beyond.String()} {
+	for _, bad := range []string{"0-0-0-0-0-0", at[:17], "-1", strings.Repeat("f", 99), beyond.String()} {
 		p.expect(t, bad, fromTheStart)
 	}
 	p.add(5, journal.Overrun)

@@ -3,6 +3,7 @@
 
 const maxTasks = 2000;
 const maxWaves = 400;
+const maxOmissions = 1000; // Counts of failures that were left out, about one for each second.
 const together = 1000; // Milliseconds within which cancels for one reason are one. The registrar does the same.
 const margin = 3000; // Milliseconds by which a count may be older than its answer, and clocks may differ.
 
@@ -14,39 +15,88 @@ export class Story {
   clear() {
     this.tasks = new Map(); // By context.
     this.waves = new Map(); // By cancel.
+    this.omitted = []; // How many failures were left out, and until when.
+    this.partial = 0; // When the registrar last left out events.
+    this.forgotten = 0; // The time of the newest task for which there was no room.
   }
 
   add(e) {
     e.at = Date.parse(e.time);
     if (e.context) this.#task(e);
+    if (e.kind === 'run_ended') this.#run(e);
+    if (e.kind === 'cancel_reached' && !e.context && e.endpoint && isTimeout(e)) { // A job has not got a worker in time.
+      this.#keep({ id: e.actor.uuid, endpoint: e.endpoint, actor: e.actor, opener: e.actor, begin: e.at, end: e.at, outcome: 'deadline' });
+    }
     if (e.wave) this.#wave(e);
   }
 
+  // omit takes note of the events that a message has left out. now is when it has arrived.
+  omit(news, now) {
+    if (news.left) this.partial = now;
+    if (news.failed) this.#omitFailures(news.failed, Date.parse(news.until));
+  }
+
+  #omitFailures(count, until) {
+    const last = this.omitted.at(-1);
+    if (last && Math.abs(until - last.until) < together) last.count += count;
+    else this.omitted = [...this.omitted.slice(-maxOmissions), { count, until }];
+  }
+
+  // task begins or ends a task. An end needs no opening: calls have none, and that of a task may be left out.
   #task(e) {
-    if (e.kind === 'context_opened') {
-      this.#begin({ id: e.context, endpoint: e.endpoint, actor: e.actor, opener: e.peer, begin: e.at });
-    } else if (e.kind === 'context_ended') {
-      const task = this.tasks.get(e.context);
-      if (task && (!task.end || task.guessed)) {
-        const outcome = isGoodEnd(e) ? 'ok' : e.outcome;
-        Object.assign(task, { end: Math.max(e.at, task.begin), outcome, guessed: false });
-      }
+    if (e.kind !== 'context_opened' && e.kind !== 'context_ended') return;
+    const [actor, opener] = e.opener ? [e.peer, e.actor] : [e.actor, e.peer];
+    const task = this.tasks.get(e.context) ?? { id: e.context, endpoint: e.endpoint, actor, opener, begin: e.at - (e.took_ms ?? 0) };
+    const run = this.tasks.get(opener?.uuid);
+    if (run?.isRun && run.actor.uuid === actor.uuid) { // Its context takes its place.
+      this.tasks.delete(run.id);
+      end(task, run.end, run.outcome);
     }
+    if (e.kind === 'context_ended') end(task, e.at, outcomeOf(e));
+    if (task.outcome === 'refused') this.tasks.delete(task.id); // Nothing has run, and the opener may ask elsewhere.
+    else this.#keep(task);
   }
 
-  #begin(task) {
+  // run shows the failure of a run whose work has not failed, or has no events.
+  #run(e) {
+    if (e.outcome === 'ok' || e.outcome === 'canceled' || !e.peer?.node) return;
+    const id = e.actor.uuid;
+    let task = [...this.tasks.values()].findLast((t) => t.opener?.uuid === id && t.actor.uuid === e.peer.uuid);
+    task ??= { id, isRun: true, endpoint: e.endpoint, actor: e.peer, opener: e.actor, begin: e.at };
+    if (!task.end || task.guessed || manner(task) !== 'failed') {
+      Object.assign(task, { end: Math.max(e.at, task.begin), outcome: e.outcome, guessed: false });
+    }
+    this.#keep(task);
+  }
+
+  // keep stores a task. If there are too many, it forgets the oldest of those that matter least.
+  #keep(task) {
     this.tasks.set(task.id, task);
-    if (this.tasks.size > maxTasks) this.tasks.delete(this.#oldest());
+    if (this.tasks.size <= maxTasks) return;
+    let least;
+    for (const t of this.tasks.values()) {
+      if (!least || weight(t) < weight(least)) least = t;
+      if (weight(least) === 0) break;
+    }
+    this.tasks.delete(least.id);
+    this.forgotten = Math.max(this.forgotten, least.end ?? task.begin);
+    if (manner(least) === 'failed') this.#omitFailures(1, least.end);
   }
 
-  // oldest returns the context to forget: if possible, one that has ended.
-  #oldest() {
-    for (const [id, task] of this.tasks) if (task.end) return id;
-    return this.tasks.keys().next().value;
+  // since returns at most limit of the tasks that have run after begin, and for which fits is true. Failed and running
+  // ones come first. note says what is left out, or is empty.
+  since(begin, limit, fits = () => true) {
+    const all = [...this.tasks.values()].filter((t) => !t.end || t.end > begin);
+    const tasks = all.filter(fits).sort((a, b) => weight(b) - weight(a) || b.begin - a.begin).slice(0, limit);
+    const failures = (list) => list.filter((t) => manner(t) === 'failed').length;
+    const failed = this.omitted.reduce((sum, o) => sum + (o.until > begin ? o.count : 0), failures(all) - failures(tasks));
+    const isPartial = tasks.length < all.length || Math.max(this.partial, this.forgotten) > begin;
+    const note = failed ? `${failed.toLocaleString('en')} failed ${failed === 1 ? 'call is' : 'calls are'} left out` : '';
+    return { tasks, note: note || (isPartial ? 'some events are left out' : '') };
   }
 
   #wave(e) {
-    if (isGoodEnd(e)) return;
+    if (isPlainClose(e)) return;
     let wave = this.waves.get(e.wave);
     if (!wave) {
       wave = { id: e.wave, begin: e.at, hop: Infinity, hops: new Map(), told: new Set() };
@@ -75,13 +125,12 @@ export class Story {
     if (told) wave.told.add(to.uuid);
   }
 
-  // bury ends the tasks of dead nodes, which send no more events.
+  // bury ends the tasks of nodes that are gone, which send no more events. If only the opener is gone, the task may
+  // have ended in any way.
   bury(gone, at) {
-    for (const task of this.tasks.values()) {
-      if (!task.end && (gone.has(task.actor.node.uuid) || gone.has(task.opener?.node.uuid))) {
-        task.end = Math.max(at, task.begin);
-        task.outcome = 'lost';
-      }
+    for (const task of this.open()) {
+      if (gone.has(task.actor.node.uuid)) guess(task, at, 'lost');
+      else if (gone.has(task.opener?.node.uuid)) guess(task, at, 'unknown');
     }
   }
 
@@ -92,14 +141,14 @@ export class Story {
     const running = new Set();
     for (const c of census.contexts) {
       running.add(c.context);
-      if (!this.tasks.has(c.context)) {
-        this.#begin({ id: c.context, endpoint: c.endpoint, actor: c.actor, opener: c.opener, begin: Date.parse(c.since) });
-      }
+      const task = this.tasks.get(c.context);
+      if (!task) this.#keep({ id: c.context, endpoint: c.endpoint, actor: c.actor, opener: c.opener, begin: Date.parse(c.since) });
+      else if (task.guessed && task.end < at - margin) Object.assign(task, { end: undefined, outcome: undefined, guessed: false });
     }
     const whole = census.total <= census.contexts.length;
     for (const task of this.tasks.values()) {
       if (whole && !task.end && task.begin < at - margin && !running.has(task.id) && !silent.has(task.actor.node.uuid)) {
-        Object.assign(task, { end: at, outcome: 'ok', guessed: true }); // There is an event for any other outcome.
+        guess(task, at, 'unknown');
       }
     }
   }
@@ -151,16 +200,43 @@ export class Story {
 // isStop reports whether a cancel has stopped work. Otherwise an actor has ended that had nothing to do.
 export const isStop = (wave) => Boolean(wave.worked || !wave.ended);
 
-// isGoodEnd reports whether an event only says that an opener has ended what it had opened, without a reason. Work
-// that is done often ends so.
-function isGoodEnd(e) {
+// end records the end of a task. The first outcome that is known stays, unless it is ok: the result may not have arrived.
+function end(task, at, outcome) {
+  if (!task.end || task.guessed || task.outcome === 'ok') Object.assign(task, { end: Math.max(at, task.begin), outcome, guessed: false });
+}
+
+// guess ends a task for which no event has said so. Such an event still counts if it comes.
+function guess(task, at, outcome) {
+  Object.assign(task, { end: Math.max(at, task.begin), outcome, guessed: true });
+}
+
+// timeouts matches the reasons with which Go, a run and a gateway cancel work that takes too long.
+const timeouts = /^(context deadline exceeded$|not done within |the gateway allows .* without X-Request-Timeout)/;
+const isTimeout = (e) => timeouts.test(e.origin_reason ?? e.reason ?? '');
+
+// outcomeOf returns the outcome of a context. Nodes report a timeout and a plain close as cancels.
+function outcomeOf(e) {
+  if (e.outcome !== 'canceled') return e.outcome;
+  if (isPlainClose(e)) return 'closed';
+  return isTimeout(e) ? 'deadline' : 'canceled';
+}
+
+// isPlainClose reports whether an event only says that an opener has ended what it had opened, without a reason. Work
+// that is done often ends so, but so does work that its opener has given up.
+function isPlainClose(e) {
   const opener = e.opener ? e.actor : e.peer;
   return Boolean(e.context && e.wave) && !e.origin && e.reason === 'requested' && e.canceller?.uuid === opener?.uuid;
 }
 
-// manner returns the state of a task: running, ok, canceled or failed.
+// manner returns the state of a task: running, ok, canceled, failed, or unknown if nothing says whether it did its work.
 export function manner(task) {
   if (!task.end) return 'running';
   if (task.outcome === 'ok') return 'ok';
-  return /cancel/.test(task.outcome ?? '') ? 'canceled' : 'failed';
+  if (task.outcome === 'unknown' || task.outcome === 'closed') return 'unknown';
+  return task.outcome === 'canceled' ? 'canceled' : 'failed';
 }
+
+const weights = { ok: 0, unknown: 0, canceled: 1, running: 2, failed: 2 };
+
+// weight says how much it matters that a task is shown.
+const weight = (task) => weights[manner(task)];

@@ -19,6 +19,7 @@ const maxLanes = 16;
 const minLanes = 3;
 const maxBars = 500;
 
+const endings = { unknown: 'ended in an unknown way', closed: 'closed by its opener', deadline: 'timed out' };
 const elsewhere = { top: (outside - strip) / 2, middle: outside / 2 };
 
 export class Timeline {
@@ -26,7 +27,6 @@ export class Timeline {
     this.story = story;
     this.explain = explain;
     this.span = 60_000;
-    this.partial = 0; // When the registrar last left out events.
     this.epoch = 0; // Time at x = 0. The whole picture moves, not its parts.
     this.root = byId('lanes');
     this.build();
@@ -89,9 +89,10 @@ export class Timeline {
   draw(now, nodes) {
     if (!this.epoch || now - this.epoch > 3_600_000) this.epoch = now; // Numbers stay small.
     const begin = now - this.span;
-    const tasks = [...this.story.tasks.values()].filter((t) => !t.end || t.end > begin).slice(-maxBars);
     const hops = this.story.sorted().filter((w) => isStop(w) && w.begin > begin).flatMap(Story.hops).slice(0, maxBars);
-    const lanes = this.place(now, nodes, tasks, hops);
+    const { lanes, hidden } = this.place(nodes, this.story.since(begin, maxBars).tasks, hops);
+    const { tasks, note } = this.story.since(begin, maxBars, (t) => lanes.has(t.actor.node.uuid));
+    write(byId('quiet'), [hidden && `${count(hidden, 'less busy node')} not shown`, note].filter(Boolean).join('; '));
     this.drawBars(tasks, lanes, now);
     this.drawHops(hops, lanes, now);
     this.drawLabels(lanes);
@@ -109,23 +110,19 @@ export class Timeline {
   }
 
   // place gives a lane to each node that is in the list or has run a task. Other actors, such as
-  // commands that only cancel, share one.
-  place(now, nodes, tasks, hops) {
+  // commands that only cancel, share one. hidden counts the nodes for which there is no room.
+  place(nodes, tasks, hops) {
     const busy = new Map();
     const note = (node, weight) => {
       if (node) busy.set(node.uuid, { node, weight: (busy.get(node.uuid)?.weight ?? 0) + weight });
     };
-    for (const t of tasks) note(t.actor.node, 1);
+    for (const t of tasks) note(t.actor.node, manner(t) === 'failed' ? 1000 : 1);
     for (const h of hops) {
       if (nodes.has(h.from.node.uuid)) note(h.from.node, 1000);
       if (nodes.has(h.to.node.uuid)) note(h.to.node, 1000);
     }
     for (const n of nodes.values()) if ((n.state !== 'evicted' && !n.client) || busy.has(n.uuid)) note(n, 0.5);
     const shown = [...busy.values()].sort((a, b) => b.weight - a.weight).slice(0, maxLanes).map((l) => l.node);
-    const notes = [];
-    if (busy.size > shown.length) notes.push(`${count(busy.size - shown.length, 'less busy node')} not shown`);
-    if (this.partial > now - this.span) notes.push('some events are left out');
-    write(byId('quiet'), notes.join('; '));
     shown.sort((a, b) => (a.name < b.name ? -1 : a.name > b.name ? 1 : a.uuid < b.uuid ? -1 : 1));
     this.rows = shown.length > fewLanes ? 3 : 6;
     const laneHeight = this.laneHeight = strip + this.rows * rowHeight + 1;
@@ -137,14 +134,13 @@ export class Timeline {
     }
     this.height = outside + Math.max(minLanes, lanes.size) * laneHeight;
     set(this.root, { height: this.height + axisHeight });
-    return lanes;
+    return { lanes, hidden: busy.size - shown.length };
   }
 
   drawBars(tasks, lanes, now) {
     const bars = [];
     for (const t of tasks.toSorted((a, b) => a.begin - b.begin)) {
       const lane = lanes.get(t.actor.node.uuid);
-      if (!lane) continue;
       let row = t.row ?? lane.free.findIndex((end) => !(end > t.begin));
       if (row < 0) row = lane.free.length;
       t.row = row = Math.min(row, this.rows - 1);
@@ -152,13 +148,14 @@ export class Timeline {
       const x = this.x(t.begin);
       bars.push({ t, x, y: lane.top + strip + row * rowHeight, width: Math.max(3, this.x(t.end ?? now + this.span) - x) });
     }
+    bars.sort((a, b) => (manner(a.t) === 'failed') - (manner(b.t) === 'failed')); // No other bar may cover a failure.
     sync(this.bars, bars, (b) => b.t.id, (b) => {
       const bar = svg('rect', { height: barHeight, rx: 2, 'data-explain': b.t.id });
       bar.append(svg('title'));
       return bar;
     }, (bar, { t, x, y, width }) => {
       set(bar, { x, y, width, class: manner(t) });
-      const text = `${clean(t.endpoint)} of ${who(t.actor)}, opened by ${who(t.opener)}: ${t.end ? `${words(t.outcome)} after ${precise(t.end - t.begin)}` : 'running'}`;
+      const text = `${clean(t.endpoint)} of ${who(t.actor)}, opened by ${who(t.opener)}: ${t.end ? `${endings[t.outcome] ?? words(t.outcome)} after ${precise(t.end - t.begin)}` : 'running'}`;
       write(bar.firstChild, text);
     });
   }
