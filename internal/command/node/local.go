@@ -51,7 +51,7 @@ type local struct {
 	poolFlags, apps   []string
 	python            string
 	tools             []string
-	actions           bool // whether the dashboard may cancel actors
+	actions           bool // whether the dashboard may change anything
 	isSupervised      bool // whether a program owns the cluster
 
 	registrar string // the hidden command that runs the registrar
@@ -109,7 +109,7 @@ SIGUSR1 and SIGUSR2 make all nodes reload their pools and tools, see "node run -
 	cmd.Flags().StringSliceVar(&l.origins, "allow-origin", nil, usageOrigin)
 	cmd.Flags().StringVar(&l.realm, "realm", identity.DefaultRealm, "name of the cluster on its NATS server")
 	cli.AddKeys(cmd, &l.keys)
-	cmd.Flags().BoolVar(&l.actions, "dashboard-actions", false, "allow canceling actors in the dashboard, from this machine only")
+	cmd.Flags().BoolVar(&l.actions, "dashboard-actions", true, "let users of the dashboard cancel and kill work, pause batches and run failures again; without keys, only from this machine")
 	cmd.Flags().StringVar(&l.file, "config", os.Getenv("TANDEM_CONFIG"), "settings file whose pools, tools, limits and allowed origins apply to every node; also $TANDEM_CONFIG (default: none)")
 	cmd.Flags().StringVar(&l.state, "state-dir", "", "directory in which the history of runs and cancels lasts until the next start (default: none)")
 	cmd.Flags().BoolVar(&l.watchFile, "watch-config", false, usageWatch)
