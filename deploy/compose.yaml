@@ -36,6 +36,7 @@ services:
       - --gossip=:7946
       - --ring=:7947
       - --state-dir=/state
+      - --dashboard-url=http://127.0.0.1:8400
     volumes: ["keys:/keys", "state:/state"]
     ports: ["127.0.0.1:8400:8400"]
     healthcheck: {test: [CMD, registrar, status, --require-fresh], interval: 2s, retries: 15} # A full disk does not fail it.

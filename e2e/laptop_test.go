@@ -84,8 +84,8 @@ func (u *user) command(args ...string) *exec.Cmd {
 	return cmd
 }
 
-// exits runs node, and fails unless it has that exit code and its standard error matches pattern. It returns the
-// standard output.
+// exits runs node, and fails unless it has that exit code and its standard error matches pattern, apart from a link.
+// It returns the standard output.
 func (u *user) exits(code int, pattern, stdin string, args ...string) string {
 	u.Helper()
 	var out, errOut bytes.Buffer
@@ -94,7 +94,7 @@ func (u *user) exits(code int, pattern, stdin string, args ...string) string {
 	if err := cmd.Run(); err != nil && !errors.As(err, new(*exec.ExitError)) {
 		u.Fatal(err)
 	}
-	if cmd.ProcessState.ExitCode() != code || !regexp.MustCompile(pattern).Match(errOut.Bytes()) {
+	if cmd.ProcessState.ExitCode() != code || !regexp.MustCompile(pattern).MatchString(withoutLink(errOut.String())) {
 		u.Fatalf("node %q exits %d, want %d and %s:\n%.2000s%.2000s", args, cmd.ProcessState.ExitCode(), code, pattern, &out, &errOut)
 	}
 	return out.String()

@@ -263,6 +263,11 @@ func runCommand(t *testing.T, env []string, cmd *exec.Cmd) (stdout, stderr strin
 	return out.String(), errOut.String(), cmd.ProcessState.ExitCode()
 }
 
+var linkLine = regexp.MustCompile(`(?m)^link: http\S+\n`)
+
+// withoutLink returns the standard error of a command without its link to the dashboard.
+func withoutLink(stderr string) string { return linkLine.ReplaceAllString(stderr, "") }
+
 // A local is a running node local.
 type local struct {
 	*program

@@ -93,11 +93,11 @@ func (o *runCluster) worker(name string) *program {
 	return p
 }
 
-// node runs a command, and returns all that it has printed.
+// node runs a command, and returns all that it has printed, except for a link to the dashboard.
 func (o *runCluster) node(args ...string) (output string, code int) {
 	o.Helper()
 	out, errOut, code := run(o.T, o.env, "node", args...)
-	return out + errOut, code
+	return out + withoutLink(errOut), code
 }
 
 // A bearer sends a token with each request.

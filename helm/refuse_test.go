@@ -38,6 +38,7 @@ func TestChart_refusesNonsense(t *testing.T) {
 			"registrar.replicas=many":             "'/registrar/replicas': got string, want integer",
 			"registrar.env[0].name=POD_IP":        "'/registrar/env/0/name': 'not' failed",
 			"registrar.history.size=2Gi":          "'/registrar/history/size': '2Gi' does not match pattern",
+			"registrar.dashboardURL=example.com":  "'/registrar/dashboardURL': 'example.com' does not match pattern",
 			"nodes=3":                             "'/nodes': got number, want object",
 			"node.cancelGrace=soon":               "'/node/cancelGrace': 'soon' does not match pattern",
 			"nats.url=nats://me:secret@nats:4222": "'/nats/url'",

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/address"
 )
 
 // A DirectConfig says how a port connects directly to the nodes that it talks to.
@@ -61,7 +62,7 @@ const (
 type direct struct {
 	cfg        DirectConfig
 	port       *Port
-	loopbackID string                      // the result of the function loopbackID
+	loopbackID string                      // the result of [address.LoopbackID]
 	listen     func() (string, error)      // starts the listener once, and returns the address to advertise
 	serverTLS  func() (*tls.Config, error) // creates the listener's certificate once
 	closing    context.Context             // canceled when the port closes
@@ -77,7 +78,7 @@ type direct struct {
 func (p *Port) OpenDirect(cfg DirectConfig) error {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	d := &direct{
-		cfg: cfg, port: p, loopbackID: loopbackID(), serverTLS: sync.OnceValues(selfSigned),
+		cfg: cfg, port: p, loopbackID: address.LoopbackID(), serverTLS: sync.OnceValues(selfSigned),
 		dialing: make(chan struct{}, maxHandshakes), accepting: make(chan struct{}, maxHandshakes),
 	}
 	at, err := net.ResolveTCPAddr("tcp", cfg.Listen)

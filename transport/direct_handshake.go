@@ -13,7 +13,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"time"
 
@@ -37,16 +36,7 @@ type offer struct {
 // A location says where a node accepts direct connections.
 type location struct {
 	Addr  string `json:"addr"`
-	Place string `json:"place"` // the node's loopbackID
-}
-
-// loopbackID returns a string that is equal for processes that share a loopback interface. It hashes the host
-// name, the boot ID and the network namespace.
-func loopbackID() string {
-	host, _ := os.Hostname() // Each of these may be missing.
-	boot, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	network, _ := os.Readlink("/proc/self/ns/net")
-	return fmt.Sprintf("%.12x", sha256.Sum256([]byte(host+string(boot)+network)))
+	Place string `json:"place"` // the node's [address.LoopbackID]
 }
 
 // newTicket returns the random secret of an offer.

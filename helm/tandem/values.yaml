@@ -87,6 +87,9 @@ registrar:
     size: 3Gi
     # Their storage class. If empty, the cluster's default.
     storageClass: ""
+  # URL at which users reach the dashboard, like `https://tandem.example.com`. It may have a path. Commands and gateways
+  # begin their links to runs and batches with it. If empty, they have no links.
+  dashboardURL: ""
   # Extra arguments for `registrar serve`.
   extraArgs: []
   service:

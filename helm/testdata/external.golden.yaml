@@ -538,6 +538,7 @@ spec:
             - {name: TANDEM_NATS_CREDS, value: /etc/tandem/nats/nats.creds}
             - {name: TANDEM_VOTERS, value: "3"}
             - {name: TANDEM_STATE_TEMPORARY, value: "true"}
+            - {name: TANDEM_DASHBOARD_URL, value: "off"}
           startupProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 1

@@ -168,6 +168,7 @@ spec:
             - {name: TANDEM_CLUSTER, value: "nats://tandem-registrar:4222"}
             - {name: TANDEM_VOTERS, value: "1"}
             - {name: TANDEM_STATE_TEMPORARY, value: "true"}
+            - {name: TANDEM_DASHBOARD_URL, value: "off"}
           startupProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 1

@@ -491,6 +491,7 @@ spec:
             - {name: TANDEM_KEYS, value: /etc/tandem/keys}
             - {name: TANDEM_VOTERS, value: "1"}
             - {name: TANDEM_STATE_TEMPORARY, value: "true"}
+            - {name: TANDEM_DASHBOARD_URL, value: "https://dashboard.example.com"}
           startupProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 1

@@ -4,5 +4,6 @@ gateway:
   service: {type: LoadBalancer, annotations: {a: b}}
   ingress: {enabled: true, className: nginx, annotations: {c: d}, hosts: [tandem.example.com], tls: [{secretName: tls, hosts: [tandem.example.com]}]}
 registrar:
+  dashboardURL: https://dashboard.example.com
   ingress: {enabled: true}
   httpRoute: {enabled: true, parentRefs: [{name: public, namespace: infra}], hostnames: [dashboard.example.com]}

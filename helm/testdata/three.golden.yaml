@@ -490,6 +490,7 @@ spec:
             - {name: TANDEM_CLUSTER, value: "nats://tandem-registrar:4222"}
             - {name: TANDEM_KEYS, value: /etc/tandem/keys}
             - {name: TANDEM_VOTERS, value: "3"}
+            - {name: TANDEM_DASHBOARD_URL, value: "off"}
           startupProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 1

@@ -495,6 +495,7 @@ spec:
             - {name: REGISTRAR_ADDR, value: "https://localhost:8400,https://tandem-registrar:8400"}
             - {name: TANDEM_VOTERS, value: "1"}
             - {name: TANDEM_STATE_TEMPORARY, value: "true"}
+            - {name: TANDEM_DASHBOARD_URL, value: "off"}
           startupProbe:
             httpGet: {path: /livez, port: http, scheme: HTTPS}
             periodSeconds: 1

@@ -91,6 +91,7 @@ func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journa
 	case end.Run.IsOver():
 		f.Run, f.Result, f.Problem, id = &end.Run, end.Result, api.ProblemOf(end), frameEnd
 		f.Outcome, f.Exit = outcomeOf(f.Problem), (*Exit)(end.Exit)
+		f.SetLink(web.Links(r.Context()).Run(run.ID))
 	default: // The client did not want to follow, and the run goes on.
 		f.Run = &end.Run
 	}

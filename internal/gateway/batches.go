@@ -31,6 +31,7 @@ const (
 type BatchState struct {
 	API string `json:"api" enum:"v1"`
 	batches.Batch
+	Link string `json:"link,omitempty" doc:"Its page in the dashboard, if the address of that is known."`
 }
 
 // Batches lists the latest batches.
@@ -50,6 +51,7 @@ type CanceledBatch struct {
 type RetriedBatch struct {
 	API string `json:"api" enum:"v1"`
 	batches.Retried
+	Link string `json:"link,omitempty" doc:"The page of the batch in the dashboard, if the address of that is known."`
 }
 
 // Released says how many runs are no longer on hold.
@@ -186,7 +188,7 @@ func (g *Gateway) getBatch(ctx context.Context, in *BatchRef) (*output[BatchStat
 		return nil, err
 	}
 	b, err := batches.ClientOf(n).Describe(ctx, s)
-	return &output[BatchState]{BatchState{apiVersion, b}}, explainBatch(err)
+	return &output[BatchState]{BatchState{apiVersion, b, web.Links(ctx).Batch(b.ID)}}, explainBatch(err)
 }
 
 type limitBatchInput struct {
@@ -200,7 +202,7 @@ func (g *Gateway) changeBatch(ctx context.Context, in *BatchRef, change batches.
 		return nil, err
 	}
 	b, err := batches.ClientOf(n).Change(ctx, s, change)
-	return &output[BatchState]{BatchState{apiVersion, b}}, explainBatch(err)
+	return &output[BatchState]{BatchState{apiVersion, b, web.Links(ctx).Batch(b.ID)}}, explainBatch(err)
 }
 
 type cancelBatchInput struct {
@@ -244,7 +246,7 @@ func (g *Gateway) retryBatch(w http.ResponseWriter, r *http.Request, in *BatchRe
 		return explainBatch(api.ExplainStart(err))
 	}
 	w.Header().Set("Content-Type", web.JSON)
-	_ = huma.DefaultJSONFormat.Marshal(w, RetriedBatch{apiVersion, result}) // The client is gone if it fails.
+	_ = huma.DefaultJSONFormat.Marshal(w, RetriedBatch{apiVersion, result, web.Links(ctx).Batch(result.ID)}) // The client is gone if it fails.
 	return nil
 }
 

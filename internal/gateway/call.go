@@ -146,6 +146,7 @@ func (c *call) failed(end *job.End) *answer {
 	c.to.stopHeartbeats()
 	c.to.w.Header().Del(headerRun) // The header was set in advance, and the start has failed.
 	p := api.ProblemOfJob(c.to.j.Context(), end)
+	p.Link = api.LinkOfJob(c.to.j.Context(), end, c.to.j.ID)
 	switch isWrongKind := !end.MayHaveBegun && errors.Is(end.Err, cluster.ErrWrongKind); {
 	case isWrongKind && c.work.Expect == job.OnlyCBOR:
 		p = api.NotBegun(streamsError(in, http.StatusUnsupportedMediaType).WithHint("send JSON"))

@@ -161,14 +161,19 @@ func (o *programOutput) write(m job.Message) error {
 
 // answer returns the answer for the program of in, which has ended by itself.
 func (o *programOutput) answer(in *runInput, exit job.Exit) *answer {
+	link := ""
+	if exit.Status != 0 {
+		link = web.Links(o.to.j.Context()).Explain(o.to.j.ID)
+	}
 	switch {
 	case !o.to.isRaw:
-		return &answer{exit: (*Exit)(&exit)}
+		return &answer{exit: (*Exit)(&exit), link: link}
 	case exit.Status == 0:
 		return &answer{kind: web.Bytes}
 	}
 	// Raw output has no place for the status, and must not look like success.
 	p := web.Problemf(http.StatusInternalServerError, codeFailed, "%s: exit status %d", in.Name, exit.Status)
+	p.Link = link
 	if text := strings.TrimSpace(strings.ToValidUTF8(string(o.lastErrors), "\uFFFD")); text != "" {
 		p.Detail += ": " + text
 	}

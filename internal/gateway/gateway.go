@@ -17,11 +17,13 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	tokens "github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/gateway/budget"
 	"github.com/tandem-actors/tandem/internal/gateway/mcpserver"
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
 	"github.com/tandem-actors/tandem/internal/gateway/upload"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/telemetry"
 )
@@ -122,7 +124,8 @@ func (c Config) withDefaults() Config {
 type Gateway struct {
 	cfg     Config
 	web     *web.Server
-	node    atomic.Pointer[cluster.Node] // nil before Use and after Drain
+	node    atomic.Pointer[cluster.Node]   // nil before Use and after Drain
+	links   atomic.Pointer[weblink.Finder] // nil before Use
 	mcp     *mcpserver.Server
 	relay   upload.Relay
 	spool   upload.Spool
@@ -153,7 +156,8 @@ func New(cfg Config) *Gateway {
 	mux.HandleFunc("/", web.NotFound(mux))
 	guard := &web.Guard{Where: "node", Tokens: g.cfg.Tokens, Needs: scopeOf, Defers: checksScopes, Insecure: g.cfg.Insecure, Origins: g.cfg.Origins, Open: g.cfg.Open}
 	guard.Count = countResponses(g.cfg.Meters, mux)
-	g.web = web.NewServer(guard.Protect(g.closeWhenStopping(traced(withParent(mux))), g.cfg.Logger), g.cfg.Logger)
+	routes := web.WithLinks(traced(withParent(mux)), func() weblink.Address { return g.links.Load().Address() })
+	g.web = web.NewServer(guard.Protect(g.closeWhenStopping(routes), g.cfg.Logger), g.cfg.Logger)
 	return g
 }
 
@@ -226,6 +230,8 @@ func (g *Gateway) Use(n *cluster.Node) {
 	if err := g.serveInput(n); err != nil {
 		g.cfg.Logger.Warn("input not relayed", slog.Any("error", err))
 	}
+	registrars := queue.ClientOf(n.Journal())
+	g.links.Swap(weblink.Watch(registrars.Bus, registrars.Realm)).Close()
 	g.node.Store(n)
 }
 
@@ -251,6 +257,7 @@ func (g *Gateway) Drain(why error) {
 func (g *Gateway) Close(ctx context.Context) error {
 	g.Drain(errClosed)
 	defer g.mcp.Close()
+	defer g.links.Load().Close()
 	return g.web.Close(ctx)
 }
 

@@ -200,6 +200,7 @@ func TestKeys_aLostLinkKeepsTheKey(t *testing.T) {
 		}
 		g := New(Config{Insecure: true})
 		g.Use(c.Node("near"))
+		defer g.links.Load().Close()
 		for i := range 2 {
 			r, w := httptest.NewRequest("POST", "http://localhost/v1/actors/bank/pay", strings.NewReader("1")), httptest.NewRecorder()
 			r.Header.Set("Idempotency-Key", "k")

@@ -171,7 +171,7 @@ func TestMCP_detachedToolsAreRuns(t *testing.T) {
 	w.spawnTalk()
 	s := w.agent("2026-07-28", nil)
 	id := strings.Fields(w.use(s, "later", talk{Lines: 2}))[1]
-	if got := w.use(s, mcptool.RunStatus, map[string]any{"id": id, "wait": 60}); got != "line 1\nline 2\n2\n|Run "+id+": ok" {
+	if got := w.use(s, mcptool.RunStatus, map[string]any{"id": id, "wait": 60}); !strings.HasPrefix(got, "line 1\nline 2\n2\n|Run "+id+": ok") {
 		t.Errorf("status: %q", got)
 	}
 	id = strings.Fields(w.use(s, "later", talk{Then: "wait"}))[1]

@@ -24,6 +24,7 @@ type answer struct {
 	problem  *web.Problem
 	run      *journal.Run // the run that was started, in place of a result
 	exit     *Exit        // of a program, in place of a result
+	link     string       // of a program that has failed
 	instance *string      // id of the entity's actor, or nil
 	isReplay bool         // an earlier request with the same key has started the run
 }

@@ -255,7 +255,7 @@ func (r *reply) end(a *answer) {
 		}
 	// A stream has begun, or the client has asked for one. A problem before the first frame still gets its status.
 	case r.stream != nil, isResult && r.kind != "", a.kind == web.Bytes && r.kind == web.Frames:
-		f := Frame{Type: frameEnd, Context: r.j.ID.String(), Instance: instance, Outcome: outcomeOf(a.problem), Problem: a.problem, Exit: a.exit}
+		f := Frame{Type: frameEnd, Context: r.j.ID.String(), Instance: instance, Outcome: outcomeOf(a.problem), Problem: a.problem, Exit: a.exit, Link: a.link}
 		if a.kind == web.Bytes {
 			f = f.WithBytes(a.body)
 		} else {

@@ -133,7 +133,7 @@ func (g *Gateway) getRun(ctx context.Context, in *getRunInput) (*output[RunState
 			return nil, err
 		}
 	}
-	return &output[RunState]{state}, nil
+	return &output[RunState]{state.Linked(ctx)}, nil
 }
 
 // failureTimeout is how long the node of a failed run may take to say why it has failed.
@@ -170,7 +170,7 @@ func (g *Gateway) cancelRun(ctx context.Context, in *cancelRunInput) (*output[Ru
 		return nil, err
 	}
 	by, _ := cluster.Self(ctx)
-	return &output[RunState]{api.StateAfter(stopped, by, in.Reason)}, nil
+	return &output[RunState]{api.StateAfter(stopped, by, in.Reason).Linked(ctx)}, nil
 }
 
 // anyKind is the detail by which a problem of cancelRun differs from that of earlier releases.
@@ -250,5 +250,5 @@ func (g *Gateway) answerRun(to *reply, r *http.Request, n *cluster.Node, run jou
 	h.Set(headerApplied, api.RespondAsync)
 	h.Set("Content-Type", web.JSON)
 	to.w.WriteHeader(http.StatusAccepted)
-	_ = huma.DefaultJSONFormat.Marshal(to.w, api.StateOf(run)) // The client is gone if it fails.
+	_ = huma.DefaultJSONFormat.Marshal(to.w, api.StateOf(run).Linked(r.Context())) // The client is gone if it fails.
 }

@@ -90,6 +90,10 @@ env:
   {{- if $values.isTemporary }}
   - {name: TANDEM_STATE_TEMPORARY, value: "true"}
   {{- end }}
+  {{- with $values.links }}
+  {{- /* Without it, links would have the address of a pod. */}}
+  - {name: TANDEM_DASHBOARD_URL, value: {{ quote . }}}
+  {{- end }}
   {{- with $values.queueFor }}
   - {name: TANDEM_QUEUE_FOR, value: {{ quote . }}}
   {{- end }}

@@ -86,7 +86,7 @@ spec:
             - {name: nats-cluster, containerPort: 6222}
             {{- end }}
             {{- end }}
-          {{- include "tandem.container" (list . (merge (dict "voters" .Values.registrar.replicas "isTemporary" (not (default dict .Values.registrar.persistence).enabled) "queueFor" (include "tandem.poolNames" .)) .Values.registrar)) | nindent 10 }}
+          {{- include "tandem.container" (list . (merge (dict "voters" .Values.registrar.replicas "isTemporary" (not (default dict .Values.registrar.persistence).enabled) "links" (default "off" .Values.registrar.dashboardURL) "queueFor" (include "tandem.poolNames" .)) .Values.registrar)) | nindent 10 }}
           volumeMounts:
             - {name: state, mountPath: /var/lib/tandem}
             {{- if $database.secret }}

@@ -3,8 +3,11 @@
 package address
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"regexp"
 	"strings"
 )
@@ -20,6 +23,15 @@ func IsLoopback(addr string) bool {
 	}
 	ip, err := netip.ParseAddr(host)
 	return err == nil && ip.Unmap().IsLoopback()
+}
+
+// LoopbackID returns a string that is equal for processes that share a loopback interface. It hashes the host
+// name, the boot ID and the network namespace.
+func LoopbackID() string {
+	host, _ := os.Hostname() // Each of these may be missing.
+	boot, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	network, _ := os.Readlink("/proc/self/ns/net")
+	return fmt.Sprintf("%.12x", sha256.Sum256([]byte(host+string(boot)+network)))
 }
 
 // hidden replaces credentials.

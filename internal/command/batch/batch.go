@@ -21,6 +21,7 @@ import (
 	"path/filepath"
 	"strconv"
 
+	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/journal"
@@ -43,6 +44,15 @@ type Config struct {
 	PrintSkipped bool
 
 	Stdout, Stderr io.Writer
+	// Links returns the dashboard, for the link to the batch or to a failure. It may be nil.
+	Links func() weblink.Base
+}
+
+func (c *Config) links() weblink.Base {
+	if c.Links == nil {
+		return ""
+	}
+	return c.Links()
 }
 
 // A Batch is a list of jobs that are ready to run.

@@ -1,6 +1,7 @@
 package batch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -104,6 +105,9 @@ func (r *runner) summary(took time.Duration) string {
 	if t.canceled > 0 && r.failure != nil && errors.Is(r.failure, context.Canceled) {
 		text += cli.Named("\nsee what the cancel has stopped with: node explain ") + journal.Short(r.canceled)
 	}
+	if link := r.linkToFailure(); link != "" {
+		text += "\n" + strings.TrimSpace(cli.LinkLine(link))
+	}
 	if r.skipped > r.reprinted && r.failure == nil {
 		text += "\nthe output of " + jobs(r.skipped-r.reprinted) + " is not printed again; --print-skipped prints it from the logs"
 	}
@@ -117,6 +121,19 @@ func (r *runner) summary(took time.Duration) string {
 		text += "\n--again also runs the jobs that had succeeded"
 	}
 	return cli.Text(text)
+}
+
+// linkToFailure returns the link to the first job that has failed, or else to one that was canceled, or "". Jobs that are no
+// runs have no page in common.
+func (r *runner) linkToFailure() string {
+	id := cmp.Or(r.failed, r.canceled)
+	switch {
+	case id == identity.UUID{}:
+		return ""
+	case r.cfg.Job.Unattended > 0:
+		return r.cfg.links().Run(id)
+	}
+	return r.cfg.links().Explain(id)
 }
 
 // counts returns first, and the other numbers of jobs that are not zero.

@@ -44,6 +44,7 @@ type runner struct {
 
 	tally        tally
 	canceled     identity.UUID    // The id of a job that ended because the batch stopped.
+	failed       identity.UUID    // The id of the first job that has failed.
 	refusedSince time.Time        // Since when the cluster has taken no job; zero while it does.
 	unprinted    map[int]*attempt // With KeepOrder, the jobs that wait for earlier ones, by their index in todo.
 	printed      int              // With KeepOrder, the index of the next job to print.
@@ -257,6 +258,7 @@ func (r *runner) ended(a *attempt, active int) {
 		r.tally.succeeded++
 	default:
 		r.tally.failed++
+		r.failed = cmp.Or(r.failed, a.result.ID)
 	}
 	if r.refusedSince = (time.Time{}); a.step == toAwait {
 		r.pending--

@@ -133,6 +133,9 @@ func (r *runner) reportRuns(ctx context.Context, isCanceled bool) error {
 	if _, err := fmt.Fprintln(r.display.stdout, id); err != nil {
 		return fmt.Errorf("print the id of batch %v: %w", id, err)
 	}
+	if link := r.cfg.links().Batch(id); link != "" {
+		r.display.say(cli.LinkLine(link))
+	}
 	if r.failure == nil && r.unknown == 0 && len(r.openBatches) > 1 {
 		ids := fmt.Sprint(r.openBatches)
 		return cli.Errorf(cli.Failed, "wait for all lines with: node wait "+ids[1:len(ids)-1], "this id does not cover all lines: some still have runs in other batches")

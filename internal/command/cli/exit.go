@@ -159,11 +159,14 @@ func oneLine(text string) string {
 // print writes e for people, or for programs if asJSON is set.
 func (e *Error) print(w io.Writer, asJSON bool) {
 	message := e.line()
-	hint := oneLine(Named(e.Hint))
+	hint, link := oneLine(Named(e.Hint)), linkOf(e.Err)
 	if !asJSON {
 		fmt.Fprintln(w, "error:", message)
 		if hint != "" {
 			fmt.Fprintln(w, "  hint:", hint)
+		}
+		if link != "" {
+			fmt.Fprint(w, "  ", LinkLine(link))
 		}
 		return
 	}
@@ -172,9 +175,10 @@ func (e *Error) print(w io.Writer, asJSON bool) {
 			Code    string `json:"code"`
 			Message string `json:"message"`
 			Hint    string `json:"hint,omitempty"`
+			Link    string `json:"link,omitempty"`
 		} `json:"error"`
 	}
-	body.Error.Code, body.Error.Message, body.Error.Hint = e.Code.String(), message, hint
+	body.Error.Code, body.Error.Message, body.Error.Hint, body.Error.Link = e.Code.String(), message, hint, link
 	enc := json.NewEncoder(w)
 	enc.SetEscapeHTML(false)
 	_ = enc.Encode(body) // There is nowhere left to report to.

@@ -74,7 +74,8 @@ Signals and further settings are those of "node run".`,
 	flags.IntVar(&s.Voters, "voters", 0, "how many servers the cluster has (default: 1, or 3 once a second one has joined)")
 	flags.StringSliceVar(&s.forget, "forget", nil, "`names` of servers that have stopped for good, to remove them from the cluster")
 	flags.BoolVar(&s.printsTokens, "print-tokens", true, "print tokens at the first start, unless the output goes to the journal")
-	flags.BoolVar(&s.Actions, "dashboard-actions", false, "let users of the dashboard cancel, if their token allows it")
+	flags.BoolVar(&s.Actions, "dashboard-actions", false, "let users of the dashboard cancel and kill work, pause batches and run failures again, if their token allows it")
+	registrar.AddDashboardFlag(cmd, &s.Config)
 	registrar.AddHistoryFlags(cmd, &s.Config)
 	s.database = registrar.AddDatabaseFlags(cmd)
 	registrar.AddQueueFlag(cmd, &s.Config)
@@ -157,6 +158,9 @@ func (s *server) check(cmd *cobra.Command) (err error) {
 		return err
 	}
 	if err := registrar.CheckQueueFlag(&s.Config); err != nil {
+		return err
+	}
+	if err := registrar.CheckDashboardFlag(&s.Config); err != nil {
 		return err
 	}
 	s.Keys = enroll.KeysIn(s.dir)

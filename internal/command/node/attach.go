@@ -43,7 +43,14 @@ written at one time. For a program, --tail counts lines instead.`,
 			view.Tail = &tail
 		}
 		return c.withCluster(cmd, "node-attach", func(ctx context.Context, to remote.Cluster) error {
-			return remote.Attach(ctx, to, args[0], view, cmd.OutOrStdout(), cmd.ErrOrStderr())
+			run, err := to.Find(ctx, args[0])
+			if err != nil {
+				return remote.ExplainRun(err)
+			}
+			if err = remote.AttachTo(ctx, to, run, view, cmd.OutOrStdout(), cmd.ErrOrStderr()); err == nil || ctx.Err() != nil {
+				return err
+			}
+			return linkFailure(cmd.ErrOrStderr(), err, c.links().Run(run.ID))
 		})
 	}
 	return cmd

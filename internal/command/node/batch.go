@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/gateway"
@@ -41,7 +42,7 @@ take a batch, too.`,
 		if len(args) > 0 || cmd.Flags().Changed("label") {
 			return withBatch(cmd, c, flags, args, func(ctx context.Context, to remote.Batches, ref batches.Ref) error {
 				b, err := to.Describe(ctx, ref)
-				return printBatch(cmd, out, &b, err)
+				return printBatch(cmd, out, &b, c.links, err)
 			})
 		}
 		if *limit < 1 || *limit > batches.MaxList {
@@ -96,7 +97,7 @@ func changeCommand(cmd *cobra.Command, change batches.Change) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return withBatch(cmd, c, flags, args, func(ctx context.Context, to remote.Batches, ref batches.Ref) error {
 			b, err := to.Change(ctx, ref, change)
-			return printBatch(cmd, out, &b, err)
+			return printBatch(cmd, out, &b, c.links, err)
 		})
 	}
 	return cmd
@@ -132,14 +133,16 @@ already, they go on.`,
 }
 
 // printBatch prints b, unless it was not found because of failure.
-func printBatch(cmd console, out *cli.Output, b *batches.Batch, failure error) error {
+func printBatch(cmd console, out *cli.Output, b *batches.Batch, links func() weblink.Base, failure error) error {
 	if failure != nil {
 		return failure
 	}
-	if err := out.Print(cmd.OutOrStdout(), batchState{API: cli.API, Batch: *b}); err != nil {
+	link := links().Batch(b.ID)
+	if err := out.Print(cmd.OutOrStdout(), batchState{API: cli.API, Batch: *b, Link: link}); err != nil {
 		return err
 	}
 	printDoubt(cmd, b)
+	out.PrintLink(cmd.ErrOrStderr(), link)
 	return nil
 }
 

@@ -54,9 +54,11 @@ The values of variables and the input of a run are never kept. Give the variable
 			if err != nil {
 				return err
 			}
-			if err := out.Print(cmd.OutOrStdout(), retried{gateway.RetriedBatch{API: cli.API, Retried: result}, r.DryRun}); err != nil {
+			link := c.links().Batch(result.ID)
+			if err := out.Print(cmd.OutOrStdout(), retried{gateway.RetriedBatch{API: cli.API, Retried: result, Link: link}, r.DryRun}); err != nil {
 				return err
 			}
+			out.PrintLink(cmd.ErrOrStderr(), link)
 			return reportSkipped(cmd, &result)
 		})
 	}

@@ -8,9 +8,11 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 )
 
 const (
@@ -30,6 +32,8 @@ type connection struct {
 	*member
 	gateway string
 	bearer  *cli.Bearer
+
+	findLinks func() weblink.Base // See [connection.links].
 }
 
 // addConnection gives cmd these flags, adds their rule to its help, and completes its arguments.
@@ -90,7 +94,13 @@ func (c *connection) withCluster(cmd *cobra.Command, service string, f func(ctx 
 		return err
 	}
 	if !usesGateway {
-		return c.withNode(cmd, service, func(ctx context.Context, n *cluster.Node) error { return f(ctx, remote.Joined(n)) })
+		return c.withNode(cmd, service, func(ctx context.Context, n *cluster.Node) error {
+			registrars := queue.ClientOf(n.Journal())
+			finder := weblink.Watch(registrars.Bus, registrars.Realm)
+			defer finder.Close()
+			c.findLinks = func() weblink.Base { return finder.Address().Base }
+			return f(ctx, remote.Joined(n))
+		})
 	}
 	gw, err := c.client()
 	if err != nil {
@@ -98,5 +108,6 @@ func (c *connection) withCluster(cmd *cobra.Command, service string, f func(ctx 
 	}
 	defer gw.Close()
 	defer catchBrokenPipe()()
+	c.findLinks = gw.Links
 	return f(cmd.Context(), remote.Through(gw))
 }

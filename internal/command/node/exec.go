@@ -201,6 +201,7 @@ func (e *execution) run(cmd *cobra.Command, _ []string) error {
 		job.Stdin, job.StdinIsJSON = cmd.InOrStdin(), e.stdin == stdinJSON
 	}
 	var result remote.Result
+	var link string // It leads to work that has failed.
 	done := make(chan error, 1)
 	go func() { // After a second signal, run returns without waiting for this goroutine.
 		if e.each.list != "" {
@@ -212,7 +213,7 @@ func (e *execution) run(cmd *cobra.Command, _ []string) error {
 		done <- e.withCluster(cmd, "node-exec", func(ctx context.Context, to remote.Cluster) (err error) {
 			ctx, release := to.WithParent(ctx, job.Unattended > 0)
 			defer release()
-			result, err = remote.Exec(ctx, to, job)
+			result, link, err = e.execLinked(ctx, to, job)
 			return err
 		})
 	}()
@@ -227,9 +228,9 @@ func (e *execution) run(cmd *cobra.Command, _ []string) error {
 				stderr.write(cli.Text(result.Stack))
 			}
 			if err != nil {
-				return e.withErrorCode(withJob(err, result.ID))
+				return cli.WithLink(e.withErrorCode(withJob(err, result.ID)), link)
 			}
-			return withJob(remote.ExitStatus(job.Stderr, job.Actor, result.Exit), result.ID)
+			return linkFailure(job.Stderr, withJob(remote.ExitStatus(job.Stderr, job.Actor, result.Exit), result.ID), link)
 		case <-signaled:
 			signaled = nil
 			if job.Unattended == 0 || job.IsTied || !cli.IsHungUp(ctx) {

@@ -81,6 +81,7 @@ func (e *execution) parseEach(cmd *cobra.Command) (err error) {
 func (e *execution) runEach(cmd *cobra.Command) (code cli.Code, err error) {
 	cfg := e.each.Config
 	cfg.Stdout, cfg.Stderr = cmd.OutOrStdout(), cmd.ErrOrStderr()
+	cfg.Links = e.links
 	if cfg.Items, err = e.each.read(cmd, &cfg.Template); err != nil {
 		return cli.OK, err
 	}

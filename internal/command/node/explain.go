@@ -90,7 +90,13 @@ or if it has none of these flags and $REGISTRAR_ADDR is set, or if nothing is se
 		if err != nil {
 			return err
 		}
-		return out.Print(cmd.OutOrStdout(), answer)
+		if err := out.Print(cmd.OutOrStdout(), answer); err != nil {
+			return err
+		}
+		if x, ok := answer.(explained); ok {
+			out.PrintLink(cmd.ErrOrStderr(), x.Link)
+		}
+		return nil
 	}
 	return cmd
 }
@@ -101,7 +107,7 @@ func explainAny(cmd *cobra.Command, c *connection, a *asker, ref batches.Ref) (c
 	if mayBeWork(ref) { // A name or a label may look like an id, such as "decade".
 		x, err := explain(cmd, c, a, topic{id: ref.Text})
 		if missing = err; err == nil || cli.CodeOf(err) != cli.NotFound {
-			return explained(x), err
+			return x, err
 		}
 	}
 	// The flags for other ways into a cluster may name another cluster.
@@ -119,11 +125,11 @@ func explainAny(cmd *cobra.Command, c *connection, a *asker, ref batches.Ref) (c
 	case errors.Is(err, batches.ErrUnknown) && ref.Kind == "":
 		err = cli.WithHint(err, "give a label, or at least the last six digits of an id; for the name of a singleton, give a --registrar that knows it")
 	}
-	return explained(x), err
+	return x, err
 }
 
 // explain gets the explanation of t in the way that the flags and variables choose.
-func explain(cmd *cobra.Command, c *connection, a *asker, t topic) (x httpapi.Explained, err error) {
+func explain(cmd *cobra.Command, c *connection, a *asker, t topic) (x explained, err error) {
 	given := cmd.Flags().Changed
 	hasFlag := given("join") || given("gateway")
 	switch {
@@ -143,7 +149,7 @@ func explain(cmd *cobra.Command, c *connection, a *asker, t topic) (x httpapi.Ex
 		defer stop()
 		found, err := to.Explain(ctx, id)
 		if err == nil {
-			x.API, x.Explanation = cli.API, *found
+			x.API, x.Explanation, x.Link = cli.API, *found, c.links().Of(found.Of, found.ID)
 		}
 		return err
 	})
@@ -157,7 +163,7 @@ func explain(cmd *cobra.Command, c *connection, a *asker, t topic) (x httpapi.Ex
 }
 
 // explain asks a registrar about t.
-func (a *asker) explain(ctx context.Context, t topic) (x httpapi.Explained, err error) {
+func (a *asker) explain(ctx context.Context, t topic) (x explained, err error) {
 	c, err := a.client()
 	if err != nil {
 		return x, err
@@ -169,7 +175,8 @@ func (a *asker) explain(ctx context.Context, t topic) (x httpapi.Explained, err 
 	}
 	ctx, stop := context.WithTimeout(ctx, a.timeout)
 	defer stop()
-	x, err = c.Explain(ctx, id)
+	x.Explained, err = c.Explain(ctx, id)
+	x.Link = c.Links().Of(x.Of, x.ID)
 	return x, failure(err)
 }
 
@@ -207,7 +214,10 @@ func (l explainedLease) Names() iter.Seq[string] {
 }
 
 // An explained is a registrar's explanation, with the methods that package cli needs to print it.
-type explained httpapi.Explained
+type explained struct {
+	httpapi.Explained
+	Link string `json:"link,omitempty"`
+}
 
 // Table is the explanation in words.
 func (x explained) Table() cli.Table { return cli.Table{Text: x.Lines()} }

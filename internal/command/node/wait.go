@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/job/batches"
@@ -58,20 +60,22 @@ node does not answer has not ended: the command says so, and goes on waiting.`,
 				ctx, stop = context.WithTimeoutCause(ctx, timeout, cli.Errorf(cli.Timeout, "the runs go on; see them with: node runs --active", "not ended within %v", timeout))
 				defer stop()
 			}
-			return wait(ctx, to, refs, cmd.ErrOrStderr())
+			return wait(ctx, to, refs, cmd.ErrOrStderr(), c.links)
 		})
 	}
 	return cmd
 }
 
-// wait waits for the runs and batches that refs name, and reports to w how they have ended.
-func wait(ctx context.Context, to remote.Cluster, refs []batches.Ref, w io.Writer) error {
+// wait waits for the runs and batches that refs name, and reports to w how they have ended. It links to the first
+// of them that has failed.
+func wait(ctx context.Context, to remote.Cluster, refs []batches.Ref, w io.Writer, links func() weblink.Base) error {
 	line := &progressLine{w: w}
 	watcher := remote.Watcher{Cluster: to, Note: line.say}
 	if terminalOrNil(w) != nil {
 		watcher.Progress = line.show
 	}
 	code, total, counts := cli.OK, 0, new(batches.RunCounts)
+	link := ""
 	for _, ref := range refs {
 		ended, err := waitFor(ctx, watcher, ref)
 		line.say("")
@@ -88,7 +92,7 @@ func wait(ctx context.Context, to remote.Cluster, refs []batches.Ref, w io.Write
 				continue
 			}
 			if code == cli.OK {
-				code = remote.StatusOf(&run)
+				code, link = remote.StatusOf(&run), cmp.Or(links().Batch(ended.Batch), links().Run(run.ID))
 			}
 			if len(refs) == 1 && len(ended.Runs)+ended.OK == 1 {
 				if trace := remote.TraceOf(ctx, to, run); trace != "" {
@@ -102,6 +106,7 @@ func wait(ctx context.Context, to remote.Cluster, refs []batches.Ref, w io.Write
 	if total > 1 {
 		fmt.Fprintf(w, "%d runs: %s\n", total, counts.Text())
 	}
+	fmt.Fprint(w, cli.LinkLine(link))
 	return cli.Silent(code)
 }
 

@@ -73,7 +73,8 @@ at once.`,
 	flags.StringSliceVar(&s.Join, "join", nil, "host:port of the gossip of other registrars")
 	flags.IntVar(&s.Voters, "voters", 0, "how many registrars the cluster has; a majority of them grants the names of singletons and entities; also $TANDEM_VOTERS (default: 1 while this one is alone)")
 	flags.DurationVar(&s.MaxLease, "max-lease", lease.Default, "longest lease on such a name; after its start, the registrar grants no new name for this long plus 3s")
-	flags.BoolVar(&s.Actions, "dashboard-actions", false, "let users of the dashboard cancel actors; without keys, only from this host. The API may cancel without it: a token's scope decides")
+	flags.BoolVar(&s.Actions, "dashboard-actions", false, "let users of the dashboard cancel and kill work, pause batches and run failures again; without keys, only from this host. The API may do so without it: a token's scope decides")
+	AddDashboardFlag(cmd, &s.Config)
 	flags.BoolVar(&s.insecure, "insecure", false, "allow addresses other than loopback without keys; anyone who can connect can do everything")
 	cli.AddKeys(cmd, &s.Keys)
 	cli.AddCredentials(cmd, &s.Credentials)
@@ -156,6 +157,9 @@ func (s *server) check(cmd *cobra.Command) (err error) {
 		return err
 	}
 	if err := CheckQueueFlag(&s.Config); err != nil {
+		return err
+	}
+	if err := CheckDashboardFlag(&s.Config); err != nil {
 		return err
 	}
 	if text := os.Getenv("TANDEM_VOTERS"); text != "" && !cmd.Flags().Changed("voters") {

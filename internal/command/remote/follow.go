@@ -27,6 +27,11 @@ func Attach(ctx context.Context, c Cluster, id string, view runs.View, stdout, s
 	if err != nil {
 		return ExplainRun(err)
 	}
+	return AttachTo(ctx, c, run, view, stdout, stderr)
+}
+
+// AttachTo is [Attach] for a run that was found already.
+func AttachTo(ctx context.Context, c Cluster, run journal.Run, view runs.View, stdout, stderr io.Writer) error {
 	if run.State == journal.RunQueued {
 		fmt.Fprint(stderr, whyQueued(&run))
 	}

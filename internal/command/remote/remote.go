@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/command/transfer"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/listing"
@@ -106,6 +107,8 @@ type Job struct {
 	OnBegin func()
 	// OnRun is called in the same way when the job has become a run, which may be queued.
 	OnRun func()
+	// Links returns the dashboard, for the link to a run that has started. It may be nil.
+	Links func() weblink.Base
 }
 
 // A Result says what is known of a job that has ended, even if it has failed.

@@ -45,6 +45,7 @@ func (e *execution) superviseRun(ctx context.Context) error {
 		if ctx.Err() == nil {
 			_, err := fmt.Fprintln(e.Stdout, e.run.ID)
 			if err == nil {
+				e.printLink()
 				return nil
 			}
 			stop(fmt.Errorf("print the id of the run: %w", err))
@@ -58,6 +59,7 @@ func (e *execution) superviseRun(ctx context.Context) error {
 func (e *execution) followRun(ctx context.Context) error {
 	if !e.InBatch {
 		fmt.Fprintf(e.Stderr, "run %s\n", journal.Short(e.run.ID))
+		e.printLink()
 	}
 	f := follower{cluster: e.cluster, run: e.run, out: e.out, errOut: e.Stderr, isOfExec: true}
 	stopNote := e.noteQueued(ctx)
@@ -85,6 +87,13 @@ func (e *execution) followRun(ctx context.Context) error {
 		return nil
 	default:
 		return outcome(end)
+	}
+}
+
+// printLink tells the user the page of the run.
+func (e *execution) printLink() {
+	if e.Links != nil {
+		fmt.Fprint(e.Stderr, cli.LinkLine(e.Links().Run(e.run.ID)))
 	}
 }
 

@@ -87,7 +87,7 @@ func Wait(ctx context.Context, c Cluster, id string, note func(line string)) ([]
 
 func (w *waiter) wait(ctx context.Context) (Ended, error) {
 	ended, err := w.poll(ctx)
-	return Ended{ended, w.unlisted}, err
+	return Ended{ended, w.runs.ID, w.unlisted}, err
 }
 
 // poll calls check until the runs have ended.

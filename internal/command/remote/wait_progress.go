@@ -22,8 +22,9 @@ type Watcher struct {
 
 // Ended has the runs for which a [Watcher] has waited.
 type Ended struct {
-	Runs []journal.Run
-	OK   int // How many more have succeeded. Those of a large batch are only counted, unless one has failed.
+	Runs  []journal.Run
+	Batch identity.UUID // It is zero for a run, and for runs without a batch.
+	OK    int           // How many more have succeeded. Those of a large batch are only counted, unless one has failed.
 }
 
 // Wait waits for the run or the batch with that id.

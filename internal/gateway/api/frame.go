@@ -24,6 +24,7 @@ type Frame struct {
 	Run      *journal.Run    `json:"run,omitempty" doc:"The state of a run, in the first and the last frame."`
 	Waiting  *Waiting        `json:"waiting,omitempty" doc:"In a heartbeat that comes when the work has waited 50 ms for a worker, or earlier."`
 	Exit     *Exit           `json:"exit,omitempty" doc:"In the last frame of a program that has ended by itself."`
+	Link     string          `json:"link,omitempty" doc:"In the last frame of a program whose exit status is not 0: its page in the dashboard, if the address of that is known."`
 	Size     *int            `json:"size,omitempty" doc:"Only in application/vnd.tandem.frames: so many raw bytes follow the newline of this frame. They are its value, or in the last frame its result."`
 
 	Raw []byte `json:"-"` // the bytes that Size counts
@@ -58,7 +59,7 @@ func (f Frame) Send(out *web.Stream, id string) error {
 
 // isPlain reports whether appendPlain can encode f. That holds for most values, and for the end of a successful call.
 func (f *Frame) isPlain() bool {
-	return f.Problem == nil && len(f.Bytes) == 0 && f.Dropped == 0 && f.Run == nil && f.Waiting == nil && f.Exit == nil &&
+	return f.Problem == nil && len(f.Bytes) == 0 && f.Dropped == 0 && f.Run == nil && f.Waiting == nil && f.Exit == nil && f.Link == "" &&
 		isPlainJSON(f.Value) && isPlainJSON(f.Result)
 }
 

@@ -35,6 +35,7 @@ type RunState struct {
 	ResultGone bool            `json:"result_gone,omitempty" doc:"The run had a result, and neither its node nor the history has it."`
 	Error      *runs.Failure   `json:"error,omitempty" doc:"Why a run in the state error has failed. Only for its owner and admins."`
 	Canceled   *int            `json:"canceled,omitempty" doc:"Only after the cancel of a batch: how many of its runs were canceled. The other members then describe its newest run."`
+	Link       string          `json:"link,omitempty" doc:"Its page in the dashboard, if the address of that is known."`
 	Stopped    *runs.Work      `json:"stopped,omitempty" doc:"Only after the cancel of something that is neither a run nor a batch: what that was. The other members then describe it as a canceled run."`
 }
 

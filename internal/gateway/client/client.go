@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -41,6 +42,7 @@ type Client struct {
 	base, claim, token string
 	parent             Parent
 	transport          http.Transport
+	links              web.SeenLinks
 }
 
 // New returns a client of the gateway at addr, a URL or host:port. claim names the person for whom the client acts, and
@@ -72,6 +74,9 @@ func (c *Client) Authorize(token string) {
 
 // Trust sets how the client verifies certificates. If cfg is nil, it uses the system's roots.
 func (c *Client) Trust(cfg *tls.Config) { c.transport.TLSClientConfig = cfg }
+
+// Links returns the dashboard that the answers so far have named. It is empty if none has.
+func (c *Client) Links() weblink.Base { return c.links.Base() }
 
 // Close closes the connections that no request uses.
 func (c *Client) Close() { c.transport.CloseIdleConnections() }
@@ -230,6 +235,7 @@ func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
 	if err != nil {
 		return nil, &ConnectionError{fmt.Errorf("no gateway answers at %s: %w", req.URL.Host, err), isConnected.Load()}
 	}
+	c.links.Note(resp)
 	if resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusAccepted {
 		return resp, nil
 	}

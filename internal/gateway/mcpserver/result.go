@@ -35,6 +35,7 @@ type result struct {
 	value   value.JSON       // the result of an endpoint
 	exit    *job.Exit        // how a program has ended
 	source  identity.ActorID // who has run that program
+	link    string           // the page of that program's job, or ""
 	refusal value.JSON       // the result with isError that the work has sent before it failed
 }
 
@@ -216,7 +217,7 @@ func (r *result) exitProblem() *web.Problem {
 		e.Exit = "signal: " + r.exit.Signal
 	}
 	p := web.Problemf(http.StatusInternalServerError, "failed", "%v: %v", r.source, &e)
-	p.Source, p.ErrorType = r.source.String(), e.ErrorType()
+	p.Source, p.ErrorType, p.Link = r.source.String(), e.ErrorType(), r.link
 	return p
 }
 

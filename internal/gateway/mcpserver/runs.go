@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -104,7 +105,7 @@ func (c *toolCall) startRun(ctx context.Context) (*mcp.CallToolResult, error) {
 		state = "is queued"
 	}
 	text := fmt.Sprintf("Run %v %s. Use %s for its output and result, or %s to stop it.", run.ID, state, mcptool.RunStatus, mcptool.RunCancel)
-	return &mcp.CallToolResult{Content: texts(text), StructuredContent: &run}, nil
+	return &mcp.CallToolResult{Content: texts(text + c.linkLine(run)), StructuredContent: &run}, nil
 }
 
 // queueTimeout is how long a call may take to queue its run.
@@ -146,6 +147,7 @@ func (s *Server) runStatus(ctx context.Context, c *toolCall) (*mcp.CallToolResul
 			state = fmt.Sprintf("Run %v: error: exit status 0 means failure for this tool", run.ID)
 		}
 	}
+	state += c.linkLine(run)
 	if run.State == journal.RunUnknown { // Only its node has the output.
 		return &mcp.CallToolResult{Content: texts(state + "\nThe run has not ended, and may go on. Do not start the work again; ask later.")}, nil
 	}
@@ -279,6 +281,14 @@ func runList(ctx context.Context, c *toolCall) (*mcp.CallToolResult, error) {
 		lines = append(lines, "The list may be incomplete: "+list.Doubt)
 	}
 	return &mcp.CallToolResult{Content: texts(strings.Join(lines, "\n"))}, nil
+}
+
+// linkLine returns a further line with the page of run in the dashboard, or "".
+func (c *toolCall) linkLine(run journal.Run) string {
+	if link := web.Links(c.request).Run(run.ID); link != "" {
+		return "\nLink for the user: " + link
+	}
+	return ""
 }
 
 // describeRun returns the line that tells a model the state of run.

@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
 // useTool runs the job of the call, or starts it as a run.
@@ -27,6 +28,7 @@ func useTool(ctx context.Context, c *toolCall) (*mcp.CallToolResult, error) {
 	if end.Exit != nil {
 		c.exit = end.Exit
 		c.source = end.Actor
+		c.link = web.Links(c.request).Explain(end.Context)
 		return c.answer(), nil
 	}
 	var err error
@@ -64,7 +66,8 @@ func (c *toolCall) explain(end *job.End) error {
 		return canceledBy(c.job.Context())
 	}
 	p := api.ProblemOfJob(c.job.Context(), end)
-	if end.Code == job.CodeDeadline { // The usual hint names HTTP headers, which do not apply to tools.
+	p.Link = api.LinkOfJob(c.request, end, end.Context) // The client may use the id of the call again.
+	if end.Code == job.CodeDeadline {                   // The usual hint names HTTP headers, which do not apply to tools.
 		p.Hint = "the work was canceled; the setting timeout of the tool gives it more time"
 	}
 	return p

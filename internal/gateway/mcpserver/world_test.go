@@ -15,6 +15,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -235,7 +236,8 @@ func script(text string) string {
 	return string(arguments)
 }
 
-// finish starts a run, and returns its id and the answer of run_status at its end, with ID in place of the id.
+// finish starts a run, and returns its id and the answer of run_status at its end, with ID in place of the id,
+// and without the link.
 func (a *agent) finish(tool, arguments string) (id, status string) {
 	a.Helper()
 	started := a.use(tool, arguments)
@@ -243,5 +245,8 @@ func (a *agent) finish(tool, arguments string) (id, status string) {
 		a.Fatal(started)
 	}
 	id = strings.Fields(started)[1]
-	return id, strings.ReplaceAll(a.use(mcptool.RunStatus, `{"wait": 60, "id": "`+id+`"}`), id, "ID")
+	status = strings.ReplaceAll(a.use(mcptool.RunStatus, `{"wait": 60, "id": "`+id+`"}`), id, "ID")
+	return id, linkLine.ReplaceAllString(status, "")
 }
+
+var linkLine = regexp.MustCompile(`\nLink for the user: http://[^/]+/runs/ID`)

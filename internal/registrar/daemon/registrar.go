@@ -22,6 +22,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
+	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/clocks"
 	"github.com/tandem-actors/tandem/internal/registrar/history"
@@ -107,6 +108,9 @@ type Config struct {
 	// TraceURL is the URL of a trace, with {trace_id} in place of its id. If empty, there are no
 	// links to traces.
 	TraceURL string
+	// DashboardURL is where users reach the dashboard, or [NoLinks]. If empty, it follows from HTTP, and from Advertise if
+	// HTTP stands for all interfaces.
+	DashboardURL string
 	// Actions lets users of the dashboard cancel actors. Without keys, they must be on this host.
 	Actions bool
 	// Version is shown in the description of the HTTP API.
@@ -255,16 +259,18 @@ func (r *registrar) start(ctx context.Context) (err error) {
 	}
 	r.startMesh()
 	r.node = &sharedNode{start: r.nodeStarter(url), log: r.cfg.Logger}
+	links := r.cfg.dashboardAddress(r.listener.Addr().String(), r.discovery.GossipAddr(), r.keys.encrypted().Server() != nil)
 	r.http = httpapi.NewServer(httpapi.Config{
 		Registrar: r.discovery, Journal: r.journal, Runs: r.history, History: r.history, DeclareDead: r.history.DeclareDead, Voter: r.voter, TraceURL: r.cfg.TraceURL, Cancel: r.canceller(), DrainNode: r.drainer(), ReadOnly: !r.cfg.Actions,
 		Tokens: r.keys.clients(), Sessions: r.keys.browsers(), Public: !address.IsLoopback(r.listener.Addr().String()),
 		Ring: r.ring.Members, Ready: r.isServing, Probe: r.probe, Certificate: r.certificate, Version: r.cfg.Version, Logger: r.cfg.Logger,
+		Links:  links,
 		Clocks: r.clocks.Report, AskCheckup: r.askCheckup, Backups: r.history, Locate: r.locate, Enrolling: r.cfg.Enrolling,
 		Queue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Look,
 		Pools: r.journal.Pools, GlanceAtQueue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Glance,
 		Work: r.work(),
 	})
-	if err := errors.Join(r.serveCheckups(ctx), r.serveBatches()); err != nil {
+	if err := errors.Join(r.serveCheckups(ctx), r.serveBatches(), weblink.Serve(r.data, r.cfg.Realm, links)); err != nil {
 		return err
 	}
 	if _, err := r.journal.ServeExplanationsFor(r.http.ExplainFor); err != nil { // It serves until its bus closes.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -62,6 +63,7 @@ type Client struct {
 	last  atomic.Int32 // index in bases of the registrar that answered last
 	http  http.Client
 	token string // If empty, none is sent.
+	links web.SeenLinks
 }
 
 // NewClient returns a client of the registrars at addrs, which are URLs or host:port. It does not
@@ -95,6 +97,9 @@ func (c *Client) Authorize(token string) { c.token = token }
 // Trust sets how the client verifies certificates. If cfg is nil, it uses the system's roots. It must be called
 // before the first request.
 func (c *Client) Trust(cfg *tls.Config) { c.http.Transport.(*http.Transport).TLSClientConfig = cfg }
+
+// Links returns the dashboard that the answers so far have named. It is empty if none has.
+func (c *Client) Links() weblink.Base { return c.links.Base() }
 
 // Close ends idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }

@@ -125,6 +125,7 @@ func (c *Client) try(ctx context.Context, base *url.URL, r request, timeout time
 	if err != nil {
 		return nil, failure(ctx, base, err)
 	}
+	c.links.Note(resp)
 	kind, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
 	if resp.StatusCode == http.StatusOK && kind == accept {
 		return &answerBody{resp.Body, stop}, nil

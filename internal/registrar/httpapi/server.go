@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/lease"
+	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/clocks"
 	"github.com/tandem-actors/tandem/internal/registrar/dashboard"
@@ -61,6 +62,8 @@ type Config struct {
 	// TraceURL is the URL of a trace, with {trace_id} in place of its id. If empty, answers
 	// have no links to traces.
 	TraceURL string
+	// Links is the address of the dashboard, which clients are told.
+	Links weblink.Address
 	// Cancel cancels an actor or a context for a client. If nil, clients cannot cancel.
 	Cancel func(ctx context.Context, c dashboard.Cancel) error
 	// Work is how the dashboard reaches runs, batches and jobs.
@@ -212,5 +215,5 @@ func (s *Server) handler() http.Handler {
 		Where: "registrar", Tokens: s.cfg.Tokens, Needs: scopeOf, Sessions: s.cfg.Sessions, Public: s.cfg.Public, Count: s.metrics.count, Open: s.cfg.Enrolling,
 	}
 	guard.Exempts, guard.Defers = dashboard.Rules(mux)
-	return guard.Protect(mux, s.cfg.Logger)
+	return guard.Protect(web.WithLinks(mux, func() weblink.Address { return s.cfg.Links }), s.cfg.Logger)
 }

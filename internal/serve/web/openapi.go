@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"reflect"
 	"strconv"
+	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
@@ -20,8 +21,24 @@ func NewAPI(mux *http.ServeMux, title, version, description string) huma.API {
 		Type: "http", Scheme: "bearer", Description: "A token from the file tokens in the keys directory of the server. A server without keys needs none.",
 	}}
 	config.Security = []map[string][]string{{"token": {}}, {}}
-	config.OnAddOperation = append(config.OnAddOperation, describeProblems)
+	config.Components.Headers = map[string]*huma.Header{HeaderDashboard: {
+		Description: "The URL of the dashboard, if one is known that the client can use.", Schema: &huma.Schema{Type: huma.TypeString},
+	}}
+	config.OnAddOperation = append(config.OnAddOperation, describeLinks, describeProblems)
 	return humago.New(mux, config)
+}
+
+// describeLinks adds the header of [WithLinks] to the answers with which op succeeds.
+func describeLinks(_ *huma.OpenAPI, op *huma.Operation) {
+	for status, answer := range op.Responses {
+		if !strings.HasPrefix(status, "2") || isOpen(op.Path) {
+			continue
+		}
+		if answer.Headers == nil {
+			answer.Headers = make(map[string]*huma.Param)
+		}
+		answer.Headers[HeaderDashboard] = &huma.Param{Ref: "#/components/headers/" + HeaderDashboard}
+	}
 }
 
 // describeProblems adds to op the problems that come before its handler, from a [Guard] or from the check of its

@@ -1,0 +1,31 @@
+package registrar
+
+import (
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tandem-actors/tandem/internal/base/weblink"
+	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/registrar/daemon"
+)
+
+const dashboardVar = "TANDEM_DASHBOARD_URL"
+
+// AddDashboardFlag gives cmd the flag --dashboard-url. [CheckDashboardFlag] checks it.
+func AddDashboardFlag(cmd *cobra.Command, cfg *daemon.Config) {
+	cmd.Flags().StringVar(&cfg.DashboardURL, "dashboard-url", os.Getenv(dashboardVar),
+		"`URL` at which users reach the dashboard, like https://example.com/tandem, for the links of commands and gateways; off for no links; also $"+dashboardVar+" (default: from --http and --advertise)")
+	cli.HideLogin(cmd, "dashboard-url")
+}
+
+// CheckDashboardFlag returns a usage error unless links can begin with the URL in cfg.
+func CheckDashboardFlag(cfg *daemon.Config) error {
+	if cfg.DashboardURL == "" || cfg.DashboardURL == daemon.NoLinks {
+		return nil
+	}
+	if _, err := weblink.Parse(cfg.DashboardURL); err != nil {
+		return cli.Errorf(cli.Usage, "give the address that users open in a browser, like https://example.com/tandem; or off", "--dashboard-url or $%s: %w", dashboardVar, err)
+	}
+	return nil
+}
