@@ -56,6 +56,24 @@ def test_a_program_that_fails(client):
     assert client.wait(run).status == 4
 
 
+def test_runs_batches_and_errors_have_their_links(client, cluster):
+    dashboard, batch = cluster.env["REGISTRAR_ADDR"], str(uuid.uuid4())
+    run = client.start_exec("sh", ["exit 4"], queue=True, batch=batch)
+    assert run.link == client.wait(run).link == f"{dashboard}/runs/{run.id}"
+    assert client.get_batch(batch).link == f"{dashboard}/batches/{batch}"
+    with client.attach(run) as job, pytest.raises(tandem.ExitError) as failed:
+        job.result()
+    assert failed.value.link == run.link
+    with pytest.raises(tandem.ExitError) as failed:
+        client.exec("sh", ["exit 4"])
+    assert failed.value.link == f"{dashboard}/explain/{failed.value.id}"
+    run = client.start_exec("sh", ["sleep 1000"])
+    client.cancel(run)
+    with client.attach(run) as job, pytest.raises(tandem.Canceled) as canceled:
+        job.result()
+    assert canceled.value.link == run.link
+
+
 def test_attach_goes_on_after_a_lost_connection(client, connect, cluster):
     run, relay = client.start("test/mirror"), Relay(cluster.url)
     with client.attach(run) as sender, connect(relay.url).attach(run) as job:

@@ -38,6 +38,8 @@ export interface Batch extends Selection {
   held?: number;
   /** Why runs may be missing, or why paused, at_once and held may be wrong. */
   doubt?: string;
+  /** Its page in the dashboard, if the gateway knows that address. Batches in a list have none. */
+  link?: string;
 }
 
 /** What `retryBatch` has done. */

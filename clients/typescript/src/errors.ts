@@ -7,6 +7,7 @@ export interface Problem {
   detail?: string;
   errors?: { location?: string; message?: string }[];
   hint?: string;
+  link?: string;
   begun?: boolean;
   retry_after?: number;
   canceller?: string;
@@ -25,6 +26,8 @@ export class TandemError extends Error {
   readonly status: number;
   /** What to do now. */
   readonly hint: string;
+  /** The page of the failed or canceled work in the dashboard, if the gateway knows its address. */
+  readonly link: string;
   /** False only if it is certain that the work has not begun. */
   readonly begun: boolean;
 
@@ -34,6 +37,7 @@ export class TandemError extends Error {
     this.code = problem.code ?? "";
     this.status = problem.status ?? 0;
     this.hint = problem.hint ?? "";
+    this.link = problem.link ?? "";
     this.begun = problem.begun ?? true;
   }
 }
@@ -131,9 +135,9 @@ export class ExitError extends TandemError {
   /** The end of the program's standard error. */
   readonly stderr: string;
 
-  constructor(exit: Exit, stderr: string) {
+  constructor(exit: Exit, stderr: string, link = "") {
     const how = exit.signal ? `was ended by a signal (${exit.signal})` : `exited with status ${exit.status}`;
-    super({ code: "exit", status: exit.status, detail: `the program ${how}${stderr && ": "}${stderr.trimEnd()}` });
+    super({ code: "exit", status: exit.status, link, detail: `the program ${how}${stderr && ": "}${stderr.trimEnd()}` });
     this.signal = exit.signal;
     this.stderr = stderr;
   }

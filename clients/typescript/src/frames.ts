@@ -16,6 +16,8 @@ export interface Frame {
   bytes?: string;
   problem?: Problem;
   exit?: Exit;
+  /** The page of a program that has failed. */
+  link?: string;
   /** The last frame of a run has this, unless only the connection has ended. */
   run?: object;
   /** How many bytes the frame took in the answer. The parser sets it. */

@@ -72,6 +72,9 @@ export class Job<Value = unknown, Result = unknown> implements AsyncIterable<Val
   /** In a run, the number of the latest value. Attach after it to go on from there. */
   seq: number;
 
+  /** Once a program has failed, its page in the dashboard, if the gateway knows that address. */
+  link = "";
+
   readonly #spec: JobSpec;
   readonly #input: Input;
   readonly #changes = new Changes();
@@ -211,6 +214,7 @@ export class Job<Value = unknown, Result = unknown> implements AsyncIterable<Val
         this.id = frame.context ?? this.id;
         if (frame.isLate) undo.push(after(deadline - performance.now(), expire)); // The gateway's timer ends too late.
         if (frame.type === "end") {
+          this.link = frame.link ?? "";
           outcome = outcomeOf(frame);
         } else if (frame.type === "started") {
           if (!this.#isStarted) this.first = frame.value;
@@ -303,7 +307,7 @@ function valueOf({ type, value, bytes }: Frame): unknown {
 
 function outcomeOf({ problem, exit, result }: Frame): Outcome {
   if (!problem) return { result: exit ?? result ?? null };
-  return { error: exit?.status && problem.code === "failed" ? new ExitError(exit, "") : errorOf(problem) };
+  return { error: exit?.status && problem.code === "failed" ? new ExitError(exit, "", problem.link) : errorOf(problem) };
 }
 
 function canceled(reason: string): Canceled {

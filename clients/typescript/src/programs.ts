@@ -199,15 +199,15 @@ export async function complete(
       return decode(output);
     },
   };
-  const failure = options.check === false ? undefined : failureOf(exit, quoted, missing);
+  const failure = options.check === false ? undefined : failureOf(exit, quoted, missing, job.link);
   if (conflict) throw Object.assign(conflict, { completed }, failure && { cause: failure });
   if (failure) throw failure;
   return completed;
 }
 
 /** Returns the error that the option check asks for, if there is one. */
-function failureOf(exit: Exit, stderr: Uint8Array, missing: readonly string[]): Error | undefined {
-  if (exit.status !== 0) return new ExitError(exit, decode(stderr));
+function failureOf(exit: Exit, stderr: Uint8Array, missing: readonly string[], link: string): Error | undefined {
+  if (exit.status !== 0) return new ExitError(exit, decode(stderr), link);
   if (missing.length === 0) return undefined;
   return new NotFound({ code: "fetch", detail: `the job has left nothing to fetch for ${missing.join(", ")}` });
 }

@@ -6,7 +6,7 @@ import { bytesOf } from "./json.js";
 import type { ExecOptions, Files } from "./programs.js";
 
 /** What exec uses of a job. */
-export type Attempts = Pick<Job<Output, Exit>, typeof Symbol.asyncIterator | "result" | "close">;
+export type Attempts = Pick<Job<Output, Exit>, typeof Symbol.asyncIterator | "result" | "close" | "link">;
 
 /** For each generator of fromDisk that has not begun, a function that returns an equal one. */
 export const renewals = new WeakMap<object, () => Files>();
@@ -49,6 +49,9 @@ export function repeating(
   return {
     result: () => job.result(),
     close: (reason) => job.close(reason),
+    get link() {
+      return job.link;
+    },
     async *[Symbol.asyncIterator]() {
       for (;;) {
         try {

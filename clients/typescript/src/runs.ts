@@ -41,6 +41,8 @@ export interface Run<Result = unknown> {
   /** Why it was canceled, what went wrong, or why a queued run is on hold. */
   reason?: string;
   exit_status?: number;
+  /** Its page in the dashboard, if the gateway knows that address. Runs in a list have none. */
+  link?: string;
   /** The start of the arguments, on one line. This and the rest are only for the run's owner and for admins. */
   summary?: string;
   arguments?: unknown;

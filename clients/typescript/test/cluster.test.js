@@ -24,6 +24,17 @@ test("any key addresses an entity", async () => {
   }
 });
 
+test("runs and errors have their links", async () => {
+  const started = await client.start("probe/reject");
+  assert.match(started.link, new RegExp(`^http://[^/]+/runs/${started.id}$`));
+  assert.equal((await client.wait(started)).link, started.link);
+  await assert.rejects((await client.attach(started)).result(), { link: started.link });
+  const link = /^http:\/\/[^/]+\/explain\/[-0-9a-f]{36}$/;
+  await assert.rejects(client.call("probe/reject"), { link });
+  await assert.rejects(sh("exit 3"), { name: "ExitError", link });
+  await assert.rejects(client.call("nobody/run"), { link: "" });
+});
+
 describe("docs/typescript.md", () => {
   const examples = examplesOf(fs.readFileSync("node_modules/tandem-actors/docs/typescript.md", "utf8"));
   assert.ok(examples.length >= 10);

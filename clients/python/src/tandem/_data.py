@@ -92,6 +92,8 @@ class Run:
     """Of a run of an entity: the id of the actor that has got it."""
     error: RunError | None = None
     """Of a run in the state error. Only `get_run` and `wait` return it, and only to its owner and admins."""
+    link: str = field(default="", compare=False)
+    """Its page in the dashboard, if the gateway knows that address. Runs in a list have none."""
 
     @property
     def is_over(self) -> bool:
@@ -123,6 +125,7 @@ def parse_run(run: dict[str, Any]) -> Run:
         priority=get("priority", 0),
         group=get("group", ""),
         repeats=get("repeats", ""),
+        link=get("link", ""),
         instance=actor.get("uuid", "") if actor.get("name", "").startswith("entity:") else "",
         error=RunError(*(error.get(name, "") for name in ("type", "message", "source", "stack"))) if error else None,
     )
@@ -157,6 +160,8 @@ class Batch:
     """How many queued runs are on hold, because they were restored from a backup."""
     doubt: str
     """Why runs may be missing, or why paused, at_once and held may be wrong."""
+    link: str = field(default="", compare=False)
+    """Its page in the dashboard, if the gateway knows that address. Batches in a list have none."""
 
 
 def parse_batch(batch: dict[str, Any]) -> Batch:
@@ -178,6 +183,7 @@ def parse_batch(batch: dict[str, Any]) -> Batch:
         at_once=get("at_once", 0),
         held=get("held", 0),
         doubt=get("doubt", ""),
+        link=get("link", ""),
     )
 
 

@@ -20,6 +20,8 @@ class Error(Exception):
     http_status = 0
     id = ""
     """The id of the job or run, if it has one. `node explain` takes it."""
+    link = ""
+    """The page of the failed or canceled work in the dashboard, if the gateway knows its address."""
     instance = ""
     """The id of the actor, if the work was for an entity and has reached one."""
     begun = True
@@ -189,6 +191,7 @@ def from_problem(problem: dict[str, Any], id: str = "", instance: str = "") -> E
     if kind is RemoteError:
         more = {"type": get("error_type", ""), "source": get("source", "")}
     known = {"hint": get("hint", ""), "traceback": get("stack", ""), "retry_after": get("retry_after", 0), **more}
+    known["link"] = get("link", "")
     return kind(message, code=code, http_status=status, id=id, instance=instance, begun=begun, **known)
 
 
@@ -218,7 +221,8 @@ def from_conflicts(conflicts: dict[Path, Path], dangling: list[str], completed: 
     return FetchConflict(message, code="fetch-conflict", hint=hint, id=id, conflicts=conflicts, completed=completed)
 
 
-def from_exit(completed: Completed, last_words: bytes, id: str) -> ExitError:
+def from_exit(completed: Completed, last_words: bytes, id: str, link: str) -> ExitError:
     """Returns the exception for a program that has failed. last_words is the end of its standard error."""
     message = f"the program was ended by {completed.signal}" if completed.signal else f"exit status {completed.status}"
-    return ExitError(message, code="exit", id=id, completed=completed, traceback=last_words.decode(errors="replace"))
+    traceback = last_words.decode(errors="replace")
+    return ExitError(message, code="exit", id=id, link=link, completed=completed, traceback=traceback)

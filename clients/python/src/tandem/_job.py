@@ -73,6 +73,7 @@ class AsyncJob(Generic[V]):
     _interruption: BaseException | None = None  # Why another task has canceled the work.
     _must_leave = False  # That cancel may have failed, so the reader must not wait for its effect.
     _withdrawal: tuple[str, bool] | None = None  # The reason and the kill of the latest call of cancel.
+    _link = ""  # The page of a program that has failed.
     _canceller = ""  # The name in which this job has canceled its work.
 
     def __init__(
@@ -345,9 +346,10 @@ class AsyncJob(Generic[V]):
             raise _errors.from_problem(problem, self.id, end.get("instance", ""))
         if "exit" not in end:
             return end.get("result")
+        self._link = end.get("link", "")
         completed = await self._complete(end["exit"])
         if completed.status and self._checks_exit:
-            raise _errors.from_exit(completed, self._last_words, self.id)
+            raise _errors.from_exit(completed, self._last_words, self.id, self._link)
         return completed
 
     async def _complete(self, exit: dict[str, Any]) -> Completed:

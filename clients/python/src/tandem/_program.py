@@ -174,7 +174,7 @@ class ProgramJob(AsyncJob[Output]):
             raise
         completed = dataclasses.replace(completed, files=folder.files)
         if self._checks_exit and completed.status:
-            failure = _errors.from_exit(completed, self._last_words, self.id)
+            failure = _errors.from_exit(completed, self._last_words, self.id, self._link)
         elif self._checks_exit and missing:
             message = f"the program has left no {', '.join(map(repr, missing))} to fetch"
             failure = NotFound(message, code="fetch", id=self.id)
