@@ -35,9 +35,10 @@ func TestLongDashboard_everyPageIsAccessible(t *testing.T) {
 	s.batch("last night", 400, mostlyGood)
 	failed := s.queue("alice", "actors/model/embed", map[string]any{"page": 12, "model": "large"})
 	good := s.queue("alice", "actors/model/embed", map[string]any{"page": 13, "model": "small"})
-	stopped, job := s.queue("agents", "exec/countdown", struct{}{}), s.count()
+	stopped := s.queue("agents", "exec/countdown", struct{}{})
 	p := s.logIn("bob", "runs/"+stopped)
 	p.Shows("#run-output", "10\n")
+	job := s.count()
 	for _, id := range []string{stopped, job.id} {
 		s.exits(0, "", "cancel", id, "--reason", "we need the machine")
 	}
@@ -45,7 +46,7 @@ func TestLongDashboard_everyPageIsAccessible(t *testing.T) {
 	p.Shows("#result")
 	s.batch("tonight", 60, func(page int) string { return []string{"small", "broken", "small", "small", "slow"}[min(page/6, 4)] })
 	p.Go(s.site + "batches")
-	p.Shows("#batches tr", "tonight", "24 of 60")
+	p.Shows("#batches tr", "tonight", "6 failed", "running")
 	batch := browser.Eval[string](p, `document.querySelector("#batches td a").href`)
 	inspect := func(name string) {
 		t.Helper()

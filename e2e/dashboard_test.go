@@ -239,7 +239,6 @@ func TestDashboard_showsAnOwnerOnlyTheirWork(t *testing.T) {
 	t.Parallel()
 	s := newStudio(t)
 	own, other := s.shell("alice", "echo mine"), s.shell("agents", "echo theirs")
-	job := s.count()
 	p := s.logIn("alice", "runs/"+own)
 	p.Shows("#run-output", "mine")
 	p.Counts("#menu a", 3)
@@ -250,6 +249,7 @@ func TestDashboard_showsAnOwnerOnlyTheirWork(t *testing.T) {
 	p.Go(s.site)
 	p.Shows("#runs", own[len(own)-8:])
 	p.Lacks("main", "agents")
+	job := s.count()
 	p.Click("#jobs button", "Cancel this job")
 	p.Type("seen enough"+kb.Enter, "#cancel-reason")
 	if end := job.next("end"); end.Problem == nil || !strings.Contains(end.Problem.Detail, "seen enough") {
