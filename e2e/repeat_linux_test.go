@@ -163,7 +163,7 @@ func TestLongBatches_loseNothing(t *testing.T) {
 			each -k -- "$job" >said 2>&1 & until grep -qs waiting said; do sleep 0.02; done; touch $S/go; wait; cat said
 			$node wait $first; echo status $?; each --dry-run -- "$job"`,
 			`2 queued, 1 skipped.*the same batch\n.*status 4\nwaiting for.*\noutslow\nline 1, "slow": exit status 9.*outflaky\noutquick\n.*1 failed.*status 1\n` +
-				`.*3 runs: 2 ok, 1 error\nstatus 9\nnode exec [^\n]* slow\n2 jobs would be skipped`,
+				`.*3 runs: 2 ok, 1 error\nlink: \S+\nstatus 9\nnode exec [^\n]* slow\n2 jobs would be skipped`,
 		},
 		"B4 --again forgets only its own lines": {
 			`seq 3 >list; each -- :; echo 2 >list; each --again -- :; seq 3 >list; each -- :`,
