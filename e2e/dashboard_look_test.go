@@ -91,7 +91,8 @@ func TestLongDashboard_everyPageIsAccessible(t *testing.T) {
 }
 
 // All hostile texts together are the arguments, the output, the result, the error and the reason of runs.
-func TestDashboard_hostileTextsStayText(t *testing.T) {
+func TestLongDashboard_hostileTextsStayText(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	s := newStudio(t)
 	const markup = `<img src=x onerror=alert(1)>`

@@ -5,6 +5,8 @@ package e2e_test
 import (
 	"encoding/json"
 	"fmt"
+	"io"
+	"log"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -65,7 +67,9 @@ func newStudio(t *testing.T) *studio {
 	registrar, err := url.Parse(s.registrar.HTTP)
 	s.check(err)
 	mux := http.NewServeMux()
-	mux.Handle("/tools/tandem/", http.StripPrefix("/tools/tandem", httputil.NewSingleHostReverseProxy(registrar)))
+	forward := httputil.NewSingleHostReverseProxy(registrar)
+	forward.ErrorLog = log.New(io.Discard, "", 0) // It would log each request that a browser gives up.
+	mux.Handle("/tools/tandem/", http.StripPrefix("/tools/tandem", forward))
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		t.Errorf("the browser has asked for %s, which is outside the path of the dashboard", r.URL)
 		http.NotFound(w, r)
@@ -79,7 +83,7 @@ func newStudio(t *testing.T) *studio {
 // logIn opens a page as who, who is asked for a token first.
 func (s *studio) logIn(who, path string) *browser.Page {
 	s.Helper()
-	p := &browser.Page{TB: s.T, Tab: browser.Open(s.T, s.site+path)}
+	p := &browser.Page{TB: s.T, Tab: chromium.Open(s.T, s.site+path)}
 	p.Type(s.tokens[who]+kb.Enter, "input[name=token]")
 	p.Shows("#user", who)
 	return p
@@ -112,7 +116,7 @@ func (s *studio) batch(label string, n int, model func(page int) string) {
 		fmt.Fprintf(&list, "{\"page\": %d, \"model\": %q}\n", page, model(page))
 	}
 	s.write("list", list.String())
-	if out, code := s.node("exec", "model/embed", "--each", s.path("list"), "--json", "{}", "-d", "--label", label, "--as", "alice"); code != 0 {
+	if out, code := s.node("exec", "model/embed", "--each", s.path("list"), "--json", "{}", "-d", "--again", "--label", label, "--as", "alice"); code != 0 {
 		s.Fatalf("exit %d: %s", code, out)
 	}
 }
@@ -151,7 +155,8 @@ func TestDashboard_threeClicksFromTheOverview(t *testing.T) {
 		}
 	}
 	task("finding why one of 500 runs has failed", func() {
-		p.Shows("#batches tr", "last night", "500 of 500", "6 failed")
+		p.Shows("#batches tr", "last night", "500 of 500", "failed 6 runs")
+		p.Shows("#failures tr", "KeyError: 'large'")
 		p.Click("#batches td a")
 		p.Shows("#failures summary", "5 runs", "ValueError", "of the document is empty")
 		p.Click("#failures details:last-of-type td a")
@@ -297,7 +302,8 @@ func TestDashboard_followsSearchesAndSavesALog(t *testing.T) {
 }
 
 // A browser opens at most six connections to one host, for all of its tabs together.
-func TestDashboard_tenTabsStayLive(t *testing.T) {
+func TestLongDashboard_tenTabsStayLive(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	s := newStudio(t)
 	tabs := []*browser.Page{s.logIn("bob", "")}

@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/internal/testkit/browser"
 )
 
 // testTimeout bounds every wait of the tests. It says nothing about speed.
@@ -38,6 +39,9 @@ const patientLinks = "TANDEM_LIMITS_LINK_TIMEOUT=30s"
 
 // bin is where the binaries under test are.
 var bin string
+
+// chromium is the browser of the tests of the dashboard.
+var chromium browser.Shared
 
 var dist = flag.String("dist", "", "`directory` with the files of make dist; only TestDist can run then")
 
@@ -66,6 +70,7 @@ func TestMain(m *testing.M) {
 		testkit.Parallel(trialsAtOnce)
 	}
 	code, err := build(m)
+	chromium.Close()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		code = 1

@@ -30,8 +30,14 @@ type runFilter struct {
 	actor, text string
 }
 
+// A listedRun is a run with the type of its error, without which many messages mean nothing.
+type listedRun struct {
+	journal.Run
+	ErrorType string `json:"error_type,omitempty"`
+}
+
 type runList struct {
-	Runs     []journal.Run `json:"runs"`
+	Runs     []listedRun `json:"runs"`
 	Next     identity.UUID `json:"next,omitzero"`
 	Doubt    string        `json:"doubt,omitempty"`
 	Oldest   time.Time     `json:"oldest,omitzero"`
@@ -46,7 +52,7 @@ func (d *Dashboard) listRuns(r *http.Request, u user) (runList, error) {
 	case by == "":
 		f.query.By = u.only
 	case !u.may(by):
-		return runList{Runs: []journal.Run{}}, nil
+		return runList{Runs: []listedRun{}}, nil
 	}
 	return recall(r.Context(), d.lists, f, func(context.Context) (runList, error) { return d.searchRuns(&f), nil })
 }
@@ -72,7 +78,7 @@ func filterOf(r *http.Request, u user) (f runFilter, err error) {
 
 // searchRuns returns the newest runs that f selects.
 func (d *Dashboard) searchRuns(f *runFilter) runList {
-	list := runList{Runs: []journal.Run{}}
+	list := runList{Runs: []listedRun{}}
 	words := strings.Fields(f.text)
 	isSearch := len(words) > 0 || f.actor != ""
 	q, read := f.query, d.cfg.History.Page
@@ -81,7 +87,7 @@ func (d *Dashboard) searchRuns(f *runFilter) runList {
 		list.Doubt, list.Oldest = cmp.Or(list.Doubt, page.Doubt), page.Oldest
 		for i, run := range page.Runs {
 			if run = f.view(run); (f.actor == "" || run.Actor.Name == f.actor) && hasWords(&run, words) {
-				list.Runs = append(list.Runs, run)
+				list.Runs = append(list.Runs, listedRun{run, errorType(d.cfg.History, &run, f.user)})
 			}
 			searched++
 			isFull := len(list.Runs) == f.query.Limit
@@ -99,6 +105,18 @@ func (d *Dashboard) searchRuns(f *runFilter) runList {
 			q.Limit, read = scanPage, d.cfg.History.Scan
 		}
 	}
+}
+
+// errorType returns the type of the error of run, if u may read that. Only its record has it.
+func errorType(h History, run *journal.Run, u user) string {
+	if run.State != journal.RunFailed || run.Exit != nil || !u.reads(run) {
+		return ""
+	}
+	record, _ := h.Record(run.ID)
+	if record == nil {
+		return ""
+	}
+	return runs.RecordedEnd(*run, record).ErrorType
 }
 
 // hasWords reports whether the texts of r have all words, which are in lower case.

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -40,7 +39,7 @@ func (s *survey) add(run *journal.Run) {
 	}
 }
 
-// typeOf returns the type of the error of run, if the user may read that. Only its record has it.
+// typeOf returns the type of the error of run, if the user may read that.
 func (s *survey) typeOf(run *journal.Run, pattern string) string {
 	if run.Exit != nil || !s.user.reads(run) {
 		return ""
@@ -50,9 +49,7 @@ func (s *survey) typeOf(run *journal.Run, pattern string) string {
 		return kind
 	}
 	s.typed++
-	if record, _ := s.history.Record(run.ID); record != nil {
-		kind = runs.RecordedEnd(*run, record).ErrorType
-	}
+	kind = errorType(s.history, run, s.user)
 	s.types[pattern] = kind
 	return kind
 }

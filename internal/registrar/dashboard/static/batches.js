@@ -3,7 +3,7 @@
 import { el, name } from './dom.js';
 import { ago, link, table } from './parts.js';
 import { badge, stateName } from './runs.js';
-import { number, short } from './text.js';
+import { count, number, short } from './text.js';
 
 // The states of runs, in the order of a progress bar.
 const states = ['ok', 'error', 'deadline', 'lost', 'canceled', 'running', 'unknown', 'queued'];
@@ -30,7 +30,7 @@ export function batchTable(batches) {
       [batch.label && name(batch.label, { className: 'label' }), name(batch.actor ?? 'several actors', { className: 'actor' })],
       name(batch.by ?? 'several'),
       [progress(batch), el('span', { className: 'note', title: batch.doubt }, `${number(batch.done)} of ${number(batch.total)}${batch.doubt ? '+' : ''}`)],
-      [batchBadge(batch), ' ', failed > 0 && el('span', { className: 'error' }, `${number(failed)} failed`)],
+      [batchBadge(batch), ' ', failed > 0 && el('span', { className: 'error' }, batch.state === 'error' ? count(failed, 'run') : `${number(failed)} failed`)],
       ago(batch.since),
     ];
   });

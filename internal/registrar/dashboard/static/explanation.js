@@ -12,7 +12,7 @@ export function explanation(x, what) {
   return [
     el('p', { className: 'verdict' }, verdict(x, what ?? (x.actor ? who(x.actor) : 'It'))),
     reason && el('blockquote', { dir: 'auto', className: x.canceller ? 'canceled' : '' }, clean(reason)),
-    x.path?.length > 0 && [el('h3', {}, x.actors ? `Reached ${count(x.actors, 'actor')} and ${count(x.contexts ?? 0, 'context')}` : 'Path of the cancel'), path(x.path)],
+    x.path?.length > 0 && [el('h3', {}, x.actors ? `Reached ${count(x.actors, 'actor')} and ${count(x.contexts ?? 0, 'context')}` : 'Path of the cancel'), path(steps(x))],
     details(x, !what),
   ];
 }
@@ -43,6 +43,14 @@ function details(x, aboutWork) {
   });
 }
 
+// steps returns the path of x. That of a run begins at the run, so it gets a step from the canceller.
+function steps(x) {
+  const [{ by }] = x.path;
+  if (x.of !== 'run' || by.uuid !== x.id || !x.canceller) return x.path;
+  const run = { depth: 0, by: x.canceller, actor: { ...by, name: `run ${short(x.id)}` }, isRun: true };
+  return [run, ...x.path.map((step) => ({ ...step, depth: step.depth + 1 }))];
+}
+
 // path lists the actors that a cancel reached, each below the one that passed it on.
 function path(steps) {
   const list = el('ol', { className: 'path' });
@@ -61,6 +69,7 @@ function path(steps) {
 
 // fate says what happened to an actor or context after the cancel.
 function fate(s) {
+  if (s.isRun) return 'canceled';
   const parts = [s.told ? (s.opener ? 'told' : 'canceled') : 'asked'];
   if (!s.told && s.answer) parts.push(words(s.answer));
   if (s.tasks) parts.push(`with ${count(s.tasks, 'task')}`);

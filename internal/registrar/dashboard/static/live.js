@@ -41,7 +41,7 @@ export function poll(task) {
     isDue = false;
     const { signal } = (round = new AbortController());
     const pause = await task(signal).catch((error) => {
-      if (!(error instanceof Silence)) throw error;
+      if (!(error instanceof Silence)) reportError(error); // A page that cannot show an answer is not live either.
     });
     if (signal.aborted) return;
     report(task, pause !== undefined);
@@ -73,7 +73,7 @@ export function start() {
 export class Live {
   // view returns the children of element for an answer. pause returns the milliseconds until the next request.
   constructor(element, path, query, view, pause = () => 2000) {
-    Object.assign(this, { element, query, view });
+    Object.assign(this, { element, query, view, empty: element.cloneNode(true) });
     element.ariaBusy = 'true';
     this.refresh = poll(async (signal) => {
       try {
@@ -91,7 +91,8 @@ export class Live {
 
   draw() {
     this.element.ariaBusy = null;
-    patch(this.element, this.refusal && problem(this.refusal), this.answer && this.view(this.answer));
+    const trouble = this.refusal && problem(this.refusal);
+    patch(this.element, this.answer ? [trouble, this.view(this.answer)] : [...this.empty.cloneNode(true).children, trouble]);
   }
 }
 

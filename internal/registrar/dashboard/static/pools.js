@@ -5,7 +5,8 @@ import { link, table, warning } from './parts.js';
 import { clean, count, duration, number } from './text.js';
 
 // troubles returns what keeps a pool from working.
-export function troubles({ nodes = [], queue = {} }) {
+export function troubles(pool) {
+  const [nodes, queue] = [pool.nodes ?? [], pool.queue ?? {}];
   const down = nodes.filter((p) => p.down);
   const full = down.filter((p) => p.reason).length;
   return [

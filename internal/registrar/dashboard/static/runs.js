@@ -29,7 +29,14 @@ export function took(run) {
 
 // cause says why a run has not succeeded.
 function cause(run) {
-  return run.state === 'canceled' ? [`by ${who(run.canceller)}`, run.reason].filter(Boolean).join(': ') : run.reason;
+  const parts = run.state === 'canceled' ? [`by ${who(run.canceller)}`, run.reason] : [run.error_type, withoutSource(run, run.reason ?? '')];
+  return parts.filter(Boolean).join(': ');
+}
+
+// withoutSource returns the message of an error without the name of the run's own actor in front.
+export function withoutSource(run, message) {
+  const source = `${run.actor.name}@${run.actor.node?.name}: `;
+  return message.startsWith(source) ? message.slice(source.length) : message;
 }
 
 // runTable lists runs. If select is given, it returns the first cell of each run, and that of the header for undefined.

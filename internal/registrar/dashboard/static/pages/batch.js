@@ -18,7 +18,7 @@ export function show(main, query, id) {
   const live = new Live(top, `dashboard/batches/${id}`, {}, (batch) => {
     if (id !== batch.id) history.replaceState(null, '', address(`batches/${batch.id}`)); // Its last digits may fit others later.
     running ??= new Live(below, 'dashboard/runs', { batch: batch.id, state: 'running,unknown', limit: maxRunning },
-      ({ runs }) => runs.length > 0 && card('running', 'Running now', undefined, runTable(runs)));
+      ({ runs }) => runs.length > 0 && card('running', 'Running now', undefined, runsIn(batch, runs)));
     const actions = [pauseBatch, repeatFailures, cancelBatch].map((action) => action(batch, live.refresh));
     return [
       heading(batch.label ?? `Batch ${short(batch.id)}`, batchBadge(batch), actions, copyLink()),
@@ -28,6 +28,9 @@ export function show(main, query, id) {
     ];
   }, (batch) => (batch.over && !batch.counting ? 5000 : 1000));
 }
+
+// runsIn lists runs without the label that they all have.
+const runsIn = (batch, runs) => runTable(runs.map((run) => ({ ...run, label: batch.label ? '' : run.label })));
 
 const runsOf = (batch, state, ...text) => link('runs', { q: `batch:${batch.id}`, state }, text);
 
@@ -57,7 +60,7 @@ function timeLeft(batch) {
 function failures(batch) {
   const group = ({ state, error, count: n, runs }, i) => el('details', { open: i === 0 || n === 1, data: { key: `${state} ${error}` } },
     el('summary', {}, el('strong', {}, count(n, 'run')), badge(state), el('bdi', {}, clean(error))),
-    runTable(runs),
+    runsIn(batch, runs),
     n > runs.length && note(`These are the newest ${runs.length}. `, runsOf(batch, state, `Show all that ${state === 'canceled' || state === 'lost' ? 'were ' : ''}${stateName(state)}`)));
   return batch.failures?.length > 0 && card('failures', 'Failures by error', undefined, batch.failures.map(group),
     batch.more_failures > 0 && note(`${count(batch.more_failures, 'more run')} had other errors. `, runsOf(batch, 'error,deadline,lost', 'Show all failures')));

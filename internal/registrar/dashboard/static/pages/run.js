@@ -7,7 +7,7 @@ import { explanation } from '../explanation.js';
 import { Live, me } from '../live.js';
 import { Log } from '../log.js';
 import { block, card, copyLink, facts, heading, link, note, time, warning } from '../parts.js';
-import { badge, isActive, target, took } from '../runs.js';
+import { badge, isActive, target, took, withoutSource } from '../runs.js';
 import { clean, duration, indented, sentence, short } from '../text.js';
 
 export function show(main, query, id) {
@@ -38,8 +38,7 @@ function outcome({ run, error = {}, explanation: x }) {
   }
   if (run.state === 'unknown') return warning('Its node does not answer. The run may go on');
   if (run.state === 'ok' || isActive(run)) return warning(run.reason);
-  const message = error.message ?? run.reason ?? '';
-  const [first, ...more] = message.slice(message.startsWith(`${error.source}: `) ? error.source.length + 2 : 0).split('\n');
+  const [first, ...more] = withoutSource(run, error.message ?? run.reason ?? '').split('\n');
   const isLong = first.length > 300;
   return card('failure', { deadline: 'Why it timed out', lost: 'Why it was lost' }[run.state] ?? 'Why it failed', undefined,
     el('p', { className: 'verdict' }, error.type && [name(error.type, { className: 'error' }), ': '], el('bdi', {}, clean(isLong ? `${first.slice(0, 300)}…` : first))),
