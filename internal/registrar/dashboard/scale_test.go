@@ -47,7 +47,7 @@ func TestLongPage_largeCluster(t *testing.T) {
 			{"/runs?state=canceled", "#run-list", "No run matches"},
 			{"/runs?q=page-190-77", "#run-list", "1 run"},
 			{"/runs/" + failed.String(), "#failure", "page 450 is empty"},
-			{"/batches", "#batches", "400 failed"},
+			{"/batches", "#batches", "400 runs"},
 			{"/batches/" + batch.String(), "#failures", "400 runs"},
 			{"/pools", "#pools", "0 of 1,600"},
 			{"/pools?name=model", "#pool-list", "gpu-199"},

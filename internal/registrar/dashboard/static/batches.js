@@ -27,7 +27,7 @@ export function batchTable(batches) {
     return [
       `${batch.id} ${batch.only_by} ${batch.only_label}`,
       link(`batches/${batch.id}`, {}, el('code', {}, short(batch.id))),
-      [batch.label && name(batch.label, { className: 'label' }), name(batch.actor ?? 'several actors', { className: 'actor' })],
+      [batch.label && name(batch.label, { className: 'label' }), ' ', name(batch.actor ?? 'several actors', { className: 'actor' })],
       name(batch.by ?? 'several'),
       [progress(batch), el('span', { className: 'note', title: batch.doubt }, `${number(batch.done)} of ${number(batch.total)}${batch.doubt ? '+' : ''}`)],
       [batchBadge(batch), ' ', failed > 0 && el('span', { className: 'error' }, batch.state === 'error' ? count(failed, 'run') : `${number(failed)} failed`)],

@@ -46,7 +46,7 @@ export function runTable(runs, select) {
     run.id,
     ...(select ? [select(run)] : []),
     link(`runs/${run.id}`, {}, el('code', {}, short(run.id))),
-    [run.label && name(run.label, { className: 'label' }), name(target(run), { className: 'actor' }), ' ', name(run.summary, { className: 'arguments' })],
+    [run.label && name(run.label, { className: 'label' }), ' ', name(target(run), { className: 'actor' }), ' ', name(run.summary, { className: 'arguments' })],
     name(run.by),
     [badge(run.state), ' ', name(cause(run), { className: 'note' })],
     took(run),
