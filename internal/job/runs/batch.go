@@ -3,6 +3,7 @@ package runs
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -187,7 +188,8 @@ func (m *Manager) cancelBatch(ctx context.Context, b batchCancellation) (answer 
 	}
 	causes := make(map[*run]*cluster.Canceled)
 	stop := func(r *run) {
-		if r.ctx.Err() == nil {
+		// A kill also counts the runs that are cleaning up after another cancel.
+		if earlier, ok := errors.AsType[*cluster.Canceled](context.Cause(r.ctx)); r.ctx.Err() == nil || b.Kill && ok && !earlier.Kill {
 			answer.Runs++
 		}
 		causes[r] = c.cause(ctx)

@@ -191,3 +191,31 @@ func TestCancelBatch_reachesAManagerThatKnowsNoWave(t *testing.T) {
 		}
 	})
 }
+
+func TestCancelBatch_countsWhatAKillEndsAfterACancel(t *testing.T) {
+	t.Parallel()
+	inFarm(t, Limits{}, func(f *farm) {
+		a := f.add("a").node
+		p, err := a.Spawn(f.Context(), "stubborn", cluster.Func[int, int]("run").Serve(func(ctx context.Context, _ int) (int, error) {
+			<-cluster.Killed(ctx)
+			return 0, context.Cause(ctx)
+		}))
+		if err != nil {
+			f.Fatal(err)
+		}
+		batch := identity.New()
+		spec := job.Spec{Endpoint: "run", Arg: []byte("0"), Unattended: Forever, Batch: batch}
+		if _, err := f.Start(f.as("alice"), f.Node.Portal(p.ID()), spec); err != nil {
+			f.Fatal(err)
+		}
+		cancel := func(kill bool) int {
+			ctx, stop := context.WithTimeout(f.as("alice"), time.Second)
+			defer stop()
+			return f.cancelBatchOn(ctx, []identity.NodeID{a.ID().Node}, batchCancellation{Batch: batch, Kill: kill}, make(map[identity.NodeID]bool)).Runs
+		}
+		cancel(false)
+		if first, second := cancel(true), cancel(true); first != 1 || second != 0 {
+			f.Errorf("two kills count %d and %d runs, want 1 and 0", first, second)
+		}
+	})
+}
