@@ -8,9 +8,12 @@ import (
 )
 
 // A program takes its standard input also as the member stdin of an argument. That is the place for secrets, so no
-// record keeps it. Nodes of earlier releases report it, and histories may have it already, so readers remove it, too.
+// record keeps it. Nodes of earlier releases report it, and histories may have it already, so readers hide it, too.
 
-// HideStdin removes the member stdin from the arguments and the summary of r, and notes in its options that the run had
+// HiddenStdin is what records have in place of the member stdin, so that readers can tell that there was one.
+const HiddenStdin = `"stdin":"(not kept)"`
+
+// HideStdin replaces the member stdin in the arguments and the summary of r, and notes in its options that the run had
 // input. It does not modify the slices that r has.
 func (r *RunRecord) HideStdin() {
 	r.Run.HideStdin()
@@ -26,7 +29,7 @@ func (r *RunRecord) HideStdin() {
 	}
 }
 
-// HideStdin removes the member stdin from the summary of r.
+// HideStdin replaces the member stdin in the summary of r with [HiddenStdin].
 func (r *Run) HideStdin() {
 	if strings.HasPrefix(strings.TrimSpace(r.Summary), "{") {
 		summary, _ := withoutStdin([]byte(r.Summary))
@@ -34,8 +37,8 @@ func (r *Run) HideStdin() {
 	}
 }
 
-// withoutStdin returns the JSON object in text without its member stdin, unless that is empty. The end of text may be
-// missing. Any other text is returned as it is.
+// withoutStdin returns the JSON object in text with [HiddenStdin] for its member stdin, unless that is empty. The end of
+// text may be missing. Any other text is returned as it is.
 func withoutStdin(text []byte) (_ []byte, hadStdin bool) {
 	if !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
 		return text, false
@@ -54,7 +57,7 @@ func withoutStdin(text []byte) (_ []byte, hadStdin bool) {
 		// Pools ignore the case of the name, as package json does.
 		switch name, _ := name.(string); {
 		case strings.EqualFold(name, "stdin") && string(value) != `""` && string(value) != "null":
-			hadStdin = true
+			members, hadStdin = append(members, []byte(HiddenStdin)), true
 		case err != nil:
 			members, end = append(members, bytes.TrimLeft(text[start:], ", \t\r\n")), ""
 		default:

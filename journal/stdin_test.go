@@ -8,12 +8,12 @@ import (
 func TestWithoutStdin_keepsTheRest(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
-		`{"args":["a"],"stdin":"secret"}`:             `{"args":["a"]}`,
-		` { "stdin" : "secret" , "args": [1e400] } `:  `{"args": [1e400]}`,
-		`{"STDIN":"secret","\u0073tdin":["secret"]}`:  `{}`,
-		`{"args":["a"],"stdin":"a secret that is cu…`: `{"args":["a"]}`,
-		`{"stdin":"secret","args":["that is cu…`:      `{"args":["that is cu…`,
-		`{"stdin":"secret","ar`:                       `{"ar`,
+		`{"args":["a"],"stdin":"secret"}`:             `{"args":["a"],"stdin":"(not kept)"}`,
+		` { "stdin" : "secret" , "args": [1e400] } `:  `{"stdin":"(not kept)","args": [1e400]}`,
+		`{"STDIN":"secret","\u0073tdin":["secret"]}`:  `{"stdin":"(not kept)","stdin":"(not kept)"}`,
+		`{"args":["a"],"stdin":"a secret that is cu…`: `{"args":["a"],"stdin":"(not kept)"}`,
+		`{"stdin":"secret","args":["that is cu…`:      `{"stdin":"(not kept)","args":["that is cu…`,
+		`{"stdin":"secret","ar`:                       `{"stdin":"(not kept)","ar`,
 		// These stay as they are.
 		`{"args":["stdin"], "stdin": ""}`: "", `{"a":{"stdin":1}}`: "", `"stdin"`: "", `{not JSON`: "", ``: "",
 	} {

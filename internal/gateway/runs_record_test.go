@@ -70,7 +70,7 @@ func TestRuns_recordNoStandardInput(t *testing.T) {
 		path := w.startBroken(`{"args":["shop"],"stdin":"hunter2"}`, how, "X-Tandem-Batch: "+batch)
 		w.lacks(w.expect(200, "shop", "GET /v1/runs", "", as("alice")), "hunter2")
 		w.expect(200, "long 7", "GET "+path+"?wait=1m", "", as("alice")) // The work has got its input.
-		w.lacks(w.expect(200, `"arguments":{"args":["shop"]}`, "GET "+path, "", as("alice")), "hunter2")
+		w.lacks(w.expect(200, `"arguments":{"args":["shop"],"stdin":"(not kept)"}`, "GET "+path, "", as("alice")), "hunter2")
 	}
 	w.awaitCounts(batch, "2 error", as("alice"))
 	retry := "POST " + pathBatches + "/" + batch + "/retry"
@@ -78,6 +78,7 @@ func TestRuns_recordNoStandardInput(t *testing.T) {
 		t.Errorf("a retry answers %s", got)
 	}
 	w.expect(200, `"queued":2`, retry, `{"no_input":true}`, as("alice"))
+	w.expect(200, `{\"args\":[\"shop\"],\"stdin\":\"\"}`, "GET /v1/runs", "", as("alice"))
 }
 
 func TestMCP_aFailedRunShowsItsTraceAndNotItsInput(t *testing.T) {

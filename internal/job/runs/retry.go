@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -103,6 +104,9 @@ func SpecOf(record *journal.RunRecord, env map[string]string, noInput bool) (job
 	}
 	if !o.IsProgram {
 		spec.Arg = record.Args
+		if o.HadInput {
+			spec.Arg = bytes.ReplaceAll(spec.Arg, []byte(journal.HiddenStdin), []byte(`"stdin":""`))
+		}
 		return spec, nil
 	}
 	var err error

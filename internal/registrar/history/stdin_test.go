@@ -11,7 +11,7 @@ import (
 // Registrars of earlier releases have stored such records.
 func TestHistory_showsNoStandardInputThatItHas(t *testing.T) {
 	inWorld(t, func(w *world) {
-		const arg, want = `{"args":["shop"],"stdin":"secret"}`, `{"args":["shop"]}`
+		const arg, want = `{"args":["shop"],"stdin":"secret"}`, `{"args":["shop"],"stdin":"(not kept)"}`
 		r, node := w.named(names[0]), identity.NodeID{Name: "gone", UUID: identity.New()}
 		run := journal.Run{ID: identity.New(), Node: node, State: journal.RunOK, Since: time.Now(), Ended: time.Now(), Summary: arg}
 		r.AddReport(node, &journal.Report{Records: []journal.RunRecord{{Run: run, Args: []byte(arg)}}}, func() {})
