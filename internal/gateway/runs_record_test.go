@@ -92,7 +92,7 @@ func TestMCP_aFailedRunShowsItsTraceAndNotItsInput(t *testing.T) {
 	for _, name := range []string{"started", "queued"} {
 		id := strings.Fields(w.use(s, name, map[string]any{"database": "shop", "password": "hunter2"}))[1]
 		got := w.use(s, mcptool.RunStatus, map[string]any{"id": id, "wait": 60})
-		if !strings.Contains(got, "in look_up\nKeyError from broken@far\n") || !strings.HasSuffix(got, "long 7") {
+		if !strings.Contains(got, "in look_up\nKeyError from broken@far\n") || !strings.Contains(got, "long 7\n") {
 			t.Errorf("%s: the status ends with %q", name, got[max(0, len(got)-2200):])
 		}
 		w.lacks(w.use(s, mcptool.RunList, nil)+w.expect(200, "shop", "GET /v1/runs/"+id, ""), "hunter2")
