@@ -37,6 +37,9 @@ func TestLongPage_largeCluster(t *testing.T) {
 			}
 			n.Journal().Report(journal.RunRecord{Run: run})
 		}
+		if i%10 == 9 { // No cluster ends so many runs at once.
+			testkit.Eventually(t, "stored runs", func() bool { return n.Journal().IsReported(failed) })
+		}
 	}
 	p := open(t, w.HTTPURL+"/batches")
 	p.Until(`document.querySelector("#batches")?.textContent.split("20,000 of 20,000").length === 6`)
