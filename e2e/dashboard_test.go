@@ -166,6 +166,12 @@ func TestDashboard_threeClicksFromTheOverview(t *testing.T) {
 		shares(p, "KeyError: 'large'", "in look_up")
 	})
 
+	p.Go(s.site + "batches")
+	p.Shows("#batches td a")
+	p.Type("keyerror batch:"+browser.Eval[string](p, `document.querySelector("#batches td a").textContent`)+kb.Enter, "#find input")
+	p.Shows("#run-list tr", "KeyError: 'large'")
+	p.Counts("#run-list tbody tr", 1)
+
 	s.write("mended", "")
 	task("running the failures again", func() {
 		p.Click("#batches td a")
@@ -182,6 +188,7 @@ func TestDashboard_threeClicksFromTheOverview(t *testing.T) {
 	task("seeing who has stopped a run", func() {
 		p.Click("#runs td a", id[len(id)-8:])
 		p.Shows("main section", "Who stopped it", "bob canceled this run", "we need the machine")
+		p.Shows(".path", "bobrun "+id[len(id)-8:], "sh@gpu-1")
 		p.Until(`document.querySelector("main section").id === "stopped-by"`)
 		shares(p, "we need the machine")
 	})
@@ -290,6 +297,9 @@ func TestDashboard_followsSearchesAndSavesALog(t *testing.T) {
 	p.Type("LINE 17 ", "#log-search")
 	p.Shows("#log-notes", "1 line matches.")
 	p.Shows(".match", "17line 17 of the log")
+	p.Run(`document.querySelector("#log-search").select()`)
+	p.Type("20%", "#log-search")
+	p.Shows(".match", "60,00120%") // The program has overwritten that.
 	saved := browser.Eval[string](p, `fetch(document.querySelector("#log a").href).then((answer) => answer.text())`)
 	if !strings.HasPrefix(saved, "line 1 of the log\n") || !strings.HasSuffix(saved, "100%\ndone\n") || strings.Count(saved, "\n") != 60002 {
 		t.Errorf("the saved log has %d lines: %.100q", strings.Count(saved, "\n"), saved)

@@ -127,7 +127,7 @@ func TestPage_nodeThatIsKilledIsDead(t *testing.T) {
 	kill()
 	p.Shows("#nodes .evicted .state", "dead")
 	p.Shows("#losses", "two was evicted")
-	p.Shows("#rows tr", "render", "evicted")
+	p.Shows("#rows tr", "render", "dead")
 	overview.Counts(".bars .failed", 1)
 	p.Click("#nodes button", "render")
 	p.Shows("#explanation", "render@two", "It ended with its node.")

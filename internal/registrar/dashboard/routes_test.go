@@ -81,7 +81,7 @@ func TestRoutes_listRunsByPagesAndWords(t *testing.T) {
 			t.Errorf("%q lists %v, want %v", query, got, want)
 		}
 	}
-	for _, query := range []string{"runs?limit=0", "runs?limit=x", "runs?state=bad", "runs?batch=1", "batches?limit=101", "runs/" + ids[0] + "/log?after=-1"} {
+	for _, query := range []string{"runs?limit=0", "runs?limit=x", "runs?state=bad", "runs?after=1", "batches?limit=101", "runs/" + ids[0] + "/log?after=-1"} {
 		users["alice"].expect("dashboard/"+query, "", 400)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
@@ -37,7 +38,7 @@ type listedRun struct {
 }
 
 type runList struct {
-	Runs     []listedRun `json:"runs"`
+	Runs     []listedRun   `json:"runs"`
 	Next     identity.UUID `json:"next,omitzero"`
 	Doubt    string        `json:"doubt,omitempty"`
 	Oldest   time.Time     `json:"oldest,omitzero"`
@@ -46,6 +47,11 @@ type runList struct {
 
 func (d *Dashboard) listRuns(r *http.Request, u user) (runList, error) {
 	f, err := filterOf(r, u)
+	if digits := r.URL.Query().Get("batch"); err == nil && digits != "" && !parseID(digits, &f.query.Batch) {
+		var found batches.Selection
+		found, err = d.findBatch(r.Context(), digits, u)
+		f.query.Batch = found.ID
+	}
 	switch by := f.query.By; {
 	case err != nil:
 		return runList{}, err
@@ -57,7 +63,7 @@ func (d *Dashboard) listRuns(r *http.Request, u user) (runList, error) {
 	return recall(r.Context(), d.lists, f, func(context.Context) (runList, error) { return d.searchRuns(&f), nil })
 }
 
-// filterOf reads the parameters of r.
+// filterOf reads the parameters of r, except for the batch.
 func filterOf(r *http.Request, u user) (f runFilter, err error) {
 	p := r.URL.Query()
 	f = runFilter{u, journal.RunQuery{By: p.Get("by"), Label: p.Get("label"), Private: true}, p.Get("actor"), strings.ToLower(p.Get("text"))}
@@ -67,10 +73,8 @@ func filterOf(r *http.Request, u user) (f runFilter, err error) {
 	if f.query.States, err = runs.ParseStates(p.Get("state")); err != nil {
 		return f, badFilter("%v", err)
 	}
-	for name, id := range map[string]*identity.UUID{"batch": &f.query.Batch, "after": &f.query.Before} {
-		if text := p.Get(name); text != "" && id.UnmarshalText([]byte(text)) != nil {
-			return f, badFilter("%s: want a whole id, not %.40q", name, text)
-		}
+	if text := p.Get("after"); text != "" && !parseID(text, &f.query.Before) {
+		return f, badFilter("after: want a whole id, not %.40q", text)
 	}
 	f.query.Limit, err = limitOf(r, usualRuns, maxRuns)
 	return f, err
@@ -82,16 +86,22 @@ func (d *Dashboard) searchRuns(f *runFilter) runList {
 	words := strings.Fields(f.text)
 	isSearch := len(words) > 0 || f.actor != ""
 	q, read := f.query, d.cfg.History.Page
-	for searched := 0; ; {
+	for searched, typed := 0, 0; ; {
 		page := read(q)
 		list.Doubt, list.Oldest = cmp.Or(list.Doubt, page.Doubt), page.Oldest
 		for i, run := range page.Runs {
-			if run = f.view(run); (f.actor == "" || run.Actor.Name == f.actor) && hasWords(&run, words) {
-				list.Runs = append(list.Runs, listedRun{run, errorType(d.cfg.History, &run, f.user)})
+			if f.actor == "" || run.Actor.Name == f.actor {
+				listed := listedRun{f.view(run), errorType(d.cfg.History, &run, f.user)}
+				if listed.ErrorType != "" {
+					typed++
+				}
+				if listed.hasWords(words) {
+					list.Runs = append(list.Runs, listed)
+				}
 			}
 			searched++
 			isFull := len(list.Runs) == f.query.Limit
-			if (isFull || searched == maxSearched) && (page.More || i+1 < len(page.Runs)) {
+			if (isFull || searched == maxSearched || typed == maxTyped) && (page.More || i+1 < len(page.Runs)) {
 				if list.Next = run.ID; !isFull {
 					list.Searched = searched
 				}
@@ -120,11 +130,11 @@ func errorType(h History, run *journal.Run, u user) string {
 }
 
 // hasWords reports whether the texts of r have all words, which are in lower case.
-func hasWords(r *journal.Run, words []string) bool {
+func (r *listedRun) hasWords(words []string) bool {
 	if len(words) == 0 {
 		return true
 	}
-	text := strings.ToLower(strings.Join([]string{r.ID.String(), r.By, r.Actor.String(), r.Endpoint, r.Label, r.Reason, r.Summary}, " "))
+	text := strings.ToLower(strings.Join([]string{r.ID.String(), r.By, r.Actor.String(), r.Endpoint, r.Label, r.ErrorType, r.Reason, r.Summary}, " "))
 	return !slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(text, word) })
 }
 

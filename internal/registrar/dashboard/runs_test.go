@@ -82,7 +82,7 @@ func TestPage_listsAndFiltersRunsAndShowsClientsApart(t *testing.T) {
 	filter(`label:"last night"`)
 	p.Counts(rows, 1)
 	filter("batch:wrong")
-	p.Shows("#run-list .problem")
+	p.Shows("#run-list .problem", "not an id")
 	filter("")
 	p.Counts(rows, 100)
 	p.Click("#run-states a", "Failed")

@@ -88,10 +88,14 @@ export function pauseBatch(batch, done) {
 // repeatFailures queues the failed runs of a batch again.
 export function repeatFailures(batch, done) {
   const { error, deadline, canceled, lost } = batch.counts;
+  const failed = error + deadline;
   const ask = () => confirm({
-    id: 'repeat', title: `Run the failures of batch ${short(batch.id)} again?`, submit: 'Run them again',
-    text: `${count(error + deadline, 'run')} failed or timed out. Each is queued again with the same arguments.`,
-    fields: [canceled > 0 && checkbox('repeat-canceled', `Also ${count(canceled, 'canceled run')}`), lost > 0 && checkbox('repeat-lost', `Also ${count(lost, 'lost run')}, which may have begun`)],
+    id: 'repeat', title: `Run a part of batch ${short(batch.id)} again?`, submit: 'Run them again',
+    text: `${failed ? `${count(failed, 'run')} failed or timed out. ` : ''}Each run is queued again with the same arguments.`,
+    fields: [
+      canceled > 0 && checkbox('repeat-canceled', `Include ${count(canceled, 'canceled run')}`, failed + lost === 0),
+      lost > 0 && checkbox('repeat-lost', `Include ${count(lost, 'lost run')}, which may have begun`),
+    ],
     async send(form) {
       const also = ['canceled', 'lost'].filter((kind) => form[`repeat-${kind}`]?.checked);
       const { queued, skipped, reasons } = await post(`dashboard/batches/${batch.id}/retry`, { also }).finally(done);
@@ -100,7 +104,7 @@ export function repeatFailures(batch, done) {
       throw new Refusal(409, { detail: `${text} ${count(skipped, 'run')} cannot be repeated here, such as ${short(reasons[0].run)}: ${reasons[0].why}` });
     },
   });
-  return error + deadline + canceled + lost > 0 && allows(me.may_repeat, batch.by) && button('Run failures again…', ask);
+  return failed + canceled + lost > 0 && allows(me.may_repeat, batch.by) && button(failed + lost ? 'Run failures again…' : 'Run the rest again…', ask);
 }
 
 // withoutActions says how to stop work in a terminal, if the operator does not allow it here.

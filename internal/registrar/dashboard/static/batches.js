@@ -21,7 +21,7 @@ export function progress(batch) {
 export const batchBadge = (batch) => badge(batch.paused && !batch.over ? 'paused' : batch.state);
 
 export function batchTable(batches) {
-  const columns = { id: 'Batch', command: 'Work', by: 'Owner', bar: 'Progress', state: 'State', age: 'Started' };
+  const columns = { id: 'Batch', command: 'Work', by: 'Owner', bar: 'Progress', state: 'State', age: 'Requested' };
   return table(columns, batches.filter((batch) => batch.id), (batch) => {
     const failed = batch.counts.error + batch.counts.deadline + batch.counts.lost;
     return [

@@ -14,7 +14,7 @@ export function open(id, ...children) {
 }
 
 // checkbox returns a field for confirm.
-export const checkbox = (id, text) => el('label', { className: 'check' }, el('input', { type: 'checkbox', id }), el('span', {}, text));
+export const checkbox = (id, text, checked) => el('label', { className: 'check' }, el('input', { type: 'checkbox', id, checked }), el('span', {}, text));
 
 // confirm asks before an action. send gets the fields of the form, carries the action out, and returns its outcome. If it
 // throws, the dialog stays and says why.

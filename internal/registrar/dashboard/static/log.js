@@ -12,10 +12,10 @@ const maxMatches = 1000;
 const blockLines = 200; // The browser lays out only the blocks that are visible.
 const typing = 250; // Milliseconds between a keystroke and its search.
 
-// plain returns a line without colors. Of a line that was redrawn, it keeps the last version.
-function plain(line) {
+// versions returns each version of a line that a program has redrawn, without colors.
+function versions(line) {
   // eslint-disable-next-line no-control-regex
-  return cleanLines(line.replace(/\x1b\[[0-9;?]*[A-Za-z]/g, '').split('\r').findLast(Boolean) ?? '');
+  return line.replace(/\x1b(\[[0-?]*[ -/]*[@-~]|\(B)/g, '').split('\r').filter(Boolean).map(cleanLines);
 }
 
 export class Log {
@@ -64,7 +64,7 @@ export class Log {
     this.skipped ||= answer.skipped;
     this.gone ||= answer.gone;
     this.add(answer.pieces ?? []);
-    this.box.hidden = !this.lines.firstChild && !this.last.firstChild;
+    this.box.hidden = this.chars === 0 && !this.last.firstChild;
     if (isAtEnd && !this.pattern) this.box.scrollTop = this.box.scrollHeight;
     patch(this.notes, this.describe(answer));
     return answer.more ? 0 : answer.over ? Infinity : 1000;
@@ -81,12 +81,11 @@ export class Log {
       }
       for (const line of (this.rest + text).split('\n')) lines.push(line);
       this.rest = lines.pop();
-      this.rest = this.rest.slice(this.rest.lastIndexOf('\r', this.rest.length - 2) + 1) || this.rest;
       if (this.rest.length > maxLine) [lines[lines.length], this.rest] = [this.rest, ''];
     }
     this.append(lines);
-    const last = plain(this.rest);
-    this.last.replaceChildren(...(!last ? [] : !this.pattern ? [last] : this.pattern.test(last) ? [this.marked(last, this.lineCount + 1)] : []));
+    const last = this.shown(this.rest);
+    this.last.replaceChildren(...(last ? [this.pattern ? this.marked(last, this.lineCount + 1) : last] : []));
     while (this.chars > maxChars && this.lines.children.length > 1) {
       this.chars -= this.lines.firstChild.textContent.length;
       this.lines.firstChild.remove();
@@ -94,16 +93,21 @@ export class Log {
     }
   }
 
+  // shown returns the last version of a line. During a search, it returns the last that matches, or nothing.
+  shown(line) {
+    return versions(line).findLast((text) => !this.pattern || this.pattern.test(text)) ?? '';
+  }
+
   // append shows whole lines or, during a search, those that match.
   append(raw) {
-    const lines = raw.map(plain);
+    const lines = raw.map((line) => this.shown(line));
     const show = (e) => {
       this.lines.append(e);
       this.chars += e.textContent.length;
     };
     if (this.pattern) {
       for (const [i, line] of lines.entries()) {
-        if (this.pattern.test(line) && ++this.matches <= maxMatches) show(this.marked(line, this.lineCount + i + 1));
+        if (line && ++this.matches <= maxMatches) show(this.marked(line, this.lineCount + i + 1));
       }
     } else {
       for (let i = 0; i < lines.length; i += blockLines) {
@@ -123,7 +127,7 @@ export class Log {
 
   describe({ more, over, doubt }) {
     if (doubt) return warning(doubt, 'The log cannot be read now. ');
-    const gone = warning(this.gone && (this.box.hidden && !this.pattern ? 'The log is no longer kept' : 'A part of the log is no longer kept'));
+    const gone = warning(this.gone && (this.lineCount === 0 && !this.rest ? 'The log is no longer kept' : 'A part of the log is no longer kept'));
     if (this.pattern) {
       const matches = this.matches + this.last.childElementCount;
       const found = `${count(matches, 'line')} ${matches === 1 ? 'matches' : 'match'}${more ? ' so far' : ''}.`;

@@ -1,7 +1,7 @@
 // Fills the header, and shows the page that the address names. Links between pages are ordinary ones, so the browser
 // takes care of Back, Reload and the focus.
 
-import { address, post, root } from './api.js';
+import { address, get, post, root } from './api.js';
 import { byId, el, name, patch, write } from './dom.js';
 import { me, start } from './live.js';
 import { link } from './parts.js';
@@ -24,10 +24,11 @@ function showHeader() {
   if (me.login) patch(byId('user'), name(me.owner), el('button', { type: 'button', className: 'link', onclick: logOut }, 'Log out'));
 }
 
-byId('find').addEventListener('submit', (event) => {
+byId('find').addEventListener('submit', async (event) => {
   event.preventDefault();
   const text = event.target.elements[0].value.trim();
-  location.assign(/^[0-9a-f-]{8,36}$/i.test(text) ? address(`explain/${text}`) : address('runs', { q: text }));
+  const isKnownId = /^[0-9a-f-]{8,36}$/i.test(text) && (await get(`dashboard/explain/${text}`).then(() => true, () => false));
+  location.assign(isKnownId ? address(`explain/${text}`) : address('runs', { q: text }));
 });
 
 const [page] = await Promise.all([import(`./pages/${pageName()}.js`), start()]);

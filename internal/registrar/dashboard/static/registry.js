@@ -57,7 +57,7 @@ export class Registry {
       button(name(r.actor.name), () => explain(r.actor.uuid, r.actor, this.watch.nodes.get(r.actor.node.uuid)), 'link'),
       name(r.actor.node.name),
       name((r.endpoints ?? []).map(clean).join(', '), { className: 'note' }),
-      el('span', { className: state }, state),
+      el('span', { className: state }, state === 'evicted' ? 'dead' : state),
       lasting(since(r.registered)),
       [seen ? lasting(silence) : 'by gossip', meter],
     ];

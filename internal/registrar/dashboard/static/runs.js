@@ -14,10 +14,19 @@ export const badge = (state) => el('span', { className: 'badge', data: { state }
 
 export const isActive = (run) => ['queued', 'running', 'unknown'].includes(run.state);
 
+// decoded returns the name of an entity with its key as people write it, and any other name as it is.
+function decoded(actor) {
+  try {
+    return actor.startsWith('entity:') ? decodeURIComponent(actor) : actor;
+  } catch {
+    return actor;
+  }
+}
+
 // target names what a run runs. A program's usual endpoint is left out.
 export function target(run) {
   const endpoint = run.endpoint.replace(/:exec$/, '');
-  return clean(run.actor.name) + (['run', '', run.actor.name].includes(endpoint) ? '' : `/${clean(endpoint)}`);
+  return clean(decoded(run.actor.name)) + (['run', '', run.actor.name].includes(endpoint) ? '' : `/${clean(endpoint)}`);
 }
 
 // took says for how long a worker has had the run, if that is known.
@@ -41,7 +50,7 @@ export function withoutSource(run, message) {
 
 // runTable lists runs. If select is given, it returns the first cell of each run, and that of the header for undefined.
 export function runTable(runs, select) {
-  const columns = { ...(select && { select: select() }), id: 'Run', command: 'Command', by: 'Owner', state: 'State', took: 'Duration', age: 'Started' };
+  const columns = { ...(select && { select: select() }), id: 'Run', command: 'Command', by: 'Owner', state: 'State', took: 'Duration', age: 'Requested' };
   return table(columns, runs, (run) => [
     run.id,
     ...(select ? [select(run)] : []),

@@ -34,7 +34,8 @@ export function lasting(ms) {
 // duration is like lasting, but uses up to two units.
 export function duration(ms) {
   if (ms < 1000) return ms < 1 ? '<1 ms' : `${Math.floor(ms)} ms`;
-  const s = Math.floor(ms / 1000);
+  if (ms < 9950) return `${Number((ms / 1000).toFixed(1))} s`;
+  const s = Math.round(ms / 1000);
   if (s < 60) return `${s} s`;
   const [first, second] = s < 3600 ? [`${Math.floor(s / 60)} min`, `${s % 60} s`] : [`${Math.floor(s / 3600)} h`, `${Math.floor(s / 60) % 60} min`];
   return second.startsWith('0') ? first : `${first} ${second}`;

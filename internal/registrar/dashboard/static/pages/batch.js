@@ -42,7 +42,7 @@ function summary(batch) {
     facts({
       Command: batch.actor && name(batch.actor),
       Owner: batch.by && name(batch.by),
-      Started: time(batch.since),
+      Requested: time(batch.since),
       Duration: duration(batch.ended ? Date.parse(batch.ended) - Date.parse(batch.since) : since(batch.since)),
       Limit: batch.at_once && `${count(batch.at_once, 'run')} at once`,
       'On hold': batch.held && count(batch.held, 'run'),

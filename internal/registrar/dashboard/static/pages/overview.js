@@ -53,12 +53,12 @@ function pools(answer) {
 // showJobs lists the user's work that is not a run.
 function showJobs(slot) {
   const row = (job) => [
-    job.id,
-    link(`explain/${job.id}`, {}, el('code', {}, short(job.id))),
+    job.id ?? `${job.by} ${job.since}`, // Work in Go has no id while it waits.
+    job.id && link(`explain/${job.id}`, {}, el('code', {}, short(job.id))),
     name([job.actor, job.endpoint].filter(Boolean).map(clean).join('/'), { className: 'actor' }), name(job.by),
-    badge(job.waiting ? 'queued' : 'running'), ago(job.since), cancelJob('job', job.id, job.by, live.refresh),
+    badge(job.waiting ? 'queued' : 'running'), ago(job.since), job.id && cancelJob('job', job.id, job.by, live.refresh),
   ];
-  const columns = { id: 'Job', command: 'Command', by: 'Owner', state: 'State', age: 'Started', action: 'Action' };
+  const columns = { id: 'Job', command: 'Command', by: 'Owner', state: 'State', age: 'Requested', action: 'Action' };
   const live = new Live(slot, 'dashboard/work', {}, ({ jobs, more, doubt }) => (jobs?.length > 0 || doubt) && card('jobs', 'Jobs whose clients wait', undefined,
     warning(doubt, 'Some may be missing. '), table(columns, (jobs ?? []).slice(0, maxJobs), row),
     (more || jobs?.length > maxJobs) && note(`These are the first ${count(Math.min(jobs.length, maxJobs), 'job')}.`)));

@@ -58,7 +58,7 @@ function details(run) {
     Repeats: page('runs', run.repeats),
     Group: run.group && name(run.group),
     Priority: run.priority && String(run.priority),
-    Started: time(run.since),
+    Requested: time(run.since),
     Waited: run.begun && duration(Date.parse(run.begun) - Date.parse(run.since)),
     Duration: took(run),
     Ended: time(run.ended),

@@ -69,7 +69,7 @@ export function show(main, query) {
     return [
       warning(answer.doubt, 'Some runs may be missing. '),
       answer.runs.length > 0 && runTable(answer.runs, ids.length > 0 && ((run) => box(ids, run))),
-      footer(answer, query),
+      footer(answer, query, live.query.after),
     ];
   }, searchOn);
 
@@ -83,12 +83,13 @@ export function show(main, query) {
   drawTop();
 }
 
-function footer({ runs, next, searched, oldest }, query) {
+// footer says what was found, and leads to other pages. after is where the answer begins.
+function footer({ runs, next, searched, oldest }, query, after) {
   if (runs.length === 0 && next) return note('Searching older runs…');
   const found = runs.length > 0 ? count(runs.length, 'run') : query.q || query.state ? 'No run matches' : 'There is no run';
   return el('div', { className: 'foot', data: { key: 'foot' } },
     note(found, searched && runs.length < pageSize && ` among ${count(searched, 'run')} searched`, '.', !next && oldest && ` The history reaches back to ${date(oldest)}.`),
     el('div', { className: 'tools' },
-      query.after && link('runs', { ...query, after: '' }, 'Newest runs'),
+      after && link('runs', { ...query, after: '' }, query.after ? 'Newest runs' : 'Search again'),
       next && link('runs', { ...query, after: next }, searched ? 'Search older runs' : 'Older runs')));
 }
