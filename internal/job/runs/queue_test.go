@@ -376,6 +376,26 @@ func TestQueue_refusesAtOnce(t *testing.T) {
 	})
 }
 
+func TestQueue_usesItsOwnManagerIfRegistrarsNameNone(t *testing.T) {
+	t.Parallel()
+	inFarm(t, Limits{}, func(f *farm) {
+		a := f.add("a")
+		if _, err := f.Node.Spawn(f.Context(), "bare", endpoints...); err != nil {
+			f.Fatal(err)
+		}
+		f.cluster.Cut(a.node, nil) // The node misses one question.
+		_, _ = f.List(f.Context(), journal.RunQuery{ID: identity.New().String(), Limit: 1})
+		f.cluster.Heal()
+		if keepers, err := f.keepers(f.Context()); err != nil || len(keepers) > 0 {
+			f.Fatalf("the keepers are %v, %v; want none", keepers, err)
+		}
+		spec := job.Spec{Endpoint: "sleep", Arg: []byte("1"), Unattended: Forever}
+		if run, err := (Client{Node: a.node}).Queue(a.node.As(f.Context(), "alice", identity.New()), "bare", spec); err != nil || f.verdict(run) != "ok" {
+			f.Errorf("the run is %q, %v", run.State, err)
+		}
+	})
+}
+
 func TestQueue_passesOverDeadNode(t *testing.T) {
 	inFarm(t, Limits{}, func(f *farm) {
 		a, b := f.add("a"), f.add("b")

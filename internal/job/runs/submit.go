@@ -150,14 +150,13 @@ func (c Client) queueThroughNode(ctx context.Context, name string, spec job.Spec
 	if refusal != nil {
 		return run, refusal
 	}
-	keepers, err := c.keepers(ctx) // No actor has a manager of this release beside it.
-	if err != nil {
+	// No actor has a manager of this release beside it. This node comes last, because registrars leave out a keeper that
+	// has been slow to answer them.
+	keepers, failure := c.keepers(ctx)
+	if slices.ContainsFunc(append(keepers, c.Node.ID().Node), try) {
 		return run, err
 	}
-	if slices.ContainsFunc(keepers, try) {
-		return run, err
-	}
-	return run, cmp.Or(refusal, ErrNoQueue)
+	return run, cmp.Or(refusal, failure, ErrNoQueue)
 }
 
 // oldestActors returns the ids of actors, those on the oldest nodes first. All clients thus choose the same node for
