@@ -41,11 +41,14 @@ func TestPoolList_countEachWaitingJobAndRunOnce(t *testing.T) {
 	_, gateway := c.gateway(bin, "g")
 	run := c.node(bin, "exec", "-d", "gate", "--", "run")
 	c.startCommand(bin, "exec", "gate", "--", "job")
-	p := c.awaitPool("gate", func(p *httpapi.NamedPool) bool { return len(p.Jobs) == 2 && p.Jobs[1].MemoryBytes > 0 })
+	// The busy pool may count the job for a moment after the other one has taken it.
+	p := c.awaitPool("gate", func(p *httpapi.NamedPool) bool {
+		return len(p.Jobs) == 2 && p.Jobs[1].MemoryBytes > 0 && p.Waiting == 0
+	})
 	if first, second := p.Jobs[0], p.Jobs[1]; !first.Run || !strings.HasSuffix(first.Job.String(), run) || second.Run || first.Node == second.Node {
 		t.Errorf("the jobs are %+v, want the run %s and a job", p.Jobs, run)
 	}
-	if p.Waiting != 0 || p.Running != 2 || p.Workers != 2 || len(p.Nodes) != 2 || *p.WaitSeconds != 0 {
+	if p.Running != 2 || p.Workers != 2 || len(p.Nodes) != 2 || *p.WaitSeconds != 0 {
 		t.Errorf("with two jobs: %+v", p)
 	}
 
