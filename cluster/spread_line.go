@@ -40,7 +40,7 @@ func (d *dispatch) open(o spread.Order) bool {
 	// with it.
 	caller := o.Job.Caller
 	if !o.Line.IsOld {
-		caller.ID = identity.New()
+		caller.ID = o.Line.Backlog()
 	}
 	return d.node.spreading.begin(func() { l.run(d.as(caller)) })
 }

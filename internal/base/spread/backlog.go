@@ -1,6 +1,10 @@
 package spread
 
-import "time"
+import (
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+)
 
 // Timing of a backlog.
 const (
@@ -60,7 +64,7 @@ type backlog struct {
 
 	counts
 
-	number uint64 // See Demand.Backlog.
+	id identity.UUID // See [Line.Backlog].
 
 	sweptAt time.Time // When it last swept, or zero.
 	movable int       // How many more lines this sweep may move.
@@ -93,8 +97,7 @@ func (d *Dispatcher) newBacklog(key backlogKey, wants []string) *backlog {
 	if d.backlogs == nil {
 		d.backlogs = make(map[backlogKey]*backlog)
 	}
-	d.serial++
-	b := &backlog{d: d, number: d.serial, key: key, wants: wants, targets: make(map[*actor]*target)}
+	b := &backlog{d: d, id: identity.New(), key: key, wants: wants, targets: make(map[*actor]*target)}
 	d.backlogs[key] = b
 	d.all.pushBack(&b.inAll, b)
 	return b

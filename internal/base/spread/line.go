@@ -94,6 +94,10 @@ func (s *target) open(j *Job, isTicket bool) *Line {
 // Wants returns the endpoints of which the jobs of l need one, as far as they are known.
 func (l *Line) Wants() []string { return l.target.backlog.wants }
 
+// Backlog returns the id of the caller in whose name l is opened, unless it is old. All lines of a backlog have the same,
+// so that the reports of their pools can be compared.
+func (l *Line) Backlog() identity.UUID { return l.target.backlog.id }
+
 // Flush returns the Demand that l must send, if ok is true. The first call returns the argument of its context.
 func (d *Dispatcher) Flush(now time.Time, l *Line) (demand Demand, ok bool) {
 	if !l.isDirty || l.state == closed {
@@ -110,9 +114,6 @@ func (d *Dispatcher) Flush(now time.Time, l *Line) (demand Demand, ok bool) {
 	}
 	if first != nil {
 		demand.Waited = now.Sub(first.Since)
-	}
-	if l.state == opening {
-		demand.Backlog = b.number
 	}
 	if l.state == opening && b.jobs.len() == 1 && !l.IsOld && !l.isMuted {
 		l.job, demand.Only = first, new(first.Caller.ID)

@@ -57,7 +57,7 @@ func OwnerOf(caller string) string {
 // TypeNotAllowed is the label of the error with which a pool or an entity refuses a caller.
 const TypeNotAllowed = "pool_not_allowed"
 
-// A Demand tells a pool the present state of a backlog.
+// A Demand tells a pool the present state of a backlog. It cannot get new fields, because released pools refuse them.
 type Demand struct {
 	Jobs    int           `cbor:"jobs,omitempty"`    // How many of its jobs count toward the limits of this pool.
 	Waited  time.Duration `cbor:"waited,omitempty"`  // How long its oldest job has waited.
@@ -65,9 +65,6 @@ type Demand struct {
 	Muted   bool          `cbor:"muted,omitempty"`   // It uses a pass and wants no calls, but a new Status.
 	Modest  bool          `cbor:"modest,omitempty"`  // The pool shall start no sleeping worker for it while Jobs is 0.
 	Last    bool          `cbor:"last,omitempty"`    // It leaves when the jobs that it has announced have arrived.
-
-	// Backlog is set in the first Demand. It tells the backlog from the others of its node for the same name.
-	Backlog uint64 `cbor:"backlog,omitempty"`
 
 	// Only may be set in the first Demand. If the first Status then has a call, this caller sends a job without a
 	// Reply, and the Demand counts as the last.

@@ -17,15 +17,9 @@ type Pool struct {
 // A Wait says how long the oldest job of a backlog has waited at most. A pool does not learn that another one has taken
 // that job, so the shortest Wait of a backlog is the true one.
 type Wait struct {
-	Backlog Backlog       `cbor:"1,keyasint,omitzero"` // If zero, Age is exact, and that of a job without a backlog.
+	Backlog identity.UUID `cbor:"1,keyasint,omitzero"` // If zero, Age is exact, and that of a job without a backlog.
 	Age     time.Duration `cbor:"2,keyasint,omitempty"`
 	HasJobs bool          `cbor:"3,keyasint,omitempty"` // Some of its jobs count at this pool.
-}
-
-// A Backlog identifies a backlog of package spread among those for one name.
-type Backlog struct {
-	Node   identity.UUID `cbor:"1,keyasint"`
-	Number uint64        `cbor:"2,keyasint"`
 }
 
 // A Job is a job that has a worker.
@@ -45,9 +39,9 @@ type Job struct {
 
 // LongestWait returns how long the oldest job has waited, given the waits at all pools of a name.
 func LongestWait(waits []Wait) (longest time.Duration) {
-	backlogs := make(map[Backlog]Wait)
+	backlogs := make(map[identity.UUID]Wait)
 	for _, w := range waits {
-		if w.Backlog == (Backlog{}) {
+		if w.Backlog == (identity.UUID{}) {
 			longest = max(longest, w.Age)
 			continue
 		}

@@ -9,8 +9,7 @@ import (
 
 func TestLongestWait(t *testing.T) {
 	t.Parallel()
-	node := identity.New()
-	a, b := Backlog{node, 1}, Backlog{node, 2}
+	a, b := identity.New(), identity.New()
 	for _, c := range []struct {
 		name  string
 		waits []Wait
@@ -19,7 +18,7 @@ func TestLongestWait(t *testing.T) {
 		{"nothing waits", nil, 0},
 		{"jobs without a backlog", []Wait{{Age: 3}, {Age: 7}}, 7},
 		{"another pool has taken the oldest job", []Wait{{a, 9, true}, {a, 2, false}}, 2},
-		{"two backlogs of one node", []Wait{{a, 9, true}, {b, 2, true}, {Age: 5}}, 9},
+		{"two backlogs", []Wait{{a, 9, true}, {b, 2, true}, {Age: 5}}, 9},
 		{"an empty backlog keeps its place", []Wait{{a, 9, false}, {a, 8, false}, {b, 1, true}}, 1},
 	} {
 		if got := LongestWait(c.waits); got != c.want {

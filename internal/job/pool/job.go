@@ -11,10 +11,10 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/base/value"
-	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/pool/scheduler"
 	"github.com/tandem-actors/tandem/telemetry"
@@ -38,7 +38,7 @@ type job struct {
 	stream   *duplex  // Its messages from and to a worker; nil if it has none.
 	program  *program // What the job runs, if the program has no protocol.
 
-	backlog       work.Backlog             // Set if the caller is a backlog.
+	backlog       identity.UUID            // Set if the caller is a backlog.
 	isReservation bool                     // The caller waits for a [Reservation].
 	cpu           atomic.Pointer[cpuStart] // nil until its processor time counts.
 

@@ -8,7 +8,6 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/internal/base/spread"
-	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job/pool/scheduler"
 )
 
@@ -61,7 +60,7 @@ func (e *Entrance) serveBacklog(ctx context.Context, c *cluster.Child[spread.Sta
 	}
 	return e.keepCaller(ctx, func(j *job, wg *sync.WaitGroup) (err error) {
 		p.mu.Lock()
-		j.backlog = work.Backlog{Node: c.Peer().Node.UUID, Number: d.Backlog}
+		j.backlog = c.Peer().UUID
 		p.join(j, scheduler.Input{Demand: &d})
 		first, ok := e.status(j)
 		isDone := first.Calls > 0 && d.Only != nil

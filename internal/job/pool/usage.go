@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/base/work"
 )
@@ -69,7 +70,7 @@ func (p *Pool) describeWork(withJobs bool) (w work.Pool) {
 			continue
 		}
 		w.Waiting += waiter.Jobs
-		if j.backlog != (work.Backlog{}) {
+		if j.backlog != (identity.UUID{}) {
 			w.Waits = append(w.Waits, work.Wait{Backlog: j.backlog, Age: age, HasJobs: waiter.Jobs > 0})
 		} else if waiter.Jobs > 0 {
 			longest = max(longest, age)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/work"
 )
 
@@ -40,7 +41,7 @@ func TestDescribeWork_marksSharedWorkersAndLeavesOutReservations(t *testing.T) {
 	wg.Go(func() { _ = s.far.Spread(ctx, "pool", call) })
 	s.await("a waiting job", func() bool { return s.pool.Stats().Queued == 2 })
 	w := s.pool.describeWork(false)
-	if w.Waiting != 1 || len(w.Waits) != 1 || w.Waits[0].Backlog.Number == 0 || w.Waits[0].Backlog.Node != s.far.ID().Node.UUID {
+	if w.Waiting != 1 || len(w.Waits) != 1 || w.Waits[0].Backlog == (identity.UUID{}) {
 		t.Errorf("with a waiting job: %+v, want it with its backlog", w)
 	}
 	if got := work.LongestWait(w.Waits); got > time.Since(begun) {
