@@ -235,3 +235,15 @@ func TestLocal_allowsActionsUnlessTheyAreTurnedOff(t *testing.T) {
 		})
 	}
 }
+
+// Earlier releases printed nothing but the id.
+func TestLinks_stayOutOfThePipeOfAnID(t *testing.T) {
+	t.Parallel()
+	o := newRunCluster(t)
+	o.worker("worker")
+	cmd := exec.CommandContext(soon(t), filepath.Join(bin, "node"), "exec", "-d", "sh", "--", "true")
+	cmd.Env = append(os.Environ(), o.env...)
+	if out, err := cmd.CombinedOutput(); err != nil || !regexp.MustCompile("^"+wholeID+"\n$").Match(out) {
+		t.Errorf("exec -d 2>&1 prints %q, %v", out, err)
+	}
+}

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"os"
 	"sync"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -45,7 +47,9 @@ func (e *execution) superviseRun(ctx context.Context) error {
 		if ctx.Err() == nil {
 			_, err := fmt.Fprintln(e.Stdout, e.run.ID)
 			if err == nil {
-				e.printLink()
+				if !isOnePipe(e.Stdout, e.Stderr) { // A script with 2>&1 would take the link for a part of the id.
+					e.printLink()
+				}
 				return nil
 			}
 			stop(fmt.Errorf("print the id of the run: %w", err))
@@ -95,6 +99,19 @@ func (e *execution) printLink() {
 	if e.Links != nil {
 		fmt.Fprint(e.Stderr, cli.LinkLine(e.Links().Run(e.run.ID)))
 	}
+}
+
+// isOnePipe reports whether a and b write to the same pipe.
+func isOnePipe(a, b io.Writer) bool {
+	pipe := func(w io.Writer) os.FileInfo {
+		if f, ok := w.(*os.File); ok {
+			if info, err := f.Stat(); err == nil && info.Mode()&(os.ModeNamedPipe|os.ModeSocket) != 0 {
+				return info
+			}
+		}
+		return nil
+	}
+	return os.SameFile(pipe(a), pipe(b))
 }
 
 // noteQueued tells the user if the run is still queued after a moment. The caller must call stop.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -16,6 +17,7 @@ var manyRuns = flag.Int("runs", 18_000, "how many runs the batch of TestLongRout
 
 // With -runs 100000 -v, this shows how long the routes take. Times depend on the machine, so it does not assert them.
 func TestLongRoutes_countAndSearchALargeBatch(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	o, users := newOffice(t, justAlice)
 	alice, batch, total := users["alice"], identity.New(), *manyRuns
