@@ -59,8 +59,13 @@ func TestBatch_refusesImpossibleWorkOfPools(t *testing.T) {
 	t.Parallel()
 	node := identity.NodeID{Name: "n", UUID: identity.New()}
 	for i, w := range []*work.Pool{
-		nil, {Waiting: math.NaN()}, {Waiting: -1}, {Waiting: math.Inf(1)},
-		{Jobs: []work.Job{{Since: time.Unix(1<<40, 0)}}}, {Jobs: []work.Job{{Memory: -1}}}, {Jobs: []work.Job{{CPU: new(-time.Second)}}},
+		nil,
+		{Waiting: math.NaN()},
+		{Waiting: -1},
+		{Waiting: math.Inf(1)},
+		{Jobs: []work.Job{{Since: time.Unix(1<<40, 0)}}},
+		{Jobs: []work.Job{{Memory: -1}}},
+		{Jobs: []work.Job{{CPU: new(-time.Second)}}},
 	} {
 		b := batch{Version: wireVersion, Node: node, PoolWork: []*work.Pool{w}}
 		if err := b.check(node.UUID.String()); (err == nil) != (i == 0) {

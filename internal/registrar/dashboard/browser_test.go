@@ -15,10 +15,10 @@ import (
 // chromium is the browser of all tests that need no flags for it.
 var chromium browser.Shared
 
-// open opens url in a tab that ends with the test.
-func open(t *testing.T, url string) *browser.Page {
+// open opens address in a tab that ends with the test.
+func open(t *testing.T, address string) *browser.Page {
 	t.Helper()
-	return &browser.Page{TB: t, Tab: chromium.Open(t, url)}
+	return &browser.Page{TB: t, Tab: chromium.Open(t, address)}
 }
 
 // withAnswer returns the address of a registrar behind a proxy, which answers the requests for path itself.
