@@ -147,7 +147,7 @@ func TestDashboard_screenshot(t *testing.T) {
 	s := newStudio(t)
 	s.worker("gpu-2")
 	p := s.logIn("bob", "")
-	p.Look(1360, 1010, "light")
+	p.Look(1360, 1022, "light")
 	s.batch("index the manuals", 400, mostlyGood)
 	var jobs []*watched
 	for i := range 50 {

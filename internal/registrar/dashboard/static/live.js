@@ -85,7 +85,8 @@ export class Live {
         if (error.status < 500) this.answer = undefined;
       }
       this.draw();
-      return this.refusal ? 3000 : pause(this.answer);
+      if (this.refusal) return 3000;
+      return this.answer.counting ? 100 : pause(this.answer); // The registrar has sent a part, and will soon have the rest.
     });
   }
 

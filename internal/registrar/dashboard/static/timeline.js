@@ -141,7 +141,8 @@ export class Timeline {
     const bars = [];
     for (const t of tasks.toSorted((a, b) => a.begin - b.begin)) {
       const lane = lanes.get(t.actor.node.uuid);
-      let row = t.row ?? lane.free.findIndex((end) => !(end > t.begin));
+      const isFree = (end) => !(end > t.begin);
+      let row = t.row !== undefined && isFree(lane.free[t.row]) ? t.row : lane.free.findIndex(isFree); // A bar keeps its row if it can.
       if (row < 0) row = lane.free.length;
       t.row = row = Math.min(row, this.rows - 1);
       lane.free[row] = Math.max(lane.free[row] ?? 0, t.end ?? Infinity);

@@ -26,7 +26,7 @@ export function show(main, query, id) {
       summary(batch),
       failures(batch),
     ];
-  }, (batch) => (batch.over && !batch.counting ? 5000 : 1000));
+  }, (batch) => (batch.over ? 5000 : 1000));
 }
 
 // runsIn lists runs without the label that they all have.
