@@ -29,8 +29,7 @@ func fits(p *browser.Page) {
 // Each page fits a desktop and a phone, and axe-core finds no serious fault in the light or in the dark. With -pictures,
 // this test makes a picture of each.
 func TestLongDashboard_everyPageIsAccessible(t *testing.T) {
-	testkit.Long(t)
-	t.Parallel()
+	testkit.Long(t) // It runs alone, because its browser takes the processors from other trials.
 	s := newStudio(t)
 	s.batch("last night", 400, mostlyGood)
 	failed := s.queue("alice", "actors/model/embed", map[string]any{"page": 12, "model": "large"})
@@ -92,8 +91,7 @@ func TestLongDashboard_everyPageIsAccessible(t *testing.T) {
 
 // All hostile texts together are the arguments, the output, the result, the error and the reason of runs.
 func TestLongDashboard_hostileTextsStayText(t *testing.T) {
-	testkit.Long(t)
-	t.Parallel()
+	testkit.Long(t) // It runs alone, because its browser takes the processors from other trials.
 	s := newStudio(t)
 	const markup = `<img src=x onerror=alert(1)>`
 	text := markup

@@ -227,7 +227,7 @@ func TestDashboard_selectsAndCancelsRunsByKeyboard(t *testing.T) {
 	p.Type(kb.Enter, "#run-facts div:nth-child(n+3) a:has(code)")
 	p.Type(kb.Enter, "button", "Pause")
 	p.Shows(".heading .badge", "paused")
-	p.Run(`history.go(-2)`)
+	p.Run(`setTimeout(() => history.go(-2))`) // The page must answer before it goes.
 	p.Shows("#run-states [aria-current]", "Queued")
 	p.Until(`document.querySelector("#run-filter").value === "label:tonight"`)
 
@@ -313,8 +313,7 @@ func TestDashboard_followsSearchesAndSavesALog(t *testing.T) {
 
 // A browser opens at most six connections to one host, for all of its tabs together.
 func TestLongDashboard_tenTabsStayLive(t *testing.T) {
-	testkit.Long(t)
-	t.Parallel()
+	testkit.Long(t) // It runs alone, because its browser takes the processors from other trials.
 	s := newStudio(t)
 	tabs := []*browser.Page{s.logIn("bob", "")}
 	for len(tabs) < 10 {

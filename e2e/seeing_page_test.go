@@ -22,7 +22,7 @@ func (s *scene) open() page {
 	p := &browser.Page{TB: s.t, Tab: browser.Open(s.t, s.HTTP)}
 	testkit.Eventually(s.t, "bars of the work", func() bool {
 		return browser.Eval[bool](p, `(() => {
-			const now = document.querySelector('#lanes').getBoundingClientRect().right - 56;
+			const now = document.querySelector('#lanes')?.getBoundingClientRect().right - 56;
 			const bars = [...document.querySelectorAll('.bars .running')];
 			return bars.length >= 3 && bars.every((b) => b.getBoundingClientRect().left < now - 30);
 		})()`)

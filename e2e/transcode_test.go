@@ -37,7 +37,7 @@ func TestTranscode_J01_J03_J20_halfOfTheClientsLeave(t *testing.T) {
 
 func TestLongTranscode_J01_J03_J20_halfOfManyClientsLeave(t *testing.T) {
 	testkit.Long(t)
-	t.Parallel()
+	// It runs alone, because its many processes take the processors from other trials.
 	halfLeave(t, 100)
 }
 

@@ -56,7 +56,7 @@ func TestLongRuns_largeOutputsWaitForMemory(t *testing.T) {
 	}
 	testkit.Eventually(w, "the stream has freed its memory", func() bool { return w.gateway.outputs.Used() == held })
 	w.expect(200, `"result":"xxx`, "GET "+path, "")
-	if got := status(); !strings.HasSuffix(got, ": ok") {
+	if got := status(); !strings.Contains(got, "Run "+r.resp.Header.Get(headerRun)+": ok") {
 		t.Errorf("an MCP client gets %.200q", got)
 	}
 	testkit.Eventually(w, "the answers have freed their memory", func() bool { return w.gateway.outputs.Used() == held })

@@ -134,7 +134,7 @@ func TestOwners_getNothingOfEachOther(t *testing.T) {
 	hers.open = o.run("alice", identity.New(), identity.UUID{}, script{Wait: true})
 	users["root"].expect("dashboard/runs/cancel", fmt.Sprintf(`{"reason":"all","ids":[%q,%q]}`, his.open, hers.open), 200, `"canceled":2`)
 	users["root"].await("dashboard/explain/"+hers.open, his.open)
-	alice.await("dashboard/explain/"+hers.open, `"path"`)
+	alice.await("dashboard/runs/"+hers.open, `"path"`)
 	check("after the cancels")
 }
 

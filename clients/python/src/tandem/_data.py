@@ -44,7 +44,7 @@ class RunError:
     """Why a run has failed."""
 
     type: str
-    """The type of the error in the language of the worker, such as KeyError. It may be empty, as may source and stack."""
+    """The type of the error in the language of the worker, such as KeyError. It may be empty."""
     message: str
     source: str
     """The actor in which it arose, as name@node."""
