@@ -111,7 +111,7 @@ func (d *Dashboard) cancel(w http.ResponseWriter, r *http.Request, u user) error
 	case errors.Is(err, errNotOwn) && u.sees == "":
 		return u.notYours()
 	case errors.Is(err, errNotOwn), errors.Is(err, fault.ErrNotFound):
-		return notFound("it has ended")
+		return notFound("nothing that runs has this id").WithHint("it may have ended; its page says how")
 	case errors.As(err, new(*web.Problem)), errors.As(err, new(*journal.AmbiguousError)):
 		return err
 	case errors.Is(err, fault.ErrUnreachable):
@@ -137,7 +137,7 @@ func (d *Dashboard) aim(ctx context.Context, c *Cancel, id string, u user) (err 
 		}
 	}
 	if !journal.IsID(id) {
-		return notFound("the actor has ended")
+		return notFound("%.40q is not an id", id)
 	}
 	if c.ID = id; u.sees != "" && !parseID(id, new(identity.UUID)) {
 		c.ID, err = d.wholeID(ctx, id, u)

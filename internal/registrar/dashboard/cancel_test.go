@@ -66,7 +66,8 @@ func TestCancel_needsAReasonAndTheFlag(t *testing.T) {
 		{uuid, w.HTTPURL, `{"reason":" "}`, http.StatusUnprocessableEntity, "a reason of 1 to 1024 bytes is needed"},
 		{uuid, w.HTTPURL, `{"reason":"it","by":"\u0007"}`, http.StatusUnprocessableEntity, "your name: name"},
 		{uuid, w.HTTPURL, `no`, http.StatusBadRequest, "cannot be read"},
-		{"01a282e3-bd79-7b98-bcf9-ad2efe003c82", w.HTTPURL, `{"reason":"it"}`, http.StatusNotFound, `"it has ended"`},
+		{"01a282e3-bd79-7b98-bcf9-ad2efe003c82", w.HTTPURL, `{"reason":"it"}`, http.StatusNotFound, `"nothing that runs has this id"`},
+		{"echo", w.HTTPURL, `{"reason":"it"}`, http.StatusNotFound, "is not an id"},
 		{uuid, "http://example.org", `{"reason":"it"}`, http.StatusForbidden, "web pages of other sites may not change anything"},
 		{uuid, w.HTTPURL, `{"reason":"it","by":"alice"}`, http.StatusNoContent, ""},
 		{w.uuid("other"), w.HTTPURL, `{"reason":"` + strings.Repeat("語", 200) + `"}`, http.StatusNoContent, ""}, // As much as the page lets one write.
