@@ -14,7 +14,7 @@ const maxWidth = 400
 // telling matches the lines that explain a failure, the most useful kind first.
 var telling = []*regexp.Regexp{
 	// Go's runtime, with the tests that a timeout found running, the race detector, and the compiler.
-	regexp.MustCompile(`^(panic: |fatal error: |WARNING: DATA RACE|did not end$|Test\S+ \(\w+\)$|\S+\.go:\d+:\d+: )`),
+	regexp.MustCompile(`^(panic: |fatal error: |SIG[A-Z]+: |WARNING: DATA RACE|did not end$|Test\S+ \(\w+\)$|\S+\.go:\d+:\d+: )`),
 	// The test runners that our tests start: pytest, node --test and testscript.
 	regexp.MustCompile(`^(_+ test\S+ _+$|E  |>  |(FAILED|ERROR) \S+\.py|✖ |\w*Error( \[\w+\])?: |FAIL: )`),
 	// The messages of a test, without what it quotes from the logs of servers.
@@ -23,6 +23,8 @@ var telling = []*regexp.Regexp{
 
 var (
 	quotedLog = regexp.MustCompile(`\{"time":|time=\S+ level=| printed:$`)
+	// processEnd matches what go test and Go's runtime say when a process has ended before its tests.
+	processEnd = regexp.MustCompile(`^(signal: |exit status |fatal error: |SIG[A-Z]+: )`)
 	// traceStart matches the line before the stack of a panic, or of one side of a race.
 	traceStart = regexp.MustCompile(`^(panic: |(Previous )?(?i:read|write) at 0x)`)
 	traceFrame = regexp.MustCompile(`^\S+\.go:\d+ \+0x`)
@@ -66,6 +68,13 @@ func causes(results []*result) []*result {
 	unfinished = slices.DeleteFunc(unfinished, func(r *result) bool {
 		return slices.ContainsFunc(failed, func(f *result) bool { return f.pkg == r.pkg })
 	})
+	for _, r := range results {
+		// What has ended a test's process counts as output of the package, or of the test that has printed last.
+		isBeside := func(u *result) bool { return u != r && u.pkg == r.pkg }
+		if !r.running && slices.ContainsFunc(r.output, processEnd.MatchString) && slices.ContainsFunc(unfinished, isBeside) {
+			failed = append(failed, r)
+		}
+	}
 	return append(failed, unfinished...)
 }
 

@@ -55,6 +55,11 @@ func TestBrief_namesFailuresWithTheirTellingLines(t *testing.T) {
 		},
 		{"a test that was cut off", line("run", "TestA") + line("fail", ""), 5, "FAIL p TestA\n    did not end\n"},
 		{
+			"a process that was killed",
+			line("run", "TestA") + failing("", "signal: killed\n"),
+			5, "FAIL p\n    signal: killed\nFAIL p TestA\n    did not end\n",
+		},
+		{
 			"too many",
 			line("fail", "TestA") + line("fail", "TestB") + line("fail", "TestC") + line("fail", "TestD"),
 			3, "FAIL p TestA\nFAIL p TestB\nand 2 more\n",
