@@ -130,9 +130,11 @@ func TestRoutes_logComesInPartsAndLeavesNoEvents(t *testing.T) {
 			text.WriteString(p.Text)
 		}
 	}
+	// The page is read before the cancel. Right after it, the history may lack the end, and the page attaches for that.
+	alice.expect("dashboard/runs/"+id, "", 200)
 	alice.expect("dashboard/cancel/"+id, because, 204)
 	alice.await(path+"?after=1200", `"over":true`)
-	alice.await("dashboard/runs/"+id, `"path"`)
+	alice.await("v1/events", "enough")
 	if events := alice.expect("v1/events", "", 200, "enough"); strings.Contains(events, "attach") {
 		t.Errorf("reading has left events: %s", events)
 	}
