@@ -2,6 +2,7 @@ package transport
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -63,8 +64,28 @@ func newDirectConn(tcp *net.TCPConn) *directConn {
 	return &directConn{tcp: s, stream: s, closed: make(chan struct{})}
 }
 
-// send writes one message. After the handshake, it never blocks.
+// send writes one message, and those that sendLater has held back. After the handshake, it never blocks.
 func (c *directConn) send(kind byte, data []byte) error {
+	return cmp.Or(c.write(kind, data), c.tcp.release(0))
+}
+
+// sendLater is send for a message that another one follows at once. They may then share a system call. The caller must
+// call send or sendHeld next.
+func (c *directConn) sendLater(kind byte, data []byte) error {
+	c.tcp.hold()
+	return cmp.Or(c.write(kind, data), c.tcp.release(maxHeld))
+}
+
+// sendHeld writes the messages that sendLater has held back. If that fails, it ends the connection, and the bus resends
+// them.
+func (c *directConn) sendHeld() {
+	if c.tcp.release(0) != nil {
+		c.shutdown()
+	}
+}
+
+// write passes one message to the stream.
+func (c *directConn) write(kind byte, data []byte) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.isUsed.Store(true)
@@ -75,6 +96,9 @@ func (c *directConn) send(kind byte, data []byte) error {
 	_, err := c.stream.Write(message)
 	return err
 }
+
+// fullBatches has memory for batches that are about full, such as those with the parts of a large value.
+var fullBatches = sync.Pool{New: func() any { return new([batchSize]byte) }}
 
 var errNotANode = errors.New("what it sends is not a message of a node")
 
@@ -88,7 +112,11 @@ func readMessage(from io.Reader, head []byte, limit uint32) (kind byte, data []b
 	if size > limit {
 		return 0, nil, errNotANode
 	}
-	data = make([]byte, min(size, maxPrealloc))
+	if size > batchSize*3/4 && size <= batchSize {
+		data = fullBatches.Get().(*[batchSize]byte)[:size]
+	} else {
+		data = make([]byte, min(size, maxPrealloc))
+	}
 	_, err = io.ReadFull(from, data)
 	for have := len(data); err == nil && have < int(size); have = len(data) {
 		data = append(data, make([]byte, min(int(size)-have, have))...)
@@ -106,7 +134,11 @@ func (c *directConn) readLoop(p *Port) (isBroken bool) {
 		if err != nil || Class(kind) > Data { // Any other kind, such as kindBye, ends the connection in order.
 			return err != nil && !c.isEnded.Load()
 		}
+		isReusable := cap(data) == batchSize && p.isCopied(data)
 		p.receiveFrom(c.peer.id, Class(kind), data)
+		if isReusable {
+			fullBatches.Put((*[batchSize]byte)(data[:batchSize]))
+		}
 	}
 }
 
@@ -149,57 +181,4 @@ func (c *directConn) shutdown() {
 func (c *directConn) close() {
 	_ = c.tcp.Close() // Batches that have not arrived are resent over the bus.
 	close(c.closed)
-}
-
-// A socket is a TCP connection whose Write never blocks: data that the kernel does not take at once goes to a
-// backlog. A port has one writer for all peers, so a peer that does not read must not hold it up.
-type socket struct {
-	*net.TCPConn
-	writeNow   func([]byte) int // writes as much as the kernel takes without blocking
-	isBuffered bool             // false during the handshake, when Write blocks as usual
-	needsFlush chan struct{}    // signals writeLoop that there is a backlog
-
-	mu      sync.Mutex // guards the fields below, and calls of writeNow
-	backlog []byte
-	waiting int // bytes in backlog, plus those that flush is writing
-}
-
-var errBacklog = errors.New("the peer does not read")
-
-// Write implements [io.Writer]. Errors of the connection are returned by flush instead.
-func (s *socket) Write(data []byte) (int, error) {
-	if !s.isBuffered {
-		return s.TCPConn.Write(data)
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	rest := data
-	switch {
-	case s.waiting == 0: // Otherwise a direct write would overtake the backlog.
-		rest = rest[s.writeNow(rest):]
-	case s.waiting > maxBacklog:
-		return 0, errBacklog
-	}
-	if len(rest) > 0 {
-		s.backlog = append(s.backlog, rest...)
-		s.waiting += len(rest)
-		select {
-		case s.needsFlush <- struct{}{}:
-		default: // A signal is already pending.
-		}
-	}
-	return len(data), nil
-}
-
-// flush writes the backlog, and may block. directConn.shutdown interrupts it with a deadline.
-func (s *socket) flush() error {
-	s.mu.Lock()
-	data := s.backlog
-	s.backlog = nil
-	s.mu.Unlock()
-	n, err := s.TCPConn.Write(data)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.waiting -= n
-	return err
 }

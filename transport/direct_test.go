@@ -292,3 +292,35 @@ func TestDirect_uninvitedClientsGetNoAnswer(t *testing.T) {
 		_ = conn.Close()
 	}
 }
+
+// Copies says that the tests keep no frame that begins with "copied".
+func (*end) Copies(frame []byte) bool { return bytes.HasPrefix(frame, []byte("copied")) }
+
+func TestDirect_reusesOnlyTheMemoryOfFramesThatAreCopied(t *testing.T) {
+	t.Parallel()
+	c := newPortPair(t)
+	c.open(nil)
+	c.talk("a direct connection", c.hasDirectConn)
+	const n = 100
+	text := func(i int) string { return strings.Repeat(string(rune('A'+i%26)), 30<<10) }
+	for i := range n {
+		send(t, c.ends[0], c.ends[1], transport.Data, "copied"+text(i))
+		send(t, c.ends[0], c.ends[1], transport.Data, "copied") // It shares a batch with a frame that is kept.
+		send(t, c.ends[0], c.ends[1], transport.Data, "kept")
+		send(t, c.ends[0], c.ends[1], transport.Data, "copied"+text(i))
+		send(t, c.ends[0], c.ends[1], transport.Data, text(i))
+	}
+	var frames [][]byte
+	for range 5 * n {
+		frames = append(frames, testkit.Receive(t, "a frame", c.ends[1].frames).data)
+	}
+	used := map[*byte]bool{}
+	for i := range n {
+		if used[&frames[5*i+3][0]], used[&frames[5*i+4][0]] = true, true; string(frames[5*i+2]) != "kept" || string(frames[5*i+4]) != text(i) {
+			t.Fatalf("the frames of round %d have changed", i)
+		}
+	}
+	if len(used) > 2*n*3/4 {
+		t.Errorf("%d frames have %d places in memory, although half of them are copied", 2*n, len(used))
+	}
+}

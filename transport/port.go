@@ -42,7 +42,8 @@ const (
 // its bus.
 type Receiver interface {
 	// Receive gets a frame from a node. The frames of one node and class arrive once and in the
-	// order in which they were sent. The frame belongs to the receiver.
+	// order in which they were sent. The frame belongs to the receiver, unless that has a method
+	// Copies(frame []byte) bool which has returned true for it. The port then reuses its memory.
 	Receive(from identity.UUID, class Class, frame []byte)
 	// Unreachable reports that the broker found no subscriber for a control frame sent to node. The node has
 	// ended, is cut off, or is so new that this node's broker does not know it yet. The frame is sent again
@@ -100,15 +101,16 @@ type Port struct {
 
 	mu                sync.Mutex // guards all below
 	table             *table
-	direct            *direct   // nil until OpenDirect is called
-	timerAt           time.Time // when timer fires; zero if it is not set
-	isAsleep          bool      // the writer is waiting for work
-	isPublishing      bool      // a goroutine is in publish; only one may be at a time
-	publishedAt       time.Time // when the last publish ended
-	framesInAtPublish uint64    // framesIn when the last publish began
-	isBusClosed       bool      // the last publish failed with fault.ErrClosed
-	closed            bool      // Close has been called
-	deadline          time.Time // set by Close; frames that are unpublished by then are dropped
+	direct            *direct     // nil until OpenDirect is called
+	holding           *directConn // may hold back messages; only for the goroutine that may publish
+	timerAt           time.Time   // when timer fires; zero if it is not set
+	isAsleep          bool        // the writer is waiting for work
+	isPublishing      bool        // a goroutine is in publish; only one may be at a time
+	publishedAt       time.Time   // when the last publish ended
+	framesInAtPublish uint64      // framesIn when the last publish began
+	isBusClosed       bool        // the last publish failed with fault.ErrClosed
+	closed            bool        // Close has been called
+	deadline          time.Time   // set by Close; frames that are unpublished by then are dropped
 }
 
 // Stats counts what a [Port] has done since Listen.

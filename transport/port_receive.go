@@ -67,6 +67,18 @@ func (p *Port) receiveFrom(peer identity.UUID, class Class, data []byte) {
 	}
 }
 
+// isCopied reports whether the Receiver will keep no frame of a batch.
+func (p *Port) isCopied(batch []byte) bool {
+	copier, ok := p.receiver.(interface{ Copies(frame []byte) bool })
+	_, frames, err := parseBatch(batch)
+	ok = ok && err == nil
+	for frame := []byte(nil); ok && len(frames) > 0; {
+		frame, frames = nextFrame(frames)
+		ok = copier.Copies(frame)
+	}
+	return ok
+}
+
 // receiveAcks handles a batch without a number, which carries only acknowledgments.
 func (p *Port) receiveAcks(now time.Time, class Class, h *header) {
 	p.mu.Lock()

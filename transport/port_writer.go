@@ -42,6 +42,7 @@ func (p *Port) isDone(now time.Time) bool {
 func (p *Port) publish(now time.Time) bool {
 	msg, ok := p.table.take(now)
 	if !ok {
+		p.sendHeld(nil)
 		return false
 	}
 	via, backup := msg.peer.direct.conn, msg.peer.failover.via
@@ -49,10 +50,12 @@ func (p *Port) publish(now time.Time) bool {
 	if via == nil && p.direct != nil && !p.closed && p.table.shouldOffer(now, msg.peer) {
 		p.direct.invite(msg.peer)
 	}
+	isFollowed := len(msg.data) > batchSize/2 && len(msg.data) <= batchSize && msg.lane.isReady
 	p.isPublishing, p.framesInAtPublish = true, p.framesIn.Load()
 	p.updateIdle()
 	p.mu.Unlock()
-	err := p.transmit(&msg, via, backup)
+	p.sendHeld(via)
+	err := p.transmit(&msg, via, backup, isFollowed)
 	p.mu.Lock()
 	p.isPublishing, p.publishedAt = false, time.Now()
 	p.updateIdle()
@@ -61,19 +64,31 @@ func (p *Port) publish(now time.Time) bool {
 	return true
 }
 
+// sendHeld sends the messages that a direct connection holds back, unless the next message goes over it, too.
+func (p *Port) sendHeld(next *directConn) {
+	if p.holding != nil && p.holding != next {
+		p.holding.sendHeld()
+		p.holding = nil
+	}
+}
+
 // transmit sends msg over the direct connection via, or else over the backup connection, or else over the
-// bus. via and backup may be nil.
+// bus. via and backup may be nil. isFollowed says that msg is a full batch, and that the next one of its lane is ready.
 //
 // A node that has lost its broker also ends its direct connections, unless it is just moving to another
 // broker. Without a broker, other nodes could neither find nor cancel its work.
-func (p *Port) transmit(msg *outMsg, via *directConn, backup Bus) error {
+func (p *Port) transmit(msg *outMsg, via *directConn, backup Bus, isFollowed bool) error {
 	down := p.bus.Err()
 	if via != nil {
 		class := Control
 		if msg.lane != nil {
 			class = msg.lane.class
 		}
-		if (down == nil || p.isMoving(down)) && via.send(byte(class), msg.data) == nil {
+		send := via.send
+		if p.holding = nil; isFollowed {
+			send, p.holding = via.sendLater, via
+		}
+		if (down == nil || p.isMoving(down)) && send(byte(class), msg.data) == nil {
 			return nil
 		}
 		via.shutdown() // The message goes another way, and the connection's goroutines detach it.
