@@ -432,19 +432,31 @@ class _Input:
         if not self.data:
             raise EOFError
 
-    def read(self, size: int, may_be_view: bool = False) -> Any:
-        start = self.data[self.at:self.at + size]
-        self.at += size
-        if (done := len(start)) == size:
-            return start
+    def read(self, size: int, receive: Any = None) -> Any:
+        """Returns the next bytes. If they are many, receive(size) may yield views for them and return another value."""
+        if self.at + size <= len(self.data):
+            self.at += size
+            return self.data[self.at - size:self.at]
+        if receive:
+            views = receive(size)
+            try:
+                while True:
+                    self.read_into(next(views))
+            except StopIteration as end:
+                return end.value
         whole = io.BytesIO(bytes(size))  # Unlike a bytearray, it becomes bytes without a copy.
         with whole.getbuffer() as view:
-            view[:done] = start
-            while done < size:
-                if not (count := os.readv(3, [view[done:]])):
-                    raise EOFError
-                done += count
-        return whole.getbuffer() if may_be_view else whole.getvalue()
+            self.read_into(view)
+        return whole.getvalue()
+
+    def read_into(self, view: memoryview) -> None:
+        start = self.data[self.at:self.at + len(view)]
+        self.at += (done := len(start))
+        view[:done] = start
+        while done < len(view):
+            if not (count := os.readv(3, [view[done:]])):
+                raise EOFError
+            done += count
 
     def read_base64(self, size: int) -> str:
         text = ""
@@ -1060,7 +1072,7 @@ class _Worker:
         self.are_async: set[str] = set()
         self.take_bytes: set[str] = set()
         self.binary = False
-        self.takes_views = False  # The package tandem sets it, to get large bytes as memory that its arrays can use.
+        self.receive_bytes: Any = None  # The package tandem sets it, to get large values without a copy; see _Input.
         self.jobs: dict[int, Job] = {}
         self.children: dict[int, int] = {}  # The job of each child process, if concurrency is above 1.
         self.reap_since: float | None = None  # When the latest canceled job began, until its children are reaped.
@@ -1157,7 +1169,7 @@ class _Worker:
         size = frame.get("bytes", 0)
         if "bytes" in frame:
             member = "arg" if kind == "call" else "value"
-            frame[member] = pipe.read(size, self.takes_views) if job and job._binary else pipe.read_base64(size)
+            frame[member] = pipe.read(size, self.receive_bytes) if job and job._binary else pipe.read_base64(size)
         if kind == "ping" and self.jobs and self.concurrency == 1:
             self.write(_frame('"pong"'))  # The job may have the main thread.
         elif kind == "ping":  # The answer proves that the main thread could start a job.

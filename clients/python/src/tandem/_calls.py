@@ -21,7 +21,7 @@ from ._io import T, Work
 from ._job import AsyncJob
 from ._map import AsyncResults
 from ._order import Order
-from ._tagged import copied
+from ._tagged import copied, receive
 from ._tied import UNATTENDED, TiedRun
 
 if TYPE_CHECKING:
@@ -177,7 +177,7 @@ class Caller:
                 job = self._tied_run(gateway, message)
             else:
                 job = self._job(gateway, message, timeout)
-                job._gives_views = True
+                job._receive = receive
             try:
                 return await use(job)
             except (Unavailable, NotFound) as error:  # A pool that drains is not found.

@@ -54,7 +54,7 @@ class AsyncJob(Generic[V]):
     _kind = "contexts"  # Its routes are below /v1/contexts.
     _is_program = False
     _checks_exit = True
-    _gives_views = False  # See FrameReader.
+    _receive: _wire.Receive | None = None  # See FrameReader.
 
     # The state of a new job. Setting all of it for each call would take time.
     _parent = NO_PARENT
@@ -261,7 +261,7 @@ class AsyncJob(Generic[V]):
     async def _connect(self, request: Request) -> None:
         request.headers |= _wire.STREAM_HEADERS
         request.sends_time_left = True
-        self._frames = _wire.FrameReader(self._gives_views)
+        self._frames = _wire.FrameReader(self._receive)
         exchange = self._exchange = Exchange(self._gateway, SILENCE, self._deadline, LATE)
         try:
             await exchange.send(request)

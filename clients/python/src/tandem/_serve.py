@@ -19,6 +19,7 @@ from ._data import entity
 from ._endpoint import Endpoint
 from ._entity import Kind
 from ._handler import helper
+from ._tagged import receive
 
 QUEUE = 1024  # So many jobs may wait for the pool of one machine, unless the app says otherwise.
 
@@ -195,7 +196,7 @@ def work(part: str, sources: Sequence[str]) -> None:
         if not (kind := app._kinds.get(cls)):
             raise NoApp(f"importing {sources[0]} gives the app {name} no entity {cls}: define it at the top level")
         endpoints, setup, teardown = kind.endpoints, kind.start, kind.end
-    helper()._worker.takes_views = True
+    helper()._worker.receive_bytes = receive
     helper().serve(*(endpoint.handler for endpoint in endpoints.values()), setup=setup, teardown=teardown, binary=True)
 
 

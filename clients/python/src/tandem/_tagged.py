@@ -12,14 +12,15 @@ from __future__ import annotations
 import base64
 import collections
 import enum
+import io
 import json
 import math
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from pathlib import PurePath
-from typing import Any
+from typing import Any, NamedTuple
 from uuid import UUID
 
 import pydantic_core
@@ -31,6 +32,7 @@ _MAGIC_TEXT = base64.b64encode(MAGIC).decode()  # A run keeps bytes as base64 te
 
 _ALIGNMENT = 16
 _LARGE = 1 << 16  # A part of so many bytes is not copied.
+_START = 1 << 12  # The parts of a message get memory of their own only if its head is within so many bytes.
 
 _EXACT = frozenset((type(None), bool, int))
 _NESTING = frozenset((list, dict))
@@ -222,7 +224,7 @@ def read(data: Any, parts: Sequence[Any]) -> Any:
         return {key: read(item, parts) for key, item in data.items()}
     content = read(data[tag], parts)
     if tag == "$bytes":
-        return bytes(parts[content])
+        return part.getvalue() if type(part := parts[content]) is io.BytesIO else bytes(part)
     if tag == "$array":
         return _read_array(parts[content[0]], *content[1:])
     if tag not in _READERS:
@@ -236,7 +238,7 @@ def _read_array(part: Any, shape: list[int], description: Any) -> Any:
     import numpy
     from numpy.lib.format import descr_to_dtype
 
-    dtype = descr_to_dtype(description)
+    dtype, part = descr_to_dtype(description), part.getbuffer() if type(part) is io.BytesIO else part
     if dtype.hasobject or math.prod(shape) * dtype.itemsize != len(part):
         raise ValueError("an array does not fit its bytes")
     array = numpy.ndarray(shape, dtype, part)
@@ -273,26 +275,71 @@ def _bytes_of(array: Any) -> Any:
     return array.ravel().view("u1").data if array.nbytes else b""
 
 
+class Unpacked(NamedTuple):
+    """A message that receive has taken apart."""
+
+    data: Any
+    parts: Sequence[io.BytesIO]  # Unlike a bytearray, each becomes bytes or an array without a copy.
+
+
 def is_packed(message: Any) -> bool:
     """Reports whether message has the form for bytes."""
     if type(message) is str:
         return message.startswith(_MAGIC_TEXT)
-    return type(message) in (bytes, memoryview) and message[: len(MAGIC)] == MAGIC
+    return type(message) is Unpacked or (type(message) in (bytes, memoryview) and message[: len(MAGIC)] == MAGIC)
 
 
 def unpack(message: Any) -> tuple[Any, Sequence[Any]]:
     """Undoes pack."""
+    if type(message) is Unpacked:
+        return message
     if not is_packed(message):
         return message, ()
     whole = memoryview(base64.b64decode(message) if type(message) is str else message)
+    data, bounds = _read_head(whole, len(whole))
+    return data, [whole[start:end] for start, end in zip(bounds[1::2], bounds[2::2])]
+
+
+def _read_head(first: memoryview, size: int) -> tuple[Any, list[int]]:
+    """Returns the value of a message of that size, and where its head ends and each part starts and ends."""
     start = len(MAGIC) + 4
-    end = start + int.from_bytes(whole[len(MAGIC) : start], "big")
-    data, lengths = json.loads(bytes(whole[start:end]))
-    parts = []
+    bounds = [start + int.from_bytes(first[len(MAGIC) : start], "big")]
+    if bounds[0] > len(first):
+        raise ValueError("its head is cut off")
+    data, lengths = json.loads(bytes(first[start : bounds[0]]))
     for length in lengths:
-        start = end + -end % _ALIGNMENT
-        end = start + length
-        parts.append(whole[start:end])
-    if end != len(whole):
-        raise ValueError(f"the message has {len(whole)} bytes, not {end}")
-    return data, parts
+        if type(length) is not int or length < 0:
+            raise ValueError(f"a part has the length {length!r:.40}")
+        start = bounds[-1] + -bounds[-1] % _ALIGNMENT
+        bounds += start, start + length
+    if bounds[-1] != size:
+        raise ValueError(f"the message has {size} bytes, not {bounds[-1]}")
+    return data, bounds
+
+
+def receive(size: int) -> Generator[memoryview, None, Any]:
+    """Takes in a message of that size, for unpack. The caller fills each view that it yields with the next bytes.
+
+    Each part arrives in memory of its own, so no value has to be copied out of the message.
+    """
+    first = memoryview(bytearray(min(size, _START)))
+    yield first
+
+    def take(start: int, end: int) -> Generator[memoryview, None, io.BytesIO]:
+        piece, known = io.BytesIO(bytes(end - start)), first[start:end]
+        with piece.getbuffer() as view, view[len(known) :] as missing:  # While they exist, getvalue would copy.
+            view[: len(known)] = known
+            if missing:
+                yield missing
+        return piece
+
+    if not is_packed(first):
+        return (yield from take(0, size)).getvalue()
+    try:
+        data, bounds = _read_head(first, size)
+    except (ValueError, TypeError, RecursionError):  # The head is long, or unpack will say what is wrong with it.
+        return (yield from take(0, size)).getbuffer()
+    pieces = []
+    for start, end in zip(bounds, bounds[1:]):
+        pieces.append((yield from take(start, end)))
+    return Unpacked(data, pieces[1::2])  # The others are the zeros between them.

@@ -12,7 +12,7 @@ import math
 import os
 import re
 import zlib
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Generator, Iterable, Mapping
 from datetime import datetime, timedelta, timezone
 from typing import Any, Union
 from urllib.parse import quote, urlencode
@@ -26,6 +26,8 @@ Frame = dict[str, Any]
 Target = Union[str, tuple[str, str]]
 Argument = Union[str, bytes, int, float, "os.PathLike[str]"]
 Seconds = Union[float, timedelta]
+# It takes in so many bytes: it yields views that its caller fills with them, and returns the value.
+Receive = Callable[[int], Generator[memoryview, None, Any]]
 
 # A reader may pause, as in a debugger. If its machine is gone, the gateway notices that by other means.
 STREAM_HEADERS = {"Accept": f"{FRAMES}, {LINES};q=0.5", "X-Tandem-Max-Pause": "1h"}
@@ -235,11 +237,14 @@ class FrameReader:
     _data, _at = b"", 0  # What was fed last, and how much of it is read.
     _frame: Frame | None = None  # It waits for its bytes.
     _bytes: io.BytesIO  # Those that have come.
+    _receiver: Generator[memoryview, None, Any] | None = None  # It takes them instead.
+    _room: memoryview  # What it wants filled next,
+    _filled = 0  # and how much of that is done.
     _line: bytes | bytearray = b""  # The beginning of a line.
     _reads_many = True
 
-    def __init__(self, gives_views: bool = False) -> None:
-        self._gives_views = gives_views  # Whether large bytes may come as a memoryview that can be written to.
+    def __init__(self, receive: Receive | None = None) -> None:
+        self._receive = receive  # It makes the value of bytes that do not arrive at once.
 
     def feed(self, data: bytes) -> None:
         self._data, self._at = self._data[self._at :] + data, 0
@@ -268,7 +273,7 @@ class FrameReader:
             frame["value"] = base64.b64decode(frame["bytes"]) if "bytes" in frame else frame.get("value", "").encode()
         return frame
 
-    def _take_bytes(self, frame: Frame) -> bytes | memoryview | None:
+    def _take_bytes(self, frame: Frame) -> Any:
         """Returns the bytes of frame if all have come. Each is copied once, so large ones need no memory twice."""
         size, start = frame["size"], self._at
         if self._frame is None:
@@ -277,15 +282,34 @@ class FrameReader:
             if start + size <= len(self._data):
                 self._at += size
                 return self._data[start : self._at]
-            self._frame, self._bytes = frame, io.BytesIO(bytes(min(size, _RESERVED)))
+            self._frame = frame
+            if self._receive and size <= _RESERVED:
+                self._receiver = self._receive(size)
+                self._room, self._filled = next(self._receiver), 0
+            else:
+                self._bytes = io.BytesIO(bytes(min(size, _RESERVED)))
+        if self._receiver:
+            return self._pass_bytes(self._receiver)
         self._at += self._bytes.write(memoryview(self._data)[start : start + size - self._bytes.tell()])
         if self._bytes.tell() < size:
             return None
         self._frame = None
-        if self._gives_views:
-            return self.__dict__.pop("_bytes").getbuffer()  # type: ignore[no-any-return]
         with self._bytes:
             return self._bytes.getvalue()  # It returns its buffer, and no copy.
+
+    def _pass_bytes(self, receiver: Generator[memoryview, None, Any]) -> Any:
+        """Gives receiver the bytes that have come, and returns its value if they were the last."""
+        while True:
+            count = min(len(self._room) - self._filled, len(self._data) - self._at)
+            self._room[self._filled : self._filled + count] = memoryview(self._data)[self._at : self._at + count]
+            self._at, self._filled = self._at + count, self._filled + count
+            if self._filled < len(self._room):
+                return None
+            try:
+                self._room, self._filled = next(receiver), 0
+            except StopIteration as end:
+                self._frame = self._receiver = None
+                return end.value
 
     def values(self) -> collections.deque[Any] | None:
         """Takes the frames with nothing but a value that directly follow a frame from next, and returns the values.
