@@ -15,25 +15,32 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 CLIENT = HERE.parents[1] / "clients/python/src"
 
-SPEED = ["start", "noop", "program", "shell", "stream", "bytes"]
+SPEED = ["start", "noop", "program", "shell", "stream", "bytes", "array", "entity"]
 STOP = ["cancel", "kill", "next"]  # These mostly wait, so they have one round.
 DURABLE = ["queued"]  # Systems that write each job to disk before they accept it.
 ROWS = SPEED + DURABLE + STOP
-WITHOUT_STREAM = [row for row in SPEED + STOP if row != "stream"]
+
+
+def without(*lacking: str) -> list[str]:
+    return [row for row in SPEED + STOP if row not in lacking]
+
+
 SYSTEMS = {
     "tandem": SPEED + STOP,
     "tandem-hop": SPEED,
+    "tandem-plain": SPEED,
+    "tandem-plain-hop": ["bytes", "array"],
     "tandem-kill": ["cancel", "next"],
     "tandem-disk": DURABLE,
     "tandem-postgres": DURABLE,
-    "floor": SPEED,
+    "floor": without("entity", *STOP),
     "ray": SPEED + STOP,
     "ray-force": ["cancel", "next"],
     "dask": SPEED + STOP,
-    "celery": WITHOUT_STREAM,
+    "celery": without("stream", "entity"),
     "celery-kill": ["cancel", "next"],
     "celery-fsync": DURABLE,
-    "temporal": WITHOUT_STREAM,
+    "temporal": without("stream", "array", "entity"),
     "parallel": ["program", "shell"],
 }
 
@@ -132,8 +139,8 @@ def main() -> int:
         flags.error(f"no such row or system: {', '.join(sorted(unknown))}; -h lists them")
     if args.runs < 1:
         flags.error("-runs must be 1 or more")
-    if not Path(os.environ.get("BIN", "/nonexistent"), "node").is_file():
-        flags.error("set $BIN to the directory that has node and registrar: go build -o bin/ ./cmd/...")
+    if not Path(os.environ.get("BIN", "/nonexistent"), "tandem").is_file():
+        flags.error("set $BIN to the directory that has tandem: go build -o bin/ ./cmd/...")
 
     figures: Figures = defaultdict(lambda: defaultdict(list))
     failed, begun = set(), time.monotonic()

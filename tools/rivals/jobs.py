@@ -7,7 +7,6 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator
-from typing import Any
 
 PATIENCE = 10  # Seconds that work gets to end after a cancel.
 LIFE = PATIENCE + 0.6  # Then it ends by itself, so that its worker is free again.
@@ -16,7 +15,7 @@ if os.path.exists(os.environ["HOME"] + "/slow"):  # From now on, a new worker ha
     time.sleep(3)
 
 
-def echo(arg: Any) -> Any:
+def echo[T](arg: T) -> T:
     return arg
 
 
@@ -32,6 +31,17 @@ def pid(_: int) -> int:
 def count(n: int) -> Iterator[int]:
     for item in range(n):  # noqa: UP028 - Ray calls send, which a range lacks.
         yield item
+
+
+class Counter:
+    """State that lives in a worker between calls."""
+
+    def __init__(self) -> None:
+        self.total = 0
+
+    def add(self, n: int) -> int:
+        self.total += n
+        return self.total
 
 
 def hold(arg: list[str]) -> None:

@@ -8,6 +8,7 @@ import contextlib
 import fcntl
 import json
 import math
+import operator
 import os
 import signal
 import socket
@@ -20,7 +21,6 @@ import time
 import traceback
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from functools import partial
 from pathlib import Path
 from time import perf_counter as now
 from typing import Any
@@ -71,13 +71,8 @@ def repeat(work: Callable[[], object], seconds: float = 1) -> tuple[list[float],
 
 def flood(s: Base, function: str, seconds: float = 1) -> tuple[float, float]:
     """Keeps up to 64 jobs in flight. Returns jobs per second, and the processor time for one."""
-    flying: list[Any] = []
-    done, before, begun = 0, cpu(), now()
-    while now() < begun + seconds:
-        flying += [s.submit(function, 0) for _ in range(64 - len(flying))]
-        assert s.results(flying[:16]) == [0] * 16
-        flying, done = flying[16:], done + 16
-    done += len(s.results(flying))
+    before, begun = cpu(), now()
+    done = s.flood(function, seconds)
     return done / (now() - begun), (cpu() - before) / done
 
 
@@ -157,19 +152,43 @@ def row_stream(s: Base) -> None:
     note("stream: cpu us per item", used / count * 1e6)
 
 
-def row_bytes(s: Base) -> None:
-    def send(data: bytes, parts: int) -> None:
-        for _ in range(parts):
-            assert s.call("echo", data) == data
+def there_and_back(s: Base, figure: str, value: Any, count: int, is_equal: Callable[[Any, Any], Any]) -> None:
+    """Sends value to a worker and gets it back, count times in a row."""
 
-    for figure, parts in ("bytes: 30 x 1 MB in and out", 30), ("bytes: 30 MB in and out", 1):
-        try:
-            times, used = repeat(partial(send, os.urandom(30_000_000 // parts), parts), 0.5)
-        except Exception as refusal:
-            print(f"NOTE {figure}: {refusal!r:.300}", flush=True)
-            times, used = [math.inf], math.inf
-        note(f"{figure}, ms", statistics.median(times) * 1e3)
-        note(f"{figure}, cpu ms", used * 1e3)
+    def send() -> None:
+        for _ in range(count):
+            assert is_equal(s.call("echo", value), value)
+
+    try:
+        send()  # The first value also pays for connections, imports and new memory.
+        times, used = repeat(send)
+    except Exception as refusal:
+        print(f"NOTE {figure}: {refusal!r:.300}", flush=True)
+        times, used = [math.inf], math.inf
+    note(f"{figure}, ms", statistics.median(times) * 1e3)
+    note(f"{figure}, cpu ms", used * 1e3)
+
+
+def row_bytes(s: Base) -> None:
+    there_and_back(s, "bytes: 30 x 1 MB in and out", os.urandom(1_000_000), 30, operator.eq)
+    there_and_back(s, "bytes: 30 MB in and out", os.urandom(30_000_000), 1, operator.eq)
+
+
+def row_array(s: Base) -> None:
+    import numpy  # Only now, because it starts threads that use the processor.
+
+    array = numpy.random.default_rng(1).random((1000, 3750))
+    there_and_back(s, "array: 30 MB in and out", array, 1, numpy.array_equal)
+
+
+def row_entity(s: Base) -> None:
+    add = s.counter()
+    assert add(0) == 0  # It waits for the start.
+    warm_up, _ = repeat(lambda: add(1), 0.2)
+    times, used = repeat(lambda: add(1))
+    assert add(0) == len(warm_up) + len(times)
+    note("entity: one call at a time, p50 ms", statistics.median(times) * 1e3)
+    note("entity: one call at a time, cpu ms", used * 1e3)
 
 
 def is_locked(path: Path) -> bool:

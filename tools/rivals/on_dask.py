@@ -1,7 +1,7 @@
 """Dask: a scheduler, and two worker processes of one thread each."""
 
 import queue
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import distributed
@@ -29,7 +29,7 @@ class System(system.Base):
         self.client.subscribe_topic("items", lambda event: self.items.put(event[1]))
 
     def submit(self, function: str, arg: Any) -> Any:
-        if isinstance(arg, bytes):  # As its docs advise for large values.
+        if not isinstance(arg, (int, list)):  # As its docs advise for large values.
             arg = self.client.scatter(arg, direct=True, hash=False)
         return self.client.submit(getattr(jobs, function), arg, pure=False)
 
@@ -46,3 +46,7 @@ class System(system.Base):
         job = self.client.submit(publish, n, pure=False)
         yield from (self.items.get(timeout=30) for _ in range(n))
         job.result()
+
+    def counter(self) -> Callable[[int], int]:
+        actor = self.client.submit(jobs.Counter, actor=True).result()
+        return lambda n: actor.add(n).result()

@@ -19,7 +19,7 @@ class System(system.Launcher):
 
     def submit(self, function: str, arg: Any) -> Any:
         worker = next(self.turn)
-        pickle.dump((function, arg), worker.stdin)
+        pickle.dump((function, arg), worker.stdin, pickle.HIGHEST_PROTOCOL)
         worker.stdin.flush()
         return worker
 
@@ -42,7 +42,7 @@ def work() -> None:
         function, arg = pickle.load(sys.stdin.buffer)
         result = getattr(jobs, function)(arg)
         for value in result if function == "count" else [result]:
-            pickle.dump(value, sys.stdout.buffer)
+            pickle.dump(value, sys.stdout.buffer, pickle.HIGHEST_PROTOCOL)
             sys.stdout.buffer.flush()
 
 

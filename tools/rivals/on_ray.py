@@ -6,7 +6,7 @@ left, every 10 s.
 
 import os
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -46,3 +46,7 @@ class System(system.Base):
 
     def stream(self, n: int) -> Iterator[int]:
         return map(ray.get, self.submit("count", n))
+
+    def counter(self) -> Callable[[int], int]:
+        actor = ray.remote(jobs.Counter).remote()
+        return lambda n: ray.get(actor.add.remote(n))

@@ -1,43 +1,46 @@
-"""Tandem: a registrar, and a node that is the gateway and has the pools. The client is the one in clients/python.
+"""Tandem: `tandem server` with an app of typed functions, and the client in clients/python.
 
-tandem-hop: the gateway is another node, as for most jobs in a cluster of many machines.
+Unlike the other systems, a server checks a token, encrypts its connections, and keeps a history on disk.
+
+tandem-hop: the workers are on a node that has joined the server, as for most jobs in a cluster of many machines.
+tandem-plain, tandem-plain-hop: a registrar and one or two nodes without any of that, like the other systems.
 tandem-kill: a cancel is a kill.
-tandem-disk, tandem-postgres: the registrar has a state directory, or a database with its default settings.
+tandem-disk, tandem-postgres: tandem-plain with a state directory, or with a database in its default settings.
 """
 
+import functools
 import json
 import os
 import subprocess
-import sys
+import time
 import urllib.request
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
+import on_tandem_app as app
 import system
 import tandem
 
-NODE = os.environ["BIN"] + "/node"
-
-
-def target(function: str, arg: Any) -> str:
-    return "py/echo_bytes" if isinstance(arg, bytes) else f"py/{function}"
+TANDEM = os.environ["BIN"] + "/tandem"
 
 
 class System(system.Base):
     def start(self) -> None:
-        Path("worker.py").write_bytes(subprocess.check_output([NODE, "worker", "helper", "python"]))
-        pools = {
-            "py": {"command": [sys.executable, f"{system.HERE}/on_tandem_worker.py"], "workers": 2},
-            "program": {"command": ["/bin/true"], "protocol": "lines", "workers": 2},
-        }
-        Path("node.yaml").write_text(json.dumps({"pools": pools}))
-        self.spawn([os.environ["BIN"] + "/registrar", "serve", *self.start_store()], 4222)
-        workers, gateway = ["--config", "node.yaml"], ["--http", "127.0.0.1:8080"]
-        for flags in [workers, gateway] if self.variant == "hop" else [workers + gateway]:
-            self.spawn([NODE, "run", *flags])
-        system.until(lambda: system.listens(8080))
-        self.client = tandem.Client("127.0.0.1:8080", retry=0)  # It would wait for seconds, as the gateway advises.
+        pools = {"program": {"command": ["/bin/true"], "protocol": "lines", "workers": 2}}
+        Path("pools.yaml").write_text(json.dumps({"pools": pools}))
+        workers = ["--config", "pools.yaml", "--app", "on_tandem_app:app"]
+        if self.variant in ("plain", "plain-hop", "disk", "postgres"):
+            self.spawn([TANDEM, "registrar", "serve", *self.start_store()], 4222)
+            gateway = ["--http", os.environ.setdefault("TANDEM_GATEWAY", "127.0.0.1:8080")]
+            for flags in [workers, gateway] if self.variant == "plain-hop" else [workers + gateway]:
+                self.spawn([TANDEM, "run", *flags])
+        elif self.variant == "hop":
+            self.spawn([TANDEM, "server", "--advertise", "127.0.0.1"], 8080)
+            token = subprocess.check_output([TANDEM, "token", "join", "-o", "name"], text=True).strip()
+            self.spawn([TANDEM, "join", "127.0.0.1", "--token", token, "--name", "workers", *workers])
+        else:
+            self.spawn([TANDEM, "server", "--advertise", "127.0.0.1", *workers])
         system.until(self.has_pools)
 
     def start_store(self) -> list[str]:
@@ -52,21 +55,34 @@ class System(system.Base):
 
     def has_pools(self) -> bool:
         try:
-            self.call("echo", 0)
-        except (tandem.NotFound, tandem.Unavailable):
+            with tandem.Client(retry=0) as client:  # It would wait for seconds, as the gateway advises.
+                client.call("py/echo", {"arg": 0})
+        except (tandem.Error, ValueError):  # The latter comes until the cluster has saved its address.
             return False
         return True
 
-    def connect(self) -> None:
-        self.client = tandem.Client("127.0.0.1:8080")
+    @functools.cached_property
+    def client(self) -> tandem.Client:
+        return tandem.Client()
 
     def call(self, function: str, arg: Any) -> Any:
-        return self.client.call(target(function, arg), arg)
+        if function == "echo":
+            function = {int: "echo", bytes: "echo_bytes"}.get(type(arg), "echo_array")
+        return getattr(app, function).remote(arg)
+
+    def flood(self, function: str, seconds: float) -> int:
+        if function != "echo":
+            return super().flood(function, seconds)
+        end = time.monotonic() + seconds
+        results = list(app.echo.map(iter(lambda: 0 if time.monotonic() < end else None, None), concurrency=64))
+        assert not any(results)
+        return len(results)
 
     def submit(self, function: str, arg: Any) -> Any:
+        """A typed function has no call that goes on beside its caller, other than a run, so this takes the client."""
         if function == "program":
             return self.client.submit_exec("program")
-        return self.client.submit(target(function, arg), arg)
+        return self.client.submit(f"py/{function}", {"arg": arg})
 
     def result(self, job: Any) -> Any:
         result = job.result()
@@ -76,7 +92,7 @@ class System(system.Base):
         job.cancel("benchmark", kill=self.variant == "kill")
 
     def enqueue(self) -> None:
-        self.client.start("py/echo", 0, queue=True)
+        app.echo.queue(0)
 
     def have_ended(self, n: int) -> bool:
         with urllib.request.urlopen("http://127.0.0.1:8400/v1/queues") as answer:
@@ -88,7 +104,10 @@ class System(system.Base):
         return len(self.client.runs(state="ok", limit=None))
 
     def stream(self, n: int) -> Iterator[int]:
-        return iter(self.client.stream("py/count", n))
+        return iter(app.count.stream(n))
+
+    def counter(self) -> Callable[[int], int]:
+        return app.Counter.of("one").add.remote
 
     def command(self, function: str, arg: Any) -> list[str]:
-        return [NODE, "exec", "program"] if function == "program" else super().command(function, arg)
+        return [TANDEM, "exec", "program"] if function == "program" else super().command(function, arg)

@@ -45,6 +45,10 @@ class Base:
         """Yields the items of jobs.count as they arrive."""
         raise NotImplementedError
 
+    def counter(self) -> Callable[[int], int]:
+        """Starts a jobs.Counter on a worker, and returns a function that calls its add."""
+        raise NotImplementedError
+
     def enqueue(self) -> None:
         """Queues jobs.echo, and returns when the job is on disk. Many threads call this at once."""
         raise NotImplementedError
@@ -62,6 +66,16 @@ class Base:
 
     def call(self, function: str, arg: Any) -> Any:
         return self.result(self.submit(function, arg))
+
+    def flood(self, function: str, seconds: float) -> int:
+        """Keeps up to 64 jobs in flight for so long. Returns their number when all have ended."""
+        flying: list[Any] = []
+        done, end = 0, time.monotonic() + seconds
+        while time.monotonic() < end:
+            flying += [self.submit(function, 0) for _ in range(64 - len(flying))]
+            assert self.results(flying[:16]) == [0] * 16
+            flying, done = flying[16:], done + 16
+        return done + len(self.results(flying))
 
     def command(self, function: str, arg: Any) -> list[str]:
         """Returns the command that runs one job from a shell, and waits for it."""

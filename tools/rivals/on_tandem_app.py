@@ -1,0 +1,46 @@
+"""The app of on_tandem.py."""
+
+from collections.abc import Iterator
+from typing import Any
+
+import jobs
+import tandem
+
+app = tandem.App("py", workers=2)
+
+
+@app.function
+def echo(arg: int) -> int:
+    return jobs.echo(arg)
+
+
+@app.function
+def echo_bytes(arg: bytes) -> bytes:
+    return jobs.echo(arg)
+
+
+@app.function
+def echo_array(arg: Any) -> Any:  # With the annotation ndarray, idle workers would have imported numpy.
+    return jobs.echo(arg)
+
+
+@app.function
+def pid(arg: int) -> int:
+    return jobs.pid(arg)
+
+
+@app.function
+def hold(arg: list[str]) -> None:
+    jobs.hold(arg)
+
+
+@app.function
+def count(arg: int) -> Iterator[int]:
+    yield from jobs.count(arg)
+
+
+@app.entity
+class Counter(jobs.Counter, tandem.Entity):
+    @tandem.method
+    def add(self, n: int) -> int:
+        return super().add(n)
