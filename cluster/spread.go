@@ -154,10 +154,10 @@ func (s *search) use(o spread.Order, do func(p *Portal) error) (refused bool, er
 		s.job.Refused(o.Actor.UUID, false)
 		return true, nil
 	}
-	a := &attempt{follows: o.Act == spread.UsePass, isEarly: o.IsEarly}
+	a := &attempt{follows: o.Act == spread.UseCredit, isRevocable: o.IsPrefetch}
 	s.attempt.Store(a)
 	if o.Act != spread.UsePlain {
-		defer s.keepRecalling(a, o.Actor)()
+		defer s.keepRevoking(a, o.Actor)()
 	}
 	return s.try(d.node.Portal(o.Actor), a, do)
 }
@@ -166,26 +166,26 @@ func (s *search) use(o spread.Order, do func(p *Portal) error) (refused bool, er
 func (s *search) useUnasked(p *Portal, do func(p *Portal) error) (refused bool, err error) {
 	a := new(attempt)
 	s.attempt.Store(a)
-	defer s.keepRecalling(a, p.id)()
+	defer s.keepRevoking(a, p.id)()
 	return s.try(p, a, do)
 }
 
-// firstRecall is when a job that must not wait is first asked back from its pool.
-const firstRecall = 250 * time.Millisecond
+// firstRevoke is when a job that must not wait is first revoked at its pool.
+const firstRevoke = 250 * time.Millisecond
 
-// keepRecalling asks pool to refuse the attempt a if that has no worker, until stop is called. It does so only for a job
-// with [spread.NoWaitKey]. The worker for which a pool has called may be gone when the job arrives, and that may take any
-// time. So the recall is repeated, at intervals that double.
-func (s *search) keepRecalling(a *attempt, pool identity.ActorID) (stop func()) {
+// keepRevoking asks pool to refuse the attempt a if that has no worker, until stop is called. It does so only for a job
+// with [spread.NoWaitKey]. The worker that a pool has held may be gone when the job arrives, and that may take any
+// time. So the revocation is repeated, at intervals that double.
+func (s *search) keepRevoking(a *attempt, pool identity.ActorID) (stop func()) {
 	if s.mayWait() {
 		return func() {}
 	}
-	a.isEarly = true
+	a.isRevocable = true
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		for pause := firstRecall; sleep.For(ctx, pause) == nil; pause *= 2 {
-			s.dispatch.recall(s, pool)
+		for pause := firstRevoke; sleep.For(ctx, pause) == nil; pause *= 2 {
+			s.dispatch.revoke(s, pool)
 		}
 	})
 	return func() {
@@ -194,9 +194,9 @@ func (s *search) keepRecalling(a *attempt, pool identity.ActorID) (stop func()) 
 	}
 }
 
-// try calls do with p. If p refuses the job, the search goes on without p, unless that refusal is excused.
+// try calls do with p. If p refuses the job, the search goes on without p, unless it may retry there.
 func (s *search) try(p *Portal, a *attempt, do func(p *Portal) error) (refused bool, err error) {
-	if refused, err = a.run(s.ctx, p, do); !refused || s.isExcused(p, a, err) {
+	if refused, err = a.run(s.ctx, p, do); !refused || s.mayRetry(p, a, err) {
 		return refused, err
 	}
 	isUnfit := p.Refused(err, ErrNoEndpoint)
@@ -208,10 +208,11 @@ func (s *search) try(p *Portal, a *attempt, do func(p *Portal) error) (refused b
 	return true, err
 }
 
-// isExcused reports whether the job may go to p again, although p has refused the attempt a with err. That holds after a
-// pass, and after a recall, which a pool answers with ErrBusy. But a job that must not wait has then had its turn at p.
-func (s *search) isExcused(p *Portal, a *attempt, err error) bool {
-	if a.isRecalled.Load() && p.Refused(err, ErrBusy) {
+// mayRetry reports whether the job may go to p again, although p has refused the attempt a with err. That holds for a
+// job on credit, and after a revocation, which a pool answers with ErrBusy. But a job that must not wait has then had
+// its turn at p.
+func (s *search) mayRetry(p *Portal, a *attempt, err error) bool {
+	if a.isRevoked.Load() && p.Refused(err, ErrBusy) {
 		return s.mayWait()
 	}
 	return a.follows

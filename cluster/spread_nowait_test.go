@@ -11,19 +11,19 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/spread"
 )
 
-// The pool calls for every job, and is so far away that each is recalled before its refusal arrives.
+// The pool invites every job, and is so far away that each is revoked before its refusal arrives.
 func TestSpread_aJobThatMustNotWaitGetsTheRefusalOfAFarPool(t *testing.T) {
 	t.Parallel()
 	const backlog = cluster.Task[spread.Demand, spread.Status, spread.Demand, spread.Status, cluster.None](spread.BacklogEndpoint)
-	callsForAll := backlog.Serve(func(ctx context.Context, c *cluster.Child[spread.Status, spread.Demand, spread.Status], _ spread.Demand) (cluster.None, error) {
-		return cluster.None{}, c.Started(ctx, spread.Status{Calls: 1})
+	invitesAll := backlog.Serve(func(ctx context.Context, c *cluster.Child[spread.Status, spread.Demand, spread.Status], _ spread.Demand) (cluster.None, error) {
+		return cluster.None{}, c.Started(ctx, spread.Status{Invitations: 1})
 	})
 	for _, want := range []error{cluster.ErrNoEndpoint, cluster.ErrDraining, cluster.ErrBusy} {
 		t.Run(want.Error(), func(t *testing.T) {
 			clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 				near, far := c.Node("near"), c.Node("far")
 				refuses := serve.Serve(func(context.Context, time.Duration) (string, error) { return "", want })
-				if _, err := far.Spawn(t.Context(), "shop", callsForAll, refuses); err != nil {
+				if _, err := far.Spawn(t.Context(), "shop", invitesAll, refuses); err != nil {
 					t.Fatal(err)
 				}
 				endpoint := serve

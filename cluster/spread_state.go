@@ -19,7 +19,7 @@ const keepName = time.Minute
 
 // spreadState is the state that all calls of [Node.Spread] on a node share.
 type spreadState struct {
-	running sync.WaitGroup // The goroutines of lines and watches.
+	running sync.WaitGroup // The goroutines of subscriptions and watches.
 
 	mu     sync.Mutex // Guards what follows, and the users and leftAt of each dispatch.
 	names  map[string]*dispatch
@@ -93,7 +93,7 @@ type dispatch struct {
 
 	edition atomic.Uint64 // Of the known actors; see [discovery.Client.QueryChanged]. mu guards changes.
 
-	mu      sync.Mutex // Guards what follows, and the lines.
+	mu      sync.Mutex // Guards what follows, and the subscriptions.
 	machine spread.Dispatcher
 	entries map[identity.UUID]discovery.Entry
 	timer   *time.Timer        // For the machine's next tick. After the last job, ticks go on for a second.
@@ -106,7 +106,7 @@ func (d *dispatch) step(event func(now time.Time) []spread.Order) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := time.Now()
-	// A line that cannot be opened ends at once, which leads to more orders.
+	// A subscription that cannot be opened ends at once, which leads to more orders.
 	for unopened := d.carryOut(event(now), nil); len(unopened) > 0; {
 		unopened = d.carryOut(d.machine.Ended(now, unopened[0], spread.Gone, nil), unopened[1:])
 	}
@@ -119,20 +119,20 @@ func (d *dispatch) step(event func(now time.Time) []spread.Order) {
 	}
 }
 
-// carryOut carries out orders without waiting. It appends to unopened the lines that a closed node cannot open.
-func (d *dispatch) carryOut(orders []spread.Order, unopened []*spread.Line) []*spread.Line {
+// carryOut carries out orders without waiting. It appends to unopened the subscriptions that a closed node cannot open.
+func (d *dispatch) carryOut(orders []spread.Order, unopened []*spread.Subscription) []*spread.Subscription {
 	for _, o := range orders {
 		switch o.Act {
 		case spread.Open:
 			if !d.open(o) {
-				unopened = append(unopened, o.Line)
+				unopened = append(unopened, o.Subscription)
 			}
 		case spread.Send:
-			lineOf(o.Line).startSending()
+			subscriptionOf(o.Subscription).startSending()
 		case spread.Close:
-			lineOf(o.Line).leave()
-		case spread.Recall:
-			d.recall(searchOf(o.Job), o.Actor)
+			subscriptionOf(o.Subscription).leave()
+		case spread.Revoke:
+			d.revoke(searchOf(o.Job), o.Actor)
 		default:
 			searchOf(o.Job).orders <- o
 		}
@@ -145,9 +145,9 @@ func searchOf(j *spread.Job) *search {
 	return s
 }
 
-func lineOf(state *spread.Line) *line {
-	l, _ := state.Data.(*line)
-	return l
+func subscriptionOf(state *spread.Subscription) *subscription {
+	sub, _ := state.Data.(*subscription)
+	return sub
 }
 
 // tick runs when the timer fires. It also watches the name while jobs wait, so that they get actors that come later.

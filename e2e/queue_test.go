@@ -92,7 +92,7 @@ func TestQueue_acceptsRunsWhileThePoolLoads(t *testing.T) {
 	c.wantOnce(jobs)
 }
 
-// After many short jobs, a pool takes direct jobs ahead of time. It must not do so with queued runs.
+// After many short jobs, a pool prefetches direct jobs. It must not do so with queued runs.
 func TestQueue_keepsNoRunBehindALongOne(t *testing.T) {
 	t.Parallel()
 	c := newQueueCluster(t, bin, 1)

@@ -315,7 +315,7 @@ func TestNoWait_refusesWorkWithoutAFreeWorker(t *testing.T) {
 			w := newWorld(t, Config{})
 			cfg.Calls = []string{"lender"}
 			l := w.serveLender(cfg)
-			for range 20 { // The pool then takes jobs ahead of time.
+			for range 20 { // The pool then prefetches jobs.
 				w.expect(200, "1", "POST /v1/actors/lender/echo", "1")
 			}
 			b := l.borrow("")

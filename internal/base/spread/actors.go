@@ -19,7 +19,7 @@ const (
 type actorKind int
 
 const (
-	sharing actorKind = iota // It has BacklogEndpoint, or nothing else is known yet.
+	current actorKind = iota // It has BacklogEndpoint, or nothing else is known yet.
 	old                      // It may have only Endpoint.
 	plain                    // It has neither, so it takes any job at once.
 )

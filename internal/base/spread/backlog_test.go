@@ -10,7 +10,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/pool/scheduler"
 )
 
-// If a burst takes the last free workers, every answer of the pools is a call. The other jobs still count as waiting.
+// If a burst takes the last free workers, every answer of the pools is an invitation. The other jobs still count as
+// waiting.
 func TestBacklog_announcesTheRestOfABurst(t *testing.T) {
 	for _, pools := range []int{1, 3} {
 		w := newWorld(t, 1)
@@ -58,15 +59,15 @@ func TestBacklog_replacedPoolsDoNotRaiseTheLimit(t *testing.T) {
 type script struct {
 	spread.Dispatcher
 	now    time.Time
-	answer func(spread.Demand) spread.Status // Returns the first Status of a new line.
-	lines  []*spread.Line                    // In the order in which they were opened.
-	actors []identity.ActorID                // Those of lines.
-	latest map[*spread.Line]spread.Demand
+	answer func(spread.Demand) spread.Status // Returns the first Status of a new subscription.
+	subs   []*spread.Subscription            // In the order in which they were opened.
+	actors []identity.ActorID                // Those of subscriptions.
+	latest map[*spread.Subscription]spread.Demand
 	failed []spread.Order
 }
 
 func newScript(pools int, answer func(spread.Demand) spread.Status) *script {
-	s := &script{now: time.Unix(1e9, 0), answer: answer, latest: map[*spread.Line]spread.Demand{}}
+	s := &script{now: time.Unix(1e9, 0), answer: answer, latest: map[*spread.Subscription]spread.Demand{}}
 	ids := make([]identity.ActorID, pools)
 	for i := range ids {
 		ids[i].UUID = identity.New()
@@ -81,13 +82,13 @@ func (s *script) obey(orders []spread.Order) {
 		case spread.Fail:
 			s.failed = append(s.failed, o)
 		case spread.Open, spread.Send:
-			d, ok := s.Flush(s.now, o.Line)
+			d, ok := s.Flush(s.now, o.Subscription)
 			if ok {
-				s.latest[o.Line] = d
+				s.latest[o.Subscription] = d
 			}
 			if ok && o.Act == spread.Open {
-				s.lines, s.actors = append(s.lines, o.Line), append(s.actors, o.Actor)
-				todo = append(todo, s.Receive(s.now, o.Line, new(s.answer(d)), nil)...)
+				s.subs, s.actors = append(s.subs, o.Subscription), append(s.actors, o.Actor)
+				todo = append(todo, s.Receive(s.now, o.Subscription, new(s.answer(d)), nil)...)
 			}
 		default:
 		}
@@ -109,10 +110,10 @@ func TestBacklog_forgetsOldFailures(t *testing.T) {
 	for gap, want := range map[time.Duration]error{0: errCanceled, time.Minute: nil} {
 		s := newScript(2, func(d spread.Demand) spread.Status { return spread.Status{Jobs: d.Jobs, Busy: 1, Of: 1} })
 		s.obey(s.Add(s.now, &spread.Job{Since: s.now}))
-		s.obey(s.Ended(s.now, s.lines[0], spread.Gone, errCanceled))
+		s.obey(s.Ended(s.now, s.subs[0], spread.Gone, errCanceled))
 		s.run(gap)
-		for i := 1; i < len(s.lines) && len(s.failed) == 0; i++ {
-			s.obey(s.Ended(s.now, s.lines[i], spread.Gone, nil))
+		for i := 1; i < len(s.subs) && len(s.failed) == 0; i++ {
+			s.obey(s.Ended(s.now, s.subs[i], spread.Gone, nil))
 		}
 		if len(s.failed) != 1 || !errors.Is(s.failed[0].Err, want) {
 			t.Errorf("after %v: %+v, want the error %v", gap, s.failed, want)
@@ -120,19 +121,19 @@ func TestBacklog_forgetsOldFailures(t *testing.T) {
 	}
 }
 
-// A sweep leaves pools asleep while a worker is being started. That worker may go to another caller, so a job that goes
+// A scan leaves pools asleep while a worker is being started. That worker may go to another caller, so a job that goes
 // on waiting wakes them, one after the other.
 func TestBacklog_wakesSleepingPoolsInTheEnd(t *testing.T) {
 	answered := 0
-	s := newScript(spread.MaxLines+8, func(d spread.Demand) spread.Status {
-		if answered++; answered <= spread.MaxLines {
+	s := newScript(spread.Fanout+8, func(d spread.Demand) spread.Status {
+		if answered++; answered <= spread.Fanout {
 			return spread.Status{Jobs: d.Jobs, Busy: 1, Of: 1}
 		}
-		return spread.Status{Jobs: d.Jobs, Of: 1, Soon: !d.Modest}
+		return spread.Status{Jobs: d.Jobs, Of: 1, Soon: !d.NoWake}
 	})
 	asleep := func() (n int) {
 		for _, d := range s.latest {
-			if d.Modest && d.Jobs == 0 {
+			if d.NoWake && d.Jobs == 0 {
 				n++
 			}
 		}
@@ -156,17 +157,18 @@ func TestBacklog_forgetsUnfitPoolsThatAreGone(t *testing.T) {
 	for isGone, want := range map[bool]error{false: errUnfit, true: nil} {
 		s := newScript(2, func(d spread.Demand) spread.Status { return spread.Status{Jobs: d.Jobs, Busy: 1, Of: 1} })
 		s.obey(s.Add(s.now, &spread.Job{Since: s.now}))
-		if s.obey(s.Ended(s.now, s.lines[0], spread.Unfit, errUnfit)); isGone {
+		if s.obey(s.Ended(s.now, s.subs[0], spread.Unfit, errUnfit)); isGone {
 			s.obey(s.SetActors(s.now, s.actors[1:]))
 		}
-		s.obey(s.Ended(s.now, s.lines[1], spread.Gone, nil))
+		s.obey(s.Ended(s.now, s.subs[1], spread.Gone, nil))
 		if len(s.failed) != 1 || !errors.Is(s.failed[0].Unfit, want) {
 			t.Errorf("gone %v: %+v, want the error %v", isGone, s.failed, want)
 		}
 	}
 }
 
-// With more pools than lines, a sweep also moves the line at which a job counts. Full queues do not refuse it then.
+// With more pools than subscriptions, a scan also moves the subscription at which a job counts. Full queues do not
+// refuse it then.
 func TestBacklog_keepsAJobWhoseLineMoves(t *testing.T) {
 	const pools = 300
 	w := newWorld(t, 1)

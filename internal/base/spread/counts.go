@@ -4,52 +4,53 @@ import "cmp"
 
 // counts says at which pools the jobs of a backlog count. Only the numbers matter: any pool may get any job.
 type counts struct {
-	counted int        // The sum of the counts of all lines. The other jobs count nowhere yet.
-	unheard int        // How many of those their pools have not confirmed yet.
-	loaded  list[Line] // The shared lines whose count is not 0.
+	counted int                // The sum of the counts of all subscriptions. The other jobs count nowhere yet.
+	unacked int                // How many of those their pools have not acknowledged yet.
+	loaded  list[Subscription] // The subscriptions whose count is not 0, except old ones.
 
-	open, full list[target] // The targets with a line, by whether the pool has refused to count more. They take turns.
+	open, full list[target] // The subscribed targets, by whether the pool has refused to count more. They take turns.
 	hasRetried bool         // Full pools have been asked again for the jobs that count nowhere.
 	refusal    error        // The latest error of a full pool.
-	// excused is how many jobs may wait although they count nowhere, because the line that counted them is gone.
-	excused int
+	// orphans is how many jobs may wait although they count nowhere, because the subscription that counted them is
+	// gone.
+	orphans int
 }
 
 // count lets every job count at some pool. If all refuse, the newest jobs fail.
 func (b *backlog) count() {
 	for n := b.jobs.len() - b.counted; n > 0; n = b.jobs.len() - b.counted {
-		switch s := b.open.first(); {
-		case s != nil:
-			s.count((n + b.open.len - 1) / b.open.len)
-			b.open.pushBack(&s.inTurn, s)
-		case n <= b.excused && b.lines.len > 0:
+		switch t := b.open.first(); {
+		case t != nil:
+			t.count((n + b.open.len - 1) / b.open.len)
+			b.open.pushBack(&t.inTurn, t)
+		case n <= b.orphans && b.subs.len > 0:
 			return
-		case b.widen(MaxLines) > 0:
+		case b.subscribeMore(Fanout) > 0:
 		case !b.hasRetried && b.full.len > 0: // Jobs of others may have left since.
 			b.hasRetried = true
-			for range min(b.full.len, MaxLines) {
-				s = b.full.first()
-				b.open.pushBack(&s.inTurn, s)
+			for range min(b.full.len, Fanout) {
+				t = b.full.first()
+				b.open.pushBack(&t.inTurn, t)
 			}
 		default:
 			b.refuse(n)
 			return
 		}
 	}
-	b.hasRetried = b.hasRetried && b.unheard > 0
+	b.hasRetried = b.hasRetried && b.unacked > 0
 }
 
 // refuse gives up on the newest of the n jobs that count nowhere, unless a plain actor takes them.
 func (b *backlog) refuse(n int) {
 	var err, unfit error
-	for s := range b.barred.all() {
-		unfit = cmp.Or(s.unfit, unfit)
+	for t := range b.excluded.all() {
+		unfit = cmp.Or(t.unfit, unfit)
 	}
 	if b.d.now.Sub(b.failedAt) < failureFor {
 		err = b.failure
 	}
-	if b.lines.len > 0 {
-		n, err = n-b.excused, cmp.Or(b.refusal, err)
+	if b.subs.len > 0 {
+		n, err = n-b.orphans, cmp.Or(b.refusal, err)
 	}
 	for range n {
 		if j := b.newest.first(); !b.usePlain(j) {
@@ -60,59 +61,59 @@ func (b *backlog) refuse(n int) {
 	b.hasRetried = false
 }
 
-// count lets n more jobs count at the pool of s.
-func (s *target) count(n int) {
-	if l := s.line; !l.IsOld {
-		l.setCount(l.count+n, l.heard)
-		l.send()
+// count lets n more jobs count at the pool of t.
+func (t *target) count(n int) {
+	if sub := t.sub; !sub.IsOld {
+		sub.setCount(sub.count+n, sub.acked)
+		sub.send()
 		return
 	}
 	for range n {
-		s.open(s.backlog.newest.first(), true)
+		t.open(t.backlog.newest.first(), true)
 	}
 }
 
 // uncount stops counting a job that leaves, if need be, so that at most left jobs count. from is as for remove.
-func (b *backlog) uncount(from *Line, left int) {
+func (b *backlog) uncount(from *Subscription, left int) {
 	if from == nil || from.count == 0 {
 		if b.counted <= left {
 			return
 		}
 		from = b.loaded.first()
 	}
-	from.setCount(from.count-1, from.heard-1)
-	if s := from.target; s.inTurn.list == &b.full {
-		b.open.pushFront(&s.inTurn, s)
+	from.setCount(from.count-1, from.acked-1)
+	if t := from.target; t.inTurn.list == &b.full {
+		b.open.pushFront(&t.inTurn, t)
 	}
 	from.send()
 }
 
-// setCount sets how many jobs count at l, and how many of those the pool has confirmed.
-func (l *Line) setCount(count, heard int) {
-	b := l.target.backlog
-	heard = min(max(0, heard), count)
-	b.counted += count - l.count
-	b.unheard += count - heard - (l.count - l.heard)
-	l.target.actor.counted += count - l.count
-	l.count, l.heard = count, heard
+// setCount sets how many jobs count at sub, and how many of those the pool has acknowledged.
+func (sub *Subscription) setCount(count, acked int) {
+	b := sub.target.backlog
+	acked = min(max(0, acked), count)
+	b.counted += count - sub.count
+	b.unacked += count - acked - (sub.count - sub.acked)
+	sub.target.actor.counted += count - sub.count
+	sub.count, sub.acked = count, acked
 	switch {
-	case count > 0 && !l.IsOld:
-		b.loaded.pushBack(&l.inLoaded, l)
+	case count > 0 && !sub.IsOld:
+		b.loaded.pushBack(&sub.inLoaded, sub)
 	case count > 0:
-		l.job.ticket = l
-		b.newest.remove(l.job)
-	case l.job != nil && l.job.ticket == l:
-		l.job.ticket = nil
-		b.newest.add(l.job)
+		sub.job.ticket = sub
+		b.newest.remove(sub.job)
+	case sub.job != nil && sub.job.ticket == sub:
+		sub.job.ticket = nil
+		b.newest.add(sub.job)
 	default:
-		l.inLoaded.remove()
+		sub.inLoaded.remove()
 	}
 }
 
-// setFull records that the pool of s counts no more jobs, because of err.
-func (s *target) setFull(err error) {
-	if b := s.backlog; s.line != nil {
-		b.full.pushBack(&s.inTurn, s)
+// setFull records that the pool of t counts no more jobs, because of err.
+func (t *target) setFull(err error) {
+	if b := t.backlog; t.sub != nil {
+		b.full.pushBack(&t.inTurn, t)
 		b.refusal = err
 	}
 }

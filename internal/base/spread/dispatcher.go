@@ -45,21 +45,21 @@ type Job struct {
 	avoided   []identity.UUID
 
 	// These fields are set while it waits.
-	backlog                *backlog
-	serial                 uint64
-	ticket                 *Line // The line of its own by which it counts at an old pool, or nil.
-	position               Position
-	oldest, newest, untold int // Its positions in the heaps of backlog.
+	backlog                     *backlog
+	serial                      uint64
+	ticket                      *Subscription // The subscription of its own by which it counts at an old pool, or nil.
+	position                    Position
+	oldest, newest, unannounced int // Its positions in the heaps of backlog.
 
 	// These fields are set while an actor has it.
-	actor  *actor
-	began  time.Time
-	target *target // nil for a plain actor.
-	line   *Line   // The line whose call it has taken, or nil.
-	call   int
+	actor      *actor
+	began      time.Time
+	target     *target       // nil for a plain actor.
+	sub        *Subscription // The subscription whose invitation it has taken, or nil.
+	invitation int
 
-	recallAt time.Time // When it is recalled, if it is in the list ahead of its backlog.
-	inAhead  link[Job]
+	revokeAt     time.Time // When it is revoked, if it is in the list prefetched of its backlog.
+	inPrefetched link[Job]
 }
 
 // Refused records that an actor has refused j, or has ended. Unless that is final, the job tries the actor again if it
@@ -116,27 +116,27 @@ type Act int
 
 // The acts of orders.
 const (
-	Open     Act = iota // Open the line with the Demand from [Dispatcher.Flush], and report its answers and its end.
-	Send                // Send on the line what Flush returns, until that is nothing.
-	Close               // End the context of the line.
-	Use                 // Give the job to the actor, which has called for it. [Dispatcher.Done] must follow.
-	UsePass             // Like Use, but the actor has given a pass. It may have ended since.
-	UsePlain            // Like Use, but the actor was not asked. It may have ended since.
-	Recall              // Ask the actor to refuse the job if that has no worker yet; see [Demand].Recall.
-	Wait                // Tell the job's caller that the job has to wait.
-	Fail                // Give up: no actor is left for the job.
+	Open      Act = iota // Subscribe with the Demand from [Dispatcher.Flush], and report the answers and the end.
+	Send                 // Send on the subscription what Flush returns, until that is nothing.
+	Close                // End the context of the subscription.
+	Use                  // Give the job to the actor, which has invited it. [Dispatcher.Done] must follow.
+	UseCredit            // Like Use, but the actor has given credit. It may have ended since.
+	UsePlain             // Like Use, but the actor was not asked. It may have ended since.
+	Revoke               // Ask the actor to refuse the job if that has no worker yet; see [Demand].Revoke.
+	Wait                 // Tell the job's caller that the job has to wait.
+	Fail                 // Give up: no actor is left for the job.
 )
 
 // An Order is an act, with what it is about.
 type Order struct {
-	Act      Act
-	Line     *Line
-	Job      *Job             // For Open: the job of an old line, or else any job of the backlog.
-	Actor    identity.ActorID // For Open, Recall, and the three that use an actor.
-	IsEarly  bool             // For those three: the job may have to wait at the actor, so Recall may follow.
-	Position Position         // For Wait.
-	Err      error            // For Fail: a refusal, or nil if the actors have ended or lack the endpoint.
-	Unfit    error            // For Fail: the error of an actor that lacks the endpoint, or nil.
+	Act          Act
+	Subscription *Subscription
+	Job          *Job             // For Open: the job of an old subscription, or else any job of the backlog.
+	Actor        identity.ActorID // For Open, Revoke, and the three that use an actor.
+	IsPrefetch   bool             // For those three: the job may have to wait at the actor, so Revoke may follow.
+	Position     Position         // For Wait.
+	Err          error            // For Fail: a refusal, or nil if the actors have ended or lack the endpoint.
+	Unfit        error            // For Fail: the error of an actor that lacks the endpoint, or nil.
 }
 
 func (d *Dispatcher) begin(now time.Time) {
@@ -173,8 +173,8 @@ func (d *Dispatcher) SetActors(now time.Time, ids []identity.ActorID) []Order {
 		for _, a := range went {
 			b.forget(b.targets[a])
 		}
-		for _, a := range came[:min(len(came), b.maxLines())] {
-			b.offer(a)
+		for _, a := range came[:min(len(came), b.subLimit())] {
+			b.trySubscribe(a)
 		}
 		b.settle()
 	}
@@ -186,7 +186,7 @@ func (d *Dispatcher) Add(now time.Time, j *Job) []Order {
 	d.begin(now)
 	key := backlogKey{j.Caller.Owner, strings.Join(j.Wants, "\n"), j.refusers, xor(j.avoided...)}
 	b := d.backlogs[key]
-	a := d.pick(choices, func(a *actor) bool { return j.mayUse(a) && (b == nil || !b.targets[a].isBarred()) })
+	a := d.pick(choices, func(a *actor) bool { return j.mayUse(a) && (b == nil || !b.targets[a].isExcluded()) })
 	if a != nil && a.kind == plain {
 		d.use(UsePlain, j, a, nil, false)
 		return d.orders
@@ -195,8 +195,8 @@ func (d *Dispatcher) Add(now time.Time, j *Job) []Order {
 		b = d.newBacklog(key, j.Wants)
 	}
 	b.usedAt = now
-	if s := b.targets[a]; b.jobs.len() == 0 && s.hasRoom() {
-		d.use(UsePass, j, a, s, true)
+	if t := b.targets[a]; b.jobs.len() == 0 && t.hasRoom() {
+		d.use(UseCredit, j, a, t, true)
 		return d.orders
 	}
 	b.add(j, a)
@@ -218,41 +218,41 @@ func (d *Dispatcher) Remove(now time.Time, j *Job) []Order {
 }
 
 // use gives j, which does not wait, to a.
-func (d *Dispatcher) use(how Act, j *Job, a *actor, s *target, isEarly bool) {
-	j.actor, j.target, j.began = a, s, d.now
+func (d *Dispatcher) use(how Act, j *Job, a *actor, t *target, isPrefetch bool) {
+	j.actor, j.target, j.began = a, t, d.now
 	d.actors.begin(a)
-	if s != nil {
-		if s.running++; s.isStreaming() {
-			s.backlog.stream = s
+	if t != nil {
+		if t.running++; t.isStreaming() {
+			t.backlog.stream = t
 		}
 	}
-	if isEarly {
-		s.backlog.recallLater(j)
+	if isPrefetch {
+		t.backlog.revokeLater(j)
 	}
-	d.order(Order{Act: how, Job: j, Actor: a.id, IsEarly: isEarly})
+	d.order(Order{Act: how, Job: j, Actor: a.id, IsPrefetch: isPrefetch})
 }
 
 // Done records that the actor of j has ended or refused it. After a failure, the actor may be gone.
 func (d *Dispatcher) Done(now time.Time, j *Job, hasFailed bool) []Order {
 	d.begin(now)
-	a, s, l := j.actor, j.target, j.line
-	j.actor, j.target, j.line = nil, nil, nil
-	j.inAhead.remove()
+	a, t, sub := j.actor, j.target, j.sub
+	j.actor, j.target, j.sub = nil, nil, nil
+	j.inPrefetched.remove()
 	d.actors.end(now, a, now.Sub(j.began))
-	if s == nil {
+	if t == nil {
 		return d.orders
 	}
-	if s.running--; hasFailed {
-		s.pass = 0
-	} else if s.workedAt = now; now.Sub(d.waitedAt) < scarceFor {
+	if t.running--; hasFailed {
+		t.credit = 0
+	} else if t.workedAt = now; now.Sub(d.waitedAt) < scarceFor {
 		d.actors.prefer(a)
 	}
-	if l != nil {
-		l.release(j.call)
+	if sub != nil {
+		sub.release(j.invitation)
 	}
-	if b := s.backlog; b.jobs.len() > 0 {
-		if s.feed(); b.waits && !s.isStreaming() {
-			b.offer(a) // It has a free worker now, unless somebody else waits there.
+	if b := t.backlog; b.jobs.len() > 0 {
+		if t.useCredit(); b.waits && !t.isStreaming() {
+			b.trySubscribe(a) // It has a free worker now, unless somebody else waits there.
 		}
 		b.settle()
 	}
@@ -293,7 +293,7 @@ func (d *Dispatcher) HasJobs() bool {
 func (d *Dispatcher) Waiting() (jobs int, oldest Position) {
 	var first *Job
 	for b := range d.all.all() {
-		if n := b.jobs.len() - b.untold.len(); n > 0 {
+		if n := b.jobs.len() - b.unannounced.len(); n > 0 {
 			jobs, first = jobs+n, earlier[Job, oldestWaiting](first, b.jobs.first())
 		}
 	}

@@ -8,26 +8,26 @@ func (d *Dispatcher) Looked() int { return d.looked }
 // Waits reports whether j is in a backlog.
 func (j *Job) Waits() bool { return j.backlog != nil }
 
-// Check compares the sums of each backlog with its lines.
+// Check compares the sums of each backlog with its subscriptions.
 func (d *Dispatcher) Check() error {
 	for b := range d.all.all() {
-		var counted, unheard, asking, lines int
-		add := func(l *Line) {
-			counted, unheard = counted+l.count, unheard+l.count-l.heard
-			if l.state == opening {
+		var counted, unacked, asking, subs int
+		add := func(sub *Subscription) {
+			counted, unacked = counted+sub.count, unacked+sub.count-sub.acked
+			if sub.state == opening {
 				asking++
 			}
 		}
 		for s := range b.allTargets.all() {
-			for l := range s.tickets.all() {
-				add(l)
+			for sub := range s.tickets.all() {
+				add(sub)
 			}
-			if s.line != nil {
-				add(s.line)
-				lines++
+			if s.sub != nil {
+				add(s.sub)
+				subs++
 			}
 		}
-		got, want := [...]int{b.counted, b.unheard, b.asking, b.lines.len, b.open.len + b.full.len}, [...]int{counted, unheard, asking, lines, lines}
+		got, want := [...]int{b.counted, b.unacked, b.asking, b.subs.len, b.open.len + b.full.len}, [...]int{counted, unacked, asking, subs, subs}
 		if got != want || counted > b.jobs.len() {
 			return fmt.Errorf("a backlog of %d jobs has the sums %v, want %v", b.jobs.len(), got, want)
 		}

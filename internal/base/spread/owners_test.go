@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A desk is one pool whose jobs are letters: the first letter of their owner.
-type desk struct {
+// A fakePool is one pool whose jobs are letters: the first letter of their owner.
+type fakePool struct {
 	Queue
 	now    time.Time
 	free   int
@@ -16,7 +16,7 @@ type desk struct {
 	order  string   // The owners of the jobs that have begun.
 }
 
-func (d *desk) add(owners string) {
+func (d *fakePool) add(owners string) {
 	for owner := range strings.SplitSeq(owners, "") {
 		d.now = d.now.Add(time.Millisecond)
 		d.owners = append(d.owners, owner)
@@ -25,7 +25,7 @@ func (d *desk) add(owners string) {
 	}
 }
 
-func (d *desk) dispatch() {
+func (d *fakePool) dispatch() {
 	for id, _, ok := d.Next(d.now, d.free, 0); ok; id, _, ok = d.Next(d.now, d.free, 0) {
 		d.free--
 		d.runs, d.order = append(d.runs, id), d.order+d.owners[id-1]
@@ -33,7 +33,7 @@ func (d *desk) dispatch() {
 }
 
 // end ends the oldest job, and returns its owner.
-func (d *desk) end() string {
+func (d *fakePool) end() string {
 	id := d.runs[0]
 	d.runs = d.runs[1:]
 	d.Ended(id)
@@ -53,7 +53,7 @@ func TestPolicy_decidesWhoIsNext(t *testing.T) {
 		{Policy{Fair: true}, 3, "aaaaaabb", "aaabbaaa"},
 		{Policy{Workers: 2}, 3, "aaaab", "aabaa"},
 	} {
-		d := desk{Queue: Queue{Policy: c.Policy}, free: c.workers}
+		d := fakePool{Queue: Queue{Policy: c.Policy}, free: c.workers}
 		d.add(c.jobs)
 		for len(d.runs) > 0 {
 			d.end()
@@ -66,7 +66,7 @@ func TestPolicy_decidesWhoIsNext(t *testing.T) {
 
 // Owners that send their next job only when the last one has ended are new to the queue each time.
 func TestPolicy_newOwnersStarveNobody(t *testing.T) {
-	d := desk{Queue: Queue{Policy: Policy{Fair: true}}, free: 1}
+	d := fakePool{Queue: Queue{Policy: Policy{Fair: true}}, free: 1}
 	d.add("aaaaabc")
 	for range 8 {
 		if owner := d.end(); owner != "a" {
@@ -79,7 +79,7 @@ func TestPolicy_newOwnersStarveNobody(t *testing.T) {
 }
 
 func TestPolicy_forgetsOwnersWithoutJobs(t *testing.T) {
-	d := desk{Queue: Queue{Policy: Policy{Fair: true}}, free: 1}
+	d := fakePool{Queue: Queue{Policy: Policy{Fair: true}}, free: 1}
 	for _, owner := range "abcdefgh" {
 		d.add(string(owner))
 		d.end()
@@ -90,7 +90,7 @@ func TestPolicy_forgetsOwnersWithoutJobs(t *testing.T) {
 }
 
 func TestPolicy_fullQueueRefusesTheFlood(t *testing.T) {
-	d := desk{Queue: Queue{Policy: Policy{Fair: true}}, free: 1}
+	d := fakePool{Queue: Queue{Policy: Policy{Fair: true}}, free: 1}
 	d.add("aab") // The job that runs counts, too.
 	if d.Refuse(3, 1) {
 		t.Error("the only job of b was refused")
@@ -104,11 +104,11 @@ func TestPolicy_fullQueueRefusesTheFlood(t *testing.T) {
 	}
 }
 
-func TestPolicy_callsNobodyEarlyForShortJobs(t *testing.T) {
+func TestPolicy_prefetchesNothing(t *testing.T) {
 	q := Queue{Policy: Policy{Fair: true}}
 	q.Took(time.Time{}, time.Millisecond)
 	q.Join(time.Time{}, 1, Caller{Owner: "a"}, Ask{})
 	if id, _, ok := q.Next(time.Time{}, 0, 4); ok {
-		t.Errorf("%d was called while no worker is free", id)
+		t.Errorf("%d was invited while no worker is free", id)
 	}
 }

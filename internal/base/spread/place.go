@@ -8,7 +8,7 @@ import (
 )
 
 // fullWeight is the weight of a job that counts in this queue only. A caller in n queues weighs fullWeight/n in
-// each. The value is divisible by all numbers from 1 to MaxLines, so sums are exact.
+// each. The value is divisible by all numbers from 1 to Fanout, so sums are exact.
 const fullWeight = 720720
 
 // A Caller identifies the sender of a job.
@@ -21,10 +21,10 @@ type Caller struct {
 type placeKind int
 
 const (
-	arrivedJob  placeKind = iota // A job that has arrived.
-	oneCaller                    // A caller with one job, see Endpoint.
-	sharedPlace                  // A backlog, see BacklogEndpoint.
-	sharedCall                   // One call of a backlog. It has no id of its own.
+	arrivedJob      placeKind = iota // A job that has arrived.
+	oneCaller                        // A caller with one job, see Endpoint.
+	backlogPlace                     // A backlog, see BacklogEndpoint.
+	invitationPlace                  // One invitation of a backlog. It has no id of its own.
 )
 
 // A place is an entry of a Queue. The queue keeps indexes and sums of its places, so a place may change only between
@@ -32,48 +32,48 @@ const (
 type place struct {
 	id     uint64
 	kind   placeKind
-	caller Caller // A call of a backlog has no ID until it is confirmed.
+	caller Caller // An invitation of a backlog has no ID until it is confirmed.
 	owner  *owner
 	since  time.Time // When it began to wait, perhaps elsewhere.
 	grew   time.Time // When its newest job began to wait.
 	serial uint64    // Orders places with equal times.
 
-	lines  int    // For oneCaller: in how many queues it waits.
-	share  *share // For sharedPlace and sharedCall.
-	number int    // For sharedCall: see Reply.Call.
+	queues     int         // For oneCaller: in how many queues it waits.
+	subscriber *subscriber // For backlogPlace and invitationPlace.
+	number     int         // For invitationPlace: see Reply.Invitation.
 
-	called    time.Time // When the caller was called; zero: not yet.
-	late      bool      // The call is older than holdTimeout, so no worker is held any more.
-	confirmed bool      // The caller has confirmed the call, so its next job takes this place.
-	early     bool      // The job may belong to a call that its caller has not confirmed yet.
-	due       bool      // The job has taken the place of its called caller, so it runs next.
+	invited   time.Time // When the caller was invited; zero: not yet.
+	late      bool      // The invitation is older than holdTimeout, so no worker is held any more.
+	confirmed bool      // The caller has confirmed the invitation, so its next job takes this place.
+	early     bool      // The job may belong to an invitation that its caller has not confirmed yet.
+	due       bool      // The job has taken the place of its invited caller, so it runs next.
 
 	oldest, newest int // Its positions in the heaps of its lane.
 }
 
 // isPending reports whether p is on its way to a worker.
-func (p *place) isPending() bool { return !p.called.IsZero() || p.early || p.due }
+func (p *place) isPending() bool { return !p.invited.IsZero() || p.early || p.due }
 
 // isHeld reports whether a worker is held for p.
-func (p *place) isHeld() bool { return !p.called.IsZero() && !p.late }
+func (p *place) isHeld() bool { return !p.invited.IsZero() && !p.late }
 
-// isCallable reports whether p is a caller that wants a call.
-func (p *place) isCallable() bool {
-	if s := p.share; p.kind == sharedPlace {
-		return !s.muted && !s.last && s.late == 0 && s.open < min(max(1, s.jobs), maxOpenCalls)
+// wantsInvitation reports whether p is a caller that wants an invitation.
+func (p *place) wantsInvitation() bool {
+	if s := p.subscriber; p.kind == backlogPlace {
+		return !s.usesCredit && !s.last && s.late == 0 && s.open < min(max(1, s.jobs), maxOpenInvitations)
 	}
-	return p.kind == oneCaller && p.called.IsZero()
+	return p.kind == oneCaller && p.invited.IsZero()
 }
 
-// isMuted reports whether p is a backlog that uses a pass.
-func (p *place) isMuted() bool { return p.kind == sharedPlace && p.share.muted }
+// usesCredit reports whether p is a backlog that uses credit.
+func (p *place) usesCredit() bool { return p.kind == backlogPlace && p.subscriber.usesCredit }
 
 // size returns for how many jobs p stands.
 func (p *place) size() int {
 	switch p.kind {
-	case sharedPlace:
-		return max(0, p.share.jobs-p.share.open)
-	case sharedCall:
+	case backlogPlace:
+		return max(0, p.subscriber.jobs-p.subscriber.open)
+	case invitationPlace:
 		return 0
 	default:
 		return 1
@@ -85,13 +85,13 @@ func (p *place) weight() int64 {
 	if p.isPending() {
 		return 0
 	}
-	return int64(p.size()) * fullWeight / int64(max(1, p.lines))
+	return int64(p.size()) * fullWeight / int64(max(1, p.queues))
 }
 
 // A lane holds places that are served in the order of their age.
 type lane struct {
 	jobs    heap[place, oldestPlace] // Jobs that need only a free worker.
-	callers heap[place, oldestPlace] // Callers that want a call.
+	callers heap[place, oldestPlace] // Callers that want an invitation.
 	counted heap[place, newestPlace] // Places that have weight.
 }
 
@@ -105,14 +105,14 @@ func (oldestPlace) before(a, b *place) bool {
 	return a.since.Before(b.since) || a.since.Equal(b.since) && a.serial < b.serial
 }
 
-// newestPlace is the order in which places are refused. A backlog that uses a pass comes first, because the jobs that
+// newestPlace is the order in which places are refused. A backlog that uses credit comes first, because the jobs that
 // it sends are older than those that it keeps.
 type newestPlace struct{}
 
 func (newestPlace) position(p *place) *int { return &p.newest }
 func (newestPlace) before(a, b *place) bool {
-	if a.isMuted() != b.isMuted() {
-		return a.isMuted()
+	if a.usesCredit() != b.usesCredit() {
+		return a.usesCredit()
 	}
 	return a.grew.After(b.grew) || a.grew.Equal(b.grew) && a.serial > b.serial
 }
@@ -124,7 +124,7 @@ type totals struct {
 	weight  int64
 	held    int // Places for which a worker is held.
 	arrived int // Jobs.
-	callers int // Places that want a call.
+	callers int // Places that want an invitation.
 	waking  int // Backlogs among them for which a sleeping worker should start.
 }
 
@@ -138,8 +138,8 @@ func (t *totals) add(p *place, sign int) {
 		t.held += sign
 	case p.kind == arrivedJob:
 		t.arrived += sign
-	case p.isCallable():
-		if t.callers += sign; p.kind == sharedPlace && !p.share.modest {
+	case p.wantsInvitation():
+		if t.callers += sign; p.kind == backlogPlace && !p.subscriber.noWake {
 			t.waking += sign
 		}
 	}
@@ -162,7 +162,7 @@ func (q *Queue) link(p *place) {
 		q.pending = append(q.pending, p)
 	case p.kind == arrivedJob:
 		l.jobs.add(p)
-	case p.isCallable():
+	case p.wantsInvitation():
 		l.callers.add(p)
 	}
 	if p.weight() > 0 {
@@ -203,7 +203,7 @@ func (q *Queue) change(p *place, edit func()) {
 func (q *Queue) insert(p *place) {
 	q.serial++
 	p.serial, p.grew, p.owner = q.serial, p.since, q.owners.get(p.caller.Owner)
-	if p.kind != sharedCall {
+	if p.kind != invitationPlace {
 		if q.places == nil {
 			q.places = make(map[uint64]*place)
 		}
@@ -215,7 +215,7 @@ func (q *Queue) insert(p *place) {
 // remove undoes insert.
 func (q *Queue) remove(p *place) {
 	q.unlink(p)
-	if p.kind != sharedCall {
+	if p.kind != invitationPlace {
 		delete(q.places, p.id)
 	}
 	q.owners.release(p.owner)

@@ -15,7 +15,7 @@ import (
 const BacklogEndpoint = "pool:backlog"
 
 // Endpoint is like [BacklogEndpoint], but for one job, and the only one that the release before knows. The caller sends
-// an [Ask], and gets a [Place] at once and another one when it is called. It then confirms with a message, unless
+// an [Ask], and gets a [Place] at once and another one when it is invited. It then confirms with a message, unless
 // Ask.Single is set, and sends its job.
 const Endpoint = "pool:line"
 
@@ -30,8 +30,9 @@ const WatchEndpoint = "pool:watch"
 // their input or output stays unread, so logs leave that out.
 const ProgramSuffix = ":exec"
 
-// MaxLines is the number of lines that a backlog opens as soon as a job has to wait, and the limit of [Ask].Lines.
-const MaxLines = 16
+// Fanout is the number of subscriptions that a backlog opens as soon as a job has to wait, and the limit of
+// [Ask].Queues.
+const Fanout = 16
 
 // A WantedKey is the context key for the endpoints of which a job needs one, as a []string. If the ctx of a search has
 // that value, the job does not wait for pools that lack all of them.
@@ -40,7 +41,7 @@ type WantedKey struct{}
 // An AvoidKey is the context key for the actors that must not get a job, as a []string of name@node.
 type AvoidKey struct{}
 
-// A NoWaitKey is the context key that marks a job which must not wait at a pool, even if that has called for it. The
+// A NoWaitKey is the context key that marks a job which must not wait at a pool, even if that has invited it. The
 // value is true.
 type NoWaitKey struct{}
 
@@ -57,40 +58,42 @@ func OwnerOf(caller string) string {
 // TypeNotAllowed is the label of the error with which a pool or an entity refuses a caller.
 const TypeNotAllowed = "pool_not_allowed"
 
+// The tags below are those of released nodes, so some differ from the names of their fields.
+
 // A Demand tells a pool the present state of a backlog. It cannot get new fields, because released pools refuse them.
 type Demand struct {
-	Jobs    int           `cbor:"jobs,omitempty"`    // How many of its jobs count toward the limits of this pool.
-	Waited  time.Duration `cbor:"waited,omitempty"`  // How long its oldest job has waited.
-	Replies []Reply       `cbor:"replies,omitempty"` // To calls.
-	Muted   bool          `cbor:"muted,omitempty"`   // It uses a pass and wants no calls, but a new Status.
-	Modest  bool          `cbor:"modest,omitempty"`  // The pool shall start no sleeping worker for it while Jobs is 0.
-	Last    bool          `cbor:"last,omitempty"`    // It leaves when the jobs that it has announced have arrived.
+	Jobs       int           `cbor:"jobs,omitempty"`    // How many of its jobs count toward the limits of this pool.
+	Waited     time.Duration `cbor:"waited,omitempty"`  // How long its oldest job has waited.
+	Replies    []Reply       `cbor:"replies,omitempty"` // To invitations.
+	UsesCredit bool          `cbor:"muted,omitempty"`   // It uses credit and wants no invitations, but a new Status.
+	NoWake     bool          `cbor:"modest,omitempty"`  // The pool shall start no sleeping worker for it while Jobs is 0.
+	Last       bool          `cbor:"last,omitempty"`    // It leaves when the jobs that it has announced have arrived.
 
-	// Only may be set in the first Demand. If the first Status then has a call, this caller sends a job without a
-	// Reply, and the Demand counts as the last.
+	// Only may be set in the first Demand. If the first Status then has an invitation, this caller sends a job without
+	// a Reply, and the Demand counts as the last.
 	Only *identity.UUID `cbor:"only,omitempty"`
 
-	// Recall may be set in the first Demand, whose opener then does not join the queue. It is the id of a job's
+	// Revoke may be set in the first Demand, whose opener then does not join the queue. It is the id of a job's
 	// context or of its caller. If that job has no worker yet, the pool refuses it.
-	Recall *identity.UUID `cbor:"recall,omitempty"`
+	Revoke *identity.UUID `cbor:"recall,omitempty"`
 }
 
-// A Reply answers a call.
+// A Reply answers an invitation.
 type Reply struct {
-	Call int `cbor:"call"` // Calls are numbered from 1.
+	Invitation int `cbor:"call"` // Invitations are numbered from 1.
 	// Caller is who sends a job. If it is nil, no job comes, or none any more, and the pool frees the worker.
 	Caller *identity.UUID `cbor:"caller,omitempty"`
 }
 
-// A Status tells a backlog the present state of its place. A pool sends one at once, with each call, and when it has
-// counted or refused more jobs.
+// A Status tells a backlog the present state of its place. A pool sends one at once, with each invitation, and when it
+// has counted or refused more jobs.
 type Status struct {
-	Calls int           `cbor:"calls,omitempty"` // How often the pool has called so far. Each call is for one job.
-	Rival time.Duration `cbor:"rival,omitempty"` // The backlog shall decline unless a job has waited for that long.
-	Pass  int           `cbor:"pass,omitempty"`  // Up to how many jobs it may have at the pool without a call.
-	Early bool          `cbor:"early,omitempty"` // The calls may have come before a worker is free.
+	Invitations int           `cbor:"calls,omitempty"` // How many the pool has sent so far. Each is for one job.
+	MinWait     time.Duration `cbor:"rival,omitempty"` // The backlog shall decline unless a job has waited for that long.
+	Credit      int           `cbor:"pass,omitempty"`  // How many jobs it may have at the pool without invitations.
+	Prefetch    bool          `cbor:"early,omitempty"` // The invitations may have come before a worker is free.
 
-	Jobs    int    `cbor:"jobs,omitempty"`    // How many of its jobs the pool counts, including those for open calls.
+	Jobs    int    `cbor:"jobs,omitempty"`    // How many of its jobs the pool counts, including those for open invitations.
 	Full    bool   `cbor:"full,omitempty"`    // The pool counts no more than Jobs.
 	Refusal []byte `cbor:"refusal,omitempty"` // The encoded error that says why, if Full is set.
 
@@ -100,7 +103,8 @@ type Status struct {
 	Of      int  `cbor:"of,omitempty"`      // How many workers the pool has.
 	Soon    bool `cbor:"soon,omitempty"`    // A worker is being started.
 
-	// Endpoints has the names of the pool's endpoints, one in each line. Only a first Status without a call has them.
+	// Endpoints has the names of the pool's endpoints, one in each line. Only a first Status without an invitation has
+	// them.
 	Endpoints string `cbor:"endpoints,omitempty"`
 }
 
@@ -116,24 +120,24 @@ func (s *Status) Lacks(endpoints []string) bool {
 
 // An Ask describes the job with which a caller joins a queue at [Endpoint].
 type Ask struct {
-	Lines  int           `cbor:"lines"`  // How many queues the caller will join, including this one.
+	Queues int           `cbor:"lines"`  // How many queues the caller will join, including this one.
 	Waited time.Duration `cbor:"waited"` // How long the job has waited.
 	Single bool          `cbor:"single"` // The caller has no other job, so it need not confirm.
 }
 
 // A Place tells such a caller its position in the queue.
 type Place struct {
-	Called bool `cbor:"called"` // The caller shall send its job.
-	Ahead  int  `cbor:"ahead"`  // How many jobs and callers are before it.
-	Busy   int  `cbor:"busy"`   // How many workers are busy.
-	Of     int  `cbor:"of"`     // How many workers the pool has.
+	Invited bool `cbor:"called"` // The caller shall send its job.
+	Ahead   int  `cbor:"ahead"`  // How many jobs and callers are before it.
+	Busy    int  `cbor:"busy"`   // How many workers are busy.
+	Of      int  `cbor:"of"`     // How many workers the pool has.
 }
 
 // Status returns the Status that says the same as p.
 func (p Place) Status() Status {
 	s := Status{Jobs: 1, Ahead: p.Ahead, Busy: p.Busy, Of: p.Of}
-	if p.Called {
-		s.Calls = 1
+	if p.Invited {
+		s.Invitations = 1
 	}
 	return s
 }

@@ -11,26 +11,26 @@ import (
 
 // Timing of a queue.
 const (
-	// holdTimeout limits how long a worker is held for a caller that was called, because the caller may be
+	// holdTimeout limits how long a worker is held for a caller that was invited, because the caller may be
 	// frozen.
 	holdTimeout = time.Second
-	// shortJob is the average job duration below which holding a worker costs too much. Callers are then called
-	// before a worker is free.
+	// shortJob is the average job duration below which holding a worker costs too much. The pool then prefetches:
+	// it invites callers before a worker is free.
 	shortJob = 50 * time.Millisecond
-	// briefJob is the average duration below which a call costs more than a wait at the wrong pool.
-	briefJob = 2 * time.Millisecond
+	// tinyJob is the average duration below which an invitation costs more than a wait at the wrong pool.
+	tinyJob = 2 * time.Millisecond
 	// mixedFor is how long a pool counts as used by several nodes.
 	mixedFor = time.Second
 	// averageWindow is roughly the number of jobs that the moving average of durations covers.
 	averageWindow = 16
 )
 
-// spareEarly is how many more jobs may wait for the confirmation of a call than there are such calls. Nobody can tell
-// which of an owner's jobs the calls of its backlogs are for.
+// spareEarly is how many more jobs may wait for the confirmation of an invitation than there are such invitations.
+// Nobody can tell which of an owner's jobs the invitations of its backlogs are for.
 const spareEarly = 64
 
 // A Queue holds what waits for the workers of one pool: jobs that have arrived, and callers that keep their jobs
-// until they are called. The longest wait is served first, unless the Policy says otherwise. Each step takes time
+// until they are invited. The longest wait is served first, unless the Policy says otherwise. Each step takes time
 // logarithmic in the number of waiting places and owners. The zero Queue is ready for use.
 type Queue struct {
 	Policy Policy // Once the queue is in use, only SetPolicy may change it.
@@ -46,34 +46,35 @@ type Queue struct {
 	tookAt   time.Time     // When the latest job ended.
 	sender   identity.UUID // The node that has sent the latest job.
 	mixedAt  time.Time     // When that last changed.
-	declines int           // How many calls were declined since a job last began.
+	declines int           // How many invitations were declined since a job last began.
 }
 
-// Add adds a job that has arrived. If its caller was called, the job takes the caller's place. If that caller has then
-// left the queue, line is its id; otherwise line is 0.
+// Add adds a job that has arrived. If its caller was invited, the job takes the caller's place. If that caller has then
+// left the queue, left is its id; otherwise left is 0.
 //
 // A caller may have several jobs, in one queue or in different ones, and a job does not name its place. So the
 // caller confirms at the place that it sends a job (see Confirm), and any of its jobs may take that place. The
 // confirmation may arrive after the job, which then waits for it.
-func (q *Queue) Add(now time.Time, id uint64, caller Caller) (line uint64) {
+func (q *Queue) Add(now time.Time, id uint64, caller Caller) (left uint64) {
 	job := &place{id: id, since: now, caller: caller, serial: q.serial + 1}
-	call := q.findPending(func(p *place) bool { return p.confirmed && p.caller == caller })
-	if call != nil {
-		job.since, job.due = call.since, true
+	invitation := q.findPending(func(p *place) bool { return p.confirmed && p.caller == caller })
+	if invitation != nil {
+		job.since, job.due = invitation.since, true
 		q.insert(job)
-		return q.endCall(call)
+		return q.endInvitation(invitation)
 	}
 	job.early = q.isEarly(job)
 	q.insert(job)
 	return 0
 }
 
-// isEarly reports whether a new job shall wait for the confirmation of a call.
+// isEarly reports whether a new job shall wait for the confirmation of an invitation.
 func (q *Queue) isEarly(job *place) bool {
-	own, shared, early := 0, 0, 0 // Calls of its caller without a job, calls of its owner's backlogs, and early jobs.
+	// These count the invitations of its caller without a job, those of its owner's backlogs, and early jobs.
+	own, shared, early := 0, 0, 0
 	for _, p := range q.pending {
 		switch {
-		case p.mayBeFor(job) && p.kind == sharedCall:
+		case p.mayBeFor(job) && p.kind == invitationPlace:
 			shared++
 		case p.mayBeFor(job):
 			own++
@@ -89,7 +90,7 @@ func (q *Queue) isEarly(job *place) bool {
 // mayBeFor reports whether a worker is held for p, which has not been confirmed yet, and job may be the answer.
 func (p *place) mayBeFor(job *place) bool {
 	return p.isHeld() && !p.confirmed && p.serial < job.serial &&
-		(p.caller == job.caller || p.kind == sharedCall && p.caller.Owner == job.caller.Owner)
+		(p.caller == job.caller || p.kind == invitationPlace && p.caller.Owner == job.caller.Owner)
 }
 
 // Confirm records that the caller at place id is sending its job. taken reports whether the job had arrived
@@ -102,31 +103,33 @@ func (q *Queue) ConfirmFor(id uint64, sender identity.UUID) (taken bool) {
 	return p != nil && p.kind == oneCaller && q.confirm(p, cmp.Or(sender, p.caller.ID)) != 0
 }
 
-// confirm records that a job of sender takes the place call. It returns what endCall does if that job is here, or 0.
-func (q *Queue) confirm(call *place, sender identity.UUID) (line uint64) {
-	call.caller.ID, call.confirmed = sender, true
-	job := q.findPending(func(p *place) bool { return p.early && p.caller == call.caller })
+// confirm records that a job of sender takes the place of the invitation. It returns what endInvitation does if that
+// job is here, or 0.
+func (q *Queue) confirm(invitation *place, sender identity.UUID) (left uint64) {
+	invitation.caller.ID, invitation.confirmed = sender, true
+	job := q.findPending(func(p *place) bool { return p.early && p.caller == invitation.caller })
 	if job == nil {
 		return 0
 	}
-	q.change(job, func() { job.since, job.early, job.due = call.since, false, true })
-	return q.endCall(call)
+	q.change(job, func() { job.since, job.early, job.due = invitation.since, false, true })
+	return q.endInvitation(invitation)
 }
 
-// endCall removes a place that was called. If its caller has thereby left the queue, it returns the caller's id.
-func (q *Queue) endCall(call *place) (line uint64) {
-	q.remove(call)
-	if call.kind == oneCaller {
-		return call.id
+// endInvitation removes a place that was invited. If its caller has thereby left the queue, it returns the caller's id.
+func (q *Queue) endInvitation(invitation *place) (left uint64) {
+	q.remove(invitation)
+	if invitation.kind == oneCaller {
+		return invitation.id
 	}
-	call.share.held--
-	return q.leaveIfDone(call.share.place)
+	invitation.subscriber.held--
+	return q.leaveIfDone(invitation.subscriber.place)
 }
 
 // Join adds a waiting caller with one job. The time that it has waited elsewhere counts for its position.
 func (q *Queue) Join(now time.Time, id uint64, caller Caller, a Ask) {
 	q.insert(&place{
-		id: id, kind: oneCaller, since: now.Add(-max(0, a.Waited)), caller: caller, lines: min(max(1, a.Lines), MaxLines), confirmed: a.Single,
+		id: id, kind: oneCaller, since: now.Add(-max(0, a.Waited)), caller: caller,
+		queues: min(max(1, a.Queues), Fanout), confirmed: a.Single,
 	})
 }
 
@@ -136,8 +139,8 @@ func (q *Queue) Remove(id uint64) bool {
 	if p == nil {
 		return false
 	}
-	if p.kind == sharedPlace {
-		q.dropCalls(p.share, true)
+	if p.kind == backlogPlace {
+		q.dropInvitations(p.subscriber, true)
 	}
 	q.remove(p)
 	return true
@@ -152,18 +155,18 @@ func (q *Queue) Clear() (ids []uint64) {
 	return ids
 }
 
-// Next returns what the pool does next, given the number of free workers. If call is false, the job id gets a
-// worker and leaves the queue; otherwise the pool calls the caller id. ahead is how many callers may be called
+// Next returns what the pool does next, given the number of free workers. If invite is false, the job id gets a
+// worker and leaves the queue; otherwise the pool invites the caller id. prefetch is how many callers may be invited
 // before a worker is free, if jobs are short. ok is false if there is nothing to do.
-func (q *Queue) Next(now time.Time, free, ahead int) (id uint64, call, ok bool) {
+func (q *Queue) Next(now time.Time, free, prefetch int) (id uint64, invite, ok bool) {
 	if p := q.review(now); p != nil && free > 0 {
 		return q.start(p), false, true
 	}
-	calls := free - q.total.held // How many more callers may be called.
+	invitations := free - q.total.held // How many more callers may be invited.
 	if q.isShort(now) {
-		calls += ahead - q.total.arrived
+		invitations += prefetch - q.total.arrived
 	} else {
-		free = calls // The other workers are held.
+		free = invitations // The other workers are held.
 	}
 	l := &q.lane
 	if o := q.owners.first(q.Policy); o != nil {
@@ -173,7 +176,7 @@ func (q *Queue) Next(now time.Time, free, ahead int) (id uint64, call, ok bool) 
 	if free > 0 {
 		p = l.jobs.first()
 	}
-	if calls > 0 {
+	if invitations > 0 {
 		p = earlier[place, oldestPlace](p, l.callers.first())
 	}
 	switch {
@@ -181,10 +184,10 @@ func (q *Queue) Next(now time.Time, free, ahead int) (id uint64, call, ok bool) 
 		return 0, false, false
 	case p.kind == arrivedJob:
 		return q.start(p), false, true
-	case p.kind == sharedPlace:
-		q.call(now, p)
+	case p.kind == backlogPlace:
+		q.invite(now, p)
 	default:
-		q.change(p, func() { p.called = now })
+		q.change(p, func() { p.invited = now })
 	}
 	return p.id, true, true
 }
@@ -193,16 +196,16 @@ func (q *Queue) Next(now time.Time, free, ahead int) (id uint64, call, ok bool) 
 // It returns the oldest job that is due and may begin, or nil.
 func (q *Queue) review(now time.Time) (due *place) {
 	for i := range slices.Backward(q.pending) { // Backward, because change moves a place to the end.
-		if p := q.pending[i]; p.isHeld() && now.Sub(p.called) >= holdTimeout {
+		if p := q.pending[i]; p.isHeld() && now.Sub(p.invited) >= holdTimeout {
 			q.change(p, func() { p.late = true })
-			if s := p.share; s != nil && !p.confirmed {
+			if s := p.subscriber; s != nil && !p.confirmed {
 				q.change(s.place, func() { s.late++ })
 			}
 		}
 	}
 	for i := range slices.Backward(q.pending) {
 		switch p := q.pending[i]; {
-		case p.early && q.findPending(func(call *place) bool { return call.mayBeFor(p) }) == nil:
+		case p.early && q.findPending(func(invitation *place) bool { return invitation.mayBeFor(p) }) == nil:
 			q.change(p, func() { p.early = false })
 		case p.due && q.hasRoom(p.owner.running):
 			due = earlier[place, oldestPlace](due, p)
@@ -214,7 +217,7 @@ func (q *Queue) review(now time.Time) (due *place) {
 // Held returns for how many callers a worker is held.
 func (q *Queue) Held() int { return q.total.held }
 
-// isShort reports whether jobs are so short that callers are called before a worker is free. One must just have ended,
+// isShort reports whether jobs are so short that callers are invited before a worker is free. One must just have ended,
 // because those that run may be long. It is never done if owners matter: such a caller would get ahead of an owner that
 // arrives later, and could take its own owner over the limit.
 func (q *Queue) isShort(now time.Time) bool {
@@ -241,7 +244,7 @@ func (q *Queue) Took(now time.Time, d time.Duration) {
 // Wake returns when the next hold of a worker times out, or the zero time if no worker is held.
 func (q *Queue) Wake() (at time.Time) {
 	for _, p := range q.pending {
-		if end := p.called.Add(holdTimeout); p.isHeld() && (at.IsZero() || end.Before(at)) {
+		if end := p.invited.Add(holdTimeout); p.isHeld() && (at.IsZero() || end.Before(at)) {
 			at = end
 		}
 	}
@@ -253,7 +256,7 @@ func (q *Queue) Wake() (at time.Time) {
 // to Trim.
 func (q *Queue) Refuse(id uint64, limit int) bool {
 	p, last := q.places[id], q.lane.counted.first()
-	if p == nil || q.Policy.Fair || p.kind == arrivedJob && last != nil && last.isMuted() { // See newestPlace.
+	if p == nil || q.Policy.Fair || p.kind == arrivedJob && last != nil && last.usesCredit() { // See newestPlace.
 		return false
 	}
 	return q.refuseNew(p, q.total.weight-int64(limit)*fullWeight)
@@ -261,8 +264,8 @@ func (q *Queue) Refuse(id uint64, limit int) bool {
 
 // refuseNew refuses up to the weight excess of what has just been added at p, and reports whether that is anything.
 func (q *Queue) refuseNew(p *place, excess int64) bool {
-	if p.kind == sharedPlace {
-		excess = min(excess, int64(p.share.added)*fullWeight)
+	if p.kind == backlogPlace {
+		excess = min(excess, int64(p.subscriber.added)*fullWeight)
 	}
 	isRefused := excess > 0 && p.weight() > 0
 	if isRefused {
@@ -273,7 +276,7 @@ func (q *Queue) refuseNew(p *place, excess int64) bool {
 
 // cut removes p or, if it is a backlog, stops counting as many of its jobs as make up the weight excess.
 func (q *Queue) cut(p *place, excess int64) {
-	s := p.share
+	s := p.subscriber
 	if s == nil {
 		q.remove(p)
 		return
@@ -335,7 +338,7 @@ func (q *Queue) Has(id uint64) bool { return q.places[id] != nil }
 func (q *Queue) Demand() int {
 	jobs := q.Waiting()
 	for _, p := range q.pending {
-		if !p.early { // Its call is counted.
+		if !p.early { // Its invitation is counted.
 			jobs++
 		}
 	}

@@ -101,7 +101,7 @@ func TestSpread_isLikeOneQueue(t *testing.T) {
 		{"one caller", 10, 1, .9, even, time.Second, 1, false, today, 2 * time.Millisecond},
 		{"twelve at once", 3, 3, .3, func(*rand.Rand) float64 { return 1 }, time.Second, 12, false, today, 2 * time.Millisecond},
 		{"short", 10, 5, .9, even, 5 * time.Millisecond, 1, false, today, 10 * time.Millisecond},
-		{"pools of the release before", 3, 3, .8, even, time.Second, 1, false, lineForEachJob, 2 * time.Millisecond},
+		{"pools of the release before", 3, 3, .8, even, time.Second, 1, false, subForEachJob, 2 * time.Millisecond},
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			if testing.Short() && s.name != "even" {
@@ -120,10 +120,10 @@ func TestSpread_isLikeOneQueue(t *testing.T) {
 			w.finish()
 			mean, p99 := summary(w.waits())
 			bestMean, best := summary(central(w.jobs, 4*s.pools))
-			told := fmt.Sprintf("waits: mean %v, p99 %v; in one queue %v, %v; %.1f messages a job; idle for %v", mean, p99, bestMean, best, w.messagesForAJob(), w.idle)
-			t.Log(told)
-			if p99 > best*3/2+s.more || w.idle > 5*time.Millisecond && s.pools <= spread.MaxLines && s.unit == time.Second && !s.dies {
-				t.Error(told)
+			report := fmt.Sprintf("waits: mean %v, p99 %v; in one queue %v, %v; %.1f messages a job; idle for %v", mean, p99, bestMean, best, w.messagesForAJob(), w.idle)
+			t.Log(report)
+			if p99 > best*3/2+s.more || w.idle > 5*time.Millisecond && s.pools <= spread.Fanout && s.unit == time.Second && !s.dies {
+				t.Error(report)
 			}
 		})
 	}
@@ -131,12 +131,12 @@ func TestSpread_isLikeOneQueue(t *testing.T) {
 
 func TestSpread_leavesNoWorkerIdle(t *testing.T) {
 	t.Parallel()
-	leaveNoWorkerIdle(t, []demand{{1, 6, today}, {3, 6, today}, {1, 6, lineForEachJob}})
+	leaveNoWorkerIdle(t, []demand{{1, 6, today}, {3, 6, today}, {1, 6, subForEachJob}})
 }
 
 func TestLongSpread_leavesNoWorkerIdle(t *testing.T) {
 	t.Parallel()
-	demands := []demand{{1, 2000, today}, {20, 20, today}, {20, 400, today}, {3, 60, lineForEachJob}}
+	demands := []demand{{1, 2000, today}, {20, 20, today}, {20, 400, today}, {3, 60, subForEachJob}}
 	if testkit.Long(t) > 1 {
 		demands = append(demands, demand{300, 300, today})
 	}
@@ -179,16 +179,16 @@ func leaveNoWorkerIdle(t *testing.T, demands []demand) {
 			}
 			w.finish()
 			w.waits()
-			t.Logf("idle for %v; %.1f messages a job; %d lines at most", w.idle, w.messagesForAJob(), w.mostLines)
-			if most := max(30*pools, 25*s.callers); w.idle >= time.Second || w.mostLines > most {
-				t.Errorf("a worker was idle for %v; %d lines were open, want %d at most", w.idle, w.mostLines, most)
+			t.Logf("idle for %v; %.1f messages a job; %d subscriptions at most", w.idle, w.messagesForAJob(), w.mostSubs)
+			if most := max(30*pools, 25*s.callers); w.idle >= time.Second || w.mostSubs > most {
+				t.Errorf("a worker was idle for %v; %d subscriptions were open, want %d at most", w.idle, w.mostSubs, most)
 			}
 		})
 	}
 }
 
-// Pools take jobs ahead of time while theirs are short. Such a job does not stay behind one that turns out to be long.
-func TestSpread_recallsJobsThatWaitBehindLongOnes(t *testing.T) {
+// Pools prefetch jobs while theirs are short. Such a job does not stay behind one that turns out to be long.
+func TestSpread_revokesJobsThatWaitBehindLongOnes(t *testing.T) {
 	t.Parallel()
 	for _, callers := range []int{1, 3} {
 		w := newWorld(t, 1)
@@ -256,7 +256,7 @@ func TestLongSpread_costOfAJobDoesNotGrowWithThePools(t *testing.T) {
 		callers int
 		load    float64 // Above 1, jobs pile up.
 		// unit is the mean length of jobs. If it is 0, that grows with the cluster, so that callers keep their rate.
-		// Jobs that follow each other within a round trip share a line, which takes up to three more messages.
+		// Jobs that follow each other within a round trip share a subscription, which takes up to three more messages.
 		unit time.Duration
 	}{
 		{"half idle", 5, .5, 0},
@@ -339,7 +339,7 @@ func TestSpread_streamsOfShortJobsDoNotAsk(t *testing.T) {
 // Workers on all nodes take the jobs of all callers in the order of their arrival.
 func TestSpread_servesTheLongestWaitFirst(t *testing.T) {
 	t.Parallel()
-	for _, of := range []release{today, lineForEachJob} {
+	for _, of := range []release{today, subForEachJob} {
 		w := newWorld(t, 1)
 		w.addPools(8, of, scheduler.Rules{Workers: 1, Queue: 64})
 		w.addNodes(3)

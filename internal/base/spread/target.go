@@ -3,8 +3,8 @@ package spread
 import "time"
 
 const (
-	// passTime is how long a pass is valid. Callers that wait in the queue may be overtaken for that long.
-	passTime = shortJob
+	// creditTime is how long credit is valid. Callers that wait in the queue may be overtaken for that long.
+	creditTime = shortJob
 	// minStream is how much weight of recent short jobs makes a stream. That takes about 40 jobs a second.
 	minStream = 2
 	// proofTime is how long the end of a job proves that its pool lives, as an answer to a question would.
@@ -13,141 +13,142 @@ const (
 
 // A target is what a backlog knows of one pool. The methods that report something accept a nil target.
 type target struct {
-	backlog *backlog
-	actor   *actor
-	line    *Line      // By which the backlog waits there, or nil.
-	tickets list[Line] // Further lines to an old pool, one for each job that counts there.
-	told    Position   // From the latest Status.
-	soon    bool       // Status.Soon of the same.
+	backlog  *backlog
+	actor    *actor
+	sub      *Subscription      // By which the backlog waits there, or nil.
+	tickets  list[Subscription] // Further subscriptions to an old pool, one for each job that counts there.
+	position Position           // From the latest Status.
+	soon     bool               // Status.Soon of the same.
 
 	running  int       // Jobs of the backlog that the pool has.
 	workedAt time.Time // When one of them last succeeded.
-	pass     int       // See Status.Pass.
-	passAt   time.Time // When the pass came.
+	credit   int       // See Status.Credit.
+	creditAt time.Time // When the credit came.
 
-	barredAt time.Time // When the pool refused, if it is in the list of barred targets. Zero: it always will.
-	unfit    error     // Says that the pool lacks the endpoint of the jobs, or is nil.
+	excludedAt time.Time // When the pool refused, if it is in the list of excluded targets. Zero: it always will.
+	unfit      error     // Says that the pool lacks the endpoint of the jobs, or is nil.
 
-	inAll, inBarred, inTurn link[target]
+	inAll, inExcluded, inTurn link[target]
 }
 
 // target returns the target for a, which may be new.
 func (b *backlog) target(a *actor) *target {
-	s := b.targets[a]
-	if s == nil {
-		s = &target{backlog: b, actor: a}
-		b.targets[a] = s
-		b.allTargets.pushBack(&s.inAll, s)
+	t := b.targets[a]
+	if t == nil {
+		t = &target{backlog: b, actor: a}
+		b.targets[a] = t
+		b.allTargets.pushBack(&t.inAll, t)
 	}
-	return s
+	return t
 }
 
 // forget leaves a pool and drops its target, which may be nil.
-func (b *backlog) forget(s *target) {
-	if s != nil {
-		s.leave()
-		s.inAll.remove()
-		s.inBarred.remove()
-		delete(b.targets, s.actor)
+func (b *backlog) forget(t *target) {
+	if t != nil {
+		t.leave()
+		t.inAll.remove()
+		t.inExcluded.remove()
+		delete(b.targets, t.actor)
 	}
 }
 
-// leave ends all lines to the pool, and gives up its pass. The jobs that it had accepted go on waiting for the others.
-func (s *target) leave() {
-	s.pass = 0
-	for l := range s.tickets.all() {
-		s.backlog.excused += l.heard
-		l.leave()
+// leave ends all subscriptions to the pool, and gives up its credit. The jobs that it had accepted go on waiting for
+// the others.
+func (t *target) leave() {
+	t.credit = 0
+	for sub := range t.tickets.all() {
+		t.backlog.orphans += sub.acked
+		sub.leave()
 	}
-	if l := s.line; l != nil {
-		s.backlog.excused += l.heard
-		l.leave()
+	if sub := t.sub; sub != nil {
+		t.backlog.orphans += sub.acked
+		sub.leave()
 	}
-	s.tell(&Status{})
+	t.record(&Status{})
 }
 
-// bar leaves the pool alone for a while, or until the backlog is empty if isFinal is set.
-func (s *target) bar(isFinal bool) {
-	s.leave()
-	if s.barredAt = s.backlog.d.now; isFinal {
-		s.barredAt = time.Time{}
+// exclude keeps the backlog from the pool for excludeFor, or until the backlog is empty if isFinal is set.
+func (t *target) exclude(isFinal bool) {
+	t.leave()
+	if t.excludedAt = t.backlog.d.now; isFinal {
+		t.excludedAt = time.Time{}
 	}
-	s.backlog.barred.pushBack(&s.inBarred, s)
+	t.backlog.excluded.pushBack(&t.inExcluded, t)
 }
 
-func (s *target) isBarred() bool { return s != nil && s.inBarred.list != nil }
+func (t *target) isExcluded() bool { return t != nil && t.inExcluded.list != nil }
 
-// tell keeps the figures of a Status.
-func (s *target) tell(status *Status) {
-	b := s.backlog
-	b.sum.Ahead += status.Ahead - s.told.Ahead
-	b.sum.Busy += status.Busy - s.told.Busy
-	b.sum.Of += status.Of - s.told.Of
-	s.told = Position{status.Ahead, status.Busy, status.Of}
-	s.setSoon(status.Soon)
+// record keeps the figures of a Status.
+func (t *target) record(status *Status) {
+	b := t.backlog
+	b.sum.Ahead += status.Ahead - t.position.Ahead
+	b.sum.Busy += status.Busy - t.position.Busy
+	b.sum.Of += status.Of - t.position.Of
+	t.position = Position{status.Ahead, status.Busy, status.Of}
+	t.setSoon(status.Soon)
 }
 
 // setSoon records whether the pool is starting a worker.
-func (s *target) setSoon(soon bool) {
-	switch b := s.backlog; {
-	case soon && !s.soon:
+func (t *target) setSoon(soon bool) {
+	switch b := t.backlog; {
+	case soon && !t.soon:
 		b.soon, b.wokeAt = b.soon+1, b.d.now
-	case !soon && s.soon:
+	case !soon && t.soon:
 		b.soon--
 	}
-	s.soon = soon
+	t.soon = soon
 }
 
-// hasPass reports whether the pool's pass is valid, and is for a stream of short jobs.
-func (s *target) hasPass() bool {
-	if s == nil || s.pass == 0 {
+// hasCredit reports whether the pool's credit is valid, and is for a stream of short jobs.
+func (t *target) hasCredit() bool {
+	if t == nil || t.credit == 0 {
 		return false
 	}
-	now := s.backlog.d.now
-	return now.Sub(s.passAt) < passTime && s.actor.decayed(now) >= minStream
+	now := t.backlog.d.now
+	return now.Sub(t.creditAt) < creditTime && t.actor.decayed(now) >= minStream
 }
 
-// isStreaming reports whether jobs go to the pool by its pass. A call also proves that the pool lives. So without one,
-// the pool must be on this node, or have just ended a job, or run one whose failure would take the pass away.
-func (s *target) isStreaming() bool {
-	if !s.hasPass() {
+// isStreaming reports whether jobs go to the pool on credit. An invitation also proves that the pool lives. So without
+// one, the pool must be on this node, or have just ended a job, or run one whose failure would take the credit away.
+func (t *target) isStreaming() bool {
+	if !t.hasCredit() {
 		return false
 	}
-	d := s.backlog.d
-	return s.running > 0 || s.actor.id.Node.UUID == d.Node || d.now.Sub(s.workedAt) < proofTime
+	d := t.backlog.d
+	return t.running > 0 || t.actor.id.Node.UUID == d.Node || d.now.Sub(t.workedAt) < proofTime
 }
 
-// hasRoom reports whether the pass allows another job.
-func (s *target) hasRoom() bool { return s.isStreaming() && s.running < s.pass }
+// hasRoom reports whether the credit allows another job.
+func (t *target) hasRoom() bool { return t.isStreaming() && t.running < t.credit }
 
-// feed sends the pool as many jobs as its pass allows, and lets it call only if there is no pass.
-func (s *target) feed() {
-	b := s.backlog
-	for j := b.jobs.first(); j != nil && s.hasRoom(); j = b.jobs.first() {
+// useCredit sends the pool as many jobs as its credit allows, and asks for invitations again if there is no credit.
+func (t *target) useCredit() {
+	b := t.backlog
+	for j := b.jobs.first(); j != nil && t.hasRoom(); j = b.jobs.first() {
 		b.remove(j, nil)
-		b.d.use(UsePass, j, s.actor, s, true)
+		b.d.use(UseCredit, j, t.actor, t, true)
 	}
-	if l := s.line; l != nil && l.isMuted != s.isStreaming() {
-		l.send()
+	if sub := t.sub; sub != nil && sub.usesCredit != t.isStreaming() {
+		sub.send()
 	}
 }
 
-// tick renews the pass, lifts an old bar, and drops s if it holds nothing of use.
-func (s *target) tick() {
-	b := s.backlog
+// tick renews the credit, ends an exclusion that has expired, and drops t if it holds nothing of use.
+func (t *target) tick() {
+	b := t.backlog
 	switch {
-	case s.line != nil:
-		if s.feed(); s.line != nil && s.line.isMuted {
-			s.line.send()
+	case t.sub != nil:
+		if t.useCredit(); t.sub != nil && t.sub.usesCredit {
+			t.sub.send()
 		}
-	case s.isBarred():
+	case t.isExcluded():
 		// A backlog that waits nowhere must run out of actors, so that its jobs fail.
-		if !s.barredAt.IsZero() && b.d.now.Sub(s.barredAt) >= barredFor && b.lines.len > b.asking {
-			s.inBarred.remove()
+		if !t.excludedAt.IsZero() && b.d.now.Sub(t.excludedAt) >= excludeFor && b.subs.len > b.asking {
+			t.inExcluded.remove()
 		}
-	case s.hasPass():
-		b.offer(s.actor)
-	case s.running == 0 && s.tickets.len == 0:
-		b.forget(s)
+	case t.hasCredit():
+		b.trySubscribe(t.actor)
+	case t.running == 0 && t.tickets.len == 0:
+		b.forget(t)
 	}
 }

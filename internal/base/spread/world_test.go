@@ -27,11 +27,11 @@ type world struct {
 	nodes  []*simNode
 	jobs   []*simJob
 	oldest int // No job before this index waits.
-	lines  int // Contexts that are open.
+	subs   int // Contexts that are open.
 
-	sent      int           // Messages, without the pings of links.
-	mostLines int           // The most contexts at once.
-	idle      time.Duration // The longest time for which a worker was idle while a job waited.
+	sent     int           // Messages, without the pings of links.
+	mostSubs int           // The most contexts at once.
+	idle     time.Duration // The longest time for which a worker was idle while a job waited.
 }
 
 var errFull = errors.New("full")
@@ -41,7 +41,7 @@ type release int
 
 const (
 	today release = iota
-	lineForEachJob
+	subForEachJob
 	noQueue
 )
 
@@ -49,7 +49,7 @@ type simPool struct {
 	id        identity.ActorID
 	release   release
 	machine   *scheduler.Machine
-	lines     map[uint64]*simLine
+	subs      map[uint64]*simSub
 	jobs      map[uint64]*simJob
 	due       time.Time
 	free      int
@@ -74,16 +74,16 @@ type simJob struct {
 	err       error
 }
 
-// A simLine is the context of a line.
-type simLine struct {
-	id       uint64
-	state    *spread.Line
-	from     *simNode
-	pool     *simPool
-	caller   spread.Caller
-	down, up time.Time // When the last message in that direction arrives.
-	isDue    bool      // The pool has something to tell.
-	isCalled bool
+// A simSub is the context of a subscription.
+type simSub struct {
+	id        uint64
+	state     *spread.Subscription
+	from      *simNode
+	pool      *simPool
+	caller    spread.Caller
+	down, up  time.Time // When the last message in that direction arrives.
+	isDue     bool      // The pool has something to tell.
+	isInvited bool
 }
 
 type event struct {
@@ -172,8 +172,8 @@ func (w *world) finish() {
 		}
 	}
 	for _, p := range w.up {
-		if n := p.machine.Ahead(0); n > 0 || w.lines > 0 {
-			w.Fatalf("%d places are left in a queue, and %d lines are open", n, w.lines)
+		if n := p.machine.Ahead(0); n > 0 || w.subs > 0 {
+			w.Fatalf("%d places are left in a queue, and %d subscriptions are open", n, w.subs)
 		}
 	}
 }
@@ -184,7 +184,7 @@ func (w *world) addPools(n int, of release, rules scheduler.Rules) {
 	for range n {
 		p := &simPool{
 			id: identity.ActorID{UUID: w.newID(), Node: identity.NodeID{UUID: w.newID()}}, release: of, machine: scheduler.New(),
-			lines: map[uint64]*simLine{}, jobs: map[uint64]*simJob{}, free: rules.Workers, freeSince: w.now,
+			subs: map[uint64]*simSub{}, jobs: map[uint64]*simJob{}, free: rules.Workers, freeSince: w.now,
 		}
 		p.machine.Step(w.now, scheduler.Input{Event: scheduler.Configured, Rules: &rules})
 		w.pools[p.id.UUID], w.up = p, append(w.up, p)
@@ -235,20 +235,20 @@ func (w *world) obey(n *simNode, orders []spread.Order) {
 	for _, o := range orders {
 		switch o.Act {
 		case spread.Open:
-			l := &simLine{id: w.nextID(), state: o.Line, from: n, pool: w.pools[o.Actor.UUID], caller: o.Job.Caller}
-			o.Line.Data = l
-			w.after(0, func() { w.open(l) })
+			sub := &simSub{id: w.nextID(), state: o.Subscription, from: n, pool: w.pools[o.Actor.UUID], caller: o.Job.Caller}
+			o.Subscription.Data = sub
+			w.after(0, func() { w.open(sub) })
 		case spread.Send:
-			w.after(0, func() { w.flush(o.Line.Data.(*simLine)) })
+			w.after(0, func() { w.flush(o.Subscription.Data.(*simSub)) })
 		case spread.Close:
-			w.leave(o.Line.Data.(*simLine))
-		case spread.Use, spread.UsePass, spread.UsePlain:
+			w.leave(o.Subscription.Data.(*simSub))
+		case spread.Use, spread.UseCredit, spread.UsePlain:
 			j := o.Job.Data.(*simJob)
-			j.id, j.mayReturn = w.nextID(), o.Act == spread.UsePass
+			j.id, j.mayReturn = w.nextID(), o.Act == spread.UseCredit
 			w.send(nil, func() { w.arrive(w.pools[o.Actor.UUID], j) })
-		case spread.Recall:
+		case spread.Revoke:
 			j := o.Job.Data.(*simJob)
-			in := scheduler.Input{Event: scheduler.Recalled, Job: j.id}
+			in := scheduler.Input{Event: scheduler.Revoked, Job: j.id}
 			j.mayReturn = true
 			w.sent += 3 // The rest of its context.
 			w.send(nil, func() { w.step(w.pools[o.Actor.UUID], in) })
@@ -269,73 +269,73 @@ func (w *world) obey(n *simNode, orders []spread.Order) {
 	}
 }
 
-func (w *world) open(l *simLine) {
-	d, ok := l.from.machine.Flush(w.now, l.state)
+func (w *world) open(sub *simSub) {
+	d, ok := sub.from.machine.Flush(w.now, sub.state)
 	if !ok {
 		return
 	}
-	w.lines++
-	w.mostLines = max(w.mostLines, w.lines)
-	w.send(&l.down, func() {
-		p := l.pool
-		in := scheduler.Input{Event: scheduler.Joined, Job: l.id, Caller: l.caller, Demand: &d}
+	w.subs++
+	w.mostSubs = max(w.mostSubs, w.subs)
+	w.send(&sub.down, func() {
+		p := sub.pool
+		in := scheduler.Input{Event: scheduler.Joined, Job: sub.id, Caller: sub.caller, Demand: &d}
 		switch {
-		case p.release == noQueue || p.release == lineForEachJob && !l.state.IsOld:
-			w.end(l, spread.NoEndpoint, nil)
+		case p.release == noQueue || p.release == subForEachJob && !sub.state.IsOld:
+			w.end(sub, spread.NoEndpoint, nil)
 			return
 		case p.isDead:
-			w.end(l, spread.Gone, nil)
+			w.end(sub, spread.Gone, nil)
 			return
-		case l.state.IsOld:
+		case sub.state.IsOld:
 			in.Demand, in.Ask = nil, d.Ask()
 		}
-		p.lines[l.id], l.isDue = l, true
+		p.subs[sub.id], sub.isDue = sub, true
 		w.step(p, in)
-		if p.lines[l.id] == l {
-			if w.tell(l); l.isCalled && d.Only != nil && !l.state.IsOld {
-				last := spread.Demand{Replies: []spread.Reply{{Call: 1, Caller: d.Only}}, Last: true}
-				w.step(p, scheduler.Input{Event: scheduler.Updated, Job: l.id, Demand: &last})
+		if p.subs[sub.id] == sub {
+			if w.tell(sub); sub.isInvited && d.Only != nil && !sub.state.IsOld {
+				last := spread.Demand{Replies: []spread.Reply{{Invitation: 1, Caller: d.Only}}, Last: true}
+				w.step(p, scheduler.Input{Event: scheduler.Updated, Job: sub.id, Demand: &last})
 			}
 		}
 	})
 }
 
-func (w *world) flush(l *simLine) {
-	d, ok := l.from.machine.Flush(w.now, l.state)
+func (w *world) flush(sub *simSub) {
+	d, ok := sub.from.machine.Flush(w.now, sub.state)
 	if !ok {
 		return
 	}
-	in := scheduler.Input{Event: scheduler.Updated, Job: l.id, Demand: &d}
-	if l.state.IsOld {
+	in := scheduler.Input{Event: scheduler.Updated, Job: sub.id, Demand: &d}
+	if sub.state.IsOld {
 		in.Event = scheduler.Confirmed
 	}
-	w.send(&l.down, func() { w.step(l.pool, in) })
+	w.send(&sub.down, func() { w.step(sub.pool, in) })
 }
 
-func (w *world) leave(l *simLine) {
-	if !l.down.IsZero() {
-		w.send(&l.down, func() { w.step(l.pool, scheduler.Input{Event: scheduler.Canceled, Job: l.id}) })
+func (w *world) leave(sub *simSub) {
+	if !sub.down.IsZero() {
+		w.send(&sub.down, func() { w.step(sub.pool, scheduler.Input{Event: scheduler.Canceled, Job: sub.id}) })
 	}
 }
 
-// tell sends the status of l, if that is due.
-func (w *world) tell(l *simLine) {
-	if !l.isDue || l.pool.lines[l.id] != l || l.pool.isDead {
+// tell sends the status of sub, if that is due.
+func (w *world) tell(sub *simSub) {
+	if !sub.isDue || sub.pool.subs[sub.id] != sub || sub.pool.isDead {
 		return
 	}
-	s, _ := l.pool.machine.Status(w.now, l.id)
-	if l.isDue = false; l.state.IsOld {
-		s = spread.Place{Called: l.isCalled}.Status()
+	s, _ := sub.pool.machine.Status(w.now, sub.id)
+	if sub.isDue = false; sub.state.IsOld {
+		s = spread.Place{Invited: sub.isInvited}.Status()
 	}
-	w.send(&l.up, func() { w.obey(l.from, l.from.machine.Receive(w.now, l.state, &s, errFull)) })
+	w.send(&sub.up, func() { w.obey(sub.from, sub.from.machine.Receive(w.now, sub.state, &s, errFull)) })
 }
 
-// end ends the context of l at its pool.
-func (w *world) end(l *simLine, how spread.End, err error) {
-	delete(l.pool.lines, l.id)
-	w.send(&l.up, func() {
-		w.lines--
-		w.obey(l.from, l.from.machine.Ended(w.now, l.state, how, err))
+// end ends the context of sub at its pool.
+func (w *world) end(sub *simSub, how spread.End, err error) {
+	delete(sub.pool.subs, sub.id)
+	w.send(&sub.up, func() {
+		w.subs--
+		w.obey(sub.from, sub.from.machine.Ended(w.now, sub.state, how, err))
 	})
 }
 
@@ -366,7 +366,7 @@ func (w *world) answer(p *simPool, id uint64, hasFailed bool) {
 // step passes an event to the machine of a pool, and carries out its orders.
 func (w *world) step(p *simPool, in scheduler.Input) {
 	for _, o := range p.machine.Step(w.now, in) {
-		switch l := p.lines[o.Job]; {
+		switch sub := p.subs[o.Job]; {
 		case o.Action == scheduler.Start:
 			j := p.jobs[o.Job]
 			j.runs, j.began = j.runs+1, w.now
@@ -377,16 +377,16 @@ func (w *world) step(p *simPool, in scheduler.Input) {
 				}
 				w.step(p, scheduler.Input{Event: scheduler.Exited, Worker: o.Worker, Outcome: scheduler.Success})
 			})
-		case o.Action == scheduler.Call || o.Action == scheduler.Tell:
-			l.isDue, l.isCalled = true, l.isCalled || o.Action == scheduler.Call
-			w.after(0, func() { w.tell(l) })
+		case o.Action == scheduler.Invite || o.Action == scheduler.Tell:
+			sub.isDue, sub.isInvited = true, sub.isInvited || o.Action == scheduler.Invite
+			w.after(0, func() { w.tell(sub) })
 		case o.Action != scheduler.End:
-		case l == nil:
+		case sub == nil:
 			w.answer(p, o.Job, o.Reason != scheduler.Done)
 		case o.Reason == scheduler.Refused || o.Reason == scheduler.OverShare:
-			w.end(l, spread.Busy, errFull)
+			w.end(sub, spread.Busy, errFull)
 		default:
-			w.end(l, spread.Gone, nil)
+			w.end(sub, spread.Gone, nil)
 		}
 	}
 	if due := p.machine.Wake(); !due.IsZero() && (!p.due.After(w.now) || due.Before(p.due)) {

@@ -38,7 +38,7 @@ func startBusyPool(t *testing.T, wait, work time.Duration) (addr string) {
 		func(ctx context.Context, c *cluster.Child[spread.Place, cluster.None, spread.Place], _ spread.Ask) (none cluster.None, err error) {
 			_ = c.Started(ctx, spread.Place{})
 			if sleep.For(ctx, time.Until(free())) == nil {
-				_ = c.Send(ctx, spread.Place{Called: true})
+				_ = c.Send(ctx, spread.Place{Invited: true})
 				for range c.All(ctx) {
 				}
 			}

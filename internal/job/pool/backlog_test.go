@@ -26,7 +26,7 @@ func hold(file any) string {
 func TestBacklog_waitsForEveryPool(t *testing.T) {
 	t.Parallel()
 	testkit.SkipIfShort(t)
-	const pools = spread.MaxLines + 4
+	const pools = spread.Fanout + 4
 	c := newCrowd(t, Config{Command: []string{"sh", "-c"}, Protocol: Lines, Workers: 1}, pools)
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -84,9 +84,9 @@ func TestBacklog_sharesAPlace(t *testing.T) {
 		t.Fatal(err)
 	}
 	old := c.client.As(t.Context(), "old", identity.New())
-	type line = cluster.Parent[cluster.None, spread.Place, cluster.None]
-	if _, err := queueTask.Open(old, to, spread.Ask{Lines: 1, Waited: time.Hour}, func(ctx context.Context, l *line, first spread.Place) error {
-		if c.stop(); first.Called || first.Busy != 1 {
+	type waiter = cluster.Parent[cluster.None, spread.Place, cluster.None]
+	if _, err := queueTask.Open(old, to, spread.Ask{Queues: 1, Waited: time.Hour}, func(ctx context.Context, l *waiter, first spread.Place) error {
+		if c.stop(); first.Invited || first.Busy != 1 {
 			return fmt.Errorf("its place is %+v", first)
 		}
 		for _, err := range l.All(ctx) {
@@ -98,14 +98,14 @@ func TestBacklog_sharesAPlace(t *testing.T) {
 			}
 			return err
 		}
-		return errors.New("the caller was not called")
+		return errors.New("the caller was not invited")
 	}); err != nil {
 		t.Error(err)
 	}
 }
 
-// A pool gives back a job that is recalled, but only to its owner, and only if it has not begun.
-func TestBacklog_recallsAJobThatWaits(t *testing.T) {
+// A pool gives back a job that is revoked, but only to its owner, and only if it has not begun.
+func TestBacklog_revokesAJobThatWaits(t *testing.T) {
 	t.Parallel()
 	c := newCrowd(t, Config{Command: []string{"sh", "-c"}, Protocol: Lines, Workers: 1}, 1)
 	to, err := c.client.Find(t.Context(), "crowd")
@@ -124,8 +124,8 @@ func TestBacklog_recallsAJobThatWaits(t *testing.T) {
 		})
 		return id, done
 	}
-	recall := func(by string, id identity.UUID) {
-		if _, err := backlogTask.Open(c.client.As(t.Context(), by, identity.New()), to, spread.Demand{Recall: &id},
+	revoke := func(by string, id identity.UUID) {
+		if _, err := backlogTask.Open(c.client.As(t.Context(), by, identity.New()), to, spread.Demand{Revoke: &id},
 			func(context.Context, *cluster.Parent[spread.Demand, spread.Status, cluster.None], spread.Status) error {
 				return nil
 			}); err != nil {
@@ -136,11 +136,11 @@ func TestBacklog_recallsAJobThatWaits(t *testing.T) {
 	c.await("one job runs", func() bool { return c.files() == 1 })
 	waits, waited := start("waits")
 	c.await("one job waits", func() bool { return c.pools[0].queued() == 1 })
-	if recall("eve", waits); c.pools[0].queued() != 1 {
-		t.Error("another owner has recalled the job")
+	if revoke("eve", waits); c.pools[0].queued() != 1 {
+		t.Error("another owner has revoked the job")
 	}
-	recall("ann", runs)
-	recall("ann", waits)
+	revoke("ann", runs)
+	revoke("ann", waits)
 	if err := testkit.Receive(t, "the end of the job", waited); !to.Refused(err, cluster.ErrBusy) {
 		t.Errorf("the job that waited: %v", err)
 	}
@@ -150,7 +150,7 @@ func TestBacklog_recallsAJobThatWaits(t *testing.T) {
 	}
 }
 
-// Long jobs that follow a stream of short ones may be sent ahead of time. They still get the worker of a new pool.
+// Long jobs that follow a stream of short ones may be prefetched. They still get the worker of a new pool.
 func TestBacklog_longJobsAfterShortOnesReachANewPool(t *testing.T) {
 	t.Parallel()
 	testkit.SkipIfShort(t)

@@ -140,7 +140,7 @@ func (e *Entrance) Drain(ctx context.Context) error {
 }
 
 // enter adds one to count, which is e.jobs or e.callers, unless e refuses the newcomer. While it drains, e still
-// takes jobs as long as callers wait, because those send their jobs when they are called.
+// takes jobs as long as callers wait, because those send their jobs when they are invited.
 func (e *Entrance) enter(count *int) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -25,7 +25,7 @@ import (
 type child = cluster.Child[payload, value.Undecoded, payload]
 
 // A job is one call of an endpoint. A caller that waits in the queue (see package spread) is a job too, with
-// only id, ctx, owner, active, called, ended, backlog and isReservation set.
+// only id, ctx, owner, active, notify, ended, backlog and isReservation set.
 type job struct {
 	id       uint64
 	ctx      context.Context // The context of the endpoint call.
@@ -51,7 +51,7 @@ type job struct {
 	output    context.Context
 	endOutput context.CancelFunc
 
-	called   chan struct{} // For a waiting caller: see signal. Otherwise nil.
+	notify   chan struct{} // For a waiting caller: see signal. Otherwise nil.
 	assigned chan struct{} // Closed when a worker with the protocol gets the job.
 	callSent chan struct{} // Closed after the call frame was written to the worker, or that failed.
 	answered chan struct{} // Closed when answer is set.

@@ -94,7 +94,7 @@ func TestFair_secondOwnerGetsTheNextWorker(t *testing.T) {
 		}
 		return math.Round(share)
 	}
-	for range 5 { // Pools that have seen short jobs would call their callers early.
+	for range 5 { // Pools that have seen short jobs would prefetch.
 		if err := c.run(as("ann"), "true"); err != nil {
 			t.Fatal(err)
 		}

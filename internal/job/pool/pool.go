@@ -168,7 +168,7 @@ func (p *Pool) execute(o scheduler.Order) {
 		w.leave(o.Cause, j)
 	case scheduler.Kill:
 		w.kill()
-	case scheduler.Call:
+	case scheduler.Invite:
 		j.signal()
 	case scheduler.Tell:
 		j.reason = cmp.Or(o.Reason, j.reason)
@@ -186,7 +186,7 @@ func (p *Pool) execute(o scheduler.Order) {
 
 // endJob lets the call of j return. mu is held.
 func (p *Pool) endJob(j *job, why scheduler.Reason) {
-	if j.called != nil {
+	if j.notify != nil {
 		j.endActive()
 	} else if why == scheduler.Refused || why == scheduler.OverShare {
 		p.count.Refused++

@@ -29,7 +29,7 @@ func (e *Entrance) keepCaller(ctx context.Context, serve func(j *job, wg *sync.W
 		return none, err
 	}
 	state, _ := cluster.Current(ctx)
-	j := &job{ctx: ctx, owner: ownerOf(state.Peer), called: make(chan struct{}, 1), ended: make(chan struct{})}
+	j := &job{ctx: ctx, owner: ownerOf(state.Peer), notify: make(chan struct{}, 1), ended: make(chan struct{})}
 	j.active, j.endActive = context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -54,8 +54,8 @@ func (p *Pool) join(j *job, in scheduler.Input) {
 // serveBacklog keeps the waiting jobs of a backlog in the queue.
 func (e *Entrance) serveBacklog(ctx context.Context, c *cluster.Child[spread.Status, spread.Demand, spread.Status], d spread.Demand) (cluster.None, error) {
 	p := e.pool
-	if d.Recall != nil {
-		p.recall(d.Recall.String(), ownerOf(c.Peer()))
+	if d.Revoke != nil {
+		p.revoke(d.Revoke.String(), ownerOf(c.Peer()))
 		return cluster.None{}, c.Started(ctx, spread.Status{})
 	}
 	return e.keepCaller(ctx, func(j *job, wg *sync.WaitGroup) (err error) {
@@ -63,10 +63,10 @@ func (e *Entrance) serveBacklog(ctx context.Context, c *cluster.Child[spread.Sta
 		j.backlog = c.Peer().UUID
 		p.join(j, scheduler.Input{Demand: &d})
 		first, ok := e.status(j)
-		isDone := first.Calls > 0 && d.Only != nil
+		isDone := first.Invitations > 0 && d.Only != nil
 		if isDone {
-			p.advance(scheduler.Input{Event: scheduler.Updated, Job: j.id, Demand: &spread.Demand{Replies: []spread.Reply{{Call: 1, Caller: d.Only}}, Last: true}})
-		} else if first.Calls == 0 {
+			p.advance(scheduler.Input{Event: scheduler.Updated, Job: j.id, Demand: &spread.Demand{Replies: []spread.Reply{{Invitation: 1, Caller: d.Only}}, Last: true}})
+		} else if first.Invitations == 0 {
 			first.Endpoints = e.names
 		}
 		p.mu.Unlock()
@@ -96,13 +96,13 @@ func (e *Entrance) serveBacklog(ctx context.Context, c *cluster.Child[spread.Sta
 	})
 }
 
-// recall refuses the job of that owner whose context or caller has the id, unless it has a worker.
-func (p *Pool) recall(id, owner string) {
+// revoke refuses the job of that owner whose context or caller has the id, unless it has a worker.
+func (p *Pool) revoke(id, owner string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, j := range p.jobs {
 		if j.owner == owner && (j.info.ID == id || j.info.CallerID == id) {
-			p.advance(scheduler.Input{Event: scheduler.Recalled, Job: j.id})
+			p.advance(scheduler.Input{Event: scheduler.Revoked, Job: j.id})
 			return
 		}
 	}
@@ -113,7 +113,7 @@ func (p *Pool) recall(id, owner string) {
 func (e *Entrance) sendStatuses(j *job, send func(context.Context, spread.Status) error) {
 	for {
 		select {
-		case <-j.called:
+		case <-j.notify:
 		case <-j.active.Done():
 			return
 		}
@@ -128,12 +128,12 @@ func (e *Entrance) sendStatuses(j *job, send func(context.Context, spread.Status
 
 // status returns the status of the backlog j, unless j has ended. The pool's mu is held.
 func (e *Entrance) status(j *job) (s spread.Status, ok bool) {
-	j.isCalled() // The status has all that was signaled so far.
+	j.takeSignal() // The status has all that was signaled so far.
 	s, ok = e.pool.machine.Status(time.Now(), j.id)
 	var refusal error
 	switch {
 	case ok && e.isDraining():
-		s.Full, s.Pass, refusal = true, 0, e.errDraining()
+		s.Full, s.Credit, refusal = true, 0, e.errDraining()
 	case s.Full:
 		refusal = e.pool.errFull(j.owner, j.reason)
 	default:
@@ -145,23 +145,23 @@ func (e *Entrance) status(j *job) (s spread.Status, ok bool) {
 }
 
 // serveQueue keeps a caller of the release before in the queue until it leaves, or its job has arrived. It sends the
-// caller its place at once, and again when the machine calls it.
+// caller its place at once, and again when the machine invites it.
 func (e *Entrance) serveQueue(ctx context.Context, c *cluster.Child[spread.Place, cluster.None, spread.Place], a spread.Ask) (cluster.None, error) {
 	p := e.pool
 	return e.keepCaller(ctx, func(j *job, wg *sync.WaitGroup) (err error) {
 		p.mu.Lock()
 		p.join(j, scheduler.Input{Caller: spread.Caller{ID: c.Peer().UUID}, Ask: a})
 		now, hasEnded := p.machine.Stats(), p.jobs[j.id] == nil
-		place := spread.Place{Called: j.isCalled(), Ahead: p.machine.Ahead(j.id), Busy: now.Running, Of: now.Capacity}
+		place := spread.Place{Invited: j.takeSignal(), Ahead: p.machine.Ahead(j.id), Busy: now.Running, Of: now.Capacity}
 		p.mu.Unlock()
 		if hasEnded { // The pool is full, or closed.
 			return nil
 		}
-		if err = c.Started(ctx, place); err == nil && !place.Called {
+		if err = c.Started(ctx, place); err == nil && !place.Invited {
 			wg.Go(func() {
 				select {
-				case <-j.called:
-					place.Called = true
+				case <-j.notify:
+					place.Invited = true
 					_ = c.Send(j.active, place) // It fails only if the caller has left.
 				case <-j.active.Done():
 				}
@@ -176,18 +176,18 @@ func (e *Entrance) serveQueue(ctx context.Context, c *cluster.Child[spread.Place
 	})
 }
 
-// signal has the waiting caller j told that it is called, or that its status has changed.
+// signal has the waiting caller j told that it is invited, or that its status has changed.
 func (j *job) signal() {
 	select {
-	case j.called <- struct{}{}:
+	case j.notify <- struct{}{}:
 	default: // A signal is pending.
 	}
 }
 
-// isCalled takes the pending signal of the waiting caller j, and reports whether there was one.
-func (j *job) isCalled() bool {
+// takeSignal takes the pending signal of the waiting caller j, and reports whether there was one.
+func (j *job) takeSignal() bool {
 	select {
-	case <-j.called:
+	case <-j.notify:
 		return true
 	default:
 		return false

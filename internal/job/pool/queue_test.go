@@ -108,7 +108,7 @@ func (c *crowd) await(what string, check func() bool) {
 }
 
 // As many jobs as there are workers on all nodes run at once.
-func TestLine_everyWorkerGetsAJob(t *testing.T) {
+func TestQueue_everyWorkerGetsAJob(t *testing.T) {
 	t.Parallel()
 	for _, queue := range []int{0, -1} {
 		t.Run(fmt.Sprint("queue=", queue), func(t *testing.T) {
@@ -135,7 +135,7 @@ func TestLine_everyWorkerGetsAJob(t *testing.T) {
 
 // A job that waits is gone as soon as it is canceled, and no worker is ended for it. One that goes on
 // waiting gets the first worker, also that of a pool that has come since.
-func TestLine_waitingJobs(t *testing.T) {
+func TestQueue_waitingJobs(t *testing.T) {
 	t.Parallel()
 	cfg := Config{Command: []string{"sh", "-c"}, Protocol: Lines, Workers: 1}
 	c := newCrowd(t, cfg, 2)
@@ -199,7 +199,7 @@ func TestLine_waitingJobs(t *testing.T) {
 
 // A job that waits stays in no line at a node that drains. When the last actor of the name is canceled,
 // the job is told by whom.
-func TestLine_poolsEnd(t *testing.T) {
+func TestQueue_poolsEnd(t *testing.T) {
 	t.Parallel()
 	c := newCrowd(t, Config{Command: []string{"sh", "-c"}, Protocol: Lines, Workers: 1}, 3)
 	var wg sync.WaitGroup
@@ -230,7 +230,7 @@ func TestLine_poolsEnd(t *testing.T) {
 }
 
 // A job may close the node of its caller, after its pool has ended the line.
-func TestLine_jobClosesItsNode(t *testing.T) {
+func TestQueue_jobClosesItsNode(t *testing.T) {
 	t.Parallel()
 	c := newCrowd(t, Config{Command: []string{"true"}, Protocol: Lines, Workers: 1}, 1)
 	closed := make(chan error, 1)
@@ -253,7 +253,7 @@ func TestLine_jobClosesItsNode(t *testing.T) {
 }
 
 // When as many jobs wait as may, the next one is refused.
-func TestLine_isFull(t *testing.T) {
+func TestQueue_isFull(t *testing.T) {
 	t.Parallel()
 	c := newCrowd(t, Config{Command: []string{"sh", "-c"}, Protocol: Lines, Workers: 1, Queue: 1}, 2)
 	ctx, cancel := context.WithCancel(t.Context())

@@ -23,12 +23,12 @@ type Reservation struct {
 // Reserve waits in the queue in the name of owner until a worker is free, or is about to be. The caller must release the
 // reservation. The error matches [cluster.ErrBusy] unless ctx is done.
 func (p *Pool) Reserve(ctx context.Context, owner string) (*Reservation, error) {
-	j := &job{ctx: ctx, owner: owner, isReservation: true, called: make(chan struct{}, 1), ended: make(chan struct{}), active: ctx, endActive: func() {}}
+	j := &job{ctx: ctx, owner: owner, isReservation: true, notify: make(chan struct{}, 1), ended: make(chan struct{}), active: ctx, endActive: func() {}}
 	p.mu.Lock()
-	p.join(j, scheduler.Input{Caller: spread.Caller{ID: identity.New()}, Ask: spread.Ask{Lines: 1}})
+	p.join(j, scheduler.Input{Caller: spread.Caller{ID: identity.New()}, Ask: spread.Ask{Queues: 1}})
 	p.mu.Unlock()
 	select {
-	case <-j.called:
+	case <-j.notify:
 		return &Reservation{p, j}, nil
 	case <-j.ended:
 		return nil, fmt.Errorf("%w: the pool is full, down or closed", cluster.ErrBusy)
@@ -59,8 +59,8 @@ func (p *Pool) HasWorker(caller identity.UUID) bool {
 	return false
 }
 
-// Recall refuses the job of the caller with that id and owner, unless it has a worker.
-func (p *Pool) Recall(caller identity.UUID, owner string) { p.recall(caller.String(), owner) }
+// Revoke refuses the job of the caller with that id and owner, unless it has a worker.
+func (p *Pool) Revoke(caller identity.UUID, owner string) { p.revoke(caller.String(), owner) }
 
 // Capacity returns how many jobs the pool can run at once.
 func (p *Pool) Capacity() int {

@@ -92,7 +92,7 @@ func useWorker(r *run, by string) (done func()) {
 		return func() {}
 	}
 	r.taken.worker.Use(r.id)
-	return repeat(recallAfter, r, func() { p.Recall(r.id, job.Owner(by)) })
+	return repeat(revokeAfter, r, func() { p.Revoke(r.id, job.Owner(by)) })
 }
 
 // awaitGone returns when nothing is left of the work of r, which has a group and has ended with err. Its end lets the

@@ -72,7 +72,7 @@ func (m *Manager) awaitBegin(ctx context.Context, r *run) {
 	case <-r.begun:
 	case <-r.done:
 	case <-ctx.Done():
-	case <-time.After(2 * recallAfter):
+	case <-time.After(2 * revokeAfter):
 	}
 }
 

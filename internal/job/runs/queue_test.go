@@ -84,7 +84,7 @@ func (f *farm) add(name string) *Manager {
 			case <-ctx.Done():
 				return none, nil
 			}
-			_ = c.Send(ctx, spread.Place{Called: true})
+			_ = c.Send(ctx, spread.Place{Invited: true})
 			select {
 			case arrived <- struct{}{}:
 			case <-ctx.Done():

@@ -199,8 +199,8 @@ func (m *Manager) checkServes(s *seeker, endpoint string) error {
 	return m.declared.check(ctx, s.actor, endpoint)
 }
 
-// lineTask is the endpoint at which a pool of any release lets one caller wait.
-const lineTask = cluster.Task[spread.Ask, spread.Place, cluster.None, spread.Place, cluster.None](spread.Endpoint)
+// queueTask is the endpoint at which a pool of any release lets one caller wait.
+const queueTask = cluster.Task[spread.Ask, spread.Place, cluster.None, spread.Place, cluster.None](spread.Endpoint)
 
 // findWorker waits until the actor of s has room for a run.
 func (m *Manager) findWorker(s *seeker) (_ *place, err error) {
@@ -210,7 +210,7 @@ func (m *Manager) findWorker(s *seeker) (_ *place, err error) {
 	if s.pool != nil {
 		p.worker, err = s.pool.Reserve(ctx, s.key.Owner)
 	} else {
-		err = m.waitInLine(ctx, s)
+		err = m.waitInQueue(ctx, s)
 	}
 	p.since = time.Now()
 	return p, err
@@ -234,27 +234,27 @@ func (m *Manager) whileOffered(s *seeker) (context.Context, context.CancelFunc) 
 	return ctx, func() { cancel(nil); timer.Stop() }
 }
 
-// waitInLine waits for a free worker of an actor that is no pool of this node, and leaves that free again.
-func (m *Manager) waitInLine(ctx context.Context, s *seeker) error {
+// waitInQueue waits for a free worker of an actor that is no pool of this node, and leaves that free again.
+func (m *Manager) waitInQueue(ctx context.Context, s *seeker) error {
 	if s.isPlain { // Only this goroutine sets it.
 		return nil
 	}
-	type line = cluster.Parent[cluster.None, spread.Place, cluster.None]
-	isCalled := false
+	type waiter = cluster.Parent[cluster.None, spread.Place, cluster.None]
+	isInvited := false
 	ctx = m.node.As(ctx, s.key.Owner, identity.New())
-	_, err := lineTask.Open(ctx, s.actor, spread.Ask{Lines: 1}, func(ctx context.Context, l *line, first spread.Place) error {
-		if isCalled = first.Called; isCalled {
+	_, err := queueTask.Open(ctx, s.actor, spread.Ask{Queues: 1}, func(ctx context.Context, l *waiter, first spread.Place) error {
+		if isInvited = first.Invited; isInvited {
 			return nil
 		}
 		for next, err := range l.All(ctx) {
-			if isCalled = next.Called; err != nil || isCalled {
+			if isInvited = next.Invited; err != nil || isInvited {
 				return err
 			}
 		}
 		return nil
 	})
 	switch {
-	case isCalled, job.IsNotAllowed(err): // The start of the run says who is not allowed.
+	case isInvited, job.IsNotAllowed(err): // The start of the run says who is not allowed.
 		return nil
 	case s.actor.Refused(err, cluster.ErrNoEndpoint):
 		m.mu.Lock()

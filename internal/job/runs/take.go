@@ -20,9 +20,9 @@ import (
 const (
 	// holdLasts is how long a pool holds a worker. An older place is of no use.
 	holdLasts = time.Second
-	// recallAfter is how long a run may wait at its pool before it goes back to the queue, because other work has taken
+	// revokeAfter is how long a run may wait at its pool before it goes back to the queue, because other work has taken
 	// its worker.
-	recallAfter = 500 * time.Millisecond
+	revokeAfter = 500 * time.Millisecond
 	// maxEnd is the size of the largest record that an exchange carries whole.
 	maxEnd = 128 << 10
 )

@@ -38,9 +38,9 @@ func (m *Machine) update(in Input) {
 	}
 }
 
-// ahead returns how many callers may be called before a worker is free. Such a caller is then bound to this pool, so
-// at least one worker must be running.
-func (m *Machine) ahead() int {
+// prefetch returns how many callers may be invited before a worker is free. Such a caller is then bound to this pool,
+// so at least one worker must be running.
+func (m *Machine) prefetch() int {
 	if g := m.current; g.PerJob || m.isServing() {
 		return min(g.Workers*g.Concurrency, g.Queue)
 	}
@@ -50,22 +50,22 @@ func (m *Machine) ahead() int {
 // Status returns the status of the backlog id. ok is false if that has ended.
 func (m *Machine) Status(now time.Time, id uint64) (s spread.Status, ok bool) {
 	capacity := m.current.Workers * m.current.Concurrency
-	s, ok = m.queue.Status(now, id, capacity, m.ahead())
+	s, ok = m.queue.Status(now, id, capacity, m.prefetch())
 	s.Busy, s.Of, s.Soon = min(capacity, m.Stats().Running+m.queue.Held()), capacity, m.expected(false) > 0
 	return s, ok
 }
 
 // dispatch gives queued jobs to workers that have room. The queue also holds callers that have not sent their job
-// yet. When it is the turn of such a caller, dispatch calls it: it tells the caller to send the job.
+// yet. When it is the turn of such a caller, dispatch invites it to send the job.
 func (m *Machine) dispatch() {
 	g := m.current
 	for m.queue.Len() > 0 {
-		id, isCall, ok := m.queue.Next(m.now, m.free(), m.ahead())
+		id, isInvite, ok := m.queue.Next(m.now, m.free(), m.prefetch())
 		switch {
 		case !ok:
 			return
-		case isCall:
-			m.order(Order{Action: Call, Job: id})
+		case isInvite:
+			m.order(Order{Action: Invite, Job: id})
 		case g.PerJob:
 			_, slot := m.vacancies()
 			m.start(g, slot, id)

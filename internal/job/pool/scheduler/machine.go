@@ -111,7 +111,7 @@ func (m *Machine) handle(in Input) {
 		if m.queue.ConfirmFor(in.Job, in.Caller.ID) {
 			m.end(in.Job, Done)
 		}
-	case Recalled:
+	case Revoked:
 		if m.queue.Remove(in.Job) {
 			m.end(in.Job, Returned)
 		}

@@ -27,7 +27,7 @@ type simulation struct {
 	jobs     uint64
 	open     map[uint64]bool // The jobs that have not ended.
 	canceled map[uint64]bool // Those of them that were canceled.
-	called   map[uint64]bool // Those that are waiting callers, and whether they were called.
+	invited  map[uint64]bool // Those that are waiting callers, and whether they were invited.
 	ran      map[uint64]bool // The jobs that have had a worker.
 	workers  map[uint64]*process
 	log      []any
@@ -45,7 +45,7 @@ type process struct {
 func newSimulation(r Rules, reloads ...Rules) (*simulation, error) {
 	s := &simulation{
 		m: New(), now: time.Unix(1e9, 0), rules: &Rules{}, reloads: reloads, workers: map[uint64]*process{},
-		open: map[uint64]bool{}, canceled: map[uint64]bool{}, called: map[uint64]bool{}, ran: map[uint64]bool{},
+		open: map[uint64]bool{}, canceled: map[uint64]bool{}, invited: map[uint64]bool{}, ran: map[uint64]bool{},
 	}
 	err := s.happen(Input{Event: Configured, Rules: &r})
 	if err == nil && !r.PerJob {
@@ -61,11 +61,11 @@ func (s *simulation) inputs(maxJobs uint64) []Input {
 	in := []Input{{Event: Tick}}
 	if s.jobs < maxJobs {
 		caller := spread.Caller{ID: identity.UUID{1 + byte(s.jobs%2)}, Owner: ownerOf(s.jobs + 1)}
-		in = append(in, Input{Event: Submitted, Job: s.jobs + 1, Caller: caller}, Input{Event: Joined, Job: s.jobs + 1, Caller: caller, Ask: spread.Ask{Lines: 1}})
+		in = append(in, Input{Event: Submitted, Job: s.jobs + 1, Caller: caller}, Input{Event: Joined, Job: s.jobs + 1, Caller: caller, Ask: spread.Ask{Queues: 1}})
 	}
 	for _, job := range slices.Sorted(maps.Keys(s.open)) {
-		called, isCaller := s.called[job]
-		if called {
+		invited, isCaller := s.invited[job]
+		if invited {
 			in = append(in, Input{Event: Confirmed, Job: job})
 		}
 		if !s.canceled[job] {
@@ -134,7 +134,7 @@ func (s *simulation) happen(in Input) error {
 	case Submitted, Joined:
 		s.jobs++
 		if s.open[in.Job] = true; in.Event == Joined {
-			s.called[in.Job] = false
+			s.invited[in.Job] = false
 		}
 	case Canceled, Killed:
 		s.canceled[in.Job] = true
@@ -180,14 +180,14 @@ func (s *simulation) errorf(format string, args ...any) error {
 // execute carries out an order, and returns what is wrong with it.
 func (s *simulation) execute(o Order, in Input) (wrong string) {
 	w := s.workers[o.Worker]
-	called, isCaller := s.called[o.Job]
-	if isCaller && o.Action != End && (o.Action != Call || called) {
+	invited, isCaller := s.invited[o.Job]
+	if isCaller && o.Action != End && (o.Action != Invite || invited) {
 		return "the order is not for a waiting caller"
 	}
 	switch o.Action {
-	case Call:
-		if s.called[o.Job] = true; !isCaller {
-			return "only callers are called"
+	case Invite:
+		if s.invited[o.Job] = true; !isCaller {
+			return "only callers are invited"
 		}
 	case Start:
 		return s.start(o)
@@ -255,11 +255,11 @@ func (s *simulation) run(w *process, job uint64) (wrong string) {
 }
 
 func (s *simulation) end(o Order, in Input) (wrong string) {
-	called, isCaller := s.called[o.Job]
+	invited, isCaller := s.invited[o.Job]
 	switch {
 	case !s.open[o.Job]:
 		return "the job has ended before"
-	case o.Reason == Done && (s.canceled[o.Job] || isCaller && !called):
+	case o.Reason == Done && (s.canceled[o.Job] || isCaller && !invited):
 		return "the job cannot be done"
 	case o.Reason == Refused && in.Event == Configured:
 		return "a reload has lost a waiting job"
@@ -273,7 +273,7 @@ func (s *simulation) end(o Order, in Input) (wrong string) {
 	}
 	delete(s.open, o.Job)
 	delete(s.canceled, o.Job)
-	delete(s.called, o.Job)
+	delete(s.invited, o.Job)
 	return ""
 }
 
@@ -303,7 +303,7 @@ func (s *simulation) settle() error {
 		next := Input{Event: Tick}
 		for _, in := range s.inputs(0) {
 			w := s.workers[in.Worker]
-			_, isCaller := s.called[in.Job]
+			_, isCaller := s.invited[in.Job]
 			if in.Event == Ready || in.Event == Answered && in.Outcome == Success || in.Event == Canceled && isCaller ||
 				in.Event == Exited && !in.Survivors && (w.stopping || w.lingers || w.rules.PerJob) {
 				next = in

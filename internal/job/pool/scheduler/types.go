@@ -38,9 +38,9 @@ const (
 	Tick       Event = iota // Time has passed.
 	Submitted               // There is a new job.
 	Joined                  // A caller joins the queue. The machine treats it as a job.
-	Confirmed               // A caller that was called confirms that it sends its job.
+	Confirmed               // A caller that was invited confirms that it sends its job.
 	Updated                 // A backlog in the queue has sent a demand.
-	Recalled                // The caller wants the job back, unless it has a worker.
+	Revoked                 // The caller wants the job back, unless it has a worker.
 	Canceled                // The job was canceled, or the caller has left the queue.
 	Killed                  // Like Canceled, but the job's processes get no time to end. It may follow Canceled.
 	Ready                   // The worker can take jobs.
@@ -109,7 +109,7 @@ const (
 	Kill                    // Skip the remaining steps of the ladder when the worker is stopped.
 	Ping                    // Send the worker a ping.
 	End                     // Return from the job's call. For a waiting caller, Done means that its job has come.
-	Call                    // Invite the waiting caller to send its job.
+	Invite                  // Invite the waiting caller to send its job.
 	Commit                  // The new rules now apply.
 	Rollback                // The new rules are dropped.
 	Probation               // The slot keeps failing, and gets only trial jobs from now on.
@@ -129,7 +129,7 @@ const (
 	NoWorker                  // No worker can start.
 	PoolClosed                // The pool is closed.
 	Collateral                // Its worker was stopped to end another job, or because a cancel has broken it.
-	Returned                  // Its caller has recalled it.
+	Returned                  // Its caller has revoked it.
 )
 
 // A Cause is why a worker is stopped.

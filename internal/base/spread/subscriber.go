@@ -1,0 +1,172 @@
+package spread
+
+import "time"
+
+const (
+	// maxJobs stands in for larger numbers of jobs, which would overflow.
+	maxJobs = 1 << 30
+	// maxOpenInvitations is how many invitations of one backlog may be without a reply.
+	maxOpenInvitations = 1 << 16
+	// maxDeclines is how many invitations in a row may be declined before the pool stops setting Status.MinWait. It
+	// limits the messages for a job where many backlogs wait.
+	maxDeclines = 4
+)
+
+// A subscriber is what a Queue knows of a backlog.
+type subscriber struct {
+	place *place
+	jobs  int  // See Status.Jobs.
+	added int  // How many of them are new in the latest Demand.
+	full  bool // The queue has refused some of those of the latest Demand.
+
+	usesCredit, noWake, last bool // See Demand.
+
+	invitations int       // See Status.Invitations.
+	held        int       // Invitations that are in the queue.
+	open        int       // Those of them that have no reply.
+	late        int       // Those of them that have timed out. The backlog's node may be frozen, so it gets no more.
+	isPrefetch  bool      // See Status.Prefetch.
+	nextSince   time.Time // When the next place began to wait, as of the latest invitation, or zero.
+}
+
+// JoinBacklog adds the place of a backlog. [Queue.Update] must follow.
+func (q *Queue) JoinBacklog(now time.Time, id uint64, owner string) {
+	p := &place{id: id, kind: backlogPlace, since: now, caller: Caller{Owner: owner}, subscriber: new(subscriber)}
+	p.subscriber.place = p
+	q.insert(p)
+}
+
+// Update applies a Demand of the backlog id. hasLeft reports whether the backlog has thereby left the queue. Otherwise,
+// isAsked reports whether it expects a Status.
+func (q *Queue) Update(now time.Time, id uint64, d *Demand) (hasLeft, isAsked bool) {
+	p := q.places[id]
+	if p == nil || p.kind != backlogPlace {
+		return false, false
+	}
+	s := p.subscriber
+	before := s.jobs // Without those that it is sending.
+	for _, r := range d.Replies {
+		if q.reply(s, r); r.Caller != nil {
+			before = max(0, before-1)
+		}
+	}
+	if d.Last {
+		q.dropInvitations(s, false)
+	}
+	if !q.Has(id) { // A reply has ended the last invitation of a backlog that was leaving.
+		return true, false
+	}
+	q.change(p, func() {
+		if s.last = s.last || d.Last; s.last {
+			s.jobs, s.added = 0, 0
+			return
+		}
+		s.jobs, s.full, s.usesCredit, s.noWake = min(max(0, d.Jobs), maxJobs), false, d.UsesCredit, d.NoWake
+		if s.added, p.since = max(0, s.jobs-before), now.Add(-max(0, d.Waited)); s.added > 0 {
+			p.grew = now
+		}
+	})
+	return q.leaveIfDone(p) != 0, !s.last && (s.added > 0 || s.usesCredit)
+}
+
+// reply applies the reply to an invitation of s.
+func (q *Queue) reply(s *subscriber, r Reply) {
+	invitation := q.findPending(func(p *place) bool { return p.subscriber == s && p.number == r.Invitation })
+	if invitation == nil { // Its job has arrived.
+		return
+	}
+	if !invitation.confirmed {
+		q.close(invitation)
+		if r.Caller == nil {
+			q.declines++
+		}
+	}
+	if r.Caller == nil {
+		q.endInvitation(invitation)
+	} else {
+		q.confirm(invitation, *r.Caller)
+	}
+}
+
+// close records that an invitation of a backlog no longer waits for a reply.
+func (q *Queue) close(invitation *place) {
+	s := invitation.subscriber
+	q.change(s.place, func() {
+		if s.open--; invitation.late {
+			s.late--
+		}
+	})
+}
+
+// dropInvitations removes the invitations of s that have no reply, or all of them.
+func (q *Queue) dropInvitations(s *subscriber, all bool) {
+	for i := len(q.pending) - 1; i >= 0 && s.held > 0; i-- {
+		if invitation := q.pending[i]; invitation.subscriber == s && (all || !invitation.confirmed) {
+			if !invitation.confirmed {
+				q.close(invitation)
+			}
+			s.held--
+			q.remove(invitation)
+		}
+	}
+}
+
+// leaveIfDone removes the backlog p and returns its id, if it is leaving and no job of it is on its way.
+func (q *Queue) leaveIfDone(p *place) (id uint64) {
+	if !p.subscriber.last || p.subscriber.held > 0 {
+		return 0
+	}
+	q.remove(p)
+	return p.id
+}
+
+// invite holds a worker for a job of the backlog p.
+func (q *Queue) invite(now time.Time, p *place) {
+	s := p.subscriber
+	s.nextSince, s.isPrefetch = time.Time{}, q.isShort(now)
+	if next := q.nextAfter(p); next != nil && q.declines < maxDeclines && !s.isPrefetch {
+		s.nextSince = next.since
+	}
+	q.change(p, func() { s.invitations, s.held, s.open = s.invitations+1, s.held+1, s.open+1 })
+	q.insert(&place{
+		kind: invitationPlace, since: p.since, caller: p.caller, subscriber: s, number: s.invitations, invited: now,
+	})
+}
+
+// nextAfter returns the place that would be served instead of the caller p if p were newer, or nil.
+func (q *Queue) nextAfter(p *place) *place {
+	l := q.laneOf(p.owner)
+	next := earlier[place, oldestPlace](l.jobs.first(), l.callers.firstBut(p))
+	if other := q.owners.oldest.firstBut(p.owner); other != nil {
+		next = earlier[place, oldestPlace](next, other.first())
+	}
+	return next
+}
+
+// Status returns what the queue knows of the [Status] of the backlog id. The pool runs capacity jobs at once, and may
+// take prefetch more. ok is false if the backlog is not in the queue.
+func (q *Queue) Status(now time.Time, id uint64, capacity, prefetch int) (status Status, ok bool) {
+	p := q.places[id]
+	if p == nil || p.kind != backlogPlace {
+		return status, false
+	}
+	s := p.subscriber
+	status = Status{Invitations: s.invitations, Jobs: s.jobs, Full: s.full, Ahead: q.Ahead(id)}
+	status.Prefetch = s.open > 0 && s.isPrefetch
+	if s.open > 0 && !s.nextSince.IsZero() {
+		status.MinWait = now.Sub(s.nextSince)
+	}
+	// Jobs on credit overtake those of other callers, and escape the limits of owners. If several nodes send jobs,
+	// credit also makes them guess where a worker is free.
+	isWorthIt := q.took < tinyJob || now.Sub(q.mixedAt) >= mixedFor
+	overtakesFew := jobsOf(q.total.weight-p.weight()) <= 2*prefetch
+	if q.isShort(now) && isWorthIt && overtakesFew && prefetch > 0 && q.Policy == (Policy{}) {
+		status.Credit = capacity + prefetch
+	}
+	if q.Policy.Workers == 0 { // Otherwise the others may not be allowed a free worker.
+		if status.Callers = q.total.callers; p.wantsInvitation() {
+			status.Callers--
+		}
+	}
+	return status, true
+}
