@@ -433,7 +433,11 @@ class _Input:
             raise EOFError
 
     def read(self, size: int, receive: Any = None) -> Any:
-        """Returns the next bytes. If they are many, receive(size) may yield views for them and return another value."""
+        """Returns the next size bytes.
+
+        If some have yet to arrive and receive is given, it fills the views that receive(size) yields instead, and
+        returns what that generator returns.
+        """
         if self.at + size <= len(self.data):
             self.at += size
             return self.data[self.at - size:self.at]

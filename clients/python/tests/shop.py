@@ -69,6 +69,11 @@ async def echo(value, /, *more: int, **named: date):
 
 
 @app.function
+def is_copy(array: np.ndarray) -> bool:
+    return array.flags.owndata
+
+
+@app.function
 def size(data: bytes) -> int:
     return len(data)
 

@@ -52,6 +52,12 @@ def test_large_arrays_are_not_shared():
     assert shop.size.remote(array.tobytes()) == array.nbytes
 
 
+def test_large_arrays_stay_where_they_have_arrived():
+    array = np.zeros(1 << 19)
+    assert not shop.is_copy.remote(array)
+    assert not shop.is_copy(shop.echo.remote(array))
+
+
 def test_wrong_values_name_their_field():
     with pytest.raises(tandem.BadValue, match=r"photo\.data has the type str") as sent:
         shop.crop.remote(shop.Photo("text", PHOTO.pixels))

@@ -80,11 +80,16 @@ def test_a_damaged_message_is_read_to_its_end_and_refused(arrive, head):
         SIGNATURE.read_arguments(arrive(start + bytes(-len(start) % 16 + 70_000), 1000))
 
 
-@pytest.mark.parametrize(
-    "value", [bytes(8 << 20), {"a": np.zeros(1 << 19), "b": bytes(4 << 20)}], ids=["bytes", "both"]
-)
-def test_a_value_takes_its_memory_once(arrive, value):
-    message = SIGNATURE.write_arguments([value], {})
+VALUES = {
+    "bytes": lambda: bytes(8 << 20),
+    "both": lambda: {"a": np.zeros(1 << 19), "b": bytes(4 << 20)},
+    "above the default limit": lambda: np.zeros(65 << 20, "u1"),
+}
+
+
+@pytest.mark.parametrize("name", VALUES)
+def test_a_value_takes_its_memory_once(arrive, name):
+    message = SIGNATURE.write_arguments([VALUES[name]()], {})
     arrived = arrive(message, 1 << 16)
     tracemalloc.start()
     try:
@@ -93,3 +98,9 @@ def test_a_value_takes_its_memory_once(arrive, value):
     finally:
         tracemalloc.stop()
     assert peak < 1 << 20
+
+
+def test_an_impossible_size_reserves_no_memory():
+    reader = _wire.FrameReader(_tagged.receive)
+    reader.feed(json.dumps({"type": "value", "size": 1 << 60}).encode() + b"\n" + bytes(70_000))
+    assert reader.next() is None

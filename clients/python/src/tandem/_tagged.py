@@ -301,7 +301,10 @@ def unpack(message: Any) -> tuple[Any, Sequence[Any]]:
 
 
 def _read_head(first: memoryview, size: int) -> tuple[Any, list[int]]:
-    """Returns the value of a message of that size, and where its head ends and each part starts and ends."""
+    """Returns the value in the head, and the offsets at which the head ends and each part starts and ends.
+
+    first is the beginning of a message of size bytes.
+    """
     start = len(MAGIC) + 4
     bounds = [start + int.from_bytes(first[len(MAGIC) : start], "big")]
     if bounds[0] > len(first):
@@ -318,7 +321,7 @@ def _read_head(first: memoryview, size: int) -> tuple[Any, list[int]]:
 
 
 def receive(size: int) -> Generator[memoryview, None, Any]:
-    """Takes in a message of that size, for unpack. The caller fills each view that it yields with the next bytes.
+    """Reads a message of size bytes, for unpack. The caller fills each view that it yields with the next bytes.
 
     Each part arrives in memory of its own, so no value has to be copied out of the message.
     """

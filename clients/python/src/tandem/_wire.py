@@ -26,7 +26,7 @@ Frame = dict[str, Any]
 Target = Union[str, tuple[str, str]]
 Argument = Union[str, bytes, int, float, "os.PathLike[str]"]
 Seconds = Union[float, timedelta]
-# It takes in so many bytes: it yields views that its caller fills with them, and returns the value.
+# Reads a value of the given size: it yields views that its caller fills with the next bytes, and returns the value.
 Receive = Callable[[int], Generator[memoryview, None, Any]]
 
 # A reader may pause, as in a debugger. If its machine is gone, the gateway notices that by other means.
@@ -205,6 +205,7 @@ def moment(time: datetime | timedelta | None) -> str | None:
 
 
 _RESERVED = 1 << 26  # Memory that the size in a frame may reserve before its bytes have come.
+_LARGEST = 1 << 30  # The same for a reader with a Receive. No cluster allows a larger message.
 
 # JavaScript writes E0 after the digits of a large number, so that it does not come back as a BigInt.
 _MARKED = re.compile(r"(-?\d{16,})E0")
@@ -237,9 +238,9 @@ class FrameReader:
     _data, _at = b"", 0  # What was fed last, and how much of it is read.
     _frame: Frame | None = None  # It waits for its bytes.
     _bytes: io.BytesIO  # Those that have come.
-    _receiver: Generator[memoryview, None, Any] | None = None  # It takes them instead.
-    _room: memoryview  # What it wants filled next,
-    _filled = 0  # and how much of that is done.
+    _receiver: Generator[memoryview, None, Any] | None = None  # If set, it gets the bytes instead of _bytes.
+    _room: memoryview  # The view that _receiver has yielded last.
+    _filled = 0  # How many bytes of _room have come.
     _line: bytes | bytearray = b""  # The beginning of a line.
     _reads_many = True
 
@@ -283,7 +284,7 @@ class FrameReader:
                 self._at += size
                 return self._data[start : self._at]
             self._frame = frame
-            if self._receive and size <= _RESERVED:
+            if self._receive and size <= _LARGEST:
                 self._receiver = self._receive(size)
                 self._room, self._filled = next(self._receiver), 0
             else:
