@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// maxHeld is how many bytes a socket holds back at most, before one more message.
+// maxHeld is the number of held bytes at which sendLater writes them.
 const maxHeld = 256 << 10
 
 // heldBuffers has the buffers in which sockets hold data back. An idle socket keeps none.
@@ -28,8 +28,8 @@ type socket struct {
 
 var errBacklog = errors.New("the peer does not read")
 
-// hold makes s collect what is written until release. TLS writes 16 KiB at a time, and each system call costs as much
-// as encrypting them.
+// hold makes s collect what is written until release. TLS writes one record of 16 KiB at a time, and a system call
+// costs as much as encrypting a record.
 func (s *socket) hold() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -38,7 +38,7 @@ func (s *socket) hold() {
 	}
 }
 
-// release writes what s has collected since hold, if that is at least so many bytes.
+// release writes what s has collected since hold, if that is atLeast bytes or more. Otherwise s keeps holding.
 func (s *socket) release(atLeast int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -62,6 +63,34 @@ func TestPort_sendsHeldMessagesIfNoneFollows(t *testing.T) {
 			t.Errorf("%d system calls; another peer has a message: %t", len(*calls), hasOther)
 		}
 	}
+}
+
+func TestPort_holdsAFullBatchOnlyIfAnotherIsReady(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		bus := NewMemory().Attach()
+		defer bus.Close()
+		p, err := Listen(bus, "", identity.New(), deaf{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer p.Close()
+		synctest.Wait() // The writer sleeps.
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		c, calls := recordedConn()
+		to := p.table.peerForSend(time.Now, identity.New())
+		to.direct.conn = c
+		defer func() { to.direct.conn = nil }()
+		for range 2 {
+			p.table.put(&to.lanes[Data], make([]byte, batchSize*3/4), nil, batchSize)
+		}
+		for want := range 2 {
+			if !p.publish(time.Now()) || len(*calls) != want {
+				t.Errorf("%d system calls after batch %d, want %d", len(*calls), want+1, want)
+			}
+		}
+	})
 }
 
 // deaf is a receiver that ignores everything.

@@ -42,8 +42,10 @@ const (
 // its bus.
 type Receiver interface {
 	// Receive gets a frame from a node. The frames of one node and class arrive once and in the
-	// order in which they were sent. The frame belongs to the receiver, unless that has a method
-	// Copies(frame []byte) bool which has returned true for it. The port then reuses its memory.
+	// order in which they were sent. The frame belongs to the receiver.
+	//
+	// A receiver may also have a method Copies(frame []byte) bool, which the port may call before Receive, from
+	// several goroutines at once. If it returns true, the frame is valid only until Receive returns.
 	Receive(from identity.UUID, class Class, frame []byte)
 	// Unreachable reports that the broker found no subscriber for a control frame sent to node. The node has
 	// ended, is cut off, or is so new that this node's broker does not know it yet. The frame is sent again
@@ -102,7 +104,7 @@ type Port struct {
 	mu                sync.Mutex // guards all below
 	table             *table
 	direct            *direct     // nil until OpenDirect is called
-	holding           *directConn // may hold back messages; only for the goroutine that may publish
+	holding           *directConn // the connection that holds messages back, or nil; only publish uses it
 	timerAt           time.Time   // when timer fires; zero if it is not set
 	isAsleep          bool        // the writer is waiting for work
 	isPublishing      bool        // a goroutine is in publish; only one may be at a time
