@@ -79,7 +79,7 @@ class System(system.Base):
         return len(results)
 
     def submit(self, function: str, arg: Any) -> Any:
-        """A typed function has no call that goes on beside its caller, other than a run, so this takes the client."""
+        """Uses the untyped client, because a typed function can start work without waiting only as a run."""
         if function == "program":
             return self.client.submit_exec("program")
         return self.client.submit(f"py/{function}", {"arg": arg})
