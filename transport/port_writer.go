@@ -64,7 +64,7 @@ func (p *Port) publish(now time.Time) bool {
 	return true
 }
 
-// sendHeld sends the messages that a direct connection holds back, unless it is next, the connection of the next message.
+// sendHeld sends the messages that a direct connection holds back, unless the next message uses that connection.
 func (p *Port) sendHeld(next *directConn) {
 	if p.holding != nil && p.holding != next {
 		p.holding.sendHeld()
