@@ -10,8 +10,12 @@ const (
 	directVersion = 3
 
 	// offerAfter is the number of messages to a peer after which a direct connection is worth its handshake.
-	// Heartbeats alone reach this number in two seconds.
 	offerAfter = 8
+
+	// offerAfterBeats is the same for heartbeats and their answers. They show that work with the peer lasts, and only a
+	// direct connection tells at once when the peer dies. Two are a node's own heartbeat and its answer to the peer's.
+	// One alone would often fall into a brief call.
+	offerAfterBeats = 2
 
 	// The delay between offers to a peer starts at minOfferDelay and doubles up to maxOfferDelay. A
 	// connection that has lasted for maxOfferDelay resets the delay.
@@ -25,6 +29,7 @@ type directState struct {
 	conn    *directConn   // nil while batches go over the bus
 	since   time.Time     // when conn was attached
 	sent    int           // messages sent over the bus since the last offer
+	beats   int           // heartbeats and their answers since the last offer
 	offerAt time.Time     // the earliest time for the next offer
 	delay   time.Duration // the current delay between offers
 	ticket  []byte        // the secret of the last offer, until it is used
@@ -52,19 +57,26 @@ func (s *directState) setRefusing(connID uint64, isRefusing bool) {
 // so that two nodes open only one connection.
 func (t *table) offersFirst(p *peer) bool { return bytes.Compare(t.self[:], p.id[:]) < 0 }
 
+// countBeat counts a heartbeat or its answer toward the next offer, unless there is a connection.
+func (s *directState) countBeat() {
+	if s.conn == nil {
+		s.beats++
+	}
+}
+
 // shouldOffer counts a message that goes to p over the bus, and reports whether to offer a direct connection now. If
 // so, it also sets the delay before the next offer. The peer must be known to understand offers, and the port must have
 // room for a connection.
 func (t *table) shouldOffer(now time.Time, p *peer) bool {
 	s := &p.direct
-	if s.sent++; s.sent < offerAfter || now.Before(s.offerAt) {
+	if s.sent++; s.sent < offerAfter && s.beats < offerAfterBeats || now.Before(s.offerAt) {
 		return false
 	}
 	if !t.offersFirst(p) || !p.isVersionKnown || t.version(p) < directVersion || p.versionErr != nil || len(t.directPeers) >= maxDirectConns {
 		return false
 	}
 	s.delay = min(max(minOfferDelay, 2*s.delay), maxOfferDelay)
-	s.sent, s.offerAt = 0, now.Add(s.delay)
+	s.sent, s.beats, s.offerAt = 0, 0, now.Add(s.delay)
 	return true
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/transport"
+	"github.com/tandem-actors/tandem/transport/broker"
 	"github.com/tandem-actors/tandem/transport/internal/bustest"
 )
 
@@ -48,6 +49,7 @@ type portPair struct {
 	ends     [2]*end
 	buses    [2]*tapped
 	nodeKeys [2]*keys.NodeKey
+	isBuilt  atomic.Bool // behindProxy has built its connection.
 
 	mu  sync.Mutex // Guards what follows.
 	log strings.Builder
@@ -104,12 +106,18 @@ func (c *portPair) hasDirectConn() bool {
 
 // behindProxy builds a direct connection through a proxy in front of the first port.
 func (c *portPair) behindProxy(timeout time.Duration) *testkit.Proxy {
+	proxy := c.openBehindProxy(timeout)
+	c.talk("a direct connection", c.hasDirectConn)
+	c.isBuilt.Store(true)
+	return proxy
+}
+
+// openBehindProxy is like open, but a direct connection can only go through a proxy in front of the first port.
+func (c *portPair) openBehindProxy(timeout time.Duration) *testkit.Proxy {
 	addr := testkit.FreeAddr(c.T)
 	proxy := testkit.NewProxy(c.T, addr)
-	var isBuilt atomic.Bool
-	defer isBuilt.Store(true)
 	c.buses[0].change = field("addr", func(string) string {
-		if isBuilt.Load() { // It is the only direct connection.
+		if c.isBuilt.Load() { // It is the only direct connection.
 			return ""
 		}
 		return proxy.Addr
@@ -120,7 +128,6 @@ func (c *portPair) behindProxy(timeout time.Duration) *testkit.Proxy {
 			cfg.Listen = addr
 		}
 	})
-	c.talk("a direct connection", c.hasDirectConn)
 	return proxy
 }
 
@@ -235,6 +242,36 @@ func TestDirect_deathNeedsAllEvidence(t *testing.T) {
 		proxy.Close()
 		testkit.Receive(t, "the loss", c.ends[1].lost)
 	})
+}
+
+// A first call that lasts sends little but heartbeats. They must suffice for a direct connection, because nothing else
+// tells the port that the peer has died.
+func TestDirect_watchesAFirstCall(t *testing.T) {
+	t.Parallel()
+	server := bustest.StartBroker(t, broker.Config{})
+	c := &portPair{T: t}
+	for i := range c.ends {
+		c.buses[i] = &tapped{Bus: bustest.Dial(t, server.URL())}
+		t.Cleanup(func() { _ = c.buses[i].Close() })
+		c.ends[i] = listen(t, c.buses[i])
+	}
+	callee, caller := c.ends[0], c.ends[1]
+	proxy := c.openBehindProxy(time.Hour)
+	send(t, caller, callee, transport.Control, "call")
+	expect(t, callee, caller, transport.Control, "call")
+	for _, beat := range []string{"ping", "pong"} {
+		if _, err := callee.Beat(caller.id, []byte(beat)); err != nil {
+			t.Fatal(err)
+		}
+		callee.Wake()
+		expect(t, caller, callee, transport.Control, beat)
+	}
+	testkit.Eventually(t, "a direct connection", c.hasDirectConn)
+	settled(t, callee, caller) // With nothing unacknowledged, no timeout can end the link.
+	proxy.Stall()              // Otherwise the callee could close the connection in an orderly way.
+	_ = c.buses[0].Close()
+	proxy.Close()
+	testkit.Receive(t, "the loss", caller.lost)
 }
 
 func TestDirect_needsEveryProof(t *testing.T) {

@@ -61,7 +61,7 @@ func (p *Port) Ask(node identity.UUID, head, body []byte) (room <-chan struct{},
 }
 
 // Beat is Offer for a control frame that is only a heartbeat or the answer to one. [Port.Heard]
-// ignores whether it arrives.
+// ignores whether it arrives. Two such frames are reason enough for a direct connection.
 func (p *Port) Beat(node identity.UUID, frame []byte) (room <-chan struct{}, err error) {
 	return p.offer(node, Control, frame, nil, purposeHeartbeat, nil, false)
 }
@@ -72,7 +72,7 @@ type framePurpose uint8
 const (
 	purposePlain     framePurpose = iota // no special rules
 	purposeRequest                       // from Ask: may not use the space reserved for small frames
-	purposeHeartbeat                     // from Beat: ignored by Heard
+	purposeHeartbeat                     // from Beat: ignored by Heard, and counts toward a direct connection
 )
 
 // offer queues a frame made of head and body, as OfferThen describes. If thenPush is set, it also calls push
@@ -103,7 +103,11 @@ func (p *Port) offer(node identity.UUID, class Class, head, body []byte, purpose
 		return nil, to.versionErr
 	case !l.isFull(weight):
 		b := p.table.put(l, head, body, min(batchSize, maxPayload))
-		b.needsAck = b.needsAck || purpose != purposeHeartbeat
+		if purpose == purposeHeartbeat {
+			to.direct.countBeat()
+		} else {
+			b.needsAck = true
+		}
 	case class == Control:
 		return l.roomChan(), fmt.Errorf("send to %v: %w", node, fault.ErrBusy)
 	default:

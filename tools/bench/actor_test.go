@@ -30,6 +30,7 @@ var none cluster.None
 const (
 	echo     = cluster.Func[[]byte, []byte]("echo")
 	inline   = cluster.Func[[]byte, []byte]("inline")
+	block    = cluster.Func[cluster.None, cluster.None]("block")
 	brief    = cluster.Task[cluster.None, cluster.None, cluster.None, cluster.None, cluster.None]("brief")
 	hold     = cluster.Task[cluster.None, cluster.None, cluster.None, cluster.None, cluster.None]("hold")
 	pingPong = cluster.Task[cluster.None, cluster.None, []byte, []byte, cluster.None]("ping-pong")
@@ -128,6 +129,10 @@ func withActor(ctx context.Context, url, name string, body func(n *cluster.Node,
 	p, err := n.Spawn(ctx, name,
 		echo.Serve(same),
 		inline.Serve(same).Inline(),
+		block.Serve(func(ctx context.Context, _ cluster.None) (cluster.None, error) {
+			<-ctx.Done()
+			return none, ctx.Err()
+		}),
 		serveLoad(),
 		unrelated.Serve(serveUnrelated),
 		brief.Serve(func(ctx context.Context, c *cluster.Child[cluster.None, cluster.None, cluster.None], _ cluster.None) (cluster.None, error) {

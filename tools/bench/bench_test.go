@@ -233,6 +233,44 @@ func BenchmarkKilled(b *testing.B) {
 	})
 }
 
+// The same if the kill comes one second into the first call to that server: the median of 3.
+func BenchmarkKilledFirst(b *testing.B) {
+	b.Run("with=tandem", func(b *testing.B) {
+		took := make([]float64, fixed(3))
+		for i := range took {
+			took[i] = float64(killDuringFirstCall(b))
+		}
+		once(b)
+		report(b, median(took), "ns/op")
+	})
+}
+
+// killDuringFirstCall returns how long the call outlasts the kill. The caller is a new node, because a node that has just
+// lost a peer sends more heartbeats than usual.
+func killDuringFirstCall(b *testing.B) time.Duration {
+	b.Helper()
+	p, pid, err := another()
+	if err != nil {
+		b.Fatal(err)
+	}
+	n, err := cluster.Start(b.Context(), cluster.Config{Join: conn.ConnectedUrl()})
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer n.Close()
+	killed := make(chan time.Time, 1)
+	kill := time.AfterFunc(time.Second, func() {
+		killed <- time.Now()
+		_ = syscall.Kill(pid, syscall.SIGKILL) // If this fails, the call times out.
+	})
+	ctx, cancel := context.WithTimeout(b.Context(), timeout)
+	defer cancel()
+	if _, err = block.Call(ctx, n.Portal(p.ID()), none); kill.Stop() || !errors.As(err, new(*cluster.LinkLost)) {
+		b.Fatal(err)
+	}
+	return time.Since(<-killed)
+}
+
 // One round trip on an open stream.
 func BenchmarkPingPong(b *testing.B) {
 	beside(b, each(timed(request)), func(b *testing.B) {
