@@ -98,7 +98,8 @@ type Port struct {
 
 	framesIn, batchesIn, malformed, unreachable, restored atomic.Uint64
 
-	// isIdle is set while the writer sleeps and no goroutine is publishing. Push reads it without locking mu.
+	// isIdle is set while the writer sleeps, and no goroutine is publishing or counts in delivering. Push reads it
+	// without locking mu.
 	isIdle atomic.Bool
 
 	mu                sync.Mutex // guards all below
@@ -108,6 +109,7 @@ type Port struct {
 	timerAt           time.Time   // when timer fires; zero if it is not set
 	isAsleep          bool        // the writer is waiting for work
 	isPublishing      bool        // a goroutine is in publish; only one may be at a time
+	delivering        int         // readers that are passing more than fewFrames to the Receiver; see push
 	publishedAt       time.Time   // when the last publish ended
 	framesInAtPublish uint64      // framesIn when the last publish began
 	isBusClosed       bool        // the last publish failed with fault.ErrClosed

@@ -49,6 +49,11 @@ func (p *Port) receiveFrom(peer identity.UUID, class Class, data []byte) {
 	}
 	defer from.deliverMu.Unlock()
 	v, lost := p.table.receive(now, from, class, &h, len(data))
+	isMany := v == batchAccepted && h.frames > fewFrames
+	if isMany {
+		p.delivering++
+		p.updateIdle()
+	}
 	p.wakeWriter()
 	p.mu.Unlock()
 	if lost {
@@ -63,7 +68,7 @@ func (p *Port) receiveFrom(peer identity.UUID, class Class, data []byte) {
 		}
 	}
 	if v == batchAccepted || v == batchGap { // Only these can make an acknowledgment urgent.
-		p.ackIfUrgent(from)
+		p.endDelivery(from, isMany)
 	}
 }
 
@@ -115,13 +120,21 @@ func (p *Port) lockSender(now time.Time, class Class, sender identity.UUID) *pee
 	}
 }
 
-// ackIfUrgent queues the acknowledgments for a peer if they are urgent. It runs after the Receiver, because a
-// reply that the Receiver sent may already have carried them.
-func (p *Port) ackIfUrgent(from *peer) {
+// endDelivery runs after the Receiver has got a batch. It wakes the writer for the frames that push has left to it, if
+// the batch counts in p.delivering. It also queues the acknowledgments for the peer if they are urgent: until now, a
+// reply could have carried them.
+func (p *Port) endDelivery(from *peer, isCounted bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if from.in.isUrgent() {
+	if isCounted {
+		p.delivering--
+		p.updateIdle()
+	}
+	isUrgent := from.in.isUrgent()
+	if isUrgent {
 		p.table.queueAck(from)
+	}
+	if isCounted || isUrgent {
 		p.wakeWriter()
 	}
 }

@@ -14,6 +14,10 @@ import (
 // gather into batches while it works.
 const pushPause = 20 * time.Microsecond
 
+// fewFrames is how many frames a short task sends. A node sends about as many frames as it receives, so more than these
+// are likely to get answers that can share a batch.
+const fewFrames = 2
+
 // Send sends frame to node. It copies the frame, which may share a message with others. Send does
 // not report loss: [Receiver.Lost] does.
 //
@@ -126,7 +130,7 @@ func (p *Port) offer(node identity.UUID, class Class, head, body []byte, purpose
 // bus does.
 func (p *Port) Push() {
 	if !p.isIdle.Load() {
-		return // The writer is awake or another goroutine is publishing. Either will find the frames.
+		return // The writer is awake, or another goroutine is publishing or delivering. Each will find the frames.
 	}
 	p.mu.Lock()
 	p.push()
@@ -135,9 +139,12 @@ func (p *Port) Push() {
 
 // push publishes a message if no more frames are likely to join it. It does so twice at most, and leaves the rest
 // to the writer. p.mu must be held, and is released while publishing.
+//
+// While a reader delivers a batch of many frames, push does nothing, so that the answers leave together. That reader
+// wakes the writer at the end of its batch, whatever other readers do.
 func (p *Port) push() {
-	if p.isPublishing || !p.table.hasWork() {
-		return // There is nothing to send, or the goroutine that is publishing will find it.
+	if p.isPublishing || p.delivering > 0 || !p.table.hasWork() {
+		return // There is nothing to send, or the goroutine that is publishing or delivering will find it.
 	}
 	if now := time.Now(); p.isAsleep && p.expectsNoMoreFrames(now) {
 		p.publish(now)
@@ -151,12 +158,11 @@ func (p *Port) push() {
 }
 
 // expectsNoMoreFrames guesses whether the frame just offered will stay alone in its batch, so that waiting for
-// more would only delay it. A node sends about as many frames as it receives, and a short task sends two. So more
-// frames are likely if over two have arrived since the last publish. If none has arrived, more are likely unless
-// the port has been idle for pushPause. p.mu must be held.
+// more would only delay it. More frames are likely if over fewFrames have arrived since the last publish. If none
+// has arrived, more are likely unless the port has been idle for pushPause. p.mu must be held.
 func (p *Port) expectsNoMoreFrames(now time.Time) bool {
 	if heard := p.framesIn.Load() - p.framesInAtPublish; heard > 0 {
-		return heard <= 2
+		return heard <= fewFrames
 	}
 	return now.Sub(p.publishedAt) >= pushPause
 }

@@ -155,7 +155,7 @@ func (p *Port) sleep() {
 
 // updateIdle recomputes isIdle for Push. p.mu must be held. Frames are offered under the same lock, so a
 // frame is either found by the goroutine that is active, or its Push sees that the port is idle.
-func (p *Port) updateIdle() { p.isIdle.Store(p.isAsleep && !p.isPublishing) }
+func (p *Port) updateIdle() { p.isIdle.Store(p.isAsleep && !p.isPublishing && p.delivering == 0) }
 
 // wakeWriter wakes the writer if it has work now, and otherwise sets the timer for its next deadline. p.mu
 // must be held.
