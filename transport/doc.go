@@ -29,8 +29,9 @@
 // # Direct connections
 //
 // Two nodes that talk regularly open a TCP connection that bypasses the broker ([Port.OpenDirect]). So do two
-// that exchange heartbeats, because the connection tells each of the other's death. It
-// carries the same batches as the bus, so a link can switch between the two at any time. The node with
+// that exchange heartbeats, because the connection tells each of the other's death.
+//
+// The connection carries the same batches as the bus, so a link can switch between the two at any time. The node with
 // the lower uuid offers its address and a secret ticket over the bus. If the other node cannot connect,
 // it makes an offer in return. Both then prove that they have the ticket and, if the cluster uses keys,
 // their own key and the cluster's. The connection uses TLS, except on loopback in a cluster without keys.
