@@ -335,7 +335,7 @@ func TestNoWait_refusesWorkWithoutAFreeWorker(t *testing.T) {
 	}
 }
 
-// A pool holds a worker for a job that it has called, but only for a while.
+// A pool holds a worker for a job that it has invited, but only for a while.
 func TestNoWait_takesBackWorkWhoseWorkerIsGone(t *testing.T) {
 	slow(t)
 	w := newWorld(t, Config{})

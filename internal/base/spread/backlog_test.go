@@ -169,7 +169,7 @@ func TestBacklog_forgetsUnfitPoolsThatAreGone(t *testing.T) {
 
 // With more pools than subscriptions, a scan also moves the subscription at which a job counts. Full queues do not
 // refuse it then.
-func TestBacklog_keepsAJobWhoseLineMoves(t *testing.T) {
+func TestBacklog_keepsAJobWhoseSubscriptionMoves(t *testing.T) {
 	const pools = 300
 	w := newWorld(t, 1)
 	w.addPools(pools, today, scheduler.Rules{Workers: 1, Queue: 1})

@@ -162,11 +162,11 @@ func TestQueue_waitingJobs(t *testing.T) {
 	}
 	// A job does not wait for a pool that is slow to answer, and then counts only the workers of the other one.
 	testkit.Retry(t, func() error {
-		c.await("the lines are empty", waiting(0))
+		c.await("the queues are empty", waiting(0))
 		ctx, cancel := context.WithCancelCause(t.Context())
 		canceled := make(chan error, 1)
 		wg.Go(func() { canceled <- c.run(ctx, "touch never") })
-		c.await("it waits in both lines", waiting(1))
+		c.await("it waits in both queues", waiting(1))
 		c.await("its node says that it waits", func() bool { return len(c.client.Waiting()) > 0 })
 		got := c.client.Waiting()
 		cancel(errEnough)
@@ -178,14 +178,14 @@ func TestQueue_waitingJobs(t *testing.T) {
 		}
 		return nil
 	})
-	c.await("it has left both lines", waiting(0))
+	c.await("it has left both queues", waiting(0))
 	if all := c.client.Waiting(); len(all) > 0 {
 		t.Errorf("nothing waits, but the node says %+v", all)
 	}
 
 	done := make(chan error, 1)
 	wg.Go(func() { done <- c.run(t.Context(), "touch newcomer") })
-	c.await("it waits in both lines", waiting(1))
+	c.await("it waits in both queues", waiting(1))
 	c.add(cfg)
 	if err := <-done; err != nil {
 		t.Error(err)
@@ -197,7 +197,7 @@ func TestQueue_waitingJobs(t *testing.T) {
 	}
 }
 
-// A job that waits stays in no line at a node that drains. When the last actor of the name is canceled,
+// A job that waits stays in no queue at a node that drains. When the last actor of the name is canceled,
 // the job is told by whom.
 func TestQueue_poolsEnd(t *testing.T) {
 	t.Parallel()
@@ -215,7 +215,7 @@ func TestQueue_poolsEnd(t *testing.T) {
 		return func() bool { return c.pools[pool].queued() == want }
 	}
 	for i := range 3 {
-		c.await("it waits in all lines", queued(i, 1))
+		c.await("it waits in all queues", queued(i, 1))
 	}
 	drain, stop := context.WithCancel(t.Context())
 	wg.Go(func() { _ = c.nodes[0].Drain(drain) })
@@ -229,7 +229,7 @@ func TestQueue_poolsEnd(t *testing.T) {
 	}
 }
 
-// A job may close the node of its caller, after its pool has ended the line.
+// A job may close the node of its caller, after its pool has ended the subscription.
 func TestQueue_jobClosesItsNode(t *testing.T) {
 	t.Parallel()
 	c := newCrowd(t, Config{Command: []string{"true"}, Protocol: Lines, Workers: 1}, 1)
@@ -260,9 +260,9 @@ func TestQueue_isFull(t *testing.T) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
-	for i := range 4 { // One after the other, since callers that come at the same moment may each get a part of the lines.
+	for i := range 4 { // One after the other, since callers that come at the same moment may each get a part of the queues.
 		wg.Go(func() { _ = c.run(ctx, fmt.Sprintf("touch %d; sleep 100", i)) })
-		c.await("it runs, or waits in both lines", func() bool {
+		c.await("it runs, or waits in both queues", func() bool {
 			waiting := max(0, i-1)
 			return c.files() == min(i+1, 2) && c.pools[0].Stats().Queued+c.pools[1].Stats().Queued == waiting &&
 				c.pools[0].queued() == min(waiting, 1) && c.pools[1].queued() == min(waiting, 1)
@@ -273,7 +273,7 @@ func TestQueue_isFull(t *testing.T) {
 	}
 }
 
-// queued returns how many places there are in the line of p.
+// queued returns how many places there are in the queue of p.
 func (p *Pool) queued() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
