@@ -12,9 +12,9 @@ const (
 	// offerAfter is the number of messages to a peer after which a direct connection is worth its handshake.
 	offerAfter = 8
 
-	// offerAfterBeats is the same for heartbeats and their answers. They show that work with the peer lasts, and only a
-	// direct connection tells at once when the peer dies. Two are a node's own heartbeat and its answer to the peer's.
-	// One alone would often fall into a brief call.
+	// offerAfterBeats is the number of heartbeats and answers to heartbeats that also cause an offer. They show that a
+	// call lasts, and only a direct connection tells at once when the peer dies. In one interval, a node sends two: its
+	// own heartbeat, and its answer to the peer's. A limit of one would often be reached during a brief call.
 	offerAfterBeats = 2
 
 	// The delay between offers to a peer starts at minOfferDelay and doubles up to maxOfferDelay. A

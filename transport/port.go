@@ -98,8 +98,8 @@ type Port struct {
 
 	framesIn, batchesIn, malformed, unreachable, restored atomic.Uint64
 
-	// isIdle is set while the writer sleeps, and no goroutine is publishing or counts in delivering. Push reads it
-	// without locking mu.
+	// isIdle is set while the writer sleeps, no goroutine is publishing, and delivering is 0. Push reads it without
+	// locking mu.
 	isIdle atomic.Bool
 
 	mu                sync.Mutex // guards all below

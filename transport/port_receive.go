@@ -120,9 +120,9 @@ func (p *Port) lockSender(now time.Time, class Class, sender identity.UUID) *pee
 	}
 }
 
-// endDelivery runs after the Receiver has got a batch. It wakes the writer for the frames that push has left to it, if
-// the batch counts in p.delivering. It also queues the acknowledgments for the peer if they are urgent: until now, a
-// reply could have carried them.
+// endDelivery runs after the Receiver has got a batch. isCounted says that the batch has raised p.delivering. Then push
+// has sent nothing meanwhile, and endDelivery wakes the writer. It also queues the acknowledgments for the peer if they
+// are urgent. That waits until now, because a reply could have carried them.
 func (p *Port) endDelivery(from *peer, isCounted bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -55,9 +55,9 @@
 //   - Revocation: a job that was sent in either way may wait behind a long one. If it has not ended after 250 ms, the
 //     backlog revokes it ([Demand].Revoke). The pool refuses the job unless it has begun, and it returns to the backlog.
 //
-// The table shows how much the rate of no-op jobs falls without them. The load is that of the row noop of tools/rivals:
-// a Python client with 64 jobs in flight, and two workers, on two cores. Each figure is the median of 19 to 56
-// alternating rounds, and is uncertain by up to 10 points.
+// The table shows how much the rate of no-op jobs falls without these rules. The load is that of the row "noop" of
+// tools/rivals: a Python client with 64 jobs in flight, and two workers, on two cores. Each figure is the median of 19 to
+// 56 alternating rounds, and is uncertain by up to 10 percentage points.
 //
 //	without       gateway on the pool's node   on another node   two gateways
 //	all three     20 %                         30 %
