@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/spf13/cobra"
@@ -121,6 +122,20 @@ func (n *naming) isCommand(before, program, after string) bool {
 	before = before[:len(before)-1]
 	word := before[strings.LastIndexAny(before, " \n\"(")+1:]
 	return word != n.program && !slices.Contains(Determiners, strings.ToLower(word))
+}
+
+// nameHelpOnDemand applies [Named] to all help below root, but only if the command line shows help or asks for
+// completions. It takes as long as the whole rest of a short command.
+func nameHelpOnDemand(root *cobra.Command, args []string) {
+	nameAll := sync.OnceFunc(func() { walk(root, nameHelp) })
+	if slices.Contains(args, cobra.ShellCompRequestCmd) {
+		nameAll()
+	}
+	help := root.HelpFunc()
+	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
+		nameAll()
+		help(cmd, args)
+	})
 }
 
 // nameHelp applies [Named] to the help of cmd.

@@ -33,6 +33,7 @@ func Main(root *cobra.Command) {
 // Run runs root with args and returns the exit code. It prints errors in the format that args select.
 func Run(ctx context.Context, root *cobra.Command, args []string, stdout, stderr io.Writer) Code {
 	prepare(root)
+	nameHelpOnDemand(root, args)
 	root.SetArgs(args)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
@@ -101,7 +102,6 @@ func prepare(root *cobra.Command) {
 		if isProgram(cmd) {
 			addHelp(cmd)
 		}
-		nameHelp(cmd)
 		if !cmd.Runnable() && cmd.HasSubCommands() {
 			cmd.Args = subcommand
 			cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
