@@ -40,7 +40,7 @@ var findFeatures = sync.OnceValues(func() (features, error) {
 })
 
 // shimPath returns the path in $TANDEM_SHIM, or else the file "shim" beside this program, or else this program
-// itself (see init). A file that is not a shim of this protocol version is an error in $TANDEM_SHIM, and is
+// itself (see the init of package shim). A file that is not a shim of this protocol version is an error in $TANDEM_SHIM, and is
 // ignored beside the program.
 func shimPath() (string, error) {
 	if path := os.Getenv(shimVar); path != "" {

@@ -19,14 +19,6 @@ import (
 // shimTimeout is how long a new shim may take to report whether its program runs.
 const shimTimeout = 10 * time.Second
 
-// A program without a shim beside it starts itself as the shim, under the name shim.Name. The check is in init,
-// so that it runs before main and before most other initialization, and no program or test can forget it.
-func init() {
-	if len(os.Args) > 0 && os.Args[0] == shim.Name {
-		shim.Main()
-	}
-}
-
 // A sysTree is the part of a Tree that is specific to Linux: the connection with its shim, see package shim.
 type sysTree struct {
 	conn    *os.File

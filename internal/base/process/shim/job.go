@@ -7,7 +7,9 @@
 //
 // A shim runs the one program of its command line, or with [Lasting] many, one after another.
 //
-// The package has few imports, because each running program has a shim process.
+// The package has few imports, because each running program has a shim process. Go initializes the packages whose
+// imports are ready in the order of their paths. An import such as path/filepath or runtime/debug would therefore put
+// this package behind a hundred others, in a program that is its own shim.
 package shim
 
 import (

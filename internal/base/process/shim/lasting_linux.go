@@ -4,19 +4,13 @@ import (
 	"encoding/binary"
 	"os"
 	"os/signal"
-	"runtime/debug"
 	"syscall"
 )
 
-const (
-	setDumpable = 4 // PR_SET_DUMPABLE
-	// gcPercent keeps the heap of a lasting shim near 400 KiB. By default, it would grow to 4 MiB.
-	gcPercent = 10
-)
+const setDumpable = 4 // PR_SET_DUMPABLE
 
 // serve carries out the requests of the host until it is gone. See [Lasting].
 func (s *shim) serve() {
-	debug.SetGCPercent(gcPercent)
 	// The memory of this process has the variables of earlier programs, which later ones must not read in /proc.
 	_ = prctl(setDumpable, 0, 0)
 	var last *Restrictions

@@ -2,7 +2,7 @@ package shim
 
 import (
 	"os"
-	"path/filepath"
+	"path"
 	"syscall"
 	"time"
 )
@@ -29,7 +29,7 @@ func (l Leaf) Kill() error {
 	if l == "" {
 		return nil
 	}
-	return os.WriteFile(filepath.Join(string(l), "cgroup.kill"), []byte("1"), 0)
+	return os.WriteFile(path.Join(string(l), "cgroup.kill"), []byte("1"), 0)
 }
 
 // Remove removes the group and those that the tree has created below it. Their processes must have ended. Remove
@@ -45,9 +45,11 @@ func (l Leaf) Remove() {
 		default:
 			return
 		}
-		below, _ := filepath.Glob(filepath.Join(string(l), "*", "cgroup.procs"))
-		for _, procs := range below {
-			Leaf(filepath.Dir(procs)).Remove()
+		entries, _ := os.ReadDir(string(l))
+		for _, entry := range entries {
+			if entry.IsDir() {
+				Leaf(path.Join(string(l), entry.Name())).Remove()
+			}
 		}
 		time.Sleep(time.Millisecond)
 	}

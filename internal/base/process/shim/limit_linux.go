@@ -3,7 +3,7 @@ package shim
 import (
 	"errors"
 	"os"
-	"path/filepath"
+	"path"
 	"strconv"
 	"strings"
 )
@@ -79,12 +79,12 @@ func (all Limits) Remove() {
 }
 
 func (l Limit) write(file string, n int64) error {
-	return WriteControl(filepath.Join(l.Group, file), strconv.FormatInt(n, 10))
+	return WriteControl(path.Join(l.Group, file), strconv.FormatInt(n, 10))
 }
 
 // read returns the number that follows prefix in a line of a file of the group, or 0.
 func (l Limit) read(file, prefix string) int64 {
-	text, _ := os.ReadFile(filepath.Join(l.Group, file))
+	text, _ := os.ReadFile(path.Join(l.Group, file))
 	for line := range strings.Lines(string(text)) {
 		if number, ok := strings.CutPrefix(line, prefix); ok {
 			n, _ := strconv.ParseInt(strings.TrimSpace(number), 10, 64)

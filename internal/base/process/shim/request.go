@@ -16,8 +16,8 @@ import (
 const Lasting = "--lasting"
 
 // LastingEnv is the environment of a lasting shim, which has work for one thread. The signals with which Go interrupts
-// a goroutine would only end its waits early.
-var LastingEnv = []string{"GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1"}
+// a goroutine would only end its waits early. GOGC keeps its heap near 400 KiB, which would grow to 4 MiB by default.
+var LastingEnv = []string{"GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1", "GOGC=10"}
 
 // Lasts is the usage message of a shim that supports [Lasting].
 const Lasts = Restricts + " at a time"

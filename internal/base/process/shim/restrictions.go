@@ -1,9 +1,8 @@
 package shim
 
 import (
-	"io/fs"
 	"os"
-	"path/filepath"
+	"path"
 	"strconv"
 	"strings"
 )
@@ -82,7 +81,7 @@ func parseRestrictions(args []string) (r *Restrictions, rest []string, ok bool) 
 		case "--user":
 			r.User, ok = parseUser(value)
 		case "--tmp":
-			r.Tmp, ok = value, filepath.IsAbs(value)
+			r.Tmp, ok = value, path.IsAbs(value)
 		case "--limit":
 			var l Limit
 			l, ok = parseLimit(value)
@@ -123,20 +122,27 @@ func parseLimit(text string) (_ Limit, ok bool) {
 	most, err2 := strconv.ParseInt(fields[1], 10, 64)
 	isV1, err3 := strconv.ParseBool(fields[2])
 	l := Limit{Resource: Resource(resource), Max: most, Group: fields[3], IsV1: isV1}
-	return l, err1 == nil && err2 == nil && err3 == nil && (l.Resource == Memory || l.Resource == Processes) && most > 0 && filepath.IsAbs(l.Group)
+	return l, err1 == nil && err2 == nil && err3 == nil && (l.Resource == Memory || l.Resource == Processes) && most > 0 && path.IsAbs(l.Group)
 }
 
 // RemoveAll is [os.RemoveAll], but also removes directories whose owner has made them read-only.
-func RemoveAll(path string) error {
-	if os.RemoveAll(path) == nil {
+func RemoveAll(file string) error {
+	if os.RemoveAll(file) == nil {
 		return nil
 	}
-	// Errors are ignored here, because they make the second os.RemoveAll fail too.
-	_ = filepath.WalkDir(path, func(path string, d fs.DirEntry, err error) error {
-		if err == nil && d.IsDir() {
-			_ = os.Chmod(path, 0o700)
-		}
-		return nil
-	})
-	return os.RemoveAll(path)
+	makeWritable(file)
+	return os.RemoveAll(file)
+}
+
+// makeWritable makes file and all below it writable, as far as they are directories. It follows no link. It ignores
+// errors, because they make the removal fail too.
+func makeWritable(file string) {
+	if info, err := os.Lstat(file); err != nil || !info.IsDir() {
+		return
+	}
+	_ = os.Chmod(file, 0o700)
+	entries, _ := os.ReadDir(file)
+	for _, entry := range entries {
+		makeWritable(path.Join(file, entry.Name()))
+	}
 }

@@ -26,6 +26,14 @@ type shim struct {
 	score   oomScore
 }
 
+// A program without a shim beside it starts itself as the shim, under the name [Name]. The check is in init, so that no
+// program or test can forget it, and so that the shim pays for the initialization of few other packages.
+func init() {
+	if len(os.Args) > 0 && os.Args[0] == Name {
+		Main()
+	}
+}
+
 // Main runs the shim. It does not return.
 func Main() {
 	// Programs inherit capabilities and control groups from the thread that starts them, and it gets their SIGCHLD.
