@@ -41,6 +41,12 @@ func describeLinks(_ *huma.OpenAPI, op *huma.Operation) {
 	}
 }
 
+// All operations share these descriptions, because a schema takes almost 1 KB.
+var (
+	unauthorizedHeaders = map[string]*huma.Param{"WWW-Authenticate": {Description: "Asks for a bearer token.", Schema: &huma.Schema{Type: huma.TypeString}}}
+	retryHeaders        = map[string]*huma.Param{"Retry-After": {Description: "After how many seconds to try again, if that may help.", Schema: &huma.Schema{Type: huma.TypeInteger}}}
+)
+
 // describeProblems adds to op the problems that come before its handler, from a [Guard] or from the check of its
 // parameters, and a default for all others.
 func describeProblems(api *huma.OpenAPI, op *huma.Operation) {
@@ -51,6 +57,7 @@ func describeProblems(api *huma.OpenAPI, op *huma.Operation) {
 	if len(op.Parameters) > 0 {
 		statuses = append(statuses, http.StatusUnprocessableEntity)
 	}
+	problem := api.Components.Schemas.Schema(reflect.TypeFor[Problem](), true, "")
 	describe := func(key, text string) *huma.Response {
 		if op.Responses[key] == nil {
 			op.Responses[key] = &huma.Response{Description: text}
@@ -58,16 +65,16 @@ func describeProblems(api *huma.OpenAPI, op *huma.Operation) {
 		if op.Responses[key].Content == nil {
 			op.Responses[key].Content = make(map[string]*huma.MediaType)
 		}
-		op.Responses[key].Content[ProblemJSON] = &huma.MediaType{Schema: api.Components.Schemas.Schema(reflect.TypeFor[Problem](), true, "")}
+		op.Responses[key].Content[ProblemJSON] = &huma.MediaType{Schema: problem}
 		return op.Responses[key]
 	}
 	describe("default", "Error")
 	for _, status := range statuses {
 		switch answer := describe(strconv.Itoa(status), http.StatusText(status)); status {
 		case http.StatusUnauthorized:
-			answer.Headers = map[string]*huma.Param{"WWW-Authenticate": {Description: "Asks for a bearer token.", Schema: &huma.Schema{Type: huma.TypeString}}}
+			answer.Headers = unauthorizedHeaders
 		case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable:
-			answer.Headers = map[string]*huma.Param{"Retry-After": {Description: "After how many seconds to try again, if that may help.", Schema: &huma.Schema{Type: huma.TypeInteger}}}
+			answer.Headers = retryHeaders
 		}
 	}
 }
