@@ -5,9 +5,9 @@ COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 # Without cgo the binaries need no libc; without paths and with the revision
-# they can be built again and compared.
+# they can be built again and compared. docs/install.md explains the tag.
 ENV CGO_ENABLED=0
-RUN go build -trimpath -ldflags="-s -w" -o /out/bin/ ./cmd/tandem ./cmd/node ./cmd/registrar ./cmd/shim
+RUN go build -tags grpcnotrace -trimpath -ldflags="-s -w" -o /out/bin/ ./cmd/tandem ./cmd/node ./cmd/registrar ./cmd/shim
 
 FROM scratch
 ARG VERSION=0.4.0

@@ -90,8 +90,8 @@ func build(m *testing.M) (int, error) {
 	if err := os.Setenv("XDG_CONFIG_HOME", filepath.Join(dir, "config")); err != nil {
 		return 0, err
 	}
-	// Linking is much faster without the data for debuggers. Stack traces do not need it.
-	cmd := exec.Command("go", "build", "-ldflags=-w", "-o", dir+string(filepath.Separator), "../cmd/...", "../examples/search", "./peer")
+	// Linking is much faster without the data for debuggers. Stack traces do not need it. The tag is that of releases.
+	cmd := exec.Command("go", "build", "-tags=grpcnotrace", "-ldflags=-w", "-o", dir+string(filepath.Separator), "../cmd/...", "../examples/search", "./peer")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return 0, fmt.Errorf("build the binaries: %w\n%s", err, out)
 	}

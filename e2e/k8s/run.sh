@@ -30,7 +30,7 @@ ln -sf "$kube" "$RIG/bin/kube"
 ln -sf kube "$RIG/bin/kubectl"
 
 product=(./cmd/tandem ./cmd/node ./cmd/registrar ./cmd/shim)
-go build -trimpath -ldflags='-s -w' -o "$RIG/bin/" "${product[@]}"
+go build -tags grpcnotrace -trimpath -ldflags='-s -w' -o "$RIG/bin/" "${product[@]}"
 image() { go run -C tools/image . -C ../.. -platforms "linux/$(go env GOARCH)" "$@"; }
 tag=$(sed -n 's/^appVersion: "\(.*\)"/\1/p' helm/tandem/Chart.yaml)
 image -o "$RIG/images/tandem.tar" -name "ghcr.io/tandem-actors/tandem:$tag" "${product[@]}"

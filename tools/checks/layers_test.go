@@ -96,6 +96,8 @@ var owners = map[string][]string{
 	"github.com/mattn/go-runewidth":     {"internal/command/node"},
 	"golang.org/x/sync":                 {"discovery", "journal", "internal/command/batch", "internal/command/remote", "internal/gateway/apptools", "internal/job/batches", "internal/job/runs", "internal/registrar/history", "tools/soak"},
 	"golang.org/x/sys":                  {"transport", "internal/job/archive", "internal/base/process", "internal/serve/web"},
+	"html/template":                     nil, // With a template, the linker keeps all exported methods of all types: 8 MB.
+	"text/template":                     nil,
 	"golang.org/x/tools":                {"tools/cross"},
 	"golang.org/x/term":                 {"internal/command/batch", "internal/command/cli", "internal/command/node", "internal/command/registrar", "examples/search"},
 }

@@ -14,6 +14,7 @@ builds:
     targets: [PLATFORMS]
     env: [CGO_ENABLED=0]
     flags: [-trimpath]
+    tags: [grpcnotrace] # docs/install.md explains it.
     ldflags: [-s -w]
     mod_timestamp: "{{ .Env.SOURCE_DATE_EPOCH }}"
   - {<<: *command, id: node, main: ./cmd/node, binary: node}

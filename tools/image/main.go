@@ -91,7 +91,7 @@ func (i *image) make() (err error) {
 
 // build compiles the commands for one platform and makes its image.
 func (i *image) build(platform *v1.Platform, dir string) (v1.Image, error) {
-	args := append([]string{"build", "-trimpath", "-ldflags=-s -w", "-o", dir + "/"}, i.commands...)
+	args := append([]string{"build", "-tags=grpcnotrace", "-trimpath", "-ldflags=-s -w", "-o", dir + "/"}, i.commands...)
 	cmd := exec.Command("go", args...)
 	cmd.Dir = i.dir
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+platform.OS, "GOARCH="+platform.Architecture)
