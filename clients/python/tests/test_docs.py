@@ -42,6 +42,12 @@ def test_the_blocking_client_loads_little():
     assert not {"asyncio", "ssl", "tarfile", "urllib.request"} & set(loaded)
 
 
+def test_the_worker_of_an_app_loads_no_client():
+    code = "import sys, tandem.__main__; tandem.App('a').function(tandem.current_job); print(*sys.modules)"
+    loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()
+    assert not {"asyncio", "tandem._client", "tandem._data", "tandem._gateway", "tandem._job"} & set(loaded)
+
+
 def test_a_star_imports_nothing_of_apps():
     code = "import sys; from tandem import *; print('pydantic' in sys.modules, 'local' in dir())"
     assert subprocess.check_output([sys.executable, "-c", code], text=True) == "False False\n"

@@ -8,7 +8,7 @@ import random
 import time
 import types
 from collections.abc import Awaitable, Callable, Generator
-from typing import TYPE_CHECKING, Any, NamedTuple, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from . import _raised, _scope, _wire
 from ._connection import Connection, Room
@@ -20,7 +20,7 @@ from ._in_place import InPlace, Turn, is_on_event_loop
 from ._io import T, Work
 from ._job import AsyncJob
 from ._map import AsyncResults
-from ._order import Order
+from ._options import Options
 from ._tagged import copied, receive
 from ._tied import UNATTENDED, TiedRun
 
@@ -31,23 +31,6 @@ if TYPE_CHECKING:
 LONGEST_WAIT = 3600.0  # For how many seconds a call without a timeout waits for room.
 PAUSE = 0.1  # Seconds between two attempts, on average.
 _NO_ROOM = ("busy", "starting")
-
-
-class Options(NamedTuple):
-    timeout: _wire.Seconds | None = None
-    on_behalf_of: str | None = None
-    key: str | None = None
-    label: str | None = None
-    batch: Any = None
-    unattended: _wire.Seconds | None = None
-    priority: int | None = None
-    group: str | None = None
-    replace: bool | None = None
-    at_once: int | None = None
-
-    @property
-    def order(self) -> Order:
-        return Order(self.priority, self.group, bool(self.replace), self.at_once)
 
 
 class Caller:

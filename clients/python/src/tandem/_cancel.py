@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import contextlib
 import sys
+from typing import TYPE_CHECKING
 
 from . import _wire
 from ._errors import Error, NotFound
-from ._gateway import Gateway
 from ._io import Interrupted
 from ._wire import Request
+
+if TYPE_CHECKING:
+    from ._gateway import Gateway
 
 
 async def cancel(gateway: Gateway, kind: str, id: str, reason: str, kill: bool) -> None:

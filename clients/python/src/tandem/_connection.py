@@ -8,13 +8,13 @@ import weakref
 from collections.abc import AsyncGenerator
 from typing import TYPE_CHECKING, Any
 
-from ._blocking import Client
-from ._client import AsyncClient
 from ._errors import Timeout
 from ._io_blocking import complete
 
 if TYPE_CHECKING:
     import asyncio
+
+    from ._client import AsyncClient
 
 
 class Connection:
@@ -35,6 +35,8 @@ class Connection:
     def blocking(self) -> AsyncClient:
         """Returns a client whose coroutines are for `complete`."""
         if not self._blocking:
+            from ._blocking import Client  # Most workers call nothing, and do without the client.
+
             client = Client(**self._arguments())
             weakref.finalize(self, client.close)
             self._blocking = client._inner
@@ -45,6 +47,8 @@ class Connection:
 
         loop = asyncio.get_running_loop()
         if not (found := self._loops.get(loop)):
+            from ._client import AsyncClient
+
             for closed in [other for other in list(self._loops) if other.is_closed()]:
                 self._loops.pop(closed, None)
             found = self._loops[loop] = OnLoop(AsyncClient(**self._arguments()), self.max_calls)

@@ -8,12 +8,13 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from . import _docstring, _signature
-from ._calls import Caller, Options
-from ._data import Run
 from ._handler import handler_of
 
 if TYPE_CHECKING:
     from ._app import App
+    from ._calls import Caller
+    from ._data import Run
+    from ._options import Options
 
 
 class Endpoint:
@@ -39,6 +40,8 @@ class Endpoint:
         }
 
     def caller(self, options: Options, is_blocking: bool) -> Caller:
+        from ._calls import Caller  # Most workers call nothing, and do without the client.
+
         return Caller(self, options, is_blocking)
 
     def owns(self, run: Run) -> bool:

@@ -17,11 +17,12 @@ from typing_extensions import Concatenate, Self
 from . import _wire
 from ._endpoint import Endpoint
 from ._function import Function, P, R, StreamFunction
-from ._handle import NOT_STARTED, Handle
 from ._handler import current_job, helper
 
 if TYPE_CHECKING:
     from ._app import App
+
+NOT_STARTED = "The entity could not start.\n"  # This begins the traceback of a failed __init__.
 
 F = TypeVar("F")
 
@@ -158,6 +159,8 @@ class Entity:
         """Returns a handle for the instance that has the key. The first call through any handle starts it."""
         if not (kind := vars(cls).get("_tandem_kind")):
             raise TypeError(f"{cls.__name__} belongs to no app: put @app.entity above it")
+        from ._handle import Handle  # Most workers call nothing, and do without the client.
+
         return cast("Self", Handle(kind, key))
 
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from ._data import Completed
-
 if TYPE_CHECKING:
     from pathlib import Path
+
+    from ._data import Completed
 
 
 class Error(Exception):

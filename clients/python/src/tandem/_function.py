@@ -8,16 +8,17 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, overload
 
 from typing_extensions import ParamSpec, Self
 
-from ._calls import Caller, Options
-from ._data import Run
 from ._errors import Error, OutputLost
 from ._io import Work
 from ._io_blocking import complete
+from ._options import Options
 from ._signature import EXACT
 from ._tagged import is_packed
 from ._wire import Seconds
 
 if TYPE_CHECKING:
+    from ._calls import Caller
+    from ._data import Run
     from ._endpoint import Endpoint
 
 P = ParamSpec("P")

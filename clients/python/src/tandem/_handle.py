@@ -9,9 +9,10 @@ from collections.abc import Awaitable
 from typing import TYPE_CHECKING, Any
 
 from . import _wire
-from ._calls import Caller, Options
+from ._calls import Caller
 from ._data import Run, entity
 from ._endpoint import Endpoint
+from ._entity import NOT_STARTED, Kind
 from ._errors import BadRequest, Error, NotFound, RemoteError, StateGone, Unavailable
 from ._function import Function, Method, StreamFunction
 from ._gateway import Gateway
@@ -19,13 +20,11 @@ from ._handler import current_job
 from ._io import T
 from ._job import AsyncJob
 from ._job_gateway import JobGateway
+from ._options import Options
 from ._wire import Frame, Request
 
 if TYPE_CHECKING:
     from ._client import AsyncClient
-    from ._entity import Kind
-
-NOT_STARTED = "The entity could not start.\n"  # This begins the traceback of a failed __init__.
 
 _HEADER = "X-Tandem-Instance"
 # A pool says these only in words.

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import operator
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import quote
 
-from ._data import Run
 from ._errors import Error
 from ._wire import Request
+
+if TYPE_CHECKING:
+    from ._data import Run
 
 
 class Order(NamedTuple):

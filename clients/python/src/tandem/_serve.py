@@ -15,7 +15,6 @@ from typing import Any
 
 from ._app import APPS, App
 from ._connection import Connection
-from ._data import entity
 from ._endpoint import Endpoint
 from ._entity import Kind
 from ._handler import helper
@@ -78,6 +77,8 @@ def _names_of(callee: App | str) -> list[str]:
     """Returns what the setting calls needs for callee."""
     if not isinstance(callee, App):
         return [callee]
+    from ._data import entity  # Workers do without that module.
+
     return [callee.name, *(entity(kind.name, "").rstrip(":") for kind in callee._kinds.values())]
 
 

@@ -1,0 +1,25 @@
+"""The options of the calls of a function."""
+
+from __future__ import annotations
+
+from typing import Any, NamedTuple
+
+from ._order import Order
+from ._wire import Seconds
+
+
+class Options(NamedTuple):
+    timeout: Seconds | None = None
+    on_behalf_of: str | None = None
+    key: str | None = None
+    label: str | None = None
+    batch: Any = None
+    unattended: Seconds | None = None
+    priority: int | None = None
+    group: str | None = None
+    replace: bool | None = None
+    at_once: int | None = None
+
+    @property
+    def order(self) -> Order:
+        return Order(self.priority, self.group, bool(self.replace), self.at_once)
