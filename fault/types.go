@@ -144,6 +144,9 @@ func (k *kind) check() (err error) {
 	if k.typ.Kind() == reflect.Interface {
 		return fmt.Errorf("%v is an interface, not a type of errors", k.typ)
 	}
+	if k.lenient { // It is a type of this package. A test tries those, so that not every start of a program does.
+		return nil
+	}
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("%v cannot travel: its zero value panics: %v", k.typ, r)

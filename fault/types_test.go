@@ -333,3 +333,13 @@ func TestRegistration_isComparable(t *testing.T) {
 		t.Error("registrations of different values that cannot be compared are equal")
 	}
 }
+
+func TestTypes_ownCanTravel(t *testing.T) {
+	t.Parallel()
+	for _, k := range own.types {
+		strict := kind{label: k.label, typ: k.typ}
+		if err := strict.check(); err != nil {
+			t.Error(err)
+		}
+	}
+}

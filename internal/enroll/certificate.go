@@ -11,9 +11,10 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/lazy"
 )
 
 const (
@@ -120,12 +121,12 @@ func isCurrent(cert *x509.Certificate, hosts []string, now time.Time) bool {
 	return !slices.ContainsFunc(hosts, func(host string) bool { return cert.VerifyHostname(host) != nil })
 }
 
-var hostName = regexp.MustCompile(`^[A-Za-z0-9_][\w-]*(\.[A-Za-z0-9_][\w-]*)*$`)
+var hostName = lazy.Regexp(`^[A-Za-z0-9_][\w-]*(\.[A-Za-z0-9_][\w-]*)*$`)
 
 // IsHost reports whether a certificate can be for host: an IP address, or a name without wildcards.
 func IsHost(host string) bool {
 	if ip, err := netip.ParseAddr(host); err == nil {
 		return ip.Zone() == "" && !ip.IsUnspecified()
 	}
-	return len(host) <= maxHostBytes && hostName.MatchString(host)
+	return len(host) <= maxHostBytes && hostName().MatchString(host)
 }

@@ -6,11 +6,12 @@ import (
 	"fmt"
 	"maps"
 	"net"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/lazy"
 )
 
 // formatVersion is the version of ledger.json and cluster.json.
@@ -45,14 +46,14 @@ type Server struct {
 // At returns host:port for one of the ports of s.
 func (s Server) At(port int) string { return net.JoinHostPort(s.Host, strconv.Itoa(port)) }
 
-var isHash = regexp.MustCompile(`^[0-9a-f]{64}$`).MatchString
+var hexHash = lazy.Regexp(`^[0-9a-f]{64}$`)
 
 // check returns an error if l, which comes from a file or another server, cannot be used.
 func (l *Ledger) check() error {
 	if l.Version != formatVersion {
 		return fmt.Errorf("it has version %d, and this release knows only %d", l.Version, formatVersion)
 	}
-	if slices.ContainsFunc(l.Tokens, func(t Token) bool { return !isHash(t.Hash) }) {
+	if slices.ContainsFunc(l.Tokens, func(t Token) bool { return !hexHash().MatchString(t.Hash) }) {
 		return errors.New("a token has no hash")
 	}
 	return nil

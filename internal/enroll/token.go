@@ -7,11 +7,11 @@ import (
 	"encoding/base32"
 	"encoding/base64"
 	"encoding/hex"
-	"regexp"
 	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/lazy"
 )
 
 // A Kind says what a token is for.
@@ -83,11 +83,11 @@ func pinOf(cert *x509.Certificate) Pin {
 }
 
 // pinned matches a token with its pin. To gateways and registrars of all releases, the pin is a part of the secret.
-var pinned = regexp.MustCompile(`^[\w.-]+~tdm_[A-Z2-7]{26,}\.([A-Z2-7]{26})$`)
+var pinned = lazy.Regexp(`^[\w.-]+~tdm_[A-Z2-7]{26,}\.([A-Z2-7]{26})$`)
 
 // PinIn returns the pin at the end of a token. ok is false if it has none.
 func PinIn(token string) (pin Pin, ok bool) {
-	parts := pinned.FindStringSubmatch(token)
+	parts := pinned().FindStringSubmatch(token)
 	if parts == nil {
 		return "", false
 	}

@@ -2,10 +2,10 @@ package job
 
 import (
 	"errors"
-	"regexp"
 	"strings"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/lazy"
 )
 
 // These labels tell other processes that a node could not store the files of a job, whose program has not begun.
@@ -37,7 +37,7 @@ func (e *NotStoredError) StoresNothing() bool { return strings.Contains(e.Error(
 
 // releasedStorageError matches the text with which pools of earlier releases report such an error. They send no label.
 // They use these first words only before the program starts, and the last ones are those of the system.
-var releasedStorageError = regexp.MustCompile(`(?s)^the files were not received: .*: ` +
+var releasedStorageError = lazy.Regexp(`(?s)^the files were not received: .*: ` +
 	`(no space left on device|dis[ck] quota exceeded|file too large|read-only file system|input/output error)$`)
 
 // StorageType returns [TypeNoStorage] or [TypeStorageInUse] if the error of an [Exec], which has that label and
@@ -46,7 +46,7 @@ func StorageType(label, message string) string {
 	switch {
 	case label == TypeNoStorage, label == TypeStorageInUse:
 		return label
-	case releasedStorageError.MatchString(message):
+	case releasedStorageError().MatchString(message):
 		return TypeNoStorage
 	}
 	return ""

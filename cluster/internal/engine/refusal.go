@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 
 	actorcontext "github.com/tandem-actors/tandem/context"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lazy"
 )
 
 // refuseOpening answers the opening msg from the node to with the error err.
@@ -40,7 +40,7 @@ func actorNotFound(actor identity.UUID) error {
 // would wait for itself. An endpoint that has run may return the same error values in the name of the same actor.
 // Released nodes send nothing else that tells the two apart, so these texts are part of the protocol: never change
 // them.
-var nodeRefusal = regexp.MustCompile(`(?s)^(` +
+var nodeRefusal = lazy.Regexp(`(?s)^(` +
 	`no such actor: [-0-9a-f]{36} is not, or not any more, on this node|` +
 	`no such endpoint: actor ".*" declares (none|".*"), not ".*"|` +
 	`misuse: deadlock: the call would wait for itself: .*|` +
@@ -76,7 +76,7 @@ func isRefusalOf(actor identity.ActorID, e *fault.RemoteError, why error) bool {
 		return false
 	// Endpoints may refuse with ErrBusy or ErrDraining. Only the node may refuse with the others.
 	case !errors.Is(why, fault.ErrBusy) && !errors.Is(why, fault.ErrDraining):
-		return nodeRefusal.MatchString(e.Message)
+		return nodeRefusal().MatchString(e.Message)
 	}
 	// A joined error may match why through a member that another actor made. One must be actor's own refusal.
 	return len(e.Members) == 0 || slices.ContainsFunc(e.Members, func(member error) bool {

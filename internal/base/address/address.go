@@ -8,8 +8,9 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"regexp"
 	"strings"
+
+	"github.com/tandem-actors/tandem/internal/base/lazy"
 )
 
 // IsLoopback reports whether addr, a host with or without a port, is a loopback address.
@@ -39,7 +40,7 @@ const hidden = "xxxxx"
 
 // scheme matches the scheme at the start of an address. It requires a separator before the scheme, because a password
 // may contain "://".
-var scheme = regexp.MustCompile(`(^|[\s,"'(\[])[A-Za-z][\w+.-]*://`)
+var scheme = lazy.Regexp(`(^|[\s,"'(\[])[A-Za-z][\w+.-]*://`)
 
 // Hide masks the credentials of all addresses in text, for display. It also handles addresses that do not parse, so
 // it may mask too much.
@@ -47,7 +48,7 @@ func Hide(text string) string {
 	var b strings.Builder
 	for len(text) > 0 {
 		end := len(text) // One address cannot extend past the next scheme.
-		if next := scheme.FindStringIndex(text); next != nil {
+		if next := scheme().FindStringIndex(text); next != nil {
 			end = next[1]
 		}
 		if at := strings.LastIndexByte(text[:end], '@'); at >= 0 {

@@ -4,19 +4,20 @@ package duration
 import (
 	"errors"
 	"math"
-	"regexp"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/lazy"
 )
 
 // Day is what the unit d stands for, also on a day when clocks change.
 const Day = 24 * time.Hour
 
 // withDays matches a sign, a number of days, and the smaller units.
-var withDays = regexp.MustCompile(`^([-+]?)([0-9.]+)d([0-9.].*[a-z])?$`)
+var withDays = lazy.Regexp(`^([-+]?)([0-9.]+)d([0-9.].*[a-z])?$`)
 
 // Parse is [time.ParseDuration] with the unit d, which must come first: 2d, 1.5d or 1d12h.
 func Parse(text string) (time.Duration, error) {
-	parts := withDays.FindStringSubmatch(text)
+	parts := withDays().FindStringSubmatch(text)
 	if parts == nil {
 		d, err := time.ParseDuration(text)
 		if err != nil {

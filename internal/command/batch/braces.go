@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"iter"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/tandem-actors/tandem/internal/base/lazy"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 )
 
@@ -35,13 +35,13 @@ func hintEscape(braces string) string {
 
 var (
 	// likeName matches what people name a column. It leaves out names with signs, like {Price (USD)}.
-	likeName = regexp.MustCompile(`^[\pL\pN_][\pL\pM\pN_ ./#-]*$`)
+	likeName = lazy.Regexp(`^[\pL\pN_][\pL\pM\pN_ ./#-]*$`)
 	// likeCode matches text in braces that is hardly a name, like {print $1}, {2,3} or {"a":1}.
-	likeCode = regexp.MustCompile(`^[\s.']|["=;\\]|\$[\w(]|,\S|:.|^\PL*$`)
+	likeCode = lazy.Regexp(`^[\s.']|["=;\\]|\$[\w(]|,\S|:.|^\PL*$`)
 	// shellRange matches the inside of {1..9} or {a..z}.
-	shellRange = regexp.MustCompile(`^\w+\.\.-?\w`)
+	shellRange = lazy.Regexp(`^\w+\.\.-?\w`)
 	// beforeOwnNumber matches the text before a number in braces that is meant for the program: ${1}, [0-9]{4}, \d{4}.
-	beforeOwnNumber = regexp.MustCompile(`([$\])]|\\[a-zA-Z])$`)
+	beforeOwnNumber = lazy.Regexp(`([$\])]|\\[a-zA-Z])$`)
 )
 
 // checkBraces looks for text in braces that was meant as a placeholder and is none. first has the cells of the first
@@ -81,7 +81,7 @@ func programSign(p piece) string {
 	if p.kind != oneColumn {
 		return ""
 	}
-	if sign := beforeOwnNumber.FindString(p.before); sign == "$" || !p.isName {
+	if sign := beforeOwnNumber().FindString(p.before); sign == "$" || !p.isName {
 		return sign
 	}
 	return ""
@@ -112,7 +112,7 @@ func (t *Template) checkOther(p piece, first []string) (mistake *cli.Error, isCe
 	switch {
 	case inner == "%":
 		return cli.Errorf(cli.Usage, "the program finds the number of its worker in $TANDEM_WORKER_SLOT; "+escape, "{%%} is no placeholder here"), true
-	case isNumber && beforeOwnNumber.MatchString(p.before):
+	case isNumber && beforeOwnNumber().MatchString(p.before):
 		return nil, false
 	case isNumber:
 		return cli.Errorf(cli.Usage, "add --colsep or --csv, or write {} for the whole line; "+hintEscape("{1}"), "%s is no placeholder in a list without columns", p.text), true
@@ -124,9 +124,9 @@ func (t *Template) checkOther(p piece, first []string) (mistake *cli.Error, isCe
 	if i := nearest(t.names, name); i >= 0 {
 		return cli.Errorf(cli.Usage, fmt.Sprintf("did you mean {%s%s}? %s", cli.Verbatim(t.names[i]), part, escape), "%s: the header has no such column", p.text), !isVariable
 	}
-	isPlain := likeName.MatchString(inner)
+	isPlain := likeName().MatchString(inner)
 	switch {
-	case shellRange.MatchString(inner), !isPlain && (!t.Format.Header || isVariable || likeCode.MatchString(inner)):
+	case shellRange().MatchString(inner), !isPlain && (!t.Format.Header || isVariable || likeCode().MatchString(inner)):
 		return nil, false
 	case !t.Format.Header:
 		return cli.Errorf(cli.Usage, "columns have names only with --header; "+escape, "%s is no placeholder", p.text), false

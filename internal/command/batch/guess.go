@@ -1,11 +1,11 @@
 package batch
 
 import (
-	"regexp"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/tandem-actors/tandem/internal/base/lazy"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 )
 
@@ -226,7 +226,7 @@ func isNumber(cell string) bool {
 const maxHeading = 10
 
 // totalRow matches the row that a spreadsheet has below its data.
-var totalRow = regexp.MustCompile(`(?i)^\W*(grand total|totals?|sum)[:"]*\s*[,;\t|]`)
+var totalRow = lazy.Regexp(`(?i)^\W*(grand total|totals?|sum)[:"]*\s*[,;\t|]`)
 
 // finish reports what only all rows together show.
 func (d *doubts) finish() error {
@@ -245,7 +245,7 @@ func (d *doubts) finish() error {
 			d.warn("each line ends with a separator, so column %d is empty and the last one; to leave it out, name the others, like {1}", i+1)
 		}
 	}
-	if d.count > 1 && totalRow.MatchString(d.last.Text) {
+	if d.count > 1 && totalRow().MatchString(d.last.Text) {
 		d.warn("line %d, %.100q, runs as a job; if it is a total, remove it", d.last.Line, d.last.Text)
 	}
 	return nil

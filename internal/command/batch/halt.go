@@ -2,9 +2,9 @@ package batch
 
 import (
 	"errors"
-	"regexp"
 	"strconv"
 
+	"github.com/tandem-actors/tandem/internal/base/lazy"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 )
 
@@ -16,7 +16,7 @@ type Halt struct {
 	isPercent bool
 }
 
-var haltSyntax = regexp.MustCompile(`^(now|soon),(fail|success|done)=([0-9]+|[0-9]+(?:\.[0-9]+)?%)$`)
+var haltSyntax = lazy.Regexp(`^(now|soon),(fail|success|done)=([0-9]+|[0-9]+(?:\.[0-9]+)?%)$`)
 
 // ParseHalt reads "never", or a rule like now,fail=1 or soon,fail=20%.
 func ParseHalt(text string) (Halt, error) {
@@ -28,7 +28,7 @@ func ParseHalt(text string) (Halt, error) {
 	case "2":
 		text = "now,fail=1"
 	}
-	m := haltSyntax.FindStringSubmatch(text)
+	m := haltSyntax().FindStringSubmatch(text)
 	if m == nil {
 		return Halt{}, errors.New("want never, or now or soon, a comma, and fail=N, success=N or done=N")
 	}

@@ -64,7 +64,7 @@ func (b *Batch) newPlan(ctx context.Context, c remote.Cluster, files *results) (
 	if p.before, err = loadProgress(b.cfg.Dir); err != nil {
 		return nil, err
 	}
-	p.before.ledger.Disregard(transfer.Own{Files: b.ownFiles(), Dir: b.cfg.Dir, Names: ownNames})
+	p.before.ledger.Disregard(transfer.Own{Files: b.ownFiles(), Dir: b.cfg.Dir, Names: ownNames()})
 	if p.checker = transfer.NewChecker(p.before.ledger); files != nil {
 		p.before.ledger.Record = files.recordResult
 	}

@@ -7,10 +7,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"unicode"
 
+	"github.com/tandem-actors/tandem/internal/base/lazy"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 )
@@ -19,7 +19,7 @@ import (
 const joblogHeader = "Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand\n"
 
 // ownNames matches the names of the files in a directory of results.
-var ownNames = regexp.MustCompile(`^(` + progressFile + `.*|joblog|.*_[0-9a-f]{12}\.(out|err))$`)
+var ownNames = lazy.Regexp(`^(` + progressFile + `.*|joblog|.*_[0-9a-f]{12}\.(out|err))$`)
 
 const hintResults = "give --results a directory that you can write to"
 

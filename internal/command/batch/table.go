@@ -4,10 +4,10 @@ import (
 	"encoding/csv"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/tandem-actors/tandem/internal/base/lazy"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 )
 
@@ -71,7 +71,7 @@ func (t *table) warn(format string, args ...any) {
 }
 
 // sepLine matches the first line by which a file tells Excel its separator.
-var sepLine = regexp.MustCompile(`^(?i:sep=(.)|"sep=(.)")$`)
+var sepLine = lazy.Regexp(`^(?i:sep=(.)|"sep=(.)")$`)
 
 // readSepLine takes a line like sep=; from the rows, and follows it.
 func (t *table) readSepLine() error {
@@ -79,7 +79,7 @@ func (t *table) readSepLine() error {
 		return nil
 	}
 	row := t.rows[0]
-	match := sepLine.FindStringSubmatch(row.Text)
+	match := sepLine().FindStringSubmatch(row.Text)
 	if match == nil {
 		return nil
 	}

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -9,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/tandem-actors/tandem/internal/base/lazy"
 )
 
 // Our texts name commands as "node cancel" and "registrar list", also those that come from gateways and registrars of
@@ -18,9 +19,15 @@ import (
 // called is nil in the programs node and registrar.
 var called atomic.Pointer[naming]
 
-// CallAs makes [Named] use name for this program. root has the commands of node, and those of registrar below a
-// command of that name.
-func CallAs(name string, root *cobra.Command) { called.Store(newNaming(name, root)) }
+// CallAs makes [Named] use name for this program, which has these commands of node and of registrar.
+func CallAs(name string, node, registrar Commands) { called.Store(newNaming(name, node, registrar)) }
+
+// Rename changes the name that [CallAs] has set, if it has set one.
+func Rename(name string) {
+	if n := called.Load(); n != nil {
+		called.Store(&naming{name, n.commands})
+	}
+}
 
 // CalledAs returns the name that [CallAs] has set, or "".
 func CalledAs() string {
@@ -69,25 +76,22 @@ type naming struct {
 	commands map[string]bool // like "node cancel"
 }
 
-func newNaming(program string, root *cobra.Command) *naming {
+func newNaming(program string, node, registrar Commands) *naming {
 	n := &naming{program, map[string]bool{"node help": true, "node completion": true, "registrar help": true}}
-	for _, cmd := range root.Commands() {
-		if cmd.Name() != "registrar" {
-			n.commands["node "+cmd.Name()] = true
-			continue
-		}
-		for _, sub := range cmd.Commands() {
-			n.commands["registrar "+sub.Name()] = true
-		}
+	for name := range node {
+		n.commands["node "+name] = true
+	}
+	for name := range registrar {
+		n.commands["registrar "+name] = true
 	}
 	return n
 }
 
 // mention matches a word of a shell in single quotes, or else the name of a program at the start of a word.
-var mention = regexp.MustCompile(`(?:^|[\s=$])'[^']*'(?:\\''[^']*')*|(?:^|[\s"(])(node|registrar)\b`)
+var mention = lazy.Regexp(`(?:^|[\s=$])'[^']*'(?:\\''[^']*')*|(?:^|[\s"(])(node|registrar)\b`)
 
 // nextWord matches the word after the name of a program. Help may have a line break before it.
-var nextWord = regexp.MustCompile(`^[ \n]([\w-]+)`)
+var nextWord = lazy.Regexp(`^[ \n]([\w-]+)`)
 
 // rewrite renames the commands in text. n may be nil.
 func (n *naming) rewrite(text string) string {
@@ -96,7 +100,7 @@ func (n *naming) rewrite(text string) string {
 	}
 	var b strings.Builder
 	done := 0
-	for _, match := range mention.FindAllStringSubmatchIndex(text, -1) {
+	for _, match := range mention().FindAllStringSubmatchIndex(text, -1) {
 		from, to := match[2], match[3]
 		if from < 0 || !n.isCommand(text[:from], text[from:to], text[to:]) {
 			continue
@@ -112,7 +116,7 @@ func (n *naming) rewrite(text string) string {
 
 // isCommand reports whether program, between before and after, begins a command that has not been renamed yet.
 func (n *naming) isCommand(before, program, after string) bool {
-	next := nextWord.FindStringSubmatch(after)
+	next := nextWord().FindStringSubmatch(after)
 	if next == nil || !n.commands[program+" "+next[1]] {
 		return false
 	}
@@ -149,19 +153,19 @@ func nameHelp(cmd *cobra.Command) {
 }
 
 // commented matches a line of an example with a comment.
-var commented = regexp.MustCompile(`^(  \S.*?) {2,}(# .*)$`)
+var commented = lazy.Regexp(`^(  \S.*?) {2,}(# .*)$`)
 
 // alignComments puts the comments of the examples in text into one column.
 func alignComments(text string) string {
 	lines := strings.Split(text, "\n")
 	width := 0
 	for _, line := range lines {
-		if parts := commented.FindStringSubmatch(line); parts != nil {
+		if parts := commented().FindStringSubmatch(line); parts != nil {
 			width = max(width, len(parts[1]))
 		}
 	}
 	for i, line := range lines {
-		if parts := commented.FindStringSubmatch(line); parts != nil {
+		if parts := commented().FindStringSubmatch(line); parts != nil {
 			lines[i] = parts[1] + strings.Repeat(" ", width-len(parts[1])+3) + parts[2]
 		}
 	}

@@ -1,17 +1,9 @@
 package cli
 
-import (
-	"testing"
-
-	"github.com/spf13/cobra"
-)
+import "testing"
 
 func testNaming(program string) *naming {
-	root := &cobra.Command{Use: program}
-	registrar := &cobra.Command{Use: "registrar"}
-	registrar.AddCommand(&cobra.Command{Use: "list"}, &cobra.Command{Use: "declare-dead"})
-	root.AddCommand(registrar, &cobra.Command{Use: "exec"}, &cobra.Command{Use: "runs"}, &cobra.Command{Use: "cancel"})
-	return newNaming(program, root)
+	return newNaming(program, Commands{"exec": nil, "runs": nil, "cancel": nil}, Commands{"list": nil, "declare-dead": nil})
 }
 
 func TestNamed_renamesCommands(t *testing.T) {

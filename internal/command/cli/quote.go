@@ -2,14 +2,15 @@ package cli
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/tandem-actors/tandem/internal/base/lazy"
 )
 
 // bare matches words that need no quotes in any shell.
-var bare = regexp.MustCompile(`^[A-Za-z0-9_@%+:,./-][A-Za-z0-9_@%+=:,./-]*$`)
+var bare = lazy.Regexp(`^[A-Za-z0-9_@%+:,./-][A-Za-z0-9_@%+=:,./-]*$`)
 
 // Quote quotes words for a shell and joins them with spaces. Hints contain untrusted text, and users paste them into
 // a shell.
@@ -17,7 +18,7 @@ func Quote(words ...string) string {
 	quoted := make([]string, len(words))
 	for i, word := range words {
 		switch {
-		case bare.MatchString(word):
+		case bare().MatchString(word):
 			quoted[i] = word
 		case strings.Contains(word, "  ") || strings.ContainsFunc(word, func(r rune) bool { return r == unicode.ReplacementChar || !unicode.IsPrint(r) }):
 			quoted[i] = quoteBytes(word)

@@ -7,7 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"regexp"
+	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/tandem-actors/tandem/internal/base/lazy"
 	"github.com/tandem-actors/tandem/internal/base/process"
 )
 
@@ -22,6 +23,7 @@ import (
 // the commands is canceled by SIGINT, SIGTERM and SIGHUP. As the first process of a
 // container it reaps orphans.
 func Main(root *cobra.Command) {
+	runtime.MemProfileRate = 0 // Nothing reads the profile, and its tables only grow.
 	ctx, stop := withSignals(context.Background(), os.Exit)
 	done := process.ReapAsInit()
 	code := Run(ctx, root, os.Args[1:], os.Stdout, os.Stderr)
@@ -177,7 +179,7 @@ func OptionalArg(name string) cobra.PositionalArgs {
 // flagError rewrites the error for an invalid whole number, because pflag does not say whether it is only too large.
 func flagError(err error) error {
 	invalid, ok := errors.AsType[*pflag.InvalidValueError](err)
-	if !ok || !wholeNumber.MatchString(invalid.GetFlag().Value.Type()) {
+	if !ok || !wholeNumber().MatchString(invalid.GetFlag().Value.Type()) {
 		return err
 	}
 	why := "it is out of range"
@@ -188,4 +190,4 @@ func flagError(err error) error {
 }
 
 // wholeNumber matches the types of pflag that hold one.
-var wholeNumber = regexp.MustCompile(`^u?int\d*$`)
+var wholeNumber = lazy.Regexp(`^u?int\d*$`)

@@ -19,8 +19,8 @@ import (
 )
 
 // Commands returns the commands of this package.
-func Commands() []*cobra.Command {
-	return []*cobra.Command{serverCommand(), joinCommand(), serveCommand(), loginCommand(), tokenCommand()}
+func Commands() cli.Commands {
+	return cli.Commands{"server": serverCommand, "join": joinCommand, "serve": serveCommand, "login": loginCommand, "token": tokenCommand}
 }
 
 const stateVar = "TANDEM_STATE_DIR"

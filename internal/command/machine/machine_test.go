@@ -44,7 +44,7 @@ func TestCommands_sayWhatToDoAboutWrongInput(t *testing.T) {
 		"token login bob --scope root":           "no such scope",
 	} {
 		root := &cobra.Command{Use: "program"}
-		root.AddCommand(Commands()...)
+		root.AddCommand(Commands().Make("")...)
 		dir := t.TempDir()
 		var out bytes.Buffer
 		code := cli.Run(t.Context(), root, append(strings.Fields(args), "--state-dir", dir), &out, &out)

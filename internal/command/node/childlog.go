@@ -89,10 +89,10 @@ func (c *childLog) explain(ctx context.Context, child *process.Reexec) error {
 
 // joinParent makes this process a child of node local: it ends with its parent, and its hints have the name by which the
 // user has called the parent. The child must call answer when it is ready.
-func joinParent(cmd *cobra.Command) (answer func([]byte) error, err error) {
+func joinParent() (answer func([]byte) error, err error) {
 	name, answer, err := process.Task()
 	if len(name) > 0 {
-		cli.CallAs(string(name), cmd.Root())
+		cli.Rename(string(name))
 	}
 	return answer, err
 }
@@ -140,7 +140,7 @@ func registrarCommand(name string) *cobra.Command {
 		Hidden: true,
 		Args:   cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			answer, err := joinParent(cmd)
+			answer, err := joinParent()
 			if err != nil {
 				return err
 			}

@@ -8,13 +8,13 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
 
 	keyfiles "github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/lazy"
 	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/command/cli"
@@ -164,14 +164,14 @@ func (l *local) commandsToTry() string {
 }
 
 // goRunDir matches the directories in which go run builds a command: in $TMPDIR, or in its cache.
-var goRunDir = regexp.MustCompile(`/go-build(\d+/b\d+/exe|/[0-9a-f]{2}/[0-9a-f]+-d)$`)
+var goRunDir = lazy.Regexp(`/go-build(\d+/b\d+/exe|/[0-9a-f]{2}/[0-9a-f]+-d)$`)
 
 // commandPaths returns a function that says how to invoke a command in the same directory as self, the path by which
 // this process was started.
 func commandPaths(self string) func(name string) string {
 	return func(name string) string {
 		switch dir := filepath.Dir(self); {
-		case goRunDir.MatchString(dir): // The binary is temporary, and has no other commands beside it.
+		case goRunDir().MatchString(dir): // The binary is temporary, and has no other commands beside it.
 			return "go run ./cmd/" + name
 		case dir != "." || strings.HasPrefix(self, "."):
 			return cli.Quote(dir + string(filepath.Separator) + name)
@@ -183,7 +183,7 @@ func commandPaths(self string) func(name string) string {
 // tandemPaths is [commandPaths] for tandem, which has the commands of node and registrar itself.
 func tandemPaths(self string) func(name string) string {
 	path := cli.Quote(self)
-	if goRunDir.MatchString(filepath.Dir(self)) {
+	if goRunDir().MatchString(filepath.Dir(self)) {
 		path = "go run ./cmd/tandem"
 	}
 	return func(name string) string {

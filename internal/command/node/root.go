@@ -21,12 +21,16 @@ func root() *cobra.Command {
   node cancel --join nats://10.0.0.5:4222 searcher --reason "too expensive"
   node explain 3f2a91c4                                   # who stopped it, when and why`,
 	}
-	cmd.AddCommand(commands(registrarOfNode)...)
+	cmd.AddCommand(commands(registrarOfNode).Make("")...)
 	return cmd
 }
 
 // Commands returns the commands of node, for the top of tandem.
-func Commands() []*cobra.Command { return append(commands(registrarOfTandem), demoCommand()) }
+func Commands() cli.Commands {
+	all := commands(registrarOfTandem)
+	all["demo"] = demoCommand
+	return all
+}
 
 // These are the names of the hidden command that local runs as its registrar.
 const (
@@ -34,11 +38,13 @@ const (
 	registrarOfTandem = "local-registrar"
 )
 
-func commands(registrar string) []*cobra.Command {
-	return []*cobra.Command{
-		execCommand(), psCommand(), logsCommand(), cancelCommand(), explainCommand(),
-		runsCommand(), attachCommand(), waitCommand(), batchCommand(), queueCommand(),
-		localCommand(registrar), runCommand(), configCommand(), topCommand(), workerCommand(),
-		registrarCommand(registrar), cli.VersionCommand(),
+func commands(registrar string) cli.Commands {
+	return cli.Commands{
+		"exec": execCommand, "ps": psCommand, "logs": logsCommand, "cancel": cancelCommand, "explain": explainCommand,
+		"runs": runsCommand, "attach": attachCommand, "wait": waitCommand, "batch": batchCommand, "queue": queueCommand,
+		"run": runCommand, "config": configCommand, "top": topCommand, "worker": workerCommand, "version": cli.VersionCommand,
+
+		"local":   func() *cobra.Command { return localCommand(registrar) },
+		registrar: func() *cobra.Command { return registrarCommand(registrar) },
 	}
 }

@@ -154,7 +154,7 @@ func (r *runner) run(cmd *cobra.Command) error {
 	ctx := cmd.Context()
 	r.systemd = drain.TakeSystemd()
 	if r.child {
-		answer, err := joinParent(cmd)
+		answer, err := joinParent()
 		if err != nil {
 			return cli.Errorf(cli.Usage, "leave out --child", "--child: %w", err)
 		}

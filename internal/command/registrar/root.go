@@ -2,23 +2,13 @@
 package registrar
 
 import (
-	"runtime"
-
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/command/cli"
 )
 
 // Main runs the command registrar, and exits.
-func Main() {
-	SetUpProcess()
-	cli.Main(Command())
-}
-
-// SetUpProcess makes the settings for a process that runs one of these commands.
-func SetUpProcess() {
-	runtime.MemProfileRate = 0 // Nothing reads the profile, and its tables only grow.
-}
+func Main() { cli.Main(Command()) }
 
 // Command returns the command registrar, with all commands below it.
 func Command() *cobra.Command {
@@ -47,10 +37,16 @@ goes to standard error. "registrar help exit-codes" lists the exit codes.`,
   registrar list -o name | sort | uniq -c
   registrar wait echo --for gone && echo "it is gone"`,
 	}
-	cmd.AddCommand(
-		serveCommand(), listCommand(), findCommand(), getCommand(), watchCommand(), waitCommand(),
-		nodesCommand(), membersCommand(), statusCommand(), checkCommand(), evictCommand(), declareDeadCommand(), drainCommand(),
-		backupCommand(), restoreCommand(), databaseCommand(), keysCommand(), cli.VersionCommand(),
-	)
+	cmd.AddCommand(Commands().Make("")...)
 	return cmd
+}
+
+// Commands returns the commands below registrar.
+func Commands() cli.Commands {
+	return cli.Commands{
+		"serve": serveCommand, "list": listCommand, "find": findCommand, "get": getCommand, "watch": watchCommand, "wait": waitCommand,
+		"nodes": nodesCommand, "members": membersCommand, "status": statusCommand, "check": checkCommand, "evict": evictCommand,
+		"declare-dead": declareDeadCommand, "drain": drainCommand, "backup": backupCommand, "restore": restoreCommand,
+		"database": databaseCommand, "keys": keysCommand, "version": cli.VersionCommand,
+	}
 }

@@ -15,8 +15,8 @@ import (
 )
 
 // Commands returns the commands that list, choose and remove saved clusters.
-func Commands() []*cobra.Command {
-	return []*cobra.Command{clustersCommand(), useCommand(), logoutCommand()}
+func Commands() cli.Commands {
+	return cli.Commands{"clusters": clustersCommand, "use": useCommand, "logout": logoutCommand}
 }
 
 func clustersCommand() *cobra.Command {

@@ -52,7 +52,7 @@ func run(t *testing.T, args string) string {
 	root := &cobra.Command{Use: "program"}
 	root.AddCommand(ask)
 	AddFallback(root)
-	root.AddCommand(Commands()...)
+	root.AddCommand(Commands().Make("")...)
 	var out bytes.Buffer
 	cli.Run(t.Context(), root, strings.Fields(args), &out, &out)
 	return strings.Join(strings.Fields(out.String()), " ")

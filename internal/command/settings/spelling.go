@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/duration"
+	"github.com/tandem-actors/tandem/internal/base/lazy"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 )
 
@@ -88,10 +89,10 @@ const oddSpace = "the line has a space that is not an ordinary one"
 
 // oddSpaceAfterKey matches a key that is followed by a Unicode space, as in text pasted from a web page. YAML takes
 // such a space for a letter, and the whole line for one value.
-var oddSpaceAfterKey = regexp.MustCompile(`^[^\s"'#]+:[\x{a0}\x{2000}-\x{200b}\x{202f}\x{3000}]`)
+var oddSpaceAfterKey = lazy.Regexp(`^[^\s"'#]+:[\x{a0}\x{2000}-\x{200b}\x{202f}\x{3000}]`)
 
 // hasOddSpace reports whether value is really a key and its value, with a Unicode space between them.
-func hasOddSpace(value string) bool { return oddSpaceAfterKey.MatchString(value) }
+func hasOddSpace(value string) bool { return oddSpaceAfterKey().MatchString(value) }
 
 // invalidLines match common causes of syntax errors: invisible characters, and Markdown that was pasted along.
 var invalidLines = []struct {

@@ -2,6 +2,7 @@
 package tandem
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,12 +19,17 @@ import (
 
 // Main runs the command tandem, and exits.
 func Main() {
-	cmd := root(nameOf(os.Args[0]))
-	if isRegistrar(cmd, os.Args[1:]) {
-		registrar.SetUpProcess()
-	}
-	cli.CallAs(cmd.Name(), cmd)
-	cli.Main(cmd)
+	name := nameOf(os.Args[0])
+	cli.CallAs(name, topCommands(), registrar.Commands())
+	cli.Main(root(name, commandIn(os.Args[1:])))
+}
+
+// topCommands returns the commands at the top of tandem, except for registrar.
+func topCommands() cli.Commands {
+	all := node.Commands()
+	maps.Copy(all, machine.Commands())
+	maps.Copy(all, saved.Commands())
+	return all
 }
 
 // nameOf returns the name of the program that was started as path. Hints and completion scripts have that name without
@@ -36,13 +42,15 @@ func nameOf(path string) string {
 	return name
 }
 
-// isRegistrar reports whether args select a command below registrar.
-func isRegistrar(root *cobra.Command, args []string) bool {
-	cmd, _, _ := root.Find(args) // With an error, cmd is the root.
-	for cmd.HasParent() && cmd.Parent() != root {
-		cmd = cmd.Parent()
+// commandIn returns the command that args begin with, if it needs no other commands. Otherwise it returns "". The
+// hints of registrar, like help and completion, know all commands.
+func commandIn(args []string) string {
+	for _, group := range groups {
+		if len(args) > 0 && args[0] != "registrar" && slices.Contains(group.commands, args[0]) {
+			return args[0]
+		}
 	}
-	return cmd.HasParent() && cmd.Name() == "registrar"
+	return ""
 }
 
 // groups are the sections of the help, in their order.
@@ -57,8 +65,9 @@ var groups = []struct {
 	{"Operating a cluster:", []string{"run", "config", "top", "worker", "registrar"}},
 }
 
-// root returns the tree of commands. Its texts say node and registrar, as all others do; see [cli.Named].
-func root(name string) *cobra.Command {
+// root returns the tree of commands. Its texts say node and registrar, as all others do; see [cli.Named]. Unless only
+// is empty, the tree has just that command: making all of them takes a tenth of a short command's time.
+func root(name, only string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     name,
 		Short:   "Run work on other machines, and stop it reliably",
@@ -73,16 +82,16 @@ func root(name string) *cobra.Command {
   node explain 3f2a91c4                          # show who stopped it, when and why
   registrar list                                 # list all actors`,
 	}
-	cmd.AddCommand(node.Commands()...)
-	cmd.AddCommand(registrar.Command())
+	cmd.AddCommand(node.Commands().Make(only)...)
+	cmd.AddCommand(cli.Commands{"registrar": registrar.Command}.Make(only)...)
 	saved.AddFallback(cmd)
 	for _, sub := range cmd.Commands() {
 		if sub.Name() == "run" || sub.Name() == "config" {
 			saved.AddLocalFallback(sub)
 		}
 	}
-	cmd.AddCommand(machine.Commands()...)
-	cmd.AddCommand(saved.Commands()...)
+	cmd.AddCommand(machine.Commands().Make(only)...)
+	cmd.AddCommand(saved.Commands().Make(only)...)
 	for _, group := range groups {
 		cmd.AddGroup(&cobra.Group{ID: group.title, Title: group.title})
 		for _, sub := range cmd.Commands() {

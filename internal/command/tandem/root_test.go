@@ -12,13 +12,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/command/registrar"
 )
 
 // name is the name by which the tests call the program. It is not tandem, which a text might have by mistake.
 const name = "td"
 
 func TestMain(m *testing.M) {
-	cli.CallAs(name, root(name))
+	cli.CallAs(name, topCommands(), registrar.Commands())
 	// The commands must not fall back to a cluster of whoever runs the tests.
 	if err := os.Setenv("XDG_CONFIG_HOME", filepath.Join(os.TempDir(), rand.Text())); err != nil {
 		panic(err)
@@ -29,7 +30,7 @@ func TestMain(m *testing.M) {
 func run(t *testing.T, args ...string) (code cli.Code, output string) {
 	t.Helper()
 	var b bytes.Buffer
-	code = cli.Run(t.Context(), root(name), args, &b, &b)
+	code = cli.Run(t.Context(), root(name, commandIn(args)), args, &b, &b)
 	return code, b.String()
 }
 
@@ -46,7 +47,7 @@ func paths(cmd *cobra.Command) [][]string {
 
 func TestHelp_namesOnlyThisProgram(t *testing.T) {
 	t.Parallel()
-	for _, path := range append(paths(root(name)), []string{"exit-codes"}, []string{"registrar", "exit-codes"}) {
+	for _, path := range append(paths(root(name, "")), []string{"exit-codes"}, []string{"registrar", "exit-codes"}) {
 		code, help := run(t, append([]string{"help"}, path...)...)
 		if code != cli.OK {
 			t.Errorf("help %v exits %d: %s", path, code, help)
@@ -67,7 +68,7 @@ func TestHelp_hasEverydayCommandsOnTop(t *testing.T) {
 	if !first.MatchString(help) {
 		t.Errorf("the help is\n%s", help)
 	}
-	for _, cmd := range root(name).Commands() {
+	for _, cmd := range root(name, "").Commands() {
 		if cmd.GroupID == "" && !cmd.Hidden && cmd.Name() != "version" {
 			t.Errorf("%s is in no group", cmd.Name())
 		}
@@ -132,13 +133,33 @@ func TestNameOf_isThatOfTheFile(t *testing.T) {
 	}
 }
 
-func TestIsRegistrar_holdsForAllItsCommands(t *testing.T) {
+func TestCommands_haveTheNamesOfTheirTables(t *testing.T) {
 	t.Parallel()
-	for args, want := range map[string]bool{
-		"registrar serve": true, "--http :1 registrar serve": true, "registrar keys new x": true, "": false, "exec registrar": false, "zzz": false,
-	} {
-		if got := isRegistrar(root(name), strings.Fields(args)); got != want {
-			t.Errorf("isRegistrar(%q) = %t", args, got)
+	for _, table := range []cli.Commands{topCommands(), registrar.Commands()} {
+		for want, newCommand := range table {
+			if got := newCommand().Name(); got != want {
+				t.Errorf("the command %s is listed as %s", got, want)
+			}
 		}
+	}
+}
+
+func TestRoot_makesOnlyTheCommandThatRuns(t *testing.T) {
+	t.Parallel()
+	for _, cmd := range root(name, "").Commands() {
+		if cmd.GroupID == "" || cmd.Name() == "registrar" {
+			continue
+		}
+		made := root(name, commandIn([]string{cmd.Name(), "--help"})).Commands()
+		if len(made) != 1 || made[0].Name() != cmd.Name() || made[0].Flags().FlagUsages() != cmd.Flags().FlagUsages() {
+			t.Errorf("for %s, the tree has %d commands, or another one", cmd.Name(), len(made))
+		}
+	}
+}
+
+func TestCompletion_namesOnlyThisProgram(t *testing.T) {
+	t.Parallel()
+	if _, got := run(t, cobra.ShellCompRequestCmd, "exec", "--lab"); !strings.Contains(got, "by which td runs finds") {
+		t.Errorf("the completion is %q", got)
 	}
 }

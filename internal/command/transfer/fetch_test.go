@@ -34,7 +34,7 @@ func here(t *testing.T) string {
 	t.Helper()
 	var all []string
 	err := filepath.WalkDir(".", func(name string, d fs.DirEntry, err error) error {
-		shown := sideName.ReplaceAllString(name, "~")
+		shown := sideName().ReplaceAllString(name, "~")
 		if target, err := os.Readlink(name); err == nil {
 			all = append(all, shown+"->"+target)
 		} else if data, err := os.ReadFile(name); err == nil {

@@ -5,11 +5,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/lazy"
 	"github.com/tandem-actors/tandem/internal/job/archive"
 )
 
@@ -66,7 +66,7 @@ func (s *survey) path(name string) string {
 func (s *survey) opened(name string) { s.last = s.ledger.latest(s.path(name)) }
 
 // sideName matches the names under which a fetch keeps a second version of a file.
-var sideName = regexp.MustCompile(`\.tandem-[0-9a-f]{8}$`)
+var sideName = lazy.Regexp(`\.tandem-[0-9a-f]{8}$`)
 
 // add adds an entry. If it is a file with a sum, opened has been called.
 func (s *survey) add(name string, info fs.FileInfo, sum archive.Sum) {
@@ -94,7 +94,7 @@ func (s *survey) add(name string, info fs.FileInfo, sum archive.Sum) {
 // isOwn reports whether an entry is a file of Tandem's own.
 func (s *survey) isOwn(name string, info fs.FileInfo) bool {
 	l := s.ledger
-	return strings.Contains(name, ".tandem-") && sideName.MatchString(name) ||
+	return strings.Contains(name, ".tandem-") && sideName().MatchString(name) ||
 		l.own.Names != nil && l.own.Names.MatchString(info.Name()) && filepath.Dir(s.path(name)) == l.ownDir ||
 		slices.ContainsFunc(l.own.Files, func(own fs.FileInfo) bool { return os.SameFile(own, info) })
 }

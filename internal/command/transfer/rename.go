@@ -3,9 +3,10 @@ package transfer
 import (
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/tandem-actors/tandem/internal/base/lazy"
 )
 
 // This file translates local paths in arguments. A path outside the working directory arrives under another name, and
@@ -85,7 +86,7 @@ func (p *Plan) Rewrite(text string) string {
 }
 
 // option matches what may stand before a path that is all the rest of an argument, as in --in=PATH or -IPATH.
-var option = regexp.MustCompile(`^(-\w|[\w.-]+=|@)?$`)
+var option = lazy.Regexp(`^(-\w|[\w.-]+=|@)?$`)
 
 // A path within a longer text stands between these.
 const (
@@ -124,7 +125,7 @@ func rewrite(text string, renames []rename, up string) string {
 // appliesAt reports whether a path to which r applies begins at the index i of text.
 func (r rename) appliesAt(text string, i int) bool {
 	rest, ok := strings.CutPrefix(text[i:], r.from)
-	if !ok || !option.MatchString(text[:i]) && (!r.inText || !strings.Contains(beforePath, text[i-1:i])) {
+	if !ok || !option().MatchString(text[:i]) && (!r.inText || !strings.Contains(beforePath, text[i-1:i])) {
 		return false
 	}
 	if below, ok := strings.CutPrefix(rest, "/"); ok && !r.isStem {

@@ -8,12 +8,12 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lazy"
 )
 
 // A Set holds the tools that a gateway offers, by name.
@@ -102,7 +102,7 @@ const (
 const maxName = 64
 
 // notInName matches the characters that some clients refuse in a name. MCP itself allows more.
-var notInName = regexp.MustCompile(`[^A-Za-z0-9_-]`)
+var notInName = lazy.Regexp(`[^A-Za-z0-9_-]`)
 
 // Check returns an error for the first invalid tool. The error begins with the name of that tool.
 func (all Set) Check() error {
@@ -117,7 +117,7 @@ func (all Set) Check() error {
 // check returns the first mistake in the settings of the tool with the given name.
 func (t Tool) check(name string) error {
 	switch {
-	case name == "" || len(name) > maxName || notInName.MatchString(name):
+	case name == "" || len(name) > maxName || notInName().MatchString(name):
 		return errors.New("the name of a tool has 1 to 64 letters of English, digits, underscores and hyphens; actor: says what it runs")
 	case name == RunStatus || name == RunCancel:
 		return errors.New("the gateway has a tool of that name; choose another")
@@ -164,7 +164,7 @@ func (t Tool) checkFrom() error {
 		return fmt.Errorf("from: %w", err)
 	case !reflect.DeepEqual(t, allowed):
 		return errors.New("from: the server describes its tools itself; beside from, set nothing but only, prefix, timeout, detach, priority, group, replace and allow")
-	case len(t.Prefix) > maxName/2 || notInName.MatchString(t.Prefix):
+	case len(t.Prefix) > maxName/2 || notInName().MatchString(t.Prefix):
 		return errors.New("prefix: give up to 32 letters of English, digits, underscores and hyphens")
 	}
 	return nil

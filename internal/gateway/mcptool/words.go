@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/tandem-actors/tandem/internal/base/lazy"
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 )
@@ -256,7 +257,7 @@ func (g Group) repeat(all object, f func(values object) error) error {
 }
 
 // shortOption matches an option like -e, which takes the next element if its own value is empty.
-var shortOption = regexp.MustCompile(`^-\w$`)
+var shortOption = lazy.Regexp(`^-\w$`)
 
 // checkElement returns an error if a program cannot get text, which was made from w, or might take a value in it for an
 // option. takesOptions is false after "--".
@@ -270,7 +271,7 @@ func (o *Offer) checkElement(w Word, text string, values object, takesOptions bo
 		case w[0] != '-' && strings.HasPrefix(text, "-") && (v == "" || v[0] == '-'):
 			return fmt.Errorf("%q must not make an argument begin with a dash, because the program could take %.64q for an option; "+
 				`write a path like ./-name, or ask the operator to put "--" before it or to list it in allow_dash`, name, text)
-		case v == "" && shortOption.MatchString(text):
+		case v == "" && shortOption().MatchString(text):
 			return fmt.Errorf("%q must not be empty, because the option %s would take the next argument instead", name, text)
 		}
 	}

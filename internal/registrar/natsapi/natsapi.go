@@ -17,13 +17,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lazy"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -61,11 +61,11 @@ func Serve(bus Bus, r Registrar, version string) (stop func(), err error) {
 	})
 }
 
-var version = regexp.MustCompile(`^\d+\.\d+\.\d+$`)
+var version = lazy.Regexp(`^\d+\.\d+\.\d+$`)
 
 // semantic returns v as the semantic version that NATS services require, or 0.0.0 for a build without a version.
 func semantic(v string) string {
-	if v, _, _ = strings.Cut(strings.TrimPrefix(v, "v"), "-"); version.MatchString(v) {
+	if v, _, _ = strings.Cut(strings.TrimPrefix(v, "v"), "-"); version().MatchString(v) {
 		return v
 	}
 	return "0.0.0"

@@ -3,10 +3,10 @@ package web
 import (
 	"io"
 	"net/http"
-	"regexp"
 	"strings"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/lazy"
 )
 
 const (
@@ -75,7 +75,7 @@ func (g *Guard) login(w http.ResponseWriter, r *http.Request) bool {
 }
 
 // ownPage matches the pages to which a login may lead: plain segments without dots, and perhaps a query or a fragment.
-var ownPage = regexp.MustCompile(`^(\w[\w-]*/?)*([?#][!-~]*)?$`)
+var ownPage = lazy.Regexp(`^(\w[\w-]*/?)*([?#][!-~]*)?$`)
 
 // takeToken handles the login form. For a valid token, it sets the session cookie and redirects to the page next.
 func (g *Guard) takeToken(w http.ResponseWriter, r *http.Request) {
@@ -88,7 +88,7 @@ func (g *Guard) takeToken(w http.ResponseWriter, r *http.Request) {
 	}
 	setSession(w, r, g.Sessions.Open(token), int(keys.SessionTime.Seconds()))
 	next := r.URL.Query().Get("next")
-	if !ownPage.MatchString(next) {
+	if !ownPage().MatchString(next) {
 		next = ""
 	}
 	w.Header().Set("Location", "./"+next) // http.Redirect would make it absolute.

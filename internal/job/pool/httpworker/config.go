@@ -6,12 +6,12 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lazy"
 )
 
 // A Config says how to talk to a server. It needs at least one endpoint.
@@ -38,8 +38,8 @@ func (c Config) IsZero() bool {
 }
 
 var (
-	headerName  = regexp.MustCompile("^[\\w!#$%&'*+.^`|~-]+$")
-	headerValue = regexp.MustCompile(`^[^\x00-\x08\x0a-\x1f\x7f]*$`)
+	headerName  = lazy.Regexp("^[\\w!#$%&'*+.^`|~-]+$")
+	headerValue = lazy.Regexp(`^[^\x00-\x08\x0a-\x1f\x7f]*$`)
 )
 
 // Check returns the mistakes in c. Each begins with the key of its setting.
@@ -71,7 +71,7 @@ func (c Config) Check() (mistakes []error) {
 		wrong("http.health_interval: negative; leave it out to use its default")
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Headers)) {
-		if !headerName.MatchString(name) || !headerValue.MatchString(c.Headers[name]) {
+		if !headerName().MatchString(name) || !headerValue().MatchString(c.Headers[name]) {
 			wrong("http.headers: %q is not a valid name of a header, or its value has a control character", name)
 		}
 	}

@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"regexp"
 	"strconv"
 	"sync"
+
+	"github.com/tandem-actors/tandem/internal/base/lazy"
 )
 
 // EnvPort is the environment variable that tells a server its port.
@@ -45,9 +46,9 @@ func probe(port uint16) (uint16, error) {
 	return netip.MustParseAddrPort(l.Addr().String()).Port(), l.Close()
 }
 
-var placeholder = regexp.MustCompile(`\$(PORT\b|\{PORT\})`)
+var placeholder = lazy.Regexp(`\$(PORT\b|\{PORT\})`)
 
 // Expand replaces $PORT and ${PORT} in text with the port of the server.
 func (s *Server) Expand(text string) string {
-	return placeholder.ReplaceAllLiteralString(text, strconv.Itoa(int(s.addr.Port())))
+	return placeholder().ReplaceAllLiteralString(text, strconv.Itoa(int(s.addr.Port())))
 }
