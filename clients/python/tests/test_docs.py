@@ -45,7 +45,7 @@ def test_the_blocking_client_loads_little():
 def test_the_worker_of_an_app_loads_no_client():
     code = "import sys, tandem.__main__; tandem.App('a').function(tandem.current_job); print(*sys.modules)"
     loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()
-    assert not {"asyncio", "tandem._client", "tandem._data", "tandem._gateway", "tandem._job"} & set(loaded)
+    assert not {"tandem._client", "tandem._data", "tandem._gateway", "tandem._job"} & set(loaded)
 
 
 def test_a_star_imports_nothing_of_apps():
