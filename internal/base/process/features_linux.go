@@ -63,9 +63,23 @@ const self = "/proc/self/exe"
 // isShim reports whether the file is a shim of this protocol version, by the usage text that it contains.
 func isShim(path string) bool { return contains(path, shim.Usage) }
 
+// searchBlock is how many bytes contains reads at once. A whole shim has megabytes, which would stay in an idle node's heap.
+const searchBlock = 64 << 10
+
+// contains reports whether the file has text, which must be shorter than searchBlock.
 func contains(path, text string) bool {
-	b, err := os.ReadFile(path)
-	return err == nil && bytes.Contains(b, []byte(text))
+	f, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	block := make([]byte, searchBlock)
+	for at := int64(0); ; at += int64(searchBlock - len(text)) { // Blocks overlap, so one of them has the whole text.
+		n, err := f.ReadAt(block, at)
+		if found := bytes.Contains(block[:n], []byte(text)); found || err != nil {
+			return found
+		}
+	}
 }
 
 // ownGroup returns the directory of this process's control group (version 2), or "" if that is not mounted.

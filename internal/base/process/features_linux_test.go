@@ -2,6 +2,7 @@ package process
 
 import (
 	"os"
+	"path/filepath"
 	"syscall"
 	"testing"
 )
@@ -28,5 +29,19 @@ func TestFeatures_leavesNewGroupsToOthers(t *testing.T) {
 	}
 	if _, err := os.Stat(string(others)); err != nil {
 		t.Errorf("another host's group: %v", err)
+	}
+}
+
+func TestContains_findsTextAcrossBlocks(t *testing.T) {
+	t.Parallel()
+	const text = "shim"
+	path := filepath.Join(t.TempDir(), "file")
+	for at := searchBlock - 2*len(text); at <= searchBlock+len(text); at++ {
+		if err := os.WriteFile(path, append(make([]byte, at), text...), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if !contains(path, text) || contains(path, text+"s") {
+			t.Errorf("wrong answer for a text at byte %d", at)
+		}
 	}
 }
