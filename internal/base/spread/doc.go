@@ -60,10 +60,10 @@
 // 56 alternating rounds, and is uncertain by up to 10 percentage points.
 //
 //	without       gateway on the pool's node   on another node   two gateways
-//	all three     20 %                         30 %
-//	credit        12 %                         13 %
+//	all three     20 %                         30 %              not measured
+//	credit        12 %                         13 %              not measured
 //	prefetch      0                            0                 13 %
-//	revocation    0                            4 %
+//	revocation    0                            4 %               not measured
 //
 // Credit and prefetch partly replace each other: one busy caller gets credit, and several get prefetch. Revocation adds
 // no speed, but bounds the wait that the other two can cause. Queued runs and jobs with [NoWaitKey] use it, too.
