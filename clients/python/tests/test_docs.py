@@ -43,9 +43,16 @@ def test_the_blocking_client_loads_little():
 
 
 def test_the_worker_of_an_app_loads_no_client():
-    code = "import sys, tandem.__main__; tandem.App('a').function(tandem.current_job); print(*sys.modules)"
+    code = "import sys, tandem.__main__; tandem._connection.Connection.is_worker = True; "
+    code += "tandem.App('a').function(tandem.current_job); print(*sys.modules)"
     loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()
     assert not {"tandem._client", "tandem._data", "tandem._gateway", "tandem._job"} & set(loaded)
+
+
+def test_the_caller_of_an_app_loads_the_client_before_a_thread_can_call():
+    code = "import sys, tandem; tandem.App('a'); print(*sys.modules)"
+    loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()
+    assert {"tandem._blocking", "tandem._calls", "tandem._client", "tandem._handle"} <= set(loaded)
 
 
 def test_a_star_imports_nothing_of_apps():

@@ -28,6 +28,8 @@ class Connection:
         self._given, self.max_calls = arguments, max_calls
         self._blocking: AsyncClient | None = None
         self._loops: dict[asyncio.AbstractEventLoop, OnLoop] = {}
+        if not self.is_worker:  # A child that is forked while another thread imports them would wait for that forever.
+            from . import _blocking, _calls, _handle  # noqa: F401
 
     def _arguments(self) -> dict[str, Any]:
         return self._given or ({"use": "job"} if self.is_worker else {})
