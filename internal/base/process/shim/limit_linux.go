@@ -95,8 +95,8 @@ func (l Limit) read(file, prefix string) int64 {
 }
 
 // WriteControl writes to a file of a control group. It never creates a file.
-func WriteControl(path, text string) error {
-	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+func WriteControl(file, text string) error {
+	f, err := os.OpenFile(file, os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
