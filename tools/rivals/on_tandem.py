@@ -36,7 +36,8 @@ class System(system.Base):
             for flags in [workers, gateway] if self.variant == "plain-hop" else [workers + gateway]:
                 self.spawn([TANDEM, "run", *flags])
         elif self.variant == "hop":
-            self.spawn([TANDEM, "server", "--advertise", "127.0.0.1"], 8080)
+            self.spawn([TANDEM, "server", "--advertise", "127.0.0.1"])
+            system.until(Path("~/.config/tandem/clusters.json").expanduser().exists)  # It has logged in its user.
             token = subprocess.check_output([TANDEM, "token", "join", "-o", "name"], text=True).strip()
             self.spawn([TANDEM, "join", "127.0.0.1", "--token", token, "--name", "workers", *workers])
         else:
