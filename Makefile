@@ -13,7 +13,7 @@ TIMES = 1
 # The trials of e2e have real timeouts, so they run after the simulations, which keep the processors busy.
 TURNS = '$(filter-out ./e2e/,$(LONG))' ./e2e
 
-.PHONY: all lint api docs test test-race test-long pictures conformance mcp-conformance tools backends bench soak fuzz image version dist e2e-dist e2e-k8s e2e-ops
+.PHONY: all lint api docs site test test-race test-long pictures conformance mcp-conformance tools backends bench soak fuzz image version dist e2e-dist e2e-k8s e2e-ops
 
 all: lint test
 
@@ -27,6 +27,9 @@ api: ## Accept a change of the public surface.
 
 docs: ## Write docs/settings.md, and name the rows that docs/logs.md and docs/metrics.md lack.
 	REWRITE_DOCS=1 go test -p 1 -count 1 -run TestDocs_ ./internal/command/node ./internal/command/registrar ./tools/checks
+
+site: ## The manual as a site with search, in bin/site.
+	tools/site/build
 
 test: ## Every test, under the race detector, in random order.
 	go test -race -shuffle=on ./...

@@ -1,0 +1,78 @@
+# The manual as a site: make site. The tests in tools/manual read the pages and their parts from nav.
+site_name: Tandem
+site_description: Run work on other machines and stop it reliably.
+repo_url: https://github.com/tandem-actors/tandem
+edit_uri: edit/main/docs/
+site_dir: bin/site
+strict: true
+use_directory_urls: false # The site then works from a disk, too.
+hooks: [tools/site/links.py]
+plugins: [search, offline]
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+theme:
+  name: material
+  font: false
+  features: [navigation.sections, navigation.footer, content.code.copy, search.highlight]
+  palette:
+    - {media: "(prefers-color-scheme: light)", scheme: default, primary: teal}
+    - {media: "(prefers-color-scheme: dark)", scheme: slate, primary: teal}
+markdown_extensions:
+  - pymdownx.highlight
+  - pymdownx.superfences
+  - toc:
+      permalink: true
+      toc_depth: 3
+      slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}} # As on GitHub.
+nav:
+  - Start:
+      - README.md
+      - install.md
+      - first-job.md
+      - second-machine.md
+      - concepts.md
+  - Guides:
+      - functions.md
+      - models.md
+      - batches.md
+      - queue.md
+      - sessions.md
+      - agents.md
+      - who-stopped-it.md
+  - Clients:
+      - python.md
+      - typescript.md
+      - gateway.md
+      - workers.md
+  - Go:
+      - go.md
+      - actors.md
+      - values.md
+  - Operate:
+      - machines.md
+      - pools.md
+      - deploy.md
+      - kubernetes.md
+      - history.md
+      - postgresql.md
+      - security.md
+      - upgrades.md
+      - monitoring.md
+      - troubleshooting.md
+  - Explanation:
+      - guarantees.md
+      - scheduling.md
+      - performance.md
+      - comparison.md
+  - Reference:
+      - commands.md
+      - settings.md
+      - errors.md
+      - limits.md
+      - metrics.md
+      - logs.md
+      - python-api.md
+      - typescript-api.md

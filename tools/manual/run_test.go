@@ -1,0 +1,187 @@
+//go:build linux
+
+package manual
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// patience is how long a command may take, or how long it is repeated.
+const patience = 90 * time.Second
+
+func TestPages(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("ip"); err != nil || os.Getuid() != 0 || testing.Short() {
+		t.Skip("the machines of a page need root and the program ip, and take too long for -short")
+	}
+	bin := os.Getenv("TANDEM_TEST_BIN")
+	if bin == "" {
+		bin = t.TempDir()
+		if out, err := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-w", "-o", bin, "../../cmd/tandem").CombinedOutput(); err != nil {
+			t.Fatalf("build tandem: %v\n%s", err, out)
+		}
+	}
+	root, _ := filepath.Abs("../..") // It has worked for go test.
+	path, pythons := bin, filepath.SplitList(os.Getenv("TANDEM_TEST_PYTHON"))
+	if len(pythons) > 0 {
+		path += ":" + filepath.Dir(pythons[len(pythons)-1])
+	}
+	env := []string{
+		"PATH=" + path + ":" + os.Getenv("PATH"), "REPOSITORY=" + root,
+		"PYTHONPATH=" + root + "/clients/python/src", "PYTHONPYCACHEPREFIX=" + t.TempDir(), "PYTHONUNBUFFERED=1",
+	}
+	for _, name := range slices.Concat(pagesOf(t, "Start"), pagesOf(t, "Guides")) {
+		t.Run(strings.TrimSuffix(name, ".md"), func(t *testing.T) {
+			t.Parallel()
+			steps, err := parse(read(t, "docs/"+name))
+			if err != nil {
+				t.Fatalf("docs/%s: %v", name, err)
+			}
+			for _, s := range steps {
+				if _, err := exec.LookPath(s.text); s.kind == "needs" && err != nil {
+					t.Skipf("%s is not installed", s.text)
+				}
+				if s.kind == "file" && strings.HasSuffix(s.text, ".py") && len(pythons) == 0 {
+					t.Skip("$TANDEM_TEST_PYTHON names no interpreter; .ci/python installs some")
+				}
+			}
+			r := &reader{T: t, page: "docs/" + name, machines: startMachines(t, env), words: map[string]string{}}
+			for _, r.step = range steps {
+				r.follow()
+			}
+		})
+	}
+}
+
+// A reader does what a page says.
+type reader struct {
+	*testing.T
+	page     string
+	step     step
+	machines *machines
+	running  []*process        // the commands that keep running
+	words    map[string]string // what the placeholders stand for
+}
+
+// follow does the current step.
+func (r *reader) follow() {
+	switch s := r.step; s.kind {
+	case "file", "append":
+		r.save()
+	case "not run":
+		r.Logf("%s:%d is not run: %s", r.page, s.line, s.text)
+	case "printed by":
+		r.awaitLines(r.find(s.text))
+	case "Ctrl-C in":
+		p := r.find(s.text)
+		p.interrupt()
+		r.awaitEnd(p)
+	case "command", "run":
+		r.runCommand()
+	}
+}
+
+func (r *reader) save() {
+	text, mode := strings.Join(r.step.lines, "\n")+"\n", os.O_CREATE|os.O_TRUNC
+	if r.step.kind == "append" {
+		text, mode = "\n"+text, os.O_APPEND
+	}
+	for _, machine := range []string{"a", "b", "c"} {
+		name := filepath.Join(r.machines.dir, machine, r.step.text)
+		_ = os.MkdirAll(filepath.Dir(name), 0o700) // If it fails, so does OpenFile.
+		f, err := os.OpenFile(name, os.O_WRONLY|mode, 0o600)
+		if err == nil {
+			_, err = f.WriteString(r.fill(text))
+			_ = f.Close()
+		}
+		if err != nil {
+			r.Fatalf("%s:%d: %v", r.page, r.step.line, err)
+		}
+	}
+}
+
+// fill replaces the placeholders that are known.
+func (r *reader) fill(text string) string {
+	for name, word := range r.words {
+		text = strings.ReplaceAll(text, "<"+name+">", word)
+	}
+	return text
+}
+
+var showsError = regexp.MustCompile(`(?i)error|canceled|failed|timeout`).MatchString
+
+func (r *reader) runCommand() {
+	s := r.step
+	if strings.Contains(s.text, "# keep it running") {
+		p := r.machines.start(r.T, s.machine, r.fill(s.text), true)
+		r.running = append(r.running, p)
+		r.awaitLines(p)
+		return
+	}
+	for deadline := time.Now().Add(patience); ; time.Sleep(200 * time.Millisecond) {
+		p := r.machines.start(r.T, s.machine, r.fill(s.text), false)
+		r.awaitEnd(p)
+		if (p.err == nil || slices.ContainsFunc(s.lines, showsError)) && match(s.lines, p.output.String(), len(s.lines) == 0, r.words) {
+			r.Logf("$ %s\n%.2000s", p.text, &p.output)
+			return
+		}
+		if !s.repeats || time.Now().After(deadline) {
+			r.fail(p, "has ended")
+		}
+	}
+}
+
+// find returns the last command that keeps running and has text.
+func (r *reader) find(text string) *process {
+	for _, p := range slices.Backward(r.running) {
+		if strings.Contains(p.text, text) {
+			return p
+		}
+	}
+	r.Fatalf("%s:%d: no command with %q keeps running", r.page, r.step.line, text)
+	return nil
+}
+
+func (r *reader) awaitEnd(p *process) {
+	select {
+	case <-p.ended:
+	case <-time.After(patience):
+		r.fail(p, "does not end")
+	}
+}
+
+// awaitLines waits until p has printed the lines of the step.
+func (r *reader) awaitLines(p *process) {
+	timeout := time.After(patience)
+	for hasEnded := false; !match(r.step.lines, p.output.String(), true, r.words); {
+		if hasEnded {
+			r.fail(p, "has ended")
+		}
+		select {
+		case <-p.ended:
+			hasEnded = true
+		case <-timeout:
+			r.fail(p, "goes on")
+		case <-time.After(50 * time.Millisecond):
+		}
+	}
+	r.Logf("$ %s\n%.2000s", p.text, &p.output)
+}
+
+func (r *reader) fail(p *process, what string) {
+	for _, other := range r.running {
+		r.Logf("%s printed:\n%s", other.text, &other.output)
+	}
+	if what == "has ended" && p.err != nil {
+		what += " with " + p.err.Error()
+	}
+	r.Fatalf("%s:%d: %s %s, and has printed %.300q\nall of it:\n%.4000s\nThe page shows:\n%s",
+		r.page, r.step.line, p.text, what, &p.output, &p.output, strings.Join(r.step.lines, "\n"))
+}
