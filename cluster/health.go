@@ -37,6 +37,7 @@ type health struct {
 // measureHealth reports the node's connections whenever metrics are collected, until it disconnects.
 func (n *Node) measureHealth() error {
 	api := n.cfg.MeterProvider.Meter(telemetry.Instrumentation)
+	// Metric: 1 while the node has no connection to NATS.
 	disconnected, err := api.Int64ObservableUpDownCounter(telemetry.MetricDisconnected,
 		metric.WithUnit("{node}"), metric.WithDescription("Nodes of this process that have no connection to NATS."))
 	if err != nil {

@@ -167,6 +167,7 @@ func (p *childProcess) run(signals <-chan os.Signal) (status int) {
 		defer close(closed)
 		p.host.AwaitIdle()
 		if err := n.Close(); err != nil {
+			// Log: The process of an actor could not finish its tasks. The error says why.
 			n.log.Error("process ends with work undone", slog.String("error", err.Error()))
 			status = max(status, statusFailed)
 		}

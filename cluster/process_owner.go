@@ -117,6 +117,7 @@ func (nu *Nursery) inProcess(ctx context.Context, name string, kind Kind, place 
 		n.engine.Registry.Suspect(p.host.Node.UUID, why)
 	}
 	if exit.Rung > process.Asked {
+		// Log: The process of an actor had to be ended by a signal.
 		n.log.Warn("process did not end when it was asked", slog.String("actor", name), slog.Int("pid", p.PID()), slog.String("rung", exit.Rung.String()), slog.Int("survivors", exit.Survivors))
 	}
 	_, lost := errors.AsType[*LinkLost](err)

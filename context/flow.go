@@ -42,6 +42,9 @@ func (p OverrunPolicy) String() string {
 }
 
 // defaultSize is the Size of a zero Buffer.
+//
+// Limit (calls): Unread messages of a stream: {}, or up to {maxGrowth} times as many small ones. The sender waits.
+// Setting: `--buffer`.
 const defaultSize = 64
 
 // WithDefaults returns b with its zero fields filled in.

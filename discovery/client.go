@@ -219,6 +219,8 @@ func (c *Client) serve(_, reply string, data []byte) {
 			// genuine.
 			if ts.Node == c.cfg.Node && ts.Inc == c.head.Inc && !ts.IsFinal() {
 				c.head.Inc = ts.Inc + 1
+				// Log: Registrars took this node for dead, and it is back. Look for a pause of the machine or its
+				// network.
 				c.cfg.Logger.Warn("eviction refuted", slog.String("by", ts.By), slog.String("reason", ts.Reason))
 				c.enqueueHead(c.subjects.Ack(c.cfg.Node.UUID))
 			}

@@ -12,6 +12,8 @@ const (
 
 	// gracePeriod is how long an instance may be silent on a poor network. A node takes up to 6 seconds to give
 	// up a stalled connection, and each failed attempt to reconnect takes 1 to 3 more.
+	// Limit (failures): Silence of a node on a poor network: {}. Registrars evict the node; on a good network they do
+	// so much sooner.
 	gracePeriod = 20 * time.Second
 )
 

@@ -11,6 +11,7 @@ import (
 
 // Size limits of a registry.
 const (
+	// Limit (cluster): Nodes: {}. Further ones are not registered.
 	maxInstances  = 64 << 10 // instances, including evicted ones whose replica is still kept
 	maxAhead      = 1024     // operations of one instance that wait for a gap to close
 	maxTombstones = 64 << 10 // tombstones in the archive; beyond that, the oldest are dropped

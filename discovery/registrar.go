@@ -232,6 +232,7 @@ func (r *Registrar) refuse(reply string, err error) {
 		return
 	}
 	if !r.sawIncompatible.Swap(true) { // Only the first one is logged.
+		// Log: Two processes are more than one release apart. [Update](upgrades.md) the older one.
 		r.cfg.Logger.Warn("message of another release refused", slog.String("error", err.Error()))
 	}
 	if reply != "" {
@@ -352,6 +353,7 @@ func (r *Registrar) recordEvent(e Event) {
 	if e.Canceller != "" {
 		attrs = append(attrs, slog.String("canceller", e.Canceller))
 	}
+	// Log: A node or an actor came, went, or does not answer. `event` says which.
 	r.cfg.Logger.Info("registry changed", append(attrs, slog.String("event", string(e.Type)))...)
 }
 

@@ -144,10 +144,12 @@ func (r *Registrar) recordSave(err error) {
 		why := err.Error()
 		r.stateErr.Store(&why)
 		if was == nil {
+			// Log: The registrar still works. Check space and permissions of `--state-dir`.
 			r.cfg.Logger.Error("state is not saved", slog.Any("error", err))
 		}
 	case was != nil:
 		r.stateErr.Store(nil)
+		// Log: The registrar can write to `--state-dir` again.
 		r.cfg.Logger.Info("state is saved again")
 	}
 }

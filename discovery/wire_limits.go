@@ -13,6 +13,7 @@ const (
 	// how long registrars and clients wait for missing information.
 	nodeLease = 10 * time.Second
 	// maxEntries limits the actors of one instance.
+	// Limit (cluster): Actors on a node: {}, each with {maxEndpoints} endpoints. Further ones are not registered.
 	maxEntries = 256 << 10
 	// maxAckers is the most registrars whose acknowledgments a client waits for.
 	maxAckers = 16

@@ -8,6 +8,8 @@ import (
 
 // Bounds of an error on the wire. Longer parts are cut by the sender and refused by the receiver.
 const (
+	// Limit (calls): Error sent to another node: {bytes}, with {maxText bytes} of text. The error is shortened, and
+	// says how much is missing.
 	maxBox     = 64 << 10 // The whole encoded error, in bytes.
 	maxStack   = 64 << 10
 	maxText    = 16 << 10

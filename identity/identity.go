@@ -90,6 +90,8 @@ func (a ActorID) String() string {
 }
 
 // MaxName is the length in bytes of the longest allowed name.
+//
+// Limit (calls): Name of an actor or a node: {bytes}. The name is refused.
 const MaxName = 255
 
 // A NameError says why a text is not a valid name of a node, actor or endpoint.

@@ -155,6 +155,8 @@ func (c *Collector) poll() {
 			c.forget(now.Add(-max(sourceTTL, 2*c.cfg.Call)))
 		case <-report.C:
 			if missed := c.missed.Load(); missed > c.reported {
+				// Log: Events of nodes were lost, so `tandem explain` and the dashboard have gaps. Work is not
+				// affected.
 				c.cfg.Logger.Warn("events missed", slog.Uint64("events", missed-c.reported))
 				c.reported = missed
 			}

@@ -15,12 +15,19 @@ type logFormat struct {
 
 // logFormats lists the kinds of events that are logged, because operators want to see them.
 var logFormats = map[Kind]logFormat{
-	ActorRegistered:  {slog.LevelInfo, "actor registered", []string{"actor"}},
-	ActorCanceled:    {slog.LevelInfo, "actor canceled", []string{"actor", "canceller", "reason", "via", "cancel"}},
-	CancelReached:    {slog.LevelInfo, "context canceled", []string{"actor", "endpoint", "canceller", "reason", "via", "context", "caller_id", "cancel"}},
+	// Log: Others can find the actor.
+	ActorRegistered: {slog.LevelInfo, "actor registered", []string{"actor"}},
+	// Log: `canceller` and `reason` say who canceled the actor and why. [`tandem explain`](who-stopped-it.md) tells
+	// more.
+	ActorCanceled: {slog.LevelInfo, "actor canceled", []string{"actor", "canceller", "reason", "via", "cancel"}},
+	// Log: `canceller` and `reason` say who canceled the context and why.
+	CancelReached: {slog.LevelInfo, "context canceled", []string{"actor", "endpoint", "canceller", "reason", "via", "context", "caller_id", "cancel"}},
+	// Log: The caller has stopped waiting. Look at the log of `peer`.
 	ContextAbandoned: {slog.LevelWarn, "canceled task did not end in time", []string{"peer", "endpoint", "context", "cancel"}},
-	NodeDraining:     {slog.LevelInfo, "node draining", []string{"reason", "contexts"}},
-	LinkLost:         {slog.LevelWarn, "link lost", []string{"peer", "reason", "contexts"}},
+	// Log: The node takes no new work.
+	NodeDraining: {slog.LevelInfo, "node draining", []string{"reason", "contexts"}},
+	// Log: The node in `peer` died or is cut off, and contexts with it have ended. Look at that node.
+	LinkLost: {slog.LevelWarn, "link lost", []string{"peer", "reason", "contexts"}},
 }
 
 // Level returns the log level of e. If ok is false, e is not logged.

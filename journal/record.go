@@ -54,8 +54,11 @@ const FrameValue = 1
 
 // Limits of a [RunRecord]. [Node.Report] leaves out what exceeds them.
 const (
+	// Limit (history): Arguments and result of a run: {bytes} and {MaxRecordResult bytes}. Larger ones are left out.
 	MaxRecordArgs   = 64 << 10
 	MaxRecordResult = 512 << 10
+	// Limit (history): Output of a run: the last {bytes} or {MaxRecordFrames} messages. Earlier output is only on the
+	// run's node.
 	MaxRecordOutput = 32 << 10 // Bytes of all frames.
 	MaxRecordFrames = 500
 	maxDetails      = 96 << 10

@@ -11,6 +11,8 @@ import (
 
 // The limits of W3C Baggage.
 const (
+	// Limit (calls): Baggage of a trace: {bytes}, in {maxBaggageMembers} members. The longest members are left out; the
+	// gateway ignores a longer header.
 	maxBaggage        = 8192 // bytes
 	maxBaggageMembers = 64
 )

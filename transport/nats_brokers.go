@@ -217,6 +217,7 @@ func (n *NATS) refreshServerPool(conn *nats.Conn, attempt int) {
 		return // The pool already holds exactly the given addresses.
 	}
 	if err := conn.SetServerPool(pool); err != nil && !n.closing.Load() {
+		// Log: Give the process the addresses of all NATS servers.
 		n.log.Warn("forgotten brokers are not tried", slog.String("error", address.Hide(err.Error())))
 	}
 }

@@ -124,6 +124,8 @@ func (n *NATS) reportRefusal(err error) {
 	n.mu.Unlock()
 	if isNew && !n.closing.Load() {
 		n.setDown(err)
+		// Log: The keys, credentials or certificates are wrong, or the server has reached a limit. The error says
+		// which.
 		n.log.Error("broker rejects this process; it keeps trying", slog.Any("error", err))
 	}
 }

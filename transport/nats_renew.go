@@ -67,12 +67,14 @@ func (n *NATS) closed(old *nats.Conn) {
 	}
 	err := withSettingHint(old.LastError())
 	n.setDown(fmt.Errorf("%w: %w", ErrDisconnected, err))
+	// Log: Usually somebody has lowered a limit of the NATS server. The error names it.
 	n.log.Error("broker ended the connection; a new one replaces it", slog.Any("error", err))
 	// The gate stays shut until all subscriptions are attached to the new connection.
 	gated := &gatedDialer{next: n.redialer}
 	conn, err := nats.Connect(n.cfg.servers(), append(n.options(gated), nats.RetryOnFailedConnect(true), nats.ConnectHandler(n.reconnected))...)
 	if err != nil {
 		// Connect can fail here only for invalid options, and Dial has checked them.
+		// Log: Restart the process, and report this.
 		n.log.Error("BUG: no connection replaces the one that ended", slog.Any("error", err))
 		return
 	}
@@ -82,6 +84,7 @@ func (n *NATS) closed(old *nats.Conn) {
 	n.conn.Store(conn)
 	for a := range n.attached.all {
 		if a.detach, err = a.attach(conn); err != nil {
+			// Log: The process no longer receives all its messages. Restart it.
 			n.log.Error("a subscription is lost with the connection", slog.Any("error", err))
 		}
 	}

@@ -45,6 +45,7 @@ func (n *NATS) serve(conn *nats.Conn, cfg ServiceConfig) (stop func(), err error
 	s, err := micro.AddService(conn, micro.Config{
 		Name: cfg.Name, Version: cfg.Version, Description: cfg.Description, Metadata: cfg.Metadata,
 		ErrorHandler: func(_ micro.Service, e *micro.NATSError) {
+			// Log: The registrar's API over NATS has stopped. Check its permissions, and restart it.
 			n.log.Warn("service ends", slog.String("service", cfg.Name), slog.String("subject", e.Subject), slog.String("error", e.Description))
 		},
 	})

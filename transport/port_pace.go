@@ -19,7 +19,8 @@ const (
 
 // A pace is the delay-based congestion control of a lane. Data that a link cannot carry at once queues up in
 // brokers, where it also delays heartbeats and cancels. So the window shrinks when round trips get slower,
-// and grows again when they are fast.
+// and grows again when they are fast. If the route to a peer gets slower by more than paceSlack and neither node
+// reconnects, the link counts as congested, and large data stays slow.
 type pace struct {
 	limit   int           // the window in bytes; zero means initialWindow
 	minRTT  time.Duration // the shortest round-trip time seen, or zero

@@ -1,8 +1,10 @@
-# Alert rules for Prometheus. docs/metrics.md says what to do when one fires.
+# Alert rules for Prometheus. The comments "When" and "Do" of each rule also make up its row in docs/metrics.md.
 groups:
   - name: tandem
     rules:
       - alert: TandemRegistrarDown
+        # When: Other registrars or Prometheus have lost a registrar.
+        # Do: Start it. `tandem registrar check` names it.
         expr: |
           tandem_gossip_members{state="dead"} > 0
           or (up == 0 and last_over_time(tandem_registrar_ready[1d]))
@@ -13,6 +15,8 @@ groups:
           summary: A registrar is dead or cut off. "registrar check" names it.
 
       - alert: TandemRegistrarDegraded
+        # When: A registrar is not ready, or its answers may be wrong, as in a split cluster.
+        # Do: `tandem registrar check` says why.
         expr: (tandem_registrar_degraded == 1 or tandem_registrar_ready == 0) unless tandem_registrar_draining == 1
         for: 1m
         labels: {severity: critical}
@@ -20,6 +24,8 @@ groups:
           summary: Registrar {{ $labels.instance }} may give wrong answers. "registrar check" says why.
 
       - alert: TandemHistoryFailing
+        # When: A registrar cannot save its history, or use its file. Work goes on.
+        # Do: `tandem registrar check` says why.
         expr: tandem_history_failing == 1
         for: 5m
         labels: {severity: warning}
@@ -27,6 +33,8 @@ groups:
           summary: Registrar {{ $labels.instance }} cannot save its history, or the file is damaged. "registrar check" says why.
 
       - alert: TandemHistoryLostRecords
+        # When: A registrar has lost records, and no other has given them back.
+        # Do: `tandem registrar check` says why. Check the disk.
         expr: tandem_history_lost > 0
         for: 5m
         labels: {severity: warning}
@@ -34,6 +42,8 @@ groups:
           summary: The history of registrar {{ $labels.instance }} has lost records. "registrar check" says why.
 
       - alert: TandemHistoryShort
+        # When: The history is full, and has removed records that are younger than `--history-age`.
+        # Do: Raise `--history-size`, or lower `--history-age`.
         expr: tandem_history_short == 1
         for: 5m
         labels: {severity: warning}
@@ -41,6 +51,8 @@ groups:
           summary: The history of registrar {{ $labels.instance }} reaches back less far than --history-age. Raise --history-size.
 
       - alert: TandemVotersFailing
+        # When: A registrar does not vote, or more run than `--voters` says.
+        # Do: `tandem registrar check` names it, and says what to do.
         expr: tandem_voters_failing == 1
         for: 1m
         labels: {severity: warning}
@@ -48,6 +60,8 @@ groups:
           summary: Registrar {{ $labels.instance }} sees a problem with the votes on singletons and entities. "registrar check" says what to do.
 
       - alert: TandemClocksDiffer
+        # When: A registrar's clock is more than a second off.
+        # Do: Set it right, for example with NTP.
         expr: abs(tandem_registrar_clock_offset_seconds) > 1
         for: 1m
         labels: {severity: warning}
@@ -55,6 +69,8 @@ groups:
           summary: The clock of registrar {{ $labels.instance }} differs from those of the others by {{ $value | humanizeDuration }}.
 
       - alert: TandemNodeDisconnected
+        # When: A node runs, but has no connection to NATS.
+        # Do: Check port 4222, and the node's [log](logs.md).
         expr: tandem_nats_disconnected > 0
         for: 1m
         labels: {severity: critical}
@@ -62,6 +78,8 @@ groups:
           summary: Node {{ $labels.instance }} has no connection to NATS. Its log says why.
 
       - alert: TandemCertificateExpires
+        # When: A certificate or its authority expires within two weeks.
+        # Do: [Renew it](security.md). Lower the threshold if your certificates live less than eight weeks.
         expr: tandem_certificate_expiry_seconds - time() < 14 * 86400
         for: 1m
         labels: {severity: warning}
@@ -69,6 +87,8 @@ groups:
           summary: The certificate of {{ $labels.instance }}, or its authority, expires in {{ $value | humanizeDuration }}.
 
       - alert: TandemWorkersFail
+        # When: More than three workers on a node failed within five minutes.
+        # Do: Look for `worker failed` in the node's log.
         expr: sum without (tandem_pool) (increase(tandem_workers_failed_total[5m])) > 3
         for: 1m
         labels: {severity: warning}
@@ -76,6 +96,8 @@ groups:
           summary: Workers on {{ $labels.instance }} keep failing. Look for "worker failed" in its log.
 
       - alert: TandemPoolDown
+        # When: A pool on a node has no working worker, or cannot store files. A pool whose workers stopped because they were idle does not count.
+        # Do: Look for `worker failed`, `pool cannot store files` and `processes cannot be killed` in the node's log.
         expr: tandem_pools_down > 0
         for: 1m
         labels: {severity: critical}
@@ -84,6 +106,8 @@ groups:
 
       # It begins only for a pool that the node had when it last answered. It then lasts for up to a day.
       - alert: TandemPoolLost
+        # When: A node does not answer, and no other node has one of its pools.
+        # Do: Read the node's log. If you have removed the node, remove its target from Prometheus.
         expr: |
           last_over_time(tandem_pools_down[1d])
           and on (job, instance) up == 0
@@ -97,6 +121,8 @@ groups:
 
       # A node that has never started has no metrics, so it is known by its job. The names are those of the manual and the chart.
       - alert: TandemNodeDown
+        # When: A node does not answer, or fails at every start.
+        # Do: Read the node's log. If you have removed the node, remove its target from Prometheus.
         expr: |
           (up{job=~"tandem|.*tandem.*-nodes"} == 0 or (up == 0 and on (job) last_over_time(tandem_nats_disconnected[1d])))
           unless on (job, instance) last_over_time(tandem_registrar_ready[1d])
@@ -108,6 +134,8 @@ groups:
 
       # A node whose workers fail after a long start answers almost every scrape.
       - alert: TandemNodeRestarts
+        # When: A node has restarted more than three times within an hour.
+        # Do: Read the end of its log before a restart. On Kubernetes, check for `OOMKilled`.
         expr: changes(tandem_node_start_time_seconds[1h]) > 3
         for: 1m
         labels: {severity: warning}
@@ -116,6 +144,8 @@ groups:
 
       # All registrars report the same queue, so the rules about it drop the labels that tell them apart.
       - alert: TandemQueueNotServed
+        # When: No registrar serves the queue. Runs are neither queued nor begun.
+        # Do: `tandem registrar check` says why.
         expr: max without (instance, pod) (tandem_queue_dispatcher) == 0
         for: 1m
         labels: {severity: critical}
@@ -123,6 +153,8 @@ groups:
           summary: No registrar serves the queue, so runs are neither queued nor begun. "registrar check" says why.
 
       - alert: TandemQueueNearlyFull
+        # When: The queue has used 90 % of its room.
+        # Do: Add workers, cancel runs, or raise `--history-size`.
         expr: max without (instance, pod) (tandem_queue_size_bytes / (tandem_queue_max_bytes > 0)) >= 0.9
         for: 1m
         labels: {severity: warning}
@@ -130,6 +162,8 @@ groups:
           summary: The queue is {{ $value | humanizePercentage }} full. "registrar check" says what to do.
 
       - alert: TandemQueueWithoutPool
+        # When: Runs are ready, but no node has their pool.
+        # Do: Start a node, or check the autoscaler.
         expr: max without (instance, pod) (tandem_queue_runs_ready > 0 and tandem_queue_actors == 0)
         for: 15m
         labels: {severity: warning}
@@ -137,6 +171,8 @@ groups:
           summary: "{{ $value }} runs wait for {{ $labels.tandem_pool }}, but no node has that pool."
 
       - alert: TandemQueueOnHold
+        # When: Runs from a backup are on hold.
+        # Do: Cancel those that have run since, and then run `tandem queue release`.
         expr: max without (instance, pod) (tandem_queue_runs_held) > 0
         for: 1m
         labels: {severity: warning}
@@ -144,6 +180,8 @@ groups:
           summary: "{{ $value }} runs of {{ $labels.tandem_pool }} are on hold after a restore. Cancel or release them."
 
       - alert: TandemQueueNodesFail
+        # When: Queued runs fail on a node, but not on others.
+        # Do: `tandem queue` names it, and `tandem runs --state failed` shows why.
         expr: max without (instance, pod) (tandem_queue_failing_nodes) > 0
         for: 1m
         labels: {severity: warning}
@@ -151,6 +189,8 @@ groups:
           summary: Runs of {{ $labels.tandem_pool }} fail on some nodes, but not on others. "node queue" names them.
 
       - alert: TandemQueueInMemory
+        # When: Runs wait in a queue that ends with the last registrar.
+        # Do: Give registrars `--state-dir` or `--database`.
         expr: max without (instance, pod, tandem_pool) (tandem_queue_runs_waiting > 0 and ignoring (tandem_pool) tandem_queue_lasts == 0)
         for: 1m
         labels: {severity: warning}

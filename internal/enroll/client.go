@@ -33,6 +33,7 @@ const (
 
 	// MaxSkew is how much the clock of a machine may differ from the server's when it enrolls. Certificates allow for
 	// more, but ids, expiries and the history have times that people compare.
+	// Limit (cluster): Difference between the clocks of a server and a machine: {}. The machine cannot join or log in.
 	MaxSkew = 5 * time.Minute
 )
 

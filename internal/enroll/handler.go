@@ -103,6 +103,7 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if err != nil {
+		// Log: The server cannot use its state directory. The error says why.
 		s.Log.Error("request of a machine failed", slog.String("peer", r.RemoteAddr), slog.String("error", err.Error()))
 		web.Problemf(http.StatusInternalServerError, "state", "the server cannot use its state directory").WithHint("its log says why").Write(w)
 		return
@@ -153,6 +154,7 @@ func (s *Service) enroll(r *http.Request) (*Grant, error) {
 	if asked.Kind == JoinServer {
 		g.Ledger = &l
 	}
+	// Log: The machine at `peer` has joined or logged in. `id` is that of `tandem token list`.
 	s.Log.Info("token accepted", slog.String("peer", r.RemoteAddr), slog.String("kind", string(asked.Kind)), slog.String("id", hashOf(token)[:8]))
 	return g, nil
 }
@@ -199,6 +201,8 @@ func (s *Service) share(r *http.Request) (*Ledger, error) {
 // refuse returns the answer for a token that is not valid. It logs at most one refusal a second.
 func (s *Service) refuse(r *http.Request, code, why string) error {
 	if now := time.Now().Unix(); s.refused.Swap(now) != now {
+		// Log: The machine's token is not valid, or it is a server with other keys. At most one refusal a second is
+		// logged.
 		s.Log.Warn("machine refused", slog.String("peer", r.RemoteAddr), slog.String("reason", why))
 	}
 	return web.Problemf(http.StatusUnauthorized, code, "%s", why)

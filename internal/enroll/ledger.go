@@ -18,6 +18,8 @@ import (
 const formatVersion = 1
 
 const (
+	// Limit (cluster): Tokens of `tandem token`: {}, with revoked ones and those that expired in the last
+	// {keepExpired}. No further token is made.
 	maxTokens = 50_000
 	// keepExpired is how long the ledger keeps an expired token, so that its holder learns why it is refused.
 	keepExpired = 30 * 24 * time.Hour

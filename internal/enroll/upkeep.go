@@ -78,8 +78,11 @@ func (s *Service) repeat(ctx context.Context, pause time.Duration, what string, 
 		case ctx.Err() != nil:
 			return
 		case err != nil && !wasFailing:
+			// Log: The server cannot renew its certificate, or another server does not answer and misses changes of
+			// tokens. It keeps trying.
 			s.Log.Warn("server cannot do its upkeep", slog.String("reason", what), slog.String("error", err.Error()))
 		case err == nil && wasFailing:
+			// Log: The problem of `server cannot do its upkeep` is over.
 			s.Log.Info("server can do its upkeep again", slog.String("reason", what))
 		}
 		wasFailing = err != nil
@@ -92,6 +95,7 @@ func (s *Service) repeat(ctx context.Context, pause time.Duration, what string, 
 func (s *Service) renew() error {
 	isRenewed, err := s.State.Renew(s.self.Load().Host, time.Now())
 	if isRenewed && err == nil {
+		// Log: New connections get the new certificate.
 		s.Log.Info("certificate renewed", slog.String("reason", "it was due, or an address is new"))
 	}
 	return err

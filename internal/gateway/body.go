@@ -12,6 +12,9 @@ import (
 // the actor, and in an answer of the same size. An actor on the same node briefly makes further copies, so bodies get
 // only a quarter of a node's memory. TestLongMemory in e2e checks the numbers against a real limit.
 const (
+	// Limit (gateway): Memory that one body counts as: its size times {costBytes} for bytes, {costJSON} for JSON or
+	// CBOR, {costRun} for JSON that starts a run, and {costMCP} for MCP. A [body that is too large](#large-bodies) gets
+	// status 413. Setting: `--http-memory`.
 	costBytes = 2
 	costJSON  = 4 // also for CBOR, unless it is much longer as JSON
 	costRun   = 6 // The manager of a run holds the argument, too.

@@ -80,9 +80,13 @@ type Config struct {
 }
 
 const (
-	defaultMaxBody       = 64 << 20
-	defaultMemory        = 128 << 20 // With this much, a node fits into 256 MiB.
-	maxSpool       int64 = 4 << 30   // for answers that wait in temporary files
+	// Limit (gateway): Body of a request, or a line of streamed input: {bytes}, if [memory allows](#large-bodies).
+	// Status 413. Setting: `--max-message`.
+	defaultMaxBody = 64 << 20
+	// Limit (gateway): Memory for the bodies of all requests: {bytes}, or a quarter of the node's memory limit if that
+	// is less. Status 429. Setting: `--http-memory`, `--owner-memory`.
+	defaultMemory       = 128 << 20 // With this much, a node fits into 256 MiB.
+	maxSpool      int64 = 4 << 30   // for answers that wait in temporary files
 )
 
 // memoryShare returns MemoryLimit divided by divisor, but no more than most. If the process has no limit, it returns
@@ -107,11 +111,17 @@ func (c Config) maxCost() int64 {
 }
 
 func (c Config) withDefaults() Config {
+	// Limit (gateway): Open requests: {} that run work, {} that send messages, and {} that read runs. Status 429.
+	// Setting: `--owner-requests` for each owner.
 	c.MaxContexts = cmp.Or(c.MaxContexts, 1024)
 	c.MaxBody = cmp.Or(c.MaxBody, defaultMaxBody)
 	c.MaxMemory = cmp.Or(c.MaxMemory, c.memoryShare(4, defaultMemory))
+	// Limit (gateway): Duration of a call, or a stream's wait for a worker: {}. The work is canceled, with status 504.
+	// Setting: `X-Request-Timeout`, `X-Tandem-No-Timeout`.
 	c.MaxWait = cmp.Or(c.MaxWait, time.Hour)
 	c.Heartbeat = cmp.Or(c.Heartbeat, web.Heartbeat)
+	// Limit (gateway): Answers kept for `Idempotency-Key`: {} for {keyTTL}, in at most {maxKeyBytes bytes}. The owner
+	// with the most loses the oldest, or gets 429 if all still run. A repeat of a larger answer gets 409.
 	c.MaxKeys = cmp.Or(c.MaxKeys, 1024)
 	c.Version = cmp.Or(c.Version, "unknown")
 	if c.Logger == nil {
@@ -228,6 +238,7 @@ func (g *Gateway) Serve(l net.Listener) error { return g.web.Serve(l) }
 // only /livez succeeds.
 func (g *Gateway) Use(n *cluster.Node) {
 	if err := g.serveInput(n); err != nil {
+		// Log: This gateway takes no input for its requests from other gateways. Restart the node.
 		g.cfg.Logger.Warn("input not relayed", slog.Any("error", err))
 	}
 	registrars := queue.ClientOf(n.Journal())

@@ -135,6 +135,9 @@ func (u *bodyInput) finish(w http.ResponseWriter) (isWhole bool) {
 const headerPause = "X-Tandem-Max-Pause"
 
 // defaultPause is how long the client of a stream of bytes may send or read nothing. nginx waits as long.
+//
+// Limit (gateway): Pause in streamed input, or in reading a program's output or bytes: {}. The request fails, and its
+// work is canceled. Setting: `X-Tandem-Max-Pause`, up to an hour.
 const defaultPause = time.Minute
 
 // A Pause puts the header X-Tandem-Max-Pause into the API's description.

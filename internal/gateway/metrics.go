@@ -12,7 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
-// metricRequests is the name of the counter of a gateway's responses.
+// metricRequests is the name of the counter of a gateway's responses. Its labels are `route` and `code`.
 const metricRequests = "tandem.gateway.requests"
 
 // countResponses returns the function that counts the responses of mux. If provider is nil, the global one of
@@ -21,6 +21,8 @@ func countResponses(provider metric.MeterProvider, mux *http.ServeMux) func(r *h
 	if provider == nil {
 		provider = otel.GetMeterProvider()
 	}
+	// Metric: HTTP requests that have ended; 499 means that the client left first. A stream counts with the status at
+	// its start, even if its work fails later.
 	requests, err := provider.Meter(telemetry.Instrumentation).Int64Counter(metricRequests,
 		metric.WithUnit("{request}"), metric.WithDescription("HTTP requests, by route and status code."))
 	if err != nil {

@@ -72,6 +72,8 @@ func (g *Gateway) serveJob(w http.ResponseWriter, r *http.Request, in *runInput)
 	}
 	to.end(a)
 	if to.isCut { // The client cannot be told why.
+		// Log: Work has failed after the first byte of its raw output, so its client was not told why. `reason` says
+		// it.
 		g.cfg.Logger.Info("answer broken off", slog.String("context", j.ID.String()), slog.String("reason", a.problem.Detail))
 	}
 	j.LogCancel(g.cfg.Logger)

@@ -278,6 +278,8 @@ func (l *logger) record(level slog.Level, format string, v []any) {
 	if l.log.Enabled(context.Background(), level) {
 		// The text may contain a route's URL with its password, which Hide removes.
 		text := fmt.Sprintf(format, v...)
+		// Log (warn, error): A message of the built-in NATS server. Errors about routes are normal while another
+		// registrar is down.
 		l.log.LogAttrs(context.Background(), level, "broker says", slog.String("text", address.Hide(text)))
 	}
 }

@@ -186,6 +186,8 @@ func (n *Node) releaseNames(deadline time.Time) {
 	ending, stop := context.WithDeadline(n.Hard, deadline)
 	defer stop()
 	if !pollUntil(ending, func() bool { return n.countTerms() == 0 }) {
+		// Log: The function of a singleton, or a goroutine of its term, ignores its cancel. The names move when their
+		// leases expire.
 		n.Cfg.Logger.Warn("left without giving back names, because work under them still runs", slog.Int("names", n.countTerms()))
 	}
 	telling, stop := context.WithTimeout(n.Hard, n.Cfg.CancelGrace)

@@ -131,6 +131,7 @@ func (w *wait) refused(ctx context.Context, r *lease.RefusalError) error {
 		return nil
 	}
 	if w.obstacle == nil || *w.obstacle != *r {
+		// Log: `reason` says why the registrars grant no name. That is normal for 13 seconds after their start.
 		w.node.Cfg.Logger.Warn("singleton waits for registrars", slog.String("reason", r.Error()))
 	}
 	if w.obstacle = r; !w.node.LacksVoters(ctx) {
@@ -161,10 +162,12 @@ func (n *Node) reachesRegistrar(ctx context.Context) bool {
 // the term, so that err is not a result.
 func (t *Term) run(outer context.Context, body func(context.Context) error) (wasTaken bool, err error) {
 	log := t.node.Cfg.Logger
+	// Log: The node holds `name`, with the fencing number `fence`.
 	log.Info("singleton began", slog.String("name", t.id.Name), slog.Uint64("fence", t.Fence()))
 	why := errPanicked
 	defer func() {
 		t.End(why)
+		// Log: The function of the [singleton](actors.md) has returned. `reason` says why.
 		log.Info("singleton ended", slog.String("name", t.id.Name), slog.String("reason", t.reason()))
 	}()
 	ctx := t.AsHolder(t.ctx)
@@ -185,6 +188,7 @@ func (t *Term) run(outer context.Context, body func(context.Context) error) (was
 		return false, err
 	}
 	if err != nil && !fault.IsCancellation(err, context.Cause(ctx)) {
+		// Log: The function returned an error after the node had ended its term. This is the only record of it.
 		log.Warn("singleton failed as its term ended", slog.String("name", t.id.Name), slog.String("error", err.Error()))
 	}
 	return true, nil

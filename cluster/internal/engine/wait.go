@@ -23,6 +23,8 @@ import (
 
 // A node remembers at most maxEnds ends of actors, each for endMemory.
 const (
+	// Limit (go): Ended actors that `Portal.Wait` finds: {} on each node, each for {endMemory}. The call returns
+	// `ErrNotFound`.
 	maxEnds   = 16384
 	endMemory = time.Minute
 )

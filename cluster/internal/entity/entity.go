@@ -18,6 +18,7 @@ import (
 )
 
 const (
+	// Limit (go): Start of an entity: {}. The start fails.
 	startTimeout = 5 * time.Minute // How long the Serve of a kind may take.
 	// neededFor is how long an entity lives at least if a draining node has started it for its work.
 	neededFor = time.Second
@@ -293,6 +294,8 @@ func (e *entity) end(isEntered bool) error {
 // logFailure logs err, which no caller gets. err may be nil.
 func (e *entity) logFailure(err error) {
 	if _, isCancel := fault.Cancellation(err); err != nil && !isCancel {
+		// Log: The `Serve`, a task or the end of the [entity](actors.md) `actor` has failed, and no caller got the
+		// error.
 		e.kind.host.node.Cfg.Logger.Warn("entity failed", slog.String("actor", e.actor.ID.Name), slog.String("error", err.Error()))
 	}
 }

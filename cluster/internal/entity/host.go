@@ -19,6 +19,8 @@ import (
 )
 
 // maxEntities is how many entities a node runs. The registry takes a few more actors than that.
+//
+// Limit (go): Entities on a node: {}. Further ones start on other nodes, or their calls wait.
 const maxEntities = 250_000
 
 // A request asks a host for the actor of an entity.

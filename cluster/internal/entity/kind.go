@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/spread"
 )
 
+// Limit (go): Idle time of an entity: {}. The entity ends. Setting: `Kind.Idle`.
 const defaultIdle = 2 * time.Minute // If a kind sets none.
 
 var errRemoved = errors.New("its kind was removed from its node")

@@ -21,6 +21,8 @@ import (
 
 // The limits of a Box that has none of its own.
 const (
+	// Limit (go): Calls that wait in a mailbox: {}, each for {defaultTimeout}. The call is refused with `ErrBusy`.
+	// Setting: `Mailbox.Size`, `Mailbox.Timeout`.
 	defaultSize    = 10_000
 	defaultTimeout = 10 * time.Second
 )

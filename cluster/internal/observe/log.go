@@ -95,6 +95,7 @@ func (l *Log) write() {
 		l.mu.Unlock()
 		next.write()
 		if dropped > 0 {
+			// Log: The reader of standard error does not keep up. Check it, or raise `--log-level`.
 			next.record = slog.NewRecord(time.Now(), slog.LevelWarn, "log records dropped: the log was too slow", 0)
 			next.record.AddAttrs(slog.Int("records", dropped))
 			next.write()

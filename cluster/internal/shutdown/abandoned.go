@@ -108,6 +108,7 @@ func (a *Abandoned) Log(all []Goroutine) {
 		}
 	}
 	for _, t := range all {
+		// Log: A bug in the endpoint: it must return when its `ctx` is done. It keeps its memory until then.
 		a.log.Error("task ignores its cancel and was abandoned", slog.String("actor", t.Slow.Actor.String()),
 			slog.String("endpoint", t.Endpoint), slog.String("grace", t.Slow.Grace), slog.String("stack", cmp.Or(where[t.Mark], unknown)))
 	}
@@ -122,6 +123,7 @@ func (a *Abandoned) Evidence(what string, may time.Duration) (over func() bool) 
 		if err != nil {
 			path = err.Error()
 		}
+		// Log: Something blocks the shutdown of a node or a process. The file in `stacks` shows what.
 		a.log.Error("end takes too long", slog.String("of", what), slog.String("bound", may.String()), slog.String("stacks", path))
 	}).Stop
 }

@@ -82,6 +82,7 @@ func (r *Keyring) Gossip(log *slog.Logger) func() [][]byte {
 			text = err.Error()
 		}
 		if text != told && text != "" {
+			// Log: Repair the file. The process would not start again with it.
 			log.Error("keys cannot be read any more; those of before count", slog.String("error", text))
 		}
 		told = text

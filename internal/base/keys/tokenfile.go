@@ -22,7 +22,9 @@ import (
 // For that to work, a token from [AddToken] is valid only while both of its lines are there.
 
 const (
-	minToken  = 16 // Bytes. A random token of this length cannot be guessed.
+	minToken = 16 // Bytes. A random token of this length cannot be guessed.
+	// Limit (cluster): Tokens in a file: {}, in {maxTokenFile bytes}. The process reports an error. A Secret of
+	// Kubernetes holds only about 7,000.
 	maxTokens = 200_000
 
 	hashPrefix    = "sha256:"

@@ -81,9 +81,11 @@ func (t *TokenSet) read() (tokenTable, error) {
 	t.now, t.readAt = now, time.Now()
 	switch {
 	case now.err != nil && !now.is(before):
+		// Log: Repair the [file](security.md#tokens). No restart is needed.
 		t.log.Error("the file of tokens has an error: tokens that cannot be read are refused",
 			slog.String("error", now.err.Error()), slog.Int("accepted", len(now.grants)))
 	case now.err == nil && before.err != nil:
+		// Log: All tokens in the file are accepted again.
 		t.log.Info("the file of tokens has no errors any more", slog.Int("accepted", len(now.grants)))
 	}
 	return now.tokenTable, now.err

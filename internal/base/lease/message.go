@@ -9,6 +9,8 @@ import (
 
 const (
 	// Default is the length of a lease unless a node asks for another, and the longest that a voter grants by default.
+	// Limit (failures): Lease on the name of a singleton or an entity: {}. A holder that cannot renew it is canceled,
+	// and others get the name up to {MaxMargin} later. Setting: `Config.Lease`, `--max-lease`.
 	Default = 10 * time.Second
 	// Min is the shortest lease that a node may ask for. A node renews ten times within a lease.
 	Min = time.Second

@@ -19,6 +19,8 @@ import (
 
 // MaxDepth is how deeply values may be nested. Each struct, map, slice, pointer and interface counts as a level.
 // Package encoding/json has the same limit.
+//
+// Limit (go): Nesting of a value: {} levels. The call fails with `*BadMessage`, and nothing is sent.
 const MaxDepth = 10_000
 
 var (

@@ -11,6 +11,8 @@ import (
 )
 
 // MaxList is how many bytes a list may have.
+//
+// Limit (runs): List of `--each`: {bytes}. The command fails, and nothing runs.
 const MaxList = 1 << 30
 
 // An Item is one line of a list, which becomes one job. A row of CSV may have several lines.

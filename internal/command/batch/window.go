@@ -9,6 +9,8 @@ const firstJobs = 4
 const blindJobs = 1000
 
 // MaxJobs is the most jobs that a user may ask for at once.
+//
+// Limit (runs): Jobs of `--each` at once: at most {}. The others wait in the command. Setting: `-j`.
 const MaxJobs = 10_000
 
 // A window decides how many jobs may be under way. It is a pure state machine.

@@ -85,6 +85,7 @@ func (j *joiner) run(cmd *cobra.Command, args []string) (err error) {
 	return j.runMember(cmd.Context(), node.Hosting{
 		StateDir: j.dir, Flags: map[string]string{"http": ""},
 		Ready: func(string) error {
+			// Log: The machine takes work.
 			j.log.Info("joined the cluster", slog.String("url", j.member.URLs()))
 			return nil
 		},
@@ -173,6 +174,7 @@ func (j *joiner) findServers(ctx context.Context) (err error) {
 	case errors.As(err, new(*web.Problem)) && j.addr != "", errors.Is(err, enroll.ErrSkew):
 		return err
 	case err != nil:
+		// Log: No server answers at the start of `tandem join` or `tandem serve`. Start one, or give its new address.
 		j.log.Warn("waiting for a server", slog.String("url", j.member.URLs()), slog.String("error", err.Error()))
 	}
 	return nil

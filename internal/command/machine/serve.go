@@ -212,6 +212,7 @@ func (s *appServer) hosting(cmd *cobra.Command) node.Hosting {
 }
 
 func (s *appServer) logServing(url string) error {
+	// Log: The `apps` of `tandem serve` take work from the cluster at `url`.
 	s.log.Info("serving apps", slog.String("apps", strings.Join(s.apps, " ")), slog.String("url", address.Hide(url)))
 	return nil
 }

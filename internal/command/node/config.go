@@ -115,6 +115,8 @@ func (r *runner) load(cmd *cobra.Command) (settings.List, error) {
 // warnOfTools logs why calls of tools would fail.
 func (r *runner) warnOfTools(log *slog.Logger) {
 	for _, warning := range r.tools.Warnings(r.pools) {
+		// Log: A [tool](agents.md) does not fit its pool, or its schema contradicts itself. `reason` says what to
+		// change.
 		log.Warn("calls of a tool will fail", slog.String("reason", "tools."+warning))
 	}
 }

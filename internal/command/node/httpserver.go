@@ -65,9 +65,11 @@ func startHTTP(addr, keys string, cfg gateway.Config) (*httpServer, error) {
 	f.gateway = gateway.New(cfg)
 	f.wg.Go(func() {
 		if err := f.gateway.Serve(l); err != nil {
+			// Log: The gateway does not listen any more. Restart the node.
 			log.Error("http ended", slog.String("error", err.Error()))
 		}
 	})
+	// Log: The gateway listens at `url`.
 	log.Info("http", slog.String("url", f.url))
 	return f, nil
 }

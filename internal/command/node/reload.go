@@ -122,6 +122,8 @@ func (l *reloader) run(ctx context.Context, n *cluster.Node, pools *poolset.Set,
 			if e, ok := errors.AsType[*cli.Error](err); ok && e.Hint != "" {
 				err = fmt.Errorf("%w; %s", err, cli.Named(e.Hint))
 			}
+			// Log: The old settings still apply, unless `reason` says otherwise. Correct what `error` names, and reload
+			// again.
 			log.Error("reload failed", slog.String("reason", outcome), slog.String("error", err.Error()))
 		}
 	}
@@ -144,9 +146,12 @@ func (l *reloader) reload(ctx context.Context, n *cluster.Node, pools *poolset.S
 	next.pools.WarnOfNames(l.runner.actors, log)
 	next.pools.WarnOfKeys(l.runner.keys, l.runner.credentials, log)
 	if changed := l.initial.Changed(all); len(changed) > 0 {
+		// Log: A reload applies only pools and tools. `reason` lists the other settings that differ.
 		log.Warn("changed settings need a restart", slog.String("reason", strings.Join(changed, ", ")))
 	}
 	if err == nil {
+		// Log: The pools and tools of the settings file apply. `reason` lists the pools that were started, changed or
+		// removed.
 		log.Info(msgReloaded, slog.String("reason", cmp.Or(strings.Join(changes, ", "), "no pool has changed")), slog.Int("tools", len(next.tools)+len(next.apps.tools)))
 	}
 	return true, err

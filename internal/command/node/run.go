@@ -121,6 +121,7 @@ func addRunner(cmd *cobra.Command) *runner {
 	cmd.Flags().StringVar(&r.name, "name", "", "name of the node (default: a generated one)")
 	cmd.Flags().DurationVar(&r.joinTimeout, "join-timeout", joinTimeout, "how long to wait for the cluster's NATS server")
 	cmd.Flags().DurationVar(&r.grace, "cancel-grace", 3*time.Second, "how long canceled tasks may take to end before the node gives up on them, like 500ms")
+	// Limit (failures): Time for work to finish on a draining node: {}. The work is canceled. Setting: `--drain-grace`.
 	cmd.Flags().DurationVar(&r.drain, "drain-grace", 30*time.Second, "how long running work may continue when the node drains, like 8h; 0 cancels it at once")
 	cmd.Flags().IntVar(&r.tasks, "max-tasks", 100000, "how many endpoints may run at once; further calls fail because the node is busy")
 	cmd.Flags().IntVar(&r.buffer, "buffer", 64, "message buffer of each stream: how many unread messages it holds")
@@ -185,6 +186,7 @@ func (r *runner) run(cmd *cobra.Command) error {
 	}
 	defer release()
 	if err := completeAccount(); err != nil && len(r.pools) > 0 {
+		// Log: The node's user has none, and the node could not make one in `$TMPDIR`. Set `$HOME`.
 		log.Warn("workers have no home directory", slog.Any("error", err))
 	}
 	memlimit.Apply()
@@ -263,6 +265,7 @@ func (r *runner) serve(ctx context.Context, n *cluster.Node, f *httpServer, relo
 	why := errStopping
 	if err = r.spawn(ctx, n, pools, f, log); err == nil {
 		reloads.run(running, n, pools, f, log)
+		// Log: The node got a signal.
 		log.Info("stopping", slog.String("reason", context.Cause(running).Error()))
 		if given, ok := errors.AsType[stopError](context.Cause(ctx)); ok {
 			why = given

@@ -55,6 +55,7 @@ func (r *runner) drainNode(ctx context.Context, d *drain.Drainer, log *slog.Logg
 			stop(context.Cause(ctx))
 		case err := <-drained:
 			if err != nil {
+				// Log: Work did not end in time. Raise `--drain-grace` if it should.
 				log.Warn("canceling what still runs", slog.String("reason", err.Error()))
 			}
 			if _, asked := d.State(); asked != nil && draining.Err() == nil {
@@ -74,6 +75,7 @@ func (r *runner) holdSystemd(ctx context.Context, log *slog.Logger) (release fun
 		case <-held.Done():
 		case <-ctx.Done():
 			if err := r.systemd.Extend(held); err != nil {
+				// Log: The node could not ask systemd for more time. Set `TimeoutStopSec` above `--drain-grace`.
 				log.Warn("systemd may kill the node before it has drained", slog.String("error", err.Error()))
 			}
 		}

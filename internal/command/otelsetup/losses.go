@@ -29,6 +29,7 @@ func (l *losses) Handle(err error) {
 	if now.Before(l.quiet) {
 		return
 	}
+	// Log: The collector is unreachable or too slow. Work is not affected.
 	l.log.Warn("telemetry was lost", slog.Any("error", err), slog.Int("times", l.count))
 	l.count, l.quiet = 0, now.Add(lossLogInterval)
 }

@@ -59,6 +59,7 @@ func Start(ctx context.Context, service string, log *slog.Logger, attrs ...attri
 // OTEL_METRICS_EXPORTER=none.
 func StartPaged(ctx context.Context, service string, log *slog.Logger, paged bool, attrs ...attribute.KeyValue) (page http.Handler, shutdown func(context.Context), err error) {
 	nothing := func(context.Context) {}
+	// Log: The process cannot apply an `OTEL_` variable. The error names it.
 	env := &environment{warn: func(err error) { log.Warn("telemetry as far as possible", slog.String("error", err.Error())) }}
 	propagator := propagators(env)
 	lost := &losses{log: log}

@@ -145,9 +145,11 @@ func (s *Set) launch(name string, cfg pool.Config, start func(pool.Config, *slog
 	cfg.Name, cfg.NodeMemory, cfg.MaxMessage, cfg.Jobs = name, memlimit.Get(), s.node.MaxMessage(), s.jobs
 	cfg.Grants = s.Grants
 	begun := time.Now()
+	// Log: The workers of a pool take long to start.
 	late := time.AfterFunc(slowStart, func() { log.Info(MsgLoading) })
 	err := start(cfg, log)
 	if !late.Stop() && err == nil {
+		// Log: The workers that were loading have started.
 		log.Info(MsgLoaded, slog.String("reason", "it took "+time.Since(begun).Round(time.Second).String()))
 	}
 	switch _, isRights := errors.AsType[*pool.UnenforceableError](err); {

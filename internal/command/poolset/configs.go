@@ -85,6 +85,7 @@ func (c Configs) RemoveOldTmps() {
 func (c Configs) WarnOfNames(builtIn []string, log *slog.Logger) {
 	for _, name := range builtIn {
 		if _, ok := c[name]; ok {
+			// Log: Change the settings file.
 			log.Warn("a pool has the name of a built-in actor, so work may go to either: rename the pool, or do not run the actor", slog.String("name", name))
 		}
 	}
@@ -104,6 +105,8 @@ func (c Configs) WarnOfKeys(dir, credentials string, log *slog.Logger) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(c)) {
 		if i := slices.IndexFunc(secrets, c[name].JobsCanRead); i >= 0 {
+			// Log: Whoever may use that pool may be able to take over the cluster. [Give the pool a
+			// user](pools.md#rights-of-jobs).
 			log.Warn("jobs can read the keys of this node", slog.String("pool", name),
 				slog.String("reason", "they can read "+secrets[i]+"; give the pool a user that cannot, see docs/pools.md"))
 		}

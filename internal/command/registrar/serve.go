@@ -104,6 +104,7 @@ func (s *server) run(cmd *cobra.Command, _ []string) error {
 	s.Ready = func(r daemon.Ready) error { return s.announce(cmd.OutOrStdout(), r) }
 	err = errors.Join(Explain(daemon.Registrar(ctx, s.Config), s.Config), s.readyFile.remove())
 	if err == nil && ctx.Err() != nil {
+		// Log: The registrar has shut down cleanly.
 		s.Logger.Info("registrar stopped", slog.Any("cause", context.Cause(ctx)))
 	}
 	return err

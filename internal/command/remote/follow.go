@@ -17,7 +17,9 @@ import (
 // A follower that has lost its run tries again every reattachPause, for reattachTime.
 const (
 	reattachPause = 250 * time.Millisecond
-	reattachTime  = 5 * time.Minute
+	// Limit (failures): Time in which a command tries to attach again: {}. The command exits with code 5, and the run
+	// goes on.
+	reattachTime = 5 * time.Minute
 )
 
 // Attach prints the output of the run with that id, and returns the error that [Exec] and [ExitStatus] would have

@@ -113,6 +113,8 @@ func parseID(name, text string) (id identity.UUID, err error) {
 func CancelStarted(ctx context.Context, n *cluster.Node, run journal.Run, cause error, log *slog.Logger) journal.Run {
 	run, err := runs.Client{Node: n}.CancelStarted(ctx, run, cause)
 	if err != nil {
+		// Log: A client canceled its request just as that started a run, and the run's node did not answer. Cancel the
+		// run by its id.
 		log.Warn("run not canceled", slog.String("run", run.ID.String()), slog.String("error", err.Error()))
 	}
 	return run

@@ -30,6 +30,7 @@ const read = cluster.Func[value.JSON, value.JSON]("announcement")
 // These constants limit one announcement.
 const (
 	maxBytes = 1 << 20
+	// Limit (mcp): Tools of one app: {}, in {maxBytes bytes}. The app's node does not start.
 	maxTools = 256
 )
 

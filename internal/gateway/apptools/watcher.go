@@ -24,8 +24,9 @@ const (
 	refreshTimeout = 5 * time.Second  // how long a client waits for a round
 	roundInterval  = 5 * time.Second  // how often a Watcher checks that the pools of its tools still run
 
-	maxAsking = 8        // how many actors are asked at once
-	maxTotal  = 16 << 20 // bytes of all different announcements
+	maxAsking = 8 // how many actors are asked at once
+	// Limit (mcp): Tools of all apps: {bytes}. The gateway leaves out further ones, and logs a warning.
+	maxTotal = 16 << 20 // bytes of all different announcements
 )
 
 // A Watcher follows the tools that nodes announce. It works in rounds, each of which looks at all announcements. It is
@@ -181,6 +182,8 @@ func (w *Watcher) update(ctx context.Context, n *cluster.Node, s *source) {
 		err := w.ask(ctx, s)
 		hasLeft := errors.Is(err, cluster.ErrNotFound) || errors.Is(err, cluster.ErrDraining)
 		if err != nil && !hasLeft && s.asked.IsZero() && ctx.Err() == nil {
+			// Log: The tools of an [app](agents.md) on the node `peer` are invalid or too large, or the node has not
+			// answered. The gateway asks a silent node again every 10 seconds.
 			w.log.Warn("announced tools not offered", slog.String("peer", s.actor.ID().Node.Name), slog.String("error", fmt.Sprintf("%.2000v", err)))
 		}
 		s.asked = time.Now()
@@ -238,6 +241,8 @@ func (w *Watcher) publish() {
 	tools, clashes := merge(slices.Collect(maps.Keys(offered)))
 	for _, clash := range clashes {
 		if _, isKnown := slices.BinarySearch(w.clashes, clash); !isKnown {
+			// Log: A [tool](agents.md) of an MCP server or an app is missing, has an invalid schema, or has the name of
+			// another. `reason` says which.
 			w.log.Warn("tool not offered", slog.String("reason", clash))
 		}
 	}

@@ -9,6 +9,8 @@ import (
 const (
 	// maxOutput is how many bytes of output a call returns: half from its start, and half from its end. The limit
 	// is low because all of it goes into the context of a model.
+	// Limit (mcp): Output that a tool returns: {bytes}. The middle is left out; `run_status` returns a run's output in
+	// pages.
 	maxOutput = 64 << 10
 
 	// maxProgress limits the bytes of a line that is sent as progress.

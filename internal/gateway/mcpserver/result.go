@@ -21,6 +21,8 @@ import (
 )
 
 // maxWhole is how many bytes a result may have that cannot be shortened: an image, or JSON.
+//
+// Limit (mcp): Image or JSON that a tool returns: {bytes}. The call fails.
 const maxWhole = 16 << 20
 
 // A result collects what the work of a tool produces, and makes the answer from it.

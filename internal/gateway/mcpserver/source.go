@@ -82,6 +82,8 @@ func (s *Server) ask(ctx context.Context, n *cluster.Node, from *source, since t
 		from.asked = time.Time{}
 	case err.Error() != from.failure:
 		from.failure = err.Error()
+		// Log: The `pool` has not listed its tools, so the gateway keeps the last list. Check that the pool runs with
+		// `protocol: mcp`.
 		s.cfg.Logger.Warn("tools not listed", slog.String("pool", from.pool), slog.String("error", from.failure))
 	}
 }

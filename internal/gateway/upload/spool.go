@@ -74,6 +74,8 @@ func (h *Held) Write(data []byte) (int, error) {
 		if err == nil {
 			return len(data), nil
 		}
+		// Log: An answer could not wait in a temporary file for the end of its upload, so nginx may stall that upload.
+		// Check `$TMPDIR`.
 		h.spool.Log.Warn("answer not held back", slog.Any("error", err))
 		h.release()
 	}

@@ -27,6 +27,7 @@ import (
 
 const (
 	// MaxEntries is how many files, directories and links an archive may have.
+	// Limit (pools): Number of a job's files: {} in each direction, with paths of {maxName bytes}. The job fails.
 	MaxEntries = 1_000_000
 	maxName    = 4096 // Linux takes no longer path.
 )

@@ -24,6 +24,8 @@ const (
 )
 
 // MaxRuns is how many runs one job may start. Its grant remembers each of them.
+//
+// Limit (runs): Runs that one job starts: {}. Status 403.
 const MaxRuns = 100_000
 
 // These are the reasons for which the open requests of a job are canceled.

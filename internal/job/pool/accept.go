@@ -22,6 +22,8 @@ type Accept struct {
 	MaxSize Bytes    `yaml:"max_size"`    // Limits the files of a job in each direction; if zero, 64 GiB.
 }
 
+// Limit (pools): Size of a job's files: {bytes} in each direction. The job fails with `job_limit`. Setting:
+// `accept.max_size`.
 func (a Accept) maxSize() Bytes { return cmp.Or(a.MaxSize, 64<<30) }
 
 // hasTmp reports whether each process gets a temporary directory.

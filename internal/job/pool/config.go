@@ -162,6 +162,8 @@ const (
 	maxCount = 1 << 29
 	maxTime  = 365 * 24 * time.Hour
 	// workerMemory is how much of the node's memory limit counts for one worker, unless Limits say more.
+	// Limit (pools): Workers of a pool: one per core, but at most one for each {bytes} of the node's memory limit. The
+	// next job waits. Setting: `workers`.
 	workerMemory = 64 << 20
 )
 
@@ -315,6 +317,8 @@ func (c Config) withDefaults() Config {
 	if c.Protocol == MCP { // A server may keep state between calls.
 		c.Workers, c.Keep = cmp.Or(c.Workers, len(c.Slots), 1), new(false)
 	}
+	// Limit (pools): Jobs that wait for a pool: {}, or with `concurrency` as many as can run. Further ones get
+	// `ErrBusy`, or status 429. Setting: `queue`.
 	queue := 64
 	if c.Concurrency > 1 {
 		c.Workers, c.Keep = cmp.Or(c.Workers, len(c.Slots), 1), new(true)
@@ -325,6 +329,7 @@ func (c Config) withDefaults() Config {
 	if c.Protocol != Lines {
 		c.DrainTimeout = max(0, cmp.Or(c.DrainTimeout, 30*time.Second))
 		c.Ping.Interval = max(0, cmp.Or(c.Ping.Interval, 5*time.Second))
+		// Limit (pools): Answer of an idle worker to a ping: {}. The worker is replaced. Setting: `ping.timeout`.
 		c.Ping.Timeout = cmp.Or(c.Ping.Timeout, 10*time.Second)
 	}
 	c.StartTimeout = c.StartTime()
@@ -349,6 +354,8 @@ func (c Config) withDefaults() Config {
 func (c Config) KeepsHistory() bool { return c.History == nil || *c.History }
 
 // StartTime returns how long a worker may take to be ready for jobs.
+//
+// Limit (pools): Start of a worker: {}. The worker is killed, and counts as failed. Setting: `start_timeout`.
 func (c Config) StartTime() time.Duration { return min(cmp.Or(c.StartTimeout, time.Minute), maxTime) }
 
 // defaultWorkers returns one worker per core, or fewer if the memory limit or the range of user ids is too

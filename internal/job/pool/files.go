@@ -89,6 +89,7 @@ func (p *Pool) removeLater(w *proc, remove func() error) bool {
 	p.wg.Go(func() {
 		defer p.storage.removals.Add(-1)
 		if err := remove(); err != nil {
+			// Log: Files of a job are left in the directory that the error names. Remove them.
 			p.log.Warn("temporary directory not removed", program, id, slog.String("error", err.Error()))
 		}
 	})

@@ -16,6 +16,8 @@ import (
 )
 
 const (
+	// Limit (pools): Keys of a pool with `per_key` on a node: {}. The longest idle key ends. If all are busy, the new
+	// key goes to another node, or waits. Setting: `workers`.
 	defaultKeys    = 100 // On one node.
 	defaultKeyIdle = 10 * time.Minute
 	maxKeyStart    = 5 * time.Minute // No entity may take longer to start.

@@ -63,11 +63,17 @@ func (m *meter) with(key attribute.Key, value string) metric.MeasurementOption {
 // observe registers the instruments that are read from Stats at each collection.
 func (m *meter) observe(api metric.Meter) error {
 	workers, err1 := api.Int64ObservableUpDownCounter(telemetry.MetricWorkers, metric.WithUnit("{worker}"), metric.WithDescription("Workers of pools."))
+	// Metric: Jobs that wait for a worker. Each counts at one of the pools of its name, and all queued runs of an owner
+	// count as one.
 	waiting, err2 := api.Int64ObservableUpDownCounter(telemetry.MetricWorkerJobsQueue, metric.WithUnit("{job}"), metric.WithDescription("Jobs that wait for a worker."))
+	// Metric: Jobs that the pool accepted or refused.
 	jobs, err3 := api.Int64ObservableCounter(telemetry.MetricWorkerJobs, metric.WithUnit("{job}"), metric.WithDescription("Jobs that were asked for."))
+	// Metric: Workers that crashed or did not start.
 	failed, err4 := api.Int64ObservableCounter(telemetry.MetricWorkersFailed, metric.WithUnit("{worker}"), metric.WithDescription("Workers that ended, or had to, though nobody had asked for it."))
 	running, err5 := api.Int64ObservableUpDownCounter(telemetry.MetricWorkerJobsRunning, metric.WithUnit("{job}"), metric.WithDescription("Jobs that workers are running."))
+	// Metric: 1 while the pool has no working worker, or cannot store files.
 	down, err6 := api.Int64ObservableUpDownCounter(telemetry.MetricPoolsDown, metric.WithUnit("{pool}"), metric.WithDescription("Pools without a working worker, or that cannot store files."))
+	// Metric: 1 while the pool is down because it cannot store files.
 	noStorage, err7 := api.Int64ObservableUpDownCounter(telemetry.MetricPoolsNoStorage, metric.WithUnit("{pool}"), metric.WithDescription("Pools that are down because they cannot store the files of jobs."))
 	if err := errors.Join(err1, err2, err3, err4, err5, err6, err7); err != nil {
 		return err

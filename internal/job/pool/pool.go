@@ -179,6 +179,8 @@ func (p *Pool) execute(o scheduler.Order) {
 		p.decide(o.Action == scheduler.Commit)
 	case scheduler.Probation:
 		p.wg.Go(func() {
+			// Log: Jobs fail in this `slot` and not in others, so it gets only trial jobs until one succeeds. If this
+			// lasts, check the slot's device.
 			p.log.Warn("worker keeps failing", slog.String("program", p.config().name()), slog.Int("slot", o.Slot))
 		})
 	}

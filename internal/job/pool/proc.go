@@ -229,8 +229,12 @@ func (p *Pool) report(w *proc) {
 	program, id := slog.String("program", w.cfg.name()), slog.Uint64("worker", w.id)
 	switch {
 	case w.failure != nil:
+		// Log: A worker crashed or did not start, and is replaced (with `per_key`, the entity `actor` ends); or a job's
+		// program did not start. If this repeats, check the command and its memory.
 		p.log.Warn("worker failed", program, id, slog.Int("slot", w.slot), w.failureAttr())
 	case w.cause == scheduler.Cancel && w.cfg.Protocol != Lines:
+		// Log: A worker was idle for `idle_timeout`, has retired, could not stay after a cancel, or has failed after
+		// one. `reason` says which, and names the thread or process that a canceled job has left.
 		p.log.Info("worker stopped", program, id, slog.String("reason", w.whyNotKept()),
 			slog.String("context", w.last.info.ID), slog.String("caller_id", w.last.info.CallerID))
 	case w.retired != "":
@@ -241,12 +245,14 @@ func (p *Pool) report(w *proc) {
 		p.log.Info("worker stopped", program, id, slog.String("reason", "it was idle for "+w.cfg.IdleTimeout.String()))
 	}
 	if n := w.exit.Leftovers; n > 0 {
+		// Log: Processes of a job went on after its program had ended, and were killed. Have the program wait for them.
 		p.log.Warn("processes left behind", program, id, slog.Int("processes", n))
 	}
 	if err := w.exit.TmpError; err != nil {
 		p.log.Warn("temporary directory not removed", program, id, slog.String("error", err.Error()))
 	}
 	if n := w.exit.Survivors; n > 0 {
+		// Log: Processes of a job hang in the kernel, often on a disk or a device. Check the machine.
 		p.log.Error("processes cannot be killed", program, id, slog.Int("processes", n))
 	}
 }

@@ -68,6 +68,8 @@ func probeDisk() error {
 
 // notStored ends j, whose files w could not store.
 func (p *Pool) notStored(w *proc, j *job, e *storageError) {
+	// Log: The node could not store a job's files in `dir`, so the program did not start. The disk is full or broken,
+	// or the job is too large for it.
 	p.log.Warn("files not stored", slog.String("program", w.cfg.name()), slog.String("context", j.info.ID), slog.String("caller_id", j.info.CallerID),
 		slog.String("dir", e.dir), slog.String("error", e.cause.Error()))
 	j.fail(e)
@@ -88,6 +90,8 @@ func (p *Pool) notStored(w *proc, j *job, e *storageError) {
 // watchStorage lets a pool that has failed because of e recover even if no job comes.
 func (p *Pool) watchStorage(e *storageError) {
 	s, program := &p.storage, slog.String("program", p.config().name())
+	// Log: Three jobs in a row could not store their files, or the disk is full. Make room in `dir`, or set `$TMPDIR`
+	// to another disk.
 	p.log.Warn("pool cannot store files", program, slog.String("dir", e.dir), slog.String("error", e.why()))
 	for {
 		u := s.use()
@@ -103,6 +107,7 @@ func (p *Pool) watchStorage(e *storageError) {
 		s.isWatched, s.isFull = isFailing, isFailing && isFull
 		p.mu.Unlock()
 		if !isFailing {
+			// Log: The pool no longer counts as failing.
 			p.log.Info("pool can store files again", program)
 			return
 		}

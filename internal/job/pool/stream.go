@@ -13,6 +13,7 @@ const (
 	// window is how many bytes of a job's messages are buffered in each direction, apart from the last message.
 	window = 256 << 10
 	// lastOutput is how many more bytes a canceled job may buffer, so that a slow opener does not delay its end.
+	// Limit (pools): Unread output of a canceled job: {bytes}. The job waits, and further output may be dropped.
 	lastOutput = 1 << 20
 	// pumpGrace is how long a worker that has answered may take to read messages that the opener had sent before.
 	pumpGrace = time.Second

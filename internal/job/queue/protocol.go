@@ -15,6 +15,7 @@ import (
 // Limits of the protocol.
 const (
 	// MaxWait is how long a queued run may wait for a worker.
+	// Limit (runs): Wait in the queue: {}. The run ends as `deadline`.
 	MaxWait = 7 * 24 * time.Hour
 	// MaxInline is the size of the largest request that a run carries itself. A larger one is stored as parts.
 	MaxInline = 16 << 10

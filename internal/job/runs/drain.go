@@ -112,6 +112,8 @@ func (m *Manager) moveAll() {
 			if err := move(line); err != nil {
 				if pause = retryPause; !hasWarned {
 					hasWarned = true
+					// Log: The node has queued runs in its memory, and neither the registrars nor another node take
+					// them. If it drains, update the registrars or start a node before `--drain-grace` is over.
 					m.log.Warn("queued runs wait for another node", slog.Int("runs", queued), slog.String("reason", err.Error()))
 				}
 			}

@@ -22,6 +22,9 @@ import (
 )
 
 // keepEnded is how long a run is kept after its end.
+//
+// Limit (runs): Time for which a node keeps an ended run: {}. The node forgets it; its log file and its record in the
+// history remain.
 const keepEnded = time.Hour
 
 // A Manager holds the runs of a node. It is safe for concurrent use.
@@ -346,6 +349,7 @@ func (m *Manager) finish(r *run, end End, isRefused bool, err error) {
 	end = r.End
 	m.mu.Unlock()
 	m.closeLog(r, end, result)
+	// Log: A [run](queue.md) is over. `outcome` says how it ended.
 	m.log.Info("run ended", slog.String("run", info.ID.String()), slog.String("actor", info.Actor.Name),
 		slog.String("endpoint", info.Endpoint), slog.String("by", info.By), slog.String("outcome", info.Verdict()))
 }

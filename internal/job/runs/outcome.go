@@ -15,6 +15,7 @@ import (
 
 // How many bytes are kept of the text of an error, and of its stack trace.
 const (
+	// Limit (history): Message and stack trace of a failed run: {bytes} and {maxStack bytes}. The middle is left out.
 	maxText  = 8 << 10
 	maxStack = 32 << 10
 )

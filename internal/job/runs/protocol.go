@@ -43,6 +43,8 @@ const (
 const Forever = time.Duration(math.MaxInt64)
 
 // DefaultTimeout is how long a run may take unless its [job.Spec] says otherwise.
+//
+// Limit (runs): Duration of a run: {}. The run is canceled. Setting: `--timeout`, `X-Request-Timeout`.
 const DefaultTimeout = 24 * time.Hour
 
 // ParseUnattended reads a duration like 30s, a number of seconds, or "forever". The result is for [job.Spec.Unattended].
@@ -61,6 +63,8 @@ func ParseUnattended(text string) (time.Duration, error) {
 }
 
 // maxLabel is how many bytes a label or a group may have.
+//
+// Limit (runs): Label or group of a run: {bytes}. The run is refused.
 const maxLabel = 255
 
 // CheckLabel returns an error if text cannot be a [job.Spec.Label].

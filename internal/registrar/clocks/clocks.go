@@ -20,6 +20,8 @@ import (
 )
 
 // Limit is how much two clocks may differ.
+//
+// Limit (cluster): Difference between the clocks of registrars: {}. `tandem registrar check` fails.
 const Limit = time.Second
 
 const (

@@ -24,6 +24,7 @@ func (r *registrar) canceller() func(context.Context, dashboard.Cancel) error {
 		ctx, stop := context.WithTimeout(ctx, cancelTimeout)
 		defer stop()
 		return r.node.use(ctx, 0, func(n *cluster.Node) error {
+			// Log: The user in `by` cancels something through the dashboard or the API.
 			r.cfg.Logger.Info("dashboard cancels", slog.String("actor", c.Actor.String()), slog.String("id", c.ID), slog.String("owner", c.Owner), slog.Bool("all", c.All), slog.String("by", c.By), slog.String("reason", c.Reason))
 			return cancel(n.As(ctx, c.By, identity.New()), n, c)
 		})

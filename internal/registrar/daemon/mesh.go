@@ -83,6 +83,7 @@ func (m *mesh) watch(now time.Time, s discovery.Status) {
 	if len(names) == 0 {
 		m.split.Store(nil)
 		if before != nil {
+			// Log: The split is over.
 			m.log.Info("linked again to the NATS of all registrars")
 		}
 		return
@@ -92,6 +93,7 @@ func (m *mesh) watch(now time.Time, s discovery.Status) {
 		", so nodes that use the one do not reach those that use the other; open that port between the registrars"
 	m.split.Store(&found)
 	if before == nil || before.text != found.text {
+		// Log: Nodes of one registrar do not reach those of another. Open the port in `reason`, usually 6222.
 		m.log.Error("the cluster is split", slog.String("reason", found.text))
 	}
 }
@@ -145,11 +147,14 @@ func (m *mesh) update(s discovery.Status) {
 	if err := m.broker.Link(all); err != nil {
 		if m.failed != err.Error() {
 			m.failed = err.Error()
+			// Log: The NATS server refused the list of other servers, and the registrar tries again. If `tandem
+			// registrar check` fails, restart the registrar.
 			m.log.Warn("not linked to the NATS of other registrars", slog.Any("routes", all), slog.Any("error", err))
 		}
 		return // The next update tries again.
 	}
 	m.routes, m.failed = routes, ""
+	// Log: The list of NATS servers to link to has changed.
 	m.log.Info("linked to the NATS of other registrars", slog.Any("routes", all))
 }
 
@@ -158,6 +163,8 @@ func (m *mesh) renew() {
 	for server, route := range m.routes {
 		if !m.broker.IsLinked(server) {
 			if err := m.broker.Renew(route); err != nil {
+				// Log: The NATS server refused a change after keys were replaced. If `tandem registrar check` fails,
+				// restart the registrar.
 				m.log.Warn("cannot renew the password for the NATS of another registrar", slog.String("route", route), slog.Any("error", err))
 			}
 		}

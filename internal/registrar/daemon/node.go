@@ -122,6 +122,7 @@ func (s *sharedNode) closeNode() {
 		return
 	}
 	if err := s.node.Close(); err != nil { // Only log the error: it changes the result of no user.
+		// Log: There is nothing to do. Cancels and pages are not affected.
 		s.log.Warn("node of the dashboard did not close", slog.Any("error", err))
 	}
 	s.node = nil

@@ -65,6 +65,8 @@ func (w *witness) load(dir string) {
 
 func (w *witness) report(err error) {
 	if err != nil {
+		// Log: The file `node-ports` in `--state-dir` cannot be read or written. If a node dies while this registrar is
+		// away, its runs stay `unknown`.
 		w.log.Warn("ports of nodes not kept", slog.Any("error", err))
 	}
 }

@@ -224,5 +224,6 @@ func (d *Dashboard) retryBatch(r *http.Request, u user) (result batches.Retried,
 }
 
 func (d *Dashboard) logChange(r *http.Request, s batches.Selection) {
+	// Log: The user in `by` pauses, resumes or repeats the batch `id`, as `action` says.
 	d.cfg.Logger.Info("dashboard changes a batch", slog.String("id", s.ID.String()), slog.String("action", path.Base(r.Pattern)), slog.String("by", web.Caller(r.Context())))
 }

@@ -17,7 +17,8 @@ import (
 
 // Limits of a list of runs.
 const (
-	usualRuns   = 100
+	usualRuns = 100
+	// Limit (history): Runs that the dashboard lists or cancels at once: {}. Cancel their batch or their owner instead.
 	maxRuns     = 1000
 	scanPage    = 2048   // How many runs are read at once.
 	maxSearched = 16_000 // How many are read for one answer, if a filter has no index.

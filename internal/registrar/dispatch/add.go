@@ -14,8 +14,11 @@ import (
 )
 
 const (
-	entryCost = 768      // Roughly the bytes that a run takes in the store, without its request.
-	maxMemory = 64 << 20 // Bytes of the dispatcher's own memory for waiting runs.
+	entryCost = 768 // Roughly the bytes that a run takes in the store, without its request.
+	// Limit (runs): Room for queued runs: three quarters of the history, with {entryCost bytes} and the request for
+	// each run; {bytes} of a registrar's memory. The start gets 429; the last eighth is kept for owners with few runs.
+	// Setting: `--history-size`, `--max-queued`.
+	maxMemory = 64 << 20 // Bytes of the dispatcher's own memory: 2.7 million runs, or 120,000 with groups.
 	timerCost = 96       // What a run adds to that if it needs a reader.
 )
 
@@ -104,6 +107,8 @@ func (s *session) add(a *queue.Add) queue.Answer {
 	s.joinSweeps(e)
 	if _, lasts := s.cfg.Room(); !lasts && !s.warned {
 		s.warned = true
+		// Log: The registrars have neither `--state-dir` nor `--database`, so the [queue](queue.md) does not outlast
+		// them.
 		s.cfg.Logger.Warn("queued runs end with the last registrar", slog.String("reason", "give the registrars --state-dir or --database"))
 	}
 	return queue.Answer{Run: publicRun(e)}

@@ -96,6 +96,8 @@ func (d *Dispatcher) run(ctx context.Context) {
 		err = d.serve(ctx, term)
 		term.Close()
 		if ctx.Err() == nil {
+			// Log: The registrar has lost the others, or its store. Another one takes over if it can; otherwise queued
+			// runs wait.
 			d.cfg.Logger.Warn("no longer serves the queue", slog.Any("error", err))
 		}
 		if sleep.For(ctx, termPause) != nil {

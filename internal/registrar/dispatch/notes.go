@@ -15,9 +15,11 @@ import (
 
 // Limits of notes.
 const (
-	maxPools    = 4096
-	keepPool    = 30 * 24 * time.Hour // How long a name is known after its last actor.
-	renewPool   = 24 * time.Hour      // How often that is written down while it has one.
+	// maxPools is for how many names the queue accepts runs without a live actor. Further names need one.
+	maxPools  = 4096
+	keepPool  = 30 * 24 * time.Hour // How long a name is known after its last actor.
+	renewPool = 24 * time.Hour      // How often that is written down while it has one.
+	// Limit (runs): Batches that are paused or limited: {}. Status 429.
 	maxSettings = 16 << 10
 	keepSetting = time.Hour       // How long the setting of a batch outlasts its last run.
 	keepLoose   = 2 * time.Minute // How long a part waits for its run.

@@ -92,6 +92,7 @@ func (h *History) deliverCancels(node identity.NodeID) {
 		defer stop()
 		isTaken, err := h.collector.DeliverCancels(ctx, node.UUID, cancels)
 		if err == nil && !isTaken {
+			// Log: A node that missed cancels is back, but its release is too old to take them. Cancel its runs again.
 			h.log.Warn("kept cancels not delivered", slog.String("node", node.String()), slog.Int("cancels", len(cancels)))
 		}
 		return err == nil

@@ -17,6 +17,7 @@ import (
 // Limits and intervals of declaring runs lost.
 const (
 	// maxSilence is how long the runs of a silent node stay unknown. No queued run waits longer than that.
+	// Limit (failures): Time for which the runs of a silent node stay `unknown`: {}. They become `lost`.
 	maxSilence = 7 * 24 * time.Hour
 	// evictedAfter is when a silent node counts as evicted. The registry evicts none while very many are silent.
 	evictedAfter = 15 * time.Second

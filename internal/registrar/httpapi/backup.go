@@ -74,9 +74,12 @@ func (s *Server) getBackup(ctx context.Context, in *backupInput) (*huma.StreamRe
 		}
 		web.SetWriteTimeout(r, backupTimeout)
 		if err := s.sendBackup(ctx, w, doubt); err != nil {
+			// Log: The client has left or stalled, the registrar is stopping, or the history cannot be read. The client
+			// knows it.
 			s.cfg.Logger.Warn("backup is not complete", slog.String("by", web.Caller(ctx)), slog.Any("error", err))
 			panic(http.ErrAbortHandler) // Without a flush, which would wait for a slow client.
 		}
+		// Log: The user in `by` has received a [backup](history.md), with the arguments and results of all owners.
 		s.cfg.Logger.Info("backup is sent", slog.String("by", web.Caller(ctx)))
 	}}, nil
 }

@@ -18,7 +18,8 @@ import (
 
 const (
 	defaultWait = 5 * time.Minute
-	maxWait     = 10 * time.Minute
+	// maxWait is the longest wait of a query for a change, before a jitter of up to a sixteenth is added.
+	maxWait = 10 * time.Minute
 )
 
 // Blocking makes a query wait for a change.

@@ -19,6 +19,9 @@ import (
 // This file explains ids of which events say nothing: batches, jobs that wait, and calls that have not ended.
 
 // maxBatchRuns is how many of the newest runs of a batch an explanation reads.
+//
+// Limit (history): Runs of a batch that `tandem explain` reads: the newest {}. If only older runs have failed, the
+// outcome is `unknown`; `tandem wait` reads all.
 const maxBatchRuns = 1000
 
 // readBatch returns the runs that decide the outcome of a batch. doubt says why there may be others.

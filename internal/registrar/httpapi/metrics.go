@@ -57,7 +57,8 @@ func counter(name, help string) description {
 func textName(name string) string { return strings.ReplaceAll(name, ".", "_") }
 
 var (
-	metricEntries   = gauge(textName(telemetry.MetricRegistryEntries), "Registered actors, by the state of their nodes.", "state")
+	metricEntries = gauge(textName(telemetry.MetricRegistryEntries), "Registered actors, by the state of their nodes.", "state")
+	// Metric: Nodes that are up, suspect, or were evicted recently.
 	metricNodes     = gauge("tandem_registry_nodes", "Nodes, by state.", "state")
 	metricVersions  = gauge("tandem_registry_versions", "Live nodes and registrars, by their version of Tandem.", "role", "version")
 	metricEvictions = counter(textName(telemetry.MetricEvictions)+"_total", "Actors whose nodes were evicted.")
@@ -66,13 +67,14 @@ var (
 	metricDropped   = counter("tandem_registry_dropped_total", "Messages that were dropped because too many came at once.")
 	metricMalformed = counter("tandem_registry_malformed_total", "Messages that could not be read, or that their sender was not allowed to send.")
 	metricMembers   = gauge(textName(telemetry.MetricMembers), "Known registrars, including this one, by state.", "state")
-	metricHealth    = gauge("tandem_registrar_health_score", "Health score of the gossip; 0 is healthy.")
-	metricDegraded  = gauge("tandem_registrar_degraded", "1 if answers may be out of date, or dead nodes are not evicted.")
-	metricReady     = gauge("tandem_registrar_ready", "1 if /readyz passes.")
-	metricDraining  = gauge("tandem_registrar_draining", "1 if the registrar drains and leaves queries to others.")
-	metricExpiry    = gauge(textName(telemetry.MetricCertificateExpiry)+"_seconds", "When the certificate or one of its authorities expires, in Unix time.")
-	metricWatchers  = gauge("tandem_registrar_watchers", "Open streams.")
-	metricWaiters   = gauge("tandem_registrar_waiters", "Queries that wait for a change.")
+	// Metric: 0 if gossip is answered in time. From 3 on, the registrar evicts no node.
+	metricHealth   = gauge("tandem_registrar_health_score", "Health score of the gossip; 0 is healthy.")
+	metricDegraded = gauge("tandem_registrar_degraded", "1 if answers may be out of date, or dead nodes are not evicted.")
+	metricReady    = gauge("tandem_registrar_ready", "1 if /readyz passes.")
+	metricDraining = gauge("tandem_registrar_draining", "1 if the registrar drains and leaves queries to others.")
+	metricExpiry   = gauge(textName(telemetry.MetricCertificateExpiry)+"_seconds", "When the certificate or one of its authorities expires, in Unix time.")
+	metricWatchers = gauge("tandem_registrar_watchers", "Open streams.")
+	metricWaiters  = gauge("tandem_registrar_waiters", "Queries that wait for a change.")
 
 	metricHistoryBytes   = gauge("tandem_history_size_bytes", "Bytes of the history's file that are in use.")
 	metricHistoryOldest  = gauge("tandem_history_oldest_seconds", "How far back the history reaches, in Unix time.")

@@ -15,6 +15,7 @@ const (
 	// labelPool has the name of a queue. The metrics of pools have the same label, so queries can join them.
 	labelPool = "tandem_pool"
 	// maxQueueLabels is how many names get series.
+	// Limit (cluster): Queues that have metrics: the {} with the most runs. The others are only counted.
 	maxQueueLabels = 1000
 	// scrapeWait is how long a scrape waits for the dispatcher.
 	scrapeWait = time.Second
@@ -22,16 +23,21 @@ const (
 
 var (
 	metricQueueDispatcher = gauge("tandem_queue_dispatcher", "1 if a registrar serves the queue. Otherwise the other metrics of the queue are missing.")
-	metricQueueLasts      = gauge("tandem_queue_lasts", "1 if the queue is in a state directory or a database.")
-	metricQueueBytes      = gauge("tandem_queue_size_bytes", "How much room the waiting runs take.")
-	metricQueueMaxBytes   = gauge("tandem_queue_max_bytes", "The size at which further runs are refused.")
-	metricQueueOmitted    = gauge("tandem_queue_names_omitted", "Names that have no series, because there are too many.")
+	// Metric: 1 if the queue is in a state directory or a database. A registrar cannot tell whether that directory
+	// outlives its pod.
+	metricQueueLasts    = gauge("tandem_queue_lasts", "1 if the queue is in a state directory or a database.")
+	metricQueueBytes    = gauge("tandem_queue_size_bytes", "How much room the waiting runs take.")
+	metricQueueMaxBytes = gauge("tandem_queue_max_bytes", "The size at which further runs are refused.")
+	metricQueueOmitted  = gauge("tandem_queue_names_omitted", "Names that have no series, because there are too many.")
 
 	metricQueueWaiting = gauge("tandem_queue_runs_waiting", "Queued runs that have not begun.", labelPool)
+	// Metric: Waiting runs that need only a worker. The others are on hold, or wait for their group or batch.
 	metricQueueReady   = gauge("tandem_queue_runs_ready", "Waiting runs that need only a worker.", labelPool)
 	metricQueueHeld    = gauge("tandem_queue_runs_held", "Waiting runs that are on hold after a restore.", labelPool)
 	metricQueueRunning = gauge("tandem_queue_runs_running", "Runs from the queue that nodes have now.", labelPool)
-	metricQueueAge     = gauge("tandem_queue_oldest_age_seconds", "How long the oldest run has waited; 0 if none waits.", labelPool)
+	// Metric: How long the oldest run has waited, even if it is not ready; 0 if none waits.
+	metricQueueAge = gauge("tandem_queue_oldest_age_seconds", "How long the oldest run has waited; 0 if none waits.", labelPool)
+	// Metric: Pools and other actors that have the name.
 	metricQueueActors  = gauge("tandem_queue_actors", "Actors that have the name.", labelPool)
 	metricQueueFailing = gauge("tandem_queue_failing_nodes", "Nodes whose runs fail where those of other nodes do not.", labelPool)
 )

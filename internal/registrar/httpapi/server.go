@@ -111,6 +111,7 @@ type Config struct {
 
 func (c Config) withDefaults() Config {
 	c.Heartbeat = cmp.Or(c.Heartbeat, web.Heartbeat)
+	// Limit (cluster): Open streams of a registrar's HTTP API: {}. Status 503.
 	c.MaxWatchers = cmp.Or(c.MaxWatchers, 256)
 	c.MaxWaiters = cmp.Or(c.MaxWaiters, 1024)
 	c.Version = cmp.Or(c.Version, "unknown")

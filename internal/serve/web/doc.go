@@ -17,13 +17,17 @@ const (
 
 // Limits of every server.
 const (
-	WriteTimeout      = 10 * time.Second // for a client that reads nothing of a response
-	BodyTimeout       = 5 * time.Second  // for reading the body of a request, unless a [Body] reads it
-	Heartbeat         = 15 * time.Second // between heartbeats on an idle stream
+	// Limit (gateway): Pause in reading other answers: {}. The connection is closed, and its work is canceled. Setting:
+	// `X-Tandem-Max-Pause`.
+	WriteTimeout = 10 * time.Second // for a client that reads nothing of a response
+	BodyTimeout  = 5 * time.Second  // for reading the body of a request, unless a [Body] reads it
+	Heartbeat    = 15 * time.Second // between heartbeats on an idle stream
+	// Limit (gateway): Silence of a client's machine: {}. The connection is closed, and its work is canceled.
 	ClientTimeout     = 20 * time.Second // until an unresponsive client machine counts as gone
 	readHeaderTimeout = 5 * time.Second
 	idleTimeout       = 2 * time.Minute
-	maxHeaderBytes    = 16 << 10
+	// Limit (gateway): Headers of a request: {bytes}. Status 431.
+	maxHeaderBytes = 16 << 10
 )
 
 // ClientIdleTimeout is how long our clients keep an idle connection. A server closes one that has had no request

@@ -78,5 +78,8 @@ func (g *Guard) logRefusal(r *http.Request, status int, log *slog.Logger) {
 	if owner != "" {
 		log = log.With(slog.String("owner", owner))
 	}
+	// Log: The client at `from` got 401 or 403; `reason` is `missing`, `unknown`, `expired`, or `not allowed` with the
+	// token's `owner`. Each reason is logged at most once in 10 seconds, `omitted` counts the rest, and the token is
+	// never logged.
 	log.Warn("token refused", slog.String("reason", reasonNames[why]), slog.String("from", r.RemoteAddr), slog.Int("omitted", omitted))
 }

@@ -62,10 +62,12 @@ func (g *Guard) Protect(h http.Handler, log *slog.Logger) http.Handler {
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		// This deadline covers what net/http itself writes.
 		if err := w.renew(); err != nil {
+			// Log: Usually the client has just disconnected. There is nothing to do.
 			log.Warn("connection has no write deadline", slog.Any("error", err))
 		}
 		if r.ContentLength != 0 { // Do not wait for a body that arrives slowly or never.
 			if err := w.control.SetReadDeadline(time.Now().Add(BodyTimeout)); err != nil {
+				// Log: Usually the client has just disconnected. There is nothing to do.
 				log.Warn("connection has no read deadline", slog.Any("error", err))
 			}
 		}

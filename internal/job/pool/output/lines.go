@@ -7,6 +7,8 @@ import (
 
 // MaxLine limits the bytes in a line of a program's output. With NATS's default settings, such a line fits into
 // a message.
+//
+// Limit (pools): Line of a program's output: {bytes}, except with `tandem exec`. The job fails.
 const MaxLine = 1<<20 - 4<<10
 
 // maxUpdate is the size above which a redrawn line is sent at its next carriage return, even if more has come.

@@ -133,6 +133,7 @@ func (e *Echo) Write(line []byte) (int, error) {
 	}
 	attr := slog.String("line", strings.TrimSuffix(string(text), "\n"))
 	if id, caller, isJob := strings.Cut(job, "/"); ok && isJob {
+		// Log: A line that a worker printed. The pool's setting `quiet` turns these off.
 		e.Log().Info("worker output", attr, slog.String("context", id), slog.String("caller_id", caller))
 	} else if ok {
 		e.Log().Info("worker output", attr)

@@ -34,6 +34,8 @@ const (
 	suffix = ".log"
 
 	// DefaultSize is how many bytes the logs of a node may take, unless another size is set.
+	// Limit (runs): Logs of runs on a node: {bytes}, in {maxFiles} files. The oldest are removed. Setting:
+	// `--run-log-size`.
 	DefaultSize = 10 << 30
 	// MinSize is the least size that holds a few segments.
 	MinSize = 4 * segmentSize
@@ -179,6 +181,7 @@ func (d *Dir) warn(err error) {
 	}
 	d.mu.Unlock()
 	if isDue {
+		// Log: The node cannot write or read a file in `--run-log-dir`. Check the disk.
 		d.log.Warn("logs of runs are incomplete; the runs go on", slog.String("directory", d.path), slog.String("error", err.Error()))
 	}
 }

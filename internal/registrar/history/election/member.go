@@ -124,6 +124,8 @@ func (m *Member) Problem() error {
 func (m *Member) Warn() {
 	err := m.Problem()
 	if hadWarned := m.hasWarned.Swap(err != nil); err != nil && !hadWarned {
+		// Log: Queued runs wait, or will after one more failure. Start the other registrars, or set `--voters` to the
+		// number that remain.
 		m.cfg.Logger.Warn("the queue counts registrars that have left", slog.Any("error", err))
 	}
 }

@@ -217,6 +217,8 @@ func (t *term) begin(c *candidacy) error {
 		}
 	}
 	if t.held > 0 {
+		// Log: They may have run already: too many registrars lost their history at once (`all`), or one returned after
+		// the records of their ends had expired. Cancel those that have run, and then run `tandem queue release`.
 		t.m.cfg.Logger.Warn("queued runs are put on hold", slog.Int("runs", t.held), slog.Bool("all", wasHolding))
 	}
 	t.hasBegun.Store(true)

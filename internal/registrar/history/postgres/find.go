@@ -45,6 +45,8 @@ func (s *Store) ask(ctx context.Context, query func(context.Context) error) erro
 		return errors.New("the database of the history does not answer in time")
 	default:
 		signal(s.health.wake)
+		// Log: The database has refused a read, or has a damaged row. The client is told that its answer may be
+		// incomplete.
 		s.cfg.Logger.Warn("history is not read", slog.Any("error", s.cfg.Address.explain(err)))
 		return errors.New("the database of the history cannot be read; the log of the registrar says why")
 	}

@@ -204,6 +204,8 @@ func (s *Store) look(ctx context.Context) (sum summary, err error) {
 	}
 	isHeld, err := adopt(ctx, s.own, sum.origin)
 	if isHeld {
+		// Log: The [database](postgresql.md) is a copy, or was filled from too few registrars. Cancel the runs that
+		// have run, and then run `tandem queue release`.
 		s.cfg.Logger.Warn("database may lack the latest changes, so its queued runs are on hold", slog.String("database", s.cfg.Address.String()))
 	}
 	return sum, err

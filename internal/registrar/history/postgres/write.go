@@ -194,6 +194,8 @@ func (s *Store) write() {
 	var loggedAt time.Time
 	for {
 		if dropped := s.buffer.droppedSoFar(); dropped > logged && time.Since(loggedAt) > time.Minute {
+			// Log: The registrar's buffer is full, so `tandem explain` may lack these `count` events. Nodes repeat
+			// their reports of runs.
 			s.cfg.Logger.Warn("events are dropped, because the database does not take them", slog.Uint64("count", dropped-logged))
 			logged, loggedAt = dropped, time.Now()
 		}

@@ -9,6 +9,8 @@ import (
 )
 
 // KeyAge is how long a key lasts after its claim, and after the end of its run.
+//
+// Limit (history): Life of a run's idempotency key: {} after the run's end. The same key may then start a new run.
 const KeyAge = 24 * time.Hour
 
 // capacity returns how many bytes of a limit entries may use. The rest is for the pages that a transaction needs before

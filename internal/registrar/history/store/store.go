@@ -19,7 +19,10 @@ import (
 
 // Defaults and limits of a [Config].
 const (
-	DefaultAge           = 30 * 24 * time.Hour
+	// Limit (history): Age of records: {}. Older ones are removed. Setting: `--history-age`.
+	DefaultAge = 30 * 24 * time.Hour
+	// Limit (history): Size of the history: {bytes}, or {DefaultTemporarySize bytes} without `--state-dir`. Routine
+	// records go first, then those of the owner who uses most. Open runs and keys stay. Setting: `--history-size`.
 	DefaultSize          = 2 << 30
 	DefaultTemporarySize = 128 << 20 // The directory for temporary files may be in memory.
 	MinSize              = 16 << 20
@@ -115,12 +118,15 @@ func (s *Store) usableFile() (f *file, err error) {
 	}
 	if errors.As(err, new(*brokenError)) && s.cfg.Dir != "" {
 		aside := s.placeAside(isSalvaging || wasSalvaging(path))
+		// Log: The registrar has moved the file to `moved_to`, reads what it can from there, and copies the rest from
+		// other registrars. Check the disk.
 		s.cfg.Logger.Error("history is damaged, and begins anew", slog.String("file", path), slog.String("moved_to", aside), slog.Any("error", err))
 		if err = os.Rename(path, aside); err == nil {
 			f, err = s.openFile(s.cfg.Dir)
 		}
 	}
 	if errors.As(err, new(newerError)) {
+		// Log: The registrar leaves the file alone, and uses a temporary one. Update it, or move the file away.
 		s.cfg.Logger.Error("history is of a later release, and is not used", slog.String("file", path), slog.Any("error", err))
 		s.mu.Lock()
 		s.refusal = fmt.Errorf("%s is not used: %w; update the registrar, or move the file away", path, err)

@@ -240,8 +240,11 @@ func (s *Store) settle(err error) {
 		done(err)
 	}
 	if err != nil && was == nil {
+		// Log: The registrar works on, and keeps the latest records in memory. Check the space in `--state-dir`
+		// (without one, in `$TMPDIR`), or the database that `error` names.
 		s.cfg.Logger.Error("history is not saved", slog.Any("error", err))
 	} else if err == nil && was != nil {
+		// Log: The registrar can write its history again.
 		s.cfg.Logger.Info("history is saved again")
 	}
 }
