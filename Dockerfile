@@ -5,7 +5,7 @@ COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 # Without cgo the binaries need no libc; without paths and with the revision
-# they can be built again and compared. docs/install.md explains the tag.
+# they can be built again and compared. tools/dist/goreleaser.yaml explains the tag.
 ENV CGO_ENABLED=0
 RUN go build -tags grpcnotrace -trimpath -ldflags="-s -w" -o /out/bin/ ./cmd/tandem ./cmd/node ./cmd/registrar ./cmd/shim
 

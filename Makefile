@@ -13,7 +13,7 @@ TIMES = 1
 # The trials of e2e have real timeouts, so they run after the simulations, which keep the processors busy.
 TURNS = '$(filter-out ./e2e/,$(LONG))' ./e2e
 
-.PHONY: all lint api docs site test test-race test-long pictures conformance mcp-conformance tools backends bench soak fuzz image version dist e2e-dist e2e-k8s e2e-ops
+.PHONY: all lint api docs site recording test test-race test-long pictures conformance mcp-conformance tools backends bench soak fuzz image version dist e2e-dist e2e-k8s e2e-ops
 
 all: lint test
 
@@ -31,6 +31,9 @@ docs: ## Write docs/settings.md, and name the rows that docs/logs.md and docs/me
 site: ## The manual as a site with search, in bin/site.
 	tools/site/build
 
+recording: ## The README's recording of tandem demo, in docs/demo.svg. It needs Node.js.
+	tools/site/recording
+
 test: ## Every test, under the race detector, in random order.
 	go test -race -shuffle=on ./...
 
@@ -42,7 +45,7 @@ test-long: ## The long trials. TIMES multiplies their seeds and sizes; PKG picks
 		TANDEM_TEST_LONG=$(TIMES) go test -run '^TestLong' -count 1 -vet=off -timeout $$((15 * $(TIMES)))m $$packages $(ARGS) || status=1; \
 	done; exit $$status
 
-pictures: ## Pictures of all pages of the dashboard in bin/pictures, and the README's.
+pictures: ## Pictures of all pages of the dashboard in bin/pictures, and the manual's.
 	mkdir -p bin/pictures
 	TANDEM_TEST_LONG=1 go test ./e2e -run 'Dashboard_(everyPage|screenshot)' -pictures $(CURDIR)/bin/pictures -screenshot $(CURDIR)/docs/dashboard.png
 

@@ -135,9 +135,9 @@ func TestLongDashboard_hostileTextsStayText(t *testing.T) {
 	}
 }
 
-var screenshot = flag.String("screenshot", "", "file for the README's picture of the dashboard")
+var screenshot = flag.String("screenshot", "", "file for the manual's picture of the dashboard")
 
-// The README's picture is one of the real page, over a real cluster.
+// The manual's picture is one of the real page, over a real cluster.
 func TestDashboard_screenshot(t *testing.T) {
 	if *screenshot == "" {
 		t.Skip("no -screenshot FILE")

@@ -14,7 +14,9 @@ builds:
     targets: [PLATFORMS]
     env: [CGO_ENABLED=0]
     flags: [-trimpath]
-    tags: [grpcnotrace] # docs/install.md explains it.
+    # The tag leaves out a debug page of gRPC that Tandem never serves, and then the linker can drop unused methods. With it
+    # and without cgo, the command is an eighth smaller and starts 2 ms sooner, and a server takes 5 MB less memory.
+    tags: [grpcnotrace]
     ldflags: [-s -w]
     mod_timestamp: "{{ .Env.SOURCE_DATE_EPOCH }}"
   - {<<: *command, id: node, main: ./cmd/node, binary: node}

@@ -61,8 +61,11 @@ func execCommand() *cobra.Command {
 A program gets the arguments after --, and its exit status is that of this command. Ctrl-C
 cancels the work, wherever it runs.
 
-The manual has the rules, also for files, batches and runs:
-https://github.com/tandem-actors/tandem/blob/main/docs/exec.md`,
+Without ENDPOINT, it runs the endpoint "run", or else the one with the actor's name. Text is
+printed as lines and other values as JSON, with the result last.
+
+The manual shows how to use it, and goes on to files, batches and runs:
+https://github.com/tandem-actors/tandem/blob/main/docs/first-job.md`,
 		Example: `  node exec echo --json '"hello"'
   node exec thumbnails -- --width 100 /data/cat.jpg
   node exec images/resize --json '{"width": 100}' --timeout 10s
