@@ -36,7 +36,7 @@
 // JSON has no bytes, and no keys that are numbers. An endpoint that is called and needs
 // them can be sent application/octet-stream or application/cbor, and answers in the same
 // type. Accept can ask for JSON after bytes, and for bytes after JSON. Streams carry
-// bytes of any size, in frames with raw bytes or without frames; see docs/streams.md and package upload.
+// bytes of any size, in frames with raw bytes or without frames; see docs/gateway.md and package upload.
 //
 // # Limits
 //

@@ -22,7 +22,10 @@ export interface CallOptions extends WorkOptions, InstanceOptions {
 }
 
 export interface StreamOptions extends WorkOptions, InstanceOptions {
-  /** Values or bytes to send, after which the input ends. Without it, use `send` and `endInput` of the job. */
+  /**
+   * Values or bytes to send, after which the input ends; bytes count as one stream, and may be cut anywhere. Without
+   * it, use `send` and `endInput` of the job.
+   */
   input?: Source;
 }
 
@@ -30,7 +33,27 @@ type Inputs<T> = Iterable<T> | AsyncIterable<T>;
 type Mapper<Input, Result> = Target | ((input: Input, signal: AbortSignal) => Promise<Result>);
 type MapCallOptions = MapOptions & Pick<WorkOptions, "timeout" | "onBehalfOf">;
 
-/** Runs work in a cluster, through a gateway. One client serves any number of jobs at once, and needs no closing. */
+/**
+ * Runs work in a cluster, through a gateway. One client serves any number of jobs at once, and needs no closing.
+ *
+ * The constructor chooses the cluster, and throws a TypeError if it finds none or a saved file is damaged. It uses no
+ * local or saved cluster if `$TANDEM_CLUSTER` or `$REGISTRAR_ADDR` is set, because these may mean another one. A new
+ * saved token applies within a second. If the gateway or its certificate authority changes, as after a restart of
+ * `tandem local`, create a new client.
+ *
+ * The client uses a saved token and authority only for their own cluster, and then trusts no other authority. Those
+ * requests go through `node:https`. To use your own dispatcher of `fetch`, pass `url` and `token`.
+ *
+ * Without a timeout, a request waits as long as the gateway lives. A gateway that is silent for 30 seconds counts as
+ * lost. Behind a load balancer, another gateway may answer for it, so give the balancer a timeout.
+ *
+ * In a pool with `calls`, each request has the token of the job that makes it. A request from code that runs for no
+ * job, or for one that has ended, throws Denied. A request that begins after the job's cancel goes on, so a handler can
+ * clean up.
+ *
+ * If the program has registered a context manager with `@opentelemetry/api`, work joins the active span and gets the
+ * active baggage.
+ */
 export class Client {
   readonly #route: Route;
 
@@ -49,7 +72,15 @@ export class Client {
     return { ...job, ...activeTrace(job, this.#route.options.headers) };
   }
 
-  /** Calls an endpoint, and returns its result. */
+  /**
+   * Calls an endpoint, and returns its result.
+   *
+   * Values are JSON. Integers beyond ±(2^53 - 1) arrive as BigInts, and smaller BigInts as numbers. A number that a
+   * Node.js worker sends stays a number, however large.
+   *
+   * An argument or result that is a `Uint8Array` travels as raw bytes, and so does an argument that is a `Blob`. Bytes
+   * inside a JSON value become base64 text.
+   */
   async call<Result = unknown>(target: Target, arg?: unknown, options: CallOptions = {}): Promise<Result> {
     return call(this.#gateway(options), this.#parent(), target, arg, options);
   }
@@ -63,7 +94,13 @@ export class Client {
     return openWork(this.#gateway(options), actorRequest(target, arg), this.#parent(), options);
   }
 
-  /** Runs the program of a pool to its end. */
+  /**
+   * Runs the program of a pool to its end. It throws ExitError if the exit status is not 0.
+   *
+   * If a node has no room for the files of `send`, `exec` tries the other nodes. That needs `send` and `input` to be
+   * readable twice: strings, bytes, Blobs or the result of `fromDisk`. With streams, or if no node has room, it throws
+   * Unavailable with the code `no-storage`.
+   */
   async exec(pool: Pool, args: readonly string[] = [], options: ExecOptions = {}): Promise<Completed> {
     const hasInput = options.input !== undefined;
     const ledger = options.into && new Ledger(options.fetch);
@@ -130,7 +167,10 @@ export class Client {
     return map((input, signal) => call<Result>(gateway, parent, work, input, { signal, timeout }), inputs, options);
   }
 
-  /** Starts an endpoint as a run, which goes on without this client. */
+  /**
+   * Starts an endpoint as a run, which goes on without this client. It returns when a worker has taken the run, or with
+   * `queue` at once.
+   */
   async start(target: Target, arg?: unknown, options: runs.StartOptions = {}): Promise<runs.Run> {
     return runs.start(this.#gateway(options), actorRequest(target, arg), this.#parent(), options);
   }

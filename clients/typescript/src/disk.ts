@@ -61,8 +61,9 @@ async function* walk(file: string, named: string, path: string): AsyncGenerator<
 /**
  * Returns a function that writes fetched files below a directory, for the option `into`. A file replaces an older one
  * only when it is whole, and never one that has changed during the call. The result then goes beside that file, and the
- * function throws FetchConflict at its end. docs/files.md#fetching has the rules, in which toDisk(".") is the default
- * destination. The function writes through no link, and refuses paths and links that lead out.
+ * function throws FetchConflict at its end. The rules are those of `tandem exec --fetch`: toDisk(".") is its default
+ * destination, and any other directory is like `--into`. The function writes through no link, and refuses paths and
+ * links that lead out.
  */
 export function toDisk(directory: string): (entries: AsyncIterable<Entry>) => Promise<void> {
   return async (entries: AsyncIterable<Marked>) => {

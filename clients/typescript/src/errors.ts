@@ -20,7 +20,7 @@ export interface Problem {
 /** The base of all errors that come from a cluster or from the connection to it. */
 export class TandemError extends Error {
   override name = "TandemError";
-  /** What went wrong, as in the table of docs/gateway.md. */
+  /** What went wrong. docs/errors.md lists the codes. */
   readonly code: string;
   /** The HTTP status, or 0 if no answer came. */
   readonly status: number;
@@ -143,7 +143,10 @@ export class ExitError extends TandemError {
   }
 }
 
-/** Results are beside local files that they may not replace, or are links to nothing. The rest is in place. */
+/**
+ * Results are beside local files that they may not replace, or are links to nothing. The rest is in place. An ExitError
+ * or NotFound of the same call is its `cause`.
+ */
 export class FetchConflict extends TandemError {
   override name = "FetchConflict";
   /** The program's status and output. `exec` sets it. */

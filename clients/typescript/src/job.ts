@@ -63,9 +63,14 @@ const leftLoop = "the client has left its loop over the stream";
 
 type Outcome = { result: unknown } | { error: unknown };
 
-/** Work that streams. A loop over it yields its values, and leaving that loop early ends the work. */
+/**
+ * Work that streams. A loop over it yields its values, and leaving that loop early ends the work.
+ *
+ * Canceling a stream that reads the job also ends the work, even while the job is silent. A job that is neither read to
+ * its end nor closed goes on, and keeps Node.js from exiting.
+ */
 export class Job<Value = unknown, Result = unknown> implements AsyncIterable<Value>, AsyncDisposable {
-  /** The id that `node cancel` and `node explain` take. */
+  /** The id that `tandem cancel` and `tandem explain` take. */
   id = "";
   /** The value with which the endpoint has started. */
   first: unknown;
@@ -161,7 +166,10 @@ export class Job<Value = unknown, Result = unknown> implements AsyncIterable<Val
     return this.#outcome.result as Result;
   }
 
-  /** Sends one message, or a part of a program's standard input. It waits if the work reads slowly. */
+  /**
+   * Sends one message, or a part of a program's standard input. It waits if the work reads slowly, so read the job's
+   * values meanwhile.
+   */
   async send(value: unknown): Promise<void> {
     const wasRunning = !this.#outcome;
     try {

@@ -39,10 +39,14 @@ export interface SpawnOptions extends ProgramOptions, WorkOptions {
 export interface ExecOptions extends SpawnOptions {
   /** Takes standard output, which is otherwise collected. A stream is closed at the end, and aborted on a failure. */
   stdout?: Sink;
+  /** Takes standard error in the same way. */
   stderr?: Sink;
   /** Paths or patterns in the job's directory, to fetch after the program has ended. The pool must accept that. */
   fetch?: readonly string[];
-  /** Takes the fetched files, which are otherwise collected. `toDisk` returns such a function. */
+  /**
+   * Takes the fetched files, which are otherwise collected; `toDisk` returns such a function. A function that changes
+   * entries on their way from `fromDisk` or to `toDisk` must copy the rest with `{ ...entry }`.
+   */
   into?: (entries: AsyncIterable<Entry>) => Promise<void>;
   /** With false, neither an exit status other than 0 nor a missing file is an error. A FetchConflict still is. */
   check?: boolean;

@@ -23,19 +23,31 @@ export interface ClientOptions {
   /** In Node.js, a saved cluster, `"local"` or `"job"`, instead of `url`. It overrides the variables that name one. */
   use?: string;
   /**
-   * A token, or a function that returns the current one. By default `$TANDEM_TOKEN`, then `$TANDEM_TOKEN_FILE`, then
-   * that of the local or saved cluster.
+   * A token, or a function that returns the current one. By default `$TANDEM_TOKEN`, then the file
+   * `$TANDEM_TOKEN_FILE`, which is read again for each request, then the token of the local or saved cluster.
    */
   token?: string | (() => string | Promise<string>);
-  /** For whom the client asks. Others see this name after that of the token. */
+  /**
+   * For whom the client asks: others see this name after that of the token, but it gives no rights. Characters that
+   * cannot be printed are escaped, and a name that is too long is shortened.
+   */
   onBehalfOf?: string | number | bigint;
-  /** For how many milliseconds to repeat a request whose work has not begun. By default 30,000. */
+  /**
+   * For how many milliseconds to repeat a request whose work has not begun. By default 30,000, but only 2,000 while the
+   * gateway has never answered.
+   */
   retry?: number;
-  /** Whether work that a job starts gets the job's deadline, trace and cancel. By default true. */
+  /**
+   * Whether work that a job starts gets the job's deadline, trace and cancel; by default true. A call with the token of
+   * a job ends with that job in any case.
+   */
   parent?: boolean;
-  /** How many connections work may hold at once. By default 5 in a browser, and no limit elsewhere. */
+  /**
+   * How many connections work may hold at once; a job with `input` holds two. By default 5 in a browser, and no limit
+   * elsewhere.
+   */
   connections?: number;
-  /** More headers for every request, such as those that a proxy asks for. */
+  /** More headers for every request, such as those that a proxy asks for. A `traceparent` overrides the active span. */
   headers?: Record<string, string>;
 }
 

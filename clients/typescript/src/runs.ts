@@ -100,6 +100,7 @@ export interface StartOptions {
   replace?: boolean;
   /** How many runs of the batch may work at once. It implies `queue`. */
   atOnce?: number;
+  /** One line of text by which to find the run again. */
   label?: string;
   /** A UUID of your choice. Canceling it cancels all runs that have it. */
   batch?: string;

@@ -10,13 +10,22 @@ import { pageShown } from "./page.js";
 import { type Parent, parentHeader } from "./parent.js";
 import { duration } from "./waiting.js";
 
-/** An endpoint: `"actor/endpoint"`, split at the last slash, or both names in an array. */
+/**
+ * An endpoint: `"actor/endpoint"`, split at the last slash, or both names in an array. The actor `entity:KIND:KEY` is
+ * the one for that key, which must be encoded with `encodeURIComponent`.
+ */
 export type Target = string | readonly [actor: string, endpoint: string];
 
 export interface WorkOptions {
-  /** Cancels the work when it aborts. Others see its reason, and the client throws that. */
+  /**
+   * Cancels the work when it aborts, and others see its reason. The client waits up to 5 seconds for the work to end,
+   * and then throws that reason.
+   */
   signal?: AbortSignal;
-  /** After how many milliseconds the work is canceled. */
+  /**
+   * After how many milliseconds the work is canceled, including retries and the wait for a worker. Without it, a call
+   * or the wait for a worker may take an hour.
+   */
   timeout?: number;
   /** For whom the client asks, in place of the client's own option. */
   onBehalfOf?: string | number | bigint;

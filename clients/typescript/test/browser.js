@@ -23,6 +23,13 @@ export async function examples(options) {
   }
 }
 
+export async function files(options) {
+  const client = new Client(options);
+  const { files } = await client.exec("gzip", ["a.txt"], { send: { "a.txt": "one" }, fetch: ["*.gz"] });
+  const output = await all(await client.spawn("gzip", ["-d"], { input: files.get("a.txt.gz") }));
+  check(output.map(({ stream, data }) => [stream, new TextDecoder().decode(data)]), [["stdout", "one"]]);
+}
+
 export async function largeFile(options) {
   let size = 0;
   const input = new File(["a".repeat(2_200_000)], "a.txt"); // It takes three requests.

@@ -49,6 +49,16 @@ describe("docs/typescript.md", () => {
   }
 });
 
+test("a function of a worker keeps large integers exact", async () => {
+  assert.equal(await client.call("demo/square", 10n ** 16n + 1n), 100000000000000020000000000000001n);
+});
+
+test("map takes a function, and exec collects fetched files", async () => {
+  const pack = (input, signal) => client.exec("gzip", ["a.txt"], { send: { "a.txt": input }, fetch: ["*.gz"], signal });
+  const results = await all(client.map(pack, ["a", "bb"]));
+  assert.deepEqual(results.map(({ files }) => [...files.keys()]), [["a.txt.gz"], ["a.txt.gz"]]);
+});
+
 describe("values", () => {
   test("large integers, bytes and odd text arrive as they were sent", async () => {
     const value = { big: -(2n ** 70n), safe: 2 ** 53 - 1, text: '12345678901234567890 "é\n\u2028😀\\' };
