@@ -13,7 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
-// The example works as docs/models.md says.
+// The example in examples/batching spreads requests over its workers, batches them, and keeps a worker after a cancel.
 func TestModel_batchesStreamsAndSurvivesCancels(t *testing.T) {
 	if _, err := exec.LookPath("python3"); err != nil {
 		t.Skip("needs python3")

@@ -100,7 +100,7 @@ func prepare(t *testing.T) *setup {
 	if err := os.CopyFS(project, os.DirFS(".")); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"LICENSE", "worker/worker.py", "docs/python.md", "docs/functions.md", "docs/entities.md", "examples/model/main.py"} { // Go then knows when to test again.
+	for _, name := range []string{"LICENSE", "worker/worker.py", "docs/python.md", "examples/model/main.py"} { // Go then knows when to test again.
 		copyFile(t, filepath.Join("../..", name), filepath.Join(s.source, name))
 	}
 	// The wheel is built from the sdist, so it shows that the sdist is complete.

@@ -1,7 +1,11 @@
-# A model service on four pretend GPUs. docs/models.md leads through it:
+# A model service on four pretend GPUs. Start it, and paste the lines with export into another terminal:
 #
 #   tandem local --nodes 1 --config examples/batching/node.yaml
 #   curl -N $GATEWAY/v1/actors/model/generate -d '{"prompt": "to be or not"}'
+#
+# For its web page at http://localhost:8000, add --gateway 127.0.0.1:8080 --allow-origin http://localhost:8000, and run:
+#
+#   npm ci && npm run model-page
 
 pools:
   model:

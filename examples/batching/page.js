@@ -1,4 +1,4 @@
-// The page of docs/models.md. For another gateway, add ?gateway=URL to its address.
+// A page for the model; node.yaml says how to start it. For another gateway, add ?gateway=URL to its address.
 import { Canceled, Client } from "tandem-actors";
 
 const client = new Client({ url: new URLSearchParams(location.search).get("gateway") ?? "http://127.0.0.1:8080" });

@@ -6,18 +6,14 @@ import dataclasses
 import json
 import os
 import pickle
-import re
 import signal
-import subprocess
-import sys
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
-from pathlib import Path
 
 import chat
 import pytest
 from chat import Brief, Refused, Session, Talker
-from support import ROOT, are_gone, eventually, written
+from support import are_gone, eventually, written
 
 import tandem
 from tandem import _serve
@@ -231,11 +227,3 @@ def test_the_pool_of_an_entity():
     assert not pool.keys() & {"workers", "concurrency"}
     assert {"entity:own.Game", "chat", "entity:chat.Session", "other"} <= set(pool["calls"])
     assert Game(3).score == 3
-
-
-def test_the_example_of_the_manual_prints_what_its_comments_say(command):
-    page = (ROOT / "docs/entities.md").read_text(encoding="utf-8")
-    source = re.findall(r"^```python\n(.*?)^```", page, re.S | re.M)[0]
-    Path("chat.py").write_text(source)
-    done = subprocess.run([sys.executable, "chat.py"], capture_output=True, text=True)
-    assert done.stdout.splitlines() == re.findall(r"print\(.*\)  # (.*)", source), done.stderr

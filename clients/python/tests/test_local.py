@@ -2,13 +2,12 @@
 
 import json
 import os
-import re
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
-from support import ROOT, are_gone, eventually, written
+from support import are_gone, eventually, written
 
 import tandem
 
@@ -131,16 +130,3 @@ def test_settings_for_tandem_serve():
     assert json.loads(python("-m", "tandem", "settings", "one").stdout)["pools"]["one"]["calls"] == ["one"]
     assert "name one of one.py:app" in python("-m", "tandem", "settings", "one.py:api").stderr
     assert "finds no module two" in python("-m", "tandem", "settings", "two:app").stderr
-
-
-def test_the_examples_of_the_manual_print_what_their_comments_say():
-    page = (ROOT / "docs/functions.md").read_text(encoding="utf-8")
-    first, *later = re.findall(r"^```python\n(.*?)^```", page, re.S | re.M)
-    definitions = [text for text in later if text.startswith("@app.")]
-    calls = [text for text in later if "print(" in text and text not in definitions]
-    head, guard, main = first.partition('if __name__ == "__main__":\n')
-    source = head + "".join(definitions) + guard + main + re.sub(r"(?m)^", " " * 8, "".join(calls))
-    Path("images.py").write_text(source)
-    done = python("images.py")
-    assert done.stdout.splitlines() == re.findall(r"print\(.*\)  # (.*)", source), done.stderr
-    assert len(calls) > 1

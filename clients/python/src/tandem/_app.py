@@ -42,10 +42,12 @@ class App:
 
     workers is how many processes each machine starts; the default is one for each core.
     concurrency is how many calls each of them runs at once.
+    With more than one, plain functions run in threads.
     slots has the environment variables of each worker, like [{"CUDA_VISIBLE_DEVICES": "0"}].
     calls names the other apps and actors that the functions may call. They may always call each other,
     and the entities of the app.
     Further arguments are settings of the pool, like start_timeout="5m".
+    The default of queue is 1024.
     """
 
     _is_loaded = False  # Whether this process is a worker of the app, or of one of its entities.
@@ -97,6 +99,7 @@ class App:
         """Adds a function to the app. It returns the same function, with members such as remote and map.
 
         With tool, agents can call it through MCP. A dict gives settings of the tool, like {"timeout": "1m"}.
+        It may also have the tool's name. Put this decorator above any others.
         """
         if f is None:
             return functools.partial(self.function, tool=tool)
@@ -146,6 +149,17 @@ class App:
         workers is the most keys on one machine; the default is 100.
         With shared_keys, all owners reach the same instance with the same key.
         calls adds to those of the app. Further arguments are settings of the pool, and override those of the app.
+        It does not inherit queue, idle_timeout, concurrency, slots, recycle, fair and per_owner. queue is for each key.
+
+        __init__ takes no arguments, and runs before the first call. __enter__ or __aenter__ follows, if there is one.
+        If they raise an exception, the first call gets it, and the next call starts a new process. If the process ends
+        or exceeds start_timeout before that, the call raises RemoteError with the code "no-start".
+        __exit__ or __aexit__ runs when the key ends in an orderly way, and has one second unless ladder gives it more.
+        The hooks setup and teardown do not run in the process of an entity.
+
+        Only methods can call functions and entities; __init__ and __exit__ get Denied. A key that calls itself gets
+        RuntimeError. Two keys that call each other wait until a timeout ends that. So does an entity that calls a
+        function while all workers of the app wait for the entity.
         """
         given = _entity.settings_of(idle, {**pool, "workers": workers, "shared_keys": shared_keys})
 
@@ -165,7 +179,11 @@ class App:
         return add if cls is None else add(cls)
 
     def error(self, kind: E) -> E:
-        """Declares an exception class, so that callers can catch it. It is also a decorator."""
+        """Declares an exception class, so that callers can catch it. It is also a decorator.
+
+        A subclass arrives as the declared class, and the RemoteError is its __cause__. Arguments and attributes travel
+        as values, by the annotations of the class or its __init__, up to 24 KiB. The traceback names those left out.
+        """
         if not (inspect.isclass(kind) and issubclass(kind, Exception)):
             raise TypeError(f"want a subclass of Exception, not {kind!r}")
         if (other := self._errors.get(kind.__name__)) and other is not kind and not _is_redefinition(other, kind):
@@ -181,7 +199,10 @@ class App:
         return hook
 
     def teardown(self, hook: Hook) -> Hook:
-        """Has each worker call hook when it ends in an orderly way. The hook that was added last runs first."""
+        """Has each worker call hook when it ends in an orderly way. The hook that was added last runs first.
+
+        The hooks may be async. They have one second, unless the app has more, as with ladder={"ask": "30s"}.
+        """
         self._teardowns.insert(0, hook)
         self._modules[_running_module()] = None
         return hook

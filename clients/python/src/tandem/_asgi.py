@@ -41,6 +41,15 @@ class Middleware:
     """Cancels the calls and streams of a request when its visitor leaves, and turns their errors into statuses.
 
     Add it with `api.add_middleware(tandem.Middleware)`. It covers plain and async handlers, and WebSockets.
+    It also cancels the work when a handler fails, or answers with a status of 400 or more. That includes the work of
+    a Client. Runs go on, and so do background tasks after a complete answer.
+
+    BadRequest becomes 422, or 413 for a value that is too large. Canceled becomes 409, ConnectionLost 502,
+    Unavailable 503 with Retry-After, and Timeout 504. The framework handles other errors, also the declared ones.
+    An error after the answer has begun ends the connection.
+
+    The server reports no disconnect while a handler leaves a large body unread. A task belongs to the request that
+    has started it, so start one that serves many requests in the app's lifespan.
     """
 
     def __init__(self, app: Callable[[Any, Receive, Send], Awaitable[None]]) -> None:

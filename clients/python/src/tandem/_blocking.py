@@ -93,7 +93,7 @@ class Job(_Block[V]):
 
     @property
     def id(self) -> str:
-        """The id that `node cancel` and `node explain` take."""
+        """The id that `tandem cancel` and `tandem explain` take."""
         return self._inner.id
 
     @property
@@ -131,7 +131,7 @@ class Call(Generic[R]):
 
     @property
     def id(self) -> str:
-        """The id that `node cancel` and `node explain` take. It is empty until the gateway has answered."""
+        """The id that `tandem cancel` and `tandem explain` take. It is empty until the gateway has answered."""
         return self._inner.id
 
     def result(self, timeout: Seconds | None = None) -> R:
@@ -153,7 +153,25 @@ class _BlockingClient(AsyncClient):
 
 
 class Client:
-    """A client of a Tandem gateway. Any number of threads may share it. AsyncClient documents the arguments."""
+    """A client of a Tandem gateway. Any number of threads may share it. AsyncClient documents the arguments.
+
+    The client raises ValueError if it finds no cluster. It sends a saved token only to the saved gateway, and trusts
+    only the saved authority there. It follows changes of $TANDEM_TOKEN_FILE and of a saved token. Make a new client if
+    the cluster has a new address or authority, as after most restarts of `tandem local`.
+
+    If the gateway has never answered, retries end after one second. The logger "tandem" reports each retry as INFO.
+    A silent gateway raises ConnectionLost after about a minute, or after two for requests that read or cancel.
+    Behind a load balancer, let the balancer close the connections of a gateway that fails its checks.
+
+    The client follows $HTTPS_PROXY, $HTTP_PROXY, $ALL_PROXY and $NO_PROXY, except for a gateway on this machine.
+    A proxy may be http://, https:// or socks5://. Its certificate is checked against the default authorities.
+
+    If the program uses OpenTelemetry, work joins the active span and gets the active baggage.
+    A forked child may use the client for work of its own. It shares no connection and no job with its parent.
+
+    In a job, a URL, a token or use replaces the job's token. A task that serves several jobs needs such a token, and
+    parent=False. With the header "X-Tandem-Wait": "false", a call raises Unavailable at once if no worker is free.
+    """
 
     def __init__(
         self,

@@ -43,12 +43,14 @@ class AsyncClient:
     use names a saved cluster, or "local". It overrides the variables that name a cluster.
     In a pool with the setting calls, the default is use="job": each request has the token of the job that makes it.
     on_behalf_of names the user for whom the client asks; others see it after the name in the token.
-    A single call can have its own.
+    A single call can have its own. The name may be any text, and gives no rights. A very long one is shortened.
     verify is the file of a private certificate authority, or an ssl.SSLContext.
     retry is for how many seconds a request is tried again while its work has certainly not begun.
     With parent=False, work that a job starts does not inherit that job's cancel, deadline and trace.
     headers are added to each request.
     max_submitted is how many calls that a thread has submitted may be unfinished. Each needs a connection.
+
+    Client documents how both clients treat tokens, retries, proxies and traces.
     """
 
     _is_view = False
@@ -131,6 +133,7 @@ class AsyncClient:
 
         arg is a JSON value, or bytes. A Path, a file object or an iterator stands for its bytes.
         After timeout seconds, the work is canceled. A repeated call with the same key gets the first one's answer.
+        The target is split at its last slash. It may also be a pair, like (tandem.entity("room", key), "say").
         """
         job: AsyncJob[Any] = AsyncJob(
             self._gateway_for(on_behalf_of), target, arg, timeout=timeout, key=key, program_job=self._program_job
@@ -198,8 +201,14 @@ class AsyncClient:
         exclude has patterns for what to leave out of the directories. One that ends in a slash is for directories.
         fetch names files, directories or patterns there, which are then written below the directory into.
         A result replaces no file that has changed meanwhile. It goes beside that, and FetchConflict is raised, also
-        without check. docs/files.md#fetching has the rules.
+        without check. The rules are those of `tandem exec`.
         With check, a status other than 0 raises ExitError, and a path to fetch that matches nothing raises NotFound.
+
+        The pool must accept env, dir, send and fetch. A relative path is sent under its name, and one that is absolute
+        or has ".." under its last element. A link that leads out is skipped with a warning.
+        Fetched files are written when the program has ended, whatever its status.
+        If a node has no room for the files, exec tries the others, unless input can be read only once. If none takes
+        them, it raises Unavailable with the code "no-storage".
         """
         program = Program(pool, args, merge, env, dir, send, exclude, fetch, into, check)
         job = ProgramJob(self._gateway_for(on_behalf_of), program, input, timeout, self._program_job)
@@ -263,6 +272,7 @@ class AsyncClient:
         Inputs are read as they are needed. Unless ordered, results come as soon as they are ready.
         The first failure cancels the rest and is raised. With return_exceptions, each one is a result instead.
         timeout and on_behalf_of are for each call of an endpoint.
+        Client runs a function in threads, and can interrupt it only where it waits for the cluster.
         """
         io = self._gateway.io
         if callable(work):
@@ -310,6 +320,7 @@ class AsyncClient:
         at_once is how many runs of that batch may work at once. It implies queue, as do priority and group.
         A repeated start with the same key returns the first one's run.
         The run is canceled when nobody has been attached for unattended seconds, or after timeout seconds.
+        Without queue, timeout also limits the start itself, with its wait for a worker.
         """
         body = _wire.to_json(await read_argument(self._gateway.io, arg))  # The argument of a run is always JSON.
         request = Request("POST", _wire.path("actors", *_wire.split(target)), {"Content-Type": _wire.JSON}, body)
@@ -423,6 +434,7 @@ class AsyncClient:
         If the connection is lost, it attaches again, and nothing is lost or repeated.
         after is the seq of an earlier job. tail skips all but so many values or lines of what exists already.
         Without follow, the job ends after the output that exists already.
+        If a part of the output is no longer kept, the job yields the rest and then raises OutputLost.
         """
         return Attachment(self._gateway.for_caller(), _id_of(run), after, tail, follow)
 

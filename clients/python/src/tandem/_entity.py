@@ -156,7 +156,13 @@ class Entity:
 
     @classmethod
     def of(cls, key: str) -> Self:
-        """Returns a handle for the instance that has the key. The first call through any handle starts it."""
+        """Returns a handle for the instance that has the key. The first call through any handle starts it.
+
+        The handle has the public methods of the class, and no attributes, properties, static methods or class methods.
+        You can copy or pickle it, but not pass it to a remote call: pass the key. A key of 3000 bytes always fits.
+        It remembers the process that first answers it, for each owner, and raises StateGone once if that is gone.
+        A call that loses its machine raises ConnectionLost, and the next one StateGone.
+        """
         if not (kind := vars(cls).get("_tandem_kind")):
             raise TypeError(f"{cls.__name__} belongs to no app: put @app.entity above it")
         from ._handle import Handle  # Most workers call nothing, and do without the client.

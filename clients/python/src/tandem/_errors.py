@@ -19,7 +19,7 @@ class Error(Exception):
     """What to do now."""
     http_status = 0
     id = ""
-    """The id of the job or run, if it has one. `node explain` takes it."""
+    """The id of the job or run, if it has one. `tandem explain` takes it."""
     link = ""
     """The page of the failed or canceled work in the dashboard, if the gateway knows its address."""
     instance = ""
@@ -55,7 +55,10 @@ class Canceled(Error):
 
 
 class Timeout(Error, TimeoutError):
-    """The time was up. Unless the timeout was that of `wait`, the work was canceled."""
+    """The time was up. Unless the timeout was that of `wait`, the work was canceled.
+
+    If the time was up before the request was sent, the error is also an Unavailable.
+    """
 
 
 class RemoteError(Error):
@@ -104,7 +107,13 @@ class BadRequest(Error):
 
 
 class BadValue(Error, ValueError):
-    """An argument or a result of an app's function would not arrive equal, or does not fit its annotation."""
+    """An argument or a result of an app's function would not arrive equal, or does not fit its annotation.
+
+    Private, excluded and secret fields are refused unless they would arrive equal. So are arrays of objects.
+    An equal value may change its type: an int for a float, a number of numpy, a bytearray for bytes, or a subclass of a
+    built-in type arrives as the plain type. A time keeps a ZoneInfo, and any other zone arrives as its offset.
+    All fields of a model count as set.
+    """
 
     begun = False
     field = ""

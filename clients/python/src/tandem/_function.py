@@ -241,6 +241,9 @@ class _Remote(Generic[P, R]):
         """Returns the function with options for its calls. Client.call and Client.start explain them.
 
         With a priority or a group, each call is a queued run. It still ends with its caller.
+        Its timeout then starts with the work, and start is like queue. If the caller dies, it ends a minute later.
+        Inside a function of an app, batch and group raise Denied.
+        The methods of an entity take no priority, group, replace or at_once.
         """
         options = Options(timeout, on_behalf_of, key, label, batch, unattended, priority, group, replace, at_once)
         given = options._asdict().items()
@@ -248,7 +251,10 @@ class _Remote(Generic[P, R]):
 
     @property
     def start(self) -> Method[P, FunctionRun[R]]:
-        """Starts a run, and returns when a worker has taken it."""
+        """Starts a run, and returns when a worker has taken it.
+
+        Inside a function of the same app, it is like queue.
+        """
         return Method(lambda is_blocking, /, *args, **kwargs: self._start(is_blocking, False, args, kwargs))
 
     @property
@@ -261,7 +267,10 @@ class _Remote(Generic[P, R]):
         return FunctionRun(self._endpoint, id)
 
     def schema(self) -> dict[str, Any]:
-        """Returns the description of the function, and the JSON Schemas of its input and output."""
+        """Returns the description of the function, and the JSON Schemas of its input and output.
+
+        They come from its signature and its docstring, in the style of Google, NumPy or Sphinx.
+        """
         return self._endpoint.schema()
 
     async def _start(self, is_blocking: bool, queue: bool, args: Any, kwargs: Any) -> FunctionRun[R]:
@@ -278,7 +287,11 @@ class Function(_Remote[P, R], Generic[P, R, L]):
 
     @property
     def remote(self) -> Method[P, R]:
-        """Calls the function on a worker, and returns its result."""
+        """Calls the function on a worker, and returns its result.
+
+        Inside a function of the same app, the call runs in the calling worker if no other is free, as a part of the
+        calling job. If an async function calls a plain one there, that runs in a thread, which a cancel cannot end.
+        """
         return Method(self._call)
 
     async def _call(self, is_blocking: bool, /, *args: Any, **kwargs: Any) -> Any:

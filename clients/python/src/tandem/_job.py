@@ -45,7 +45,7 @@ class AsyncJob(Generic[V]):
     """
 
     id = ""
-    """The id that `node cancel` and `node explain` take."""
+    """The id that `tandem cancel` and `tandem explain` take."""
     first: Any = None
     """The value with which an endpoint in Go has started."""
     seq = 0

@@ -95,6 +95,7 @@ def local(*apps: App, pools: Mapping[str, Any] | None = None) -> Cluster:
     """Returns a cluster on this machine that runs the apps, and further pools as a settings file has them.
 
     Inside its block, the functions of the apps and new clients use it. It also ends if this process is killed.
+    $TANDEM_GATEWAY is set there, too. What the workers print goes to standard error.
     """
     return Cluster(apps, pools or {})
 

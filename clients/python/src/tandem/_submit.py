@@ -37,7 +37,7 @@ class AsyncCall(Generic[R]):
 
     @property
     def id(self) -> str:
-        """The id that `node cancel` and `node explain` take. It is empty until the gateway has answered."""
+        """The id that `tandem cancel` and `tandem explain` take. It is empty until the gateway has answered."""
         return self._job.id
 
     async def _run(self, request: Request) -> None:
