@@ -132,7 +132,7 @@ func TestRuns_keepWhatAProgramSays(t *testing.T) {
 	}
 }
 
-// nginxConfig has the server of docs/runs.md.
+// nginxConfig has the server that examples/runs/index.html describes.
 const nginxConfig = `daemon off; master_process off; pid pid; events {}
 http {
 	access_log off; client_body_temp_path body; proxy_temp_path proxy; fastcgi_temp_path fastcgi; uwsgi_temp_path uwsgi; scgi_temp_path scgi;

@@ -1,4 +1,4 @@
-// What to do with an entry that a job has returned. The rules are those of docs/files.md, "Fetching".
+// What to do with an entry that a job has returned. The rules are those of docs/batches.md, "Fetching".
 
 /** "other" stands for a local content that equals no other one. */
 export type Content = `file ${string}` | `link ${string}` | "directory" | "other";

@@ -1,4 +1,4 @@
-"""What to do with an entry that a job has returned. The rules are those of docs/files.md, "Fetching"."""
+"""What to do with an entry that a job has returned. The rules are those of docs/batches.md, "Fetching"."""
 
 from __future__ import annotations
 
