@@ -35,7 +35,7 @@ func TestPages(t *testing.T) {
 	}
 	env := []string{
 		"PATH=" + path + ":" + os.Getenv("PATH"), "REPOSITORY=" + root,
-		"PYTHONPATH=" + root + "/clients/python/src", "PYTHONPYCACHEPREFIX=" + t.TempDir(), "PYTHONUNBUFFERED=1",
+		"PYTHONPATH=" + pythonPackage(t), "PYTHONPYCACHEPREFIX=" + t.TempDir(), "PYTHONUNBUFFERED=1",
 	}
 	for _, name := range slices.Concat(pagesOf(t, "Start"), pagesOf(t, "Guides")) {
 		t.Run(strings.TrimSuffix(name, ".md"), func(t *testing.T) {
@@ -58,6 +58,19 @@ func TestPages(t *testing.T) {
 			}
 		})
 	}
+}
+
+// pythonPackage returns a directory with the package tandem. As in the wheel, that has the helper for workers.
+func pythonPackage(t *testing.T) string {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS("../../clients/python/src")); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(dir+"/tandem/worker.py", []byte(read(t, "worker/worker.py")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return dir
 }
 
 // A reader does what a page says.
