@@ -32,7 +32,15 @@ func (n *Node) Named(name string) *Portal { return n.follower(&entity.Route{Name
 // when it fails, panics or is canceled, when it moves, and when its node drains or loses the lease. Its state is then
 // lost. The calls of one caller keep their order meanwhile.
 //
-// The actor's name is "entity:KIND:KEY", with both parts escaped as in a URL. docs/actors.md has the details.
+// A panic in an endpoint ends the entity, with or without a [Mailbox]. If Serve calls an entity whose answer needs this
+// one, that call fails after about a second with [ErrMisuse]. A call that a full mailbox refuses is not repeated.
+//
+// A hash of the key chooses the node. When a node with the kind has run for 30 seconds, the others move its share of
+// their idle entities to it, within about two minutes. A node that drains starts entities only for its own work. If it
+// is the last with the kind, calls from other nodes fail after 30 seconds. An entity has no goroutine of its own.
+//
+// The actor's name is "entity:KIND:KEY". In both parts, each byte other than a letter or digit of ASCII and "-._~" is
+// written as %XX. A name of more than 255 bytes is cut, and ends with a hash; lookups also take the uncut form.
 func (n *Node) Entity(kind, key string) *Portal { return n.follower(entity.To(kind, key)) }
 
 // Key returns the key of the entity in which ctx runs, or "" outside of entities. See [Node.Entity].

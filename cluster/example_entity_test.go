@@ -42,7 +42,8 @@ func ExampleNode_Entity() {
 	// lobby [hi bye] <nil>
 }
 
-// A counter that writes to its store only when it ends.
+// A counter that writes to its store only when it ends. The save has CancelGrace, and the node logs its failure. It does
+// not happen if the node dies or has lost the lease, or after a panic in a turn.
 func ExampleEndAfterTurn() {
 	var store memoryStore
 	const Add = cluster.Func[int, int]("add")

@@ -39,7 +39,8 @@ var Account = cluster.Kind{Name: "account", Serve: func(context.Context, *cluste
 		})), nil
 }}
 
-// An account needs no locks, because its endpoints take turns.
+// An account needs no locks, because its endpoints take turns. After a lost link, the deposit may be booked without the
+// withdrawal. Repeat the transfer with the same id then, and each account books it once.
 func ExampleMailbox() {
 	node, err := cluster.Start(context.Background(), cluster.Config{Name: "bank"})
 	if err != nil {
@@ -189,7 +190,8 @@ func firstQuote(ctx context.Context, background *cluster.Nursery, shops []*clust
 	return 0, failed
 }
 
-// The first result wins, and its caller does not wait for the losers to end.
+// The first result wins, and its caller does not wait for the losers to end. A canceled Call returns only when its
+// endpoint has ended, which takes seconds if that node is frozen. So the calls run in a nursery that outlives the race.
 func ExampleNursery_firstResult() {
 	node, err := cluster.Start(context.Background(), cluster.Config{Name: "mall"})
 	if err != nil {

@@ -179,3 +179,34 @@ func ExampleNursery_Start() {
 	// Hello, world! You are number 1.
 	// <nil>
 }
+
+// The actors of one name share the calls of a nursery.
+func ExampleNode_Spread() {
+	ctx := context.Background()
+	node, err := cluster.Start(ctx, cluster.Config{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer node.Close()
+	hello := func(_ context.Context, name string) (string, error) { return "Hello, " + name + "!", nil }
+	for range 2 { // Usually, each is on another node.
+		if _, err := node.Spawn(ctx, "greeter", Greet.Serve(hello)); err != nil {
+			log.Fatal(err)
+		}
+	}
+	names := []string{"Ann", "Bob"}
+	texts := make([]string, len(names))
+	err = node.Nursery(ctx, func(_ context.Context, nursery *cluster.Nursery) error {
+		for i, name := range names {
+			nursery.Go(func(ctx context.Context) error {
+				return node.Spread(ctx, "greeter", func(p *cluster.Portal) (err error) {
+					texts[i], err = Greet.Call(ctx, p, name)
+					return err
+				})
+			})
+		}
+		return nil
+	}) // All calls have ended here.
+	fmt.Println(texts, err)
+	// Output: [Hello, Ann! Hello, Bob!] <nil>
+}

@@ -16,7 +16,11 @@ import (
 // Waiting for a turn ends with the caller's ctx. If the mailbox is full, or after Timeout, the call is refused with an
 // [ErrBusy] that names who has the turn. Calls that still wait when the actor ends are refused with [ErrNotFound]. A
 // call that is made in the ctx of a turn and needs the same mailbox, also through other actors, is refused at once with
-// an [ErrMisuse] that names the cycle.
+// an [ErrMisuse] that names the cycle. A cycle through a gateway or an unrelated ctx ends only after Timeout. To call
+// your own actor without waiting for the result, do so in a goroutine of its nursery, with the ctx that this gets.
+//
+// Calls from one node arrive in the order in which they were sent, except that an argument over 64 KiB may be overtaken.
+// A turn that ignores its cancel keeps the mailbox until it returns.
 //
 // A panic in a turn ends the actor with a failure, and no other turn begins. Create the mailbox and the state in
 // [Kind.Serve], so that a restarted actor has fresh ones.

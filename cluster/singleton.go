@@ -24,7 +24,16 @@ import (
 //   - Registrars answer, but none has ever voted. The error matches [ErrUnreachable] and says what to update or set.
 //
 // Two terms of a name never overlap if canceled work ends within CancelGrace, or 3 seconds if that is less, and no
-// process is frozen meanwhile. docs/actors.md has all conditions.
+// process is frozen meanwhile. docs/guarantees.md has all conditions.
+//
+// The name is given back when body and all goroutines of the term's nurseries and endpoints have ended. An abandoned one
+// keeps the name while it runs; one from a go statement does not. An actor in another process is canceled with its
+// nursery, but nothing checks the lease there. A node whose clock jumps ahead by about a lease ends its terms, because
+// it cannot tell that from a suspend.
+//
+// During a drain, the term ends at the first moment at which no call or tick runs. If calls keep overlapping, the node
+// holds new ones back for the next holder. Open tasks then get CancelGrace. Other work is canceled without a wait,
+// unless it uses [KeepAlive].
 func (n *Node) Singleton(ctx context.Context, name string, body func(ctx context.Context) error) error {
 	return n.engine.Singleton(ctx, name, body)
 }

@@ -450,7 +450,7 @@ func TestEntity_evensOutAfterARollingRestart(t *testing.T) {
 	})
 }
 
-// The guide saves the state in this way.
+// ExampleEndAfterTurn in package cluster saves the state in this way.
 func TestEntity_takesATurnAtItsEnd(t *testing.T) {
 	t.Parallel()
 	for why, end := range map[string]func(r *rooms, n *cluster.Node){

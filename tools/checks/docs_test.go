@@ -55,14 +55,6 @@ func TestDocs_pathsExist(t *testing.T) {
 	}
 }
 
-// TestDocs_firstProgramIsAnExample says that the first program of the guide compiles and runs.
-func TestDocs_firstProgramIsAnExample(t *testing.T) {
-	_, program, _ := strings.Cut(text(t, "examples/hello/main.go"), "\npackage main\n")
-	if !strings.Contains(text(t, "docs/guide.md"), "```go\npackage main\n"+program+"```\n") {
-		t.Error("the first program in docs/guide.md is not that of examples/hello/main.go")
-	}
-}
-
 // anchors returns what links call the headings of a page.
 func anchors(page string) (all []string) {
 	for _, m := range heading.FindAllStringSubmatch(page, -1) {

@@ -1,20 +1,36 @@
 package checks
 
 import (
+	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
 
-// TestDocs_guideShowsTestedExamples compares the first program under some headings of the guide with its source.
-func TestDocs_guideShowsTestedExamples(t *testing.T) {
-	sources := text(t, "cluster/example_mailbox_test.go") + text(t, "cluster/example_entity_test.go")
-	unindented := func(s string) string { return strings.ReplaceAll(s, "\t", "") }
-	for _, heading := range []string{"One at a time", "A feed with many subscribers", "Waiting for an actor's end", "First result wins", "One for each key", "Saving at the end"} {
-		_, section, _ := strings.Cut(text(t, "docs/guide.md"), "# "+heading+"\n")
-		_, program, _ := strings.Cut(section, "```go\n")
-		program, _, found := strings.Cut(program, "```")
-		if !found || !strings.Contains(unindented(sources), unindented(program)) {
-			t.Errorf("docs/guide.md: the program under %q is not among the examples of package cluster", heading)
+// TestDocs_goCodeIsFromExamples looks for each block of Go in the part Go of the manual among the tested examples. A
+// block that begins with its package must be a whole file, apart from the package's comment.
+func TestDocs_goCodeIsFromExamples(t *testing.T) {
+	unindented := func(s string) string { return regexp.MustCompile(`(?m)^\t+`).ReplaceAllString(s, "") }
+	var sources []string
+	for _, pattern := range []string{"cluster/example*_test.go", "examples/*/*.go"} {
+		names, _ := filepath.Glob(pattern) // The patterns are valid.
+		for _, name := range names {
+			if tests, _ := filepath.Glob(filepath.Dir(name) + "/*_test.go"); len(tests) > 0 {
+				sources = append(sources, unindented(text(t, name)))
+			}
+		}
+	}
+	for _, page := range []string{"docs/go.md", "docs/actors.md", "docs/values.md"} {
+		for _, block := range goBlock.FindAllString(text(t, page), -1) {
+			code := unindented(strings.TrimSuffix(strings.TrimPrefix(block, "```go\n"), "```"))
+			has := strings.Contains
+			if strings.HasPrefix(code, "package ") {
+				has = strings.HasSuffix
+			}
+			if !slices.ContainsFunc(sources, func(source string) bool { return has(source, code) }) {
+				t.Errorf("%s: no tested example in examples/ or package cluster has this code:\n%s", page, block)
+			}
 		}
 	}
 }

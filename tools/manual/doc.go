@@ -1,5 +1,5 @@
-// Package manual tests the pages in docs/: their size and form, and that the commands and programs in the parts Start
-// and Guides do what their pages show.
+// Package manual tests the pages in docs/: their size and form, and that the commands and programs in the parts Start,
+// Guides and Go do what their pages show.
 //
 // Each such page runs from top to bottom, on three empty machines a, b and c. They are network namespaces with the
 // names a.example, b.example and c.example, so the test needs Linux and root. Each has a home directory, in which its

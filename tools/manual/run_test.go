@@ -37,7 +37,8 @@ func TestPages(t *testing.T) {
 		"PATH=" + path + ":" + os.Getenv("PATH"), "REPOSITORY=" + root,
 		"PYTHONPATH=" + pythonPackage(t), "PYTHONPYCACHEPREFIX=" + t.TempDir(), "PYTHONUNBUFFERED=1",
 	}
-	for _, name := range slices.Concat(pagesOf(t, "Start"), pagesOf(t, "Guides")) {
+	env = append(env, goEnv(t)...)
+	for _, name := range slices.Concat(pagesOf(t, "Start"), pagesOf(t, "Guides"), pagesOf(t, "Go")) {
 		t.Run(strings.TrimSuffix(name, ".md"), func(t *testing.T) {
 			t.Parallel()
 			steps, err := parse(read(t, "docs/"+name))
@@ -71,6 +72,22 @@ func pythonPackage(t *testing.T) string {
 		t.Fatal(err)
 	}
 	return dir
+}
+
+// goEnv lets the go command on the machines work without a network, from the caches of this one. With -e, go mod tidy
+// does without the modules that only the tests of dependencies need.
+func goEnv(t *testing.T) []string {
+	t.Helper()
+	// With an empty cache, this would take longer than a command of a page may.
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "../../clustertest").CombinedOutput(); err != nil {
+		t.Fatalf("build the library: %v\n%s", err, out)
+	}
+	out, err := exec.CommandContext(t.Context(), "go", "env", "GOCACHE", "GOMODCACHE", "GOFLAGS").Output()
+	if err != nil {
+		t.Fatalf("go env: %v", err)
+	}
+	v := strings.Split(string(out), "\n")
+	return []string{"GOCACHE=" + v[0], "GOMODCACHE=" + v[1], "GOFLAGS=-e -vet=off " + v[2], "GOPROXY=off", "GOSUMDB=off"}
 }
 
 // A reader does what a page says.

@@ -6,6 +6,18 @@
 // The encoding is CBOR (RFC 8949), which is fast, self-describing, and readable in every language. Package cbor
 // handles plain types. A [plan] records for each type where that is not enough, and there an [encoder] and a
 // [decoder] walk through the value. Readers of JSON get JSON, see [EncodeJSON].
+//
+// These details are not in the manual:
+//
+//   - A marshaler counts only with its counterpart, and not if it is from an embedded field and would miss the others.
+//     The sender checks that its output can be read back, except that of MarshalBinary and MarshalCBOR.
+//   - In an interface, a struct with only unexported fields arrives as its marshaler's output. If it also has exported
+//     ones, that output has the key "_".
+//   - In an argument or a result, it is the receiver that refuses an interface with methods, because a receiver with
+//     another type can read it.
+//   - A time arrives in UTC if its offset is not in whole minutes, or if it is before the year 0 or after 9999.
+//   - A sender does not know that an endpoint reads JSON. If the argument has another form there, as a UUID has, the
+//     endpoint asks for it. That costs a round trip, and shows as a second call in metrics and traces.
 package value
 
 import (
