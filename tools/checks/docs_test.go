@@ -14,7 +14,6 @@ var (
 	link    = regexp.MustCompile(`\]\(([^)#"\s]*)(?:#([^)\s]*))?\)`)
 	goBlock = regexp.MustCompile("(?s)```go\n.*?```") // In Go, f[T](x) is no link.
 	heading = regexp.MustCompile(`(?m)^#+ (.*)$`)
-	file    = regexp.MustCompile("`([\\w./-]+\\.(?:go|txt|yaml))`")
 )
 
 // TestDocs_pathsExist follows the links of each page, and looks for the files that ARCHITECTURE.md names.
@@ -48,10 +47,9 @@ func TestDocs_pathsExist(t *testing.T) {
 			}
 		}
 	}
-	for _, m := range file.FindAllStringSubmatch(text(t, "ARCHITECTURE.md"), -1) {
-		if !slices.ContainsFunc(files, func(f string) bool { return strings.HasSuffix(f, "/"+m[1]) }) {
-			t.Errorf("ARCHITECTURE.md names %s, which does not exist: if you moved it, write where to", m[1])
-		}
+	exists := func(name string) bool { return slices.Contains(files, "/"+name) }
+	for _, name := range missingPaths(text(t, "ARCHITECTURE.md"), exists) {
+		t.Errorf("ARCHITECTURE.md names %s, which is not there: write its path from the root", name)
 	}
 }
 
