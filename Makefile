@@ -25,8 +25,18 @@ lint: tools ## What CI demands of the text.
 api: ## Accept a change of the public surface.
 	go test ./tools/checks -run TestAPI -accept
 
-docs: ## Write docs/settings.md, and name the rows that docs/logs.md and docs/metrics.md lack.
-	REWRITE_DOCS=1 go test -p 1 -count 1 -run TestDocs_ ./internal/command/node ./internal/command/registrar ./tools/checks
+docs: node_modules/typescript ## Write the pages of the reference from the code.
+	REWRITE_DOCS=1 go test -p 1 -count 1 -run TestDocs_ ./internal/command/tandem ./internal/command/remote ./tools/reference
+	python3 tools/reference/python_api.py >docs/python-api.md
+	node tools/reference/typescript_api.mjs >docs/typescript-api.md
+
+.PHONY: check-docs
+check-docs: node_modules/typescript ## Fail if a page about a client's API is out of date. go test checks the other pages.
+	python3 tools/reference/python_api.py | diff docs/python-api.md -
+	node tools/reference/typescript_api.mjs | diff docs/typescript-api.md -
+
+node_modules/typescript:
+	npm ci --ignore-scripts
 
 site: ## The manual as a site with search, in bin/site.
 	tools/site/build

@@ -43,12 +43,12 @@ var codes = []struct {
 	{Usage, "usage", "unknown command, flag or value; nothing was tried"},
 	{NotFound, "not_found", "nothing has that name"},
 	{Timeout, "timeout", "no answer, or not what was waited for, in time"},
-	{Unreachable, "unreachable", "no registrar is reachable"},
+	{Unreachable, "unreachable", "no registrar is reachable, or no gateway, or a node that may have the work"},
 	{Degraded, "degraded", "an answer came, but may be out of date (only with --require-fresh)"},
-	{Permission, "permission", "not allowed"},
+	{Permission, "permission", "not allowed, or a token is missing"},
 	{Hungup, "hungup", "stopped by SIGHUP (its terminal is gone) before it was done"},
 	{Interrupted, "interrupted", "stopped by SIGINT (Ctrl-C) before it was done"},
-	{BrokenPipe, "broken_pipe", "the reader of its output has left, as head does"},
+	{BrokenPipe, "broken_pipe", "the reader of its output has left, as head does; work that is no run was canceled"},
 	{Terminated, "terminated", "stopped by SIGTERM before it was done"},
 }
 

@@ -47,7 +47,8 @@ It takes the first of these clusters:
   5. that of "node server" on this machine
 
 Signals and further settings are those of "node run". SIGUSR2 imports the apps again,
-and replaces their workers.`,
+and replaces their workers. If the new code fails to start, the old workers stay. SIGUSR1
+and --watch-config do not import the apps, and keep their pools and tools.`,
 		Example: `  node serve images:app
   node serve images.py --workers 4
   node serve images:app --join a.example --token join~…`,

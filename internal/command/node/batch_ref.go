@@ -16,7 +16,7 @@ import (
 // labelHelp is a paragraph in the help of each command that takes a label.
 const labelHelp = `A LABEL stands for your runs with that label in one batch: the one in which some have not
 ended, or else the newest. If several go on, the command asks for an id. Runs without a
-batch count as one batch. An id stands before a label; --label takes only a label.`
+batch count as one batch. An id has priority over a label; --label takes only a label.`
 
 // labelFlags are the flags by which a command takes a label.
 type labelFlags struct{ label, by string }

@@ -45,11 +45,11 @@ A canceled job gets time to clean up. --kill kills its processes at once, also i
 is cleaning up after an earlier cancel.
 
 With a NAME, all tasks of the actor end, and it is gone until its node restarts. If several
-actors have the name, the newest is canceled, or with --all each of them. A name stands
-before an id.
+actors have the name, the newest is canceled, or with --all each of them. A name has
+priority over an id.
 
 ` + labelHelp + `
-A name stands before a label, too, even if the actor of these runs is down. So scripts
+A name has priority over a label, too, even if the actor of these runs is down. So scripts
 should use --label. With it, --by takes the label of another owner.
 
 With --by alone, all requests and runs that were started under that name end, on all nodes,

@@ -51,6 +51,9 @@ var keys = []settings.Key{
 	{Name: "limits.link_timeout", Flag: "link-timeout"},
 }
 
+// Keys returns the settings of node run.
+func Keys() []settings.Key { return slices.Clone(keys) }
+
 // localKeys returns the settings that the nodes of node local take from a file or the environment.
 func localKeys() []settings.Key {
 	return slices.DeleteFunc(slices.Clone(keys), func(k settings.Key) bool {

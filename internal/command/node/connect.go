@@ -24,7 +24,7 @@ const (
 const connectHelp = `
 
 The command joins the cluster (--join, $TANDEM_CLUSTER), or goes through a gateway
-(--gateway, $TANDEM_GATEWAY), for which a token is enough. A flag stands before a variable.
+(--gateway, $TANDEM_GATEWAY), for which a token is enough. A flag overrides a variable.
 If both variables are set, it joins.`
 
 // A connection holds the flags by which a command finds its cluster: as a member, or through a gateway.

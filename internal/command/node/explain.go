@@ -62,7 +62,7 @@ eight digits are enough.
 
 In place of ID, the name of a singleton or an entity shows which node holds that name, and
 why the last holder lost it. That needs a registrar, not --join or --gateway. Such a
-name stands before a label.
+name has priority over a label.
 
 ` + labelHelp + `
 

@@ -25,6 +25,10 @@ func psCommand() *cobra.Command {
 The oldest come first. A job ends with its client, and a run may go on without it. If some
 are left out or may be missing, standard error says so, with every format.
 
+A job that waits for a worker is "waiting", and such a run is "queued". Canceled work that
+still cleans up is "canceling". A run whose node does not answer is "unknown". Only runs
+show a label and arguments. Work that a Go program starts has no id while it waits.
+
 "node cancel" and "node explain" take the ids, and "node logs" takes those of runs.
 "node runs" also lists runs that have ended.`,
 		Example: `  node ps

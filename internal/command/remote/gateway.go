@@ -121,11 +121,16 @@ func (c viaGateway) execute(ctx context.Context, e *execution) error {
 		return failure
 	}
 	// The hints of a gateway are about HTTP, so the command gives its own.
-	code := job.Code(p.Code)
 	h := hints{actor: HintNames, owner: "this command uses the name in your token", unreachable: p.Hint}
 	if c.gw.IsAt(os.Getenv(grant.EnvGateway)) { // A job cannot choose its name, and the message says what to change.
 		h.owner = ""
 	}
+	return e.explainProblem(p, err, h)
+}
+
+// explainProblem gives err, which wraps p, an exit code and a hint.
+func (e *execution) explainProblem(p *web.Problem, err error, h hints) error {
+	code := job.Code(p.Code)
 	if failure := e.refused(code, e.hasBegun || !p.IsRefusal(), err, h); failure != nil {
 		return failure
 	}

@@ -21,54 +21,59 @@ type Set map[string]Tool
 
 // A Tool is an endpoint as MCP clients see it. Only Description is required. With From, it stands for the tools of an
 // MCP server instead.
+//
+// docs/settings.md shows the first paragraph of each setting's comment, so that is written for users.
 type Tool struct {
 	// Description tells the model what the tool does, and when to use it.
 	Description string `yaml:"description"`
 	// Title is the name that clients show to people.
 	Title string `yaml:"title"`
-	// Annotations tell clients what a call may do.
+	// Annotations has hints by which clients decide when to ask their user. Nothing enforces them.
 	Annotations Annotations `yaml:"annotations"`
-	// Actor is the name of the actor or pool. If empty, it is the name of the tool.
+	// Actor is the name of the actor or pool. Default: the name of the tool.
 	Actor string `yaml:"actor"`
-	// Endpoint is the name of the endpoint; if empty, "run".
+	// Endpoint is the name of its endpoint. Default: `run`.
 	Endpoint string `yaml:"endpoint"`
-	// Input is the JSON Schema of the argument, which is an object. If empty, the tool takes a string for each name in
-	// Args and Stdin. Without these, it takes args and stdin, as the program of a pool does.
+	// Input is the JSON Schema of the argument, which is an object. Calls that do not fit are refused, and so are keys
+	// that `properties` does not list. Default: a string for each name in [Tool.Args] and [Tool.Stdin]; without these,
+	// `args` and `stdin` as programs take them.
 	Input map[string]any `yaml:"input"`
 
-	// Args are added to the command of a program, with the arguments of the call in place of their names.
+	// Args has words that are added to the command of a program, with the arguments of the call in place of their
+	// names.
 	Args Args `yaml:"args"`
 	// Stdin is the standard input of the program, in the same way.
 	Stdin Word `yaml:"stdin"`
 	// AllowDash lists the arguments whose values may begin with a dash where the program could take them for options.
 	AllowDash []string `yaml:"allow_dash" sep:","`
-	// Success lists the exit statuses that mean success; if empty, only 0 does.
+	// Success lists the exit statuses that mean success. Default: `[0]`.
 	Success []int `yaml:"success" sep:","`
 
-	// Output is the JSON Schema of the result, which is then an object. A program prints it.
+	// Output is the JSON Schema of the result, which is then an object. A program prints it as JSON.
 	Output map[string]any `yaml:"output"`
-	// Returns is [Image] or [Content], if the result must be that.
+	// Returns is `image` or `content`, if the result must be that.
 	Returns string `yaml:"returns"`
 
-	// From is the name of a pool with the protocol mcp, whose tools are offered in place of this one.
+	// From is the name of a pool with the protocol `mcp`, whose tools are offered in place of this one.
 	From string `yaml:"from"`
-	// Only lists which of these tools are offered; if empty, all are.
+	// Only lists which tools of that pool are offered. Default: all.
 	Only []string `yaml:"only" sep:","`
-	// Prefix is put before their names.
+	// Prefix is put before the names of that pool's tools.
 	Prefix string `yaml:"prefix"`
 
-	// Timeout is how long the work may take. If zero, an hour, or a day with Detach.
+	// Timeout is how long the work may take. Default: 1h; with [Tool.Detach], 24h.
 	Timeout time.Duration `yaml:"timeout"`
-	// Detach makes a call start a run and return its id, for the tools run_status and run_cancel.
+	// Detach makes a call start a run and return its id, for the tools `run_status` and `run_cancel`.
 	Detach bool `yaml:"detach"`
-	// Priority makes a call queue its run. Of the queued runs of one owner, those with a higher one begin first.
+	// Priority makes a call queue its run, and needs [Tool.Detach]. Of the queued runs of one owner, those with a
+	// higher one begin first.
 	Priority *int `yaml:"priority"`
-	// Group makes a call queue its run. Of the runs of one owner with this text, one works at a time. It has the
-	// arguments of the call in place of their names.
+	// Group makes a call queue its run, and needs [Tool.Detach]. Of the runs of one owner with this text, one works at
+	// a time. It has the arguments of the call in place of their names.
 	Group Word `yaml:"group"`
 	// Replace makes a call cancel the older runs of its group.
 	Replace bool `yaml:"replace"`
-	// Allow lists the names of the tokens that see the tool and may use it. If empty, all tokens do.
+	// Allow lists the names of the tokens that see the tool and may call it. Default: all.
 	Allow []string `yaml:"allow" sep:","`
 
 	// ActorAllows is the Allow list of the tool's actor, if this node knows it. The actor enforces the list itself; the
@@ -78,10 +83,14 @@ type Tool struct {
 
 // Annotations are hints for clients, which may ask their user before a call. Nothing enforces them.
 type Annotations struct {
-	ReadOnly    bool  `yaml:"read_only"`   // A call changes nothing.
-	Destructive *bool `yaml:"destructive"` // A call may delete or overwrite. If nil, clients assume that.
-	Idempotent  bool  `yaml:"idempotent"`  // A second call with the same arguments changes nothing more.
-	OpenWorld   *bool `yaml:"open_world"`  // A call may reach other systems. If nil, clients assume that.
+	// ReadOnly says that a call changes nothing.
+	ReadOnly bool `yaml:"read_only"`
+	// Destructive says that a call may delete or overwrite. Default: clients assume that.
+	Destructive *bool `yaml:"destructive"`
+	// Idempotent says that a second call with the same arguments changes nothing more.
+	Idempotent bool `yaml:"idempotent"`
+	// OpenWorld says that a call may reach other systems. Default: clients assume that.
+	OpenWorld *bool `yaml:"open_world"`
 }
 
 // These are the values of [Tool.Returns].

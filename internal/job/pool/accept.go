@@ -15,11 +15,16 @@ import (
 
 // Accept says what the callers of a program may give it besides arguments and input, see [jobs.ExecArgs].
 type Accept struct {
-	Env     []string `yaml:"env" sep:","` // The variables that they may set, by names or by patterns like GO*.
-	Dir     bool     `yaml:"dir"`         // They may choose a directory below Config.Dir, or among their files.
-	Send    bool     `yaml:"send"`        // They may send files. It implies Config.Tmp.
-	Fetch   bool     `yaml:"fetch"`       // They may fetch results. It implies Config.Tmp.
-	MaxSize Bytes    `yaml:"max_size"`    // Limits the files of a job in each direction; if zero, 64 GiB.
+	// Env lists the variables that callers may set, by names or by patterns like `GO*`.
+	Env []string `yaml:"env" sep:","`
+	// Dir lets callers choose a directory below [Config.Dir], or among their files.
+	Dir bool `yaml:"dir"`
+	// Send lets callers send files. It implies [Config.Tmp].
+	Send bool `yaml:"send"`
+	// Fetch lets callers fetch results. It implies [Config.Tmp].
+	Fetch bool `yaml:"fetch"`
+	// MaxSize limits the files of a job in each direction. Default: 64GiB.
+	MaxSize Bytes `yaml:"max_size"`
 }
 
 // Limit (pools): Size of a job's files: {bytes} in each direction. The job fails with `job_limit`. Setting:

@@ -33,82 +33,106 @@ const (
 	MCP    = "mcp"    // The program is an MCP server, and each job is a call of a tool. See package mcpworker.
 )
 
-// A Config configures a pool. Only Command is required.
+// A Config configures a pool. Only Command is required, and a zero field has its default.
+//
+// docs/settings.md shows the first paragraph of each setting's comment, so that is written for users.
 type Config struct {
-	// Command is the program and its arguments.
+	// Command is the program and its arguments, like `[sort, -r]`. `sort -r` works, too, if nothing needs quotes.
 	Command []string `yaml:"command"`
-	// Env has variables for the program, besides those of this process.
+	// Env has variables for the program, besides those of the node.
 	Env map[string]string `yaml:"env"`
-	// Dir is the working directory of the program; if empty, the one of Tmp, or that of this process.
+	// Dir is the working directory of the program, relative to the settings file. Default: the directory of
+	// [Config.Tmp], or else that of the node.
 	Dir string `yaml:"dir"`
-	// Protocol is [Worker], [Lines], [HTTP] or [MCP]; if empty, it is Worker.
+	// Protocol says how the program gets its jobs. With `worker`, it runs many jobs; with `lines`, it runs once for
+	// each job. With `http` or `mcp`, it is such a server. Default: `worker`.
 	Protocol string `yaml:"protocol"`
-	// Endpoints are the endpoints of a program without a protocol; if empty, it has one
-	// with the name "run". Workers declare their endpoints themselves.
+	// Endpoints names the endpoints of a pool with the protocol `lines`; each one runs the program. Workers declare
+	// their endpoints themselves. Default: `[run]`.
 	Endpoints []string `yaml:"endpoints" sep:","`
-	// HTTP has the endpoints and the health check of an HTTP server.
+	// HTTP has the settings of a pool with the protocol `http`.
 	HTTP httpworker.Config `yaml:"http"`
-	// Workers is how many workers there are. If zero, it is one for each of Slots, or one with Concurrency, HTTP or
-	// MCP, or else one per core, as far as NodeMemory and a range of users allow.
+	// Workers is how many programs run at the same time; with the protocol `worker`, at most 10,000. Default: one for
+	// each of [Config.Slots]; else 1 with [Config.Concurrency] and for servers; else one for each core. If the node
+	// has a memory limit, the last is at most one for each 64 MiB of it, or for each [Limits.Memory] if that is more.
+	// With a range of users, it is at most one for every two ids.
 	Workers int `yaml:"workers"`
-	// Concurrency is how many jobs each worker runs at once; if zero, one.
+	// Concurrency is how many jobs each worker runs at once. Default: 1.
 	Concurrency int `yaml:"concurrency"`
 	// Slots has more variables for each worker, such as the number of its GPU. No two live workers have the same
 	// entry.
 	Slots []map[string]string `yaml:"slots"`
-	// Queue is how many jobs may wait for a worker. Further ones fail with [cluster.ErrBusy]. If zero, it is 64 or,
-	// with Concurrency, as many as can run if that is more. If negative, none may wait.
+	// Queue is how many jobs may wait for a worker, also for one that is starting. Further ones fail at once as
+	// `busy`; with -1, none may wait. Default: 64 or, with [Config.Concurrency], as many as can run if that is more.
+	//
+	// Go callers get [cluster.ErrBusy].
 	Queue int `yaml:"queue"`
-	// Ladder says how the worker of a canceled job is ended.
+	// Ladder says how long each step may take that ends a canceled job. A negative time skips its step, except for
+	// [Ladder.Kill].
 	Ladder Ladder `yaml:"ladder"`
-	// Keep says whether a worker may stay after a cancel. It must answer within Ladder.Ask, and the job must have
-	// left nothing running. If Keep is nil, the worker stays only if the pool can verify that. If it is true, the
-	// worker also stays if the pool cannot. With Concurrency or HTTP, nil means true.
+	// Keep says whether a worker may stay after a cancel. It must answer within [Ladder.Ask], and the job must have
+	// left nothing running. With `true`, it also stays if the pool cannot verify that. Default: it stays only if the
+	// pool can; `true` with [Config.Concurrency] or the protocol `http`.
 	Keep *bool `yaml:"keep"`
 	// DrainTimeout is how long the other jobs of a worker may go on after one has ignored its cancel, or after a
-	// cancel has broken the worker. If zero, 30 seconds; if negative, not at all.
+	// cancel has broken the worker. With -1s, they end at once. Default: 30s.
 	DrainTimeout time.Duration `yaml:"drain_timeout"`
-	// IdleTimeout is how long a worker may be idle before it is stopped; if zero, forever.
+	// IdleTimeout is how long a worker may have no job before it is stopped. Default: forever; with [Config.PerKey],
+	// 10m.
 	IdleTimeout time.Duration `yaml:"idle_timeout"`
-	// Ping says how the pool finds workers that have stopped answering.
+	// Ping says how the pool finds workers that have stopped answering, which it replaces.
 	Ping Ping `yaml:"ping"`
-	// Recycle says when a worker is replaced.
+	// Recycle says when a worker is replaced after a job. Default: never.
 	Recycle Recycle `yaml:"recycle"`
-	// StartTimeout is how long a worker may take to be ready for jobs. If zero, a minute.
+	// StartTimeout is how long a worker may take to be ready for jobs; with [Config.PerKey], at most 5m. Default: 1m.
 	StartTimeout time.Duration `yaml:"start_timeout"`
 
-	// PerKey runs one worker for each key in the cluster, see [Keyed]. Workers is then how many keys a node runs, by
-	// default 100 as far as NodeMemory and a range of users allow. Queue applies to each key, and IdleTimeout is 10
-	// minutes by default.
+	// PerKey runs one worker for each key in the cluster. [Config.Workers] is then how many keys a node runs: by
+	// default 100, as far as memory and a range of users allow. [Config.Queue] applies to each key, and [Config.Tmp]
+	// keeps its files until the key ends. A new key lives at least for the link timeout of its node. The protocol
+	// `lines`, [Config.Concurrency], [Config.Slots], [Config.Recycle], [Config.Fair] and [Config.PerOwner] are errors
+	// then.
+	//
+	// See [Keyed].
 	PerKey bool `yaml:"per_key"`
-	// SharedKeys lets all owners reach the same worker with the same key. Otherwise each owner has its own keys.
+	// SharedKeys lets all owners reach the same worker with the same key. Otherwise each owner has its own keys. Give
+	// it the same value on all nodes.
 	SharedKeys bool `yaml:"shared_keys"`
 
-	// Inherit lists the variables of this process that the program gets, by names or by patterns like
-	// LC_*. If it is nil, the program gets all.
+	// Inherit lists the variables of the node that the program gets, by names or by patterns like `LC_*`. `[]` means
+	// none. Default: all.
 	Inherit []string `yaml:"inherit" sep:","`
-	// User is who the program runs as, see [process.LookupUser]; if empty, the user of this process.
+	// User is who the program runs as: `NAME`, `NAME:GROUP`, numbers like `1000:1000`, or a range of ids like
+	// `60800-61099`. It needs Linux, and root or `CAP_SETUID`, `CAP_SETGID` and `CAP_KILL`. Default: the user of the
+	// node.
+	//
+	// See [process.LookupUser].
 	User string `yaml:"user"`
-	// Tmp gives each process a temporary directory. What a job has put there is removed when the job ends.
+	// Tmp gives each process an empty directory in `$TMPDIR`. What a job has put there is removed when the job ends.
 	Tmp bool `yaml:"tmp"`
-	// Limits bound each job. A job that exceeds one fails with a [*LimitError].
+	// Limits bounds each job, and needs the control groups of Linux. A job that exceeds a limit is killed, and fails
+	// with an error of the type `job_limit`. Default: none.
+	//
+	// See [LimitError].
 	Limits Limits `yaml:"limits"`
-	// Quiet keeps the output of the program out of the log.
+	// Quiet keeps the output of the program out of the node's log.
 	Quiet bool `yaml:"quiet"`
-	// History says whether registrars may store the arguments, results and output of runs. If nil, they may.
+	// History lets registrars store the arguments, results and output of runs. Default: `true`.
 	History *bool `yaml:"history"`
 
-	// Accept says what callers may pass to a program without a protocol.
+	// Accept says what callers may pass to a program with the protocol `lines`. Default: nothing.
 	Accept Accept `yaml:"accept"`
 
-	// Allow lists the owners that may use the pool; if empty, all may. The owner of a job is the
-	// name of its caller up to the first slash.
+	// Allow lists the owners that may use the pool. The owner of a job is the name of its caller up to the first
+	// slash. Default: all.
 	Allow []string `yaml:"allow" sep:","`
 	// Fair lets the owners of waiting jobs take turns. Otherwise the job that has waited longest is next.
 	Fair bool `yaml:"fair"`
-	// PerOwner limits the jobs of each owner.
+	// PerOwner limits the jobs of each owner. Default: no limits.
 	PerOwner PerOwner `yaml:"per_owner"`
-	// Calls names the actors that jobs may call in the name of their owner, see package grant.
+	// Calls names the actors that jobs may call in the name of their owner. Default: none.
+	//
+	// See package grant.
 	Calls []string `yaml:"calls" sep:","`
 
 	// Name is the name of the pool in its metrics.
@@ -132,24 +156,32 @@ type Config struct {
 // default 3 seconds. Otherwise callers give up with a [*cluster.TooSlow] before the
 // program has ended.
 type Ladder struct {
-	Ask       time.Duration `yaml:"ask"`       // After the worker was asked to end; default 1 s.
-	Interrupt time.Duration `yaml:"interrupt"` // After SIGINT; default 600 ms.
-	Terminate time.Duration `yaml:"terminate"` // After SIGTERM; default 1 s.
-	Kill      time.Duration `yaml:"kill"`      // After SIGKILL; default 2 s.
+	// Ask is the time from the request to cancel until SIGINT. The protocol `lines` skips this step. Default: 1s.
+	Ask time.Duration `yaml:"ask"`
+	// Interrupt is the time from SIGINT until SIGTERM. Default: 600ms.
+	Interrupt time.Duration `yaml:"interrupt"`
+	// Terminate is the time from SIGTERM until SIGKILL. Default: 1s.
+	Terminate time.Duration `yaml:"terminate"`
+	// Kill is how long the pool waits for the processes after SIGKILL. Default: 2s.
+	Kill time.Duration `yaml:"kill"`
 }
 
 // Ping has the settings for pings. A worker that does not answer one is replaced.
 type Ping struct {
-	Interval time.Duration `yaml:"interval"` // How long a worker may be silent; default 5 s. Negative: no pings.
-	Timeout  time.Duration `yaml:"timeout"`  // How long it may take to answer; default 10 s.
+	// Interval is how long a worker may be silent before it gets a ping. With -1s, there are no pings. Default: 5s.
+	Interval time.Duration `yaml:"interval"`
+	// Timeout is how long a worker may take to answer. Default: 10s.
+	Timeout time.Duration `yaml:"timeout"`
 	// Busy also pings workers that run jobs. It is off by default, because a job may block its worker for good reasons.
 	Busy bool `yaml:"busy"`
 }
 
 // PerOwner says how much of a pool one owner may take. Zero fields have no effect.
 type PerOwner struct {
-	Workers int `yaml:"workers"` // Jobs that run at once. Further ones wait.
-	Queue   int `yaml:"queue"`   // Jobs that wait; if negative, none. Further ones fail with [cluster.ErrBusy].
+	// Workers is how many jobs of one owner run at once. Further ones wait.
+	Workers int `yaml:"workers"`
+	// Queue is how many jobs of one owner may wait; with -1, none. Further ones fail as `busy`.
+	Queue int `yaml:"queue"`
 }
 
 // Bounds of the numbers in a Config.
@@ -169,8 +201,10 @@ const (
 
 // Recycle says when a worker is replaced after a job. Zero fields have no effect.
 type Recycle struct {
-	Jobs   int   `yaml:"jobs"`   // After this many jobs.
-	Memory Bytes `yaml:"memory"` // When its resident memory is larger.
+	// Jobs replaces a worker after this many jobs.
+	Jobs int `yaml:"jobs"`
+	// Memory replaces a worker whose processes together have more resident memory than this.
+	Memory Bytes `yaml:"memory"`
 }
 
 // Bytes is a size, which may have a unit as text.

@@ -13,8 +13,10 @@ import (
 
 // Limits bound one program with all processes that it starts. Zero fields have no effect.
 type Limits struct {
-	Memory    Bytes `yaml:"memory"`    // The processes get no swap.
-	Processes int   `yaml:"processes"` // Each thread counts as a process.
+	// Memory is the most memory for all processes of a job together. They get no swap.
+	Memory Bytes `yaml:"memory"`
+	// Processes is the most processes of a job. Each thread counts as a process.
+	Processes int `yaml:"processes"`
 }
 
 const (

@@ -33,7 +33,7 @@ type Problem struct { //nolint:errname // The word of the RFC.
 	headers http.Header // response headers; [huma.ErrorWithHeaders] adds to them
 }
 
-// Problemf returns an error that clients can tell by its code.
+// Problemf returns an error that clients can tell by its code. A new code needs its line in codes.txt.
 func Problemf(status int, code, format string, args ...any) *Problem {
 	return &Problem{Code: code, ErrorModel: huma.ErrorModel{
 		Type: "urn:tandem:" + code, Title: http.StatusText(status), Status: status, Detail: fmt.Sprintf(format, args...),

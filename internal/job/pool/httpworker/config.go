@@ -16,19 +16,20 @@ import (
 
 // A Config says how to talk to a server. It needs at least one endpoint.
 type Config struct {
-	// Calls are the endpoints that return only a result. Each has a route: a path like /v1/embeddings, which
-	// gets a POST, or a method and a path, like "GET /v1/models".
+	// Calls has the endpoints that return only a result. Each has a route: a path like `/v1/embeddings`, which gets a
+	// POST, or a method and a path, like `GET /v1/models`. If the server streams, the result is the list of its
+	// messages.
 	Calls map[string]string `yaml:"calls"`
-	// Streams are the endpoints that pass on a streamed answer as messages, with routes like those of Calls.
+	// Streams has the endpoints that pass on a streamed answer as messages, each with such a route.
 	Streams map[string]string `yaml:"streams"`
-	// Health is the path that answers a GET with a 2xx status while the server works. If it is empty, the path
-	// is /health, and a server that lacks this path counts as healthy, too.
+	// Health is the path that answers a GET with a 2xx status while the server works. Default: `/health`, and a server
+	// that lacks this path counts as healthy, too.
 	Health string `yaml:"health"`
-	// HealthInterval is the time between two health checks, and the timeout of each. If zero, 5 seconds.
+	// HealthInterval is the time between two health checks, and the timeout of each. Default: 5s.
 	HealthInterval time.Duration `yaml:"health_interval"`
-	// Headers are added to every request.
+	// Headers has headers for every request, such as `Authorization`.
 	Headers map[string]string `yaml:"headers"`
-	// AnyListener lets a process that the pool has not started listen on the port, as with "docker run".
+	// AnyListener lets a process that the pool has not started listen on the port, as with `docker run`.
 	AnyListener bool `yaml:"any_listener"`
 }
 
