@@ -17,11 +17,11 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
-// The rules and the dashboard are used as they are, with the configuration of docs/metrics.md.
+// The rules and the dashboard are used as they are, with the configuration of docs/monitoring.md.
 func TestOperator_isAlerted(t *testing.T) {
 	operate(t, "openssl", "prometheus", "promtool", "python3")
 	d := deploy(t, `pools: {crash: {command: [python3, -B, -c, "import os, worker\ndef run(job, arg): os._exit(1)\nworker.serve(run)"], env: {PYTHONPATH: ../worker}, workers: 1}}`)
-	d.startPrometheus("With your own keys", d.quote("docs/metrics.md", "(registrar keys token .*)")+"; ln -s keys/ca.crt")
+	d.startPrometheus("With your own keys", d.quote("docs/monitoring.md", "(registrar keys token .*)")+"; ln -s keys/ca.crt")
 	d.shows("all four are scraped", "sum(up) == 4")
 	d.shows("the gateway counts its scrapes", `tandem_gateway_requests_total{route="/metrics", code="200"}`)
 	d.shows("the node says when it started", "tandem_node_start_time_seconds < time()")
@@ -63,7 +63,7 @@ func TestOperator_isAlerted(t *testing.T) {
 	fires("TandemRegistrarDown", "10.77.0.3:8400")
 }
 
-// A machine that has joined is scraped as docs/metrics.md says, and its pool is missed when it ends.
+// A machine that has joined is scraped as docs/monitoring.md says, and its pool is missed when it ends.
 func TestOperator_isAlertedOfAJoinedMachine(t *testing.T) {
 	operate(t, "prometheus", "promtool")
 	d := &deployment{lab: newLab(t, "a", "b", "desk"), dir: t.TempDir()}
@@ -73,9 +73,9 @@ func TestOperator_isAlertedOfAJoinedMachine(t *testing.T) {
 		return launch(t, append(env, "HOME="+d.dir, "XDG_CONFIG_HOME=", "XDG_STATE_HOME="), exec.Command("ip", command...))
 	}
 	join := strings.Fields(tandem(d.hosts[0], nil, "server").prints(1, `^  tandem (join \S+ --token \S+)$`)[1])
-	variables := strings.Fields(d.quote("docs/metrics.md", "(?s)```sh\n(OTEL_.*?)```"))
+	variables := strings.Fields(d.quote("docs/monitoring.md", "(?s)```sh\n(OTEL_.*?)```"))
 	machine := tandem(d.hosts[1], variables, append(join, "--pool=env=env")...)
-	script := d.quote("docs/metrics.md", "(?s)```sh\n(tandem token login .*?)```")
+	script := d.quote("docs/monitoring.md", "(?s)```sh\n(tandem token login .*?)```")
 	d.startPrometheus("With tandem server", strings.NewReplacer(" -o ", " --state-dir a -o ", "/var/lib/tandem/server", "a").Replace(script))
 	d.shows("all three are scraped", "sum(up) == 3")
 	d.shows("the machine has its pool", `tandem_pools_down{tandem_pool="env"} and on (instance) tandem_node_start_time_seconds`)
@@ -94,13 +94,13 @@ func TestOperator_alertRulesPassTheirTests(t *testing.T) {
 	}
 }
 
-// startPrometheus starts it with the configuration under that heading of docs/metrics.md, after a script that makes
+// startPrometheus starts it with the configuration under that heading of docs/monitoring.md, after a script that makes
 // the token and ca.crt.
 func (d *deployment) startPrometheus(heading, script string) {
 	d.Helper()
 	put(d.T, filepath.Join(d.dir, "alerts.yaml"), d.quote("deploy/monitoring/alerts.yaml", "(?s)(.*)"))
 	config := filepath.Join(d.dir, "prometheus.yaml")
-	put(d.T, config, "global: {scrape_interval: 2s, evaluation_interval: 2s}\n"+d.quote("docs/metrics.md", "(?s)## "+heading+".*?```yaml\n(.*?)```"))
+	put(d.T, config, "global: {scrape_interval: 2s, evaluation_interval: 2s}\n"+d.quote("docs/monitoring.md", "(?s)## "+heading+".*?```yaml\n(.*?)```"))
 	if out, err := d.shell(strings.ReplaceAll(script, "/etc/tandem", d.dir) + "\npromtool check config prometheus.yaml"); err != nil {
 		d.Fatalf("%v\n%s", err, out)
 	}

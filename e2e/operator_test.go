@@ -45,7 +45,7 @@ func deploy(t *testing.T, lines ...string) *deployment {
 	settings := filepath.Join(d.dir, "node.yaml")
 	put(t, settings, d.quote("deploy/systemd/node.yaml", "(?s)(.*)")+strings.Join(lines, "\n"))
 	certify := d.quote("docs/security.md", "(?s)```sh\n(openssl.*?)```")
-	expose := strings.ReplaceAll(d.quote("docs/metrics.md", "(?m)^(sed .*)"), "/etc/tandem", d.dir)
+	expose := strings.ReplaceAll(d.quote("docs/monitoring.md", "(?m)^(sed .*)"), "/etc/tandem", d.dir)
 	if out, err := d.shell("registrar keys new keys\n" + certify + expose); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

@@ -58,7 +58,7 @@ func TestUpgrade_keepsRunsAndHistory(t *testing.T) {
 	}
 }
 
-// addVolumes follows the steps of docs/history.md. values turn the volumes on.
+// addVolumes follows the steps of docs/kubernetes.md. values turn the volumes on.
 func (r *release) addVolumes(t *testing.T, values []string) {
 	t.Helper()
 	for i := range 3 {

@@ -72,7 +72,7 @@ registrar:
     age: ""
     # How large it may get, like `512MiB`. If empty, 2GiB.
     size: ""
-  # A [PostgreSQL database](../../docs/database.md#kubernetes) for the history, the keys and the queue of all registrars.
+  # A [PostgreSQL database](../../docs/kubernetes.md#postgresql) for the history, the keys and the queue of all registrars.
   database:
     # Name of a Secret with its URL. If empty, each registrar has a file. Stop all registrars before you change that.
     secret: ""

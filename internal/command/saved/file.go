@@ -1,5 +1,6 @@
 // Package saved keeps the clusters that a user has logged in to, and the address of a running local cluster. Commands and
-// both clients use them when no flag or variable names a cluster. docs/machines.md has the format of the files.
+// both clients use them when no flag or variable names a cluster. The files are JSON in $XDG_CONFIG_HOME/tandem or
+// ~/.config/tandem, and only their user can read them: clusters.json has the type clusters, and local.json has [Local].
 package saved
 
 import (

@@ -116,7 +116,7 @@ func (c *credentials) LinkPasswords() []string {
 }
 
 // nodeAccess is what a node may do on NATS: send in its own name, receive what is meant for it,
-// and ask registrars. docs/security.md has the same for a NATS that others run.
+// and ask registrars. deploy/nats.conf has the same for a NATS that others run.
 func nodeAccess(realm string, node identity.UUID) *broker.Access {
 	all, id := namespace.Of(realm), node.String()
 	return &broker.Access{

@@ -16,15 +16,13 @@ import (
 // The permissions that the documentation gives for a NATS of others are enough, and
 // nodes have not those of registrars.
 func TestTemplate_ofTheDocumentationSuffices(t *testing.T) {
-	text, err := os.ReadFile("../../../docs/security.md")
+	config, err := os.ReadFile("../../../deploy/nats.conf")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, config, _ := strings.Cut(string(text), "```\naccounts {")
-	config, _, _ = strings.Cut(config, "```")
 	t.Setenv("REGISTRAR_PASSWORD", "one")
 	t.Setenv("NODE_PASSWORD", "two")
-	s := external.Start(t, "accounts {"+config, nil)
+	s := external.Start(t, string(config), nil)
 	as := func(user string) string { return strings.Replace(s.ClientURL(), "nats://", "nats://"+user+"@", 1) }
 	dir := newKeys(t)
 	r, _ := start(t, Config{NATS: as("registrar:one"), Keys: dir})
