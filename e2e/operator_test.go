@@ -146,7 +146,7 @@ func TestOperator_movesARegistrar(t *testing.T) {
 	if err := d.registrars[2].cmd.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	d.desk.start("registrar", "serve", "--name=r3", "--keys="+d.keys, "--gossip=:7946", "--nats-listen=:4222", "--advertise="+d.desk.ip, "--join=10.77.0.1:7946")
+	d.desk.start("registrar", "serve", "--name=r3", "--keys="+d.keys, "--gossip=:7946", "--nats-listen=:4222", "--advertise="+d.desk.ip, "--join=10.77.0.1:7946", "--voters=3")
 	for _, host := range []string{"10.77.0.1", "10.77.0.2", "localhost"} {
 		inMinutes(t, host+" counts three registrars, and is well", func() (string, bool) {
 			out, err := d.shell("export TANDEM_KEYS=keys REGISTRAR_ADDR=https://" + host + ":8400; registrar status; registrar check")
