@@ -5,9 +5,9 @@ repo_url: https://github.com/tandem-actors/tandem
 edit_uri: edit/main/docs/
 site_dir: bin/site
 strict: true
-use_directory_urls: false # The site then works from a disk, too.
+use_directory_urls: false # Pages can then be read from a disk. The search needs a server: tools/site/build serve
 hooks: [tools/site/links.py]
-plugins: [search, offline]
+plugins: [search]
 validation:
   omitted_files: warn
   absolute_links: warn
