@@ -74,5 +74,5 @@ nav:
       - limits.md
       - metrics.md
       - logs.md
-      - python-api.md
-      - typescript-api.md
+      - Python API: python-api.md
+      - TypeScript API: typescript-api.md
