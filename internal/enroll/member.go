@@ -65,7 +65,7 @@ func (m *Member) HasUsed(token string) bool { return m.Token == hashOf(token) }
 func (m *Member) URLs() string {
 	urls := make([]string, len(m.Servers))
 	for i, s := range m.Servers {
-		urls[i] = "nats://" + s.At(s.NATS)
+		urls[i] = "tls://" + s.At(s.NATS)
 	}
 	return strings.Join(urls, ",")
 }

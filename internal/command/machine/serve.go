@@ -189,7 +189,7 @@ func (s *appServer) runAtServer(cmd *cobra.Command) error {
 	if err != nil {
 		return cli.Errorf(cli.Unreachable, "start it with: node server", "the server of this machine has not started yet: %w", err)
 	}
-	url := "nats://" + self.At(self.NATS)
+	url := "tls://" + self.At(self.NATS)
 	h := s.hosting(cmd)
 	h.Keys = enroll.KeysIn(s.dir)
 	h.Explain = explainNATS
