@@ -63,6 +63,7 @@ func TestFiles(t *testing.T) {
 				},
 				{`$node exec sh --fetch a --fetch none -- 'echo 1 >a' || cat a none`, 1, []string{"nothing matches none", "\n1\n"}},
 				{`$node exec sh --fetch none -- 'exit 9'`, 9, []string{"warning: --fetch: nothing matches none"}},
+				{`echo 1 >unsent; $node exec sh --fetch none -- 'exit 9' unsent`, 9, []string{"your file unsent, add --send"}},
 				{`echo sent >a; $node exec sh --unattended 1m --send a -- 'cat a'`, 0, []string{"sent\n"}},
 				{`$node exec sh -d --fetch a -- true`, 2, []string{"a run cannot --fetch"}},
 				{`$node exec plain --send . -- true`, 7, []string{"accept.send: true"}},

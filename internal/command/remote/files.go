@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -172,10 +174,19 @@ func (e *execution) finishFiles(err error) error {
 func (e *execution) errMissing() error {
 	patterns := cli.Quote(e.files.fetched.Missing...)
 	if e.Exit.Status != 0 {
+		if i := slices.IndexFunc(e.Args, isLocalFile); i >= 0 && len(e.Send) == 0 {
+			patterns += fmt.Sprintf("; if the program needs your file %s, add --send", cli.Quote(e.Args[i]))
+		}
 		return errors.New("--fetch: nothing matches " + patterns)
 	}
 	return cli.Errorf(cli.Failed, "paths begin at the job's scratch directory, also with --dir, and do not lead through links",
 		"--fetch: the program has succeeded, but nothing matches %s", patterns)
+}
+
+// isLocalFile reports whether arg is the relative path of a file on this machine.
+func isLocalFile(arg string) bool {
+	info, err := os.Stat(arg)
+	return err == nil && info.Mode().IsRegular() && !filepath.IsAbs(arg)
 }
 
 // explainFiles corrects the hint of an error of a job with variables, a directory or files.
