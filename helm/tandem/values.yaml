@@ -30,7 +30,7 @@ image:
 realm: default
 
 keys:
-  # A Secret with the files that `registrar keys new` makes: node, registrar and tokens. If empty, the chart creates
+  # A Secret with the files that `tandem registrar keys new` makes: node, registrar and tokens. If empty, the chart creates
   # the Secret FULLNAME-keys once; upgrades and rollbacks do not change it. Set this if Helm only renders templates,
   # as with Argo CD, because the chart would otherwise create new keys each time. Also set it if Helm runs no hooks, as
   # with `--no-hooks`, because a hook creates the Secret.
@@ -90,7 +90,7 @@ registrar:
   # URL at which users reach the dashboard, like `https://tandem.example.com`. It may have a path. Commands and gateways
   # begin their links to runs and batches with it. If empty, they have no links.
   dashboardURL: ""
-  # Extra arguments for `registrar serve`.
+  # Extra arguments for `tandem registrar serve`.
   extraArgs: []
   service:
     # Type of the service for programs outside of this release: ClusterIP, NodePort or LoadBalancer. To let programs
@@ -169,13 +169,13 @@ node:
   # for example if your own programs are the nodes. Set it to null if something else scales these nodes, such as KEDA or
   # your own HorizontalPodAutoscaler. If nodes are already running, all but one may be drained at first.
   replicas: 3
-  # Actors that each node starts, as in `node run --actor`.
+  # Actors that each node starts, as in `tandem run --actor`.
   actors: [echo]
-  # More settings, as in the file of `node run --config`: pools, tools, limits, log_level, state_dir and run_log_dir.
+  # More settings, as in the file of `tandem run --config`: pools, tools, limits, log_level, state_dir and run_log_dir.
   # Settings that the chart itself makes are rejected. The two directories last as long as the pod, unless you mount a
   # volume there.
   config: {}
-  # Whether running pods reload changed pools and tools, as with `node run --watch-config`. If false, any change of
+  # Whether running pods reload changed pools and tools, as with `tandem run --watch-config`. If false, any change of
   # `config` replaces the pods. If true, `helm upgrade` does not wait for the reload: see the log of the pods.
   watchConfig: false
   # Whether these nodes serve the gateway, which runs actors by HTTP.
@@ -198,7 +198,7 @@ node:
   # The command in that image, like `[/bin/tandem]`. If empty, that in the Tandem image of this version, and
   # `[/bin/node]` in any other image.
   command: []
-  # Extra arguments for `node run`.
+  # Extra arguments for `tandem run`.
   extraArgs: []
   # Fields that replace those of `securityContext` for the container of a node. A pool with a `user` needs some; see
   # "Separating jobs" above.
