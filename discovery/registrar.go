@@ -232,7 +232,7 @@ func (r *Registrar) refuse(reply string, err error) {
 		return
 	}
 	if !r.sawIncompatible.Swap(true) { // Only the first one is logged.
-		// Log: Two processes are more than one release apart. [Update](upgrades.md) the older one.
+		// Log: Two processes have no version of the protocol in common. [Update](upgrades.md) the older one.
 		r.cfg.Logger.Warn("message of another release refused", slog.String("error", err.Error()))
 	}
 	if reply != "" {
