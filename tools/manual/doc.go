@@ -26,8 +26,7 @@
 // # Files
 //
 // A block in any other language is a file, except for the language text. The line before the block ends with the
-// file's name in backquotes and a colon. If that paragraph begins with "Add", the block is appended to the file. All
-// machines get the file.
+// file's name in backquotes and a colon. The block is the whole file, and all machines get it.
 //
 // # Comments
 //

@@ -10,7 +10,7 @@ import (
 // A step is one thing that a page does.
 type step struct {
 	line    int
-	kind    string // "command", "file", "append", or the first words of a comment
+	kind    string // "command", "file", or the first words of a comment
 	machine string
 	text    string   // the command, the name of the file, or the rest of the comment
 	lines   []string // the output that the page shows, or the content of the file
@@ -70,16 +70,11 @@ func parseBlock(language string, lines []string, start int, paragraph []string, 
 	case language == "console":
 		return parseCommands(lines, start, before.kind == "eventually")
 	}
-	text := strings.Join(paragraph, " ")
-	name := fileName.FindStringSubmatch(text)
+	name := fileName.FindStringSubmatch(strings.Join(paragraph, " "))
 	if name == nil {
 		return nil, fmt.Errorf("no file is named before this block of %q, so it would not run", language)
 	}
-	s := step{line: start, kind: "file", text: name[1], lines: lines}
-	if strings.HasPrefix(text, "Add ") {
-		s.kind = "append"
-	}
-	return []step{s}, nil
+	return []step{{line: start, kind: "file", text: name[1], lines: lines}}, nil
 }
 
 func parseCommands(lines []string, start int, repeats bool) (steps []step, err error) {

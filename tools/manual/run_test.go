@@ -3,6 +3,7 @@
 package manual
 
 import (
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -21,6 +22,10 @@ func TestPages(t *testing.T) {
 	if _, err := exec.LookPath("ip"); err != nil || os.Getuid() != 0 || testing.Short() {
 		t.Skip("the machines of a page need root and the program ip, and take too long for -short")
 	}
+	if out, err := exec.CommandContext(t.Context(), "unshare", "--net", "--pid", "--mount-proc", "--fork", "true").CombinedOutput(); err != nil {
+		t.Skipf("the machines of a page need namespaces: %v: %s", err, out)
+	}
+	dependOnProduct(t)
 	bin := os.Getenv("TANDEM_TEST_BIN")
 	if bin == "" {
 		bin = t.TempDir()
@@ -35,7 +40,7 @@ func TestPages(t *testing.T) {
 	}
 	env := []string{
 		"PATH=" + path + ":" + os.Getenv("PATH"), "REPOSITORY=" + root,
-		"PYTHONPATH=" + pythonPackage(t), "PYTHONPYCACHEPREFIX=" + t.TempDir(), "PYTHONUNBUFFERED=1",
+		"PYTHONPATH=" + root + "/clients/python/src", "PYTHONPYCACHEPREFIX=" + t.TempDir(), "PYTHONUNBUFFERED=1",
 	}
 	env = append(env, goEnv(t)...)
 	for _, name := range slices.Concat(pagesOf(t, "Start"), pagesOf(t, "Guides"), pagesOf(t, "Go")) {
@@ -61,17 +66,20 @@ func TestPages(t *testing.T) {
 	}
 }
 
-// pythonPackage returns a directory with the package tandem. As in the wheel, that has the helper for workers.
-func pythonPackage(t *testing.T) string {
+// dependOnProduct lists the folders of the product. The test imports none of it, so go test would otherwise repeat a
+// cached result after the product has changed.
+func dependOnProduct(t *testing.T) {
 	t.Helper()
-	dir := t.TempDir()
-	if err := os.CopyFS(dir, os.DirFS("../../clients/python/src")); err != nil {
+	other := regexp.MustCompile(`^(\.\w.*|bin|dist|e2e|node_modules|__pycache__)$`)
+	err := fs.WalkDir(os.DirFS("../.."), ".", func(_ string, d fs.DirEntry, err error) error {
+		if err == nil && d.IsDir() && other.MatchString(d.Name()) {
+			return fs.SkipDir
+		}
+		return err
+	})
+	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(dir+"/tandem/worker.py", []byte(read(t, "worker/worker.py")), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return dir
 }
 
 // goEnv lets the go command on the machines work without a network, from the caches of this one. With -e, go mod tidy
@@ -103,7 +111,7 @@ type reader struct {
 // follow does the current step.
 func (r *reader) follow() {
 	switch s := r.step; s.kind {
-	case "file", "append":
+	case "file":
 		r.save()
 	case "not run":
 		r.Logf("%s:%d is not run: %s", r.page, s.line, s.text)
@@ -119,19 +127,11 @@ func (r *reader) follow() {
 }
 
 func (r *reader) save() {
-	text, mode := strings.Join(r.step.lines, "\n")+"\n", os.O_CREATE|os.O_TRUNC
-	if r.step.kind == "append" {
-		text, mode = "\n"+text, os.O_APPEND
-	}
+	text := r.fill(strings.Join(r.step.lines, "\n") + "\n")
 	for _, machine := range []string{"a", "b", "c"} {
 		name := filepath.Join(r.machines.dir, machine, r.step.text)
-		_ = os.MkdirAll(filepath.Dir(name), 0o700) // If it fails, so does OpenFile.
-		f, err := os.OpenFile(name, os.O_WRONLY|mode, 0o600)
-		if err == nil {
-			_, err = f.WriteString(r.fill(text))
-			_ = f.Close()
-		}
-		if err != nil {
+		_ = os.MkdirAll(filepath.Dir(name), 0o700) // If it fails, so does WriteFile.
+		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 			r.Fatalf("%s:%d: %v", r.page, r.step.line, err)
 		}
 	}
