@@ -13,7 +13,7 @@ TIMES = 1
 # The trials of e2e have real timeouts, so they run after the simulations, which keep the processors busy.
 TURNS = '$(filter-out ./e2e/,$(LONG))' ./e2e
 
-.PHONY: all lint api docs site recording test test-race test-long pictures conformance mcp-conformance tools backends bench soak fuzz image version dist e2e-dist e2e-k8s e2e-ops
+.PHONY: all lint api docs client-docs check-docs site recording test test-race test-long pictures conformance mcp-conformance tools backends bench soak fuzz image version dist e2e-dist e2e-k8s e2e-ops
 
 all: lint test
 
@@ -25,12 +25,16 @@ lint: tools ## What CI demands of the text.
 api: ## Accept a change of the public surface.
 	go test ./tools/checks -run TestAPI -accept
 
-docs: node_modules/typescript ## Write the pages of the reference from the code.
+docs: ## Write the pages of the reference from the code. Those about the clients need python3 and npm.
 	REWRITE_DOCS=1 go test -p 1 -count 1 -run TestDocs_ ./internal/command/tandem ./internal/command/remote ./tools/reference
-	python3 tools/reference/python_api.py >docs/python-api.md
-	node tools/reference/typescript_api.mjs >docs/typescript-api.md
+	@if command -v python3 >/dev/null && command -v npm >/dev/null; then $(MAKE) client-docs; \
+	else echo "python3 or npm is missing, so the pages about the clients stay as they are"; fi
 
-.PHONY: check-docs
+# A generator that fails must not empty its page.
+client-docs: node_modules/typescript
+	page=$$(python3 tools/reference/python_api.py) && printf '%s\n' "$$page" >docs/python-api.md
+	page=$$(node tools/reference/typescript_api.mjs) && printf '%s\n' "$$page" >docs/typescript-api.md
+
 check-docs: node_modules/typescript ## Fail if a page about a client's API is out of date. go test checks the other pages.
 	python3 tools/reference/python_api.py | diff docs/python-api.md -
 	node tools/reference/typescript_api.mjs | diff docs/typescript-api.md -

@@ -7,7 +7,6 @@ import inspect
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from itertools import pairwise
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -73,7 +72,7 @@ def text_of(node: ast.stmt | None) -> str:
 def members(body: list[ast.stmt], prefix: str = "") -> Iterator[Member]:
     """Yields what a body defines. Only attributes that are written with the prefix count."""
     nodes = list(statements(body))
-    for node, following in pairwise([*nodes, None]):
+    for node, following in zip(nodes, [*nodes[1:], None]):
         if isinstance(node, Function) and not prefix:
             doc, decorators = ast.get_docstring(node) or "", " ".join(map(ast.unparse, node.decorator_list))
             if "property" in decorators:
@@ -197,15 +196,15 @@ def page() -> Iterator[str]:
         for module in modules or dict.fromkeys(m for m, _ in public if m not in placed):
             for name in sorted((n for m, n in public if m == module), key=lambda n: (n not in ("Client", "Error"), n)):
                 yield from describe("tandem.", name, MODULES[module])
-    for title, prefix, module in (
+    for title, prefix, tree in (
         ("Tests", "", MODULES["pytest_plugin"]),
         ("Workers", "tandem.worker.", parse(ROOT / "worker/worker.py")),
     ):
         yield f"## {title}"
-        yield prose(ast.get_docstring(module) or "")
-        for name in definitions(module):
+        yield prose(ast.get_docstring(tree) or "")
+        for name in definitions(tree):
             if not name.startswith(("_", "pytest_")):
-                yield from describe(prefix, name, module)
+                yield from describe(prefix, name, tree)
 
 
 if __name__ == "__main__":

@@ -6,7 +6,7 @@ import typescript from "typescript-eslint";
 export default defineConfig(
   { ignores: ["**/dist/", "examples/batching/client/"] },
   js.configs.recommended,
-  { files: ["clients/**/*.{js,mjs}"], languageOptions: { globals: globals.node } },
+  { files: ["clients/**/*.{js,mjs}", "tools/**/*.mjs"], languageOptions: { globals: globals.node } },
   { files: ["examples/**/*.js", "internal/**/*.js"], languageOptions: { globals: globals.browser } },
   {
     files: ["**/*.ts"],
