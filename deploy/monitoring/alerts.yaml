@@ -79,7 +79,7 @@ groups:
 
       - alert: TandemCertificateExpires
         # When: A certificate or its authority expires within two weeks.
-        # Do: [Renew it](security.md). Lower the threshold if your certificates live less than eight weeks.
+        # Do: [Renew it](security.md#tls). Lower the threshold if your certificates live less than eight weeks.
         expr: tandem_certificate_expiry_seconds - time() < 14 * 86400
         for: 1m
         labels: {severity: warning}
@@ -172,7 +172,7 @@ groups:
 
       - alert: TandemQueueOnHold
         # When: Runs from a backup are on hold.
-        # Do: Cancel those that have run since, and then run `tandem queue release`.
+        # Do: Cancel those that have run since, and then [release the others](history.md#runs-on-hold) with `tandem queue release`.
         expr: max without (instance, pod) (tandem_queue_runs_held) > 0
         for: 1m
         labels: {severity: warning}

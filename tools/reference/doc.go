@@ -26,4 +26,7 @@
 //
 // Values are never written out. {} is the constant or default below the comment, and {name} is a field in that line
 // or a constant of the package. {bytes} and {name bytes} print them as sizes.
+//
+// In the clients for Python and TypeScript, the comment stands above a constant. If that is a time, {seconds} or
+// {milliseconds} names its unit.
 package reference

@@ -7,7 +7,10 @@ import (
 	"go/constant"
 	"go/parser"
 	"go/token"
+	"io/fs"
+	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -29,7 +32,50 @@ func TestDocs_limits(t *testing.T) {
 			}
 		}
 	}
+	addClientLimits(t, tables)
 	tables.wantPage(t, "limits")
+}
+
+var clientLimit = regexp.MustCompile(`(?m)^(?:#|//) Limit \((\w+)\): (.*\n(?:(?:#|//) .*\n)*)(?:[\w ]+ = ([\d_ <*]+)(?:\.0)?(?:;|  #|$))?`)
+
+// addClientLimits adds the limits of the clients. Their constants are valid in Go, too.
+func addClientLimits(t *testing.T, tables pageTables) {
+	t.Helper()
+	root := os.DirFS(moduleRoot)
+	python, _ := fs.Glob(root, "clients/python/src/tandem/*.py") // The patterns are valid.
+	typescript, _ := fs.Glob(root, "clients/typescript/src/*.ts")
+	for _, name := range slices.Concat(python, typescript) {
+		source, err := fs.ReadFile(root, name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range clientLimit.FindAllStringSubmatch(string(source), -1) {
+			text, value := strings.NewReplacer("\n#", "", "\n//", "", "\n", "").Replace(m[2]), m[3]
+			for placeholder, unit := range map[string]string{"{seconds}": "time.Second", "{milliseconds}": "time.Millisecond"} {
+				if strings.Contains(text, placeholder) {
+					text, value = strings.ReplaceAll(text, placeholder, "{}"), "("+value+") * "+unit
+				}
+			}
+			cells, err := limitAbove("const limit = "+value, text)
+			if err != nil {
+				t.Errorf("%s: %s: %v; see tools/reference/doc.go", name, text, err)
+				continue
+			}
+			tables.add(m[1], cells...)
+		}
+	}
+}
+
+// limitAbove returns the row for the text of a comment that stands above the first line of code.
+func limitAbove(code, text string) ([]string, error) {
+	tree := &sourceTree{positions: token.NewFileSet(), constants: make(map[string]sourceConstant)}
+	parsed, err := parser.ParseFile(tree.positions, "", "package p\n"+code, 0)
+	if err != nil {
+		return nil, err
+	}
+	f := &sourceFile{File: parsed, tree: tree}
+	f.indexConstants()
+	return f.limitCells(text, 2)
 }
 
 func TestLimits_takeTheirValuesFromTheCode(t *testing.T) {
@@ -45,15 +91,8 @@ func TestLimits_takeTheirValuesFromTheCode(t *testing.T) {
 		{"{missing}", "const a = 1", "error"},
 		{"{} or 5 s", "const a = 1", "error"},
 	} {
-		tree := &sourceTree{positions: token.NewFileSet(), constants: make(map[string]sourceConstant)}
-		parsed, err := parser.ParseFile(tree.positions, "", "package p\n"+c.code+"\nconst other = 1 << 30", 0)
-		if err != nil {
-			t.Fatal(err)
-		}
-		f := &sourceFile{File: parsed, tree: tree}
-		f.indexConstants()
 		got := "error"
-		if cells, err := f.limitCells("What: "+c.value+". It fails.", 2); err == nil {
+		if cells, err := limitAbove(c.code+"\nconst other = 1 << 30", "What: "+c.value+". It fails."); err == nil {
 			got = cells[1]
 		}
 		if got != c.want {

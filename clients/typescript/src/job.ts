@@ -45,6 +45,7 @@ export interface JobSpec {
 }
 
 /** How many bytes of unread values a job holds before it stops reading its connection. */
+// Limit (typescript): Unread output of a job: {bytes}. The work waits.
 const maxUnread = 1 << 20;
 
 /** How long leaving a job waits for the end of its work. */

@@ -4,6 +4,8 @@ import { ConnectionLost, Timeout } from "./errors.js";
 import { after, onAbort } from "./waiting.js";
 
 /** A gateway sends a heartbeat every 3 seconds, so after this time its machine or the network is gone. */
+// Limit (typescript): Silence of a gateway during a stream: {milliseconds}. The job fails with `ConnectionLost`; an
+// attached job attaches again.
 export const maxSilence = 30_000;
 
 /** How often a request that gets no heartbeats looks for other signs of life. */

@@ -15,6 +15,8 @@ export interface MapOptions {
 }
 
 /** So many results for each running job may wait, for the loop or behind a slow job. */
+// Limit (typescript): Results of `map` that wait for the loop or for a slow job: {} times `concurrency`. No further job
+// starts.
 const backlog = 16;
 
 /** Runs work for each input, and yields the results. It ends only when all of its jobs have. */

@@ -18,10 +18,13 @@ import (
 const (
 	// Limit (pools): Keys of a pool with `per_key` on a node: {}. The longest idle key ends. If all are busy, the new
 	// key goes to another node, or waits. Setting: `workers`.
-	defaultKeys    = 100 // On one node.
+	defaultKeys = 100 // On one node.
+	// Limit (pools): Idle time of a key with `per_key`: {}. Its worker ends, and its state is gone. Setting:
+	// `idle_timeout`.
 	defaultKeyIdle = 10 * time.Minute
-	maxKeyStart    = 5 * time.Minute // No entity may take longer to start.
-	downAfter      = 3               // After so many failed starts in a row, a Keyed without workers counts as down.
+	// Limit (pools): Longest `start_timeout` with `per_key`: {}. The settings are refused.
+	maxKeyStart = 5 * time.Minute // No entity may take longer to start.
+	downAfter   = 3               // After so many failed starts in a row, a Keyed without workers counts as down.
 )
 
 // A Keyed is a pool with [Config].PerKey: a kind whose entities have one worker each. An entity keeps its name until

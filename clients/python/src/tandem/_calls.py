@@ -28,6 +28,8 @@ if TYPE_CHECKING:
     from ._client import AsyncClient
     from ._endpoint import Endpoint
 
+# Limit (python): Wait of an app's call for a pool that is full or starting: {seconds}. The call raises `Timeout`.
+# Setting: `timeout`.
 LONGEST_WAIT = 3600.0  # For how many seconds a call without a timeout waits for room.
 PAUSE = 0.1  # Seconds between two attempts, on average.
 _NO_ROOM = ("busy", "starting")

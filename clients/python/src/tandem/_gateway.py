@@ -21,9 +21,12 @@ from ._route import Headers, Route, Verify, parse_gateway
 from ._saved import Saved
 from ._token import find_token
 
+# Limit (python): Silence of a gateway during a stream: {seconds}. The client raises `ConnectionLost`.
 SILENCE = 60.0  # A gateway that says nothing for so long is gone. Streams have a heartbeat every 3 seconds.
 PROBE_INTERVAL = 5.0  # How often a request without heartbeats asks whether its gateway still answers.
 PROBE_TIMEOUT = 10.0  # For each request of a probe.
+# Limit (python): Silence of a gateway during `start`, `send` or `cancel`: {seconds}. The client raises
+# `ConnectionLost`.
 PROBED_SILENCE = 45.0  # A gateway that answers no probe for so long is gone. A cancel is then sent once more.
 FIRST_CONTACT = 1.0  # How long to retry if the gateway has never answered, because the address is then probably wrong.
 HEADERS_TIMEOUT = 1.0  # How long a cancel waits for the id of its work. A gateway sends it within 100 ms.

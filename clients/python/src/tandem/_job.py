@@ -25,6 +25,8 @@ from ._wire import Frame, Request
 
 V = TypeVar("V")
 
+# Limit (python): Wait for canceled work at the end of a `with` block: {seconds}. The block ends, although the work has
+# not ended yet.
 END_TIMEOUT = 10.0  # How long leaving a block waits for the end of the work.
 LATE = 10.0  # How long after a deadline the client still waits for the gateway to report it.
 ID_INTERVAL = 0.002  # How often a cancel looks whether the id has arrived.

@@ -11,6 +11,8 @@ from ._cancel import reason_of
 from ._errors import Canceled
 from ._io import IO, Task, Tasks, Work
 
+# Limit (python): Results of `map` that run or wait for an earlier one: {} times `concurrency`. No further input begins.
+# Setting: `ordered=False`.
 AHEAD = 8  # So many times the concurrency may be begun while the results wait for an earlier one.
 
 _END = object()

@@ -17,6 +17,8 @@ from ._values import Codec
 Declared = Mapping[str, type[Exception]]  # By name.
 
 _DETAILS = "\nThe exception as data: "  # This begins the last line of a traceback.
+# Limit (python): Message, traceback and data of a function's exception: {} characters each. Text is cut, and attributes
+# are left out.
 _MAX_TEXT = 24 << 10  # Characters of a message, of a traceback, and of the data. Together they fit into any error.
 
 
