@@ -58,7 +58,7 @@ type machines struct {
 
 func startMachines(t *testing.T, env []string) *machines {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "manual") // The name of the test would make the paths of sockets too long.
+	dir, err := os.MkdirTemp("", "manual") //nolint:usetesting // The name of the test would make the paths of sockets too long.
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -159,7 +159,7 @@ func TestMatch(t *testing.T) {
 
 func TestParse_refusesWhatWouldNotRun(t *testing.T) {
 	t.Parallel()
-	for _, page := range []string{"Like so:\n\n```python\n1\n```", "```console\ntandem ps\n```", "<!-- eventualy -->", "- a\n\n  ```console\n  $ ls\n  ```"} {
+	for _, page := range []string{"Like so:\n\n```python\n1\n```", "```console\ntandem ps\n```", "<!-- sometime -->", "- a\n\n  ```console\n  $ ls\n  ```"} {
 		if _, err := parse(page); err == nil {
 			t.Errorf("%q is accepted", page)
 		}

@@ -50,8 +50,7 @@ func settingsOf(t *testing.T, top reflect.Type) string {
 	var list func(typ reflect.Type, prefix string)
 	list = func(typ reflect.Type, prefix string) {
 		comments := commentsOf(t, typ)
-		for i := range typ.NumField() {
-			field := typ.Field(i)
+		for field := range typ.Fields() {
 			key := field.Tag.Get("yaml")
 			if key == "" || key == "-" {
 				continue
