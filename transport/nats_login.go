@@ -77,13 +77,13 @@ func (c DialConfig) hasUser() bool {
 
 // explainRefusal adds to err what the user should check when a broker rejects this process.
 func (c DialConfig) explainRefusal(err error) error {
-	_, isStranger := errors.AsType[x509.UnknownAuthorityError](err)
+	_, isUnknownAuthority := errors.AsType[x509.UnknownAuthorityError](err)
 	switch {
 	case !isFinal(err) || isSignError(err): // It is no rejection, or the Login has already said why.
 		return err
 	case isFileError(err):
 		return fmt.Errorf("%w: %w", ErrCredentials, err)
-	case isStranger && c.Login == nil:
+	case isUnknownAuthority && c.Login == nil:
 		return fmt.Errorf("%w (this process was given no keys, whose directory also has the cluster's authority)", err)
 	case !errors.Is(err, nats.ErrAuthorization): // For example, a bad certificate or expired credentials.
 		return fmt.Errorf("%w (check address and credentials)", err)

@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// patience is how long a command may take, or how long it is repeated.
-const patience = 90 * time.Second
+// commandTimeout is how long a command may take, or how long it is repeated.
+const commandTimeout = 90 * time.Second
 
 func TestPages(t *testing.T) {
 	t.Parallel()
@@ -155,7 +155,7 @@ func (r *reader) runCommand() {
 		r.awaitLines(p)
 		return
 	}
-	for deadline := time.Now().Add(patience); ; time.Sleep(200 * time.Millisecond) {
+	for deadline := time.Now().Add(commandTimeout); ; time.Sleep(200 * time.Millisecond) {
 		p := r.machines.start(r.T, s.machine, r.fill(s.text), false)
 		r.awaitEnd(p)
 		if (p.err == nil || slices.ContainsFunc(s.lines, showsError)) && match(s.lines, p.output.String(), len(s.lines) == 0, r.words) {
@@ -182,14 +182,14 @@ func (r *reader) find(text string) *process {
 func (r *reader) awaitEnd(p *process) {
 	select {
 	case <-p.ended:
-	case <-time.After(patience):
+	case <-time.After(commandTimeout):
 		r.fail(p, "does not end")
 	}
 }
 
 // awaitLines waits until p has printed the lines of the step.
 func (r *reader) awaitLines(p *process) {
-	timeout := time.After(patience)
+	timeout := time.After(commandTimeout)
 	for hasEnded := false; !match(r.step.lines, p.output.String(), true, r.words); {
 		if hasEnded {
 			r.fail(p, "has ended")
