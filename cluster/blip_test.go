@@ -34,7 +34,8 @@ func exchange(ctx context.Context, p *cluster.Portal, n int, during func(i int))
 		got := 0
 		var reading error
 		for v, err := range c.All(ctx) {
-			if reading = err; err == nil && v != got {
+			reading = err
+			if err == nil && v != got {
 				reading = fmt.Errorf("%d came up, want %d", v, got)
 			}
 			if reading != nil {

@@ -52,7 +52,8 @@ func (d dialog) run(w *world) (e ending) {
 	}
 	d.cfg.Name = "b"
 	e.b = w.with(d.cfg)
-	if e.a = e.b; !d.here {
+	e.a = e.b
+	if !d.here {
 		d.cfg.Name = "a"
 		e.a = w.with(d.cfg)
 	}

@@ -206,7 +206,8 @@ func TestHandshake_B22_currentContext(t *testing.T) {
 			at(t, outer, c.State(), "")
 			return err
 		})
-		if at(t, outside, cluster.State{}, ""); err != nil {
+		at(t, outside, cluster.State{}, "")
+		if err != nil {
 			t.Error(err)
 		}
 	})
@@ -317,7 +318,8 @@ func TestHandshake_B28_manyContexts(t *testing.T) {
 			for i := range 100 {
 				err = errors.Join(err, c.Send(ctx, base+i))
 				for s, e := range c.All(ctx) {
-					if err = errors.Join(err, e); s != fmt.Sprint(base+i) {
+					err = errors.Join(err, e)
+					if s != fmt.Sprint(base+i) {
 						return "", fmt.Errorf("got %q, want %d: %w", s, base+i, err)
 					}
 					break

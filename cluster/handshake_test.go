@@ -72,7 +72,8 @@ func TestHandshake_B02_B03_nullsAreValues(t *testing.T) {
 		}))
 		var handle *cluster.Parent[int, int, *int]
 		ret, err := nothing.Open(w.ctx(), w.find(b, "actor"), 0, func(ctx context.Context, c *cluster.Parent[int, int, *int], first *int) error {
-			if handle = c; !up.Load() || first != nil {
+			handle = c
+			if !up.Load() || first != nil {
 				t.Errorf("entered with %v, started: %v", first, up.Load())
 			}
 			ret, err := c.Result(ctx)
@@ -101,7 +102,8 @@ func TestHandshake_B06_startedIsEnteredBehindAFailure(t *testing.T) {
 		for i := range 50 {
 			entered := false
 			_, err := stream.Open(t.Context(), p, i, func(ctx context.Context, c *parent, first int) error {
-				if entered = first == i; ctx.Err() != nil {
+				entered = first == i
+				if ctx.Err() != nil {
 					behind++
 				}
 				_, err := c.Result(ctx)
@@ -135,7 +137,8 @@ func TestHandshake_B07_streamBeforeStarted(t *testing.T) {
 			handshake{
 				serve: func(ctx context.Context, c *child, _ int) (string, error) { return "", use(ctx, c) },
 			}.each(t, func(t *testing.T, got handshaken) {
-				if got.failed(t); got.parent != nil || !errors.Is(got.err, cluster.ErrMisuse) {
+				got.failed(t)
+				if got.parent != nil || !errors.Is(got.err, cluster.ErrMisuse) {
 					t.Errorf("got %v, want ErrMisuse at the entry", got.err)
 				}
 			})

@@ -152,7 +152,8 @@ func TestLateMessages_arriveOnlyIfAskedFor(t *testing.T) {
 					return none, tracedError{context.Cause(ctx)}
 				}).WithCancelGrace(time.Hour)))
 				var last cluster.State
-				if p = p.WithCancelGrace(time.Hour).OnEnd(func(s cluster.State) { last = s }); tt.asks {
+				p = p.WithCancelGrace(time.Hour).OnEnd(func(s cluster.State) { last = s })
+				if tt.asks {
 					p = p.WithLateMessages()
 				}
 				var got []int

@@ -71,7 +71,8 @@ func TestLarge_arriveAsSent(t *testing.T) {
 				err = errors.Join(err, c.CloseSend(ctx))
 				seed := byte(3)
 				for v, e := range c.All(ctx) {
-					if err = errors.Join(err, e); len(v) > 1 {
+					err = errors.Join(err, e)
+					if len(v) > 1 {
 						err = errors.Join(err, other(v, seed))
 					}
 					seed++
@@ -249,7 +250,8 @@ func TestLarge_manySenders(t *testing.T) {
 		w.spawn(a, "actor", blobs.Serve(func(ctx context.Context, c *cluster.Child[cluster.None, []byte, cluster.None], none cluster.None) (n int, err error) {
 			err = c.Started(ctx, none)
 			for v, e := range c.All(ctx) {
-				if err = errors.Join(err, e); e == nil && !bytes.Equal(v, pattern(len(v), v[0])) {
+				err = errors.Join(err, e)
+				if e == nil && !bytes.Equal(v, pattern(len(v), v[0])) {
 					err = errors.Join(err, fmt.Errorf("value %d of %d bytes is damaged", n, len(v)))
 				}
 				n++

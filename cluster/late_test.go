@@ -96,7 +96,8 @@ func TestCall_farDeadlines(t *testing.T) {
 			ctx, stop := context.WithDeadline(w.Context(), deadline)
 			_, called := double.Call(ctx, p, 1)
 			_, opened := stream.Open(ctx, p, 1, doesNothing)
-			if stop(); called != nil || opened != nil {
+			stop()
+			if called != nil || opened != nil {
 				w.Errorf("deadline %v: %v, %v", deadline, called, opened)
 			}
 		}

@@ -172,7 +172,8 @@ func TestLinks_H22_tooLargeInAStream(t *testing.T) {
 		w.spawn(a, "actor", texts.Serve(func(ctx context.Context, c *cluster.Child[int, string, string], _ int) (string, error) {
 			err := errors.Join(c.Started(ctx, 1), isTooLarge(c.Send(ctx, big)), c.Send(ctx, "small"))
 			for v, e := range c.All(ctx) {
-				if err = errors.Join(err, e); v != "small" {
+				err = errors.Join(err, e)
+				if v != "small" {
 					err = errors.Join(err, errors.New("what was refused came"))
 				}
 			}

@@ -172,7 +172,8 @@ func TestLocalCall_sharesNoBytes(t *testing.T) {
 		p := w.spawnLocal(w.node("a"), func(context.Context) ([]byte, error) { return kept, nil })
 		for _, arg := range [][]byte{nil, kept} {
 			got, err := lightly.Call(w.ctx(), p, arg)
-			if clear(got); err != nil || string(kept) != "kept" {
+			clear(got)
+			if err != nil || string(kept) != "kept" {
 				w.Errorf("%q is left, with error %v", kept, err)
 			}
 		}
@@ -216,7 +217,8 @@ func TestLocalCall_withSidesSharesNoBytes(t *testing.T) {
 		if arg[0] != 0 {
 			w.Error("the endpoint has changed the caller's argument")
 		}
-		if got[0] = 1; kept[0] != 0 {
+		got[0] = 1
+		if kept[0] != 0 {
 			w.Error("the caller has changed the endpoint's result")
 		}
 	})

@@ -154,7 +154,8 @@ func TestMailbox_waitingEnds(t *testing.T) {
 		ctx, cancel := context.WithCancel(w.ctx())
 		canceled, late := queueNote(ctx, p, 1), queueNote(w.ctx(), p, 2)
 		err := <-queueNote(w.ctx(), p, 3)
-		if w.wantText(err, "full", holder); !p.Refused(err, cluster.ErrBusy) {
+		w.wantText(err, "full", holder)
+		if !p.Refused(err, cluster.ErrBusy) {
 			w.Errorf("a call to a full mailbox is not refused: %v", err)
 		}
 		cancel()
@@ -164,7 +165,8 @@ func TestMailbox_waitingEnds(t *testing.T) {
 		<-time.After(600 * time.Millisecond)
 		inTime := queueNote(w.ctx(), p, 4) // It takes the place of the canceled call.
 		err = <-late
-		if w.wantText(err, "within 1s", holder); !p.Refused(err, cluster.ErrBusy) {
+		w.wantText(err, "within 1s", holder)
+		if !p.Refused(err, cluster.ErrBusy) {
 			w.Errorf("a call that got no turn is not refused: %v", err)
 		}
 		d.gate <- func() {}
@@ -212,7 +214,8 @@ func TestMailbox_namesACycleAtOnce(t *testing.T) {
 			}
 			for _, start := range []*cluster.Portal{x, b.Portal(x.ID())} {
 				_, err := turnPass.Call(w.ctx(), start, route)
-				if w.wantText(err, want); !errors.Is(err, cluster.ErrMisuse) || start.Refused(err, cluster.ErrMisuse) {
+				w.wantText(err, want)
+				if !errors.Is(err, cluster.ErrMisuse) || start.Refused(err, cluster.ErrMisuse) {
 					w.Errorf("%v must be a misuse, and no refusal of the outer call", err)
 				}
 			}
@@ -368,7 +371,8 @@ func TestMailbox_timer(t *testing.T) {
 		held, ticks, enough := holdTurn(w.ctx(), p), make(chan time.Time, 3), errors.New("enough")
 		timer := inBackground(func() error {
 			return d.Every(w.Context(), time.Second, func(context.Context) error {
-				if ticks <- time.Now(); len(ticks) == cap(ticks) {
+				ticks <- time.Now()
+				if len(ticks) == cap(ticks) {
 					return enough
 				}
 				return nil
@@ -463,7 +467,8 @@ func TestFirstResult_frozenLoserDoesNotDelayTheWinner(t *testing.T) {
 			}
 			return err
 		})
-		if c.Heal(); err != nil {
+		c.Heal()
+		if err != nil {
 			w.Error(err)
 		}
 	})

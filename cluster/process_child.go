@@ -96,7 +96,8 @@ func (b assignment) start(cfg Config) (*childProcess, error) {
 	kinds := cfg.Kinds
 	cfg.Kinds, cfg.Join, cfg.Peer, cfg.Bus, cfg.Control, cfg.Ring, cfg.StateDir = nil, b.Join, nil, nil, nil, "", ""
 	cfg.isolated = true
-	if cfg.Direct = ""; b.NoDirect { // An explicit port belongs to the owner's process.
+	cfg.Direct = "" // An explicit port belongs to the owner's process.
+	if b.NoDirect {
 		cfg.Direct = DirectOff
 	}
 	cfg.Keys, cfg.Credentials, cfg.Realm, cfg.Name = b.Keys, b.Credentials, b.Realm, b.Name

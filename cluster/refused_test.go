@@ -132,7 +132,8 @@ func TestRefused_ofAnotherCall(t *testing.T) {
 			ctx, cancel := context.WithCancelCause(w.ctx())
 			go func() { <-waits; cancel(cause) }()
 			_, err = relay.Call(ctx, there, "wait")
-			if refusedFor(w, "as the cause of ctx", there, err, nil); !errors.Is(err, cause) {
+			refusedFor(w, "as the cause of ctx", there, err, nil)
+			if !errors.Is(err, cause) {
 				w.Errorf("got %v, want %v", err, cause)
 			}
 		}

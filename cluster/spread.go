@@ -38,7 +38,8 @@ func (n *Node) Spread(ctx context.Context, name string, do func(p *Portal) error
 	if route := entity.Parse(name); route != nil {
 		isFound := false // After that, a NoHost may be the failure of do, which must not run again.
 		err := n.follower(route).follow(ctx, func(p *Portal) error {
-			if isFound = true; p.attempt.sent != nil { // do may hand p to others, who do not say when they have called it.
+			isFound = true
+			if p.attempt.sent != nil { // do may hand p to others, who do not say when they have called it.
 				defer time.AfterFunc(sendTime, p.attempt.sent).Stop()
 			}
 			return do(p)
@@ -200,9 +201,13 @@ func (s *search) try(p *Portal, a *attempt, do func(p *Portal) error) (refused b
 		return refused, err
 	}
 	isUnfit := p.Refused(err, ErrNoEndpoint)
-	if s.job.Refused(p.id.UUID, isUnfit); !isUnfit {
+	s.job.Refused(p.id.UUID, isUnfit)
+	if !isUnfit {
 		s.failure = cmp.Or(s.failure, err)
-	} else if s.unfit = cmp.Or(s.unfit, err); !s.isWanted {
+		return true, err
+	}
+	s.unfit = cmp.Or(s.unfit, err)
+	if !s.isWanted {
 		s.job.Wants = a.missing()
 	}
 	return true, err
@@ -234,7 +239,8 @@ func (s *search) fail(o spread.Order) (*Portal, error) {
 		return nil, s.failure
 	}
 	s.drains++
-	if s.job.Forgive(); s.dispatch.look(s.ctx) != nil {
+	s.job.Forgive()
+	if s.dispatch.look(s.ctx) != nil {
 		return nil, s.failure
 	}
 	return nil, nil

@@ -54,7 +54,8 @@ func (g *spreadState) leave(d *dispatch) {
 	if d.users--; d.users > 0 {
 		return
 	}
-	if d.leftAt = time.Now(); d.edition.Load() == 0 {
+	d.leftAt = time.Now()
+	if d.edition.Load() == 0 {
 		delete(g.names, d.name)
 	}
 }
@@ -111,7 +112,8 @@ func (d *dispatch) step(event func(now time.Time) []spread.Order) {
 		unopened = d.carryOut(d.machine.Ended(now, unopened[0], spread.Gone, nil), unopened[1:])
 	}
 	if due := d.machine.Wake(); !due.IsZero() && (d.due.IsZero() || due.Before(d.due)) {
-		if d.due = due; d.timer == nil {
+		d.due = due
+		if d.timer == nil {
 			d.timer = time.AfterFunc(due.Sub(now), d.tick)
 		} else {
 			d.timer.Reset(due.Sub(now))

@@ -108,7 +108,8 @@ func TestStream_E03_E04_E05_E07_E09_closing(t *testing.T) {
 					}
 					for range 2 {
 						got, end := collect(ctx, c)
-						if err = errors.Join(err, end); len(got) > 1 || !slices.IsSorted(got) {
+						err = errors.Join(err, end)
+						if len(got) > 1 || !slices.IsSorted(got) {
 							w.Errorf("%s read %v, want only what came before the close", me, got)
 						}
 					}
@@ -344,10 +345,12 @@ func TestStream_E26_readerIsRespawned(t *testing.T) {
 						defer end(errEnd)
 						ended = true
 						for v, err := range c.All(life) {
-							if ended = err != errOwn; err != nil {
+							ended = err != errOwn
+							if err != nil {
 								return
 							}
-							if got = append(got, v); left == 0 {
+							got = append(got, v)
+							if left == 0 {
 								close(enough)
 							}
 							if left--; left < 0 && lives%2 == 0 {

@@ -113,7 +113,8 @@ func TestSubscribe_E21_slowSubscriber(t *testing.T) {
 						if v, err := receive(ctx, slow); v != next-size || err != nil {
 							w.Errorf("behind the gap the slow one got %d, %v, want %d", v, err, next-size)
 						}
-						if at, lags = next-size+1, lags+1; lags == 4 {
+						at, lags = next-size+1, lags+1
+						if lags == 4 {
 							break // The slow one has had enough.
 						}
 					}
@@ -162,7 +163,8 @@ func TestSubscribe_E22_pullingReaderIsCanceled(t *testing.T) {
 						var got []int
 						var err error
 						for v, e := range r.All(scope) {
-							if err = e; e == nil {
+							err = e
+							if e == nil {
 								got = append(got, v)
 								if d := time.Since(begin); d != time.Duration(v+1)*time.Second {
 									w.Errorf("reader %d got %d after %v", i, v, d)
@@ -359,7 +361,8 @@ func TestSubscribe_E22_wakeUpIsPassedOn(t *testing.T) {
 								if err != nil && err != errOwn && err != errEnd {
 									w.Errorf("reader %d: %v", i, err)
 								}
-								if values.Add(int64(v)); v == 1 || err == errEnd {
+								values.Add(int64(v))
+								if v == 1 || err == errEnd {
 									_ = c.CloseSend(ctx) // The child may return, and the rest is told.
 								}
 							})

@@ -64,7 +64,8 @@ func TestValues_readersOfJSON(t *testing.T) {
 		for _, n := range []*cluster.Node{near, far} {
 			var seen atomic.Int32
 			see := func(v encoded.JSON) {
-				if seen.Add(1); string(v) != routeJSON {
+				seen.Add(1)
+				if string(v) != routeJSON {
 					w.Errorf("an endpoint that reads JSON got %s", v)
 				}
 			}

@@ -67,7 +67,8 @@ func TestWait_followsTheCleanupAndForgets(t *testing.T) {
 		err := host.Nursery(w.ctx(), func(ctx context.Context, nursery *cluster.Nursery) (err error) {
 			if p, err = nursery.Start(ctx, "actor", kind, cluster.Place{}); err == nil {
 				p = caller.Portal(p.ID())
-				if w.wantText(p.Wait(w.ctx()), "canceled by actor@a", "disk full"); len(isClean) == 0 {
+				w.wantText(p.Wait(w.ctx()), "canceled by actor@a", "disk full")
+				if len(isClean) == 0 {
 					w.Error("Wait returns before the actor has cleaned up")
 				}
 			}

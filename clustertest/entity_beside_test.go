@@ -53,7 +53,8 @@ func TestDrain_leavesASingletonToANodeThatJoinsLater(t *testing.T) {
 		pass(10 * time.Second)
 		compete(c.Node("joins"))
 		before := ticks.Load()
-		if pass(5 * time.Minute); ticks.Load() == before {
+		pass(5 * time.Minute)
+		if ticks.Load() == before {
 			t.Error("the singleton has not ticked for five minutes, although a healthy node wants it")
 		}
 	})

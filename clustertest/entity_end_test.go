@@ -126,7 +126,8 @@ func TestCancel_reachesAllWhoWaitForAStart(t *testing.T) {
 		if err := n.Entity("store", "a").Cancel(ctx, nil); err != nil {
 			t.Fatal(err)
 		}
-		if pass(5 * time.Second); starts.Load() != 1 {
+		pass(5 * time.Second)
+		if starts.Load() != 1 {
 			t.Errorf("calls from before the cancel have caused %d starts, want 1", starts.Load())
 		}
 	})

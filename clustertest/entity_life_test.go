@@ -166,7 +166,8 @@ func TestEntity_endsAfterItsTurn(t *testing.T) {
 					if !slices.Contains(actors, own) {
 						actors = append(actors, own)
 					}
-					if turns = append(turns, fmt.Sprint(arg, len(actors))); arg == "pay" {
+					turns = append(turns, fmt.Sprint(arg, len(actors)))
+					if arg == "pay" {
 						pass(time.Second)
 						end(ctx, own)
 					}
@@ -179,7 +180,8 @@ func TestEntity_endsAfterItsTurn(t *testing.T) {
 						wg.Go(func() { succeeds(t, n.Entity("cart", n.ID().Name), arg) })
 						pass(100 * time.Millisecond)
 					}
-					if wg.Wait(); strings.Join(turns, " ") != "pay1 a2 b2 c2" {
+					wg.Wait()
+					if strings.Join(turns, " ") != "pay1 a2 b2 c2" {
 						t.Errorf("the calls of %v ran as %v", n.ID(), turns)
 					}
 				}
@@ -208,7 +210,8 @@ func TestEntity_keepsTheOrderOfCallsWhileItStarts(t *testing.T) {
 				wg.Go(func() { succeeds(t, n.Entity("log", n.ID().Name), fmt.Sprintf("%02d", i)) })
 				pass(250 * time.Millisecond)
 			}
-			if wg.Wait(); len(got) != 50 || !slices.IsSorted(got) {
+			wg.Wait()
+			if len(got) != 50 || !slices.IsSorted(got) {
 				t.Errorf("the calls of %v ran as %v", n.ID(), got)
 			}
 		}
@@ -384,7 +387,8 @@ func TestKind_endsTheLongestIdleAtItsLimit(t *testing.T) {
 		}
 		pass(time.Second)
 		began := time.Now()
-		if r.visit(n.Entity("room", "d")); time.Since(began) < 19*time.Second {
+		r.visit(n.Entity("room", "d"))
+		if time.Since(began) < 19*time.Second {
 			r.Error("a third room has started while two were busy")
 		}
 	})
@@ -398,7 +402,8 @@ func TestKeepAlive_countsAsACall(t *testing.T) {
 			done := cluster.KeepAlive(ctx)
 			own.Go(func(ctx context.Context) error {
 				defer done()
-				if pass(40 * time.Second); ctx.Err() == nil {
+				pass(40 * time.Second)
+				if ctx.Err() == nil {
 					finished.Add(1)
 				}
 				return nil
@@ -413,7 +418,8 @@ func TestKeepAlive_countsAsACall(t *testing.T) {
 			t.Errorf("after its work and its idle time: %v", err)
 		}
 		succeeds(t, n.Entity("job", "drained"), "")
-		if drainsSoon(t, n); finished.Load() != 2 {
+		drainsSoon(t, n)
+		if finished.Load() != 2 {
 			t.Errorf("%d of 2 entities have finished their work", finished.Load())
 		}
 	})

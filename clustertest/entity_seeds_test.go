@@ -46,7 +46,8 @@ func (m *market) serve(_ context.Context, own *cluster.Nursery) ([]cluster.Endpo
 	m.mu.Lock()
 	takes, fails := time.Duration(m.starts.IntN(300))*time.Millisecond, m.starts.IntN(10) == 0
 	m.mu.Unlock()
-	if pass(takes); fails {
+	pass(takes)
+	if fails {
 		return nil, errNoState
 	}
 	hasEnded := false
@@ -57,7 +58,8 @@ func (m *market) serve(_ context.Context, own *cluster.Nursery) ([]cluster.Endpo
 		if o.Number > 0 {
 			m.begin(ctx, o)
 		}
-		if pass(o.Takes); o.Asks != "" {
+		pass(o.Takes)
+		if o.Asks != "" {
 			if _, err := place.Call(ctx, own.Node().Entity("stall", o.Asks), order{}); err != nil {
 				return 0, err
 			}
@@ -75,7 +77,8 @@ func (m *market) begin(ctx context.Context, o order) {
 	key := cluster.Key(ctx)
 	line := fmt.Sprint(key, " from ", o.Caller)
 	fence, _ := cluster.Fence(ctx)
-	if m.turns[o.Number]++; m.last[line] >= o.Number || m.fences[key] > fence {
+	m.turns[o.Number]++
+	if m.last[line] >= o.Number || m.fences[key] > fence {
 		m.Errorf("%s: call %d with the fence %d has begun after call %d and the fence %d", line, o.Number, fence, m.last[line], m.fences[key])
 	}
 	m.last[line], m.fences[key] = o.Number, fence

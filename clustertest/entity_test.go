@@ -100,7 +100,8 @@ func (r *rooms) serve(ctx context.Context, own *cluster.Nursery) ([]cluster.Endp
 			return visited{[]byte(cluster.Key(ctx)), arg, own.Node().ID().Name, fence, visits.Add(1)}, nil
 		}),
 		mishap.Serve(func(ctx context.Context, what string) (none cluster.None, err error) {
-			if r.runs.Add(1); what == "panic" {
+			r.runs.Add(1)
+			if what == "panic" {
 				panic("half done")
 			}
 			_, err = own.Node().Find(ctx, what)
@@ -157,7 +158,8 @@ func TestEntity_startsOnceForEachKey(t *testing.T) {
 		used := make(map[string]bool)
 		for _, key := range keys {
 			v := r.visit(nodes[3].Entity("room", key))
-			if used[v.Node] = true; string(v.Key) != key || v.Visits != 5 || v.Fence == 0 {
+			used[v.Node] = true
+			if string(v.Key) != key || v.Visits != 5 || v.Fence == 0 {
 				r.Errorf("room %.20q: got the key %.20q, %d visits and the fence %d", key, v.Key, v.Visits, v.Fence)
 			}
 		}

@@ -176,7 +176,8 @@ func TestCluster_slowNodeFails(t *testing.T) {
 			}
 			go func() { _, _ = Hang.Call(t.Context(), deaf, cluster.None{}) }()
 			synctest.Wait()
-			if start := time.Now(); kill {
+			start := time.Now()
+			if kill {
 				c.Kill(a)
 				r.end()
 				r.want(t)

@@ -238,12 +238,14 @@ func TestSingleton_drainLetsCallsFinishAndHandsOver(t *testing.T) {
 			}
 		}
 		second := c.next(b)
-		if wg.Wait(); second.began.Before(answered) || second.began.Sub(answered) > 100*time.Millisecond {
+		wg.Wait()
+		if second.began.Before(answered) || second.began.Sub(answered) > 100*time.Millisecond {
 			c.Errorf("the name moved %v after the last call", second.began.Sub(answered))
 		}
 		c.wantCanceled(first, "drained")
 		_ = b.Close()
-		if c.none(); len(result) > 0 {
+		c.none()
+		if len(result) > 0 {
 			c.Errorf("Singleton returned before Close: %v", <-result)
 		}
 	})
@@ -365,7 +367,8 @@ func TestSingleton_drainLetsATickFinish(t *testing.T) {
 		a, _ := c.compete("a", func(ctx context.Context, _ *cluster.Node) error {
 			// The next tick is always due, so the drain must also keep that from beginning.
 			return new(cluster.Mailbox).Every(ctx, time.Second, func(ctx context.Context) error {
-				if pass(10 * time.Second); ctx.Err() != nil {
+				pass(10 * time.Second)
+				if ctx.Err() != nil {
 					c.Errorf("a tick was canceled: %v", context.Cause(ctx))
 				}
 				return nil
@@ -437,7 +440,8 @@ func TestSingleton_workOfAnInnerTermKeepsTheOuterName(t *testing.T) {
 		if err := <-result; !errors.As(err, new(*cluster.TooSlow)) {
 			c.Errorf("Singleton() = %v", err)
 		}
-		if pass(time.Minute); len(c.terms) > 0 {
+		pass(time.Minute)
+		if len(c.terms) > 0 {
 			c.Error("the name has moved while work runs under it")
 		}
 		close(stuck)

@@ -141,7 +141,8 @@ func TestMachine_R6_C04_C10_cancelIsAlwaysAcknowledged(t *testing.T) {
 			t.Errorf("%v: the ack may not be sent: %v", script, err)
 		}
 		before := c.State()
-		if c.Sent(Ack); c.State() != before {
+		c.Sent(Ack)
+		if c.State() != before {
 			t.Errorf("%v: the ack made it %v", script, c.State())
 		}
 	}

@@ -162,7 +162,8 @@ func (m *Machine) Awaits() Do {
 	if f.buffer.Overrun != OverrunAdapts || f.granted == 0 || m.closed || sends[m.state][Grant] == illegal {
 		return 0
 	}
-	if f.awaits = true; f.got < f.granted {
+	f.awaits = true
+	if f.got < f.granted {
 		return 0
 	}
 	f.buffer = Buffer{Size: max(f.buffer.Size, int(f.got-f.taken)), Overrun: OverrunFails}

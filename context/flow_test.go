@@ -54,7 +54,8 @@ func TestFlow_F03_F04_F09_endsTakeNoRoom(t *testing.T) {
 		}
 	}
 	p, c := buffered(t, Buffer{Size: 2}, "p open", "c started", "c yield", "c yield", "c yield") // F-04.
-	if p.Receive(send(t, c, Return)); !isOverrun(p.Leave(nil)) {
+	p.Receive(send(t, c, Return))
+	if !isOverrun(p.Leave(nil)) {
 		t.Errorf("raised %v, want the overrun, and no waiting", p.Leave(nil))
 	}
 }
@@ -153,7 +154,8 @@ func TestFlow_R12_F19_grantsOnlyGrow(t *testing.T) {
 	if do, err := p.Receive(&Message{Kind: Grant, Seq: 4}); do != Resume || err != nil || p.State() != Opening {
 		t.Errorf("a grant that overtakes Started: %v, %v, state %v", do, err, p.State())
 	}
-	if p.Receive(started); p.flow.limit != 4 {
+	p.Receive(started)
+	if p.flow.limit != 4 {
 		t.Errorf("may send %d, want the 4 that were granted", p.flow.limit)
 	}
 }

@@ -81,7 +81,8 @@ func TestClient_A04_newNodeWaitsForAllRegistrars(t *testing.T) {
 		}
 		for i, want := range []time.Duration{stragglerWait, 0} {
 			start := time.Now()
-			if n.register("bob"); time.Since(start) != want {
+			n.register("bob")
+			if time.Since(start) != want {
 				w.Errorf("registration %d took %v with one of two that answers, want %v", i, time.Since(start), want)
 			}
 		}

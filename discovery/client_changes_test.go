@@ -223,7 +223,8 @@ func TestView_appliesTheChangesOfSeveralRegistrars(t *testing.T) {
 			k, _ := v.entry(viewStart, "bob")
 			v.storeAnswer(viewStart, viewStart, k, k.version, []Entry{first}, 0)
 			for _, c := range tc.changes {
-				if v.applyChange(c); readsBetween {
+				v.applyChange(c)
+				if readsBetween {
 					k.list()
 				}
 			}

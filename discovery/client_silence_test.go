@@ -161,7 +161,8 @@ func TestFind_A04_retriesTheProbeOfANewActor(t *testing.T) {
 		for _, old := range []bool{true, false} {
 			gone, start, want := Entry{Actor: identity.ActorID{Name: "eve", UUID: identity.New()}}, time.Now(), propagationWait
 			gone.Actor.Node = aNode("gone")
-			if gone.Registered = start; old {
+			gone.Registered = start
+			if old {
 				gone.Registered, want = start.Add(-newFor), 0
 			}
 			if lives, _ := n.verify(w.Context(), gone, probeTries); lives {

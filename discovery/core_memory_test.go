@@ -92,15 +92,18 @@ func TestRegistry_archivedTombstonesHold(t *testing.T) {
 	}
 	for i, a := range []*author{left, evicted} {
 		a.write(op{Actor: testUUID('a', byte(i)), Name: "bob"})
-		if r.merge(epoch, a.deltas[0], false); len(r.find("bob")) > 0 {
+		r.merge(epoch, a.deltas[0], false)
+		if len(r.find("bob")) > 0 {
 			t.Errorf("an old copy has brought %v back", a.head.Node)
 		}
 	}
 	evicted.head.Inc++
-	if r.merge(epoch, update{Head: evicted.log.Stamp(evicted.head)}, true); len(r.find("bob")) != 1 {
+	r.merge(epoch, update{Head: evicted.log.Stamp(evicted.head)}, true)
+	if len(r.find("bob")) != 1 {
 		t.Error("an instance cannot refute a tombstone that was archived")
 	}
-	if r.sweep(epoch.Add(tombstoneTTL)); len(r.archive) > 0 {
+	r.sweep(epoch.Add(tombstoneTTL))
+	if len(r.archive) > 0 {
 		t.Errorf("%d blocks are left after %v", len(r.archive), tombstoneTTL)
 	}
 }

@@ -56,7 +56,8 @@ func TestRegistry_matchesInParts(t *testing.T) {
 	for rest := r.instancesFor(Query{}); len(rest) > 0; parts++ {
 		var some []identity.ActorID
 		some, rest = r.matchSome(func(a identity.ActorID) bool { asked++; return a.Name == "a5" }, rest)
-		if found += len(some); cap(some) > 2*instances {
+		found += len(some)
+		if cap(some) > 2*instances {
 			t.Errorf("memory for %d actors, of which %d match", cap(some), len(some))
 		}
 	}

@@ -288,15 +288,18 @@ func TestRegistry_divergedReplicaIsReplaced(t *testing.T) {
 	r := newRegistry(time.Second).learn([]fact{{parts: a.snapshots[1]}})
 	o := r.instances[a.head.Node.UUID]
 	r.remove(o, o.log.slots[testUUID('a', 1)])
-	if r.merge(epoch, update{Head: a.log.Stamp(a.head)}, true); !o.isBehind() {
+	r.merge(epoch, update{Head: a.log.Stamp(a.head)}, true)
+	if !o.isBehind() {
 		t.Fatal("a wrong hash was not noticed")
 	}
-	if r.learn([]fact{{parts: a.snapshots[1]}}); o.isBehind() || len(r.find("bob")) != 1 {
+	r.learn([]fact{{parts: a.snapshots[1]}})
+	if o.isBehind() || len(r.find("bob")) != 1 {
 		t.Error("a snapshot did not mend the copy")
 	}
 	bad := a.snapshots[1][0]
 	bad.Head.Hash++
-	if r.learn([]fact{{parts: []update{bad}}}); !o.isBehind() {
+	r.learn([]fact{{parts: []update{bad}}})
+	if !o.isBehind() {
 		t.Error("a snapshot that does not fit its own hash was trusted")
 	}
 }
@@ -347,7 +350,8 @@ func TestRegistry_fullLogChanges(t *testing.T) {
 		o.log.slots[identity.New()] = bob // Only their number matters.
 	}
 	a.write(op{Actor: testUUID('a', 1), Name: "bob", Endpoints: []string{"greet"}})
-	if r.merge(epoch, a.deltas[1], true); o.diverged || r.merge(epoch, update{Head: a.log.Stamp(a.head)}, true).diverged {
+	r.merge(epoch, a.deltas[1], true)
+	if o.diverged || r.merge(epoch, update{Head: a.log.Stamp(a.head)}, true).diverged {
 		t.Error("a full log does not take a change of what it has")
 	}
 }

@@ -175,7 +175,8 @@ func TestCore_silentInstanceThatIsSeenGetsALease(t *testing.T) {
 	b.failProbe(a, true, sourceBrokers)
 	for b.now.Sub(start) < nodeLease {
 		b.wantState("during the lease", a, StateSuspect)
-		if b.pass(100 * time.Millisecond); len(b.probed()) > 0 {
+		b.pass(100 * time.Millisecond)
+		if len(b.probed()) > 0 {
 			at = append(at, b.now.Sub(start))
 			b.failProbe(a, true, sourceBrokers)
 		}
@@ -371,7 +372,8 @@ func TestCore_evidenceAgainstAnActorDelaysNoAck(t *testing.T) {
 	first, second := writes(a.deltas[1]), writes(a.deltas[2])
 	b.step(input{message: &message{Kind: kindUpdate, Update: &a.snapshots[1][0]}, subject: b.inboxPrefix + id.String(), reply: "ack"})
 	b.pass(pullEvery)
-	if b.heartbeat(a); !first || !second || b.instances[id].isBehind() {
+	b.heartbeat(a)
+	if !first || !second || b.instances[id].isBehind() {
 		t.Errorf("acknowledged %t and %t, behind %t, want that the copy is whole", first, second, b.instances[id].isBehind())
 	}
 }

@@ -80,7 +80,8 @@ func joinGossip(ctx context.Context, cfg GossipConfig, host gossipHost) (*gossip
 	rounds := 0                                // consecutive searches that found no registrar
 	g.seeds = func(context.Context) []string { // The group calls this once per search.
 		// joinFailed has the outcome of the previous search. It counts only while this registrar is alone.
-		if rounds++; !g.joinFailed.Swap(false) || g.alive.Load() > 1 {
+		rounds++
+		if !g.joinFailed.Swap(false) || g.alive.Load() > 1 {
 			rounds = 0
 		}
 		g.searchFailed.Store(rounds > 0)

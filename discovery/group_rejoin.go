@@ -96,7 +96,8 @@ func (r *group) join(ctx context.Context, addr string) {
 		return
 	}
 	// A process with other keys did answer, so it gets its own diagnosis; see HasWrongKeys and AloneWarning.
-	if now := time.Now(); isKeyMismatch(err.Error()) {
+	if isKeyMismatch(err.Error()) {
+		now := time.Now()
 		r.keyMismatchAt.Store(&now)
 	} else {
 		r.joinFailed.Store(true)
@@ -105,7 +106,8 @@ func (r *group) join(ctx context.Context, addr string) {
 	defer r.mu.Unlock()
 	// Only remembered addresses are counted. Seeds are tried forever.
 	if failures, ok := r.remembered[addr]; ok {
-		if r.remembered[addr]++; failures >= maxFailures {
+		r.remembered[addr]++
+		if failures >= maxFailures {
 			delete(r.remembered, addr)
 		}
 	}

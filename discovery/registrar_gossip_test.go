@@ -235,7 +235,8 @@ func TestGossip_bytesPerNodeAreConstant(t *testing.T) {
 			packets, streams := float64(m.Packets.Load())/span.Seconds(), float64(m.Streams.Load())/span.Seconds()
 			t.Logf("%d nodes: a registrar sends %.0f bytes/s in packets and exchanges %.0f in streams, %.0f for each node",
 				n, packets, streams, streams/float64(n))
-			if each := streams / float64(n); least == 0 {
+			each := streams / float64(n)
+			if least == 0 {
 				least = each
 			} else if each > least {
 				t.Errorf("of %d nodes each takes %.0f bytes/s, of 5 %.0f", n, each, least)

@@ -90,7 +90,8 @@ func (r *Registrar) saveLoop() {
 			var tombstones []tombstone
 			r.onLoop(func() { tombstones = r.core.newestTombstones(maxSavedTombstones) })
 			// After Close, onLoop does nothing, and the empty results must not be saved.
-			if last = now; r.done.Err() == nil {
+			last = now
+			if r.done.Err() == nil {
 				r.save(tombstones, now.instances)
 			}
 		case <-r.done.Done():

@@ -29,7 +29,8 @@ func (a *admissions) Admit(now time.Time, node identity.UUID) bool {
 	members, registrars := a.Ring.group.members(), 0
 	for _, p := range members {
 		m, knowsGuests, _ := p.member()
-		if delete(a.joining, m.ID); m.Role != RoleRegistrar {
+		delete(a.joining, m.ID)
+		if m.Role != RoleRegistrar {
 			continue
 		}
 		if !knowsGuests {

@@ -87,7 +87,8 @@ func TestRingPort_aFullRingHasGuests(t *testing.T) {
 			addrs, _ := FindRing(ctx, nodes[0].bus, "")
 			return addrs
 		}})
-		if wait(2 * time.Second); !isIn(ring, earlier) {
+		wait(2 * time.Second)
+		if !isIn(ring, earlier) {
 			w.Error("a node of an earlier release is not in the ring")
 		}
 	})
@@ -104,13 +105,15 @@ func TestRingPort_joinsLaterAndLeaves(t *testing.T) {
 		if _, err := bus.Subscribe(n.subjects.Ring(), "", func(_, reply string, _ []byte) { _ = bus.Publish(reply, "", answer) }); err != nil {
 			w.Fatal(err)
 		}
-		if wait(6 * time.Second); !ring.Ping(n.id.UUID) {
+		wait(6 * time.Second)
+		if !ring.Ping(n.id.UUID) {
 			w.Fatal("the node has not joined")
 		}
 		if err := n.port.Close(w.Context()); err != nil {
 			w.Fatal(err)
 		}
-		if wait(time.Second); isIn(ring, n.id.UUID) {
+		wait(time.Second)
+		if isIn(ring, n.id.UUID) {
 			w.Error("the node has not left")
 		}
 	})
@@ -148,7 +151,8 @@ func TestRingPort_nodesOutOfReachTakeNoPlaces(t *testing.T) {
 		}
 		wait(time.Second)
 		n := w.ringNode(&net, "in reach")
-		if wait(time.Second); !isIn(ring, n.id.UUID) || len(ring.Members()) != 2 {
+		wait(time.Second)
+		if !isIn(ring, n.id.UUID) || len(ring.Members()) != 2 {
 			w.Errorf("the ring has %v, want the registrar and %v", ring.Members(), n.id)
 		}
 	})

@@ -97,7 +97,8 @@ func (p *RingPort) Addr() string { return p.addr }
 func (p *RingPort) Close(ctx context.Context) error {
 	p.closeOnce.Do(func() {
 		p.ring.stop(fault.ErrClosed)
-		if p.wg.Wait(); p.isMember {
+		p.wg.Wait()
+		if p.isMember {
 			p.closeErr = p.ring.Close(ctx)
 			return
 		}

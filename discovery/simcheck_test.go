@@ -234,7 +234,8 @@ func (r *simRegistrar) checkBounds() {
 	}
 	for name, s := range c.index.names {
 		for ; s != nil; s = s.next {
-			if indexed++; s.name != name || s.instance.log.slots[s.actor] != s {
+			indexed++
+			if s.name != name || s.instance.log.slots[s.actor] != s {
 				r.w.fail("I10: %v indexes an actor that is not there", r)
 			}
 		}

@@ -165,7 +165,8 @@ func catByFrames(t *testing.T, url, inputURL, file string, out io.Writer) error 
 		case f.Type == "started":
 			go func() {
 				err := postFile(inputURL+"/v1/contexts/"+f.Context+"/messages?end=true", file)
-				if sent <- err; err != nil {
+				sent <- err
+				if err != nil {
 					t.Log(err)
 					_ = resp.Body.Close()
 				}
@@ -185,7 +186,8 @@ func postFile(url, file string) error {
 		return err
 	}
 	defer resp.Body.Close()
-	if text, _ := io.ReadAll(resp.Body); resp.StatusCode != http.StatusOK {
+	text, _ := io.ReadAll(resp.Body)
+	if resp.StatusCode != http.StatusOK {
 		return fmt.Errorf("upload: %s", text)
 	}
 	return nil

@@ -150,7 +150,8 @@ func TestDashboard_threeClicksFromTheOverview(t *testing.T) {
 		t.Helper()
 		p.Go(s.site)
 		p.Clicks = 0
-		if steps(); p.Clicks > 3 {
+		steps()
+		if p.Clicks > 3 {
 			t.Errorf("%s takes %d clicks", what, p.Clicks)
 		}
 	}

@@ -31,15 +31,18 @@ func (h *history) runBatch(ctx context.Context, prefix string, random *rand.Rand
 	for i := range 1 + random.IntN(6) {
 		j := &historyJob{id: fmt.Sprintf("%s%d.", prefix, i), kind: "batch", mode: "plain", lines: oneOf(random, 0, 0, 3, 10, 20, 50), hasSharedKey: true}
 		path, tries := oneOf(random, queuedJobPath, queuedFuncPath), oneOf(random, 2, 2, 3)
-		if all = append(all, j); ctx.Err() == nil && h.queue(j, path, tries, "X-Tandem-Batch", batch) {
+		all = append(all, j)
+		if ctx.Err() == nil && h.queue(j, path, tries, "X-Tandem-Batch", batch) {
 			accepted = append(accepted, j)
 		}
 	}
 	pause, target, one := time.Duration(random.Float64()*random.Float64()*float64(3*time.Second)), random.IntN(5), random.IntN(60)
-	if <-time.After(pause); len(accepted) == 0 {
+	<-time.After(pause)
+	if len(accepted) == 0 {
 		return
 	}
-	switch j := accepted[one%len(accepted)]; target {
+	j := accepted[one%len(accepted)]
+	switch target {
 	case 0, 1:
 		h.cancelBatch(batch, all)
 	case 2, 3:
@@ -85,7 +88,8 @@ const maxBulk = 40
 // clients that call it spread their runs over the duration of the history.
 func (h *history) runBulk(ctx context.Context, prefix string, random *rand.Rand) {
 	notDue := int64(float64(*historyRuns) * max(0, 1-time.Since(h.began).Seconds()/historyDuration.Seconds()))
-	if <-time.After(rand.N(retryPause)); h.bulkLeft.Load() <= notDue {
+	<-time.After(rand.N(retryPause))
+	if h.bulkLeft.Load() <= notDue {
 		return
 	}
 	batch, gateway := identity.New().String(), oneOf(random, h.withRoles("g")...)
@@ -115,7 +119,8 @@ func (h *history) runBulk(ctx context.Context, prefix string, random *rand.Rand)
 func (h *history) cancelBatch(batch string, jobs []*historyJob) {
 	var accepted []*historyJob
 	for _, j := range jobs {
-		if j.stop = "cancel"; len(j.runIDs) > 0 {
+		j.stop = "cancel"
+		if len(j.runIDs) > 0 {
 			accepted = append(accepted, j)
 		}
 	}

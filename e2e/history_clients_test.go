@@ -244,7 +244,8 @@ func (h *history) startWithKey(j *historyJob, gateway *historyMachine, isBalance
 		if reply.status/100 == 2 {
 			break
 		}
-		if <-time.After(retryPause); isBalanced {
+		<-time.After(retryPause)
+		if isBalanced {
 			gateway = h.anyGateway()
 		}
 	}
@@ -271,7 +272,8 @@ func (h *history) stream(j *historyJob, gateway *historyMachine) {
 	}
 	h.read(j, frames, func(id string) {
 		stopper.Go(func() {
-			switch <-time.After(j.after); j.stop {
+			<-time.After(j.after)
+			switch j.stop {
 			case "cancel":
 				h.cancel(j, "/v1/contexts/"+id)
 			case "leave":
@@ -352,7 +354,8 @@ func (h *history) cancel(j *historyJob, path string) bool {
 
 // noteDenial records a reply which says that a job with processes does not exist.
 func (h *history) noteDenial(j *historyJob, reply historyReply) {
-	if now := time.Now(); reply.status == http.StatusNotFound && h.processes(j.id) > 0 {
+	now := time.Now()
+	if reply.status == http.StatusNotFound && h.processes(j.id) > 0 {
 		h.update(j, "404 while it has processes", func() { j.denials = append(j.denials, now) })
 	}
 }

@@ -255,7 +255,8 @@ func (h *history) advance(f *historyFault, isOver bool) bool {
 // heal undoes a fault. It returns false if a process that is to start again has not ended yet.
 func (h *history) heal(f *historyFault) bool {
 	h.Helper()
-	switch m := f.machine; f.kind {
+	m := f.machine
+	switch f.kind {
 	case "kill", "drain":
 		select {
 		case <-m.process.done:

@@ -79,7 +79,8 @@ func verifyLosses(runs []queuedRun, workers, deaths map[string]int) map[string][
 	for _, r := range runs {
 		if r.isLoss(runs) {
 			p := pool{r.Node, r.Actor.Name}
-			if losses[p] = append(losses[p], r.job.id); losers[r.Node.Name] == nil {
+			losses[p] = append(losses[p], r.job.id)
+			if losers[r.Node.Name] == nil {
 				losers[r.Node.Name] = make(map[identity.UUID]bool)
 			}
 			losers[r.Node.Name][r.Node.UUID] = true
@@ -106,7 +107,8 @@ func describeQueue(runs []queuedRun) string {
 	for _, r := range runs {
 		states[r.State]++
 		if r.job.group != "" && len(r.ledger["start"]) > 0 {
-			if grouped++; r.isReplaced(runs) {
+			grouped++
+			if r.isReplaced(runs) {
 				replaced++
 			}
 		}

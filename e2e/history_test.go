@@ -289,7 +289,8 @@ func (h *history) supervise(m *historyMachine) {
 func (h *history) signal(m *historyMachine, sig syscall.Signal) {
 	h.Helper()
 	if err := m.process.cmd.Process.Signal(sig); err != nil {
-		if m.process.wait(); !hasFailedToRegister(m.process) {
+		m.process.wait()
+		if !hasFailedToRegister(m.process) {
 			h.Fatalf("send %v to %s: %v", sig, m.name, err)
 		}
 	}

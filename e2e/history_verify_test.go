@@ -59,7 +59,8 @@ func (h *history) verify(lists map[string]historyList) {
 	for _, j := range h.jobs {
 		e, runs := ledger[j.id], evidence[j.id]
 		found := slices.Concat(j.anomalies, j.verifyStarts(e), j.verifyOutcome(e), ofQueue[j.id])
-		if runs.ledger = e; j.isRun() {
+		runs.ledger = e
+		if j.isRun() {
 			found = append(found, runs.verify()...)
 		}
 		if *historyRoles == "r" && *historyAtOnce == 1 {
@@ -108,7 +109,8 @@ func (h *history) evidence(lists map[string]historyList) map[string]*runEvidence
 			continue
 		}
 		e := all[seen[i].Label]
-		if e.sightings = append(e.sightings, seen...); last[id] != nil {
+		e.sightings = append(e.sightings, seen...)
+		if last[id] != nil {
 			e.last[id] = last[id]
 		}
 	}

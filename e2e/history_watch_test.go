@@ -69,7 +69,8 @@ func (h *history) awaitCalm() map[string]historyList {
 		var failure error
 		for _, m := range machines {
 			list, err := h.list(m, "limit=10000")
-			if lists[m.name] = list; list.More {
+			lists[m.name] = list
+			if list.More {
 				h.Fatalf("-history.duration %v: there are more runs than one list holds", *historyDuration)
 			} else if err != nil {
 				failure = err

@@ -73,7 +73,8 @@ func TestLongHostileText_staysText(t *testing.T) {
 		_, verdict, _ = run(t, join, "node", "logs", strings.TrimSpace(id))
 		check("node logs", verdict)
 		_, failure, _ := run(t, join, "node", "attach", strings.TrimSpace(id)) // Its output is the program's own.
-		if check("node cancel and attach of a run", out+errOut+failure); !strings.Contains(failure, "canceled by") {
+		check("node cancel and attach of a run", out+errOut+failure)
+		if !strings.Contains(failure, "canceled by") {
 			t.Errorf("%s: node attach says %s", tt.What, failure)
 		}
 	}
@@ -137,7 +138,8 @@ func TestLongHostileText_staysText(t *testing.T) {
 	for _, name := range names {
 		for _, args := range [][]string{{"--", name.Text}, {"--all", "--", name.Text}} {
 			out, errOut, code := run(t, nil, "node", append([]string{"cancel", "--join", l.nats}, args...)...)
-			if check("node cancel "+args[0], out+errOut); code != 0 {
+			check("node cancel "+args[0], out+errOut)
+			if code != 0 {
 				t.Errorf("node cancel %q: exit %d, %s", args, code, errOut)
 			}
 		}
@@ -170,7 +172,8 @@ func checkQueued(t *testing.T, join []string, check func(where, output string)) 
 	var batches []string
 	for _, name := range names {
 		batch, errOut, code := run(t, join, "node", "exec", "-d", "--each", list, "--as="+name.Text, "--label="+name.Text, "--group=g"+name.Text, "talker")
-		if check("node exec --each -d", batch+errOut); code == 0 {
+		check("node exec --each -d", batch+errOut)
+		if code == 0 {
 			batches = append(batches, strings.TrimSpace(batch))
 		}
 	}
@@ -290,7 +293,8 @@ func (l *local) streamUntil(path, last string) (stream string) {
 	lines := bufio.NewReader(answer.Body)
 	for !strings.HasSuffix(stream, "event: "+last+"\n") {
 		line, err := lines.ReadString('\n')
-		if stream += line; err != nil {
+		stream += line
+		if err != nil {
 			l.t.Fatalf("%s ends without %s: %v", path, last, err)
 		}
 	}

@@ -263,7 +263,8 @@ func eachStopsAsOne(u *user) {
 	p = u.start(args...)
 	testkit.Eventually(u.T, "three jobs", running)
 	u.cluster.exits(0, "canceled", "cancel", "--by", "alice", "--reason", "enough")
-	if p.prints(1, `^error: canceled by carol: enough`); p.wait() != 1 {
+	p.prints(1, `^error: canceled by carol: enough`)
+	if p.wait() != 1 {
 		u.Errorf("printed %q", p.printed())
 	}
 }

@@ -54,7 +54,8 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
-	if flag.Parse(); testing.Short() {
+	flag.Parse()
+	if testing.Short() {
 		fmt.Println("-short leaves out the tests of e2e, which build and run the commands")
 		return
 	}

@@ -268,7 +268,8 @@ func TestQueue_tellsCancelsAndDrains(t *testing.T) {
 	s.answers(s.send("POST", gate.url+shRoute, job("touch began"), asStream), 503, `"code":"draining"`)
 	put(t, s.path("free"), "")
 	s.answers(running, 200, `"outcome":"ok"`)
-	if s.wants(`$node exec sh -- true`, 0, ``); s.has("began") {
+	s.wants(`$node exec sh -- true`, 0, ``)
+	if s.has("began") {
 		t.Error("a job has begun that was canceled or refused")
 	}
 }
@@ -350,7 +351,8 @@ func TestLinkTimeout_letsJobsSurviveAStall(t *testing.T) {
 	<-time.After(12 * time.Second)
 	resume()
 	put(t, s.path("end"), "")
-	if s.answers(resp, 200, `"outcome":"ok"`); command.wait() != 0 {
+	s.answers(resp, 200, `"outcome":"ok"`)
+	if command.wait() != 0 {
 		t.Error("node exec has failed")
 	}
 	s.wants(`$node exec --link-timeout 1s sh`, 2, `too short`)

@@ -225,7 +225,8 @@ func TestLongQueue_losesOneRunForEachWorkerAtMost(t *testing.T) {
 		if got["lost"] == 0 || got["lost"] > workers || got["ok"]+got["lost"] != len(jobs) || len(begun) <= got["ok"] {
 			t.Errorf("the runs are %v, and %d have begun", got, len(begun))
 		}
-		if slices.Sort(begun); len(slices.Compact(slices.Clone(begun))) < len(begun) {
+		slices.Sort(begun)
+		if len(slices.Compact(slices.Clone(begun))) < len(begun) {
 			t.Errorf("a job has begun twice: %v", begun)
 		}
 	})
@@ -245,7 +246,8 @@ func TestLongQueue_outlastsAllRegistrarsWithoutANode(t *testing.T) {
 			if code == 0 {
 				break
 			}
-			if t.Logf("node exec exits with %d: %s", code, errOut); tries == 3 {
+			t.Logf("node exec exits with %d: %s", code, errOut)
+			if tries == 3 {
 				t.FailNow()
 			}
 		}

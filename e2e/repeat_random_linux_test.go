@@ -191,7 +191,8 @@ func (u *editor) command(event int, flags ...string) int {
 	if u.isOutside {
 		cmd.Dir = newDir(u.T, u.top)
 	}
-	switch fmt.Fprintln(&u.said, "--- event", event); event {
+	fmt.Fprintln(&u.said, "--- event", event)
+	switch event {
 	case outputIsFull:
 		full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
 		u.check(err)
@@ -218,7 +219,8 @@ func (u *editor) command(event int, flags ...string) int {
 		default:
 		}
 	}
-	if time.Sleep(jitter); event != undisturbed {
+	time.Sleep(jitter)
+	if event != undisturbed {
 		u.edit()
 	}
 	if signal := map[int]syscall.Signal{killed: syscall.SIGKILL, interrupted: syscall.SIGINT}[event]; signal != 0 {
@@ -252,12 +254,14 @@ func (u *editor) compare() {
 		cmd := exec.Command("sh", "-c", u.script, line)
 		cmd.Dir = filepath.Join(u.top, "model")
 		out, err := cmd.Output()
-		if u.check(err); !bytes.Contains(u.printed.Bytes(), out) {
+		u.check(err)
+		if !bytes.Contains(u.printed.Bytes(), out) {
 			u.Errorf("no command has printed the output of %q", line)
 		}
 		local.Write(out)
 	}
-	if u.printed.Reset(); u.command(undisturbed, "--print-skipped") != 0 || u.printed.String() != local.String() {
+	u.printed.Reset()
+	if u.command(undisturbed, "--print-skipped") != 0 || u.printed.String() != local.String() {
 		u.Errorf("--print-skipped prints %d bytes, which are not the %d of a local run", u.printed.Len(), local.Len())
 	}
 	got, aside := u.contents("files")

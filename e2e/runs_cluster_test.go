@@ -158,7 +158,8 @@ func (w *watched) next(kind string) gateway.Frame {
 	w.Helper()
 	for {
 		var f gateway.Frame
-		if w.check(w.frames.Decode(&f)); f.Type == kind {
+		w.check(w.frames.Decode(&f))
+		if f.Type == kind {
 			return f
 		}
 	}
@@ -194,7 +195,8 @@ func (o *runCluster) agent(name, version string) (cancel func()) {
 	call := &mcp.CallToolParams{Name: "countdown"}
 	call.SetProgressToken("p")
 	go s.CallTool(ctx, call)
-	if <-progress.Done(); progress.Err() != context.Canceled {
+	<-progress.Done()
+	if progress.Err() != context.Canceled {
 		o.Fatal("the agent has seen no progress")
 	}
 	return cancel

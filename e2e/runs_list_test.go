@@ -26,7 +26,8 @@ func TestRuns_listIsNeverCutInSilence(t *testing.T) {
 	l := localWith(t, nil, "--config", settings)
 	env := []string{"TANDEM_GATEWAY=" + l.gateway, "XDG_STATE_HOME=" + dir}
 	batch, said, code := run(t, env, "node", "exec", "slow", "--each", list, "-d", "--timeout", "2d")
-	if batch = strings.TrimSpace(batch); code != 0 {
+	batch = strings.TrimSpace(batch)
+	if code != 0 {
 		t.Fatalf("node exec exits with %d: %s", code, said)
 	}
 	if out, said, _ := run(t, env, "node", "runs", "--batch", batch, "-o", "jsonl"); strings.Count(out, "\n") != 101 || strings.Contains(said, "older") {

@@ -152,7 +152,8 @@ func TestLongRuns_outlastTheReplacementOfEverything(t *testing.T) {
 	n := &night{T: t, dir: t.TempDir(), runs: 60 * times}
 	var all, failing, brokers []string
 	for i := range n.runs {
-		if all = append(all, strconv.Itoa(i)); i%(n.runs/10) == 1 {
+		all = append(all, strconv.Itoa(i))
+		if i%(n.runs/10) == 1 {
 			failing = append(failing, fmt.Sprint(i, " ", n.runs/10))
 		}
 	}
@@ -198,7 +199,8 @@ func TestLongRuns_outlastTheReplacementOfEverything(t *testing.T) {
 	for _, r := range failed.Runs {
 		found = append(found, r.Summary)
 	}
-	if slices.Sort(found); !slices.Equal(found, slices.Sorted(slices.Values(failing))) {
+	slices.Sort(found)
+	if !slices.Equal(found, slices.Sorted(slices.Values(failing))) {
 		t.Errorf("the failed runs have the arguments %q, want %q", found, failing)
 	}
 }

@@ -90,7 +90,8 @@ func (p page) answer(id string) answer {
 	}
 	above := make(map[int]string)
 	for _, step := range s.Path {
-		if above[step.Depth] = step.Who; step.Depth > 0 {
+		above[step.Depth] = step.Who
+		if step.Depth > 0 {
 			a.Hops = append(a.Hops, above[step.Depth-1]+" > "+step.Who)
 		}
 	}

@@ -66,7 +66,8 @@ func TestLongSilentRegistrar_endsNoContext(t *testing.T) {
 	for i, c := range all {
 		actor := c.start(t, fmt.Sprint("bouncer-", i), registrars)
 		wg.Go(func() {
-			if err := c.talk(ctx, actor); ctx.Err() == nil {
+			err := c.talk(ctx, actor)
+			if ctx.Err() == nil {
 				t.Errorf("conversation %d has ended: %v\n%s", i, err, c.log.String())
 			}
 			c.ended.Store(true)

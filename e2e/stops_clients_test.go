@@ -160,7 +160,8 @@ func startByCommand(c *cell) *client {
 	}
 	return cl.begin(c, func() string {
 		<-p.eof
-		if <-p.done; p.cmd.ProcessState.Success() {
+		<-p.done
+		if p.cmd.ProcessState.Success() {
 			c.Error("node exec exits with 0")
 		}
 		return strings.Join(p.printed(), "\n")

@@ -217,7 +217,8 @@ func (c *cell) censusAfter(t time.Time) httpapi.Contexts {
 		all, err := c.api.Contexts(c.Context(), true)
 		c.must(err)
 		c.running = all
-		if c.asked = now; len(all.Silent) > 0 && len(all.Pools) < c.poolCount() { // A node with pools was slow.
+		c.asked = now
+		if len(all.Silent) > 0 && len(all.Pools) < c.poolCount() { // A node with pools was slow.
 			c.asked = time.Time{}
 		}
 	}

@@ -33,7 +33,8 @@ var cuts = []sizeLimits{
 // fit encodes b in at most maxBox bytes, and trims b as far as that requires.
 func fit(b *box) (data []byte) {
 	for i := range cuts {
-		if b.trim(&cuts[i], 0); i > 0 || data == nil {
+		b.trim(&cuts[i], 0)
+		if i > 0 || data == nil {
 			data = must(cbor.Marshal(b))
 		}
 		if len(data) <= maxBox {

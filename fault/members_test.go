@@ -45,7 +45,8 @@ func TestMembers_I07_D06_C23_eachKeepsItsSource(t *testing.T) {
 	if lost, ok := errors.AsType[*LinkLost](err); !ok || lost.Why != "silence" {
 		t.Errorf("no LinkLost in %v", err)
 	}
-	if r.Members = nil; !errors.As(err, new(*diskError)) {
+	r.Members = nil
+	if !errors.As(err, new(*diskError)) {
 		t.Errorf("without its members, %+v is not of the kind of its first failure", r)
 	}
 	if _, ok := Cancellation(err); ok || errors.As(err, new(*Canceled)) {

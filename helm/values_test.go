@@ -54,7 +54,8 @@ func TestBudget_isWhatWasSet(t *testing.T) {
 		`nodes={"default":{"podDisruptionBudget":null},"a":{},"b":{"podDisruptionBudget":{"maxUnavailable":2}},"c":{"podDisruptionBudget":{}}}`)
 	got := make(map[string]string)
 	for name, o := range all {
-		if spec := o["spec"]; strings.HasPrefix(name, "PodDisruptionBudget/") {
+		spec := o["spec"]
+		if strings.HasPrefix(name, "PodDisruptionBudget/") {
 			got[name] = fmt.Sprint("min ", spec.(object)["minAvailable"], ", max ", spec.(object)["maxUnavailable"])
 		}
 	}

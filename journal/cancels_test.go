@@ -65,7 +65,8 @@ func TestCancels_leaveOutRoutineEnds(t *testing.T) {
 	} {
 		var history cancelHistory
 		c.event.Kind, c.event.Actor, c.event.Wave = ActorCanceled, job, identity.New()
-		if history.add(&c.event); (len(history.all) == 0) != c.isRoutine {
+		history.add(&c.event)
+		if (len(history.all) == 0) != c.isRoutine {
 			t.Errorf("%s: %d cancels are kept", name, len(history.all))
 		}
 	}

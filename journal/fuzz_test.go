@@ -121,7 +121,8 @@ func FuzzQuestionsAndAnswers(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		bus := &cannedBus{answer: data}
 		n.bus = bus
-		if n.answer("", "reply", data); len(bus.published) > bus.MaxPayload() {
+		n.answer("", "reply", data)
+		if len(bus.published) > bus.MaxPayload() {
 			t.Fatalf("the node's answer has %d bytes", len(bus.published))
 		}
 		if runs, err := n.FindRuns(t.Context(), RunQuery{Limit: 3}); err == nil {

@@ -154,7 +154,8 @@ func (c *Collector) ServeHistory(f Finder) (stop func(), err error) {
 		case decoder.Unmarshal(data, &q) != nil:
 			return nil
 		case q.Runs != nil:
-			if a.Runs = f.Page(*q.Runs); !q.Stored {
+			a.Runs = f.Page(*q.Runs)
+			if !q.Stored {
 				a.Runs.hideStored()
 			}
 		case q.Record != identity.UUID{}:

@@ -83,7 +83,8 @@ func (g *cancelGraph) edgeFor(by, to identity.ActorID, e *Event) *edgeInfo {
 		r = &edgeInfo{hop: e.Hop, asked: e.Time, step: Step{Actor: to, By: by, Context: e.Context, Endpoint: e.Endpoint}}
 		g.edges[key] = r
 		g.order = append(g.order, key)
-		if key.by = (identity.UUID{}); key.context != (identity.UUID{}) || g.byTarget[key] == nil {
+		key.by = (identity.UUID{})
+		if key.context != (identity.UUID{}) || g.byTarget[key] == nil {
 			g.byTarget[key] = r
 		}
 		if g.byActor[to.UUID] == nil {

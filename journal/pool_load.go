@@ -45,7 +45,8 @@ func (b *batch) poolLoads(jobsOf string) []PoolLoad {
 	loads := make([]PoolLoad, len(b.Pools))
 	for i, p := range b.Pools {
 		l := &loads[i]
-		if l.Pool = p; i < len(b.PoolWork) && b.PoolWork[i] != nil {
+		l.Pool = p
+		if i < len(b.PoolWork) && b.PoolWork[i] != nil {
 			l.Work = *b.PoolWork[i]
 			continue
 		}

@@ -46,7 +46,8 @@ func TestAnswerPools_measuresOnlyTheNamedPoolWithinItsLimits(t *testing.T) {
 	}
 	jobs := 0
 	for _, l := range got.poolLoads("p") {
-		if jobs += len(l.Work.Jobs); l.IsOld || len(l.Work.Waits) != maxWaits {
+		jobs += len(l.Work.Jobs)
+		if l.IsOld || len(l.Work.Waits) != maxWaits {
 			t.Errorf("pool %s has %d waits; old: %t", l.Actor.Name, len(l.Work.Waits), l.IsOld)
 		}
 	}

@@ -119,7 +119,8 @@ func (c *receiptCount) add(r *Receipt) bool {
 	if c.from == nil {
 		c.from = make(map[identity.UUID]bool)
 	}
-	if c.hasOld = c.hasOld || r == nil; r != nil {
+	c.hasOld = c.hasOld || r == nil
+	if r != nil {
 		c.from[r.Registrar] = true
 		c.voters = max(c.voters, r.Voters, len(c.from))
 	}

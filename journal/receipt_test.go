@@ -13,7 +13,8 @@ func TestReceiptCount_quorumsOverlap(t *testing.T) {
 	needed := func(c receiptCount, voters int) int {
 		for n := 1; ; n++ {
 			r := &Receipt{Registrar: identity.New(), Voters: voters}
-			if c.add(r); c.add(r) { // A repeated receipt counts once.
+			c.add(r)
+			if c.add(r) { // A repeated receipt counts once.
 				return n
 			}
 		}
@@ -90,7 +91,8 @@ func TestAnswerRuns_listsAllRunsInLinearTime(t *testing.T) {
 			break
 		}
 	}
-	if slices.Reverse(got); !slices.Equal(got, want) || k.copied > 3*len(want) || n.listing.ids != nil {
+	slices.Reverse(got)
+	if !slices.Equal(got, want) || k.copied > 3*len(want) || n.listing.ids != nil {
 		t.Errorf("%d of %d runs were listed by %d copies", len(got), len(want), k.copied)
 	}
 }

@@ -31,10 +31,12 @@ func TestRunRecord_keepsTheEndOfItsOutput(t *testing.T) {
 
 func TestRunRecord_saysWhatItLeavesOut(t *testing.T) {
 	r := RunRecord{Args: make([]byte, MaxRecordArgs+1), Result: make([]byte, MaxRecordResult), Run: Run{Summary: "a\n\x1b[2J" + strings.Repeat("é", 300)}}
-	if r.trim(); !r.NoArgs || r.Args != nil || r.NoResult || !strings.HasPrefix(r.Run.Summary, "a  [2Jé") || !strings.HasSuffix(r.Run.Summary, "é…") {
+	r.trim()
+	if !r.NoArgs || r.Args != nil || r.NoResult || !strings.HasPrefix(r.Run.Summary, "a  [2Jé") || !strings.HasSuffix(r.Run.Summary, "é…") {
 		t.Errorf("NoArgs: %v, NoResult: %v, summary %q", r.NoArgs, r.NoResult, r.Run.Summary)
 	}
-	if r.Fit(64 << 10); !r.NoResult || r.Result != nil {
+	r.Fit(64 << 10)
+	if !r.NoResult || r.Result != nil {
 		t.Error("the result is still there, although no message can carry it")
 	}
 }

@@ -139,7 +139,8 @@ func (r *Ring[T]) merge(a, b span[T], limit int) []Entry[T] {
 	}
 	all := make([]Entry[T], 0, limit)
 	for len(all) < limit {
-		if next := &b; a.size() == 0 || b.size() > 0 && b.Number(b.begin) < a.Number(a.begin) {
+		if a.size() == 0 || b.size() > 0 && b.Number(b.begin) < a.Number(a.begin) {
+			next := &b
 			all = append(all, next.at(next.begin))
 			next.begin++
 			continue

@@ -37,7 +37,8 @@ func (p *pastRuns) put(r Run) {
 	}
 	// Only a current answer of the node can show these two.
 	r.Kept, r.Attached = false, 0
-	if p.all[r.ID] = r; len(p.all) <= maxRuns {
+	p.all[r.ID] = r
+	if len(p.all) <= maxRuns {
 		return
 	}
 	rank := map[bool]int{true: -1} // Runs that are over are forgotten first.

@@ -30,7 +30,8 @@ func (x *Explanation) AddCancel(c Cancel) {
 	switch {
 	case i >= 0:
 		o := &x.Cancels[i]
-		if o.Runs += c.Runs; c.Time.Before(o.Time) {
+		o.Runs += c.Runs
+		if c.Time.Before(o.Time) {
 			o.Time = c.Time
 		}
 	case len(x.Cancels) < maxListed:

@@ -228,7 +228,8 @@ func (d *direct) handleSignal(from *peer, n signalMsg) {
 	case n.Offer != nil && len(t.directPeers) < maxDirectConns:
 		d.tryGo(d.dialing, func() { d.acceptOffer(from, n.Offer) })
 	case n.Closed != 0:
-		if from.direct.closedID = n.Closed; from.direct.conn != nil && from.direct.conn.id == n.Closed {
+		from.direct.closedID = n.Closed
+		if from.direct.conn != nil && from.direct.conn.id == n.Closed {
 			t.detach(time.Now(), from).shutdown()
 		}
 	}
@@ -337,7 +338,8 @@ func (d *direct) checkPeerDeath(c *directConn) {
 	defer setRefusing(false)
 	for wait := time.Millisecond; wait < 200*time.Millisecond; wait *= 2 {
 		err := d.probePort(c.peerAddr)
-		if setRefusing(isRefused(err)); isRefused(err) {
+		setRefusing(isRefused(err))
+		if isRefused(err) {
 			// If the peer has no subscription, the broker answers this empty message, and table.recordMiss
 			// counts that.
 			d.sendSignal(c.peer, signalMsg{}, c.peer.lanes[Control].reply)

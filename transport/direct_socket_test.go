@@ -56,10 +56,12 @@ func TestPort_sendsHeldMessagesIfNoneFollows(t *testing.T) {
 		if err := c.sendLater(byte(Data), []byte("held")); err != nil || len(*calls) != 0 {
 			t.Fatalf("sendLater has made %d system calls: %v", len(*calls), err)
 		}
-		if p.holding = c; hasOther {
+		p.holding = c
+		if hasOther {
 			p.table.put(&p.table.peerForSend(time.Now, identity.New()).lanes[Data], []byte("other"), nil, batchSize)
 		}
-		if p.publish(time.Now()); len(*calls) != 1 {
+		p.publish(time.Now())
+		if len(*calls) != 1 {
 			t.Errorf("%d system calls; another peer has a message: %t", len(*calls), hasOther)
 		}
 	}

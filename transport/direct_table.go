@@ -48,7 +48,8 @@ type directState struct {
 
 // setRefusing records whether the peer's port refuses connections after connection connID broke.
 func (s *directState) setRefusing(connID uint64, isRefusing bool) {
-	if s.brokenID = connID; !isRefusing {
+	s.brokenID = connID
+	if !isRefusing {
 		s.brokenID, s.misses = 0, 0
 	}
 }
@@ -101,7 +102,8 @@ func (t *table) detach(now time.Time, p *peer) *directConn {
 		return nil
 	}
 	delete(t.directPeers, p.id)
-	if p.direct.conn = nil; now.Sub(p.direct.since) >= maxOfferDelay { // It has worked for long, so offer again soon.
+	p.direct.conn = nil
+	if now.Sub(p.direct.since) >= maxOfferDelay { // It has worked for long, so offer again soon.
 		p.direct.delay = 0
 	}
 	t.resume(now, p)

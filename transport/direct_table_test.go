@@ -50,7 +50,8 @@ func TestTable_recordMiss(t *testing.T) {
 		p.direct.setRefusing(connID, true)
 		table.recordMiss(now, p)
 		c.between(table, p)
-		if table.recordMiss(now, p); len(table.losses) != c.losses {
+		table.recordMiss(now, p)
+		if len(table.losses) != c.losses {
 			t.Errorf("%s between two misses: %d losses, want %d", name, len(table.losses), c.losses)
 		}
 	}

@@ -124,7 +124,8 @@ func (c *portPair) openBehindProxy(timeout time.Duration) *testkit.Proxy {
 	})
 	c.buses[1].change = field("addr", func(string) string { return "" })
 	c.open(func(i int, cfg *transport.DirectConfig) {
-		if cfg.Patience = timeout; i == 0 {
+		cfg.Patience = timeout
+		if i == 0 {
 			cfg.Listen = addr
 		}
 	})
@@ -353,7 +354,8 @@ func TestDirect_reusesOnlyTheMemoryOfFramesThatAreCopied(t *testing.T) {
 	}
 	used := map[*byte]bool{}
 	for i := range n {
-		if used[&frames[5*i+3][0]], used[&frames[5*i+4][0]] = true, true; string(frames[5*i+2]) != "kept" || string(frames[5*i+4]) != text(i) {
+		used[&frames[5*i+3][0]], used[&frames[5*i+4][0]] = true, true
+		if string(frames[5*i+2]) != "kept" || string(frames[5*i+4]) != text(i) {
 			t.Fatalf("the frames of round %d have changed", i)
 		}
 	}

@@ -19,7 +19,8 @@ func writeNow(c *net.TCPConn) func([]byte) int {
 		return true // Do not wait for the socket to become writable.
 	}
 	return func(b []byte) int {
-		if data, n = b, 0; err == nil {
+		data, n = b, 0
+		if err == nil {
 			_ = raw.Write(write)
 		}
 		data = nil

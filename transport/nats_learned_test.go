@@ -20,7 +20,8 @@ func TestBrokers_formerAddressesExpire(t *testing.T) {
 		{1, []string{"nats://new:1"}, []string{"nats://given:4222", "nats://new:1", "nats://stays:1"}},
 	} {
 		now = now.Add(step.after)
-		if b.learn(now, step.named); !slices.Equal(b.all(), step.want) {
+		b.learn(now, step.named)
+		if !slices.Equal(b.all(), step.want) {
 			t.Errorf("after %v were named: %v, want %v", step.named, b.all(), step.want)
 		}
 	}

@@ -73,7 +73,8 @@ func round(d *redialer) string {
 		if conn, err := d.Dial("tcp", addr); err == nil {
 			_ = conn.SetDeadline(time.Now().Add(loginTimeout))
 			greeting, _ := io.ReadAll(conn)
-			if _ = conn.Close(); string(greeting) == "INFO" {
+			_ = conn.Close()
+			if string(greeting) == "INFO" {
 				return addr
 			}
 		}

@@ -163,7 +163,8 @@ func (b *backup) connect() {
 		return
 	}
 	bus, broker, err := p.backups.dialer.DialBackup(p.backups.closing, b.addr)
-	if b.dialAt = time.Now().Add(backupRetry); err != nil {
+	b.dialAt = time.Now().Add(backupRetry)
+	if err != nil {
 		return
 	}
 	b.bus, b.peers = bus, make(map[identity.UUID]*listener)

@@ -100,10 +100,12 @@ func TestPort_heardIgnoresLaterFrames(t *testing.T) {
 		b.shut()
 		send(t, a, b, transport.Control, "too late")
 		isHeard = a.Heard()
-		if synctest.Wait(); isHeard() {
+		synctest.Wait()
+		if isHeard() {
 			t.Error("Heard is true although the peer has closed")
 		}
-		if a.Forget(b.id); !isHeard() || !a.Heard()() {
+		a.Forget(b.id)
+		if !isHeard() || !a.Heard()() {
 			t.Error("Heard waits for a forgotten peer")
 		}
 		if _, err := a.Beat(b.id, []byte("still there?")); err != nil || !a.Heard()() {

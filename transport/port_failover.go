@@ -92,7 +92,8 @@ func (t *table) recordArrival(now time.Time, p *peer, via Bus) {
 		}
 		return
 	}
-	if f.usedAt = now; f.via == nil {
+	f.usedAt = now
+	if f.via == nil {
 		f.via = via
 		t.resume(now, p)
 	}

@@ -132,7 +132,8 @@ func TestTable_deadPeersDelayNoOthers_H14(t *testing.T) {
 			if !ok || turn > maxControlStreak+3 {
 				t.Fatalf("round %d: after %d turns, %d of the data and the ack have not left", n, turn, left)
 			}
-			if tab.published(now, msg, nil); msg.lane == alive || msg.peer == sender {
+			tab.published(now, msg, nil)
+			if msg.lane == alive || msg.peer == sender {
 				left--
 			}
 		}

@@ -85,7 +85,8 @@ func (p *Port) transmit(msg *outMsg, via *directConn, backup Bus, isFollowed boo
 			class = msg.lane.class
 		}
 		send := via.send
-		if p.holding = nil; isFollowed {
+		p.holding = nil
+		if isFollowed {
 			send, p.holding = via.sendLater, via
 		}
 		if (down == nil || p.isMoving(down)) && send(byte(class), msg.data) == nil {

@@ -263,7 +263,8 @@ func (h *helper) testFlow() {
 				credit = 100
 			}
 			f, size, err := h.ReadSized()
-			if credit -= size; err != nil || string(f.Value) != strconv.Itoa(i) {
+			credit -= size
+			if err != nil || string(f.Value) != strconv.Itoa(i) {
 				h.Fatalf("%s: Read() = %+v, %v, want message %d", endpoint, f, err, i)
 			}
 		}
@@ -332,7 +333,8 @@ func (h *helper) testBusyCancel() {
 		for _, function := range []string{`"run"`, `"check_call"`} { // They block in C until their child has ended.
 			id := h.call("run_child", function)
 			pid, _ := strconv.Atoi(string(h.want(KindMessage).Value))
-			if h.cancel(id, time.Minute); !errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) {
+			h.cancel(id, time.Minute)
+			if !errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) {
 				h.Errorf("the child of subprocess.%s outlives the cancel", function)
 			}
 		}

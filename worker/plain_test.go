@@ -12,7 +12,8 @@ func FuzzDecodePlain_agreesWithPackageJSON(f *testing.F) {
 		`{"frame":"message","id":7,"value":{"a":[1,"\"}"]}}`, `{"frame":"result","id":1,"value":null,"clean":true}`,
 		`{"frame":"result","id":1,"bytes":0,"clean":false}`, `{"frame":"credit","id":1,"credit":131072}`,
 	} {
-		if f.Add([]byte(body)); !decodePlain([]byte(body), &header{Frame: new(Frame)}) {
+		f.Add([]byte(body))
+		if !decodePlain([]byte(body), &header{Frame: new(Frame)}) {
 			f.Errorf("%s does not take the shortcut", body)
 		}
 	}
@@ -60,7 +61,8 @@ func TestAppendPlain_agreesWithPackageJSON(t *testing.T) {
 			e.SetEscapeHTML(false)
 			err := e.Encode(h)
 			if got, ok := appendPlain(nil, h); ok {
-				if shortcuts++; err != nil || string(got)+"\n" != want.String() {
+				shortcuts++
+				if err != nil || string(got)+"\n" != want.String() {
 					t.Errorf("got %s; want %s, %v", got, &want, err)
 				}
 			}

@@ -78,7 +78,8 @@ func (r *release) request(t *testing.T, q question, happens func()) {
 				err := ask()
 				mu.Lock()
 				defer mu.Unlock()
-				if slowest = max(slowest, time.Since(begin)); err != nil {
+				slowest = max(slowest, time.Since(begin))
+				if err != nil {
 					failed[err.Error()]++
 				}
 			})

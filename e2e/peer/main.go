@@ -63,7 +63,8 @@ func main() {
 	flag.StringVar(&cfg.Direct, "direct", "", "with --counter, --host or --rooms, the address for direct connections")
 	flag.Parse()
 	var err error
-	switch cfg.Name, cfg.Join = *name, *join; {
+	cfg.Name, cfg.Join = *name, *join
+	switch {
 	case c.store != "":
 		err = c.run(cfg)
 	case r.isHost || r.count > 0:

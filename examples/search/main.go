@@ -87,7 +87,8 @@ func command(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		err = traced(ctx, opts, out)
 	}
 	shutdown(ctx)
-	if e := out.close(); err == nil {
+	e := out.close()
+	if err == nil {
 		err = e
 	}
 	switch {

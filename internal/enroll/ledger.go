@@ -95,7 +95,8 @@ func (l *Ledger) setServer(s Server) {
 		l.Servers = append(l.Servers, s)
 		return
 	}
-	if s.Serial = l.Servers[i].Serial; s != l.Servers[i] {
+	s.Serial = l.Servers[i].Serial
+	if s != l.Servers[i] {
 		s.Serial++
 		l.Servers[i] = s
 	}

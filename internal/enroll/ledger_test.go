@@ -45,7 +45,8 @@ func TestLedger_E4_serversAgreeInAnyOrder(t *testing.T) {
 		revoked := make(map[string]bool)
 		made := 0
 		for range 40 {
-			switch l := &copies[r.IntN(3)]; r.IntN(4) {
+			l := &copies[r.IntN(3)]
+			switch r.IntN(4) {
 			case 0:
 				made++
 				l.Tokens = append(l.Tokens, Token{Hash: hashOf(fmt.Sprint(made)), Kind: Join})
@@ -106,7 +107,8 @@ func TestLedger_forgetsAServerUntilItIsBack(t *testing.T) {
 	if l = l.merge(&old, noon); len(l.Others("")) != 0 {
 		t.Errorf("an old copy has brought it back: %+v", l)
 	}
-	if l.setServer(old.Servers[0]); len(l.Others("")) != 1 {
+	l.setServer(old.Servers[0])
+	if len(l.Others("")) != 1 {
 		t.Errorf("it cannot come back: %+v", l)
 	}
 }

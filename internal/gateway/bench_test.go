@@ -88,7 +88,8 @@ func startBenchGateway(b *testing.B, where string) string {
 	check(err)
 	b.Cleanup(func() { check(p.Close(context.Background())) })
 	_, err = n.Spawn(b.Context(), "pool", p.Endpoints()...)
-	if check(err); where == "far" {
+	check(err)
+	if where == "far" {
 		n = start(cluster.Config{Peer: n})
 	}
 	l, err := web.Listen("127.0.0.1:0")

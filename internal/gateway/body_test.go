@@ -112,7 +112,8 @@ func TestRun_bodiesTakeOnlySoMuchMemory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _ = answer.Body.Close(); answer.StatusCode != 429 {
+	_ = answer.Body.Close()
+	if answer.StatusCode != 429 {
 		t.Errorf("one of unknown length is answered %s", answer.Status)
 	}
 	if resp, body := w.do("POST", "/v1/actors/math/double", "21"); body != "42" {

@@ -41,7 +41,8 @@ func TestCancel_ofARunWhoseNodeIsOutOfTasks(t *testing.T) {
 	defer stop()
 	for err == nil {
 		wg.Go(func() {
-			if _, err := wait.Call(ctx, full.Service(full.ID().Node, "filler"), ""); ctx.Err() == nil {
+			_, err := wait.Call(ctx, full.Service(full.ID().Node, "filler"), "")
+			if ctx.Err() == nil {
 				settled <- err
 			}
 		})

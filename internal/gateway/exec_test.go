@@ -42,7 +42,8 @@ func (w *world) spawnPrograms() {
 			func(ctx context.Context, c *cluster.Child[cluster.None, []byte, cluster.None], _ value.JSON) (sizes []int, err error) {
 				_ = c.Started(ctx, cluster.None{})
 				for b, err := range c.All(ctx) {
-					if sizes = append(sizes, len(b)); err != nil {
+					sizes = append(sizes, len(b))
+					if err != nil {
 						return nil, err
 					}
 				}
@@ -289,7 +290,8 @@ func TestRaw_failureNeverLooksLikeSuccess(t *testing.T) {
 			t.Fatal(err)
 		}
 		got, err := io.ReadAll(resp.Body)
-		if _ = resp.Body.Close(); err != nil {
+		_ = resp.Body.Close()
+		if err != nil {
 			resp.StatusCode = cut
 		}
 		if resp.StatusCode != tt.status || string(got) != tt.want && (tt.status < 400 || !strings.Contains(string(got), tt.want)) {
@@ -304,7 +306,8 @@ func TestStream_badRequestBeforeTheFirstValueHasItsStatus(t *testing.T) {
 	w.gateway.startDelay = time.Hour
 	_, err := w.far.Spawn(t.Context(), "model", cluster.Task[int, any, cluster.None, int, cluster.None]("generate").Serve(
 		func(ctx context.Context, c *cluster.Child[any, cluster.None, int], tokens int) (cluster.None, error) {
-			if _ = c.Started(ctx, nil); tokens > 0 {
+			_ = c.Started(ctx, nil)
+			if tokens > 0 {
 				_ = c.Send(ctx, 1)
 			}
 			return cluster.None{}, &pool.JobError{Message: "no prompt", BadRequest: tokens >= 0}

@@ -83,7 +83,8 @@ func TestExplain_aChosenIDRevealsNothingOfOthers(t *testing.T) {
 	w.lacks(w.expect(200, `"canceled":1`, "DELETE /v1/runs/"+id+"?reason=mine&wave="+id, "", as("bob"), trace), secrets...)
 	for _, subject := range []string{his, id, id[28:], strings.ReplaceAll(id, "-", "")} {
 		x, body := w.explained(subject, "bob")
-		if w.lacks(body, secrets...); x.Cause != "mine" {
+		w.lacks(body, secrets...)
+		if x.Cause != "mine" {
 			t.Errorf("%s is explained as %s", subject, body)
 		}
 	}

@@ -74,7 +74,8 @@ func (l *lender) run(name string, test func(w *world, l *lender)) {
 func (w *world) serveLender(cfg pool.Config) *lender {
 	w.Helper()
 	check := func(err error) {
-		if w.Helper(); err != nil {
+		w.Helper()
+		if err != nil {
 			w.Fatal(err)
 		}
 	}
@@ -279,7 +280,8 @@ func TestForJobs_listensWhileAProcessNeedsIt(t *testing.T) {
 	}
 	hasNone := func() {
 		b := l.borrow("")
-		if b.finish("return"); b.url != "" || b.auth != "Authorization: Bearer " {
+		b.finish("return")
+		if b.url != "" || b.auth != "Authorization: Bearer " {
 			t.Errorf("without calls, a job gets %q and %q", b.url, b.auth)
 		}
 	}

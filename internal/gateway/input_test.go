@@ -53,7 +53,8 @@ func (w *world) answerOn(c net.Conn) (*http.Response, string) {
 func (w *world) startCat(name string, headers ...string) (s *frameStream, path string) {
 	w.Helper()
 	s = w.frames(w.request("POST", "/v1/exec/sh", `{"args": ["`+name+`"], "input": true}`, append(headers, acceptFrames)...))
-	if id := s.next().Context; len(headers) == 0 {
+	id := s.next().Context
+	if len(headers) == 0 {
 		return s, pathContexts + "/" + id + "/messages"
 	}
 	return s, pathRuns + "/" + s.resp.Header.Get(headerRun) + "/messages"

@@ -132,7 +132,8 @@ func (k *keyTable[A]) forget(e *list.Element) {
 func (k *keyTable[A]) add(owner string, count, bytes int) {
 	u := k.kept[owner]
 	k.kept[owner] = keyUsage{u.count + count, u.bytes + bytes}
-	if k.bytes += bytes; k.kept[owner].count == 0 {
+	k.bytes += bytes
+	if k.kept[owner].count == 0 {
 		delete(k.kept, owner)
 	}
 }

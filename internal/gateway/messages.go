@@ -203,7 +203,8 @@ func (b *body) readWhole(w http.ResponseWriter, r *http.Request, kind string, is
 	}
 	count := 0
 	for _, err := range all {
-		if count++; err != nil {
+		count++
+		if err != nil {
 			return nil, "", err
 		}
 	}

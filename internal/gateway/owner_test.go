@@ -54,7 +54,8 @@ func TestOwner_listsAndCancelsAllOwnWork(t *testing.T) {
 	for _, c := range list.Contexts {
 		listed = append(listed, c.Context)
 	}
-	if slices.Sort(listed); !slices.Equal(listed, want) {
+	slices.Sort(listed)
+	if !slices.Equal(listed, want) {
 		t.Errorf("alice sees %+v, want %s", list, want)
 	}
 	w.expect(200, `"contexts":[{"context":"`+there.id, "GET /v1/contexts?by=alice/carol", "", as("alice"))
@@ -154,7 +155,8 @@ func TestCancel_isNeverRefusedForLoad(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _ = resp.Body.Close(); resp.StatusCode != 202 {
+		_ = resp.Body.Close()
+		if resp.StatusCode != 202 {
 			t.Fatalf("%s: %s", cancel, resp.Status)
 		}
 		testkit.Eventually(w, "the call has ended", func() bool { return w.far.Stats().Tasks < before })

@@ -115,7 +115,8 @@ func TestRuns_keyHoldsAtEveryGateway(t *testing.T) {
 				})
 			})
 		}
-		if wg.Wait(); paths[0] != paths[1] || !strings.HasPrefix(paths[0], pathRuns) {
+		wg.Wait()
+		if paths[0] != paths[1] || !strings.HasPrefix(paths[0], pathRuns) {
 			t.Errorf("%s: two requests at once have started %q", mode, paths)
 		}
 		for _, through := range []*world{w, other} {

@@ -224,7 +224,8 @@ func BenchmarkKilled(b *testing.B) {
 				killed = time.Now()
 				return syscall.Kill(pid, syscall.SIGKILL)
 			})
-			if took[i] = float64(time.Since(killed)); !errors.As(err, new(*cluster.LinkLost)) {
+			took[i] = float64(time.Since(killed))
+			if !errors.As(err, new(*cluster.LinkLost)) {
 				b.Fatal(err)
 			}
 		}

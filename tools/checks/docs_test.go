@@ -23,7 +23,8 @@ func TestDocs_pathsExist(t *testing.T) {
 		if err == nil && d.IsDir() && name != "." && (strings.HasPrefix(d.Name(), ".") || d.Name() == "node_modules") {
 			return fs.SkipDir
 		}
-		if files = append(files, "/"+name); path.Ext(name) == ".md" {
+		files = append(files, "/"+name)
+		if path.Ext(name) == ".md" {
 			pages = append(pages, name)
 		}
 		return err

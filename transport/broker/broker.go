@@ -152,7 +152,8 @@ func Start(ctx context.Context, cfg Config) (*Broker, error) {
 	if err != nil {
 		return nil, fmt.Errorf("start broker: %w", err)
 	}
-	if b.server = s; b.auth != nil {
+	b.server = s
+	if b.auth != nil {
 		b.auth.server = s
 	}
 	s.SetLoggerV2(log, false, false, false) // No debug or trace messages.

@@ -111,7 +111,8 @@ func TestArrivals_everythingArrives(t *testing.T) {
 					if !known || err != nil {
 						t.Fatal(known, err)
 					}
-					if moved = true; answer.Kind != 0 {
+					moved = true
+					if answer.Kind != 0 {
 						tell(answer)
 					}
 					if r.IntN(4) == 0 {
@@ -177,7 +178,8 @@ func TestArrivals_roomComesBack(t *testing.T) {
 		if got := begin(a); len(got) != 0 {
 			t.Fatalf("%s: there was room for a third", name)
 		}
-		if end(a); len(begin(a)) != 1 {
+		end(a)
+		if len(begin(a)) != 1 {
 			t.Errorf("%s: the third does not begin", name)
 		}
 	}
@@ -350,7 +352,8 @@ func TestArrivals_slowPeerHoldsUpNobody(t *testing.T) {
 		t.Errorf("%d values of the slow peer begin", got)
 	}
 	for _, size := range []uint64{65 << 10, small, small + 1, 64 << 20} {
-		if announce(2, 1, size); len(begin(a)) != 1 {
+		announce(2, 1, size)
+		if len(begin(a)) != 1 {
 			t.Errorf("a value of %d bytes waits for those of another peer", size)
 		}
 		a.Lose(identity.UUID{2})

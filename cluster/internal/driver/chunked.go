@@ -224,7 +224,8 @@ func (s *Side) Withdrawn(number uint64) {
 // expect records that the peer has withdrawn or replaced all chunked values with lower numbers. It drops the
 // retry that Postpone has stored for such a value. s.mu is held.
 func (s *Side) expect(number uint64) {
-	if s.expected = number; s.stream != nil {
+	s.expected = number
+	if s.stream != nil {
 		s.box.postponed = nil
 	}
 }

@@ -54,7 +54,8 @@ func (g *gate) add(e entrant) {
 		g.tasks++
 		return
 	}
-	if g.running++; e == aTick {
+	g.running++
+	if e == aTick {
 		g.ticks++
 	}
 }
@@ -68,7 +69,8 @@ func (g *gate) leave(e entrant, round uint8) {
 	if e == aTick {
 		g.ticks--
 	}
-	if g.running--; round != g.round {
+	g.running--
+	if round != g.round {
 		g.old--
 	}
 	g.isShut = g.isShut || g.round > 0 && g.running == 0

@@ -56,7 +56,8 @@ func guard[P driver.Peer](a *Actor, e entrant, endpoint func(context.Context, P,
 			if t.owner == nil {
 				return
 			}
-			if t.owner.Used(); !hasReturned {
+			t.owner.Used()
+			if !hasReturned {
 				t.owner.Panicked(a)
 			}
 		}()
@@ -243,7 +244,8 @@ func (t *Term) hasStopped() bool {
 func (t *Term) Shut() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.gate.isShut = true; t.ending != nil {
+	t.gate.isShut = true
+	if t.ending != nil {
 		t.ending.isAtOnce = true
 		t.ending.signal()
 	}

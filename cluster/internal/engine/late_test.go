@@ -21,11 +21,13 @@ func TestPeerClock_needsNoCommonTime(t *testing.T) {
 		}
 		c.asked.Store(now.UnixMilli())
 		for _, pause := range []time.Duration{10 * time.Millisecond, time.Minute} {
-			if now = now.Add(pause); isLate(time.Millisecond) {
+			now = now.Add(pause)
+			if isLate(time.Millisecond) {
 				t.Errorf("%v ahead: a prompt opening is late after %v", ahead, pause)
 			}
 		}
-		if now = now.Add(5 * time.Second); !isLate(5 * time.Second) {
+		now = now.Add(5 * time.Second)
+		if !isLate(5 * time.Second) {
 			t.Errorf("%v ahead: a second delay goes unnoticed", ahead)
 		}
 	}

@@ -27,7 +27,8 @@ type request struct {
 func (n *Node) cancelRequest(r *request, c *fault.Canceled) error {
 	c.Source, c.Path = r.id, nil // The request is what c cancels, and c has not been relayed from here yet.
 	// A ctx keeps its first cause, so the cause shows whether this cancel was the first.
-	if r.stop(c); !errors.Is(context.Cause(r.ctx), c) {
+	r.stop(c)
+	if !errors.Is(context.Cause(r.ctx), c) {
 		return ErrEnding
 	}
 	n.Observer.RecordRequest(r.id, c)

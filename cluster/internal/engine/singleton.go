@@ -134,7 +134,8 @@ func (w *wait) refused(ctx context.Context, r *lease.RefusalError) error {
 		// Log: `reason` says why the registrars grant no name. That is normal for 13 seconds after their start.
 		w.node.Cfg.Logger.Warn("singleton waits for registrars", slog.String("reason", r.Error()))
 	}
-	if w.obstacle = r; !w.node.LacksVoters(ctx) {
+	w.obstacle = r
+	if !w.node.LacksVoters(ctx) {
 		w.since = time.Time{}
 		return nil
 	}
@@ -172,7 +173,8 @@ func (t *Term) run(outer context.Context, body func(context.Context) error) (was
 	}()
 	ctx := t.AsHolder(t.ctx)
 	err = shutdown.Because(ctx, body(ctx))
-	if why = errReturned; err != nil {
+	why = errReturned
+	if err != nil {
 		why = fmt.Errorf("its function has failed: %s", fault.Sane(err).Error())
 	}
 	t.mu.Lock()

@@ -31,7 +31,8 @@ func (c *alarmClock) set(e *entity, d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e.alarm = alarm{due: c.now() + shutdown.Clamp(d), isSet: true}
-	if heap.Push(&c.alarms, e); e.alarm.index == 0 {
+	heap.Push(&c.alarms, e)
+	if e.alarm.index == 0 {
 		c.wind()
 	}
 }

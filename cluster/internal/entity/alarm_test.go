@@ -28,7 +28,8 @@ func TestAlarmClock_ringsEachAlarmOnceAndOnTime(t *testing.T) {
 			c.set(e, d)
 			all, want[e] = append(all, e), host.now()+d
 			other := all[max(len(all)-1-r.IntN(60), 0)]
-			if c.clear(other); want[other] > host.now() {
+			c.clear(other)
+			if want[other] > host.now() {
 				delete(want, other)
 			}
 			time.Sleep(time.Duration(r.IntN(3)) * time.Second)

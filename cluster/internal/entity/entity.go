@@ -173,7 +173,8 @@ func (e *entity) serve(s *start) (isEntered bool, obstacle error) {
 		return false, nil
 	}
 	if err := n.Enter(e.actor, endpoints, own.Needs.Raise); err != nil {
-		if own.Fail(err); n.IsClosed() {
+		own.Fail(err)
+		if n.IsClosed() {
 			return false, err
 		}
 		return false, nil

@@ -99,7 +99,8 @@ func (s *search) next(ctx context.Context) (id identity.ActorID, sent func(), er
 	}
 	err = errors.New("earlier calls still wait for it")
 	s.step(func(l *line) *ticket {
-		if l.insist(t); t.isCalled {
+		l.insist(t)
+		if t.isCalled {
 			id, err = t.found, nil
 		}
 		return nil
@@ -123,7 +124,8 @@ func (s *search) enterLine() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.line = s.lines[s.key]; s.line == nil {
-		if s.line = new(line); s.lines == nil {
+		s.line = new(line)
+		if s.lines == nil {
 			s.lines = make(map[lineKey]*line)
 		}
 		s.lines[s.key] = s.line

@@ -202,7 +202,8 @@ func (h *Host) add(k *hosted, r *Route, isNeeded bool) (_ *entity, isNew bool, _
 func (h *Host) remove(e *entity) {
 	h.mu.Lock()
 	delete(h.entities, e.actor.ID.Name)
-	if e.kind.count--; e.hasSlot {
+	e.kind.count--
+	if e.hasSlot {
 		e.kind.slots--
 	}
 	h.mu.Unlock()

@@ -64,7 +64,8 @@ func TestLine_letsOnlyTheOldestInsist(t *testing.T) {
 		l.ready(each, newActor)
 	}
 	l.insist(third)
-	if l.insist(second); !second.isCalled || third.isCalled {
+	l.insist(second)
+	if !second.isCalled || third.isCalled {
 		t.Errorf("second: %+v; third: %+v", second, third)
 	}
 }

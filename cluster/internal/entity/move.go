@@ -103,7 +103,8 @@ func (r *Router) moveSome(ctx context.Context, k *hosted, hosts []identity.Actor
 			return false
 		}
 		e.cancelFor(errMoves)
-		if left, moving = left-1, append(moving, e); len(moving) == maxMoving {
+		left, moving = left-1, append(moving, e)
+		if len(moving) == maxMoving {
 			restart()
 		}
 		return true

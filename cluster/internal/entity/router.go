@@ -109,7 +109,8 @@ func (s *search) resolve(ctx context.Context) (id identity.ActorID, err error) {
 	s.reroute()
 	id, err = s.askHosts(ctx, hosts)
 	if s.lacking >= len(hosts) {
-		if s.learnRule(ctx, s.route.Kind, hosts); s.reroute() {
+		s.learnRule(ctx, s.route.Kind, hosts)
+		if s.reroute() {
 			return s.askHosts(ctx, hosts)
 		}
 	}

@@ -123,7 +123,8 @@ func (c *cancellation) round(ctx context.Context) (more, unanswered bool, err er
 	c.doubt, c.ending = doubtOf(found), nil
 	before := len(c.canceled)
 	for i, failure := range c.client.Engine.CancelAll(ctx, found.Targets, c.cause) {
-		switch t := found.Targets[i]; {
+		t := found.Targets[i]
+		switch {
 		case failure == nil:
 			c.canceled = append(c.canceled, t)
 		case errors.Is(failure, engine.ErrEnding):

@@ -112,7 +112,8 @@ func (c *ownerCancellation) cancel(ctx context.Context, found journal.Located) (
 	failures = append(failures, c.client.Engine.CancelAll(ctx, running, c.cause)...)
 	targets := slices.Concat(waiting, running)
 	for i, failure := range failures {
-		switch t := targets[i]; {
+		t := targets[i]
+		switch {
 		case failure == nil, errors.Is(failure, engine.ErrEnding):
 			c.notified, c.seen[t] = append(c.notified, t), true
 		case errors.Is(failure, engine.ErrUnknown): // Its node cannot cancel contexts, so it may still run.

@@ -196,7 +196,8 @@ func (b *Box) leave(t *Turn) {
 	case b.holder == t && b.pause != nil:
 		b.passOnInPause()
 	case b.holder == t:
-		if b.holder = nil; b.queue.len() > 0 {
+		b.holder = nil
+		if b.queue.len() > 0 {
 			b.holder = b.oldest()
 			b.dequeue(b.holder, nil)
 		}

@@ -101,7 +101,8 @@ func (t *Turn) cycle(holder *Turn) string {
 func (t *Turn) path(wanted uint64) string {
 	var labels []func() string
 	for token, label := range t.links() {
-		if labels = append(labels, label); token != wanted {
+		labels = append(labels, label)
+		if token != wanted {
 			continue
 		}
 		var calls []string

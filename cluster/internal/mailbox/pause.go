@@ -45,7 +45,8 @@ func (t *Turn) Resume() error {
 	b := t.box
 	b.mu.Lock()
 	p := b.pause
-	if p.isOver = true; b.holder == t {
+	p.isOver = true
+	if b.holder == t {
 		close(p.back)
 	}
 	b.mu.Unlock()
@@ -55,7 +56,8 @@ func (t *Turn) Resume() error {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.pause = nil; b.holder != t {
+	b.pause = nil
+	if b.holder != t {
 		return context.Cause(t.Context)
 	}
 	return b.broken
@@ -70,7 +72,8 @@ func (b *Box) passOnInPause() {
 			return
 		}
 	}
-	if b.holder = b.pause.turn; b.pause.isOver {
+	b.holder = b.pause.turn
+	if b.pause.isOver {
 		close(b.pause.back)
 	}
 }

@@ -63,7 +63,8 @@ func (t *Turn) SetLazy(isLazy bool) {
 	if t == nil || t.box == nil {
 		return
 	}
-	if t.isLazy.Store(isLazy); isLazy {
+	t.isLazy.Store(isLazy)
+	if isLazy {
 		return
 	}
 	t.box.mu.Lock()
@@ -96,7 +97,8 @@ func (t *Turn) Run(ctx context.Context, work func(context.Context) error) (err e
 		returned = true
 		return err
 	}, func(failure error) {
-		if err = failure; !returned {
+		err = failure
+		if !returned {
 			p, _ := errors.AsType[*fault.Panic](failure)
 			t.box.fail(p)
 		}

@@ -61,7 +61,8 @@ func Write() (path string, err error) {
 	}
 	// Format 2 is that of a panic: it shows what each goroutine waits for, and for how long.
 	err = pprof.Lookup("goroutine").WriteTo(f, 2)
-	if closed := f.Close(); err == nil {
+	closed := f.Close()
+	if err == nil {
 		err = closed
 	}
 	if err != nil {

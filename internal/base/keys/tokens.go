@@ -158,7 +158,8 @@ func (t tokenTable) check(hash digest, name string, needsLabel bool, need Scope)
 		if g.hasExpired(time.Now()) {
 			continue
 		}
-		if owner, allowed = name, allowed || g.allows(need); name == "" {
+		owner, allowed = name, allowed || g.allows(need)
+		if name == "" {
 			owner = fmt.Sprintf("token-%x", hash[:4])
 		}
 	}

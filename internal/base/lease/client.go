@@ -143,7 +143,8 @@ func (c *Client) await(name string, free chan struct{}) (stop func()) {
 	return func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if delete(c.waiters[name], free); len(c.waiters[name]) == 0 {
+		delete(c.waiters[name], free)
+		if len(c.waiters[name]) == 0 {
 			delete(c.waiters, name)
 		}
 	}
@@ -314,7 +315,8 @@ func (c *Client) Close(ctx context.Context) {
 			c.holder.remove(t, "")
 			c.holder.changes = append(c.holder.changes, t)
 		}
-		if close(c.unsent); c.stop != nil {
+		close(c.unsent)
+		if c.stop != nil {
 			c.stop()
 			c.timer.Stop()
 		}

@@ -98,12 +98,14 @@ func TestHold_endsWithoutAMajority(t *testing.T) {
 			w.t.Fatal(err)
 		}
 		servers[0].Close()
-		if pass(time.Minute); !h.IsValid() {
+		pass(time.Minute)
+		if !h.IsValid() {
 			w.t.Error("two of three are not enough")
 		}
 		servers[1].Close()
 		since := time.Now()
-		if why := <-lost; time.Since(since) > lease.Default || h.IsValid() {
+		why := <-lost
+		if time.Since(since) > lease.Default || h.IsValid() {
 			w.t.Errorf("after %v: %v", time.Since(since), why)
 		}
 	})
@@ -123,7 +125,8 @@ func TestHold_survivesRestartsOfVoters(t *testing.T) {
 			if r, ok := errors.AsType[*lease.RefusalError](err); !ok || r.Reason != lease.Starting {
 				w.t.Errorf("a new name: %v", err)
 			}
-			if pass(time.Minute); !h.IsValid() {
+			pass(time.Minute)
+			if !h.IsValid() {
 				w.t.Error("the term is over")
 			}
 		})
@@ -189,14 +192,16 @@ func TestVoter_withAProblemRenewsButGrantsNothing(t *testing.T) {
 			_, g := w.member("a", map[string]int{"a": 1}[other])
 			c := w.client("a")
 			h := w.take(c, "x")
-			if g.show(other); other != "a" {
+			g.show(other)
+			if other != "a" {
 				w.member(other, 0, "a")
 			}
 			pass(time.Minute)
 			if _, err := c.Try(w.t.Context(), "y", nil); !h.IsValid() || !strings.Contains(fmt.Sprint(err), problem) {
 				w.t.Errorf("beside %s, the old name is valid: %v; a new name: %v", other, h.IsValid(), err)
 			}
-			if g.show(); other == "a" {
+			g.show()
+			if other == "a" {
 				w.take(c, "y")
 			}
 		})

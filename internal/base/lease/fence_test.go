@@ -88,14 +88,16 @@ func TestRule9_oneWrongClockBlocksAndEndsNothing(t *testing.T) {
 						b.hold(n, fmt.Sprint(b.now))
 					}
 				}
-				if b.voters["c"].wrong = wrong; restarts {
+				b.voters["c"].wrong = wrong
+				if restarts {
 					b.start("c", 3, wrong)
 				}
 				work()
 				b.voters["c"].wrong = 0
 				work()
 				delete(b.voters, "a")
-				if work(); running.state != holding {
+				work()
+				if running.state != holding {
 					t.Error("a running term has ended")
 				}
 			})

@@ -22,7 +22,8 @@ func TestRule11_aFourthVoterRaisesTheMajority(t *testing.T) {
 	x := b.hold(b.node(), "x")
 	b.start("d", 3, 0)
 	b.pass(time.Minute)
-	if b.once("y"); x.state != holding {
+	b.once("y")
+	if x.state != holding {
 		t.Error("the fourth voter has ended the term")
 	}
 	b.split([]string{"a", "b"}, []string{"c", "d"})
@@ -99,7 +100,8 @@ func TestRule14_aTermOutlastsEveryChange(t *testing.T) {
 			func() { delete(b.voters, "c") },
 		} {
 			change()
-			if b.pass(20 * time.Second); x.state != holding {
+			b.pass(20 * time.Second)
+			if x.state != holding {
 				t.Fatalf("--voters %d: change %d has ended the term", voters, i)
 			}
 		}

@@ -49,7 +49,8 @@ func TestRule3_aSuspendCountsAsTime(t *testing.T) {
 		{time.Second, time.Second + time.Microsecond, time.Second},
 	} {
 		var clock clock
-		if clock.advance(c.monotonic, c.wall); clock.elapsed != c.want {
+		clock.advance(c.monotonic, c.wall)
+		if clock.elapsed != c.want {
 			t.Errorf("%+v: got %v", c, clock.elapsed)
 		}
 	}
@@ -63,7 +64,8 @@ func TestRule4_halfOfAnEvenNumberIsNoMajority(t *testing.T) {
 		n := b.node(voters[:half+1]...)
 		x := b.hold(n, "y")
 		n.reaches = voters[:half]
-		if b.pass(Default); x.state != lost {
+		b.pass(Default)
+		if x.state != lost {
 			t.Errorf("%d of %d voters have renewed the name", half, len(voters))
 		}
 	}
@@ -78,7 +80,8 @@ func TestRule4_aSessionWithoutTheNameDoesNotCount(t *testing.T) {
 	n := b.node()
 	x := b.hold(n, "x")
 	n.reaches = []string{"b", "c"}
-	if b.pass(Default); x.state != lost {
+	b.pass(Default)
+	if x.state != lost {
 		t.Error("a voter that has refused the name has renewed it")
 	}
 }
@@ -91,7 +94,8 @@ func TestRule5_aLateAnswerRevivesNoTerm(t *testing.T) {
 	end := n.extend(x)
 	n.tick(end - time.Millisecond)
 	v.handle(b.moment(v), &n.requests[0])
-	if n.receive(end, &v.letters()[0].answer); x.state != lost || n.isValid(end, x) {
+	n.receive(end, &v.letters()[0].answer)
+	if x.state != lost || n.isValid(end, x) {
 		t.Error("the term goes on")
 	}
 }

@@ -120,7 +120,8 @@ func (v *voter) handle(now moment, r *request) {
 	}
 	a.Seq, a.Epoch, a.Lease = r.Seq, s.epoch, min(r.Lease, v.maxLease)
 	s.seq, s.until = r.Seq, max(s.until, now.since+stretch(a.Lease+min(r.Margin, MaxMargin)))
-	if a.High, a.Limit = v.bounds(now); now.since < v.ready { // Its floor may still be ahead of the other voters' clocks.
+	a.High, a.Limit = v.bounds(now)
+	if now.since < v.ready { // Its floor may still be ahead of the other voters' clocks.
 		a.High = 0
 	}
 	if a.Size > 1 {
@@ -231,7 +232,8 @@ func (v *voter) wake(now moment, e *entry) {
 			chosen, best = node, h.Sum64()
 		}
 	}
-	if e.waiters = nil; chosen != (identity.UUID{}) {
+	e.waiters = nil
+	if chosen != (identity.UUID{}) {
 		v.out = append(v.out, letter{chosen, answer{Voter: v.group.self, Free: e.Name}})
 	}
 }

@@ -86,7 +86,8 @@ const hostGroup = "tandem.host"
 func enable(dir, controller string) (err error) {
 	_, notFound := os.Stat(filepath.Join(dir, "cgroup.type")) // Only the root lacks it.
 	for range 10 {                                            // Shims may start meanwhile.
-		if err = nil; notFound == nil {
+		err = nil
+		if notFound == nil {
 			err = vacate(dir)
 		}
 		if err == nil {

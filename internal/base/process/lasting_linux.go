@@ -89,7 +89,8 @@ func (g *Group) newLastingShim(ctx context.Context, rights *Restrictions) (*last
 		return nil, err
 	}
 	err = g.onSpawner(ctx, s.cmd.Start)
-	if _ = s.cmd.ExtraFiles[0].Close(); err != nil {
+	_ = s.cmd.ExtraFiles[0].Close()
+	if err != nil {
 		return nil, errors.Join(err, s.conn.Close())
 	}
 	s.records = bufio.NewReaderSize(s.conn, 4*shim.RecordSize)
@@ -148,7 +149,8 @@ func (s *lastingShim) close() {
 // releaseShim makes the shim of a idle, if a has one. The directory and the groups of a are removed.
 func (g *Group) releaseShim(a *reservation) {
 	s := a.keeper
-	if a.keeper = nil; s == nil {
+	a.keeper = nil
+	if s == nil {
 		return
 	}
 	// The shim must forget the directory, because anyone can now create one with that name.
@@ -164,7 +166,8 @@ func (g *Group) addIdleShim(s *lastingShim) bool {
 	if g.closed {
 		return false
 	}
-	if g.idle = append(g.idle, s); s.expiry != nil {
+	g.idle = append(g.idle, s)
+	if s.expiry != nil {
 		s.expiry.Reset(shimIdleTime)
 		return true
 	}

@@ -127,7 +127,8 @@ func TestLasting_failedStartsLeaveTheShimFit(t *testing.T) {
 		if err == nil {
 			_, err = g.StartTree(deadline(t), c)
 		}
-		if s.Close(); !errors.Is(err, want) {
+		s.Close()
+		if !errors.Is(err, want) {
 			t.Errorf("StartTree = %v, want %v", err, want)
 		}
 		long := strings.Repeat("x", 100_000) // Together they are more than a socket holds.

@@ -33,7 +33,8 @@ func TestTree_tellsItsListenerFromAnother(t *testing.T) {
 	if !tree.OutsiderListens(otherAddr) {
 		t.Error("the socket of an outsider was not found")
 	}
-	if _ = other.Close(); tree.OutsiderListens(otherAddr) {
+	_ = other.Close()
+	if tree.OutsiderListens(otherAddr) {
 		t.Error("a closed socket counts")
 	}
 }

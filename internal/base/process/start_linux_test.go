@@ -53,7 +53,8 @@ func TestTree_endedAsItStarts(t *testing.T) {
 		if err := g.Close(canceled()); err != nil {
 			t.Error(err)
 		}
-		if starting.Wait(); tree == nil || tree.Exit().Rung != Killed {
+		starting.Wait()
+		if tree == nil || tree.Exit().Rung != Killed {
 			t.Errorf("it was not killed, but %+v", tree)
 		}
 	}

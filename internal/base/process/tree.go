@@ -133,7 +133,8 @@ func (g *Group) StartTree(ctx context.Context, c Command) (*Tree, error) {
 		}
 	}()
 	t := &Tree{group: g, ladder: c.Ladder.withDefaults(), lifeline: c.lifeline, started: make(chan error, 1), exited: make(chan struct{}), done: make(chan struct{})}
-	if t.hasScratch = c.Scratch != nil; c.Linger {
+	t.hasScratch = c.Scratch != nil
+	if c.Linger {
 		t.linger = LingerTime
 	}
 	err := g.launch(ctx, t, c)

@@ -54,7 +54,8 @@ func (g *Group) startTree(ctx context.Context, t *Tree, c Command) error {
 	r := shim.Request{Env: program.Environ(), Linger: c.Linger}
 	r.Job = shim.Job{Tag: t.tag, Files: len(c.Files), Leaf: string(t.leaf), Dir: c.Dir, Path: program.Path, Args: program.Args}
 	if c.Restrictions != nil {
-		if r.Restrictions = &t.reservation.Restrictions; !m.restricts {
+		r.Restrictions = &t.reservation.Restrictions
+		if !m.restricts {
 			m.shim = self // The shim is of an earlier release.
 		}
 	}
@@ -70,7 +71,8 @@ func (g *Group) startShim(t *Tree, c Command, path string, r shim.Request) (err 
 		return err
 	}
 	defer t.cmd.ExtraFiles[0].Close()
-	if t.records = t.conn; c.Linger {
+	t.records = t.conn
+	if c.Linger {
 		_, _ = t.conn.Write([]byte{shim.Linger}) // A new socket has room for it.
 	}
 	t.cmd.ExtraFiles = append(t.cmd.ExtraFiles, c.Files...)
@@ -219,7 +221,8 @@ func (t *Tree) order(b byte) {
 func (t *Tree) setDeadline(delay time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.hasDeadline = true; !t.isDetached {
+	t.hasDeadline = true
+	if !t.isDetached {
 		_ = t.conn.SetReadDeadline(time.Now().Add(delay + t.ladder.Kill))
 	}
 }

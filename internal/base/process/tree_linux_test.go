@@ -68,7 +68,8 @@ type signaling struct {
 }
 
 func (s *signaling) Write(p []byte) (int, error) {
-	if _, _ = s.lockedBuffer.Write(p); len(s.writes) == 1 {
+	_, _ = s.lockedBuffer.Write(p)
+	if len(s.writes) == 1 {
 		close(s.up)
 	}
 	return len(p), nil

@@ -27,7 +27,8 @@ func (g *Group) closeIdleShims()                                          {}
 
 // pipe returns a pipe of which this process uses one end, and a program the other.
 func pipe(weRead bool) (ours, theirs *os.File, err error) {
-	if ours, theirs, err = os.Pipe(); !weRead {
+	ours, theirs, err = os.Pipe()
+	if !weRead {
 		ours, theirs = theirs, ours
 	}
 	return ours, theirs, err

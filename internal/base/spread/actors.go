@@ -91,7 +91,8 @@ func (all *actors) prefer(a *actor) {
 func (d *Dispatcher) pick(n int, fits func(*actor) bool) (best *actor) {
 	order, fewest, seen := &d.actors.order, math.Inf(1), 0
 	for a := range order.all() {
-		if d.looked++; !fits(a) {
+		d.looked++
+		if !fits(a) {
 			order.pushBack(&a.inOrder, a) // The next pick need not skip it again.
 		} else {
 			if load := d.load(a, fewest); load < fewest {

@@ -120,7 +120,8 @@ func (b *backlog) add(j *Job, a *actor) {
 	case t.isStreaming():
 		t.useCredit()
 	case t != nil && t.sub != nil:
-		if t.useCredit(); !b.isStreaming() {
+		t.useCredit()
+		if !b.isStreaming() {
 			b.subscribeMore(1)
 		}
 	case a != nil && b.subs.len < b.subLimit():
@@ -166,7 +167,8 @@ func (b *backlog) settle() {
 		if b.waits {
 			b.subscribeMore(Fanout - b.subs.len)
 		}
-		if b.count(); b.waits && b.asking == 0 {
+		b.count()
+		if b.waits && b.asking == 0 {
 			b.announce(b.counted-b.unacked, b.d.now)
 		}
 	}
@@ -258,7 +260,8 @@ func (b *backlog) tick() {
 	b.due = time.Time{}
 	b.answerInvitations(true)
 	for j := b.prefetched.first(); j != nil && !now.Before(j.revokeAt); j = b.prefetched.first() {
-		if j.inPrefetched.remove(); now.Sub(j.began) < revokeFor {
+		j.inPrefetched.remove()
+		if now.Sub(j.began) < revokeFor {
 			b.revokeLater(j)
 		}
 		b.d.order(Order{Act: Revoke, Job: j, Actor: j.actor.id})
@@ -273,7 +276,8 @@ func (b *backlog) tick() {
 		b.scan()
 	}
 	if b.jobs.len() == 0 && !b.lingers() {
-		if b.leaveAll(); now.Sub(b.usedAt) >= lingerFor && b.prefetched.len == 0 {
+		b.leaveAll()
+		if now.Sub(b.usedAt) >= lingerFor && b.prefetched.len == 0 {
 			delete(b.d.backlogs, b.key)
 			b.inAll.remove()
 			return
@@ -292,7 +296,8 @@ func (b *backlog) revokeLater(j *Job) {
 // hedge asks further actors if the first ones are slow to answer.
 func (b *backlog) hedge() {
 	late := b.d.now.Add(-hedgeAfter)
-	if b.count(); b.waits {
+	b.count()
+	if b.waits {
 		b.announce(b.jobs.len(), late)
 		return
 	}
@@ -312,7 +317,8 @@ func (b *backlog) hedge() {
 // Receive.
 func (b *backlog) scan() {
 	now, j := b.d.now, b.jobs.first()
-	if b.scanAt = (time.Time{}); j != nil && b.waits && now.Sub(j.Since) >= minScanWait {
+	b.scanAt = (time.Time{})
+	if j != nil && b.waits && now.Sub(j.Since) >= minScanWait {
 		b.scannedAt, b.movable, b.scanAt = now, movedSubs, now.Add(scanEvery)
 		b.wakeAnother()
 		b.subscribeMore(1)

@@ -140,13 +140,16 @@ func TestBacklog_wakesSleepingPoolsInTheEnd(t *testing.T) {
 		return n
 	}
 	s.obey(s.Add(s.now, &spread.Job{Since: s.now}))
-	if s.run(time.Second); asleep() != 7 {
+	s.run(time.Second)
+	if asleep() != 7 {
 		t.Errorf("%d pools sleep after a second, want 7", asleep())
 	}
-	if s.run(time.Second); asleep() != 6 {
+	s.run(time.Second)
+	if asleep() != 6 {
 		t.Errorf("%d pools sleep after two seconds, want 6", asleep())
 	}
-	if s.run(10 * time.Second); asleep() > 0 {
+	s.run(10 * time.Second)
+	if asleep() > 0 {
 		t.Errorf("%d pools sleep while a job waits", asleep())
 	}
 }
@@ -157,7 +160,8 @@ func TestBacklog_forgetsUnfitPoolsThatAreGone(t *testing.T) {
 	for isGone, want := range map[bool]error{false: errUnfit, true: nil} {
 		s := newScript(2, func(d spread.Demand) spread.Status { return spread.Status{Jobs: d.Jobs, Busy: 1, Of: 1} })
 		s.obey(s.Add(s.now, &spread.Job{Since: s.now}))
-		if s.obey(s.Ended(s.now, s.subs[0], spread.Unfit, errUnfit)); isGone {
+		s.obey(s.Ended(s.now, s.subs[0], spread.Unfit, errUnfit))
+		if isGone {
 			s.obey(s.SetActors(s.now, s.actors[1:]))
 		}
 		s.obey(s.Ended(s.now, s.subs[1], spread.Gone, nil))
@@ -183,7 +187,8 @@ func TestBacklog_keepsAJobWhoseSubscriptionMoves(t *testing.T) {
 	fill()
 	j := w.submit(w.nodes[1], "", time.Hour)
 	w.run(10 * time.Millisecond)
-	if fill(); !j.Waits() {
+	fill()
+	if !j.Waits() {
 		t.Errorf("the job waits no more: %v", j.err)
 	}
 }

@@ -112,7 +112,8 @@ func (sub *Subscription) setCount(count, acked int) {
 
 // setFull records that the pool of t counts no more jobs, because of err.
 func (t *target) setFull(err error) {
-	if b := t.backlog; t.sub != nil {
+	if t.sub != nil {
+		b := t.backlog
 		b.full.pushBack(&t.inTurn, t)
 		b.refusal = err
 	}

@@ -164,7 +164,8 @@ func (d *Dispatcher) SetActors(now time.Time, ids []identity.ActorID) []Order {
 	for a := range d.actors.order.all() {
 		if d.actors.byID[a.id.UUID] == nil {
 			a.isGone, went = true, append(went, a)
-			if a.inOrder.remove(); a.kind == plain {
+			a.inOrder.remove()
+			if a.kind == plain {
 				d.actors.plain--
 			}
 		}
@@ -222,7 +223,8 @@ func (d *Dispatcher) use(how Act, j *Job, a *actor, t *target, isPrefetch bool) 
 	j.actor, j.target, j.began = a, t, d.now
 	d.actors.begin(a)
 	if t != nil {
-		if t.running++; t.isStreaming() {
+		t.running++
+		if t.isStreaming() {
 			t.backlog.stream = t
 		}
 	}
@@ -242,16 +244,21 @@ func (d *Dispatcher) Done(now time.Time, j *Job, hasFailed bool) []Order {
 	if t == nil {
 		return d.orders
 	}
-	if t.running--; hasFailed {
+	t.running--
+	if hasFailed {
 		t.credit = 0
-	} else if t.workedAt = now; now.Sub(d.waitedAt) < scarceFor {
-		d.actors.prefer(a)
+	} else {
+		t.workedAt = now
+		if now.Sub(d.waitedAt) < scarceFor {
+			d.actors.prefer(a)
+		}
 	}
 	if sub != nil {
 		sub.release(j.invitation)
 	}
 	if b := t.backlog; b.jobs.len() > 0 {
-		if t.useCredit(); b.waits && !t.isStreaming() {
+		t.useCredit()
+		if b.waits && !t.isStreaming() {
 			b.trySubscribe(a) // It has a free worker now, unless somebody else waits there.
 		}
 		b.settle()

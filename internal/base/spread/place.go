@@ -59,7 +59,8 @@ func (p *place) isHeld() bool { return !p.invited.IsZero() && !p.late }
 
 // wantsInvitation reports whether p is a caller that wants an invitation.
 func (p *place) wantsInvitation() bool {
-	if s := p.subscriber; p.kind == backlogPlace {
+	if p.kind == backlogPlace {
+		s := p.subscriber
 		return !s.usesCredit && !s.last && s.late == 0 && s.open < min(max(1, s.jobs), maxOpenInvitations)
 	}
 	return p.kind == oneCaller && p.invited.IsZero()
@@ -139,7 +140,8 @@ func (t *totals) add(p *place, sign int) {
 	case p.kind == arrivedJob:
 		t.arrived += sign
 	case p.wantsInvitation():
-		if t.callers += sign; p.kind == backlogPlace && !p.subscriber.noWake {
+		t.callers += sign
+		if p.kind == backlogPlace && !p.subscriber.noWake {
 			t.waking += sign
 		}
 	}

@@ -79,7 +79,8 @@ func (q *Queue) isEarly(job *place) bool {
 		case p.mayBeFor(job):
 			own++
 		case p.early:
-			if early++; p.caller == job.caller {
+			early++
+			if p.caller == job.caller {
 				own--
 			}
 		}
@@ -294,7 +295,8 @@ func (q *Queue) Trim(limit int) (id uint64, ok bool) {
 	}
 	p, excess := q.lane.counted.first(), q.total.weight-most
 	if o := q.owners.last(q.Policy); o != nil {
-		if p = o.counted.first(); q.Policy.Fair {
+		p = o.counted.first()
+		if q.Policy.Fair {
 			excess = max(1, p.weight()-most) // After that, another owner may have the most.
 		}
 	}

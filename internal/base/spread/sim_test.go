@@ -292,7 +292,8 @@ func TestLongSpread_costOfAJobDoesNotGrowWithThePools(t *testing.T) {
 			w.run(time.Second)
 			sent = append(sent, w.sent)
 		}
-		if t.Logf("%d and %d pools: %v messages", big, 2*big, sent); sent[1] > sent[0] {
+		t.Logf("%d and %d pools: %v messages", big, 2*big, sent)
+		if sent[1] > sent[0] {
 			t.Error("the cost grows")
 		}
 	})
@@ -330,7 +331,8 @@ func TestSpread_streamsOfShortJobsDoNotAsk(t *testing.T) {
 			}
 		}
 		w.finish()
-		if w.waits(); w.messagesForAJob() > 2.3 {
+		w.waits()
+		if w.messagesForAJob() > 2.3 {
 			t.Errorf("%+v: %.2f messages for a job", s, w.messagesForAJob())
 		}
 	}
@@ -383,7 +385,8 @@ func TestSpread_boundsTheWaitingJobs(t *testing.T) {
 			room = s.pools * (2 + s.policy.Queue)
 		}
 		for i := range room + 10 {
-			if w.submit(w.nodes[i%s.callers], "", 30*time.Second); s.gap > 0 {
+			w.submit(w.nodes[i%s.callers], "", 30*time.Second)
+			if s.gap > 0 {
 				w.run(s.gap)
 			}
 		}

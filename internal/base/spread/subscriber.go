@@ -46,7 +46,8 @@ func (q *Queue) Update(now time.Time, id uint64, d *Demand) (hasLeft, isAsked bo
 	s := p.subscriber
 	before := s.jobs // Without those that it is sending.
 	for _, r := range d.Replies {
-		if q.reply(s, r); r.Caller != nil {
+		q.reply(s, r)
+		if r.Caller != nil {
 			before = max(0, before-1)
 		}
 	}
@@ -62,7 +63,8 @@ func (q *Queue) Update(now time.Time, id uint64, d *Demand) (hasLeft, isAsked bo
 			return
 		}
 		s.jobs, s.full, s.usesCredit, s.noWake = min(max(0, d.Jobs), maxJobs), false, d.UsesCredit, d.NoWake
-		if s.added, p.since = max(0, s.jobs-before), now.Add(-max(0, d.Waited)); s.added > 0 {
+		s.added, p.since = max(0, s.jobs-before), now.Add(-max(0, d.Waited))
+		if s.added > 0 {
 			p.grew = now
 		}
 	})
@@ -92,7 +94,8 @@ func (q *Queue) reply(s *subscriber, r Reply) {
 func (q *Queue) close(invitation *place) {
 	s := invitation.subscriber
 	q.change(s.place, func() {
-		if s.open--; invitation.late {
+		s.open--
+		if invitation.late {
 			s.late--
 		}
 	})
@@ -164,7 +167,8 @@ func (q *Queue) Status(now time.Time, id uint64, capacity, prefetch int) (status
 		status.Credit = capacity + prefetch
 	}
 	if q.Policy.Workers == 0 { // Otherwise the others may not be allowed a free worker.
-		if status.Callers = q.total.callers; p.wantsInvitation() {
+		status.Callers = q.total.callers
+		if p.wantsInvitation() {
 			status.Callers--
 		}
 	}

@@ -142,7 +142,8 @@ func (sub *Subscription) send() {
 	if sub.isDirty || sub.IsOld && len(sub.replies) == 0 {
 		return
 	}
-	if sub.isDirty = true; sub.state != opening {
+	sub.isDirty = true
+	if sub.state != opening {
 		sub.target.backlog.d.order(Order{Act: Send, Subscription: sub})
 	}
 }
@@ -293,7 +294,8 @@ func (sub *Subscription) leave() {
 			t.record(&Status{})
 		}
 	}
-	if sub.state = leaving; sub.users == 0 {
+	sub.state = leaving
+	if sub.users == 0 {
 		sub.close()
 	} else {
 		sub.send()
@@ -316,7 +318,8 @@ func (d *Dispatcher) Ended(now time.Time, sub *Subscription, end End, err error)
 		sub.state = closed
 		return d.orders
 	}
-	switch count := sub.count; {
+	count := sub.count
+	switch {
 	case end == NoEndpoint && a.kind == old:
 		sub.leave()
 		b.trySubscribe(a)

@@ -70,7 +70,8 @@ func (t *target) leave() {
 // exclude keeps the backlog from the pool for excludeFor, or until the backlog is empty if isFinal is set.
 func (t *target) exclude(isFinal bool) {
 	t.leave()
-	if t.excludedAt = t.backlog.d.now; isFinal {
+	t.excludedAt = t.backlog.d.now
+	if isFinal {
 		t.excludedAt = time.Time{}
 	}
 	t.backlog.excluded.pushBack(&t.inExcluded, t)
@@ -90,7 +91,8 @@ func (t *target) record(status *Status) {
 
 // setSoon records whether the pool is starting a worker.
 func (t *target) setSoon(soon bool) {
-	switch b := t.backlog; {
+	b := t.backlog
+	switch {
 	case soon && !t.soon:
 		b.soon, b.wokeAt = b.soon+1, b.d.now
 	case !soon && t.soon:
@@ -138,7 +140,8 @@ func (t *target) tick() {
 	b := t.backlog
 	switch {
 	case t.sub != nil:
-		if t.useCredit(); t.sub != nil && t.sub.usesCredit {
+		t.useCredit()
+		if t.sub != nil && t.sub.usesCredit {
 			t.sub.send()
 		}
 	case t.isExcluded():

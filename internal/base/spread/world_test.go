@@ -292,7 +292,8 @@ func (w *world) open(sub *simSub) {
 		p.subs[sub.id], sub.isDue = sub, true
 		w.step(p, in)
 		if p.subs[sub.id] == sub {
-			if w.tell(sub); sub.isInvited && d.Only != nil && !sub.state.IsOld {
+			w.tell(sub)
+			if sub.isInvited && d.Only != nil && !sub.state.IsOld {
 				last := spread.Demand{Replies: []spread.Reply{{Invitation: 1, Caller: d.Only}}, Last: true}
 				w.step(p, scheduler.Input{Event: scheduler.Updated, Job: sub.id, Demand: &last})
 			}
@@ -324,7 +325,8 @@ func (w *world) tell(sub *simSub) {
 		return
 	}
 	s, _ := sub.pool.machine.Status(w.now, sub.id)
-	if sub.isDue = false; sub.state.IsOld {
+	sub.isDue = false
+	if sub.state.IsOld {
 		s = spread.Place{Invited: sub.isInvited}.Status()
 	}
 	w.send(&sub.up, func() { w.obey(sub.from, sub.from.machine.Receive(w.now, sub.state, &s, errFull)) })
@@ -341,7 +343,8 @@ func (w *world) end(sub *simSub, how spread.End, err error) {
 
 func (w *world) arrive(p *simPool, j *simJob) {
 	id := j.id
-	if p.jobs[id] = j; p.isDead {
+	p.jobs[id] = j
+	if p.isDead {
 		w.answer(p, id, true)
 	} else {
 		w.step(p, scheduler.Input{Event: scheduler.Submitted, Job: id, Caller: j.Caller, Node: j.from.machine.Node})

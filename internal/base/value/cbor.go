@@ -53,7 +53,8 @@ var errTruncated = errors.New("the value is cut")
 
 // appendHead appends the head of an item in its shortest form.
 func appendHead(b []byte, major byte, n uint64) []byte {
-	switch major <<= 5; {
+	major <<= 5
+	switch {
 	case n < 24:
 		return append(b, major|byte(n))
 	case n <= math.MaxUint8:

@@ -191,7 +191,8 @@ func (d *decoder) entries(v reflect.Value, p *plan, n uint64) error {
 		if err := d.value(elem, p.elem); err != nil {
 			return withinEntry(err, v, key)
 		}
-		if v.SetMapIndex(key, elem); v.Len() == i {
+		v.SetMapIndex(key, elem)
+		if v.Len() == i {
 			return withinEntry(errDuplicate, v, key)
 		}
 		return nil
@@ -291,7 +292,8 @@ func (d *decoder) fieldsInOrder(v reflect.Value, p *plan, n uint64) error {
 			return mismatch
 		}
 		f := &rest[0]
-		if rest = rest[1:]; len(f.index) > 1 && d.cutNull() { // An embedded pointer may be nil.
+		rest = rest[1:]
+		if len(f.index) > 1 && d.cutNull() { // An embedded pointer may be nil.
 			return nil
 		}
 		return d.field(v, f)

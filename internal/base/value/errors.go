@@ -65,7 +65,8 @@ func withinEntry(err error, v reflect.Value, key any) error {
 		if k.Kind() == reflect.Interface {
 			k = k.Elem()
 		}
-		if key = k; basicTypes[k.Kind()] == nil { // It may contain itself.
+		key = k
+		if basicTypes[k.Kind()] == nil { // It may contain itself.
 			key = "key"
 		}
 	}

@@ -44,7 +44,8 @@ func (c *listCounter) parts(p *plan, isObject bool) bool {
 			part = p.elem
 		}
 		if isObject {
-			if name := c.text(); p != nil && p.typ.Kind() == reflect.Struct {
+			name := c.text()
+			if p != nil && p.typ.Kind() == reflect.Struct {
 				if bytes.IndexByte(name, '\\') >= 0 {
 					return false
 				}

@@ -121,7 +121,8 @@ func (a *attempt) record(files *results, command string, s success) error {
 	if err != nil || a.status() != cli.OK {
 		return err
 	}
-	if a.isDue = a.stdout.size+a.stderr.size > 0 || a.lost != nil; a.lost != nil {
+	a.isDue = a.stdout.size+a.stderr.size > 0 || a.lost != nil
+	if a.lost != nil {
 		s.output = atRun
 	} else if a.isDue {
 		s.output = inLogs

@@ -67,7 +67,8 @@ func (d *display) hideBar() {
 
 // say prints text for the user, on lines of its own.
 func (d *display) say(text string) {
-	if d.hideBar(); d.inLine {
+	d.hideBar()
+	if d.inLine {
 		text = "\n" + text
 	}
 	fmt.Fprint(d.stderr, text)

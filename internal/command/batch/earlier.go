@@ -121,7 +121,8 @@ func fateOf(run *journal.Run) fate {
 // the runs of its batch.
 func judge(id identity.UUID, batch map[identity.UUID]journal.Run) (e earlierRun) {
 	run, isFound := batch[id]
-	switch e.run, e.isListed = run, len(batch) > 0; {
+	e.run, e.isListed = run, len(batch) > 0
+	switch {
 	case id == identity.UUID{}:
 		e.fate, e.doubt = inDoubt, "an earlier command has not learned whether its run was queued"
 	case !isFound:

@@ -175,7 +175,8 @@ func (d *doubts) once(subject, format string, args ...any) {
 
 // add looks at a row that is a job.
 func (d *doubts) add(row Item, cells []string) {
-	if d.count, d.last = d.count+1, row; d.count == 1 {
+	d.count, d.last = d.count+1, row
+	if d.count == 1 {
 		d.top = row
 	}
 	if len(cells) != len(d.first) && !d.said["uneven"] {

@@ -40,7 +40,8 @@ func ParseList(data []byte, nul bool) ([]Item, error) {
 	}
 	items, number := make([]Item, 0, strings.Count(text, end)+1), 0
 	for line := range strings.SplitSeq(text, end) {
-		if number++; !nul {
+		number++
+		if !nul {
 			// Files that were joined with cat have a byte order mark in the middle.
 			if line = strings.TrimPrefix(strings.TrimRight(line, "\r"), byteOrderMark); strings.TrimSpace(line) == "" {
 				continue
@@ -84,7 +85,8 @@ func parseRows(data []byte, nul, hasQuotes bool) ([]Item, error) {
 			for i+1 < len(text) && text[i] == '\r' && (text[i+1] == '\r' || text[i+1] == '\n') {
 				i++
 			}
-			if line++; text[i] == '\r' {
+			line++
+			if text[i] == '\r' {
 				line += i - end
 			}
 			if !inQuotes {

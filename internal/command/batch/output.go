@@ -20,7 +20,8 @@ type output struct {
 
 // Write implements [io.Writer].
 func (o *output) Write(data []byte) (n int, err error) {
-	if o.create(); o.err != nil {
+	o.create()
+	if o.err != nil {
 		return 0, o.err
 	}
 	n, o.err = o.file.Write(data)

@@ -85,7 +85,8 @@ func (t *Template) pieces(text string) iter.Seq[piece] {
 	return func(yield func(piece) bool) {
 		for at := 0; at < len(text); {
 			p, size := t.firstPiece(text[at:])
-			if p.before, p.rest, at = text[:at], text[at:], at+size; !yield(p) {
+			p.before, p.rest, at = text[:at], text[at:], at+size
+			if !yield(p) {
 				return
 			}
 		}

@@ -65,7 +65,8 @@ func (b *Batch) newPlan(ctx context.Context, c remote.Cluster, files *results) (
 		return nil, err
 	}
 	p.before.ledger.Disregard(transfer.Own{Files: b.ownFiles(), Dir: b.cfg.Dir, Names: ownNames()})
-	if p.checker = transfer.NewChecker(p.before.ledger); files != nil {
+	p.checker = transfer.NewChecker(p.before.ledger)
+	if files != nil {
 		p.before.ledger.Record = files.recordResult
 	}
 	if !b.cfg.Again {
@@ -75,7 +76,8 @@ func (b *Batch) newPlan(ctx context.Context, c remote.Cluster, files *results) (
 		p.followed = p.before.followRepeats(p.lists)
 	}
 	for _, t := range b.tasks {
-		if p.add(ctx, t); ctx.Err() != nil {
+		p.add(ctx, t)
+		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
 	}
@@ -157,7 +159,8 @@ func (p *plan) addSubmitted(t task, s submission) {
 		p.skip(t, atRun)
 		return
 	case e.fate == goesOn:
-		if p.pending++; !p.cfg.Job.Detach {
+		p.pending++
+		if !p.cfg.Job.Detach {
 			t.step = toAwait
 			p.todo = append(p.todo, t)
 		}
@@ -188,7 +191,8 @@ func (p *plan) skip(t task, w whereabouts) {
 	if p.cfg.Job.Detach || w == printed && !p.cfg.PrintSkipped {
 		return
 	}
-	if t.step = toPrint; p.runOf(t.key) != (identity.UUID{}) && (w == atRun || modTime(p.logPath(t)+".out").IsZero()) {
+	t.step = toPrint
+	if p.runOf(t.key) != (identity.UUID{}) && (w == atRun || modTime(p.logPath(t)+".out").IsZero()) {
 		t.step = toCopy
 	}
 	p.todo = append(p.todo, t)
@@ -252,7 +256,8 @@ func (p *plan) whyAgain(ctx context.Context, t task) string {
 	if path != "" {
 		return fmt.Sprintf(changed, path)
 	}
-	if p.edited += edited; now != before {
+	p.edited += edited
+	if now != before {
 		p.restamps[t.key] = now
 	}
 	return ""
@@ -275,7 +280,8 @@ func (p *plan) checkFiles() (first error) {
 			return false
 		})
 		if err != nil {
-			if count++; first == nil {
+			count++
+			if first == nil {
 				first = atLine(p.cfg.Items[t.index], err)
 			}
 		}

@@ -116,7 +116,8 @@ func parseHex(text string, to []byte) bool {
 // add adds one line, unless it is damaged.
 func (p *progress) add(l progressLine) {
 	first, second, _ := strings.Cut(l.rest, " ")
-	switch k := l.key; l.kind {
+	k := l.key
+	switch l.kind {
 	case "ok":
 		p.succeed(k)
 	case "none":
@@ -147,7 +148,8 @@ func (p *progress) add(l progressLine) {
 	case "file", "had":
 		if r, ok := parseResult(l.rest); ok {
 			p.ledger.Add(k, r)
-			if p.latest[r.Path] = l.number; l.kind == "file" {
+			p.latest[r.Path] = l.number
+			if l.kind == "file" {
 				p.results[k] = append(p.results[k], r)
 			}
 		}
@@ -186,7 +188,8 @@ func parseResult(text string) (r transfer.Result, ok bool) {
 func (r *results) forget(p *progress, jobs map[key]bool, runsToo bool) error {
 	path := filepath.Join(r.dir, progressFile)
 	err := r.progress.Close() // Windows cannot replace an open file.
-	if r.progress = nil; err != nil {
+	r.progress = nil
+	if err != nil {
 		return err
 	}
 	err = statedir.ReplaceWith(path, 0o600, func(f *os.File) error {

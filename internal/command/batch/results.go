@@ -95,7 +95,8 @@ func openLines(path, header string, mode fs.FileMode) (*os.File, error) {
 	if err != nil {
 		return f, err
 	}
-	if last := make([]byte, 1); info.Size() > 0 {
+	if info.Size() > 0 {
+		last := make([]byte, 1)
 		if _, err := f.ReadAt(last, info.Size()-1); err != nil || last[0] == '\n' {
 			return f, err
 		}

@@ -128,7 +128,8 @@ func (r *runner) run(ctx context.Context) (cli.Code, error) {
 	if r.failure == nil || r.tally != (tally{total: r.tally.total}) || r.pending > 0 {
 		r.display.say(r.summary(time.Since(begun)))
 	}
-	if r.display.hideBar(); r.haltCode != nil {
+	r.display.hideBar()
+	if r.haltCode != nil {
 		return *r.haltCode, r.failure
 	}
 	return FailedCode(r.tally.failed), r.failure
@@ -170,7 +171,8 @@ func (r *runner) loop(ctx context.Context, begun time.Time) {
 		case line := <-r.notes:
 			r.display.say(line)
 		case <-ticker.C:
-			if r.change((*window).tick); ctx.Err() == nil {
+			r.change((*window).tick)
+			if ctx.Err() == nil {
 				r.display.showBar(r.tally, active, time.Since(begun))
 			}
 		}
@@ -260,12 +262,14 @@ func (r *runner) ended(a *attempt, active int) {
 		r.tally.failed++
 		r.failed = cmp.Or(r.failed, a.result.ID)
 	}
-	if r.refusedSince = (time.Time{}); a.step == toAwait {
+	r.refusedSince = (time.Time{})
+	if a.step == toAwait {
 		r.pending--
 	}
 	r.show(a)
 	if code, stops := r.cfg.Halt.check(r.tally, a.status()); stops && !r.isStopping && !a.isCanceled {
-		if r.isStopping, r.haltCode = true, &code; r.cfg.Halt.now {
+		r.isStopping, r.haltCode = true, &code
+		if r.cfg.Halt.now {
 			r.cancel(fmt.Errorf("the batch halts after line %d", r.cfg.Items[a.index].Line))
 		}
 	}

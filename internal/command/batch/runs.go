@@ -66,13 +66,15 @@ func (r *runner) await(ctx context.Context, a *attempt) {
 
 // takeEnd makes the end of run that of a.
 func (a *attempt) takeEnd(run *journal.Run) {
-	if a.result.Node = run.Actor.Node.Name; !run.Begun.IsZero() {
+	a.result.Node = run.Actor.Node.Name
+	if !run.Begun.IsZero() {
 		a.begun = a.begun.Add(run.Begun.Sub(run.Ended)) // So the job log has its duration.
 	}
 	if run.State == journal.RunOK {
 		return
 	}
-	if a.lost = nil; run.Exit != nil && *run.Exit != 0 {
+	a.lost = nil
+	if run.Exit != nil && *run.Exit != 0 {
 		a.result.Exit.Status = uint8(*run.Exit)
 	} else {
 		a.err = cli.Errorf(remote.StatusOf(run), "", "%s", run.Verdict())
@@ -82,7 +84,8 @@ func (a *attempt) takeEnd(run *journal.Run) {
 // copyOutput copies the output of the run with which the job of a has succeeded to its logs.
 func (r *runner) copyOutput(ctx context.Context, a *attempt) {
 	// Until the logs are complete, the output is that of the run.
-	if a.broken, a.isDue = r.files.recordOutput(a.key, atRun), true; a.broken != nil {
+	a.broken, a.isDue = r.files.recordOutput(a.key, atRun), true
+	if a.broken != nil {
 		return
 	}
 	a.lost = remote.Attach(ctx, r.cluster, r.runOf(a.key).String(), runs.View{}, &a.stdout, &a.stderr)
@@ -115,7 +118,8 @@ func (r *runner) cancelQueued(ctx context.Context) error {
 // reportRuns prints the id of the batch whose runs have been queued. If the command was canceled, it cancels them.
 func (r *runner) reportRuns(ctx context.Context, isCanceled bool) error {
 	t, id := r.tally, r.id
-	if r.display.hideBar(); isCanceled {
+	r.display.hideBar()
+	if isCanceled {
 		if err := r.cancelQueued(ctx); err != nil && t.succeeded > 0 {
 			r.display.say(cli.Text(fmt.Sprintf(cli.Named("runs may go on: %v\nend them with: node cancel %v"), err, id)))
 		}

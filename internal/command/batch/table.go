@@ -119,7 +119,8 @@ func (t *table) split(row Item) ([]string, error) {
 	hint := `put the whole cell in quotes and double each quote in it, like "5"" disk"; if quotes mean nothing in this list, give --colsep instead of --csv`
 	trimming := *t.splitter
 	trimming.left = true
-	switch _, stillBad := trimming.split(row.Text); {
+	_, stillBad := trimming.split(row.Text)
+	switch {
 	case errors.Is(err, errLineBreak):
 		hint = "put the cell in quotes, or leave out -0"
 	case errors.Is(err, csv.ErrBareQuote):
@@ -143,7 +144,8 @@ func (t *table) checkHeader() error {
 		t.names = cells
 	}
 	warnings, err := t.checkBraces(cells)
-	if t.warnings = append(t.warnings, warnings...); err == nil || !t.Format.Header {
+	t.warnings = append(t.warnings, warnings...)
+	if err == nil || !t.Format.Header {
 		return err
 	}
 	// The names may be those of a later row.

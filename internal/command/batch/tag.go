@@ -41,7 +41,8 @@ func (t *tagWriter) Write(data []byte) (written int, err error) {
 		t.buf, t.last, rest = append(t.buf, line...), line[len(line)-1], rest[len(line):]
 		if len(rest) == 0 || len(t.buf) >= tagChunk {
 			_, err := t.w.Write(t.buf)
-			if t.buf = t.buf[:0]; err != nil {
+			t.buf = t.buf[:0]
+			if err != nil {
 				return written, err
 			}
 			written = len(data) - len(rest)

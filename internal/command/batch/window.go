@@ -59,7 +59,8 @@ func (w *window) refused() {
 
 // tick lets the window grow if it is full although no job waits.
 func (w *window) tick() {
-	if w.isPaused = false; w.active < w.limit || w.waiting > 0 {
+	w.isPaused = false
+	if w.active < w.limit || w.waiting > 0 {
 		return
 	}
 	step := w.limit

@@ -22,7 +22,8 @@ func TestRun_durationFlagsTakeDays(t *testing.T) {
 		sub.Run = func(cmd *cobra.Command, _ []string) { cmd.Print(*timeout) }
 		root.AddCommand(sub)
 		var out bytes.Buffer
-		if Run(t.Context(), root, strings.Fields(args), &out, &out); !strings.Contains(out.String(), want) {
+		Run(t.Context(), root, strings.Fields(args), &out, &out)
+		if !strings.Contains(out.String(), want) {
 			t.Errorf("%s prints %q, want %q", args, &out, want)
 		}
 	}

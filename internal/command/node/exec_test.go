@@ -193,7 +193,8 @@ func TestExec_printsTheFirstValueAtOnce(t *testing.T) {
 	late := time.AfterFunc(20*time.Second, func() { _ = printed.Close() })
 	first := make([]byte, 3)
 	_, err := io.ReadFull(printed, first)
-	if late.Stop(); err != nil || string(first) != "up\n" {
+	late.Stop()
+	if err != nil || string(first) != "up\n" {
 		t.Errorf("printed %q, %v", first, err)
 	}
 	_ = typed.Close()

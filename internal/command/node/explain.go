@@ -106,7 +106,8 @@ func explainAny(cmd *cobra.Command, c *connection, a *asker, ref batches.Ref) (c
 	var missing error
 	if mayBeWork(ref) { // A name or a label may look like an id, such as "decade".
 		x, err := explain(cmd, c, a, topic{id: ref.Text})
-		if missing = err; err == nil || cli.CodeOf(err) != cli.NotFound {
+		missing = err
+		if err == nil || cli.CodeOf(err) != cli.NotFound {
 			return x, err
 		}
 	}

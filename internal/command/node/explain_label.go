@@ -48,7 +48,8 @@ func describeAt(c *httpapi.Client) func(context.Context, batches.Ref) (batches.B
 			ref.Kind = batches.KindLabel
 			s, err = finder.Find(ctx, ref)
 		}
-		if b.Selection = s; err == nil && !s.IsBatch() {
+		b.Selection = s
+		if err == nil && !s.IsBatch() {
 			b, err = finder.Describe(ctx, s)
 		}
 		return b, remote.ExplainBatch(err)

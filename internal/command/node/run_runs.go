@@ -40,7 +40,8 @@ func (s *runSettings) addRunFlags(cmd *cobra.Command) {
 // openLogs opens the directory for the logs of runs, if there is one. The caller calls release when the node has
 // closed.
 func (s *runSettings) openLogs(log *slog.Logger) (release func(), err error) {
-	if release = func() {}; s.logDir == "" {
+	release = func() {}
+	if s.logDir == "" {
 		return release, nil
 	}
 	var lock io.Closer

@@ -45,7 +45,8 @@ func (r *runner) drainNode(ctx context.Context, d *drain.Drainer, log *slog.Logg
 	for signaled := ctx.Done(); ; {
 		select {
 		case <-signaled: // If an operator has begun the drain, the first signal may come only now.
-			if signaled = nil; r.allowsDrain(ctx) {
+			signaled = nil
+			if r.allowsDrain(ctx) {
 				d.Begin()
 			} else {
 				stop(context.Cause(ctx))

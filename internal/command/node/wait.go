@@ -88,7 +88,8 @@ func wait(ctx context.Context, to remote.Cluster, refs []batches.Ref, w io.Write
 		total += len(ended.Runs) + ended.OK
 		counts.OK += ended.OK
 		for _, run := range ended.Runs {
-			if *counts.Of(run.State)++; run.State == journal.RunOK {
+			*counts.Of(run.State)++
+			if run.State == journal.RunOK {
 				continue
 			}
 			if code == cli.OK {

@@ -229,12 +229,14 @@ func (s *registrarHealth) askThrough(ctx context.Context, c *httpapi.Client) boo
 	began := time.Now()
 	checkup, err := c.Checkup(ctx, s.id)
 	s.TookMS = time.Since(began).Milliseconds()
-	if s.isUnchecked = false; err == nil {
+	s.isUnchecked = false
+	if err == nil {
 		s.describe(checkup.Status, checkup.Problems)
 		return true
 	}
 	refusal, isRefusal := errors.AsType[*httpapi.StatusError](err)
-	if s.Reason = err.Error(); isRefusal {
+	s.Reason = err.Error()
+	if isRefusal {
 		s.Reason, s.isUnchecked = refusal.Detail, refusal.Status == http.StatusNotFound
 	}
 	return !s.isUnchecked

@@ -77,7 +77,8 @@ func TestDocs_errors(t *testing.T) {
 			if len(exits) == 0 || listed[code] {
 				continue
 			}
-			if listed[code] = true; meanings[code] == "" {
+			listed[code] = true
+			if meanings[code] == "" {
 				t.Errorf("internal/serve/web/codes.txt lacks the code %s", code)
 			}
 			page += testkit.Row("`"+code+"`", distinct(statuses), distinct(exits), meanings[code])

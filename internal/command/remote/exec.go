@@ -69,7 +69,8 @@ func (e *execution) attempt(ctx context.Context) error {
 // left to the cluster.
 func (e *execution) limit(ctx context.Context) (context.Context, context.CancelFunc) {
 	unwatch, release := func() bool { return false }, context.CancelFunc(func() {})
-	if outer := ctx; e.Kill { // The cause must change on its way.
+	if e.Kill { // The cause must change on its way.
+		outer := ctx
 		var cancel context.CancelCauseFunc
 		ctx, cancel = context.WithCancelCause(context.WithoutCancel(outer))
 		unwatch = context.AfterFunc(outer, func() { cancel(e.because(context.Cause(outer))) })

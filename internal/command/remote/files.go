@@ -62,7 +62,8 @@ func (e *execution) prepareFiles(ctx context.Context) error {
 	for name, text := range e.Env {
 		e.Env[name] = plan.Rewrite(text)
 	}
-	if t.progress.to = e.Progress; len(e.Fetch) > 0 {
+	t.progress.to = e.Progress
+	if len(e.Fetch) > 0 {
 		t.unpack = func(r io.Reader) { t.fetched, t.failure = t.Fetch(ctx, r) }
 	}
 	return nil
@@ -91,7 +92,8 @@ type chunker struct {
 func (c *chunker) Write(p []byte) (int, error) {
 	for rest := p; len(rest) > 0 && c.err == nil; {
 		n := min(len(rest), maxInput-len(c.data))
-		if c.data, rest = append(c.data, rest[:n]...), rest[n:]; len(c.data) == maxInput {
+		c.data, rest = append(c.data, rest[:n]...), rest[n:]
+		if len(c.data) == maxInput {
 			_ = c.flush() // It is kept in err.
 		}
 	}
@@ -120,7 +122,8 @@ func (t *fileStreams) receive(data []byte) error {
 		t.progress.begin("fetching", 0)
 		t.unpacking.Go(func() { // Ends with the archive, or when finishFiles closes the pipe.
 			in := bufio.NewReaderSize(r, maxInput) // Otherwise each header would wake the writer.
-			if t.unpack(in); t.failure == nil && in.Buffered() > 0 {
+			t.unpack(in)
+			if t.failure == nil && in.Buffered() > 0 {
 				t.failure = errAfterArchive
 			}
 			_ = r.CloseWithError(cmp.Or(t.failure, errAfterArchive))

@@ -215,7 +215,8 @@ func (c viaGateway) ask(ctx context.Context, e *execution) error {
 		}
 	})
 	defer func() {
-		if abort(nil); !unwatch() {
+		abort(nil)
+		if !unwatch() {
 			<-canceled
 		}
 	}()
@@ -289,7 +290,8 @@ func (c viaGateway) read(ctx context.Context, e *execution, s *client.Stream, st
 			timers = append(timers, time.AfterFunc(noteAfter-time.Since(asked), func() { e.noteWait(place) }).Stop)
 		case "started":
 			stopTimers()
-			if e.begin(); f.Run != nil {
+			e.begin()
+			if f.Run != nil {
 				e.run = *f.Run
 				return nil
 			}
@@ -372,7 +374,8 @@ func (c viaGateway) send(ctx context.Context, id string, isRun, isBytes bool, fr
 			case <-ctx.Done():
 				return context.Cause(ctx)
 			}
-			if m.Data = append(m.Data, in.Bytes...); in.Value != nil {
+			m.Data = append(m.Data, in.Bytes...)
+			if in.Value != nil {
 				m.Data = append(append(m.Data, in.Value...), '\n')
 			}
 		}

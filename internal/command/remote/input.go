@@ -103,7 +103,8 @@ func (e *execution) argument(ctx context.Context) (value.JSON, error) {
 	var stdin string
 	if e.Stdin != nil {
 		text, err := ReadAll(ctx, e.Stdin, maxStdin)
-		if stdin = string(text); err == nil {
+		stdin = string(text)
+		if err == nil {
 			err = checkText(stdin)
 		}
 		if ctx.Err() != nil {

@@ -35,7 +35,8 @@ func (c *joined) WithParent(ctx context.Context, isRun bool) (context.Context, f
 		return ctx, func() {}
 	}
 	ctx = propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{"traceparent": p.Traceparent})
-	if ctx = telemetry.ExtractBaggage(ctx, p.Baggage); isRun {
+	ctx = telemetry.ExtractBaggage(ctx, p.Baggage)
+	if isRun {
 		return ctx, func() {}
 	}
 	tied, cancel := context.WithCancelCause(context.WithoutCancel(ctx))

@@ -37,7 +37,8 @@ func (p *placement) failed(e *job.NotStoredError) (pause time.Duration, ok bool)
 		p.avoided = make(map[string]bool)
 	}
 	_, wasAvoided := p.avoided[e.Source]
-	if p.avoided[e.Source] = e.Label == job.TypeStorageInUse; wasAvoided { // By a gateway of an earlier release.
+	p.avoided[e.Source] = e.Label == job.TypeStorageInUse
+	if wasAvoided { // By a gateway of an earlier release.
 		return p.wait()
 	}
 	return 0, true
@@ -46,7 +47,8 @@ func (p *placement) failed(e *job.NotStoredError) (pause time.Duration, ok bool)
 // exhausted is like failed for an attempt that has found only the actors that it avoids.
 func (p *placement) exhausted() (pause time.Duration, ok bool) {
 	before := len(p.avoided)
-	if maps.DeleteFunc(p.avoided, func(_ string, isInUse bool) bool { return isInUse }); len(p.avoided) == before {
+	maps.DeleteFunc(p.avoided, func(_ string, isInUse bool) bool { return isInUse })
+	if len(p.avoided) == before {
 		return 0, false
 	}
 	return p.wait()

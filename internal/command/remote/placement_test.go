@@ -38,7 +38,8 @@ func TestPlacement_endsAfterEachNodeHadItsChance(t *testing.T) {
 			step := p.exhausted
 			if i >= 0 {
 				e := &job.NotStoredError{Source: c.nodes[i], Label: job.TypeNoStorage}
-				if got = append(got, e.Source); slices.Contains(c.inUse, e.Source) {
+				got = append(got, e.Source)
+				if slices.Contains(c.inUse, e.Source) {
 					e.Label = job.TypeStorageInUse
 				}
 				step = func() (time.Duration, bool) { return p.failed(e) }

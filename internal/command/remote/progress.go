@@ -34,11 +34,13 @@ func (p *progress) add(n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
-	if p.done += int64(n); p.to == nil || now.Before(p.due) {
+	p.done += int64(n)
+	if p.to == nil || now.Before(p.due) {
 		return
 	}
 	amount := megabytes(p.done)
-	if done := min(p.done, p.total); p.total > 0 { // The total lacks the headers of the archive.
+	if p.total > 0 {
+		done := min(p.done, p.total) // The total lacks the headers of the archive.
 		amount = fmt.Sprintf("%s of %s (%d%%)", megabytes(done), megabytes(p.total), 100*done/p.total)
 	}
 	fmt.Fprintf(p.to, "\r%s %s, %s/s\x1b[K", p.verb, amount, megabytes(int64(float64(p.done)/now.Sub(p.begun).Seconds())))

@@ -75,7 +75,8 @@ func (a *attemptInput) Read(p []byte) (int, error) {
 	n, err := a.stdin.Read(p)
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.err = err; j.isLost || j.current == a && len(j.kept)+n > maxReplay {
+	j.err = err
+	if j.isLost || j.current == a && len(j.kept)+n > maxReplay {
 		j.kept, j.isLost = nil, true
 	} else {
 		j.kept = append(j.kept, p[:n]...)

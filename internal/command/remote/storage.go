@@ -48,7 +48,8 @@ func (e *execution) place(ctx context.Context) error {
 			e.note(cli.Text(failure.Source + " cannot store the files of the job, which has not begun; looking for another node"))
 		}
 		// Jobs that have taken each other's room must not come back at the same time.
-		if _ = sleep.For(ctx, pause/2+rand.N(pause+1)); ctx.Err() != nil {
+		_ = sleep.For(ctx, pause/2+rand.N(pause+1))
+		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 	}

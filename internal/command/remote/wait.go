@@ -144,7 +144,8 @@ func (w *waiter) check(ctx context.Context) ([]journal.Run, error) {
 	ended, err := w.endOfRun(ctx)
 	if errors.As(err, new(*runs.UnknownError)) {
 		if doubt == nil && !w.isFound {
-			if doubt = w.findShortBatch(ctx); w.isFound {
+			doubt = w.findShortBatch(ctx)
+			if w.isFound {
 				return w.endOfBatch(ctx)
 			}
 		}
@@ -196,7 +197,8 @@ func (w *waiter) endOfRun(ctx context.Context) ([]journal.Run, error) {
 // endOfBatch returns the runs of the batch if all have ended, and otherwise nil.
 func (w *waiter) endOfBatch(ctx context.Context) ([]journal.Run, error) {
 	q := w.runs.Query()
-	if q.Active, q.Limit = true, 1; w.runs.ID == (identity.UUID{}) {
+	q.Active, q.Limit = true, 1
+	if w.runs.ID == (identity.UUID{}) {
 		q.Limit = journal.MaxPage // The label may have a batch, too.
 	}
 	active, err := w.cluster.List(ctx, q)

@@ -36,7 +36,8 @@ func TestWatcher_saysOnceWhyABatchWaits(t *testing.T) {
 		h := &history{runs: []journal.Run{{ID: identity.New(), Batch: s.ID, State: journal.RunQueued}}}
 		states := []batches.Batch{{Paused: true}, {Doubt: "no dispatcher"}, {Paused: true, Held: 1}, {Held: 1}}
 		next := func() (b batches.Batch) {
-			if b, states = states[0], states[1:]; len(states) == 0 {
+			b, states = states[0], states[1:]
+			if len(states) == 0 {
 				h.runs[0].State = journal.RunOK
 			}
 			b.Selection = s

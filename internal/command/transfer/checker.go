@@ -78,7 +78,8 @@ func (c *Checker) look(ctx context.Context, p *Plan, u upload, reads bool) (surv
 		return known, nil
 	}
 	s, w := c.ledger.survey(p, u), archive.NewWriter(nil)
-	if w.Exclude, w.Added = p.exclude, s.add; reads {
+	w.Exclude, w.Added = p.exclude, s.add
+	if reads {
 		w.WantsSum = func(name string) bool { s.opened(name); return true }
 	}
 	if err := w.Add(ctx, u.path, u.name); err != nil {

@@ -103,7 +103,8 @@ func (t *fetch) factsOf(e *archive.Entry) *facts {
 
 func (t *fetch) storeFile(e *archive.Entry) error {
 	f := t.factsOf(e)
-	if f.fetched = f.sent; f.sent != none && f.isNoResult() && e.Size <= maxPeek {
+	f.fetched = f.sent
+	if f.sent != none && f.isNoResult() && e.Size <= maxPeek {
 		data := make([]byte, e.Size)
 		if _, err := io.ReadFull(io.TeeReader(e.Content, t.summer), data); err != nil {
 			return err
@@ -115,7 +116,8 @@ func (t *fetch) storeFile(e *archive.Entry) error {
 	}
 	e.Content = io.TeeReader(e.Content, t.summer)
 	dir, temporary, err := t.tree.Stage(e)
-	if f.fetched = t.summer.Take(); err != nil {
+	f.fetched = t.summer.Take()
+	if err != nil {
 		return err
 	}
 	return t.place(dir, temporary, e, f)

@@ -71,7 +71,8 @@ func (t *fetch) place(dir *os.Root, temporary string, e *archive.Entry, f *facts
 	if err := dir.Rename(temporary, side); err != nil {
 		return err
 	}
-	if t.conflicts.add(v, t.shown(e.Name, base), t.shown(e.Name, side)); v == changedHere {
+	t.conflicts.add(v, t.shown(e.Name, base), t.shown(e.Name, side))
+	if v == changedHere {
 		return record(v)
 	}
 	return nil
@@ -139,7 +140,8 @@ func (t *fetch) look(dir *os.Root, name, temporary string, f *facts) (info fs.Fi
 		}
 		t.ledger.mu.Unlock()
 		f.local = sumOf(dir, base, info)
-		if t.ledger.mu.Lock(); isStill(dir, base, info) {
+		t.ledger.mu.Lock()
+		if isStill(dir, base, info) {
 			return info, nil
 		}
 	}

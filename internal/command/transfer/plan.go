@@ -72,7 +72,8 @@ func NewPlan(given Paths) (_ *Plan, err error) {
 	exclude := make([]string, len(given.Exclude))
 	for i, text := range given.Exclude { // As in .gitignore, only a slash before the end ties a pattern to the top.
 		text = filepath.ToSlash(text)
-		if exclude[i] = strings.TrimPrefix(text, "/"); text != "" && !strings.Contains(strings.TrimSuffix(text, "/"), "/") {
+		exclude[i] = strings.TrimPrefix(text, "/")
+		if text != "" && !strings.Contains(strings.TrimSuffix(text, "/"), "/") {
 			exclude[i] = "**/" + text
 		}
 	}

@@ -25,7 +25,8 @@ func readAhead(ctx context.Context, r io.Reader, each func(*archive.Entry) error
 	var failure error // Valid after storing.
 	// flush waits for the group that is being stored, and begins the next.
 	flush := func() error {
-		if storing.Wait(); failure != nil {
+		storing.Wait()
+		if failure != nil {
 			return failure
 		}
 		entries := group

@@ -44,7 +44,8 @@ func (l *Ledger) meet(at string, info fs.FileInfo) {
 	switch {
 	case !isKnown:
 		// A move changes the directory's own change time, and unlike a new entry, not its ModTime.
-		if s.first = info; info != nil && changeTime(info).After(l.since) && changeTime(info).After(info.ModTime()) {
+		s.first = info
+		if info != nil && changeTime(info).After(l.since) && changeTime(info).After(info.ModTime()) {
 			s.arrived = changeTime(info)
 		}
 	case info != nil && (s.first == nil || !os.SameFile(s.first, info)):

@@ -85,7 +85,8 @@ func (f *Files) measure(ctx context.Context, w io.Writer) error {
 		}
 	}
 	for _, u := range f.plan.uploads {
-		if err := counter.Add(ctx, u.path, u.name); ctx.Err() != nil {
+		err := counter.Add(ctx, u.path, u.name)
+		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		} else if err != nil {
 			return u.explain(err)

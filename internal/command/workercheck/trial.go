@@ -168,7 +168,8 @@ func (t *Trial) hello(l link, first bool) bool {
 	if err != nil {
 		return t.wrong(what, "%v; %s", err, cli.Named("node worker helper prints a library for Python or Node.js, package worker is one for Go"))
 	}
-	if t.features = f.Features; t.has(worker.FeatureBinary) {
+	t.features = f.Features
+	if t.has(worker.FeatureBinary) {
 		l.conn.SetMaxBytes(trialMaxBytes)
 	}
 	if !first {
@@ -177,7 +178,8 @@ func (t *Trial) hello(l link, first bool) bool {
 	names := make([]string, len(f.Endpoints))
 	for i, d := range f.Endpoints {
 		t.streams = t.streams || d.Streams && d.Name == t.Call
-		if names[i] = d.Name; d.Streams {
+		names[i] = d.Name
+		if d.Streams {
 			names[i] += " (streams)"
 		}
 	}

@@ -10,7 +10,8 @@ import (
 
 // Linked returns s with its link, for the client of the request of ctx.
 func (s RunState) Linked(ctx context.Context) RunState {
-	switch links := web.Links(ctx); {
+	links := web.Links(ctx)
+	switch {
 	case s.Stopped != nil:
 		s.Link = links.Explain(s.ID)
 	case s.Canceled != nil:

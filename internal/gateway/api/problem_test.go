@@ -20,7 +20,8 @@ func TestExplainStart_answersARefusedKey(t *testing.T) {
 		t.Fatalf("%v is no problem for a client", err)
 	}
 	w := httptest.NewRecorder()
-	if problem.Write(w); w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") == "" {
+	problem.Write(w)
+	if w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") == "" {
 		t.Errorf("the answer has status %d and the headers %v", w.Code, w.Header())
 	}
 	for _, want := range []string{"urn:tandem:key-not-stored", "no room for more keys", "nothing has begun"} {

@@ -169,7 +169,8 @@ func (b *Body) readKnown(client io.Reader, length, cost int64) (data []byte, err
 		}
 		var part []byte
 		part, err = readChunk(client, data[len(data):min(cap(data), len(data)+fastBytes)])
-		if data = data[:len(data)+len(part)]; len(part) == fastBytes {
+		data = data[:len(data)+len(part)]
+		if len(part) == fastBytes {
 			slow.Reset(fastTime)
 		}
 	}
@@ -185,7 +186,8 @@ func (b *Body) readUnknown(client io.Reader, limit, cost int64) ([]byte, error) 
 			return nil, err
 		}
 		chunk, err := readChunk(client, make([]byte, min(max(512, total), 1<<20))) // Chunks grow with the body.
-		if chunks, total = append(chunks, chunk), total+int64(len(chunk)); total > limit {
+		chunks, total = append(chunks, chunk), total+int64(len(chunk))
+		if total > limit {
 			return nil, tooLargeError(limit)
 		}
 		if err != nil {

@@ -32,7 +32,8 @@ func TestOutput_learnsWhenItsShareIsWanted(t *testing.T) {
 	expect("bob:true ")
 	alice.Free()
 	expect("alice:false ")
-	if bob.Close(); len(q.watchers) != 3 {
+	bob.Close()
+	if len(q.watchers) != 3 {
 		t.Errorf("%d outputs are watched, want 3", len(q.watchers))
 	}
 	expect("")

@@ -67,7 +67,8 @@ func (c *Client) IsAt(base string) bool { return c.base == base }
 // Authorize sets the token that the client sends. It drops a claim that only repeats the token's name. A token begins
 // with its name and a tilde, and such a claim would make the canceller alice/alice.
 func (c *Client) Authorize(token string) {
-	if c.token = token; strings.HasPrefix(token, c.claim+"~") {
+	c.token = token
+	if strings.HasPrefix(token, c.claim+"~") {
 		c.claim = ""
 	}
 }

@@ -124,7 +124,8 @@ func (s *Stream) Next() (Frame, error) {
 		if err != nil {
 			return f, &ConnectionError{fmt.Errorf("the connection to the gateway at %s was lost: %w", s.host, err), true}
 		}
-		if s.hasEnd = f.Type == "end"; f.Type != "heartbeat" || f.Waiting != nil {
+		s.hasEnd = f.Type == "end"
+		if f.Type != "heartbeat" || f.Waiting != nil {
 			return f, nil
 		}
 	}

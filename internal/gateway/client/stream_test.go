@@ -47,7 +47,8 @@ func TestStream_readsFramesOfEveryRelease(t *testing.T) {
 			f, err = s.Next()
 			fmt.Fprintf(&got, "%s %s|", f.Type, map[string][]byte{"stdout": f.Bytes, "stderr": f.Bytes, "value": f.Value, "end": f.Result}[f.Type])
 		}
-		if s.Close(); err != nil || got.String() != want {
+		s.Close()
+		if err != nil || got.String() != want {
 			t.Errorf("%s: %q, %v", kind, got.String(), err)
 		}
 	}

@@ -140,7 +140,8 @@ func (c *Client) Send(ctx context.Context, id string, isRun bool, m Messages) er
 	if isRun {
 		r.path = "/v1/runs/"
 	}
-	if r.path += segment(id) + "/messages"; m.IsBytes {
+	r.path += segment(id) + "/messages"
+	if m.IsBytes {
 		r.header.Set("Content-Type", web.Bytes)
 	}
 	if m.IsLast {

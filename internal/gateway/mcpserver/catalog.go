@@ -52,11 +52,13 @@ func (s *Server) SetTools(tools mcptool.Set) {
 	old := c.sources
 	c.settings, c.sources = mcptool.Set{}, map[string]*source{}
 	for name, t := range tools {
-		if c.settings[name] = t; t.Detach && c.runTools == nil {
+		c.settings[name] = t
+		if t.Detach && c.runTools == nil {
 			c.runTools = s.runTools()
 		}
 		if t.From != "" {
-			if c.sources[t.From] = old[t.From]; old[t.From] == nil {
+			c.sources[t.From] = old[t.From]
+			if old[t.From] == nil {
 				c.sources[t.From] = newSource(t.From)
 			}
 		}

@@ -44,7 +44,8 @@ func TestConformance(t *testing.T) {
 			}
 			output := run(t, "server", "--url", w.url+"/mcp", "--scenario", match[1])
 			passed := regexp.MustCompile(`Passed: [1-9]\d*/\d+, 0 failed, 0 warnings`).FindString(output)
-			if t.Log(passed); passed == "" {
+			t.Log(passed)
+			if passed == "" {
 				t.Error(output)
 			}
 		})

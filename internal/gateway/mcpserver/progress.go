@@ -44,7 +44,8 @@ type progress struct {
 func (p *progress) report(ctx context.Context, r *report) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.pending = r; p.count < progressBurst {
+	p.pending = r
+	if p.count < progressBurst {
 		p.send(ctx, r)
 	}
 }
@@ -52,7 +53,8 @@ func (p *progress) report(ctx context.Context, r *report) {
 // send sends r if the client has asked for progress. p.mu is held.
 func (p *progress) send(ctx context.Context, r *report) {
 	token := p.request.Params.GetProgressToken()
-	if p.pending = nil; token == nil || p.isUnwanted() {
+	p.pending = nil
+	if token == nil || p.isUnwanted() {
 		return
 	}
 	if r.Progress != nil && (*r.Progress > p.value || p.count == 0) {

@@ -121,7 +121,8 @@ func (r *result) answer() *mcp.CallToolResult {
 		if e.Signal != "" || !r.tool.IsSuccess(int(e.Status)) {
 			return r.failure(r.exitProblem())
 		}
-		if data, note = r.whole, e.Warning(); imageType(data) != "" {
+		data, note = r.whole, e.Warning()
+		if imageType(data) != "" {
 			image = data
 		}
 		if e.Status != 0 { // Such a program often says why on its standard error.
@@ -185,7 +186,8 @@ func (r *result) richAnswer(data, image []byte) (*mcp.CallToolResult, error) {
 		return nil, fmt.Errorf("its result does not fit the schema in output: %w", err)
 	}
 	if len(structured) > 0 {
-		if a.StructuredContent = json.RawMessage(structured); len(a.Content) == 0 { // Many clients show only text.
+		a.StructuredContent = json.RawMessage(structured)
+		if len(a.Content) == 0 { // Many clients show only text.
 			a.Content = texts(shorten(structured))
 		}
 	}
@@ -233,7 +235,8 @@ func (r *result) failure(p *web.Problem) *mcp.CallToolResult {
 	if strings.TrimSpace(output) != "" {
 		text += "\n\n" + output
 	}
-	if a.Content = texts(text); r.tool.Listed.OutputSchema == nil { // Otherwise clients check it against the schema.
+	a.Content = texts(text)
+	if r.tool.Listed.OutputSchema == nil { // Otherwise clients check it against the schema.
 		a.StructuredContent = struct {
 			*web.Problem
 			Output string `json:"output,omitempty"`

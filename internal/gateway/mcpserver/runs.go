@@ -143,7 +143,8 @@ func (s *Server) runStatus(ctx context.Context, c *toolCall) (*mcp.CallToolResul
 	// The state comes first. So if it says that the run is over, the output is complete.
 	run, state := end.Run, describeRun(end.Run)
 	if e := end.Exit; e != nil && e.Signal == "" && r.tool.IsSuccess(int(e.Status)) != (e.Status == 0) {
-		if state = fmt.Sprintf("Run %v: ok: exit status %d means success for this tool", run.ID, e.Status); e.Status == 0 {
+		state = fmt.Sprintf("Run %v: ok: exit status %d means success for this tool", run.ID, e.Status)
+		if e.Status == 0 {
 			state = fmt.Sprintf("Run %v: error: exit status 0 means failure for this tool", run.ID)
 		}
 	}

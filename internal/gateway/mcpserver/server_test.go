@@ -43,7 +43,8 @@ func TestRecent_isBounded(t *testing.T) {
 	if len(r.byID) > maxRecent || has(first, 0) || !has(last, 0) || has(last, 0) {
 		t.Errorf("%d are kept; want only the newest, until they are taken", len(r.byID))
 	}
-	if r.add(last, 4, now); has(last, recentTime) {
+	r.add(last, 4, now)
+	if has(last, recentTime) {
 		t.Error("an old value still counts")
 	}
 }

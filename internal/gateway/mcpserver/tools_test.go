@@ -215,7 +215,8 @@ func testRuns(a *agent) {
 		{"later_fail", `{}`, "error|no such file|" + isDot + "|Run ID: error: …no such file"},
 	} {
 		id, got := a.finish(tt.tool, tt.arguments)
-		if list = "Run " + id + ": …" + list; !fits(got, tt.want) {
+		list = "Run " + id + ": …" + list
+		if !fits(got, tt.want) {
 			a.Errorf("%s with %s: %.500q, want %q", tt.tool, tt.arguments, got, tt.want)
 		}
 	}

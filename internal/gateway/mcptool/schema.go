@@ -29,7 +29,8 @@ func (t Tool) inputSchema() object {
 		for _, name := range t.names() {
 			properties[name] = object{"type": "string"}
 		}
-		if input = (object{"properties": properties}); len(properties) > 0 {
+		input = (object{"properties": properties})
+		if len(properties) > 0 {
 			input["required"] = t.names()
 		}
 	default:
@@ -55,7 +56,8 @@ type schema struct {
 // other is an error, because MCP requires an object.
 func parseSchema(from object) (schema, error) {
 	typed := object{"type": "object"}
-	if maps.Copy(typed, from); typed["type"] != "object" {
+	maps.Copy(typed, from)
+	if typed["type"] != "object" {
 		return schema{}, fmt.Errorf("its type is %v", typed["type"])
 	}
 	text, err := json.Marshal(typed)
@@ -200,7 +202,8 @@ func typesOf(s *jsonschema.Schema) (types []string) {
 	if s == nil {
 		return nil
 	}
-	if types = slices.Clone(s.Types); s.Type != "" {
+	types = slices.Clone(s.Types)
+	if s.Type != "" {
 		types = append(types, s.Type)
 	}
 	for _, alternative := range slices.Concat(s.AnyOf, s.OneOf) {
@@ -256,7 +259,8 @@ func plainProperties(s object) object {
 	for name, property := range properties {
 		switch property := property.(type) {
 		case bool:
-			if properties[name] = (object{}); !property {
+			properties[name] = (object{})
+			if !property {
 				properties[name] = object{"not": object{}}
 			}
 		case object:

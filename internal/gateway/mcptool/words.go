@@ -42,7 +42,8 @@ func (w *Word) UnmarshalYAML(decode func(any) error) error {
 	var mapping object
 	if decode(&mapping) == nil && len(mapping) == 1 {
 		for name, v := range mapping {
-			if *w = Word("{" + name + "}"); v == nil {
+			*w = Word("{" + name + "}")
+			if v == nil {
 				return nil
 			}
 		}

@@ -60,7 +60,8 @@ func (h *Held) begin(status int) {
 		return
 	}
 	maps.Copy(h.w.Header(), h.header)
-	if h.status = status; h.released {
+	h.status = status
+	if h.released {
 		h.w.WriteHeader(status)
 	}
 }
@@ -69,7 +70,8 @@ func (h *Held) begin(status int) {
 func (h *Held) Write(data []byte) (int, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.begin(http.StatusOK); !h.released {
+	h.begin(http.StatusOK)
+	if !h.released {
 		err := h.store(data)
 		if err == nil {
 			return len(data), nil
@@ -112,7 +114,8 @@ func (h *Held) store(data []byte) (err error) {
 func (h *Held) FlushError() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.begin(http.StatusOK); !h.released || h.failure != nil {
+	h.begin(http.StatusOK)
+	if !h.released || h.failure != nil {
 		return h.failure
 	}
 	return http.NewResponseController(h.w).Flush()
@@ -132,11 +135,13 @@ func (h *Held) release() {
 	if h.released {
 		return
 	}
-	if h.released = true; h.status == 0 {
+	h.released = true
+	if h.status == 0 {
 		return
 	}
 	held := io.Reader(bytes.NewReader(h.start))
-	if h.start = nil; h.file != nil {
+	h.start = nil
+	if h.file != nil {
 		defer h.spool.used.Add(-h.size)
 		defer func() { _, _ = h.file.Close(), os.Remove(h.file.Name()) }() // Its content is no longer needed.
 		held = io.MultiReader(held, io.NewSectionReader(h.file, 0, h.size))

@@ -125,7 +125,8 @@ func readLine(in *bufio.Reader, grow func(length int) error) ([]byte, error) {
 		if err := grow(len(start) + len(part)); err != nil {
 			return nil, err
 		}
-		if start = append(start, part...); !errors.Is(err, bufio.ErrBufferFull) {
+		start = append(start, part...)
+		if !errors.Is(err, bufio.ErrBufferFull) {
 			return start, err
 		}
 	}

@@ -282,7 +282,8 @@ func TestAddMatches_sendsContentInPlaceOfALinkWhoseTargetStaysBehind(t *testing.
 		dir := t.TempDir()
 		sent, err := Unpack(t.Context(), rootOf(t, dir), forged("sent/", "sent/file", "links/l -> ../sent/file"), 0)
 		job := exec.Command("sh", "-ec", tt.job)
-		if job.Dir = dir; errors.Join(err, job.Run()) != nil {
+		job.Dir = dir
+		if errors.Join(err, job.Run()) != nil {
 			t.Fatal(tt.job, err)
 		}
 		if got := fetched(t, rootOf(t, dir), sent, strings.Fields(tt.fetch)...); got != tt.want {
@@ -327,7 +328,8 @@ func TestUnpack_stopsAtACancel(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		to := t.TempDir()
 		_, err := Unpack(ctx, rootOf(t, to), onRead{bytes.NewReader(data), cancel}, 0)
-		if cancel(); !errors.Is(err, context.Canceled) {
+		cancel()
+		if !errors.Is(err, context.Canceled) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if all := describe(t, to); len(all) > 1 || len(strings.Join(all, "")) > 100 {

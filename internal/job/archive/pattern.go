@@ -67,7 +67,8 @@ func (p Pattern) match(name string) (selects, leads bool) {
 func matchAny(patterns []Pattern, name string) (selects, leads bool) {
 	for _, p := range patterns {
 		s, l := p.match(name)
-		if leads = leads || l; s {
+		leads = leads || l
+		if s {
 			return true, true
 		}
 	}

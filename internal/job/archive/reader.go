@@ -68,7 +68,8 @@ func (e *Entry) parse(h *tar.Header) (err error) {
 	case tar.TypeDir:
 		e.Mode |= fs.ModeDir
 	case tar.TypeSymlink:
-		if e.Mode, e.Target = e.Mode|fs.ModeSymlink, h.Linkname; !staysInside(e.Name, e.Target) {
+		e.Mode, e.Target = e.Mode|fs.ModeSymlink, h.Linkname
+		if !staysInside(e.Name, e.Target) {
 			return e.errLeadsOut()
 		}
 	case tar.TypeLink:

@@ -89,7 +89,8 @@ func (t *Tree) Parent(name string) (*os.Root, error) {
 			return dir, nil
 		}
 		base, prefix := name[start:start+length], name[:start+length]
-		if start += length + 1; depth == len(t.open) || t.open[depth].base != base {
+		start += length + 1
+		if depth == len(t.open) || t.open[depth].base != base {
 			t.closeBelow(depth)
 			below, err := t.enter(dir, prefix)
 			if err != nil {

@@ -24,7 +24,8 @@ func UnpackThrough(ctx context.Context, root *os.Root, r io.Reader, maxSize int6
 	t, all := NewTree(root), make(Unpacked)
 	defer t.Close()
 	write := func(e *Entry) error {
-		if all[e.mark()] = struct{}{}; e.Mode.IsDir() {
+		all[e.mark()] = struct{}{}
+		if e.Mode.IsDir() {
 			return t.Mkdir(e)
 		}
 		dir, err := t.Parent(e.Name)
@@ -66,7 +67,8 @@ func (e *Entry) mark() uint64 {
 		name, target  string
 		size, modTime int64
 	}
-	if m.name, m.target = e.Name, e.Target; e.Mode.IsRegular() {
+	m.name, m.target = e.Name, e.Target
+	if e.Mode.IsRegular() {
 		m.size, m.modTime = e.Size, e.ModTime.UnixNano()
 	}
 	return maphash.Comparable(markSeed, m)

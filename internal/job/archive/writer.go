@@ -111,7 +111,8 @@ func (w walk) directory(dir *os.Root, as string) error {
 		return Named(as, err)
 	}
 	bases, err := f.Readdirnames(-1)
-	if _ = f.Close(); err != nil {
+	_ = f.Close()
+	if err != nil {
 		return Named(as, err)
 	}
 	slices.Sort(bases)
@@ -153,7 +154,8 @@ func (w walk) entry(dir *os.Root, base, name string) error {
 		return Named(name, err)
 	}
 	var content string
-	if target = filepath.ToSlash(target); w.selection != nil {
+	target = filepath.ToSlash(target)
+	if w.selection != nil {
 		target, content = w.follow(name, target, isNamed)
 	}
 	switch {

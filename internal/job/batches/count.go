@@ -178,7 +178,8 @@ type repeat struct {
 
 // add counts r, and returns true.
 func (t *tally) add(r *journal.Run) bool {
-	if t.read++; !t.Has(r) {
+	t.read++
+	if !t.Has(r) {
 		return true
 	}
 	self := repeat{r.ID, job.Owner(r.By)}
@@ -239,7 +240,8 @@ func (t *tally) result(list *journal.RunList) *Batch {
 	if i := slices.IndexFunc(outcomes, func(state string) bool { return *b.Counts.Of(state) > 0 }); i >= 0 {
 		b.State = outcomes[i]
 	}
-	if b.Run = t.newest[b.State]; b.State == journal.RunOK && b.Doubt != "" {
+	b.Run = t.newest[b.State]
+	if b.State == journal.RunOK && b.Doubt != "" {
 		b.State = journal.RunUnknown
 	}
 	return &b

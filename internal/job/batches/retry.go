@@ -270,7 +270,8 @@ func (x *retrier) repeat(ctx context.Context, f failure, id identity.UUID) error
 func (x *retrier) skip(f failure, why string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.result.Skipped++; len(x.result.Reasons) < maxReasons {
+	x.result.Skipped++
+	if len(x.result.Reasons) < maxReasons {
 		x.result.Reasons = append(x.result.Reasons, SkippedRun{f.run, why})
 	}
 }

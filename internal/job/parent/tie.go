@@ -86,7 +86,8 @@ func (w *Watcher) Tie(ctx context.Context, n *cluster.Node, job Job, cancel func
 	t.wg.Go(func() {
 		defer close(t.done)
 		defer t.begun()
-		if w.watch(watching, n, job, t); t.cancel != nil && ctx.Err() == nil {
+		w.watch(watching, n, job, t)
+		if t.cancel != nil && ctx.Err() == nil {
 			record(ctx, n, t.cancel)
 			cancel(t.cancel)
 		}

@@ -86,7 +86,8 @@ func TestBacklog_sharesAPlace(t *testing.T) {
 	old := c.client.As(t.Context(), "old", identity.New())
 	type waiter = cluster.Parent[cluster.None, spread.Place, cluster.None]
 	if _, err := queueTask.Open(old, to, spread.Ask{Queues: 1, Waited: time.Hour}, func(ctx context.Context, l *waiter, first spread.Place) error {
-		if c.stop(); first.Invited || first.Busy != 1 {
+		c.stop()
+		if first.Invited || first.Busy != 1 {
 			return fmt.Errorf("its place is %+v", first)
 		}
 		for _, err := range l.All(ctx) {
@@ -136,7 +137,8 @@ func TestBacklog_revokesAJobThatWaits(t *testing.T) {
 	c.await("one job runs", func() bool { return c.files() == 1 })
 	waits, waited := start("waits")
 	c.await("one job waits", func() bool { return c.pools[0].queued() == 1 })
-	if revoke("eve", waits); c.pools[0].queued() != 1 {
+	revoke("eve", waits)
+	if c.pools[0].queued() != 1 {
 		t.Error("another owner has revoked the job")
 	}
 	revoke("ann", runs)

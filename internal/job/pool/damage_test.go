@@ -35,10 +35,12 @@ func TestCancel_aFailureAfterItReplacesTheOnlyWorker(t *testing.T) {
 		}
 		return s.about().PID == before
 	}
-	if s.begin("hold", "").end(t); !isKeptAfter("fail") {
+	s.begin("hold", "").end(t)
+	if !isKeptAfter("fail") {
 		t.Fatal("the worker is replaced, although it knows that the cancel came at an await")
 	}
-	if s.begin("doze", nil).end(t); !isKeptAfter("invalid") {
+	s.begin("doze", nil).end(t)
+	if !isKeptAfter("invalid") {
 		t.Fatal("the worker is replaced for a bad request")
 	}
 	if isKeptAfter("fail") {

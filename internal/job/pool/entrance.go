@@ -35,7 +35,8 @@ func newEntrance(p *Pool, s *settings) *Entrance {
 	e := &Entrance{pool: p, serves: s.serves, isLines: s.Protocol == Lines, isMCP: s.Protocol == MCP, grace: s.cancelGrace(), empty: make(chan struct{})}
 	var names []string
 	for _, d := range e.serves {
-		if names = append(names, d.Name); e.isLines {
+		names = append(names, d.Name)
+		if e.isLines {
 			names = append(names, string(jobs.ExecOf(d.Name)))
 		}
 	}
@@ -165,7 +166,8 @@ func (e *Entrance) errDraining() error {
 func (e *Entrance) leave(count *int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if *count--; e.draining && e.jobs+e.callers == 0 {
+	*count--
+	if e.draining && e.jobs+e.callers == 0 {
 		close(e.empty)
 	}
 }

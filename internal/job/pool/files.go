@@ -176,7 +176,8 @@ func (p *program) enter(c *process.Command) (err error) {
 		}
 		return dir.Close()
 	}
-	if c.Scratch = p.scratch; p.scratch != nil {
+	c.Scratch = p.scratch
+	if p.scratch != nil {
 		c.Dir, err = p.scratch.Path(), p.scratch.Use(check)
 	} else if root, failure := os.OpenRoot(c.Dir); failure != nil {
 		return failure

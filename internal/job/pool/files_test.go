@@ -112,7 +112,8 @@ func TestFiles(t *testing.T) {
 		"a smuggled name":   {script: started, arg: jobs.ExecArgs{Env: map[string]string{"GO=": "x"}}, err: "not a valid name"},
 	} {
 		got := s.transfer(c.script, c.arg, c.input)
-		if c.want.err = got.err; got != c.want || (got.err != nil) != (c.err != "") || got.err != nil && !strings.Contains(got.err.Error(), c.err) {
+		c.want.err = got.err
+		if got != c.want || (got.err != nil) != (c.err != "") || got.err != nil && !strings.Contains(got.err.Error(), c.err) {
 			t.Errorf("%s: %+v\nwant %+v with the error %q", name, got, c.want, c.err)
 		}
 		left, _ := os.ReadDir(base)

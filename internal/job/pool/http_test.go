@@ -91,7 +91,8 @@ func TestHTTP_settingsAreChecked(t *testing.T) {
 		"sets PORT itself":                         func(c *Config) { c.Env["PORT"] = "8080" },
 	} {
 		cfg := Config{}.asServer()
-		if change(&cfg); !strings.Contains(fmt.Sprint(cfg.Check()), want) {
+		change(&cfg)
+		if !strings.Contains(fmt.Sprint(cfg.Check()), want) {
 			t.Errorf("Check() = %v, want %q", cfg.Check(), want)
 		}
 	}

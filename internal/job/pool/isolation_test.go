@@ -87,7 +87,8 @@ func TestCancel_afterTheResultEndsTheProcessesOfTheJob(t *testing.T) {
 	s := open(t, model(t, Config{Workers: 1, Ladder: Ladder{Ask: quick.Ask}}))
 	for range 3 {
 		var child int
-		if s.cancelAfterResult("child", func(pid int) { child = pid }); !dead(child) {
+		s.cancelAfterResult("child", func(pid int) { child = pid })
+		if !dead(child) {
 			t.Fatal("the child of a canceled job still runs")
 		}
 	}
@@ -120,7 +121,8 @@ func TestCancel_endsWhatAnOlderProcessHasStartedForTheJob(t *testing.T) {
 		t.Fatal(err)
 	}
 	j := s.begin("command", nil)
-	if j.end(t); !dead(j.first) {
+	j.end(t)
+	if !dead(j.first) {
 		t.Error("the process of a canceled job still runs")
 	}
 }

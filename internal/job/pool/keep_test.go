@@ -258,7 +258,8 @@ func TestCancel_endsWhatTheJobLeavesBeforeItIsAnswered(t *testing.T) {
 			s := open(t, model(t, Config{Workers: 1, Keep: keep, Ladder: Ladder{Ask: 200 * time.Millisecond}}))
 			for _, what := range []string{"child", "daemon", "thread"} {
 				j := s.begin("leave", what)
-				if j.end(t); !dead(j.first) {
+				j.end(t)
+				if !dead(j.first) {
 					t.Errorf("the %s of a canceled job still runs", what)
 				}
 			}
@@ -270,7 +271,8 @@ func TestCancel_replacesTheWorkerIfKeepIsFalse(t *testing.T) {
 	t.Parallel()
 	s := open(t, model(t, Config{Workers: 1, Keep: new(false)}))
 	j := s.begin("leave", "nothing")
-	if j.end(t); !dead(j.first) {
+	j.end(t)
+	if !dead(j.first) {
 		t.Error("the worker has stayed")
 	}
 }
@@ -365,7 +367,8 @@ func TestConcurrency_aJobThatIgnoresItsCancelIsEnded(t *testing.T) {
 		other.input <- 0
 		testkit.Receive(t, "an answer during the drain", other.messages)
 		other.finish(t)
-		if deaf.end(t); !dead(deaf.first) || s.about().PID == deaf.first {
+		deaf.end(t)
+		if !dead(deaf.first) || s.about().PID == deaf.first {
 			t.Error("the worker has stayed")
 		}
 	})
@@ -377,7 +380,8 @@ func TestConcurrency_aJobThatIgnoresItsCancelIsEnded(t *testing.T) {
 			if name == "by a kill" {
 				deaf.cancel(cluster.Kill(errEnough))
 			}
-			if deaf.end(t); !dead(deaf.first) {
+			deaf.end(t)
+			if !dead(deaf.first) {
 				t.Error("the worker has stayed")
 			}
 			r, ok := errors.AsType[*cluster.RemoteError](testkit.Receive(t, "the end of the other job", other.ended))
@@ -396,10 +400,12 @@ func TestConcurrency_processesCountOnlyForTheirOwnJob(t *testing.T) {
 	innocent, parent := s.begin("hold", ""), s.begin("spawn", nil)
 	parent.input <- 0
 	child := testkit.Receive(t, "the child", parent.messages)
-	if innocent.end(t); dead(child) || dead(innocent.first) {
+	innocent.end(t)
+	if dead(child) || dead(innocent.first) {
 		t.Error("the cancel of a job has ended the process of another")
 	}
-	if parent.end(t); !dead(child) {
+	parent.end(t)
+	if !dead(child) {
 		t.Error("the process of a canceled job still runs")
 	}
 }
@@ -409,12 +415,14 @@ func TestConcurrency_jobsShareNeitherErrorsNorCleanups(t *testing.T) {
 	s := open(t, model(t, Config{Concurrency: 2, Tmp: true}))
 	alice := s.begin("hold", "alice")
 	s.begin("hold", "bob").finish(t)
-	if alice.input <- 0; testkit.Receive(t, "the number of files", alice.messages) != 2 {
+	alice.input <- 0
+	if testkit.Receive(t, "the number of files", alice.messages) != 2 {
 		t.Error("files were removed while a job ran")
 	}
 	alice.finish(t)
 	carol := s.begin("hold", "carol")
-	if carol.input <- 0; testkit.Receive(t, "the number of files", carol.messages) != 1 {
+	carol.input <- 0
+	if testkit.Receive(t, "the number of files", carol.messages) != 1 {
 		t.Error("files were left after the last job")
 	}
 	dave := s.begin("hold", "dave")

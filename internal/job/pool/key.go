@@ -50,10 +50,12 @@ func (k *Keyed) runKey(ctx context.Context, own *cluster.Nursery, started func([
 	p.timer = time.AfterFunc(time.Hour, p.tick)
 	defer w.close(ctx, k.life)
 	defer context.AfterFunc(k.life, func() { own.Cancel(context.Cause(k.life)) })()
-	if err = w.start(ctx); ctx.Err() != nil {
+	err = w.start(ctx)
+	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if k.noteStart(err); err != nil { // With ErrBusy, the key goes to another node.
+	k.noteStart(err)
+	if err != nil { // With ErrBusy, the key goes to another node.
 		return fmt.Errorf("%w: no worker can start: %w", cluster.ErrBusy, err)
 	}
 	started(w.endpoints())

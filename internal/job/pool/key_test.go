@@ -227,7 +227,8 @@ func TestKeyed_theEndOfTheWorkerEndsTheEntity(t *testing.T) {
 			t.Fatal(err)
 		}
 		end(pid)
-		if _ = actor.Wait(s.ctx); s.ctx.Err() != nil {
+		_ = actor.Wait(s.ctx)
+		if s.ctx.Err() != nil {
 			t.Fatalf("the entity has outlived %s", what)
 		}
 		if s.pid(s.ctx, p) == pid || !dead(pid) {
@@ -253,7 +254,8 @@ func TestKeyed_theNameIsKeptUntilAllProcessesHaveEnded(t *testing.T) {
 	if err := p.Cancel(s.ctx, nil); err != nil || shell == 0 {
 		t.Fatalf("Cancel = %v; the shell is %d", err, shell)
 	}
-	if s.pid(s.ctx, p); !dead(shell) {
+	s.pid(s.ctx, p)
+	if !dead(shell) {
 		t.Error("the next worker runs beside a process of the last")
 	}
 }

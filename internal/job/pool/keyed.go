@@ -143,7 +143,8 @@ func (k *Keyed) add(w *keyWorker) (remove func(), err error) {
 func (k *Keyed) noteStart(err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.unstarted++; err == nil {
+	k.unstarted++
+	if err == nil {
 		k.unstarted = 0
 	}
 }

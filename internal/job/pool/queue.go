@@ -36,7 +36,8 @@ func (e *Entrance) keepCaller(ctx context.Context, serve func(j *job, wg *sync.W
 	defer j.endActive()
 	err = serve(j, &wg)
 	p.giveUp(j) // The caller has left. This does nothing if j has ended.
-	if <-j.ended; j.reason != scheduler.JobCanceled && j.reason != scheduler.Done {
+	<-j.ended
+	if j.reason != scheduler.JobCanceled && j.reason != scheduler.Done {
 		err = p.outcome(j)
 	}
 	return none, err

@@ -47,7 +47,8 @@ type storage struct {
 func checkRoom(root *os.Root) error {
 	const name = "probe"
 	err := root.WriteFile(name, []byte{1}, 0o600)
-	if failure := root.Remove(name); err == nil {
+	failure := root.Remove(name)
+	if err == nil {
 		return failure
 	}
 	return err

@@ -37,7 +37,8 @@ func TestExec_unreadInputIsCountedButNotLogged(t *testing.T) {
 		return stop
 	})
 	testkit.Eventually(t, "the count", func() bool { return n.Stats().Discarded == 1 })
-	if _ = n.Close(); !errors.Is(err, stop) || strings.Contains(log.String(), "discarded") {
+	_ = n.Close()
+	if !errors.Is(err, stop) || strings.Contains(log.String(), "discarded") {
 		t.Errorf("Open = %v, and the log has:\n%s", err, log)
 	}
 }

@@ -42,7 +42,8 @@ func (p *Pool) countCPU(w *proc) {
 			next = left
 		}
 	}
-	if w.isCPUDue = false; next > 0 {
+	w.isCPUDue = false
+	if next > 0 {
 		p.countCPUAfter(w, next)
 	}
 	p.mu.Unlock()

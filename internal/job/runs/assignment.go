@@ -76,7 +76,8 @@ func (m *Manager) giveBack(id identity.UUID, t *assignment) {
 
 // noteEnd gives the next exchange the end of a run that was taken. m.mu is held.
 func (m *Manager) noteEnd(t *assignment, record journal.RunRecord) {
-	if (Client{Node: m.node}).queueClient().Fit(&record); record.Size() > maxEnd {
+	(Client{Node: m.node}).queueClient().Fit(&record)
+	if record.Size() > maxEnd {
 		m.node.Journal().Report(record)
 		record = journal.RunRecord{Run: record.Run, NoArgs: true, Partial: true}
 	}
@@ -106,7 +107,8 @@ func (m *Manager) awaitGone(r *run, err error) {
 	for r.taken.seeker.pool == nil && m.stopped.Err() == nil {
 		ctx, stop := context.WithTimeout(m.stopped, settleTimeout)
 		_, err := m.node.StopID(ctx, r.id.String(), context.Cause(r.ctx))
-		if stop(); err == nil || errors.Is(err, cluster.ErrNotFound) && !errors.Is(err, cluster.ErrUnreachable) {
+		stop()
+		if err == nil || errors.Is(err, cluster.ErrNotFound) && !errors.Is(err, cluster.ErrUnreachable) {
 			return
 		}
 		_ = sleep.For(m.stopped, silentPause) // The loop notices the stop.

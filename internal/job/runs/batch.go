@@ -131,7 +131,8 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 	err = cmp.Or(err, queueErr)
 	if len(silent) > 0 {
 		what := fmt.Sprintf("%d runs of batch %s were canceled, but others", canceled, journal.Short(batch))
-		if kept := c.keep(ctx, what, request.kept(identity.ActorID{}), slices.Collect(maps.Keys(silent))...); ctx.Err() == nil {
+		kept := c.keep(ctx, what, request.kept(identity.ActorID{}), slices.Collect(maps.Keys(silent))...)
+		if ctx.Err() == nil {
 			kept.Doubt = err
 			return canceled, kept
 		}
@@ -160,7 +161,8 @@ func (c Client) cancelBatchOn(ctx context.Context, nodes []identity.NodeID, requ
 				return answer, err
 			}
 			answer, err := send(request)
-			if plain := request; job.IsBadArgument(err) { // The manager is of an earlier release.
+			if job.IsBadArgument(err) { // The manager is of an earlier release.
+				plain := request
 				plain.Wave = identity.UUID{}
 				answer, err = send(plain)
 			}

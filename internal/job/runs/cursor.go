@@ -38,7 +38,8 @@ func (v View) cursor(last uint64, newestFirst iter.Seq[block]) cursor {
 // tail returns where the last n lines of the frames up to last begin: skip bytes into the frame that follows after. A
 // value counts as one line, and so does a last line without a newline.
 func tail(newestFirst iter.Seq[block], last, n uint64) (after uint64, skip int) {
-	if after = last; n == 0 {
+	after = last
+	if n == 0 {
 		return after, 0
 	}
 	isLastLine := true

@@ -20,7 +20,8 @@ const oldPause = 30 * time.Second
 
 // Declare tells the queue of the registrars about a pool of this node that is starting or has changed. It does not wait.
 func (m *Manager) Declare(p queue.Pool) {
-	if p.OwnerBytes = m.limits.OwnerArgs; m.limits.Queued != Defaults.Queued {
+	p.OwnerBytes = m.limits.OwnerArgs
+	if m.limits.Queued != Defaults.Queued {
 		p.MaxQueued = m.limits.Queued
 	}
 	m.mu.Lock()

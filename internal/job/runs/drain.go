@@ -92,7 +92,8 @@ func (m *Manager) moveAll() {
 		m.mu.Lock()
 		q := &m.queue
 		lines, queued, isDraining := q.machine.Lines(), q.machine.Len(), q.draining
-		if q.moving, q.isStoring = queued > 0 && m.stopped.Err() == nil, isStoring; isStoring && q.moving || isDraining {
+		q.moving, q.isStoring = queued > 0 && m.stopped.Err() == nil, isStoring
+		if isStoring && q.moving || isDraining {
 			m.carryOut(q.machine.Drain())
 		} else {
 			m.carryOut(q.machine.Undrain())
@@ -110,7 +111,8 @@ func (m *Manager) moveAll() {
 		}
 		for _, line := range lines {
 			if err := move(line); err != nil {
-				if pause = retryPause; !hasWarned {
+				pause = retryPause
+				if !hasWarned {
 					hasWarned = true
 					// Log: The node has queued runs in its memory, and neither the registrars nor another node take
 					// them. If it drains, update the registrars or start a node before `--drain-grace` is over.
@@ -226,7 +228,8 @@ func (m *Manager) moveTo(node identity.NodeID, line runqueue.Line) error {
 		} else if err != nil {
 			result = m.inquire(node, t.Ticket, sent, nil)
 		}
-		if m.endHandover(result, runs...); err != nil {
+		m.endHandover(result, runs...)
+		if err != nil {
 			return err
 		}
 	}

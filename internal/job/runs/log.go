@@ -23,7 +23,8 @@ type loggedEnd struct {
 // writeLog adds a frame to the log of r. Only the goroutine of the work calls it. A slow disk slows the work down, as
 // it would if the program wrote the file itself.
 func (m *Manager) writeLog(r *run, kind Kind, data []byte) {
-	if r.written++; m.logs == nil {
+	r.written++
+	if m.logs == nil {
 		return
 	}
 	if r.log == nil {
@@ -72,7 +73,8 @@ func (m *Manager) fromLog(id identity.UUID) *run {
 	r := &run{id: id, output: new(output), End: End{Run: journal.Run{ID: id, State: journal.RunLost}}}
 	if end, ok := m.readEnd(id); ok {
 		r.End = end.end(end.Run)
-		if r.output.last, r.hadResult = end.Frames, len(end.Result) > 0; len(end.Result) <= blockSize {
+		r.output.last, r.hadResult = end.Frames, len(end.Result) > 0
+		if len(end.Result) <= blockSize {
 			r.output.result = end.Result // A larger one is read again when the reader is ready for it.
 		}
 	} else if len(segments) > 0 {
@@ -153,7 +155,8 @@ func (m *Manager) splitSegment(id identity.UUID, after uint64) (pieces []piece) 
 			p := &pieces[len(pieces)-1]
 			p.size, p.last, b = p.size+size, f.Seq, rest
 		}
-		if m.loading.Unlock(); len(pieces) > 0 {
+		m.loading.Unlock()
+		if len(pieces) > 0 {
 			break
 		}
 	}

@@ -156,7 +156,8 @@ func (m *Manager) start(ctx context.Context, s start) (journal.Run, error) {
 		_, isListed = m.announce(ctx, r)
 	}
 	if ctx.Err() != nil { // The caller will not learn of the run. That includes the time that announce has taken.
-		if err = context.Cause(ctx); s.Ticket == (identity.UUID{}) { // With a ticket, it asks later.
+		err = context.Cause(ctx)
+		if s.Ticket == (identity.UUID{}) { // With a ticket, it asks later.
 			r.stop(err)
 			select {
 			case <-r.done:

@@ -417,7 +417,8 @@ func TestStart_leavesNoWorkBehindItsDeadline(t *testing.T) {
 		ctx, stop := context.WithTimeout(n.As(t.Context(), "alice", identity.New()), 100*time.Millisecond)
 		defer stop()
 		_, err = m.start(ctx, start{ID: identity.New(), Actor: p.ID(), Spec: job.Spec{Endpoint: "count", Arg: []byte("1000"), Unattended: Forever}})
-		if synctest.Wait(); !errors.Is(err, context.DeadlineExceeded) || n.Stats().Tasks != 0 {
+		synctest.Wait()
+		if !errors.Is(err, context.DeadlineExceeded) || n.Stats().Tasks != 0 {
 			t.Errorf("the start returns %v, and %d tasks run", err, n.Stats().Tasks)
 		}
 	})

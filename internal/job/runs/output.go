@@ -154,7 +154,8 @@ func (s *store) add(o *output, kind Kind, data []byte) {
 // finish gives o its result. That is dropped at once only if it is larger than the total limit.
 func (s *store) finish(o *output, result []byte) {
 	s.all = append(slices.DeleteFunc(s.all, func(other *output) bool { return other == o }), o)
-	if o.ended = true; cap(result) <= s.total {
+	o.ended = true
+	if cap(result) <= s.total {
 		o.result = result
 		s.count(o, cap(result))
 		s.trim()

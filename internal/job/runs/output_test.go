@@ -132,11 +132,13 @@ func TestStore_oldRunsMakeRoomForNewResults(t *testing.T) {
 		for range 300 {
 			fill(&s, s.open())
 		}
-		if s.finish(late, make([]byte, 400<<10)); late.result == nil || s.used > s.total {
+		s.finish(late, make([]byte, 400<<10))
+		if late.result == nil || s.used > s.total {
 			t.Errorf("%s: the result is gone, or %d bytes are used", name, s.used)
 		}
 		before := s.used
-		if s.finish(s.open(), make([]byte, 2<<20)); s.used != before {
+		s.finish(s.open(), make([]byte, 2<<20))
+		if s.used != before {
 			t.Errorf("%s: a result that cannot fit has left %d of %d bytes", name, s.used, before)
 		}
 	}

@@ -75,7 +75,8 @@ func OwnBatches(ctx context.Context, list Lister, owner, id string) (batches []i
 			return nil, err
 		}
 		for _, run := range page.Runs {
-			if q.Before = run.ID; run.Batch != (identity.UUID{}) && endsWith(run.Batch, id) && !slices.Contains(batches, run.Batch) {
+			q.Before = run.ID
+			if run.Batch != (identity.UUID{}) && endsWith(run.Batch, id) && !slices.Contains(batches, run.Batch) {
 				batches = append(batches, run.Batch)
 			}
 		}

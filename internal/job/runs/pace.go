@@ -94,7 +94,8 @@ func (c Client) makeRoom(ctx context.Context, record *journal.RunRecord, beforeW
 		size += len(f.Data)
 	}
 	done, stop := context.WithCancel(ctx)
-	if stop(); c.reserve(done, size) == nil {
+	stop()
+	if c.reserve(done, size) == nil {
 		return nil
 	}
 	*record = journal.RunRecord{}

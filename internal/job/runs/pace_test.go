@@ -119,10 +119,12 @@ func TestAttach_servesReadersWithoutOffers(t *testing.T) {
 			}
 		})
 		all := w.manager.limits.copies()
-		if time.Sleep(unpacedTimeout / 2); w.manager.copies.TryAcquire(all) {
+		time.Sleep(unpacedTimeout / 2)
+		if w.manager.copies.TryAcquire(all) {
 			w.Error("a message that waits for its reader is not counted")
 		}
-		if time.Sleep(unpacedTimeout); !w.manager.copies.TryAcquire(all) {
+		time.Sleep(unpacedTimeout)
+		if !w.manager.copies.TryAcquire(all) {
 			w.Fatal("a reader without offers holds up the others for ever")
 		}
 		w.manager.copies.Release(all)

@@ -190,7 +190,8 @@ func (m *Manager) noticeCancel(r *run) {
 // carryOut carries out the orders of the machine. m.mu is held.
 func (m *Manager) carryOut(orders []runqueue.Order) {
 	for _, o := range orders {
-		switch r := m.queue.runs[o.Run]; o.Act {
+		r := m.queue.runs[o.Run]
+		switch o.Act {
 		case runqueue.Seek:
 			w := r.waiting
 			var ctx context.Context
@@ -237,7 +238,8 @@ func (m *Manager) markLeft(r *run, node identity.NodeID) {
 	now := time.Now()
 	r.hasLeft, r.record, r.Run.Node = true, nil, node
 	r.Run.Moves++
-	if r.Run.Stored = node == (identity.NodeID{}); r.timer != nil {
+	r.Run.Stored = node == (identity.NodeID{})
+	if r.timer != nil {
 		r.timer.Stop()
 	}
 	r.wakeReaders()

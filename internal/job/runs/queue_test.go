@@ -198,7 +198,8 @@ func TestQueue_startsRunsInOrderOnAnyNode(t *testing.T) {
 			}
 			nodes[end.Run.Node.Name] = end.Run.Node == end.Run.Actor.Node
 		}
-		if f.hasRun(12, true); !nodes["a"] || !nodes["b"] {
+		f.hasRun(12, true)
+		if !nodes["a"] || !nodes["b"] {
 			f.Errorf("the nodes that both did and kept runs are %v", nodes)
 		}
 	})

@@ -31,7 +31,8 @@ func (c Client) Attach(ctx context.Context, run journal.Run, v View, r Reader) (
 	attached, hasStarted := r.Attached, false
 	var failure error // Of attached.
 	r.Attached = func(now journal.Run) error {
-		if run, hasStarted = now, now.State != journal.RunQueued; attached != nil {
+		run, hasStarted = now, now.State != journal.RunQueued
+		if attached != nil {
 			failure, attached = attached(now), nil
 		}
 		return failure
@@ -175,7 +176,8 @@ func (r *Reader) pass(ctx context.Context, s *attached, room Room) (update, erro
 
 // take passes on the frames of a message, after reporting the gap before them, if there is one.
 func (r *Reader) take(next update) error {
-	if first := next.Frames.First; next.Dropped > 0 && r.Gap != nil {
+	if next.Dropped > 0 && r.Gap != nil {
+		first := next.Frames.First
 		if err := r.Gap(first-next.Dropped, first-1); err != nil {
 			return err
 		}
@@ -235,7 +237,8 @@ func (c Client) Begun(ctx context.Context, run journal.Run) (journal.Run, error)
 			continue
 		}
 		last, err := c.attachAt(ctx, run.Node, run.ID, View{OnlyEnd: true}, Reader{Attached: func(now journal.Run) error {
-			if run = now; now.State != journal.RunQueued {
+			run = now
+			if now.State != journal.RunQueued {
 				return errBegun
 			}
 			return nil

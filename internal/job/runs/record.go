@@ -117,7 +117,8 @@ func argumentsOf(s *job.Spec) []byte {
 	}
 	stored.Args, stored.Dir = []string{}, s.Program.Dir
 	for _, arg := range s.Program.Args {
-		if stored.Args = append(stored.Args, string(arg)); !utf8.Valid(arg) {
+		stored.Args = append(stored.Args, string(arg))
+		if !utf8.Valid(arg) {
 			stored.Exact = s.Program.Args
 		}
 	}
@@ -241,7 +242,8 @@ func (m *Manager) announce(ctx context.Context, r *run) (first journal.Run, isLi
 	record := *r.first
 	r.first = nil
 	m.mu.Unlock()
-	if isListed = true; record.Run.Batch != (identity.UUID{}) && r.ticket == (identity.UUID{}) {
+	isListed = true
+	if record.Run.Batch != (identity.UUID{}) && r.ticket == (identity.UUID{}) {
 		isListed = m.node.Journal().Confirm(ctx, record) == nil
 	} else {
 		m.node.Journal().Announce(ctx, record)

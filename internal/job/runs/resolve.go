@@ -55,7 +55,8 @@ func (c Client) resolve(ctx context.Context, o *Order) (meaning, error) {
 	} else if m.targets, err = c.locate(ctx, o.ID); err != nil {
 		return c.resolveAgain(ctx, o, err, doubt)
 	}
-	switch m.doubt = doubt; {
+	m.doubt = doubt
+	switch {
 	case len(m.targets) == 0:
 	case !m.targets[0].IsRequest():
 		m.batch = nil

@@ -146,7 +146,8 @@ func (o *options) program(args []byte, env map[string]string) (*job.ExecArgs, er
 	var missing []string
 	for _, name := range o.Env {
 		text, ok := env[name]
-		if p.Env[name] = text; !ok {
+		p.Env[name] = text
+		if !ok {
 			missing = append(missing, name)
 		}
 	}

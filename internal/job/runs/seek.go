@@ -93,7 +93,8 @@ func (m *Manager) seek(s *seeker) {
 		}
 		p, err := m.findWorker(s)
 		m.mu.Lock()
-		if s.pause = s.pause || err != nil && !errors.Is(err, context.DeadlineExceeded); err == nil {
+		s.pause = s.pause || err != nil && !errors.Is(err, context.DeadlineExceeded)
+		if err == nil {
 			s.places++
 			m.taker.places = append(m.taker.places, p)
 			signal(m.taker.wake)
@@ -111,7 +112,8 @@ func (m *Manager) awaitDemand(s *seeker) bool {
 		}
 		mustPause, isWanted := s.pause, s.places < s.offer.Runs && s.hasRoom()
 		isDone := s.offer.Runs == 0 && s.places+s.starting == 0 && !mustPause || s.ctx.Err() != nil
-		if s.pause = false; isDone {
+		s.pause = false
+		if isDone {
 			delete(m.taker.seekers, s.key)
 		}
 		mustPause = mustPause || isWanted && m.roomFor(s.key.Owner) <= 0
@@ -176,7 +178,8 @@ func (m *Manager) checkOffer(s *seeker, checked *int) error {
 	})
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if s.serves = serves; len(lacking.Lacks) > 0 {
+	s.serves = serves
+	if len(lacking.Lacks) > 0 {
 		m.taker.lacks[s.key] = lacking
 		signal(m.taker.wake)
 	}

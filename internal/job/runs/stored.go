@@ -179,7 +179,8 @@ func (c Client) awaitStored(ctx context.Context, run journal.Run, isAttached boo
 		case !isIdle:
 			return run, err
 		default:
-			if idle, err = time.Now(), r.Idle(); err != nil {
+			idle, err = time.Now(), r.Idle()
+			if err != nil {
 				return run, err
 			}
 		}

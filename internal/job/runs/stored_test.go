@@ -80,7 +80,8 @@ func TestStored_Q1_outlivesAllNodesAndTheRegistrar(t *testing.T) {
 			f.Errorf("without a node, the queue is %+v", q)
 		}
 		f.farm.add("new")
-		if time.Sleep(time.Second); len(f.started()) == 0 {
+		time.Sleep(time.Second)
+		if len(f.started()) == 0 {
 			f.Error("a second after its start, the first node has begun nothing")
 		}
 		time.Sleep(3 * time.Second)
@@ -101,7 +102,8 @@ func TestStored_Q1_refusesRunsWhenItIsFull(t *testing.T) {
 		for ; err == nil && accepted < 10; _, err = f.Queue(f.as("alice"), "farm", large) {
 			accepted++
 		}
-		if f.restart(); !errors.Is(err, cluster.ErrBusy) || f.status().Waiting != accepted {
+		f.restart()
+		if !errors.Is(err, cluster.ErrBusy) || f.status().Waiting != accepted {
 			f.Errorf("after %d runs, the error is %v, and the queue is %+v", accepted, err, f.status())
 		}
 		if _, err := f.Queue(f.as("bob"), "farm", jobSpec(0)); err != nil {
@@ -192,7 +194,8 @@ func TestStored_Q5_aCancelHoldsForARunThatItsNodeReturns(t *testing.T) {
 		f.cluster.Heal()
 		time.Sleep(10 * time.Second)
 		_, err := f.Cancel(f.as("carol"), long, "")
-		if time.Sleep(5 * time.Second); err != nil || f.verdict(run) != "canceled by carol@client: too late" || len(f.started()) != 1 {
+		time.Sleep(5 * time.Second)
+		if err != nil || f.verdict(run) != "canceled by carol@client: too late" || len(f.started()) != 1 {
 			f.Errorf("the run is %q, and these have begun: %v; %v", f.verdict(run), f.started(), err)
 		}
 	})
@@ -207,7 +210,8 @@ func TestStored_Q2_aCanceledRunNeverBegins(t *testing.T) {
 			time.Sleep(time.Duration(i) * 2 * time.Millisecond)
 			end, err := f.Cancel(f.as("carol"), run, "no")
 			begun := len(f.started())
-			if time.Sleep(1100 * time.Millisecond); err != nil || end.Verdict() != "canceled by carol@client: no" || len(f.started()) != begun {
+			time.Sleep(1100 * time.Millisecond)
+			if err != nil || end.Verdict() != "canceled by carol@client: no" || len(f.started()) != begun {
 				f.Fatalf("run %d is %q, %v; %d had begun at its cancel, and now these: %v", i, end.Verdict(), err, begun, f.started())
 			}
 		}
@@ -355,7 +359,8 @@ func TestStored_Q9_carriesALargeRequestAndRemovesIt(t *testing.T) {
 		}
 		var backup bytes.Buffer
 		time.Sleep(time.Second)
-		if f.cluster.check(f.cluster.history.Backup(f.Context(), &backup, "")); bytes.Count(backup.Bytes(), []byte("secret")) > 100 {
+		f.cluster.check(f.cluster.history.Backup(f.Context(), &backup, ""))
+		if bytes.Count(backup.Bytes(), []byte("secret")) > 100 {
 			f.Error("the history has more than the summary of the request")
 		}
 	})
@@ -403,7 +408,8 @@ func TestStored_ordersByPriorityAndKeepsThePauseOfABatch(t *testing.T) {
 		if want := (queue.Batch{Limit: 1, Waiting: 4}); err != nil || state != want {
 			f.Errorf("the batch is %+v, %v; want %+v", state, err, want)
 		}
-		if time.Sleep(1500 * time.Millisecond); len(f.started()) != 2 {
+		time.Sleep(1500 * time.Millisecond)
+		if len(f.started()) != 2 {
 			f.Errorf("with one at a time, these have begun after 1.5 s: %v", f.started())
 		}
 		f.verdicts(all)
@@ -418,7 +424,8 @@ func TestStored_cancelsAnUnattendedRun(t *testing.T) {
 		reading, stop := context.WithTimeout(f.Context(), time.Minute)
 		defer stop()
 		idle := 0
-		if _, err := f.Attach(reading, run, View{}, Reader{Idle: func() error { idle++; return nil }, Pause: 7 * time.Second}); reading.Err() == nil || idle != 8 {
+		_, err := f.Attach(reading, run, View{}, Reader{Idle: func() error { idle++; return nil }, Pause: 7 * time.Second})
+		if reading.Err() == nil || idle != 8 {
 			f.Errorf("a reader has left early with %v, or was idle %d times", err, idle)
 		}
 		if got := f.verdict(run); got != "canceled by r: nobody was attached for 5s" {
@@ -435,7 +442,8 @@ func TestStored_servesAnActorOnANodeWithoutAManager(t *testing.T) {
 		_, err := f.cluster.Node("program").Spawn(f.Context(), "math", endpoints...)
 		f.cluster.check(err)
 		run, err := f.Queue(f.as("alice"), "math", job.Spec{Endpoint: "count", Arg: []byte("2"), Unattended: Forever})
-		if f.cluster.check(err); f.verdict(run) != "ok" {
+		f.cluster.check(err)
+		if f.verdict(run) != "ok" {
 			f.Errorf("the run is %q", f.verdict(run))
 		}
 	})

@@ -119,7 +119,8 @@ func (c Client) queueThroughNode(ctx context.Context, name string, spec job.Spec
 			return false
 		}
 		run, err = queueRun.Call(calling, manager.WithLateMessages(), s)
-		if plain := s; job.IsBadArgument(err) && s.Spec.Repeats != (identity.UUID{}) { // The manager is of an earlier release.
+		if job.IsBadArgument(err) && s.Spec.Repeats != (identity.UUID{}) { // The manager is of an earlier release.
+			plain := s
 			plain.Spec.Repeats = identity.UUID{}
 			run, err = queueRun.Call(c.Node.As(ctx, me.Name, identity.New()), manager.WithLateMessages(), plain)
 		}

@@ -152,7 +152,8 @@ func (m *Manager) exchange(ctx context.Context, q *queue.Client) bool {
 		}
 	}
 	m.mu.Lock()
-	if m.endFlight(f, err != nil); err != nil {
+	m.endFlight(f, err != nil)
+	if err != nil {
 		m.reportEnded()
 	}
 	m.mu.Unlock()

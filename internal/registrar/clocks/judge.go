@@ -53,7 +53,8 @@ func judge(readings []reading) Report {
 		}
 	}
 	advice := "set it right, for example with NTP"
-	if report.Offset = self.aheadOf(reference); 2*len(majority) <= len(readings) {
+	report.Offset = self.aheadOf(reference)
+	if 2*len(majority) <= len(readings) {
 		majority, advice = []string{reference.name}, "no majority shows which one is wrong, so check each"
 		for _, r := range readings {
 			if d := self.aheadOf(r); math.Abs(d) > math.Abs(report.Offset) {

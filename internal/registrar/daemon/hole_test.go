@@ -102,7 +102,8 @@ func TestRegistrar_answersOverABlackHole(t *testing.T) {
 		}
 		_ = resp.Body.Close()
 		took := time.Since(before)
-		if longest = max(longest, took); took > time.Second {
+		longest = max(longest, took)
+		if took > time.Second {
 			late++
 		}
 		if time.Since(begin) > 20*time.Second {

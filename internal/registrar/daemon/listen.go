@@ -27,7 +27,8 @@ func (r *registrar) startBroker(ctx context.Context) (*broker.Broker, error) {
 	if ip, err := netip.ParseAddr(host); err != nil || !ip.IsLoopback() {
 		cfg.Advertise = r.cfg.Advertise
 	}
-	if addr := net.JoinHostPort(host, strconv.Itoa(cfg.ClusterPort)); cfg.ClusterPort != 0 {
+	if cfg.ClusterPort != 0 {
+		addr := net.JoinHostPort(host, strconv.Itoa(cfg.ClusterPort))
 		if err := checkFree(addr, "tcp"); err != nil {
 			return nil, &ListenError{PortNATSCluster, addr, err}
 		}

@@ -71,7 +71,8 @@ func TestRegistrar_rollingRestartLosesNoContext(t *testing.T) {
 	close(over)
 	task.Wait()
 	for _, r := range ready {
-		if c := client(t, r); !knows(t, r, "counter") {
+		c := client(t, r)
+		if !knows(t, r, "counter") {
 			nodes, err := c.Nodes(t.Context())
 			t.Errorf("%s does not know the actor any more: %+v, %v", r.Name, nodes, err)
 		}

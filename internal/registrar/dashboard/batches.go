@@ -123,7 +123,8 @@ func (d *Dashboard) ownBatches(ctx context.Context, id, owner string) (ids []ide
 	for q := (journal.RunQuery{By: owner, Limit: scanPage}); ctx.Err() == nil && len(ids) < 2; {
 		page := d.cfg.History.Scan(q)
 		for _, run := range page.Runs {
-			if q.Before = run.ID; run.Batch != (identity.UUID{}) && endsWith(run.Batch, id) && !slices.Contains(ids, run.Batch) {
+			q.Before = run.ID
+			if run.Batch != (identity.UUID{}) && endsWith(run.Batch, id) && !slices.Contains(ids, run.Batch) {
 				ids = append(ids, run.Batch)
 			}
 		}
@@ -176,7 +177,8 @@ func (d *Dashboard) showBatch(r *http.Request, u user) (batchDetails, error) {
 		}
 		return details, nil
 	})
-	if details.Counting = isCounting; isCounting {
+	details.Counting = isCounting
+	if isCounting {
 		details.LeftSeconds = 0
 	}
 	return details, err

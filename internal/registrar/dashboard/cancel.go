@@ -139,7 +139,8 @@ func (d *Dashboard) aim(ctx context.Context, c *Cancel, id string, u user) (err 
 	if !journal.IsID(id) {
 		return notFound("%.40q is not an id", id)
 	}
-	if c.ID = id; u.sees != "" && !parseID(id, new(identity.UUID)) {
+	c.ID = id
+	if u.sees != "" && !parseID(id, new(identity.UUID)) {
 		c.ID, err = d.wholeID(ctx, id, u)
 	}
 	return err

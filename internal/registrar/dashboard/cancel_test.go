@@ -157,7 +157,8 @@ func TestCancel_byTheAPI(t *testing.T) {
 			t.Fatal(err)
 		}
 		text, _ := io.ReadAll(resp.Body)
-		if _ = resp.Body.Close(); resp.StatusCode != status {
+		_ = resp.Body.Close()
+		if resp.StatusCode != status {
 			t.Errorf("%s, want %d: %s", resp.Status, status, text)
 		}
 	}

@@ -53,7 +53,8 @@ func (o *office) play(ctx context.Context, c *cluster.Child[cluster.None, cluste
 	case s.Fail != "":
 		return "", keyError{errors.New(s.Fail)}
 	case s.Wait:
-		if <-ctx.Done(); s.Slow {
+		<-ctx.Done()
+		if s.Slow {
 			<-o.Context().Done()
 		}
 		return "", context.Cause(ctx)

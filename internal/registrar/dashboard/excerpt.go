@@ -68,7 +68,8 @@ func (e *excerpt) add(f runs.Frame) error {
 		whole := wholeCharacters(text[:maxExcerpt])
 		text = fmt.Appendf(text[:whole:whole], " … [the saved log has %d more bytes here]\n", len(text)-whole)
 	}
-	if e.After.seq = f.Seq; len(text) > 0 {
+	e.After.seq = f.Seq
+	if len(text) > 0 {
 		e.put(piece{f.Seq, kindNames[f.Kind], strings.ToValidUTF8(string(text), "\uFFFD")})
 	}
 	return nil

@@ -21,7 +21,8 @@ func TestExcerpt_keepsCharactersWhole(t *testing.T) {
 			}
 			after, _ := json.Marshal(e.After)
 			at, err := parsePosition(strings.Trim(string(after), `"`))
-			if e = (excerpt{After: at}); err != nil {
+			e = (excerpt{After: at})
+			if err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -32,7 +33,8 @@ func TestExcerpt_keepsCharactersWhole(t *testing.T) {
 			}
 		}
 		e.finish(false)
-		if collect(); got["stdout"] != "aé語😀\uFFFD\uFFFD" || got["stderr"] != got["stdout"] {
+		collect()
+		if got["stdout"] != "aé語😀\uFFFD\uFFFD" || got["stderr"] != got["stdout"] {
 			t.Errorf("with %d frames in an answer: %q", each, got)
 		}
 	}

@@ -59,7 +59,8 @@ func (f *failures) add(run *journal.Run, typeOf func(pattern string) string) {
 	case message != messageOf(&g.Runs[0]): // Otherwise the group shows its numbers.
 		g.Error = title(key.kind, key.pattern)
 	}
-	if g.Count++; len(g.Runs) < maxExamples {
+	g.Count++
+	if len(g.Runs) < maxExamples {
 		g.Runs = append(g.Runs, *run)
 	}
 }

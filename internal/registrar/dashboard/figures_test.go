@@ -31,7 +31,8 @@ func TestLongRoutes_countAndSearchALargeBatch(t *testing.T) {
 		if i%10 == 0 {
 			run.State, run.Reason = journal.RunFailed, fmt.Sprintf("player@one: no frame %d in /in/clip-%d.mov", i, i)
 		}
-		if o.node.Journal().Report(journal.RunRecord{Run: run}); i%1000 == 999 || i == total-1 {
+		o.node.Journal().Report(journal.RunRecord{Run: run})
+		if i%1000 == 999 || i == total-1 {
 			o.until("the reports", func() bool { return o.node.Journal().AwaitReports(t.Context()) == nil })
 		}
 	}

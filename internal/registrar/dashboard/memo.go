@@ -115,7 +115,8 @@ func (m *memo) run(e *entry, s *search, find func(context.Context) (any, error))
 	s.fresh = time.Now().Add(min(max(minFresh, restFactor*time.Since(begun)), maxStale))
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if e.last, e.next = s, nil; s.err != nil {
+	e.last, e.next = s, nil
+	if s.err != nil {
 		e.last = nil
 	}
 	close(s.done)

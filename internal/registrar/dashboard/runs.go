@@ -103,7 +103,8 @@ func (d *Dashboard) searchRuns(f *runFilter) runList {
 			searched++
 			isFull := len(list.Runs) == f.query.Limit
 			if (isFull || searched == maxSearched || typed == maxTyped) && (page.More || i+1 < len(page.Runs)) {
-				if list.Next = run.ID; !isFull {
+				list.Next = run.ID
+				if !isFull {
 					list.Searched = searched
 				}
 				return list
@@ -112,7 +113,8 @@ func (d *Dashboard) searchRuns(f *runFilter) runList {
 		if !page.More || len(page.Runs) == 0 {
 			return list
 		}
-		if q.Before = page.Runs[len(page.Runs)-1].ID; isSearch {
+		q.Before = page.Runs[len(page.Runs)-1].ID
+		if isSearch {
 			q.Limit, read = scanPage, d.cfg.History.Scan
 		}
 	}

@@ -78,7 +78,8 @@ func (p *polled) expect(t *testing.T, after, want string) (next string, news hap
 	}
 	var types []string
 	for _, m := range answer.Messages {
-		if types = append(types, m.Type); m.Type == eventHappened {
+		types = append(types, m.Type)
+		if m.Type == eventHappened {
 			news = m.Data
 		}
 	}

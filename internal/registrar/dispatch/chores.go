@@ -83,7 +83,8 @@ func (s *session) checkHeld(ctx context.Context) error {
 		s.chores.held = s.order.List(func(k *order.Kind) bool { return k.Held })
 	}
 	ids := s.chores.held[:min(len(s.chores.held), roundRuns)]
-	if s.chores.held = s.chores.held[len(ids):]; len(ids) == 0 {
+	s.chores.held = s.chores.held[len(ids):]
+	if len(ids) == 0 {
 		return nil
 	}
 	entries, err := s.term.Get(ctx, ids, false)

@@ -243,7 +243,8 @@ func (s *session) sweep(calls []*call) {
 		}
 		c.answer.Count, c.answer.More, w.count = w.count, len(w.ids) > 0 || s.isEnding(w), 0
 		c.answer.Ended, w.changed = w.changed, nil
-		if w.touched, s.mustShow = s.now, true; !c.answer.More {
+		w.touched, s.mustShow = s.now, true
+		if !c.answer.More {
 			w.key = nil
 		}
 	}

@@ -83,7 +83,8 @@ func TestBackup_saysThatRecordsAreLost(t *testing.T) {
 		if b, err := store.CheckBackup(&backup); err != nil || b.Lost != 1 {
 			w.Errorf("the backup is %+v; %v", b, err)
 		}
-		if w.check(r.store.Write(w.Context(), []*store.Entry{e})); r.BackupDoubt() != "" {
+		w.check(r.store.Write(w.Context(), []*store.Entry{e}))
+		if r.BackupDoubt() != "" {
 			w.Errorf("after the run was mended, its doubt is %q", r.BackupDoubt())
 		}
 	})

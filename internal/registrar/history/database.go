@@ -44,7 +44,8 @@ func (h *History) compareStores() {
 		group := h.cfg.Group()
 		switch err := h.compareWithOldest(group, &alike); {
 		case err == nil:
-			if mismatches = 0; group.IsReady {
+			mismatches = 0
+			if group.IsReady {
 				h.allowDecisions()
 				pause = watchEvery
 			}
@@ -79,7 +80,8 @@ func (h *History) compareWithOldest(group Group, alike *Registrar) error {
 		}
 		ctx, stop := context.WithTimeout(h.done, longWait)
 		answer, err := h.cfg.Bus.Request(ctx, h.subject(r.ID), store.Marshal(peerQuestion{}))
-		if stop(); err != nil {
+		stop()
+		if err != nil {
 			continue
 		}
 		var origin string

@@ -164,7 +164,8 @@ func TestDatabase_B2_theYoungerOfTwoStoresFails(t *testing.T) {
 				failed := make(chan error, 1)
 				failures[name] = failed
 				w.configure = func(cfg *Config) {
-					if cfg.Fail = func(err error) { failed <- err }; origin != none {
+					cfg.Fail = func(err error) { failed <- err }
+					if origin != none {
 						cfg.Database = &flakyDatabase{file: file{store.Open(store.Config{})}, origin: origin}
 					}
 				}

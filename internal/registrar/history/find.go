@@ -107,7 +107,8 @@ func (s *search) read() {
 	}
 	s.found = combine(own, s.others.answers, s.q.Limit, s.store.Head, s.census.selector(&s.q))
 	s.keepEnds(own.Entries, s.Entries)
-	if s.Doubt = s.stale; s.More && len(s.Entries) == 0 { // The next page would have no place to begin.
+	s.Doubt = s.stale
+	if s.More && len(s.Entries) == 0 { // The next page would have no place to begin.
 		s.Doubt = cmp.Or(s.Doubt, "the registrars are still copying from each other")
 	}
 }
@@ -117,7 +118,8 @@ func (s *search) read() {
 func (s *search) readDatabase() {
 	if s.stale == "" {
 		entries, more, err := s.database.Runs(s.done, s.q, s.census.selector(&s.q))
-		if s.stale = s.doubtOf(err); err == nil {
+		s.stale = s.doubtOf(err)
+		if err == nil {
 			s.found = s.coverage(s.q)
 			s.Entries, s.More = entries, more
 			return

@@ -210,7 +210,8 @@ func TestPage_saysThatItIsCatchingUp(t *testing.T) {
 		w.memory.SetFault(source.bus, r.bus, transport.Fault{Delay: 100 * time.Millisecond})
 		source.bus.Release()
 		for r.Ready() == nil {
-			if w.pass(10 * time.Millisecond); r.peers.state().isCurrent {
+			w.pass(10 * time.Millisecond)
+			if r.peers.state().isCurrent {
 				w.Fatal("it was ready all the time")
 			}
 		}

@@ -95,7 +95,8 @@ func (w *world) withStale(r []*registrar) (ended, old *store.Entry) {
 	end.Record.Run.State = journal.RunOK
 	w.check(term.Commit(w.Context(), entries(end), nil))
 	term.Close()
-	if w.pass(125 * time.Second); r[0].store.Get(ended.ID()) != nil || r[1].store.Get(ended.ID()) != nil {
+	w.pass(125 * time.Second)
+	if r[0].store.Get(ended.ID()) != nil || r[1].store.Get(ended.ID()) != nil {
 		w.Fatal("the end has not expired")
 	}
 	return ended, old

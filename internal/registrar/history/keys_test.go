@@ -55,7 +55,8 @@ func TestClaimKey_K2_hasOneWinner(t *testing.T) {
 							}
 						})
 					}
-					if claims.Wait(); winners.Load() > 1 {
+					claims.Wait()
+					if winners.Load() > 1 {
 						w.Fatalf("%d claims of one key have won", winners.Load())
 					}
 					started += int(winners.Load())

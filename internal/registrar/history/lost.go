@@ -110,7 +110,8 @@ func (h *History) watch(c census) (busy map[identity.UUID]bool, offered []*store
 			watched[id.UUID] = n.ringAddr
 		}
 	}
-	if h.deaths.watched = watched; h.cfg.Witness != nil {
+	h.deaths.watched = watched
+	if h.cfg.Witness != nil {
 		h.cfg.Witness.Watch(maps.Clone(watched))
 	}
 	return busy, offered, err
@@ -136,7 +137,8 @@ func (h *History) readBusy() (busy map[identity.UUID]bool, offered []*store.Entr
 func (h *History) findDeaths(c census, busy map[identity.UUID]bool) {
 	t, listed := &h.deaths, make(map[identity.UUID]bool)
 	for id, n := range c.nodes {
-		if listed[id.UUID] = true; !n.isSilent {
+		listed[id.UUID] = true
+		if !n.isSilent {
 			delete(busy, id.UUID)
 		}
 	}
@@ -177,7 +179,8 @@ func (h *History) loseRunsOf(node identity.UUID, d death) (lost int, err error) 
 			return lost, err
 		}
 		n, err := h.declareLost(open, d.awaitAll, func(r *journal.Run) {
-			switch r.Reason = fmt.Sprintf("its node %v %s", r.Node, d.how); {
+			r.Reason = fmt.Sprintf("its node %v %s", r.Node, d.how)
+			switch {
 			case r.State != journal.RunQueued:
 			case r.To == identity.NodeID{}:
 				r.Reason = "never begun: " + r.Reason
@@ -185,7 +188,8 @@ func (h *History) loseRunsOf(node identity.UUID, d death) (lost int, err error) 
 				r.Reason += "; the run may have begun"
 			}
 		})
-		if lost += n; err != nil {
+		lost += n
+		if err != nil {
 			return lost, err
 		}
 		if n == 0 {
@@ -202,7 +206,8 @@ func (h *History) settleOffers(c census, offered []*store.Entry) {
 	h.deaths.offers = make(map[identity.UUID]uint32)
 	var stuck []*store.Entry // Nearly all offers are settled within a moment.
 	for _, e := range offered {
-		if h.deaths.offers[e.ID()] = e.Version(); last[e.ID()] == e.Version() {
+		h.deaths.offers[e.ID()] = e.Version()
+		if last[e.ID()] == e.Version() {
 			stuck = append(stuck, e)
 		}
 	}

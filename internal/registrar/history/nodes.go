@@ -138,7 +138,8 @@ func (h *History) ask(id identity.NodeID, q journal.RunQuery, ids []identity.UUI
 	defer stop()
 	answer, err := h.collector.RunsOf(ctx, id.UUID, q, ids)
 	h.nodes.change(id, func(n *node) {
-		if n.waiting, n.isSilent = max(n.waiting-1, 0), err != nil; err == nil {
+		n.waiting, n.isSilent = max(n.waiting-1, 0), err != nil
+		if err == nil {
 			n.awaited, n.answered, n.keeps, n.reports = time.Now(), true, n.keeps || answer.Keeps, answer.Reports
 			n.confirms, n.takes = answer.Confirms, answer.Takes || n.takes && !answer.Keeps
 			h.noteRingAddr(n, answer.RingAddr)

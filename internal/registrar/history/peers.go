@@ -85,7 +85,8 @@ func (h *History) describe() found {
 func (h *History) describeFor(q journal.RunQuery) found {
 	f, isDamaged := h.describe(), false
 	f.Oldest, f.Reach, isDamaged = h.store.Covers(q)
-	if f.Reach = max(f.Reach, 1); isDamaged {
+	f.Reach = max(f.Reach, 1)
+	if isDamaged {
 		f.Doubt = cmp.Or(f.Doubt, "registrar "+h.cfg.Self.Name+" has a damaged record that belongs in this answer")
 	}
 	return f
@@ -181,10 +182,12 @@ func (h *History) copyFromPeers() {
 		}
 		more := h.copyRound(group, peers, &state)
 		h.peers.set(state)
-		if h.terms.Wake(); state.isCaughtUp {
+		h.terms.Wake()
+		if state.isCaughtUp {
 			h.terms.Warn()
 		}
-		switch pause = copyEvery; {
+		pause = copyEvery
+		switch {
 		case more:
 			pause = 0
 		case !state.isCurrent:
@@ -237,7 +240,8 @@ type turn struct {
 func (h *History) copyFrom(r Registrar, p *peer, lacksMuch func()) turn {
 	for end := time.Now().Add(copyTurn); time.Now().Before(end); {
 		page, err := h.askPeer(h.done, r, peerQuestion{Changes: &p.cursor}, longWait)
-		if p.isUnserved = errors.Is(err, fault.ErrUnreachable); err != nil {
+		p.isUnserved = errors.Is(err, fault.ErrUnreachable)
+		if err != nil {
 			p.failingSince = cmp.Or(p.failingSince, time.Now())
 			return turn{}
 		}
@@ -266,7 +270,8 @@ func (h *History) copyFrom(r Registrar, p *peer, lacksMuch func()) turn {
 		if err != nil {
 			return turn{isBehind: h.store.Status().Failure != nil}
 		}
-		if p.cursor = page.Next; !page.More {
+		p.cursor = page.Next
+		if !page.More {
 			p.isCopied, p.copied = true, page.Next
 			h.mend(r, p, page.isGood())
 			return turn{isSource: page.isGood()}
@@ -364,7 +369,8 @@ func (h *History) askPeer(ctx context.Context, r Registrar, q peerQuestion, wait
 	if err == nil {
 		err = store.Unmarshal(answer, &f)
 	}
-	if f.from = r; f.Reach > 0 { // The clock of r may be wrong.
+	f.from = r
+	if f.Reach > 0 { // The clock of r may be wrong.
 		f.Oldest = time.Now().Add(-f.Reach).Truncate(time.Millisecond).Add(time.Millisecond)
 	}
 	// A later release may have further kinds of entries.

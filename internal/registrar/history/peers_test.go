@@ -116,7 +116,8 @@ func TestCopy_datesTheEntriesOfAnEarlierRelease(t *testing.T) {
 		w.pass(copyEvery / 2)
 		fetched.Record.Key, entries = journal.Hash{3}, append(entries, fetched)
 		r.fetchFromPeers(fetched.ID().String())
-		if w.pass(time.Millisecond); r.store.Get(fetched.ID()) == nil || r.Holder(journal.Hash{3}) != nil {
+		w.pass(time.Millisecond)
+		if r.store.Get(fetched.ID()) == nil || r.Holder(journal.Hash{3}) != nil {
 			w.Errorf("it has fetched %+v", r.store.Get(fetched.ID()))
 		}
 	})
@@ -144,7 +145,8 @@ func TestCopy_spreadsNoDamage(t *testing.T) {
 	inWorld(t, func(w *world) {
 		r0, e := w.withDamagedResult()
 		r1 := w.registrar("r1", "")
-		if w.pass(3 * time.Second); r1.store.Get(e.ID()) != nil {
+		w.pass(3 * time.Second)
+		if r1.store.Get(e.ID()) != nil {
 			w.Fatalf("it has copied %+v", r1.store.Get(e.ID()).Record)
 		}
 		w.check(r0.store.Write(w.Context(), []*store.Entry{e}))

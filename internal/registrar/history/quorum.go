@@ -45,7 +45,8 @@ func (h *History) consult(q peerQuestion, isSound bool, suffices func(*consultat
 		group := h.cfg.Group()
 		state.others, state.voters = group.Others, max(group.Size, len(group.Others)+1)
 	}
-	if c.voters = state.voters; isSound {
+	c.voters = state.voters
+	if isSound {
 		c.sound++
 	}
 	if suffices(&c) {
@@ -66,7 +67,8 @@ func (h *History) consult(q peerQuestion, isSound bool, suffices func(*consultat
 			facts(f.Later)
 			mu.Lock()
 			defer mu.Unlock()
-			if c.answers = append(c.answers, f); f.isGood() {
+			c.answers = append(c.answers, f)
+			if f.isGood() {
 				c.sound++
 			}
 			if suffices(&c) {

@@ -152,7 +152,8 @@ func (f *fleet) count(what string, span time.Duration, limit int, do func()) {
 	time.Sleep(span)
 	synctest.Wait()
 	n := int(f.others.Load() - before)
-	if f.Logf("%6d %s", n, what); n > limit {
+	f.Logf("%6d %s", n, what)
+	if n > limit {
 		f.Errorf("%s: %d messages, want at most %d", what, n, limit)
 	}
 }

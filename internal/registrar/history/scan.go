@@ -14,7 +14,8 @@ func (h *History) Scan(q journal.RunQuery) journal.RunList {
 	entries, more, err := h.entries.Runs(h.done, q, c.selector(&q))
 	list := journal.RunList{Runs: make([]journal.Run, len(entries)), More: more, Doubt: cmp.Or(h.doubtOf(err), f.Doubt), Oldest: f.Oldest.UTC(), Trimmed: f.Trimmed}
 	for i, e := range entries {
-		if list.Runs[i] = c.judge(e); !q.Private {
+		list.Runs[i] = c.judge(e)
+		if !q.Private {
 			list.Runs[i].Summary = ""
 		}
 	}

@@ -149,7 +149,8 @@ func TestTerm_losesNoDecisionAmongRivals(t *testing.T) {
 			})
 		}
 		rivals.Wait()
-		if slices.Sort(moves); len(slices.Compact(slices.Clone(moves))) != 30 {
+		slices.Sort(moves)
+		if len(slices.Compact(slices.Clone(moves))) != 30 {
 			w.Errorf("the committed moves are %v, want 30 different ones", moves)
 		}
 	})
@@ -178,7 +179,8 @@ func TestQueue_givesOutNoRestoredRunBeforeItsRelease(t *testing.T) {
 			})
 			return a
 		}
-		if awaitHeld(2); len(take().Assigned) > 0 {
+		awaitHeld(2)
+		if len(take().Assigned) > 0 {
 			w.Error("a node gets a run that is on hold")
 		}
 		end := ran.Record.Run // Its node still knows that it has run.
@@ -205,7 +207,8 @@ func TestClaimKey_hasOneWinnerUntilThatReleasesIt(t *testing.T) {
 					}
 				})
 			}
-			if claiming.Wait(); winners.Load() > 1 {
+			claiming.Wait()
+			if winners.Load() > 1 {
 				w.Errorf("%d claims of a key have won", winners.Load())
 			}
 		}

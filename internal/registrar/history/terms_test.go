@@ -224,7 +224,8 @@ func TestLead_E7_passesOnTheDecisionsBeforeTheLastRound(t *testing.T) {
 		<-term.Done()
 		term.Close()
 		w.join(r[0], r[2])
-		if w.lead(r[0]); nodeOf(r[2].store.Get(run.ID())) != "a" {
+		w.lead(r[0])
+		if nodeOf(r[2].store.Get(run.ID())) != "a" {
 			t.Errorf("the new follower has the run at %q", nodeOf(r[2].store.Get(run.ID())))
 		}
 	})
@@ -308,7 +309,8 @@ func TestCommit_E1_countsOnlyWhatIsOnDisk(t *testing.T) {
 			result := make(chan error, 1)
 			var committing sync.WaitGroup
 			committing.Go(func() { result <- term.Commit(w.Context(), entries(waitingRun()), nil) })
-			if w.pass(10 * time.Second); len(result) > 0 {
+			w.pass(10 * time.Second)
+			if len(result) > 0 {
 				t.Error("Commit returns before the disks have written")
 			}
 			for _, release := range releases {
@@ -333,9 +335,13 @@ func TestLead_E6_isNotHeldUpByACandidateThatHearsNothing(t *testing.T) {
 		defer deaf.Wait()
 		deaf.Go(func() { w.tryLead(r[0], 20*time.Second) })
 		w.pass(5 * time.Second)
-		if term := w.tryLead(r[1], 5*time.Second); term == nil {
+		term := w.tryLead(r[1], 5*time.Second)
+		if term == nil {
 			t.Error("the others elect nobody")
-		} else if w.pass(20 * time.Second); isOver(term) {
+			return
+		}
+		w.pass(20 * time.Second)
+		if isOver(term) {
 			t.Error("the candidate has ended their term")
 		}
 	})
@@ -362,7 +368,8 @@ func TestTerm_endsIfNobodyReadsChanged(t *testing.T) {
 		term := w.lead(r[0])
 		r[0].terms.Copied(slices.Repeat(entries(waitingRun()), cap(term.Changed())))
 		wasOver := isOver(term)
-		if r[0].terms.Copied(entries(waitingRun())); wasOver || !isOver(term) {
+		r[0].terms.Copied(entries(waitingRun()))
+		if wasOver || !isOver(term) {
 			t.Errorf("the term is over when Changed is full: %v, and when it overflows: %v", wasOver, isOver(term))
 		}
 	})

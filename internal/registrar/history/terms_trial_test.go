@@ -45,7 +45,8 @@ func (c *contest) see(e *store.Entry) {
 	if node, ok := c.seen[move{r.ID, r.Moves}]; ok && node != r.Node.UUID || e.Restored || e.Waiting == nil {
 		c.Errorf("move %d of run %v has two nodes, is on hold (%v), or lacks its request (%v)", r.Moves, r.ID, e.Restored, e.Waiting)
 	}
-	if c.seen[move{r.ID, r.Moves}] = r.Node.UUID; r.Moves > 0 {
+	c.seen[move{r.ID, r.Moves}] = r.Node.UUID
+	if r.Moves > 0 {
 		c.committed[r.ID] = max(c.committed[r.ID], r.Moves)
 	}
 }
@@ -102,7 +103,8 @@ func (c *contest) dispatch(ctx context.Context, term dispatch.Term, random *rand
 		}
 		last, err := term.Get(ctx, ids[max(len(ids)-3, 0):], true)
 		for _, e := range last {
-			if c.see(e); random.IntN(2) == 0 {
+			c.see(e)
+			if random.IntN(2) == 0 {
 				decisions = append(decisions, moved(e, "node"))
 			}
 		}

@@ -284,7 +284,8 @@ func TestKeepCancels_H6_reachTheNodeWithItsNextReceipt(t *testing.T) {
 		w.setAlive(work, true)
 		w.pass(3 * time.Second)
 		work.taken()
-		if w.check(work.Confirm(w.Context())); len(work.taken()) > 0 {
+		w.check(work.Confirm(w.Context()))
+		if len(work.taken()) > 0 {
 			w.Error("the cancel is still kept after its delivery")
 		}
 	})

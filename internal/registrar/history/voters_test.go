@@ -39,7 +39,8 @@ func (w *world) regroup(change func(*Group)) {
 func unserved(hasVersion bool) func(*Group) {
 	other := Registrar{Name: "unserved", ID: identity.New()}
 	return func(g *Group) {
-		if g.Others = append(g.Others, other); !hasVersion {
+		g.Others = append(g.Others, other)
+		if !hasVersion {
 			g.Unversioned = append(g.Unversioned, other.ID)
 		}
 	}
@@ -64,7 +65,8 @@ func TestLead_E14_countsRegistrarsThatHaveStoppedInOrder(t *testing.T) {
 			t.Fatal("one of three leads alone")
 		}
 		problem := fmt.Sprint(r[0].Status().Problem)
-		if r[0].stop(); !strings.Contains(problem, "--voters 1") || strings.Count(log.String(), problem) != 1 {
+		r[0].stop()
+		if !strings.Contains(problem, "--voters 1") || strings.Count(log.String(), problem) != 1 {
 			t.Errorf("the problem is %q, and the log has %s", problem, &log)
 		}
 
@@ -84,7 +86,8 @@ func TestLead_E14_holdsNothingInRollingUpdates(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inGroup(t, 0, func(w *world, _ []*registrar) {
 				w.regroup(func(g *Group) {
-					if g.IsSet = c.isSet; c.isSet {
+					g.IsSet = c.isSet
+					if c.isSet {
 						g.Size = 3
 					}
 				})
@@ -111,7 +114,8 @@ func TestLead_E14_holdsNothingInRollingUpdates(t *testing.T) {
 					} else {
 						r[i] = w.registrar(fmt.Sprint("new", i), "")
 					}
-					if leadAt(r[i]); c.surges {
+					leadAt(r[i])
+					if c.surges {
 						old.stop()
 						leadAt(r[i])
 					}
@@ -176,7 +180,8 @@ func TestHasOldPeer_needsARegistrarWithoutAVersion(t *testing.T) {
 		for _, hasVersion := range []bool{true, false} {
 			w.regroup(unserved(hasVersion))
 			r := w.registrar("r0", "")
-			if w.pass(5 * time.Second); r.hasOldPeer() == hasVersion || (r.peers.state().voters == 2) != hasVersion {
+			w.pass(5 * time.Second)
+			if r.hasOldPeer() == hasVersion || (r.peers.state().voters == 2) != hasVersion {
 				t.Errorf("with a version: %v, old: %v, voters on keys: %d", hasVersion, r.hasOldPeer(), r.peers.state().voters)
 			}
 		}

@@ -72,7 +72,8 @@ func TestVote_K3_countsOnlyWhatIsOnDisk(t *testing.T) {
 				w.ruin(dir)
 				w.check(os.RemoveAll(dir)) // It cannot make a new file either.
 			}
-			if release(); w.isInFavor(c, votes) == fails {
+			release()
+			if w.isInFavor(c, votes) == fails {
 				w.Errorf("the write has failed: %v; the vote is in favor: %v", fails, fails)
 			}
 		}
@@ -88,7 +89,8 @@ func TestAddReport_K9_confirmsOnlyWhatIsOnDisk(t *testing.T) {
 			release, confirmed := w.holdWriter(r), make(chan struct{}, 1)
 			report := &journal.Report{Records: []journal.RunRecord{{Run: journal.Run{ID: identity.New(), State: journal.RunOK}}}}
 			r.AddReport(identity.NodeID{Name: "work", UUID: identity.New()}, report, func() { confirmed <- struct{}{} })
-			if w.pass(0); len(confirmed) > 0 {
+			w.pass(0)
+			if len(confirmed) > 0 {
 				w.Error("it confirms a report that is only in memory")
 			}
 			if fails {
@@ -96,7 +98,8 @@ func TestAddReport_K9_confirmsOnlyWhatIsOnDisk(t *testing.T) {
 				w.check(os.RemoveAll(dir)) // It cannot make a new file either.
 			}
 			release()
-			if w.pass(0); (len(confirmed) > 0) == fails {
+			w.pass(0)
+			if (len(confirmed) > 0) == fails {
 				w.Errorf("the write has failed: %v; the report is confirmed: %v", fails, fails)
 			}
 		}

@@ -69,7 +69,8 @@ func (s *Server) getBackup(ctx context.Context, in *backupInput) (*huma.StreamRe
 	return &huma.StreamResponse{Body: func(hctx huma.Context) {
 		defer func() { <-s.backups }()
 		r, w := humago.Unwrap(hctx)
-		if w.Header().Set("Content-Type", backupType); r.Method == http.MethodHead {
+		w.Header().Set("Content-Type", backupType)
+		if r.Method == http.MethodHead {
 			return
 		}
 		web.SetWriteTimeout(r, backupTimeout)

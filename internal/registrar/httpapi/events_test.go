@@ -141,7 +141,8 @@ func TestEvents_areStreamedAndResumed(t *testing.T) {
 				t.Fatal(err)
 			}
 			kinds = append(kinds, string(e.Kind))
-			if last = e.Index; string(e.Kind) == until {
+			last = e.Index
+			if string(e.Kind) == until {
 				return kinds, last
 			}
 		}

@@ -108,7 +108,8 @@ func TestListCancels_findsThoseOfOlderRuns(t *testing.T) {
 	}
 	s, x := &Server{cfg: Config{Runs: history}}, new(journal.Explanation)
 	all, _ := s.readBatch(batch)
-	if s.listCancels(x, all); len(x.Cancels) != 2 || x.Cancels[0].Canceller.Name != "ann" || x.Cancels[1].Runs != maxBatchRuns {
+	s.listCancels(x, all)
+	if len(x.Cancels) != 2 || x.Cancels[0].Canceller.Name != "ann" || x.Cancels[1].Runs != maxBatchRuns {
 		t.Errorf("got %+v", x.Cancels)
 	}
 }

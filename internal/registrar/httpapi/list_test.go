@@ -52,7 +52,8 @@ func TestQuery_pagesHoldEveryActorOnce(t *testing.T) {
 					t.Fatalf("%+v: page of %d, %v", q, len(page), err)
 				}
 				got = append(got, page...)
-				if q.Cursor = next; next == "" {
+				q.Cursor = next
+				if next == "" {
 					break
 				}
 			}

@@ -36,7 +36,8 @@ func sumUp(pools []journal.Pool) (names []PoolName) {
 			if p.Down {
 				sum.Down++
 			}
-			if waiting += p.Share; p.Share == 0 { // Older nodes do not report Share.
+			waiting += p.Share
+			if p.Share == 0 { // Older nodes do not report Share.
 				waiting += float64(p.Waiting)
 			}
 		}

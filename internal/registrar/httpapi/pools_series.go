@@ -51,7 +51,8 @@ func (s *poolSeries) add(now time.Time, pools []NamedPool) {
 	for name, n := range s.names {
 		// Points from the future are left after the clock was set back.
 		n.points = slices.DeleteFunc(n.points, func(p point) bool { return p.isExpired(now) || p.at >= now.Unix() })
-		if n.usedAt = min(n.usedAt, now.Unix()-1); len(n.points) == 0 {
+		n.usedAt = min(n.usedAt, now.Unix()-1)
+		if len(n.points) == 0 {
 			delete(s.names, name)
 		}
 	}

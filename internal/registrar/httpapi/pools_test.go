@@ -187,7 +187,8 @@ func TestPoolWatch_sharesAnswersForASecond(t *testing.T) {
 			f.watch.shared(name, describe)
 		}
 		time.Sleep(censusAge)
-		if f.watch.shared("a", describe); calls != 3 {
+		f.watch.shared("a", describe)
+		if calls != 3 {
 			t.Errorf("%d surveys, want 3", calls)
 		}
 	})

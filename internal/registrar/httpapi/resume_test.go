@@ -78,7 +78,8 @@ func TestWatch_heartbeatsCarryTheIndex(t *testing.T) {
 	_, lines := w.open()
 	for lines.Scan() && !strings.HasPrefix(lines.Text(), ": heartbeat") {
 	}
-	if lines.Scan(); lines.Text() != "id: "+want {
+	lines.Scan()
+	if lines.Text() != "id: "+want {
 		t.Errorf("after a heartbeat comes %q, %v, want the index %s", lines.Text(), lines.Err(), want)
 	}
 }

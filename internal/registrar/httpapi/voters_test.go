@@ -29,7 +29,8 @@ func TestVoters_aProblemShowsInHealthAndMetrics(t *testing.T) {
 			t.Errorf("the status has %q", got)
 		}
 		metrics := httptest.NewRecorder()
-		if newMetrics(s).handler.ServeHTTP(metrics, httptest.NewRequest("GET", "/metrics", nil)); !strings.Contains(metrics.Body.String(), want[1]) {
+		newMetrics(s).handler.ServeHTTP(metrics, httptest.NewRequest("GET", "/metrics", nil))
+		if !strings.Contains(metrics.Body.String(), want[1]) {
 			t.Errorf("/metrics lacks %q", want[1])
 		}
 	}

@@ -48,7 +48,8 @@ const maxChunkedRead = 64 << 10
 // Read implements [io.Reader]. It returns io.EOF only at the end of a complete body. Other errors are a [*Problem].
 func (b *Body) Read(buf []byte) (int, error) {
 	if b.total >= b.goal {
-		if b.left, b.goal = b.pace.Pause, b.total+1; b.pace.Step != nil {
+		b.left, b.goal = b.pace.Pause, b.total+1
+		if b.pace.Step != nil {
 			b.goal = b.total + b.pace.Step(b.total)
 		}
 	}
@@ -136,7 +137,8 @@ func (b *Body) Within(ctx context.Context, read func() error) error {
 	if unwatch() {
 		return err
 	}
-	if <-done; b.stopped {
+	<-done
+	if b.stopped {
 		b.w.Header().Set("Connection", "close")
 	}
 	// net/http ends the context of the request when a read fails. The error of that read says more.

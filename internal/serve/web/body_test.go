@@ -64,7 +64,8 @@ func TestGuard_lateInformationalStatusHasTime(t *testing.T) {
 		a := &timed{ResponseRecorder: httptest.NewRecorder()}
 		h := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			time.Sleep(2 * WriteTimeout)
-			if w.WriteHeader(http.StatusContinue); time.Until(a.until) != WriteTimeout {
+			w.WriteHeader(http.StatusContinue)
+			if time.Until(a.until) != WriteTimeout {
 				t.Errorf("it has %v", time.Until(a.until))
 			}
 		})

@@ -33,14 +33,16 @@ func TestWithLinks_keepsALocalAddressFromOtherMachines(t *testing.T) {
 		{weblink.Address{}, "127.0.0.1:1", "localhost:8080", "", ""},
 	} {
 		r, w := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", nil), httptest.NewRecorder()
-		if r.RemoteAddr, r.Host = tt.from, tt.host; tt.via != "" {
+		r.RemoteAddr, r.Host = tt.from, tt.host
+		if tt.via != "" {
 			r.Header.Set("Via", tt.via)
 		}
 		var ofHandler weblink.Base
 		h := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { ofHandler = Links(r.Context()) })
 		WithLinks(h, func() weblink.Address { return tt.dashboard }).ServeHTTP(w, r)
 		var seen SeenLinks
-		if seen.Note(&http.Response{Header: w.Header()}); ofHandler != tt.want || seen.Base() != tt.want {
+		seen.Note(&http.Response{Header: w.Header()})
+		if ofHandler != tt.want || seen.Base() != tt.want {
 			t.Errorf("%+v: the handler has %q, and the client %q", tt, ofHandler, seen.Base())
 		}
 	}

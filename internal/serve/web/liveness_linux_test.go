@@ -57,7 +57,8 @@ func startCall(t *testing.T, spec callSpec) *call {
 		started <- r.Context()
 		c.answer(r.Context(), w, spec)
 	}), log), log)
-	if c.server.clientTimeout = spec.timeout; spec.timeout == 0 {
+	c.server.clientTimeout = spec.timeout
+	if spec.timeout == 0 {
 		c.server.clientTimeout = shortTimeout
 	}
 	l, err := Listen("127.0.0.1:0")

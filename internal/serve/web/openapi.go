@@ -70,7 +70,8 @@ func describeProblems(api *huma.OpenAPI, op *huma.Operation) {
 	}
 	describe("default", "Error")
 	for _, status := range statuses {
-		switch answer := describe(strconv.Itoa(status), http.StatusText(status)); status {
+		answer := describe(strconv.Itoa(status), http.StatusText(status))
+		switch status {
 		case http.StatusUnauthorized:
 			answer.Headers = unauthorizedHeaders
 		case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable:

@@ -26,7 +26,8 @@ func TestPulse(t *testing.T) {
 		calls := 0
 		p = NewPulse(1, 1, func() bool { calls++; return false })
 		time.Sleep(100 * time.Nanosecond)
-		if p.Stop(); calls != 1 {
+		p.Stop()
+		if calls != 1 {
 			t.Errorf("a function that returns false was called %d times", calls)
 		}
 	})

@@ -54,7 +54,8 @@ func (w *safeWriter) setTimeout(r *http.Request, d time.Duration) {
 
 // apply makes d the timeout of the next writes. w.mu is held.
 func (w *safeWriter) apply(r *http.Request, d time.Duration) {
-	if w.timeout = d; w.monitor != nil && r.ProtoMajor == 1 { // In HTTP/2, requests share the connection.
+	w.timeout = d
+	if w.monitor != nil && r.ProtoMajor == 1 { // In HTTP/2, requests share the connection.
 		w.monitor.writeTimeout.Store(int64(d))
 	}
 }

@@ -25,7 +25,8 @@ func TestIndex_keepsTheNewestAndABusyGateway(t *testing.T) {
 	if openers := x.Openers(); len(openers) > 2*maxOpeners || !slices.Contains(openers, gateway) || slices.Contains(openers, first) {
 		t.Errorf("%d openers, want a bounded number with the gateway, and without a node that calls itself", len(openers))
 	}
-	if x.Remove(last); x.Nodes(last) != nil {
+	x.Remove(last)
+	if x.Nodes(last) != nil {
 		t.Error("a removed id is known")
 	}
 }
@@ -57,13 +58,15 @@ func TestSearch_asksAllUnlessAnswersRuleOutOtherNodes(t *testing.T) {
 	} {
 		var x Index
 		id, asked := identity.New(), 0
-		if x.AddOpener(gateway); tc.isSeen {
+		x.AddOpener(gateway)
+		if tc.isSeen {
 			x.Add(id, worker, gateway)
 		}
 		isComplete := x.Search(id, nodes, func(some []identity.NodeID) (answers []Answer) {
 			for _, n := range some {
 				a := tc.answers[n.Name]
-				if asked, a.Node = asked+1, n.UUID; n.Name != tc.silent {
+				asked, a.Node = asked+1, n.UUID
+				if n.Name != tc.silent {
 					answers = append(answers, a)
 				}
 			}

@@ -22,7 +22,8 @@ func (s *shim) serve() {
 			last.release()
 			return
 		}
-		if last = r.Restrictions; r.Path != "" {
+		last = r.Restrictions
+		if r.Path != "" {
 			s.runRequest(r, files)
 		}
 	}
@@ -41,7 +42,8 @@ func (s *shim) runRequest(r Request, files []uintptr) {
 		t.run()
 	}
 	// Stop delivers the signals that have come. One that this program has sent must not end the next program.
-	if signal.Stop(signals); len(signals) > 0 {
+	signal.Stop(signals)
+	if len(signals) > 0 {
 		refuseOrders()
 	}
 	if err != nil {

@@ -51,7 +51,8 @@ func (r Request) Encode() ([]byte, error) {
 	fields := slices.Concat([]string{strconv.FormatBool(r.Linger), strconv.Itoa(len(r.Env))}, r.Env, r.Argv())
 	size := len(fields) - 1
 	for _, f := range fields {
-		if size += len(f); strings.IndexByte(f, 0) >= 0 {
+		size += len(f)
+		if strings.IndexByte(f, 0) >= 0 {
 			return nil, syscall.EINVAL
 		}
 	}

@@ -86,7 +86,8 @@ func (t *tree) await() {
 		polled[0].fd = -1
 	}
 	poll(polled[:], limit, t.mayBeShort)
-	if t.mayBeShort = false; polled[0].returned == 0 {
+	t.mayBeShort = false
+	if polled[0].returned == 0 {
 		return
 	}
 	var order [1]byte

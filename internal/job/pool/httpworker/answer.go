@@ -93,7 +93,8 @@ func (a *answer) readJSON() (result any, err error) {
 		if _, isSyntax := errors.AsType[*json.SyntaxError](err); isSyntax {
 			return nil, fmt.Errorf("the answer has the Content-Type %s, but is not JSON: %w", a.media, err)
 		}
-		switch v = validUTF8(v); {
+		v = validUTF8(v)
+		switch {
 		case errors.Is(err, io.EOF) && (a.streamed || first == nil):
 			return nil, nil
 		case errors.Is(err, io.EOF):
@@ -147,7 +148,8 @@ func (a *answer) readEvents() error {
 			return dispatch()
 		}
 		field, text, _ := bytes.Cut(line, []byte(":"))
-		switch text = bytes.TrimPrefix(text, []byte(" ")); string(field) {
+		text = bytes.TrimPrefix(text, []byte(" "))
+		switch string(field) {
 		case "event":
 			name = string(text)
 		case "error": // Older versions of llama.cpp report errors in this field.

@@ -153,7 +153,8 @@ func (s *Server) watch(ctx context.Context, conn *worker.Conn) error {
 // healthRoute returns the request of a health check: a GET of the configured path, or of /health.
 func (s *Server) healthRoute() route {
 	r := route{method: http.MethodGet}
-	if r.target.Path = "/health"; s.cfg.Health != "" {
+	r.target.Path = "/health"
+	if s.cfg.Health != "" {
 		r.target, _ = parsePath(s.cfg.Health) // Check has accepted it.
 	}
 	return r

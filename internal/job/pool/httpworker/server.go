@@ -77,7 +77,8 @@ func (s *Server) Serve(in io.ReadCloser, out io.WriteCloser, concurrency int, fa
 	conn := worker.NewConn(input{in, hangUp}, out)
 	var wg sync.WaitGroup
 	wg.Go(func() { // Ends with ctx.
-		if err := s.watch(ctx, conn); ctx.Err() == nil {
+		err := s.watch(ctx, conn)
+		if ctx.Err() == nil {
 			failed(err)
 		}
 	})

@@ -47,7 +47,8 @@ func (s *Server) callTool(ctx context.Context, job *worker.Job, name string, arg
 		IsError bool
 		Content []struct{ Text string }
 	}
-	if _ = json.Unmarshal(result, &r); err != nil || !r.IsError { // Callers get a result of any form.
+	_ = json.Unmarshal(result, &r) // Callers get a result of any form.
+	if err != nil || !r.IsError {
 		return result, err
 	}
 	var texts []string

@@ -154,7 +154,8 @@ func (s *Server) listTools(ctx context.Context) (skipped []string, _ error) {
 				s.names, s.tools = append(s.names, t.Name), append(s.tools, tool)
 			}
 		}
-		if params["cursor"] = page.NextCursor; page.NextCursor == "" {
+		params["cursor"] = page.NextCursor
+		if page.NextCursor == "" {
 			return skipped, nil
 		}
 	}
@@ -173,7 +174,8 @@ func (s *Server) Serve(in io.ReadCloser, out io.WriteCloser, concurrency int, fa
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() { // Ends with ctx.
-		if err := s.watch(ctx); ctx.Err() == nil {
+		err := s.watch(ctx)
+		if ctx.Err() == nil {
 			failed(err)
 		}
 	})

@@ -47,7 +47,8 @@ func (t *Tail) Complete() <-chan struct{} {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.complete == nil {
-		if t.complete = make(chan struct{}); t.isComplete {
+		t.complete = make(chan struct{})
+		if t.isComplete {
 			close(t.complete)
 		}
 	}
@@ -79,7 +80,8 @@ func (t *Tail) take(line []byte) (rest []byte, job string, ok bool) {
 			job, t.marked = t.marked, string(bytes.TrimSpace(mark))
 			if !t.skips && t.marked == t.job && !t.isComplete {
 				t.keep(before) // The job's last line may be unfinished, like a progress display.
-				if t.isComplete = true; t.complete != nil {
+				t.isComplete = true
+				if t.complete != nil {
 					close(t.complete)
 				}
 			}

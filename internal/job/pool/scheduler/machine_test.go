@@ -133,7 +133,8 @@ func (s *simulation) happen(in Input) error {
 		}
 	case Submitted, Joined:
 		s.jobs++
-		if s.open[in.Job] = true; in.Event == Joined {
+		s.open[in.Job] = true
+		if in.Event == Joined {
 			s.invited[in.Job] = false
 		}
 	case Canceled, Killed:
@@ -150,7 +151,8 @@ func (s *simulation) happen(in Input) error {
 			}
 		}
 	case Exited, Unstarted, Unstored:
-		if w.lingers = true; !in.Survivors {
+		w.lingers = true
+		if !in.Survivors {
 			delete(s.workers, in.Worker)
 		}
 	case Configured:
@@ -186,7 +188,8 @@ func (s *simulation) execute(o Order, in Input) (wrong string) {
 	}
 	switch o.Action {
 	case Invite:
-		if s.invited[o.Job] = true; !isCaller {
+		s.invited[o.Job] = true
+		if !isCaller {
 			return "only callers are invited"
 		}
 	case Start:
@@ -202,7 +205,8 @@ func (s *simulation) execute(o Order, in Input) (wrong string) {
 			return "the worker is stopping, or has no such canceled job"
 		}
 		isVoluntary := o.Cause == Failing || o.Cause == Recycled || o.Cause == Idle || o.Cause == Outdated || o.Cause == Damaged && w.rules.Concurrency == 1
-		if w.stopping = o.Action == Stop; isVoluntary && len(w.jobs) > 0 {
+		w.stopping = o.Action == Stop
+		if isVoluntary && len(w.jobs) > 0 {
 			return "the worker must finish its jobs first"
 		}
 	case End:
@@ -237,7 +241,8 @@ func (s *simulation) start(o Order) (wrong string) {
 			return "two live workers share a device"
 		}
 	}
-	if s.workers[o.Worker] = w; o.Job != 0 {
+	s.workers[o.Worker] = w
+	if o.Job != 0 {
 		return s.run(w, o.Job)
 	}
 	return ""
@@ -266,7 +271,8 @@ func (s *simulation) end(o Order, in Input) (wrong string) {
 	}
 	for _, w := range s.workers {
 		if i := slices.Index(w.jobs, o.Job); i >= 0 {
-			if w.jobs = slices.Delete(w.jobs, i, i+1); !w.lingers && !slices.Contains(w.cleaned, o.Job) {
+			w.jobs = slices.Delete(w.jobs, i, i+1)
+			if !w.lingers && !slices.Contains(w.cleaned, o.Job) {
 				return "the job ends while something of it may still run"
 			}
 		}

@@ -112,7 +112,8 @@ func (m *Machine) rollback() {
 func (m *Machine) endTrial(how Action) {
 	m.trial = nil
 	for _, w := range m.workers {
-		if w.yielding = false; w.gen != m.current {
+		w.yielding = false
+		if w.gen != m.current {
 			w.retiring = Outdated
 		}
 	}

@@ -188,7 +188,8 @@ func TestMachine_isDownWhileSurvivorsHoldEverySlot(t *testing.T) {
 	if !m.Stats().Down {
 		t.Error("the pool is not down, although no worker can start")
 	}
-	if m.Step(m.now, exited(1)); m.Stats().Down {
+	m.Step(m.now, exited(1))
+	if m.Stats().Down {
 		t.Error("the pool is down, although its slot is free again")
 	}
 }

@@ -141,7 +141,8 @@ func (m *Machine) isStuck() bool {
 // refuse removes w, whose program could not be started for its job, and refuses the job. After maxFailures in a
 // row, all jobs are refused for retryPause.
 func (m *Machine) refuse(w *worker) {
-	if g := w.gen; w.state < stopping {
+	if w.state < stopping {
+		g := w.gen
 		w.state, w.reason = stopping, NoWorker
 		if g.backoff.failures++; g.backoff.failures >= maxFailures && g == m.current {
 			g.down, g.backoff.until = true, m.now.Add(retryPause)

@@ -9,7 +9,8 @@ import "time"
 // unstore removes w, which could not store the files of its job. isFull says that the disk is full or broken.
 func (m *Machine) unstore(w *worker, isFull bool) {
 	g := w.gen
-	if g.unstored++; isFull {
+	g.unstored++
+	if isFull {
 		g.unstored = max(g.unstored, maxFailures)
 	}
 	if isFull && !g.down {

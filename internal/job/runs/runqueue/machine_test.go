@@ -25,7 +25,8 @@ type model struct {
 
 func (w *model) do(orders []Order) {
 	for _, o := range orders {
-		switch at, isHere := w.at[o.Run]; o.Act {
+		at, isHere := w.at[o.Run]
+		switch o.Act {
 		case Seek:
 			if !isHere || at != waiting || w.canceled[o.Run] || w.draining {
 				w.Fatalf("run %x must not search", o.Run[0])

@@ -78,7 +78,8 @@ func (m *Machine) reviewBatch(b *batch) {
 
 // Set gives a batch a setting, which also applies to runs that are added later. The zero Setting removes it.
 func (m *Machine) Set(key BatchKey, s Setting) {
-	if m.settings[key] = s; s == (Setting{}) {
+	m.settings[key] = s
+	if s == (Setting{}) {
 		delete(m.settings, key)
 	}
 	if b := m.batches[key]; b != nil {
@@ -106,7 +107,8 @@ func (m *Machine) Batches(id identity.UUID) (found []Batch) {
 		}
 		state := Batch{Key: key, Setting: b.setting, Limit: b.limit(), Count: Count{Working: b.working}}
 		for l := range b.lanes {
-			if state.Waiting += l.len(); l.Held {
+			state.Waiting += l.len()
+			if l.Held {
 				state.Held += l.len()
 			}
 		}

@@ -54,7 +54,8 @@ func (h *Health) recordOf(actor string, node identity.NodeID) *record {
 // Ended records that a run has succeeded or failed on a node.
 func (h *Health) Ended(actor string, node identity.NodeID, hasFailed bool) {
 	r := h.recordOf(actor, node)
-	if r.rate -= r.rate / rateWindow; hasFailed {
+	r.rate -= r.rate / rateWindow
+	if hasFailed {
 		r.rate += 1.0 / rateWindow
 		r.failures++
 	} else {

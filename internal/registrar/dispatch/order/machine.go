@@ -357,7 +357,8 @@ func (m *Machine) review(l *lane) {
 		if l.heap.Len() == 0 {
 			delete(m.lines[line], l.Endpoint)
 		}
-		if l.heap = nil; len(m.lines[line]) == 0 {
+		l.heap = nil
+		if len(m.lines[line]) == 0 {
 			delete(m.lines, line)
 		}
 	}

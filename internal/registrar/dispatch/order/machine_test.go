@@ -78,7 +78,8 @@ func randomRun(rng *rand.Rand, step int) *Run {
 		Actor: pick(rng, "a", "b"), Endpoint: pick(rng, "x", "y"), By: pick(rng, "alice", "alice/bob", "carol"),
 		Priority: rng.IntN(3) - 1, Held: rng.IntN(30) == 0,
 	}}
-	if r.Replace = r.Group != "" && rng.IntN(4) == 0; rng.IntN(2) == 0 {
+	r.Replace = r.Group != "" && rng.IntN(4) == 0
+	if rng.IntN(2) == 0 {
 		r.Batch = id(1 + rng.IntN(2))
 	}
 	if r.Batch == id(1) {
@@ -112,7 +113,8 @@ func (m *model) change(rng *rand.Rand, machine *Machine, step int) {
 		machine.Add(r)
 	case n < 16 && len(m.working) > 0:
 		r := m.working[pick(rng, sorted(m.working)...)]
-		if delete(m.working, r.ID); n == 15 { // Its node returns it.
+		delete(m.working, r.ID)
+		if n == 15 { // Its node returns it.
 			m.waiting[r.ID] = r
 			machine.Add(r)
 		}
@@ -139,7 +141,8 @@ func TestMachine_O1_O2_O3_O4_agreesWithAModel(t *testing.T) {
 		m := &model{map[identity.UUID]*Run{}, map[identity.UUID]*Run{}, map[BatchKey]Setting{}}
 		machine, canceled := m.reload(), map[identity.UUID]bool{}
 		for step := range 300 {
-			if m.change(rng, machine, step); step%97 == 0 {
+			m.change(rng, machine, step)
+			if step%97 == 0 {
 				machine = m.reload()
 			}
 			for _, r := range machine.Replacements() {
@@ -204,7 +207,8 @@ func share(fails func(node int) bool) (got int, failing []string, took time.Dura
 			if n, _ := h.Allow(now, "job", node, 1); n == 0 {
 				continue
 			}
-			if left--; i == 0 {
+			left--
+			if i == 0 {
 				got++
 			}
 			if fails(i) {

@@ -210,11 +210,13 @@ func (m *Member) write(step store.Step, c Condition, done func(answer, error)) {
 	m.cfg.Store.Apply(step, func(err error) {
 		m.mu.Lock()
 		v := granted
-		switch m.writes--; {
+		m.writes--
+		switch {
 		case step.File != m.file:
 			v = unable
 		case err != nil:
-			if v = unable; step.Register != nil && step.Register.Round == m.taken {
+			v = unable
+			if step.Register != nil && step.Register.Round == m.taken {
 				m.taken = m.saved.Round
 			}
 		case step.Register != nil:
@@ -261,7 +263,8 @@ func (m *Member) prepare(b store.Ballot, isOwn bool, done func(answer, error)) {
 	m.ordering.Lock()
 	defer m.ordering.Unlock()
 	c, v := m.lock(), leading
-	if c.IsAble = c.IsAble && m.writes < maxWrites; m.currentLocked() == nil {
+	c.IsAble = c.IsAble && m.writes < maxWrites
+	if m.currentLocked() == nil {
 		v = m.promise(time.Now(), b, c, isOwn)
 	}
 	if v == granted && m.savedPromise != b {
@@ -298,7 +301,8 @@ func (m *Member) follow(msg *message) {
 	defer m.ordering.Unlock()
 	c := m.lock()
 	respond := func(a answer, _ error) {
-		if a.Register.Previous = nil; msg.Kind == kindBeat {
+		a.Register.Previous = nil
+		if msg.Kind == kindBeat {
 			a.Beat, a.Copied = msg.Number, c.Copied[msg.Ballot.Registrar]
 		}
 		m.send(msg.Ballot.Registrar, store.Marshal(message{Ballot: msg.Ballot, Answer: &a}))

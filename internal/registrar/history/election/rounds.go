@@ -87,7 +87,8 @@ func (t *term) writeRound(ctx context.Context, facts, decisions []*store.Entry) 
 	if err := t.await(ctx, func(p *follower) bool { return p.saved >= name.Number }); err != nil {
 		return err
 	}
-	if t.setPending(slices.Clone(decisions), r.Decisions); len(decisions) > 0 {
+	t.setPending(slices.Clone(decisions), r.Decisions)
+	if len(decisions) > 0 {
 		t.idle.Reset(idleAfter)
 		return nil
 	}

@@ -80,7 +80,8 @@ func (a *acceptor) standsIn(now time.Time) time.Duration {
 
 // promise answers a candidate. isOwn says that this registrar is the candidate.
 func (a *acceptor) promise(now time.Time, b store.Ballot, c Condition, isOwn bool) verdict {
-	switch a.recall(b, c); {
+	a.recall(b, c)
+	switch {
 	case !c.IsAble:
 		return unable
 	case !isOwn && b != a.leader && now.Before(a.silentAt(now)):
@@ -113,7 +114,8 @@ func (a *acceptor) hear(now time.Time, b store.Ballot, c Condition) verdict {
 		copy(a.began[1:], a.began[:])
 		a.began[0], a.leader = now, b
 	}
-	if a.promised = b; b != a.resigned {
+	a.promised = b
+	if b != a.resigned {
 		a.heard = now
 	}
 	if !c.IsAble || isNew && (!c.HasLeaders || !c.HasHeardAll && now.Sub(a.opened) < 4*maxMinority) {

@@ -47,7 +47,8 @@ func (m *Member) Lead(ctx context.Context) (dispatch.Term, error) {
 		select {
 		case <-timer.C:
 		case <-m.wake:
-			if timer.Stop(); wait > 0 { // A leader may have resigned, which wakes all others at once.
+			timer.Stop()
+			if wait > 0 { // A leader may have resigned, which wakes all others at once.
 				_ = sleep.For(ctx, rand.N(minPause))
 			}
 		case <-ctx.Done():
@@ -88,7 +89,8 @@ func (m *Member) stand(ctx context.Context, a *attempt) *term {
 	}
 	c := &candidacy{group: group, promises: []answer{own}}
 	m.canvass(ctx, a.ballot, group.Others, c)
-	if a.highest = higher(a.highest, c.highest); !c.hasMajority() {
+	a.highest = higher(a.highest, c.highest)
+	if !c.hasMajority() {
 		if a.highest.Compare(a.ballot) <= 0 { // Candidates that outbid each other must not wait for ever.
 			a.since = time.Time{}
 		}
@@ -131,7 +133,8 @@ func (m *Member) canvass(ctx context.Context, b store.Ballot, others []identity.
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			if c.add(a); c.isVetoed || a.Verdict == outbid || c.hasMajority() && c.isSure() {
+			c.add(a)
+			if c.isVetoed || a.Verdict == outbid || c.hasMajority() && c.isSure() {
 				stop()
 			}
 		})
@@ -211,7 +214,8 @@ func (t *term) begin(c *candidacy) error {
 			return err
 		}
 	}
-	if t.mustHold = false; wasHolding || len(decisions) > 0 {
+	t.mustHold = false
+	if wasHolding || len(decisions) > 0 {
 		if err := t.write(t.ctx, nil, nil, true); err != nil {
 			return err
 		}

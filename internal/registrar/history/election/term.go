@@ -204,7 +204,8 @@ func (t *term) tick() {
 	patience := t.m.patience(time.Now())
 	t.m.mu.Unlock()
 	t.mu.Lock()
-	if t.patience = patience; t.bare != nil { // The entries of a committed round could be long out of date when they arrive.
+	t.patience = patience
+	if t.bare != nil { // The entries of a committed round could be long out of date when they arrive.
 		t.messages = [][]byte{t.bare}
 	}
 	hasMajority := t.hasMajority()
@@ -216,7 +217,8 @@ func (t *term) tick() {
 
 // hasMajority ends the term if a majority has been silent for too long. t.mu is held.
 func (t *term) hasMajority() bool {
-	if t.forget(time.Now().Add(-t.patience * maxMinority)); t.isMajority(func(*follower) bool { return true }) {
+	t.forget(time.Now().Add(-t.patience * maxMinority))
+	if t.isMajority(func(*follower) bool { return true }) {
 		return true
 	}
 	t.cancel(errMinority)

@@ -115,7 +115,8 @@ func (s *Store) Runs(ctx context.Context, q journal.RunQuery, selects func(*stor
 				return err
 			}
 			for _, e := range page {
-				if q.Before = e.ID(); !selects(e) {
+				q.Before = e.ID()
+				if !selects(e) {
 					continue
 				}
 				if more = len(found) == q.Limit; more {

@@ -91,13 +91,15 @@ func (r row) values() [len(columns)]any {
 			subjects += hex.EncodeToString(id[:]) + " "
 		}
 	case r.Claim != nil:
-		if kind = "claim"; !r.Released {
+		kind = "claim"
+		if !r.Released {
 			key, claimed = r.Claim.Key[:], r.Claim.Run
 		}
 	case r.Cancel != nil:
 		kind, run.Node = "cancel", r.Cancel.Node
 	default:
-		if kind = "note"; !r.Released {
+		kind = "note"
+		if !r.Released {
 			state = keptState
 		}
 	}

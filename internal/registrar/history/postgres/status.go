@@ -110,7 +110,8 @@ func (s *Store) check(ctx context.Context) error {
 	if err == nil {
 		h.summary = sum
 	}
-	if h.strange = cmp.Or(h.strange, time.Now()); !isStrange {
+	h.strange = cmp.Or(h.strange, time.Now())
+	if !isStrange {
 		h.strange = time.Time{}
 	}
 	return err
@@ -121,7 +122,8 @@ func (s *Store) record(failure *error, err error) {
 	h := &s.health
 	h.mu.Lock()
 	hadFailed := h.failure != nil || h.unsaved != nil
-	if *failure = s.cfg.Address.explain(err); err != nil {
+	*failure = s.cfg.Address.explain(err)
+	if err != nil {
 		h.failedAt = time.Now()
 	}
 	now := h.failure

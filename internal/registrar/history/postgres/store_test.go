@@ -216,7 +216,8 @@ func TestClaim_P4_hasOneWinner(t *testing.T) {
 			})
 		})
 	}
-	if claiming.Wait(); winners.Load() != 1 {
+	claiming.Wait()
+	if winners.Load() != 1 {
 		t.Errorf("%d claims have won, want 1", winners.Load())
 	}
 }

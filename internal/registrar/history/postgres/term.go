@@ -51,7 +51,8 @@ func (s *Store) Lead(ctx context.Context) (dispatch.Term, error) {
 			t.renewing.Go(t.renew)
 			return t, nil
 		}
-		if t.hangUp(); ctx.Err() == nil && s.usable(ctx) == nil { // Otherwise the watcher reports it.
+		t.hangUp()
+		if ctx.Err() == nil && s.usable(ctx) == nil { // Otherwise the watcher reports it.
 			s.note(&s.health.unled, err)
 		}
 		if err := sleep.For(ctx, retryPause); err != nil {

@@ -34,7 +34,8 @@ func opened(t *testing.T, s *Store) (all, held int) {
 	term := lead(t, s)
 	defer term.Close()
 	check(t, term.Open(t.Context(), func(e *store.Entry) {
-		if all++; e.Restored {
+		all++
+		if e.Restored {
 			held++
 		}
 	}))
@@ -239,7 +240,8 @@ func TestLongOpen_streamsManyRuns(t *testing.T) {
 		}
 	}))
 	grown := int64(during.HeapAlloc) - int64(before.HeapAlloc)
-	if t.Logf("they are opened in %v, with %d bytes", time.Since(since), grown); count != n || grown > 1<<20 {
+	t.Logf("they are opened in %v, with %d bytes", time.Since(since), grown)
+	if count != n || grown > 1<<20 {
 		t.Errorf("it opens %d of %d runs, with %d bytes", count, n, grown)
 	}
 }

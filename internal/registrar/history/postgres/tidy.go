@@ -75,7 +75,8 @@ func (s *Store) tidy(ctx context.Context) (counting time.Duration, err error) {
 			coalesce(sum(512 + octet_length(head)) FILTER (WHERE NOT pinned AND NOT (keyed AND `+isYoung("e")+`)), 0)
 		FROM tandem_entries e GROUP BY account`) // The rows have the error.
 	usages, err := pgx.CollectRows(rows, pgx.RowToAddrOfStructByPos[usage])
-	if counting = time.Since(start); err != nil {
+	counting = time.Since(start)
+	if err != nil {
 		return counting, err
 	}
 	if err := s.expire(ctx, usages); err != nil {
@@ -87,7 +88,8 @@ func (s *Store) tidy(ctx context.Context) (counting time.Duration, err error) {
 	var total int64
 	accounts, keys := []string{}, []int64{}
 	for _, u := range usages {
-		if total += u.Total; u.Keys > 0 {
+		total += u.Total
+		if u.Keys > 0 {
 			accounts, keys = append(accounts, u.Account), append(keys, u.Keys)
 		}
 	}
@@ -158,7 +160,8 @@ var (
 func (s *Store) evict(ctx context.Context, usages []*usage) error {
 	var total, removable, routine int64
 	for _, u := range usages {
-		if total, removable = total+u.Total, removable+u.Bodies+u.Plain; u.Account == routineAccount {
+		total, removable = total+u.Total, removable+u.Bodies+u.Plain
+		if u.Account == routineAccount {
 			routine = u.Plain
 		}
 	}
@@ -175,7 +178,8 @@ func (s *Store) evict(ctx context.Context, usages []*usage) error {
 		if err := s.own.QueryRow(ctx, sql, u.Account, min(excess, s.cfg.Size/128)).Scan(&size); err != nil {
 			return err
 		}
-		if excess, u.Total, *class = excess-size, u.Total-size, *class-size; size == 0 {
+		excess, u.Total, *class = excess-size, u.Total-size, *class-size
+		if size == 0 {
 			*class = 0
 		}
 	}

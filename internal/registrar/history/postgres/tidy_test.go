@@ -100,7 +100,8 @@ func TestTidy_P6_takesFromTheOwnerWhoUsesMost(t *testing.T) {
 	}
 	alice, _, err := s.Covers(t.Context(), "alice/ci")
 	bob, _, failure := s.Covers(t.Context(), "bob")
-	if check(t, errors.Join(err, failure)); string(read(t, s, small).Record.Result) != "42" || !bob.Before(alice) {
+	check(t, errors.Join(err, failure))
+	if string(read(t, s, small).Record.Result) != "42" || !bob.Before(alice) {
 		t.Errorf("bob has lost his result, or reaches back to %v and alice to %v", bob, alice)
 	}
 }

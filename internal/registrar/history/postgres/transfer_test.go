@@ -72,7 +72,8 @@ func TestStore_P8_holdsTheRunsOfADump(t *testing.T) {
 	wantOpen(t, restored, 1, 1)
 	write(t, restored, waiting())
 	wantOpen(t, open(t, copied, Config{}), 2, 1)
-	if wantOpen(t, s, 1, 0); s.Origin() == restored.Origin() || strings.Count(s.Origin(), "/") != 2 {
+	wantOpen(t, s, 1, 0)
+	if s.Origin() == restored.Origin() || strings.Count(s.Origin(), "/") != 2 {
 		t.Errorf("the origins are %q and %q", s.Origin(), restored.Origin())
 	}
 }
@@ -114,7 +115,8 @@ func TestRestore_P9_changesAllOrNothing(t *testing.T) {
 		kept, err = restore(backup.Bytes(), true)
 		return err
 	})
-	if wantOpen(t, s, 1, 1); read(t, s, queued).Waiting == nil || pgtest.Exec(t, url, `SELECT count(*) FROM `+kept) != "2" {
+	wantOpen(t, s, 1, 1)
+	if read(t, s, queued).Waiting == nil || pgtest.Exec(t, url, `SELECT count(*) FROM `+kept) != "2" {
 		t.Error("the request or the earlier history is gone")
 	}
 }
@@ -185,7 +187,8 @@ func TestMove_P9_holdsOnlyWhatALateFileAdds(t *testing.T) {
 	if err != nil || missing != 0 {
 		t.Errorf("%d files are missing, error %v", missing, err)
 	}
-	if wantOpen(t, open(t, url, Config{}), 3, 1); !read(t, s, added).Restored {
+	wantOpen(t, open(t, url, Config{}), 3, 1)
+	if !read(t, s, added).Restored {
 		t.Error("the run that only the file had is not on hold")
 	}
 }

@@ -67,14 +67,16 @@ func (b *buffer) add(entries []*store.Entry, lost func(*store.Entry), done func(
 		switch size := r.size + b.writing; {
 		case done == nil && e.Event != nil && e.Event.IsRoutineEnd() && size >= maxRoutine:
 		case size >= maxWaiting || e.Event != nil && size >= maxEvents:
-			if fits = false; done == nil { // Otherwise the caller is told.
+			fits = false
+			if done == nil { // Otherwise the caller is told.
 				b.dropped++
 			}
 			if e.Record != nil {
 				b.refusedAt = time.Now()
 			}
 		default:
-			if r.size += r.entries.add(e); lost != nil && e.IsOpen() {
+			r.size += r.entries.add(e)
+			if lost != nil && e.IsOpen() {
 				r.lost[e.ID()] = lost
 			}
 		}
@@ -98,13 +100,15 @@ func (b *buffer) take() *round {
 func (b *buffer) finish(r *round) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.writing = 0; len(r.entries) == 0 {
+	b.writing = 0
+	if len(r.entries) == 0 {
 		return
 	}
 	later := b.next
 	b.next, r.done = r, later.done
 	for id, e := range later.entries {
-		if r.size += r.entries.add(e); later.lost[id] != nil {
+		r.size += r.entries.add(e)
+		if later.lost[id] != nil {
 			r.lost[id] = later.lost[id]
 		}
 	}
@@ -141,7 +145,8 @@ func (s *Store) PutReport(entries []*store.Entry, isQuick bool, lost func(*store
 	if !s.buffer.add(entries, lost, done) && done != nil {
 		done(store.ErrBusy)
 	}
-	if signal(s.buffer.wake); isQuick {
+	signal(s.buffer.wake)
+	if isQuick {
 		signal(s.buffer.hurry)
 	}
 }
@@ -228,7 +233,8 @@ func (s *Store) flush() error {
 	err := s.usable(s.life)
 	r := s.buffer.take()
 	if err == nil {
-		if err = s.writeRound(r); s.life.Err() == nil {
+		err = s.writeRound(r)
+		if s.life.Err() == nil {
 			s.record(&s.health.unsaved, err)
 		}
 	}
@@ -262,7 +268,8 @@ func (s *Store) writeRound(r *round) error {
 		}
 		ctx, stop := context.WithTimeout(s.life, 2*s.cfg.Timeout)
 		err := to.save(ctx, some)
-		if stop(); err != nil {
+		stop()
+		if err != nil {
 			return err
 		}
 		for _, e := range some {

@@ -157,7 +157,8 @@ type scan struct{ from, last []byte }
 // next returns the next ids. ok is false if the file cannot be read.
 func (p *scan) next(f *file) (ids []identity.UUID, ok bool) {
 	f.view(func(t *txn) {
-		if ids, ok = nil, t.Tx != nil; !ok {
+		ids, ok = nil, t.Tx != nil
+		if !ok {
 			return
 		}
 		c := t.Bucket(bucketEntries).Cursor()
@@ -226,7 +227,8 @@ type frameReader struct {
 func (r *frameReader) read(n int) ([]byte, error) {
 	data, err := io.ReadAll(io.LimitReader(r.from, int64(n)))
 	r.sum.Write(data)
-	if r.at += len(data); err == nil && len(data) < n {
+	r.at += len(data)
+	if err == nil && len(data) < n {
 		err = badBackup("its end is missing: it stops after %d bytes", r.at)
 	}
 	return data, err

@@ -41,7 +41,8 @@ func TestBatches_readsEachBatchOnlyOnce(t *testing.T) {
 	s, _, _ := openWith(t, fileWith(t, entries...))
 	for _, want := range []int{len(entries), 0} {
 		s.file.Load().view(func(tx *txn) {
-			if s.batches.ending(tx, "00000000"); tx.reads != want {
+			s.batches.ending(tx, "00000000")
+			if tx.reads != want {
 				t.Errorf("%d records were read, want %d", tx.reads, want)
 			}
 		})

@@ -49,7 +49,8 @@ func (t *txn) hasHad(n uint64) bool {
 func (s *Store) Changes(from Cursor, limit int) (changes []Change, next Cursor, more bool) {
 	f := s.file.Load()
 	f.view(func(t *txn) {
-		if changes, next, more = nil, from, false; t.Tx == nil {
+		changes, next, more = nil, from, false
+		if t.Tx == nil {
 			return
 		}
 		if from.File != f.id || !t.hasHad(from.Change) {
@@ -71,7 +72,8 @@ func (s *Store) Changes(from Cursor, limit int) (changes []Change, next Cursor, 
 // LastChange returns the number of the last change in the file, or zero.
 func (s *Store) LastChange() (last uint64) {
 	s.file.Load().view(func(t *txn) {
-		if last = 0; t.Tx == nil {
+		last = 0
+		if t.Tx == nil {
 			return
 		}
 		if k, _ := t.Bucket(bucketChanges).Cursor().Last(); k != nil {
@@ -84,7 +86,8 @@ func (s *Store) LastChange() (last uint64) {
 // Lacks returns the ids of the changes that the file does not have.
 func (s *Store) Lacks(changes []Change) (ids []identity.UUID) {
 	s.file.Load().view(func(t *txn) {
-		if ids = nil; t.Tx == nil {
+		ids = nil
+		if t.Tx == nil {
 			return
 		}
 		for _, c := range changes {

@@ -54,9 +54,11 @@ func (c *chores) poll() {
 // tidy does one step of each chore that is due, and reports whether it has more to do at once. failure is the result of
 // writing the queue; tidy returns that or its own.
 func (s *Store) tidy(ctx context.Context, f *file, c *chores, failure error) (isBusy bool, err error) {
-	if c.poll(); c.file != f {
+	c.poll()
+	if c.file != f {
 		c.file, c.isExpiring, c.isSweeping, c.sweep = f, true, true, sweep{}
-		if c.endSalvage(); f.snapshot().IsSalvaging {
+		c.endSalvage()
+		if f.snapshot().IsSalvaging {
 			c.endSalvage = s.startSalvage(ctx, f)
 		}
 	}
@@ -127,7 +129,8 @@ func (s *Store) maintain(f *file) error {
 func (s *Store) evict(f *file) (hasEvicted bool, err error) {
 	var size int64
 	f.view(func(t *txn) {
-		if size = 0; t.Tx != nil && !t.state.IsUncounted {
+		size = 0
+		if t.Tx != nil && !t.state.IsUncounted {
 			size = excess(s.limit(f), f.used(t), t.state.Bytes)
 		}
 	})

@@ -82,7 +82,8 @@ func (c clock) wall(m moment) (earliest, latest time.Time) {
 	last := first
 	for _, j := range c.Jumps {
 		if j.By > 0 && j.At > m {
-			if first -= j.By; j.Counts {
+			first -= j.By
+			if j.Counts {
 				last -= j.By
 			}
 		}

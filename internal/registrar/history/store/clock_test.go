@@ -36,7 +36,8 @@ func TestStore_S17_outlivesAWrongClock(t *testing.T) {
 						if how != "while it runs" {
 							check(t, s.Close())
 						}
-						if wall.Store(int64(now)); how != "while it runs" {
+						wall.Store(int64(now))
+						if how != "while it runs" {
 							s = open(t, cfg)
 						}
 						pass(2 * expireEvery)
@@ -49,7 +50,8 @@ func TestStore_S17_outlivesAWrongClock(t *testing.T) {
 					if status := s.Status(); countKept(s, runs) != len(runs) || status.Oldest.Sub(begun).Abs() > time.Second || status.Problem != nil {
 						t.Errorf("%d of %d runs are kept, with the status %+v", countKept(s, runs), len(runs), status)
 					}
-					if pass(cfg.Age); countKept(s, runs) > 0 {
+					pass(cfg.Age)
+					if countKept(s, runs) > 0 {
 						t.Error("the runs do not expire")
 					}
 				})
@@ -67,10 +69,12 @@ func TestStore_S17_ignoresTheClocksOfNodes(t *testing.T) {
 			run.Record.Key, runs = journal.Hash{1}, append(runs, run)
 		}
 		mustWrite(t, s, runs...)
-		if pass(KeyAge - time.Minute); len(s.WithKey(journal.Hash{1})) != 2 {
+		pass(KeyAge - time.Minute)
+		if len(s.WithKey(journal.Hash{1})) != 2 {
 			t.Error("a key has ended early")
 		}
-		if pass(3 * time.Minute); countKept(s, runs) > 0 {
+		pass(3 * time.Minute)
+		if countKept(s, runs) > 0 {
 			t.Error("a run has not expired")
 		}
 	})

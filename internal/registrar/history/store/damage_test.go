@@ -71,7 +71,8 @@ func use(t *testing.T, s *Store) {
 	s.Put([]*Entry{ended("bob", 10)}, nil)
 	pass(2 * expireEvery)
 	next := ended("bob", 10)
-	if mustWrite(t, s, next); !isOnDisk(s, next) || !s.Status().Lasts {
+	mustWrite(t, s, next)
+	if !isOnDisk(s, next) || !s.Status().Lasts {
 		t.Errorf("it does not go on; the status is %+v", s.Status())
 	}
 }
@@ -274,7 +275,8 @@ func TestStore_S16_countsDamagedRecordsUntilTheyAreMended(t *testing.T) {
 			t.Errorf("it has %+v and %+v; lists lack a run of alice: %v, of carol: %v", s.Get(head.ID()), s.Get(body.ID()), ofAlice, ofCarol)
 		}
 		wantProblem(t, s, "2 records")
-		if mustWrite(t, s, head, body); s.Get(head.ID()) == nil || s.Get(body.ID()).Record.Result == nil {
+		mustWrite(t, s, head, body)
+		if s.Get(head.ID()) == nil || s.Get(body.ID()).Record.Result == nil {
 			t.Error("the copies have not mended them")
 		}
 		wantProblem(t, s, "")
@@ -289,7 +291,8 @@ func TestStore_givesUpDamagedRecordsAfterADay(t *testing.T) {
 		check(t, s.await(t.Context(), nil, func(tx *txn) error { tx.DB().NoSync = true; return nil }))
 		pass(KeyAge + sweepEvery + 2*expireEvery)
 		s.Get(bad.ID())
-		if wantProblem(t, s, ""); len(s.BusyNodes()) > 0 {
+		wantProblem(t, s, "")
+		if len(s.BusyNodes()) > 0 {
 			t.Error("the index still has the run")
 		}
 	})

@@ -54,7 +54,8 @@ func TestStore_S16_keepsTheLatestInMemoryWhileTheDiskIsFull(t *testing.T) {
 			t.Errorf("want the latest entries only; the status is %+v", status)
 		}
 		limitDisk(s, 0)
-		if pass(2 * retryPause); !isOnDisk(s, last) {
+		pass(2 * retryPause)
+		if !isOnDisk(s, last) {
 			t.Error("what was in memory has not been written")
 		}
 		if text := log.String(); strings.Count(text, "history is not saved") != 1 || !strings.Contains(text, "saved again") {
@@ -72,11 +73,13 @@ func TestStore_S13_expiresOnAFullDisk(t *testing.T) {
 		s := open(t, Config{Age: time.Minute})
 		limitDisk(s, 2<<20) // Too small to lose entries for the disk's sake.
 		old := fillDisk(t, s, 60<<10)
-		if pass(time.Minute / 2); countKept(s, old) != len(old) {
+		pass(time.Minute / 2)
+		if countKept(s, old) != len(old) {
 			t.Errorf("%d of %d runs are left before their time", countKept(s, old), len(old))
 		}
 		pass(2 * time.Minute)
-		if mustWrite(t, s, ended("alice", 60<<10)); countKept(s, old) > 0 {
+		mustWrite(t, s, ended("alice", 60<<10))
+		if countKept(s, old) > 0 {
 			t.Errorf("%d expired runs are left", countKept(s, old))
 		}
 	})
@@ -91,7 +94,8 @@ func TestStore_S13_fitsIntoADiskThatStaysFull(t *testing.T) {
 				all := fill(t, s, 4<<20/size, func() *Entry { return ended("alice", size) })
 				pass(expireEvery) // It makes its reserve.
 				all = append(all, fillDisk(t, s, size)...)
-				if pass(fullGrace / 2); s.Get(all[0].ID()).Record.Result == nil {
+				pass(fullGrace / 2)
+				if s.Get(all[0].ID()).Record.Result == nil {
 					t.Error("a moment without room has cost a result")
 				}
 				pass(fullGrace)

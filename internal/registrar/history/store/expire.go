@@ -127,7 +127,8 @@ func (t *txn) evict(size int64, b *budget) error {
 		if err != nil {
 			return err
 		}
-		if owners = owners[:len(owners)-1]; !hasNothing(u) {
+		owners = owners[:len(owners)-1]
+		if !hasNothing(u) {
 			i, _ := slices.BinarySearchFunc(owners, u, byWeight)
 			owners = slices.Insert(owners, i, u)
 		}
@@ -145,7 +146,8 @@ func (t *txn) evictOne(u usage, b *budget) (usage, error) {
 	}
 	isWhole, err := t.vacate(s, b)
 	stamp := min(s.stamp, t.state.Clock.Now)
-	switch u = t.usage(u.owner); {
+	u = t.usage(u.owner)
+	switch {
 	case c == output:
 		u.stripped = max(u.stripped, stamp)
 	case isWhole && c == routine:

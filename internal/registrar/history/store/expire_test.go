@@ -89,7 +89,8 @@ func TestStore_S3_keepsWhatIsOpen(t *testing.T) {
 		kept := []*Entry{queued("", 10), {Cancel: &journal.KeptCancel{ID: idAt(time.Now()), Node: nodeA, Owner: "alice"}}}
 		mustWrite(t, s, kept...)
 		fill(t, s, 2000, func() *Entry { return ended("", 0) })
-		if pass(2 * KeyAge); countKept(s, kept) != 2 {
+		pass(2 * KeyAge)
+		if countKept(s, kept) != 2 {
 			t.Errorf("the run is %v, and the cancel %v", s.Get(kept[0].ID()), s.Get(kept[1].ID()))
 		}
 	})
@@ -121,7 +122,8 @@ func TestStore_S4_keepsAKeyForItsTime(t *testing.T) {
 				pass(KeyAge - time.Minute)
 				wantHolders("within a day of its end", 1, 0)
 				pass(3 * time.Minute)
-				if wantHolders("after that", 0, 0); countKept(s, []*Entry{run, claim, alone}) > 0 {
+				wantHolders("after that", 0, 0)
+				if countKept(s, []*Entry{run, claim, alone}) > 0 {
 					t.Error("entries have outlasted both their key and their age")
 				}
 			})
@@ -142,7 +144,8 @@ func TestAdmits_S5_givesKeysAShare(t *testing.T) {
 		if err := s.Admits(claimOf(queued("blue", 0)).Claim); err != nil {
 			t.Errorf("the keys of red leave no room for the first of blue: %v", err)
 		}
-		if wantProblem(t, s, "no room for more keys"); countKept(s, claims) != len(claims) || s.Status().Bytes > small {
+		wantProblem(t, s, "no room for more keys")
+		if countKept(s, claims) != len(claims) || s.Status().Bytes > small {
 			t.Errorf("%d of %d keys are kept in %d bytes", countKept(s, claims), len(claims), s.Status().Bytes)
 		}
 		pass(KeyAge + 2*expireEvery)
@@ -181,7 +184,8 @@ func TestPut_S6_leavesOutRoutineEndsWhileTheDiskIsSlow(t *testing.T) {
 		cancel := canceledBy(identity.ActorID{Name: "alice", UUID: identity.New()}, "we need the machine")
 		s.Put([]*Entry{cancel}, nil)
 		close(release)
-		if synctest.Wait(); !isOnDisk(s, cancel) {
+		synctest.Wait()
+		if !isOnDisk(s, cancel) {
 			t.Error("routine ends have displaced a cancel")
 		}
 		wantProblem(t, s, "")
@@ -260,7 +264,8 @@ func TestStore_S10_takesNoCopyOfWhatItHasRemoved(t *testing.T) {
 		}
 		keyed, other := aged(ended("alice", 100), time.Hour), aged(ended("bob", 100), time.Hour)
 		keyed.Record.Key = journal.Hash{1}
-		if mustWrite(t, s, keyed, other); countKept(s, []*Entry{keyed, other}) != 2 {
+		mustWrite(t, s, keyed, other)
+		if countKept(s, []*Entry{keyed, other}) != 2 {
 			t.Error("it has refused the copy of a key, or of another owner's run")
 		}
 	})
@@ -282,7 +287,8 @@ func TestStatus_S11_saysHowFarBackEachOwnerReaches(t *testing.T) {
 				t.Fatalf("it claims to reach back to %v, and the run of %v is %v", status.Oldest, at, s.Get(e.ID()))
 			}
 		}
-		if wantProblem(t, s, "raise --history-size"); !status.Short || int(status.Evicted) != len(all)-countKept(s, all) {
+		wantProblem(t, s, "raise --history-size")
+		if !status.Short || int(status.Evicted) != len(all)-countKept(s, all) {
 			t.Errorf("with %d of %d runs, the status is %+v", countKept(s, all), len(all), status)
 		}
 		pass(time.Hour + time.Minute)
@@ -309,7 +315,8 @@ func TestOpen_S12_countsOnlyPagesInUse(t *testing.T) {
 		check(t, f.close())
 		cfg.Size = 2 * small
 		s = open(t, cfg)
-		if pass(time.Second); countKept(s, recent) != len(recent) {
+		pass(time.Second)
+		if countKept(s, recent) != len(recent) {
 			t.Errorf("%d of %d runs have survived the restart", countKept(s, recent), len(recent))
 		}
 	})

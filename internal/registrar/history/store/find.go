@@ -222,7 +222,8 @@ func (t *txn) runs(q *journal.RunQuery) seeker {
 		}
 	}
 	var sets []seeker
-	if owners := ownerTerms(q.By); q.By != "" {
+	if q.By != "" {
+		owners := ownerTerms(q.By)
 		sets = append(sets, t.seeker(owners[len(owners)-1]))
 	}
 	if q.Label != "" {

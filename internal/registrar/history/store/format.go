@@ -215,7 +215,8 @@ func (t *txn) load(id identity.UUID, whole bool) *item {
 	e.Age = t.state.ageOf(found.stamp)
 	if e.Record != nil && whole {
 		sealed := t.Bucket(bucketBodies).Get(id[:])
-		if t.bytesRead += len(sealed); !e.addBody(sealed) {
+		t.bytesRead += len(sealed)
+		if !e.addBody(sealed) {
 			t.damaged = append(t.damaged, Change{ID: id, Version: e.Version()})
 			found.Entry = e.cut()
 		}

@@ -203,7 +203,8 @@ func (g page) isLeaf() bool { return native.Uint16(g[8:]) == leafPage }
 func (g page) bounds(i int) (key, value, end int64) {
 	at := pageHeader + i*elementSize
 	field := func(n int) int64 { return int64(native.Uint32(g[at+4*n:])) }
-	if key = int64(at); !g.isLeaf() {
+	key = int64(at)
+	if !g.isLeaf() {
 		return key + field(0), key + field(0) + field(1), key + field(0) + field(1)
 	}
 	return key + field(1), key + field(1) + field(2), key + field(1) + field(2) + field(3)

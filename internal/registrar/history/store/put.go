@@ -109,7 +109,8 @@ func (t *txn) replace(old, e *item) (err error) {
 		head.HasBody = true
 		err = cmp.Or(err, t.packed(bucketBodies).Put(id[:], seal(body{r.Args, r.Result, r.Details, r.Output})))
 	} else if r != nil {
-		if head.HasBody = e.isCut; e.isCut { // So it loads as cut, until a copy replaces it (S16).
+		head.HasBody = e.isCut // So it loads as cut, until a copy replaces it (S16).
+		if e.isCut {
 			t.damaged = append(t.damaged, Change{ID: id, Version: e.Version()})
 		}
 		err = cmp.Or(err, t.packed(bucketBodies).Delete(id[:]))

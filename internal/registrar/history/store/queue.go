@@ -88,7 +88,8 @@ func (s *Store) Lookup(file identity.UUID, ids []identity.UUID, whole bool, late
 	s.mu.Unlock()
 	err := s.read(file, func(t *txn) {
 		for i, id := range ids {
-			if found[i] = merge(merge(t.get(id, whole), later[id]), found[i]); !whole {
+			found[i] = merge(merge(t.get(id, whole), later[id]), found[i])
+			if !whole {
 				found[i] = found[i].withoutBody()
 			}
 		}
@@ -119,7 +120,8 @@ func (s *Store) Unsettled(ctx context.Context, file identity.UUID, later map[ide
 			return err
 		}
 		for i, e := range entries {
-			switch delete(others, ids[i]); {
+			delete(others, ids[i])
+			switch {
 			case e == nil || !e.IsOpen() && (e.Note == nil || e.Released):
 			case e.Note != nil && e.Note.Kind == NotePart:
 				yield(e.withoutData())

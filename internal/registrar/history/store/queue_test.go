@@ -63,7 +63,8 @@ func TestStore_S21_keepsNoRequestOfARunThatHasBegun(t *testing.T) {
 		for _, source := range []Source{FromList, FromReport} {
 			run := waiting(10)
 			mustWrite(t, s, run, changed(run, func(e *Entry, r *journal.Run) {
-				if r.State, r.Moves, e.Source = state, 1, source; source == FromList {
+				r.State, r.Moves, e.Source = state, 1, source
+				if source == FromList {
 					e.Waiting = nil
 				}
 			}))
@@ -73,7 +74,8 @@ func TestStore_S21_keepsNoRequestOfARunThatHasBegun(t *testing.T) {
 		}
 	}
 	part := note(NotePart)
-	if mustWrite(t, s, part, &Entry{Note: part.Note, Released: true}); s.Get(part.ID()).Note.Data != nil {
+	mustWrite(t, s, part, &Entry{Note: part.Note, Released: true})
+	if s.Get(part.ID()).Note.Data != nil {
 		t.Error("a released note has its data")
 	}
 }
@@ -106,7 +108,8 @@ func TestApply_S22_showsNothingThatIsNotOnDisk(t *testing.T) {
 			t.Errorf("after the error %v, the store has a part of the step", err)
 		}
 		s.Apply(Step{File: identity.New(), Entries: []*Entry{run}}, func(got error) { err = got })
-		if pass(0); err == nil || s.Get(run.ID()) != nil {
+		pass(0)
+		if err == nil || s.Get(run.ID()) != nil {
 			t.Error("it has written a step for another file")
 		}
 	})
@@ -124,7 +127,8 @@ func TestApply_S22_comesBeforeEntriesThatWait(t *testing.T) {
 		}
 		isFirst := make(chan bool, 1)
 		s.Apply(Step{File: s.Status().ID}, func(err error) { isFirst <- err == nil && !isOnDisk(s, last) })
-		if close(released); !<-isFirst {
+		close(released)
+		if !<-isFirst {
 			t.Error("a step has waited for all entries")
 		}
 	})
@@ -195,7 +199,8 @@ func readUnsettled(t *testing.T, runs int) {
 		}
 		delete(want, e.ID())
 	}))
-	if t.Logf("%d runs in %v", runs, time.Since(began)); len(want) > 0 {
+	t.Logf("%d runs in %v", runs, time.Since(began))
+	if len(want) > 0 {
 		t.Errorf("it leaves out %d entries", len(want))
 	}
 	if s.Unsettled(t.Context(), identity.New(), nil, func(*Entry) {}) == nil {

@@ -55,7 +55,8 @@ type Register struct {
 func (s *Store) Election() (file identity.UUID, promise Ballot, r Register) {
 	f := s.file.Load()
 	f.view(func(t *txn) {
-		if file, promise, r = (identity.UUID{}), (Ballot{}), (Register{}); t.Tx == nil {
+		file, promise, r = (identity.UUID{}), (Ballot{}), (Register{})
+		if t.Tx == nil {
 			return
 		}
 		file = f.id

@@ -42,7 +42,8 @@ func TestOpen_S20_readsTheFilesOfARelease(t *testing.T) {
 					runs, _ := s.Runs(journal.RunQuery{Limit: 10}, func(*Entry) bool { return true })
 					for _, e := range runs {
 						r := s.Get(e.ID()).Record
-						if got = append(got, r.Run.Label); r.Args == nil || r.Run.Label == "long" && r.Output == nil ||
+						got = append(got, r.Run.Label)
+						if r.Args == nil || r.Run.Label == "long" && r.Output == nil ||
 							r.Run.Label == "keyed" && len(s.WithKey(r.Key)) != 2 || r.Run.Label == "canceled" && len(s.Events(e.ID().String(), 1)) == 0 {
 							t.Errorf("the run %s has lost a part", r.Run.Label)
 						}
@@ -55,7 +56,8 @@ func TestOpen_S20_readsTheFilesOfARelease(t *testing.T) {
 						t.Errorf("it has %q, with the status %+v", got, status)
 					}
 					next := ended("alice", 10)
-					if mustWrite(t, s, next, aged(ended("alice", 10), time.Hour)); !isOnDisk(s, next) {
+					mustWrite(t, s, next, aged(ended("alice", 10), time.Hour))
+					if !isOnDisk(s, next) {
 						t.Error("it takes no new run")
 					}
 					check(t, s.Close())
@@ -105,7 +107,8 @@ func TestOpen_S20_goesOnAfterAnEarlierReleaseHasWritten(t *testing.T) {
 		entries := []*Entry{ended("bob", 10), reported(journal.Run{ID: run.ID(), By: "alice", State: journal.RunOK, Ended: time.Now()})}
 		asEarlierRelease(t, filepath.Join(cfg.Dir, FileName), entries, gone)
 		s = open(t, cfg)
-		if pass(cfg.Age / 2); countKept(s, entries) != 2 || s.Get(run.ID()).IsOpen() {
+		pass(cfg.Age / 2)
+		if countKept(s, entries) != 2 || s.Get(run.ID()).IsOpen() {
 			t.Error("it lacks what that release has written")
 		}
 		pass(cfg.Age)
@@ -140,9 +143,12 @@ func TestOpen_S13_makesRoomInAFullFileOfAnEarlierRelease(t *testing.T) {
 		defer c.stop()
 		hasFailed := false
 		for i := 0; f.snapshot().IsUncounted; i++ {
-			if _, err := s.tidy(t.Context(), f, c, nil); i == 60 {
+			_, err := s.tidy(t.Context(), f, c, nil)
+			if i == 60 {
 				t.Fatalf("it does not recover: %v", err)
-			} else if pass(retryPause); err != nil {
+			}
+			pass(retryPause)
+			if err != nil {
 				hasFailed = true
 			}
 		}

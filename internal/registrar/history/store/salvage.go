@@ -213,7 +213,8 @@ func (s *Store) salvageEntries(ctx context.Context, w *wreck) (old state) {
 			return true
 		}
 		e.Age = old.ageOf(old.stampOf(e))
-		if id := e.ID(); e.Record != nil {
+		if e.Record != nil {
+			id := e.ID()
 			// An entry without a moment is of an earlier release, and does not say whether it has a body.
 			if sealed, ok := w.get(bucketBodies, id[:]); !ok && e.Stamp == 0 || !e.addBody(sealed) {
 				e.Entry = *e.cut()

@@ -28,7 +28,8 @@ func TestSalvage_S16_countsRunsWithoutTheirBodiesUntilTheyAreMended(t *testing.T
 	inBubble(t, func(t *testing.T) {
 		s, _, _ := openWith(t, m.without(bucketBodies))
 		for range 2 {
-			if pass(time.Second); len(s.Missing(1000)) != len(m.runs) || !s.Status().IsFailing || countKept(s, m.runs) != len(m.runs) {
+			pass(time.Second)
+			if len(s.Missing(1000)) != len(m.runs) || !s.Status().IsFailing || countKept(s, m.runs) != len(m.runs) {
 				t.Fatalf("%d runs are missing, and the status is %+v", len(s.Missing(1000)), s.Status())
 			}
 			check(t, s.Close())
@@ -60,7 +61,8 @@ func TestOpen_S15_salvagesAfterAStopBeforeTheNewFile(t *testing.T) {
 				check(t, os.WriteFile(filepath.Join(dir, damagedName), m.withCycle(bucketEntries, 0.5), 0o600))
 				check(t, leave(filepath.Join(dir, FileName)))
 				s := open(t, Config{Dir: dir})
-				if pass(time.Second); countKept(s, m.runs) < 150 {
+				pass(time.Second)
+				if countKept(s, m.runs) < 150 {
 					t.Errorf("it has %d runs", countKept(s, m.runs))
 				}
 				wantProblem(t, s, "accept the loss")
@@ -80,7 +82,8 @@ func TestOpen_S15_keepsTheFirstFileAfterDamageDuringASalvage(t *testing.T) {
 		check(t, os.WriteFile(path+".damaged", first, 0o600))
 		check(t, os.WriteFile(path, second, 0o600))
 		s = open(t, s.cfg)
-		if pass(3 * retryPause); countKept(s, m.runs) != len(m.runs) || countKept(s, later.runs) != len(later.runs) || s.Status().IsSalvaging {
+		pass(3 * retryPause)
+		if countKept(s, m.runs) != len(m.runs) || countKept(s, later.runs) != len(later.runs) || s.Status().IsSalvaging {
 			t.Errorf("it has %d and %d runs, and the status %+v", countKept(s, m.runs), countKept(s, later.runs), s.Status())
 		}
 		if !bytes.Equal(must(os.ReadFile(path+".damaged")), first) {
@@ -108,7 +111,8 @@ func TestStore_S15_runsOneSalvageAtATime(t *testing.T) {
 			}
 			_, err = s.tidy(t.Context(), f, c, nil)
 			check(t, err)
-			if synctest.Wait(); i == 0 {
+			synctest.Wait()
+			if i == 0 {
 				f.broken.Store(&brokenError{"a page is wrong"})
 			}
 		}
@@ -175,7 +179,8 @@ func TestStore_S15_beginsAnewAsSoonAsAReaderMeetsDamage(t *testing.T) {
 				damage("a page is wrong")
 			}
 		})
-		if synctest.Wait(); !isOnDisk(s, run) {
+		synctest.Wait()
+		if !isOnDisk(s, run) {
 			t.Errorf("its status is %+v", s.Status())
 		}
 	})

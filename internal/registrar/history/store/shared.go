@@ -88,7 +88,8 @@ func (s *Store) export(ctx context.Context, yield func(*Entry) error) (Backup, e
 		decisions, mustHold = nil, true
 	}
 	err := s.each(ctx, func(e *Entry) error {
-		if b.Entries++; mustHold && e.IsUnbegun() {
+		b.Entries++
+		if mustHold && e.IsUnbegun() {
 			e = e.Held()
 		}
 		return yield(e)

@@ -64,7 +64,8 @@ func (s *state) date(n latest, isKnown bool, wall time.Time) (last int64) {
 
 // adopt returns the state of a file to which an earlier release has written. isKnown says whether s is from the file.
 func (t *txn) adopt(s state, isKnown bool, wall time.Time) state {
-	if last := s.date(t.newest(), isKnown, wall); !isKnown {
+	last := s.date(t.newest(), isKnown, wall)
+	if !isKnown {
 		since := max(t.meta(metaSince), t.meta(metaFloor))
 		if first := t.firstBorn().UnixMilli(); since > last && t.meta(metaFloor) <= last && first > 0 {
 			since = first // The file was made while the clock was ahead.
@@ -91,7 +92,8 @@ func (n *latest) add(e *stored) {
 	if e == nil {
 		return
 	}
-	if n.time = max(n.time, identity.Born(e.ID()).UnixMilli()); !e.isPinned() {
+	n.time = max(n.time, identity.Born(e.ID()).UnixMilli())
+	if !e.isPinned() {
 		n.time, n.stamp = max(n.time, e.touched()), max(n.stamp, e.Stamp)
 	}
 }

@@ -132,7 +132,8 @@ func TestRuns_agreeWithAFullScan(t *testing.T) {
 		some := func(what string) journal.Run { return rapid.SampledFrom(all).Draw(t, what) }
 		q := journal.RunQuery{Limit: rapid.IntRange(1, 40).Draw(t, "limit")}
 		for _, filter := range rapid.SliceOfN(rapid.IntRange(0, 8), 0, 4).Draw(t, "filters") {
-			switch r := some("run"); filter {
+			r := some("run")
+			switch filter {
 			case 0:
 				q.By = r.By
 			case 1:
@@ -197,7 +198,8 @@ func TestStore_S2_expiresByAge(t *testing.T) {
 		mustWrite(t, s, ended, long, cancel)
 		<-time.After(time.Hour / 2)
 		wasTrimmed := s.Status().IsTrimmed
-		if <-time.After(5 * time.Hour / 2); wasTrimmed || !s.Status().IsTrimmed {
+		<-time.After(5 * time.Hour / 2)
+		if wasTrimmed || !s.Status().IsTrimmed {
 			t.Errorf("it is trimmed before its age: %t, and after it: %t", wasTrimmed, s.Status().IsTrimmed)
 		}
 		mustWrite(t, s, aged(ended, 3*time.Hour)) // As if from a registrar that keeps more.
@@ -208,7 +210,8 @@ func TestStore_S2_expiresByAge(t *testing.T) {
 			t.Errorf("it claims to reach back %v", reach)
 		}
 		mustWrite(t, s, reported(journal.Run{ID: long.ID(), State: journal.RunOK, Ended: time.Now()}))
-		if <-time.After(time.Hour / 2); s.Get(long.ID()) == nil {
+		<-time.After(time.Hour / 2)
+		if s.Get(long.ID()) == nil {
 			t.Error("the age of a run must count from its end")
 		}
 		<-time.After(time.Hour)

@@ -69,7 +69,8 @@ func (w *sweep) step(f *file) (isOver bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if w.next = next; next == nil {
+	w.next = next
+	if next == nil {
 		w.stage = (w.stage + 1) % len(stages)
 	}
 	return isOver, nil

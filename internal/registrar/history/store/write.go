@@ -223,7 +223,8 @@ func (s *Store) settle(err error) {
 	var failed []func(error)
 	s.mu.Lock()
 	was := s.failure
-	if s.failure = err; err != nil {
+	s.failure = err
+	if err != nil {
 		for _, w := range s.steps {
 			failed = append(failed, w.done)
 		}
